@@ -10,7 +10,7 @@
 typedef struct {
   QfsChangeKind kind;
   QfsRecord *record;
-  char *former_key;
+  char *old_key;
   GList link;
 } Entry;
 
@@ -47,7 +47,7 @@ const char *qfs_change_kind_name(QfsChangeKind kind) {
   return "none";
 }
 
-QfsChangeKind qfs_change_of_making(QfsKind kind) {
+QfsChangeKind qfs_change_kind_for_create(QfsKind kind) {
   switch (kind) {
   case QFS_KIND_DIRECTORY:
     return QFS_CHANGE_MKDIR;
@@ -73,7 +73,7 @@ QfsChangeFeed *qfs_change_feed_new(void) {
 
 static void entry_free(Entry *entry) {
   qfs_record_unref(entry->record);
-  g_free(entry->former_key);
+  g_free(entry->old_key);
   g_slice_free(Entry, entry);
 }
 
@@ -108,7 +108,7 @@ gboolean qfs_change_feed_push(QfsChangeFeed *feed, const QfsChange *change) {
   Entry *entry = g_slice_new0(Entry);
   entry->kind = change->kind;
   entry->record = qfs_record_ref(change->record);
-  entry->former_key = g_strdup(change->former_key);
+  entry->old_key = g_strdup(change->old_key);
   entry->link.data = entry;
   pthread_mutex_lock(&feed->lock);
   g_queue_push_tail_link(&feed->queue, &entry->link);
@@ -119,7 +119,7 @@ gboolean qfs_change_feed_push(QfsChangeFeed *feed, const QfsChange *change) {
 void qfs_change_feed_deliver(QfsChangeFeed *feed) {
   pthread_mutex_lock(&feed->order);
   for (Entry *entry = take(feed); entry != NULL; entry = take(feed)) {
-    const QfsChange change = {entry->kind, entry->record, entry->former_key, NULL};
+    const QfsChange change = {entry->kind, entry->record, entry->old_key, NULL};
     if (feed->func != NULL)
       feed->func(&change, feed->user_data);
     entry_free(entry);

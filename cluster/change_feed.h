@@ -42,7 +42,7 @@ typedef struct {
   /* For a rename, the old key. For a link, an existing name of the file or the file's own key.
    * For other changes to a file with hard links, the name used in the request, if any. Otherwise
    * NULL. */
-  const char *former_key;
+  const char *old_key;
   /* In a multi-host store, the records of the directories above both keys, as the writer saw
    * them. For a very deep tree only the nearest directories are included. NULL in other stores. */
   GPtrArray *directories;
@@ -53,7 +53,7 @@ typedef void (*QfsChangeFunc)(const QfsChange *change, gpointer user_data);
 /* Returns the name of a change kind, such as "put", as a static string. */
 const char *qfs_change_kind_name(QfsChangeKind kind);
 /* Returns the change kind that reports the creation of a file of the given kind. */
-QfsChangeKind qfs_change_of_making(QfsKind kind);
+QfsChangeKind qfs_change_kind_for_create(QfsKind kind);
 
 typedef struct QfsChangeFeed QfsChangeFeed;
 

@@ -14,12 +14,12 @@ void qfs_engine_status_free(QfsEngineStatus *status) {
     g_free(status->node[i].dir);
   }
   g_strfreev(status->lost_names);
-  g_clear_pointer(&status->moments, g_array_unref);
+  g_clear_pointer(&status->snapshots, g_array_unref);
   g_free(status->store_dir);
   g_free(status->store_fault);
   g_free(status->tombstone_gc_waits_for);
   g_free(status->waits_for);
   g_free(status->resize_waits_for);
-  qfs_shared_status_free(status->shared);
+  qfs_multihost_status_free(status->shared);
   g_free(status);
 }

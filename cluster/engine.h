@@ -31,9 +31,9 @@ typedef struct {
   gboolean sync;    /* Make every write durable before acknowledging it. */
   guint timeout_ms; /* Time limit for one request. */
   guint tombstone_grace_s;
-  guint scrub_period_s; /* Interval between automatic scrubs. 0 disables them. */
-  guint history_s;      /* How long automatic snapshots are kept. 0 disables them. */
-  guint moment_step_ms; /* Interval between automatic snapshots. */
+  guint scrub_period_s;       /* Interval between automatic scrubs. 0 disables them. */
+  guint history_s;            /* How long automatic snapshots are kept. 0 disables them. */
+  guint snapshot_interval_ms; /* Interval between automatic snapshots. */
   /* Quota for the total size of all values in bytes, counting one replica of each. 0 means no
    * quota. */
   guint64 size_max;
@@ -112,7 +112,7 @@ typedef struct {
   /* Values that were removed because their data existed only on evicted nodes. */
   guint64 lost_values;
   /* Lost directories that were recreated because they still had entries. */
-  guint64 remade_directories;
+  guint64 recreated_directories;
   /* Rows copied to nodes that were catching up or taking over keys. */
   guint64 copied_records, copied_chunks;
   guint64 strays_removed; /* Rows removed from nodes that are not replicas of their keys. */
@@ -132,9 +132,9 @@ typedef struct {
   guint64 size_max; /* Configured quota for the total size of all values. 0 means no quota. */
   /* Number of bytes that a write tried to add when the quota refused it, if that write would
    * still be refused. Otherwise 0. */
-  guint64 size_lacks;
+  guint64 quota_refused_bytes;
   /* Number of versions that are not yet on stable storage on all their replicas. */
-  guint64 unsettled;
+  guint64 non_durable;
   QfsEngineCounters count;
   /* Number of nodes in the current configuration (N). The field `nodes` also counts nodes that
    * are being added or removed. */
@@ -179,27 +179,27 @@ typedef struct {
   /* Number of chunk collections since the engine was opened that scanned all chunk rows and
    * whose removals are durable. */
   guint64 chunk_gc_runs;
-  /* The readable snapshots (QfsMoment), or NULL if they are unknown or the engine keeps no
+  /* The readable snapshots (QfsSnapshot), or NULL if they are unknown or the engine keeps no
    * history. */
-  GArray *moments;
+  GArray *snapshots;
   guint history_s;
   /* Bytes used by historical versions, counting one replica of each. The first field counts the
    * versions that named snapshots need, and the second counts all others. */
-  guint64 snapshots_room, history_room;
+  guint64 snapshots_bytes, history_bytes;
   /* Snapshots were removed, and their disk space has not been freed yet. */
-  gboolean past_is_collecting;
+  gboolean history_gc_running;
   char store[37];
   char *store_dir; /* Directory of the store, or NULL if the engine has none. */
   /* Nodes whose loss may have destroyed data permanently. The set is reported until an operator
    * acknowledges the loss. */
-  QfsNodeSet given_up;
-  gint64 given_up_ms; /* Wall-clock time since which the possible data loss has been reported. */
+  QfsNodeSet evicted_nodes;
+  gint64 evicted_ms; /* Wall-clock time since which the possible data loss has been reported. */
   /* Why the store's own files are missing from its directory and are not being rewritten, or
    * NULL if they are present. */
   char *store_fault;
   QfsNodeStatus node[QFS_NODES_MAX]; /* Status of each node. Node i is at index i - 1. */
   /* Status of a multi-host store, which has no nodes. NULL for other stores. */
-  QfsSharedStatus *shared;
+  QfsMultihostStatus *shared;
 } QfsEngineStatus;
 
 typedef struct QfsEngine QfsEngine;
@@ -238,7 +238,7 @@ typedef struct {
                        char **out_reason);
   /* Returns the nodes that are currently replicas of `key`, including temporary stand-ins. This
    * operation is NULL if the engine has no replicas of its own. */
-  QfsNodeSet (*holders)(QfsEngine *engine, const char *key);
+  QfsNodeSet (*replica_set)(QfsEngine *engine, const char *key);
   /* Returns a generation number for validating cached GET results, without blocking. A cached
    * result is still current if the number has not changed since the GET was submitted, and no
    * change of its key was reported by `watch`, by QfsEngineWatch or by the caller's own
@@ -247,7 +247,7 @@ typedef struct {
   /* Allocates a never-used number for a file that is about to be created (QfsRequest.number).
    * Returns 0 if no number is available at present. */
   guint64 (*number)(QfsEngine *engine);
-  /* Acknowledges the possible data loss shown in status.given_up, so that it is no longer
+  /* Acknowledges the possible data loss shown in status.evicted_nodes, so that it is no longer
    * reported. NULL if the engine does not track such losses. */
   gboolean (*forget_loss)(QfsEngine *engine, GError **error);
   /* Makes as much data durable as possible within `timeout_ms`, stops all threads and frees the
@@ -319,7 +319,7 @@ typedef enum {
 } QfsEngineError;
 
 /* Returns TRUE if other hosts can change the engine's store. */
-static inline gboolean qfs_engine_is_shared(const QfsEngine *engine) {
+static inline gboolean qfs_engine_is_multihost(const QfsEngine *engine) {
   return engine->ops->listen != NULL;
 }
 /* The following wrappers call the operations of the same name in QfsEngineOps. */

@@ -10,9 +10,9 @@ static char *find_module(GError **error) {
   if (program == NULL)
     return NULL;
   g_autofree char *dir = g_path_get_dirname(program);
-  g_autofree char *beside = g_build_filename(dir, QFS_ETCD_MODULE_FILE, NULL);
-  if (g_file_test(beside, G_FILE_TEST_EXISTS))
-    return g_steal_pointer(&beside);
+  g_autofree char *next_to_program = g_build_filename(dir, QFS_ETCD_MODULE_FILE, NULL);
+  if (g_file_test(next_to_program, G_FILE_TEST_EXISTS))
+    return g_steal_pointer(&next_to_program);
   return g_canonicalize_filename("../lib/quorumfs/" QFS_ETCD_MODULE_FILE, dir);
 }
 

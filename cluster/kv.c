@@ -11,11 +11,10 @@ QfsRecord *qfs_txn_put(QfsTxn *txn, const QfsRecord *base, QfsRecord *record) {
   return record;
 }
 
-void qfs_txn_tell(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record,
-                  const char *former_key) {
+void qfs_txn_add_event(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record,
+                       const char *old_key) {
   g_assert(txn->n_events < QFS_TXN_EVENTS_MAX);
-  txn->events[txn->n_events++] =
-      (QfsChange){kind, qfs_record_ref(record), g_strdup(former_key), NULL};
+  txn->events[txn->n_events++] = (QfsChange){kind, qfs_record_ref(record), g_strdup(old_key), NULL};
 }
 
 void qfs_txn_answer(QfsTxn *txn, const QfsRecord *record, const QfsRecord *replaced) {
@@ -31,7 +30,7 @@ void qfs_txn_reset(QfsTxn *txn, const QfsRequest *request) {
   }
   for (guint i = 0; i < txn->n_events; i++) {
     qfs_record_unref((QfsRecord *)txn->events[i].record);
-    g_free((char *)txn->events[i].former_key);
+    g_free((char *)txn->events[i].old_key);
   }
   qfs_plan_free(txn->plan);
   qfs_record_unref(txn->record);

@@ -32,12 +32,12 @@
  * - T8. Every record that it writes is newer than the version that it read, in the order of
  *   qfs_record_compare.
  *
- * History is optional (`has_past`, cluster/retention.h). An engine without history answers
+ * History is optional (`has_history`, cluster/retention.h). An engine without history answers
  * QFS_UNSUPPORTED. An engine with history guarantees:
  * - T9. A snapshot contains every transaction that was answered before the snapshot was
  *   requested, and no transaction that began after it was taken. It contains a transaction
  *   completely or not at all.
- * - T10. For the snapshot in request->moment, `get` always returns the version that the key had
+ * - T10. For the snapshot in request->snapshot, `get` always returns the version that the key had
  *   at that time, except that its atime may be later. A lost version results in QFS_IO.
  *
  * An engine serves requests that need no rule directly (engine.h): listing keys, reading the
@@ -96,7 +96,7 @@ typedef struct {
    * txn->plan. A record without an object gets a new one. If there is no plan, the record's
    * object is a staged object. */
   void (*name_chunks)(QfsTxn *txn, QfsRecord *record, const QfsRecord *base);
-  gboolean has_past; /* TRUE if the engine keeps history and can read from snapshots. */
+  gboolean has_history; /* TRUE if the engine keeps history and can read from snapshots. */
 } QfsTxnOps;
 
 typedef struct {
@@ -140,7 +140,8 @@ static inline gboolean qfs_txn_get(QfsTxn *txn, const char *key, const QfsRecord
 QfsRecord *qfs_txn_put(QfsTxn *txn, const QfsRecord *base, QfsRecord *record);
 /* Adds an event for watchers to the transaction. The arguments are the fields of QfsChange, and
  * the caller keeps ownership of them. */
-void qfs_txn_tell(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record, const char *former_key);
+void qfs_txn_add_event(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record,
+                       const char *old_key);
 /* Sets the records that the request returns. Either may be NULL. A rule calls this function at
  * most once. */
 void qfs_txn_answer(QfsTxn *txn, const QfsRecord *record, const QfsRecord *replaced);

@@ -20,8 +20,8 @@ static void host_clear(gpointer data) {
   g_free(((QfsHostStatus *)data)->name);
 }
 
-QfsSharedStatus *qfs_shared_status_new(void) {
-  QfsSharedStatus *status = g_new0(QfsSharedStatus, 1);
+QfsMultihostStatus *qfs_multihost_status_new(void) {
+  QfsMultihostStatus *status = g_new0(QfsMultihostStatus, 1);
   status->members = g_array_new(FALSE, TRUE, sizeof(QfsMemberStatus));
   status->hosts = g_array_new(FALSE, TRUE, sizeof(QfsHostStatus));
   g_array_set_clear_func(status->members, member_clear);
@@ -29,7 +29,7 @@ QfsSharedStatus *qfs_shared_status_new(void) {
   return status;
 }
 
-void qfs_shared_status_free(QfsSharedStatus *status) {
+void qfs_multihost_status_free(QfsMultihostStatus *status) {
   if (status == NULL)
     return;
   g_array_unref(status->members);
@@ -40,7 +40,7 @@ void qfs_shared_status_free(QfsSharedStatus *status) {
   g_free(status);
 }
 
-void qfs_shared_status_warn(QfsSharedStatus *status, const char *format, ...) {
+void qfs_multihost_status_warn(QfsMultihostStatus *status, const char *format, ...) {
   GString *text = g_string_new(status->warning);
   va_list arguments;
   va_start(arguments, format);

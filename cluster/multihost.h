@@ -113,21 +113,22 @@ typedef struct {
   /* etcd was wiped or restored from a backup, so this mount no longer serves requests. */
   gboolean is_lost;
   /* This host found a missing or corrupt blob of file data in the last hour. */
-  gboolean has_met_damage;
+  gboolean found_corruption;
   /* This host needed data from an object store, but was mounted without the chunks= option. */
   gboolean lacks_bucket;
   /* The following counters start at zero when the store is mounted. */
   guint64 requests; /* Number of transactions and range reads sent to etcd. */
-  guint64 bucket_requests, conflicts, failovers, sessions, pieces_collected, compactions;
-} QfsSharedStatus;
+  guint64 bucket_requests, conflicts, failovers, sessions, blobs_collected, compactions;
+} QfsMultihostStatus;
 
 /* Allocates a zeroed status with empty arrays of members and hosts. */
-QfsSharedStatus *qfs_shared_status_new(void);
+QfsMultihostStatus *qfs_multihost_status_new(void);
 /* Frees the status and everything that it owns. Accepts NULL. */
-void qfs_shared_status_free(QfsSharedStatus *status);
+void qfs_multihost_status_free(QfsMultihostStatus *status);
 /* Appends a formatted message to status->warning, separated from earlier messages by a
  * semicolon. */
-void qfs_shared_status_warn(QfsSharedStatus *status, const char *format, ...) G_GNUC_PRINTF(2, 3);
+void qfs_multihost_status_warn(QfsMultihostStatus *status, const char *format, ...)
+    G_GNUC_PRINTF(2, 3);
 
 /* ---- Configuration of the etcd engine ---- */
 

@@ -26,21 +26,21 @@ void qfs_request_free(QfsRequest *request) {
   qfs_record_unref(request->record);
   qfs_record_unref(request->replaced);
   g_clear_pointer(&request->entries, g_ptr_array_unref);
-  g_clear_pointer(&request->moments, g_array_unref);
+  g_clear_pointer(&request->snapshots, g_array_unref);
   g_slice_free(QfsRequest, request);
 }
 
-void qfs_attr_change(QfsAttr *attr, guint mask, const QfsAttr *wish) {
+void qfs_attr_change(QfsAttr *attr, guint mask, const QfsAttr *requested) {
   if (mask & QFS_ATTR_MODE)
-    attr->mode = (attr->mode & S_IFMT) | (wish->mode & ~(guint32)S_IFMT);
+    attr->mode = (attr->mode & S_IFMT) | (requested->mode & ~(guint32)S_IFMT);
   if (mask & QFS_ATTR_UID)
-    attr->uid = wish->uid;
+    attr->uid = requested->uid;
   if (mask & QFS_ATTR_GID)
-    attr->gid = wish->gid;
+    attr->gid = requested->gid;
   if (mask & QFS_ATTR_ATIME)
-    attr->atime_ns = wish->atime_ns;
+    attr->atime_ns = requested->atime_ns;
   if (mask & QFS_ATTR_MTIME)
-    attr->mtime_ns = wish->mtime_ns;
+    attr->mtime_ns = requested->mtime_ns;
   if (mask & QFS_ATTR_CTIME)
-    attr->ctime_ns = wish->ctime_ns;
+    attr->ctime_ns = requested->ctime_ns;
 }

@@ -101,9 +101,9 @@ typedef enum {
    * QFS_SCRUB_VERIFY the scrub also reads and verifies all data. The request completes
    * immediately. */
   QFS_REQUEST_SCRUB,
-  /* Lists, creates or removes snapshots, as selected by the QfsMomentAction in `flags`. Fails
+  /* Lists, creates or removes snapshots, as selected by the QfsSnapshotAction in `flags`. Fails
    * with QFS_UNSUPPORTED if the engine keeps no history (kv.h). */
-  QFS_REQUEST_MOMENTS,
+  QFS_REQUEST_SNAPSHOTS,
 
   /* Only the engine of a multi-host store serves the following request types (multihost.h). */
 
@@ -165,7 +165,8 @@ enum {
   /* Marks a write whose success was already reported to the application. Such a write may use
    * the reserved space of a full disk. */
   QFS_WRITE_PROMISED = 1 << 15,
-  QFS_WRITE_ASK = 1 << 14, /* Only checks permission with the `may` callback, and writes nothing. */
+  QFS_WRITE_CHECK_ONLY =
+      1 << 14, /* Only checks permission with the `may` callback, and writes nothing. */
   /* Lets processes on other hosts that have the file open keep reading the old value. Used with
    * QFS_WRITE_REPLACE or QFS_WRITE_IMPORT. */
   QFS_WRITE_PUT = 1 << 16,
@@ -185,7 +186,7 @@ enum {
   QFS_WRITE_IMPORT = 1 << 20,
   /* Allows the engine to store part of a chunk as a patch, without rewriting the rest of the
    * chunk. The output `is_patched` reports whether it did. Each patch slows down reads until the
-   * chunk is written without this flag or compacted with QFS_SETATTR_JOIN. Only the embedded
+   * chunk is written without this flag or compacted with QFS_SETATTR_COMPACT. Only the embedded
    * engine supports this flag. */
   QFS_WRITE_PATCH = 1 << 21,
 };
@@ -206,7 +207,7 @@ enum {
   /* Compacts the chunks that cover `length` bytes (at most 1 MiB) at `offset`, by rewriting them
    * with their patches applied. `mask` must be 0. The file's content, times and timestamp stay
    * the same, and watchers are not notified. */
-  QFS_SETATTR_JOIN = 1 << 3,
+  QFS_SETATTR_COMPACT = 1 << 3,
   /* Clears the set-id bits and file capabilities, as a write does. */
   QFS_SETATTR_DROP_SETID = 1 << 4,
 };
@@ -230,8 +231,8 @@ enum {
    * existing file, or a tombstone with the number that the next directory of this name will get.
    * The requester can then delete a key inside a directory that does not exist yet, and that
    * deletion wins over later writes with older timestamps. */
-  QFS_REMOVE_PLACE = 1 << 6,
-  /* The requester has reserved the key's directory with QFS_REMOVE_PLACE, which checked that it may
+  QFS_REMOVE_RESERVE = 1 << 6,
+  /* The requester has reserved the key's directory with QFS_REMOVE_RESERVE, which checked that it may
    * create that directory. As long as the directory does not exist, `may` is not asked again. */
   QFS_REMOVE_IN_RESERVED = 1 << 7,
 };
@@ -257,20 +258,20 @@ enum { QFS_RENAME_NOREPLACE = 1 << 0, QFS_RENAME_EXCHANGE = 1 << 1, QFS_RENAME_W
 enum { QFS_SCRUB_VERIFY = 1 << 0 };
 
 typedef enum {
-  QFS_MOMENTS_LIST, /* Returns the readable snapshots in `moments`. */
-  /* Creates a snapshot with the name `key`, and returns its position in `moment` once it is on
+  QFS_SNAPSHOTS_LIST, /* Returns the readable snapshots in `snapshots`. */
+  /* Creates a snapshot with the name `key`, and returns its position in `snapshot` once it is on
    * stable storage. Fails with QFS_EXISTS if the name is taken. */
-  QFS_MOMENTS_SNAPSHOT,
+  QFS_SNAPSHOTS_CREATE,
   /* Removes the snapshot with the name `key`, or fails with QFS_NOT_FOUND. Its disk space is
    * freed later. */
-  QFS_MOMENTS_END_SNAPSHOT,
+  QFS_SNAPSHOTS_REMOVE,
   /* Schedules the removal of all automatic snapshots. The request completes immediately. */
-  QFS_MOMENTS_END_HISTORY,
-  /* Protects the snapshot at position `moment` from expiring, by age or for lack of disk space,
+  QFS_SNAPSHOTS_REMOVE_AUTOMATIC,
+  /* Protects the snapshot at position `snapshot` from expiring, by age or for lack of disk space,
    * until the matching release. Fails with QFS_STALE if the snapshot no longer exists. */
-  QFS_MOMENTS_HOLD,
-  QFS_MOMENTS_RELEASE,
-} QfsMomentAction;
+  QFS_SNAPSHOTS_HOLD,
+  QFS_SNAPSHOTS_RELEASE,
+} QfsSnapshotAction;
 
 enum {
   QFS_ATTR_MODE = 1 << 0, /* Permission bits only. The file type never changes. */
@@ -283,9 +284,9 @@ enum {
   QFS_ATTR_XATTRS = 1 << 7,
 };
 
-/* Copies the attributes selected by `mask` from `wish` to `attr`. The size and the extended
+/* Copies the attributes selected by `mask` from `requested` to `attr`. The size and the extended
  * attributes are not copied. */
-void qfs_attr_change(QfsAttr *attr, guint mask, const QfsAttr *wish);
+void qfs_attr_change(QfsAttr *attr, guint mask, const QfsAttr *requested);
 
 typedef enum { QFS_NODE_UP, QFS_NODE_DOWN, QFS_NODE_CRASH, QFS_NODE_EVICT } QfsNodeAction;
 
@@ -364,7 +365,7 @@ struct QfsRequest {
    * current state. The request fails with QFS_STALE if the snapshot was removed, and with QFS_IO
    * if data, or possibly a name, was lost. A GET is faster if `record` holds an earlier result
    * for the same key and snapshot. */
-  guint64 moment;
+  guint64 snapshot;
   guint node;
   QfsNodeAction action;
   /* The lock to set or release. On QFS_BUSY, the conflicting lock is returned here. */
@@ -384,7 +385,7 @@ struct QfsRequest {
   guint64 superseded_by;
   GPtrArray *entries;
   gboolean more;
-  GArray *moments; /* The listed snapshots, as an array of QfsMoment. */
+  GArray *snapshots; /* The listed snapshots, as an array of QfsSnapshot. */
 
   guint64 mark; /* Reserved for use by the requester. */
   gpointer op;  /* Reserved for use by the engine. */
@@ -401,13 +402,13 @@ QfsRequest *qfs_request_new(QfsRequestType type, const char *key, QfsRequestDone
 void qfs_request_free(QfsRequest *request);
 
 /* Returns TRUE if the request only updates a file's atime to record a read. */
-static inline gboolean qfs_is_note_of_reading(const QfsRequest *request) {
+static inline gboolean qfs_is_atime_update(const QfsRequest *request) {
   return request->type == QFS_REQUEST_SETATTR && request->mask == QFS_ATTR_ATIME;
 }
 
 /* Returns TRUE if the request compacts the patches of a file. */
-static inline gboolean qfs_is_join(const QfsRequest *request) {
-  return request->type == QFS_REQUEST_SETATTR && (request->flags & QFS_SETATTR_JOIN) != 0;
+static inline gboolean qfs_is_compaction(const QfsRequest *request) {
+  return request->type == QFS_REQUEST_SETATTR && (request->flags & QFS_SETATTR_COMPACT) != 0;
 }
 
 /* Returns TRUE if the request replaces the entire content of a value. */

@@ -14,7 +14,7 @@
 G_BEGIN_DECLS
 
 /* The interval between automatic snapshots, and the default time for which they are kept. */
-#define QFS_MOMENT_STEP_S 10
+#define QFS_SNAPSHOT_INTERVAL_S 10
 #define QFS_HISTORY_S_DEFAULT (24 * 3600)
 
 typedef struct {
@@ -28,26 +28,26 @@ typedef struct {
   char *name; /* Name of the snapshot, or NULL for an automatic snapshot. */
   /* Bytes of the snapshot's values that are no longer in the current store, counting one replica
    * of each, as of the last count. */
-  guint64 room;
-} QfsMoment;
+  guint64 space;
+} QfsSnapshot;
 
-/* Creates an empty array of QfsMoment that owns the names of its elements. Callers keep such
+/* Creates an empty array of QfsSnapshot that owns the names of its elements. Callers keep such
  * arrays sorted by position. */
-GArray *qfs_moments_new(void);
+GArray *qfs_snapshot_list_new(void);
 /* Appends a copy of a snapshot to the array. */
-void qfs_moments_add(GArray *moments, const QfsMoment *moment);
+void qfs_snapshot_list_add(GArray *snapshots, const QfsSnapshot *snapshot);
 
 /* Returns TRUE if an automatic snapshot should still be kept. The snapshot covers the period
  * from `from_s` to the next snapshot at `until_s`; all times are uptimes of the store. Every
  * snapshot of the last ten minutes is kept. Up to an age of one hour, a snapshot is kept if its
  * period includes the start of a minute. Up to an age of `history_s`, it is kept if its period
  * includes the start of an hour. */
-gboolean qfs_moment_is_worth_keeping(gint64 from_s, gint64 until_s, gint64 now_s, guint history_s);
+gboolean qfs_snapshot_should_keep(gint64 from_s, gint64 until_s, gint64 now_s, guint history_s);
 
 /* Returns the newest snapshot taken at or before the wall-clock time `time_s`, or NULL if there
  * is none. The result is borrowed. */
-const QfsMoment *qfs_moments_at(const GArray *moments, gint64 time_s);
+const QfsSnapshot *qfs_snapshot_list_find_by_time(const GArray *snapshots, gint64 time_s);
 /* Returns the snapshot with the given name, or NULL if there is none. The result is borrowed. */
-const QfsMoment *qfs_moments_named(const GArray *moments, const char *name);
+const QfsSnapshot *qfs_snapshot_list_find_by_name(const GArray *snapshots, const char *name);
 
 G_END_DECLS

@@ -239,7 +239,7 @@ QfsPlan *qfs_plan_truncate(const QfsRecord *base, guint64 size) {
   return plan;
 }
 
-QfsPlan *qfs_plan_join(const QfsRecord *base, guint64 offset, guint64 length) {
+QfsPlan *qfs_plan_compaction(const QfsRecord *base, guint64 offset, guint64 length) {
   QfsPlan *plan = plan_new();
   plan->size = base->attr.size;
   plan->tail_offset = base->tail_offset;
@@ -327,8 +327,8 @@ static void window_put(Window *window, guint64 at, const guint8 *data, gsize len
   window->at = end;
 }
 
-GBytes *qfs_value_join(const QfsRecord *record, guint64 offset, guint64 length,
-                       QfsChunk *const *chunks, guint n) {
+GBytes *qfs_value_assemble(const QfsRecord *record, guint64 offset, guint64 length,
+                           QfsChunk *const *chunks, guint n) {
   const guint64 start = offset - offset % QFS_CHUNK_SIZE, end = offset + length;
   if (n == 1 && chunks[0] != NULL &&
       end <= MIN(record->tail_offset, start + g_bytes_get_size(chunks[0]->data)))

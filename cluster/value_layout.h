@@ -76,7 +76,7 @@ QfsPlan *qfs_plan_truncate(const QfsRecord *base, guint64 size);
 QfsPlan *qfs_plan_zero(const QfsRecord *base, guint64 offset, guint64 length, gboolean keep_size);
 /* Plans a compaction, which rewrites the chunks that overlap `length` bytes at `offset` without
  * changing their content. */
-QfsPlan *qfs_plan_join(const QfsRecord *base, guint64 offset, guint64 length);
+QfsPlan *qfs_plan_compaction(const QfsRecord *base, guint64 offset, guint64 length);
 /* Extends a plan so that it also copies the chunks of `base` that it left unchanged. The result
  * can then be stored as a new object. */
 void qfs_plan_relayout(QfsPlan *plan, const QfsRecord *base);
@@ -101,8 +101,8 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsPlan, qfs_plan_free)
 /* Assembles `length` bytes at `offset` of a version from its chunks and its inline data. The
  * range must lie within the value. `chunks` holds the `n` chunks that overlap the range, in
  * order, with NULL for a hole. */
-GBytes *qfs_value_join(const QfsRecord *record, guint64 offset, guint64 length,
-                       QfsChunk *const *chunks, guint n);
+GBytes *qfs_value_assemble(const QfsRecord *record, guint64 offset, guint64 length,
+                           QfsChunk *const *chunks, guint n);
 /* Splits `data` into an array of staged chunks (QfsChunk with version 0). `offset` must be a
  * multiple of QFS_CHUNK_SIZE. */
 GPtrArray *qfs_value_split(QfsObjectId object, guint64 offset, GBytes *data);

@@ -66,7 +66,8 @@ static void submit_and_wait(QfsFs *fs, QfsRequest *request) {
 /* Caches the root's record. On a multi-host store, generation 0 makes the record count as
  * outdated if another host has changed it since it was requested. */
 static void learn_root_locked(QfsFs *fs, QfsRecord *record) {
-  qfs_inode_learn_locked(fs, fs->root, record, QFS_KNOWN_ALL, fs->is_shared ? 0 : fs->generation);
+  qfs_inode_learn_locked(fs, fs->root, record, QFS_KNOWN_ALL,
+                         fs->is_multihost ? 0 : fs->generation);
 }
 
 static void ensure_root_again(gpointer data) {
@@ -156,7 +157,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn) {
   conn->want = (conn->want | (conn->capable & wanted)) & ~refused;
   /* On a multi-host store, every read(2) of cached pages must check the attributes first. Every
    * listing uses READDIRPLUS, so that `ls -l` does not need one request per name. */
-  if (((const QfsFs *)userdata)->is_shared) {
+  if (((const QfsFs *)userdata)->is_multihost) {
     conn->want |=
         conn->capable & (FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS);
     conn->want &= ~(unsigned)FUSE_CAP_READDIRPLUS_AUTO;
@@ -201,11 +202,11 @@ static struct fuse_session *session_new(const QfsFsConfig *config, QfsFs *fs) {
   qfs_ops_dir_init(&ops);
   qfs_ops_attr_init(&ops);
   qfs_ops_xattr_init(&ops);
-  if (fs->is_shared) {
+  if (fs->is_multihost) {
     qfs_ops_lock_init(&ops);
     qfs_ops_flush_init(&ops);
   }
-  qfs_past_route(fs, &ops);
+  qfs_history_route(fs, &ops);
   struct fuse_session *se = fuse_session_new(&args, &ops, sizeof ops, fs);
   fuse_opt_free_args(&args);
   g_free(options);
@@ -239,11 +240,11 @@ static void listen_to_other_hosts(QfsFs *fs) {
 QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   QfsFs *fs = g_new0(QfsFs, 1);
   fs->engine = config->engine;
-  fs->is_shared = qfs_engine_is_shared(fs->engine);
+  fs->is_multihost = qfs_engine_is_multihost(fs->engine);
   fs->threads = config->threads > 0 ? config->threads : 3;
   fs->cached_names = config->cached_names > 0 ? config->cached_names : QFS_CACHED_NAMES_DEFAULT;
-  fs->wants_uring = config->uring && !fs->is_shared;
-  if (!config->uring && !fs->is_shared)
+  fs->wants_uring = config->uring && !fs->is_multihost;
+  if (!config->uring && !fs->is_multihost)
     fs->without_uring = "the mount has the option nouring";
   fs->uid = config->uid;
   fs->gid = config->gid;
@@ -255,7 +256,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   g_mutex_init(&fs->calls_lock);
   g_queue_init(&fs->calls);
   qfs_inode_table_init(fs);
-  fs->past = qfs_past_nodes_new();
+  fs->history = qfs_history_inodes_new();
   qfs_atime_init(fs, config);
   fs->patches = qfs_patches_new(fs);
 
@@ -283,10 +284,10 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   qfs_control_on_paths(fs->control, qfs_paths_of_key, qfs_paths_record);
   qfs_control_on_transport(fs->control, qfs_transport_queues);
   qfs_control_set_metrics_url(fs->control, config->metrics_url);
-  if (fs->is_shared)
+  if (fs->is_multihost)
     listen_to_other_hosts(fs);
   load_root(fs);
-  if (!fs->is_shared) /* The etcd engine itself removes the orphans of terminated hosts. */
+  if (!fs->is_multihost) /* The etcd engine itself removes the orphans of terminated hosts. */
     remove_orphans(fs);
   const char *mount_on = config->mount_on != NULL ? config->mount_on : fs->mountpoint;
   if (fuse_session_mount(fs->se, mount_on) != 0) {
@@ -337,7 +338,7 @@ void qfs_fs_stop(QfsFs *fs) {
 
 /* Closes all handles that are still open, which stores their deferred creations and truncations.
  * The kernel sends no RELEASE after the unmount. */
-static void publish_debts(QfsFs *fs) {
+static void close_open_handles(QfsFs *fs) {
   GPtrArray *handles = g_ptr_array_new();
   GHashTableIter iter;
   gpointer value;
@@ -400,13 +401,13 @@ void qfs_fs_free(QfsFs *fs) {
   if (fs->session != NULL) {
     drain(fs, G_USEC_PER_SEC / 4);
     qfs_notify_quiesce(fs->notify);
-    qfs_calls_cut_off(fs);
+    qfs_calls_abort_all(fs);
     qfs_session_hang_up(fs->session);
     unmount(fs);
-    if (fs->is_shared)
+    if (fs->is_multihost)
       fs->engine->ops->listen(fs->engine, NULL, NULL);
-    publish_debts(fs);
-    qfs_patches_join_all(fs->patches);
+    close_open_handles(fs);
+    qfs_patches_compact_all(fs->patches);
     qfs_fs_store_dir_times(fs);
     qfs_atime_store_all(fs);
     if (!drain(fs, DRAIN_US)) {
@@ -414,7 +415,7 @@ void qfs_fs_free(QfsFs *fs) {
                 g_atomic_int_get(&fs->in_flight));
       return;
     }
-    if (qfs_session_is_held_up(fs->session))
+    if (qfs_session_has_blocked_threads(fs->session))
       return;
     qfs_notify_free(fs->notify);
     qfs_timer_free(fs->timer);
@@ -431,7 +432,7 @@ void qfs_fs_free(QfsFs *fs) {
     qfs_inode_unref_locked(fs, g_queue_pop_head(&fs->read_inodes));
   qfs_patches_free(fs->patches);
   qfs_inode_table_free(fs);
-  qfs_past_nodes_free(fs->past);
+  qfs_history_inodes_free(fs->history);
   g_queue_clear_full(&fs->lock_owners, g_free);
   g_free(fs->marks);
   g_free(fs->walks);

@@ -31,7 +31,7 @@ typedef struct {
   /* An existing directory. The caller has already removed any stale mount from it. */
   const char *mountpoint;
   /* Temporary directory to mount on, or NULL to mount directly on `mountpoint`. The caller later
-   * moves the mount to `mountpoint` with qfs_mountpoint_take. */
+   * moves the mount to `mountpoint` with qfs_mountpoint_replace_dead. */
   const char *mount_on;
   const char *fsname;   /* First column of the mount table; NULL selects "quorumfs". */
   gboolean allow_other; /* Admit other users. Unless root mounts, this needs user_allow_other. */

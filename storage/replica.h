@@ -102,7 +102,7 @@ typedef struct {
   guint32 replicas; /* Number of replicas of each key (K). */
   /* The previous node count while N is changing, otherwise 0. A majority of the previous nodes
    * must also learn of the change. */
-  guint32 former_nodes;
+  guint32 previous_nodes;
   guint64 epoch;
   QfsNodeSet in_sync; /* Nodes that have every acknowledged version that belongs on them. */
   QfsNodeSet base;    /* The nodes among which all keys were last placed completely. */
@@ -112,17 +112,17 @@ typedef struct {
   /* For node i, element i-1 is the lowest generation that the node's database may have. A lower
    * one indicates an outdated copy. */
   guint64 generation[QFS_NODES_MAX];
-  /* Number of entries in `unsettled`, which lists the distinct in-sync sets of the epochs since
+  /* Number of entries in `non_durable`, which lists the distinct in-sync sets of the epochs since
    * the durable mark. */
-  guint32 n_unsettled;
-  QfsViewSet unsettled[QFS_VIEW_SETS_MAX];
+  guint32 n_non_durable_sets;
+  QfsViewSet non_durable[QFS_VIEW_SETS_MAX];
   /* Writes up to this sequence number have rows only on the nodes that own their keys. May be
    * QFS_NO_STRAYS. */
   guint64 no_strays_up_to;
   /* A write with a sequence number below this one is valid only if the in-sync nodes have it. */
-  guint64 void_below;
+  guint64 discard_below;
   /* Number of entries in `partial_starts`. That array lists, oldest first, the later starts that
-   * reached too few nodes to advance void_below for all keys. */
+   * reached too few nodes to advance discard_below for all keys. */
   guint32 n_partial_starts;
   QfsPartialStart partial_starts[QFS_PARTIAL_STARTS_MAX];
 } QfsView;
@@ -136,16 +136,16 @@ typedef struct {
   guint64 mark; /* Every write for this node up to this sequence number is on its stable storage. */
   /* The durable mark as this node knows it. Every write up to this sequence number is on stable
    * storage on all of its replicas. */
-  guint64 settled;
+  guint64 durable_mark;
   guint64 ceiling; /* Upper bound of the timestamps that the store's clock has issued. */
   guint64 numbers; /* Upper bound of the file numbers that have been issued. */
   guint64 wiped;   /* Epoch in which the replica was last emptied, or 0 if never. */
   /* The idle marker. All writes up to this sequence number are durable, and no later write was
-   * acknowledged, unless `woken` is greater. */
-  guint64 rested;
+   * acknowledged, unless `wake_seq` is greater. */
+  guint64 idle_seq;
   /* Sequence number of the first write after an idle period, or 0 if none. A value above
-   * `rested` cancels the idle marker. See cluster/replicas/replication/idle.c. */
-  guint64 woken;
+   * `idle_seq` cancels the idle marker. See cluster/replicas/replication/idle.c. */
+  guint64 wake_seq;
   gboolean has_view;
   QfsView view;
 } QfsNodeMeta;
@@ -192,7 +192,8 @@ typedef struct {
   guint64 bytes;       /* Total size of the database, WAL, redo log and chunk file. */
   /* Free bytes inside the replica's files, which writes use before the files grow. */
   guint64 reusable;
-  guint64 owed; /* Bytes by which the database file will grow when the logs are checkpointed. */
+  guint64
+      pending_bytes; /* Bytes by which the database file will grow when the logs are checkpointed. */
   guint64 disk; /* Device number of the file system. Replicas with equal numbers share a disk. */
   /* Size of the file system, and the space available to this user, in bytes. */
   guint64 disk_total, disk_free;
@@ -300,23 +301,25 @@ typedef struct {
   const QfsBadRow *(*bad_row)(QfsReplica *self);
   /* Computes the fingerprint of the key's row, which is a digest of the stored columns, whether
    * or not their checksum is valid. The fingerprint is 0 if there is no row. */
-  gboolean (*record_print)(QfsReplica *self, const char *key, guint64 *out_print, GError **error);
+  gboolean (*record_fingerprint)(QfsReplica *self, const char *key, guint64 *out_fingerprint,
+                                 GError **error);
   /* Replaces the key's row with `record`, or removes the row if `record` is NULL, provided that
    * the row still has the given fingerprint. Sets *out_done if it had. The fingerprint keeps a
    * delayed request from overwriting a newer row, since the version of a corrupt row is unknown. */
-  gboolean (*record_repair)(QfsReplica *self, const char *key, guint64 print,
+  gboolean (*record_repair)(QfsReplica *self, const char *key, guint64 fingerprint,
                             const QfsRecord *record, gboolean *out_done, GError **error);
 
   /* Reads and verifies the chunk row with exactly the object, index and version of `id`. Sets
    * *out_chunk to NULL if there is no such row. */
   gboolean (*chunk_exact)(QfsReplica *self, const QfsChunk *id, QfsChunk **out_chunk,
                           GError **error);
-  /* Computes the fingerprint of a chunk row, as record_print does for a record. */
-  gboolean (*chunk_print)(QfsReplica *self, const QfsChunk *id, guint64 *out_print, GError **error);
+  /* Computes the fingerprint of a chunk row, as record_fingerprint does for a record. */
+  gboolean (*chunk_fingerprint)(QfsReplica *self, const QfsChunk *id, guint64 *out_fingerprint,
+                                GError **error);
   /* Replaces or removes a chunk row, as record_repair does for a record. A fingerprint of 0
    * means that the row is missing, and `chunk` is then inserted. A lost chunk may also replace a
    * corrupt row. */
-  gboolean (*chunk_repair)(QfsReplica *self, const QfsChunk *id, guint64 print,
+  gboolean (*chunk_repair)(QfsReplica *self, const QfsChunk *id, guint64 fingerprint,
                            const QfsChunk *chunk, gboolean *out_done, GError **error);
   /* Reads at most `limit` chunk rows after `after`, up to and including `until`, in (object,
    * index, version) order. A NULL bound is open. Corrupt rows are appended to `bad`. Without

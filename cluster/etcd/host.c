@@ -30,7 +30,7 @@ static void step_parts(EtcdHost *host) {
   etcd_locks_step(&host->locks);
   etcd_numbers_step(&host->numbers);
   etcd_pins_step(&host->pins);
-  etcd_collector_step(&host->collector, host->is_tight);
+  etcd_collector_step(&host->collector, host->low_on_space);
 }
 
 static void step(gpointer data) {
@@ -47,8 +47,8 @@ static void step(gpointer data) {
   }
 }
 
-void etcd_host_tick(EtcdHost *host, gboolean is_tight) {
-  host->is_tight = is_tight;
+void etcd_host_tick(EtcdHost *host, gboolean low_on_space) {
+  host->low_on_space = low_on_space;
   step(host);
 }
 
@@ -60,7 +60,7 @@ static gboolean follow_commit(EtcdHost *host, GArray *events) {
   if (head.clock < CLOCK_FOLLOWED_MAX)
     host->session.clock.last = MAX(host->session.clock.last, head.clock);
   if (own == NULL || !(own->is_reported || BROKEN(etcd_late_commit_not_told)))
-    etcd_tell_listener(&host->audience, events, head.note);
+    etcd_notify_listener(&host->subscribers, events, head.note);
   etcd_locks_follow(&host->locks, events);
   etcd_visibility_add(&host->visibility, events, &head);
   const gboolean is_own = etcd_requester_of(&head) == host->session.id;
@@ -92,7 +92,7 @@ static void step_at_once(EtcdCall *call) {
     const guint64 number = g_ascii_strtoull(strrchr(request->key, '/') + 1, NULL, 10);
     etcd_pins_set(&call->host->pins, etcd_orphan_id(number), FALSE);
   }
-  if (request->type == QFS_REQUEST_MOMENTS || request->moment != 0) {
+  if (request->type == QFS_REQUEST_SNAPSHOTS || request->snapshot != 0) {
     etcd_call_answer(call, QFS_UNSUPPORTED);
     return;
   }
@@ -102,7 +102,7 @@ static void step_at_once(EtcdCall *call) {
 
 static const EtcdCallKind *kind_of(const QfsRequest *request) {
   static const EtcdCallKind at_once = {sizeof(EtcdCall), step_at_once, NULL};
-  if (request->moment != 0)
+  if (request->snapshot != 0)
     return &at_once;
   switch (request->type) {
   case QFS_REQUEST_GET:
@@ -129,7 +129,7 @@ static const EtcdCallKind *kind_of(const QfsRequest *request) {
   case QFS_REQUEST_GC:
   case QFS_REQUEST_NODE:
   case QFS_REQUEST_SCRUB:
-  case QFS_REQUEST_MOMENTS:
+  case QFS_REQUEST_SNAPSHOTS:
     break;
   }
   return &at_once;
@@ -139,7 +139,7 @@ void etcd_host_submit(EtcdHost *host, QfsRequest *request) {
   look_at_clock(host);
   EtcdCall *call = etcd_call_new(host, kind_of(request), request);
   if (host->is_closed)
-    etcd_call_cut_off(call);
+    etcd_call_abort(call);
   else
     etcd_call_step(call);
 }
@@ -175,9 +175,9 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignF
   EtcdHost *host = g_new0(EtcdHost, 1);
   host->config = config;
   host->io = (EtcdIo){.env = env, .wake = step, .user_data = host};
-  host->audience = (EtcdAudience){listener, watcher, user_data};
-  host->visibility = (EtcdVisibility){&host->session, &host->audience, G_QUEUE_INIT};
-  host->lines =
+  host->subscribers = (EtcdSubscribers){listener, watcher, user_data};
+  host->visibility = (EtcdVisibility){&host->session, &host->subscribers, G_QUEUE_INIT};
+  host->write_queues =
       g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_queue_free);
   host->staged =
       g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, (GDestroyNotify)qfs_record_unref);
@@ -201,7 +201,7 @@ void etcd_host_close(EtcdHost *host) {
   host->is_closed = TRUE;
   etcd_session_close(&host->session);
   while (host->calls.head != NULL)
-    etcd_call_cut_off(host->calls.head->data);
+    etcd_call_abort(host->calls.head->data);
 }
 
 void etcd_host_free(EtcdHost *host) {
@@ -215,7 +215,7 @@ void etcd_host_free(EtcdHost *host) {
   etcd_commits_clear(&host->commits);
   etcd_mirror_clear(&host->mirror);
   g_hash_table_unref(host->staged);
-  g_hash_table_unref(host->lines);
+  g_hash_table_unref(host->write_queues);
   g_free(host->io.last_fault);
   g_free(host);
 }

@@ -27,16 +27,16 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignF
 /* Returns TRUE once the host has a session, or has found etcd too full to grant one. In the
  * second case the host can only read. */
 gboolean etcd_host_is_ready(EtcdHost *host);
-/* Runs the host's timers and step functions. `is_tight` means that etcd uses more than half of
+/* Runs the host's timers and step functions. `low_on_space` means that etcd uses more than half of
  * its quota, so its history should be compacted early. */
-void etcd_host_tick(EtcdHost *host, gboolean is_tight);
+void etcd_host_tick(EtcdHost *host, gboolean low_on_space);
 /* Starts a request. Its `done` callback may run before this function returns. */
 void etcd_host_submit(EtcdHost *host, QfsRequest *request);
 /* Releases a staged object that will not be published, so that it is garbage collected. */
 void etcd_host_discard(EtcdHost *host, QfsObjectId object);
 /* Fills in the host's part of the status: `quorum`, the counters and the garbage collection
  * fields. In status->shared, which must be allocated, it sets hosts, revision, lease_left_ms,
- * lost_locks, last_fault, lacks_bucket, has_met_damage, conflicts, sessions, pieces_collected
+ * lost_locks, last_fault, lacks_bucket, found_corruption, conflicts, sessions, blobs_collected
  * and compactions. */
 void etcd_host_status(EtcdHost *host, QfsEngineStatus *status);
 

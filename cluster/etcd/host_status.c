@@ -44,7 +44,7 @@ static gboolean is_in_touch(const EtcdHost *host) {
 }
 
 void etcd_host_status(EtcdHost *host, QfsEngineStatus *status) {
-  QfsSharedStatus *shared = status->shared;
+  QfsMultihostStatus *shared = status->shared;
   const gint64 left_us = host->session.valid_until_us - etcd_now_us(&host->io);
   status->quorum = is_in_touch(host);
   status->count = host->count;
@@ -53,7 +53,7 @@ void etcd_host_status(EtcdHost *host, QfsEngineStatus *status) {
   shared->lost_locks = etcd_locks_count_lost(&host->locks);
   shared->last_fault = g_strdup(host->io.last_fault);
   shared->lacks_bucket = host->io.lacks_bucket;
-  shared->has_met_damage = etcd_now_us(&host->io) < host->io.damage_told_until_us;
+  shared->found_corruption = etcd_now_us(&host->io) < host->io.report_corruption_until_us;
   shared->conflicts = host->conflicts;
   shared->sessions = host->session.count;
   list_hosts(host, shared->hosts);

@@ -75,5 +75,5 @@ void qfs_rule_create(QfsTxn *txn) {
   }
   txn->is_durable = (request->flags & QFS_WRITE_DURABLE) != 0;
   if (qfs_put_if_newer(txn, name.entry, record))
-    qfs_tell(txn, qfs_change_of_making(request->kind), record, NULL);
+    qfs_add_event(txn, qfs_change_kind_for_create(request->kind), record, NULL);
 }

@@ -3,7 +3,7 @@
 
 static void rule_get(QfsTxn *txn) {
   QfsName name;
-  if (txn->request->moment != 0 && !txn->ops->has_past) {
+  if (txn->request->snapshot != 0 && !txn->ops->has_history) {
     qfs_txn_refuse(txn, QFS_UNSUPPORTED);
     return;
   }

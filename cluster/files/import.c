@@ -20,7 +20,7 @@ int qfs_import_order(const QfsRecord *version, const QfsRecord *stored) {
     return COMPARE(kind_rank(version), kind_rank(stored));
   if (version->digest != stored->digest)
     return COMPARE(version->digest, stored->digest);
-  /* Reserving a directory (QFS_REMOVE_PLACE) gives a tombstone a number or a later ctime without
+  /* Reserving a directory (QFS_REMOVE_RESERVE) gives a tombstone a number or a later ctime without
    * changing its timestamp. Such a tombstone counts as newer. */
   return !qfs_record_exists(version) && version->number != 0 &&
          (stored->number == 0 || version->attr.ctime_ns > stored->attr.ctime_ns);
@@ -96,8 +96,9 @@ static QfsRecord *imported(QfsTxn *txn, const QfsRecord *base, guint64 number) {
 static QfsChangeKind event_of(const QfsRecord *record, const QfsRecord *base) {
   if (!qfs_record_exists(record))
     return QFS_CHANGE_DELETE;
-  return qfs_is_directory(record) && qfs_is_directory(base) ? QFS_CHANGE_ATTR
-                                                            : qfs_change_of_making(record->kind);
+  return qfs_is_directory(record) && qfs_is_directory(base)
+             ? QFS_CHANGE_ATTR
+             : qfs_change_kind_for_create(record->kind);
 }
 
 void qfs_rule_import(QfsTxn *txn) {
@@ -119,6 +120,6 @@ void qfs_rule_import(QfsTxn *txn) {
   if (unlinks && !qfs_name_drop_imported(txn, &name))
     return;
   const QfsRecord *record = qfs_txn_put(txn, base, imported(txn, base, number));
-  qfs_tell(txn, event_of(record, base), record, base != name.entry ? name.key : NULL);
+  qfs_add_event(txn, event_of(record, base), record, base != name.entry ? name.key : NULL);
   qfs_txn_answer(txn, record, name.file);
 }

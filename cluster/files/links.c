@@ -51,8 +51,9 @@ gboolean qfs_name_dangles(const QfsName *name) {
 }
 
 guint64 qfs_name_timestamp(const QfsName *name) {
-  const guint64 of_entry = name->entry != NULL ? name->entry->timestamp : 0;
-  return qfs_record_exists(name->file) ? MAX(of_entry, name->file->timestamp) : of_entry;
+  const guint64 entry_timestamp = name->entry != NULL ? name->entry->timestamp : 0;
+  return qfs_record_exists(name->file) ? MAX(entry_timestamp, name->file->timestamp)
+                                       : entry_timestamp;
 }
 
 static gboolean has_other_names(const QfsName *name) {
@@ -60,11 +61,11 @@ static gboolean has_other_names(const QfsName *name) {
 }
 
 static gboolean is_kept(const QfsTxn *txn, const QfsName *name) {
-  return txn->request->keep != NULL && qfs_is_meant(txn->request, name->file) &&
+  return txn->request->keep != NULL && qfs_is_expected_file(txn->request, name->file) &&
          !qfs_is_directory(name->file) && !BROKEN(link_not_kept);
 }
 
-gboolean qfs_name_is_outlived(const QfsTxn *txn, const QfsName *name) {
+gboolean qfs_file_survives_unlink(const QfsTxn *txn, const QfsName *name) {
   return qfs_record_exists(name->file) && (has_other_names(name) || is_kept(txn, name));
 }
 
@@ -104,7 +105,7 @@ static gboolean read_linkable(QfsTxn *txn, QfsName *from, QfsName *to) {
     return qfs_txn_refuse(txn, QFS_EXISTS);
   if (!qfs_names_read(txn, from, to))
     return FALSE;
-  if (!qfs_is_meant(txn->request, from->entry))
+  if (!qfs_is_expected_file(txn->request, from->entry))
     return qfs_txn_refuse(txn, QFS_STALE);
   if (!qfs_record_exists(from->entry) || qfs_key_is_nameless(from->key))
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
@@ -119,23 +120,24 @@ static gboolean read_linkable(QfsTxn *txn, QfsName *from, QfsName *to) {
   return from->file->attr.nlink < QFS_LINKS_MAX || qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
 }
 
-/* Adds `to` as a hard link to the file of `from`. `of_file` is the timestamp for the file's next
- * version, and `of_name` is the timestamp for the new name. */
-static void add_name(QfsTxn *txn, const QfsName *from, const QfsName *to, guint64 of_file,
-                     guint64 of_name) {
+/* Adds `to` as a hard link to the file of `from`. `file_timestamp` is the timestamp for the file's next
+ * version, and `name_timestamp` is the timestamp for the new name. */
+static void add_name(QfsTxn *txn, const QfsName *from, const QfsName *to, guint64 file_timestamp,
+                     guint64 name_timestamp) {
   QfsRecord *file;
   if (qfs_key_is_in(from->file->key, QFS_LINK_DIR)) {
-    file =
-        qfs_txn_put(txn, from->file, qfs_next_version(txn, from->file, from->file->key, of_file));
+    file = qfs_txn_put(txn, from->file,
+                       qfs_next_version(txn, from->file, from->file->key, file_timestamp));
     file->attr.nlink++;
   } else {
     g_autofree char *own = g_strdup_printf(QFS_LINK_DIR "/%" G_GUINT64_FORMAT, from->file->number);
-    file = qfs_txn_put(txn, NULL, qfs_next_version(txn, from->file, own, of_file));
+    file = qfs_txn_put(txn, NULL, qfs_next_version(txn, from->file, own, file_timestamp));
     file->attr.nlink = 2;
-    qfs_txn_put(txn, from->entry, qfs_record_new_link(from->key, file, of_file));
+    qfs_txn_put(txn, from->entry, qfs_record_new_link(from->key, file, file_timestamp));
   }
-  const QfsRecord *link = qfs_txn_put(txn, to->entry, qfs_record_new_link(to->key, file, of_name));
-  qfs_tell(txn, QFS_CHANGE_LINK, link, from->key);
+  const QfsRecord *link =
+      qfs_txn_put(txn, to->entry, qfs_record_new_link(to->key, file, name_timestamp));
+  qfs_add_event(txn, QFS_CHANGE_LINK, link, from->key);
   qfs_txn_answer(txn, file, qfs_record_exists(to->file) ? to->file : NULL);
 }
 

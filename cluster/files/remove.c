@@ -44,29 +44,30 @@ static void remove_entry(QfsTxn *txn, const QfsName *name) {
   QfsRecord *tombstone =
       is_repeated ? qfs_record_ref(entry) : tombstone_over(txn, entry, timestamp);
   if (qfs_put_if_newer(txn, entry, tombstone))
-    qfs_tell(txn, QFS_CHANGE_DELETE, tombstone, NULL);
+    qfs_add_event(txn, QFS_CHANGE_DELETE, tombstone, NULL);
 }
 
 /* Removes a name whose file record must change too, because the name is a hard link or the file
  * is moved to request->keep. */
 static void remove_name_of_file(QfsTxn *txn, const QfsName *name) {
   const guint64 stored = qfs_name_timestamp(name);
-  guint64 of_name;
-  if (!choose_tombstone_timestamp(txn, stored, &of_name))
+  guint64 name_timestamp;
+  if (!choose_tombstone_timestamp(txn, stored, &name_timestamp))
     return;
-  if (of_name < stored) {
+  if (name_timestamp < stored) {
     qfs_superseded(txn, name->file, stored);
     return;
   }
-  guint64 of_file = of_name;
-  const gboolean is_of_clock = !(txn->request->flags & QFS_REMOVE_TIMESTAMP) && of_name > stored;
-  if (!is_of_clock && qfs_name_is_outlived(txn, name) &&
-      !qfs_choose_timestamp(txn, stored, &of_file))
+  guint64 file_timestamp = name_timestamp;
+  const gboolean is_from_clock =
+      !(txn->request->flags & QFS_REMOVE_TIMESTAMP) && name_timestamp > stored;
+  if (!is_from_clock && qfs_file_survives_unlink(txn, name) &&
+      !qfs_choose_timestamp(txn, stored, &file_timestamp))
     return;
   const QfsRecord *tombstone =
-      qfs_txn_put(txn, name->entry, qfs_tombstone(txn, name->key, of_name));
-  const QfsRecord *left = qfs_name_drop(txn, name, of_file);
-  qfs_tell(txn, QFS_CHANGE_DELETE, tombstone, NULL);
+      qfs_txn_put(txn, name->entry, qfs_tombstone(txn, name->key, name_timestamp));
+  const QfsRecord *left = qfs_name_drop(txn, name, file_timestamp);
+  qfs_add_event(txn, QFS_CHANGE_DELETE, tombstone, NULL);
   qfs_txn_answer(txn, left != NULL ? left : tombstone, name->file);
 }
 
@@ -82,7 +83,7 @@ static gboolean require_permission_to_remove(QfsTxn *txn, const QfsName *name) {
   return qfs_require_permission(txn, name);
 }
 
-/* Reserves a directory number for an absent name (QFS_REMOVE_PLACE). This needs the same
+/* Reserves a directory number for an absent name (QFS_REMOVE_RESERVE). This needs the same
  * permission as deleting that name. */
 static void reserve_directory(QfsTxn *txn, const QfsName *name) {
   const QfsRecord *entry = name->entry;
@@ -108,7 +109,7 @@ void qfs_rule_remove(QfsTxn *txn) {
   QfsName name;
   if (!qfs_name_read(txn, &name))
     return;
-  if (flags & QFS_REMOVE_PLACE) {
+  if (flags & QFS_REMOVE_RESERVE) {
     reserve_directory(txn, &name);
     return;
   }
@@ -117,7 +118,7 @@ void qfs_rule_remove(QfsTxn *txn) {
       ((flags & QFS_REMOVE_IF_TIMESTAMP) && !qfs_require_timestamp(txn, stored)))
     return;
   txn->is_durable = (flags & QFS_REMOVE_DURABLE) != 0;
-  if (stored != name.entry || qfs_name_is_outlived(txn, &name))
+  if (stored != name.entry || qfs_file_survives_unlink(txn, &name))
     remove_name_of_file(txn, &name);
   else
     remove_entry(txn, &name);

@@ -75,7 +75,7 @@ static const QfsRecord *move(QfsTxn *txn, const QfsName *from, const QfsName *to
   if (qfs_is_directory(moved))
     moved->digest = is_used && !BROKEN(replaced_directory_forgotten) ? timestamp : 0;
   if (!qfs_key_is_nameless(to->key))
-    qfs_tell(txn, QFS_CHANGE_RENAME, moved, from->key);
+    qfs_add_event(txn, QFS_CHANGE_RENAME, moved, from->key);
   if (from->file == from->entry || qfs_name_dangles(from))
     return moved;
   return qfs_txn_put(txn, from->file,
@@ -87,12 +87,12 @@ static const QfsRecord *move(QfsTxn *txn, const QfsName *from, const QfsName *to
 static void vacate(QfsTxn *txn, const QfsName *from, guint64 whiteout, guint64 timestamp) {
   if (whiteout != 0) {
     QfsRecord *special = qfs_new_file(txn->request, QFS_KIND_SPECIAL, whiteout, timestamp);
-    qfs_tell(txn, QFS_CHANGE_MKNOD, qfs_txn_put(txn, from->entry, special), NULL);
+    qfs_add_event(txn, QFS_CHANGE_MKNOD, qfs_txn_put(txn, from->entry, special), NULL);
     return;
   }
   QfsRecord *tombstone = qfs_txn_put(txn, from->entry, qfs_tombstone(txn, from->key, timestamp));
   if (qfs_key_is_nameless(txn->request->key2))
-    qfs_tell(txn, QFS_CHANGE_DELETE, tombstone, NULL);
+    qfs_add_event(txn, QFS_CHANGE_DELETE, tombstone, NULL);
 }
 
 void qfs_rule_rename(QfsTxn *txn) {

@@ -49,7 +49,7 @@ gboolean qfs_name_dangles(const QfsName *name);
 guint64 qfs_name_timestamp(const QfsName *name);
 /* Returns TRUE if the file survives the removal of this name, because it has other hard links or
  * will be moved to request->keep. */
-gboolean qfs_name_is_outlived(const QfsTxn *txn, const QfsName *name);
+gboolean qfs_file_survives_unlink(const QfsTxn *txn, const QfsName *name);
 /* Updates, preserves or deletes a file that is losing this name. The caller writes the record
  * for the name itself. Returns the file's next version (borrowed), or NULL if the file is
  * deleted. */
@@ -107,7 +107,7 @@ gboolean qfs_put_if_newer(QfsTxn *txn, const QfsRecord *stored, QfsRecord *recor
  * NULL. Always returns FALSE. */
 gboolean qfs_superseded(QfsTxn *txn, const QfsRecord *stored, guint64 by);
 /* Adds an event for watchers, unless the request is for a file that has no name any more. */
-void qfs_tell(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record, const char *former_key);
+void qfs_add_event(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record, const char *old_key);
 
 /* Returns TRUE for an internal key that no name refers to, such as the key of a file that was
  * removed while open. */
@@ -117,7 +117,7 @@ static inline gboolean qfs_key_is_nameless(const char *key) {
 
 /* Returns TRUE if the request accepts any file, or if `file` (may be NULL) has the number in
  * request->only_number. */
-static inline gboolean qfs_is_meant(const QfsRequest *request, const QfsRecord *file) {
+static inline gboolean qfs_is_expected_file(const QfsRequest *request, const QfsRecord *file) {
   return request->only_number == 0 ||
          (qfs_record_exists(file) && file->number == request->only_number);
 }

@@ -57,7 +57,7 @@ gboolean qfs_put_if_newer(QfsTxn *txn, const QfsRecord *stored, QfsRecord *recor
   return FALSE;
 }
 
-void qfs_tell(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record, const char *former_key) {
+void qfs_add_event(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record, const char *old_key) {
   if (!qfs_key_is_nameless(txn->request->key))
-    qfs_txn_tell(txn, kind, record, former_key);
+    qfs_txn_add_event(txn, kind, record, old_key);
 }

@@ -20,7 +20,7 @@ static gboolean require_value(QfsTxn *txn, const QfsRecord *file) {
 
 /* Completes the request with `status` without changing anything, and returns the current file to
  * the requester. */
-static gboolean leave_as_it_is(QfsTxn *txn, const QfsRecord *file, QfsStatus status) {
+static gboolean finish_unchanged(QfsTxn *txn, const QfsRecord *file, QfsStatus status) {
   qfs_txn_answer(txn, file, NULL);
   return qfs_txn_refuse(txn, status);
 }
@@ -55,7 +55,7 @@ static void lay_out(QfsTxn *txn, QfsRecord *record, const QfsRecord *base, QfsPl
 static void put_file(QfsTxn *txn, const QfsName *name, QfsRecord *record, QfsChangeKind event) {
   txn->is_durable = (txn->request->flags & QFS_WRITE_DURABLE) != 0;
   if (qfs_put_if_newer(txn, name->file, record) && event != QFS_CHANGE_NONE)
-    qfs_tell(txn, event, record, name->file != name->entry ? name->key : NULL);
+    qfs_add_event(txn, event, record, name->file != name->entry ? name->key : NULL);
 }
 
 /* ---- The rule for WRITE ---- */
@@ -95,9 +95,9 @@ static gboolean require_writable(QfsTxn *txn, const QfsRecord *base) {
   if (exists && (request->flags & QFS_WRITE_OWN) && base->attr.uid != request->attr.uid)
     return qfs_txn_refuse(txn, QFS_DENIED);
   if (exists && (request->flags & QFS_WRITE_EXCLUSIVE) && !BROKEN(exclusive_ignored))
-    return leave_as_it_is(txn, base, QFS_EXISTS);
-  if (exists && !qfs_is_meant(request, base))
-    return leave_as_it_is(txn, base, QFS_STALE);
+    return finish_unchanged(txn, base, QFS_EXISTS);
+  if (exists && !qfs_is_expected_file(request, base))
+    return finish_unchanged(txn, base, QFS_STALE);
   if (!exists && !(request->flags & QFS_WRITE_CREATE))
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
   if ((exists && !require_value(txn, base)) ||
@@ -105,7 +105,7 @@ static gboolean require_writable(QfsTxn *txn, const QfsRecord *base) {
       !require_limits(txn, base))
     return FALSE;
   if (keeps_size(request) && request->offset >= base->attr.size)
-    return leave_as_it_is(txn, base, QFS_OK);
+    return finish_unchanged(txn, base, QFS_OK);
   return TRUE;
 }
 
@@ -203,8 +203,8 @@ static void write_bytes(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
 void qfs_rule_write(QfsTxn *txn) {
   const guint flags = txn->request->flags;
   QfsName name;
-  if (!read_file(txn, &name) || !qfs_require_permission(txn, &name) || (flags & QFS_WRITE_ASK) ||
-      !require_writable(txn, name.file))
+  if (!read_file(txn, &name) || !qfs_require_permission(txn, &name) ||
+      (flags & QFS_WRITE_CHECK_ONLY) || !require_writable(txn, name.file))
     return;
   QfsRecord *record = begin_version(txn, name.file);
   if (record == NULL)
@@ -227,14 +227,14 @@ static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
   if (!qfs_record_exists(base))
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
   if (request->number != 0 && request->number != base->number && !BROKEN(another_file_changed))
-    return leave_as_it_is(txn, base, QFS_STALE);
-  if (qfs_is_note_of_reading(request) && base->attr.atime_ns >= request->attr.atime_ns)
-    return leave_as_it_is(txn, base, QFS_OK);
+    return finish_unchanged(txn, base, QFS_STALE);
+  if (qfs_is_atime_update(request) && base->attr.atime_ns >= request->attr.atime_ns)
+    return finish_unchanged(txn, base, QFS_OK);
   if ((request->flags & QFS_SETATTR_IF_XATTRS) && !g_bytes_equal(request->xattrs, base->xattrs))
-    return leave_as_it_is(txn, base, QFS_STALE);
+    return finish_unchanged(txn, base, QFS_STALE);
   if ((request->flags & QFS_SETATTR_LATER_WINS) &&
       MIN(base->attr.mtime_ns, base->attr.ctime_ns) > request->attr.mtime_ns)
-    return leave_as_it_is(txn, base, QFS_OK);
+    return finish_unchanged(txn, base, QFS_OK);
   if (!(request->mask & QFS_ATTR_SIZE))
     return TRUE;
   if (!require_value(txn, base))
@@ -246,16 +246,16 @@ static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
 
 /* Compacts patches by rewriting their chunks. The new version keeps its timestamp and differs
  * only in its spans (the writes whose chunks it uses), which make it sort after the old version. */
-static void join_patches(QfsTxn *txn, const QfsName *name) {
+static void compact_patches(QfsTxn *txn, const QfsName *name) {
   const QfsRecord *base = name->file;
   const QfsRequest *request = txn->request;
   if (base->kind != QFS_KIND_VALUE || request->length == 0 ||
       request->offset >= base->tail_offset) {
-    leave_as_it_is(txn, base, QFS_OK);
+    finish_unchanged(txn, base, QFS_OK);
     return;
   }
   QfsRecord *record = qfs_record_copy(base);
-  lay_out(txn, record, base, qfs_plan_join(base, request->offset, request->length));
+  lay_out(txn, record, base, qfs_plan_compaction(base, request->offset, request->length));
   record->attr.holes = base->attr.holes;
   put_file(txn, name, record, QFS_CHANGE_NONE);
 }
@@ -265,18 +265,18 @@ void qfs_rule_setattr(QfsTxn *txn) {
   QfsName name;
   if (!read_file(txn, &name) || !require_settable(txn, name.file))
     return;
-  if (qfs_is_join(request)) {
-    join_patches(txn, &name);
+  if (qfs_is_compaction(request)) {
+    compact_patches(txn, &name);
     return;
   }
   const QfsRecord *base = name.file;
-  const gboolean is_note = qfs_is_note_of_reading(request);
+  const gboolean is_atime_update = qfs_is_atime_update(request);
   const gboolean is_implied = (request->flags & QFS_SETATTR_IMPLIED) != 0;
   const gboolean resizes = (request->mask & QFS_ATTR_SIZE) != 0;
   /* An atime update can keep the version's timestamp, because the later atime breaks the tie.
    * The exception is a stored atime before 1970, which sorts above later times. */
   const gboolean keeps_timestamp =
-      is_note && base->attr.atime_ns >= 0 && !BROKEN(note_is_a_version);
+      is_atime_update && base->attr.atime_ns >= 0 && !BROKEN(note_is_a_version);
   guint64 timestamp = base->timestamp;
   if (!keeps_timestamp && !qfs_choose_timestamp(txn, base->timestamp, &timestamp))
     return;
@@ -289,7 +289,7 @@ void qfs_rule_setattr(QfsTxn *txn) {
     record->digest = qfs_digest(chain, sizeof chain);
   }
   QfsChangeKind event = QFS_CHANGE_NONE;
-  if (!is_note && !is_implied) {
+  if (!is_atime_update && !is_implied) {
     touch(record, request, resizes);
     event = resizes ? QFS_CHANGE_PUT : QFS_CHANGE_ATTR;
   }

@@ -54,7 +54,7 @@ QfsCoordinator *qfs_coordinator_new(QfsEnv *env, const QfsCoordinatorConfig *con
       g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, g_free);
   c->chunks.staged = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL);
   c->chunks.next_object = env->random(env);
-  qfs_past_init(c);
+  qfs_history_init(c);
   return c;
 }
 
@@ -96,11 +96,11 @@ void qfs_coordinator_free(QfsCoordinator *c) {
   g_hash_table_unref(c->chunks.given_up);
   g_hash_table_unref(c->chunks.staged);
   qfs_reads_clear(c);
-  qfs_past_clear(c);
+  qfs_history_clear(c);
   qfs_repairs_clear(c);
   qfs_scrub_clear(c);
   qfs_waiters_clear(&c->repair.waiters);
-  qfs_waiters_clear(&c->liveness.held_up);
+  qfs_waiters_clear(&c->liveness.quorum_waiters);
   for (guint i = 1; i <= QFS_NODES_MAX; i++) {
     g_free(c->peer[i].reason);
     g_free(c->peer[i].quarantine);
@@ -136,10 +136,10 @@ void qfs_after_event(QfsCoordinator *c) {
     qfs_chunk_gc_consider(c);
   if (!g_queue_is_empty(&c->stalled))
     qfs_ops_resume(c);
-  if (c->past.is_busy)
-    qfs_past_consider(c);
-  if (!g_queue_is_empty(&c->liveness.held_up))
-    qfs_held_up_look(c);
+  if (c->history.is_busy)
+    qfs_history_consider(c);
+  if (!g_queue_is_empty(&c->liveness.quorum_waiters))
+    qfs_quorum_waiters_poll(c);
   if (!g_queue_is_empty(&c->node_ops))
     qfs_op_node_poll(c);
   if (c->view_dirty)
@@ -154,7 +154,7 @@ void qfs_coordinator_submit(QfsCoordinator *c, QfsRequest *request) {
     ++*counter;
   switch (request->type) {
   case QFS_REQUEST_GET:
-    (request->moment != 0 ? qfs_op_get_past : qfs_op_get)(c, request);
+    (request->snapshot != 0 ? qfs_op_get_history : qfs_op_get)(c, request);
     break;
   case QFS_REQUEST_READ:
     qfs_op_read(c, request);
@@ -163,7 +163,7 @@ void qfs_coordinator_submit(QfsCoordinator *c, QfsRequest *request) {
     qfs_op_seek(c, request);
     break;
   case QFS_REQUEST_LIST:
-    (request->moment != 0 ? qfs_op_list_past : qfs_op_list)(c, request);
+    (request->snapshot != 0 ? qfs_op_list_history : qfs_op_list)(c, request);
     break;
   case QFS_REQUEST_WRITE:
   case QFS_REQUEST_CREATE:
@@ -188,8 +188,8 @@ void qfs_coordinator_submit(QfsCoordinator *c, QfsRequest *request) {
   case QFS_REQUEST_SCRUB:
     qfs_op_scrub(c, request);
     break;
-  case QFS_REQUEST_MOMENTS:
-    qfs_op_moments(c, request);
+  case QFS_REQUEST_SNAPSHOTS:
+    qfs_op_snapshots(c, request);
     break;
   case QFS_REQUEST_KEEP:
   case QFS_REQUEST_LOCK:
@@ -215,7 +215,7 @@ void qfs_coordinator_tick(QfsCoordinator *c) {
   qfs_liveness_tick(c, now_us);
   qfs_reads_tick(c, now_us);
   qfs_writes_tick(c, now_us);
-  qfs_settle_tick(c, now_us);
+  qfs_sync_round_tick(c, now_us);
   qfs_ops_tick(c, now_us);
   qfs_recovery_consider(c);
   qfs_catchup_consider(c);
@@ -224,7 +224,7 @@ void qfs_coordinator_tick(QfsCoordinator *c) {
   qfs_tombstone_gc_consider(c);
   qfs_scrub_consider(c);
   qfs_chunk_gc_consider(c);
-  c->past.is_busy = c->config.has_past;
+  c->history.is_busy = c->config.has_history;
   qfs_after_event(c);
 }
 
@@ -250,7 +250,7 @@ void qfs_coordinator_node_gone(QfsCoordinator *c, guint node, guint64 incarnatio
 
 void qfs_coordinator_shutdown(QfsCoordinator *c) {
   c->closing = TRUE;
-  qfs_settle_now(c);
+  qfs_sync_round_start(c);
   qfs_after_event(c);
 }
 
@@ -258,10 +258,10 @@ void qfs_coordinator_shutdown(QfsCoordinator *c) {
 
 /* Returns TRUE if the node is no longer part of the view and cannot have any write that is not
  * yet durable, so that nothing in its replica is needed. */
-static gboolean is_stranger(const QfsCoordinator *c, guint node) {
+static gboolean is_removed_node(const QfsCoordinator *c, guint node) {
   QfsNodeSet sets = qfs_view_all(c) | c->view.in_sync;
-  for (guint i = 0; i < c->view.n_unsettled; i++)
-    sets |= c->view.unsettled[i].nodes;
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++)
+    sets |= c->view.non_durable[i].nodes;
   return !qfs_set_has(sets, node);
 }
 
@@ -284,32 +284,33 @@ void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsMessage
   peer->quarantine_process = peer->process;
 }
 
-void qfs_peer_judge(QfsCoordinator *c, QfsPeer *peer) {
-  if (is_stranger(c, peer->index)) {
+void qfs_peer_check_replica(QfsCoordinator *c, QfsPeer *peer) {
+  if (is_removed_node(c, peer->index)) {
     peer->rebuild = TRUE;
-    peer->filled = peer->restored = FALSE;
+    peer->rebuild_started = peer->restored = FALSE;
     return;
   }
   gboolean is_damage = FALSE;
   peer->rebuild = peer->rebuild && !(BROKEN(evicted_not_wiped) && peer->evicted);
-  const char *objection = peer->evicted && !BROKEN(evicted_not_wiped)
-                              ? "it was evicted"
-                              : qfs_view_objection(&c->view, &peer->meta, c->settled, &is_damage);
-  if (!peer->damaged && !peer->evicted && qfs_view_is_filled(&c->view, &peer->meta) &&
+  const char *rebuild_reason =
+      peer->evicted && !BROKEN(evicted_not_wiped)
+          ? "it was evicted"
+          : qfs_view_rebuild_reason(&c->view, &peer->meta, c->durable_mark, &is_damage);
+  if (!peer->damaged && !peer->evicted && qfs_view_is_rebuilding(&c->view, &peer->meta) &&
       peer->meta.generation >= c->view.generation[peer->index - 1]) {
-    peer->rebuild = peer->filled = TRUE; /* The node resumes its interrupted rebuild. */
+    peer->rebuild = peer->rebuild_started = TRUE; /* The node resumes its interrupted rebuild. */
     return;
   }
-  peer->filled = FALSE;
-  if (objection == NULL || peer->rebuild)
+  peer->rebuild_started = FALSE;
+  if (rebuild_reason == NULL || peer->rebuild)
     return;
   peer->rebuild = peer->restored = TRUE;
   if (is_damage)
-    want_quarantine(peer, objection);
+    want_quarantine(peer, rebuild_reason);
   if (c->view.epoch != 0)
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "node %u: its replica can't be used, %s: it is rebuilt from its peers", peer->index,
-            objection);
+            rebuild_reason);
 }
 
 static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -319,10 +320,10 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
     qfs_peer_fail(c, peer, reply->reason ? reply->reason : "did not open", FALSE);
     return;
   }
-  gint64 took_us = peer->greeted_us != 0 ? c->env->now_us(c->env) - peer->greeted_us : 0;
+  gint64 took_us = peer->hello_sent_us != 0 ? c->env->now_us(c->env) - peer->hello_sent_us : 0;
   const gboolean others_count = c->serving && c->recovery == NULL && !c->blocked;
   if (others_count && took_us > (gint64)c->config.timeout_ms * 375 &&
-      qfs_peer_is_left_behind(c, peer, took_us)) {
+      qfs_peer_is_too_slow(c, peer, took_us)) {
     /* The node is too slow to catch up now. It is contacted again after a pause. */
     peer->is_slow = TRUE;
     peer->suspicions++;
@@ -344,20 +345,20 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   g_clear_pointer(&peer->reason, g_free);
   peer->retry_at_us = 0;
   peer->state = PEER_KNOWN;
-  qfs_rest_learn(c, &peer->meta);
-  qfs_rest_tell_woken(c, QFS_NODE_BIT(peer->index));
+  qfs_idle_merge_meta(c, &peer->meta);
+  qfs_idle_send_wake(c, QFS_NODE_BIT(peer->index));
   qfs_recovery_meet_latecomer(c, peer);
   if (c->view_known)
-    qfs_peer_judge(c, peer);
+    qfs_peer_check_replica(c, peer);
   c->view_dirty = TRUE;
 }
 
-void qfs_peer_greet(QfsCoordinator *c, QfsPeer *peer) {
+void qfs_peer_send_hello(QfsCoordinator *c, QfsPeer *peer) {
   if (peer->state != PEER_OPENING)
     peer->state = PEER_OPENING;
   qfs_rpc_drop_peer(c, peer);
   peer->incarnation = ++c->next_incarnation;
-  peer->greeted_us = c->env->now_us(c->env);
+  peer->hello_sent_us = c->env->now_us(c->env);
   qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_HELLO, peer->index), hello_done, NULL);
 }
 
@@ -367,7 +368,7 @@ void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer) {
   peer->crashed = FALSE;
   peer->bad_rows = peer->unreachable_rows = 0;
   peer->catchup_at_us = 0;
-  peer->greeted_us = 0;
+  peer->hello_sent_us = 0;
   peer->is_slow = FALSE;
   qfs_rpc_drop_peer(c, peer); /* Fail the requests that were sent while the node was closed. */
   peer->incarnation = peer->process = ++c->next_incarnation;
@@ -443,7 +444,7 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
   case QFS_NO_SPACE:
     if (!brings_data(reply->type)) {
       c->full |= QFS_NODE_BIT(peer->index);
-      qfs_settle_dirty(c);
+      qfs_sync_round_schedule(c);
     }
     return FALSE;
   default:
@@ -455,14 +456,14 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
   }
 }
 
-gboolean qfs_peer_has_done(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
+gboolean qfs_peer_require_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
   if (reply == NULL || reply->status != QFS_NO_SPACE)
     return reply != NULL && qfs_peer_reply_ok(c, peer, reply);
   qfs_peer_fail(c, peer, reply->reason ? reply->reason : "disk full", FALSE);
   return FALSE;
 }
 
-void qfs_peers_leave_full(QfsCoordinator *c) {
+void qfs_peers_fail_full(QfsCoordinator *c) {
   const QfsNodeSet full = c->full & qfs_peers_alive(c);
   c->full = 0;
   c->stays_full = qfs_peers_suffice(c, ~full) ? 0 : full;
@@ -496,13 +497,14 @@ gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *c) {
 }
 
 gboolean qfs_coordinator_is_quiet(const QfsCoordinator *c) {
-  if (!c->serving || c->recovery != NULL || !c->view_stable || !qfs_is_settled(c))
+  if (!c->serving || c->recovery != NULL || !c->view_stable || !qfs_all_writes_durable(c))
     return FALSE;
-  if (!qfs_is_at_rest(c) && qfs_may_rest(c) && c->quorum && !c->blocked)
+  if (!qfs_is_idle(c) && qfs_may_become_idle(c) && c->quorum && !c->blocked)
     return FALSE;
-  return c->settle.told >= c->settled && !c->settle.is_running && !qfs_garbage_waits(c) &&
-         c->tombstone_gc.run == NULL && !c->tombstone_gc.again && qfs_past_is_quiet(c) &&
-         (c->closing || !qfs_chunk_gc_is_due(c)) && qfs_peers_in(c, PEER_JOINING) == 0 &&
+  return c->sync_round.told >= c->durable_mark && !c->sync_round.is_running &&
+         !qfs_garbage_waits(c) && c->tombstone_gc.run == NULL && !c->tombstone_gc.again &&
+         qfs_history_is_quiet(c) && (c->closing || !qfs_chunk_gc_is_due(c)) &&
+         qfs_peers_in(c, PEER_JOINING) == 0 &&
          (qfs_peers_in(c, PEER_KNOWN) & qfs_view_all(c)) == 0 && !c->view_dirty &&
          (c->closing ||
           (!qfs_rebalance_is_due(c) && !qfs_strays_are_due(c) && qfs_resize_is_over(c)));
@@ -512,16 +514,16 @@ const char *qfs_coordinator_failure(const QfsCoordinator *c) {
   return c->failure;
 }
 
-QfsNodeSet qfs_coordinator_holders(const QfsCoordinator *c, const char *key) {
-  return qfs_holders(c, qfs_key_hash(key));
+QfsNodeSet qfs_coordinator_replica_set(const QfsCoordinator *c, const char *key) {
+  return qfs_replica_set(c, qfs_key_hash(key));
 }
 
-QfsNodeSet qfs_coordinator_chunk_holders(const QfsCoordinator *c, QfsObjectId object) {
-  return qfs_holders(c, object.placement);
+QfsNodeSet qfs_coordinator_chunk_replica_set(const QfsCoordinator *c, QfsObjectId object) {
+  return qfs_replica_set(c, object.placement);
 }
 
 QfsNodeSet qfs_coordinator_owners(const QfsCoordinator *c, const char *key) {
-  return qfs_placement_holders(qfs_key_hash(key), qfs_view_all(c), qfs_replicas(c));
+  return qfs_placement_replica_set(qfs_key_hash(key), qfs_view_all(c), qfs_replicas(c));
 }
 
 gboolean qfs_coordinator_is_blocked(const QfsCoordinator *c, const char *key) {

@@ -55,10 +55,10 @@ typedef struct {
    * the cache. */
   gsize record_cache_bytes;
   /* TRUE if the coordinator loads and takes snapshots. Only the simulator sets this to FALSE. */
-  gboolean has_past;
+  gboolean has_history;
   /* Retention of automatic snapshots in seconds (0 disables them), and the interval between them
    * in milliseconds. */
-  guint history_s, moment_step_ms;
+  guint history_s, snapshot_interval_ms;
   /* Seconds between scheduled scrubs. With 0, a scrub runs only on command. */
   guint scrub_period_s;
   /* Wall-clock time at which the last scrub ended, or 0 if no scrub has ended. */
@@ -161,9 +161,9 @@ guint qfs_coordinator_nodes(const QfsCoordinator *coordinator);
 gboolean qfs_coordinator_is_recovering(const QfsCoordinator *coordinator);
 guint64 qfs_coordinator_scrubs(const QfsCoordinator *coordinator);
 /* Returns the nodes that must store `key` under the current view. Used by tests and xattrs. */
-QfsNodeSet qfs_coordinator_holders(const QfsCoordinator *coordinator, const char *key);
+QfsNodeSet qfs_coordinator_replica_set(const QfsCoordinator *coordinator, const char *key);
 /* Returns the nodes that must store the chunks of `object` under the current view. */
-QfsNodeSet qfs_coordinator_chunk_holders(const QfsCoordinator *coordinator, QfsObjectId object);
+QfsNodeSet qfs_coordinator_chunk_replica_set(const QfsCoordinator *coordinator, QfsObjectId object);
 /* Returns the K nodes that store `key` when all nodes are in sync. */
 QfsNodeSet qfs_coordinator_owners(const QfsCoordinator *coordinator, const char *key);
 /* Returns TRUE if `key` is unavailable because the store was not closed cleanly and too many of

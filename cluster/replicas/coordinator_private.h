@@ -59,7 +59,7 @@ struct QfsCoordinator {
   /* Nodes with full disks that are kept because the other nodes cannot do without them. */
   QfsNodeSet stays_full;
   /* Evicted nodes that have already been reported to the config.lost callback. */
-  QfsNodeSet losses_told;
+  QfsNodeSet losses_reported;
 
   QfsView view; /* The current view, which a majority of the nodes has on stable storage. */
   gboolean view_known;
@@ -88,7 +88,7 @@ struct QfsCoordinator {
     QfsNodeSet sent, promised, acked;
     /* Nodes whose replicas are usable and therefore take the proposed epoch as their generation
      * number. */
-    QfsNodeSet believed;
+    QfsNodeSet usable;
   } proposal;
 
   /* History of the in-sync sets since the in-sync set was last equal to the base set. */
@@ -115,9 +115,9 @@ struct QfsCoordinator {
     gint64 beat_at_us;
     /* Time at which the coordinator last considered extending request deadlines. */
     gint64 looked_us;
-    /* Callbacks that qfs_wait_while_held_up has queued until writes are possible again. */
-    GQueue held_up;
-    gint64 held_up_until_us; /* Time at which the queued callbacks are resumed at the latest. */
+    /* Callbacks that qfs_wait_for_pending_quorum has queued until writes are possible again. */
+    GQueue quorum_waiters;
+    gint64 quorum_wait_until_us; /* Time at which the queued callbacks are resumed at the latest. */
   } liveness;
 
   /* ---- replication/ ---- */
@@ -125,7 +125,7 @@ struct QfsCoordinator {
   guint64 counter;
   guint64 last_seq; /* Last sequence number that qfs_next_seq issued. */
   /* The durable mark. Operations up to this sequence number are durable on all their replicas. */
-  guint64 settled;
+  guint64 durable_mark;
   QfsClock clock;
   /* The last file number that was issued, and the highest that may be issued. */
   guint64 next_number, number_ceiling;
@@ -136,7 +136,7 @@ struct QfsCoordinator {
   GHashTable *keys; /* Maps a key to its in-memory state (QfsKey). */
   guint64 key_counters[QFS_KEY_COUNTERS];
   QfsQuota quota;
-  QfsPast past;
+  QfsHistoryState history;
 
   struct {
     GQueue under_way; /* Writes in flight (QfsReplicatedWrite), ordered by sequence number. */
@@ -192,22 +192,22 @@ struct QfsCoordinator {
     guint64 id, done;
     guint64 told;        /* Highest durable mark that every in-sync node has received. */
     guint64 at_proposal; /* The durable mark at the time when the current view was proposed. */
-    guint64 n_issued, n_settled; /* Number of writes issued, and number of them that are durable. */
+    guint64 n_issued, n_durable; /* Number of writes issued, and number of them that are durable. */
     /* State of the sync round in progress. */
     gboolean is_running;
-    guint64 mark, told_next, rested, n_issued_at_start;
+    guint64 mark, sent_mark_next, idle_seq, n_issued_at_start;
     QfsNodeSet waiting;
-  } settle;
+  } sync_round;
 
   struct {
     gboolean awake; /* TRUE if an operation has started since the last idle marker. */
     /* Highest known sequence numbers at which the store left and entered the idle state
      * (replica.h). */
-    guint64 woken, rested;
-    guint64 rested_told; /* Highest idle marker that every in-sync node has received. */
-    QfsNodeSet woken_at; /* Nodes that know that the store has left the idle state. */
+    guint64 wake_seq, idle_seq;
+    guint64 idle_seq_sent; /* Highest idle marker that every in-sync node has received. */
+    QfsNodeSet wake_acked; /* Nodes that know that the store has left the idle state. */
     /* Nodes that have recorded on stable storage that the store has left the idle state. */
-    QfsNodeSet woken_synced;
+    QfsNodeSet wake_synced;
     /* TRUE if nodes are asked to record the end of the idle state on stable storage. */
     gboolean wakes_durably;
   } rest;
@@ -306,7 +306,7 @@ struct QfsCoordinator {
   /* TRUE if an eviction has unblocked keys, so that recovery must run again to decide on the
    * rows that were kept for them. */
   gboolean recover_again;
-  QfsNodeSet waits_told; /* Missing nodes that the log has already named as being waited for. */
+  QfsNodeSet waits_logged; /* Missing nodes that the log has already named as being waited for. */
   /* Numbers of records and chunks copied to nodes whose replicas were damaged. */
   guint64 restored_records, restored_chunks;
 };

@@ -6,7 +6,7 @@
 
 /* ---- Status of the nodes ---- */
 
-static const char *silence(const QfsPeer *peer) {
+static const char *silence_reason(const QfsPeer *peer) {
   return peer->is_slow ? "waits for its disk" : "does not answer";
 }
 
@@ -29,7 +29,7 @@ static QfsNodeState state_of(const QfsCoordinator *c, const QfsPeer *peer) {
   case PEER_KNOWN:
     return peer->rebuild ? QFS_NODE_STATE_REBUILDING : QFS_NODE_STATE_CATCHING_UP;
   case PEER_OPENING:
-    return peer->greeted_us == 0 ? QFS_NODE_STATE_OPENING : QFS_NODE_STATE_FAILED;
+    return peer->hello_sent_us == 0 ? QFS_NODE_STATE_OPENING : QFS_NODE_STATE_FAILED;
   case PEER_SUSPECT:
     return QFS_NODE_STATE_FAILED;
   case PEER_CLOSED:
@@ -58,9 +58,9 @@ static void node_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeSta
       qfs_node_stats_are_full(&peer->stats, MAX(qfs_coordinator_nodes(c), qfs_replicas(c)));
   out->is_nearly_full = qfs_node_stats_are_nearly_full(
       &peer->stats, MAX(qfs_coordinator_nodes(c), qfs_replicas(c)), qfs_replicas(c));
-  out->is_irreplaceable = !qfs_space_without(c, peer, 0);
-  gboolean mute = out->state == QFS_NODE_STATE_FAILED && peer->state != PEER_CLOSED;
-  out->reason = g_strdup(mute ? silence(peer) : peer->reason);
+  out->is_irreplaceable = !qfs_space_can_replace_node(c, peer, 0);
+  gboolean unresponsive = out->state == QFS_NODE_STATE_FAILED && peer->state != PEER_CLOSED;
+  out->reason = g_strdup(unresponsive ? silence_reason(peer) : peer->reason);
   /* The operator may have deleted the quarantined replica after examining it. */
   out->quarantine = peer->stats.is_quarantine_gone ? NULL : g_strdup(peer->quarantine);
   out->left_s = -1;
@@ -90,7 +90,7 @@ guint64 qfs_coordinator_scrubs(const QfsCoordinator *c) {
   return c->scrub_state.runs;
 }
 
-static void tell_lost_files(const QfsCoordinator *c, QfsEngineStatus *out) {
+static void report_lost_files(const QfsCoordinator *c, QfsEngineStatus *out) {
   g_autoptr(GPtrArray) files = qfs_repairs_lost_files(c);
   out->lost_files = files->len;
   out->lost_names = g_new0(char *, files->len + 1);
@@ -113,18 +113,19 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->resize_waits_for = qfs_resize_reason(c);
   QfsNodeSet answer = qfs_peers_alive(c) & ~qfs_peers_silent(c);
   out->quorum =
-      (c->serving && c->quorum && qfs_view_has_majority(c, answer)) || qfs_waits_for_outsiders(c);
+      (c->serving && c->quorum && qfs_view_has_majority(c, answer)) || qfs_waits_for_slow_nodes(c);
   out->recovering = qfs_coordinator_is_recovering(c);
   out->waited_for = qfs_coordinator_waits_for(c);
   out->waits_for = qfs_waits_for_text(c);
   out->value_bytes = qfs_quota_used(c);
-  qfs_past_status(c, out);
+  qfs_history_status(c, out);
   out->size_max = c->config.size_max;
-  out->size_lacks = qfs_quota_lacks(c);
-  out->unsettled = c->settle.n_issued - MIN(c->settle.n_settled, c->settle.n_issued);
-  if (out->unsettled == 0 && c->settle.n_issued > 0 && !qfs_is_at_rest(c) && qfs_may_rest(c))
+  out->quota_refused_bytes = qfs_quota_refused_bytes(c);
+  out->non_durable = c->sync_round.n_issued - MIN(c->sync_round.n_durable, c->sync_round.n_issued);
+  if (out->non_durable == 0 && c->sync_round.n_issued > 0 && !qfs_is_idle(c) &&
+      qfs_may_become_idle(c))
     /* Count the last write as not yet durable until the nodes have stored the idle marker. */
-    out->unsettled = 1;
+    out->non_durable = 1;
   out->tombstone_gc_running = c->tombstone_gc.run != NULL || c->tombstone_gc.forced ||
                               c->tombstone_gc.again || c->chunk_gc.forced;
   out->chunk_gc_last_removed = c->chunk_gc.last_removed;
@@ -145,7 +146,7 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->scrub_last_repaired = scrub->last_repaired;
   out->scrubbed_ms = scrub->scrubbed_ms;
   out->scrub_runs = qfs_coordinator_scrubs(c);
-  tell_lost_files(c, out);
+  report_lost_files(c, out);
   out->count = c->stat;
   out->count.repaired_records += c->restored_records;
   out->count.repaired_chunks += c->restored_chunks;

@@ -29,7 +29,7 @@ typedef struct {
   QfsListeners layout_ends; /* The number of nodes or of replicas is about to change. */
   QfsPeerListeners node_in_sync;
   QfsListeners view_installed;
-  QfsListeners holders_changed;
+  QfsListeners replica_sets_changed;
   /* Waiting writes may proceed. Also announced when a majority knows that the store is no longer
    * idle. */
   QfsListeners writes_may_go_on;
@@ -39,9 +39,9 @@ typedef struct {
   QfsListeners node_evicted;
   /* The surviving nodes have taken over what remains of the keys that lost all their replicas. */
   QfsListeners losses_accepted;
-  QfsListeners settled;       /* A sync round has succeeded. */
+  QfsListeners durable_mark;  /* A sync round has succeeded. */
   QfsListeners before_change; /* A record written by a user is about to be sent to the nodes. */
-  QfsListeners space_lacks; /* A write found no disk space. It waits if listeners can free some. */
+  QfsListeners out_of_space; /* A write found no disk space. It waits if listeners can free some. */
   QfsListeners chunks_orphaned; /* There may be chunks that no record will ever refer to. */
   /* Chunks of writes that the coordinator does not know of may appear on the nodes. */
   QfsListeners chunks_uncertain;

@@ -10,12 +10,12 @@
 /* Number of polls for which a job may be blocked before the command fails. Brief delays, such as
  * from a node that has just returned or a rename that has just finished, should not cause a
  * failure. Polls are counted instead of time, because the whole machine may pause. */
-#define PATIENCE_LOOKS (5 * G_USEC_PER_SEC / POLL_US)
+#define BLOCKED_POLLS_MAX (5 * G_USEC_PER_SEC / POLL_US)
 #define BAR_WIDTH 40
 
 /* Shows the job's progress on standard error if that is a terminal. Standard output is left
  * untouched. */
-static void draw(const CliRun *run, JsonObject *status, gint64 began_us) {
+static void draw(const CliJob *run, JsonObject *status, gint64 began_us) {
   if (!isatty(STDERR_FILENO))
     return;
   if (run->percent == NULL) {
@@ -30,7 +30,7 @@ static void draw(const CliRun *run, JsonObject *status, gint64 began_us) {
   g_printerr("\r%s [%s%s] %3d%%", run->command, full, rest, (int)percent);
 }
 
-static void erase(const CliRun *run) {
+static void erase(const CliJob *run) {
   if (isatty(STDERR_FILENO))
     g_printerr("\r\033[K");
 }
@@ -41,8 +41,8 @@ gint64 cli_number(JsonObject *status, const char *name) {
 
 /* Polls the job's status once. Returns TRUE if the command should stop waiting, because the job
  * has finished, has been blocked for too long, or its status cannot be read. */
-static gboolean look(const char *root, const CliRun *run, gint64 began_us, guint *waited,
-                     gpointer data, int *out_status) {
+static gboolean poll_job(const char *root, const CliJob *run, gint64 began_us, guint *waited,
+                         gpointer data, int *out_status) {
   g_autoptr(JsonParser) parser = json_parser_new();
   g_autoptr(GError) error = NULL;
   JsonObject *status = cli_read_status(root, parser, &error);
@@ -53,21 +53,21 @@ static gboolean look(const char *root, const CliRun *run, gint64 began_us, guint
   }
   if (!json_object_get_boolean_member_with_default(status, run->running, FALSE)) {
     erase(run);
-    *out_status = run->over(run, status, data);
+    *out_status = run->on_finished(run, status, data);
     return TRUE;
   }
   draw(run, status, began_us);
   const char *waits_for = json_object_get_string_member_with_default(status, run->waits_for, NULL);
   *waited = waits_for != NULL ? *waited + 1 : 0;
-  if (*waited <= PATIENCE_LOOKS)
+  if (*waited <= BLOCKED_POLLS_MAX)
     return FALSE;
   erase(run);
-  cli_fail(CLI_CODE_WAITS, "%s: waits for %s; it goes on by itself when that is over", run->command,
-           waits_for);
+  cli_fail(CLI_CODE_BLOCKED, "%s: waits for %s; it goes on by itself when that is over",
+           run->command, waits_for);
   return TRUE;
 }
 
-int cli_run(const char *path, const CliRun *run, gpointer data) {
+int cli_run_job(const char *path, const CliJob *run, gpointer data) {
   g_autofree char *root = NULL;
   if (!cli_find_mount(path, TRUE, &root, NULL) ||
       (run->needs_replicas && cli_lacks_replicas(run->command, root)))
@@ -75,13 +75,13 @@ int cli_run(const char *path, const CliRun *run, gpointer data) {
   const int error = cli_write_control(root, run->command, run->word != NULL ? run->word : "now");
   if (error != 0) {
     cli_fail(cli_code(error), "%s: %s", run->command,
-             error == EOPNOTSUPP && run->word != NULL ? QFS_NO_PAST : g_strerror(error));
+             error == EOPNOTSUPP && run->word != NULL ? QFS_NO_HISTORY : g_strerror(error));
     return CLI_FAILED;
   }
   int status = CLI_FAILED;
   const gint64 began_us = g_get_monotonic_time();
   guint waited = 0;
-  while (!look(root, run, began_us, &waited, data, &status))
+  while (!poll_job(root, run, began_us, &waited, data, &status))
     g_usleep(POLL_US);
   return status;
 }

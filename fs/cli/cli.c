@@ -59,7 +59,7 @@ static const GOptionEntry *find_short(const GOptionEntry *entries, char name) {
 
 /* Returns a pointer to the first short option letter in `word` that takes a value, or NULL if
  * there is none. */
-static const char *find_taker(const GOptionEntry *entries, const char *word) {
+static const char *find_short_with_value(const GOptionEntry *entries, const char *word) {
   const GOptionEntry *entry = NULL;
   for (const char *at = word[0] == '-' ? word + 1 : ""; (entry = find_short(entries, *at)) != NULL;
        at++)
@@ -68,7 +68,7 @@ static const char *find_taker(const GOptionEntry *entries, const char *word) {
   return NULL;
 }
 
-static gboolean is_long_taker(const GOptionEntry *entries, const char *word) {
+static gboolean is_long_with_value(const GOptionEntry *entries, const char *word) {
   for (const GOptionEntry *entry = entries; entry != NULL && entry->long_name != NULL; entry++)
     if (strncmp(word, "--", 2) == 0 && strcmp(word + 2, entry->long_name) == 0)
       return entry->arg != G_OPTION_ARG_NONE;
@@ -82,15 +82,15 @@ static GPtrArray *split_values(char **argv, const GOptionEntry *entries, gboolea
   /* Treat argv[0] like a value, so that the command's name is not parsed as an option. */
   gboolean is_value = TRUE, is_over = FALSE;
   for (char **word = argv; *word != NULL; word++) {
-    const char *taker = is_value || is_over ? NULL : find_taker(entries, *word);
-    const gboolean is_split = taker != NULL && taker[1] != '\0';
+    const char *value_option = is_value || is_over ? NULL : find_short_with_value(entries, *word);
+    const gboolean is_split = value_option != NULL && value_option[1] != '\0';
     is_over = is_over || (!is_value && (strcmp(*word, "--") == 0 || (is_posix && **word != '-')));
-    g_ptr_array_add(words,
-                    is_split ? g_strndup(*word, (gsize)(taker + 1 - *word)) : g_strdup(*word));
+    g_ptr_array_add(words, is_split ? g_strndup(*word, (gsize)(value_option + 1 - *word))
+                                    : g_strdup(*word));
     if (is_split)
-      g_ptr_array_add(words, g_strdup(taker + 1));
-    is_value =
-        !is_over && !is_split && !is_value && (taker != NULL || is_long_taker(entries, *word));
+      g_ptr_array_add(words, g_strdup(value_option + 1));
+    is_value = !is_over && !is_split && !is_value &&
+               (value_option != NULL || is_long_with_value(entries, *word));
   }
   g_ptr_array_add(words, NULL);
   return words;
@@ -204,7 +204,7 @@ static QfsMount *find_dead_mount(const char *absolute) {
 
 /* Prints a "permission denied" error. If another user mounted the store without allow_other, the
  * message says so, because the kernel then denies access to everyone else, including root. */
-static void tell_kept_out(const char *path, const char *absolute) {
+static void report_access_denied(const char *path, const char *absolute) {
   g_autoptr(QfsMount) mount = cli_mount_of(absolute);
   const struct passwd *user =
       mount != NULL && mount->uid != geteuid() ? getpwuid(mount->uid) : NULL;
@@ -221,22 +221,22 @@ static void tell_kept_out(const char *path, const char *absolute) {
            g_strerror(EACCES), user->pw_name, geteuid() == 0 ? command : "");
 }
 
-static void tell_not_mounted(const char *path, const char *absolute) {
+static void report_not_mounted(const char *path, const char *absolute) {
   g_autofree char *conf = g_build_filename(absolute, "store.conf", NULL);
   cli_fail(CLI_CODE_NOT_MOUNTED, "%s: not in a mounted quorumfs store; %s", path,
            access(conf, F_OK) == 0 ? "it is a store's own directory: name the mountpoint"
                                    : "'quorumfs mount -c --remove MOUNTPOINT' mounts one");
 }
 
-static void tell_not_found(const char *path, const char *absolute) {
+static void report_not_found(const char *path, const char *absolute) {
   g_autoptr(QfsMount) dead = find_dead_mount(absolute);
   /* Without allow_other, even root is denied access to another user's mount. */
   if (dead == NULL && access(absolute, F_OK) != 0 && errno == EACCES) {
-    tell_kept_out(path, absolute);
+    report_access_denied(path, absolute);
     return;
   }
   if (dead == NULL) {
-    tell_not_mounted(path, absolute);
+    report_not_mounted(path, absolute);
     return;
   }
   g_autofree char *program = qfs_shell_program();
@@ -259,15 +259,15 @@ static gboolean is_hidden(const char *root, const char *key) {
 #define LINKS_MAX 40 /* Same limit on symbolic links as in the kernel. */
 
 /* Resolves the symbolic links in the directories of `given`, and in its last component if
- * `last_too` is set. Returns a newly allocated absolute path. */
-static char *follow_links(const char *given, gboolean last_too) {
+ * `follow_last` is set. Returns a newly allocated absolute path. */
+static char *follow_links(const char *given, gboolean follow_last) {
   char *path = g_canonicalize_filename(given, NULL);
   for (int i = 0; i < LINKS_MAX; i++) {
     g_autofree char *name = g_path_get_basename(path), *above = g_path_get_dirname(path);
     g_autofree char *dir = qfs_mountpoint_resolve(above);
     g_free(path);
     path = g_build_filename(dir, name, NULL);
-    g_autofree char *target = last_too ? g_file_read_link(path, NULL) : NULL;
+    g_autofree char *target = follow_last ? g_file_read_link(path, NULL) : NULL;
     if (target == NULL)
       break;
     g_free(path);
@@ -277,9 +277,9 @@ static char *follow_links(const char *given, gboolean last_too) {
 }
 
 /* Returns the nearest ancestor of `absolute` that is a quorumfs mount point, newly allocated, or
- * NULL if there is none. With `or_itself`, the path itself is a candidate too. */
-static char *root_of(const char *absolute, gboolean or_itself) {
-  g_autofree char *root = or_itself ? g_strdup(absolute) : g_path_get_dirname(absolute);
+ * NULL if there is none. With `include_self`, the path itself is a candidate too. */
+static char *root_of(const char *absolute, gboolean include_self) {
+  g_autofree char *root = include_self ? g_strdup(absolute) : g_path_get_dirname(absolute);
   while (!is_mount_root(root)) {
     if (strcmp(root, "/") == 0)
       return NULL;
@@ -290,7 +290,7 @@ static char *root_of(const char *absolute, gboolean or_itself) {
   return g_steal_pointer(&root);
 }
 
-gboolean cli_find_mount(const char *path, gboolean or_itself, char **out_root, char **out_key) {
+gboolean cli_find_mount(const char *path, gboolean include_self, char **out_root, char **out_key) {
   if (*path == '\0') {
     cli_fail(CLI_CODE_USAGE, "the path is empty");
     return FALSE;
@@ -298,23 +298,23 @@ gboolean cli_find_mount(const char *path, gboolean or_itself, char **out_root, c
   if (cli_is_stopped(path))
     return FALSE;
   g_autofree char *absolute = g_canonicalize_filename(path, NULL);
-  g_autofree char *root = root_of(absolute, or_itself);
+  g_autofree char *root = root_of(absolute, include_self);
   if (root == NULL) { /* A symbolic link may point into the store without naming its mount point. */
-    g_autofree char *real = follow_links(path, or_itself);
-    root = root_of(real, or_itself);
+    g_autofree char *real = follow_links(path, include_self);
+    root = root_of(real, include_self);
     if (root != NULL) {
       g_free(absolute);
       absolute = g_steal_pointer(&real);
     }
   }
   if (root == NULL) {
-    if (!or_itself && is_mount_root(absolute))
+    if (!include_self && is_mount_root(absolute))
       cli_fail(CLI_CODE_NOT_A_KEY, "%s: is the mountpoint, not a key", path);
     else
-      tell_not_found(path, absolute);
+      report_not_found(path, absolute);
     return FALSE;
   }
-  if (!or_itself && is_hidden(root, absolute + strlen(root))) {
+  if (!include_self && is_hidden(root, absolute + strlen(root))) {
     cli_fail(CLI_CODE_NOT_MOUNTED,
              "%s: lies on another filesystem, which is mounted inside the store %s", path, root);
     return FALSE;
@@ -329,17 +329,17 @@ gboolean cli_find_mount(const char *path, gboolean or_itself, char **out_root, c
   return TRUE;
 }
 
-gboolean cli_find_target(const char *path, gboolean or_itself, gboolean last_too, char **out_root,
-                         char **out_key) {
-  if (!cli_find_mount(path, or_itself, out_root, out_key))
+gboolean cli_find_target(const char *path, gboolean include_self, gboolean follow_last,
+                         char **out_root, char **out_key) {
+  if (!cli_find_mount(path, include_self, out_root, out_key))
     return FALSE;
-  g_autofree char *target = follow_links(path, last_too),
+  g_autofree char *target = follow_links(path, follow_last),
                   *named = g_build_filename(*out_root, *out_key, NULL);
   if (strcmp(target, named) == 0)
     return TRUE;
   g_clear_pointer(out_root, g_free);
   g_clear_pointer(out_key, g_free);
-  return cli_find_mount(target, or_itself, out_root, out_key);
+  return cli_find_mount(target, include_self, out_root, out_key);
 }
 
 gboolean cli_is_reserved(const char *path, const char *key) {
@@ -382,7 +382,7 @@ JsonObject *cli_parse_status(const char *text, JsonParser *parser, GError **erro
   return NULL;
 }
 
-gboolean cli_is_shared(const char *path) {
+gboolean cli_is_multihost(const char *path) {
   g_autoptr(QfsMount) mount = cli_mount_of(path);
   /* Resolve symbolic links only as a fallback, because doing so can block on an unresponsive
    * store. */
@@ -396,7 +396,7 @@ gboolean cli_is_shared(const char *path) {
 }
 
 gboolean cli_lacks_replicas(const char *command, const char *root) {
-  if (!cli_is_shared(root))
+  if (!cli_is_multihost(root))
     return FALSE;
   cli_fail(CLI_CODE_UNSUPPORTED, "%s: " QFS_NO_REPLICAS "; 'quorumfs status' shows its members",
            command);
@@ -404,8 +404,8 @@ gboolean cli_lacks_replicas(const char *command, const char *root) {
 }
 
 const char *cli_explain(const char *path, int error) {
-  const char *shared = qfs_failure_explain_shared(error);
-  return shared != NULL && cli_is_shared(path) ? shared : qfs_control_explain(error);
+  const char *shared = qfs_failure_explain_multihost(error);
+  return shared != NULL && cli_is_multihost(path) ? shared : qfs_control_explain(error);
 }
 
 gboolean cli_read_nodes(const char *root, guint *out_nodes) {

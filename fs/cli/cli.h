@@ -43,7 +43,7 @@ int cli_undelete(int argc, char **argv);
  * --remove -o LIST PATH`, except that the daemon is a child process that exits when this process
  * does. If `existing` is set, a missing store is an error and is not created. Returns the exit
  * status of the mount. *out_daemon receives the daemon's PID, or 0 if no daemon was started. */
-int cli_mount_briefly(const char *list, gboolean existing, const char *path, pid_t *out_daemon);
+int cli_mount_for_command(const char *list, gboolean existing, const char *path, pid_t *out_daemon);
 
 /* Error categories that scripts see with --json. error.c maps each category to its JSON string. */
 typedef enum {
@@ -56,7 +56,7 @@ typedef enum {
   CLI_CODE_CONFLICT, /* The stored timestamp differs from the one given with --if-timestamp. */
   CLI_CODE_NO_QUORUM,
   CLI_CODE_TIMEOUT, /* The request timed out, and its outcome is unknown. */
-  CLI_CODE_WAITS,   /* A background job is blocked and will resume automatically. */
+  CLI_CODE_BLOCKED, /* A background job is blocked and will resume automatically. */
   CLI_CODE_BUSY,
   CLI_CODE_DENIED,
   CLI_CODE_NO_SPACE,
@@ -109,31 +109,31 @@ int cli_print_version(void);
 
 /* Finds the mount that contains `path`. The path is made absolute, with "." and ".." resolved
  * lexically. The search walks up from the parent of the path (from the path itself if
- * `or_itself` is set) until it finds a .quorumfs control directory.
+ * `include_self` is set) until it finds a .quorumfs control directory.
  *
  * *out_root receives the mount point, and *out_key the path relative to it; both are newly
  * allocated, and `out_key` may be NULL. On failure, prints an error and returns FALSE. Without
- * `or_itself`, it is also a failure if another file system is mounted over the path.
+ * `include_self`, it is also a failure if another file system is mounted over the path.
  */
-gboolean cli_find_mount(const char *path, gboolean or_itself, char **out_root, char **out_key);
+gboolean cli_find_mount(const char *path, gboolean include_self, char **out_root, char **out_key);
 /* Like cli_find_mount, but first follows the symbolic links in the directories of `path`. If
- * `last_too` is set, a symbolic link in the last component is followed as well. `out_key` must
+ * `follow_last` is set, a symbolic link in the last component is followed as well. `out_key` must
  * not be NULL. */
-gboolean cli_find_target(const char *path, gboolean or_itself, gboolean last_too, char **out_root,
-                         char **out_key);
+gboolean cli_find_target(const char *path, gboolean include_self, gboolean follow_last,
+                         char **out_root, char **out_key);
 
 /* Prints an error and returns TRUE if `key` is the reserved name .quorumfs or lies below it.
  * `key` is the result of cli_find_mount for `path`. */
 gboolean cli_is_reserved(const char *path, const char *key);
 
 typedef enum {
-  CLI_ANSWERS,
-  CLI_REFUSES /* The file system returns an error. */,
-  CLI_SILENT /* The file system did not respond within 2.5 s. */
-} CliAnswer;
+  CLI_PROBE_OK,
+  CLI_PROBE_ERROR /* The file system returns an error. */,
+  CLI_PROBE_TIMEOUT /* The file system did not respond within 2.5 s. */
+} CliProbeResult;
 /* Probes whether the file system at `path` responds. Blocks for at most 2.5 s, even if its
  * daemon hangs. */
-CliAnswer cli_ask(const char *path);
+CliProbeResult cli_probe(const char *path);
 /* Returns the quorumfs mount that contains `path`, or NULL if there is none. Only the text of
  * the path is compared with the mount table, so no daemon is contacted. The caller frees the
  * result. */
@@ -146,7 +146,7 @@ gboolean cli_process_is_stopped(int pid);
 gboolean cli_is_stopped(const char *path);
 /* Returns TRUE unless the daemon that serves `path` fails to respond within 2.5 s. In that case,
  * prints an error that names the daemon's process and explains how to kill it. */
-gboolean cli_answers(const char *command, const char *path);
+gboolean cli_check_responsive(const char *command, const char *path);
 
 /* Returns the newly allocated contents of ROOT/.quorumfs/NAME. On failure, returns NULL and sets
  * *error. */
@@ -158,7 +158,7 @@ gboolean cli_read_daemon(const char *root, int *out_pid, char **out_store);
 
 /* Prints a one-line warning with upgrade instructions if the daemon of the mount `root` runs an
  * older version of this program, or a different build of the same version. */
-void cli_tell_older(const char *root);
+void cli_warn_outdated_daemon(const char *root);
 
 /* Chooses the mount for a command that was given no path. The first of these that exists is
  * used:
@@ -181,8 +181,8 @@ gint64 cli_number(JsonObject *status, const char *name);
 
 /* Describes a background job of the daemon (gc, scrub or repair), which is started by writing
  * "now" to .quorumfs/COMMAND. See background_job.c. */
-typedef struct CliRun CliRun;
-struct CliRun {
+typedef struct CliJob CliJob;
+struct CliJob {
   const char *command;
   const char *word; /* Word to write instead of "now", or NULL. */
   /* Names of the status.json members that report whether the job is running, what blocks it, and
@@ -190,13 +190,13 @@ struct CliRun {
   const char *running, *waits_for, *percent;
   gboolean needs_replicas;
   /* Called when the job has finished. Prints the result and returns the exit status. */
-  int (*over)(const CliRun *run, JsonObject *status, gpointer data);
+  int (*on_finished)(const CliJob *run, JsonObject *status, gpointer data);
 };
 /* Starts the background job `run` and waits until it has finished or has been blocked for
  * several seconds. Returns the exit status. */
-int cli_run(const char *path, const CliRun *run, gpointer data);
+int cli_run_job(const char *path, const CliJob *run, gpointer data);
 /* Returns TRUE if `path` is in a mount of a multi-host store (etcd engine). */
-gboolean cli_is_shared(const char *path);
+gboolean cli_is_multihost(const char *path);
 /* Prints an error and returns TRUE if the store at `root` uses the etcd engine and therefore has
  * no replicas of its own. */
 gboolean cli_lacks_replicas(const char *command, const char *root);

@@ -19,7 +19,7 @@ static const char *const words[] = {
     [CLI_CODE_CONFLICT] = "conflict",
     [CLI_CODE_NO_QUORUM] = "no-quorum",
     [CLI_CODE_TIMEOUT] = "timeout",
-    [CLI_CODE_WAITS] = "waits",
+    [CLI_CODE_BLOCKED] = "waits",
     [CLI_CODE_BUSY] = "busy",
     [CLI_CODE_DENIED] = "denied",
     [CLI_CODE_NO_SPACE] = "no-space",
@@ -88,7 +88,7 @@ void cli_json_append(GString *out, const char *text, gsize len) {
   g_string_append_c(out, '"');
 }
 
-static void tell_json(CliCode code, const char *timestamp, const char *message) {
+static void report_json(CliCode code, const char *timestamp, const char *message) {
   g_autofree char *text = g_utf8_make_valid(message, -1);
   g_autoptr(GString) line = g_string_new(NULL);
   g_string_append_printf(line, "{\"code\": \"%s\", \"message\": ", words[code]);
@@ -98,11 +98,11 @@ static void tell_json(CliCode code, const char *timestamp, const char *message) 
   fprintf(stderr, "%s}\n", line->str);
 }
 
-static void tell(CliCode code, const char *timestamp, const char *format, va_list args) {
+static void report(CliCode code, const char *timestamp, const char *format, va_list args) {
   g_autofree char *line = g_strdup_vprintf(format, args);
   fflush(stdout);
   if (as_json) {
-    tell_json(code, timestamp, line);
+    report_json(code, timestamp, line);
     return;
   }
   g_strdelimit(qfs_printable(line), "\n\t", '?');
@@ -112,20 +112,20 @@ static void tell(CliCode code, const char *timestamp, const char *format, va_lis
 void cli_error(const char *format, ...) {
   va_list args;
   va_start(args, format);
-  tell(CLI_CODE_FAILED, NULL, format, args);
+  report(CLI_CODE_FAILED, NULL, format, args);
   va_end(args);
 }
 
 void cli_fail(CliCode code, const char *format, ...) {
   va_list args;
   va_start(args, format);
-  tell(code, NULL, format, args);
+  report(code, NULL, format, args);
   va_end(args);
 }
 
 void cli_fail_conflict(const char *timestamp, const char *format, ...) {
   va_list args;
   va_start(args, format);
-  tell(CLI_CODE_CONFLICT, timestamp, format, args);
+  report(CLI_CODE_CONFLICT, timestamp, format, args);
   va_end(args);
 }

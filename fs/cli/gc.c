@@ -2,7 +2,7 @@
  * chunks, or deletes all automatic snapshots. */
 #include "fs/cli/cli.h"
 
-static int print_result(const CliRun *run, JsonObject *status, gpointer data) {
+static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
   const gint64 chunks = cli_number(status, "gc_last_chunks"),
                collected = cli_number(status, "gc_last_collected");
   const gboolean *json = data;
@@ -19,13 +19,13 @@ static int print_result(const CliRun *run, JsonObject *status, gpointer data) {
   return cli_print(line) && (chunks == 0 || cli_print(more)) ? CLI_OK : CLI_FAILED;
 }
 
-static int print_past_result(const CliRun *run, JsonObject *status, gpointer data) {
-  JsonArray *moments = json_object_get_array_member(status, "moments");
+static int print_history_result(const CliJob *run, JsonObject *status, gpointer data) {
+  JsonArray *all_snapshots = json_object_get_array_member(status, "moments");
   const gboolean *json = data;
   guint snapshots = 0;
-  for (guint i = 0; i < json_array_get_length(moments); i++)
+  for (guint i = 0; i < json_array_get_length(all_snapshots); i++)
     snapshots +=
-        !json_object_get_null_member(json_array_get_object_element(moments, i), "snapshot");
+        !json_object_get_null_member(json_array_get_object_element(all_snapshots, i), "snapshot");
   g_autofree char *line =
       *json ? g_strdup_printf("{\"command\": \"gc\", \"snapshots\": %u}\n", snapshots)
             : g_strdup_printf("all automatic moments have ended; %u snapshot%s\n", snapshots,
@@ -34,10 +34,10 @@ static int print_past_result(const CliRun *run, JsonObject *status, gpointer dat
 }
 
 int cli_gc(int argc, char **argv) {
-  gboolean json = FALSE, past = FALSE;
+  gboolean json = FALSE, history = FALSE;
   const GOptionEntry entries[] = {
-      {"past", 0, 0, G_OPTION_ARG_NONE, &past, "instead, end all automatic moments; snapshots stay",
-       NULL},
+      {"past", 0, 0, G_OPTION_ARG_NONE, &history,
+       "instead, end all automatic moments; snapshots stay", NULL},
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print JSON, errors too", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
@@ -57,12 +57,14 @@ int cli_gc(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
-  static const CliRun run = {
-      .command = "gc", .running = "gc_running", .waits_for = "gc_waits_for", .over = print_result};
-  static const CliRun of_past = {.command = "gc",
-                                 .word = "past",
-                                 .running = "past_collecting",
-                                 .waits_for = "past_waits_for",
-                                 .over = print_past_result};
-  return cli_run(arguments[0], past ? &of_past : &run, &json);
+  static const CliJob run = {.command = "gc",
+                             .running = "gc_running",
+                             .waits_for = "gc_waits_for",
+                             .on_finished = print_result};
+  static const CliJob history_job = {.command = "gc",
+                                     .word = "past",
+                                     .running = "past_collecting",
+                                     .waits_for = "past_waits_for",
+                                     .on_finished = print_history_result};
+  return cli_run_job(arguments[0], history ? &history_job : &run, &json);
 }

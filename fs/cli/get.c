@@ -25,7 +25,7 @@ static int failed(const char *path, int error) {
     cli_fail(CLI_CODE_NOT_A_KEY, "%s: is not a regular file", path);
     return GET_ERROR;
   }
-  if (error == EHOSTDOWN && !cli_is_shared(path))
+  if (error == EHOSTDOWN && !cli_is_multihost(path))
     explanation = "no replica that certainly has the newest version is up";
   else if (error == ENODATA)
     explanation = "it was made just now, and has no value yet";

@@ -80,7 +80,7 @@ typedef struct {
   char **lists; /* The arguments of all -o options. */
   gboolean foreground, create, remove, reuse, quiet;
   gboolean existing;
-  pid_t *out_child; /* Receives the daemon's PID for cli_mount_briefly; otherwise NULL. */
+  pid_t *out_child; /* Receives the daemon's PID for cli_mount_for_command; otherwise NULL. */
 } Flags;
 
 static int usage_error(GError *error) {
@@ -175,7 +175,7 @@ static gboolean check_new(QfsOptions *options) {
     is_there = is_there || has_replica(dir) || has_replica(options->engine.node_dirs[i]);
   }
   options->is_new = !is_there;
-  if (options->is_new && options->is_brief && options->engine.existing) {
+  if (options->is_new && options->is_for_one_command && options->engine.existing) {
     cli_error("store %s: there is none", store);
     return FALSE;
   }
@@ -355,7 +355,7 @@ static int already_mounted(const Flags *flags, const QfsOptions *options,
     if (!flags->quiet && wants_change(flags, options, point->path))
       cli_error(
           "already mounted, so these options are not used: unmount first, then mount with them");
-    cli_tell_older(point->path);
+    cli_warn_outdated_daemon(point->path);
     return CLI_OK;
   }
   cli_error("mountpoint %s: already mounted (store %s)", point->path, known ? store : "unknown");
@@ -374,9 +374,9 @@ static gboolean adopt_dead_mount(QfsOptions *options, const char *path, gboolean
   if (options->ephemeral || options->is_etcd || options->engine.store != NULL ||
       !qfs_mount_is_ours(mount) || !qfs_mountpoint_is_dead(real))
     return TRUE;
-  g_autofree char *of_etcd = qfs_mount_is_etcd(mount) ? qfs_remount_options(mount) : NULL;
-  if (of_etcd != NULL && !has_options)
-    return qfs_options_add(options, of_etcd, error);
+  g_autofree char *etcd_option = qfs_mount_is_etcd(mount) ? qfs_remount_options(mount) : NULL;
+  if (etcd_option != NULL && !has_options)
+    return qfs_options_add(options, etcd_option, error);
   if (g_path_is_absolute(mount->source) && mount->uid == geteuid() &&
       qfs_store_probe(mount->source, NULL, &nodes, &replicas)) {
     g_autofree char *as_before =
@@ -403,20 +403,20 @@ static gboolean parse_options(const Flags *flags, QfsOptions *options, const cha
   if (options->engine.store != NULL &&
       qfs_store_probe(options->engine.store, options->engine.node_dirs, &nodes, &replicas))
     qfs_options_adopt_store(options, nodes, replicas);
-  return qfs_options_settle(options, error);
+  return qfs_options_resolve_counts(options, error);
 }
 
 static int mount_at(const Flags *flags, const char *path) {
   g_autoptr(QfsOptions) options = qfs_options_new();
   GError *error = NULL;
-  qfs_rescue_mounts();
+  qfs_watchdog_abort_dead_mounts();
   g_autoptr(QfsMount) there = cli_mount_of(path);
-  if (there != NULL && !cli_answers("mount", path))
+  if (there != NULL && !cli_check_responsive("mount", path))
     return CLI_USAGE;
   if (!parse_options(flags, options, path, &error))
     return usage_error(error);
   options->engine.existing |= flags->existing;
-  options->is_brief = flags->out_child != NULL;
+  options->is_for_one_command = flags->out_child != NULL;
   g_autoptr(QfsMountpoint) point = qfs_mountpoint_examine(path, flags->create, &error);
   if (point == NULL)
     return usage_error(error);
@@ -431,7 +431,7 @@ static int mount_at(const Flags *flags, const char *path) {
     note_other_size(options);
   if (!check_fuse(options, point->path) || !open_log(options->log, point->path))
     return CLI_USAGE;
-  if (options->is_brief)
+  if (options->is_for_one_command)
     return qfs_serve_in_child(options, point, flags->out_child);
   QfsDaemon daemon;
   int status;
@@ -440,7 +440,8 @@ static int mount_at(const Flags *flags, const char *path) {
   return qfs_serve(options, point, &daemon, flags->quiet);
 }
 
-int cli_mount_briefly(const char *list, gboolean existing, const char *path, pid_t *out_daemon) {
+int cli_mount_for_command(const char *list, gboolean existing, const char *path,
+                          pid_t *out_daemon) {
   char *lists[] = {(char *)list, NULL};
   *out_daemon = 0;
   return mount_at(&(Flags){.lists = lists,

@@ -87,13 +87,13 @@ static int set_state(const char *root, const char *node, const char *state, gboo
   g_autofree char *fault =
       error == EBUSY || error == EINVAL ? cli_read_control(root, "last-error", NULL) : NULL;
   /* Skip the time and the log level at the start of the warning. */
-  const char *said = fault != NULL ? strstr(g_strchomp(fault), ": ") : NULL;
-  if (said != NULL && g_str_has_prefix(said + 2, "node ")) {
-    cli_fail(cli_code(error), "nodes: %s", said + 2);
+  const char *warning = fault != NULL ? strstr(g_strchomp(fault), ": ") : NULL;
+  if (warning != NULL && g_str_has_prefix(warning + 2, "node ")) {
+    cli_fail(cli_code(error), "nodes: %s", warning + 2);
     return CLI_FAILED;
   }
   g_autofree char *failure = error == EIO ? read_failure(root, name) : NULL;
-  const char *explanation = said != NULL      ? said + 2
+  const char *explanation = warning != NULL   ? warning + 2
                             : failure != NULL ? failure
                                               : qfs_control_explain(error);
   cli_fail(cli_code(error), "nodes: node %s: %s%s%s%s", node, g_strerror(error),
@@ -138,7 +138,7 @@ int cli_nodes(int argc, char **argv) {
   g_autofree char *root = NULL;
   if (path == NULL)
     return CLI_USAGE;
-  if (!cli_answers("nodes", path) || !cli_find_mount(path, TRUE, &root, NULL) ||
+  if (!cli_check_responsive("nodes", path) || !cli_find_mount(path, TRUE, &root, NULL) ||
       cli_lacks_replicas("nodes", root))
     return CLI_FAILED;
   return count == 3 ? set_state(root, arguments[1], arguments[2], json) : print_nodes(root, json);

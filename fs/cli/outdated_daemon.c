@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-void cli_tell_older(const char *root) {
+void cli_warn_outdated_daemon(const char *root) {
   g_autoptr(JsonParser) parser = json_parser_new();
   JsonObject *status = cli_read_status(root, parser, NULL);
   if (status == NULL)

@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 #define ANSWER_MS 2500
-#define LOOK_MS 50
+#define POLL_MS 50
 
 QfsMount *cli_mount_of(const char *path) {
   g_autofree char *absolute = g_canonicalize_filename(path, NULL);
@@ -48,21 +48,21 @@ gboolean cli_process_is_stopped(int pid) {
   return state != NULL && state[1] == ' ' && (state[2] == 'T' || state[2] == 't');
 }
 
-static void tell_stopped(const char *where, int pid) {
+static void report_stopped(const char *where, int pid) {
   cli_fail(
       CLI_CODE_NO_ANSWER,
       "%s: its daemon, process %d, is stopped; 'kill -CONT %d' lets it go on, 'kill -9 %d' ends it",
       where, pid, pid, pid);
 }
 
-static void tell(const char *command, const char *path) {
+static void report(const char *command, const char *path) {
   g_autoptr(QfsMount) mount = cli_mount_of(path);
   const int pid = mount != NULL ? daemon_of(mount) : 0;
   g_autofree char *where = g_strdup_printf("%s: %s", command, mount != NULL ? mount->path : path);
   if (pid == 0)
     cli_fail(CLI_CODE_NO_ANSWER, "%s: its daemon does not answer", where);
   else if (cli_process_is_stopped(pid))
-    tell_stopped(where, pid);
+    report_stopped(where, pid);
   else
     cli_fail(CLI_CODE_NO_ANSWER,
              "%s: its daemon, process %d, does not answer; 'kill -9 %d' ends it, and the next "
@@ -71,7 +71,7 @@ static void tell(const char *command, const char *path) {
              where, pid, pid);
 }
 
-CliAnswer cli_ask(const char *path) {
+CliProbeResult cli_probe(const char *path) {
   const pid_t child = fork();
   if (child == 0) {
     /* The child may outlive the command, so it must not hold the command's output pipe open. */
@@ -82,29 +82,29 @@ CliAnswer cli_ask(const char *path) {
     _exit(stat(path, &st) == 0 && statfs(path, &fs) == 0 ? 0 : 1);
   }
   if (child < 0)
-    return CLI_ANSWERS; /* Without a probe, let the command try the mount directly. */
+    return CLI_PROBE_OK; /* Without a probe, let the command try the mount directly. */
   const int pidfd = (int)syscall(SYS_pidfd_open, child, 0);
   struct pollfd poll_fd = {.fd = pidfd, .events = POLLIN};
   gboolean is_late = pidfd >= 0;
   /* Count short polls instead of elapsed time, so that a pause of the whole machine uses up only
    * one poll. */
-  for (int looks = ANSWER_MS / LOOK_MS; is_late && looks > 0; looks--)
-    is_late = poll(&poll_fd, 1, LOOK_MS) == 0;
+  for (int polls = ANSWER_MS / POLL_MS; is_late && polls > 0; polls--)
+    is_late = poll(&poll_fd, 1, POLL_MS) == 0;
   if (pidfd >= 0)
     close(pidfd);
   if (is_late) {
     kill(child, SIGKILL); /* The child may remain blocked until the daemon exits. */
-    return CLI_SILENT;
+    return CLI_PROBE_TIMEOUT;
   }
   int status = 0;
   waitpid(child, &status, 0);
-  return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? CLI_ANSWERS : CLI_REFUSES;
+  return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? CLI_PROBE_OK : CLI_PROBE_ERROR;
 }
 
-gboolean cli_answers(const char *command, const char *path) {
-  if (cli_ask(path) != CLI_SILENT)
+gboolean cli_check_responsive(const char *command, const char *path) {
+  if (cli_probe(path) != CLI_PROBE_TIMEOUT)
     return TRUE;
-  tell(command, path);
+  report(command, path);
   return FALSE;
 }
 
@@ -114,10 +114,10 @@ gboolean cli_is_stopped(const char *path) {
   const gint64 until_us = g_get_monotonic_time() + ANSWER_MS * 1000;
   while (pid != 0 && cli_process_is_stopped(pid)) {
     if (g_get_monotonic_time() >= until_us) {
-      tell_stopped(mount->path, pid);
+      report_stopped(mount->path, pid);
       return TRUE;
     }
-    g_usleep(LOOK_MS * 1000);
+    g_usleep(POLL_MS * 1000);
   }
   return FALSE;
 }

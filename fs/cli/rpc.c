@@ -83,7 +83,7 @@ static int print_outcome(const char *outcome, const char *timestamp, const CliCh
 
 /* Reports a failed --if-timestamp condition. With --quiet only the exit status reports it,
  * because losing a race to another writer is not an error. */
-static int tell_conflict(const CliChange *change, const char *stored) {
+static int report_conflict(const CliChange *change, const char *stored) {
   const char *path = change->path;
   if (change->quiet)
     return CLI_CONFLICT;
@@ -102,7 +102,7 @@ static int print_answer(const CliChange *change, char *answer) {
   if (count >= 2 && (strcmp(words[0], "applied") == 0 || strcmp(words[0], "superseded") == 0))
     return print_outcome(words[0], words[1], change);
   if (count == 2 && strcmp(words[0], "conflict") == 0)
-    return tell_conflict(change, words[1]);
+    return report_conflict(change, words[1]);
   if (count >= 2 && strcmp(words[0], "error") == 0 && atoi(words[1]) == EINVAL) {
     cli_fail(CLI_CODE_NOT_A_KEY, "%s: is not a regular file", path);
     return CLI_FAILED;

@@ -3,7 +3,7 @@
 #include "fs/cli/cli.h"
 #include "fs/util/shell.h"
 
-#define NAMES_TOLD 3
+#define NAMES_SHOWN 3
 
 /* Describes the files that have no intact copy, for example as "in big, a/b, c and 2 more". */
 static char *lost_text(JsonObject *status) {
@@ -13,18 +13,18 @@ static char *lost_text(JsonObject *status) {
   JsonArray *names = json_object_has_member(status, "lost_names")
                          ? json_object_get_array_member(status, "lost_names")
                          : NULL;
-  const guint told = names != NULL ? MIN(json_array_get_length(names), NAMES_TOLD) : 0;
+  const guint shown = names != NULL ? MIN(json_array_get_length(names), NAMES_SHOWN) : 0;
   GString *out = g_string_new(NULL);
-  for (guint i = 0; i < told; i++) {
+  for (guint i = 0; i < shown; i++) {
     g_autofree char *word = qfs_shell_word(json_array_get_string_element(names, i));
     g_string_append_printf(out, "%s%s", i > 0 ? ", " : "in ", word);
   }
-  if (all > told)
-    g_string_append_printf(out, " and %" G_GINT64_FORMAT " more", all - told);
+  if (all > shown)
+    g_string_append_printf(out, " and %" G_GINT64_FORMAT " more", all - shown);
   return g_string_free(out, FALSE);
 }
 
-static int print_result(const CliRun *run, JsonObject *status, gpointer data) {
+static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
   const gint64 bad = cli_number(status, "scrub_last_bad"),
                repaired = cli_number(status, "scrub_last_mended"),
                lost = cli_number(status, "scrub_last_lost");
@@ -55,13 +55,13 @@ static int run(int argc, char **argv, const char *command, const char *summary) 
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
-  const CliRun scrub = {.command = command,
+  const CliJob scrub = {.command = command,
                         .running = "scrub_wanted",
                         .waits_for = "scrub_waits_for",
                         .percent = "scrub_progress_percent",
                         .needs_replicas = TRUE,
-                        .over = print_result};
-  return cli_run(arguments[0], &scrub, &json);
+                        .on_finished = print_result};
+  return cli_run_job(arguments[0], &scrub, &json);
 }
 
 #define EXIT_STATUS                                                                                \

@@ -84,12 +84,12 @@ char *cli_choose_mount(const char *command) {
   g_autoptr(GString) paths = g_string_new(NULL);
   for (guint i = 0; i < mounts->len; i++) {
     const char *path = path_of(mounts, i);
-    const CliAnswer answer = cli_ask(path);
-    const gboolean is_dead = answer == CLI_REFUSES && qfs_mountpoint_is_dead(path);
+    const CliProbeResult answer = cli_probe(path);
+    const gboolean is_dead = answer == CLI_PROBE_ERROR && qfs_mountpoint_is_dead(path);
     g_string_append_printf(paths, "%s%s%s", i > 0 ? ", " : "", path,
-                           is_dead                ? " (its daemon is gone)"
-                           : answer == CLI_SILENT ? " (its daemon does not answer)"
-                                                  : "");
+                           is_dead                       ? " (its daemon is gone)"
+                           : answer == CLI_PROBE_TIMEOUT ? " (its daemon does not answer)"
+                                                         : "");
   }
   cli_fail(CLI_CODE_USAGE, "%s: several stores are mounted, name one: %s", command, paths->str);
   return NULL;
@@ -97,7 +97,7 @@ char *cli_choose_mount(const char *command) {
 
 /* Exit status when the store's health cannot be determined. The statuses 0 to 2 are the values
  * of ControlHealth, for use by monitoring. */
-#define CANNOT_TELL 3
+#define HEALTH_UNKNOWN 3
 
 static int exit_status(const char *text, gboolean json) {
   g_autoptr(JsonParser) parser = json_parser_new();
@@ -109,7 +109,7 @@ static int exit_status(const char *text, gboolean json) {
     if (json ? g_strcmp0(code, control_health_code(health)) == 0
              : g_str_has_prefix(text, control_health_title(health)))
       return (int)health;
-  return CANNOT_TELL;
+  return HEALTH_UNKNOWN;
 }
 
 /* Prints the health verdict again if the status text is taller than the terminal, so that the
@@ -153,23 +153,24 @@ int cli_status(int argc, char **argv) {
   int status = CLI_USAGE;
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
-    return status == CLI_OK ? CLI_OK : CANNOT_TELL;
+    return status == CLI_OK ? CLI_OK : HEALTH_UNKNOWN;
   g_autofree char *path =
       arguments[0] != NULL ? g_strdup(arguments[0]) : cli_choose_mount("status");
   g_autofree char *root = NULL;
-  if (path == NULL || !cli_answers("status", path) || !cli_find_mount(path, TRUE, &root, NULL))
-    return CANNOT_TELL;
+  if (path == NULL || !cli_check_responsive("status", path) ||
+      !cli_find_mount(path, TRUE, &root, NULL))
+    return HEALTH_UNKNOWN;
   g_autoptr(GError) error = NULL;
   g_autofree char *text = cli_read_control(root, json ? "status.json" : "status", &error);
   if (text == NULL) {
     cli_error("status: %s", error->message);
-    return CANNOT_TELL;
+    return HEALTH_UNKNOWN;
   }
   if (!cli_print(text))
-    return CANNOT_TELL;
+    return HEALTH_UNKNOWN;
   if (!json) {
     repeat_verdict(text);
-    cli_tell_older(root);
+    cli_warn_outdated_daemon(root);
   }
   return exit_status(text, json);
 }

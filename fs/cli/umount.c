@@ -18,10 +18,10 @@
 #include <unistd.h>
 
 #define EXIT_WAIT_MS 30000
-#define LOOK_MS 200
+#define POLL_MS 200
 #define ETCD_ENDS_MS 10000
-#define BUSY_PATIENCE_US (100 * 1000)
-#define WATCHERS_PATIENCE_US (10 * G_USEC_PER_SEC)
+#define BUSY_TIMEOUT_US (100 * 1000)
+#define WATCHERS_TIMEOUT_US (10 * G_USEC_PER_SEC)
 
 /* Returns a descriptor that becomes readable when process `pid` exits. Returns -1 if the process
  * has already exited or is not visible in this namespace. */
@@ -37,12 +37,12 @@ static gboolean wait_for_end(int pidfd, const char *path, int pid) {
   struct pollfd poll_fd = {.fd = pidfd, .events = POLLIN};
   const gint64 until_us = g_get_monotonic_time() + (gint64)EXIT_WAIT_MS * 1000;
   int result = 0;
-  while (result != 1 && g_get_monotonic_time() < until_us && !qfs_process_is_dying(pid))
-    result = poll(&poll_fd, 1, LOOK_MS);
+  while (result != 1 && g_get_monotonic_time() < until_us && !qfs_process_is_exiting(pid))
+    result = poll(&poll_fd, 1, POLL_MS);
   if (result != 1)
     /* The remaining threads of a dying daemon usually exit during this last poll. */
-    result = poll(&poll_fd, 1, LOOK_MS);
-  if (result != 1 && qfs_process_is_dying(pid)) {
+    result = poll(&poll_fd, 1, POLL_MS);
+  if (result != 1 && qfs_process_is_exiting(pid)) {
     cli_error("%s: unmounted, and the store is closed but for a node whose disk does not answer: "
               "process %d ends when it does",
               path, pid);
@@ -56,9 +56,9 @@ static gboolean wait_for_end(int pidfd, const char *path, int pid) {
 /* Unmounts, retrying briefly while the mount is busy, because programs such as df(1) hold it for
  * a short time. If only `quorumfs watch` processes still use the mount after that, they are
  * asked to exit. */
-static gboolean unmount_patiently(const QfsMount *mount, gboolean lazy, GError **error) {
+static gboolean unmount_with_retries(const QfsMount *mount, gboolean lazy, GError **error) {
   const char *path = mount->path;
-  gint64 until_us = g_get_monotonic_time() + BUSY_PATIENCE_US;
+  gint64 until_us = g_get_monotonic_time() + BUSY_TIMEOUT_US;
   gboolean has_asked = FALSE;
   for (;;) {
     GError *failure = NULL;
@@ -68,7 +68,7 @@ static gboolean unmount_patiently(const QfsMount *mount, gboolean lazy, GError *
         g_error_matches(failure, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_BUSY);
     if (is_busy && !has_asked && g_get_monotonic_time() > until_us) {
       has_asked = TRUE;
-      until_us += qfs_mount_end_watchers(mount->minor) ? WATCHERS_PATIENCE_US : 0;
+      until_us += qfs_mount_end_watchers(mount->minor) ? WATCHERS_TIMEOUT_US : 0;
     }
     if (!is_busy || g_get_monotonic_time() > until_us) {
       g_propagate_error(error, failure);
@@ -79,7 +79,7 @@ static gboolean unmount_patiently(const QfsMount *mount, gboolean lazy, GError *
   }
 }
 
-static void tell_users(const QfsMount *mount) {
+static void report_users(const QfsMount *mount) {
   g_autoptr(QfsMount) inner = qfs_mounts_find_in(mount);
   if (inner != NULL) {
     cli_error("%s: %s is mounted in it; unmount that first", mount->path, inner->path);
@@ -95,7 +95,7 @@ static void tell_users(const QfsMount *mount) {
 /* Prints an error and returns TRUE if another mount namespace still has the mount, which keeps
  * the daemon running. All etcd mounts have the same source, so a match may be a new mount that
  * reused the device number. That case is recognized by the daemon exiting. */
-static gboolean tell_elsewhere(const QfsMount *mount, int pidfd, int daemon_pid) {
+static gboolean report_other_namespace(const QfsMount *mount, int pidfd, int daemon_pid) {
   g_autofree char *there = NULL;
   int pid = qfs_mount_elsewhere(mount->minor, mount->source, &there);
   struct pollfd daemon = {.fd = pidfd, .events = POLLIN};
@@ -126,7 +126,7 @@ static gboolean must_be_named(const QfsMount *mount) {
          access(conf, F_OK) == 0 && !qfs_temporary_has(mount->source);
 }
 
-static void tell_remount(const QfsMount *mount, const char *options) {
+static void print_remount_command(const QfsMount *mount, const char *options) {
   if (!must_be_named(mount))
     return;
   g_autofree char *command = qfs_remount_command_with(mount, options),
@@ -136,7 +136,7 @@ static void tell_remount(const QfsMount *mount, const char *options) {
 
 static int unmount(const QfsMount *mount, gboolean lazy) {
   const char *path = mount->path;
-  const gboolean answers = cli_answers("umount", path);
+  const gboolean answers = cli_check_responsive("umount", path);
   if (!answers && !lazy)
     return CLI_FAILED;
   const gboolean stale = answers && qfs_mountpoint_is_dead(path);
@@ -155,14 +155,14 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
   const int pidfd = watch_process(pid);
   g_autoptr(GError) error = NULL;
   int status = CLI_OK;
-  if (!unmount_patiently(mount, lazy || stale, &error)) {
+  if (!unmount_with_retries(mount, lazy || stale, &error)) {
     status = CLI_FAILED;
     if (g_error_matches(error, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_BUSY))
-      tell_users(mount);
+      report_users(mount);
     else
       cli_error("%s", error->message);
   } else if (pidfd >= 0 && !lazy &&
-             (tell_elsewhere(mount, pidfd, pid) || !wait_for_end(pidfd, path, pid))) {
+             (report_other_namespace(mount, pidfd, pid) || !wait_for_end(pidfd, path, pid))) {
     status = CLI_FAILED;
   }
   if (pidfd >= 0)
@@ -172,7 +172,7 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
   if (status == CLI_OK && stale && qfs_mount_is_etcd(mount))
     qfs_remount_forget(path, qfs_remount_daemon(mount));
   if (status == CLI_OK && !lazy)
-    tell_remount(mount, options);
+    print_remount_command(mount, options);
   return status;
 }
 
@@ -206,7 +206,7 @@ int cli_umount(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
-  qfs_rescue_mounts();
+  qfs_watchdog_abort_dead_mounts();
   g_autofree char *path = qfs_mountpoint_resolve(arguments[0]);
   g_autoptr(QfsMount) mount = qfs_mounts_find(path);
   if (!qfs_mount_is_ours(mount)) {

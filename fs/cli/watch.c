@@ -128,7 +128,7 @@ static void note_unmount(int number) {
   is_unmounting = 1;
 }
 
-static void heed_unmount(void) {
+static void handle_unmount_signal(void) {
   const struct sigaction action = {.sa_handler = note_unmount};
   sigset_t set;
   sigemptyset(&set);
@@ -212,7 +212,7 @@ int cli_watch(int argc, char **argv) {
   while (g_str_has_suffix(key, "/"))
     key[strlen(key) - 1] = '\0';
   g_autofree char *path = g_build_filename(root, ".quorumfs", "events", NULL);
-  heed_unmount();
+  handle_unmount_signal();
   int fd = open(path, O_RDONLY | O_CLOEXEC);
   /* Skip the existing events. For an unprivileged user the seek fails with ESPIPE, which is
    * harmless because that user's stream starts with the next event anyway. */

@@ -90,8 +90,8 @@ static int run_with(char **lists, char **command) {
   for (char **list = lists; is_right && list != NULL && *list != NULL; list++)
     is_right = qfs_options_add(options, *list, &error);
   options->ephemeral = !options->is_etcd;
-  if (is_right && qfs_options_finish(options, &error) && qfs_options_settle(options, &error) &&
-      qfs_log_open(options->log, &error))
+  if (is_right && qfs_options_finish(options, &error) &&
+      qfs_options_resolve_counts(options, &error) && qfs_log_open(options->log, &error))
     options->temporary = qfs_temporary_make(&error);
   if (options->temporary == NULL) {
     cli_error("with: %s", error->message);

@@ -38,9 +38,9 @@ typedef enum {
   ENTRY_SCRUB,
   ENTRY_REPAIR,
   ENTRY_EVENTS,
-  ENTRY_PAST, /* The directories `at` and `snapshots`, which fs/history implements. */
-  ENTRY_KEYS, /* The directory nodes/I/keys. */
-  ENTRY_KEY   /* A path below nodes/I/keys. */
+  ENTRY_HISTORY, /* The directories `at` and `snapshots`, which fs/history implements. */
+  ENTRY_KEYS,    /* The directory nodes/I/keys. */
+  ENTRY_KEY      /* A path below nodes/I/keys. */
 } Entry;
 
 struct QfsControlFile {
@@ -62,13 +62,13 @@ static void events_wake(gpointer token, gboolean readable, gpointer user_data) {
   control->wake(token, readable, control->user_data);
 }
 
-static gboolean is_own_key(const char *key) {
+static gboolean is_link_target_key(const char *key) {
   return key != NULL && *key == '/';
 }
 
 /* Maximum number of hard links under which one change is reported. Each link produces its own
  * event line, and a file can have tens of thousands. */
-#define NAMES_TOLD_MAX 100
+#define NAMES_REPORTED_MAX 100
 
 char *control_path_of(QfsControl *control, const char *key) {
   if (key == NULL || control->path == NULL)
@@ -82,16 +82,16 @@ char *control_path_of(QfsControl *control, const char *key) {
 typedef struct {
   QfsControl *control;
   /* Directories that came with the change; NULL except in a multi-host store. */
-  const GPtrArray *brought;
+  const GPtrArray *supplied;
   GPtrArray *known; /* Holds references to the directory records whose keys are still in use. */
 } Above;
 
 static QfsRecord *find_above(guint64 number, gpointer data) {
   const Above *above = data;
   const QfsControl *control = above->control;
-  for (guint i = 0; above->brought != NULL && i < above->brought->len; i++)
-    if (((const QfsRecord *)above->brought->pdata[i])->number == number)
-      return qfs_record_ref(above->brought->pdata[i]);
+  for (guint i = 0; above->supplied != NULL && i < above->supplied->len; i++)
+    if (((const QfsRecord *)above->supplied->pdata[i])->number == number)
+      return qfs_record_ref(above->supplied->pdata[i]);
   return control->directory != NULL ? control->directory(number, control->user_data) : NULL;
 }
 
@@ -104,7 +104,7 @@ static const char *key_above(guint64 number, gconstpointer data) {
 }
 
 static char *path_below(Above above, const char *key) {
-  if (above.brought == NULL || key == NULL)
+  if (above.supplied == NULL || key == NULL)
     return control_path_of(above.control, key);
   /* Prefer the path that the request gave, because its directories may not exist. */
   char *given = control_rpc_path(above.control, key);
@@ -112,55 +112,56 @@ static char *path_below(Above above, const char *key) {
     return given;
   g_autoptr(GPtrArray) known = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   above.known = known;
-  return qfs_key_spell(key, key_above, &above);
+  return qfs_key_to_path(key, key_above, &above);
 }
 
-static void tell(QfsControl *control, const QfsChange *change, const char *key,
-                 const char *former_key) {
-  Above above = {.control = control, .brought = change->directories};
-  g_autofree char *path = path_below(above, key), *former_path = path_below(above, former_key);
-  const QfsWatchersPlace to = {key, path}, from = {former_key, former_path};
-  qfs_events_add_as(control->events, change, path, former_path);
-  qfs_watchers_tell(control->watchers, change, &to, &from, find_above, &above);
+static void report_change(QfsControl *control, const QfsChange *change, const char *key,
+                          const char *old_key) {
+  Above above = {.control = control, .supplied = change->directories};
+  g_autofree char *path = path_below(above, key), *old_path = path_below(above, old_key);
+  const QfsWatchersPlace to = {key, path}, from = {old_key, old_path};
+  qfs_events_add_as(control->events, change, path, old_path);
+  qfs_watchers_notify(control->watchers, change, &to, &from, find_above, &above);
 }
 
 /* Reports a change of a hard-linked file under each of its known names, and under the name that
  * the request used. */
-static void told_by_names(QfsControl *control, const QfsChange *change) {
-  g_auto(GStrv) names = control->names != NULL ? control->names(change->record->key, NAMES_TOLD_MAX,
-                                                                control->user_data)
-                                               : NULL;
-  const char *given = change->former_key;
+static void report_under_each_name(QfsControl *control, const QfsChange *change) {
+  g_auto(GStrv) names =
+      control->names != NULL
+          ? control->names(change->record->key, NAMES_REPORTED_MAX, control->user_data)
+          : NULL;
+  const char *given = change->old_key;
   for (char **name = names; name != NULL && *name != NULL; name++) {
-    tell(control, change, *name, NULL);
+    report_change(control, change, *name, NULL);
     if (g_strcmp0(*name, given) == 0)
       given = NULL;
   }
   if (given != NULL)
-    tell(control, change, given, NULL);
+    report_change(control, change, given, NULL);
 }
 
 /* Reports a new hard link, using one of the file's existing names as the link's source. */
-static void told_of_link(QfsControl *control, const QfsChange *change) {
+static void report_link(QfsControl *control, const QfsChange *change) {
   g_auto(GStrv) names =
-      control->names != NULL ? control->names(change->former_key, 1, control->user_data) : NULL;
+      control->names != NULL ? control->names(change->old_key, 1, control->user_data) : NULL;
   gboolean known = names != NULL && names[0] != NULL;
-  tell(control, change, change->record->key, known ? names[0] : change->record->key);
+  report_change(control, change, change->record->key, known ? names[0] : change->record->key);
 }
 
 static void engine_changed(const QfsChange *change, gpointer user_data) {
   QfsControl *control = user_data;
-  if (is_own_key(change->record->key))
-    told_by_names(control, change);
-  else if (change->kind == QFS_CHANGE_LINK && is_own_key(change->former_key))
-    told_of_link(control, change);
+  if (is_link_target_key(change->record->key))
+    report_under_each_name(control, change);
+  else if (change->kind == QFS_CHANGE_LINK && is_link_target_key(change->old_key))
+    report_link(control, change);
   else
-    tell(control, change, change->record->key, change->former_key);
+    report_change(control, change, change->record->key, change->old_key);
 }
 
 void qfs_control_events_missed(QfsControl *control) {
   qfs_events_add_missed(control->events);
-  qfs_watchers_tell_missed(control->watchers);
+  qfs_watchers_notify_missed(control->watchers);
 }
 
 void qfs_control_on_names(QfsControl *control,
@@ -185,7 +186,7 @@ QfsControl *qfs_control_new(QfsEngine *engine, const char *mountpoint, QfsContro
   g_mutex_init(&control->rpc_lock);
   control->rpc_others = g_array_new(FALSE, FALSE, sizeof(uid_t));
   g_queue_init(&control->sent);
-  control->busiest = qfs_busiest_new(g_get_monotonic_time());
+  control->hot_keys = qfs_hot_keys_new(g_get_monotonic_time());
   control->events = qfs_events_new(QFS_EVENTS_BYTES_MAX, events_wake, control);
   control->watchers = qfs_watchers_new(events_wake, control);
   if (engine->ops->watch != NULL)
@@ -200,7 +201,7 @@ void qfs_control_free(QfsControl *control) {
     control->engine->ops->watch(control->engine, NULL, NULL);
   qfs_events_free(control->events);
   qfs_watchers_free(control->watchers);
-  qfs_busiest_free(control->busiest);
+  qfs_hot_keys_free(control->hot_keys);
   g_mutex_clear(&control->sent_lock);
   g_mutex_clear(&control->rpc_lock);
   g_array_unref(control->rpc_others);
@@ -233,8 +234,8 @@ QfsOperations *qfs_control_operations(QfsControl *control) {
   return &control->operations;
 }
 
-QfsBusiest *qfs_control_busiest(QfsControl *control) {
-  return control->busiest;
+QfsHotKeys *qfs_control_hot_keys(QfsControl *control) {
+  return control->hot_keys;
 }
 
 const char *qfs_control_explain(int error) {
@@ -306,8 +307,8 @@ static Entry parse_path(QfsControl *control, const char *path, guint *out_node) 
       {"scrub", ENTRY_SCRUB},
       {"repair", ENTRY_REPAIR},
       {"events", ENTRY_EVENTS},
-      {QFS_AT_NAME, ENTRY_PAST},
-      {QFS_SNAPSHOTS_NAME, ENTRY_PAST},
+      {QFS_AT_NAME, ENTRY_HISTORY},
+      {QFS_SNAPSHOTS_NAME, ENTRY_HISTORY},
   };
   for (gsize i = 0; i < G_N_ELEMENTS(table); i++)
     if (strcmp(path, table[i].path) == 0)
@@ -322,7 +323,7 @@ mode_t qfs_control_mode(QfsControl *control, const char *path) {
   case ENTRY_NONE:
   case ENTRY_KEY:
     return 0;
-  case ENTRY_PAST:
+  case ENTRY_HISTORY:
   /* Private to the owner, because the directories that protect a file may be stored on other
    * nodes. */
   case ENTRY_KEYS:
@@ -402,11 +403,11 @@ static void hide_names(QfsEngineStatus *status) {
 /* Returns FALSE for the control files that do not apply to a multi-host store. Entries below
  * nodes/ need no check, because such a store has no nodes. */
 static gboolean applies(QfsControl *control, Entry entry) {
-  return !qfs_engine_is_shared(control->engine) ||
+  return !qfs_engine_is_multihost(control->engine) ||
          (entry != ENTRY_SCRUB && entry != ENTRY_REPAIR && entry != ENTRY_PARTITION);
 }
 
-static int refuse_as_shared(const char *path) {
+static int refuse_on_multihost(const char *path) {
   g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, ".quorumfs/%s: " QFS_NO_REPLICAS, path);
   return EOPNOTSUPP;
 }
@@ -477,7 +478,7 @@ gboolean control_trusts(const QfsCaller *caller) {
   return caller->uid == 0 || caller->uid == geteuid();
 }
 
-gboolean qfs_control_asks_groups(const char *path) {
+gboolean qfs_control_needs_groups(const char *path) {
   return strcmp(path, "rpc") == 0 || strcmp(path, "events") == 0;
 }
 
@@ -505,7 +506,7 @@ QfsControlFile *qfs_control_open(QfsControl *control, const char *path, int flag
   else if (entry == ENTRY_RPC && (flags & O_ACCMODE) != O_RDWR)
     *out_errno = EINVAL;
   else if (writer && !applies(control, entry))
-    *out_errno = refuse_as_shared(path);
+    *out_errno = refuse_on_multihost(path);
   else if (writer && is_fault(entry, &fault) && !control_faults_allowed(control, path))
     *out_errno = EPERM;
   else {
@@ -644,7 +645,7 @@ static gboolean parse_action(GBytes *data, QfsNodeAction *out_action) {
 
 static void history_ended(QfsRequest *request, gpointer user_data) {
   if (request->status == QFS_UNSUPPORTED)
-    g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, QFS_NO_PAST);
+    g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, QFS_NO_HISTORY);
   state_written(request, user_data);
 }
 
@@ -655,8 +656,8 @@ static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done
   const char *name = file->entry == ENTRY_GC      ? "gc"
                      : file->entry == ENTRY_SCRUB ? "scrub"
                                                   : "repair";
-  const gboolean is_past = file->entry == ENTRY_GC && g_strcmp0(word, "past") == 0;
-  if (g_strcmp0(word, "now") != 0 && !is_past) {
+  const gboolean is_history = file->entry == ENTRY_GC && g_strcmp0(word, "past") == 0;
+  if (g_strcmp0(word, "now") != 0 && !is_history) {
     g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, "%s: only 'now'%s can be written there", name,
           file->entry == ENTRY_GC ? " or 'past'" : "");
     done(EINVAL, 0, user_data);
@@ -667,9 +668,9 @@ static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done
   QfsRequest *request = qfs_request_new(
       file->entry == ENTRY_GC ? QFS_REQUEST_GC : QFS_REQUEST_SCRUB, NULL, state_written, write);
   request->flags = file->entry == ENTRY_SCRUB ? QFS_SCRUB_VERIFY : 0;
-  if (is_past) {
-    request->type = QFS_REQUEST_MOMENTS;
-    request->flags = QFS_MOMENTS_END_HISTORY;
+  if (is_history) {
+    request->type = QFS_REQUEST_SNAPSHOTS;
+    request->flags = QFS_SNAPSHOTS_REMOVE_AUTOMATIC;
     request->done = history_ended;
   }
   qfs_engine_submit(file->control->engine, request);

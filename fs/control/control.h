@@ -106,7 +106,7 @@ void qfs_control_count_request(QfsControl *control, guint opcode);
  * The code that replies to a request updates them, and `status.json` and `metrics` report them.
  * Any thread may call these functions. */
 QfsOperations *qfs_control_operations(QfsControl *control);
-QfsBusiest *qfs_control_busiest(QfsControl *control);
+QfsHotKeys *qfs_control_hot_keys(QfsControl *control);
 
 /* Returns a short static explanation of what the errno value `error` means for a request on a
  * value, or NULL if the standard error text is sufficient. */
@@ -138,14 +138,14 @@ char **qfs_control_list(QfsControl *control, const char *path);
 
 /* Opens a control file with the open(2) flags `flags`. The contents of a plain text file are
  * generated here, once per open, so that all reads of one handle are consistent. `caller` is
- * copied; its groups are needed only if qfs_control_asks_groups returns TRUE for the path. On
+ * copied; its groups are needed only if qfs_control_needs_groups returns TRUE for the path. On
  * failure, returns NULL and sets *out_errno. */
 QfsControlFile *qfs_control_open(QfsControl *control, const char *path, int flags,
                                  const QfsCaller *caller, int *out_errno);
 /* Closes and frees a control file. Accepts NULL. */
 void qfs_control_close(QfsControlFile *file);
 /* Returns TRUE if opening `path` requires the caller's supplementary groups. */
-gboolean qfs_control_asks_groups(const char *path);
+gboolean qfs_control_needs_groups(const char *path);
 /* Returns TRUE if the file is not seekable and can only be read sequentially, like a pipe. */
 gboolean qfs_control_is_stream(const QfsControlFile *file);
 /* Completion callback of a read. `error` is 0 or an errno value. The callback must unref `data`,

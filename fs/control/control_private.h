@@ -18,7 +18,7 @@ struct QfsControl {
    * Protected by rpc_lock. */
   GArray *rpc_others;
   QfsOperations operations;
-  QfsBusiest *busiest;
+  QfsHotKeys *hot_keys;
   QfsEngine *engine;
   char *mountpoint;
   QfsControlTransport transport; /* NULL if no transport callback was set. */
@@ -51,10 +51,10 @@ char *control_status_text(const QfsControl *control, const QfsEngineStatus *stat
                           gboolean with_log);
 /* Appends the summary of history and snapshots to the `status` text. Individual snapshots are
  * listed only if `with_names` is set. */
-void control_append_past(GString *out, const QfsEngineStatus *status, gboolean with_names);
+void control_append_history(GString *out, const QfsEngineStatus *status, gboolean with_names);
 /* Adds the members about history and snapshots to status.json. Individual snapshots are listed
  * only if `with_names` is set. */
-void control_add_past(JsonBuilder *json, const QfsEngineStatus *status, gboolean with_names);
+void control_add_history(JsonBuilder *json, const QfsEngineStatus *status, gboolean with_names);
 /* Returns the newly allocated contents of the `gc` file. */
 char *control_gc_text(const QfsEngineStatus *status);
 /* Returns the newly allocated contents of the `scrub` and `repair` files. */

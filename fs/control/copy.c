@@ -20,8 +20,8 @@ struct ControlCopy {
   gboolean may_write;
   gint busy; /* Atomic. The thread that sets it has exclusive access to the following fields. */
 
-  GByteArray *written;   /* Bytes of the next request received so far, or NULL. */
-  QfsCopyMessage *asked; /* The decoded request, or NULL. */
+  GByteArray *written;     /* Bytes of the next request received so far, or NULL. */
+  QfsCopyMessage *message; /* The decoded request, or NULL. */
   GBytes *answer;
   QfsRecord *pinned; /* Record returned by the last QFS_COPY_GET; its chunks are pinned. */
   Staged staged;
@@ -34,13 +34,13 @@ struct ControlCopy {
 };
 
 static void pin(ControlCopy *copy, const QfsRecord *record) {
-  g_autoptr(QfsRecord) former = g_steal_pointer(&copy->pinned);
+  g_autoptr(QfsRecord) previous = g_steal_pointer(&copy->pinned);
   if (record != NULL) {
     copy->pinned = qfs_record_ref(record);
     qfs_engine_pin(copy->control->engine, record->object);
   }
-  if (former != NULL)
-    qfs_engine_unpin(copy->control->engine, former->object);
+  if (previous != NULL)
+    qfs_engine_unpin(copy->control->engine, previous->object);
 }
 
 static void discard_staged(ControlCopy *copy) {
@@ -61,7 +61,7 @@ static void clear(gpointer data) {
   pin(copy, NULL);
   discard_staged(copy);
   g_clear_pointer(&copy->written, g_byte_array_unref);
-  qfs_copy_message_free(copy->asked);
+  qfs_copy_message_free(copy->message);
   g_bytes_unref(copy->answer);
 }
 
@@ -104,8 +104,8 @@ static gboolean fits_its_kind(const QfsRecord *version) {
 }
 
 static gboolean is_importable(const ControlCopy *copy, const QfsRecord *version) {
-  const char *key = copy->asked->key;
-  if (copy->asked->flag &&
+  const char *key = copy->message->key;
+  if (copy->message->flag &&
       (qfs_object_is_none(copy->staged.object) || version->kind != QFS_KIND_VALUE ||
        copy->staged.size > version->attr.size))
     return FALSE;
@@ -114,19 +114,20 @@ static gboolean is_importable(const ControlCopy *copy, const QfsRecord *version)
 }
 
 static gboolean is_valid(const ControlCopy *copy) {
-  const QfsCopyMessage *asked = copy->asked;
-  switch (asked->verb) {
+  const QfsCopyMessage *message = copy->message;
+  switch (message->verb) {
   case QFS_COPY_READ:
   case QFS_COPY_SEEK:
     return copy->pinned != NULL && copy->pinned->kind == QFS_KIND_VALUE &&
-           asked->length <= QFS_COPY_PIECE;
+           message->length <= QFS_COPY_PIECE;
   case QFS_COPY_STAGE:
-    return is_name_key(asked->key) && asked->offset % QFS_CHUNK_SIZE == 0 &&
-           asked->offset < QFS_VALUE_MAX && (asked->flag || asked->offset >= copy->staged.size);
+    return is_name_key(message->key) && message->offset % QFS_CHUNK_SIZE == 0 &&
+           message->offset < QFS_VALUE_MAX &&
+           (message->flag || message->offset >= copy->staged.size);
   case QFS_COPY_IMPORT:
-    return asked->records->len == 1 && is_importable(copy, asked->records->pdata[0]);
+    return message->records->len == 1 && is_importable(copy, message->records->pdata[0]);
   case QFS_COPY_LINK:
-    return asked->records->len == 1 && is_name_key(asked->key) && is_name_key(asked->key2);
+    return message->records->len == 1 && is_name_key(message->key) && is_name_key(message->key2);
   default:
     return TRUE;
   }
@@ -140,7 +141,7 @@ static void end_read(ControlCopy *copy, int error) {
   const QfsControlReadDone done = copy->done;
   gpointer user_data = copy->user_data;
   GBytes *data = error == 0 ? control_slice(copy->answer, copy->offset, copy->size) : NULL;
-  g_clear_pointer(&copy->asked, qfs_copy_message_free);
+  g_clear_pointer(&copy->message, qfs_copy_message_free);
   g_atomic_int_set(&copy->busy, FALSE);
   control_copy_free(copy);
   done(error, data, user_data);
@@ -172,14 +173,14 @@ static void staged(QfsRequest *request, gpointer user_data) {
   ControlCopy *copy = user_data;
   if (request->status == QFS_OK)
     copy->staged =
-        (Staged){request->object, copy->asked->offset + g_bytes_get_size(copy->asked->data),
+        (Staged){request->object, copy->message->offset + g_bytes_get_size(copy->message->data),
                  request->staged_holes};
   answer(request, copy);
 }
 
 /* Invalidates the changed names in the kernel's caches. For a name that is a hard link, the
  * linked file is invalidated too. */
-static void tell_changed(const QfsControl *control, const QfsRequest *request) {
+static void notify_changed(const QfsControl *control, const QfsRequest *request) {
   if (request->key2 != NULL)
     control->changed(request->key2, request, control->user_data);
   control->changed(request->key, request, control->user_data);
@@ -197,61 +198,61 @@ static void changed(QfsRequest *request, gpointer user_data) {
   if (perhaps_applied && !qfs_object_is_none(request->object))
     copy->staged = (Staged){0}; /* The engine now owns the staged object. */
   if (perhaps_applied && copy->control->changed != NULL)
-    tell_changed(copy->control, request);
+    notify_changed(copy->control, request);
   answer(request, copy);
 }
 
 /* ---- requests ---- */
 
-static QfsRequest *list_request(ControlCopy *copy, const QfsCopyMessage *asked) {
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, asked->key, answer, copy);
+static QfsRequest *list_request(ControlCopy *copy, const QfsCopyMessage *message) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, message->key, answer, copy);
   request->flags = QFS_LIST_TOMBSTONES;
-  request->after = *asked->key2 != '\0' ? g_strdup(asked->key2) : NULL;
+  request->after = *message->key2 != '\0' ? g_strdup(message->key2) : NULL;
   request->limit = QFS_COPY_PAGE;
   return request;
 }
 
-static QfsRequest *get_request(ControlCopy *copy, const QfsCopyMessage *asked) {
-  return qfs_request_new(QFS_REQUEST_GET, asked->key, asked->verb == QFS_COPY_GET ? got : answer,
-                         copy);
+static QfsRequest *get_request(ControlCopy *copy, const QfsCopyMessage *message) {
+  return qfs_request_new(QFS_REQUEST_GET, message->key,
+                         message->verb == QFS_COPY_GET ? got : answer, copy);
 }
 
-static QfsRequest *bytes_request(ControlCopy *copy, const QfsCopyMessage *asked) {
-  const gboolean seeks = asked->verb == QFS_COPY_SEEK;
+static QfsRequest *bytes_request(ControlCopy *copy, const QfsCopyMessage *message) {
+  const gboolean seeks = message->verb == QFS_COPY_SEEK;
   QfsRequest *request =
       qfs_request_new(seeks ? QFS_REQUEST_SEEK : QFS_REQUEST_READ, copy->pinned->key, answer, copy);
-  request->flags = seeks && asked->flag ? QFS_SEEK_HOLE : 0;
+  request->flags = seeks && message->flag ? QFS_SEEK_HOLE : 0;
   request->record = qfs_record_ref(copy->pinned);
-  request->offset = asked->offset;
-  request->length = asked->length;
+  request->offset = message->offset;
+  request->length = message->length;
   return request;
 }
 
-static QfsRequest *stage_request(ControlCopy *copy, const QfsCopyMessage *asked) {
-  if (asked->flag)
+static QfsRequest *stage_request(ControlCopy *copy, const QfsCopyMessage *message) {
+  if (message->flag)
     discard_staged(copy);
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, asked->key, staged, copy);
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, message->key, staged, copy);
   request->flags = QFS_WRITE_STAGE;
   request->object = copy->staged.object;
-  request->offset = asked->offset;
-  request->staged_holes = copy->staged.holes + asked->offset - copy->staged.size;
-  request->data = g_bytes_ref(asked->data);
+  request->offset = message->offset;
+  request->staged_holes = copy->staged.holes + message->offset - copy->staged.size;
+  request->data = g_bytes_ref(message->data);
   return request;
 }
 
 static QfsRequest *change_request(ControlCopy *copy, QfsRequestType type, const char *key) {
-  const QfsCopyMessage *asked = copy->asked;
+  const QfsCopyMessage *message = copy->message;
   QfsRequest *request = qfs_request_new(type, key, changed, copy);
-  request->version = qfs_record_ref(asked->records->pdata[0]);
-  control_sent_begin(copy->control, &copy->sent, asked->key,
-                     *asked->path != '\0' ? asked->path : NULL);
+  request->version = qfs_record_ref(message->records->pdata[0]);
+  control_sent_begin(copy->control, &copy->sent, message->key,
+                     *message->path != '\0' ? message->path : NULL);
   return request;
 }
 
-static QfsRequest *import_request(ControlCopy *copy, const QfsCopyMessage *asked) {
-  QfsRequest *request = change_request(copy, QFS_REQUEST_WRITE, asked->key);
+static QfsRequest *import_request(ControlCopy *copy, const QfsCopyMessage *message) {
+  QfsRequest *request = change_request(copy, QFS_REQUEST_WRITE, message->key);
   request->flags = QFS_WRITE_IMPORT | QFS_WRITE_PUT;
-  if (asked->flag) {
+  if (message->flag) {
     request->flags |= QFS_WRITE_STAGED;
     request->object = copy->staged.object;
     request->staged_size = copy->staged.size;
@@ -260,14 +261,14 @@ static QfsRequest *import_request(ControlCopy *copy, const QfsCopyMessage *asked
   return request;
 }
 
-static QfsRequest *link_request(ControlCopy *copy, const QfsCopyMessage *asked) {
-  QfsRequest *request = change_request(copy, QFS_REQUEST_LINK, asked->key2);
+static QfsRequest *link_request(ControlCopy *copy, const QfsCopyMessage *message) {
+  QfsRequest *request = change_request(copy, QFS_REQUEST_LINK, message->key2);
   request->flags = QFS_LINK_IMPORT;
-  request->key2 = g_strdup(asked->key);
+  request->key2 = g_strdup(message->key);
   return request;
 }
 
-static QfsRequest *sync_request(ControlCopy *copy, const QfsCopyMessage *asked) {
+static QfsRequest *sync_request(ControlCopy *copy, const QfsCopyMessage *message) {
   return qfs_request_new(QFS_REQUEST_SYNC, NULL, answer, copy);
 }
 
@@ -279,12 +280,12 @@ static void carry_out(ControlCopy *copy) {
       [QFS_COPY_STAGE] = stage_request, [QFS_COPY_IMPORT] = import_request,
       [QFS_COPY_LINK] = link_request,   [QFS_COPY_SYNC] = sync_request,
   };
-  if (copy->asked->verb >= QFS_COPY_STAGE && !copy->may_write)
+  if (copy->message->verb >= QFS_COPY_STAGE && !copy->may_write)
     end_read(copy, EBADF);
   else if (!is_valid(copy))
     end_read(copy, EINVAL);
   else
-    qfs_engine_submit(copy->control->engine, makers[copy->asked->verb](copy, copy->asked));
+    qfs_engine_submit(copy->control->engine, makers[copy->message->verb](copy, copy->message));
 }
 
 /* ---- entry points ---- */
@@ -308,15 +309,15 @@ int control_copy_write(ControlCopy *copy, gconstpointer bytes, gsize len) {
   return fits ? 0 : EMSGSIZE;
 }
 
-/* Decodes the bytes written so far into copy->asked. Returns FALSE if no well-formed request is
+/* Decodes the bytes written so far into copy->message. Returns FALSE if no well-formed request is
  * pending. */
 static gboolean decode(ControlCopy *copy) {
-  if (copy->asked == NULL && copy->written != NULL) {
+  if (copy->message == NULL && copy->written != NULL) {
     g_autoptr(GBytes) bytes = g_byte_array_free_to_bytes(g_steal_pointer(&copy->written));
     g_clear_pointer(&copy->answer, g_bytes_unref);
-    copy->asked = qfs_copy_message_decode(bytes);
+    copy->message = qfs_copy_message_decode(bytes);
   }
-  return copy->asked != NULL;
+  return copy->message != NULL;
 }
 
 gboolean control_copy_peek(ControlCopy *copy, QfsCopyVerb *out_verb, char **out_key) {
@@ -324,8 +325,8 @@ gboolean control_copy_peek(ControlCopy *copy, QfsCopyVerb *out_verb, char **out_
     return FALSE;
   const gboolean waits = decode(copy) && is_valid(copy);
   if (waits) {
-    *out_verb = (QfsCopyVerb)copy->asked->verb;
-    *out_key = g_strdup(copy->asked->key);
+    *out_verb = (QfsCopyVerb)copy->message->verb;
+    *out_key = g_strdup(copy->message->key);
   }
   g_atomic_int_set(&copy->busy, FALSE);
   return waits;

@@ -70,12 +70,12 @@ char *qfs_events_unescape(const char *text, gsize len) {
   return g_string_free(out, FALSE);
 }
 
-static GString *line_of(const QfsChange *change, const char *key, const char *former_key) {
+static GString *line_of(const QfsChange *change, const char *key, const char *old_key) {
   GString *line = g_string_new(NULL);
   g_string_append_printf(line, "%" G_GUINT64_FORMAT " %s ", change->record->timestamp,
                          qfs_change_kind_name(change->kind));
   if (change->kind == QFS_CHANGE_RENAME || change->kind == QFS_CHANGE_LINK) {
-    qfs_events_escape(line, former_key);
+    qfs_events_escape(line, old_key);
     g_string_append_c(line, '\t');
   }
   qfs_events_escape(line, *key != '\0' ? key : ".");
@@ -142,7 +142,7 @@ static gpointer take_waiting_locked(QfsEvents *events) {
 }
 
 void qfs_events_add(QfsEvents *events, const QfsChange *change) {
-  qfs_events_add_as(events, change, change->record->key, change->former_key);
+  qfs_events_add_as(events, change, change->record->key, change->old_key);
 }
 
 /* Appends `line` to the ring, wakes all polling readers and frees `line`. */
@@ -167,8 +167,8 @@ static void add_line(QfsEvents *events, GString *line) {
 }
 
 void qfs_events_add_as(QfsEvents *events, const QfsChange *change, const char *key,
-                       const char *former_key) {
-  add_line(events, line_of(change, key, former_key));
+                       const char *old_key) {
+  add_line(events, line_of(change, key, old_key));
 }
 
 void qfs_events_add_missed(QfsEvents *events) {
@@ -278,14 +278,14 @@ int qfs_events_read(QfsEventsReader *reader, guint64 offset, gsize size, GBytes 
 gboolean qfs_events_poll(QfsEventsReader *reader, gpointer token) {
   QfsEvents *events = reader->events;
   g_mutex_lock(&events->lock);
-  gpointer former = take_token_locked(reader);
+  gpointer previous = take_token_locked(reader);
   gboolean readable = reader->end < events->size;
   if (!readable && token != NULL) {
     reader->token = token;
     g_queue_push_tail_link(&events->waiting, &reader->link);
   }
   g_mutex_unlock(&events->lock);
-  give_back(events, former);
+  give_back(events, previous);
   if (readable)
     give_back(events, token);
   return readable;

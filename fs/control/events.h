@@ -45,10 +45,10 @@ void qfs_events_free(QfsEvents *events);
 
 /* Appends a line for `change` and wakes the readers that are polling. */
 void qfs_events_add(QfsEvents *events, const QfsChange *change);
-/* Like qfs_events_add, but prints `key` instead of the record's key, and `former_key` as the
+/* Like qfs_events_add, but prints `key` instead of the record's key, and `old_key` as the
  * source of a rename or link. */
 void qfs_events_add_as(QfsEvents *events, const QfsChange *change, const char *key,
-                       const char *former_key);
+                       const char *old_key);
 /* Appends the line "0 lost 0", which means that this host has missed an unknown number of
  * changes. */
 void qfs_events_add_missed(QfsEvents *events);

@@ -45,9 +45,10 @@ typedef struct {
   gboolean more;
   QfsTreeBytes where;
   GBytes *data;
-} Look;
+} ReplicaQuery;
 
-static int look(QfsControl *control, guint node, QfsReaderFunc inspect, Look *state) {
+static int query_replica(QfsControl *control, guint node, QfsReaderFunc inspect,
+                         ReplicaQuery *state) {
   g_autofree char *reason = NULL;
   if (control->engine->ops->inspect == NULL)
     return EOPNOTSUPP;
@@ -64,15 +65,15 @@ static int look(QfsControl *control, guint node, QfsReaderFunc inspect, Look *st
 /* --- names --- */
 
 static gboolean do_lookup(QfsReplica *reader, gpointer data, GError **error) {
-  Look *state = data;
+  ReplicaQuery *state = data;
   return qfs_tree_lookup(reader, state->key, &state->found, error);
 }
 
 /* Looks up `key` in the replica of one node. *out_record is NULL if the node does not have the
  * key. */
 static int look_up(QfsControl *control, guint node, const char *key, QfsRecord **out_record) {
-  Look state = {.key = key};
-  const int error = look(control, node, do_lookup, &state);
+  ReplicaQuery state = {.key = key};
+  const int error = query_replica(control, node, do_lookup, &state);
   *out_record = state.found;
   return error;
 }
@@ -119,7 +120,7 @@ int qfs_control_key_lookup(QfsControl *control, guint node, const char *below,
 /* --- listing --- */
 
 static gboolean do_list(QfsReplica *reader, gpointer data, GError **error) {
-  Look *state = data;
+  ReplicaQuery *state = data;
   return qfs_tree_list(reader, state->key, state->after, state->limit, state->entries, &state->more,
                        error);
 }
@@ -130,7 +131,7 @@ static gint by_key(gconstpointer a, gconstpointer b) {
 
 /* Sorts `entries` by key, keeps only the first of duplicate keys, and drops the keys after `end`
  * unless `end` is NULL. */
-static void sort_out(GPtrArray *entries, const char *end) {
+static void sort_and_trim(GPtrArray *entries, const char *end) {
   g_ptr_array_sort(entries, by_key); /* The sort is stable. */
   for (guint i = entries->len; i > 0; i--) {
     const QfsRecord *entry = entries->pdata[i - 1];
@@ -150,8 +151,8 @@ static int list(QfsControl *control, guint node, const char *dir, const char *af
   for (guint i = 0; i <= control->engine->config.nodes; i++) {
     const guint at = i == 0 ? node : i; /* List `node` first so that its entries take precedence. */
     g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
-    Look state = {.key = dir, .after = after, .limit = limit, .entries = rows};
-    const int error = i > 0 && at == node ? 0 : look(control, at, do_list, &state);
+    ReplicaQuery state = {.key = dir, .after = after, .limit = limit, .entries = rows};
+    const int error = i > 0 && at == node ? 0 : query_replica(control, at, do_list, &state);
     if (error != 0 && at == node)
       return error;
     for (guint n = 0; n < rows->len; n++)
@@ -164,7 +165,7 @@ static int list(QfsControl *control, guint node, const char *dir, const char *af
       end = g_strdup(last);
     }
   }
-  sort_out(entries, end);
+  sort_and_trim(entries, end);
   *out_end = g_steal_pointer(&end);
   return 0;
 }
@@ -197,15 +198,15 @@ int qfs_control_key_list(QfsControl *control, guint node, const char *below, con
 /* --- bytes --- */
 
 static gboolean do_read(QfsReplica *reader, gpointer data, GError **error) {
-  Look *state = data;
+  ReplicaQuery *state = data;
   return qfs_tree_read(reader, state->record, state->offset, state->size, &state->where,
                        &state->data, error);
 }
 
 int control_key_read(QfsControl *control, guint node, const QfsRecord *record, guint64 offset,
                      gsize size, GBytes **out_data) {
-  Look state = {.key = record->key, .record = record, .offset = offset, .size = size};
-  int error = look(control, node, do_read, &state);
+  ReplicaQuery state = {.key = record->key, .record = record, .offset = offset, .size = size};
+  int error = query_replica(control, node, do_read, &state);
   if (error == 0 && state.where != QFS_TREE_HERE)
     error = state.where == QFS_TREE_ELSEWHERE ? ENODATA : ESTALE;
   if (error == 0)

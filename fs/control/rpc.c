@@ -38,10 +38,10 @@ struct ControlRpc {
   /* Buffered input: the header until it is complete, and then the value bytes that are not yet
    * staged. */
   GByteArray *pending;
-  char *path;     /* Path from the header; NULL until the header is complete. */
-  char *key;      /* Key of the path; NULL until it is resolved, or if that failed. */
-  QfsStatus lost; /* Reason why the path could not be resolved, or QFS_OK. */
-  QfsRecord *dir; /* Parent directory of the key; NULL while `key` is NULL. */
+  char *path;              /* Path from the header; NULL until the header is complete. */
+  char *key;               /* Key of the path; NULL until it is resolved, or if that failed. */
+  QfsStatus lookup_status; /* Reason why the path could not be resolved, or QFS_OK. */
+  QfsRecord *dir;          /* Parent directory of the key; NULL while `key` is NULL. */
   gboolean is_delete, has_timestamp, conditional;
   guint64 timestamp, if_timestamp;
   QfsObjectId object;
@@ -134,7 +134,7 @@ static gboolean enter(ControlRpc *rpc) {
   return entered;
 }
 
-static void let_go(ControlRpc *rpc) {
+static void clear_busy(ControlRpc *rpc) {
   g_mutex_lock(&rpc->lock);
   rpc->busy = FALSE;
   gboolean closed = rpc->closed;
@@ -155,7 +155,7 @@ static void leave(ControlRpc *rpc, int error) {
     rpc->error = error;
   else if (read_done != NULL)
     data = control_slice(rpc->answer, rpc->offset, rpc->size);
-  let_go(rpc);
+  clear_busy(rpc);
   if (read_done != NULL)
     read_done(error, data, user_data);
   else
@@ -240,8 +240,8 @@ static gint64 wall_time_ns(void) {
 static const char *log_failure(const ControlRpc *rpc, QfsStatus status) {
   QfsEngine *engine = rpc->control->engine;
   const int error = qfs_status_to_errno(status);
-  const char *explanation =
-      qfs_engine_is_shared(engine) ? qfs_failure_explain_shared(error) : qfs_control_explain(error);
+  const char *explanation = qfs_engine_is_multihost(engine) ? qfs_failure_explain_multihost(error)
+                                                            : qfs_control_explain(error);
   if (explanation != NULL) {
     g_autofree char *why = qfs_failure_describe(engine, status);
     qfs_log_key(rpc->path, "%s of '%s' failed: %s", rpc->is_delete ? "delete" : "put", rpc->path,
@@ -301,7 +301,7 @@ static guint64 add_to_digest(guint64 digest, const guint8 *bytes, gsize len) {
 static void stage(ControlRpc *rpc, gsize len) {
   if (!rpc->may_stage) {
     QfsRequest *question = qfs_request_new(QFS_REQUEST_WRITE, rpc->key, asked, rpc);
-    question->flags = QFS_WRITE_ASK;
+    question->flags = QFS_WRITE_CHECK_ONLY;
     question->may = may;
     question->length = len;
     qfs_engine_submit(rpc->control->engine, question);
@@ -324,8 +324,8 @@ static void stage(ControlRpc *rpc, gsize len) {
 static void take_bytes(ControlRpc *rpc) {
   if (rpc->is_delete && rpc->pending->len > 0)
     leave(rpc, EINVAL);
-  else if (rpc->lost != QFS_OK && rpc->pending->len >= STAGE_BYTES)
-    leave(rpc, qfs_status_to_errno(rpc->lost));
+  else if (rpc->lookup_status != QFS_OK && rpc->pending->len >= STAGE_BYTES)
+    leave(rpc, qfs_status_to_errno(rpc->lookup_status));
   else if (rpc->pending->len >= STAGE_BYTES)
     stage(rpc, rpc->pending->len - rpc->pending->len % QFS_CHUNK_SIZE);
   else
@@ -344,7 +344,7 @@ static void path_found(QfsStatus status, const char *key, const QfsRecord *dir,
   rpc->key = g_strdup(key);
   rpc->dir = dir != NULL ? qfs_record_ref(dir) : NULL;
   /* A lookup timeout is a definite failure, because the change itself has not been sent. */
-  rpc->lost = status == QFS_UNKNOWN ? QFS_NO_QUORUM : status;
+  rpc->lookup_status = status == QFS_UNKNOWN ? QFS_NO_QUORUM : status;
   take_bytes(rpc);
 }
 
@@ -367,7 +367,7 @@ void control_rpc_write(ControlRpc *rpc, GBytes *data, QfsControlWriteDone done,
   }
   if (error != 0 || rpc->path == NULL)
     leave(rpc, error);
-  else if (rpc->key == NULL && rpc->lost == QFS_OK)
+  else if (rpc->key == NULL && rpc->lookup_status == QFS_OK)
     qfs_paths_find(rpc->control->engine, rpc->path,
                    rpc->is_delete && !needs_key(rpc) ? &rpc->caller : NULL, path_found, rpc);
   else
@@ -495,7 +495,7 @@ char *control_rpc_key(ControlRpc *rpc, gboolean *out_deletes) {
     return NULL;
   *out_deletes = rpc->is_delete;
   char *key = rpc->answer == NULL && rpc->error == 0 ? g_strdup(rpc->key) : NULL;
-  let_go(rpc);
+  clear_busy(rpc);
   return key;
 }
 
@@ -513,10 +513,10 @@ void control_rpc_read(ControlRpc *rpc, off_t offset, gsize size, QfsControlReadD
     leave(rpc, rpc->error);
   else if (rpc->answer != NULL)
     leave(rpc, 0);
-  else if (rpc->lost == QFS_NOT_FOUND && needs_key(rpc))
+  else if (rpc->lookup_status == QFS_NOT_FOUND && needs_key(rpc))
     answer_with(rpc, g_strdup("conflict 0\n"));
-  else if (rpc->lost != QFS_OK)
-    answer_with(rpc, error_text(rpc, rpc->lost));
+  else if (rpc->lookup_status != QFS_OK)
+    answer_with(rpc, error_text(rpc, rpc->lookup_status));
   else if (rpc->key == NULL)
     leave(rpc, EINVAL);
   else if (!qfs_object_is_none(rpc->object) && rpc->pending->len > 0)

@@ -97,33 +97,33 @@ static gboolean may_see(const QfsWatcher *watcher, const GPtrArray *above) {
   return above != NULL && qfs_permits(above->pdata[0], &watcher->caller, R_OK);
 }
 
-void qfs_watchers_tell(QfsWatchers *watchers, const QfsChange *change, const QfsWatchersPlace *to,
-                       const QfsWatchersPlace *from, QfsWatchersFind find, gpointer user_data) {
+void qfs_watchers_notify(QfsWatchers *watchers, const QfsChange *change, const QfsWatchersPlace *to,
+                         const QfsWatchersPlace *from, QfsWatchersFind find, gpointer user_data) {
   if (g_atomic_int_get(&watchers->count) == 0)
     return;
   const gboolean is_pair = change->kind == QFS_CHANGE_RENAME || change->kind == QFS_CHANGE_LINK;
   g_autoptr(GPtrArray) above = find_above(to->key, find, user_data);
-  g_autoptr(GPtrArray) former_above = is_pair ? find_above(from->key, find, user_data) : NULL;
+  g_autoptr(GPtrArray) old_above = is_pair ? find_above(from->key, find, user_data) : NULL;
   QfsChange appeared = *change, left = *change;
-  appeared.kind = qfs_change_of_making(change->record->kind);
+  appeared.kind = qfs_change_kind_for_create(change->record->kind);
   /* Seen from the source name alone, a rename is a deletion, and a link is a change of the link
    * count. */
   left.kind = change->kind == QFS_CHANGE_RENAME ? QFS_CHANGE_DELETE : QFS_CHANGE_ATTR;
   g_mutex_lock(&watchers->lock);
   for (GList *link = watchers->all.head; link != NULL; link = link->next) {
     const QfsWatcher *watcher = link->data;
-    const gboolean sees = may_see(watcher, above), sees_former = may_see(watcher, former_above);
-    if (sees && (sees_former || !is_pair))
+    const gboolean sees = may_see(watcher, above), sees_old = may_see(watcher, old_above);
+    if (sees && (sees_old || !is_pair))
       qfs_events_add_as(watcher->events, change, to->path, from->path);
     else if (sees)
       qfs_events_add_as(watcher->events, &appeared, to->path, NULL);
-    else if (sees_former)
+    else if (sees_old)
       qfs_events_add_as(watcher->events, &left, from->path, NULL);
   }
   g_mutex_unlock(&watchers->lock);
 }
 
-void qfs_watchers_tell_missed(QfsWatchers *watchers) {
+void qfs_watchers_notify_missed(QfsWatchers *watchers) {
   g_mutex_lock(&watchers->lock);
   for (GList *link = watchers->all.head; link != NULL; link = link->next)
     qfs_events_add_missed(((QfsWatcher *)link->data)->events);

@@ -56,9 +56,9 @@ QfsEventsReader *qfs_watcher_reader(QfsWatcher *watcher);
 
 /* Reports `change` to every watcher that may see it. `to` is the name that changed, and `from`
  * is the source name of a rename or link. */
-void qfs_watchers_tell(QfsWatchers *watchers, const QfsChange *change, const QfsWatchersPlace *to,
-                       const QfsWatchersPlace *from, QfsWatchersFind find, gpointer user_data);
+void qfs_watchers_notify(QfsWatchers *watchers, const QfsChange *change, const QfsWatchersPlace *to,
+                         const QfsWatchersPlace *from, QfsWatchersFind find, gpointer user_data);
 /* Notifies all watchers that this host has missed changes; see qfs_events_add_missed. */
-void qfs_watchers_tell_missed(QfsWatchers *watchers);
+void qfs_watchers_notify_missed(QfsWatchers *watchers);
 
 G_END_DECLS

@@ -98,7 +98,7 @@ static gboolean report(QfsDaemon *daemon, int status, const char *text) {
 
 /* Sends `state` to systemd in one datagram, as sd_notify(3) does. A socket name that begins with
  * '@' is in the abstract namespace. */
-static void tell_systemd(const QfsDaemon *daemon, const char *state) {
+static void notify_systemd(const QfsDaemon *daemon, const char *state) {
   const char *name = g_getenv("NOTIFY_SOCKET");
   struct sockaddr_un address = {.sun_family = AF_UNIX};
   const gsize len = name != NULL ? strlen(name) : 0;
@@ -121,7 +121,7 @@ static void tell_systemd(const QfsDaemon *daemon, const char *state) {
 gboolean qfs_daemon_ready(QfsDaemon *daemon, const char *text) {
   if (daemon->pipe_fd < 0) {
     cli_print(text);
-    tell_systemd(daemon, "READY=1");
+    notify_systemd(daemon, "READY=1");
     return TRUE;
   }
   qfs_log_to_system();
@@ -130,14 +130,14 @@ gboolean qfs_daemon_ready(QfsDaemon *daemon, const char *text) {
     dup2(null_fd, fd);
   if (null_fd > STDERR_FILENO)
     close(null_fd);
-  gboolean told = report(daemon, CLI_OK, text);
+  gboolean reported = report(daemon, CLI_OK, text);
   close(daemon->pipe_fd);
   daemon->pipe_fd = -1;
-  return told;
+  return reported;
 }
 
 void qfs_daemon_ending(const QfsDaemon *daemon) {
-  tell_systemd(daemon, "STOPPING=1");
+  notify_systemd(daemon, "STOPPING=1");
 }
 
 void qfs_daemon_failed(QfsDaemon *daemon, int status, const char *line) {

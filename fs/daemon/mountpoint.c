@@ -294,7 +294,7 @@ static gboolean fail_to_move(GError **error, const char *path) {
   return fail(error, path, g_strerror(errno));
 }
 
-gboolean qfs_mountpoint_take(QfsMountpoint *point, const char *from, GError **error) {
+gboolean qfs_mountpoint_replace_dead(QfsMountpoint *point, const char *from, GError **error) {
   const int tree = open_tree(AT_FDCWD, from, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
   if (tree < 0) {
     fail_to_move(error, from);
@@ -337,7 +337,7 @@ gboolean qfs_mountpoint_prepare(QfsMountpoint *point, GError **error) {
   return !point->create || make_directory(point, point->path, error);
 }
 
-void qfs_mountpoint_withdraw(QfsMountpoint *point) {
+void qfs_mountpoint_remove_created(QfsMountpoint *point) {
   for (guint i = point->made->len; i-- > 0;)
     rmdir(g_ptr_array_index(point->made, i));
   g_ptr_array_set_size(point->made, 0);
@@ -352,11 +352,11 @@ void qfs_mountpoint_remove_marked(const char *path) {
 
 static gboolean unmount_by_fusermount(const char *path, gboolean lazy, GError **error) {
   const char *argv[] = {"fusermount3", "-u", lazy ? "-z" : "-q", "--", path, NULL};
-  g_autofree char *said = NULL;
+  g_autofree char *output = NULL;
   g_autoptr(GError) spawn_error = NULL;
   int status;
   if (!g_spawn_sync("/", (char **)argv, NULL, G_SPAWN_SEARCH_PATH | G_SPAWN_STDOUT_TO_DEV_NULL,
-                    NULL, NULL, NULL, &said, &status, &spawn_error)) {
+                    NULL, NULL, NULL, &output, &status, &spawn_error)) {
     g_set_error(error, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_SYSTEM,
                 "%s: cannot be unmounted without fusermount3 (package fuse3): %s", path,
                 spawn_error->message);
@@ -364,11 +364,11 @@ static gboolean unmount_by_fusermount(const char *path, gboolean lazy, GError **
   }
   if (WIFEXITED(status) && WEXITSTATUS(status) == 0)
     return TRUE;
-  g_strstrip(said);
-  gboolean busy = strcasestr(said, "busy") != NULL || *said == '\0';
+  g_strstrip(output);
+  gboolean busy = strcasestr(output, "busy") != NULL || *output == '\0';
   g_set_error(error, QFS_MOUNTPOINT_ERROR,
               busy ? QFS_MOUNTPOINT_ERROR_BUSY : QFS_MOUNTPOINT_ERROR_SYSTEM, "%s: %s", path,
-              *said != '\0' ? said : "cannot be unmounted: busy, or not yours");
+              *output != '\0' ? output : "cannot be unmounted: busy, or not yours");
   return FALSE;
 }
 

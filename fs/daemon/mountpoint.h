@@ -2,7 +2,7 @@
  *
  * This module validates and creates the mount point, cleans up dead mounts left by a crashed
  * daemon, and unmounts. qfs_mountpoint_examine changes nothing. qfs_mountpoint_prepare makes the
- * changes that were found necessary, and qfs_mountpoint_withdraw removes the directories that it
+ * changes that were found necessary, and qfs_mountpoint_remove_created removes the directories that it
  * created.
  *
  * Ownership: the caller frees every QfsMount and QfsMountpoint that is returned.
@@ -60,7 +60,7 @@ typedef struct {
   gboolean remove;  /* At unmount, remove the directories that were created. */
   gboolean missing; /* The directory did not exist when it was examined. */
   /* Set if the directory holds the dead mount of a crashed daemon. qfs_mountpoint_prepare
-   * removes that mount, or leaves it for qfs_mountpoint_take to replace. */
+   * removes that mount, or leaves it for qfs_mountpoint_replace_dead to replace. */
   gboolean stale;
   gboolean mounted; /* A live quorumfs mount is already there, so the directory cannot be used. */
   GPtrArray *made;  /* Paths of the directories that were created, outermost first. */
@@ -75,17 +75,17 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsMountpoint, qfs_mountpoint_free)
  * `create` is set. */
 QfsMountpoint *qfs_mountpoint_examine(const char *path, gboolean create, GError **error);
 /* Unmounts dead mounts at the mount point, and creates missing directories if point->create is
- * set. For root, the lowest dead mount is kept so that qfs_mountpoint_take can replace it. */
+ * set. For root, the lowest dead mount is kept so that qfs_mountpoint_replace_dead can replace it. */
 gboolean qfs_mountpoint_prepare(QfsMountpoint *point, GError **error);
 /* Replaces the dead mount at `point` with the mount that is currently at the directory `from`.
  * Requires root. On Linux 6.5 and later the underlying directory is never exposed, so no process
  * can accidentally write files that the new mount would hide; older kernels expose it briefly.
  * Afterwards nothing is mounted at `from`, even on failure. */
-gboolean qfs_mountpoint_take(QfsMountpoint *point, const char *from, GError **error);
+gboolean qfs_mountpoint_replace_dead(QfsMountpoint *point, const char *from, GError **error);
 /* Removes the directories that qfs_mountpoint_prepare created. Call this when nothing is mounted
  * there any more. A process that keeps writing to the path then gets an error instead of writing
  * to the underlying directory. */
-void qfs_mountpoint_withdraw(QfsMountpoint *point);
+void qfs_mountpoint_remove_created(QfsMountpoint *point);
 /* After an unmount, removes `path` and its ancestors if they are empty and marked for removal.
  * This cleans up after a daemon that created them with --remove but was killed before it could
  * remove them. */

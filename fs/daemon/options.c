@@ -47,7 +47,7 @@ QfsOptions *qfs_options_new(void) {
   qfs_etcd_options_init(&options->engine.etcd);
   options->engine.tombstone_grace_s = QFS_OPTIONS_GRACE_S_DEFAULT;
   options->engine.history_s = QFS_HISTORY_S_DEFAULT;
-  options->engine.moment_step_ms = QFS_MOMENT_STEP_S * 1000;
+  options->engine.snapshot_interval_ms = QFS_SNAPSHOT_INTERVAL_S * 1000;
   options->engine.scrub_period_s = QFS_OPTIONS_SCRUB_S_DEFAULT;
   options->uring = TRUE;
   options->fuse = g_ptr_array_new_with_free_func(g_free);
@@ -60,8 +60,8 @@ void qfs_options_free(QfsOptions *options) {
     return;
   g_free(options->engine.store);
   qfs_etcd_options_clear(&options->engine.etcd);
-  g_free(options->of_embedded);
-  g_free(options->of_etcd);
+  g_free(options->embedded_option);
+  g_free(options->etcd_option);
   g_free(options->temporary);
   g_free(options->log);
   g_free(options->note);
@@ -143,7 +143,7 @@ static gboolean add_named(QfsOptions *options, const char *name, const char *val
   if (strcmp(name, "history") == 0)
     return qfs_option_number(name, value, 0, G_MAXINT32, &engine->history_s, error);
   if (strcmp(name, "history_step") == 0)
-    return qfs_option_number(name, value, 100, 3600 * 1000, &engine->moment_step_ms, error);
+    return qfs_option_number(name, value, 100, 3600 * 1000, &engine->snapshot_interval_ms, error);
   if (strcmp(name, "size") == 0)
     return qfs_option_size(name, value, &engine->size_max, error);
   if (strcmp(name, "cached_names") == 0)
@@ -193,20 +193,20 @@ static gboolean add_flag(QfsOptions *options, const char *name, GError **error) 
 
 /* Returns TRUE for an option that is not saved in options->others. These options describe the
  * store itself, except `log`, which is saved separately with its absolute path. */
-static gboolean is_known_otherwise(const char *item) {
+static gboolean is_saved_elsewhere(const char *item) {
   static const char *const names[] = {"store=", "nodes=", "replicas=", "log=", "ephemeral"};
   return in_table(item, names, G_N_ELEMENTS(names)) ||
          g_regex_match_simple("^node[0-9]+=", item, 0, 0);
 }
 
-static gboolean is_of_embedded(const char *name) {
+static gboolean is_embedded_option(const char *name) {
   static const char *const names[] = {"store",     "nodes",  "replicas", "scrub_period", "size",
                                       "ephemeral", "faults", "history",  "history_step", "uring"};
   return in_table(name, names, G_N_ELEMENTS(names)) || node_of_name(name) != 0;
 }
 
-static gboolean add_of_etcd(QfsOptions *options, const char *name, const char *value,
-                            GError **error) {
+static gboolean add_etcd_option(QfsOptions *options, const char *name, const char *value,
+                                GError **error) {
   g_autofree char *item = qfs_etcd_options_set(&options->engine.etcd, name, value, error);
   if (item == NULL)
     return FALSE;
@@ -214,8 +214,8 @@ static gboolean add_of_etcd(QfsOptions *options, const char *name, const char *v
    * must ignore this option instead of rejecting it. */
   if (strcmp(name, "user") == 0)
     return TRUE;
-  if (options->of_etcd == NULL)
-    options->of_etcd = g_strdup(name);
+  if (options->etcd_option == NULL)
+    options->etcd_option = g_strdup(name);
   g_ptr_array_add(options->others, g_steal_pointer(&item));
   return TRUE;
 }
@@ -229,13 +229,13 @@ static gboolean add_item(QfsOptions *options, const char *item, GError **error) 
   const char *equals = strchr(item, '='), *value = equals != NULL ? equals + 1 : NULL;
   g_autofree char *name = g_strndup(item, strcspn(item, "="));
   if (qfs_etcd_options_has(name))
-    return add_of_etcd(options, name, value, error);
+    return add_etcd_option(options, name, value, error);
   const char *hint = qfs_etcd_options_hint(name);
   if (hint != NULL)
     return qfs_option_fail(error, "%s", hint);
-  if (options->of_embedded == NULL && is_of_embedded(name))
-    options->of_embedded = g_strdup(name);
-  if (!is_known_otherwise(item))
+  if (options->embedded_option == NULL && is_embedded_option(name))
+    options->embedded_option = g_strdup(name);
+  if (!is_saved_elsewhere(item))
     g_ptr_array_add(options->others, g_strdup(item));
   if (in_table(item, fuse_names, G_N_ELEMENTS(fuse_names))) {
     if (g_str_has_suffix(item, "=") && strchr(item, '=')[1] == '\0')
@@ -281,10 +281,10 @@ char *qfs_options_store_name(const QfsEngineConfig *engine) {
 }
 
 static gboolean finish_etcd(QfsOptions *options, GError **error) {
-  if (options->of_embedded != NULL)
+  if (options->embedded_option != NULL)
     return qfs_option_fail(error,
                            "option %s is for the embedded engine: it does not apply to engine=etcd",
-                           options->of_embedded);
+                           options->embedded_option);
   /* Default to noatime, because updating atime is a write that evicts the file from every host's
    * cache. */
   if (!options->wants_atime)
@@ -299,8 +299,8 @@ gboolean qfs_options_finish(QfsOptions *options, GError **error) {
         options->is_etcd ? QFS_OPTIONS_TIMEOUT_MS_ETCD : QFS_OPTIONS_TIMEOUT_MS_DEFAULT;
   if (options->is_etcd)
     return finish_etcd(options, error);
-  if (options->of_etcd != NULL)
-    return qfs_option_fail(error, "option %s needs engine=etcd", options->of_etcd);
+  if (options->etcd_option != NULL)
+    return qfs_option_fail(error, "option %s needs engine=etcd", options->etcd_option);
   if (engine->history_s == 0 && qfs_options_has_fuse(options, "ro"))
     /* A read-only mount creates no snapshots, and history=0 must not make it expire existing
      * ones. */
@@ -328,7 +328,7 @@ void qfs_options_adopt_store(QfsOptions *options, guint nodes, guint replicas) {
     engine->replicas = replicas;
 }
 
-gboolean qfs_options_settle(QfsOptions *options, GError **error) {
+gboolean qfs_options_resolve_counts(QfsOptions *options, GError **error) {
   QfsEngineConfig *engine = &options->engine;
   if (options->is_etcd)
     return TRUE;

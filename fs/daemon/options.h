@@ -6,7 +6,7 @@
  * fs/cli/mount.c and mountpoint.c.
  *
  * Call the functions in this order: qfs_options_new, qfs_options_add for each -o,
- * qfs_options_finish, optionally qfs_options_adopt_store, and qfs_options_settle. After that,
+ * qfs_options_finish, optionally qfs_options_adopt_store, and qfs_options_resolve_counts. After that,
  * the `engine` field is complete. If an option is given twice, the last value wins. A comma or a
  * backslash in a value is written as `\,` or `\\`.
  *
@@ -43,7 +43,7 @@ typedef struct {
   gboolean is_etcd;
   /* For each engine, the name of the first given option that is specific to that engine, or NULL
    * if there was none. */
-  char *of_embedded, *of_etcd;
+  char *embedded_option, *etcd_option;
   gboolean wants_atime;
   gboolean uring, nodiratime;
   guint cached_names; /* Value of cached_names=; 0 selects the default. */
@@ -51,8 +51,9 @@ typedef struct {
   /* Temporary directory for an ephemeral store, if the caller has already created one
    * (ephemeral.h). */
   char *temporary;
-  gboolean is_brief; /* The mount serves a single command, so its options are not saved. */
-  gboolean is_new;   /* This mount creates the store. Set by the code that inspects the store. */
+  gboolean
+      is_for_one_command; /* The mount serves a single command, so its options are not saved. */
+  gboolean is_new; /* This mount creates the store. Set by the code that inspects the store. */
   /* engine.replicas was taken from the existing store, not from an option. */
   gboolean adopts_replicas;
   char *note; /* Newline-terminated notice to show to the user who mounts, or NULL. */
@@ -93,7 +94,7 @@ void qfs_options_adopt_store(QfsOptions *options, guint nodes, guint replicas);
 
 /* Fills in the default numbers of nodes and replicas, and checks them against each other and
  * against the nodeI= options. */
-gboolean qfs_options_settle(QfsOptions *options, GError **error);
+gboolean qfs_options_resolve_counts(QfsOptions *options, GError **error);
 
 /* Returns the options for libfuse as one escaped, newly allocated -o argument. Unless fsname=
  * was given, the store's directory is used as the fsname. */

@@ -87,8 +87,8 @@ static void write_in(const char *dir, const char *name, const char *text) {
     g_info("the options of this mount are not remembered: %s", error->message);
 }
 
-void qfs_remount_remember(const QfsOptions *options, const char *mountpoint) {
-  if (options->is_brief)
+void qfs_remount_save(const QfsOptions *options, const char *mountpoint) {
+  if (options->is_for_one_command)
     return;
   g_autofree char *text = qfs_options_others(options);
   if (!options->is_etcd) {

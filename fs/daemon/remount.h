@@ -21,7 +21,7 @@ G_BEGIN_DECLS
 char *qfs_remount_dropped(const QfsOptions *options);
 /* Saves the options of this mount. Call this while the store is locked. A failure is only
  * logged, and its only effect is that the options cannot be recalled. */
-void qfs_remount_remember(const QfsOptions *options, const char *mountpoint);
+void qfs_remount_save(const QfsOptions *options, const char *mountpoint);
 /* Removes the saved options of an etcd mount that has ended, provided that they still belong to
  * the process `daemon`. */
 void qfs_remount_forget(const char *mountpoint, int daemon);

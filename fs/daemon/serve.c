@@ -31,21 +31,21 @@
 #define DROPPED "without these options of the last mount: %s"
 /* Maximum time that closing the store may spend on bringing all replicas up to date. The
  * remaining work is done at the next start. */
-#define SETTLE_MS 1500
+#define CLOSE_SYNC_MS 1500
 /* Maximum time to wait for the store's lock. After a plain umount(8), the previous daemon still
  * has to close the store, which can take a long time on a busy machine. */
-#define LOCK_PATIENCE_US (20 * G_USEC_PER_SEC)
-#define LOOK_US (2 * G_USEC_PER_SEC)
+#define LOCK_TIMEOUT_US (20 * G_USEC_PER_SEC)
+#define SHORT_WAIT_US (2 * G_USEC_PER_SEC)
 /* A requested shutdown that takes longer than this is aborted. The store is designed to survive
  * that. */
-#define END_PATIENCE_S 30
+#define SHUTDOWN_TIMEOUT_S 30
 
 typedef struct {
   QfsOptions *options;
   QfsMountpoint *point;
   QfsDaemon *daemon;
   gboolean quiet;
-  QfsWatcher watcher;
+  QfsWatchdog watchdog;
   char *temporary; /* Temporary directory of an ephemeral store, or NULL. */
   char *dropped;   /* Options that the previous mount had and this mount lacks, or NULL. */
   mode_t umask;    /* The user's original umask. */
@@ -53,7 +53,7 @@ typedef struct {
   QfsMetricsHttp *metrics; /* HTTP metrics server; NULL unless metrics= was given. */
   /* Set if threads are still blocked on unresponsive disks after the engine was closed. They
    * still use the daemon's state, so it must not be freed. */
-  gboolean held_up;
+  gboolean has_blocked_threads;
 
   GRWLock lock; /* Protects the following fields. */
   QfsFs *fs;    /* The mounted file system; NULL before the mount and after the unmount. */
@@ -92,8 +92,8 @@ static gpointer handle_signals(gpointer data) {
   if (serve->fs != NULL)
     qfs_fs_stop(serve->fs);
   g_rw_lock_writer_unlock(&serve->lock);
-  const struct timespec patience = {.tv_sec = END_PATIENCE_S};
-  while (sigtimedwait(&set, NULL, &patience) < 0 && errno == EINTR)
+  const struct timespec timeout = {.tv_sec = SHUTDOWN_TIMEOUT_S};
+  while (sigtimedwait(&set, NULL, &timeout) < 0 && errno == EINTR)
     ;
   g_warning("the end takes too long: detaching %s", serve->point->path);
   const int root = qfs_own_mount_open(&serve->own, serve->point->path);
@@ -143,7 +143,7 @@ static char *describe_store(const Serve *serve) {
   return g_string_free(out, FALSE);
 }
 
-static void tell_ready(gpointer user_data) {
+static void report_ready(gpointer user_data) {
   Serve *serve = user_data;
   const QfsOptions *options = serve->options;
   g_autofree char *name = qfs_options_store_name(&serve->engine->config);
@@ -174,23 +174,23 @@ static gboolean make_temporary(Serve *serve, GError **error) {
 /* Mounts the file system while capturing standard error. libfuse and fusermount3 print their
  * errors there, and that text belongs in the daemon's own one-line error. Returns the newly
  * allocated captured text, which may be empty. */
-static char *mount_and_listen(const QfsFsConfig *config, QfsFs **out_fs, GError **error) {
+static char *mount_capturing_stderr(const QfsFsConfig *config, QfsFs **out_fs, GError **error) {
   /* Use close-on-exec: with auto_unmount, fusermount3 keeps running and must not hold the
    * caller's standard error pipe open. */
   int saved = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
-  int heard = memfd_create("stderr", MFD_CLOEXEC);
-  if (heard >= 0)
-    dup2(heard, STDERR_FILENO);
+  int capture_fd = memfd_create("stderr", MFD_CLOEXEC);
+  if (capture_fd >= 0)
+    dup2(capture_fd, STDERR_FILENO);
   *out_fs = qfs_fs_mount(config, error);
-  if (saved >= 0 && heard >= 0)
+  if (saved >= 0 && capture_fd >= 0)
     dup2(saved, STDERR_FILENO);
   if (saved >= 0)
     close(saved);
   char *text = g_malloc0(4096);
-  if (heard >= 0) {
-    if (pread(heard, text, 4095, 0) < 0)
+  if (capture_fd >= 0) {
+    if (pread(capture_fd, text, 4095, 0) < 0)
       *text = '\0';
-    close(heard);
+    close(capture_fd);
   }
   return g_strchomp(qfs_printable(text));
 }
@@ -205,28 +205,29 @@ static gboolean prepare_mountpoint(Serve *serve, GError **error) {
 /* Returns a new temporary directory to mount on if the mount point holds a dead mount, and
  * otherwise NULL. The new mount then replaces the dead one atomically, so a process that keeps
  * writing never sees the underlying directory. Only root can do this. */
-static char *choose_passage(const Serve *serve, GError **error) {
+static char *make_staging_dir(const Serve *serve, GError **error) {
   return serve->point->stale && geteuid() == 0 ? g_dir_make_tmp("quorumfs-mount-XXXXXX", error)
                                                : NULL;
 }
 
-static gboolean leave_passage(Serve *serve, const char *passage, QfsFs **fs, GError **error) {
-  if (passage == NULL)
+static gboolean move_from_staging_dir(Serve *serve, const char *staging_dir, QfsFs **fs,
+                                      GError **error) {
+  if (staging_dir == NULL)
     return TRUE;
-  const gboolean ok = *fs == NULL || qfs_mountpoint_take(serve->point, passage, error);
+  const gboolean ok = *fs == NULL || qfs_mountpoint_replace_dead(serve->point, staging_dir, error);
   if (!ok)
     g_clear_pointer(fs, qfs_fs_free);
-  rmdir(passage);
+  rmdir(staging_dir);
   return ok;
 }
 
 static gboolean mount_store(Serve *serve, GError **error) {
-  GError *passage_error = NULL;
+  GError *staging_error = NULL;
   if (!prepare_mountpoint(serve, error))
     return FALSE;
-  g_autofree char *passage = choose_passage(serve, &passage_error);
-  if (passage_error != NULL) {
-    g_propagate_error(error, passage_error);
+  g_autofree char *staging_dir = make_staging_dir(serve, &staging_error);
+  if (staging_error != NULL) {
+    g_propagate_error(error, staging_error);
     return FALSE;
   }
   g_autofree char *fuse_string = qfs_options_fuse_string(serve->options);
@@ -234,7 +235,7 @@ static gboolean mount_store(Serve *serve, GError **error) {
   const QfsFsConfig config = {
       .engine = serve->engine,
       .mountpoint = serve->point->path,
-      .mount_on = passage,
+      .mount_on = staging_dir,
       .uid = geteuid(),
       .gid = getegid(),
       .fuse_options = fuse_options,
@@ -244,24 +245,24 @@ static gboolean mount_store(Serve *serve, GError **error) {
       .noatime = qfs_options_has_fuse(serve->options, "noatime") ||
                  qfs_options_has_fuse(serve->options, "ro"),
       .nodiratime = serve->options->nodiratime,
-      .ready = tell_ready,
+      .ready = report_ready,
       .ready_data = serve,
   };
   QfsFs *fs = NULL;
   GError *mount_error = NULL;
-  g_autofree char *said = mount_and_listen(&config, &fs, &mount_error);
-  if (!leave_passage(serve, passage, &fs, error))
+  g_autofree char *output = mount_capturing_stderr(&config, &fs, &mount_error);
+  if (!move_from_staging_dir(serve, staging_dir, &fs, error))
     return FALSE;
   if (fs == NULL) {
-    for (char *line_end = said; (line_end = strchr(line_end, '\n')) != NULL;)
+    for (char *line_end = output; (line_end = strchr(line_end, '\n')) != NULL;)
       *line_end = ';';
-    if (*said != '\0')
-      g_prefix_error(&mount_error, "%s: ", said);
+    if (*output != '\0')
+      g_prefix_error(&mount_error, "%s: ", output);
     g_propagate_error(error, mount_error);
     return FALSE;
   }
-  if (*said != '\0')
-    fprintf(stderr, "%s\n", said);
+  if (*output != '\0')
+    fprintf(stderr, "%s\n", output);
   g_rw_lock_writer_lock(&serve->lock);
   serve->fs = fs;
   serve->own = qfs_fs_own_mount(fs);
@@ -300,7 +301,7 @@ static gboolean is_mounted(const char *dir) {
 
 /* Returns the PID of the process that holds or last held the store's lock, or 0 if it is
  * unknown. */
-static int holder_of(const char *store) {
+static int lock_holder_of(const char *store) {
   g_autofree char *path = store != NULL ? g_build_filename(store, "lock", NULL) : NULL;
   g_autofree char *holder = path != NULL ? qfs_plain_read(path, 31) : NULL;
   return holder != NULL ? atoi(holder) : 0;
@@ -309,34 +310,34 @@ static int holder_of(const char *store) {
 /* Extends the engine's error about a locked store with the mount point or with advice. The
  * engine knows only the process that holds the lock, and nothing about mounts. */
 static void explain_lock(const char *store, GError *error) {
-  g_autofree char *path = find_mount_of(store), *said = error->message;
-  const int holder = holder_of(store);
+  g_autofree char *path = find_mount_of(store), *output = error->message;
+  const int holder = lock_holder_of(store);
   g_autofree char *users = path == NULL ? qfs_mount_users_of(holder) : NULL;
   if (path != NULL)
     error->message = g_strdup_printf(
-        "%s, on %s; a second store has a directory of its own: -o store=DIR", said, path);
+        "%s, on %s; a second store has a directory of its own: -o store=DIR", output, path);
   else if (cli_process_is_stopped(holder))
     error->message =
         g_strdup_printf("%s, which is stopped; 'kill -CONT %d' lets it go on, 'kill -9 %d' ends it",
-                        said, holder, holder);
+                        output, holder, holder);
   else if (users != NULL)
-    error->message = g_strdup_printf("%s, which was detached while in use by %s", said, users);
+    error->message = g_strdup_printf("%s, which was detached while in use by %s", output, users);
   /* The store is mounted in another mount namespace. */
-  else if (holder > 0 && !qfs_process_is_dying(holder))
-    error->message = g_strdup_printf("%s; 'kill %d' unmounts it and ends it", said, holder);
+  else if (holder > 0 && !qfs_process_is_exiting(holder))
+    error->message = g_strdup_printf("%s; 'kill %d' unmounts it and ends it", output, holder);
   else
-    error->message = g_steal_pointer(&said);
+    error->message = g_steal_pointer(&output);
 }
 
 /* Returns how long to wait for a metrics port that is in use. Waiting is needed because
  * umount(8) returns before the previous daemon has released the port and the store. */
-static gint64 port_patience_us(const char *store) {
+static gint64 port_timeout_us(const char *store) {
   /* Without a store directory, no lock file shows whether a previous daemon exists. */
   if (store == NULL)
-    return LOOK_US;
-  const int pid = holder_of(store);
+    return SHORT_WAIT_US;
+  const int pid = lock_holder_of(store);
   const gboolean is_running = pid > 0 && (kill(pid, 0) == 0 || errno == EPERM);
-  return is_running && !is_mounted(store) ? LOCK_PATIENCE_US : 0;
+  return is_running && !is_mounted(store) ? LOCK_TIMEOUT_US : 0;
 }
 
 /* Binds the metrics port. This is done before anything is created, because a port that is in use
@@ -347,7 +348,7 @@ static gboolean listen_for_metrics(Serve *serve, GError **error) {
     return TRUE;
   serve->metrics =
       qfs_metrics_http_listen((const struct sockaddr *)&options->metrics, options->metrics_len,
-                              port_patience_us(options->engine.store), error);
+                              port_timeout_us(options->engine.store), error);
   return serve->metrics != NULL;
 }
 
@@ -365,18 +366,18 @@ static QfsEngine *open_etcd(Serve *serve, GError **error) {
 
 static QfsEngine *open_embedded(Serve *serve, GError **error) {
   const QfsEngineConfig *config = &serve->options->engine;
-  gint64 until_us = g_get_monotonic_time() + LOCK_PATIENCE_US,
-         look_us = until_us - LOCK_PATIENCE_US + LOOK_US;
+  gint64 until_us = g_get_monotonic_time() + LOCK_TIMEOUT_US,
+         check_at_us = until_us - LOCK_TIMEOUT_US + SHORT_WAIT_US;
   for (;;) {
     GError *failure = NULL;
     QfsEngine *engine = qfs_engine_open_embedded(config, key_changed, serve, &failure);
     /* Stop waiting early if the previous daemon is stopped or its detached mount still has open
      * files, because either can last indefinitely. */
-    if (engine == NULL && g_get_monotonic_time() > look_us) {
-      const int holder = holder_of(config->store);
+    if (engine == NULL && g_get_monotonic_time() > check_at_us) {
+      const int holder = lock_holder_of(config->store);
       g_autofree char *users = qfs_mount_users_of(holder);
-      until_us = users != NULL || cli_process_is_stopped(holder) ? look_us : until_us;
-      look_us = G_MAXINT64;
+      until_us = users != NULL || cli_process_is_stopped(holder) ? check_at_us : until_us;
+      check_at_us = G_MAXINT64;
     }
     if (engine != NULL)
       return engine;
@@ -399,18 +400,18 @@ static int run(Serve *serve, GError **error) {
     return CLI_USAGE;
   /* Create a missing mount point before the store, so that a failure leaves no new store behind. */
   if (serve->point->missing && !prepare_mountpoint(serve, error)) {
-    qfs_mountpoint_withdraw(serve->point);
+    qfs_mountpoint_remove_created(serve->point);
     return CLI_USAGE;
   }
   if (!make_temporary(serve, error)) {
-    qfs_mountpoint_withdraw(serve->point);
+    qfs_mountpoint_remove_created(serve->point);
     return CLI_FAILED;
   }
   GError *open_error = NULL;
   serve->engine =
       serve->options->is_etcd ? open_etcd(serve, &open_error) : open_embedded(serve, &open_error);
   if (serve->engine == NULL) {
-    qfs_mountpoint_withdraw(serve->point);
+    qfs_mountpoint_remove_created(serve->point);
     gboolean usage = g_error_matches(open_error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG) ||
                      g_error_matches(open_error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_LOCKED);
     if (g_error_matches(open_error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_LOCKED))
@@ -421,11 +422,11 @@ static int run(Serve *serve, GError **error) {
   serve->dropped = qfs_remount_dropped(serve->options);
   if (serve->dropped != NULL && serve->quiet)
     g_message(DROPPED, serve->dropped);
-  qfs_remount_remember(serve->options, serve->point->path);
+  qfs_remount_save(serve->options, serve->point->path);
   int result = CLI_FAILED;
   if (serve_metrics(serve, error) && mount_store(serve, error)) {
-    if (!qfs_rescue_watch(&serve->watcher, serve->own.minor,
-                          qfs_metrics_http_socket(serve->metrics)))
+    if (!qfs_watchdog_watch(&serve->watchdog, serve->own.minor,
+                            qfs_metrics_http_socket(serve->metrics)))
       g_info("no watcher: %s cannot be freed at once if this process is killed",
              serve->point->path);
     result = qfs_fs_run(serve->fs) == 0 ? CLI_OK : CLI_FAILED;
@@ -436,14 +437,14 @@ static int run(Serve *serve, GError **error) {
     /* Remove the mount point before closing the store. A new daemon that is waiting for the
      * store's lock then finds the mount point missing and creates it again. */
     if (serve->point->remove)
-      qfs_mountpoint_withdraw(serve->point);
+      qfs_mountpoint_remove_created(serve->point);
     qfs_mountpoint_remove_marked(serve->point->path);
   } else {
-    qfs_mountpoint_withdraw(serve->point);
+    qfs_mountpoint_remove_created(serve->point);
   }
   if (serve->options->is_etcd)
     qfs_remount_forget(serve->point->path, getpid());
-  serve->held_up = !qfs_engine_close(serve->engine, SETTLE_MS);
+  serve->has_blocked_threads = !qfs_engine_close(serve->engine, CLOSE_SYNC_MS);
   return result;
 }
 
@@ -463,7 +464,7 @@ int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboo
   serve.umask = umask(077);
   if (chdir("/") != 0)
     g_warning("/: %s", g_strerror(errno));
-  serve.watcher = qfs_rescue_start();
+  serve.watchdog = qfs_watchdog_start();
   end_signals(&set);
   pthread_sigmask(SIG_BLOCK, &set, NULL);
   g_thread_unref(g_thread_new("signals", handle_signals, &serve));
@@ -482,7 +483,7 @@ int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboo
     g_message("unmounted %s", point->path);
   }
   qfs_log_flush();
-  if (serve.held_up)
+  if (serve.has_blocked_threads)
     _exit(status);
   return status;
 }

@@ -50,34 +50,34 @@ typedef struct {
   struct iovec data;
   char byte;
   _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
-} Parcel;
+} FdMessage;
 
-static void parcel_init(Parcel *parcel) {
-  *parcel = (Parcel){.byte = 0};
-  parcel->data = (struct iovec){&parcel->byte, 1};
-  parcel->header = (struct msghdr){.msg_iov = &parcel->data,
-                                   .msg_iovlen = 1,
-                                   .msg_control = parcel->control,
-                                   .msg_controllen = sizeof parcel->control};
+static void fd_message_init(FdMessage *message) {
+  *message = (FdMessage){.byte = 0};
+  message->data = (struct iovec){&message->byte, 1};
+  message->header = (struct msghdr){.msg_iov = &message->data,
+                                    .msg_iovlen = 1,
+                                    .msg_control = message->control,
+                                    .msg_controllen = sizeof message->control};
 }
 
 static gboolean send_descriptor(int channel, int fd) {
-  Parcel parcel;
-  parcel_init(&parcel);
-  struct cmsghdr *part = CMSG_FIRSTHDR(&parcel.header);
+  FdMessage message;
+  fd_message_init(&message);
+  struct cmsghdr *part = CMSG_FIRSTHDR(&message.header);
   *part = (struct cmsghdr){
       .cmsg_len = CMSG_LEN(sizeof fd), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
   memcpy(CMSG_DATA(part), &fd, sizeof fd);
-  return sendmsg(channel, &parcel.header, MSG_NOSIGNAL) == 1;
+  return sendmsg(channel, &message.header, MSG_NOSIGNAL) == 1;
 }
 
 /* Receives a file descriptor from `channel`. Returns -1 if the sender closed the channel. */
 static int receive_descriptor(int channel) {
-  Parcel parcel;
-  parcel_init(&parcel);
+  FdMessage message;
+  fd_message_init(&message);
   int fd = -1;
-  const gboolean is_there = recvmsg(channel, &parcel.header, 0) == 1;
-  const struct cmsghdr *part = is_there ? CMSG_FIRSTHDR(&parcel.header) : NULL;
+  const gboolean is_there = recvmsg(channel, &message.header, 0) == 1;
+  const struct cmsghdr *part = is_there ? CMSG_FIRSTHDR(&message.header) : NULL;
   if (part != NULL && part->cmsg_type == SCM_RIGHTS)
     memcpy(&fd, CMSG_DATA(part), sizeof fd);
   return fd;
@@ -110,29 +110,29 @@ G_GNUC_NORETURN static void watch(int channel, pid_t parent) {
   _exit(0);
 }
 
-QfsWatcher qfs_rescue_start(void) {
+QfsWatchdog qfs_watchdog_start(void) {
   int ends[2];
   if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
-    return (QfsWatcher){.channel = -1};
+    return (QfsWatchdog){.channel = -1};
   const pid_t parent = getpid();
   const pid_t child = fork();
   if (child == 0)
     watch(ends[1], parent);
   close(ends[1]);
-  return (QfsWatcher){.process = child, .channel = ends[0]};
+  return (QfsWatchdog){.process = child, .channel = ends[0]};
 }
 
-gboolean qfs_rescue_watch(QfsWatcher *watcher, guint minor, int listens_at) {
-  const int fd = minor != 0 && watcher->process > 0 ? open_abort(minor) : -1;
-  const gboolean ok = fd >= 0 && send_descriptor(watcher->channel, fd) &&
-                      (listens_at < 0 || send_descriptor(watcher->channel, listens_at));
+gboolean qfs_watchdog_watch(QfsWatchdog *watchdog, guint minor, int listens_at) {
+  const int fd = minor != 0 && watchdog->process > 0 ? open_abort(minor) : -1;
+  const gboolean ok = fd >= 0 && send_descriptor(watchdog->channel, fd) &&
+                      (listens_at < 0 || send_descriptor(watchdog->channel, listens_at));
   if (fd >= 0)
     close(fd);
-  if (watcher->channel >= 0)
-    close(watcher->channel);
-  watcher->channel = -1;
-  if (!ok && watcher->process > 0)
-    waitpid(watcher->process, NULL, 0);
+  if (watchdog->channel >= 0)
+    close(watchdog->channel);
+  watchdog->channel = -1;
+  if (!ok && watchdog->process > 0)
+    waitpid(watchdog->process, NULL, 0);
   return ok;
 }
 
@@ -147,12 +147,12 @@ static void abort_connection(guint minor) {
   close(fd);
 }
 
-void qfs_rescue_mounts(void) {
+void qfs_watchdog_abort_dead_mounts(void) {
   g_autoptr(GPtrArray) mounts = qfs_mounts_list();
   for (guint i = 0; i < mounts->len; i++) {
     const QfsMount *mount = g_ptr_array_index(mounts, i);
     const int daemon = qfs_remount_daemon(mount);
-    if (daemon > 0 && qfs_process_is_dying(daemon))
+    if (daemon > 0 && qfs_process_is_exiting(daemon))
       abort_connection(mount->minor);
   }
 }

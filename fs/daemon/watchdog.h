@@ -23,19 +23,19 @@
 typedef struct {
   pid_t process; /* PID of the watchdog; 0 or negative if there is none. */
   int channel;
-} QfsWatcher;
+} QfsWatchdog;
 
 /* Forks the watchdog. Call this from the main thread before other threads exist and before any
  * file of the store is open. A forked process inherits the memory mappings, and those would keep
  * a node's disk busy. */
-QfsWatcher qfs_rescue_start(void);
+QfsWatchdog qfs_watchdog_start(void);
 
 /* Passes the watchdog the mount to guard, identified by its minor device number, and the
  * daemon's listening socket, or -1 if there is none. Returns FALSE if that is impossible,
  * typically for lack of permission to open the abort file. The watchdog has then exited. */
-gboolean qfs_rescue_watch(QfsWatcher *watcher, guint minor, int listens_at);
+gboolean qfs_watchdog_watch(QfsWatchdog *watchdog, guint minor, int listens_at);
 
 /* Aborts the connection of every quorumfs mount whose daemon is dying, in case the watchdog was
  * killed too. The mount and umount commands call this before they access any mount point.
  * Without the necessary permissions it does nothing. */
-void qfs_rescue_mounts(void);
+void qfs_watchdog_abort_dead_mounts(void);

@@ -15,7 +15,7 @@ QfsHandle *qfs_handle_new_locked(QfsFs *fs, QfsInode *inode, QfsHandleKind kind,
   handle->opened_us = handle->active_us = g_get_monotonic_time();
   handle->flags = flags;
   handle->link.data = handle;
-  handle->before_link.data = handle;
+  handle->replacing_link.data = handle;
   handle->closing_link.data = handle;
   g_queue_push_tail_link(&inode->handles, &handle->link);
   return handle;
@@ -38,7 +38,7 @@ void qfs_handle_announce_release(QfsFs *fs, guint64 fh) {
   QfsHandle *handle = (QfsHandle *)(gsize)fh;
   g_mutex_lock(&fs->lock);
   handle->closed = TRUE;
-  if (handle->owes && !handle->failed && !handle->first_write) {
+  if (handle->publish_pending && !handle->failed && !handle->first_write) {
     handle->announced = TRUE;
     handle->inode->blocked++;
     handle->closing = ++fs->last_closing;
@@ -51,11 +51,11 @@ void qfs_handle_announce_write(QfsFs *fs, guint64 fh) {
   QfsHandle *handle = (QfsHandle *)(gsize)fh;
   g_mutex_lock(&fs->lock);
   handle->writes++;
-  qfs_meeting_active_locked(handle);
+  qfs_contention_note_activity_locked(handle);
   g_mutex_unlock(&fs->lock);
 }
 
-void qfs_handle_announce_question(QfsFs *fs, fuse_ino_t ino, pid_t thread) {
+void qfs_handle_announce_query(QfsFs *fs, fuse_ino_t ino, pid_t thread) {
   g_mutex_lock(&fs->lock);
   const QfsInode *inode = g_hash_table_lookup(fs->by_ino, (gpointer)(gsize)ino);
   for (GList *l = inode != NULL ? inode->handles.head : NULL; l != NULL; l = l->next)
@@ -64,10 +64,10 @@ void qfs_handle_announce_question(QfsFs *fs, fuse_ino_t ino, pid_t thread) {
   g_mutex_unlock(&fs->lock);
 }
 
-void qfs_handle_set_owes_locked(QfsFs *fs, QfsHandle *handle, gboolean owes) {
-  if (owes != handle->owes)
-    g_atomic_int_add(&fs->debts, owes ? 1 : -1);
-  handle->owes = owes;
+void qfs_handle_set_publish_pending_locked(QfsFs *fs, QfsHandle *handle, gboolean publish_pending) {
+  if (publish_pending != handle->publish_pending)
+    g_atomic_int_add(&fs->pending_publications, publish_pending ? 1 : -1);
+  handle->publish_pending = publish_pending;
 }
 
 static void start_publication_unlock(QfsFs *fs, QfsInode *inode, QfsHandle *closing, QfsCall *call);
@@ -86,12 +86,12 @@ void qfs_handle_remove_orphan(QfsFs *fs, char *key) {
 }
 
 /* Abandons a new file that was never stored, and drops the kernel's directory entry for it. */
-static void give_up_locked(QfsFs *fs, QfsInode *inode) {
+static void abandon_creation_locked(QfsFs *fs, QfsInode *inode) {
   gsize dir_len;
   const char *name;
   qfs_key_split(inode->key, &dir_len, &name);
   qfs_notify_entry(fs->notify, inode->parent->ino, name, FALSE);
-  qfs_inode_settle_pending_locked(fs, inode);
+  qfs_inode_end_pending_locked(fs, inode);
   if (inode->record == NULL)
     qfs_inode_unname_locked(fs, inode, NULL);
 }
@@ -100,7 +100,7 @@ char *qfs_inode_abandoned_locked(QfsFs *fs, QfsInode *inode) {
   if (!g_queue_is_empty(&inode->handles) || inode->mutations > 0)
     return NULL;
   if (inode->pending)
-    give_up_locked(fs, inode);
+    abandon_creation_locked(fs, inode);
   if (inode->named || inode->control || inode->key == NULL ||
       !qfs_key_is_in(inode->key, QFS_ORPHAN_DIR))
     return NULL;
@@ -115,11 +115,11 @@ char *qfs_inode_abandoned_locked(QfsFs *fs, QfsInode *inode) {
  * which it releases. */
 static void finish_unlock(QfsFs *fs, QfsHandle *handle, GSList *pins) {
   QfsInode *inode = handle->inode;
-  pins = qfs_meeting_closed_locked(fs, handle, pins);
+  pins = qfs_contention_closed_locked(fs, handle, pins);
   g_queue_unlink(&inode->handles, &handle->link);
   if (handle->announced)
     g_queue_unlink(&fs->closings, &handle->closing_link);
-  qfs_handle_set_owes_locked(fs, handle, FALSE);
+  qfs_handle_set_publish_pending_locked(fs, handle, FALSE);
   char *orphan = qfs_inode_abandoned_locked(fs, inode);
   qfs_inode_trim_locked(inode);
   GSList *woken = qfs_inode_wake_locked(inode);
@@ -138,8 +138,8 @@ static void finish_unlock(QfsFs *fs, QfsHandle *handle, GSList *pins) {
 void qfs_handle_close(QfsFs *fs, QfsHandle *handle, gboolean aborted) {
   g_mutex_lock(&fs->lock);
   GSList *pins = qfs_handle_unpin_locked(handle, NULL);
-  gboolean publish =
-      handle->announced || (handle->owes && !aborted && !handle->failed && !handle->first_write);
+  gboolean publish = handle->announced || (handle->publish_pending && !aborted && !handle->failed &&
+                                           !handle->first_write);
   if (!publish) {
     finish_unlock(fs, handle, pins);
     return;
@@ -162,7 +162,7 @@ GSList *qfs_handle_unpin_locked(QfsHandle *handle, GSList *pins) {
 static void end_replacing_locked(QfsInode *inode) {
   for (GList *l = inode->handles.head; l != NULL; l = l->next) {
     QfsHandle *handle = l->data;
-    if (!handle->owes && !handle->first_write)
+    if (!handle->publish_pending && !handle->first_write)
       handle->replacing = FALSE;
   }
 }
@@ -185,7 +185,7 @@ GSList *qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, guint64 since, G
   if (since != 0)
     return pins;
   end_replacing_locked(inode);
-  return qfs_meeting_changed_locked(fs, inode, pins);
+  return qfs_contention_changed_in_place_locked(fs, inode, pins);
 }
 
 gboolean qfs_call_pin_first_unlock(QfsCall *call, QfsRecord *record) {
@@ -219,18 +219,18 @@ void qfs_fs_drop_pins(QfsFs *fs, GSList *pins) {
 
 /* --- Storing deferred creations and truncations --- */
 
-gboolean qfs_inode_owes_locked(const QfsInode *inode) {
+gboolean qfs_inode_publish_pending_locked(const QfsInode *inode) {
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
-    if (handle->owes && !handle->failed)
+    if (handle->publish_pending && !handle->failed)
       return TRUE;
   }
   return FALSE;
 }
 
-void qfs_inode_clear_debts_locked(QfsFs *fs, QfsInode *inode) {
+void qfs_inode_clear_publish_pending_locked(QfsFs *fs, QfsInode *inode) {
   for (GList *l = inode->handles.head; l != NULL; l = l->next)
-    qfs_handle_set_owes_locked(fs, l->data, FALSE);
+    qfs_handle_set_publish_pending_locked(fs, l->data, FALSE);
 }
 
 typedef struct {
@@ -272,7 +272,7 @@ static void publication_done(QfsRequest *request, gpointer user_data) {
   gboolean creation = (request->flags & QFS_WRITE_CREATE) != 0;
   g_mutex_lock(&fs->lock);
   qfs_inode_mutated_locked(fs, inode, request, pub->generation);
-  if (status == QFS_STALE && inode->record != NULL && qfs_inode_owes_locked(inode) &&
+  if (status == QFS_STALE && inode->record != NULL && qfs_inode_publish_pending_locked(inode) &&
       inode->record->timestamp != request->if_timestamp && pub->attempts++ < 8) {
     /* A change that was submitted before the truncation has completed in the meantime. Retry the
      * truncation on top of that version. */
@@ -283,14 +283,14 @@ static void publication_done(QfsRequest *request, gpointer user_data) {
   gboolean newer = status == QFS_STALE || (creation && status == QFS_EXISTS);
   /* A version that another writer has stored since the open also cancels the deferred change. */
   if (status == QFS_OK || newer) {
-    qfs_inode_clear_debts_locked(fs, inode);
-    qfs_inode_settle_pending_locked(fs, inode);
+    qfs_inode_clear_publish_pending_locked(fs, inode);
+    qfs_inode_end_pending_locked(fs, inode);
   } else if (pub->call != NULL) {
     pub->call->failure = status;
   }
-  const gboolean is_untold = !newer && pub->call == NULL;
+  const gboolean is_unreported = !newer && pub->call == NULL;
   publication_end_unlock(pub);
-  if (is_untold)
+  if (is_unreported)
     qfs_fs_log_failure(fs, "publication of an emptied file", request->key, status);
   qfs_fs_request_end(fs, request);
 }
@@ -300,7 +300,7 @@ static void publication_done(QfsRequest *request, gpointer user_data) {
 static gboolean keeps_setid_locked(const QfsInode *inode) {
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
-    if (handle->owes && !handle->keeps_setid)
+    if (handle->publish_pending && !handle->keeps_setid)
       return FALSE;
   }
   return TRUE;
@@ -310,7 +310,8 @@ void qfs_creation_describe_locked(const QfsFs *fs, const QfsInode *inode, QfsReq
   /* The kernel believed that the file was new and checked no permissions on it, but `quorumfs
    * put` may have created it meanwhile. QFS_WRITE_OWN guards against overwriting another user's
    * file. A multi-host store makes its own check in fs/multihost/retry.c. */
-  write->flags |= QFS_WRITE_CREATE | (inode->attr.uid != 0 && !fs->is_shared ? QFS_WRITE_OWN : 0);
+  write->flags |=
+      QFS_WRITE_CREATE | (inode->attr.uid != 0 && !fs->is_multihost ? QFS_WRITE_OWN : 0);
   write->number = inode->st_ino;
   write->attr = inode->attr;
   write->xattrs = inode->xattrs != NULL ? g_bytes_ref(inode->xattrs) : NULL;
@@ -321,8 +322,8 @@ static void publication_submit_unlock(Publication *pub) {
   QfsInode *inode = pub->inode;
   /* There is nothing to store if the file was replaced by a rename or the deferred change was
    * cancelled. */
-  if (inode->key == NULL || !qfs_inode_owes_locked(inode)) {
-    qfs_inode_clear_debts_locked(fs, inode);
+  if (inode->key == NULL || !qfs_inode_publish_pending_locked(inode)) {
+    qfs_inode_clear_publish_pending_locked(fs, inode);
     publication_end_unlock(pub);
     return;
   }
@@ -335,7 +336,7 @@ static void publication_submit_unlock(Publication *pub) {
   if (inode->pending) {
     request->flags |= QFS_WRITE_EXCLUSIVE;
     qfs_creation_describe_locked(fs, inode, request);
-  } else if (inode->record != NULL && (!fs->is_shared || inode->mutations > 0)) {
+  } else if (inode->record != NULL && (!fs->is_multihost || inode->mutations > 0)) {
     /* Make the truncation conditional on the known version. On a multi-host store this is done
      * only while a local change is in progress, because another host that keeps appending would
      * otherwise prevent the truncation forever. */
@@ -372,7 +373,7 @@ static gboolean stays_empty_locked(QfsInode *inode) {
   const QfsHandle *handle = g_queue_peek_head(&inode->handles);
   return inode->pending && inode->blocked == 0 && inode->mutations == 0 && handle != NULL &&
          handle->active_us <= g_get_monotonic_time() - QFS_CREATION_US &&
-         qfs_inode_owes_locked(inode);
+         qfs_inode_publish_pending_locked(inode);
 }
 
 static void creations_due(gpointer data) {
@@ -425,7 +426,7 @@ static void run_after_closings(QfsCall *call) {
 
 void qfs_call_start_change(QfsCall *call, QfsCallRun start) {
   /* Usually no handle has a deferred change, and the call can start without taking the lock. */
-  if (g_atomic_int_get(&call->fs->debts) == 0) {
+  if (g_atomic_int_get(&call->fs->pending_publications) == 0) {
     start(call);
     return;
   }
@@ -437,7 +438,7 @@ void qfs_call_start_change(QfsCall *call, QfsCallRun start) {
   start_or_park_unlock(call);
 }
 
-gboolean qfs_call_settle_first_unlock(QfsCall *call, QfsInode *inode, QfsPublish what) {
+gboolean qfs_call_publish_first_unlock(QfsCall *call, QfsInode *inode, QfsPublish what) {
   if (inode == NULL)
     return FALSE;
   if (call->failure != QFS_OK) {
@@ -451,7 +452,7 @@ gboolean qfs_call_settle_first_unlock(QfsCall *call, QfsInode *inode, QfsPublish
     return TRUE;
   }
   if ((what == QFS_PUBLISH_ALL || (what == QFS_PUBLISH_CREATION && inode->pending)) &&
-      qfs_inode_owes_locked(inode)) {
+      qfs_inode_publish_pending_locked(inode)) {
     start_publication_unlock(call->fs, inode, NULL, call);
     return TRUE;
   }

@@ -6,7 +6,7 @@
  *
  * Invariants
  *   H1. A handle that created its file, or opened it with O_TRUNC, has a deferred change
- *       (`owes`) until that change is published. It is published by the handle's first WRITE, by
+ *       (`publish_pending`) until that change is published. It is published by the handle's first WRITE, by
  *       another handle's WRITE (which then replaces the value, since the truncation came first),
  *       by an operation on the data (truncate, fallocate, fsync of this handle), or by RELEASE.
  *       A deferred creation is also published by any operation that needs the file to exist: a
@@ -66,7 +66,8 @@ struct QfsHandle {
   guint refs;              /* Number of references from the kernel and from calls. */
   GList link;              /* Link in inode->handles until the handle is closed. */
 
-  gboolean owes; /* TRUE while the handle's creation or truncation of the file is not stored yet. */
+  gboolean
+      publish_pending; /* TRUE while the handle's creation or truncation of the file is not stored yet. */
   /* Wall-clock time of the open with O_TRUNC, or 0. It is reported as the file's mtime until
    * something is written. */
   gint64 emptied_ns;
@@ -78,7 +79,7 @@ struct QfsHandle {
    * version. */
   guint64 base;
   /* Timestamp of the version that the replacing WRITE produced, or 0 if there is none yet. */
-  guint64 begun;
+  guint64 replace_timestamp;
   gboolean failed; /* TRUE if the last replacing WRITE failed, so that the old value remains. */
   gboolean closed; /* TRUE once the handle's RELEASE has been read from the kernel. */
   /* TRUE if the RELEASE has blocked the inode until the handle's deferred change is stored. */
@@ -91,7 +92,7 @@ struct QfsHandle {
 
   /* State that decides whether other opens wait for this handle (readers_and_truncation.h). */
   /* TRUE if the handle is considered long-lived, so that opens no longer wait for it. */
-  gboolean kept;
+  gboolean long_lived;
   gboolean paused; /* TRUE if opens do not wait for this handle until it becomes active again. */
   guint64 writes;  /* Number of WRITE requests received for this handle. */
   /* Monotonic time of the handle's open or of its latest unpinned READ or WRITE. */
@@ -103,9 +104,9 @@ struct QfsHandle {
   /* The complete version that this handle's first WRITE replaced, or NULL if none is known. New
    * readers get this version while the handle is still writing. Its object is pinned in the
    * engine. */
-  QfsRecord *before;
-  gint64 begun_us;   /* Monotonic time at which the replacing WRITE completed. */
-  GList before_link; /* Link in fs->befores. */
+  QfsRecord *replaced_version;
+  gint64 replaced_us;   /* Monotonic time at which the replacing WRITE completed. */
+  GList replacing_link; /* Link in fs->replacing_handles. */
 
   /* For an O_TRUNC writer: value of inode->fills at the open (page_cache.h). */
   guint64 fills_at_open;
@@ -118,7 +119,7 @@ struct QfsHandle {
 
   /* For O_DIRECT: the version that the last read at offset 0 used (fs/ops/read_version.h). */
   QfsRecord *seen;
-  gboolean seen_more; /* TRUE if a later read used a version other than `seen`. */
+  gboolean seen_other_version; /* TRUE if a later read used a version other than `seen`. */
 };
 
 /* Returns the handle of an open file without adding a reference. */
@@ -144,16 +145,16 @@ void qfs_handle_announce_release(QfsFs *fs, guint64 fh);
 void qfs_handle_announce_write(QfsFs *fs, guint64 fh);
 /* Records that a GETATTR or GETXATTR from `thread` for the file `ino` has been read from the
  * kernel, so that the thread's handles on that file are not mistaken for idle ones. */
-void qfs_handle_announce_question(QfsFs *fs, fuse_ino_t ino, pid_t thread);
+void qfs_handle_announce_query(QfsFs *fs, fuse_ino_t ino, pid_t thread);
 
 /* Sets whether the handle has a deferred creation or truncation, and updates the mount's count
  * of such handles. */
-void qfs_handle_set_owes_locked(QfsFs *fs, QfsHandle *handle, gboolean owes);
+void qfs_handle_set_publish_pending_locked(QfsFs *fs, QfsHandle *handle, gboolean publish_pending);
 /* Returns TRUE if a handle of the inode has a deferred creation or truncation that has not
  * failed. */
-gboolean qfs_inode_owes_locked(const QfsInode *inode);
+gboolean qfs_inode_publish_pending_locked(const QfsInode *inode);
 /* Clears the deferred creation or truncation of every handle of the inode. */
-void qfs_inode_clear_debts_locked(QfsFs *fs, QfsInode *inode);
+void qfs_inode_clear_publish_pending_locked(QfsFs *fs, QfsInode *inode);
 
 /* Unpins the handle's version and adds it to `pins`. Pass the returned list to qfs_fs_drop_pins
  * after releasing fs->lock. */
@@ -199,6 +200,6 @@ typedef enum { QFS_PUBLISH_NOTHING, QFS_PUBLISH_CREATION, QFS_PUBLISH_ALL } QfsP
  * Returns FALSE, with fs->lock still held, if the caller may proceed. Returns TRUE, with the
  * lock released, if the call was parked or has received an error reply because storing failed.
  */
-gboolean qfs_call_settle_first_unlock(QfsCall *call, QfsInode *inode, QfsPublish what);
+gboolean qfs_call_publish_first_unlock(QfsCall *call, QfsInode *inode, QfsPublish what);
 
 G_END_DECLS

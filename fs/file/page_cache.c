@@ -3,7 +3,7 @@
 #include "fs/file/page_cache.h"
 
 /* Interval at which a waiting READ checks whether a truncating thread has processed its reply. */
-#define CUT_LOOK_US 1000
+#define SHRINK_POLL_US 1000
 
 void qfs_pages_fill_locked(QfsInode *inode) {
   inode->fills++;
@@ -35,7 +35,7 @@ static void grow(QfsFs *fs, QfsInode *inode, const QfsRecord *version) {
   gsize len;
   const guint8 *tail = g_bytes_get_data(version->tail, &len);
   g_mutex_lock(&fs->lock);
-  const guint64 newest = MAX(MAX(inode->shared.replaced, inode->shared.patched),
+  const guint64 newest = MAX(MAX(inode->multihost.replaced, inode->multihost.patched),
                              inode->record != NULL ? inode->record->timestamp : 0);
   const gboolean grows =
       len > 0 && newest <= version->timestamp && !qfs_inode_is_truncated_locked(inode);
@@ -100,58 +100,59 @@ typedef struct {
   guint64 version;     /* Timestamp of the version that the truncation replaces. */
   pid_t by;
   gint64 answered_us;
-  guint64 ran_ns; /* CPU time sample for qfs_thread_went_on. */
-} Cut;
+  guint64 ran_ns; /* CPU time sample for qfs_thread_has_resumed. */
+} Shrink;
 
-static void cut_free(gpointer cut) {
-  g_slice_free(Cut, cut);
+static void shrink_free(gpointer shrink) {
+  g_slice_free(Shrink, shrink);
 }
 
-void qfs_pages_forget_cuts(QfsInode *inode) {
-  g_slist_free_full(g_steal_pointer(&inode->cuts), cut_free);
+void qfs_pages_forget_shrinks(QfsInode *inode) {
+  g_slist_free_full(g_steal_pointer(&inode->shrinks), shrink_free);
 }
 
-static gboolean is_over(QfsFs *fs, Cut *cut, pid_t asking) {
-  return cut->call == NULL && (cut->by == asking || qfs_thread_went_on(fs, cut->by, &cut->ran_ns) ||
-                               g_get_monotonic_time() >= cut->answered_us + QFS_GOES_ON_MAX_US);
+static gboolean is_over(QfsFs *fs, Shrink *shrink, pid_t asking) {
+  return shrink->call == NULL &&
+         (shrink->by == asking || qfs_thread_has_resumed(fs, shrink->by, &shrink->ran_ns) ||
+          g_get_monotonic_time() >= shrink->answered_us + QFS_RESUME_WAIT_MAX_US);
 }
 
 /* Discards the truncations that the kernel has finished processing. Returns a remaining
  * truncation that a page fill must wait for, or NULL. */
-static const Cut *look_at_cuts_locked(const QfsCall *call) {
+static const Shrink *check_shrinks_locked(const QfsCall *call) {
   QfsInode *inode = call->inode;
-  const Cut *awaited = NULL;
-  for (GSList *l = inode->cuts, *next; l != NULL; l = next) {
-    Cut *cut = l->data;
+  const Shrink *awaited = NULL;
+  for (GSList *l = inode->shrinks, *next; l != NULL; l = next) {
+    Shrink *shrink = l->data;
     next = l->next;
-    if (is_over(call->fs, cut, call->thread)) {
-      cut_free(cut);
-      inode->cuts = g_slist_delete_link(inode->cuts, l);
-    } else if (inode->record != NULL && inode->record->timestamp != cut->version) {
-      awaited = cut;
+    if (is_over(call->fs, shrink, call->thread)) {
+      shrink_free(shrink);
+      inode->shrinks = g_slist_delete_link(inode->shrinks, l);
+    } else if (inode->record != NULL && inode->record->timestamp != shrink->version) {
+      awaited = shrink;
     }
   }
   return awaited;
 }
 
-void qfs_pages_cut_begins_locked(QfsCall *call, guint64 size) {
+void qfs_pages_shrink_begins_locked(QfsCall *call, guint64 size) {
   QfsInode *inode = call->inode;
-  look_at_cuts_locked(call);
-  call->cuts = inode->record != NULL && size < inode->record->attr.size;
-  if (!call->cuts)
+  check_shrinks_locked(call);
+  call->shrinks = inode->record != NULL && size < inode->record->attr.size;
+  if (!call->shrinks)
     return;
-  Cut *cut = g_slice_new(Cut);
-  *cut = (Cut){.call = call, .version = inode->record->timestamp, .by = call->thread};
-  inode->cuts = g_slist_prepend(inode->cuts, cut);
+  Shrink *shrink = g_slice_new(Shrink);
+  *shrink = (Shrink){.call = call, .version = inode->record->timestamp, .by = call->thread};
+  inode->shrinks = g_slist_prepend(inode->shrinks, shrink);
 }
 
-GSList *qfs_pages_cut_ends_locked(QfsCall *call) {
-  for (GSList *l = call->inode->cuts; l != NULL; l = l->next) {
-    Cut *cut = l->data;
-    if (cut->call != call)
+GSList *qfs_pages_shrink_ends_locked(QfsCall *call) {
+  for (GSList *l = call->inode->shrinks; l != NULL; l = l->next) {
+    Shrink *shrink = l->data;
+    if (shrink->call != call)
       continue;
-    cut->call = NULL;
-    cut->answered_us = g_get_monotonic_time();
+    shrink->call = NULL;
+    shrink->answered_us = g_get_monotonic_time();
   }
   return qfs_inode_wake_locked(call->inode);
 }
@@ -175,12 +176,12 @@ gboolean qfs_pages_are_being_written_locked(const QfsInode *inode, guint64 offse
 gboolean qfs_pages_fill_waits_unlock(QfsCall *call) {
   QfsInode *inode = call->inode;
   const gboolean is_written = qfs_pages_are_being_written_locked(inode, call->offset, call->size);
-  const Cut *cut = is_written ? NULL : look_at_cuts_locked(call);
-  if (!is_written && cut == NULL)
+  const Shrink *shrink = is_written ? NULL : check_shrinks_locked(call);
+  if (!is_written && shrink == NULL)
     return FALSE;
   if (call->waited)
     call->waited = call->timed = FALSE; /* Allow another timed wait. */
-  qfs_call_park_locked(call, inode, cut != NULL && cut->call == NULL ? CUT_LOOK_US : 0);
+  qfs_call_park_locked(call, inode, shrink != NULL && shrink->call == NULL ? SHRINK_POLL_US : 0);
   g_mutex_unlock(&call->fs->lock);
   return TRUE;
 }

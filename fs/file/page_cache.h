@@ -80,12 +80,12 @@ void qfs_pages_drop_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, gpoin
 void qfs_pages_follow_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *version);
 /* Records that the call is about to set the file's size. If the file shrinks, page fills with
  * the new version wait until the kernel has applied the new size. */
-void qfs_pages_cut_begins_locked(QfsCall *call, guint64 size);
+void qfs_pages_shrink_begins_locked(QfsCall *call, guint64 size);
 /* Records that a truncating call has sent its reply. Returns calls to pass to qfs_calls_run
  * after releasing fs->lock. */
-GSList *qfs_pages_cut_ends_locked(QfsCall *call);
+GSList *qfs_pages_shrink_ends_locked(QfsCall *call);
 /* Frees the truncation records of an inode that is about to be freed. */
-void qfs_pages_forget_cuts(QfsInode *inode);
+void qfs_pages_forget_shrinks(QfsInode *inode);
 /* These functions record the start and the end of a WRITE through the page cache. An inode has
  * at most one such WRITE at a time, because the kernel locks the inode during write(2). */
 void qfs_pages_cached_write_locked(QfsCall *call);

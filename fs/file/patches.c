@@ -7,7 +7,7 @@
 #define PER_MOUNT_MAX 32768
 #define QUIET_US G_USEC_PER_SEC
 #define LOOK_US (QUIET_US / 2)
-#define JOIN_CHUNKS_MAX 16
+#define COMPACT_CHUNKS_MAX 16
 
 typedef struct {
   QfsInode *inode;   /* referenced */
@@ -18,12 +18,12 @@ typedef struct {
 /* All but `fs`: fs->lock. */
 struct QfsPatches {
   QfsFs *fs;
-  GHashTable *files;  /* QfsInode -> Patched */
-  guint total;        /* of all counts */
-  gboolean is_armed;  /* the timer runs */
-  QfsInode *joining;  /* referenced; NULL: no join is under way */
-  guint64 generation; /* fs->generation when it began */
-  gint64 until_us;    /* of an unmount; 0: there is none */
+  GHashTable *files;    /* QfsInode -> Patched */
+  guint total;          /* of all counts */
+  gboolean is_armed;    /* the timer runs */
+  QfsInode *compacting; /* referenced; NULL: no join is under way */
+  guint64 generation;   /* fs->generation when it began */
+  gint64 until_us;      /* of an unmount; 0: there is none */
 };
 
 QfsPatches *qfs_patches_new(QfsFs *fs) {
@@ -72,9 +72,9 @@ static guint64 end_index(const QfsRequest *write) {
 }
 
 void qfs_patches_allow_locked(const QfsPatches *patches, const QfsInode *inode, QfsRequest *write) {
-  if (patches->fs->is_shared || (write->flags & (QFS_WRITE_REPLACE | QFS_WRITE_APPEND)) ||
+  if (patches->fs->is_multihost || (write->flags & (QFS_WRITE_REPLACE | QFS_WRITE_APPEND)) ||
       g_bytes_get_size(write->data) > PATCH_MAX_BYTES || end_index(write) > G_MAXSIZE ||
-      patches->total >= PER_MOUNT_MAX || !g_atomic_int_get(&patches->fs->is_spacious))
+      patches->total >= PER_MOUNT_MAX || !g_atomic_int_get(&patches->fs->has_ample_space))
     return;
   const Patched *file = g_hash_table_lookup(patches->files, inode);
   for (gsize i = write->offset / QFS_CHUNK_SIZE; file != NULL && i < end_index(write); i++)
@@ -110,13 +110,13 @@ void qfs_patches_written_locked(QfsPatches *patches, QfsInode *inode, const QfsR
 
 /* ---- joining ---- */
 
-static void join_next(QfsPatches *patches);
+static void compact_next(QfsPatches *patches);
 
-static void joined(QfsRequest *request, gpointer user_data) {
+static void compacted(QfsRequest *request, gpointer user_data) {
   QfsPatches *patches = user_data;
   QfsFs *fs = patches->fs;
   g_mutex_lock(&fs->lock);
-  QfsInode *inode = g_steal_pointer(&patches->joining);
+  QfsInode *inode = g_steal_pointer(&patches->compacting);
   Patched *file = g_hash_table_lookup(patches->files, inode);
   qfs_inode_mutated_locked(fs, inode, request, patches->generation);
   if (file != NULL && request->status != QFS_OK && request->status != QFS_IO)
@@ -127,7 +127,7 @@ static void joined(QfsRequest *request, gpointer user_data) {
   g_mutex_unlock(&fs->lock);
   qfs_handle_remove_orphan(fs, orphan);
   qfs_calls_run(woken);
-  join_next(patches);
+  compact_next(patches);
   qfs_fs_request_end(fs, request);
 }
 
@@ -137,7 +137,7 @@ static Patched *next_file_locked(QfsPatches *patches) {
   const gboolean ends = patches->until_us != 0;
   GHashTableIter iter;
   Patched *file;
-  if (patches->joining != NULL || qfs_fs_is_tight(patches->fs) ||
+  if (patches->compacting != NULL || qfs_fs_is_low_on_space(patches->fs) ||
       (ends && now_us > patches->until_us))
     return NULL;
   g_hash_table_iter_init(&iter, patches->files);
@@ -149,7 +149,7 @@ static Patched *next_file_locked(QfsPatches *patches) {
 }
 
 /* For the first patched chunks in a row; NULL: the file needs none. */
-static QfsRequest *begin_join_locked(QfsPatches *patches, Patched *file) {
+static QfsRequest *begin_compaction_locked(QfsPatches *patches, Patched *file) {
   GTreeNode *first = g_tree_node_first(file->counts);
   if (first == NULL || file->inode->key == NULL) {
     forget_file(patches, file);
@@ -157,24 +157,24 @@ static QfsRequest *begin_join_locked(QfsPatches *patches, Patched *file) {
   }
   const gsize index = GPOINTER_TO_SIZE(g_tree_node_key(first));
   guint n = 0;
-  while (n < JOIN_CHUNKS_MAX && forget_chunk(patches, file, index + n))
+  while (n < COMPACT_CHUNKS_MAX && forget_chunk(patches, file, index + n))
     n++;
-  QfsRequest *request = qfs_inode_setattr_locked(file->inode, joined, patches);
-  request->flags = QFS_SETATTR_JOIN;
+  QfsRequest *request = qfs_inode_setattr_locked(file->inode, compacted, patches);
+  request->flags = QFS_SETATTR_COMPACT;
   request->offset = (guint64)index * QFS_CHUNK_SIZE;
   request->length = n * QFS_CHUNK_SIZE;
-  patches->joining = qfs_inode_ref_locked(file->inode);
+  patches->compacting = qfs_inode_ref_locked(file->inode);
   patches->generation = patches->fs->generation;
   file->inode->mutations++;
   return request;
 }
 
-static void join_next(QfsPatches *patches) {
+static void compact_next(QfsPatches *patches) {
   QfsFs *fs = patches->fs;
   QfsRequest *request = NULL;
   g_mutex_lock(&fs->lock);
   for (Patched *file; (file = next_file_locked(patches)) != NULL;)
-    request = begin_join_locked(patches, file);
+    request = begin_compaction_locked(patches, file);
   arm_locked(patches);
   g_mutex_unlock(&fs->lock);
   if (request != NULL)
@@ -187,7 +187,7 @@ static void due(gpointer data) {
   g_mutex_lock(&patches->fs->lock);
   patches->is_armed = FALSE;
   g_mutex_unlock(&patches->fs->lock);
-  join_next(patches);
+  compact_next(patches);
 }
 
 static void arm_locked(QfsPatches *patches) {
@@ -198,9 +198,9 @@ static void arm_locked(QfsPatches *patches) {
   qfs_timer_add(patches->fs->timer, g_get_monotonic_time() + LOOK_US, due, patches);
 }
 
-void qfs_patches_join_all(QfsPatches *patches) {
+void qfs_patches_compact_all(QfsPatches *patches) {
   g_mutex_lock(&patches->fs->lock);
   patches->until_us = g_get_monotonic_time() + G_USEC_PER_SEC;
   g_mutex_unlock(&patches->fs->lock);
-  join_next(patches);
+  compact_next(patches);
 }

@@ -35,6 +35,6 @@ void qfs_patches_allow_locked(const QfsPatches *patches, const QfsInode *inode, 
 /* Updates the patch counts after a successful WRITE, whether or not it was stored as a patch. */
 void qfs_patches_written_locked(QfsPatches *patches, QfsInode *inode, const QfsRequest *write);
 /* Compacts as many patches as possible within one second. This is part of the unmount. */
-void qfs_patches_join_all(QfsPatches *patches);
+void qfs_patches_compact_all(QfsPatches *patches);
 
 G_END_DECLS

@@ -9,98 +9,100 @@
 
 /* --- what is half there --- */
 
-static gboolean is_half_there(const QfsHandle *handle) {
-  return handle->begun != 0 && !handle->closed && !handle->kept;
+static gboolean is_partly_written(const QfsHandle *handle) {
+  return handle->replace_timestamp != 0 && !handle->closed && !handle->long_lived;
 }
 
-gboolean qfs_meeting_whole_locked(const QfsInode *inode, QfsRecord **out_record) {
+gboolean qfs_contention_complete_version_locked(const QfsInode *inode, QfsRecord **out_record) {
   const guint64 timestamp = inode->record != NULL ? inode->record->timestamp : 0;
   gboolean whole = !inode->pending;
   *out_record = inode->record;
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
-    if (is_half_there(handle) && handle->before != NULL) {
-      *out_record = handle->before;
+    if (is_partly_written(handle) && handle->replaced_version != NULL) {
+      *out_record = handle->replaced_version;
       return TRUE;
     }
-    if (is_half_there(handle) || (handle->first_write && timestamp != handle->base))
+    if (is_partly_written(handle) || (handle->first_write && timestamp != handle->base))
       whole = FALSE;
   }
   return whole;
 }
 
-gboolean qfs_meeting_replace_first_unlock(QfsCall *call) {
+gboolean qfs_contention_pin_before_replace_unlock(QfsCall *call) {
   QfsRecord *whole;
-  qfs_meeting_whole_locked(call->inode, &whole);
+  qfs_contention_complete_version_locked(call->inode, &whole);
   if (qfs_call_pin_first_unlock(call, whole))
     return TRUE;
   call->handle->base = call->inode->record != NULL ? call->inode->record->timestamp : 0;
   return FALSE;
 }
 
-static void give_up_due(gpointer data);
+static void expire_replaced_versions(gpointer data);
 
-static void give_up_later_locked(QfsFs *fs) {
-  const QfsHandle *first = g_queue_peek_head(&fs->befores);
-  if (fs->befores_armed || first == NULL)
+static void arm_expiry_timer_locked(QfsFs *fs) {
+  const QfsHandle *first = g_queue_peek_head(&fs->replacing_handles);
+  if (fs->replacing_timer_armed || first == NULL)
     return;
-  fs->befores_armed = TRUE;
-  qfs_timer_add(fs->timer, first->begun_us + QFS_BEFORE_US, give_up_due, fs);
+  fs->replacing_timer_armed = TRUE;
+  qfs_timer_add(fs->timer, first->replaced_us + QFS_REPLACED_VERSION_US, expire_replaced_versions,
+                fs);
 }
 
-GSList *qfs_meeting_closed_locked(QfsFs *fs, QfsHandle *handle, GSList *pins) {
-  if (handle->before == NULL)
+GSList *qfs_contention_closed_locked(QfsFs *fs, QfsHandle *handle, GSList *pins) {
+  if (handle->replaced_version == NULL)
     return pins;
-  g_queue_unlink(&fs->befores, &handle->before_link);
-  return g_slist_prepend(pins, g_steal_pointer(&handle->before));
+  g_queue_unlink(&fs->replacing_handles, &handle->replacing_link);
+  return g_slist_prepend(pins, g_steal_pointer(&handle->replaced_version));
 }
 
-GSList *qfs_meeting_keep_locked(QfsFs *fs, QfsHandle *handle, GSList *pins) {
-  handle->kept = TRUE;
-  return qfs_meeting_closed_locked(fs, handle, pins);
+GSList *qfs_contention_mark_long_lived_locked(QfsFs *fs, QfsHandle *handle, GSList *pins) {
+  handle->long_lived = TRUE;
+  return qfs_contention_closed_locked(fs, handle, pins);
 }
 
-static void give_up_due(gpointer data) {
+static void expire_replaced_versions(gpointer data) {
   QfsFs *fs = data;
   GSList *pins = NULL;
   g_mutex_lock(&fs->lock);
   const gint64 now_us = g_get_monotonic_time();
   QfsHandle *first;
-  while ((first = g_queue_peek_head(&fs->befores)) != NULL &&
-         first->begun_us + QFS_BEFORE_US <= now_us)
-    pins = qfs_meeting_keep_locked(fs, first, pins);
-  fs->befores_armed = FALSE;
+  while ((first = g_queue_peek_head(&fs->replacing_handles)) != NULL &&
+         first->replaced_us + QFS_REPLACED_VERSION_US <= now_us)
+    pins = qfs_contention_mark_long_lived_locked(fs, first, pins);
+  fs->replacing_timer_armed = FALSE;
   if (!g_atomic_int_get(&fs->closing))
-    give_up_later_locked(fs);
+    arm_expiry_timer_locked(fs);
   g_mutex_unlock(&fs->lock);
   qfs_fs_drop_pins(fs, pins);
 }
 
 /* What another `>` has replaced, if that is at work still; else what this one has. */
-void qfs_meeting_replaced_locked(QfsCall *call, const QfsRequest *request) {
+void qfs_contention_replaced_locked(QfsCall *call, const QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsHandle *handle = call->handle;
   QfsRecord *whole;
-  if (!qfs_meeting_whole_locked(call->inode, &whole) || whole == call->inode->record)
+  if (!qfs_contention_complete_version_locked(call->inode, &whole) || whole == call->inode->record)
     whole = request->replaced;
-  handle->begun = call->inode->record != NULL ? call->inode->record->timestamp : 0;
-  handle->begun_us = g_get_monotonic_time();
-  if (whole == NULL || !qfs_record_exists(whole) || handle->before != NULL || handle->closed)
+  handle->replace_timestamp = call->inode->record != NULL ? call->inode->record->timestamp : 0;
+  handle->replaced_us = g_get_monotonic_time();
+  if (whole == NULL || !qfs_record_exists(whole) || handle->replaced_version != NULL ||
+      handle->closed)
     return;
   if (!qfs_object_is_none(whole->object)) { /* its pin goes over */
     if (call->pin == NULL || !qfs_object_equal(whole->object, call->pin->object))
       return;
     qfs_record_unref(g_steal_pointer(&call->pin));
   }
-  handle->before = qfs_record_ref(whole);
-  g_queue_push_tail_link(&fs->befores, &handle->before_link);
-  give_up_later_locked(fs);
+  handle->replaced_version = qfs_record_ref(whole);
+  g_queue_push_tail_link(&fs->replacing_handles, &handle->replacing_link);
+  arm_expiry_timer_locked(fs);
 }
 
-GSList *qfs_meeting_changed_locked(QfsFs *fs, QfsInode *inode, GSList *pins) {
+GSList *qfs_contention_changed_in_place_locked(QfsFs *fs, QfsInode *inode, GSList *pins) {
   for (GList *l = inode->handles.head; l != NULL; l = l->next)
-    if (is_half_there(l->data))
-      pins = qfs_meeting_keep_locked(fs, l->data, pins);
+    if (is_partly_written(l->data))
+      pins = qfs_contention_mark_long_lived_locked(fs, l->data, pins);
   return pins;
 }
 
@@ -111,13 +113,13 @@ gboolean qfs_inode_is_contended_locked(const QfsInode *inode) {
     return TRUE;
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
-    if (handle->truncates || handle->owes)
+    if (handle->truncates || handle->publish_pending)
       return TRUE;
   }
   return FALSE;
 }
 
-void qfs_meeting_active_locked(QfsHandle *handle) {
+void qfs_contention_note_activity_locked(QfsHandle *handle) {
   handle->active_us = g_get_monotonic_time();
   handle->paused = handle->is_opening = FALSE;
   handle->slept_us = 0;
@@ -130,18 +132,18 @@ static gboolean is_writer(const QfsCall *call) {
 
 /* M1 */
 static gboolean opposes(const QfsHandle *handle, gboolean writer) {
-  if (handle->kept || handle->paused)
+  if (handle->long_lived || handle->paused)
     return FALSE;
   if (writer)
     return handle->kind == QFS_HANDLE_READER && handle->cached;
-  return handle->truncates || handle->owes;
+  return handle->truncates || handle->publish_pending;
 }
 
 /* Returns TRUE if the handle has used the file since the call began to wait, or is about to. An
  * O_TRUNC writer whose only write has finished does not count, because its value may be
  * complete. */
 static gboolean has_moved(const QfsHandle *handle, const QfsCall *call) {
-  if (handle->begun != 0 && handle->writes == 1)
+  if (handle->replace_timestamp != 0 && handle->writes == 1)
     return FALSE;
   return handle->active_us > call->queued_us || handle->refs > 1;
 }
@@ -150,8 +152,8 @@ static gboolean has_moved(const QfsHandle *handle, const QfsCall *call) {
 static gboolean is_no_obstacle(const QfsHandle *handle, const QfsCall *call) {
   /* it sees the newest version, and that is to be one */
   if ((call->fi.flags & O_ACCMODE) != O_RDONLY)
-    return handle->begun != 0;
-  return handle->begun == 0 || has_moved(handle, call);
+    return handle->replace_timestamp != 0;
+  return handle->replace_timestamp == 0 || has_moved(handle, call);
 }
 
 /* Nobody is to wait again for what this call has waited for: for ever, or until it writes. */
@@ -160,20 +162,20 @@ static void pass_by_locked(QfsCall *call, gboolean writer) {
     QfsHandle *handle = l->data;
     if (!opposes(handle, writer))
       continue;
-    if (writer || (handle->begun != 0 && handle->before == NULL))
-      handle->kept = TRUE;
-    else if (handle->begun == 0 || !has_moved(handle, call))
+    if (writer || (handle->replace_timestamp != 0 && handle->replaced_version == NULL))
+      handle->long_lived = TRUE;
+    else if (handle->replace_timestamp == 0 || !has_moved(handle, call))
       handle->paused = TRUE;
   }
 }
 
-gboolean qfs_meeting_waits_locked(QfsCall *call) {
+gboolean qfs_contention_must_wait_locked(QfsCall *call) {
   QfsInode *inode = call->inode;
   const gboolean writer = is_writer(call);
   const gint64 now_us = g_get_monotonic_time();
   QfsRecord *record;
-  const gboolean whole =
-      (call->fi.flags & O_ACCMODE) != O_RDONLY || qfs_meeting_whole_locked(inode, &record);
+  const gboolean whole = (call->fi.flags & O_ACCMODE) != O_RDONLY ||
+                         qfs_contention_complete_version_locked(inode, &record);
   gboolean wait = FALSE, obstacle = FALSE;
   for (GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
@@ -204,7 +206,7 @@ gboolean qfs_meeting_waits_locked(QfsCall *call) {
   return TRUE;
 }
 
-GSList *qfs_meeting_leave_locked(QfsCall *call) {
+GSList *qfs_contention_leave_queue_locked(QfsCall *call) {
   if (!call->queued)
     return NULL;
   g_queue_unlink(&call->inode->openers, &call->opener_link);
@@ -238,8 +240,8 @@ static gboolean sleeps_elsewhere_locked(QfsHandle *handle, const Look *look, con
 /* M2 */
 static gboolean is_idle_locked(QfsHandle *handle, const Look *look, const QfsCall *call) {
   const gboolean busy = look->state == 'R' || look->state == 'D';
-  const gint64 rest_us = is_writer(call) || call->inode->pending ? QFS_ACTIVE_US : QFS_OPEN_WAIT_US;
-  if (has_moved(handle, call) || g_get_monotonic_time() - handle->active_us < rest_us)
+  const gint64 idle_us = is_writer(call) || call->inode->pending ? QFS_ACTIVE_US : QFS_OPEN_WAIT_US;
+  if (has_moved(handle, call) || g_get_monotonic_time() - handle->active_us < idle_us)
     return FALSE;
   if (busy && handle->ran_ns == 0)
     handle->ran_ns = MAX(look->ran_ns, 1);
@@ -255,15 +257,15 @@ static GSList *judge_locked(const Look *look, const QfsCall *call, GSList *pins)
         !opposes(handle, is_writer(call)) || !is_idle_locked(handle, look, call))
       continue;
     const gboolean stopped = look->state == 'T' || look->state == 't';
-    if (is_writer(call) || (handle->begun != 0 && !stopped))
-      pins = qfs_meeting_keep_locked(call->fs, handle, pins);
+    if (is_writer(call) || (handle->replace_timestamp != 0 && !stopped))
+      pins = qfs_contention_mark_long_lived_locked(call->fs, handle, pins);
     else
       handle->paused = TRUE;
   }
   return pins;
 }
 
-void qfs_meeting_look(QfsCall *call) {
+void qfs_contention_check_idle_handles(QfsCall *call) {
   QfsFs *fs = call->fs;
   GSList *pins = NULL;
   g_autoptr(GArray) looks = g_array_new(FALSE, FALSE, sizeof(Look));
@@ -278,7 +280,7 @@ void qfs_meeting_look(QfsCall *call) {
     Look *look = &g_array_index(looks, Look, i);
     look->state = qfs_thread_state(look->thread, &look->ran_ns);
     look->at_us = g_get_monotonic_time();
-    look->asks = look->state == 'S' && qfs_calls_are_of(fs, look->thread);
+    look->asks = look->state == 'S' && qfs_calls_pending_for_thread(fs, look->thread);
   }
   g_mutex_lock(&fs->lock);
   for (guint i = 0; i < looks->len; i++)

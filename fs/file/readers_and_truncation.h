@@ -11,7 +11,7 @@
  *       truncating writer waits for readers that use the page cache, because the truncation
  *       empties that cache.
  *   M2. After QFS_OPEN_WAIT_US, the waiting open examines each conflicting handle. The handle is
- *       considered long-lived (`kept`) if it has not used the file meanwhile and its thread has
+ *       considered long-lived (`long_lived`) if it has not used the file meanwhile and its thread has
  *       either consumed CPU time or is asleep without waiting for this mount. No open waits for
  *       such a handle again, and the data that it has written so far counts as the value. A
  *       thread that is only waiting for a CPU is waited for, up to QFS_OPEN_WAIT_MAX_US, so that
@@ -20,7 +20,7 @@
  *       write, is stopped, or gets no CPU during the whole wait. The reader then gets the
  *       replaced version, `before`. In all other cases the reader gets a version at least as new
  *       as the newest one at the start of its open.
- *   M4. `before` is released QFS_BEFORE_US after it was replaced, or as soon as another handle
+ *   M4. `before` is released QFS_REPLACED_VERSION_US after it was replaced, or as soon as another handle
  *       changes the file in place. The writer's handle then counts as long-lived.
  *
  * After readers and writers have conflicted on a file, new readers bypass the page cache for a
@@ -39,13 +39,13 @@ G_BEGIN_DECLS
 /* Returns TRUE if this open must wait for conflicting handles or for earlier conflicting opens,
  * and adds it to the inode's queue in that case. Opens are served in order of arrival, so that
  * neither readers nor writers starve. */
-gboolean qfs_meeting_waits_locked(QfsCall *call);
+gboolean qfs_contention_must_wait_locked(QfsCall *call);
 /* Removes the call from its inode's queue of waiting opens. Returns calls to pass to
  * qfs_calls_run after releasing fs->lock. */
-GSList *qfs_meeting_leave_locked(QfsCall *call);
+GSList *qfs_contention_leave_queue_locked(QfsCall *call);
 /* Examines the handles that an open has been waiting for, and marks the idle ones so that opens
  * stop waiting for them. Reads /proc and takes fs->lock. */
-void qfs_meeting_look(QfsCall *call);
+void qfs_contention_check_idle_handles(QfsCall *call);
 /* Returns TRUE if the inode has an open O_TRUNC writer or a deferred creation or truncation, or
  * if readers and writers conflicted on it recently. */
 gboolean qfs_inode_is_contended_locked(const QfsInode *inode);
@@ -53,23 +53,23 @@ gboolean qfs_inode_is_contended_locked(const QfsInode *inode);
 /* Stores in *out_record the version that a new reader should see. The record is borrowed, and
  * NULL stands for an empty file. Returns FALSE if that version is only partly written and no
  * complete earlier version is known. */
-gboolean qfs_meeting_whole_locked(const QfsInode *inode, QfsRecord **out_record);
+gboolean qfs_contention_complete_version_locked(const QfsInode *inode, QfsRecord **out_record);
 /* Pins the last complete version before the first WRITE of an O_TRUNC writer replaces it.
  * Returns TRUE if fs->lock was released and the call runs again, or FALSE if the lock is still
  * held and the caller may proceed. */
-gboolean qfs_meeting_replace_first_unlock(QfsCall *call);
+gboolean qfs_contention_pin_before_replace_unlock(QfsCall *call);
 /* Records that the first WRITE of an O_TRUNC writer has succeeded, and keeps the replaced
  * version for readers. */
-void qfs_meeting_replaced_locked(QfsCall *call, const QfsRequest *request);
+void qfs_contention_replaced_locked(QfsCall *call, const QfsRequest *request);
 /* Records that the handle has just used the file. */
-void qfs_meeting_active_locked(QfsHandle *handle);
+void qfs_contention_note_activity_locked(QfsHandle *handle);
 /* Releases the replaced versions that O_TRUNC writers keep for readers, after the file was
  * changed in place. Like the next two functions, this returns `pins` with the released versions
  * added; pass that list to qfs_fs_drop_pins after releasing fs->lock. */
-GSList *qfs_meeting_changed_locked(QfsFs *fs, QfsInode *inode, GSList *pins);
+GSList *qfs_contention_changed_in_place_locked(QfsFs *fs, QfsInode *inode, GSList *pins);
 /* Marks the handle as long-lived and releases the replaced version that it keeps for readers. */
-GSList *qfs_meeting_keep_locked(QfsFs *fs, QfsHandle *handle, GSList *pins);
+GSList *qfs_contention_mark_long_lived_locked(QfsFs *fs, QfsHandle *handle, GSList *pins);
 /* Releases the replaced version that a closed handle kept for readers. */
-GSList *qfs_meeting_closed_locked(QfsFs *fs, QfsHandle *handle, GSList *pins);
+GSList *qfs_contention_closed_locked(QfsFs *fs, QfsHandle *handle, GSList *pins);
 
 G_END_DECLS

@@ -9,7 +9,7 @@
 #include <time.h>
 
 #define QUORUM_CACHE_US 10000
-#define SPACIOUS_BYTES (1u << 30)
+#define AMPLE_SPACE_BYTES (1u << 30)
 #define WARNINGS_PER_SECOND 5
 
 gint64 qfs_fs_now_ns(void) {
@@ -31,8 +31,8 @@ void qfs_fs_submit_for(QfsFs *fs, QfsInode *inode, QfsRequest *request) {
   if (request->now_ns == 0)
     request->now_ns = qfs_fs_now_ns();
   g_atomic_int_inc(&fs->in_flight);
-  if (fs->is_shared) {
-    qfs_following_submit(fs, inode, request);
+  if (fs->is_multihost) {
+    qfs_retry_submit(fs, inode, request);
     return;
   }
   request->run_inline = qfs_session_runs_inline();
@@ -54,17 +54,17 @@ gboolean qfs_fs_may_write(QfsFs *fs) {
   QfsEngineStatus *status = qfs_engine_status(fs->engine);
   gboolean quorum = status->quorum;
   guint full = 0;
-  gboolean is_spacious = TRUE;
+  gboolean has_ample_space = TRUE;
   for (guint i = 0; i < status->nodes; i++) {
     const QfsNodeStatus *node = &status->node[i];
     full += node->is_full || node->is_nearly_full;
     if (node->state == QFS_NODE_STATE_UP && node->replica.disk_total != 0)
-      is_spacious = is_spacious && node->replica.disk_free >= SPACIOUS_BYTES;
+      has_ample_space = has_ample_space && node->replica.disk_free >= AMPLE_SPACE_BYTES;
   }
-  g_atomic_int_set(&fs->is_spacious, is_spacious);
-  g_atomic_int_set(&fs->is_tight, status->shared != NULL
-                                      ? status->shared->is_full
-                                      : full > status->replicas - status->write_quorum);
+  g_atomic_int_set(&fs->has_ample_space, has_ample_space);
+  g_atomic_int_set(&fs->low_on_space, status->shared != NULL
+                                          ? status->shared->is_full
+                                          : full > status->replicas - status->write_quorum);
   qfs_engine_status_free(status);
   if (quorum) {
     g_mutex_lock(&fs->calls_lock);

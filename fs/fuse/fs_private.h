@@ -61,7 +61,7 @@ typedef struct QfsWalks QfsWalks;
 #define QFS_ACTIVE_US 100000
 /* How long the version that an O_TRUNC writer replaced is kept for new readers while the writer
  * is still open. */
-#define QFS_BEFORE_US (10 * G_USEC_PER_SEC)
+#define QFS_REPLACED_VERSION_US (10 * G_USEC_PER_SEC)
 /* How long a reader that bypasses the page cache keeps its pinned version between two reads. */
 #define QFS_PIN_US G_USEC_PER_SEC
 /* How long a newly created file may stay open without a write before it is stored as an empty
@@ -75,19 +75,19 @@ typedef struct QfsWalks QfsWalks;
 #define QFS_MAX_WRITE 1048576
 
 /* This bit is set in the FUSE node IDs of files in snapshots (fs/history/history.h). */
-#define QFS_PAST_INO (G_GUINT64_CONSTANT(1) << 63)
-static inline gboolean qfs_is_past_ino(fuse_ino_t ino) {
-  return (ino & QFS_PAST_INO) != 0;
+#define QFS_HISTORY_INO (G_GUINT64_CONSTANT(1) << 63)
+static inline gboolean qfs_is_history_ino(fuse_ino_t ino) {
+  return (ino & QFS_HISTORY_INO) != 0;
 }
-typedef struct QfsPastNodes QfsPastNodes;
+typedef struct QfsHistoryInodes QfsHistoryInodes;
 
 struct QfsFs {
   QfsEngine *engine;
   QfsControl *control;
   struct fuse_session *se;
   /* Operation handlers for all inodes that are not in a snapshot. */
-  struct fuse_lowlevel_ops living_ops;
-  QfsPastNodes *past;
+  struct fuse_lowlevel_ops live_ops;
+  QfsHistoryInodes *history;
   QfsSession *session;
   QfsTimer *timer;
   QfsNotify *notify;
@@ -128,7 +128,7 @@ struct QfsFs {
    * each. */
   GQueue dirty_dirs;
   /* Under lock: the file inodes that the kernel has cached, oldest first (fs/inode/eviction.h). */
-  GQueue crowd;
+  GQueue inode_lru;
   guint cached_names; /* Maximum number of files that the kernel may cache; constant. */
   /* Under lock: TRUE while a timer is set to store the times of `dirty_dirs`. */
   gboolean flush_armed;
@@ -144,15 +144,15 @@ struct QfsFs {
   gboolean atime_files, atime_dirs;
   GQueue dir_handles; /* Under lock: the handles of all open directories. */
   /* Under lock: the O_TRUNC handles that keep the replaced version for readers, ordered by
-   * begun_us (fs/file/readers_and_truncation.h). */
-  GQueue befores;
-  /* Under lock: TRUE while a timer is set to release the replaced versions that `befores` keeps. */
-  gboolean befores_armed;
+   * replaced_us (fs/file/readers_and_truncation.h). */
+  GQueue replacing_handles;
+  /* Under lock: TRUE while a timer is set to release the replaced versions that `replacing_handles` keeps. */
+  gboolean replacing_timer_armed;
   QfsInode *root; /* Inode of the root directory. The pointer is constant. */
 
   /* TRUE for a multi-host store, which other hosts also change; constant. The rest of this group
    * of fields is used only for such a store. */
-  gboolean is_shared;
+  gboolean is_multihost;
   QfsMarks *marks; /* Under lock: records when each key last changed (fs/multihost/validity.h). */
   /* Under lock: the current system call of each client thread (fs/multihost/path_walk.h). */
   QfsWalks *walks;
@@ -161,7 +161,7 @@ struct QfsFs {
   /* Under lock: recent renames and removals, oldest first (fs/multihost/relocate.h). */
   GQueue moves;
   /* Under lock: outstanding engine requests, oldest first (fs/multihost/retry.h). */
-  GQueue followed;
+  GQueue tracked;
   GQueue lock_owners; /* Under lock: the lock owners that may hold a file lock (fs/ops/lock.h). */
 
   GMutex calls_lock;
@@ -176,12 +176,12 @@ struct QfsFs {
   const char *without_uring; /* The reason why io_uring is not used, or NULL. */
   /* Atomic, written under `lock`: number of handles with a deferred creation or truncation
    * (fs/file/handle.h). */
-  gint debts;
-  gint in_flight; /* Atomic: number of outstanding engine requests. */
-  gint closing;   /* Atomic: set when the unmount begins. */
-  gint is_tight;  /* Atomic: the store is low on space; see qfs_fs_is_tight. */
+  gint pending_publications;
+  gint in_flight;    /* Atomic: number of outstanding engine requests. */
+  gint closing;      /* Atomic: set when the unmount begins. */
+  gint low_on_space; /* Atomic: the store is low on space; see qfs_fs_is_low_on_space. */
   /* Atomic: every disk had at least 1 GiB free when qfs_fs_may_write last checked. */
-  gint is_spacious;
+  gint has_ample_space;
   /* Under calls_lock: until this time, qfs_fs_may_write assumes without checking that a quorum
    * is available. */
   gint64 quorum_until_us;
@@ -208,8 +208,8 @@ void qfs_fs_submit_for(QfsFs *fs, QfsInode *inode, QfsRequest *request);
 /* Returns TRUE if the result of a request that was submitted at `generation` may be cached. This
  * is always TRUE for a multi-host store, which tracks changes per key instead
  * (fs/multihost/validity.h). */
-static inline gboolean qfs_fs_is_certain_locked(const QfsFs *fs, guint64 generation) {
-  return generation == fs->generation || fs->is_shared;
+static inline gboolean qfs_fs_may_cache_result_locked(const QfsFs *fs, guint64 generation) {
+  return generation == fs->generation || fs->is_multihost;
 }
 
 /* Returns TRUE if the engine has a quorum and can accept writes. A positive result is cached for
@@ -219,8 +219,8 @@ gboolean qfs_fs_may_write(QfsFs *fs);
  * write may be refused. In that case open(2) stores a new file immediately, because a shell
  * ignores errors from close(2). Truncation can still be deferred, since there is always space to
  * empty an existing file. */
-static inline gboolean qfs_fs_is_tight(QfsFs *fs) {
-  return g_atomic_int_get(&fs->is_tight);
+static inline gboolean qfs_fs_is_low_on_space(QfsFs *fs) {
+  return g_atomic_int_get(&fs->low_on_space);
 }
 
 /* Logs one line about a request that the store could not carry out, at most a few lines per
@@ -259,7 +259,7 @@ int qfs_session_run(QfsSession *session);
 void qfs_session_stop(QfsSession *session); /* Makes qfs_session_run return; async-signal-safe. */
 /* Returns TRUE if, after qfs_session_run, a session thread is still blocked on a disk. Such a
  * thread will use the QfsFs later, so the QfsFs must not be freed. */
-gboolean qfs_session_is_held_up(QfsSession *session);
+gboolean qfs_session_has_blocked_threads(QfsSession *session);
 /* Releases everything in the session that would keep the FUSE connection open. Call this after
  * qfs_session_run, when every request has received its reply. */
 void qfs_session_hang_up(QfsSession *session);

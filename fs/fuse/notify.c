@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-typedef enum { JOB_PAGES, JOB_ATTR, JOB_ENTRY, JOB_ENTRY_GENTLE, JOB_FENCE, JOB_POLL } JobKind;
+typedef enum { JOB_PAGES, JOB_ATTR, JOB_ENTRY, JOB_ENTRY_EXPIRE, JOB_FENCE, JOB_POLL } JobKind;
 
 typedef struct {
   JobKind kind;
@@ -54,7 +54,7 @@ static void carry_out(QfsNotify *notify, Job *job) {
     case JOB_ENTRY:
       fuse_lowlevel_notify_inval_entry(se, job->ino, job->name, strlen(job->name));
       break;
-    case JOB_ENTRY_GENTLE:
+    case JOB_ENTRY_EXPIRE:
       if (expire_entry(se, job) == -ENOSYS)
         fuse_lowlevel_notify_inval_entry(se, job->ino, job->name, strlen(job->name));
       break;
@@ -170,7 +170,7 @@ void qfs_notify_attr(QfsNotify *notify, fuse_ino_t ino) {
   post(&notify->names, JOB_ATTR, ino, NULL, NULL, NULL);
 }
 
-void qfs_notify_void_attr(QfsNotify *notify, fuse_ino_t ino) {
+void qfs_notify_invalidate_attr_now(QfsNotify *notify, fuse_ino_t ino) {
   if (!g_atomic_int_get(&notify->quiet))
     fuse_lowlevel_notify_inval_inode(notify->fs->se, ino, -1, 0);
 }
@@ -178,11 +178,11 @@ void qfs_notify_void_attr(QfsNotify *notify, fuse_ino_t ino) {
 /* Since Linux 5.16, storing zero bytes beyond the end of a file invalidates only its cached size
  * and times. Older kernels would extend the file instead, so for them all attributes are
  * invalidated. */
-void qfs_notify_void_size(QfsNotify *notify, fuse_ino_t ino) {
+void qfs_notify_invalidate_size_now(QfsNotify *notify, fuse_ino_t ino) {
   if (notify->fs->protocol_minor < 35 || g_atomic_int_get(&notify->quiet) ||
       fuse_lowlevel_notify_store(notify->fs->se, ino, (off_t)QFS_VALUE_MAX + 1,
                                  &FUSE_BUFVEC_INIT(0), 0) != 0)
-    qfs_notify_void_attr(notify, ino);
+    qfs_notify_invalidate_attr_now(notify, ino);
 }
 
 void qfs_notify_store(QfsNotify *notify, fuse_ino_t ino, guint64 offset, guint8 byte) {
@@ -192,8 +192,8 @@ void qfs_notify_store(QfsNotify *notify, fuse_ino_t ino, guint64 offset, guint8 
     fuse_lowlevel_notify_store(notify->fs->se, ino, (off_t)offset, &bytes, 0);
 }
 
-void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gboolean gentle) {
-  post(&notify->names, gentle ? JOB_ENTRY_GENTLE : JOB_ENTRY, dir, name, NULL, NULL);
+void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gboolean expire_only) {
+  post(&notify->names, expire_only ? JOB_ENTRY_EXPIRE : JOB_ENTRY, dir, name, NULL, NULL);
 }
 
 gboolean qfs_notify_is_dropping_entry(QfsNotify *notify, fuse_ino_t dir, const char *name) {

@@ -45,18 +45,18 @@ void qfs_notify_attr(QfsNotify *notify, fuse_ino_t ino);
 /* Invalidates the kernel's cached attributes of `ino` from the calling thread. A GETATTR reply
  * that is in transit still reaches its caller, but the kernel does not cache it. This function
  * does not wait for any request or file lock. */
-void qfs_notify_void_attr(QfsNotify *notify, fuse_ino_t ino);
-/* Like qfs_notify_void_attr, but invalidates only the size and the times. If the kernel supports
+void qfs_notify_invalidate_attr_now(QfsNotify *notify, fuse_ino_t ino);
+/* Like qfs_notify_invalidate_attr_now, but invalidates only the size and the times. If the kernel supports
  * it, the attributes used for permission checks stay cached. */
-void qfs_notify_void_size(QfsNotify *notify, fuse_ino_t ino);
+void qfs_notify_invalidate_size_now(QfsNotify *notify, fuse_ino_t ino);
 /* Stores one byte in the kernel's page cache, which extends the kernel's file size to include
  * that byte. This function waits for the page's lock, so it may be called only from a callback
  * of qfs_notify_pages. */
 void qfs_notify_store(QfsNotify *notify, fuse_ino_t ino, guint64 offset, guint8 byte);
 /* Asynchronously drops the kernel's directory entry for `name`, even a negative entry. If
- * `gentle` is TRUE, the entry only expires: the kernel looks it up again, but a directory stays
+ * `expire_only` is TRUE, the entry only expires: the kernel looks it up again, but a directory stays
  * attached. */
-void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gboolean gentle);
+void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gboolean expire_only);
 /* Returns TRUE if a qfs_notify_entry for this name is queued or in progress. */
 gboolean qfs_notify_is_dropping_entry(QfsNotify *notify, fuse_ino_t dir, const char *name);
 /* Notifies the kernel that a polled file has become readable, and takes ownership of `ph`. Poll

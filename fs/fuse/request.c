@@ -12,7 +12,7 @@
 
 /* A thread that has used this much CPU time since its reply has certainly returned from the
  * system call. */
-#define WENT_ON_NS G_GUINT64_CONSTANT(1000000)
+#define RESUMED_CPU_NS G_GUINT64_CONSTANT(1000000)
 
 /* --- Interruption --- */
 
@@ -33,7 +33,7 @@ static guint64 signal_set(const int *signals, guint n) {
  * terminate. Stop and continue signals, ignored signals, and routinely handled signals such as
  * SIGALRM do not count. No other filesystem's write(2) returns EINTR for those signals, and a
  * restarted system call would be carried out twice. */
-static gboolean is_to_end(const QfsCall *call) {
+static gboolean caller_is_terminating(const QfsCall *call) {
   static const int asking[] = {SIGINT, SIGTERM, SIGQUIT, SIGHUP};
   static const int harmless[] = {SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU,
                                  SIGCONT, SIGCHLD, SIGURG,  SIGWINCH};
@@ -63,22 +63,22 @@ char qfs_thread_state(pid_t thread, guint64 *out_ran_ns) {
   return name_end != NULL && name_end[1] == ' ' ? name_end[2] : 0;
 }
 
-static gboolean is_answer_on_its_way(QfsFs *fs, pid_t thread) {
+static gboolean has_uncommitted_reply(QfsFs *fs, pid_t thread) {
   return qfs_transport_uring(fs) != NULL && qfs_uring_holds_answer(qfs_transport_uring(fs), thread);
 }
 
-gboolean qfs_thread_went_on(QfsFs *fs, pid_t thread, guint64 *ran_ns) {
+gboolean qfs_thread_has_resumed(QfsFs *fs, pid_t thread, guint64 *ran_ns) {
   guint64 now_ns;
-  if (is_answer_on_its_way(fs, thread))
+  if (has_uncommitted_reply(fs, thread))
     return FALSE;
   if (qfs_thread_state(thread, &now_ns) != 'R')
     return TRUE;
   if (*ran_ns == 0)
     *ran_ns = MAX(now_ns, 1);
-  return now_ns >= *ran_ns + WENT_ON_NS;
+  return now_ns >= *ran_ns + RESUMED_CPU_NS;
 }
 
-gboolean qfs_thread_is_beside(pid_t thread, pid_t other) {
+gboolean qfs_thread_in_same_process(pid_t thread, pid_t other) {
   g_autofree char *path = g_strdup_printf("/proc/%d/task/%d", (int)thread, (int)other);
   return thread == other || (thread != 0 && other != 0 && access(path, F_OK) == 0);
 }
@@ -91,7 +91,7 @@ static gboolean claim(QfsCall *call);
 static void interrupt_due(gpointer data) {
   QfsCall *call = data;
   QfsFs *fs = call->fs;
-  if (g_atomic_int_get(&call->answered) == 0 && !is_to_end(call)) {
+  if (g_atomic_int_get(&call->answered) == 0 && !caller_is_terminating(call)) {
     interrupt_soon(call); /* The kernel reports an interrupt only once, so check again later. */
     return;
   }
@@ -179,14 +179,14 @@ static char *key_of(const QfsCall *call) {
 static void count_answer(const QfsCall *call) {
   if (call->operation == QFS_OPERATION_NONE || (call->inode != NULL && call->inode->control))
     return;
-  const guint weight = qfs_operations_note(qfs_control_operations(call->fs->control),
-                                           call->operation, call->came_us);
+  const guint weight = qfs_operations_record(qfs_control_operations(call->fs->control),
+                                             call->operation, call->arrived_us);
   if (weight == 0 || call->operation == QFS_OPERATION_READ ||
       call->operation == QFS_OPERATION_LIST || call->operation == QFS_OPERATION_SYNC)
     return;
   g_autofree char *key = key_of(call);
   if (key != NULL)
-    qfs_busiest_count(qfs_control_busiest(call->fs->control), key, weight, call->came_us);
+    qfs_hot_keys_count(qfs_control_hot_keys(call->fs->control), key, weight, call->arrived_us);
 }
 
 /* --- Lifetime of a call --- */
@@ -203,7 +203,7 @@ QfsCall *qfs_call_new(fuse_req_t req, QfsCallRun run) {
   call->thread = ctx->pid;
   call->umask = ctx->umask;
   guint opcode = 0;
-  call->came_us = qfs_session_request(&opcode);
+  call->arrived_us = qfs_session_request(&opcode);
   call->operation = operation_of(opcode);
   call->since_us = qfs_session_since_us();
   call->sets_lock = opcode == FUSE_SETLK || opcode == FUSE_SETLKW;
@@ -282,10 +282,10 @@ void qfs_call_end(QfsCall *call) {
   qfs_dir_handle_unref(fs, call->dir_handle);
   if (call->inode != NULL || call->dir != NULL || call->handle != NULL) {
     g_mutex_lock(&fs->lock);
-    GSList *woken = qfs_call_let_go_locked(call);
-    if (call->cuts)
-      woken = g_slist_concat(woken, qfs_pages_cut_ends_locked(call));
-    woken = g_slist_concat(woken, qfs_meeting_leave_locked(call));
+    GSList *woken = qfs_call_release_hold_locked(call);
+    if (call->shrinks)
+      woken = g_slist_concat(woken, qfs_pages_shrink_ends_locked(call));
+    woken = g_slist_concat(woken, qfs_contention_leave_queue_locked(call));
     if (call->handle != NULL)
       qfs_handle_unref_locked(fs, call->handle);
     qfs_inode_unref_locked(fs, call->inode);
@@ -408,7 +408,7 @@ void qfs_call_submit_mutation_unlock(QfsCall *call, QfsInode *inode, QfsRequest 
   if (inode != NULL)
     inode->mutations++;
   g_mutex_unlock(&call->fs->lock);
-  if (call->fs->is_shared) {
+  if (call->fs->is_multihost) {
     const gboolean moves =
         request->type == QFS_REQUEST_REMOVE || request->type == QFS_REQUEST_RENAME;
     qfs_coherence_before_change(call, moves ? request->key : NULL, moves ? request->key2 : NULL);
@@ -469,7 +469,7 @@ gboolean qfs_call_hold_unlock(QfsCall *call, QfsInode *inode, QfsInode *target) 
   return FALSE;
 }
 
-GSList *qfs_call_let_go_locked(QfsCall *call) {
+GSList *qfs_call_release_hold_locked(QfsCall *call) {
   if (!call->holding)
     return NULL;
   call->holding = FALSE;
@@ -482,17 +482,17 @@ GSList *qfs_call_let_go_locked(QfsCall *call) {
   return woken;
 }
 
-gboolean qfs_calls_are_of(QfsFs *fs, pid_t thread) {
+gboolean qfs_calls_pending_for_thread(QfsFs *fs, pid_t thread) {
   gboolean found = FALSE;
   g_mutex_lock(&fs->calls_lock);
   for (const GList *l = fs->calls.head; l != NULL && !found; l = l->next)
     found = ((const QfsCall *)l->data)->thread == thread &&
             g_atomic_int_get(&((QfsCall *)l->data)->answered) == 0;
   g_mutex_unlock(&fs->calls_lock);
-  return found || is_answer_on_its_way(fs, thread);
+  return found || has_uncommitted_reply(fs, thread);
 }
 
-void qfs_calls_cut_off(QfsFs *fs) {
+void qfs_calls_abort_all(QfsFs *fs) {
   GPtrArray *alive = g_ptr_array_new();
   g_mutex_lock(&fs->calls_lock);
   for (GList *l = fs->calls.head; l != NULL; l = l->next) {

@@ -47,7 +47,7 @@ struct QfsCall {
    * was interrupted. */
   gboolean mutates;
   QfsOperation operation; /* The category under which the call is counted in the metrics. */
-  gint64 came_us;
+  gint64 arrived_us;
   /* Start time of the system call, passed to each engine request (cluster/request.h). */
   gint64 since_us;
   /* TRUE if the call sets a file lock. Such a call never gets an early EINTR reply, because it
@@ -96,12 +96,12 @@ struct QfsCall {
   QfsLock lock;
   GBytes *xattrs; /* Extended attributes of the file being created, or NULL. */
   /* TRUE if the caller that sets an ACL is root or belongs to the file's group. */
-  gboolean got_group;
+  gboolean caller_in_group;
   /* For SETATTR: the extended attributes also change, so the call has blocked the inode. */
   gboolean blocks;
   gboolean drops_setid; /* For SETATTR: clear the file's set-user-ID and set-group-ID bits. */
   gboolean has_handle;  /* For GETATTR: the request names an open file, as it does for lseek(2). */
-  gboolean cuts; /* For SETATTR and OPEN: the call shrinks the file (fs/file/page_cache.h). */
+  gboolean shrinks; /* For SETATTR and OPEN: the call shrinks the file (fs/file/page_cache.h). */
   GBytes *data;
   /* Private data of READDIR or of an operation on a snapshot. It is freed with no lock held. */
   gpointer extra;
@@ -128,11 +128,11 @@ char qfs_thread_state(pid_t thread, guint64 *out_ran_ns);
 /* Returns TRUE if `thread` has run since it received a reply, which shows that the kernel has
  * finished processing that reply. A thread that is still waiting for a CPU has not run. Call
  * this repeatedly, with *ran_ns set to 0 before the first call. Callers stop waiting after
- * QFS_GOES_ON_MAX_US. */
-gboolean qfs_thread_went_on(QfsFs *fs, pid_t thread, guint64 *ran_ns);
-#define QFS_GOES_ON_MAX_US (2 * G_USEC_PER_SEC)
+ * QFS_RESUME_WAIT_MAX_US. */
+gboolean qfs_thread_has_resumed(QfsFs *fs, pid_t thread, guint64 *ran_ns);
+#define QFS_RESUME_WAIT_MAX_US (2 * G_USEC_PER_SEC)
 /* Returns TRUE if the two threads are the same thread or belong to the same process. */
-gboolean qfs_thread_is_beside(pid_t thread, pid_t other);
+gboolean qfs_thread_in_same_process(pid_t thread, pid_t other);
 
 /* Creates a call that takes ownership of the FUSE request, and registers for interrupts of that
  * request. Finish the call with qfs_call_end. */
@@ -187,12 +187,12 @@ void qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us);
 gboolean qfs_call_hold_unlock(QfsCall *call, QfsInode *inode, QfsInode *target);
 /* Unblocks the inodes of a call that is still waiting in qfs_call_hold_unlock. Returns the calls
  * that were woken; pass them to qfs_calls_run after releasing fs->lock. */
-GSList *qfs_call_let_go_locked(QfsCall *call);
+GSList *qfs_call_release_hold_locked(QfsCall *call);
 
 /* Returns TRUE if `thread` is waiting for a reply from this mount. */
-gboolean qfs_calls_are_of(QfsFs *fs, pid_t thread);
+gboolean qfs_calls_pending_for_thread(QfsFs *fs, pid_t thread);
 
 /* Replies ENOTCONN to every outstanding call. This is part of the unmount. */
-void qfs_calls_cut_off(QfsFs *fs);
+void qfs_calls_abort_all(QfsFs *fs);
 
 G_END_DECLS

@@ -6,8 +6,8 @@
 #include <linux/fuse.h>
 #include <string.h>
 
-static gboolean has_debts(QfsFs *fs) {
-  return g_atomic_int_get(&fs->debts) > 0;
+static gboolean has_pending_publications(QfsFs *fs) {
+  return g_atomic_int_get(&fs->pending_publications) > 0;
 }
 
 /* Returns TRUE if the file is open for writing. A control file can refer to any file, so for it
@@ -15,8 +15,8 @@ static gboolean has_debts(QfsFs *fs) {
 static gboolean is_written(QfsFs *fs, guint64 ino) {
   g_mutex_lock(&fs->lock);
   const QfsInode *inode = g_hash_table_lookup(fs->by_ino, (gpointer)(gsize)ino);
-  const gboolean is =
-      inode == NULL || inode->control ? has_debts(fs) : qfs_inode_has_writer_locked(inode);
+  const gboolean is = inode == NULL || inode->control ? has_pending_publications(fs)
+                                                      : qfs_inode_has_writer_locked(inode);
   g_mutex_unlock(&fs->lock);
   return is;
 }
@@ -42,12 +42,12 @@ static gboolean is_target_open(QfsFs *fs, const struct fuse_rename_in *rename, g
 
 /* Returns TRUE if a handle other than the writing one has a deferred creation or truncation. The
  * WRITE itself stores the deferred change of its own handle. */
-static gboolean others_have_debts(QfsFs *fs, const struct fuse_write_in *write) {
-  if (!has_debts(fs))
+static gboolean others_have_pending_publications(QfsFs *fs, const struct fuse_write_in *write) {
+  if (!has_pending_publications(fs))
     return FALSE;
   const QfsHandle *handle = (const QfsHandle *)(gsize)write->fh;
   g_mutex_lock(&fs->lock);
-  const gboolean have = fs->debts > (handle->owes ? 1 : 0);
+  const gboolean have = fs->pending_publications > (handle->publish_pending ? 1 : 0);
   g_mutex_unlock(&fs->lock);
   return have;
 }
@@ -64,25 +64,27 @@ gboolean qfs_request_needs_order(QfsFs *fs, gconstpointer request) {
   case FUSE_STATFS:
     return FALSE;
   case FUSE_WRITE:
-    return others_have_debts(fs, body);
+    return others_have_pending_publications(fs, body);
   case FUSE_OPEN:
-    return is_written(fs, header->nodeid) || ((open->flags & O_TRUNC) != 0 && has_debts(fs));
+    return is_written(fs, header->nodeid) ||
+           ((open->flags & O_TRUNC) != 0 && has_pending_publications(fs));
   case FUSE_GETATTR:
   case FUSE_READ:
     return is_written(fs, header->nodeid);
   case FUSE_SETATTR:
-    return has_debts(fs) || ((setattr->valid & FATTR_SIZE) != 0 && is_written(fs, header->nodeid));
+    return has_pending_publications(fs) ||
+           ((setattr->valid & FATTR_SIZE) != 0 && is_written(fs, header->nodeid));
   /* The kernel reads security.capability before a write, and that request need not wait. */
   case FUSE_GETXATTR:
     return !g_str_has_prefix((const char *)body + sizeof(struct fuse_getxattr_in), "security.") &&
-           has_debts(fs);
+           has_pending_publications(fs);
   case FUSE_UNLINK:
-    return has_debts(fs) || is_open(fs, header->nodeid, body);
+    return has_pending_publications(fs) || is_open(fs, header->nodeid, body);
   case FUSE_RENAME:
-    return has_debts(fs) || is_target_open(fs, body, sizeof(struct fuse_rename_in));
+    return has_pending_publications(fs) || is_target_open(fs, body, sizeof(struct fuse_rename_in));
   case FUSE_RENAME2:
-    return has_debts(fs) || is_target_open(fs, body, sizeof(struct fuse_rename2_in));
+    return has_pending_publications(fs) || is_target_open(fs, body, sizeof(struct fuse_rename2_in));
   default:
-    return has_debts(fs);
+    return has_pending_publications(fs);
   }
 }

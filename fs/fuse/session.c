@@ -75,7 +75,7 @@
 #define HEAVY_READ 65536
 #define STOP_US 500000
 /* Maximum time that shutdown waits for threads that are blocked on a disk. */
-#define HELD_UP_US 1000000
+#define BLOCKED_THREAD_WAIT_US 1000000
 #define BUFFERS_MAX 8
 /* A WRITE of at least this many bytes keeps the receive buffer instead of copying it, and the
  * thread gets a new buffer. */
@@ -88,7 +88,7 @@ typedef struct {
   gboolean taken; /* TRUE if a GBytes has taken ownership of the receive buffer. */
   pid_t pid;      /* The thread that sent the current request. */
   guint opcode;
-  gboolean is_of_queue; /* TRUE for an io_uring queue thread, which is never the listener. */
+  gboolean is_uring_thread; /* TRUE for an io_uring queue thread, which is never the listener. */
   gboolean may_run_inline;
   gint64 now;        /* Arrival time of the current request. */
   gint64 since_us;   /* Start time of the system call behind the current request. */
@@ -106,7 +106,7 @@ struct QfsSession {
   guint sleeping;     /* Under lock: number of threads that are waiting on `wake`. */
   /* Under lock: number of sleeping threads that wait without a timeout, and so would not notice
    * a stuck listener. It is 0 while requests keep arriving. */
-  guint dozing;
+  guint untimed_sleepers;
   guint backlog_max; /* Backlog at which the listener hands over its role; constant. */
   /* Number of consecutive requests that were already waiting when they were read. Only the
    * listener uses this field. */
@@ -125,10 +125,10 @@ struct QfsSession {
   gint64 last_us;
   /* Deadline for serving requests after a stop, or 0. Only the listener uses this field. */
   gint64 stop_by_us;
-  gint stopping;     /* Atomic: set by qfs_session_stop. */
-  gint announced;    /* Atomic: set once the `ready` callback has been invoked. */
-  gint rests;        /* Atomic: set while the listener sleeps in poll(2). */
-  gint64 drained_us; /* Atomic: the last time at which the listener found no request waiting. */
+  gint stopping;        /* Atomic: set by qfs_session_stop. */
+  gint announced;       /* Atomic: set once the `ready` callback has been invoked. */
+  gint listener_asleep; /* Atomic: set while the listener sleeps in poll(2). */
+  gint64 drained_us;    /* Atomic: the last time at which the listener found no request waiting. */
 };
 
 static __thread Worker *current_worker;
@@ -169,7 +169,7 @@ QfsInline qfs_session_runs_inline(void) {
   if (worker == NULL)
     return QFS_INLINE_NOTHING;
   if (worker->may_run_inline) {
-    if (!worker->is_of_queue)
+    if (!worker->is_uring_thread)
       g_atomic_int_set(&worker->session->inline_for, worker->pid);
     return QFS_INLINE_ALL;
   }
@@ -206,12 +206,12 @@ gboolean qfs_session_has_read(QfsSession *session, gint64 until_us) {
   /* poll(2) does not report a request that the listener is currently reading, so an empty device
    * is conclusive only while the listener sleeps. */
   return __atomic_load_n(&session->drained_us, __ATOMIC_SEQ_CST) > until_us ||
-         (poll(&device, 1, 0) == 0 && g_atomic_int_get(&session->rests));
+         (poll(&device, 1, 0) == 0 && g_atomic_int_get(&session->listener_asleep));
 }
 
 void qfs_session_hand_over(void) {
   QfsSession *session = current_worker != NULL ? current_worker->session : NULL;
-  if (session == NULL || current_worker->is_of_queue)
+  if (session == NULL || current_worker->is_uring_thread)
     return;
   g_mutex_lock(&session->lock);
   if (!session->listening && session->sleeping > 0) {
@@ -222,7 +222,7 @@ void qfs_session_hand_over(void) {
 }
 
 /* Returns TRUE for background requests, for which no process waits. */
-static gboolean is_by_the_way(const struct fuse_in_header *header) {
+static gboolean is_background_request(const struct fuse_in_header *header) {
   return header->opcode == FUSE_RELEASE || header->opcode == FUSE_RELEASEDIR ||
          header->opcode == FUSE_FORGET || header->opcode == FUSE_BATCH_FORGET ||
          header->opcode == FUSE_INTERRUPT;
@@ -235,10 +235,10 @@ static void decide_on_running_inline(Worker *worker, gboolean waited, gint64 now
   const struct fuse_in_header *header = worker->buf.mem;
   const pid_t inline_for = g_atomic_int_get(&session->inline_for);
   worker->pid = (pid_t)header->pid;
-  if (!waited && inline_for != 0 && worker->pid != inline_for && !is_by_the_way(header))
+  if (!waited && inline_for != 0 && worker->pid != inline_for && !is_background_request(header))
     session->inline_from_us = now + INLINE_PAUSE_US;
   worker->may_run_inline = session->backlog < INLINE_BACKLOG && now >= session->inline_from_us;
-  if (!is_by_the_way(header))
+  if (!is_background_request(header))
     g_atomic_int_set(&session->inline_for, 0);
 }
 
@@ -248,7 +248,7 @@ static void announce(gconstpointer request, gpointer data) {
   QfsFs *fs = data;
   const struct fuse_in_header *header = request;
   qfs_control_count_request(fs->control, header->opcode);
-  if (qfs_is_past_ino(header->nodeid))
+  if (qfs_is_history_ino(header->nodeid))
     return;
   if (header->opcode == FUSE_WRITE &&
       header->len >= sizeof *header + sizeof(struct fuse_write_in)) {
@@ -257,7 +257,7 @@ static void announce(gconstpointer request, gpointer data) {
   }
   /* A write(2) may begin with one of these requests, so they show that the thread is not idle. */
   if (header->opcode == FUSE_GETXATTR || header->opcode == FUSE_GETATTR)
-    qfs_handle_announce_question(fs, header->nodeid, (pid_t)header->pid);
+    qfs_handle_announce_query(fs, header->nodeid, (pid_t)header->pid);
   if (header->opcode != FUSE_RELEASE ||
       header->len < sizeof *header + sizeof(struct fuse_release_in))
     return;
@@ -282,14 +282,14 @@ static void wait_for_request(QfsSession *session) {
   struct pollfd fds[2] = {{.fd = fuse_session_fd(session->fs->se), .events = POLLIN},
                           {.fd = session->stop_fd, .events = POLLIN}};
   gboolean stopping = g_atomic_int_get(&session->stopping);
-  g_atomic_int_set(&session->rests, 1);
+  g_atomic_int_set(&session->listener_asleep, 1);
   poll(fds, stopping ? 1 : 2, stopping ? 5 : -1);
-  g_atomic_int_set(&session->rests, 0);
+  g_atomic_int_set(&session->listener_asleep, 0);
 }
 
 /* Returns TRUE if the listener should spin: requests are arriving through /dev/fuse, and no
  * outstanding engine request needs the CPU. */
-static gboolean spin_pays(const QfsSession *session, gint64 now) {
+static gboolean should_spin(const QfsSession *session, gint64 now) {
   return now - session->last_us < ACTIVE_US && g_atomic_int_get(&session->fs->in_flight) == 0 &&
          qfs_transport_uring(session->fs) == NULL;
 }
@@ -315,7 +315,7 @@ static int listen_once(Worker *worker, gboolean *out_waited) {
       return -EAGAIN;
     gint64 now = g_get_monotonic_time();
     if (spin_until == 0)
-      spin_until = spin_pays(session, now) ? now + SPIN_US : now;
+      spin_until = should_spin(session, now) ? now + SPIN_US : now;
     if (now < spin_until) {
       sched_yield();
       continue;
@@ -341,9 +341,9 @@ static gboolean become_listener_locked(QfsSession *session) {
     if (now - session->last_us < ACTIVE_US)
       g_cond_wait_until(&session->wake, &session->lock, now + RESCUE_US);
     else {
-      session->dozing++;
+      session->untimed_sleepers++;
       g_cond_wait(&session->wake, &session->lock);
-      session->dozing--;
+      session->untimed_sleepers--;
     }
     session->sleeping--;
   }
@@ -372,7 +372,7 @@ static gboolean is_quick(const struct fuse_buf *buf) {
   case FUSE_CREATE:
     return TRUE;
   default:
-    return is_by_the_way(header);
+    return is_background_request(header);
   }
 }
 
@@ -434,7 +434,7 @@ static gboolean receive(Worker *worker) {
     session->offered = session->offered || (hand_over && session->sleeping > 0);
     /* Wake all threads that sleep without a timeout, because each subsequent listener may also
      * get stuck. */
-    if (session->dozing > 0)
+    if (session->untimed_sleepers > 0)
       g_cond_broadcast(&session->wake);
     else if (session->offered)
       g_cond_signal(&session->wake);
@@ -455,7 +455,7 @@ static void serve_from_queue(gpointer request, gpointer data) {
                    /* The buffer belongs to the io_uring entry and cannot be taken. */
                    .taken = TRUE,
                    .opcode = header->opcode,
-                   .is_of_queue = TRUE,
+                   .is_uring_thread = TRUE,
                    .may_run_inline = TRUE,
                    .now = g_get_monotonic_time()};
   if (qfs_request_needs_order(fs, header))
@@ -467,7 +467,7 @@ static void serve_from_queue(gpointer request, gpointer data) {
 
 /* Causes a STATFS request on this mount by running stat(1). A separate process is used because a
  * daemon thread that waits for its own mount could not be killed. */
-static void prod(gpointer data) {
+static void nudge(gpointer data) {
   const QfsFs *fs = data;
   char *argv[] = {(char *)"/usr/bin/stat", (char *)"-f", fs->mountpoint, NULL},
        *no_variables = NULL;
@@ -483,7 +483,7 @@ static void prod(gpointer data) {
 static void prepare_for_queues(QfsFs *fs, const struct fuse_in_header *header) {
   const struct fuse_interrupt_in *interrupt = (const void *)(header + 1);
   if (header->opcode == FUSE_INIT)
-    qfs_transport_choose(fs, header, &(QfsUringHooks){announce, serve_from_queue, prod, fs});
+    qfs_transport_choose(fs, header, &(QfsUringHooks){announce, serve_from_queue, nudge, fs});
   else if (header->opcode == FUSE_INTERRUPT && qfs_transport_uring(fs) != NULL)
     qfs_uring_wait_for_earlier(qfs_transport_uring(fs), interrupt->unique + 1);
 }
@@ -504,7 +504,7 @@ static gpointer serve(gpointer data) {
     worker->opcode = ((const struct fuse_in_header *)worker->buf.mem)->opcode;
     prepare_for_queues(fs, worker->buf.mem);
     const gint64 batched_us = worker->batched_us;
-    if (fs->is_shared)
+    if (fs->is_multihost)
       worker->since_us = qfs_walks_note_request(fs, &worker->buf);
     fuse_session_process_buf(fs->se, &worker->buf);
     if (batched_us != 0 && worker->releases)
@@ -541,13 +541,13 @@ QfsSession *qfs_session_new(QfsFs *fs) {
 }
 
 /* Waits for the session to end and its threads to exit. Returns FALSE if some threads are still
- * blocked on a disk after HELD_UP_US. */
+ * blocked on a disk after BLOCKED_THREAD_WAIT_US. */
 static gboolean wait_for_threads(QfsSession *session) {
   gint64 until_us = G_MAXINT64;
   g_mutex_lock(&session->lock);
   while (session->running > 0 && g_get_monotonic_time() < until_us) {
     if (session->ended && until_us == G_MAXINT64)
-      until_us = g_get_monotonic_time() + HELD_UP_US;
+      until_us = g_get_monotonic_time() + BLOCKED_THREAD_WAIT_US;
     if (until_us == G_MAXINT64)
       g_cond_wait(&session->over, &session->lock); /* The listener signals when the session ends. */
     else
@@ -579,7 +579,7 @@ int qfs_session_run(QfsSession *session) {
   pthread_sigmask(SIG_SETMASK, &before, NULL);
   const gboolean have_ended = wait_for_threads(session);
   if (qfs_transport_uring(fs) != NULL)
-    qfs_uring_stop(qfs_transport_uring(fs), HELD_UP_US);
+    qfs_uring_stop(qfs_transport_uring(fs), BLOCKED_THREAD_WAIT_US);
   /* Do not free the workers: blocked threads will use them when their disks respond. */
   if (!have_ended)
     return session->failed ? -1 : 0;
@@ -600,12 +600,12 @@ void qfs_session_stop(QfsSession *session) {
   errno = saved;
 }
 
-gboolean qfs_session_is_held_up(QfsSession *session) {
+gboolean qfs_session_has_blocked_threads(QfsSession *session) {
   g_mutex_lock(&session->lock);
   const gboolean held_up = session->running > 0;
   g_mutex_unlock(&session->lock);
   QfsUring *uring = qfs_transport_uring(session->fs);
-  return held_up || (uring != NULL && qfs_uring_is_held_up(uring));
+  return held_up || (uring != NULL && qfs_uring_has_blocked_threads(uring));
 }
 
 void qfs_session_hang_up(QfsSession *session) {

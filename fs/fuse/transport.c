@@ -15,7 +15,7 @@ static void add_flags(QfsFs *fs, const struct fuse_out_header *header, const str
   struct fuse_init_out *init = body->iov_base;
   if (header->error != 0 || body->iov_len != sizeof *init)
     return;
-  if (!fs->is_shared)
+  if (!fs->is_multihost)
     init->flags |= FUSE_HANDLE_KILLPRIV_V2;
   if (init->flags & FUSE_INIT_EXT)
     init->flags2 |= DIRECT_IO_ALLOW_MMAP | (qfs_transport_uring(fs) != NULL ? OVER_IO_URING : 0);

@@ -34,7 +34,7 @@
 #define PROD_US G_USEC_PER_SEC
 #define HANG_UP_US G_USEC_PER_SEC
 /* Before the payload, for the headers. */
-#define HEAD_ROOM 4096
+#define HEADER_SPACE 4096
 /* Not DEFER_TASKRUN. A request for a killed thread would wait until its ring is closed, and the
  * unmount with it. A thread that a disk keeps leaves all rings open. */
 #define RING_FLAGS (IORING_SETUP_SQE128 | IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_COOP_TASKRUN)
@@ -119,7 +119,7 @@ static gint64 wanted_us(QfsUring *uring) {
   return __atomic_load_n(&uring->wanted_us, __ATOMIC_SEQ_CST);
 }
 
-static void tell(QfsUring *uring, GCond *cond) {
+static void signal_cond(QfsUring *uring, GCond *cond) {
   g_mutex_lock(&uring->lock);
   g_cond_broadcast(cond);
   g_mutex_unlock(&uring->lock);
@@ -190,7 +190,7 @@ static void note_empty(const Thread *thread, gint64 until_us) {
   if (speaks_for_queue_locked(thread, until_us))
     queue->emptied_us = MAX(queue->emptied_us, until_us);
   g_mutex_unlock(&queue->lock);
-  tell(queue->uring, &queue->uring->changed);
+  signal_cond(queue->uring, &queue->uring->changed);
 }
 
 static void watch_wake_fd(Thread *thread) {
@@ -294,11 +294,11 @@ static void serve(Entry *entry) {
   const gboolean is_awaited = wanted_us(uring) >= entry->emptied_us;
   g_mutex_unlock(&queue->lock);
   if (is_awaited)
-    tell(uring, &uring->changed);
+    signal_cond(uring, &uring->changed);
   if (!g_atomic_int_get(&uring->has_served))
     g_atomic_int_set(&uring->has_served, 1);
   if (g_atomic_int_get(&uring->keeper_dozes))
-    tell(uring, &uring->keeper_wake);
+    signal_cond(uring, &uring->keeper_wake);
   served_entry = entry;
   if (is_stopped)
     refuse(entry, request->unique);
@@ -375,7 +375,7 @@ static gboolean arm_first(Thread *thread) {
     entry->queue->registered_us = g_get_monotonic_time();
     entry->queue->is_prodded = FALSE;
     g_mutex_unlock(&entry->queue->lock);
-    tell(uring, &uring->keeper_wake);
+    signal_cond(uring, &uring->keeper_wake);
   }
   return TRUE;
 }
@@ -439,7 +439,8 @@ static void add_thread(Entry *entry) {
 
 static void entry_free(gpointer data) {
   Entry *entry = data;
-  munmap((char *)entry->buffers[1].iov_base - HEAD_ROOM, HEAD_ROOM + entry->buffers[1].iov_len);
+  munmap((char *)entry->buffers[1].iov_base - HEADER_SPACE,
+         HEADER_SPACE + entry->buffers[1].iov_len);
   close(entry->wake_fd);
   g_cond_clear(&entry->answered);
   g_free(entry);
@@ -450,7 +451,7 @@ static Entry *entry_new(Queue *queue) {
   const gsize len = queue->uring->payload_max;
   const int wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
   char *bytes = wake_fd < 0 ? MAP_FAILED
-                            : mmap(NULL, HEAD_ROOM + len, PROT_READ | PROT_WRITE,
+                            : mmap(NULL, HEADER_SPACE + len, PROT_READ | PROT_WRITE,
                                    MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
   if (bytes == MAP_FAILED) {
     if (wake_fd >= 0)
@@ -458,9 +459,10 @@ static Entry *entry_new(Queue *queue) {
     return NULL;
   }
   Entry *entry = g_new(Entry, 1);
-  *entry = (Entry){.queue = queue,
-                   .buffers = {{&entry->headers, sizeof entry->headers}, {bytes + HEAD_ROOM, len}},
-                   .wake_fd = wake_fd};
+  *entry =
+      (Entry){.queue = queue,
+              .buffers = {{&entry->headers, sizeof entry->headers}, {bytes + HEADER_SPACE, len}},
+              .wake_fd = wake_fd};
   g_cond_init(&entry->answered);
   return entry;
 }
@@ -532,7 +534,7 @@ static void prod_if_due(Queue *queue) {
   if (!is_due)
     return;
   move_to_processor(queue);
-  uring->hooks.prod(uring->hooks.data);
+  uring->hooks.nudge(uring->hooks.data);
   sched_setaffinity(0, sizeof uring->allowed, &uring->allowed);
 }
 
@@ -551,15 +553,15 @@ static void keep_queue(Queue *queue) {
 
 static gboolean is_at_rest(QfsUring *uring) {
   const gint64 since_us = g_get_monotonic_time() - ACTIVE_US;
-  gboolean rests = TRUE;
-  for (guint i = 0; rests && i < uring->n_queues; i++) {
+  gboolean listener_asleep = TRUE;
+  for (guint i = 0; listener_asleep && i < uring->n_queues; i++) {
     Queue *queue = &uring->queues[i];
     g_mutex_lock(&queue->lock);
-    rests = queue->in_state[ARMED] > 0 && queue->in_state[SERVING] == 0 &&
-            queue->taken_us < since_us && !lacks_prod_locked(queue);
+    listener_asleep = queue->in_state[ARMED] > 0 && queue->in_state[SERVING] == 0 &&
+                      queue->taken_us < since_us && !lacks_prod_locked(queue);
     g_mutex_unlock(&queue->lock);
   }
-  return rests;
+  return listener_asleep;
 }
 
 static gpointer keep(gpointer data) {
@@ -657,9 +659,9 @@ static gboolean serves_earlier(Queue *queue, guint64 unique) {
 }
 
 void qfs_uring_wait_for_earlier(QfsUring *uring, guint64 unique) {
-  const gint64 came_us = g_get_monotonic_time();
+  const gint64 arrived_us = g_get_monotonic_time();
   g_mutex_lock(&uring->lock);
-  while (!qfs_uring_has_read(uring, came_us))
+  while (!qfs_uring_has_read(uring, arrived_us))
     g_cond_wait_until(&uring->changed, &uring->lock, g_get_monotonic_time() + RESCUE_US);
   g_mutex_unlock(&uring->lock);
   const gint64 read_us = g_get_monotonic_time();
@@ -735,14 +737,14 @@ guint qfs_uring_queues(QfsUring *uring) {
   return g_atomic_int_get(&uring->is_refused) ? 0 : uring->n_queues;
 }
 
-gboolean qfs_uring_is_held_up(QfsUring *uring) {
+gboolean qfs_uring_has_blocked_threads(QfsUring *uring) {
   return g_atomic_int_get(&uring->serving) > 0;
 }
 
-void qfs_uring_stop(QfsUring *uring, gint64 patience_us) {
-  const gint64 until_us = g_get_monotonic_time() + patience_us;
+void qfs_uring_stop(QfsUring *uring, gint64 timeout_us) {
+  const gint64 until_us = g_get_monotonic_time() + timeout_us;
   g_atomic_int_set(&uring->is_stopped, 1);
-  while (qfs_uring_is_held_up(uring) && g_get_monotonic_time() < until_us)
+  while (qfs_uring_has_blocked_threads(uring) && g_get_monotonic_time() < until_us)
     g_usleep(RESCUE_US);
 }
 
@@ -755,8 +757,8 @@ static void wait_for_threads(QfsUring *uring, gint64 until_us) {
 
 void qfs_uring_hang_up(QfsUring *uring) {
   g_atomic_int_set(&uring->has_hung_up, 1);
-  tell(uring, &uring->changed);
-  tell(uring, &uring->keeper_wake);
+  signal_cond(uring, &uring->changed);
+  signal_cond(uring, &uring->keeper_wake);
   g_clear_pointer(&uring->keeper, g_thread_join);
   for (guint i = 0; i < uring->n_queues; i++) {
     Queue *queue = &uring->queues[i];

@@ -16,7 +16,7 @@
  *   U3. If a reply is ready while the entry's thread is blocked, a new thread takes over the
  *       entry.
  *   U4. A newly registered entry does not receive requests that are already waiting; only a
- *       commit fetches those. Unless a commit soon finds the queue empty, the `prod` hook causes
+ *       commit fetches those. Unless a commit soon finds the queue empty, the `nudge` hook causes
  *       one more request to be sent on that CPU.
  *
  * Requests in different queues are not ordered. A request that needs ordering must call
@@ -47,7 +47,7 @@ typedef struct {
   void (*serve)(gpointer request, gpointer data);
   /* Causes a FUSE request to be sent from the calling thread's CPU, without waiting for it. The
    * resulting commit fetches any requests that are stuck in that CPU's queue. */
-  void (*prod)(gpointer data);
+  void (*nudge)(gpointer data);
   gpointer data;
 } QfsUringHooks;
 
@@ -79,15 +79,15 @@ gboolean qfs_uring_has_read(QfsUring *uring, gint64 until_us);
  * request may be blocked on a disk. */
 void qfs_uring_wait_for_earlier(QfsUring *uring, guint64 unique);
 
-/* Makes all new requests fail with ENOTCONN, and waits at most `patience_us` for the threads
+/* Makes all new requests fail with ENOTCONN, and waits at most `timeout_us` for the threads
  * that are in the `serve` hook. */
-void qfs_uring_stop(QfsUring *uring, gint64 patience_us);
+void qfs_uring_stop(QfsUring *uring, gint64 timeout_us);
 /* Returns TRUE if a thread is still in the `serve` hook. */
-gboolean qfs_uring_is_held_up(QfsUring *uring);
+gboolean qfs_uring_has_blocked_threads(QfsUring *uring);
 /* Commits all finished replies and terminates the threads that are not blocked. This is
  * necessary because armed entries would keep the FUSE connection open. */
 void qfs_uring_hang_up(QfsUring *uring);
-/* Frees the queues. Must not be called while qfs_uring_is_held_up returns TRUE. */
+/* Frees the queues. Must not be called while qfs_uring_has_blocked_threads returns TRUE. */
 void qfs_uring_free(QfsUring *uring);
 
 G_END_DECLS

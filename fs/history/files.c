@@ -1,5 +1,5 @@
 /* files.c - lookups, reads and extended attributes of files in a snapshot. An open file is
- * represented by a PastFile that holds the complete record. */
+ * represented by a HistoryFile that holds the complete record. */
 #include "fs/history/history_private.h"
 #include "storage/record/xattrs.h"
 
@@ -10,15 +10,15 @@
 #include <unistd.h>
 
 static gboolean is_top(fuse_ino_t ino) {
-  return ino == PAST_AT || ino == PAST_SNAPSHOTS;
+  return ino == HISTORY_AT_INO || ino == HISTORY_SNAPSHOTS_INO;
 }
 
 /* Fetches the record of `key` in a snapshot. Takes ownership of `shown`, the record that the
  * kernel already knows, which may be NULL. */
-static void get(QfsCall *call, guint64 moment, const char *key, QfsRecord *shown,
+static void get(QfsCall *call, guint64 snapshot, const char *key, QfsRecord *shown,
                 QfsCallDone done) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
-  request->moment = moment;
+  request->snapshot = snapshot;
   request->record = shown;
   qfs_call_submit(call, request, done);
 }
@@ -27,29 +27,29 @@ static void get(QfsCall *call, guint64 moment, const char *key, QfsRecord *shown
 
 static void looked_up(QfsCall *call, QfsRequest *request) {
   if (request->status == QFS_OK)
-    past_reply_entry(call, request->moment, request->record, TRUE);
+    history_reply_entry(call, request->snapshot, request->record, TRUE);
   else
-    past_reply_failure(call, request);
+    history_reply_failure(call, request);
 }
 
 static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name) {
   gboolean is_too_long;
-  PastFile dir;
+  HistoryFile dir;
   /* "." and ".." are looked up only through file handles, as NFS does. */
   if (!qfs_name_is_valid(name, &is_too_long)) {
     fuse_reply_err(req, is_too_long ? ENAMETOOLONG : ESTALE);
   } else if (is_top(parent)) {
-    past_lookup_moment(req, parent, name);
-  } else if (past_file_of(req, parent, &dir)) {
+    history_lookup_snapshot(req, parent, name);
+  } else if (history_file_of(req, parent, &dir)) {
     g_autofree char *key = qfs_key_in(dir.record->number, name);
     qfs_record_unref(dir.record);
-    get(past_call_new(req, NULL), dir.moment, key, NULL, looked_up);
+    get(history_call_new(req, NULL), dir.snapshot, key, NULL, looked_up);
   }
 }
 
 static void op_readlink(fuse_req_t req, fuse_ino_t ino) {
-  PastFile file;
-  if (!past_file_of(req, ino, &file))
+  HistoryFile file;
+  if (!history_file_of(req, ino, &file))
     return;
   g_autofree char *target = qfs_record_link_target(file.record);
   qfs_record_unref(file.record);
@@ -58,19 +58,19 @@ static void op_readlink(fuse_req_t req, fuse_ino_t ino) {
 
 /* ---- values ---- */
 
-static PastFile *file_of(const struct fuse_file_info *fi) {
-  return (PastFile *)(gsize)fi->fh;
+static HistoryFile *file_of(const struct fuse_file_info *fi) {
+  return (HistoryFile *)(gsize)fi->fh;
 }
 
-static void file_free(PastFile *file) {
+static void file_free(HistoryFile *file) {
   qfs_record_unref(file->record);
   g_free(file);
 }
 
-static void reply_open(QfsCall *call, guint64 moment, const QfsRecord *record) {
+static void reply_open(QfsCall *call, guint64 snapshot, const QfsRecord *record) {
   if (qfs_call_claim(call)) {
-    PastFile *file = g_new(PastFile, 1);
-    *file = (PastFile){moment, qfs_record_ref(record)};
+    HistoryFile *file = g_new(HistoryFile, 1);
+    *file = (HistoryFile){snapshot, qfs_record_ref(record)};
     call->fi.fh = (gsize)file;
     call->fi.keep_cache = 1;
     if (fuse_reply_open(call->req, &call->fi) != 0)
@@ -84,22 +84,22 @@ static void got_whole(QfsCall *call, QfsRequest *request) {
   if (request->status == QFS_NOT_FOUND)
     request->status = QFS_IO;
   if (request->status == QFS_OK)
-    reply_open(call, request->moment, request->record);
+    reply_open(call, request->snapshot, request->record);
   else
-    past_reply_failure(call, request);
+    history_reply_failure(call, request);
 }
 
 static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
-  PastFile file;
+  HistoryFile file;
   if ((fi->flags & O_ACCMODE) != O_RDONLY || (fi->flags & O_TRUNC) != 0) {
     fuse_reply_err(req, EROFS);
     return;
   }
-  if (!past_file_of(req, ino, &file))
+  if (!history_file_of(req, ino, &file))
     return;
-  QfsCall *call = past_call_new(req, NULL);
+  QfsCall *call = history_call_new(req, NULL);
   call->fi = *fi;
-  get(call, file.moment, file.record->key, file.record, got_whole);
+  get(call, file.snapshot, file.record->key, file.record, got_whole);
 }
 
 static void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
@@ -107,9 +107,9 @@ static void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
   fuse_reply_err(req, 0);
 }
 
-static QfsRequest *request_on(QfsRequestType type, const PastFile *file, off_t offset) {
+static QfsRequest *request_on(QfsRequestType type, const HistoryFile *file, off_t offset) {
   QfsRequest *request = qfs_request_new(type, NULL, NULL, NULL);
-  request->moment = file->moment;
+  request->snapshot = file->snapshot;
   request->record = qfs_record_ref(file->record);
   request->offset = (guint64)offset;
   return request;
@@ -120,20 +120,20 @@ static void was_read(QfsCall *call, QfsRequest *request) {
   if (request->status == QFS_OK)
     qfs_call_reply_data(call);
   else
-    past_reply_failure(call, request);
+    history_reply_failure(call, request);
 }
 
 static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
                     struct fuse_file_info *fi) {
   QfsRequest *request = request_on(QFS_REQUEST_READ, file_of(fi), offset);
-  QfsCall *call = past_call_new(req, NULL);
+  QfsCall *call = history_call_new(req, NULL);
   request->length = call->size = size;
   qfs_call_submit(call, request, was_read);
 }
 
-static void sought(QfsCall *call, QfsRequest *request) {
+static void seek_done(QfsCall *call, QfsRequest *request) {
   if (request->status != QFS_OK) {
-    past_reply_failure(call, request);
+    history_reply_failure(call, request);
   } else if (request->flags != QFS_SEEK_HOLE && request->offset == request->record->attr.size) {
     qfs_call_reply_errno(call, ENXIO);
   } else {
@@ -151,7 +151,7 @@ static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence,
   }
   QfsRequest *request = request_on(QFS_REQUEST_SEEK, file_of(fi), offset);
   request->flags = whence == SEEK_HOLE ? QFS_SEEK_HOLE : 0;
-  qfs_call_submit(past_call_new(req, NULL), request, sought);
+  qfs_call_submit(history_call_new(req, NULL), request, seek_done);
 }
 
 static void op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
@@ -165,10 +165,10 @@ static void op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
 
 /* Returns the inode's extended attributes, or NULL after replying to the request with an error. */
 static GBytes *xattrs_of(fuse_req_t req, fuse_ino_t ino) {
-  PastFile file;
+  HistoryFile file;
   if (is_top(ino))
     return qfs_bytes_none();
-  if (!past_file_of(req, ino, &file))
+  if (!history_file_of(req, ino, &file))
     return NULL;
   g_autoptr(QfsRecord) record = file.record;
   return g_bytes_ref(record->xattrs);
@@ -201,7 +201,7 @@ static void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size) {
   reply_xattr(req, names->data, names->len, size);
 }
 
-void past_files_init(struct fuse_lowlevel_ops *ops) {
+void history_files_init(struct fuse_lowlevel_ops *ops) {
   ops->lookup = op_lookup;
   ops->readlink = op_readlink;
   ops->open = op_open;

@@ -21,15 +21,15 @@
 G_BEGIN_DECLS
 
 /* Creates an empty table of snapshot inodes. */
-QfsPastNodes *qfs_past_nodes_new(void);
+QfsHistoryInodes *qfs_history_inodes_new(void);
 /* Frees the table and all inodes in it. */
-void qfs_past_nodes_free(QfsPastNodes *nodes);
+void qfs_history_inodes_free(QfsHistoryInodes *nodes);
 
-/* Saves `ops`, the FUSE operations for live files, in fs->living_ops. Then replaces them in
+/* Saves `ops`, the FUSE operations for live files, in fs->live_ops. Then replaces them in
  * `ops` with wrappers that dispatch each request by its inode number. */
-void qfs_past_route(QfsFs *fs, struct fuse_lowlevel_ops *ops);
+void qfs_history_route(QfsFs *fs, struct fuse_lowlevel_ops *ops);
 /* Fills in the directory entry of .quorumfs/at or .quorumfs/snapshots. Returns FALSE if `name`
  * is neither "at" nor "snapshots". */
-gboolean qfs_past_top_entry(QfsFs *fs, const char *name, struct fuse_entry_param *out);
+gboolean qfs_history_top_entry(QfsFs *fs, const char *name, struct fuse_entry_param *out);
 
 G_END_DECLS

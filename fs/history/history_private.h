@@ -7,59 +7,61 @@
 
 G_BEGIN_DECLS
 
-#define PAST_AT (QFS_PAST_INO | 1)
-#define PAST_SNAPSHOTS (QFS_PAST_INO | 2)
+#define HISTORY_AT_INO (QFS_HISTORY_INO | 1)
+#define HISTORY_SNAPSHOTS_INO (QFS_HISTORY_INO | 2)
 
 /* A file as it was in one snapshot. It never changes. */
 typedef struct {
-  guint64 moment;    /* Sequence number of the snapshot; 0 for a symbolic link in .quorumfs/at. */
+  guint64 snapshot;  /* Sequence number of the snapshot; 0 for a symbolic link in .quorumfs/at. */
   QfsRecord *record; /* The file's record, possibly without its inline data (`tail`). */
-} PastFile;
+} HistoryFile;
 
 /* ---- inodes.c ---- */
 
 /* Fills in the FUSE entry for a file in a snapshot and increments the lookup count of its inode.
- * The inode stays in the table until past_forget releases it. */
-void past_enter(QfsFs *fs, guint64 moment, const QfsRecord *record, struct fuse_entry_param *out);
+ * The inode stays in the table until history_forget releases it. */
+void history_enter(QfsFs *fs, guint64 snapshot, const QfsRecord *record,
+                   struct fuse_entry_param *out);
 /* Subtracts `n` from the lookup count of inode `ino`, and frees the inode when the count reaches
  * zero. */
-void past_forget(QfsFs *fs, fuse_ino_t ino, guint64 n);
-/* Replies to the call with the entry for `record`, and ends the call. Set `is_lasting` if the
+void history_forget(QfsFs *fs, fuse_ino_t ino, guint64 n);
+/* Replies to the call with the entry for `record`, and ends the call. Set `is_cacheable` if the
  * name refers to this file for as long as its directory exists, so that the kernel may cache the
  * name. */
-void past_reply_entry(QfsCall *call, guint64 moment, const QfsRecord *record, gboolean is_lasting);
+void history_reply_entry(QfsCall *call, guint64 snapshot, const QfsRecord *record,
+                         gboolean is_cacheable);
 /* Stores the file of inode `ino` in *out, with a new reference to its record. If the inode is
  * unknown, replies to `req` with ESTALE and returns FALSE. */
-gboolean past_file_of(fuse_req_t req, fuse_ino_t ino, PastFile *out);
+gboolean history_file_of(fuse_req_t req, fuse_ino_t ino, HistoryFile *out);
 /* Fills in the stat attributes of a file in a snapshot. */
-void past_stat(const QfsFs *fs, guint64 moment, const QfsRecord *record, struct stat *out);
+void history_stat(const QfsFs *fs, guint64 snapshot, const QfsRecord *record, struct stat *out);
 /* Handles the FUSE getattr request for a snapshot inode. */
-void past_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
+void history_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
 /* Creates a call that is excluded from the operation statistics. */
-QfsCall *past_call_new(fuse_req_t req, QfsCallRun run);
+QfsCall *history_call_new(fuse_req_t req, QfsCallRun run);
 /* Logs the failure of `request` and replies to the call with the matching errno value. */
-void past_reply_failure(QfsCall *call, const QfsRequest *request);
+void history_reply_failure(QfsCall *call, const QfsRequest *request);
 
 /* ---- snapshots.c ---- */
 
 /* Handles the lookup of `name` directly in .quorumfs/at or .quorumfs/snapshots. */
-void past_lookup_moment(fuse_req_t req, fuse_ino_t parent, const char *name);
-/* Returns the newly allocated name under which a snapshot is listed in `dir`, which is PAST_AT
- * or PAST_SNAPSHOTS. Returns NULL if the snapshot is not listed in that directory. */
-char *past_moment_name(fuse_ino_t dir, const QfsMoment *moment);
+void history_lookup_snapshot(fuse_req_t req, fuse_ino_t parent, const char *name);
+/* Returns the newly allocated name under which a snapshot is listed in `dir`, which is HISTORY_AT_INO
+ * or HISTORY_SNAPSHOTS_INO. Returns NULL if the snapshot is not listed in that directory. */
+char *history_snapshot_name(fuse_ino_t dir, const QfsSnapshot *snapshot);
 /* Returns a new placeholder record for the root directory of a snapshot, for use when the real
  * record has not been read. */
-QfsRecord *past_bare_root(const QfsFs *fs, const char *key);
+QfsRecord *history_placeholder_root(const QfsFs *fs, const char *key);
 /* Handles mkdir in .quorumfs/snapshots by creating a named snapshot. Fails with EROFS elsewhere. */
-void past_op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode);
+void history_op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode);
 /* Handles rmdir in .quorumfs/snapshots by deleting a named snapshot. Fails with EROFS elsewhere. */
-void past_op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name);
+void history_op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name);
 
 /* ---- files.c, listing.c ---- */
 
 /* Stores the handlers for files in snapshots in `ops`. */
-void past_files_init(struct fuse_lowlevel_ops *ops);
+void history_files_init(struct fuse_lowlevel_ops *ops);
 /* Stores the handlers for directories in snapshots in `ops`. */
-void past_listing_init(struct fuse_lowlevel_ops *ops);
+void history_listing_init(struct fuse_lowlevel_ops *ops);
 
 G_END_DECLS

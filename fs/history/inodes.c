@@ -18,16 +18,16 @@
 #include <string.h>
 #include <unistd.h>
 
-#define LASTING_S (24 * 3600.0)
+#define CACHE_TIMEOUT_S (24 * 3600.0)
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
 
 typedef struct {
   fuse_ino_t ino; /* Must be the first field, because it is the hash table key. */
   guint64 nlookup;
-  PastFile file;
+  HistoryFile file;
 } Node;
 
-struct QfsPastNodes {
+struct QfsHistoryInodes {
   GMutex lock;
   GHashTable *by_ino; /* Set of Node, keyed by inode number. */
 };
@@ -37,14 +37,14 @@ static void node_free(gpointer data) {
   g_free(data);
 }
 
-QfsPastNodes *qfs_past_nodes_new(void) {
-  QfsPastNodes *nodes = g_new(QfsPastNodes, 1);
+QfsHistoryInodes *qfs_history_inodes_new(void) {
+  QfsHistoryInodes *nodes = g_new(QfsHistoryInodes, 1);
   g_mutex_init(&nodes->lock);
   nodes->by_ino = g_hash_table_new_full(g_int64_hash, g_int64_equal, node_free, NULL);
   return nodes;
 }
 
-void qfs_past_nodes_free(QfsPastNodes *nodes) {
+void qfs_history_inodes_free(QfsHistoryInodes *nodes) {
   g_hash_table_unref(nodes->by_ino);
   g_mutex_clear(&nodes->lock);
   g_free(nodes);
@@ -54,7 +54,7 @@ void qfs_past_nodes_free(QfsPastNodes *nodes) {
 
 static guint64 number_of(guint64 position, guint64 number) {
   const guint64 pair[] = {GUINT64_TO_BE(position), GUINT64_TO_BE(number)};
-  return qfs_digest(pair, sizeof pair) | QFS_PAST_INO;
+  return qfs_digest(pair, sizeof pair) | QFS_HISTORY_INO;
 }
 
 static struct timespec time_of(gint64 ns) {
@@ -63,7 +63,7 @@ static struct timespec time_of(gint64 ns) {
 }
 
 /* Snapshots do not record atime, so mtime is reported in its place. */
-void past_stat(const QfsFs *fs, guint64 moment, const QfsRecord *record, struct stat *out) {
+void history_stat(const QfsFs *fs, guint64 snapshot, const QfsRecord *record, struct stat *out) {
   const QfsAttr *attr = &record->attr;
   const gboolean is_directory = record->kind == QFS_KIND_DIRECTORY;
   const mode_t type = is_directory                       ? S_IFDIR
@@ -71,7 +71,7 @@ void past_stat(const QfsFs *fs, guint64 moment, const QfsRecord *record, struct 
                       : record->kind == QFS_KIND_SYMLINK ? S_IFLNK
                                                          : attr->mode & S_IFMT;
   *out = (struct stat){
-      .st_ino = number_of(is_directory ? moment : record->birth, record->number),
+      .st_ino = number_of(is_directory ? snapshot : record->birth, record->number),
       .st_mode = type | (attr->mode & 07777),
       .st_nlink = MAX(attr->nlink, 1),
       .st_uid = attr->uid,
@@ -91,7 +91,7 @@ void past_stat(const QfsFs *fs, guint64 moment, const QfsRecord *record, struct 
 static void top_stat(const QfsFs *fs, fuse_ino_t ino, struct stat *out) {
   const struct timespec mounted = time_of(fs->mounted_ns);
   *out = (struct stat){.st_ino = ino,
-                       .st_mode = S_IFDIR | (ino == PAST_AT ? 0500 : 0700),
+                       .st_mode = S_IFDIR | (ino == HISTORY_AT_INO ? 0500 : 0700),
                        .st_nlink = 1,
                        .st_uid = geteuid(),
                        .st_gid = getegid(),
@@ -101,29 +101,30 @@ static void top_stat(const QfsFs *fs, fuse_ino_t ino, struct stat *out) {
                        .st_ctim = mounted};
 }
 
-gboolean qfs_past_top_entry(QfsFs *fs, const char *name, struct fuse_entry_param *out) {
+gboolean qfs_history_top_entry(QfsFs *fs, const char *name, struct fuse_entry_param *out) {
   if (strcmp(name, QFS_AT_NAME) != 0 && strcmp(name, QFS_SNAPSHOTS_NAME) != 0)
     return FALSE;
-  *out = (struct fuse_entry_param){.ino = strcmp(name, QFS_AT_NAME) == 0 ? PAST_AT : PAST_SNAPSHOTS,
-                                   .attr_timeout = LASTING_S,
-                                   .entry_timeout = LASTING_S};
+  *out = (struct fuse_entry_param){.ino = strcmp(name, QFS_AT_NAME) == 0 ? HISTORY_AT_INO
+                                                                         : HISTORY_SNAPSHOTS_INO,
+                                   .attr_timeout = CACHE_TIMEOUT_S,
+                                   .entry_timeout = CACHE_TIMEOUT_S};
   top_stat(fs, out->ino, &out->attr);
   return TRUE;
 }
 
-void past_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
+void history_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
   const QfsFs *fs = fuse_req_userdata(req);
   struct stat st;
-  PastFile file;
-  if (ino == PAST_AT || ino == PAST_SNAPSHOTS) {
+  HistoryFile file;
+  if (ino == HISTORY_AT_INO || ino == HISTORY_SNAPSHOTS_INO) {
     top_stat(fs, ino, &st);
-  } else if (past_file_of(req, ino, &file)) {
-    past_stat(fs, file.moment, file.record, &st);
+  } else if (history_file_of(req, ino, &file)) {
+    history_stat(fs, file.snapshot, file.record, &st);
     qfs_record_unref(file.record);
   } else {
     return;
   }
-  fuse_reply_attr(req, &st, LASTING_S);
+  fuse_reply_attr(req, &st, CACHE_TIMEOUT_S);
 }
 
 /* ---- the inode table ---- */
@@ -138,37 +139,38 @@ static QfsRecord *without_tail(const QfsRecord *record) {
   return head;
 }
 
-void past_enter(QfsFs *fs, guint64 moment, const QfsRecord *record, struct fuse_entry_param *out) {
-  *out = (struct fuse_entry_param){.ino = number_of(moment, record->number),
-                                   .attr_timeout = LASTING_S,
-                                   .entry_timeout = LASTING_S};
-  past_stat(fs, moment, record, &out->attr);
-  g_mutex_lock(&fs->past->lock);
-  Node *node = g_hash_table_lookup(fs->past->by_ino, &out->ino);
+void history_enter(QfsFs *fs, guint64 snapshot, const QfsRecord *record,
+                   struct fuse_entry_param *out) {
+  *out = (struct fuse_entry_param){.ino = number_of(snapshot, record->number),
+                                   .attr_timeout = CACHE_TIMEOUT_S,
+                                   .entry_timeout = CACHE_TIMEOUT_S};
+  history_stat(fs, snapshot, record, &out->attr);
+  g_mutex_lock(&fs->history->lock);
+  Node *node = g_hash_table_lookup(fs->history->by_ino, &out->ino);
   if (node == NULL) {
     node = g_new(Node, 1);
-    *node = (Node){.ino = out->ino, .file = {moment, without_tail(record)}};
-    g_hash_table_add(fs->past->by_ino, node);
+    *node = (Node){.ino = out->ino, .file = {snapshot, without_tail(record)}};
+    g_hash_table_add(fs->history->by_ino, node);
   }
   node->nlookup++;
-  g_mutex_unlock(&fs->past->lock);
+  g_mutex_unlock(&fs->history->lock);
 }
 
-void past_forget(QfsFs *fs, fuse_ino_t ino, guint64 n) {
-  g_mutex_lock(&fs->past->lock);
-  Node *node = g_hash_table_lookup(fs->past->by_ino, &ino);
+void history_forget(QfsFs *fs, fuse_ino_t ino, guint64 n) {
+  g_mutex_lock(&fs->history->lock);
+  Node *node = g_hash_table_lookup(fs->history->by_ino, &ino);
   if (node != NULL && (node->nlookup -= MIN(n, node->nlookup)) == 0)
-    g_hash_table_remove(fs->past->by_ino, node);
-  g_mutex_unlock(&fs->past->lock);
+    g_hash_table_remove(fs->history->by_ino, node);
+  g_mutex_unlock(&fs->history->lock);
 }
 
-gboolean past_file_of(fuse_req_t req, fuse_ino_t ino, PastFile *out) {
+gboolean history_file_of(fuse_req_t req, fuse_ino_t ino, HistoryFile *out) {
   QfsFs *fs = fuse_req_userdata(req);
-  g_mutex_lock(&fs->past->lock);
-  const Node *node = g_hash_table_lookup(fs->past->by_ino, &ino);
+  g_mutex_lock(&fs->history->lock);
+  const Node *node = g_hash_table_lookup(fs->history->by_ino, &ino);
   if (node != NULL)
-    *out = (PastFile){node->file.moment, qfs_record_ref(node->file.record)};
-  g_mutex_unlock(&fs->past->lock);
+    *out = (HistoryFile){node->file.snapshot, qfs_record_ref(node->file.record)};
+  g_mutex_unlock(&fs->history->lock);
   if (node == NULL)
     fuse_reply_err(req, ESTALE);
   return node != NULL;
@@ -176,28 +178,29 @@ gboolean past_file_of(fuse_req_t req, fuse_ino_t ino, PastFile *out) {
 
 /* ---- replies ---- */
 
-QfsCall *past_call_new(fuse_req_t req, QfsCallRun run) {
+QfsCall *history_call_new(fuse_req_t req, QfsCallRun run) {
   QfsCall *call = qfs_call_new(req, run);
   call->operation = QFS_OPERATION_NONE;
   return call;
 }
 
-void past_reply_entry(QfsCall *call, guint64 moment, const QfsRecord *record, gboolean is_lasting) {
+void history_reply_entry(QfsCall *call, guint64 snapshot, const QfsRecord *record,
+                         gboolean is_cacheable) {
   if (qfs_call_claim(call)) {
     struct fuse_entry_param entry;
-    past_enter(call->fs, moment, record, &entry);
-    entry.entry_timeout = is_lasting ? entry.entry_timeout : 0;
+    history_enter(call->fs, snapshot, record, &entry);
+    entry.entry_timeout = is_cacheable ? entry.entry_timeout : 0;
     if (fuse_reply_entry(call->req, &entry) != 0)
-      past_forget(call->fs, entry.ino, 1);
+      history_forget(call->fs, entry.ino, 1);
   }
   qfs_call_end(call);
 }
 
-void past_reply_failure(QfsCall *call, const QfsRequest *request) {
+void history_reply_failure(QfsCall *call, const QfsRequest *request) {
   if (request->status == QFS_UNSUPPORTED)
-    g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, QFS_NO_PAST);
-  else if (request->type == QFS_REQUEST_MOMENTS)
-    qfs_fs_log_failure(call->fs, request->flags == QFS_MOMENTS_LIST ? "listing" : "change",
+    g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, QFS_NO_HISTORY);
+  else if (request->type == QFS_REQUEST_SNAPSHOTS)
+    qfs_fs_log_failure(call->fs, request->flags == QFS_SNAPSHOTS_LIST ? "listing" : "change",
                        QFS_CONTROL_NAME "/" QFS_SNAPSHOTS_NAME, request->status);
   else
     qfs_fs_log_failure(call->fs, "read of the past",

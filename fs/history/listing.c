@@ -19,7 +19,7 @@
  * reference, and each call in progress holds another. */
 typedef struct {
   fuse_ino_t ino;
-  PastFile dir; /* The directory. Its record is NULL for .quorumfs/at and .quorumfs/snapshots. */
+  HistoryFile dir; /* The directory. Its record is NULL for .quorumfs/at and .quorumfs/snapshots. */
   GMutex lock;
   GPtrArray *page; /* Cached page of QfsRecord entries; NULL before the first read. */
   guint64 first;   /* Position of the page's first entry in the listing. */
@@ -45,10 +45,10 @@ static gboolean is_root(const Listing *listing) {
   return listing->dir.record != NULL && listing->dir.record->number == QFS_ROOT_NUMBER;
 }
 
-static QfsRequest *request_on_hold(const Listing *listing, QfsMomentAction action) {
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_MOMENTS, NULL, NULL, NULL);
+static QfsRequest *request_on_hold(const Listing *listing, QfsSnapshotAction action) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, NULL, NULL);
   request->flags = action;
-  request->moment = listing->dir.moment;
+  request->snapshot = listing->dir.snapshot;
   return request;
 }
 
@@ -58,7 +58,7 @@ static void released(QfsRequest *request, gpointer fs) {
 
 static void close_listing(QfsFs *fs, Listing *listing) {
   if (is_root(listing)) {
-    QfsRequest *request = request_on_hold(listing, QFS_MOMENTS_RELEASE);
+    QfsRequest *request = request_on_hold(listing, QFS_SNAPSHOTS_RELEASE);
     request->done = released;
     request->user_data = fs;
     qfs_fs_submit(fs, request);
@@ -78,21 +78,21 @@ static void held(QfsCall *call, QfsRequest *request) {
     return;
   }
   listing_unref(listing_of(&call->fi));
-  past_reply_failure(call, request);
+  history_reply_failure(call, request);
 }
 
 static void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
-  PastFile dir = {0};
-  if (ino != PAST_AT && ino != PAST_SNAPSHOTS && !past_file_of(req, ino, &dir))
+  HistoryFile dir = {0};
+  if (ino != HISTORY_AT_INO && ino != HISTORY_SNAPSHOTS_INO && !history_file_of(req, ino, &dir))
     return;
   Listing *listing = g_atomic_rc_box_new(Listing);
   *listing = (Listing){.ino = ino, .dir = dir};
   g_mutex_init(&listing->lock);
-  QfsCall *call = past_call_new(req, NULL);
+  QfsCall *call = history_call_new(req, NULL);
   call->fi = *fi;
   call->fi.fh = (gsize)listing;
   if (is_root(listing))
-    qfs_call_submit(call, request_on_hold(listing, QFS_MOMENTS_HOLD), held);
+    qfs_call_submit(call, request_on_hold(listing, QFS_SNAPSHOTS_HOLD), held);
   else
     reply_open(call);
 }
@@ -110,11 +110,11 @@ typedef struct {
   char *bytes;
   gsize used;
   GArray *entered; /* Inode numbers (fuse_ino_t) whose lookup count this reply increments. */
-} Answer;
+} Reply;
 
 /* Appends one entry to the readdir reply. `record` is NULL for "." and "..". Returns FALSE if
  * the entry does not fit. */
-static gboolean add_entry(Answer *answer, const Listing *listing, const char *name,
+static gboolean add_entry(Reply *answer, const Listing *listing, const char *name,
                           const QfsRecord *record, guint64 ordinal) {
   QfsCall *call = answer->call;
   struct fuse_entry_param entry = {.attr = {.st_ino = listing->ino, .st_mode = S_IFDIR}};
@@ -124,12 +124,12 @@ static gboolean add_entry(Answer *answer, const Listing *listing, const char *na
     return FALSE;
   if (record != NULL && answer->plus && listing->dir.record != NULL &&
       !qfs_record_is_link(record)) {
-    past_enter(call->fs, listing->dir.moment, record, &entry);
+    history_enter(call->fs, listing->dir.snapshot, record, &entry);
     g_array_append_val(answer->entered, entry.ino);
     /* A snapshot's placeholder root has its sequence number in `birth`. */
   } else if (record != NULL) {
-    past_stat(call->fs, listing->dir.record != NULL ? listing->dir.moment : record->birth, record,
-              &entry.attr);
+    history_stat(call->fs, listing->dir.record != NULL ? listing->dir.snapshot : record->birth,
+                 record, &entry.attr);
   }
   char *to = answer->bytes + answer->used;
   answer->used +=
@@ -145,7 +145,7 @@ static void reply_entries(QfsCall *call, const GPtrArray *page, guint64 first) {
   if (qfs_call_claim(call)) {
     g_autofree char *bytes = g_malloc(call->size);
     g_autoptr(GArray) entered = g_array_new(FALSE, FALSE, sizeof(fuse_ino_t));
-    Answer answer = {.call = call, .plus = call->flags, .bytes = bytes, .entered = entered};
+    Reply answer = {.call = call, .plus = call->flags, .bytes = bytes, .entered = entered};
     for (guint64 at = call->offset; at < first + page->len; at++) {
       const QfsRecord *record = at >= DOTS ? page->pdata[at - first] : NULL;
       const char *name = record != NULL ? qfs_key_name(record->key) : at == 0 ? "." : "..";
@@ -154,7 +154,7 @@ static void reply_entries(QfsCall *call, const GPtrArray *page, guint64 first) {
     }
     const gboolean has_arrived = fuse_reply_buf(call->req, bytes, answer.used) == 0;
     for (guint i = 0; !has_arrived && i < entered->len; i++)
-      past_forget(call->fs, g_array_index(entered, fuse_ino_t, i), 1);
+      history_forget(call->fs, g_array_index(entered, fuse_ino_t, i), 1);
   }
   qfs_call_end(call);
 }
@@ -163,15 +163,15 @@ static void reply_entries(QfsCall *call, const GPtrArray *page, guint64 first) {
 
 static void run_readdir(QfsCall *call);
 
-static GPtrArray *page_of_moments(const QfsCall *call, fuse_ino_t dir, const GArray *moments) {
+static GPtrArray *page_of_snapshots(const QfsCall *call, fuse_ino_t dir, const GArray *snapshots) {
   GPtrArray *page = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
-  for (guint i = 0; i < moments->len; i++) {
-    const QfsMoment *moment = &g_array_index(moments, QfsMoment, i);
-    g_autofree char *name = past_moment_name(dir, moment);
+  for (guint i = 0; i < snapshots->len; i++) {
+    const QfsSnapshot *snapshot = &g_array_index(snapshots, QfsSnapshot, i);
+    g_autofree char *name = history_snapshot_name(dir, snapshot);
     if (name == NULL)
       continue;
-    QfsRecord *root = past_bare_root(call->fs, name);
-    root->birth = moment->position;
+    QfsRecord *root = history_placeholder_root(call->fs, name);
+    root->birth = snapshot->position;
     g_ptr_array_add(page, root);
   }
   return page;
@@ -180,13 +180,14 @@ static GPtrArray *page_of_moments(const QfsCall *call, fuse_ino_t dir, const GAr
 static void got_page(QfsCall *call, QfsRequest *request) {
   Listing *listing = call->extra;
   if (request->status != QFS_OK) {
-    past_reply_failure(call, request);
+    history_reply_failure(call, request);
     return;
   }
   g_mutex_lock(&listing->lock);
   g_clear_pointer(&listing->page, g_ptr_array_unref);
-  listing->page = request->moments != NULL ? page_of_moments(call, listing->ino, request->moments)
-                                           : g_ptr_array_ref(request->entries);
+  listing->page = request->snapshots != NULL
+                      ? page_of_snapshots(call, listing->ino, request->snapshots)
+                      : g_ptr_array_ref(request->entries);
   listing->first = call->page_first;
   listing->more = request->more;
   g_mutex_unlock(&listing->lock);
@@ -206,7 +207,7 @@ static void run_readdir(QfsCall *call) {
     reply_entries(call, page, first);
     return;
   }
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_MOMENTS, NULL, NULL, NULL);
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, NULL, NULL);
   if (listing->dir.record != NULL) {
     request->type = QFS_REQUEST_LIST;
     request->key = qfs_dir_text(listing->dir.record->number);
@@ -214,7 +215,7 @@ static void run_readdir(QfsCall *call) {
         begins ? NULL
                : g_strdup(qfs_key_name(((const QfsRecord *)page->pdata[page->len - 1])->key));
     request->limit = PAGE_ENTRIES;
-    request->moment = listing->dir.moment;
+    request->snapshot = listing->dir.snapshot;
   }
   call->page_first = begins ? DOTS : first + page->len;
   qfs_call_submit(call, request, got_page);
@@ -222,7 +223,7 @@ static void run_readdir(QfsCall *call) {
 
 static void list(fuse_req_t req, size_t size, off_t offset, struct fuse_file_info *fi,
                  gboolean plus) {
-  QfsCall *call = past_call_new(req, NULL);
+  QfsCall *call = history_call_new(req, NULL);
   call->extra = g_atomic_rc_box_acquire(listing_of(fi));
   call->extra_free = listing_unref;
   call->size = size;
@@ -241,7 +242,7 @@ static void op_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t of
   list(req, size, offset, fi, TRUE);
 }
 
-void past_listing_init(struct fuse_lowlevel_ops *ops) {
+void history_listing_init(struct fuse_lowlevel_ops *ops) {
   ops->opendir = op_opendir;
   ops->releasedir = op_releasedir;
   ops->readdir = op_readdir;

@@ -4,20 +4,20 @@
 
 #include <errno.h>
 
-static struct fuse_lowlevel_ops past_ops;
+static struct fuse_lowlevel_ops history_ops;
 
-static const struct fuse_lowlevel_ops *living_ops(fuse_req_t req) {
-  return &((const QfsFs *)fuse_req_userdata(req))->living_ops;
+static const struct fuse_lowlevel_ops *live_ops(fuse_req_t req) {
+  return &((const QfsFs *)fuse_req_userdata(req))->live_ops;
 }
 
 /* Defines the dispatcher of one FUSE operation. If the request is for a snapshot inode and
  * snapshots have no handler for the operation, the reply is `error`. */
 #define ROUTE(operation, inos, error, parameters, ...)                                             \
   static void route_##operation parameters {                                                       \
-    if (!qfs_is_past_ino(inos))                                                                    \
-      living_ops(req)->operation(req, __VA_ARGS__);                                                \
-    else if (past_ops.operation != NULL)                                                           \
-      past_ops.operation(req, __VA_ARGS__);                                                        \
+    if (!qfs_is_history_ino(inos))                                                                 \
+      live_ops(req)->operation(req, __VA_ARGS__);                                                  \
+    else if (history_ops.operation != NULL)                                                        \
+      history_ops.operation(req, __VA_ARGS__);                                                     \
     else                                                                                           \
       fuse_reply_err(req, error);                                                                  \
   }
@@ -64,18 +64,18 @@ ROUTE(rename, dir | to, EROFS, (Req req, Ino dir, Text name, Ino to, Text to_nam
       dir, name, to, to_name, flags)
 /* Linking a snapshot file into the live tree fails with EXDEV, as between two file systems, so
  * that programs fall back to copying. */
-ROUTE(link, ino | dir, qfs_is_past_ino(dir) ? EROFS : EXDEV, (Req req, Ino ino, Ino dir, Text name),
+ROUTE(link, ino | dir, qfs_is_history_ino(dir) ? EROFS : EXDEV, (Req req, Ino ino, Ino dir, Text name),
       ino, dir, name)
 /* clang-format on */
 
 static void route_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *forgets) {
-  size_t n_living = 0;
+  size_t n_live = 0;
   for (size_t i = 0; i < count; i++)
-    if (qfs_is_past_ino(forgets[i].ino))
-      past_forget(fuse_req_userdata(req), forgets[i].ino, forgets[i].nlookup);
+    if (qfs_is_history_ino(forgets[i].ino))
+      history_forget(fuse_req_userdata(req), forgets[i].ino, forgets[i].nlookup);
     else
-      forgets[n_living++] = forgets[i];
-  living_ops(req)->forget_multi(req, n_living, forgets);
+      forgets[n_live++] = forgets[i];
+  live_ops(req)->forget_multi(req, n_live, forgets);
 }
 
 static void route_forget(fuse_req_t req, fuse_ino_t ino, uint64_t nlookup) {
@@ -85,16 +85,16 @@ static void route_forget(fuse_req_t req, fuse_ino_t ino, uint64_t nlookup) {
 
 /* WRITE and FALLOCATE need no dispatcher, because a file in a snapshot is never open for
  * writing. */
-void qfs_past_route(QfsFs *fs, struct fuse_lowlevel_ops *ops) {
+void qfs_history_route(QfsFs *fs, struct fuse_lowlevel_ops *ops) {
   static gsize once;
   if (g_once_init_enter(&once)) {
-    past_ops = (struct fuse_lowlevel_ops){
-        .getattr = past_op_getattr, .mkdir = past_op_mkdir, .rmdir = past_op_rmdir};
-    past_files_init(&past_ops);
-    past_listing_init(&past_ops);
+    history_ops = (struct fuse_lowlevel_ops){
+        .getattr = history_op_getattr, .mkdir = history_op_mkdir, .rmdir = history_op_rmdir};
+    history_files_init(&history_ops);
+    history_listing_init(&history_ops);
     g_once_init_leave(&once, 1);
   }
-  fs->living_ops = *ops;
+  fs->live_ops = *ops;
 #define USE(operation) (ops->operation = route_##operation)
   USE(lookup), USE(getattr), USE(readlink), USE(forget), USE(forget_multi);
   USE(open), USE(read), USE(lseek), USE(release), USE(poll), USE(fsync), USE(ioctl);

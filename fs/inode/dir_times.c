@@ -34,7 +34,7 @@ static void dir_times_stored(QfsRequest *request, gpointer user_data) {
  * host may have stored it meanwhile. The exception is a future mtime that this host already
  * knew: the local change came after it and must replace it (fs/multihost/invalidate.c). */
 static gboolean may_be_overtaken(const QfsFs *fs, const QfsInode *dir) {
-  return fs->is_shared && (dir->record == NULL || dir->record->attr.mtime_ns <= dir->times_ns);
+  return fs->is_multihost && (dir->record == NULL || dir->record->attr.mtime_ns <= dir->times_ns);
 }
 
 /* Each directory stays in the queue until it is processed, so that a concurrent caller can still

@@ -21,8 +21,8 @@ G_BEGIN_DECLS
 
 /* Adds an inode that the kernel has just looked up, and evicts old entries if the limit is
  * exceeded. */
-void qfs_crowd_add_locked(QfsFs *fs, QfsInode *inode);
+void qfs_inode_lru_add_locked(QfsFs *fs, QfsInode *inode);
 /* Removes an inode that the kernel has forgotten from the eviction queue. */
-void qfs_crowd_remove_locked(QfsFs *fs, QfsInode *inode);
+void qfs_inode_lru_remove_locked(QfsFs *fs, QfsInode *inode);
 
 G_END_DECLS

@@ -89,7 +89,7 @@ void qfs_inode_table_init(QfsFs *fs) {
   fs->by_file = g_hash_table_new(g_direct_hash, g_direct_equal);
   qfs_names_init(fs);
   g_queue_init(&fs->dirty_dirs);
-  g_queue_init(&fs->crowd);
+  g_queue_init(&fs->inode_lru);
   /* Generated node IDs are larger than any file number. */
   fs->next_ino = G_GUINT64_CONSTANT(1) << 62;
   fs->root = inode_new_locked(fs, "", FUSE_ROOT_ID, QFS_ROOT_NUMBER);
@@ -115,11 +115,11 @@ static void forget_number_locked(QfsFs *fs, const QfsInode *inode) {
 static void inode_free(QfsInode *inode) {
   g_assert(g_queue_is_empty(&inode->parked) && g_queue_is_empty(&inode->handles));
   g_assert(inode->parent == NULL);
-  qfs_pages_forget_cuts(inode);
+  qfs_pages_forget_shrinks(inode);
   g_clear_pointer(&inode->links, g_hash_table_unref);
   qfs_record_unref(inode->record);
   qfs_record_unref(inode->kept);
-  qfs_record_unref(inode->shared.last);
+  qfs_record_unref(inode->multihost.last);
   g_clear_pointer(&inode->xattrs, g_bytes_unref);
   g_free(inode->key);
   g_slice_free(QfsInode, inode);
@@ -154,7 +154,7 @@ void qfs_inode_unref_locked(QfsFs *fs, QfsInode *inode) {
     g_hash_table_remove(fs->by_key, inode->key);
   forget_number_locked(fs, inode);
   qfs_inode_drop_links_locked(fs, inode);
-  if (fs->is_shared)
+  if (fs->is_multihost)
     qfs_moves_unregister_locked(fs, inode);
   inode_free(inode);
 }
@@ -187,8 +187,8 @@ void qfs_inode_forget(QfsFs *fs, fuse_ino_t ino, guint64 nlookup) {
   if (inode != NULL && inode->nlookup > 0) {
     inode->nlookup -= MIN(nlookup, inode->nlookup);
     if (inode->nlookup == 0) {
-      qfs_crowd_remove_locked(fs, inode);
-      pins = qfs_former_end_locked(inode);
+      qfs_inode_lru_remove_locked(fs, inode);
+      pins = qfs_detached_end_locked(inode);
       orphan = qfs_inode_abandoned_locked(fs, inode);
       qfs_inode_unref_locked(fs, inode);
     }
@@ -233,7 +233,7 @@ static QfsInode *inode_of_number_locked(QfsFs *fs, const QfsRecord *record, guin
 
 QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown known,
                                      guint64 generation, gboolean keep) {
-  if (fs->is_shared) {
+  if (fs->is_multihost) {
     QfsInode *numbered = inode_of_number_locked(fs, record, generation);
     qfs_inode_learn_locked(fs, numbered, record, known, generation);
     if (!keep)
@@ -318,7 +318,7 @@ QfsInode *qfs_inode_new_pending_locked(QfsFs *fs, QfsInode *parent, const char *
   inode->pending_link.data = inode;
   g_queue_push_tail_link(&fs->pending, &inode->pending_link);
   parent->pending_children++;
-  if (fs->is_shared)
+  if (fs->is_multihost)
     qfs_moves_register_locked(fs, inode, number);
   return inode;
 }
@@ -326,7 +326,7 @@ QfsInode *qfs_inode_new_pending_locked(QfsFs *fs, QfsInode *parent, const char *
 /* --- The cached record --- */
 
 void qfs_inode_invalidate_locked(QfsFs *fs, QfsInode *inode) {
-  if (inode->key != NULL && fs->is_shared)
+  if (inode->key != NULL && fs->is_multihost)
     qfs_coherence_mark_locked(fs, inode->key);
   /* A detached inode has no key and cannot change, so its record stays valid. */
   else if (inode->key != NULL)
@@ -337,7 +337,7 @@ void qfs_inode_invalidate_locked(QfsFs *fs, QfsInode *inode) {
 gboolean qfs_inode_is_trusted_locked(QfsFs *fs, const QfsInode *inode) {
   /* On a multi-host store the record has already been validated for this call. It must still be
    * fetched if no page is cached, because its bytes will be needed. */
-  if (fs->is_shared)
+  if (fs->is_multihost)
     return inode->fills != inode->clean_fills;
   return inode->known != QFS_KNOWN_NOTHING && inode->record != NULL && inode->validity != 0 &&
          g_get_monotonic_time() < inode->trusted_until_us &&
@@ -384,18 +384,18 @@ static int compare(const QfsInode *inode, const QfsRecord *record, QfsKnown know
 /* The multi-host variant of take_locked; returns TRUE if the file's data has changed. A file's
  * timestamp never decreases, even when its key changes (fs/multihost/relocate.h). If two records
  * have the same timestamp, the one that was requested later is newer. */
-static gboolean take_shared_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
-                                   guint64 generation) {
+static gboolean take_multihost_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
+                                      guint64 generation) {
   if (qfs_inode_number(record) != inode->st_ino)
     return FALSE;
-  qfs_inode_settle_pending_locked(fs, inode);
+  qfs_inode_end_pending_locked(fs, inode);
   QfsRecord *own = inode->record;
-  const gboolean is_later = generation >= inode->shared.asked;
+  const gboolean is_later = generation >= inode->multihost.asked;
   const gboolean is_tie = own != NULL && record->timestamp == own->timestamp;
   const gboolean is_same = is_tie && record->digest == own->digest &&
                            memcmp(&record->attr, &own->attr, sizeof own->attr) == 0 &&
                            g_bytes_equal(record->xattrs, own->xattrs);
-  inode->shared.asked = MAX(inode->shared.asked, generation);
+  inode->multihost.asked = MAX(inode->multihost.asked, generation);
   if (is_same ? known <= inode->known : is_tie ? !is_later : compare(inode, record, known) < 0)
     return FALSE;
   const gboolean has_other_bytes = own == NULL || own->digest != record->digest;
@@ -409,12 +409,12 @@ static gboolean take_shared_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record
  * changed. */
 static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
                             guint64 generation) {
-  if (fs->is_shared)
-    return take_shared_locked(fs, inode, record, known, generation);
+  if (fs->is_multihost)
+    return take_multihost_locked(fs, inode, record, known, generation);
   if (inode->key != NULL && strcmp(record->key, inode->key) != 0)
     return FALSE;       /* This result predates a rename of the file. */
   if (inode->pending) { /* A record now exists under the pending file's name. */
-    qfs_inode_settle_pending_locked(fs, inode);
+    qfs_inode_end_pending_locked(fs, inode);
     inode->known = QFS_KNOWN_NOTHING;
   }
   gboolean certain = generation == fs->generation;
@@ -457,13 +457,13 @@ QfsRequest *qfs_inode_setattr_locked(const QfsInode *inode, QfsRequestDone done,
 }
 
 void qfs_inode_guard_xattrs_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *request) {
-  if (!fs->is_shared || inode->record == NULL)
+  if (!fs->is_multihost || inode->record == NULL)
     return;
   request->flags |= QFS_SETATTR_IF_XATTRS;
   request->xattrs = g_bytes_ref(inode->record->xattrs);
 }
 
-gboolean qfs_inode_xattrs_outran(const QfsRequest *request) {
+gboolean qfs_inode_xattrs_conflicted(const QfsRequest *request) {
   return (request->flags & QFS_SETATTR_IF_XATTRS) && request->status == QFS_STALE &&
          request->record != NULL;
 }
@@ -527,7 +527,7 @@ void qfs_inode_rename_locked(QfsFs *fs, QfsInode *inode, const char *key) {
   qfs_inode_child_changed_locked(fs, inode->key);
 }
 
-void qfs_inode_settle_pending_locked(QfsFs *fs, QfsInode *inode) {
+void qfs_inode_end_pending_locked(QfsFs *fs, QfsInode *inode) {
   if (!inode->pending)
     return;
   inode->pending = FALSE;
@@ -652,7 +652,7 @@ gint64 qfs_inode_emptied_ns_locked(const QfsInode *inode) {
   gint64 emptied_ns = 0;
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
-    if (handle->truncates && handle->owes && !handle->failed)
+    if (handle->truncates && handle->publish_pending && !handle->failed)
       emptied_ns = MAX(emptied_ns, handle->emptied_ns);
   }
   return emptied_ns;
@@ -714,23 +714,23 @@ gboolean qfs_inode_may_keep_attr(const QfsInode *inode) {
     const QfsHandle *handle = l->data;
     /* The kernel resets the size after the reply to an OPEN with O_TRUNC, possibly after another
      * process has written, so attributes cached now could be wrong. */
-    if (handle->owes || handle->truncates || handle->is_opening || handle->pinned)
+    if (handle->publish_pending || handle->truncates || handle->is_opening || handle->pinned)
       return FALSE;
   }
   return TRUE;
 }
 
 double qfs_inode_attr_timeout_locked(const QfsFs *fs, QfsInode *inode) {
-  gboolean keep = !fs->is_shared && qfs_inode_may_keep_attr(inode);
-  inode->told = keep && inode->record != NULL ? inode->record->timestamp : 0;
+  gboolean keep = !fs->is_multihost && qfs_inode_may_keep_attr(inode);
+  inode->reported = keep && inode->record != NULL ? inode->record->timestamp : 0;
   return keep ? QFS_CACHE_SECONDS : 0;
 }
 
 /* The result is always FALSE for a directory, whose times change without a new record, and for a
  * hard link, whose name may be new to the kernel. */
-gboolean qfs_inode_was_told_locked(const QfsInode *inode, const char *key) {
-  return inode->nlookup > 0 && inode->told != 0 && inode->known != QFS_KNOWN_NOTHING &&
-         inode->record != NULL && inode->told == inode->record->timestamp &&
+gboolean qfs_inode_kernel_is_current_locked(const QfsInode *inode, const char *key) {
+  return inode->nlookup > 0 && inode->reported != 0 && inode->known != QFS_KNOWN_NOTHING &&
+         inode->record != NULL && inode->reported == inode->record->timestamp &&
          inode->mutations == 0 && inode->named && strcmp(inode->key, key) == 0 &&
          !qfs_inode_is_dir(inode);
 }
@@ -741,8 +741,8 @@ gboolean qfs_inode_entry_locked(QfsFs *fs, QfsInode *inode, struct fuse_entry_pa
     return FALSE;
   out_entry->ino = inode->ino;
   out_entry->attr_timeout = qfs_inode_attr_timeout_locked(fs, inode);
-  out_entry->entry_timeout = inode->control || fs->is_shared ? 0 : QFS_CACHE_SECONDS;
+  out_entry->entry_timeout = inode->control || fs->is_multihost ? 0 : QFS_CACHE_SECONDS;
   if (inode->nlookup++ == 0)
-    qfs_crowd_add_locked(fs, qfs_inode_ref_locked(inode));
+    qfs_inode_lru_add_locked(fs, qfs_inode_ref_locked(inode));
   return TRUE;
 }

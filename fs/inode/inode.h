@@ -55,7 +55,7 @@ typedef struct {
   /* Times until which the kernel may have cached the attributes and the directory entry. */
   gint64 attr_until_us, entry_until_us;
   /* For a directory: until this time, the kernel may not cache its entries. */
-  gint64 restless_until_us;
+  gint64 no_entry_cache_until_us;
   gboolean was_locked;
   /* For a detached inode: TRUE until the engine has returned `record` or a newer version to some
    * request. Until then the record must not be shown. */
@@ -70,7 +70,7 @@ typedef struct {
    * writing in place (fs/multihost/invalidate.h). */
   guint64 replaced, patched;
   gid_t creator_gid; /* Group of the process that created a pending file; constant. */
-} QfsSharedInode;
+} QfsMultihostInode;
 
 struct QfsInode {
   fuse_ino_t ino;   /* The FUSE node ID; constant. */
@@ -98,7 +98,7 @@ struct QfsInode {
   mode_t mode; /* The file type bits, which never change. */
   /* Timestamp of the record whose attributes were last sent to the kernel, or 0 if the kernel
    * does not cache them. */
-  guint64 told;
+  guint64 reported;
   /* Value of qfs_engine_validity when an open last fetched the record, or 0 if none has. */
   guint64 validity;
   /* Until this time, an open may use `record` without asking the engine, provided that
@@ -111,8 +111,8 @@ struct QfsInode {
   QfsInode *parent;   /* Referenced parent directory of a pending file. */
   GList pending_link; /* Link in fs->pending. */
 
-  /* Link in fs->crowd (eviction.h). Its `data` is NULL while the inode is not in that queue. */
-  GList crowd_link;
+  /* Link in fs->inode_lru (eviction.h). Its `data` is NULL while the inode is not in that queue. */
+  GList lru_link;
 
   /* An atime that is newer than the record's and is not stored yet (atime.h), or 0. */
   gint64 atime_ns;
@@ -143,7 +143,7 @@ struct QfsInode {
    * for its own removal. */
   pid_t unnamed_by;
   const QfsCall *cached_write; /* The WRITE through the page cache that is in progress, or NULL. */
-  GSList *cuts; /* Truncations that the kernel may not yet have applied to its cached size. */
+  GSList *shrinks; /* Truncations that the kernel may not yet have applied to its cached size. */
 
   /* The following fields apply to directories. */
   /* Incremented whenever a child changes, which makes listing pages fetched earlier outdated. */
@@ -152,7 +152,7 @@ struct QfsInode {
   gint64 times_ns;      /* An mtime and ctime that is newer than the record's, or 0. */
   gboolean times_dirty; /* TRUE while the inode is in fs->dirty_dirs. */
 
-  QfsSharedInode shared;
+  QfsMultihostInode multihost;
 };
 
 /* Creates the inode tables and the root inode. */
@@ -217,7 +217,7 @@ QfsRequest *qfs_inode_setattr_locked(const QfsInode *inode, QfsRequestDone done,
 void qfs_inode_guard_xattrs_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *request);
 /* Returns TRUE if a guarded request failed because another host changed the extended attributes
  * first. The inode then has the new list, and the caller can retry. */
-gboolean qfs_inode_xattrs_outran(const QfsRequest *request);
+gboolean qfs_inode_xattrs_conflicted(const QfsRequest *request);
 /* Processes the completion of a request that changed `inode`. Decrements inode->mutations, and
  * caches the resulting record or marks the cached record as doubtful if the outcome is
  * uncertain. Cached listings of the parent directory become outdated. */
@@ -232,7 +232,7 @@ void qfs_inode_unname_locked(QfsFs *fs, QfsInode *inode, char *key);
 /* Gives the inode the name `key`. Any other inode with that key is detached. */
 void qfs_inode_rename_locked(QfsFs *fs, QfsInode *inode, const char *key);
 /* Ends the pending state of a new file after it has been stored or abandoned. */
-void qfs_inode_settle_pending_locked(QfsFs *fs, QfsInode *inode);
+void qfs_inode_end_pending_locked(QfsFs *fs, QfsInode *inode);
 
 /* Removes all parked calls from the inode and returns them. Pass the list to qfs_calls_run after
  * releasing fs->lock. */
@@ -279,7 +279,7 @@ gboolean qfs_inode_may_keep_attr(const QfsInode *inode);
 double qfs_inode_attr_timeout_locked(const QfsFs *fs, QfsInode *inode);
 /* Returns TRUE if the kernel is believed to have the current directory entry and attributes for
  * `key` already. */
-gboolean qfs_inode_was_told_locked(const QfsInode *inode, const char *key);
+gboolean qfs_inode_kernel_is_current_locked(const QfsInode *inode, const char *key);
 /* Fills *out_entry and increments the inode's lookup count. Returns FALSE if no attributes are
  * known. */
 gboolean qfs_inode_entry_locked(QfsFs *fs, QfsInode *inode, struct fuse_entry_param *out_entry);

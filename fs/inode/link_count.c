@@ -6,21 +6,21 @@
 
 /* Delay before the first check of the removing thread. The total wait doubles with each further
  * check. */
-#define FIRST_LOOK_US 50
+#define FIRST_CHECK_US 50
 
-struct QfsNameCount {
+struct QfsLinkCountWait {
   QfsFs *fs;
   QfsInode *inode;
   pid_t thread;
   gint64 began_us; /* Time at which the reply to the removal was sent. */
-  guint64 ran_ns;  /* CPU time sample for qfs_thread_went_on. */
+  guint64 ran_ns;  /* CPU time sample for qfs_thread_has_resumed. */
 };
 
-QfsNameCount *qfs_name_count_begin_locked(const QfsCall *call, QfsInode *inode) {
+QfsLinkCountWait *qfs_link_count_wait_begin_locked(const QfsCall *call, QfsInode *inode) {
   if (inode == NULL || qfs_inode_is_dir(inode) || qfs_inode_nlink_locked(inode) == 0)
     return NULL;
-  QfsNameCount *count = g_slice_new(QfsNameCount);
-  *count = (QfsNameCount){call->fs, qfs_inode_ref_locked(inode), call->thread, 0, 0};
+  QfsLinkCountWait *count = g_slice_new(QfsLinkCountWait);
+  *count = (QfsLinkCountWait){call->fs, qfs_inode_ref_locked(inode), call->thread, 0, 0};
   inode->dropping++;
   inode->unnamed_by = call->thread;
   return count;
@@ -29,12 +29,12 @@ QfsNameCount *qfs_name_count_begin_locked(const QfsCall *call, QfsInode *inode) 
 /* Timer callback that wakes the waiting calls if the removing thread has run, and otherwise
  * schedules another check. */
 static void look(gpointer data) {
-  QfsNameCount *count = data;
+  QfsLinkCountWait *count = data;
   QfsFs *fs = count->fs;
   QfsInode *inode = count->inode;
   const gint64 now_us = g_get_monotonic_time();
-  if (!g_atomic_int_get(&fs->closing) && now_us < count->began_us + QFS_GOES_ON_MAX_US &&
-      !qfs_thread_went_on(fs, count->thread, &count->ran_ns)) {
+  if (!g_atomic_int_get(&fs->closing) && now_us < count->began_us + QFS_RESUME_WAIT_MAX_US &&
+      !qfs_thread_has_resumed(fs, count->thread, &count->ran_ns)) {
     qfs_timer_add(fs->timer, now_us + (now_us - count->began_us), look, count);
     return;
   }
@@ -44,12 +44,12 @@ static void look(gpointer data) {
   qfs_inode_unref_locked(fs, inode);
   g_mutex_unlock(&fs->lock);
   qfs_calls_run(woken);
-  g_slice_free(QfsNameCount, count);
+  g_slice_free(QfsLinkCountWait, count);
 }
 
-void qfs_name_count_end(QfsNameCount *count) {
+void qfs_link_count_wait_end(QfsLinkCountWait *count) {
   if (count == NULL)
     return;
   count->began_us = g_get_monotonic_time();
-  qfs_timer_add(count->fs->timer, count->began_us + FIRST_LOOK_US, look, count);
+  qfs_timer_add(count->fs->timer, count->began_us + FIRST_CHECK_US, look, count);
 }

@@ -4,9 +4,9 @@
  * as soon as the calling thread runs again. If a concurrent stat(2) or open(2) has already
  * delivered the new count, the kernel can reach 0 for a file that still has a name, and link(2)
  * then fails with ENOENT. Calls that report attributes therefore wait until the removing thread
- * has run, or until QFS_GOES_ON_MAX_US has passed.
+ * has run, or until QFS_RESUME_WAIT_MAX_US has passed.
  *
- * Threading: qfs_name_count_begin_locked requires fs->lock. The wait ends on the timer's thread.
+ * Threading: qfs_link_count_wait_begin_locked requires fs->lock. The wait ends on the timer's thread.
  * Neither function can fail.
  */
 #pragma once
@@ -15,14 +15,14 @@
 
 G_BEGIN_DECLS
 
-typedef struct QfsNameCount QfsNameCount;
+typedef struct QfsLinkCountWait QfsLinkCountWait;
 
 /* Starts holding back the attributes of `inode` after `call` has removed one of its names.
  * Returns NULL if that is unnecessary because `inode` is NULL, is a directory, or has no name
  * left. */
-QfsNameCount *qfs_name_count_begin_locked(const QfsCall *call, QfsInode *inode);
+QfsLinkCountWait *qfs_link_count_wait_begin_locked(const QfsCall *call, QfsInode *inode);
 /* Call this after replying to the removal. It releases the attributes once the removing thread
  * has run, and then frees `count`, which may be NULL. */
-void qfs_name_count_end(QfsNameCount *count);
+void qfs_link_count_wait_end(QfsLinkCountWait *count);
 
 G_END_DECLS

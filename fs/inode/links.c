@@ -88,9 +88,9 @@ void qfs_inode_lose_name_locked(QfsFs *fs, QfsInode *inode, const char *name) {
 
 void qfs_inode_become_linked_locked(QfsFs *fs, QfsInode *inode, const char *key, const char *name) {
   if (!qfs_inode_is_linked_locked(inode)) {
-    g_autofree char *former = g_strdup(inode->key);
+    g_autofree char *previous = g_strdup(inode->key);
     qfs_inode_rename_locked(fs, inode, key);
-    qfs_inode_add_link_locked(fs, inode, former);
+    qfs_inode_add_link_locked(fs, inode, previous);
   }
   qfs_inode_add_link_locked(fs, inode, name);
 }
@@ -122,9 +122,9 @@ QfsInode *qfs_names_of_link_locked(QfsFs *fs, const QfsRecord *link) {
   return g_hash_table_lookup(fs->by_key, key);
 }
 
-gboolean qfs_names_outran_locked(QfsFs *fs, const char *name, const QfsRecord *record) {
+gboolean qfs_names_result_is_stale_locked(QfsFs *fs, const char *name, const QfsRecord *record) {
   const QfsInode *inode = qfs_inode_by_key_locked(fs, name);
-  if (inode == NULL || inode->pending || fs->is_shared)
+  if (inode == NULL || inode->pending || fs->is_multihost)
     return FALSE;
   return strcmp(inode->key, record->key) != 0;
 }
@@ -136,7 +136,7 @@ QfsInode *qfs_names_inode_locked(QfsFs *fs, const QfsRequest *get, guint64 gener
   if (strcmp(record->key, name) == 0)
     qfs_names_drop_link_locked(fs, name); /* The name is now a file's own key, not a hard link. */
   QfsInode *inode = qfs_inode_of_record_locked(fs, record, qfs_known_of(get), generation, keep);
-  if (strcmp(record->key, name) != 0 && fs->is_shared)
+  if (strcmp(record->key, name) != 0 && fs->is_multihost)
     qfs_names_offer_link_locked(fs, inode, name, generation);
   else if (strcmp(record->key, name) != 0)
     qfs_inode_add_link_locked(fs, inode, name);

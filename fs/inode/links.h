@@ -10,7 +10,7 @@
  *       named inode with a key below "/link" has links.
  *   N2. The engine's result for a name can disagree with the inode table only while a link or
  *       rename is in progress. The caller then repeats the request (see
- *       qfs_names_outran_locked).
+ *       qfs_names_result_is_stale_locked).
  *   N3. An inode can lose its name even while a link, rename or unlink has blocked it. `quorumfs
  *       put` and `quorumfs delete` do not take the kernel's directory lock, and a change that
  *       timed out may take effect late. Such an inode stays detached (unlinked.h). It is then
@@ -55,7 +55,7 @@ void qfs_inode_name_taken_locked(QfsFs *fs, QfsInode *inode, const char *name, c
 /* Returns TRUE if an inode that a request had blocked has nevertheless lost its name, for
  * example to `quorumfs put`. `inode` may be NULL. */
 static inline gboolean qfs_inode_has_lost_name_locked(const QfsFs *fs, const QfsInode *inode) {
-  return inode != NULL && !inode->named && !fs->is_shared;
+  return inode != NULL && !inode->named && !fs->is_multihost;
 }
 /* Returns the link count to report as st_nlink. */
 guint qfs_inode_nlink_locked(const QfsInode *inode);
@@ -65,7 +65,7 @@ guint qfs_inode_nlink_locked(const QfsInode *inode);
 QfsInode *qfs_names_of_link_locked(QfsFs *fs, const QfsRecord *link);
 /* Returns TRUE if `record`, the engine's result for `name`, disagrees with the inode table
  * because of a concurrent link or rename. The caller should then repeat the request. */
-gboolean qfs_names_outran_locked(QfsFs *fs, const char *name, const QfsRecord *record);
+gboolean qfs_names_result_is_stale_locked(QfsFs *fs, const char *name, const QfsRecord *record);
 /* Returns a new reference to the inode for the result of `get`, as qfs_inode_of_record_locked
  * does, and associates the requested name with that inode. */
 QfsInode *qfs_names_inode_locked(QfsFs *fs, const QfsRequest *get, guint64 generation,

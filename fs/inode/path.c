@@ -12,18 +12,18 @@ QfsInode *qfs_paths_parent_locked(const QfsFs *fs, const char *key) {
   return qfs_paths_directory_locked(fs, qfs_key_dir(key));
 }
 
-QfsInode *qfs_paths_drop_entry_locked(QfsFs *fs, const char *key, gboolean gentle) {
+QfsInode *qfs_paths_drop_entry_locked(QfsFs *fs, const char *key, gboolean expire_only) {
   QfsInode *dir = qfs_paths_parent_locked(fs, key);
   gsize dir_len;
   const char *name;
   qfs_key_split(key, &dir_len, &name);
   if (dir != NULL)
-    qfs_notify_entry(fs->notify, dir->ino, name, gentle);
+    qfs_notify_entry(fs->notify, dir->ino, name, expire_only);
   return dir;
 }
 
-void qfs_paths_forget_name_locked(QfsFs *fs, const char *key, gboolean gentle) {
-  QfsInode *dir = qfs_paths_drop_entry_locked(fs, key, gentle);
+void qfs_paths_forget_name_locked(QfsFs *fs, const char *key, gboolean expire_only) {
+  QfsInode *dir = qfs_paths_drop_entry_locked(fs, key, expire_only);
   if (dir == NULL)
     return;
   dir->changes++;
@@ -38,7 +38,7 @@ static const char *key_of_directory_locked(guint64 number, gconstpointer fs) {
 char *qfs_paths_of_key(const char *key, gpointer data) {
   QfsFs *fs = data;
   g_mutex_lock(&fs->lock);
-  char *path = qfs_key_spell(key, key_of_directory_locked, fs);
+  char *path = qfs_key_to_path(key, key_of_directory_locked, fs);
   g_mutex_unlock(&fs->lock);
   return path;
 }
@@ -91,7 +91,7 @@ static void looked_up(QfsRequest *request, gpointer user_data) {
     enter(walk, QFS_ROOT_NUMBER, request->status == QFS_OK ? request->record : NULL);
   } else if (is_absent && walk->reserver != NULL) {
     QfsRequest *place = qfs_request_new(QFS_REQUEST_REMOVE, request->key, looked_up, walk);
-    place->flags = QFS_REMOVE_PLACE | (walk->in_reserved ? QFS_REMOVE_IN_RESERVED : 0);
+    place->flags = QFS_REMOVE_RESERVE | (walk->in_reserved ? QFS_REMOVE_IN_RESERVED : 0);
     place->may = walk->reserver->uid != 0 ? may_reserve : NULL;
     qfs_engine_submit(walk->engine, place);
   } else if (is_place) {

@@ -24,10 +24,10 @@ QfsInode *qfs_paths_parent_locked(const QfsFs *fs, const char *key);
 /* Asks the kernel to drop its directory entry for `key` (qfs_notify_entry), and returns the
  * parent directory without adding a reference. Returns NULL if the parent is not in memory, in
  * which case the kernel has no such entry. */
-QfsInode *qfs_paths_drop_entry_locked(QfsFs *fs, const char *key, gboolean gentle);
+QfsInode *qfs_paths_drop_entry_locked(QfsFs *fs, const char *key, gboolean expire_only);
 /* Like qfs_paths_drop_entry_locked, but also invalidates the parent directory's cached listing
  * and attributes. */
-void qfs_paths_forget_name_locked(QfsFs *fs, const char *key, gboolean gentle);
+void qfs_paths_forget_name_locked(QfsFs *fs, const char *key, gboolean expire_only);
 
 /* Returns the path of `key` relative to the mount point, which the caller frees. A directory
  * whose name is unknown appears as its number, as in "#12/a". Takes fs->lock. */
@@ -45,7 +45,7 @@ typedef void (*QfsPathsFound)(QfsStatus status, const char *key, const QfsRecord
                               gpointer user_data);
 /* Finds the key of `path`, which need not exist. `path` has no "//", "." or "..". If `reserver` is
  * NULL, the directories above the key must exist. Otherwise the missing ones are reserved
- * (QFS_REMOVE_PLACE), provided that `reserver` may create them (QFS_DENIED if not); `reserver` must
+ * (QFS_REMOVE_RESERVE), provided that `reserver` may create them (QFS_DENIED if not); `reserver` must
  * stay valid until `found` is called. Any thread may call this, without holding a lock. */
 void qfs_paths_find(QfsEngine *engine, const char *path, const QfsCaller *reserver,
                     QfsPathsFound found, gpointer user_data);

@@ -18,7 +18,7 @@ static void last_found(QfsCall *call, QfsRequest *request) {
   qfs_call_run(call);
 }
 
-gboolean qfs_former_get_first_unlock(QfsCall *call, QfsInode *inode) {
+gboolean qfs_detached_fetch_first_unlock(QfsCall *call, QfsInode *inode) {
   if (inode == NULL || !S_ISREG(inode->mode) || inode->pending || inode->key == NULL ||
       inode->known != QFS_KNOWN_NOTHING || call->attempts++ >= ATTEMPTS_MAX)
     return FALSE;
@@ -28,7 +28,7 @@ gboolean qfs_former_get_first_unlock(QfsCall *call, QfsInode *inode) {
   return TRUE;
 }
 
-void qfs_former_prepare_locked(QfsFs *fs, QfsInode *inode) {
+void qfs_detached_prepare_locked(QfsFs *fs, QfsInode *inode) {
   g_assert(inode->blocked > 0);
   if (inode->kept != NULL || inode->record == NULL || qfs_object_is_none(inode->record->object))
     return;
@@ -47,11 +47,11 @@ void qfs_former_prepare_locked(QfsFs *fs, QfsInode *inode) {
   g_mutex_lock(&fs->lock);
 }
 
-GSList *qfs_former_begin_locked(QfsInode *inode, const QfsRecord *last) {
+GSList *qfs_detached_begin_locked(QfsInode *inode, const QfsRecord *last) {
   /* Release the pin now if the inode was not detached, or if no FORGET will arrive to release
    * it. */
   if (inode->key != NULL || inode->nlookup == 0)
-    return qfs_former_end_locked(inode);
+    return qfs_detached_end_locked(inode);
   if (last == NULL)
     return NULL;
   gboolean pinned = inode->kept != NULL && qfs_object_equal(inode->kept->object, last->object);
@@ -61,17 +61,17 @@ GSList *qfs_former_begin_locked(QfsInode *inode, const QfsRecord *last) {
   return NULL;
 }
 
-GSList *qfs_former_end_locked(QfsInode *inode) {
+GSList *qfs_detached_end_locked(QfsInode *inode) {
   return inode->kept != NULL ? g_slist_prepend(NULL, g_steal_pointer(&inode->kept)) : NULL;
 }
 
-GSList *qfs_former_put_over_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last) {
+GSList *qfs_detached_replace_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last) {
   GHashTableIter iter;
   gpointer name;
   /* On a multi-host store, the version pinned earlier may since have been replaced by another
    * host, so pin `last` instead. */
-  GSList *pins = fs->is_shared ? qfs_former_end_locked(inode) : NULL;
-  if (fs->is_shared && inode->nlookup > 0) {
+  GSList *pins = fs->is_multihost ? qfs_detached_end_locked(inode) : NULL;
+  if (fs->is_multihost && inode->nlookup > 0) {
     inode->kept = qfs_record_ref(last);
     qfs_engine_pin(fs->engine, last->object);
   }
@@ -80,12 +80,12 @@ GSList *qfs_former_put_over_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *
     while (g_hash_table_iter_next(&iter, &name, NULL))
       qfs_paths_forget_name_locked(fs, name, FALSE);
   }
-  qfs_inode_clear_debts_locked(fs, inode);
+  qfs_inode_clear_publish_pending_locked(fs, inode);
   qfs_inode_unname_locked(fs, inode, NULL);
-  return g_slist_concat(pins, qfs_former_begin_locked(inode, last));
+  return g_slist_concat(pins, qfs_detached_begin_locked(inode, last));
 }
 
-void qfs_former_missed_locked(QfsFs *fs, const QfsInode *inode) {
+void qfs_detached_open_failed_locked(QfsFs *fs, const QfsInode *inode) {
   if (inode->record == NULL)
     return;
   QfsInode *dir = qfs_paths_parent_locked(fs, inode->record->key);
@@ -93,8 +93,8 @@ void qfs_former_missed_locked(QfsFs *fs, const QfsInode *inode) {
     dir->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
 }
 
-gboolean qfs_former_change_locked(QfsInode *inode, guint mask, const QfsAttr *wish,
-                                  GBytes *xattrs) {
+gboolean qfs_detached_change_locked(QfsInode *inode, guint mask, const QfsAttr *wish,
+                                    GBytes *xattrs) {
   if (inode->key != NULL || inode->record == NULL ||
       ((mask & QFS_ATTR_SIZE) != 0 && !g_queue_is_empty(&inode->handles)))
     return FALSE;
@@ -114,16 +114,16 @@ gboolean qfs_former_change_locked(QfsInode *inode, guint mask, const QfsAttr *wi
 /* Moves a handle from its detached inode to `inode`. Returns FALSE if the handle has been closed
  * meanwhile. */
 static gboolean move_handle_locked(QfsFs *fs, QfsHandle *handle, QfsInode *inode, GSList **pins) {
-  QfsInode *former = handle->inode;
-  if (handle->announced || g_queue_link_index(&former->handles, &handle->link) < 0)
+  QfsInode *detached = handle->inode;
+  if (handle->announced || g_queue_link_index(&detached->handles, &handle->link) < 0)
     return FALSE;
-  *pins = qfs_meeting_keep_locked(fs, handle, NULL);
-  g_queue_unlink(&former->handles, &handle->link);
+  *pins = qfs_contention_mark_long_lived_locked(fs, handle, NULL);
+  g_queue_unlink(&detached->handles, &handle->link);
   handle->inode = qfs_inode_ref_locked(inode);
   handle->fills_at_open = 0;
   handle->follows = TRUE;
   g_queue_push_tail_link(&inode->handles, &handle->link);
-  qfs_inode_unref_locked(fs, former);
+  qfs_inode_unref_locked(fs, detached);
   return TRUE;
 }
 
@@ -149,7 +149,7 @@ static void name_found(QfsCall *call, QfsRequest *request) {
   gboolean ok = S_ISREG(inode->mode) && may_follow_locked(call, request->record) &&
                 (call->handle == NULL || move_handle_locked(fs, call->handle, inode, &pins));
   if (ok) {
-    woken = qfs_meeting_leave_locked(call);
+    woken = qfs_contention_leave_queue_locked(call);
     call->follows = call->handle == NULL;
     qfs_inode_unref_locked(fs, call->inode);
     call->inode = inode;
@@ -165,7 +165,7 @@ static void name_found(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_errno(call, ESTALE);
 }
 
-gboolean qfs_former_follow_unlock(QfsCall *call) {
+gboolean qfs_detached_redirect_unlock(QfsCall *call) {
   const QfsInode *inode = call->inode;
   if (inode->key != NULL || inode->record == NULL || call->attempts++ >= ATTEMPTS_MAX)
     return FALSE;

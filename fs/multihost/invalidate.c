@@ -12,7 +12,7 @@
 /* Maximum time after its open that the listener waits for a cached reader whose thread is still
  * runnable. */
 #define READER_WAIT_MAX_US 500000
-#define READER_LOOK_US 200
+#define READER_POLL_US 200
 
 static gboolean is_file(const QfsRecord *record) {
   return record != NULL && !qfs_record_is_link(record);
@@ -49,7 +49,7 @@ static void wait_for_readers_locked(QfsFs *fs, const QfsRecord *replaced) {
   while ((inode = inode_of_locked(fs, replaced)) != NULL && has_new_cached_reader_locked(inode)) {
     inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
     g_mutex_unlock(&fs->lock);
-    g_usleep(READER_LOOK_US);
+    g_usleep(READER_POLL_US);
     g_mutex_lock(&fs->lock);
   }
 }
@@ -63,9 +63,9 @@ GSList *qfs_foreign_check_pin_locked(QfsHandle *handle, guint64 offset) {
   if (handle->pin == NULL || offset == 0)
     return NULL;
   const guint64 pinned = handle->pin->timestamp;
-  if (pinned >= inode->shared.replaced && pinned < inode->shared.patched)
+  if (pinned >= inode->multihost.replaced && pinned < inode->multihost.patched)
     return qfs_handle_unpin_locked(handle, NULL);
-  if (pinned < inode->shared.replaced || handle->pin->digest == inode->record->digest)
+  if (pinned < inode->multihost.replaced || handle->pin->digest == inode->record->digest)
     handle->pin_until_us = g_get_monotonic_time() + QFS_PIN_US;
   return NULL;
 }
@@ -88,13 +88,13 @@ static void bytes_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWri
   else
     qfs_pages_outdated_locked(fs, inode, NULL, NULL);
   if (write->kind == QFS_FOREIGN_IN_PLACE) {
-    inode->shared.patched = write->after->timestamp;
+    inode->multihost.patched = write->after->timestamp;
     return;
   }
-  inode->shared.replaced = write->after->timestamp;
+  inode->multihost.replaced = write->after->timestamp;
   if (!inode->pending)
     /* The other host's newer version cancels any deferred truncation on this host. */
-    qfs_inode_clear_debts_locked(fs, inode);
+    qfs_inode_clear_publish_pending_locked(fs, inode);
 }
 
 /* Handles a change by another host that leaves the file at the same key. */
@@ -111,23 +111,23 @@ static void file_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrit
 /* Returns TRUE if an open file should be detached and keep showing the version that another
  * host's put has replaced. This is not done while this host is changing the file, because the
  * result of that change must find the inode under its name. */
-static gboolean stays_behind_locked(const QfsInode *inode, const QfsForeignWrite *write) {
+static gboolean should_detach_locked(const QfsInode *inode, const QfsForeignWrite *write) {
   return write->kind == QFS_FOREIGN_PUT && write->is_whole && S_ISREG(inode->mode) &&
          has_reader_locked(inode) && inode->named && !inode->pending && inode->mutations == 0 &&
-         inode->blocked == 0 && inode->shared.seen <= write->before->timestamp;
+         inode->blocked == 0 && inode->multihost.seen <= write->before->timestamp;
 }
 
 /* Detaches an open file that another host's put has replaced, as a local put would
  * (fs/inode/unlinked.h). */
-static GSList *stay_behind_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrite *write,
-                                  GSList *voids) {
-  voids = qfs_coherence_forget_entry_locked(fs, inode, write->key, FALSE, voids);
+static GSList *detach_replaced_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrite *write,
+                                      GSList *stale_inos) {
+  stale_inos = qfs_coherence_forget_entry_locked(fs, inode, write->key, FALSE, stale_inos);
   /* A cached directory entry would keep the detached inode, and thus its old chunks, alive. */
   qfs_paths_drop_entry_locked(fs, write->key, FALSE);
-  inode->shared.is_unseen =
+  inode->multihost.is_unseen =
       inode->record == NULL || inode->record->timestamp != write->before->timestamp;
-  qfs_fs_drop_pins(fs, qfs_former_put_over_locked(fs, inode, write->before));
-  return voids;
+  qfs_fs_drop_pins(fs, qfs_detached_replace_locked(fs, inode, write->before));
+  return stale_inos;
 }
 
 /* Drops the kernel's old entry for a directory that another host has moved to a different
@@ -162,7 +162,7 @@ static void file_left_locked(QfsFs *fs, const QfsRecord *before, const QfsForeig
 /* Handles a name that another host has created, removed or assigned to a different file. That
  * host stores the directory's times up to a second later, so this function updates them in
  * memory immediately. */
-static GSList *name_changed_locked(QfsFs *fs, const QfsForeignWrite *write, GSList *voids) {
+static GSList *name_changed_locked(QfsFs *fs, const QfsForeignWrite *write, GSList *stale_inos) {
   QfsInode *dir = qfs_paths_parent_locked(fs, write->key);
   if (dir != NULL)
     dir->times_ns = MAX(dir->times_ns, qfs_fs_now_ns());
@@ -170,26 +170,26 @@ static GSList *name_changed_locked(QfsFs *fs, const QfsForeignWrite *write, GSLi
     /* A cached directory entry would keep the inode of a removed file alive. */
     qfs_paths_drop_entry_locked(fs, write->key, FALSE);
   qfs_names_drop_link_locked(fs, write->key);
-  voids = qfs_coherence_forget_attr_locked(dir, voids);
+  stale_inos = qfs_coherence_forget_attr_locked(dir, stale_inos);
   return qfs_coherence_forget_entry_locked(fs, inode_of_locked(fs, write->before), write->key,
-                                           FALSE, voids);
+                                           FALSE, stale_inos);
 }
 
-static GSList *forget_locked(QfsFs *fs, const QfsForeignWrite *write, GSList *voids) {
+static GSList *forget_locked(QfsFs *fs, const QfsForeignWrite *write, GSList *stale_inos) {
   QfsInode *inode = inode_of_locked(fs, write->before);
   qfs_coherence_mark_locked(fs, write->key);
   if (!keeps_name(write) && write->before != write->after)
-    voids = name_changed_locked(fs, write, voids);
-  else if (inode != NULL && is_file(write->before) && stays_behind_locked(inode, write))
-    voids = stay_behind_locked(fs, inode, write, voids);
+    stale_inos = name_changed_locked(fs, write, stale_inos);
+  else if (inode != NULL && is_file(write->before) && should_detach_locked(inode, write))
+    stale_inos = detach_replaced_locked(fs, inode, write, stale_inos);
   else if (inode != NULL && is_file(write->before) && is_file(write->after))
     file_changed_locked(fs, inode, write);
   /* Always invalidate the attributes when the extended attributes change. The kernel serves
    * fgetxattr for an ACL from its own copy, which never expires. */
   if (inode != NULL && write->after != NULL &&
       !g_bytes_equal(write->before->xattrs, write->after->xattrs))
-    return g_slist_prepend(voids, GSIZE_TO_POINTER(inode->ino));
-  return qfs_coherence_forget_attr_locked(inode, voids);
+    return g_slist_prepend(stale_inos, GSIZE_TO_POINTER(inode->ino));
+  return qfs_coherence_forget_attr_locked(inode, stale_inos);
 }
 
 /* Records new hard links and preserves removed files that are still open. Call this after the
@@ -204,16 +204,16 @@ static void follow_locked(QfsFs *fs, const QfsForeignWrite *write) {
   if (inode == NULL)
     return;
   if (is_kept) {
-    inode->shared.is_kept_elsewhere = TRUE;
+    inode->multihost.is_kept_elsewhere = TRUE;
     qfs_coherence_mark_locked(fs, inode->key);
   }
-  qfs_following_keep_locked(fs, inode);
+  qfs_retry_keep_removed_locked(fs, inode);
 }
 
 /* --- A change of all keys --- */
 
 static GSList *forget_all_locked(QfsFs *fs) {
-  GSList *voids = NULL;
+  GSList *stale_inos = NULL;
   GHashTableIter iter;
   gpointer value;
   qfs_coherence_mark_locked(fs, NULL);
@@ -221,29 +221,29 @@ static GSList *forget_all_locked(QfsFs *fs) {
   while (g_hash_table_iter_next(&iter, NULL, &value)) {
     QfsInode *inode = value;
     if (inode->record != NULL)
-      inode->shared.replaced = inode->record->timestamp + 1;
+      inode->multihost.replaced = inode->record->timestamp + 1;
     if (!inode->times_dirty)
       inode->times_ns = 0;
     qfs_pages_outdated_locked(fs, inode, NULL, NULL);
-    voids = qfs_coherence_forget_attr_locked(inode, voids);
-    voids = qfs_coherence_forget_entry_locked(fs, inode, inode->key, TRUE, voids);
+    stale_inos = qfs_coherence_forget_attr_locked(inode, stale_inos);
+    stale_inos = qfs_coherence_forget_entry_locked(fs, inode, inode->key, TRUE, stale_inos);
   }
-  return voids;
+  return stale_inos;
 }
 
 void qfs_foreign_changed(QfsFs *fs, const QfsForeignWrite *writes, guint n) {
   g_mutex_lock(&fs->lock);
-  GSList *voids = n == 0 ? forget_all_locked(fs) : NULL;
+  GSList *stale_inos = n == 0 ? forget_all_locked(fs) : NULL;
   for (guint i = 0; i < n; i++)
     if (writes[i].kind == QFS_FOREIGN_REPLACED && keeps_name(&writes[i]))
       wait_for_readers_locked(fs, writes[i].before);
   for (guint i = 0; i < n; i++)
-    voids = forget_locked(fs, &writes[i], voids);
+    stale_inos = forget_locked(fs, &writes[i], stale_inos);
   for (guint i = 0; i < n; i++)
     if (is_file(writes[i].before) && !(keeps_name(&writes[i]) && is_file(writes[i].after)))
       file_left_locked(fs, writes[i].before, writes, n);
   for (guint i = 0; i < n; i++)
     follow_locked(fs, &writes[i]);
   g_mutex_unlock(&fs->lock);
-  qfs_coherence_void(fs, voids);
+  qfs_coherence_invalidate(fs, stale_inos);
 }

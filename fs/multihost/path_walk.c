@@ -12,9 +12,9 @@ typedef struct {
   gint64 since_us;
   /* Node ID of the thread's last GETATTR, or 0 if an unrelated request has followed. */
   fuse_ino_t checked;
-  gint64 checked_us; /* Monotonic time of the thread's last GETATTR. */
-  fuse_ino_t told;   /* Node ID in the reply to the thread's last request, or 0. */
-  gint64 told_us;    /* Monotonic time of the reply that returned `told`. */
+  gint64 checked_us;   /* Monotonic time of the thread's last GETATTR. */
+  fuse_ino_t reported; /* Node ID in the reply to the thread's last request, or 0. */
+  gint64 reported_us;  /* Monotonic time of the reply that returned `reported`. */
 } Walk;
 
 struct QfsWalks {
@@ -27,11 +27,11 @@ QfsWalks *qfs_walks_new(void) {
 
 static gboolean follows_check_locked(const QfsFs *fs, const Walk *walk, fuse_ino_t ino) {
   const QfsInode *inode = g_hash_table_lookup(fs->by_ino, GSIZE_TO_POINTER(ino));
-  return walk->checked == ino && inode != NULL && inode->shared.attr_until_us < walk->checked_us;
+  return walk->checked == ino && inode != NULL && inode->multihost.attr_until_us < walk->checked_us;
 }
 
 static gboolean follows_answer(const Walk *walk, fuse_ino_t ino) {
-  return walk->told == ino && g_get_monotonic_time() - walk->told_us < QFS_WALK_STEP_US;
+  return walk->reported == ino && g_get_monotonic_time() - walk->reported_us < QFS_WALK_STEP_US;
 }
 
 static gboolean continues_locked(const QfsFs *fs, const Walk *walk,
@@ -69,7 +69,7 @@ gint64 qfs_walks_note_request(QfsFs *fs, const struct fuse_buf *request) {
     *walk = (Walk){.thread = thread};
   if (!continues_locked(fs, walk, header))
     walk->since_us = qfs_boottime_us();
-  walk->told = 0;
+  walk->reported = 0;
   if (header->opcode == FUSE_GETATTR) {
     walk->checked = header->nodeid;
     walk->checked_us = g_get_monotonic_time();
@@ -84,7 +84,7 @@ gint64 qfs_walks_note_request(QfsFs *fs, const struct fuse_buf *request) {
 void qfs_walks_note_answer_locked(const QfsCall *call) {
   Walk *walk = &call->fs->walks->slots[call->thread % SLOTS];
   if (walk->thread == call->thread) {
-    walk->told = call->inode->ino;
-    walk->told_us = g_get_monotonic_time();
+    walk->reported = call->inode->ino;
+    walk->reported_us = g_get_monotonic_time();
   }
 }

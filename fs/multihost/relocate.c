@@ -21,12 +21,12 @@ QfsInode *qfs_moves_inode_locked(const QfsFs *fs, guint64 number) {
 }
 
 static void set_last_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last) {
-  g_autoptr(QfsRecord) former = inode->shared.last;
-  inode->shared.last = last != NULL ? qfs_record_ref(last) : NULL;
+  g_autoptr(QfsRecord) previous = inode->multihost.last;
+  inode->multihost.last = last != NULL ? qfs_record_ref(last) : NULL;
   if (last != NULL)
     qfs_engine_pin(fs->engine, last->object);
-  if (former != NULL)
-    qfs_engine_unpin(fs->engine, former->object);
+  if (previous != NULL)
+    qfs_engine_unpin(fs->engine, previous->object);
 }
 
 void qfs_moves_unregister_locked(QfsFs *fs, QfsInode *inode) {
@@ -56,13 +56,13 @@ char *qfs_moves_orphan_key(const QfsInode *inode) {
 void qfs_moves_seen_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *record,
                            guint64 generation) {
   if (inode->key == NULL || is_orphan(inode->key) || is_orphan(record->key) ||
-      inode->shared.last != NULL || record->timestamp < inode->shared.seen)
+      inode->multihost.last != NULL || record->timestamp < inode->multihost.seen)
     return;
-  inode->shared.seen = record->timestamp;
+  inode->multihost.seen = record->timestamp;
   QfsInode *there = g_hash_table_lookup(fs->by_key, record->key);
   if (there == inode)
     return;
-  if (there != NULL && there->shared.seen > record->timestamp &&
+  if (there != NULL && there->multihost.seen > record->timestamp &&
       qfs_coherence_is_marked_locked(fs, record->key, generation)) {
     /* A newer file has this key, so the inode's file must have moved again since this record. */
     qfs_inode_unname_locked(fs, inode, g_strdup(record->key));
@@ -82,7 +82,7 @@ static void drop_entries_locked(QfsFs *fs, const QfsInode *inode) {
 }
 
 void qfs_moves_kept_locked(QfsFs *fs, QfsInode *inode, const char *key) {
-  if (inode->shared.last != NULL && inode->key != NULL)
+  if (inode->multihost.last != NULL && inode->key != NULL)
     drop_entries_locked(fs, inode);
   qfs_inode_unname_locked(fs, inode, g_strdup(key));
   /* Change marks on the previous key no longer apply to this inode, so mark the new key. */
@@ -93,7 +93,8 @@ void qfs_moves_kept_locked(QfsFs *fs, QfsInode *inode, const char *key) {
 static void remove_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last) {
   /* Ignore a removal that is older than the last version seen. A directory that is created again
    * gets the same number, so an old removal could otherwise hit it. */
-  if (is_orphan(inode->key) || last->timestamp < inode->shared.seen || last == inode->shared.last)
+  if (is_orphan(inode->key) || last->timestamp < inode->multihost.seen ||
+      last == inode->multihost.last)
     return;
   if (qfs_inode_is_dir(inode)) {
     qfs_inode_unname_locked(fs, inode, NULL);
@@ -123,7 +124,7 @@ void qfs_moves_note_locked(QfsFs *fs, const QfsRecord *record, gboolean is_remov
   *move = (Move){fs->generation, qfs_record_ref(record), is_removed};
   g_queue_push_tail(&fs->moves, move);
   apply_locked(fs, move);
-  if (g_queue_is_empty(&fs->followed))
+  if (g_queue_is_empty(&fs->tracked))
     qfs_moves_forget_locked(fs, fs->generation);
 }
 

@@ -19,59 +19,59 @@ typedef struct {
   gpointer user_data;
   guint64 first, latest; /* Values of fs->generation at the first and the latest submission. */
   gint64 until_us;       /* Deadline after which the request is not resubmitted. */
-  GList link;            /* Link in fs->followed. */
-} Followed;
+  GList link;            /* Link in fs->tracked. */
+} TrackedRequest;
 
-/* Delivers the final result to the requester and frees `followed`. Releases fs->lock. */
-static void finish_unlock(Followed *followed) {
-  QfsFs *fs = followed->fs;
-  QfsRequest *request = followed->request;
+/* Delivers the final result to the requester and frees `tracked`. Releases fs->lock. */
+static void finish_unlock(TrackedRequest *tracked) {
+  QfsFs *fs = tracked->fs;
+  QfsRequest *request = tracked->request;
   g_mutex_unlock(&fs->lock);
-  request->done = followed->done;
-  request->user_data = followed->user_data;
+  request->done = tracked->done;
+  request->user_data = tracked->user_data;
   request->done(request, request->user_data);
 
   g_mutex_lock(&fs->lock);
-  qfs_moves_replay_locked(fs, followed->first);
-  g_queue_unlink(&fs->followed, &followed->link);
-  const Followed *oldest = g_queue_peek_head(&fs->followed);
+  qfs_moves_replay_locked(fs, tracked->first);
+  g_queue_unlink(&fs->tracked, &tracked->link);
+  const TrackedRequest *oldest = g_queue_peek_head(&fs->tracked);
   qfs_moves_forget_locked(fs, oldest != NULL ? oldest->first : fs->generation);
-  char *orphan = followed->inode != NULL ? qfs_inode_abandoned_locked(fs, followed->inode) : NULL;
-  qfs_inode_unref_locked(fs, followed->inode);
+  char *orphan = tracked->inode != NULL ? qfs_inode_abandoned_locked(fs, tracked->inode) : NULL;
+  qfs_inode_unref_locked(fs, tracked->inode);
   g_mutex_unlock(&fs->lock);
   qfs_handle_remove_orphan(fs, orphan);
-  g_slice_free(Followed, followed);
+  g_slice_free(TrackedRequest, tracked);
   g_atomic_int_add(&fs->in_flight, -1);
 }
 
-static void finish_as_unlock(Followed *followed, QfsStatus status, const QfsRecord *record) {
-  followed->request->status = status;
-  followed->request->record = record != NULL ? qfs_record_ref(record) : NULL;
-  finish_unlock(followed);
+static void finish_as_unlock(TrackedRequest *tracked, QfsStatus status, const QfsRecord *record) {
+  tracked->request->status = status;
+  tracked->request->record = record != NULL ? qfs_record_ref(record) : NULL;
+  finish_unlock(tracked);
 }
 
-static void submit_unlock(Followed *followed, QfsRequest *request) {
-  QfsFs *fs = followed->fs;
-  followed->latest = fs->generation;
+static void submit_unlock(TrackedRequest *tracked, QfsRequest *request) {
+  QfsFs *fs = tracked->fs;
+  tracked->latest = fs->generation;
   g_mutex_unlock(&fs->lock);
   qfs_engine_submit(fs->engine, request);
 }
 
-static void resubmit_unlock(Followed *followed) {
-  QfsRequest *request = followed->request;
-  if (followed->inode->key != NULL) {
+static void resubmit_unlock(TrackedRequest *tracked) {
+  QfsRequest *request = tracked->request;
+  if (tracked->inode->key != NULL) {
     g_free(request->key);
-    request->key = g_strdup(followed->inode->key);
+    request->key = g_strdup(tracked->inode->key);
   }
   request->status = QFS_OK;
   request->op = NULL;
-  submit_unlock(followed, request);
+  submit_unlock(tracked, request);
 }
 
 static void resubmit_due(gpointer data) {
-  Followed *followed = data;
-  g_mutex_lock(&followed->fs->lock);
-  resubmit_unlock(followed);
+  TrackedRequest *tracked = data;
+  g_mutex_lock(&tracked->fs->lock);
+  resubmit_unlock(tracked);
 }
 
 /* --- Requests for a removed file --- */
@@ -80,40 +80,40 @@ static void resubmit_due(gpointer data) {
  * necessary if it has chunks, which garbage collection would eventually remove, or if another
  * host has preserved the file and may write to it. */
 static gboolean needs_keeping(const QfsInode *inode) {
-  return inode->shared.last != NULL && inode->handles.length > 0 &&
-         (!qfs_object_is_none(inode->shared.last->object) || inode->shared.is_kept_elsewhere);
+  return inode->multihost.last != NULL && inode->handles.length > 0 &&
+         (!qfs_object_is_none(inode->multihost.last->object) || inode->multihost.is_kept_elsewhere);
 }
 
 static void kept(QfsRequest *keep, gpointer user_data) {
-  Followed *followed = user_data;
-  QfsInode *inode = followed->inode;
-  g_mutex_lock(&followed->fs->lock);
+  TrackedRequest *tracked = user_data;
+  QfsInode *inode = tracked->inode;
+  g_mutex_lock(&tracked->fs->lock);
   if (keep->status == QFS_OK) {
-    qfs_moves_kept_locked(followed->fs, inode, keep->key);
-    resubmit_unlock(followed);
-  } else if (followed->request->type == QFS_REQUEST_GET && inode->shared.last != NULL &&
-             !inode->shared.is_kept_elsewhere) {
+    qfs_moves_kept_locked(tracked->fs, inode, keep->key);
+    resubmit_unlock(tracked);
+  } else if (tracked->request->type == QFS_REQUEST_GET && inode->multihost.last != NULL &&
+             !inode->multihost.is_kept_elsewhere) {
     /* Serve the last version from memory, so that the file stays readable when the store is
      * full. */
-    finish_as_unlock(followed, QFS_OK, inode->shared.last);
+    finish_as_unlock(tracked, QFS_OK, inode->multihost.last);
   } else {
-    finish_as_unlock(followed, keep->status, NULL);
+    finish_as_unlock(tracked, keep->status, NULL);
   }
   qfs_request_free(keep);
 }
 
-static void follow_removed_unlock(Followed *followed) {
-  const QfsInode *inode = followed->inode;
-  if (followed->request->type == QFS_REQUEST_LINK) {
-    finish_as_unlock(followed, QFS_NOT_FOUND, NULL);
-  } else if (followed->request->type == QFS_REQUEST_GET && !needs_keeping(inode)) {
-    finish_as_unlock(followed, QFS_OK, inode->shared.last);
+static void follow_removed_unlock(TrackedRequest *tracked) {
+  const QfsInode *inode = tracked->inode;
+  if (tracked->request->type == QFS_REQUEST_LINK) {
+    finish_as_unlock(tracked, QFS_NOT_FOUND, NULL);
+  } else if (tracked->request->type == QFS_REQUEST_GET && !needs_keeping(inode)) {
+    finish_as_unlock(tracked, QFS_OK, inode->multihost.last);
   } else {
-    QfsRequest *keep = qfs_request_new(QFS_REQUEST_KEEP, NULL, kept, followed);
+    QfsRequest *keep = qfs_request_new(QFS_REQUEST_KEEP, NULL, kept, tracked);
     keep->key = qfs_moves_orphan_key(inode);
-    keep->record = qfs_record_ref(inode->shared.last);
-    keep->now_ns = followed->request->now_ns;
-    submit_unlock(followed, keep);
+    keep->record = qfs_record_ref(inode->multihost.last);
+    keep->now_ns = tracked->request->now_ns;
+    submit_unlock(tracked, keep);
   }
 }
 
@@ -122,26 +122,26 @@ static void follow_removed_unlock(Followed *followed) {
 /* Handles a file that no longer exists under any key. The inode keeps showing its cached version
  * if that version is complete, and is detached otherwise. */
 static void lose_locked(QfsFs *fs, QfsInode *inode) {
-  if (inode->shared.last != NULL || inode->key == NULL)
+  if (inode->multihost.last != NULL || inode->key == NULL)
     return;
   if (inode->known == QFS_KNOWN_ALL)
     qfs_moves_note_locked(fs, inode->record, TRUE);
-  if (inode->shared.last == NULL)
+  if (inode->multihost.last == NULL)
     qfs_inode_unname_locked(fs, inode, NULL);
 }
 
 static void searched(QfsRequest *search, gpointer user_data) {
-  Followed *followed = user_data;
-  QfsFs *fs = followed->fs;
+  TrackedRequest *tracked = user_data;
+  QfsFs *fs = tracked->fs;
   g_mutex_lock(&fs->lock);
   if (search->status != QFS_OK && search->status != QFS_NOT_FOUND) {
-    finish_as_unlock(followed, search->status, NULL);
+    finish_as_unlock(tracked, search->status, NULL);
   } else {
     if (search->status == QFS_OK && !qfs_key_is_in(search->record->key, QFS_ORPHAN_DIR))
-      qfs_moves_seen_locked(fs, followed->inode, search->record, followed->latest);
-    else if (g_strcmp0(followed->inode->key, followed->request->key) == 0)
-      lose_locked(fs, followed->inode);
-    resubmit_unlock(followed);
+      qfs_moves_seen_locked(fs, tracked->inode, search->record, tracked->latest);
+    else if (g_strcmp0(tracked->inode->key, tracked->request->key) == 0)
+      lose_locked(fs, tracked->inode);
+    resubmit_unlock(tracked);
   }
   qfs_request_free(search);
 }
@@ -158,63 +158,63 @@ static gboolean has_missed(const QfsRequest *request) {
   return request->status == (request->type == QFS_REQUEST_LINK ? QFS_STALE : QFS_NOT_FOUND);
 }
 
-static void follow_unlock(Followed *followed) {
-  QfsFs *fs = followed->fs;
-  const QfsInode *inode = followed->inode;
-  QfsRequest *request = followed->request;
+static void follow_unlock(TrackedRequest *tracked) {
+  QfsFs *fs = tracked->fs;
+  const QfsInode *inode = tracked->inode;
+  QfsRequest *request = tracked->request;
   const gint64 now_us = g_get_monotonic_time();
   g_clear_pointer(&request->record, qfs_record_unref);
   g_clear_pointer(&request->replaced, qfs_record_unref);
   request->more = FALSE;
-  if (followed->until_us == 0)
-    followed->until_us = now_us + (gint64)fs->engine->config.timeout_ms * 1000;
+  if (tracked->until_us == 0)
+    tracked->until_us = now_us + (gint64)fs->engine->config.timeout_ms * 1000;
   /* A detached inode, or a file that was never stored, has no new location to try. */
   if (inode->key == NULL || inode->pending) {
-    finish_as_unlock(followed, request->type == QFS_REQUEST_GET ? QFS_NOT_FOUND : QFS_STALE, NULL);
-  } else if (now_us > followed->until_us) {
-    finish_as_unlock(followed, QFS_NO_QUORUM, NULL);
-  } else if (inode->shared.last != NULL) {
-    follow_removed_unlock(followed);
+    finish_as_unlock(tracked, request->type == QFS_REQUEST_GET ? QFS_NOT_FOUND : QFS_STALE, NULL);
+  } else if (now_us > tracked->until_us) {
+    finish_as_unlock(tracked, QFS_NO_QUORUM, NULL);
+  } else if (inode->multihost.last != NULL) {
+    follow_removed_unlock(tracked);
   } else if (strcmp(inode->key, request->key) != 0 ||
-             qfs_coherence_is_marked_locked(fs, inode->key, followed->latest)) {
-    resubmit_unlock(followed);
+             qfs_coherence_is_marked_locked(fs, inode->key, tracked->latest)) {
+    resubmit_unlock(tracked);
   } else if (request->type == QFS_REQUEST_GET && inode->blocked > 0) {
-    qfs_timer_add(fs->timer, now_us + RETRY_US, resubmit_due, followed);
+    qfs_timer_add(fs->timer, now_us + RETRY_US, resubmit_due, tracked);
     g_mutex_unlock(&fs->lock);
   } else {
-    QfsRequest *search = qfs_request_new(QFS_REQUEST_GET, NULL, searched, followed);
+    QfsRequest *search = qfs_request_new(QFS_REQUEST_GET, NULL, searched, tracked);
     search->number = inode->st_ino;
-    submit_unlock(followed, search);
+    submit_unlock(tracked, search);
   }
 }
 
 /* Updates the inode from the record that a request has returned. A pending inode adopts the
  * number of the file that its first write found or created. */
-static void found_locked(const Followed *followed) {
-  QfsFs *fs = followed->fs;
-  QfsInode *inode = followed->inode;
-  const QfsRequest *request = followed->request;
+static void found_locked(const TrackedRequest *tracked) {
+  QfsFs *fs = tracked->fs;
+  QfsInode *inode = tracked->inode;
+  const QfsRequest *request = tracked->request;
   if (inode->pending && request->record->kind == QFS_KIND_VALUE)
     qfs_moves_register_locked(fs, inode, request->record->number);
   if (request->record->number != inode->st_ino)
     return;
-  qfs_moves_seen_locked(fs, inode, request->record, followed->latest);
+  qfs_moves_seen_locked(fs, inode, request->record, tracked->latest);
   if (request->status != QFS_OK)
-    qfs_inode_learn_locked(fs, inode, request->record, QFS_KNOWN_ALL, followed->latest);
+    qfs_inode_learn_locked(fs, inode, request->record, QFS_KNOWN_ALL, tracked->latest);
 }
 
 static void answered(QfsRequest *request, gpointer user_data) {
-  Followed *followed = user_data;
-  g_mutex_lock(&followed->fs->lock);
-  if (followed->inode != NULL && has_missed(request)) {
-    follow_unlock(followed);
+  TrackedRequest *tracked = user_data;
+  g_mutex_lock(&tracked->fs->lock);
+  if (tracked->inode != NULL && has_missed(request)) {
+    follow_unlock(tracked);
     return;
   }
   if (request->status == QFS_OK)
-    qfs_moves_note_answer_locked(followed->fs, request);
-  if (followed->inode != NULL && qfs_record_exists(request->record))
-    found_locked(followed);
-  finish_unlock(followed);
+    qfs_moves_note_answer_locked(tracked->fs, request);
+  if (tracked->inode != NULL && qfs_record_exists(request->record))
+    found_locked(tracked);
+  finish_unlock(tracked);
 }
 
 /* --- Submitting requests --- */
@@ -223,45 +223,46 @@ static void answered(QfsRequest *request, gpointer user_data) {
  * same name. The kernel believed that the file was new and checked no permissions on it. */
 static QfsStatus creator_may(const GPtrArray *above, const QfsRecord *file,
                              const QfsRequest *request) {
-  const Followed *followed = request->user_data;
-  const QfsCaller creator = {.uid = request->attr.uid, .gid = followed->inode->shared.creator_gid};
+  const TrackedRequest *tracked = request->user_data;
+  const QfsCaller creator = {.uid = request->attr.uid,
+                             .gid = tracked->inode->multihost.creator_gid};
   return file == NULL || file->attr.uid == creator.uid || qfs_permits(file, &creator, W_OK)
              ? QFS_OK
              : QFS_DENIED;
 }
 
-static void address_locked(Followed *followed, QfsInode *inode) {
-  QfsRequest *request = followed->request;
+static void address_locked(TrackedRequest *tracked, QfsInode *inode) {
+  QfsRequest *request = tracked->request;
   const QfsRequestType type = request->type;
   if (inode == NULL || (type != QFS_REQUEST_GET && type != QFS_REQUEST_WRITE &&
                         type != QFS_REQUEST_SETATTR && type != QFS_REQUEST_LINK))
     return;
-  followed->inode = qfs_inode_ref_locked(inode);
+  tracked->inode = qfs_inode_ref_locked(inode);
   if (type != QFS_REQUEST_WRITE || !(request->flags & QFS_WRITE_CREATE))
-    request->only_number = inode != followed->fs->root ? inode->st_ino : 0;
+    request->only_number = inode != tracked->fs->root ? inode->st_ino : 0;
   else if (request->attr.uid != 0)
     request->may = creator_may;
 }
 
-static Followed *followed_new_locked(QfsFs *fs, QfsInode *inode, QfsRequest *request) {
-  Followed *followed = g_slice_new(Followed);
-  *followed = (Followed){.fs = fs,
-                         .request = request,
-                         .done = request->done,
-                         .user_data = request->user_data,
-                         .first = fs->generation,
-                         .link.data = followed};
-  address_locked(followed, inode);
+static TrackedRequest *tracked_new_locked(QfsFs *fs, QfsInode *inode, QfsRequest *request) {
+  TrackedRequest *tracked = g_slice_new(TrackedRequest);
+  *tracked = (TrackedRequest){.fs = fs,
+                              .request = request,
+                              .done = request->done,
+                              .user_data = request->user_data,
+                              .first = fs->generation,
+                              .link.data = tracked};
+  address_locked(tracked, inode);
   request->done = answered;
-  request->user_data = followed;
-  g_queue_push_tail_link(&fs->followed, &followed->link);
+  request->user_data = tracked;
+  g_queue_push_tail_link(&fs->tracked, &tracked->link);
   g_atomic_int_inc(&fs->in_flight);
-  return followed;
+  return tracked;
 }
 
-void qfs_following_submit(QfsFs *fs, QfsInode *inode, QfsRequest *request) {
+void qfs_retry_submit(QfsFs *fs, QfsInode *inode, QfsRequest *request) {
   g_mutex_lock(&fs->lock);
-  submit_unlock(followed_new_locked(fs, inode, request), request);
+  submit_unlock(tracked_new_locked(fs, inode, request), request);
 }
 
 static void keeping_done(QfsRequest *request, gpointer fs) {
@@ -269,9 +270,9 @@ static void keeping_done(QfsRequest *request, gpointer fs) {
   qfs_request_free(request);
 }
 
-void qfs_following_keep_locked(QfsFs *fs, QfsInode *inode) {
+void qfs_retry_keep_removed_locked(QfsFs *fs, QfsInode *inode) {
   if (!needs_keeping(inode))
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, keeping_done, fs);
-  qfs_timer_add(fs->timer, 0, resubmit_due, followed_new_locked(fs, inode, request));
+  qfs_timer_add(fs->timer, 0, resubmit_due, tracked_new_locked(fs, inode, request));
 }

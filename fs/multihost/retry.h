@@ -8,7 +8,7 @@
  * Errors: the requester sees only the result of the last attempt. Retries end with QFS_NO_QUORUM
  * after the engine's timeout.
  *
- * Threading: qfs_following_submit takes fs->lock, and qfs_following_keep_locked requires it.
+ * Threading: qfs_retry_submit takes fs->lock, and qfs_retry_keep_removed_locked requires it.
  */
 #pragma once
 
@@ -18,9 +18,9 @@ G_BEGIN_DECLS
 
 /* Submits a request that is addressed to the file of `inode`. If `inode` is NULL, the request
  * applies to whichever file has the request's key. */
-void qfs_following_submit(QfsFs *fs, QfsInode *inode, QfsRequest *request);
+void qfs_retry_submit(QfsFs *fs, QfsInode *inode, QfsRequest *request);
 /* Asynchronously stores a removed file under an orphan key, if the file is open and its last
  * version in memory is not sufficient. */
-void qfs_following_keep_locked(QfsFs *fs, QfsInode *inode);
+void qfs_retry_keep_removed_locked(QfsFs *fs, QfsInode *inode);
 
 G_END_DECLS

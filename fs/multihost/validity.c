@@ -17,7 +17,7 @@
 #define ENTRY_MAX_US G_USEC_PER_SEC
 /* After a stale entry had to be dropped from a directory, the kernel may not cache that
  * directory's entries for this long. */
-#define RESTLESS_US (10 * G_USEC_PER_SEC)
+#define NO_ENTRY_CACHE_US (10 * G_USEC_PER_SEC)
 /* Maximum time to wait for the root's record. After that the cached attributes are used, so that
  * .quorumfs stays reachable when the store does not respond. */
 #define ROOT_WAIT_US G_USEC_PER_SEC
@@ -56,7 +56,7 @@ static gboolean is_stored(const QfsInode *inode) {
  * other hosts may show the change before its result arrives here. */
 static gint64 current_us_locked(QfsFs *fs, const QfsInode *inode, gint64 since_us) {
   if (!is_stored(inode) || inode->mutations > 0 || inode->blocked > 0 ||
-      qfs_coherence_is_marked_locked(fs, inode->key, inode->shared.asked))
+      qfs_coherence_is_marked_locked(fs, inode->key, inode->multihost.asked))
     return -1;
   if (since_us == QFS_SINCE_ANY)
     return 0;
@@ -65,7 +65,8 @@ static gint64 current_us_locked(QfsFs *fs, const QfsInode *inode, gint64 since_u
 }
 
 gboolean qfs_coherence_is_current_locked(QfsFs *fs, const QfsInode *inode, gint64 since_us) {
-  return is_stored(inode) ? current_us_locked(fs, inode, since_us) >= 0 : !inode->shared.is_unseen;
+  return is_stored(inode) ? current_us_locked(fs, inode, since_us) >= 0
+                          : !inode->multihost.is_unseen;
 }
 
 /* A GET that refreshes an inode. The struct is a g_atomic_rc_box, referenced by the request and,
@@ -76,7 +77,7 @@ typedef struct {
   guint64 generation;
   /* TRUE for a detached inode. The GET then only waits until the key's current version may be
    * shown. */
-  gboolean is_of_former;
+  gboolean for_detached;
   QfsCall *call; /* The waiting call, or NULL once it has been resumed; protected by fs->lock. */
 } Refresh;
 
@@ -87,8 +88,8 @@ static void refreshed(QfsRequest *request, gpointer user_data) {
   g_mutex_lock(&fs->lock);
   if (request->status == QFS_OK)
     qfs_inode_learn_locked(fs, inode, request->record, qfs_known_of(request), refresh->generation);
-  if (refresh->is_of_former)
-    inode->shared.is_unseen = FALSE;
+  if (refresh->for_detached)
+    inode->multihost.is_unseen = FALSE;
   qfs_inode_trim_locked(inode);
   const gboolean goes_on = request->status == QFS_OK || inode->key == NULL || inode == fs->root;
   QfsCall *call = g_steal_pointer(&refresh->call);
@@ -123,10 +124,10 @@ static gboolean refresh_first(QfsCall *call) {
     return FALSE;
   }
   Refresh *refresh = g_atomic_rc_box_new(Refresh);
-  const gboolean is_former = inode->key == NULL;
-  *refresh = (Refresh){fs, qfs_inode_ref_locked(inode), fs->generation, is_former, call};
+  const gboolean is_detached = inode->key == NULL;
+  *refresh = (Refresh){fs, qfs_inode_ref_locked(inode), fs->generation, is_detached, call};
   QfsRequest *request = qfs_request_new(
-      QFS_REQUEST_GET, is_former ? inode->record->key : inode->key, refreshed, refresh);
+      QFS_REQUEST_GET, is_detached ? inode->record->key : inode->key, refreshed, refresh);
   request->since_us = call->since_us;
   if (call->operation != QFS_OPERATION_GET && g_queue_is_empty(&inode->handles))
     request->flags = QFS_GET_ATTRS;
@@ -134,12 +135,12 @@ static gboolean refresh_first(QfsCall *call) {
   if (inode == fs->root)
     qfs_timer_add(fs->timer, g_get_monotonic_time() + (qfs_fs_may_write(fs) ? ROOT_WAIT_US : 0),
                   root_wait_due, g_atomic_rc_box_acquire(refresh));
-  qfs_fs_submit_for(fs, is_former ? NULL : inode, request);
+  qfs_fs_submit_for(fs, is_detached ? NULL : inode, request);
   return TRUE;
 }
 
 void qfs_coherence_run(QfsCall *call) {
-  if (!call->fs->is_shared || !refresh_first(call))
+  if (!call->fs->is_multihost || !refresh_first(call))
     qfs_call_run(call);
 }
 
@@ -160,8 +161,8 @@ static double grant(gint64 timeout_us, gint64 *until_us) {
 
 double qfs_coherence_attr_timeout_locked(QfsFs *fs, QfsInode *inode) {
   const gint64 timeout_us = qfs_inode_may_keep_attr(inode) ? cacheable_us_locked(fs, inode) : 0;
-  inode->told = timeout_us > 0 && inode->record != NULL ? inode->record->timestamp : 0;
-  return grant(timeout_us, &inode->shared.attr_until_us);
+  inode->reported = timeout_us > 0 && inode->record != NULL ? inode->record->timestamp : 0;
+  return grant(timeout_us, &inode->multihost.attr_until_us);
 }
 
 /* Removing a cached directory entry from the kernel is expensive. The kernel may therefore cache
@@ -169,17 +170,17 @@ double qfs_coherence_attr_timeout_locked(QfsFs *fs, QfsInode *inode) {
  * pages. */
 double qfs_coherence_entry_timeout_locked(const QfsCall *call) {
   QfsInode *inode = call->inode;
-  if (call->dir == NULL || g_get_monotonic_time() < call->dir->shared.restless_until_us ||
+  if (call->dir == NULL || g_get_monotonic_time() < call->dir->multihost.no_entry_cache_until_us ||
       (!qfs_inode_is_dir(inode) && inode->fills == inode->clean_fills))
     return 0;
   g_autofree char *key = qfs_key_in(call->dir->st_ino, call->name);
   const gint64 left_us = g_strcmp0(key, inode->key) == 0 ? cacheable_us_locked(call->fs, inode) : 0;
-  return grant(MIN(left_us, ENTRY_MAX_US), &inode->shared.entry_until_us);
+  return grant(MIN(left_us, ENTRY_MAX_US), &inode->multihost.entry_until_us);
 }
 
 gboolean qfs_coherence_may_cache_locked(QfsFs *fs, const QfsInode *inode) {
   return inode->record != NULL && inode->record->attr.size <= QFS_INLINE_MAX &&
-         inode->record->tail_offset == 0 && !inode->shared.was_locked &&
+         inode->record->tail_offset == 0 && !inode->multihost.was_locked &&
          cacheable_us_locked(fs, inode) > 0;
 }
 
@@ -187,17 +188,17 @@ gboolean qfs_coherence_may_cache_locked(QfsFs *fs, const QfsInode *inode) {
 
 /* The attributes must also be invalidated while only the directory entry is cached, because the
  * kernel keeps the ACL with the entry and drops it with the attributes. */
-GSList *qfs_coherence_forget_attr_locked(const QfsInode *inode, GSList *voids) {
-  if (inode == NULL ||
-      g_get_monotonic_time() >= MAX(inode->shared.attr_until_us, inode->shared.entry_until_us))
-    return voids;
-  return g_slist_prepend(voids, GSIZE_TO_POINTER(inode->ino));
+GSList *qfs_coherence_forget_attr_locked(const QfsInode *inode, GSList *stale_inos) {
+  if (inode == NULL || g_get_monotonic_time() >=
+                           MAX(inode->multihost.attr_until_us, inode->multihost.entry_until_us))
+    return stale_inos;
+  return g_slist_prepend(stale_inos, GSIZE_TO_POINTER(inode->ino));
 }
 
-void qfs_coherence_void(QfsFs *fs, GSList *voids) {
-  for (const GSList *l = voids; l != NULL; l = l->next)
-    qfs_notify_void_attr(fs->notify, GPOINTER_TO_SIZE(l->data));
-  g_slist_free(voids);
+void qfs_coherence_invalidate(QfsFs *fs, GSList *stale_inos) {
+  for (const GSList *l = stale_inos; l != NULL; l = l->next)
+    qfs_notify_invalidate_attr_now(fs->notify, GPOINTER_TO_SIZE(l->data));
+  g_slist_free(stale_inos);
 }
 
 /* A stale directory entry that path walks through `dir` must wait for. The wait ends when the
@@ -222,34 +223,34 @@ static void entry_gone(gpointer data) {
 }
 
 GSList *qfs_coherence_forget_entry_locked(QfsFs *fs, const QfsInode *inode, const char *key,
-                                          gboolean gentle, GSList *voids) {
+                                          gboolean expire_only, GSList *stale_inos) {
   const gint64 now_us = g_get_monotonic_time();
-  if (inode == NULL || key == NULL || now_us >= inode->shared.entry_until_us)
-    return voids;
-  QfsInode *dir = qfs_paths_drop_entry_locked(fs, key, gentle);
+  if (inode == NULL || key == NULL || now_us >= inode->multihost.entry_until_us)
+    return stale_inos;
+  QfsInode *dir = qfs_paths_drop_entry_locked(fs, key, expire_only);
   if (dir == NULL)
-    return voids;
+    return stale_inos;
   StaleEntry *entry = g_atomic_rc_box_new(StaleEntry);
   *entry = (StaleEntry){fs, qfs_inode_ref_locked(dir)};
   dir->dropping++;
-  dir->shared.restless_until_us = now_us + RESTLESS_US;
+  dir->multihost.no_entry_cache_until_us = now_us + NO_ENTRY_CACHE_US;
   qfs_notify_after_names(fs->notify, entry_gone, g_atomic_rc_box_acquire(entry));
-  qfs_timer_add(fs->timer, inode->shared.entry_until_us, entry_gone, entry);
-  return qfs_coherence_forget_attr_locked(dir, voids);
+  qfs_timer_add(fs->timer, inode->multihost.entry_until_us, entry_gone, entry);
+  return qfs_coherence_forget_attr_locked(dir, stale_inos);
 }
 
 void qfs_coherence_before_change(const QfsCall *call, const char *key, const char *key2) {
   QfsFs *fs = call->fs;
   const QfsInode *const inodes[] = {call->inode, call->target};
-  GSList *voids = NULL;
+  GSList *stale_inos = NULL;
   g_mutex_lock(&fs->lock);
   /* Expire the directory entries too. A renamed entry keeps its timeout, and might move into a
    * directory for which this host has no read lease. */
   for (guint i = 0; i < G_N_ELEMENTS(inodes); i++) {
-    voids = qfs_coherence_forget_attr_locked(inodes[i], voids);
-    voids = qfs_coherence_forget_entry_locked(fs, inodes[i], key, TRUE, voids);
-    voids = qfs_coherence_forget_entry_locked(fs, inodes[i], key2, TRUE, voids);
+    stale_inos = qfs_coherence_forget_attr_locked(inodes[i], stale_inos);
+    stale_inos = qfs_coherence_forget_entry_locked(fs, inodes[i], key, TRUE, stale_inos);
+    stale_inos = qfs_coherence_forget_entry_locked(fs, inodes[i], key2, TRUE, stale_inos);
   }
   g_mutex_unlock(&fs->lock);
-  qfs_coherence_void(fs, voids);
+  qfs_coherence_invalidate(fs, stale_inos);
 }

@@ -55,14 +55,14 @@ double qfs_coherence_entry_timeout_locked(const QfsCall *call);
 gboolean qfs_coherence_may_cache_locked(QfsFs *fs, const QfsInode *inode);
 
 /* These functions prepare to invalidate the kernel's cached attributes of `inode`, or its
- * directory entry `key` for that inode. `inode` may be NULL. For `gentle`, see qfs_notify_entry.
- * Both return `voids` with the affected node IDs added; pass that list to qfs_coherence_void
+ * directory entry `key` for that inode. `inode` may be NULL. For `expire_only`, see qfs_notify_entry.
+ * Both return `stale_inos` with the affected node IDs added; pass that list to qfs_coherence_invalidate
  * after releasing fs->lock. */
-GSList *qfs_coherence_forget_attr_locked(const QfsInode *inode, GSList *voids);
+GSList *qfs_coherence_forget_attr_locked(const QfsInode *inode, GSList *stale_inos);
 GSList *qfs_coherence_forget_entry_locked(QfsFs *fs, const QfsInode *inode, const char *key,
-                                          gboolean gentle, GSList *voids);
-/* Invalidates the kernel's cached attributes of each node ID in `voids`, and frees the list. */
-void qfs_coherence_void(QfsFs *fs, GSList *voids);
+                                          gboolean expire_only, GSList *stale_inos);
+/* Invalidates the kernel's cached attributes of each node ID in `stale_inos`, and frees the list. */
+void qfs_coherence_invalidate(QfsFs *fs, GSList *stale_inos);
 /* Invalidates the kernel's caches before a call changes call->inode and removes the names `key`
  * and `key2`, either of which may be NULL. This must happen first because other hosts may show
  * the change before this host receives the result. Takes fs->lock. */

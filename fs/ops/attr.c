@@ -38,7 +38,7 @@ void qfs_reply_entry(QfsCall *call, const struct fuse_entry_param *entry) {
 }
 
 static void reply_absent(QfsCall *call) {
-  struct fuse_entry_param entry = {.entry_timeout = call->fs->is_shared ? 0 : QFS_CACHE_SECONDS};
+  struct fuse_entry_param entry = {.entry_timeout = call->fs->is_multihost ? 0 : QFS_CACHE_SECONDS};
   qfs_reply_entry(call, &entry);
 }
 
@@ -48,7 +48,7 @@ static void run_found(QfsCall *call) {
   g_mutex_lock(&fs->lock);
   gboolean waits = qfs_pages_call_waits_locked(call, call->inode);
   gboolean found = !waits && qfs_inode_entry_locked(fs, call->inode, &entry);
-  if (found && fs->is_shared) {
+  if (found && fs->is_multihost) {
     entry.entry_timeout = qfs_coherence_entry_timeout_locked(call);
     qfs_walks_note_answer_locked(call);
   }
@@ -65,7 +65,7 @@ static void lookup_done(QfsCall *call, QfsRequest *request) {
     g_mutex_lock(&fs->lock);
     QfsInode *inode = qfs_inode_by_key_locked(fs, request->key);
     gboolean pending = inode != NULL && inode->pending;
-    if (inode != NULL && !pending && !fs->is_shared && inode->mutations == 0 &&
+    if (inode != NULL && !pending && !fs->is_multihost && inode->mutations == 0 &&
         call->generation == fs->generation)
       /* The file was deleted without the kernel's involvement. */
       qfs_inode_lose_name_locked(fs, inode, request->key);
@@ -81,7 +81,7 @@ static void lookup_done(QfsCall *call, QfsRequest *request) {
     return;
   }
   g_mutex_lock(&fs->lock);
-  if (qfs_names_outran_locked(fs, request->key, request->record) && call->attempts++ < 8) {
+  if (qfs_names_result_is_stale_locked(fs, request->key, request->record) && call->attempts++ < 8) {
     g_mutex_unlock(&fs->lock);
     qfs_call_run(call);
     return;
@@ -116,7 +116,7 @@ static void run_lookup(QfsCall *call) {
     qfs_reply_entry(call, &entry);
     return;
   }
-  if (fs->is_shared && inode != NULL && !qfs_inode_is_linked_locked(inode) &&
+  if (fs->is_multihost && inode != NULL && !qfs_inode_is_linked_locked(inode) &&
       qfs_coherence_is_current_locked(fs, inode, call->since_us))
     call->inode = qfs_inode_ref_locked(inode);
   g_mutex_unlock(&fs->lock);
@@ -128,7 +128,7 @@ static void run_lookup(QfsCall *call) {
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, NULL, NULL, NULL);
   request->key = key;
-  request->flags = fs->is_shared ? QFS_GET_ATTRS : 0;
+  request->flags = fs->is_multihost ? QFS_GET_ATTRS : 0;
   qfs_call_submit(call, request, lookup_done);
 }
 
@@ -222,9 +222,9 @@ static gboolean waits_for_truncation_locked(QfsCall *call) {
     return FALSE;
   for (const GList *l = call->inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
-    if (!handle->truncates || handle->kept || handle->closed ||
+    if (!handle->truncates || handle->long_lived || handle->closed ||
         g_get_monotonic_time() - handle->active_us >= QFS_OPEN_WAIT_US ||
-        qfs_thread_is_beside(handle->thread, call->thread))
+        qfs_thread_in_same_process(handle->thread, call->thread))
       continue;
     qfs_call_park_locked(call, call->inode, QFS_OPEN_WAIT_US);
     return TRUE;
@@ -249,14 +249,15 @@ static gboolean shows_other_locked(const QfsInode *inode, pid_t thread, struct s
   const QfsHandle *reader = NULL;
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
-    if (has_emptied(handle) || (handle->truncates && qfs_thread_is_beside(handle->thread, thread)))
+    if (has_emptied(handle) ||
+        (handle->truncates && qfs_thread_in_same_process(handle->thread, thread)))
       /* The file appears empty to the truncating process, and to all processes once the writer
        * has been inactive for a while. */
       return FALSE;
     if (begins_to_read(handle, thread))
       reader = handle;
   }
-  if (reader != NULL && !qfs_meeting_whole_locked(inode, &shown))
+  if (reader != NULL && !qfs_contention_complete_version_locked(inode, &shown))
     shown = reader->pin;
   if (shown == NULL || inode->record == NULL ||
       (shown == inode->record && !qfs_inode_is_truncated_locked(inode)))
@@ -271,14 +272,14 @@ static void reply_shown_unlock(QfsCall *call, int otherwise) {
   QfsFs *fs = call->fs;
   struct stat st;
   const gboolean ok = qfs_inode_attr_locked(fs, call->inode, &st);
-  const double timeout = fs->is_shared ? qfs_coherence_attr_timeout_locked(fs, call->inode)
-                                       : qfs_inode_attr_timeout_locked(fs, call->inode);
-  if (fs->is_shared)
+  const double timeout = fs->is_multihost ? qfs_coherence_attr_timeout_locked(fs, call->inode)
+                                          : qfs_inode_attr_timeout_locked(fs, call->inode);
+  if (fs->is_multihost)
     qfs_walks_note_answer_locked(call);
   const gboolean other = ok && shows_other_locked(call->inode, call->thread, &st);
   g_mutex_unlock(&fs->lock);
   if (other)
-    qfs_notify_void_attr(fs->notify, call->inode->ino);
+    qfs_notify_invalidate_attr_now(fs->notify, call->inode->ino);
   if (ok)
     reply_attr(call, &st, timeout);
   else
@@ -408,7 +409,7 @@ static void setattr_done(QfsCall *call, QfsRequest *request) {
     g_mutex_unlock(&fs->lock);
   qfs_fs_drop_pins(fs, pins);
   qfs_calls_run(woken);
-  if (qfs_inode_xattrs_outran(request))
+  if (qfs_inode_xattrs_conflicted(request))
     qfs_call_run(call);
   else if (request->status != QFS_OK)
     qfs_call_reply_status(call, "setattr", request->status);
@@ -477,7 +478,8 @@ static gboolean comes_after_truncation_locked(const QfsCall *call) {
   for (; l != NULL && (call->mask & (QFS_ATTR_SIZE | QFS_ATTR_MTIME)) == QFS_ATTR_MTIME;
        l = l->next) {
     const QfsHandle *handle = l->data;
-    if (handle->truncates && handle->owes && qfs_thread_is_beside(handle->thread, call->thread))
+    if (handle->truncates && handle->publish_pending &&
+        qfs_thread_in_same_process(handle->thread, call->thread))
       return TRUE;
   }
   return (call->mask & QFS_ATTR_SIZE) != 0;
@@ -488,7 +490,7 @@ static gboolean comes_after_truncation_locked(const QfsCall *call) {
  * would change only the ctime, and other filesystems also have a limited clock resolution. */
 static gboolean changes_nothing_locked(const QfsCall *call) {
   const QfsInode *inode = call->inode;
-  if (call->mask != (QFS_ATTR_CTIME | QFS_ATTR_UID | QFS_ATTR_GID) || call->fs->is_shared ||
+  if (call->mask != (QFS_ATTR_CTIME | QFS_ATTR_UID | QFS_ATTR_GID) || call->fs->is_multihost ||
       inode->known == QFS_KNOWN_NOTHING || inode->record == NULL || inode->mutations > 0 ||
       !qfs_inode_has_direct_writer_locked(inode))
     return FALSE;
@@ -501,16 +503,16 @@ static void run_setattr(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   g_mutex_lock(&fs->lock);
-  if (qfs_call_settle_first_unlock(call, inode,
-                                   comes_after_truncation_locked(call) ? QFS_PUBLISH_ALL
-                                                                       : QFS_PUBLISH_CREATION))
+  if (qfs_call_publish_first_unlock(call, inode,
+                                    comes_after_truncation_locked(call) ? QFS_PUBLISH_ALL
+                                                                        : QFS_PUBLISH_CREATION))
     return;
   if (get_record_first_unlock(call))
     return;
   drop_setid_locked(call);
   if (inode->key == NULL) {
     g_autoptr(GBytes) xattrs = acl_after_locked(call);
-    if (qfs_former_change_locked(inode, call->mask, &call->attr, xattrs)) {
+    if (qfs_detached_change_locked(inode, call->mask, &call->attr, xattrs)) {
       reply_known_unlock(call, ESTALE);
       return;
     }
@@ -532,8 +534,8 @@ static void run_setattr(QfsCall *call) {
   request->attr = call->attr;
   request->data = acl_after_locked(call);
   if (call->mask & QFS_ATTR_SIZE)
-    qfs_pages_cut_begins_locked(call, call->attr.size);
-  if ((call->mask & QFS_ATTR_SIZE) && fs->is_shared && call->uid != 0)
+    qfs_pages_shrink_begins_locked(call, call->attr.size);
+  if ((call->mask & QFS_ATTR_SIZE) && fs->is_multihost && call->uid != 0)
     /* The kernel may not know about set-id bits that another host has set. */
     request->flags |= QFS_SETATTR_DROP_SETID;
   if (call->mask & QFS_ATTR_MODE)
@@ -587,7 +589,7 @@ static void translate(QfsCall *call, const struct stat *st, int to_set) {
     attr->mtime_ns = to_set & FUSE_SET_ATTR_MTIME_NOW ? now : to_ns(st->st_mtim);
   }
   call->mask = mask;
-  call->drops_setid = !call->fs->is_shared && call->inode->mode != S_IFDIR &&
+  call->drops_setid = !call->fs->is_multihost && call->inode->mode != S_IFDIR &&
                       !(mask & QFS_ATTR_MODE) &&
                       (mask == QFS_ATTR_CTIME || (to_set & FUSE_SET_ATTR_KILL_SUID));
 }
@@ -699,7 +701,7 @@ static void sum_disks(const QfsEngineStatus *status, struct statvfs *st) {
   guint replicas = MAX(status->replicas, 1);
   /* Space used by automatic snapshots counts as available, because they are removed when the
    * space is needed. */
-  available = MIN(available + status->history_room * replicas, total - MIN(total, reserved));
+  available = MIN(available + status->history_bytes * replicas, total - MIN(total, reserved));
   st->f_bsize = st->f_frsize = 4096;
   st->f_blocks = MAX(total / replicas / st->f_frsize, 1);
   st->f_bavail = available / replicas / st->f_frsize;
@@ -713,7 +715,7 @@ static void sum_disks(const QfsEngineStatus *status, struct statvfs *st) {
 
 /* Computes the capacity of a multi-host store. The etcd quota limits the number of files, and
  * also their total size if there is no object store. */
-static void sum_shared(const QfsSharedStatus *status, gboolean has_bucket, struct statvfs *st) {
+static void sum_etcd(const QfsMultihostStatus *status, gboolean has_bucket, struct statvfs *st) {
   const guint64 quota = status->quota_bytes != 0 ? status->quota_bytes : ETCD_QUOTA_DEFAULT;
   const guint64 left = status->is_full ? 0 : quota - MIN(quota, status->db_used_bytes);
   const guint64 bucket = has_bucket && !status->is_full ? BUCKET_BYTES : 0;
@@ -743,7 +745,7 @@ static void op_statfs(fuse_req_t req, fuse_ino_t ino) {
   QfsEngineStatus *status = qfs_engine_status(fs->engine);
   struct statvfs st = {0};
   if (status->shared != NULL)
-    sum_shared(status->shared, fs->engine->config.etcd.chunks != NULL, &st);
+    sum_etcd(status->shared, fs->engine->config.etcd.chunks != NULL, &st);
   else
     sum_disks(status, &st);
   apply_limit(fs->engine->config.size_max, status->value_bytes, &st);

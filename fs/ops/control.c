@@ -21,7 +21,7 @@ void qfs_control_lookup(QfsCall *call) {
   QfsInode *dir = call->dir;
   struct fuse_entry_param entry;
   if (dir->control && *qfs_control_path(dir) == '\0' &&
-      qfs_past_top_entry(fs, call->name, &entry)) {
+      qfs_history_top_entry(fs, call->name, &entry)) {
     if (qfs_call_claim(call))
       fuse_reply_entry(call->req, &entry);
     qfs_call_end(call);
@@ -73,7 +73,7 @@ void qfs_control_open_call(QfsCall *call) {
   int error = 0;
   QfsCaller caller = {.uid = call->uid, .gid = call->gid};
   QfsControlFile *file = NULL;
-  if (caller.uid == 0 || !qfs_control_asks_groups(path) || find_groups(call, &caller))
+  if (caller.uid == 0 || !qfs_control_needs_groups(path) || find_groups(call, &caller))
     file = qfs_control_open(fs->control, path, call->fi.flags, &caller, &error);
   else
     error = EACCES;

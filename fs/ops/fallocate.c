@@ -102,7 +102,7 @@ static gboolean write_back_first_unlock(QfsCall *call) {
 static void run_seek(QfsCall *call) {
   QfsFs *fs = call->fs;
   g_mutex_lock(&fs->lock);
-  if (qfs_call_settle_first_unlock(call, call->inode, QFS_PUBLISH_ALL) ||
+  if (qfs_call_publish_first_unlock(call, call->inode, QFS_PUBLISH_ALL) ||
       write_back_first_unlock(call) || get_first_unlock(call, record_got))
     return;
   QfsRecord *record = call->inode->record;
@@ -209,7 +209,7 @@ static void run_fallocate(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   g_mutex_lock(&fs->lock);
-  if (qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_ALL))
+  if (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_ALL))
     return;
   if (inode->key == NULL) {
     g_mutex_unlock(&fs->lock);
@@ -251,9 +251,9 @@ static void touched(QfsCall *call, QfsRequest *request) {
 static void run_reserve(QfsCall *call) {
   QfsInode *inode = call->inode;
   g_mutex_lock(&call->fs->lock);
-  if (qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_NOTHING))
+  if (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_NOTHING))
     return;
-  if (inode->key == NULL || inode->pending || qfs_inode_owes_locked(inode)) {
+  if (inode->key == NULL || inode->pending || qfs_inode_publish_pending_locked(inode)) {
     g_mutex_unlock(&call->fs->lock);
     qfs_call_reply_errno(call, 0);
     return;

@@ -45,8 +45,8 @@ static Writer find_writer(const QfsCall *call, pid_t thread, guint64 number) {
   return writer;
 }
 
-static gboolean owes(const QfsHandle *handle) {
-  return handle->owes && !handle->failed && !handle->first_write;
+static gboolean publish_pending(const QfsHandle *handle) {
+  return handle->publish_pending && !handle->failed && !handle->first_write;
 }
 
 /* Returns TRUE if this FLUSH closes the last descriptor of a handle with a deferred creation or
@@ -54,11 +54,11 @@ static gboolean owes(const QfsHandle *handle) {
 static gboolean is_to_publish(QfsCall *call) {
   QfsHandle *handle = call->handle;
   g_mutex_lock(&call->fs->lock);
-  const gboolean is_owed = owes(handle), is_first = handle->flushes++ == 0;
+  const gboolean is_pending = publish_pending(handle), is_first = handle->flushes++ == 0;
   const guint64 number = call->inode->st_ino;
   const pid_t opener = handle->thread;
   g_mutex_unlock(&call->fs->lock);
-  if (!is_owed || (opener != call->thread && find_writer(call, opener, number) == WRITER_FOUND))
+  if (!is_pending || (opener != call->thread && find_writer(call, opener, number) == WRITER_FOUND))
     return FALSE;
   const Writer writer = find_writer(call, call->thread, number);
   return writer == WRITER_NONE || (writer == WRITER_UNKNOWN && !is_first);
@@ -68,7 +68,8 @@ static void run_publish(QfsCall *call) {
   g_mutex_lock(&call->fs->lock);
   if (call->failure != QFS_OK)
     call->handle->failed = TRUE; /* close(2) reports the failure, so RELEASE must not retry. */
-  if (owes(call->handle) && qfs_call_settle_first_unlock(call, call->inode, QFS_PUBLISH_ALL))
+  if (publish_pending(call->handle) &&
+      qfs_call_publish_first_unlock(call, call->inode, QFS_PUBLISH_ALL))
     return;
   g_mutex_unlock(&call->fs->lock);
   qfs_locks_flush(call);

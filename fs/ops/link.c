@@ -16,7 +16,7 @@
 static QfsInode *linked_locked(QfsCall *call, const QfsRequest *request) {
   QfsFs *fs = call->fs;
   /* On a multi-host store, fs/multihost/relocate.c has already updated the names. */
-  if (fs->is_shared)
+  if (fs->is_multihost)
     return qfs_inode_ref_locked(call->inode);
   QfsInode *inode =
       call->inode->named
@@ -78,7 +78,7 @@ static void run_link(QfsCall *call) {
     g_mutex_unlock(&fs->lock);
     return;
   }
-  if ((!call->holding && qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_CREATION)) ||
+  if ((!call->holding && qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_CREATION)) ||
       qfs_call_hold_unlock(call, inode, NULL))
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LINK, inode->key, NULL, NULL);

@@ -35,7 +35,7 @@ static void remember_owner_locked(const QfsCall *call) {
   *owner = (Owner){call->inode->st_ino, call->fi.lock_owner, call->lock.is_flock, call->handle};
   if (known == NULL)
     g_queue_push_head(&call->fs->lock_owners, owner);
-  call->inode->shared.was_locked = TRUE;
+  call->inode->multihost.was_locked = TRUE;
 }
 
 static QfsRequest *release_request(const Owner *owner) {
@@ -150,7 +150,7 @@ static void run_lock(QfsCall *call) {
   g_mutex_lock(&call->fs->lock);
   /* Store a newly created file first. Locks are identified by file number, and until then
    * another host could create the file with a different number. */
-  if (qfs_call_settle_first_unlock(call, call->inode, QFS_PUBLISH_CREATION))
+  if (qfs_call_publish_first_unlock(call, call->inode, QFS_PUBLISH_CREATION))
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
   request->number = call->inode->st_ino;

@@ -131,11 +131,11 @@ static gboolean is_open_locked(const QfsInode *inode) {
 static char *keep_locked(QfsFs *fs, const QfsInode *dir, QfsInode *inode) {
   if (inode == NULL)
     return NULL;
-  if (fs->is_shared)
+  if (fs->is_multihost)
     return is_open_locked(inode) ? qfs_moves_orphan_key(inode) : NULL;
   if (!g_queue_is_empty(&inode->handles) || g_get_monotonic_time() < dir->contended_until_us)
     return g_strdup_printf(QFS_ORPHAN_DIR "/%016" G_GINT64_MODIFIER "x", fs->next_orphan++);
-  qfs_former_prepare_locked(fs, inode);
+  qfs_detached_prepare_locked(fs, inode);
   return NULL;
 }
 
@@ -144,21 +144,21 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
   QfsInode *inode = call->inode;
   char *orphan = NULL;
   GSList *woken = NULL, *pins = NULL;
-  QfsNameCount *count = NULL;
+  QfsLinkCountWait *count = NULL;
   g_mutex_lock(&fs->lock);
   const gboolean is_lost = qfs_inode_has_lost_name_locked(fs, inode);
   if (request->status == QFS_OK)
     qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
   if (inode != NULL) {
     inode->blocked--;
-    if (request->status == QFS_OK && inode->named && !fs->is_shared)
+    if (request->status == QFS_OK && inode->named && !fs->is_multihost)
       qfs_inode_name_taken_locked(fs, inode, request->key, request->keep, request->record,
                                   call->generation);
     qfs_inode_mutated_locked(fs, inode, request, call->generation);
-    pins = qfs_former_begin_locked(inode, fs->is_shared ? NULL : request->replaced);
+    pins = qfs_detached_begin_locked(inode, fs->is_multihost ? NULL : request->replaced);
     orphan = qfs_inode_abandoned_locked(fs, inode);
     if (request->status == QFS_OK)
-      count = qfs_name_count_begin_locked(call, inode);
+      count = qfs_link_count_wait_begin_locked(call, inode);
     woken = qfs_inode_wake_locked(inode);
   }
   g_mutex_unlock(&fs->lock);
@@ -169,7 +169,7 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
     qfs_handle_remove_orphan(fs, g_strdup(request->keep));
   }
   qfs_call_reply_status(call, "remove", request->status);
-  qfs_name_count_end(count);
+  qfs_link_count_wait_end(count);
   qfs_calls_run(woken);
 }
 
@@ -179,7 +179,7 @@ static void run_remove(QfsCall *call) {
   g_mutex_lock(&fs->lock);
   int error = qfs_inode_child_key_locked(call->dir, call->name, &key);
   QfsInode *inode = error == 0 ? qfs_inode_by_key_locked(fs, key) : NULL;
-  if (fs->is_shared && call->holding)
+  if (fs->is_multihost && call->holding)
     inode = call->inode;
   if (error == 0 && inode != NULL && inode->pending_children > 0)
     error = ENOTEMPTY;
@@ -191,15 +191,15 @@ static void run_remove(QfsCall *call) {
     return;
   }
   if (inode != NULL &&
-      ((!call->holding && (qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_CREATION) ||
-                           qfs_former_get_first_unlock(call, inode))) ||
+      ((!call->holding && (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_CREATION) ||
+                           qfs_detached_fetch_first_unlock(call, inode))) ||
        qfs_call_hold_unlock(call, inode, NULL)))
     return;
   char *keep = keep_locked(fs, call->dir, inode);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
   request->flags = call->flags | QFS_REMOVE_MUST_EXIST;
   request->keep = keep;
-  request->only_number = keep != NULL && fs->is_shared ? inode->st_ino : 0;
+  request->only_number = keep != NULL && fs->is_multihost ? inode->st_ino : 0;
   qfs_call_submit_mutation_unlock(call, inode, request, remove_done);
 }
 
@@ -230,7 +230,7 @@ static void renamed_locked(QfsCall *call, const QfsRequest *request) {
   QfsInode *source = call->inode, *target = call->target;
   qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
   qfs_inode_touch_dir_locked(fs, call->dir2, request->now_ns);
-  if (fs->is_shared)
+  if (fs->is_multihost)
     return;
   const gboolean exchanges = (call->flags & QFS_RENAME_EXCHANGE) != 0;
   const gboolean source_moves = source->named, target_moves = exchanges && target->named;
@@ -270,7 +270,7 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
   QfsInode *target = call->target;
   char *orphan = NULL;
   GSList *woken = NULL, *pins = NULL;
-  QfsNameCount *count = NULL;
+  QfsLinkCountWait *count = NULL;
   g_mutex_lock(&fs->lock);
   const gboolean is_source_lost = qfs_inode_has_lost_name_locked(fs, source);
   const gboolean is_target_lost = qfs_inode_has_lost_name_locked(fs, target);
@@ -285,10 +285,10 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
     target->blocked--;
     if (request->status != QFS_OK)
       qfs_inode_invalidate_locked(fs, target);
-    pins = qfs_former_begin_locked(target, fs->is_shared ? NULL : request->replaced);
+    pins = qfs_detached_begin_locked(target, fs->is_multihost ? NULL : request->replaced);
     orphan = qfs_inode_abandoned_locked(fs, target);
     if (request->status == QFS_OK && !(call->flags & QFS_RENAME_EXCHANGE))
-      count = qfs_name_count_begin_locked(call, target);
+      count = qfs_link_count_wait_begin_locked(call, target);
     woken = g_slist_concat(woken, qfs_inode_wake_locked(target));
   }
   g_mutex_unlock(&fs->lock);
@@ -302,7 +302,7 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
     qfs_handle_remove_orphan(fs, g_strdup(request->keep));
   follow_outdated_entries(call);
   qfs_call_reply_status(call, "rename", request->status);
-  qfs_name_count_end(count);
+  qfs_link_count_wait_end(count);
   qfs_calls_run(woken);
 }
 
@@ -318,19 +318,19 @@ static int rename_inodes_locked(QfsCall *call, char **key, char **key2, QfsInode
     return error;
   *source = qfs_inode_by_key_locked(fs, *key);
   *target = qfs_inode_by_key_locked(fs, *key2);
-  if (fs->is_shared && call->holding) {
+  if (fs->is_multihost && call->holding) {
     *source = call->inode;
     *target = call->target;
   }
-  if (fs->is_shared && *source == NULL)
+  if (fs->is_multihost && *source == NULL)
     return 0;
   if (*source == NULL || (call->holding && (*source != call->inode || *target != call->target)))
     return ESTALE; /* The names no longer refer to the inodes that the kernel looked up. */
-  if (*target == NULL && !fs->is_shared && (call->flags & QFS_RENAME_EXCHANGE))
+  if (*target == NULL && !fs->is_multihost && (call->flags & QFS_RENAME_EXCHANGE))
     return ESTALE; /* `quorumfs put` has replaced the target since the kernel looked it up. */
   if (*target == *source)
     return 0;
-  if (*target != NULL && !fs->is_shared && (call->flags & QFS_RENAME_NOREPLACE))
+  if (*target != NULL && !fs->is_multihost && (call->flags & QFS_RENAME_NOREPLACE))
     return EEXIST;
   if (*target != NULL && (*target)->pending_children > 0 && !(call->flags & QFS_RENAME_EXCHANGE))
     return ENOTEMPTY;
@@ -339,10 +339,10 @@ static int rename_inodes_locked(QfsCall *call, char **key, char **key2, QfsInode
 
 /* Stores any deferred creation of the source and the target, and fetches the target's record if
  * necessary. Returns TRUE if fs->lock was released because the call must wait or has failed. */
-static gboolean settle_names_unlock(QfsCall *call, QfsInode *source, QfsInode *target) {
-  return !call->holding && (qfs_call_settle_first_unlock(call, source, QFS_PUBLISH_CREATION) ||
-                            qfs_call_settle_first_unlock(call, target, QFS_PUBLISH_CREATION) ||
-                            qfs_former_get_first_unlock(call, target));
+static gboolean prepare_names_unlock(QfsCall *call, QfsInode *source, QfsInode *target) {
+  return !call->holding && (qfs_call_publish_first_unlock(call, source, QFS_PUBLISH_CREATION) ||
+                            qfs_call_publish_first_unlock(call, target, QFS_PUBLISH_CREATION) ||
+                            qfs_detached_fetch_first_unlock(call, target));
 }
 
 static void run_rename(QfsCall *call) {
@@ -356,7 +356,7 @@ static void run_rename(QfsCall *call) {
     qfs_call_reply_errno(call, error);
     return;
   }
-  if (settle_names_unlock(call, source, target))
+  if (prepare_names_unlock(call, source, target))
     return;
   /* Another host has just changed the source name, so only the target can be blocked. */
   if (source == NULL)
@@ -368,7 +368,7 @@ static void run_rename(QfsCall *call) {
   request->key2 = g_steal_pointer(&key2);
   request->flags = call->flags;
   request->keep = keep;
-  request->only_number = keep != NULL && fs->is_shared ? target->st_ino : 0;
+  request->only_number = keep != NULL && fs->is_multihost ? target->st_ino : 0;
   if (call->flags & QFS_RENAME_WHITEOUT)
     /* A whiteout is a character device 0/0 with mode 0, which overlayfs treats as a deleted
      * name. */

@@ -53,21 +53,21 @@ static void answer_unlock(QfsCall *call, QfsHandle *handle) {
   handle->thread = call->thread;
   /* A multi-host store needs FLUSH (flush.c), except for cached readers, which it would only
    * slow down. */
-  if (fs->is_shared)
+  if (fs->is_multihost)
     call->fi.noflush = handle->cached;
   struct fuse_entry_param entry;
   gboolean create = call->dir != NULL;
   gboolean ok = !create || qfs_inode_entry_locked(fs, call->inode, &entry);
-  if (create && ok && call->inode->pending && !fs->is_shared)
+  if (create && ok && call->inode->pending && !fs->is_multihost)
     entry.attr_timeout = WHILE_OPENING_S;
   /* On O_TRUNC, the kernel sets its cached size to 0 shortly before it invalidates that size.
    * Invalidate the size in advance, so that a concurrent stat(2) cannot see an empty file. */
-  const gboolean empties = !create && handle->truncates && call->inode->told != 0;
+  const gboolean empties = !create && handle->truncates && call->inode->reported != 0;
   if (empties)
-    call->inode->told = 0;
+    call->inode->reported = 0;
   g_mutex_unlock(&fs->lock);
   if (empties)
-    qfs_notify_void_size(fs->notify, call->inode->ino);
+    qfs_notify_invalidate_size_now(fs->notify, call->inode->ino);
   if (!ok) {
     qfs_handle_close(fs, handle, TRUE);
     qfs_call_reply_errno(call, ESTALE);
@@ -155,7 +155,7 @@ static gboolean truncate_first_unlock(QfsCall *call) {
   request->flags = QFS_WRITE_REPLACE;
   if (call->uid == 0)
     request->flags |= QFS_WRITE_KEEP_SETID;
-  qfs_pages_cut_begins_locked(call, 0);
+  qfs_pages_shrink_begins_locked(call, 0);
   qfs_call_submit_mutation_unlock(call, inode, request, truncated);
   return TRUE;
 }
@@ -181,19 +181,19 @@ static gboolean is_empty_locked(const QfsInode *inode) {
  */
 static void open_reader_unlock(QfsCall *call) {
   QfsInode *inode = call->inode;
-  if (qfs_meeting_waits_locked(call)) {
+  if (qfs_contention_must_wait_locked(call)) {
     park_open_unlock(call);
     return;
   }
   gboolean direct = qfs_inode_is_contended_locked(inode) || (call->fi.flags & O_DIRECT) != 0 ||
                     qfs_inode_has_direct_writer_locked(inode) || is_empty_locked(inode) ||
                     inode->key == NULL ||
-                    (call->fs->is_shared && !qfs_coherence_may_cache_locked(call->fs, inode));
+                    (call->fs->is_multihost && !qfs_coherence_may_cache_locked(call->fs, inode));
   /* A reader that pins a version needs the complete record, including its inline bytes. */
   if ((direct || !qfs_inode_is_trusted_locked(call->fs, inode)) && get_first_unlock(call))
     return;
   QfsRecord *whole;
-  qfs_meeting_whole_locked(inode, &whole);
+  qfs_contention_complete_version_locked(inode, &whole);
   if (direct && qfs_call_pin_first_unlock(call, whole))
     return;
   QfsHandle *handle = qfs_handle_new_locked(call->fs, inode, QFS_HANDLE_READER, call->fi.flags);
@@ -217,14 +217,14 @@ static void open_reader_unlock(QfsCall *call) {
  * kernel may put the data at a different offset than the store does. On a multi-host store, all
  * handles that can write bypass the cache. */
 static gboolean bypasses_cache(const QfsCall *call) {
-  return call->fs->is_shared ||
+  return call->fs->is_multihost ||
          ((call->fi.flags & O_APPEND) != 0 && (call->fi.flags & O_ACCMODE) != O_RDONLY);
 }
 
 static void open_writer_unlock(QfsCall *call) {
   QfsInode *inode = call->inode;
   gboolean truncates = (call->fi.flags & O_TRUNC) != 0;
-  if (truncates && qfs_meeting_waits_locked(call)) {
+  if (truncates && qfs_contention_must_wait_locked(call)) {
     park_open_unlock(call);
     return;
   }
@@ -239,7 +239,7 @@ static void open_writer_unlock(QfsCall *call) {
   }
   QfsHandle *handle = qfs_handle_new_locked(call->fs, inode, QFS_HANDLE_WRITER, call->fi.flags);
   handle->truncates = handle->replacing = truncates;
-  qfs_handle_set_owes_locked(call->fs, handle, truncates);
+  qfs_handle_set_publish_pending_locked(call->fs, handle, truncates);
   handle->emptied_ns = truncates ? qfs_fs_now_ns() : 0;
   handle->keeps_setid = call->uid == 0;
   handle->follows = call->follows;
@@ -281,17 +281,17 @@ static void run_open(QfsCall *call) {
   g_mutex_lock(&fs->lock);
   if (call->waited) {
     g_mutex_unlock(&fs->lock);
-    qfs_meeting_look(call);
+    qfs_contention_check_idle_handles(call);
     g_mutex_lock(&fs->lock);
   }
   /* An O_RDWR open waits for O_TRUNC writers, so that it sees a value instead of an empty file. */
-  if (access == O_RDWR && !truncates && !call->cuts && qfs_meeting_waits_locked(call)) {
+  if (access == O_RDWR && !truncates && !call->shrinks && qfs_contention_must_wait_locked(call)) {
     park_open_unlock(call);
     return;
   }
   const QfsPublish publish = truncates ? QFS_PUBLISH_ALL : QFS_PUBLISH_CREATION;
   const gboolean is_both = access != O_WRONLY && (access != O_RDONLY || truncates);
-  if (qfs_call_settle_first_unlock(call, inode, is_both ? publish : QFS_PUBLISH_NOTHING))
+  if (qfs_call_publish_first_unlock(call, inode, is_both ? publish : QFS_PUBLISH_NOTHING))
     return;
   /* The reply to CREATE includes the size, so it must wait until stale pages have been dropped. */
   if (call->dir != NULL && qfs_pages_call_waits_locked(call, inode)) {
@@ -300,15 +300,16 @@ static void run_open(QfsCall *call) {
   }
   /* The kernel will empty the pages of this detached inode, so wait for its readers before
    * redirecting the open to the current file. */
-  if (access == O_WRONLY && truncates && inode->key == NULL && qfs_meeting_waits_locked(call)) {
+  if (access == O_WRONLY && truncates && inode->key == NULL &&
+      qfs_contention_must_wait_locked(call)) {
     park_open_unlock(call);
     return;
   }
-  if (access == O_WRONLY && qfs_former_follow_unlock(call))
+  if (access == O_WRONLY && qfs_detached_redirect_unlock(call))
     return;
   /* A detached inode can be opened only for reading, and only if its data was preserved. */
   if (inode->key == NULL && (access != O_RDONLY || inode->known != QFS_KNOWN_ALL)) {
-    qfs_former_missed_locked(fs, inode);
+    qfs_detached_open_failed_locked(fs, inode);
     g_mutex_unlock(&fs->lock);
     qfs_call_reply_errno(call, ESTALE);
   } else if (access == O_WRONLY) {
@@ -325,7 +326,7 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
   call->inode = qfs_inode_get(call->fs, ino);
   call->fi = *fi;
   /* On a multi-host store, qfs_coherence_run makes the record current before the open runs. */
-  call->got = call->fs->is_shared;
+  call->got = call->fs->is_multihost;
   /* The metrics count a writer's WRITEs as puts, and do not count its open. */
   if ((fi->flags & O_ACCMODE) == O_WRONLY)
     call->operation = QFS_OPERATION_NONE;
@@ -354,10 +355,10 @@ static void create_pending_unlock(QfsCall *call, const char *key, guint64 number
   }
   QfsInode *inode = qfs_inode_new_pending_locked(fs, call->dir, key, number, &call->attr);
   qfs_creation_publish_later_locked(fs);
-  inode->shared.creator_gid = call->gid;
+  inode->multihost.creator_gid = call->gid;
   inode->xattrs = g_steal_pointer(&call->xattrs);
   QfsHandle *handle = qfs_handle_new_locked(fs, inode, QFS_HANDLE_WRITER, call->fi.flags);
-  qfs_handle_set_owes_locked(fs, handle, TRUE);
+  qfs_handle_set_publish_pending_locked(fs, handle, TRUE);
   handle->truncates = handle->replacing = (call->fi.flags & O_TRUNC) != 0;
   handle->emptied_ns = handle->truncates ? qfs_fs_now_ns() : 0;
   call->inode = inode; /* The call takes over the inode's initial reference. */
@@ -374,7 +375,7 @@ static void create_pending_unlock(QfsCall *call, const char *key, guint64 number
  * limit, because other hosts may create and remove the name any number of times between two
  * requests. */
 static gboolean may_create_again(QfsCall *call) {
-  return call->fs->is_shared ? !g_atomic_int_get(&call->answered) : call->attempts++ < 8;
+  return call->fs->is_multihost ? !g_atomic_int_get(&call->answered) : call->attempts++ < 8;
 }
 
 static void create_done(QfsCall *call, QfsRequest *request) {
@@ -409,7 +410,7 @@ static void create_done(QfsCall *call, QfsRequest *request) {
  * reply makes it look the file up and check. */
 static gboolean needs_check(const QfsCall *call, const QfsRecord *found) {
   const QfsCaller caller = {.uid = call->uid, .gid = call->gid};
-  return call->fs->is_shared && call->uid != 0 &&
+  return call->fs->is_multihost && call->uid != 0 &&
          (call->uid != found->attr.uid || !qfs_permits(found, &caller, R_OK | W_OK));
 }
 
@@ -425,7 +426,7 @@ static void create_found(QfsCall *call, QfsRequest *request) {
     return;
   }
   g_mutex_lock(&fs->lock);
-  if (qfs_names_outran_locked(fs, request->key, request->record) && call->attempts++ < 8) {
+  if (qfs_names_result_is_stale_locked(fs, request->key, request->record) && call->attempts++ < 8) {
     g_mutex_unlock(&fs->lock);
     run_create(call);
     return;
@@ -460,7 +461,8 @@ static void create_in_engine(QfsCall *call, char *key) {
  * this only with O_TRUNC. */
 static gboolean may_defer(const QfsCall *call) {
   return !call->got && (call->fi.flags & (O_ACCMODE | O_EXCL)) == O_WRONLY &&
-         !qfs_fs_is_tight(call->fs) && (!call->fs->is_shared || (call->fi.flags & O_TRUNC) != 0);
+         !qfs_fs_is_low_on_space(call->fs) &&
+         (!call->fs->is_multihost || (call->fi.flags & O_TRUNC) != 0);
 }
 
 static void run_create(QfsCall *call) {
@@ -504,13 +506,13 @@ static void run_create(QfsCall *call) {
   }
   const gboolean defers = inode == NULL && may_defer(call);
   const guint64 number = defers ? qfs_engine_number(fs->engine) : 0;
-  if (defers && (number != 0 || !fs->is_shared)) {
+  if (defers && (number != 0 || !fs->is_multihost)) {
     create_pending_unlock(call, key, number);
     g_free(key);
     return;
   }
   g_mutex_unlock(&fs->lock);
-  if (inode != NULL && !fs->is_shared && (call->fi.flags & O_EXCL) == 0)
+  if (inode != NULL && !fs->is_multihost && (call->fi.flags & O_EXCL) == 0)
     call->got = TRUE; /* The file is known to exist, so fetch it instead of creating it. */
   create_in_engine(call, key);
 }
@@ -532,7 +534,7 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_
 
 static void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
   QfsFs *fs = fuse_req_userdata(req);
-  if (fs->is_shared)
+  if (fs->is_multihost)
     qfs_locks_release(fs, qfs_handle_of(fi));
   qfs_handle_close(fs, qfs_handle_of(fi), FALSE);
   fuse_reply_err(req, 0);

@@ -78,12 +78,12 @@ static void note_version_locked(QfsHandle *handle, QfsRecord *record, guint64 of
   if ((handle->flags & O_DIRECT) == 0)
     return;
   if (offset > 0) {
-    handle->seen_more = handle->seen_more || record != handle->seen;
+    handle->seen_other_version = handle->seen_other_version || record != handle->seen;
     return;
   }
   qfs_record_unref(handle->seen);
   handle->seen = record != NULL ? qfs_record_ref(record) : NULL;
-  handle->seen_more = FALSE;
+  handle->seen_other_version = FALSE;
 }
 
 /* Returns a new reference to the version that a READ should see, or NULL for an empty file. If
@@ -110,7 +110,7 @@ static QfsRecord *choose_locked(QfsHandle *handle, gboolean fill, guint64 offset
   }
   if (fill)
     qfs_pages_fill_locked(inode);
-  qfs_meeting_active_locked(handle);
+  qfs_contention_note_activity_locked(handle);
   return inode->record != NULL ? qfs_record_ref(inode->record) : NULL;
 }
 
@@ -199,8 +199,8 @@ static gboolean wants_newer_locked(const QfsCall *call, QfsRecord **out_record) 
   if (!handle->pinned)
     return call->offset == 0 || call->offset == handle->next_offset;
   return !handle->has_read && call->offset == 0 &&
-         (qfs_meeting_whole_locked(handle->inode, out_record) || handle->pin == NULL ||
-          g_get_monotonic_time() >= handle->pin_until_us);
+         (qfs_contention_complete_version_locked(handle->inode, out_record) ||
+          handle->pin == NULL || g_get_monotonic_time() >= handle->pin_until_us);
 }
 
 /* Pins a newer version for a reader that bypasses the page cache, if wants_newer_locked calls
@@ -332,12 +332,12 @@ static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t 
   QfsInode *inode = handle->inode;
   g_mutex_lock(&fs->lock);
   QfsRecord *record = inode->record;
-  gboolean fast = (fill || !pins_passes(handle)) && inode->key != NULL && inode->cuts == NULL &&
+  gboolean fast = (fill || !pins_passes(handle)) && inode->key != NULL && inode->shrinks == NULL &&
                   inode->cached_write == NULL && inode->known == QFS_KNOWN_ALL && record != NULL &&
                   record->tail_offset == 0 && g_bytes_get_size(record->tail) == record->attr.size;
   if (fast) {
     qfs_record_ref(record);
-    qfs_meeting_active_locked(handle);
+    qfs_contention_note_activity_locked(handle);
     if (fill)
       qfs_pages_fill_locked(inode);
     note_reading_locked(fs, handle);
@@ -351,15 +351,15 @@ static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t 
   gsize from = MIN((guint64)offset, len);
   fuse_reply_buf(req, bytes != NULL ? bytes + from : NULL, MIN(size, len - from));
   qfs_record_unref(record);
-  qfs_operations_note(qfs_control_operations(fs->control), QFS_OPERATION_READ,
-                      qfs_session_request(NULL));
+  qfs_operations_record(qfs_control_operations(fs->control), QFS_OPERATION_READ,
+                        qfs_session_request(NULL));
   return TRUE;
 }
 
-static void run_shared_read(QfsCall *call) {
+static void run_multihost_read(QfsCall *call) {
   QfsFs *fs = call->fs;
   g_mutex_lock(&fs->lock);
-  const gboolean is_lost = call->inode->shared.was_locked &&
+  const gboolean is_lost = call->inode->multihost.was_locked &&
                            fs->engine->ops->has_lost_lock(fs->engine, call->inode->st_ino);
   GSList *pins = is_cached(call) ? NULL : qfs_foreign_check_pin_locked(call->handle, call->offset);
   g_mutex_unlock(&fs->lock);
@@ -374,14 +374,14 @@ static void run_shared_read(QfsCall *call) {
 /* Starts a READ on a multi-host store. A page fill need not be confirmed with the store, because
  * the change listener drops stale pages. The fill is counted first, so that the listener also
  * drops the pages that this READ fills. */
-static void read_shared(QfsCall *call) {
+static void read_multihost(QfsCall *call) {
   if (is_cached(call)) {
     g_mutex_lock(&call->fs->lock);
     qfs_pages_fill_locked(call->inode);
     g_mutex_unlock(&call->fs->lock);
     call->since_us = QFS_SINCE_ANY;
   }
-  call->run = run_shared_read;
+  call->run = run_multihost_read;
   qfs_coherence_run(call);
 }
 
@@ -389,7 +389,7 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
                     struct fuse_file_info *fi) {
   QfsHandle *handle = qfs_handle_of(fi);
   const QfsFs *fs = fuse_req_userdata(req);
-  if (handle->kind != QFS_HANDLE_CONTROL && !fs->is_shared &&
+  if (handle->kind != QFS_HANDLE_CONTROL && !fs->is_multihost &&
       read_fast(req, handle, size, offset, fi->lock_owner == 0))
     return;
   QfsCall *call = qfs_call_new_on_handle(req, run_read, fi);
@@ -397,8 +397,8 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
   call->offset = (guint64)offset;
   if (handle->kind == QFS_HANDLE_CONTROL)
     qfs_control_read_call(call);
-  else if (fs->is_shared)
-    read_shared(call);
+  else if (fs->is_multihost)
+    read_multihost(call);
   else
     run_read(call);
 }
@@ -423,17 +423,17 @@ static void written_locked(QfsCall *call, const QfsRequest *request, GSList **pi
   qfs_patches_written_locked(fs->patches, inode, request);
   if (request->flags & QFS_WRITE_REPLACE)
     /* This write includes all truncations deferred so far. */
-    qfs_inode_clear_debts_locked(fs, inode);
+    qfs_inode_clear_publish_pending_locked(fs, inode);
   if (request->flags & QFS_WRITE_CREATE) {
-    qfs_inode_clear_debts_locked(fs, inode);
-    qfs_inode_settle_pending_locked(fs, inode);
+    qfs_inode_clear_publish_pending_locked(fs, inode);
+    qfs_inode_end_pending_locked(fs, inode);
   }
   /* An in-place write becomes visible to pinned readers, except to those that are still reading
    * the version which this handle replaced. */
   if (!handle->truncates || !call->replacing)
-    *pins = qfs_inode_renew_pins_locked(fs, inode, handle->begun, *pins);
+    *pins = qfs_inode_renew_pins_locked(fs, inode, handle->replace_timestamp, *pins);
   else
-    qfs_meeting_replaced_locked(call, request);
+    qfs_contention_replaced_locked(call, request);
   if (!handle->truncates && !is_cached(call))
     /* More direct writes are likely, so new readers should bypass the page cache. */
     inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
@@ -451,7 +451,7 @@ static void write_done(QfsCall *call, QfsRequest *request) {
   g_mutex_lock(&fs->lock);
   mode_t mode = inode->record != NULL ? inode->record->attr.mode : 0;
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
-  qfs_meeting_active_locked(handle);
+  qfs_contention_note_activity_locked(handle);
   if (is_cached(call))
     qfs_pages_cached_write_ended_locked(call);
   else
@@ -499,7 +499,7 @@ static QfsRequest *write_request_locked(QfsCall *call) {
   if (call->fi.writepage)
     /* Writeback of a mapped page must never extend the file. */
     request->flags |= QFS_WRITE_KEEP_SIZE;
-  else if (handle->replacing || qfs_inode_owes_locked(inode))
+  else if (handle->replacing || qfs_inode_publish_pending_locked(inode))
     request->flags |= QFS_WRITE_REPLACE; /* This write also carries out the deferred truncation. */
   if (inode->pending)
     qfs_creation_describe_locked(call->fs, inode, request);
@@ -514,7 +514,7 @@ static QfsRequest *write_request_locked(QfsCall *call) {
 /* Returns TRUE if a WRITE must modify the value in place rather than replace it, because the
  * handle's truncation is already stored and the write appends or starts at a nonzero offset. */
 static gboolean adds_to_value_locked(const QfsCall *call) {
-  return !call->handle->owes && !call->handle->failed && !call->fi.writepage &&
+  return !call->handle->publish_pending && !call->handle->failed && !call->fi.writepage &&
          (call->offset != 0 || (call->fi.flags & O_APPEND));
 }
 
@@ -534,21 +534,21 @@ static void run_write(QfsCall *call) {
   /* Writeback of a mapped page never replaces the value. */
   const gboolean replaces = handle->replacing && !call->fi.writepage;
   const gboolean is_in_place = handle->kind == QFS_HANDLE_BOTH && !replaces && !call->fi.writepage;
-  if (qfs_call_settle_first_unlock(call, inode,
-                                   is_in_place ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING))
+  if (qfs_call_publish_first_unlock(call, inode,
+                                    is_in_place ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING))
     return;
   const gboolean follows_name = handle->kind == QFS_HANDLE_WRITER || (handle->flags & O_APPEND);
-  if (follows_name && !call->fi.writepage && qfs_former_follow_unlock(call))
+  if (follows_name && !call->fi.writepage && qfs_detached_redirect_unlock(call))
     return;
   if (inode->key == NULL) { /* The inode is detached, and the write could not be redirected. */
     g_mutex_unlock(&fs->lock);
     qfs_call_reply_errno(call, ESTALE);
     return;
   }
-  if ((handle->kind == QFS_HANDLE_WRITER || (fs->is_shared && !is_cached(call))) &&
+  if ((handle->kind == QFS_HANDLE_WRITER || (fs->is_multihost && !is_cached(call))) &&
       qfs_stored_drop_capability_unlock(call))
     return;
-  if (replaces && qfs_meeting_replace_first_unlock(call))
+  if (replaces && qfs_contention_pin_before_replace_unlock(call))
     return;
   handle->thread = call->thread;
   if (is_cached(call)) {
@@ -591,8 +591,8 @@ static void run_fsync(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   g_mutex_lock(&fs->lock);
-  if (qfs_call_settle_first_unlock(call, inode,
-                                   call->handle->owes ? QFS_PUBLISH_ALL : QFS_PUBLISH_CREATION))
+  if (qfs_call_publish_first_unlock(
+          call, inode, call->handle->publish_pending ? QFS_PUBLISH_ALL : QFS_PUBLISH_CREATION))
     return;
   if (inode->key == NULL || inode->control) {
     g_mutex_unlock(&fs->lock);

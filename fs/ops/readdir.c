@@ -29,7 +29,7 @@
 
 #define PAGE_ENTRIES 512
 /* Page size on a multi-host store, where each page costs a network request. */
-#define SHARED_PAGE_ENTRIES 2048
+#define MULTIHOST_PAGE_ENTRIES 2048
 #define FIRST_COOKIE 2 /* Offset of the first real entry, which follows "." and "..". */
 
 typedef struct {
@@ -74,7 +74,7 @@ static QfsDirHandle *dir_of(const struct fuse_file_info *fi) {
 }
 
 static guint page_entries(const QfsFs *fs) {
-  return fs->is_shared ? SHARED_PAGE_ENTRIES : PAGE_ENTRIES;
+  return fs->is_multihost ? MULTIHOST_PAGE_ENTRIES : PAGE_ENTRIES;
 }
 
 static void mark_clear(gpointer data) {
@@ -245,16 +245,16 @@ static void fill_entry(QfsFs *fs, QfsDirHandle *dir, QfsRecord *record, gboolean
   g_mutex_lock(&fs->lock);
   QfsInode *known = qfs_inode_by_key_locked(fs, record->key);
   gboolean current =
-      dir->changes == dir->inode->changes && qfs_fs_is_certain_locked(fs, dir->generation);
+      dir->changes == dir->inode->changes && qfs_fs_may_cache_result_locked(fs, dir->generation);
   /* On a multi-host store, the listing may be newer than the cached inode, or may show a
    * different file under the same name. */
-  if (fs->is_shared && known != NULL && !known->control && !known->pending) {
+  if (fs->is_multihost && known != NULL && !known->control && !known->pending) {
     if (!qfs_record_is_link(record) && record->timestamp != 0)
       qfs_inode_learn_locked(fs, known, record, QFS_KNOWN_ATTRS, dir->generation);
     if (known->st_ino != record->number)
       known = NULL;
   }
-  if (known == NULL && current && link && !fs->is_shared && !dir->inode->control &&
+  if (known == NULL && current && link && !fs->is_multihost && !dir->inode->control &&
       qfs_record_is_link(record)) {
     known = qfs_names_of_link_locked(fs, record);
     if (known != NULL)
@@ -271,7 +271,7 @@ static void fill_entry(QfsFs *fs, QfsDirHandle *dir, QfsRecord *record, gboolean
   else if (record->kind == QFS_KIND_VALUE)
     entry->attr.st_mode = S_IFREG | (record->attr.mode & 07777);
   if (link && !dir->inode->control &&
-      (known == NULL || !qfs_inode_was_told_locked(known, record->key))) {
+      (known == NULL || !qfs_inode_kernel_is_current_locked(known, record->key))) {
     if (known != NULL && known->dropping > 0) {
       /* Omit the attributes, because the size must not be reported while stale pages are being
        * dropped (fs/file/page_cache.h). */
@@ -440,10 +440,10 @@ static void ask_ahead(Ahead *ahead) {
 }
 
 /* Returns TRUE if a page that was read ahead is still current. The caller holds fs->lock. */
-static gboolean is_as_new_locked(const QfsFs *fs, const Ahead *ahead) {
+static gboolean readahead_is_current_locked(const QfsFs *fs, const Ahead *ahead) {
   const QfsInode *inode = ahead->dir->inode;
   return ahead->entries != NULL && inode->named && ahead->changes == inode->changes &&
-         qfs_fs_is_certain_locked(fs, ahead->generation);
+         qfs_fs_may_cache_result_locked(fs, ahead->generation);
 }
 
 /* --- Fetching pages --- */
@@ -491,7 +491,7 @@ static gboolean take_ahead_unlock(QfsCall *call) {
     return TRUE;
   }
   g_mutex_lock(&fs->lock);
-  const gboolean good = is_as_new_locked(fs, ahead);
+  const gboolean good = readahead_is_current_locked(fs, ahead);
   g_mutex_unlock(&fs->lock);
   if (good) {
     dir->changes = ahead->changes;
@@ -631,7 +631,7 @@ static void run_fsyncdir(QfsCall *call) {
   for (const GList *l = fs->pending.head; l != NULL; l = l->next) {
     QfsInode *made = l->data;
     if (made->parent == call->inode &&
-        qfs_call_settle_first_unlock(call, made, QFS_PUBLISH_CREATION))
+        qfs_call_publish_first_unlock(call, made, QFS_PUBLISH_CREATION))
       return; /* The call runs again after the new file has been stored. */
   }
   if (call->inode->times_dirty && call->attempts++ < STORE_ATTEMPTS) {

@@ -28,7 +28,7 @@ static void carried_out(int error, GBytes *data, gpointer user_data) {
   if (call->inode != NULL) {
     g_mutex_lock(&fs->lock);
     call->inode->blocked--;
-    GSList *pins = qfs_former_begin_locked(call->inode, NULL);
+    GSList *pins = qfs_detached_begin_locked(call->inode, NULL);
     GSList *woken = qfs_inode_wake_locked(call->inode);
     g_mutex_unlock(&fs->lock);
     qfs_fs_drop_pins(fs, pins);
@@ -50,7 +50,7 @@ static void file_found(QfsCall *call, QfsRequest *request) {
     call->inode = qfs_names_inode_locked(fs, request, call->generation, TRUE);
     g_mutex_unlock(&fs->lock);
   }
-  call->got = request->status != QFS_OK || fs->is_shared;
+  call->got = request->status != QFS_OK || fs->is_multihost;
   run_rpc(call);
 }
 
@@ -64,11 +64,11 @@ static gboolean hold_file_unlock(QfsCall *call, QfsInode *inode) {
   }
   if (inode == NULL || !S_ISREG(inode->mode))
     return FALSE;
-  if ((!call->holding && (qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_CREATION) ||
-                          qfs_former_get_first_unlock(call, inode))) ||
+  if ((!call->holding && (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_CREATION) ||
+                          qfs_detached_fetch_first_unlock(call, inode))) ||
       qfs_call_hold_unlock(call, inode, NULL))
     return TRUE;
-  qfs_former_prepare_locked(call->fs, inode);
+  qfs_detached_prepare_locked(call->fs, inode);
   return FALSE;
 }
 
@@ -81,7 +81,7 @@ static void run_rpc(QfsCall *call) {
   if (!waits)
     g_mutex_unlock(&fs->lock);
   qfs_inode_unref(fs, found);
-  if (!waits && fs->is_shared)
+  if (!waits && fs->is_multihost)
     qfs_coherence_before_change(call, call->name, NULL);
   if (!waits)
     qfs_control_read(call->handle->control, (off_t)call->offset, call->size, carried_out, call);
@@ -119,7 +119,7 @@ static gboolean was_linked(const QfsInode *inode, const QfsRequest *request) {
 /* Updates the inodes of a multi-host store after an rpc change. The inode is found by file
  * number, because the inode at the key may belong to another file. A change with an unknown
  * outcome only marks the key, since the change listener will report it if it takes effect. */
-static GSList *changed_shared_locked(QfsFs *fs, const char *key, const QfsRequest *request) {
+static GSList *changed_multihost_locked(QfsFs *fs, const char *key, const QfsRequest *request) {
   qfs_coherence_mark_locked(fs, key);
   if (request == NULL || request->status != QFS_OK || request->superseded)
     return NULL;
@@ -133,11 +133,11 @@ static GSList *changed_shared_locked(QfsFs *fs, const char *key, const QfsReques
   const gboolean has_other_names = qfs_key_is_in(last->key, QFS_LINK_DIR) && last->attr.nlink > 1;
   if (!stays && !has_other_names && strcmp(last->key, key) == 0)
     qfs_moves_note_locked(fs, last, TRUE);
-  qfs_following_keep_locked(fs, inode);
+  qfs_retry_keep_removed_locked(fs, inode);
   qfs_notify_attr(fs->notify, inode->ino);
   if (!stays || request->type != QFS_REQUEST_WRITE || !S_ISREG(inode->mode) || !inode->named)
     return NULL;
-  return qfs_former_put_over_locked(fs, inode, last);
+  return qfs_detached_replace_locked(fs, inode, last);
 }
 
 void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) {
@@ -152,14 +152,14 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
   QfsInode *inode = qfs_inode_by_key_locked(fs, key);
   if (!own)
     qfs_paths_forget_name_locked(fs, key, inode != NULL && qfs_inode_is_dir(inode));
-  if (fs->is_shared) {
-    pins = changed_shared_locked(fs, key, request);
+  if (fs->is_multihost) {
+    pins = changed_multihost_locked(fs, key, request);
   } else if (inode != NULL && inode->pending) {
     /* A file that is not stored yet has no cached pages. Its inode now represents the value that
      * was put, unless that value belongs to another user. */
     qfs_notify_attr(fs->notify, inode->ino);
-    qfs_inode_clear_debts_locked(fs, inode);
-    qfs_inode_settle_pending_locked(fs, inode);
+    qfs_inode_clear_publish_pending_locked(fs, inode);
+    qfs_inode_end_pending_locked(fs, inode);
     inode->known = QFS_KNOWN_NOTHING;
     if (request == NULL || !qfs_record_exists(request->record) ||
         request->record->attr.uid != inode->attr.uid)
@@ -169,7 +169,7 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
     inode->known = QFS_KNOWN_NOTHING;
     qfs_notify_attr(fs->notify, inode->ino);
   } else if (inode != NULL && S_ISREG(inode->mode)) {
-    pins = qfs_former_put_over_locked(fs, inode, request != NULL ? request->replaced : NULL);
+    pins = qfs_detached_replace_locked(fs, inode, request != NULL ? request->replaced : NULL);
   } else if (inode != NULL) {
     inode->known = QFS_KNOWN_NOTHING;
     inode->changes++;

@@ -70,13 +70,14 @@ static gboolean get_record(QfsReplica *reader, gpointer data, GError **error) {
 /* Appends one node's state of `key` to `text`, as "NODE=" followed by a timestamp,
  * "deleted:TIMESTAMP", "none", "down" or "failed". A node that is not one of the key's replicas
  * is listed only if it has a record. */
-static void append_node(QfsFs *fs, GString *text, guint node, const char *key, gboolean is_holder) {
+static void append_node(QfsFs *fs, GString *text, guint node, const char *key,
+                        gboolean is_replica) {
   QfsEngine *engine = fs->engine;
   g_autoptr(QfsRecord) record = qfs_record_new(key);
   g_autofree char *reason = NULL;
   QfsStatus status = engine->ops->inspect(engine, node, get_record, &record, &reason);
   gboolean has = status == QFS_OK && record != NULL;
-  if (!is_holder && !has)
+  if (!is_replica && !has)
     return;
   g_string_append_printf(text, "%s%u=", text->len > 0 ? " " : "", node);
   if (has)
@@ -88,12 +89,12 @@ static void append_node(QfsFs *fs, GString *text, guint node, const char *key, g
 
 static char *replicas_of(QfsFs *fs, const char *key) {
   QfsEngine *engine = fs->engine;
-  if (engine->ops->inspect == NULL || engine->ops->holders == NULL)
+  if (engine->ops->inspect == NULL || engine->ops->replica_set == NULL)
     return NULL;
-  QfsNodeSet holders = engine->ops->holders(engine, key);
+  QfsNodeSet replica_set = engine->ops->replica_set(engine, key);
   GString *text = g_string_new(NULL);
   for (guint node = 1; node <= engine->config.nodes; node++)
-    append_node(fs, text, node, key, (holders >> (node - 1)) & 1);
+    append_node(fs, text, node, key, (replica_set >> (node - 1)) & 1);
   return g_string_free(text, FALSE);
 }
 
@@ -152,17 +153,17 @@ static void run_getxattr(QfsCall *call) {
   g_mutex_lock(&fs->lock);
   const QfsInode *inode = call->inode;
   /* A detached inode reports the attributes of its last version. */
-  const gboolean former = inode->key == NULL && inode->record != NULL;
-  g_autoptr(QfsRecord) last = former ? qfs_record_ref(inode->record) : NULL;
+  const gboolean detached = inode->key == NULL && inode->record != NULL;
+  g_autoptr(QfsRecord) last = detached ? qfs_record_ref(inode->record) : NULL;
   /* A file that is not stored yet has no version to describe. */
-  g_autofree char *key = inode->pending ? NULL : g_strdup(former ? last->key : inode->key);
+  g_autofree char *key = inode->pending ? NULL : g_strdup(detached ? last->key : inode->key);
   g_mutex_unlock(&fs->lock);
-  if (attribute->of_key == replicas_of && qfs_engine_is_shared(fs->engine)) {
+  if (attribute->of_key == replicas_of && qfs_engine_is_multihost(fs->engine)) {
     qfs_call_reply_errno(call, EOPNOTSUPP);
   } else if (key != NULL && attribute->of_key != NULL) {
     g_autofree char *value = attribute->of_key(fs, key);
     reply_value(call, value);
-  } else if (former && attribute->of_record != NULL) {
+  } else if (detached && attribute->of_record != NULL) {
     g_autofree char *value = attribute->of_record(last);
     reply_value(call, value);
   } else if (key != NULL && attribute->of_record != NULL) {
@@ -203,9 +204,9 @@ static void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size) {
 
 /* Fills *out with the version that the handle has read (read_version.h). Returns 0 or an errno
  * value. */
-static int tell_read_version(QfsFs *fs, QfsHandle *handle, QfsReadVersion *out) {
+static int get_read_version(QfsFs *fs, QfsHandle *handle, QfsReadVersion *out) {
   g_mutex_lock(&fs->lock);
-  const gboolean several = handle->seen_more;
+  const gboolean several = handle->seen_other_version;
   g_autoptr(QfsRecord) record = handle->seen != NULL ? qfs_record_ref(handle->seen) : NULL;
   g_mutex_unlock(&fs->lock);
   if (several || record == NULL)
@@ -227,7 +228,7 @@ static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned int command, void 
   int error = ENOSYS; /* The kernel translates ENOSYS to ENOTTY. */
   if ((flags & FUSE_IOCTL_DIR) == 0 && command == QFS_IOCTL_READ_VERSION &&
       out_size >= sizeof version)
-    error = tell_read_version(fuse_req_userdata(req), qfs_handle_of(fi), &version);
+    error = get_read_version(fuse_req_userdata(req), qfs_handle_of(fi), &version);
   if (error != 0)
     fuse_reply_err(req, error);
   else

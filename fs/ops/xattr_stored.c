@@ -104,7 +104,7 @@ static void run_get(QfsCall *call) {
   QfsFs *fs = call->fs;
   g_autoptr(GBytes) list = NULL;
   g_mutex_lock(&fs->lock);
-  if (qfs_call_settle_first_unlock(call, call->inode, QFS_PUBLISH_NOTHING) ||
+  if (qfs_call_publish_first_unlock(call, call->inode, QFS_PUBLISH_NOTHING) ||
       get_first_unlock(call, &list))
     return;
   g_mutex_unlock(&fs->lock);
@@ -132,7 +132,7 @@ void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize
   const gint64 since_us =
       g_strcmp0(name, QFS_XATTR_CAPABILITY) == 0 ? QFS_SINCE_ANY : qfs_session_since_us();
   if (inode != NULL && inode->blocked == 0 &&
-      (!fs->is_shared || qfs_coherence_is_current_locked(fs, inode, since_us)) &&
+      (!fs->is_multihost || qfs_coherence_is_current_locked(fs, inode, since_us)) &&
       list_locked(inode, &list)) {
     qfs_inode_unref_locked(fs, inode);
     g_mutex_unlock(&fs->lock);
@@ -163,7 +163,7 @@ static void changed(QfsCall *call, QfsRequest *request) {
     qfs_notify_attr(fs->notify, inode->ino);
   GSList *woken = qfs_inode_wake_locked(inode);
   g_mutex_unlock(&fs->lock);
-  if (qfs_inode_xattrs_outran(request))
+  if (qfs_inode_xattrs_conflicted(request))
     qfs_call_run(call);
   else
     qfs_call_reply_status(call, "setxattr", request->status);
@@ -190,7 +190,7 @@ static int apply_acl_locked(QfsCall *call, QfsRequest *request, const void **val
     return EINVAL;
   if (qfs_acl_to_mode(*value, len, &mode))
     *value = NULL;
-  if ((mode & S_ISGID) && !call->got_group)
+  if ((mode & S_ISGID) && !call->caller_in_group)
     mode &= ~(mode_t)S_ISGID;
   request->mask |= QFS_ATTR_MODE;
   request->attr.mode = mode;
@@ -202,7 +202,7 @@ static void run_change(QfsCall *call) {
   QfsInode *inode = call->inode;
   g_autoptr(GBytes) list = NULL;
   g_mutex_lock(&fs->lock);
-  if (qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_CREATION) ||
+  if (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_CREATION) ||
       get_first_unlock(call, &list))
     return;
   if (inode->record == NULL) {
@@ -233,7 +233,7 @@ static void run_change(QfsCall *call) {
   request->mask |= QFS_ATTR_XATTRS | QFS_ATTR_CTIME;
   request->attr.ctime_ns = qfs_fs_now_ns();
   if (inode->key == NULL) {
-    qfs_former_change_locked(inode, request->mask, &request->attr, request->data);
+    qfs_detached_change_locked(inode, request->mask, &request->attr, request->data);
     g_mutex_unlock(&fs->lock);
     qfs_request_free(request);
     qfs_call_reply_errno(call, 0);
@@ -259,7 +259,7 @@ static void change(fuse_req_t req, fuse_ino_t ino, const char *name, GBytes *val
     g_mutex_lock(&call->fs->lock);
     gid_t gid = call->inode->record != NULL ? call->inode->record->attr.gid : 0;
     g_mutex_unlock(&call->fs->lock);
-    call->got_group = call->uid == 0 || call->gid == gid || is_in_group(call, gid);
+    call->caller_in_group = call->uid == 0 || call->gid == gid || is_in_group(call, gid);
   }
   qfs_call_start_change(call, qfs_coherence_run);
 }
@@ -274,7 +274,7 @@ static void dropped(QfsCall *call, QfsRequest *request) {
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
   GSList *woken = qfs_inode_wake_locked(inode);
   g_mutex_unlock(&fs->lock);
-  if (request->status == QFS_OK || qfs_inode_xattrs_outran(request))
+  if (request->status == QFS_OK || qfs_inode_xattrs_conflicted(request))
     qfs_call_run(call);
   else
     qfs_call_reply_status(call, "write", request->status);

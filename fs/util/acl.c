@@ -131,7 +131,7 @@ GBytes *qfs_acl_chmod(GBytes *xattrs, mode_t mode) {
 
 /* Restricts both an ACL entry and the three mode bits at `shift` to the permissions that they
  * have in common. */
-static void meet(Entry *entry, guint shift, mode_t *mode) {
+static void intersect_permissions(Entry *entry, guint shift, mode_t *mode) {
   guint both = perm_of(entry) & (*mode >> shift);
   set_perm(entry, both);
   *mode = (*mode & ~(mode_t)(7u << shift)) | (both << shift);
@@ -152,15 +152,15 @@ GBytes *qfs_acl_inherit(GBytes *dir, mode_t umask, mode_t *mode) {
   for (gsize i = 0; i < n; i++) {
     guint tag = tag_of(&acl->entry[i]);
     if (tag == USER_OBJ)
-      meet(&acl->entry[i], 6, mode);
+      intersect_permissions(&acl->entry[i], 6, mode);
     else if (tag == OTHER)
-      meet(&acl->entry[i], 0, mode);
+      intersect_permissions(&acl->entry[i], 0, mode);
     else if (tag != GROUP_OBJ)
       plain = FALSE;
   }
   Entry *group = group_class(acl, n);
   if (group != NULL)
-    meet(group, 3, mode);
+    intersect_permissions(group, 3, mode);
   GBytes *list = NULL, *all = NULL;
   if (!plain)
     qfs_xattrs_change(NULL, QFS_ACL_ACCESS, acl, len, QFS_XATTR_SET, &list);

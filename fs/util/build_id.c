@@ -5,7 +5,7 @@
 #include <link.h>
 #include <string.h>
 
-#define BYTES_TOLD 6
+#define BYTES_SHOWN 6
 
 /* Searches one ELF note segment for NT_GNU_BUILD_ID, and returns the id in hexadecimal or NULL.
  * The name and descriptor of each note are padded to 4 bytes. */
@@ -14,9 +14,9 @@ static char *find_in(const guint8 *note, const guint8 *end) {
     const ElfW(Nhdr) *header = (const void *)note;
     const guint8 *name = note + sizeof *header, *id = name + ((header->n_namesz + 3) & ~3U);
     if (header->n_type == NT_GNU_BUILD_ID && header->n_namesz == sizeof "GNU" &&
-        memcmp(name, "GNU", sizeof "GNU") == 0 && header->n_descsz >= BYTES_TOLD) {
+        memcmp(name, "GNU", sizeof "GNU") == 0 && header->n_descsz >= BYTES_SHOWN) {
       GString *text = g_string_new(NULL);
-      for (guint i = 0; i < BYTES_TOLD; i++)
+      for (guint i = 0; i < BYTES_SHOWN; i++)
         g_string_append_printf(text, "%02x", id[i]);
       return g_string_free(text, FALSE);
     }

@@ -80,7 +80,7 @@ QfsCopyMessage *qfs_copy_message_decode(GBytes *bytes) {
     return NULL;
   for (gsize i = 0; i < n; i++) {
     g_ptr_array_add(message->records, decode_record(records, i));
-    if (!qfs_record_is_sound(message->records->pdata[i]))
+    if (!qfs_record_is_valid(message->records->pdata[i]))
       return NULL;
   }
   return g_steal_pointer(&message);

@@ -5,11 +5,11 @@
 
 #include <errno.h>
 
-#define SNAPSHOTS_TOLD 5
+#define SNAPSHOTS_SHOWN 5
 
 G_STATIC_ASSERT(QFS_ETCD_VALUE_MAX == 8 << 20);
 
-const char *qfs_failure_explain_shared(int error) {
+const char *qfs_failure_explain_multihost(int error) {
   switch (error) {
   case EHOSTDOWN:
     return "etcd does not answer; nothing was changed";
@@ -28,7 +28,7 @@ const char *qfs_failure_explain_shared(int error) {
   }
 }
 
-char *qfs_failure_space_recipe(const QfsSharedStatus *shared) {
+char *qfs_failure_space_commands(const QfsMultihostStatus *shared) {
   return g_strdup_printf("etcdctl compact --physical %" G_GUINT64_FORMAT
                          "; etcdctl defrag --cluster && etcdctl alarm disarm",
                          shared->revision);
@@ -36,11 +36,11 @@ char *qfs_failure_space_recipe(const QfsSharedStatus *shared) {
 
 /* Returns a newly allocated description of the likely cause of `status` in a multi-host store,
  * or NULL if the engine knows none. */
-static char *find_cause(const QfsSharedStatus *shared, QfsStatus status) {
+static char *find_cause(const QfsMultihostStatus *shared, QfsStatus status) {
   if (status == QFS_IO && shared->lost_locks > 0)
     return g_strdup("this host lost a lock, and writes nothing until that is released");
   if (status == QFS_NO_SPACE && (shared->is_full || shared->bucket_fault == NULL)) {
-    g_autofree char *recipe = qfs_failure_space_recipe(shared);
+    g_autofree char *recipe = qfs_failure_space_commands(shared);
     return g_strconcat("etcd has reached its quota; to mend: ", recipe, NULL);
   }
   if ((status == QFS_IO || status == QFS_NO_SPACE) && shared->bucket_fault != NULL)
@@ -48,49 +48,49 @@ static char *find_cause(const QfsSharedStatus *shared, QfsStatus status) {
   return NULL;
 }
 
-static gint by_room(gconstpointer a, gconstpointer b) {
-  const guint64 x = ((const QfsMoment *)a)->room, y = ((const QfsMoment *)b)->room;
+static gint by_space(gconstpointer a, gconstpointer b) {
+  const guint64 x = ((const QfsSnapshot *)a)->space, y = ((const QfsSnapshot *)b)->space;
   return (x < y) - (x > y);
 }
 
 /* Returns a newly allocated message that lists the largest named snapshots, or NULL if named
  * snapshots use no space. */
 static char *name_snapshots(const QfsEngineStatus *status) {
-  if (status->moments == NULL || status->snapshots_room == 0)
+  if (status->snapshots == NULL || status->snapshots_bytes == 0)
     return NULL;
-  g_autoptr(GArray) largest = g_array_new(FALSE, FALSE, sizeof(QfsMoment));
-  for (guint i = 0; i < status->moments->len; i++)
-    if (g_array_index(status->moments, QfsMoment, i).name != NULL)
-      g_array_append_val(largest, g_array_index(status->moments, QfsMoment, i));
+  g_autoptr(GArray) largest = g_array_new(FALSE, FALSE, sizeof(QfsSnapshot));
+  for (guint i = 0; i < status->snapshots->len; i++)
+    if (g_array_index(status->snapshots, QfsSnapshot, i).name != NULL)
+      g_array_append_val(largest, g_array_index(status->snapshots, QfsSnapshot, i));
   if (largest->len == 0)
     return NULL;
-  g_array_sort(largest, by_room);
-  g_autofree char *size = g_format_size_full(status->snapshots_room, G_FORMAT_SIZE_IEC_UNITS),
+  g_array_sort(largest, by_space);
+  g_autofree char *size = g_format_size_full(status->snapshots_bytes, G_FORMAT_SIZE_IEC_UNITS),
                   *plain = g_str_to_ascii(size, "C");
   GString *text = g_string_new(NULL);
   g_string_printf(text, "snapshots keep %s, which rmdir in .quorumfs/snapshots frees:", plain);
-  for (guint i = 0; i < MIN(largest->len, SNAPSHOTS_TOLD); i++)
+  for (guint i = 0; i < MIN(largest->len, SNAPSHOTS_SHOWN); i++)
     g_string_append_printf(text, "%s '%s'", i > 0 ? "," : "",
-                           g_array_index(largest, QfsMoment, i).name);
-  if (largest->len > SNAPSHOTS_TOLD)
-    g_string_append_printf(text, " and %u smaller ones", largest->len - SNAPSHOTS_TOLD);
+                           g_array_index(largest, QfsSnapshot, i).name);
+  if (largest->len > SNAPSHOTS_SHOWN)
+    g_string_append_printf(text, " and %u smaller ones", largest->len - SNAPSHOTS_SHOWN);
   return g_string_free(text, FALSE);
 }
 
 static char *describe_no_space(QfsEngine *engine) {
   QfsEngineStatus *now = qfs_engine_status(engine);
-  g_autofree char *snapshots = now->size_lacks == 0 ? name_snapshots(now) : NULL;
+  g_autofree char *snapshots = now->quota_refused_bytes == 0 ? name_snapshots(now) : NULL;
   qfs_engine_status_free(now);
   return g_strconcat(qfs_status_name(QFS_NO_SPACE), snapshots != NULL ? "; " : NULL, snapshots,
                      NULL);
 }
 
 char *qfs_failure_describe(QfsEngine *engine, QfsStatus status) {
-  if (status == QFS_NO_SPACE && !qfs_engine_is_shared(engine))
+  if (status == QFS_NO_SPACE && !qfs_engine_is_multihost(engine))
     return describe_no_space(engine);
-  const char *meaning = qfs_failure_explain_shared(qfs_status_to_errno(status));
+  const char *meaning = qfs_failure_explain_multihost(qfs_status_to_errno(status));
   const gboolean is_other_limit = status == QFS_TOO_BIG && engine->config.etcd.chunks != NULL;
-  if (!qfs_engine_is_shared(engine) || meaning == NULL || is_other_limit)
+  if (!qfs_engine_is_multihost(engine) || meaning == NULL || is_other_limit)
     return g_strdup(qfs_status_name(status));
   if (status == QFS_TOO_BIG || status == QFS_OVERFLOW)
     return g_strdup(meaning);

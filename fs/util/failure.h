@@ -10,11 +10,11 @@ G_BEGIN_DECLS
 
 /* Returns a static explanation of the errno value `error` in a multi-host store, or NULL if the
  * error needs no explanation. */
-const char *qfs_failure_explain_shared(int error);
+const char *qfs_failure_explain_multihost(int error);
 /* Returns a description of `status` for the log, including what the engine knows about the
  * cause. The caller frees the result. */
 char *qfs_failure_describe(QfsEngine *engine, QfsStatus status);
 /* Returns a shell command line that reclaims space in etcd. The caller frees the result. */
-char *qfs_failure_space_recipe(const QfsSharedStatus *shared);
+char *qfs_failure_space_commands(const QfsMultihostStatus *shared);
 
 G_END_DECLS

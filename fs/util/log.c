@@ -141,7 +141,7 @@ void qfs_log_init(gboolean be_verbose, const char *mountpoint) {
 
 /* Logs text that GLib prints before it terminates the process, such as a failed assertion. A
  * daemon in the background has no standard error that a user would see. */
-static void write_last_words(const char *text) {
+static void write_fatal_message(const char *text) {
   g_autofree char *line = g_strdup(text);
   g_strdelimit(line, "\n\r\t", ' ');
   put(LOG_ERR, g_strstrip(qfs_printable(line)), NULL, FALSE);
@@ -150,7 +150,7 @@ static void write_last_words(const char *text) {
 
 void qfs_log_to_system(void) {
   openlog("quorumfs", LOG_PID, LOG_DAEMON);
-  g_set_printerr_handler(write_last_words);
+  g_set_printerr_handler(write_fatal_message);
   g_atomic_int_set(&to_system, TRUE);
 }
 

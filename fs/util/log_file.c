@@ -20,7 +20,8 @@ struct QfsLogFile {
   guint n_waiting; /* Number of log lines in `waiting`. Protected by `lock`. */
   /* Number of dropped lines for which no note has been queued yet. Protected by `lock`. */
   guint missed;
-  guint told; /* Number of dropped lines that the notes in `waiting` report. Protected by `lock`. */
+  guint
+      noted; /* Number of dropped lines that the notes in `waiting` report. Protected by `lock`. */
   gboolean writing; /* The thread is currently writing lines. Protected by `lock`. */
 };
 
@@ -83,17 +84,17 @@ static gboolean write_all(int fd, const char *text, gsize len) {
 
 /* Inserts a note that `missed` lines were dropped into the queue at the given byte position (-1
  * for the end). The caller holds the lock. */
-static void tell_gap(QfsLogFile *file, gssize place, guint missed) {
+static void note_gap(QfsLogFile *file, gssize place, guint missed) {
   g_autofree char *gap = g_strdup_printf("(%u messages are missing here)\n", missed);
   g_string_insert(file->waiting, place, gap);
-  file->told += missed;
+  file->noted += missed;
 }
 
 /* Appends a note to the queue if lines were dropped since the last note. The caller holds the
  * lock. */
-static void tell_missed(QfsLogFile *file) {
+static void note_missed(QfsLogFile *file) {
   if (file->missed > 0)
-    tell_gap(file, -1, file->missed);
+    note_gap(file, -1, file->missed);
   file->missed = 0;
 }
 
@@ -104,9 +105,9 @@ static gpointer write_lines(gpointer data) {
     while (file->waiting->len == 0)
       g_cond_wait(&file->changed, &file->lock);
     GString *lines = file->waiting;
-    const guint count = file->n_waiting + file->told;
+    const guint count = file->n_waiting + file->noted;
     file->waiting = g_string_new(NULL);
-    file->n_waiting = file->told = 0;
+    file->n_waiting = file->noted = 0;
     file->writing = TRUE;
     g_mutex_unlock(&file->lock);
 
@@ -116,9 +117,9 @@ static gpointer write_lines(gpointer data) {
 
     g_mutex_lock(&file->lock);
     if (written)
-      tell_missed(file);
+      note_missed(file);
     else if (file->waiting->len > 0)
-      tell_gap(file, 0, count);
+      note_gap(file, 0, count);
     else
       /* The disk is refusing writes, so report the loss with the next line. */
       file->missed += count;
@@ -131,7 +132,7 @@ static gpointer write_lines(gpointer data) {
 void qfs_log_file_start(QfsLogFile *file) {
   /* The writing thread blocks all signals, so that other threads receive them. */
   sigset_t all, before;
-  g_autofree char *name = g_strdup_printf(QFS_THREAD_AT, "log", 0);
+  g_autofree char *name = g_strdup_printf(QFS_THREAD_NAME_FORMAT, "log", 0);
   sigfillset(&all);
   pthread_sigmask(SIG_SETMASK, &all, &before);
   g_thread_unref(g_thread_new(name, write_lines, file));
@@ -141,7 +142,7 @@ void qfs_log_file_start(QfsLogFile *file) {
 void qfs_log_file_add(QfsLogFile *file, const char *line) {
   g_mutex_lock(&file->lock);
   if (file->n_waiting < QFS_LOG_FILE_WAITING_MAX) {
-    tell_missed(file);
+    note_missed(file);
     g_string_append_printf(file->waiting, "%s\n", line);
     file->n_waiting++;
     g_cond_broadcast(&file->changed);
@@ -151,8 +152,8 @@ void qfs_log_file_add(QfsLogFile *file, const char *line) {
   g_mutex_unlock(&file->lock);
 }
 
-void qfs_log_file_flush(QfsLogFile *file, gint64 patience_us) {
-  const gint64 until_us = g_get_monotonic_time() + patience_us;
+void qfs_log_file_flush(QfsLogFile *file, gint64 timeout_us) {
+  const gint64 until_us = g_get_monotonic_time() + timeout_us;
   g_mutex_lock(&file->lock);
   while ((file->waiting->len > 0 || file->writing) &&
          g_cond_wait_until(&file->changed, &file->lock, until_us))

@@ -32,7 +32,7 @@ const char *qfs_log_file_path(const QfsLogFile *file);
 void qfs_log_file_start(QfsLogFile *file);
 /* Queues a copy of `line`, which must not end in a newline. Does not wait for the disk. */
 void qfs_log_file_add(QfsLogFile *file, const char *line);
-/* Waits until all queued lines are written, but no longer than patience_us microseconds. */
-void qfs_log_file_flush(QfsLogFile *file, gint64 patience_us);
+/* Waits until all queued lines are written, but no longer than timeout_us microseconds. */
+void qfs_log_file_flush(QfsLogFile *file, gint64 timeout_us);
 
 G_END_DECLS

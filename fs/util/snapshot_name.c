@@ -5,7 +5,7 @@
 
 #define DIGITS_MAX 9
 
-char *qfs_moment_time_text(gint64 time_s) {
+char *qfs_snapshot_time_text(gint64 time_s) {
   g_autoptr(GDateTime) time = g_date_time_new_from_unix_utc(time_s);
   return time != NULL ? g_date_time_format(time, "%Y-%m-%dT%H:%M:%SZ")
                       : g_strdup_printf("%" G_GINT64_FORMAT, time_s);
@@ -42,7 +42,7 @@ static char *completed(const char *text, gint64 now_s) {
   return g_string_free(whole, FALSE);
 }
 
-gboolean qfs_moment_time_parse(const char *text, gint64 now_s, gint64 *out_s) {
+gboolean qfs_snapshot_time_parse(const char *text, gint64 now_s, gint64 *out_s) {
   gint64 ago_s;
   if (text[0] == '-' && parse_ago(text + 1, &ago_s)) {
     *out_s = now_s - ago_s;

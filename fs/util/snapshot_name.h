@@ -8,16 +8,17 @@ G_BEGIN_DECLS
 
 #define QFS_AT_NAME "at"
 #define QFS_SNAPSHOTS_NAME "snapshots"
-#define QFS_NO_PAST "a store in etcd keeps no past: snapshots and moments need the embedded engine"
+#define QFS_NO_HISTORY                                                                             \
+  "a store in etcd keeps no past: snapshots and moments need the embedded engine"
 
 /* Formats `time_s` (seconds since 1970) in UTC, as in "2026-12-18T10:00:00Z". The caller frees
  * the result. */
-char *qfs_moment_time_text(gint64 time_s);
+char *qfs_snapshot_time_text(gint64 time_s);
 /* Parses `text` into seconds since 1970, and returns FALSE if it is invalid. Two forms are
  * accepted:
  * - An ISO 8601 date and time, which is local time unless it names a zone. Omitted seconds are
  *   0, an omitted time is midnight, and an omitted date is that of `now_s`.
  * - An interval before `now_s`, such as "-90s", "-5m", "-1h30m", "-2d" or "-1w". */
-gboolean qfs_moment_time_parse(const char *text, gint64 now_s, gint64 *out_s);
+gboolean qfs_snapshot_time_parse(const char *text, gint64 now_s, gint64 *out_s);
 
 G_END_DECLS

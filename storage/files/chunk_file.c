@@ -23,7 +23,7 @@
 #include <unistd.h>
 
 /* After this many written bytes, the kernel is asked to start writeback. */
-#define SEND_BYTES (2u << 20)
+#define WRITEBACK_BYTES (2u << 20)
 /* A chunk file up to this size is accepted without comparing it with the size of the disk. */
 #define SIZE_USUAL (G_GUINT64_CONSTANT(1) << 34)
 
@@ -36,7 +36,7 @@
 #define REUSE_US G_USEC_PER_SEC
 #define REUSE_PART 64
 
-#define CUT "the file with the bytes of its chunks was cut"
+#define FILE_TRUNCATED "the file with the bytes of its chunks was cut"
 
 #define SLOT_BYTES 4096
 #define SLOTS (QFS_CHUNK_SIZE / SLOT_BYTES)
@@ -58,20 +58,21 @@ struct QfsBlocks {
   /* A descriptor of the chunk file, for operations that SQLite's VFS lacks. It is -1 if the VFS
    * does not use real files. */
   int fd;
-  sqlite3_int64 length; /* Length of the file, including this writer's writes. */
-  gsize unsent;         /* Bytes written since writeback was last started. */
+  sqlite3_int64 length;        /* Length of the file, including this writer's writes. */
+  gsize bytes_since_writeback; /* Bytes written since writeback was last started. */
   GArray *owners;     /* For each block, a guint32 that identifies the chunk it was written for. */
   gboolean is_synced; /* All written data is on stable storage. */
   /* Numbers (guint64) of the free blocks that still occupy disk space, and of those that are
    * holes. */
   GArray *free, *holes;
-  GArray *leaving; /* Numbers (guint64) of the blocks whose removal is not yet on stable storage. */
-  GArray *removed; /* Locations (guint64) that the open transaction removes. */
-  GHashTable *shared;      /* Maps the number of each SHARED block to its Shared. */
-  guint64 filling;         /* The shared block that receives the next patch. */
-  guint slots_left;        /* Number of unused slots at the end of the block `filling`. */
-  gboolean knows_no_holes; /* The file system cannot punch holes. */
-  gint64 written_us;       /* Monotonic time of the last write. */
+  GArray *
+      pending_free; /* Numbers (guint64) of the blocks whose removal is not yet on stable storage. */
+  GArray *removed;  /* Locations (guint64) that the open transaction removes. */
+  GHashTable *shared;          /* Maps the number of each SHARED block to its Shared. */
+  guint64 filling;             /* The shared block that receives the next patch. */
+  guint slots_left;            /* Number of unused slots at the end of the block `filling`. */
+  gboolean cannot_punch_holes; /* The file system cannot punch holes. */
+  gint64 written_us;           /* Monotonic time of the last write. */
   gboolean removes_all;
   gboolean is_searching;
 };
@@ -96,26 +97,27 @@ static guint32 *owner_at(QfsBlocks *blocks, guint64 block) {
   return &g_array_index(blocks->owners, guint32, block);
 }
 
-static gboolean is_in_slot(guint64 place) {
-  return place >> SLOT_SHIFT != 0;
+static gboolean is_in_slot(guint64 location) {
+  return location >> SLOT_SHIFT != 0;
 }
 
-static guint slot_of(guint64 place) {
-  return is_in_slot(place) ? (guint)((place >> SLOT_SHIFT) - 1) % SLOTS : 0;
+static guint slot_of(guint64 location) {
+  return is_in_slot(location) ? (guint)((location >> SLOT_SHIFT) - 1) % SLOTS : 0;
 }
 
-static sqlite3_int64 offset_of(guint64 place) {
-  return (sqlite3_int64)(qfs_place_block(place) * QFS_CHUNK_SIZE + slot_of(place) * SLOT_BYTES);
+static sqlite3_int64 offset_of(guint64 location) {
+  return (sqlite3_int64)(qfs_location_block(location) * QFS_CHUNK_SIZE +
+                         slot_of(location) * SLOT_BYTES);
 }
 
 /* Returns a pointer to the owner of a location. Returns NULL if the block does not exist, or if
  * the location names a slot in a block that is not shared. */
-static guint32 *owner_of_place(QfsBlocks *blocks, guint64 place) {
-  const guint64 block = qfs_place_block(place);
-  if (!is_in_slot(place))
+static guint32 *owner_of_location(QfsBlocks *blocks, guint64 location) {
+  const guint64 block = qfs_location_block(location);
+  if (!is_in_slot(location))
     return block < blocks->owners->len ? owner_at(blocks, block) : NULL;
   Shared *shared = g_hash_table_lookup(blocks->shared, GUINT_TO_POINTER(block));
-  return shared != NULL ? &shared->owners[slot_of(place)] : NULL;
+  return shared != NULL ? &shared->owners[slot_of(location)] : NULL;
 }
 
 static void set_owner(QfsBlocks *blocks, guint64 block, guint32 owner) {
@@ -137,7 +139,7 @@ QfsBlocks *qfs_blocks_new(const char *dir) {
       g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, (GDestroyNotify)g_bytes_unref);
   blocks->free = g_array_new(FALSE, FALSE, sizeof(guint64));
   blocks->holes = g_array_new(FALSE, FALSE, sizeof(guint64));
-  blocks->leaving = g_array_new(FALSE, FALSE, sizeof(guint64));
+  blocks->pending_free = g_array_new(FALSE, FALSE, sizeof(guint64));
   blocks->removed = g_array_new(FALSE, FALSE, sizeof(guint64));
   blocks->owners = g_array_new(FALSE, TRUE, sizeof(guint32));
   blocks->shared = g_hash_table_new_full(NULL, NULL, NULL, g_free);
@@ -158,7 +160,7 @@ void qfs_blocks_free(QfsBlocks *blocks) {
   close_file(blocks);
   g_array_unref(blocks->free);
   g_array_unref(blocks->holes);
-  g_array_unref(blocks->leaving);
+  g_array_unref(blocks->pending_free);
   g_array_unref(blocks->removed);
   g_array_unref(blocks->owners);
   g_hash_table_unref(blocks->shared);
@@ -170,7 +172,7 @@ void qfs_blocks_free(QfsBlocks *blocks) {
 static gboolean open_file(QfsBlocks *blocks) {
   if (blocks->file != NULL)
     return TRUE;
-  if (!blocks->is_writer && !qfs_side_file_is_there(blocks->path))
+  if (!blocks->is_writer && !qfs_side_file_exists(blocks->path))
     return FALSE;
   blocks->file = qfs_side_file_open(blocks->path, blocks->is_writer);
   if (blocks->file != NULL && blocks->is_writer)
@@ -180,12 +182,13 @@ static gboolean open_file(QfsBlocks *blocks) {
 
 /* ---- reading and writing data ---- */
 
-GBytes *qfs_blocks_read(QfsBlocks *blocks, guint64 place, gboolean *out_failed) {
-  const guint64 len = qfs_place_length(place);
+GBytes *qfs_blocks_read(QfsBlocks *blocks, guint64 location, gboolean *out_failed) {
+  const guint64 len = qfs_location_length(location);
   if (len == 0 || len > QFS_CHUNK_SIZE || !open_file(blocks))
     return NULL;
   g_autofree guint8 *bytes = g_malloc(len);
-  const int code = blocks->file->pMethods->xRead(blocks->file, bytes, (int)len, offset_of(place));
+  const int code =
+      blocks->file->pMethods->xRead(blocks->file, bytes, (int)len, offset_of(location));
   if (code == SQLITE_OK)
     return g_bytes_new_take(g_steal_pointer(&bytes), len);
   if (code != SQLITE_IOERR_SHORT_READ && out_failed != NULL)
@@ -193,21 +196,22 @@ GBytes *qfs_blocks_read(QfsBlocks *blocks, guint64 place, gboolean *out_failed) 
   return NULL;
 }
 
-static gboolean are_bytes_of(const QfsPlaced *placed, GBytes *bytes) {
-  return bytes != NULL && g_bytes_get_size(bytes) == qfs_place_length(placed->place) &&
-         placed->checksum == qfs_chunk_checksum(&placed->chunk, bytes);
+static gboolean are_bytes_of(const QfsLocatedChunk *located, GBytes *bytes) {
+  return bytes != NULL && g_bytes_get_size(bytes) == qfs_location_length(located->location) &&
+         located->checksum == qfs_chunk_checksum(&located->chunk, bytes);
 }
 
-GBytes *qfs_blocks_read_placed(QfsBlocks *blocks, const QfsPlaced *placed, gboolean *out_failed) {
-  GBytes *copy = g_hash_table_lookup(blocks->copies, &placed->place);
-  if (are_bytes_of(placed, copy) && !BROKEN(storage_copy_unused))
+GBytes *qfs_blocks_read_verified(QfsBlocks *blocks, const QfsLocatedChunk *located,
+                                 gboolean *out_failed) {
+  GBytes *copy = g_hash_table_lookup(blocks->copies, &located->location);
+  if (are_bytes_of(located, copy) && !BROKEN(storage_copy_unused))
     return g_bytes_ref(copy);
-  g_autoptr(GBytes) bytes = qfs_blocks_read(blocks, placed->place, out_failed);
-  return are_bytes_of(placed, bytes) ? g_steal_pointer(&bytes) : NULL;
+  g_autoptr(GBytes) bytes = qfs_blocks_read(blocks, located->location, out_failed);
+  return are_bytes_of(located, bytes) ? g_steal_pointer(&bytes) : NULL;
 }
 
-void qfs_blocks_keep_copy(QfsBlocks *blocks, guint64 place, GBytes *bytes) {
-  g_hash_table_insert(blocks->copies, g_memdup2(&place, sizeof place), bytes);
+void qfs_blocks_keep_copy(QfsBlocks *blocks, guint64 location, GBytes *bytes) {
+  g_hash_table_insert(blocks->copies, g_memdup2(&location, sizeof location), bytes);
 }
 
 void qfs_blocks_forget_copies(QfsBlocks *blocks) {
@@ -226,7 +230,7 @@ static gboolean is_beyond_disk(const QfsBlocks *blocks, guint64 size) {
 gboolean qfs_blocks_open(QfsBlocks *blocks, guint64 named, const char **out_damage) {
   sqlite3_int64 size = 0;
   blocks->is_writer = TRUE;
-  if (qfs_side_file_is_there(blocks->path) &&
+  if (qfs_side_file_exists(blocks->path) &&
       (!open_file(blocks) || blocks->file->pMethods->xFileSize(blocks->file, &size) != SQLITE_OK))
     return FALSE;
   const guint64 n = ((guint64)size + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE;
@@ -234,20 +238,22 @@ gboolean qfs_blocks_open(QfsBlocks *blocks, guint64 named, const char **out_dama
     *out_damage = "the file with the bytes of its chunks is longer than any can be";
     return TRUE;
   }
-  *out_damage = n >= named ? NULL : n == 0 ? "the file with the bytes of its chunks is gone" : CUT;
+  *out_damage = n >= named ? NULL
+                : n == 0   ? "the file with the bytes of its chunks is gone"
+                           : FILE_TRUNCATED;
   blocks->length = size;
   g_array_set_size(blocks->owners, (guint)n);
   blocks->is_searching = n > 0;
   return TRUE;
 }
 
-const char *qfs_blocks_objection(QfsBlocks *blocks) {
+const char *qfs_blocks_check_file(QfsBlocks *blocks) {
   struct stat st;
   if (blocks->fd < 0 || fstat(blocks->fd, &st) != 0)
     return NULL;
   if (st.st_nlink == 0)
     return "the file with the bytes of its chunks was deleted, or another one is in its place";
-  return st.st_size < blocks->length ? CUT : NULL;
+  return st.st_size < blocks->length ? FILE_TRUNCATED : NULL;
 }
 
 static guint64 take_block(QfsBlocks *blocks) {
@@ -263,31 +269,33 @@ static guint64 take_block(QfsBlocks *blocks) {
 
 /* Starts writeback once enough data has accumulated. Otherwise the next sync would have to write
  * all of it, delaying every request that waits for the node. */
-static void send_early(QfsBlocks *blocks, gsize written) {
-  blocks->unsent += written;
-  if (blocks->unsent < SEND_BYTES || blocks->fd < 0 || !qfs_sqlite_replica_syncs())
+static void start_writeback(QfsBlocks *blocks, gsize written) {
+  blocks->bytes_since_writeback += written;
+  if (blocks->bytes_since_writeback < WRITEBACK_BYTES || blocks->fd < 0 ||
+      !qfs_sqlite_replica_syncs())
     return;
   /* This call is only a hint. The next sync reports any write error. */
   sync_file_range(blocks->fd, 0, 0, SYNC_FILE_RANGE_WRITE);
-  blocks->unsent = 0;
+  blocks->bytes_since_writeback = 0;
 }
 
-static gboolean write_at(QfsBlocks *blocks, guint64 place, GBytes *bytes) {
+static gboolean write_at(QfsBlocks *blocks, guint64 location, GBytes *bytes) {
   gsize len;
   gconstpointer data = g_bytes_get_data(bytes, &len);
   g_assert(blocks->is_writer && len > 0 && len <= QFS_CHUNK_SIZE);
   blocks->is_synced = FALSE;
   blocks->written_us = g_get_monotonic_time();
-  if (blocks->file->pMethods->xWrite(blocks->file, data, (int)len, offset_of(place)) != SQLITE_OK)
+  if (blocks->file->pMethods->xWrite(blocks->file, data, (int)len, offset_of(location)) !=
+      SQLITE_OK)
     return FALSE;
-  blocks->length = MAX(blocks->length, offset_of(place) + (sqlite3_int64)len);
-  send_early(blocks, len);
+  blocks->length = MAX(blocks->length, offset_of(location) + (sqlite3_int64)len);
+  start_writeback(blocks, len);
   return TRUE;
 }
 
-gboolean qfs_blocks_inherit(QfsBlocks *blocks, const QfsPlaced *placed) {
-  const guint64 block = qfs_place_block(placed->place);
-  g_autoptr(GBytes) bytes = qfs_blocks_read_placed(blocks, placed, NULL);
+gboolean qfs_blocks_rewrite_recovered(QfsBlocks *blocks, const QfsLocatedChunk *located) {
+  const guint64 block = qfs_location_block(located->location);
+  g_autoptr(GBytes) bytes = qfs_blocks_read_verified(blocks, located, NULL);
   if (bytes == NULL || block > (guint64)blocks->owners->len + LOST_BLOCKS_MAX || !open_file(blocks))
     return FALSE;
   /* The end of the chunk file was lost. The search for unreferenced blocks reclaims the unused
@@ -296,8 +304,8 @@ gboolean qfs_blocks_inherit(QfsBlocks *blocks, const QfsPlaced *placed) {
     g_array_set_size(blocks->owners, (guint)block + 1);
     blocks->is_searching = TRUE;
   }
-  qfs_blocks_found(blocks, &placed->chunk, placed->place);
-  return BROKEN(storage_bytes_not_inherited) || write_at(blocks, placed->place, bytes);
+  qfs_blocks_found(blocks, &located->chunk, located->location);
+  return BROKEN(storage_bytes_not_inherited) || write_at(blocks, located->location, bytes);
 }
 
 static guint64 take_slots(QfsBlocks *blocks, gsize len) {
@@ -316,11 +324,12 @@ guint64 qfs_blocks_write(QfsBlocks *blocks, const QfsChunk *chunk) {
   if (!open_file(blocks))
     return 0;
   const gsize len = g_bytes_get_size(chunk->data);
-  const guint64 place = chunk->is_patch ? take_slots(blocks, len) : take_block(blocks) << 17 | len;
-  *owner_of_place(blocks, place) = owner_of(chunk);
-  if (write_at(blocks, place, chunk->data))
-    return place;
-  qfs_blocks_take_back(blocks, place);
+  const guint64 location =
+      chunk->is_patch ? take_slots(blocks, len) : take_block(blocks) << 17 | len;
+  *owner_of_location(blocks, location) = owner_of(chunk);
+  if (write_at(blocks, location, chunk->data))
+    return location;
+  qfs_blocks_cancel_write(blocks, location);
   return 0;
 }
 
@@ -336,35 +345,35 @@ gboolean qfs_blocks_sync(QfsBlocks *blocks) {
 /* Returns TRUE if a shared block holds no more patches. During the search for unreferenced
  * blocks the result is FALSE, because a row that has not been scanned yet may refer to one of
  * the slots. */
-static gboolean is_deserted(QfsBlocks *blocks, guint64 block) {
+static gboolean is_shared_block_empty(QfsBlocks *blocks, guint64 block) {
   static const Shared nobody;
   const Shared *shared = g_hash_table_lookup(blocks->shared, GUINT_TO_POINTER(block));
   return shared != NULL && (!blocks->is_searching || BROKEN(storage_shared_block_free_early)) &&
          memcmp(shared, &nobody, sizeof nobody) == 0;
 }
 
-static void leave(QfsBlocks *blocks, guint64 block) {
+static void release_block(QfsBlocks *blocks, guint64 block) {
   if (*owner_at(blocks, block) == NOBODY)
     return;
   set_owner(blocks, block, NOBODY);
-  g_array_append_vals(BROKEN(storage_block_free_at_once) ? blocks->free : blocks->leaving, &block,
-                      1);
+  g_array_append_vals(BROKEN(storage_block_free_at_once) ? blocks->free : blocks->pending_free,
+                      &block, 1);
 }
 
-static void leave_place(QfsBlocks *blocks, guint64 place) {
-  guint32 *owner = owner_of_place(blocks, place);
-  if (is_in_slot(place) && owner != NULL && *owner != DISPUTED)
+static void release_location(QfsBlocks *blocks, guint64 location) {
+  guint32 *owner = owner_of_location(blocks, location);
+  if (is_in_slot(location) && owner != NULL && *owner != DISPUTED)
     *owner = UNKNOWN;
-  if (!is_in_slot(place) || is_deserted(blocks, qfs_place_block(place)))
-    leave(blocks, qfs_place_block(place));
+  if (!is_in_slot(location) || is_shared_block_empty(blocks, qfs_location_block(location)))
+    release_block(blocks, qfs_location_block(location));
 }
 
-void qfs_blocks_take_back(QfsBlocks *blocks, guint64 place) {
-  const guint64 block = qfs_place_block(place);
+void qfs_blocks_cancel_write(QfsBlocks *blocks, guint64 location) {
+  const guint64 block = qfs_location_block(location);
   /* The block cannot be reused at once, because the removal of its other patches may not be
    * durable yet. */
-  if (is_in_slot(place)) {
-    leave_place(blocks, place);
+  if (is_in_slot(location)) {
+    release_location(blocks, location);
     return;
   }
   set_owner(blocks, block, NOBODY);
@@ -373,10 +382,10 @@ void qfs_blocks_take_back(QfsBlocks *blocks, guint64 place) {
 
 /* A location whose owner is still unknown is left for the search for unreferenced blocks to
  * reclaim. */
-void qfs_blocks_remove(QfsBlocks *blocks, const QfsChunk *chunk, guint64 place) {
-  const guint32 *owner = owner_of_place(blocks, place);
+void qfs_blocks_remove(QfsBlocks *blocks, const QfsChunk *chunk, guint64 location) {
+  const guint32 *owner = owner_of_location(blocks, location);
   if (owner != NULL && *owner == owner_of(chunk))
-    g_array_append_val(blocks->removed, place);
+    g_array_append_val(blocks->removed, location);
 }
 
 void qfs_blocks_remove_all(QfsBlocks *blocks) {
@@ -385,9 +394,9 @@ void qfs_blocks_remove_all(QfsBlocks *blocks) {
 
 void qfs_blocks_committed(QfsBlocks *blocks) {
   for (guint i = 0; i < blocks->removed->len; i++)
-    leave_place(blocks, g_array_index(blocks->removed, guint64, i));
+    release_location(blocks, g_array_index(blocks->removed, guint64, i));
   for (guint64 block = 0; blocks->removes_all && block < blocks->owners->len; block++)
-    leave(blocks, block);
+    release_block(blocks, block);
   blocks->is_searching = blocks->is_searching && !blocks->removes_all;
   qfs_blocks_rolled_back(blocks);
 }
@@ -397,19 +406,19 @@ void qfs_blocks_rolled_back(QfsBlocks *blocks) {
   g_array_set_size(blocks->removed, 0);
 }
 
-static int falling(gconstpointer a, gconstpointer b) {
+static int compare_descending(gconstpointer a, gconstpointer b) {
   const guint64 left = *(const guint64 *)a, right = *(const guint64 *)b;
   return left > right ? -1 : left < right;
 }
 
-guint qfs_blocks_leaving(const QfsBlocks *blocks) {
-  return blocks->leaving->len;
+guint qfs_blocks_pending_free(const QfsBlocks *blocks) {
+  return blocks->pending_free->len;
 }
 
-void qfs_blocks_settled(QfsBlocks *blocks) {
-  g_array_sort(blocks->leaving, falling);
-  g_array_append_vals(blocks->free, blocks->leaving->data, blocks->leaving->len);
-  g_array_set_size(blocks->leaving, 0);
+void qfs_blocks_removals_durable(QfsBlocks *blocks) {
+  g_array_sort(blocks->pending_free, compare_descending);
+  g_array_append_vals(blocks->free, blocks->pending_free->data, blocks->pending_free->len);
+  g_array_set_size(blocks->pending_free, 0);
 }
 
 /* ---- searching for unreferenced blocks ---- */
@@ -418,16 +427,16 @@ gboolean qfs_blocks_is_searching(const QfsBlocks *blocks) {
   return blocks->is_searching;
 }
 
-void qfs_blocks_found(QfsBlocks *blocks, const QfsChunk *chunk, guint64 place) {
-  const guint64 block = qfs_place_block(place);
+void qfs_blocks_found(QfsBlocks *blocks, const QfsChunk *chunk, guint64 location) {
+  const guint64 block = qfs_location_block(location);
   if (block >= blocks->owners->len)
     return;
   const guint32 of_block = *owner_at(blocks, block);
-  if (of_block == UNKNOWN && is_in_slot(place))
+  if (of_block == UNKNOWN && is_in_slot(location))
     set_owner(blocks, block, SHARED);
-  else if (is_in_slot(place) ? of_block >= FIRST_OWNER : of_block == SHARED)
+  else if (is_in_slot(location) ? of_block >= FIRST_OWNER : of_block == SHARED)
     set_owner(blocks, block, DISPUTED);
-  guint32 *owner = owner_of_place(blocks, place);
+  guint32 *owner = owner_of_location(blocks, location);
   if (owner != NULL && *owner == UNKNOWN)
     *owner = owner_of(chunk);
   else if (owner != NULL && *owner >= FIRST_OWNER && *owner != owner_of(chunk))
@@ -440,8 +449,8 @@ void qfs_blocks_end_search(QfsBlocks *blocks) {
   blocks->is_searching = FALSE;
   for (guint64 block = 0; block < blocks->owners->len; block++)
     if (*owner_at(blocks, block) == UNKNOWN ||
-        (*owner_at(blocks, block) == SHARED && is_deserted(blocks, block)))
-      leave(blocks, block);
+        (*owner_at(blocks, block) == SHARED && is_shared_block_empty(blocks, block)))
+      release_block(blocks, block);
 }
 
 /* ---- returning disk space ---- */
@@ -451,7 +460,7 @@ static gboolean make_hole(QfsBlocks *blocks, guint64 first, guint64 n) {
   if (fallocate(blocks->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
                 (off_t)(first * QFS_CHUNK_SIZE), (off_t)(n * QFS_CHUNK_SIZE)) == 0)
     return TRUE;
-  blocks->knows_no_holes = errno == EOPNOTSUPP;
+  blocks->cannot_punch_holes = errno == EOPNOTSUPP;
   return FALSE;
 }
 
@@ -464,10 +473,10 @@ static gboolean are_free_ones_kept(const QfsBlocks *blocks) {
               (guint64)disk.f_bavail * disk.f_frsize / REUSE_PART);
 }
 
-void qfs_blocks_give_space(QfsBlocks *blocks, gboolean all) {
-  if (blocks->fd < 0 || blocks->knows_no_holes || (!all && are_free_ones_kept(blocks)))
+void qfs_blocks_release_space(QfsBlocks *blocks, gboolean all) {
+  if (blocks->fd < 0 || blocks->cannot_punch_holes || (!all && are_free_ones_kept(blocks)))
     return;
-  g_array_sort(blocks->free, falling);
+  g_array_sort(blocks->free, compare_descending);
   while (blocks->free->len > 0) { /* Each pass punches the lowest run of consecutive free blocks. */
     const guint64 *block = (const guint64 *)(gpointer)blocks->free->data;
     const guint end = blocks->free->len;
@@ -482,7 +491,7 @@ void qfs_blocks_give_space(QfsBlocks *blocks, gboolean all) {
 }
 
 guint64 qfs_blocks_spare(const QfsBlocks *blocks) {
-  return blocks->knows_no_holes ? (guint64)blocks->free->len * QFS_CHUNK_SIZE : 0;
+  return blocks->cannot_punch_holes ? (guint64)blocks->free->len * QFS_CHUNK_SIZE : 0;
 }
 
 guint64 qfs_blocks_size(const QfsBlocks *blocks) {

@@ -53,15 +53,15 @@ G_BEGIN_DECLS
 /* A chunk whose data is in the chunk file, together with the location of that data. */
 typedef struct {
   QfsChunk chunk; /* The chunk's identity. Its `data` is NULL. */
-  guint64 place;
+  guint64 location;
   guint64 checksum; /* Result of qfs_chunk_checksum for the chunk and its data. */
-} QfsPlaced;
+} QfsLocatedChunk;
 
-static inline guint64 qfs_place_block(guint64 place) {
-  return place >> 17 & G_MAXINT32;
+static inline guint64 qfs_location_block(guint64 location) {
+  return location >> 17 & G_MAXINT32;
 }
-static inline guint64 qfs_place_length(guint64 place) {
-  return place & ((1u << 17) - 1);
+static inline guint64 qfs_location_length(guint64 location) {
+  return location & ((1u << 17) - 1);
 }
 
 typedef struct QfsBlocks QfsBlocks;
@@ -73,14 +73,15 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsBlocks, qfs_blocks_free)
 
 /* Reads the data at a location in the chunk file, without verifying it. Returns NULL if the file
  * is missing, too short or unreadable. A read error also sets *out_failed (may be NULL). */
-GBytes *qfs_blocks_read(QfsBlocks *blocks, guint64 place, gboolean *out_failed);
+GBytes *qfs_blocks_read(QfsBlocks *blocks, guint64 location, gboolean *out_failed);
 /* Reads and verifies the data of a chunk that the redo log refers to, preferring a copy from the
  * log if there is one. Fails like qfs_blocks_read, and also returns NULL if the checksum does
  * not match. */
-GBytes *qfs_blocks_read_placed(QfsBlocks *blocks, const QfsPlaced *placed, gboolean *out_failed);
+GBytes *qfs_blocks_read_verified(QfsBlocks *blocks, const QfsLocatedChunk *located,
+                                 gboolean *out_failed);
 /* Registers `bytes` as the redo log's copy of the data at the given location. Takes ownership of
  * `bytes`. */
-void qfs_blocks_keep_copy(QfsBlocks *blocks, guint64 place, GBytes *bytes);
+void qfs_blocks_keep_copy(QfsBlocks *blocks, guint64 location, GBytes *bytes);
 void qfs_blocks_forget_copies(QfsBlocks *blocks);
 
 /* Opens the chunk file for writing. Returns FALSE if an existing file cannot be opened. Sets
@@ -89,7 +90,7 @@ void qfs_blocks_forget_copies(QfsBlocks *blocks);
 gboolean qfs_blocks_open(QfsBlocks *blocks, guint64 named, const char **out_damage);
 /* Checks whether the open chunk file was deleted, truncated or replaced. Returns a static
  * description of the problem, or NULL if there is none. Costs one fstat. */
-const char *qfs_blocks_objection(QfsBlocks *blocks);
+const char *qfs_blocks_check_file(QfsBlocks *blocks);
 
 /* Writes the chunk's data to free space in the file, without syncing. Returns the location, or 0
  * if the write fails. */
@@ -97,16 +98,16 @@ guint64 qfs_blocks_write(QfsBlocks *blocks, const QfsChunk *chunk);
 /* Rewrites the data of a chunk that an earlier process left in the redo log. If that process
  * failed to sync, the data may exist only in the kernel's cache while appearing to be on disk.
  * After a power failure, it may exist only as a copy in the log. Returns FALSE on failure. */
-gboolean qfs_blocks_inherit(QfsBlocks *blocks, const QfsPlaced *placed);
+gboolean qfs_blocks_rewrite_recovered(QfsBlocks *blocks, const QfsLocatedChunk *located);
 /* Releases a location from qfs_blocks_write whose transaction was not committed. */
-void qfs_blocks_take_back(QfsBlocks *blocks, guint64 place);
+void qfs_blocks_cancel_write(QfsBlocks *blocks, guint64 location);
 /* Puts all written data on stable storage. After a result of FALSE, the state of the data on
  * disk is unknown. */
 gboolean qfs_blocks_sync(QfsBlocks *blocks);
 
 /* Notes that the open SQLite transaction removes the reference of `chunk` to the given location.
  * The chunk's `data` is ignored. */
-void qfs_blocks_remove(QfsBlocks *blocks, const QfsChunk *chunk, guint64 place);
+void qfs_blocks_remove(QfsBlocks *blocks, const QfsChunk *chunk, guint64 location);
 /* Notes that the open SQLite transaction removes all chunk rows. */
 void qfs_blocks_remove_all(QfsBlocks *blocks);
 /* One of these functions must be called when the SQLite transaction ends, to apply or cancel the
@@ -114,22 +115,22 @@ void qfs_blocks_remove_all(QfsBlocks *blocks);
 void qfs_blocks_committed(QfsBlocks *blocks);
 void qfs_blocks_rolled_back(QfsBlocks *blocks);
 /* Returns the number of blocks that will become free once their removal is on stable storage. */
-guint qfs_blocks_leaving(const QfsBlocks *blocks);
+guint qfs_blocks_pending_free(const QfsBlocks *blocks);
 /* Notes that all committed transactions are on stable storage, which frees the blocks that they
  * removed. */
-void qfs_blocks_settled(QfsBlocks *blocks);
+void qfs_blocks_removals_durable(QfsBlocks *blocks);
 
 /* These functions drive the search for unreferenced blocks. While qfs_blocks_is_searching
  * returns TRUE, the caller reports every chunk row and every recovered redo log chunk to
  * qfs_blocks_found, in any order, and then calls qfs_blocks_end_search. Other chunks may be
  * written and removed during the search. */
 gboolean qfs_blocks_is_searching(const QfsBlocks *blocks);
-void qfs_blocks_found(QfsBlocks *blocks, const QfsChunk *chunk, guint64 place);
+void qfs_blocks_found(QfsBlocks *blocks, const QfsChunk *chunk, guint64 location);
 void qfs_blocks_end_search(QfsBlocks *blocks);
 
 /* Returns the space of free blocks to the file system by punching holes. Unless `all` is set,
  * does nothing while the free blocks are few or likely to be reused soon. */
-void qfs_blocks_give_space(QfsBlocks *blocks, gboolean all);
+void qfs_blocks_release_space(QfsBlocks *blocks, gboolean all);
 /* Returns the bytes in free blocks that only chunks can use, because the file system cannot
  * punch holes. */
 guint64 qfs_blocks_spare(const QfsBlocks *blocks);

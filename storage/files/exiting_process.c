@@ -30,18 +30,18 @@ static gboolean is_killed(const char *status) {
 }
 
 /* Parses the node number from a thread's name. Returns FALSE if the name contains none. */
-static gboolean tells_node(const char *status, guint *out_node) {
+static gboolean parse_node_number(const char *status, guint *out_node) {
   return sscanf(status, "Name:\tqfs-%*5[a-z]-%u", out_node) == 1 && *out_node <= 64;
 }
 
-gboolean qfs_process_is_dying(int pid) {
+gboolean qfs_process_is_exiting(int pid) {
   g_autofree char *status = read_status(pid, NULL);
   return status != NULL && (has_ended(status) || is_killed(status));
 }
 
-gboolean qfs_process_is_dying_at(int pid, guint64 *out_nodes) {
+gboolean qfs_process_is_exiting_at(int pid, guint64 *out_nodes) {
   g_autofree char *path = g_strdup_printf("/proc/%d/task", pid);
-  g_autoptr(GDir) threads = qfs_process_is_dying(pid) ? g_dir_open(path, 0, NULL) : NULL;
+  g_autoptr(GDir) threads = qfs_process_is_exiting(pid) ? g_dir_open(path, 0, NULL) : NULL;
   const char *thread = NULL;
   guint64 nodes = 0;
   if (threads == NULL)
@@ -51,7 +51,7 @@ gboolean qfs_process_is_dying_at(int pid, guint64 *out_nodes) {
     if (status == NULL || has_ended(status))
       continue;
     guint node = 0;
-    if (!is_killed(status) || !tells_node(status, &node))
+    if (!is_killed(status) || !parse_node_number(status, &node))
       return FALSE;
     if (node != 0)
       nodes |= G_GUINT64_CONSTANT(1) << (node - 1);

@@ -69,7 +69,7 @@ QfsFileWatch *qfs_file_watch_new(const char *path) {
   watch->log_fd = open(log, O_PATH | O_CLOEXEC);
   pthread_mutex_init(&watch->lock, NULL);
   watch->is_there = take_stamp(path, &watch->stamp);
-  qfs_file_watch_is_index_cut(watch); /* Records the initial size of the WAL index. */
+  qfs_file_watch_is_index_truncated(watch); /* Records the initial size of the WAL index. */
   return watch;
 }
 
@@ -124,7 +124,7 @@ static const char *compare(QfsFileWatch *watch, guint turn, const Stamp *found) 
   return NULL;
 }
 
-gboolean qfs_file_watch_is_index_cut(QfsFileWatch *watch) {
+gboolean qfs_file_watch_is_index_truncated(QfsFileWatch *watch) {
   /* Load the known size before calling fstat, because the WAL index may grow concurrently. */
   gint64 known = __atomic_load_n(&watch->index_size, __ATOMIC_SEQ_CST);
   struct stat st;
@@ -139,16 +139,16 @@ gboolean qfs_file_watch_is_index_cut(QfsFileWatch *watch) {
   return FALSE;
 }
 
-gboolean qfs_file_watch_is_log_cut(const QfsFileWatch *watch, gint64 bytes) {
+gboolean qfs_file_watch_is_log_truncated(const QfsFileWatch *watch, gint64 bytes) {
   struct stat st;
   return watch->log_fd >= 0 && fstat(watch->log_fd, &st) == 0 && st.st_size < bytes;
 }
 
-const char *qfs_file_watch_objection(QfsFileWatch *watch) {
+const char *qfs_file_watch_check(QfsFileWatch *watch) {
   if (!watch->is_there)
     return NULL;
-  if (qfs_file_watch_is_index_cut(watch))
-    return QFS_FILE_WATCH_INDEX_CUT;
+  if (qfs_file_watch_is_index_truncated(watch))
+    return QFS_FILE_WATCH_INDEX_TRUNCATED;
   __atomic_store_n(&watch->path_us, coarse_us(), __ATOMIC_RELAXED);
   const guint turn = __atomic_load_n(&watch->turn, __ATOMIC_SEQ_CST);
   Stamp now;
@@ -172,7 +172,7 @@ gboolean qfs_file_watch_is_moved(const QfsFileWatch *watch, QfsFileId *out_file)
   return TRUE;
 }
 
-static const char *glance(QfsFileWatch *watch, gboolean at_index) {
+static const char *quick_check(QfsFileWatch *watch, gboolean at_index) {
   if (!watch->is_there)
     return NULL;
   const gint64 since_us = coarse_us() - __atomic_load_n(&watch->path_us, __ATOMIC_RELAXED);
@@ -180,23 +180,23 @@ static const char *glance(QfsFileWatch *watch, gboolean at_index) {
   struct stat st;
   if (watch->fd < 0 || since_us >= QFS_FILE_WATCH_PATH_US || fstat(watch->fd, &st) != 0 ||
       st.st_nlink == 0)
-    return qfs_file_watch_objection(watch);
-  if (at_index && qfs_file_watch_is_index_cut(watch))
-    return QFS_FILE_WATCH_INDEX_CUT;
+    return qfs_file_watch_check(watch);
+  if (at_index && qfs_file_watch_is_index_truncated(watch))
+    return QFS_FILE_WATCH_INDEX_TRUNCATED;
   const Stamp now = stamp_of(&st);
   return compare(watch, turn, &now);
 }
 
-const char *qfs_file_watch_glance(QfsFileWatch *watch) {
-  return glance(watch, TRUE);
+const char *qfs_file_watch_quick_check(QfsFileWatch *watch) {
+  return quick_check(watch, TRUE);
 }
 
 void qfs_file_watch_note_read(QfsFileWatch *watch) {
   watch->has_read = TRUE;
 }
 
-const char *qfs_file_watch_glance_as_writer(QfsFileWatch *watch) {
-  const char *objection = glance(watch, watch->has_read);
-  watch->has_read = objection != NULL;
-  return objection;
+const char *qfs_file_watch_quick_check_as_writer(QfsFileWatch *watch) {
+  const char *problem = quick_check(watch, watch->has_read);
+  watch->has_read = problem != NULL;
+  return problem;
 }

@@ -11,7 +11,7 @@
  * replica is open, so its size reveals a truncation.
  *
  * Threading: only the writer may call qfs_file_watch_begin, qfs_file_watch_end,
- * qfs_file_watch_note_read and qfs_file_watch_glance_as_writer. Any thread may call the other
+ * qfs_file_watch_note_read and qfs_file_watch_quick_check_as_writer. Any thread may call the other
  * functions.
  * Ownership: a watch is reference-counted.
  * Errors: a detected problem is returned as a static, human-readable string.
@@ -36,26 +36,26 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsFileWatch, qfs_file_watch_unref)
 void qfs_file_watch_begin(QfsFileWatch *watch);
 void qfs_file_watch_end(QfsFileWatch *watch);
 
-#define QFS_FILE_WATCH_INDEX_CUT "somebody cut the index of its log"
+#define QFS_FILE_WATCH_INDEX_TRUNCATED "somebody cut the index of its log"
 /* Returns TRUE if the WAL index is smaller than it was at an earlier check. */
-gboolean qfs_file_watch_is_index_cut(QfsFileWatch *watch);
+gboolean qfs_file_watch_is_index_truncated(QfsFileWatch *watch);
 /* Returns TRUE if the WAL (replica.db-wal) is shorter than the `bytes` that the writer has
  * written to it. SQLite would continue writing after the resulting hole and later checkpoint the
  * hole's zeros into the database. */
-gboolean qfs_file_watch_is_log_cut(const QfsFileWatch *watch, gint64 bytes);
+gboolean qfs_file_watch_is_log_truncated(const QfsFileWatch *watch, gint64 bytes);
 
 /* Checks the database file and the WAL index, using two system calls. Returns a description of
  * the interference, or NULL if there was none. */
-const char *qfs_file_watch_objection(QfsFileWatch *watch);
-/* qfs_file_watch_glance is a cheaper form of qfs_file_watch_objection for a caller that has read
+const char *qfs_file_watch_check(QfsFileWatch *watch);
+/* qfs_file_watch_quick_check is a cheaper form of qfs_file_watch_check for a caller that has read
  * through an already open connection. It resolves the path at most once in this many
  * microseconds. Modification, deletion and replacement are still detected at once. Only a rename
  * is detected later, and in that case the caller has read the right file anyway. */
 #define QFS_FILE_WATCH_PATH_US (10 * 1000)
-const char *qfs_file_watch_glance(QfsFileWatch *watch);
-/* Works like qfs_file_watch_glance, but checks the WAL index only if the writer has used the
+const char *qfs_file_watch_quick_check(QfsFileWatch *watch);
+/* Works like qfs_file_watch_quick_check, but checks the WAL index only if the writer has used the
  * tables since the last call. Most transactions touch only the redo log. */
-const char *qfs_file_watch_glance_as_writer(QfsFileWatch *watch);
+const char *qfs_file_watch_quick_check_as_writer(QfsFileWatch *watch);
 /* Notes that the writer has used the tables, so that its next check includes the WAL index. */
 void qfs_file_watch_note_read(QfsFileWatch *watch);
 

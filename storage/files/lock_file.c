@@ -25,7 +25,7 @@ static int holder_of(int fd) {
 
 /* Removes an abandoned lock file. A lock on the parent directory serialises competing processes,
  * so that only one of them removes the file and none removes its replacement. */
-static gboolean give_way(int fd, const char *path) {
+static gboolean remove_abandoned(int fd, const char *path) {
   g_autofree char *parent = g_path_get_dirname(path);
   const int dir = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   const gboolean is_turn = dir >= 0 && flock(dir, LOCK_EX) == 0;
@@ -35,11 +35,11 @@ static gboolean give_way(int fd, const char *path) {
   return ok;
 }
 
-gboolean qfs_lock_file_take(QfsLockFile *out, const char *path, QfsLockIsLeft is_left,
+gboolean qfs_lock_file_take(QfsLockFile *out, const char *path, QfsLockIsAbandoned is_abandoned,
                             gconstpointer data) {
   *out = (QfsLockFile){.fd = -1};
   for (;;) {
-    out->is_new = !out->was_left && !g_file_test(path, G_FILE_TEST_EXISTS);
+    out->is_new = !out->was_abandoned && !g_file_test(path, G_FILE_TEST_EXISTS);
     const int fd = qfs_plain_open(path, O_RDWR | O_CREAT);
     if (fd < 0)
       return FALSE;
@@ -49,10 +49,11 @@ gboolean qfs_lock_file_take(QfsLockFile *out, const char *path, QfsLockIsLeft is
       return TRUE;
     }
     out->holder = code == EWOULDBLOCK ? holder_of(fd) : 0;
-    const gboolean gives_way = out->holder > 0 && is_left(out->holder, data) && give_way(fd, path);
-    out->was_left |= gives_way;
+    const gboolean was_removed =
+        out->holder > 0 && is_abandoned(out->holder, data) && remove_abandoned(fd, path);
+    out->was_abandoned |= was_removed;
     close(fd);
-    if (code != 0 && !gives_way) {
+    if (code != 0 && !was_removed) {
       errno = code;
       return FALSE;
     }

@@ -17,19 +17,19 @@ G_BEGIN_DECLS
 
 /* Callback that returns TRUE if process `pid`, which holds the lock, can no longer access the
  * protected files. */
-typedef gboolean (*QfsLockIsLeft)(int pid, gconstpointer data);
+typedef gboolean (*QfsLockIsAbandoned)(int pid, gconstpointer data);
 
 typedef struct {
   int fd; /* The open, locked file. Closing it releases the lock. */
   /* The lock was taken over from an exiting process, which still holds its other locks. */
-  gboolean was_left;
+  gboolean was_abandoned;
   gboolean is_new; /* The lock file did not exist before. */
   int holder;      /* If the lock was not acquired, the PID of its holder, or 0 if unknown. */
 } QfsLockFile;
 
 /* Acquires the lock file at `path`, creating it if necessary. Does not wait for the holder. On
  * failure returns FALSE and sets errno, which is EWOULDBLOCK if another process holds the lock. */
-gboolean qfs_lock_file_take(QfsLockFile *out, const char *path, QfsLockIsLeft is_left,
+gboolean qfs_lock_file_take(QfsLockFile *out, const char *path, QfsLockIsAbandoned is_abandoned,
                             gconstpointer data);
 /* Writes this process's PID into the lock file. On failure returns FALSE and sets errno. */
 gboolean qfs_lock_file_sign(const QfsLockFile *file);

@@ -1,7 +1,7 @@
 /* side_file.c - opens and closes a replica's auxiliary files through SQLite's default VFS. */
 #include "storage/files/side_file.h"
 
-gboolean qfs_side_file_is_there(const char *path) {
+gboolean qfs_side_file_exists(const char *path) {
   sqlite3_vfs *vfs = sqlite3_vfs_find(NULL);
   int exists = 0;
   return vfs->xAccess(vfs, path, SQLITE_ACCESS_EXISTS, &exists) == SQLITE_OK && exists &&

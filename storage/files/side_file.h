@@ -18,7 +18,7 @@ G_BEGIN_DECLS
 /* Returns TRUE if `path` exists and is a regular file. Call this before opening a file for
  * reading, because SQLite logs an error for a missing file, and opening a special file may block
  * forever. */
-gboolean qfs_side_file_is_there(const char *path);
+gboolean qfs_side_file_exists(const char *path);
 /* Opens the file through SQLite's VFS, or returns NULL on failure. With `writes`, a missing file
  * is created, and the first sync also syncs its directory. */
 sqlite3_file *qfs_side_file_open(const char *path, gboolean writes);

@@ -5,7 +5,7 @@ QfsChanges *qfs_changes_new(void) {
   QfsChanges *changes = g_new(QfsChanges, 1);
   *changes =
       (QfsChanges){.records = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
-                   .chunks = g_array_new(FALSE, FALSE, sizeof(QfsPlaced)),
+                   .chunks = g_array_new(FALSE, FALSE, sizeof(QfsLocatedChunk)),
                    .intents = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_intent_free)};
   return changes;
 }

@@ -14,7 +14,7 @@ G_BEGIN_DECLS
  * key, chunk or intent. */
 typedef struct {
   GPtrArray *records; /* Array of QfsRecord. */
-  GArray *chunks;     /* Array of QfsPlaced. The data is already in the chunk file. */
+  GArray *chunks;     /* Array of QfsLocatedChunk. The data is already in the chunk file. */
   GPtrArray *intents; /* Array of QfsIntent. An intent without records stands for a removal. */
 } QfsChanges;
 

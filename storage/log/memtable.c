@@ -10,7 +10,7 @@ struct QfsMemtable {
   guint refs; /* tables_lock */
   pthread_mutex_t lock;
   GHashTable *records; /* lock: key -> QfsRecord, which owns the key */
-  GTree *chunks;       /* lock: QfsPlaced -> itself, in the order of qfs_chunk_order */
+  GTree *chunks;       /* lock: QfsLocatedChunk -> itself, in the order of qfs_chunk_order */
   GTree *intents;      /* lock: QfsIntent -> itself, by id */
   gint size;           /* atomic: of all three */
   gint has_writer;     /* atomic */
@@ -20,7 +20,8 @@ static pthread_mutex_t tables_lock = PTHREAD_MUTEX_INITIALIZER;
 static GHashTable *tables; /* tables_lock: file -> QfsMemtable; NULL: none */
 
 static gint order_chunks(gconstpointer a, gconstpointer b, gpointer data) {
-  return qfs_chunk_order(&((const QfsPlaced *)a)->chunk, &((const QfsPlaced *)b)->chunk);
+  return qfs_chunk_order(&((const QfsLocatedChunk *)a)->chunk,
+                         &((const QfsLocatedChunk *)b)->chunk);
 }
 
 static gint order_intents(gconstpointer a, gconstpointer b, gpointer data) {
@@ -100,18 +101,18 @@ static void count_locked(QfsMemtable *table) {
                                      g_tree_nnodes(table->chunks) + g_tree_nnodes(table->intents));
 }
 
-static void put_chunk_locked(QfsMemtable *table, const QfsPlaced *placed, GArray *replaced) {
-  const QfsPlaced *before = g_tree_lookup(table->chunks, placed);
+static void put_chunk_locked(QfsMemtable *table, const QfsLocatedChunk *located, GArray *replaced) {
+  const QfsLocatedChunk *before = g_tree_lookup(table->chunks, located);
   if (before != NULL)
     g_array_append_vals(replaced, before, 1);
-  QfsPlaced *copy = g_memdup2(placed, sizeof *placed);
+  QfsLocatedChunk *copy = g_memdup2(located, sizeof *located);
   g_tree_replace(table->chunks, copy, copy);
 }
 
 void qfs_memtable_put(QfsMemtable *table, const QfsChanges *changes, GArray *replaced) {
   pthread_mutex_lock(&table->lock);
   for (guint i = 0; i < changes->chunks->len; i++)
-    put_chunk_locked(table, &g_array_index(changes->chunks, QfsPlaced, i), replaced);
+    put_chunk_locked(table, &g_array_index(changes->chunks, QfsLocatedChunk, i), replaced);
   for (guint i = 0; i < changes->records->len; i++) {
     QfsRecord *record = qfs_record_ref(changes->records->pdata[i]);
     g_hash_table_replace(table->records, record->key, record);
@@ -173,24 +174,25 @@ GPtrArray *qfs_memtable_children(QfsMemtable *table, const char *dir, const char
 
 /* ---- chunks ---- */
 
-static const QfsPlaced *at_node(GTreeNode *node, QfsObjectId object, guint64 index) {
-  const QfsPlaced *placed = node != NULL ? g_tree_node_key(node) : NULL;
-  return placed != NULL && qfs_object_equal(placed->chunk.object, object) &&
-                 placed->chunk.index == index
-             ? placed
+static const QfsLocatedChunk *at_node(GTreeNode *node, QfsObjectId object, guint64 index) {
+  const QfsLocatedChunk *located = node != NULL ? g_tree_node_key(node) : NULL;
+  return located != NULL && qfs_object_equal(located->chunk.object, object) &&
+                 located->chunk.index == index
+             ? located
              : NULL;
 }
 
 gboolean qfs_memtable_find_chunk(QfsMemtable *table, QfsObjectId object, guint64 index,
-                                 guint64 max_version, QfsPlaced *out, gboolean *out_newer) {
-  const QfsPlaced wanted = {.chunk = {.object = object, .index = index, .version = max_version}};
+                                 guint64 max_version, QfsLocatedChunk *out, gboolean *out_newer) {
+  const QfsLocatedChunk wanted = {
+      .chunk = {.object = object, .index = index, .version = max_version}};
   *out_newer = FALSE;
   if (qfs_memtable_size(table) == 0)
     return FALSE;
   pthread_mutex_lock(&table->lock);
   GTreeNode *above = g_tree_upper_bound(table->chunks, &wanted);
   GTreeNode *below = above != NULL ? g_tree_node_previous(above) : g_tree_node_last(table->chunks);
-  const QfsPlaced *found = at_node(below, object, index);
+  const QfsLocatedChunk *found = at_node(below, object, index);
   if (found != NULL)
     *out = *found;
   *out_newer = at_node(above, object, index) != NULL;
@@ -202,15 +204,16 @@ static void collect_chunks(QfsMemtable *table, const QfsChunk *after, guint limi
   if (qfs_memtable_size(table) == 0)
     return;
   pthread_mutex_lock(&table->lock);
-  GTreeNode *node = after != NULL ? g_tree_upper_bound(table->chunks, &(QfsPlaced){.chunk = *after})
-                                  : g_tree_node_first(table->chunks);
+  GTreeNode *node = after != NULL
+                        ? g_tree_upper_bound(table->chunks, &(QfsLocatedChunk){.chunk = *after})
+                        : g_tree_node_first(table->chunks);
   for (; node != NULL && out->len < limit; node = g_tree_node_next(node))
     g_array_append_vals(out, g_tree_node_key(node), 1);
   pthread_mutex_unlock(&table->lock);
 }
 
 GArray *qfs_memtable_chunks(QfsMemtable *table, const QfsChunk *after, guint limit) {
-  GArray *out = g_array_new(FALSE, FALSE, sizeof(QfsPlaced));
+  GArray *out = g_array_new(FALSE, FALSE, sizeof(QfsLocatedChunk));
   collect_chunks(table, after, limit, out);
   return out;
 }

@@ -33,7 +33,7 @@ void qfs_memtable_set_writer(QfsMemtable *table, gboolean has_writer);
 gboolean qfs_memtable_has_writer(QfsMemtable *table);
 
 /* Adds all `changes` atomically. Chunks that they replace are appended to `replaced` (an array
- * of QfsPlaced). */
+ * of QfsLocatedChunk). */
 void qfs_memtable_put(QfsMemtable *table, const QfsChanges *changes, GArray *replaced);
 void qfs_memtable_clear(QfsMemtable *table);
 /* Returns the total number of records, chunks and intents in the memtable. */
@@ -44,8 +44,8 @@ QfsRecord *qfs_memtable_find(QfsMemtable *table, const char *key);
 /* Finds the chunk of (object, index) with the greatest version <= max_version. Returns FALSE if
  * the memtable has none. Always sets *out_newer to whether the memtable has a greater version. */
 gboolean qfs_memtable_find_chunk(QfsMemtable *table, QfsObjectId object, guint64 index,
-                                 guint64 max_version, QfsPlaced *out, gboolean *out_newer);
-/* Returns at most `limit` chunks (QfsPlaced) in the order of qfs_chunk_order, starting after
+                                 guint64 max_version, QfsLocatedChunk *out, gboolean *out_newer);
+/* Returns at most `limit` chunks (QfsLocatedChunk) in the order of qfs_chunk_order, starting after
  * `after`, or at the first chunk if that is NULL. */
 GArray *qfs_memtable_chunks(QfsMemtable *table, const QfsChunk *after, guint limit);
 

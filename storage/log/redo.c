@@ -41,17 +41,17 @@
 
 struct QfsRedo {
   char *path;
-  sqlite3_file *file; /* NULL while the file is closed. */
-  gboolean is_gone;   /* The file was deleted and has not been opened since. */
-  gsize at;           /* File offset of the next entry. */
-  gsize ahead;        /* The open file is known to have at least this many bytes. */
-  guint64 chain;      /* Seed for the checksum of the next entry. */
-  gboolean has_rest;  /* The file may have stale entries after `at` that could become valid. */
-  gboolean is_synced; /* Every entry is on stable storage. */
-  GByteArray *entry;  /* Buffer for the entry that is being built. */
+  sqlite3_file *file;      /* NULL while the file is closed. */
+  gboolean is_gone;        /* The file was deleted and has not been opened since. */
+  gsize at;                /* File offset of the next entry. */
+  gsize ahead;             /* The open file is known to have at least this many bytes. */
+  guint64 chain;           /* Seed for the checksum of the next entry. */
+  gboolean has_stale_tail; /* The file may have stale entries after `at` that could become valid. */
+  gboolean is_synced;      /* Every entry is on stable storage. */
+  GByteArray *entry;       /* Buffer for the entry that is being built. */
   /* The last logged record, whose tail the next record may omit. NULL if there is none. */
   QfsRecord *last;
-  GArray *unsynced;   /* The chunks (QfsPlaced) logged since the last sync. */
+  GArray *unsynced;   /* The chunks (QfsLocatedChunk) logged since the last sync. */
   gsize copies_bytes; /* Total size of the entries that hold copies of chunk data. */
 };
 
@@ -59,7 +59,7 @@ QfsRedo *qfs_redo_new(const char *dir) {
   QfsRedo *redo = g_new0(QfsRedo, 1);
   redo->path = g_build_filename(dir, "replica.db-redo", NULL);
   redo->entry = g_byte_array_new();
-  redo->unsynced = g_array_new(FALSE, FALSE, sizeof(QfsPlaced));
+  redo->unsynced = g_array_new(FALSE, FALSE, sizeof(QfsLocatedChunk));
   return redo;
 }
 
@@ -97,14 +97,14 @@ void qfs_redo_restart(QfsRedo *redo, guint64 salt) {
   if (!BROKEN(storage_tail_of_former_log))
     g_clear_pointer(&redo->last, qfs_record_unref);
   redo->chain = salt;
-  redo->has_rest = FALSE;
+  redo->has_stale_tail = FALSE;
   redo->is_synced = TRUE;
 }
 
-void qfs_redo_cut(QfsRedo *redo) {
-  if (redo->has_rest && open_file(redo, TRUE) &&
+void qfs_redo_truncate(QfsRedo *redo) {
+  if (redo->has_stale_tail && open_file(redo, TRUE) &&
       redo->file->pMethods->xTruncate(redo->file, (sqlite3_int64)redo->at) == SQLITE_OK) {
-    redo->has_rest = FALSE;
+    redo->has_stale_tail = FALSE;
     redo->ahead = 0;
   }
 }
@@ -232,17 +232,17 @@ static guint8 *put_fixed(guint8 *out, const guint64 wide[WIDE], guint32 kind) {
   return out + FIXED_BYTES - WIDE * 8;
 }
 
-static guint8 *put_chunk(guint8 *out, const QfsPlaced *placed) {
-  const QfsChunk *chunk = &placed->chunk;
+static guint8 *put_chunk(guint8 *out, const QfsLocatedChunk *located) {
+  const QfsChunk *chunk = &located->chunk;
   const guint64 wide[WIDE] = {[0] = chunk->version,
                               [1] = chunk->seq,
                               [2] = (guint64)chunk->is_patch,
                               [3] = chunk->index,
                               [4] = chunk->offset,
-                              [5] = placed->checksum,
+                              [5] = located->checksum,
                               [8] = chunk->object.placement,
                               [9] = chunk->object.unique,
-                              [10] = placed->place};
+                              [10] = located->location};
   return put_fixed(out, wide, KIND_CHUNK);
 }
 
@@ -261,7 +261,7 @@ static guint32 kind_at(const guint8 *from, const guint8 *end) {
 
 static void take_chunk(const guint8 **from, GArray *out) {
   const guint8 *wide = *from;
-  const QfsPlaced placed = {
+  const QfsLocatedChunk located = {
       .chunk = {.version = get_u64(wide),
                 .seq = get_u64(wide + 8),
                 .is_patch = get_u64(wide + 2 * 8) != 0,
@@ -269,8 +269,8 @@ static void take_chunk(const guint8 **from, GArray *out) {
                 .offset = (guint32)get_u64(wide + 4 * 8),
                 .object = {.placement = get_u64(wide + 8 * 8), .unique = get_u64(wide + 9 * 8)}},
       .checksum = get_u64(wide + 5 * 8),
-      .place = get_u64(wide + 10 * 8)};
-  g_array_append_val(out, placed);
+      .location = get_u64(wide + 10 * 8)};
+  g_array_append_val(out, located);
   *from += FIXED_BYTES;
 }
 
@@ -342,7 +342,7 @@ static guint64 sum_of(const guint8 *entry, gsize len, guint64 chain) {
 /* Starts a log entry of at most `len` bytes and returns the buffer for its payload. Returns NULL
  * if the entry cannot be appended. */
 static guint8 *begin_entry(QfsRedo *redo, gsize len) {
-  if (redo->has_rest || len > ENTRY_MAX_BYTES || redo->at + len > FILE_MAX_BYTES ||
+  if (redo->has_stale_tail || len > ENTRY_MAX_BYTES || redo->at + len > FILE_MAX_BYTES ||
       !open_file(redo, TRUE))
     return NULL;
   g_byte_array_set_size(redo->entry, (guint)len);
@@ -356,9 +356,9 @@ static gboolean write_entry(QfsRedo *redo, const guint8 *end) {
   qfs_put_u64(qfs_put_u32(redo->entry->data, (guint32)(len - HEAD_BYTES)), sum);
   if (redo->file->pMethods->xWrite(redo->file, redo->entry->data, (int)len,
                                    (sqlite3_int64)redo->at) != SQLITE_OK) {
-    redo->has_rest = TRUE; /* The entry may have reached the file despite the error. */
+    redo->has_stale_tail = TRUE; /* The entry may have reached the file despite the error. */
     set_last(redo, NULL);
-    qfs_redo_cut(redo);
+    qfs_redo_truncate(redo);
     return FALSE;
   }
   redo->at += len;
@@ -374,7 +374,7 @@ gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes) {
   for (guint i = 0; i < changes->records->len; i++)
     out = put_record(redo, out, changes->records->pdata[i]);
   for (guint i = 0; i < changes->chunks->len; i++)
-    out = put_chunk(out, &g_array_index(changes->chunks, QfsPlaced, i));
+    out = put_chunk(out, &g_array_index(changes->chunks, QfsLocatedChunk, i));
   for (guint i = 0; i < changes->intents->len; i++)
     out = put_intent(redo, out, changes->intents->pdata[i]);
   if (!write_entry(redo, out))
@@ -388,15 +388,16 @@ gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes) {
 static gboolean copy_unsynced(QfsRedo *redo, QfsBlocks *blocks) {
   gsize len = HEAD_BYTES;
   for (guint i = 0; i < redo->unsynced->len; i++)
-    len += FIXED_BYTES + qfs_place_length(g_array_index(redo->unsynced, QfsPlaced, i).place);
+    len += FIXED_BYTES +
+           qfs_location_length(g_array_index(redo->unsynced, QfsLocatedChunk, i).location);
   if (len > SYNC_COPIES_MAX_BYTES || redo->copies_bytes + len > COPIES_MAX_BYTES)
     return FALSE;
   guint8 *out = begin_entry(redo, len);
   for (guint i = 0; out != NULL && i < redo->unsynced->len; i++) {
-    const QfsPlaced *placed = &g_array_index(redo->unsynced, QfsPlaced, i);
-    g_autoptr(GBytes) bytes = qfs_blocks_read_placed(blocks, placed, NULL);
+    const QfsLocatedChunk *located = &g_array_index(redo->unsynced, QfsLocatedChunk, i);
+    g_autoptr(GBytes) bytes = qfs_blocks_read_verified(blocks, located, NULL);
     out = bytes != NULL
-              ? put_bytes(put_fixed(out, (guint64[WIDE]){placed->place}, KIND_COPY), bytes)
+              ? put_bytes(put_fixed(out, (guint64[WIDE]){located->location}, KIND_COPY), bytes)
               : NULL;
   }
   if (out == NULL || !write_entry(redo, out))
@@ -444,7 +445,7 @@ static gboolean read_file(QfsRedo *redo, GBytes **out_bytes) {
   g_autofree guint8 *data = g_malloc(len + 1);
   ok = ok && (len == 0 || redo->file->pMethods->xRead(redo->file, data, (int)len, 0) == SQLITE_OK);
   close_file(redo); /* The file was opened read-only, so an append must reopen it. */
-  redo->has_rest = !ok || size > 0;
+  redo->has_stale_tail = !ok || size > 0;
   if (ok)
     *out_bytes = g_bytes_new_take(g_steal_pointer(&data), len);
   return ok;
@@ -457,7 +458,7 @@ static gboolean take_record(QfsRedo *redo, const guint8 **from, const guint8 *en
   set_last(redo, record);
   if (record != NULL)
     g_ptr_array_add(out, record);
-  return record != NULL && qfs_record_is_sound(record);
+  return record != NULL && qfs_record_is_valid(record);
 }
 
 static gboolean take_intent(QfsRedo *redo, const guint8 **from, const guint8 *end, GPtrArray *out) {
@@ -487,8 +488,9 @@ static gboolean take_parts(QfsRedo *redo, const guint8 *from, const guint8 *end,
     const guint32 kind = kind_at(from, end);
     if (kind == KIND_CHUNK) {
       take_chunk(&from, out->chunks);
-      const QfsPlaced *placed = &g_array_index(out->chunks, QfsPlaced, out->chunks->len - 1);
-      g_autoptr(GBytes) bytes = qfs_blocks_read_placed(source->blocks, placed, &source->failed);
+      const QfsLocatedChunk *located =
+          &g_array_index(out->chunks, QfsLocatedChunk, out->chunks->len - 1);
+      g_autoptr(GBytes) bytes = qfs_blocks_read_verified(source->blocks, located, &source->failed);
       if (bytes == NULL && !BROKEN(storage_entry_without_bytes))
         return FALSE;
     } else if (kind == KIND_INTENT ? !take_intent(redo, &from, end, out->intents)
@@ -531,12 +533,12 @@ static void find_copies(const guint8 *data, gsize size, guint64 chain, QfsBlocks
   for (gsize at = 0, len; (len = entry_length(data, size, at, chain)) > 0; at += len) {
     const guint8 *from = data + at + HEAD_BYTES, *end = data + at + len;
     while (kind_at(from, end) == KIND_COPY) {
-      const guint64 place = get_u64(from);
+      const guint64 location = get_u64(from);
       from += FIXED_BYTES;
-      const guint64 n = qfs_place_length(place);
+      const guint64 n = qfs_location_length(location);
       if (n == 0 || n > MIN(QFS_CHUNK_SIZE, (gsize)(end - from)))
         break;
-      qfs_blocks_keep_copy(blocks, place, take_bytes(&from, (guint32)n));
+      qfs_blocks_keep_copy(blocks, location, take_bytes(&from, (guint32)n));
     }
     chain = get_u64(data + at + 4);
   }
@@ -563,7 +565,7 @@ static gboolean next_entry(QfsRedo *redo, const guint8 *data, gsize size, ChunkS
 gboolean qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChanges *changes) {
   g_autoptr(GBytes) bytes = NULL;
   qfs_redo_restart(redo, salt);
-  if (!qfs_side_file_is_there(redo->path))
+  if (!qfs_side_file_exists(redo->path))
     return TRUE;
   if (!read_file(redo, &bytes))
     return FALSE;

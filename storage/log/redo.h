@@ -60,7 +60,7 @@ gboolean qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChange
 /* Truncates the file after the last valid entry, so that stale entries cannot become valid
  * again. A writer calls this after qfs_redo_load. Appends fail until the truncation has
  * succeeded. */
-void qfs_redo_cut(QfsRedo *redo);
+void qfs_redo_truncate(QfsRedo *redo);
 /* Starts an empty log. The caller has just committed `salt` to the database. */
 void qfs_redo_restart(QfsRedo *redo, guint64 salt);
 /* Appends `changes` as one entry, creating the file if necessary. Does not sync. Returns FALSE

@@ -34,15 +34,15 @@
 #define STAGGERED 5
 /* With less free disk space than this, the write buffer is not used. Up to 64 nodes may share
  * the disk, and buffered changes need space a second time when they are flushed. */
-#define SPACIOUS_BYTES (64u << 20)
-/* With at least PLENTY_BYTES free, the disk cannot fill up within PLENTY_MS, so free space is
+#define BUFFER_MIN_FREE_BYTES (64u << 20)
+/* With at least AMPLE_SPACE_BYTES free, the disk cannot fill up within AMPLE_SPACE_RECHECK_MS, so free space is
  * not checked again during that time. */
-#define PLENTY_BYTES (1u << 30)
-#define PLENTY_MS 20
+#define AMPLE_SPACE_BYTES (1u << 30)
+#define AMPLE_SPACE_RECHECK_MS 20
 /* With less free disk space than this, every checkpoint empties and truncates SQLite's WAL.
  * Other nodes on the same disk may be refusing writes for lack of space (node.c requires up to
  * about 12 MiB), and this replica would not learn of that. */
-#define TIGHT_BYTES (16u << 20)
+#define LOW_SPACE_BYTES (16u << 20)
 /* Maximum bytes of buffered chunk data, which may still be unsynced. Beyond this, a commit
  * flushes the write buffer and waits for the data to be synced. */
 #define DATA_MAX_BYTES (64u << 20)
@@ -52,7 +52,7 @@
 /* When disk space is low, chunk data is stored in the database as long as it has this many free
  * pages. Otherwise the data goes to the chunk file, because only that file returns space to the
  * file system after a deletion. */
-#define PAGES_USED 256
+#define FREE_PAGES_MIN 256
 
 /* ---- flushing the write buffer into the tables ---- */
 
@@ -67,8 +67,8 @@ static gboolean put_intent(QfsWriteBuffer *self, const QfsIntent *intent, GError
 static gboolean put_into_tables(QfsWriteBuffer *self, const QfsChanges *changes, GError **error) {
   QfsApplyResult result;
   for (guint i = 0; i < changes->chunks->len; i++)
-    if (!qfs_chunk_store_put_placed(self->tables, &g_array_index(changes->chunks, QfsPlaced, i),
-                                    error))
+    if (!qfs_chunk_store_put_located(self->tables,
+                                     &g_array_index(changes->chunks, QfsLocatedChunk, i), error))
       return FALSE;
   /* Buffered records are known to be newer than the stored rows. They are applied by force,
    * because a stored row may be corrupt. */
@@ -91,16 +91,16 @@ static guint64 new_salt(void) {
 
 /* Begins a SQLite transaction, unless one is open, and writes the buffered changes, the staged
  * changes and a new salt into it. */
-static gboolean settle(QfsWriteBuffer *self, GError **error) {
-  if (self->is_settled)
+static gboolean begin_in_sqlite(QfsWriteBuffer *self, GError **error) {
+  if (self->in_sqlite_transaction)
     return TRUE;
   if (!qfs_buffer_ops(self)->begin(self->tables, error))
     return FALSE;
-  self->is_settled = TRUE;
+  self->in_sqlite_transaction = TRUE;
   g_autoptr(QfsChanges) buffer = qfs_memtable_all(self->buffer);
   for (guint i = 0; i < self->replaced->len; i++) {
-    const QfsPlaced *placed = &g_array_index(self->replaced, QfsPlaced, i);
-    qfs_blocks_remove(qfs_buffer_blocks(self), &placed->chunk, placed->place);
+    const QfsLocatedChunk *located = &g_array_index(self->replaced, QfsLocatedChunk, i);
+    qfs_blocks_remove(qfs_buffer_blocks(self), &located->chunk, located->location);
   }
   /* With a new salt, later redo log entries are valid only if this transaction survives. */
   self->next_salt = BROKEN(storage_redo_not_void) && self->salt != 0 && !self->in_doubt ? self->salt
@@ -116,47 +116,48 @@ static gboolean settle(QfsWriteBuffer *self, GError **error) {
   return FALSE;
 }
 
-static void look_for_space(QfsWriteBuffer *self) {
+static void check_disk_space(QfsWriteBuffer *self) {
   struct timespec now;
   struct statvfs disk;
   clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
   const gint64 now_ms = now.tv_sec * 1000 + now.tv_nsec / 1000000;
-  if (self->is_plenty && now_ms - self->looked_ms < PLENTY_MS)
+  if (self->has_ample_space && now_ms - self->space_checked_ms < AMPLE_SPACE_RECHECK_MS)
     return;
-  self->looked_ms = now_ms;
+  self->space_checked_ms = now_ms;
   const gboolean is_known = statvfs(self->dir, &disk) == 0;
   const guint64 left = is_known ? (guint64)disk.f_bavail * disk.f_frsize : 0;
-  self->is_spacious = left >= SPACIOUS_BYTES;
-  self->is_plenty = left >= PLENTY_BYTES;
-  self->is_tight = is_known && left < TIGHT_BYTES;
-  qfs_connection_set_tight(qfs_connection(self->tables), self->is_tight);
+  self->has_buffer_space = left >= BUFFER_MIN_FREE_BYTES;
+  self->has_ample_space = left >= AMPLE_SPACE_BYTES;
+  self->low_on_space = is_known && left < LOW_SPACE_BYTES;
+  qfs_connection_set_low_on_space(qfs_connection(self->tables), self->low_on_space);
   gint64 pages = 0;
-  self->has_pages =
-      !self->is_spacious &&
+  self->has_free_pages =
+      !self->has_buffer_space &&
       qfs_connection_number(qfs_connection(self->tables), "PRAGMA freelist_count", &pages, NULL) &&
-      pages >= PAGES_USED;
+      pages >= FREE_PAGES_MIN;
 }
 
-static gboolean commit_settled(QfsWriteBuffer *self, gboolean durable, GError **error) {
-  const gboolean syncs =
-      durable || (self->is_promised && !BROKEN(storage_promise_overwritten)) || self->sync_always;
+static gboolean commit_in_sqlite(QfsWriteBuffer *self, gboolean durable, GError **error) {
+  const gboolean syncs = durable ||
+                         (self->log_has_durable_commit && !BROKEN(storage_promise_overwritten)) ||
+                         self->sync_always;
   self->are_tables_synced = FALSE;
   self->in_doubt = !qfs_buffer_ops(self)->commit(self->tables, syncs, error);
   if (self->in_doubt)
     return FALSE;
   self->are_tables_synced = syncs;
-  self->is_promised = FALSE;
+  self->log_has_durable_commit = FALSE;
   qfs_redo_restart(self->redo, self->salt = self->next_salt);
-  self->is_settled = FALSE;
+  self->in_sqlite_transaction = FALSE;
   qfs_memtable_clear(self->buffer);
   g_array_set_size(self->replaced, 0);
   self->buffer_change = (QfsBufferChange){0};
   self->data_bytes = 0;
-  look_for_space(self);
-  if (!self->is_spacious)
+  check_disk_space(self);
+  if (!self->has_buffer_space)
     qfs_redo_delete(self->redo);
   /* A series of deletions leaves no idle time for a checkpoint, and its WAL would fill the disk. */
-  if (self->is_tight)
+  if (self->low_on_space)
     qfs_connection_checkpoint(qfs_connection(self->tables), FALSE, NULL);
   return TRUE;
 }
@@ -167,16 +168,16 @@ static void end_stage(QfsWriteBuffer *self) {
 }
 
 static void drop(QfsWriteBuffer *self) {
-  if (self->is_settled)
+  if (self->in_sqlite_transaction)
     qfs_buffer_ops(self)->rollback(self->tables);
-  self->is_settled = self->is_broken = FALSE;
+  self->in_sqlite_transaction = self->is_broken = FALSE;
   /* A failed commit may still have stored rows that refer to the staged chunks. Their blocks
    * must stay allocated until another transaction has superseded that commit. */
   if (self->in_doubt)
     g_array_append_vals(self->replaced, self->staged->chunks->data, self->staged->chunks->len);
   for (guint i = 0; !self->in_doubt && i < self->staged->chunks->len; i++)
-    qfs_blocks_take_back(qfs_buffer_blocks(self),
-                         g_array_index(self->staged->chunks, QfsPlaced, i).place);
+    qfs_blocks_cancel_write(qfs_buffer_blocks(self),
+                            g_array_index(self->staged->chunks, QfsLocatedChunk, i).location);
   end_stage(self);
 }
 
@@ -184,19 +185,19 @@ static void drop(QfsWriteBuffer *self) {
 static gboolean flush(QfsWriteBuffer *self, GError **error) {
   if (qfs_memtable_size(self->buffer) == 0)
     return TRUE;
-  if (settle(self, error) && commit_settled(self, FALSE, error))
+  if (begin_in_sqlite(self, error) && commit_in_sqlite(self, FALSE, error))
     return TRUE;
   drop(self);
   return FALSE;
 }
 
-gboolean qfs_buffer_look(QfsWriteBuffer *self, GError **error) {
-  if (!qfs_buffer_is_writer(self) || self->is_settled)
+gboolean qfs_buffer_prepare_scan(QfsWriteBuffer *self, GError **error) {
+  if (!qfs_buffer_is_writer(self) || self->in_sqlite_transaction)
     return TRUE;
   if (!self->in_transaction)
     return flush(self, error);
   return (qfs_changes_count(self->staged) == 0 && qfs_memtable_size(self->buffer) == 0) ||
-         settle(self, error);
+         begin_in_sqlite(self, error);
 }
 
 /* ---- transactions ---- */
@@ -219,7 +220,7 @@ static void rollback(QfsReplica *replica) {
 }
 
 static gboolean is_buffer_open(const QfsWriteBuffer *self) {
-  return self->salt != 0 && self->is_spacious && !self->in_doubt;
+  return self->salt != 0 && self->has_buffer_space && !self->in_doubt;
 }
 
 static gboolean fits_in_buffer(const QfsWriteBuffer *self) {
@@ -231,23 +232,24 @@ static gboolean fits_in_buffer(const QfsWriteBuffer *self) {
 
 /* Returns TRUE if the durability requirement allows this transaction to commit to the write
  * buffer. A durable commit may do so only if the tables are already synced. */
-static gboolean may_wait(const QfsWriteBuffer *self, gboolean durable) {
-  return !self->is_settled &&
+static gboolean may_buffer(const QfsWriteBuffer *self, gboolean durable) {
+  return !self->in_sqlite_transaction &&
          (!durable || self->are_tables_synced || BROKEN(storage_redo_before_its_tables));
 }
 
 /* Makes the write buffer durable by syncing the redo log. The tables must already be synced. */
 static gboolean sync_buffer(QfsWriteBuffer *self, GError **error) {
-  self->is_promised |= qfs_redo_size(self->redo) > 0;
+  self->log_has_durable_commit |= qfs_redo_size(self->redo) > 0;
   return !qfs_sqlite_replica_syncs() || qfs_redo_sync(self->redo, qfs_buffer_blocks(self)) ||
-         qfs_connection_give_up(qfs_connection(self->tables), error,
-                                "the redo log can't be synced");
+         qfs_connection_fail_sync(qfs_connection(self->tables), error,
+                                  "the redo log can't be synced");
 }
 
 static void put_in_buffer(QfsWriteBuffer *self, const QfsChanges *changes) {
   qfs_memtable_put(self->buffer, changes, self->replaced);
   for (guint i = 0; i < changes->chunks->len; i++)
-    self->data_bytes += qfs_place_length(g_array_index(changes->chunks, QfsPlaced, i).place);
+    self->data_bytes +=
+        qfs_location_length(g_array_index(changes->chunks, QfsLocatedChunk, i).location);
 }
 
 static gboolean commit(QfsReplica *replica, gboolean durable, GError **error) {
@@ -257,18 +259,19 @@ static gboolean commit(QfsReplica *replica, gboolean durable, GError **error) {
     return qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_IO, error,
                                     "an earlier step of the transaction failed");
   durable |= self->sync_always;
-  const gboolean waits = may_wait(self, durable) &&
-                         (qfs_changes_count(self->staged) == 0 ||
-                          (fits_in_buffer(self) && qfs_redo_append(self->redo, self->staged)));
-  if (waits && durable && !BROKEN(storage_front_not_durable) && !sync_buffer(self, error)) {
+  const gboolean is_buffered =
+      may_buffer(self, durable) &&
+      (qfs_changes_count(self->staged) == 0 ||
+       (fits_in_buffer(self) && qfs_redo_append(self->redo, self->staged)));
+  if (is_buffered && durable && !BROKEN(storage_front_not_durable) && !sync_buffer(self, error)) {
     return FALSE;
-  } else if (waits) {
+  } else if (is_buffered) {
     put_in_buffer(self, self->staged);
     self->buffer_change.records += self->staged_change.records;
     self->buffer_change.tombstones += self->staged_change.tombstones;
     self->buffer_change.chunks += self->staged_change.chunks;
     self->buffer_change.value_bytes += self->staged_change.value_bytes;
-  } else if (!settle(self, error) || !commit_settled(self, durable, error)) {
+  } else if (!begin_in_sqlite(self, error) || !commit_in_sqlite(self, durable, error)) {
     return FALSE;
   }
   end_stage(self);
@@ -286,7 +289,7 @@ static gboolean wrote(QfsWriteBuffer *self, gboolean ok) {
 /* Adjusts the counters in `change` for the replacement of the row `old` by `record`. */
 static void count(QfsBufferChange *change, QfsCounted old, const QfsRecord *record) {
   change->tombstones += (record->kind == QFS_KIND_TOMBSTONE) - (old.kind == QFS_KIND_TOMBSTONE);
-  if (qfs_key_is_past(record->key))
+  if (qfs_key_is_history(record->key))
     return;
   change->records +=
       (record->kind != QFS_KIND_TOMBSTONE) - (old.kind >= 0 && old.kind != QFS_KIND_TOMBSTONE);
@@ -315,12 +318,13 @@ static gboolean record_apply(QfsReplica *replica, const QfsRecord *record, gbool
                              QfsApplyResult *out_result, GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_assert(self->in_transaction);
-  if (!force && !self->is_settled && !self->is_broken &&
+  if (!force && !self->in_sqlite_transaction && !self->is_broken &&
       self->staged->records->len < STAGED_MAX_RECORDS &&
       qfs_redo_record_size(record) <= RECORD_MAX_BYTES)
     return wrote(self, stage(self, record, out_result, error));
-  return wrote(self, settle(self, error) && qfs_buffer_ops(self)->record_apply(
-                                                self->tables, record, force, out_result, error));
+  return wrote(
+      self, begin_in_sqlite(self, error) &&
+                qfs_buffer_ops(self)->record_apply(self->tables, record, force, out_result, error));
 }
 
 /* Forwards a writing operation to the tables, after moving all buffered and staged changes into
@@ -328,11 +332,13 @@ static gboolean record_apply(QfsReplica *replica, const QfsRecord *record, gbool
 #define WRITE(name, ...)                                                                           \
   QfsWriteBuffer *self = qfs_buffer_of(replica);                                                   \
   g_assert(self->in_transaction);                                                                  \
-  return wrote(self, settle(self, error) && qfs_buffer_ops(self)->name(self->tables, __VA_ARGS__))
+  return wrote(self, begin_in_sqlite(self, error) &&                                               \
+                         qfs_buffer_ops(self)->name(self->tables, __VA_ARGS__))
 /* Forwards a reading operation to the tables. A writer first flushes its buffered changes. */
-#define LOOK(name, ...)                                                                            \
+#define READ_THROUGH(name, ...)                                                                    \
   QfsWriteBuffer *self = qfs_buffer_of(replica);                                                   \
-  return qfs_buffer_look(self, error) && qfs_buffer_ops(self)->name(self->tables, __VA_ARGS__)
+  return qfs_buffer_prepare_scan(self, error) &&                                                   \
+         qfs_buffer_ops(self)->name(self->tables, __VA_ARGS__)
 /* Forwards an operation on data that is never buffered directly to the tables. */
 #define PASS(name, ...)                                                                            \
   return qfs_buffer_ops(qfs_buffer_of(replica))->name(qfs_buffer_of(replica)->tables, __VA_ARGS__)
@@ -345,25 +351,26 @@ static gboolean record_remove(QfsReplica *replica, const char *key, GError **err
 }
 /* Returns TRUE if new chunk data should go to the chunk file instead of the database. Even on a
  * nearly full disk, the chunk file may have free blocks that nothing else can use. */
-static gboolean has_place(const QfsWriteBuffer *self) {
+static gboolean uses_chunk_file(const QfsWriteBuffer *self) {
   return is_buffer_open(self) ||
-         (!self->is_spacious && !self->in_doubt &&
-          (!self->has_pages || qfs_blocks_spare(qfs_buffer_blocks(self)) > 0));
+         (!self->has_buffer_space && !self->in_doubt &&
+          (!self->has_free_pages || qfs_blocks_spare(qfs_buffer_blocks(self)) > 0));
 }
 
 /* Writes the chunk's data to its final location in the chunk file and stages the chunk. Returns
  * FALSE if the chunk must be stored in the tables instead. */
 static gboolean stage_chunk(QfsWriteBuffer *self, const QfsChunk *chunk) {
-  if (self->is_settled || self->is_broken || !has_place(self) ||
+  if (self->in_sqlite_transaction || self->is_broken || !uses_chunk_file(self) ||
       self->staged->chunks->len >= STAGED_MAX_RECORDS || chunk->data == NULL ||
       g_bytes_get_size(chunk->data) < (chunk->is_patch ? 1 : QFS_BLOCKS_MIN_BYTES))
     return FALSE;
-  QfsPlaced placed = {.chunk = *chunk, .place = qfs_blocks_write(qfs_buffer_blocks(self), chunk)};
-  placed.chunk.data = NULL;
-  if (placed.place == 0)
+  QfsLocatedChunk located = {.chunk = *chunk,
+                             .location = qfs_blocks_write(qfs_buffer_blocks(self), chunk)};
+  located.chunk.data = NULL;
+  if (located.location == 0)
     return FALSE;
-  placed.checksum = qfs_chunk_checksum(chunk, chunk->data);
-  g_array_append_val(self->staged->chunks, placed);
+  located.checksum = qfs_chunk_checksum(chunk, chunk->data);
+  g_array_append_val(self->staged->chunks, located);
   self->staged_change.chunks++;
   return TRUE;
 }
@@ -372,8 +379,8 @@ static gboolean chunk_put(QfsReplica *replica, const QfsChunk *chunk, GError **e
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_assert(self->in_transaction);
   return stage_chunk(self, chunk) ||
-         wrote(self,
-               settle(self, error) && qfs_buffer_ops(self)->chunk_put(self->tables, chunk, error));
+         wrote(self, begin_in_sqlite(self, error) &&
+                         qfs_buffer_ops(self)->chunk_put(self->tables, chunk, error));
 }
 static gboolean chunk_trim(QfsReplica *replica, QfsObjectId object, guint64 index, guint64 from,
                            guint64 keep, GError **error) {
@@ -387,18 +394,18 @@ static gboolean object_drop(QfsReplica *replica, QfsObjectId object, guint limit
                             gboolean *out_more, GError **error) {
   WRITE(object_drop, object, limit, out_more, error);
 }
-static gboolean record_repair(QfsReplica *replica, const char *key, guint64 print,
+static gboolean record_repair(QfsReplica *replica, const char *key, guint64 fingerprint,
                               const QfsRecord *record, gboolean *out_done, GError **error) {
-  WRITE(record_repair, key, print, record, out_done, error);
+  WRITE(record_repair, key, fingerprint, record, out_done, error);
 }
-static gboolean chunk_repair(QfsReplica *replica, const QfsChunk *id, guint64 print,
+static gboolean chunk_repair(QfsReplica *replica, const QfsChunk *id, guint64 fingerprint,
                              const QfsChunk *chunk, gboolean *out_done, GError **error) {
-  WRITE(chunk_repair, id, print, chunk, out_done, error);
+  WRITE(chunk_repair, id, fingerprint, chunk, out_done, error);
 }
 /* Stages an intent, or its removal if `records` is NULL. Returns FALSE if the change must go to
  * the tables instead. */
 static gboolean stage_intent(QfsWriteBuffer *self, guint64 id, GPtrArray *records) {
-  if (self->is_settled || self->is_broken)
+  if (self->in_sqlite_transaction || self->is_broken)
     return FALSE;
   g_ptr_array_add(self->staged->intents, qfs_intent_new(id, records));
   return TRUE;
@@ -407,15 +414,15 @@ static gboolean intent_put(QfsReplica *replica, guint64 id, GPtrArray *records, 
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_assert(self->in_transaction && records->len > 0);
   return stage_intent(self, id, records) ||
-         wrote(self, settle(self, error) &&
+         wrote(self, begin_in_sqlite(self, error) &&
                          qfs_buffer_ops(self)->intent_put(self->tables, id, records, error));
 }
 static gboolean intent_remove(QfsReplica *replica, guint64 id, GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_assert(self->in_transaction);
   return stage_intent(self, id, NULL) ||
-         wrote(self,
-               settle(self, error) && qfs_buffer_ops(self)->intent_remove(self->tables, id, error));
+         wrote(self, begin_in_sqlite(self, error) &&
+                         qfs_buffer_ops(self)->intent_remove(self->tables, id, error));
 }
 static gboolean wipe(QfsReplica *replica, GError **error) {
   WRITE(wipe, error);
@@ -425,28 +432,28 @@ static gboolean wipe(QfsReplica *replica, GError **error) {
 
 static gboolean record_scan(QfsReplica *replica, guint64 after_seq, const char *after_key,
                             guint limit, GPtrArray *out, gboolean *out_more, GError **error) {
-  LOOK(record_scan, after_seq, after_key, limit, out, out_more, error);
+  READ_THROUGH(record_scan, after_seq, after_key, limit, out, out_more, error);
 }
 static gboolean count_after(QfsReplica *replica, guint64 after_seq, guint64 *out_records,
                             guint64 *out_chunks, GError **error) {
-  LOOK(count_after, after_seq, out_records, out_chunks, error);
+  READ_THROUGH(count_after, after_seq, out_records, out_chunks, error);
 }
 static gboolean tombstone_scan(QfsReplica *replica, guint64 after_seq, const char *after_key,
                                guint limit, GPtrArray *out, gboolean *out_more, GError **error) {
-  LOOK(tombstone_scan, after_seq, after_key, limit, out, out_more, error);
+  READ_THROUGH(tombstone_scan, after_seq, after_key, limit, out, out_more, error);
 }
 static gboolean record_walk(QfsReplica *replica, const char *after_key, const char *until_key,
                             gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
                             char **out_end, gboolean *out_more, GError **error) {
-  LOOK(record_walk, after_key, until_key, whole, limit, out, bad, out_end, out_more, error);
+  READ_THROUGH(record_walk, after_key, until_key, whole, limit, out, bad, out_end, out_more, error);
 }
-static gboolean record_print(QfsReplica *replica, const char *key, guint64 *out_print,
-                             GError **error) {
-  LOOK(record_print, key, out_print, error);
+static gboolean record_fingerprint(QfsReplica *replica, const char *key, guint64 *out_fingerprint,
+                                   GError **error) {
+  READ_THROUGH(record_fingerprint, key, out_fingerprint, error);
 }
 static gboolean object_records(QfsReplica *replica, QfsObjectId object, GPtrArray *out,
                                GError **error) {
-  LOOK(object_records, object, out, error);
+  READ_THROUGH(object_records, object, out, error);
 }
 
 static gboolean meta_load(QfsReplica *replica, QfsNodeMeta *out_meta, GError **error) {
@@ -455,20 +462,20 @@ static gboolean meta_load(QfsReplica *replica, QfsNodeMeta *out_meta, GError **e
 static gboolean chunk_scan(QfsReplica *replica, guint64 after_seq, const QfsChunk *after,
                            gboolean with_data, guint limit, GPtrArray *out, gboolean *out_more,
                            GError **error) {
-  LOOK(chunk_scan, after_seq, after, with_data, limit, out, out_more, error);
+  READ_THROUGH(chunk_scan, after_seq, after, with_data, limit, out, out_more, error);
 }
 static gboolean chunk_exact(QfsReplica *replica, const QfsChunk *id, QfsChunk **out_chunk,
                             GError **error) {
-  LOOK(chunk_exact, id, out_chunk, error);
+  READ_THROUGH(chunk_exact, id, out_chunk, error);
 }
-static gboolean chunk_print(QfsReplica *replica, const QfsChunk *id, guint64 *out_print,
-                            GError **error) {
-  LOOK(chunk_print, id, out_print, error);
+static gboolean chunk_fingerprint(QfsReplica *replica, const QfsChunk *id, guint64 *out_fingerprint,
+                                  GError **error) {
+  READ_THROUGH(chunk_fingerprint, id, out_fingerprint, error);
 }
 static gboolean chunk_walk(QfsReplica *replica, const QfsChunk *after, const QfsChunk *until,
                            gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
                            gboolean *out_more, GError **error) {
-  LOOK(chunk_walk, after, until, whole, limit, out, bad, out_more, error);
+  READ_THROUGH(chunk_walk, after, until, whole, limit, out, bad, out_more, error);
 }
 static const QfsBadRow *bad_row(QfsReplica *replica) {
   return qfs_buffer_ops(qfs_buffer_of(replica))->bad_row(qfs_buffer_of(replica)->tables);
@@ -488,9 +495,9 @@ static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **er
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_autoptr(GError) local = NULL;
   g_assert(qfs_buffer_is_writer(self) && !self->in_transaction);
-  look_for_space(self);
+  check_disk_space(self);
   everything =
-      everything || (self->is_tight && qfs_connection_has_log(qfs_connection(self->tables)));
+      everything || (self->low_on_space && qfs_connection_has_log(qfs_connection(self->tables)));
   const gboolean due =
       everything || qfs_redo_size(self->redo) >= self->due || self->data_bytes >= self->data_due;
   if (!due || flush(self, &local))
@@ -527,14 +534,14 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
   if (!qfs_buffer_ops(self)->stats(self->tables, &stats, error) ||
       (!qfs_buffer_is_writer(self) && !count_buffer(self, &change, error)))
     return FALSE;
-  if (!self->is_settled) {
+  if (!self->in_sqlite_transaction) {
     stats.records = (guint64)MAX((gint64)stats.records + change.records, 0);
     stats.tombstones = (guint64)MAX((gint64)stats.tombstones + change.tombstones, 0);
     stats.value_bytes = (guint64)MAX((gint64)stats.value_bytes + change.value_bytes, 0);
     /* A chunk that is stored again is counted twice until the write buffer is flushed. */
     stats.chunks += (guint64)change.chunks;
   }
-  stats.owed += qfs_buffer_is_writer(self) ? qfs_redo_size(self->redo) : 0;
+  stats.pending_bytes += qfs_buffer_is_writer(self) ? qfs_redo_size(self->redo) : 0;
   *out_stats = stats;
   return TRUE;
 }
@@ -584,10 +591,10 @@ static const QfsReplicaOps buffer_ops = {
     .chunk_scan = chunk_scan,
     .record_walk = record_walk,
     .bad_row = bad_row,
-    .record_print = record_print,
+    .record_fingerprint = record_fingerprint,
     .record_repair = record_repair,
     .chunk_exact = chunk_exact,
-    .chunk_print = chunk_print,
+    .chunk_fingerprint = chunk_fingerprint,
     .chunk_repair = chunk_repair,
     .chunk_walk = chunk_walk,
     .chunk_list = qfs_buffer_chunk_list,
@@ -626,7 +633,7 @@ static QfsWriteBuffer *buffer_new(const char *dir, QfsReplica *tables) {
 /* Recovers the changes that a crashed writer left in the redo log, and flushes them into the
  * tables. On a full disk they stay in the write buffer, where they are readable, so that the
  * replica still opens and can serve deletions. */
-static gboolean take_over(QfsWriteBuffer *self, GError **error) {
+static gboolean recover_redo_log(QfsWriteBuffer *self, GError **error) {
   g_autoptr(QfsChanges) left = qfs_changes_new();
   g_autoptr(GError) local = NULL;
   if (!qfs_meta_load_salt(qfs_connection(self->tables), &self->salt, error))
@@ -635,16 +642,18 @@ static gboolean take_over(QfsWriteBuffer *self, GError **error) {
       !qfs_redo_load(self->redo, self->salt, qfs_buffer_blocks(self), left))
     return qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_IO, error,
                                     "its redo log can't be read");
-  qfs_redo_cut(self->redo);
+  qfs_redo_truncate(self->redo);
   for (guint i = 0; i < left->chunks->len; i++)
-    if (!qfs_blocks_inherit(qfs_buffer_blocks(self), &g_array_index(left->chunks, QfsPlaced, i)))
+    if (!qfs_blocks_rewrite_recovered(qfs_buffer_blocks(self),
+                                      &g_array_index(left->chunks, QfsLocatedChunk, i)))
       return qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_IO, error,
                                       "the bytes of its chunks can't be written again");
   qfs_blocks_forget_copies(qfs_buffer_blocks(self));
   put_in_buffer(self, left);
   /* The previous writer may have reported these changes as durable. */
-  self->is_promised = qfs_changes_count(left) > 0 && !BROKEN(storage_taken_over_unsynced);
-  look_for_space(self);
+  self->log_has_durable_commit =
+      qfs_changes_count(left) > 0 && !BROKEN(storage_taken_over_unsynced);
+  check_disk_space(self);
   if (flush(self, &local))
     return TRUE;
   if (g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE))
@@ -661,12 +670,12 @@ QfsReplica *qfs_sqlite_replica_open(const char *dir, guint32 node, gboolean crea
   QfsWriteBuffer *self = buffer_new(dir, tables);
   self->redo = qfs_redo_new(dir);
   self->staged = qfs_changes_new();
-  self->replaced = g_array_new(FALSE, FALSE, sizeof(QfsPlaced));
+  self->replaced = g_array_new(FALSE, FALSE, sizeof(QfsLocatedChunk));
   self->sync_always = sync_always;
   self->due = BUFFER_DUE_BYTES + BUFFER_DUE_STAGGER * (node % STAGGERED);
   self->data_due = DATA_DUE_BYTES + DATA_DUE_STAGGER * (node % STAGGERED);
   qfs_memtable_set_writer(self->buffer, TRUE);
-  if (take_over(self, error))
+  if (recover_redo_log(self, error))
     return &self->base;
   qfs_memtable_clear(self->buffer); /* The changes stay in the redo log for the next opening. */
   self->salt = 0;

@@ -30,26 +30,28 @@ typedef struct {
   gsize due;     /* Size of the redo log, in bytes, at which a flush is due. */
   /* Bytes of buffered chunk data at which a flush is due, and the current amount. */
   gsize data_due, data_bytes;
-  gboolean is_spacious; /* The disk had at least SPACIOUS_BYTES free at the last check. */
-  gboolean is_tight;    /* The disk had less than TIGHT_BYTES free at the last check. */
-  /* The disk had at least PLENTY_BYTES free at the last check. */
-  gboolean is_plenty;
-  gint64 looked_ms;   /* Monotonic time of the last check of free disk space. */
-  gboolean has_pages; /* Disk space is low, but the database has at least PAGES_USED free pages. */
+  gboolean
+      has_buffer_space;  /* The disk had at least BUFFER_MIN_FREE_BYTES free at the last check. */
+  gboolean low_on_space; /* The disk had less than LOW_SPACE_BYTES free at the last check. */
+  /* The disk had at least AMPLE_SPACE_BYTES free at the last check. */
+  gboolean has_ample_space;
+  gint64 space_checked_ms; /* Monotonic time of the last check of free disk space. */
+  gboolean
+      has_free_pages; /* Disk space is low, but the database has at least FREE_PAGES_MIN free pages. */
   gboolean sync_always;
   gboolean in_transaction;
-  gboolean is_settled; /* The open transaction has become a SQLite transaction. */
-  gboolean is_broken;  /* A call in this transaction failed, so it can only be rolled back. */
-  guint64 next_salt;   /* The salt that takes effect when the open SQLite transaction commits. */
+  gboolean in_sqlite_transaction; /* The open transaction has become a SQLite transaction. */
+  gboolean is_broken; /* A call in this transaction failed, so it can only be rolled back. */
+  guint64 next_salt;  /* The salt that takes effect when the open SQLite transaction commits. */
   /* The latest SQLite commit failed. It may still turn out to be committed, with its new salt,
    * when the database is next opened. */
   gboolean in_doubt;
   /* All SQLite commits, including the current salt, are on stable storage. */
   gboolean are_tables_synced;
   /* The redo log contains a durable commit, so the next flush must be durable too. */
-  gboolean is_promised;
+  gboolean log_has_durable_commit;
   QfsChanges *staged; /* The uncommitted changes of the open transaction. */
-  /* Chunks (QfsPlaced) that only superseded redo log entries or a failed commit refer to. The
+  /* Chunks (QfsLocatedChunk) that only superseded redo log entries or a failed commit refer to. The
    * next flush frees their blocks. */
   GArray *replaced;
   QfsBufferChange buffer_change, staged_change;
@@ -73,7 +75,7 @@ static inline QfsBlocks *qfs_buffer_blocks(const QfsWriteBuffer *self) {
 
 /* Prepares for a read that covers more than one record. A writer flushes its buffered changes
  * into the tables, and a reader does nothing. */
-gboolean qfs_buffer_look(QfsWriteBuffer *self, GError **error);
+gboolean qfs_buffer_prepare_scan(QfsWriteBuffer *self, GError **error);
 
 /* Returns the memtable with the buffered changes (borrowed). If the replica has no writer, the
  * changes are loaded from the redo log that a crashed writer left behind. */

@@ -13,10 +13,10 @@
 #include <string.h>
 
 /* Nobody writes: what the last writer left in the log when it died. */
-static QfsMemtable *load_left(QfsWriteBuffer *self) {
+static QfsMemtable *load_recovered(QfsWriteBuffer *self) {
   g_autoptr(QfsRedo) redo = qfs_redo_new(self->dir);
   g_autoptr(QfsChanges) changes = qfs_changes_new();
-  g_autoptr(GArray) replaced = g_array_new(FALSE, FALSE, sizeof(QfsPlaced));
+  g_autoptr(GArray) replaced = g_array_new(FALSE, FALSE, sizeof(QfsLocatedChunk));
   guint64 salt = 0;
   if (self->left == NULL)
     self->left = qfs_memtable_get(NULL);
@@ -29,7 +29,7 @@ static QfsMemtable *load_left(QfsWriteBuffer *self) {
 
 QfsMemtable *qfs_buffer_memtable(QfsWriteBuffer *self) {
   return qfs_buffer_is_writer(self) || qfs_memtable_has_writer(self->buffer) ? self->buffer
-                                                                             : load_left(self);
+                                                                             : load_recovered(self);
 }
 
 /* Of this transaction, or in the write buffer; NULL: neither. */
@@ -44,7 +44,7 @@ gboolean qfs_buffer_record_get(QfsReplica *replica, const char *key, QfsRecord *
                                GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   QfsRecord *record =
-      self->is_settled || (BROKEN(storage_front_unread) && !qfs_buffer_is_writer(self))
+      self->in_sqlite_transaction || (BROKEN(storage_front_unread) && !qfs_buffer_is_writer(self))
           ? NULL
           : qfs_buffer_find(self, key);
   if (record == NULL)
@@ -89,12 +89,12 @@ gboolean qfs_buffer_record_list(QfsReplica *replica, const char *dir, const char
                                 guint limit, gboolean whole, GPtrArray *out, gboolean *out_more,
                                 GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
-  if (!qfs_buffer_look(self, error))
+  if (!qfs_buffer_prepare_scan(self, error))
     return FALSE;
   /* Before the rows are read: what is moved meanwhile is in one of both. The tables of a settled
    * transaction have all. */
   g_autoptr(GPtrArray) buffer =
-      self->is_settled
+      self->in_sqlite_transaction
           ? NULL
           : qfs_memtable_children(qfs_buffer_memtable(self), dir, after != NULL ? after : "");
   if (buffer == NULL || buffer->len == 0)
@@ -128,10 +128,10 @@ static gboolean is_in_buffer(const GPtrArray *buffer, const char *key) {
 
 gboolean qfs_buffer_numbered(QfsReplica *replica, guint64 number, GPtrArray *out, GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
-  if (!qfs_buffer_look(self, error))
+  if (!qfs_buffer_prepare_scan(self, error))
     return FALSE;
   g_autoptr(QfsChanges) buffer =
-      self->is_settled ? NULL : qfs_memtable_all(qfs_buffer_memtable(self));
+      self->in_sqlite_transaction ? NULL : qfs_memtable_all(qfs_buffer_memtable(self));
   const guint start = out->len;
   if (!qfs_buffer_ops(self)->numbered(self->tables, number, out, error))
     return FALSE;
@@ -140,7 +140,7 @@ gboolean qfs_buffer_numbered(QfsReplica *replica, guint64 number, GPtrArray *out
       g_ptr_array_remove_index(out, i - 1);
   for (guint i = 0; buffer != NULL && i < buffer->records->len; i++) {
     const QfsRecord *record = buffer->records->pdata[i];
-    if (qfs_record_exists(record) && record->number == number && !qfs_key_is_past(record->key))
+    if (qfs_record_exists(record) && record->number == number && !qfs_key_is_history(record->key))
       g_ptr_array_add(out, listed(record, FALSE));
   }
   return TRUE;
@@ -150,17 +150,17 @@ gboolean qfs_buffer_numbered(QfsReplica *replica, guint64 number, GPtrArray *out
 
 /* As qfs_memtable_find_chunk, of this transaction and in the write buffer. */
 static gboolean find_chunk(QfsWriteBuffer *self, QfsObjectId object, guint64 index,
-                           guint64 max_version, QfsPlaced *out, gboolean *out_newer) {
+                           guint64 max_version, QfsLocatedChunk *out, gboolean *out_newer) {
   gboolean found = qfs_memtable_find_chunk(qfs_buffer_memtable(self), object, index, max_version,
                                            out, out_newer);
   for (guint i = 0; qfs_buffer_is_writer(self) && i < self->staged->chunks->len; i++) {
-    const QfsPlaced *placed = &g_array_index(self->staged->chunks, QfsPlaced, i);
-    if (!qfs_object_equal(placed->chunk.object, object) || placed->chunk.index != index)
+    const QfsLocatedChunk *located = &g_array_index(self->staged->chunks, QfsLocatedChunk, i);
+    if (!qfs_object_equal(located->chunk.object, object) || located->chunk.index != index)
       continue;
-    if (placed->chunk.version > max_version) {
+    if (located->chunk.version > max_version) {
       *out_newer = TRUE;
-    } else if (!found || placed->chunk.version >= out->chunk.version) {
-      *out = *placed;
+    } else if (!found || located->chunk.version >= out->chunk.version) {
+      *out = *located;
       found = TRUE;
     }
   }
@@ -170,23 +170,24 @@ static gboolean find_chunk(QfsWriteBuffer *self, QfsObjectId object, guint64 ind
 static gboolean get_chunk(QfsWriteBuffer *self, QfsObjectId object, guint64 index,
                           guint64 max_version, QfsChunk **out_chunk, gboolean *out_newer,
                           GError **error) {
-  QfsPlaced placed;
+  QfsLocatedChunk located;
   gboolean is_newer_in_buffer = FALSE;
   g_autoptr(QfsChunk) row = NULL;
-  const gboolean found = !self->is_settled &&
-                         find_chunk(self, object, index, max_version, &placed, &is_newer_in_buffer);
+  const gboolean found =
+      !self->in_sqlite_transaction &&
+      find_chunk(self, object, index, max_version, &located, &is_newer_in_buffer);
   g_autoptr(GError) local = NULL;
   if (!qfs_buffer_ops(self)->chunk_get(self->tables, object, index, max_version, &row, out_newer,
                                        &local) &&
       !(found && g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW) &&
         /* it has been replaced */
-        qfs_buffer_ops(self)->bad_row(self->tables)->chunk.version <= placed.chunk.version)) {
+        qfs_buffer_ops(self)->bad_row(self->tables)->chunk.version <= located.chunk.version)) {
     g_propagate_error(error, g_steal_pointer(&local));
     return FALSE;
   }
-  if (found && (row == NULL || row->version <= placed.chunk.version)) {
+  if (found && (row == NULL || row->version <= located.chunk.version)) {
     g_clear_pointer(&row, qfs_chunk_free);
-    row = qfs_chunk_store_read_placed(self->tables, &placed, error);
+    row = qfs_chunk_store_read_located(self->tables, &located, error);
     if (row == NULL)
       return FALSE;
   }
@@ -220,11 +221,12 @@ gboolean qfs_buffer_chunk_get(QfsReplica *replica, QfsObjectId object, guint64 i
 static void merge_chunks(GPtrArray *rows, const GArray *buffer, guint limit, GPtrArray *out) {
   const guint end = limit < G_MAXUINT - out->len ? out->len + limit : G_MAXUINT;
   for (guint i = 0, j = 0; out->len < end && (i < rows->len || j < buffer->len);) {
-    const QfsPlaced *placed = j < buffer->len ? &g_array_index(buffer, QfsPlaced, j) : NULL;
-    const int order = placed == NULL   ? -1
+    const QfsLocatedChunk *located =
+        j < buffer->len ? &g_array_index(buffer, QfsLocatedChunk, j) : NULL;
+    const int order = located == NULL  ? -1
                       : i == rows->len ? 1
-                                       : qfs_chunk_order(rows->pdata[i], &placed->chunk);
-    g_ptr_array_add(out, qfs_chunk_copy(order < 0 ? rows->pdata[i] : &placed->chunk));
+                                       : qfs_chunk_order(rows->pdata[i], &located->chunk);
+    g_ptr_array_add(out, qfs_chunk_copy(order < 0 ? rows->pdata[i] : &located->chunk));
     i += order <= 0;
     j += order >= 0;
   }
@@ -233,7 +235,7 @@ static void merge_chunks(GPtrArray *rows, const GArray *buffer, guint limit, GPt
 gboolean qfs_buffer_chunk_list(QfsReplica *replica, const QfsChunk *after, guint limit,
                                GPtrArray *out, gboolean *out_more, GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
-  if (!qfs_buffer_look(self, error))
+  if (!qfs_buffer_prepare_scan(self, error))
     return FALSE;
   g_autoptr(GArray) buffer = qfs_buffer_is_writer(self)
                                  ? NULL
@@ -252,7 +254,7 @@ gboolean qfs_buffer_chunk_list(QfsReplica *replica, const QfsChunk *after, guint
 
 /* That a reader finds in the write buffer; a writer has moved all into the tables. */
 static QfsChanges *look_for_intents(QfsWriteBuffer *self, GError **error) {
-  if (!qfs_buffer_look(self, error))
+  if (!qfs_buffer_prepare_scan(self, error))
     return NULL;
   return qfs_buffer_is_writer(self) ? qfs_changes_new()
                                     : qfs_memtable_all(qfs_buffer_memtable(self));

@@ -170,9 +170,9 @@ guint64 qfs_digest(gconstpointer data, gsize len) {
 }
 
 guint64 qfs_key_hash(const char *key) {
-  g_autofree char *living = qfs_key_is_past(key) ? qfs_past_key_living(key, NULL) : NULL;
-  if (living != NULL)
-    key = living;
+  g_autofree char *original = qfs_key_is_history(key) ? qfs_history_key_original(key, NULL) : NULL;
+  if (original != NULL)
+    key = original;
   guint64 hash = XXH3_64bits(key, strlen(key));
   return hash != 0 ? hash : 1; /* A hash of 0 would mean "no object" in a QfsObjectId. */
 }

@@ -9,25 +9,25 @@
 #define END_OF_NAME "\001\001"
 #define UNTIL_DIGITS 16
 
-char *qfs_past_key(const char *key, guint64 until) {
+char *qfs_history_key(const char *key, guint64 until) {
   gsize dir_len;
   const char *name;
   qfs_key_split(key, &dir_len, &name);
-  GString *past = g_string_new(QFS_PAST_PREFIX);
-  g_string_append_c(g_string_append_len(past, key, (gssize)dir_len), '/');
+  GString *history = g_string_new(QFS_HISTORY_PREFIX);
+  g_string_append_c(g_string_append_len(history, key, (gssize)dir_len), '/');
   for (; *name != '\0'; name++) {
-    g_string_append_c(past, *name);
+    g_string_append_c(history, *name);
     if (*name == ESCAPE)
-      g_string_append_c(past, '\002');
+      g_string_append_c(history, '\002');
   }
-  g_string_append_printf(past, END_OF_NAME "%016" G_GINT64_MODIFIER "x", until);
-  return g_string_free(past, FALSE);
+  g_string_append_printf(history, END_OF_NAME "%016" G_GINT64_MODIFIER "x", until);
+  return g_string_free(history, FALSE);
 }
 
-char *qfs_past_key_living(const char *past_key, guint64 *out_until) {
-  if (!qfs_key_is_past(past_key))
+char *qfs_history_key_original(const char *history_key, guint64 *out_until) {
+  if (!qfs_key_is_history(history_key))
     return NULL;
-  const char *dir = past_key + strlen(QFS_PAST_PREFIX), *slash = strrchr(dir, '/');
+  const char *dir = history_key + strlen(QFS_HISTORY_PREFIX), *slash = strrchr(dir, '/');
   const char *end = slash != NULL ? strstr(slash, END_OF_NAME) : NULL;
   if (end == NULL || strlen(end) != strlen(END_OF_NAME) + UNTIL_DIGITS)
     return NULL;

@@ -18,24 +18,24 @@
 
 G_BEGIN_DECLS
 
-#define QFS_PAST_PREFIX "/past/"
+#define QFS_HISTORY_PREFIX "/past/"
 /* A key that sorts directly after all history keys in qfs_key_order. It is the upper bound for a
  * walk over the history. */
-#define QFS_AFTER_ALL_PAST "/past0/x"
+#define QFS_AFTER_ALL_HISTORY "/past0/x"
 /* The internal directory that holds one record for each snapshot. */
-#define QFS_MOMENTS_DIR "/past/moments"
+#define QFS_SNAPSHOTS_DIR "/past/moments"
 
 /* Returns TRUE if `key` belongs to a historical version or to the record of a snapshot. */
-static inline gboolean qfs_key_is_past(const char *key) {
-  return key[0] == '/' && g_str_has_prefix(key, QFS_PAST_PREFIX);
+static inline gboolean qfs_key_is_history(const char *key) {
+  return key[0] == '/' && g_str_has_prefix(key, QFS_HISTORY_PREFIX);
 }
 
 /* Returns the history key for the version that `key` had up to snapshot `until`. The caller
  * frees the result. */
-char *qfs_past_key(const char *key, guint64 until);
+char *qfs_history_key(const char *key, guint64 until);
 /* Returns the original key that a history key was derived from, and stores the snapshot in
- * *out_until (may be NULL). Returns NULL if `past_key` is not the key of a historical version.
+ * *out_until (may be NULL). Returns NULL if `history_key` is not the key of a historical version.
  * The caller frees the result. */
-char *qfs_past_key_living(const char *past_key, guint64 *out_until);
+char *qfs_history_key_original(const char *history_key, guint64 *out_until);
 
 G_END_DECLS

@@ -67,16 +67,16 @@ QfsRecord *qfs_record_new_in(const char *dir, const char *name) {
 
 /* Checks that the chunks and the tail of a value fit within its size. A tail that was not read
  * is empty and passes the check. */
-static gboolean is_value_sound(const QfsRecord *record) {
+static gboolean is_value_valid(const QfsRecord *record) {
   return record->attr.size <= QFS_VALUE_MAX && record->tail_offset <= record->attr.size &&
          g_bytes_get_size(record->tail) <= record->attr.size - record->tail_offset;
 }
 
-gboolean qfs_record_is_sound(const QfsRecord *record) {
+gboolean qfs_record_is_valid(const QfsRecord *record) {
   return (guint)record->kind <= QFS_KIND_LINK && record->seq <= G_MAXINT64 &&
          g_bytes_get_size(record->spans) % sizeof(QfsSpan) == 0 &&
          (qfs_object_is_none(record->object) || g_bytes_get_size(record->spans) > 0) &&
-         (record->kind != QFS_KIND_VALUE || is_value_sound(record));
+         (record->kind != QFS_KIND_VALUE || is_value_valid(record));
 }
 
 QfsRecord *qfs_record_new_tombstone(const char *key, guint64 timestamp) {
@@ -237,8 +237,8 @@ guint64 qfs_key_dir(const char *key) {
   return strchr(key, '/') != NULL ? g_ascii_strtoull(key, NULL, 10) : QFS_ROOT_NUMBER;
 }
 
-char *qfs_key_spell(const char *key, const char *(*directory)(guint64 number, gconstpointer data),
-                    gconstpointer data) {
+char *qfs_key_to_path(const char *key, const char *(*directory)(guint64 number, gconstpointer data),
+                      gconstpointer data) {
   /* The path components, from the last to the first. */
   g_autoptr(GPtrArray) names = g_ptr_array_new();
   GString *path = g_string_new(NULL);

@@ -162,7 +162,7 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsRecord, qfs_record_unref)
 /* Returns TRUE if the record's fields are within their limits and consistent with each other.
  * Records read from disk need this check, because anyone who can write the file can also forge
  * valid checksums. */
-gboolean qfs_record_is_sound(const QfsRecord *record);
+gboolean qfs_record_is_valid(const QfsRecord *record);
 
 /* Creates a tombstone for `key` with the given timestamp. All other fields are zero or empty. */
 QfsRecord *qfs_record_new_tombstone(const char *key, guint64 timestamp);
@@ -191,7 +191,7 @@ static inline guint64 qfs_record_stored(const QfsRecord *record) {
 /* Returns the number of bytes that the record adds to the size of the store (QfsReplicaStats).
  * Only current versions of regular files count. Accepts NULL. */
 static inline guint64 qfs_record_value_bytes(const QfsRecord *record) {
-  return record != NULL && record->kind == QFS_KIND_VALUE && !qfs_key_is_past(record->key)
+  return record != NULL && record->kind == QFS_KIND_VALUE && !qfs_key_is_history(record->key)
              ? qfs_record_stored(record)
              : 0;
 }
@@ -255,8 +255,8 @@ guint64 qfs_key_dir(const char *key);
 /* Converts a key to a newly allocated path. The callback `directory` returns the key of a
  * directory (borrowed), or NULL if it is unknown. The path then begins with that directory's
  * number, as in "#12/c". */
-char *qfs_key_spell(const char *key, const char *(*directory)(guint64 number, gconstpointer data),
-                    gconstpointer data);
+char *qfs_key_to_path(const char *key, const char *(*directory)(guint64 number, gconstpointer data),
+                      gconstpointer data);
 /* Returns the directory part of the keys in directory number `dir`, such as "12", or "" for the
  * root. The caller frees the result. */
 char *qfs_dir_text(guint64 dir);

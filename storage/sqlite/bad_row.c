@@ -52,7 +52,7 @@ const QfsBadRow *qfs_bad_row(QfsReplica *replica) {
 
 /* The fingerprint includes each column's type and length, so that different rows never produce
  * the same hash input. */
-guint64 qfs_bad_row_print(sqlite3_stmt *row) {
+guint64 qfs_bad_row_fingerprint(sqlite3_stmt *row) {
   g_autoptr(GByteArray) bytes = g_byte_array_new();
   for (int i = 0; i < sqlite3_column_count(row); i++) {
     const gint32 type = sqlite3_column_type(row, i);
@@ -65,27 +65,27 @@ guint64 qfs_bad_row_print(sqlite3_stmt *row) {
   return MAX(qfs_digest(bytes->data, bytes->len), 1);
 }
 
-gboolean qfs_bad_row_record_print(QfsReplica *replica, const char *key, guint64 *out_print,
-                                  GError **error) {
+gboolean qfs_bad_row_record_fingerprint(QfsReplica *replica, const char *key,
+                                        guint64 *out_fingerprint, GError **error) {
   gboolean row;
   g_autoptr(QfsCursor) cursor =
       qfs_row_find(qfs_connection(replica), QFS_SQL_RECORD_GET, key, &row, error);
 
   if (cursor == NULL || !qfs_row_check_index(qfs_connection(replica), key, NULL, error))
     return FALSE;
-  *out_print = row ? qfs_bad_row_print(cursor) : 0;
+  *out_fingerprint = row ? qfs_bad_row_fingerprint(cursor) : 0;
   return TRUE;
 }
 
-gboolean qfs_bad_row_record_repair(QfsReplica *replica, const char *key, guint64 print,
+gboolean qfs_bad_row_record_repair(QfsReplica *replica, const char *key, guint64 fingerprint,
                                    const QfsRecord *record, gboolean *out_done, GError **error) {
   guint64 found = 0;
   QfsApplyResult result;
 
   if (!qfs_connection_may_write(qfs_connection(replica), error) ||
-      !qfs_bad_row_record_print(replica, key, &found, error))
+      !qfs_bad_row_record_fingerprint(replica, key, &found, error))
     return FALSE;
-  *out_done = found != 0 && found == print;
+  *out_done = found != 0 && found == fingerprint;
   if (!*out_done)
     return TRUE;
   return record != NULL ? qfs_record_store_apply(replica, record, TRUE, &result, error)
@@ -156,7 +156,7 @@ gboolean qfs_bad_row_record_walk(QfsReplica *replica, const char *after_key, con
     /* A corrupt index can return keys out of order, which could make the caller's paging loop
      * forever. */
     if (last != NULL && qfs_key_order(key, last) <= 0)
-      return qfs_row_astray(connection, "keys", error);
+      return qfs_row_fail_bad_index(connection, "keys", error);
     if (!take_row(connection, cursor, whole, out, bad, &bytes_left, error))
       return FALSE;
     g_free(last);

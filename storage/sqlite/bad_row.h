@@ -19,14 +19,14 @@ void qfs_bad_row_note_chunk(QfsConnection *connection, const QfsChunk *chunk);
 
 /* Returns the fingerprint of the statement's current row, which is a digest of its columns as
  * stored. The result is never 0. */
-guint64 qfs_bad_row_print(sqlite3_stmt *row);
+guint64 qfs_bad_row_fingerprint(sqlite3_stmt *row);
 
-/* These functions implement bad_row, record_print, record_repair and record_walk of
+/* These functions implement bad_row, record_fingerprint, record_repair and record_walk of
  * QfsReplicaOps. */
 const QfsBadRow *qfs_bad_row(QfsReplica *replica);
-gboolean qfs_bad_row_record_print(QfsReplica *replica, const char *key, guint64 *out_print,
-                                  GError **error);
-gboolean qfs_bad_row_record_repair(QfsReplica *replica, const char *key, guint64 print,
+gboolean qfs_bad_row_record_fingerprint(QfsReplica *replica, const char *key,
+                                        guint64 *out_fingerprint, GError **error);
+gboolean qfs_bad_row_record_repair(QfsReplica *replica, const char *key, guint64 fingerprint,
                                    const QfsRecord *record, gboolean *out_done, GError **error);
 gboolean qfs_bad_row_record_walk(QfsReplica *replica, const char *after_key, const char *until_key,
                                  gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,

@@ -5,7 +5,7 @@
  * restarts the WAL from its beginning. The action depends on the number of frames:
  *
  * - Below LOG_SMALL_FRAMES nothing is done, because a checkpoint costs two syncs regardless of
- *   its size. When disk space is low, the threshold is LOG_TIGHT_FRAMES.
+ *   its size. When disk space is low, the threshold is LOG_LOW_SPACE_FRAMES.
  * - Above that threshold a passive checkpoint runs, which does not wait for readers. Read
  *   transactions last microseconds, so it nearly always copies everything.
  * - From LOG_LARGE_FRAMES on, readers have evidently prevented a restart. The checkpoint then
@@ -30,7 +30,7 @@
 #include <unistd.h>
 
 #define LOG_SMALL_FRAMES 1024 /* This is 4 MiB with pages of 4 KiB. */
-#define LOG_TIGHT_FRAMES 32
+#define LOG_LOW_SPACE_FRAMES 32
 #define PAGE_BYTES 4096
 #define FRAME_BYTES (PAGE_BYTES + 24) /* A WAL frame is a page plus a 24-byte header. */
 #define LOG_KEPT_BYTES (48 * FRAME_BYTES)
@@ -44,7 +44,7 @@
 #define WRITER_BUSY_MS 1000
 
 static guint small_frames(const QfsConnection *connection) {
-  return connection->is_tight ? LOG_TIGHT_FRAMES : LOG_SMALL_FRAMES;
+  return connection->low_on_space ? LOG_LOW_SPACE_FRAMES : LOG_SMALL_FRAMES;
 }
 
 static int on_commit(void *data, sqlite3 *db, const char *schema, int frames) {
@@ -103,9 +103,9 @@ int qfs_connection_ftruncate(int fd, off_t length) {
     return ftruncate(fd, length);
   if (length > 0 || (fstat(fd, &st) == 0 && st.st_size <= LOG_KEPT_BYTES))
     return 0;
-  const gboolean is_void =
+  const gboolean is_invalidated =
       pwrite(fd, no_header, sizeof no_header, 0) == sizeof no_header && fdatasync(fd) == 0;
-  return ftruncate(fd, is_void ? LOG_KEPT_BYTES : 0);
+  return ftruncate(fd, is_invalidated ? LOG_KEPT_BYTES : 0);
 }
 
 gboolean qfs_connection_has_log(const QfsConnection *connection) {
@@ -116,7 +116,7 @@ gboolean qfs_connection_has_log(const QfsConnection *connection) {
 gboolean qfs_connection_check_log(QfsConnection *connection, GError **error) {
   const gint64 bytes = LOG_HEADER_BYTES + (gint64)connection->log_frames * FRAME_BYTES;
   if (connection->watch == NULL || connection->log_frames == 0 ||
-      !qfs_file_watch_is_log_cut(connection->watch, bytes))
+      !qfs_file_watch_is_log_truncated(connection->watch, bytes))
     return TRUE;
   return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
                                   "somebody cut its log");
@@ -137,18 +137,17 @@ gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everythin
   else if (connection->log_frames >= LOG_LARGE_FRAMES)
     mode = SQLITE_CHECKPOINT_RESTART;
 
-  const char *objection =
-      connection->watch != NULL ? qfs_file_watch_objection(connection->watch) : NULL;
-  if (objection != NULL)
+  const char *problem = connection->watch != NULL ? qfs_file_watch_check(connection->watch) : NULL;
+  if (problem != NULL)
     return qfs_connection_fail_with(connection,
                                     qfs_file_watch_is_moved(connection->watch, NULL)
                                         ? QFS_REPLICA_ERROR_IO
                                         : QFS_REPLICA_ERROR_CORRUPT,
-                                    error, "%s", objection);
+                                    error, "%s", problem);
   if (connection->watch != NULL)
     qfs_file_watch_begin(connection->watch);
   sqlite3_busy_timeout(connection->db, READERS_WAIT_MS);
-  keeps_space = connection->is_tight;
+  keeps_space = connection->low_on_space;
   int code = sqlite3_wal_checkpoint_v2(connection->db, "main", mode, &frames, &copied);
   keeps_space = FALSE;
   sqlite3_busy_timeout(connection->db, WRITER_BUSY_MS);
@@ -170,10 +169,10 @@ gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everythin
   return TRUE;
 }
 
-void qfs_connection_set_tight(QfsConnection *connection, gboolean is_tight) {
-  if (connection->is_tight == is_tight)
+void qfs_connection_set_low_on_space(QfsConnection *connection, gboolean low_on_space) {
+  if (connection->low_on_space == low_on_space)
     return;
-  connection->is_tight = is_tight;
+  connection->low_on_space = low_on_space;
   connection->checkpoint_due = small_frames(connection);
 }
 
@@ -188,12 +187,12 @@ static gboolean sync_log(QfsConnection *connection, GError **error) {
   if (code == SQLITE_OK)
     return TRUE;
   g_autofree char *what = g_strdup_printf("the log can't be synced: %s", sqlite3_errstr(code));
-  return qfs_connection_give_up(connection, error, what);
+  return qfs_connection_fail_sync(connection, error, what);
 }
 
 gboolean qfs_connection_sync_log(QfsConnection *connection, GError **error) {
   if (qfs_sqlite_replica_syncs() && !sync_log(connection, error))
     return FALSE;
-  qfs_blocks_settled(connection->blocks);
+  qfs_blocks_removals_durable(connection->blocks);
   return TRUE;
 }

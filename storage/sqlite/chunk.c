@@ -37,7 +37,7 @@ enum {
   COLUMN_PATCH_OFFSET,
   COLUMN_DATA,
   /* Column of the data's location, in statements that select only the chunk's id and location. */
-  COLUMN_PLACE = COLUMN_VERSION + 1,
+  COLUMN_LOCATION = COLUMN_VERSION + 1,
 };
 
 void qfs_chunk_free(QfsChunk *chunk) {
@@ -66,7 +66,7 @@ int qfs_chunk_order(const QfsChunk *a, const QfsChunk *b) {
 }
 
 /* Binds the object to parameters ?1 and ?2, and the chunk index to ?3. */
-static void bind_place(sqlite3_stmt *statement, QfsObjectId object, guint64 index) {
+static void bind_object_index(sqlite3_stmt *statement, QfsObjectId object, guint64 index) {
   g_assert(index <= G_MAXINT64); /* SQL sorts the index as a signed integer. */
   qfs_bind_ordered(statement, 1, object.placement);
   qfs_bind_ordered(statement, 2, object.unique);
@@ -81,7 +81,7 @@ static sqlite3_stmt *find_exact(QfsConnection *connection, QfsSql sql, const Qfs
   sqlite3_stmt *statement = qfs_connection_statement(connection, sql, error);
   if (statement == NULL)
     return NULL;
-  bind_place(statement, id->object, id->index);
+  bind_object_index(statement, id->object, id->index);
   qfs_bind_ordered(statement, 4, id->version);
   return qfs_connection_step(connection, statement, out_row, error) ? statement : NULL;
 }
@@ -92,13 +92,13 @@ static gboolean check_index(QfsConnection *connection, const QfsChunk *id, GErro
   gboolean differs;
   g_autoptr(QfsCursor) cursor =
       find_exact(connection, QFS_SQL_CHUNK_INDEX_CHECK, id, &differs, error);
-  return cursor != NULL && (!differs || qfs_row_astray(connection, "chunks", error));
+  return cursor != NULL && (!differs || qfs_row_fail_bad_index(connection, "chunks", error));
 }
 
 /* Binds all columns of a chunk row. If the location is 0, the data is stored in the row itself. */
 static void bind_chunk(sqlite3_stmt *statement, const QfsChunk *chunk, guint64 checksum,
-                       guint64 place) {
-  bind_place(statement, chunk->object, chunk->index);
+                       guint64 location) {
+  bind_object_index(statement, chunk->object, chunk->index);
   qfs_bind_ordered(statement, 4, chunk->version);
   qfs_bind_u64(statement, 5, chunk->seq);
   qfs_bind_u64(statement, 6, checksum);
@@ -107,8 +107,8 @@ static void bind_chunk(sqlite3_stmt *statement, const QfsChunk *chunk, guint64 c
     qfs_bind_u64(statement, 8, chunk->offset);
   else
     sqlite3_bind_null(statement, 8);
-  if (place != 0)
-    qfs_bind_u64(statement, 9, place);
+  if (location != 0)
+    qfs_bind_u64(statement, 9, location);
   else
     qfs_bind_bytes(statement, 9, chunk->data);
 }
@@ -122,42 +122,43 @@ static QfsChunk row_id(sqlite3_stmt *row) {
 }
 
 /* Releases the chunk file block, if any, of a row that is being deleted or replaced. */
-static void let_block_go(QfsConnection *connection, sqlite3_stmt *row) {
+static void release_row_block(QfsConnection *connection, sqlite3_stmt *row) {
   const QfsChunk id = row_id(row);
-  if (sqlite3_column_type(row, COLUMN_PLACE) == SQLITE_INTEGER)
-    qfs_blocks_remove(connection->blocks, &id, qfs_column_u64(row, COLUMN_PLACE));
+  if (sqlite3_column_type(row, COLUMN_LOCATION) == SQLITE_INTEGER)
+    qfs_blocks_remove(connection->blocks, &id, qfs_column_u64(row, COLUMN_LOCATION));
 }
 
 /* Looks up the stored row that `chunk` is about to replace and releases its block in the chunk
  * file. */
-static gboolean leave_block(QfsConnection *connection, const QfsChunk *chunk, GError **error) {
+static gboolean release_replaced_block(QfsConnection *connection, const QfsChunk *chunk,
+                                       GError **error) {
   gboolean row;
-  g_autoptr(QfsCursor) cursor = find_exact(connection, QFS_SQL_CHUNK_PLACE, chunk, &row, error);
+  g_autoptr(QfsCursor) cursor = find_exact(connection, QFS_SQL_CHUNK_LOCATION, chunk, &row, error);
 
   if (cursor == NULL)
     return FALSE;
   if (row)
-    let_block_go(connection, cursor);
+    release_row_block(connection, cursor);
   return TRUE;
 }
 
 static gboolean run_with_chunk(QfsConnection *connection, QfsSql id, const QfsChunk *chunk,
-                               guint64 checksum, guint64 place, GError **error) {
+                               guint64 checksum, guint64 location, GError **error) {
   sqlite3_stmt *statement = qfs_connection_statement(connection, id, error);
 
   if (statement == NULL)
     return FALSE;
-  bind_chunk(statement, chunk, checksum, place);
+  bind_chunk(statement, chunk, checksum, location);
   return qfs_connection_run(connection, statement, error);
 }
 
 static gboolean put(QfsConnection *connection, const QfsChunk *chunk, guint64 checksum,
-                    guint64 place, GError **error) {
+                    guint64 location, GError **error) {
   if (!qfs_connection_may_write(connection, error))
     return FALSE;
   g_assert(chunk->seq <= G_MAXINT64);
   /* Try an insert first, because most chunk rows are new. */
-  if (!run_with_chunk(connection, QFS_SQL_CHUNK_INSERT, chunk, checksum, place, error))
+  if (!run_with_chunk(connection, QFS_SQL_CHUNK_INSERT, chunk, checksum, location, error))
     return qfs_connection_wrote(connection, FALSE);
   if (sqlite3_changes64(connection->db) > 0) {
     connection->counters.chunks++;
@@ -165,9 +166,9 @@ static gboolean put(QfsConnection *connection, const QfsChunk *chunk, guint64 ch
   }
   if (checksum == LOST_SUM && !BROKEN(lost_chunk_replaces))
     return TRUE; /* A lost chunk must not replace an existing row, which may be a good copy. */
-  return qfs_connection_wrote(connection, leave_block(connection, chunk, error) &&
+  return qfs_connection_wrote(connection, release_replaced_block(connection, chunk, error) &&
                                               run_with_chunk(connection, QFS_SQL_CHUNK_UPDATE,
-                                                             chunk, checksum, place, error));
+                                                             chunk, checksum, location, error));
 }
 
 gboolean qfs_chunk_store_put(QfsReplica *replica, const QfsChunk *chunk, GError **error) {
@@ -176,12 +177,13 @@ gboolean qfs_chunk_store_put(QfsReplica *replica, const QfsChunk *chunk, GError 
   return put(qfs_connection(replica), chunk, checksum, 0, error);
 }
 
-gboolean qfs_chunk_store_put_placed(QfsReplica *replica, const QfsPlaced *placed, GError **error) {
+gboolean qfs_chunk_store_put_located(QfsReplica *replica, const QfsLocatedChunk *located,
+                                     GError **error) {
   QfsConnection *connection = qfs_connection(replica);
 
   connection->counters.blocks =
-      MAX(connection->counters.blocks, qfs_place_block(placed->place) + 1);
-  return put(connection, &placed->chunk, placed->checksum, placed->place, error);
+      MAX(connection->counters.blocks, qfs_location_block(located->location) + 1);
+  return put(connection, &located->chunk, located->checksum, located->location, error);
 }
 
 static void fail_unreadable(QfsConnection *connection, GError **error) {
@@ -191,9 +193,9 @@ static void fail_unreadable(QfsConnection *connection, GError **error) {
 
 /* Reads chunk data from the chunk file. Returns NULL if the data is unavailable, and sets
  * `error` only if the cause was an I/O error. */
-static GBytes *read_place(QfsConnection *connection, guint64 place, GError **error) {
+static GBytes *read_location(QfsConnection *connection, guint64 location, GError **error) {
   gboolean failed = FALSE;
-  GBytes *data = qfs_blocks_read(connection->blocks, place, &failed);
+  GBytes *data = qfs_blocks_read(connection->blocks, location, &failed);
   if (failed)
     fail_unreadable(connection, error);
   return data;
@@ -214,13 +216,13 @@ static gboolean fail_bad(QfsConnection *connection, const QfsChunk *chunk, GErro
                                   chunk->index, chunk->object.placement, chunk->object.unique);
 }
 
-QfsChunk *qfs_chunk_store_read_placed(QfsReplica *replica, const QfsPlaced *placed,
-                                      GError **error) {
+QfsChunk *qfs_chunk_store_read_located(QfsReplica *replica, const QfsLocatedChunk *located,
+                                       GError **error) {
   QfsConnection *connection = qfs_connection(replica);
-  g_autoptr(QfsChunk) chunk = qfs_chunk_copy(&placed->chunk);
+  g_autoptr(QfsChunk) chunk = qfs_chunk_copy(&located->chunk);
   gboolean failed = FALSE;
 
-  chunk->data = qfs_blocks_read_placed(connection->blocks, placed, &failed);
+  chunk->data = qfs_blocks_read_verified(connection->blocks, located, &failed);
   if (chunk->data != NULL)
     return g_steal_pointer(&chunk);
   if (failed)
@@ -245,7 +247,7 @@ static QfsChunk *read_chunk(QfsConnection *connection, sqlite3_stmt *row, gboole
   chunk->offset = (guint32)qfs_column_u64(row, COLUMN_PATCH_OFFSET);
   if (with_data)
     chunk->data = sqlite3_column_type(row, COLUMN_DATA) == SQLITE_INTEGER
-                      ? read_place(connection, qfs_column_u64(row, COLUMN_DATA), &local)
+                      ? read_location(connection, qfs_column_u64(row, COLUMN_DATA), &local)
                       : qfs_column_bytes(row, COLUMN_DATA);
   if (local != NULL) {
     g_propagate_error(error, g_steal_pointer(&local));
@@ -273,7 +275,7 @@ gboolean qfs_chunk_store_get(QfsReplica *replica, QfsObjectId object, guint64 in
   if (statement == NULL)
     return FALSE;
   g_autoptr(QfsCursor) cursor = statement;
-  bind_place(cursor, object, index);
+  bind_object_index(cursor, object, index);
   qfs_bind_ordered(cursor, 4, max_version);
   /* The statement returns at most two rows: the requested version and one that is too new. */
   while (found == NULL) {
@@ -289,7 +291,7 @@ gboolean qfs_chunk_store_get(QfsReplica *replica, QfsObjectId object, guint64 in
     if (found == NULL)
       return FALSE;
     if (!qfs_object_equal(found->object, object) || found->index != index)
-      return qfs_row_astray(connection, "chunks", error);
+      return qfs_row_fail_bad_index(connection, "chunks", error);
   }
   const QfsChunk wanted = {.object = object, .index = index, .version = max_version};
   if (found == NULL && !check_index(connection, &wanted, error))
@@ -309,7 +311,7 @@ static gboolean delete_rows(QfsConnection *connection, QfsSql id, QfsObjectId ob
   sqlite3_stmt *statement = qfs_connection_statement(connection, id, error);
   if (statement == NULL)
     return qfs_connection_wrote(connection, FALSE);
-  bind_place(statement, object, index);
+  bind_object_index(statement, object, index);
   if (sqlite3_bind_parameter_count(statement) >= 4)
     qfs_bind_ordered(statement, 4, version);
   if (sqlite3_bind_parameter_count(statement) >= 5)
@@ -319,7 +321,7 @@ static gboolean delete_rows(QfsConnection *connection, QfsSql id, QfsObjectId ob
     if (!qfs_connection_step(connection, statement, &row, error))
       return qfs_connection_wrote(connection, FALSE);
     if (row)
-      let_block_go(connection, statement);
+      release_row_block(connection, statement);
   } while (row);
   guint64 changes = (guint64)sqlite3_changes64(connection->db);
   connection->counters.chunks -= MIN(changes, connection->counters.chunks);
@@ -359,29 +361,29 @@ gboolean qfs_chunk_store_drop(QfsReplica *replica, QfsObjectId object, guint lim
 
 /* Compares two chunks by (object, index, version). With by_seq, the sequence number is compared
  * first. */
-static int compare_places(const QfsChunk *a, const QfsChunk *b, gboolean by_seq) {
+static int compare_positions(const QfsChunk *a, const QfsChunk *b, gboolean by_seq) {
   if (by_seq && a->seq != b->seq)
     return a->seq < b->seq ? -1 : 1;
   return qfs_chunk_order(a, b);
 }
 
-static void bind_after(sqlite3_stmt *statement, const QfsChunk *place) {
-  qfs_bind_u64(statement, 1, place->seq);
-  qfs_bind_ordered(statement, 2, place->object.placement);
-  qfs_bind_ordered(statement, 3, place->object.unique);
-  qfs_bind_u64(statement, 4, MIN(place->index, (guint64)G_MAXINT64));
-  qfs_bind_ordered(statement, 5, place->version);
+static void bind_after(sqlite3_stmt *statement, const QfsChunk *location) {
+  qfs_bind_u64(statement, 1, location->seq);
+  qfs_bind_ordered(statement, 2, location->object.placement);
+  qfs_bind_ordered(statement, 3, location->object.unique);
+  qfs_bind_u64(statement, 4, MIN(location->index, (guint64)G_MAXINT64));
+  qfs_bind_ordered(statement, 5, location->version);
 }
 
 /* Appends to `out` at most `limit` chunk rows that follow the given position. Resets the
  * statement. */
-static gboolean collect(QfsConnection *connection, sqlite3_stmt *statement, const QfsChunk *place,
-                        gboolean by_seq, gboolean with_data, guint limit, GPtrArray *out,
-                        gboolean *out_more, GError **error) {
+static gboolean collect(QfsConnection *connection, sqlite3_stmt *statement,
+                        const QfsChunk *location, gboolean by_seq, gboolean with_data, guint limit,
+                        GPtrArray *out, gboolean *out_more, GError **error) {
   const guint start = out->len;
   g_autoptr(QfsCursor) cursor = statement;
-  bind_after(cursor, place);
-  for (const QfsChunk *last = place;; last = g_ptr_array_index(out, out->len - 1)) {
+  bind_after(cursor, location);
+  for (const QfsChunk *last = location;; last = g_ptr_array_index(out, out->len - 1)) {
     gboolean row;
     g_autoptr(QfsChunk) chunk = NULL;
     gboolean ok = qfs_connection_step(connection, cursor, &row, error);
@@ -393,8 +395,8 @@ static gboolean collect(QfsConnection *connection, sqlite3_stmt *statement, cons
       chunk = read_chunk(connection, cursor, with_data, TRUE, error);
     /* A corrupt index can return chunks out of order, which could make the caller's paging loop
      * forever. */
-    if (chunk != NULL && compare_places(last, chunk, by_seq) >= 0) {
-      qfs_row_astray(connection, by_seq ? "operations" : "chunks", error);
+    if (chunk != NULL && compare_positions(last, chunk, by_seq) >= 0) {
+      qfs_row_fail_bad_index(connection, by_seq ? "operations" : "chunks", error);
       g_clear_pointer(&chunk, qfs_chunk_free);
     }
     if (chunk == NULL) {
@@ -421,7 +423,7 @@ gboolean qfs_chunk_store_scan(QfsReplica *replica, guint64 after_seq, const QfsC
   QfsConnection *connection = qfs_connection(replica);
   /* The scan continues after this position. Without `after`, the position is above every row
    * whose sequence number is after_seq. */
-  const QfsChunk place = {
+  const QfsChunk location = {
       .seq = after_seq,
       .object = after != NULL ? after->object : (QfsObjectId){G_MAXUINT64, G_MAXUINT64},
       .index = after != NULL ? after->index : G_MAXUINT64,
@@ -436,7 +438,7 @@ gboolean qfs_chunk_store_scan(QfsReplica *replica, guint64 after_seq, const QfsC
     *out_more = FALSE;
     return TRUE;
   }
-  return collect(connection, statement, &place, TRUE, with_data, limit, out, out_more, error);
+  return collect(connection, statement, &location, TRUE, with_data, limit, out, out_more, error);
 }
 
 gboolean qfs_chunk_store_wipe(QfsConnection *connection, GError **error) {
@@ -458,7 +460,8 @@ gboolean qfs_chunk_store_search(QfsConnection *connection, gboolean to_the_end, 
 
   if (!qfs_blocks_is_searching(connection->blocks))
     return TRUE;
-  g_autoptr(QfsCursor) cursor = qfs_connection_statement(connection, QFS_SQL_CHUNK_PLACES, error);
+  g_autoptr(QfsCursor) cursor =
+      qfs_connection_statement(connection, QFS_SQL_CHUNK_LOCATIONS, error);
   if (cursor == NULL)
     return FALSE;
   qfs_bind_u64(cursor, 1, connection->searched);
@@ -470,9 +473,9 @@ gboolean qfs_chunk_store_search(QfsConnection *connection, gboolean to_the_end, 
       return TRUE;
     }
     const QfsChunk id = row_id(cursor);
-    if (sqlite3_column_type(cursor, COLUMN_PLACE) == SQLITE_INTEGER)
-      qfs_blocks_found(connection->blocks, &id, qfs_column_u64(cursor, COLUMN_PLACE));
-    connection->searched = qfs_column_u64(cursor, COLUMN_PLACE + 1);
+    if (sqlite3_column_type(cursor, COLUMN_LOCATION) == SQLITE_INTEGER)
+      qfs_blocks_found(connection->blocks, &id, qfs_column_u64(cursor, COLUMN_LOCATION));
+    connection->searched = qfs_column_u64(cursor, COLUMN_LOCATION + 1);
   }
   return TRUE;
 }
@@ -494,27 +497,27 @@ gboolean qfs_chunk_store_exact(QfsReplica *replica, const QfsChunk *id, QfsChunk
   return TRUE;
 }
 
-gboolean qfs_chunk_store_print(QfsReplica *replica, const QfsChunk *id, guint64 *out_print,
-                               GError **error) {
+gboolean qfs_chunk_store_fingerprint(QfsReplica *replica, const QfsChunk *id,
+                                     guint64 *out_fingerprint, GError **error) {
   gboolean row;
   g_autoptr(QfsCursor) cursor =
       find_exact(qfs_connection(replica), QFS_SQL_CHUNK_EXACT, id, &row, error);
 
   if (cursor == NULL || !check_index(qfs_connection(replica), id, error))
     return FALSE;
-  *out_print = row ? qfs_bad_row_print(cursor) : 0;
+  *out_fingerprint = row ? qfs_bad_row_fingerprint(cursor) : 0;
   return TRUE;
 }
 
-gboolean qfs_chunk_store_repair(QfsReplica *replica, const QfsChunk *id, guint64 print,
+gboolean qfs_chunk_store_repair(QfsReplica *replica, const QfsChunk *id, guint64 fingerprint,
                                 const QfsChunk *chunk, gboolean *out_done, GError **error) {
   QfsConnection *connection = qfs_connection(replica);
   guint64 found = 0;
 
   if (!qfs_connection_may_write(connection, error) ||
-      !qfs_chunk_store_print(replica, id, &found, error))
+      !qfs_chunk_store_fingerprint(replica, id, &found, error))
     return FALSE;
-  *out_done = found == print && (found != 0 || chunk != NULL);
+  *out_done = found == fingerprint && (found != 0 || chunk != NULL);
   if (!*out_done)
     return TRUE;
   /* Storing a lost chunk never replaces an existing row, so the corrupt row must be removed
@@ -541,7 +544,7 @@ static QfsChunk *walk_row(QfsConnection *connection, sqlite3_stmt *row, gboolean
     g_propagate_error(error, g_steal_pointer(&local));
   /* Chunks out of order could make the caller's paging loop forever. */
   else if (qfs_chunk_order(last, chunk) >= 0)
-    qfs_row_astray(connection, "chunks", error);
+    qfs_row_fail_bad_index(connection, "chunks", error);
   else
     return g_steal_pointer(&chunk);
   *out_failed = TRUE;

@@ -27,23 +27,25 @@ gboolean qfs_chunk_store_scan(QfsReplica *replica, guint64 after_seq, const QfsC
 gboolean qfs_chunk_store_list(QfsReplica *replica, const QfsChunk *after, guint limit,
                               GPtrArray *out, gboolean *out_more, GError **error);
 /* Stores the row of a chunk whose data is already in the chunk file. */
-gboolean qfs_chunk_store_put_placed(QfsReplica *replica, const QfsPlaced *placed, GError **error);
+gboolean qfs_chunk_store_put_located(QfsReplica *replica, const QfsLocatedChunk *located,
+                                     GError **error);
 /* Reads and verifies a chunk whose data is in the chunk file. Returns a new chunk with its data.
  * On failure returns NULL and sets `error`, as chunk_get does. */
-QfsChunk *qfs_chunk_store_read_placed(QfsReplica *replica, const QfsPlaced *placed, GError **error);
+QfsChunk *qfs_chunk_store_read_located(QfsReplica *replica, const QfsLocatedChunk *located,
+                                       GError **error);
 /* Continues the search for unreferenced blocks in the chunk file. Works for a few milliseconds,
  * or until the search is complete if to_the_end is set. Must be called outside a transaction. */
 gboolean qfs_chunk_store_search(QfsConnection *connection, gboolean to_the_end, GError **error);
 /* Deletes all chunk rows as part of the open transaction. */
 gboolean qfs_chunk_store_wipe(QfsConnection *connection, GError **error);
 
-/* These functions implement chunk_exact, chunk_print, chunk_repair and chunk_walk, which find
+/* These functions implement chunk_exact, chunk_fingerprint, chunk_repair and chunk_walk, which find
  * and repair corrupt rows. */
 gboolean qfs_chunk_store_exact(QfsReplica *replica, const QfsChunk *id, QfsChunk **out_chunk,
                                GError **error);
-gboolean qfs_chunk_store_print(QfsReplica *replica, const QfsChunk *id, guint64 *out_print,
-                               GError **error);
-gboolean qfs_chunk_store_repair(QfsReplica *replica, const QfsChunk *id, guint64 print,
+gboolean qfs_chunk_store_fingerprint(QfsReplica *replica, const QfsChunk *id,
+                                     guint64 *out_fingerprint, GError **error);
+gboolean qfs_chunk_store_repair(QfsReplica *replica, const QfsChunk *id, guint64 fingerprint,
                                 const QfsChunk *chunk, gboolean *out_done, GError **error);
 gboolean qfs_chunk_store_walk(QfsReplica *replica, const QfsChunk *after, const QfsChunk *until,
                               gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,

@@ -80,7 +80,7 @@ gboolean qfs_connection_fail_with(QfsConnection *connection, QfsReplicaError cod
   return FALSE;
 }
 
-gboolean qfs_connection_give_up(QfsConnection *connection, GError **error, const char *what) {
+gboolean qfs_connection_fail_sync(QfsConnection *connection, GError **error, const char *what) {
   connection->has_failed = !BROKEN(storage_after_failed_sync);
   return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error, "%s", what);
 }
@@ -101,13 +101,13 @@ sqlite3_file *qfs_connection_file(QfsConnection *connection) {
  * shm_guard.h and file_watch.h). With a lost index, the checkpoint on close is disabled too. A
  * reader can continue if an index page has merely become private to this process, since that
  * page is still complete. */
-static void look_at_index(QfsConnection *connection) {
+static void check_wal_index(QfsConnection *connection) {
   const QfsShmState state =
-      connection->watch != NULL && qfs_file_watch_is_index_cut(connection->watch)
+      connection->watch != NULL && qfs_file_watch_is_index_truncated(connection->watch)
           ? QFS_SHM_LOST
           : qfs_shm_guard_state(qfs_connection_file(connection), connection->shm_hits);
   connection->shm_hits = qfs_shm_guard_hits();
-  if (state == QFS_SHM_SHARED || (state == QFS_SHM_ALONE && !connection->is_writer))
+  if (state == QFS_SHM_SHARED || (state == QFS_SHM_PRIVATE && !connection->is_writer))
     return;
   connection->shm_state = state;
   connection->has_failed = TRUE;
@@ -117,15 +117,15 @@ static void look_at_index(QfsConnection *connection) {
 
 static gboolean has_index(QfsConnection *connection) {
   if (connection->shm_hits != qfs_shm_guard_hits() && connection->shm_state == QFS_SHM_SHARED)
-    look_at_index(connection);
+    check_wal_index(connection);
   return connection->shm_state != QFS_SHM_LOST;
 }
 
 gboolean qfs_connection_is_usable(QfsConnection *connection, GError **error) {
   if (!has_index(connection))
     return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
-                                    QFS_FILE_WATCH_INDEX_CUT);
-  if (connection->shm_state == QFS_SHM_ALONE)
+                                    QFS_FILE_WATCH_INDEX_TRUNCATED);
+  if (connection->shm_state == QFS_SHM_PRIVATE)
     return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error,
                                     "the disk is full: the index of its log can't be written");
   return !connection->has_failed ||
@@ -286,7 +286,7 @@ void qfs_connection_configure(void) {
 /* Hardens the connection against a malicious database file. Triggers, views and foreign keys are
  * disabled, and the work of a statement is limited so that a cycle of pages cannot make it run
  * forever. */
-static void distrust(QfsConnection *connection) {
+static void harden(QfsConnection *connection) {
   static const int off[] = {SQLITE_DBCONFIG_ENABLE_TRIGGER, SQLITE_DBCONFIG_ENABLE_VIEW,
                             SQLITE_DBCONFIG_ENABLE_FKEY, SQLITE_DBCONFIG_TRUSTED_SCHEMA};
   for (guint i = 0; i < G_N_ELEMENTS(off); i++)
@@ -321,7 +321,7 @@ QfsConnection *qfs_connection_open(const char *dir, gboolean is_writer, gboolean
     return NULL;
   }
   sqlite3_busy_timeout(connection->db, is_writer ? WRITER_BUSY_MS : READER_BUSY_MS);
-  distrust(connection);
+  harden(connection);
   if (sqlite3_exec(connection->db, set_up_sql(is_writer), NULL, NULL, NULL) != SQLITE_OK) {
     qfs_connection_fail(connection, "can't be opened", error);
     return NULL;
@@ -362,7 +362,7 @@ gboolean qfs_connection_start_log(QfsConnection *connection, GError **error) {
   return qfs_connection_exec(connection, limit, error);
 }
 
-static void void_index(const QfsConnection *connection) {
+static void discard_index(const QfsConnection *connection) {
   g_autofree char *path = g_strconcat(connection->path, "-shm", NULL);
   const int fd = qfs_plain_open(path, O_RDWR);
   if (fd < 0)
@@ -381,13 +381,13 @@ void qfs_connection_close(QfsConnection *connection) {
     sqlite3_finalize(connection->statements[i]);
   if (connection->watch != NULL && connection->shm_state == QFS_SHM_SHARED)
     /* A reader may have hit a fault in the WAL index that this writer has not noticed yet. */
-    look_at_index(connection);
+    check_wal_index(connection);
   int code = sqlite3_close(connection->db);
   g_assert(code == SQLITE_OK); /* Closing cannot fail, because all statements are finalized. */
   /* The WAL index file outlives the connection only if another process also has it open. Its
    * content is then stale and must be discarded. */
   if (connection->is_writer && connection->shm_state != QFS_SHM_SHARED)
-    void_index(connection);
+    discard_index(connection);
   if (connection->lock_fd >= 0)
     close(connection->lock_fd); /* Releases the lock. */
   g_clear_pointer(&connection->meta, g_bytes_unref);
@@ -469,7 +469,7 @@ gboolean qfs_connection_commit(QfsConnection *connection, gboolean durable, GErr
   /* Chunk data must be on stable storage before SQLite commits rows that refer to it. */
   if (qfs_sqlite_replica_syncs() && !BROKEN(storage_bytes_not_synced) &&
       !qfs_blocks_sync(connection->blocks))
-    return qfs_connection_give_up(connection, error, "the bytes of its chunks can't be synced");
+    return qfs_connection_fail_sync(connection, error, "the bytes of its chunks can't be synced");
   if (!qfs_meta_store_counters(connection, error) || !run_id(connection, QFS_SQL_COMMIT, error))
     return qfs_connection_wrote(connection, FALSE);
   connection->in_transaction = FALSE;

@@ -44,9 +44,9 @@ typedef enum {
   QFS_SQL_VIEW_NODE_SET,
   QFS_SQL_VIEW_NODE_ALL,
   QFS_SQL_VIEW_NODE_CLEAR,
-  QFS_SQL_VIEW_UNSETTLED_SET,
-  QFS_SQL_VIEW_UNSETTLED_ALL,
-  QFS_SQL_VIEW_UNSETTLED_CLEAR,
+  QFS_SQL_VIEW_NON_DURABLE_SET,
+  QFS_SQL_VIEW_NON_DURABLE_ALL,
+  QFS_SQL_VIEW_NON_DURABLE_CLEAR,
   QFS_SQL_RECORD_GET,
   QFS_SQL_RECORD_INDEX_CHECK,
   QFS_SQL_RECORD_HEAD,
@@ -54,7 +54,7 @@ typedef enum {
   QFS_SQL_RECORD_PUT,
   /* Like QFS_SQL_RECORD_PUT, but leaves an existing row unchanged unless its kind and file
    * number stay the same. */
-  QFS_SQL_RECORD_RENEW,
+  QFS_SQL_RECORD_PUT_SAME_KIND,
   QFS_SQL_RECORD_REMOVE,
   QFS_SQL_RECORD_SCAN_EQUAL,
   QFS_SQL_RECORD_SCAN_ABOVE,
@@ -83,8 +83,8 @@ typedef enum {
   QFS_SQL_CHUNK_COUNT_ABOVE,
   QFS_SQL_CHUNK_LIST,
   QFS_SQL_CHUNK_CLEAR,
-  QFS_SQL_CHUNK_PLACE,
-  QFS_SQL_CHUNK_PLACES,
+  QFS_SQL_CHUNK_LOCATION,
+  QFS_SQL_CHUNK_LOCATIONS,
   QFS_SQL_INTENT_PUT,
   QFS_SQL_INTENT_GET,
   QFS_SQL_INTENT_REMOVE,
@@ -141,7 +141,7 @@ typedef struct {
   guint checkpoint_due; /* Value of log_frames at which the next checkpoint is due. */
   /* Number of pages for which the database file has disk space, or 0 if unknown. */
   gint64 pages_held;
-  gboolean is_tight; /* The disk is low on space. */
+  gboolean low_on_space; /* The disk is low on space. */
 } QfsConnection;
 
 /* Configures SQLite for this process. It disables memory statistics, which would make every
@@ -171,7 +171,7 @@ gboolean qfs_connection_fail_with(QfsConnection *connection, QfsReplicaError cod
                                   const char *format, ...) G_GNUC_PRINTF(4, 5);
 /* Marks the connection as unusable after a failed sync, and sets an I/O error with the message
  * `what`. Always returns FALSE. */
-gboolean qfs_connection_give_up(QfsConnection *connection, GError **error, const char *what);
+gboolean qfs_connection_fail_sync(QfsConnection *connection, GError **error, const char *what);
 
 /* Returns SQLite's file object for the database. It is valid while the connection is open. */
 sqlite3_file *qfs_connection_file(QfsConnection *connection);
@@ -227,7 +227,7 @@ gboolean qfs_connection_check_log(QfsConnection *connection, GError **error);
  * reserved space. */
 int qfs_connection_ftruncate(int fd, off_t length);
 /* Sets whether the disk is low on space. While it is, the WAL is kept much shorter. */
-void qfs_connection_set_tight(QfsConnection *connection, gboolean is_tight);
+void qfs_connection_set_low_on_space(QfsConnection *connection, gboolean low_on_space);
 /* Starts tracking the number of frames in the WAL after each commit. */
 void qfs_connection_watch_log(QfsConnection *connection);
 /* Preallocates space in the database file for the pages in the WAL, if the disk has enough.

@@ -15,7 +15,7 @@
  * because the file is untrusted. */
 #define WORK_MAX 1000000
 
-static int give_up(void *data) {
+static int abort_statement(void *data) {
   (void)data;
   return 1;
 }
@@ -44,7 +44,7 @@ gboolean qfs_replica_label(const char *dir, const char *name, QfsReplicaLabel *o
   if (file != NULL &&
       sqlite3_open_v2(uri, &db, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI, NULL) == SQLITE_OK) {
     sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_VIEW, 0, NULL);
-    sqlite3_progress_handler(db, WORK_MAX, give_up, NULL);
+    sqlite3_progress_handler(db, WORK_MAX, abort_statement, NULL);
     if (sqlite3_prepare_v2(db, sql, -1, &rows, NULL) == SQLITE_OK)
       while ((code = sqlite3_step(rows)) == SQLITE_ROW)
         take_row(&label, rows);

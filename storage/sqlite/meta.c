@@ -31,33 +31,39 @@
 static const struct {
   const char *name;
   gsize offset;
-} scalars[] = {SCALAR("generation", generation), SCALAR("promised_epoch", promised_epoch), SCALAR("mark", mark),
-               SCALAR("settled", settled),    SCALAR("ceiling", ceiling),        SCALAR("numbers", numbers),
-               SCALAR("wiped", wiped),      SCALAR("rested", rested),         SCALAR("woken", woken)};
+} scalars[] = {SCALAR("generation", generation),
+               SCALAR("promised_epoch", promised_epoch),
+               SCALAR("mark", mark),
+               SCALAR("settled", durable_mark),
+               SCALAR("ceiling", ceiling),
+               SCALAR("numbers", numbers),
+               SCALAR("wiped", wiped),
+               SCALAR("rested", idle_seq),
+               SCALAR("woken", wake_seq)};
 #define SCALAR_OF(meta, i) G_STRUCT_MEMBER(guint64, meta, scalars[i].offset)
 #define SCALAR_BYTES (G_N_ELEMENTS(scalars) * 8)
 /* Maximum length of the row "view_passed". Each number has at most 20 digits and a separator. */
-#define PASSED_TEXT_MAX (QFS_PARTIAL_STARTS_MAX * 4 * 21)
+#define PARTIAL_STARTS_TEXT_MAX (QFS_PARTIAL_STARTS_MAX * 4 * 21)
 
 static guint8 *encode_view(guint8 *out, const QfsView *view) {
   /* The rest of the field stays zero. */
   memcpy(out, view->store, strnlen(view->store, sizeof view->store));
   out = qfs_put_u32(out + sizeof view->store, view->nodes);
   out = qfs_put_u32(out, view->replicas);
-  out = qfs_put_u32(out, view->former_nodes);
+  out = qfs_put_u32(out, view->previous_nodes);
   out = qfs_put_u64(out, view->epoch);
   out = qfs_put_u64(out, view->in_sync);
   out = qfs_put_u64(out, view->base);
   out = qfs_put_u64(out, view->no_strays_up_to);
-  out = qfs_put_u64(out, view->void_below);
+  out = qfs_put_u64(out, view->discard_below);
   for (guint i = 0; i < QFS_NODES_MAX; i++) {
     out = qfs_put_u64(out, view->left_mark[i]);
     out = qfs_put_u64(out, view->generation[i]);
   }
-  out = qfs_put_u32(out, view->n_unsettled);
-  for (guint i = 0; i < view->n_unsettled; i++) {
-    out = qfs_put_u64(out, view->unsettled[i].nodes);
-    out = qfs_put_u32(out, view->unsettled[i].replicas);
+  out = qfs_put_u32(out, view->n_non_durable_sets);
+  for (guint i = 0; i < view->n_non_durable_sets; i++) {
+    out = qfs_put_u64(out, view->non_durable[i].nodes);
+    out = qfs_put_u32(out, view->non_durable[i].replicas);
   }
   for (guint i = 0; i < view->n_partial_starts; i++) {
     const QfsPartialStart *start = &view->partial_starts[i];
@@ -115,10 +121,10 @@ static gboolean clear_table(QfsConnection *connection, QfsSql id, GError **error
 static gboolean store_view_node(QfsConnection *connection, const QfsView *view, guint index,
                                 GError **error) {
   QfsNodeSet bit = (QfsNodeSet)1 << index;
-  gboolean is_silent = index >= view->nodes && ((view->in_sync | view->base) & bit) == 0 &&
+  gboolean is_unused = index >= view->nodes && ((view->in_sync | view->base) & bit) == 0 &&
                        view->left_mark[index] == 0 && view->generation[index] == 0;
 
-  if (is_silent)
+  if (is_unused)
     return TRUE;
   sqlite3_stmt *statement = qfs_connection_statement(connection, QFS_SQL_VIEW_NODE_SET, error);
   if (statement == NULL)
@@ -131,15 +137,16 @@ static gboolean store_view_node(QfsConnection *connection, const QfsView *view, 
   return qfs_connection_run(connection, statement, error);
 }
 
-static gboolean store_passed(QfsConnection *connection, const QfsView *view, GError **error) {
-  g_autoptr(GString) text = g_string_sized_new(PASSED_TEXT_MAX);
+static gboolean store_partial_starts(QfsConnection *connection, const QfsView *view,
+                                     GError **error) {
+  g_autoptr(GString) text = g_string_sized_new(PARTIAL_STARTS_TEXT_MAX);
 
   for (guint i = 0; i < view->n_partial_starts; i++) {
-    const QfsPartialStart *passed = &view->partial_starts[i];
+    const QfsPartialStart *start = &view->partial_starts[i];
     g_string_append_printf(
         text,
         "%s%" G_GUINT64_FORMAT " %" G_GUINT64_FORMAT " %" G_GUINT64_FORMAT " %" G_GUINT64_FORMAT,
-        i > 0 ? " " : "", passed->below, passed->n_sets, passed->seen, passed->given_up);
+        i > 0 ? " " : "", start->below, start->n_sets, start->seen, start->given_up);
   }
   return set_text(connection, "view_passed", text->str, error);
 }
@@ -150,25 +157,25 @@ static gboolean store_view(QfsConnection *connection, const QfsView *view, GErro
   if (!set_text(connection, "view_store", store, error) ||
       !set_number(connection, "view_nodes", view->nodes, error) ||
       !set_number(connection, "view_replicas", view->replicas, error) ||
-      !set_number(connection, "view_former_nodes", view->former_nodes, error) ||
+      !set_number(connection, "view_former_nodes", view->previous_nodes, error) ||
       !set_number(connection, "view_tidy", view->no_strays_up_to, error) ||
-      !set_number(connection, "view_void_below", view->void_below, error) ||
-      !store_passed(connection, view, error) ||
+      !set_number(connection, "view_void_below", view->discard_below, error) ||
+      !store_partial_starts(connection, view, error) ||
       !set_number(connection, "view_epoch", view->epoch, error) ||
       !clear_table(connection, QFS_SQL_VIEW_NODE_CLEAR, error) ||
-      !clear_table(connection, QFS_SQL_VIEW_UNSETTLED_CLEAR, error))
+      !clear_table(connection, QFS_SQL_VIEW_NON_DURABLE_CLEAR, error))
     return FALSE;
   for (guint i = 0; i < QFS_NODES_MAX; i++)
     if (!store_view_node(connection, view, i, error))
       return FALSE;
-  for (guint i = 0; i < view->n_unsettled; i++) {
+  for (guint i = 0; i < view->n_non_durable_sets; i++) {
     sqlite3_stmt *statement =
-        qfs_connection_statement(connection, QFS_SQL_VIEW_UNSETTLED_SET, error);
+        qfs_connection_statement(connection, QFS_SQL_VIEW_NON_DURABLE_SET, error);
     if (statement == NULL)
       return FALSE;
     sqlite3_bind_int(statement, 1, (int)i);
-    qfs_bind_u64(statement, 2, view->unsettled[i].nodes);
-    sqlite3_bind_int(statement, 3, (int)view->unsettled[i].replicas);
+    qfs_bind_u64(statement, 2, view->non_durable[i].nodes);
+    sqlite3_bind_int(statement, 3, (int)view->non_durable[i].replicas);
     if (!qfs_connection_run(connection, statement, error))
       return FALSE;
   }
@@ -180,7 +187,7 @@ static gboolean forget_view(QfsConnection *connection, GError **error) {
   return qfs_connection_exec(connection, "DELETE FROM meta WHERE name LIKE 'view\\_%' ESCAPE '\\'",
                              error) &&
          clear_table(connection, QFS_SQL_VIEW_NODE_CLEAR, error) &&
-         clear_table(connection, QFS_SQL_VIEW_UNSETTLED_CLEAR, error);
+         clear_table(connection, QFS_SQL_VIEW_NON_DURABLE_CLEAR, error);
 }
 
 static gboolean store_changes(QfsConnection *connection, const QfsNodeMeta *meta, GBytes *encoding,
@@ -208,7 +215,7 @@ gboolean qfs_meta_store(QfsReplica *replica, const QfsNodeMeta *meta, GError **e
 
   if (!qfs_connection_may_write(connection, error))
     return FALSE;
-  g_assert(!meta->has_view || (meta->view.n_unsettled <= QFS_VIEW_SETS_MAX &&
+  g_assert(!meta->has_view || (meta->view.n_non_durable_sets <= QFS_VIEW_SETS_MAX &&
                                meta->view.n_partial_starts <= QFS_PARTIAL_STARTS_MAX));
   g_autoptr(GBytes) encoding = encode(meta);
   if (connection->meta != NULL && g_bytes_equal(encoding, connection->meta))
@@ -222,7 +229,7 @@ gboolean qfs_meta_store(QfsReplica *replica, const QfsNodeMeta *meta, GError **e
 
 /* Parses the list of partial starts from the row "view_passed". Malformed text is detected later
  * by the checksum. */
-static void take_passed(QfsView *view, const char *text) {
+static void parse_partial_starts(QfsView *view, const char *text) {
   if (text == NULL || text[0] == '\0')
     return;
   g_auto(GStrv) words = g_strsplit(text, " ", QFS_PARTIAL_STARTS_MAX * 4);
@@ -256,13 +263,13 @@ static void take_row(QfsNodeMeta *meta, guint64 *checksum, sqlite3_stmt *row) {
   else if (g_strcmp0(name, "view_epoch") == 0)
     meta->view.epoch = number;
   else if (g_strcmp0(name, "view_former_nodes") == 0)
-    meta->view.former_nodes = (guint32)number;
+    meta->view.previous_nodes = (guint32)number;
   else if (g_strcmp0(name, "view_tidy") == 0)
     meta->view.no_strays_up_to = number;
   else if (g_strcmp0(name, "view_void_below") == 0)
-    meta->view.void_below = number;
+    meta->view.discard_below = number;
   else if (g_strcmp0(name, "view_passed") == 0)
-    take_passed(&meta->view, (const char *)sqlite3_column_text(row, 1));
+    parse_partial_starts(&meta->view, (const char *)sqlite3_column_text(row, 1));
   else if (g_strcmp0(name, "view_store") == 0) {
     const char *text = (const char *)sqlite3_column_text(row, 1);
     meta->has_view = TRUE;
@@ -301,7 +308,7 @@ static gboolean load_view(QfsConnection *connection, QfsView *view, GError **err
       return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
                                       "the view names a node that can't be");
   }
-  statement = qfs_connection_statement(connection, QFS_SQL_VIEW_UNSETTLED_ALL, error);
+  statement = qfs_connection_statement(connection, QFS_SQL_VIEW_NON_DURABLE_ALL, error);
   if (statement == NULL)
     return FALSE;
   g_autoptr(QfsCursor) sets = statement;
@@ -310,10 +317,10 @@ static gboolean load_view(QfsConnection *connection, QfsView *view, GError **err
       return FALSE;
     if (!row)
       return TRUE;
-    if (view->n_unsettled == QFS_VIEW_SETS_MAX)
+    if (view->n_non_durable_sets == QFS_VIEW_SETS_MAX)
       return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
                                       "the view has too many unsettled sets");
-    QfsViewSet *set = &view->unsettled[view->n_unsettled++];
+    QfsViewSet *set = &view->non_durable[view->n_non_durable_sets++];
     set->nodes = qfs_column_u64(sets, 1);
     set->replicas = (guint32)sqlite3_column_int(sets, 2);
   }

@@ -98,7 +98,7 @@ gboolean qfs_replica_clear_place(const char *dir, const char *name, GError **err
 static gboolean make_new(const char *dir, const QfsNodeMeta *meta, GError **error) {
   g_autofree char *fresh = new_dir(dir);
   QfsNodeMeta empty = *meta;
-  empty.mark = empty.settled = 0;
+  empty.mark = empty.durable_mark = 0;
   remove_new(dir);
   /* The directory still exists if another program put files into it. */
   if (!qfs_replica_clear_place(dir, "replica.new", error))

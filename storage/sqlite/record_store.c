@@ -36,7 +36,7 @@ static gboolean read_row(QfsConnection *connection, const char *key, QfsRowShape
       return FALSE;
     if (strcmp(record->key, key) != 0) {
       qfs_record_unref(record);
-      return qfs_row_astray(connection, "keys", error);
+      return qfs_row_fail_bad_index(connection, "keys", error);
     }
   }
   *out_record = record;
@@ -66,7 +66,7 @@ gboolean qfs_record_store_get(QfsReplica *replica, const char *key, QfsRecord **
 /* Adds a row to the counters (change = +1) or subtracts it (change = -1). A counter that
  * corruption has made too low stops at 0. */
 static void count_row(QfsConnection *connection, const char *key, QfsCounted row, int change) {
-  if (row.kind != QFS_KIND_TOMBSTONE && qfs_key_is_past(key))
+  if (row.kind != QFS_KIND_TOMBSTONE && qfs_key_is_history(key))
     return;
   QfsCounters *counters = &connection->counters;
   guint64 *counter = row.kind == QFS_KIND_TOMBSTONE ? &counters->tombstones : &counters->records;
@@ -109,7 +109,7 @@ static gboolean put_row(QfsConnection *connection, const QfsRecord *record, QfsC
     return FALSE;
   gboolean is_renewed = FALSE;
   if (old.kind == (int)record->kind && record->kind != QFS_KIND_TOMBSTONE) {
-    if (!write_row(connection, QFS_SQL_RECORD_RENEW, record, error))
+    if (!write_row(connection, QFS_SQL_RECORD_PUT_SAME_KIND, record, error))
       return FALSE;
     is_renewed = sqlite3_changes(connection->db) > 0;
   }
@@ -143,7 +143,7 @@ static gboolean stored_count(QfsConnection *connection, const char *key, QfsCoun
     const char *name = (const char *)sqlite3_column_text(cursor, 1);
     g_autofree char *found = dir != NULL && name != NULL ? qfs_key_join(dir, name) : NULL;
     if (g_strcmp0(found, key) != 0)
-      return qfs_row_astray(connection, "keys", error);
+      return qfs_row_fail_bad_index(connection, "keys", error);
   }
   *out_stored = (QfsCounted){-1, 0};
   if (!row)
@@ -216,7 +216,7 @@ gboolean qfs_record_store_judge(QfsReplica *replica, const QfsRecord *record,
   if (!read_row(connection, record->key, QFS_ROW_WHOLE, &whole, error))
     return FALSE;
   if (whole == NULL) /* The row was just found, so the index must be corrupt. */
-    return qfs_row_astray(connection, "keys", error);
+    return qfs_row_fail_bad_index(connection, "keys", error);
   *out_verdict = qfs_record_store_compare(record, whole);
   return TRUE;
 }
@@ -335,7 +335,7 @@ static gboolean collect(QfsConnection *connection, sqlite3_stmt *statement, Page
       return FALSE;
     g_ptr_array_add(page->out, record);
     if (!is_next(page, record))
-      return qfs_row_astray(connection, page->dir != NULL ? "keys" : "operations", error);
+      return qfs_row_fail_bad_index(connection, page->dir != NULL ? "keys" : "operations", error);
     page->bytes_left -= (gssize)(sizeof *record + strlen(record->key) +
                                  g_bytes_get_size(record->tail) + g_bytes_get_size(record->xattrs));
   }
@@ -465,7 +465,7 @@ gboolean qfs_record_store_numbered(QfsReplica *replica, guint64 number, GPtrArra
     return FALSE;
   for (guint i = start; i < out->len; i++)
     if (((const QfsRecord *)out->pdata[i])->number != number)
-      return qfs_row_astray(connection, "numbers", error);
+      return qfs_row_fail_bad_index(connection, "numbers", error);
   return TRUE;
 }
 
@@ -483,7 +483,7 @@ gboolean qfs_record_store_object_records(QfsReplica *replica, QfsObjectId object
     return FALSE;
   for (guint i = start; i < out->len; i++)
     if (!qfs_object_equal(((const QfsRecord *)out->pdata[i])->object, object))
-      return qfs_row_astray(connection, "objects", error);
+      return qfs_row_fail_bad_index(connection, "objects", error);
   return TRUE;
 }
 

@@ -149,7 +149,7 @@ QfsRecord *qfs_row_read(QfsConnection *connection, sqlite3_stmt *row, QfsRowShap
   g_autoptr(QfsRecord) record = read_columns(row, with_tail);
 
   gboolean is_intact =
-      qfs_record_is_sound(record) &&
+      qfs_record_is_valid(record) &&
       qfs_column_u64(row, COLUMN_HEAD_CHECKSUM) == qfs_record_head_checksum(record, checksum) &&
       (!with_tail || checksum == qfs_record_checksum(record));
   if (!is_intact && !BROKEN(storage_record_unchecked)) {
@@ -162,7 +162,7 @@ QfsRecord *qfs_row_read(QfsConnection *connection, sqlite3_stmt *row, QfsRowShap
   return g_steal_pointer(&record);
 }
 
-gboolean qfs_row_astray(QfsConnection *connection, const char *what, GError **error) {
+gboolean qfs_row_fail_bad_index(QfsConnection *connection, const char *what, GError **error) {
   return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
                                   "the index of %s leads to the wrong row", what);
 }
@@ -176,7 +176,7 @@ gboolean qfs_row_check_index(QfsConnection *connection, const char *key, QfsGap 
     return FALSE;
   if (sqlite3_column_type(cursor, 0) == SQLITE_INTEGER ||
       sqlite3_column_type(cursor, 1) == SQLITE_INTEGER)
-    return qfs_row_astray(connection, "keys", error);
+    return qfs_row_fail_bad_index(connection, "keys", error);
   if (out_gap != NULL)
     *out_gap = (QfsGap){g_strdup((const char *)sqlite3_column_text(cursor, 0)),
                         g_strdup((const char *)sqlite3_column_text(cursor, 1))};

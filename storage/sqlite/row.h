@@ -45,7 +45,7 @@ QfsRecord *qfs_row_read(QfsConnection *connection, sqlite3_stmt *row, QfsRowShap
 
 /* Sets QFS_REPLICA_ERROR_CORRUPT because an index led to an intact row other than the requested
  * one. `what` names the index in the message. Always returns FALSE. */
-gboolean qfs_row_astray(QfsConnection *connection, const char *what, GError **error);
+gboolean qfs_row_fail_bad_index(QfsConnection *connection, const char *what, GError **error);
 
 /* Verifies that the index entries on both sides of `key` match their rows, and fails with
  * QFS_REPLICA_ERROR_CORRUPT if they do not. On success, *out_gap (may be NULL) receives copies

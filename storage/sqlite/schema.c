@@ -213,7 +213,7 @@ static char *plain(const char *sql) {
 
 /* Returns TRUE if `sql` equals one of the statements that create a new database, ignoring
  * comments and white space. */
-static gboolean makes(const char *sql) {
+static gboolean is_schema_statement(const char *sql) {
   static gsize all = 0;
   if (g_once_init_enter(&all)) {
     g_autofree char *text = plain(create_sql);
@@ -237,7 +237,7 @@ gboolean qfs_schema_check(QfsConnection *connection, GError **error) {
   while ((code = sqlite3_step(statement)) == SQLITE_ROW) {
     const char *name = (const char *)sqlite3_column_text(statement, 1),
                *sql = (const char *)sqlite3_column_text(statement, 2);
-    if (name == NULL || sql == NULL || makes(sql))
+    if (name == NULL || sql == NULL || is_schema_statement(sql))
       continue;
     char *quoted = sqlite3_mprintf("%w", name);
     if (sqlite3_column_int(statement, 0))

@@ -145,7 +145,7 @@ QfsShmState qfs_shm_guard_state(sqlite3_file *file, guint since) {
   for (guint i = since; i != now && state != QFS_SHM_LOST; i++) {
     const guintptr hit = __atomic_load_n(&hits[i % HITS_KEPT], __ATOMIC_RELAXED);
     if (is_mapped_at(file, hit & ~(guintptr)LOST_BIT))
-      state = hit & LOST_BIT ? QFS_SHM_LOST : QFS_SHM_ALONE;
+      state = hit & LOST_BIT ? QFS_SHM_LOST : QFS_SHM_PRIVATE;
   }
   return state;
 }

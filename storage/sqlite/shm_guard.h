@@ -25,8 +25,8 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  QFS_SHM_SHARED, /* The WAL index is intact and shared with other processes. */
-  QFS_SHM_ALONE,  /* A page of the WAL index was replaced by a private copy. */
+  QFS_SHM_SHARED,  /* The WAL index is intact and shared with other processes. */
+  QFS_SHM_PRIVATE, /* A page of the WAL index was replaced by a private copy. */
   /* A page of the WAL index was replaced and its content is lost. The index must not be used for
    * reading or writing. */
   QFS_SHM_LOST,

@@ -14,7 +14,7 @@
  * targets. */
 #define HEAD_AND_TARGET HEAD ", CASE WHEN kind & 255 IN (3, 5) THEN data END"
 #define BODY HEAD ", data"
-#define BODY_PLACES "?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?"
+#define BODY_PARAMETERS "?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?"
 #define BODY_EXCLUDED                                                                              \
   "timestamp = excluded.timestamp, seq = excluded.seq, birth = excluded.birth,"                    \
   " mode = excluded.mode, uid = excluded.uid, gid = excluded.gid,"                                 \
@@ -30,7 +30,7 @@
   "object_placement, object_unique, idx, version, seq, checksum, head_checksum, patch_offset"
 /* Selects a chunk's id and its location in the chunk file, or NULL if the data is in the row.
  * SQLite evaluates typeof() without reading the data. */
-#define CHUNK_PLACE                                                                                \
+#define CHUNK_LOCATION                                                                             \
   "object_placement, object_unique, idx, version, CASE typeof(data) WHEN 'integer' THEN data END"
 #define CHUNK_IS "object_placement = ?1 AND object_unique = ?2"
 #define CHUNK_AFTER                                                                                \
@@ -70,10 +70,10 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
                               " VALUES (?1, ?2, ?3, ?4, ?5)",
     [QFS_SQL_VIEW_NODE_ALL] = "SELECT node, in_sync, base, left_mark, generation FROM view_node",
     [QFS_SQL_VIEW_NODE_CLEAR] = "DELETE FROM view_node",
-    [QFS_SQL_VIEW_UNSETTLED_SET] =
+    [QFS_SQL_VIEW_NON_DURABLE_SET] =
         "INSERT INTO view_unsettled (pos, nodes, replicas) VALUES (?1, ?2, ?3)",
-    [QFS_SQL_VIEW_UNSETTLED_ALL] = "SELECT pos, nodes, replicas FROM view_unsettled ORDER BY pos",
-    [QFS_SQL_VIEW_UNSETTLED_CLEAR] = "DELETE FROM view_unsettled",
+    [QFS_SQL_VIEW_NON_DURABLE_ALL] = "SELECT pos, nodes, replicas FROM view_unsettled ORDER BY pos",
+    [QFS_SQL_VIEW_NON_DURABLE_CLEAR] = "DELETE FROM view_unsettled",
 
     [QFS_SQL_RECORD_GET] = "SELECT " BODY " FROM record WHERE dir = ?1 AND name = ?2",
     [QFS_SQL_RECORD_INDEX_CHECK] =
@@ -82,14 +82,14 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
     [QFS_SQL_RECORD_KIND] =
         "SELECT dir, name, kind, size, rdev FROM record WHERE dir = ?1 AND name = ?2",
     /* With an upsert, an existing row keeps its rowid and its entry in the primary key index. */
-    [QFS_SQL_RECORD_PUT] = "INSERT INTO record (" BODY ") VALUES (" BODY_PLACES ")"
+    [QFS_SQL_RECORD_PUT] = "INSERT INTO record (" BODY ") VALUES (" BODY_PARAMETERS ")"
                            " ON CONFLICT (dir, name) DO UPDATE SET kind = excluded.kind, number = "
                            "excluded.number, " BODY_EXCLUDED,
     /* This variant does not assign `kind` and `number`, because SQLite rewrites every index on
      * an assigned column even if the value is unchanged. */
-    [QFS_SQL_RECORD_RENEW] = "INSERT INTO record (" BODY ") VALUES (" BODY_PLACES ")"
-                             " ON CONFLICT (dir, name) DO UPDATE SET " BODY_EXCLUDED
-                             " WHERE kind = excluded.kind AND number = excluded.number",
+    [QFS_SQL_RECORD_PUT_SAME_KIND] = "INSERT INTO record (" BODY ") VALUES (" BODY_PARAMETERS ")"
+                                     " ON CONFLICT (dir, name) DO UPDATE SET " BODY_EXCLUDED
+                                     " WHERE kind = excluded.kind AND number = excluded.number",
     [QFS_SQL_RECORD_REMOVE] = "DELETE FROM record WHERE dir = ?1 AND name = ?2",
     [QFS_SQL_RECORD_SCAN_EQUAL] = "SELECT " BODY " FROM record WHERE seq = ?1"
                                   " AND " QFS_SCHEMA_KEY " > ?2 ORDER BY " QFS_SCHEMA_KEY,
@@ -132,12 +132,12 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
         "SELECT 1 WHERE 0 IN (" NEIGHBOURS("chunk", CHUNK_KEY, "?1, ?2, ?3, ?4", "1") ")",
     [QFS_SQL_CHUNK_TRIM] =
         "DELETE FROM chunk WHERE " CHUNK_IS " AND idx = ?3 AND version < ?4 AND version >= ?5"
-        " RETURNING " CHUNK_PLACE,
-    [QFS_SQL_CHUNK_REMOVE] =
-        "DELETE FROM chunk WHERE " CHUNK_IS " AND idx = ?3 AND version = ?4 RETURNING " CHUNK_PLACE,
+        " RETURNING " CHUNK_LOCATION,
+    [QFS_SQL_CHUNK_REMOVE] = "DELETE FROM chunk WHERE " CHUNK_IS
+                             " AND idx = ?3 AND version = ?4 RETURNING " CHUNK_LOCATION,
     [QFS_SQL_CHUNK_DROP] = "DELETE FROM chunk WHERE " CHUNK_IS " AND (idx, version) IN"
                            " (SELECT idx, version FROM chunk WHERE " CHUNK_IS
-                           " ORDER BY idx, version LIMIT ?3) RETURNING " CHUNK_PLACE,
+                           " ORDER BY idx, version LIMIT ?3) RETURNING " CHUNK_LOCATION,
     [QFS_SQL_CHUNK_ANY] = "SELECT 1 FROM chunk WHERE " CHUNK_IS " LIMIT 1",
     [QFS_SQL_CHUNK_EXACT] =
         "SELECT " CHUNK_HEAD ", data FROM chunk WHERE " CHUNK_IS " AND idx = ?3 AND version = ?4",
@@ -154,13 +154,13 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
         " WHERE (object_placement, object_unique, idx, version) > (?2, ?3, ?4, ?5)"
         " ORDER BY object_placement, object_unique, idx, version",
     [QFS_SQL_CHUNK_CLEAR] = "DELETE FROM chunk",
-    [QFS_SQL_CHUNK_PLACE] = "SELECT " CHUNK_PLACE " FROM chunk"
-                            " WHERE " CHUNK_IS " AND idx = ?3 AND version = ?4",
-    [QFS_SQL_CHUNK_PLACES] =
-        "SELECT " CHUNK_PLACE ", rowid FROM chunk WHERE rowid > ?1 ORDER BY rowid",
+    [QFS_SQL_CHUNK_LOCATION] = "SELECT " CHUNK_LOCATION " FROM chunk"
+                               " WHERE " CHUNK_IS " AND idx = ?3 AND version = ?4",
+    [QFS_SQL_CHUNK_LOCATIONS] =
+        "SELECT " CHUNK_LOCATION ", rowid FROM chunk WHERE rowid > ?1 ORDER BY rowid",
 
     [QFS_SQL_INTENT_PUT] =
-        "INSERT INTO intent (id, pos, total, " BODY ") VALUES (?, ?, ?, " BODY_PLACES ")",
+        "INSERT INTO intent (id, pos, total, " BODY ") VALUES (?, ?, ?, " BODY_PARAMETERS ")",
     [QFS_SQL_INTENT_GET] = "SELECT " BODY ", pos, total FROM intent WHERE id = ?1 ORDER BY pos",
     [QFS_SQL_INTENT_REMOVE] = "DELETE FROM intent WHERE id = ?1",
     [QFS_SQL_INTENT_LIST] = "SELECT DISTINCT id FROM intent",

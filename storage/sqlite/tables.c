@@ -109,9 +109,9 @@ static void remove_index(const char *dir) {
 
 /* Returns TRUE if process `pid` was killed and none of its threads is still accessing the files
  * of `node`. */
-static gboolean is_left(int pid, gconstpointer node) {
+static gboolean is_abandoned(int pid, gconstpointer node) {
   guint64 nodes = 0;
-  return qfs_process_is_dying_at(pid, &nodes) && (nodes >> (*(const guint32 *)node - 1) & 1) == 0;
+  return qfs_process_is_exiting_at(pid, &nodes) && (nodes >> (*(const guint32 *)node - 1) & 1) == 0;
 }
 
 /* Starting a replica requires writes, even if other programs have filled the disk in the
@@ -137,15 +137,15 @@ static int take_lock(const char *dir, guint32 node, GError **error) {
   QfsLockFile file;
   if (!qfs_replica_clear_place(dir, "replica.lock", error))
     return -1;
-  if (qfs_lock_file_take(&file, path, is_left, &node)) {
+  if (qfs_lock_file_take(&file, path, is_abandoned, &node)) {
     qfs_lock_file_sign(&file); /* On a full disk the PID is not recorded, which is harmless. */
-    if (file.was_left)
+    if (file.was_abandoned)
       remove_index(dir);
     return file.fd;
   }
   if (errno != EWOULDBLOCK)
     set_system_error(path, "can't be locked", errno, error);
-  else if (qfs_process_is_dying(file.holder))
+  else if (qfs_process_is_exiting(file.holder))
     g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
                 "%s is in use by process %d, which ends when the disk answers", dir, file.holder);
   else
@@ -214,10 +214,10 @@ static void close_replica(QfsReplica *replica) {
   int lock_fd = connection->lock_fd;
 
   connection->lock_fd = -1; /* Keep the lock until the files have been quarantined. */
-  if (connection->watch != NULL && qfs_blocks_leaving(connection->blocks) > 0 &&
+  if (connection->watch != NULL && qfs_blocks_pending_free(connection->blocks) > 0 &&
       qfs_connection_is_usable(connection, NULL))
     qfs_connection_sync_log(connection, NULL);
-  qfs_blocks_give_space(connection->blocks, TRUE);
+  qfs_blocks_release_space(connection->blocks, TRUE);
   qfs_connection_close(connection);
   if (dir != NULL)
     qfs_replica_quarantine(dir, "too damaged to be emptied", NULL, NULL);
@@ -239,7 +239,7 @@ static void rollback(QfsReplica *replica) {
 
 /* Checks the integrity of the database after it was emptied. The check is fast, because only a
  * few tables and the list of free pages remain. */
-static gboolean is_sound(QfsConnection *connection, GError **error) {
+static gboolean check_integrity(QfsConnection *connection, GError **error) {
   sqlite3_stmt *statement = NULL;
 
   if (sqlite3_prepare_v2(connection->db, "PRAGMA quick_check(1)", -1, &statement, NULL) !=
@@ -266,7 +266,7 @@ static gboolean wipe(QfsReplica *replica, GError **error) {
   g_autoptr(GError) local = NULL;
   gboolean ok = qfs_record_store_wipe(connection, &local) &&
                 qfs_chunk_store_wipe(connection, &local) &&
-                qfs_intent_store_wipe(connection, &local) && is_sound(connection, &local);
+                qfs_intent_store_wipe(connection, &local) && check_integrity(connection, &local);
   if (g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT))
     connection->is_beyond_repair = TRUE;
   if (!ok)
@@ -276,16 +276,16 @@ static gboolean wipe(QfsReplica *replica, GError **error) {
 
 static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **error) {
   QfsConnection *connection = qfs_connection(replica);
-  const char *objection = qfs_blocks_objection(connection->blocks);
-  if (objection != NULL)
-    return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error, "%s", objection);
+  const char *problem = qfs_blocks_check_file(connection->blocks);
+  if (problem != NULL)
+    return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error, "%s", problem);
   if (!qfs_connection_checkpoint(connection, everything, error) ||
       !qfs_chunk_store_search(connection, everything, error))
     return FALSE;
-  if (qfs_blocks_leaving(connection->blocks) > (everything ? 0 : QFS_BLOCKS_KEPT) &&
+  if (qfs_blocks_pending_free(connection->blocks) > (everything ? 0 : QFS_BLOCKS_KEPT) &&
       !qfs_connection_sync_log(connection, error))
     return FALSE;
-  qfs_blocks_give_space(connection->blocks, everything);
+  qfs_blocks_release_space(connection->blocks, everything);
   return TRUE;
 }
 
@@ -301,7 +301,7 @@ static guint64 pragma_number(QfsConnection *connection, const char *sql) {
 
 /* Returns the bytes by which the next checkpoint will grow the database file. Pages beyond the
  * end of the file exist only in the WAL. */
-static guint64 owed(QfsConnection *connection, guint64 page_size) {
+static guint64 pending_bytes(QfsConnection *connection, guint64 page_size) {
   const guint64 whole = pragma_number(connection, "PRAGMA page_count") * page_size;
   const guint64 size = qfs_connection_file_size(connection, "replica.db");
   return whole > size ? whole - size : 0;
@@ -334,7 +334,7 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
                qfs_blocks_size(connection->blocks),
       .reusable = pragma_number(connection, "PRAGMA freelist_count") * page_size +
                   qfs_blocks_spare(connection->blocks),
-      .owed = owed(connection, page_size),
+      .pending_bytes = pending_bytes(connection, page_size),
       .is_quarantine_gone = !qfs_replica_has_quarantine(connection->dir),
       .disk = dir.st_dev,
       .disk_total = (guint64)disk.f_blocks * disk.f_frsize,
@@ -406,10 +406,10 @@ static const QfsReplicaOps sqlite_ops = {
     .chunk_scan = qfs_chunk_store_scan,
     .record_walk = qfs_bad_row_record_walk,
     .bad_row = qfs_bad_row,
-    .record_print = qfs_bad_row_record_print,
+    .record_fingerprint = qfs_bad_row_record_fingerprint,
     .record_repair = qfs_bad_row_record_repair,
     .chunk_exact = qfs_chunk_store_exact,
-    .chunk_print = qfs_chunk_store_print,
+    .chunk_fingerprint = qfs_chunk_store_fingerprint,
     .chunk_repair = qfs_chunk_store_repair,
     .chunk_walk = qfs_chunk_store_walk,
     .chunk_list = qfs_chunk_store_list,

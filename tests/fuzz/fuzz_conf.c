@@ -16,7 +16,7 @@ static void remove_dir(void) {
 static void try_options(const char *text) {
   g_autoptr(QfsOptions) options = qfs_options_new(), again = qfs_options_new();
   if (!qfs_options_add(options, text, NULL) || !qfs_options_finish(options, NULL) ||
-      !qfs_options_settle(options, NULL))
+      !qfs_options_resolve_counts(options, NULL))
     return;
   g_autofree char *others = qfs_options_others(options), *fuse = qfs_options_fuse_string(options);
   g_assert_true(qfs_options_add(again, others, NULL) && qfs_options_finish(again, NULL));

@@ -102,7 +102,7 @@ static void read_all(QfsReplica *replica) {
     }
   if (ops->meta_load(replica, &meta, NULL) && meta.has_view) {
     g_assert_cmpuint(meta.view.nodes, <=, QFS_NODES_MAX);
-    g_assert_cmpuint(meta.view.n_unsettled, <=, QFS_VIEW_SETS_MAX);
+    g_assert_cmpuint(meta.view.n_non_durable_sets, <=, QFS_VIEW_SETS_MAX);
     g_assert_cmpuint(meta.view.n_partial_starts, <=, QFS_PARTIAL_STARTS_MAX);
   }
   use_records(records);

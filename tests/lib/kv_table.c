@@ -10,7 +10,7 @@ struct KvTable {
   GHashTable *places;  /* number of a file -> the key that it had last */
   GHashTable *objects; /* QfsObjectId.unique -> Object */
   guint64 last_number, last_write;
-  GArray *moments;    /* QfsMoment; only snapshots */
+  GArray *snapshots;  /* QfsSnapshot; only snapshots */
   GHashTable *copies; /* position -> KvTable: the whole table as it was */
 };
 
@@ -105,7 +105,7 @@ static QfsStatus read_bytes(const KvTable *table, QfsRequest *request) {
        i * QFS_CHUNK_SIZE < MIN(offset + length, record->tail_offset); i++)
     g_ptr_array_add(chunks, g_hash_table_lookup(object->chunks, &i));
   request->data =
-      qfs_value_join(record, offset, length, (QfsChunk *const *)chunks->pdata, chunks->len);
+      qfs_value_assemble(record, offset, length, (QfsChunk *const *)chunks->pdata, chunks->len);
   return QFS_OK;
 }
 
@@ -120,7 +120,7 @@ KvTable *kv_table_new(void) {
   table->records = g_tree_new_full(compare_keys, NULL, NULL, (GDestroyNotify)qfs_record_unref);
   table->places = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);
   table->objects = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, object_free);
-  table->moments = qfs_moments_new();
+  table->snapshots = qfs_snapshot_list_new();
   table->copies = g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)kv_table_free);
   table->last_number = QFS_ROOT_NUMBER;
   return table;
@@ -130,7 +130,7 @@ void kv_table_free(KvTable *table) {
   g_tree_unref(table->records);
   g_hash_table_unref(table->places);
   g_hash_table_unref(table->objects);
-  g_array_unref(table->moments);
+  g_array_unref(table->snapshots);
   g_hash_table_unref(table->copies);
   g_free(table);
 }
@@ -318,7 +318,7 @@ KvCall *kv_call_new(KvTable *table, KvHost *host, QfsRequest *request) {
       .number = ask_number,
       .wall_ns = ask_wall_ns,
       .name_chunks = name_chunks,
-      .has_past = TRUE,
+      .has_history = TRUE,
   };
   KvCall *call = g_new(KvCall, 1);
   *call = (KvCall){.txn.ops = &questions, .table = table, .host = host, .request = request};
@@ -397,33 +397,34 @@ static QfsStatus make_snapshot(KvTable *table, QfsRequest *request) {
   KvTable *copy = kv_table_new();
   g_tree_foreach(table->records, copy_record, copy);
   g_hash_table_foreach(table->objects, copy_object, copy);
-  request->moment = ++table->last_write;
-  g_hash_table_insert(table->copies, GSIZE_TO_POINTER(request->moment), copy);
-  const QfsMoment moment = {
-      .position = request->moment, .time_s = request->now_ns / 1000000000, .name = request->key};
-  qfs_moments_add(table->moments, &moment);
+  request->snapshot = ++table->last_write;
+  g_hash_table_insert(table->copies, GSIZE_TO_POINTER(request->snapshot), copy);
+  const QfsSnapshot snapshot = {
+      .position = request->snapshot, .time_s = request->now_ns / 1000000000, .name = request->key};
+  qfs_snapshot_list_add(table->snapshots, &snapshot);
   return QFS_OK;
 }
 
 static QfsStatus serve_moments(KvTable *table, QfsRequest *request) {
-  const QfsMoment *named = qfs_moments_named(table->moments, request->key);
-  switch ((QfsMomentAction)request->flags) {
-  case QFS_MOMENTS_LIST:
-    request->moments = qfs_moments_new();
-    for (guint i = 0; i < table->moments->len; i++)
-      qfs_moments_add(request->moments, &g_array_index(table->moments, QfsMoment, i));
+  const QfsSnapshot *named = qfs_snapshot_list_find_by_name(table->snapshots, request->key);
+  switch ((QfsSnapshotAction)request->flags) {
+  case QFS_SNAPSHOTS_LIST:
+    request->snapshots = qfs_snapshot_list_new();
+    for (guint i = 0; i < table->snapshots->len; i++)
+      qfs_snapshot_list_add(request->snapshots, &g_array_index(table->snapshots, QfsSnapshot, i));
     break;
-  case QFS_MOMENTS_SNAPSHOT:
+  case QFS_SNAPSHOTS_CREATE:
     return named != NULL ? QFS_EXISTS : make_snapshot(table, request);
-  case QFS_MOMENTS_END_SNAPSHOT:
+  case QFS_SNAPSHOTS_REMOVE:
     if (named == NULL)
       return QFS_NOT_FOUND;
     g_hash_table_remove(table->copies, GSIZE_TO_POINTER(named->position));
-    g_array_remove_index(table->moments, (guint)(named - (const QfsMoment *)table->moments->data));
+    g_array_remove_index(table->snapshots,
+                         (guint)(named - (const QfsSnapshot *)table->snapshots->data));
     break;
-  case QFS_MOMENTS_END_HISTORY: /* it makes no automatic moments */
-  case QFS_MOMENTS_HOLD:
-  case QFS_MOMENTS_RELEASE:
+  case QFS_SNAPSHOTS_REMOVE_AUTOMATIC: /* it makes no automatic moments */
+  case QFS_SNAPSHOTS_HOLD:
+  case QFS_SNAPSHOTS_RELEASE:
     break;
   }
   return QFS_OK;
@@ -432,12 +433,12 @@ static QfsStatus serve_moments(KvTable *table, QfsRequest *request) {
 /* ---- requests ---- */
 
 static QfsStatus serve(KvTable *table, KvHost *host, QfsRequest *request) {
-  if (request->moment != 0)
-    table = g_hash_table_lookup(table->copies, GSIZE_TO_POINTER(request->moment));
+  if (request->snapshot != 0)
+    table = g_hash_table_lookup(table->copies, GSIZE_TO_POINTER(request->snapshot));
   if (table == NULL)
     return QFS_STALE;
   switch (request->type) {
-  case QFS_REQUEST_MOMENTS:
+  case QFS_REQUEST_SNAPSHOTS:
     return serve_moments(table, request);
   case QFS_REQUEST_READ:
     return read_bytes(table, request);

@@ -9,7 +9,7 @@
 #include <string.h>
 
 /* A write that was acknowledged at least this long ago has reached every responsive node. */
-#define JOINED_SETTLES_US (3 * SIM_SECOND)
+#define WRITE_ARRIVAL_US (3 * SIM_SECOND)
 
 int sim_record_order(const QfsRecord *a, const QfsRecord *b) {
   if (a == NULL || b == NULL || a == b)
@@ -191,9 +191,10 @@ static gboolean holds(Sim *sim, guint node, const char *key, const QfsRecord *re
 
 /* Counts the nodes outside `except` that have `record` or a newer version, stopping at a write
  * quorum. The key's replicas are examined first, because each lookup is expensive. */
-static guint count_holders(Sim *sim, const char *key, const QfsRecord *record, Look look,
-                           QfsNodeSet except) {
-  QfsNodeSet likely = sim->coordinator != NULL ? qfs_coordinator_holders(sim->coordinator, key) : 0;
+static guint count_replicas_with(Sim *sim, const char *key, const QfsRecord *record, Look look,
+                                 QfsNodeSet except) {
+  QfsNodeSet likely =
+      sim->coordinator != NULL ? qfs_coordinator_replica_set(sim->coordinator, key) : 0;
   guint n = 0;
   for (guint pass = 0; pass < 2; pass++)
     for (guint i = 1; i <= sim->nodes_all && n < sim_write_quorum(sim); i++)
@@ -205,7 +206,7 @@ static guint count_holders(Sim *sim, const char *key, const QfsRecord *record, L
 /* While K is changing, the checks use the smaller value, because they cannot know which value
  * the coordinator applied. */
 guint sim_write_quorum(const Sim *sim) {
-  return MIN(sim->replicas_k, sim->former_k) / 2 + 1;
+  return MIN(sim->replicas_k, sim->smallest_k) / 2 + 1;
 }
 
 static void check_held_but(Sim *sim, const char *key, const QfsRecord *record, Look look,
@@ -214,7 +215,7 @@ static void check_held_but(Sim *sim, const char *key, const QfsRecord *record, L
   if (record == NULL || sim->loss_accepted ||
       (sim_is_purged(known, record) && known->acked != record))
     return;
-  guint n = count_holders(sim, key, record, look, except);
+  guint n = count_replicas_with(sim, key, record, look, except);
   guint quorum = sim_write_quorum(sim);
   SIM_CHECK(sim, n >= quorum, "%s@%" G_GUINT64_FORMAT " is %s on %u replicas, not on %u: %s", key,
             record->timestamp, how, n, quorum, when);
@@ -303,7 +304,7 @@ static void check_superseded(Sim *sim, SimOp *op, const QfsRequest *request) {
 static void check_precondition(Sim *sim, SimOp *op) {
   gboolean needs_absent = op->kind == SIM_OP_CREATE || op->kind == SIM_OP_MKDIR ||
                           (op->kind == SIM_OP_WRITE && op->exclusive);
-  gboolean needs_there = op->kind == SIM_OP_SETATTR || op->kind == SIM_OP_NOTE ||
+  gboolean needs_there = op->kind == SIM_OP_SETATTR || op->kind == SIM_OP_ATIME_OR_COMPACT ||
                          op->kind == SIM_OP_TRUNCATE || op->kind == SIM_OP_ZERO ||
                          op->kind == SIM_OP_RENAME || op->kind == SIM_OP_RMDIR;
   if (needs_absent)
@@ -323,7 +324,7 @@ static void check_precondition(Sim *sim, SimOp *op) {
 
 /* Checks an acknowledged atime update or patch compaction. Both keep the timestamp and ctime, so
  * the version still belongs to the operation that wrote it. */
-static void check_noted(Sim *sim, SimOp *op) {
+static void check_atime_or_compact(Sim *sim, SimOp *op) {
   const QfsRecord *record = op->record;
   SIM_CHECK(sim, record != NULL && strcmp(record->key, op->key->name) == 0, "%s: of another key",
             sim_op_text(op));
@@ -339,8 +340,8 @@ static void check_noted(Sim *sim, SimOp *op) {
 }
 
 void sim_check_acknowledged(Sim *sim, SimOp *op, const QfsRequest *request) {
-  if (op->kind == SIM_OP_NOTE) {
-    check_noted(sim, op);
+  if (op->kind == SIM_OP_ATIME_OR_COMPACT) {
+    check_atime_or_compact(sim, op);
     return;
   }
   if (op->outcome == SIM_SUPERSEDED) {
@@ -364,7 +365,7 @@ void sim_check_acknowledged(Sim *sim, SimOp *op, const QfsRequest *request) {
   SIM_CHECK(sim, removal == (record->kind == QFS_KIND_TOMBSTONE), "%s made a version of kind %d",
             sim_op_text(op), record->kind);
   check_precondition(sim, op);
-  sim_check_told(sim, op, key, record);
+  sim_check_notified(sim, op, key, record);
   check_held_but(sim, key->name, record, sim_disk_record, "held", sim_op_text(op),
                  incomplete_nodes(sim));
   if (op->durable || sim->config.sync)
@@ -468,7 +469,7 @@ static gboolean is_in_sync(const Sim *sim, guint node) {
 /* Returns TRUE if the node is evicted. A returning node counts as evicted until it is wiped,
  * because requests sent earlier may still reach it. */
 static gboolean is_evicted(const Sim *sim, guint node) {
-  if (sim->disk[node].given_up)
+  if (sim->disk[node].evicted)
     return TRUE;
   return sim->coordinator != NULL &&
          qfs_coordinator_node_state(sim->coordinator, node) == QFS_NODE_STATE_EVICTED;
@@ -488,7 +489,7 @@ static void check_purge_time(Sim *sim, guint node, const QfsRecord *tombstone) {
     g_autofree QfsNodeMeta *meta = g_new0(QfsNodeMeta, 1);
     /* A node with damaged files is skipped, because it is wiped when it returns. */
     if (!is_evicted(sim, i) && !sim->disk[i].lost && sim_disk_meta(&sim->disk[i], meta))
-      SIM_CHECK(sim, meta->settled >= tombstone->seq,
+      SIM_CHECK(sim, meta->durable_mark >= tombstone->seq,
                 "node %u collected the tombstone %s@%" G_GUINT64_FORMAT
                 ", which node %u does not know to be settled",
                 node, tombstone->key, tombstone->timestamp, i);
@@ -620,7 +621,7 @@ void sim_check_regress(Sim *sim, guint node, const QfsRecord *old, const QfsReco
             node, old->key, old->timestamp, new != NULL ? new->timestamp : 0);
 }
 
-void sim_check_mended(Sim *sim, guint node, const QfsRecord *old, const QfsRecord *new) {
+void sim_check_repaired(Sim *sim, guint node, const QfsRecord *old, const QfsRecord *new) {
   const SimKey *key = sim_history_find_key(sim->history, old->key);
   SIM_TRACE(sim, "node %u has the row of %s@%" G_GUINT64_FORMAT " mended to @%" G_GUINT64_FORMAT,
             node, old->key, old->timestamp, new != NULL ? new->timestamp : 0);
@@ -666,7 +667,7 @@ void sim_check_whole(Sim *sim, guint node) {
   for (guint i = 0; i < sim->history->keys->len; i++) {
     const SimKey *key = g_ptr_array_index(sim->history->keys, i);
     if (key->acked == NULL || sim->loss_accepted ||
-        sim->now_us - key->acked_us < JOINED_SETTLES_US || sim_is_purged(key, key->acked) ||
+        sim->now_us - key->acked_us < WRITE_ARRIVAL_US || sim_is_purged(key, key->acked) ||
         !qfs_set_has(qfs_coordinator_owners(sim->coordinator, key->name), node))
       continue;
     SIM_CHECK(sim,

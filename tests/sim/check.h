@@ -70,7 +70,7 @@
  *       (Q) sim_check_converged: settle_past_flights, storage_log_not_synced
  * - Data that was durable when the daemon ended stays available if a tolerated minority of the
  *   nodes is lost.
- *       (R) sim_faults_check_rest, fail_while_away: rest_forgotten, rest_ends_unheard,
+ *       (R) sim_faults_check_idle_restart, fail_while_stopped: rest_forgotten, rest_ends_unheard,
  *       rest_before_settled
  * - An idle store has no intents and no stray rows, and after garbage collection no tombstones.
  *       (Q) wait_for_intents, sim_check_converged, sim_check_collected: intent_sent_again,
@@ -81,10 +81,10 @@
  *       (N) check_owners_have
  * - Watchers are notified of each acknowledged change once, before the writer gets its answer,
  *   and of nothing else.
- *       (E) sim_check_changed, sim_check_told: tell_no_renames, tell_before_quorum
+ *       (E) sim_check_changed, sim_check_notified: tell_no_renames, tell_before_quorum
  * - A cached answer that still counts as valid is not older than the newest version that a
  *   client knows.
- *       (E) sim_trust_ask: tell_before_quorum
+ *       (E) sim_get_cache_check: tell_before_quorum
  * - The operations on each group of keys are linearizable.
  *       (Q) sim_check_linear
  * - A file's link count equals its number of names, all its names show the same value, and no
@@ -137,16 +137,16 @@ void sim_check_content(Sim *sim, SimOp *op, const QfsRecord *record, GBytes *dat
 /* Checks a change notification. The coordinator calls this function for every change. */
 void sim_check_changed(const QfsChange *change, gpointer sim);
 /* Checks that watchers were notified of version `record` before its write was acknowledged. */
-void sim_check_told(Sim *sim, const SimOp *op, const SimKey *key, const QfsRecord *record);
+void sim_check_notified(Sim *sim, const SimOp *op, const SimKey *key, const QfsRecord *record);
 /* Checks that the cached answer for `key` is up to date if it still counts as valid. A client
  * calls this function before each get. `out` receives the current validity conditions, which the
- * client later passes to sim_trust_answered. */
-void sim_trust_ask(Sim *sim, SimKey *key, SimTrust *out);
+ * client later passes to sim_get_cache_store. */
+void sim_get_cache_check(Sim *sim, SimKey *key, SimCachedGet *out);
 /* Caches the answer of a get, unless the key has changed since the get was submitted. */
-void sim_trust_answered(SimKey *key, const SimTrust *asked, QfsRecord *record);
+void sim_get_cache_store(SimKey *key, const SimCachedGet *asked, QfsRecord *record);
 /* Invalidates the cached answer for `key`. This is the QfsEngineWatch callback, which reports
  * changes that no client requested. */
-void sim_trust_told(const char *key, gpointer sim);
+void sim_get_cache_invalidate(const char *key, gpointer sim);
 /* Forgets which changes were reported to watchers, because the daemon has ended. */
 void sim_check_changes_forget(Sim *sim);
 
@@ -157,7 +157,7 @@ void sim_check_changes_forget(Sim *sim);
 void sim_check_has_chunks(Sim *sim, guint node, const QfsRecord *record);
 /* Checks a repair that replaced a corrupt row, which had version `old`, with version `new`.
  * `new` is NULL if the repair removed the row. */
-void sim_check_mended(Sim *sim, guint node, const QfsRecord *old, const QfsRecord *new);
+void sim_check_repaired(Sim *sim, guint node, const QfsRecord *old, const QfsRecord *new);
 /* Checks that the node may replace version `old` with the older version `new`, or remove the row
  * if `new` is NULL. */
 void sim_check_regress(Sim *sim, guint node, const QfsRecord *old, const QfsRecord *new,

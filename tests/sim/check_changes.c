@@ -2,16 +2,16 @@
  * and of nothing else. */
 #include "check.h"
 
-static gboolean is_told(const SimKey *key, const QfsRecord *record) {
-  return g_hash_table_contains(key->told, &record->timestamp);
+static gboolean is_reported(const SimKey *key, const QfsRecord *record) {
+  return g_hash_table_contains(key->notified, &record->timestamp);
 }
 
 /* Records a notification and checks that it is not a duplicate. A timestamp identifies a
  * version, except on keys with explicit timestamps, which can be equal. */
-static void note_told(Sim *sim, SimKey *key, const QfsRecord *record) {
-  SIM_CHECK(sim, key->class == SIM_KEY_STAMPED || !is_told(key, record),
+static void record_notification(Sim *sim, SimKey *key, const QfsRecord *record) {
+  SIM_CHECK(sim, key->class == SIM_KEY_STAMPED || !is_reported(key, record),
             "%s@%" G_GUINT64_FORMAT " was told twice", record->key, record->timestamp);
-  g_hash_table_add(key->told, g_memdup2(&record->timestamp, sizeof record->timestamp));
+  g_hash_table_add(key->notified, g_memdup2(&record->timestamp, sizeof record->timestamp));
 }
 
 void sim_check_changed(const QfsChange *change, gpointer data) {
@@ -26,12 +26,12 @@ void sim_check_changed(const QfsChange *change, gpointer data) {
   SimKey *key = sim_history_find_key(sim->history, record->key);
   if (key == NULL)
     return; /* The history does not track this key. */
-  key->tellings++;
-  note_told(sim, key, record);
+  key->notifications++;
+  record_notification(sim, key, record);
   if (change->kind == QFS_CHANGE_RENAME) {
-    sim_trust_told(change->former_key, sim);
-    SIM_CHECK(sim, sim_history_find_key(sim->history, change->former_key) != NULL,
-              "%s came from %s", record->key, change->former_key);
+    sim_get_cache_invalidate(change->old_key, sim);
+    SIM_CHECK(sim, sim_history_find_key(sim->history, change->old_key) != NULL, "%s came from %s",
+              record->key, change->old_key);
   }
   const SimOp *op = sim_history_op(sim->history, sim_op_of_ns(record->attr.ctime_ns));
   if (record->kind != QFS_KIND_TOMBSTONE)
@@ -39,15 +39,15 @@ void sim_check_changed(const QfsChange *change, gpointer data) {
   sim_check_held(sim, key->name, record);
 }
 
-void sim_check_told(Sim *sim, const SimOp *op, const SimKey *key, const QfsRecord *record) {
+void sim_check_notified(Sim *sim, const SimOp *op, const SimKey *key, const QfsRecord *record) {
   /* Such an operation may repeat an existing version, which causes no notification. The original
    * version may have been written in an earlier daemon run. */
   if (op->has_timestamp || record->timestamp == G_MAXUINT64)
     return;
-  SIM_CHECK(sim, is_told(key, record), "%s was acknowledged and not told", sim_op_text(op));
+  SIM_CHECK(sim, is_reported(key, record), "%s was acknowledged and not told", sim_op_text(op));
 }
 
 void sim_check_changes_forget(Sim *sim) {
   for (guint i = 0; i < sim->history->keys->len; i++)
-    g_hash_table_remove_all(((SimKey *)g_ptr_array_index(sim->history->keys, i))->told);
+    g_hash_table_remove_all(((SimKey *)g_ptr_array_index(sim->history->keys, i))->notified);
 }

@@ -55,11 +55,11 @@ static gboolean has_or_newer(const MemDisk *mem, const QfsChunk *row, const QfsR
   return FALSE;
 }
 
-static guint64 greatest_settled(Sim *sim) {
-  guint64 settled = 0;
+static guint64 highest_durable_mark(Sim *sim) {
+  guint64 durable_mark = 0;
   for (guint i = 1; i <= sim->nodes_all; i++)
-    settled = MAX(settled, sim->disk[i].mem->meta.settled);
-  return settled;
+    durable_mark = MAX(durable_mark, sim->disk[i].mem->meta.durable_mark);
+  return durable_mark;
 }
 
 static gboolean is_whole(const Sim *sim, guint node) {
@@ -71,9 +71,9 @@ void sim_check_has_chunks(Sim *sim, guint node, const QfsRecord *record) {
   const MemDisk *mem = sim->disk[node].mem;
   if (mem == NULL || record->object.placement != qfs_key_hash(record->key) ||
       record->tail_offset == 0 || sim->coordinator == NULL || !is_whole(sim, node) ||
-      !qfs_set_has(qfs_coordinator_chunk_holders(sim->coordinator, record->object), node))
+      !qfs_set_has(qfs_coordinator_chunk_replica_set(sim->coordinator, record->object), node))
     return;
-  const guint64 settled = greatest_settled(sim);
+  const guint64 durable_mark = highest_durable_mark(sim);
   /* Only in-sync nodes are compared, because other nodes may still have discarded rows. */
   const QfsNodeSet in_sync = qfs_coordinator_in_sync(sim->coordinator);
   for (guint i = 1; i <= sim->nodes_all; i++) {
@@ -82,7 +82,7 @@ void sim_check_has_chunks(Sim *sim, guint node, const QfsRecord *record) {
     for (GTreeNode *at = first_row(sim->disk[i].mem, record->object); at != NULL;
          at = next_row(at, record->object)) {
       const QfsChunk *row = g_tree_node_value(at);
-      if (row->seq <= settled || row->seq >= record->seq ||
+      if (row->seq <= durable_mark || row->seq >= record->seq ||
           row->index * QFS_CHUNK_SIZE >= record->tail_offset ||
           !qfs_record_owns(record, row->version) || is_covered(sim->disk[i].mem, row, record) ||
           is_covered(mem, row, record))

@@ -15,8 +15,8 @@ static gboolean same_encoding(const QfsRecord *a, const QfsRecord *b) {
 
 /* Checks that all replicas of the record's object have identical chunks and identical holes. */
 static void check_chunks(Sim *sim, const SimKey *key, const QfsRecord *record) {
-  QfsNodeSet owners =
-      qfs_placement_holders(record->object.placement, qfs_set_all(sim->nodes_n), sim->replicas_k);
+  QfsNodeSet owners = qfs_placement_replica_set(record->object.placement, qfs_set_all(sim->nodes_n),
+                                                sim->replicas_k);
   guint64 n = (record->tail_offset + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE;
   for (guint64 index = 0; index < n; index++) {
     g_autoptr(QfsChunk) first = NULL;
@@ -69,7 +69,8 @@ static void check_owners_agree(Sim *sim, const SimKey *key, QfsNodeSet owners,
 }
 
 /* Checks that a version that counts as durable is on stable storage on all replicas of its key. */
-static void check_settled(Sim *sim, const SimKey *key, QfsNodeSet owners, const QfsRecord *record) {
+static void check_durable_on_replicas(Sim *sim, const SimKey *key, QfsNodeSet owners,
+                                      const QfsRecord *record) {
   for (guint node = 1; node <= sim->nodes_all; node++) {
     if (!qfs_set_has(owners, node))
       continue;
@@ -100,7 +101,7 @@ static void check_key(Sim *sim, const SimKey *key) {
               "%s: node %u, no owner, holds @%" G_GUINT64_FORMAT, key->name, node,
               other->timestamp);
   }
-  check_settled(sim, key, owners, record);
+  check_durable_on_replicas(sim, key, owners, record);
   if (record != NULL && record->kind == QFS_KIND_VALUE && record->tail_offset > 0)
     check_chunks(sim, key, record);
 }
@@ -160,7 +161,7 @@ static GPtrArray *all_records(Sim *sim) {
   add_records(sim, walking, records);
   add_records(sim, linked, records);
   for (guint node = 1; sim->past != NULL && node <= sim->nodes_n; node++)
-    g_ptr_array_extend_and_steal(records, sim_disk_past(&sim->disk[node]));
+    g_ptr_array_extend_and_steal(records, sim_disk_historical_records(&sim->disk[node]));
   return records;
 }
 
@@ -186,8 +187,8 @@ void sim_check_reclaimed(Sim *sim) {
     g_autoptr(GPtrArray) rows = sim_disk_chunks(&sim->disk[node]);
     for (guint i = 0; i < rows->len; i++) {
       const QfsChunk *row = g_ptr_array_index(rows, i);
-      QfsNodeSet owners =
-          qfs_placement_holders(row->object.placement, qfs_set_all(sim->nodes_n), sim->replicas_k);
+      QfsNodeSet owners = qfs_placement_replica_set(row->object.placement,
+                                                    qfs_set_all(sim->nodes_n), sim->replicas_k);
       gboolean needed = FALSE;
       for (guint k = 0; !needed && k < records->len; k++)
         needed = needs(g_ptr_array_index(records, k), rows, i);

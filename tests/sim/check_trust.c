@@ -18,32 +18,32 @@ static gboolean is_outdated(const SimKey *key, const QfsRecord *record) {
   return !same && sim_record_order(record, floor) < 0;
 }
 
-void sim_trust_ask(Sim *sim, SimKey *key, SimTrust *out) {
-  *out = (SimTrust){.validity =
-                        sim->coordinator != NULL ? qfs_coordinator_validity(sim->coordinator) : 0,
-                    .run = sim->run,
-                    .tellings = key->tellings};
-  const SimTrust *trust = &key->trust;
-  if (out->validity == 0 || trust->record == NULL || trust->validity != out->validity ||
-      trust->run != out->run || trust->tellings != out->tellings)
+void sim_get_cache_check(Sim *sim, SimKey *key, SimCachedGet *out) {
+  *out = (SimCachedGet){
+      .validity = sim->coordinator != NULL ? qfs_coordinator_validity(sim->coordinator) : 0,
+      .run = sim->run,
+      .notifications = key->notifications};
+  const SimCachedGet *cached_get = &key->cached_get;
+  if (out->validity == 0 || cached_get->record == NULL || cached_get->validity != out->validity ||
+      cached_get->run != out->run || cached_get->notifications != out->notifications)
     return;
-  SIM_CHECK(sim, !is_outdated(key, trust->record),
+  SIM_CHECK(sim, !is_outdated(key, cached_get->record),
             "%s@%" G_GUINT64_FORMAT " would be taken on trust, and there is @%" G_GUINT64_FORMAT,
-            key->name, trust->record->timestamp, key->floor->timestamp);
+            key->name, cached_get->record->timestamp, key->floor->timestamp);
   sim->result->trusted++;
 }
 
-void sim_trust_answered(SimKey *key, const SimTrust *asked, QfsRecord *record) {
-  if (asked->validity == 0 || asked->tellings != key->tellings || record == NULL)
+void sim_get_cache_store(SimKey *key, const SimCachedGet *asked, QfsRecord *record) {
+  if (asked->validity == 0 || asked->notifications != key->notifications || record == NULL)
     return; /* The answer cannot be cached, for example because the key has changed. */
-  qfs_record_unref(key->trust.record);
-  key->trust = *asked;
-  key->trust.record = qfs_record_ref(record);
+  qfs_record_unref(key->cached_get.record);
+  key->cached_get = *asked;
+  key->cached_get.record = qfs_record_ref(record);
 }
 
-void sim_trust_told(const char *name, gpointer data) {
+void sim_get_cache_invalidate(const char *name, gpointer data) {
   Sim *sim = data;
   SimKey *key = sim_history_find_key(sim->history, name);
   if (key != NULL)
-    key->tellings++;
+    key->notifications++;
 }

@@ -37,7 +37,7 @@ static void submit(SimClient *client, QfsRequest *request) {
     client->pinned = (QfsObjectId){0, 0}; /* The pin was lost when the daemon ended. */
   client->run = sim->run;
   if (request->type == QFS_REQUEST_GET)
-    sim_trust_ask(sim, client->op->key, &client->asked);
+    sim_get_cache_check(sim, client->op->key, &client->asked);
   if (sim->coordinator != NULL && same_run) {
     qfs_coordinator_submit(sim->coordinator, request);
     return;
@@ -315,7 +315,7 @@ static QfsRequest *write_request(SimClient *client, const SimOp *op) {
 
 static QfsRequest *zero_request(SimClient *client, const SimOp *op) {
   QfsRequest *request = request_new(client, QFS_REQUEST_WRITE, op->key->name);
-  request->flags = op->bare;
+  request->flags = op->zero_flags;
   request->offset = (guint64)op->first * SIM_CELL;
   request->length = (guint64)op->count * SIM_CELL;
   return request;
@@ -335,7 +335,7 @@ static QfsRequest *setattr_request(SimClient *client, const SimOp *op) {
   request->mask = op->kind == SIM_OP_TRUNCATE ? QFS_ATTR_SIZE : QFS_ATTR_MODE | QFS_ATTR_XATTRS;
   if (op->kind == SIM_OP_SETATTR)
     request->data = xattrs_of(op);
-  if (op->kind == SIM_OP_NOTE)
+  if (op->kind == SIM_OP_ATIME_OR_COMPACT)
     request->mask = QFS_ATTR_ATIME;
   request->attr.size = (guint64)op->first * SIM_CELL;
   request->attr.mode = op->id & 0777;
@@ -343,9 +343,9 @@ static QfsRequest *setattr_request(SimClient *client, const SimOp *op) {
   return request;
 }
 
-static QfsRequest *join_request(SimClient *client, const SimOp *op) {
+static QfsRequest *compact_request(SimClient *client, const SimOp *op) {
   QfsRequest *request = request_new(client, QFS_REQUEST_SETATTR, op->key->name);
-  request->flags = QFS_SETATTR_JOIN;
+  request->flags = QFS_SETATTR_COMPACT;
   request->offset = (guint64)op->first * SIM_CELL;
   request->length = (guint64)op->count * SIM_CELL;
   return request;
@@ -387,8 +387,8 @@ static QfsRequest *first_request(SimClient *client, const SimOp *op) {
   case SIM_OP_CREATE:
   case SIM_OP_MKDIR:
     return create_request(client, op);
-  case SIM_OP_NOTE:
-    return op->count > 0 ? join_request(client, op) : setattr_request(client, op);
+  case SIM_OP_ATIME_OR_COMPACT:
+    return op->count > 0 ? compact_request(client, op) : setattr_request(client, op);
   case SIM_OP_SETATTR:
   case SIM_OP_TRUNCATE:
     return setattr_request(client, op);
@@ -441,7 +441,7 @@ static void on_done(QfsRequest *request, gpointer user_data) {
             "%s failed, for slowness alone: %s", sim_op_text(client->op),
             qfs_status_name(request->status));
   if (request->type == QFS_REQUEST_GET && request->status == QFS_OK)
-    sim_trust_answered(client->op->key, &client->asked, request->record);
+    sim_get_cache_store(client->op->key, &client->asked, request->record);
   if (request->type == QFS_REQUEST_GET)
     got(client, request);
   else if (request->type == QFS_REQUEST_READ)

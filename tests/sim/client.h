@@ -21,7 +21,7 @@ struct SimClient {
   SimOp *op; /* The current operation, or NULL if the client is idle. */
   void (*on_idle)(SimClient *client);
   gint64 asked_us;    /* Time at which the pending request was submitted. */
-  SimTrust asked;     /* Conditions for caching the answer of the pending GET. */
+  SimCachedGet asked; /* Conditions for caching the answer of the pending GET. */
   guint run;          /* Run of the daemon that received the pending request. */
   guint power_losses; /* Number of power failures before the current operation began. */
 

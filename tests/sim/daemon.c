@@ -62,7 +62,7 @@ static void on_node_opens(Sim *sim, gpointer data) {
   node->node = try_open(sim, node, &error);
   if (g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT) ||
       g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FOREIGN)) {
-    sim_disk_set_aside(&sim->disk[number]);
+    sim_disk_quarantine(&sim->disk[number]);
     g_clear_error(&error);
     node->node = try_open(sim, node, &error);
   }
@@ -74,18 +74,18 @@ static void on_node_opens(Sim *sim, gpointer data) {
     sim_env_poke(sim, node);
 }
 
-void sim_node_set_aside(Sim *sim, SimNode *node, const QfsMessage *wipe) {
+void sim_node_quarantine(Sim *sim, SimNode *node, const QfsMessage *wipe) {
   if (qfs_node_meta(node->node) == NULL || node->quarantine_incarnation == wipe->incarnation)
     return;
   g_autofree QfsNodeMeta *meta = g_memdup2(qfs_node_meta(node->node), sizeof *meta);
   g_autoptr(GError) error = NULL;
   node->quarantine_incarnation = wipe->incarnation;
-  meta->mark = meta->settled = 0;
+  meta->mark = meta->durable_mark = 0;
   g_clear_pointer(&node->reader, qfs_replica_close);
   g_clear_pointer(&node->node, qfs_node_free);
   sim_check_wipe(sim, node->number);
-  sim_disk_set_aside(&sim->disk[node->number]);
-  sim->disk[node->number].given_up = FALSE;
+  sim_disk_quarantine(&sim->disk[node->number]);
+  sim->disk[node->number].evicted = FALSE;
   g_autoptr(QfsReplica) replica = sim_disk_open(&sim->disk[node->number], TRUE, &error);
   if (replica != NULL && replica->ops->begin(replica, &error) &&
       replica->ops->meta_store(replica, meta, &error) &&
@@ -198,8 +198,8 @@ void sim_daemon_resize(Sim *sim, guint nodes, guint replicas) {
     sim->disk[i].rolled_back = sim->disk[i].fresh = TRUE;
   sim->nodes_n = nodes;
   sim->replicas_k = replicas;
-  sim->former_n = MIN(sim->former_n, nodes);
-  sim->former_k = MIN(sim->former_k, replicas);
+  sim->smallest_n = MIN(sim->smallest_n, nodes);
+  sim->smallest_k = MIN(sim->smallest_k, replicas);
 }
 
 void sim_daemon_start(Sim *sim, gboolean create) {
@@ -209,7 +209,7 @@ void sim_daemon_start(Sim *sim, gboolean create) {
     sim->config.replicas = 1; /* An existing store ignores this setting and uses its stored K. */
   sim->config.changed = sim_check_changed;
   sim->config.changed_data = sim;
-  sim->config.watch = sim_trust_told;
+  sim->config.watch = sim_get_cache_invalidate;
   sim->config.watch_data = sim;
   sim->config.resized = on_resized;
   sim->config.resized_data = sim;
@@ -217,7 +217,7 @@ void sim_daemon_start(Sim *sim, gboolean create) {
   sim->wake_us = G_MAXINT64;
   sim->wake_id++;
   for (guint i = 1; i <= sim->nodes_all; i++) /* Incarnation numbers restart in each daemon run. */
-    sim->disk[i].wiped_incarnation = 0, sim->disk[i].given_up = FALSE;
+    sim->disk[i].wiped_incarnation = 0, sim->disk[i].evicted = FALSE;
   SIM_TRACE(sim, "daemon starts, life %u", sim->run);
   sim->coordinator = qfs_coordinator_new(&sim->env, &sim->config);
   qfs_coordinator_start(sim->coordinator);
@@ -229,9 +229,9 @@ static void add_counts(Sim *sim) {
   qfs_coordinator_status(sim->coordinator, status);
   sim->result->hedged += status->count.hedged;
   SIM_CHECK(sim,
-            status->count.remade_directories == 0 || sim->loss_accepted || sim->power_losses > 0,
+            status->count.recreated_directories == 0 || sim->loss_accepted || sim->power_losses > 0,
             "%" G_GUINT64_FORMAT " directories were made anew, though none was lost",
-            status->count.remade_directories);
+            status->count.recreated_directories);
   qfs_engine_status_free(status);
 }
 

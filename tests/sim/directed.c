@@ -31,9 +31,9 @@ int hand_run_directed(char *program, char *path, gboolean tap, gboolean list) {
   directed_chunks_add();
   directed_one_node_add();
   directed_slow_add();
-  directed_rest_add();
-  directed_room_add();
-  directed_past_add();
+  directed_idle_add();
+  directed_disk_space_add();
+  directed_history_add();
   directed_orphans_add();
   directed_listing_add();
   directed_storage_add();

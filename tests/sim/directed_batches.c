@@ -36,14 +36,14 @@ static void test_commit(void) {
       hand_key(hand, "from", QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
   g_autofree char *to = hand_key(hand, "to", QFS_NODE_BIT(3) | QFS_NODE_BIT(4) | QFS_NODE_BIT(5));
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   hand_lose(hand, 1, HAND_TYPE(INTENT));
   g_assert_cmpint(hand_rename(hand, from, to), ==, QFS_OK);
   hand_run(hand, 10000);
   hand_lose(hand, 1, 0);
   hand_lose_power(hand, ONLY(1));
   g_assert_true(hand_start(hand));
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   assert_moved_or_not(hand, from, to);
   hand_free(hand);
 }
@@ -55,7 +55,7 @@ static void test_write_after(void) {
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "name", "old"), ==, QFS_OK);
   g_assert_cmpint(hand_link(hand, "name", "other"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_lose(hand, 3, HAND_TYPE(INTENT) | HAND_TYPE(COMMIT));
   g_assert_cmpint(hand_remove(hand, "other"), ==, QFS_OK);
   g_assert_cmpint(hand_put(hand, "other", "new"), ==, QFS_OK);
@@ -63,7 +63,7 @@ static void test_write_after(void) {
   hand_lose(hand, 3, 0);
   hand_lose_power(hand, ONLY(3));
   g_assert_true(hand_start(hand));
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   g_autofree char *other = hand_get(hand, "other");
   g_assert_cmpuint(hand_links(hand, "name"), ==, g_strcmp0(other, "old") == 0 ? 2 : 1);
   hand_free(hand);
@@ -76,41 +76,41 @@ static void test_another_part(void) {
   g_autofree char *from = hand_key_with_next(hand, "from", NODES(1, 2, 3), 3, 4);
   g_autofree char *to = hand_key(hand, "to", NODES(1, 4, 5));
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   hand_lose(hand, 3, HAND_TYPE(COMMIT));
   g_assert_cmpint(hand_rename(hand, from, to), ==, QFS_OK);
   hand_run(hand, 10000);
   g_assert_nonnull(hand_row(hand, 4, to));
   g_assert_null(hand_row(hand, 4, from));
-  hand_take_away(hand, 3);
-  hand_settle(hand, NODES(1, 2, 4, 5));
+  hand_make_unavailable(hand, 3);
+  hand_wait_idle(hand, NODES(1, 2, 4, 5));
   g_assert_nonnull(hand_row(hand, 4, from));
   hand_free(hand);
 }
 
-static void test_told_again(void) {
+static void test_intent_kept_for_new_replica(void) {
   /* A sync round starts after all replicas have their parts of a rename. Node 3 fails without
    * answering, and node 4 replaces it. The intent must be kept until node 4 has its part too. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *from = hand_key_with_next(hand, "from", NODES(1, 2, 3), 3, 4);
   g_autofree char *to = hand_key(hand, "to", NODES(1, 2, 5));
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   hand_lose_replies(hand, 3, HAND_TYPE(SYNC));
   g_assert_cmpint(hand_rename(hand, from, to), ==, QFS_OK);
   hand_run(hand, HAND_SECOND / 2);
-  hand->away = ONLY(3);
+  hand->unavailable = ONLY(3);
   hand_lose(hand, 4, HAND_TYPE(COMMIT));
   hand_crash(hand, 3);
-  hand_run_until(hand, hand_is_without, GUINT_TO_POINTER(3));
+  hand_run_until(hand, hand_is_out_of_sync, GUINT_TO_POINTER(3));
   hand_run(hand, HAND_SECOND / 2);
   g_assert_true(qfs_set_has(qfs_coordinator_in_sync(hand->coordinator), 4));
   g_assert_null(hand_row(hand, 4, from));
   g_assert_cmpuint(hand_intents(hand, 1), ==, 1);
   hand_lose(hand, 4, 0);
   hand_lose_replies(hand, 3, 0);
-  hand->away = 0;
-  hand_settle(hand, qfs_set_all(5));
+  hand->unavailable = 0;
+  hand_wait_idle(hand, qfs_set_all(5));
   for (guint node = 1; node <= 5; node++)
     g_assert_cmpuint(hand_intents(hand, node), ==, 0);
   assert_moved_or_not(hand, from, to);
@@ -125,9 +125,9 @@ static void test_copied(void) {
       hand_key(hand, "from", QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
   g_autofree char *to = hand_key(hand, "to", QFS_NODE_BIT(3) | QFS_NODE_BIT(4) | QFS_NODE_BIT(5));
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
-  hand_take_away(hand, 1);
-  hand->away = 0;
+  hand_wait_idle(hand, qfs_set_all(5));
+  hand_make_unavailable(hand, 1);
+  hand->unavailable = 0;
   hand_lose(hand, 1, HAND_TYPE(HELLO));
   hand_run_until(hand, is_open, GUINT_TO_POINTER(1));
   g_assert_cmpint(hand_rename(hand, from, to), ==, QFS_OK);
@@ -135,7 +135,7 @@ static void test_copied(void) {
   hand_run_until(hand, lost_name_at_1, from);
   hand_lose_power(hand, ONLY(1));
   g_assert_true(hand_start(hand));
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   assert_moved_or_not(hand, from, to);
   hand_free(hand);
 }
@@ -152,14 +152,14 @@ static void test_kept(void) {
       hand_key(hand, "from", QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
   g_autofree char *to = hand_key(hand, "to", QFS_NODE_BIT(3) | QFS_NODE_BIT(4) | QFS_NODE_BIT(5));
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
-  hand_take_away(hand, 1);
-  hand_settle(hand, qfs_set_all(5) & ~ONLY(1));
+  hand_wait_idle(hand, qfs_set_all(5));
+  hand_make_unavailable(hand, 1);
+  hand_wait_idle(hand, qfs_set_all(5) & ~ONLY(1));
   for (guint i = 1; i <= 5; i++)
     /* From now on nothing reaches stable storage, so the catch-up cannot finish. */
     hand_lose(hand, i, HAND_TYPE(SYNC));
   guint before = hand->sent[1][QFS_MESSAGE_SYNC];
-  hand->away = 0;
+  hand->unavailable = 0;
   hand_run_until(hand, is_synced_1, GUINT_TO_POINTER(before));
   hand_lose(hand, 1, HAND_TYPE(SYNC) | HAND_TYPE(COMMIT));
   g_assert_cmpint(hand_rename(hand, from, to), ==, QFS_OK);
@@ -175,7 +175,7 @@ static void test_kept(void) {
     hand_lose(hand, i, 0);
   hand_lose_power(hand, ONLY(1));
   g_assert_true(hand_start(hand));
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   assert_moved_or_not(hand, from, to);
   hand_free(hand);
 }
@@ -196,7 +196,7 @@ static void test_late_intent(void) {
   g_assert_cmpint(hand_put(hand, "from", "value"), ==, QFS_OK);
   hand_keep(hand, 3, QFS_MESSAGE_INTENT);
   g_assert_cmpint(hand_rename(hand, "from", "to"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_run_until(hand, no_intents, NULL);
   g_assert_cmpuint(hand->kept->len, ==, 1);
   hand_deliver_kept(hand);
@@ -214,17 +214,17 @@ static void test_intent_again(void) {
   g_autofree char *from = hand_key_with_next(hand, "from", ONLY(1) | ONLY(3) | ONLY(4), 1, 5);
   g_autofree char *to = hand_key(hand, "to", ONLY(3) | ONLY(4) | ONLY(5));
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
-  hand_take_away(hand, 1);
+  hand_wait_idle(hand, qfs_set_all(5));
+  hand_make_unavailable(hand, 1);
   hand->full = ONLY(2);
   g_assert_cmpint(hand_put(hand, waits, "value"), ==, QFS_OK);
   g_assert_cmpint(hand_rename(hand, from, to), ==, QFS_OK);
   hand_run(hand, 1000);
   hand_run_until(hand, no_intents, NULL);
-  hand->away = 0;
+  hand->unavailable = 0;
   hand_run_until(hand, lost_name_at_1, from);
   hand->full = 0;
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   hand_run(hand, HAND_SECOND);
   g_assert_true(no_intents(hand, NULL));
   hand_free(hand);
@@ -247,7 +247,7 @@ static void test_removal_missed(void) {
   g_autofree char *from = hand_key_with_next(hand, "from", ONLY(1) | ONLY(3) | ONLY(4), 1, 5);
   g_autofree char *to = hand_key(hand, "to", ONLY(3) | ONLY(4) | ONLY(5));
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   hand->full = ONLY(2);
   g_assert_cmpint(hand_put(hand, waits, "value"), ==, QFS_OK);
   g_assert_cmpint(hand_rename(hand, from, to), ==, QFS_OK);
@@ -258,14 +258,14 @@ static void test_removal_missed(void) {
   hand_run(hand, 1000);
   hand_lose(hand, 5, HAND_TYPE(COMMIT));
   const guint before = hand->sent[1][QFS_MESSAGE_INTENTS];
-  hand_take_away(hand, 1);
+  hand_make_unavailable(hand, 1);
   hand_lose(hand, 1, 0);
-  hand->away = 0;
+  hand->unavailable = 0;
   hand_run_until(hand, was_asked_for_intents_1, GUINT_TO_POINTER(before));
   hand_run(hand, 10000);
   hand_lose(hand, 5, 0);
   hand->full = 0;
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   hand_run(hand, HAND_SECOND);
   g_assert_true(no_intents(hand, NULL));
   hand_free(hand);
@@ -282,11 +282,11 @@ static void test_copied_value(void) {
    * sent to node 1 are lost. After a power failure, the value must be complete or absent. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *value = g_strnfill(200000, 'v');
-  hand_take_away(hand, 1);
-  hand_settle(hand, ONLY(2) | ONLY(3));
+  hand_make_unavailable(hand, 1);
+  hand_wait_idle(hand, ONLY(2) | ONLY(3));
   const guint before = hand->sent[2][QFS_MESSAGE_SCAN_RECORDS];
   hand_lose(hand, 2, HAND_TYPE(SCAN_RECORDS));
-  hand->away = 0;
+  hand->unavailable = 0;
   hand_run_until(hand, scanned, GUINT_TO_POINTER(before));
   /* Dropping SYNC requests keeps the catch-up from finishing. */
   hand_lose(hand, 1, HAND_TYPE(CHUNKS) | HAND_TYPE(SYNC));
@@ -296,7 +296,7 @@ static void test_copied_value(void) {
   hand_lose(hand, 1, 0);
   hand_lose_power(hand, ONLY(1));
   g_assert_true(hand_start(hand));
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   g_autofree char *left = hand_get(hand, "big");
   g_assert_true(left == NULL || strcmp(left, value) == 0);
   hand_free(hand);
@@ -309,7 +309,7 @@ static void test_put_back(void) {
   Hand *hand = hand_new(3, 3);
   g_autofree char *value = g_strnfill(200000, 'v');
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_lose(hand, 2, HAND_TYPE(APPLY));
   hand_lose(hand, 3, HAND_TYPE(APPLY));
   QfsRequest *extra = hand_put_request("key", "extra");
@@ -321,9 +321,9 @@ static void test_put_back(void) {
   qfs_request_free(extra);
   hand_lose(hand, 2, 0);
   hand_lose(hand, 3, 0);
-  hand->away = ONLY(1);
+  hand->unavailable = ONLY(1);
   g_assert_true(hand_start(hand));
-  hand->away = 0;
+  hand->unavailable = 0;
   hand_lose(hand, 1, HAND_TYPE(HELLO));
   hand_run_until(hand, is_open, GUINT_TO_POINTER(1));
   g_assert_cmpint(hand_put(hand, "key", value), ==, QFS_OK);
@@ -334,20 +334,21 @@ static void test_put_back(void) {
   hand_lose(hand, 1, 0);
   hand_lose_power(hand, ONLY(1));
   g_assert_true(hand_start(hand));
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   g_autofree char *left = hand_get(hand, "key");
   g_assert_true(g_strcmp0(left, "old") == 0 || g_strcmp0(left, value) == 0);
   hand_free(hand);
 }
 
-static QfsNodeSet holders_of_file(Hand *hand, const char *name) {
+static QfsNodeSet replica_set_of_file(Hand *hand, const char *name) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, name, NULL, NULL);
   hand_submit(hand, request);
   while (!hand_is_answered(request))
     hand_run(hand, 1000);
-  const QfsNodeSet holders = qfs_coordinator_holders(hand->coordinator, request->record->key);
+  const QfsNodeSet replica_set =
+      qfs_coordinator_replica_set(hand->coordinator, request->record->key);
   qfs_request_free(request);
-  return holders;
+  return replica_set;
 }
 
 /* Creates a file with two hard links, whose shared record has a replica outside the replicas of
@@ -360,7 +361,7 @@ static char *name_of_file_elsewhere(Hand *hand, QfsNodeSet *out_elsewhere) {
     g_assert_cmpint(hand_put(hand, name, "old"), ==, QFS_OK);
     g_assert_cmpint(hand_link(hand, name, other), ==, QFS_OK);
     *out_elsewhere =
-        holders_of_file(hand, name) & ~(QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
+        replica_set_of_file(hand, name) & ~(QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
     if (*out_elsewhere != 0)
       return g_steal_pointer(&name);
   }
@@ -374,7 +375,7 @@ static void test_staged(void) {
   QfsNodeSet elsewhere;
   g_autofree char *value = g_strnfill(200000, 'v'),
                   *name = name_of_file_elsewhere(hand, &elsewhere);
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   QfsRequest *stage = hand_put_request(name, value);
   stage->flags = QFS_WRITE_STAGE;
   hand_submit(hand, stage);
@@ -389,7 +390,7 @@ static void test_staged(void) {
   hand_run(hand, 10000);
   hand_lose_power(hand, elsewhere);
   g_assert_true(hand_start(hand));
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   g_autofree char *left = hand_get(hand, name);
   g_assert_true(g_strcmp0(left, "old") == 0 || g_strcmp0(left, value) == 0);
   hand_free(hand);
@@ -398,10 +399,10 @@ static void test_staged(void) {
 /* ---- Earlier transactions that an intent includes ---- */
 
 static QfsNodeSet owners_of_file(Hand *hand, const char *name) {
-  QfsNodeSet holders = qfs_coordinator_holders(hand->coordinator, name);
+  QfsNodeSet replica_set = qfs_coordinator_replica_set(hand->coordinator, name);
   g_autofree char *file =
-      qfs_record_link_target(hand_row(hand, (guint)__builtin_ctzll(holders) + 1, name));
-  return qfs_coordinator_holders(hand->coordinator, file);
+      qfs_record_link_target(hand_row(hand, (guint)__builtin_ctzll(replica_set) + 1, name));
+  return qfs_coordinator_replica_set(hand->coordinator, file);
 }
 
 static void test_carried(void) {
@@ -417,9 +418,9 @@ static void test_carried(void) {
     g_assert_cmpint(hand_link(hand, first, name), ==, QFS_OK);
     g_assert_cmpint(hand_put(hand, second, "two"), ==, QFS_OK);
     g_assert_cmpint(hand_link(hand, second, more), ==, QFS_OK);
-    hand_settle(hand, qfs_set_all(6));
+    hand_wait_idle(hand, qfs_set_all(6));
     const QfsNodeSet keep = owners_of_file(hand, second) & ~owners_of_file(hand, first) &
-                            ~qfs_coordinator_holders(hand->coordinator, name);
+                            ~qfs_coordinator_replica_set(hand->coordinator, name);
     if (keep == 0)
       continue;
     tried++;
@@ -427,7 +428,7 @@ static void test_carried(void) {
     g_assert_cmpint(hand_link(hand, second, name), ==, QFS_OK);
     hand_lose_power(hand, keep);
     g_assert_true(hand_start(hand));
-    hand_settle(hand, qfs_set_all(6));
+    hand_wait_idle(hand, qfs_set_all(6));
     g_autofree char *value = hand_get(hand, name);
     g_assert_cmpuint(hand_links(hand, first), ==, g_strcmp0(value, "one") == 0 ? 2 : 1);
     g_assert_cmpuint(hand_links(hand, second), ==, g_strcmp0(value, "two") == 0 ? 3 : 2);
@@ -452,11 +453,11 @@ static void test_carried_chain(void) {
     g_assert_cmpint(hand_link(hand, file, late), ==, QFS_OK);
     g_assert_cmpint(hand_put(hand, other, "two"), ==, QFS_OK);
     g_assert_cmpint(hand_link(hand, other, more), ==, QFS_OK);
-    hand_settle(hand, qfs_set_all(6));
-    const QfsNodeSet told =
-        owners_of_file(hand, file) | qfs_coordinator_holders(hand->coordinator, early);
-    const QfsNodeSet keep = owners_of_file(hand, other) & ~told;
-    if (keep == 0 || (qfs_coordinator_holders(hand->coordinator, late) & ~told) != 0)
+    hand_wait_idle(hand, qfs_set_all(6));
+    const QfsNodeSet informed =
+        owners_of_file(hand, file) | qfs_coordinator_replica_set(hand->coordinator, early);
+    const QfsNodeSet keep = owners_of_file(hand, other) & ~informed;
+    if (keep == 0 || (qfs_coordinator_replica_set(hand->coordinator, late) & ~informed) != 0)
       continue;
     tried++;
     g_assert_cmpint(hand_remove(hand, early), ==, QFS_OK);
@@ -464,7 +465,7 @@ static void test_carried_chain(void) {
     g_assert_cmpint(hand_link(hand, other, late), ==, QFS_OK);
     hand_lose_power(hand, keep);
     g_assert_true(hand_start(hand));
-    hand_settle(hand, qfs_set_all(6));
+    hand_wait_idle(hand, qfs_set_all(6));
     g_autofree char *at_early = hand_get(hand, early), *at_late = hand_get(hand, late);
     g_assert_cmpuint(hand_links(hand, file), ==,
                      1u + (g_strcmp0(at_early, "one") == 0) + (g_strcmp0(at_late, "one") == 0));
@@ -480,7 +481,7 @@ static void test_carried_chain(void) {
 static void check_refused(QfsRequest *refused) {
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "log", "a"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_lose(hand, 2, HAND_TYPE(APPLY));
   hand_lose(hand, 3, HAND_TYPE(APPLY));
   QfsRequest *first = hand_append_request("log", "b");
@@ -531,7 +532,7 @@ static QfsStatus set_attributes(Hand *hand, const char *key, const char *attribu
 
 /* Like deletes, shrinking a value or its extended attributes must succeed on full disks. Growing
  * either must fail, even if the value is empty. */
-static void test_makes_room(void) {
+static void test_shrinking_on_full_disks(void) {
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "empty", ""), ==, QFS_OK);
   g_assert_cmpint(hand_put(hand, "long", "value"), ==, QFS_OK);
@@ -555,12 +556,13 @@ void directed_batches_add(void) {
   g_test_add_func("/batches/a-write-after-it-waits-for-the-intent", test_write_after);
   g_test_add_func("/batches/refused-beside-a-write-on-its-way", test_refused_batch);
   g_test_add_func("/batches/write-refused-beside-another-on-its-way", test_refused_write);
-  g_test_add_func("/batches/what-makes-room-on-full-disks", test_makes_room);
+  g_test_add_func("/batches/what-makes-room-on-full-disks", test_shrinking_on_full_disks);
   g_test_add_func("/batches/a-value-put-back-waits-for-its-chunks", test_put_back);
   g_test_add_func("/batches/a-copy-of-a-value-waits-for-its-chunks", test_copied_value);
   g_test_add_func("/batches/staged-under-one-key-and-published-under-another", test_staged);
   g_test_add_func("/batches/a-copy-of-a-part-waits-for-the-intent", test_copied);
   g_test_add_func("/batches/a-new-holder-gets-another-part", test_another_part);
-  g_test_add_func("/batches/intents-stay-until-new-holders-have-their-part", test_told_again);
+  g_test_add_func("/batches/intents-stay-until-new-holders-have-their-part",
+                  test_intent_kept_for_new_replica);
   g_test_add_func("/batches/who-returns-keeps-the-intent", test_kept);
 }

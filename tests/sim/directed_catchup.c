@@ -7,14 +7,14 @@
 #define N_KEYS 700
 
 static gboolean is_with(Hand *hand, gconstpointer node) {
-  return !hand_is_without(hand, node);
+  return !hand_is_out_of_sync(hand, node);
 }
 
 static gboolean is_open(Hand *hand, gconstpointer unused) {
   return hand->node[1].node != NULL;
 }
 
-static gboolean is_settled_at_2(Hand *hand, gconstpointer unused) {
+static gboolean is_durable_at_2(Hand *hand, gconstpointer unused) {
   return hand_meta(hand, 2).mark > 0;
 }
 
@@ -27,8 +27,8 @@ static void test_much_missed(void) {
    * returns. It must have all of them as soon as it is in sync. */
   Hand *hand = hand_new(3, 3);
   QfsRequest *request[N_KEYS];
-  hand_take_away(hand, 1);
-  hand->away = 0;
+  hand_make_unavailable(hand, 1);
+  hand->unavailable = 0;
   hand_lose(hand, 1, HAND_TYPE(HELLO));
   hand_run_until(hand, is_open, NULL);
   hand_lose(hand, 2, HAND_TYPE(SYNC));
@@ -43,7 +43,7 @@ static void test_much_missed(void) {
   hand_lose(hand, 1, HAND_TYPE(SYNC));
   hand_run_until(hand, has_first, NULL);
   hand_lose(hand, 2, 0);
-  hand_run_until(hand, is_settled_at_2, NULL);
+  hand_run_until(hand, is_durable_at_2, NULL);
   hand_run(hand, 10000);
   hand_lose(hand, 1, 0);
   /* Check immediately, before a scrub could fill in missing rows. */
@@ -81,12 +81,12 @@ static void test_listing(void) {
     g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
     g_assert_true(lists(hand, dir, key));
     hand_lose(hand, node, 0);
-    hand_settle(hand, qfs_set_all(3));
+    hand_wait_idle(hand, qfs_set_all(3));
     hand_lose(hand, node, HAND_TYPE(APPLY));
     g_assert_cmpint(hand_remove(hand, key), ==, QFS_OK);
     g_assert_false(lists(hand, dir, key));
     hand_lose(hand, node, 0);
-    hand_settle(hand, qfs_set_all(3));
+    hand_wait_idle(hand, qfs_set_all(3));
   }
   hand_free(hand);
 }
@@ -135,15 +135,15 @@ static void test_down_is_refused(void) {
   hand_free(hand);
 }
 
-static void give_up(Hand *hand, guint node) {
-  hand->away |= QFS_NODE_BIT(node);
+static void crash_and_evict(Hand *hand, guint node) {
+  hand->unavailable |= QFS_NODE_BIT(node);
   hand_crash(hand, node);
   g_assert_cmpint(hand_act(hand, node, QFS_NODE_EVICT), ==, QFS_OK);
-  hand_run_until(hand, hand_is_without, GUINT_TO_POINTER(node));
+  hand_run_until(hand, hand_is_out_of_sync, GUINT_TO_POINTER(node));
 }
 
-static gboolean is_settled_at_4(Hand *hand, gconstpointer key) {
-  return hand_meta(hand, 4).settled >= hand_row(hand, 4, key)->seq;
+static gboolean is_durable_at_4(Hand *hand, gconstpointer key) {
+  return hand_meta(hand, 4).durable_mark >= hand_row(hand, 4, key)->seq;
 }
 
 static void test_later_source(void) {
@@ -152,17 +152,17 @@ static void test_later_source(void) {
    * node 4, although node 4 was not in sync when the rebuild began. */
   Hand *hand = hand_new(5, 1);
   g_autofree char *key = hand_key_with_next(hand, "key", NODES(5), 5, 4);
-  give_up(hand, 4);
-  give_up(hand, 5);
-  hand->away = 0;
+  crash_and_evict(hand, 4);
+  crash_and_evict(hand, 5);
+  hand->unavailable = 0;
   hand_lose(hand, 5, HAND_TYPE(WIPE));
   g_assert_cmpint(hand_act(hand, 5, QFS_NODE_UP), ==, QFS_OK);
   g_assert_cmpint(hand_act(hand, 4, QFS_NODE_UP), ==, QFS_OK);
   hand_run_until(hand, is_with, GUINT_TO_POINTER(4));
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
-  hand_run_until(hand, is_settled_at_4, key);
+  hand_run_until(hand, is_durable_at_4, key);
   hand_lose(hand, 5, 0);
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   hand_assert_value(hand, key, "value");
   hand_free(hand);
 }
@@ -172,20 +172,20 @@ static void test_no_source(void) {
    * a majority is running. The empty node 1 must not become the source for the others, or the
    * value would be lost. */
   Hand *hand = hand_new(3, 3);
-  give_up(hand, 1);
-  hand->away = 0;
+  crash_and_evict(hand, 1);
+  hand->unavailable = 0;
   hand_lose(hand, 1, HAND_TYPE(WIPE));
   g_assert_cmpint(hand_act(hand, 1, QFS_NODE_UP), ==, QFS_OK);
   g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
-  hand_take_away(hand, 2);
+  hand_make_unavailable(hand, 2);
   hand_run(hand, HAND_SECOND); /* Let node 3 make the value durable. */
-  hand_take_away(hand, 3);
-  hand->away = NODES(3);
+  hand_make_unavailable(hand, 3);
+  hand->unavailable = NODES(3);
   hand_run(hand, 5 * HAND_SECOND);
   hand_lose(hand, 1, 0);
   hand_run(hand, 5 * HAND_SECOND);
-  hand->away = 0;
-  hand_settle(hand, qfs_set_all(3));
+  hand->unavailable = 0;
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_assert_value(hand, "key", "value");
   hand_free(hand);
 }
@@ -205,19 +205,19 @@ static void test_counts_later(void) {
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3));
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   for (guint node = 1; node <= 3; node++)
     /* Dropping scans prevents both rebalancing and catch-up. */
     hand_lose(hand, node, HAND_TYPE(SCAN_RECORDS) | HAND_TYPE(SCAN_CHUNKS));
-  hand_take_away(hand, 4);
-  hand_take_away(hand, 5);
+  hand_make_unavailable(hand, 4);
+  hand_make_unavailable(hand, 5);
   hand_lose(hand, 2, HAND_TYPE(APPLY));
   hand_lose(hand, 3, HAND_TYPE(APPLY));
   QfsRequest *request = hand_put_request(key, "new");
   hand_submit(hand, request);
   hand_run_until(hand, is_ahead, key);
   hand_lose(hand, 2, 0);
-  hand->away = NODES(3, 5);
+  hand->unavailable = NODES(3, 5);
   hand_crash(hand, 3);
   hand_crash(hand, 2);
   hand_run_until(hand, has_same, key);
@@ -235,7 +235,7 @@ typedef struct {
 } Course;
 typedef struct {
   gint64 at_us;
-  QfsNodeStatus told;
+  QfsNodeStatus reported;
 } Look;
 
 static gboolean is_followed(Hand *hand, gconstpointer data) {
@@ -245,8 +245,8 @@ static gboolean is_followed(Hand *hand, gconstpointer data) {
     return TRUE;
   qfs_coordinator_status(hand->coordinator, status);
   const Look look = {hand->now_us, status->node[0]};
-  g_assert_cmpint(look.told.left_s, >=, -1);
-  if (look.told.to_read.records > 0)
+  g_assert_cmpint(look.reported.left_s, >=, -1);
+  if (look.reported.to_read.records > 0)
     g_array_append_val(course->looks, look);
   g_free(status->waits_for);
   return FALSE;
@@ -262,18 +262,18 @@ static void assert_even(const Course *course, guint64 rows) {
   for (const Look *look = first; look <= last; look++) {
     const gint64 passed_us = look->at_us - first->at_us,
                  left_s = (last->at_us - look->at_us) / HAND_SECOND;
-    g_assert_cmpuint(look->told.progress, >=, look > first ? look[-1].told.progress : 0);
-    g_assert_cmpint(ABS((gint64)look->told.progress - passed_us * 100 / all_us), <=, 15);
-    g_assert_cmpuint(look->told.read.chunks, <=, look->told.to_read.chunks);
-    g_assert_cmpuint(look->told.read.records, <=, look->told.to_read.records);
-    if (look->told.left_s < 0)
+    g_assert_cmpuint(look->reported.progress, >=, look > first ? look[-1].reported.progress : 0);
+    g_assert_cmpint(ABS((gint64)look->reported.progress - passed_us * 100 / all_us), <=, 15);
+    g_assert_cmpuint(look->reported.read.chunks, <=, look->reported.to_read.chunks);
+    g_assert_cmpuint(look->reported.read.records, <=, look->reported.to_read.records);
+    if (look->reported.left_s < 0)
       continue;
     estimates++;
-    g_assert_cmpint(ABS(look->told.left_s - left_s), <=, left_s / 3 + 3);
+    g_assert_cmpint(ABS(look->reported.left_s - left_s), <=, left_s / 3 + 3);
   }
   g_assert_cmpuint(estimates, >, 0);
-  g_assert_cmpuint(last->told.to_read.records + last->told.to_read.chunks, ==, rows);
-  g_assert_cmpuint(last->told.read.records + last->told.read.chunks, ==, rows);
+  g_assert_cmpuint(last->reported.to_read.records + last->reported.to_read.chunks, ==, rows);
+  g_assert_cmpuint(last->reported.read.records + last->reported.read.chunks, ==, rows);
 }
 
 static guint64 count_rows(Hand *hand) {
@@ -287,10 +287,10 @@ static guint64 count_rows(Hand *hand) {
 }
 
 static void write_much(Hand *hand, const char *prefix) {
-  g_autofree char *long_value = g_strnfill(20 * QFS_CHUNK_SIZE, 'x');
+  g_autofree char *large_value = g_strnfill(20 * QFS_CHUNK_SIZE, 'x');
   for (guint i = 0; i < 3 * N_KEYS; i++) {
     g_autofree char *key = g_strdup_printf("%s%u", prefix, i);
-    g_assert_cmpint(hand_put(hand, key, i % 210 == 0 ? long_value : key), ==, QFS_OK);
+    g_assert_cmpint(hand_put(hand, key, i % 210 == 0 ? large_value : key), ==, QFS_OK);
   }
 }
 
@@ -300,18 +300,18 @@ static void test_progress(gconstpointer is_rebuilt) {
   Hand *hand = hand_new(3, 3);
   const Course course = {g_array_new(FALSE, FALSE, sizeof(Look))};
   write_much(hand, "old");
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   const guint64 before = count_rows(hand);
-  hand_take_away(hand, 1);
+  hand_make_unavailable(hand, 1);
   write_much(hand, "new");
-  hand_settle(hand, NODES(2, 3));
+  hand_wait_idle(hand, NODES(2, 3));
   if (is_rebuilt != NULL) {
     mem_disk_free(hand->node[1].disk);
     hand->node[1].disk = mem_disk_new(1);
   }
   for (guint node = 2; node <= 3; node++)
     hand_slow_down(hand, node, HAND_TYPE(SCAN_RECORDS) | HAND_TYPE(SCAN_CHUNKS), HAND_SECOND / 2);
-  hand->away = 0;
+  hand->unavailable = 0;
   hand_run_until(hand, is_followed, &course);
   assert_even(&course, count_rows(hand) - (is_rebuilt != NULL ? 0 : before));
   g_array_unref(course.looks);
@@ -325,25 +325,25 @@ static void test_stand_in(void) {
   Hand *hand = hand_new(3, 2);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 3));
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
-  hand_take_away(hand, 1);
+  hand_wait_idle(hand, qfs_set_all(3));
+  hand_make_unavailable(hand, 1);
   hand_lose(hand, 3, HAND_TYPE(APPLY));
   hand_submit(hand, hand_put_request(key, "lost"));
   hand_run(hand, HAND_SECOND / 20);
   g_assert_nonnull(hand_row(hand, 2, key));
   hand_kill(hand);
   hand_lose(hand, 3, 0);
-  hand->away = NODES(2);
+  hand->unavailable = NODES(2);
   g_assert_true(hand_start(hand));
-  hand->away = 0;
-  hand_settle(hand, qfs_set_all(3));
+  hand->unavailable = 0;
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_run(hand, 10 * HAND_SECOND);
   g_assert_null(hand_row(hand, 2, key));
   hand_assert_value(hand, key, "value");
   hand_free(hand);
 }
 
-static gboolean has_lost_long_value(Hand *hand, gconstpointer key) {
+static gboolean has_lost_large_value(Hand *hand, gconstpointer key) {
   const QfsRecord *row = hand_row(hand, 2, key);
   return row == NULL || row->attr.size == 1;
 }
@@ -354,7 +354,7 @@ static void test_stand_in_is_needed(void) {
    * not removed, because the write quorum needs it. */
   Hand *hand = hand_new(3, 2);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 3));
-  hand_take_away(hand, 1);
+  hand_make_unavailable(hand, 1);
   g_assert_cmpint(hand_put(hand, key, "v"), ==, QFS_OK);
   hand_lose(hand, 3, HAND_TYPE(APPLY));
   hand_submit(hand, hand_put_request(key, "long value"));
@@ -362,16 +362,16 @@ static void test_stand_in_is_needed(void) {
   hand_kill(hand);
   hand_lose(hand, 3, 0);
   hand_lose(hand, 1, HAND_TYPE(APPLY));
-  hand->away = NODES(2);
+  hand->unavailable = NODES(2);
   g_assert_true(hand_start(hand));
-  hand->away = 0;
+  hand->unavailable = 0;
   hand_lose(hand, 2, HAND_TYPE(APPLY));
-  hand_run_until(hand, has_lost_long_value, key);
+  hand_run_until(hand, has_lost_large_value, key);
   g_assert_null(hand_row(hand, 1, key));
   g_assert_nonnull(hand_row(hand, 2, key));
   hand_lose(hand, 1, 0);
   hand_lose(hand, 2, 0);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   g_assert_null(hand_row(hand, 2, key));
   hand_assert_value(hand, key, "v");
   hand_free(hand);

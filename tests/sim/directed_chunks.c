@@ -26,7 +26,7 @@ static void test_staged(void) {
   QfsRequest *stage = hand_put_request("key", value);
   stage->flags = QFS_WRITE_STAGE;
   hand_submit(hand, stage);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   g_assert_true(hand_is_answered(stage));
   const guint64 runs = chunk_gc_runs(hand);
   reclaim(hand);
@@ -57,7 +57,7 @@ static void test_renamed_meanwhile(void) {
       hand_key(hand, "from", QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
   g_autofree char *to = hand_key(hand, "to", QFS_NODE_BIT(4) | QFS_NODE_BIT(5) | QFS_NODE_BIT(6));
   g_assert_cmpint(hand_put(hand, from, value), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(6));
+  hand_wait_idle(hand, qfs_set_all(6));
   const gint chunks = g_tree_nnodes(hand->node[1].disk->chunks);
   g_assert_cmpint(chunks, >, 1);
   for (guint i = 1; i <= 3; i++)
@@ -70,7 +70,7 @@ static void test_renamed_meanwhile(void) {
   for (guint i = 1; i <= 3; i++)
     hand_lose(hand, i, 0);
   hand_run(hand, 5 * HAND_SECOND);
-  hand_settle(hand, qfs_set_all(6));
+  hand_wait_idle(hand, qfs_set_all(6));
   g_assert_cmpint(g_tree_nnodes(hand->node[1].disk->chunks), ==, chunks);
   hand_assert_value(hand, to, value);
   hand_free(hand);
@@ -98,7 +98,7 @@ static void test_kept_size(void) {
   hand_free(hand);
 }
 
-static void test_given_up(void) {
+static void test_refused_write_leaves_no_bytes(void) {
   /* A write is refused for lack of disk space after node 1 has stored its chunk, and node 1
    * misses the request to discard the chunk. A later write to another chunk must not make the
    * refused bytes part of the value. */
@@ -106,7 +106,7 @@ static void test_given_up(void) {
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(hand_put(hand, "key", value), ==, QFS_OK);
   g_assert_cmpint(hand_wait(hand, patch_request("key", 0, "A")), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_lose(hand, 1, HAND_TYPE(DISCARD));
   hand->full = QFS_NODE_BIT(2) | QFS_NODE_BIT(3);
   g_assert_cmpint(hand_wait(hand, patch_request("key", 70000, "never")), ==, QFS_NO_SPACE);
@@ -115,7 +115,8 @@ static void test_given_up(void) {
   value[0] = 'A';
   value[140000] = 'B';
   hand_run(hand, HAND_SECOND);
-  hand->away = QFS_NODE_BIT(2) | QFS_NODE_BIT(3); /* Only node 1 remains to answer the read. */
+  hand->unavailable =
+      QFS_NODE_BIT(2) | QFS_NODE_BIT(3); /* Only node 1 remains to answer the read. */
   hand_crash(hand, 2);
   hand_crash(hand, 3);
   hand_run(hand, 10000);
@@ -134,9 +135,9 @@ static void test_deleted_while_full(void) {
   g_assert_cmpint(hand_put(hand, "key", value), ==, QFS_OK);
   g_assert_cmpint(hand_remove(hand, "key"), ==, QFS_OK);
   hand_run_until(hand, hand_has_no_chunks, GUINT_TO_POINTER(1));
-  g_assert_false(hand_is_without(hand, GUINT_TO_POINTER(3)));
+  g_assert_false(hand_is_out_of_sync(hand, GUINT_TO_POINTER(3)));
   hand->full = 0;
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   for (guint i = 1; i <= 3; i++)
     g_assert_true(hand_has_no_chunks(hand, GUINT_TO_POINTER(i)));
   hand_free(hand);
@@ -160,19 +161,19 @@ static void test_patch_deleted_while_full(void) {
   hand_run_until(hand, hand_has_no_chunks, GUINT_TO_POINTER(1));
   hand->full = 0;
   hand_wait(hand, patch);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_assert_value(hand, "key", NULL);
   for (guint i = 1; i <= 3; i++)
     g_assert_true(hand_has_no_chunks(hand, GUINT_TO_POINTER(i)));
   hand_free(hand);
 }
 
-static void test_note(void) {
+static void test_atime_during_write(void) {
   /* An atime update is submitted while a write of the same key is in flight. The update must not
    * complete before the write, because atime updates cause no change notification. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_lose(hand, 2, HAND_TYPE(APPLY));
   hand_lose(hand, 3, HAND_TYPE(APPLY));
   QfsRequest *write = hand_put_request("key", "new"),
@@ -205,7 +206,7 @@ static void test_renamed_before_power(void) {
   g_assert_cmpint(hand_rename(hand, from, to), ==, QFS_OK);
   hand_lose_power(hand, QFS_NODE_BIT(4) | QFS_NODE_BIT(5) | QFS_NODE_BIT(6));
   g_assert_true(hand_start(hand));
-  hand_settle(hand, qfs_set_all(6));
+  hand_wait_idle(hand, qfs_set_all(6));
   g_autofree char *found = hand_get(hand, to);
   g_assert_true(g_strcmp0(found, value) == 0);
   hand_free(hand);
@@ -219,17 +220,17 @@ static void test_linked_before_power(void) {
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(hand_put(hand, "first", "short"), ==, QFS_OK);
   g_assert_cmpint(hand_link(hand, "first", "second"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(7));
-  const QfsNodeSet of_first = qfs_coordinator_holders(hand->coordinator, "first");
+  hand_wait_idle(hand, qfs_set_all(7));
+  const QfsNodeSet of_first = qfs_coordinator_replica_set(hand->coordinator, "first");
   g_autofree char *file =
       qfs_record_link_target(hand_row(hand, (guint)__builtin_ctzll(of_first) + 1, "first"));
-  QfsNodeSet others = qfs_set_all(7) & ~qfs_coordinator_holders(hand->coordinator, file);
+  QfsNodeSet others = qfs_set_all(7) & ~qfs_coordinator_replica_set(hand->coordinator, file);
   g_autofree char *third = hand_key(hand, "third", others & (others - 1));
   g_assert_cmpint(hand_put(hand, "first", value), ==, QFS_OK);
   g_assert_cmpint(hand_link(hand, "first", third), ==, QFS_OK);
   hand_lose_power(hand, others);
   g_assert_true(hand_start(hand));
-  hand_settle(hand, qfs_set_all(7));
+  hand_wait_idle(hand, qfs_set_all(7));
   g_autofree char *found = hand_get(hand, third);
   g_assert_true(g_strcmp0(found, value) == 0);
   hand_free(hand);
@@ -255,11 +256,11 @@ static void test_obsolete(void) {
   hand->full = 0;
   hand_run_until(hand, has_row_at_3, from);
   hand_kill(hand);
-  hand->away = NODES(1, 2, 4);
+  hand->unavailable = NODES(1, 2, 4);
   hand_begin(hand);
   hand_run(hand, 3 * HAND_SECOND);
   hand_replace(hand, NODES(1, 2, 4));
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   hand_assert_value(hand, from, NULL);
   hand_free(hand);
 }
@@ -268,11 +269,11 @@ void directed_chunks_add(void) {
   g_test_add_func("/chunks/staged-while-others-are-reclaimed", test_staged);
   g_test_add_func("/chunks/renamed-while-others-are-reclaimed", test_renamed_meanwhile);
   g_test_add_func("/chunks/a-write-that-keeps-the-size", test_kept_size);
-  g_test_add_func("/chunks/of-a-write-that-was-given-up", test_given_up);
+  g_test_add_func("/chunks/of-a-write-that-was-given-up", test_refused_write_leaves_no_bytes);
   g_test_add_func("/chunks/of-a-value-deleted-before-they-found-room", test_deleted_while_full);
   g_test_add_func("/chunks/of-a-value-renamed-and-deleted-before-they-found-room", test_obsolete);
   g_test_add_func("/chunks/a-patch-deleted-before-it-found-room", test_patch_deleted_while_full);
   g_test_add_func("/chunks/linked-before-the-power-goes", test_linked_before_power);
   g_test_add_func("/chunks/renamed-before-the-power-goes", test_renamed_before_power);
-  g_test_add_func("/chunks/note-of-reading-beside-a-write", test_note);
+  g_test_add_func("/chunks/note-of-reading-beside-a-write", test_atime_during_write);
 }

@@ -22,8 +22,8 @@ static void test_purge(void) {
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
   g_assert_cmpint(hand_remove(hand, "key"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
-  mem_disk_rot_row(hand->node[3].disk, "key");
+  hand_wait_idle(hand, qfs_set_all(3));
+  mem_disk_corrupt_row(hand->node[3].disk, "key");
   g_assert_cmpint(hand_wait(hand, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL)), ==, QFS_OK);
   hand_run_until(hand, is_forgotten, "key");
   hand_free(hand);
@@ -36,7 +36,7 @@ static void test_hidden_row(void) {
   for (guint i = 1; i <= 3; i++) {
     g_autofree char *key = g_strdup_printf("key%u", i);
     g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
-    hand_settle(hand, qfs_set_all(3));
+    hand_wait_idle(hand, qfs_set_all(3));
     /* Hide the row on each node in turn, because any node may be asked first. */
     for (guint node = 1; node <= 3; node++) {
       g_autoptr(QfsRecord) row = qfs_record_ref((QfsRecord *)hand_row(hand, node, key));
@@ -53,13 +53,13 @@ static void test_write_meets_bad_row(void) {
    * write waits. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
-  hand->away = NODES(2);
+  hand_wait_idle(hand, qfs_set_all(3));
+  hand->unavailable = NODES(2);
   hand_crash(hand, 2);
-  hand_settle(hand, NODES(1, 3));
-  mem_disk_rot_row(hand->node[1].disk, "key");
+  hand_wait_idle(hand, NODES(1, 3));
+  mem_disk_corrupt_row(hand->node[1].disk, "key");
   g_assert_cmpint(hand_put(hand, "key", "new"), ==, QFS_OK);
-  hand_settle(hand, NODES(1, 3));
+  hand_wait_idle(hand, NODES(1, 3));
   g_assert_nonnull(hand_row(hand, 1, "key"));
   hand_assert_value(hand, "key", "new");
   hand_free(hand);
@@ -67,9 +67,9 @@ static void test_write_meets_bad_row(void) {
 
 #define SIZE 200000
 
-static void rot_chunk(Hand *hand, guint node) {
+static void corrupt_chunk(Hand *hand, guint node) {
   MemDisk *disk = hand->node[node].disk;
-  mem_disk_rot_chunk(disk, g_tree_node_key(g_tree_node_first(disk->chunks)));
+  mem_disk_corrupt_chunk(disk, g_tree_node_key(g_tree_node_first(disk->chunks)));
 }
 
 static guint bad_chunks(Hand *hand, guint node) {
@@ -81,9 +81,9 @@ static guint bad_chunks(Hand *hand, guint node) {
 }
 
 static void lose_disk(Hand *hand, guint node) {
-  hand_take_away(hand, node);
+  hand_make_unavailable(hand, node);
   mem_disk_erase(hand->node[node].disk);
-  hand->away = 0;
+  hand->unavailable = 0;
 }
 
 static gboolean is_answered(Hand *hand, gconstpointer request) {
@@ -111,10 +111,10 @@ static void test_lost_chunk(void) {
   g_autofree char *other = hand_key(hand, "other", NODES(1, 2));
   g_assert_cmpint(hand_put(hand, key, value), ==, QFS_OK);
   g_assert_cmpint(hand_put(hand, other, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
-  rot_chunk(hand, 1);
+  hand_wait_idle(hand, qfs_set_all(3));
+  corrupt_chunk(hand, 1);
   lose_disk(hand, 2);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_assert_value(hand, other, "value");
   g_assert_cmpuint(bad_chunks(hand, 1), ==, 1);
   g_assert_cmpuint(bad_chunks(hand, 2), ==, 1);
@@ -131,10 +131,10 @@ static void test_lost_record(void) {
   g_autofree char *other = hand_key(hand, "other", NODES(1, 2));
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
   g_assert_cmpint(hand_put(hand, other, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
-  mem_disk_rot_row(hand->node[1].disk, key);
+  hand_wait_idle(hand, qfs_set_all(3));
+  mem_disk_corrupt_row(hand->node[1].disk, key);
   lose_disk(hand, 2);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_assert_value(hand, other, "value");
   hand_assert_value(hand, key, NULL);
   g_assert_cmpint(hand_put(hand, key, "new"), ==, QFS_OK);
@@ -151,16 +151,16 @@ static void test_record_that_returns(void) {
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3));
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
-  hand_take_away(hand, 3);
-  mem_disk_rot_row(hand->node[1].disk, key);
-  hand_take_away(hand, 2);
+  hand_wait_idle(hand, qfs_set_all(5));
+  hand_make_unavailable(hand, 3);
+  mem_disk_corrupt_row(hand->node[1].disk, key);
+  hand_make_unavailable(hand, 2);
   mem_disk_erase(hand->node[2].disk);
-  hand->away = NODES(3);
+  hand->unavailable = NODES(3);
   hand_run(hand, 10 * HAND_SECOND);
-  hand->away = 0;
+  hand->unavailable = 0;
   hand_run_until(hand, has_joined, GUINT_TO_POINTER(3));
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   hand_run(hand, 10 * HAND_SECOND);
   hand_assert_value(hand, key, "value");
   hand_free(hand);
@@ -174,13 +174,13 @@ static void test_chunk_that_returns(void) {
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3));
   g_assert_cmpint(hand_put(hand, key, value), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
-  hand_take_away(hand, 3);
-  hand_take_away(hand, 2);
+  hand_wait_idle(hand, qfs_set_all(5));
+  hand_make_unavailable(hand, 3);
+  hand_make_unavailable(hand, 2);
   mem_disk_erase(hand->node[2].disk);
-  rot_chunk(hand, 1);
+  corrupt_chunk(hand, 1);
   hand_lose(hand, 3, HAND_TYPE(SCAN_RECORDS));
-  hand->away = 0;
+  hand->unavailable = 0;
   hand_run_until(hand, has_joined, GUINT_TO_POINTER(2));
   g_assert_false(has_joined(hand, GUINT_TO_POINTER(3)));
   g_assert_cmpuint(bad_chunks(hand, 1) + bad_chunks(hand, 2), ==, 0);
@@ -194,30 +194,30 @@ static void test_stand_in(void) {
   Hand *hand = hand_new(3, 2);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3));
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
-  hand_take_away(hand, 2);
+  hand_wait_idle(hand, qfs_set_all(3));
+  hand_make_unavailable(hand, 2);
   g_assert_cmpint(hand_put(hand, key, "new"), ==, QFS_OK);
-  mem_disk_rot_row(hand->node[3].disk, key);
-  hand->away = 0;
-  hand_settle(hand, qfs_set_all(3));
+  mem_disk_corrupt_row(hand->node[3].disk, key);
+  hand->unavailable = 0;
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_assert_value(hand, key, "new");
   hand_free(hand);
 }
 
-static void test_returning_holder(void) {
+static void test_returning_replica(void) {
   /* A returning node must read all rows of the other nodes to catch up. One of those rows is
    * corrupt, and the returning node has its only good copy. The catch-up must finish and the
    * value must survive. */
   Hand *hand = hand_new(5, 2);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3));
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
-  hand_take_away(hand, 5);
+  hand_wait_idle(hand, qfs_set_all(5));
+  hand_make_unavailable(hand, 5);
   hand_run(hand, 10 * HAND_SECOND); /* Let the other nodes take over the keys of node 5. */
-  hand_take_away(hand, 2);
-  mem_disk_rot_row(hand->node[3].disk, key);
-  hand->away = NODES(5);
-  hand_settle(hand, NODES(1, 2, 3, 4));
+  hand_make_unavailable(hand, 2);
+  mem_disk_corrupt_row(hand->node[3].disk, key);
+  hand->unavailable = NODES(5);
+  hand_wait_idle(hand, NODES(1, 2, 3, 4));
   hand_assert_value(hand, key, "value");
   hand_free(hand);
 }
@@ -234,11 +234,11 @@ static void test_unacknowledged(void) {
   hand_run(hand, HAND_SECOND / 20);
   hand_kill(hand);
   hand_lose(hand, 3, 0);
-  hand->away = NODES(2);
+  hand->unavailable = NODES(2);
   g_assert_true(hand_start(hand));
-  mem_disk_rot_row(hand->node[3].disk, key);
-  hand->away = 0;
-  hand_settle(hand, qfs_set_all(3));
+  mem_disk_corrupt_row(hand->node[3].disk, key);
+  hand->unavailable = 0;
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_assert_value(hand, key, "value");
   hand_free(hand);
 }
@@ -249,13 +249,13 @@ static void test_doubtful_copy(void) {
    * of node 3, which is the last copy. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
-  hand_take_away(hand, 3);
-  hand_settle(hand, NODES(1, 2));
-  mem_disk_rot_row(hand->node[2].disk, "key");
+  hand_make_unavailable(hand, 3);
+  hand_wait_idle(hand, NODES(1, 2));
+  mem_disk_corrupt_row(hand->node[2].disk, "key");
   hand_crash(hand, 1);
   mem_disk_erase(hand->node[1].disk);
-  hand->away = 0;
-  hand_settle(hand, qfs_set_all(3));
+  hand->unavailable = 0;
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_assert_value(hand, "key", "value");
   hand_free(hand);
 }
@@ -268,10 +268,10 @@ static void test_many_bad_rows(void) {
     g_autofree char *key = g_strdup_printf("key%u", i);
     g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
   }
-  hand_settle(hand, qfs_set_all(1));
+  hand_wait_idle(hand, qfs_set_all(1));
   for (guint i = 1; i < 1100; i++) {
     g_autofree char *key = g_strdup_printf("key%u", i);
-    mem_disk_rot_row(hand->node[1].disk, key);
+    mem_disk_corrupt_row(hand->node[1].disk, key);
   }
   g_assert_cmpint(hand_wait(hand, qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL)), ==,
                   QFS_OK);
@@ -312,10 +312,10 @@ static void test_lost_write(void) {
    * from the third disk. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   g_autoptr(QfsRecord) old = qfs_record_ref(hand_row(hand, 1, "key"));
   g_assert_cmpint(hand_put(hand, "key", "new"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   set_row(hand, 1, "key", old);
   set_row(hand, 2, "key", old);
   const guint64 runs = qfs_coordinator_scrubs(hand->coordinator);
@@ -333,7 +333,7 @@ void directed_damage_add(void) {
   g_test_add_func("/damage/record-that-returns-with-its-node", test_record_that_returns);
   g_test_add_func("/damage/chunk-that-returns-with-its-node", test_chunk_that_returns);
   g_test_add_func("/damage/newest-copy-at-who-stood-in", test_stand_in);
-  g_test_add_func("/damage/only-copy-at-who-returns", test_returning_holder);
+  g_test_add_func("/damage/only-copy-at-who-returns", test_returning_replica);
   g_test_add_func("/damage/unacknowledged-copy-at-who-returns", test_unacknowledged);
   g_test_add_func("/damage/doubtful-copy-is-the-last", test_doubtful_copy);
   g_test_add_func("/damage/many-bad-rows-of-the-only-node", test_many_bad_rows);

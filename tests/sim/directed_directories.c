@@ -73,7 +73,7 @@ static void test_into_one_that_moves(void) {
     second = hand_rename(hand, "b", b_in_a);
   while (second == QFS_NO_QUORUM);
   g_assert_cmpint(second, ==, QFS_INVALID);
-  hand_settle(hand, NODES(1, 2, 3));
+  hand_wait_idle(hand, NODES(1, 2, 3));
   g_assert_cmpint(hand_number_at(hand, "b"), ==, hand_number("b"));
   g_assert_cmpint(hand_number_at(hand, a_in_b), ==, hand_number("a"));
   hand_free(hand);
@@ -125,7 +125,7 @@ static void delete_at(Hand *hand, guint64 dir, guint64 timestamp) {
 /* Returns the inode number that the store reserves for the missing directory at `key`. */
 static guint64 find_place(Hand *hand, const char *key) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
-  request->flags = QFS_REMOVE_PLACE;
+  request->flags = QFS_REMOVE_RESERVE;
   hand_submit(hand, request);
   while (!hand_is_answered(request))
     hand_run(hand, 1000);
@@ -263,14 +263,14 @@ static void test_late_times(void) {
   hand_free(hand);
 }
 
-static void test_given_once(void) {
+static void test_numbers_are_unique(void) {
   /* An inode number must never be issued twice, even if its directory had reached only one node
    * when the daemon was killed. */
   Hand *hand = hand_new(3, 3);
   guint64 greatest = 0;
-  for (guint life = 0; life < 3; life++) {
+  for (guint daemon_run = 0; daemon_run < 3; daemon_run++) {
     for (guint i = 0; i < 3; i++) {
-      g_autofree char *key = g_strdup_printf("%u-%u", life, i);
+      g_autofree char *key = g_strdup_printf("%u-%u", daemon_run, i);
       const guint64 number = make_any(hand, key);
       g_assert_cmpuint(number, >, greatest);
       greatest = number;
@@ -285,9 +285,9 @@ static void test_given_once(void) {
     hand_kill(hand);
     hand_lose(hand, 2, 0);
     hand_lose(hand, 3, 0);
-    hand->away = NODES(1);
+    hand->unavailable = NODES(1);
     g_assert_true(hand_start(hand));
-    hand->away = 0;
+    hand->unavailable = 0;
   }
   g_assert_cmpuint(greatest, <, 4 * 65536); /* Restarts must not skip too many inode numbers. */
   hand_free(hand);
@@ -343,5 +343,5 @@ void directed_directories_add(void) {
   g_test_add_func("/directories/moved-below-a-floor", test_moved_below_floor);
   g_test_add_func("/directories/number-of-one-that-is-not-there", test_place_stays);
   g_test_add_func("/directories/late-times", test_late_times);
-  g_test_add_func("/directories/numbers-are-given-once", test_given_once);
+  g_test_add_func("/directories/numbers-are-given-once", test_numbers_are_unique);
 }

@@ -22,7 +22,7 @@ static void test_late_put(void) {
   hand_keep(hand, 3, QFS_MESSAGE_APPLY);
   g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
   g_assert_cmpint(hand_remove(hand, "key"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   forget(hand, "key");
   g_assert_cmpuint(hand->kept->len, ==, 2);
   /* Keep only the put, because a duplicate of the delete would hide the bug. */
@@ -52,8 +52,8 @@ static void test_late_repeated_put(void) {
    * has been collected. The key must stay deleted. */
   Hand *hand = hand_new(3, 3);
   const QfsNodeSet all = qfs_set_all(3);
-  hand_take_away(hand, 2);
-  hand->away = 0;
+  hand_make_unavailable(hand, 2);
+  hand->unavailable = 0;
   hand_run_until(hand, is_in_sync, &all);
   hand_lose(hand, 3, HAND_TYPE(APPLY) | HAND_TYPE(SCAN_CHUNKS) | HAND_TYPE(SCAN_RECORDS));
   g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
@@ -82,7 +82,7 @@ static Hand *new_patient(guint nodes, guint replicas) {
   hand_kill(hand);
   hand->config.timeout_ms = 60000;
   g_assert_true(hand_start(hand));
-  hand_settle(hand, qfs_set_all(nodes));
+  hand_wait_idle(hand, qfs_set_all(nodes));
   return hand;
 }
 
@@ -91,16 +91,16 @@ static Hand *new_patient(guint nodes, guint replicas) {
  * while all usual replicas fail. The key must stay deleted. */
 static void return_and_delete(Hand *hand, const char *key) {
   const QfsNodeSet all = qfs_set_all(7);
-  hand->away = 0;
+  hand->unavailable = 0;
   hand_run_until(hand, is_in_sync, &all);
   g_assert_cmpint(hand_remove(hand, key), ==, QFS_OK);
   forget(hand, key);
   hand_lose(hand, 4, 0);
   hand_run(hand, HAND_SECOND);
-  hand_take_away(hand, 3);
-  hand_settle(hand, all & ~NODES(3));
-  hand_take_away(hand, 1);
-  hand_take_away(hand, 2);
+  hand_make_unavailable(hand, 3);
+  hand_wait_idle(hand, all & ~NODES(3));
+  hand_make_unavailable(hand, 1);
+  hand_make_unavailable(hand, 2);
   hand_assert_value(hand, key, NULL);
 }
 
@@ -109,7 +109,7 @@ static void test_lost_on_its_way(void) {
    * not resurrect the key after it has been deleted. */
   Hand *hand = new_patient(7, 3);
   g_autofree char *key = hand_key_with_next(hand, "key", NODES(1, 2, 3), 3, 4);
-  hand_take_away(hand, 3);
+  hand_make_unavailable(hand, 3);
   hand_lose(hand, 4, HAND_TYPE(APPLY));
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
   return_and_delete(hand, key);
@@ -126,9 +126,9 @@ static void test_copy_lost_on_its_way(void) {
   Hand *hand = new_patient(7, 3);
   g_autofree char *key = hand_key_with_next(hand, "key", NODES(1, 2, 3), 3, 4);
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(7));
+  hand_wait_idle(hand, qfs_set_all(7));
   hand_lose(hand, 4, HAND_TYPE(APPLY));
-  hand_take_away(hand, 3);
+  hand_make_unavailable(hand, 3);
   hand_run_until(hand, was_given_to_4, GUINT_TO_POINTER(hand->sent[4][QFS_MESSAGE_APPLY]));
   return_and_delete(hand, key);
   hand_free(hand);
@@ -146,18 +146,18 @@ static void test_late_removal(void) {
   const QfsNodeSet others = NODES(2, 3, 4, 5);
   g_autofree char *key = hand_key_with_next(hand, "key", NODES(1, 2), 1, 3);
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
-  hand_take_away(hand, 1);
-  hand_settle(hand, others);
+  hand_wait_idle(hand, qfs_set_all(5));
+  hand_make_unavailable(hand, 1);
+  hand_wait_idle(hand, others);
   const guint removals = hand->sent[3][QFS_MESSAGE_PURGE];
   hand_lose(hand, 3, HAND_TYPE(PURGE));
-  hand->away = 0;
+  hand->unavailable = 0;
   hand_run_until(hand, asked_3_to_remove, GUINT_TO_POINTER(removals));
-  hand_take_away(hand, 1);
-  hand_settle(hand, others);
+  hand_make_unavailable(hand, 1);
+  hand_wait_idle(hand, others);
   hand_lose(hand, 3, 0);
   hand_run(hand, HAND_SECOND);
-  hand_take_away(hand, 2);
+  hand_make_unavailable(hand, 2);
   hand_assert_value(hand, key, "value");
   hand_free(hand);
 }
@@ -174,12 +174,12 @@ static void test_leaver(void) {
   const QfsNodeSet others = NODES(1, 2, 3, 4);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 5));
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
-  hand->away = NODES(5);
+  hand_wait_idle(hand, qfs_set_all(5));
+  hand->unavailable = NODES(5);
   hand_crash(hand, 5);
   hand_run_until(hand, is_in_sync, &others);
   g_assert_cmpint(hand_remove(hand, key), ==, QFS_OK);
-  hand_settle(hand, others);
+  hand_wait_idle(hand, others);
   hand->remove_us = 5 * HAND_SECOND;
   qfs_coordinator_resize(hand->coordinator, 3, 3);
   QfsRequest *collect = qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL);

@@ -34,8 +34,8 @@ static void fail_writes(Hand *hand) {
 static void hang(Hand *hand) {
   hand_lose(hand, SICK, HAND_ALL);
 }
-static void go_away(Hand *hand) {
-  hand->away |= QFS_NODE_BIT(SICK);
+static void become_unavailable(Hand *hand) {
+  hand->unavailable |= QFS_NODE_BIT(SICK);
   if (hand->coordinator != NULL)
     hand_crash(hand, SICK);
 }
@@ -44,17 +44,17 @@ static const struct {
   const char *name;
   void (*begin)(Hand *hand);
   /* TRUE if the node reports the fault, so that the store needs no timeout to detect it. */
-  gboolean is_told;
+  gboolean is_reported;
 } faults[] = {
-    {"little-room", fill_up, TRUE}, {"full", fill_to_the_last_byte, TRUE},
-    {"failing", fail_writes, TRUE}, {"hanging", hang, FALSE},
-    {"gone", go_away, TRUE},
+    {"little-room", fill_up, TRUE},     {"full", fill_to_the_last_byte, TRUE},
+    {"failing", fail_writes, TRUE},     {"hanging", hang, FALSE},
+    {"gone", become_unavailable, TRUE},
 };
 
 static void heal(Hand *hand) {
   refuse(hand, 0, QFS_OK);
   hand->full = 0;
-  hand->away &= ~QFS_NODE_BIT(SICK);
+  hand->unavailable &= ~QFS_NODE_BIT(SICK);
   hand_lose(hand, SICK, 0);
 }
 
@@ -102,7 +102,7 @@ static void start(Hand *hand) {
 }
 
 static void lose_other(Hand *hand) {
-  hand_take_away(hand, OTHER);
+  hand_make_unavailable(hand, OTHER);
   for (guint i = 0; i < 6; i++) {
     g_autofree char *key = g_strdup_printf("small%u", i);
     g_assert_cmpint(hand_put(hand, key, "new"), ==, QFS_OK);
@@ -111,7 +111,7 @@ static void lose_other(Hand *hand) {
 }
 
 static void catch_up(Hand *hand) {
-  hand->away &= ~QFS_NODE_BIT(OTHER);
+  hand->unavailable &= ~QFS_NODE_BIT(OTHER);
   hand_run_until(hand, is_with_other, NULL);
 }
 
@@ -121,7 +121,7 @@ static void ask_node(Hand *hand, QfsNodeAction action) {
 
 static void evict(Hand *hand) {
   ask_node(hand, QFS_NODE_EVICT);
-  hand->away &= ~QFS_NODE_BIT(OTHER);
+  hand->unavailable &= ~QFS_NODE_BIT(OTHER);
   ask_node(hand, QFS_NODE_UP);
   hand_run_until(hand, is_with_other, NULL);
 }
@@ -152,7 +152,7 @@ static gboolean has_scrubbed(Hand *hand, gconstpointer unused) {
 /* Returns TRUE if the scrub has finished or node 2 is out of sync. A scrub compares all
  * replicas, so it waits while one is missing. */
 static gboolean has_scrubbed_or_waits(Hand *hand, gconstpointer unused) {
-  return has_scrubbed(hand, unused) || hand_is_without(hand, GUINT_TO_POINTER(SICK));
+  return has_scrubbed(hand, unused) || hand_is_out_of_sync(hand, GUINT_TO_POINTER(SICK));
 }
 
 static void scrub(Hand *hand) {
@@ -180,7 +180,7 @@ static void sync_all(Hand *hand) {
 
 /* Makes a write durable whose key is not stored on node 2. That node only has to take part in
  * the sync round. */
-static void settle(Hand *hand) {
+static void run_sync_round(Hand *hand) {
   g_autofree char *key = hand_key(hand, "elsewhere", NODES(1, 3, OTHER));
   g_assert_cmpint(hand_put(hand, key, "x"), ==, QFS_OK);
   hand_run_until(hand, is_quiet, NULL);
@@ -212,7 +212,7 @@ static const struct {
     {"scrub", NULL, scrub, 0, end_scrub},
     {"rename", NULL, move, HAND_SECOND, NULL},
     {"sync", NULL, sync_all, 0, NULL},
-    {"settling", NULL, settle, 0, NULL},
+    {"settling", NULL, run_sync_round, 0, NULL},
     {"closing", NULL, close_store, 0, NULL},
 };
 
@@ -240,14 +240,14 @@ static void cross(gconstpointer data) {
     g_assert_cmpint(hand_put(hand, small_key, "old"), ==, QFS_OK);
     g_assert_cmpint(hand_put(hand, large_key, large), ==, QFS_OK);
   }
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   if (steps[step].prepare != NULL)
     steps[step].prepare(hand);
 
   const gint64 before_us = hand->now_us;
   faults[fault].begin(hand);
   steps[step].run(hand);
-  if (steps[step].limit_us != 0 && faults[fault].is_told)
+  if (steps[step].limit_us != 0 && faults[fault].is_reported)
     g_assert_cmpint(hand->now_us - before_us, <, steps[step].limit_us);
   for (guint i = 0; i < 6; i++) {
     g_autofree char *key = g_strdup_printf("meanwhile%u", i);
@@ -258,7 +258,7 @@ static void cross(gconstpointer data) {
   heal(hand);
   if (steps[step].end != NULL)
     steps[step].end(hand);
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   check_values(hand, large);
   hand_free(hand);
 }

@@ -7,14 +7,14 @@ static gboolean is_compared(Hand *hand, gconstpointer unused) {
 }
 
 static void lose_three(Hand *hand) {
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   hand_kill(hand);
-  hand->away = NODES(1, 2, 3);
+  hand->unavailable = NODES(1, 2, 3);
   g_assert_false(hand_start(hand));
   hand_replace(hand, NODES(1, 2, 3));
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   hand_run_until(hand, is_compared, NULL);
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
 }
 
 static char *below(Hand *hand, const char *dir, const char *name, QfsNodeSet owners) {
@@ -38,13 +38,13 @@ static void test_lost(void) {
   g_autofree char *outer = hand_key(hand, "outer", NODES(1, 2, 3)),
                   *inner = below(hand, outer, "inner", NODES(1, 2, 3));
   g_autofree char *file = below(hand, inner, "file", NODES(3, 4, 5)),
-                  *beside = below(hand, inner, "beside", NODES(3, 4, 5));
+                  *sibling = below(hand, inner, "beside", NODES(3, 4, 5));
   g_assert_cmpint(hand_mkdir(hand, outer), ==, QFS_OK);
   g_assert_cmpint(hand_mkdir(hand, inner), ==, QFS_OK);
   g_assert_cmpint(hand_put(hand, file, "value"), ==, QFS_OK);
   lose_three(hand);
   hand_assert_value(hand, file, "value");
-  g_assert_cmpint(hand_put(hand, beside, "value"), ==, QFS_OK);
+  g_assert_cmpint(hand_put(hand, sibling, "value"), ==, QFS_OK);
   g_assert_true(is_found(hand, inner));
   g_assert_false(is_found(hand, outer)); /* No surviving entry refers to the outer directory. */
   hand_free(hand);
@@ -112,12 +112,12 @@ static void check_renamed_value(guint nodes, guint replicas, guint left) {
   g_assert_cmpint(hand_put(hand, from, value), ==, QFS_OK);
   g_assert_cmpint(hand_put(hand, kept, value), ==, QFS_OK);
   g_assert_cmpint(hand_rename(hand, from, to), ==, QFS_OK);
-  hand_settle(hand, all);
+  hand_wait_idle(hand, all);
   hand_kill(hand);
-  hand->away = lost;
+  hand->unavailable = lost;
   g_assert_false(hand_start(hand));
   hand_replace(hand, lost);
-  hand_settle(hand, all);
+  hand_wait_idle(hand, all);
   hand_assert_value(hand, to, NULL);
   hand_assert_value(hand, kept, value);
   g_assert_cmpint(hand_put(hand, to, "new"), ==, QFS_OK);

@@ -48,13 +48,13 @@ static void end(Hand *hand, Way way) {
  * all keys stay readable and writable. */
 static void check_losses(guint nodes, guint replicas, guint lost) {
   for (Way way = CLEAN; way < WAYS; way++)
-    for (QfsNodeSet away = 1; away < QFS_NODE_BIT(nodes + 1); away++) {
-      if (qfs_set_size(away) != lost)
+    for (QfsNodeSet unavailable = 1; unavailable < QFS_NODE_BIT(nodes + 1); unavailable++) {
+      if (qfs_set_size(unavailable) != lost)
         continue;
       Hand *hand = hand_new(nodes, replicas);
       put_all(hand, "value");
       end(hand, way);
-      hand->away = away;
+      hand->unavailable = unavailable;
       g_assert_true(hand_start(hand));
       assert_all(hand, "value");
       put_all(hand, "newer");
@@ -63,8 +63,8 @@ static void check_losses(guint nodes, guint replicas, guint lost) {
       end(hand, way);
       g_assert_true(hand_start(hand));
       assert_all(hand, "newer");
-      hand->away = 0;
-      hand_settle(hand, qfs_set_all(nodes));
+      hand->unavailable = 0;
+      hand_wait_idle(hand, qfs_set_all(nodes));
       assert_all(hand, "newer");
       hand_free(hand);
     }
@@ -83,7 +83,7 @@ static Hand *only_for(guint nodes, guint replicas, guint reached, const char *ke
                       guint others_lose) {
   Hand *hand = hand_new(nodes, replicas);
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(nodes));
+  hand_wait_idle(hand, qfs_set_all(nodes));
   for (guint i = reached + 1; i <= nodes; i++)
     hand_lose(hand, i, others_lose);
   return hand;
@@ -92,14 +92,14 @@ static Hand *only_for(guint nodes, guint replicas, guint reached, const char *ke
 static void start_without(Hand *hand, guint reached, const char *key) {
   for (guint i = reached + 1; i <= hand->nodes; i++)
     hand_lose(hand, i, 0);
-  hand->away = qfs_set_all(reached);
+  hand->unavailable = qfs_set_all(reached);
   g_assert_true(hand_start(hand));
   g_assert_true(qfs_coordinator_is_blocked(hand->coordinator, key));
 }
 
 static void end_with_all(Hand *hand, const char *key) {
-  hand->away = 0;
-  hand_settle(hand, qfs_set_all(hand->nodes));
+  hand->unavailable = 0;
+  hand_wait_idle(hand, qfs_set_all(hand->nodes));
   hand_assert_value(hand, key, "new");
   hand_free(hand);
 }
@@ -111,7 +111,7 @@ static char *key_of_first(guint nodes, QfsNodeSet owners) {
   return key;
 }
 
-static void test_write_after_rest(void) {
+static void test_write_after_idle(void) {
   /* After an idle period, nodes 1 and 2 acknowledge a write that does not become durable. A
    * start without those nodes must block the key, because a newer version may exist. */
   g_autofree char *key = key_of_first(5, NODES(1, 2, 3));
@@ -138,7 +138,7 @@ static void test_not_before_others_know(void) {
   end_with_all(hand, key);
 }
 
-static void test_synced_after_rest(void) {
+static void test_synced_after_idle(void) {
   /* After an idle period, fsync(2) puts a write on stable storage on nodes 1 and 2. After a
    * power failure, the other nodes must still know that the store was not idle, and must block
    * the key. */
@@ -153,18 +153,18 @@ static void test_synced_after_rest(void) {
 }
 
 static gboolean is_member(Hand *hand, gconstpointer node) {
-  return !hand_is_without(hand, node);
+  return !hand_is_out_of_sync(hand, node);
 }
 
 static void replace(Hand *hand, guint node) {
-  const QfsNodeSet away = hand->away;
-  hand_take_away(hand, node);
+  const QfsNodeSet unavailable = hand->unavailable;
+  hand_make_unavailable(hand, node);
   mem_disk_erase(hand->node[node].disk);
-  hand->away = away;
+  hand->unavailable = unavailable;
   hand_run_until(hand, is_member, GUINT_TO_POINTER(node));
 }
 
-static void test_replaced_after_rest(void) {
+static void test_replaced_after_idle(void) {
   /* Nodes 1 to 3 know that an idle period has ended, and nodes 1 and 2 have a new write. Node 3
    * is then rebuilt and receives no further WAKE request. It must learn from the view that the
    * store is not idle. */
@@ -179,11 +179,11 @@ static void test_replaced_after_rest(void) {
   end_with_all(hand, key);
 }
 
-void directed_rest_add(void) {
+void directed_idle_add(void) {
   g_test_add_func("/rest/any-two-of-five", test_two_of_five);
   g_test_add_func("/rest/any-three-of-seven", test_three_of_seven);
-  g_test_add_func("/rest/write-after-it", test_write_after_rest);
+  g_test_add_func("/rest/write-after-it", test_write_after_idle);
   g_test_add_func("/rest/nothing-is-acknowledged-before-others-know", test_not_before_others_know);
-  g_test_add_func("/rest/synced-after-it", test_synced_after_rest);
-  g_test_add_func("/rest/node-that-was-replaced-after-it", test_replaced_after_rest);
+  g_test_add_func("/rest/synced-after-it", test_synced_after_idle);
+  g_test_add_func("/rest/node-that-was-replaced-after-it", test_replaced_after_idle);
 }

@@ -6,13 +6,13 @@
 #define SIZE 200000
 #define PLENTY (1u << 29)
 /* Free space that suffices for pending writes but not for new ones. */
-#define FOR_WHAT_IS_OWED (4u << 20)
+#define SPACE_FOR_PENDING_ONLY (4u << 20)
 
 static Hand *hand_new_of_three(void) {
   Hand *hand = hand_new(5, 3);
   for (guint node = 1; node <= 2; node++) {
-    hand_take_away(hand, node);
-    hand_settle(hand, qfs_set_all(5) & ~qfs_set_all(node));
+    hand_make_unavailable(hand, node);
+    hand_wait_idle(hand, qfs_set_all(5) & ~qfs_set_all(node));
   }
   return hand;
 }
@@ -24,13 +24,13 @@ static void test_one_full(void) {
   Hand *hand = hand_new_of_three();
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(hand_put(hand, "old", value), ==, QFS_OK);
-  hand->node[3].disk->free_bytes = FOR_WHAT_IS_OWED;
+  hand->node[3].disk->free_bytes = SPACE_FOR_PENDING_ONLY;
   /* The first write may succeed, because the coordinator may not know yet that the disk is full. */
   const QfsStatus first = hand_put(hand, "first", value);
   g_assert_true(first == QFS_OK || first == QFS_NO_SPACE);
   g_assert_cmpint(hand_put(hand, "second", value), ==, QFS_NO_SPACE);
   g_assert_cmpint(hand_put(hand, "short", "value"), ==, QFS_NO_SPACE);
-  hand_settle(hand, NODES(3, 4, 5));
+  hand_wait_idle(hand, NODES(3, 4, 5));
   hand_kill(hand);
   g_assert_true(hand_start(hand));
   hand_assert_value(hand, "old", value);
@@ -38,8 +38,8 @@ static void test_one_full(void) {
   hand->node[3].disk->free_bytes = PLENTY;
   /* Writes must succeed as soon as there is disk space again. */
   g_assert_cmpint(hand_put(hand, "second", value), ==, QFS_OK);
-  hand->away = 0;
-  hand_settle(hand, qfs_set_all(5));
+  hand->unavailable = 0;
+  hand_wait_idle(hand, qfs_set_all(5));
   hand_assert_value(hand, "second", value);
   hand_free(hand);
 }
@@ -51,7 +51,7 @@ static void test_garbage(void) {
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(hand_put(hand, "old", value), ==, QFS_OK);
   for (guint node = 1; node <= 3; node++)
-    hand->node[node].disk->free_bytes = FOR_WHAT_IS_OWED;
+    hand->node[node].disk->free_bytes = SPACE_FOR_PENDING_ONLY;
   g_assert_cmpint(hand_put(hand, "new", value), ==, QFS_NO_SPACE);
   g_assert_cmpint(hand_remove(hand, "old"), ==, QFS_OK);
   QfsRequest *write = hand_put_request("new", value);
@@ -82,7 +82,7 @@ static void test_delete(void) {
   g_assert_cmpint(hand_remove(hand, "key0"), ==, QFS_OK);
   g_assert_cmpint(hand_wait(hand, write), ==, QFS_OK);
   hand->full = 0;
-  hand_settle(hand, NODES(3, 4, 5));
+  hand_wait_idle(hand, NODES(3, 4, 5));
   hand_free(hand);
 }
 
@@ -101,7 +101,7 @@ static void test_behind_stuck(void) {
   g_assert_cmpint(write->status, ==, QFS_NO_QUORUM);
   qfs_request_free(write);
   hand->full = 0;
-  hand_settle(hand, NODES(1, 2));
+  hand_wait_idle(hand, NODES(1, 2));
   hand_assert_value(hand, "b", "value");
   hand_free(hand);
 }
@@ -112,7 +112,7 @@ static void test_behind_refused(void) {
   Hand *hand = hand_new(3, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v'), *twice = g_strnfill(2 * SIZE, 'v');
   g_assert_cmpint(hand_put(hand, "long", value), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   hand->full = qfs_set_all(3);
   hand->full_types = HAND_TYPE(APPLY);
   QfsRequest *refused = hand_put_request("new", "value");
@@ -134,7 +134,7 @@ static void test_behind_refused(void) {
   hand_free(hand);
 }
 
-void directed_room_add(void) {
+void directed_disk_space_add(void) {
   g_test_add_func("/room/behind-a-refused-write", test_behind_refused);
   g_test_add_func("/room/one-full-disk-that-is-needed", test_one_full);
   g_test_add_func("/room/garbage-is-waited-for", test_garbage);

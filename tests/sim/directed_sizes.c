@@ -16,14 +16,14 @@ static void test_straggler_first(void) {
    * answer at the next start. Recovery must wait for the other nodes and must not fail. */
   Hand *hand = hand_new(5, 3);
   g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
-  hand->away = NODES(2);
+  hand_wait_idle(hand, qfs_set_all(5));
+  hand->unavailable = NODES(2);
   hand_crash(hand, 2);
-  hand_settle(hand, NODES(1, 3, 4, 5));
+  hand_wait_idle(hand, NODES(1, 3, 4, 5));
   qfs_coordinator_resize(hand->coordinator, 3, 2);
   hand_run_until(hand, are_3_left, NULL);
   hand_kill(hand);
-  hand->away = 0;
+  hand->unavailable = 0;
   hand->config.nodes = 3;
   hand->config.replicas = 2;
   hand_lose(hand, 1, HAND_ALL);
@@ -34,7 +34,7 @@ static void test_straggler_first(void) {
   hand_lose(hand, 1, 0);
   hand_lose(hand, 3, 0);
   hand_run_until(hand, is_serving, NULL);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_assert_value(hand, "key", "value");
   hand_free(hand);
 }
@@ -52,7 +52,7 @@ static gboolean is_stored_at_1(Hand *hand, gconstpointer in_sync) {
 }
 
 static void leave(Hand *hand, guint node, QfsNodeSet others) {
-  hand->away |= QFS_NODE_BIT(node);
+  hand->unavailable |= QFS_NODE_BIT(node);
   hand_crash(hand, node);
   hand_run_until(hand, is_stored_at_1, &others);
 }
@@ -69,11 +69,11 @@ static void test_other_replicas(void) {
   hand->replicas = 3;
   g_autofree char *key = hand_key_with_next(hand, "key", NODES(2, 3, 6), 3, 7);
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
-  hand_settle(hand, others);
+  hand_wait_idle(hand, others);
   leave(hand, 6, NODES(1, 2, 4, 5, 7));
   leave(hand, 7, NODES(1, 2, 4, 5));
   hand_kill(hand);
-  hand->away = QFS_NODE_BIT(2);
+  hand->unavailable = QFS_NODE_BIT(2);
   g_assert_true(hand_start(hand));
   hand_run_until(hand, is_with_3, NULL);
   g_assert_nonnull(hand_row(hand, 3, key));
@@ -97,7 +97,7 @@ static void test_more_again(void) {
   hand->replicas = 1;
   g_autofree char *key = hand_key(hand, "key", NODES(1)), *value = g_strnfill(200000, 'v');
   g_assert_cmpint(hand_put(hand, key, value), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   qfs_coordinator_resize(hand->coordinator, 3, 1);
   hand_run_until(hand, has_1_replica, NULL);
   hand_stall(hand, 2, 2 * HAND_SECOND);
@@ -105,9 +105,9 @@ static void test_more_again(void) {
                  GUINT_TO_POINTER(hand->sent[2][QFS_MESSAGE_SCAN_CHUNKS]));
   qfs_coordinator_resize(hand->coordinator, 3, 3);
   hand_run_until(hand, has_3_replicas, NULL);
-  hand_settle(hand, qfs_set_all(3));
-  hand_take_away(hand, 1);
-  hand->away |= NODES(3);
+  hand_wait_idle(hand, qfs_set_all(3));
+  hand_make_unavailable(hand, 1);
+  hand->unavailable |= NODES(3);
   hand_crash(hand, 3);
   g_autofree char *found = hand_get(hand, key);
   g_assert_true(g_strcmp0(found, value) == 0);
@@ -125,16 +125,16 @@ static void test_failure_at_the_end(void) {
   Hand *hand = hand_new(7, 2);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3));
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(7));
+  hand_wait_idle(hand, qfs_set_all(7));
   hand_lose(hand, 1, HAND_TYPE(SYNC));
   qfs_coordinator_resize(hand->coordinator, 7, 3);
   hand_run_until(hand, asked_1_to_sync, GUINT_TO_POINTER(hand->sent[1][QFS_MESSAGE_SYNC]));
-  hand_take_away(hand, 7);
+  hand_make_unavailable(hand, 7);
   hand_lose(hand, 1, 0);
   hand_run_until(hand, has_3_replicas, NULL);
-  hand_settle(hand, qfs_set_all(6));
-  hand_take_away(hand, 2);
-  hand_take_away(hand, 3);
+  hand_wait_idle(hand, qfs_set_all(6));
+  hand_make_unavailable(hand, 2);
+  hand_make_unavailable(hand, 3);
   hand_assert_value(hand, key, "value");
   hand_free(hand);
 }

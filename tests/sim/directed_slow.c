@@ -11,7 +11,7 @@ static Hand *hand_with(char **key) {
   Hand *hand = hand_new(5, 3);
   *key = hand_key(hand, "key", hand_nodes(owners));
   g_assert_cmpint(hand_put(hand, *key, "old"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   return hand;
 }
 
@@ -42,36 +42,36 @@ static void test_each_in_turn(void) {
       g_assert_cmpint(put_takes_us(hand, key, i % 2 ? "one" : "another", QFS_OK), <, 100 * MS);
       hand_run(hand, 10 * MS);
     }
-    g_assert_true(hand_is_without(hand, GUINT_TO_POINTER(node)));
+    g_assert_true(hand_is_out_of_sync(hand, GUINT_TO_POINTER(node)));
     hand_assert_value(hand, key, "one");
-    hand_settle(hand, qfs_set_all(5));
+    hand_wait_idle(hand, qfs_set_all(5));
     hand_free(hand);
   }
 }
 
 /* Writes 300 values of this length, one every millisecond, while node 2 answers late but within
  * the timeout. Returns TRUE if the node was removed from the in-sync set. */
-static gboolean is_given_up_after_values_of(gsize length) {
+static gboolean is_suspected_after_values_of(gsize length) {
   g_autofree char *value = g_strnfill(length, 'v');
   Hand *hand = hand_new(3, 3);
-  gboolean given_up = FALSE;
+  gboolean suspected = FALSE;
   hand_slow_down(hand, 2, ~HAND_TYPE(HELLO), 600 * MS);
-  for (guint i = 0; i < 300 && !given_up; i++) {
+  for (guint i = 0; i < 300 && !suspected; i++) {
     g_autofree char *key = g_strdup_printf("key%u", i);
     g_assert_cmpint(hand_put(hand, key, value), ==, QFS_OK);
     hand_run(hand, MS);
-    given_up = hand_is_without(hand, GUINT_TO_POINTER(2));
+    suspected = hand_is_out_of_sync(hand, GUINT_TO_POINTER(2));
   }
   hand_slow_down(hand, 2, 0, 0);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_free(hand);
-  return given_up;
+  return suspected;
 }
 
 static void test_back_pressure(void) {
   /* A slow node is removed from the in-sync set only if its backlog makes new writes wait. */
-  g_assert_false(is_given_up_after_values_of(10));
-  g_assert_true(is_given_up_after_values_of(1 << 20));
+  g_assert_false(is_suspected_after_values_of(10));
+  g_assert_true(is_suspected_after_values_of(1 << 20));
 }
 
 static void test_two(void) {
@@ -83,12 +83,12 @@ static void test_two(void) {
   g_assert_cmpint(put_takes_us(hand, key, "new", QFS_OK), <, 2 * HAND_SECOND);
   hand_assert_value(hand, key, "new");
   g_assert_cmpint(put_takes_us(hand, key, "newer", QFS_OK), <, 10 * MS);
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   hand_assert_value(hand, key, "newer");
   hand_free(hand);
 }
 
-static void test_unsettled(void) {
+static void test_not_yet_durable(void) {
   /* The newest version is known to be on only one responsive node. While the two hanging
    * replicas are being replaced, reads must wait for the stand-ins and return that version. */
   g_autofree char *key = NULL;
@@ -98,7 +98,7 @@ static void test_unsettled(void) {
   for (const gint64 end_us = hand->now_us + 5 * HAND_SECOND; hand->now_us < end_us;
        hand_run(hand, MS / 10))
     hand_assert_value(hand, key, "new");
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   hand_free(hand);
 }
 
@@ -129,7 +129,7 @@ static void test_needed_again(void) {
   Hand *hand = hand_with(&key);
   stall(hand, 4, 5, 15 * HAND_SECOND);
   g_assert_cmpint(hand_put(hand, key, "new"), ==, QFS_OK);
-  hand_take_away(hand, 3);
+  hand_make_unavailable(hand, 3);
   g_assert_cmpint(put_takes_us(hand, key, "newer", QFS_OK), >, 5 * HAND_SECOND);
   hand_assert_value(hand, key, "newer");
   hand_free(hand);
@@ -143,16 +143,16 @@ static void test_too_few_in_sync(void) {
   for (guint later = 0; later <= 1; later++) {
     Hand *hand = hand_new(3, 3);
     g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
-    hand_settle(hand, qfs_set_all(3));
+    hand_wait_idle(hand, qfs_set_all(3));
     hand_stall(hand, 1, 5 * HAND_SECOND);
     g_assert_cmpint(hand_put(hand, "key", "new"), ==, QFS_OK);
-    hand_run_until(hand, hand_is_without, GUINT_TO_POINTER(1));
+    hand_run_until(hand, hand_is_out_of_sync, GUINT_TO_POINTER(1));
     hand_stall(hand, 2, 60 * HAND_SECOND);
     QfsRequest *request = hand_put_request("key", "newer");
     if (!later)
       hand_submit(hand, request);
     hand_slow_down(hand, 1, ~HAND_TYPE(HELLO), 20 * HAND_SECOND);
-    hand_run_until(hand, hand_is_without, GUINT_TO_POINTER(2));
+    hand_run_until(hand, hand_is_out_of_sync, GUINT_TO_POINTER(2));
     if (later)
       hand_submit(hand, request);
     const gint64 since_us = hand->now_us;
@@ -167,20 +167,20 @@ static gboolean is_open(Hand *hand, gconstpointer node) {
   return hand->node[GPOINTER_TO_UINT(node)].node != NULL;
 }
 
-static void test_too_few_beside_joiner(void) {
+static void test_too_few_during_catch_up(void) {
   /* Node 1 is catching up after a crash when the disk of node 2 hangs. Nodes 1 and 3 are a
    * majority, but node 1 does not count towards a write quorum yet. A write must wait for node 1
    * or node 2 and then succeed. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
-  hand_take_away(hand, 1);
+  hand_wait_idle(hand, qfs_set_all(3));
+  hand_make_unavailable(hand, 1);
   g_assert_cmpint(hand_put(hand, "key", "new"), ==, QFS_OK);
   hand_slow_down(hand, 1, ~HAND_TYPE(HELLO), 900 * MS);
-  hand->away = 0;
+  hand->unavailable = 0;
   hand_run_until(hand, is_open, GUINT_TO_POINTER(1));
   hand_stall(hand, 2, 30 * HAND_SECOND);
-  hand_run_until(hand, hand_is_without, GUINT_TO_POINTER(2));
+  hand_run_until(hand, hand_is_out_of_sync, GUINT_TO_POINTER(2));
   g_assert_cmpint(put_takes_us(hand, "key", "newer", QFS_OK), >, 0);
   hand_assert_value(hand, "key", "newer");
   hand_free(hand);
@@ -192,17 +192,17 @@ static void test_needed_for_majority(void) {
    * not the majority that a view change needs. A write must wait for the fourth node. */
   Hand *hand = hand_new(7, 5);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(7));
+  hand_wait_idle(hand, qfs_set_all(7));
   hand_stall(hand, 4, 5 * HAND_SECOND);
   /* Write two keys, because each is stored on only five of the seven nodes. */
   for (guint i = 0; i < 40; i++)
     g_assert_cmpint(hand_put(hand, i % 2 ? "one" : "another", "new"), ==, QFS_OK);
-  hand_run_until(hand, hand_is_without, GUINT_TO_POINTER(4));
+  hand_run_until(hand, hand_is_out_of_sync, GUINT_TO_POINTER(4));
   hand_slow_down(hand, 4, ~HAND_TYPE(HELLO), 5 * HAND_SECOND);
-  hand_take_away(hand, 5);
-  hand_take_away(hand, 6);
+  hand_make_unavailable(hand, 5);
+  hand_make_unavailable(hand, 6);
   hand_run(hand, 5 * HAND_SECOND);
-  hand_take_away(hand, 7);
+  hand_make_unavailable(hand, 7);
   g_assert_cmpint(put_takes_us(hand, "key", "newer", QFS_OK), >, 5 * HAND_SECOND);
   hand_assert_value(hand, "key", "newer");
   hand_free(hand);
@@ -229,7 +229,7 @@ static void test_turns(void) {
    * node. */
   Hand *hand = hand_new(5, 3);
   g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   for (guint node = 1; node <= 5; node++)
     hand_slow_down(hand, node, ~HAND_TYPE(HEARTBEAT), 80 * MS);
   g_assert_cmpint(rename_takes_us(hand, 30, QFS_OK), >, 4 * HAND_SECOND);
@@ -245,8 +245,8 @@ static void test_learns_from_nobody(void) {
   Hand *hand = hand_with(&key);
   stall(hand, 2, 3, 5 * HAND_SECOND);
   g_assert_cmpint(hand_put(hand, "more", "new"), ==, QFS_OK);
-  hand_run_until(hand, hand_is_without, GUINT_TO_POINTER(2));
-  hand_run_until(hand, hand_is_without, GUINT_TO_POINTER(3));
+  hand_run_until(hand, hand_is_out_of_sync, GUINT_TO_POINTER(2));
+  hand_run_until(hand, hand_is_out_of_sync, GUINT_TO_POINTER(3));
   lose_all(hand, 1, 1);
   lose_all(hand, 4, 4);
   g_assert_cmpint(put_takes_us(hand, key, "new", QFS_NO_QUORUM), <, 3 * HAND_SECOND);
@@ -312,7 +312,7 @@ static void test_read_overtaken(void) {
    * get must return the old version. */
   Hand *hand = hand_new(1, 1);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
-  hand_settle(hand, NODES(1));
+  hand_wait_idle(hand, NODES(1));
   QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, "key", NULL, NULL);
   QfsRequest *put = hand_put_request("key", "newer");
   hand->read_us = HAND_SECOND / 20;
@@ -336,12 +336,12 @@ static void test_closing(void) {
   Hand *hand = hand_new(3, 3);
   hand_stall(hand, 1, 30 * HAND_SECOND);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
-  hand_run_until(hand, hand_is_without, GUINT_TO_POINTER(1));
+  hand_run_until(hand, hand_is_out_of_sync, GUINT_TO_POINTER(1));
   hand_lose(hand, 2, HAND_TYPE(APPLY));
   QfsRequest *request = hand_put_request("key", "new");
   hand_submit(hand, request);
   hand_run(hand, 100 * MS);
-  hand_take_away(hand, 2);
+  hand_make_unavailable(hand, 2);
   hand_run(hand, 5 * HAND_SECOND);
   g_assert_false(hand_is_answered(request));
   qfs_coordinator_shutdown(hand->coordinator);
@@ -358,11 +358,11 @@ void directed_slow_add(void) {
   g_test_add_func("/slow/each-disk-in-turn", test_each_in_turn);
   g_test_add_func("/slow/back-pressure", test_back_pressure);
   g_test_add_func("/slow/two-of-three-owners", test_two);
-  g_test_add_func("/slow/unsettled-version", test_unsettled);
+  g_test_add_func("/slow/unsettled-version", test_not_yet_durable);
   g_test_add_func("/slow/all-disks", test_all);
   g_test_add_func("/slow/given-up-and-needed-again", test_needed_again);
   g_test_add_func("/slow/too-few-in-sync", test_too_few_in_sync);
-  g_test_add_func("/slow/too-few-in-sync-beside-who-returns", test_too_few_beside_joiner);
+  g_test_add_func("/slow/too-few-in-sync-beside-who-returns", test_too_few_during_catch_up);
   g_test_add_func("/slow/needed-for-a-majority", test_needed_for_majority);
   g_test_add_func("/slow/waiting-for-one-another", test_turns);
   g_test_add_func("/slow/given-up-and-nobody-to-learn-from", test_learns_from_nobody);

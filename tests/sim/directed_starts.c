@@ -16,10 +16,10 @@ static gboolean has_view(Hand *hand, gconstpointer in_sync) {
 /* Makes the node leave the in-sync set and return, and keeps its catch-up from finishing. */
 static void leave_and_join(Hand *hand, guint node, QfsNodeSet others) {
   const guint before = hand->sent[node][QFS_MESSAGE_SYNC];
-  hand->away = QFS_NODE_BIT(node);
+  hand->unavailable = QFS_NODE_BIT(node);
   hand_crash(hand, node);
   hand_run_until(hand, has_view, &others);
-  hand->away = 0;
+  hand->unavailable = 0;
   hand_lose(hand, node, HAND_TYPE(SYNC));
   while (hand->sent[node][QFS_MESSAGE_SYNC] == before)
     hand_run(hand, 1000);
@@ -30,7 +30,7 @@ static void leave_and_join(Hand *hand, guint node, QfsNodeSet others) {
 static void leave_half_at_1(Hand *hand, const char *from, const char *to) {
   const QfsNodeSet others = qfs_set_all(hand->nodes) & ~QFS_NODE_BIT(1);
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(hand->nodes));
+  hand_wait_idle(hand, qfs_set_all(hand->nodes));
   leave_and_join(hand, 1, others);
   g_assert_cmpint(hand_rename(hand, from, to), ==, QFS_OK);
   hand_run_until(hand, has_lost_name, from);
@@ -43,7 +43,7 @@ static void leave_half_at_1(Hand *hand, const char *from, const char *to) {
  * rename that only node 1 has. */
 static void cut_off_while_undoing(Hand *hand, const char *from, const char *to) {
   leave_half_at_1(hand, from, to);
-  hand->away = NODES(5, 6, 7);
+  hand->unavailable = NODES(5, 6, 7);
   hand_lose(hand, 1, HAND_TYPE(REMOVE));
   g_assert_true(hand_start(hand));
   hand_run(hand, 100000);
@@ -61,8 +61,8 @@ static void test_abandoned_while_blocked(void) {
   cut_off_while_undoing(hand, from, to);
   g_assert_true(hand_start(hand));
   hand_assert_value(hand, from, "value");
-  hand->away = 0;
-  hand_settle(hand, qfs_set_all(7));
+  hand->unavailable = 0;
+  hand_wait_idle(hand, qfs_set_all(7));
   hand_assert_value(hand, from, "value");
   hand_assert_value(hand, to, NULL);
   g_assert_cmpuint(hand_intents(hand, 1), ==, 0);
@@ -75,7 +75,7 @@ static Hand *leave_intent_at_1(void) {
   Hand *hand = hand_new(5, 3);
   g_assert_cmpint(hand_put(hand, "file", "value"), ==, QFS_OK);
   g_assert_cmpint(hand_link(hand, "file", "second"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   leave_and_join(hand, 2, NODES(1, 3, 4, 5));
   /* This write makes node 1 leave at a later sequence number than node 2. */
   g_assert_cmpint(hand_put(hand, "later", "x"), ==, QFS_OK);
@@ -91,18 +91,18 @@ static Hand *leave_intent_at_1(void) {
 /* Runs the daemon once without node 1, and then evicts all nodes except nodes 1 and 2. */
 static void lose_all_in_sync(Hand *hand, const char *new_name) {
   hand_lose(hand, 1, 0);
-  hand->away = QFS_NODE_BIT(1);
+  hand->unavailable = QFS_NODE_BIT(1);
   g_assert_true(hand_start(hand));
   hand_run(hand, HAND_SECOND);
   g_assert_cmpint(hand_link(hand, "file", new_name), ==, QFS_OK);
   hand_run(hand, HAND_SECOND);
   hand_kill(hand);
-  g_assert_cmpuint(hand_meta(hand, 2).view.void_below, >, 0);
+  g_assert_cmpuint(hand_meta(hand, 2).view.discard_below, >, 0);
   hand_lose(hand, 2, 0);
-  hand->away = NODES(3, 4, 5);
+  hand->unavailable = NODES(3, 4, 5);
   g_assert_false(hand_start(hand));
   hand_replace(hand, NODES(3, 4, 5));
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
 }
 
 static void test_abandoned_at_straggler(void) {
@@ -138,10 +138,10 @@ static void test_abandoned_then_united(void) {
   g_autofree char *from = hand_key(hand, "from", NODES(1, 2, 3, 4, 5));
   g_autofree char *to = hand_key(hand, "to", NODES(2, 3, 4, 5, 6));
   cut_off_while_undoing(hand, from, to);
-  hand->away = NODES(3, 4, 5);
+  hand->unavailable = NODES(3, 4, 5);
   g_assert_false(hand_start(hand));
   hand_replace(hand, NODES(3, 4, 5));
-  hand_settle(hand, qfs_set_all(7));
+  hand_wait_idle(hand, qfs_set_all(7));
   hand_assert_value(hand, from, "value");
   hand_assert_value(hand, to, NULL);
   hand_free(hand);
@@ -161,7 +161,7 @@ static gboolean has_new_name(Hand *hand, gconstpointer key) {
 
 static gboolean has_mark(Hand *hand, gconstpointer mark) {
   for (guint i = 1; i <= hand->nodes; i++)
-    if (hand_meta(hand, i).settled <= *(const guint64 *)mark)
+    if (hand_meta(hand, i).durable_mark <= *(const guint64 *)mark)
       return FALSE;
   return TRUE;
 }
@@ -171,7 +171,7 @@ static void test_overtaken_intent(void) {
    * durably. Recovery must remove the intent without writing its records again. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "from", "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   QfsRequest *rename = hand_two_keys(QFS_REQUEST_RENAME, "from", "to");
   hand_submit(hand, rename);
   hand_run_until(hand, has_new_name, "to");
@@ -186,7 +186,7 @@ static void test_overtaken_intent(void) {
   hand_lose(hand, 3, 0);
   const guint before = n_applied(hand);
   g_assert_true(hand_start(hand));
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   g_assert_cmpuint(n_applied(hand), ==, before);
   g_assert_cmpuint(hand_intents(hand, 3), ==, 0);
   hand_assert_value(hand, "from", "newer");
@@ -194,23 +194,23 @@ static void test_overtaken_intent(void) {
   hand_free(hand);
 }
 
-static void test_void_version(void) {
+static void test_discarded_version(void) {
   /* Only node 3 has a version, and a start without that node returns the older version and
    * writes nothing. The next start has node 3 but lacks node 2. It must still return the older
    * version. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   g_assert_cmpint(hand_put(hand, "key", "lost"), ==, QFS_OK);
   hand_run(hand, 10000);
   hand_lose_power(hand, QFS_NODE_BIT(3));
-  hand->away = QFS_NODE_BIT(3);
+  hand->unavailable = QFS_NODE_BIT(3);
   g_assert_true(hand_start(hand));
   hand_assert_value(hand, "key", "old");
   hand_kill(hand);
-  hand->away = QFS_NODE_BIT(2);
+  hand->unavailable = QFS_NODE_BIT(2);
   g_assert_true(hand_start(hand));
-  hand_settle(hand, NODES(1, 3));
+  hand_wait_idle(hand, NODES(1, 3));
   hand_assert_value(hand, "key", "old");
   hand_free(hand);
 }
@@ -227,7 +227,7 @@ static void test_rolled_forward_by_half(void) {
   g_autofree char *from = hand_key(hand, "from", NODES(2, 3, 4)),
                   *to = hand_key(hand, "to", NODES(1, 5, 6));
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(6));
+  hand_wait_idle(hand, qfs_set_all(6));
   for (guint i = 2; i <= 6; i++)
     hand_lose(hand, i, HAND_TYPE(INTENT));
   QfsRequest *request = hand_two_keys(QFS_REQUEST_RENAME, from, to);
@@ -243,9 +243,9 @@ static void test_rolled_forward_by_half(void) {
   hand_kill(hand);
   for (guint i = 1; i <= 6; i++)
     hand_lose(hand, i, 0);
-  hand->away = QFS_NODE_BIT(1);
+  hand->unavailable = QFS_NODE_BIT(1);
   g_assert_true(hand_start(hand));
-  hand_settle(hand, NODES(2, 3, 4, 5, 6));
+  hand_wait_idle(hand, NODES(2, 3, 4, 5, 6));
   hand_assert_value(hand, from, NULL);
   hand_assert_value(hand, to, "value");
   hand_free(hand);
@@ -278,10 +278,10 @@ static void test_view_by_few(void) {
    * whichever nodes later starts find. */
   Hand *hand = hand_new(5, 3);
   put_some(hand, "old");
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   for (guint i = 2; i <= 4; i++)
     hand_lose(hand, i, i == 2 ? HAND_TYPE(VIEW) : HAND_TYPE(VIEW) | HAND_TYPE(PROMISE));
-  hand->away = QFS_NODE_BIT(5);
+  hand->unavailable = QFS_NODE_BIT(5);
   hand_crash(hand, 5);
   hand_run(hand, 50000);
   hand_kill(hand);
@@ -293,19 +293,19 @@ static void test_view_by_few(void) {
   }
   for (guint i = 1; i <= 5; i++)
     hand_lose(hand, i, 0);
-  hand->away = NODES(1, 2);
+  hand->unavailable = NODES(1, 2);
   g_assert_true(hand_start(hand));
   hand_lose(hand, 3, HAND_TYPE(APPLY));
   put_some(hand, "new");
   hand_kill(hand);
-  hand->away = NODES(4, 5);
+  hand->unavailable = NODES(4, 5);
   hand_lose(hand, 3, 0);
   /* This start would succeed if it wrongly used the view that was proposed first. */
   g_assert_false(hand_start(hand));
   hand_kill(hand);
-  hand->away = 0;
+  hand->unavailable = 0;
   g_assert_true(hand_start(hand));
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   assert_some(hand, "new");
   hand_free(hand);
 }
@@ -318,7 +318,7 @@ static void test_found_is_completed(void) {
     g_autofree char *key = g_strdup_printf("key%u", i);
     g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
   }
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_lose(hand, 1, HAND_TYPE(APPLY));
   for (guint i = 0; i < N_KEYS; i++) {
     g_autofree char *key = g_strdup_printf("key%u", i);
@@ -332,12 +332,12 @@ static void test_found_is_completed(void) {
     hand_assert_value(hand, key, "new");
   }
   hand_lose(hand, 1, 0);
-  hand_settle(hand, qfs_set_all(3));
+  hand_wait_idle(hand, qfs_set_all(3));
   hand_free(hand);
 }
 
-static gboolean is_told_at_1(Hand *hand, gconstpointer mark) {
-  return hand_meta(hand, 1).settled >= *(const guint64 *)mark;
+static gboolean is_durable_at_1(Hand *hand, gconstpointer mark) {
+  return hand_meta(hand, 1).durable_mark >= *(const guint64 *)mark;
 }
 
 static gboolean are_marked(Hand *hand, gconstpointer mark) {
@@ -354,17 +354,17 @@ static void lose_at_2_to_5(Hand *hand, guint types) {
 
 /* Returns a stopped store of five nodes in which only node 1 knows that the durable mark has
  * reached *out_mark. Node 4 was catching up and has a lower mark. */
-static Hand *new_told_at_1(guint64 *out_mark) {
+static Hand *new_with_durable_mark_at_1(guint64 *out_mark) {
   Hand *hand = hand_new(5, 3);
   g_assert_cmpint(hand_put(hand, "first", "x"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   leave_and_join(hand, 4, NODES(1, 2, 3, 5));
   *out_mark = hand_meta(hand, 1).mark;
   put_some(hand, "value");
   hand_run_until(hand, are_marked, out_mark);
   *out_mark = hand_meta(hand, 1).mark;
   lose_at_2_to_5(hand, HAND_TYPE(SYNC));
-  hand_run_until(hand, is_told_at_1, out_mark);
+  hand_run_until(hand, is_durable_at_1, out_mark);
   hand_kill(hand);
   lose_at_2_to_5(hand, 0);
   return hand;
@@ -375,27 +375,27 @@ static void test_marks_follow(void) {
    * the same data under other sequence numbers, and then admits node 1. The next run must not
    * mistake node 4 for an older copy and wipe it. */
   guint64 mark;
-  Hand *hand = new_told_at_1(&mark);
-  hand->away = QFS_NODE_BIT(1);
+  Hand *hand = new_with_durable_mark_at_1(&mark);
+  hand->unavailable = QFS_NODE_BIT(1);
   g_assert_true(hand_start(hand));
   hand_lose(hand, 2, HAND_TYPE(SYNC)); /* From now on, the durable mark cannot advance. */
   const QfsNodeSet others = NODES(2, 3, 4, 5), all = qfs_set_all(5);
   hand_run_until(hand, has_view, &others);
   g_assert_cmpuint(hand_meta(hand, 4).mark, <, mark);
   lose_at_2_to_5(hand, HAND_TYPE(SYNC));
-  hand->away = 0;
+  hand->unavailable = 0;
   hand_run_until(hand, has_view, &all);
   hand_kill(hand);
   lose_at_2_to_5(hand, 0);
   const guint wipes = hand->sent[4][QFS_MESSAGE_WIPE];
   g_assert_true(hand_start(hand));
-  hand_settle(hand, all);
+  hand_wait_idle(hand, all);
   g_assert_cmpuint(hand->sent[4][QFS_MESSAGE_WIPE], ==, wipes);
   assert_some(hand, "value");
   hand_free(hand);
 }
 
-static gboolean are_told_of(Hand *hand, gconstpointer in_sync) {
+static gboolean all_have_view(Hand *hand, gconstpointer in_sync) {
   for (guint i = 1; i <= 5; i++)
     if (i != 4 && hand_meta(hand, i).view.in_sync != *(const QfsNodeSet *)in_sync)
       return FALSE;
@@ -407,26 +407,26 @@ static void test_unseen_view(void) {
    * 1 and then node 4, which never receives that view. The next run starts without node 4 and
    * admits it later. It must not mistake node 4 for an older copy and wipe it. */
   guint64 mark;
-  Hand *hand = new_told_at_1(&mark);
-  hand->away = NODES(1, 4);
+  Hand *hand = new_with_durable_mark_at_1(&mark);
+  hand->unavailable = NODES(1, 4);
   g_assert_true(hand_start(hand));
   hand_lose(hand, 2, HAND_TYPE(SYNC)); /* From now on, the durable mark cannot advance. */
   const QfsNodeSet few = NODES(2, 3, 5), without_4 = NODES(1, 2, 3, 5), all = qfs_set_all(5);
   hand_run_until(hand, has_view, &few);
   hand_lose(hand, 5, HAND_TYPE(SYNC));
-  hand->away = NODES(4);
+  hand->unavailable = NODES(4);
   hand_run_until(hand, has_view, &without_4);
   hand_lose(hand, 4, HAND_TYPE(VIEW));
-  hand->away = 0;
-  hand_run_until(hand, are_told_of, &all);
+  hand->unavailable = 0;
+  hand_run_until(hand, all_have_view, &all);
   hand_kill(hand);
   lose_at_2_to_5(hand, 0);
-  hand->away = NODES(4);
+  hand->unavailable = NODES(4);
   g_assert_true(hand_start(hand));
-  hand_run_until(hand, are_told_of, &without_4);
+  hand_run_until(hand, all_have_view, &without_4);
   const guint wipes = hand->sent[4][QFS_MESSAGE_WIPE];
-  hand->away = 0;
-  hand_settle(hand, all);
+  hand->unavailable = 0;
+  hand_wait_idle(hand, all);
   g_assert_cmpuint(hand->sent[4][QFS_MESSAGE_WIPE], ==, wipes);
   assert_some(hand, "value");
   hand_free(hand);
@@ -442,20 +442,20 @@ static void test_fewer_nodes(void) {
    * agree on the new size. */
   Hand *hand = hand_new(5, 3);
   put_some(hand, "value");
-  hand_settle(hand, qfs_set_all(5));
+  hand_wait_idle(hand, qfs_set_all(5));
   qfs_coordinator_resize(hand->coordinator, 3, 3);
   hand_run_until(hand, has_3_nodes, NULL);
   hand_lose_replies(hand, 1, HAND_TYPE(PROMISE));
   hand_lose_replies(hand, 2, HAND_TYPE(PROMISE));
   hand_run(hand, 10000);
-  hand->away = NODES(1, 2);
+  hand->unavailable = NODES(1, 2);
   hand_crash(hand, 1);
   hand_crash(hand, 2);
   hand_run(hand, 100000);
   hand_kill(hand);
   hand_lose_replies(hand, 1, 0);
   hand_lose_replies(hand, 2, 0);
-  hand->away = NODES(2);
+  hand->unavailable = NODES(2);
   g_assert_true(hand_start(hand));
   assert_some(hand, "value");
   hand_free(hand);
@@ -474,25 +474,25 @@ static void test_degraded_start_cut_off(void) {
   g_autofree char *before = hand_key(hand, "before", NODES(1, 3));
   g_autofree char *after = hand_key(hand, "after", NODES(1, 3));
   g_assert_cmpint(hand_put(hand, before, "at 1 and 3"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
-  hand_take_away(hand, 3);
+  hand_wait_idle(hand, qfs_set_all(3));
+  hand_make_unavailable(hand, 3);
   g_assert_cmpint(hand_put(hand, after, "at 1 and 2"), ==, QFS_OK);
   hand_kill(hand);
-  hand->away = NODES(1);
+  hand->unavailable = NODES(1);
   hand_lose(hand, 3, HAND_TYPE(SCAN_RECORDS));
   hand_begin(hand);
   hand_run_until(hand, is_sole_member, GUINT_TO_POINTER(2));
   hand_kill(hand);
   hand_lose(hand, 3, 0);
   g_assert_true(hand_start(hand));
-  hand_settle(hand, NODES(2, 3));
+  hand_wait_idle(hand, NODES(2, 3));
   hand_assert_value(hand, before, "at 1 and 3");
   hand_assert_value(hand, after, "at 1 and 2");
   hand_free(hand);
 }
 
 static gboolean is_in_sync(Hand *hand, gconstpointer node) {
-  return !hand_is_without(hand, node);
+  return !hand_is_out_of_sync(hand, node);
 }
 
 static void test_latecomer_with_newer_view(void) {
@@ -502,18 +502,18 @@ static void test_latecomer_with_newer_view(void) {
   Hand *hand = hand_new(3, 2);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2));
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
-  hand_settle(hand, qfs_set_all(3));
-  hand_take_away(hand, 1);
+  hand_wait_idle(hand, qfs_set_all(3));
+  hand_make_unavailable(hand, 1);
   for (guint i = 0; i < 3; i++) {
     g_assert_cmpint(hand_put(hand, i == 0 ? key : "other", "new"), ==, QFS_OK);
-    hand_settle(hand, NODES(2, 3));
+    hand_wait_idle(hand, NODES(2, 3));
   }
   hand_kill(hand);
-  hand->away = NODES(2, 3);
+  hand->unavailable = NODES(2, 3);
   g_assert_false(hand_start(hand));
   g_assert_cmpint(hand_act(hand, 3, QFS_NODE_EVICT), ==, QFS_OK);
   hand_run(hand, HAND_SECOND);
-  hand->away = NODES(3);
+  hand->unavailable = NODES(3);
   hand_run_until(hand, is_in_sync, GUINT_TO_POINTER(1));
   g_assert_cmpmem(g_bytes_get_data(hand_row(hand, 1, key)->tail, NULL), 3, "new", 3);
   hand_assert_value(hand, key, "new");
@@ -527,7 +527,7 @@ void directed_starts_add(void) {
   g_test_add_func("/starts/marks-follow-who-returns", test_marks_follow);
   g_test_add_func("/starts/marks-precede-the-view", test_unseen_view);
   g_test_add_func("/starts/fewer-nodes", test_fewer_nodes);
-  g_test_add_func("/starts/version-that-a-start-did-without", test_void_version);
+  g_test_add_func("/starts/version-that-a-start-did-without", test_discarded_version);
   g_test_add_func("/starts/batch-rolled-forward-by-half", test_rolled_forward_by_half);
   g_test_add_func("/starts/view-that-few-promised", test_view_by_few);
   g_test_add_func("/starts/batch-that-was-carried-out-without-the-last-who-are-left",

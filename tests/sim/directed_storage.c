@@ -126,21 +126,21 @@ static void test_beginning(void) {
 
 #define MIX_KEYS 4
 /* Values of this size bypass the redo log and go directly to the SQLite tables. */
-#define LONG_BYTES 80000
+#define LARGE_BYTES 80000
 
-/* Writes version `i` of the key with index i % MIX_KEYS, with a large value if `is_long` is
+/* Writes version `i` of the key with index i % MIX_KEYS, with a large value if `is_large` is
  * TRUE. */
-static gboolean put_mixed(Disk *disk, guint64 i, gboolean is_long, gboolean durable) {
+static gboolean put_mixed(Disk *disk, guint64 i, gboolean is_large, gboolean durable) {
   static const char *const keys[MIX_KEYS] = {"m0", "m1", "m2", "m3"};
-  if (!is_long)
+  if (!is_large)
     return put(disk, keys[i % MIX_KEYS], i, durable);
   const QfsReplicaOps *ops = disk->replica->ops;
   g_autoptr(QfsRecord) record = qfs_record_new(keys[i % MIX_KEYS]);
   record->timestamp = record->seq = i;
   record->kind = QFS_KIND_VALUE;
   g_bytes_unref(record->tail);
-  record->tail = g_bytes_new_take(g_strnfill(LONG_BYTES, 'x'), LONG_BYTES);
-  record->attr.size = LONG_BYTES;
+  record->tail = g_bytes_new_take(g_strnfill(LARGE_BYTES, 'x'), LARGE_BYTES);
+  record->attr.size = LARGE_BYTES;
   QfsApplyResult result;
   return ops->begin(disk->replica, NULL) &&
          ops->record_apply(disk->replica, record, FALSE, &result, NULL) &&
@@ -171,20 +171,20 @@ static void test_promises(void) {
    * flushes and process kills. Each power failure must leave a prefix of the commits that
    * includes the last durable commit. */
   for (guint64 seed = 1; seed <= 2 * DRAWS; seed++) {
-    g_autoptr(GRand) dice = g_rand_new_with_seed((guint32)seed);
+    g_autoptr(GRand) rng = g_rand_new_with_seed((guint32)seed);
     guint64 i = 0;
     Disk disk;
     disk_begin(&disk, seed);
     for (guint round = 0; round < 4; round++) {
       guint64 promised = i;
-      const gint durable_of = g_rand_int_range(dice, 2, 12);
-      for (gint steps = g_rand_int_range(dice, 1, 30); steps > 0; steps--) {
-        const gboolean durable = g_rand_int_range(dice, 0, durable_of) == 0;
-        g_assert_true(put_mixed(&disk, ++i, g_rand_int_range(dice, 0, 8) == 0, durable));
+      const gint durable_of = g_rand_int_range(rng, 2, 12);
+      for (gint steps = g_rand_int_range(rng, 1, 30); steps > 0; steps--) {
+        const gboolean durable = g_rand_int_range(rng, 0, durable_of) == 0;
+        g_assert_true(put_mixed(&disk, ++i, g_rand_int_range(rng, 0, 8) == 0, durable));
         promised = durable ? i : promised;
-        if (g_rand_int_range(dice, 0, 8) == 0)
+        if (g_rand_int_range(rng, 0, 8) == 0)
           move_into_tables(&disk);
-        if (g_rand_int_range(dice, 0, 12) == 0) {
+        if (g_rand_int_range(rng, 0, 12) == 0) {
           disk_kill(&disk);
           disk_open(&disk);
         }
@@ -275,21 +275,21 @@ static void test_bytes(void) {
    * although chunks are stored outside the tables and the redo log, and although the disk space
    * of older versions is reused. */
   for (guint64 seed = 1; seed <= DRAWS; seed++) {
-    g_autoptr(GRand) dice = g_rand_new_with_seed((guint32)seed);
+    g_autoptr(GRand) rng = g_rand_new_with_seed((guint32)seed);
     guint64 i = 0;
     Disk disk;
     disk_begin(&disk, seed);
     for (guint round = 0; round < 4; round++) {
       guint64 promised = i;
-      for (gint steps = g_rand_int_range(dice, 1, 12); steps > 0; steps--) {
-        const gboolean durable = g_rand_int_range(dice, 0, 6) == 0;
+      for (gint steps = g_rand_int_range(rng, 1, 12); steps > 0; steps--) {
+        const gboolean durable = g_rand_int_range(rng, 0, 6) == 0;
         g_assert_true(put_with_chunk(&disk, ++i, durable));
         promised = durable ? i : promised;
-        if (g_rand_int_range(dice, 0, 3) == 0)
+        if (g_rand_int_range(rng, 0, 3) == 0)
           g_assert_true(trim_chunks(&disk, i));
-        if (g_rand_int_range(dice, 0, 4) == 0)
+        if (g_rand_int_range(rng, 0, 4) == 0)
           g_assert_true(disk.replica->ops->checkpoint(disk.replica, FALSE, NULL));
-        if (g_rand_int_range(dice, 0, 8) == 0) {
+        if (g_rand_int_range(rng, 0, 8) == 0) {
           disk_kill(&disk);
           disk_open(&disk);
         }

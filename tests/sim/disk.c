@@ -113,9 +113,9 @@ gboolean sim_disk_damage(SimDisk *disk, SimDamage damage) {
   SIM_TRACE(disk->sim, "disk %u: damage %d", disk->node, damage);
   disk->lost = disk->ever_lost = disk->rolled_back = TRUE;
   if (damage == SIM_DAMAGE_DELETE || damage == SIM_DAMAGE_NO_FILE)
-    disk->rotten = FALSE;
+    disk->corrupt = FALSE;
   else if (damage != SIM_DAMAGE_OLD_COPY)
-    disk->rotten = disk->rotten || disk->mem == NULL;
+    disk->corrupt = disk->corrupt || disk->mem == NULL;
   return TRUE;
 }
 
@@ -130,7 +130,7 @@ void sim_disk_keep_copy(SimDisk *disk) {
   disk->copy_generation = meta->generation;
 }
 
-void sim_disk_set_aside(SimDisk *disk) {
+void sim_disk_quarantine(SimDisk *disk) {
   SIM_TRACE(disk->sim, "disk %u: replica set aside", disk->node);
   SIM_CHECK(disk->sim, disk->rolled_back,
             "the replica of node %u is damaged, but nothing was done to it", disk->node);
@@ -150,7 +150,7 @@ void sim_disk_heal(SimDisk *disk) {
 /* ---- Reading the disk for the checks ---- */
 
 static gboolean may_be_unreadable(const SimDisk *disk) {
-  return disk->lost || disk->rotten;
+  return disk->lost || disk->corrupt;
 }
 
 /* Opens a reader for the checks. Returns NULL if the replica is missing or was deliberately
@@ -251,17 +251,17 @@ QfsChunk *sim_disk_chunk(SimDisk *disk, QfsObjectId object, guint64 index, GByte
   return chunk;
 }
 
-GPtrArray *sim_disk_past(SimDisk *disk) {
+GPtrArray *sim_disk_historical_records(SimDisk *disk) {
   g_autoptr(QfsReplica) reader = disk->mem != NULL ? mem_replica_open_reader(disk->mem) : NULL;
   sim_vfs_set_quiet(TRUE);
   QfsReplica *from = reader != NULL ? reader : sim_disk_peek(disk);
   g_autoptr(GPtrArray) bad = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_bad_row_free);
-  g_autofree char *at = g_strdup(QFS_PAST_PREFIX);
+  g_autofree char *at = g_strdup(QFS_HISTORY_PREFIX);
   GPtrArray *records = qfs_records_new();
   for (gboolean more = from != NULL; more;) {
     g_autoptr(GError) error = NULL;
     g_autofree char *after = g_steal_pointer(&at);
-    if (!from->ops->record_walk(from, after, QFS_AFTER_ALL_PAST, FALSE, 1000, records, bad, &at,
+    if (!from->ops->record_walk(from, after, QFS_AFTER_ALL_HISTORY, FALSE, 1000, records, bad, &at,
                                 &more, &error))
       sim_fail(disk->sim, "node %u: listing the past: %s", disk->node, error->message);
   }

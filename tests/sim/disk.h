@@ -57,14 +57,15 @@ typedef struct {
    * in sync again. */
   gboolean lost;
   gboolean ever_lost; /* Set together with `lost`, but not reset when the node is in sync again. */
-  gboolean given_up;  /* TRUE if the node was evicted in this daemon run and not wiped since. */
+  gboolean evicted;   /* TRUE if the node was evicted in this daemon run and not wiped since. */
   gboolean fresh;     /* TRUE if the node has not been in sync since it was added to the store. */
   /* TRUE if the SQLite files were corrupted and have not been replaced or wiped since. */
-  gboolean rotten;
-  GPtrArray *bad_chunks; /* Chunk rows corrupted by sim_disk_rot_chunk, as QfsChunk without data. */
-  GHashTable *planted;   /* Keys whose rows sim_disk_plant has changed. */
+  gboolean corrupt;
+  GPtrArray
+      *bad_chunks; /* Chunk rows corrupted by sim_disk_corrupt_chunk, as QfsChunk without data. */
+  GHashTable *planted;    /* Keys whose rows sim_disk_plant has changed. */
   GPtrArray *lost_chunks; /* Chunk rows removed by sim_disk_lose_chunk, as QfsChunk without data. */
-  /* Maps each key that sim_disk_rot_row has corrupted to the QfsRecord that the row had before. */
+  /* Maps each key that sim_disk_corrupt_row has corrupted to the QfsRecord that the row had before. */
   GHashTable *bad_rows;
 
   guint64 copy_generation;   /* The node's generation in the saved copy of its files. */
@@ -94,9 +95,9 @@ void sim_disk_lose_power(SimDisk *disk);
 gboolean sim_disk_damage(SimDisk *disk, SimDamage damage);
 /* Corrupts the row of `key` on an open node, so that the row no longer matches its checksum.
  * Returns FALSE if no row was corrupted. */
-gboolean sim_disk_rot_row(SimDisk *disk, const char *key);
+gboolean sim_disk_corrupt_row(SimDisk *disk, const char *key);
 /* Corrupts a random chunk row on an open node. Returns FALSE if no row was corrupted. */
-gboolean sim_disk_rot_chunk(SimDisk *disk);
+gboolean sim_disk_corrupt_chunk(SimDisk *disk);
 /* Silently replaces the row of `key` with `record`, or removes the row if `record` is NULL. The
  * result is indistinguishable from a write by the node. Returns FALSE if the change is not
  * possible. */
@@ -112,7 +113,7 @@ void sim_disk_keep_copy(SimDisk *disk);
  * same too, the store cannot distinguish the restored copy from the current files. */
 gboolean sim_disk_copy_is_recent(SimDisk *disk);
 /* Quarantines a replica that cannot be opened, as cluster/replicas/runtime/node_thread.c does. */
-void sim_disk_set_aside(SimDisk *disk);
+void sim_disk_quarantine(SimDisk *disk);
 void sim_disk_heal(SimDisk *disk); /* Cancels all requested faults. */
 
 /* Returns a new reference to the committed record of `key`. Returns NULL if there is no row, or
@@ -120,7 +121,7 @@ void sim_disk_heal(SimDisk *disk); /* Cancels all requested faults. */
 QfsRecord *sim_disk_record(SimDisk *disk, const char *key);
 /* Returns a new array with the records of all historical versions and snapshots, without their
  * inline data. */
-GPtrArray *sim_disk_past(SimDisk *disk);
+GPtrArray *sim_disk_historical_records(SimDisk *disk);
 /* Returns a new reference to the record of `key` that would certainly survive a power failure,
  * or NULL if there is none. */
 QfsRecord *sim_disk_durable_record(SimDisk *disk, const char *key);

@@ -29,7 +29,7 @@ static gboolean change_in_file(SimDisk *disk, const char *key, const char *sql) 
   return ok;
 }
 
-static gboolean rot_in_file(SimDisk *disk, const char *key) {
+static gboolean corrupt_in_file(SimDisk *disk, const char *key) {
   return change_in_file(
       disk, key,
       sim_random_percent(&disk->sim->random, 50)
@@ -38,7 +38,7 @@ static gboolean rot_in_file(SimDisk *disk, const char *key) {
 }
 
 gboolean sim_disk_plant(SimDisk *disk, const char *key, const QfsRecord *record) {
-  if (!disk->writer_open || disk->rotten ||
+  if (!disk->writer_open || disk->corrupt ||
       (record == NULL && disk->mem != NULL && mem_disk_row(disk->mem, key) == NULL))
     return FALSE;
   if (disk->mem != NULL) {
@@ -56,13 +56,13 @@ gboolean sim_disk_plant(SimDisk *disk, const char *key, const QfsRecord *record)
   return TRUE;
 }
 
-gboolean sim_disk_rot_row(SimDisk *disk, const char *key) {
+gboolean sim_disk_corrupt_row(SimDisk *disk, const char *key) {
   g_autoptr(QfsRecord) record = sim_disk_record(disk, key);
-  if (!disk->writer_open || record == NULL || disk->rotten)
+  if (!disk->writer_open || record == NULL || disk->corrupt)
     return FALSE;
   if (disk->mem != NULL)
-    mem_disk_rot_row(disk->mem, key);
-  else if (!rot_in_file(disk, key))
+    mem_disk_corrupt_row(disk->mem, key);
+  else if (!corrupt_in_file(disk, key))
     return FALSE;
   SIM_TRACE(disk->sim, "disk %u: the row of %s rots", disk->node, key);
   g_hash_table_insert(disk->bad_rows, g_strdup(key), g_steal_pointer(&record));
@@ -94,12 +94,12 @@ static gboolean change_chunk_in_file(SimDisk *disk, const QfsChunk *id, const ch
   return ok;
 }
 
-gboolean sim_disk_rot_chunk(SimDisk *disk) {
+gboolean sim_disk_corrupt_chunk(SimDisk *disk) {
   g_autoptr(QfsReplica) own = NULL;
   g_autoptr(GPtrArray) rows = qfs_chunks_new();
   g_autoptr(GPtrArray) bad = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_bad_row_free);
   gboolean more, ok = FALSE;
-  if (!disk->writer_open || disk->rotten)
+  if (!disk->writer_open || disk->corrupt)
     return FALSE;
   sim_vfs_set_quiet(TRUE);
   QfsReplica *from = looker(disk, &own);
@@ -109,7 +109,7 @@ gboolean sim_disk_rot_chunk(SimDisk *disk) {
         g_memdup2(rows->pdata[sim_random_below(&disk->sim->random, rows->len)], sizeof *id);
     id->data = NULL;
     if (disk->mem != NULL)
-      mem_disk_rot_chunk(disk->mem, id);
+      mem_disk_corrupt_chunk(disk->mem, id);
     ok = disk->mem != NULL ||
          change_chunk_in_file(disk, id, "UPDATE chunk SET data = data || x'00'");
     SIM_TRACE(disk->sim,
@@ -124,7 +124,7 @@ gboolean sim_disk_rot_chunk(SimDisk *disk) {
 
 gboolean sim_disk_lose_chunk(SimDisk *disk) {
   g_autoptr(GPtrArray) rows = sim_disk_chunks(disk);
-  if (!disk->writer_open || disk->rotten || rows->len == 0)
+  if (!disk->writer_open || disk->corrupt || rows->len == 0)
     return FALSE;
   guint at = sim_random_below(&disk->sim->random, rows->len);
   const QfsChunk *before = at > 0 ? rows->pdata[at - 1] : NULL;
@@ -190,9 +190,9 @@ gboolean sim_disk_has_bad_rows(SimDisk *disk) {
   /* A chunk that was corrupted on another node may have been copied to this node as a
    * placeholder for a lost chunk. */
   for (guint node = 1; node <= disk->sim->nodes_all; node++) {
-    const GPtrArray *rotted = disk->sim->disk[node].bad_chunks;
-    for (guint i = 0; i < rotted->len; i++)
-      if (is_bad_chunk(disk, rotted->pdata[i]))
+    const GPtrArray *corrupted = disk->sim->disk[node].bad_chunks;
+    for (guint i = 0; i < corrupted->len; i++)
+      if (is_bad_chunk(disk, corrupted->pdata[i]))
         return TRUE;
   }
   return FALSE;

@@ -88,7 +88,7 @@ static guint copies(Sim *sim, const SimLink *link) {
 /* Returns the delay of the i-th copy of a message. A duplicate may arrive much later than the
  * original. */
 static gint64 copy_delay_us(Sim *sim, SimLink *link, guint i) {
-  if (i > 0 && sim_random_percent(&sim->random, sim->ghost_percent))
+  if (i > 0 && sim_random_percent(&sim->random, sim->late_duplicate_percent))
     return sim_random_spread(&sim->random, 1 * SIM_MS, 4 * SIM_SECOND);
   return arrival_us(sim, link) - sim->now_us;
 }
@@ -120,12 +120,12 @@ static char *first_of(const QfsMessage *m) {
     return g_strdup_printf("mark %" G_GUINT64_FORMAT " settled %" G_GUINT64_FORMAT
                            " generation %" G_GUINT64_FORMAT " epoch %" G_GUINT64_FORMAT
                            " in sync %" G_GINT64_MODIFIER "x",
-                           m->meta->mark, m->meta->settled, m->meta->generation,
+                           m->meta->mark, m->meta->durable_mark, m->meta->generation,
                            m->meta->view.epoch, m->meta->view.in_sync);
   if (m->type == QFS_MESSAGE_SYNC || m->view != NULL)
     return g_strdup_printf("mark %" G_GUINT64_FORMAT " settled %" G_GUINT64_FORMAT
                            " in sync %" G_GINT64_MODIFIER "x",
-                           m->mark, m->settled, m->view != NULL ? m->view->in_sync : 0);
+                           m->mark, m->durable_mark, m->view != NULL ? m->view->in_sync : 0);
   return g_strdup(m->key != NULL ? m->key : "");
 }
 
@@ -195,7 +195,7 @@ static void env_send(QfsEnv *env, QfsMessage *message) {
     deliver(sim, node, message, copy_delay_us(sim, &node->to, i));
   if (n == 0)
     trace_message(sim, "lost to", message);
-  gint64 late_us = sim_moments_copy_us(sim, message);
+  gint64 late_us = sim_triggers_duplicate_delay_us(sim, message);
   if (late_us > 0)
     deliver(sim, node, message, late_us);
   qfs_message_free(message);
@@ -254,13 +254,13 @@ static void on_node_works(Sim *sim, gpointer data) {
       if (message->type == QFS_MESSAGE_WIPE)
         sim->disk[node->number].wipe_incarnation = message->incarnation;
       if (message->type == QFS_MESSAGE_WIPE && message->quarantine != NULL && node->node != NULL)
-        sim_node_set_aside(sim, node, message);
+        sim_node_quarantine(sim, node, message);
     }
     if (node->node == NULL)
       return;
     sim->disk[node->number].collecting = (types >> QFS_MESSAGE_PURGE & 1) != 0;
     qfs_node_handle(node->node, batch);
-    sim_moments_handled(sim, node->number, types);
+    sim_triggers_handled(sim, node->number, types);
     sim_env_poke(sim, node);
   }
   if (sim->disk[node->number].crashed)

@@ -114,7 +114,7 @@ static gboolean commit_inner(FaultReplica *replica, gboolean durable, GError **e
   /* A wipe also verifies the database (storage/sqlite/tables.c), so no corruption remains. */
   if (replica->wiped) {
     replica->disk->wiped_incarnation = replica->disk->wipe_incarnation;
-    replica->disk->rotten = replica->disk->given_up = FALSE;
+    replica->disk->corrupt = replica->disk->evicted = FALSE;
   }
   for (guint i = 0; i < replica->watched->len; i++)
     sim_check_still_held(replica->disk->sim, g_ptr_array_index(replica->watched, i));
@@ -160,7 +160,7 @@ static void watch(QfsReplica *self, const char *key) {
 static gboolean get_old(SimDisk *disk, QfsReplica *real, const char *key, QfsRecord **out_old,
                         GError **error) {
   g_autoptr(GError) local = NULL;
-  if (real->ops->record_get(real, key, out_old, &local) || disk->rotten ||
+  if (real->ops->record_get(real, key, out_old, &local) || disk->corrupt ||
       g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW))
     return TRUE;
   g_propagate_error(error, g_steal_pointer(&local));
@@ -169,7 +169,7 @@ static gboolean get_old(SimDisk *disk, QfsReplica *real, const char *key, QfsRec
 
 /* Returns the record that the row of `key` had before it was corrupted, or NULL if the row is
  * not corrupt. */
-static const QfsRecord *before_rot(SimDisk *disk, QfsReplica *real, const char *key) {
+static const QfsRecord *before_corruption(SimDisk *disk, QfsReplica *real, const char *key) {
   g_autoptr(GError) error = NULL;
   g_autoptr(QfsRecord) record = NULL;
   real->ops->record_get(real, key, &record, &error);
@@ -191,9 +191,9 @@ static gboolean fault_record_apply(QfsReplica *self, const QfsRecord *record, gb
   /* A row with a corrupt value still rejects older versions, because its header has a separate
    * checksum. */
   const QfsRecord *met = old == NULL && *out_result == QFS_APPLY_SUPERSEDED
-                             ? before_rot(disk, real, record->key)
+                             ? before_corruption(disk, real, record->key)
                              : old;
-  if (!force && !disk->rotten)
+  if (!force && !disk->corrupt)
     sim_check_merge(disk->sim, disk->node, met, record, *out_result);
   if (*out_result != QFS_APPLY_SUPERSEDED && sim_record_order(record, old) < 0 &&
       !g_hash_table_contains(disk->planted, record->key)) {
@@ -223,20 +223,20 @@ static const QfsRecord *truth_of(const SimDisk *disk, const char *key) {
   return row != NULL ? row->record : g_hash_table_lookup(disk->bad_rows, key);
 }
 
-static gboolean fault_record_mend(QfsReplica *self, const char *key, guint64 print,
-                                  const QfsRecord *record, gboolean *out_done, GError **error) {
+static gboolean fault_record_repair(QfsReplica *self, const char *key, guint64 fingerprint,
+                                    const QfsRecord *record, gboolean *out_done, GError **error) {
   SimDisk *disk = fault(self)->disk;
   QfsReplica *real = inner(self);
   const QfsRecord *known = truth_of(disk, key);
   g_autoptr(QfsRecord) truth = known != NULL ? qfs_record_ref(known) : NULL;
   if (!space(self, "record_mend", error) ||
-      !real->ops->record_repair(real, key, print, record, out_done, error))
+      !real->ops->record_repair(real, key, fingerprint, record, out_done, error))
     return FALSE;
   if (*out_done && truth != NULL && sim_record_order(record, truth) < 0) {
     /* A stray row may be repaired to an older version, provided that the key's replicas have the
      * acknowledged one. */
-    if (qfs_set_has(qfs_coordinator_holders(disk->sim->coordinator, key), disk->node))
-      sim_check_mended(disk->sim, disk->node, truth, record);
+    if (qfs_set_has(qfs_coordinator_replica_set(disk->sim->coordinator, key), disk->node))
+      sim_check_repaired(disk->sim, disk->node, truth, record);
     watch(self, key);
   }
   return TRUE;
@@ -285,7 +285,7 @@ static gboolean fault_chunk_exact(QfsReplica *self, const QfsChunk *id, QfsChunk
 }
 static gboolean fault_chunk_print(QfsReplica *self, const QfsChunk *id, guint64 *out,
                                   GError **error) {
-  PASS(step, chunk_print, id, out);
+  PASS(step, chunk_fingerprint, id, out);
 }
 /* Checks that the simulator removed the missing chunk row that a repair has just restored. A
  * replica never lacks a needed row for any other reason. */
@@ -298,12 +298,12 @@ static void check_was_lost(SimDisk *disk, const QfsChunk *id) {
             " of object %08x, which it never lost",
             disk->node, id->index, id->version, (guint)id->object.unique);
 }
-static gboolean fault_chunk_mend(QfsReplica *self, const QfsChunk *id, guint64 print,
-                                 const QfsChunk *chunk, gboolean *done, GError **error) {
+static gboolean fault_chunk_repair(QfsReplica *self, const QfsChunk *id, guint64 fingerprint,
+                                   const QfsChunk *chunk, gboolean *done, GError **error) {
   if (!space(self, "chunk_mend", error) ||
-      !inner(self)->ops->chunk_repair(inner(self), id, print, chunk, done, error))
+      !inner(self)->ops->chunk_repair(inner(self), id, fingerprint, chunk, done, error))
     return FALSE;
-  if (print == 0 && *done)
+  if (fingerprint == 0 && *done)
     check_was_lost(fault(self)->disk, id);
   return TRUE;
 }
@@ -317,7 +317,7 @@ static const QfsBadRow *fault_bad_row(QfsReplica *self) {
 }
 static gboolean fault_record_print(QfsReplica *self, const char *key, guint64 *out,
                                    GError **error) {
-  PASS(step, record_print, key, out);
+  PASS(step, record_fingerprint, key, out);
 }
 static gboolean fault_record_scan(QfsReplica *self, guint64 seq, const char *key, guint limit,
                                   GPtrArray *out, gboolean *more, GError **error) {
@@ -395,7 +395,7 @@ static gboolean fault_stats(QfsReplica *self, QfsReplicaStats *out, GError **err
 static QfsFileWatch *fault_watch(QfsReplica *self) {
   return inner(self)->ops->watch(inner(self));
 }
-static gboolean fault_discard_aside(QfsReplica *self) {
+static gboolean fault_discard_quarantine(QfsReplica *self) {
   return inner(self)->ops->discard_quarantine(inner(self));
 }
 
@@ -416,12 +416,12 @@ static const QfsReplicaOps fault_ops = {
     .numbered = fault_numbered,
     .record_walk = fault_record_walk,
     .chunk_exact = fault_chunk_exact,
-    .chunk_print = fault_chunk_print,
-    .chunk_repair = fault_chunk_mend,
+    .chunk_fingerprint = fault_chunk_print,
+    .chunk_repair = fault_chunk_repair,
     .chunk_walk = fault_chunk_walk,
     .bad_row = fault_bad_row,
-    .record_print = fault_record_print,
-    .record_repair = fault_record_mend,
+    .record_fingerprint = fault_record_print,
+    .record_repair = fault_record_repair,
     .chunk_put = fault_chunk_put,
     .chunk_get = fault_chunk_get,
     .chunk_trim = fault_chunk_trim,
@@ -438,7 +438,7 @@ static const QfsReplicaOps fault_ops = {
     .checkpoint = fault_checkpoint,
     .stats = fault_stats,
     .watch = fault_watch,
-    .discard_quarantine = fault_discard_aside,
+    .discard_quarantine = fault_discard_quarantine,
 };
 
 QfsReplica *sim_fault_replica_new(SimDisk *disk, QfsReplica *real, gboolean reader) {

@@ -13,7 +13,7 @@ static const char *const kind_names[FAULT_KINDS] = {
     [FAULT_KILL_AT_MESSAGE] = "kill at a message",
     [FAULT_KILL_AT_ACK] = "kill at an acknowledgement",
     [FAULT_CLOCK_AT_START] = "clock jump between lives",
-    [FAULT_KILL_AND_AWAY] = "kill at a message, its node away at the start",
+    [FAULT_KILL_AND_NODE_DOWN] = "kill at a message, its node away at the start",
     [FAULT_LATE_COPY] = "late copy of a message",
     [FAULT_COLLECT] = "gc command",
     [FAULT_SCRUB] = "scrub command",
@@ -33,12 +33,12 @@ static const char *const kind_names[FAULT_KINDS] = {
     [FAULT_BAD_ROWS] = "bad rows",
     [FAULT_DISK_LOST] = "disk lost",
     [FAULT_OLD_COPY] = "old copy",
-    [FAULT_ROT] = "bit rot",
+    [FAULT_BIT_FLIPS] = "bit rot",
     [FAULT_DAMAGE] = "damaged files",
     [FAULT_EVICT] = "evicted",
     [FAULT_PLANTED] = "silent changes",
     [FAULT_BUSY] = "busy machine",
-    [FAULT_AT_REST] = "lost at rest",
+    [FAULT_LOST_WHILE_IDLE] = "lost at rest",
     [FAULT_HANG] = "hanging disks",
 };
 
@@ -76,9 +76,9 @@ static const guint usual_weight[FAULT_KINDS] = {
     [FAULT_BAD_ROWS] = 8,
     [FAULT_DISK_LOST] = 3,
     [FAULT_OLD_COPY] = 5,
-    [FAULT_ROT] = 4,
+    [FAULT_BIT_FLIPS] = 4,
     [FAULT_DAMAGE] = 4,
-    [FAULT_KILL_AND_AWAY] = 7,
+    [FAULT_KILL_AND_NODE_DOWN] = 7,
     [FAULT_LATE_COPY] = 9,
     [FAULT_EVICT] = 5,
     [FAULT_COLLECT] = 4,
@@ -87,9 +87,9 @@ static const guint usual_weight[FAULT_KINDS] = {
 
 SimFaults *sim_faults_new(Sim *sim) {
   SimFaults *faults = g_new0(SimFaults, 1);
-  gboolean power = sim_random_percent(dice(sim), 35);
+  gboolean power = sim_random_percent(rng(sim), 35);
   for (guint kind = 0; kind < FAULT_BUSY; kind++)
-    faults->enabled[kind] = sim_random_percent(dice(sim), 60) ? usual_weight[kind] : 0;
+    faults->enabled[kind] = sim_random_percent(rng(sim), 60) ? usual_weight[kind] : 0;
   faults->enabled[FAULT_KILL] = usual_weight[FAULT_KILL];
   if (!power)
     faults->enabled[FAULT_POWER] = 0;
@@ -101,7 +101,7 @@ void sim_faults_free(SimFaults *faults) {
 }
 
 guint sim_faults_survivable(const Sim *sim) {
-  return MIN(sim->former_k - 1, (sim->former_n - 1) / 2);
+  return MIN(sim->smallest_k - 1, (sim->smallest_n - 1) / 2);
 }
 
 gboolean sim_faults_are_active(const Sim *sim) {
@@ -119,7 +119,7 @@ static FaultKind pick_kind(Sim *sim) {
   guint total = 0;
   for (guint kind = 0; kind < FAULT_KINDS; kind++)
     total += weight[kind];
-  guint roll = sim_random_below(dice(sim), total);
+  guint roll = sim_random_below(rng(sim), total);
   for (guint kind = 0;; kind++) {
     if (roll < weight[kind])
       return kind;
@@ -140,7 +140,7 @@ static void on_restore(Sim *sim, gpointer data) {
 
 void sim_faults_keep_copy(Sim *sim, guint node) {
   sim_disk_keep_copy(&sim->disk[node]);
-  sim_after(sim, sim_random_spread(dice(sim), 1 * SIM_MS, 3 * SIM_SECOND), on_restore,
+  sim_after(sim, sim_random_spread(rng(sim), 1 * SIM_MS, 3 * SIM_SECOND), on_restore,
             GUINT_TO_POINTER(node));
 }
 
@@ -150,9 +150,9 @@ static void happen(Sim *sim, FaultKind kind) {
     return;
   if (kind >= FAULT_CRASH_AT_MESSAGE && (number = sim_faults_pick_node(sim)) == 0)
     return;
-  if (kind == FAULT_OLD_COPY && sim_random_percent(dice(sim), 50)) {
-    if (sim_random_percent(dice(sim), 50))
-      sim_moments_set(sim, SIM_MOMENT_KEEP_COPY);
+  if (kind == FAULT_OLD_COPY && sim_random_percent(rng(sim), 50)) {
+    if (sim_random_percent(rng(sim), 50))
+      sim_triggers_arm(sim, SIM_TRIGGER_KEEP_COPY);
     else
       sim_faults_keep_copy(sim, number);
     return;
@@ -195,20 +195,20 @@ static void happen_at(Sim *sim, FaultKind kind, guint number) {
     sim_faults_disturb_links(sim, kind);
     break;
   case FAULT_KILL_AT_MESSAGE:
-    sim_moments_set(sim, SIM_MOMENT_KILL);
+    sim_triggers_arm(sim, SIM_TRIGGER_KILL);
     break;
-  case FAULT_KILL_AND_AWAY:
-    sim_moments_set(sim, SIM_MOMENT_KILL_AND_AWAY);
+  case FAULT_KILL_AND_NODE_DOWN:
+    sim_triggers_arm(sim, SIM_TRIGGER_KILL_AND_NODE_DOWN);
     break;
   case FAULT_KILL_AT_ACK:
-    sim_moments_set(sim, SIM_MOMENT_KILL_AT_ACK);
+    sim_triggers_arm(sim, SIM_TRIGGER_KILL_AT_ACK);
     break;
   case FAULT_LATE_COPY:
-    sim_moments_set(sim, SIM_MOMENT_LATE_COPY);
+    sim_triggers_arm(sim, SIM_TRIGGER_LATE_COPY);
     /* Collect tombstones, so that the duplicate may arrive after its key has been deleted and
      * forgotten. */
-    if (collects(sim) && sim_random_percent(dice(sim), 40))
-      sim_after(sim, sim_random_spread(dice(sim), 50 * SIM_MS, 2 * SIM_SECOND), on_collect, NULL);
+    if (collects(sim) && sim_random_percent(rng(sim), 40))
+      sim_after(sim, sim_random_spread(rng(sim), 50 * SIM_MS, 2 * SIM_SECOND), on_collect, NULL);
     break;
   case FAULT_COLLECT:
     sim_daemon_collect(sim);
@@ -233,7 +233,7 @@ static void on_fault(Sim *sim, gpointer unused) {
   /* Clients cannot finish if the daemon is always killed before its start completes, so faults
    * become less frequent in a very long run. */
   const gint64 gap_us = sim->now_us < STARVED_US ? faults->gap_us : MAX(faults->gap_us, SIM_SECOND);
-  sim_after(sim, sim_random_range(dice(sim), 1, 2 * gap_us), on_fault, NULL);
+  sim_after(sim, sim_random_range(rng(sim), 1, 2 * gap_us), on_fault, NULL);
 }
 
 void sim_faults_start(Sim *sim, gint64 gap_us) {
@@ -244,7 +244,7 @@ void sim_faults_start(Sim *sim, gint64 gap_us) {
     faults->caring = TRUE;
     sim_faults_care(sim, NULL);
   }
-  sim_after(sim, sim_random_range(dice(sim), 1, 2 * gap_us), on_fault, NULL);
+  sim_after(sim, sim_random_range(rng(sim), 1, 2 * gap_us), on_fault, NULL);
   sim_faults_hang_start(sim);
   if (!sim->faults->only_hangs)
     sim_faults_busy_start(sim);
@@ -261,7 +261,7 @@ void sim_faults_stop(Sim *sim) {
   sim_faults_set_all_links(sim, 0, 0);
   for (guint i = 1; i <= sim->config.nodes; i++)
     /* Replace a disk that has corruption which the node has not detected yet. */
-    if (sim->disk[i].rotten) {
+    if (sim->disk[i].corrupt) {
       sim_node_crash(sim, i, "injected: disk replaced");
       sim_disk_damage(&sim->disk[i], SIM_DAMAGE_DELETE);
     }
@@ -271,10 +271,10 @@ void sim_faults_break(Sim *sim, guint n) {
   static const FaultKind kinds[] = {FAULT_CRASH, FAULT_CRASH_REQUEST, FAULT_DOWN_REQUEST,
                                     FAULT_PARTITION};
   while (n > 0) {
-    guint number = 1 + sim_random_below(dice(sim), sim->nodes_n);
+    guint number = 1 + sim_random_below(rng(sim), sim->nodes_n);
     if (qfs_set_has(sim->faults->held, number))
       continue;
-    FaultKind kind = kinds[sim_random_below(dice(sim), G_N_ELEMENTS(kinds))];
+    FaultKind kind = kinds[sim_random_below(rng(sim), G_N_ELEMENTS(kinds))];
     SIM_TRACE(sim, "fault: %s at node %u, at once", kind_names[kind], number);
     sim_faults_break_node(sim, kind, number);
     sim_faults_count(sim, kind);
@@ -297,14 +297,14 @@ void sim_faults_evict(Sim *sim, QfsNodeSet nodes) {
 }
 
 void sim_faults_evict_one(Sim *sim) {
-  guint number = 1 + sim_random_below(dice(sim), sim->nodes_n);
+  guint number = 1 + sim_random_below(rng(sim), sim->nodes_n);
   SIM_TRACE(sim, "fault: %s at node %u, for long", kind_names[FAULT_EVICT], number);
   sim_faults_break_node(sim, FAULT_EVICT, number);
   sim_faults_count(sim, FAULT_EVICT);
 }
 
-void sim_faults_restart(Sim *sim, gboolean in_good_order) {
-  if (in_good_order)
+void sim_faults_restart(Sim *sim, gboolean clean_shutdown) {
+  if (clean_shutdown)
     sim_faults_shut_down(sim);
   else
     sim_faults_kill_daemon(sim);

@@ -48,18 +48,18 @@ gboolean sim_faults_holds(const Sim *sim, guint node);
 /* Saves a copy of the node's files and schedules its restoration. The copy is restored only if
  * the fault budget allows it at that time. */
 void sim_faults_keep_copy(Sim *sim, guint node);
-/* Ends the daemon with kill -9 or a power failure, and restarts it soon afterwards. If `away` is
+/* Ends the daemon with kill -9 or a power failure, and restarts it soon afterwards. If `unavailable` is
  * not 0, that node is unavailable at the restart, provided that the fault budget allows it. */
-void sim_faults_end_daemon(Sim *sim, guint away);
+void sim_faults_end_daemon(Sim *sim, guint unavailable);
 
 /* Returns the name of a fault kind, or NULL if there is no such kind. */
 const char *sim_fault_name(guint kind);
 
 /* Returns TRUE if all nodes are in sync and the coordinator has no pending work. */
-gboolean sim_all_is_well(Sim *sim);
+gboolean sim_is_healthy(Sim *sim);
 /* Returns TRUE if all nodes without a current fault are in sync and the coordinator has no
  * pending work. */
-gboolean sim_all_is_well_but_held(Sim *sim);
+gboolean sim_is_healthy_except_faulty(Sim *sim);
 /* Returns TRUE if the coordinator's status reports a quorum. The daemon must be running. */
 gboolean sim_has_quorum(Sim *sim);
 /* Evicts the nodes as an operator would, accepting the loss of any data that only they have. The
@@ -68,7 +68,7 @@ void sim_faults_evict(Sim *sim, QfsNodeSet nodes);
 /* Closes and evicts one random node. The node stays down until sim_faults_stop is called. */
 void sim_faults_evict_one(Sim *sim);
 /* Ends the daemon by a clean shutdown or by kill -9, and restarts it soon afterwards. */
-void sim_faults_restart(Sim *sim, gboolean in_good_order);
+void sim_faults_restart(Sim *sim, gboolean clean_shutdown);
 /* Waits until the store is idle, and then ends the daemon by kill -9, a power failure or a clean
  * shutdown. Before the restart, as many nodes as the fault budget allows become unavailable,
  * lose their disks or revert to older copies. These faults last until sim_faults_stop is called. */

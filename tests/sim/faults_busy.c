@@ -14,7 +14,7 @@ static void on_idle(Sim *sim, gpointer unused) {
   for (guint i = 1; i <= sim->nodes_all; i++)
     sim->node[i].busy_us = 0;
   if (faults->active)
-    sim_after(sim, sim_random_spread(&faults->busy_dice, 100 * SIM_MS, 8 * SIM_SECOND), on_busy,
+    sim_after(sim, sim_random_spread(&faults->busy_rng, 100 * SIM_MS, 8 * SIM_SECOND), on_busy,
               NULL);
 }
 
@@ -36,22 +36,22 @@ static void on_busy(Sim *sim, gpointer unused) {
     return;
   SIM_TRACE(sim, "fault: %s", sim_fault_name(FAULT_BUSY));
   sim_faults_count(sim, FAULT_BUSY);
-  const gint64 most_us = sim_random_range(&faults->busy_dice, 50 * SIM_MS, 700 * SIM_MS);
+  const gint64 most_us = sim_random_range(&faults->busy_rng, 50 * SIM_MS, 700 * SIM_MS);
   for (guint i = 1; i <= sim->nodes_all; i++)
-    sim->node[i].busy_us = sim_random_range(&faults->busy_dice, most_us / 2, most_us);
-  while (sim_random_percent(&faults->busy_dice, 60))
+    sim->node[i].busy_us = sim_random_range(&faults->busy_rng, most_us / 2, most_us);
+  while (sim_random_percent(&faults->busy_rng, 60))
     cut_off_one(sim);
-  const gint64 span_us = sim_random_spread(&faults->busy_dice, 500 * SIM_MS, 8 * SIM_SECOND);
+  const gint64 span_us = sim_random_spread(&faults->busy_rng, 500 * SIM_MS, 8 * SIM_SECOND);
   sim->slow_until_us = sim->now_us + span_us;
   sim_after(sim, span_us, on_idle, NULL);
 }
 
 void sim_faults_busy_start(Sim *sim) {
   const guint64 mixed = sim_mix(sim->options.seed + 1);
-  if (mixed % SEEDS_PER_BUSY != 0 || sim->faults->busy_dice.state != 0)
+  if (mixed % SEEDS_PER_BUSY != 0 || sim->faults->busy_rng.state != 0)
     return;
-  sim->faults->busy_dice.state = mixed;
-  sim_after(sim, sim_random_spread(&sim->faults->busy_dice, 100 * SIM_MS, 8 * SIM_SECOND), on_busy,
+  sim->faults->busy_rng.state = mixed;
+  sim_after(sim, sim_random_spread(&sim->faults->busy_rng, 100 * SIM_MS, 8 * SIM_SECOND), on_busy,
             NULL);
 }
 

@@ -49,7 +49,7 @@ static void look_whether_whole(Sim *sim, guint node, gboolean is_in_sync) {
 
 void sim_faults_care(Sim *sim, gpointer unused) {
   SimFaults *faults = sim->faults;
-  sim_faults_check_rest(sim);
+  sim_faults_check_idle_restart(sim);
   if (sim->coordinator != NULL && !sim->closing) {
     const QfsNodeSet in_sync = qfs_coordinator_in_sync(sim->coordinator),
                      closed = closed_nodes(sim);
@@ -60,13 +60,13 @@ void sim_faults_care(Sim *sim, gpointer unused) {
         continue;
       if (qfs_set_has(closed, i))
         sim_faults_ask_node(sim, i, QFS_NODE_UP);
-      else if (qfs_set_has(in_sync, i) && sim->node[i].node != NULL && !sim->disk[i].rotten &&
+      else if (qfs_set_has(in_sync, i) && sim->node[i].node != NULL && !sim->disk[i].corrupt &&
                !sim_disk_has_bad_rows(&sim->disk[i]) &&
                g_hash_table_size(sim->disk[i].planted) == 0) {
         faults->broken &= ~QFS_NODE_BIT(i);
         sim->disk[i].lost = sim->disk[i].fresh = FALSE;
       }
-      if (faults->active && sim_random_percent(dice(sim), 4))
+      if (faults->active && sim_random_percent(rng(sim), 4))
         sim_disk_keep_copy(&sim->disk[i]);
     }
   }
@@ -93,8 +93,8 @@ typedef struct {
 /* Randomly chooses another node to be unavailable at the restart at which `node` returns.
  * Returns 0 for none. */
 static guint another_node(Sim *sim, guint node) {
-  guint other = 1 + sim_random_below(dice(sim), sim->config.nodes);
-  return other != node && sim_random_percent(dice(sim), 50) ? other : 0;
+  guint other = 1 + sim_random_below(rng(sim), sim->config.nodes);
+  return other != node && sim_random_percent(rng(sim), 50) ? other : 0;
 }
 
 static void on_heal(Sim *sim, gpointer data) {
@@ -102,9 +102,9 @@ static void on_heal(Sim *sim, gpointer data) {
   SimFaults *faults = sim->faults;
   if (faults->heal_id[heal->node] == heal->id) {
     sim_faults_heal_node(sim, heal->node);
-    if (faults->active && faults->back_at_a_start[heal->node])
+    if (faults->active && faults->returns_at_restart[heal->node])
       sim_faults_end_daemon(sim, another_node(sim, heal->node));
-    faults->back_at_a_start[heal->node] = FALSE;
+    faults->returns_at_restart[heal->node] = FALSE;
   }
   g_free(heal);
 }
@@ -112,7 +112,7 @@ static void on_heal(Sim *sim, gpointer data) {
 void sim_faults_heal_later(Sim *sim, guint node) {
   Heal *heal = g_new(Heal, 1);
   *heal = (Heal){.node = node, .id = ++sim->faults->heal_id[node]};
-  gint64 us = sim_random_spread(dice(sim), 20 * SIM_MS, 8 * SIM_SECOND);
+  gint64 us = sim_random_spread(rng(sim), 20 * SIM_MS, 8 * SIM_SECOND);
   sim_after(sim, us, on_heal, heal);
 }
 
@@ -137,7 +137,7 @@ static gboolean are_well(Sim *sim, QfsNodeSet nodes) {
   return TRUE;
 }
 
-gboolean sim_all_is_well(Sim *sim) {
+gboolean sim_is_healthy(Sim *sim) {
   return are_well(sim, qfs_set_all(sim->nodes_n));
 }
 
@@ -149,6 +149,6 @@ gboolean sim_has_quorum(Sim *sim) {
   return quorum;
 }
 
-gboolean sim_all_is_well_but_held(Sim *sim) {
+gboolean sim_is_healthy_except_faulty(Sim *sim) {
   return are_well(sim, qfs_set_all(sim->nodes_n) & ~sim->faults->held);
 }

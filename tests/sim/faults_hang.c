@@ -16,35 +16,35 @@
 static void hang(Sim *sim, guint number, gint64 until_us) {
   SimNode *node = &sim->node[number];
   node->hangs_until_us = MAX(node->hangs_until_us, until_us);
-  if (sim_random_percent(&sim->faults->hang_dice, 40))
+  if (sim_random_percent(&sim->faults->hang_rng, 40))
     node->unread_until_us = node->hangs_until_us;
   sim->hung_until_us = MAX(sim->hung_until_us, node->hangs_until_us);
 }
 
 static void on_hang(Sim *sim, gpointer unused) {
   SimFaults *faults = sim->faults;
-  SimRandom *dice = &faults->hang_dice;
+  SimRandom *rng = &faults->hang_rng;
   if (!faults->active)
     return;
   SIM_CHECK(sim, !sim_faults_only_hangs(sim) || sim_has_quorum(sim),
             "no quorum, for slowness alone");
-  const gint64 until_us = sim->now_us + sim_random_spread(dice, 20 * SIM_MS, 12 * SIM_SECOND);
-  const guint share = 10 + sim_random_below(dice, 91); /* Percentage of the disks that hang. */
+  const gint64 until_us = sim->now_us + sim_random_spread(rng, 20 * SIM_MS, 12 * SIM_SECOND);
+  const guint share = 10 + sim_random_below(rng, 91); /* Percentage of the disks that hang. */
   SIM_TRACE(sim, "fault: %s", sim_fault_name(FAULT_HANG));
   sim_faults_count(sim, FAULT_HANG);
   for (guint i = 1; i <= sim->nodes_all; i++)
-    if (sim_random_percent(dice, share))
+    if (sim_random_percent(rng, share))
       hang(sim, i, until_us);
-  sim_after(sim, sim_random_spread(dice, 50 * SIM_MS, 8 * SIM_SECOND), on_hang, NULL);
+  sim_after(sim, sim_random_spread(rng, 50 * SIM_MS, 8 * SIM_SECOND), on_hang, NULL);
 }
 
 void sim_faults_hang_start(Sim *sim) {
   const guint64 mixed = sim_mix(sim->options.seed + 2);
-  if (mixed % SEEDS_PER_HANG != 0 || sim->faults->hang_dice.state != 0)
+  if (mixed % SEEDS_PER_HANG != 0 || sim->faults->hang_rng.state != 0)
     return;
-  sim->faults->hang_dice.state = mixed;
+  sim->faults->hang_rng.state = mixed;
   sim->faults->only_hangs = mixed / SEEDS_PER_HANG % 2 == 0;
-  sim_after(sim, sim_random_spread(&sim->faults->hang_dice, 10 * SIM_MS, 1 * SIM_SECOND), on_hang,
+  sim_after(sim, sim_random_spread(&sim->faults->hang_rng, 10 * SIM_MS, 1 * SIM_SECOND), on_hang,
             NULL);
 }
 

@@ -12,7 +12,7 @@ gboolean sim_faults_may_break(const Sim *sim, guint node) {
 }
 
 static void cut_one_way(Sim *sim, SimNode *node) {
-  gboolean to = sim_random_percent(dice(sim), 50);
+  gboolean to = sim_random_percent(rng(sim), 50);
   node->to.cut = to;
   node->from.cut = !to;
 }
@@ -39,10 +39,10 @@ static SimDamage damage_of(Sim *sim, FaultKind kind) {
   switch (kind) {
   case FAULT_OLD_COPY:
     return SIM_DAMAGE_OLD_COPY;
-  case FAULT_ROT:
+  case FAULT_BIT_FLIPS:
     return SIM_DAMAGE_FLIP;
   case FAULT_DAMAGE:
-    return other[sim_random_below(dice(sim), G_N_ELEMENTS(other))];
+    return other[sim_random_below(rng(sim), G_N_ELEMENTS(other))];
   default:
     return SIM_DAMAGE_DELETE;
   }
@@ -70,7 +70,7 @@ static void on_evicted(QfsRequest *request, gpointer data) {
   Evict *evict = data;
   SIM_TRACE(evict->sim, "evicting node %u: %s", evict->node, qfs_status_name(request->status));
   if (request->status == QFS_OK && !evict->sim->node[evict->node].started)
-    evict->sim->disk[evict->node].given_up = TRUE;
+    evict->sim->disk[evict->node].evicted = TRUE;
   g_free(evict);
   qfs_request_free(request);
 }
@@ -86,9 +86,9 @@ static void on_evict(Sim *sim, gpointer data) {
     g_free(evict);
     return;
   }
-  if (sim_random_percent(dice(sim), 30))
+  if (sim_random_percent(rng(sim), 30))
     sim_disk_damage(&sim->disk[number],
-                    sim_random_percent(dice(sim), 50) ? SIM_DAMAGE_OLD_COPY : SIM_DAMAGE_DELETE);
+                    sim_random_percent(rng(sim), 50) ? SIM_DAMAGE_OLD_COPY : SIM_DAMAGE_DELETE);
   sim->disk[number].lost = sim->disk[number].ever_lost = sim->disk[number].rolled_back = TRUE;
   sim_faults_ask_node_then(sim, number, QFS_NODE_EVICT, on_evicted, evict);
 }
@@ -96,7 +96,7 @@ static void on_evict(Sim *sim, gpointer data) {
 static void on_closed_to_evict(QfsRequest *request, gpointer data) {
   Evict *evict = data;
   if (request->status == QFS_OK)
-    sim_after(evict->sim, sim_random_spread(dice(evict->sim), 1, 2 * SIM_SECOND), on_evict, evict);
+    sim_after(evict->sim, sim_random_spread(rng(evict->sim), 1, 2 * SIM_SECOND), on_evict, evict);
   else
     g_free(evict);
   qfs_request_free(request);
@@ -106,7 +106,7 @@ static void evict_node(Sim *sim, guint number) {
   Evict *evict = g_new(Evict, 1);
   *evict = (Evict){.sim = sim, .node = number, .run = sim->run};
   sim_faults_ask_node_then(sim, number,
-                           sim_random_percent(dice(sim), 70) ? QFS_NODE_CRASH : QFS_NODE_DOWN,
+                           sim_random_percent(rng(sim), 70) ? QFS_NODE_CRASH : QFS_NODE_DOWN,
                            on_closed_to_evict, evict);
 }
 
@@ -115,23 +115,23 @@ static void evict_node(Sim *sim, guint number) {
 /* Injects I/O errors into the files of a SQLite replica, where real errors would occur. */
 static void fail_files(Sim *sim, guint number) {
   SimVolume *volume = sim->disk[number].volume;
-  volume->spare = !sim_faults_may_lose(sim, number);
-  if (!volume->spare)
+  volume->lossless_sync_failure = !sim_faults_may_lose(sim, number);
+  if (!volume->lossless_sync_failure)
     sim->disk[number].lost = sim->disk[number].ever_lost = sim->disk[number].rolled_back = TRUE;
-  volume->stay = sim_random_percent(dice(sim), 50);
-  volume->fail_in = (guint)sim_random_spread(dice(sim), 1, 400);
+  volume->stay = sim_random_percent(rng(sim), 50);
+  volume->fail_in = (guint)sim_random_spread(rng(sim), 1, 400);
 }
 
-static void rot_rows(Sim *sim, guint number) {
-  guint n = 1 + sim_random_below(dice(sim), 4);
+static void corrupt_rows(Sim *sim, guint number) {
+  guint n = 1 + sim_random_below(rng(sim), 4);
   for (guint i = 0; i < n; i++) {
-    if (sim_random_percent(dice(sim), 40)) {
-      sim_disk_rot_chunk(&sim->disk[number]);
+    if (sim_random_percent(rng(sim), 40)) {
+      sim_disk_corrupt_chunk(&sim->disk[number]);
       continue;
     }
     const SimKey *key =
-        g_ptr_array_index(sim->history->keys, sim_random_below(dice(sim), sim->history->keys->len));
-    sim_disk_rot_row(&sim->disk[number], key->name);
+        g_ptr_array_index(sim->history->keys, sim_random_below(rng(sim), sim->history->keys->len));
+    sim_disk_corrupt_row(&sim->disk[number], key->name);
   }
 }
 
@@ -152,20 +152,20 @@ void sim_faults_break_node(Sim *sim, FaultKind kind, guint number) {
     break;
   case FAULT_CRASH_AT_COMMIT:
     disk->crash_point =
-        sim_random_percent(dice(sim), 50) ? SIM_CRASH_BEFORE_COMMIT : SIM_CRASH_AFTER_COMMIT;
-    disk->crash_in = (guint)sim_random_spread(dice(sim), 1, 20);
+        sim_random_percent(rng(sim), 50) ? SIM_CRASH_BEFORE_COMMIT : SIM_CRASH_AFTER_COMMIT;
+    disk->crash_in = (guint)sim_random_spread(rng(sim), 1, 20);
     break;
   case FAULT_IO_ERROR:
-    if (disk->volume != NULL && sim_random_percent(dice(sim), 80))
+    if (disk->volume != NULL && sim_random_percent(rng(sim), 80))
       fail_files(sim, number);
     else
-      disk->fail_in = (guint)sim_random_spread(dice(sim), 1, 60);
+      disk->fail_in = (guint)sim_random_spread(rng(sim), 1, 60);
     break;
   case FAULT_READ_ERROR:
     if (disk->volume != NULL)
-      disk->volume->read_fail_in = (guint)sim_random_spread(dice(sim), 1, 200);
+      disk->volume->read_fail_in = (guint)sim_random_spread(rng(sim), 1, 200);
     else
-      disk->read_fail_in = 1 + sim_random_below(dice(sim), 4);
+      disk->read_fail_in = 1 + sim_random_below(rng(sim), 4);
     break;
   case FAULT_FULL_DISK:
     disk->full = TRUE;
@@ -179,22 +179,22 @@ void sim_faults_break_node(Sim *sim, FaultKind kind, guint number) {
     cut_one_way(sim, node);
     break;
   case FAULT_CRASH_AT_MESSAGE:
-    sim_moments_set(sim, SIM_MOMENT_CRASH);
+    sim_triggers_arm(sim, SIM_TRIGGER_CRASH);
     break;
   case FAULT_SLOW:
-    node->to.delay_us = sim_random_spread(dice(sim), SIM_MS, 4 * SIM_SECOND);
-    node->from.delay_us = sim_random_percent(dice(sim), 50) ? 0 : node->to.delay_us;
+    node->to.delay_us = sim_random_spread(rng(sim), SIM_MS, 4 * SIM_SECOND);
+    node->from.delay_us = sim_random_percent(rng(sim), 50) ? 0 : node->to.delay_us;
     break;
   case FAULT_LOSSY_NODE:
-    node->to.loss_percent = sim_random_below(dice(sim), 60);
-    node->from.loss_percent = sim_random_below(dice(sim), 60);
+    node->to.loss_percent = sim_random_below(rng(sim), 60);
+    node->from.loss_percent = sim_random_below(rng(sim), 60);
     break;
   case FAULT_BAD_ROWS:
-    rot_rows(sim, number);
+    corrupt_rows(sim, number);
     break;
   case FAULT_DISK_LOST:
   case FAULT_OLD_COPY:
-  case FAULT_ROT:
+  case FAULT_BIT_FLIPS:
   case FAULT_DAMAGE:
     damage_disk(sim, kind, number);
     break;
@@ -215,7 +215,7 @@ guint sim_faults_pick_node(Sim *sim) {
   guint n = qfs_set_size(among);
   if (n == 0)
     return 0;
-  guint skip = sim_random_below(dice(sim), n);
+  guint skip = sim_random_below(rng(sim), n);
   for (guint i = 1; i <= sim->config.nodes; i++)
     if (qfs_set_has(among, i) && skip-- == 0)
       return i;

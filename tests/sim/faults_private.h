@@ -28,7 +28,7 @@ typedef enum {
   FAULT_KILL_AT_MESSAGE,
   FAULT_KILL_AT_ACK,
   FAULT_CLOCK_AT_START,
-  FAULT_KILL_AND_AWAY,
+  FAULT_KILL_AND_NODE_DOWN,
   FAULT_LATE_COPY,
   FAULT_COLLECT,
   FAULT_SCRUB,
@@ -49,13 +49,13 @@ typedef enum {
   FAULT_BAD_ROWS,
   FAULT_DISK_LOST,
   FAULT_OLD_COPY,
-  FAULT_ROT,
+  FAULT_BIT_FLIPS,
   FAULT_DAMAGE,
   FAULT_EVICT,
-  FAULT_PLANTED, /* Rows change silently between test phases (faults_silent.c). */
-  FAULT_BUSY,    /* All nodes are slow (faults_busy.c). */
-  FAULT_AT_REST, /* Nodes are lost while the daemon is stopped (faults_rest.c). */
-  FAULT_HANG,    /* The disks of any number of nodes hang (faults_hang.c). */
+  FAULT_PLANTED,         /* Rows change silently between test phases (faults_silent.c). */
+  FAULT_BUSY,            /* All nodes are slow (faults_busy.c). */
+  FAULT_LOST_WHILE_IDLE, /* Nodes are lost while the daemon is stopped (faults_rest.c). */
+  FAULT_HANG,            /* The disks of any number of nodes hang (faults_hang.c). */
   FAULT_KINDS,
 } FaultKind;
 G_STATIC_ASSERT(FAULT_KINDS <= SIM_FAULT_KINDS_MAX);
@@ -72,19 +72,19 @@ struct SimFaults {
   guint64 heal_id[QFS_NODES_MAX + 1];
   /* TRUE if the daemon is restarted when this node's fault ends. Recovery then meets the node
    * first, possibly with data that no other node has. */
-  gboolean back_at_a_start[QFS_NODES_MAX + 1];
+  gboolean returns_at_restart[QFS_NODES_MAX + 1];
   gboolean was_in_sync[QFS_NODES_MAX + 1]; /* Whether each node was in sync at the last check. */
   /* Random generator for overload faults. Its state is 0 if this seed has none. */
-  SimRandom busy_dice;
+  SimRandom busy_rng;
   /* The last daemon run that ended with an idle store. It is 0 if there is none, or if the
    * following start has already been checked. */
-  guint rested_run;
-  QfsNodeSet out_at_rest; /* Nodes that were not in sync when the idle daemon ended. */
-  SimRandom hang_dice; /* Random generator for disk hangs. Its state is 0 if this seed has none. */
+  guint idle_run;
+  QfsNodeSet out_of_sync_when_idle; /* Nodes that were not in sync when the idle daemon ended. */
+  SimRandom hang_rng; /* Random generator for disk hangs. Its state is 0 if this seed has none. */
   gboolean only_hangs;
 };
 
-static inline SimRandom *dice(Sim *sim) {
+static inline SimRandom *rng(Sim *sim) {
   return &sim->random;
 }
 
@@ -111,12 +111,12 @@ void sim_faults_set_all_links(Sim *sim, guint loss_percent, guint duplicate_perc
 /* ---- faults_rest.c ---- */
 
 /* Records whether the store is idle. Must be called just before the daemon ends. */
-void sim_faults_note_rest(Sim *sim);
+void sim_faults_note_idle(Sim *sim);
 /* If the daemon ended with an idle store, randomly decides whether to lose as many nodes as the
  * fault budget allows. */
-void sim_faults_lose_at_rest(Sim *sim);
+void sim_faults_lose_while_idle(Sim *sim);
 /* Checks that all keys are available after an idle store has been restarted. */
-void sim_faults_check_rest(Sim *sim);
+void sim_faults_check_idle_restart(Sim *sim);
 
 /* ---- faults_busy.c ---- */
 

@@ -17,25 +17,25 @@ static const char *blocked_key(const Sim *sim) {
 
 /* Blocked keys are tested separately, because a store that is shutting down reports that it
  * waits for no node even if some keys are blocked. */
-void sim_faults_note_rest(Sim *sim) {
+void sim_faults_note_idle(Sim *sim) {
   const gboolean is_quiet = sim->coordinator != NULL &&
                             qfs_coordinator_is_serving(sim->coordinator) &&
                             sim->asked_in == sim->run && qfs_coordinator_is_quiet(sim->coordinator);
-  sim->faults->rested_run =
+  sim->faults->idle_run =
       is_quiet && qfs_coordinator_waits_for(sim->coordinator) == 0 && blocked_key(sim) == NULL
           ? sim->run
           : 0;
   if (is_quiet)
-    sim->faults->out_at_rest = ~qfs_coordinator_in_sync(sim->coordinator);
+    sim->faults->out_of_sync_when_idle = ~qfs_coordinator_in_sync(sim->coordinator);
 }
 
 static void lose_one(Sim *sim, guint number) {
   SimDisk *disk = &sim->disk[number];
   SIM_TRACE(sim, "fault: node %u is lost while the daemon is away", number);
-  sim_faults_count(sim, FAULT_AT_REST);
+  sim_faults_count(sim, FAULT_LOST_WHILE_IDLE);
   sim->faults->broken |= QFS_NODE_BIT(number);
   sim->faults->held |= QFS_NODE_BIT(number);
-  const guint how = sim_random_below(dice(sim), 3);
+  const guint how = sim_random_below(rng(sim), 3);
   if (how == 0)
     disk->absent = TRUE;
   else
@@ -45,11 +45,11 @@ static void lose_one(Sim *sim, guint number) {
 /* Loses nodes until the fault budget is used up. Nodes that are already broken, or were removed
  * from the in-sync set for being slow, count against the budget. */
 static void lose_some(Sim *sim) {
-  const QfsNodeSet out = sim->faults->out_at_rest & qfs_set_all(sim->config.nodes);
+  const QfsNodeSet out = sim->faults->out_of_sync_when_idle & qfs_set_all(sim->config.nodes);
   guint number;
   while (qfs_set_size(sim->faults->broken | out) < sim_faults_survivable(sim)) {
     do
-      number = 1 + sim_random_below(dice(sim), sim->config.nodes);
+      number = 1 + sim_random_below(rng(sim), sim->config.nodes);
     while (qfs_set_has(sim->faults->broken, number));
     lose_one(sim, number);
     if (sim->faults->active)
@@ -57,28 +57,28 @@ static void lose_some(Sim *sim) {
   }
 }
 
-void sim_faults_lose_at_rest(Sim *sim) {
+void sim_faults_lose_while_idle(Sim *sim) {
   sim->faults->broken &= qfs_set_all(sim->config.nodes);
-  if (sim->faults->rested_run == 0 || !sim->faults->active || sim->options.unlimited ||
-      sim_random_percent(dice(sim), 50))
+  if (sim->faults->idle_run == 0 || !sim->faults->active || sim->options.unlimited ||
+      sim_random_percent(rng(sim), 50))
     return;
   lose_some(sim);
 }
 
-void sim_faults_check_rest(Sim *sim) {
+void sim_faults_check_idle_restart(Sim *sim) {
   SimFaults *faults = sim->faults;
-  if (faults->rested_run == 0 || sim->run == faults->rested_run || !sim_daemon_is_up(sim) ||
+  if (faults->idle_run == 0 || sim->run == faults->idle_run || !sim_daemon_is_up(sim) ||
       !qfs_coordinator_is_serving(sim->coordinator))
     return;
   const char *key = sim->options.unlimited ? NULL : blocked_key(sim);
   SIM_CHECK(sim, key == NULL, "%s is not available, though the store was at rest", key);
-  faults->rested_run = 0;
+  faults->idle_run = 0;
 }
 
 void sim_faults_restart_without(Sim *sim) {
-  while (!sim_all_is_well(sim)) /* A scrub may have started in the meantime. */
+  while (!sim_is_healthy(sim)) /* A scrub may have started in the meantime. */
     sim_run_for(sim, SIM_MS);
-  const guint how = sim_random_below(dice(sim), 3);
+  const guint how = sim_random_below(rng(sim), 3);
   if (how == 0)
     sim_faults_shut_down(sim);
   else if (how == 1)
@@ -87,6 +87,6 @@ void sim_faults_restart_without(Sim *sim) {
     sim_faults_lose_power(sim);
   while (sim->coordinator != NULL)
     sim_run_for(sim, 1);
-  SIM_CHECK(sim, sim->faults->rested_run != 0, "the store was not at rest when its daemon ended");
+  SIM_CHECK(sim, sim->faults->idle_run != 0, "the store was not at rest when its daemon ended");
   lose_some(sim);
 }

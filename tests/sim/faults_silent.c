@@ -9,7 +9,7 @@
 /* Returns a version of the key that is older than `now` and has no chunks, or NULL if none is
  * known. */
 static const QfsRecord *older_version(Sim *sim, const SimKey *key, const QfsRecord *now) {
-  guint n = key->ops->len, start = n > 0 ? sim_random_below(dice(sim), n) : 0;
+  guint n = key->ops->len, start = n > 0 ? sim_random_below(rng(sim), n) : 0;
   for (guint i = 0; i < n; i++) {
     const SimOp *op = g_ptr_array_index(key->ops, (start + i) % n);
     if (op->outcome == SIM_APPLIED && op->record != NULL && op->record->seq != 0 &&
@@ -26,27 +26,27 @@ static void count_planted(Sim *sim) {
 }
 
 void sim_faults_lose_chunks(Sim *sim) {
-  guint number = 1 + sim_random_below(dice(sim), sim->nodes_n);
-  for (guint i = sim->replicas_k < 2 ? 0 : sim_random_below(dice(sim), 6); i > 0; i--)
+  guint number = 1 + sim_random_below(rng(sim), sim->nodes_n);
+  for (guint i = sim->replicas_k < 2 ? 0 : sim_random_below(rng(sim), 6); i > 0; i--)
     if (sim_disk_lose_chunk(&sim->disk[number]))
       count_planted(sim);
 }
 
 void sim_faults_plant(Sim *sim) {
-  guint number = 1 + sim_random_below(dice(sim), sim->nodes_n);
+  guint number = 1 + sim_random_below(rng(sim), sim->nodes_n);
   if (sim->replicas_k < 2)
     return;
-  for (guint i = 1 + sim_random_below(dice(sim), 6); i > 0; i--) {
+  for (guint i = 1 + sim_random_below(rng(sim), 6); i > 0; i--) {
     const SimKey *key =
-        g_ptr_array_index(sim->history->keys, sim_random_below(dice(sim), sim->history->keys->len));
-    if (!qfs_set_has(qfs_coordinator_holders(sim->coordinator, key->name), number))
+        g_ptr_array_index(sim->history->keys, sim_random_below(rng(sim), sim->history->keys->len));
+    if (!qfs_set_has(qfs_coordinator_replica_set(sim->coordinator, key->name), number))
       continue;
     g_autoptr(QfsRecord) now = sim_disk_record(&sim->disk[number], key->name);
     const QfsRecord *older = NULL;
     /* Resurrecting a row needs at least three replicas, because two could not decide which one
      * is right. */
     gboolean gone = now == NULL && sim->replicas_k >= 3;
-    if (gone || (now != NULL && sim_random_percent(dice(sim), 50))) {
+    if (gone || (now != NULL && sim_random_percent(rng(sim), 50))) {
       g_autoptr(QfsRecord) top = qfs_record_new_tombstone(key->name, G_MAXUINT64);
       older = older_version(sim, key, now != NULL ? now : top);
       if (older == NULL)

@@ -147,7 +147,7 @@ static void on_open(Hand *hand, const Event *event) {
   g_autoptr(GError) error = NULL;
   if (node->process != event->process || node->node != NULL)
     return;
-  if (qfs_set_has(hand->away, event->node)) {
+  if (qfs_set_has(hand->unavailable, event->node)) {
     node->process = 0;
     qfs_coordinator_node_gone(hand->coordinator, event->node, event->process, "it is away");
     return;
@@ -281,7 +281,7 @@ void hand_run_until(Hand *hand, HandCondition condition, gconstpointer data) {
   }
 }
 
-static gboolean is_settled(Hand *hand, gconstpointer in_sync) {
+static gboolean is_idle_with(Hand *hand, gconstpointer in_sync) {
   return qfs_coordinator_is_serving(hand->coordinator) &&
          qfs_coordinator_in_sync(hand->coordinator) == *(const QfsNodeSet *)in_sync &&
          qfs_coordinator_is_quiet(hand->coordinator);
@@ -291,18 +291,18 @@ gboolean hand_has_no_chunks(Hand *hand, gconstpointer node) {
   return g_tree_nnodes(hand->node[GPOINTER_TO_UINT(node)].disk->chunks) == 0;
 }
 
-gboolean hand_is_without(Hand *hand, gconstpointer node) {
+gboolean hand_is_out_of_sync(Hand *hand, gconstpointer node) {
   return !qfs_set_has(qfs_coordinator_in_sync(hand->coordinator), GPOINTER_TO_UINT(node));
 }
 
-void hand_take_away(Hand *hand, guint node) {
-  hand->away |= QFS_NODE_BIT(node);
+void hand_make_unavailable(Hand *hand, guint node) {
+  hand->unavailable |= QFS_NODE_BIT(node);
   hand_crash(hand, node);
-  hand_run_until(hand, hand_is_without, GUINT_TO_POINTER(node));
+  hand_run_until(hand, hand_is_out_of_sync, GUINT_TO_POINTER(node));
 }
 
-void hand_settle(Hand *hand, QfsNodeSet in_sync) {
-  hand_run_until(hand, is_settled, &in_sync);
+void hand_wait_idle(Hand *hand, QfsNodeSet in_sync) {
+  hand_run_until(hand, is_idle_with, &in_sync);
 }
 
 void hand_lose(Hand *hand, guint node, guint types) {
@@ -424,7 +424,7 @@ Hand *hand_new(guint nodes, guint replicas) {
   for (guint i = 1; i <= nodes; i++)
     hand->node[i].disk = mem_disk_new(i);
   g_assert_true(hand_start(hand));
-  hand_settle(hand, qfs_set_all(nodes));
+  hand_wait_idle(hand, qfs_set_all(nodes));
   return hand;
 }
 
@@ -469,7 +469,7 @@ QfsStatus hand_wait(Hand *hand, QfsRequest *request) {
   return status;
 }
 
-void hand_leave_at(Hand *hand, QfsNodeSet nodes, QfsRequest *request) {
+void hand_write_only_to(Hand *hand, QfsNodeSet nodes, QfsRequest *request) {
   const guint types = HAND_TYPE(APPLY) | HAND_TYPE(INTENT) | HAND_TYPE(COMMIT);
   for (guint i = 1; i <= hand->nodes; i++)
     hand_lose(hand, i, qfs_set_has(nodes, i) ? 0 : types);
@@ -568,7 +568,7 @@ QfsStatus hand_act(Hand *hand, guint node, QfsNodeAction action) {
 void hand_replace(Hand *hand, QfsNodeSet nodes) {
   for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
     g_assert_cmpint(hand_act(hand, (guint)__builtin_ctzll(rest) + 1, QFS_NODE_EVICT), ==, QFS_OK);
-  hand->away = 0;
+  hand->unavailable = 0;
   for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
     g_assert_cmpint(hand_act(hand, (guint)__builtin_ctzll(rest) + 1, QFS_NODE_UP), ==, QFS_OK);
 }
@@ -610,8 +610,8 @@ char *hand_key_with_next(Hand *hand, const char *prefix, QfsNodeSet owners, guin
   for (guint i = 0; i < 100000; i++) {
     g_autofree char *key = g_strdup_printf("%s%u", prefix, i);
     const guint64 hash = qfs_key_hash(key);
-    if (qfs_placement_holders(hash, all, hand->replicas) == owners &&
-        (gone == 0 || qfs_set_has(qfs_placement_holders(hash, others, hand->replicas), next)))
+    if (qfs_placement_replica_set(hash, all, hand->replicas) == owners &&
+        (gone == 0 || qfs_set_has(qfs_placement_replica_set(hash, others, hand->replicas), next)))
       return g_steal_pointer(&key);
   }
   g_assert_not_reached();

@@ -41,7 +41,7 @@ typedef struct {
   QfsCoordinatorConfig config;
   QfsCoordinator *coordinator;      /* The coordinator, or NULL if the daemon is not running. */
   HandNode node[QFS_NODES_MAX + 1]; /* Indexed by node number, starting at 1. */
-  QfsNodeSet away;                  /* Nodes that fail to open. */
+  QfsNodeSet unavailable;           /* Nodes that fail to open. */
   QfsNodeSet full;                  /* Nodes that refuse requests as if their disks were full. */
   /* Bit mask of the request types that the `full` nodes refuse. If it is 0, they refuse all
    * requests that need disk space. */
@@ -89,15 +89,15 @@ typedef gboolean (*HandCondition)(Hand *hand, gconstpointer data);
 /* Runs the simulation until `condition` returns TRUE. */
 void hand_run_until(Hand *hand, HandCondition condition, gconstpointer data);
 /* Crashes the node, prevents it from reopening, and waits until it has left the in-sync set. */
-void hand_take_away(Hand *hand, guint node);
+void hand_make_unavailable(Hand *hand, guint node);
 /* A HandCondition that holds when the node is not in sync. The node number is passed with
  * GUINT_TO_POINTER. */
-gboolean hand_is_without(Hand *hand, gconstpointer node);
+gboolean hand_is_out_of_sync(Hand *hand, gconstpointer node);
 /* A HandCondition that holds when the node has no chunk rows. The node number is passed with
  * GUINT_TO_POINTER. */
 gboolean hand_has_no_chunks(Hand *hand, gconstpointer node);
 /* Runs the simulation until exactly the nodes `in_sync` are in sync and the store is idle. */
-void hand_settle(Hand *hand, QfsNodeSet in_sync);
+void hand_wait_idle(Hand *hand, QfsNodeSet in_sync);
 /* From now on, drops requests to the node whose type is in the bit mask `types`. A mask of 0
  * drops nothing. */
 void hand_lose(Hand *hand, guint node, guint types);
@@ -123,7 +123,7 @@ gboolean hand_is_answered(const QfsRequest *request);
 QfsStatus hand_wait(Hand *hand, QfsRequest *request);
 /* Submits the request so that only `nodes` receive its writes, kills the daemon before the
  * request is answered, and frees the request. */
-void hand_leave_at(Hand *hand, QfsNodeSet nodes, QfsRequest *request);
+void hand_write_only_to(Hand *hand, QfsNodeSet nodes, QfsRequest *request);
 /* The functions whose names end in "request" return a new request that has not been submitted. */
 QfsRequest *hand_put_request(const char *key, const char *value);
 QfsRequest *hand_append_request(const char *key, const char *value);
@@ -199,7 +199,7 @@ void directed_hosts_add(void);
 void directed_etcd_add(void);
 void directed_one_node_add(void);
 void directed_slow_add(void);
-void directed_rest_add(void);
-void directed_room_add(void);
-void directed_past_add(void);
+void directed_idle_add(void);
+void directed_disk_space_add(void);
+void directed_history_add(void);
 void directed_orphans_add(void);

@@ -57,9 +57,9 @@ static void key_free(gpointer data) {
   qfs_record_unref(key->floor);
   qfs_record_unref(key->acked);
   qfs_record_unref(key->durable);
-  qfs_record_unref(key->trust.record);
+  qfs_record_unref(key->cached_get.record);
   g_ptr_array_unref(key->ops);
-  g_hash_table_unref(key->told);
+  g_hash_table_unref(key->notified);
   g_free(key);
 }
 
@@ -110,7 +110,7 @@ SimKey *sim_history_add_key(SimHistory *history, const char *name, SimKeyClass c
   key->group = group;
   key->floor_invoke_us = key->acked_invoke_us = key->durable_invoke_us = -1;
   key->ops = g_ptr_array_new();
-  key->told = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, NULL);
+  key->notified = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, NULL);
   g_ptr_array_add(history->keys, key);
   g_hash_table_insert(history->by_name, key->name, key);
   return key;
@@ -149,7 +149,7 @@ gboolean sim_op_creates(const SimOp *op, const SimKey *key) {
   case SIM_OP_TRUNCATE:
   case SIM_OP_ZERO:
   case SIM_OP_SETATTR:
-  case SIM_OP_NOTE:
+  case SIM_OP_ATIME_OR_COMPACT:
   case SIM_OP_REMOVE:
   case SIM_OP_RMDIR:
     break;
@@ -303,7 +303,7 @@ static void end_change(Sim *sim, SimOp *op, const QfsRequest *request) {
     op->record = request->record != NULL ? qfs_record_ref(request->record) : NULL;
     op->offset = request->offset;
     sim_check_acknowledged(sim, op, request);
-    sim_moments_acknowledged(sim);
+    sim_triggers_acknowledged(sim);
     SimFloor made = {.record = op->record, .invoke_us = op->invoke_us};
     if ((op->durable || sim->config.sync) && op->outcome == SIM_APPLIED)
       raise_durable(op->kind == SIM_OP_RENAME ? op->key2 : op->key, &made);
@@ -345,7 +345,7 @@ void sim_history_end(Sim *sim, SimOp *op, const QfsRequest *request, GBytes *dat
 
 /* ---- Tracking which versions must survive ---- */
 
-void sim_history_settled(Sim *sim) {
+void sim_history_all_durable(Sim *sim) {
   for (guint i = 0; i < sim->history->keys->len; i++) {
     SimKey *key = g_ptr_array_index(sim->history->keys, i);
     SimFloor floor = {.record = key->floor, .invoke_us = key->floor_invoke_us};

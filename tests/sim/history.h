@@ -34,8 +34,8 @@ typedef enum {
 typedef struct {
   QfsRecord *record;
   guint64 validity;
-  guint run, tellings;
-} SimTrust;
+  guint run, notifications;
+} SimCachedGet;
 
 typedef struct {
   guint index;
@@ -56,11 +56,12 @@ typedef struct {
   QfsRecord *durable; /* Newest version that must survive a power failure. */
   gint64 durable_invoke_us;
   GPtrArray *ops; /* The operations (SimOp) that may change the key, in order of their start. */
-  guint tellings; /* Number of change notifications for this key so far. */
-  SimTrust trust; /* The cached answer of the last GET. Its record is NULL if there is none. */
+  guint notifications; /* Number of change notifications for this key so far. */
+  SimCachedGet
+      cached_get; /* The cached answer of the last GET. Its record is NULL if there is none. */
   /* Timestamps of the versions reported to watchers in this daemon run. The table is never
    * iterated, so its order cannot affect a run. */
-  GHashTable *told;
+  GHashTable *notified;
 } SimKey;
 
 typedef enum {
@@ -71,14 +72,14 @@ typedef enum {
   SIM_OP_APPEND,
   SIM_OP_PATCH,    /* Overwrites `count` cells, starting at cell `first`. */
   SIM_OP_TRUNCATE, /* Sets the file's size to `first` cells. */
-  /* Zeroes or allocates `count` cells from cell `first`, depending on the flags in `bare`. */
+  /* Zeroes or allocates `count` cells from cell `first`, depending on the flags in `zero_flags`. */
   SIM_OP_ZERO,
   SIM_OP_CREATE, /* Creates an empty file, and fails if the key exists. */
   SIM_OP_MKDIR,
   SIM_OP_SETATTR,
   /* Raises the atime to the operation's number without creating a new version. If `count` is not
    * 0, compacts the patches of those cells instead and leaves the atime unchanged. */
-  SIM_OP_NOTE,
+  SIM_OP_ATIME_OR_COMPACT,
   SIM_OP_REMOVE,
   SIM_OP_RMDIR,
   SIM_OP_RENAME,
@@ -114,7 +115,7 @@ typedef struct {
   guint first, count; /* The first affected cell and the number of cells. */
   /* Flags of a ZERO operation: QFS_WRITE_ZERO, optionally with QFS_WRITE_KEEP_SIZE, or
    * QFS_WRITE_GROW. */
-  guint bare;
+  guint zero_flags;
   gboolean exclusive; /* TRUE if a WRITE or RENAME must not replace an existing file. */
   /* TRUE if a WRITE applies only when the current version has the timestamp `if_timestamp`. */
   gboolean conditional;
@@ -178,7 +179,7 @@ void sim_history_end(Sim *sim, SimOp *op, const QfsRequest *request, GBytes *dat
 
 /* Records that all versions known so far are on stable storage. Called when the coordinator
  * reports that all writes are durable. */
-void sim_history_settled(Sim *sim);
+void sim_history_all_durable(Sim *sim);
 /* Records a power failure. Changes that were not guaranteed to be on stable storage get the
  * outcome SIM_UNKNOWN. */
 void sim_history_power_lost(Sim *sim);

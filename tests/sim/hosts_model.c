@@ -67,23 +67,24 @@ static gboolean is_below(const HostsModel *model, const char *key, const Inode *
 /* Points the name `key` at `inode`, or removes the name if `inode` is NULL. A file that thereby
  * loses its last name gets the name `keep`, unless `keep` is NULL. */
 static void set_name(HostsModel *model, const char *key, Inode *inode, const char *keep) {
-  Inode *former = named(model, key);
+  Inode *previous = named(model, key);
   g_hash_table_remove(model->names, key);
   if (inode != NULL) {
     g_hash_table_insert(model->names, g_strdup(key), inode);
     inode->names++;
     inode->parent = qfs_key_dir(key);
   }
-  if (former != NULL && --former->names == 0 && keep != NULL && !former->is_directory)
-    set_name(model, keep, former, NULL);
+  if (previous != NULL && --previous->names == 0 && keep != NULL && !previous->is_directory)
+    set_name(model, keep, previous, NULL);
 }
 
 static Inode *make(HostsModel *model, const char *key, gboolean is_directory,
                    const QfsTxn *decision) {
   g_assert_cmpstr(qfs_status_name(decision->status), ==, qfs_status_name(QFS_OK));
-  const Inode *former = numbered(model, decision->record->number);
+  const Inode *previous = numbered(model, decision->record->number);
   /* An inode number is never reused, except when a removed directory is created again. */
-  g_assert_true(former == NULL || (is_directory && former->is_directory && former->names == 0));
+  g_assert_true(previous == NULL ||
+                (is_directory && previous->is_directory && previous->names == 0));
   Inode *inode = g_new(Inode, 1);
   *inode = (Inode){.number = decision->record->number,
                    .is_directory = is_directory,
@@ -96,10 +97,10 @@ static Inode *make(HostsModel *model, const char *key, gboolean is_directory,
 /* ---- requests ---- */
 
 static void resize(GByteArray *bytes, guint64 size) {
-  const guint former = bytes->len;
+  const guint previous = bytes->len;
   g_byte_array_set_size(bytes, (guint)size);
-  if (size > former)
-    memset(bytes->data + former, 0, size - former);
+  if (size > previous)
+    memset(bytes->data + previous, 0, size - previous);
 }
 
 static QfsStatus do_write(HostsModel *model, const QfsRequest *request, const QfsTxn *decision) {

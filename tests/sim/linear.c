@@ -143,7 +143,7 @@ static void add_effect(const Search *search, Step *step, const SimOp *op, int sl
     if (op->exclusive)
       step->need_absent |= bit(step->slot2);
     break;
-  case SIM_OP_NOTE:
+  case SIM_OP_ATIME_OR_COMPACT:
     step->need_there |= bit(slot);
     break;
   case SIM_OP_GET:
@@ -166,7 +166,7 @@ static gboolean add_refusal(const Search *search, Step *step, const SimOp *op, i
     return TRUE;
   case QFS_NOT_FOUND:
     if (op->key->class == SIM_KEY_CHILD && op->kind != SIM_OP_REMOVE &&
-        op->kind != SIM_OP_SETATTR && op->kind != SIM_OP_NOTE)
+        op->kind != SIM_OP_SETATTR && op->kind != SIM_OP_ATIME_OR_COMPACT)
       step->need_absent = bit(slot_of_class(search, SIM_KEY_DIRECTORY));
     else
       step->need_absent = bit(slot);

@@ -24,8 +24,8 @@ SimLinked *sim_linked_new(Sim *sim) {
     return NULL;
   SimLinked *linked = g_new0(SimLinked, 1);
   linked->random = own;
-  linked->wild = sim_random_percent(&linked->random, 35);
-  linked->known = !linked->wild;
+  linked->concurrent = sim_random_percent(&linked->random, 35);
+  linked->known = !linked->concurrent;
   linked->files = g_ptr_array_new_with_free_func(file_free);
   linked->orphans = g_ptr_array_new_with_free_func(orphan_free);
   linked->values = g_array_new(FALSE, FALSE, sizeof(gsize));
@@ -226,7 +226,7 @@ static void on_turn(Sim *sim, gpointer unused) {
   SimLinkedAsk *ask = g_new0(SimLinkedAsk, 1);
   ask->sim = sim;
   QfsRequest *request;
-  if (!linked->known && !linked->wild) {
+  if (!linked->known && !linked->concurrent) {
     request = learning_request(linked, ask);
   } else {
     linked->left--;
@@ -246,7 +246,7 @@ void sim_linked_start(Sim *sim) {
     return;
   linked->active = TRUE;
   linked->left = 30 + sim_random_below(&linked->random, 60);
-  for (guint i = 0; i < (linked->wild ? CLIENTS : 1); i++)
+  for (guint i = 0; i < (linked->concurrent ? CLIENTS : 1); i++)
     again(sim);
 }
 

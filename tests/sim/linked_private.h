@@ -30,7 +30,7 @@ typedef struct {
 
 struct SimLinked {
   SimRandom random;
-  gboolean active, wild;
+  gboolean active, concurrent;
   guint busy;                   /* Number of clients with a pending request. */
   guint left;                   /* Number of operations still to be started. */
   gboolean known;               /* TRUE if `name` and `files` match the store. */

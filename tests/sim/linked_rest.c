@@ -75,7 +75,7 @@ static void check_names(Sim *sim, const char *when) {
       g_clear_pointer(&sim_linked_file_at(linked, i)->key, g_free);
     qfs_record_unref(records[i]);
   }
-  linked->known = !linked->wild;
+  linked->known = !linked->concurrent;
 }
 
 static void check_files(Sim *sim, const char *when) {

@@ -325,23 +325,23 @@ guint mem_disk_volatile_commits(const MemDisk *disk) {
   return disk->commits->len;
 }
 
-void mem_disk_rot_row(MemDisk *disk, const char *key) {
+void mem_disk_corrupt_row(MemDisk *disk, const char *key) {
   find_row(disk, key)->bad = TRUE;
 }
 
 /* Returns the static marker that replaces the data of a corrupted chunk. It is recognised by its
  * address, so it cannot be confused with real data. */
-static GBytes *rotten(void) {
+static GBytes *corrupt(void) {
   static GBytes *bytes;
   if (bytes == NULL)
     bytes = g_bytes_new_static("rotten", 6);
   return bytes;
 }
 
-void mem_disk_rot_chunk(MemDisk *disk, const QfsChunk *id) {
+void mem_disk_corrupt_chunk(MemDisk *disk, const QfsChunk *id) {
   QfsChunk *chunk = g_tree_lookup(disk->chunks, id);
   g_bytes_unref(chunk->data);
-  chunk->data = g_bytes_ref(rotten());
+  chunk->data = g_bytes_ref(corrupt());
 }
 
 /* Like the marker for corrupt data, the marker for a lost chunk is recognised by its address. */
@@ -353,7 +353,7 @@ GBytes *mem_chunk_lost(void) {
 }
 
 gboolean mem_chunk_is_bad(const QfsChunk *chunk) {
-  return chunk->data == rotten() || chunk->data == mem_chunk_lost();
+  return chunk->data == corrupt() || chunk->data == mem_chunk_lost();
 }
 
 /* ---- lookups ---- */

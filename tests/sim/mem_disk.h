@@ -68,10 +68,10 @@ gboolean mem_disk_restore_copy(MemDisk *disk);
 void mem_disk_erase(MemDisk *disk);
 
 /* Marks the existing row of `key` as corrupt, so that reading it fails. */
-void mem_disk_rot_row(MemDisk *disk, const char *key);
+void mem_disk_corrupt_row(MemDisk *disk, const char *key);
 
 /* Corrupts an existing chunk row, so that its data no longer matches its checksum. */
-void mem_disk_rot_chunk(MemDisk *disk, const QfsChunk *id);
+void mem_disk_corrupt_chunk(MemDisk *disk, const QfsChunk *id);
 /* Returns TRUE if the chunk row is corrupt or is a placeholder for a lost chunk. */
 gboolean mem_chunk_is_bad(const QfsChunk *chunk);
 /* Returns the static marker that stands in for the data of a lost chunk. */

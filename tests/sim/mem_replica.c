@@ -214,7 +214,7 @@ static gboolean mem_numbered(QfsReplica *self, guint64 number, GPtrArray *out, G
        at = g_tree_node_next(at)) {
     const MemRow *row = g_tree_node_value(at);
     if (!qfs_record_exists(row->record) || row->record->number != number ||
-        qfs_key_is_past(row->record->key))
+        qfs_key_is_history(row->record->key))
       continue;
     if (!is_readable(self, row, error))
       return cut_back(out, start);
@@ -255,18 +255,18 @@ static const QfsBadRow *mem_bad_row(QfsReplica *self) {
   return ((MemReplica *)self)->bad;
 }
 
-static gboolean mem_record_print(QfsReplica *self, const char *key, guint64 *out_print,
+static gboolean mem_record_print(QfsReplica *self, const char *key, guint64 *out_fingerprint,
                                  GError **error) {
   const MemRow *row = mem_disk_row(disk_of(self), key);
-  *out_print = row != NULL ? qfs_record_checksum(row->record) + row->bad : 0;
+  *out_fingerprint = row != NULL ? qfs_record_checksum(row->record) + row->bad : 0;
   return TRUE;
 }
 
-static gboolean mem_record_mend(QfsReplica *self, const char *key, guint64 print,
-                                const QfsRecord *record, gboolean *out_done, GError **error) {
+static gboolean mem_record_repair(QfsReplica *self, const char *key, guint64 fingerprint,
+                                  const QfsRecord *record, gboolean *out_done, GError **error) {
   guint64 found = 0;
   mem_record_print(self, key, &found, NULL);
-  *out_done = found != 0 && found == print;
+  *out_done = found != 0 && found == fingerprint;
   if (*out_done)
     mem_disk_set_row(writable(self), key, record);
   return TRUE;
@@ -303,10 +303,10 @@ static gboolean mem_chunk_exact(QfsReplica *self, const QfsChunk *id, QfsChunk *
   return TRUE;
 }
 
-static gboolean mem_chunk_print(QfsReplica *self, const QfsChunk *id, guint64 *out_print,
+static gboolean mem_chunk_print(QfsReplica *self, const QfsChunk *id, guint64 *out_fingerprint,
                                 GError **error) {
   const QfsChunk *found = g_tree_lookup(disk_of(self)->chunks, id);
-  *out_print = found != NULL ? qfs_chunk_checksum(found, found->data) : 0;
+  *out_fingerprint = found != NULL ? qfs_chunk_checksum(found, found->data) : 0;
   return TRUE;
 }
 
@@ -317,11 +317,11 @@ static void set_chunk(QfsReplica *self, const QfsChunk *chunk) {
   mem_disk_set_chunk(writable(self), &row);
 }
 
-static gboolean mem_chunk_mend(QfsReplica *self, const QfsChunk *id, guint64 print,
-                               const QfsChunk *chunk, gboolean *out_done, GError **error) {
+static gboolean mem_chunk_repair(QfsReplica *self, const QfsChunk *id, guint64 fingerprint,
+                                 const QfsChunk *chunk, gboolean *out_done, GError **error) {
   guint64 found = 0;
   mem_chunk_print(self, id, &found, NULL);
-  *out_done = found == print && (found != 0 || chunk != NULL);
+  *out_done = found == fingerprint && (found != 0 || chunk != NULL);
   if (*out_done && chunk != NULL)
     set_chunk(self, chunk);
   else if (*out_done)
@@ -435,11 +435,11 @@ static gboolean mem_chunk_scan(QfsReplica *self, guint64 after_seq, const QfsChu
   GTreeNode *at = g_tree_upper_bound(disk_of(self)->chunks_by_seq, &probe);
   for (; at != NULL && n < limit && bytes < SCAN_BYTES; at = g_tree_node_next(at), n++) {
     const QfsChunk *chunk = g_tree_node_value(at);
-    const gboolean told = with_data && chunk->data != mem_chunk_lost();
-    if (told && !is_chunk_readable(self, chunk, error))
+    const gboolean include_data = with_data && chunk->data != mem_chunk_lost();
+    if (include_data && !is_chunk_readable(self, chunk, error))
       return cut_back(out, start);
-    bytes += told ? g_bytes_get_size(chunk->data) : 0;
-    g_ptr_array_add(out, chunk_dup(chunk, told));
+    bytes += include_data ? g_bytes_get_size(chunk->data) : 0;
+    g_ptr_array_add(out, chunk_dup(chunk, include_data));
   }
   *out_more = at != NULL;
   return TRUE;
@@ -528,7 +528,7 @@ static QfsFileWatch *mem_watch(QfsReplica *self) {
   return NULL;
 }
 
-static gboolean mem_discard_aside(QfsReplica *self) {
+static gboolean mem_discard_quarantine(QfsReplica *self) {
   return FALSE;
 }
 
@@ -549,11 +549,11 @@ static const QfsReplicaOps mem_ops = {
     .numbered = mem_numbered,
     .record_walk = mem_record_walk,
     .bad_row = mem_bad_row,
-    .record_print = mem_record_print,
-    .record_repair = mem_record_mend,
+    .record_fingerprint = mem_record_print,
+    .record_repair = mem_record_repair,
     .chunk_exact = mem_chunk_exact,
-    .chunk_print = mem_chunk_print,
-    .chunk_repair = mem_chunk_mend,
+    .chunk_fingerprint = mem_chunk_print,
+    .chunk_repair = mem_chunk_repair,
     .chunk_walk = mem_chunk_walk,
     .chunk_put = mem_chunk_put,
     .chunk_get = mem_chunk_get,
@@ -571,7 +571,7 @@ static const QfsReplicaOps mem_ops = {
     .checkpoint = mem_checkpoint,
     .stats = mem_stats,
     .watch = mem_watch,
-    .discard_quarantine = mem_discard_aside,
+    .discard_quarantine = mem_discard_quarantine,
 };
 
 static QfsReplica *open_as(MemDisk *disk, gboolean reader) {

@@ -23,106 +23,107 @@ typedef struct {
   /* The snapshot's name once its creation is acknowledged. It is NULL for an automatic snapshot,
    * and once deletion has been requested. */
   char *name;
-} Moment;
+} TrackedSnapshot;
 
-struct SimPast {
+struct SimSnapshots {
   gboolean is_running;
-  GPtrArray *moments; /* All snapshots that the coordinator has taken, as Moment structs. */
+  GPtrArray *snapshots; /* All snapshots that the coordinator has taken, as Moment structs. */
   guint n_names;
   /* State of the read that is in progress. */
-  Moment *moment;
+  TrackedSnapshot *snapshot;
   GString *listed;
   GByteArray *bytes;
 };
 
-static void moment_free(gpointer data) {
-  Moment *moment = data;
-  for (SimFloor *floor = moment->floors; floor < moment->floors + moment->n_keys; floor++)
+static void tracked_snapshot_free(gpointer data) {
+  TrackedSnapshot *snapshot = data;
+  for (SimFloor *floor = snapshot->floors; floor < snapshot->floors + snapshot->n_keys; floor++)
     qfs_record_unref(floor->record);
-  g_free(moment->floors);
-  g_hash_table_unref(moment->seen);
-  g_free(moment->name);
-  g_free(moment);
+  g_free(snapshot->floors);
+  g_hash_table_unref(snapshot->seen);
+  g_free(snapshot->name);
+  g_free(snapshot);
 }
 
-SimPast *sim_past_new(Sim *sim) {
+SimSnapshots *sim_snapshots_new(Sim *sim) {
   if (!sim->options.past)
     return NULL;
-  SimPast *past = g_new0(SimPast, 1);
-  past->moments = g_ptr_array_new_with_free_func(moment_free);
+  SimSnapshots *past = g_new0(SimSnapshots, 1);
+  past->snapshots = g_ptr_array_new_with_free_func(tracked_snapshot_free);
   past->listed = g_string_new(NULL);
   past->bytes = g_byte_array_new();
-  sim->config.has_past = TRUE;
+  sim->config.has_history = TRUE;
   sim->config.history_s =
       sim_random_percent(&sim->random, 15) ? 0 : 1 + sim_random_below(&sim->random, 30);
-  sim->config.moment_step_ms = (guint)sim_random_spread(&sim->random, 20, 2000);
+  sim->config.snapshot_interval_ms = (guint)sim_random_spread(&sim->random, 20, 2000);
   return past;
 }
 
-void sim_past_free(SimPast *past) {
+void sim_snapshots_free(SimSnapshots *past) {
   if (past == NULL)
     return;
-  g_ptr_array_unref(past->moments);
+  g_ptr_array_unref(past->snapshots);
   g_string_free(past->listed, TRUE);
   g_byte_array_unref(past->bytes);
   g_free(past);
 }
 
-static Moment *find(const SimPast *past, guint64 position) {
-  for (guint i = past->moments->len; i-- > 0;)
-    if (((Moment *)past->moments->pdata[i])->position == position)
-      return past->moments->pdata[i];
+static TrackedSnapshot *find(const SimSnapshots *past, guint64 position) {
+  for (guint i = past->snapshots->len; i-- > 0;)
+    if (((TrackedSnapshot *)past->snapshots->pdata[i])->position == position)
+      return past->snapshots->pdata[i];
   return NULL;
 }
 
-static void note_moment(Sim *sim, guint64 position) {
+static void track_snapshot(Sim *sim, guint64 position) {
   const GPtrArray *keys = sim->history->keys;
-  Moment *moment = g_new(Moment, 1);
-  *moment = (Moment){.position = position,
-                     .taken_us = sim->now_us,
-                     .n_ops = sim->history->ops->len,
-                     .floors = g_new(SimFloor, keys->len),
-                     .n_keys = keys->len,
-                     .seen = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free)};
+  TrackedSnapshot *snapshot = g_new(TrackedSnapshot, 1);
+  *snapshot =
+      (TrackedSnapshot){.position = position,
+                        .taken_us = sim->now_us,
+                        .n_ops = sim->history->ops->len,
+                        .floors = g_new(SimFloor, keys->len),
+                        .n_keys = keys->len,
+                        .seen = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free)};
   for (guint i = 0; i < keys->len; i++) {
     const SimKey *key = keys->pdata[i];
     const gboolean is_known = key->floor != NULL && !sim_is_purged(key, key->floor);
-    moment->floors[i] =
+    snapshot->floors[i] =
         (SimFloor){is_known ? qfs_record_ref(key->floor) : NULL, key->floor_invoke_us};
   }
-  g_ptr_array_add(sim->past->moments, moment);
+  g_ptr_array_add(sim->past->snapshots, snapshot);
   SIM_TRACE(sim, "moment %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT " is taken",
             QFS_SEQ_EPOCH(position), QFS_SEQ_COUNTER(position));
 }
 
 /* This is the only access to the coordinator's internals, and it only detects when a snapshot is
  * taken. */
-void sim_past_after_event(Sim *sim) {
+void sim_snapshots_after_event(Sim *sim) {
   if (sim->past == NULL || sim->coordinator == NULL)
     return;
-  const GPtrArray *moments = sim->coordinator->past.moments;
-  for (guint i = moments->len; i-- > 0;) {
-    const QfsKeptMoment *kept = moments->pdata[i];
-    if (find(sim->past, kept->moment.position) != NULL)
+  const GPtrArray *snapshots = sim->coordinator->history.snapshots;
+  for (guint i = snapshots->len; i-- > 0;) {
+    const QfsSnapshotEntry *kept = snapshots->pdata[i];
+    if (find(sim->past, kept->snapshot.position) != NULL)
       return;
-    note_moment(sim, kept->moment.position);
+    track_snapshot(sim, kept->snapshot.position);
   }
 }
 
 /* ---- Checking the contents of a snapshot ---- */
 
-#define MOMENT_FORMAT "moment %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT
-#define MOMENT_ARGUMENTS(moment)                                                                   \
-  QFS_SEQ_EPOCH((moment)->position), QFS_SEQ_COUNTER((moment)->position)
+#define SNAPSHOT_FORMAT "moment %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT
+#define SNAPSHOT_ARGUMENTS(snapshot)                                                               \
+  QFS_SEQ_EPOCH((snapshot)->position), QFS_SEQ_COUNTER((snapshot)->position)
 
 /* Checks that `text` equals the result of any earlier read of `what` in this snapshot. Takes
  * ownership of `text`. */
-static void check_as_before(Sim *sim, Moment *moment, const char *what, char *text) {
-  const char *before = g_hash_table_lookup(moment->seen, what);
+static void check_as_before(Sim *sim, TrackedSnapshot *snapshot, const char *what, char *text) {
+  const char *before = g_hash_table_lookup(snapshot->seen, what);
   SIM_CHECK(sim, before == NULL || strcmp(before, text) == 0,
-            "at " MOMENT_FORMAT " '%s' is %s, and was %s", MOMENT_ARGUMENTS(moment), what, text,
-            before);
-  g_hash_table_replace(moment->seen, g_strdup(what), text);
+            "at " SNAPSHOT_FORMAT " '%s' is %s, and was %s", SNAPSHOT_ARGUMENTS(snapshot), what,
+            text, before);
+  g_hash_table_replace(snapshot->seen, g_strdup(what), text);
 }
 
 static char *describe(const QfsRecord *record) {
@@ -132,16 +133,16 @@ static char *describe(const QfsRecord *record) {
                          record->timestamp, sim_op_of_ns(record->attr.ctime_ns), record->attr.size);
 }
 
-static const SimFloor *floor_of(const Moment *moment, const SimKey *key) {
+static const SimFloor *floor_of(const TrackedSnapshot *snapshot, const SimKey *key) {
   static const SimFloor of_later_key = {NULL, 0};
-  return key->index < moment->n_keys ? &moment->floors[key->index] : &of_later_key;
+  return key->index < snapshot->n_keys ? &snapshot->floors[key->index] : &of_later_key;
 }
 
-static gboolean may_be_absent(const Moment *moment, const SimKey *key) {
-  const SimFloor *floor = floor_of(moment, key);
+static gboolean may_be_absent(const TrackedSnapshot *snapshot, const SimKey *key) {
+  const SimFloor *floor = floor_of(snapshot, key);
   for (guint i = 0; i < key->ops->len; i++) {
     const SimOp *op = key->ops->pdata[i];
-    if (op->id <= moment->n_ops && sim_op_removes(op, key) && sim_op_possible(op) &&
+    if (op->id <= snapshot->n_ops && sim_op_removes(op, key) && sim_op_possible(op) &&
         (key->class == SIM_KEY_STAMPED || op->end_us > floor->invoke_us))
       return TRUE;
   }
@@ -150,45 +151,50 @@ static gboolean may_be_absent(const Moment *moment, const SimKey *key) {
 
 /* Checks the version of `key` that a snapshot returned. `record` is NULL if the key was absent,
  * and `data` is NULL if the bytes were not read. */
-static void check_version(Sim *sim, Moment *moment, SimKey *key, QfsRecord *record, GBytes *data) {
-  const SimFloor *floor = floor_of(moment, key);
-  check_as_before(sim, moment, key->name, describe(record));
+static void check_version(Sim *sim, TrackedSnapshot *snapshot, SimKey *key, QfsRecord *record,
+                          GBytes *data) {
+  const SimFloor *floor = floor_of(snapshot, key);
+  check_as_before(sim, snapshot, key->name, describe(record));
   if (record == NULL) {
-    SIM_CHECK(sim, may_be_absent(moment, key), MOMENT_FORMAT " lacks %s, known @%" G_GUINT64_FORMAT,
-              MOMENT_ARGUMENTS(moment), key->name, floor->record->timestamp);
+    SIM_CHECK(sim, may_be_absent(snapshot, key),
+              SNAPSHOT_FORMAT " lacks %s, known @%" G_GUINT64_FORMAT, SNAPSHOT_ARGUMENTS(snapshot),
+              key->name, floor->record->timestamp);
     return;
   }
   SimOp reading = {.kind = SIM_OP_GET,
                    .key = key,
-                   .invoke_us = moment->taken_us,
+                   .invoke_us = snapshot->taken_us,
                    .end_us = sim->now_us,
                    .outcome = SIM_ANSWERED,
                    .floor = *floor,
                    .record = record};
   const SimOp *maker = sim_check_maker(sim, &reading, key, record);
-  SIM_CHECK(sim, maker->id <= moment->n_ops, MOMENT_FORMAT " shows %s by %s, which began after it",
-            MOMENT_ARGUMENTS(moment), key->name, sim_op_text(maker));
+  SIM_CHECK(sim, maker->id <= snapshot->n_ops,
+            SNAPSHOT_FORMAT " shows %s by %s, which began after it", SNAPSHOT_ARGUMENTS(snapshot),
+            key->name, sim_op_text(maker));
   SIM_CHECK(sim, floor->record == NULL || record->timestamp >= floor->record->timestamp,
-            MOMENT_FORMAT " shows %s@%" G_GUINT64_FORMAT ", older than @%" G_GUINT64_FORMAT,
-            MOMENT_ARGUMENTS(moment), key->name, record->timestamp, floor->record->timestamp);
+            SNAPSHOT_FORMAT " shows %s@%" G_GUINT64_FORMAT ", older than @%" G_GUINT64_FORMAT,
+            SNAPSHOT_ARGUMENTS(snapshot), key->name, record->timestamp, floor->record->timestamp);
   if (record->kind == QFS_KIND_VALUE && data != NULL)
     sim_check_content(sim, &reading, record, data);
 }
 
 /* Returns TRUE if a read of a snapshot produced a result that can be checked. An automatic
  * snapshot may expire during the read, but a named snapshot must not disappear. */
-static gboolean is_answered(Sim *sim, const Moment *moment, const QfsRequest *request) {
-  SIM_CHECK(sim, request->status != QFS_STALE || moment->name == NULL || sim->loss_accepted,
-            "snapshot %s, " MOMENT_FORMAT ", is gone", moment->name, MOMENT_ARGUMENTS(moment));
+static gboolean is_answered(Sim *sim, const TrackedSnapshot *snapshot, const QfsRequest *request) {
+  SIM_CHECK(sim, request->status != QFS_STALE || snapshot->name == NULL || sim->loss_accepted,
+            "snapshot %s, " SNAPSHOT_FORMAT ", is gone", snapshot->name,
+            SNAPSHOT_ARGUMENTS(snapshot));
   return !sim->loss_accepted && (request->status == QFS_OK || request->status == QFS_NOT_FOUND);
 }
 
-static void check_page(Sim *sim, Moment *moment, const QfsRequest *request, GString *listed) {
+static void check_page(Sim *sim, TrackedSnapshot *snapshot, const QfsRequest *request,
+                       GString *listed) {
   for (guint i = 0; i < request->entries->len; i++) {
     QfsRecord *record = request->entries->pdata[i];
     SimKey *key = sim_history_find_key(sim->history, record->key);
     if (key != NULL)
-      check_version(sim, moment, key, record, NULL);
+      check_version(sim, snapshot, key, record, NULL);
     g_string_append_printf(listed, "<%s>%" G_GUINT64_FORMAT, record->key, record->timestamp);
   }
   if (request->more)
@@ -198,23 +204,25 @@ static void check_page(Sim *sim, Moment *moment, const QfsRequest *request, GStr
     g_autofree char *entry = g_strdup_printf("<%s>", key->name),
                     *dir = qfs_dir_text(qfs_key_dir(key->name));
     if (strcmp(dir, request->key) == 0 && strstr(listed->str, entry) == NULL)
-      check_version(sim, moment, key, NULL, NULL);
+      check_version(sim, snapshot, key, NULL, NULL);
   }
   g_autofree char *what = g_strconcat(request->key, "/", NULL);
-  check_as_before(sim, moment, what,
+  check_as_before(sim, snapshot, what,
                   g_compute_checksum_for_string(G_CHECKSUM_MD5, listed->str, -1));
 }
 
 /* ---- requests ---- */
 
-static QfsRequest *request_at(const Moment *moment, QfsRequestType type, const char *key) {
+static QfsRequest *request_at(const TrackedSnapshot *snapshot, QfsRequestType type,
+                              const char *key) {
   QfsRequest *request = qfs_request_new(type, key, NULL, NULL);
-  request->moment = moment->position;
+  request->snapshot = snapshot->position;
   return request;
 }
 
-static QfsRequest *read_request(const Moment *moment, QfsRecord *record, guint64 offset) {
-  QfsRequest *request = request_at(moment, QFS_REQUEST_READ, record->key);
+static QfsRequest *read_request(const TrackedSnapshot *snapshot, QfsRecord *record,
+                                guint64 offset) {
+  QfsRequest *request = request_at(snapshot, QFS_REQUEST_READ, record->key);
   request->record = qfs_record_ref(record);
   request->offset = offset;
   request->length = 2 * QFS_CHUNK_SIZE;
@@ -223,9 +231,9 @@ static QfsRequest *read_request(const Moment *moment, QfsRecord *record, guint64
 
 /* Returns the request for the listing page that follows `before`, or for the first page if
  * `before` is NULL. */
-static QfsRequest *page_request(Sim *sim, const Moment *moment, const char *dir,
+static QfsRequest *page_request(Sim *sim, const TrackedSnapshot *snapshot, const char *dir,
                                 const QfsRequest *before) {
-  QfsRequest *request = request_at(moment, QFS_REQUEST_LIST, dir);
+  QfsRequest *request = request_at(snapshot, QFS_REQUEST_LIST, dir);
   request->limit = (guint)sim_random_spread(&sim->random, 1, 64);
   if (before != NULL) {
     gsize dir_len;
@@ -239,15 +247,15 @@ static QfsRequest *page_request(Sim *sim, const Moment *moment, const char *dir,
 
 /* Checks the answer to a read of a snapshot. Returns the next request of that read, or NULL if
  * the read is complete. */
-static QfsRequest *read_on(Sim *sim, Moment *moment, const QfsRequest *request) {
-  SimPast *past = sim->past;
-  if (!is_answered(sim, moment, request))
+static QfsRequest *read_on(Sim *sim, TrackedSnapshot *snapshot, const QfsRequest *request) {
+  SimSnapshots *past = sim->past;
+  if (!is_answered(sim, snapshot, request))
     return NULL;
   if (request->type == QFS_REQUEST_LIST) {
     if (request->after == NULL)
       g_string_truncate(past->listed, 0);
-    check_page(sim, moment, request, past->listed);
-    return request->more ? page_request(sim, moment, request->key, request) : NULL;
+    check_page(sim, snapshot, request, past->listed);
+    return request->more ? page_request(sim, snapshot, request->key, request) : NULL;
   }
   QfsRecord *record = request->status == QFS_OK ? request->record : NULL;
   if (request->type == QFS_REQUEST_GET)
@@ -256,30 +264,33 @@ static QfsRequest *read_on(Sim *sim, Moment *moment, const QfsRequest *request) 
     g_byte_array_append(past->bytes, g_bytes_get_data(request->data, NULL),
                         (guint)g_bytes_get_size(request->data));
   if (record != NULL && record->kind == QFS_KIND_VALUE && past->bytes->len < record->attr.size)
-    return read_request(moment, record, past->bytes->len);
+    return read_request(snapshot, record, past->bytes->len);
   g_autoptr(GBytes) data = g_bytes_new(past->bytes->data, past->bytes->len);
-  check_version(sim, moment, sim_history_find_key(sim->history, request->key), record, data);
+  check_version(sim, snapshot, sim_history_find_key(sim->history, request->key), record, data);
   return NULL;
 }
 
-static QfsRequest *moments_request(QfsMomentAction action, const char *name) {
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_MOMENTS, name, NULL, NULL);
+static QfsRequest *snapshots_request(QfsSnapshotAction action, const char *name) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, name, NULL, NULL);
   request->flags = action;
   return request;
 }
 
-static void check_snapshots_are_there(Sim *sim, const GArray *moments) {
-  for (guint i = 0; i < sim->past->moments->len && !sim->loss_accepted; i++) {
-    const Moment *moment = sim->past->moments->pdata[i];
-    const QfsMoment *told = moment->name != NULL ? qfs_moments_named(moments, moment->name) : NULL;
-    SIM_CHECK(sim, moment->name == NULL || (told != NULL && told->position == moment->position),
-              "snapshot %s is not listed", moment->name);
+static void check_snapshots_are_there(Sim *sim, const GArray *snapshots) {
+  for (guint i = 0; i < sim->past->snapshots->len && !sim->loss_accepted; i++) {
+    const TrackedSnapshot *snapshot = sim->past->snapshots->pdata[i];
+    const QfsSnapshot *listed_snapshot =
+        snapshot->name != NULL ? qfs_snapshot_list_find_by_name(snapshots, snapshot->name) : NULL;
+    SIM_CHECK(sim,
+              snapshot->name == NULL ||
+                  (listed_snapshot != NULL && listed_snapshot->position == snapshot->position),
+              "snapshot %s is not listed", snapshot->name);
   }
 }
 
-static QfsRequest *end_request(Sim *sim, const QfsMoment *snapshot) {
+static QfsRequest *end_request(Sim *sim, const QfsSnapshot *snapshot) {
   g_clear_pointer(&find(sim->past, snapshot->position)->name, g_free);
-  return moments_request(QFS_MOMENTS_END_SNAPSHOT, snapshot->name);
+  return snapshots_request(QFS_SNAPSHOTS_REMOVE, snapshot->name);
 }
 
 static const char *directory_of(const SimKey *key, char **to_free) {
@@ -287,28 +298,28 @@ static const char *directory_of(const SimKey *key, char **to_free) {
 }
 
 /* Chooses the client's next request at random, given the list of existing snapshots. */
-static QfsRequest *choose(Sim *sim, const GArray *moments) {
-  SimPast *past = sim->past;
+static QfsRequest *choose(Sim *sim, const GArray *snapshots) {
+  SimSnapshots *past = sim->past;
   const guint roll = sim_random_below(&sim->random, 100);
   guint n_snapshots = 0;
-  for (guint i = 0; i < moments->len; i++)
-    n_snapshots += g_array_index(moments, QfsMoment, i).name != NULL;
-  if (moments->len == 0 || (roll < 12 && n_snapshots < SNAPSHOTS_MAX)) {
+  for (guint i = 0; i < snapshots->len; i++)
+    n_snapshots += g_array_index(snapshots, QfsSnapshot, i).name != NULL;
+  if (snapshots->len == 0 || (roll < 12 && n_snapshots < SNAPSHOTS_MAX)) {
     g_autofree char *name = g_strdup_printf("s%u", ++past->n_names);
-    return moments_request(QFS_MOMENTS_SNAPSHOT, name);
+    return snapshots_request(QFS_SNAPSHOTS_CREATE, name);
   }
-  const QfsMoment *told =
-      &g_array_index(moments, QfsMoment, sim_random_below(&sim->random, moments->len));
-  if (roll < 24 && told->name != NULL)
-    return end_request(sim, told);
+  const QfsSnapshot *listed_snapshot =
+      &g_array_index(snapshots, QfsSnapshot, sim_random_below(&sim->random, snapshots->len));
+  if (roll < 24 && listed_snapshot->name != NULL)
+    return end_request(sim, listed_snapshot);
   if (roll == 24)
-    return moments_request(QFS_MOMENTS_END_HISTORY, NULL);
+    return snapshots_request(QFS_SNAPSHOTS_REMOVE_AUTOMATIC, NULL);
   const SimKey *key =
       sim->history->keys->pdata[sim_random_below(&sim->random, sim->history->keys->len)];
   g_autofree char *dir = NULL;
-  past->moment = find(past, told->position);
-  return roll < 40 ? page_request(sim, past->moment, directory_of(key, &dir), NULL)
-                   : request_at(past->moment, QFS_REQUEST_GET, key->name);
+  past->snapshot = find(past, listed_snapshot->position);
+  return roll < 40 ? page_request(sim, past->snapshot, directory_of(key, &dir), NULL)
+                   : request_at(past->snapshot, QFS_REQUEST_GET, key->name);
 }
 
 /* ---- the client ---- */
@@ -329,18 +340,18 @@ static void think(Sim *sim) {
 
 static void on_answered(Sim *sim, gpointer data) {
   QfsRequest *request = data, *next = NULL;
-  SimPast *past = sim->past;
+  SimSnapshots *past = sim->past;
   SIM_TRACE(sim, "past: request %d/%u of '%s' at %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT ": %s",
             request->type, request->flags, request->key != NULL ? request->key : "",
-            QFS_SEQ_EPOCH(request->moment), QFS_SEQ_COUNTER(request->moment),
+            QFS_SEQ_EPOCH(request->snapshot), QFS_SEQ_COUNTER(request->snapshot),
             qfs_status_name(request->status));
-  if (request->type != QFS_REQUEST_MOMENTS) {
-    next = past->is_running ? read_on(sim, past->moment, request) : NULL;
-  } else if (request->status == QFS_OK && request->flags == QFS_MOMENTS_SNAPSHOT) {
-    find(past, request->moment)->name = past->is_running ? g_strdup(request->key) : NULL;
-  } else if (request->moments != NULL && past->is_running) {
-    check_snapshots_are_there(sim, request->moments);
-    next = choose(sim, request->moments);
+  if (request->type != QFS_REQUEST_SNAPSHOTS) {
+    next = past->is_running ? read_on(sim, past->snapshot, request) : NULL;
+  } else if (request->status == QFS_OK && request->flags == QFS_SNAPSHOTS_CREATE) {
+    find(past, request->snapshot)->name = past->is_running ? g_strdup(request->key) : NULL;
+  } else if (request->snapshots != NULL && past->is_running) {
+    check_snapshots_are_there(sim, request->snapshots);
+    next = choose(sim, request->snapshots);
   }
   qfs_request_free(request);
   if (next != NULL && sim_daemon_is_up(sim)) {
@@ -359,44 +370,44 @@ static void on_turn(Sim *sim, gpointer data) {
   if (!sim->past->is_running)
     return;
   if (sim_daemon_is_up(sim))
-    submit(sim, moments_request(QFS_MOMENTS_LIST, NULL));
+    submit(sim, snapshots_request(QFS_SNAPSHOTS_LIST, NULL));
   else
     think(sim);
 }
 
-void sim_past_start(Sim *sim) {
+void sim_snapshots_start(Sim *sim) {
   if (sim->past == NULL)
     return;
   sim->past->is_running = TRUE;
   think(sim);
 }
 
-void sim_past_stop(Sim *sim) {
+void sim_snapshots_stop(Sim *sim) {
   if (sim->past != NULL)
     sim->past->is_running = FALSE;
 }
 
 /* ---- Checks of an idle store ---- */
 
-static GArray *ask_moments(Sim *sim, const char *when) {
-  QfsRequest *request = sim_ask(sim, moments_request(QFS_MOMENTS_LIST, NULL));
+static GArray *list_snapshots(Sim *sim, const char *when) {
+  QfsRequest *request = sim_ask(sim, snapshots_request(QFS_SNAPSHOTS_LIST, NULL));
   SIM_CHECK(sim, request->status == QFS_OK, "after %s moments can't be listed: %s", when,
             qfs_status_name(request->status));
-  GArray *moments = g_steal_pointer(&request->moments);
+  GArray *snapshots = g_steal_pointer(&request->snapshots);
   qfs_request_free(request);
-  return moments;
+  return snapshots;
 }
 
-static void check_readable(Sim *sim, const Moment *moment, const QfsRequest *request) {
-  SIM_CHECK(sim, is_answered(sim, moment, request) || request->status == QFS_STALE,
-            "at rest '%s' of " MOMENT_FORMAT " can't be read: %s", request->key,
-            MOMENT_ARGUMENTS(moment), qfs_status_name(request->status));
+static void check_readable(Sim *sim, const TrackedSnapshot *snapshot, const QfsRequest *request) {
+  SIM_CHECK(sim, is_answered(sim, snapshot, request) || request->status == QFS_STALE,
+            "at rest '%s' of " SNAPSHOT_FORMAT " can't be read: %s", request->key,
+            SNAPSHOT_ARGUMENTS(snapshot), qfs_status_name(request->status));
 }
 
-static void read_to_end(Sim *sim, Moment *moment, QfsRequest *request) {
+static void read_to_end(Sim *sim, TrackedSnapshot *snapshot, QfsRequest *request) {
   while (request != NULL) {
-    check_readable(sim, moment, sim_ask(sim, request));
-    QfsRequest *next = read_on(sim, moment, request);
+    check_readable(sim, snapshot, sim_ask(sim, request));
+    QfsRequest *next = read_on(sim, snapshot, request);
     qfs_request_free(request);
     request = next;
   }
@@ -404,14 +415,14 @@ static void read_to_end(Sim *sim, Moment *moment, QfsRequest *request) {
 
 /* Checks that each file's link count in the snapshot equals its number of names, because both
  * change in one transaction. */
-static void check_links(Sim *sim, const Moment *moment) {
+static void check_links(Sim *sim, const TrackedSnapshot *snapshot) {
   g_autoptr(GPtrArray) keys = sim_linked_keys(sim), files = qfs_records_new();
   for (guint i = 0; i < keys->len; i++) {
     if (((const char *)keys->pdata[i])[0] == '/')
       continue;
-    QfsRequest *request = sim_ask(sim, request_at(moment, QFS_REQUEST_GET, keys->pdata[i]));
+    QfsRequest *request = sim_ask(sim, request_at(snapshot, QFS_REQUEST_GET, keys->pdata[i]));
     const QfsStatus status = request->status;
-    check_readable(sim, moment, request);
+    check_readable(sim, snapshot, request);
     if (status == QFS_OK)
       g_ptr_array_add(files, qfs_record_ref(request->record));
     qfs_request_free(request);
@@ -424,48 +435,49 @@ static void check_links(Sim *sim, const Moment *moment) {
     for (guint k = 0; k < files->len; k++)
       names += ((const QfsRecord *)files->pdata[k])->number == file->number;
     SIM_CHECK(sim, names == MAX(file->attr.nlink, 1),
-              "at " MOMENT_FORMAT " %s has %u names, and counts %u", MOMENT_ARGUMENTS(moment),
+              "at " SNAPSHOT_FORMAT " %s has %u names, and counts %u", SNAPSHOT_ARGUMENTS(snapshot),
               file->key, names, file->attr.nlink);
   }
 }
 
-void sim_past_check(Sim *sim, const char *when) {
+void sim_snapshots_check(Sim *sim, const char *when) {
   if (sim->past == NULL)
     return;
-  g_autoptr(GArray) moments = ask_moments(sim, when);
-  check_snapshots_are_there(sim, moments);
-  for (guint i = 0; i < moments->len; i++) {
-    const QfsMoment *told = &g_array_index(moments, QfsMoment, i);
-    Moment *moment = find(sim->past, told->position);
-    if (told->name == NULL && sim_random_below(&sim->random, moments->len) >= 3)
+  g_autoptr(GArray) snapshots = list_snapshots(sim, when);
+  check_snapshots_are_there(sim, snapshots);
+  for (guint i = 0; i < snapshots->len; i++) {
+    const QfsSnapshot *listed_snapshot = &g_array_index(snapshots, QfsSnapshot, i);
+    TrackedSnapshot *snapshot = find(sim->past, listed_snapshot->position);
+    if (listed_snapshot->name == NULL && sim_random_below(&sim->random, snapshots->len) >= 3)
       continue;
     for (guint k = 0; k < sim->history->keys->len; k++)
       read_to_end(
-          sim, moment,
-          request_at(moment, QFS_REQUEST_GET, ((SimKey *)sim->history->keys->pdata[k])->name));
-    read_to_end(sim, moment, page_request(sim, moment, "", NULL));
-    check_links(sim, moment);
+          sim, snapshot,
+          request_at(snapshot, QFS_REQUEST_GET, ((SimKey *)sim->history->keys->pdata[k])->name));
+    read_to_end(sim, snapshot, page_request(sim, snapshot, "", NULL));
+    check_links(sim, snapshot);
   }
 }
 
-void sim_past_end(Sim *sim) {
+void sim_snapshots_delete_all(Sim *sim) {
   if (sim->past == NULL)
     return;
-  g_autoptr(GArray) moments = ask_moments(sim, "all else");
-  for (guint i = 0; i < moments->len; i++)
-    if (g_array_index(moments, QfsMoment, i).name != NULL)
+  g_autoptr(GArray) snapshots = list_snapshots(sim, "all else");
+  for (guint i = 0; i < snapshots->len; i++)
+    if (g_array_index(snapshots, QfsSnapshot, i).name != NULL)
       SIM_CHECK(sim,
-                sim_ask_status(sim, end_request(sim, &g_array_index(moments, QfsMoment, i))) ==
+                sim_ask_status(sim, end_request(sim, &g_array_index(snapshots, QfsSnapshot, i))) ==
                     QFS_OK,
                 "a snapshot can't be ended");
-  SIM_CHECK(sim, sim_ask_status(sim, moments_request(QFS_MOMENTS_END_HISTORY, NULL)) == QFS_OK,
+  SIM_CHECK(sim,
+            sim_ask_status(sim, snapshots_request(QFS_SNAPSHOTS_REMOVE_AUTOMATIC, NULL)) == QFS_OK,
             "the history can't be ended");
   sim_run_for(sim, 10 * SIM_SECOND);
   for (guint i = 1; i <= sim->nodes_n; i++) {
-    g_autoptr(GPtrArray) records = sim_disk_past(&sim->disk[i]);
+    g_autoptr(GPtrArray) records = sim_disk_historical_records(&sim->disk[i]);
     for (guint k = 0; k < records->len; k++) {
       const QfsRecord *record = records->pdata[k];
-      SIM_CHECK(sim, !qfs_key_is_past(record->key) || !qfs_record_exists(record),
+      SIM_CHECK(sim, !qfs_key_is_history(record->key) || !qfs_record_exists(record),
                 "node %u has %s, though no moment is left", i, record->key);
     }
   }

@@ -15,14 +15,14 @@
 
 /* Enables snapshots in the store's configuration and returns the client. Returns NULL in a run
  * without --past. */
-SimPast *sim_past_new(Sim *sim);
-void sim_past_free(SimPast *past);
+SimSnapshots *sim_snapshots_new(Sim *sim);
+void sim_snapshots_free(SimSnapshots *past);
 /* Records any snapshots that the coordinator has just taken. Must be called after every event. */
-void sim_past_after_event(Sim *sim);
-void sim_past_start(Sim *sim);
-void sim_past_stop(Sim *sim);
+void sim_snapshots_after_event(Sim *sim);
+void sim_snapshots_start(Sim *sim);
+void sim_snapshots_stop(Sim *sim);
 /* Checks that every named snapshot exists, and reads all keys of the named snapshots and of a
  * few automatic ones. The store must be idle. */
-void sim_past_check(Sim *sim, const char *when);
+void sim_snapshots_check(Sim *sim, const char *when);
 /* Deletes all snapshots and checks that no historical version remains. */
-void sim_past_end(Sim *sim);
+void sim_snapshots_delete_all(Sim *sim);

@@ -73,7 +73,7 @@ static void next_event(Sim *sim) {
     event.fn(sim, event.data);
   else if (event.drop != NULL)
     event.drop(event.data);
-  sim_past_after_event(sim);
+  sim_snapshots_after_event(sim);
 }
 
 gboolean sim_run_until(Sim *sim, SimCondition condition, gint64 timeout_us) {
@@ -110,8 +110,8 @@ static void draw_size(Sim *sim) {
   sim->nodes_n = sim->options.nodes != 0 ? sim->options.nodes : sizes[i].nodes;
   sim->replicas_k = sim->options.replicas != 0 ? sim->options.replicas : sizes[i].replicas;
   sim->replicas_k = MIN(sim->replicas_k, sim->nodes_n);
-  sim->former_n = sim->nodes_n;
-  sim->former_k = sim->replicas_k;
+  sim->smallest_n = sim->nodes_n;
+  sim->smallest_k = sim->replicas_k;
   sim->nodes_all = MAX(7, sim->nodes_n);
 }
 
@@ -134,7 +134,7 @@ static Sim *sim_new(const SimOptions *options, const SimTrace *trace, SimResult 
   sim->latency_us = sim_random_spread(&sim->random, 10, 2 * SIM_MS);
   sim->read_us =
       sim_random_percent(&sim->random, 60) ? 40 : sim_random_spread(&sim->random, 40, 50 * SIM_MS);
-  sim->ghost_percent = sim_random_percent(&sim->random, 50) ? 50 : 0;
+  sim->late_duplicate_percent = sim_random_percent(&sim->random, 50) ? 50 : 0;
   sim->config = (QfsCoordinatorConfig){.nodes = sim->nodes_n,
                                        .replicas = sim->replicas_k,
                                        .coordinator_id = sim_random_below(&sim->random, 256),
@@ -167,7 +167,7 @@ static Sim *sim_new(const SimOptions *options, const SimTrace *trace, SimResult 
   sim->faults = sim_faults_new(sim);
   sim->walk = sim_walk_new(sim);
   sim->linked = sim_linked_new(sim);
-  sim->past = sim_past_new(sim);
+  sim->past = sim_snapshots_new(sim);
   return sim;
 }
 
@@ -181,7 +181,7 @@ static void sim_free(Sim *sim) {
   sim_faults_free(sim->faults);
   sim_walk_free(sim->walk);
   sim_linked_free(sim->linked);
-  sim_past_free(sim->past);
+  sim_snapshots_free(sim->past);
   sim_clients_free(sim->clients);
   sim_history_free(sim->history);
   g_free(sim);
@@ -210,7 +210,7 @@ static void describe(Sim *sim) {
             "status: epoch %" G_GUINT64_FORMAT
             " quorum %d recovering %d unsettled %" G_GUINT64_FORMAT " serving %d stuck %d quiet %d"
             " N %u resizing %d to %u/%u waits for %s",
-            status->epoch, status->quorum, status->recovering, status->unsettled,
+            status->epoch, status->quorum, status->recovering, status->non_durable,
             qfs_coordinator_is_serving(sim->coordinator),
             qfs_coordinator_is_stuck(sim->coordinator), qfs_coordinator_is_quiet(sim->coordinator),
             status->nodes_in_force, status->resizing, status->wanted_nodes, status->wanted_replicas,
@@ -252,7 +252,7 @@ static guint in_sync_size(Sim *sim) {
  * the only copies of some keys. This requires a run with --unlimited. Every node that the store
  * waits for must have lost data or never had any. The same must be true of at least W nodes, or
  * of as many nodes as are in sync. */
-static gboolean may_wait_for_good(Sim *sim) {
+static gboolean may_wait_forever(Sim *sim) {
   QfsNodeSet nodes = sim->coordinator != NULL ? qfs_coordinator_waits_for(sim->coordinator) : 0;
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
   guint lost = 0;
@@ -282,7 +282,7 @@ static void end_run(Sim *sim) {
 static void accept_loss(Sim *sim) {
   gint64 deadline_us = sim->now_us + QUIET_TIMEOUT_US;
   sim->loss_accepted = TRUE;
-  while (!sim_all_is_well(sim)) {
+  while (!sim_is_healthy(sim)) {
     sim_faults_evict(sim, qfs_coordinator_waits_for(sim->coordinator));
     sim_run_for(sim, SIM_SECOND);
     if (sim->now_us > deadline_us) {
@@ -298,12 +298,12 @@ static void accept_loss(Sim *sim) {
 
 /* Waits until all nodes are in sync and all writes are durable, and then checks that the
  * replicas agree. Returns FALSE if the store legitimately waits indefinitely for lost nodes. */
-static gboolean come_to_rest(Sim *sim, const char *when) {
+static gboolean wait_until_idle(Sim *sim, const char *when) {
   gint64 deadline_us = sim->now_us + QUIET_TIMEOUT_US;
   gint64 scrub_us = sim->now_us;
   /* The quorum is tested separately, because an indispensable node stays in sync while it is
    * partitioned and may not have responded again yet. */
-  while (!sim_all_is_well(sim) || !sim_has_quorum(sim) || sim_faults_rows_are_bad(sim)) {
+  while (!sim_is_healthy(sim) || !sim_has_quorum(sim) || sim_faults_rows_are_bad(sim)) {
     /* Request a scrub to find corrupt rows, unless the store scrubs periodically by itself. */
     if (sim->config.scrub_period_s == 0 && sim->now_us >= scrub_us &&
         sim_faults_rows_are_bad(sim)) {
@@ -312,16 +312,16 @@ static gboolean come_to_rest(Sim *sim, const char *when) {
     }
     if (sim->now_us > deadline_us) {
       describe(sim);
-      if (may_wait_for_good(sim))
+      if (may_wait_forever(sim))
         return FALSE;
       sim_fail(sim, "not at rest %d s after %s", (int)(QUIET_TIMEOUT_US / SIM_SECOND), when);
     }
     sim_run_for(sim, 20 * SIM_MS);
   }
   SIM_TRACE(sim, "at rest after %s", when);
-  sim->former_n = sim->nodes_n;
-  sim->former_k = sim->replicas_k;
-  sim_history_settled(sim);
+  sim->smallest_n = sim->nodes_n;
+  sim->smallest_k = sim->replicas_k;
+  sim_history_all_durable(sim);
   sim_check_converged(sim);
   wait_for_intents(sim);
   return TRUE;
@@ -332,7 +332,7 @@ static gboolean come_to_rest(Sim *sim, const char *when) {
 static void collect_tombstones(Sim *sim) {
   sim_daemon_collect(sim);
   sim_run_for(sim, 12 * SIM_SECOND);
-  come_to_rest(sim, "tombstones were collected");
+  wait_until_idle(sim, "tombstones were collected");
   sim_check_collected(sim);
   sim_check_reclaimed(sim);
 }
@@ -365,11 +365,11 @@ static void restore_after_collecting(Sim *sim) {
   sim_node_crash(sim, number, "injected: an old copy");
   sim_disk_damage(&sim->disk[number], SIM_DAMAGE_OLD_COPY);
   sim_run_for(sim, SIM_SECOND);
-  come_to_rest(sim, "a copy from before the deletes was restored");
+  wait_until_idle(sim, "a copy from before the deletes was restored");
 }
 
 static gboolean others_are_well(Sim *sim) {
-  return sim_all_is_well_but_held(sim);
+  return sim_is_healthy_except_faulty(sim);
 }
 
 /* Collects tombstones while one node is evicted, and checks that the node's return does not
@@ -383,7 +383,7 @@ static void evict_before_collecting(Sim *sim) {
   sim_daemon_collect(sim);
   sim_run_for(sim, 12 * SIM_SECOND);
   sim_faults_stop(sim);
-  come_to_rest(sim, "an evicted node came back");
+  wait_until_idle(sim, "an evicted node came back");
   read_everything(sim, "after an evicted node came back");
   collect_tombstones(sim);
 }
@@ -426,7 +426,7 @@ static void plant_and_scrub(Sim *sim) {
   for (guint i = 1; i <= sim->nodes_n; i++)
     /* From now on, the checks treat the planted rows as repaired. */
     g_hash_table_remove_all(sim->disk[i].planted);
-  come_to_rest(sim, "rows were changed silently");
+  wait_until_idle(sim, "rows were changed silently");
 }
 
 static void clients_and_faults(Sim *sim) {
@@ -438,7 +438,7 @@ static void clients_and_faults(Sim *sim) {
   sim_clients_start(sim, operations);
   sim_walk_start(sim);
   sim_linked_start(sim);
-  sim_past_start(sim);
+  sim_snapshots_start(sim);
   sim_faults_start(sim, sim->fast ? sim_random_spread(&sim->random, 10 * SIM_MS, 120 * SIM_MS)
                                   : sim_random_spread(&sim->random, 10 * SIM_MS, 1 * SIM_SECOND));
   SIM_CHECK(sim, sim_run_until(sim, sim_clients_are_idle, 3600 * (gint64)SIM_SECOND),
@@ -446,7 +446,7 @@ static void clients_and_faults(Sim *sim) {
   SIM_TRACE(sim, "clients are done after %" G_GINT64_FORMAT " us", sim->now_us - begin_us);
   sim_walk_stop(sim);
   sim_linked_stop(sim);
-  sim_past_stop(sim);
+  sim_snapshots_stop(sim);
   sim_faults_stop(sim);
 }
 
@@ -482,7 +482,7 @@ static void fail_at_once(Sim *sim) {
   }
   fail_one_more(sim);
   sim_faults_stop(sim);
-  come_to_rest(sim, "nodes were down");
+  wait_until_idle(sim, "nodes were down");
 }
 
 /* Checks that every key stays readable and writable when a minority of the nodes fails one by
@@ -506,12 +506,12 @@ static void fail_in_turn(Sim *sim) {
   }
   fail_one_more(sim);
   sim_faults_stop(sim);
-  come_to_rest(sim, "nodes were down one after another");
+  wait_until_idle(sim, "nodes were down one after another");
 }
 
 /* Checks that every key stays readable and writable when nodes are lost while the daemon is
  * stopped, regardless of how the daemon ended. */
-static void fail_while_away(Sim *sim) {
+static void fail_while_stopped(Sim *sim) {
   if (sim_faults_survivable(sim) == 0)
     return;
   sim_faults_restart_without(sim);
@@ -520,14 +520,14 @@ static void fail_while_away(Sim *sim) {
   change_everything(sim, "without nodes that were lost at rest");
   read_everything(sim, "without nodes that were lost at rest, after changes");
   sim_faults_stop(sim);
-  come_to_rest(sim, "nodes were lost at rest");
+  wait_until_idle(sim, "nodes were lost at rest");
 }
 
 static void restart(Sim *sim) {
-  gboolean in_good_order = sim_random_percent(&sim->random, 50);
-  sim_faults_restart(sim, in_good_order);
+  gboolean clean_shutdown = sim_random_percent(&sim->random, 50);
+  sim_faults_restart(sim, clean_shutdown);
   sim_run_for(sim, 6 * SIM_SECOND);
-  come_to_rest(sim, in_good_order ? "a restart" : "kill -9 and a restart");
+  wait_until_idle(sim, clean_shutdown ? "a restart" : "kill -9 and a restart");
 }
 
 void sim_run_seed(const SimOptions *options, const SimTrace *trace, SimResult *result) {
@@ -537,7 +537,7 @@ void sim_run_seed(const SimOptions *options, const SimTrace *trace, SimResult *r
             sim->config.sync ? ", sync" : "", sim->reorder ? ", reordering" : "");
   create(sim);
   clients_and_faults(sim);
-  if (!come_to_rest(sim, "faults ended")) {
+  if (!wait_until_idle(sim, "faults ended")) {
     sim->result->waiting = TRUE;
     end_run(sim);
     accept_loss(sim);
@@ -549,21 +549,21 @@ void sim_run_seed(const SimOptions *options, const SimTrace *trace, SimResult *r
   read_everything(sim, "after faults");
   sim_walk_check(sim, "faults");
   sim_linked_check(sim, "faults");
-  sim_past_check(sim, "faults");
+  sim_snapshots_check(sim, "faults");
   plant_and_scrub(sim);
   if (sim_random_percent(&sim->random, 65))
     fail_at_once(sim);
   else
     fail_in_turn(sim);
   change_everything(sim, "after healing");
-  come_to_rest(sim, "every key changed");
+  wait_until_idle(sim, "every key changed");
   restart(sim);
   read_everything(sim, "after the restart");
   sim_walk_check(sim, "the restart");
   sim_linked_check(sim, "the restart");
-  sim_past_check(sim, "the restart");
+  sim_snapshots_check(sim, "the restart");
   if (sim_random_percent(&sim->random, 50))
-    fail_while_away(sim);
+    fail_while_stopped(sim);
   guint end = sim_faults_survivable(sim) > 0 ? sim_random_below(&sim->random, 100) : 100;
   if (end < 40)
     restore_after_collecting(sim);
@@ -574,9 +574,9 @@ void sim_run_seed(const SimOptions *options, const SimTrace *trace, SimResult *r
   read_everything(sim, "after tombstones were collected");
   sim_walk_check(sim, "tombstones were collected");
   sim_linked_check(sim, "tombstones were collected");
-  sim_past_check(sim, "tombstones were collected");
+  sim_snapshots_check(sim, "tombstones were collected");
   if (sim->past != NULL) {
-    sim_past_end(sim);
+    sim_snapshots_delete_all(sim);
     collect_tombstones(sim);
   }
   end_run(sim);

@@ -103,14 +103,14 @@ typedef struct SimClients SimClients;
 typedef struct SimFaults SimFaults;
 typedef struct SimWalk SimWalk;
 typedef struct SimLinked SimLinked;
-typedef struct SimPast SimPast;
+typedef struct SimSnapshots SimSnapshots;
 
 /* An armed fault trigger. It fires after `left` more messages whose type is in the bit mask
  * `types`, or after `left` acknowledgements if the mask is 0. */
 typedef struct {
   guint types, left;
-} SimAwaited;
-#define SIM_MOMENTS_MAX 8
+} SimArmedTrigger;
+#define SIM_TRIGGERS_MAX 8
 
 struct Sim {
   QfsEnv env; /* Must be first, because callbacks cast the environment to a Sim. */
@@ -124,14 +124,14 @@ struct Sim {
   /* The N last requested from the daemon, and the daemon run in which it was requested. */
   guint asked_n, asked_in;
   /* The smallest N and K since the store was last idle at its desired size. */
-  guint former_n, former_k;
+  guint smallest_n, smallest_k;
   guint nodes_all; /* Maximum number of nodes that the store can have in this run. */
   gboolean sqlite;
-  gboolean reorder;    /* TRUE if messages on a link may overtake each other. */
-  gboolean fast;       /* TRUE if clients barely pause and faults are correspondingly frequent. */
-  gint64 latency_us;   /* Usual upper bound of a message's latency. */
-  gint64 read_us;      /* Usual upper bound of the latency of a direct read, in each direction. */
-  guint ghost_percent; /* Percentage of duplicate messages that arrive much later. */
+  gboolean reorder;  /* TRUE if messages on a link may overtake each other. */
+  gboolean fast;     /* TRUE if clients barely pause and faults are correspondingly frequent. */
+  gint64 latency_us; /* Usual upper bound of a message's latency. */
+  gint64 read_us;    /* Usual upper bound of the latency of a direct read, in each direction. */
+  guint late_duplicate_percent; /* Percentage of duplicate messages that arrive much later. */
 
   /* The following fields describe the daemon. */
   QfsCoordinator *coordinator; /* The coordinator, or NULL if the daemon is not running. */
@@ -161,10 +161,10 @@ struct Sim {
   SimHistory *history;
   SimClients *clients;
   SimFaults *faults;
-  SimWalk *walk;     /* The directory rename workload, or NULL if this seed has none. */
-  SimLinked *linked; /* The hard link workload, or NULL if this seed has none. */
-  SimPast *past;     /* The client that reads snapshots, or NULL if this run has none. */
-  SimAwaited awaited[SIM_MOMENTS_MAX];
+  SimWalk *walk;      /* The directory rename workload, or NULL if this seed has none. */
+  SimLinked *linked;  /* The hard link workload, or NULL if this seed has none. */
+  SimSnapshots *past; /* The client that reads snapshots, or NULL if this run has none. */
+  SimArmedTrigger awaited[SIM_TRIGGERS_MAX];
 };
 
 /* ---- events ---- */
@@ -228,7 +228,7 @@ void sim_node_stop(Sim *sim, guint number);
 void sim_node_remove(Sim *sim, guint number, guint64 incarnation);
 /* Quarantines the node's replica in response to a WIPE request, as
  * cluster/replicas/runtime/node_thread.c does. */
-void sim_node_set_aside(Sim *sim, SimNode *node, const QfsMessage *wipe);
+void sim_node_quarantine(Sim *sim, SimNode *node, const QfsMessage *wipe);
 /* Ends the node's process immediately. The coordinator is notified after a short delay. */
 void sim_node_crash(Sim *sim, guint number, const char *reason);
 

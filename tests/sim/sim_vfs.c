@@ -293,7 +293,7 @@ static int on_sync(sqlite3_file *base, int flags) {
   if (volume == NULL || volume->dead)
     return volume != NULL ? SQLITE_IOERR_FSYNC : SQLITE_OK;
   if (is_due(volume)) {
-    if (!volume->spare)
+    if (!volume->lossless_sync_failure)
       drop_unsynced(volume, file);
     return SQLITE_IOERR_FSYNC;
   }

@@ -31,11 +31,11 @@ struct SimVolume {
 
   /* The following fields request faults. */
   gboolean dead;
-  gboolean full;      /* TRUE if no file can grow. */
-  guint fail_in;      /* If nonzero, the n-th write, sync or truncation from now fails. */
-  gboolean stay;      /* If TRUE, all writes, syncs and truncations fail after the first failure. */
-  gboolean spare;     /* If TRUE, a failed sync drops no data. */
-  guint read_fail_in; /* If nonzero, the n-th read from now fails once. */
+  gboolean full; /* TRUE if no file can grow. */
+  guint fail_in; /* If nonzero, the n-th write, sync or truncation from now fails. */
+  gboolean stay; /* If TRUE, all writes, syncs and truncations fail after the first failure. */
+  gboolean lossless_sync_failure; /* If TRUE, a failed sync drops no data. */
+  guint read_fail_in;             /* If nonzero, the n-th read from now fails once. */
 
   /* Numbers of torn writes, failed calls, and failed syncs that dropped data. */
   guint64 n_torn, n_failed, n_dropped;

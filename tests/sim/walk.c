@@ -33,7 +33,7 @@ struct SimWalk {
   guint next;       /* Number of the next file. Numbers are never reused. */
 };
 
-static SimRandom *dice(Sim *sim) {
+static SimRandom *rng(Sim *sim) {
   return &sim->random;
 }
 
@@ -43,7 +43,7 @@ static void file_free(gpointer data) {
 }
 
 SimWalk *sim_walk_new(Sim *sim) {
-  if (sim->options.unlimited || !sim_random_percent(dice(sim), 30))
+  if (sim->options.unlimited || !sim_random_percent(rng(sim), 30))
     return NULL;
   SimWalk *walk = g_new0(SimWalk, 1);
   walk->files = g_ptr_array_new_with_free_func(file_free);
@@ -123,7 +123,7 @@ static void on_make(Sim *sim, gpointer unused);
 
 static void again(Sim *sim, SimEventFn fn) {
   gint64 pause_us = sim->fast ? 20 * SIM_MS : 300 * SIM_MS;
-  sim_after(sim, sim_random_range(dice(sim), 1, 2 * pause_us), fn, NULL);
+  sim_after(sim, sim_random_range(rng(sim), 1, 2 * pause_us), fn, NULL);
 }
 
 static void moved(QfsRequest *request, gpointer data) {
@@ -174,10 +174,10 @@ static void on_move(Sim *sim, gpointer unused) {
   note_power_loss(sim);
   Move *move = g_new(Move, 1);
   move->sim = sim;
-  move->from = walk->at < NAMES && sim_random_percent(dice(sim), 90)
+  move->from = walk->at < NAMES && sim_random_percent(rng(sim), 90)
                    ? walk->at
-                   : sim_random_below(dice(sim), NAMES);
-  move->to = (move->from + 1 + sim_random_below(dice(sim), NAMES - 1)) % NAMES;
+                   : sim_random_below(rng(sim), NAMES);
+  move->to = (move->from + 1 + sim_random_below(rng(sim), NAMES - 1)) % NAMES;
   g_autofree char *from = g_strdup_printf("walk%u", move->from),
                   *to = g_strdup_printf("walk%u", move->to);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_RENAME, from, moved, move);
@@ -228,8 +228,8 @@ static void on_make(Sim *sim, gpointer unused) {
   note_power_loss(sim);
   Make *make = g_new(Make, 1);
   make->sim = sim;
-  make->file = file_new(walk, sim_random_percent(dice(sim), 30),
-                        sim_random_percent(dice(sim), 15) ? 100000 : 100);
+  make->file = file_new(walk, sim_random_percent(rng(sim), 30),
+                        sim_random_percent(rng(sim), 15) ? 100000 : 100);
   walk->making = TRUE;
   qfs_coordinator_submit(sim->coordinator, write_request(make->file, made, make));
 }
@@ -238,7 +238,7 @@ void sim_walk_start(Sim *sim) {
   if (sim->walk == NULL)
     return;
   sim->walk->active = TRUE;
-  sim->walk->left = 12 + sim_random_below(dice(sim), 30);
+  sim->walk->left = 12 + sim_random_below(rng(sim), 30);
   again(sim, on_move);
   again(sim, on_make);
 }

@@ -31,7 +31,7 @@ struct SimClients {
   guint gathered; /* Index of the previous operation's key. */
 };
 
-static SimRandom *dice(Sim *sim) {
+static SimRandom *rng(Sim *sim) {
   return &sim->random;
 }
 
@@ -67,16 +67,16 @@ SimClients *sim_clients_new(Sim *sim) {
   clients->children = g_ptr_array_new();
   /* Some runs concentrate on a few keys and others use all keys evenly, like the swarm testing
    * of fault kinds in faults.h. */
-  clients->focus = sim_random_percent(dice(sim), 50)
-                       ? (SimKeyClass)sim_random_below(dice(sim), SIM_KEY_CHILD)
+  clients->focus = sim_random_percent(rng(sim), 50)
+                       ? (SimKeyClass)sim_random_below(rng(sim), SIM_KEY_CHILD)
                        : SIM_KEY_CHILD;
-  clients->gather_percent = sim_random_percent(dice(sim), 50) ? 0 : sim_random_below(dice(sim), 80);
+  clients->gather_percent = sim_random_percent(rng(sim), 50) ? 0 : sim_random_below(rng(sim), 80);
   guint group = 0;
-  add_keys(sim, "hot", 2 + sim_random_below(dice(sim), 2), SIM_KEY_VALUE, &group, FALSE, 6);
+  add_keys(sim, "hot", 2 + sim_random_below(rng(sim), 2), SIM_KEY_VALUE, &group, FALSE, 6);
   add_keys(sim, "stamped", 2, SIM_KEY_STAMPED, &group, FALSE, 5);
   add_keys(sim, "log", 2, SIM_KEY_LOG, &group, FALSE, 5);
   add_keys(sim, "patched", 2, SIM_KEY_PATCHED, &group, FALSE, 4);
-  add_keys(sim, COLD_DIR "/c", 8 + sim_random_below(dice(sim), 8), SIM_KEY_VALUE, &group, FALSE, 1);
+  add_keys(sim, COLD_DIR "/c", 8 + sim_random_below(rng(sim), 8), SIM_KEY_VALUE, &group, FALSE, 1);
   add_keys(sim, TOKEN_DIR "/t", 4, SIM_KEY_TOKEN, &group, TRUE, 2);
   clients->directory = add_directory(sim, "tree", TREE_DIR, group);
   g_array_append_val(clients->targets, clients->directory->index);
@@ -101,11 +101,11 @@ void sim_clients_free(SimClients *clients) {
 /* ---- Choosing an operation for each class of key ---- */
 
 static gsize value_size(Sim *sim) {
-  if (sim_random_percent(dice(sim), sim->clients->large_percent))
-    return (gsize)sim_random_spread(dice(sim), 30000, 400000);
-  if (sim_random_percent(dice(sim), 5))
+  if (sim_random_percent(rng(sim), sim->clients->large_percent))
+    return (gsize)sim_random_spread(rng(sim), 30000, 400000);
+  if (sim_random_percent(rng(sim), 5))
     return 0;
-  return (gsize)sim_random_spread(dice(sim), SIM_VALUE_MIN, 4000);
+  return (gsize)sim_random_spread(rng(sim), SIM_VALUE_MIN, 4000);
 }
 
 static SimOp *begin(SimClient *client, SimOpKind kind, SimKey *key) {
@@ -115,7 +115,7 @@ static SimOp *begin(SimClient *client, SimOpKind kind, SimKey *key) {
 static SimOp *begin_write(SimClient *client, SimKey *key) {
   SimOp *op = begin(client, SIM_OP_WRITE, key);
   op->size = value_size(client->sim);
-  op->durable = sim_random_percent(dice(client->sim), 10);
+  op->durable = sim_random_percent(rng(client->sim), 10);
   return op;
 }
 
@@ -129,9 +129,9 @@ static void make_conditional(SimOp *op, const SimKey *key) {
 }
 
 static SimOp *choose_value(SimClient *client, SimKey *key) {
-  guint roll = sim_random_below(dice(client->sim), 100);
+  guint roll = sim_random_below(rng(client->sim), 100);
   if (roll < 36)
-    return begin(client, roll < 34 ? SIM_OP_GET : SIM_OP_NOTE, key);
+    return begin(client, roll < 34 ? SIM_OP_GET : SIM_OP_ATIME_OR_COMPACT, key);
   if (roll < 78) {
     SimOp *op = begin_write(client, key);
     if (roll < 44)
@@ -153,22 +153,22 @@ static SimOp *choose_value(SimClient *client, SimKey *key) {
  * the current time, values around the sign bit, and the end of the range. */
 static guint64 explicit_timestamp(Sim *sim) {
   static const guint64 ties[] = {5, 9, G_MAXINT64, (guint64)G_MAXINT64 + 1};
-  guint roll = sim_random_below(dice(sim), 100);
+  guint roll = sim_random_below(rng(sim), 100);
   if (roll < 30)
-    return 1 + sim_random_below(dice(sim), 1000);
+    return 1 + sim_random_below(rng(sim), 1000);
   if (roll < 60)
-    return ties[sim_random_below(dice(sim), G_N_ELEMENTS(ties))];
+    return ties[sim_random_below(rng(sim), G_N_ELEMENTS(ties))];
   guint64 now = (guint64)(SIM_WALL_START_MS + sim->now_us / 1000) << 22;
   if (roll < 85)
-    return now + sim_random_u64(dice(sim)) % (G_GUINT64_CONSTANT(1) << 30);
-  return roll < 97 ? G_MAXUINT64 / 2 + sim_random_u64(dice(sim)) / 2
-                   : G_MAXUINT64 - sim_random_below(dice(sim), 2);
+    return now + sim_random_u64(rng(sim)) % (G_GUINT64_CONSTANT(1) << 30);
+  return roll < 97 ? G_MAXUINT64 / 2 + sim_random_u64(rng(sim)) / 2
+                   : G_MAXUINT64 - sim_random_below(rng(sim), 2);
 }
 
 static SimOp *choose_stamped(SimClient *client, SimKey *key) {
-  guint roll = sim_random_below(dice(client->sim), 100);
+  guint roll = sim_random_below(rng(client->sim), 100);
   if (roll < 40)
-    return begin(client, roll < 36 ? SIM_OP_GET : SIM_OP_NOTE, key);
+    return begin(client, roll < 36 ? SIM_OP_GET : SIM_OP_ATIME_OR_COMPACT, key);
   SimOp *op = roll < 84 ? begin_write(client, key) : begin(client, SIM_OP_REMOVE, key);
   op->has_timestamp = roll < 72 || (roll >= 84 && roll < 94);
   if (op->has_timestamp)
@@ -177,12 +177,12 @@ static SimOp *choose_stamped(SimClient *client, SimKey *key) {
 }
 
 static SimOp *choose_log(SimClient *client, SimKey *key) {
-  guint roll = sim_random_below(dice(client->sim), 100);
+  guint roll = sim_random_below(rng(client->sim), 100);
   if (roll < 36)
-    return begin(client, roll < 34 ? SIM_OP_GET : SIM_OP_NOTE, key);
+    return begin(client, roll < 34 ? SIM_OP_GET : SIM_OP_ATIME_OR_COMPACT, key);
   if (roll < 92) {
     SimOp *op = begin(client, SIM_OP_APPEND, key);
-    op->size = (gsize)sim_random_spread(dice(client->sim), 24, 6000);
+    op->size = (gsize)sim_random_spread(rng(client->sim), 24, 6000);
     op->durable = roll >= 90;
     return op;
   }
@@ -191,35 +191,35 @@ static SimOp *choose_log(SimClient *client, SimKey *key) {
   if (roll < 97)
     return begin(client, SIM_OP_SYNC, key);
   SimOp *op = begin(client, SIM_OP_WRITE, key);
-  op->size = roll == 99 ? 0 : 24 + sim_random_below(dice(client->sim), 3000);
+  op->size = roll == 99 ? 0 : 24 + sim_random_below(rng(client->sim), 3000);
   return op;
 }
 
 static SimOp *choose_patched(SimClient *client, SimKey *key) {
-  guint roll = sim_random_below(dice(client->sim), 100);
+  guint roll = sim_random_below(rng(client->sim), 100);
   if (roll < 36)
-    return begin(client, roll < 34 ? SIM_OP_GET : SIM_OP_NOTE, key);
+    return begin(client, roll < 34 ? SIM_OP_GET : SIM_OP_ATIME_OR_COMPACT, key);
   if (roll < 87) {
-    SimOp *op = begin(client, roll < 43 ? SIM_OP_NOTE : SIM_OP_PATCH, key);
-    op->count = (guint)sim_random_spread(dice(client->sim), 1, 80);
-    op->first = sim_random_below(dice(client->sim), SIM_CELLS_MAX - op->count);
+    SimOp *op = begin(client, roll < 43 ? SIM_OP_ATIME_OR_COMPACT : SIM_OP_PATCH, key);
+    op->count = (guint)sim_random_spread(rng(client->sim), 1, 80);
+    op->first = sim_random_below(rng(client->sim), SIM_CELLS_MAX - op->count);
     /* Often write near the start, so that many files stay small. */
-    if (sim_random_percent(dice(client->sim), 40))
+    if (sim_random_percent(rng(client->sim), 40))
       op->first /= 16;
     return op;
   }
   if (roll < 93) {
-    static const guint bare[] = {QFS_WRITE_ZERO, QFS_WRITE_ZERO | QFS_WRITE_KEEP_SIZE,
-                                 QFS_WRITE_GROW};
+    static const guint zero_flags[] = {QFS_WRITE_ZERO, QFS_WRITE_ZERO | QFS_WRITE_KEEP_SIZE,
+                                       QFS_WRITE_GROW};
     SimOp *op = begin(client, SIM_OP_ZERO, key);
-    op->bare = bare[sim_random_below(dice(client->sim), G_N_ELEMENTS(bare))];
-    op->count = (guint)sim_random_spread(dice(client->sim), 1, 250);
-    op->first = sim_random_below(dice(client->sim), SIM_CELLS_MAX - op->count);
+    op->zero_flags = zero_flags[sim_random_below(rng(client->sim), G_N_ELEMENTS(zero_flags))];
+    op->count = (guint)sim_random_spread(rng(client->sim), 1, 250);
+    op->first = sim_random_below(rng(client->sim), SIM_CELLS_MAX - op->count);
     return op;
   }
   if (roll < 96) {
     SimOp *op = begin(client, SIM_OP_TRUNCATE, key);
-    op->first = sim_random_below(dice(client->sim), SIM_CELLS_MAX);
+    op->first = sim_random_below(rng(client->sim), SIM_CELLS_MAX);
     return op;
   }
   return begin(client, roll < 98 ? SIM_OP_WRITE : SIM_OP_REMOVE, key);
@@ -227,13 +227,13 @@ static SimOp *choose_patched(SimClient *client, SimKey *key) {
 
 static SimOp *choose_token(SimClient *client, SimKey *key) {
   Sim *sim = client->sim;
-  guint roll = sim_random_below(dice(sim), 100);
+  guint roll = sim_random_below(rng(sim), 100);
   if (roll < 30)
-    return begin(client, roll < 28 ? SIM_OP_GET : SIM_OP_NOTE, key);
+    return begin(client, roll < 28 ? SIM_OP_GET : SIM_OP_ATIME_OR_COMPACT, key);
   if (roll < 40) /* List from the start of the directory, or from after this key's name. */
     return sim_history_begin_list(sim, client->id, TOKEN_DIR,
                                   roll < 33 ? NULL : key->name + strlen(TOKEN_DIR "/"),
-                                  2 + sim_random_below(dice(sim), 8));
+                                  2 + sim_random_below(rng(sim), 8));
   if (roll < 60) {
     SimOp *op = begin_write(client, key);
     op->exclusive = TRUE;
@@ -245,42 +245,46 @@ static SimOp *choose_token(SimClient *client, SimKey *key) {
   SimKey *to = key;
   while (to == key)
     to = g_ptr_array_index(sim->clients->tokens,
-                           sim_random_below(dice(sim), sim->clients->tokens->len));
+                           sim_random_below(rng(sim), sim->clients->tokens->len));
   SimOp *op = sim_history_begin(sim, client->id, SIM_OP_RENAME, key, to);
-  op->exclusive = sim_random_percent(dice(sim), 30);
+  op->exclusive = sim_random_percent(rng(sim), 30);
   return op;
 }
 
 static SimOp *choose_directory(SimClient *client, SimKey *key) {
-  guint roll = sim_random_below(dice(client->sim), 100);
+  guint roll = sim_random_below(rng(client->sim), 100);
   if (roll < 40)
     return begin(client, SIM_OP_MKDIR, key);
   if (roll < 75)
     return begin(client, SIM_OP_RMDIR, key);
   if (roll < 90)
-    return begin(client, roll < 88 ? SIM_OP_GET : SIM_OP_NOTE, key);
+    return begin(client, roll < 88 ? SIM_OP_GET : SIM_OP_ATIME_OR_COMPACT, key);
   return sim_history_begin_list(client->sim, client->id, TREE_DIR, NULL, 10);
 }
 
 static SimOp *choose_child(SimClient *client, SimKey *key) {
-  guint roll = sim_random_below(dice(client->sim), 100);
+  guint roll = sim_random_below(rng(client->sim), 100);
   if (roll < 40) {
     SimOp *op = begin_write(client, key);
     op->exclusive = roll < 12;
     return op;
   }
-  return begin(client, roll < 75 ? SIM_OP_REMOVE : roll < 97 ? SIM_OP_GET : SIM_OP_NOTE, key);
+  return begin(client,
+               roll < 75   ? SIM_OP_REMOVE
+               : roll < 97 ? SIM_OP_GET
+                           : SIM_OP_ATIME_OR_COMPACT,
+               key);
 }
 
 static SimOp *choose(SimClient *client) {
   Sim *sim = client->sim;
   SimClients *clients = sim->clients;
-  if (sim_random_percent(dice(sim), 4))
+  if (sim_random_percent(rng(sim), 4))
     return sim_history_begin_list(sim, client->id, COLD_DIR, NULL,
-                                  (guint)sim_random_range(dice(sim), 2, 20));
-  if (!sim_random_percent(dice(sim), clients->gather_percent))
+                                  (guint)sim_random_range(rng(sim), 2, 20));
+  if (!sim_random_percent(rng(sim), clients->gather_percent))
     clients->gathered =
-        g_array_index(clients->targets, guint, sim_random_below(dice(sim), clients->targets->len));
+        g_array_index(clients->targets, guint, sim_random_below(rng(sim), clients->targets->len));
   SimKey *key = g_ptr_array_index(sim->history->keys, clients->gathered);
   switch (key->class) {
   case SIM_KEY_VALUE:
@@ -307,7 +311,7 @@ static void on_think_over(Sim *sim, gpointer data);
 
 static void think(SimClient *client) {
   Sim *sim = client->sim;
-  sim_after(sim, sim_random_range(dice(sim), 1, 2 * sim->clients->think_us), on_think_over, client);
+  sim_after(sim, sim_random_range(rng(sim), 1, 2 * sim->clients->think_us), on_think_over, client);
 }
 
 static void on_think_over(Sim *sim, gpointer data) {
@@ -321,17 +325,17 @@ static void on_think_over(Sim *sim, gpointer data) {
   sim->clients->left--;
   SimOp *op = choose(client);
   sim_client_run(client, op,
-                 op->size > 0 && sim_random_percent(dice(sim), op->size > 60000 ? 40 : 2));
+                 op->size > 0 && sim_random_percent(rng(sim), op->size > 60000 ? 40 : 2));
 }
 
 static void on_asked(SimClient *client) {}
 
 void sim_clients_start(Sim *sim, guint operations) {
   SimClients *clients = sim->clients;
-  clients->n = 2 + sim_random_below(dice(sim), CLIENTS_MAX - 1);
-  clients->think_us = sim->fast ? sim_random_spread(dice(sim), 100, 2 * SIM_MS)
-                                : sim_random_spread(dice(sim), 2 * SIM_MS, 100 * SIM_MS);
-  clients->large_percent = sim_random_percent(dice(sim), 50) ? 2 : 12;
+  clients->n = 2 + sim_random_below(rng(sim), CLIENTS_MAX - 1);
+  clients->think_us = sim->fast ? sim_random_spread(rng(sim), 100, 2 * SIM_MS)
+                                : sim_random_spread(rng(sim), 2 * SIM_MS, 100 * SIM_MS);
+  clients->large_percent = sim_random_percent(rng(sim), 50) ? 2 : 12;
   clients->left = operations;
   for (guint i = 0; i < clients->n; i++) {
     sim_client_init(&clients->client[i], sim, i + 1, think);

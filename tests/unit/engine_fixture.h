@@ -166,9 +166,10 @@ G_GNUC_UNUSED static void wait_settled(Fixture *f, guint n_in_sync) {
     guint in_sync = 0;
     for (guint i = 0; i < status->nodes; i++)
       in_sync += status->node[i].in_sync ? 1 : 0;
-    const gboolean settled = in_sync == n_in_sync && status->unsettled == 0 && status->quorum;
+    const gboolean durable_mark =
+        in_sync == n_in_sync && status->non_durable == 0 && status->quorum;
     qfs_engine_status_free(status);
-    if (settled)
+    if (durable_mark)
       return;
     g_assert_cmpint(g_get_monotonic_time(), <, until_us);
     g_usleep(1000);

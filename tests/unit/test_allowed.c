@@ -101,13 +101,13 @@ static void test_denied(Fixture *f, gconstpointer data) {
 }
 
 static void test_only_asked(Fixture *f, gconstpointer data) {
-  g_assert_cmpint(change(f, QFS_REQUEST_WRITE, "a/b/k", QFS_WRITE_ASK), ==, QFS_OK);
-  g_assert_cmpint(change(f, QFS_REQUEST_WRITE, "a/b/other", QFS_WRITE_ASK), ==, QFS_OK);
+  g_assert_cmpint(change(f, QFS_REQUEST_WRITE, "a/b/k", QFS_WRITE_CHECK_ONLY), ==, QFS_OK);
+  g_assert_cmpint(change(f, QFS_REQUEST_WRITE, "a/b/other", QFS_WRITE_CHECK_ONLY), ==, QFS_OK);
   g_assert_cmpstr(asked.said->str, ==, "/b /a / = -");
   assert_value(f, "a/b/k", "old");
   assert_value(f, "a/b/other", NULL);
   asked.answer = QFS_DENIED;
-  g_assert_cmpint(change(f, QFS_REQUEST_WRITE, "a/b/k", QFS_WRITE_ASK), ==, QFS_DENIED);
+  g_assert_cmpint(change(f, QFS_REQUEST_WRITE, "a/b/k", QFS_WRITE_CHECK_ONLY), ==, QFS_DENIED);
 }
 
 static void test_no_directory(Fixture *f, gconstpointer data) {

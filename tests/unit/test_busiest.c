@@ -7,21 +7,21 @@
 
 #define START_US (1000 * (gint64)G_USEC_PER_SEC)
 
-static void ask(QfsBusiest *busiest, QfsSampler *sampler, const char *key, gint64 now_us,
+static void ask(QfsHotKeys *busiest, QfsSampler *sampler, const char *key, gint64 now_us,
                 guint *counted) {
   const guint weight = qfs_sampler_weight(sampler, now_us);
   if (weight == 0)
     return;
-  qfs_busiest_count(busiest, key, weight, now_us);
+  qfs_hot_keys_count(busiest, key, weight, now_us);
   if (counted != NULL)
     ++*counted;
 }
 
-static void assert_first(QfsBusiest *busiest, gint64 now_us, const char *key, double at_least,
+static void assert_first(QfsHotKeys *busiest, gint64 now_us, const char *key, double at_least,
                          double at_most) {
-  g_autoptr(GPtrArray) keys = qfs_busiest_list(busiest, now_us);
+  g_autoptr(GPtrArray) keys = qfs_hot_keys_list(busiest, now_us);
   g_assert_cmpuint(keys->len, >, 0);
-  const QfsBusyKey *first = g_ptr_array_index(keys, 0);
+  const QfsHotKey *first = g_ptr_array_index(keys, 0);
   g_assert_cmpstr(first->key, ==, key);
   g_assert_cmpfloat(first->per_second, >=, at_least);
   g_assert_cmpfloat(first->per_second, <=, at_most);
@@ -29,7 +29,7 @@ static void assert_first(QfsBusiest *busiest, gint64 now_us, const char *key, do
 
 /* 20 requests a second, of which each is counted. */
 static void test_quiet(void) {
-  QfsBusiest *busiest = qfs_busiest_new(START_US);
+  QfsHotKeys *busiest = qfs_hot_keys_new(START_US);
   QfsSampler sampler = {0};
   gint64 now_us = START_US;
   for (int i = 0; i < 20 * 60; i++, now_us += G_USEC_PER_SEC / 20)
@@ -37,16 +37,16 @@ static void test_quiet(void) {
   assert_first(busiest, now_us, "often", 14, 16);
   /* What rests is forgotten. */
   now_us += 60 * (gint64)G_USEC_PER_SEC;
-  g_autoptr(GPtrArray) keys = qfs_busiest_list(busiest, now_us);
+  g_autoptr(GPtrArray) keys = qfs_hot_keys_list(busiest, now_us);
   g_assert_cmpuint(keys->len, ==, 0);
   ask(busiest, &sampler, "new", now_us, NULL);
   assert_first(busiest, now_us, "new", 0.3, 0.4);
-  qfs_busiest_free(busiest);
+  qfs_hot_keys_free(busiest);
 }
 
 /* 100,000 a second, one in ten for the same key, the rest for 50,000 others. */
 static void test_many(void) {
-  QfsBusiest *busiest = qfs_busiest_new(START_US);
+  QfsHotKeys *busiest = qfs_hot_keys_new(START_US);
   QfsSampler sampler = {0};
   gint64 now_us = START_US;
   guint counted = 0;
@@ -60,7 +60,7 @@ static void test_many(void) {
   /* Quiet again, each request counts as one. */
   now_us += 120 * (gint64)G_USEC_PER_SEC;
   g_assert_cmpuint(qfs_sampler_weight(&sampler, now_us), ==, 1);
-  qfs_busiest_free(busiest);
+  qfs_hot_keys_free(busiest);
 }
 
 static void test_times(void) {
@@ -68,15 +68,15 @@ static void test_times(void) {
   for (gsize i = 0; i < G_N_ELEMENTS(us); i++) {
     QfsOperations *operations = g_new0(QfsOperations, 1);
     const gint64 began_us = g_get_monotonic_time();
-    g_assert_cmpuint(qfs_operations_note(operations, QFS_OPERATION_GET, began_us - us[i]), ==, 1);
+    g_assert_cmpuint(qfs_operations_record(operations, QFS_OPERATION_GET, began_us - us[i]), ==, 1);
     const guint most_us = us[i] + (guint)(g_get_monotonic_time() - began_us);
     guint bucket = 0;
-    while (qfs_operations_timed(operations, QFS_OPERATION_GET, bucket) == 0)
+    while (qfs_operations_bucket_count(operations, QFS_OPERATION_GET, bucket) == 0)
       g_assert_cmpuint(++bucket, <, QFS_OPERATION_BUCKETS);
-    g_assert_cmpuint(qfs_operations_longest_us(bucket), >=, us[i]);
-    g_assert_cmpuint(qfs_operations_longest_us(bucket), <=, most_us + most_us / 8);
+    g_assert_cmpuint(qfs_operations_bucket_max_us(bucket), >=, us[i]);
+    g_assert_cmpuint(qfs_operations_bucket_max_us(bucket), <=, most_us + most_us / 8);
     if (bucket > 0)
-      g_assert_cmpuint(qfs_operations_longest_us(bucket - 1), <, most_us);
+      g_assert_cmpuint(qfs_operations_bucket_max_us(bucket - 1), <, most_us);
     g_free(operations);
   }
 }
@@ -88,7 +88,7 @@ static void test_cost(void) {
   const gint64 began_us = g_get_monotonic_time();
   gint64 now_us = began_us;
   for (guint i = 0; i < ROUNDS; i++) {
-    qfs_operations_note(operations, QFS_OPERATION_GET, now_us);
+    qfs_operations_record(operations, QFS_OPERATION_GET, now_us);
     now_us += i % 32 == 0; /* the clock costs more than what is measured */
   }
   g_test_message("%.0f ns for each answer",

@@ -62,7 +62,8 @@ static void fake_submit(QfsEngine *engine, QfsRequest *request) {
                                               request->key != NULL ? request->key : "-",
                                               request->flags, request->timestamp));
   fake.may = request->may;
-  if (request->type == QFS_REQUEST_WRITE && !(request->flags & (QFS_WRITE_STAGE | QFS_WRITE_ASK))) {
+  if (request->type == QFS_REQUEST_WRITE &&
+      !(request->flags & (QFS_WRITE_STAGE | QFS_WRITE_CHECK_ONLY))) {
     g_clear_pointer(&fake.value, g_bytes_unref);
     fake.attr = request->attr;
     if (request->flags & QFS_WRITE_STAGED)
@@ -87,7 +88,7 @@ static QfsEngineStatus *fake_status(QfsEngine *engine) {
   status->replicas = 3;
   status->write_quorum = 2;
   status->quorum = TRUE;
-  status->unsettled = 4;
+  status->non_durable = 4;
   status->node[0].state = QFS_NODE_STATE_UP;
   status->node[0].in_sync = TRUE;
   status->node[0].dir = g_strdup("/s/node-1");
@@ -451,8 +452,8 @@ static void test_metrics(Fixture *fixture, gconstpointer data) {
   qfs_control_count_request(fixture->control, 14);
   qfs_control_count_request(fixture->control, 14);
   qfs_control_count_request(fixture->control, 4096);
-  qfs_operations_note(qfs_control_operations(fixture->control), QFS_OPERATION_PUT,
-                      g_get_monotonic_time() - 5000);
+  qfs_operations_record(qfs_control_operations(fixture->control), QFS_OPERATION_PUT,
+                        g_get_monotonic_time() - 5000);
   QfsControlFile *file = open_root(fixture, "metrics", O_RDONLY);
   g_autofree char *text = read_text(file, 0, 1 << 20, NULL);
   qfs_control_close(file);
@@ -687,7 +688,7 @@ static void test_strangers(Fixture *fixture, gconstpointer data) {
   g_assert_cmpint(write_text(file, "put - 22 k\n"), ==, 0);
   g_assert_cmpint(write_text(file, piece), ==, EACCES);
   qfs_control_close(file);
-  g_autofree char *expected = g_strdup_printf("write k %d 0", QFS_WRITE_ASK);
+  g_autofree char *expected = g_strdup_printf("write k %d 0", QFS_WRITE_CHECK_ONLY);
   assert_lines(fake.log, expected);
   file = open_as(fixture, "rpc", O_RDWR, stranger, &error);
   g_assert_cmpint(write_text(file, "delete 18446744073709551615 k\n"), ==, EPERM);

@@ -20,7 +20,7 @@ static void wake(gpointer owner, guint node) {
 
 static void run(gpointer owner) {
   QfsEffect effect;
-  while (qfs_effects_pop(qfs_effects_mine(), &effect))
+  while (qfs_effects_pop(qfs_effects_current(), &effect))
     g_atomic_int_add(&((World *)effect.owner)->run, GPOINTER_TO_INT(effect.what));
 }
 
@@ -44,23 +44,24 @@ static void wait_for_name(const char *name) {
 /* It has effects 1 and 2, owes nodes 3 and 4, and hangs. */
 static gpointer hang(gpointer data) {
   World *world = data;
-  QfsEffects *mine = qfs_effects_mine();
+  QfsEffects *mine = qfs_effects_current();
   for (int i = 1; i <= 2; i++)
     qfs_effects_push(mine, &(QfsEffect){.owner = world, .what = GINT_TO_POINTER(i)});
-  qfs_effects_owe(mine, QFS_OWED_LATER, world, 3);
-  qfs_effects_owe(mine, QFS_OWED_BATCHED, world, 4);
-  const gboolean may = qfs_effects_visit(mine, world->watch, 3);
+  qfs_effects_defer_wake(mine, QFS_WAKE_LATER, world, 3);
+  qfs_effects_defer_wake(mine, QFS_WAKE_BATCHED, world, 4);
+  const gboolean may = qfs_effects_enter_disk(mine, world->watch, 3);
   g_atomic_int_inc(&world->at_disk);
   while (may && !g_atomic_int_get(&world->answers))
     g_usleep(200);
   if (may) {
     /* which tells others where it hangs, should the process be killed */
     wait_for_name("qfs-visit-3");
-    qfs_effects_return(mine);
+    qfs_effects_leave_disk(mine);
     wait_for_name("hangs");
   }
   run(world); /* what is left, if anything is */
-  while (qfs_effects_pay(mine, QFS_OWED_LATER) != 0 || qfs_effects_pay(mine, QFS_OWED_BATCHED) != 0)
+  while (qfs_effects_pop_wake(mine, QFS_WAKE_LATER) != 0 ||
+         qfs_effects_pop_wake(mine, QFS_WAKE_BATCHED) != 0)
     g_atomic_int_inc(&world->run);
   return GINT_TO_POINTER(may);
 }
@@ -86,7 +87,7 @@ static void test_taken_over(void) {
 static void test_few(void) {
   /* Whatever hangs, only so many threads are there: the others go on at once. */
   World world = {0};
-  GThread *threads[QFS_VISITS_MAX + 2];
+  GThread *threads[QFS_DISK_THREADS_MAX + 2];
   guint there = 0;
   world.watch = qfs_effects_watch_new(&world, wake, run);
   for (guint i = 0; i < G_N_ELEMENTS(threads); i++)
@@ -95,7 +96,7 @@ static void test_few(void) {
   g_atomic_int_set(&world.answers, TRUE);
   for (guint i = 0; i < G_N_ELEMENTS(threads); i++)
     there += GPOINTER_TO_INT(g_thread_join(threads[i])) != 0;
-  g_assert_cmpuint(there, ==, QFS_VISITS_MAX);
+  g_assert_cmpuint(there, ==, QFS_DISK_THREADS_MAX);
   qfs_effects_watch_stop(world.watch);
   qfs_effects_watch_free(world.watch);
 }

@@ -105,9 +105,9 @@ static gint64 measure(Fixture *f, const char *what, gboolean puts) {
 
 static void settle(Fixture *f) {
   const gint64 until_us = g_get_monotonic_time() + DEADLINE_S * G_USEC_PER_SEC;
-  for (guint64 unsettled = 1; unsettled > 0;) {
+  for (guint64 non_durable = 1; non_durable > 0;) {
     QfsEngineStatus *status = qfs_engine_status(f->engine);
-    unsettled = status->unsettled;
+    non_durable = status->non_durable;
     qfs_engine_status_free(status);
     g_usleep(10000);
     g_assert_cmpint(g_get_monotonic_time(), <, until_us);

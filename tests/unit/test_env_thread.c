@@ -188,7 +188,7 @@ void qfs_coordinator_resize(QfsCoordinator *c, guint nodes, guint replicas) {}
 void qfs_coordinator_pin(QfsCoordinator *c, QfsObjectId object) {}
 void qfs_coordinator_unpin(QfsCoordinator *c, QfsObjectId object) {}
 void qfs_coordinator_discard(QfsCoordinator *c, QfsObjectId object) {}
-QfsNodeSet qfs_coordinator_holders(const QfsCoordinator *c, const char *key) {
+QfsNodeSet qfs_coordinator_replica_set(const QfsCoordinator *c, const char *key) {
   return 0;
 }
 QfsNodeSet qfs_coordinator_owners(const QfsCoordinator *c, const char *key) {
@@ -561,7 +561,7 @@ static void test_gathered(Fixture *f, gconstpointer data) {
   /* What a thread gathers rests until its release, which does it. (A node that happens to be awake
    * goes on by itself.) */
   enum { ROUNDS = 20, REST_US = 20000 };
-  guint rested = 0, by_caller = 0;
+  guint idle_seq = 0, by_caller = 0;
   for (guint round = 1; round <= ROUNDS; round++) {
     Lent lent[2] = {{.waiter = WAITER_INIT}, {.waiter = WAITER_INIT}};
     QfsRequest *requests[2];
@@ -571,7 +571,7 @@ static void test_gathered(Fixture *f, gconstpointer data) {
       qfs_env_thread_submit(f->threads, requests[i]);
     }
     g_usleep(REST_US);
-    rested += done_of(&lent[0].waiter) == 0 && done_of(&lent[1].waiter) == 0;
+    idle_seq += done_of(&lent[0].waiter) == 0 && done_of(&lent[1].waiter) == 0;
     qfs_env_thread_release(f->threads);
     for (guint i = 0; i < 2; i++) {
       wait_done(&lent[i].waiter, 1);
@@ -580,7 +580,7 @@ static void test_gathered(Fixture *f, gconstpointer data) {
       qfs_request_free(requests[i]);
     }
   }
-  g_assert_cmpuint(rested, >, ROUNDS / 2);
+  g_assert_cmpuint(idle_seq, >, ROUNDS / 2);
   g_assert_cmpuint(by_caller, >, 0);
 }
 

@@ -51,7 +51,7 @@ static void test_records(void) {
     g_autoptr(GBytes) value = etcd_record_encode(record), rotten_tail = flipped(record->tail, 3);
     g_autoptr(QfsRecord) again = etcd_record_decode("7/k", value, record->tail, 1, NULL);
     g_assert_cmpint(qfs_record_compare(record, again), ==, 0);
-    if (etcd_has_tail_apart(record))
+    if (etcd_has_separate_tail(record))
       g_assert_null(etcd_record_decode("7/k", value, rotten_tail, 1, NULL));
     for (gsize at = 0; at < g_bytes_get_size(value); at++) {
       g_autoptr(GBytes) rotten = flipped(value, at), cut = g_bytes_new_from_bytes(value, 0, at);
@@ -89,7 +89,7 @@ static void test_nonsense(void) {
     g_autoptr(GBytes) value = etcd_seal(out);
     g_autoptr(QfsRecord) record = etcd_record_decode("k", value, NULL, 1, NULL);
     g_autofree EtcdRegion *region = etcd_region_decode(0, value);
-    g_assert_true(record == NULL || qfs_record_is_sound(record));
+    g_assert_true(record == NULL || qfs_record_is_valid(record));
     for (guint i = 0; region != NULL && i < ETCD_REGION_CHUNKS; i++)
       g_assert_cmpuint(region->place[i].length, <=, QFS_CHUNK_SIZE);
     g_array_unref(etcd_lock_list_decode(value));

@@ -36,11 +36,11 @@ static void tear_down(Fixture *f, gconstpointer unused) {
 
 /* Right after the path was followed, and after a while. */
 static void assert_noticed(Fixture *f, const char *what) {
-  g_assert_cmpstr(qfs_file_watch_glance(f->watch), ==, what);
-  g_assert_cmpstr(qfs_file_watch_objection(f->watch), ==, what);
-  g_assert_cmpstr(qfs_file_watch_glance(f->watch), ==, what);
+  g_assert_cmpstr(qfs_file_watch_quick_check(f->watch), ==, what);
+  g_assert_cmpstr(qfs_file_watch_check(f->watch), ==, what);
+  g_assert_cmpstr(qfs_file_watch_quick_check(f->watch), ==, what);
   g_usleep(3 * QFS_FILE_WATCH_PATH_US);
-  g_assert_cmpstr(qfs_file_watch_glance(f->watch), ==, what);
+  g_assert_cmpstr(qfs_file_watch_quick_check(f->watch), ==, what);
 }
 
 static void own_writes(Fixture *f, gconstpointer unused) {
@@ -53,33 +53,33 @@ static void own_writes(Fixture *f, gconstpointer unused) {
 }
 
 static void written_to(Fixture *f, gconstpointer unused) {
-  g_assert_null(qfs_file_watch_objection(f->watch));
+  g_assert_null(qfs_file_watch_check(f->watch));
   write_file(f->path, "more");
   assert_noticed(f, "somebody else wrote to the file");
 }
 
 static void deleted(Fixture *f, gconstpointer unused) {
-  g_assert_null(qfs_file_watch_objection(f->watch));
+  g_assert_null(qfs_file_watch_check(f->watch));
   g_assert_cmpint(g_unlink(f->path), ==, 0);
   assert_noticed(f, "the file was deleted");
 }
 
 static void replaced(Fixture *f, gconstpointer unused) {
   write_file(f->other, "text");
-  g_assert_null(qfs_file_watch_objection(f->watch));
+  g_assert_null(qfs_file_watch_check(f->watch));
   g_assert_cmpint(g_rename(f->other, f->path), ==, 0);
   assert_noticed(f, "another file is in its place");
 }
 
 /* It is the file that was read, whatever its name: the path tells it. */
 static void moved_away(Fixture *f, gconstpointer unused) {
-  g_assert_null(qfs_file_watch_objection(f->watch));
+  g_assert_null(qfs_file_watch_check(f->watch));
   g_assert_cmpint(g_rename(f->path, f->other), ==, 0);
-  g_assert_cmpstr(qfs_file_watch_objection(f->watch), ==, "the file was deleted");
+  g_assert_cmpstr(qfs_file_watch_check(f->watch), ==, "the file was deleted");
   write_file(f->path, "text");
-  g_assert_cmpstr(qfs_file_watch_objection(f->watch), ==, "another file is in its place");
+  g_assert_cmpstr(qfs_file_watch_check(f->watch), ==, "another file is in its place");
   g_usleep(3 * QFS_FILE_WATCH_PATH_US);
-  g_assert_cmpstr(qfs_file_watch_glance(f->watch), ==, "another file is in its place");
+  g_assert_cmpstr(qfs_file_watch_quick_check(f->watch), ==, "another file is in its place");
 }
 
 /* It only grows: SQLite does that, and nothing else. */
@@ -88,19 +88,19 @@ static void index_cut(Fixture *f, gconstpointer unused) {
   write_file(index, "index");
   g_autoptr(QfsFileWatch) watch = qfs_file_watch_new(f->path);
   write_file(index, "more");
-  g_assert_null(qfs_file_watch_glance(watch));
-  g_assert_null(qfs_file_watch_objection(watch));
+  g_assert_null(qfs_file_watch_quick_check(watch));
+  g_assert_null(qfs_file_watch_check(watch));
   g_assert_cmpint(truncate(index, 8), ==, 0); /* longer than it was at first */
-  g_assert_cmpstr(qfs_file_watch_glance(watch), ==, QFS_FILE_WATCH_INDEX_CUT);
+  g_assert_cmpstr(qfs_file_watch_quick_check(watch), ==, QFS_FILE_WATCH_INDEX_TRUNCATED);
   qfs_file_watch_note_read(watch);
-  g_assert_cmpstr(qfs_file_watch_glance_as_writer(watch), ==, QFS_FILE_WATCH_INDEX_CUT);
-  g_assert_cmpstr(qfs_file_watch_objection(watch), ==, QFS_FILE_WATCH_INDEX_CUT);
+  g_assert_cmpstr(qfs_file_watch_quick_check_as_writer(watch), ==, QFS_FILE_WATCH_INDEX_TRUNCATED);
+  g_assert_cmpstr(qfs_file_watch_check(watch), ==, QFS_FILE_WATCH_INDEX_TRUNCATED);
 }
 
 static void never_there(Fixture *f, gconstpointer unused) {
   g_autoptr(QfsFileWatch) watch = qfs_file_watch_new(f->other);
-  g_assert_null(qfs_file_watch_glance(watch));
-  g_assert_null(qfs_file_watch_objection(watch));
+  g_assert_null(qfs_file_watch_quick_check(watch));
+  g_assert_null(qfs_file_watch_check(watch));
 }
 
 #define ADD(name, function)                                                                        \

@@ -241,7 +241,7 @@ static void test_many(Fixture *f, gconstpointer data) {
 /* In the closed store the file has so many names; the records of most of them are missing. Returns
  * how many nodes hold the file. */
 static guint claim_names(Fixture *f, const char *key, guint nlink) {
-  guint holders = 0;
+  guint replica_set = 0;
   for (guint node = 1; node <= f->config.nodes; node++) {
     g_autofree char *dir = g_strdup_printf("%s/node-%u", f->config.store, node);
     g_autoptr(GError) error = NULL;
@@ -257,9 +257,9 @@ static guint claim_names(Fixture *f, const char *key, guint nlink) {
     g_assert_true(replica->ops->begin(replica, NULL) &&
                   replica->ops->record_apply(replica, changed, TRUE, &result, NULL) &&
                   replica->ops->commit(replica, TRUE, NULL));
-    holders++;
+    replica_set++;
   }
-  return holders;
+  return replica_set;
 }
 
 static void test_limit(Fixture *f, gconstpointer data) {

@@ -25,11 +25,11 @@ static void test_times(void) {
                                     "now", "25:00", "2026-13-01", "\xff", "-9999999999d"};
   gint64 time_s;
   for (gsize i = 0; i < G_N_ELEMENTS(good); i++) {
-    g_assert_true(qfs_moment_time_parse(good[i].text, NOON, &time_s));
+    g_assert_true(qfs_snapshot_time_parse(good[i].text, NOON, &time_s));
     g_assert_cmpint(time_s - NOON, ==, good[i].from_noon_s);
   }
   for (gsize i = 0; i < G_N_ELEMENTS(bad); i++)
-    g_assert_false(qfs_moment_time_parse(bad[i], NOON, &time_s));
+    g_assert_false(qfs_snapshot_time_parse(bad[i], NOON, &time_s));
 }
 
 /* Past keys are in the order of their names, and then of time, whatever bytes a name has. */
@@ -41,8 +41,8 @@ static void test_keys(void) {
   for (gsize i = 0; i < G_N_ELEMENTS(keys); i++)
     for (gsize k = 0; k < G_N_ELEMENTS(untils); k++) {
       guint64 until;
-      char *past = qfs_past_key(keys[i], untils[k]);
-      g_autofree char *living = qfs_past_key_living(past, &until);
+      char *past = qfs_history_key(keys[i], untils[k]);
+      g_autofree char *living = qfs_history_key_original(past, &until);
       g_assert_cmpstr(living, ==, keys[i]);
       g_assert_cmpuint(until, ==, untils[k]);
       g_assert_cmpuint(qfs_key_hash(past), ==, qfs_key_hash(keys[i]));

@@ -85,7 +85,7 @@ static gboolean f_stats(QfsReplica *self, QfsReplicaStats *out, GError **error) 
   if (disk != NULL) {
     out->disk_free = disk->disk_free;
     out->reusable = disk->reusable;
-    out->owed = disk->owed;
+    out->pending_bytes = disk->pending_bytes;
   }
   return TRUE;
 }
@@ -505,7 +505,7 @@ static void test_sync(Fixture *f, gconstpointer data) {
   /* Marks are raised, never lowered, durably. */
   QfsMessage *sync = add(f, QFS_MESSAGE_SYNC);
   sync->mark = 5;
-  sync->settled = 4;
+  sync->durable_mark = 4;
   sync->ceiling = 1000;
   sync = add(f, QFS_MESSAGE_SYNC);
   sync->mark = 3;
@@ -515,7 +515,7 @@ static void test_sync(Fixture *f, gconstpointer data) {
   reopen_node(f);
   QfsNodeMeta meta = meta_of(f);
   g_assert_cmpuint(meta.mark, ==, 5);
-  g_assert_cmpuint(meta.settled, ==, 4);
+  g_assert_cmpuint(meta.durable_mark, ==, 4);
   g_assert_cmpuint(meta.ceiling, ==, 2000);
 
   add_put(f, "a", 10, 1, "1");
@@ -523,7 +523,7 @@ static void test_sync(Fixture *f, gconstpointer data) {
   run(f);
   meta = meta_of(f);
   g_assert_cmpuint(meta.mark, ==, 0);
-  g_assert_cmpuint(meta.settled, ==, 0);
+  g_assert_cmpuint(meta.durable_mark, ==, 0);
   g_assert_cmpuint(meta.ceiling, ==, 2000);
   g_assert_cmpuint(held(f, "a"), ==, 0);
 }
@@ -565,7 +565,7 @@ static void test_wipe_repeated(Fixture *f, gconstpointer data) {
 static char *next_key(gboolean owned, guint *from) {
   for (;;) {
     char *key = g_strdup_printf("k%04u", (*from)++);
-    if (owned == qfs_set_has(qfs_placement_holders(qfs_key_hash(key), qfs_set_all(3), 1), 2))
+    if (owned == qfs_set_has(qfs_placement_replica_set(qfs_key_hash(key), qfs_set_all(3), 1), 2))
       return key;
     g_free(key);
   }
@@ -678,13 +678,13 @@ static QfsStatus with_room(Fixture *f, Brings what, guint64 free_mib, guint64 re
   static guint64 cookie = 1000;
   g_autofree char *data = g_strnfill(QFS_CHUNK_SIZE, 'x');
   const QfsReplicaStats said = {
-      .disk_free = free_mib << 20, .reusable = reusable_mib << 20, .owed = owed_mib << 20};
+      .disk_free = free_mib << 20, .reusable = reusable_mib << 20, .pending_bytes = owed_mib << 20};
   QfsMessage *message = what == TOMBSTONE
                             ? add_put(f, "gone", 10, 1, "")
                             : add_chunks(f, QFS_MESSAGE_CHUNKS, (QfsObjectId){1, 2}, 10, 8, data);
   if (what == TOMBSTONE)
     ((QfsRecord *)message->records->pdata[0])->kind = QFS_KIND_TOMBSTONE;
-  message->is_overdue = what == OVERDUE;
+  message->may_use_reserve = what == OVERDUE;
   message->cookie = cookie++;
   disk = &said;
   run(f);
@@ -721,7 +721,7 @@ static guint small_copies_taken(Fixture *f) {
   do {
     n++;
     QfsMessage *message = add_put(f, "owed", 10 + n, n, data);
-    message->is_overdue = TRUE;
+    message->may_use_reserve = TRUE;
     message->cookie = 5000 + n;
     run(f);
   } while (reply(f, 0)->status == QFS_OK && n - first < 1000);
@@ -794,13 +794,13 @@ static void test_bad_row(Fixture *f, gconstpointer data) {
   g_assert_cmpint(reply(f, 0)->status, ==, QFS_OK);
   g_assert_cmpint(reply(f, 3)->status, ==, QFS_OK);
   g_assert_cmpint(reply(f, 4)->status, ==, QFS_OK);
-  const guint64 print = reply(f, 4)->print;
+  const guint64 fingerprint = reply(f, 4)->fingerprint;
   g_assert_cmpuint(held(f, "b"), ==, 11);
-  g_assert_cmpuint(print, !=, 0);
+  g_assert_cmpuint(fingerprint, !=, 0);
   for (guint i = 0; i < 2; i++) { /* a repeated request finds nothing to mend */
     QfsMessage *repair = add(f, QFS_MESSAGE_REPAIR);
     repair->key = g_strdup("a");
-    repair->print = print;
+    repair->fingerprint = fingerprint;
     repair->records = qfs_records_new();
     g_ptr_array_add(repair->records, value("a", 11 + i, 4, "4"));
     run(f);

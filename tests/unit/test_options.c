@@ -20,7 +20,7 @@ static void assert_refused(const char *list, const char *part) {
   g_autoptr(QfsOptions) options = qfs_options_new();
   g_autoptr(GError) error = NULL;
   gboolean ok = qfs_options_add(options, list, &error) && qfs_options_finish(options, &error) &&
-                qfs_options_settle(options, &error);
+                qfs_options_resolve_counts(options, &error);
   if (ok)
     g_test_message("'%s' was taken", list);
   g_assert_false(ok);
@@ -33,7 +33,7 @@ static void assert_refused(const char *list, const char *part) {
 
 static void test_defaults(void) {
   g_autoptr(QfsOptions) options = parse("");
-  g_assert_true(qfs_options_settle(options, NULL));
+  g_assert_true(qfs_options_resolve_counts(options, NULL));
   g_assert_cmpuint(options->engine.nodes, ==, 5);
   g_assert_cmpuint(options->engine.replicas, ==, 3);
   g_assert_cmpuint(options->engine.timeout_ms, ==, 2000);
@@ -50,7 +50,7 @@ static void test_replicas_follow_nodes(void) {
   for (gsize i = 0; i < G_N_ELEMENTS(expected); i++) {
     g_autofree char *list = g_strdup_printf("nodes=%u", expected[i][0]);
     g_autoptr(QfsOptions) options = parse(list);
-    g_assert_true(qfs_options_settle(options, NULL));
+    g_assert_true(qfs_options_resolve_counts(options, NULL));
     g_assert_cmpuint(options->engine.replicas, ==, expected[i][1]);
   }
 }
@@ -60,7 +60,7 @@ static void test_everything(void) {
       parse("store=/s,nodes=7,replicas=5,node2=/disk2/q,node7=/"
             "disk7,sync,timeout=100,tombstone_grace=0,scrub_period=60,cached_names=7,"
             "faults,engine=embedded");
-  g_assert_true(qfs_options_settle(options, NULL));
+  g_assert_true(qfs_options_resolve_counts(options, NULL));
   g_assert_cmpstr(options->engine.store, ==, "/s");
   g_assert_cmpuint(options->engine.nodes, ==, 7);
   g_assert_cmpuint(options->engine.replicas, ==, 5);
@@ -216,7 +216,7 @@ static void test_existing_store(void) {
   g_autoptr(GError) error = NULL;
   g_autoptr(QfsOptions) options = parse("store=/s");
   qfs_options_adopt_store(options, 7, 3);
-  g_assert_true(qfs_options_settle(options, &error));
+  g_assert_true(qfs_options_resolve_counts(options, &error));
   g_assert_cmpuint(options->engine.nodes, ==, 7);
   g_assert_cmpuint(options->engine.replicas, ==, 3);
   g_autoptr(QfsOptions) same = parse("store=/s,nodes=7");
@@ -228,7 +228,7 @@ static void test_existing_store(void) {
   g_assert_cmpuint(other->engine.replicas, ==, 3);
   g_autoptr(QfsOptions) fewer = parse("store=/s,nodes=2");
   qfs_options_adopt_store(fewer, 7, 3);
-  g_assert_false(qfs_options_settle(fewer, &error));
+  g_assert_false(qfs_options_resolve_counts(fewer, &error));
   g_assert_error(error, QFS_OPTIONS_ERROR, 0);
   g_clear_error(&error);
 }
@@ -239,7 +239,7 @@ static void test_etcd_defaults(void) {
   g_autoptr(QfsOptions) options = parse(ETCD);
   const QfsEtcdConfig *etcd = &options->engine.etcd;
   const char *const endpoints[] = {"https://a:2379", "https://[::1]:2379", NULL};
-  g_assert_true(qfs_options_settle(options, NULL));
+  g_assert_true(qfs_options_resolve_counts(options, NULL));
   g_assert_cmpstrv(etcd->endpoints, endpoints);
   g_assert_cmpstr(etcd->prefix, ==, "/quorumfs");
   g_assert_true(etcd->lease_s == 10 && etcd->garbage_delay_s == 60 && etcd->compact_s == 300);

@@ -9,7 +9,7 @@ static QfsCoordinator *coordinator_new(void) {
   c->n_peers = NODES;
   c->view.nodes = NODES;
   c->view.replicas = 3;
-  c->view.unsettled[c->view.n_unsettled++] = (QfsViewSet){qfs_set_all(NODES), 3};
+  c->view.non_durable[c->view.n_non_durable_sets++] = (QfsViewSet){qfs_set_all(NODES), 3};
   return c;
 }
 
@@ -29,7 +29,7 @@ static QfsNodeSet pair(guint a, guint b) {
 /* Of keys that both of these nodes hold: one. */
 static guint64 hash_at(const QfsCoordinator *c, QfsNodeSet nodes) {
   guint64 hash = 1;
-  while ((nodes & ~qfs_set_holders(&c->view.unsettled[0], hash)) != 0)
+  while ((nodes & ~qfs_view_set_replica_set(&c->view.non_durable[0], hash)) != 0)
     hash++;
   return hash;
 }
@@ -39,9 +39,9 @@ static void test_keys(void) {
   g_autofree QfsCoordinator *c = coordinator_new();
   const guint64 blocked = hash_at(c, pair(1, 2)), served = hash_at(c, pair(3, 4));
   start(c, 7, pair(1, 2));
-  g_assert_cmpuint(qfs_partial_start_voids(c, QFS_SEQ(6, 9), served), ==, QFS_SEQ(7, 0));
-  g_assert_cmpuint(qfs_partial_start_voids(c, QFS_SEQ(7, 1), served), ==, 0);
-  g_assert_cmpuint(qfs_partial_start_voids(c, QFS_SEQ(6, 9), blocked), ==, 0);
+  g_assert_cmpuint(qfs_partial_start_discards(c, QFS_SEQ(6, 9), served), ==, QFS_SEQ(7, 0));
+  g_assert_cmpuint(qfs_partial_start_discards(c, QFS_SEQ(7, 1), served), ==, 0);
+  g_assert_cmpuint(qfs_partial_start_discards(c, QFS_SEQ(6, 9), blocked), ==, 0);
 }
 
 static void test_implied(void) {
@@ -51,12 +51,12 @@ static void test_implied(void) {
   start(c, 7, pair(1, 2));
   start(c, 8, pair(1, 2));
   g_assert_cmpuint(c->view.n_partial_starts, ==, 1);
-  g_assert_cmpuint(qfs_partial_start_voids(c, QFS_SEQ(7, 9), of_first), ==, QFS_SEQ(8, 0));
+  g_assert_cmpuint(qfs_partial_start_discards(c, QFS_SEQ(7, 9), of_first), ==, QFS_SEQ(8, 0));
   start(c, 9, pair(3, 4));
   g_assert_cmpuint(c->view.n_partial_starts, ==, 2);
-  g_assert_cmpuint(qfs_partial_start_voids(c, QFS_SEQ(6, 9), of_first), ==, QFS_SEQ(8, 0));
-  g_assert_cmpuint(qfs_partial_start_voids(c, QFS_SEQ(8, 9), of_first), ==, 0);
-  c->view.unsettled[c->view.n_unsettled++] = (QfsViewSet){pair(5, 6) | QFS_NODE_BIT(7), 3};
+  g_assert_cmpuint(qfs_partial_start_discards(c, QFS_SEQ(6, 9), of_first), ==, QFS_SEQ(8, 0));
+  g_assert_cmpuint(qfs_partial_start_discards(c, QFS_SEQ(8, 9), of_first), ==, 0);
+  c->view.non_durable[c->view.n_non_durable_sets++] = (QfsViewSet){pair(5, 6) | QFS_NODE_BIT(7), 3};
   start(c, 10, pair(5, 6)); /* what was written since may be hidden from it */
   g_assert_cmpuint(c->view.n_partial_starts, ==, 3);
 }
@@ -67,9 +67,9 @@ static void test_given_up(void) {
   c->peer[1].evicted = c->peer[2].evicted = TRUE;
   start(c, 7, pair(1, 2) | QFS_NODE_BIT(3));
   g_assert_cmpuint(
-      qfs_partial_start_voids(c, QFS_SEQ(6, 9), hash_at(c, pair(1, 2) | QFS_NODE_BIT(4))), ==,
+      qfs_partial_start_discards(c, QFS_SEQ(6, 9), hash_at(c, pair(1, 2) | QFS_NODE_BIT(4))), ==,
       QFS_SEQ(7, 0));
-  g_assert_cmpuint(qfs_partial_start_voids(c, QFS_SEQ(6, 9), hash_at(c, pair(1, 3))), ==, 0);
+  g_assert_cmpuint(qfs_partial_start_discards(c, QFS_SEQ(6, 9), hash_at(c, pair(1, 3))), ==, 0);
 }
 
 static void test_too_many(void) {
@@ -96,9 +96,9 @@ static void test_settled(void) {
   g_autofree QfsCoordinator *c = coordinator_new();
   start(c, 7, pair(1, 2));
   c->first_epoch = 8;
-  qfs_partial_starts_settled(c, &c->view);
+  qfs_partial_starts_clear(c, &c->view);
   g_assert_cmpuint(c->view.n_partial_starts, ==, 0);
-  g_assert_cmpuint(c->view.void_below, ==, QFS_SEQ(8, 0));
+  g_assert_cmpuint(c->view.discard_below, ==, QFS_SEQ(8, 0));
 }
 
 int main(int argc, char **argv) {

@@ -395,7 +395,7 @@ static void key_names_directory_by_number(void) {
   static const char *const keys[] = {"12/c", "13/d", "top", "", "/link/12", "14/e"};
   static const char *const paths[] = {"top/b/c", "top/b/c/d", "top", "", "/link/12", "#14/e"};
   for (guint i = 0; i < G_N_ELEMENTS(keys); i++) {
-    g_autofree char *path = qfs_key_spell(keys[i], key_of_number, NULL);
+    g_autofree char *path = qfs_key_to_path(keys[i], key_of_number, NULL);
     g_assert_cmpstr(path, ==, paths[i]);
   }
   g_assert_true(qfs_key_is_in("/link/12", QFS_LINK_DIR));

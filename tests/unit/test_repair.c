@@ -66,7 +66,7 @@ static void wait_until(Fixture *f, Holds holds) {
     if (!done && g_get_monotonic_time() > until_us)
       g_error("waited in vain: quorum %d, unsettled %" G_GUINT64_FORMAT ", bad %" G_GUINT64_FORMAT
               "+%" G_GUINT64_FORMAT ", mended %" G_GUINT64_FORMAT,
-              status->quorum, status->unsettled, status->count.bad_records,
+              status->quorum, status->non_durable, status->count.bad_records,
               status->count.bad_chunks, status->count.repaired_records);
     qfs_engine_status_free(status);
     g_usleep(2000);
@@ -77,7 +77,7 @@ static gboolean is_settled(Fixture *f, const QfsEngineStatus *status) {
   guint in_sync = 0;
   for (guint i = 0; i < status->nodes; i++)
     in_sync += status->node[i].in_sync ? 1 : 0;
-  return in_sync == status->nodes && status->unsettled == 0 && status->quorum;
+  return in_sync == status->nodes && status->non_durable == 0 && status->quorum;
 }
 
 #define DUMP                                                                                       \
@@ -237,18 +237,18 @@ static void test_resurrected(Fixture *f, gconstpointer data) {
   g_assert_cmpint(put(f, "kept", "x"), ==, QFS_OK);
   g_assert_cmpint(put(f, "ghost", "x"), ==, QFS_OK);
   wait_until(f, is_settled);
-  guint node = 0, holders = 0;
+  guint node = 0, replica_set = 0;
   for (guint i = 1; i <= 5; i++) {
     g_autofree char *n = query(f, i, "SELECT count(*) FROM record WHERE name = 'ghost'");
     if (atoi(n) == 0)
       continue;
-    holders++;
+    replica_set++;
     if (node == 0)
       node = i;
     else
       run_sql(f, i, "DELETE FROM record WHERE name = 'ghost'");
   }
-  g_assert_cmpuint(holders, ==, 3);
+  g_assert_cmpuint(replica_set, ==, 3);
   scrub(f, 0);
   assert_scrubbed(f, 0, 1);
   g_autofree char *left = query(f, node, "SELECT count(*) FROM record WHERE name = 'ghost'");

@@ -229,16 +229,16 @@ static void damaged_timestamp_is_found(Fixture *fixture, gconstpointer data) {
 }
 
 static guint64 print_of(QfsReplica *replica, const char *key) {
-  guint64 print = 7;
-  g_assert_true(replica->ops->record_print(replica, key, &print, NULL));
-  return print;
+  guint64 fingerprint = 7;
+  g_assert_true(replica->ops->record_fingerprint(replica, key, &fingerprint, NULL));
+  return fingerprint;
 }
 
-static gboolean repair(QfsReplica *replica, const char *key, guint64 print,
+static gboolean repair(QfsReplica *replica, const char *key, guint64 fingerprint,
                        const QfsRecord *record) {
   gboolean done = 7;
   begin(replica);
-  g_assert_true(replica->ops->record_repair(replica, key, print, record, &done, NULL));
+  g_assert_true(replica->ops->record_repair(replica, key, fingerprint, record, &done, NULL));
   commit(replica);
   return done;
 }
@@ -255,15 +255,15 @@ static void bad_row_is_mended(Fixture *fixture, gconstpointer data) {
   ASSERT_BAD_ROW(replica->ops->record_get(replica, "d/k", &found, &error), "d/k");
   g_assert_false(replica->ops->bad_row(replica)->is_chunk);
   g_assert_cmpstr(replica->ops->bad_row(replica)->key, ==, "d/k");
-  guint64 print = print_of(replica, "d/k");
-  g_assert_cmpuint(print, !=, healthy);
+  guint64 fingerprint = print_of(replica, "d/k");
+  g_assert_cmpuint(fingerprint, !=, healthy);
   g_assert_cmpuint(print_of(replica, "other"), ==, 0);
   g_assert_false(repair(replica, "d/k", healthy, good));
   g_assert_false(repair(replica, "other", 0, good));
-  g_assert_true(repair(replica, "d/k", print, good));
+  g_assert_true(repair(replica, "d/k", fingerprint, good));
   assert_text(replica, "d/k", "good");
   g_assert_cmpuint(print_of(replica, "d/k"), ==, healthy);
-  g_assert_false(repair(replica, "d/k", print, NULL));
+  g_assert_false(repair(replica, "d/k", fingerprint, NULL));
   assert_text(replica, "d/k", "good");
   raw_sql(fixture, "UPDATE record SET mode = 1");
   g_assert_true(repair(replica, "d/k", print_of(replica, "d/k"), NULL));
@@ -306,7 +306,7 @@ static void damaged_intent_and_metadata_are_found(Fixture *fixture, gconstpointe
   QfsReplica *replica = fixture->replica;
   g_autoptr(GPtrArray) records = new_records();
   GPtrArray *found = NULL;
-  QfsNodeMeta meta = {.node = 3, .has_view = TRUE, .view = {.nodes = 3, .n_unsettled = 2}};
+  QfsNodeMeta meta = {.node = 3, .has_view = TRUE, .view = {.nodes = 3, .n_non_durable_sets = 2}};
 
   for (guint i = 0; i < 3; i++)
     g_ptr_array_add(records, value_of("k", i, i, "x"));
@@ -441,7 +441,7 @@ static void cut_log_counts_no_more(Fixture *fixture, gconstpointer data) {
   fixture->replica = qfs_tables_open(fixture->dir, 3, FALSE, FALSE, NULL);
   write_much(fixture, 40, NULL, &timestamp);
   const guint64 long_log = size_of(fixture, "replica.db-wal");
-  qfs_connection_set_tight(qfs_connection(fixture->replica), TRUE);
+  qfs_connection_set_low_on_space(qfs_connection(fixture->replica), TRUE);
   g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, TRUE, NULL));
   g_assert_cmpuint(size_of(fixture, "replica.db-wal"), >, 0);
   g_assert_cmpuint(size_of(fixture, "replica.db-wal"), <, long_log / 4);

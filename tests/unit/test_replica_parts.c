@@ -201,7 +201,7 @@ static void assert_meta(QfsReplica *replica, const QfsNodeMeta *expected) {
   g_assert_cmpuint(found.generation, ==, expected->generation);
   g_assert_cmpuint(found.promised_epoch, ==, expected->promised_epoch);
   g_assert_cmpuint(found.mark, ==, expected->mark);
-  g_assert_cmpuint(found.settled, ==, expected->settled);
+  g_assert_cmpuint(found.durable_mark, ==, expected->durable_mark);
   g_assert_cmpuint(found.ceiling, ==, expected->ceiling);
   g_assert_cmpint(found.has_view, ==, expected->has_view);
   g_assert_cmpstr(a->store, ==, b->store);
@@ -212,19 +212,19 @@ static void assert_meta(QfsReplica *replica, const QfsNodeMeta *expected) {
   g_assert_cmpuint(a->base, ==, b->base);
   g_assert_cmpmem(a->left_mark, sizeof a->left_mark, b->left_mark, sizeof b->left_mark);
   g_assert_cmpmem(a->generation, sizeof a->generation, b->generation, sizeof b->generation);
-  g_assert_cmpuint(a->n_unsettled, ==, b->n_unsettled);
-  for (guint i = 0; i < b->n_unsettled; i++)
-    g_assert_cmpmem(&a->unsettled[i], sizeof a->unsettled[i], &b->unsettled[i],
-                    sizeof b->unsettled[i]);
-  g_assert_cmpuint(a->former_nodes, ==, b->former_nodes);
+  g_assert_cmpuint(a->n_non_durable_sets, ==, b->n_non_durable_sets);
+  for (guint i = 0; i < b->n_non_durable_sets; i++)
+    g_assert_cmpmem(&a->non_durable[i], sizeof a->non_durable[i], &b->non_durable[i],
+                    sizeof b->non_durable[i]);
+  g_assert_cmpuint(a->previous_nodes, ==, b->previous_nodes);
   g_assert_cmpuint(a->no_strays_up_to, ==, b->no_strays_up_to);
-  g_assert_cmpuint(a->void_below, ==, b->void_below);
+  g_assert_cmpuint(a->discard_below, ==, b->discard_below);
   g_assert_cmpuint(a->n_partial_starts, ==, b->n_partial_starts);
   g_assert_cmpmem(a->partial_starts, a->n_partial_starts * sizeof a->partial_starts[0],
                   b->partial_starts, b->n_partial_starts * sizeof b->partial_starts[0]);
   g_assert_cmpuint(found.wiped, ==, expected->wiped);
-  g_assert_cmpuint(found.rested, ==, expected->rested);
-  g_assert_cmpuint(found.woken, ==, expected->woken);
+  g_assert_cmpuint(found.idle_seq, ==, expected->idle_seq);
+  g_assert_cmpuint(found.wake_seq, ==, expected->wake_seq);
 }
 
 /* Metadata comes back as it was stored, also by a reader, and after changes of every part. */
@@ -235,11 +235,11 @@ static void meta_round_trip(Fixture *fixture, gconstpointer data) {
 
   assert_meta(replica, &meta);
   meta = (QfsNodeMeta){.node = 3, .generation = 8, .promised_epoch = 9, .mark = 10};
-  meta.settled = G_MAXINT64;
+  meta.durable_mark = G_MAXINT64;
   meta.ceiling = G_MAXUINT64;
   store_meta(replica, &meta);
   assert_meta(replica, &meta);
-  meta.woken = G_MAXUINT64 - 2;
+  meta.wake_seq = G_MAXUINT64 - 2;
   store_meta(replica, &meta);
   assert_meta(replica, &meta);
 
@@ -254,9 +254,9 @@ static void meta_round_trip(Fixture *fixture, gconstpointer data) {
     meta.view.left_mark[i] = i;
     meta.view.generation[i] = G_MAXUINT64 - i;
   }
-  meta.view.n_unsettled = QFS_VIEW_SETS_MAX;
+  meta.view.n_non_durable_sets = QFS_VIEW_SETS_MAX;
   for (guint i = 0; i < QFS_VIEW_SETS_MAX; i++)
-    meta.view.unsettled[i] = (QfsViewSet){.nodes = ~(QfsNodeSet)i, .replicas = 1 + i};
+    meta.view.non_durable[i] = (QfsViewSet){.nodes = ~(QfsNodeSet)i, .replicas = 1 + i};
   meta.view.n_partial_starts = QFS_PARTIAL_STARTS_MAX;
   for (guint i = 0; i < QFS_PARTIAL_STARTS_MAX; i++)
     meta.view.partial_starts[i] =
@@ -264,16 +264,16 @@ static void meta_round_trip(Fixture *fixture, gconstpointer data) {
   store_meta(replica, &meta);
   assert_meta(reader, &meta);
 
-  meta.view.n_unsettled = 1;
+  meta.view.n_non_durable_sets = 1;
   meta.view.n_partial_starts = 2;
-  meta.view.former_nodes = 3;
+  meta.view.previous_nodes = 3;
   meta.view.no_strays_up_to = G_MAXUINT64;
-  meta.view.void_below = G_MAXUINT64 - 1;
+  meta.view.discard_below = G_MAXUINT64 - 1;
   meta.wiped = 5;
   memset(meta.view.generation, 0, sizeof meta.view.generation);
   meta.view.in_sync = 0;
   store_meta(replica, &meta);
-  meta.rested = G_MAXINT64;
+  meta.idle_seq = G_MAXINT64;
   store_meta(replica, &meta);
   assert_meta(replica, &meta);
   meta.mark++;
@@ -386,9 +386,9 @@ static void stats_count_rows(Fixture *fixture, gconstpointer data) {
   commit(replica);
   /* What is in the log only is owed by the file until the log is moved. */
   put_text(replica, "big", 1, 5, big);
-  g_assert_cmpuint(stats_of(replica).owed, >, 0);
+  g_assert_cmpuint(stats_of(replica).pending_bytes, >, 0);
   g_assert_true(replica->ops->checkpoint(replica, TRUE, NULL));
-  g_assert_cmpuint(stats_of(replica).owed, ==, 0);
+  g_assert_cmpuint(stats_of(replica).pending_bytes, ==, 0);
   begin(replica);
   g_assert_true(replica->ops->record_remove(replica, "big", NULL));
   commit(replica);

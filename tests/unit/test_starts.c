@@ -92,7 +92,7 @@ static void test_void_intent(Fixture *f, gconstpointer data) {
   open_engine(f);
   qfs_engine_close(g_steal_pointer(&f->engine), 0); /* at once: nothing is settled yet */
   const QfsNodeMeta meta = meta_of(f, 1);
-  g_assert_cmpuint(meta.view.void_below, >, id);
+  g_assert_cmpuint(meta.view.discard_below, >, id);
   bring_back(f, 3);
   take_away(f, 2);
   open_engine(f);

@@ -8,7 +8,7 @@
 static char *frame(const char *former, const char *now, double seconds, TopSort sort) {
   g_autoptr(JsonNode) before = json_from_string(former, NULL), node = json_from_string(now, NULL);
   g_assert_true(before != NULL && node != NULL);
-  const TopView view = {.former = json_node_get_object(before),
+  const TopView view = {.previous = json_node_get_object(before),
                         .now = json_node_get_object(node),
                         .seconds = seconds,
                         .mountpoint = "/mnt/kv",

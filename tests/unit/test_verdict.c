@@ -116,8 +116,8 @@ static void test_shared_disk(void) {
 /* The replicas are whole again, and what they had in common is gone. */
 static void test_given_up(void) {
   QfsEngineStatus *status = healthy();
-  status->given_up = 0x7;
-  status->given_up_ms = G_GINT64_CONSTANT(1766491200000); /* noon in UTC */
+  status->evicted_nodes = 0x7;
+  status->evicted_ms = G_GINT64_CONSTANT(1766491200000); /* noon in UTC */
   assert_verdict(status, CONTROL_DEGRADED,
                  "all 5 nodes are up; any 2 may fail; files may be missing or old since "
                  "2025-12-23, when nodes 1, 2 and 3 were given up",
@@ -316,7 +316,7 @@ static void test_size(void) {
   status = healthy();
   status->size_max = 4 << 20;
   status->value_bytes = 4100000;
-  status->size_lacks = 100000;
+  status->quota_refused_bytes = 100000;
   assert_verdict(
       status, CONTROL_DEGRADED,
       "all 5 nodes are up; the values take nearly all of size=, and long writes may fail", remedy);
@@ -447,7 +447,7 @@ static void test_time_left(void) {
 static QfsEngineStatus *shared(void) {
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
   status->quorum = TRUE;
-  status->shared = qfs_shared_status_new();
+  status->shared = qfs_multihost_status_new();
   for (guint i = 0; i < 3; i++) {
     QfsMemberStatus member = {.endpoint = g_strdup_printf("http://%u", i), .is_leader = i == 0};
     g_array_append_val(status->shared->members, member);

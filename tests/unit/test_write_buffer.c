@@ -135,7 +135,7 @@ static void is_seen_at_once(Fixture *fixture, gconstpointer data) {
   QfsReplicaStats stats;
   g_assert_true(fixture->replica->ops->stats(fixture->replica, &stats, NULL));
   g_assert_cmpuint(stats.records, ==, 3);
-  g_assert_cmpuint(stats.owed, >=, redo_size(fixture));
+  g_assert_cmpuint(stats.pending_bytes, >=, redo_size(fixture));
 
   /* What is not committed, nobody else sees; what is rolled back, nobody. */
   g_autoptr(QfsRecord) later = value_of("d/k", 3, 3, "later");

@@ -275,7 +275,7 @@ void bucket_enter(Bucket *bucket, const char *subfolder) {
   bucket->folder = g_strconcat(bucket->account->folder, subfolder, "/", NULL);
 }
 
-void bucket_status(const Bucket *bucket, QfsSharedStatus *status) {
+void bucket_status(const Bucket *bucket, QfsMultihostStatus *status) {
   status->bucket_requests = bucket->requests;
   status->bucket_fault = g_strdup(bucket->fault);
 }

@@ -26,7 +26,7 @@ void bucket_enter(Bucket *bucket, const char *subfolder);
 /* Resends the failed requests whose retry delay has passed. Call it periodically. */
 void bucket_tick(Bucket *bucket);
 /* Sets the fields bucket_requests and bucket_fault of `status`. */
-void bucket_status(const Bucket *bucket, QfsSharedStatus *status);
+void bucket_status(const Bucket *bucket, QfsMultihostStatus *status);
 
 /* The following functions queue a request to the object store, as described in env.h. bucket_put
  * takes its own reference to `data`. */

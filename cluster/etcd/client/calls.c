@@ -121,7 +121,7 @@ static void on_result(const GrpcResult *result, gpointer data) {
   if (call->kind == COMPACT)
     call->calls->may_not_compact = rpc_is_denied(result);
   else if (rpc_is_denied(result))
-    member_doubt_rights(call->member);
+    member_recheck_permissions(call->member);
   if (call->kind == WRITING_TXN || call->kind == GRANT)
     member_note_space(call->member,
                       result->code != GRPC_OK && rpc_outcome(result) == ETCD_NO_SPACE);
@@ -198,7 +198,7 @@ void calls_compact(Calls *calls, gint64 revision, EtcdDone done, gpointer user_d
 
 /* Returns the reason to stop waiting for the reply to a call, or NULL if a reply may still
  * arrive. */
-static const char *why_hopeless(const Call *call) {
+static const char *abandon_reason(const Call *call) {
   const Members *members = call->calls->members;
   if (call->member == NULL)
     return "not sent";
@@ -217,7 +217,7 @@ void calls_tick(Calls *calls) {
   for (guint left = calls->under_way.length; left > 0; left--) {
     Call *call = link->data;
     link = link->next;
-    const char *fault = why_hopeless(call);
+    const char *fault = abandon_reason(call);
     if (fault != NULL)
       fail(call, ETCD_UNKNOWN, fault);
   }
@@ -228,14 +228,14 @@ gboolean calls_are_late(Calls *calls) {
   return oldest != NULL && qfs_boottime_us() - oldest->sent_us >= LATE_US;
 }
 
-void calls_status(const Calls *calls, QfsSharedStatus *status) {
+void calls_status(const Calls *calls, QfsMultihostStatus *status) {
   status->requests = calls->requests;
   status->read_us = calls->read_us;
   status->write_us = calls->write_us;
   if (calls->may_not_compact)
-    qfs_shared_status_warn(status,
-                           "etcd does not let this user compact its history: start etcd with "
-                           "--auto-compaction-retention=5m, and mount with compact=0");
+    qfs_multihost_status_warn(status,
+                              "etcd does not let this user compact its history: start etcd with "
+                              "--auto-compaction-retention=5m, and mount with compact=0");
 }
 
 void calls_abort(Calls *calls) {

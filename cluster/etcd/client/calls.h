@@ -35,6 +35,6 @@ void calls_tick(Calls *calls);
 /* Returns TRUE if a request has waited so long that its etcd member may have failed. */
 gboolean calls_are_late(Calls *calls);
 /* Sets the request count and the latencies in `status`, and may append a warning. */
-void calls_status(const Calls *calls, QfsSharedStatus *status);
+void calls_status(const Calls *calls, QfsMultihostStatus *status);
 /* Fails all requests that are in flight. */
 void calls_abort(Calls *calls);

@@ -68,7 +68,7 @@ static void ask_metrics(Member *member) {
 
 /* ---- Querying the cluster's size, and its alarms if the status is denied ---- */
 
-static void ask(Member *member, MemberQuestion *question, const char *method, GrpcFunc func) {
+static void ask(Member *member, MemberQuery *question, const char *method, GrpcFunc func) {
   if (question->call != NULL || qfs_boottime_us() < question->due_us)
     return;
   g_autoptr(GBytes) empty = g_bytes_new(NULL, 0);
@@ -192,7 +192,7 @@ static void on_format(const GrpcResult *result, gpointer data) {
   const char *difference = find_difference(member, range);
   member->is_verified = difference == NULL;
   if (difference != NULL) {
-    conclude(member, member->state >= MEMBER_SUSPECT ? MEMBER_STRANGER : MEMBER_SUSPECT,
+    conclude(member, member->state >= MEMBER_SUSPECT ? MEMBER_WRONG_STORE : MEMBER_SUSPECT,
              difference);
   } else if (!member->hides_status) {
     probe(member);
@@ -253,7 +253,7 @@ void member_tick(Member *member, guint tick_ms, gboolean hurry) {
   member->received = received;
 }
 
-void member_doubt_rights(Member *member) {
+void member_recheck_permissions(Member *member) {
   member->is_verified = FALSE;
 }
 

@@ -36,14 +36,14 @@ typedef enum {
   MEMBER_DENIES,
   /* The member seems to have a different or older store, and will be checked again. */
   MEMBER_SUSPECT,
-  MEMBER_STRANGER, /* Two consecutive checks found a different or older store on the member. */
+  MEMBER_WRONG_STORE, /* Two consecutive checks found a different or older store on the member. */
 } MemberState;
 
 /* A periodic query to an etcd member, in addition to the health probes. */
 typedef struct {
   LoginCall *call; /* The query in flight, or NULL. */
   gint64 due_us;
-} MemberQuestion;
+} MemberQuery;
 
 /* The state of one etcd member. Only member.c modifies it. */
 typedef struct {
@@ -70,7 +70,7 @@ typedef struct {
   guint overtaken;
   HttpTransfer *metrics;
   gint64 metrics_due_us;
-  MemberQuestion listing, alarms;
+  MemberQuery listing, alarms;
 
   guint64 term, answer_us;
   gboolean is_leader, is_full;
@@ -89,7 +89,7 @@ void member_free(Member *member);
 void member_tick(Member *member, guint tick_ms, gboolean hurry);
 /* Records that the member denied permission for a request. The next probe checks whether the
  * store can still be read. */
-void member_doubt_rights(Member *member);
+void member_recheck_permissions(Member *member);
 /* Records whether a write found etcd full. If the member hides its status and this differs from
  * the known state, its alarms and metrics are fetched again. */
 void member_note_space(Member *member, gboolean is_full);

@@ -74,7 +74,7 @@ char *members_explain(const Members *members) {
 static void look_for_loss(Members *members) {
   const Member *stranger = NULL;
   FOR_EACH_MEMBER(member, members) {
-    if (member->state == MEMBER_STRANGER)
+    if (member->state == MEMBER_WRONG_STORE)
       stranger = member;
     else if (grpc_channel_received(member->channel) > 0)
       return;
@@ -108,7 +108,7 @@ void members_tick(Members *members, guint tick_ms, gboolean hurry) {
   }
 }
 
-gboolean members_are_tight(const Members *members) {
+gboolean members_are_low_on_space(const Members *members) {
   const Member *member = members->chosen;
   return member != NULL && member->quota_bytes > 0 &&
          member->db_used_bytes > member->quota_bytes / 2;
@@ -121,7 +121,7 @@ static gboolean has_known_bugs(const char *version) {
 }
 
 void members_status(const Members *members, QfsEngineStatus *status) {
-  QfsSharedStatus *shared = status->shared;
+  QfsMultihostStatus *shared = status->shared;
   gboolean has_usable = FALSE;
   FOR_EACH_MEMBER(member, members) {
     const gboolean usable = is_usable(members, member);
@@ -137,10 +137,10 @@ void members_status(const Members *members, QfsEngineStatus *status) {
     g_array_append_val(shared->members, one);
     has_usable |= usable;
     if (shared->warning == NULL && has_known_bugs(member->version))
-      qfs_shared_status_warn(shared,
-                             "etcd %s can answer with stale data after a member was "
-                             "paused (etcd issue 20418): use at least 3.5.28 or 3.6.9",
-                             member->version);
+      qfs_multihost_status_warn(shared,
+                                "etcd %s can answer with stale data after a member was "
+                                "paused (etcd issue 20418): use at least 3.5.28 or 3.6.9",
+                                member->version);
   }
   if (members->chosen != NULL) {
     shared->db_bytes = members->chosen->db_bytes;
@@ -149,7 +149,7 @@ void members_status(const Members *members, QfsEngineStatus *status) {
     shared->is_full = members->chosen->is_full;
   }
   if (members->chosen != NULL && members->chosen->voters > members->all->len)
-    qfs_shared_status_warn(
+    qfs_multihost_status_warn(
         shared, "the cluster has %u members, and this mount can use only the %u in endpoints=",
         members->chosen->voters, members->all->len);
   shared->is_lost = members->loss != NULL;

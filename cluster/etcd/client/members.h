@@ -36,7 +36,7 @@ guint members_count(const Members *members, MemberState state);
 /* Returns a newly allocated line of text that lists the error of each failing member. */
 char *members_explain(const Members *members);
 /* Returns TRUE if etcd uses more than half of its storage quota. */
-gboolean members_are_tight(const Members *members);
+gboolean members_are_low_on_space(const Members *members);
 /* Fills in the member list, the database sizes, `failovers` and `warning` in the status. Clears
  * `quorum` if the cluster is unavailable or the store is lost. */
 void members_status(const Members *members, QfsEngineStatus *status);

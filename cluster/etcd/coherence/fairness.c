@@ -20,7 +20,7 @@ gboolean etcd_turn_has_come(const EtcdSession *session, const char *key) {
 
 void etcd_turn_ask(EtcdTurn *turn, const EtcdSession *session, const char *key, EtcdTxn *txn) {
   if (turn->hash != qfs_key_hash(key))
-    etcd_turn_give_up(turn, session);
+    etcd_turn_withdraw(turn, session);
   turn->hash = qfs_key_hash(key);
   const EtcdKey table = etcd_table(ETCD_TURNS, turn->hash);
   const EtcdKey own = etcd_session_key(session, table.text);
@@ -29,7 +29,7 @@ void etcd_turn_ask(EtcdTurn *turn, const EtcdSession *session, const char *key, 
     etcd_session_put(session, txn->otherwise, table.text, qfs_bytes_none());
 }
 
-void etcd_turn_give_up(const EtcdTurn *turn, const EtcdSession *session) {
+void etcd_turn_withdraw(const EtcdTurn *turn, const EtcdSession *session) {
   if (turn->hash == 0 || session->id == 0)
     return;
   const EtcdKey table = etcd_table(ETCD_TURNS, turn->hash);

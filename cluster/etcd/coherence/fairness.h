@@ -23,6 +23,6 @@ gboolean etcd_turn_has_come(const EtcdSession *session, const char *key);
  * turn if it fails. */
 void etcd_turn_ask(EtcdTurn *turn, const EtcdSession *session, const char *key, EtcdTxn *txn);
 /* Withdraws the request for a turn, if any, when a write ends without success. */
-void etcd_turn_give_up(const EtcdTurn *turn, const EtcdSession *session);
+void etcd_turn_withdraw(const EtcdTurn *turn, const EtcdSession *session);
 
 G_END_DECLS

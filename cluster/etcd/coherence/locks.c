@@ -136,15 +136,15 @@ static EtcdCommit *publish(EtcdLocks *locks, guint64 number, GBytes *value) {
   return etcd_commit_send(locks->commits, txn, NULL);
 }
 
-static void unsettle(gpointer number, gpointer value, gpointer locks) {
+static void mark_unpublished(gpointer number, gpointer value, gpointer locks) {
   File *file = value;
   if (file->link.data != NULL)
     return;
   file->link.data = file;
-  g_queue_push_tail_link(&((EtcdLocks *)locks)->unsettled, &file->link);
+  g_queue_push_tail_link(&((EtcdLocks *)locks)->unpublished, &file->link);
 }
 
-static void settle(EtcdLocks *locks, File *file) {
+static void publish_changes(EtcdLocks *locks, File *file) {
   EtcdSession *session = locks->commits->session;
   QfsStatus status = QFS_OK;
   if (file->is_taking || (file->commit != NULL && !etcd_commit_await(file->commit, &status)))
@@ -157,7 +157,7 @@ static void settle(EtcdLocks *locks, File *file) {
   g_autoptr(GBytes) value = has_locks ? etcd_lock_list_encode(file->held) : NULL;
   const EtcdSlot *slot = published(locks, file);
   if (has_locks ? slot != NULL && g_bytes_equal(slot->value, value) : slot == NULL) {
-    g_queue_unlink(&locks->unsettled, &file->link);
+    g_queue_unlink(&locks->unpublished, &file->link);
     file->link.data = NULL;
     if (file->held->len == 0)
       g_hash_table_remove(locks->files, &file->number);
@@ -168,16 +168,16 @@ static void settle(EtcdLocks *locks, File *file) {
 
 void etcd_locks_step(EtcdLocks *locks) {
   if (locks->session_id != locks->commits->session->id)
-    g_hash_table_foreach(locks->files, unsettle, locks);
+    g_hash_table_foreach(locks->files, mark_unpublished, locks);
   locks->session_id = locks->commits->session->id;
-  for (GList *link = locks->unsettled.head, *next; link != NULL; link = next) {
+  for (GList *link = locks->unpublished.head, *next; link != NULL; link = next) {
     next = link->next;
-    settle(locks, link->data);
+    publish_changes(locks, link->data);
   }
 }
 
 gboolean etcd_locks_are_published(const EtcdLocks *locks) {
-  for (const GList *link = locks->unsettled.head; link != NULL; link = link->next) {
+  for (const GList *link = locks->unpublished.head; link != NULL; link = link->next) {
     const File *file = link->data;
     if (file->held->len > 0 && published(locks, file) == NULL)
       return FALSE;
@@ -187,7 +187,7 @@ gboolean etcd_locks_are_published(const EtcdLocks *locks) {
 
 /* ---- Acquiring and releasing locks ---- */
 
-gboolean etcd_locks_are_settled(EtcdLocks *locks, guint64 number) {
+gboolean etcd_locks_releases_are_published(EtcdLocks *locks, guint64 number) {
   const File *file = file_of(locks, number);
   return file == NULL || file->link.data == NULL;
 }
@@ -215,8 +215,8 @@ void etcd_locks_end_taking(EtcdLocks *locks, guint64 number, const QfsLock *gran
   file->is_taking = FALSE;
   if (granted != NULL)
     etcd_lock_list_set(file->held, granted);
-  unsettle(NULL, file, locks);
-  settle(locks, file);
+  mark_unpublished(NULL, file, locks);
+  publish_changes(locks, file);
 }
 
 gboolean etcd_locks_release(EtcdLocks *locks, guint64 number, const QfsLock *range) {
@@ -229,7 +229,7 @@ gboolean etcd_locks_release(EtcdLocks *locks, guint64 number, const QfsLock *ran
   if (file->held->len == 0)
     g_hash_table_remove(locks->lost, &number);
   g_mutex_unlock(&locks->lock);
-  unsettle(NULL, file, locks);
-  settle(locks, file);
+  mark_unpublished(NULL, file, locks);
+  publish_changes(locks, file);
   return TRUE;
 }

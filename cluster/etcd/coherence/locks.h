@@ -27,7 +27,7 @@ typedef struct {
   EtcdCommits *commits;
   guint64 session_id; /* The session ID at the last step, used to detect a new session. */
   GHashTable *files;  /* Maps a file number to this host's locks on that file. */
-  GQueue unsettled;   /* Files whose locks in etcd may differ from the locks in memory. */
+  GQueue unpublished; /* Files whose locks in etcd may differ from the locks in memory. */
   GMutex lock;
   GHashTable *lost; /* Numbers of the files on which a lock was lost. Protected by `lock`. */
 } EtcdLocks;
@@ -45,7 +45,7 @@ void etcd_locks_step(EtcdLocks *locks);
  * `wanted`. The conflicting lock is stored in *out. */
 gboolean etcd_locks_conflict(EtcdLocks *locks, guint64 number, const QfsLock *wanted, QfsLock *out);
 /* Returns TRUE if all of this host's lock releases on the file have been published in etcd. */
-gboolean etcd_locks_are_settled(EtcdLocks *locks, guint64 number);
+gboolean etcd_locks_releases_are_published(EtcdLocks *locks, guint64 number);
 /* Returns TRUE if all lock releases on the file are published and no other request is acquiring
  * a lock on it. */
 gboolean etcd_locks_may_take(EtcdLocks *locks, guint64 number);

@@ -28,7 +28,7 @@ GBytes *etcd_note_new(const QfsTxn *decision, const GPtrArray *directories) {
     const QfsChange *event = &decision->events[i];
     etcd_write_number(out, event->kind);
     etcd_write_text(out, event->record->key);
-    etcd_write_text(out, event->former_key != NULL ? event->former_key : "");
+    etcd_write_text(out, event->old_key != NULL ? event->old_key : "");
   }
   return etcd_seal(out);
 }
@@ -56,7 +56,7 @@ static void write_clear(gpointer data) {
   qfs_record_unref((QfsRecord *)write->after);
 }
 
-void etcd_tell_listener(const EtcdAudience *audience, const GArray *events, GBytes *note) {
+void etcd_notify_listener(const EtcdSubscribers *subscribers, const GArray *events, GBytes *note) {
   g_autoptr(GArray) writes = g_array_new(FALSE, FALSE, sizeof(QfsForeignWrite));
   g_array_set_clear_func(writes, write_clear);
   EtcdReader in = note != NULL ? etcd_reader(note) : (EtcdReader){0};
@@ -71,9 +71,10 @@ void etcd_tell_listener(const EtcdAudience *audience, const GArray *events, GByt
     g_array_append_val(writes, write);
   }
   if (!is_known)
-    audience->listener(NULL, 0, audience->user_data);
+    subscribers->listener(NULL, 0, subscribers->user_data);
   else if (writes->len > 0)
-    audience->listener((const QfsForeignWrite *)writes->data, writes->len, audience->user_data);
+    subscribers->listener((const QfsForeignWrite *)writes->data, writes->len,
+                          subscribers->user_data);
 }
 
 /* ---- Notifying the watcher ---- */
@@ -99,18 +100,18 @@ static QfsRecord *written_at(const GArray *events, const char *key) {
   return etcd_record_decode(key, event->value, NULL, event->revision, NULL);
 }
 
-void etcd_tell_watcher(const EtcdAudience *audience, const GArray *events, GBytes *note) {
+void etcd_notify_watcher(const EtcdSubscribers *subscribers, const GArray *events, GBytes *note) {
   EtcdReader in = etcd_reader(note);
   etcd_read_number(&in); /* Skip the QfsForeignKind, which only the listener needs. */
   g_autoptr(GPtrArray) directories = read_directories(&in);
   while (etcd_has_more(&in)) {
     const QfsChangeKind kind = (QfsChangeKind)etcd_read_number(&in);
-    g_autofree char *key = etcd_read_text(&in), *former_key = etcd_read_text(&in);
+    g_autofree char *key = etcd_read_text(&in), *old_key = etcd_read_text(&in);
     g_autoptr(QfsRecord) record = written_at(events, key);
-    const gboolean has_former =
-        *former_key != '\0' || kind == QFS_CHANGE_RENAME || kind == QFS_CHANGE_LINK;
-    const QfsChange change = {kind, record, has_former ? former_key : NULL, directories};
+    const gboolean has_old_key =
+        *old_key != '\0' || kind == QFS_CHANGE_RENAME || kind == QFS_CHANGE_LINK;
+    const QfsChange change = {kind, record, has_old_key ? old_key : NULL, directories};
     if (record != NULL)
-      audience->watcher(&change, audience->user_data);
+      subscribers->watcher(&change, subscribers->user_data);
   }
 }

@@ -18,7 +18,7 @@ typedef struct {
   QfsForeignFunc listener;
   QfsChangeFunc watcher;
   gpointer user_data;
-} EtcdAudience;
+} EtcdSubscribers;
 
 /* Encodes the note that describes a rule's decision to other hosts. `directories` holds the
  * QfsRecord of each ancestor directory. */
@@ -26,9 +26,9 @@ GBytes *etcd_note_new(const QfsTxn *decision, const GPtrArray *directories);
 
 /* Reports the changed records in `events`, an array of EtcdRow, to the listener. If `events` is
  * NULL or a record is corrupt, reports that changes were missed. `note` may be NULL. */
-void etcd_tell_listener(const EtcdAudience *audience, const GArray *events, GBytes *note);
+void etcd_notify_listener(const EtcdSubscribers *subscribers, const GArray *events, GBytes *note);
 /* Calls the watcher for each change listed in a commit's `note`, taking the records from
  * `events`. */
-void etcd_tell_watcher(const EtcdAudience *audience, const GArray *events, GBytes *note);
+void etcd_notify_watcher(const EtcdSubscribers *subscribers, const GArray *events, GBytes *note);
 
 G_END_DECLS

@@ -168,7 +168,7 @@ void etcd_read_leases_note_listing(EtcdReadLeases *leases, const char *key, guin
 
 /* Returns a read lease by deleting its key. The revision check prevents a delayed request from
  * deleting a newer lease. */
-static void give_back(EtcdReadLeases *leases, const Lease *lease) {
+static void return_lease(EtcdReadLeases *leases, const Lease *lease) {
   const EtcdKey key = key_of(leases, lease->directory);
   EtcdTxn *txn = etcd_txn_new();
   etcd_if_revision(txn, ETCD_REVISION_IS, key.text, NULL, lease->revision);
@@ -199,7 +199,7 @@ static gboolean sweep_locked(gpointer directory, gpointer value, gpointer data) 
   /* Wait until the kernel's cache expires. */
   if (lease->is_ending && now_us >= lease->used_us + PROMISE_US &&
       etcd_is_due(io_of(leases), &lease->ask_us, 5 * G_USEC_PER_SEC))
-    give_back(leases, lease);
+    return_lease(leases, lease);
   return FALSE;
 }
 
@@ -210,21 +210,21 @@ gint64 etcd_acknowledged_by(const EtcdMirror *mirror, guint64 session) {
   return ack != NULL ? (gint64)etcd_counter_read(ack->value) : 0;
 }
 
-static void owe(EtcdReadLeases *leases) {
-  if (leases->owed == 0)
-    leases->owed_us = etcd_now_us(io_of(leases));
-  leases->owed = leases->session->mirror->applied;
+static void schedule_ack(EtcdReadLeases *leases) {
+  if (leases->pending_ack == 0)
+    leases->pending_ack_us = etcd_now_us(io_of(leases));
+  leases->pending_ack = leases->session->mirror->applied;
 }
 
 /* Refreshes this host's read leases from the mirror and, if there are any, schedules an
  * acknowledgement. This is needed after the mirror was reloaded, and when a host writes its
  * guard key, since that host may have missed commits in any directory. */
-static void owe_for_all_locked(EtcdReadLeases *leases) {
+static void schedule_ack_for_all_locked(EtcdReadLeases *leases) {
   ETCD_FOR_EACH (slot, leases->session->mirror, ETCD_READ_LEASES) {
     if (etcd_session_of(slot->key) != leases->session->id)
       continue;
     look_up_locked(leases, lease_locked(leases, etcd_key_number(ETCD_READ_LEASES, slot->key, 0)));
-    owe(leases);
+    schedule_ack(leases);
   }
 }
 
@@ -234,10 +234,10 @@ static void follow_locked(EtcdReadLeases *leases, const EtcdRow *event, gboolean
     Lease *lease = g_hash_table_lookup(leases->leases, &directory);
     if (is_own || lease == NULL || lease->revision == 0)
       return;
-    owe(leases);
+    schedule_ack(leases);
     lease->is_ending |= etcd_now_us(io_of(leases)) >= lease->used_us + UNUSED_IN_THE_WAY_US;
   } else if (g_str_has_prefix(event->key, ETCD_GUARDS) && event->value != NULL) {
-    owe_for_all_locked(leases);
+    schedule_ack_for_all_locked(leases);
   } else if (g_str_has_prefix(event->key, ETCD_READ_LEASES) &&
              etcd_session_of(event->key) == leases->session->id) {
     look_up_locked(leases, lease_locked(leases, etcd_key_number(ETCD_READ_LEASES, event->key, 0)));
@@ -268,30 +268,30 @@ static void acknowledge(EtcdReadLeases *leases) {
     /* End the session, so that other hosts need not wait for this one. */
     etcd_session_end(leases->session);
   } else if (reply != NULL) {
-    leases->owed = leases->owed > leases->sent ? leases->owed : 0;
-    leases->owed_us = etcd_now_us(io_of(leases));
+    leases->pending_ack = leases->pending_ack > leases->sent ? leases->pending_ack : 0;
+    leases->pending_ack_us = etcd_now_us(io_of(leases));
     etcd_drop(&leases->ack);
   }
-  if (leases->owed != 0 && leases->ack == NULL)
+  if (leases->pending_ack != 0 && leases->ack == NULL)
     send_ack(leases);
 }
 
 gboolean etcd_read_leases_are_overdue(const EtcdReadLeases *leases) {
   const gint64 lease_us = (gint64)leases->session->config->lease_s * G_USEC_PER_SEC;
-  return leases->owed != 0 && etcd_now_us(io_of(leases)) > leases->owed_us + lease_us;
+  return leases->pending_ack != 0 && etcd_now_us(io_of(leases)) > leases->pending_ack_us + lease_us;
 }
 
 void etcd_read_leases_step(EtcdReadLeases *leases) {
   g_mutex_lock(&leases->lock);
   if (leases->session_id != leases->session->id) {
     leases->session_id = leases->session->id;
-    leases->owed = 0;
+    leases->pending_ack = 0;
     etcd_drop(&leases->ack);
     g_hash_table_remove_all(leases->leases);
   }
-  if (leases->snapshots != leases->session->mirror->snapshots) {
-    leases->snapshots = leases->session->mirror->snapshots;
-    owe_for_all_locked(leases);
+  if (leases->reloads != leases->session->mirror->reloads) {
+    leases->reloads = leases->session->mirror->reloads;
+    schedule_ack_for_all_locked(leases);
   }
   if (etcd_is_due(io_of(leases), &leases->sweep_us, SWEEP_US))
     g_hash_table_foreach_remove(leases->leases, sweep_locked, leases);

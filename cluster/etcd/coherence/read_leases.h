@@ -27,10 +27,11 @@ G_BEGIN_DECLS
 typedef struct {
   EtcdSession *session;
   guint64 session_id; /* The session under which the read leases were taken. */
-  guint snapshots;    /* The mirror's reload count at the last step. */
-  gint64 owed; /* A revision that this host still has to acknowledge, or 0 if there is none. */
+  guint reloads;      /* The mirror's reload count at the last step. */
+  gint64
+      pending_ack; /* A revision that this host still has to acknowledge, or 0 if there is none. */
   /* Time since which an acknowledgement has been pending without one reaching etcd. */
-  gint64 owed_us;
+  gint64 pending_ack_us;
   gint64 sent; /* The revision in the acknowledgement that is in flight. */
   EtcdFuture *ack;
   gint64 wanted_until_us, sweep_us;

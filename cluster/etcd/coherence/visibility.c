@@ -82,7 +82,7 @@ void etcd_visibility_step(EtcdVisibility *visibility) {
       return;
     }
     if (hidden->events != NULL)
-      etcd_tell_watcher(visibility->audience, hidden->events, hidden->note);
+      etcd_notify_watcher(visibility->subscribers, hidden->events, hidden->note);
     hidden_free(g_queue_pop_head(&visibility->hidden));
   }
 }

@@ -27,7 +27,7 @@ G_BEGIN_DECLS
 
 typedef struct {
   EtcdSession *session;
-  const EtcdAudience *audience;
+  const EtcdSubscribers *subscribers;
   GQueue hidden; /* Commits that are not visible yet, oldest first. */
 } EtcdVisibility;
 

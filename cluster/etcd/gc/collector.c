@@ -10,7 +10,7 @@
 /* Garbage delay for a collection started by a command. It is several times as long as a host
  * needs to publish a pin. */
 #define DELAY_BY_COMMAND_S 3
-#define TIGHT_HISTORY_S 2
+#define LOW_SPACE_HISTORY_S 2
 
 typedef struct {
   gint64 revision, since_us;
@@ -75,7 +75,7 @@ static void consider(EtcdCollector *collector, const EtcdRow *row) {
   if ((now_us >= unused.since_us + delay_us(collector) && unused.rounds >= ROUNDS_PER_DELAY - 1) ||
       BROKEN(etcd_garbage_at_once))
     g_ptr_array_add(collector->disposals, etcd_disposal_new(collector->commits, row->key,
-                                                            row->revision, &collector->pieces));
+                                                            row->revision, &collector->blobs));
 }
 
 static void end_round(EtcdCollector *collector) {
@@ -114,15 +114,15 @@ static void collect_garbage(EtcdCollector *collector, gboolean on_duty) {
 /* ---- Compacting etcd's history ---- */
 
 /* Compacts etcd's history up to the revision that was current one compaction period ago. */
-static void compact(EtcdCollector *collector, gboolean is_tight) {
+static void compact(EtcdCollector *collector, gboolean low_on_space) {
   EtcdIo *io = io_of(collector);
   const guint period_s = collector->config->etcd.compact_s;
-  const gboolean hurries = is_tight || collector->command.is_running;
+  const gboolean hurries = low_on_space || collector->command.is_running;
   if (collector->compaction != NULL && collector->compaction->is_done) {
     collector->compactions += collector->compaction->reply.outcome == ETCD_OK;
     etcd_drop(&collector->compaction);
   }
-  const gint64 period_us = SECONDS(hurries ? MIN(period_s, TIGHT_HISTORY_S) : period_s);
+  const gint64 period_us = SECONDS(hurries ? MIN(period_s, LOW_SPACE_HISTORY_S) : period_s);
   if (period_s == 0 || collector->compaction != NULL ||
       (collector->marked_revision != 0 && etcd_now_us(io) < collector->marked_us + period_us))
     return;
@@ -140,7 +140,7 @@ void etcd_collector_command(EtcdCollector *collector) {
   collector->command.is_running = TRUE;
   /* The count includes a round in which released pins disappear. */
   collector->command.rounds_left = ROUNDS_PER_DELAY + 2;
-  collector->command.pieces_before = collector->pieces;
+  collector->command.blobs_before = collector->blobs;
   collector->command.tombstones_before = collector->tombstones.removed;
   collector->round_us = 0;
   etcd_tombstones_begin(&collector->tombstones, G_MAXINT64);
@@ -150,17 +150,17 @@ static void end_command(EtcdCollector *collector) {
   collector->command.is_running = FALSE;
   collector->command.runs++;
   collector->command.ended_ms = wall_ns(collector) / 1000000;
-  collector->command.pieces = collector->pieces - collector->command.pieces_before;
+  collector->command.blobs = collector->blobs - collector->command.blobs_before;
   collector->command.tombstones =
       collector->tombstones.removed - collector->command.tombstones_before;
 }
 
-void etcd_collector_step(EtcdCollector *collector, gboolean is_tight) {
+void etcd_collector_step(EtcdCollector *collector, gboolean low_on_space) {
   const guint grace_s = collector->config->tombstone_grace_s;
   const gboolean on_duty = is_on_duty(collector);
   collect_garbage(collector, on_duty);
   if (on_duty)
-    compact(collector, is_tight);
+    compact(collector, low_on_space);
   if (!etcd_tombstones_step(&collector->tombstones, collector->commits) || !on_duty)
     return;
   if (collector->command.is_running && collector->command.rounds_left == 0 &&
@@ -176,8 +176,8 @@ void etcd_collector_status(const EtcdCollector *collector, QfsEngineStatus *stat
   status->tombstone_gc_last_ms = collector->command.ended_ms;
   status->tombstone_gc_last_removed = collector->command.tombstones;
   status->chunk_gc_runs = collector->command.runs;
-  status->chunk_gc_last_removed = collector->command.pieces;
+  status->chunk_gc_last_removed = collector->command.blobs;
   status->count.tombstones_collected = collector->tombstones.removed;
-  status->shared->pieces_collected = collector->pieces;
+  status->shared->blobs_collected = collector->blobs;
   status->shared->compactions = collector->compactions;
 }

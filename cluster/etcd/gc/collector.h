@@ -31,7 +31,7 @@ typedef struct {
    * for the previous round. */
   GHashTable *unused, *unused_before;
   GPtrArray *disposals;
-  guint64 pieces;
+  guint64 blobs;
 
   EtcdTombstones tombstones;
   gint64 tombstones_us;
@@ -46,7 +46,7 @@ typedef struct {
     guint rounds_left;
     guint64 runs;
     gint64 ended_ms;
-    guint64 pieces_before, tombstones_before, pieces, tombstones;
+    guint64 blobs_before, tombstones_before, blobs, tombstones;
   } command;
 } EtcdCollector;
 
@@ -55,9 +55,9 @@ typedef struct {
 void etcd_collector_init(EtcdCollector *collector, EtcdCommits *commits,
                          const QfsEngineConfig *config);
 void etcd_collector_clear(EtcdCollector *collector);
-/* Advances garbage collection. `is_tight` means that etcd uses more than half of its quota, so
+/* Advances garbage collection. `low_on_space` means that etcd uses more than half of its quota, so
  * its history should be compacted early. */
-void etcd_collector_step(EtcdCollector *collector, gboolean is_tight);
+void etcd_collector_step(EtcdCollector *collector, gboolean low_on_space);
 /* Starts a collection for QFS_REQUEST_GC. It removes tombstones of any age, and other garbage
  * after a delay of at most a few seconds. */
 void etcd_collector_command(EtcdCollector *collector);

@@ -21,10 +21,10 @@ struct EtcdDisposal {
   EtcdIo *io;
   EtcdKey key;
   gint64 revision;
-  guint64 *pieces;
+  guint64 *blobs;
   Next next; /* The next step, or NULL when the deletion has ended. */
   EtcdFuture *future;
-  GPtrArray *doomed; /* Names of the blobs that are queued for deletion. */
+  GPtrArray *to_delete; /* Names of the blobs that are queued for deletion. */
   EtcdFuture *deletes[DELETES_AT_ONCE];
 
   char *last; /* The last region key or blob name listed, after which the next page starts. */
@@ -68,7 +68,7 @@ static EtcdKey guard_of(const char *key) {
 gboolean etcd_garbage_is_used(const EtcdMirror *mirror, const char *key) {
   if (g_str_has_prefix(key, ETCD_GARBAGE_SESSIONS))
     return etcd_mirror_find(mirror, guard_of(key).text) != NULL;
-  return !g_str_has_prefix(key, ETCD_GARBAGE_PIECES) &&
+  return !g_str_has_prefix(key, ETCD_GARBAGE_BLOBS) &&
          etcd_mirror_next(mirror, pins_of(key).text, NULL) != NULL;
 }
 
@@ -78,7 +78,7 @@ static EtcdTxn *if_unused(const EtcdDisposal *disposal) {
   etcd_if_revision(txn, ETCD_REVISION_IS, key, NULL, disposal->revision);
   if (g_str_has_prefix(key, ETCD_GARBAGE_SESSIONS))
     etcd_if_revision(txn, ETCD_REVISION_IS, guard_of(key).text, NULL, 0);
-  else if (!g_str_has_prefix(key, ETCD_GARBAGE_PIECES))
+  else if (!g_str_has_prefix(key, ETCD_GARBAGE_BLOBS))
     etcd_if_revision(txn, ETCD_REVISION_IS, pins_of(key).text, etcd_end_of(pins_of(key).text).text,
                      0);
   return txn;
@@ -86,9 +86,9 @@ static EtcdTxn *if_unused(const EtcdDisposal *disposal) {
 
 /* ---- Deleting blobs that a write replaced ---- */
 
-static void doom_replaced(EtcdDisposal *disposal, const EtcdReply *reply) {
-  etcd_piece_list_read(etcd_row(reply, 0, 0)->value,
-                       etcd_key_object(ETCD_GARBAGE_PIECES, disposal->key.text), disposal->doomed);
+static void queue_replaced_blobs(EtcdDisposal *disposal, const EtcdReply *reply) {
+  etcd_blob_list_read(etcd_row(reply, 0, 0)->value,
+                      etcd_key_object(ETCD_GARBAGE_BLOBS, disposal->key.text), disposal->to_delete);
   disposal->next = remove_key;
 }
 
@@ -96,19 +96,19 @@ static void doom_replaced(EtcdDisposal *disposal, const EtcdReply *reply) {
 
 static void next_regions(EtcdDisposal *disposal, const EtcdReply *reply);
 
-static void doom_regions(EtcdDisposal *disposal, const EtcdReply *reply) {
+static void queue_region_blobs(EtcdDisposal *disposal, const EtcdReply *reply) {
   GByteArray *list = g_byte_array_new();
   const EtcdRow *row;
   for (guint i = 0; (row = etcd_row(reply, 0, i)) != NULL; i++) {
     g_autofree EtcdRegion *region =
         etcd_region_decode(etcd_key_number(ETCD_REGIONS, row->key, 2), row->value);
     if (region != NULL)
-      etcd_piece_list_add(list, region, NULL);
+      etcd_blob_list_add(list, region, NULL);
     set_last(disposal, row->key);
   }
   g_autoptr(GBytes) sealed = etcd_seal(list);
-  etcd_piece_list_read(sealed, etcd_key_object(ETCD_GARBAGE_OBJECTS, disposal->key.text),
-                       disposal->doomed);
+  etcd_blob_list_read(sealed, etcd_key_object(ETCD_GARBAGE_OBJECTS, disposal->key.text),
+                      disposal->to_delete);
   disposal->next = etcd_row(reply, 0, 0) != NULL ? next_regions : remove_key;
 }
 
@@ -125,7 +125,7 @@ static void next_regions(EtcdDisposal *disposal, const EtcdReply *reply) {
   else
     etcd_delete(txn->then, table.text, from.text);
   etcd_get(txn->then, from.text, etcd_end_of(table.text).text)->limit = REGIONS_AT_ONCE;
-  ask(disposal, txn, doom_regions);
+  ask(disposal, txn, queue_region_blobs);
 }
 
 /* ---- Deleting a file that has no name ---- */
@@ -161,45 +161,45 @@ static void remove_orphan(EtcdDisposal *disposal, const EtcdReply *reply) {
 
 /* ---- Deleting the unused blobs of an ended session ---- */
 
-static void next_pieces(EtcdDisposal *disposal, const EtcdReply *reply);
+static void next_blobs(EtcdDisposal *disposal, const EtcdReply *reply);
 
-static void doom_unnamed(EtcdDisposal *disposal, const EtcdReply *reply) {
+static void queue_unreferenced_blobs(EtcdDisposal *disposal, const EtcdReply *reply) {
   for (guint i = 0; i < reply->ranges->len; i++) {
     const EtcdRow *row = etcd_row(reply, i, 0);
     g_autofree EtcdRegion *region = etcd_region_decode(0, row != NULL ? row->value : NULL);
     const char *name = disposal->listed->pdata[i];
-    if (region != NULL && (!etcd_region_has_piece(region, name) || BROKEN(etcd_named_piece_swept)))
-      g_ptr_array_add(disposal->doomed, g_strdup(name));
+    if (region != NULL && (!etcd_region_has_blob(region, name) || BROKEN(etcd_named_piece_swept)))
+      g_ptr_array_add(disposal->to_delete, g_strdup(name));
   }
   g_ptr_array_remove_range(disposal->listed, 0, reply->ranges->len);
-  disposal->next = next_pieces;
+  disposal->next = next_blobs;
 }
 
 static void take_listed(EtcdDisposal *disposal, const EtcdReply *reply) {
   const char *name;
-  for (guint i = 0; (name = etcd_listed_piece(reply, i)) != NULL; i++) {
+  for (guint i = 0; (name = etcd_listed_blob(reply, i)) != NULL; i++) {
     g_ptr_array_add(disposal->listed, g_strdup(name));
     set_last(disposal, name);
   }
-  disposal->next = disposal->listed->len > 0 ? next_pieces : remove_key;
+  disposal->next = disposal->listed->len > 0 ? next_blobs : remove_key;
 }
 
-static void next_pieces(EtcdDisposal *disposal, const EtcdReply *reply) {
+static void next_blobs(EtcdDisposal *disposal, const EtcdReply *reply) {
   if (disposal->listed->len == 0) {
-    disposal->future = etcd_pieces_list(disposal->io, etcd_session_of(disposal->key.text),
-                                        disposal->in_bucket, disposal->last);
+    disposal->future = etcd_blobs_list(disposal->io, etcd_session_of(disposal->key.text),
+                                       disposal->in_bucket, disposal->last);
     disposal->next = take_listed;
     return;
   }
   EtcdTxn *txn = etcd_txn_new();
   for (guint i = 0; i < MIN(disposal->listed->len, ETCD_OPS_MAX); i++)
-    etcd_get(txn->then, etcd_piece_region_key(disposal->listed->pdata[i]).text, NULL);
-  ask(disposal, txn, doom_unnamed);
+    etcd_get(txn->then, etcd_blob_region_key(disposal->listed->pdata[i]).text, NULL);
+  ask(disposal, txn, queue_unreferenced_blobs);
 }
 
 static void sweep_session(EtcdDisposal *disposal, const EtcdReply *reply) {
   disposal->in_bucket = etcd_counter_read(etcd_row(reply, 0, 0)->value) != 0;
-  disposal->next = BROKEN(etcd_session_not_swept) ? remove_key : next_pieces;
+  disposal->next = BROKEN(etcd_session_not_swept) ? remove_key : next_blobs;
 }
 
 /* ---- Starting and advancing a deletion ---- */
@@ -211,16 +211,16 @@ static void read_first(EtcdDisposal *disposal, const char *key, Next next) {
 }
 
 EtcdDisposal *etcd_disposal_new(EtcdCommits *commits, const char *key, gint64 revision,
-                                guint64 *pieces) {
+                                guint64 *blobs) {
   EtcdDisposal *disposal = g_new(EtcdDisposal, 1);
   *disposal = (EtcdDisposal){commits, commits->session->mirror->io, etcd_join(key, ""), revision,
-                             .pieces = pieces};
-  disposal->doomed = g_ptr_array_new_with_free_func(g_free);
+                             .blobs = blobs};
+  disposal->to_delete = g_ptr_array_new_with_free_func(g_free);
   disposal->listed = g_ptr_array_new_with_free_func(g_free);
   if (g_str_has_prefix(key, ETCD_GARBAGE_OBJECTS))
     next_regions(disposal, NULL);
-  else if (g_str_has_prefix(key, ETCD_GARBAGE_PIECES))
-    read_first(disposal, key, doom_replaced);
+  else if (g_str_has_prefix(key, ETCD_GARBAGE_BLOBS))
+    read_first(disposal, key, queue_replaced_blobs);
   else if (g_str_has_prefix(key, ETCD_GARBAGE_ORPHANS))
     read_first(disposal, orphan_key(disposal, ETCD_ENTRIES).text, remove_orphan);
   else if (g_str_has_prefix(key, ETCD_GARBAGE_SESSIONS))
@@ -233,26 +233,26 @@ void etcd_disposal_free(gpointer data) {
   etcd_drop(&disposal->future);
   for (guint i = 0; i < DELETES_AT_ONCE; i++)
     etcd_drop(&disposal->deletes[i]);
-  g_ptr_array_unref(disposal->doomed);
+  g_ptr_array_unref(disposal->to_delete);
   g_ptr_array_unref(disposal->listed);
   g_free(disposal->last);
   g_free(disposal);
 }
 
 /* Deletes the queued blobs, a few at a time. Returns TRUE when none is left. */
-static gboolean delete_doomed(EtcdDisposal *disposal) {
+static gboolean delete_queued_blobs(EtcdDisposal *disposal) {
   gboolean are_gone = TRUE;
   for (guint i = 0; i < DELETES_AT_ONCE; i++) {
     EtcdFuture **delete = &disposal->deletes[i];
     if (*delete != NULL && (*delete)->is_done && (*delete)->reply.outcome != ETCD_OK) {
       disposal->next = NULL;
     } else if (*delete != NULL && (*delete)->is_done) {
-      ++*disposal->pieces;
+      ++*disposal->blobs;
       etcd_drop(delete);
     }
-    if (*delete == NULL && disposal->doomed->len > 0) {
-      g_autofree char *name = g_ptr_array_steal_index_fast(disposal->doomed, 0);
-      *delete = etcd_piece_delete(disposal->io, name);
+    if (*delete == NULL && disposal->to_delete->len > 0) {
+      g_autofree char *name = g_ptr_array_steal_index_fast(disposal->to_delete, 0);
+      *delete = etcd_blob_delete(disposal->io, name);
     }
     are_gone = are_gone && *delete == NULL;
   }
@@ -260,7 +260,7 @@ static gboolean delete_doomed(EtcdDisposal *disposal) {
 }
 
 gboolean etcd_disposal_step(EtcdDisposal *disposal) {
-  while (disposal->next != NULL && delete_doomed(disposal) &&
+  while (disposal->next != NULL && delete_queued_blobs(disposal) &&
          (disposal->future == NULL || disposal->future->is_done)) {
     EtcdFuture *future = g_steal_pointer(&disposal->future);
     const EtcdReply *reply = future != NULL ? &future->reply : NULL;

@@ -25,7 +25,7 @@ gboolean etcd_garbage_is_used(const EtcdMirror *mirror, const char *key);
 /* Starts deleting the item with the garbage key `key`, whose mod_revision is `revision`. *pieces
  * is incremented for each deleted blob. Free the result with etcd_disposal_free. */
 EtcdDisposal *etcd_disposal_new(EtcdCommits *commits, const char *key, gint64 revision,
-                                guint64 *pieces);
+                                guint64 *blobs);
 /* Advances the deletion. Returns TRUE when it has finished, or has been abandoned until a later
  * collection round. */
 gboolean etcd_disposal_step(EtcdDisposal *disposal);

@@ -52,15 +52,15 @@ static void remove_slot(EtcdCache *cache, EtcdSlot *slot) {
 
 void etcd_cache_put(EtcdCache *cache, const char *key, GBytes *value, gint64 revision) {
   EtcdSlot *slot = etcd_slot_new(key, value, revision);
-  EtcdSlot *former = g_hash_table_lookup(cache->slots, key);
-  if (former != NULL)
-    remove_slot(cache, former);
+  EtcdSlot *previous = g_hash_table_lookup(cache->slots, key);
+  if (previous != NULL)
+    remove_slot(cache, previous);
   g_hash_table_insert(cache->slots, slot->key, slot);
   g_queue_push_tail_link(&cache->by_use, &slot->link);
   cache->bytes += bytes_of(slot);
   while (cache->bytes > cache->bytes_max) {
     EtcdSlot *oldest = g_queue_peek_head(&cache->by_use);
-    cache->forgotten = MAX(cache->forgotten, oldest->revision);
+    cache->evicted_revision = MAX(cache->evicted_revision, oldest->revision);
     remove_slot(cache, oldest);
   }
 }

@@ -29,7 +29,7 @@ typedef struct {
   GHashTable *slots;
   GQueue by_use;
   gsize bytes, bytes_max;
-  gint64 forgotten; /* The highest revision of any entry that was evicted. */
+  gint64 evicted_revision; /* The highest revision of any entry that was evicted. */
 } EtcdCache;
 
 /* Initializes an empty cache. A `bytes_max` of 0 selects 64 MiB. */

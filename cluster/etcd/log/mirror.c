@@ -15,13 +15,13 @@ static int compare_keys(gconstpointer a, gconstpointer b, gpointer data) {
 }
 
 void etcd_mirror_init(EtcdMirror *mirror, EtcdIo *io, EtcdAppliedFunc on_applied) {
-  *mirror = (EtcdMirror){.io = io, .on_applied = on_applied, .needs_snapshot = TRUE};
+  *mirror = (EtcdMirror){.io = io, .on_applied = on_applied, .needs_reload = TRUE};
   mirror->hosts = g_tree_new_full(compare_keys, NULL, NULL, etcd_slot_free);
   etcd_cache_init(&mirror->cache, io->env->cache_bytes);
 }
 
 void etcd_mirror_clear(EtcdMirror *mirror) {
-  etcd_drop(&mirror->snapshot);
+  etcd_drop(&mirror->reload);
   etcd_drop(&mirror->confirmation);
   g_tree_unref(mirror->hosts);
   etcd_cache_clear(&mirror->cache);
@@ -70,8 +70,8 @@ static void apply(EtcdMirror *mirror, const EtcdRow *row) {
 static void on_events(EtcdOutcome outcome, const GArray *events, gpointer data) {
   EtcdMirror *mirror = data;
   if (outcome != ETCD_OK) {
-    mirror->needs_snapshot = outcome == ETCD_COMPACTED;
-    mirror->watch_anew_us = 0;
+    mirror->needs_reload = outcome == ETCD_COMPACTED;
+    mirror->restart_watch_us = 0;
     return;
   }
   const gint64 revision = g_array_index(events, EtcdRow, 0).revision;
@@ -81,48 +81,48 @@ static void on_events(EtcdOutcome outcome, const GArray *events, gpointer data) 
     apply(mirror, &g_array_index(events, EtcdRow, i));
   mirror->applied = revision;
   mirror->stalls = 0;
-  mirror->watch_anew_us = G_MAXINT64;
+  mirror->restart_watch_us = G_MAXINT64;
   mirror->on_applied((GArray *)events, mirror->io->user_data);
   mirror->io->wake(mirror->io->user_data);
 }
 
-static void take_snapshot(EtcdMirror *mirror) {
-  if (mirror->snapshot == NULL) {
+static void reload_mirror(EtcdMirror *mirror) {
+  if (mirror->reload == NULL) {
     EtcdTxn *txn = etcd_txn_new();
     etcd_get(txn->then, ETCD_HOSTS, etcd_end_of(ETCD_HOSTS).text);
-    mirror->snapshot = etcd_send(mirror->io, txn);
+    mirror->reload = etcd_send(mirror->io, txn);
   }
-  const EtcdReply *reply = etcd_await_ok(&mirror->snapshot);
+  const EtcdReply *reply = etcd_await_ok(&mirror->reload);
   if (reply == NULL)
     return;
-  const gint64 former_head = mirror->applied != 0 ? mirror->head : -1;
+  const gint64 previous_head = mirror->applied != 0 ? mirror->head : -1;
   g_tree_remove_all(mirror->hosts);
   const EtcdRow *row;
   for (guint i = 0; (row = etcd_row(reply, 0, i)) != NULL; i++)
     apply(mirror, row);
   mirror->applied = reply->revision;
-  mirror->needs_snapshot = FALSE;
-  mirror->snapshots++;
-  etcd_drop(&mirror->snapshot);
-  if (mirror->head == former_head)
+  mirror->needs_reload = FALSE;
+  mirror->reloads++;
+  etcd_drop(&mirror->reload);
+  if (mirror->head == previous_head)
     return;
   if (!BROKEN(etcd_cache_kept_over_gap)) {
     etcd_cache_clear(&mirror->cache);
     etcd_cache_init(&mirror->cache, mirror->io->env->cache_bytes);
   }
-  mirror->cache.forgotten = mirror->head;
+  mirror->cache.evicted_revision = mirror->head;
   mirror->gaps++;
   mirror->on_applied(NULL, mirror->io->user_data);
 }
 
 void etcd_mirror_step(EtcdMirror *mirror) {
   EtcdEnv *env = mirror->io->env;
-  const gboolean is_fresh = mirror->needs_snapshot;
-  if (mirror->needs_snapshot)
-    take_snapshot(mirror);
-  if (!mirror->needs_snapshot && etcd_now_us(mirror->io) >= mirror->watch_anew_us) {
-    mirror->stalls += mirror->watch_anew_us != 0 && mirror->stalls < STALLS_MAX;
-    mirror->watch_anew_us = G_MAXINT64;
+  const gboolean is_fresh = mirror->needs_reload;
+  if (mirror->needs_reload)
+    reload_mirror(mirror);
+  if (!mirror->needs_reload && etcd_now_us(mirror->io) >= mirror->restart_watch_us) {
+    mirror->stalls += mirror->restart_watch_us != 0 && mirror->stalls < STALLS_MAX;
+    mirror->restart_watch_us = G_MAXINT64;
     /* Resume the watch one revision early. A watch that starts exactly at a compacted revision
      * misses that revision's deletions, and etcd before 3.5.16 reports no error. The overlap is
      * not needed right after a reload, which has just read the current state. */
@@ -136,8 +136,8 @@ void etcd_mirror_step(EtcdMirror *mirror) {
 gboolean etcd_mirror_reach(EtcdMirror *mirror, gint64 revision) {
   if (mirror->applied != 0 && mirror->applied >= revision)
     return TRUE;
-  if (mirror->watch_anew_us == G_MAXINT64 && !BROKEN(etcd_stalled_watch_kept))
-    mirror->watch_anew_us = etcd_now_us(mirror->io) + (STALL_US << mirror->stalls);
+  if (mirror->restart_watch_us == G_MAXINT64 && !BROKEN(etcd_stalled_watch_kept))
+    mirror->restart_watch_us = etcd_now_us(mirror->io) + (STALL_US << mirror->stalls);
   return FALSE;
 }
 
@@ -182,7 +182,7 @@ gboolean etcd_mirror_confirm(EtcdMirror *mirror, gint64 since_us) {
 void etcd_mirror_learn(EtcdMirror *mirror, const EtcdReply *reply, const char *key,
                        const EtcdRow *row) {
   const gint64 head = etcd_head_of(reply);
-  if (mirror->cache.forgotten > head && !BROKEN(etcd_forgotten_key_learnt))
+  if (mirror->cache.evicted_revision > head && !BROKEN(etcd_forgotten_key_learnt))
     return;
   if (etcd_cache_get(&mirror->cache, key) == NULL || BROKEN(etcd_old_reply_learnt))
     etcd_cache_put(&mirror->cache, key, row != NULL ? row->value : NULL,

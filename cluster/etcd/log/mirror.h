@@ -34,15 +34,16 @@ typedef struct {
   gint64 head;    /* The revision of the last commit in the mirror. */
   _Atomic gint64 confirmed_us;
   /* Number of times that the mirror was loaded from scratch, which skips watch events. */
-  guint snapshots;
+  guint reloads;
   guint gaps; /* Number of times that loading the mirror skipped at least one commit. */
 
   /* The remaining fields are private to mirror.c. */
   GTree *hosts; /* All keys under ETCD_HOSTS, each mapped to its EtcdSlot. */
   EtcdCache cache;
-  gboolean needs_snapshot;
-  EtcdFuture *snapshot, *confirmation;
-  gint64 watch_anew_us; /* When to restart the watch, or G_MAXINT64 while the watch is healthy. */
+  gboolean needs_reload;
+  EtcdFuture *reload, *confirmation;
+  gint64
+      restart_watch_us; /* When to restart the watch, or G_MAXINT64 while the watch is healthy. */
   guint stalls; /* Number of consecutive watches that were abandoned without delivering an event. */
 } EtcdMirror;
 

@@ -44,14 +44,14 @@ static void forget_lease(EtcdSession *session) {
   session->id = session->epoch = session->wanted_epoch = 0;
   session->lease = 0;
   session->is_ending = FALSE;
-  etcd_drop(&session->of_lease);
-  etcd_drop(&session->of_guard);
-  etcd_drop(&session->of_all_guards);
+  etcd_drop(&session->lease_future);
+  etcd_drop(&session->guard_future);
+  etcd_drop(&session->all_guards_future);
 }
 
 static void ask_for_lease(EtcdSession *session) {
   EtcdEnv *env = session->mirror->io->env;
-  EtcdFuture *future = session->of_lease = etcd_future_new(session->mirror->io);
+  EtcdFuture *future = session->lease_future = etcd_future_new(session->mirror->io);
   if (session->is_ending)
     env->revoke(env, session->lease, etcd_future_done, future);
   else if (session->lease != 0)
@@ -74,12 +74,12 @@ static void extend(EtcdSession *session, const EtcdFuture *future) {
  * all sessions. Guards are checked separately because writing one is not a commit, and its
  * writer may be waiting for this host's acknowledgement. */
 static gboolean mirror_keeps_up(EtcdSession *session) {
-  if (session->of_all_guards == NULL) {
+  if (session->all_guards_future == NULL) {
     EtcdTxn *txn = etcd_txn_new();
     etcd_get(txn->then, ETCD_GUARDS, etcd_end_of(ETCD_GUARDS).text)->keys_only = TRUE;
-    session->of_all_guards = etcd_mirror_ask(session->mirror, txn);
+    session->all_guards_future = etcd_mirror_ask(session->mirror, txn);
   }
-  const EtcdReply *reply = etcd_mirror_await(session->mirror, &session->of_all_guards);
+  const EtcdReply *reply = etcd_mirror_await(session->mirror, &session->all_guards_future);
   if (reply == NULL)
     return FALSE;
   const EtcdRow *guard;
@@ -87,7 +87,7 @@ static gboolean mirror_keeps_up(EtcdSession *session) {
     if (!BROKEN(etcd_renewal_without_guards) &&
         !etcd_mirror_reach(session->mirror, guard->revision))
       return FALSE;
-  etcd_drop(&session->of_all_guards);
+  etcd_drop(&session->all_guards_future);
   return TRUE;
 }
 
@@ -96,10 +96,10 @@ static gboolean is_renewal_due(EtcdSession *session) {
 }
 
 static void keep_lease(EtcdSession *session, gboolean may_renew) {
-  if (session->of_lease == NULL &&
+  if (session->lease_future == NULL &&
       (session->lease == 0 || session->is_ending || (may_renew && is_renewal_due(session))))
     ask_for_lease(session);
-  const EtcdReply *reply = etcd_await(&session->of_lease);
+  const EtcdReply *reply = etcd_await(&session->lease_future);
   if (reply == NULL)
     return;
   if (session->is_ending && session->id == 0) {
@@ -110,11 +110,11 @@ static void keep_lease(EtcdSession *session, gboolean may_renew) {
   } else if (reply->outcome == ETCD_NOT_FOUND) {
     etcd_session_end(session);
   } else if (reply->outcome == ETCD_OK) {
-    extend(session, session->of_lease);
-    etcd_drop(&session->of_lease);
+    extend(session, session->lease_future);
+    etcd_drop(&session->lease_future);
   } else {
-    session->full_us = reply->outcome == ETCD_NO_SPACE ? session->of_lease->sent_us : 0;
-    etcd_await_ok(&session->of_lease);
+    session->full_us = reply->outcome == ETCD_NO_SPACE ? session->lease_future->sent_us : 0;
+    etcd_await_ok(&session->lease_future);
   }
 }
 
@@ -123,7 +123,7 @@ void etcd_session_end(EtcdSession *session) {
     return;
   session->valid_until_us = 0;
   session->is_ending = TRUE;
-  etcd_drop(&session->of_lease);
+  etcd_drop(&session->lease_future);
   ask_for_lease(session);
 }
 
@@ -154,7 +154,7 @@ static EtcdTxn *join_txn(EtcdSession *session) {
   etcd_session_put(session, txn->then, ETCD_ACKS, etcd_counter_new(0));
   etcd_session_put(session, txn->then, table.text, g_bytes_new(name, strlen(name)));
   etcd_put(txn->then, etcd_session_key(session, ETCD_GARBAGE_SESSIONS).text,
-           etcd_counter_new(io->env->piece_put != NULL));
+           etcd_counter_new(io->env->blob_put != NULL));
   return txn;
 }
 
@@ -169,18 +169,18 @@ static EtcdTxn *fence_txn(const EtcdSession *session) {
 /* Writes the session's guard key, to join the store or to raise the fencing epoch. The write
  * counts as complete only when the mirror shows it. */
 static void write_guard(EtcdSession *session) {
-  if (session->of_guard == NULL) {
+  if (session->guard_future == NULL) {
     EtcdTxn *txn = session->id == 0 ? join_txn(session) : fence_txn(session);
-    session->of_guard = txn != NULL ? etcd_send(session->mirror->io, txn) : NULL;
+    session->guard_future = txn != NULL ? etcd_send(session->mirror->io, txn) : NULL;
   }
-  const EtcdReply *reply = etcd_await(&session->of_guard);
+  const EtcdReply *reply = etcd_await(&session->guard_future);
   if (reply == NULL)
     return;
   etcd_mirror_reach(session->mirror, G_MAXINT64);
   if (reply->outcome != ETCD_OK)
     etcd_session_end(session);
-  else if (!reply->succeeded && etcd_may_repeat(session->of_guard))
-    etcd_drop(&session->of_guard);
+  else if (!reply->succeeded && etcd_may_repeat(session->guard_future))
+    etcd_drop(&session->guard_future);
 }
 
 static void joined(EtcdSession *session) {
@@ -201,7 +201,7 @@ void etcd_session_follow(EtcdSession *session) {
     if (session->id == 0)
       joined(session);
     session->epoch = etcd_counter_read(guard->value);
-    etcd_drop(&session->of_guard);
+    etcd_drop(&session->guard_future);
   }
 }
 

@@ -41,7 +41,7 @@ typedef struct {
   gint64 lease, renew_us;
   guint64 wanted_epoch, last_serial;
   gboolean is_ending;
-  EtcdFuture *of_lease, *of_guard, *of_all_guards;
+  EtcdFuture *lease_future, *guard_future, *all_guards_future;
 } EtcdSession;
 
 /* Initializes a session that has no lease yet. `mirror` and `config` are borrowed. */

@@ -52,19 +52,18 @@ struct EtcdEnv {
    * Blob names consist of the characters [0-9a-f/-] and are copied. The content of a name never
    * changes, so failed requests are retried until the store's timeout. Any number of requests
    * may be in flight. */
-  void (*piece_put)(EtcdEnv *env, const char *name, GBytes *data, EtcdDone done,
-                    gpointer user_data);
+  void (*blob_put)(EtcdEnv *env, const char *name, GBytes *data, EtcdDone done, gpointer user_data);
   /* Reads a byte range of a blob. The reply contains `data`, which is short if the blob ends
    * early, or is ETCD_NOT_FOUND. */
-  void (*piece_get)(EtcdEnv *env, const char *name, gsize offset, gsize length, EtcdDone done,
-                    gpointer user_data);
+  void (*blob_get)(EtcdEnv *env, const char *name, gsize offset, gsize length, EtcdDone done,
+                   gpointer user_data);
   /* Deletes a blob. Deleting a blob that does not exist also yields ETCD_OK. */
-  void (*piece_delete)(EtcdEnv *env, const char *name, EtcdDone done, gpointer user_data);
+  void (*blob_delete)(EtcdEnv *env, const char *name, EtcdDone done, gpointer user_data);
   /* Lists one page of the blob names that begin with `prefix`, in order, starting after `after`
    * (from the beginning if NULL). An empty `names` array in the reply marks the end of the
    * listing. */
-  void (*piece_list)(EtcdEnv *env, const char *prefix, const char *after, EtcdDone done,
-                     gpointer user_data);
+  void (*blob_list)(EtcdEnv *env, const char *prefix, const char *after, EtcdDone done,
+                    gpointer user_data);
 };
 
 G_END_DECLS

@@ -27,10 +27,10 @@ typedef struct {
   void (*wake)(gpointer user_data); /* Runs all step functions of the host. */
   gpointer user_data;
   gint64 revision; /* The newest etcd revision seen in any reply. */
-  /* The following fields record failures for the status report (QfsSharedStatus). */
+  /* The following fields record failures for the status report (QfsMultihostStatus). */
   char *last_fault;
   gboolean lacks_bucket;
-  gint64 damage_told_until_us;
+  gint64 report_corruption_until_us;
 } EtcdIo;
 
 typedef struct {

@@ -76,7 +76,7 @@ EtcdKey etcd_directory_table(const char *table, const char *dir) {
 
 /* ---- Records ---- */
 
-gboolean etcd_has_tail_apart(const QfsRecord *record) {
+gboolean etcd_has_separate_tail(const QfsRecord *record) {
   return record != NULL && record->kind == QFS_KIND_VALUE &&
          g_bytes_get_size(record->tail) > TAIL_IN_ENTRY_MAX;
 }
@@ -100,8 +100,8 @@ GBytes *etcd_record_encode(const QfsRecord *record) {
   NUMBERS(WRITE)
   etcd_write_bytes(out, record->xattrs);
   etcd_write_bytes(out, record->spans);
-  etcd_write_number(out, etcd_has_tail_apart(record));
-  if (etcd_has_tail_apart(record))
+  etcd_write_number(out, etcd_has_separate_tail(record));
+  if (etcd_has_separate_tail(record))
     etcd_write_number(out, digest_of(record->tail));
   else
     etcd_write_bytes(out, record->tail);
@@ -116,14 +116,14 @@ QfsRecord *etcd_record_decode(const char *key, GBytes *value, GBytes *tail, gint
   NUMBERS(READ)
   qfs_set_bytes(&record->xattrs, etcd_read_bytes(&in));
   qfs_set_bytes(&record->spans, etcd_read_bytes(&in));
-  const gboolean is_apart = etcd_read_number(&in) != 0;
-  if (!is_apart)
+  const gboolean is_separate = etcd_read_number(&in) != 0;
+  if (!is_separate)
     qfs_set_bytes(&record->tail, etcd_read_bytes(&in));
   else if (tail != NULL && digest_of(tail) != etcd_read_number(&in))
     return NULL;
   else if (tail != NULL)
     qfs_set_bytes(&record->tail, g_bytes_ref(tail));
   if (out_is_whole != NULL)
-    *out_is_whole = !is_apart || tail != NULL;
-  return !in.is_damaged && qfs_record_is_sound(record) ? g_steal_pointer(&record) : NULL;
+    *out_is_whole = !is_separate || tail != NULL;
+  return !in.is_damaged && qfs_record_is_valid(record) ? g_steal_pointer(&record) : NULL;
 }

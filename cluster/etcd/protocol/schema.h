@@ -51,13 +51,13 @@ G_BEGIN_DECLS
 /* Maps OBJECT/REGION to the locations of the chunks in that region (see values/chunk_map.h). */
 #define ETCD_REGIONS "data/r/"
 /* Maps a blob's NAME to its content, in a store without an object store. */
-#define ETCD_PIECES "data/p/"
+#define ETCD_BLOBS "data/p/"
 #define ETCD_GARBAGE "data/g/"
 #define ETCD_GARBAGE_OBJECTS "data/g/object/" /* Lists each OBJECT that no record refers to. */
 /* Lists the NUMBER of each file that has no name any more. */
 #define ETCD_GARBAGE_ORPHANS "data/g/orphan/"
 /* Maps OBJECT/WRITE to the list of blobs that the write replaced. */
-#define ETCD_GARBAGE_PIECES "data/g/pieces/"
+#define ETCD_GARBAGE_BLOBS "data/g/pieces/"
 /* Lists each SESSION whose unused blobs must be deleted after it ends. The value is 1 if its
  * blobs are in the object store. */
 #define ETCD_GARBAGE_SESSIONS "data/g/session/"
@@ -97,7 +97,7 @@ const char *etcd_key_file(const char *etcd_key);
 EtcdKey etcd_directory_table(const char *table, const char *dir);
 
 /* Returns TRUE if the record's inline data is stored separately in ETCD_TAILS. Accepts NULL. */
-gboolean etcd_has_tail_apart(const QfsRecord *record);
+gboolean etcd_has_separate_tail(const QfsRecord *record);
 /* Encodes a record as an etcd value. Inline data that is stored separately is represented by its
  * digest. */
 GBytes *etcd_record_encode(const QfsRecord *record);

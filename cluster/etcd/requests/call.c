@@ -7,7 +7,7 @@ static gint64 timeout_us(const EtcdCall *call) {
 
 static guint64 *change_counter(const EtcdCall *call) {
   QfsEngineCounters *count = &call->host->count;
-  if (call->kind != &etcd_call_change || qfs_is_note_of_reading(call->request))
+  if (call->kind != &etcd_call_change || qfs_is_atime_update(call->request))
     return NULL;
   return call->request->type == QFS_REQUEST_REMOVE   ? &count->deletes
          : call->request->type == QFS_REQUEST_RENAME ? &count->renames
@@ -30,7 +30,7 @@ static void call_free(EtcdCall *call) {
   if (call->kind->clear != NULL)
     call->kind->clear(call);
   g_clear_pointer(&call->commit, etcd_commit_free);
-  etcd_call_leave_line(call);
+  etcd_call_leave_queue(call);
   g_queue_unlink(&call->host->calls, &call->link);
   g_free(call);
 }
@@ -56,7 +56,7 @@ static void time_out(EtcdCall *call) {
      * instead. */
     commit->is_reported = FALSE;
     if (commit->events != NULL)
-      etcd_tell_listener(&call->host->audience, commit->events, NULL);
+      etcd_notify_listener(&call->host->subscribers, commit->events, NULL);
   }
   const QfsStatus refusal = call->awaits_bucket ? QFS_IO : QFS_NO_QUORUM;
   const gboolean may_happen = commit != NULL && !etcd_commit_has_failed(commit);
@@ -73,7 +73,7 @@ void etcd_call_step(EtcdCall *call) {
     call_free(call);
 }
 
-void etcd_call_cut_off(EtcdCall *call) {
+void etcd_call_abort(EtcdCall *call) {
   time_out(call);
   call_free(call);
 }
@@ -87,8 +87,9 @@ static void extend(gpointer data, gpointer now_us) {
 
 void etcd_call_progress(EtcdCall *call) {
   gint64 now_us = etcd_now_us(&call->host->io);
-  if (call->line != NULL)
-    g_queue_foreach(g_hash_table_lookup(call->host->lines, call->line), extend, &now_us);
+  if (call->write_queue != NULL)
+    g_queue_foreach(g_hash_table_lookup(call->host->write_queues, call->write_queue), extend,
+                    &now_us);
   extend(call, &now_us);
 }
 
@@ -102,22 +103,22 @@ gboolean etcd_call_may_show(EtcdCall *call, gint64 revision) {
 }
 
 gboolean etcd_call_is_first(EtcdCall *call) {
-  GHashTable *lines = call->host->lines;
-  GQueue *line = g_hash_table_lookup(lines, call->request->key);
-  if (line == NULL)
-    g_hash_table_insert(lines, g_strdup(call->request->key), line = g_queue_new());
-  if (call->line == NULL) {
-    call->line = g_strdup(call->request->key);
-    g_queue_push_tail(line, call);
+  GHashTable *write_queues = call->host->write_queues;
+  GQueue *write_queue = g_hash_table_lookup(write_queues, call->request->key);
+  if (write_queue == NULL)
+    g_hash_table_insert(write_queues, g_strdup(call->request->key), write_queue = g_queue_new());
+  if (call->write_queue == NULL) {
+    call->write_queue = g_strdup(call->request->key);
+    g_queue_push_tail(write_queue, call);
   }
-  return g_queue_peek_head(line) == call;
+  return g_queue_peek_head(write_queue) == call;
 }
 
-void etcd_call_leave_line(EtcdCall *call) {
-  g_autofree char *key = g_steal_pointer(&call->line);
-  GQueue *line = key != NULL ? g_hash_table_lookup(call->host->lines, key) : NULL;
-  if (line != NULL && g_queue_remove(line, call) && g_queue_is_empty(line))
-    g_hash_table_remove(call->host->lines, key);
+void etcd_call_leave_queue(EtcdCall *call) {
+  g_autofree char *key = g_steal_pointer(&call->write_queue);
+  GQueue *write_queue = key != NULL ? g_hash_table_lookup(call->host->write_queues, key) : NULL;
+  if (write_queue != NULL && g_queue_remove(write_queue, call) && g_queue_is_empty(write_queue))
+    g_hash_table_remove(call->host->write_queues, key);
 }
 
 gboolean etcd_call_may_commit(EtcdCall *call) {

@@ -30,7 +30,7 @@ struct EtcdHost {
   EtcdCommits commits;
   EtcdNumbers numbers;
   /* The components in coherence/, which coordinate caches and locks between hosts. */
-  EtcdAudience audience;
+  EtcdSubscribers subscribers;
   EtcdVisibility visibility;
   EtcdReadLeases read_leases;
   EtcdLocks locks;
@@ -40,14 +40,14 @@ struct EtcdHost {
   EtcdCollector collector;
   /* The state of the requests in progress. */
   GQueue calls;
-  GHashTable *lines; /* Maps a key to the GQueue of calls that are waiting to write it. */
+  GHashTable *write_queues; /* Maps a key to the GQueue of calls that are waiting to write it. */
   /* Maps QfsObjectId.unique to a QfsRecord that describes the data staged so far. */
   GHashTable *staged;
   QfsEngineCounters count;
   guint64 conflicts;
   /* The state that host.c maintains. */
   gint64 stepped_us, awake_since_us;
-  gboolean is_tight, is_closed;
+  gboolean low_on_space, is_closed;
 };
 
 typedef struct EtcdCall EtcdCall;
@@ -69,8 +69,8 @@ struct EtcdCall {
   gint64 deadline_us;
   /* The last step was waiting for the object store, so a timeout is reported as QFS_IO. */
   gboolean awaits_bucket;
-  char *line; /* The key in whose write queue the call is waiting, or NULL. */
-  GList link; /* Link in host->calls. */
+  char *write_queue; /* The key in whose write queue the call is waiting, or NULL. */
+  GList link;        /* Link in host->calls. */
 };
 
 extern const EtcdCallKind etcd_call_get;    /* Serves GET requests (get.c). */
@@ -88,7 +88,7 @@ EtcdCall *etcd_call_new(EtcdHost *host, const EtcdCallKind *kind, QfsRequest *re
  * has ended. */
 void etcd_call_step(EtcdCall *call);
 /* Answers the call's request as if it had timed out, and frees the call. */
-void etcd_call_cut_off(EtcdCall *call);
+void etcd_call_abort(EtcdCall *call);
 
 /* Completes the call's request with `status`. Does nothing if the request was already answered. */
 void etcd_call_answer(EtcdCall *call, QfsStatus status);
@@ -103,7 +103,7 @@ gboolean etcd_call_may_show(EtcdCall *call, gint64 revision);
  * first in that queue. */
 gboolean etcd_call_is_first(EtcdCall *call);
 /* Removes the call from its key's queue of writers, if it is queued. */
-void etcd_call_leave_line(EtcdCall *call);
+void etcd_call_leave_queue(EtcdCall *call);
 /* Returns TRUE if the call may send a commit now. If etcd is too full to grant a session,
  * answers the request with QFS_NO_SPACE. */
 gboolean etcd_call_may_commit(EtcdCall *call);

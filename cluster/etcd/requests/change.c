@@ -128,7 +128,7 @@ static void send_commit(Change *change) {
 
 /* Restarts the request because the chunks of the version that the rule saw no longer exist.
  * Fails the request after MISSES_MAX attempts. */
-static gboolean decide_anew(Change *change) {
+static gboolean decide_again(Change *change) {
   EtcdCall *call = &change->call;
   if (++change->misses == MISSES_MAX) {
     etcd_note_fault(&call->host->io, "the pieces of the value are gone");
@@ -156,7 +156,7 @@ static gboolean store(Change *change) {
   if (change->adopted != NULL && !etcd_download_verify(change->adopted))
     return FALSE;
   if (status == QFS_STALE || (change->adopted != NULL && change->adopted->status != QFS_OK))
-    return decide_anew(change);
+    return decide_again(change);
   if (status != QFS_OK)
     etcd_call_answer(call, status);
   else if (may_commit(call))
@@ -200,7 +200,7 @@ static void pin_if_kept(EtcdCall *call, const QfsRecord *file) {
 static gboolean show(Change *change) {
   EtcdCall *call = &change->call;
   const QfsTxn *decision = &change->transaction.decision;
-  etcd_call_leave_line(call);
+  etcd_call_leave_queue(call);
   if (call->request != NULL) {
     if (!etcd_call_may_show(call, change->transaction.revision))
       return FALSE;
@@ -228,7 +228,7 @@ static void step(EtcdCall *call) {
 static void clear(EtcdCall *call) {
   Change *change = (Change *)call;
   forget_decision(change);
-  etcd_turn_give_up(&change->turn, &call->host->session);
+  etcd_turn_withdraw(&change->turn, &call->host->session);
   etcd_staged_forget(call->host, change->staged);
 }
 

@@ -77,7 +77,7 @@ static void step_unlock(EtcdCall *call) {
   EtcdLocks *locks = &call->host->locks;
   const QfsRequest *request = call->request;
   lock->has_begun = lock->has_begun || etcd_locks_release(locks, request->number, &request->lock);
-  if (!lock->has_begun || etcd_locks_are_settled(locks, request->number))
+  if (!lock->has_begun || etcd_locks_releases_are_published(locks, request->number))
     etcd_call_answer(call, QFS_OK);
 }
 

@@ -31,9 +31,9 @@ static void write_tail(GArray *ops, const QfsRecord *base, const QfsRecord *reco
   const EtcdKey key = etcd_file_key(ETCD_TAILS, record->key);
   if (!replaces && is_same_file(base, record) && g_bytes_equal(base->tail, record->tail))
     return;
-  if (etcd_has_tail_apart(record))
+  if (etcd_has_separate_tail(record))
     etcd_put(ops, key.text, g_bytes_ref(record->tail));
-  else if (etcd_has_tail_apart(base))
+  else if (etcd_has_separate_tail(base))
     etcd_delete(ops, key.text, NULL);
 }
 

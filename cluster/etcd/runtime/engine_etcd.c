@@ -134,7 +134,7 @@ static gboolean on_tick(gpointer data) {
     on_foreign(NULL, 0, runtime);
   }
   if (runtime->host != NULL && !is_closing(runtime))
-    etcd_host_tick(runtime->host, members_are_tight(members));
+    etcd_host_tick(runtime->host, members_are_low_on_space(members));
   return G_SOURCE_CONTINUE;
 }
 
@@ -159,7 +159,7 @@ static void set_up_loop(Runtime *runtime) {
 
 static QfsEngineStatus *status_locked(Runtime *runtime) {
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
-  status->shared = qfs_shared_status_new();
+  status->shared = qfs_multihost_status_new();
   g_strlcpy(status->store, runtime->uuid, sizeof status->store);
   status->shared->is_new = runtime->is_new;
   etcd_host_status(runtime->host, status);
@@ -171,7 +171,7 @@ static gboolean join_store(Runtime *runtime, GError **error) {
   const QfsEngineConfig *config = &runtime->engine.config;
   runtime->host = etcd_host_new(&runtime->network->env, config, on_foreign, on_change, runtime);
   on_tick(runtime);
-  const gint64 deadline_us = qfs_boottime_us() + 2 * etcd_open_patience_us(config);
+  const gint64 deadline_us = qfs_boottime_us() + 2 * etcd_open_timeout_us(config);
   while (!etcd_host_is_ready(runtime->host) && network_turn(deadline_us))
     continue;
   if (etcd_host_is_ready(runtime->host))

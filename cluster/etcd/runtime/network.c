@@ -45,30 +45,30 @@ static void env_compact(EtcdEnv *env, gint64 revision, EtcdDone done, gpointer u
   calls_compact(&network_of(env)->calls, revision, done, user_data);
 }
 
-static void env_piece_put(EtcdEnv *env, const char *name, GBytes *data, EtcdDone done,
-                          gpointer user_data) {
+static void env_blob_put(EtcdEnv *env, const char *name, GBytes *data, EtcdDone done,
+                         gpointer user_data) {
   bucket_put(network_of(env)->bucket, name, data, done, user_data);
 }
 
-static void env_piece_get(EtcdEnv *env, const char *name, gsize offset, gsize length, EtcdDone done,
-                          gpointer user_data) {
+static void env_blob_get(EtcdEnv *env, const char *name, gsize offset, gsize length, EtcdDone done,
+                         gpointer user_data) {
   bucket_get(network_of(env)->bucket, name, offset, length, done, user_data);
 }
 
-static void env_piece_delete(EtcdEnv *env, const char *name, EtcdDone done, gpointer user_data) {
+static void env_blob_delete(EtcdEnv *env, const char *name, EtcdDone done, gpointer user_data) {
   bucket_delete(network_of(env)->bucket, name, done, user_data);
 }
 
-static void env_piece_list(EtcdEnv *env, const char *prefix, const char *after, EtcdDone done,
-                           gpointer user_data) {
+static void env_blob_list(EtcdEnv *env, const char *prefix, const char *after, EtcdDone done,
+                          gpointer user_data) {
   bucket_list(network_of(env)->bucket, prefix, after, done, user_data);
 }
 
 static gboolean add_bucket(Network *network, const QfsEngineConfig *config, GError **error) {
-  network->env.piece_put = env_piece_put;
-  network->env.piece_get = env_piece_get;
-  network->env.piece_delete = env_piece_delete;
-  network->env.piece_list = env_piece_list;
+  network->env.blob_put = env_blob_put;
+  network->env.blob_get = env_blob_get;
+  network->env.blob_delete = env_blob_delete;
+  network->env.blob_list = env_blob_list;
   network->bucket = bucket_new(config, network->http, error);
   return network->bucket != NULL;
 }

@@ -23,13 +23,13 @@ typedef struct {
   char *format, *bucket_id, *first_key;
 } Opening;
 
-gint64 etcd_open_patience_us(const QfsEngineConfig *config) {
+gint64 etcd_open_timeout_us(const QfsEngineConfig *config) {
   return (gint64)MAX(config->timeout_ms, PATIENCE_MS_MIN) * 1000;
 }
 
 /* ---- Connecting to the etcd members ---- */
 
-static gboolean has_open_question(const Members *members) {
+static gboolean has_pending_query(const Members *members) {
   for (guint i = 0; i < members->all->len; i++) {
     const Member *member = members->all->pdata[i];
     if (member->state == MEMBER_NEW || member->metrics != NULL || member->listing.call != NULL ||
@@ -41,27 +41,28 @@ static gboolean has_open_question(const Members *members) {
 
 /* Returns TRUE if an etcd member may still become usable. This includes a connected member that
  * has no leader, since an election may finish soon. */
-static gboolean has_hope(const Members *members) {
+static gboolean may_become_usable(const Members *members) {
   for (guint i = 0; i < members->all->len; i++) {
     const Member *member = members->all->pdata[i];
     if (member->state == MEMBER_DOWN && grpc_channel_received(member->channel) > 0)
       return TRUE;
   }
-  return has_open_question(members);
+  return has_pending_query(members);
 }
 
 static gboolean reach_cluster(Opening *opening, GError **error) {
   Members *members = opening->network->members;
   gint64 deadline_us = qfs_boottime_us() + opening->patience_us;
-  while (members_count(members, MEMBER_UP) == 0 && has_hope(members) && network_turn(deadline_us))
+  while (members_count(members, MEMBER_UP) == 0 && may_become_usable(members) &&
+         network_turn(deadline_us))
     continue;
   /* Wait only briefly for the remaining members, so that one machine that is down does not delay
    * every mount. */
   deadline_us = MIN(deadline_us, qfs_boottime_us() + opening->patience_us / 5);
-  while (has_open_question(members) && network_turn(deadline_us))
+  while (has_pending_query(members) && network_turn(deadline_us))
     continue;
   g_autofree char *faults = members_explain(members);
-  if (members_count(members, MEMBER_SUSPECT) + members_count(members, MEMBER_STRANGER) > 0)
+  if (members_count(members, MEMBER_SUSPECT) + members_count(members, MEMBER_WRONG_STORE) > 0)
     return REFUSE(error, "the endpoints are of different clusters: %s", faults);
   if (members->chosen == NULL && members_choose(members) == NULL)
     return REFUSE(error, "cannot use %s", faults);
@@ -256,7 +257,7 @@ char *etcd_open_store(Network *network, gboolean *out_is_new, GError **error) {
   MemberShared *shared = &network->members->shared;
   Opening opening = {.network = network,
                      .prefix = shared->prefix,
-                     .patience_us = etcd_open_patience_us(shared->config)};
+                     .patience_us = etcd_open_timeout_us(shared->config)};
   char *uuid = NULL;
   if (reach_cluster(&opening, error) && find_store(&opening, shared->config, error) &&
       check_right_to_write(&opening, error) &&

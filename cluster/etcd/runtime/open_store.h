@@ -17,7 +17,7 @@
 
 /* Returns the time limit for one step of opening a store. The limit is long enough for a leader
  * election in etcd. */
-gint64 etcd_open_patience_us(const QfsEngineConfig *config);
+gint64 etcd_open_timeout_us(const QfsEngineConfig *config);
 
 /* Opens or creates the store, and returns its newly allocated UUID, or NULL with a one-line
  * error. The endpoints, login, permissions and bucket are checked before anything is written to

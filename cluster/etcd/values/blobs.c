@@ -18,39 +18,39 @@ static gboolean for_bucket(EtcdIo *io, EtcdFuture **out) {
   return FALSE;
 }
 
-EtcdFuture *etcd_piece_put(EtcdIo *io, const char *name, GBytes *data) {
+EtcdFuture *etcd_blob_put(EtcdIo *io, const char *name, GBytes *data) {
   EtcdFuture *future;
-  if (!etcd_piece_is_in_bucket(name)) {
+  if (!etcd_blob_is_in_bucket(name)) {
     EtcdTxn *txn = etcd_txn_new();
-    etcd_put(txn->then, etcd_join(ETCD_PIECES, name).text, g_bytes_ref(data));
+    etcd_put(txn->then, etcd_join(ETCD_BLOBS, name).text, g_bytes_ref(data));
     return etcd_send(io, txn);
   }
   if (for_bucket(io, &future))
-    io->env->piece_put(io->env, name, data, etcd_future_done, future);
+    io->env->blob_put(io->env, name, data, etcd_future_done, future);
   return future;
 }
 
-EtcdFuture *etcd_piece_delete(EtcdIo *io, const char *name) {
+EtcdFuture *etcd_blob_delete(EtcdIo *io, const char *name) {
   EtcdFuture *future;
-  if (!etcd_piece_is_in_bucket(name)) {
+  if (!etcd_blob_is_in_bucket(name)) {
     EtcdTxn *txn = etcd_txn_new();
-    etcd_delete(txn->then, etcd_join(ETCD_PIECES, name).text, NULL);
+    etcd_delete(txn->then, etcd_join(ETCD_BLOBS, name).text, NULL);
     return etcd_send(io, txn);
   }
   if (for_bucket(io, &future))
-    io->env->piece_delete(io->env, name, etcd_future_done, future);
+    io->env->blob_delete(io->env, name, etcd_future_done, future);
   return future;
 }
 
-EtcdFuture *etcd_piece_get(EtcdIo *io, const char *name, gsize offset, gsize length) {
+EtcdFuture *etcd_blob_get(EtcdIo *io, const char *name, gsize offset, gsize length) {
   EtcdFuture *future;
-  if (!etcd_piece_is_in_bucket(name)) {
+  if (!etcd_blob_is_in_bucket(name)) {
     EtcdTxn *txn = etcd_txn_new();
-    etcd_get(txn->then, etcd_join(ETCD_PIECES, name).text, NULL);
+    etcd_get(txn->then, etcd_join(ETCD_BLOBS, name).text, NULL);
     return etcd_send(io, txn);
   }
   if (for_bucket(io, &future))
-    io->env->piece_get(io->env, name, offset, length, etcd_future_done, future);
+    io->env->blob_get(io->env, name, offset, length, etcd_future_done, future);
   return future;
 }
 
@@ -58,18 +58,18 @@ static const guint8 *part_of(GBytes *bytes, gsize offset, gsize length) {
   return bytes != NULL ? g_bytes_get_region(bytes, 1, offset, length) : NULL;
 }
 
-const guint8 *etcd_piece_bytes(const EtcdReply *reply, gsize offset, gsize length) {
+const guint8 *etcd_blob_bytes(const EtcdReply *reply, gsize offset, gsize length) {
   if (reply->ranges == NULL)
     return part_of(reply->data, 0, length);
   const EtcdRow *row = etcd_row(reply, 0, 0);
   return row != NULL ? part_of(row->value, offset, length) : NULL;
 }
 
-EtcdFuture *etcd_pieces_list(EtcdIo *io, guint64 session, gboolean in_bucket, const char *after) {
+EtcdFuture *etcd_blobs_list(EtcdIo *io, guint64 session, gboolean in_bucket, const char *after) {
   EtcdFuture *future;
   if (!in_bucket) {
-    const EtcdKey table = etcd_table(ETCD_PIECES, session);
-    const EtcdKey from = after != NULL ? etcd_after(etcd_join(ETCD_PIECES, after).text) : table;
+    const EtcdKey table = etcd_table(ETCD_BLOBS, session);
+    const EtcdKey from = after != NULL ? etcd_after(etcd_join(ETCD_BLOBS, after).text) : table;
     EtcdTxn *txn = etcd_txn_new();
     EtcdOp *get = etcd_get(txn->then, from.text, etcd_end_of(table.text).text);
     get->limit = LIST_LIMIT;
@@ -77,13 +77,13 @@ EtcdFuture *etcd_pieces_list(EtcdIo *io, guint64 session, gboolean in_bucket, co
     return etcd_send(io, txn);
   }
   if (for_bucket(io, &future))
-    io->env->piece_list(io->env, etcd_table("", session).text, after, etcd_future_done, future);
+    io->env->blob_list(io->env, etcd_table("", session).text, after, etcd_future_done, future);
   return future;
 }
 
-const char *etcd_listed_piece(const EtcdReply *reply, guint i) {
+const char *etcd_listed_blob(const EtcdReply *reply, guint i) {
   if (reply->ranges == NULL)
     return i < reply->names->len ? reply->names->pdata[i] : NULL;
   const EtcdRow *row = etcd_row(reply, 0, i);
-  return row != NULL ? row->key + strlen(ETCD_PIECES) : NULL;
+  return row != NULL ? row->key + strlen(ETCD_BLOBS) : NULL;
 }

@@ -20,26 +20,26 @@ G_BEGIN_DECLS
 
 /* Returns TRUE if this host was mounted with an object store. */
 static inline gboolean etcd_has_bucket(const EtcdIo *io) {
-  return io->env->piece_put != NULL;
+  return io->env->blob_put != NULL;
 }
 
 /* Starts storing a blob. The caller keeps its reference to `data`. */
-EtcdFuture *etcd_piece_put(EtcdIo *io, const char *name, GBytes *data);
+EtcdFuture *etcd_blob_put(EtcdIo *io, const char *name, GBytes *data);
 /* Starts deleting a blob. It is not an error if the blob does not exist. */
-EtcdFuture *etcd_piece_delete(EtcdIo *io, const char *name);
+EtcdFuture *etcd_blob_delete(EtcdIo *io, const char *name);
 
 /* Starts reading `length` bytes at `offset` of a blob. Extract them from the reply with
- * etcd_piece_bytes. */
-EtcdFuture *etcd_piece_get(EtcdIo *io, const char *name, gsize offset, gsize length);
-/* Returns the requested bytes from the reply to etcd_piece_get (borrowed), or NULL if the blob
+ * etcd_blob_bytes. */
+EtcdFuture *etcd_blob_get(EtcdIo *io, const char *name, gsize offset, gsize length);
+/* Returns the requested bytes from the reply to etcd_blob_get (borrowed), or NULL if the blob
  * is missing or too short. */
-const guint8 *etcd_piece_bytes(const EtcdReply *reply, gsize offset, gsize length);
+const guint8 *etcd_blob_bytes(const EtcdReply *reply, gsize offset, gsize length);
 
 /* Starts listing one page of the blobs that a session wrote, beginning after the name `after`,
  * or at the first blob if `after` is NULL. */
-EtcdFuture *etcd_pieces_list(EtcdIo *io, guint64 session, gboolean in_bucket, const char *after);
-/* Returns name number `i` from the reply to etcd_pieces_list (borrowed), or NULL if the reply
+EtcdFuture *etcd_blobs_list(EtcdIo *io, guint64 session, gboolean in_bucket, const char *after);
+/* Returns name number `i` from the reply to etcd_blobs_list (borrowed), or NULL if the reply
  * has fewer names. */
-const char *etcd_listed_piece(const EtcdReply *reply, guint i);
+const char *etcd_listed_blob(const EtcdReply *reply, guint i);
 
 G_END_DECLS

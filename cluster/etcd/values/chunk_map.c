@@ -10,7 +10,7 @@
 #include <string.h>
 
 gboolean etcd_place_is_next(const EtcdPlace *a, const EtcdPlace *b) {
-  return qfs_object_equal(a->piece, b->piece) &&
+  return qfs_object_equal(a->blob, b->blob) &&
          b->offset == a->offset + ETCD_CHECKSUM_BYTES + a->length;
 }
 
@@ -25,7 +25,7 @@ GBytes *etcd_region_encode(const EtcdRegion *region) {
     for (n = 1; first + n < ETCD_REGION_CHUNKS; n++)
       if (run[n].length != run->length || !etcd_place_is_next(&run[n - 1], &run[n]))
         break;
-    const guint64 fields[] = {first,       n,          run->piece.placement, run->piece.unique,
+    const guint64 fields[] = {first,       n,          run->blob.placement, run->blob.unique,
                               run->offset, run->length};
     for (guint i = 0; run->length > 0 && i < G_N_ELEMENTS(fields); i++)
       etcd_write_number(out, fields[i]);
@@ -40,8 +40,8 @@ EtcdRegion *etcd_region_decode(guint64 number, GBytes *value) {
   while (etcd_has_more(&in)) {
     const guint64 first = etcd_read_number(&in), n = etcd_read_number(&in);
     EtcdPlace place;
-    place.piece.placement = etcd_read_number(&in);
-    place.piece.unique = etcd_read_number(&in);
+    place.blob.placement = etcd_read_number(&in);
+    place.blob.unique = etcd_read_number(&in);
     place.offset = (guint32)etcd_read_number(&in);
     place.length = (guint32)etcd_read_number(&in);
     if (first >= ETCD_REGION_CHUNKS || n > ETCD_REGION_CHUNKS - first ||
@@ -53,58 +53,57 @@ EtcdRegion *etcd_region_decode(guint64 number, GBytes *value) {
   return in.is_damaged ? NULL : g_steal_pointer(&region);
 }
 
-/* Returns TRUE if any of the first `n` chunks of the region is stored in the blob `piece`. */
-static gboolean uses(const EtcdRegion *region, guint n, QfsObjectId piece) {
+/* Returns TRUE if any of the first `n` chunks of the region is stored in the blob `blob`. */
+static gboolean uses(const EtcdRegion *region, guint n, QfsObjectId blob) {
   while (n-- > 0)
-    if (region->place[n].length > 0 && qfs_object_equal(region->place[n].piece, piece))
+    if (region->place[n].length > 0 && qfs_object_equal(region->place[n].blob, blob))
       return TRUE;
   return FALSE;
 }
 
-void etcd_piece_list_add(GByteArray *list, const EtcdRegion *region, const EtcdRegion *kept) {
+void etcd_blob_list_add(GByteArray *list, const EtcdRegion *region, const EtcdRegion *kept) {
   for (guint i = 0; i < ETCD_REGION_CHUNKS; i++) {
-    const QfsObjectId piece = region->place[i].piece;
-    if (region->place[i].length == 0 || uses(region, i, piece) ||
-        (kept != NULL && uses(kept, ETCD_REGION_CHUNKS, piece)))
+    const QfsObjectId blob = region->place[i].blob;
+    if (region->place[i].length == 0 || uses(region, i, blob) ||
+        (kept != NULL && uses(kept, ETCD_REGION_CHUNKS, blob)))
       continue;
-    etcd_write_number(list, piece.placement);
-    etcd_write_number(list, piece.unique);
+    etcd_write_number(list, blob.placement);
+    etcd_write_number(list, blob.unique);
     etcd_write_number(list, region->number);
   }
 }
 
-void etcd_piece_list_read(GBytes *list, QfsObjectId object, GPtrArray *names) {
+void etcd_blob_list_read(GBytes *list, QfsObjectId object, GPtrArray *names) {
   for (EtcdReader in = etcd_reader(list); etcd_has_more(&in);) {
-    QfsObjectId piece;
-    piece.placement = etcd_read_number(&in);
-    piece.unique = etcd_read_number(&in);
-    g_ptr_array_add(names, g_strdup(etcd_piece_name(piece, object, etcd_read_number(&in)).text));
+    QfsObjectId blob;
+    blob.placement = etcd_read_number(&in);
+    blob.unique = etcd_read_number(&in);
+    g_ptr_array_add(names, g_strdup(etcd_blob_name(blob, object, etcd_read_number(&in)).text));
   }
 }
 
-gboolean etcd_region_has_piece(const EtcdRegion *region, const char *name) {
+gboolean etcd_region_has_blob(const EtcdRegion *region, const char *name) {
   return uses(region, ETCD_REGION_CHUNKS, etcd_key_object("", name));
 }
 
-EtcdKey etcd_piece_name(QfsObjectId piece, QfsObjectId object, guint64 region) {
-  EtcdKey name =
-      etcd_key(etcd_object_table(etcd_object_table("", piece).text, object).text, region);
+EtcdKey etcd_blob_name(QfsObjectId blob, QfsObjectId object, guint64 region) {
+  EtcdKey name = etcd_key(etcd_object_table(etcd_object_table("", blob).text, object).text, region);
   g_strdelimit(strchr(name.text, '/') + 1, "/", '-');
   return name;
 }
 
-EtcdKey etcd_piece_region_key(const char *name) {
+EtcdKey etcd_blob_region_key(const char *name) {
   const QfsObjectId object = {etcd_key_number("", name, 2), etcd_key_number("", name, 3)};
   return etcd_region_key(object, etcd_key_number("", name, 4));
 }
 
-gboolean etcd_piece_is_in_bucket(const char *name) {
+gboolean etcd_blob_is_in_bucket(const char *name) {
   return etcd_is_in_bucket(etcd_key_object("", name));
 }
 
-guint64 etcd_chunk_checksum(QfsObjectId object, guint64 index, QfsObjectId piece, GBytes *data) {
+guint64 etcd_chunk_checksum(QfsObjectId object, guint64 index, QfsObjectId blob, GBytes *data) {
   const QfsChunk name = {
-      .object = object, .index = index, .version = piece.placement, .seq = piece.unique};
+      .object = object, .index = index, .version = blob.placement, .seq = blob.unique};
   const guint64 sum = qfs_chunk_checksum(&name, data);
   return GUINT64_TO_BE(sum);
 }

@@ -19,7 +19,7 @@ G_BEGIN_DECLS
 typedef struct {
   /* ID of the blob that contains the chunk. The first half is the session that wrote it. The
    * second half is twice a serial number, plus 1 if the blob is in the object store. */
-  QfsObjectId piece;
+  QfsObjectId blob;
   guint32 offset; /* Offset in the blob of the checksum that precedes the chunk. */
   guint32 length; /* Length of the chunk in bytes, or 0 for a hole. */
 } EtcdPlace;
@@ -30,8 +30,8 @@ typedef struct {
 } EtcdRegion;
 
 /* Returns TRUE if the blob with this ID is in the object store, and FALSE if it is in etcd. */
-static inline gboolean etcd_is_in_bucket(QfsObjectId piece) {
-  return piece.unique % 2 == 1;
+static inline gboolean etcd_is_in_bucket(QfsObjectId blob) {
+  return blob.unique % 2 == 1;
 }
 /* Returns TRUE if chunk `b` directly follows chunk `a` in the same blob. */
 gboolean etcd_place_is_next(const EtcdPlace *a, const EtcdPlace *b);
@@ -44,21 +44,21 @@ GBytes *etcd_region_encode(const EtcdRegion *region);
  * `value` yields a region that contains only holes. */
 EtcdRegion *etcd_region_decode(guint64 number, GBytes *value);
 /* Returns TRUE if any chunk of the region is stored in the blob with the given name. */
-gboolean etcd_region_has_piece(const EtcdRegion *region, const char *name);
+gboolean etcd_region_has_blob(const EtcdRegion *region, const char *name);
 
 /* Appends the blobs that `region` uses and `kept` (may be NULL) does not use to `list`. The list
  * is encoded as in codec.h, and covers one object. */
-void etcd_piece_list_add(GByteArray *list, const EtcdRegion *region, const EtcdRegion *kept);
+void etcd_blob_list_add(GByteArray *list, const EtcdRegion *region, const EtcdRegion *kept);
 /* Decodes a list of blobs of `object`, and appends their newly allocated names to `names`. */
-void etcd_piece_list_read(GBytes *list, QfsObjectId object, GPtrArray *names);
+void etcd_blob_list_read(GBytes *list, QfsObjectId object, GPtrArray *names);
 
 /* Returns the name of a blob, which has the form "SESSION/SERIAL-OBJECT-REGION". */
-EtcdKey etcd_piece_name(QfsObjectId piece, QfsObjectId object, guint64 region);
+EtcdKey etcd_blob_name(QfsObjectId blob, QfsObjectId object, guint64 region);
 /* Returns the etcd key of the region to which the named blob belongs. */
-EtcdKey etcd_piece_region_key(const char *name);
+EtcdKey etcd_blob_region_key(const char *name);
 /* Returns TRUE if the named blob is in the object store, and FALSE if it is in etcd. */
-gboolean etcd_piece_is_in_bucket(const char *name);
+gboolean etcd_blob_is_in_bucket(const char *name);
 /* Returns the big-endian checksum that precedes a chunk in its blob. */
-guint64 etcd_chunk_checksum(QfsObjectId object, guint64 index, QfsObjectId piece, GBytes *data);
+guint64 etcd_chunk_checksum(QfsObjectId object, guint64 index, QfsObjectId blob, GBytes *data);
 
 G_END_DECLS

@@ -30,15 +30,15 @@ void etcd_download_free(EtcdDownload *download) {
   g_hash_table_unref(download->regions);
   g_hash_table_unref(download->chunks);
   g_array_unref(download->reads);
-  etcd_drop(&download->of_regions);
-  etcd_drop(&download->of_object);
+  etcd_drop(&download->regions_future);
+  etcd_drop(&download->object_future);
   g_free(download->missing);
   g_free(download);
 }
 
 static void fail(EtcdDownload *download, const char *what, const char *name, const char *how) {
   etcd_note_fault(download->io, "the %s %s is %s", what, name, how);
-  download->io->damage_told_until_us = etcd_now_us(download->io) + G_TIME_SPAN_HOUR;
+  download->io->report_corruption_until_us = etcd_now_us(download->io) + G_TIME_SPAN_HOUR;
   download->status = QFS_IO;
 }
 
@@ -50,7 +50,7 @@ static EtcdKey cached_region(const QfsRecord *record, guint64 number) {
 }
 
 static EtcdKey cached_chunk(const EtcdPlace *place) {
-  return etcd_key(etcd_object_table("chunk/", place->piece).text, place->offset);
+  return etcd_key(etcd_object_table("chunk/", place->blob).text, place->offset);
 }
 
 void etcd_remember_region(EtcdCache *cache, const QfsRecord *record, guint64 number,
@@ -77,12 +77,12 @@ static gboolean shows_version(const EtcdDownload *download, const EtcdReply *rep
 }
 
 gboolean etcd_download_verify(EtcdDownload *download) {
-  if (download->of_object == NULL) {
+  if (download->object_future == NULL) {
     EtcdTxn *txn = etcd_txn_new();
     get_object(download, txn);
-    download->of_object = etcd_send(download->io, txn);
+    download->object_future = etcd_send(download->io, txn);
   }
-  const EtcdReply *reply = etcd_await_ok(&download->of_object);
+  const EtcdReply *reply = etcd_await_ok(&download->object_future);
   if (reply != NULL && !shows_version(download, reply))
     download->status = QFS_STALE;
   return reply != NULL;
@@ -110,15 +110,15 @@ static gboolean load_cached(EtcdDownload *download, guint64 first, guint64 end) 
 
 static void ask_for_regions(EtcdDownload *download, guint64 first, guint64 end, guint limit) {
   const QfsObjectId object = download->record->object;
-  const gint64 revision = download->is_past ? (gint64)download->record->seq : 0;
+  const gint64 revision = download->reads_old_revision ? (gint64)download->record->seq : 0;
   EtcdTxn *txn = etcd_txn_new();
   get_object(download, txn)->revision = revision;
   EtcdOp *get =
       etcd_get(txn->then, etcd_region_key(object, first).text, etcd_region_key(object, end).text);
   get->revision = revision;
   get->limit = limit;
-  etcd_drop(&download->of_regions);
-  download->of_regions = etcd_send(download->io, txn);
+  etcd_drop(&download->regions_future);
+  download->regions_future = etcd_send(download->io, txn);
 }
 
 static void load_replied(EtcdDownload *download, const EtcdReply *reply, guint64 first, guint64 end,
@@ -141,19 +141,20 @@ gboolean etcd_download_regions(EtcdDownload *download, guint64 first, guint64 la
   first /= ETCD_REGION_CHUNKS;
   if (download->end != 0 || download->status != QFS_OK)
     return TRUE;
-  if (download->of_regions == NULL && load_cached(download, first, limit != 0 ? first + 1 : end))
+  if (download->regions_future == NULL &&
+      load_cached(download, first, limit != 0 ? first + 1 : end))
     return TRUE;
-  if (download->of_regions == NULL)
+  if (download->regions_future == NULL)
     ask_for_regions(download, first, end, limit);
-  const EtcdReply *reply = etcd_await(&download->of_regions);
+  const EtcdReply *reply = etcd_await(&download->regions_future);
   if (reply == NULL)
     return FALSE;
   if (shows_version(download, reply)) {
     load_replied(download, reply, first, end, limit);
-  } else if (download->is_past) {
+  } else if (download->reads_old_revision) {
     download->status = QFS_STALE;
   } else {
-    download->is_past = TRUE;
+    download->reads_old_revision = TRUE;
     ask_for_regions(download, first, end, limit);
     return FALSE;
   }
@@ -223,7 +224,7 @@ static gboolean take_chunks(EtcdDownload *download, const Read *read, const guin
   for (guint64 index = read->first; index <= read->last; index++) {
     const EtcdPlace *place = etcd_download_place(download, index);
     g_autoptr(GBytes) data = g_bytes_new(bytes + ETCD_CHECKSUM_BYTES, place->length);
-    const guint64 sum = etcd_chunk_checksum(download->record->object, index, place->piece, data);
+    const guint64 sum = etcd_chunk_checksum(download->record->object, index, place->blob, data);
     if (memcmp(bytes, &sum, sizeof sum) != 0 && !BROKEN(etcd_piece_not_verified))
       return FALSE;
     etcd_cache_put(download->cache, cached_chunk(place).text, data, 0);
@@ -240,13 +241,13 @@ static gboolean step_read(EtcdDownload *download, Read *read) {
   const EtcdPlace *last = etcd_download_place(download, read->last);
   const gsize length = last->offset + ETCD_CHECKSUM_BYTES + last->length - first->offset;
   const EtcdKey name =
-      etcd_piece_name(first->piece, download->record->object, read->first / ETCD_REGION_CHUNKS);
+      etcd_blob_name(first->blob, download->record->object, read->first / ETCD_REGION_CHUNKS);
   if (read->future == NULL)
-    read->future = etcd_piece_get(download->io, name.text, first->offset, length);
+    read->future = etcd_blob_get(download->io, name.text, first->offset, length);
   const EtcdReply *reply = etcd_await(&read->future);
   if (reply == NULL)
     return FALSE;
-  const guint8 *bytes = etcd_piece_bytes(reply, first->offset, length);
+  const guint8 *bytes = etcd_blob_bytes(reply, first->offset, length);
   if (bytes == NULL && download->missing == NULL)
     download->missing = g_strdup(name.text);
   if (bytes != NULL && !take_chunks(download, read, bytes))
@@ -272,5 +273,5 @@ gboolean etcd_download_chunks(EtcdDownload *download) {
 gboolean etcd_download_awaits_bucket(const EtcdDownload *download) {
   const Read *read = (const Read *)download->reads->data;
   return download->reads->len > 0 &&
-         etcd_is_in_bucket(etcd_download_place(download, read->first)->piece);
+         etcd_is_in_bucket(etcd_download_place(download, read->first)->blob);
 }

@@ -31,8 +31,8 @@ typedef struct {
   GHashTable *regions; /* Maps a region number to the loaded EtcdRegion. */
   GHashTable *chunks;  /* Maps a chunk index to the chunk's data (GBytes). */
   GArray *reads;
-  EtcdFuture *of_regions, *of_object;
-  gboolean is_past;
+  EtcdFuture *regions_future, *object_future;
+  gboolean reads_old_revision;
   char *missing; /* Name of a blob that was not found, or NULL. */
 } EtcdDownload;
 

@@ -6,7 +6,7 @@
 
 /* Maximum size of a blob. It holds all chunks that a 1 MiB write(2) touches, and stays below
  * etcd's request size limit. */
-#define PIECE_BYTES_MAX (20 * QFS_CHUNK_SIZE)
+#define BLOB_BYTES_MAX (20 * QFS_CHUNK_SIZE)
 
 typedef struct {
   QfsObjectId id;
@@ -15,7 +15,7 @@ typedef struct {
   GByteArray *filling;
   GBytes *data;
   EtcdFuture *future;
-} Piece;
+} Blob;
 
 struct EtcdUpload {
   EtcdSession *session;
@@ -27,7 +27,7 @@ struct EtcdUpload {
   guint64 base_chunks; /* Number of chunks in the previous version of the object. */
   enum { LOADING, READING, STORING } phase;
   GPtrArray *regions; /* The changed regions of the chunk map (EtcdRegion), in ascending order. */
-  GArray *pieces;
+  GArray *blobs;
 };
 
 void etcd_name_write(EtcdSession *session, QfsRecord *record) {
@@ -45,26 +45,26 @@ EtcdUpload *etcd_upload_new(EtcdSession *session, EtcdCache *cache, const QfsRec
   upload->base = etcd_download_new(upload->io, cache, has_base ? base : record);
   upload->base_chunks = has_base ? (base->tail_offset + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE : 0;
   upload->regions = g_ptr_array_new_with_free_func(g_free);
-  upload->pieces = g_array_new(FALSE, TRUE, sizeof(Piece));
+  upload->blobs = g_array_new(FALSE, TRUE, sizeof(Blob));
   return upload;
 }
 
-static EtcdKey name_of(const EtcdUpload *upload, const Piece *piece) {
-  return etcd_piece_name(piece->id, upload->record->object, piece->region);
+static EtcdKey name_of(const EtcdUpload *upload, const Blob *blob) {
+  return etcd_blob_name(blob->id, upload->record->object, blob->region);
 }
 
 void etcd_upload_free(EtcdUpload *upload, gboolean is_unused) {
-  for (guint i = 0; i < upload->pieces->len; i++) {
-    Piece *piece = &g_array_index(upload->pieces, Piece, i);
-    etcd_drop(&piece->future);
+  for (guint i = 0; i < upload->blobs->len; i++) {
+    Blob *blob = &g_array_index(upload->blobs, Blob, i);
+    etcd_drop(&blob->future);
     /* If the deletion fails, the blob is garbage collected after the session ends. */
-    if (is_unused && piece->data != NULL)
-      piece->future = etcd_piece_delete(upload->io, name_of(upload, piece).text);
-    etcd_drop(&piece->future);
-    g_clear_pointer(&piece->filling, g_byte_array_unref);
-    g_bytes_unref(piece->data);
+    if (is_unused && blob->data != NULL)
+      blob->future = etcd_blob_delete(upload->io, name_of(upload, blob).text);
+    etcd_drop(&blob->future);
+    g_clear_pointer(&blob->filling, g_byte_array_unref);
+    g_bytes_unref(blob->data);
   }
-  g_array_unref(upload->pieces);
+  g_array_unref(upload->blobs);
   g_ptr_array_unref(upload->regions);
   etcd_download_free(upload->base);
   g_free(upload);
@@ -111,37 +111,38 @@ static EtcdRegion *changed_region(EtcdUpload *upload, guint64 number) {
   GPtrArray *regions = upload->regions;
   EtcdRegion *region = regions->len > 0 ? regions->pdata[regions->len - 1] : NULL;
   if (region == NULL || region->number != number) {
-    const EtcdRegion *former = etcd_download_region(upload->base, number);
-    region = former != NULL ? g_memdup2(former, sizeof *former) : etcd_region_decode(number, NULL);
+    const EtcdRegion *previous = etcd_download_region(upload->base, number);
+    region =
+        previous != NULL ? g_memdup2(previous, sizeof *previous) : etcd_region_decode(number, NULL);
     g_ptr_array_add(regions, region);
   }
   return region;
 }
 
-static Piece *piece_for(EtcdUpload *upload, guint64 region) {
-  GArray *pieces = upload->pieces;
-  const Piece *last = pieces->len > 0 ? &g_array_index(pieces, Piece, pieces->len - 1) : NULL;
+static Blob *blob_for(EtcdUpload *upload, guint64 region) {
+  GArray *blobs = upload->blobs;
+  const Blob *last = blobs->len > 0 ? &g_array_index(blobs, Blob, blobs->len - 1) : NULL;
   if (last == NULL || last->region != region ||
-      last->filling->len + QFS_CHUNK_SIZE > PIECE_BYTES_MAX) {
-    Piece piece = {etcd_session_unique(upload->session), region, g_byte_array_new(), NULL, NULL};
-    piece.id.unique = 2 * piece.id.unique + (guint64)etcd_has_bucket(upload->io);
-    g_array_append_val(pieces, piece);
+      last->filling->len + QFS_CHUNK_SIZE > BLOB_BYTES_MAX) {
+    Blob blob = {etcd_session_unique(upload->session), region, g_byte_array_new(), NULL, NULL};
+    blob.id.unique = 2 * blob.id.unique + (guint64)etcd_has_bucket(upload->io);
+    g_array_append_val(blobs, blob);
   }
-  return &g_array_index(pieces, Piece, pieces->len - 1);
+  return &g_array_index(blobs, Blob, blobs->len - 1);
 }
 
 static EtcdPlace pack(EtcdUpload *upload, guint64 index, GBytes *data) {
   if (g_bytes_get_size(data) == 0)
     return (EtcdPlace){0};
-  Piece *piece = piece_for(upload, index / ETCD_REGION_CHUNKS);
-  const EtcdPlace place = {piece->id, piece->filling->len, (guint32)g_bytes_get_size(data)};
-  const guint64 sum = etcd_chunk_checksum(upload->record->object, index, piece->id, data);
-  g_byte_array_append(piece->filling, (const guint8 *)&sum, sizeof sum);
-  g_byte_array_append(piece->filling, g_bytes_get_data(data, NULL), place.length);
+  Blob *blob = blob_for(upload, index / ETCD_REGION_CHUNKS);
+  const EtcdPlace place = {blob->id, blob->filling->len, (guint32)g_bytes_get_size(data)};
+  const guint64 sum = etcd_chunk_checksum(upload->record->object, index, blob->id, data);
+  g_byte_array_append(blob->filling, (const guint8 *)&sum, sizeof sum);
+  g_byte_array_append(blob->filling, g_bytes_get_data(data, NULL), place.length);
   return place;
 }
 
-static QfsStatus make_pieces(EtcdUpload *upload) {
+static QfsStatus make_blobs(EtcdUpload *upload) {
   QfsPlan *plan = upload->plan;
   const guint64 stored_before = plan->stored;
   for (guint i = 0; i < plan->chunks->len; i++) {
@@ -168,14 +169,14 @@ static gboolean may_store(const EtcdUpload *upload) {
          BROKEN(etcd_piece_after_lease);
 }
 
-static const EtcdReply *store(EtcdUpload *upload, Piece *piece) {
-  if (piece->future == NULL && !may_store(upload))
+static const EtcdReply *store(EtcdUpload *upload, Blob *blob) {
+  if (blob->future == NULL && !may_store(upload))
     return NULL;
-  if (piece->data == NULL)
-    piece->data = g_byte_array_free_to_bytes(g_steal_pointer(&piece->filling));
-  if (piece->future == NULL)
-    piece->future = etcd_piece_put(upload->io, name_of(upload, piece).text, piece->data);
-  return etcd_await(&piece->future);
+  if (blob->data == NULL)
+    blob->data = g_byte_array_free_to_bytes(g_steal_pointer(&blob->filling));
+  if (blob->future == NULL)
+    blob->future = etcd_blob_put(upload->io, name_of(upload, blob).text, blob->data);
+  return etcd_await(&blob->future);
 }
 
 gboolean etcd_upload_step(EtcdUpload *upload, QfsStatus *out) {
@@ -183,11 +184,11 @@ gboolean etcd_upload_step(EtcdUpload *upload, QfsStatus *out) {
   if (upload->phase != STORING) {
     if (!read_base(upload))
       return FALSE;
-    *out = upload->base->status == QFS_OK ? make_pieces(upload) : upload->base->status;
+    *out = upload->base->status == QFS_OK ? make_blobs(upload) : upload->base->status;
   }
   gboolean are_stored = TRUE;
-  for (guint i = 0; *out == QFS_OK && i < upload->pieces->len; i++) {
-    const EtcdReply *reply = store(upload, &g_array_index(upload->pieces, Piece, i));
+  for (guint i = 0; *out == QFS_OK && i < upload->blobs->len; i++) {
+    const EtcdReply *reply = store(upload, &g_array_index(upload->blobs, Blob, i));
     if (reply == NULL)
       are_stored = BROKEN(etcd_record_before_pieces);
     else if (reply->outcome != ETCD_OK)
@@ -225,19 +226,19 @@ void etcd_upload_add_to(const EtcdUpload *upload, EtcdTxn *txn) {
            g_bytes_ref(record->spans));
   for (guint i = 0; i < upload->regions->len; i++) {
     const EtcdRegion *region = upload->regions->pdata[i];
-    const EtcdRegion *former = etcd_download_region(upload->base, region->number);
+    const EtcdRegion *previous = etcd_download_region(upload->base, region->number);
     GBytes *value = etcd_region_encode(region);
     etcd_remember_region(upload->cache, record, region->number, value);
     if (value != NULL)
       etcd_put(txn->then, etcd_region_key(record->object, region->number).text, value);
     else
       delete_region(txn->then, record->object, region->number);
-    if (former != NULL)
-      etcd_piece_list_add(garbage, former, BROKEN(etcd_shared_piece_dropped) ? NULL : region);
+    if (previous != NULL)
+      etcd_blob_list_add(garbage, previous, BROKEN(etcd_shared_piece_dropped) ? NULL : region);
   }
   if (garbage->len == 0 || BROKEN(etcd_replaced_pieces_stay))
     return;
-  const EtcdKey table = etcd_object_table(ETCD_GARBAGE_PIECES, record->object);
+  const EtcdKey table = etcd_object_table(ETCD_GARBAGE_BLOBS, record->object);
   etcd_put(txn->then, etcd_object_key(table.text, etcd_session_unique(upload->session)).text,
            etcd_seal(g_steal_pointer(&garbage)));
 }

@@ -148,16 +148,16 @@ static void mark_needed(const QfsRecord *record, QfsChunk *const *rows, guint n,
 /* A loss of power may take a version and leave its past copy. Later versions then have a gap where
  * the rows of that copy lie, and the gap must stay open while these do. */
 static gboolean is_in_gap(const QfsChunkGc *r, const QfsChunk *row) {
-  gboolean past_owns = FALSE, living_lacks = FALSE;
+  gboolean history_owns = FALSE, current_lacks = FALSE;
   for (guint k = 0; k < r->records->len; k++) {
     const QfsRecord *record = r->records->pdata[k];
     if (!qfs_object_equal(record->object, row->object))
       continue;
     const gboolean owns = qfs_record_owns(record, row->version);
-    past_owns |= qfs_key_is_past(record->key) && owns;
-    living_lacks |= !qfs_key_is_past(record->key) && !owns;
+    history_owns |= qfs_key_is_history(record->key) && owns;
+    current_lacks |= !qfs_key_is_history(record->key) && !owns;
   }
-  return past_owns && living_lacks;
+  return history_owns && current_lacks;
 }
 
 /* Adds those rows of a group (one object, one index, in the order of their numbers) that can go. */
@@ -174,7 +174,7 @@ static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
     const QfsRecord *record = r->records->pdata[k];
     if (!qfs_object_equal(record->object, first->object))
       continue;
-    named += !qfs_key_is_past(record->key) || BROKEN(past_record_unpins);
+    named += !qfs_key_is_history(record->key) || BROKEN(past_record_unpins);
     mark_needed(record, (QfsChunk **)r->rows->pdata + from, n, needed);
     for (guint i = 0; i < n; i++)
       owned[i] = owned[i] ||
@@ -222,8 +222,8 @@ static void sweep_page(QfsCoordinator *c, QfsChunkGc *r) {
     return;
   }
   r->garbage = g_steal_pointer(&garbage);
-  r->after_round = c->settle.id;
-  qfs_settle_now(c);
+  r->after_round = c->sync_round.id;
+  qfs_sync_round_start(c);
 }
 
 static void discard_page(QfsCoordinator *c, QfsChunkGc *r) {
@@ -231,7 +231,7 @@ static void discard_page(QfsCoordinator *c, QfsChunkGc *r) {
   c->chunks.discarded_seq = c->last_seq;
   c->stat.chunks_reclaimed += r->garbage->len;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_DISCARD, r->node);
-  message->of_epoch = TRUE;
+  message->fenced = TRUE;
   message->discard = QFS_DISCARD_VERSION;
   message->chunks = g_steal_pointer(&r->garbage);
   qfs_rpc_send(c, &c->peer[r->node], message, discarded, qfs_ticket_new(r->id));
@@ -305,7 +305,7 @@ static void chunk_gc_end(QfsCoordinator *c, QfsChunkGc *r) {
   if (r->whole) {
     c->chunk_gc.proving = TRUE;
     c->chunk_gc.proof = QFS_SEQ(r->epoch, 0);
-    c->chunk_gc.proof_seq = qfs_settle_position(c);
+    c->chunk_gc.proof_seq = qfs_sync_barrier_seq(c);
   } else {
     qfs_chunk_gc_want(c);
     c->chunk_gc.at_us = c->env->now_us(c->env) + RETRY_US;
@@ -379,19 +379,19 @@ void qfs_chunk_gc_consider(QfsCoordinator *c) {
   if (c->chunk_gc.run != NULL &&
       (c->chunk_gc.run->epoch != c->view.epoch || !c->view_stable || c->closing))
     interrupt(c);
-  if (c->chunk_gc.proving && c->settle.told >= c->chunk_gc.proof_seq) {
+  if (c->chunk_gc.proving && c->sync_round.told >= c->chunk_gc.proof_seq) {
     c->chunk_gc.proving = FALSE;
     c->chunk_gc.proven = MAX(c->chunk_gc.proven, c->chunk_gc.proof);
     c->chunk_gc.runs++;
   }
   if (c->chunk_gc.run != NULL && c->chunk_gc.run->garbage != NULL &&
-      c->settle.done > c->chunk_gc.run->after_round)
+      c->sync_round.done > c->chunk_gc.run->after_round)
     discard_page(c, c->chunk_gc.run);
   if (c->chunk_gc.run != NULL || !c->chunk_gc.wanted || !may_run(c))
     return;
   if (c->chunk_gc.seq == 0)
-    c->chunk_gc.seq = qfs_settle_position(c);
-  if (c->settle.told < c->chunk_gc.seq)
+    c->chunk_gc.seq = qfs_sync_barrier_seq(c);
+  if (c->sync_round.told < c->chunk_gc.seq)
     return;
   if (now_us < c->chunk_gc.at_us || BROKEN(reclaimed_by_nobody))
     qfs_wake_at(c, c->chunk_gc.at_us);

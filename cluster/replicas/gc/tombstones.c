@@ -5,7 +5,7 @@
  * restore it. Evicted nodes do not matter, since they are wiped before they return.
  *
  * The collector considers only tombstones that are durable, and that all nodes know to be
- * durable (c->settle.told). A copy of a replica from before the deletion then has a lower mark,
+ * durable (c->sync_round.told). A copy of a replica from before the deletion then has a lower mark,
  * and is rebuilt instead of merged.
  *
  * Each batch is processed in two steps on every node:
@@ -76,7 +76,7 @@ typedef enum {
 
 static QfsNodeSet not_in_sync(const QfsCoordinator *c) {
   return qfs_view_all(c) & ~(c->view.in_sync & qfs_peers_in(c, PEER_TRUSTED)) &
-         ~qfs_evicted_away(c);
+         ~qfs_evicted_closed(c);
 }
 
 static Wait waits_for(const QfsCoordinator *c) {
@@ -87,12 +87,12 @@ static Wait waits_for(const QfsCoordinator *c) {
   if (!c->view_stable || !c->quorum || c->blocked)
     return WAIT_QUORUM;
   if (c->view.base != c->view.in_sync || c->rebalance.run != NULL || qfs_resize_is_wanted(c) ||
-      qfs_strays_are_due(c) || c->view.former_nodes != 0 ||
+      qfs_strays_are_due(c) || c->view.previous_nodes != 0 ||
       (c->n_peers > qfs_view_nodes(c) && !BROKEN(purge_before_leavers_went)))
     return WAIT_MOVE; /* Nodes numbered above N keep their rows until they are removed. */
   /* Wait for pending repairs. A collection would abort at the corrupt row, and no repair runs
    * during a collection. */
-  if (qfs_repairs_records(c) && !BROKEN(purge_despite_bad_rows))
+  if (qfs_repairs_have_records(c) && !BROKEN(purge_despite_bad_rows))
     return WAIT_REPAIRS;
   return intents_are_left(c) ? WAIT_RENAMES : WAIT_NOTHING;
 }
@@ -169,7 +169,7 @@ static void older_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   if (p == NULL || !tombstone_gc_accepts(c, peer, reply) || --p->waiting > 0)
     return;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_PURGE, 0);
-  message->of_epoch = TRUE;
+  message->fenced = TRUE;
   message->records = g_ptr_array_ref(p->batch);
   message->after_seq = p->last_seq;
   message->force = TRUE;
@@ -197,14 +197,14 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     p->at_key = g_strdup(tombstone->key);
     if (BROKEN(purge_before_settled) || BROKEN(purge_in_same_epoch) ? FALSE
         : BROKEN(purge_after_repeats) ? QFS_SEQ_EPOCH(tombstone->seq) >= p->epoch
-                                      : tombstone->seq > c->settle.at_proposal) {
+                                      : tombstone->seq > c->sync_round.at_proposal) {
       p->met_younger = TRUE;
       continue;
     }
     /* Collect a tombstone only if it was found on one of the key's replicas, where it is the
      * newest version; on another node it may be a stray. Skip keys that are in use, because they
      * may be about to change. */
-    if (qfs_set_has(qfs_holders(c, qfs_key_hash(tombstone->key)), peer->index) &&
+    if (qfs_set_has(qfs_replica_set(c, qfs_key_hash(tombstone->key)), peer->index) &&
         qfs_key_find(c, tombstone->key) == NULL)
       g_ptr_array_add(p->batch, qfs_record_ref(tombstone));
   }
@@ -216,7 +216,7 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     return;
   }
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_PURGE, 0);
-  message->of_epoch = TRUE;
+  message->fenced = TRUE;
   message->records = g_ptr_array_ref(p->batch);
   message->after_seq = p->last_seq = c->last_seq;
   message->durable = TRUE;
@@ -271,7 +271,7 @@ static void tombstone_gc_start(QfsCoordinator *c) {
   QfsTombstoneGc *p = g_new0(QfsTombstoneGc, 1);
   p->id = ++ids;
   p->epoch = c->view.epoch;
-  p->up_to = BROKEN(purge_before_settled) ? c->last_seq : c->settle.told;
+  p->up_to = BROKEN(purge_before_settled) ? c->last_seq : c->sync_round.told;
   p->forced = c->tombstone_gc.forced;
   gint64 grace_ms = (gint64)c->config.tombstone_grace_s * 1000;
   p->deleted_before_ns = p->forced ? G_MAXINT64 : (c->env->wall_ms(c->env) - grace_ms) * 1000000;
@@ -300,7 +300,7 @@ void qfs_tombstone_gc_consider(QfsCoordinator *c) {
   }
   /* A requested collection waits until all deletions before the request are known to be durable. */
   if (c->tombstone_gc.forced)
-    due = c->settle.told >= c->tombstone_gc.forced_seq;
+    due = c->sync_round.told >= c->tombstone_gc.forced_seq;
   due = due || c->tombstone_gc.again;
   if (due && (c->tombstone_gc.forced || anything_to_do(c)) && qfs_tombstone_gc_may_run(c))
     tombstone_gc_start(c);
@@ -313,7 +313,7 @@ void qfs_op_gc(QfsCoordinator *c, QfsRequest *request) {
   c->chunk_gc.at_us = 0;
   c->chunk_gc.forced = TRUE;
   qfs_tombstone_gc_stop(c); /* Abort a scheduled collection, which would skip recent tombstones. */
-  qfs_settle_dirty(c);
+  qfs_sync_round_schedule(c);
   request->status = QFS_OK;
   c->env->complete(c->env, request);
 }

@@ -22,55 +22,55 @@ G_BEGIN_DECLS
 
 /* ---- snapshots.c ---- */
 
-void qfs_past_init(QfsCoordinator *c);
-void qfs_past_clear(QfsCoordinator *c);
+void qfs_history_init(QfsCoordinator *c);
+void qfs_history_clear(QfsCoordinator *c);
 /* Performs the snapshot work that is due: loading, creating, deleting and sweeping. */
-void qfs_past_consider(QfsCoordinator *c);
+void qfs_history_consider(QfsCoordinator *c);
 /* Returns TRUE if no snapshot or sweep work is pending, or if none can be done at present. */
-gboolean qfs_past_is_quiet(const QfsCoordinator *c);
+gboolean qfs_history_is_quiet(const QfsCoordinator *c);
 /* Fills in the history fields of `out`. */
-void qfs_past_status(const QfsCoordinator *c, QfsEngineStatus *out);
+void qfs_history_status(const QfsCoordinator *c, QfsEngineStatus *out);
 /* Serves a request to list, create, delete, hold or release snapshots. */
-void qfs_op_moments(QfsCoordinator *c, QfsRequest *request);
+void qfs_op_snapshots(QfsCoordinator *c, QfsRequest *request);
 /* Returns TRUE if the snapshot at `position` may be missing entries of `dir` because rows were
  * lost. */
-gboolean qfs_past_may_lack(const QfsCoordinator *c, guint64 position, const char *dir);
+gboolean qfs_history_may_lack(const QfsCoordinator *c, guint64 position, const char *dir);
 /* Returns TRUE if enough nodes can be read and written to create or delete snapshots and to
  * sweep history. */
-gboolean qfs_past_may_work(const QfsCoordinator *c);
+gboolean qfs_history_may_work(const QfsCoordinator *c);
 /* Notes progress in freeing the disk space of history, and extends the deadlines of the writes
  * that wait for the space. */
-void qfs_past_note_progress(QfsCoordinator *c);
+void qfs_history_note_progress(QfsCoordinator *c);
 
 /* Called before each change. Schedules the next automatic snapshot, and takes one at once before
  * the first change of a mount. */
-void qfs_past_before_change(QfsCoordinator *c);
+void qfs_history_before_change(QfsCoordinator *c);
 /* Called when a write lacks disk space. Deletes all automatic snapshots that are not held. */
-void qfs_past_give_way(QfsCoordinator *c);
+void qfs_history_free_space(QfsCoordinator *c);
 /* Called when the record of `key` is lost. Notes that existing snapshots may be missing entries
  * of the key's directory. */
-void qfs_past_record_lost(QfsCoordinator *c, const char *key);
+void qfs_history_record_lost(QfsCoordinator *c, const char *key);
 /* Called when data was lost with evicted nodes. Notes that existing snapshots may be missing
  * entries of any directory. */
-void qfs_past_keys_lost(QfsCoordinator *c);
+void qfs_history_keys_lost(QfsCoordinator *c);
 
 /* ---- snapshot_record.c ---- */
 
 /* Returns a new record that stores the snapshot, or a tombstone if the snapshot is being
  * deleted. */
-QfsRecord *qfs_moment_record(const QfsKeptMoment *kept, gint64 now_ns);
-/* Parses a snapshot's record into a newly allocated QfsKeptMoment. A tombstone yields a snapshot
+QfsRecord *qfs_snapshot_to_record(const QfsSnapshotEntry *kept, gint64 now_ns);
+/* Parses a snapshot's record into a newly allocated QfsSnapshotEntry. A tombstone yields a snapshot
  * that is being deleted. Returns NULL if the key is not that of a snapshot. */
-QfsKeptMoment *qfs_moment_of_record(const QfsRecord *record);
+QfsSnapshotEntry *qfs_snapshot_from_record(const QfsRecord *record);
 /* Returns TRUE if the record, which may have any key, stores an automatic snapshot. */
-gboolean qfs_record_is_automatic_moment(const QfsRecord *record);
+gboolean qfs_record_is_automatic_snapshot(const QfsRecord *record);
 
 /* ---- read.c ---- */
 
-/* These functions serve GET and LIST from the snapshot request->moment. They fail with QFS_STALE
+/* These functions serve GET and LIST from the snapshot request->snapshot. They fail with QFS_STALE
  * if the snapshot has been deleted, and with QFS_IO if the requested names may have been lost. */
-void qfs_op_get_past(QfsCoordinator *c, QfsRequest *request);
-void qfs_op_list_past(QfsCoordinator *c, QfsRequest *request);
+void qfs_op_get_history(QfsCoordinator *c, QfsRequest *request);
+void qfs_op_list_history(QfsCoordinator *c, QfsRequest *request);
 
 /* ---- sweep.c ---- */
 
@@ -88,7 +88,7 @@ void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 by
 
 /* Starts discarding those chunks of `objects` (QfsObjectId) that no record needs, and takes
  * ownership of the array. If `counts` is set, the size of the remaining chunks is counted. Only
- * one such sweep may run at a time; it is c->past.sweep.of_objects. */
+ * one such sweep may run at a time; it is c->history.sweep.of_objects. */
 void qfs_object_sweep_start(QfsCoordinator *c, GArray *objects, gboolean counts);
 void qfs_object_sweep_stop(QfsCoordinator *c);
 /* Called for each write, so that a running object sweep also sees the records that are sent

@@ -14,26 +14,26 @@
 
 #include <string.h>
 
-#define PAST_PAGE 1024
+#define HISTORY_PAGE 1024
 
-static gboolean was_born(const QfsRecord *record, guint64 moment) {
-  return record != NULL && (record->birth <= moment || BROKEN(past_shows_later_version));
+static gboolean existed_at(const QfsRecord *record, guint64 snapshot) {
+  return record != NULL && (record->birth <= snapshot || BROKEN(past_shows_later_version));
 }
 
 /* Returns a copy of a historical version under its original key. The copy's `seq` is set to the
  * UNTIL position of the history key, so that the historical version can be found again. */
-static QfsRecord *as_it_was(const QfsRecord *past) {
-  QfsRecord *record = qfs_record_copy(past);
+static QfsRecord *under_original_key(const QfsRecord *history) {
+  QfsRecord *record = qfs_record_copy(history);
   g_free(record->key);
-  record->key = qfs_past_key_living(past->key, &record->seq);
+  record->key = qfs_history_key_original(history->key, &record->seq);
   return record;
 }
 
 /* Lists the historical versions in the directory of `key`, starting after the history key formed
  * from `key` and `until`. */
-static void list_past(QfsCoordinator *c, QfsOp *op, const char *key, guint64 until, guint limit,
-                      QfsListDone done, gpointer data) {
-  g_autofree char *dir = qfs_past_key(key, until);
+static void list_historical(QfsCoordinator *c, QfsOp *op, const char *key, guint64 until,
+                            guint limit, QfsListDone done, gpointer data) {
+  g_autofree char *dir = qfs_history_key(key, until);
   char *slash = strrchr(dir, '/');
   *slash = '\0';
   qfs_list_names(c, op, dir, slash + 1, limit, done, data);
@@ -42,9 +42,9 @@ static void list_past(QfsCoordinator *c, QfsOp *op, const char *key, guint64 unt
 /* Returns `status` if the request is still waiting and its snapshot is still readable, and an
  * error otherwise. */
 static QfsStatus unless_ended(QfsCoordinator *c, const QfsOp *op, QfsStatus status) {
-  if (op->request == NULL || !c->past.is_loaded)
+  if (op->request == NULL || !c->history.is_loaded)
     return QFS_NO_QUORUM;
-  return qfs_past_use(c, op->request->moment) ? status : QFS_STALE;
+  return qfs_history_use_snapshot(c, op->request->snapshot) ? status : QFS_STALE;
 }
 
 /* ---- GET ---- */
@@ -72,8 +72,8 @@ static gboolean search_goes_on(QfsCoordinator *c, Search *search, QfsStatus stat
   return status == QFS_OK;
 }
 
-static void found_past(QfsCoordinator *c, Search *search, const QfsRecord *past) {
-  g_autoptr(QfsRecord) version = as_it_was(past);
+static void found_historical(QfsCoordinator *c, Search *search, const QfsRecord *history) {
+  g_autoptr(QfsRecord) version = under_original_key(history);
   search_end(c, search, QFS_OK, version);
 }
 
@@ -83,73 +83,74 @@ static void found_none(QfsCoordinator *c, Search *search) {
   qfs_key_split(search->key, &dir_len, &name);
   g_autofree char *dir = g_strndup(search->key, dir_len);
   const gboolean may_lack =
-      search->key[0] != '\0' && qfs_past_may_lack(c, search->op->request->moment, dir);
+      search->key[0] != '\0' && qfs_history_may_lack(c, search->op->request->snapshot, dir);
   search_end(c, search, may_lack ? QFS_IO : QFS_OK, NULL);
 }
 
-static void past_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer search) {
+static void historical_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record,
+                               gpointer search) {
   if (!search_goes_on(c, search, status))
     return;
   if (qfs_record_exists(record))
-    found_past(c, search, record);
+    found_historical(c, search, record);
   else
     found_none(c, search);
 }
 
-static void past_found(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboolean more,
-                       gpointer data) {
+static void historical_found(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboolean more,
+                             gpointer data) {
   Search *search = data;
   if (!search_goes_on(c, search, status))
     return;
   const QfsRecord *first = records->len > 0 ? records->pdata[0] : NULL;
-  g_autofree char *key = first != NULL ? qfs_past_key_living(first->key, NULL) : NULL;
-  if (g_strcmp0(key, search->key) == 0 && was_born(first, search->op->request->moment))
-    qfs_fetch(c, first->key, past_fetched, search);
+  g_autofree char *key = first != NULL ? qfs_history_key_original(first->key, NULL) : NULL;
+  if (g_strcmp0(key, search->key) == 0 && existed_at(first, search->op->request->snapshot))
+    qfs_fetch(c, first->key, historical_fetched, search);
   else
     found_none(c, search);
 }
 
-static void living_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
+static void current_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
   Search *search = data;
   if (!search_goes_on(c, search, status))
     return;
-  const guint64 moment = search->op->request->moment;
-  if (qfs_record_exists(record) && was_born(record, moment))
+  const guint64 snapshot = search->op->request->snapshot;
+  if (qfs_record_exists(record) && existed_at(record, snapshot))
     search_end(c, search, QFS_OK, record);
   else
-    list_past(c, search->op, search->key, moment - 1, 1, past_found, search);
+    list_historical(c, search->op, search->key, snapshot - 1, 1, historical_found, search);
 }
 
 static void shown_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
   Search *search = data;
   if (!search_goes_on(c, search, status))
     return;
-  if (qfs_record_exists(record) && was_born(record, search->op->request->moment))
-    found_past(c, search, record);
+  if (qfs_record_exists(record) && existed_at(record, search->op->request->snapshot))
+    found_historical(c, search, record);
   else
-    qfs_fetch(c, search->key, living_fetched, search);
+    qfs_fetch(c, search->key, current_fetched, search);
 }
 
 /* Finds the version of `key` in the request's snapshot. If the request carries a historical
  * version that was returned earlier, that version is fetched directly, which saves a listing.
  * Any historical version of the key whose lifetime includes the snapshot is correct. */
-static void fetch_then(QfsCoordinator *c, QfsOp *op, const char *key, QfsFetchDone done,
-                       gpointer data) {
+static void fetch_at_snapshot(QfsCoordinator *c, QfsOp *op, const char *key, QfsFetchDone done,
+                              gpointer data) {
   Search *search = g_new(Search, 1);
   *search = (Search){op, g_strdup(key), done, data};
   if (!search_goes_on(c, search, QFS_OK))
     return;
   const QfsRecord *shown = op->request->record;
-  if (shown != NULL && shown->seq >= op->request->moment && strcmp(shown->key, key) == 0) {
-    g_autofree char *past_key = qfs_past_key(key, shown->seq);
-    qfs_fetch(c, past_key, shown_fetched, search);
+  if (shown != NULL && shown->seq >= op->request->snapshot && strcmp(shown->key, key) == 0) {
+    g_autofree char *history_key = qfs_history_key(key, shown->seq);
+    qfs_fetch(c, history_key, shown_fetched, search);
   } else {
-    qfs_fetch(c, key, living_fetched, search);
+    qfs_fetch(c, key, current_fetched, search);
   }
 }
 
-void qfs_op_get_past(QfsCoordinator *c, QfsRequest *request) {
-  qfs_op_get_then(c, request, fetch_then);
+void qfs_op_get_history(QfsCoordinator *c, QfsRequest *request) {
+  qfs_op_get_at_snapshot(c, request, fetch_at_snapshot);
 }
 
 /* ---- LIST ---- */
@@ -163,7 +164,7 @@ typedef struct {
   guint limit;
 } List;
 
-static void list_living(QfsCoordinator *c, QfsOp *op);
+static void list_current(QfsCoordinator *c, QfsOp *op);
 
 /* Returns TRUE if the listing may continue. Otherwise the request has been answered with an
  * error. */
@@ -196,10 +197,10 @@ static void end_page(QfsCoordinator *c, QfsOp *op) {
   if (entries->len == 0 && list->cut != NULL) {
     g_free(list->after);
     list->after = g_steal_pointer(&list->cut);
-    list_living(c, op);
+    list_current(c, op);
     return;
   }
-  const gboolean may_lack = qfs_past_may_lack(c, request->moment, request->key);
+  const gboolean may_lack = qfs_history_may_lack(c, request->snapshot, request->key);
   request->more = at != NULL || list->cut != NULL || may_lack;
   request->entries = g_steal_pointer(&entries);
   qfs_op_finish(c, op, may_lack && request->entries->len == 0 ? QFS_IO : QFS_OK);
@@ -207,18 +208,19 @@ static void end_page(QfsCoordinator *c, QfsOp *op) {
 
 /* Adds the historical versions that belong to the snapshot to the listing. Returns TRUE if the
  * page is complete. */
-static gboolean add_past(List *list, const GPtrArray *records, guint64 moment, guint *n_added) {
+static gboolean add_historical(List *list, const GPtrArray *records, guint64 snapshot,
+                               guint *n_added) {
   for (guint i = 0; i < records->len; i++) {
-    const QfsRecord *past = records->pdata[i];
+    const QfsRecord *history = records->pdata[i];
     guint64 until;
-    g_autofree char *key = qfs_past_key_living(past->key, &until);
-    if (key == NULL || until < moment || !was_born(past, moment))
+    g_autofree char *key = qfs_history_key_original(history->key, &until);
+    if (key == NULL || until < snapshot || !existed_at(history, snapshot))
       continue;
     if (is_behind_cut(list, qfs_key_name(key)))
       return TRUE;
     if (g_tree_lookup(list->entries, qfs_key_name(key)) != NULL)
       continue;
-    add(list, as_it_was(past));
+    add(list, under_original_key(history));
     if (++*n_added == list->limit) {
       g_free(list->cut);
       list->cut = g_strdup(qfs_key_name(key));
@@ -228,31 +230,31 @@ static gboolean add_past(List *list, const GPtrArray *records, guint64 moment, g
   return FALSE;
 }
 
-static void past_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboolean more,
-                        gpointer data) {
+static void historical_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records,
+                              gboolean more, gpointer data) {
   QfsOp *op = data;
   List *list = op->extra;
   if (goes_on(c, op, status)) {
     guint64 until;
     const QfsRecord *last = more ? records->pdata[records->len - 1] : NULL;
-    g_autofree char *key = last != NULL ? qfs_past_key_living(last->key, &until) : NULL;
-    qfs_op_goes_on(c, op);
-    if (add_past(list, records, op->request->moment, &op->tries) || key == NULL ||
+    g_autofree char *key = last != NULL ? qfs_history_key_original(last->key, &until) : NULL;
+    qfs_op_note_progress(c, op);
+    if (add_historical(list, records, op->request->snapshot, &op->tries) || key == NULL ||
         is_behind_cut(list, qfs_key_name(key)))
       end_page(c, op);
     else
-      list_past(c, op, key, until, PAST_PAGE, past_listed, qfs_op_ref(op));
+      list_historical(c, op, key, until, HISTORY_PAGE, historical_listed, qfs_op_ref(op));
   }
   qfs_op_unref(c, op);
 }
 
-static void living_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboolean more,
-                          gpointer data) {
+static void current_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboolean more,
+                           gpointer data) {
   QfsOp *op = data;
   List *list = op->extra;
   if (goes_on(c, op, status)) {
     for (guint i = 0; i < records->len; i++)
-      if (was_born(records->pdata[i], op->request->moment))
+      if (existed_at(records->pdata[i], op->request->snapshot))
         add(list, qfs_record_ref(records->pdata[i]));
     if (more)
       list->cut =
@@ -261,14 +263,14 @@ static void living_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *record
      * them. */
     g_autofree char *key = qfs_key_join(op->request->key, list->after != NULL ? list->after : "");
     op->tries = 0;
-    list_past(c, op, key, G_MAXUINT64, PAST_PAGE, past_listed, qfs_op_ref(op));
+    list_historical(c, op, key, G_MAXUINT64, HISTORY_PAGE, historical_listed, qfs_op_ref(op));
   }
   qfs_op_unref(c, op);
 }
 
-static void list_living(QfsCoordinator *c, QfsOp *op) {
+static void list_current(QfsCoordinator *c, QfsOp *op) {
   const List *list = op->extra;
-  qfs_list_names(c, op, op->request->key, list->after, list->limit, living_listed, qfs_op_ref(op));
+  qfs_list_names(c, op, op->request->key, list->after, list->limit, current_listed, qfs_op_ref(op));
 }
 
 static void list_free(gpointer data) {
@@ -283,7 +285,7 @@ static gint by_name(gconstpointer a, gconstpointer b, gpointer unused) {
   return strcmp(a, b);
 }
 
-void qfs_op_list_past(QfsCoordinator *c, QfsRequest *request) {
+void qfs_op_list_history(QfsCoordinator *c, QfsRequest *request) {
   List *list = g_new(List, 1);
   *list = (List){.after = g_strdup(request->after),
                  .entries = g_tree_new_full(by_name, NULL, NULL, (GDestroyNotify)qfs_record_unref),
@@ -293,6 +295,6 @@ void qfs_op_list_past(QfsCoordinator *c, QfsRequest *request) {
   op->extra_free = list_free;
   qfs_wake_at(c, op->deadline_us);
   if (goes_on(c, op, QFS_OK))
-    list_living(c, op);
+    list_current(c, op);
   qfs_op_unref(c, op);
 }

@@ -30,11 +30,11 @@ struct QfsSweep {
   gboolean is_asking;
   guint64 deleted_seq; /* the last tombstones: the next page waits for them */
   GHashTable *objects; /* set of QfsObjectId: of versions that stay */
-  guint64 snapshots_room, history_room;
+  guint64 snapshots_bytes, history_bytes;
 };
 
 void qfs_sweep_stop(QfsCoordinator *c) {
-  QfsSweep *sweep = g_steal_pointer(&c->past.sweep.run);
+  QfsSweep *sweep = g_steal_pointer(&c->history.sweep.run);
   if (sweep == NULL)
     return;
   g_hash_table_unref(sweep->objects);
@@ -44,30 +44,30 @@ void qfs_sweep_stop(QfsCoordinator *c) {
 
 static void begin_again(QfsCoordinator *c) {
   qfs_sweep_stop(c);
-  c->past.sweep.is_wanted = c->past.is_busy = TRUE;
-  c->past.sweep.failed_until_us = c->env->now_us(c->env) + PAUSE_US / 4;
+  c->history.sweep.is_wanted = c->history.is_busy = TRUE;
+  c->history.sweep.failed_until_us = c->env->now_us(c->env) + PAUSE_US / 4;
 }
 
 /* ---- which moments need a version ---- */
 
 void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 bytes) {
-  QfsSweep *sweep = c->past.sweep.run;
+  QfsSweep *sweep = c->history.sweep.run;
   gboolean is_in_snapshot = FALSE;
-  for (guint i = 0; sweep != NULL && i < c->past.moments->len; i++) {
-    QfsKeptMoment *kept = c->past.moments->pdata[i];
-    if (qfs_moment_shows(kept, birth, until)) {
+  for (guint i = 0; sweep != NULL && i < c->history.snapshots->len; i++) {
+    QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+    if (qfs_snapshot_contains(kept, birth, until)) {
       kept->counted += bytes;
-      is_in_snapshot |= kept->moment.name != NULL;
+      is_in_snapshot |= kept->snapshot.name != NULL;
     }
   }
   if (sweep != NULL)
-    *(is_in_snapshot ? &sweep->snapshots_room : &sweep->history_room) += bytes;
+    *(is_in_snapshot ? &sweep->snapshots_bytes : &sweep->history_bytes) += bytes;
 }
 
 /* ---- the walk ---- */
 
 /* Of its record: SQLite's row and index entries take about this much beside the tail. */
-static guint64 record_room(const QfsRecord *record) {
+static guint64 record_space(const QfsRecord *record) {
   return 256 + qfs_record_stored(record) - MIN(qfs_record_stored(record), record->tail_offset);
 }
 
@@ -77,15 +77,15 @@ static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, guint node, const GPt
   for (guint i = 0; i < records->len; i++) {
     const QfsRecord *record = records->pdata[i];
     guint64 until;
-    g_autofree char *key = qfs_past_key_living(record->key, &until);
+    g_autofree char *key = qfs_history_key_original(record->key, &until);
     if (key == NULL || !qfs_record_exists(record))
       continue;
     const guint64 hash = qfs_key_hash(key);
     if (qfs_pick(c, hash, qfs_readable(c, hash)) != node)
       continue;
     const gboolean has_object = !qfs_object_is_none(record->object);
-    if (qfs_past_is_shown(c, record->birth, until)) {
-      qfs_sweep_count(c, record->birth, until, record_room(record));
+    if (qfs_history_contains(c, record->birth, until)) {
+      qfs_sweep_count(c, record->birth, until, record_space(record));
       if (has_object)
         g_hash_table_add(sweep->objects, g_memdup2(&record->object, sizeof record->object));
       continue;
@@ -97,18 +97,18 @@ static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, guint node, const GPt
       g_array_append_val(orphans, record->object);
   }
   if (tombstones->len > 0)
-    sweep->deleted_seq = qfs_past_write(c, g_steal_pointer(&tombstones));
+    sweep->deleted_seq = qfs_history_write(c, g_steal_pointer(&tombstones));
   for (guint i = 0; i < orphans->len; i++)
-    qfs_past_sweep_object(c, sweep->deleted_seq, g_array_index(orphans, QfsObjectId, i));
+    qfs_history_sweep_object(c, sweep->deleted_seq, g_array_index(orphans, QfsObjectId, i));
 }
 
 static void walked(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   const guint64 id = qfs_ticket_redeem(data);
   const gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
-  QfsSweep *sweep = c->past.sweep.run;
+  QfsSweep *sweep = c->history.sweep.run;
   if (sweep == NULL || sweep->id != id)
     return;
-  if (!ok || sweep->epoch != c->view.epoch || !qfs_past_may_work(c)) {
+  if (!ok || sweep->epoch != c->view.epoch || !qfs_history_may_work(c)) {
     begin_again(c);
     return;
   }
@@ -118,14 +118,14 @@ static void walked(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
   sweep->at = reply->more ? g_strdup(reply->until) : NULL;
   if (!reply->more)
     sweep->nodes &= sweep->nodes - 1;
-  qfs_past_note_progress(c);
+  qfs_history_note_progress(c);
 }
 
 static void walk_on(QfsCoordinator *c, QfsSweep *sweep) {
   QfsPeer *peer = &c->peer[__builtin_ctzll(sweep->nodes) + 1];
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_WALK, peer->index);
-  message->key = g_strdup(sweep->at != NULL ? sweep->at : QFS_PAST_PREFIX);
-  message->until = g_strdup(QFS_AFTER_ALL_PAST);
+  message->key = g_strdup(sweep->at != NULL ? sweep->at : QFS_HISTORY_PREFIX);
+  message->until = g_strdup(QFS_AFTER_ALL_HISTORY);
   message->limit = qfs_space_rows(c, ROWS_LIMIT);
   sweep->is_asking = TRUE;
   qfs_rpc_send(c, peer, message, walked, qfs_ticket_new(sweep->id));
@@ -134,14 +134,14 @@ static void walk_on(QfsCoordinator *c, QfsSweep *sweep) {
 /* ---- objects ---- */
 
 static gboolean has_ripe_object(QfsCoordinator *c) {
-  const QfsSuspectObject *first = g_queue_peek_head(&c->past.sweep.objects);
+  const QfsSweepCandidate *first = g_queue_peek_head(&c->history.sweep.objects);
   return first != NULL && !qfs_write_is_under_way(c, first->seq);
 }
 
 static void sweep_queued_objects(QfsCoordinator *c) {
   GArray *objects = g_array_new(FALSE, FALSE, sizeof(QfsObjectId));
   while (objects->len < OBJECTS_LIMIT && has_ripe_object(c)) {
-    g_autofree QfsSuspectObject *suspect = g_queue_pop_head(&c->past.sweep.objects);
+    g_autofree QfsSweepCandidate *suspect = g_queue_pop_head(&c->history.sweep.objects);
     g_array_append_val(objects, suspect->object);
   }
   qfs_object_sweep_start(c, objects, FALSE);
@@ -163,71 +163,72 @@ static void count_objects(QfsCoordinator *c, QfsSweep *sweep) {
 
 static void sweep_start(QfsCoordinator *c) {
   static guint64 ids; /* only compared for equality */
-  QfsSweep *sweep = c->past.sweep.run = g_new(QfsSweep, 1);
+  QfsSweep *sweep = c->history.sweep.run = g_new(QfsSweep, 1);
   *sweep = (QfsSweep){
       .id = ++ids,
       .epoch = c->view.epoch,
       .began_us = c->env->now_us(c->env),
       .nodes = qfs_listable(c),
       .objects = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL)};
-  c->past.sweep.is_wanted = FALSE;
-  for (guint i = 0; i < c->past.moments->len; i++)
-    ((QfsKeptMoment *)c->past.moments->pdata[i])->counted = 0;
+  c->history.sweep.is_wanted = FALSE;
+  for (guint i = 0; i < c->history.snapshots->len; i++)
+    ((QfsSnapshotEntry *)c->history.snapshots->pdata[i])->counted = 0;
 }
 
 static void sweep_end(QfsCoordinator *c, const QfsSweep *sweep) {
   const gint64 now_us = c->env->now_us(c->env);
-  for (guint i = 0; i < c->past.moments->len; i++) {
-    QfsKeptMoment *kept = c->past.moments->pdata[i];
-    kept->moment.room = kept->counted;
+  for (guint i = 0; i < c->history.snapshots->len; i++) {
+    QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+    kept->snapshot.space = kept->counted;
   }
-  c->past.snapshots_room = sweep->snapshots_room;
-  c->past.history_room = sweep->history_room;
-  c->past.sweep.at_us =
+  c->history.snapshots_bytes = sweep->snapshots_bytes;
+  c->history.history_bytes = sweep->history_bytes;
+  c->history.sweep.at_us =
       now_us + CLAMP((now_us - sweep->began_us) * PAUSE_FACTOR, PAUSE_US, PAUSE_MAX_US);
   if (!sweep->is_outdated)
-    c->past.sweep.has_garbage = c->past.sweep.is_urgent = FALSE;
+    c->history.sweep.has_garbage = c->history.sweep.is_urgent = FALSE;
   qfs_sweep_stop(c);
 }
 
 void qfs_sweep_want(QfsCoordinator *c, gboolean is_urgent) {
-  c->past.sweep.is_urgent |= is_urgent;
-  c->past.sweep.is_wanted = c->past.sweep.has_garbage = c->past.is_busy = TRUE;
-  if (c->past.sweep.run != NULL)
-    c->past.sweep.run->is_outdated = TRUE;
+  c->history.sweep.is_urgent |= is_urgent;
+  c->history.sweep.is_wanted = c->history.sweep.has_garbage = c->history.is_busy = TRUE;
+  if (c->history.sweep.run != NULL)
+    c->history.sweep.run->is_outdated = TRUE;
 }
 
 static gboolean is_due(QfsCoordinator *c) {
-  if (c->closing || (!c->past.sweep.is_wanted && !c->past.sweep.is_urgent))
+  if (c->closing || (!c->history.sweep.is_wanted && !c->history.sweep.is_urgent))
     return FALSE;
-  if (c->past.sweep.is_urgent || c->env->now_us(c->env) >= c->past.sweep.at_us)
+  if (c->history.sweep.is_urgent || c->env->now_us(c->env) >= c->history.sweep.at_us)
     return TRUE;
-  qfs_wake_at(c, c->past.sweep.at_us);
+  qfs_wake_at(c, c->history.sweep.at_us);
   return FALSE;
 }
 
 void qfs_sweep_consider(QfsCoordinator *c) {
-  QfsSweep *sweep = c->past.sweep.run;
+  QfsSweep *sweep = c->history.sweep.run;
   if (sweep != NULL && (c->closing || sweep->epoch != c->view.epoch))
     begin_again(c);
-  const gboolean has_objects = c->past.sweep.objects.length > 0;
-  if (c->past.sweep.run == NULL && c->past.sweep.of_objects == NULL && !has_objects && !is_due(c))
+  const gboolean has_objects = c->history.sweep.objects.length > 0;
+  if (c->history.sweep.run == NULL && c->history.sweep.of_objects == NULL && !has_objects &&
+      !is_due(c))
     return;
-  c->past.is_busy = TRUE;
-  if (!qfs_past_may_work(c) || qfs_has_lost(c) ||
-      c->env->now_us(c->env) < c->past.sweep.failed_until_us)
+  c->history.is_busy = TRUE;
+  if (!qfs_history_may_work(c) || qfs_has_lost_keys(c) ||
+      c->env->now_us(c->env) < c->history.sweep.failed_until_us)
     return;
-  if (c->past.sweep.of_objects == NULL && has_ripe_object(c))
+  if (c->history.sweep.of_objects == NULL && has_ripe_object(c))
     sweep_queued_objects(c);
-  if (c->past.sweep.run == NULL && is_due(c))
+  if (c->history.sweep.run == NULL && is_due(c))
     sweep_start(c);
-  sweep = c->past.sweep.run;
+  sweep = c->history.sweep.run;
   if (sweep == NULL || sweep->is_asking || qfs_write_is_under_way(c, sweep->deleted_seq))
     return;
   if (sweep->nodes != 0)
     walk_on(c, sweep);
-  else if (c->past.sweep.of_objects == NULL && g_hash_table_size(sweep->objects) > 0)
+  else if (c->history.sweep.of_objects == NULL && g_hash_table_size(sweep->objects) > 0)
     count_objects(c, sweep);
-  else if (c->past.sweep.of_objects == NULL)
+  else if (c->history.sweep.of_objects == NULL)
     sweep_end(c, sweep);
 }

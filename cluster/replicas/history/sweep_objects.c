@@ -36,7 +36,7 @@ struct QfsObjectSweep {
 static void next_object(QfsCoordinator *c, QfsObjectSweep *run);
 
 void qfs_object_sweep_stop(QfsCoordinator *c) {
-  QfsObjectSweep *run = g_steal_pointer(&c->past.sweep.of_objects);
+  QfsObjectSweep *run = g_steal_pointer(&c->history.sweep.of_objects);
   if (run == NULL)
     return;
   g_hash_table_unref(run->records);
@@ -53,20 +53,20 @@ static QfsObjectSweep *accepted(QfsCoordinator *c, QfsPeer *peer, QfsMessage *re
                                 gpointer ticket) {
   const guint64 id = qfs_ticket_redeem(ticket);
   const gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
-  QfsObjectSweep *run = c->past.sweep.of_objects;
+  QfsObjectSweep *run = c->history.sweep.of_objects;
   if (run == NULL || run->id != id)
     return NULL;
-  if (ok && run->epoch == c->view.epoch && qfs_past_may_work(c)) {
-    qfs_past_note_progress(c);
+  if (ok && run->epoch == c->view.epoch && qfs_history_may_work(c)) {
+    qfs_history_note_progress(c);
     return run;
   }
   if (reply != NULL && reply->bad != NULL) /* it may never be mended, and would stop all others */
     qfs_chunk_gc_want(c);
   else
     for (guint i = 0; i < run->objects->len; i++)
-      qfs_past_sweep_object(c, 0, g_array_index(run->objects, QfsObjectId, i));
-  c->past.sweep.is_wanted |= run->counts;
-  c->past.sweep.failed_until_us = c->env->now_us(c->env) + RETRY_US;
+      qfs_history_sweep_object(c, 0, g_array_index(run->objects, QfsObjectId, i));
+  c->history.sweep.is_wanted |= run->counts;
+  c->history.sweep.failed_until_us = c->env->now_us(c->env) + RETRY_US;
   qfs_object_sweep_stop(c);
   return NULL;
 }
@@ -86,7 +86,7 @@ static void note_record(QfsObjectSweep *run, const QfsRecord *record) {
 }
 
 void qfs_object_sweep_note_write(QfsCoordinator *c, const QfsMessage *message) {
-  QfsObjectSweep *run = c->past.sweep.of_objects;
+  QfsObjectSweep *run = c->history.sweep.of_objects;
   if (run == NULL || run->waiting == 0 || BROKEN(object_sweep_sees_no_writes))
     return;
   for (guint i = 0; message->records != NULL && i < message->records->len; i++)
@@ -99,7 +99,8 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     return;
   for (guint i = 0; i < reply->records->len; i++) {
     const QfsRecord *record = reply->records->pdata[i];
-    if (qfs_set_has(qfs_holders(c, qfs_key_hash(record->key)), peer->index)) /* else a leftover */
+    if (qfs_set_has(qfs_replica_set(c, qfs_key_hash(record->key)),
+                    peer->index)) /* else a leftover */
       note_record(run, record);
   }
   if (--run->waiting == 0)
@@ -109,16 +110,16 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
 /* ---- the rows of one object ---- */
 
 typedef struct {
-  gboolean is_owned, is_living;
+  gboolean is_owned, is_current;
   guint64 birth, until; /* of the past versions that read it; until is 0 if none does */
   guint64 bytes;
 } Need;
 
 static void note_reader(Need *need, const QfsRecord *record, guint64 index) {
   guint64 until;
-  g_autofree char *key = qfs_past_key_living(record->key, &until);
+  g_autofree char *key = qfs_history_key_original(record->key, &until);
   if (key == NULL) {
-    need->is_living = TRUE;
+    need->is_current = TRUE;
     return;
   }
   const guint64 start = MIN(index * QFS_CHUNK_SIZE, record->tail_offset);
@@ -134,7 +135,7 @@ static void sweep_group(QfsCoordinator *c, const QfsObjectSweep *run, QfsChunk *
   g_autofree Need *needs = g_new0(Need, n);
   gboolean may_be_written = FALSE;
   for (guint k = 0; k < records->len; k++) {
-    may_be_written |= !qfs_key_is_past(((const QfsRecord *)records->pdata[k])->key);
+    may_be_written |= !qfs_key_is_history(((const QfsRecord *)records->pdata[k])->key);
     gboolean is_covered = FALSE;
     for (guint i = n; i-- > 0;) {
       needs[i].is_owned |= qfs_record_owns(records->pdata[k], rows[i]->version);
@@ -143,7 +144,7 @@ static void sweep_group(QfsCoordinator *c, const QfsObjectSweep *run, QfsChunk *
     }
   }
   for (guint i = 0; i < n; i++) {
-    if (needs[i].is_living || (!needs[i].is_owned && may_be_written))
+    if (needs[i].is_current || (!needs[i].is_owned && may_be_written))
       continue;
     if (needs[i].until == 0 || BROKEN(object_sweep_forgets_past))
       g_ptr_array_add(garbage, qfs_chunk_copy(rows[i]));
@@ -215,7 +216,7 @@ static void next_object(QfsCoordinator *c, QfsObjectSweep *run) {
 
 void qfs_object_sweep_start(QfsCoordinator *c, GArray *objects, gboolean counts) {
   static guint64 ids; /* only compared for equality */
-  QfsObjectSweep *run = c->past.sweep.of_objects = g_new(QfsObjectSweep, 1);
+  QfsObjectSweep *run = c->history.sweep.of_objects = g_new(QfsObjectSweep, 1);
   *run =
       (QfsObjectSweep){.id = ++ids,
                        .epoch = c->view.epoch,

@@ -30,7 +30,7 @@ QfsNodeSet qfs_evicted(const QfsCoordinator *c) {
 }
 
 /* Returns the evicted nodes that are closed and that the operator has not restarted. */
-QfsNodeSet qfs_evicted_away(const QfsCoordinator *c) {
+QfsNodeSet qfs_evicted_closed(const QfsCoordinator *c) {
   QfsNodeSet set = 0;
   for (guint i = 1; i <= c->n_peers; i++)
     if (BROKEN(purge_as_if_evicted)
@@ -40,40 +40,40 @@ QfsNodeSet qfs_evicted_away(const QfsCoordinator *c) {
   return set;
 }
 
-gboolean qfs_is_given_up(const QfsCoordinator *c, QfsNodeSet missing) {
+gboolean qfs_all_evicted(const QfsCoordinator *c, QfsNodeSet missing) {
   return (missing & ~qfs_evicted(c)) == 0 ||
          (BROKEN(evict_opens_too_much) && (missing & qfs_evicted(c)) != 0);
 }
 
-static gboolean is_remembered(const QfsCoordinator *c, guint node) {
+static gboolean is_recorded(const QfsCoordinator *c, guint node) {
   return qfs_set_has(c->view.in_sync, node) || node > qfs_view_nodes(c) ||
          c->view.left_mark[node - 1] == QFS_MARK_EVICTED;
 }
 
-gboolean qfs_evictions_are_remembered(const QfsCoordinator *c) {
+gboolean qfs_evictions_are_recorded(const QfsCoordinator *c) {
   for (QfsNodeSet rest = qfs_evicted(c); rest != 0; rest &= rest - 1)
-    if (!is_remembered(c, (guint)__builtin_ctzll(rest) + 1))
+    if (!is_recorded(c, (guint)__builtin_ctzll(rest) + 1))
       return FALSE;
   return TRUE;
 }
 
 /* ---- Determining what is lost ---- */
 
-gboolean qfs_has_lost(const QfsCoordinator *c) {
-  guint holders = MIN(qfs_replicas(c), qfs_set_size(c->view.base));
-  return holders > 0 && qfs_set_size(c->view.base & qfs_evicted(c)) >= holders;
+gboolean qfs_has_lost_keys(const QfsCoordinator *c) {
+  guint replica_set = MIN(qfs_replicas(c), qfs_set_size(c->view.base));
+  return replica_set > 0 && qfs_set_size(c->view.base & qfs_evicted(c)) >= replica_set;
 }
 
 gboolean qfs_is_lost(const QfsCoordinator *c, guint64 hash) {
-  QfsNodeSet holders = qfs_placement_holders(hash, c->view.base, qfs_replicas(c));
-  return holders != 0 && qfs_is_given_up(c, holders);
+  QfsNodeSet replica_set = qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c));
+  return replica_set != 0 && qfs_all_evicted(c, replica_set);
 }
 
 /* Returns TRUE if evicted nodes alone may have formed the write quorum of a write that was
  * acknowledged but not yet durable. */
 static gboolean has_lost_writes(const QfsCoordinator *c) {
-  for (guint i = 0; i < c->view.n_unsettled; i++) {
-    const QfsViewSet set = qfs_view_unsettled(c, i);
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++) {
+    const QfsViewSet set = qfs_view_non_durable_set(c, i);
     if (qfs_set_size(set.nodes & ~c->seen & qfs_evicted(c)) >= qfs_write_quorum(set.replicas))
       return TRUE;
   }
@@ -82,22 +82,22 @@ static gboolean has_lost_writes(const QfsCoordinator *c) {
 
 /* Reports the possible loss of data once per eviction, because the operator may have dismissed
  * an earlier report in the meantime. */
-static void tell_lost(QfsCoordinator *c) {
+static void report_loss(QfsCoordinator *c) {
   const QfsNodeSet nodes = qfs_evicted(c);
-  if (c->config.lost != NULL && (nodes & ~c->losses_told) != 0)
+  if (c->config.lost != NULL && (nodes & ~c->losses_reported) != 0)
     c->config.lost(nodes, c->config.lost_data);
-  c->losses_told = nodes;
+  c->losses_reported = nodes;
 }
 
 /* Accepts the loss of keys after the surviving nodes have taken over what remains of them. Every
  * node that is out of sync is treated as evicted too, because it may have other versions of
  * these keys, which must not reappear. */
-void qfs_evict_strays(QfsCoordinator *c) {
-  if (!qfs_has_lost(c))
+void qfs_evict_out_of_sync(QfsCoordinator *c) {
+  if (!qfs_has_lost_keys(c))
     return;
   QFS_ANNOUNCE(losses_accepted, c);
   /* If no view was known when the node was evicted, the loss could not be reported then. */
-  tell_lost(c);
+  report_loss(c);
   for (guint i = 1; i <= c->n_peers; i++)
     if (!qfs_set_has(c->view.in_sync, i) && !c->peer[i].evicted) {
       qfs_log(c, G_LOG_LEVEL_WARNING,
@@ -134,7 +134,7 @@ static gboolean is_in_use(const QfsPeer *peer) {
     return FALSE;
   case PEER_OPENING:
     /* A node that is being contacted again after a silence is not in use. */
-    return peer->greeted_us == 0;
+    return peer->hello_sent_us == 0;
   case PEER_KNOWN:
   case PEER_JOINING:
     return !peer->rebuild && peer->meta.has_view;
@@ -159,18 +159,18 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer) {
     return QFS_INVALID;
   }
   peer->evicted = peer->rebuild = TRUE;
-  c->losses_told &= ~QFS_NODE_BIT(node);
+  c->losses_reported &= ~QFS_NODE_BIT(node);
   qfs_log(
       c, G_LOG_LEVEL_WARNING,
       "node %u is evicted: what only it had is given up, and it will be wiped before it returns",
       node);
-  if (qfs_has_lost(c))
+  if (qfs_has_lost_keys(c))
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "so many nodes are evicted that keys have lost all their replicas");
   QFS_ANNOUNCE(node_evicted, c);
   gboolean was_blocked = c->blocked;
-  if (qfs_has_lost(c) || (was_blocked && has_lost_writes(c)))
-    tell_lost(c);
+  if (qfs_has_lost_keys(c) || (was_blocked && has_lost_writes(c)))
+    report_loss(c);
   qfs_view_update_blocked(c);
   c->recover_again = c->recover_again || (c->serving && was_blocked && !c->blocked);
   c->view_dirty = TRUE;
@@ -186,5 +186,5 @@ gboolean qfs_evict_is_done(const QfsCoordinator *c, const QfsPeer *peer) {
   if (!c->view_known || !c->quorum)
     return TRUE;
   return c->view_stable && !qfs_set_has(c->view.in_sync, peer->index) &&
-         is_remembered(c, peer->index);
+         is_recorded(c, peer->index);
 }

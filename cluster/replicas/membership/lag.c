@@ -19,7 +19,8 @@ void qfs_missed_note(QfsCoordinator *c, const QfsReplicatedWrite *write) {
     if (peer->missed == NULL)
       peer->missed = g_hash_table_new(NULL, NULL);
     for (guint i = 0; i < write->n_hashes && g_hash_table_size(peer->missed) < QFS_BEHIND_MAX; i++)
-      if (qfs_set_has(qfs_placement_holders(write->hashes[i], all, qfs_replicas(c)), peer->index))
+      if (qfs_set_has(qfs_placement_replica_set(write->hashes[i], all, qfs_replicas(c)),
+                      peer->index))
         g_hash_table_add(peer->missed, GSIZE_TO_POINTER(write->hashes[i]));
   }
 }

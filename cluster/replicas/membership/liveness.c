@@ -28,14 +28,14 @@
 #define HALF_LIFE_US (2 * G_USEC_PER_SEC)
 /* While new writes are blocked because too many are in flight, a node counts as slow once a
  * reply has been outstanding for this long. */
-#define CROWDED_US (250 * 1000)
-#define CROWDED_LOOK_US (50 * 1000)
+#define BACKLOG_SLOW_US (250 * 1000)
+#define BACKLOG_POLL_US (50 * 1000)
 /* Interval at which work is retried while it waits for a view change or for a slow node. */
-#define HELD_UP_LOOK_US (50 * 1000)
+#define QUORUM_WAIT_POLL_US (50 * 1000)
 /* A node's count of suspicions is reset after it has been in sync for this long. */
-#define FORGIVEN_US (30 * G_USEC_PER_SEC)
+#define SUSPICION_RESET_US (30 * G_USEC_PER_SEC)
 
-static gint64 patience_us(const QfsCoordinator *c) {
+static gint64 suspect_after_us(const QfsCoordinator *c) {
   return (gint64)c->config.timeout_ms * 500;
 }
 
@@ -64,29 +64,29 @@ void qfs_heartbeat_receive(QfsCoordinator *c, const QfsMessage *reply) {
   if (reply->incarnation != peer->incarnation)
     return;
   note_alive(peer, BROKEN(slow_counts_as_silent) ? 0 : (gint64)reply->cookie);
-  if (peer->state == PEER_OPENING && qfs_rpc_oldest_us(peer, peer->alive_us) >= patience_us(c))
+  if (peer->state == PEER_OPENING && qfs_rpc_oldest_us(peer, peer->alive_us) >= suspect_after_us(c))
     peer->is_slow = TRUE;
 }
 
 void qfs_peer_answered(QfsPeer *peer, gint64 took_us, gint64 now_us) {
   note_alive(peer, now_us);
-  peer->late_us = MAX(took_us, qfs_peer_late_us(peer, now_us));
-  peer->late_at_us = now_us;
+  peer->worst_us = MAX(took_us, qfs_peer_worst_latency_us(peer, now_us));
+  peer->worst_at_us = now_us;
 }
 
-gint64 qfs_peer_late_us(const QfsPeer *peer, gint64 now_us) {
-  const gint64 age = (now_us - peer->late_at_us) / HALF_LIFE_US;
-  return age >= 32 ? 0 : peer->late_us >> age;
+gint64 qfs_peer_worst_latency_us(const QfsPeer *peer, gint64 now_us) {
+  const gint64 age = (now_us - peer->worst_at_us) / HALF_LIFE_US;
+  return age >= 32 ? 0 : peer->worst_us >> age;
 }
 
 /* Returns the age of the node's oldest unanswered request or direct read. */
-static gint64 owes_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us) {
+static gint64 oldest_pending_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us) {
   return MAX(qfs_rpc_oldest_us(peer, now_us), qfs_reads_oldest_us(c, peer, now_us));
 }
 
 /* Returns TRUE if the node was removed from the in-sync set because of its slow disk and has not
  * rejoined. */
-static gboolean is_slow_outsider(const QfsPeer *peer) {
+static gboolean is_slow_suspect(const QfsPeer *peer) {
   return peer->is_slow && peer->state != PEER_TRUSTED && peer->state != PEER_CLOSED;
 }
 
@@ -99,7 +99,7 @@ static void ask_for_heartbeats(QfsCoordinator *c, gint64 now_us) {
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
     if (peer->state == PEER_CLOSED ||
-        (!is_slow_outsider(peer) && owes_us(c, peer, now_us) < usual_us(c)))
+        (!is_slow_suspect(peer) && oldest_pending_us(c, peer, now_us) < usual_us(c)))
       continue;
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_HEARTBEAT, i);
     message->incarnation = peer->incarnation;
@@ -128,12 +128,14 @@ static QfsNodeSet silent_for(const QfsCoordinator *c, gint64 for_us, gint64 now_
 }
 
 QfsNodeSet qfs_peers_silent(const QfsCoordinator *c) {
-  gboolean owed = FALSE; /* Usually no reply is outstanding, and the clock need not be read. */
+  gboolean any_pending =
+      FALSE; /* Usually no reply is outstanding, and the clock need not be read. */
   for (guint i = 1; i <= c->n_peers; i++)
-    owed = owed || (c->peer[i].state == PEER_TRUSTED && c->peer[i].silent_since_us != 0);
-  return owed ? silent_for(c, patience_us(c) * 3 / 2, c->env->now_us(c->env)) &
-                    qfs_peers_in(c, PEER_TRUSTED)
-              : 0;
+    any_pending =
+        any_pending || (c->peer[i].state == PEER_TRUSTED && c->peer[i].silent_since_us != 0);
+  return any_pending ? silent_for(c, suspect_after_us(c) * 3 / 2, c->env->now_us(c->env)) &
+                           qfs_peers_in(c, PEER_TRUSTED)
+                     : 0;
 }
 
 gboolean qfs_peers_suffice(const QfsCoordinator *c, QfsNodeSet nodes) {
@@ -141,22 +143,22 @@ gboolean qfs_peers_suffice(const QfsCoordinator *c, QfsNodeSet nodes) {
          qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED) & nodes);
 }
 
-QfsNodeSet qfs_peers_mute(const QfsCoordinator *c) {
-  gboolean owed = FALSE;
+QfsNodeSet qfs_peers_silent_for_reads(const QfsCoordinator *c) {
+  gboolean any_pending = FALSE;
   for (guint i = 1; i <= c->n_peers; i++)
-    owed = owed || c->peer[i].silent_since_us != 0;
-  return owed
-             ? silent_for(c, patience_us(c), c->env->now_us(c->env)) & qfs_peers_in(c, PEER_TRUSTED)
-             : 0;
+    any_pending = any_pending || c->peer[i].silent_since_us != 0;
+  return any_pending ? silent_for(c, suspect_after_us(c), c->env->now_us(c->env)) &
+                           qfs_peers_in(c, PEER_TRUSTED)
+                     : 0;
 }
 
 QfsNodeSet qfs_peers_missing(const QfsCoordinator *c, QfsNodeSet silent) {
   return silent == 0 || qfs_peers_suffice(c, ~silent) || BROKEN(silence_not_known) ? 0 : silent;
 }
 
-static void give_up(QfsCoordinator *c, QfsPeer *peer, const char *why, gint64 now_us) {
+static void suspect(QfsCoordinator *c, QfsPeer *peer, const char *why, gint64 now_us) {
   gboolean was_in_sync = peer->state == PEER_TRUSTED;
-  if (was_in_sync && now_us - peer->trusted_since_us > FORGIVEN_US)
+  if (was_in_sync && now_us - peer->trusted_since_us > SUSPICION_RESET_US)
     peer->suspicions = 0;
   if (was_in_sync || peer->suspicions == 0)
     qfs_log(c, G_LOG_LEVEL_WARNING, "node %u %s: going on without it", peer->index, why);
@@ -166,29 +168,30 @@ static void give_up(QfsCoordinator *c, QfsPeer *peer, const char *why, gint64 no
 
 /* Suspects the nodes that have been silent for half the request timeout. An in-sync node is kept
  * if the other nodes cannot do without it. */
-static void give_up_silent(QfsCoordinator *c, gint64 now_us) {
-  const QfsNodeSet silent = silent_for(c, patience_us(c), now_us) & qfs_peers_alive(c);
+static void suspect_silent(QfsCoordinator *c, gint64 now_us) {
+  const QfsNodeSet silent = silent_for(c, suspect_after_us(c), now_us) & qfs_peers_alive(c);
   if (silent == 0)
     return;
-  const gboolean others_do = qfs_peers_suffice(c, ~silent_for(c, patience_us(c) / 2, now_us));
+  const gboolean others_suffice =
+      qfs_peers_suffice(c, ~silent_for(c, suspect_after_us(c) / 2, now_us));
   for (QfsNodeSet rest = silent; rest != 0; rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
-    if (peer->state == PEER_TRUSTED && !others_do)
+    if (peer->state == PEER_TRUSTED && !others_suffice)
       continue;
     peer->is_slow = FALSE;
-    give_up(c, peer, "does not answer", now_us);
+    suspect(c, peer, "does not answer", now_us);
   }
 }
 
 /* ---- Slow nodes ---- */
 
-gboolean qfs_peer_is_left_behind(const QfsCoordinator *c, const QfsPeer *peer, gint64 took_us) {
+gboolean qfs_peer_is_too_slow(const QfsCoordinator *c, const QfsPeer *peer, gint64 took_us) {
   const gint64 now_us = c->env->now_us(c->env);
   QfsNodeSet quick = 0;
   for (QfsNodeSet rest = qfs_peers_alive(c) & ~QFS_NODE_BIT(peer->index); rest != 0;
        rest &= rest - 1) {
     const QfsPeer *other = &c->peer[__builtin_ctzll(rest) + 1];
-    if (MAX(qfs_rpc_oldest_us(other, now_us), qfs_peer_late_us(other, now_us)) <=
+    if (MAX(qfs_rpc_oldest_us(other, now_us), qfs_peer_worst_latency_us(other, now_us)) <=
             took_us / SLOW_FACTOR ||
         BROKEN(all_slow_given_up))
       quick |= rest & -rest;
@@ -197,21 +200,21 @@ gboolean qfs_peer_is_left_behind(const QfsCoordinator *c, const QfsPeer *peer, g
 }
 
 /* Suspects each slow node if enough other nodes are several times faster. */
-static void give_up_slow(QfsCoordinator *c, gint64 now_us) {
-  const gboolean crowded =
+static void suspect_slow(QfsCoordinator *c, gint64 now_us) {
+  const gboolean backlogged =
       (c->writes.bytes >= QFS_WRITE_BYTES_MAX || c->writes.under_way.length >= QFS_WRITES_MAX) &&
       !BROKEN(backlog_ignored);
-  if (crowded)
-    qfs_wake_at(c, now_us + CROWDED_LOOK_US);
+  if (backlogged)
+    qfs_wake_at(c, now_us + BACKLOG_POLL_US);
   for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     const gint64 age_us = qfs_rpc_oldest_us(peer, now_us);
     if (BROKEN(slow_never_given_up) ||
-        age_us < (crowded ? MIN(CROWDED_US, patience_us(c)) : patience_us(c)) ||
-        !qfs_peer_is_left_behind(c, peer, age_us))
+        age_us < (backlogged ? MIN(BACKLOG_SLOW_US, suspect_after_us(c)) : suspect_after_us(c)) ||
+        !qfs_peer_is_too_slow(c, peer, age_us))
       continue;
     peer->is_slow = TRUE;
-    give_up(c, peer, "is much slower than the others", now_us);
+    suspect(c, peer, "is much slower than the others", now_us);
   }
 }
 
@@ -223,13 +226,14 @@ static gboolean is_present(const QfsCoordinator *c, const QfsPeer *peer, gint64 
     return FALSE;
   if (now_us - peer->alive_us <= 2 * beat_us(c) + usual_us(c))
     return TRUE;
-  return !is_slow_outsider(peer) && peer->state != PEER_OPENING &&
-         owes_us(c, peer, now_us) < usual_us(c);
+  return !is_slow_suspect(peer) && peer->state != PEER_OPENING &&
+         oldest_pending_us(c, peer, now_us) < usual_us(c);
 }
 
 /* Returns TRUE if these nodes suffice to write every key. A valid view is not enough, because a
  * view may have fewer members than a write quorum so that other nodes can catch up from them. */
-static gboolean would_do(const QfsCoordinator *c, QfsNodeSet present, QfsNodeSet with_data) {
+static gboolean can_write_all_keys(const QfsCoordinator *c, QfsNodeSet present,
+                                   QfsNodeSet with_data) {
   return qfs_view_has_majority(c, present) && qfs_view_allows(c, present & with_data) &&
          (qfs_set_size(present & with_data) >= qfs_write_quorum(qfs_replicas(c)) ||
           BROKEN(few_in_sync_suffice));
@@ -242,7 +246,7 @@ typedef struct {
   QfsNodeSet waiting; /* Other present nodes that answer heartbeats but have overdue replies. */
 } Presence;
 
-static Presence look_around(const QfsCoordinator *c, gint64 now_us) {
+static Presence survey_presence(const QfsCoordinator *c, gint64 now_us) {
   Presence seen = {0};
   for (guint i = 1; i <= c->n_peers; i++) {
     const QfsPeer *peer = &c->peer[i];
@@ -250,10 +254,10 @@ static Presence look_around(const QfsCoordinator *c, gint64 now_us) {
     if (!is_present(c, peer, now_us))
       continue;
     seen.present |= bit;
-    if (is_slow_outsider(peer) && !peer->rebuild)
+    if (is_slow_suspect(peer) && !peer->rebuild)
       seen.outside |= bit;
     else if (peer->state != PEER_OPENING &&
-             peer->alive_us - (now_us - owes_us(c, peer, now_us)) >= usual_us(c))
+             peer->alive_us - (now_us - oldest_pending_us(c, peer, now_us)) >= usual_us(c))
       seen.waiting |= bit;
   }
   for (guint i = 1; i <= c->n_peers; i++)
@@ -268,26 +272,26 @@ static Presence look_around(const QfsCoordinator *c, gint64 now_us) {
 /* Returns TRUE if the store can proceed without the nodes that were suspected for slow disks.
  * These nodes do not count towards the majority for a new view either, because their disks may
  * hang again. */
-static gboolean do_without_outsiders(const QfsCoordinator *c, const Presence *seen) {
+static gboolean suffice_without_slow(const QfsCoordinator *c, const Presence *seen) {
   QfsNodeSet others = seen->present & qfs_peers_alive(c);
   for (guint i = 1; i <= c->n_peers; i++)
-    if (is_slow_outsider(&c->peer[i]) && !BROKEN(outsiders_decide_views))
+    if (is_slow_suspect(&c->peer[i]) && !BROKEN(outsiders_decide_views))
       others &= ~QFS_NODE_BIT(i);
-  return would_do(c, others, qfs_peers_in(c, PEER_TRUSTED));
+  return can_write_all_keys(c, others, qfs_peers_in(c, PEER_TRUSTED));
 }
 
-static gboolean do_with_outsiders(const QfsCoordinator *c, const Presence *seen) {
-  return would_do(c, seen->present, qfs_peers_in(c, PEER_TRUSTED) | seen->outside);
+static gboolean suffice_with_slow(const QfsCoordinator *c, const Presence *seen) {
+  return can_write_all_keys(c, seen->present, qfs_peers_in(c, PEER_TRUSTED) | seen->outside);
 }
 
-gboolean qfs_waits_for_outsiders(const QfsCoordinator *c) {
+gboolean qfs_waits_for_slow_nodes(const QfsCoordinator *c) {
   gboolean any = FALSE;
   for (guint i = 1; i <= c->n_peers; i++)
-    any = any || is_slow_outsider(&c->peer[i]);
+    any = any || is_slow_suspect(&c->peer[i]);
   if (!any || !c->serving || c->closing)
     return FALSE;
-  const Presence seen = look_around(c, c->env->now_us(c->env));
-  return !do_without_outsiders(c, &seen) && do_with_outsiders(c, &seen) &&
+  const Presence seen = survey_presence(c, c->env->now_us(c->env));
+  return !suffice_without_slow(c, &seen) && suffice_with_slow(c, &seen) &&
          !BROKEN(outsiders_not_awaited);
 }
 
@@ -297,29 +301,29 @@ gboolean qfs_is_cut_off(const QfsCoordinator *c, QfsNodeSet missing) {
   return missing != 0 && !qfs_view_has_majority(c, qfs_peers_alive(c) & ~missing);
 }
 
-gboolean qfs_is_held_up(const QfsCoordinator *c) {
+gboolean qfs_quorum_is_pending(const QfsCoordinator *c) {
   const gboolean passing =
       c->serving && !c->closing && (c->recovery != NULL || !c->view_stable || c->view_dirty);
   return (passing && !qfs_is_cut_off(c, qfs_peers_missing(c, qfs_peers_silent(c)))) ||
-         qfs_waits_for_outsiders(c);
+         qfs_waits_for_slow_nodes(c);
 }
 
-gboolean qfs_wait_while_held_up(QfsCoordinator *c, QfsResume again, gpointer data) {
-  if (!qfs_is_held_up(c))
+gboolean qfs_wait_for_pending_quorum(QfsCoordinator *c, QfsResume again, gpointer data) {
+  if (!qfs_quorum_is_pending(c))
     return FALSE;
-  if (g_queue_is_empty(&c->liveness.held_up)) {
-    c->liveness.held_up_until_us = c->env->now_us(c->env) + HELD_UP_LOOK_US;
-    qfs_wake_at(c, c->liveness.held_up_until_us);
+  if (g_queue_is_empty(&c->liveness.quorum_waiters)) {
+    c->liveness.quorum_wait_until_us = c->env->now_us(c->env) + QUORUM_WAIT_POLL_US;
+    qfs_wake_at(c, c->liveness.quorum_wait_until_us);
   }
-  qfs_waiters_add(&c->liveness.held_up, again, data);
+  qfs_waiters_add(&c->liveness.quorum_waiters, again, data);
   return TRUE;
 }
 
-void qfs_held_up_look(QfsCoordinator *c) {
-  if (c->env->now_us(c->env) >= c->liveness.held_up_until_us || !qfs_is_held_up(c))
-    qfs_waiters_resume(c, &c->liveness.held_up);
+void qfs_quorum_waiters_poll(QfsCoordinator *c) {
+  if (c->env->now_us(c->env) >= c->liveness.quorum_wait_until_us || !qfs_quorum_is_pending(c))
+    qfs_waiters_resume(c, &c->liveness.quorum_waiters);
   else
-    qfs_wake_at(c, c->liveness.held_up_until_us);
+    qfs_wake_at(c, c->liveness.quorum_wait_until_us);
 }
 
 /* Pauses request deadlines while enough nodes are present, because requests then wait only for
@@ -329,17 +333,17 @@ static void hold_deadlines(QfsCoordinator *c, gint64 now_us) {
   c->liveness.looked_us = now_us;
   if ((g_queue_is_empty(&c->ops) && g_queue_is_empty(&c->reads.asks)) || !c->serving)
     return;
-  const Presence seen = look_around(c, now_us);
-  if (BROKEN(deadlines_run_on) || !do_with_outsiders(c, &seen))
+  const Presence seen = survey_presence(c, now_us);
+  if (BROKEN(deadlines_run_on) || !suffice_with_slow(c, &seen))
     return;
-  const gboolean disks_are_slow = seen.waiting != 0 || !do_without_outsiders(c, &seen);
+  const gboolean disks_are_slow = seen.waiting != 0 || !suffice_without_slow(c, &seen);
   if (disks_are_slow || !BROKEN(turns_take_time))
     QFS_ANNOUNCE(deadlines_held, c, since_us, disks_are_slow);
 }
 
 void qfs_liveness_tick(QfsCoordinator *c, gint64 now_us) {
   ask_for_heartbeats(c, now_us);
-  give_up_silent(c, now_us);
-  give_up_slow(c, now_us);
+  suspect_silent(c, now_us);
+  suspect_slow(c, now_us);
   hold_deadlines(c, now_us);
 }

@@ -11,7 +11,7 @@
  * Invariants:
  * - P1. While keys are blocked, the view's list of in-sync sets with non-durable writes keeps
  *   its order. The first n_sets entries are therefore those that existed at the partial start.
- *   The list is cleared only when all writes are durable, and void_below then replaces the
+ *   The list is cleared only when all writes are durable, and discard_below then replaces the
  *   records of partial starts.
  * - P2. A record is dropped when a later one covers all the keys that it covered. If there are
  *   still too many records, all keys are blocked instead, so that no write can build on what
@@ -22,7 +22,7 @@
 
 static gboolean accounted_for(const QfsCoordinator *c, const QfsPartialStart *passed,
                               guint64 hash) {
-  g_assert(passed->n_sets <= c->view.n_unsettled); /* P1 */
+  g_assert(passed->n_sets <= c->view.n_non_durable_sets); /* P1 */
   for (guint i = 0; i < passed->n_sets; i++)
     if (qfs_view_set_hides(c, i, &hash, passed->seen, passed->given_up) &&
         !BROKEN(passed_over_though_blocked))
@@ -30,7 +30,7 @@ static gboolean accounted_for(const QfsCoordinator *c, const QfsPartialStart *pa
   return TRUE;
 }
 
-guint64 qfs_partial_start_voids(const QfsCoordinator *c, guint64 seq, guint64 hash) {
+guint64 qfs_partial_start_discards(const QfsCoordinator *c, guint64 seq, guint64 hash) {
   for (guint i = 0; i < c->view.n_partial_starts; i++) {
     const QfsPartialStart *passed = &c->view.partial_starts[i];
     if (seq < passed->below && !BROKEN(passed_over_comes_back) && accounted_for(c, passed, hash))
@@ -52,7 +52,7 @@ static gboolean is_implied(const QfsCoordinator *c, const QfsPartialStart *earli
 
 void qfs_partial_start_note(const QfsCoordinator *c, QfsView *view) {
   const QfsPartialStart now = {.below = QFS_SEQ(c->first_epoch, 0),
-                               .n_sets = c->view.n_unsettled,
+                               .n_sets = c->view.n_non_durable_sets,
                                .seen = c->seen,
                                .given_up = qfs_evicted(c)};
   guint n = 0;
@@ -66,8 +66,8 @@ void qfs_partial_start_note(const QfsCoordinator *c, QfsView *view) {
   view->n_partial_starts = n;
 }
 
-void qfs_partial_starts_settled(const QfsCoordinator *c, QfsView *view) {
+void qfs_partial_starts_clear(const QfsCoordinator *c, QfsView *view) {
   if (view->n_partial_starts > 0)
-    view->void_below = MAX(view->void_below, QFS_SEQ(c->first_epoch, 0));
+    view->discard_below = MAX(view->discard_below, QFS_SEQ(c->first_epoch, 0));
   view->n_partial_starts = 0;
 }

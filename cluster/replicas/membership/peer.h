@@ -5,7 +5,7 @@
  *
  * The callback of a request is called at most once, with the reply or with NULL if the node was
  * lost first. Replies from an earlier incarnation of a node are dropped. Callers pass each reply
- * to qfs_peer_reply_ok or qfs_peer_has_done, which handle errors.
+ * to qfs_peer_reply_ok or qfs_peer_require_reply_ok, which handle errors.
  *
  * Threading: all functions run inside the coordinator's events and never block.
  */
@@ -56,7 +56,7 @@ typedef struct {
   gboolean rebuild;
   /* TRUE if the node was already wiped for its rebuild, and the data copied since then may be
    * kept. */
-  gboolean filled;
+  gboolean rebuild_started;
   /* TRUE if the replica is corrupt and must be wiped regardless of what the view says. */
   gboolean damaged;
   gboolean restored;  /* TRUE if the rebuild replaces a replica that existed but was unusable. */
@@ -73,7 +73,7 @@ typedef struct {
   GQueue rpcs;   /* Unanswered requests (QfsRpc), oldest first. */
   gint64 rpc_us; /* Moving average of the time that the node takes to answer a request. */
   /* The node's worst recent response time, and when that value was updated (liveness.c). */
-  gint64 late_us, late_at_us;
+  gint64 worst_us, worst_at_us;
   /* Typical duration of a direct read of the node, and when that value was updated
    * (hedged_reads.c). */
   gint64 read_us, read_at_us;
@@ -81,7 +81,7 @@ typedef struct {
    * none. */
   gint64 unread_since_us;
   /* Time at which a suspected node was sent another HELLO, or 0 if the node was freshly started. */
-  gint64 greeted_us;
+  gint64 hello_sent_us;
   /* Number of consecutive times that the node was suspected. The pause before a retry grows with
    * it. */
   guint suspicions;
@@ -96,12 +96,12 @@ typedef struct {
 } QfsPeer;
 
 /* Marks the node for a rebuild if its replica is not usable under the current view. */
-void qfs_peer_judge(QfsCoordinator *c, QfsPeer *peer);
+void qfs_peer_check_replica(QfsCoordinator *c, QfsPeer *peer);
 /* Starts a closed node with a new incarnation and sends it a HELLO. */
 void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer);
 /* Sends a running node another HELLO with a new incarnation. Its unanswered requests end with
  * NULL replies. */
-void qfs_peer_greet(QfsCoordinator *c, QfsPeer *peer);
+void qfs_peer_send_hello(QfsCoordinator *c, QfsPeer *peer);
 /* Moves a node that has become unavailable to `state`, stops its catch-up and ends its
  * unanswered requests. */
 void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state);
@@ -116,10 +116,10 @@ void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsMessage
 gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
 /* Like qfs_peer_reply_ok, for a caller that needs this particular node and does not retry.
  * QFS_NO_SPACE therefore also fails the node. Returns FALSE if `reply` is NULL. */
-gboolean qfs_peer_has_done(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
+gboolean qfs_peer_require_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
 /* Fails the nodes that recently had no disk space even for metadata or a removal, provided that
  * the other nodes can do without them. */
-void qfs_peers_leave_full(QfsCoordinator *c);
+void qfs_peers_fail_full(QfsCoordinator *c);
 
 /* ---- Requests to nodes (rpc.c) ---- */
 
@@ -151,7 +151,7 @@ void qfs_rpc_drop_peer(QfsCoordinator *c, QfsPeer *peer);
 /* Prevents the node's unanswered requests with the callback `done` from being resent under a
  * later epoch. Call this when their replies are no longer needed. By a later epoch, the keys
  * that they write may have been deleted and their tombstones collected. */
-void qfs_rpc_leave_in_epoch(const QfsPeer *peer, QfsRpcDone done);
+void qfs_rpc_fence_to_epoch(const QfsPeer *peer, QfsRpcDone done);
 /* Sends a message without tracking a reply. Takes ownership of `message`. */
 void qfs_rpc_post(QfsCoordinator *c, QfsMessage *message);
 /* Pings idle nodes, resends unanswered requests on lossy links, and retries failed and suspected
@@ -171,16 +171,16 @@ void qfs_heartbeat_receive(QfsCoordinator *c, const QfsMessage *reply);
 /* Records that the node has answered a request after took_us microseconds. */
 void qfs_peer_answered(QfsPeer *peer, gint64 took_us, gint64 now_us);
 /* Returns the node's worst recent response time in microseconds. The value decays over time. */
-gint64 qfs_peer_late_us(const QfsPeer *peer, gint64 now_us);
+gint64 qfs_peer_worst_latency_us(const QfsPeer *peer, gint64 now_us);
 /* Returns TRUE if the store can do without a node that takes took_us to respond, because enough
  * other nodes are several times faster. */
-gboolean qfs_peer_is_left_behind(const QfsCoordinator *c, const QfsPeer *peer, gint64 took_us);
+gboolean qfs_peer_is_too_slow(const QfsCoordinator *c, const QfsPeer *peer, gint64 took_us);
 /* Returns the in-sync nodes that have been silent for a long time but could not be removed from
  * the in-sync set. Requests should not wait for them. */
 QfsNodeSet qfs_peers_silent(const QfsCoordinator *c);
 /* Like qfs_peers_silent, but with a shorter time limit. Used for direct reads, which can go to
  * another replica. */
-QfsNodeSet qfs_peers_mute(const QfsCoordinator *c);
+QfsNodeSet qfs_peers_silent_for_reads(const QfsCoordinator *c);
 /* Returns TRUE if `nodes` include a responding majority and enough in-sync nodes for a valid
  * view. */
 gboolean qfs_peers_suffice(const QfsCoordinator *c, QfsNodeSet nodes);
@@ -191,16 +191,16 @@ QfsNodeSet qfs_peers_missing(const QfsCoordinator *c, QfsNodeSet silent);
 gboolean qfs_is_cut_off(const QfsCoordinator *c, QfsNodeSet missing);
 /* Returns TRUE if there is no quorum, but there would be one with the reachable nodes that were
  * suspected for slow disks. Requests that need a quorum then wait instead of failing. */
-gboolean qfs_waits_for_outsiders(const QfsCoordinator *c);
+gboolean qfs_waits_for_slow_nodes(const QfsCoordinator *c);
 /* Returns TRUE if requests that cannot proceed now should wait, because a recovery or view
  * change is in progress or slow nodes are expected to restore the quorum. */
-gboolean qfs_is_held_up(const QfsCoordinator *c);
-/* If qfs_is_held_up is TRUE, queues `again` and returns TRUE. The callback is called once, when
+gboolean qfs_quorum_is_pending(const QfsCoordinator *c);
+/* If qfs_quorum_is_pending is TRUE, queues `again` and returns TRUE. The callback is called once, when
  * the condition ends or after a short interval. */
-gboolean qfs_wait_while_held_up(QfsCoordinator *c, QfsResume again, gpointer data);
-/* Resumes the callbacks of qfs_wait_while_held_up if they are due. Called after each event while
+gboolean qfs_wait_for_pending_quorum(QfsCoordinator *c, QfsResume again, gpointer data);
+/* Resumes the callbacks of qfs_wait_for_pending_quorum if they are due. Called after each event while
  * any are queued. */
-void qfs_held_up_look(QfsCoordinator *c);
+void qfs_quorum_waiters_poll(QfsCoordinator *c);
 
 /* Allocates a ticket that holds the id of a background job. A job may end before its replies
  * arrive, so its requests carry a ticket as their `data` instead of a pointer to the job. */

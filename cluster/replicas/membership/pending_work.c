@@ -6,20 +6,20 @@
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
-gboolean qfs_is_settled(const QfsCoordinator *c) {
-  return c->writes.under_way.length == 0 && c->settle.n_settled == c->settle.n_issued;
+gboolean qfs_all_writes_durable(const QfsCoordinator *c) {
+  return c->writes.under_way.length == 0 && c->sync_round.n_durable == c->sync_round.n_issued;
 }
 
 guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer) {
   guint64 from = 0;
-  if (peer->filled)
+  if (peer->rebuild_started)
     /* The node received this durable mark at a time when it had no divergent rows. */
-    from = peer->meta.settled;
+    from = peer->meta.durable_mark;
   else if (!peer->rebuild)
     from = qfs_set_has(c->view.in_sync, peer->index) || BROKEN(catchup_from_settled)
-               ? c->settled
+               ? c->durable_mark
                : c->view.left_mark[peer->index - 1] & ~QFS_MARK_INCOMPLETE;
-  return MIN(from, BROKEN(left_mark_too_high) ? G_MAXUINT64 : c->settled);
+  return MIN(from, BROKEN(left_mark_too_high) ? G_MAXUINT64 : c->durable_mark);
 }
 
 gboolean qfs_resize_is_wanted(const QfsCoordinator *c) {

@@ -6,7 +6,7 @@
 /* A request is first resent after this multiple of the node's typical response time. */
 #define REPEAT_FACTOR 4
 #define REPEAT_MAX_US (200 * 1000)
-#define REPEAT_LOOK_US (5 * 1000) /* Minimum interval between scans for requests to resend. */
+#define REPEAT_POLL_US (5 * 1000) /* Minimum interval between scans for requests to resend. */
 
 static void rpc_free(QfsRpc *rpc) {
   qfs_message_free(rpc->message);
@@ -41,10 +41,10 @@ void qfs_rpc_send(QfsCoordinator *c, QfsPeer *peer, QfsMessage *message, QfsRpcD
   gint64 now = c->env->now_us(c->env);
   message->node = peer->index;
   message->incarnation = peer->incarnation;
-  message->is_overdue = message->is_overdue || peer->state != PEER_TRUSTED;
+  message->may_use_reserve = message->may_use_reserve || peer->state != PEER_TRUSTED;
   /* Use the newest epoch ever proposed, so that a node that has promised it does not refuse
    * requests sent during the view change. */
-  message->epoch = message->of_epoch ? c->view.epoch : c->epoch_seen;
+  message->epoch = message->fenced ? c->view.epoch : c->epoch_seen;
   if (done != NULL) {
     QfsRpc *rpc = g_slice_new0(QfsRpc);
     rpc->cookie = message->cookie = ++c->rpc.next_cookie;
@@ -96,11 +96,11 @@ void qfs_rpc_receive(QfsCoordinator *c, QfsMessage *reply) {
   peer->outstanding--;
   peer->silent_since_us = peer->outstanding > 0 ? now_us : 0;
   reply->repeated = rpc->tries > 1;
-  const gboolean rest_ended = qfs_rest_note_reply(c, reply);
+  const gboolean idle_ended = qfs_idle_note_reply(c, reply);
   rpc->done(c, peer, reply, rpc->data);
   qfs_message_free(reply);
   rpc_free(rpc);
-  if (rest_ended)
+  if (idle_ended)
     QFS_ANNOUNCE(writes_may_go_on, c);
 }
 
@@ -119,11 +119,11 @@ void qfs_rpc_drop_peer(QfsCoordinator *c, QfsPeer *peer) {
   }
 }
 
-void qfs_rpc_leave_in_epoch(const QfsPeer *peer, QfsRpcDone done) {
+void qfs_rpc_fence_to_epoch(const QfsPeer *peer, QfsRpcDone done) {
   for (const GList *link = peer->rpcs.head; link != NULL; link = link->next) {
     const QfsRpc *rpc = link->data;
     if (rpc->done == done && rpc->message != NULL)
-      rpc->message->of_epoch = TRUE;
+      rpc->message->fenced = TRUE;
   }
 }
 
@@ -140,7 +140,7 @@ static void repeat_lost(QfsCoordinator *c, gint64 now_us) {
       if (now_us >= rpc->sent_us + repeat_pause_us(peer, rpc)) {
         rpc->sent_us = now_us;
         rpc->tries++;
-        if (!rpc->message->of_epoch || (BROKEN(epoch_follows_repeats) && rpc->tries > 0))
+        if (!rpc->message->fenced || (BROKEN(epoch_follows_repeats) && rpc->tries > 0))
           /* The request still comes from this coordinator, so it may use the newest epoch. */
           rpc->message->epoch = MAX(rpc->message->epoch, c->epoch_seen);
         qfs_rpc_post(c, qfs_message_copy(rpc->message, rpc->node));
@@ -150,7 +150,7 @@ static void repeat_lost(QfsCoordinator *c, gint64 now_us) {
   }
   c->rpc.repeat_at_us = 0;
   if (next_us != G_MAXINT64)
-    repeat_by(c, MAX(next_us, now_us + REPEAT_LOOK_US));
+    repeat_by(c, MAX(next_us, now_us + REPEAT_POLL_US));
 }
 
 static void pong(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -193,7 +193,7 @@ void qfs_rpc_tick(QfsCoordinator *c, gint64 now_us) {
     if (now_us < peer->retry_at_us)
       qfs_wake_at(c, peer->retry_at_us);
     else if (silent)
-      qfs_peer_greet(c, peer);
+      qfs_peer_send_hello(c, peer);
     else
       qfs_peer_start(c, peer);
   }

@@ -35,7 +35,7 @@ static gboolean is_majority_of(guint nodes, QfsNodeSet set) {
 
 gboolean qfs_view_is_majority(const QfsView *view, QfsNodeSet nodes) {
   return is_majority_of(view->nodes, nodes) &&
-         (view->former_nodes == 0 || is_majority_of(view->former_nodes, nodes));
+         (view->previous_nodes == 0 || is_majority_of(view->previous_nodes, nodes));
 }
 
 /* Once a view is known to be durable, a majority of the previous node count is no longer needed.
@@ -66,38 +66,38 @@ QfsNodeSet qfs_peers_intact(const QfsCoordinator *c) {
   return set;
 }
 
-QfsNodeSet qfs_holders(const QfsCoordinator *c, guint64 hash) {
-  return qfs_placement_holders(hash, c->view.in_sync, qfs_replicas(c));
+QfsNodeSet qfs_replica_set(const QfsCoordinator *c, guint64 hash) {
+  return qfs_placement_replica_set(hash, c->view.in_sync, qfs_replicas(c));
 }
 
-QfsNodeSet qfs_set_holders(const QfsViewSet *set, guint64 hash) {
-  return qfs_placement_holders(hash, set->nodes, set->replicas);
+QfsNodeSet qfs_view_set_replica_set(const QfsViewSet *set, guint64 hash) {
+  return qfs_placement_replica_set(hash, set->nodes, set->replicas);
 }
 
-gboolean qfs_set_was_met(const QfsViewSet *set, guint64 hash, QfsNodeSet seen) {
-  QfsNodeSet holders = qfs_set_holders(set, hash);
-  guint size = qfs_set_size(holders), quorum = qfs_write_quorum(set->replicas);
-  return size < quorum || qfs_set_size(holders & seen) >= size - quorum + 1;
+gboolean qfs_view_set_is_covered(const QfsViewSet *set, guint64 hash, QfsNodeSet seen) {
+  QfsNodeSet replica_set = qfs_view_set_replica_set(set, hash);
+  guint size = qfs_set_size(replica_set), quorum = qfs_write_quorum(set->replicas);
+  return size < quorum || qfs_set_size(replica_set & seen) >= size - quorum + 1;
 }
 
 gboolean qfs_view_allows(const QfsCoordinator *c, QfsNodeSet in_sync) {
   QfsNodeSet missing = c->view.base & ~in_sync;
-  guint holders = MIN(qfs_replicas(c), qfs_set_size(c->view.base));
-  return qfs_set_size(missing) < holders + BROKEN(view_shrinks_too_far) ||
-         (in_sync != 0 && qfs_is_given_up(c, missing));
+  guint replica_set = MIN(qfs_replicas(c), qfs_set_size(c->view.base));
+  return qfs_set_size(missing) < replica_set + BROKEN(view_shrinks_too_far) ||
+         (in_sync != 0 && qfs_all_evicted(c, missing));
 }
 
 static gboolean is_filling(guint64 mark) {
   return mark < QFS_MARK_EVICTED && (mark & QFS_MARK_FILLING(0)) != 0;
 }
 
-gboolean qfs_view_is_filled(const QfsView *view, const QfsNodeMeta *meta) {
+gboolean qfs_view_is_rebuilding(const QfsView *view, const QfsNodeMeta *meta) {
   return !qfs_set_has(view->in_sync, meta->node) && meta->wiped != 0 && meta->node <= view->nodes &&
          view->left_mark[meta->node - 1] == QFS_MARK_FILLING(meta->wiped);
 }
 
-const char *qfs_view_objection(const QfsView *view, const QfsNodeMeta *meta, guint64 settled,
-                               gboolean *out_is_damage) {
+const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta,
+                                    guint64 durable_mark, gboolean *out_is_damage) {
   guint i = meta->node - 1;
   *out_is_damage = FALSE;
   if (!meta->has_view && !BROKEN(amnesia_ignored))
@@ -115,7 +115,7 @@ const char *qfs_view_objection(const QfsView *view, const QfsNodeMeta *meta, gui
     return BROKEN(evicted_not_wiped) ? NULL : "it was evicted";
   if (!named && (view->left_mark[i] == QFS_MARK_UNUSABLE || is_filling(view->left_mark[i])))
     return "it does not have what it has to hold";
-  if (meta->mark < (member ? settled : view->left_mark[i] & ~QFS_MARK_INCOMPLETE) &&
+  if (meta->mark < (member ? durable_mark : view->left_mark[i] & ~QFS_MARK_INCOMPLETE) &&
       !BROKEN(amnesia_ignored) && !BROKEN(generation_ignored)) {
     *out_is_damage = TRUE;
     return "it is an older copy (lacks settled writes)";
@@ -130,25 +130,26 @@ gboolean qfs_can_write(const QfsCoordinator *c) {
 /* Returns TRUE if a version acknowledged under `set` may exist only on replicas that recovery
  * has not read (those not in `seen`). Any write quorum of the replicas may have acknowledged it.
  * A version that only evicted nodes had counts as lost and is not waited for. */
-static gboolean hides_from(const QfsViewSet *set, QfsNodeSet holders, QfsNodeSet seen,
+static gboolean hides_from(const QfsViewSet *set, QfsNodeSet replica_set, QfsNodeSet seen,
                            QfsNodeSet given_up) {
-  QfsNodeSet missing = holders & ~seen;
+  QfsNodeSet missing = replica_set & ~seen;
   return qfs_set_size(missing) >= qfs_write_quorum(set->replicas) && (missing & ~given_up) != 0;
 }
 
-static gboolean hides(const QfsCoordinator *c, const QfsViewSet *set, QfsNodeSet holders) {
-  return hides_from(set, holders, c->seen, qfs_evicted(c));
+static gboolean hides(const QfsCoordinator *c, const QfsViewSet *set, QfsNodeSet replica_set) {
+  return hides_from(set, replica_set, c->seen, qfs_evicted(c));
 }
 
 gboolean qfs_view_set_hides(const QfsCoordinator *c, guint i, const guint64 *hash, QfsNodeSet seen,
                             QfsNodeSet given_up) {
-  const QfsViewSet set = qfs_view_unsettled(c, i);
-  const gboolean of_key = hash != NULL && c->view.unsettled[i].nodes != 0;
-  return hides_from(&set, of_key ? qfs_set_holders(&set, *hash) : set.nodes, seen, given_up);
+  const QfsViewSet set = qfs_view_non_durable_set(c, i);
+  const gboolean of_key = hash != NULL && c->view.non_durable[i].nodes != 0;
+  return hides_from(&set, of_key ? qfs_view_set_replica_set(&set, *hash) : set.nodes, seen,
+                    given_up);
 }
 
-QfsViewSet qfs_view_unsettled(const QfsCoordinator *c, guint i) {
-  QfsViewSet set = c->view.unsettled[i];
+QfsViewSet qfs_view_non_durable_set(const QfsCoordinator *c, guint i) {
+  QfsViewSet set = c->view.non_durable[i];
   if (set.nodes == 0)
     set.nodes = qfs_set_all(c->n_peers);
   return set;
@@ -157,16 +158,16 @@ QfsViewSet qfs_view_unsettled(const QfsCoordinator *c, guint i) {
 gboolean qfs_is_blocked(const QfsCoordinator *c, guint64 hash) {
   if (!c->blocked || BROKEN(blocked_ignored))
     return FALSE;
-  for (guint i = 0; i < c->view.n_unsettled; i++)
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++)
     if (qfs_view_set_hides(c, i, &hash, c->seen, qfs_evicted(c)))
       return TRUE;
   return FALSE;
 }
 
-QfsNodeSet qfs_view_hidden(const QfsCoordinator *c) {
+QfsNodeSet qfs_view_blocking_nodes(const QfsCoordinator *c) {
   QfsNodeSet hidden = 0;
-  for (guint i = 0; i < c->view.n_unsettled; i++) {
-    QfsViewSet set = qfs_view_unsettled(c, i);
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++) {
+    QfsViewSet set = qfs_view_non_durable_set(c, i);
     if (hides(c, &set, set.nodes))
       hidden |= set.nodes & ~c->seen;
   }
@@ -175,7 +176,7 @@ QfsNodeSet qfs_view_hidden(const QfsCoordinator *c) {
 
 void qfs_view_update_blocked(QfsCoordinator *c) {
   gboolean blocked = FALSE;
-  for (guint i = 0; i < c->view.n_unsettled; i++)
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++)
     blocked = blocked || qfs_view_set_hides(c, i, NULL, c->seen, qfs_evicted(c));
   if (c->blocked && !blocked)
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "all unsettled writes are accounted for again");
@@ -188,13 +189,13 @@ void qfs_view_update_blocked(QfsCoordinator *c) {
 }
 
 static void add_set(QfsView *view, QfsViewSet set) {
-  for (guint i = 0; i < view->n_unsettled; i++)
-    if (view->unsettled[i].nodes == set.nodes && view->unsettled[i].replicas == set.replicas)
+  for (guint i = 0; i < view->n_non_durable_sets; i++)
+    if (view->non_durable[i].nodes == set.nodes && view->non_durable[i].replicas == set.replicas)
       return;
-  if (view->n_unsettled == QFS_VIEW_SETS_MAX)
-    view->unsettled[QFS_VIEW_SETS_MAX - 1] = (QfsViewSet){.nodes = 0, .replicas = view->replicas};
+  if (view->n_non_durable_sets == QFS_VIEW_SETS_MAX)
+    view->non_durable[QFS_VIEW_SETS_MAX - 1] = (QfsViewSet){.nodes = 0, .replicas = view->replicas};
   else
-    view->unsettled[view->n_unsettled++] = set;
+    view->non_durable[view->n_non_durable_sets++] = set;
 }
 
 void qfs_view_add_all(QfsView *view) {
@@ -243,7 +244,7 @@ static gboolean has_other_layout(const QfsView *a, const QfsView *b) {
 static void admit(QfsCoordinator *c, guint first) {
   for (guint i = first; i <= MIN(qfs_view_nodes(c), c->n_peers); i++) {
     c->peer[i].rebuild = TRUE;
-    c->peer[i].filled = FALSE;
+    c->peer[i].rebuild_started = FALSE;
   }
 }
 
@@ -260,7 +261,7 @@ static void proposal_done(QfsCoordinator *c) {
   c->view_known = c->view_proven = TRUE;
   c->view_stable = TRUE;
   /* The durable mark has not moved since the view was proposed. */
-  c->settle.at_proposal = c->settled;
+  c->sync_round.at_proposal = c->durable_mark;
   c->tombstone_gc.wants_epoch = c->strays.are_expected = FALSE;
   c->clock.ceiling = MAX(c->clock.ceiling, c->proposal.ceiling);
   c->number_ceiling = MAX(c->number_ceiling, c->proposal.numbers);
@@ -277,7 +278,7 @@ static void proposal_done(QfsCoordinator *c) {
       c->peer[i].evicted = FALSE;
       /* These flags are cleared only now, because a view without this node could have come
        * first. */
-      c->peer[i].rebuild = c->peer[i].filled = FALSE;
+      c->peer[i].rebuild = c->peer[i].rebuild_started = FALSE;
       c->peer[i].state = PEER_TRUSTED;
       qfs_missed_forget(&c->peer[i]);
       c->peer[i].is_slow = FALSE;
@@ -299,7 +300,7 @@ static void proposal_done(QfsCoordinator *c) {
   if (old.in_sync != c->view.in_sync || layout) {
     c->set_after = c->last_seq;
     c->view_changed_us = c->env->now_us(c->env);
-    QFS_ANNOUNCE(holders_changed, c);
+    QFS_ANNOUNCE(replica_sets_changed, c);
   }
   QFS_ANNOUNCE(writes_may_go_on, c);
 }
@@ -321,13 +322,14 @@ static void proposal_check(QfsCoordinator *c) {
 }
 
 /* Returns TRUE if the reply reports success and belongs to the current proposal. Frees `data`. */
-static gboolean of_proposal(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+static gboolean is_current_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
+                                 gpointer data) {
   g_autofree guint64 *id = data;
-  return qfs_peer_has_done(c, peer, reply) && *id == c->proposal.id;
+  return qfs_peer_require_reply_ok(c, peer, reply) && *id == c->proposal.id;
 }
 
 static void proposal_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  if (!of_proposal(c, peer, reply, data))
+  if (!is_current_reply(c, peer, reply, data))
     return;
   peer->meta.has_view = TRUE;
   peer->meta.generation = c->proposal.view.epoch;
@@ -339,13 +341,13 @@ static gpointer proposal_ticket(const QfsCoordinator *c) {
   return g_memdup2(&c->proposal.id, sizeof c->proposal.id);
 }
 
-guint64 qfs_view_settled_by_any(const QfsCoordinator *c, QfsNodeSet in_sync) {
-  guint64 settled = c->settled;
+guint64 qfs_view_max_durable_mark(const QfsCoordinator *c, QfsNodeSet in_sync) {
+  guint64 durable_mark = c->durable_mark;
   for (QfsNodeSet rest = in_sync; rest != 0; rest &= rest - 1)
-    settled =
-        MAX(settled,
-            BROKEN(joiner_marks_ignored) ? 0 : c->peer[__builtin_ctzll(rest) + 1].meta.settled);
-  return settled;
+    durable_mark = MAX(durable_mark, BROKEN(joiner_marks_ignored)
+                                         ? 0
+                                         : c->peer[__builtin_ctzll(rest) + 1].meta.durable_mark);
+  return durable_mark;
 }
 
 static void send_view(QfsCoordinator *c, QfsPeer *peer) {
@@ -353,11 +355,11 @@ static void send_view(QfsCoordinator *c, QfsPeer *peer) {
   message->view = g_memdup2(&c->proposal.view, sizeof c->proposal.view);
   message->ceiling = c->proposal.ceiling;
   message->numbers = c->proposal.numbers;
-  message->rested = c->rest.rested;
-  message->woken = BROKEN(rest_for_new_files) ? 0 : c->rest.woken;
+  message->idle_seq = c->rest.idle_seq;
+  message->wake_seq = BROKEN(rest_for_new_files) ? 0 : c->rest.wake_seq;
   if (qfs_set_has(c->proposal.view.in_sync, peer->index)) {
-    message->mark = qfs_view_settled_by_any(c, c->proposal.view.in_sync);
-    message->settled = c->settled;
+    message->mark = qfs_view_max_durable_mark(c, c->proposal.view.in_sync);
+    message->durable_mark = c->durable_mark;
   }
   qfs_rpc_send(c, peer, message, proposal_reply, proposal_ticket(c));
 }
@@ -372,22 +374,22 @@ static gboolean is_promised(const QfsCoordinator *c) {
  * promised the epoch. A later start then recognizes a replica with a lower generation as an old
  * copy. Every replica that is opened joins through a new view, so any copy made before that is
  * detected. */
-static void remember_generations(QfsCoordinator *c) {
-  for (QfsNodeSet rest = c->proposal.promised & c->proposal.believed; rest != 0; rest &= rest - 1) {
+static void record_generations(QfsCoordinator *c) {
+  for (QfsNodeSet rest = c->proposal.promised & c->proposal.usable; rest != 0; rest &= rest - 1) {
     guint i = (guint)__builtin_ctzll(rest);
     c->proposal.view.generation[i] = c->peer[i + 1].meta.generation = c->proposal.view.epoch;
   }
 }
 
 static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  if (!of_proposal(c, peer, reply, data))
+  if (!is_current_reply(c, peer, reply, data))
     return;
   gboolean promised = is_promised(c);
   c->proposal.promised |= QFS_NODE_BIT(peer->index);
   if (promised ||
       !(BROKEN(views_without_promise) ? qfs_set_size(c->proposal.promised) == 1 : is_promised(c)))
     return;
-  remember_generations(c);
+  record_generations(c);
   for (QfsNodeSet rest = c->proposal.sent; rest != 0; rest &= rest - 1)
     send_view(c, &c->peer[__builtin_ctzll(rest) + 1]);
   if (BROKEN(view_before_durable)) {
@@ -407,8 +409,9 @@ static void set_generations(QfsCoordinator *c, QfsView *view) {
       view->left_mark[i - 1] = QFS_MARK_EVICTED;
     /* Mark the node even while it is closed, so that a restart does not forget the damage. */
     else if (peer->rebuild)
-      view->left_mark[i - 1] =
-          peer->filled && i <= view->nodes ? QFS_MARK_FILLING(peer->meta.wiped) : QFS_MARK_UNUSABLE;
+      view->left_mark[i - 1] = peer->rebuild_started && i <= view->nodes
+                                   ? QFS_MARK_FILLING(peer->meta.wiped)
+                                   : QFS_MARK_UNUSABLE;
     if (qfs_set_has(alive, i))
       view->generation[i - 1] = peer->meta.generation;
     /* For an unavailable node, keep the last generation known from this run or an earlier one. */
@@ -422,14 +425,14 @@ static void set_generations(QfsCoordinator *c, QfsView *view) {
 static void set_left_marks(QfsCoordinator *c, QfsView *view) {
   for (guint i = 1; i <= QFS_NODES_MAX; i++)
     if (qfs_set_has(c->view.in_sync & ~view->in_sync, i))
-      view->left_mark[i - 1] = BROKEN(left_mark_too_high) ? c->last_seq : c->settled;
+      view->left_mark[i - 1] = BROKEN(left_mark_too_high) ? c->last_seq : c->durable_mark;
   set_generations(c, view);
   gboolean moved = view->replicas != c->view.replicas || view->nodes < c->view.nodes;
   for (guint i = 1; i <= MAX(view->nodes, c->view.nodes); i++) {
     guint64 *mark = &view->left_mark[i - 1];
     /* A node in the in-sync set has all its data, whatever an earlier view recorded. */
     if (qfs_set_has(view->in_sync, i))
-      *mark = c->settled;
+      *mark = c->durable_mark;
     /* This view adds the node, so it has no usable data yet. */
     else if (i > c->view.nodes && i <= view->nodes)
       *mark = QFS_MARK_UNUSABLE;
@@ -438,9 +441,9 @@ static void set_left_marks(QfsCoordinator *c, QfsView *view) {
   }
 }
 
-static gboolean was_filled(const QfsCoordinator *c, QfsNodeSet nodes) {
+static gboolean was_rebuilt(const QfsCoordinator *c, QfsNodeSet nodes) {
   for (; nodes != 0; nodes &= nodes - 1)
-    if (qfs_catchup_was_from_nothing(&c->peer[__builtin_ctzll(nodes) + 1]))
+    if (qfs_catchup_was_full(&c->peer[__builtin_ctzll(nodes) + 1]))
       return TRUE;
   return FALSE;
 }
@@ -448,13 +451,13 @@ static gboolean was_filled(const QfsCoordinator *c, QfsNodeSet nodes) {
 static void mark_strays(QfsCoordinator *c, QfsView *view) {
   gboolean whole = view->in_sync == qfs_set_all(view->nodes);
   if (has_other_layout(view, &c->view) || c->strays.are_expected ||
-      was_filled(c, view->in_sync & ~c->view.in_sync))
+      was_rebuilt(c, view->in_sync & ~c->view.in_sync))
     /* Rows may have been copied to, or left on, nodes that are not their replicas. */
     view->no_strays_up_to = 0;
   else if (qfs_strays_are_removed(c) && whole)
     view->no_strays_up_to = QFS_NO_STRAYS;
   else if (view->no_strays_up_to == QFS_NO_STRAYS && !whole)
-    view->no_strays_up_to = c->settled; /* Writes above this mark may go to stand-in nodes. */
+    view->no_strays_up_to = c->durable_mark; /* Writes above this mark may go to stand-in nodes. */
   /* A joining node may have been restored from a copy made before its stray rows were removed.
    * The view stored in that replica says which strays it can have. */
   for (QfsNodeSet rest = view->in_sync & ~qfs_peers_in(c, PEER_TRUSTED); rest != 0;
@@ -469,21 +472,21 @@ static void mark_strays(QfsCoordinator *c, QfsView *view) {
 static void drop_sets(QfsCoordinator *c, QfsView *view) {
   if ((c->blocked || c->recovery != NULL || !c->view_proven) && !BROKEN(unsettled_sets_forgotten))
     return;
-  const gboolean all = qfs_is_settled(c) || BROKEN(unsettled_sets_forgotten);
-  if (!all && c->settled < c->set_after)
+  const gboolean all = qfs_all_writes_durable(c) || BROKEN(unsettled_sets_forgotten);
+  if (!all && c->durable_mark < c->set_after)
     return;
-  view->n_unsettled = 0;
+  view->n_non_durable_sets = 0;
   if (!all)
     add_set(view, (QfsViewSet){.nodes = c->view.in_sync, .replicas = c->view.replicas});
-  qfs_partial_starts_settled(c, view);
+  qfs_partial_starts_clear(c, view);
 }
 
 /* Marks as unusable each node numbered above the new node count that can have no non-durable
  * write. Recovery never needs such a node again. */
 static void dismiss(QfsCoordinator *c, QfsView *view) {
   QfsNodeSet sets = view->in_sync | view->base;
-  for (guint i = 0; i < view->n_unsettled; i++)
-    sets |= view->unsettled[i].nodes != 0 ? view->unsettled[i].nodes : ~G_GUINT64_CONSTANT(0);
+  for (guint i = 0; i < view->n_non_durable_sets; i++)
+    sets |= view->non_durable[i].nodes != 0 ? view->non_durable[i].nodes : ~G_GUINT64_CONSTANT(0);
   for (guint i = view->nodes + 1; i <= c->n_peers; i++)
     if (!qfs_set_has(sets, i))
       view->left_mark[i - 1] = QFS_MARK_UNUSABLE;
@@ -501,9 +504,9 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
   view->nodes = nodes;
   view->replicas = replicas;
   if (nodes != c->view.nodes)
-    view->former_nodes = c->view.nodes;
+    view->previous_nodes = c->view.nodes;
   else if (c->view_proven)
-    view->former_nodes = 0;
+    view->previous_nodes = 0;
   view->in_sync = in_sync;
   view->base = base;
   set_left_marks(c, view);
@@ -517,7 +520,7 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
     c->first_epoch = view->epoch;
   /* Abandon the sync round, because the durable mark must not move while the in-sync set
    * changes. */
-  c->settle.is_running = FALSE;
+  c->sync_round.is_running = FALSE;
   c->view_stable = FALSE;
   c->proposal.id = view->epoch;
   c->proposal.acked = 0;
@@ -526,7 +529,7 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
   c->proposal.numbers = c->next_number + QFS_NUMBERS_AHEAD;
   c->proposal.promised = 0;
   c->proposal.sent = qfs_peers_alive(c);
-  c->proposal.believed = 0;
+  c->proposal.usable = 0;
   for (QfsNodeSet rest = c->proposal.sent; rest != 0; rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_PROMISE, peer->index);
@@ -535,7 +538,7 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
      * failed, an old copy would look current. */
     message->force = !peer->rebuild;
     if (message->force)
-      c->proposal.believed |= QFS_NODE_BIT(peer->index);
+      c->proposal.usable |= QFS_NODE_BIT(peer->index);
     qfs_rpc_send(c, peer, message, promise_reply, proposal_ticket(c));
   }
 }
@@ -550,19 +553,20 @@ static QfsNodeSet ready_nodes(QfsCoordinator *c) {
 }
 
 /* Returns TRUE if a new view is needed although the in-sync set is unchanged. */
-static gboolean has_news(QfsCoordinator *c) {
-  gboolean fold = (c->view.n_unsettled > 1 || c->view.n_partial_starts > 0) && !c->blocked &&
-                  (qfs_is_settled(c) || c->settled >= c->set_after);
+static gboolean needs_new_view(QfsCoordinator *c) {
+  gboolean fold = (c->view.n_non_durable_sets > 1 || c->view.n_partial_starts > 0) && !c->blocked &&
+                  (qfs_all_writes_durable(c) || c->durable_mark >= c->set_after);
   if (c->closing)
     return fold;
-  gboolean filled = FALSE;
+  gboolean rebuild_started = FALSE;
   for (guint i = 1; i <= MIN(qfs_view_nodes(c), c->n_peers); i++)
-    filled =
-        filled || (c->peer[i].state == PEER_JOINING && c->peer[i].filled && !c->peer[i].evicted &&
-                   c->view.left_mark[i - 1] != QFS_MARK_FILLING(c->peer[i].meta.wiped));
-  return fold || filled || c->tombstone_gc.wants_epoch || c->strays.are_expected ||
-         qfs_strays_are_removed(c) || c->view.former_nodes != 0 || qfs_resize_marks_leavers(c) ||
-         qfs_resize_introduces(c);
+    rebuild_started =
+        rebuild_started ||
+        (c->peer[i].state == PEER_JOINING && c->peer[i].rebuild_started && !c->peer[i].evicted &&
+         c->view.left_mark[i - 1] != QFS_MARK_FILLING(c->peer[i].meta.wiped));
+  return fold || rebuild_started || c->tombstone_gc.wants_epoch || c->strays.are_expected ||
+         qfs_strays_are_removed(c) || c->view.previous_nodes != 0 || qfs_resize_marks_leavers(c) ||
+         qfs_resize_new_nodes_need_view(c);
 }
 
 /* Proposes a view that changes the number of nodes or replicas, or shrinks the base set to the
@@ -573,7 +577,7 @@ static gboolean propose_layout(QfsCoordinator *c) {
     return FALSE;
   if (qfs_rebalance_is_done(c, &target)) {
     QFS_ANNOUNCE(rebalance_accepted, c);
-    qfs_evict_strays(c);
+    qfs_evict_out_of_sync(c);
     qfs_view_propose_layout(c, target.set, target.set, target.nodes, target.replicas);
     return TRUE;
   }
@@ -586,17 +590,17 @@ static gboolean propose_layout(QfsCoordinator *c) {
 /* Proposes the view that recovery waits for again if the current proposal cannot succeed,
  * because its recipients are gone or have promised a newer epoch. */
 static void propose_for_recovery(QfsCoordinator *c) {
-  QfsNodeSet alive = qfs_peers_alive(c), hopeful = (c->proposal.sent & alive) | c->proposal.acked;
+  QfsNodeSet alive = qfs_peers_alive(c), reachable = (c->proposal.sent & alive) | c->proposal.acked;
   if (c->view_stable || !has_proposal_majority(c, alive) ||
-      (!c->view_stale && has_proposal_majority(c, hopeful)))
+      (!c->view_stale && has_proposal_majority(c, reachable)))
     return;
   c->view_stale = FALSE;
   qfs_view_propose(c, c->proposal.view.in_sync, c->proposal.view.base);
 }
 
-static gboolean is_hopeful(const QfsCoordinator *c, QfsNodeSet alive) {
-  QfsNodeSet hopeful = (c->proposal.sent & alive) | c->proposal.acked;
-  return has_proposal_majority(c, hopeful) && (c->proposal.view.in_sync & ~hopeful) == 0;
+static gboolean proposal_can_succeed(const QfsCoordinator *c, QfsNodeSet alive) {
+  QfsNodeSet reachable = (c->proposal.sent & alive) | c->proposal.acked;
+  return has_proposal_majority(c, reachable) && (c->proposal.view.in_sync & ~reachable) == 0;
 }
 
 void qfs_view_evaluate(QfsCoordinator *c) {
@@ -617,7 +621,7 @@ void qfs_view_evaluate(QfsCoordinator *c) {
   else if (!had && c->quorum)
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "quorum: writes are possible");
   if (!c->quorum) {
-    if (!c->view_stable && !is_hopeful(c, alive)) {
+    if (!c->view_stable && !proposal_can_succeed(c, alive)) {
       /* The proposal cannot succeed. Return to the last durable view, under which returning
        * nodes can catch up and restore the quorum. Some nodes have promised the abandoned epoch,
        * so a still newer one must be proposed later. */
@@ -630,13 +634,13 @@ void qfs_view_evaluate(QfsCoordinator *c) {
   /* A node that returned before it was removed from the in-sync set also needs a new view to be
    * trusted again. */
   if (c->view_stable && want == c->view.in_sync && !c->view_stale && ready == 0 &&
-      qfs_evictions_are_remembered(c)) {
-    if (propose_layout(c) || !has_news(c))
+      qfs_evictions_are_recorded(c)) {
+    if (propose_layout(c) || !needs_new_view(c))
       return;
   } else if (!c->view_stable && c->proposal.view.epoch == c->epoch_seen &&
              (want == c->proposal.view.in_sync || (has_other_layout(&c->proposal.view, &c->view) &&
                                                    (c->proposal.view.in_sync & ~want) == 0)) &&
-             is_hopeful(c, alive)) {
+             proposal_can_succeed(c, alive)) {
     return; /* A suitable proposal is already in progress. */
   }
   c->view_stale = FALSE;

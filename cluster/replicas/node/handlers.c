@@ -15,17 +15,17 @@ typedef gboolean (*Serve)(QfsNode *node, const QfsMessage *request, QfsMessage *
 
 static void raise_marks(QfsNode *node, const QfsMessage *request, QfsMessage *reply) {
   if (qfs_raise_to(&node->next.mark, request->mark) |
-      qfs_raise_to(&node->next.settled, request->settled) |
+      qfs_raise_to(&node->next.durable_mark, request->durable_mark) |
       qfs_raise_to(&node->next.ceiling, request->ceiling) |
       qfs_raise_to(&node->next.numbers, request->numbers) |
-      qfs_raise_to(&node->next.rested, request->rested) |
-      qfs_raise_to(&node->next.woken, request->woken))
+      qfs_raise_to(&node->next.idle_seq, request->idle_seq) |
+      qfs_raise_to(&node->next.wake_seq, request->wake_seq))
     node->meta_changed = TRUE;
-  reply->woken = node->next.woken;
+  reply->wake_seq = node->next.wake_seq;
   reply->durable = node->durable;
 }
 
-static void tell_quarantine(const QfsNode *node, QfsMessage *reply) {
+static void report_quarantine(const QfsNode *node, QfsMessage *reply) {
   reply->quarantine = g_strdup(node->quarantine);
   reply->more = node->is_quarantine_new;
 }
@@ -33,7 +33,7 @@ static void tell_quarantine(const QfsNode *node, QfsMessage *reply) {
 static gboolean serve_hello(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                             GError **error) {
   reply->meta = g_memdup2(&node->next, sizeof node->next);
-  tell_quarantine(node, reply);
+  report_quarantine(node, reply);
   return node->replica->ops->stats(node->replica, &reply->stats, error);
 }
 
@@ -84,7 +84,7 @@ static gboolean serve_wake(QfsNode *node, const QfsMessage *request, QfsMessage 
 
 static gboolean serve_wipe(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                            GError **error) {
-  tell_quarantine(node, reply);
+  report_quarantine(node, reply);
   /* A duplicate WIPE must not remove data that arrived after the first one. */
   if (node->next_wiped == request->incarnation && !BROKEN(wipe_repeated)) {
     reply->id = node->next.wiped;
@@ -93,7 +93,7 @@ static gboolean serve_wipe(QfsNode *node, const QfsMessage *request, QfsMessage 
   node->next_wiped = request->incarnation;
   node->next.wiped = reply->id = request->epoch;
   node->next.mark = 0;
-  node->next.settled = 0;
+  node->next.durable_mark = 0;
   node->meta_changed = TRUE;
   node->durable = TRUE;
   return node->replica->ops->wipe(node->replica, error);
@@ -108,8 +108,8 @@ static gboolean serve_wipe(QfsNode *node, const QfsMessage *request, QfsMessage 
  * created again with a lower timestamp. The check is safe, because no later operation sends an
  * older version while a tombstone is still in effect.
  */
-static gboolean gives_way(const QfsRecord *stored, const QfsRecord *record,
-                          const QfsMessage *request) {
+static gboolean replaces_tombstone(const QfsRecord *stored, const QfsRecord *record,
+                                   const QfsMessage *request) {
   guint64 seq = request->first_seq != 0 ? request->first_seq : record->seq;
   return stored->kind == QFS_KIND_TOMBSTONE && stored->seq < seq;
 }
@@ -125,7 +125,7 @@ static gboolean apply_one(QfsNode *node, const QfsRecord *record, const QfsMessa
   g_autoptr(QfsRecord) stored = NULL;
   if (!replica->ops->record_get(replica, record->key, &stored, error))
     return FALSE;
-  if (stored != NULL && gives_way(stored, record, request))
+  if (stored != NULL && replaces_tombstone(stored, record, request))
     return replica->ops->record_apply(replica, record, TRUE, &result, error);
   return TRUE;
 }
@@ -278,8 +278,9 @@ static gboolean serve_inspect(QfsNode *node, const QfsMessage *request, QfsMessa
     return TRUE;
   if (qfs_is_bad_row(local)) {
     reply->bad = qfs_bad_row_copy(replica->ops->bad_row(replica));
-    return id != NULL ? replica->ops->chunk_print(replica, id, &reply->print, error)
-                      : replica->ops->record_print(replica, request->key, &reply->print, error);
+    return id != NULL ? replica->ops->chunk_fingerprint(replica, id, &reply->fingerprint, error)
+                      : replica->ops->record_fingerprint(replica, request->key, &reply->fingerprint,
+                                                         error);
   }
   g_propagate_error(error, g_steal_pointer(&local));
   return FALSE;
@@ -289,13 +290,13 @@ static gboolean serve_repair(QfsNode *node, const QfsMessage *request, QfsMessag
                              GError **error) {
   const QfsChunk *chunk = first_chunk(request->chunks);
   if (chunk != NULL)
-    return node->replica->ops->chunk_repair(node->replica, chunk, request->print,
+    return node->replica->ops->chunk_repair(node->replica, chunk, request->fingerprint,
                                             chunk->data != NULL || request->force ? chunk : NULL,
                                             &reply->more, error);
   const QfsRecord *record =
       request->records->len > 0 ? g_ptr_array_index(request->records, 0) : NULL;
-  return node->replica->ops->record_repair(node->replica, request->key, request->print, record,
-                                           &reply->more, error);
+  return node->replica->ops->record_repair(node->replica, request->key, request->fingerprint,
+                                           record, &reply->more, error);
 }
 
 /* Verifies a page of chunk rows and returns the position after which the next page starts. That

@@ -12,13 +12,13 @@
 #define SPACE_RESERVE (4u << 20)
 /* Part of the reserve that must stay free even when the node stores data that other nodes
  * already have. */
-#define OVERDUE_RESERVE (SPACE_RESERVE / 8)
+#define COPY_RESERVE (SPACE_RESERVE / 8)
 /* Bytes of data that the node still tries to store on a full disk if other nodes already have
  * that data. This can succeed because the replica's files hold a little spare space
  * (storage/sqlite/checkpoint.c). */
-#define OVERDUE_GRACE (32u << 10)
+#define COPY_GRACE (32u << 10)
 /* Size of the largest write that the kernel sends in one request. */
-#define LONGEST_WRITE (1u << 20)
+#define LARGEST_WRITE (1u << 20)
 /* The node checks the free disk space again after writing at most SPACE_STEP bytes or
  * 1/SPACE_PART of the free space, whichever is larger. */
 #define SPACE_STEP (1u << 20)
@@ -92,7 +92,7 @@ static gboolean brings_data(const QfsMessage *request) {
     return FALSE;
   if (request->type == QFS_MESSAGE_CHUNKS)
     return TRUE;
-  if (request->type == QFS_MESSAGE_REPAIR && request->print == 0)
+  if (request->type == QFS_MESSAGE_REPAIR && request->fingerprint == 0)
     return TRUE;
   if (request->type != QFS_MESSAGE_APPLY && request->type != QFS_MESSAGE_INTENT)
     return FALSE;
@@ -103,7 +103,7 @@ static gboolean brings_data(const QfsMessage *request) {
 }
 
 /* Returns the number of nodes that may share this node's disk. */
-static guint sharers(const QfsNode *node) {
+static guint nodes_on_disk(const QfsNode *node) {
   return node->next.has_view ? MAX(node->next.view.nodes, node->next.view.replicas) : 5;
 }
 
@@ -127,7 +127,7 @@ static guint64 space_needed(const QfsNode *node, const QfsMessage *request) {
  * to absorb their logs counts as used. Otherwise a full disk would prevent checkpoints, and
  * deleted data would never be freed. */
 static guint64 space_left(const QfsReplicaStats *stats, guint files) {
-  const guint64 all = stats->disk_free + stats->reusable, taken = stats->owed * files;
+  const guint64 all = stats->disk_free + stats->reusable, taken = stats->pending_bytes * files;
   return all > taken ? all - taken : 0;
 }
 
@@ -138,7 +138,7 @@ gboolean qfs_node_stats_are_full(const QfsReplicaStats *stats, guint files) {
 
 gboolean qfs_node_stats_are_nearly_full(const QfsReplicaStats *stats, guint files, guint replicas) {
   return stats->disk_total != 0 &&
-         space_left(stats, files) < SPACE_RESERVE + 2 * space_of_copy(LONGEST_WRITE) * replicas;
+         space_left(stats, files) < SPACE_RESERVE + 2 * space_of_copy(LARGEST_WRITE) * replicas;
 }
 
 gboolean qfs_node_stats_have_space(const QfsReplicaStats *stats, gsize payload, guint replicas,
@@ -151,11 +151,10 @@ gboolean qfs_node_stats_have_space(const QfsReplicaStats *stats, gsize payload, 
 static gboolean is_full(const QfsNode *node, const QfsMessage *request,
                         const QfsReplicaStats *stats) {
   const guint64 copy = space_of_copy(qfs_message_size(request));
-  if (request->is_overdue)
-    return space_left(stats, 1) < OVERDUE_RESERVE + copy ||
-           stats->disk_free < OVERDUE_RESERVE + copy / 2;
+  if (request->may_use_reserve)
+    return space_left(stats, 1) < COPY_RESERVE + copy || stats->disk_free < COPY_RESERVE + copy / 2;
   return !qfs_node_stats_have_space(stats, qfs_message_size(request), replicas_of(node),
-                                    sharers(node));
+                                    nodes_on_disk(node));
 }
 
 /* Returns TRUE if the node has space for the request. Otherwise fails with
@@ -163,11 +162,11 @@ static gboolean is_full(const QfsNode *node, const QfsMessage *request,
  *
  * Nodes refuse while a reserve is still free, so nodes that share a disk usually all refuse the
  * same write. One node may still accept it, because it has free pages in its own file. The other
- * nodes must then store their copies (is_overdue), or they would drop out of sync and be unable
+ * nodes must then store their copies (may_use_reserve), or they would drop out of sync and be unable
  * to catch up. Part of the reserve is kept free on the disk for such copies.
  *
  * The free space is checked only every few writes. If another program uses up the reserve, one
- * node notices first and misses the writes that the others accept meanwhile. OVERDUE_GRACE
+ * node notices first and misses the writes that the others accept meanwhile. COPY_GRACE
  * allows for these writes.
  */
 static gboolean has_space(QfsNode *node, const QfsMessage *request, GError **error) {
@@ -187,8 +186,8 @@ static gboolean has_space(QfsNode *node, const QfsMessage *request, GError **err
       return FALSE;
   }
   if (is_full(node, request, &stats)) {
-    node->is_tight = TRUE;
-    if (request->is_overdue && node->grace_used + qfs_message_size(request) <= OVERDUE_GRACE) {
+    node->low_on_space = TRUE;
+    if (request->may_use_reserve && node->grace_used + qfs_message_size(request) <= COPY_GRACE) {
       node->grace_used += qfs_message_size(request);
       return TRUE;
     }
@@ -198,7 +197,7 @@ static gboolean has_space(QfsNode *node, const QfsMessage *request, GError **err
   node->grace_used = 0;
   /* Allow only a small part of the free space to be used before the next check, because other
    * nodes and programs may be using it too. */
-  const guint64 space = space_left(&stats, sharers(node));
+  const guint64 space = space_left(&stats, nodes_on_disk(node));
   node->space = SPACE_RESERVE +
                 MIN((space - MIN(space, SPACE_RESERVE)) / 16, MAX(SPACE_STEP, space / SPACE_PART));
   return TRUE;
@@ -290,7 +289,7 @@ static void refuse(QfsNode *node, const QfsMessage *request, QfsStatus status, c
   reply->reason = g_strdup(reason);
   reply->corrupt = status == QFS_IO && node->corrupt;
   if (status == QFS_NO_SPACE) {
-    node->is_tight = TRUE;
+    node->low_on_space = TRUE;
     if (node->failure == NULL)
       node->replica->ops->stats(node->replica, &reply->stats, NULL);
     node->refused[node->n_refused++ % REFUSED_MAX] = request->cookie;
@@ -324,7 +323,7 @@ static gboolean refuse_bad_row(QfsNode *node, const QfsMessage *request, const G
 
 /* Retries a request that failed for lack of space after a checkpoint. The checkpoint frees the
  * space of the log, and the space reserved for moving the log into the database. */
-static gboolean attempt_with_short_log(QfsNode *node, QfsMessage *request, GPtrArray *replies,
+static gboolean retry_after_checkpoint(QfsNode *node, QfsMessage *request, GPtrArray *replies,
                                        GError **error) {
   if (node->failure != NULL || !is_no_space(*error) ||
       !node->replica->ops->checkpoint(node->replica, TRUE, NULL))
@@ -340,7 +339,7 @@ static void serve_separately(QfsNode *node, QfsMessage **requests, guint n, GPtr
     g_autoptr(GError) error = NULL;
     if (node->failure == NULL && attempt(node, &requests[i], 1, replies, &error))
       continue;
-    if (attempt_with_short_log(node, requests[i], replies, &error))
+    if (retry_after_checkpoint(node, requests[i], replies, &error))
       continue;
     if (node->failure == NULL && is_no_space(error)) {
       refuse(node, requests[i], QFS_NO_SPACE, error->message, replies);
@@ -356,13 +355,13 @@ static void serve_separately(QfsNode *node, QfsMessage **requests, guint n, GPtr
 /* Checks that no other program has deleted, replaced or modified the replica's file. If one has,
  * marks the node as failed and returns FALSE. */
 static gboolean owns_its_file(QfsNode *node) {
-  const char *objection = node->watch != NULL && node->failure == NULL
-                              ? qfs_file_watch_glance_as_writer(node->watch)
-                              : NULL;
-  if (objection == NULL)
+  const char *file_problem = node->watch != NULL && node->failure == NULL
+                                 ? qfs_file_watch_quick_check_as_writer(node->watch)
+                                 : NULL;
+  if (file_problem == NULL)
     return TRUE;
   node->corrupt = !qfs_file_watch_is_moved(node->watch, NULL);
-  node->failure = g_strdup(objection);
+  node->failure = g_strdup(file_problem);
   return FALSE;
 }
 
@@ -370,7 +369,7 @@ static void serve_all(QfsNode *node, QfsMessage **requests, guint n, GPtrArray *
   g_autoptr(GError) error = NULL;
   if (node->failure == NULL && attempt(node, requests, n, replies, &error))
     return;
-  if (n == 1 && attempt_with_short_log(node, requests[0], replies, &error))
+  if (n == 1 && retry_after_checkpoint(node, requests[0], replies, &error))
     return;
   if (node->failure == NULL && (is_no_space(error) || qfs_is_bad_row(error))) {
     if (n > 1)
@@ -445,9 +444,9 @@ gboolean qfs_node_idle(QfsNode *node) {
     return FALSE;
   g_autoptr(GError) error = NULL;
   gboolean more = FALSE;
-  gboolean ok = node->replica->ops->checkpoint(node->replica, node->is_tight, &error);
+  gboolean ok = node->replica->ops->checkpoint(node->replica, node->low_on_space, &error);
   if (ok)
-    node->is_tight = FALSE;
+    node->low_on_space = FALSE;
   if (ok && node->drops->len > 0) {
     const guint last = node->drops->len - 1;
     ok = drop_step(node, g_array_index(node->drops, QfsObjectId, last), &more, &error);

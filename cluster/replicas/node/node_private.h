@@ -37,7 +37,7 @@ struct QfsNode {
   /* Bytes accepted since the disk became full, because other nodes already had the data. */
   guint64 grace_used;
   /* TRUE if the disk was full, so that the next checkpoint must also release the log's space. */
-  gboolean is_tight;
+  gboolean low_on_space;
   gboolean corrupt; /* TRUE if the node failed because its stored data is corrupt. */
   /* Reason why the node has failed and refuses all requests, or NULL while it is usable. */
   char *failure;

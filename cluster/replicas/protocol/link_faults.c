@@ -18,14 +18,14 @@ gboolean qfs_links_are_clean(const QfsLinks *links) {
   return links->groups == 1;
 }
 
-guint qfs_links_place(const QfsLinks *links) {
+guint qfs_links_coordinator_node(const QfsLinks *links) {
   return (guint)__builtin_ctzll(links->group[0]) + 1;
 }
 
 gboolean qfs_links_is_cut(const QfsLinks *links, guint node, QfsLinkWay way) {
   if (!qfs_set_has(links->group[0], node))
     return TRUE;
-  const guint place = qfs_links_place(links);
+  const guint place = qfs_links_coordinator_node(links);
   return way == QFS_LINK_TO_NODE ? qfs_set_has(links->cut[place - 1], node)
                                  : qfs_set_has(links->cut[node - 1], place);
 }

@@ -51,7 +51,7 @@ typedef enum { QFS_LINK_TO_NODE, QFS_LINK_FROM_NODE } QfsLinkWay;
 
 /* Returns the node at which the coordinator is located, which is the lowest node of the first
  * group. */
-guint qfs_links_place(const QfsLinks *links);
+guint qfs_links_coordinator_node(const QfsLinks *links);
 /* Returns TRUE if a partition or a cut blocks the link of `node` in the direction `way`. */
 gboolean qfs_links_is_cut(const QfsLinks *links, guint node, QfsLinkWay way);
 /* Returns TRUE if a message on this link is lost. `chance` must be a uniformly random 64-bit

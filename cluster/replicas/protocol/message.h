@@ -37,8 +37,8 @@ typedef enum {
   QFS_MESSAGE_COMMIT,
   /* Removes the garbage chunk rows that `chunks` identifies, as selected by `discard`. */
   QFS_MESSAGE_DISCARD,
-  /* Makes all earlier requests durable. Raises the node's `mark`, `settled`, `ceiling`,
-   * `numbers`, `rested` and `woken`, where 0 leaves a field unchanged. The reply has `woken`,
+  /* Makes all earlier requests durable. Raises the node's `mark`, `durable_mark`, `ceiling`,
+   * `numbers`, `idle_seq` and `wake_seq`, where 0 leaves a field unchanged. The reply has `wake_seq`,
    * and also `stats` if the request had a mark. */
   QFS_MESSAGE_SYNC,
   /* Reads the record of `key`. The reply has it in records[0], or has no records. */
@@ -74,9 +74,9 @@ typedef enum {
   /* Checks that the node works. The reply has the replica's statistics in `stats`. */
   QFS_MESSAGE_PING,
   /* Reads the record of `key`, or the exact chunk row chunks[0] if one is given. If the row is
-   * corrupt, the reply describes it in `bad` and has its fingerprint in `print`. */
+   * corrupt, the reply describes it in `bad` and has its fingerprint in `fingerprint`. */
   QFS_MESSAGE_INSPECT,
-  /* Replaces the corrupt row of `key` whose fingerprint is `print` with records[0], or removes
+  /* Replaces the corrupt row of `key` whose fingerprint is `fingerprint` with records[0], or removes
    * it if no record is given. The reply sets `more` if the row was replaced.
    *
    * With chunks[0], repairs that chunk row instead. A chunk without data removes the row or,
@@ -92,7 +92,7 @@ typedef enum {
    * means no bound. Only records up to sequence number after_seq count, and only if in_sync and
    * `replicas` place them on this node. with_data also verifies their data.
    *
-   * If `holders` is 0, the reply has one digest per replica set in `digests`, and one record
+   * If `replica_set` is 0, the reply has one digest per replica set in `digests`, and one record
    * without data from each directory in `records`. Otherwise it has one digest per row of that
    * replica set. The reply also has the corrupt rows in bad_rows and the number of rows examined
    * in `limit`. If it sets `more`, the node stopped at the reply's `until`.
@@ -101,10 +101,10 @@ typedef enum {
   /* Like DIGEST, but covers the identifiers of the chunk rows after chunks[0] and up to the
    * optional chunks[1]. A chunks[0] without an object starts at the first row. If the reply sets
    * `more`, the node stopped at the reply's chunks[0], after the last row of that chunk. If
-   * `holders` is set, rows of any sequence number count. */
+   * `replica_set` is set, rows of any sequence number count. */
   QFS_MESSAGE_DIGEST_CHUNKS,
-  /* Records that the store left the idle state at sequence number `woken`. The reply has the
-   * node's resulting value of `woken`. */
+  /* Records that the store left the idle state at sequence number `wake_seq`. The reply has the
+   * node's resulting value of `wake_seq`. */
   QFS_MESSAGE_WAKE,
   /* Returns up to `limit` records after `key` and up to `until`, without inline data and
    * skipping corrupt rows. If the reply sets `more`, the node stopped at the reply's `until`. */
@@ -140,10 +140,10 @@ typedef struct {
   guint64 patch_seq;
   /* TRUE if other nodes already have the data of this request, or its chunks are already stored.
    * The node may then use part of its reserved disk space. */
-  gboolean is_overdue;
+  gboolean may_use_reserve;
   /* TRUE if the request is valid only under the current view. It is never resent with a later
    * epoch. */
-  gboolean of_epoch;
+  gboolean fenced;
   guint64 cookie; /* Pairs a request with its reply. 0 means that no reply is wanted. */
   /* Result in a reply: QFS_OK, QFS_STALE (outdated epoch), QFS_BUSY, QFS_IO or QFS_NO_SPACE. */
   QfsStatus status;
@@ -161,9 +161,9 @@ typedef struct {
   GPtrArray *digests;  /* Array of QfsDigest (range_digest.h). */
   GPtrArray *bad_rows; /* Array of QfsBadRow, one for each corrupt row found. */
   char *until;
-  QfsNodeSet in_sync, holders;
-  guint replicas; /* In a DIGEST request, the number of replicas per key. */
-  guint64 print;  /* Fingerprint that identifies the contents of a corrupt row (replica.h). */
+  QfsNodeSet in_sync, replica_set;
+  guint replicas;      /* In a DIGEST request, the number of replicas per key. */
+  guint64 fingerprint; /* Fingerprint that identifies the contents of a corrupt row (replica.h). */
 
   GPtrArray *records; /* Array of QfsRecord. */
   GPtrArray *chunks;  /* Array of QfsChunk. */
@@ -183,10 +183,10 @@ typedef struct {
    * numbers above after_seq. */
   guint64 n_records, n_chunks;
   QfsDiscard discard;
-  guint64 mark, settled, ceiling, numbers, max_seq;
+  guint64 mark, durable_mark, ceiling, numbers, max_seq;
   /* Sequence numbers at which the store entered and left the idle state. A reply has the node's
-   * value of `woken`, and sets `durable` if that value is on stable storage. */
-  guint64 rested, woken;
+   * value of `wake_seq`, and sets `durable` if that value is on stable storage. */
+  guint64 idle_seq, wake_seq;
   QfsView *view;
   QfsNodeMeta *meta;
   QfsReplicaStats stats;

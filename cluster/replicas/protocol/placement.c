@@ -32,13 +32,13 @@ guint qfs_placement_order(guint64 hash, QfsNodeSet among, guint *out) {
   return n;
 }
 
-QfsNodeSet qfs_placement_holders(guint64 hash, QfsNodeSet among, guint replicas) {
+QfsNodeSet qfs_placement_replica_set(guint64 hash, QfsNodeSet among, guint replicas) {
   if (qfs_set_size(among) <= replicas)
     return among;
   guint order[QFS_NODES_MAX];
   guint n = qfs_placement_order(hash, among, order);
-  QfsNodeSet holders = 0;
+  QfsNodeSet replica_set = 0;
   for (guint i = 0; i < n && i < replicas - (BROKEN(placement_too_few) && replicas > 1); i++)
-    holders |= QFS_NODE_BIT(order[i]);
-  return holders;
+    replica_set |= QFS_NODE_BIT(order[i]);
+  return replica_set;
 }

@@ -28,7 +28,7 @@ static inline QfsNodeSet qfs_set_all(guint nodes) {
 
 /* Returns the replicas of a key, which are the first `replicas` nodes of `among` in the
  * rendezvous order of `hash`. Returns all of `among` if it has fewer nodes. */
-QfsNodeSet qfs_placement_holders(guint64 hash, QfsNodeSet among, guint replicas);
+QfsNodeSet qfs_placement_replica_set(guint64 hash, QfsNodeSet among, guint replicas);
 
 /* Writes the nodes of `among` to `out` in rendezvous order and returns their number. `out` must
  * have space for QFS_NODES_MAX elements. */

@@ -17,20 +17,20 @@ GPtrArray *qfs_digests_new(void) {
   return g_ptr_array_new_with_free_func((GDestroyNotify)qfs_digest_free);
 }
 
-const QfsDigest *qfs_digests_find(const GPtrArray *digests, QfsNodeSet holders) {
+const QfsDigest *qfs_digests_find(const GPtrArray *digests, QfsNodeSet replica_set) {
   for (guint i = 0; digests != NULL && i < digests->len; i++) {
     const QfsDigest *digest = g_ptr_array_index(digests, i);
-    if (digest->holders == holders)
+    if (digest->replica_set == replica_set)
       return digest;
   }
   return NULL;
 }
 
-void qfs_digests_add(GPtrArray *digests, QfsNodeSet holders, guint64 digest) {
-  QfsDigest *sum = (QfsDigest *)qfs_digests_find(digests, holders);
+void qfs_digests_add(GPtrArray *digests, QfsNodeSet replica_set, guint64 digest) {
+  QfsDigest *sum = (QfsDigest *)qfs_digests_find(digests, replica_set);
   if (sum == NULL) {
     sum = g_new0(QfsDigest, 1);
-    sum->holders = holders;
+    sum->replica_set = replica_set;
     g_ptr_array_add(digests, sum);
   }
   sum->digest ^= digest;
@@ -45,22 +45,22 @@ static gboolean same_sum(const QfsDigest *a, const QfsDigest *b) {
   return (a->digest == b->digest || BROKEN(scrub_compares_counts)) && a->count == b->count;
 }
 
-static gboolean holders_agree(GPtrArray *const *sums, QfsNodeSet among, QfsNodeSet holders) {
+static gboolean replicas_agree(GPtrArray *const *sums, QfsNodeSet among, QfsNodeSet replica_set) {
   guint first = 0;
   for (QfsNodeSet rest = among; rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
     if (first == 0)
       first = node;
-    else if (!same_sum(qfs_digests_find(sums[first], holders),
-                       qfs_digests_find(sums[node], holders)))
+    else if (!same_sum(qfs_digests_find(sums[first], replica_set),
+                       qfs_digests_find(sums[node], replica_set)))
       return FALSE;
   }
   return TRUE;
 }
 
-static gboolean is_noted(const GArray *sets, QfsNodeSet holders) {
+static gboolean is_noted(const GArray *sets, QfsNodeSet replica_set) {
   for (guint i = 0; i < sets->len; i++)
-    if (g_array_index(sets, QfsNodeSet, i) == holders)
+    if (g_array_index(sets, QfsNodeSet, i) == replica_set)
       return TRUE;
   return FALSE;
 }
@@ -69,9 +69,9 @@ void qfs_digests_compare(GPtrArray *const *sums, QfsNodeSet nodes, GArray *out) 
   for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1) {
     const GPtrArray *of_node = sums[__builtin_ctzll(rest) + 1];
     for (guint i = 0; of_node != NULL && i < of_node->len; i++) {
-      QfsNodeSet holders = ((const QfsDigest *)of_node->pdata[i])->holders;
-      if (!is_noted(out, holders) && !holders_agree(sums, holders & nodes, holders))
-        g_array_append_val(out, holders);
+      QfsNodeSet replica_set = ((const QfsDigest *)of_node->pdata[i])->replica_set;
+      if (!is_noted(out, replica_set) && !replicas_agree(sums, replica_set & nodes, replica_set))
+        g_array_append_val(out, replica_set);
     }
   }
 }
@@ -82,14 +82,16 @@ void qfs_digests_compare(GPtrArray *const *sums, QfsNodeSet nodes, GArray *out) 
  * row. Takes ownership of `one`, which identifies the row. */
 static void add_row(QfsMessage *reply, const QfsMessage *request, guint number, guint64 hash,
                     guint64 digest, QfsDigest *one) {
-  const QfsNodeSet holders = qfs_placement_holders(hash, request->in_sync, request->replicas);
-  one->holders = holders;
+  const QfsNodeSet replica_set =
+      qfs_placement_replica_set(hash, request->in_sync, request->replicas);
+  one->replica_set = replica_set;
   one->digest = digest;
   one->count = 1;
-  if (!qfs_set_has(holders, number) || (request->holders != 0 && request->holders != holders)) {
+  if (!qfs_set_has(replica_set, number) ||
+      (request->replica_set != 0 && request->replica_set != replica_set)) {
     qfs_digest_free(one);
-  } else if (request->holders == 0) {
-    qfs_digests_add(reply->digests, holders, digest);
+  } else if (request->replica_set == 0) {
+    qfs_digests_add(reply->digests, replica_set, digest);
     qfs_digest_free(one);
   } else {
     g_ptr_array_add(reply->digests, one);
@@ -133,7 +135,7 @@ gboolean qfs_digest_records(QfsReplica *replica, guint number, const QfsMessage 
                                  &reply->more, error))
     return FALSE;
   reply->limit = records->len + reply->bad_rows->len;
-  if (request->holders == 0)
+  if (request->replica_set == 0)
     add_children(reply, records);
   for (guint i = 0; i < records->len; i++) {
     const QfsRecord *record = g_ptr_array_index(records, i);
@@ -200,7 +202,7 @@ gboolean qfs_digest_chunks(QfsReplica *replica, guint number, const QfsMessage *
   reply->limit = n + reply->bad_rows->len;
   for (guint i = 0; i < n; i++) {
     const QfsChunk *chunk = g_ptr_array_index(rows, i);
-    if (request->holders == 0 && chunk->seq > request->after_seq)
+    if (request->replica_set == 0 && chunk->seq > request->after_seq)
       continue;
     QfsDigest *one = g_new0(QfsDigest, 1);
     one->chunk = *chunk;

@@ -17,7 +17,7 @@ G_BEGIN_DECLS
 /* The digest of all rows in a range that have the same replica set, or the digest of a single
  * row. */
 typedef struct {
-  QfsNodeSet holders;
+  QfsNodeSet replica_set;
   guint64 digest; /* XOR of the hashes of the rows, which does not depend on their order. */
   guint64 count;
   char *key;      /* The key, if this is the digest of a single record. */
@@ -26,11 +26,11 @@ typedef struct {
 void qfs_digest_free(QfsDigest *digest); /* Frees the digest. Accepts NULL. */
 GPtrArray *qfs_digests_new(void); /* Returns an empty array that frees its QfsDigest elements. */
 
-/* Adds the hash of one row to the digest of the replica set `holders`. The search is linear,
+/* Adds the hash of one row to the digest of the replica set `replica_set`. The search is linear,
  * because there are few sets. */
-void qfs_digests_add(GPtrArray *digests, QfsNodeSet holders, guint64 digest);
-/* Returns the digest of the replica set `holders`, or NULL. The array keeps ownership. */
-const QfsDigest *qfs_digests_find(const GPtrArray *digests, QfsNodeSet holders);
+void qfs_digests_add(GPtrArray *digests, QfsNodeSet replica_set, guint64 digest);
+/* Returns the digest of the replica set `replica_set`, or NULL. The array keeps ownership. */
+const QfsDigest *qfs_digests_find(const GPtrArray *digests, QfsNodeSet replica_set);
 /* Appends to `out`, an array of QfsNodeSet, each replica set whose members within `nodes` have
  * different digests. sums[node] is the array of digests from that node, or NULL. */
 void qfs_digests_compare(GPtrArray *const *sums, QfsNodeSet nodes, GArray *out);

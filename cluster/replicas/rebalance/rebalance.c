@@ -46,7 +46,7 @@ struct QfsRebalance {
 };
 
 static void rebalance_step(QfsCoordinator *c);
-static void given(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
+static void copy_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
 
 void qfs_rebalance_stop(QfsCoordinator *c) {
   QfsRebalance *r = c->rebalance.run;
@@ -59,7 +59,7 @@ void qfs_rebalance_stop(QfsCoordinator *c) {
   qfs_chunk_free(r->at_chunk);
   for (guint i = 1; i <= QFS_NODES_MAX; i++) {
     if (!BROKEN(copy_goes_on_after_move))
-      qfs_rpc_leave_in_epoch(&c->peer[i], given);
+      qfs_rpc_fence_to_epoch(&c->peer[i], copy_done);
     if (r->deferred[i] != NULL)
       g_ptr_array_unref(r->deferred[i]);
   }
@@ -74,19 +74,19 @@ static QfsRebalance *rebalance_of_ticket(QfsCoordinator *c, gpointer data) {
 }
 
 /* Returns the nodes to which the node being scanned must copy a row with this hash. */
-static QfsNodeSet takers(QfsCoordinator *c, const QfsRebalance *r, guint64 hash) {
+static QfsNodeSet copy_targets(QfsCoordinator *c, const QfsRebalance *r, guint64 hash) {
   /* All replicas of the key are lost, so every node sends its version and the newest wins. */
   if (qfs_is_lost(c, hash))
-    return qfs_rebalance_holders(c, hash) & ~QFS_NODE_BIT(r->source);
-  QfsNodeSet have = qfs_placement_holders(hash, c->view.base, qfs_replicas(c)) & r->set;
+    return qfs_rebalance_replica_set(c, hash) & ~QFS_NODE_BIT(r->source);
+  QfsNodeSet have = qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & r->set;
   if (qfs_pick(c, hash, have) != r->source)
     return 0;
-  return BROKEN(rebase_copies_nothing) ? 0 : qfs_rebalance_holders(c, hash) & ~have;
+  return BROKEN(rebase_copies_nothing) ? 0 : qfs_rebalance_replica_set(c, hash) & ~have;
 }
 
-QfsNodeSet qfs_rebalance_holders(const QfsCoordinator *c, guint64 hash) {
+QfsNodeSet qfs_rebalance_replica_set(const QfsCoordinator *c, guint64 hash) {
   const QfsRebalance *r = c->rebalance.run;
-  return r != NULL ? qfs_placement_holders(hash, r->target.set, r->target.replicas) : 0;
+  return r != NULL ? qfs_placement_replica_set(hash, r->target.set, r->target.replicas) : 0;
 }
 
 /* Stops the rebalance and retries it after a delay. The cause may be a corrupt row, which is
@@ -99,13 +99,13 @@ static void begin_later(QfsCoordinator *c) {
 
 static gboolean rebalance_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
   guint64 id = c->rebalance.run->id;
-  if (qfs_peer_has_done(c, peer, reply))
+  if (qfs_peer_require_reply_ok(c, peer, reply))
     return c->rebalance.run != NULL && c->rebalance.run->id == id;
   begin_later(c);
   return FALSE;
 }
 
-static void given(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+static void copy_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsRebalance *r = rebalance_of_ticket(c, data);
   if (r != NULL && rebalance_accepts(c, peer, reply) && --r->left == 0)
     rebalance_step(c);
@@ -168,7 +168,7 @@ static gboolean is_removable(const QfsCoordinator *c, guint64 hash) {
 
 /* Returns a new reference to the record to copy. For a lost value that an ordinary request
  * cannot delete, returns a tombstone, which is copied in the value's place. */
-static QfsRecord *what_to_give(QfsCoordinator *c, QfsRecord *record) {
+static QfsRecord *record_to_copy(QfsCoordinator *c, QfsRecord *record) {
   if (!is_lost_value(c, record))
     return qfs_record_ref(record);
   c->stat.lost_values++;
@@ -180,7 +180,8 @@ static QfsRecord *what_to_give(QfsCoordinator *c, QfsRecord *record) {
   return tombstone;
 }
 
-static void give(QfsCoordinator *c, QfsRebalance *r, QfsMessage **messages, GPtrArray *lost) {
+static void send_copies(QfsCoordinator *c, QfsRebalance *r, QfsMessage **messages,
+                        GPtrArray *lost) {
   r->left = 1;
   if (!remove_lost(c, r, lost)) {
     for (guint i = 1; i <= c->n_peers; i++)
@@ -191,27 +192,27 @@ static void give(QfsCoordinator *c, QfsRebalance *r, QfsMessage **messages, GPtr
     if (messages[i] != NULL) {
       r->left++;
       qfs_count_copied(c, messages[i]);
-      qfs_rpc_send(c, &c->peer[i], messages[i], given, qfs_ticket_new(r->id));
+      qfs_rpc_send(c, &c->peer[i], messages[i], copy_done, qfs_ticket_new(r->id));
     }
   if (--r->left == 0)
     rebalance_step(c);
 }
 
 /* Returns TRUE if the copy of `record` to `node` must wait, and then queues it for later. */
-static gboolean hold(QfsCoordinator *c, QfsRebalance *r, guint node, QfsRecord *record) {
+static gboolean defer_copy(QfsCoordinator *c, QfsRebalance *r, guint node, QfsRecord *record) {
   if (r->deferred[node] == NULL)
     r->deferred[node] = qfs_records_new();
   return qfs_deferred_add(c, r->deferred[node], node, record);
 }
 
-static gboolean has_held(const QfsRebalance *r) {
+static gboolean has_deferred_copies(const QfsRebalance *r) {
   for (guint i = 1; i <= QFS_NODES_MAX; i++)
     if (r->deferred[i] != NULL && r->deferred[i]->len > 0)
       return TRUE;
   return FALSE;
 }
 
-static void give_held(QfsCoordinator *c, QfsRebalance *r) {
+static void send_deferred(QfsCoordinator *c, QfsRebalance *r) {
   r->left = 0;
   for (guint i = 1; i <= c->n_peers; i++) {
     GPtrArray *ready = r->deferred[i] != NULL ? qfs_deferred_take(c, r->deferred[i], i) : NULL;
@@ -221,7 +222,7 @@ static void give_held(QfsCoordinator *c, QfsRebalance *r) {
     message->records = ready;
     r->left++;
     qfs_count_copied(c, message);
-    qfs_rpc_send(c, &c->peer[i], message, given, qfs_ticket_new(r->id));
+    qfs_rpc_send(c, &c->peer[i], message, copy_done, qfs_ticket_new(r->id));
   }
 }
 
@@ -244,11 +245,11 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
       g_ptr_array_add(lost, qfs_record_ref(record));
       continue;
     }
-    g_autoptr(QfsRecord) given_record = record != NULL ? what_to_give(c, record) : NULL;
-    QfsNodeSet to = takers(c, r, hash) | (own ? QFS_NODE_BIT(r->source) : 0);
+    g_autoptr(QfsRecord) copied_record = record != NULL ? record_to_copy(c, record) : NULL;
+    QfsNodeSet to = copy_targets(c, r, hash) | (own ? QFS_NODE_BIT(r->source) : 0);
     for (; to != 0; to &= to - 1) {
       guint node = (guint)__builtin_ctzll(to) + 1;
-      if (record != NULL && hold(c, r, node, given_record))
+      if (record != NULL && defer_copy(c, r, node, copied_record))
         continue;
       QfsMessage *message = messages[node];
       if (message == NULL) {
@@ -258,7 +259,7 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
         messages[node] = message;
       }
       if (record != NULL) {
-        g_ptr_array_add(message->records, qfs_record_ref(given_record));
+        g_ptr_array_add(message->records, qfs_record_ref(copied_record));
       } else {
         g_ptr_array_add(message->chunks, qfs_chunk_copy(chunk));
       }
@@ -277,7 +278,7 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
     r->at_chunk = g_memdup2(last, sizeof *last);
     r->at_chunk->data = NULL;
   }
-  give(c, r, messages, lost);
+  send_copies(c, r, messages, lost);
 }
 
 static void next_source(QfsRebalance *r) {
@@ -296,15 +297,15 @@ static void rebalance_step(QfsCoordinator *c) {
   QfsRebalance *r = c->rebalance.run;
   if (!r->more)
     next_source(r);
-  if (r->source == 0 && has_held(r)) {
-    give_held(c, r);
+  if (r->source == 0 && has_deferred_copies(r)) {
+    send_deferred(c, r);
     return;
   }
   /* Everything is copied. A sync round must make the copies durable before the view can switch. */
   if (r->source == 0) {
     r->done = TRUE;
-    r->round = c->settle.id + 1;
-    qfs_settle_now(c);
+    r->round = c->sync_round.id + 1;
+    qfs_sync_round_start(c);
     return;
   }
   QfsPeer *peer = &c->peer[r->source];
@@ -328,7 +329,7 @@ static void rebalance_step(QfsCoordinator *c) {
 static gboolean takes_over(const QfsCoordinator *c) {
   guint minority = (qfs_view_nodes(c) - 1) / 2;
   gboolean few = qfs_replicas(c) > 1 && qfs_replicas(c) - 1 < minority;
-  gboolean evicted = qfs_has_lost(c) || (c->view.base & qfs_evicted_away(c)) != 0;
+  gboolean evicted = qfs_has_lost_keys(c) || (c->view.base & qfs_evicted_closed(c)) != 0;
   return (few || evicted) && c->view.in_sync != c->view.base;
 }
 
@@ -352,7 +353,7 @@ gboolean qfs_rebalance_is_due(const QfsCoordinator *c) {
 
 gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target) {
   const QfsRebalance *r = c->rebalance.run;
-  if (r == NULL || !r->done || r->set != c->view.in_sync || c->settle.done < r->round)
+  if (r == NULL || !r->done || r->set != c->view.in_sync || c->sync_round.done < r->round)
     return FALSE;
   *out_target = r->target;
   return TRUE;
@@ -378,17 +379,17 @@ static gboolean may_begin(QfsCoordinator *c) {
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED), known = qfs_peers_in(c, PEER_KNOWN);
   /* If keys are lost, nodes that must be wiped wait for this rebalance (catchup.c), so it must
    * not wait for them. */
-  if (qfs_has_lost(c))
+  if (qfs_has_lost_keys(c))
     known &= c->view.base & ~qfs_evicted(c);
   if ((c->view.in_sync & ~trusted) != 0 || qfs_peers_in(c, PEER_JOINING) != 0 ||
-      ((known & qfs_view_all(c)) != 0 && !qfs_has_lost(c)))
+      ((known & qfs_view_all(c)) != 0 && !qfs_has_lost_keys(c)))
     /* Wait for nodes that are about to join, because they will change the in-sync set. The
      * exception is when keys are lost (catchup.c). */
     return FALSE;
-  gint64 now_us = c->env->now_us(c->env), patience_us = (gint64)c->config.timeout_ms * 1000;
+  gint64 now_us = c->env->now_us(c->env), timeout_us = (gint64)c->config.timeout_ms * 1000;
   for (guint i = 1; i <= qfs_view_nodes(c); i++)
-    if (c->peer[i].state == PEER_OPENING && now_us - c->peer[i].opening_since_us < patience_us) {
-      qfs_wake_at(c, c->peer[i].opening_since_us + patience_us);
+    if (c->peer[i].state == PEER_OPENING && now_us - c->peer[i].opening_since_us < timeout_us) {
+      qfs_wake_at(c, c->peer[i].opening_since_us + timeout_us);
       return FALSE;
     }
   const gint64 earliest_us = MAX(c->view_changed_us + MOVE_DELAY_US, c->rebalance.at_us);
@@ -419,7 +420,8 @@ static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
             target->replicas);
   else
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "the nodes that are up take over from those that are away");
-  qfs_writes_revive(c); /* Send the writes that are not yet durable to the future replicas too. */
+  qfs_writes_resend_to_new_replicas(
+      c); /* Send the writes that are not yet durable to the future replicas too. */
   qfs_writes_dispatch(c);
   if (BROKEN(resize_switch_without_move))
     r->done = TRUE;
@@ -436,8 +438,8 @@ void qfs_rebalance_consider(QfsCoordinator *c) {
        (due ? !same_target(&r->target, &target) : !r->done)) &&
       !BROKEN(mover_goes_on))
     qfs_rebalance_stop(c);
-  else if (r != NULL && r->source == 0 && r->left == 0 && has_held(r))
-    give_held(c, c->rebalance.run);
+  else if (r != NULL && r->source == 0 && r->left == 0 && has_deferred_copies(r))
+    send_deferred(c, c->rebalance.run);
   if (c->rebalance.run == NULL && due && may_begin(c))
     begin(c, &target);
 }

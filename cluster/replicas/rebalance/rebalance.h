@@ -34,7 +34,7 @@ gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_targe
 guint qfs_rebalance_progress(const QfsCoordinator *c);
 /* Returns the replicas that the key with this hash will have after the rebalance, or 0 if none
  * is running. */
-QfsNodeSet qfs_rebalance_holders(const QfsCoordinator *c, guint64 hash);
+QfsNodeSet qfs_rebalance_replica_set(const QfsCoordinator *c, guint64 hash);
 
 /* Starts and removes nodes as the requested resize needs, and reports its completion. */
 void qfs_resize_consider(QfsCoordinator *c);
@@ -43,7 +43,7 @@ gboolean qfs_resize_is_over(const QfsCoordinator *c);
 /* Returns TRUE if the next view may increase the number of nodes. */
 gboolean qfs_resize_grows(const QfsCoordinator *c);
 /* Returns TRUE if new nodes must first store a view before the number of nodes can increase. */
-gboolean qfs_resize_introduces(const QfsCoordinator *c);
+gboolean qfs_resize_new_nodes_need_view(const QfsCoordinator *c);
 /* Sets *out to the target of the rebalance that the resize needs. Returns FALSE if no data is to
  * be moved now. */
 gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out);
@@ -65,19 +65,19 @@ void qfs_strays_stop(QfsCoordinator *c);
 /* Returns the nodes that were evicted and are not in sync again yet. */
 QfsNodeSet qfs_evicted(const QfsCoordinator *c);
 /* Returns the evicted nodes that are closed and have not been restarted. */
-QfsNodeSet qfs_evicted_away(const QfsCoordinator *c);
+QfsNodeSet qfs_evicted_closed(const QfsCoordinator *c);
 /* Returns TRUE if all nodes in `missing` are evicted, so that the operator has accepted the loss
  * of data that only they have. */
-gboolean qfs_is_given_up(const QfsCoordinator *c, QfsNodeSet missing);
+gboolean qfs_all_evicted(const QfsCoordinator *c, QfsNodeSet missing);
 /* Returns TRUE if so many nodes are evicted that some keys have lost all their replicas. */
-gboolean qfs_has_lost(const QfsCoordinator *c);
+gboolean qfs_has_lost_keys(const QfsCoordinator *c);
 /* Returns TRUE if all replicas of the key with this hash are evicted. */
 gboolean qfs_is_lost(const QfsCoordinator *c, guint64 hash);
 /* If keys have lost all their replicas, treats every out-of-sync node as evicted. Call before
  * proposing the view in which the other nodes take over. */
-void qfs_evict_strays(QfsCoordinator *c);
+void qfs_evict_out_of_sync(QfsCoordinator *c);
 /* Returns TRUE if no eviction needs a new view to record it. */
-gboolean qfs_evictions_are_remembered(const QfsCoordinator *c);
+gboolean qfs_evictions_are_recorded(const QfsCoordinator *c);
 /* Evicts a node. After QFS_OK, the caller must close the node. Returns QFS_BUSY if the node is
  * in use, and QFS_INVALID if no other node with data is up. */
 QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer);

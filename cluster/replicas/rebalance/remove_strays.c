@@ -56,7 +56,7 @@ static gboolean removal_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *re
 }
 
 static gboolean owns(const QfsCoordinator *c, guint node, guint64 hash) {
-  return qfs_set_has(qfs_placement_holders(hash, qfs_view_all(c), qfs_replicas(c)), node) ||
+  return qfs_set_has(qfs_placement_replica_set(hash, qfs_view_all(c), qfs_replicas(c)), node) ||
          BROKEN(purge_without_checks) || BROKEN(tidy_keeps_all);
 }
 
@@ -82,7 +82,7 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   if (t == NULL || !removal_accepts(c, peer, reply))
     return;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_PURGE, t->node);
-  message->of_epoch = TRUE;
+  message->fenced = TRUE;
   message->records = qfs_records_new();
   message->after_seq = t->up_to;
   message->force = TRUE;
@@ -107,7 +107,7 @@ static void chunks_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
   if (t == NULL || !removal_accepts(c, peer, reply))
     return;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_DISCARD, t->node);
-  message->of_epoch = TRUE;
+  message->fenced = TRUE;
   message->discard = QFS_DISCARD_VERSION;
   message->chunks = qfs_chunks_new();
   t->more = reply->more && reply->chunks->len > 0;
@@ -185,12 +185,12 @@ void qfs_strays_consider(QfsCoordinator *c) {
    * certain to be on their usual replicas. */
   if (c->strays.run != NULL || !qfs_strays_are_due(c) || !c->view_stable ||
       c->strays.done_epoch == c->view.epoch ||
-      (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0 || c->settle.told < c->set_after)
+      (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0 || c->sync_round.told < c->set_after)
     return;
   QfsStrayRemoval *t = g_new0(QfsStrayRemoval, 1);
   t->id = ++ids;
   t->epoch = c->view.epoch;
-  t->up_to = c->settle.told;
+  t->up_to = c->sync_round.told;
   c->strays.run = t;
   strays_step(c);
 }

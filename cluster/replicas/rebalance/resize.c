@@ -13,7 +13,7 @@
  *   needs the previous majority, is durable.
  *
  * A view with a different N must be stored by a majority of both the previous and the new nodes
- * (QfsView.former_nodes). Until a later view is durable, a start that finds this view also needs
+ * (QfsView.previous_nodes). Until a later view is durable, a start that finds this view also needs
  * both majorities. Otherwise two runs, one with each N, could diverge.
  */
 #include "cluster/replicas/coordinator_private.h"
@@ -25,8 +25,8 @@
  * requested, or may have writes that are not yet durable. */
 static guint needed_nodes(const QfsCoordinator *c) {
   QfsNodeSet sets = c->view.in_sync | c->view.base;
-  for (guint i = 0; i < c->view.n_unsettled; i++)
-    sets |= c->view.unsettled[i].nodes;
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++)
+    sets |= c->view.non_durable[i].nodes;
   guint highest = sets != 0 ? 64 - (guint)__builtin_clzll(sets) : 0;
   return MAX(highest, MAX(qfs_view_nodes(c), c->resize.nodes));
 }
@@ -40,15 +40,15 @@ static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
   if (!qfs_resize_is_wanted(c) || c->resize.nodes <= qfs_view_nodes(c) || c->closing || c->blocked)
     return FALSE;
   /* Do not grow while nodes that have left may still have writes that are not yet durable. */
-  for (guint i = 0; i < c->view.n_unsettled; i++)
-    if ((c->view.unsettled[i].nodes & ~qfs_view_all(c)) != 0)
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++)
+    if ((c->view.non_durable[i].nodes & ~qfs_view_all(c)) != 0)
       return FALSE;
-  QfsView view = {.nodes = c->resize.nodes, .former_nodes = qfs_view_nodes(c)};
+  QfsView view = {.nodes = c->resize.nodes, .previous_nodes = qfs_view_nodes(c)};
   return qfs_view_is_majority(&view, nodes);
 }
 
 /* Returns the responding nodes that have stored a view of this store. */
-static QfsNodeSet introduced(const QfsCoordinator *c) {
+static QfsNodeSet nodes_with_view(const QfsCoordinator *c) {
   QfsNodeSet nodes = qfs_peers_alive(c);
   for (guint i = 1; i <= c->n_peers; i++)
     if (!c->peer[i].meta.has_view)
@@ -57,13 +57,13 @@ static QfsNodeSet introduced(const QfsCoordinator *c) {
 }
 
 gboolean qfs_resize_grows(const QfsCoordinator *c) {
-  return may_grow(c, introduced(c));
+  return may_grow(c, nodes_with_view(c));
 }
 
 /* Recovery counts only nodes that have stored a view, because a node without one may have lost
  * it. A new node must therefore store a view before the first view in whose majority it counts. */
-gboolean qfs_resize_introduces(const QfsCoordinator *c) {
-  return may_grow(c, qfs_peers_alive(c)) && !may_grow(c, introduced(c));
+gboolean qfs_resize_new_nodes_need_view(const QfsCoordinator *c) {
+  return may_grow(c, qfs_peers_alive(c)) && !may_grow(c, nodes_with_view(c));
 }
 
 gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out) {
@@ -86,9 +86,9 @@ char *qfs_resize_reason(const QfsCoordinator *c) {
     return NULL;
   if (!c->quorum || c->blocked)
     return g_strdup("a quorum");
-  QfsNodeSet away = qfs_set_all(MIN(c->resize.nodes, c->n_peers)) & ~c->view.in_sync;
-  if (away != 0 && (c->resize.nodes > qfs_view_nodes(c) || !qfs_resize_target(c, &target)))
-    return g_strdup_printf("node %u", (guint)__builtin_ctzll(away) + 1);
+  QfsNodeSet unavailable = qfs_set_all(MIN(c->resize.nodes, c->n_peers)) & ~c->view.in_sync;
+  if (unavailable != 0 && (c->resize.nodes > qfs_view_nodes(c) || !qfs_resize_target(c, &target)))
+    return g_strdup_printf("node %u", (guint)__builtin_ctzll(unavailable) + 1);
   return NULL;
 }
 
@@ -117,7 +117,7 @@ static void add_peers(QfsCoordinator *c, guint n) {
  * that majority. */
 static void retire_peers(QfsCoordinator *c) {
   if (!c->view_stable || c->recovery != NULL || c->closing ||
-      (c->view.former_nodes != 0 && !BROKEN(leavers_removed_early)))
+      (c->view.previous_nodes != 0 && !BROKEN(leavers_removed_early)))
     return;
   for (guint i = c->n_peers; i > needed_nodes(c); i--) {
     QfsPeer *peer = &c->peer[i];
@@ -152,7 +152,7 @@ gboolean qfs_resize_marks_leavers(const QfsCoordinator *c) {
   return FALSE;
 }
 
-static void tell(QfsCoordinator *c) {
+static void report_resized(QfsCoordinator *c) {
   if (!qfs_resize_is_over(c) || c->resize.told)
     return;
   c->resize.told = TRUE;
@@ -166,7 +166,7 @@ void qfs_resize_consider(QfsCoordinator *c) {
   if (c->resize.nodes > c->n_peers && !c->closing)
     add_peers(c, c->resize.nodes);
   retire_peers(c);
-  tell(c);
+  report_resized(c);
 }
 
 void qfs_coordinator_resize(QfsCoordinator *c, guint nodes, guint replicas) {

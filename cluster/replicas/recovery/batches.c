@@ -20,8 +20,8 @@ static gboolean is_own(const QfsFoundIntent *found, const QfsRecord *record) {
   return record->seq == found->id;
 }
 
-static void guest_free(gpointer data) {
-  qfs_record_unref(((QfsRecoveryGuest *)data)->record);
+static void non_member_row_free(gpointer data) {
+  qfs_record_unref(((QfsNonMemberRow *)data)->record);
   g_free(data);
 }
 
@@ -32,7 +32,7 @@ static void found_intent_free(gpointer data) {
 }
 
 void qfs_recovery_init_batches(QfsRecovery *r) {
-  r->guests =
+  r->non_member_rows =
       g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
   r->intents = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, found_intent_free);
 }
@@ -41,39 +41,39 @@ void qfs_recovery_init_batches(QfsRecovery *r) {
 
 /* What an earlier start did without may be undone in part at a node that was catching up; and
  * others may have built on what they saw without it. */
-static guint64 row_void_since(const QfsCoordinator *c, guint node, const QfsRecord *record) {
+static guint64 row_discarded_since(const QfsCoordinator *c, guint node, const QfsRecord *record) {
   const QfsRecovery *r = c->recovery;
   if (r->is_degraded &&
-      (BROKEN(void_counts_when_united) || record->seq <= qfs_degraded_start_settled_at(c, node)))
+      (BROKEN(void_counts_when_united) || record->seq <= qfs_degraded_start_durable_at(c, node)))
     return 0;
-  if (record->seq < r->void_below && !BROKEN(void_versions_taken))
-    return r->void_below;
-  return qfs_partial_start_voids(c, record->seq, qfs_key_hash(record->key));
+  if (record->seq < r->discard_below && !BROKEN(void_versions_taken))
+    return r->discard_below;
+  return qfs_partial_start_discards(c, record->seq, qfs_key_hash(record->key));
 }
 
-void qfs_recovery_note_guest(QfsCoordinator *c, guint node, QfsRecord *record) {
+void qfs_recovery_note_non_member_row(QfsCoordinator *c, guint node, QfsRecord *record) {
   QfsRecovery *r = c->recovery;
-  GPtrArray *rows = g_hash_table_lookup(r->guests, record->key);
+  GPtrArray *rows = g_hash_table_lookup(r->non_member_rows, record->key);
   if (rows == NULL) {
-    rows = g_ptr_array_new_with_free_func(guest_free);
-    g_hash_table_insert(r->guests, g_strdup(record->key), rows);
+    rows = g_ptr_array_new_with_free_func(non_member_row_free);
+    g_hash_table_insert(r->non_member_rows, g_strdup(record->key), rows);
   }
-  QfsRecoveryGuest *guest = g_new(QfsRecoveryGuest, 1);
-  *guest = (QfsRecoveryGuest){node, qfs_record_ref(record), row_void_since(c, node, record)};
-  g_ptr_array_add(rows, guest);
+  QfsNonMemberRow *foreign = g_new(QfsNonMemberRow, 1);
+  *foreign = (QfsNonMemberRow){node, qfs_record_ref(record), row_discarded_since(c, node, record)};
+  g_ptr_array_add(rows, foreign);
 }
 
 /* An earlier life had seen what became of the batch when its operations began: the first one of
  * which that is known. It had not been acknowledged if one of its keys was accounted for without
  * it. */
-static guint64 void_since(const QfsCoordinator *c, const QfsFoundIntent *found) {
+static guint64 discarded_since(const QfsCoordinator *c, const QfsFoundIntent *found) {
   guint64 since = 0;
-  if (found->id < c->recovery->void_below)
-    return c->recovery->void_below;
+  if (found->id < c->recovery->discard_below)
+    return c->recovery->discard_below;
   for (guint i = 0; i < found->records->len; i++) {
     const QfsRecord *record = found->records->pdata[i];
     const guint64 passed = is_own(found, record) && !BROKEN(passed_over_by_half)
-                               ? qfs_partial_start_voids(c, found->id, qfs_key_hash(record->key))
+                               ? qfs_partial_start_discards(c, found->id, qfs_key_hash(record->key))
                                : 0;
     if (passed != 0 && (since == 0 || passed < since))
       since = passed;
@@ -85,9 +85,9 @@ static gboolean is_seen_without(QfsCoordinator *c, const QfsFoundIntent *found) 
   for (guint i = 0; i < found->records->len; i++) {
     const QfsRecord *record = found->records->pdata[i];
     guint64 hash = qfs_key_hash(record->key);
-    for (guint j = 0; is_own(found, record) && j < c->view.n_unsettled; j++) {
-      QfsViewSet set = qfs_view_unsettled(c, j);
-      if (!qfs_set_was_met(&set, hash, c->recovery->scanned & ~found->at))
+    for (guint j = 0; is_own(found, record) && j < c->view.n_non_durable_sets; j++) {
+      QfsViewSet set = qfs_view_non_durable_set(c, j);
+      if (!qfs_view_set_is_covered(&set, hash, c->recovery->scanned & ~found->at))
         return FALSE;
     }
   }
@@ -104,7 +104,7 @@ static gboolean is_seen_without(QfsCoordinator *c, const QfsFoundIntent *found) 
  * storage at all holders by then. */
 static gboolean is_abandoned(QfsCoordinator *c, const QfsFoundIntent *found) {
   QfsRecovery *r = c->recovery;
-  if (found->void_since != 0 && !BROKEN(abandoned_intent_revived) &&
+  if (found->discarded_since != 0 && !BROKEN(abandoned_intent_revived) &&
       !(BROKEN(straggler_intent_lives) && (found->at & r->members) != 0))
     return TRUE;
   if ((found->at & r->members) != 0)
@@ -115,61 +115,61 @@ static gboolean is_abandoned(QfsCoordinator *c, const QfsFoundIntent *found) {
 /* What an abandoned batch did at a node that is no member is half of it: void, and so is what was
  * built on it there, of which nothing was acknowledged that others do not have. What members have
  * of it was completed. */
-static gboolean is_of(const QfsRecoveryGuest *guest, const QfsFoundIntent *found,
+static gboolean is_of(const QfsNonMemberRow *foreign, const QfsFoundIntent *found,
                       const QfsRecord *record) {
-  if (!is_own(found, record) || strcmp(guest->record->key, record->key) != 0)
+  if (!is_own(found, record) || strcmp(foreign->record->key, record->key) != 0)
     return FALSE;
-  const int order = qfs_record_compare(guest->record, record);
-  return order == 0 || (order > 0 && found->seen_without && qfs_set_has(found->at, guest->node));
+  const int order = qfs_record_compare(foreign->record, record);
+  return order == 0 || (order > 0 && found->seen_without && qfs_set_has(found->at, foreign->node));
 }
 
 /* What a life numbered that had seen what became of the batch is not void with it. */
-static gboolean is_of_abandoned(const QfsRecoveryGuest *guest, GPtrArray *abandoned) {
+static gboolean is_of_abandoned(const QfsNonMemberRow *foreign, GPtrArray *abandoned) {
   for (guint i = 0; i < abandoned->len; i++) {
     const QfsFoundIntent *found = abandoned->pdata[i];
-    if (found->void_since != 0 && guest->record->seq >= found->void_since &&
+    if (found->discarded_since != 0 && foreign->record->seq >= found->discarded_since &&
         !BROKEN(straggler_rows_void))
       continue;
     for (guint j = 0; j < found->records->len; j++)
-      if (is_of(guest, found, found->records->pdata[j]))
+      if (is_of(foreign, found, found->records->pdata[j]))
         return TRUE;
   }
   return FALSE;
 }
 
 /* May the void ones among the rows of one key be all that is left of it? degraded_start.c, U3. */
-static gboolean are_voids_needed(const QfsRecovery *r, const GPtrArray *rows,
-                                 GPtrArray *abandoned) {
-  const QfsRecoveryGuest *first = rows->pdata[0];
+static gboolean are_discarded_needed(const QfsRecovery *r, const GPtrArray *rows,
+                                     GPtrArray *abandoned) {
+  const QfsNonMemberRow *first = rows->pdata[0];
   /* The lives that did without it have collected its versions: it would show them as absent. */
-  if (qfs_record_is_automatic_moment(first->record) && !BROKEN(void_moment_trusted))
+  if (qfs_record_is_automatic_snapshot(first->record) && !BROKEN(void_moment_trusted))
     return FALSE;
   const QfsRecord *at_members = g_hash_table_lookup(r->records, first->record->key);
-  guint64 latest = at_members != NULL ? at_members->seq : 0, void_since = 0;
-  QfsNodeSet void_at = 0;
+  guint64 latest = at_members != NULL ? at_members->seq : 0, discarded_since = 0;
+  QfsNodeSet discarded_at = 0;
   for (guint i = 0; i < rows->len; i++) {
-    const QfsRecoveryGuest *guest = rows->pdata[i];
-    if (!is_of_abandoned(guest, abandoned))
-      latest = MAX(latest, guest->record->seq);
-    void_since = MAX(void_since, guest->void_since);
-    void_at |= guest->void_since != 0 ? QFS_NODE_BIT(guest->node) : 0;
+    const QfsNonMemberRow *foreign = rows->pdata[i];
+    if (!is_of_abandoned(foreign, abandoned))
+      latest = MAX(latest, foreign->record->seq);
+    discarded_since = MAX(discarded_since, foreign->discarded_since);
+    discarded_at |= foreign->discarded_since != 0 ? QFS_NODE_BIT(foreign->node) : 0;
   }
-  return r->voids_needed > 0 && qfs_set_size(void_at) >= r->voids_needed &&
-         (latest < void_since || BROKEN(void_counts_beside_later_row));
+  return r->discarded_needed > 0 && qfs_set_size(discarded_at) >= r->discarded_needed &&
+         (latest < discarded_since || BROKEN(void_counts_beside_later_row));
 }
 
-static void take_guests(QfsRecovery *r, GPtrArray *abandoned) {
+static void take_non_member_rows(QfsRecovery *r, GPtrArray *abandoned) {
   GHashTableIter iter;
   gpointer value;
-  g_hash_table_iter_init(&iter, r->guests);
+  g_hash_table_iter_init(&iter, r->non_member_rows);
   while (g_hash_table_iter_next(&iter, NULL, &value)) { /* in any order: the newest wins */
     const GPtrArray *rows = value;
-    const gboolean voids_count = are_voids_needed(r, rows, abandoned);
+    const gboolean keep_discarded = are_discarded_needed(r, rows, abandoned);
     for (guint i = 0; i < rows->len; i++) {
-      const QfsRecoveryGuest *guest = rows->pdata[i];
-      if ((guest->void_since == 0 || voids_count) &&
-          (!is_of_abandoned(guest, abandoned) || BROKEN(abandoned_batch_by_half)))
-        qfs_recovery_take_record(r, guest->record);
+      const QfsNonMemberRow *foreign = rows->pdata[i];
+      if ((foreign->discarded_since == 0 || keep_discarded) &&
+          (!is_of_abandoned(foreign, abandoned) || BROKEN(abandoned_batch_by_half)))
+        qfs_recovery_take_record(r, foreign->record);
     }
   }
 }
@@ -199,7 +199,7 @@ static void intent_compared(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
 static void compare_intent(QfsCoordinator *c, QfsRecord *record) {
   QfsRecovery *r = c->recovery;
   guint64 hash = qfs_key_hash(record->key);
-  QfsNodeSet whole = qfs_placement_holders(hash, c->view.base, qfs_replicas(c)) & r->members;
+  QfsNodeSet whole = qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & r->members;
   guint node = BROKEN(recovery_settled_intents) ? whole == 0 : qfs_pick(c, hash, whole);
   if (node == 0) {
     qfs_recovery_take_record(r, record);
@@ -222,13 +222,13 @@ static void scan_finished(QfsCoordinator *c) {
   g_autoptr(GPtrArray) abandoned = g_ptr_array_new();
   for (GList *link = ids; link != NULL; link = link->next) {
     QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
-    found->void_since = void_since(c, found);
+    found->discarded_since = discarded_since(c, found);
     found->seen_without = is_seen_without(c, found);
     found->abandoned = is_abandoned(c, found) && !BROKEN(recovery_old_intents);
     if (found->abandoned)
       g_ptr_array_add(abandoned, found);
   }
-  take_guests(r, abandoned);
+  take_non_member_rows(r, abandoned);
   for (GList *link = ids; link != NULL; link = link->next) {
     const QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
     for (guint i = 0;
@@ -320,7 +320,8 @@ static void intent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
 static QfsNodeSet leaves_from(const QfsCoordinator *c, const QfsFoundIntent *found) {
   const QfsRecovery *r = c->recovery;
   QfsNodeSet nodes = r->scanned & qfs_peers_alive(c);
-  return found->abandoned && found->id >= c->view.void_below && !BROKEN(abandoned_intent_goes_first)
+  return found->abandoned && found->id >= c->view.discard_below &&
+                 !BROKEN(abandoned_intent_goes_first)
              ? nodes & r->members
              : nodes;
 }

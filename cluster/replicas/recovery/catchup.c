@@ -30,8 +30,8 @@
 typedef enum {
   STAGE_WIPE,
   STAGE_INTENTS,
-  STAGE_EXTRAS,
-  STAGE_INTENTS_GO,
+  STAGE_DIVERGENT,
+  STAGE_REMOVE_INTENTS,
   STAGE_CHUNKS,
   STAGE_RECORDS,
   STAGE_SYNC,
@@ -45,7 +45,7 @@ struct QfsCatchup {
   guint64 from, until; /* Range of sequence numbers to copy. */
   /* The durable mark when the node began to join. All writes that it has received since have
    * greater sequence numbers. */
-  guint64 settled_first;
+  guint64 durable_at_join;
   /* All rows must be copied, because the node may lack rows from before its own mark. */
   gboolean everything;
   /* The nodes that were trusted when this node joined. Each is scanned in every copying stage. */
@@ -57,8 +57,8 @@ struct QfsCatchup {
   QfsChunk *at_chunk;
   gboolean more;
   /* The page of the returning node's records that is being checked for divergent rows. */
-  GPtrArray *extras;
-  guint next_extra;
+  GPtrArray *divergent_rows;
+  guint next_divergent;
   /* The check for divergent rows is paused, waiting for chunks or an intent in flight, or for a
    * replica to respond. */
   gboolean pauses;
@@ -99,7 +99,7 @@ static void catchup_restart(QfsCoordinator *c, QfsCatchup *u);
 static gboolean catchup_accepts(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer,
                                 QfsMessage *reply) {
   guint node = u->node;
-  if (qfs_peer_has_done(c, peer, reply))
+  if (qfs_peer_require_reply_ok(c, peer, reply))
     return c->peer[node].catchup == u;
   if (reply != NULL && reply->bad != NULL)
     c->peer[node].catchup_at_us = c->env->now_us(c->env) + BAD_ROW_PAUSE_US;
@@ -109,7 +109,7 @@ static gboolean catchup_accepts(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer,
 }
 
 static void catchup_step(QfsCoordinator *c, QfsCatchup *u);
-static void extras_next(QfsCoordinator *c, QfsCatchup *u);
+static void check_next_divergent(QfsCoordinator *c, QfsCatchup *u);
 static void copied(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
 
 void qfs_catchup_stop(QfsCoordinator *c, QfsPeer *peer) {
@@ -117,10 +117,10 @@ void qfs_catchup_stop(QfsCoordinator *c, QfsPeer *peer) {
   if (u == NULL)
     return;
   peer->catchup = NULL;
-  qfs_rpc_leave_in_epoch(peer, copied);
+  qfs_rpc_fence_to_epoch(peer, copied);
   g_free(u->at_key);
   qfs_chunk_free(u->at_chunk);
-  g_clear_pointer(&u->extras, g_ptr_array_unref);
+  g_clear_pointer(&u->divergent_rows, g_ptr_array_unref);
   g_ptr_array_unref(u->deferred);
   g_array_unref(u->intents);
   g_free(u);
@@ -155,7 +155,7 @@ void qfs_catchup_restart_all(QfsCoordinator *c) {
  * outdated copy. */
 gboolean qfs_catchup_ready(const QfsCoordinator *c, const QfsPeer *peer) {
   return peer->catchup != NULL && peer->catchup->stage == STAGE_READY &&
-         peer->catchup->mark >= c->settled;
+         peer->catchup->mark >= c->durable_mark;
 }
 
 guint qfs_catchup_progress(const QfsPeer *peer) {
@@ -185,21 +185,21 @@ QfsNodeSet qfs_catchup_sources(const QfsCoordinator *c, const QfsPeer *peer) {
                                    : 0;
 }
 
-gboolean qfs_catchup_was_from_nothing(const QfsPeer *peer) {
+gboolean qfs_catchup_was_full(const QfsPeer *peer) {
   return peer->catchup != NULL && peer->catchup->everything;
 }
 
 static gboolean should_hold(QfsCoordinator *c, QfsCatchup *u, guint64 hash) {
   QfsNodeSet with = c->view.in_sync | QFS_NODE_BIT(u->node);
-  return qfs_set_has(qfs_placement_holders(hash, with, qfs_replicas(c)), u->node);
+  return qfs_set_has(qfs_placement_replica_set(hash, with, qfs_replicas(c)), u->node);
 }
 
 /* ---- Step 1: removing divergent rows ---- */
 
-static void extra_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+static void divergent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
   if (u != NULL && catchup_accepts(c, u, peer, reply))
-    extras_next(c, u);
+    check_next_divergent(c, u);
 }
 
 /* Returns TRUE if the node was a regular replica of the key before it left. Otherwise it has a
@@ -207,7 +207,7 @@ static void extra_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
  * find there. The rows that belong on the node from now on are copied in any case. */
 static gboolean held_before(const QfsCoordinator *c, const QfsCatchup *u, guint64 hash) {
   const QfsNodeSet with = c->view.base | QFS_NODE_BIT(u->node);
-  return qfs_set_has(qfs_placement_holders(hash, with, qfs_replicas(c)), u->node) ||
+  return qfs_set_has(qfs_placement_replica_set(hash, with, qfs_replicas(c)), u->node) ||
          BROKEN(put_back_at_stand_in);
 }
 
@@ -227,70 +227,71 @@ static gboolean is_at_others(const QfsCoordinator *c, const char *key) {
   return qfs_readable(c, hash) != 0 && !qfs_is_blocked(c, hash);
 }
 
-static void extra_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
+static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record,
+                              gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
   if (u == NULL)
     return;
-  QfsRecord *extra = u->extras->pdata[u->next_extra - 1];
-  QfsKey *key = qfs_key_find(c, extra->key);
+  QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent - 1];
+  QfsKey *key = qfs_key_find(c, divergent->key);
   QfsRecord *newest = key != NULL && key->have_base ? key->newest : record;
   if (status != QFS_OK && (!c->view_stable || c->recovery != NULL || c->view_dirty)) {
     /* The failure is due to a view change or recovery, so start again later. */
     catchup_restart(c, u);
     return;
   }
-  if (status == QFS_NO_QUORUM && is_at_others(c, extra->key) &&
+  if (status == QFS_NO_QUORUM && is_at_others(c, divergent->key) &&
       !BROKEN(catchup_takes_silence_for_loss)) {
-    u->next_extra--;
+    u->next_divergent--;
     u->pauses = TRUE;
     qfs_wake_at(c, c->env->now_us(c->env) + SILENT_PAUSE_US);
     return;
   }
   /* Keep the node's row if it is not newer than the others' version, or if no other node can
    * answer for the key. In the second case the row may be the only copy left. */
-  if (status != QFS_OK || qfs_record_compare(newest, extra) >= 0) {
-    extras_next(c, u);
+  if (status != QFS_OK || qfs_record_compare(newest, divergent) >= 0) {
+    check_next_divergent(c, u);
     return;
   }
-  if (record != NULL && !held_before(c, u, qfs_key_hash(extra->key)) &&
+  if (record != NULL && !held_before(c, u, qfs_key_hash(divergent->key)) &&
       !is_needed_for_quorum(c, u, record))
     record = NULL;
   /* The replacement record must wait for its prerequisites (prerequisites.c). Keep the divergent
    * row until then, so that the key is never missing from the node. */
   if (record != NULL && qfs_set_has(qfs_prerequisites_missing(c, record), u->node) &&
       !BROKEN(put_back_before_chunks)) {
-    u->next_extra--;
+    u->next_divergent--;
     u->pauses = c->writes.has_deferred = TRUE;
     return;
   }
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_REMOVE, u->node);
-  message->key = g_strdup(extra->key);
+  message->key = g_strdup(divergent->key);
   message->records = qfs_records_new();
-  g_ptr_array_add(message->records, qfs_record_ref(extra));
+  g_ptr_array_add(message->records, qfs_record_ref(divergent));
   if (record != NULL)
     g_ptr_array_add(message->records, qfs_record_ref(record));
-  qfs_rpc_send(c, &c->peer[u->node], message, extra_removed, ticket_new(u));
+  qfs_rpc_send(c, &c->peer[u->node], message, divergent_removed, ticket_new(u));
 }
 
 /* Makes a node that is being rebuilt remember up to which mark its rows have been compared with
  * the other nodes. If the rebuild is interrupted, those rows need not be compared again. */
-static void tell_settled(QfsCoordinator *c, const QfsCatchup *u) {
-  if (!c->peer[u->node].filled)
+static void send_durable_mark(QfsCoordinator *c, const QfsCatchup *u) {
+  if (!c->peer[u->node].rebuild_started)
     return;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, u->node);
-  message->settled = u->settled_first;
+  message->durable_mark = u->durable_at_join;
   qfs_rpc_send(c, &c->peer[u->node], message, NULL, NULL);
 }
 
-static void extras_next(QfsCoordinator *c, QfsCatchup *u) {
-  if (u->next_extra < u->extras->len && !BROKEN(catchup_skips_extras) &&
+static void check_next_divergent(QfsCoordinator *c, QfsCatchup *u) {
+  if (u->next_divergent < u->divergent_rows->len && !BROKEN(catchup_skips_extras) &&
       !(BROKEN(rebuilt_without_wipe) && c->peer[u->node].rebuild)) {
-    QfsRecord *extra = u->extras->pdata[u->next_extra++];
-    qfs_fetch_any(c, extra->key, extra_fetched, ticket_new(u));
+    QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent++];
+    qfs_fetch_any(c, divergent->key, divergent_fetched, ticket_new(u));
     return;
   }
   if (!u->more)
-    u->stage = STAGE_INTENTS_GO;
+    u->stage = STAGE_REMOVE_INTENTS;
   catchup_step(c, u);
 }
 
@@ -302,7 +303,7 @@ static void begin_copying(QfsCoordinator *c, QfsCatchup *u) {
     u->everything = TRUE;
   if (u->everything)
     u->from = 0;
-  tell_settled(c, u);
+  send_durable_mark(c, u);
   u->at_seq = u->from;
   g_clear_pointer(&u->at_key, g_free);
   u->sources = u->all;
@@ -311,21 +312,22 @@ static void begin_copying(QfsCoordinator *c, QfsCatchup *u) {
   catchup_step(c, u);
 }
 
-static void extras_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+static void divergent_rows_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
+                                 gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
   if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
-  g_clear_pointer(&u->extras, g_ptr_array_unref);
-  u->extras = reply->records != NULL ? g_ptr_array_ref(reply->records) : qfs_records_new();
-  u->next_extra = 0;
-  u->more = reply->more && u->extras->len > 0;
-  if (u->extras->len > 0) {
-    QfsRecord *last = u->extras->pdata[u->extras->len - 1];
+  g_clear_pointer(&u->divergent_rows, g_ptr_array_unref);
+  u->divergent_rows = reply->records != NULL ? g_ptr_array_ref(reply->records) : qfs_records_new();
+  u->next_divergent = 0;
+  u->more = reply->more && u->divergent_rows->len > 0;
+  if (u->divergent_rows->len > 0) {
+    QfsRecord *last = u->divergent_rows->pdata[u->divergent_rows->len - 1];
     u->at_seq = last->seq;
     g_free(u->at_key);
     u->at_key = g_strdup(last->key);
   }
-  extras_next(c, u);
+  check_next_divergent(c, u);
 }
 
 /* ---- Step 2: copying ---- */
@@ -440,7 +442,8 @@ static void synced(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
   QfsCatchup *u = ticket_use(c, data);
   if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
-  if (u->mark < c->settled) { /* The durable mark has advanced in the meantime, so flush again. */
+  if (u->mark <
+      c->durable_mark) { /* The durable mark has advanced in the meantime, so flush again. */
     catchup_step(c, u);
     return;
   }
@@ -496,13 +499,13 @@ static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
   c->stat.rebuilt += peer->restored; /* A new node had no data, so it does not count as rebuilt. */
-  peer->filled = TRUE;
+  peer->rebuild_started = TRUE;
   peer->damaged = FALSE;
   peer->rebuild = peer->rebuild && !BROKEN(rebuilt_once_wiped);
   peer->meta.wiped = reply->id;
-  peer->meta.settled = 0;
+  peer->meta.durable_mark = 0;
   qfs_peer_note_quarantine(c, peer, reply);
-  u->stage = STAGE_EXTRAS;
+  u->stage = STAGE_DIVERGENT;
   c->view_dirty = TRUE; /* The next view records that the node has been wiped. */
   catchup_step(c, u);
 }
@@ -568,7 +571,7 @@ static void intents_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
         BROKEN(catchup_drops_intents))
       g_array_append_val(u->intents, intent->id);
   }
-  u->stage = STAGE_EXTRAS;
+  u->stage = STAGE_DIVERGENT;
   catchup_step(c, u);
 }
 
@@ -583,8 +586,8 @@ static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet 
     return FALSE;
   for (guint i = 0; i < c->phase.n_sets; i++) {
     QfsViewSet set = c->phase.sets[i].set;
-    guint holders = MIN(set.replicas, qfs_set_size(set.nodes));
-    if (!qfs_set_has(set.nodes, node) && qfs_set_size(set.nodes & ~trusted) >= holders)
+    guint replica_set = MIN(set.replicas, qfs_set_size(set.nodes));
+    if (!qfs_set_has(set.nodes, node) && qfs_set_size(set.nodes & ~trusted) >= replica_set)
       return FALSE;
   }
   return TRUE;
@@ -605,7 +608,7 @@ static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trus
 
 /* Returns the trusted nodes plus the nodes that can catch up from them even if the trusted nodes
  * are too few for a view. */
-static QfsNodeSet able(const QfsCoordinator *c, QfsNodeSet trusted) {
+static QfsNodeSet nodes_able_to_catch_up(const QfsCoordinator *c, QfsNodeSet trusted) {
   QfsNodeSet set = trusted;
   for (guint i = 1; i <= MIN(c->n_peers, qfs_view_nodes(c)); i++) {
     const QfsPeer *peer = &c->peer[i];
@@ -616,10 +619,11 @@ static QfsNodeSet able(const QfsCoordinator *c, QfsNodeSet trusted) {
 }
 
 /* Returns TRUE if the trusted nodes have all the data that `node` lacks. */
-static gboolean may_learn(const QfsCoordinator *c, guint node) {
+static gboolean may_catch_up(const QfsCoordinator *c, guint node) {
   const QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
-  return trusted != 0 && (qfs_view_allows(c, trusted) ||
-                          (few_suffice(c, node, trusted) && qfs_view_allows(c, able(c, trusted))));
+  return trusted != 0 &&
+         (qfs_view_allows(c, trusted) || (few_suffice(c, node, trusted) &&
+                                          qfs_view_allows(c, nodes_able_to_catch_up(c, trusted))));
 }
 
 /* ---- The state machine ---- */
@@ -634,17 +638,17 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
     qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_INTENTS, u->node), intents_found,
                  ticket_new(u));
     break;
-  case STAGE_EXTRAS: {
+  case STAGE_DIVERGENT: {
     /* The node starts receiving new writes only now, so that a wipe cannot erase any of them. */
     if (peer->state == PEER_KNOWN) {
-      if (!may_learn(c, u->node) && !BROKEN(catchup_from_nobody)) {
+      if (!may_catch_up(c, u->node) && !BROKEN(catchup_from_nobody)) {
         /* The nodes that were to serve as sources are no longer available. */
         catchup_restart(c, u);
         return;
       }
       peer->state = PEER_JOINING;
-      u->until = BROKEN(catchup_from_mark_of_others) ? c->settled : c->last_seq;
-      u->settled_first = c->settled;
+      u->until = BROKEN(catchup_from_mark_of_others) ? c->durable_mark : c->last_seq;
+      u->durable_at_join = c->durable_mark;
       /* Choose the sources now: a node that became trusted after the catch-up began may have
        * writes from that interval. */
       if (!BROKEN(catchup_asks_those_of_before))
@@ -657,10 +661,10 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
     message->after_seq = u->at_seq;
     message->key = g_strdup(u->at_key);
     message->limit = RECORDS_LIMIT;
-    qfs_rpc_send(c, peer, message, extras_found, ticket_new(u));
+    qfs_rpc_send(c, peer, message, divergent_rows_found, ticket_new(u));
     break;
   }
-  case STAGE_INTENTS_GO:
+  case STAGE_REMOVE_INTENTS:
     remove_intents(c, u);
     break;
   case STAGE_CHUNKS:
@@ -674,8 +678,8 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
      * this node, although other nodes act on it. */
     u->mark = message->mark =
         BROKEN(joiner_mark_too_low)
-            ? c->settled
-            : qfs_view_settled_by_any(c, c->view.in_sync | qfs_peers_in(c, PEER_JOINING));
+            ? c->durable_mark
+            : qfs_view_max_durable_mark(c, c->view.in_sync | qfs_peers_in(c, PEER_JOINING));
     qfs_rpc_send(c, peer, message, synced, ticket_new(u));
     break;
   }
@@ -692,8 +696,9 @@ void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer) {
   QfsCatchup *u = g_new0(QfsCatchup, 1);
   u->id = ++ids;
   u->node = peer->index;
-  u->stage =
-      peer->rebuild && !peer->filled && !BROKEN(rebuilt_without_wipe) ? STAGE_WIPE : STAGE_INTENTS;
+  u->stage = peer->rebuild && !peer->rebuild_started && !BROKEN(rebuilt_without_wipe)
+                 ? STAGE_WIPE
+                 : STAGE_INTENTS;
   u->everything = peer->rebuild || (c->view.left_mark[peer->index - 1] & QFS_MARK_INCOMPLETE) != 0;
   u->from = qfs_catchup_from(c, peer);
   u->at_seq = u->from;
@@ -703,15 +708,15 @@ void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer) {
   u->intents = g_array_new(FALSE, FALSE, sizeof(guint64));
   peer->catchup = u;
   qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u %s", peer->index,
-          peer->filled    ? "goes on being rebuilt from its peers"
-          : peer->rebuild ? "is rebuilt from its peers"
-                          : "is catching up");
+          peer->rebuild_started ? "goes on being rebuilt from its peers"
+          : peer->rebuild       ? "is rebuilt from its peers"
+                                : "is catching up");
   catchup_step(c, u);
 }
 
 gboolean qfs_catchup_may_complete(const QfsCoordinator *c) {
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
-  return trusted != 0 && qfs_view_allows(c, able(c, trusted));
+  return trusted != 0 && qfs_view_allows(c, nodes_able_to_catch_up(c, trusted));
 }
 
 /* Returns TRUE if everything has been copied except the records that wait for their
@@ -729,12 +734,12 @@ void qfs_catchup_consider(QfsCoordinator *c) {
     QfsPeer *peer = &c->peer[i];
     if (peer->catchup != NULL && peer->catchup->pauses) {
       peer->catchup->pauses = FALSE;
-      extras_next(c, peer->catchup);
+      check_next_divergent(c, peer->catchup);
     } else if (peer->catchup != NULL && is_waiting(peer->catchup)) {
       copy_held(c, peer->catchup);
     }
     if (peer->catchup != NULL && peer->catchup->stage == STAGE_READY &&
-        peer->catchup->mark < c->settled) {
+        peer->catchup->mark < c->durable_mark) {
       peer->catchup->stage = STAGE_SYNC;
       catchup_step(c, peer->catchup);
     }
@@ -748,10 +753,10 @@ void qfs_catchup_consider(QfsCoordinator *c) {
       /* A recovery must scan this node first. After a wipe, the node would count as scanned
        * although its writes were never seen. */
       continue;
-    if (qfs_has_lost(c) && (peer->rebuild || !qfs_set_has(c->view.base, i)))
+    if (qfs_has_lost_keys(c) && (peer->rebuild || !qfs_set_has(c->view.base, i)))
       /* Wait until it is decided what remains of the keys that lost all their replicas. */
       continue;
-    if (may_learn(c, i))
+    if (may_catch_up(c, i))
       qfs_catchup_start(c, peer);
   }
 }

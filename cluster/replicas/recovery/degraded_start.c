@@ -61,14 +61,14 @@ static QfsNodeSet stragglers(const QfsCoordinator *c) {
 }
 
 guint64 qfs_degraded_start_from(const QfsCoordinator *c) {
-  guint64 from = c->settled;
+  guint64 from = c->durable_mark;
   for (guint i = 1; i <= qfs_view_nodes(c); i++)
     if (!qfs_set_has(c->view.in_sync, i) && is_plain(c->view.left_mark[i - 1]))
-      from = MIN(from, BROKEN(unite_from_settled) ? c->settled : c->view.left_mark[i - 1]);
+      from = MIN(from, BROKEN(unite_from_settled) ? c->durable_mark : c->view.left_mark[i - 1]);
   return from;
 }
 
-guint64 qfs_degraded_start_settled_at(const QfsCoordinator *c, guint node) {
+guint64 qfs_degraded_start_durable_at(const QfsCoordinator *c, guint node) {
   const guint64 mark = c->view.left_mark[node - 1] & ~QFS_MARK_INCOMPLETE;
   return is_plain(mark) ? mark : 0;
 }
@@ -76,8 +76,8 @@ guint64 qfs_degraded_start_settled_at(const QfsCoordinator *c, guint node) {
 /* Who may have been sent what is not settled. */
 static QfsNodeSet recent_members(const QfsCoordinator *c) {
   QfsNodeSet set = c->view.in_sync;
-  for (guint i = 0; i < c->view.n_unsettled; i++)
-    set |= qfs_view_unsettled(c, i).nodes;
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++)
+    set |= qfs_view_non_durable_set(c, i).nodes;
   return set;
 }
 
@@ -88,18 +88,19 @@ static QfsNodeSet missing_nodes(const QfsCoordinator *c) {
 }
 
 gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet members) {
-  gboolean helped = c->serving && !qfs_recovery_somebody_unseen(c) && qfs_catchup_may_complete(c);
+  gboolean helped =
+      c->serving && !qfs_recovery_has_unscanned_node(c) && qfs_catchup_may_complete(c);
   if (BROKEN(unite_never) || helped || !qfs_view_allows(c, members | stragglers(c)))
     return FALSE;
   const QfsNodeSet missing = missing_nodes(c);
   const guint replicas = qfs_replicas(c), recent = qfs_set_size(missing & recent_members(c));
   const gboolean has_member =
       BROKEN(former_members_awaited) ? recent < qfs_set_size(c->view.in_sync) : members != 0;
-  return qfs_is_given_up(c, missing) || /* U4 */
+  return qfs_all_evicted(c, missing) || /* U4 */
          (has_member && recent < qfs_write_quorum(replicas) && qfs_set_size(missing) < replicas);
 }
 
-guint qfs_degraded_start_voids_needed(const QfsCoordinator *c) {
+guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c) {
   const guint replicas = qfs_replicas(c), missing = qfs_set_size(missing_nodes(c));
   if (missing + qfs_write_quorum(replicas) <= replicas || BROKEN(void_never_counts))
     return 0;
@@ -120,7 +121,7 @@ static QfsNodeSet latest(const QfsCoordinator *c, QfsNodeSet nodes) {
 QfsNodeSet qfs_degraded_start_begin(QfsCoordinator *c, QfsNodeSet members) {
   if (members != 0)
     return members;
-  c->settled = c->settle.told = qfs_degraded_start_from(c);
+  c->durable_mark = c->sync_round.told = qfs_degraded_start_from(c);
   qfs_view_suspect_all(c);
   return latest(c, stragglers(c));
 }
@@ -149,7 +150,7 @@ QfsNodeSet qfs_coordinator_waits_for(const QfsCoordinator *c) {
   if (c->closing || c->failure != NULL || c->recovery != NULL || somebody_opens(c))
     return 0;
   if (c->view_known && c->blocked)
-    wanted = qfs_view_hidden(c) & ~qfs_peers_intact(c) & ~qfs_evicted(c);
+    wanted = qfs_view_blocking_nodes(c) & ~qfs_peers_intact(c) & ~qfs_evicted(c);
   if (wanted != 0)
     return wanted;
   if (!c->view_known)
@@ -172,11 +173,11 @@ char *qfs_waits_for_text(const QfsCoordinator *c) {
   return g_string_free(text, FALSE);
 }
 
-void qfs_degraded_start_tell(QfsCoordinator *c) {
+void qfs_degraded_start_log_waiting(QfsCoordinator *c) {
   QfsNodeSet nodes = qfs_coordinator_waits_for(c);
-  if (nodes == c->waits_told)
+  if (nodes == c->waits_logged)
     return;
-  c->waits_told = nodes;
+  c->waits_logged = nodes;
   g_autofree char *text = qfs_waits_for_text(c);
   if (text != NULL)
     qfs_log(c, G_LOG_LEVEL_WARNING,

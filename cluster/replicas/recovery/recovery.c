@@ -8,7 +8,7 @@
  * nodes are available, other nodes may help; see degraded_start.c.
  *
  * If a recovery has accounted for every acknowledged write without reaching all nodes, it makes
- * its results durable and stores a discard mark (void_below) in the view. From then on, a write
+ * its results durable and stores a discard mark (discard_below) in the view. From then on, a write
  * below that mark counts only if in-sync nodes have it. While some keys are blocked, the mark
  * applies only to the other keys; see partial_starts.c.
  *
@@ -41,7 +41,7 @@ void qfs_recovery_free(QfsCoordinator *c) {
   c->recovery = NULL;
   c->seen = r->seen_before;
   g_hash_table_unref(r->records);
-  g_hash_table_unref(r->guests);
+  g_hash_table_unref(r->non_member_rows);
   g_hash_table_unref(r->winners);
   g_hash_table_unref(r->chunks);
   g_hash_table_unref(r->intents);
@@ -79,13 +79,13 @@ static void adopt_view(QfsCoordinator *c, const QfsView *view) {
     /* Take the durable mark only from in-sync nodes. Other nodes may have a mark from a period
      * that this view's members never saw. */
     if (qfs_set_has(view->in_sync, i) && !peer->evicted)
-      c->settled = MAX(c->settled, peer->meta.settled);
+      c->durable_mark = MAX(c->durable_mark, peer->meta.durable_mark);
   }
   /* If nodes were evicted, a later scrub must search for lost directories once those nodes are
    * back. */
   c->scrub_state.lost = c->scrub_state.lost || qfs_evicted(c) != 0;
-  c->settle.told = c->settled;
-  c->last_seq = MAX(c->last_seq, c->settled);
+  c->sync_round.told = c->durable_mark;
+  c->last_seq = MAX(c->last_seq, c->durable_mark);
   if (BROKEN(ceiling_forgotten))
     ceiling = 0;
   qfs_clock_init(&c->clock, c->config.coordinator_id, ceiling, ceiling);
@@ -93,7 +93,7 @@ static void adopt_view(QfsCoordinator *c, const QfsView *view) {
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
     if (peer->state == PEER_KNOWN)
-      qfs_peer_judge(c, peer);
+      qfs_peer_check_replica(c, peer);
   }
 }
 
@@ -116,7 +116,7 @@ static gboolean choose_new_store(QfsCoordinator *c) {
  * so it must not count towards a majority. */
 static QfsNodeSet without_older_copies(const QfsCoordinator *c, const QfsView *view,
                                        QfsNodeSet remember) {
-  const guint nodes = MIN(MAX(view->nodes, view->former_nodes), c->n_peers);
+  const guint nodes = MIN(MAX(view->nodes, view->previous_nodes), c->n_peers);
   if ((qfs_set_all(nodes) & ~remember) == 0 || BROKEN(older_copy_makes_majority))
     return remember;
   for (guint i = 1; i <= nodes; i++)
@@ -175,8 +175,8 @@ void qfs_recovery_meet_latecomer(QfsCoordinator *c, QfsPeer *peer) {
   /* A degraded start does not adopt the node's durable mark, which may be too high for the
    * initial in-sync nodes (degraded_start.c). */
   if (!knows_more && !qfs_recovery_is_degraded(c))
-    c->settled = MAX(c->settled, peer->meta.settled);
-  c->last_seq = MAX(c->last_seq, peer->meta.settled);
+    c->durable_mark = MAX(c->durable_mark, peer->meta.durable_mark);
+  c->last_seq = MAX(c->last_seq, peer->meta.durable_mark);
   c->clock.last = MAX(c->clock.last, peer->meta.ceiling);
   c->next_number = MAX(c->next_number, peer->meta.numbers);
 }
@@ -185,7 +185,7 @@ gboolean qfs_recovery_reply_ok(QfsCoordinator *c, QfsPeer *peer, QfsMessage *rep
                                QfsRecoveryStep *step) {
   return qfs_recovery_is_current(c, step) &&
          (BROKEN(full_node_awaited) ? reply != NULL && qfs_peer_reply_ok(c, peer, reply)
-                                    : qfs_peer_has_done(c, peer, reply)) &&
+                                    : qfs_peer_require_reply_ok(c, peer, reply)) &&
          qfs_recovery_is_current(c, step);
 }
 
@@ -214,7 +214,7 @@ void qfs_recovery_end(QfsCoordinator *c) {
   /* Recovered writes and future writes belong to the same in-sync set. */
   c->set_after = c->last_seq;
   c->view_dirty = TRUE;
-  qfs_settle_dirty(c);
+  qfs_sync_round_schedule(c);
 }
 
 /* ---- Discarding unrecovered writes ---- */
@@ -231,7 +231,7 @@ void qfs_recovery_mark_view(const QfsCoordinator *c, QfsView *view) {
   if (r == NULL || !r->marking)
     return;
   if (r->marks_all) {
-    view->void_below = QFS_SEQ(c->first_epoch, 0);
+    view->discard_below = QFS_SEQ(c->first_epoch, 0);
     view->n_partial_starts = 0;
   } else {
     qfs_partial_start_note(c, view);
@@ -251,7 +251,7 @@ static void made_durable(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
 void qfs_recovery_mark(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
   r->marks_all = !c->blocked;
-  r->marking = c->blocked || (may_return(c) && c->view.void_below < QFS_SEQ(c->first_epoch, 0));
+  r->marking = c->blocked || (may_return(c) && c->view.discard_below < QFS_SEQ(c->first_epoch, 0));
   if (!r->marking) {
     qfs_recovery_remove_intents(c);
     return;
@@ -316,7 +316,7 @@ static void recovery_start(QfsCoordinator *c, QfsNodeSet members, guint64 from) 
   r->generation = ++generations;
   r->members = members;
   r->from = from;
-  r->void_below = c->view.void_below;
+  r->discard_below = c->view.discard_below;
   r->seen_before = c->seen;
   qfs_recovery_init_rows(r);
   qfs_recovery_init_batches(r);
@@ -329,7 +329,7 @@ static void recovery_start(QfsCoordinator *c, QfsNodeSet members, guint64 from) 
   qfs_view_propose(c, members, c->view.base);
 }
 
-gboolean qfs_recovery_somebody_unseen(const QfsCoordinator *c) {
+gboolean qfs_recovery_has_unscanned_node(const QfsCoordinator *c) {
   for (guint i = 1; c->blocked && i <= c->n_peers; i++)
     if (c->peer[i].state == PEER_KNOWN && !c->peer[i].rebuild && !qfs_set_has(c->seen, i))
       return TRUE;
@@ -342,7 +342,7 @@ static void degraded_start(QfsCoordinator *c, QfsNodeSet members) {
           "too many in-sync nodes are missing, but what they have is at others: these are united");
   recovery_start(c, begin, qfs_degraded_start_from(c));
   c->recovery->is_degraded = TRUE;
-  c->recovery->voids_needed = qfs_degraded_start_voids_needed(c);
+  c->recovery->discarded_needed = qfs_degraded_start_discarded_needed(c);
   c->recovery->relied = qfs_peers_intact(c);
 }
 
@@ -356,7 +356,7 @@ void qfs_recovery_consider(QfsCoordinator *c) {
   if (!c->view_known && (somebody_opens(c) || !choose_view(c)))
     return;
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
-  if (c->serving && qfs_view_allows(c, trusted) && !qfs_recovery_somebody_unseen(c) &&
+  if (c->serving && qfs_view_allows(c, trusted) && !qfs_recovery_has_unscanned_node(c) &&
       !c->recover_again)
     return;
   if (somebody_opens(c) ||
@@ -364,11 +364,11 @@ void qfs_recovery_consider(QfsCoordinator *c) {
     return;
   QfsNodeSet members = qfs_members_present(c);
   if (qfs_view_allows(c, members)) {
-    qfs_rest_consider_start(c);
-    recovery_start(c, members, c->settled);
+    qfs_idle_consider_start(c);
+    recovery_start(c, members, c->durable_mark);
   } else if (qfs_degraded_start_is_possible(c, members)) {
     degraded_start(c, members);
   } else {
-    qfs_degraded_start_tell(c);
+    qfs_degraded_start_log_waiting(c);
   }
 }

@@ -30,7 +30,7 @@ typedef struct {
   gboolean abandoned;
   /* Operations from this sequence number on belong to runs that already knew the outcome of this
    * intent; 0 if no earlier run knew it. */
-  guint64 void_since;
+  guint64 discarded_since;
   /* Every acknowledged write of the intent's keys is also on scanned nodes that do not have the
    * intent. */
   gboolean seen_without;
@@ -42,8 +42,8 @@ typedef struct {
   QfsRecord *record;
   /* If not 0, an earlier recovery discarded this row, and operations from this sequence number
    * on were made without it. */
-  guint64 void_since;
-} QfsRecoveryGuest;
+  guint64 discarded_since;
+} QfsNonMemberRow;
 
 struct QfsRecovery {
   /* Identifies this attempt, so that callbacks of earlier attempts are ignored. */
@@ -55,12 +55,13 @@ struct QfsRecovery {
   /* The discarding of unrecovered writes applies to all keys, and not only to keys that are not
    * blocked. */
   gboolean marks_all;
-  /* The view's void_below when this recovery began. Writes below it count only if in-sync nodes
+  /* The view's discard_below when this recovery began. Writes below it count only if in-sync nodes
    * have them. */
-  guint64 void_below;
+  guint64 discard_below;
   /* The recovery also relies on nodes that have left the in-sync set (degraded_start.c). */
   gboolean is_degraded;
-  guint voids_needed; /* In a degraded start: the result of qfs_degraded_start_voids_needed(). */
+  guint
+      discarded_needed; /* In a degraded start: the result of qfs_degraded_start_discarded_needed(). */
   /* In a degraded start: the nodes that the recovery depends on. Losing any of them aborts it. */
   QfsNodeSet relied;
   guint64 from;        /* Operations above this sequence number are scanned. */
@@ -71,9 +72,9 @@ struct QfsRecovery {
   /* Maps each key to the newest QfsRecord found. Until all scans have finished, only the rows of
    * in-sync nodes are included. */
   GHashTable *records;
-  /* Maps each key to a GPtrArray of the rows (QfsRecoveryGuest) found on nodes outside the
+  /* Maps each key to a GPtrArray of the rows (QfsNonMemberRow) found on nodes outside the
    * in-sync set. The intents later decide which of these rows count. */
-  GHashTable *guests;
+  GHashTable *non_member_rows;
   /* Maps a QfsObjectId to the newest record in `records` that refers to the object. */
   GHashTable *winners;
   GHashTable *chunks;  /* Set of the chunk rows found (QfsFoundChunk). */
@@ -122,7 +123,7 @@ void qfs_recovery_write_more(QfsCoordinator *c);
 
 void qfs_recovery_init_batches(QfsRecovery *r);
 /* Notes a row found on `node`, which is not a member of the recovery's in-sync set. */
-void qfs_recovery_note_guest(QfsCoordinator *c, guint node, QfsRecord *record);
+void qfs_recovery_note_non_member_row(QfsCoordinator *c, guint node, QfsRecord *record);
 /* Asks a node for its intents. This is the last step in scanning a node. */
 void qfs_recovery_scan_intents(QfsCoordinator *c, QfsPeer *peer);
 /* Stores each intent that will be rolled forward durably on all in-sync nodes, and then starts

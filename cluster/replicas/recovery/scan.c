@@ -114,7 +114,7 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     if (qfs_set_has(c->recovery->members, peer->index))
       qfs_recovery_take_record(c->recovery, record);
     else
-      qfs_recovery_note_guest(c, peer->index, record);
+      qfs_recovery_note_non_member_row(c, peer->index, record);
   }
   if (reply->more && reply->records->len > 0) {
     QfsRecord *last = reply->records->pdata[reply->records->len - 1];
@@ -139,8 +139,9 @@ void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_s
  * versions before it receives the current one. */
 static gint by_key(gconstpointer a, gconstpointer b) {
   const char *x = (*(QfsRecord *const *)a)->key, *y = (*(QfsRecord *const *)b)->key;
-  return qfs_key_is_past(x) != qfs_key_is_past(y) ? qfs_key_is_past(y) - qfs_key_is_past(x)
-                                                  : strcmp(x, y);
+  return qfs_key_is_history(x) != qfs_key_is_history(y)
+             ? qfs_key_is_history(y) - qfs_key_is_history(x)
+             : strcmp(x, y);
 }
 
 static gint by_seq(gconstpointer a, gconstpointer b) {
@@ -205,7 +206,7 @@ static void chunk_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
   g_bytes_ref(copy->data);
   copy->seq = qfs_next_seq(c);
   const QfsRecord *winner = g_hash_table_lookup(c->recovery->winners, &copy->object);
-  message->durable = qfs_record_is_away(winner);
+  message->durable = qfs_record_is_moved(winner);
   g_ptr_array_add(message->chunks, copy);
   qfs_write_start(c, message, &copy->object.placement, 1, FALSE, qfs_recovery_step(c->recovery, 0),
                   NULL, write_complete, NULL)

@@ -30,7 +30,7 @@ gboolean qfs_recovery_is_degraded(const QfsCoordinator *c);
 void qfs_recovery_mark_view(const QfsCoordinator *c, QfsView *view);
 /* Returns TRUE if keys are blocked and an available node has not been scanned by a recovery yet.
  * That node may have the missing writes, so the recovery should run again. */
-gboolean qfs_recovery_somebody_unseen(const QfsCoordinator *c);
+gboolean qfs_recovery_has_unscanned_node(const QfsCoordinator *c);
 
 /* Returns the in-sync nodes that respond and whose replicas belong to the current view. */
 QfsNodeSet qfs_members_present(const QfsCoordinator *c);
@@ -40,15 +40,15 @@ gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet memb
 /* Returns the sequence number above which a degraded start must scan. */
 guint64 qfs_degraded_start_from(const QfsCoordinator *c);
 /* Returns the durable mark at the time when the node left the in-sync set. */
-guint64 qfs_degraded_start_settled_at(const QfsCoordinator *c, guint node);
+guint64 qfs_degraded_start_durable_at(const QfsCoordinator *c, guint node);
 /* Returns the number of nodes that must have discarded rows of a key before those rows could be
  * the key's last surviving copy. Returns 0 if discarded rows are never needed. */
-guint qfs_degraded_start_voids_needed(const QfsCoordinator *c);
+guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c);
 /* Prepares a degraded start and returns its initial in-sync set. That is `members` or, if
  * `members` is empty, the available node that left the in-sync set last. */
 QfsNodeSet qfs_degraded_start_begin(QfsCoordinator *c, QfsNodeSet members);
 /* Logs the nodes that the store is waiting for, unless the same set has already been logged. */
-void qfs_degraded_start_tell(QfsCoordinator *c);
+void qfs_degraded_start_log_waiting(QfsCoordinator *c);
 /* Returns a text such as "nodes 2 3" that names the nodes that the store is waiting for, or NULL
  * if there are none. The caller frees the string. */
 char *qfs_waits_for_text(const QfsCoordinator *c);
@@ -63,7 +63,7 @@ void qfs_catchup_restart_all(QfsCoordinator *c);
 void qfs_catchup_consider(QfsCoordinator *c);
 /* Returns TRUE if the node's catch-up copies all of its data, and not only the writes that it
  * missed. */
-gboolean qfs_catchup_was_from_nothing(const QfsPeer *peer);
+gboolean qfs_catchup_was_full(const QfsPeer *peer);
 /* Returns the nodes from which this node still has to copy. The catch-up needs every one of
  * them. */
 QfsNodeSet qfs_catchup_sources(const QfsCoordinator *c, const QfsPeer *peer);

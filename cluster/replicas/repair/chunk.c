@@ -19,14 +19,14 @@
 
 typedef struct {
   gboolean bad;
-  guint64 print;
+  guint64 fingerprint;
   gboolean lacks;
 } Found;
 
 typedef struct {
   QfsRepair *repair;
   guint64 epoch;
-  QfsNodeSet holders, asked;
+  QfsNodeSet replica_set, asked;
   guint left;
   gboolean failed;
   gboolean lost;  /* No good copy is left, so the row is being marked as lost. */
@@ -40,7 +40,7 @@ static void over(QfsCoordinator *c, Work *work, QfsStatus status) {
   QfsRepair *repair = work->repair;
   qfs_chunk_free(work->copy);
   g_free(work);
-  qfs_repair_over(c, repair, status);
+  qfs_repair_end_attempt(c, repair, status);
 }
 
 static gboolean may_repair(QfsCoordinator *c) {
@@ -49,9 +49,9 @@ static gboolean may_repair(QfsCoordinator *c) {
 
 /* Returns TRUE if every acknowledged row of the object must have reached all replicas, because
  * no write is in flight. */
-static gboolean is_at_rest(QfsCoordinator *c, const Work *work) {
+static gboolean is_idle(QfsCoordinator *c, const Work *work) {
   const QfsObject *object = qfs_object_find(c, work->repair->chunk.object);
-  return qfs_is_settled(c) && (object == NULL || object->writes->len == 0) &&
+  return qfs_all_writes_durable(c) && (object == NULL || object->writes->len == 0) &&
          c->chunks.open_writes == 0;
 }
 
@@ -68,7 +68,7 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
 
 static gboolean is_missing(const Work *work, guint node) {
   return work->repair->missing && (work->copy != NULL || work->lost) && work->at[node].lacks &&
-         qfs_set_has(work->holders, node);
+         qfs_set_has(work->replica_set, node);
 }
 
 static void fix(QfsCoordinator *c, Work *work) {
@@ -80,7 +80,7 @@ static void fix(QfsCoordinator *c, Work *work) {
     if (!work->at[node].bad)
       qfs_chunk_gc_want(c); /* The restored row may have become garbage in the meantime. */
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_REPAIR, node);
-    message->print = work->at[node].print;
+    message->fingerprint = work->at[node].fingerprint;
     message->durable = TRUE;
     message->force = work->lost;
     message->chunks = qfs_chunks_new();
@@ -107,7 +107,7 @@ static void mark_lost(QfsCoordinator *c, Work *work) {
 
 /* ---- Finding the file that owns a chunk ---- */
 
-static void owner_told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+static void owner_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   Work *work = data;
   QfsRepair *repair = work->repair;
   const gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
@@ -115,9 +115,9 @@ static void owner_told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   for (guint i = 0; ok && i < reply->records->len; i++) {
     const QfsRecord *record = reply->records->pdata[i];
     /* Prefer a current file to a historical version. */
-    if (repair->file != NULL && !qfs_key_is_past(repair->file))
+    if (repair->file != NULL && !qfs_key_is_history(repair->file))
       break;
-    if (qfs_set_has(qfs_holders(c, qfs_key_hash(record->key)), peer->index) &&
+    if (qfs_set_has(qfs_replica_set(c, qfs_key_hash(record->key)), peer->index) &&
         /* A record on a node that is not a replica may be a stray. */
         qfs_record_owns(record, repair->chunk.version)) {
       g_free(repair->file);
@@ -143,7 +143,7 @@ static void find_owner(QfsCoordinator *c, Work *work) {
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_OBJECT_RECORDS, node);
     message->chunks = qfs_chunks_new();
     g_ptr_array_add(message->chunks, qfs_chunk_copy(&work->repair->chunk));
-    qfs_rpc_send(c, &c->peer[node], message, owner_told, work);
+    qfs_rpc_send(c, &c->peer[node], message, owner_reply, work);
   }
 }
 
@@ -164,7 +164,7 @@ static void all_inspected(QfsCoordinator *c, Work *work) {
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     const guint node = (guint)__builtin_ctzll(rest) + 1;
     n_bad += work->at[node].bad;
-    n_lack += work->at[node].lacks && qfs_set_has(work->holders, node);
+    n_lack += work->at[node].lacks && qfs_set_has(work->replica_set, node);
   }
   if (n_bad == 0)
     check_subjects(c, work);
@@ -174,7 +174,7 @@ static void all_inspected(QfsCoordinator *c, Work *work) {
     over(c, work, QFS_OK);
   } else if (n_lack == 0 || work->repair->missing) {
     find_owner(c, work);
-  } else if (is_at_rest(c, work)) {
+  } else if (is_idle(c, work)) {
     fix(c, work);
   } else {
     over(c, work, QFS_NO_QUORUM);
@@ -188,7 +188,7 @@ static void inspected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoin
     const QfsChunk *chunk =
         reply->chunks != NULL && reply->chunks->len > 0 ? reply->chunks->pdata[0] : NULL;
     found->bad = reply->bad != NULL;
-    found->print = reply->print;
+    found->fingerprint = reply->fingerprint;
     found->lacks = !found->bad && chunk == NULL;
     if (chunk != NULL && work->copy == NULL)
       work->copy = qfs_chunk_copy(chunk);
@@ -203,8 +203,8 @@ void qfs_repair_chunk_start(QfsCoordinator *c, QfsRepair *repair) {
   Work *work = g_new0(Work, 1);
   work->repair = repair;
   work->epoch = c->view.epoch;
-  work->holders = qfs_readable(c, repair->chunk.object.placement);
-  work->asked = work->holders | (repair->subjects & qfs_peers_alive(c));
+  work->replica_set = qfs_readable(c, repair->chunk.object.placement);
+  work->asked = work->replica_set | (repair->subjects & qfs_peers_alive(c));
   /* Before a row is declared lost, ask all nodes: a node that is catching up may have the only
    * good copy. */
   if (repair->needed != 0 && !BROKEN(lost_chunk_unsought))

@@ -176,8 +176,8 @@ static void set_range(const QfsScrubRange *s, QfsMessage *message) {
  * ones to all replicas. */
 static guint64 compared_up_to(const QfsCoordinator *c, const QfsScrubRange *s) {
   return s->pass == QFS_SCRUB_RECORDS && !BROKEN(compare_leaves_out_earlier_lives)
-             ? MAX(c->settled, QFS_SEQ(c->first_epoch, 0))
-             : c->settled;
+             ? MAX(c->durable_mark, QFS_SEQ(c->first_epoch, 0))
+             : c->durable_mark;
 }
 
 static void ask(QfsCoordinator *c, QfsScrubRange *s, QfsNodeSet nodes, guint limit) {
@@ -192,7 +192,7 @@ static void ask(QfsCoordinator *c, QfsScrubRange *s, QfsNodeSet nodes, guint lim
     message->limit = limit;
     message->in_sync = c->view.in_sync;
     message->replicas = qfs_replicas(c);
-    message->holders = s->stage == STAGE_LIST ? s->listing : 0;
+    message->replica_set = s->stage == STAGE_LIST ? s->listing : 0;
     qfs_rpc_send(c, &c->peer[node], message, summed, qfs_ticket_new(s->id));
   }
 }
@@ -262,7 +262,7 @@ static GArray *merge_rows(const QfsScrubRange *s) {
 /* Returns TRUE if a replica lacks a durable chunk row. A row that is not yet durable may still
  * be in flight to that replica. */
 static gboolean is_lacking(const QfsCoordinator *c, const QfsScrubRange *s, const Row *row) {
-  return (s->listing & s->nodes & ~row->at) != 0 && row->name.seq <= c->settled;
+  return (s->listing & s->nodes & ~row->at) != 0 && row->name.seq <= c->durable_mark;
 }
 
 /* Queues repairs for the needed rows of one chunk index that some replica lacks. Patches are
@@ -307,8 +307,8 @@ static void repair_missing(QfsCoordinator *c, QfsScrubRange *s) {
  * discarded, and must not be restored. */
 static gboolean is_garbage(const QfsCoordinator *c, const QfsRecord *record) {
   guint64 until;
-  g_autofree char *living = qfs_past_key_living(record->key, &until);
-  return living != NULL && !qfs_past_is_shown(c, record->birth, until) &&
+  g_autofree char *original_key = qfs_history_key_original(record->key, &until);
+  return original_key != NULL && !qfs_history_contains(c, record->birth, until) &&
          !BROKEN(scrub_mends_garbage);
 }
 
@@ -319,7 +319,7 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   for (guint i = 0; reply->records != NULL && i < reply->records->len; i++) {
     QfsRecord *record = reply->records->pdata[i];
     /* Use only records from the key's replicas; a record on another node may be a stray. */
-    if (qfs_set_has(qfs_holders(c, qfs_key_hash(record->key)), peer->index) &&
+    if (qfs_set_has(qfs_replica_set(c, qfs_key_hash(record->key)), peer->index) &&
         !is_garbage(c, record))
       g_ptr_array_add(s->records, qfs_record_ref(record));
   }
@@ -387,7 +387,7 @@ static void search_orphans(QfsCoordinator *c, gpointer data) {
   QfsScrubRange *s = comparison_of_ticket(c, data);
   if (s == NULL)
     return;
-  if (qfs_repairs_records(c))
+  if (qfs_repairs_have_records(c))
     qfs_waiters_add(&c->repair.waiters, search_orphans, qfs_ticket_new(s->id));
   else
     qfs_orphans_search(c, s->children, orphans_searched, qfs_ticket_new(s->id));
@@ -411,7 +411,7 @@ static void list_next(QfsCoordinator *c, QfsScrubRange *s) {
 }
 
 static void step(QfsCoordinator *c, QfsScrubRange *s) {
-  if (!qfs_scrub_goes_on(c))
+  if (!qfs_scrub_may_continue(c))
     return;
   switch (s->stage) {
   case STAGE_FIRST:

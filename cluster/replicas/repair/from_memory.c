@@ -13,7 +13,7 @@
 
 typedef struct {
   gboolean bad, absent;
-  guint64 print;
+  guint64 fingerprint;
 } Found;
 
 typedef struct {
@@ -42,7 +42,7 @@ static void over(QfsCoordinator *c, Work *work, QfsStatus status) {
       status = QFS_NO_QUORUM;
   }
   qfs_key_bump(c, work->key->hash);
-  qfs_repair_over(c, repair, status);
+  qfs_repair_end_attempt(c, repair, status);
   qfs_key_done(c, work->key);
   g_free(work);
   qfs_writes_dispatch(c); /* what the bad row had refused, and what it may have been */
@@ -63,11 +63,11 @@ static void repair_at(QfsCoordinator *c, Work *work, guint node) {
   const QfsNodeSet bit = QFS_NODE_BIT(node);
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_REPAIR, node);
   message->key = g_strdup(key->key);
-  message->print = work->at[node].print;
+  message->fingerprint = work->at[node].fingerprint;
   message->durable = TRUE;
   message->records = qfs_records_new();
   if (key->acked != NULL &&
-      (qfs_placement_holders(key->hash, c->view.in_sync | bit, qfs_replicas(c)) & bit) != 0)
+      (qfs_placement_replica_set(key->hash, c->view.in_sync | bit, qfs_replicas(c)) & bit) != 0)
     g_ptr_array_add(message->records, qfs_record_ref(key->acked));
   qfs_writes_lost_row(c, key, node);
   work->left++;
@@ -102,7 +102,7 @@ static void inspected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoin
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply)) {
     Found *found = &work->at[peer->index];
     found->bad = reply->bad != NULL;
-    found->print = reply->print;
+    found->fingerprint = reply->fingerprint;
     found->absent = !found->bad && (reply->records == NULL || reply->records->len == 0);
   } else {
     work->failed = TRUE;

@@ -46,7 +46,7 @@ static void over(QfsCoordinator *c, Lost *lost, QfsStatus status) {
 }
 
 static void make(QfsCoordinator *c, Lost *lost, char *key, guint64 number, guint flags,
-                 QfsOwnDone made) {
+                 QfsInternalDone made) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_CREATE, key, NULL, NULL);
   const gint64 now_ns = c->env->wall_ms(c->env) * 1000000;
   g_free(key);
@@ -68,7 +68,7 @@ static void directory_made(QfsCoordinator *c, const QfsRequest *request, gpointe
   Lost *lost = data;
   const QfsStatus status = request->status;
   if (status == QFS_OK) {
-    c->stat.remade_directories++;
+    c->stat.recreated_directories++;
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "a directory was lost, and something in it was not: that is in " LOST_AND_FOUND
             "/%" G_GUINT64_FORMAT " now",

@@ -50,14 +50,14 @@
 
 typedef struct {
   gboolean bad;
-  guint64 print;
+  guint64 fingerprint;
   QfsRecord *record; /* The node's row, or NULL if it has none. */
 } Found;
 
 typedef struct {
   QfsRepair *repair; /* The repair that this attempt belongs to. */
   guint64 epoch;
-  QfsNodeSet holders, asked, changed;
+  QfsNodeSet replica_set, asked, changed;
   guint left;
   /* The row blocks other work, so nodes that do not serve reads were asked for copies too. */
   gboolean needed;
@@ -95,16 +95,17 @@ static gboolean is_dispensable(const QfsCoordinator *c, const QfsPeer *peer) {
 /* Returns the nodes that may have a copy of the key, including those that do not serve reads:
  * stand-ins, and replicas that are catching up. */
 static QfsNodeSet may_have_copies(const QfsCoordinator *c, guint64 hash) {
-  const QfsNodeSet stand_ins = qfs_holders(c, hash) & qfs_peers_in(c, PEER_TRUSTED);
+  const QfsNodeSet stand_ins = qfs_replica_set(c, hash) & qfs_peers_in(c, PEER_TRUSTED);
   const QfsNodeSet owners =
-      qfs_placement_holders(hash, c->view.base, qfs_replicas(c)) & qfs_peers_alive(c);
+      qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & qfs_peers_alive(c);
   return BROKEN(mend_asks_readable_alone) ? 0 : stand_ins | owners;
 }
 
 /* Returns TRUE if a replica that was not asked may still return with a good copy. */
 static gboolean may_return(const QfsCoordinator *c, guint64 hash, QfsNodeSet asked) {
-  const QfsNodeSet away = qfs_placement_holders(hash, c->view.base, qfs_replicas(c)) & ~asked;
-  for (QfsNodeSet rest = away; rest != 0; rest &= rest - 1) {
+  const QfsNodeSet unavailable =
+      qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & ~asked;
+  for (QfsNodeSet rest = unavailable; rest != 0; rest &= rest - 1) {
     const QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     if (!peer->rebuild && !peer->evicted && !BROKEN(lost_record_goes_early))
       return TRUE;
@@ -116,7 +117,7 @@ static gboolean may_return(const QfsCoordinator *c, guint64 hash, QfsNodeSet ask
 
 static guint lacking(const Work *work, const QfsRecord *version) {
   guint n = 0;
-  for (QfsNodeSet rest = work->holders; rest != 0; rest &= rest - 1) {
+  for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
     const Found *found = &work->at[__builtin_ctzll(rest) + 1];
     const gboolean was_replaced =
         found->record != NULL && found->record->seq < version->seq && !BROKEN(lost_writes_outvote);
@@ -129,17 +130,17 @@ static guint lacking(const Work *work, const QfsRecord *version) {
  * (borrowed), or to NULL if the key should have no row. Returns FALSE if the row is unreadable
  * on every replica. */
 static gboolean decide(QfsCoordinator *c, const Work *work, QfsRecord **out_winner) {
-  const guint n = qfs_set_size(work->holders);
+  const guint n = qfs_set_size(work->replica_set);
   gboolean readable = FALSE;
   QfsRecord *winner = NULL;
-  for (QfsNodeSet rest = work->holders; rest != 0; rest &= rest - 1) {
+  for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
     const Found *found = &work->at[__builtin_ctzll(rest) + 1];
     readable = readable || !found->bad;
     if (found->record == NULL)
       continue;
     int order = qfs_record_compare(found->record, winner);
-    gboolean spreads = found->record->seq > c->settled || lacking(work, found->record) * 2 <= n ||
-                       BROKEN(mend_spreads_minority);
+    gboolean spreads = found->record->seq > c->durable_mark ||
+                       lacking(work, found->record) * 2 <= n || BROKEN(mend_spreads_minority);
     if (spreads && ((BROKEN(mend_from_oldest) ? winner == NULL || order < 0 : order > 0) ||
                     (order == 0 && found->record->seq > winner->seq)))
       winner = found->record;
@@ -153,7 +154,7 @@ static gboolean decide(QfsCoordinator *c, const Work *work, QfsRecord **out_winn
  * are used only if no other copy exists. */
 static QfsRecord *copy_of_others(const QfsCoordinator *c, const Work *work) {
   QfsRecord *certain = NULL, *doubtful = NULL;
-  for (QfsNodeSet rest = work->asked & ~work->holders; rest != 0; rest &= rest - 1) {
+  for (QfsNodeSet rest = work->asked & ~work->replica_set; rest != 0; rest &= rest - 1) {
     const QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     QfsRecord *record = work->at[peer->index].record;
     if (record == NULL)
@@ -203,16 +204,17 @@ static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRe
   const Found *found = &work->at[node];
   const QfsNodeSet bit = QFS_NODE_BIT(node);
   const gboolean holds =
-      (qfs_placement_holders(op->keys[0]->hash, c->view.in_sync | bit, qfs_replicas(c)) & bit) != 0;
+      (qfs_placement_replica_set(op->keys[0]->hash, c->view.in_sync | bit, qfs_replicas(c)) &
+       bit) != 0;
   const int order = qfs_record_compare(found->record, winner);
-  if (!found->bad && ((work->holders & bit) == 0 || order == 0))
+  if (!found->bad && ((work->replica_set & bit) == 0 || order == 0))
     return NULL;
   QfsMessage *message = qfs_message_new(found->bad  ? QFS_MESSAGE_REPAIR
                                         : order < 0 ? QFS_MESSAGE_APPLY
                                                     : QFS_MESSAGE_REMOVE,
                                         node);
   message->key = g_strdup(op->keys[0]->key);
-  message->print = found->print;
+  message->fingerprint = found->fingerprint;
   message->durable = TRUE;
   message->records = qfs_records_new();
   if (message->type == QFS_MESSAGE_REMOVE)
@@ -259,7 +261,7 @@ static void fix(QfsCoordinator *c, QfsOp *op, QfsRecord *winner) {
     qfs_op_finish(c, op, work->failed ? QFS_NO_QUORUM : QFS_OK);
 }
 
-static void tell_removed(QfsCoordinator *c, const char *path, gpointer data) {
+static void log_removed(QfsCoordinator *c, const char *path, gpointer data) {
   (void)data;
   qfs_log(c, G_LOG_LEVEL_WARNING, "%s: no good copy of its record is left: removed", path);
 }
@@ -279,13 +281,13 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
   /* Writers build on the acknowledged version in memory, so the repair must agree with it. That
    * version wins if it is above the durable mark; otherwise it must equal the version on the
    * replicas. */
-  if (key->have_base && key->acked != NULL && key->acked->seq > c->settled &&
+  if (key->have_base && key->acked != NULL && key->acked->seq > c->durable_mark &&
       qfs_record_compare(key->acked, winner) >= 0)
     winner = key->acked;
   else if (!readable && work->needed && !may_return(c, key->hash, work->asked)) {
     winner = copy_of_others(c, work);
     if (winner == NULL) {
-      qfs_key_find_path(c, key->key, tell_removed, NULL);
+      qfs_key_find_path(c, key->key, log_removed, NULL);
       QFS_ANNOUNCE(record_lost, c, key->key);
     }
   } else if (!readable)
@@ -308,7 +310,7 @@ static void inspected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoin
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply)) {
     Found *found = &work->at[peer->index];
     found->bad = reply->bad != NULL;
-    found->print = reply->print;
+    found->fingerprint = reply->fingerprint;
     if (reply->records != NULL && reply->records->len > 0)
       found->record = qfs_record_ref(reply->records->pdata[0]);
   } else {
@@ -332,9 +334,9 @@ static void repair_step(QfsCoordinator *c, QfsOp *op) {
     return;
   work->repair->op = NULL;
   work->epoch = c->view.epoch;
-  work->holders = qfs_readable(c, op->keys[0]->hash);
+  work->replica_set = qfs_readable(c, op->keys[0]->hash);
   work->needed = work->repair->needed != 0;
-  work->asked = work->holders | (work->repair->subjects & qfs_peers_alive(c)) |
+  work->asked = work->replica_set | (work->repair->subjects & qfs_peers_alive(c)) |
                 (work->needed ? may_have_copies(c, op->keys[0]->hash) : 0);
   work->left = qfs_set_size(work->asked);
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
@@ -349,7 +351,7 @@ static void repair_step(QfsCoordinator *c, QfsOp *op) {
 
 /* Handles a lost record that blocks other work. Each node with the corrupt row is rebuilt if the
  * other nodes have all of its data, and catch-ups are paused. */
-static void give_up(QfsCoordinator *c, QfsRepair *repair, const char *reason) {
+static void handle_blocking_loss(QfsCoordinator *c, QfsRepair *repair, const char *reason) {
   for (QfsNodeSet rest = repair->key != NULL ? repair->needed & qfs_peers_alive(c) : 0; rest != 0;
        rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
@@ -360,7 +362,7 @@ static void give_up(QfsCoordinator *c, QfsRepair *repair, const char *reason) {
   }
 }
 
-static void tell_lost(QfsCoordinator *c, const char *path, gpointer what) {
+static void log_lost(QfsCoordinator *c, const char *path, gpointer what) {
   qfs_log(c, G_LOG_LEVEL_WARNING, "%s: no good copy of %s is left", path, (const char *)what);
 }
 
@@ -384,9 +386,9 @@ static void keep_lost(QfsCoordinator *c, QfsRepair *repair) {
     /* Log only one line per file. */
     if (!is_lost_file(&c->repair.lost, file_of(repair)) &&
         !is_lost_file(&c->repair.queue, file_of(repair)))
-      qfs_key_find_path(c, file_of(repair), tell_lost, what);
+      qfs_key_find_path(c, file_of(repair), log_lost, what);
   }
-  give_up(c, repair, "no good copy of a record is left");
+  handle_blocking_loss(c, repair, "no good copy of a record is left");
   repair->lost = TRUE;
   repair->subjects = repair->reported = repair->needed = 0;
   repair->missing = FALSE;
@@ -409,7 +411,7 @@ static void look_at_lost(QfsCoordinator *c) {
   g_queue_push_tail(&c->repair.queue, g_queue_pop_head(&c->repair.lost));
 }
 
-void qfs_repairs_look_again(QfsCoordinator *c, const char *key) {
+void qfs_repairs_recheck_key(QfsCoordinator *c, const char *key) {
   for (GList *link = c->repair.lost.head; link != NULL;) {
     GList *next = link->next;
     if (g_strcmp0(file_of(link->data), key) == 0) {
@@ -426,7 +428,7 @@ static void add_lost(const QfsCoordinator *c, GHashTable *seen, GPtrArray *files
   for (const GList *link = repairs->head; link != NULL; link = link->next) {
     const QfsRepair *repair = link->data;
     /* Leave out historical versions, which a user can neither restore nor delete. */
-    if (repair->lost && file_of(repair) != NULL && !qfs_key_is_past(file_of(repair)) &&
+    if (repair->lost && file_of(repair) != NULL && !qfs_key_is_history(file_of(repair)) &&
         g_hash_table_add(seen, (gpointer)file_of(repair)))
       g_ptr_array_add(files, qfs_key_path(c, file_of(repair)));
   }
@@ -440,7 +442,7 @@ GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c) {
   return files;
 }
 
-void qfs_repair_over(QfsCoordinator *c, QfsRepair *repair, QfsStatus status) {
+void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus status) {
   const gboolean waited_for = repair->needed != 0 && (status == QFS_OK || status == QFS_IO);
   const gboolean is_lost = status == QFS_IO && (repair->lost || c->repair.lost.length < LOST_MAX);
   repair->running = FALSE;
@@ -468,7 +470,7 @@ void qfs_repair_over(QfsCoordinator *c, QfsRepair *repair, QfsStatus status) {
 
 static void repair_over(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
   ((QfsRepair *)data)->op = NULL;
-  qfs_repair_over(c, data, request->status);
+  qfs_repair_end_attempt(c, data, request->status);
 }
 
 static void repair_start(QfsCoordinator *c, QfsRepair *repair) {
@@ -496,7 +498,7 @@ static void repair_start(QfsCoordinator *c, QfsRepair *repair) {
 /* Aborts a repair that waits for a key's lock if the row can now be repaired from memory. The
  * lock's owner may itself be waiting for the row, which would deadlock. Returns TRUE if a repair
  * was aborted; it restarts without the lock. */
-static gboolean gives_up_lock(QfsCoordinator *c) {
+static gboolean abort_lock_wait(QfsCoordinator *c) {
   for (GList *link = c->repair.queue.head; link != NULL; link = link->next) {
     QfsRepair *repair = link->data;
     if (repair->op == NULL || !qfs_repair_is_known(c, repair))
@@ -508,7 +510,7 @@ static gboolean gives_up_lock(QfsCoordinator *c) {
   return FALSE;
 }
 
-gboolean qfs_repairs_records(const QfsCoordinator *c) {
+gboolean qfs_repairs_have_records(const QfsCoordinator *c) {
   for (const GList *link = c->repair.queue.head; link != NULL; link = link->next)
     if (((const QfsRepair *)link->data)->key != NULL)
       return TRUE;
@@ -517,7 +519,7 @@ gboolean qfs_repairs_records(const QfsCoordinator *c) {
 
 void qfs_repairs_consider(QfsCoordinator *c) {
   look_at_lost(c);
-  if (g_queue_is_empty(&c->repair.queue) || gives_up_lock(c) || !qfs_can_write(c) ||
+  if (g_queue_is_empty(&c->repair.queue) || abort_lock_wait(c) || !qfs_can_write(c) ||
       c->view_dirty || c->closing || c->tombstone_gc.run != NULL)
     return;
   gint64 now_us = c->env->now_us(c->env);
@@ -563,10 +565,10 @@ static QfsRepair *find_or_add(QfsCoordinator *c, const QfsBadRow *row) {
 
 /* Returns TRUE if a corrupt chunk of the same object on this node has already been logged. The
  * log names only one chunk per value and node. */
-static gboolean is_told(const GQueue *repairs, const QfsBadRow *bad, QfsNodeSet node) {
+static gboolean is_logged(const GQueue *repairs, const QfsBadRow *bad, QfsNodeSet node) {
   for (const GList *link = bad->is_chunk ? repairs->head : NULL; link != NULL; link = link->next) {
     const QfsRepair *repair = link->data;
-    if (repair->key == NULL && (repair->told & node) != 0 &&
+    if (repair->key == NULL && (repair->ever_reported & node) != 0 &&
         qfs_object_equal(repair->chunk.object, bad->chunk.object))
       return TRUE;
   }
@@ -591,10 +593,10 @@ void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad, 
       c->stat.bad_chunks++;
     else
       c->stat.bad_records++;
-    if (!repair->lost && !is_told(&c->repair.queue, bad, bit) &&
-        !is_told(&c->repair.lost, bad, bit))
+    if (!repair->lost && !is_logged(&c->repair.queue, bad, bit) &&
+        !is_logged(&c->repair.lost, bad, bit))
       qfs_log(c, G_LOG_LEVEL_WARNING, "node %u: %s", peer->index, reason);
-    repair->told |= bit;
+    repair->ever_reported |= bit;
   }
   repair->subjects |= bit;
   repair->reported |= bit;

@@ -37,7 +37,7 @@ struct QfsRepair {
   QfsNodeSet subjects; /* Nodes to inspect in addition to the row's replicas. */
   QfsNodeSet reported; /* Nodes that have reported the row as corrupt. */
   /* Nodes that have ever reported the row. Unlike `reported`, this set is never cleared. */
-  QfsNodeSet told;
+  QfsNodeSet ever_reported;
   QfsNodeSet needed; /* Nodes on which the corrupt row blocks other work, such as a catch-up. */
   gboolean missing;  /* The chunk row belongs to a record, and some replica appeared to lack it. */
   /* For a chunk row: the key of the file that owns it, or NULL if no owner has been found. */
@@ -53,14 +53,14 @@ struct QfsRepair {
 #define QFS_UNREACHABLE_ROWS_MAX 3
 /* Ends one attempt at a repair, and may free `repair`. QFS_OK means that the repair is done,
  * QFS_IO that no good copy exists, and any other status that the attempt should be repeated. */
-void qfs_repair_over(QfsCoordinator *c, QfsRepair *repair, QfsStatus status);
-/* Starts the repair of a chunk row, which ends with qfs_repair_over(). */
+void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus status);
+/* Starts the repair of a chunk row, which ends with qfs_repair_end_attempt(). */
 void qfs_repair_chunk_start(QfsCoordinator *c, QfsRepair *repair);
 /* Returns TRUE if the correct version of a corrupt record is in memory, so that the record can
  * be repaired without the key's lock. */
 gboolean qfs_repair_is_known(QfsCoordinator *c, const QfsRepair *repair);
 /* Starts the repair of a corrupt record from the version in memory. The repair ends with
- * qfs_repair_over(). */
+ * qfs_repair_end_attempt(). */
 void qfs_repair_known_start(QfsCoordinator *c, QfsRepair *repair);
 /* Notes that a node reported a corrupt row but has no row of that name. The name itself must be
  * damaged, so the row cannot be repaired. A node with several such rows is rebuilt. */
@@ -69,12 +69,12 @@ void qfs_repair_unreachable(QfsCoordinator *c, QfsPeer *peer);
 void qfs_repairs_consider(QfsCoordinator *c);
 /* Called when `key` has changed. Checks the key's lost rows again, because they may no longer be
  * needed. */
-void qfs_repairs_look_again(QfsCoordinator *c, const char *key);
+void qfs_repairs_recheck_key(QfsCoordinator *c, const char *key);
 /* Returns the paths of all files that have data without a good copy, each path once. The caller
  * owns the array of strings. */
 GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c);
 /* Returns TRUE if the repair of some record is queued or running. */
-gboolean qfs_repairs_records(const QfsCoordinator *c);
+gboolean qfs_repairs_have_records(const QfsCoordinator *c);
 void qfs_repairs_clear(QfsCoordinator *c);
 /* ---- Searching for damage and differences: scrub.c, compare_range.c ---- */
 
@@ -96,8 +96,8 @@ typedef struct {
   gboolean compare; /* A comparison of the replicas is due because a node has returned. */
   /* Nodes have been evicted since the last complete scrub, so directories may be lost. */
   gboolean lost;
-  guint64 remade_told; /* Number of recreated directories that have been logged. */
-  gint64 at_us;        /* Time of the next scheduled scrub. */
+  guint64 recreated_logged; /* Number of recreated directories that have been logged. */
+  gint64 at_us;             /* Time of the next scheduled scrub. */
   /* `resumes` is set if a scrub was interrupted and will continue from the position `at`.
    * `verifying` is set if that scrub verifies all data. */
   gboolean resumes, verifying;
@@ -143,7 +143,7 @@ void qfs_scrub_range_begin(QfsCoordinator *c, QfsScrubRange *range, const QfsScr
  * the pass is complete. */
 void qfs_scrub_range_done(QfsCoordinator *c, const QfsScrubPlace *end);
 /* Returns TRUE if the scrub may continue. Otherwise interrupts the scrub and returns FALSE. */
-gboolean qfs_scrub_goes_on(QfsCoordinator *c);
+gboolean qfs_scrub_may_continue(QfsCoordinator *c);
 /* Suspends the running scrub and schedules an attempt to resume it. */
 void qfs_scrub_interrupt(QfsCoordinator *c);
 /* Queues a repair for each corrupt row that a node lists in its reply. */

@@ -142,7 +142,7 @@ static void next_pass(QfsCoordinator *c, QfsScrub *s) {
     next_node(c, &s->at);
 }
 
-gboolean qfs_scrub_goes_on(QfsCoordinator *c) {
+gboolean qfs_scrub_may_continue(QfsCoordinator *c) {
   if (c->scrub->epoch == c->view.epoch && may_run(c))
     return TRUE;
   qfs_scrub_interrupt(c);
@@ -215,11 +215,11 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
     qfs_log(c, G_LOG_LEVEL_MESSAGE,
             "%s: %" G_GUINT64_FORMAT " bad rows found, %" G_GUINT64_FORMAT " rows mended",
             s->verify ? "scrub" : "repair", state->last_bad, state->last_repaired);
-  if (c->stat.remade_directories > state->remade_told)
+  if (c->stat.recreated_directories > state->recreated_logged)
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "%" G_GUINT64_FORMAT " lost directories were made anew: look at their owners and modes",
-            c->stat.remade_directories - state->remade_told);
-  state->remade_told = c->stat.remade_directories;
+            c->stat.recreated_directories - state->recreated_logged);
+  state->recreated_logged = c->stat.recreated_directories;
   state->lost = FALSE;
   if (s->fast)
     state->forced = FALSE;
@@ -252,7 +252,7 @@ static void next_page(QfsCoordinator *c, QfsScrub *s) {
 
 static void step(QfsCoordinator *c) {
   QfsScrub *s = c->scrub;
-  if (!qfs_scrub_goes_on(c) || s->stage == STAGE_WAITING)
+  if (!qfs_scrub_may_continue(c) || s->stage == STAGE_WAITING)
     return;
   if (s->stage == STAGE_PAUSE && c->repair.queue.length <= REPAIRS_MAX) {
     next_page(c, s);

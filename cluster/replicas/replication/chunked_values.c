@@ -172,7 +172,7 @@ void qfs_garbage_add(QfsCoordinator *c, guint64 seq, QfsDiscard discard, QfsObje
     g_ptr_array_add(garbage->chunks, chunk);
   }
   g_queue_push_tail(&c->chunks.garbage, garbage);
-  qfs_settle_dirty(c);
+  qfs_sync_round_schedule(c);
 }
 
 void qfs_garbage_add_older(QfsCoordinator *c, guint64 seq, guint64 from, GPtrArray *chunks) {
@@ -227,9 +227,10 @@ static void garbage_send(QfsCoordinator *c, Garbage *garbage) {
   }
   if (garbage->discard == QFS_DISCARD_OBJECT && !BROKEN(chunks_after_discard))
     qfs_writes_end_chunks(c, garbage->id);
-  QfsNodeSet nodes = qfs_holders(c, garbage->id.placement) |
-                     qfs_placement_holders(garbage->id.placement, c->view.base, qfs_replicas(c)) |
-                     qfs_rebalance_holders(c, garbage->id.placement);
+  QfsNodeSet nodes =
+      qfs_replica_set(c, garbage->id.placement) |
+      qfs_placement_replica_set(garbage->id.placement, c->view.base, qfs_replicas(c)) |
+      qfs_rebalance_replica_set(c, garbage->id.placement);
   nodes &= qfs_peers_in(c, PEER_TRUSTED) | qfs_peers_in(c, PEER_JOINING);
   c->chunks.discarded_us = c->env->now_us(c->env);
   c->chunks.discarded_seq = c->last_seq;
@@ -246,7 +247,7 @@ static void garbage_send(QfsCoordinator *c, Garbage *garbage) {
 /* Returns TRUE if some replica, possibly a new one, still lacks the write that made this entry
  * garbage, and so may still need the chunks or the intent. The durable mark is not used here,
  * because one write that waits for disk space must not prevent all other space from being freed. */
-static gboolean is_told(QfsCoordinator *c, const Garbage *garbage) {
+static gboolean is_still_needed(QfsCoordinator *c, const Garbage *garbage) {
   return (qfs_write_is_under_way(c, garbage->seq) && !BROKEN(garbage_before_new_holders)) ||
          (garbage->intent != 0 && qfs_write_is_under_way(c, garbage->intent));
 }
@@ -254,10 +255,10 @@ static gboolean is_told(QfsCoordinator *c, const Garbage *garbage) {
 void qfs_garbage_round(QfsCoordinator *c) {
   for (GList *link = c->chunks.garbage.head; link != NULL; link = link->next) {
     Garbage *garbage = link->data;
-    if (is_told(c, garbage))
+    if (is_still_needed(c, garbage))
       garbage->round = 0;
     else if (garbage->round == 0)
-      garbage->round = c->settle.id;
+      garbage->round = c->sync_round.id;
   }
 }
 
@@ -275,8 +276,8 @@ void qfs_garbage_collect(QfsCoordinator *c) {
     QfsObject *object = qfs_object_find(c, garbage->id);
     gboolean pinned = object != NULL && object->pins > 0 && !BROKEN(garbage_pinned);
     gboolean durable =
-        (garbage->round != 0 && garbage->round <= c->settle.done) || BROKEN(garbage_early);
-    if (durable && !pinned && is_told(c, garbage) && !BROKEN(garbage_early)) {
+        (garbage->round != 0 && garbage->round <= c->sync_round.done) || BROKEN(garbage_early);
+    if (durable && !pinned && is_still_needed(c, garbage) && !BROKEN(garbage_early)) {
       garbage->round = 0;
     } else if (durable && !pinned) {
       garbage_send(c, garbage);
@@ -303,7 +304,7 @@ void qfs_writes_uncertain(QfsCoordinator *c) {
   QFS_ANNOUNCE(chunks_uncertain, c);
 }
 
-void qfs_object_give_up(QfsCoordinator *c, QfsObjectId id, guint64 number) {
+void qfs_object_abandon_write(QfsCoordinator *c, QfsObjectId id, guint64 number) {
   g_hash_table_replace(c->chunks.given_up, g_memdup2(&id, sizeof id),
                        g_memdup2(&number, sizeof number));
   QFS_ANNOUNCE(chunks_uncertain, c);

@@ -77,7 +77,7 @@ guint64 qfs_next_write(QfsCoordinator *c);
 void qfs_writes_uncertain(QfsCoordinator *c);
 /* Notes that the chunk write `number` was abandoned for lack of disk space. No record will refer
  * to its chunks, but some nodes may have stored them. */
-void qfs_object_give_up(QfsCoordinator *c, QfsObjectId id, guint64 number);
+void qfs_object_abandon_write(QfsCoordinator *c, QfsObjectId id, guint64 number);
 /* Returns TRUE if the object cannot have unknown chunk rows with a write number above `newest`.
  * A new write may then extend the object's last span instead of starting another one. */
 gboolean qfs_object_may_extend(QfsCoordinator *c, QfsObjectId id, guint64 newest);

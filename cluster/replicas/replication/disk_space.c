@@ -30,7 +30,7 @@
 #define ROWS_ALWAYS 6
 
 /* Returns the responding nodes that have disk space for the payload plus `further` bytes. */
-static QfsNodeSet spacious(const QfsCoordinator *c, gsize payload, guint64 further) {
+static QfsNodeSet nodes_with_space(const QfsCoordinator *c, gsize payload, guint64 further) {
   const guint replicas = qfs_replicas(c), files = MAX(qfs_coordinator_nodes(c), replicas);
   QfsNodeSet nodes = 0;
   for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
@@ -42,10 +42,10 @@ static QfsNodeSet spacious(const QfsCoordinator *c, gsize payload, guint64 furth
   return nodes;
 }
 
-gboolean qfs_space_without(const QfsCoordinator *c, const QfsPeer *full, gsize payload) {
+gboolean qfs_space_can_replace_node(const QfsCoordinator *c, const QfsPeer *full, gsize payload) {
   const guint others = qfs_set_size(qfs_peers_alive(c) & ~QFS_NODE_BIT(full->index));
   const guint64 share = full->stats.value_bytes / MAX(others, 1);
-  QfsNodeSet nodes = spacious(c, payload, share);
+  QfsNodeSet nodes = nodes_with_space(c, payload, share);
   for (guint i = 1; i <= c->n_peers; i++)
     /* Nodes on the same disk are full too, even if their older statistics say otherwise. */
     if (c->peer[i].stats.disk == full->stats.disk)
@@ -65,17 +65,17 @@ guint qfs_space_rows(const QfsCoordinator *c, guint wanted) {
 
 /* Returns the replicas of `hash` that have no space for the payload and cannot be replaced. */
 static QfsNodeSet lacking(QfsCoordinator *c, guint64 hash, gsize payload) {
-  QfsNodeSet full = qfs_peers_in(c, PEER_TRUSTED) & ~spacious(c, payload, 0);
+  QfsNodeSet full = qfs_peers_in(c, PEER_TRUSTED) & ~nodes_with_space(c, payload, 0);
   if (full == 0 || BROKEN(full_holder_owes_more))
     return 0;
-  full &= qfs_holders(c, hash);
+  full &= qfs_replica_set(c, hash);
   for (QfsNodeSet rest = full; rest != 0; rest &= rest - 1)
-    if (qfs_space_without(c, &c->peer[__builtin_ctzll(rest) + 1], payload))
+    if (qfs_space_can_replace_node(c, &c->peer[__builtin_ctzll(rest) + 1], payload))
       full &= ~(rest & -rest);
   return full;
 }
 
-static void told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+static void space_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsOp *op = data;
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
     peer->stats = reply->stats;
@@ -86,9 +86,9 @@ static void told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer d
 gboolean qfs_space_may_come(const QfsCoordinator *c, gint64 since_us) {
   const gint64 now_us = c->env->now_us(c->env);
   const gboolean is_collecting =
-      c->chunks.garbage.length > 0 || c->past.gave_way_us != 0 ||
+      c->chunks.garbage.length > 0 || c->history.freeing_since_us != 0 ||
       (c->chunks.discarded_us != 0 && now_us - c->chunks.discarded_us < GIVING_BACK_US);
-  since_us = MAX(since_us, c->past.made_room_us);
+  since_us = MAX(since_us, c->history.freed_space_us);
   return is_collecting && !BROKEN(room_not_awaited) &&
          now_us - since_us < (gint64)c->config.timeout_ms * 1000 / 2;
 }
@@ -105,14 +105,16 @@ gboolean qfs_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload
   if (op->space.asked == 0 && now_us >= op->space.again_us) {
     /* Announce the shortage only after fresh disk statistics have confirmed it. */
     if (op->space.again_us != 0)
-      QFS_ANNOUNCE(space_lacks, c);
-    const gboolean may_give_way = op->space.again_us == 0 && qfs_past_has_room(c);
-    op->space.is_last = !may_give_way && !qfs_space_may_come(c, op->began_us);
+      QFS_ANNOUNCE(out_of_space, c);
+    const gboolean history_may_free_space =
+        op->space.again_us == 0 && qfs_history_can_free_space(c);
+    op->space.is_last = !history_may_free_space && !qfs_space_may_come(c, op->began_us);
     op->space.again_us = now_us + LOOK_US;
     for (; nodes != 0; nodes &= nodes - 1) {
       QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
       op->space.asked++;
-      qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_PING, peer->index), told, qfs_op_ref(op));
+      qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_PING, peer->index), space_reply,
+                   qfs_op_ref(op));
     }
   }
   qfs_wake_at(c, op->space.again_us);

@@ -17,7 +17,7 @@ G_BEGIN_DECLS
 gboolean qfs_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload);
 /* Returns TRUE if the store can do without the node `full`, whose disk is full. The other nodes
  * must have space for that node's data and for `payload` further bytes. */
-gboolean qfs_space_without(const QfsCoordinator *c, const QfsPeer *full, gsize payload);
+gboolean qfs_space_can_replace_node(const QfsCoordinator *c, const QfsPeer *full, gsize payload);
 /* Returns how many of the `wanted` rows a garbage collector may delete with one message.
  * Deletions need log space on the nodes, so the limit shrinks as disks fill up, but never to
  * zero. */

@@ -97,7 +97,7 @@ static guint pick_quick(QfsCoordinator *c, guint64 hash, QfsNodeSet among,
 
 /* Returns the nodes that are currently eligible to serve the read, including those already
  * asked. */
-static QfsNodeSet answerers(QfsCoordinator *c, const QfsAsk *ask) {
+static QfsNodeSet eligible_nodes(QfsCoordinator *c, const QfsAsk *ask) {
   switch (ask->what.kind) {
   case QFS_READ_RECORD:
     return qfs_readable(c, ask->hash);
@@ -196,7 +196,7 @@ static gboolean counts(QfsCoordinator *c, const QfsAsk *ask, const QfsRead *read
   if (peer->incarnation != read->incarnation ||
       peer->state < (BROKEN(read_joining) ? PEER_JOINING : PEER_TRUSTED))
     return FALSE;
-  return ask->epoch == c->view.epoch || (answerers(c, ask) & QFS_NODE_BIT(read->node)) != 0;
+  return ask->epoch == c->view.epoch || (eligible_nodes(c, ask) & QFS_NODE_BIT(read->node)) != 0;
 }
 
 /* Passes a reply to the read's callback. A failure ends the read. */
@@ -265,14 +265,14 @@ void qfs_reads_peer_lost(QfsCoordinator *c, QfsPeer *peer) {
 /* ---- Timeouts ---- */
 
 gint64 qfs_reads_oldest_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us) {
-  gboolean owed = FALSE;
+  gboolean is_pending = FALSE;
   for (const GList *link = peer->unread_since_us != 0 ? c->reads.asks.head : NULL;
-       link != NULL && !owed; link = link->next)
-    owed = qfs_set_has(((const QfsAsk *)link->data)->open, peer->index);
-  return owed ? now_us - peer->unread_since_us : 0;
+       link != NULL && !is_pending; link = link->next)
+    is_pending = qfs_set_has(((const QfsAsk *)link->data)->open, peer->index);
+  return is_pending ? now_us - peer->unread_since_us : 0;
 }
 
-void qfs_reads_prolong(QfsCoordinator *c, gint64 by_us, gboolean disks_are_slow) {
+void qfs_reads_extend_deadlines(QfsCoordinator *c, gint64 by_us, gboolean disks_are_slow) {
   if (!disks_are_slow)
     return;
   for (GList *link = c->reads.asks.head; link != NULL; link = link->next)
@@ -299,7 +299,8 @@ static void ask_more(QfsCoordinator *c, QfsAsk *ask, gint64 now_us) {
   guint open = qfs_set_size(ask->open);
   for (QfsNodeSet rest = ask->open; rest != 0; rest &= rest - 1)
     note_late(&c->peer[__builtin_ctzll(rest) + 1], now_us - ask->sent_us, now_us);
-  guint sent = ask_nodes(c, ask, answerers(c, ask) & ~qfs_peers_mute(c), ask->need, now_us);
+  guint sent =
+      ask_nodes(c, ask, eligible_nodes(c, ask) & ~qfs_peers_silent_for_reads(c), ask->need, now_us);
   if (open + sent < ask->need) {
     deliver_failure(c, ask);
     return;

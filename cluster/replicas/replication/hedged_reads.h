@@ -42,7 +42,7 @@ void qfs_reads_clear(QfsCoordinator *c);
 gint64 qfs_reads_oldest_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us);
 /* Extends the deadlines of all pending reads by `by_us`, but only if the disks are slow. Other
  * delays do not matter, because a read never waits for other requests. */
-void qfs_reads_prolong(QfsCoordinator *c, gint64 by_us, gboolean disks_are_slow);
+void qfs_reads_extend_deadlines(QfsCoordinator *c, gint64 by_us, gboolean disks_are_slow);
 /* Returns the estimated duration of a direct read at the node, in microseconds. */
 gint64 qfs_read_estimate(const QfsPeer *peer, gint64 now_us);
 /* Returns the nodes that may serve directory listings. */

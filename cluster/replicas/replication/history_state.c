@@ -3,30 +3,33 @@
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
-guint64 qfs_past_newest(const QfsCoordinator *c) {
+guint64 qfs_history_newest_snapshot(const QfsCoordinator *c) {
   const gboolean is_unknown =
-      c->config.has_past && !c->past.is_loaded && !BROKEN(past_unkept_until_loaded);
+      c->config.has_history && !c->history.is_loaded && !BROKEN(past_unkept_until_loaded);
   const guint64 start = is_unknown ? QFS_SEQ(c->first_epoch, 0) : 0;
-  for (guint i = c->past.moments->len; i-- > 0;) {
-    const QfsKeptMoment *kept = c->past.moments->pdata[i];
-    if (kept->lost_in == NULL && (kept->state != MOMENT_TAKEN || !BROKEN(past_unkept_until_stored)))
-      return MAX(start, kept->moment.position);
+  for (guint i = c->history.snapshots->len; i-- > 0;) {
+    const QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+    if (kept->lost_in == NULL &&
+        (kept->state != SNAPSHOT_TAKEN || !BROKEN(past_unkept_until_stored)))
+      return MAX(start, kept->snapshot.position);
   }
   return start;
 }
 
-gboolean qfs_past_has_suspects(const QfsCoordinator *c) {
-  return c->past.sweep.objects.length > 0 || c->past.sweep.of_objects != NULL;
+gboolean qfs_history_has_sweep_candidates(const QfsCoordinator *c) {
+  return c->history.sweep.objects.length > 0 || c->history.sweep.of_objects != NULL;
 }
 
-gboolean qfs_past_has_room(const QfsCoordinator *c) {
-  return qfs_past_newest(c) != 0 || c->past.sweep.has_garbage || qfs_past_has_suspects(c);
+gboolean qfs_history_can_free_space(const QfsCoordinator *c) {
+  return qfs_history_newest_snapshot(c) != 0 || c->history.sweep.has_garbage ||
+         qfs_history_has_sweep_candidates(c);
 }
 
-gboolean qfs_past_use(QfsCoordinator *c, guint64 position) {
-  for (guint i = c->past.moments->len; i-- > 0;) {
-    QfsKeptMoment *kept = c->past.moments->pdata[i];
-    if (kept->moment.position == position && kept->state == MOMENT_KEPT && kept->lost_in == NULL) {
+gboolean qfs_history_use_snapshot(QfsCoordinator *c, guint64 position) {
+  for (guint i = c->history.snapshots->len; i-- > 0;) {
+    QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+    if (kept->snapshot.position == position && kept->state == SNAPSHOT_READABLE &&
+        kept->lost_in == NULL) {
       kept->read_us = c->env->now_us(c->env);
       return TRUE;
     }
@@ -34,8 +37,8 @@ gboolean qfs_past_use(QfsCoordinator *c, guint64 position) {
   return BROKEN(past_read_after_its_end);
 }
 
-gboolean qfs_past_needs(const QfsCoordinator *c, const QfsRecord *version) {
-  const guint64 newest = qfs_past_newest(c);
+gboolean qfs_history_needs(const QfsCoordinator *c, const QfsRecord *version) {
+  const guint64 newest = qfs_history_newest_snapshot(c);
   if (newest == 0 || !qfs_record_exists(version) || version->birth > newest)
     return FALSE;
   /* Do not preserve a version whose chunks are lost, because it would read as zeros. */
@@ -44,35 +47,36 @@ gboolean qfs_past_needs(const QfsCoordinator *c, const QfsRecord *version) {
   return version->key[0] != '/' || qfs_key_is_in(version->key, QFS_LINK_DIR);
 }
 
-gboolean qfs_moment_shows(const QfsKeptMoment *kept, guint64 birth, guint64 until) {
-  return kept->lost_in == NULL && birth <= kept->moment.position && kept->moment.position <= until;
+gboolean qfs_snapshot_contains(const QfsSnapshotEntry *kept, guint64 birth, guint64 until) {
+  return kept->lost_in == NULL && birth <= kept->snapshot.position &&
+         kept->snapshot.position <= until;
 }
 
-gboolean qfs_past_is_shown(const QfsCoordinator *c, guint64 birth, guint64 until) {
-  for (guint i = c->past.moments->len; i-- > 0;)
-    if (qfs_moment_shows(c->past.moments->pdata[i], BROKEN(past_collected_early) ? until : birth,
-                         until))
+gboolean qfs_history_contains(const QfsCoordinator *c, guint64 birth, guint64 until) {
+  for (guint i = c->history.snapshots->len; i-- > 0;)
+    if (qfs_snapshot_contains(c->history.snapshots->pdata[i],
+                              BROKEN(past_collected_early) ? until : birth, until))
       return TRUE;
-  return !c->past.is_loaded;
+  return !c->history.is_loaded;
 }
 
-void qfs_past_keep(QfsCoordinator *c, const QfsRecord *version) {
-  QfsRecord *past = qfs_record_copy(version);
-  g_free(past->key);
-  past->key = qfs_past_key(version->key, qfs_past_newest(c));
+void qfs_history_preserve(QfsCoordinator *c, const QfsRecord *version) {
+  QfsRecord *history = qfs_record_copy(version);
+  g_free(history->key);
+  history->key = qfs_history_key(version->key, qfs_history_newest_snapshot(c));
   GPtrArray *records = qfs_records_new();
-  g_ptr_array_add(records, past);
-  qfs_past_write(c, records);
+  g_ptr_array_add(records, history);
+  qfs_history_write(c, records);
 }
 
 static void written(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   /* A new historical version needs a sweep, which counts its disk space. */
-  c->past.sweep.is_wanted |= write->precedes_versions;
+  c->history.sweep.is_wanted |= write->precedes_versions;
   for (guint i = 0; i < write->message->records->len; i++)
     qfs_key_done(c, qfs_key_find(c, ((const QfsRecord *)write->message->records->pdata[i])->key));
 }
 
-guint64 qfs_past_write(QfsCoordinator *c, GPtrArray *records) {
+guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records) {
   const guint64 seq = qfs_next_seq(c);
   g_autofree guint64 *hashes = g_new(guint64, records->len);
   for (guint i = 0; i < records->len; i++) {
@@ -100,8 +104,8 @@ guint64 qfs_past_write(QfsCoordinator *c, GPtrArray *records) {
   return seq;
 }
 
-void qfs_past_sweep_object(QfsCoordinator *c, guint64 seq, QfsObjectId object) {
-  const QfsSuspectObject suspect = {object, seq};
-  g_queue_push_tail(&c->past.sweep.objects, g_memdup2(&suspect, sizeof suspect));
-  c->past.is_busy = TRUE;
+void qfs_history_sweep_object(QfsCoordinator *c, guint64 seq, QfsObjectId object) {
+  const QfsSweepCandidate suspect = {object, seq};
+  g_queue_push_tail(&c->history.sweep.objects, g_memdup2(&suspect, sizeof suspect));
+  c->history.is_busy = TRUE;
 }

@@ -31,15 +31,15 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  MOMENT_TAKEN,  /* Waiting until all operations before the snapshot's position are durable. */
-  MOMENT_STORED, /* Waiting until the snapshot's own record is durable. */
-  MOMENT_KEPT,   /* The snapshot can be read. */
-  MOMENT_ENDING, /* Being deleted: waiting until the snapshot's tombstone is on stable storage. */
-} QfsMomentState;
+  SNAPSHOT_TAKEN,    /* Waiting until all operations before the snapshot's position are durable. */
+  SNAPSHOT_STORED,   /* Waiting until the snapshot's own record is durable. */
+  SNAPSHOT_READABLE, /* The snapshot can be read. */
+  SNAPSHOT_DELETING, /* Being deleted: waiting until the snapshot's tombstone is on stable storage. */
+} QfsSnapshotState;
 
 typedef struct {
-  QfsMoment moment;
-  QfsMomentState state;
+  QfsSnapshot snapshot;
+  QfsSnapshotState state;
   /* Sequence number of the write of the snapshot's record or tombstone, or 0 if that write has
    * not been sent yet. */
   guint64 seq;
@@ -50,10 +50,10 @@ typedef struct {
   gboolean is_urgent;
   /* One plus the state in which an immediate sync round was last requested for this snapshot, so
    * that each state requests only one. */
-  guint hurried;
+  guint sync_requested_state;
   gint64 taken_us;
   gint64 read_us; /* Time of the last read of the snapshot, or 0 if never read. */
-  guint holds;    /* Number of QFS_MOMENTS_HOLD requests not yet released. */
+  guint holds;    /* Number of QFS_SNAPSHOTS_HOLD requests not yet released. */
   /* The operation that waits for this snapshot to be created or deleted (a reference), or NULL. */
   QfsOp *op;
   /* Disk space of the snapshot, in bytes, as counted so far by the running history sweep. */
@@ -61,22 +61,23 @@ typedef struct {
   /* NULL for a real snapshot. Otherwise this entry is a loss marker: rows of the named directory
    * were lost, so earlier snapshots may be missing them. The name "*" stands for any directory. */
   char *lost_in;
-} QfsKeptMoment;
+} QfsSnapshotEntry;
 
 typedef struct {
   QfsObjectId object; /* An object that may have chunks that no record needs. */
   guint64 seq;        /* The object is swept after this operation has reached all replicas. */
-} QfsSuspectObject;
+} QfsSweepCandidate;
 
 typedef struct QfsSweep QfsSweep;
 typedef struct QfsObjectSweep QfsObjectSweep;
 
 typedef struct {
-  GPtrArray *moments; /* All snapshots (QfsKeptMoment), sorted by position. */
+  GPtrArray *snapshots; /* All snapshots (QfsSnapshotEntry), sorted by position. */
   gboolean is_loading, is_loaded;
   QfsStatus load_status; /* Result of the last attempt to load the snapshots. */
   gint64 load_at_us;
-  gint64 uptime_base_us; /* Time on the monotonic clock from which QfsMoment.uptime_s is counted. */
+  gint64
+      uptime_base_us; /* Time on the monotonic clock from which QfsSnapshot.uptime_s is counted. */
   /* Some snapshot work is pending and must be checked again after the next event. */
   gboolean is_busy;
 
@@ -86,13 +87,13 @@ typedef struct {
   gint64 due_us;
   /* Time at which history began to be deleted to free disk space for a write, or 0 if no write
    * is waiting for that. */
-  gint64 gave_way_us;
-  gint64 made_room_us; /* Time of the last progress in freeing disk space for a waiting write. */
+  gint64 freeing_since_us;
+  gint64 freed_space_us; /* Time of the last progress in freeing disk space for a waiting write. */
 
   /* Bytes used by historical versions at the last count, counting one copy of each.
-   * `snapshots_room` covers the versions that a named snapshot needs, and `history_room` covers
+   * `snapshots_bytes` covers the versions that a named snapshot needs, and `history_bytes` covers
    * the rest. */
-  guint64 snapshots_room, history_room;
+  guint64 snapshots_bytes, history_bytes;
 
   struct {
     QfsSweep *run;
@@ -101,41 +102,41 @@ typedef struct {
     gboolean is_urgent;     /* A request waits for the disk space that the sweep will free. */
     gint64 at_us;           /* Earliest start of the next sweep, unless the sweep is urgent. */
     gint64 failed_until_us; /* After a failure, no sweep starts before this time. */
-    GQueue objects;         /* Objects waiting to be swept (QfsSuspectObject). */
+    GQueue objects;         /* Objects waiting to be swept (QfsSweepCandidate). */
     QfsObjectSweep *of_objects;
   } sweep;
-} QfsPast;
+} QfsHistoryState;
 
 /* Returns the position of the newest snapshot for which replaced versions must be preserved, or
  * 0 if there is none. Until the snapshots are loaded, the start of this coordinator counts as
  * one. */
-guint64 qfs_past_newest(const QfsCoordinator *c);
+guint64 qfs_history_newest_snapshot(const QfsCoordinator *c);
 /* Returns TRUE if some objects are being swept for unneeded chunks, or are queued for that. */
-gboolean qfs_past_has_suspects(const QfsCoordinator *c);
+gboolean qfs_history_has_sweep_candidates(const QfsCoordinator *c);
 /* Returns TRUE if deleting history might free disk space for a write. */
-gboolean qfs_past_has_room(const QfsCoordinator *c);
+gboolean qfs_history_can_free_space(const QfsCoordinator *c);
 /* Notes that the snapshot at `position` is being read. Returns FALSE if there is no readable
  * snapshot at that position. */
-gboolean qfs_past_use(QfsCoordinator *c, guint64 position);
+gboolean qfs_history_use_snapshot(QfsCoordinator *c, guint64 position);
 
 /* Returns TRUE if a snapshot needs `version`, so that it must be stored as a historical version
  * before it is replaced. `version` may be NULL. */
-gboolean qfs_past_needs(const QfsCoordinator *c, const QfsRecord *version);
+gboolean qfs_history_needs(const QfsCoordinator *c, const QfsRecord *version);
 /* Returns TRUE if the snapshot contains a version that was current from sequence number `birth`
  * up to `until`. */
-gboolean qfs_moment_shows(const QfsKeptMoment *kept, guint64 birth, guint64 until);
+gboolean qfs_snapshot_contains(const QfsSnapshotEntry *kept, guint64 birth, guint64 until);
 /* Returns TRUE if any snapshot contains a version that was current from `birth` up to `until`.
  * Also returns TRUE while the snapshots have not been loaded. */
-gboolean qfs_past_is_shown(const QfsCoordinator *c, guint64 birth, guint64 until);
+gboolean qfs_history_contains(const QfsCoordinator *c, guint64 birth, guint64 until);
 /* Stores a copy of `version` as a historical version. May be called only while the store accepts
  * writes. */
-void qfs_past_keep(QfsCoordinator *c, const QfsRecord *version);
+void qfs_history_preserve(QfsCoordinator *c, const QfsRecord *version);
 /* Writes records under history keys and returns the sequence number of the write. No key lock is
  * needed, because each such key gets only one record and later its tombstone. Takes ownership of
  * `records`. May be called only while the store accepts writes. */
-guint64 qfs_past_write(QfsCoordinator *c, GPtrArray *records);
+guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records);
 /* Queues an object for a sweep, because after operation `seq` the object may have chunks that no
  * record needs. */
-void qfs_past_sweep_object(QfsCoordinator *c, guint64 seq, QfsObjectId object);
+void qfs_history_sweep_object(QfsCoordinator *c, guint64 seq, QfsObjectId object);
 
 G_END_DECLS

@@ -7,19 +7,19 @@
  * idle marker rules this out by recording that all writes were durable.
  *
  * T1. When all writes are durable, a SYNC message gives the in-sync nodes the idle marker, the
- *     sequence number `rested`.
+ *     sequence number `idle_seq`.
  * T2. Before any later write is acknowledged or shown, a WAKE message gives a majority of the
- *     nodes `woken`, the sequence number of the first new operation, which is greater than
- *     `rested`. A write that must be durable waits until a majority has `woken` on stable
+ *     nodes `wake_seq`, the sequence number of the first new operation, which is greater than
+ *     `idle_seq`. A write that must be durable waits until a majority has `wake_seq` on stable
  *     storage.
  * T3. Both numbers only grow, even across restarts. A recovery that reaches a majority therefore
- *     sees the greatest `woken` after which anything was acknowledged. If one of those nodes has
- *     a `rested` that is not smaller, the store was idle, and the missing nodes have no
+ *     sees the greatest `wake_seq` after which anything was acknowledged. If one of those nodes has
+ *     a `idle_seq` that is not smaller, the store was idle, and the missing nodes have no
  *     acknowledged data that the others lack.
  * T4. Each view carries both numbers, because a node with a new replica also counts towards a
  *     majority.
  * T5. While a disk is full, the store becomes idle only if it could resume writing after one
- *     more disk has filled up. In that case each remaining node would have to store `woken`.
+ *     more disk has filled up. In that case each remaining node would have to store `wake_seq`.
  *
  * The first write after an idle period costs one extra message to each node, and waits for a
  * majority of the nodes.
@@ -30,8 +30,8 @@
 
 #define FULL_RETRY_US (250 * 1000)
 
-gboolean qfs_is_at_rest(const QfsCoordinator *c) {
-  return !c->rest.awake && c->rest.rested != 0 && c->rest.rested_told == c->rest.rested;
+gboolean qfs_is_idle(const QfsCoordinator *c) {
+  return !c->rest.awake && c->rest.idle_seq != 0 && c->rest.idle_seq_sent == c->rest.idle_seq;
 }
 
 static gboolean is_a_disk_full(const QfsCoordinator *c) {
@@ -44,14 +44,14 @@ static gboolean is_a_disk_full(const QfsCoordinator *c) {
 
 /* While a disk is full, the idle marker is set only if a majority could still record the next
  * write after one more disk has filled up. */
-gboolean qfs_may_rest(const QfsCoordinator *c) {
-  const QfsNodeSet spacious = qfs_peers_alive(c) & ~c->stays_full;
-  return !is_a_disk_full(c) || qfs_view_has_majority(c, spacious & (spacious - 1));
+gboolean qfs_may_become_idle(const QfsCoordinator *c) {
+  const QfsNodeSet nodes_with_space = qfs_peers_alive(c) & ~c->stays_full;
+  return !is_a_disk_full(c) || qfs_view_has_majority(c, nodes_with_space & (nodes_with_space - 1));
 }
 
 /* ---- Entering and leaving the idle state ---- */
 
-static void told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+static void wake_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   if (reply == NULL || qfs_peer_reply_ok(c, peer, reply) || reply->status != QFS_NO_SPACE)
     return;
   /* qfs_writes_tick() resends the WAKE message to nodes that had no disk space. */
@@ -59,89 +59,90 @@ static void told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer d
   qfs_wake_at(c, c->writes.full_retry_us);
 }
 
-void qfs_rest_tell_woken(QfsCoordinator *c, QfsNodeSet nodes) {
+void qfs_idle_send_wake(QfsCoordinator *c, QfsNodeSet nodes) {
   nodes &= c->rest.awake ? qfs_peers_alive(c) &
-                               ~(c->rest.wakes_durably ? c->rest.woken_synced : c->rest.woken_at)
+                               ~(c->rest.wakes_durably ? c->rest.wake_synced : c->rest.wake_acked)
                          : 0;
   for (; nodes != 0; nodes &= nodes - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_WAKE, peer->index);
-    message->woken = c->rest.woken;
+    message->wake_seq = c->rest.wake_seq;
     message->durable = c->rest.wakes_durably;
-    qfs_rpc_send(c, peer, message, told, NULL);
+    qfs_rpc_send(c, peer, message, wake_reply, NULL);
   }
 }
 
-void qfs_rest_end(QfsCoordinator *c, gboolean durable) {
+void qfs_idle_end(QfsCoordinator *c, gboolean durable) {
   if (c->rest.awake && (c->rest.wakes_durably || !durable))
     return;
   if (!c->rest.awake) {
-    c->rest.woken = c->last_seq;
-    c->rest.woken_at = c->rest.woken_synced = 0;
-    g_assert(c->rest.woken > c->rest.rested);
+    c->rest.wake_seq = c->last_seq;
+    c->rest.wake_acked = c->rest.wake_synced = 0;
+    g_assert(c->rest.wake_seq > c->rest.idle_seq);
   }
   c->rest.awake = TRUE;
   c->rest.wakes_durably = durable;
-  qfs_rest_tell_woken(c, ~(QfsNodeSet)0);
+  qfs_idle_send_wake(c, ~(QfsNodeSet)0);
 }
 
-gboolean qfs_rest_has_ended(const QfsCoordinator *c, gboolean durable) {
+gboolean qfs_idle_has_ended(const QfsCoordinator *c, gboolean durable) {
   return c->rest.awake &&
          (BROKEN(rest_ends_unheard) ||
-          qfs_view_has_majority(c, durable && !BROKEN(rest_ends_unsynced) ? c->rest.woken_synced
-                                                                          : c->rest.woken_at));
+          qfs_view_has_majority(c, durable && !BROKEN(rest_ends_unsynced) ? c->rest.wake_synced
+                                                                          : c->rest.wake_acked));
 }
 
-gboolean qfs_rest_note_reply(QfsCoordinator *c, const QfsMessage *reply) {
-  if (!c->rest.awake || reply->status != QFS_OK || reply->woken != c->rest.woken)
+gboolean qfs_idle_note_reply(QfsCoordinator *c, const QfsMessage *reply) {
+  if (!c->rest.awake || reply->status != QFS_OK || reply->wake_seq != c->rest.wake_seq)
     return FALSE;
-  const gboolean had = qfs_rest_has_ended(c, FALSE), had_synced = qfs_rest_has_ended(c, TRUE);
-  c->rest.woken_at |= QFS_NODE_BIT(reply->node);
+  const gboolean had = qfs_idle_has_ended(c, FALSE), had_synced = qfs_idle_has_ended(c, TRUE);
+  c->rest.wake_acked |= QFS_NODE_BIT(reply->node);
   if (reply->durable)
-    c->rest.woken_synced |= QFS_NODE_BIT(reply->node);
-  return had != qfs_rest_has_ended(c, FALSE) || had_synced != qfs_rest_has_ended(c, TRUE);
+    c->rest.wake_synced |= QFS_NODE_BIT(reply->node);
+  return had != qfs_idle_has_ended(c, FALSE) || had_synced != qfs_idle_has_ended(c, TRUE);
 }
 
-void qfs_rest_forget_peer(QfsCoordinator *c, QfsPeer *peer) {
-  c->rest.woken_at &= ~QFS_NODE_BIT(peer->index);
-  c->rest.woken_synced &= ~QFS_NODE_BIT(peer->index);
+void qfs_idle_forget_peer(QfsCoordinator *c, QfsPeer *peer) {
+  c->rest.wake_acked &= ~QFS_NODE_BIT(peer->index);
+  c->rest.wake_synced &= ~QFS_NODE_BIT(peer->index);
 }
 
-gboolean qfs_rest_begin(QfsCoordinator *c) {
-  if (((!qfs_is_settled(c) || c->view.n_partial_starts > 0) && !BROKEN(rest_before_settled)) ||
-      !qfs_may_rest(c))
+gboolean qfs_idle_begin(QfsCoordinator *c) {
+  if (((!qfs_all_writes_durable(c) || c->view.n_partial_starts > 0) &&
+       !BROKEN(rest_before_settled)) ||
+      !qfs_may_become_idle(c))
     return FALSE;
   c->rest.awake = FALSE;
-  /* Using the current epoch puts the idle marker above every `woken` number of earlier runs. */
-  c->rest.rested = MAX(c->last_seq, QFS_SEQ(c->view.epoch, 0));
+  /* Using the current epoch puts the idle marker above every `wake_seq` number of earlier runs. */
+  c->rest.idle_seq = MAX(c->last_seq, QFS_SEQ(c->view.epoch, 0));
   return TRUE;
 }
 
 /* ---- Startup ---- */
 
-void qfs_rest_learn(QfsCoordinator *c, const QfsNodeMeta *meta) {
-  c->rest.woken = MAX(c->rest.woken, meta->woken);
-  c->rest.rested = MAX(c->rest.rested, meta->rested);
+void qfs_idle_merge_meta(QfsCoordinator *c, const QfsNodeMeta *meta) {
+  c->rest.wake_seq = MAX(c->rest.wake_seq, meta->wake_seq);
+  c->rest.idle_seq = MAX(c->rest.idle_seq, meta->idle_seq);
 }
 
 /* Returns TRUE if the store was idle when it stopped: a majority of the nodes is present, and
  * none of them knows of an operation after the newest idle marker. */
-static gboolean was_at_rest(const QfsCoordinator *c) {
+static gboolean was_idle(const QfsCoordinator *c) {
   const QfsNodeSet present = qfs_peers_intact(c);
-  guint64 woken = 0, rested = 0;
+  guint64 wake_seq = 0, idle_seq = 0;
   for (QfsNodeSet rest = present; rest != 0; rest &= rest - 1) {
     const QfsNodeMeta *meta = &c->peer[__builtin_ctzll(rest) + 1].meta;
-    woken = MAX(woken, meta->woken);
-    rested = MAX(rested, meta->rested);
+    wake_seq = MAX(wake_seq, meta->wake_seq);
+    idle_seq = MAX(idle_seq, meta->idle_seq);
   }
-  return rested != 0 && rested >= woken && c->view.n_partial_starts == 0 &&
+  return idle_seq != 0 && idle_seq >= wake_seq && c->view.n_partial_starts == 0 &&
          qfs_view_is_majority(&c->view, present);
 }
 
-void qfs_rest_consider_start(QfsCoordinator *c) {
-  if (c->serving || !was_at_rest(c) || BROKEN(rest_forgotten))
+void qfs_idle_consider_start(QfsCoordinator *c) {
+  if (c->serving || !was_idle(c) || BROKEN(rest_forgotten))
     return;
-  c->view.n_unsettled = 0;
+  c->view.n_non_durable_sets = 0;
   /* The view that is proposed next delivers the idle marker to the nodes. */
-  c->rest.rested_told = c->rest.rested;
+  c->rest.idle_seq_sent = c->rest.idle_seq;
 }

@@ -32,7 +32,7 @@ void qfs_key_done(QfsCoordinator *c, QfsKey *key) {
   g_assert(key->uses > 0);
   if (--key->uses > 0)
     return;
-  g_assert(key->planner == NULL && g_queue_is_empty(&key->waiting));
+  g_assert(key->lock_owner == NULL && g_queue_is_empty(&key->waiting));
   qfs_key_bump(c, key->hash);
   if (key->have_base && key->newest == key->acked)
     qfs_record_cache_note(c, key->acked, key->hash);
@@ -44,21 +44,21 @@ void qfs_key_done(QfsCoordinator *c, QfsKey *key) {
 }
 
 gboolean qfs_key_lock(QfsKey *key, QfsOp *op) {
-  if (key->planner == op)
+  if (key->lock_owner == op)
     return TRUE;
-  if (key->planner == NULL) {
-    key->planner = op;
+  if (key->lock_owner == NULL) {
+    key->lock_owner = op;
     return TRUE;
   }
-  op->waits_its_turn = TRUE;
+  op->waits_for_requests = TRUE;
   g_queue_push_tail(&key->waiting, qfs_op_ref(op));
   return FALSE;
 }
 
 void qfs_key_unlock(QfsCoordinator *c, QfsKey *key, QfsOp *op) {
-  g_assert(key->planner == op);
+  g_assert(key->lock_owner == op);
   QfsOp *next = g_queue_pop_head(&key->waiting);
-  key->planner = next;
+  key->lock_owner = next;
   if (next != NULL) {
     qfs_op_resume(c, next);
     qfs_op_unref(c, next);
@@ -68,7 +68,7 @@ void qfs_key_unlock(QfsCoordinator *c, QfsKey *key, QfsOp *op) {
 gboolean qfs_key_wait_acked(QfsKey *key, QfsOp *op) {
   if (!key->have_base || key->newest == key->acked)
     return TRUE;
-  op->waits_its_turn = TRUE;
+  op->waits_for_requests = TRUE;
   g_queue_push_tail(&key->ack_waiters, qfs_op_ref(op));
   return FALSE;
 }

@@ -23,7 +23,7 @@ typedef struct {
    * key. */
   guint uses;
   /* The operation that holds the key's lock, or NULL. */
-  QfsOp *planner;
+  QfsOp *lock_owner;
   GQueue waiting;     /* Operations (QfsOp) waiting for the key's lock. */
   gboolean have_base; /* The stored version has been read, so `acked` and `newest` are valid. */
   GQueue ack_waiters; /* Operations (QfsOp) to resume when a write of the key is acknowledged. */

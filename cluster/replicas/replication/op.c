@@ -21,7 +21,7 @@ QfsOp *qfs_op_new(QfsCoordinator *c, QfsRequest *request, QfsOpStep step) {
   op->request = request;
   op->step = step;
   op->refs = 1;
-  guint factor = request->type == QFS_REQUEST_NODE ? QFS_NODE_PATIENCE : 1;
+  guint factor = request->type == QFS_REQUEST_NODE ? QFS_NODE_TIMEOUT_FACTOR : 1;
   op->began_us = c->env->now_us(c->env);
   op->deadline_us = op->began_us + (gint64)c->config.timeout_ms * 1000 * factor +
                     (BROKEN(deadline_ignored) ? 3 * G_USEC_PER_SEC : 0);
@@ -37,7 +37,7 @@ static void set_deadline(QfsCoordinator *c, QfsOp *op, gint64 deadline_us) {
   insert_by_deadline(c, op);
 }
 
-void qfs_op_goes_on(QfsCoordinator *c, QfsOp *op) {
+void qfs_op_note_progress(QfsCoordinator *c, QfsOp *op) {
   const gint64 deadline_us = c->env->now_us(c->env) + (gint64)c->config.timeout_ms * 1000;
   /* An operation that has been answered is no longer in the deadline queue. */
   if (op->request == NULL || op->deadline_us >= deadline_us)
@@ -69,7 +69,7 @@ guint64 *qfs_change_counter(QfsCoordinator *c, const QfsRequest *request) {
   case QFS_REQUEST_CREATE:
   case QFS_REQUEST_SETATTR:
   case QFS_REQUEST_LINK:
-    return qfs_is_note_of_reading(request) ? NULL : &c->stat.puts;
+    return qfs_is_atime_update(request) ? NULL : &c->stat.puts;
   case QFS_REQUEST_REMOVE:
     return &c->stat.deletes;
   case QFS_REQUEST_RENAME:
@@ -136,7 +136,7 @@ gboolean qfs_op_lock_keys(QfsOp *op) {
 void qfs_op_unlock_keys(QfsCoordinator *c, QfsOp *op) {
   qfs_op_ref(op);
   for (guint i = op->n_keys; i-- > 0;)
-    if (op->keys[i]->planner == op)
+    if (op->keys[i]->lock_owner == op)
       qfs_key_unlock(c, op->keys[i], op);
   qfs_op_unref(c, op);
 }
@@ -164,12 +164,12 @@ void qfs_op_park(QfsCoordinator *c, QfsOp *op) {
 }
 
 void qfs_op_park_behind_others(QfsCoordinator *c, QfsOp *op) {
-  op->waits_its_turn = TRUE;
+  op->waits_for_requests = TRUE;
   qfs_op_park(c, op);
 }
 
 void qfs_op_resume(QfsCoordinator *c, QfsOp *op) {
-  op->waits_its_turn = FALSE;
+  op->waits_for_requests = FALSE;
   op->step(c, op);
 }
 
@@ -185,7 +185,8 @@ void qfs_ops_resume(QfsCoordinator *c) {
 
 gboolean qfs_key_has_quorum(QfsCoordinator *c, const QfsKey *key, QfsNodeSet silent) {
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED) & ~silent;
-  return qfs_set_size(qfs_holders(c, key->hash) & trusted) >= qfs_write_quorum(qfs_replicas(c)) &&
+  return qfs_set_size(qfs_replica_set(c, key->hash) & trusted) >=
+             qfs_write_quorum(qfs_replicas(c)) &&
          !qfs_is_blocked(c, key->hash);
 }
 
@@ -215,13 +216,13 @@ gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
       qfs_op_park_behind_others(c, op);
       return FALSE;
     }
-    if (keys_have_quorum(c, op, missing) || qfs_waits_for_outsiders(c))
+    if (keys_have_quorum(c, op, missing) || qfs_waits_for_slow_nodes(c))
       qfs_op_park(c, op);
     else
       qfs_op_finish(c, op, QFS_NO_QUORUM);
     return FALSE;
   }
-  if (qfs_is_held_up(c))
+  if (qfs_quorum_is_pending(c))
     qfs_op_park(c, op);
   else
     qfs_op_finish(c, op, QFS_NO_QUORUM);
@@ -230,14 +231,14 @@ gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
 
 /* Requests to start or stop a node keep their deadline, because the operator may need a timely
  * answer in order to deal with the slow nodes. */
-void qfs_ops_prolong(QfsCoordinator *c, gint64 by_us, gboolean all) {
+void qfs_ops_extend_deadlines(QfsCoordinator *c, gint64 by_us, gboolean all) {
   const gboolean turns_come = !qfs_writes_lack_space(c) || BROKEN(turn_awaited_behind_full_disk);
   GQueue ops = c->ops;
   g_queue_init(&c->ops);
   for (GList *link = g_queue_pop_head_link(&ops); link != NULL;
        link = g_queue_pop_head_link(&ops)) {
     QfsOp *op = link->data;
-    if (op->request->type != QFS_REQUEST_NODE && (all || (op->waits_its_turn && turns_come)))
+    if (op->request->type != QFS_REQUEST_NODE && (all || (op->waits_for_requests && turns_come)))
       op->deadline_us += by_us;
     insert_by_deadline(c, op);
   }

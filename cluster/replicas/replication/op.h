@@ -18,16 +18,16 @@
 G_BEGIN_DECLS
 
 /* A request to start or stop a node may take this many times the normal timeout. */
-#define QFS_NODE_PATIENCE 10
+#define QFS_NODE_TIMEOUT_FACTOR 10
 
 typedef void (*QfsOpStep)(QfsCoordinator *c, QfsOp *op);
 /* Receives the result of a request that the coordinator issued itself. The request is freed
  * after the callback returns. */
-typedef void (*QfsOwnDone)(QfsCoordinator *c, const QfsRequest *request, gpointer data);
+typedef void (*QfsInternalDone)(QfsCoordinator *c, const QfsRequest *request, gpointer data);
 
 struct QfsOp {
-  QfsRequest *request; /* The request, or NULL once it has been answered. */
-  QfsOwnDone own_done; /* Callback for an internal request; NULL for a user's request. */
+  QfsRequest *request;      /* The request, or NULL once it has been answered. */
+  QfsInternalDone own_done; /* Callback for an internal request; NULL for a user's request. */
   gpointer own_data;
   gint64 began_us, deadline_us;
   GList link; /* Link in c->ops, which is sorted by deadline. */
@@ -40,7 +40,7 @@ struct QfsOp {
   gboolean dead;
   gboolean stalled; /* The operation is parked in c->stalled. */
   /* The operation waits for other requests of this mount, not for nodes. */
-  gboolean waits_its_turn;
+  gboolean waits_for_requests;
   QfsKey *keys[QFS_TXN_KEYS_MAX]; /* Keys that the operation uses, in locking order. */
   guint n_keys;
   struct {
@@ -105,10 +105,10 @@ void qfs_ops_resume(QfsCoordinator *c); /* Resumes all parked operations. */
 /* ---- Deadlines ---- */
 
 /* Restarts the timeout of a multi-step operation that has made progress. */
-void qfs_op_goes_on(QfsCoordinator *c, QfsOp *op);
+void qfs_op_note_progress(QfsCoordinator *c, QfsOp *op);
 /* Extends deadlines by `by_us`: of all operations if `all` is set, and otherwise only of those
  * that wait for other requests. Requests to start or stop a node are never extended. */
-void qfs_ops_prolong(QfsCoordinator *c, gint64 by_us, gboolean all);
+void qfs_ops_extend_deadlines(QfsCoordinator *c, gint64 by_us, gboolean all);
 /* Fails all operations whose deadline has passed. */
 void qfs_ops_tick(QfsCoordinator *c, gint64 now_us);
 

@@ -3,7 +3,7 @@
 
 /* Upper bound on the reported size of a refused write, equal to one write(2) request. The
  * refusal of a value of several gigabytes does not mean that ordinary writes would fail. */
-#define LONGEST_TOLD (1u << 20)
+#define REFUSED_REPORT_MAX (1u << 20)
 
 /* Returns the store's size according to the nodes' statistics. Each value is counted by K nodes,
  * or by all nodes if there are fewer than K. */
@@ -21,7 +21,7 @@ guint64 qfs_quota_used(const QfsCoordinator *c) {
   return c->quota.is_known ? c->quota.used : c->view_known ? counted_by_nodes(c) : 0;
 }
 
-guint64 qfs_quota_lacks(const QfsCoordinator *c) {
+guint64 qfs_quota_refused_bytes(const QfsCoordinator *c) {
   return c->quota.refused != 0 && qfs_quota_used(c) + c->quota.refused > c->config.size_max
              ? c->quota.refused
              : 0;
@@ -33,20 +33,21 @@ static void begin(QfsCoordinator *c) {
 }
 
 gboolean qfs_quota_admits(QfsCoordinator *c, QfsOp *op, const QfsTxnWrite *write) {
-  const guint64 former = qfs_record_value_bytes(write->base),
+  const guint64 previous = qfs_record_value_bytes(write->base),
                 now = qfs_record_value_bytes(write->record);
   qfs_quota_release(c, op);
-  if (c->config.size_max == 0 || now <= former)
+  if (c->config.size_max == 0 || now <= previous)
     return TRUE;
   begin(c);
   const guint64 taken = c->quota.used + c->quota.reserved;
-  if (taken > c->config.size_max || now - former > c->config.size_max - taken) {
-    const guint64 lacks = qfs_quota_lacks(c), adds = MIN(now - former, LONGEST_TOLD);
+  if (taken > c->config.size_max || now - previous > c->config.size_max - taken) {
+    const guint64 lacks = qfs_quota_refused_bytes(c),
+                  adds = MIN(now - previous, REFUSED_REPORT_MAX);
     c->quota.refused = lacks != 0 ? MIN(lacks, adds) : adds;
     qfs_op_finish(c, op, QFS_NO_SPACE);
     return FALSE;
   }
-  op->reserved = now - former;
+  op->reserved = now - previous;
   c->quota.reserved += op->reserved;
   return TRUE;
 }
@@ -56,15 +57,15 @@ void qfs_quota_release(QfsCoordinator *c, QfsOp *op) {
   op->reserved = 0;
 }
 
-void qfs_quota_acked(QfsCoordinator *c, const QfsRecord *former, const QfsRecord *record) {
+void qfs_quota_acked(QfsCoordinator *c, const QfsRecord *previous, const QfsRecord *record) {
   begin(c);
   c->quota.used += qfs_record_value_bytes(record);
-  c->quota.used -= MIN(c->quota.used, qfs_record_value_bytes(former));
+  c->quota.used -= MIN(c->quota.used, qfs_record_value_bytes(previous));
 }
 
-void qfs_quota_settled(QfsCoordinator *c) {
-  const gboolean is_still =
-      g_queue_is_empty(&c->writes.under_way) && c->settle.n_issued == c->settle.n_issued_at_start;
+void qfs_quota_sync_done(QfsCoordinator *c) {
+  const gboolean is_still = g_queue_is_empty(&c->writes.under_way) &&
+                            c->sync_round.n_issued == c->sync_round.n_issued_at_start;
   /* The counts are too low while a node is unavailable, because its copies are missing from the
    * sum. */
   const gboolean is_complete = (c->view.base & ~qfs_peers_in(c, PEER_TRUSTED)) == 0;

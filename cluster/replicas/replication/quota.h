@@ -33,7 +33,7 @@ typedef struct {
 guint64 qfs_quota_used(const QfsCoordinator *c);
 /* Returns the size in bytes of a refused write that would still exceed the size limit. Returns 0
  * if no write was refused, or if that write would fit now. */
-guint64 qfs_quota_lacks(const QfsCoordinator *c);
+guint64 qfs_quota_refused_bytes(const QfsCoordinator *c);
 /* Returns TRUE if the write fits within the size limit, and reserves the bytes that it adds. The
  * reservation replaces any earlier one of `op`, and lasts until the operation ends or
  * qfs_quota_release() is called. Otherwise fails the operation with QFS_NO_SPACE and returns
@@ -41,11 +41,11 @@ guint64 qfs_quota_lacks(const QfsCoordinator *c);
 gboolean qfs_quota_admits(QfsCoordinator *c, QfsOp *op, const QfsTxnWrite *write);
 /* Releases the bytes that the operation has reserved, if any. */
 void qfs_quota_release(QfsCoordinator *c, QfsOp *op);
-/* Updates the store's size after `record` has been acknowledged as the replacement of `former`.
+/* Updates the store's size after `record` has been acknowledged as the replacement of `previous`.
  * Either record may be NULL. */
-void qfs_quota_acked(QfsCoordinator *c, const QfsRecord *former, const QfsRecord *record);
+void qfs_quota_acked(QfsCoordinator *c, const QfsRecord *previous, const QfsRecord *record);
 /* Called at the end of a sync round, whose replies carry the nodes' own byte counts. Resets the
  * store's size to those counts if no data is in flight. */
-void qfs_quota_settled(QfsCoordinator *c);
+void qfs_quota_sync_done(QfsCoordinator *c);
 
 G_END_DECLS

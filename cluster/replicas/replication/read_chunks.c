@@ -56,7 +56,7 @@ static void lack_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest
   g_free(lack);
 }
 
-static void tell_missing(QfsCoordinator *c, const ChunkRead *cr) {
+static void report_missing(QfsCoordinator *c, const ChunkRead *cr) {
   if (cr->missing->len == 0)
     return;
   Lack *lack = g_new(Lack, 1);
@@ -117,15 +117,15 @@ static void answered(QfsCoordinator *c, QfsRead *read, gpointer data) {
     take_answer(cr, read);
   else
     qfs_read_failed(c, id.placement, read);
-  QfsNodeSet nodes =
-      qfs_object_readable(c, id, qfs_record_newest_write(cr->record)) & ~qfs_peers_mute(c);
+  QfsNodeSet nodes = qfs_object_readable(c, id, qfs_record_newest_write(cr->record)) &
+                     ~qfs_peers_silent_for_reads(c);
   if (cr->answers < (BROKEN(hole_not_confirmed) ? 1 : 2) && has_holes(cr->first) &&
       (nodes & ~cr->not_at) != 0) {
     const QfsRead what = question(cr, cr->first->index, cr->first->count);
     qfs_ask(c, &what, id.placement, nodes, cr->not_at, 1, answered, cr);
     return;
   }
-  tell_missing(c, cr);
+  report_missing(c, cr);
   cr->first->newer = cr->first->newer && has_holes(cr->first);
   over(c, cr, cr->first);
 }

@@ -46,7 +46,7 @@ static void fetch_end(QfsCoordinator *c, Fetch *fetch, QfsStatus status, QfsReco
  * because its own node may be the one that the store is waiting for. */
 static void fetch_unknown(QfsCoordinator *c, Fetch *fetch) {
   if ((fetch->any && !BROKEN(catchup_waits_for_itself)) ||
-      !qfs_wait_while_held_up(c, fetch_again, fetch))
+      !qfs_wait_for_pending_quorum(c, fetch_again, fetch))
     fetch_end(c, fetch, QFS_NO_QUORUM, NULL);
 }
 
@@ -54,9 +54,9 @@ QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash) {
   if (!c->serving)
     return 0;
   if (BROKEN(read_joining))
-    return qfs_placement_holders(hash, c->view.base, qfs_replicas(c)) & qfs_peers_alive(c);
-  return qfs_placement_holders(hash, BROKEN(read_stand_in) ? c->view.in_sync : c->view.base,
-                               qfs_replicas(c)) &
+    return qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & qfs_peers_alive(c);
+  return qfs_placement_replica_set(hash, BROKEN(read_stand_in) ? c->view.in_sync : c->view.base,
+                                   qfs_replicas(c)) &
          c->view.in_sync & qfs_peers_in(c, PEER_TRUSTED);
 }
 
@@ -102,11 +102,11 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
     fetch_step(c, fetch);
     return;
   }
-  if (read->record != NULL && read->record->seq > c->settled && !fetch->any) {
+  if (read->record != NULL && read->record->seq > c->durable_mark && !fetch->any) {
     /* This version may have been recovered without ever being acknowledged. It must not be shown
      * while too few replicas are left to form a write quorum. */
-    QfsNodeSet holders = qfs_holders(c, fetch->hash) & qfs_peers_in(c, PEER_TRUSTED);
-    if (qfs_set_size(holders) < qfs_write_quorum(qfs_replicas(c))) {
+    QfsNodeSet replica_set = qfs_replica_set(c, fetch->hash) & qfs_peers_in(c, PEER_TRUSTED);
+    if (qfs_set_size(replica_set) < qfs_write_quorum(qfs_replicas(c))) {
       fetch_unknown(c, fetch);
       return;
     }
@@ -141,7 +141,7 @@ static gboolean majority_is_enough(QfsCoordinator *c, Fetch *fetch) {
   for (guint i = 0; i < c->phase.n_sets; i++) {
     if (i + 1 < c->phase.n_sets && c->phase.sets[i + 1].after < fetch->best->seq)
       continue; /* This in-sync set was replaced before the record was written. */
-    if (!qfs_set_was_met(&c->phase.sets[i].set, fetch->hash, fetch->answered))
+    if (!qfs_view_set_is_covered(&c->phase.sets[i].set, fetch->hash, fetch->answered))
       return FALSE;
   }
   return TRUE;
@@ -161,8 +161,8 @@ static void majority_decide(QfsCoordinator *c, Fetch *fetch) {
   if (is_changing || !majority_is_enough(c, fetch)) {
     /* If an unresponsive replica that is certain to have the key has replied after all, read
      * from it directly. */
-    const QfsNodeSet back = qfs_readable(c, fetch->hash) & fetch->answered & ~qfs_peers_mute(c) &
-                            ~fetch->failed & ~fetch->absent_at;
+    const QfsNodeSet back = qfs_readable(c, fetch->hash) & fetch->answered &
+                            ~qfs_peers_silent_for_reads(c) & ~fetch->failed & ~fetch->absent_at;
     if (back != 0 && !BROKEN(holder_stays_mute))
       fetch_step(c, fetch);
     else
@@ -201,7 +201,8 @@ static void majority_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
 }
 
 static void majority_start(QfsCoordinator *c, Fetch *fetch) {
-  QfsNodeSet reach = c->serving ? qfs_peers_in(c, PEER_TRUSTED) & qfs_holders(c, fetch->hash) : 0;
+  QfsNodeSet reach =
+      c->serving ? qfs_peers_in(c, PEER_TRUSTED) & qfs_replica_set(c, fetch->hash) : 0;
   reach &= ~qfs_peers_silent(c);
   if (reach == 0) {
     fetch_unknown(c, fetch);
@@ -227,7 +228,7 @@ static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
     return;
   }
   QfsNodeSet readable = qfs_readable(c, fetch->hash);
-  QfsNodeSet answer = readable & ~qfs_peers_mute(c);
+  QfsNodeSet answer = readable & ~qfs_peers_silent_for_reads(c);
   QfsNodeSet left = answer & ~fetch->failed & ~fetch->absent_at;
   if (fetch->absent_at != 0 &&
       (left == 0 || qfs_set_size(fetch->absent_at) >= (BROKEN(absence_of_one) ? 1 : 2))) {

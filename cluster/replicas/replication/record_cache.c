@@ -86,7 +86,7 @@ static gsize size_of(const QfsRecord *record) {
 }
 
 void qfs_record_cache_note(QfsCoordinator *c, QfsRecord *record, guint64 hash) {
-  gsize size = qfs_record_exists(record) && !qfs_key_is_past(record->key) ? size_of(record) : 0;
+  gsize size = qfs_record_exists(record) && !qfs_key_is_history(record->key) ? size_of(record) : 0;
   if (size == 0 || size > c->config.record_cache_bytes / 16)
     return;
   Cached *recent = g_hash_table_lookup(c->record_cache.by_key, record->key);

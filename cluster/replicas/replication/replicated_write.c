@@ -15,18 +15,19 @@
 /* Returns the future replicas of a key: the nodes that will store the key once their catch-up or
  * the running rebalance has finished. */
 static QfsNodeSet joining(QfsCoordinator *c, guint64 hash) {
-  QfsNodeSet result = BROKEN(resize_flights_to_old_holders) ? 0 : qfs_rebalance_holders(c, hash);
+  QfsNodeSet result =
+      BROKEN(resize_flights_to_old_holders) ? 0 : qfs_rebalance_replica_set(c, hash);
   for (QfsNodeSet rest = BROKEN(joins_after_copying) ? 0 : qfs_peers_in(c, PEER_JOINING); rest != 0;
        rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
     QfsNodeSet with = c->view.in_sync | QFS_NODE_BIT(node);
-    result |= qfs_placement_holders(hash, with, qfs_replicas(c)) & QFS_NODE_BIT(node);
+    result |= qfs_placement_replica_set(hash, with, qfs_replicas(c)) & QFS_NODE_BIT(node);
   }
   return result;
 }
 
 QfsNodeSet qfs_key_targets(QfsCoordinator *c, guint64 hash) {
-  return qfs_holders(c, hash) | joining(c, hash);
+  return qfs_replica_set(c, hash) | joining(c, hash);
 }
 
 QfsNodeSet qfs_write_targets(QfsCoordinator *c, const QfsReplicatedWrite *write) {
@@ -37,30 +38,30 @@ QfsNodeSet qfs_write_targets(QfsCoordinator *c, const QfsReplicatedWrite *write)
 }
 
 /* Returns TRUE if the write can be a prerequisite of other writes (see prerequisites.c). */
-static gboolean comes_first(const QfsReplicatedWrite *write) {
+static gboolean is_prerequisite(const QfsReplicatedWrite *write) {
   return write->message->chunks != NULL || write->precedes_versions;
 }
 
 /* Returns the key whose later versions must wait for this record of an intent or historical
  * version. The caller frees the string. */
-static char *key_behind(const QfsRecord *record) {
-  char *living = qfs_past_key_living(record->key, NULL);
-  return living != NULL ? living : g_strdup(record->key);
+static char *dependent_key(const QfsRecord *record) {
+  char *original_key = qfs_history_key_original(record->key, NULL);
+  return original_key != NULL ? original_key : g_strdup(record->key);
 }
 
 static gboolean precedes_versions(const QfsMessage *message) {
   if (message->type != QFS_MESSAGE_APPLY || BROKEN(version_before_its_past))
     return message->type == QFS_MESSAGE_INTENT;
   const QfsRecord *record = message->records->pdata[0];
-  return qfs_key_is_past(record->key) && qfs_record_exists(record) &&
-         !qfs_key_is_in(record->key, QFS_MOMENTS_DIR);
+  return qfs_key_is_history(record->key) && qfs_record_exists(record) &&
+         !qfs_key_is_in(record->key, QFS_SNAPSHOTS_DIR);
 }
 
 /* Registers an intent or historical version under each of its keys. The entries stay until the
  * write is durable. */
 static void note_intent(QfsCoordinator *c, QfsReplicatedWrite *write) {
   for (guint i = 0; i < write->message->records->len; i++) {
-    g_autofree char *key = key_behind(write->message->records->pdata[i]);
+    g_autofree char *key = dependent_key(write->message->records->pdata[i]);
     GPtrArray *intents = g_hash_table_lookup(c->writes.intents_of, key);
     if (intents == NULL) {
       intents = g_ptr_array_new();
@@ -72,7 +73,7 @@ static void note_intent(QfsCoordinator *c, QfsReplicatedWrite *write) {
 
 static void forget_intent(QfsCoordinator *c, QfsReplicatedWrite *write) {
   for (guint i = 0; i < write->message->records->len; i++) {
-    g_autofree char *key = key_behind(write->message->records->pdata[i]);
+    g_autofree char *key = dependent_key(write->message->records->pdata[i]);
     GPtrArray *intents = g_hash_table_lookup(c->writes.intents_of, key);
     g_ptr_array_remove(intents, write);
     if (intents->len == 0)
@@ -94,7 +95,7 @@ static void write_free(QfsCoordinator *c, QfsReplicatedWrite *write) {
 static QfsMessage *message_for(QfsCoordinator *c, QfsReplicatedWrite *write, guint node) {
   QfsMessage *message = qfs_message_copy(write->message, node);
   QfsNodeSet bit = QFS_NODE_BIT(node);
-  message->is_overdue = message->is_overdue || write->acked != 0;
+  message->may_use_reserve = message->may_use_reserve || write->acked != 0;
   if (!write->split)
     return message;
   g_ptr_array_unref(message->records);
@@ -130,9 +131,9 @@ static gboolean write_has_quorum(QfsCoordinator *c, QfsReplicatedWrite *write) {
     needed = 1;
   for (guint i = 0; i < write->n_hashes; i++) {
     const guint64 hash = write->hashes[i];
-    const QfsNodeSet holders =
-        BROKEN(ack_counts_joining) ? qfs_key_targets(c, hash) : qfs_holders(c, hash);
-    if (qfs_set_size(holders & acked) < needed)
+    const QfsNodeSet replica_set =
+        BROKEN(ack_counts_joining) ? qfs_key_targets(c, hash) : qfs_replica_set(c, hash);
+    if (qfs_set_size(replica_set & acked) < needed)
       return FALSE;
   }
   return TRUE;
@@ -141,7 +142,7 @@ static gboolean write_has_quorum(QfsCoordinator *c, QfsReplicatedWrite *write) {
 /* Returns TRUE if so many replicas of the key have a full disk that no write quorum is possible. */
 static gboolean is_stopped_by_full(const QfsCoordinator *c, const QfsReplicatedWrite *write,
                                    guint64 hash) {
-  return qfs_set_size(qfs_holders(c, hash) & ~write->full) < qfs_write_quorum(qfs_replicas(c));
+  return qfs_set_size(qfs_replica_set(c, hash) & ~write->full) < qfs_write_quorum(qfs_replicas(c));
 }
 
 /* Returns TRUE if the write must fail for lack of disk space. For a record, every target must
@@ -162,7 +163,7 @@ static gboolean write_is_refused(QfsCoordinator *c, QfsReplicatedWrite *write) {
 static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {
   if (!c->view_stable)
     return;
-  const gboolean may_count = qfs_rest_has_ended(c, write->message->durable);
+  const gboolean may_count = qfs_idle_has_ended(c, write->message->durable);
   if (!write->quorum && may_count && write_has_quorum(c, write)) {
     write->quorum = TRUE;
     if (write->on_quorum != NULL)
@@ -286,12 +287,13 @@ static gboolean can_do_without(const QfsCoordinator *c, guint node) {
 /* Marks a node with a full disk as failed at once if the node prevents a write quorum and other
  * nodes can take its place. One full disk should not stop the whole store. Returns TRUE if the
  * node was marked as failed. */
-static gboolean give_up_in_the_way(QfsCoordinator *c, const QfsReplicatedWrite *write,
-                                   QfsPeer *peer) {
+static gboolean fail_blocking_full_node(QfsCoordinator *c, const QfsReplicatedWrite *write,
+                                        QfsPeer *peer) {
   gboolean in_the_way = FALSE;
   for (guint i = 0; i < write->n_hashes && !write->quorum; i++)
     in_the_way |= is_stopped_by_full(c, write, write->hashes[i]);
-  if (!in_the_way || peer->state != PEER_TRUSTED || !qfs_space_without(c, peer, write->bytes))
+  if (!in_the_way || peer->state != PEER_TRUSTED ||
+      !qfs_space_can_replace_node(c, peer, write->bytes))
     return FALSE;
   qfs_peer_fail(c, peer, "disk full", FALSE);
   return TRUE;
@@ -325,14 +327,14 @@ static void write_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
         write->full_since_us = c->env->now_us(c->env);
       c->writes.full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US;
       qfs_wake_at(c, c->writes.full_retry_us);
-      QFS_ANNOUNCE(space_lacks, c);
-      if (c->past.gave_way_us != 0 || !give_up_in_the_way(c, write, peer))
+      QFS_ANNOUNCE(out_of_space, c);
+      if (c->history.freeing_since_us != 0 || !fail_blocking_full_node(c, write, peer))
         write_check(c, write);
     }
     return;
   }
   write->acked |= QFS_NODE_BIT(peer->index);
-  if (comes_first(write))
+  if (is_prerequisite(write))
     send_deferred(c, write);
   if ((write = write_find(c, *seq)) != NULL)
     write_check(c, write);
@@ -383,13 +385,13 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
     g_ptr_array_add(c->writes.intents, write);
     note_intent(c, write);
   }
-  c->settle.n_issued++;
+  c->sync_round.n_issued++;
   QFS_ANNOUNCE(write_sent, c, message);
-  qfs_settle_dirty(c);
+  qfs_sync_round_schedule(c);
   write_send(c, write);
   /* Any node that is sent the record later has already acknowledged the patch. */
   message->patch_seq = 0;
-  qfs_rest_end(c, message->durable);
+  qfs_idle_end(c, message->durable);
   return write;
 }
 
@@ -397,9 +399,9 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
  * the timeout, provided that the store can do without the node. Until then the write is retried.
  * During a recovery, which all requests wait for, the node is marked at once. Returns TRUE if a
  * node was marked as failed. */
-static gboolean give_up_full(QfsCoordinator *c, const QfsReplicatedWrite *write, gint64 now_us) {
+static gboolean fail_full_node(QfsCoordinator *c, const QfsReplicatedWrite *write, gint64 now_us) {
   const gboolean is_late =
-      write->quorum && now_us - MAX(write->full_since_us, c->past.made_room_us) >
+      write->quorum && now_us - MAX(write->full_since_us, c->history.freed_space_us) >
                            (gint64)c->config.timeout_ms * 1000;
   if (!is_late && (c->recovery == NULL || BROKEN(full_node_holds_up_start)))
     return FALSE;
@@ -437,14 +439,14 @@ void qfs_writes_tick(QfsCoordinator *c, gint64 now_us) {
     return;
   }
   c->writes.full_retry_us = 0;
-  qfs_rest_tell_woken(c, ~(QfsNodeSet)0);
+  qfs_idle_send_wake(c, ~(QfsNodeSet)0);
   for (GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
     QfsReplicatedWrite *write = link->data;
     if (write->full == 0)
       continue;
     c->writes.full_retry_us = now_us + FULL_RETRY_US;
     qfs_wake_at(c, c->writes.full_retry_us);
-    if (give_up_full(c, write, now_us))
+    if (fail_full_node(c, write, now_us))
       return;
     write->full = 0;
     write_send(c, write);
@@ -502,7 +504,8 @@ void qfs_writes_join(QfsCoordinator *c) {
   for (GList *link = c->writes.retained.head; link != NULL;) {
     GList *next = link->next;
     QfsReplicatedWrite *write = link->data;
-    if (comes_first(write) && !(BROKEN(join_without_intents) && write->message->chunks == NULL) &&
+    if (is_prerequisite(write) &&
+        !(BROKEN(join_without_intents) && write->message->chunks == NULL) &&
         (qfs_write_targets(c, write) & ~write->acked) != 0)
       write_revive(c, write);
     link = next;
@@ -525,13 +528,13 @@ static void leave_in_their_epoch(QfsCoordinator *c) {
         write = retained_find(c, sent->seq);
       if (write == NULL || write->round != sent->round ||
           !qfs_set_has(qfs_write_targets(c, write), i))
-        rpc->message->of_epoch = !BROKEN(repeated_to_former_holders);
+        rpc->message->fenced = !BROKEN(repeated_to_former_holders);
     }
 }
 
 /* A write is durable only when all K current replicas have it. Writes that completed under the
  * previous in-sync set and are not yet durable must therefore also go to the new replicas. */
-void qfs_writes_revive(QfsCoordinator *c) {
+void qfs_writes_resend_to_new_replicas(QfsCoordinator *c) {
   new_round(&c->writes.under_way);
   new_round(&c->writes.retained);
   for (GList *link = c->writes.retained.head; link != NULL;) {
@@ -544,11 +547,11 @@ void qfs_writes_revive(QfsCoordinator *c) {
   leave_in_their_epoch(c);
 }
 
-void qfs_writes_settled(QfsCoordinator *c) {
+void qfs_writes_release_durable(QfsCoordinator *c) {
   for (GList *link = c->writes.retained.head; link != NULL;) {
     GList *next = link->next;
     QfsReplicatedWrite *write = link->data;
-    if (write->seq <= c->settled) {
+    if (write->seq <= c->durable_mark) {
       g_queue_unlink(&c->writes.retained, link);
       write_free(c, write);
     }

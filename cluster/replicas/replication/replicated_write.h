@@ -92,12 +92,12 @@ gboolean qfs_writes_lack_space(const QfsCoordinator *c);
 void qfs_writes_tick(QfsCoordinator *c, gint64 now_us);
 /* Called after the in-sync set has changed. Writes that are not yet durable become incomplete
  * again if a new replica lacks them. */
-void qfs_writes_revive(QfsCoordinator *c);
+void qfs_writes_resend_to_new_replicas(QfsCoordinator *c);
 /* Called when a node starts to catch up. Sends the node the chunks, intents and historical
  * versions that are not yet durable. */
 void qfs_writes_join(QfsCoordinator *c);
 /* Frees the retained writes that the durable mark has passed. */
-void qfs_writes_settled(QfsCoordinator *c);
+void qfs_writes_release_durable(QfsCoordinator *c);
 /* Forgets the acknowledgements and pending replies of a node that was lost. */
 void qfs_writes_forget_peer(QfsCoordinator *c, QfsPeer *peer);
 /* Returns all nodes that must receive the write: the union of qfs_key_targets() over its hashes. */

@@ -15,62 +15,62 @@
  * coordinator would spin until the view is stable. */
 #define RETRY_US 1000
 
-void qfs_settle_soon(QfsCoordinator *c) {
-  if (c->settle.is_running)
+void qfs_sync_round_schedule_now(QfsCoordinator *c) {
+  if (c->sync_round.is_running)
     return;
-  c->settle.at_us = c->env->now_us(c->env);
-  qfs_wake_at(c, c->settle.at_us);
+  c->sync_round.at_us = c->env->now_us(c->env);
+  qfs_wake_at(c, c->sync_round.at_us);
 }
 
 /* Schedules a sync round, unless one is due earlier. If many bytes are not yet durable, the
  * round is due after `urgent_delay_us` instead of the usual delay. */
 static void schedule_round(QfsCoordinator *c, gint64 urgent_delay_us) {
-  const gboolean is_urgent = c->writes.bytes > QFS_WRITE_BYTES_MAX / 2 && !c->settle.is_running;
-  const gint64 usual_delay_us = c->closing ? QFS_CLOSING_DELAY_US : QFS_SETTLE_DELAY_US;
+  const gboolean is_urgent = c->writes.bytes > QFS_WRITE_BYTES_MAX / 2 && !c->sync_round.is_running;
+  const gint64 usual_delay_us = c->closing ? QFS_CLOSING_DELAY_US : QFS_SYNC_DELAY_US;
   const gint64 at_us = c->env->now_us(c->env) + (is_urgent ? urgent_delay_us : usual_delay_us);
-  if (c->settle.at_us != 0 && c->settle.at_us <= at_us)
+  if (c->sync_round.at_us != 0 && c->sync_round.at_us <= at_us)
     return;
-  c->settle.at_us = at_us;
-  qfs_wake_at(c, c->settle.at_us);
+  c->sync_round.at_us = at_us;
+  qfs_wake_at(c, c->sync_round.at_us);
 }
 
-void qfs_settle_dirty(QfsCoordinator *c) {
+void qfs_sync_round_schedule(QfsCoordinator *c) {
   schedule_round(c, 0);
 }
 
-guint64 qfs_settle_position(QfsCoordinator *c) {
+guint64 qfs_sync_barrier_seq(QfsCoordinator *c) {
   const guint64 seq = qfs_next_seq(c);
-  c->settle.n_issued++;
-  qfs_settle_dirty(c);
+  c->sync_round.n_issued++;
+  qfs_sync_round_schedule(c);
   return seq;
 }
 
-static void settle_finish(QfsCoordinator *c) {
-  c->settle.is_running = FALSE;
-  c->settle.done = c->settle.id;
-  gboolean progress = c->settle.mark > c->settled;
-  c->settled = MAX(c->settled, c->settle.mark);
-  c->settle.n_settled = c->settle.n_issued_at_start;
-  c->settle.told = c->settle.told_next;
-  if (c->settle.rested != 0)
-    c->rest.rested_told = c->settle.rested;
-  qfs_quota_settled(c);
-  qfs_writes_settled(c);
+static void sync_round_finish(QfsCoordinator *c) {
+  c->sync_round.is_running = FALSE;
+  c->sync_round.done = c->sync_round.id;
+  gboolean progress = c->sync_round.mark > c->durable_mark;
+  c->durable_mark = MAX(c->durable_mark, c->sync_round.mark);
+  c->sync_round.n_durable = c->sync_round.n_issued_at_start;
+  c->sync_round.told = c->sync_round.sent_mark_next;
+  if (c->sync_round.idle_seq != 0)
+    c->rest.idle_seq_sent = c->sync_round.idle_seq;
+  qfs_quota_sync_done(c);
+  qfs_writes_release_durable(c);
   qfs_garbage_collect(c);
   if (progress || c->rebalance.run != NULL || c->strays.run != NULL || qfs_rebalance_is_due(c) ||
-      qfs_strays_are_due(c) || c->view.n_unsettled > 1 || c->view.n_partial_starts > 0)
+      qfs_strays_are_due(c) || c->view.n_non_durable_sets > 1 || c->view.n_partial_starts > 0)
     /* The view may now drop old in-sync sets whose writes have become durable. */
     c->view_dirty = TRUE;
-  gboolean again = !qfs_is_settled(c) || c->settle.told < c->settled ||
-                   (!qfs_is_at_rest(c) && qfs_may_rest(c)) || qfs_garbage_waits(c);
-  if (again && c->closing && qfs_is_settled(c))
-    qfs_settle_now(c);
+  gboolean again = !qfs_all_writes_durable(c) || c->sync_round.told < c->durable_mark ||
+                   (!qfs_is_idle(c) && qfs_may_become_idle(c)) || qfs_garbage_waits(c);
+  if (again && c->closing && qfs_all_writes_durable(c))
+    qfs_sync_round_start(c);
   else if (again)
-    qfs_settle_dirty(c);
-  QFS_ANNOUNCE(settled, c);
+    qfs_sync_round_schedule(c);
+  QFS_ANNOUNCE(durable_mark, c);
 }
 
-static void settle_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+static void sync_round_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree guint64 *id = data;
   /* A node that had no disk space to store its mark has not missed any write. It stays in sync
    * if the other nodes need it, and the next round asks it again. */
@@ -78,65 +78,66 @@ static void settle_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
     reply = NULL;
   else if (reply != NULL)
     peer->stats = reply->stats;
-  if (!c->settle.is_running || *id != c->settle.id) {
-    qfs_settle_dirty(c);
+  if (!c->sync_round.is_running || *id != c->sync_round.id) {
+    qfs_sync_round_schedule(c);
     return;
   }
   if ((reply == NULL || c->view_stale) && !BROKEN(settle_despite_loss)) {
     /* Abort the sync round, and retry after the view has been updated. */
-    c->settle.is_running = FALSE;
-    qfs_settle_dirty(c);
+    c->sync_round.is_running = FALSE;
+    qfs_sync_round_schedule(c);
     return;
   }
-  c->settle.waiting &= ~QFS_NODE_BIT(peer->index);
-  if (c->settle.waiting == 0 || BROKEN(settle_without_all))
-    settle_finish(c);
+  c->sync_round.waiting &= ~QFS_NODE_BIT(peer->index);
+  if (c->sync_round.waiting == 0 || BROKEN(settle_without_all))
+    sync_round_finish(c);
 }
 
 static guint64 complete_mark(QfsCoordinator *c, guint64 *out_issued) {
   QfsReplicatedWrite *first = g_queue_peek_head(&c->writes.under_way);
-  *out_issued = c->settle.n_issued - g_queue_get_length(&c->writes.under_way);
+  *out_issued = c->sync_round.n_issued - g_queue_get_length(&c->writes.under_way);
   return first != NULL && !BROKEN(settle_past_flights) ? first->seq - 1 : c->last_seq;
 }
 
-void qfs_settle_now(QfsCoordinator *c) {
-  c->settle.at_us = 0;
+void qfs_sync_round_start(QfsCoordinator *c) {
+  c->sync_round.at_us = 0;
   if (!c->view_known || !c->serving)
     return;
   if (!BROKEN(full_node_keeps_unsettled))
-    qfs_peers_leave_full(c);
+    qfs_peers_fail_full(c);
   /* All in-sync nodes must take part in a sync round, so wait until the view has dropped the
    * unavailable ones. Also wait while the view is stale: nodes may remember an abandoned
    * proposal that listed them as in sync, and the next recovery may use that proposal. If the
    * durable mark advanced without those nodes, their replicas would look like outdated copies. */
   QfsNodeSet members = c->view.in_sync;
-  if (c->settle.is_running || !c->view_stable || c->view_stale || c->recovery != NULL ||
+  if (c->sync_round.is_running || !c->view_stable || c->view_stale || c->recovery != NULL ||
       c->blocked || (members & ~qfs_peers_in(c, PEER_TRUSTED)) != 0) {
     schedule_round(c, RETRY_US);
     return;
   }
-  c->settle.is_running = TRUE;
-  c->settle.id++;
+  c->sync_round.is_running = TRUE;
+  c->sync_round.id++;
   qfs_garbage_round(c);
-  c->settle.mark = complete_mark(c, &c->settle.n_issued_at_start);
-  c->settle.told_next = c->settled;
-  c->settle.rested = qfs_rest_begin(c) ? c->rest.rested : 0;
-  c->settle.waiting = members;
+  c->sync_round.mark = complete_mark(c, &c->sync_round.n_issued_at_start);
+  c->sync_round.sent_mark_next = c->durable_mark;
+  c->sync_round.idle_seq = qfs_idle_begin(c) ? c->rest.idle_seq : 0;
+  c->sync_round.waiting = members;
   for (; members != 0; members &= members - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(members) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
-    message->mark = c->settle.mark;
-    message->settled = c->settled;
-    message->rested = c->settle.rested;
-    qfs_rpc_send(c, peer, message, settle_reply, g_memdup2(&c->settle.id, sizeof c->settle.id));
+    message->mark = c->sync_round.mark;
+    message->durable_mark = c->durable_mark;
+    message->idle_seq = c->sync_round.idle_seq;
+    qfs_rpc_send(c, peer, message, sync_round_reply,
+                 g_memdup2(&c->sync_round.id, sizeof c->sync_round.id));
   }
 }
 
-void qfs_settle_tick(QfsCoordinator *c, gint64 now_us) {
-  if (c->settle.at_us != 0 && now_us >= c->settle.at_us)
-    qfs_settle_now(c);
-  else if (c->settle.at_us != 0)
-    qfs_wake_at(c, c->settle.at_us);
+void qfs_sync_round_tick(QfsCoordinator *c, gint64 now_us) {
+  if (c->sync_round.at_us != 0 && now_us >= c->sync_round.at_us)
+    qfs_sync_round_start(c);
+  else if (c->sync_round.at_us != 0)
+    qfs_wake_at(c, c->sync_round.at_us);
 }
 
 /* ---- Durable upper bounds for timestamps and file numbers ---- */

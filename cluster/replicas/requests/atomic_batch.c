@@ -148,7 +148,7 @@ static void carry_earlier(QfsCoordinator *c, QfsMessage *message, QfsNodeSet tar
       find_earlier(c, &carrier, intent->message->records, intent->n_hashes, intent->seq);
   }
   if (carrier.records->len - carrier.n_own > CARRIED_MAX)
-    qfs_settle_soon(c);
+    qfs_sync_round_schedule_now(c);
   g_clear_pointer(&carrier.at, g_hash_table_unref);
   g_clear_pointer(&carrier.found, g_hash_table_unref);
 }

@@ -9,7 +9,7 @@ void qfs_commit_answer(QfsTransaction *t) {
   qfs_op_finish(t->c, t->op, t->txn.status);
 }
 
-static void tell_watchers(const QfsTransaction *t) {
+static void notify_watchers(const QfsTransaction *t) {
   const QfsCoordinatorConfig *config = &t->c->config;
   if (BROKEN(tell_no_renames) && t->txn.n_writes > 1 && t->op->request != NULL)
     return;
@@ -21,15 +21,15 @@ static void tell_watchers(const QfsTransaction *t) {
  * before the new versions are sent. */
 static void keep_replaced(QfsTransaction *t) {
   QFS_ANNOUNCE(before_change, t->c);
-  t->moment = qfs_past_newest(t->c);
-  for (guint i = 0; t->moment != 0 && i < t->txn.n_writes; i++)
-    if (qfs_past_needs(t->c, t->txn.writes[i].base))
-      qfs_past_keep(t->c, t->txn.writes[i].base);
+  t->snapshot = qfs_history_newest_snapshot(t->c);
+  for (guint i = 0; t->snapshot != 0 && i < t->txn.n_writes; i++)
+    if (qfs_history_needs(t->c, t->txn.writes[i].base))
+      qfs_history_preserve(t->c, t->txn.writes[i].base);
 }
 
 QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
   QfsCoordinator *c = t->c;
-  if (!t->is_note)
+  if (!t->is_atime_update)
     keep_replaced(t);
   const guint64 seq = qfs_next_seq(c);
   QfsMessage *message = qfs_message_new(type, 0);
@@ -41,7 +41,7 @@ QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
     /* A version is sent only if it wins over all earlier versions of its key. */
     g_assert(qfs_record_compare(record, key->newest) > 0);
     record->seq = seq;
-    record->birth = t->is_note ? t->txn.writes[i].base->birth : seq;
+    record->birth = t->is_atime_update ? t->txn.writes[i].base->birth : seq;
     qfs_record_unref(key->newest);
     key->newest = qfs_record_ref(record);
     qfs_key_bump(c, key->hash);
@@ -51,7 +51,7 @@ QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
   }
   t->op->sent = TRUE;
   if (BROKEN(tell_before_quorum))
-    tell_watchers(t);
+    notify_watchers(t);
   return message;
 }
 
@@ -59,9 +59,9 @@ QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
  * at least as old as a snapshot, historical versions may still use it, so it is swept instead of
  * discarded. */
 static void drop_object(const QfsTransaction *t, guint64 seq, const QfsRecord *base) {
-  if (t->moment != 0 && qfs_spans_get(base->spans, 0).lo <= t->moment &&
+  if (t->snapshot != 0 && qfs_spans_get(base->spans, 0).lo <= t->snapshot &&
       !BROKEN(past_object_dropped))
-    qfs_past_sweep_object(t->c, seq, base->object);
+    qfs_history_sweep_object(t->c, seq, base->object);
   else
     qfs_garbage_add(t->c, seq, QFS_DISCARD_OBJECT, base->object, NULL);
 }
@@ -79,7 +79,7 @@ void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq) {
   qfs_quota_release(c, t->op);
   /* Notify watchers before the operations that wait for these keys are answered. */
   if (!BROKEN(tell_before_quorum))
-    tell_watchers(t);
+    notify_watchers(t);
   for (guint i = 0; i < txn->n_writes; i++) {
     qfs_directory_note(c, txn->writes[i].record);
     qfs_key_acked(c, qfs_transaction_key(t, i), txn->writes[i].record);
@@ -131,7 +131,7 @@ static void record_refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointe
   const QfsTransaction *t = op->extra;
   QfsKey *key = qfs_transaction_key(t, 0);
   const gboolean is_last = key->newest == t->txn.writes[0].record;
-  const gboolean is_built_on = !is_last || (key->planner != NULL && key->planner->sent);
+  const gboolean is_built_on = !is_last || (key->lock_owner != NULL && key->lock_owner->sent);
   if (is_last)
     qfs_key_take_back(c, key, write);
   qfs_op_finish(c, op, is_built_on ? QFS_UNKNOWN : QFS_NO_SPACE);
@@ -144,7 +144,7 @@ void qfs_commit_record(QfsTransaction *t) {
   /* A record whose chunks are already stored cannot be refused. It uses the nodes' reserved disk
    * space, or waits for space. */
   const gboolean has_chunks = t->chunks.rows != NULL;
-  message->is_overdue = has_chunks || t->txn.is_promised;
+  message->may_use_reserve = has_chunks || t->txn.is_promised;
   message->patch_seq = t->chunks.patch_seq;
   message->makes_space = !has_chunks && frees_space(&t->txn.writes[0]);
   qfs_write_start(t->c, message, &qfs_transaction_key(t, 0)->hash, 1, FALSE, qfs_op_ref(t->op),
@@ -168,9 +168,9 @@ void qfs_commit_confirm(QfsTransaction *t) {
   QfsCoordinator *c = t->c;
   const QfsRecord *stored = t->txn.record;
   const guint64 hash = qfs_key_hash(stored->key);
-  if (qfs_set_size(qfs_readable(c, hash) & qfs_holders(c, hash)) >=
+  if (qfs_set_size(qfs_readable(c, hash) & qfs_replica_set(c, hash)) >=
           qfs_write_quorum(qfs_replicas(c)) &&
-      (!t->txn.is_durable || stored->seq <= c->settled)) {
+      (!t->txn.is_durable || stored->seq <= c->durable_mark)) {
     qfs_commit_answer(t);
     return;
   }

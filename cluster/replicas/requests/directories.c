@@ -40,7 +40,7 @@ typedef struct {
 } Search;
 
 void qfs_directory_note(QfsCoordinator *c, const QfsRecord *record) {
-  if (record->kind != QFS_KIND_DIRECTORY || record->number == 0 || qfs_key_is_past(record->key))
+  if (record->kind != QFS_KIND_DIRECTORY || record->number == 0 || qfs_key_is_history(record->key))
     return;
   const char *known = g_hash_table_lookup(c->directories.places, by_number(record->number));
   if (known != NULL && strcmp(known, record->key) == 0)
@@ -191,10 +191,11 @@ static const char *place_of(guint64 number, gconstpointer places) {
 }
 
 char *qfs_key_path(const QfsCoordinator *c, const char *key) {
-  g_autofree char *living = qfs_key_is_past(key) ? qfs_past_key_living(key, NULL) : NULL;
+  g_autofree char *original_key =
+      qfs_key_is_history(key) ? qfs_history_key_original(key, NULL) : NULL;
   g_autofree char *path =
-      qfs_key_spell(living != NULL ? living : key, place_of, c->directories.places);
-  return g_strconcat(living != NULL ? "a past version of " : "", path, NULL);
+      qfs_key_to_path(original_key != NULL ? original_key : key, place_of, c->directories.places);
+  return g_strconcat(original_key != NULL ? "a past version of " : "", path, NULL);
 }
 
 typedef struct {

@@ -13,7 +13,8 @@ typedef struct {
   QfsTxn txn;
   QfsCoordinator *c;
   QfsOp *op;
-  QfsFetchThen fetch_then; /* Finds a version in a snapshot; NULL when the current state is read. */
+  QfsFetchAtSnapshot
+      fetch_at_snapshot; /* Finds a version in a snapshot; NULL when the current state is read. */
   QfsRecord *answers[2];
   guint n_answers;
   guint n_asked; /* Number of records that the current run of the rule has asked for. */
@@ -29,7 +30,7 @@ static void run(Get *get) {
   get->is_deciding = FALSE;
   if (get->n_asked > get->n_answers)
     return;
-  if (get->txn.record != NULL && get->fetch_then == NULL)
+  if (get->txn.record != NULL && get->fetch_at_snapshot == NULL)
     qfs_directory_note(get->c, get->txn.record);
   qfs_txn_fill_in(&get->txn, get->op->request);
   qfs_op_finish(get->c, get->op, get->txn.status);
@@ -41,8 +42,9 @@ static void forget_answers(Get *get) {
 }
 
 static guint64 name_counter(const Get *get) {
-  return get->fetch_then != NULL ? 0 /* A snapshot never changes. */
-                                 : qfs_key_counter(get->c, qfs_key_hash(get->op->request->key));
+  return get->fetch_at_snapshot != NULL
+             ? 0 /* A snapshot never changes. */
+             : qfs_key_counter(get->c, qfs_key_hash(get->op->request->key));
 }
 
 static void fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
@@ -70,8 +72,8 @@ static gboolean ask_key(QfsTxn *txn, const char *const *keys, guint n, const Qfs
   if (get->n_asked == get->n_answers) {
     if (get->n_answers > 0)
       get->counter = name_counter(get);
-    if (get->fetch_then != NULL)
-      get->fetch_then(get->c, get->op, keys[0], fetched, qfs_op_ref(get->op));
+    if (get->fetch_at_snapshot != NULL)
+      get->fetch_at_snapshot(get->c, get->op, keys[0], fetched, qfs_op_ref(get->op));
     else
       qfs_fetch(get->c, keys[0], fetched, qfs_op_ref(get->op));
   }
@@ -93,10 +95,10 @@ static void get_free(gpointer data) {
 }
 
 static void start(QfsCoordinator *c, QfsRequest *request, const QfsTxnOps *questions,
-                  QfsFetchThen fetch_then) {
+                  QfsFetchAtSnapshot fetch_at_snapshot) {
   QfsOp *op = qfs_op_ref(qfs_op_new(c, request, NULL));
   Get *get = op->extra = g_new(Get, 1);
-  *get = (Get){.txn.ops = questions, .c = c, .op = op, .fetch_then = fetch_then};
+  *get = (Get){.txn.ops = questions, .c = c, .op = op, .fetch_at_snapshot = fetch_at_snapshot};
   op->extra_free = get_free;
   qfs_wake_at(c, op->deadline_us);
   run(get);
@@ -109,7 +111,7 @@ void qfs_op_get(QfsCoordinator *c, QfsRequest *request) {
   start(c, request, &questions, NULL);
 }
 
-void qfs_op_get_then(QfsCoordinator *c, QfsRequest *request, QfsFetchThen fetch) {
-  static const QfsTxnOps questions = {.get = ask_key, .has_past = TRUE};
+void qfs_op_get_at_snapshot(QfsCoordinator *c, QfsRequest *request, QfsFetchAtSnapshot fetch) {
+  static const QfsTxnOps questions = {.get = ask_key, .has_history = TRUE};
   start(c, request, &questions, fetch);
 }

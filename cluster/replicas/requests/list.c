@@ -120,7 +120,7 @@ static GPtrArray *keys_in_memory(QfsCoordinator *c, Page *page) {
     if (BROKEN(list_without_memory) || !key->have_base)
       continue;
     if (page->number != 0) {
-      if (!qfs_key_is_past(key->key))
+      if (!qfs_key_is_history(key->key))
         g_ptr_array_add(keys, key);
       continue;
     }
@@ -187,7 +187,7 @@ static void page_end(QfsCoordinator *c, Page *page) {
     page->after = g_steal_pointer(&page->cut);
     page->reach = MIN(page->reach * 4, LIST_LIMIT_MAX);
     if (page->op != NULL)
-      qfs_op_goes_on(c, page->op);
+      qfs_op_note_progress(c, page->op);
     page_start(c, page);
     return;
   }
@@ -243,7 +243,7 @@ static void page_again(QfsCoordinator *c, gpointer data) {
 }
 
 static void page_start(QfsCoordinator *c, Page *page) {
-  QfsNodeSet trusted = qfs_listable(c) & ~page->failed & ~qfs_peers_mute(c);
+  QfsNodeSet trusted = qfs_listable(c) & ~page->failed & ~qfs_peers_silent_for_reads(c);
   guint base = qfs_set_size(c->view.base),
         need = base - MIN(base, qfs_replicas(c)) + !BROKEN(list_too_few);
   if (qfs_set_size(trusted) < need && page->repairing && !g_queue_is_empty(&c->repair.queue)) {
@@ -253,15 +253,16 @@ static void page_start(QfsCoordinator *c, Page *page) {
     qfs_waiters_add(&c->repair.waiters, page_again, page);
     return;
   }
-  const gboolean given_up = page->op != NULL && page->op->dead;
-  if (!given_up && qfs_set_size(trusted) < need && qfs_wait_while_held_up(c, page_again, page)) {
+  const gboolean is_abandoned = page->op != NULL && page->op->dead;
+  if (!is_abandoned && qfs_set_size(trusted) < need &&
+      qfs_wait_for_pending_quorum(c, page_again, page)) {
     page->failed = 0;
     return;
   }
   page->partial = page->number != 0 && trusted != 0 && (c->blocked || qfs_set_size(trusted) < need);
   if (page->partial)
     need = MIN(need, qfs_set_size(trusted));
-  if (given_up || (c->blocked && !page->partial) || qfs_set_size(trusted) < need ||
+  if (is_abandoned || (c->blocked && !page->partial) || qfs_set_size(trusted) < need ||
       ++page->tries > 10000) {
     QfsStatus status = page->status == QFS_IO ? QFS_IO : QFS_NO_QUORUM;
     page->done(c, status, NULL, FALSE, page->data);

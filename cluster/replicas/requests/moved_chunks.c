@@ -17,7 +17,7 @@
 #include "cluster/replicas/requests/transaction.h"
 #include "storage/broken.h"
 
-gboolean qfs_record_is_away(const QfsRecord *record) {
+gboolean qfs_record_is_moved(const QfsRecord *record) {
   return !qfs_object_is_none(record->object) &&
          record->object.placement != qfs_key_hash(record->key);
 }
@@ -38,11 +38,11 @@ static gboolean begin_sync(QfsTransaction *t, const char *key, guint64 seq) {
 
 static gboolean leaves_home_unsynced(const QfsTransaction *t, const QfsRecord *base) {
   if (base == NULL || qfs_object_is_none(base->object) ||
-      base->seq <= MAX(t->c->settled, t->synced) || qfs_record_is_away(base) ||
+      base->seq <= MAX(t->c->durable_mark, t->synced) || qfs_record_is_moved(base) ||
       BROKEN(moved_chunks_not_synced))
     return FALSE;
   const QfsRecord *owner = qfs_txn_owner_of(&t->txn, base->object);
-  return owner != NULL && (qfs_record_is_away(owner) || !BROKEN(intent_before_chunks_synced));
+  return owner != NULL && (qfs_record_is_moved(owner) || !BROKEN(intent_before_chunks_synced));
 }
 
 gboolean qfs_chunks_may_move(QfsTransaction *t) {
@@ -50,7 +50,7 @@ gboolean qfs_chunks_may_move(QfsTransaction *t) {
   if (txn->n_writes == 1) {
     const gboolean is_staged =
         txn->request->type == QFS_REQUEST_WRITE && (txn->request->flags & QFS_WRITE_STAGED);
-    if (!is_staged || t->synced > 0 || !qfs_record_is_away(txn->writes[0].record) ||
+    if (!is_staged || t->synced > 0 || !qfs_record_is_moved(txn->writes[0].record) ||
         BROKEN(staged_not_synced))
       return TRUE;
     return begin_sync(t, NULL, G_MAXUINT64);

@@ -3,7 +3,7 @@
 
 /* ---- NODE: starting and stopping nodes ---- */
 
-enum { BEGIN, SETTLING, STOPPING, OPENING, EVICTING };
+enum { BEGIN, SYNCING, STOPPING, OPENING, EVICTING };
 
 static void node_wait(QfsCoordinator *c, QfsOp *op) {
   g_queue_push_tail(&c->node_ops, op);
@@ -63,7 +63,7 @@ static gboolean is_needed(const QfsCoordinator *c, const QfsPeer *peer) {
          !qfs_view_allows(c, c->view.in_sync & qfs_peers_in(c, PEER_TRUSTED) & others);
 }
 
-static void tell_needed(QfsCoordinator *c, const QfsPeer *peer) {
+static void log_needed(QfsCoordinator *c, const QfsPeer *peer) {
   const guint nodes = qfs_view_nodes(c),
               others = qfs_set_size(qfs_peers_alive(c) & ~QFS_NODE_BIT(peer->index));
   if (nodes_returning(c) != 0)
@@ -88,17 +88,18 @@ static gboolean may_stop(QfsCoordinator *c, const QfsOp *op, const QfsPeer *peer
   if (is_needed(c, peer)) {
     *out_refused = nodes_returning(c) == 0 || now_us >= op->deadline_us - patience_us;
     if (*out_refused)
-      tell_needed(c, peer);
+      log_needed(c, peer);
     else
       qfs_wake_at(c, op->deadline_us - patience_us);
     return FALSE;
   }
-  gboolean hopeless = !c->quorum || peer->state != PEER_TRUSTED ||
-                      now_us > op->deadline_us - QFS_NODE_PATIENCE * patience_us + patience_us;
-  if (qfs_is_settled(c) || hopeless)
+  gboolean hopeless =
+      !c->quorum || peer->state != PEER_TRUSTED ||
+      now_us > op->deadline_us - QFS_NODE_TIMEOUT_FACTOR * patience_us + patience_us;
+  if (qfs_all_writes_durable(c) || hopeless)
     return TRUE;
-  if (!c->settle.is_running)
-    qfs_settle_now(c);
+  if (!c->sync_round.is_running)
+    qfs_sync_round_start(c);
   return FALSE;
 }
 
@@ -123,15 +124,15 @@ static gboolean node_step(QfsCoordinator *c, QfsOp *op) {
       if (!begin_evicting(c, op, peer))
         return TRUE;
     } else {
-      gboolean settle = request->action == QFS_NODE_DOWN && peer->state == PEER_TRUSTED;
-      op->stage = settle ? SETTLING : STOPPING;
-      if (settle)
-        qfs_settle_now(c);
+      gboolean sync_round = request->action == QFS_NODE_DOWN && peer->state == PEER_TRUSTED;
+      op->stage = sync_round ? SYNCING : STOPPING;
+      if (sync_round)
+        qfs_sync_round_start(c);
       else
         stop(c, peer, request->action == QFS_NODE_CRASH);
     }
   }
-  if (op->stage == SETTLING) {
+  if (op->stage == SYNCING) {
     gboolean refused;
     if (!may_stop(c, op, peer, &refused)) {
       if (!refused)
@@ -187,7 +188,7 @@ void qfs_op_node_poll(QfsCoordinator *c) {
 /* A write that was acknowledged, but had not reached all replicas, when the SYNC messages were
  * sent. */
 typedef struct {
-  QfsNodeSet holders, acked;
+  QfsNodeSet replica_set, acked;
 } Lagging;
 
 typedef struct {
@@ -204,22 +205,22 @@ static void sync_step(QfsCoordinator *c, QfsOp *op);
 
 static gboolean sync_enough(QfsCoordinator *c, const Sync *sync) {
   guint quorum = qfs_write_quorum(qfs_replicas(c));
-  if (c->rest.awake && !qfs_rest_has_ended(c, TRUE))
+  if (c->rest.awake && !qfs_idle_has_ended(c, TRUE))
     return FALSE;
   for (guint i = 0; i < sync->lagging->len; i++) {
     const Lagging *lag = &g_array_index(sync->lagging, Lagging, i);
-    if (qfs_set_size(lag->holders & lag->acked & sync->synced) < quorum)
+    if (qfs_set_size(lag->replica_set & lag->acked & sync->synced) < quorum)
       return FALSE;
   }
   if (sync->everywhere) {
     /* Every possible replica set within the in-sync set must have a write quorum of flushed
      * nodes. */
-    guint holders = MIN(qfs_replicas(c), qfs_set_size(c->view.in_sync));
+    guint replica_set = MIN(qfs_replicas(c), qfs_set_size(c->view.in_sync));
     guint missing = qfs_set_size(c->view.in_sync & ~sync->synced);
-    return missing + quorum <= holders;
+    return missing + quorum <= replica_set;
   }
   for (guint i = 0; i < sync->n_hashes; i++)
-    if (qfs_set_size(qfs_holders(c, sync->hashes[i]) & sync->synced) < quorum)
+    if (qfs_set_size(qfs_replica_set(c, sync->hashes[i]) & sync->synced) < quorum)
       return FALSE;
   return TRUE;
 }
@@ -261,7 +262,7 @@ static void note_lagging(QfsCoordinator *c, Sync *sync) {
     if (!write->quorum || !concerns(sync, write))
       continue;
     for (guint i = 0; i < write->n_hashes; i++) {
-      Lagging lag = {qfs_holders(c, write->hashes[i]), write->acked};
+      Lagging lag = {qfs_replica_set(c, write->hashes[i]), write->acked};
       g_array_append_val(sync->lagging, lag);
     }
   }
@@ -277,7 +278,7 @@ static void sync_send(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
       sync->hashes[sync->n_hashes++] = record->object.placement;
     nodes = 0;
     for (guint i = 0; i < sync->n_hashes; i++)
-      nodes |= qfs_holders(c, sync->hashes[i]);
+      nodes |= qfs_replica_set(c, sync->hashes[i]);
   }
   nodes &= qfs_peers_in(c, PEER_TRUSTED);
   if (nodes == 0) {
@@ -290,13 +291,13 @@ static void sync_send(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
   sync->epoch = c->view.epoch;
   /* A majority of all nodes must durably record that the store is no longer idle, so ask them
    * all. */
-  if (c->rest.awake && !qfs_rest_has_ended(c, TRUE))
+  if (c->rest.awake && !qfs_idle_has_ended(c, TRUE))
     nodes |= qfs_peers_alive(c);
   sync->waiting = nodes;
   for (; nodes != 0; nodes &= nodes - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
-    message->woken = c->rest.woken;
+    message->wake_seq = c->rest.wake_seq;
     qfs_rpc_send(c, peer, message, sync_reply, sync);
   }
 }
@@ -325,7 +326,7 @@ static void sync_step(QfsCoordinator *c, QfsOp *op) {
     qfs_fetch(c, op->request->key, sync_fetched, qfs_op_ref(op));
 }
 
-void qfs_op_sync(QfsCoordinator *c, QfsRequest *request, QfsOwnDone done, gpointer data) {
+void qfs_op_sync(QfsCoordinator *c, QfsRequest *request, QfsInternalDone done, gpointer data) {
   QfsOp *op = qfs_op_new(c, request, sync_step);
   op->own_done = done;
   op->own_data = data;

@@ -45,11 +45,11 @@ static void hole_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest
  * of a historical version stay for as long as its snapshot exists. */
 static void end_reading(QfsCoordinator *c, QfsOp *op, gboolean met_newer) {
   QfsRequest *request = op->request;
-  if (request->moment == 0 && met_newer) {
+  if (request->snapshot == 0 && met_newer) {
     qfs_fetch(c, request->record->key, hole_compared, qfs_op_ref(op));
     return;
   }
-  const gboolean is_kept = request->moment == 0 || qfs_past_use(c, request->moment);
+  const gboolean is_kept = request->snapshot == 0 || qfs_history_use_snapshot(c, request->snapshot);
   if (!is_kept)
     g_clear_pointer(&request->data, g_bytes_unref);
   qfs_op_finish(c, op, is_kept ? QFS_OK : QFS_STALE);
@@ -77,7 +77,7 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
       read_step(c, op);
   } else {
     request->data =
-        qfs_value_join(record, request->offset, request->length, read->chunks, read->count);
+        qfs_value_assemble(record, request->offset, request->length, read->chunks, read->count);
     end_reading(c, op, read->newer || may_have_read_older(c, read, record));
   }
   qfs_op_unref(c, op);
@@ -86,10 +86,11 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
 /* Returns the nodes that can serve the version's chunks now. If there are none, the operation
  * has been parked or has failed with QFS_NO_QUORUM. */
 static QfsNodeSet nodes_with_chunks(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
-  QfsNodeSet mute = qfs_peers_mute(c);
+  QfsNodeSet mute = qfs_peers_silent_for_reads(c);
   QfsNodeSet nodes =
       qfs_object_readable(c, record->object, qfs_record_newest_write(record)) & ~mute;
-  if (nodes == 0 && ((qfs_readable(c, record->object.placement) & ~mute) != 0 || qfs_is_held_up(c)))
+  if (nodes == 0 &&
+      ((qfs_readable(c, record->object.placement) & ~mute) != 0 || qfs_quorum_is_pending(c)))
     qfs_op_park(c, op); /* Wait for the chunks to reach a readable node. */
   else if (nodes == 0)
     qfs_op_finish(c, op, QFS_NO_QUORUM);
@@ -118,7 +119,7 @@ void qfs_op_read(QfsCoordinator *c, QfsRequest *request) {
   request->offset = MIN(request->offset, size);
   request->length = MIN(request->length, size - request->offset);
   if (request->offset >= record->tail_offset || request->length == 0) {
-    request->data = qfs_value_join(record, request->offset, request->length, NULL, 0);
+    request->data = qfs_value_assemble(record, request->offset, request->length, NULL, 0);
     end_reading(c, op, FALSE);
     return;
   }
@@ -217,7 +218,7 @@ static void seek_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
     seek_merge(op, read);
     QfsNodeSet nodes =
         qfs_object_readable(c, request->record->object, qfs_record_newest_write(request->record)) &
-        ~qfs_peers_mute(c);
+        ~qfs_peers_silent_for_reads(c);
     if (seek->answers == 1 && !BROKEN(seek_not_confirmed) && (nodes & ~seek->not_at) != 0)
       seek_ask(c, op);
     else if (seek->found && seek_in_chunk(request, seek, &at))

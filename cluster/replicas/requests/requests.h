@@ -16,10 +16,10 @@ G_BEGIN_DECLS
 void qfs_op_get(QfsCoordinator *c, QfsRequest *request);
 /* Finds the version that `key` had in the snapshot that the operation `op` is reading, and
  * passes that version to `done`. */
-typedef void (*QfsFetchThen)(QfsCoordinator *c, QfsOp *op, const char *key, QfsFetchDone done,
-                             gpointer data);
-/* Serves a GET request from the snapshot request->moment, and uses `fetch` to find each version. */
-void qfs_op_get_then(QfsCoordinator *c, QfsRequest *request, QfsFetchThen fetch);
+typedef void (*QfsFetchAtSnapshot)(QfsCoordinator *c, QfsOp *op, const char *key, QfsFetchDone done,
+                                   gpointer data);
+/* Serves a GET request from the snapshot request->snapshot, and uses `fetch` to find each version. */
+void qfs_op_get_at_snapshot(QfsCoordinator *c, QfsRequest *request, QfsFetchAtSnapshot fetch);
 /* Serves a READ request, which returns a range of bytes from one version of a value. */
 void qfs_op_read(QfsCoordinator *c, QfsRequest *request);
 /* Serves a SEEK request, which finds the next data or the next hole in one version of a value. */
@@ -36,17 +36,17 @@ void qfs_op_node_poll(QfsCoordinator *c);
 /* Serves a WRITE, CREATE, SETATTR, REMOVE, RENAME or LINK request as a transaction
  * (transaction.h). `done` receives the result of an internal request, and is NULL for a user's
  * request. */
-void qfs_op_change(QfsCoordinator *c, QfsRequest *request, QfsOwnDone done, gpointer data);
+void qfs_op_change(QfsCoordinator *c, QfsRequest *request, QfsInternalDone done, gpointer data);
 /* Serves a SYNC request: flushes the acknowledged writes of request->key, or of all keys if that
  * is NULL, to stable storage on a write quorum. `done` is NULL for a user's request. */
-void qfs_op_sync(QfsCoordinator *c, QfsRequest *request, QfsOwnDone done, gpointer data);
+void qfs_op_sync(QfsCoordinator *c, QfsRequest *request, QfsInternalDone done, gpointer data);
 
 /* Handles a failed read of chunks. Returns TRUE if the caller may try another node, or FALSE if
  * the operation has been answered with the error. */
 gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object, QfsRead *read);
 /* Returns TRUE if the record's key differs from the key for which its chunks were created, as
  * after a rename. The record and its chunks may then be on different nodes. */
-gboolean qfs_record_is_away(const QfsRecord *record);
+gboolean qfs_record_is_moved(const QfsRecord *record);
 
 /* Receives one page of a directory, sorted by name. `entries` is borrowed, and is NULL unless
  * the status is QFS_OK. */

@@ -207,16 +207,16 @@ static gboolean has_read_acknowledged(const QfsTransaction *t) {
 
 /* Returns TRUE if the transaction replaces a version that a snapshot needs. That version must be
  * acknowledged before it is stored as history, because a version in flight may still be refused. */
-static gboolean keeps_past(const QfsTransaction *t) {
+static gboolean preserves_history(const QfsTransaction *t) {
   for (guint i = 0; i < t->txn.n_writes; i++)
-    if (qfs_past_needs(t->c, t->txn.writes[i].base))
+    if (qfs_history_needs(t->c, t->txn.writes[i].base))
       return TRUE;
   return FALSE;
 }
 
 static void carry_out(QfsTransaction *t) {
   const QfsTxn *txn = &t->txn;
-  if (((txn->n_events == 0 || keeps_past(t)) && !has_read_acknowledged(t)) ||
+  if (((txn->n_events == 0 || preserves_history(t)) && !has_read_acknowledged(t)) ||
       !qfs_chunks_may_move(t))
     return;
   if (txn->confirms)
@@ -241,7 +241,7 @@ void qfs_transaction_run(QfsCoordinator *c, QfsOp *op) {
   qfs_txn_reset(&t->txn, op->request);
   t->n_asked = 0;
   t->is_stopped = FALSE;
-  t->is_note = qfs_is_note_of_reading(op->request) && !BROKEN(reading_makes_past);
+  t->is_atime_update = qfs_is_atime_update(op->request) && !BROKEN(reading_makes_past);
   t->is_deciding = TRUE;
   qfs_files_decide(&t->txn);
   t->is_deciding = FALSE;
@@ -264,7 +264,7 @@ static void transaction_free(gpointer data) {
   g_free(t);
 }
 
-void qfs_op_change(QfsCoordinator *c, QfsRequest *request, QfsOwnDone done, gpointer data) {
+void qfs_op_change(QfsCoordinator *c, QfsRequest *request, QfsInternalDone done, gpointer data) {
   static const QfsTxnOps questions = {
       .get = ask_keys,
       .directory = ask_directory,

@@ -27,7 +27,7 @@ typedef struct {
   gboolean is_deciding; /* The rule is currently executing. */
   /* The rule asked for something that is not available yet, and must be run again. */
   gboolean is_stopped;
-  gboolean is_note; /* The transaction only updates a file's atime. */
+  gboolean is_atime_update; /* The transaction only updates a file's atime. */
   /* Results of the rule's directory queries, in the order in which it asked; may be NULL. */
   GPtrArray *answers;
   guint n_asked;    /* Number of directory queries in the current run of the rule. */
@@ -49,7 +49,7 @@ typedef struct {
   } chunks;
 
   /* Position of the newest snapshot at the time the records were sent, or 0 if there was none. */
-  guint64 moment;
+  guint64 snapshot;
 
   /* The chunks of records up to this sequence number have been flushed to stable storage, or are
    * being flushed (moved_chunks.c). */

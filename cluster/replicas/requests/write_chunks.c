@@ -19,8 +19,8 @@ void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
   QfsTransaction *t = (QfsTransaction *)txn;
   QfsCoordinator *c = t->c;
   const guint64 number = t->chunks.number = qfs_next_write(c);
-  g_autoptr(GBytes) former = g_steal_pointer(&record->spans);
-  const guint64 newest = qfs_spans_newest(former);
+  g_autoptr(GBytes) previous = g_steal_pointer(&record->spans);
+  const guint64 newest = qfs_spans_newest(previous);
   if (txn->plan == NULL) { /* Staged chunks have write number 0, so the span starts there. */
     record->spans = qfs_spans_new(0, number);
   } else if (qfs_object_is_none(record->object) || newest >= number) {
@@ -34,7 +34,7 @@ void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
      * new rows. The spans must not include those. */
     const guint64 proven = BROKEN(spans_merged_unproven) ? G_MAXUINT64 : c->chunk_gc.proven;
     g_autoptr(GBytes) merged = /* Merging spans would make a compaction's record rank as older. */
-        qfs_spans_merge(former, qfs_is_join(txn->request) ? 0 : proven);
+        qfs_spans_merge(previous, qfs_is_compaction(txn->request) ? 0 : proven);
     const gboolean has_no_gap =
         BROKEN(span_extended_over_gap) || qfs_object_may_extend(c, record->object, newest);
     record->spans =
@@ -61,7 +61,7 @@ void qfs_chunks_retire(QfsTransaction *t) {
         (!((const QfsChunk *)t->chunks.rows->pdata[i])->is_patch || BROKEN(patch_retires_chunk)))
       g_ptr_array_add(newer, chunk_new(t, g_array_index(planned, QfsPlanChunk, i).index));
   /* Keep the rows written up to the newest snapshot, because a historical version may use them. */
-  const guint64 from = t->moment != 0 && !BROKEN(past_chunks_trimmed) ? t->moment + 1 : 0;
+  const guint64 from = t->snapshot != 0 && !BROKEN(past_chunks_trimmed) ? t->snapshot + 1 : 0;
   if (newer->len > 0)
     qfs_garbage_add_older(t->c, write->record->seq, from, g_steal_pointer(&newer));
 }
@@ -76,7 +76,7 @@ void qfs_chunks_close(QfsTransaction *t) {
 
 /* Abandons a write after some of its chunks were refused for lack of disk space. All of its
  * chunks are queued as garbage, because no record will refer to them. */
-static void give_up(QfsTransaction *t) {
+static void abandon_write(QfsTransaction *t) {
   const GPtrArray *rows = t->chunks.rows;
   const QfsObjectId object = t->txn.writes[0].record->object;
   for (guint from = 0; from < rows->len; from += CHUNKS_PER_MESSAGE) {
@@ -86,7 +86,7 @@ static void give_up(QfsTransaction *t) {
     qfs_garbage_add(t->c, ((const QfsChunk *)rows->pdata[from])->seq, QFS_DISCARD_VERSION, object,
                     part);
   }
-  qfs_object_give_up(t->c, object, t->chunks.number);
+  qfs_object_abandon_write(t->c, object, t->chunks.number);
   qfs_op_finish(t->c, t->op, QFS_NO_SPACE);
   qfs_op_release(t->c, t->op);
 }
@@ -102,7 +102,7 @@ static void message_ended(QfsCoordinator *c, QfsOp *op) {
   QfsTransaction *t = op->extra;
   if (--t->chunks.unanswered == 0) {
     if (t->chunks.is_refused)
-      give_up(t);
+      abandon_write(t);
     else
       commit_in_stable_view(c, op);
   }
@@ -110,7 +110,7 @@ static void message_ended(QfsCoordinator *c, QfsOp *op) {
 }
 
 static void message_on_quorum(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
-  qfs_op_goes_on(c, data);
+  qfs_op_note_progress(c, data);
   message_ended(c, data);
 }
 
@@ -142,14 +142,14 @@ static void send_patch_and_record(QfsTransaction *t, gboolean durable) {
 
 static void send_chunks(QfsTransaction *t) {
   const QfsRecord *record = t->txn.writes[0].record;
-  const gboolean durable = t->c->config.sync || t->txn.is_durable || qfs_record_is_away(record);
+  const gboolean durable = t->c->config.sync || t->txn.is_durable || qfs_record_is_moved(record);
   GPtrArray *rows = t->chunks.rows;
   t->op->sent = TRUE;
   t->op->step = commit_in_stable_view;
   t->c->chunks.open_writes++;
   for (guint i = 0; i < rows->len; i++)
     t->op->request->is_patched |= ((const QfsChunk *)rows->pdata[i])->is_patch;
-  if (rows->len == 1 && t->op->request->is_patched && !qfs_record_is_away(record)) {
+  if (rows->len == 1 && t->op->request->is_patched && !qfs_record_is_moved(record)) {
     send_patch_and_record(t, durable);
     return;
   }
@@ -227,7 +227,7 @@ static void base_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   QfsOp *op = data;
   QfsTransaction *t = op->extra;
   if (read->status == QFS_OK) {
-    qfs_op_goes_on(c, op);
+    qfs_op_note_progress(c, op);
     add_chunk(t, read->chunks[0] != NULL ? read->chunks[0]->data : NULL);
     /* Only the old row's length was needed, so the write can go on. */
   } else if (!next_planned(t)->need_base) {
@@ -262,7 +262,7 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
     const QfsNodeSet nodes =
         qfs_plan_wants_row(plan, planned)
             ? qfs_object_readable(c, base->object, qfs_record_newest_write(base)) &
-                  ~qfs_peers_mute(c)
+                  ~qfs_peers_silent_for_reads(c)
             : 0;
     if (nodes != 0) {
       qfs_chunks_read(c, base, planned->index, 1, nodes, op->bad_at, base_read, qfs_op_ref(op));
@@ -274,7 +274,7 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
     }
     add_chunk_unread(t);
   }
-  if (!qfs_is_join(op->request))
+  if (!qfs_is_compaction(op->request))
     t->txn.writes[0].record->attr.holes = qfs_plan_holes(plan);
   if (qfs_op_may_write(c, op) && has_space(t))
     send_chunks(t);

@@ -8,14 +8,14 @@
 
 /* After this many checks without any disk access, the watcher thread sleeps until the next
  * access. */
-#define QUIET_LOOKS_MAX 20
+#define QUIET_CHECKS_MAX 20
 
 struct QfsEffects {
   pthread_mutex_t lock;
   GArray *queue; /* Queue of QfsEffect. Guarded by `lock`. */
   guint next;    /* Index of the next effect to run. Guarded by `lock`. */
-  /* Nodes that this thread has yet to wake, for each QfsOwed. Guarded by `lock`. */
-  QfsNodeSet owed[QFS_OWED_KINDS];
+  /* Nodes that this thread has yet to wake, for each QfsDeferredWake. Guarded by `lock`. */
+  QfsNodeSet pending_wakes[QFS_WAKE_KINDS];
   gpointer owner; /* The environment to which the nodes to be woken belong. Guarded by `lock`. */
   /* The watcher responsible for this thread's latest disk access. Accessed atomically. */
   QfsEffectsWatch *watch;
@@ -61,7 +61,7 @@ static void effects_free(gpointer data) {
 
 static GPrivate effects_key = G_PRIVATE_INIT(effects_free);
 
-QfsEffects *qfs_effects_mine(void) {
+QfsEffects *qfs_effects_current(void) {
   QfsEffects *effects = g_private_get(&effects_key);
   if (effects != NULL)
     return effects;
@@ -101,21 +101,21 @@ gboolean qfs_effects_pop(QfsEffects *mine, QfsEffect *out) {
   return any;
 }
 
-void qfs_effects_owe(QfsEffects *mine, QfsOwed kind, gpointer owner, guint node) {
+void qfs_effects_defer_wake(QfsEffects *mine, QfsDeferredWake kind, gpointer owner, guint node) {
   pthread_mutex_lock(&mine->lock);
   g_assert(mine->owner == owner ||
-           (mine->owed[QFS_OWED_LATER] | mine->owed[QFS_OWED_BATCHED]) == 0);
+           (mine->pending_wakes[QFS_WAKE_LATER] | mine->pending_wakes[QFS_WAKE_BATCHED]) == 0);
   mine->owner = owner;
-  mine->owed[kind] |= QFS_NODE_BIT(node);
+  mine->pending_wakes[kind] |= QFS_NODE_BIT(node);
   pthread_mutex_unlock(&mine->lock);
 }
 
-guint qfs_effects_pay(QfsEffects *mine, QfsOwed kind) {
+guint qfs_effects_pop_wake(QfsEffects *mine, QfsDeferredWake kind) {
   pthread_mutex_lock(&mine->lock);
-  const QfsNodeSet owed = mine->owed[kind];
-  mine->owed[kind] &= owed - 1;
+  const QfsNodeSet pending_wakes = mine->pending_wakes[kind];
+  mine->pending_wakes[kind] &= pending_wakes - 1;
   pthread_mutex_unlock(&mine->lock);
-  return owed != 0 ? (guint)__builtin_ctzll(owed) + 1 : 0;
+  return pending_wakes != 0 ? (guint)__builtin_ctzll(pending_wakes) + 1 : 0;
 }
 
 /* ---- Disk accesses by request threads ---- */
@@ -132,7 +132,7 @@ static void call_watcher(QfsEffectsWatch *watch) {
 }
 
 /* Restores the thread's original name. The caller holds effects->lock. */
-static void take_name_back(QfsEffects *effects) {
+static void restore_name(QfsEffects *effects) {
   if (g_atomic_int_get(&effects->is_named))
     pthread_setname_np(effects->thread, effects->name);
   g_atomic_int_set(&effects->is_named, FALSE);
@@ -146,18 +146,18 @@ static void name_for_disk(QfsEffects *effects, guint visits) {
   if (g_atomic_int_get(&effects->is_named))
     return;
   pthread_mutex_lock(&effects->lock);
-  g_snprintf(name, sizeof name, QFS_THREAD_AT, "visit",
+  g_snprintf(name, sizeof name, QFS_THREAD_NAME_FORMAT, "visit",
              __atomic_load_n(&effects->node, __ATOMIC_RELAXED));
   if (pthread_getname_np(effects->thread, effects->name, sizeof effects->name) == 0 &&
       pthread_setname_np(effects->thread, name) == 0)
     g_atomic_int_set(&effects->is_named, TRUE);
   if (__atomic_load_n(&effects->visits, __ATOMIC_SEQ_CST) != visits)
-    take_name_back(effects);
+    restore_name(effects);
   pthread_mutex_unlock(&effects->lock);
 }
 
-gboolean qfs_effects_visit(QfsEffects *mine, QfsEffectsWatch *watch, guint node) {
-  if (g_atomic_int_add(&visitors, 1) >= QFS_VISITS_MAX) {
+gboolean qfs_effects_enter_disk(QfsEffects *mine, QfsEffectsWatch *watch, guint node) {
+  if (g_atomic_int_add(&visitors, 1) >= QFS_DISK_THREADS_MAX) {
     g_atomic_int_add(&visitors, -1);
     return FALSE;
   }
@@ -168,38 +168,38 @@ gboolean qfs_effects_visit(QfsEffects *mine, QfsEffectsWatch *watch, guint node)
   return TRUE;
 }
 
-void qfs_effects_return(QfsEffects *mine) {
+void qfs_effects_leave_disk(QfsEffects *mine) {
   __atomic_add_fetch(&mine->visits, 1, __ATOMIC_SEQ_CST);
   g_atomic_int_add(&visitors, -1);
   if (G_LIKELY(!g_atomic_int_get(&mine->is_named)))
     return;
   pthread_mutex_lock(&mine->lock);
-  take_name_back(mine);
+  restore_name(mine);
   pthread_mutex_unlock(&mine->lock);
 }
 
 /* ---- The watcher thread ---- */
 
 /* Moves the pending effects of a blocked thread to the watcher's queue `mine`. Adds the nodes
- * that the thread had yet to wake to *out_owed. */
-static void take_over(QfsEffects *from, gpointer owner, QfsEffects *mine, QfsNodeSet *out_owed) {
+ * that the thread had yet to wake to *out_wakes. */
+static void take_over(QfsEffects *from, gpointer owner, QfsEffects *mine, QfsNodeSet *out_wakes) {
   pthread_mutex_lock(&from->lock);
   for (; from->next < from->queue->len; from->next++)
     qfs_effects_push(mine, &g_array_index(from->queue, QfsEffect, from->next));
   g_array_set_size(from->queue, 0);
   from->next = 0;
-  for (guint kind = 0; kind < QFS_OWED_KINDS && from->owner == owner; kind++) {
-    *out_owed |= from->owed[kind];
-    from->owed[kind] = 0;
+  for (guint kind = 0; kind < QFS_WAKE_KINDS && from->owner == owner; kind++) {
+    *out_wakes |= from->pending_wakes[kind];
+    from->pending_wakes[kind] = 0;
   }
   pthread_mutex_unlock(&from->lock);
 }
 
 /* Checks all threads and takes over the work of those that are blocked on a disk. Returns TRUE
  * if a thread is accessing a disk or has done so since the last check. */
-static gboolean look(QfsEffectsWatch *watch) {
-  QfsEffects *mine = qfs_effects_mine();
-  QfsNodeSet owed = 0;
+static gboolean check_threads(QfsEffectsWatch *watch) {
+  QfsEffects *mine = qfs_effects_current();
+  QfsNodeSet pending_wakes = 0;
   gboolean busy = FALSE;
   pthread_mutex_lock(&registry_lock);
   for (guint i = 0; i < registry->len; i++) {
@@ -209,14 +209,14 @@ static gboolean look(QfsEffectsWatch *watch) {
       continue;
     busy = busy || visits != effects->seen || visits % 2 == 1;
     if (visits % 2 == 1 && visits == effects->seen) {
-      take_over(effects, watch->owner, mine, &owed);
+      take_over(effects, watch->owner, mine, &pending_wakes);
       name_for_disk(effects, visits);
     }
     effects->seen = visits;
   }
   pthread_mutex_unlock(&registry_lock);
-  for (; owed != 0; owed &= owed - 1)
-    watch->wake(watch->owner, (guint)__builtin_ctzll(owed) + 1);
+  for (; pending_wakes != 0; pending_wakes &= pending_wakes - 1)
+    watch->wake(watch->owner, (guint)__builtin_ctzll(pending_wakes) + 1);
   watch->run(watch->owner);
   return busy;
 }
@@ -225,7 +225,7 @@ static gboolean look(QfsEffectsWatch *watch) {
 static gboolean pause_watcher(QfsEffectsWatch *watch, gboolean quiet) {
   struct timespec until;
   clock_gettime(CLOCK_MONOTONIC, &until);
-  until.tv_nsec += QFS_HELD_UP_US * 1000;
+  until.tv_nsec += QFS_DISK_BLOCKED_US * 1000;
   until.tv_sec += until.tv_nsec / 1000000000;
   until.tv_nsec %= 1000000000;
   pthread_mutex_lock(&watch->lock);
@@ -242,10 +242,10 @@ static gpointer run_watcher(gpointer data) {
   QfsEffectsWatch *watch = data;
   guint quiet = 0;
   do {
-    const gboolean sleeps = quiet >= QUIET_LOOKS_MAX;
+    const gboolean sleeps = quiet >= QUIET_CHECKS_MAX;
     g_atomic_int_set(&watch->sleeps, sleeps);
-    quiet = look(watch) ? 0 : quiet + 1;
-  } while (pause_watcher(watch, quiet > QUIET_LOOKS_MAX));
+    quiet = check_threads(watch) ? 0 : quiet + 1;
+  } while (pause_watcher(watch, quiet > QUIET_CHECKS_MAX));
   return NULL;
 }
 

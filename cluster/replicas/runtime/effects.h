@@ -10,10 +10,10 @@
  * thread detects those that are blocked. env_thread.c defines what the effects mean.
  *
  * Invariants:
- * - F1. At most QFS_VISITS_MAX threads are between qfs_effects_visit and qfs_effects_return, so
+ * - F1. At most QFS_DISK_THREADS_MAX threads are between qfs_effects_enter_disk and qfs_effects_leave_disk, so
  *   the others keep serving requests even if disks hang.
  * - F2. The watcher takes over a thread's pending work after one disk access has lasted between
- *   QFS_HELD_UP_US and twice that.
+ *   QFS_DISK_BLOCKED_US and twice that.
  * - F3. Such a thread is renamed after the node whose disk blocks it
  *   (storage/files/exiting_process.h).
  * - F4. Each effect runs once, and the effects of one thread run in the order in which they were
@@ -28,8 +28,8 @@
 
 G_BEGIN_DECLS
 
-#define QFS_VISITS_MAX 2
-#define QFS_HELD_UP_US 5000
+#define QFS_DISK_THREADS_MAX 2
+#define QFS_DISK_BLOCKED_US 5000
 
 typedef struct {
   guint kind;
@@ -42,7 +42,7 @@ typedef struct QfsEffectsWatch QfsEffectsWatch;
 
 /* Returns the calling thread's queue of effects. It is created on first use and freed when the
  * thread exits. */
-QfsEffects *qfs_effects_mine(void);
+QfsEffects *qfs_effects_current(void);
 /* Appends a copy of `effect` to the calling thread's queue. */
 void qfs_effects_push(QfsEffects *mine, const QfsEffect *effect);
 /* Moves the oldest effect to *out. Returns FALSE if the queue is empty. */
@@ -50,18 +50,18 @@ gboolean qfs_effects_pop(QfsEffects *mine, QfsEffect *out);
 
 /* When a thread must wake a node that it has left asleep: after it has run its effects (LATER),
  * or when it releases its batch of requests (BATCHED). */
-typedef enum { QFS_OWED_LATER, QFS_OWED_BATCHED, QFS_OWED_KINDS } QfsOwed;
+typedef enum { QFS_WAKE_LATER, QFS_WAKE_BATCHED, QFS_WAKE_KINDS } QfsDeferredWake;
 /* Records that the calling thread must wake `node` later. All pending nodes of a thread must
  * have the same `owner`. */
-void qfs_effects_owe(QfsEffects *mine, QfsOwed kind, gpointer owner, guint node);
+void qfs_effects_defer_wake(QfsEffects *mine, QfsDeferredWake kind, gpointer owner, guint node);
 /* Removes and returns the next node that the thread has yet to wake, or 0 if there is none. */
-guint qfs_effects_pay(QfsEffects *mine, QfsOwed kind);
+guint qfs_effects_pop_wake(QfsEffects *mine, QfsDeferredWake kind);
 
 /* Asks for permission to access the disk of `node`. If the result is TRUE, the thread must call
- * qfs_effects_return afterwards. Returns FALSE if too many threads are already accessing disks. */
-gboolean qfs_effects_visit(QfsEffects *mine, QfsEffectsWatch *watch, guint node);
-/* Ends the disk access that qfs_effects_visit permitted. */
-void qfs_effects_return(QfsEffects *mine);
+ * qfs_effects_leave_disk afterwards. Returns FALSE if too many threads are already accessing disks. */
+gboolean qfs_effects_enter_disk(QfsEffects *mine, QfsEffectsWatch *watch, guint node);
+/* Ends the disk access that qfs_effects_enter_disk permitted. */
+void qfs_effects_leave_disk(QfsEffects *mine);
 
 /* Starts a watcher thread for the disks of `owner`. When another thread blocks on one of them,
  * the watcher moves that thread's effects to its own queue, calls `wake` for each node that the

@@ -51,7 +51,7 @@ static QfsEngineStatus *embedded_status(QfsEngine *engine) {
   qfs_env_thread_status(self->threads, status);
   status->store_dir = g_strdup(qfs_store_dir(self->store));
   status->store_fault = qfs_store_fault(self->store);
-  status->given_up = qfs_store_loss(self->store, &status->given_up_ms);
+  status->evicted_nodes = qfs_store_loss(self->store, &status->evicted_ms);
   for (guint i = 0; i < status->nodes; i++) {
     g_free(status->node[i].dir);
     status->node[i].dir = qfs_env_thread_node_dir(self->threads, i + 1);
@@ -82,8 +82,8 @@ static QfsStatus embedded_inspect(QfsEngine *engine, guint node, QfsReaderFunc i
                                 out_reason);
 }
 
-static QfsNodeSet embedded_holders(QfsEngine *engine, const char *key) {
-  return qfs_env_thread_holders(((Embedded *)engine)->threads, key);
+static QfsNodeSet embedded_replica_set(QfsEngine *engine, const char *key) {
+  return qfs_env_thread_replica_set(((Embedded *)engine)->threads, key);
 }
 
 static guint64 embedded_validity(QfsEngine *engine) {
@@ -112,7 +112,7 @@ static gboolean nothing_is_left(const QfsCoordinator *coordinator) {
   return qfs_coordinator_is_quiet(coordinator) || qfs_coordinator_is_stuck(coordinator);
 }
 
-static void tell_held_up(const Embedded *self, QfsNodeSet nodes) {
+static void warn_blocked_nodes(const Embedded *self, QfsNodeSet nodes) {
   for (; nodes != 0; nodes &= nodes - 1) {
     const guint node = (guint)__builtin_ctzll(nodes) + 1;
     g_autofree char *dir = qfs_env_thread_node_dir(self->threads, node);
@@ -124,9 +124,9 @@ static gboolean embedded_close(QfsEngine *engine, guint timeout_ms) {
   Embedded *self = (Embedded *)engine;
   qfs_env_thread_shutdown(self->threads);
   qfs_env_thread_wait(self->threads, nothing_is_left, timeout_ms);
-  QfsNodeSet held_up = 0;
-  const gboolean all = qfs_env_thread_stop(self->threads, &held_up);
-  tell_held_up(self, held_up);
+  QfsNodeSet blocked_nodes = 0;
+  const gboolean all = qfs_env_thread_stop(self->threads, &blocked_nodes);
+  warn_blocked_nodes(self, blocked_nodes);
   embedded_free(self);
   return all;
 }
@@ -141,7 +141,7 @@ static const QfsEngineOps embedded_ops = {.submit = embedded_submit,
                                           .edit_links = embedded_edit_links,
                                           .watch = embedded_watch,
                                           .inspect = embedded_inspect,
-                                          .holders = embedded_holders,
+                                          .replica_set = embedded_replica_set,
                                           .validity = embedded_validity,
                                           .number = embedded_number,
                                           .forget_loss = embedded_forget_loss,
@@ -253,9 +253,9 @@ QfsEngine *qfs_engine_open_embedded(const QfsEngineConfig *config, QfsEngineWatc
                                       .timeout_ms = config->timeout_ms,
                                       .size_max = config->size_max,
                                       .tombstone_grace_s = config->tombstone_grace_s,
-                                      .has_past = TRUE,
+                                      .has_history = TRUE,
                                       .history_s = config->history_s,
-                                      .moment_step_ms = config->moment_step_ms,
+                                      .snapshot_interval_ms = config->snapshot_interval_ms,
                                       .record_cache_bytes = RECORD_CACHE_BYTES,
                                       .scrub_period_s = config->scrub_period_s,
                                       .tombstone_gc_period_s = TOMBSTONE_GC_PERIOD_S,

@@ -15,13 +15,13 @@
 
 /* Maximum number of nodes whose work a request thread does itself before it answers. Two nodes
  * complete the usual write quorum, and a third would only add latency. */
-#define HELPED_MAX 2
+#define INLINE_NODES_MAX 2
 /* If the coordinator's next tick is due within this time, the timer thread reads the clock
  * regularly in order to detect pauses of the process. */
 #define BEATS_WITHIN_US (10 * G_USEC_PER_SEC)
 /* Maximum time that a thread waits for permission to inspect a replica. The wait is short,
  * because the thread also serves requests. */
-#define INSPECT_PATIENCE_US (100 * 1000)
+#define INSPECT_TIMEOUT_US (100 * 1000)
 
 struct QfsEnvThread {
   QfsEnv env; /* Must be the first member, so that a QfsEnv pointer can be cast to this struct. */
@@ -45,7 +45,7 @@ struct QfsEnvThread {
   GRand *rand;                 /* Guarded by `monitor`. */
   QfsNodeSet wakes;            /* Nodes to wake after the current event. Guarded by `monitor`. */
   /* Number of sleeping nodes that the current event has given inline work. Guarded by `monitor`. */
-  guint helped;
+  guint n_inline;
   pthread_cond_t timer_wake;
   /* TRUE if the timer thread must be woken because a tick is now due earlier. Guarded by
    * `monitor`. */
@@ -75,7 +75,7 @@ struct QfsEnvThread {
   QfsEffectsWatch *visits;
   /* Nodes whose threads were still blocked on their disks at shutdown. Only the owner uses this
    * field. */
-  QfsNodeSet held_up;
+  QfsNodeSet blocked_nodes;
   pthread_mutex_t links_lock;
   QfsLinks links; /* The injected link faults. Guarded by links_lock. */
   GRand *chance;  /* Random source for message loss. Guarded by links_lock. */
@@ -87,11 +87,11 @@ struct QfsEnvThread {
 /* ---- Effects, which run in the thread that caused them ---- */
 
 typedef enum {
-  EFFECT_HELP,     /* `what` is the QfsNodeThread whose work is to run inline. */
-  EFFECT_READ,     /* `what` is the QfsRead to execute. */
-  EFFECT_COMPLETE, /* `what` is the QfsRequest to complete. */
-  EFFECT_REPLY,    /* `what` is the QfsMessage that answers a heartbeat. */
-  EFFECT_WATCH,    /* `what` is the key that changed. */
+  EFFECT_RUN_INLINE, /* `what` is the QfsNodeThread whose work is to run inline. */
+  EFFECT_READ,       /* `what` is the QfsRead to execute. */
+  EFFECT_COMPLETE,   /* `what` is the QfsRequest to complete. */
+  EFFECT_REPLY,      /* `what` is the QfsMessage that answers a heartbeat. */
+  EFFECT_WATCH,      /* `what` is the key that changed. */
   EFFECT_CHANGED,
   EFFECT_LOG, /* `what` is the line to log. */
   EFFECT_RESIZED,
@@ -108,7 +108,7 @@ static void emit(QfsEnvThread *self, EffectKind kind, gpointer what, GLogLevelFl
   g_assert(self->entered);
   const QfsEffect effect = {.kind = kind, .owner = self, .what = what, .level = (int)level};
   g_atomic_int_inc(&self->inside);
-  qfs_effects_push(qfs_effects_mine(), &effect);
+  qfs_effects_push(qfs_effects_current(), &effect);
 }
 
 /* ---- Taking and releasing the coordinator's lock ---- */
@@ -130,7 +130,7 @@ static void unlock_and_wake(QfsEnvThread *self) {
   if (validity != self->validity)
     __atomic_store_n(&self->validity, validity, __ATOMIC_SEQ_CST);
   self->wakes = 0;
-  self->helped = 0;
+  self->n_inline = 0;
   self->timer_early = FALSE;
   self->entered = FALSE;
   pthread_mutex_unlock(&self->monitor);
@@ -228,27 +228,28 @@ static void read_answered(QfsEnvThread *self, QfsRead *read) {
  * Otherwise hands the read to the node's read thread. */
 static void read_at_node(QfsEnvThread *self, QfsRead *read) {
   QfsNodeThread *node = self->node[read->node - 1];
-  QfsEffects *mine = qfs_effects_mine();
-  if (runs_inline == QFS_INLINE_NOTHING || !qfs_effects_visit(mine, self->visits, read->node)) {
+  QfsEffects *mine = qfs_effects_current();
+  if (runs_inline == QFS_INLINE_NOTHING ||
+      !qfs_effects_enter_disk(mine, self->visits, read->node)) {
     qfs_node_thread_read_soon(node, read);
     return;
   }
   qfs_node_thread_read(node, read);
-  qfs_effects_return(mine);
+  qfs_effects_leave_disk(mine);
   if (!detour(self, HOP_ANSWER, read->node, read))
     read_answered(self, read);
 }
 
 /* Does a sleeping node's work in the calling thread, or wakes the node if too many threads are
  * already accessing disks. */
-static void help(QfsEnvThread *self, QfsNodeThread *node) {
-  QfsEffects *mine = qfs_effects_mine();
-  if (!qfs_effects_visit(mine, self->visits, qfs_node_thread_number(node))) {
+static void run_node_inline(QfsEnvThread *self, QfsNodeThread *node) {
+  QfsEffects *mine = qfs_effects_current();
+  if (!qfs_effects_enter_disk(mine, self->visits, qfs_node_thread_number(node))) {
     qfs_node_thread_wake(node);
     return;
   }
-  qfs_node_thread_help(node);
-  qfs_effects_return(mine);
+  qfs_node_thread_run_inline(node);
+  qfs_effects_leave_disk(mine);
 }
 
 static void run_read(QfsEnvThread *self, QfsRead *read) {
@@ -259,12 +260,12 @@ static void run_read(QfsEnvThread *self, QfsRead *read) {
 static void run_effect(const QfsEffect *effect) {
   QfsEnvThread *self = effect->owner;
   switch ((EffectKind)effect->kind) {
-  case EFFECT_HELP:
+  case EFFECT_RUN_INLINE:
     /* The watcher thread has taken this effect over and must not access the disk. */
     if (runs_inline == QFS_INLINE_NOTHING)
       qfs_node_thread_wake(effect->what);
     else
-      help(self, effect->what);
+      run_node_inline(self, effect->what);
     break;
   case EFFECT_REPLY:
     receive(self, effect->what);
@@ -303,7 +304,7 @@ static void run_effect(const QfsEffect *effect) {
 
 static void run_queue(void) {
   QfsEffect effect;
-  while (qfs_effects_pop(qfs_effects_mine(), &effect)) {
+  while (qfs_effects_pop(qfs_effects_current(), &effect)) {
     run_effect(&effect);
     g_atomic_int_add(&((QfsEnvThread *)effect.owner)->inside, -1);
   }
@@ -317,9 +318,9 @@ static void drain(QfsEnvThread *self) {
     return;
   draining = TRUE;
   run_queue();
-  while ((node = qfs_effects_pay(qfs_effects_mine(), QFS_OWED_LATER)) != 0) {
+  while ((node = qfs_effects_pop_wake(qfs_effects_current(), QFS_WAKE_LATER)) != 0) {
     if (runs_inline == QFS_INLINE_ALL)
-      help(self, self->node[node - 1]);
+      run_node_inline(self, self->node[node - 1]);
     else
       qfs_node_thread_wake(self->node[node - 1]);
     run_queue();
@@ -366,7 +367,7 @@ static guint64 env_random(QfsEnv *env) {
 }
 
 /* Arranges for a sleeping node to process its queue. An inline thread serves the first
- * HELPED_MAX nodes itself, and attends to the others after it has answered the request. A
+ * INLINE_NODES_MAX nodes itself, and attends to the others after it has answered the request. A
  * batching thread defers all nodes until it releases its batch. */
 static void note_wake(QfsEnvThread *self, guint node, gboolean sleeps) {
   if (!sleeps)
@@ -374,11 +375,11 @@ static void note_wake(QfsEnvThread *self, guint node, gboolean sleeps) {
   if (runs_inline == QFS_INLINE_NOTHING)
     self->wakes |= QFS_NODE_BIT(node);
   else if (runs_inline == QFS_INLINE_BATCH)
-    qfs_effects_owe(qfs_effects_mine(), QFS_OWED_BATCHED, self, node);
-  else if (self->helped++ < HELPED_MAX)
-    emit(self, EFFECT_HELP, self->node[node - 1], 0);
+    qfs_effects_defer_wake(qfs_effects_current(), QFS_WAKE_BATCHED, self, node);
+  else if (self->n_inline++ < INLINE_NODES_MAX)
+    emit(self, EFFECT_RUN_INLINE, self->node[node - 1], 0);
   else
-    qfs_effects_owe(qfs_effects_mine(), QFS_OWED_LATER, self, node);
+    qfs_effects_defer_wake(qfs_effects_current(), QFS_WAKE_LATER, self, node);
 }
 
 static void env_send(QfsEnv *env, QfsMessage *message) {
@@ -686,7 +687,7 @@ void qfs_env_thread_run(QfsEnvThread *self, const QfsCoordinatorConfig *config,
   leave(self);
 }
 
-gboolean qfs_env_thread_stop(QfsEnvThread *self, QfsNodeSet *out_held_up) {
+gboolean qfs_env_thread_stop(QfsEnvThread *self, QfsNodeSet *out_blocked_nodes) {
   pthread_mutex_lock(&self->monitor);
   self->quit = TRUE;
   pthread_mutex_unlock(&self->monitor);
@@ -694,33 +695,33 @@ gboolean qfs_env_thread_stop(QfsEnvThread *self, QfsNodeSet *out_held_up) {
   if (self->timer != NULL)
     g_thread_join(g_steal_pointer(&self->timer));
   qfs_delay_line_stop(self->late);
-  const gint64 until_us = g_get_monotonic_time() + QFS_STOP_PATIENCE_US;
+  const gint64 until_us = g_get_monotonic_time() + QFS_STOP_TIMEOUT_US;
   for (guint i = 0; i < self->nodes; i++)
     qfs_node_thread_quit(self->node[i]);
   for (guint i = 0; i < self->nodes; i++)
     if (!qfs_node_thread_join(self->node[i], until_us))
-      self->held_up |= QFS_NODE_BIT(i + 1);
+      self->blocked_nodes |= QFS_NODE_BIT(i + 1);
   /* A thread may still be leaving an event whose request another thread has completed. Poll for
    * that, because decrementing the counter is the thread's last access, after which it cannot
    * signal. */
-  while (g_atomic_int_get(&self->inside) > 0 && self->held_up == 0)
+  while (g_atomic_int_get(&self->inside) > 0 && self->blocked_nodes == 0)
     g_usleep(50);
   enter(self);
   g_clear_pointer(&self->coordinator, qfs_coordinator_free);
   leave(self);
   qfs_effects_watch_stop(self->visits);
-  *out_held_up = self->held_up;
-  return self->held_up == 0;
+  *out_blocked_nodes = self->blocked_nodes;
+  return self->blocked_nodes == 0;
 }
 
 void qfs_env_thread_free(QfsEnvThread *self) {
-  QfsNodeSet held_up = 0;
+  QfsNodeSet blocked_nodes = 0;
   if (self == NULL)
     return;
   if (!self->quit)
-    qfs_env_thread_stop(self, &held_up);
+    qfs_env_thread_stop(self, &blocked_nodes);
   /* Threads that are blocked on a disk will use this memory when they resume. */
-  if (self->held_up != 0)
+  if (self->blocked_nodes != 0)
     return;
   for (guint i = 0; i < self->nodes; i++)
     qfs_node_thread_free(self->node[i]);
@@ -759,8 +760,8 @@ void qfs_env_thread_submit(QfsEnvThread *self, QfsRequest *request) {
 
 void qfs_env_thread_release(QfsEnvThread *self) {
   guint node = 0;
-  while ((node = qfs_effects_pay(qfs_effects_mine(), QFS_OWED_BATCHED)) != 0)
-    help(self, self->node[node - 1]);
+  while ((node = qfs_effects_pop_wake(qfs_effects_current(), QFS_WAKE_BATCHED)) != 0)
+    run_node_inline(self, self->node[node - 1]);
 }
 
 static void with_object(QfsEnvThread *self, void (*event)(QfsCoordinator *, QfsObjectId),
@@ -820,10 +821,10 @@ void qfs_env_thread_watch(QfsEnvThread *self, QfsChangeFunc func, gpointer user_
 QfsStatus qfs_env_thread_inspect(QfsEnvThread *self, guint node, QfsReaderFunc inspect,
                                  gpointer user_data, char **out_reason) {
   g_assert(node >= 1 && node <= self->nodes);
-  QfsEffects *mine = qfs_effects_mine();
-  const gint64 until_us = g_get_monotonic_time() + INSPECT_PATIENCE_US;
+  QfsEffects *mine = qfs_effects_current();
+  const gint64 until_us = g_get_monotonic_time() + INSPECT_TIMEOUT_US;
   gboolean visits = FALSE;
-  while (!(visits = qfs_effects_visit(mine, self->visits, node)) &&
+  while (!(visits = qfs_effects_enter_disk(mine, self->visits, node)) &&
          g_get_monotonic_time() < until_us)
     g_usleep(500);
   if (!visits) {
@@ -832,7 +833,7 @@ QfsStatus qfs_env_thread_inspect(QfsEnvThread *self, guint node, QfsReaderFunc i
   }
   const QfsStatus status =
       qfs_node_thread_inspect(self->node[node - 1], inspect, user_data, out_reason);
-  qfs_effects_return(mine);
+  qfs_effects_leave_disk(mine);
   return status;
 }
 
@@ -850,9 +851,9 @@ guint64 qfs_env_thread_number(QfsEnvThread *self) {
   return number;
 }
 
-QfsNodeSet qfs_env_thread_holders(QfsEnvThread *self, const char *key) {
+QfsNodeSet qfs_env_thread_replica_set(QfsEnvThread *self, const char *key) {
   QfsCoordinator *coordinator = enter(self);
-  QfsNodeSet set = coordinator != NULL ? qfs_coordinator_holders(coordinator, key) |
+  QfsNodeSet set = coordinator != NULL ? qfs_coordinator_replica_set(coordinator, key) |
                                              qfs_coordinator_owners(coordinator, key)
                                        : 0;
   leave(self);

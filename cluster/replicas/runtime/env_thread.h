@@ -108,7 +108,7 @@ guint64 qfs_env_thread_validity(QfsEnvThread *self);
 /* Returns a file number that was never issued before, or 0 if none is available now. */
 guint64 qfs_env_thread_number(QfsEnvThread *self);
 /* Returns the usual replicas of `key` together with the nodes that currently stand in for them. */
-QfsNodeSet qfs_env_thread_holders(QfsEnvThread *self, const char *key);
+QfsNodeSet qfs_env_thread_replica_set(QfsEnvThread *self, const char *key);
 /* Fills in `out` with qfs_coordinator_status. Leaves it unchanged if the coordinator is not
  * running. */
 void qfs_env_thread_status(QfsEnvThread *self, QfsEngineStatus *out);
@@ -121,15 +121,15 @@ typedef gboolean (*QfsCoordinatorTest)(const QfsCoordinator *coordinator);
  * `test`. */
 gboolean qfs_env_thread_wait(QfsEnvThread *self, QfsCoordinatorTest test, guint timeout_ms);
 
-#define QFS_STOP_PATIENCE_US (10 * G_USEC_PER_SEC)
+#define QFS_STOP_TIMEOUT_US (10 * G_USEC_PER_SEC)
 /* Joins all threads, closes all files and frees the coordinator. Pending requests end with
- * QFS_UNKNOWN, and later ones with QFS_NO_QUORUM. Waits at most QFS_STOP_PATIENCE_US for the
+ * QFS_UNKNOWN, and later ones with QFS_NO_QUORUM. Waits at most QFS_STOP_TIMEOUT_US for the
  * batches in progress.
  *
  * Returns FALSE if the disks of some nodes did not respond in time, and stores those nodes in
- * *out_held_up. Their threads end when the disks respond or the process exits. Their replicas
+ * *out_blocked_nodes. Their threads end when the disks respond or the process exits. Their replicas
  * stay locked until then, and qfs_env_thread_free frees nothing.
  */
-gboolean qfs_env_thread_stop(QfsEnvThread *self, QfsNodeSet *out_held_up);
+gboolean qfs_env_thread_stop(QfsEnvThread *self, QfsNodeSet *out_blocked_nodes);
 
 G_END_DECLS

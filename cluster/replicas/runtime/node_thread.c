@@ -25,12 +25,12 @@
 #define BATCHES_PER_IDLE 64
 #define BYTES_PER_IDLE (256 * 1024)
 /* Limits for a request thread that does a node's work inline: the queued bytes that it accepts
- * and the batches that it serves. After a batch slower than LENT_SLOW_US, only the node's own
- * thread serves for LENT_PAUSE_US. */
-#define LENT_BYTES_MAX 32768
-#define LENT_BATCHES_MAX 4
-#define LENT_SLOW_US 5000
-#define LENT_PAUSE_US 200000
+ * and the batches that it serves. After a batch slower than INLINE_SLOW_US, only the node's own
+ * thread serves for INLINE_PAUSE_US. */
+#define INLINE_BYTES_MAX 32768
+#define INLINE_BATCHES_MAX 4
+#define INLINE_SLOW_US 5000
+#define INLINE_PAUSE_US 200000
 
 typedef enum { ITEM_MESSAGE, ITEM_START, ITEM_STOP, ITEM_REMOVE } ItemKind;
 
@@ -56,7 +56,7 @@ struct QfsNodeThread {
   QfsReaderPool *readers;
   QfsReadThread *read_thread;
   GThread *thread;
-  QfsEnded ended;
+  QfsThreadExit ended;
 
   pthread_mutex_t lock;
   pthread_cond_t wake;
@@ -68,9 +68,9 @@ struct QfsNodeThread {
   gboolean is_inline; /* TRUE while a request thread serves the queue inline. Guarded by `lock`. */
   /* TRUE if the queue contains work that is too slow to run inline. Guarded by `lock`. */
   gboolean heavy;
-  gsize queued;            /* Bytes of queued messages that may run inline. Guarded by `lock`. */
-  gint64 no_help_until_us; /* No work runs inline before this time. Guarded by `lock`. */
-  gboolean quit;           /* Guarded by `lock`. */
+  gsize queued;              /* Bytes of queued messages that may run inline. Guarded by `lock`. */
+  gint64 no_inline_until_us; /* No work runs inline before this time. Guarded by `lock`. */
+  gboolean quit;             /* Guarded by `lock`. */
 
   /* The remaining fields belong to the thread that currently serves the queue. */
   GArray *taken;
@@ -96,7 +96,7 @@ static gboolean is_light(const Item *item) {
   QfsMessageType type = item->message->type;
   return type == QFS_MESSAGE_APPLY || type == QFS_MESSAGE_INTENT || type == QFS_MESSAGE_COMMIT ||
          type == QFS_MESSAGE_WAKE ||
-         (type == QFS_MESSAGE_CHUNKS && qfs_message_size(item->message) <= LENT_BYTES_MAX);
+         (type == QFS_MESSAGE_CHUNKS && qfs_message_size(item->message) <= INLINE_BYTES_MAX);
 }
 
 static gboolean push(QfsNodeThread *self, Item item) {
@@ -190,7 +190,7 @@ static QfsFileId file_in(const char *dir) {
  * node, fails and stores that node's number in *out_owner. */
 static QfsNode *try_open(QfsNodeThread *self, guint64 incarnation, guint32 *out_owner,
                          GError **error) {
-  const gboolean is_stranger =
+  const gboolean is_other_file =
       self->moved.inode != 0 && file_in(self->dir).inode != 0 && !is_at(&self->moved, self->dir);
   guint32 owner = self->number;
   g_autoptr(QfsReplica) replica =
@@ -198,7 +198,7 @@ static QfsNode *try_open(QfsNodeThread *self, guint64 incarnation, guint32 *out_
   if (replica == NULL || !is_of_this_store(self, replica, &owner, error))
     return NULL;
   *out_owner = owner;
-  if (owner == self->number && is_stranger) {
+  if (owner == self->number && is_other_file) {
     g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT,
                 "another file is in its place");
     return NULL;
@@ -448,17 +448,17 @@ static gboolean idle_is_due(const QfsNodeThread *self) {
 
 /* ---- Inline execution, where a request thread serves while the node's thread sleeps ---- */
 
-static gboolean may_help_locked(const QfsNodeThread *self, gint64 now_us) {
-  return !self->heavy && !self->quit && self->queue->len > 0 && self->queued <= LENT_BYTES_MAX &&
-         !idle_is_due(self) && now_us >= self->no_help_until_us;
+static gboolean may_run_inline_locked(const QfsNodeThread *self, gint64 now_us) {
+  return !self->heavy && !self->quit && self->queue->len > 0 && self->queued <= INLINE_BYTES_MAX &&
+         !idle_is_due(self) && now_us >= self->no_inline_until_us;
 }
 
 /* Claims the node for inline execution. Returns FALSE if the node's own thread must be woken
  * instead. */
-static gboolean begin_lent(QfsNodeThread *self) {
+static gboolean begin_inline(QfsNodeThread *self) {
   pthread_mutex_lock(&self->lock);
   const gboolean free = !self->awake && !self->is_inline;
-  const gboolean good = free && may_help_locked(self, g_get_monotonic_time());
+  const gboolean good = free && may_run_inline_locked(self, g_get_monotonic_time());
   self->is_inline |= good;
   pthread_mutex_unlock(&self->lock);
   return good;
@@ -466,12 +466,12 @@ static gboolean begin_lent(QfsNodeThread *self) {
 
 /* Returns TRUE if the inline thread should serve another batch. Otherwise releases the node, and
  * wakes its thread if work remains. */
-static gboolean go_on_lent(QfsNodeThread *self, guint n, gint64 took_us) {
+static gboolean continue_inline(QfsNodeThread *self, guint n, gint64 took_us) {
   pthread_mutex_lock(&self->lock);
   const gint64 now_us = g_get_monotonic_time();
-  if (took_us > LENT_SLOW_US)
-    self->no_help_until_us = now_us + LENT_PAUSE_US;
-  const gboolean more = n < LENT_BATCHES_MAX && may_help_locked(self, now_us);
+  if (took_us > INLINE_SLOW_US)
+    self->no_inline_until_us = now_us + INLINE_PAUSE_US;
+  const gboolean more = n < INLINE_BATCHES_MAX && may_run_inline_locked(self, now_us);
   const gboolean wakes = !more && (self->queue->len > 0 || self->quit || idle_is_due(self));
   if (!more) {
     self->is_inline = FALSE;
@@ -483,7 +483,7 @@ static gboolean go_on_lent(QfsNodeThread *self, guint n, gint64 took_us) {
   return more;
 }
 
-static void serve_lent(QfsNodeThread *self) {
+static void serve_inline(QfsNodeThread *self) {
   gint64 took_us = 0;
   guint n = 0;
   do {
@@ -491,16 +491,16 @@ static void serve_lent(QfsNodeThread *self) {
     take(self);
     serve_taken(self);
     took_us = g_get_monotonic_time() - before_us;
-  } while (go_on_lent(self, ++n, took_us));
+  } while (continue_inline(self, ++n, took_us));
 }
 
 guint qfs_node_thread_number(const QfsNodeThread *self) {
   return self->number;
 }
 
-void qfs_node_thread_help(QfsNodeThread *self) {
-  if (begin_lent(self))
-    serve_lent(self);
+void qfs_node_thread_run_inline(QfsNodeThread *self) {
+  if (begin_inline(self))
+    serve_inline(self);
   else
     qfs_node_thread_wake(self);
 }
@@ -524,7 +524,7 @@ static gpointer run(gpointer data) {
   }
   drop_taken(self);
   close_node(self);
-  qfs_ended_tell(&self->ended);
+  qfs_thread_exit_signal(&self->ended);
   return NULL;
 }
 
@@ -557,7 +557,7 @@ QfsNodeThread *qfs_node_thread_new(guint number, char *const *dirs, guint n_dirs
   self->hooks = *hooks;
   self->readers = qfs_reader_pool_new();
   self->read_thread = qfs_read_thread_new(number, self->readers, hooks->read_done, hooks->owner);
-  qfs_ended_init(&self->ended);
+  qfs_thread_exit_init(&self->ended);
   pthread_mutex_init(&self->lock, NULL);
   pthread_cond_init(&self->wake, NULL);
   self->queue = g_array_new(FALSE, FALSE, sizeof(Item));
@@ -565,7 +565,7 @@ QfsNodeThread *qfs_node_thread_new(guint number, char *const *dirs, guint n_dirs
   self->awake = TRUE;
   self->batch = g_ptr_array_new();
   self->replies = g_ptr_array_new();
-  g_autofree char *name = g_strdup_printf(QFS_THREAD_AT, "node", number);
+  g_autofree char *name = g_strdup_printf(QFS_THREAD_NAME_FORMAT, "node", number);
   self->thread = g_thread_new(name, run, self);
   return self;
 }
@@ -581,7 +581,8 @@ void qfs_node_thread_quit(QfsNodeThread *self) {
 }
 
 gboolean qfs_node_thread_join(QfsNodeThread *self, gint64 until_us) {
-  if (!qfs_read_thread_join(self->read_thread, until_us) || !qfs_ended_wait(&self->ended, until_us))
+  if (!qfs_read_thread_join(self->read_thread, until_us) ||
+      !qfs_thread_exit_wait(&self->ended, until_us))
     return FALSE;
   g_thread_join(g_steal_pointer(&self->thread));
   /* Drop the messages that arrived after the thread last read its queue. */
@@ -601,7 +602,7 @@ void qfs_node_thread_free(QfsNodeThread *self) {
   g_ptr_array_unref(self->batch);
   g_ptr_array_unref(self->replies);
   qfs_read_thread_free(self->read_thread);
-  qfs_ended_clear(&self->ended);
+  qfs_thread_exit_clear(&self->ended);
   qfs_reader_pool_free(self->readers);
   pthread_cond_destroy(&self->wake);
   pthread_mutex_destroy(&self->lock);

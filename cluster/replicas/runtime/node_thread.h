@@ -21,7 +21,7 @@
  *
  * Threading: any thread may call send, start, stop and remove, even with the coordinator's lock
  * held, because they take only the queue's lock, briefly. They return TRUE if the node's thread
- * is asleep. The caller must then call qfs_node_thread_wake or qfs_node_thread_help, preferably
+ * is asleep. The caller must then call qfs_node_thread_wake or qfs_node_thread_run_inline, preferably
  * after releasing its own lock.
  */
 #pragma once
@@ -72,7 +72,7 @@ gboolean qfs_node_thread_remove(QfsNodeThread *thread, guint64 incarnation);
 void qfs_node_thread_wake(QfsNodeThread *thread);
 /* Serves the node's queue in the calling thread if the work is short, and otherwise wakes the
  * node's thread. The caller must hold no lock and may block on the disk. */
-void qfs_node_thread_help(QfsNodeThread *thread);
+void qfs_node_thread_run_inline(QfsNodeThread *thread);
 guint qfs_node_thread_number(const QfsNodeThread *thread);
 
 /* Executes `read` in the calling thread on a pooled read connection. May block on the disk. */

@@ -16,7 +16,7 @@ struct QfsReadThread {
   /* NULL until the first read starts the thread. Guarded by `lock` until `quit` is set. */
   GThread *thread;
   gboolean quit; /* Guarded by `lock`. */
-  QfsEnded ended;
+  QfsThreadExit ended;
 };
 
 QfsReadThread *qfs_read_thread_new(guint node, QfsReaderPool *readers,
@@ -28,7 +28,7 @@ QfsReadThread *qfs_read_thread_new(guint node, QfsReaderPool *readers,
   self->owner = owner;
   pthread_mutex_init(&self->lock, NULL);
   pthread_cond_init(&self->wake, NULL);
-  qfs_ended_init(&self->ended);
+  qfs_thread_exit_init(&self->ended);
   return self;
 }
 
@@ -48,7 +48,7 @@ static gpointer run(gpointer data) {
     qfs_reader_pool_run(self->readers, read);
     self->done(self->owner, read);
   }
-  qfs_ended_tell(&self->ended);
+  qfs_thread_exit_signal(&self->ended);
   return NULL;
 }
 
@@ -56,7 +56,7 @@ void qfs_read_thread_push(QfsReadThread *self, QfsRead *read) {
   pthread_mutex_lock(&self->lock);
   g_queue_push_tail(&self->reads, read);
   if (self->thread == NULL && !self->quit) {
-    g_autofree char *name = g_strdup_printf(QFS_THREAD_AT, "read", self->node);
+    g_autofree char *name = g_strdup_printf(QFS_THREAD_NAME_FORMAT, "read", self->node);
     self->thread = g_thread_new(name, run, self);
   }
   pthread_mutex_unlock(&self->lock);
@@ -73,7 +73,7 @@ void qfs_read_thread_quit(QfsReadThread *self) {
 gboolean qfs_read_thread_join(QfsReadThread *self, gint64 until_us) {
   if (self->thread == NULL)
     return TRUE;
-  if (!qfs_ended_wait(&self->ended, until_us))
+  if (!qfs_thread_exit_wait(&self->ended, until_us))
     return FALSE;
   g_thread_join(g_steal_pointer(&self->thread));
   return TRUE;
@@ -83,7 +83,7 @@ void qfs_read_thread_free(QfsReadThread *self) {
   if (self == NULL)
     return;
   g_queue_clear_full(&self->reads, (GDestroyNotify)qfs_read_free);
-  qfs_ended_clear(&self->ended);
+  qfs_thread_exit_clear(&self->ended);
   pthread_cond_destroy(&self->wake);
   pthread_mutex_destroy(&self->lock);
   g_free(self);

@@ -15,7 +15,7 @@ struct QfsReaderPool {
   gboolean open;
   /* Detects outside changes to the replica's file, or is NULL. Constant while the pool is open. */
   QfsFileWatch *watch;
-  guint lent;
+  guint n_in_use;
   guint n_idle;
   QfsReplica *idle[QFS_READERS_IDLE_MAX]; /* A stack, so the warmest connection is reused first. */
 };
@@ -49,7 +49,7 @@ void qfs_reader_pool_open(QfsReaderPool *pool, const char *dir, QfsFileWatch *wa
 void qfs_reader_pool_close(QfsReaderPool *pool) {
   pthread_mutex_lock(&pool->lock);
   pool->open = FALSE;
-  while (pool->lent > 0)
+  while (pool->n_in_use > 0)
     pthread_cond_wait(&pool->returned, &pool->lock);
   pthread_mutex_unlock(&pool->lock);
   /* No lock is needed, because the pool is closed and no connection is in use. */
@@ -65,7 +65,7 @@ static gboolean take_reader(QfsReaderPool *pool, QfsReplica **out_reader) {
   const gboolean open = pool->open;
   if (open) {
     *out_reader = pool->n_idle > 0 ? pool->idle[--pool->n_idle] : NULL;
-    pool->lent++;
+    pool->n_in_use++;
   }
   pthread_mutex_unlock(&pool->lock);
   return open;
@@ -84,7 +84,7 @@ static void return_reader(QfsReaderPool *pool, QfsReplica *reader, gboolean usab
     qfs_replica_close(reader);
     pthread_mutex_lock(&pool->lock);
   }
-  if (--pool->lent == 0 && !pool->open)
+  if (--pool->n_in_use == 0 && !pool->open)
     pthread_cond_signal(&pool->returned);
   pthread_mutex_unlock(&pool->lock);
 }
@@ -106,11 +106,11 @@ void qfs_reader_pool_run(QfsReaderPool *pool, QfsRead *read) {
   else
     usable = qfs_read_run(read, reader);
   /* Check the file after the read. If it is unchanged now, the data that was read is valid. */
-  const char *objection = pool->watch == NULL ? NULL
-                          : is_new            ? qfs_file_watch_objection(pool->watch)
-                                              : qfs_file_watch_glance(pool->watch);
-  if (objection != NULL) {
-    qfs_read_fail(read, QFS_IO, objection);
+  const char *file_problem = pool->watch == NULL ? NULL
+                             : is_new            ? qfs_file_watch_check(pool->watch)
+                                                 : qfs_file_watch_quick_check(pool->watch);
+  if (file_problem != NULL) {
+    qfs_read_fail(read, QFS_IO, file_problem);
     read->corrupt = !qfs_file_watch_is_moved(pool->watch, NULL);
     usable = FALSE;
   }
@@ -126,12 +126,12 @@ QfsStatus qfs_reader_pool_inspect(QfsReaderPool *pool, QfsReaderFunc inspect, gp
   if (reader == NULL)
     reader = qfs_sqlite_replica_open_reader(pool->dir, &error);
   gboolean ok = reader != NULL && inspect(reader, user_data, &error);
-  const char *objection = pool->watch != NULL ? qfs_file_watch_objection(pool->watch) : NULL;
+  const char *file_problem = pool->watch != NULL ? qfs_file_watch_check(pool->watch) : NULL;
   gboolean usable = ok || g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW);
-  if (!ok || objection != NULL)
-    *out_reason = g_strdup(objection != NULL ? objection
-                           : error != NULL   ? error->message
-                                             : "it cannot be read");
-  return_reader(pool, reader, usable && objection == NULL);
-  return ok && objection == NULL ? QFS_OK : QFS_IO;
+  if (!ok || file_problem != NULL)
+    *out_reason = g_strdup(file_problem != NULL ? file_problem
+                           : error != NULL      ? error->message
+                                                : "it cannot be read");
+  return_reader(pool, reader, usable && file_problem == NULL);
+  return ok && file_problem == NULL ? QFS_OK : QFS_IO;
 }

@@ -29,18 +29,18 @@ struct QfsStore {
   /* Contents of store.conf. Its node_dirs has only the directories that were named explicitly. */
   QfsStoreConf conf;
   /* Evicted nodes with which data may have been lost, to be recorded in store.conf. This field
-   * and given_up_ms are atomic. */
-  QfsNodeSet given_up;
-  gint64 given_up_ms;
+   * and evicted_ms are atomic. */
+  QfsNodeSet evicted_nodes;
+  gint64 evicted_ms;
   guint nodes, replicas; /* Numbers of nodes and replicas that this mount requests. */
   /* The store.conf of an interrupted creation. Its `nodes` is 0 if there is none. */
   QfsStoreConf unfinished;
   /* Restores store.conf and the lock file if they vanish. NULL before the store is ready and for
    * a temporary store. */
-  QfsStoreKeeper *keeper;
+  QfsStoreGuard *guard;
   char *node_dirs[QFS_NODES_MAX];
   /* For each node, the directory from which this open moved its replica, or NULL. */
-  char *former_dirs[QFS_NODES_MAX];
+  char *previous_dirs[QFS_NODES_MAX];
   gboolean is_new;
   /* TRUE if replicas were found in each other's directories, so that node_dirs differs from
    * store.conf. */
@@ -90,8 +90,9 @@ static gboolean place_nodes(QfsStore *store, const QfsEngineConfig *config, GErr
       store->conf.node_dirs[i] = g_canonicalize_filename(config->node_dirs[i], NULL);
     }
     g_free(store->node_dirs[i]);
-    store->node_dirs[i] = store->conf.node_dirs[i] != NULL ? g_strdup(store->conf.node_dirs[i])
-                                                           : qfs_usual_node_dir(store->dir, i + 1);
+    store->node_dirs[i] = store->conf.node_dirs[i] != NULL
+                              ? g_strdup(store->conf.node_dirs[i])
+                              : qfs_default_node_dir(store->dir, i + 1);
     if (!g_hash_table_add(seen, store->node_dirs[i])) {
       g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG, "%s is given to two nodes",
                   store->node_dirs[i]);
@@ -130,7 +131,7 @@ static gboolean make_dirs(QfsStore *store, const char *path, GError **error) {
 }
 
 static void set_locked_error(const QfsStore *store, int holder, GError **error) {
-  if (holder > 0 && qfs_process_is_dying(holder))
+  if (holder > 0 && qfs_process_is_exiting(holder))
     g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_LOCKED,
                 "store %s is in use by process %d, which was killed and ends when a disk answers "
                 "that it waits for",
@@ -152,10 +153,10 @@ static gboolean is_on_disk_of(const QfsStore *store, guint node) {
 /* Returns TRUE if the store's lock may be taken over from process `pid`. That process must have
  * been killed and be blocked on the disks of fewer than half of the nodes, none of which holds
  * the store's own directory. */
-static gboolean others_are_left(int pid, gconstpointer data) {
+static gboolean may_take_over_lock(int pid, gconstpointer data) {
   const QfsStore *store = data;
   guint64 nodes = 0;
-  if (!qfs_process_is_dying_at(pid, &nodes) ||
+  if (!qfs_process_is_exiting_at(pid, &nodes) ||
       2 * (guint)__builtin_popcountll(nodes) >= store->conf.nodes)
     return FALSE;
   for (; nodes != 0; nodes &= nodes - 1) {
@@ -169,7 +170,7 @@ static gboolean others_are_left(int pid, gconstpointer data) {
 static gboolean take_lock(QfsStore *store, GError **error) {
   g_autofree char *path = g_build_filename(store->dir, "lock", NULL);
   QfsLockFile file;
-  if (!qfs_lock_file_take(&file, path, others_are_left, store)) {
+  if (!qfs_lock_file_take(&file, path, may_take_over_lock, store)) {
     if (errno == EWOULDBLOCK)
       set_locked_error(store, file.holder, error);
     else
@@ -199,7 +200,7 @@ static void remove_replica(const char *node_dir) {
 static gboolean recover_conf(QfsStore *store, const QfsEngineConfig *config, gboolean *out_found,
                              GError **error) {
   QfsStoreConf conf = {0};
-  if (!qfs_store_lost_find(store->dir, config->node_dirs, &conf, out_found, error))
+  if (!qfs_store_recover_conf(store->dir, config->node_dirs, &conf, out_found, error))
     return FALSE;
   if (!*out_found)
     return TRUE;
@@ -257,7 +258,7 @@ static gboolean may_be_of_original(const QfsStore *store, const QfsStoreConf *co
  * store.conf. */
 static void remove_unfinished(const QfsStore *store) {
   for (guint i = 0; i < store->unfinished.places; i++) {
-    g_autofree char *fallback = qfs_usual_node_dir(store->dir, i + 1);
+    g_autofree char *fallback = qfs_default_node_dir(store->dir, i + 1);
     const char *named =
         store->unfinished.node_dirs[i] != NULL ? store->unfinished.node_dirs[i] : fallback;
     if (!may_be_of_original(store, &store->unfinished, named))
@@ -281,7 +282,7 @@ static gboolean check_new_node_dirs(const QfsStore *store, guint nodes, GError *
   for (guint i = 0; i < nodes; i++) {
     const char *dir = store->node_dirs[i];
     if (qfs_holds_replica(dir)) {
-      g_autofree char *advice = qfs_store_lost_advice(store->dir, dir);
+      g_autofree char *advice = qfs_store_foreign_advice(store->dir, dir);
       g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
                   "node%u=%s already holds a replica of another store; %s", i + 1, dir, advice);
       return FALSE;
@@ -307,7 +308,7 @@ static gboolean check_identity(const QfsStore *store, guint node, GError **error
   else if (meta->node != node)
     what = g_strdup_printf("holds the replica of node %u", meta->node);
   else if (meta->has_view && strcmp(meta->view.store, store->conf.uuid) != 0) {
-    g_autofree char *advice = qfs_store_lost_advice(store->dir, dir);
+    g_autofree char *advice = qfs_store_foreign_advice(store->dir, dir);
     what = g_strdup_printf("already holds a replica of another store; %s", advice);
   }
   if (what == NULL)
@@ -383,7 +384,7 @@ static gboolean copy_file(const char *from_dir, const char *to_dir, const char *
 
 /* Deletes the named files that an interrupted move left in `dir`, so that an old log is not
  * mistaken for the log of the new replica.db. */
-static void remove_beside(const char *dir, const char *const *names) {
+static void remove_side_files(const char *dir, const char *const *names) {
   for (; *names != NULL; names++) {
     g_autofree char *path = g_build_filename(dir, *names, NULL);
     g_unlink(path);
@@ -394,17 +395,17 @@ static void remove_beside(const char *dir, const char *const *names) {
  * other files are durable, so its presence implies a complete replica even after a power
  * failure. The store is locked, so the files are not in use. */
 static gboolean move_replica(QfsStore *store, guint node, const char *from, GError **error) {
-  static const char *const beside[] = {"replica.db-wal", "replica.db-redo", "replica.db-data",
-                                       NULL};
+  static const char *const side_files[] = {"replica.db-wal", "replica.db-redo", "replica.db-data",
+                                           NULL};
   const char *to = store->node_dirs[node - 1];
   gboolean source_failed = FALSE, ok = TRUE;
   if (!parent_is_there(store, node, error) || !make_dirs(store, to, error))
     return FALSE;
   /* From here on, a failed open must undo the copy. */
-  store->former_dirs[node - 1] = g_strdup(from);
-  remove_beside(to, beside);
-  for (guint i = 0; beside[i] != NULL; i++)
-    ok = ok && copy_file(from, to, beside[i], &source_failed);
+  store->previous_dirs[node - 1] = g_strdup(from);
+  remove_side_files(to, side_files);
+  for (guint i = 0; side_files[i] != NULL; i++)
+    ok = ok && copy_file(from, to, side_files[i], &source_failed);
   if (ok && sync_dir(to, NULL) && copy_file(from, to, "replica.db", &source_failed) &&
       sync_dir(to, NULL)) {
     g_message("node %u: its replica was moved from %s to %s", node, from, to);
@@ -412,7 +413,7 @@ static gboolean move_replica(QfsStore *store, guint node, const char *from, GErr
   }
   const int err = errno;
   remove_replica(to);
-  g_clear_pointer(&store->former_dirs[node - 1], g_free);
+  g_clear_pointer(&store->previous_dirs[node - 1], g_free);
   if (source_failed) {
     g_warning("node %u: its replica in %s cannot be read (%s): it is rebuilt in %s from its peers",
               node, from, g_strerror(err), to);
@@ -422,13 +423,13 @@ static gboolean move_replica(QfsStore *store, guint node, const char *from, GErr
   return FALSE;
 }
 
-static gboolean settle_places(QfsStore *store, const QfsEngineConfig *config,
-                              char *const *former_dirs, GError **error) {
+static gboolean relocate_replicas(QfsStore *store, const QfsEngineConfig *config,
+                                  char *const *previous_dirs, GError **error) {
   for (guint i = 0; i < config->nodes; i++) {
     const char *dir = store->node_dirs[i];
-    g_autofree char *fallback = qfs_usual_node_dir(store->dir, i + 1);
-    const char *former = former_dirs[i] != NULL ? former_dirs[i] : fallback;
-    if (config->node_dirs[i] == NULL || (i < store->conf.places && strcmp(dir, former) == 0))
+    g_autofree char *fallback = qfs_default_node_dir(store->dir, i + 1);
+    const char *previous = previous_dirs[i] != NULL ? previous_dirs[i] : fallback;
+    if (config->node_dirs[i] == NULL || (i < store->conf.places && strcmp(dir, previous) == 0))
       continue;
     if (qfs_holds_replica(dir) && !check_identity(store, i + 1, error))
       return FALSE;
@@ -436,11 +437,11 @@ static gboolean settle_places(QfsStore *store, const QfsEngineConfig *config,
       return FALSE;
   }
   for (guint i = 0; i < MIN(config->nodes, store->conf.places); i++) {
-    g_autofree char *fallback = qfs_usual_node_dir(store->dir, i + 1);
-    const char *former = former_dirs[i] != NULL ? former_dirs[i] : fallback;
-    if (strcmp(store->node_dirs[i], former) != 0 && !qfs_holds_replica(store->node_dirs[i]) &&
-        qfs_holds_replica(former) && !may_be_of_original(store, &store->conf, former) &&
-        !move_replica(store, i + 1, former, error))
+    g_autofree char *fallback = qfs_default_node_dir(store->dir, i + 1);
+    const char *previous = previous_dirs[i] != NULL ? previous_dirs[i] : fallback;
+    if (strcmp(store->node_dirs[i], previous) != 0 && !qfs_holds_replica(store->node_dirs[i]) &&
+        qfs_holds_replica(previous) && !may_be_of_original(store, &store->conf, previous) &&
+        !move_replica(store, i + 1, previous, error))
       return FALSE;
   }
   return TRUE;
@@ -448,12 +449,12 @@ static gboolean settle_places(QfsStore *store, const QfsEngineConfig *config,
 
 /* Refuses to change the number of nodes or replicas unless a majority of the replicas exists.
  * Whether they are usable is found out later, when the engine starts. */
-static gboolean check_resize(const QfsStore *store, char *const *former_dirs, GError **error) {
+static gboolean check_resize(const QfsStore *store, char *const *previous_dirs, GError **error) {
   guint there = 0;
   for (guint i = 0; i < store->conf.nodes; i++) {
-    g_autofree char *fallback = qfs_usual_node_dir(store->dir, i + 1);
+    g_autofree char *fallback = qfs_default_node_dir(store->dir, i + 1);
     there += (store->node_dirs[i] != NULL && qfs_holds_replica(store->node_dirs[i])) ||
-             qfs_holds_replica(former_dirs[i] != NULL ? former_dirs[i] : fallback);
+             qfs_holds_replica(previous_dirs[i] != NULL ? previous_dirs[i] : fallback);
   }
   if (!qfs_store_is_resized(store) || there >= store->conf.nodes / 2 + 1)
     return TRUE;
@@ -488,7 +489,7 @@ static void find_replicas(QfsStore *store) {
       label[own - 1] = label[i];
       label[i] = there;
       exchange(store->node_dirs, i, own - 1);
-      exchange(store->former_dirs, i, own - 1);
+      exchange(store->previous_dirs, i, own - 1);
       store->is_exchanged = TRUE;
       g_message("node %u: its replica is in %s", own, store->node_dirs[own - 1]);
     }
@@ -573,18 +574,18 @@ static gboolean check_copy(const QfsStore *store, const QfsEngineConfig *config,
 /* Checks an existing store and moves replicas whose directories have changed. Reads store.conf
  * again to get the node directories from before the mount options were applied. */
 static gboolean open_existing(QfsStore *store, const QfsEngineConfig *config, GError **error) {
-  QfsStoreConf former = {0};
+  QfsStoreConf previous = {0};
   gboolean found = FALSE;
-  if (!qfs_store_conf_read(store->dir, &former, &found, error))
+  if (!qfs_store_conf_read(store->dir, &previous, &found, error))
     return FALSE;
   gboolean ok = check_schemas(store, error) && check_copy(store, config, error) &&
-                check_resize(store, former.node_dirs, error) &&
-                settle_places(store, config, former.node_dirs, error);
+                check_resize(store, previous.node_dirs, error) &&
+                relocate_replicas(store, config, previous.node_dirs, error);
   if (ok) {
     find_replicas(store);
     ok = check_owners(store, error);
   }
-  qfs_store_conf_clear(&former);
+  qfs_store_conf_clear(&previous);
   return ok;
 }
 
@@ -628,8 +629,8 @@ QfsStore *qfs_store_open(const QfsEngineConfig *config, GError **error) {
     return NULL;
   if (found ? !open_existing(store, config, error) : !begin_new(store, config, error))
     return NULL;
-  store->given_up = store->conf.given_up;
-  store->given_up_ms = store->conf.given_up_ms;
+  store->evicted_nodes = store->conf.evicted_nodes;
+  store->evicted_ms = store->conf.evicted_ms;
   return g_steal_pointer(&store);
 }
 
@@ -666,7 +667,7 @@ const char *qfs_store_node_dir(const QfsStore *store, guint node) {
 /* Writes store.conf. The caller holds conf_lock. */
 static gboolean write_conf(QfsStore *store, guint places, GError **error) {
   QfsStoreConf conf = store->conf;
-  conf.given_up = qfs_store_loss(store, &conf.given_up_ms);
+  conf.evicted_nodes = qfs_store_loss(store, &conf.evicted_ms);
   conf.creating = FALSE;
   conf.nodes = store->nodes;
   conf.replicas = store->replicas;
@@ -674,8 +675,8 @@ static gboolean write_conf(QfsStore *store, guint places, GError **error) {
   if (!qfs_store_conf_write(store->dir, &conf, error))
     return FALSE;
   store->conf = conf;
-  if (store->keeper != NULL)
-    qfs_store_keeper_set_conf(store->keeper, &conf);
+  if (store->guard != NULL)
+    qfs_store_guard_set_conf(store->guard, &conf);
   return TRUE;
 }
 
@@ -690,7 +691,7 @@ char *qfs_store_describe(const QfsStore *store) {
 }
 
 char *qfs_store_fault(const QfsStore *store) {
-  return store->keeper != NULL ? qfs_store_keeper_fault(store->keeper) : NULL;
+  return store->guard != NULL ? qfs_store_guard_fault(store->guard) : NULL;
 }
 
 gboolean qfs_store_ready(QfsStore *store, GError **error) {
@@ -700,10 +701,10 @@ gboolean qfs_store_ready(QfsStore *store, GError **error) {
   if (!store->ready)
     return FALSE;
   if (qfs_sqlite_replica_syncs())
-    store->keeper = qfs_store_keeper_new(store->dir, store->lock_fd, &store->conf);
+    store->guard = qfs_store_guard_new(store->dir, store->lock_fd, &store->conf);
   for (guint i = 0; i < QFS_NODES_MAX; i++)
-    if (store->former_dirs[i] != NULL)
-      remove_replica(store->former_dirs[i]);
+    if (store->previous_dirs[i] != NULL)
+      remove_replica(store->previous_dirs[i]);
   return TRUE;
 }
 
@@ -720,15 +721,15 @@ gboolean qfs_store_resized(QfsStore *store, GError **error) {
 }
 
 QfsNodeSet qfs_store_loss(const QfsStore *store, gint64 *out_ms) {
-  *out_ms = __atomic_load_n(&store->given_up_ms, __ATOMIC_SEQ_CST);
-  return __atomic_load_n(&store->given_up, __ATOMIC_SEQ_CST);
+  *out_ms = __atomic_load_n(&store->evicted_ms, __ATOMIC_SEQ_CST);
+  return __atomic_load_n(&store->evicted_nodes, __ATOMIC_SEQ_CST);
 }
 
 /* Records a possible loss of data in store.conf. If the store is not ready yet, qfs_store_ready
  * writes it later. */
 static gboolean set_loss(QfsStore *store, QfsNodeSet nodes, gint64 at_ms, GError **error) {
-  __atomic_store_n(&store->given_up_ms, at_ms, __ATOMIC_SEQ_CST);
-  __atomic_store_n(&store->given_up, nodes, __ATOMIC_SEQ_CST);
+  __atomic_store_n(&store->evicted_ms, at_ms, __ATOMIC_SEQ_CST);
+  __atomic_store_n(&store->evicted_nodes, nodes, __ATOMIC_SEQ_CST);
   return !store->ready || write_conf(store, store->conf.places, error);
 }
 
@@ -764,7 +765,7 @@ void qfs_store_note_scrub(const QfsStore *store) {
 }
 
 /* If the store never became ready, removes everything that the open created. */
-static void unmake(QfsStore *store) {
+static void undo_open(QfsStore *store) {
   g_autofree char *conf = g_build_filename(store->dir, "store.conf", NULL);
   g_autofree char *lock = g_build_filename(store->dir, "lock", NULL);
   if (store->is_new && !store->ready) {
@@ -773,7 +774,7 @@ static void unmake(QfsStore *store) {
     g_unlink(conf);
   }
   for (guint i = 0; i < QFS_NODES_MAX; i++)
-    if (store->former_dirs[i] != NULL && !store->ready)
+    if (store->previous_dirs[i] != NULL && !store->ready)
       remove_replica(store->node_dirs[i]);
   if (store->made_lock && !store->ready)
     g_unlink(lock);
@@ -784,8 +785,8 @@ static void unmake(QfsStore *store) {
 void qfs_store_close(QfsStore *store) {
   if (store == NULL)
     return;
-  qfs_store_keeper_free(store->keeper);
-  unmake(store);
+  qfs_store_guard_free(store->guard);
+  undo_open(store);
   if (store->lock_fd >= 0)
     close(store->lock_fd);
   g_mutex_clear(&store->conf_lock);
@@ -794,7 +795,7 @@ void qfs_store_close(QfsStore *store) {
   for (guint i = 0; i < QFS_NODES_MAX; i++)
     g_free(store->node_dirs[i]);
   for (guint i = 0; i < QFS_NODES_MAX; i++)
-    g_free(store->former_dirs[i]);
+    g_free(store->previous_dirs[i]);
   g_ptr_array_unref(store->made_dirs);
   g_free(store->dir);
   g_free(store);

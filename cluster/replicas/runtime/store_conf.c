@@ -116,8 +116,8 @@ static gboolean parse(GKeyFile *file, const char *dir, QfsStoreConf *out, GError
   g_strlcpy(conf.uuid, uuid, sizeof conf.uuid);
   conf.creating = g_strcmp0(state, "creating") == 0;
   conf.places = MAX(conf.nodes, read_number(file, "places", QFS_NODES_MAX));
-  conf.given_up = g_key_file_get_uint64(file, GROUP, "given_up", NULL);
-  conf.given_up_ms = MAX(g_key_file_get_int64(file, GROUP, "given_up_ms", NULL), 0);
+  conf.evicted_nodes = g_key_file_get_uint64(file, GROUP, "given_up", NULL);
+  conf.evicted_ms = MAX(g_key_file_get_int64(file, GROUP, "given_up_ms", NULL), 0);
   for (guint i = 0; i < conf.places; i++) {
     g_autofree char *name = g_strdup_printf("node%u", i + 1);
     conf.node_dirs[i] = read_node_dir(file, name, dir);
@@ -165,9 +165,9 @@ char *qfs_store_conf_to_text(const char *dir, const QfsStoreConf *conf) {
   g_key_file_set_string(file, GROUP, "state", conf->creating ? "creating" : "ready");
   if (conf->places > conf->nodes)
     g_key_file_set_uint64(file, GROUP, "places", conf->places);
-  if (conf->given_up != 0) {
-    g_key_file_set_uint64(file, GROUP, "given_up", conf->given_up);
-    g_key_file_set_int64(file, GROUP, "given_up_ms", conf->given_up_ms);
+  if (conf->evicted_nodes != 0) {
+    g_key_file_set_uint64(file, GROUP, "given_up", conf->evicted_nodes);
+    g_key_file_set_int64(file, GROUP, "given_up_ms", conf->evicted_ms);
   }
   for (guint i = 0; i < MAX(conf->nodes, conf->places); i++) {
     g_autofree char *name = g_strdup_printf("node%u", i + 1);

@@ -11,9 +11,9 @@
  *   state=creating | ready     `creating`: no write was acknowledged, so it may be recreated
  *   directory=/srv/kv          real path of the store when this file was written
  *   identity=8:1 1234 17000.5  device, inode and creation time of that directory
- *   given_up=7                 evicted nodes (bit i-1 is node i) with which data may have
+ *   evicted_nodes=7                 evicted nodes (bit i-1 is node i) with which data may have
  *                              been lost; kept until the operator dismisses the warning
- *   given_up_ms=1766480000000  time of the first of these evictions
+ *   evicted_ms=1766480000000  time of the first of these evictions
  *   node2=/disk2/qfs           directory of a node, unless it is the default `node-I`;
  *                              written as ./NAME if it is inside the store
  *
@@ -48,8 +48,8 @@ typedef struct {
   gboolean creating;
   /* Evicted nodes with which data may have been lost, or 0 if there are none or the operator has
    * dismissed the warning. */
-  QfsNodeSet given_up;
-  gint64 given_up_ms; /* Wall-clock time of the first eviction that may have lost data. */
+  QfsNodeSet evicted_nodes;
+  gint64 evicted_ms; /* Wall-clock time of the first eviction that may have lost data. */
   char *node_dirs[QFS_NODES_MAX]; /* Absolute directory of each node, or NULL for the default. */
   /* Directory of the store when the file was written, or NULL if an older version did not record
    * it. Set only by reading. */

@@ -9,13 +9,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define LOOK_MS 1000
-#define STOP_PATIENCE_US (2 * G_USEC_PER_SEC)
+#define CHECK_MS 1000
+#define STOP_TIMEOUT_US (2 * G_USEC_PER_SEC)
 
-struct QfsStoreKeeper {
+struct QfsStoreGuard {
   char *dir;
   GThread *thread;
-  QfsEnded ended;
+  QfsThreadExit ended;
   GMutex lock;
   GCond wake;
   gboolean quit; /* Guarded by `lock`. */
@@ -28,22 +28,22 @@ struct QfsStoreKeeper {
   ino_t inode;
 };
 
-static gboolean is_left(int pid, gconstpointer data) {
+static gboolean never_take_over_lock(int pid, gconstpointer data) {
   (void)pid, (void)data;
   return FALSE;
 }
 
-static gboolean has_lock(const QfsStoreKeeper *self, const char *path) {
+static gboolean has_lock(const QfsStoreGuard *self, const char *path) {
   struct stat st;
   return stat(path, &st) == 0 && st.st_dev == self->device && st.st_ino == self->inode;
 }
 
 /* Creates and locks a new lock file. Returns NULL on success, or a newly allocated error
  * message. */
-static char *take_lock(QfsStoreKeeper *self, const char *path) {
+static char *take_lock(QfsStoreGuard *self, const char *path) {
   QfsLockFile file;
   struct stat st;
-  if (!qfs_lock_file_take(&file, path, is_left, NULL))
+  if (!qfs_lock_file_take(&file, path, never_take_over_lock, NULL))
     return errno == EWOULDBLOCK
                ? g_strdup_printf("process %d has made another store there", file.holder)
                : g_strdup_printf("cannot lock %s: %s", path, g_strerror(errno));
@@ -55,15 +55,15 @@ static char *take_lock(QfsStoreKeeper *self, const char *path) {
   self->device = st.st_dev;
   self->inode = st.st_ino;
   g_mutex_lock(&self->lock);
-  const int former = self->own_lock;
+  const int previous = self->own_lock;
   self->own_lock = file.fd;
   g_mutex_unlock(&self->lock);
-  if (former >= 0)
-    close(former);
+  if (previous >= 0)
+    close(previous);
   return NULL;
 }
 
-static gboolean write_conf(QfsStoreKeeper *self, GError **error) {
+static gboolean write_conf(QfsStoreGuard *self, GError **error) {
   QfsStoreConf conf = {0};
   g_mutex_lock(&self->lock);
   g_autofree char *text = g_strdup(self->conf);
@@ -76,7 +76,7 @@ static gboolean write_conf(QfsStoreKeeper *self, GError **error) {
 
 /* Recreates the lock file and store.conf if they are missing. Returns NULL if both exist
  * afterwards, or a newly allocated error message. */
-static char *look(QfsStoreKeeper *self) {
+static char *restore_files(QfsStoreGuard *self) {
   g_autofree char *conf = g_build_filename(self->dir, "store.conf", NULL),
                   *lock = g_build_filename(self->dir, "lock", NULL);
   const gboolean is_locked = has_lock(self, lock);
@@ -94,7 +94,7 @@ static char *look(QfsStoreKeeper *self) {
   return fault;
 }
 
-static void tell(QfsStoreKeeper *self, char *fault) {
+static void set_fault(QfsStoreGuard *self, char *fault) {
   g_mutex_lock(&self->lock);
   const gboolean is_new = fault != NULL && g_strcmp0(fault, self->fault) != 0;
   g_free(self->fault);
@@ -104,8 +104,8 @@ static void tell(QfsStoreKeeper *self, char *fault) {
     g_warning("the store's own files are gone: %s", fault);
 }
 
-static gboolean sleep_until_due(QfsStoreKeeper *self) {
-  const gint64 until_us = g_get_monotonic_time() + LOOK_MS * 1000;
+static gboolean sleep_until_due(QfsStoreGuard *self) {
+  const gint64 until_us = g_get_monotonic_time() + CHECK_MS * 1000;
   g_mutex_lock(&self->lock);
   while (!self->quit && g_cond_wait_until(&self->wake, &self->lock, until_us))
     ;
@@ -115,30 +115,30 @@ static gboolean sleep_until_due(QfsStoreKeeper *self) {
 }
 
 static gpointer run(gpointer data) {
-  QfsStoreKeeper *self = data;
+  QfsStoreGuard *self = data;
   while (sleep_until_due(self))
-    tell(self, look(self));
-  qfs_ended_tell(&self->ended);
+    set_fault(self, restore_files(self));
+  qfs_thread_exit_signal(&self->ended);
   return NULL;
 }
 
-QfsStoreKeeper *qfs_store_keeper_new(const char *dir, int lock_fd, const QfsStoreConf *conf) {
-  QfsStoreKeeper *self = g_new0(QfsStoreKeeper, 1);
+QfsStoreGuard *qfs_store_guard_new(const char *dir, int lock_fd, const QfsStoreConf *conf) {
+  QfsStoreGuard *self = g_new0(QfsStoreGuard, 1);
   struct stat st = {0};
   fstat(lock_fd, &st);
   self->dir = g_strdup(dir);
   self->own_lock = -1;
   self->device = st.st_dev;
   self->inode = st.st_ino;
-  qfs_ended_init(&self->ended);
+  qfs_thread_exit_init(&self->ended);
   g_mutex_init(&self->lock);
   g_cond_init(&self->wake);
-  qfs_store_keeper_set_conf(self, conf);
+  qfs_store_guard_set_conf(self, conf);
   self->thread = g_thread_new("qfs-keeper", run, self);
   return self;
 }
 
-void qfs_store_keeper_set_conf(QfsStoreKeeper *self, const QfsStoreConf *conf) {
+void qfs_store_guard_set_conf(QfsStoreGuard *self, const QfsStoreConf *conf) {
   char *text = qfs_store_conf_to_text(self->dir, conf);
   g_mutex_lock(&self->lock);
   g_free(self->conf);
@@ -146,14 +146,14 @@ void qfs_store_keeper_set_conf(QfsStoreKeeper *self, const QfsStoreConf *conf) {
   g_mutex_unlock(&self->lock);
 }
 
-char *qfs_store_keeper_fault(QfsStoreKeeper *self) {
+char *qfs_store_guard_fault(QfsStoreGuard *self) {
   g_mutex_lock(&self->lock);
   char *fault = g_strdup(self->fault);
   g_mutex_unlock(&self->lock);
   return fault;
 }
 
-void qfs_store_keeper_free(QfsStoreKeeper *self) {
+void qfs_store_guard_free(QfsStoreGuard *self) {
   if (self == NULL)
     return;
   g_mutex_lock(&self->lock);
@@ -163,7 +163,7 @@ void qfs_store_keeper_free(QfsStoreKeeper *self) {
   g_mutex_unlock(&self->lock);
   g_cond_signal(&self->wake);
   const gboolean has_ended =
-      qfs_ended_wait(&self->ended, g_get_monotonic_time() + STOP_PATIENCE_US);
+      qfs_thread_exit_wait(&self->ended, g_get_monotonic_time() + STOP_TIMEOUT_US);
   if (fd >= 0)
     close(fd);
   if (!has_ended) /* The thread is blocked on the disk and will use this memory when it resumes. */
@@ -171,7 +171,7 @@ void qfs_store_keeper_free(QfsStoreKeeper *self) {
   g_thread_join(self->thread);
   if (self->own_lock >= 0) /* The thread may have taken a new lock just before it exited. */
     close(self->own_lock);
-  qfs_ended_clear(&self->ended);
+  qfs_thread_exit_clear(&self->ended);
   g_mutex_clear(&self->lock);
   g_cond_clear(&self->wake);
   g_free(self->conf);

@@ -10,7 +10,7 @@
  * disk that is not mounted.
  *
  * Threading: only the owner may call new and free, and any thread may call the other functions.
- * Failures are logged and are available from qfs_store_keeper_fault.
+ * Failures are logged and are available from qfs_store_guard_fault.
  */
 #pragma once
 
@@ -18,18 +18,18 @@
 
 G_BEGIN_DECLS
 
-typedef struct QfsStoreKeeper QfsStoreKeeper;
+typedef struct QfsStoreGuard QfsStoreGuard;
 
 /* Starts guarding the store in `dir`. lock_fd is the store's open lock file, which the caller
  * continues to own. */
-QfsStoreKeeper *qfs_store_keeper_new(const char *dir, int lock_fd, const QfsStoreConf *conf);
+QfsStoreGuard *qfs_store_guard_new(const char *dir, int lock_fd, const QfsStoreConf *conf);
 /* Sets the contents with which a missing store.conf is recreated. */
-void qfs_store_keeper_set_conf(QfsStoreKeeper *keeper, const QfsStoreConf *conf);
+void qfs_store_guard_set_conf(QfsStoreGuard *guard, const QfsStoreConf *conf);
 /* Returns a newly allocated message that says why the missing files cannot be recreated, or NULL
  * if none is missing. */
-char *qfs_store_keeper_fault(QfsStoreKeeper *keeper);
+char *qfs_store_guard_fault(QfsStoreGuard *guard);
 /* Stops and frees the guard. If its thread is blocked on the disk for two seconds, the thread is
  * abandoned. Accepts NULL. */
-void qfs_store_keeper_free(QfsStoreKeeper *keeper);
+void qfs_store_guard_free(QfsStoreGuard *guard);
 
 G_END_DECLS

@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-char *qfs_usual_node_dir(const char *dir, guint node) {
+char *qfs_default_node_dir(const char *dir, guint node) {
   g_autofree char *name = g_strdup_printf("node-%u", node);
   return g_build_filename(dir, name, NULL);
 }
@@ -42,7 +42,7 @@ static void places_clear(Places *places) {
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Places, places_clear)
 
 static char *place_of(const Places *places, const char *dir, guint i) {
-  return places->at[i] != NULL ? g_strdup(places->at[i]) : qfs_usual_node_dir(dir, i + 1);
+  return places->at[i] != NULL ? g_strdup(places->at[i]) : qfs_default_node_dir(dir, i + 1);
 }
 
 /* Returns FALSE if the directory that `copy` gives for node i+1 holds some other replica. The
@@ -66,15 +66,15 @@ static void take_copy(Places *places, const char *dir, const QfsStoreConf *copy)
     places->moved_from = g_strdup(copy->directory);
   for (guint i = 0; i < copy->places; i++) {
     g_autofree char *known = place_of(places, dir, i);
-    const char *told = copy->node_dirs[i];
-    if (told == NULL || strcmp(told, known) == 0 || qfs_holds_replica(known) ||
+    const char *listed = copy->node_dirs[i];
+    if (listed == NULL || strcmp(listed, known) == 0 || qfs_holds_replica(known) ||
         !may_be_there(copy, i))
       continue;
-    char **place = copy->is_moved && !is_below(told, dir) ? &places->refused[i] : &places->at[i];
-    if (*place != NULL && !qfs_holds_replica(told))
+    char **place = copy->is_moved && !is_below(listed, dir) ? &places->refused[i] : &places->at[i];
+    if (*place != NULL && !qfs_holds_replica(listed))
       continue;
     g_free(*place);
-    *place = g_strdup(told);
+    *place = g_strdup(listed);
   }
 }
 
@@ -135,8 +135,8 @@ static char *name_missing(const Places *places) {
   return g_string_free(out, FALSE);
 }
 
-gboolean qfs_store_lost_find(const char *dir, char *const *named, QfsStoreConf *out,
-                             gboolean *out_found, GError **error) {
+gboolean qfs_store_recover_conf(const char *dir, char *const *named, QfsStoreConf *out,
+                                gboolean *out_found, GError **error) {
   g_auto(Places) places = {0};
   Survey survey = {0};
   find_places(&places, dir, named);
@@ -193,7 +193,7 @@ gboolean qfs_store_probe(const char *dir, char *const *node_dirs, guint *out_nod
 
 /* ---- Advice on a replica of another store ---- */
 
-char *qfs_store_lost_advice(const char *dir, const char *node_dir) {
+char *qfs_store_foreign_advice(const char *dir, const char *node_dir) {
   QfsStoreConf copy = {0};
   if (!qfs_store_conf_read_copy(dir, node_dir, &copy) || copy.directory == NULL) {
     qfs_store_conf_clear(&copy);

@@ -17,15 +17,15 @@ G_BEGIN_DECLS
  * `named` (NULL where none is given), in the default directories, and wherever the copies of
  * store.conf point. Sets *out_found to FALSE if no replica exists. If there are too few, returns
  * FALSE with an error that names the missing nodes. */
-gboolean qfs_store_lost_find(const char *dir, char *const *named, QfsStoreConf *out,
-                             gboolean *out_found, GError **error);
+gboolean qfs_store_recover_conf(const char *dir, char *const *named, QfsStoreConf *out,
+                                gboolean *out_found, GError **error);
 
 /* Returns advice on how to mount the other store to which the replica in node_dir belongs. The
  * newly allocated text is for the end of an error message about the store in `dir`. */
-char *qfs_store_lost_advice(const char *dir, const char *node_dir);
+char *qfs_store_foreign_advice(const char *dir, const char *node_dir);
 
 /* Returns the default directory of `node` in the store `dir`, newly allocated. */
-char *qfs_usual_node_dir(const char *dir, guint node);
+char *qfs_default_node_dir(const char *dir, guint node);
 /* Returns TRUE if node_dir contains a replica.db. */
 gboolean qfs_holds_replica(const char *node_dir);
 

@@ -14,41 +14,41 @@ G_BEGIN_DECLS
 
 typedef struct {
   pthread_mutex_t lock;
-  pthread_cond_t told;
+  pthread_cond_t signalled;
   gboolean ended; /* Guarded by `lock`. */
-} QfsEnded;
+} QfsThreadExit;
 
-static inline void qfs_ended_init(QfsEnded *self) {
+static inline void qfs_thread_exit_init(QfsThreadExit *self) {
   pthread_condattr_t attr;
   pthread_condattr_init(&attr);
   pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-  pthread_cond_init(&self->told, &attr);
+  pthread_cond_init(&self->signalled, &attr);
   pthread_condattr_destroy(&attr);
   pthread_mutex_init(&self->lock, NULL);
   self->ended = FALSE;
 }
 
-static inline void qfs_ended_clear(QfsEnded *self) {
-  pthread_cond_destroy(&self->told);
+static inline void qfs_thread_exit_clear(QfsThreadExit *self) {
+  pthread_cond_destroy(&self->signalled);
   pthread_mutex_destroy(&self->lock);
 }
 
 /* Signals that the calling thread is exiting. This must be the thread's last action. */
-static inline void qfs_ended_tell(QfsEnded *self) {
+static inline void qfs_thread_exit_signal(QfsThreadExit *self) {
   pthread_mutex_lock(&self->lock);
   self->ended = TRUE;
-  pthread_cond_broadcast(&self->told);
+  pthread_cond_broadcast(&self->signalled);
   pthread_mutex_unlock(&self->lock);
 }
 
 /* Waits until the thread signals its exit. Returns FALSE if it has not done so by the monotonic
  * time until_us. */
-static inline gboolean qfs_ended_wait(QfsEnded *self, gint64 until_us) {
+static inline gboolean qfs_thread_exit_wait(QfsThreadExit *self, gint64 until_us) {
   const struct timespec until = {.tv_sec = until_us / G_USEC_PER_SEC,
                                  .tv_nsec = until_us % G_USEC_PER_SEC * 1000};
   pthread_mutex_lock(&self->lock);
   while (!self->ended && g_get_monotonic_time() < until_us)
-    pthread_cond_timedwait(&self->told, &self->lock, &until);
+    pthread_cond_timedwait(&self->signalled, &self->lock, &until);
   const gboolean ended = self->ended;
   pthread_mutex_unlock(&self->lock);
   return ended;

@@ -23,12 +23,12 @@ static void erase_progress(void) {
     g_printerr("\r\033[K");
 }
 
-static void tell_failure(const char *path, const GError *error) {
+static void report_failure(const char *path, const GError *error) {
   erase_progress();
   cli_fail(cli_code(error->code), "copy: %s%s%s", path, *path != '\0' ? ": " : "", error->message);
 }
 
-static void tell_left_out(const char *path) {
+static void report_left_out(const char *path) {
   erase_progress();
   cli_error("copy: %s: left out: the target has deleted it later", path);
 }
@@ -64,7 +64,7 @@ static gboolean is_same(const char *a, const char *b) {
 
 /* Returns TRUE if the target store's directory is inside the source mount, in which case the
  * copy would endlessly copy its own output. */
-static gboolean lies_in(const CopySide *target, const CopySide *source) {
+static gboolean lies_in(const CopyEndpoint *target, const CopyEndpoint *source) {
   if (target->store == NULL || source->mountpoint == NULL)
     return FALSE;
   g_autofree char *real = qfs_mountpoint_resolve(target->store);
@@ -72,10 +72,10 @@ static gboolean lies_in(const CopySide *target, const CopySide *source) {
   return mount != NULL && is_same(mount->path, source->mountpoint);
 }
 
-static int prepare(CopySide *source, CopySide *target, char **arguments) {
-  int status = copy_side_examine(source, arguments[0]);
+static int prepare(CopyEndpoint *source, CopyEndpoint *target, char **arguments) {
+  int status = copy_endpoint_examine(source, arguments[0]);
   if (status == CLI_OK)
-    status = copy_side_examine(target, arguments[1]);
+    status = copy_endpoint_examine(target, arguments[1]);
   if (status == CLI_OK && is_same(arguments[0], arguments[1])) {
     cli_fail(CLI_CODE_USAGE, "copy: source and target are the same store");
     return CLI_USAGE;
@@ -85,24 +85,24 @@ static int prepare(CopySide *source, CopySide *target, char **arguments) {
     return CLI_USAGE;
   }
   if (status == CLI_OK)
-    status = copy_side_mount(source);
-  return status == CLI_OK ? copy_side_mount(target) : status;
+    status = copy_endpoint_mount(source);
+  return status == CLI_OK ? copy_endpoint_mount(target) : status;
 }
 
 static int run(char **arguments, gboolean json, gboolean quiet) {
-  g_auto(CopySide) source = {.is_target = FALSE}, target = {.is_target = TRUE};
+  g_auto(CopyEndpoint) source = {.is_target = FALSE}, target = {.is_target = TRUE};
   const int status = prepare(&source, &target, arguments);
   if (status != CLI_OK)
     return status;
   const QfsCopyConfig config = {.source = source.mountpoint,
                                 .target = target.mountpoint,
                                 .progress = !quiet && isatty(STDERR_FILENO) ? draw_progress : NULL,
-                                .failed = tell_failure,
-                                .left_out = quiet || json ? NULL : tell_left_out};
+                                .failed = report_failure,
+                                .left_out = quiet || json ? NULL : report_left_out};
   QfsCopyCounts counts;
-  const gboolean is_through = qfs_copy(&config, &counts);
+  const gboolean is_complete = qfs_copy(&config, &counts);
   erase_progress();
-  if (!is_through)
+  if (!is_complete)
     return CLI_FAILED;
   g_autofree char *summary = json ? summary_json(&counts) : summary_text(&counts);
   return (quiet || cli_print(summary)) && counts.of[QFS_COPY_FAILED] == 0 ? CLI_OK : CLI_FAILED;

@@ -6,8 +6,8 @@ static gint deepest_first(gconstpointer a, gconstpointer b) {
 }
 
 /* Runs `task` on the deferred entries one tree level at a time, starting with the deepest level. */
-static void run_bottom_up(Copy *copy, CopyLater later, CopyTask task) {
-  GPtrArray *entries = copy->later[later];
+static void run_bottom_up(Copy *copy, CopyDeferred deferred, CopyTask task) {
+  GPtrArray *entries = copy->deferred[deferred];
   g_ptr_array_sort(entries, deepest_first);
   for (guint i = 0; i < entries->len; i++) {
     copy_push(copy, task, entries->pdata[i]);
@@ -35,19 +35,19 @@ gboolean qfs_copy(const QfsCopyConfig *config, QfsCopyCounts *out_counts) {
     return FALSE;
   }
   run_once(copy, copy_root);
-  run_bottom_up(copy, COPY_LATER_REMOVE, copy_remove_directory);
-  run_bottom_up(copy, COPY_LATER_LINK, copy_free_name);
-  copy_push_links(copy, copy->later[COPY_LATER_LINK]);
+  run_bottom_up(copy, COPY_DEFERRED_REMOVE, copy_remove_directory);
+  run_bottom_up(copy, COPY_DEFERRED_LINK, copy_unlink_stale_name);
+  copy_push_links(copy, copy->deferred[COPY_DEFERRED_LINK]);
   copy_wait(copy);
   run_once(copy, sync_target);
   /* A raised floor makes later runs assume that everything below it is done. Floors are
    * therefore raised only if nothing failed, and only after the target was synced. */
   if (copy->counts.of[QFS_COPY_FAILED] == 0) {
-    run_bottom_up(copy, COPY_LATER_FLOOR, copy_raise_floor);
+    run_bottom_up(copy, COPY_DEFERRED_FLOOR, copy_raise_floor);
     run_once(copy, sync_target);
   }
-  const gboolean is_through = !copy->is_stopped;
+  const gboolean is_complete = !copy->is_stopped;
   *out_counts = copy->counts;
   copy_free(copy);
-  return is_through;
+  return is_complete;
 }

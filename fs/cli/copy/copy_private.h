@@ -44,7 +44,7 @@ CopyEntry *copy_entry_ref(CopyEntry *entry);
 void copy_entry_unref(CopyEntry *entry); /* Drops a reference to `entry`. Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(CopyEntry, copy_entry_unref)
 /* Records `target`, which may be NULL, as the target store's current version of the entry. */
-void copy_entry_saw(CopyEntry *entry, const QfsRecord *target);
+void copy_entry_set_target(CopyEntry *entry, const QfsRecord *target);
 /* Returns the entry's path relative to the mount point ("" for the root), newly allocated. */
 char *copy_entry_path(const CopyEntry *entry);
 /* Returns TRUE if the target's version `target`, which is in directory `dir`, counts as deleted.
@@ -57,14 +57,19 @@ gboolean copy_is_outdated(const CopyEntry *dir, const QfsRecord *target);
 QfsRecord *copy_entry_winner(const CopyEntry *entry, const QfsRecord *source);
 /* Returns the reason why `source` is not copied: QFS_COPY_UNCHANGED if the target already has
  * this version, and otherwise QFS_COPY_SUPERSEDED. */
-QfsCopyCount copy_entry_why_not(const CopyEntry *entry, const QfsRecord *source);
+QfsCopyCount copy_entry_skip_reason(const CopyEntry *entry, const QfsRecord *source);
 
 /* ---- workers.c ---- */
 
 #define COPY_WORKERS 16
 
 /* Kinds of work that are deferred until the tree walk has finished. They run in this order. */
-typedef enum { COPY_LATER_REMOVE, COPY_LATER_LINK, COPY_LATER_FLOOR, COPY_LATERS } CopyLater;
+typedef enum {
+  COPY_DEFERRED_REMOVE,
+  COPY_DEFERRED_LINK,
+  COPY_DEFERRED_FLOOR,
+  COPY_DEFERRED_KINDS
+} CopyDeferred;
 
 typedef struct Copy Copy;
 typedef struct {
@@ -83,7 +88,8 @@ struct Copy {
   gboolean is_stopped, is_over;
   gint64 progress_due_us;
   QfsCopyCounts counts;
-  GPtrArray *later[COPY_LATERS]; /* For each kind of deferred work, an array of CopyEntry. */
+  GPtrArray
+      *deferred[COPY_DEFERRED_KINDS]; /* For each kind of deferred work, an array of CopyEntry. */
 };
 
 /* A unit of work for a worker thread. A task that fails with ESTALE or ETIMEDOUT is retried a
@@ -96,8 +102,8 @@ Copy *copy_new(const QfsCopyConfig *config, GError **error);
 void copy_free(Copy *copy);
 /* Queues `task` for a worker thread and takes a reference to `entry`, which may be NULL. */
 void copy_push(Copy *copy, CopyTask task, CopyEntry *entry);
-/* Adds a reference to `entry` to the list of deferred work of the kind `later`. */
-void copy_postpone(Copy *copy, CopyLater later, CopyEntry *entry);
+/* Adds a reference to `entry` to the list of deferred work of the kind `deferred`. */
+void copy_postpone(Copy *copy, CopyDeferred deferred, CopyEntry *entry);
 /* Blocks until all tasks have finished, reporting progress periodically. Afterwards the caller
  * may access `copy` without the lock. */
 void copy_wait(Copy *copy);
@@ -105,7 +111,7 @@ void copy_wait(Copy *copy);
 void copy_count(Copy *copy, QfsCopyCount count, guint64 n);
 /* Notifies the user if a source file was skipped because the target has a newer deletion of it.
  * Call this after each file, with the outcome in `count`. */
-void copy_tell_if_left_out(Copy *copy, const CopyEntry *entry, QfsCopyCount count);
+void copy_report_if_skipped(Copy *copy, const CopyEntry *entry, QfsCopyCount count);
 
 /* ---- transfer.c (these functions keep entry->target up to date) ---- */
 
@@ -120,8 +126,8 @@ gboolean copy_transfer(CopyWorker *worker, CopyEntry *entry, const QfsRecord *so
                        QfsCopyCount *out_count, GError **error);
 /* Deletes the target's version of the entry if it is older than `version`. The timestamp of
  * `version` must be greater than 0. */
-gboolean copy_make_way(CopyWorker *worker, CopyEntry *entry, const QfsRecord *version,
-                       GError **error);
+gboolean copy_delete_older(CopyWorker *worker, CopyEntry *entry, const QfsRecord *version,
+                           GError **error);
 /* Makes `entry` a hard link to the target's file at `first`, provided that `source` wins over
  * the target's version of `entry`. */
 gboolean copy_link(CopyWorker *worker, CopyEntry *entry, const CopyEntry *first,
@@ -141,7 +147,7 @@ gboolean copy_remove_directory(CopyWorker *worker, CopyEntry *entry, GError **er
 gboolean copy_raise_floor(CopyWorker *worker, CopyEntry *entry, GError **error);
 /* For a name that is a hard link in the source, deletes the target's hard link of that name if
  * it is older and refers to a different file. */
-gboolean copy_free_name(CopyWorker *worker, CopyEntry *entry, GError **error);
+gboolean copy_unlink_stale_name(CopyWorker *worker, CopyEntry *entry, GError **error);
 /* Groups the hard links in `entries` by the file that they refer to, and queues one copy task
  * for each file. */
 void copy_push_links(Copy *copy, GPtrArray *entries);

@@ -10,7 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-static int examine_options(CopySide *side, const char *list) {
+static int examine_options(CopyEndpoint *endpoint, const char *list) {
   g_autoptr(QfsOptions) options = qfs_options_new();
   g_autoptr(GError) error = NULL;
   if (!qfs_options_add(options, list, &error) || !qfs_options_finish(options, &error)) {
@@ -23,32 +23,33 @@ static int examine_options(CopySide *side, const char *list) {
   }
   g_autofree char *limits =
       options->engine.store != NULL ? qfs_remount_limits(options->engine.store) : g_strdup("");
-  side->store = g_strdup(options->engine.store);
-  side->options = g_strconcat(limits, ",", list, NULL);
+  endpoint->store = g_strdup(options->engine.store);
+  endpoint->options = g_strconcat(limits, ",", list, NULL);
   return CLI_OK;
 }
 
-static int examine_mount(CopySide *side, const char *path) {
+static int examine_mount(CopyEndpoint *endpoint, const char *path) {
   g_autofree char *key = NULL;
-  if (!cli_find_mount(path, TRUE, &side->mountpoint, &key))
+  if (!cli_find_mount(path, TRUE, &endpoint->mountpoint, &key))
     return CLI_FAILED;
   if (*key != '\0') {
     cli_fail(CLI_CODE_USAGE, "copy: %s: only whole stores are copied; name the mountpoint, %s",
-             path, side->mountpoint);
+             path, endpoint->mountpoint);
     return CLI_USAGE;
   }
   g_autoptr(GError) error = NULL;
-  g_autoptr(CopyChannel) channel = copy_channel_open(side->mountpoint, side->is_target, &error);
+  g_autoptr(CopyChannel) channel =
+      copy_channel_open(endpoint->mountpoint, endpoint->is_target, &error);
   if (channel != NULL)
     return CLI_OK;
   cli_fail(cli_code(error->code), "copy: %s", error->message);
   return CLI_FAILED;
 }
 
-int copy_side_examine(CopySide *side, const char *argument) {
+int copy_endpoint_examine(CopyEndpoint *endpoint, const char *argument) {
   guint nodes, replicas;
   if (g_regex_match_simple("^[\\w,]+=", argument, G_REGEX_RAW, 0))
-    return examine_options(side, argument);
+    return examine_options(endpoint, argument);
   if (*argument == '\0') {
     cli_fail(CLI_CODE_USAGE, "copy: the path is empty; see 'quorumfs copy --help'");
     return CLI_USAGE;
@@ -59,40 +60,41 @@ int copy_side_examine(CopySide *side, const char *argument) {
                   *store = qfs_options_escape("store=", argument);
   g_autoptr(QfsMount) mount = cli_mount_of(real);
   if (mount != NULL)
-    return examine_mount(side, real);
+    return examine_mount(endpoint, real);
   if (qfs_store_probe(real, NULL, &nodes, &replicas))
-    return examine_options(side, store);
+    return examine_options(endpoint, store);
   /* The path may be a mount point on which nothing is mounted at present, so a store is created
    * there only on explicit request. */
   cli_fail(CLI_CODE_NOT_MOUNTED,
            "copy: %s: neither a quorumfs mount nor a store that you may read%s%s", argument,
-           side->is_target ? "; to make a new store there, write " : "",
-           side->is_target ? store : "");
+           endpoint->is_target ? "; to make a new store there, write " : "",
+           endpoint->is_target ? store : "");
   return CLI_USAGE;
 }
 
-int copy_side_mount(CopySide *side) {
+int copy_endpoint_mount(CopyEndpoint *endpoint) {
   g_autoptr(GError) error = NULL;
-  if (side->options == NULL)
+  if (endpoint->options == NULL)
     return CLI_OK;
-  side->temporary = qfs_temporary_make(&error);
-  if (side->temporary == NULL) {
+  endpoint->temporary = qfs_temporary_make(&error);
+  if (endpoint->temporary == NULL) {
     cli_error("copy: %s", error->message);
     return CLI_FAILED;
   }
-  side->mountpoint = g_build_filename(side->temporary, QFS_TEMPORARY_MOUNTPOINT, NULL);
-  return cli_mount_briefly(side->options, !side->is_target, side->mountpoint, &side->daemon);
+  endpoint->mountpoint = g_build_filename(endpoint->temporary, QFS_TEMPORARY_MOUNTPOINT, NULL);
+  return cli_mount_for_command(endpoint->options, !endpoint->is_target, endpoint->mountpoint,
+                               &endpoint->daemon);
 }
 
-void copy_side_clear(CopySide *side) {
-  if (side->daemon > 0) {
-    kill(side->daemon, SIGTERM);
-    waitpid(side->daemon, NULL, 0);
+void copy_endpoint_clear(CopyEndpoint *endpoint) {
+  if (endpoint->daemon > 0) {
+    kill(endpoint->daemon, SIGTERM);
+    waitpid(endpoint->daemon, NULL, 0);
   }
-  if (side->temporary != NULL)
-    qfs_temporary_remove_mountpoint(side->temporary);
-  g_free(side->options);
-  g_free(side->store);
-  g_free(side->mountpoint);
-  g_free(side->temporary);
+  if (endpoint->temporary != NULL)
+    qfs_temporary_remove_mountpoint(endpoint->temporary);
+  g_free(endpoint->options);
+  g_free(endpoint->store);
+  g_free(endpoint->mountpoint);
+  g_free(endpoint->temporary);
 }

@@ -20,17 +20,17 @@ typedef struct {
   char *mountpoint; /* Mount point; NULL until the store is mounted. */
   char *temporary;  /* Temporary directory that contains the mount point created for the copy. */
   pid_t daemon;     /* PID of the daemon started for the copy; 0 if there is none. */
-} CopySide;
+} CopyEndpoint;
 
 /* Determines whether `argument` names a mount, a store directory or mount options, and fills in
- * `side`. Nothing is mounted or created. */
-int copy_side_examine(CopySide *side, const char *argument);
+ * `endpoint`. Nothing is mounted or created. */
+int copy_endpoint_examine(CopyEndpoint *endpoint, const char *argument);
 /* Mounts the store unless the argument named an existing mount. The store is unmounted by
- * copy_side_clear, or when this process dies. */
-int copy_side_mount(CopySide *side);
-/* Stops the daemon that copy_side_mount started, waits for it to exit, and frees the fields of
- * `side`. */
-void copy_side_clear(CopySide *side);
-G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(CopySide, copy_side_clear)
+ * copy_endpoint_clear, or when this process dies. */
+int copy_endpoint_mount(CopyEndpoint *endpoint);
+/* Stops the daemon that copy_endpoint_mount started, waits for it to exit, and frees the fields of
+ * `endpoint`. */
+void copy_endpoint_clear(CopyEndpoint *endpoint);
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(CopyEndpoint, copy_endpoint_clear)
 
 G_END_DECLS

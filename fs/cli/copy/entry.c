@@ -9,7 +9,7 @@ CopyEntry *copy_entry_new(CopyEntry *parent, const QfsRecord *source, const QfsR
   entry->key =
       parent != NULL ? qfs_key_in(parent->target->number, qfs_key_name(source->key)) : g_strdup("");
   entry->source = qfs_record_ref(source);
-  copy_entry_saw(entry, target);
+  copy_entry_set_target(entry, target);
   return entry;
 }
 
@@ -35,7 +35,7 @@ void copy_entry_unref(CopyEntry *entry) {
 
 /* The record's inline data is dropped to save memory, because the entries of all hard links are
  * kept until the copy ends. */
-void copy_entry_saw(CopyEntry *entry, const QfsRecord *target) {
+void copy_entry_set_target(CopyEntry *entry, const QfsRecord *target) {
   g_clear_pointer(&entry->target, qfs_record_unref);
   if (target == NULL)
     return;
@@ -78,7 +78,7 @@ QfsRecord *copy_entry_winner(const CopyEntry *entry, const QfsRecord *source) {
   return version;
 }
 
-QfsCopyCount copy_entry_why_not(const CopyEntry *entry, const QfsRecord *source) {
+QfsCopyCount copy_entry_skip_reason(const CopyEntry *entry, const QfsRecord *source) {
   const QfsRecord *target = entry->target;
   const gboolean was_moved_here = qfs_is_same_file(source, target) &&
                                   source->attr.ctime_ns == target->attr.ctime_ns &&

@@ -11,13 +11,13 @@ static gboolean is_hard_link(const CopyEntry *entry) {
   return qfs_key_is_in(entry->target->key, QFS_LINK_DIR);
 }
 
-gboolean copy_free_name(CopyWorker *worker, CopyEntry *entry, GError **error) {
+gboolean copy_unlink_stale_name(CopyWorker *worker, CopyEntry *entry, GError **error) {
   if (entry->target == NULL || !is_hard_link(entry) ||
       entry->target->attr.btime_ns == entry->source->attr.btime_ns)
     return TRUE;
   g_autoptr(QfsRecord) version = copy_entry_winner(entry, entry->source);
   return version == NULL || version->timestamp == entry->target->timestamp ||
-         copy_make_way(worker, entry, version, error);
+         copy_delete_older(worker, entry, version, error);
 }
 
 /* Fetches the source file that the hard links in `names` refer to. *out is NULL if one of the
@@ -76,7 +76,7 @@ static gboolean copy_names(CopyWorker *worker, CopyEntry *names, GError **error)
         return FALSE;
     }
     counts.of[count]++;
-    copy_tell_if_left_out(worker->copy, entry, count);
+    copy_report_if_skipped(worker->copy, entry, count);
   }
   for (QfsCopyCount count = 0; count < QFS_COPY_COUNTS; count++)
     copy_count(worker->copy, count, counts.of[count]);

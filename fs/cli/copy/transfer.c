@@ -48,9 +48,9 @@ static gboolean change(CopyWorker *worker, CopyEntry *entry, QfsCopyMessage requ
   g_autoptr(QfsCopyMessage) answer = send_record(worker, entry, request, version, error);
   if (answer == NULL)
     return FALSE;
-  copy_entry_saw(entry, answer->records->pdata[0]);
+  copy_entry_set_target(entry, answer->records->pdata[0]);
   if (out_count != NULL)
-    *out_count = answer->flag                 ? copy_entry_why_not(entry, version)
+    *out_count = answer->flag                 ? copy_entry_skip_reason(entry, version)
                  : qfs_record_exists(version) ? QFS_COPY_COPIED
                                               : QFS_COPY_TOMBSTONES;
   return TRUE;
@@ -62,8 +62,8 @@ gboolean copy_import(CopyWorker *worker, CopyEntry *entry, QfsRecord *version,
                 error);
 }
 
-gboolean copy_make_way(CopyWorker *worker, CopyEntry *entry, const QfsRecord *version,
-                       GError **error) {
+gboolean copy_delete_older(CopyWorker *worker, CopyEntry *entry, const QfsRecord *version,
+                           GError **error) {
   g_autoptr(QfsRecord) tombstone = qfs_record_new_tombstone(entry->key, version->timestamp - 1);
   return copy_import(worker, entry, tombstone, NULL, error);
 }
@@ -71,7 +71,7 @@ gboolean copy_make_way(CopyWorker *worker, CopyEntry *entry, const QfsRecord *ve
 gboolean copy_link(CopyWorker *worker, CopyEntry *entry, const CopyEntry *first,
                    const QfsRecord *source, QfsCopyCount *out_count, GError **error) {
   g_autoptr(QfsRecord) version = copy_entry_winner(entry, source);
-  *out_count = copy_entry_why_not(entry, source);
+  *out_count = copy_entry_skip_reason(entry, source);
   if (version == NULL)
     return TRUE;
   version->number = first->target->number;
@@ -85,7 +85,7 @@ gboolean copy_follow_target(CopyWorker *worker, CopyEntry *entry, GError **error
       !copy_channel_get(worker->target, QFS_COPY_LOOK, entry->key, &file, error))
     return FALSE;
   if (file != NULL)
-    copy_entry_saw(entry, file);
+    copy_entry_set_target(entry, file);
   return TRUE;
 }
 
@@ -191,7 +191,7 @@ static gboolean import_value(CopyWorker *worker, CopyEntry *entry, QfsRecord *ve
   if ((*error)->code != EEXIST)
     return FALSE;
   g_clear_error(error); /* The name is a hard link to an older file, which must be deleted first. */
-  return copy_make_way(worker, entry, version, error) &&
+  return copy_delete_older(worker, entry, version, error) &&
          change(worker, entry, request, version, out_count, error);
 }
 
@@ -199,7 +199,7 @@ gboolean copy_transfer(CopyWorker *worker, CopyEntry *entry, const QfsRecord *so
                        QfsCopyCount *out_count, GError **error) {
   g_autoptr(QfsRecord) version = copy_entry_winner(entry, source);
   if (version == NULL || qfs_is_directory(entry->target)) {
-    *out_count = copy_entry_why_not(entry, source);
+    *out_count = copy_entry_skip_reason(entry, source);
     return TRUE;
   }
   return version->kind == QFS_KIND_VALUE ? import_value(worker, entry, version, out_count, error)

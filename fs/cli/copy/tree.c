@@ -17,7 +17,7 @@ static gboolean copy_file(CopyWorker *worker, CopyEntry *entry, GError **error) 
   g_autoptr(QfsRecord) whole = NULL;
   QfsCopyCount count;
   if (qfs_record_is_link(entry->source)) {
-    copy_postpone(worker->copy, COPY_LATER_LINK, entry);
+    copy_postpone(worker->copy, COPY_DEFERRED_LINK, entry);
     return TRUE;
   }
   /* Listings omit file data, so fetch the complete record. */
@@ -30,7 +30,7 @@ static gboolean copy_file(CopyWorker *worker, CopyEntry *entry, GError **error) 
   if (!copy_transfer(worker, entry, whole != NULL ? whole : entry->source, &count, error))
     return FALSE;
   copy_count(worker->copy, count, 1);
-  copy_tell_if_left_out(worker->copy, entry, count);
+  copy_report_if_skipped(worker->copy, entry, count);
   return TRUE;
 }
 
@@ -54,7 +54,7 @@ static void enter(CopyWorker *worker, CopyEntry *dir, guint64 source_floor, guin
   dir->target_floor = MAX(dir->parent->target_floor, target_floor);
   dir->is_deleted = !qfs_is_directory(dir->target);
   if (qfs_floor_of(dir->source) > dir->target->digest)
-    copy_postpone(worker->copy, COPY_LATER_FLOOR, dir);
+    copy_postpone(worker->copy, COPY_DEFERRED_FLOOR, dir);
   copy_push(worker->copy, copy_page, dir);
 }
 
@@ -68,7 +68,7 @@ static gboolean copy_directory(CopyWorker *worker, CopyEntry *entry, GError **er
   const guint64 target_floor = has_file ? 0 : qfs_floor_of(entry->target);
   const guint64 floor = entry->is_new ? MAX(target_floor, entry->source->digest) : target_floor;
   g_autoptr(QfsRecord) version = copy_entry_winner(entry, entry->source);
-  QfsCopyCount count = copy_entry_why_not(entry, entry->source);
+  QfsCopyCount count = copy_entry_skip_reason(entry, entry->source);
   if (version != NULL) {
     version->digest = floor;
     if (!copy_import(worker, entry, version, &count, error))
@@ -86,7 +86,7 @@ static gboolean copy_name(CopyWorker *worker, CopyEntry *entry, GError **error) 
   if (!copy_follow_target(worker, entry, error))
     return FALSE;
   if (qfs_is_directory(entry->target) && !qfs_is_directory(entry->source) && source_wins(entry)) {
-    copy_postpone(worker->copy, COPY_LATER_REMOVE, entry);
+    copy_postpone(worker->copy, COPY_DEFERRED_REMOVE, entry);
     enter(worker, entry, qfs_floor_of(entry->source), entry->target->digest);
     return TRUE;
   }

@@ -67,8 +67,8 @@ Copy *copy_new(const QfsCopyConfig *config, GError **error) {
   g_mutex_init(&copy->lock);
   g_cond_init(&copy->has_tasks);
   g_cond_init(&copy->is_idle);
-  for (guint i = 0; i < COPY_LATERS; i++)
-    copy->later[i] = g_ptr_array_new_with_free_func((GDestroyNotify)copy_entry_unref);
+  for (guint i = 0; i < COPY_DEFERRED_KINDS; i++)
+    copy->deferred[i] = g_ptr_array_new_with_free_func((GDestroyNotify)copy_entry_unref);
   for (CopyWorker *worker = copy->workers; worker < copy->workers + COPY_WORKERS; worker++) {
     worker->copy = copy;
     if ((worker->source = copy_channel_open(config->source, FALSE, error)) == NULL ||
@@ -92,8 +92,8 @@ void copy_free(Copy *copy) {
     copy_channel_close(worker->source);
     copy_channel_close(worker->target);
   }
-  for (guint i = 0; i < COPY_LATERS; i++)
-    g_ptr_array_unref(copy->later[i]);
+  for (guint i = 0; i < COPY_DEFERRED_KINDS; i++)
+    g_ptr_array_unref(copy->deferred[i]);
   g_mutex_clear(&copy->lock);
   g_cond_clear(&copy->has_tasks);
   g_cond_clear(&copy->is_idle);
@@ -109,9 +109,9 @@ void copy_push(Copy *copy, CopyTask run, CopyEntry *entry) {
   g_mutex_unlock(&copy->lock);
 }
 
-void copy_postpone(Copy *copy, CopyLater later, CopyEntry *entry) {
+void copy_postpone(Copy *copy, CopyDeferred deferred, CopyEntry *entry) {
   g_mutex_lock(&copy->lock);
-  g_ptr_array_add(copy->later[later], copy_entry_ref(entry));
+  g_ptr_array_add(copy->deferred[deferred], copy_entry_ref(entry));
   g_mutex_unlock(&copy->lock);
 }
 
@@ -128,7 +128,7 @@ void copy_wait(Copy *copy) {
   g_mutex_unlock(&copy->lock);
 }
 
-void copy_tell_if_left_out(Copy *copy, const CopyEntry *entry, QfsCopyCount count) {
+void copy_report_if_skipped(Copy *copy, const CopyEntry *entry, QfsCopyCount count) {
   if (copy->config->left_out == NULL || count != QFS_COPY_SUPERSEDED ||
       !qfs_record_exists(entry->source) || qfs_record_exists(entry->target))
     return;

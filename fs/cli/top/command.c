@@ -55,7 +55,7 @@ static JsonObject *read_status(const char *root, JsonParser *parser, GError **er
   return status == 0 ? cli_parse_status(text, parser, error) : cli_read_status(root, parser, error);
 }
 
-static gpointer read_again_and_again(gpointer data) {
+static gpointer reader_thread(gpointer data) {
   const Reader *reader = data;
   for (gint64 next_us = g_get_monotonic_time();;) {
     Reading *reading = g_new0(Reading, 1);
@@ -83,14 +83,14 @@ static int start_reader(const char *root, gint64 delay_us) {
   sigset_t all, before;
   sigfillset(&all);
   pthread_sigmask(SIG_SETMASK, &all, &before);
-  g_thread_unref(g_thread_new("reader", read_again_and_again, &reader));
+  g_thread_unref(g_thread_new("reader", reader_thread, &reader));
   pthread_sigmask(SIG_SETMASK, &before, NULL);
   return fds[0];
 }
 
 typedef struct {
   TopView view;
-  Reading *former, *now;
+  Reading *previous, *now;
   gboolean live; /* TRUE for the full-screen display, FALSE for plain text frames. */
   gint64 delay_us;
   guint64 left; /* Number of frames still to print. */
@@ -101,13 +101,13 @@ static gboolean take_reading(Top *top, int fd) {
   Reading *reading = NULL;
   if (read(fd, &reading, sizeof reading) != sizeof reading)
     return FALSE;
-  reading_free(top->former);
-  top->former = top->now;
+  reading_free(top->previous);
+  top->previous = top->now;
   top->now = reading;
   top->view.now = reading->status;
-  top->view.former = top->former != NULL ? top->former->status : NULL;
+  top->view.previous = top->previous != NULL ? top->previous->status : NULL;
   top->view.seconds =
-      top->former != NULL ? (double)(reading->at_us - top->former->at_us) / G_USEC_PER_SEC : 0;
+      top->previous != NULL ? (double)(reading->at_us - top->previous->at_us) / G_USEC_PER_SEC : 0;
   return TRUE;
 }
 
@@ -115,7 +115,8 @@ static gboolean print_frame(GPtrArray *lines) {
   g_autoptr(GString) text = g_string_new(NULL);
   for (guint i = 0; i < lines->len; i++) {
     const TopLine *line = g_ptr_array_index(lines, i);
-    g_string_append_printf(text, "%s%s\n", line->text, line->beside != NULL ? line->beside : "");
+    g_string_append_printf(text, "%s%s\n", line->text,
+                           line->right_column != NULL ? line->right_column : "");
   }
   g_string_append_c(text, '\n');
   return cli_print(text->str);
@@ -142,7 +143,7 @@ static gboolean show(Top *top) {
 }
 
 /* Handles pending key presses. Returns FALSE if the program should exit. */
-static gboolean obey_keys(Top *top) {
+static gboolean handle_keys(Top *top) {
   char keys[64];
   const ssize_t got = read(STDIN_FILENO, keys, sizeof keys);
   if (got <= 0)
@@ -166,14 +167,14 @@ static gboolean run(Top *top, int fd, GError **error) {
     const int ready = poll(fds, 2, 1000);
     if (ready < 0 && errno != EINTR)
       return FALSE;
-    if (ready > 0 && fds[1].revents != 0 && !obey_keys(top))
+    if (ready > 0 && fds[1].revents != 0 && !handle_keys(top))
       return TRUE;
     const gboolean fresh = ready > 0 && fds[0].revents != 0 && take_reading(top, fd);
     if (fresh && top->now->status == NULL) {
       g_propagate_error(error, g_steal_pointer(&top->now->error));
       return FALSE;
     }
-    if (top->now == NULL || (!top->live && (!fresh || top->former == NULL)))
+    if (top->now == NULL || (!top->live && (!fresh || top->previous == NULL)))
       continue; /* A plain text frame needs two readings and is printed once per new reading. */
     if (!show(top))
       return FALSE;
@@ -185,7 +186,7 @@ static gboolean run(Top *top, int fd, GError **error) {
 static int top_of(const char *root, double seconds, guint64 count, gboolean counted) {
   Top top = {
       .view = {.mountpoint = root},
-      .live = !counted && top_screen_is_there(),
+      .live = !counted && top_screen_is_available(),
       .delay_us = (gint64)(seconds * G_USEC_PER_SEC),
       .left = count,
   };
@@ -204,7 +205,7 @@ static int top_of(const char *root, double seconds, guint64 count, gboolean coun
     cli_error("top: the store cannot be read any more: %s", error->message);
     g_error_free(error);
   }
-  reading_free(top.former);
+  reading_free(top.previous);
   reading_free(top.now);
   return done ? CLI_OK : CLI_FAILED;
 }
@@ -258,7 +259,8 @@ int cli_top(int argc, char **argv) {
   }
   g_autofree char *path = arguments[0] != NULL ? g_strdup(arguments[0]) : cli_choose_mount("top");
   g_autofree char *root = NULL;
-  if (path == NULL || !cli_answers("top", path) || !cli_find_mount(path, TRUE, &root, NULL))
+  if (path == NULL || !cli_check_responsive("top", path) ||
+      !cli_find_mount(path, TRUE, &root, NULL))
     return CLI_FAILED;
   return top_of(root, seconds, frames, count != NULL);
 }

@@ -9,7 +9,7 @@
 
 /* Minimum terminal width at which the hot keys are shown to the right of the tables instead of
  * below them. */
-#define BESIDE_WIDTH 130
+#define TWO_COLUMN_WIDTH 130
 #define LEFT_WIDTH 80
 
 /* ---- lines ---- */
@@ -17,7 +17,7 @@
 static void line_free(gpointer data) {
   TopLine *line = data;
   g_free(line->text);
-  g_free(line->beside);
+  g_free(line->right_column);
   g_free(line);
 }
 
@@ -183,7 +183,7 @@ static guint counted_at(JsonArray *times, gint64 us) {
 
 /* Returns the given latency percentile, in microseconds, of the operations between two readings.
  * Returns -1 if no operation was timed. */
-static gint64 percentile(JsonArray *former, JsonArray *now, guint percent) {
+static gint64 percentile(JsonArray *previous, JsonArray *now, guint percent) {
   const guint length = now != NULL ? json_array_get_length(now) : 0;
   g_autofree guint *count = g_new0(guint, length + 1);
   guint64 all = 0, seen = 0;
@@ -191,7 +191,7 @@ static gint64 percentile(JsonArray *former, JsonArray *now, guint percent) {
   for (guint i = 0; i < length; i++) {
     JsonArray *pair = json_array_get_array_element(now, i);
     count[i] = (guint)json_array_get_int_element(pair, 1) -
-               counted_at(former, json_array_get_int_element(pair, 0));
+               counted_at(previous, json_array_get_int_element(pair, 0));
     all += count[i];
   }
   for (guint i = 0; i < length && seen * 100 < all * percent; i++) {
@@ -216,20 +216,20 @@ static char *rate(double per_second) {
 
 static void add_operations(GPtrArray *lines, const TopView *view) {
   JsonObject *now = object_of(view->now, "operations"),
-             *former = object_of(view->former, "operations");
+             *previous = object_of(view->previous, "operations");
   g_autoptr(GList) names = now != NULL ? json_object_get_members(now) : NULL;
   add(lines, view->width, TOP_HEADER, "%-10s  %9s  %9s  %9s", "operation", "a second", "median",
       "99%");
   for (GList *l = names; l != NULL; l = l->next) {
-    JsonObject *kind = object_of(now, l->data), *before = object_of(former, l->data);
+    JsonObject *kind = object_of(now, l->data), *before = object_of(previous, l->data);
     const guint count =
         before != NULL ? (guint)number(kind, "count") - (guint)number(before, "count") : 0;
-    JsonArray *times = array(kind, "times_us"), *former_times = array(before, "times_us");
+    JsonArray *times = array(kind, "times_us"), *previous_times = array(before, "times_us");
     g_autofree char *often = before == NULL ? g_strdup("-")
                              : count == 0   ? g_strdup("0")
                                             : rate(count / view->seconds);
-    g_autofree char *median = duration(count > 0 ? percentile(former_times, times, 50) : -1);
-    g_autofree char *late = duration(count > 0 ? percentile(former_times, times, 99) : -1);
+    g_autofree char *median = duration(count > 0 ? percentile(previous_times, times, 50) : -1);
+    g_autofree char *late = duration(count > 0 ? percentile(previous_times, times, 99) : -1);
     add(lines, view->width, TOP_PLAIN, "%-10s  %9s  %9s  %9s", (const char *)l->data, often, median,
         late);
   }
@@ -336,7 +336,7 @@ static void add_keys(GPtrArray *lines, const TopView *view, guint width, guint s
 }
 
 /* Appends the lines in `right` as a second column, starting at line `first`. */
-static void put_beside(GPtrArray *lines, guint first, GPtrArray *right) {
+static void add_right_column(GPtrArray *lines, guint first, GPtrArray *right) {
   for (guint i = 0; i < right->len; i++) {
     const TopLine *from = g_ptr_array_index(right, i);
     while (first + i >= lines->len)
@@ -346,7 +346,7 @@ static void put_beside(GPtrArray *lines, guint first, GPtrArray *right) {
     g_autofree char *left = fit(to->text, LEFT_WIDTH, &used);
     g_free(to->text);
     to->text = g_steal_pointer(&left);
-    to->beside = g_strdup_printf("%*s  %s", (int)(LEFT_WIDTH - used), "", from->text);
+    to->right_column = g_strdup_printf("%*s  %s", (int)(LEFT_WIDTH - used), "", from->text);
   }
 }
 
@@ -374,8 +374,8 @@ static void add_help(GPtrArray *lines, guint width) {
 GPtrArray *top_frame_new(const TopView *view) {
   GPtrArray *lines = lines_new();
   add_head(lines, view);
-  const gboolean is_shared = array(view->now, "members") != NULL;
-  (is_shared ? add_etcd : add_work)(lines, view);
+  const gboolean is_multihost = array(view->now, "members") != NULL;
+  (is_multihost ? add_etcd : add_work)(lines, view);
   add(lines, view->width, TOP_PLAIN, "%s", "");
   const guint first = lines->len;
   if (view->help) {
@@ -383,17 +383,17 @@ GPtrArray *top_frame_new(const TopView *view) {
   } else {
     add_operations(lines, view);
     add(lines, view->width, TOP_PLAIN, "%s", "");
-    (is_shared ? add_members_and_hosts : add_nodes)(lines, view);
-    const gboolean beside = view->width >= BESIDE_WIDTH;
+    (is_multihost ? add_members_and_hosts : add_nodes)(lines, view);
+    const gboolean right_column = view->width >= TWO_COLUMN_WIDTH;
     /* Number of screen lines that are not available for the list of hot keys. */
-    const guint above = beside ? first + 1 : lines->len + 2;
+    const guint above = right_column ? first + 1 : lines->len + 2;
     const guint space = view->height == 0      ? TOP_KEYS_PLAIN
                         : view->height > above ? view->height - above
                                                : 0;
     g_autoptr(GPtrArray) keys = lines_new();
-    add_keys(keys, view, beside ? view->width - LEFT_WIDTH - 2 : view->width, space);
-    if (beside) {
-      put_beside(lines, first, keys);
+    add_keys(keys, view, right_column ? view->width - LEFT_WIDTH - 2 : view->width, space);
+    if (right_column) {
+      add_right_column(lines, first, keys);
     } else {
       add(lines, view->width, TOP_PLAIN, "%s", "");
       g_ptr_array_extend_and_steal(lines, g_steal_pointer(&keys));

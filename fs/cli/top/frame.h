@@ -16,15 +16,15 @@ typedef enum { TOP_PLAIN, TOP_HEADER, TOP_GOOD, TOP_WARNING, TOP_BAD } TopStyle;
 typedef struct {
   char *text;
   TopStyle style;
-  char *beside; /* Unstyled text displayed to the right of `text`; NULL if there is none. */
+  char *right_column; /* Unstyled text displayed to the right of `text`; NULL if there is none. */
 } TopLine;
 
 /* Sort orders of the node table. */
 typedef enum { TOP_BY_NUMBER, TOP_BY_LAG, TOP_BY_KEYS, TOP_BY_SIZE, TOP_SORTS } TopSort;
 
 typedef struct {
-  /* The previous and the latest reading. If `former` is NULL, no rates are shown. */
-  JsonObject *former, *now;
+  /* The previous and the latest reading. If `previous` is NULL, no rates are shown. */
+  JsonObject *previous, *now;
   double seconds; /* Time between the two readings. */
   const char *mountpoint;
   const char *notice; /* Message shown instead of the possibly outdated health verdict, or NULL. */

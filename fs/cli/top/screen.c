@@ -17,14 +17,14 @@ static const char enter_text[] = "\033[?1049h\033[?25l",
                   leave_text[] = "\033[0m\033[?25h\033[?1049l";
 
 /* The original and the modified terminal settings; constant while `has_keys` is set. */
-static struct termios former, own;
+static struct termios previous, own;
 static volatile sig_atomic_t entered, has_keys;
 /* Set if the screen may differ from what was last drawn and needs a full redraw. */
-static volatile sig_atomic_t disturbed;
+static volatile sig_atomic_t needs_redraw;
 static GPtrArray *shown; /* The lines currently on the screen, as strings. */
 static gboolean plain;   /* Set if colors are disabled by NO_COLOR. */
 
-gboolean top_screen_is_there(void) {
+gboolean top_screen_is_available(void) {
   const char *terminal = g_getenv("TERM");
   return isatty(STDOUT_FILENO) && terminal != NULL && *terminal != '\0' &&
          strcmp(terminal, "dumb") != 0;
@@ -55,7 +55,7 @@ static void write_all(const char *text, gsize len) {
 
 static void switch_on(void) {
   entered = 1;
-  disturbed = 1;
+  needs_redraw = 1;
   if (has_keys)
     tcsetattr(STDIN_FILENO, TCSANOW, &own);
   write_all(enter_text, sizeof enter_text - 1);
@@ -67,7 +67,7 @@ static void switch_off(void) {
   entered = 0;
   write_all(leave_text, sizeof leave_text - 1);
   if (has_keys)
-    tcsetattr(STDIN_FILENO, TCSANOW, &former);
+    tcsetattr(STDIN_FILENO, TCSANOW, &previous);
 }
 
 /* Signal handler that restores the terminal and then lets the signal take its default action. */
@@ -89,7 +89,7 @@ static void restore_and_raise(int number) {
 }
 
 static void note_size(int number) {
-  disturbed = 1;
+  needs_redraw = 1;
 }
 
 /* ---- entering and leaving the screen ---- */
@@ -101,8 +101,8 @@ void top_screen_enter(void) {
   const char *no_colour = g_getenv("NO_COLOR");
   plain = no_colour != NULL && *no_colour != '\0';
   shown = g_ptr_array_new_with_free_func(g_free);
-  has_keys = isatty(STDIN_FILENO) && tcgetattr(STDIN_FILENO, &former) == 0;
-  own = former;
+  has_keys = isatty(STDIN_FILENO) && tcgetattr(STDIN_FILENO, &previous) == 0;
+  own = previous;
   own.c_lflag &= ~(tcflag_t)(ICANON | ECHO);
   own.c_cc[VMIN] = 1;
   own.c_cc[VTIME] = 0;
@@ -134,13 +134,13 @@ static char *styled(const TopLine *line) {
                                       [TOP_BAD] = "\033[1;31m"};
   const gboolean bare = plain || line->style == TOP_PLAIN;
   return g_strconcat(bare ? "" : codes[line->style], line->text, bare ? "" : "\033[0m",
-                     line->beside, NULL);
+                     line->right_column, NULL);
 }
 
 void top_screen_draw(GPtrArray *lines) {
   g_autoptr(GString) out = g_string_new(NULL);
-  if (disturbed) {
-    disturbed = 0;
+  if (needs_redraw) {
+    needs_redraw = 0;
     g_ptr_array_set_size(shown, 0);
     g_string_append(out, "\033[2J");
   }

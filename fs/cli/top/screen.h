@@ -18,7 +18,7 @@ G_BEGIN_DECLS
 
 /* Returns TRUE if standard output is a terminal that supports escape sequences. Returns FALSE
  * for a pipe and for TERM=dumb. */
-gboolean top_screen_is_there(void);
+gboolean top_screen_is_available(void);
 /* Returns the size of the terminal. Without a terminal, the width is $COLUMNS (80 by default)
  * and the height is 0. */
 void top_screen_size(guint *out_width, guint *out_height);

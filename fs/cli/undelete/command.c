@@ -22,13 +22,13 @@ typedef struct {
   const char *path; /* The path as the user gave it. */
   char *at;
   /* Maps a mount point to the snapshot that --at resolved to for an earlier path in that store. */
-  GHashTable *moments;
+  GHashTable *snapshots;
   const char *into;
   gboolean json;
   char *root, *key;
   char *target; /* Destination directory, to which the restored paths are relative. */
-  gboolean lacked_room;
-  GString *stays; /* Paths skipped because they exist, as the elements of a JSON array. */
+  gboolean ran_out_of_space;
+  GString *skipped; /* Paths skipped because they exist, as the elements of a JSON array. */
 } Undelete;
 
 static void undelete_clear(Undelete *u) {
@@ -36,7 +36,7 @@ static void undelete_clear(Undelete *u) {
   g_free(u->root);
   g_free(u->key);
   g_free(u->target);
-  g_string_free(u->stays, TRUE);
+  g_string_free(u->skipped, TRUE);
 }
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Undelete, undelete_clear)
 
@@ -46,8 +46,8 @@ static void append_json_text(GString *out, const char *text) {
 }
 
 static int fail(const Undelete *u, const char *what, int error) {
-  if (error == EOPNOTSUPP && cli_is_shared(u->root))
-    cli_fail(CLI_CODE_UNSUPPORTED, "undelete: " QFS_NO_PAST);
+  if (error == EOPNOTSUPP && cli_is_multihost(u->root))
+    cli_fail(CLI_CODE_UNSUPPORTED, "undelete: " QFS_NO_HISTORY);
   else
     cli_fail(cli_code(error), "undelete: %s: %s", what,
              error == ESTALE ? "its moment has ended meanwhile" : g_strerror(error));
@@ -58,7 +58,7 @@ static int fail(const Undelete *u, const char *what, int error) {
 
 /* Opens the root directory of the snapshot `when`, which is a snapshot name or a time. On
  * failure, returns -1 and sets errno. */
-static int open_moment(const Undelete *u, const char *when) {
+static int open_snapshot(const Undelete *u, const char *when) {
   g_autofree char *snapshot =
                       g_build_filename(u->root, ".quorumfs", QFS_SNAPSHOTS_NAME, when, NULL),
                   *automatic = g_build_filename(u->root, ".quorumfs", QFS_AT_NAME, when, NULL);
@@ -67,11 +67,11 @@ static int open_moment(const Undelete *u, const char *when) {
 }
 
 /* Opens the parent directory of `key` in a snapshot without following symbolic links. Takes
- * ownership of `moment`, the descriptor of the snapshot's root. On failure, returns -1 and sets
+ * ownership of `snapshot_fd`, the descriptor of the snapshot's root. On failure, returns -1 and sets
  * errno. */
-static int open_parent(int moment, const char *key) {
+static int open_parent(int snapshot_fd, const char *key) {
   g_auto(GStrv) way = g_strsplit(key, "/", -1);
-  int fd = moment;
+  int fd = snapshot_fd;
   for (guint i = 0; fd >= 0 && way[i] != NULL && way[i + 1] != NULL; i++) {
     const int next = openat(fd, way[i], OPEN_DIRECTORY | O_NOFOLLOW);
     const int error = errno == ENOTDIR || errno == ELOOP ? ENOENT : errno;
@@ -109,8 +109,9 @@ static int count_names(int parent, const char *name, guint64 *n) {
 
 /* Gets the attributes that the key had in the snapshot `when`. If the key was a directory and
  * `out_names` is not NULL, also counts the entries below it. Returns 0 or an errno value. */
-static int look_at(const Undelete *u, const char *when, struct stat *out, guint64 *out_names) {
-  const int parent = open_parent(open_moment(u, when), u->key);
+static int stat_in_snapshot(const Undelete *u, const char *when, struct stat *out,
+                            guint64 *out_names) {
+  const int parent = open_parent(open_snapshot(u, when), u->key);
   if (parent < 0)
     return errno;
   int error = fstatat(parent, name_of(u->key), out, AT_SYMLINK_NOFOLLOW) == 0 ? 0 : errno;
@@ -120,46 +121,47 @@ static int look_at(const Undelete *u, const char *when, struct stat *out, guint6
   return error;
 }
 
-static const char *time_of(JsonArray *moments, guint i) {
-  return json_object_get_string_member(json_array_get_object_element(moments, i), "time");
+static const char *time_of(JsonArray *snapshots, guint i) {
+  return json_object_get_string_member(json_array_get_object_element(snapshots, i), "time");
 }
 
-static const char *snapshot_of(JsonArray *moments, guint i) {
-  return json_object_get_string_member_with_default(json_array_get_object_element(moments, i),
+static const char *snapshot_of(JsonArray *snapshots, guint i) {
+  return json_object_get_string_member_with_default(json_array_get_object_element(snapshots, i),
                                                     "snapshot", NULL);
 }
 
 /* Returns the --at argument that selects snapshot `i`: its name if it has one, and otherwise its
  * time. */
-static const char *when_of(JsonArray *moments, guint i) {
-  return snapshot_of(moments, i) != NULL ? snapshot_of(moments, i) : time_of(moments, i);
+static const char *when_of(JsonArray *snapshots, guint i) {
+  return snapshot_of(snapshots, i) != NULL ? snapshot_of(snapshots, i) : time_of(snapshots, i);
 }
 
-static void append_moment(const Undelete *u, GString *out, JsonArray *moments, guint i, guint64 n) {
-  const char *snapshot = snapshot_of(moments, i);
+static void append_snapshot(const Undelete *u, GString *out, JsonArray *snapshots, guint i,
+                            guint64 n) {
+  const char *snapshot = snapshot_of(snapshots, i);
   if (!u->json) {
-    g_autofree char *name = qfs_shell_word(when_of(moments, i));
-    g_string_append_printf(out, "%s  %10" G_GUINT64_FORMAT "%s%s\n", time_of(moments, i), n,
+    g_autofree char *name = qfs_shell_word(when_of(snapshots, i));
+    g_string_append_printf(out, "%s  %10" G_GUINT64_FORMAT "%s%s\n", time_of(snapshots, i), n,
                            snapshot != NULL ? "  snapshot " : "", snapshot != NULL ? name : "");
     return;
   }
   g_string_append_printf(out, "%s{\"time\": \"%s\", \"names\": %" G_GUINT64_FORMAT ", \"at\": ",
-                         out->str[out->len - 1] == '[' ? "" : ", ", time_of(moments, i), n);
-  append_json_text(out, when_of(moments, i));
+                         out->str[out->len - 1] == '[' ? "" : ", ", time_of(snapshots, i), n);
+  append_json_text(out, when_of(snapshots, i));
   g_string_append_c(out, '}');
 }
 
-static int list_moments(const Undelete *u, JsonArray *moments) {
+static int list_snapshots(const Undelete *u, JsonArray *snapshots) {
   g_autoptr(GString) out = g_string_new(u->json ? "{\"command\": \"undelete\", \"moments\": ["
                                                 : "moment                     names\n");
-  for (guint i = 0; i < json_array_get_length(moments); i++) {
+  for (guint i = 0; i < json_array_get_length(snapshots); i++) {
     struct stat st;
     guint64 names = 0;
-    const int error = look_at(u, when_of(moments, i), &st, &names);
+    const int error = stat_in_snapshot(u, when_of(snapshots, i), &st, &names);
     if (error == 0)
-      append_moment(u, out, moments, i, names);
+      append_snapshot(u, out, snapshots, i, names);
     else if (error != ENOENT && error != ESTALE)
-      fail(u, when_of(moments, i), error);
+      fail(u, when_of(snapshots, i), error);
   }
   cli_print(u->json ? g_string_append(out, "]}\n")->str : qfs_printable(out->str));
   cli_fail(CLI_CODE_USAGE, "undelete: %s is a tree: choose one of these moments with --at",
@@ -175,14 +177,14 @@ static gboolean is_same_time(struct timespec a, struct timespec b) {
  * `when`. Returns FALSE if either file cannot be read. */
 static gboolean has_bytes_of(const Undelete *u, const char *path, const char *when) {
   static char then[1 << 17], now[sizeof then];
-  const int parent = open_parent(open_moment(u, when), u->key);
+  const int parent = open_parent(open_snapshot(u, when), u->key);
   const int old = parent >= 0 ? openat(parent, name_of(u->key), O_RDONLY | O_CLOEXEC) : -1;
-  const int living = open(path, O_RDONLY | O_CLOEXEC);
+  const int live_fd = open(path, O_RDONLY | O_CLOEXEC);
   gssize len;
-  while ((len = read(old, then, sizeof then)) > 0 && read(living, now, (gsize)len) == len &&
+  while ((len = read(old, then, sizeof then)) > 0 && read(live_fd, now, (gsize)len) == len &&
          memcmp(then, now, (gsize)len) == 0)
     ;
-  const int fds[] = {parent, old, living};
+  const int fds[] = {parent, old, live_fd};
   for (gsize i = 0; i < G_N_ELEMENTS(fds); i++)
     if (fds[i] >= 0)
       close(fds[i]);
@@ -192,7 +194,7 @@ static gboolean has_bytes_of(const Undelete *u, const char *path, const char *wh
 /* With --into, returns TRUE if the version in the snapshot `when` equals the live file, because
  * the user then wants an older version. Equal size and mtime are not proof, since anyone can set
  * mtime. Unless the ctime matches too, the contents are compared. */
-static gboolean is_as_now(const Undelete *u, const char *when, const struct stat *then) {
+static gboolean equals_live_file(const Undelete *u, const char *when, const struct stat *then) {
   g_autofree char *path = g_build_filename(u->root, u->key, NULL);
   struct stat now;
   if (u->into == NULL || lstat(path, &now) != 0 || now.st_size != then->st_size ||
@@ -205,7 +207,7 @@ static gboolean is_as_now(const Undelete *u, const char *when, const struct stat
 /* Sets u->at to the newest snapshot that contains the key, preferring with --into one in which
  * the file differs from the live version. If the key is a directory, lists the snapshots instead
  * and fails. Returns an exit status. */
-static int choose_moment(Undelete *u) {
+static int choose_snapshot(Undelete *u) {
   g_autoptr(JsonParser) parser = json_parser_new();
   g_autoptr(GError) error = NULL;
   JsonObject *status = cli_read_status(u->root, parser, &error);
@@ -213,29 +215,29 @@ static int choose_moment(Undelete *u) {
     cli_fail(CLI_CODE_FAILED, "undelete: %s", error != NULL ? error->message : "no past is kept");
     return CLI_FAILED;
   }
-  JsonArray *moments = json_object_get_array_member(status, "moments");
-  for (guint i = json_array_get_length(moments); i-- > 0;) {
+  JsonArray *snapshots = json_object_get_array_member(status, "moments");
+  for (guint i = json_array_get_length(snapshots); i-- > 0;) {
     struct stat st;
-    const int failure = look_at(u, when_of(moments, i), &st, NULL);
+    const int failure = stat_in_snapshot(u, when_of(snapshots, i), &st, NULL);
     if (failure == ENOENT || failure == ESTALE)
       continue;
     if (failure != 0)
       return fail(u, u->path, failure);
     if (S_ISDIR(st.st_mode))
-      return list_moments(u, moments);
-    const gboolean is_other = !is_as_now(u, when_of(moments, i), &st);
+      return list_snapshots(u, snapshots);
+    const gboolean is_other = !equals_live_file(u, when_of(snapshots, i), &st);
     if (is_other || u->at == NULL) {
       g_free(u->at);
-      u->at = g_strdup(when_of(moments, i));
+      u->at = g_strdup(when_of(snapshots, i));
     }
     if (is_other)
       break;
   }
   if (u->at != NULL)
     return CLI_OK;
-  if (json_array_get_length(moments) > 0)
+  if (json_array_get_length(snapshots) > 0)
     cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s: no moment has it; the oldest that is kept is of %s",
-             u->path, time_of(moments, 0));
+             u->path, time_of(snapshots, 0));
   else
     cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s: the store keeps no moment%s", u->path,
              json_object_get_int_member(status, "history_s") == 0 ? " (history=0)" : " at present");
@@ -244,21 +246,21 @@ static int choose_moment(Undelete *u) {
 
 /* ---- restoring ---- */
 
-static void tell_stays(const char *path, gpointer data) {
+static void report_skipped(const char *path, gpointer data) {
   Undelete *u = data;
   g_autofree char *whole = g_build_filename(u->target, path, NULL);
   if (u->json) {
-    append_json_text(g_string_append(u->stays, u->stays->len > 0 ? ", " : ""), whole);
+    append_json_text(g_string_append(u->skipped, u->skipped->len > 0 ? ", " : ""), whole);
     return;
   }
   g_autofree char *quoted = qfs_shell_word(whole);
   printf("is there and stays: %s\n", qfs_printable(quoted));
 }
 
-static void tell_failed(const char *path, int error, gpointer data) {
+static void report_failed(const char *path, int error, gpointer data) {
   Undelete *u = data;
   g_autofree char *whole = g_build_filename(u->target, path, NULL);
-  u->lacked_room |= error == ENOSPC;
+  u->ran_out_of_space |= error == ENOSPC;
   fail(u, whole, error);
 }
 
@@ -269,12 +271,12 @@ static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
     g_string_append_printf(out,
                            ", \"restored\": %" G_GUINT64_FORMAT ", \"failed\": %" G_GUINT64_FORMAT
                            ", \"stayed\": [%s]}\n",
-                           counts->restored, counts->failed, u->stays->str);
+                           counts->restored, counts->failed, u->skipped->str);
   } else {
     g_string_printf(out,
                     "%" G_GUINT64_FORMAT " brought back from %s, %" G_GUINT64_FORMAT
                     " there already, %" G_GUINT64_FORMAT " failed\n",
-                    counts->restored, qfs_printable(u->at), counts->stayed, counts->failed);
+                    counts->restored, qfs_printable(u->at), counts->n_skipped, counts->failed);
   }
   return cli_print(out->str) && counts->failed == 0 ? CLI_OK : CLI_FAILED;
 }
@@ -310,15 +312,16 @@ static gboolean is_name_taken(const Undelete *u, const QfsRestore *what) {
 }
 
 static int restore(Undelete *u) {
-  QfsRestore what = {.stays = tell_stays, .failed = tell_failed, .data = u, .stop = &stopped_by};
+  QfsRestore what = {
+      .skipped = report_skipped, .failed = report_failed, .data = u, .stop = &stopped_by};
   u->target = g_strdup(u->into != NULL ? u->into : u->root);
   what.to = open(u->target, OPEN_DIRECTORY);
   if (what.to < 0)
     return fail(u, u->target, errno);
   /* Keeping the snapshot's root open prevents the snapshot from expiring. */
-  const int moment = open_moment(u, u->at);
+  const int snapshot_fd = open_snapshot(u, u->at);
   const gboolean is_by_name = u->into != NULL && u->key[0] != '\0';
-  what.from = moment < 0 ? -1 : open_parent(dup(moment), is_by_name ? u->key : "");
+  what.from = snapshot_fd < 0 ? -1 : open_parent(dup(snapshot_fd), is_by_name ? u->key : "");
   what.path = is_by_name ? name_of(u->key) : u->key;
   int status = what.from < 0 ? fail(u, u->at, errno) : CLI_OK;
   if (status == CLI_OK && is_by_name && is_name_taken(u, &what))
@@ -334,22 +337,22 @@ static int restore(Undelete *u) {
     cli_fail(CLI_CODE_FAILED, "undelete: interrupted; run it again for the rest");
     status = CLI_FAILED;
   }
-  if (u->lacked_room && !u->json)
+  if (u->ran_out_of_space && !u->json)
     cli_error("undelete: the disk is full, and the next write may end automatic moments: bring the "
               "rest to another disk now, with --into");
-  if (moment >= 0)
-    close(moment);
+  if (snapshot_fd >= 0)
+    close(snapshot_fd);
   close(what.to);
   return status;
 }
 
 /* Checks that the snapshot named by --at exists and contains the key. Returns an exit status. */
-static int check_moment(const Undelete *u) {
+static int check_snapshot(const Undelete *u) {
   gint64 time_s;
-  const int fd = open_moment(u, u->at);
+  const int fd = open_snapshot(u, u->at);
   if (fd < 0 && errno != ENOENT)
     return fail(u, u->at, errno);
-  if (fd < 0 && !qfs_moment_time_parse(u->at, 0, &time_s)) {
+  if (fd < 0 && !qfs_snapshot_time_parse(u->at, 0, &time_s)) {
     cli_fail(CLI_CODE_USAGE,
              "undelete: --at: '%s' is no snapshot, and no time such as -1h or 2026-12-18T10:00:00Z",
              u->at);
@@ -364,7 +367,7 @@ static int check_moment(const Undelete *u) {
   }
   close(fd);
   struct stat st;
-  const int error = look_at(u, u->at, &st, NULL);
+  const int error = stat_in_snapshot(u, u->at, &st, NULL);
   if (error == ENOENT)
     cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s was not there at %s", u->path, u->at);
   return error == 0 ? CLI_OK : error == ENOENT ? CLI_FAILED : fail(u, u->path, error);
@@ -373,8 +376,8 @@ static int check_moment(const Undelete *u) {
 /* Replaces a time in u->at with the name of the snapshot that it currently resolves to. A
  * relative time such as "-1h" changes its meaning as time passes, and all paths of one store
  * must be restored from the same snapshot. */
-static int fix_moment(Undelete *u) {
-  const char *fixed = g_hash_table_lookup(u->moments, u->root);
+static int resolve_snapshot(Undelete *u) {
+  const char *fixed = g_hash_table_lookup(u->snapshots, u->root);
   if (fixed != NULL) {
     g_free(u->at);
     u->at = g_strdup(fixed);
@@ -390,13 +393,13 @@ static int fix_moment(Undelete *u) {
     return CLI_OK;
   /* A time such as "23:59" that was meant for yesterday refers to today, and so lies in the
    * future. */
-  if (qfs_moment_time_parse(u->at, now_s, &time_s) && time_s > now_s) {
+  if (qfs_snapshot_time_parse(u->at, now_s, &time_s) && time_s > now_s) {
     cli_fail(CLI_CODE_USAGE, "undelete: --at %s is in the future: add the date", u->at);
     return CLI_USAGE;
   }
   g_free(u->at);
   u->at = g_strdup(name_of(target));
-  g_hash_table_insert(u->moments, g_strdup(u->root), g_strdup(u->at));
+  g_hash_table_insert(u->snapshots, g_strdup(u->root), g_strdup(u->at));
   return CLI_OK;
 }
 
@@ -415,22 +418,22 @@ static int check_access(const Undelete *u) {
 
 /* Resolves `path` against $PWD if the working directory no longer exists. The working directory
  * may be the very thing that was deleted, and the shell still knows its path. */
-static char *from_former_directory(const char *path) {
+static char *resolve_in_deleted_cwd(const char *path) {
   g_autofree char *now = getcwd(NULL, 0);
-  const char *former = g_getenv("PWD");
-  return now == NULL && path[0] != '\0' && former != NULL && former[0] == '/'
-             ? g_canonicalize_filename(path, former)
+  const char *previous = g_getenv("PWD");
+  return now == NULL && path[0] != '\0' && previous != NULL && previous[0] == '/'
+             ? g_canonicalize_filename(path, previous)
              : g_strdup(path);
 }
 
-static gboolean is_in_the_past(const char *directory) {
+static gboolean is_in_snapshot(const char *directory) {
   g_autofree char *path = realpath(directory, NULL);
   return path != NULL && (strstr(path, "/.quorumfs/" QFS_SNAPSHOTS_NAME) != NULL ||
                           strstr(path, "/.quorumfs/" QFS_AT_NAME) != NULL);
 }
 
 static int run(Undelete *u) {
-  if (u->into != NULL && is_in_the_past(u->into))
+  if (u->into != NULL && is_in_snapshot(u->into))
     return fail(u, u->into, EROFS);
   if (u->at != NULL && !qfs_name_is_valid(u->at, NULL)) {
     cli_fail(CLI_CODE_USAGE, "undelete: --at takes a time or the name of a snapshot, and no path");
@@ -440,9 +443,9 @@ static int run(Undelete *u) {
     return CLI_FAILED;
   int status = check_access(u);
   if (status == CLI_OK && u->at != NULL)
-    status = fix_moment(u);
+    status = resolve_snapshot(u);
   if (status == CLI_OK)
-    status = u->at != NULL ? check_moment(u) : choose_moment(u);
+    status = u->at != NULL ? check_snapshot(u) : choose_snapshot(u);
   return status == CLI_OK ? restore(u) : status;
 }
 
@@ -477,15 +480,15 @@ int cli_undelete(int argc, char **argv) {
   if (arguments == NULL)
     return status;
   status = CLI_OK;
-  g_autoptr(GHashTable) moments = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+  g_autoptr(GHashTable) snapshots = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
   for (guint i = 0; arguments[i] != NULL && stopped_by == 0; i++) {
-    g_autofree char *path = from_former_directory(arguments[i]);
+    g_autofree char *path = resolve_in_deleted_cwd(arguments[i]);
     g_auto(Undelete) u = {.path = path,
                           .at = g_strdup(at),
-                          .moments = moments,
+                          .snapshots = snapshots,
                           .into = into,
                           .json = json,
-                          .stays = g_string_new(NULL)};
+                          .skipped = g_string_new(NULL)};
     const int own = run(&u);
     status = MAX(status, own);
   }

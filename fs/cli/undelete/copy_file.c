@@ -42,7 +42,7 @@ static int copy_xattrs(int from, int to, const char *from_path, const char *to_p
   return error;
 }
 
-int qfs_make_attributes_like(int from, const struct stat *st, int to, gboolean has_mode) {
+int qfs_copy_attributes(int from, const struct stat *st, int to, gboolean has_mode) {
   const struct timespec times[] = {st->st_atim, st->st_mtim};
   int error = 0;
   /* Remove the ACLs inherited from the directory, which could grant more access than the
@@ -94,53 +94,53 @@ static int copy_bytes(int from, int to, const struct stat *st) {
 
 /* ---- kinds of files ---- */
 
-static int fill(const QfsLike *like, int to, gboolean has_mode) {
-  const int from = openat(like->from, like->name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+static int fill(const QfsFileCopy *spec, int to, gboolean has_mode) {
+  const int from = openat(spec->from, spec->name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
   if (from < 0)
     return errno;
-  int error = copy_bytes(from, to, &like->st);
+  int error = copy_bytes(from, to, &spec->st);
   if (error == 0)
-    error = qfs_make_attributes_like(from, &like->st, to, has_mode);
+    error = qfs_copy_attributes(from, &spec->st, to, has_mode);
   close(from);
   return error;
 }
 
-static int make_value(const QfsLike *like, const char *name) {
-  const struct stat *st = &like->st;
-  const gboolean has_mode = like->inherits_nothing && st->st_uid == geteuid() &&
+static int make_value(const QfsFileCopy *spec, const char *name) {
+  const struct stat *st = &spec->st;
+  const gboolean has_mode = spec->inherits_nothing && st->st_uid == geteuid() &&
                             st->st_gid == getegid() && (st->st_mode & (07000 | S_IWUSR)) == S_IWUSR;
   /* Avoid O_EXCL where that is safe, because it costs quorumfs an extra put. Without it, the
    * first write creates the file. */
-  const int to = openat(like->to, name,
-                        O_WRONLY | O_CREAT | O_CLOEXEC | (like->is_private ? O_NOFOLLOW : O_EXCL),
+  const int to = openat(spec->to, name,
+                        O_WRONLY | O_CREAT | O_CLOEXEC | (spec->is_private ? O_NOFOLLOW : O_EXCL),
                         has_mode ? st->st_mode & 0777 : 0600);
   if (to < 0)
     return errno;
-  const int error = fill(like, to, has_mode);
+  const int error = fill(spec, to, has_mode);
   return close(to) != 0 && error == 0 ? errno : error;
 }
 
-static int make_symlink(const QfsLike *like, const char *name) {
+static int make_symlink(const QfsFileCopy *spec, const char *name) {
   char target[PATH_MAX + 1];
-  const gssize len = readlinkat(like->from, like->name, target, sizeof target - 1);
+  const gssize len = readlinkat(spec->from, spec->name, target, sizeof target - 1);
   if (len < 0)
     return errno;
   target[len] = '\0';
-  return error_of(symlinkat(target, like->to, name));
+  return error_of(symlinkat(target, spec->to, name));
 }
 
 /* Applies the source's attributes to the new symbolic link or special file `made`, an O_PATH
  * descriptor. The file type is verified first, because the directory's owner may have swapped in
  * another file. */
-static int give_attributes(const QfsLike *like, int made) {
-  const struct stat *st = &like->st;
+static int give_attributes(const QfsFileCopy *spec, int made) {
+  const struct stat *st = &spec->st;
   const struct timespec times[] = {st->st_atim, st->st_mtim};
   struct stat now;
   if (fstat(made, &now) != 0)
     return errno;
   if ((now.st_mode & S_IFMT) != (st->st_mode & S_IFMT) || now.st_rdev != st->st_rdev)
     return EBUSY;
-  g_autofree char *from = g_strdup_printf("/proc/self/fd/%d/%s", like->from, like->name),
+  g_autofree char *from = g_strdup_printf("/proc/self/fd/%d/%s", spec->from, spec->name),
                   *to = g_strdup_printf("/proc/self/fd/%d", made);
   removexattr(to, "system.posix_acl_access");
   int error =
@@ -152,17 +152,17 @@ static int give_attributes(const QfsLike *like, int made) {
   return error != 0 ? error : error_of(utimensat(AT_FDCWD, to, times, 0));
 }
 
-static int make_other(const QfsLike *like, const char *name) {
-  const struct stat *st = &like->st;
+static int make_other(const QfsFileCopy *spec, const char *name) {
+  const struct stat *st = &spec->st;
   int error = S_ISLNK(st->st_mode)
-                  ? make_symlink(like, name)
-                  : error_of(mknodat(like->to, name, st->st_mode & S_IFMT, st->st_rdev));
+                  ? make_symlink(spec, name)
+                  : error_of(mknodat(spec->to, name, st->st_mode & S_IFMT, st->st_rdev));
   if (error != 0)
     return error;
-  const int made = openat(like->to, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+  const int made = openat(spec->to, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
   if (made < 0)
     return errno;
-  error = give_attributes(like, made);
+  error = give_attributes(spec, made);
   close(made);
   return error;
 }
@@ -185,16 +185,16 @@ int qfs_draft_publish(int dir, const char *draft, const char *name) {
   return is_there(dir, name) ? EEXIST : error_of(renameat(dir, draft, dir, name));
 }
 
-int qfs_make_like(const QfsLike *like) {
-  if (!like->is_in_draft && is_there(like->to, like->name))
+int qfs_copy_file(const QfsFileCopy *spec) {
+  if (!spec->is_in_draft && is_there(spec->to, spec->name))
     return EEXIST;
-  g_autofree char *name = like->is_in_draft ? g_strdup(like->name) : qfs_draft_name();
-  int error = S_ISREG(like->st.st_mode) ? make_value(like, name) : make_other(like, name);
+  g_autofree char *name = spec->is_in_draft ? g_strdup(spec->name) : qfs_draft_name();
+  int error = S_ISREG(spec->st.st_mode) ? make_value(spec, name) : make_other(spec, name);
   if (error == EEXIST)
     return error;
-  if (error == 0 && !like->is_in_draft)
-    error = qfs_draft_publish(like->to, name, like->name);
+  if (error == 0 && !spec->is_in_draft)
+    error = qfs_draft_publish(spec->to, name, spec->name);
   if (error != 0)
-    unlinkat(like->to, name, 0);
+    unlinkat(spec->to, name, 0);
   return error;
 }

@@ -26,16 +26,16 @@ typedef struct {
   gboolean is_in_draft;
   /* Set if `is_in_draft` is set and no other user can create entries in the destination. */
   gboolean is_private;
-} QfsLike;
+} QfsFileCopy;
 
 /* Copies a file of any type except a directory. Returns EEXIST if the name already exists in the
  * destination. A failure leaves no partial file behind. */
-int qfs_make_like(const QfsLike *like);
+int qfs_copy_file(const QfsFileCopy *spec);
 /* Gives the open file `to` the owner, extended attributes, mode and times of the file `from`,
  * whose attributes are `st`. Set `has_mode` if `to` already has the right owner and mode. If the
  * caller is not permitted to change the owner, the file stays owned by the caller and no error
  * is returned. */
-int qfs_make_attributes_like(int from, const struct stat *st, int to, gboolean has_mode);
+int qfs_copy_attributes(int from, const struct stat *st, int to, gboolean has_mode);
 
 /* Returns a newly allocated random name, under which a file or tree is built until it is
  * complete. */

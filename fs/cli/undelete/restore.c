@@ -26,11 +26,11 @@
 typedef struct {
   const QfsRestore *what;
   GThreadPool *pool;
-  /* Maps the st_ino of each hard-linked file to its first restored name (`First`). Only the
+  /* Maps the st_ino of each hard-linked file to its first restored name (`FirstLink`). Only the
    * walking thread uses this table. */
   GHashTable *linked;
   GMutex lock;
-  GCond has_room;
+  GCond has_capacity;
   guint waiting; /* Number of files that the pool has not finished; protected by `lock`. */
   QfsRestoreCounts counts; /* Protected by `lock`. */
 } Run;
@@ -46,7 +46,7 @@ struct Directory {
   /* Temporary path of a new directory until it is renamed; NULL if the directory already
    * existed. */
   char *draft_path;
-  gboolean inherits_nothing, is_private; /* See the fields of the same names in QfsLike. */
+  gboolean inherits_nothing, is_private; /* See the fields of the same names in QfsFileCopy. */
   /* Set if the directory already existed with the same mtime as in the source. That mtime is
    * restored at the end. */
   gboolean has_old_time;
@@ -57,11 +57,11 @@ struct Directory {
 typedef struct {
   char *path, *draft_path; /* Final and temporary path of the directory that contains the name. */
   char *name;
-} First;
+} FirstLink;
 
 typedef struct {
   Directory *dir;
-  QfsLike like; /* The file to copy. The job owns like.name. */
+  QfsFileCopy spec; /* The file to copy. The job owns like.name. */
 } Job;
 
 static char *path_in(const Directory *dir, const char *name) {
@@ -74,8 +74,8 @@ static void count(Run *run, const char *path, int error) {
   if (error == 0) {
     run->counts.restored++;
   } else if (error == EEXIST) {
-    run->counts.stayed++;
-    what->stays(path, what->data);
+    run->counts.n_skipped++;
+    what->skipped(path, what->data);
   } else {
     run->counts.failed++;
     what->failed(path, error, what->data);
@@ -93,7 +93,7 @@ static gboolean has_time_of(const struct stat *now, const struct stat *then) {
 static void directory_unref(Directory *dir);
 
 static int finish_new(const Directory *dir) {
-  const int error = qfs_make_attributes_like(dir->from, &dir->st, dir->to, FALSE);
+  const int error = qfs_copy_attributes(dir->from, &dir->st, dir->to, FALSE);
   if (dir->parent->draft_path != NULL)
     return error;
   g_autofree char *draft = g_path_get_basename(dir->draft_path),
@@ -191,32 +191,32 @@ static Directory *enter(Directory *parent, const char *name, const struct stat *
 static void do_job(gpointer data, gpointer user_data) {
   Job *job = data;
   Run *run = user_data;
-  g_autofree char *path = path_in(job->dir, job->like.name);
-  count(run, path, qfs_make_like(&job->like));
+  g_autofree char *path = path_in(job->dir, job->spec.name);
+  count(run, path, qfs_copy_file(&job->spec));
   directory_unref(job->dir);
-  g_free((char *)job->like.name);
+  g_free((char *)job->spec.name);
   g_free(job);
   g_mutex_lock(&run->lock);
   if (--run->waiting == WAITING_MAX / 2)
-    g_cond_signal(&run->has_room);
+    g_cond_signal(&run->has_capacity);
   g_mutex_unlock(&run->lock);
 }
 
-static void make_later(Directory *dir, const QfsLike *like) {
+static void make_later(Directory *dir, const QfsFileCopy *spec) {
   Run *run = dir->run;
   g_mutex_lock(&run->lock);
   while (run->waiting >= WAITING_MAX)
-    g_cond_wait(&run->has_room, &run->lock);
+    g_cond_wait(&run->has_capacity, &run->lock);
   run->waiting++;
   g_mutex_unlock(&run->lock);
   Job *job = g_new(Job, 1);
-  *job = (Job){g_atomic_rc_box_acquire(dir), *like};
-  job->like.name = g_strdup(like->name);
+  *job = (Job){g_atomic_rc_box_acquire(dir), *spec};
+  job->spec.name = g_strdup(spec->name);
   g_thread_pool_push(run->pool, job, NULL);
 }
 
 static void first_free(gpointer data) {
-  First *first = data;
+  FirstLink *first = data;
   g_free(first->path);
   g_free(first->draft_path);
   g_free(first->name);
@@ -230,11 +230,11 @@ static int open_again(const Run *run, const char *path) {
   return (int)syscall(SYS_openat2, run->what->to, path[0] != '\0' ? path : ".", &how, sizeof how);
 }
 
-static int link_to(const Run *run, const First *first, const QfsLike *like) {
+static int link_to(const Run *run, const FirstLink *first, const QfsFileCopy *spec) {
   int dir = first->draft_path != NULL ? open_again(run, first->draft_path) : -1;
   if (dir < 0)
     dir = open_again(run, first->path);
-  const int error = dir < 0 || linkat(dir, first->name, like->to, like->name, 0) != 0 ? errno : 0;
+  const int error = dir < 0 || linkat(dir, first->name, spec->to, spec->name, 0) != 0 ? errno : 0;
   if (dir >= 0)
     close(dir);
   return error;
@@ -242,25 +242,25 @@ static int link_to(const Run *run, const First *first, const QfsLike *like) {
 
 /* Returns TRUE if the destination file exists with the same attributes as the source, either
  * because an earlier run restored it or because it was never changed. */
-static gboolean is_there_unchanged(const QfsLike *like) {
+static gboolean is_there_unchanged(const QfsFileCopy *spec) {
   struct stat now;
-  return fstatat(like->to, like->name, &now, AT_SYMLINK_NOFOLLOW) == 0 &&
-         has_time_of(&now, &like->st) && now.st_size == like->st.st_size &&
-         now.st_mode == like->st.st_mode && now.st_uid == like->st.st_uid &&
-         now.st_gid == like->st.st_gid;
+  return fstatat(spec->to, spec->name, &now, AT_SYMLINK_NOFOLLOW) == 0 &&
+         has_time_of(&now, &spec->st) && now.st_size == spec->st.st_size &&
+         now.st_mode == spec->st.st_mode && now.st_uid == spec->st.st_uid &&
+         now.st_gid == spec->st.st_gid;
 }
 
-static void make_linked(Directory *dir, const QfsLike *like) {
+static void make_linked(Directory *dir, const QfsFileCopy *spec) {
   Run *run = dir->run;
-  const guint64 ino = like->st.st_ino;
-  First *first = g_hash_table_lookup(run->linked, &ino);
-  g_autofree char *path = path_in(dir, like->name);
-  const int error = first != NULL ? link_to(run, first, like) : qfs_make_like(like);
+  const guint64 ino = spec->st.st_ino;
+  FirstLink *first = g_hash_table_lookup(run->linked, &ino);
+  g_autofree char *path = path_in(dir, spec->name);
+  const int error = first != NULL ? link_to(run, first, spec) : qfs_copy_file(spec);
   count(run, path, error);
-  if (first != NULL || (error != 0 && !(error == EEXIST && is_there_unchanged(like))))
+  if (first != NULL || (error != 0 && !(error == EEXIST && is_there_unchanged(spec))))
     return;
-  first = g_new(First, 1);
-  *first = (First){g_strdup(dir->path), g_strdup(dir->draft_path), g_strdup(like->name)};
+  first = g_new(FirstLink, 1);
+  *first = (FirstLink){g_strdup(dir->path), g_strdup(dir->draft_path), g_strdup(spec->name)};
   g_hash_table_insert(run->linked, g_memdup2(&ino, sizeof ino), first);
 }
 
@@ -271,27 +271,27 @@ static void restore_all(Directory *dir);
 /* Restores the entry `name` of `dir`. If `rest` lists further path components, only that path
  * below `name` is restored. `rest` may be NULL. */
 static void restore_name(Directory *dir, const char *name, char **rest) {
-  QfsLike like = {.from = dir->from,
-                  .to = dir->to,
-                  .name = name,
-                  .inherits_nothing = dir->inherits_nothing,
-                  .is_in_draft = dir->draft_path != NULL,
-                  .is_private = dir->is_private};
-  if (fstatat(dir->from, name, &like.st, AT_SYMLINK_NOFOLLOW) != 0) {
+  QfsFileCopy spec = {.from = dir->from,
+                      .to = dir->to,
+                      .name = name,
+                      .inherits_nothing = dir->inherits_nothing,
+                      .is_in_draft = dir->draft_path != NULL,
+                      .is_private = dir->is_private};
+  if (fstatat(dir->from, name, &spec.st, AT_SYMLINK_NOFOLLOW) != 0) {
     const int error = errno;
     g_autofree char *path = path_in(dir, name);
     count(dir->run, path, error);
-  } else if (S_ISDIR(like.st.st_mode)) {
-    Directory *below = enter(dir, name, &like.st);
+  } else if (S_ISDIR(spec.st.st_mode)) {
+    Directory *below = enter(dir, name, &spec.st);
     if (below != NULL && rest != NULL && rest[0] != NULL)
       restore_name(below, rest[0], rest + 1);
     else if (below != NULL)
       restore_all(below);
     g_clear_pointer(&below, directory_unref);
-  } else if (like.st.st_nlink > 1) {
-    make_linked(dir, &like);
+  } else if (spec.st.st_nlink > 1) {
+    make_linked(dir, &spec);
   } else {
-    make_later(dir, &like);
+    make_later(dir, &spec);
   }
 }
 
@@ -325,7 +325,7 @@ QfsRestoreCounts qfs_restore(const QfsRestore *what) {
   umask(0);
   allow_all_descriptors();
   g_mutex_init(&run.lock);
-  g_cond_init(&run.has_room);
+  g_cond_init(&run.has_capacity);
   run.pool = g_thread_pool_new(do_job, &run, THREADS, FALSE, NULL);
   Directory *top = directory_new(&run, dup(what->from), dup(what->to), g_strdup(""));
   g_auto(GStrv) way = g_strsplit(what->path, "/", -1);
@@ -336,7 +336,7 @@ QfsRestoreCounts qfs_restore(const QfsRestore *what) {
   directory_unref(top);
   g_thread_pool_free(run.pool, FALSE, TRUE);
   g_hash_table_unref(run.linked);
-  g_cond_clear(&run.has_room);
+  g_cond_clear(&run.has_capacity);
   g_mutex_clear(&run.lock);
   return run.counts;
 }

@@ -24,7 +24,7 @@ typedef struct {
   const char *path;
   /* The paths passed to the callbacks are relative to the destination directory. */
   /* Reports a name that is skipped because it already exists in the destination. */
-  void (*stays)(const char *path, gpointer data);
+  void (*skipped)(const char *path, gpointer data);
   void (*failed)(const char *path, int error, gpointer data);
   gpointer data;
   /* When this flag becomes nonzero, no further file is started. */
@@ -32,7 +32,7 @@ typedef struct {
 } QfsRestore;
 
 typedef struct {
-  guint64 restored, stayed, failed; /* Numbers of names restored, skipped and failed. */
+  guint64 restored, n_skipped, failed; /* Numbers of names restored, skipped and failed. */
 } QfsRestoreCounts;
 
 /* Performs the restore and blocks until it has finished. As side effects, sets the process's

@@ -42,7 +42,7 @@ const ControlCounter control_counters[] = {
      NULL},
     {OF(lost_values), "lost_values", NULL, "lost_values_total", "",
      "Values that were removed because their data was only at nodes that were evicted."},
-    {OF(remade_directories), "remade_directories", "lost directories made anew",
+    {OF(recreated_directories), "remade_directories", "lost directories made anew",
      "remade_directories_total", "",
      "Directories that were lost, and made anew for what is in them."},
 };

@@ -43,8 +43,8 @@ static int listen_at(const struct sockaddr *address, socklen_t len) {
 }
 
 QfsMetricsHttp *qfs_metrics_http_listen(const struct sockaddr *address, socklen_t address_len,
-                                        gint64 patience_us, GError **error) {
-  const gint64 until_us = g_get_monotonic_time() + patience_us;
+                                        gint64 timeout_us, GError **error) {
+  const gint64 until_us = g_get_monotonic_time() + timeout_us;
   int fd;
   while ((fd = listen_at(address, address_len)) < 0 && errno == EADDRINUSE &&
          g_get_monotonic_time() < until_us)

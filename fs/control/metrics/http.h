@@ -24,10 +24,10 @@ typedef struct QfsMetricsHttp QfsMetricsHttp;
 typedef char *(*QfsMetricsText)(gpointer user_data);
 
 /* Binds the port and starts listening; clients are not served until qfs_metrics_http_start. If
- * another process holds the port, retries for up to `patience_us` microseconds. On failure,
+ * another process holds the port, retries for up to `timeout_us` microseconds. On failure,
  * returns NULL and sets *error. */
 QfsMetricsHttp *qfs_metrics_http_listen(const struct sockaddr *address, socklen_t address_len,
-                                        gint64 patience_us, GError **error);
+                                        gint64 timeout_us, GError **error);
 /* Returns the borrowed URL of the metrics with the port that was actually bound, such as
  * "http://127.0.0.1:9400/metrics". */
 const char *qfs_metrics_http_url(const QfsMetricsHttp *http);

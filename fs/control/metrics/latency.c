@@ -19,24 +19,24 @@ static guint bucket_of(guint us) {
   return (power - 2) * EXACT + ((us >> (power - 3)) & (EXACT - 1));
 }
 
-guint qfs_operations_longest_us(guint bucket) {
+guint qfs_operations_bucket_max_us(guint bucket) {
   if (bucket < EXACT)
     return bucket;
   const guint power = bucket / EXACT + 2;
   return ((EXACT + bucket % EXACT + 1) << (power - 3)) - 1;
 }
 
-guint qfs_operations_note(QfsOperations *operations, QfsOperation operation, gint64 came_us) {
+guint qfs_operations_record(QfsOperations *operations, QfsOperation operation, gint64 arrived_us) {
   g_atomic_int_inc(&operations->count[operation]);
-  const guint weight = qfs_sampler_weight(&operations->sampler, came_us);
+  const guint weight = qfs_sampler_weight(&operations->sampler, arrived_us);
   if (weight == 0)
     return 0;
-  const guint us = (guint)CLAMP(g_get_monotonic_time() - came_us, 0, LONGEST_US);
+  const guint us = (guint)CLAMP(g_get_monotonic_time() - arrived_us, 0, LONGEST_US);
   g_atomic_int_add(&operations->timed[operation][bucket_of(us)], (gint)weight);
   g_atomic_pointer_add(&operations->sum_us[operation], (gssize)us * weight);
   return weight;
 }
 
-guint qfs_operations_timed(QfsOperations *operations, QfsOperation operation, guint bucket) {
+guint qfs_operations_bucket_count(QfsOperations *operations, QfsOperation operation, guint bucket) {
   return (guint)g_atomic_int_get(&operations->timed[operation][bucket]);
 }

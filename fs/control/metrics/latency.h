@@ -41,13 +41,13 @@ typedef struct {
 /* Returns the static name of an operation, such as "get". */
 const char *qfs_operation_name(QfsOperation operation);
 
-/* Records the completion of an operation that arrived at the monotonic time `came_us`. Returns
+/* Records the completion of an operation that arrived at the monotonic time `arrived_us`. Returns
  * the number of operations that this latency sample represents, or 0 if the operation was not
  * sampled. */
-guint qfs_operations_note(QfsOperations *operations, QfsOperation operation, gint64 came_us);
+guint qfs_operations_record(QfsOperations *operations, QfsOperation operation, gint64 arrived_us);
 /* Returns the count in one bucket of the latency histogram of `operation`. */
-guint qfs_operations_timed(QfsOperations *operations, QfsOperation operation, guint bucket);
+guint qfs_operations_bucket_count(QfsOperations *operations, QfsOperation operation, guint bucket);
 /* Returns the largest latency, in microseconds, that falls into `bucket`. */
-guint qfs_operations_longest_us(guint bucket);
+guint qfs_operations_bucket_max_us(guint bucket);
 
 G_END_DECLS

@@ -76,8 +76,8 @@ static void durations(GString *out, QfsOperations *operations) {
     guint64 count = 0;
     guint bucket = 0;
     for (guint end_us = 16; end_us <= 1 << 24; end_us *= 4) {
-      for (; qfs_operations_longest_us(bucket) < end_us; bucket++)
-        count += qfs_operations_timed(operations, operation, bucket);
+      for (; qfs_operations_bucket_max_us(bucket) < end_us; bucket++)
+        count += qfs_operations_bucket_count(operations, operation, bucket);
       g_string_append_printf(
           out,
           "quorumfs_operation_seconds_bucket{operation=\"%s\",le=\"%u.%06u\"} %" G_GUINT64_FORMAT
@@ -85,7 +85,7 @@ static void durations(GString *out, QfsOperations *operations) {
           name, end_us / 1000000, end_us % 1000000, count);
     }
     for (; bucket < QFS_OPERATION_BUCKETS; bucket++)
-      count += qfs_operations_timed(operations, operation, bucket);
+      count += qfs_operations_bucket_count(operations, operation, bucket);
     const guint64 sum_us = (gsize)g_atomic_pointer_get(&operations->sum_us[operation]);
     g_string_append_printf(
         out,
@@ -217,18 +217,18 @@ static void replicas(GString *out, const QfsControl *control, const QfsEngineSta
   single(out, "epoch", "gauge", status->epoch, "Number of the current epoch.");
   single(out, "value_bytes", "gauge", status->value_bytes,
          "Bytes of all values, of one copy each, without holes.");
-  single(out, "history_bytes", "gauge", status->history_room,
+  single(out, "history_bytes", "gauge", status->history_bytes,
          "Bytes that automatic moments keep, of one copy each; free when needed.");
-  single(out, "snapshots_bytes", "gauge", status->snapshots_room,
+  single(out, "snapshots_bytes", "gauge", status->snapshots_bytes,
          "Bytes that snapshots keep, of one copy each.");
   single(out, "size_max_bytes", "gauge", control->engine->config.size_max,
          "What they may come to, by the option size; 0: any.");
   single(out, "lost_files", "gauge", status->lost_files,
          "Files with data of which no good copy is left.");
-  single(out, "given_up_timestamp_seconds", "gauge", (guint64)status->given_up_ms / 1000,
+  single(out, "given_up_timestamp_seconds", "gauge", (guint64)status->evicted_ms / 1000,
          "When nodes were given up with which data may have been lost, in seconds since 1970; 0: "
          "none, or somebody has seen it.");
-  single(out, "unsettled_versions", "gauge", status->unsettled,
+  single(out, "unsettled_versions", "gauge", status->non_durable,
          "Versions that are not yet on stable storage at all their holders.");
   single(out, "scrub_runs_total", "counter", status->scrub_runs,
          "Comparisons of all replicas that came to their end.");
@@ -265,7 +265,7 @@ static void members(GString *out, GArray *all) {
   }
 }
 
-static void etcd(GString *out, const QfsSharedStatus *shared) {
+static void etcd(GString *out, const QfsMultihostStatus *shared) {
   members(out, shared->members);
   header(out, "etcd_request_seconds", "gauge", "Usual time of a request to etcd.");
   seconds(out, "etcd_request_seconds", "{kind=\"read\"}", shared->read_us);
@@ -296,7 +296,7 @@ static void etcd(GString *out, const QfsSharedStatus *shared) {
          "Changes to another member of etcd.");
   single(out, "sessions_total", "counter", shared->sessions,
          "Sessions of this host; each but the first follows a lost lease.");
-  single(out, "pieces_collected_total", "counter", shared->pieces_collected,
+  single(out, "pieces_collected_total", "counter", shared->blobs_collected,
          "Unused pieces of long values that this host deleted.");
   single(out, "compactions_total", "counter", shared->compactions,
          "Compactions of etcd's history by this host.");

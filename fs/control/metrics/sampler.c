@@ -12,10 +12,10 @@ static gint period_of(QfsSampler *sampler) {
   return MAX(g_atomic_int_get(&sampler->period), 1);
 }
 
-/* Returns the number of windows from `former` to `now`. A request that completes late can have
+/* Returns the number of windows from `previous` to `now`. A request that completes late can have
  * an earlier window number; it counts toward the current window, so the result is 0. */
-static guint windows_since(gint former, gint now) {
-  const gint passed = (gint)((guint)now - (guint)former); /* Window numbers wrap around. */
+static guint windows_since(gint previous, gint now) {
+  const gint passed = (gint)((guint)now - (guint)previous); /* Window numbers wrap around. */
   return passed > 0 ? (guint)passed : passed < -WINDOWS_LATE ? G_MAXUINT : 0;
 }
 

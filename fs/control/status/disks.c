@@ -52,7 +52,7 @@ guint qfs_disks_count(const QfsEngineStatus *status) {
   return known == status->nodes ? disks.count : 0;
 }
 
-gboolean qfs_disks_is_own(const QfsEngineStatus *status, guint node) {
+gboolean qfs_disks_has_own_dir(const QfsEngineStatus *status, guint node) {
   const char *dir = status->node[node - 1].dir, *store = status->store_dir;
   const gsize len = store != NULL ? strlen(store) : 0;
   return dir != NULL && store != NULL && (strncmp(dir, store, len) != 0 || dir[len] != '/');
@@ -64,7 +64,7 @@ QfsNodeSet qfs_disks_shared(const QfsEngineStatus *status) {
     const guint count = (guint)__builtin_popcountll(disks.nodes[i]);
     gboolean is_own = FALSE;
     for (QfsNodeSet rest = disks.nodes[i]; rest != 0; rest &= rest - 1)
-      is_own = is_own || qfs_disks_is_own(status, (guint)__builtin_ctzll(rest) + 1);
+      is_own = is_own || qfs_disks_has_own_dir(status, (guint)__builtin_ctzll(rest) + 1);
     if (is_own && count > 1 && count > control_wanted_margin(status))
       return disks.nodes[i];
   }

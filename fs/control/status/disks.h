@@ -18,7 +18,7 @@ guint qfs_disks_count(const QfsEngineStatus *status);
 char *qfs_disks_describe(const QfsEngineStatus *status);
 /* Returns TRUE if node `node` (numbered from 1) was given a directory outside the store's
  * directory. */
-gboolean qfs_disks_is_own(const QfsEngineStatus *status, guint node);
+gboolean qfs_disks_has_own_dir(const QfsEngineStatus *status, guint node);
 
 /* Looks for a disk that is a single point of failure although the user placed at least one of
  * its nodes explicitly. Losing such a disk would cost the store its majority, or a key all of

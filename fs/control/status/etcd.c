@@ -10,7 +10,7 @@ static const char *state_of(const QfsMemberStatus *member) {
 /* ---- text ---- */
 
 static void append_session(GString *out, const QfsEtcdConfig *config,
-                           const QfsSharedStatus *shared) {
+                           const QfsMultihostStatus *shared) {
   if (shared->lease_left_ms > 0)
     g_string_append_printf(
         out, "lease      %.1f of %u s left; session %" G_GUINT64_FORMAT " since the mount\n",
@@ -24,7 +24,8 @@ static void append_session(GString *out, const QfsEtcdConfig *config,
                            config->read_leases ? "read leases" : "etcd confirms them");
 }
 
-static void append_space(GString *out, const QfsEtcdConfig *config, const QfsSharedStatus *shared) {
+static void append_space(GString *out, const QfsEtcdConfig *config,
+                         const QfsMultihostStatus *shared) {
   g_autofree char *size = status_size_text(shared->db_bytes),
                   *used = status_size_text(shared->db_used_bytes);
   g_autofree char *quota =
@@ -39,8 +40,8 @@ static void append_space(GString *out, const QfsEtcdConfig *config, const QfsSha
     g_string_append_printf(out, "           FAILS: %s\n", shared->bucket_fault);
 }
 
-void control_shared_append_figures(GString *out, const QfsEtcdConfig *config,
-                                   const QfsSharedStatus *shared) {
+void control_etcd_append_stats(GString *out, const QfsEtcdConfig *config,
+                               const QfsMultihostStatus *shared) {
   if (shared->warning != NULL)
     g_string_append_printf(out, "warning    %s\n", shared->warning);
   append_session(out, config, shared);
@@ -68,7 +69,7 @@ static void append_member(GString *out, const QfsMemberStatus *member) {
     g_string_append_printf(out, "          %s\n", member->fault);
 }
 
-void control_shared_append_tables(GString *out, const QfsSharedStatus *shared) {
+void control_etcd_append_tables(GString *out, const QfsMultihostStatus *shared) {
   g_string_append(out, "\nstate     version  answers in  member\n");
   for (guint i = 0; i < shared->members->len; i++)
     append_member(out, &g_array_index(shared->members, QfsMemberStatus, i));
@@ -118,8 +119,8 @@ static void add_hosts(JsonBuilder *json, GArray *hosts) {
   json_builder_end_array(json);
 }
 
-void control_shared_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
-                             const QfsSharedStatus *shared) {
+void control_etcd_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
+                           const QfsMultihostStatus *shared) {
   status_add_text(json, "prefix", config->prefix);
   status_add_text(json, "chunks", config->chunks);
   status_add_text(json, "warning", shared->warning);
@@ -139,7 +140,7 @@ void control_shared_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
   status_add_number(json, "conflicts", shared->conflicts);
   status_add_number(json, "failovers", shared->failovers);
   status_add_number(json, "sessions", shared->sessions);
-  status_add_number(json, "pieces_collected", shared->pieces_collected);
+  status_add_number(json, "pieces_collected", shared->blobs_collected);
   status_add_number(json, "compactions", shared->compactions);
   add_members(json, shared->members);
   add_hosts(json, shared->hosts);

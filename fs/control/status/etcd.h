@@ -12,13 +12,13 @@ G_BEGIN_DECLS
 
 /* Appends the lease, caching, space and request statistics to the status text, one "name value"
  * line each. */
-void control_shared_append_figures(GString *out, const QfsEtcdConfig *config,
-                                   const QfsSharedStatus *shared);
+void control_etcd_append_stats(GString *out, const QfsEtcdConfig *config,
+                               const QfsMultihostStatus *shared);
 /* Appends the table of etcd members and the table of hosts to the status text. */
-void control_shared_append_tables(GString *out, const QfsSharedStatus *shared);
+void control_etcd_append_tables(GString *out, const QfsMultihostStatus *shared);
 /* Adds the etcd statistics, members and hosts to the JSON object that `json` is currently
  * building. */
-void control_shared_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
-                             const QfsSharedStatus *shared);
+void control_etcd_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
+                           const QfsMultihostStatus *shared);
 
 G_END_DECLS

@@ -27,7 +27,7 @@ static void note(Findings *found, ControlHealth health, const char *remedy, cons
 }
 
 static void judge_members(Findings *found, const QfsEngineStatus *status) {
-  const QfsSharedStatus *shared = status->shared;
+  const QfsMultihostStatus *shared = status->shared;
   const char *denial = NULL;
   guint silent = 0;
   gboolean has_leader = FALSE;
@@ -60,10 +60,10 @@ static void judge_members(Findings *found, const QfsEngineStatus *status) {
                     : "this host reaches no leader");
 }
 
-static void judge_space(Findings *found, const QfsSharedStatus *shared) {
+static void judge_space(Findings *found, const QfsMultihostStatus *shared) {
   const guint percent =
       shared->quota_bytes > 0 ? (guint)(shared->db_bytes * 100 / shared->quota_bytes) : 0;
-  g_autofree char *recipe = qfs_failure_space_recipe(shared);
+  g_autofree char *recipe = qfs_failure_space_commands(shared);
   if (shared->is_full)
     note(found, CONTROL_CANNOT_WRITE, recipe, "etcd has reached its quota");
   else if (percent >= NEARLY_FULL_PERCENT)
@@ -75,7 +75,7 @@ static void judge_space(Findings *found, const QfsSharedStatus *shared) {
                                       "--quota-backend-bytes, and do it again");
 }
 
-static void judge_hosts(Findings *found, const QfsSharedStatus *shared) {
+static void judge_hosts(Findings *found, const QfsMultihostStatus *shared) {
   if (shared->lost_locks > 0)
     note(found, CONTROL_CANNOT_WRITE,
          "end or restart the programs that held them; .quorumfs/log names those that have noticed",
@@ -89,8 +89,8 @@ static void judge_hosts(Findings *found, const QfsSharedStatus *shared) {
   }
 }
 
-ControlVerdict *control_shared_verdict_new(const QfsEngineStatus *status) {
-  const QfsSharedStatus *shared = status->shared;
+ControlVerdict *control_etcd_verdict_new(const QfsEngineStatus *status) {
+  const QfsMultihostStatus *shared = status->shared;
   g_autoptr(GStrvBuilder) remedies = g_strv_builder_new();
   Findings found = {CONTROL_HEALTHY, g_string_new(NULL), remedies};
   if (shared->is_lost)
@@ -104,7 +104,7 @@ ControlVerdict *control_shared_verdict_new(const QfsEngineStatus *status) {
     note(&found, CONTROL_CANNOT_WRITE,
          "mend the object store; the next request that it serves ends this message",
          "the object store fails, which has the long values");
-  if (shared->has_met_damage)
+  if (shared->found_corruption)
     note(&found, CONTROL_DEGRADED,
          "see that all hosts have the same chunks=; write the files anew that .quorumfs/log names",
          "pieces of long values were missing or damaged in the last hour");

@@ -11,6 +11,6 @@ G_BEGIN_DECLS
 
 /* Returns the health verdict of a store in etcd; status->shared must not be NULL. Free the
  * result with control_verdict_free. */
-ControlVerdict *control_shared_verdict_new(const QfsEngineStatus *status);
+ControlVerdict *control_etcd_verdict_new(const QfsEngineStatus *status);
 
 G_END_DECLS

@@ -56,7 +56,7 @@ char *control_node_state_text(const QfsNodeStatus *node) {
   return g_strdup(control_state_name(node->state));
 }
 
-#define BUSIEST_TOLD 50
+#define HOT_KEYS_SHOWN 50
 #define SINCE "since the mount: "
 
 /* Appends each nonzero corruption counter on its own line, or "none found" if all are zero.
@@ -184,7 +184,7 @@ static void append_numbers(GString *out, const QfsEngineStatus *status) {
   guint64 tombstones = 0;
   for (guint i = 0; i < status->nodes; i++)
     tombstones += status->node[i].replica.tombstones;
-  g_string_append_printf(out, "unsettled  %" G_GUINT64_FORMAT "\n", status->unsettled);
+  g_string_append_printf(out, "unsettled  %" G_GUINT64_FORMAT "\n", status->non_durable);
   g_string_append_printf(
       out, "tombstones %" G_GUINT64_FORMAT " rows, collecting %s%s\n", tombstones,
       status->tombstone_gc_waits_for != NULL ? "waits for "
@@ -241,7 +241,7 @@ static void append_replicas(GString *out, const QfsEngineConfig *config,
     g_string_append_printf(out, "waits      for %s to return with what only they may have\n",
                            status->waits_for);
   append_size(out, status, config->size_max);
-  control_append_past(out, status, with_names);
+  control_append_history(out, status, with_names);
   append_numbers(out, status);
   append_traffic(out, status);
   g_string_append_printf(out, "\n%-4s  %-15s  %-7s  %5s  %8s  %9s  %9s  %s\n", "node", "state",
@@ -282,9 +282,9 @@ char *control_status_text(const QfsControl *control, const QfsEngineStatus *stat
   if (control->metrics_url != NULL)
     g_string_append_printf(out, "metrics    %s\n", control->metrics_url);
   if (status->shared != NULL) {
-    control_shared_append_figures(out, &config->etcd, status->shared);
+    control_etcd_append_stats(out, &config->etcd, status->shared);
     append_traffic(out, status);
-    control_shared_append_tables(out, status->shared);
+    control_etcd_append_tables(out, status->shared);
   } else {
     append_replicas(out, config, status, with_log);
   }
@@ -375,11 +375,11 @@ static void add_operations(JsonBuilder *json, QfsOperations *operations) {
     json_builder_set_member_name(json, "times_us");
     json_builder_begin_array(json);
     for (guint bucket = 0; bucket < QFS_OPERATION_BUCKETS; bucket++) {
-      const guint count = qfs_operations_timed(operations, operation, bucket);
+      const guint count = qfs_operations_bucket_count(operations, operation, bucket);
       if (count == 0)
         continue;
       json_builder_begin_array(json);
-      json_builder_add_int_value(json, qfs_operations_longest_us(bucket));
+      json_builder_add_int_value(json, qfs_operations_bucket_max_us(bucket));
       json_builder_add_int_value(json, count);
       json_builder_end_array(json);
     }
@@ -390,12 +390,12 @@ static void add_operations(JsonBuilder *json, QfsOperations *operations) {
 }
 
 /* Adds the list of hot keys. A file with hard links is listed under one of its names. */
-static void add_busiest(JsonBuilder *json, QfsControl *control) {
-  g_autoptr(GPtrArray) keys = qfs_busiest_list(control->busiest, g_get_monotonic_time());
+static void add_hot_keys(JsonBuilder *json, QfsControl *control) {
+  g_autoptr(GPtrArray) keys = qfs_hot_keys_list(control->hot_keys, g_get_monotonic_time());
   json_builder_set_member_name(json, "busiest");
   json_builder_begin_array(json);
-  for (guint i = 0; i < MIN(keys->len, BUSIEST_TOLD); i++) {
-    const QfsBusyKey *busy = g_ptr_array_index(keys, i);
+  for (guint i = 0; i < MIN(keys->len, HOT_KEYS_SHOWN); i++) {
+    const QfsHotKey *busy = g_ptr_array_index(keys, i);
     g_auto(GStrv) names = *busy->key == '/' && control->names != NULL
                               ? control->names(busy->key, 1, control->user_data)
                               : NULL;
@@ -465,11 +465,11 @@ static void add_replicas(JsonBuilder *json, const QfsControl *control,
   status_add_number(json, "epoch", status->epoch);
   status_add_number(json, "value_bytes", status->value_bytes);
   status_add_number(json, "size_max_bytes", control->engine->config.size_max);
-  control_add_past(json, status, with_names);
-  status_add_number(json, "unsettled", status->unsettled);
+  control_add_history(json, status, with_names);
+  status_add_number(json, "unsettled", status->non_durable);
   status_add_number(json, "lost_files", status->lost_files);
   add_lost_names(json, status);
-  status_add_number(json, "given_up_ms", (guint64)status->given_up_ms);
+  status_add_number(json, "given_up_ms", (guint64)status->evicted_ms);
   status_add_flag(json, "scrub_running", status->scrub_running);
   status_add_flag(json, "scrub_wanted", status->scrub_wanted);
   status_add_text(json, "scrub_waits_for", status->scrub_waits_for);
@@ -517,12 +517,12 @@ char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gb
       status_add_number(json, control_counters[i].member,
                         control_counter_value(&control_counters[i], &status->count));
   if (status->shared != NULL)
-    control_shared_add_json(json, &control->engine->config.etcd, status->shared);
+    control_etcd_add_json(json, &control->engine->config.etcd, status->shared);
   else
     add_replicas(json, control, status, with_keys);
   add_operations(json, &control->operations);
   if (with_keys)
-    add_busiest(json, control);
+    add_hot_keys(json, control);
   json_builder_end_object(json);
   g_autoptr(JsonNode) root = json_builder_get_root(json);
   g_autofree char *text = json_to_string(root, TRUE);

@@ -99,12 +99,12 @@ char *control_time_left(gint64 seconds) {
 char *control_name_nodes(QfsNodeSet nodes) {
   const guint count = (guint)__builtin_popcountll(nodes);
   GString *out = g_string_new(count == 1 ? "node " : "nodes ");
-  guint told = 0;
-  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1, told++)
+  guint shown = 0;
+  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1, shown++)
     g_string_append_printf(out, "%s%d",
-                           told == 0           ? ""
-                           : told + 1 == count ? " and "
-                                               : ", ",
+                           shown == 0           ? ""
+                           : shown + 1 == count ? " and "
+                                                : ", ",
                            __builtin_ctzll(rest) + 1);
   return g_string_free(out, FALSE);
 }
@@ -198,9 +198,9 @@ static void append_margin(GString *out, guint margin, gboolean more, gboolean is
     g_string_append(out, " until then");
 }
 
-#define SHORT_WRITE 4096
+#define SMALL_WRITE_BYTES 4096
 
-typedef enum { SPACE_FOR_ALL, SPACE_FOR_SHORT_WRITES, NO_SPACE } Space;
+typedef enum { SPACE_FOR_ALL, SPACE_FOR_SMALL_WRITES, NO_SPACE } Space;
 
 /* Returns the nodes that are up and whose free disk space is at the level `space` or worse. */
 static QfsNodeSet nodes_with(const QfsEngineStatus *status, Space space) {
@@ -228,9 +228,9 @@ static Space space_in_size(const QfsEngineStatus *status) {
   if (!status->quorum || status->size_max == 0)
     return SPACE_FOR_ALL;
   if (status->value_bytes >= status->size_max ||
-      (status->size_lacks != 0 && status->size_lacks <= SHORT_WRITE))
+      (status->quota_refused_bytes != 0 && status->quota_refused_bytes <= SMALL_WRITE_BYTES))
     return NO_SPACE;
-  return status->size_lacks != 0 ? SPACE_FOR_SHORT_WRITES : SPACE_FOR_ALL;
+  return status->quota_refused_bytes != 0 ? SPACE_FOR_SMALL_WRITES : SPACE_FOR_ALL;
 }
 
 static Space space_of(const QfsEngineStatus *status) {
@@ -239,7 +239,7 @@ static Space space_of(const QfsEngineStatus *status) {
 
 /* Returns the full nodes (at the level `space`) that the store could do without if the other
  * disks had space for their data. These nodes stay in use, and writes to their keys fail. */
-static QfsNodeSet nodes_in_the_way(const QfsEngineStatus *status, Space space) {
+static QfsNodeSet irreplaceable_full_nodes(const QfsEngineStatus *status, Space space) {
   QfsNodeSet nodes = space_of(status) == SPACE_FOR_ALL ? nodes_with(status, space) : 0;
   for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
     if (!status->node[__builtin_ctzll(rest)].is_irreplaceable)
@@ -275,12 +275,12 @@ static gboolean is_all_lost(const QfsEngineStatus *status) {
 
 /* Returns TRUE if the store has a quorum but cannot serve some keys, because their newest
  * version may exist only on nodes that it is waiting for. */
-static gboolean lacks_some(const QfsEngineStatus *status) {
+static gboolean has_unavailable_keys(const QfsEngineStatus *status) {
   return status->quorum && status->waited_for != 0;
 }
 
 static void append_unserved(GString *out, const QfsEngineStatus *status) {
-  if (!lacks_some(status))
+  if (!has_unavailable_keys(status))
     return;
   const gboolean is_one = (status->waited_for & (status->waited_for - 1)) == 0;
   g_autofree char *names = control_name_nodes(status->waited_for);
@@ -293,23 +293,25 @@ static void append_shared(GString *out, QfsNodeSet nodes) {
   g_string_append_printf(out, "; %s share a disk, which must not fail", names);
 }
 
-static void append_tight(GString *out, const QfsEngineStatus *status) {
-  g_autofree char *names = control_name_nodes(nodes_with(status, SPACE_FOR_SHORT_WRITES));
+static void append_low_space(GString *out, const QfsEngineStatus *status) {
+  g_autofree char *names = control_name_nodes(nodes_with(status, SPACE_FOR_SMALL_WRITES));
   g_string_append_printf(out, "; room runs out for %s", names);
-  if (nodes_in_the_way(status, SPACE_FOR_SHORT_WRITES) != 0)
+  if (irreplaceable_full_nodes(status, SPACE_FOR_SMALL_WRITES) != 0)
     g_string_append_printf(out, "; the other disks lack the room to take over, so some %s fail",
-                           nodes_in_the_way(status, NO_SPACE) != 0 ? "writes" : "long writes");
+                           irreplaceable_full_nodes(status, NO_SPACE) != 0 ? "writes"
+                                                                           : "long writes");
 }
 
 static void append_loss(GString *out, const QfsEngineStatus *status) {
-  if (status->given_up == 0)
+  if (status->evicted_nodes == 0)
     return;
-  g_autoptr(GDateTime) at = g_date_time_new_from_unix_local(status->given_up_ms / 1000);
+  g_autoptr(GDateTime) at = g_date_time_new_from_unix_local(status->evicted_ms / 1000);
   g_autofree char *day = at != NULL ? g_date_time_format(at, "%F") : NULL;
-  g_autofree char *names = control_name_nodes(status->given_up);
+  g_autofree char *names = control_name_nodes(status->evicted_nodes);
   g_string_append_printf(out, "; files may be missing or old since %s, when %s %s given up",
                          day != NULL ? day : "some day", names,
-                         (status->given_up & (status->given_up - 1)) != 0 ? "were" : "was");
+                         (status->evicted_nodes & (status->evicted_nodes - 1)) != 0 ? "were"
+                                                                                    : "was");
 }
 
 static char *summarize(const QfsEngineStatus *status, ControlHealth health, guint up) {
@@ -343,15 +345,15 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
                            status->nodes_in_force);
   else if (!status->quorum)
     g_string_append(out, "; the store is starting");
-  else if (space_of(status) == SPACE_FOR_SHORT_WRITES)
+  else if (space_of(status) == SPACE_FOR_SMALL_WRITES)
     g_string_append_printf(out, "; %s, and long writes may fail",
                            by_size ? "the values take nearly all of size="
                                    : "the disks are nearly full");
-  else if (nodes_with(status, SPACE_FOR_SHORT_WRITES) != 0)
-    append_tight(out, status);
+  else if (nodes_with(status, SPACE_FOR_SMALL_WRITES) != 0)
+    append_low_space(out, status);
   else if (shared != 0)
     append_shared(out, shared);
-  else if (!lacks_some(status))
+  else if (!has_unavailable_keys(status))
     append_margin(out, control_may_fail(status), up < members(status), is_moving);
   if (status->lost_files > 0)
     g_string_append_printf(out, "; no good copy is left of data in %u file%s", status->lost_files,
@@ -391,7 +393,7 @@ static void add_disk_remedy(GPtrArray *out, const char *reason, const char *dir,
 /* Extracts from a node's failure reason the PID of the process that is using the node's files,
  * such as an earlier daemon that is blocked on the disk. Returns 0 if the reason names no
  * process. */
-static int holder_of(const char *reason) {
+static int lock_holder_of(const char *reason) {
   const char *process = reason != NULL && strstr(reason, " is in use by ") != NULL
                             ? g_strrstr(reason, "process ")
                             : NULL;
@@ -400,7 +402,7 @@ static int holder_of(const char *reason) {
 
 static void add_failure_remedy(GPtrArray *out, const QfsEngineStatus *status, int i) {
   const char *dir = status->node[i].dir != NULL ? status->node[i].dir : "its directory";
-  const int holder = holder_of(status->node[i].reason);
+  const int holder = lock_holder_of(status->node[i].reason);
   if (holder > 0) {
     add_remedy(out, "process %d still uses %s; node %d returns by itself when it has ended", holder,
                dir, i + 1);
@@ -424,21 +426,22 @@ static void add_backup_remedy(GPtrArray *out, const QfsEngineStatus *status, con
              program, path, store, store, program, word, path);
 }
 
-#define LOST_NAMES_TOLD 3
+#define LOST_NAMES_SHOWN 3
 
 static void add_lost_remedy(GPtrArray *out, const QfsEngineStatus *status, const char *program,
                             const char *path) {
   g_autoptr(GString) names = g_string_new(NULL);
-  guint told = 0;
-  for (; told < LOST_NAMES_TOLD && status->lost_names != NULL && status->lost_names[told] != NULL;
-       told++) {
-    g_autofree char *word = qfs_shell_word(status->lost_names[told]);
-    g_string_append_printf(names, "%s%s", told > 0 ? ", " : "", word);
+  guint shown = 0;
+  for (;
+       shown < LOST_NAMES_SHOWN && status->lost_names != NULL && status->lost_names[shown] != NULL;
+       shown++) {
+    g_autofree char *word = qfs_shell_word(status->lost_names[shown]);
+    g_string_append_printf(names, "%s%s", shown > 0 ? ", " : "", word);
   }
-  if (told < status->lost_files)
+  if (shown < status->lost_files)
     g_string_append_printf(names, "%s%u %s, the lost_names of: %s status --json %s",
-                           told > 0 ? " and " : "", status->lost_files - told,
-                           told > 0 ? "more" : "files", program, path);
+                           shown > 0 ? " and " : "", status->lost_files - shown,
+                           shown > 0 ? "more" : "files", program, path);
   if (status->lost_files > 0)
     add_remedy(out, "restore from a backup, or delete: %s", names->str);
 }
@@ -458,7 +461,7 @@ static QfsNodeSet written_by_newer(const QfsEngineStatus *status) {
 static void add_shared_remedy(GPtrArray *out, const QfsEngineStatus *status) {
   for (QfsNodeSet rest = qfs_disks_shared(status); rest != 0;) {
     const guint node = 64 - (guint)__builtin_clzll(rest);
-    if (qfs_disks_is_own(status, node)) {
+    if (qfs_disks_has_own_dir(status, node)) {
       add_remedy(out,
                  "give node %u a disk of its own: unmount, and mount with -o node%u=DIR, where DIR "
                  "is on that disk",
@@ -500,20 +503,20 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
     g_autofree char *size = g_format_size_full(status->size_max, G_FORMAT_SIZE_IEC_UNITS);
     add_remedy(out, "delete keys, or unmount, and mount with a size= of more than %s", size);
   }
-  const QfsNodeSet tight = nodes_with(status, SPACE_FOR_SHORT_WRITES);
-  if (tight != 0) {
-    g_autofree char *names = control_name_nodes(tight);
+  const QfsNodeSet low_on_space = nodes_with(status, SPACE_FOR_SMALL_WRITES);
+  if (low_on_space != 0) {
+    g_autofree char *names = control_name_nodes(low_on_space);
     add_remedy(out, "delete keys, or make room on the disk%s of %s",
-               (tight & (tight - 1)) != 0 ? "s" : "",
-               tight == nodes_in(status, QFS_NODE_STATE_UP) ? "the nodes" : names);
-    if (status->snapshots_room != 0)
+               (low_on_space & (low_on_space - 1)) != 0 ? "s" : "",
+               low_on_space == nodes_in(status, QFS_NODE_STATE_UP) ? "the nodes" : names);
+    if (status->snapshots_bytes != 0)
       add_remedy(out,
                  "snapshots keep what was deleted: end some, by rmdir in %s/.quorumfs/snapshots",
                  path);
   }
   add_shared_remedy(out, status);
   add_lost_remedy(out, status, program, path);
-  if (status->given_up != 0)
+  if (status->evicted_nodes != 0)
     add_remedy(out,
                "restore what is missing from a backup; then this ends the message: echo seen > "
                "%s/.quorumfs/status",
@@ -526,16 +529,16 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
 
 ControlVerdict *control_verdict_new(const QfsEngineStatus *status, const char *mountpoint) {
   if (status->shared != NULL)
-    return control_shared_verdict_new(status);
+    return control_etcd_verdict_new(status);
   const QfsNodeSet in_sync = nodes_in(status, QFS_NODE_STATE_UP);
   const guint up = (guint)__builtin_popcountll(in_sync);
   ControlVerdict *verdict = g_new0(ControlVerdict, 1);
-  if (!status->quorum || lacks_some(status) || space_of(status) == NO_SPACE ||
-      nodes_in_the_way(status, NO_SPACE) != 0)
+  if (!status->quorum || has_unavailable_keys(status) || space_of(status) == NO_SPACE ||
+      irreplaceable_full_nodes(status, NO_SPACE) != 0)
     verdict->health = CONTROL_CANNOT_WRITE;
-  else if (up < members(status) || space_of(status) == SPACE_FOR_SHORT_WRITES ||
+  else if (up < members(status) || space_of(status) == SPACE_FOR_SMALL_WRITES ||
            status->store_fault != NULL || lacks_margin(status) || status->lost_files > 0 ||
-           status->given_up != 0 || nodes_with(status, SPACE_FOR_SHORT_WRITES) != 0 ||
+           status->evicted_nodes != 0 || nodes_with(status, SPACE_FOR_SMALL_WRITES) != 0 ||
            qfs_disks_shared(status) != 0)
     verdict->health = CONTROL_DEGRADED;
   else

@@ -146,8 +146,8 @@ static char *draw_key(World *world) {
 }
 
 static gsize draw_size(World *world) {
-  const gboolean is_long = sim_random_percent(&world->random, world->mix->long_percent);
-  return 1 + sim_random_below(&world->random, is_long                           ? 3 * QFS_CHUNK_SIZE
+  const gboolean is_large = sim_random_percent(&world->random, world->mix->large_percent);
+  return 1 + sim_random_below(&world->random, is_large                          ? 3 * QFS_CHUNK_SIZE
                                               : world->mix->weight[APPEND] > 20 ? 8
                                                                                 : 400);
 }

@@ -52,7 +52,7 @@ QfsRecord *judge_record(const World *world, const char *key, gint64 revision) {
     return NULL;
   gboolean is_whole;
   QfsRecord *record = etcd_record_decode(key, entry ? entry : dead, tail, revision, &is_whole);
-  g_assert_true(record != NULL && is_whole && etcd_has_tail_apart(record) == (tail != NULL));
+  g_assert_true(record != NULL && is_whole && etcd_has_separate_tail(record) == (tail != NULL));
   return record;
 }
 
@@ -65,20 +65,22 @@ typedef struct {
   /* Supplies the timestamp and inode number that the host chose. May be NULL. */
   const QfsRecord *result;
   GPtrArray *records;
-} Past;
+} RevisionTxn;
 
-static gboolean past_get(QfsTxn *txn, const char *const *keys, guint n, const QfsRecord **out) {
-  Past *past = (Past *)txn;
+static gboolean revision_get(QfsTxn *txn, const char *const *keys, guint n, const QfsRecord **out) {
+  RevisionTxn *at_revision = (RevisionTxn *)txn;
   for (guint i = 0; i < n; i++)
-    g_ptr_array_add(past->records,
-                    (gpointer)(out[i] = judge_record(past->world, keys[i], past->revision)));
+    g_ptr_array_add(
+        at_revision->records,
+        (gpointer)(out[i] = judge_record(at_revision->world, keys[i], at_revision->revision)));
   return TRUE;
 }
 
-static gboolean past_directory(QfsTxn *txn, guint64 number, QfsHold hold, const QfsRecord **out) {
-  const Past *past = (Past *)txn;
-  GBytes *place =
-      server_value(past->world->server, etcd_key(ETCD_PLACES, number).text, past->revision);
+static gboolean revision_directory(QfsTxn *txn, guint64 number, QfsHold hold,
+                                   const QfsRecord **out) {
+  const RevisionTxn *at_revision = (RevisionTxn *)txn;
+  GBytes *place = server_value(at_revision->world->server, etcd_key(ETCD_PLACES, number).text,
+                               at_revision->revision);
   *out = NULL;
   if (place == NULL)
     return TRUE;
@@ -88,43 +90,51 @@ static gboolean past_directory(QfsTxn *txn, guint64 number, QfsHold hold, const 
   return TRUE;
 }
 
-static gboolean past_is_empty(QfsTxn *txn, guint64 number, gboolean *out) {
-  const Past *past = (Past *)txn;
+static gboolean revision_is_empty(QfsTxn *txn, guint64 number, gboolean *out) {
+  const RevisionTxn *at_revision = (RevisionTxn *)txn;
   g_autofree char *dir = qfs_dir_text(number);
-  *out = count_rows(past->world, etcd_directory_table(ETCD_ENTRIES, dir).text, past->revision) == 0;
+  *out = count_rows(at_revision->world, etcd_directory_table(ETCD_ENTRIES, dir).text,
+                    at_revision->revision) == 0;
   return TRUE;
 }
 
-static gboolean past_timestamp(QfsTxn *txn, guint64 *out) {
-  *out = ((Past *)txn)->result != NULL ? ((Past *)txn)->result->timestamp : 1;
+static gboolean revision_timestamp(QfsTxn *txn, guint64 *out) {
+  *out = ((RevisionTxn *)txn)->result != NULL ? ((RevisionTxn *)txn)->result->timestamp : 1;
   return TRUE;
 }
 
-static gboolean past_number(QfsTxn *txn, guint64 *out) {
-  *out = ((Past *)txn)->result != NULL ? ((Past *)txn)->result->number : 1;
+static gboolean revision_number(QfsTxn *txn, guint64 *out) {
+  *out = ((RevisionTxn *)txn)->result != NULL ? ((RevisionTxn *)txn)->result->number : 1;
   return TRUE;
 }
 
-static gint64 past_wall_ns(QfsTxn *txn) {
+static gint64 revision_wall_ns(QfsTxn *txn) {
   return 0;
 }
 
-static void past_name_chunks(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {}
+static void revision_name_chunks(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {}
 
 /* Runs the request's rule on the server's state at `revision` and returns the decision. The
  * caller releases the result with qfs_txn_reset. */
 static QfsTxn decide_at(const Op *op, gint64 revision, const QfsRecord *result) {
-  static const QfsTxnOps questions = {past_get,       NULL,        past_directory, past_is_empty,
-                                      past_timestamp, past_number, past_wall_ns,   past_name_chunks,
+  static const QfsTxnOps questions = {revision_get,
+                                      NULL,
+                                      revision_directory,
+                                      revision_is_empty,
+                                      revision_timestamp,
+                                      revision_number,
+                                      revision_wall_ns,
+                                      revision_name_chunks,
                                       FALSE};
   g_autoptr(GPtrArray) records = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
-  Past past = {{.ops = &questions}, op->client->host->world, revision, result, records};
+  RevisionTxn at_revision = {
+      {.ops = &questions}, op->client->host->world, revision, result, records};
   QfsRequest request = *op->request;
   request.record = op->version;
-  qfs_txn_reset(&past.txn, &request);
-  qfs_files_decide(&past.txn);
-  past.txn.request = NULL;
-  return past.txn;
+  qfs_txn_reset(&at_revision.txn, &request);
+  qfs_files_decide(&at_revision.txn);
+  at_revision.txn.request = NULL;
+  return at_revision.txn;
 }
 
 static gboolean is_same(const QfsRecord *a, const QfsRecord *b) {
@@ -334,10 +344,10 @@ static gboolean judge_failure(World *world, const Op *op) {
     g_assert_cmpstr(qfs_status_name(status), ==, qfs_status_name(QFS_OK));
   const Host *host = op->client->host;
   const gboolean may_await_bucket =
-      world->mix->long_percent > 0 &&
+      world->mix->large_percent > 0 &&
       (host->product->is_closed || world->now_us >= op->begun_us + host->config.timeout_ms * MS);
   g_assert_true(status != QFS_IO || may_await_bucket || has_lost_lock ||
-                world->rot_us >= op->begun_us || op->action == STAGE);
+                world->corrupt_read_us >= op->begun_us || op->action == STAGE);
   /* A request that has committed may fail only with QFS_UNKNOWN. */
   g_assert_true(op->committed == 0 || status == QFS_UNKNOWN);
   world->tally->failed++;
@@ -384,7 +394,7 @@ void judge_event(const QfsChange *change, gpointer data) {
     const QfsChange *next = &g_array_index(events, QfsChange, host->next_event++);
     if (next->kind == change->kind && next->record->timestamp == change->record->timestamp &&
         strcmp(next->record->key, change->record->key) == 0 &&
-        g_strcmp0(next->former_key, change->former_key) == 0)
+        g_strcmp0(next->old_key, change->old_key) == 0)
       break;
   }
   if (host->next_event > first + 1)
@@ -395,40 +405,40 @@ void judge_event(const QfsChange *change, gpointer data) {
 
 /* Checks that the session of a new blob still has its guard key. Garbage collection would never
  * find a blob that is uploaded after its session was cleaned up. */
-void judge_piece(const World *world, const char *name) {
+void judge_blob(const World *world, const char *name) {
   const EtcdKey guard = etcd_key(ETCD_GUARDS, g_ascii_strtoull(name, NULL, 16));
   g_assert_nonnull(server_value(world->server, guard.text, world->server->revision));
 }
 
-static guint count_pieces(const World *world, QfsObjectId object) {
+static guint count_blobs(const World *world, QfsObjectId object) {
   g_autoptr(GArray) rows =
       server_rows(world->server, etcd_object_table(ETCD_REGIONS, object).text, G_MAXINT64);
   g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
   GByteArray *list = g_byte_array_new();
   for (guint i = 0; i < rows->len; i++) {
     g_autofree EtcdRegion *region = etcd_region_decode(i, g_array_index(rows, EtcdRow, i).value);
-    etcd_piece_list_add(list, region, NULL);
+    etcd_blob_list_add(list, region, NULL);
   }
   g_autoptr(GBytes) sealed = etcd_seal(list);
-  etcd_piece_list_read(sealed, object, names);
+  etcd_blob_list_read(sealed, object, names);
   return names->len;
 }
 
 void judge_garbage(World *world) {
   const gint64 now = world->server->revision;
   g_autoptr(GArray) rows = server_rows(world->server, ETCD_ENTRIES, now);
-  guint files = 0, objects = 0, pieces = 0;
+  guint files = 0, objects = 0, blobs = 0;
   for (guint i = 0; i < rows->len; i++) {
     g_autoptr(QfsRecord) record =
         judge_record(world, etcd_key_file(g_array_index(rows, EtcdRow, i).key), now);
     g_assert_false(qfs_key_is_in(record->key, QFS_ORPHAN_DIR));
     files += !qfs_record_is_link(record);
     objects += !qfs_object_is_none(record->object);
-    pieces += count_pieces(world, record->object);
+    blobs += count_blobs(world, record->object);
   }
   g_assert_cmpuint(count_rows(world, ETCD_PLACES, now), ==, files);
   g_assert_cmpuint(count_rows(world, ETCD_OBJECTS, now), ==, objects);
-  g_assert_cmpuint(count_rows(world, ETCD_PIECES, now) + g_tree_nnodes(world->bucket), ==, pieces);
+  g_assert_cmpuint(count_rows(world, ETCD_BLOBS, now) + g_tree_nnodes(world->bucket), ==, blobs);
   g_assert_cmpuint(count_rows(world, ETCD_GARBAGE, now), ==, count_rows(world, ETCD_GUARDS, now));
   g_assert_cmpuint(count_rows(world, ETCD_PINS, now) + count_rows(world, ETCD_LOCKS, now), ==, 0);
 }

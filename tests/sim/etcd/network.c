@@ -8,7 +8,7 @@
 #define LISTED_MAX 3
 
 typedef struct {
-  enum { TXN, GRANT, RENEW, REVOKE, COMPACT, PIECE_PUT, PIECE_GET, PIECE_DELETE, PIECE_LIST } kind;
+  enum { TXN, GRANT, RENEW, REVOKE, COMPACT, BLOB_PUT, BLOB_GET, BLOB_DELETE, BLOB_LIST } kind;
   EtcdDone done;
   gpointer user_data;
   EtcdTxn *txn;
@@ -104,22 +104,22 @@ void network_spread(World *world) {
 
 /* ---- the servers ---- */
 
-static EtcdReply get_piece(const Message *message) {
+static EtcdReply get_blob(const Message *message) {
   World *world = message->host->world;
-  GBytes *piece = g_tree_lookup(world->bucket, message->name);
-  if (piece == NULL)
+  GBytes *blob = g_tree_lookup(world->bucket, message->name);
+  if (blob == NULL)
     return (EtcdReply){.outcome = ETCD_NOT_FOUND};
-  GBytes *data = g_bytes_new_from_bytes(piece, message->offset, message->length);
+  GBytes *data = g_bytes_new_from_bytes(blob, message->offset, message->length);
   if (happens(message->host, 20)) {
-    GByteArray *rotten = g_bytes_unref_to_array(data);
-    rotten->data[sim_random_below(&world->random, rotten->len)] ^= 1;
-    data = g_byte_array_free_to_bytes(rotten);
-    world->rot_us = world->now_us;
+    GByteArray *corrupt = g_bytes_unref_to_array(data);
+    corrupt->data[sim_random_below(&world->random, corrupt->len)] ^= 1;
+    data = g_byte_array_free_to_bytes(corrupt);
+    world->corrupt_read_us = world->now_us;
   }
   return (EtcdReply){.data = data};
 }
 
-static EtcdReply list_pieces(GTree *bucket, const char *prefix, const char *after) {
+static EtcdReply list_blobs(GTree *bucket, const char *prefix, const char *after) {
   GPtrArray *names = g_ptr_array_new_with_free_func(g_free);
   for (GTreeNode *node = g_tree_upper_bound(bucket, after != NULL ? after : prefix);
        node != NULL && g_str_has_prefix(g_tree_node_key(node), prefix) && names->len < LISTED_MAX;
@@ -138,17 +138,17 @@ static EtcdReply serve(World *world, const Message *message) {
     return server_renew(world->server, message->number, world->now_us);
   case REVOKE:
     return server_revoke(world->server, message->number);
-  case PIECE_GET:
-    return get_piece(message);
-  case PIECE_LIST:
-    return list_pieces(world->bucket, message->name, message->after);
+  case BLOB_GET:
+    return get_blob(message);
+  case BLOB_LIST:
+    return list_blobs(world->bucket, message->name, message->after);
   case COMPACT:
     world->server->compacted = MAX(world->server->compacted, message->number);
     break;
-  case PIECE_PUT:
+  case BLOB_PUT:
     g_tree_replace(world->bucket, g_strdup(message->name), g_bytes_ref(message->data));
     break;
-  case PIECE_DELETE:
+  case BLOB_DELETE:
     g_tree_remove(world->bucket, message->name);
     break;
   }
@@ -237,26 +237,26 @@ static void compact(EtcdEnv *env, gint64 revision, EtcdDone done, gpointer data)
   send_message(env, (Message){COMPACT, done, data, .number = revision});
 }
 
-static void piece_put(EtcdEnv *env, const char *name, GBytes *bytes, EtcdDone done, gpointer data) {
-  judge_piece(((Host *)env)->world, name);
-  send_message(
-      env, (Message){PIECE_PUT, done, data, .name = g_strdup(name), .data = g_bytes_ref(bytes)});
+static void blob_put(EtcdEnv *env, const char *name, GBytes *bytes, EtcdDone done, gpointer data) {
+  judge_blob(((Host *)env)->world, name);
+  send_message(env,
+               (Message){BLOB_PUT, done, data, .name = g_strdup(name), .data = g_bytes_ref(bytes)});
 }
 
-static void piece_get(EtcdEnv *env, const char *name, gsize offset, gsize length, EtcdDone done,
-                      gpointer data) {
-  send_message(env, (Message){PIECE_GET, done, data, .name = g_strdup(name), .offset = offset,
+static void blob_get(EtcdEnv *env, const char *name, gsize offset, gsize length, EtcdDone done,
+                     gpointer data) {
+  send_message(env, (Message){BLOB_GET, done, data, .name = g_strdup(name), .offset = offset,
                               .length = length});
 }
 
-static void piece_delete(EtcdEnv *env, const char *name, EtcdDone done, gpointer data) {
-  send_message(env, (Message){PIECE_DELETE, done, data, .name = g_strdup(name)});
+static void blob_delete(EtcdEnv *env, const char *name, EtcdDone done, gpointer data) {
+  send_message(env, (Message){BLOB_DELETE, done, data, .name = g_strdup(name)});
 }
 
-static void piece_list(EtcdEnv *env, const char *prefix, const char *after, EtcdDone done,
-                       gpointer data) {
+static void blob_list(EtcdEnv *env, const char *prefix, const char *after, EtcdDone done,
+                      gpointer data) {
   send_message(
-      env, (Message){PIECE_LIST, done, data, .name = g_strdup(prefix), .after = g_strdup(after)});
+      env, (Message){BLOB_LIST, done, data, .name = g_strdup(prefix), .after = g_strdup(after)});
 }
 
 void network_connect(Host *host, gboolean has_bucket) {
@@ -270,8 +270,8 @@ void network_connect(Host *host, gboolean has_bucket) {
                         .compact = compact};
   if (!has_bucket)
     return;
-  host->env.piece_put = piece_put;
-  host->env.piece_get = piece_get;
-  host->env.piece_delete = piece_delete;
-  host->env.piece_list = piece_list;
+  host->env.blob_put = blob_put;
+  host->env.blob_get = blob_get;
+  host->env.blob_delete = blob_delete;
+  host->env.blob_list = blob_list;
 }

@@ -96,9 +96,9 @@ GArray *server_events(const Server *server, const char *table, gint64 revision) 
 
 static void write_key(Server *server, const char *key, GBytes *value, gint64 lease) {
   GArray *versions = g_tree_lookup(server->keys, key);
-  const Version *former = version_at(versions, G_MAXINT64);
-  const EtcdRow event = {(char *)key, value, former != NULL ? former->row.value : NULL,
-                         server->revision + 1, former != NULL ? former->row.version + 1 : 1};
+  const Version *previous = version_at(versions, G_MAXINT64);
+  const EtcdRow event = {(char *)key, value, previous != NULL ? previous->row.value : NULL,
+                         server->revision + 1, previous != NULL ? previous->row.version + 1 : 1};
   const Version version = {*add_row(server->history->pdata[event.revision], event), lease};
   if (versions == NULL)
     g_tree_insert(server->keys, version.row.key, versions = g_array_new(0, 0, sizeof(Version)));

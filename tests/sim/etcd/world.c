@@ -15,7 +15,7 @@
 
 // clang-format off
 static const Mix mixes[] = {
-    /* path, seeds, is_calm, names, long_percent, run_ms, pause_ms_max, timeout_ms */
+    /* path, seeds, is_calm, names, large_percent, run_ms, pause_ms_max, timeout_ms */
     {"/etcd/one-key", 150, FALSE, 1, 0, 8000, 400, 1500,
      {[GET] = 25, [OPEN] = 60, [PUT] = 3, [PUT_AT] = 2, [CREATE] = 2, [SWAP] = 2, [APPEND] = 3,
       [UNLINK] = 1, [DELETE] = 2}},
@@ -90,7 +90,7 @@ static void host_free(gpointer data) {
 
 static void restart(Host **machine, gboolean is_killed) {
   host_end(*machine, is_killed);
-  *machine = host_new((*machine)->world, (*machine)->env.piece_put != NULL);
+  *machine = host_new((*machine)->world, (*machine)->env.blob_put != NULL);
 }
 
 /* ---- faults ---- */
@@ -216,7 +216,7 @@ static void run_seed(const Mix *mix, guint64 seed, Tally *tally) {
   check_recovery(&world);
   if (!mix->is_calm)
     check_newcomer(&world);
-  if (mix->long_percent > 0)
+  if (mix->large_percent > 0)
     check_garbage(&world);
   world_clear(&world);
 }
@@ -225,7 +225,7 @@ static void run_seed(const Mix *mix, guint64 seed, Tally *tally) {
 
 static guint present_seed;
 
-static void tell_seed(int signal_number) {
+static void print_replay_command(int signal_number) {
   fprintf(stderr, "# replay with ETCD_START=%u ETCD_SEEDS=1\n", present_seed);
 }
 
@@ -240,11 +240,11 @@ static void test_mix(gconstpointer data) {
   const guint start = from_environment("ETCD_START", 1),
               seeds = from_environment("ETCD_SEEDS", mix->seeds);
   const guint handler = g_log_set_handler(G_LOG_DOMAIN, G_LOG_LEVEL_MESSAGE, be_quiet, NULL);
-  const sighandler_t former = signal(SIGABRT, tell_seed);
+  const sighandler_t previous = signal(SIGABRT, print_replay_command);
   Tally tally = {0};
   for (present_seed = start; present_seed < start + seeds; present_seed++)
     run_seed(mix, present_seed, &tally);
-  signal(SIGABRT, former);
+  signal(SIGABRT, previous);
   g_log_remove_handler(G_LOG_DOMAIN, handler);
   guint done = 0;
   for (Action action = 0; action < ACTIONS; action++) {

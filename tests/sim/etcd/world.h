@@ -31,9 +31,9 @@ typedef enum {
 typedef struct {
   const char *path;
   guint seeds;
-  gboolean is_calm;   /* TRUE if no faults are injected, so that no request may fail. */
-  guint names;        /* Number of file names used in each directory. */
-  guint long_percent; /* Percentage of the values that are large. */
+  gboolean is_calm;    /* TRUE if no faults are injected, so that no request may fail. */
+  guint names;         /* Number of file names used in each directory. */
+  guint large_percent; /* Percentage of the values that are large. */
   guint run_ms, pause_ms_max, timeout_ms;
   guint weight[ACTIONS];
 } Mix;
@@ -104,8 +104,8 @@ struct World {
   gint64 now_us;
   gboolean has_faults, has_clients;
   Server *server;
-  GTree *bucket; /* The simulated S3 bucket, which maps object names to GBytes. */
-  gint64 rot_us; /* Time at which a read from the bucket last returned corrupt data. */
+  GTree *bucket;          /* The simulated S3 bucket, which maps object names to GBytes. */
+  gint64 corrupt_read_us; /* Time at which a read from the bucket last returned corrupt data. */
   guint n_machines;
   Host *machines[MACHINES_MAX];
   GPtrArray *hosts; /* All hosts, including those that have ended. */
@@ -165,7 +165,7 @@ void judge_remembered(World *world, const char *key, const QfsRecord *record);
 /* Checks that a host's watchers receive change events in commit order. */
 void judge_event(const QfsChange *change, gpointer host);
 /* Checks that a host may upload the blob `name` to the bucket. */
-void judge_piece(const World *world, const char *name);
+void judge_blob(const World *world, const char *name);
 /* Checks that etcd and the bucket contain no garbage and lack no blob. */
 void judge_garbage(World *world);
 /* Returns a new reference to the record of `key` at `revision`, or NULL if there is none. */
