@@ -38,7 +38,8 @@ Options:
 The build directory is build/, or $QUORUMFS_BUILD_DIR. $QUORUMFS_MESON_ARGS holds further
 arguments for `meson setup`.
 
-Exit status: 0 no test failed, 1 a test or the build failed, 2 the tests could not start.
+Exit status: 0 no test failed, 1 a test or the build failed, 2 the tests could not start,
+130 interrupted.
 END
 }
 
@@ -160,9 +161,11 @@ install_tier_packages() {
   fi
 }
 
-# Removes the temporary directory, including any mounts that interrupted tests have left in it.
+# Stops the tests that still run and removes the temporary directory, including any mounts in it.
 clean_up() {
   local mountpoint
+  trap '' HUP INT TERM
+  cat "$work"/*.pid 2>/dev/null | xargs -r kill 2>/dev/null
   wait
   while read -r mountpoint; do
     umount -l "$mountpoint" || fusermount3 -uz "$mountpoint"
@@ -203,6 +206,7 @@ packages_require build default || exit 2
 
 work=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-run-XXXXXX") || exit 2
 trap clean_up EXIT
+trap 'echo "run.sh: interrupted" >&2 && exit 130' HUP INT TERM
 configure
 select_tests
 if [ "$only_list" = yes ]; then
@@ -230,7 +234,8 @@ if [[ $tier == soak && -z $seed ]]; then
 else
   echo "running ${#tests[@]} tests with seed $SEED"
   # Most tests spend much of their time waiting, so several run on each processor.
-  run_tests "$build" "$work/all.json" $((3 * $(nproc))) "${tests[@]}"
+  run_tests "$build" "$work/all.json" $((3 * $(nproc))) "${tests[@]}" &
+  wait
 fi
 python3 tests/lib/report.py --tier "$tier" "${report_options[@]}" --expect "${tests[@]}" \
   --not-started "${not_started[@]}" --logs "$work"/*.json

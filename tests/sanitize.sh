@@ -48,22 +48,28 @@ configure() {
   build_step ninja -C "$variant" build.ninja
 }
 
-# run_and_report NAME...: builds and runs these tests, and prints one test point for each.
+# run_and_report NAME...: runs these tests, and prints one test point for each.
 run_and_report() {
-  build_step ninja -C "$variant"
   run_tests "$variant" "$work/results.json" "$(nproc)" "$@" >/dev/null
   python3 "$top/tests/lib/report.py" --tap --expect "$@" --logs "$work/results.json"
 }
 
 run_address() {
-  local -a tests
-  configure "clang-$llvm_version" -Db_sanitize=address,undefined
+  local -a tests programs
+  # These tests are short, so optimisation would cost more time than it saves.
+  configure "clang-$llvm_version" -Db_sanitize=address,undefined -Doptimization=0
   mapfile -t tests < <(list_tests "$variant" default full | grep -E '^(unit|fuzz)-')
-  run_and_report "${tests[@]}" sim-{survivable,etcd}-first
+  tests+=(sim-{survivable,etcd}-first)
+  mapfile -t programs < <(jq -r --arg build "$variant/" \
+    '.[] | select(.name | IN($ARGS.positional[])) | .cmd[0] | ltrimstr($build)' \
+    "$variant/meson-info/intro-tests.json" --args "${tests[@]}")
+  build_step ninja -C "$variant" "${programs[@]}"
+  run_and_report "${tests[@]}"
 }
 
 run_thread() {
   configure gcc -Db_sanitize=thread
+  build_step ninja -C "$variant"
   run_and_report unit-{env_thread,effects,store,engine,links,allowed,linked,lives,starts,repair,events} \
     mount-{concurrency,one_key,events,crossing}
 }

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #define UNDER_WAY_MAX 512
 
@@ -56,6 +57,8 @@ static guint64 make_directory(QfsEngine *engine, Load *load, guint64 parent, con
   QfsRequest *request = qfs_request_new(QFS_REQUEST_CREATE, key, directory_made, load);
   request->kind = QFS_KIND_DIRECTORY;
   request->attr.mode = S_IFDIR | 0755;
+  request->attr.uid = getuid();
+  request->attr.gid = getgid();
   request->now_ns = g_get_real_time() * 1000;
   pthread_mutex_lock(&load->lock);
   load->under_way++;
@@ -73,6 +76,8 @@ static void put(QfsEngine *engine, Load *load, const char *key, GBytes *value) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, done, load);
   request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE;
   request->attr.mode = S_IFREG | 0644;
+  request->attr.uid = getuid();
+  request->attr.gid = getgid();
   request->now_ns = g_get_real_time() * 1000;
   request->data = g_bytes_ref(value);
   pthread_mutex_lock(&load->lock);

@@ -10,10 +10,17 @@ list_tests() {
 
 # run_tests BUILD LOG JOBS NAME...: runs these tests, JOBS at a time, and prints a line as each one
 # ends. The results go to the file LOG, which tests/lib/report.py reads; there is no exit status.
+# While the tests run, LOG.pid holds the PID of meson, which stops all of them on SIGTERM.
 run_tests() {
   local logbase=run-$BASHPID
-  meson test -C "$1" --no-rebuild --logbase "$logbase" --num-processes "$3" "${@:4}" 2>&1 |
-    tee "$2.output" | sed -unE 's,^( *[0-9]+/[0-9]+) (quorumfs:)?[a-z]+ [/-] (quorumfs:)?,\1 ,p'
+  {
+    echo "$BASHPID" >"$2.pid"
+    exec meson test -C "$1" --no-rebuild --logbase "$logbase" --num-processes "$3" "${@:4}" 2>&1
+  } | {
+    trap '' HUP INT TERM # Meson cannot stop its tests if its output is closed.
+    tee --output-error=warn "$2.output" | sed -unE 's,^( *[0-9]+/[0-9]+) (quorumfs:)?[a-z]+ [/-] (quorumfs:)?,\1 ,p'
+  }
+  rm -f "$2.pid"
   mv "$1/meson-logs/$logbase.json" "$2" || cat "$2.output" >&2
   rm -f "$1/meson-logs/$logbase".*
 }

@@ -403,15 +403,17 @@ def test_names(mount):
     check(".quorumfs is taken", error(os.mkdir, p(".quorumfs")) == "EEXIST" and
           ".quorumfs" not in os.listdir(mnt))
     os.mkfifo(p("fifo"))
-    os.mknod(p("null"), 0o20600, os.makedev(1, 3))
-    check("special files keep type and number", os.stat(p("null")).st_rdev == os.makedev(1, 3))
+    if os.geteuid() == 0:
+        os.mknod(p("null"), 0o20600, os.makedev(1, 3))
+        check("special files keep type and number", os.stat(p("null")).st_rdev == os.makedev(1, 3))
     os.mkdir(p("group"))
-    os.chown(p("group"), -1, 5)
+    group = 5 if os.geteuid() == 0 else os.getegid()
+    os.chown(p("group"), -1, group)
     os.chmod(p("group"), 0o2775)
     put("group/f", b"")
     os.mkdir(p("group/d"))
-    check("a set-gid directory passes its group on", os.stat(p("group/f")).st_gid == 5 and
-          os.stat(p("group/d")).st_mode & 0o2000 and os.stat(p("group/d")).st_gid == 5)
+    check("a set-gid directory passes its group on", os.stat(p("group/f")).st_gid == group and
+          os.stat(p("group/d")).st_mode & 0o2000 and os.stat(p("group/d")).st_gid == group)
     os.utime(p("a"), ns=(-5, 123456789123456789))
     state = os.stat(p("a"))
     check("times are exact to the nanosecond",

@@ -34,18 +34,26 @@ costs() {
 cheap() {
   if "${@:4}" && costs "${@:2}"; then ok "$1"; else not_ok "$1" "${cost:-no} requests"; fi
 }
+# least_cost HOST COMMAND...: prints the number of requests that the command needs. Background work
+# adds requests at any time, so this takes the minimum of 20 runs, less the cost of measuring.
+least_cost() {
+  local with without
+  with=$(for _ in {1..20}; do costs "$1" 1000 "${@:2}" && echo "$cost"; done | sort -n | head -1)
+  without=$(for _ in {1..20}; do costs "$1" 1000 true && echo "$cost"; done | sort -n | head -1)
+  echo $((with - without))
+}
 # A host asks for read leases in the background, when it reads a directory repeatedly.
 takes_read_leases() { # HOST
   read_20 "$work/$1/1/2/3/f" && host_shows "$1" '.hosts[] | select(.this).read_leases >= 4'
 }
-open_20() { for _ in {1..20}; do : <"$1"; done; }
+open_once() { : <"$1"; }
+write_once() { echo x >"$1"; }
 read_20() { for _ in {1..20}; do read -r _ <"$1"; done; }
-write_20() { for _ in {1..20}; do echo x >"$1"; done; }
 
 start_etcd single && mount_host a && mount_host b "$allow_other" || exit 1
 mkdir -p "$work/a/1/2/3" && echo old >"$work/a/1/2/3/f"
-cheap "an open costs one request at any depth" b 25 open_20 "$work/b/1/2/3/f"
-cheap "echo > costs two" b 45 write_20 "$work/b/1/2/3/f"
+is "$(least_cost b open_once "$work/b/1/2/3/f")" 1 "an open costs one request at any depth"
+is "$(least_cost b write_once "$work/b/1/2/3/f")" 2 "echo > costs two"
 cases default
 unmount_host a
 unmount_host b

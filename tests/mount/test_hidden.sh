@@ -41,6 +41,7 @@ for said in watched watch put get status last-error kept-log log; do
   fi
 done
 
+needs_root "what another user sees" || finish
 as_other() { setpriv --reuid 1234 --regid 1234 --clear-groups "$@"; }
 # Everything below .quorumfs that another user can read.
 read_all() {

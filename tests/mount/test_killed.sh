@@ -2,6 +2,11 @@
 # Goal: a killed daemon leaves nobody hanging, even when the kernel doesn't see that it is gone.
 # A thread that waits in the kernel can keep /dev/fuse open after kill -9; here another process holds it.
 . "$(dirname "$0")/../lib/tap.sh"
+# The watcher needs the connection's abort file, which only root can reach if fusectl is not mounted.
+if ! is_root && ! mountpoint -q /sys/fs/fuse/connections; then
+  skip "the watcher of a killed daemon" "needs root, or fusectl mounted at /sys/fs/fuse/connections"
+  finish
+fi
 request_timeout_ms=30000
 mount_store || exit 1
 
@@ -39,6 +44,7 @@ is "$(grep -F "$store" "/proc/$(watcher "$daemon")/maps")" "" "nor anything of t
 coproc HOLDER { hold_device "$daemon"; }
 # shellcheck disable=SC2154
 holder=$HOLDER_PID
+echo "$holder" >>"$work/pids"
 read -r line <&"${HOLDER[0]}"
 if ! is_root && [ "$line" = "failed: Operation not permitted" ]; then
   skip "another process holds the daemon's device" "needs root" # The kernel may restrict ptrace.

@@ -67,10 +67,12 @@ within 60 is_settled
 is "$(stat -c %F "$(view "$holder")/colour")" directory "also if it came back as something else"
 at=$(for i in 1 2 3 4 5; do [ ! -e "$(view "$i")/large" ] || echo "$i"; done | head -1)
 fails_with 1 "Read-only" "nothing is written there" bash -c "echo x >'$(view "$at")/large'"
-fails_with 1 "Read-only" "nothing is removed" rm "$(view "$at")/large"
+# For an ordinary user the kernel checks the mode of the directory before it asks the daemon.
+if is_root; then refusal=Read-only; else refusal="Permission denied"; fi
+fails_with 1 "$refusal" "nothing is removed" rm "$(view "$at")/large"
 fails_with 1 "Read-only" "nothing is changed" chmod 600 "$(view "$at")/large"
 fails_with 1 "Read-only" "nothing is made" mkdir "$(view 1)/d/new"
-fails_with 1 "Read-only" "nothing is renamed" mv "$(view "$at")/large" "$(view "$at")/larger"
+fails_with 1 "$refusal" "nothing is renamed" mv "$(view "$at")/large" "$(view "$at")/larger"
 is "$(stat -c %a "$(view 1)")" 500 "only the mounter may enter: directories that hide their names may be elsewhere"
 
 fails_with 1 "File name too long" "a long name" stat "$(view 1)/$(printf 'n%.0s' $(seq 256))"

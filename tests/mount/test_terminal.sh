@@ -2,8 +2,20 @@
 # Goal: a long run shows a bar on a terminal, and nowhere else; in the background messages go to the system's log.
 . "$(dirname "$0")/../lib/tap.sh"
 
-# ---- the system's log: a socket of our own where there is none ----
-if [ ! -e /dev/log ]; then
+# ---- the system's log ----
+# Replaces /dev in this test's mount namespace with a directory that has everything except /dev/log.
+use_private_dev() {
+  local name
+  [ -n "${IN_NAMESPACE-}" ] && mkdir -p "$work/dev"/{pts,shm} || return
+  for name in null zero urandom fuse tty; do
+    touch "$work/dev/$name" && mount --bind "/dev/$name" "$work/dev/$name" || return
+  done
+  ln -s /proc/self/fd "$work/dev/fd" && ln -s pts/ptmx "$work/dev/ptmx" &&
+    mount -t devpts -o newinstance,ptmxmode=666 none "$work/dev/pts" && mount --rbind "$work/dev" /dev
+}
+leave_private_dev() { umount -l /dev; }
+if use_private_dev; then
+  at_exit+=(leave_private_dev)
   python3 - "$work/system" <<'END' 9>&- &
 import os, socket, sys
 log = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
@@ -29,7 +41,7 @@ mark() {
 "$QUORUMFS" mount -q -o "store=$store,timeout=30000" "$mnt" || exit 1
 for ((i = 0; i < 60; i++)); do random_bytes 400000 >"$mnt/k$i"; done
 if [ -n "${listener-}" ]; then
-  ours="quorumfs[$(status_number pid)]: " # the daemons of other tests write there, too
+  ours="quorumfs[$(status_number pid)]: "
   passes "in the background messages go to the system's log" within 60 grep -qF "${ours}serving " "$work/system"
   "$QUORUMFS" nodes "$mnt" 2 down >/dev/null
   echo x >"$mnt/while-away"
@@ -44,7 +56,7 @@ if [ -n "${listener-}" ]; then
   kill "$listener"
   rm -f /dev/log
 else
-  skip "somebody listens to /dev/log"
+  skip "messages go to the system's log" "needs root"
 fi
 
 # ---- a terminal ----
