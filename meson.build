@@ -52,11 +52,12 @@ configure_file(input: 'fs/dist/quorumfs@.service', output: 'quorumfs@.service', 
   command: ['sed', 's,/usr/bin/,' + get_option('prefix') / get_option('bindir') + '/,', '@INPUT@'],
   install: true, install_dir: get_option('prefix') / 'lib/systemd/system')
 install_data('fs/dist/monitoring/alerts.yml', 'fs/dist/monitoring/grafana.json', install_dir: get_option('datadir') / 'doc/quorumfs/monitoring')
-install_data('fs/doc/NEWS', install_dir: get_option('datadir') / 'doc/quorumfs')
 # ninja -C build deb: a Debian package of all that.
 run_target('deb', depends: quorumfs_exe,
   command: [find_program('fs/dist/deb.sh'), meson.project_build_root(), meson.project_source_root(), meson.project_version()])
-foreach page : ['backup.md', 'files.md', 'many-machines.md', 'operating.md', 'scripts.md', 'security.md'] # without the comments that name tests
+# The guides are installed without their HTML comments, which are instructions for the tests.
+foreach page : ['CHANGELOG.md', 'architecture.md', 'backup.md', 'etcd.md', 'glossary.md', 'operations.md', 'scripting.md',
+                'security.md', 'semantics.md', 'troubleshooting.md']
   configure_file(input: 'fs/doc' / page, output: page, capture: true,
     command: ['sed', '-zE', 's/\\n? *<!--([^-]|-[^-]|--[^>])*-->//g', '@INPUT@'],
     install: true, install_dir: get_option('datadir') / 'doc/quorumfs')

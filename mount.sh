@@ -29,7 +29,7 @@ Options for -o, separated by commas (all of them: build/quorumfs mount --help):
   sync          every write is on stable storage before it is acknowledged
   ephemeral     a temporary store, deleted at unmount
   engine=etcd,endpoints=URL+URL+URL
-                a store in etcd, shared by many machines: fs/doc/many-machines.md
+                a store in etcd, shared by many machines: fs/doc/etcd.md
 
 Exit status: 0 mounted (or it was already), 1 failed, 2 wrong usage or packages are missing.
 END

@@ -52,7 +52,7 @@ static const char description[] =
     "  allow_other, allow_root, ro, noexec, nosuid, nodev, noatime, fsname=NAME, ...\n"
     "                        as for every FUSE filesystem\n"
     "\n"
-    "With engine=etcd (see many-machines.md) timeout is 5000 and noatime is on by default. store,\n"
+    "With engine=etcd (see etcd.md) timeout is 5000 and noatime is on by default. store,\n"
     "nodes, replicas, nodeI, scrub_period, history, size, ephemeral and faults do not apply.\n"
     "  endpoints=URL+URL     the members of the cluster, such as https://a:2379+https://b:2379\n"
     "  prefix=PATH           the store's place among etcd's keys (default: /quorumfs)\n"

@@ -26,8 +26,8 @@ void cli_tell_older(const char *root) {
                       version, build, QFS_VERSION, own);
   if (json_object_get_int_member_with_default(status, "schema", 0) !=
       (gint64)qfs_sqlite_replica_schema())
-    cli_error("%s, which cannot read its store: to go over to it, see 'A store of an earlier "
-              "version' in operating.md",
+    cli_error("%s, which cannot read its store: to go over to it, see 'Migrate an older "
+              "store' in operations.md",
               both);
   else
     cli_error("%s: to go over to it, unmount with '%s%s %s' and mount again with the same options",

@@ -42,18 +42,19 @@ install_files() {
   gzip -9n "$root"/usr/share/man/man1/*.1
 }
 
-# The entries of NEWS as Debian writes them.
+# Converts the released versions in CHANGELOG.md to Debian's format.
 write_changelog() {
   local maintainer=$1 line number='' date=''
   while IFS= read -r line; do
-    if [[ $line =~ ^([0-9.]+)\ \((.*)\)$ ]]; then
+    if [[ $line =~ ^##\ ([0-9.]+)\ \((.*)\)$ ]]; then
       [ -z "$number" ] || printf '\n -- %s  %s\n\n' "$maintainer" "$date"
       number=${BASH_REMATCH[1]} date=$(date -uR -d "${BASH_REMATCH[2]}")
       printf 'quorumfs (%s) unstable; urgency=medium\n\n' "$number"
     elif [ -n "$number" ] && [ -n "$line" ]; then
+      [[ $line != '### '* ]] || line="[ ${line#'### '} ]"
       printf '  %s\n' "${line/#- /* }"
     fi
-  done <"$source/fs/doc/NEWS"
+  done <"$source/fs/doc/CHANGELOG.md"
   printf '\n -- %s  %s\n' "$maintainer" "$date"
 }
 

@@ -2,7 +2,7 @@
 # documents.sh - sourced first by tests that run what the documents say, as it stands there.
 #
 #   . "$(dirname "$0")/../lib/documents.sh"     # goes on in a copy of this system, with HOME=/home/me; sources tap.sh
-#   play_section fs/doc/operating.md "Back up"  # runs the blocks of code below this heading
+#   play_section fs/doc/backup.md "Move a store"  # runs the blocks of code below this heading
 #
 # A block ```sh is a script, which must succeed. A block ```console is a session: lines that begin with "$ " are commands, the
 # others what they print. There "..." stands for anything, and a number of ten digits and more, or that of a process, for any

@@ -7,7 +7,7 @@ Each value is written once, so linearizability can be decided exactly, by zones.
 Source: Gibbons and Korach, "Testing Shared Memories", 1997.
 
 A `>` waits only 0.5 s for a reader of the kernel's cache, and a slower reader may get parts of two
-values (fs/doc/many-machines.md). Mounts with read leases therefore read only the keys that are
+values (fs/doc/etcd.md). Mounts with read leases therefore read only the keys that are
 replaced by a rename. With TIMED=1 they read all keys, and slow mixed reads are excused.
 Each worker draws its operations from $SEED.
 """

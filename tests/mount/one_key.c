@@ -11,8 +11,8 @@
  * A read is stale if it returns a value, although a write that began after that value's write had
  * ended was complete, or had been seen by a reader, before the read began.
  *
- * With `truncate`, a reader that pauses can continue in another value (fs/doc/files.md, "What an
- * open file shows"), so a wrong read that was slow is counted as excused. With `rename`, every read
+ * With `truncate`, a reader that pauses can continue in another value (fs/doc/semantics.md, "Open
+ * files"), so a wrong read that was slow is counted as excused. With `rename`, every read
  * must be right. The last line has the counts. The exit status is 1 if a read was wrong.
  */
 #include "tests/sim/random.h"

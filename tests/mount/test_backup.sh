@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Goal: each recipe of fs/doc/backup.md works as it stands there.
+# Goal: the recipes of fs/doc/backup.md work as written. test_documents.sh runs the two that use no snapshot.
 . "$(dirname "$0")/../lib/documents.sh"
 page=fs/doc/backup.md
 ln -s "$QUORUMFS" /usr/local/bin/quorumfs
 quorumfs mount -q -c --remove ~/kv || exit 1
-for title in "Get one file back" "Get a tree back"; do play_section $page "$title"; done
+for title in "Restore a file" "Restore a directory tree"; do play_section $page "$title"; done
 setfattr -n user.note -v kept ~/kv/project/b && setfacl -m u:12:r ~/kv/project/b && touch -d @1000000000 ~/kv/project/b
 play_section $page "Back up from a snapshot"
 is "$(tar -xOf ~/kv.tar ./project/src/a) $(cat ~/kv-mirror/project/src/a)" "one one" "tar and rsync have the files"
@@ -34,7 +34,7 @@ mkdir ~/kv/.quorumfs/snapshots/before-the-move
 play_section $page "Move a store"
 is "$(cat ~/kv/.quorumfs/snapshots/before-the-move/colour)" blue "the store has its past at the new place"
 rmdir ~/kv/.quorumfs/snapshots/before-the-move
-play_section $page "Remove a secret for good"
+play_section $page "Remove a secret permanently"
 passes "the files are there" test -s ~/kv/colour
 quorumfs umount -q ~/kv
 passes "and no byte of the secret" not grep -rqe hunter2 -e password ~/kv-clean

@@ -7,7 +7,7 @@ touch "$work/bad"
 
 # Two writers overwrite one key with `>` while two readers read it. A value is one letter repeated,
 # with a length that depends on the letter. A reader that pauses for 0.1 s can continue in a newer
-# value (fs/doc/files.md), so only the check for foreign bytes is independent of speed.
+# value (fs/doc/semantics.md), so only the check for foreign bytes is independent of speed.
 rounds=$(scaled "${ROUNDS:-500}")
 overwrite() { # VALUE
   while [ ! -e "$work/stop" ]; do

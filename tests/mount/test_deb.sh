@@ -27,7 +27,7 @@ if [ "$(id -u)" -ne 0 ]; then
 fi
 mkdir -p "$root/var/lib/dpkg/info" "$root/var/lib/dpkg/updates"
 sed '/^Package: quorumfs$/,/^$/d' /var/lib/dpkg/status >"$root/var/lib/dpkg/status"
-files() { (cd "$root" && find . -path ./var -prune -o ! -type d -print | sort); }
+files() { (cd "$root" && find . -path ./var -prune -o ! -type d -print | LC_ALL=C sort); }
 # Expanded here, where an unset name is an error: an empty --root would be the system itself.
 in_root=(dpkg "--root=${root:?}" "--log=$work/dpkg.log")
 passes "dpkg installs it, with its dependencies" "${in_root[@]}" -i "$package"
@@ -36,17 +36,20 @@ is "$(files)" "./usr/bin/quorumfs
 ./usr/lib/systemd/system/quorumfs@.service
 ./usr/sbin/mount.fuse.quorumfs
 ./usr/share/bash-completion/completions/quorumfs
-./usr/share/doc/quorumfs/doc/NEWS
+./usr/share/doc/quorumfs/CHANGELOG.md
+./usr/share/doc/quorumfs/architecture.md
 ./usr/share/doc/quorumfs/backup.md
 ./usr/share/doc/quorumfs/changelog.gz
 ./usr/share/doc/quorumfs/copyright
-./usr/share/doc/quorumfs/files.md
-./usr/share/doc/quorumfs/many-machines.md
-./usr/share/doc/quorumfs/dist/monitoring/alerts.yml
-./usr/share/doc/quorumfs/dist/monitoring/grafana.json
-./usr/share/doc/quorumfs/operating.md
-./usr/share/doc/quorumfs/scripts.md
+./usr/share/doc/quorumfs/etcd.md
+./usr/share/doc/quorumfs/glossary.md
+./usr/share/doc/quorumfs/monitoring/alerts.yml
+./usr/share/doc/quorumfs/monitoring/grafana.json
+./usr/share/doc/quorumfs/operations.md
+./usr/share/doc/quorumfs/scripting.md
 ./usr/share/doc/quorumfs/security.md
+./usr/share/doc/quorumfs/semantics.md
+./usr/share/doc/quorumfs/troubleshooting.md
 ./usr/share/fish/vendor_completions.d/quorumfs.fish
 ./usr/share/man/man1/quorumfs.1.gz
 ./usr/share/zsh/vendor-completions/_quorumfs" "what it installs"

@@ -3,11 +3,12 @@
 # what is shown. test_incidents.sh plays the incidents, test_recipes.sh the tests of one's own.
 . "$(dirname "$0")/../lib/documents.sh"
 export QUORUMFS_BUILD_DIR=${QUORUMFS%/*}
-# Installs the program. test_etcd_guide.sh plays the section that needs etcd.
-for title in "See it lose two disks" Install Recipes; do play_section README.md "$title"; done
+# This mounts ~/kv and installs the program.
+play_section README.md
 
-# The job of README.md, with many processes at once; and when the first one is killed in the middle of it.
-job=$(grep '^flock ' README.md)
+# The job runs alone, then in many processes at once, and then with the first process killed in the middle of it.
+play_section fs/doc/scripting.md "Run a job once"
+job=$(cat "$work/blocks/01.sh")
 rm ~/kv/job.done
 pids=()
 for _ in {1..10}; do
@@ -23,17 +24,16 @@ within 60 not flock -n ~/kv/job.lock true
 kill -KILL -- "-$holder"
 wait "$holder" 2>/dev/null
 has "$(bash -c "$job")" "does it" "the next one does it if the first one is killed"
-quorumfs umount ~/kv
 
-play_section fs/doc/operating.md "Each node on a disk of its own"
-for title in "Read and write from a script" "One process at a time" "Change a value only if nobody else did" "Be told of changes" \
-  "See which nodes hold a file" "Tests of your own"; do
-  play_section fs/doc/scripts.md "$title"
+play_section fs/doc/operations.md "Put each node on its own disk"
+for title in "Read and write values" "Lock a file" "Compare and swap" "Watch for changes" "Find the replicas of a file" \
+  "Use quorumfs in your tests" "Fault injection"; do
+  play_section fs/doc/scripting.md "$title"
 done
 within 60 quorumfs gc ~/kv # it gives up while data still moves to the three nodes
-play_section fs/doc/scripts.md "What the other commands answer"
+play_section fs/doc/scripting.md "JSON output of the other commands"
 quorumfs nodes ~/kv 2 up
-blocks fs/doc/scripts.md "Change a value only if nobody else did"
+blocks fs/doc/scripting.md "Compare and swap"
 loop_ends() { # NAME
   timeout 60 bash "$work/blocks/01.sh" >"$work/said" 2>&1
   passes "the loop ends where $1" test "$?" -ne 124
@@ -46,25 +46,24 @@ for node in 1 2 3; do quorumfs nodes ~/kv $node up; done
 for node in 1 2 3; do mnt=~/kv within 60 is_up $node; done
 play_section fs/doc/security.md "What \`allow_other\` exposes"
 quorumfs umount ~/kv
-rm -r ~/.local/share/quorumfs/default # "Back up" copies a store that has all its nodes in its directory
+rm -r ~/.local/share/quorumfs/default # the backup guide copies a store that has all its nodes in its directory
 quorumfs mount -q -c ~/kv
 echo blue >~/kv/colour
 chmod 600 ~/kv/colour && setfacl -m u:nobody:r ~/kv/colour
 lists=$(getfacl -cp ~/kv/colour)
-play_section fs/doc/operating.md "Back up"
+for title in "Back up a live mount" "Copy the store's directory"; do play_section fs/doc/backup.md "$title"; done
 is "$(getfacl -cp ~/kv/colour)" "$lists" "what comes back from the archive is open to those who were listed, and to nobody else"
 tar_commands=$(grep -ohE '\btar -[^`|]*|\brsync -[^`|]*' README.md fs/doc/*.md fs/doc/quorumfs.1 | grep -v '^tar -S$\|^rsync -S$')
 is "$(grep -vE '^tar --xattrs --acls |^rsync -aHAX' <<<"$tar_commands")" "" "so it is with every command for tar and rsync"
 # scrub and gc wait only a few seconds for nodes that catch up, and for data that moves.
 has_moved() { jq -e '(.moving | not) and all(.node[]; .state == "up")' ~/kv/.quorumfs/status.json; }
-blocks fs/doc/operating.md "Maintain"
-for block in "$work"/blocks/*; do
-  ! grep -q '^quorumfs scrub' "$block" || within 60 has_moved
-  play "$block"
+for title in "Take a node down" "Change the number of nodes or replicas" "Upgrade quorumfs"; do
+  play_section fs/doc/operations.md "$title"
 done
-play_section fs/doc/operating.md "Copy a store"
+within 60 has_moved
+for title in "Verify and clean up" "Copy a store"; do play_section fs/doc/operations.md "$title"; done
 quorumfs umount ~/kv
-at_boot=$(sed -n 's/^    @reboot //p' fs/doc/operating.md)
+at_boot=$(sed -n 's/^    @reboot //p' fs/doc/operations.md)
 env -i HOME="$HOME" LOGNAME=me SHELL=/bin/sh PATH=/usr/bin:/bin sh -c "$at_boot" # as cron(8) does
 is "$(cat ~/kv/colour)" blue "at boot: $at_boot"
 quorumfs umount ~/kv

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Goal: a store of 0.2.0 is refused, and its files come to a new store as fs/doc/operating.md tells: 0.2.0 is built and mounts it.
+# Goal: a store of 0.2.0 is refused, and its files come to a new store as fs/doc/operations.md tells: 0.2.0 is built and mounts it.
 . "$(dirname "$0")/../lib/documents.sh"
-page=fs/doc/operating.md
-title="A store of an earlier version"
+page=fs/doc/operations.md
+title="Migrate an older store"
 if [ "$(git -C "$top" rev-parse --is-shallow-repository 2>/dev/null)" != false ]; then
   skip "$title" "no history here"
   finish
@@ -20,7 +20,7 @@ chmod 600 ~/kv/colour && setfacl -m u:nobody:r ~/kv/colour
 setfattr -n user.taste -v sweet ~/kv/colour
 lists=$(getfacl -cp ~/kv/colour)
 ../quorumfs-0.2/mount.sh -u ~/kv
-fails_with 2 "'$title' in operating.md" "this version refuses it, and names the page" quorumfs mount -c ~/kv
+fails_with 2 "'$title' in operations.md" "this version refuses it, and names the page" quorumfs mount -c ~/kv
 play "$work/blocks/02.sh"
 is "$(cat ~/kv/colour) $(getfattr --only-values -n user.taste --absolute-names ~/kv/colour)" "blue sweet" "the new store has the files"
 is "$(getfacl -cp ~/kv/colour)" "$lists" "and their access lists"

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Goal: the commands of fs/doc/many-machines.md work as they stand there. Each machine has its own
+# Goal: the commands of fs/doc/etcd.md work as they stand there. Each machine has its own
 # namespaces of network, mounts, name and processes; `ssh` enters them.
 if [ -z "${IN_NETWORK-}" ] && unshare --net true 2>/dev/null; then
   IN_NETWORK=yes exec unshare --net bash "$0"
 fi
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/documents.sh"
-guide=fs/doc/many-machines.md
+guide=fs/doc/etcd.md
 if [ -z "${IN_NETWORK-}" ] || ! ip link add name switch up type bridge ||
   ! ip link add name trial type veth; then
   skip "three machines" "no network of namespaces can be made here"
@@ -23,8 +23,6 @@ etcd --data-dir "$work/single" 2>"$work/single.log" &
 single=$!
 within 120 etcdctl get health
 play_section $guide "Try it on one machine"
-play_section README.md "Share files between machines"
-quorumfs umount ~/shared >/dev/null
 kill $single
 
 cat >"$work/bin/ssh" <<END
@@ -61,7 +59,7 @@ boot() {                                   # NUMBER
       ip link set lo up; ip link set eth0 up; ip address add $address/24 dev eth0"
 }
 for machine in 1 2 3; do boot $machine || exit 1; done
-play_section $guide "Three machines, step by step"
+play_section $guide "Set up three machines"
 has "$(ssh 10.0.0.1 cat /mnt/kv/colour 2>&1)" "Host is down" \
   "the machine that is cut off does not answer with the old value"
 finish

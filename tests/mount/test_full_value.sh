@@ -45,7 +45,7 @@ write_short() { echo short >"$mnt/short"; }
 passes "and then others be written" within 60 write_short
 unmount_store
 
-# A node that was away still has a deleted file, and no room for its successor. fs/doc/operating.md says what to do.
+# A node that was away still has a deleted file, and no room for its successor. fs/doc/troubleshooting.md says what to do.
 for disk in "${disks[@]}"; do rm "$disk/other"; done
 mount_store "$options" || exit 1
 within 80 all_up

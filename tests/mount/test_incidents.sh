@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Goal: who knows nothing but what he sees finds the remedy: each incident of fs/doc/operating.md is played to its end, with the
+# Goal: who knows nothing but what he sees finds the remedy: each incident of fs/doc/troubleshooting.md is played to its end, with the
 # commands that `quorumfs status` or the page names. What status says is compared with the page.
 . "$(dirname "$0")/../lib/documents.sh"
-page=fs/doc/operating.md
+page=fs/doc/troubleshooting.md
 stores=~/.local/share/quorumfs # four nodes on one disk, one on another
 ln -s "$QUORUMFS" /usr/local/bin/quorumfs
 
@@ -50,16 +50,16 @@ passes "status tells who shares a disk" says "^disks +nodes 1, 3, 4 and 5 share 
 
 pid >>"$work/pids"
 kill -9 "$(pid)"
-incident "1. The daemon was killed" "is gone; mount again"
+incident "The daemon was killed" "is gone; mount again"
 over "killed"
 
 kill -STOP "$(pid)"
-incident "2. The daemon is stopped" "is stopped"
+incident "The daemon is stopped" "is stopped"
 do_as_status_says
 over "stopped"
 
 for node in 1 2 3; do quorumfs nodes ~/kv $node crash; done
-incident "3. Too few nodes are up" "^CANNOT WRITE: .* are down"
+incident "Too few nodes are up" "^CANNOT WRITE: .* are down"
 do_as_status_says
 over "three away"
 
@@ -75,11 +75,11 @@ fill() {
 for round in {1..60}; do ! fill "$round" || break; done
 passes "metrics tell it, too" within 60 grep -qx "quorumfs_health 2" ~/kv/.quorumfs/metrics
 within 60 says "^To mend: delete keys" # a node may have failed on the full disk, until it is tried again
-incident "4. All disks are full" "^CANNOT WRITE: the disks are full"
+incident "All disks are full" "^CANNOT WRITE: the disks are full"
 over "all full"
 
 quorumfs nodes ~/kv 2 crash
-incident "5. A node is down" "node 2 is down"
+incident "A node is down" "node 2 is down"
 do_as_status_says
 over "one crashed"
 
@@ -100,7 +100,7 @@ failure() { # TITLE PATTERN
   passes "the page shows it" sed -i 's/^\$ \(quorumfs status .*\)/$ use .; \1 # a few seconds later/' "$work"/blocks/*.console
   for block in "$work"/blocks/*; do play "$block"; done
 }
-failure "6. One disk is full" "its disk is full"
+failure "One disk is full" "its disk is full"
 rm /disk2/ballast
 over "one full"
 
@@ -113,13 +113,13 @@ over "disk replaced"
 quorumfs umount ~/kv
 umount /disk2
 quorumfs mount -q ~/kv
-failure "7. A disk is not mounted" "its directory is missing"
+failure "A disk is missing or has failed" "its directory is missing"
 over "a new disk"
 
 random_bytes 400K | dd of="$stores/default/node-3/replica.db" bs=4096 conv=notrunc status=none
 passes "the damage is noticed when the replica is used" within 60 use "set aside as replica.damaged"
 within 60 is_healthy
-incident "8. A replica was overwritten" "set aside as replica.damaged"
+incident "A replica is corrupt" "set aside as replica.damaged"
 passes "what was deleted is not told any more" within 60 not says "set aside as"
 over "overwritten"
 
@@ -128,19 +128,20 @@ quorumfs mount -q ~/kv # the count begins anew
 rm -r "$stores/default/node-4"
 passes "the loss is noticed when the replica is used" within 60 use "replicas rebuilt"
 within 60 is_healthy
-incident "9. A node's directory is gone" "replicas rebuilt"
+incident "A node's directory was deleted" "replicas rebuilt"
 over "directory gone"
 
-eval "$(grep -m 1 -A 2 '^mountpoint -q ' $page)"
+eval "$(grep -m 1 -A 2 '^mountpoint -q ' fs/doc/backup.md)"
 rm ~/kv/colour
-play_section $page "10. The wrong file was removed"
+play_section $page "A file was deleted by mistake"
 over "the wrong file"
 
-# Beyond the ten: a majority is lost for good.
+# A majority of the nodes is permanently lost.
 quorumfs umount ~/kv
 rm -r "$stores"/default/node-[345]
 quorumfs mount -q ~/kv
-incident "Nodes that are lost for good" "it waits for what only nodes 3, 4 and 5 may have"
+incident "Nodes are permanently lost" "it waits for what only nodes 3, 4 and 5 may have"
+play_section $page "What an eviction can lose"
 passes "the store is healthy again" within 60 is_healthy
 passes "and can be written" cp ~/long ~/kv/long
 quorumfs umount ~/kv
@@ -151,7 +152,7 @@ quorumfs mount -q -o node1=/disk1/kv/node1,node3=/disk3/kv/node3 ~/kv
 echo blue >~/kv/colour
 over "nodes elsewhere"
 within 60 rm -r "$stores/default" # the daemon may write its files again before the directory is gone
-incident "11. The store's directory is lost" "the store's directory is missing"
+incident "The store's directory is lost" "the store's directory is missing"
 over "directory of the store lost"
 quorumfs umount ~/kv
 passes "the next mount knows the nodes" quorumfs mount -q ~/kv
@@ -169,7 +170,7 @@ passes "and one node leads to the others" bash -c "$find_again"
 over "found again"
 quorumfs umount ~/kv
 echo "no key file" >"$stores/default/store.conf"
-play_section $page "12. store.conf is damaged"
+play_section $page "store.conf is damaged"
 over "store.conf damaged"
 quorumfs umount ~/kv
 finish

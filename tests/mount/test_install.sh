@@ -15,7 +15,7 @@ for page in "$top"/fs/doc/*.md; do
 done
 is "$(basename "$(readlink "$prefix/sbin/mount.fuse.quorumfs")")" quorumfs "mount.fuse.quorumfs"
 is "$(cd "$prefix/share/doc/quorumfs" && echo *.md)" "$(cd "$top/fs/doc" && echo *.md)" "the pages"
-is "$(grep -e '<!--' -e '-->' "$prefix/share/doc/quorumfs"/*.md)" "" "without the names of tests"
+is "$(grep -e '<!--' -e '-->' "$prefix/share/doc/quorumfs"/*.md)" "" "without their HTML comments"
 program_of_unit() { sed -n 's/^ExecStart=\([^ ]*\) .*/\1/p' "$1/lib/systemd/system/quorumfs@.service"; } # PREFIX
 passes "the unit, which starts the program" test -x "$root$(program_of_unit "$prefix")"
 is "$(ls "$prefix/share/doc/quorumfs/monitoring")" "alerts.yml

@@ -126,7 +126,7 @@ error 3 conflict "a conflict of delete" delete "$mnt/cas" --if-timestamp 40
 is "$(json 'o["timestamp"]' "$("$QUORUMFS" delete "$mnt/cas" --if-timestamp 40 --json 2>&1)")" 41 "tells it, too"
 is "$(json 'o["timestamp"]' "$("$QUORUMFS" put "$mnt/nothing" x --if-timestamp 40 --json 2>&1)")" 0 "or 0 where there is no such key"
 fails_with 2 '"code": "not-a-key"' "get of a file of the store's own" "$QUORUMFS" get --json "$mnt/.quorumfs/status"
-# As the loop of fs/doc/scripts.md.
+# As the loop of fs/doc/scripting.md.
 add_one() {
   local now
   while :; do
@@ -168,13 +168,13 @@ def names(value):
     return set().union(*map(names, value)) if isinstance(value, list) else set()
 told = json.load(open(sys.argv[1]))
 told.pop("operations")  # named by what they count
-page = open(sys.argv[2] + "/fs/doc/scripts.md").read().split("## What `status --json` tells")[1].split("\n## ")[0]
-program = "".join(open(f"{sys.argv[2]}/fs/control/{name}.c").read() for name in ("control_status", "control_verdict", "status_past", "counters"))
+page = open(sys.argv[2] + "/fs/doc/scripting.md").read().split("## The members of `status --json`")[1].split("\n## ")[0]
+program = "".join(open(f"{sys.argv[2]}/fs/control/{name}.c").read() for name in ("status/status", "status/verdict", "status/history", "metrics/counters"))
 known = set(re.findall(r"`([a-z_-]+)`", page))
 words = {"status", "top", "gc", "scrub", "repair"}  # commands
 print(sorted(names(told) - known), sorted(word for word in known - words if f'"{word}"' not in program))
 END
-)" "[] []" "fs/doc/scripts.md has every member of status --json, and no other"
+)" "[] []" "fs/doc/scripting.md has every member of status --json, and no other"
 undocumented=
 while read -r code; do
   sed 's/\\-/-/g' "$top/fs/doc/quorumfs.1" | grep -qxF ".B $code" || undocumented+=" $code"

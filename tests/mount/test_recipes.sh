@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: what fs/doc/scripts.md recommends for tests of one's own works as it stands there.
+# Goal: what fs/doc/scripting.md recommends for tests of one's own works as it stands there.
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/packages.sh"
 export TMPDIR=$work/tmp
@@ -11,7 +11,7 @@ awk -v dir="$work/recipes/" '
   /^```/ { file = ""; first = $0 != "```"; next }
   first && /^# [A-Za-z_]+(\.[a-z]+)?$/ { file = dir $2 }
   { first = 0 }
-  file != "" { print >file }' "$top/fs/doc/scripts.md"
+  file != "" { print >file }' "$top/fs/doc/scripting.md"
 is "$(ls "$work/recipes" | tr '\n' ' ')" "Dockerfile colour.bats conftest.py test_colour.py " "the page has the recipes"
 ln -s "$QUORUMFS" "$work/bin/quorumfs"
 export PATH=$work/bin:$PATH PYTHONDONTWRITEBYTECODE=yes
@@ -51,8 +51,8 @@ wanted=$(PATH=/nonexistent packages_missing build 2>"$work/none" | sort | tr '\n
 given=$(sed -n '/apt-get install/,/[^\\]$/p' Dockerfile | tr -s ' \\' '\n' | grep -xE 'gcc|fuse3|meson|ninja-build|pkg-config|protobuf-c-compiler|glib-networking|lib.*-dev' | sort | tr '\n' ' ')
 is "$given" "$wanted" "the image has the packages that the build needs"
 built=$(sed -n '/meson setup/,$p' Dockerfile | tr -d '\\\n' | tr -s ' ' | sed 's/.*cd .src && //; s,/build,build-install,g')
-installed=$(grep -E '^(meson setup|sudo meson install) ' "$top/fs/doc/operating.md" | sed 's/sudo //; 1s/$/ \&\&/' | paste -sd ' ')
-is "$built" "$installed" "and is built as fs/doc/operating.md installs it"
+installed=$(grep -E '^(meson setup|sudo meson install) ' "$top/fs/doc/operations.md" | sed 's/sudo //; 1s/$/ \&\&/' | paste -sd ' ')
+is "$built" "$installed" "and is built as fs/doc/operations.md installs it"
 
 # As the runtime would start it: namespaces of its own, the usual capabilities and SYS_ADMIN, few devices.
 in_container() {

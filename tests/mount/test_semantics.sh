@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Goal: what each operation on files is in the store (one put, one change of attributes, nothing at all), what an open
-# file goes on seeing, and what is refused, as the table in fs/doc/files.md says.
+# file goes on seeing, and what is refused, as the table in fs/doc/semantics.md says.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 

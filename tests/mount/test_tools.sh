@@ -26,7 +26,7 @@ passes "tar kept the times" test "$(stat -c %.9Y "$work/tree/doc/blob")" = "$(st
   "$(stat -c %Y "$work/tree/doc/blob")" = "$(stat -c %Y "$mnt/tar/doc/blob")"
 
 # tar runs beside a writer that uses `>`. A writer that pauses for 0.1 s between open and write has
-# emptied its file (fs/doc/files.md), so this check depends on the speed of the machine.
+# emptied its file (fs/doc/semantics.md), so this check depends on the speed of the machine.
 rewrite() {
   local i began ended
   RANDOM=$SEED

@@ -1,87 +1,111 @@
-"""test_documents.py ROOT: what the documents name is there, and each sentence of fs/doc/files.md names the test that shows it; TAP.
+"""test_documents.py ROOT: checks the references in the documents, and prints TAP.
 
-A test is named as a file, `test_X.sh` or `tests/DIRECTORY/test_X.c`, or as a case, `X.sh: words`: the words are in a
-string of tests/mount/test_X.sh, or of the script X.sh that it runs. `X.py: words` is in tests/mount/test_X.py, and
-`X.c: words` in the name of a case of tests/unit/test_X.c.
+Every statement in fs/doc/semantics.md must end with a number such as [S1], and tests/guarantees.md must cite at least one test
+case for that number. Every cited test must exist, and every link must have a target. tests/guarantees.md describes the form of a
+citation.
 """
+import collections
 import os
 import re
 import sys
 
 ROOT = sys.argv[1]
+GUIDES = "fs/doc"
+SEMANTICS = f"{GUIDES}/semantics.md"
+GUARANTEES = "tests/guarantees.md"
+README_MAX_LINES = 110  # About two screens.
 points = failed = 0
 
 
-def check(name, wrong):
+def check(name, problems):
     global points, failed
+    problems = list(problems)
     points += 1
-    failed += bool(wrong)
-    print(f"{'not ok' if wrong else 'ok'} {points} - {name}")
-    for line in wrong:
-        print(f"# {line}")
+    failed += bool(problems)
+    print(f"{'not ok' if problems else 'ok'} {points} - {name}")
+    for problem in problems:
+        print(f"# {problem}")
 
 
-def files_of(name):
-    """Where the cases of that name are."""
-    directory = "tests/unit" if name.endswith(".c") else "tests/mount"
-    paths = [os.path.join(ROOT, directory, prefix + name) for prefix in ("test_", "")]
-    return [path for path in paths if os.path.exists(path)]
-
-
-def has_case(path, words):
-    comment = ("//", "/*", "*") if path.endswith(".c") else ("#",)
-    in_string = re.compile(r"""(["'])(?:(?!\1).)*""" + re.escape(words))
-    with open(path, encoding="utf-8") as file:
-        return any(in_string.search(line) for line in file if not line.lstrip().startswith(comment))
-
-
-def missing_cases(text):
-    for name, words in cases(text):
-        paths = files_of(name)
-        if not paths:
-            yield f"`{name}: {words}`: there is no test_{name}"
-        elif not any(has_case(path, words) for path in paths):
-            yield f"`{name}: {words}`: no such case in {', '.join(os.path.relpath(path, ROOT) for path in paths)}"
-
-
-def cases(text):
-    return re.findall(r"`([a-z][a-z0-9_]*\.(?:sh|py|c)): ([^`]+)`", " ".join(text.split()))
-
-
-def missing_files(text):
-    everywhere = {name for _, _, names in os.walk(os.path.join(ROOT, "tests")) for name in names}
-    for path in sorted(set(re.findall(r"\b(?:tests/[\w/]*)?test_\w+\.(?:sh|py|c)\b", text))):
-        there = os.path.exists(os.path.join(ROOT, path)) if "/" in path else path in everywhere
-        if not there:
-            yield f"{path} is not there"
+def read(page):
+    with open(os.path.join(ROOT, page), encoding="utf-8") as file:
+        return file.read()
 
 
 def without_code(text):
     return re.sub(r"^```.*?^```$|^    [^\n]*$", "", text, flags=re.M | re.S)
 
 
-def blocks(text):
-    """Rows of tables, list items and paragraphs, each on one line; headings say nothing."""
+def cited_cases(text):
+    """Returns (file name, words) for each citation. One that contains backticks is enclosed in double backticks."""
+    found = re.findall(r"(``?) ?([a-z][a-z0-9_]*\.(?:sh|py|c)): (.+?) ?\1", " ".join(text.split()))
+    return [(name, words) for _, name, words in found]
+
+
+def test_files(name):
+    """Returns the paths of the tests that a citation's file name can refer to."""
+    directory = "tests/unit" if name.endswith(".c") else "tests/mount"
+    paths = [f"{directory}/{prefix}{name}" for prefix in ("test_", "")]
+    return [path for path in paths if os.path.exists(os.path.join(ROOT, path))]
+
+
+def has_case(path, words):
+    """Returns whether the words occur in a string literal outside a comment."""
+    comment = ("//", "/*", "*") if path.endswith(".c") else ("#",)
+    in_string = re.compile(r"""(["'])(?:(?!\1).)*""" + re.escape(words))
+    return any(in_string.search(line) for line in read(path).split("\n") if not line.lstrip().startswith(comment))
+
+
+def missing_cases(text):
+    for name, words in cited_cases(text):
+        paths = test_files(name)
+        if not paths:
+            yield f"`{name}: {words}`: test_{name} does not exist"
+        elif not any(has_case(path, words) for path in paths):
+            yield f"`{name}: {words}`: there is no such case in {', '.join(paths)}"
+
+
+def missing_files(text):
+    all_names = {name for _, _, names in os.walk(os.path.join(ROOT, "tests")) for name in names}
+    for path in sorted(set(re.findall(r"\b(?:tests/[\w/]*)?test_\w+\.(?:sh|py|c)\b", text))):
+        exists = os.path.exists(os.path.join(ROOT, path)) if "/" in path else path in all_names
+        if not exists:
+            yield f"{path} does not exist"
+
+
+def statements(text):
+    """Yields each paragraph, list item and table row as one line. Skips headings and the sentences that introduce a list."""
     text = re.sub(r"^\|.*\n\|[-| ]+\|$", "", text, flags=re.M)
     for block in re.split(r"\n\s*\n|\n(?=- |\| )", text.strip()):
         block = " ".join(block.split())
-        if block and not re.match(r"#|\*\*[^*]+\*\*$", block):
-            yield block.removeprefix("- ")
+        if block and not block.startswith("#") and not block.endswith(":"):
+            yield block
 
 
-def unshown(text):
-    """Blocks whose comment names no case for one of their sentences."""
-    for block in blocks(text):
-        said, _, proofs = block.partition("<!--")
-        sentences = [said] if said.startswith("|") else re.split(r"(?<=[.!?]) (?=[A-Z`*\"])", said.strip())
-        shown = [proof for proof in proofs.split(" | ") if cases(proof)]
-        if len(shown) != len(sentences) and not block.endswith(":"):
-            yield f"{len(shown)} of {len(sentences)}: {said}"
+def unnumbered(text):
+    return [statement for statement in statements(text) if not re.search(r"\[S\d+\]( \|)?$", statement)]
+
+
+def guarantee_numbers(text):
+    return re.findall(r"\[(S\d+)\]", text)
+
+
+def table_problems(text, table):
+    """Yields the mismatches between the numbered guarantees in the text and the rows of the table."""
+    rows = re.findall(r"^\| (S\d+) \|(.*)$", table, re.M)
+    in_text = collections.Counter(guarantee_numbers(text))
+    in_table = collections.Counter(number for number, _ in rows)
+    for number in in_text | in_table:
+        if (in_text[number], in_table[number]) != (1, 1):
+            yield f"{number} has {in_text[number]} statements and {in_table[number]} rows"
+    for number, row in rows:
+        if not cited_cases(row):
+            yield f"{number} cites no test case"
 
 
 def anchors(text):
-    """As GitHub names headings."""
-    titles = re.findall(r"^#+ (.*)$", re.sub(r"^```.*?^```$", "", text, flags=re.M | re.S), re.M)
+    """Returns the anchors that GitHub generates for the headings."""
+    titles = re.findall(r"^#+ (.*)$", without_code(text), re.M)
     return {re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-") for title in titles}
 
 
@@ -93,43 +117,57 @@ def broken_links(page, text):
         if "://" in link:
             continue
         if not os.path.exists(os.path.join(ROOT, path)):
-            yield f"{page}: {link}: there is no {path}"
+            yield f"{page}: {link}: {path} does not exist"
         elif anchor and anchor not in anchors(read(path)):
             yield f"{page}: {link}: there is no such heading"
-        elif directory == GUIDE and os.path.dirname(path) != GUIDE:
-            yield f"{page}: {link}: is not installed with it"
+        elif directory == GUIDES and os.path.dirname(path) != GUIDES:
+            yield f"{page}: {link}: the target is not installed with the guides"
 
 
-GUIDE = "fs/doc"
-SCREENS = 100  # lines: two screens
-
-
-def read(page):
-    with open(os.path.join(ROOT, page), encoding="utf-8") as file:
-        return file.read()
+def undetected_mistakes():
+    """Runs the checks on text with deliberate mistakes, and yields each result that differs from the expected one."""
+    text = without_code("    code\n\nOne. [S1]\n\nTwo.\n\n- Three. [S2]\n- Four. [S2]\n\n| head |\n|---|\n| five [S3] |\n| six [S4] |\n")
+    table = (
+        "| S1 | one | `semantics.sh: no such case`<br>`` semantics.sh: from `>` to nowhere `` |\n"
+        "| S2 | three | `nosuchtest.c: x`<br>`semantics.sh: mkdir is one change` |\n"
+        "| S3 | five | |\n"
+        "| S5 | seven | `semantics.sh: mkdir is one change` |\n"
+    )
+    expected_mismatches = [
+        "S2 has 2 statements and 1 rows", "S4 has 1 statements and 0 rows", "S5 has 0 statements and 1 rows", "S3 cites no test case",
+    ]
+    for name, got, expected in [
+        ("unnumbered statements", unnumbered(text), ["Two."]),
+        ("mismatched rows", list(table_problems(text, table)), expected_mismatches),
+        ("missing cases", len(list(missing_cases(table))), 3),
+        ("missing files", len(list(missing_files("see test_nosuchtest.sh"))), 1),
+        ("broken links", len(list(broken_links("README.md", "[x](#y) [x](nowhere.md)"))), 2),
+    ]:
+        if got != expected:
+            yield f"{name}: got {got}, expected {expected}"
 
 
 def main():
-    guide = [f"{GUIDE}/{name}" for name in sorted(os.listdir(os.path.join(ROOT, GUIDE))) if name.endswith(".md")]
-    pages = ["README.md", "cluster/README.md", "storage/README.md", "tests/README.md", "tests/bench/README.md", *guide]
-    texts = {page: read(page) for page in pages}
+    guides = [f"{GUIDES}/{name}" for name in sorted(os.listdir(os.path.join(ROOT, GUIDES))) if name.endswith(".md")]
+    linked_from_readme = [
+        ".github/CONTRIBUTING.md", "cluster/README.md", "storage/README.md", "tests/README.md", "tests/bench/README.md", *guides,
+    ]
+    texts = {page: read(page) for page in ["README.md", "cluster/etcd/README.md", GUARANTEES, *linked_from_readme]}
     everything = "\n".join(map(without_code, texts.values()))
-    files = without_code(texts[f"{GUIDE}/files.md"])
-    promises = files[files.index("\n## "):]
-    check("every test file that the documents name is there", list(missing_files(everything)))
-    check("every case that they name is there", list(missing_cases(everything)))
-    check("the page on files names many", [] if len(cases(promises)) > 100 else [f"{len(cases(promises))} cases"])
-    check("each of its sentences names the case that shows it", list(unshown(promises)))
-    check("every link leads somewhere", [link for page, text in texts.items() for link in broken_links(page, text)])
-    check("README leads to each page", [page for page in pages[1:] if f"]({page})" not in texts["README.md"]])
-    length = texts["README.md"].count("\n")
-    check("README has two screens", [] if length <= SCREENS else [f"{length} lines"])
-    # This check itself.
-    made_up = "    code\n\nOne. Two.\n<!-- `semantics.sh: no such case` -->\n\n- Three. <!-- `nosuchtest.c: x` -->\n" \
-        "| head |\n|---|\n| row <!-- `semantics.sh: mkdir is one change` --> |\n"
-    made_up = without_code(made_up)
-    check("what is made up is found out", [] if len(list(missing_cases(made_up))) == 2 and list(unshown(made_up)) == ["1 of 2: One. Two. "]
-          and list(missing_files("see test_nosuchtest.sh")) and list(broken_links("README.md", "[x](#y)")) else ["it is not"])
+    semantics = without_code(texts[SEMANTICS])
+    details = semantics[semantics.index("\n## Guarantees\n"):]  # The introduction and the tenets only summarise these.
+    case_count = len(cited_cases(texts[GUARANTEES]))
+    readme_lines = texts["README.md"].count("\n")
+
+    check("every test file that a document names exists", missing_files(everything))
+    check("every cited test case exists", missing_cases(everything))
+    check("the table of guarantees cites more than 100 cases", [] if case_count > 100 else [f"it cites {case_count}"])
+    check("every statement of the semantics has a number", unnumbered(details))
+    check("every number has exactly one row, which cites a test case", table_problems(details, texts[GUARANTEES]))
+    check("every link has a target", (problem for page, text in texts.items() for problem in broken_links(page, text)))
+    check("the README links to every page", (page for page in linked_from_readme if f"]({page})" not in texts["README.md"]))
+    check("the README fits on two screens", [] if readme_lines <= README_MAX_LINES else [f"it has {readme_lines} lines"])
+    check("these checks detect deliberate mistakes", undetected_mistakes())
     print(f"1..{points}")
     return 1 if failed else 0
 

@@ -1,5 +1,5 @@
-"""test_version.py ROOT VERSION PROGRAM: the newest entry of fs/doc/NEWS is VERSION, that of meson.build, and tells the schema that
-PROGRAM writes; so who changes the schema has to say it there. TAP.
+"""test_version.py ROOT VERSION PROGRAM: checks that the newest release in fs/doc/CHANGELOG.md is VERSION, the version in
+meson.build, and that it names the schema that PROGRAM writes. A change of the schema must therefore be recorded there. Prints TAP.
 """
 import os
 import re
@@ -29,13 +29,13 @@ def numbers(version):
 
 
 def main():
-    entries = re.findall(r"^([0-9.]+) \(\d{4}-\d\d-\d\d\)\n(.*?)(?=^\d|\Z)", read("fs/doc/NEWS"), re.M | re.S)
+    entries = re.findall(r"^## ([0-9.]+) \(\d{4}-\d\d-\d\d\)\n(.*?)(?=^## |\Z)", read("fs/doc/CHANGELOG.md"), re.M | re.S)
     versions = [version for version, _ in entries]
     schemas = [int((re.findall(r"^- Store schema (?:\d+ to )?(\d+)\b", text, re.M) or [0])[0]) for _, text in entries]
     said = subprocess.run([PROGRAM, "--version"], capture_output=True, text=True, check=True).stdout
     schema = int(re.search(r"^#define QFS_SCHEMA_VERSION (\d+)$", read("storage/sqlite/schema.h"), re.M).group(1))
     check("--version tells the version and the schema that is written", said, f"quorumfs {VERSION}\nstore schema {schema}\n")
-    check("the newest entry of NEWS is this version", versions[0], VERSION)
+    check("the newest release in the changelog is this version", versions[0], VERSION)
     check("and tells its schema", schemas[0], schema)
     check("versions rise", versions, sorted(set(versions), key=numbers, reverse=True))
     check("every entry tells its schema", 0 in schemas, False)

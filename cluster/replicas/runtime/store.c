@@ -519,7 +519,7 @@ static gboolean check_schemas(const QfsStore *store, GError **error) {
           ? "store %s was written by a newer quorumfs (schema %u, this one has %u): use that one"
           : "store %s was written by an earlier quorumfs (schema %u, this one has %u): to copy its "
             "files to a new store, see "
-            "'A store of an earlier version' in operating.md",
+            "'Migrate an older store' in operations.md",
       store->dir, other, known);
   return FALSE;
 }

@@ -1,6 +1,6 @@
 # Example alerts on a store that is mounted with -o metrics=9400. In prometheus.yml:
 #
-#   rule_files: [/usr/share/doc/quorumfs/dist/monitoring/alerts.yml]
+#   rule_files: [/usr/share/doc/quorumfs/monitoring/alerts.yml]
 #   scrape_configs:
 #     - job_name: quorumfs
 #       static_configs: [{targets: ['127.0.0.1:9400']}]

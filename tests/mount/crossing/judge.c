@@ -78,7 +78,7 @@ static void count_excused(const Look *look) {
 }
 
 /* The kernel takes a page first and looks at the size second. If a whole append comes between, it
- * shows the zeros of the empty file's page in place of the new bytes (fs/doc/files.md). */
+ * shows the zeros of the empty file's page in place of the new bytes (fs/doc/semantics.md). */
 static gboolean outlasted_first_write(const Look *look, const Version *version) {
   const Version *next = version + 1;
   return version->state == STATE_PASSING && version < version_at(look, look->to) &&

@@ -273,7 +273,7 @@ static void append_file(Exercise *e) {
 
 /* --- read --- */
 
-/* files.md: who is in the middle of a value that a `>` replaces may get the old one to its end. */
+/* semantics.md: who is in the middle of a value that a `>` replaces may get the old one to its end. */
 static gboolean goes_on_with_replaced(const Open *open, guint64 offset, gsize len,
                                       const guint8 *bytes, gssize got) {
   for (guint i = 0; i < open->replaced->len && offset == open->read_to; i++) {
