@@ -15,6 +15,7 @@ subdir('sim')
 subdir('mount')
 
 # Tests that make builds or whole systems of their own. They take longest, so they start first.
+# Each Debian system runs the default tier on all processors, so it runs alone.
 script_tests = {
   'lint': ['full', 'lint.sh', []],
   'sanitize-address': ['full', 'sanitize.sh', ['address']],
@@ -32,5 +33,6 @@ foreach name : ['acl', 'conf', 'replica', 'requests']
 endforeach
 foreach name, entry : script_tests
   test(name, bash, args: [files(entry[1]), entry[2]], suite: entry[0], protocol: 'tap', priority: 100,
-    env: {'QUORUMFS_BUILD_DIR': meson.project_build_root()}, timeout: 4 * hang_seconds)
+    env: {'QUORUMFS_BUILD_DIR': meson.project_build_root()}, timeout: 4 * hang_seconds,
+    is_parallel: not name.startswith('debian'))
 endforeach

@@ -52,7 +52,7 @@ GSList *qfs_detached_begin_locked(QfsInode *inode, const QfsRecord *last) {
    * it. */
   if (inode->key != NULL || inode->nlookup == 0)
     return qfs_detached_end_locked(inode);
-  if (last == NULL)
+  if (!qfs_record_exists(last)) /* A tombstone is not a version of the file. */
     return NULL;
   gboolean pinned = inode->kept != NULL && qfs_object_equal(inode->kept->object, last->object);
   g_autoptr(QfsRecord) outdated = inode->record;

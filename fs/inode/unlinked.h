@@ -47,8 +47,8 @@ gboolean qfs_detached_fetch_first_unlock(QfsCall *call, QfsInode *inode);
  * have no change in progress. Temporarily releases fs->lock. */
 void qfs_detached_prepare_locked(QfsFs *fs, QfsInode *inode);
 /* Call this after an attempt to remove the inode's name, whether or not it succeeded. If the
- * inode is now detached, `last` becomes its record unless it is NULL. Returns pins to pass to
- * qfs_fs_drop_pins after releasing fs->lock. */
+ * inode is now detached, `last` becomes its record unless it is NULL or a tombstone. Returns pins
+ * to pass to qfs_fs_drop_pins after releasing fs->lock. */
 GSList *qfs_detached_begin_locked(QfsInode *inode, const QfsRecord *last);
 /* Detaches the inode after `quorumfs put` on any host has replaced the version `last`. The inode
  * continues to show `last`, and its names will get a new inode. `last` may be NULL except on a

@@ -116,6 +116,14 @@ static gboolean was_linked(const QfsInode *inode, const QfsRequest *request) {
          inode->record != NULL && inode->record->number == request->record->number;
 }
 
+/* Returns TRUE if `request` created the file that the inode represents. A lookup can find the new
+ * file before the request's completion is processed, and its inode has not been replaced. */
+static gboolean was_created(const QfsInode *inode, const QfsRequest *request) {
+  return request != NULL && request->status == QFS_OK && !qfs_record_exists(request->replaced) &&
+         qfs_record_exists(request->record) && inode->record != NULL &&
+         inode->record->number == request->record->number;
+}
+
 /* Updates the inodes of a multi-host store after an rpc change. The inode is found by file
  * number, because the inode at the key may belong to another file. A change with an unknown
  * outcome only marks the key, since the change listener will report it if it takes effect. */
@@ -168,7 +176,7 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
     qfs_inode_become_linked_locked(fs, inode, request->record->key, request->key2);
     inode->known = QFS_KNOWN_NOTHING;
     qfs_notify_attr(fs->notify, inode->ino);
-  } else if (inode != NULL && S_ISREG(inode->mode)) {
+  } else if (inode != NULL && S_ISREG(inode->mode) && !was_created(inode, request)) {
     pins = qfs_detached_replace_locked(fs, inode, request != NULL ? request->replaced : NULL);
   } else if (inode != NULL) {
     inode->known = QFS_KNOWN_NOTHING;

@@ -2,7 +2,7 @@
 any_calls.py DIRECTORY: prints the view again.
 
 Each round has a directory of its own, and a few kinds of calls only, so that these meet often (Groce et al., "Swarm Testing",
-2012). No model judges what the calls read. After a round the program adds to the file VIEW what the directory shows.
+2012). CALLS in the environment fixes the kinds. No model judges what the calls read. After a round the program adds to the file VIEW what the directory shows.
 It prints the errors that no race explains, and last the number of calls.
 """
 import collections
@@ -144,6 +144,10 @@ def work(directory, calls, seed):
             errors[f"{call}: {errno.errorcode[error.errno]}"] += error.errno not in explained
     for file in set(caller.files) - {NO_FILE}:
         try:
+            errors["an open file has lost its mode"] += os.fstat(file).st_mode & 0o600 != 0o600
+        except OSError as error:
+            errors[f"fstat: {errno.errorcode[error.errno]}"] += error.errno not in explained
+        try:
             os.close(file)
         except OSError as error:
             errors[f"close: {errno.errorcode[error.errno]}"] += error.errno not in explained
@@ -171,6 +175,7 @@ def play(rounds, draw, view):
             os.mkdir(f"{top}/{directory}")
             calls = ["do_open", *draw.sample(kinds, draw.choice([3, 5, len(kinds)]))]
             calls += draw.choice([[], ["do_put", "do_delete", draw.choice(["do_link", "do_rename", "do_unlink"])]])
+            calls = os.environ.get("CALLS", "").split() or calls
             for more_errors, n in pool.starmap(work, [(directory, calls, draw.random()) for _ in range(4)], 1):
                 errors += more_errors
                 n_calls += n

@@ -10,6 +10,10 @@ mount_store || exit 1
 limited "$HANG_SECONDS" python3 "$(dirname "$0")/any_calls.py" "$mnt" "$rounds" "$SEED" "$work/view" >"$work/result" 2>&1
 is $? 0 "$(tail -n 1 "$work/result") calls were answered"
 is "$(head -n -1 "$work/result")" "" "with no error but those of races"
+# An open can find a new file before the mount has processed the end of the put that created it.
+is "$(CALLS="do_open do_open do_put do_unlink" python3 "$(dirname "$0")/any_calls.py" "$mnt" $((rounds / 2 + 1)) "$SEED" "$work/more" 2>&1 |
+  head -n -1)" "" "a file that is opened while a put creates it keeps its attributes"
+cat "$work/more" >>"$work/view"
 is "$(ls -lR "$mnt" 2>&1 >/dev/null)" "" "and all that is left can be listed"
 unmount_store && mount_store || exit 1
 is "$(python3 "$(dirname "$0")/any_calls.py" "$mnt" | diff "$work/view" -)" "" "a new mount shows what the old one showed"
