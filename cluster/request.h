@@ -342,8 +342,9 @@ struct QfsRequest {
    * - For SETATTR, it is the expected file, or 0 for any. The request fails with QFS_STALE if
    *   another file now has the key. */
   guint64 number;
-  /* If not 0, WRITE and LINK fail with QFS_STALE unless the file at `key` has this number, and
-   * REMOVE and RENAME apply `keep` only to the file with this number. */
+  /* If not 0, the number of the file that the request is meant for. WRITE and LINK fail with
+   * QFS_STALE if another file is at `key`. REMOVE and RENAME preserve the replaced file under
+   * the key `keep` only if it is this file. */
   guint64 only_number;
   guint64 offset; /* Byte offset in the value. Appends and SEEK also return a position here. */
   guint64 length;

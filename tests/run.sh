@@ -19,9 +19,10 @@ Installs missing packages (as root or with sudo; otherwise it prints the command
 quorumfs and runs the tests. The last line is "N passed, M failed, K skipped".
 
 Tiers:
-  (none)             unit tests, the simulator and real mounts that cover the main job.
+  (none)             unit tests, the simulator and real mounts (put, get, delete,
+                     timestamps, lost nodes, kill -9, snapshots).
                      Needs no root. Takes less than 5 minutes, including the build.
-  --full             also all other mount tests, mutations, a core set over etcd and S3,
+  --full             also all other mount tests, mutations, basic tests over etcd and S3,
                      sanitizers and linters. Takes less than 15 minutes more.
   --system           tests that change the machine, and everything over etcd. Needs root.
                      It first lists what it will do.

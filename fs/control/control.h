@@ -65,8 +65,8 @@ typedef struct QfsControlFile QfsControlFile;
 typedef void (*QfsControlChanged)(const char *key, const QfsRequest *request, gpointer user_data);
 /* Creates the control tree of `engine`. `mountpoint` is copied and appears in the commands that
  * `status` recommends. `changed` must invalidate the key in the kernel's caches. It is called on
- * any thread, with no locks held, after a change was acknowledged and before the client gets the
- * response. */
+ * any thread, with no locks held, after a change was acknowledged or ended with an unknown
+ * outcome, and before the client gets the response. */
 QfsControl *qfs_control_new(QfsEngine *engine, const char *mountpoint, QfsControlChanged changed,
                             gpointer user_data);
 /* Frees the control tree. All control files must have been closed. Accepts NULL. */

@@ -1,7 +1,7 @@
 """Support for checks that hold only if the caller is fast enough.
 
-Some promises of the mount have a time limit. For example, a reader keeps its version of a file only
-if it does not pause for a second. A test cannot control the daemon's clock, so such a check runs
+Some promises of the mount have a time limit. For example, a reader that pauses for more than a second
+while its file is overwritten continues in the new content. A test cannot control the daemon's clock, so such a check runs
 only with TIMED=1, which the soak tier sets, and it reports how many slow samples it discarded.
 """
 import os

@@ -238,8 +238,10 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
     QfsRecord *record = r->records ? rows->pdata[i] : NULL;
     QfsChunk *chunk = r->records ? NULL : rows->pdata[i];
     guint64 hash = record != NULL ? qfs_key_hash(record->key) : chunk->object.placement;
+    /* If all replicas of a value were evicted, a remaining chunk may be only a fragment of it. The
+     * chunk is not copied, so that the fragment cannot pass for the whole value. */
     if (chunk != NULL && qfs_is_lost(c, hash))
-      continue; /* Skip the chunk, because it may be only a fragment of a value that is lost. */
+      continue;
     gboolean own = record != NULL && is_lost_value(c, record);
     if (own && is_removable(c, hash)) {
       g_ptr_array_add(lost, qfs_record_ref(record));

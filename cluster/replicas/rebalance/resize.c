@@ -113,8 +113,8 @@ static void add_peers(QfsCoordinator *c, guint n) {
 }
 
 /* Stops and deletes the surplus nodes that the view marks as unusable. This waits until the
- * newest view no longer needs a majority of the previous nodes, or a restart could not reach
- * that majority. */
+ * newest view no longer needs a majority of the previous nodes. Otherwise a restart could not
+ * reach that majority. */
 static void retire_peers(QfsCoordinator *c) {
   if (!c->view_stable || c->recovery != NULL || c->closing ||
       (c->view.previous_nodes != 0 && !BROKEN(leavers_removed_early)))

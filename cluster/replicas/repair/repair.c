@@ -278,9 +278,9 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
     return;
   }
   gboolean readable = decide(c, work, &winner);
-  /* Writers build on the acknowledged version in memory, so the repair must agree with it. That
-   * version wins if it is above the durable mark; otherwise it must equal the version on the
-   * replicas. */
+  /* Writers build on the acknowledged version in memory, so the repair must agree with it. If
+   * that version is not yet durable, the replicas may still lack it, and it wins unless they
+   * have a newer one. If it is durable, it must equal the version on the replicas. */
   if (key->have_base && key->acked != NULL && key->acked->seq > c->durable_mark &&
       qfs_record_compare(key->acked, winner) >= 0)
     winner = key->acked;

@@ -174,7 +174,7 @@ static gboolean is_same_time(struct timespec a, struct timespec b) {
 }
 
 /* Returns TRUE if the live file at `path` has the contents that the key had in the snapshot
- * `when`. Returns FALSE if either file cannot be read. */
+ * `when`. The caller must have checked that the sizes are equal. Returns FALSE if a read fails. */
 static gboolean has_bytes_of(const Undelete *u, const char *path, const char *when) {
   static char then[1 << 17], now[sizeof then];
   const int parent = open_parent(open_snapshot(u, when), u->key);
