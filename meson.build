@@ -20,7 +20,7 @@ microhttpd_dep = dependency('libmicrohttpd', version: '>= 0.9.75')
 thread_dep = dependency('threads')
 math_dep = cc.find_library('m', required: false)
 
-if get_option('b_sanitize') == 'thread' # tests/sanitize.sh thread
+if get_option('b_sanitize') == 'thread' # This is the build of `tests/sanitize.sh thread`.
   glib_dep = declare_dependency(dependencies: glib_dep,
     link_with: static_library('glib_locks', 'tests/lib/glib_locks.c', dependencies: glib_dep))
 endif
@@ -42,7 +42,8 @@ quorumfs_exe = executable('quorumfs', program_sources, etcd_build,
   link_depends: etcd_module, install: true)
 install_symlink('mount.fuse.quorumfs', pointing_to: get_option('prefix') / get_option('bindir') / 'quorumfs',
   install_dir: get_option('sbindir'), install_tag: 'runtime')
-configure_file(input: 'fs/doc/quorumfs.1', output: 'quorumfs.1', capture: true, # names files where they are installed
+# Installs the man page, with its paths adjusted to the directory in which the guides are installed.
+configure_file(input: 'fs/doc/quorumfs.1', output: 'quorumfs.1', capture: true,
   command: ['sed', 's,/usr/share/doc/,' + get_option('prefix') / get_option('datadir') / 'doc/,', '@INPUT@'],
   install: true, install_dir: get_option('mandir') / 'man1')
 install_data('fs/dist/quorumfs.bash', rename: 'quorumfs', install_dir: get_option('datadir') / 'bash-completion/completions')
@@ -52,7 +53,7 @@ configure_file(input: 'fs/dist/quorumfs@.service', output: 'quorumfs@.service', 
   command: ['sed', 's,/usr/bin/,' + get_option('prefix') / get_option('bindir') + '/,', '@INPUT@'],
   install: true, install_dir: get_option('prefix') / 'lib/systemd/system')
 install_data('fs/dist/monitoring/alerts.yml', 'fs/dist/monitoring/grafana.json', install_dir: get_option('datadir') / 'doc/quorumfs/monitoring')
-# ninja -C build deb: a Debian package of all that.
+# `ninja -C build deb` builds a Debian package of all installed files.
 run_target('deb', depends: quorumfs_exe,
   command: [find_program('fs/dist/deb.sh'), meson.project_build_root(), meson.project_source_root(), meson.project_version()])
 # The guides are installed without their HTML comments, which are instructions for the tests.

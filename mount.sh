@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# mount.sh - from a fresh machine to a mounted store: installs what is missing, builds, mounts.
+# mount.sh - mounts a store on a fresh machine. It installs the missing packages, builds quorumfs and then mounts.
 set -eu -o pipefail
 
 top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")" && pwd)
@@ -40,7 +40,7 @@ fail() {
   exit 2
 }
 
-# Runs a command that speaks only when it fails. On a terminal it is seen how far ninja is.
+# Runs a command and shows its output only if it fails. On a terminal it also shows ninja's progress.
 quietly() {
   local log status=0
   log=$(mktemp)
@@ -63,12 +63,12 @@ show_progress() {
 }
 
 build_program() {
-  # A checkout of somebody else, already built: nothing to do and no right to do it.
+  # Use the existing program if this user cannot write to the build directory, as in another user's checkout.
   if [ -x "$program" ] && [ ! -w "$build" ]; then
     return
   fi
   mkdir -p "$build" || fail "$build cannot be made"
-  # One build at a time, also when several mount.sh run at once.
+  # The lock prevents concurrent runs of mount.sh from building at the same time.
   exec 9<"$build"
   flock 9
   if [ ! -e "$build/build.ninja" ]; then

@@ -22,7 +22,7 @@ script_tests = {
   'sanitize-thread': ['system', 'sanitize.sh', ['thread']],
   'debian12-root': ['system', 'fresh_debian.sh', ['bookworm', 'root']],
   'debian12-user': ['system', 'fresh_debian.sh', ['bookworm', 'user']],
-  # The further tests are those that depend most on the versions of the system's libraries and tools.
+  # The additional tests are those that depend most on the versions of the system's libraries and tools.
   'debian13-root': ['system', 'fresh_debian.sh', ['trixie', 'root',
     'mount-semantics', 'mount-options', 'mount-acl', 'mount-attributes', 'mount-xattrs',
     'mount-hidden', 'mount-events']],

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# deb.sh BUILD SOURCE VERSION - makes BUILD/quorumfs_VERSION_ARCHITECTURE.deb of what `meson install` installs.
+# deb.sh BUILD SOURCE VERSION - packages the files that `meson install` installs as BUILD/quorumfs_VERSION_ARCHITECTURE.deb.
 #
-# `ninja -C build deb` runs it. It uses dpkg-deb, not debhelper, which wants a directory debian/ at the top of the source.
-# The build may have any prefix, as the program does not know it: the package's is /usr.
-# DEBFULLNAME and DEBEMAIL name the maintainer.
+# `ninja -C build deb` runs this script. It uses dpkg-deb, because debhelper requires a debian/ directory at the top of the
+# source tree. The package always installs below /usr. The build may have any prefix, because the program does not depend on it.
+# The variables DEBFULLNAME and DEBEMAIL name the maintainer.
 set -eu
 
 build=$1 source=$2 version=$3
@@ -26,7 +26,7 @@ architecture=$(dpkg --print-architecture)
 
 install_files() {
   local prefix
-  # `ninja uninstall` needs the log of the user's own installation.
+  # Preserve the install log of the user's own installation, which `ninja uninstall` needs.
   [ ! -e "$log" ] || mv "$log" "$log.own"
   DESTDIR=$work/installed meson install -C "$build" --no-rebuild --strip --quiet
   rm -f "$log"
@@ -34,9 +34,9 @@ install_files() {
   mkdir "$root"
   mv "${prefix%/bin}" "$root/usr"
   ln -sfn ../bin/quorumfs "$root/usr/sbin/mount.fuse.quorumfs"
-  # Debian's zsh looks there for what packages bring.
+  # Debian's zsh looks for the completions of packages in vendor-completions.
   mv "$root/usr/share/zsh/site-functions" "$root/usr/share/zsh/vendor-completions"
-  # These name files below /usr.
+  # Use the source versions of the man page and the unit, because their paths refer to /usr.
   install -m 644 "$source/fs/doc/quorumfs.1" "$root/usr/share/man/man1"
   install -m 644 "$source/fs/dist/quorumfs@.service" "$root/usr/lib/systemd/system"
   gzip -9n "$root"/usr/share/man/man1/*.1
@@ -70,7 +70,7 @@ END
   sed -e '1,/^Copyright/d' "$source/LICENSE" | sed -e '1d' -e 's/^$/./' -e 's/^/ /'
 }
 
-# dpkg-shlibdeps reads debian/control of the working directory.
+# Prints the package's library dependencies. dpkg-shlibdeps requires a debian/control file in the working directory.
 find_libraries() {
   mkdir "$work/debian"
   printf 'Source: quorumfs\n\nPackage: quorumfs\nArchitecture: any\n' >"$work/debian/control"

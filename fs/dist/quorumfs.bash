@@ -1,13 +1,13 @@
 # bash completion for quorumfs                                             -*- shell-script -*-
 # shellcheck disable=SC2207 # compgen prints the candidates as words to be split.
-# Commands, options, mount options, node numbers and states; paths are completed as files.
+# Completes commands, options, mount options, node numbers and node states. Paths are completed as file names.
 
 _quorumfs_mount_options='store= existing nodes= replicas= node1= sync async timeout= tombstone_grace= scrub_period= history= history_step= size= cached_names= nouring log= metrics= ephemeral
   faults engine=embedded engine=etcd allow_other allow_root auto_unmount ro rw noexec nosuid nodev noatime fsname=
   endpoints= prefix= cacert= cert= key= user= password_file= chunks= chunks_region= chunks_cacert=
   chunks_key_file= read_leases stale_reads= lease= garbage_delay= compact='
 
-# The word under the cursor is the last in a list that is separated by commas.
+# Completes the last item in a comma-separated list of mount options.
 _quorumfs_complete_mount_options() {
   local before='' last=$cur
   case $cur in *,*) before=${cur%,*}, last=${cur##*,} ;; esac
@@ -42,7 +42,7 @@ _quorumfs_options() {
   echo '-h --help -V --version'
 }
 
-# How many arguments that are no options stand between the command and the cursor; sets $first to the first of them.
+# Sets $count to the number of non-option arguments between the command and the cursor, and $first to the first of them.
 _quorumfs_count_arguments() {
   local i skip=''
   count=0 first=''
@@ -71,7 +71,7 @@ _quorumfs() {
       --help --version' -- "$cur"))
     return
   fi
-  # The readline of bash breaks words at '=': "--options=a" is three of them.
+  # Bash splits words at '=', so "--options=a" arrives as three words.
   if [ "$cur" = = ]; then
     cur=''
   elif [ "$previous" = = ]; then

@@ -1,6 +1,6 @@
-# fish completion for quorumfs: commands, options and mount options are those that --help tells.
+# fish completion for quorumfs. It covers the commands, options and mount options that --help lists.
 
-# What stands before the cursor: the program, its command, ...
+# Prints the Nth word before the cursor. Word 1 is the program, and word 2 is its command.
 function __quorumfs_word
     set -l words (commandline -opc)
     set -q words[$argv[1]]; and echo -- $words[$argv[1]]
@@ -21,7 +21,7 @@ function __quorumfs_options
     end
 end
 
-# The last in a list that is separated by commas; what follows store=, log= and the like is a path.
+# Completes the last item in a comma-separated list of mount options. Options such as store= and log= take a path.
 function __quorumfs_mount_options
     set -l token (string replace -r '^--options=' '' -- "$argv[1]")
     set -l before (string match -r '^.*,' -- "$token")

@@ -1,5 +1,5 @@
 #compdef quorumfs
-# zsh completion for quorumfs, installed as _quorumfs: commands, options and mount options are those that --help tells.
+# zsh completion for quorumfs, installed as _quorumfs. It covers the commands, options and mount options that --help lists.
 
 _quorumfs_commands() {
   local line
@@ -30,7 +30,7 @@ _quorumfs_mount_options() {
   _values -s , 'mount option' $values
 }
 
-# Of the store that the first argument names.
+# Completes the node numbers of the store that the first argument names.
 _quorumfs_nodes() {
   local -a nodes=(${(Q)line[1]}/.quorumfs/nodes/*(N:t))
   compadd -a nodes

@@ -1,4 +1,4 @@
-"""bench.py: measures quorumfs beside its peers, all in one run, and prints ratios. Started by run.sh."""
+"""bench.py: measures quorumfs and the stores that it is compared with in one run, and prints ratios. run.sh starts it."""
 import argparse
 import json
 import os
@@ -17,7 +17,7 @@ from measuring import Progress, drop_caches, measure, summary
 
 
 def run_case(build, running, case, rounds, progress, problems):
-    """{peer: [a result for each round]}"""
+    """Measures one case. Returns {peer: [a result for each round]}."""
     results = {}
     taking_part = [running[name] for name in case.peers if name in running]
     for peer in taking_part:
@@ -68,7 +68,7 @@ def idle_percent(pid, seconds=5):
         with open(f"/proc/{pid}/stat") as file:
             fields = file.read().rsplit(")", 1)[1].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-    time.sleep(2)  # what the measurements before left to be settled
+    time.sleep(2)  # Let the writes of the earlier measurements become durable.
     before = used()
     time.sleep(seconds)
     return 100 * (used() - before) / seconds
@@ -115,7 +115,8 @@ def main():
         for name in bulk_wanted:
             try:
                 figures[name] = bulk.run(name, running, given.rounds, summary)
-            except (OSError, subprocess.CalledProcessError, peers.Unavailable) as error:  # the other figures are worth having
+            # Report the failure and continue, because the other results are still useful.
+            except (OSError, subprocess.CalledProcessError, peers.Unavailable) as error:
                 problems.append(f"{name}: {error}")
         idle = idle_percent(running["quorumfs"].pid)
         data = {"date": time.strftime("%Y-%m-%d"), "cores": os.cpu_count(), "kernel": os.uname().release, "rounds": given.rounds,

@@ -1,4 +1,4 @@
-"""bulk.py: what is measured by the time of a whole command: 1 GiB in one piece; listing and overwriting 100,000 files."""
+"""bulk.py: benchmarks that time a whole command: transferring a 1 GiB file, and listing and overwriting 100,000 files."""
 import os
 import shutil
 import subprocess
@@ -61,7 +61,8 @@ def fill(target, build):
 
 
 def list_rounds(running, rounds):
-    places = directories(running, ["quorumfs", "before", "ext4"])  # passthrough_ll holds each file that was looked up open, and may not
+    # passthrough_ll is left out. It keeps every file that was looked up open, which would exceed its limit of open files.
+    places = directories(running, ["quorumfs", "before", "ext4"])
     for name in places:
         places[name] = os.path.join(places[name], "many")
         os.makedirs(places[name])
@@ -70,13 +71,17 @@ def list_rounds(running, rounds):
     for number in range(rounds + 1):
         for name, place in places.items():
             seconds = timed(["env", "LC_ALL=C", "ls", "-ln", place])
-            if number > 0:  # the first fills caches
+            if number > 0:  # The first round only fills the caches.
                 took[name].append(seconds)
     return took
 
 
 def overwrite(beside, options):
-    """In a new store. With history, the mount takes a moment before its first change: so each key leaves a past version."""
+    """Times the overwriting of all files in a new store.
+
+    With history enabled, the mount takes an automatic snapshot before its first change, so each key leaves a historical
+    version.
+    """
     work = tempfile.mkdtemp(dir=beside.dir)
     try:
         for _ in ("fill", "overwrite"):

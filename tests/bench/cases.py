@@ -1,8 +1,8 @@
-"""cases.py: what is measured, of whom, and what the results are held against.
+"""cases.py: defines the benchmark cases, the stores that run them, and the targets for the results.
 
-A Case is one operation with its parameters. `peers` names who can do it; `seconds` is how long each measurement takes.
-Everything is repeated in rounds in which all peers follow one another, so that whatever else the machine does meets
-them all alike; the figure of a case is the median of its rounds.
+A Case is one operation with its parameters. `peers` names the stores that support it, and `seconds` is the duration of each
+measurement. The measurements are repeated in rounds, and all peers take turns in each round, so that other load on the machine
+affects them equally. The result of a case is the median of its rounds.
 """
 from dataclasses import dataclass
 
@@ -21,7 +21,7 @@ class Case:
     clients: int = 1
     keys: int = 100
     seconds: float = 0.4
-    random: bool = False    # keys by lot instead of in turn
+    random: bool = False    # choose keys at random instead of in order
     cold: bool = False      # the kernel's caches are dropped before each measurement
     figure: str = "median_us"
 
@@ -80,7 +80,7 @@ def cases(quick):
 
 
 def targets(figure):
-    """Yields (text, ratio or None, limit, "<=" or ">="); figure(case, peer) is in µs, or None."""
+    """Yields (text, ratio or None, limit, "<=" or ">=") for each target. figure(case, peer) returns µs or None."""
     def ratio(case, a, b):
         return figure(case, a) / figure(case, b) if figure(case, a) and figure(case, b) else None
 

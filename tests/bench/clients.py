@@ -1,7 +1,7 @@
-"""clients.py: what 1, 2, 4 and 16 clients get from one mount, where their time goes, and what more processors could give.
+"""clients.py: measures the throughput and CPU time of 1, 2, 4 and 16 clients, and estimates the gain from more processors.
 
-Rates and processor times are of a plain daemon. A second one runs with lock_times.c, which tells how long its locks are held.
-The coordinator's lock is the busiest one of pthreads, the front end's the busiest one of GLib.
+Rates and CPU times come from an unmodified daemon. A second daemon runs with lock_times.c, which reports how long its locks are
+held. The busiest pthread mutex is taken to be the coordinator's lock, and the busiest GLib mutex the front end's lock.
 """
 import argparse
 import contextlib
@@ -37,7 +37,7 @@ class Timed(peers.Quorumfs):
 
 
 def processor_seconds(peer):
-    """Of the daemon, and of the clients that have ended."""
+    """Returns the CPU seconds used by the daemon, and those used by the clients that have exited."""
     with open(f"/proc/{peer.pid}/stat") as file:
         fields = file.read().rpartition(")")[2].split()
     clients = resource.getrusage(resource.RUSAGE_CHILDREN)
@@ -45,7 +45,8 @@ def processor_seconds(peer):
 
 
 def one_round(build, plain, timed, case):
-    """Operations a second; then microseconds of one in the daemon, in its client, and under the two locks."""
+    """Returns the operations per second, and the µs per operation in the daemon, in the client and under each of the two locks.
+    """
     before = processor_seconds(plain)
     result = measure(build, plain, case)
     spent = [1e6 * (b - a) / result["ops"] for a, b in zip(before, processor_seconds(plain))]

@@ -1,10 +1,11 @@
-/* load.c - fills a store that is not mounted with many small keys, over the engine itself.
+/* load.c - fills an unmounted store with many small keys by calling the engine directly.
  *
  *   load STORE NODES REPLICAS KEYS [SIZE [PER_DIRECTORY]]
  *
- * Makes the store if there is none; keys load/DDD/N of SIZE bytes (default 40), a thousand in each
- * directory. As many requests are under way as keeps the nodes' transactions full. The last line
- * tells how long it took.
+ * The program creates the store if necessary. It writes the keys load/DDD/N with values of SIZE
+ * bytes (default 40), and puts PER_DIRECTORY keys (default 1000) in each directory. It keeps
+ * enough requests in flight to fill the nodes' transactions. The last line of the output reports
+ * the elapsed time.
  */
 #include "cluster/engine.h"
 
@@ -19,9 +20,9 @@
 typedef struct {
   pthread_mutex_t lock;
   pthread_cond_t changed;
-  guint under_way;   /* lock */
-  guint64 failed;    /* lock */
-  guint64 directory; /* lock: that was made last */
+  guint under_way;   /* Number of requests in flight. Guarded by `lock`. */
+  guint64 failed;    /* Number of requests that failed. Guarded by `lock`. */
+  guint64 directory; /* Number of the directory created last. Guarded by `lock`. */
   QfsStatus first_failure;
 } Load;
 
@@ -51,7 +52,7 @@ static void directory_made(QfsRequest *request, gpointer user_data) {
   done(request, load);
 }
 
-/* Its number. */
+/* Creates the directory `name` in `parent` and returns its number. Exits on failure. */
 static guint64 make_directory(QfsEngine *engine, Load *load, guint64 parent, const char *name) {
   g_autofree char *key = qfs_key_in(parent, name);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_CREATE, key, directory_made, load);

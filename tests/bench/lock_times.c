@@ -1,8 +1,10 @@
-/* lock_times.c - LD_PRELOAD: for how long a daemon holds each of its mutexes.
+/* lock_times.c - an LD_PRELOAD library that measures how long a daemon holds each mutex.
  *
- * $QFS_LOCK_TIMES is a file of SLOTS pairs of 64-bit numbers, which this maps: the address of a
- * mutex, with its lowest bit set if it is GLib's, and the nanoseconds for which it was held. A hold
- * counts LONGEST_NS at most: a longer one has lost its processor. Safe for any threads.
+ * The library maps the file $QFS_LOCK_TIMES, which contains SLOTS pairs of 64-bit numbers. The
+ * first number is the address of a mutex, with the lowest bit set for a GLib mutex. The second
+ * is the total time for which the mutex was held, in nanoseconds. One hold counts as at most
+ * LONGEST_NS, because a longer hold means that the thread was preempted. The library is
+ * thread-safe.
  */
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -22,7 +24,8 @@ typedef struct {
 } Slot;
 
 static Slot *slots;
-static gint64 since_ns[SLOTS]; /* the mutex guards its own */
+/* Time at which each mutex was locked. An entry is guarded by the mutex that it describes. */
+static gint64 since_ns[SLOTS];
 
 __attribute__((constructor)) static void begin(void) {
   const char *path = getenv("QFS_LOCK_TIMES");
@@ -34,7 +37,9 @@ __attribute__((constructor)) static void begin(void) {
   close(fd);
 }
 
-/* Mutexes that come when the table is nearly full are not counted: the busy ones are old. */
+/* Records that `mutex` was locked or is about to be unlocked. A mutex that first appears when
+ * the table is nearly full is not counted. This is acceptable because the busy mutexes appear
+ * early. */
 static void note(const void *mutex, guint kind, gboolean is_taken) {
   const guint64 name = (guint64)(gsize)mutex | kind;
   for (guint i = 0; slots != NULL && i < 8; i++) {
@@ -81,7 +86,7 @@ void g_mutex_unlock(GMutex *mutex) {
   next(mutex);
 }
 
-/* A wait lets the mutex go. */
+/* Waiting on a condition variable releases the mutex, so the wait does not count as hold time. */
 
 int pthread_cond_wait(pthread_cond_t *cond, pthread_mutex_t *mutex) {
   NEXT(pthread_cond_wait);

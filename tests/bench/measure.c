@@ -1,26 +1,31 @@
-/* measure.c - runs one operation on one store for a while and prints how long it took, as one line
- * of JSON.
+/* measure.c - repeats one operation on one store and prints the latencies as one line of JSON.
  *
- *   measure KIND:WHERE OPERATION [--size BYTES] [--clients N] [--seconds S] [--count N] [--keys N]
- *   [--random] [--tag TEXT]
+ *   measure KIND:WHERE OPERATION [--size BYTES] [--clients N] [--seconds S] [--count N]
+ *           [--keys N] [--random] [--tag TEXT]
  *
  * KIND:WHERE is file:DIRECTORY, sqlite:FILE, engine:STORE, redis:PORT, etcd:PORT or grpc:URL.
- * OPERATION:
- *   fill            makes the keys that the others use (not measured)
- *   get             of one of `keys` values, in turn or by lot
- *   missing         of a key that is not there
- *   get-each        of each value once, and no more           stat, pread  (of an open file)
- *   put             over existing values                      put-new   of keys that were not there
- *   put-durable     over existing values, on stable storage   append, delete
- *   rename, link    of new values, to names that are not there
- *   unlink          of one of two names of a value
- *   mixed           95 gets to 5 puts, keys by lot
+ * OPERATION is one of the following:
  *
- * Each client is a thread with a connection of its own, and with keys of its own where it writes.
- * Latencies are taken around each operation. Prints
- * {"ops":,"failed":,"seconds":,"median_us":,"p99_us":,"p999_us":,"max_us":}; of mixed also
- * "put_p99_us", and "torn", the gets that met a value that was being replaced: empty or in part.
- * Exit status 1 if an operation failed.
+ *   fill          creates the keys that the other operations use (not measured)
+ *   get           reads one of `keys` values, in order or at random
+ *   get-each      reads each value exactly once
+ *   missing       reads a key that does not exist
+ *   stat          reads the attributes of a key
+ *   pread         reads a file that is already open
+ *   put           overwrites existing values
+ *   put-new       creates new keys
+ *   put-durable   overwrites existing values and waits for stable storage
+ *   append        appends to one value per client
+ *   delete        deletes newly created keys
+ *   rename, link  renames or links newly created keys to unused names
+ *   unlink        removes one of two hard links to a value
+ *   mixed         performs 95% gets and 5% puts on random keys
+ *
+ * Each client is a thread with its own connection, and it writes only its own keys. The latency
+ * of every operation is measured separately. The output has the fields "ops", "failed",
+ * "seconds", "median_us", "p99_us", "p999_us" and "max_us". For `mixed` it also has
+ * "put_median_us", "put_p99_us" and "torn", the number of gets that returned an empty or partial
+ * value. The exit status is 1 if an operation failed.
  */
 #include "measure.h"
 
@@ -30,8 +35,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#define MIXED_PUTS 20 /* one of so many is a put */
-#define PREPARED 200  /* values made, unmeasured, before so many operations on them */
+#define MIXED_PUTS 20 /* In the mixed workload, one operation in this many is a put. */
+#define PREPARED 200  /* Number of values that are prepared, unmeasured, per batch of operations. */
 
 static struct {
   gint size, clients, count, keys;
@@ -55,10 +60,10 @@ typedef struct {
   const Target *target;
   gpointer connection;
   const char *operation;
-  GArray *took; /* ns, guint64 */
-  GArray *puts; /* of mixed */
+  GArray *took; /* Latency of each operation in nanoseconds, as guint64. */
+  GArray *puts; /* Latencies of the puts of the mixed workload. */
   guint64 failed;
-  guint64 torn; /* gets of mixed that read less than a value */
+  guint64 torn; /* Number of gets of the mixed workload that returned an incomplete value. */
   char *value, *buffer;
   guint64 random;
 } Client;
@@ -82,7 +87,8 @@ static void shared_key(char *key, guint64 i) {
   g_snprintf(key, 64, "k%u", (guint)(i % (guint)options.keys));
 }
 
-/* Clients write keys of their own: what is measured is the store and not their quarrel. */
+/* Chooses a key that only this client writes, so that contention between clients does not
+ * distort the measurement. */
 static void own_key(const Client *client, char *key, guint64 i) {
   guint each = MAX((guint)options.keys / (guint)options.clients, 1);
   g_snprintf(key, 64, "k%u", (guint)((client->number * each + i % each) % (guint)options.keys));
@@ -180,7 +186,7 @@ static gboolean put_two_names(Client *client, guint64 i) {
 static const struct {
   const char *name;
   Operation run;
-  Operation prepare; /* unmeasured, for each operation; NULL: nothing */
+  Operation prepare; /* Unmeasured setup for each operation, or NULL. */
 } operations[] = {{"get", do_get, NULL},
                   {"get-each", do_get, NULL},
                   {"missing", do_missing, NULL},
@@ -268,7 +274,7 @@ static gpointer run(gpointer data) {
   return NULL;
 }
 
-/* ---- the answer ---- */
+/* ---- results ---- */
 
 static gint compare(gconstpointer a, gconstpointer b) {
   guint64 x = *(const guint64 *)a, y = *(const guint64 *)b;

@@ -1,8 +1,9 @@
-/* measure.h - what can be measured of a store, whatever it is.
+/* measure.h - the interface through which the benchmark drives any kind of store.
  *
- * A Target is one kind of store; a connection to it is used by one thread. Keys are short names
- * without '/'. Every function returns FALSE (or a negative number) when the store refused, with
- * errno or a message on standard error: a measurement with failures is thrown away by its caller.
+ * A Target implements one kind of store. Each connection is used by one thread, and all calls
+ * block. Keys are short names without '/'. A function that fails returns FALSE, NULL or a
+ * negative number, and either sets errno or prints a message on standard error. The caller
+ * discards a measurement that had failures.
  */
 #pragma once
 
@@ -12,26 +13,27 @@ G_BEGIN_DECLS
 
 typedef struct {
   const char *name;
-  /* Once for the process, before any connect; NULL: nothing to do. `where` is what follows "name:"
-   * on the command line. */
+  /* Initialises the target once per process, before the first connection. It may be NULL.
+   * `where` is the text that follows "name:" on the command line. */
   gboolean (*start)(const char *where);
   void (*stop)(void);
   gpointer (*connect)(const char *where);
   void (*disconnect)(gpointer connection);
-  /* Replaces or creates; `durable`: on stable storage when it returns, where the store lets the
-   * client choose. */
+  /* Creates or replaces a value. If `durable` is set and the store lets the client choose, the
+   * value is on stable storage when the call returns. */
   gboolean (*put)(gpointer connection, const char *key, const char *value, gsize size,
                   gboolean durable);
-  /* The size of the value, which is in `buffer`; -1: no such key; -2: failed. */
+  /* Reads a value into `buffer` and returns its size. Returns -1 if the key does not exist, and
+   * -2 on any other failure. */
   gssize (*get)(gpointer connection, const char *key, char *buffer, gsize space);
   gboolean (*remove)(gpointer connection, const char *key);
-  /* The rest may be NULL: the store has no such thing. */
+  /* Each of the remaining functions is NULL if the store does not support the operation. */
   gboolean (*append)(gpointer connection, const char *key, const char *value, gsize size);
   gboolean (*stat)(gpointer connection, const char *key);
   gboolean (*rename)(gpointer connection, const char *key, const char *to);
-  /* `to` is another name of the same value */
+  /* Creates `to` as a hard link to `key`. */
   gboolean (*link)(gpointer connection, const char *key, const char *to);
-  /* Opens `key` for `read_open`, which reads all of it again. */
+  /* Opens `key`. Each later call of `read_open` reads the whole value of that key. */
   gboolean (*open)(gpointer connection, const char *key);
   gssize (*read_open)(gpointer connection, char *buffer, gsize space);
 } Target;
@@ -39,7 +41,7 @@ typedef struct {
 extern const Target target_file;
 extern const Target target_sqlite;
 extern const Target target_engine;
-extern const Target target_grpc; /* has only `put` */
+extern const Target target_grpc; /* The gRPC target supports only `put`. */
 #ifdef HAVE_HIREDIS
 extern const Target target_redis;
 #endif

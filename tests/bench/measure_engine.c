@@ -1,5 +1,6 @@
-/* measure_engine.c - the store itself in this process, without a mount: five nodes, three replicas.
- * A client's connection is what it waits on. Keys lie in the directory b. */
+/* measure_engine.c - the benchmark target for the embedded engine, called in this process
+ * without a mount. The store has five nodes and three replicas, and all keys are in the
+ * directory "b". A connection is the condition variable on which a client waits for its request. */
 #include "cluster/engine.h"
 #include "measure.h"
 
@@ -9,11 +10,12 @@
 #include <sys/stat.h>
 
 static QfsEngine *engine;
-static guint64 directory; /* number of b */
+static guint64 directory; /* Number of the directory "b", which contains all keys. */
 
 typedef struct {
   pthread_mutex_t lock;
-  pthread_cond_t changed; /* GLib's asks the kernel also where nobody waits */
+  /* A pthread condition is used because GCond makes a system call even if no thread waits. */
+  pthread_cond_t changed;
   gboolean done;
 } Waiter;
 
@@ -43,7 +45,7 @@ static void finished(QfsRequest *request, gpointer data) {
   pthread_mutex_unlock(&waiter->lock);
 }
 
-/* The request, ended; to be freed. */
+/* Submits `request`, waits for it to complete and returns it. The caller frees the request. */
 static QfsRequest *call(Waiter *waiter, QfsRequest *request) {
   waiter->done = FALSE;
   request->run_inline = QFS_INLINE_FOR_ANSWER;
@@ -118,7 +120,7 @@ static gssize engine_get(gpointer connection, const char *key, char *buffer, gsi
     return result;
   }
   const QfsRecord *record = found->record;
-  /* all of it is in the answer */
+  /* The record contains the whole value inline, so no READ request is needed. */
   if (record->tail_offset == 0 && g_bytes_get_size(record->tail) == record->attr.size) {
     memcpy(buffer, g_bytes_get_data(record->tail, NULL), MIN(record->attr.size, space));
     gssize result = (gssize)record->attr.size;

@@ -1,5 +1,5 @@
-/* measure_etcd.c - an etcd cluster, through the HTTP gateway of one member, over one connection
- * kept open. */
+/* measure_etcd.c - the benchmark target for an etcd cluster. Each client keeps one connection
+ * open to the HTTP gateway of one member. */
 #include "measure.h"
 
 #include <curl/curl.h>

@@ -1,5 +1,5 @@
-/* measure_file.c - keys as files of a directory, by the calls that a shell makes: any
- * filesystem. */
+/* measure_file.c - the benchmark target for any filesystem. Each key is a file in one directory,
+ * accessed with the system calls that a shell would use. */
 #include "measure.h"
 
 #include <errno.h>
@@ -74,7 +74,7 @@ static gssize files_get(gpointer connection, const char *key, char *buffer, gsiz
     if (n == 0)
       break;
     got += (gsize)n;
-    if (got + 1 == space) /* as much as is expected: who knows the size reads once */
+    if (got + 1 == space) /* Stop at the expected size, as a reader that knows the size would. */
       break;
   }
   close(fd);

@@ -1,5 +1,6 @@
-/* measure_grpc.c - etcd by a plain gRPC client: a put is one transaction of one comparison and one
- * write. It is the least that a put of the etcd engine can cost. There are only puts. */
+/* measure_grpc.c - the benchmark target for etcd with a plain gRPC client. It supports only
+ * puts. A put is one transaction with one comparison and one write, which is a lower bound on
+ * the cost of a put in the etcd engine. */
 #include "measure.h"
 
 #include "cluster/etcd/client/rpc.h"

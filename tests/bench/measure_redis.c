@@ -1,5 +1,5 @@
-/* measure_redis.c - a Redis server on loopback. Whether a put is durable is the server's
- * setting. */
+/* measure_redis.c - the benchmark target for a Redis server on the loopback interface. The
+ * server's configuration decides whether a put is durable. */
 #include "measure.h"
 
 #include <hiredis/hiredis.h>

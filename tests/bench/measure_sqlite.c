@@ -1,6 +1,7 @@
-/* measure_sqlite.c - one table of one SQLite file, in WAL mode: what a replica costs at the least.
- * synchronous=NORMAL, and FULL for a durable put; one transaction a put. With a rowid the table
- * would read values of 1 KiB in 0.8 of the time, and write them in 1.15. */
+/* measure_sqlite.c - the benchmark target for a single SQLite table in WAL mode, which is the
+ * baseline for the cost of one replica. Each put is one transaction, with synchronous=FULL if it
+ * is durable and synchronous=NORMAL otherwise. The table has no rowid. With a rowid, reads of 1
+ * KiB values would take 0.8 times as long, and writes 1.15 times as long. */
 #include "measure.h"
 
 #include <sqlite3.h>

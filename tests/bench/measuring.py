@@ -1,4 +1,4 @@
-"""measuring.py: running the program `measure`, and what its results become."""
+"""measuring.py: runs the program `measure` and summarises its results."""
 import json
 import os
 import statistics
@@ -8,7 +8,7 @@ import time
 
 
 class Progress:
-    """A line that is rewritten on a terminal, and nothing elsewhere but the beginnings of parts."""
+    """Shows progress. On a terminal it rewrites one line, and elsewhere it prints only the start of each part."""
 
     def __init__(self, total):
         self.total, self.done, self.terminal = total, 0, sys.stderr.isatty()

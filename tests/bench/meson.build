@@ -1,6 +1,6 @@
 load_exe = executable('load', 'load.c', dependencies: cluster_dep, include_directories: root_inc)
 
-# What run.sh measures with: redis and etcd where their client libraries are installed (run.sh installs them).
+# The programs that run.sh uses. They support redis and etcd if the client libraries are present, which run.sh installs.
 hiredis_dep = dependency('hiredis', required: false)
 curl_dep = dependency('libcurl', required: false)
 measure_src = ['measure.c', 'measure_file.c', 'measure_sqlite.c', 'measure_engine.c', 'measure_grpc.c']

@@ -1,11 +1,12 @@
-/* minimal_fuse.c - the least that a FUSE filesystem can do, on libfuse's own loop: the bound that
- * others are compared with.
+/* minimal_fuse.c - a minimal FUSE filesystem on libfuse's own loop. The benchmarks use it as a
+ * lower bound on the cost of FUSE.
  *
  *   minimal_fuse MOUNTPOINT [FUSE OPTIONS]
  *
- * One directory of files in memory. A get of a known file is one request (OPEN; pages, attributes
- * and names stay with the kernel, there is no FLUSH, and RELEASE is not waited for); a put is OPEN
- * or CREATE and WRITE. Nothing is stored, replicated or checked, nothing is ever forgotten.
+ * The filesystem is one directory of files in memory. Reading a known file costs one request,
+ * OPEN, because the kernel caches pages, attributes and names, sends no FLUSH and does not wait
+ * for RELEASE. Writing a file costs an OPEN or CREATE, and a WRITE. Nothing is persisted,
+ * replicated or verified, and memory is never freed.
  */
 #define FUSE_USE_VERSION 314
 #include <errno.h>

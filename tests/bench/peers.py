@@ -1,8 +1,8 @@
-"""peers.py: the stores that are measured, each started for one run and ended after it.
+"""peers.py: the stores that the benchmarks compare, called peers. Each is started for one run and stopped afterwards.
 
-A peer has a `name`, a `target` for the program `measure` while it runs, and `mount`, the directory whose files are its
-keys, if it has one. start() raises Unavailable with the reason when it cannot be had here; stop() ends every process
-that start() began, by id, and unmounts what it mounted.
+A peer has a `name`. While it runs, it has a `target` for the program `measure` and, if it is a filesystem, a `mount` directory
+whose files are its keys. start() raises Unavailable with the reason if the peer cannot run on this machine. stop() ends every
+process that start() created, by process ID, and removes the peer's mounts.
 """
 import os
 import re
@@ -49,7 +49,7 @@ def free_port():
 
 class Peer:
     mount = None
-    pid = None  # of the process whose memory and processor time are its cost
+    pid = None  # The process whose memory and CPU time are reported for this peer.
 
     def __init__(self, work, build):
         self.dir, self.build, self.processes = os.path.join(work, re.sub(r'\W+', '-', self.name)), build, []
@@ -78,7 +78,7 @@ class Peer:
 
 
 class Mounted(Peer):
-    """A filesystem at self.mount; values lie in its directory b."""
+    """A filesystem that is mounted at self.mount. The values are stored in its subdirectory b."""
 
     def mounted(self, *command):
         self.mount = self.path("mnt")
@@ -98,7 +98,7 @@ class Mounted(Peer):
 
 
 class Disk(Peer):
-    """The filesystem below everything else: named after its type."""
+    """The local filesystem on which all other peers store their data. The peer is named after the filesystem type."""
     name = "ext4"
 
     def start(self):
@@ -111,7 +111,7 @@ class Disk(Peer):
 
 
 class Minimal(Mounted):
-    """One request a get, nothing stored, on libfuse's loop: what FUSE itself costs."""
+    """Measures the cost of FUSE itself: a filesystem on libfuse's loop that stores nothing and needs one request per get."""
     name = "minimal FUSE"
 
     def start(self):
@@ -134,7 +134,7 @@ class Passthrough(Mounted):
 
 
 class Quorumfs(Mounted):
-    """Five nodes, three replicas, the defaults."""
+    """quorumfs with its default settings of five nodes and three replicas."""
     name = "quorumfs"
 
     def __init__(self, work, build, options=""):
@@ -148,12 +148,12 @@ class Quorumfs(Mounted):
 
 
 class Before(Quorumfs):
-    """Another build of quorumfs: what a change is held against."""
+    """Another build of quorumfs, which serves as the baseline for a change."""
     name = "before"
 
 
 class Engine(Peer):
-    """The same in the measuring process itself, without a mount."""
+    """The quorumfs engine, called directly in the measuring process without a mount."""
     name = "quorumfs API"
 
     def start(self):
@@ -161,7 +161,7 @@ class Engine(Peer):
 
 
 class Sqlite(Peer):
-    """One SQLite file, one table, WAL: what one replica costs at the least."""
+    """One SQLite database in WAL mode with one table. It gives a lower bound for the cost of one replica."""
     name = "SQLite"
 
     def start(self):
@@ -188,7 +188,7 @@ class RedisAlways(Redis):
 
 
 class Etcd(Peer):
-    """Three members on loopback, asked through the HTTP gateway of the leader's cluster."""
+    """An etcd cluster of three members on the loopback interface, accessed through etcd's HTTP gateway."""
     name = "etcd"
 
     def start(self):
@@ -215,7 +215,7 @@ class Etcd(Peer):
 
 
 class Gluster(Mounted):
-    """GlusterFS, replica 3, three bricks. It refuses loopback addresses: it gets a network namespace of its own."""
+    """GlusterFS with three bricks and three replicas. It refuses loopback addresses, so it gets its own network namespace."""
     name = "GlusterFS"
     address = "192.168.213.1"
 

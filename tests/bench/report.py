@@ -1,4 +1,4 @@
-"""report.py: the tables and the plot of one run."""
+"""report.py: prints the tables and draws the plot for one benchmark run."""
 import subprocess
 import tempfile
 
@@ -72,7 +72,7 @@ def print_targets(data):
 
 
 def torn_reads(data):
-    """[(peer, how many gets of the mixed load met an empty or a half written value)]"""
+    """Returns [(peer, number of gets in the mixed workload that read an empty or partly written value)]."""
     return [(peer, sum(result["torn"] for result in found["rounds"])) for peer, found in data["figures"].get("mixed", {}).items()]
 
 
@@ -89,7 +89,7 @@ PLOTTED = [("get", "hot get"), ("get-cold", "cold get"), ("put", "put"), ("put-d
 
 
 def plot(data, path):
-    """Bars of the operations that matter most, on a logarithmic scale."""
+    """Draws a bar chart of the most important operations, on a logarithmic scale."""
     shown = [(case, title) for case, title in PLOTTED if case in data["figures"]]
     names = [name for name in ORDER if any(name in data["figures"][case] for case, _ in shown)]
     terminal = "pngcairo size 1000,480" if path.endswith(".png") else "svg size 1000,480 font 'sans,13'"

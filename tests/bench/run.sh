@@ -1,8 +1,11 @@
 #!/usr/bin/env bash
-# run.sh - measures quorumfs and its peers side by side (bench.py), or with the first argument `scale` what quorumfs
-# costs as it grows (scale.py), with `etcd` what the etcd engine costs (shared.py), with `usual` what tar, git and
-# databases take (usual.py), with `clients` what many clients get (clients.py).
-# Installs what is missing, builds.
+# run.sh - installs the missing packages, builds quorumfs and runs a benchmark. The first argument selects the benchmark:
+#
+#   (none)   compares quorumfs with other stores (bench.py)
+#   scale    measures how the costs grow with the size of the store (scale.py)
+#   etcd     measures the etcd engine (shared.py)
+#   usual    measures tar, git and databases (usual.py)
+#   clients  measures many concurrent clients (clients.py)
 set -eu
 
 here=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")" && pwd)
@@ -23,7 +26,7 @@ case " $* " in
 *)
   packages_require build bench || exit 2
   [ -e "$build/build.ninja" ] || meson setup --buildtype=release "$build" "$top" >/dev/null
-  meson setup --reconfigure "$build" "$top" >/dev/null # client libraries may have come
+  meson setup --reconfigure "$build" "$top" >/dev/null # Detect client libraries that were just installed.
   ninja -C "$build" >/dev/null
   ;;
 esac

@@ -1,6 +1,7 @@
-"""scale.py: what quorumfs costs as it grows: with the number of keys, the size of values, the nodes, and the nodes down.
+"""scale.py: measures how costs grow with the number of keys, the value size, the number of nodes and the nodes that are down.
 
-All stores of a part are mounted side by side and measured in turn. Started by run.sh scale."""
+All stores of one part of the benchmark are mounted at the same time and measured in turn. `run.sh scale` starts this script.
+"""
 import argparse
 import json
 import os
@@ -27,7 +28,7 @@ def memory_mib(pid):
 
 
 class Store(peers.Quorumfs):
-    """One that is filled before it is mounted."""
+    """A quorumfs store that is filled with keys before it is mounted."""
 
     def __init__(self, name, work, build, options="", keys=0):
         self.name, self.keys = name, keys
@@ -43,7 +44,7 @@ class Store(peers.Quorumfs):
 
 
 def in_turn(stores, rounds, one):
-    """{store: [one(store) for each round]}, turn by turn."""
+    """Measures the stores in turn. Returns {store name: [one(store) for each round]}."""
     results = {store.name: [] for store in stores}
     for number in range(rounds):
         for store in stores[number % len(stores):] + stores[:number % len(stores)]:
@@ -60,7 +61,7 @@ def measured(stores, rounds, case, fill=True):
 
 
 def list_ms(store):
-    """A directory of 1,000 names, beside all the others."""
+    """Times the listing of a directory of 1,000 names in a store that also holds all the other keys."""
     before = time.monotonic()
     subprocess.run(["ls", "-ln", os.path.join(store.mount, "listed")], check=True, stdout=subprocess.DEVNULL)
     return {"ms": 1000 * (time.monotonic() - before)}
@@ -95,7 +96,7 @@ def keys_part(work, build, rounds, counts):
 
 
 def compared(work, build, rounds, kinds, prepare=None):
-    """kinds: {name: mount options}."""
+    """Compares stores that differ in their mount options. `kinds` is {name: mount options}."""
     stores = [Store(name, work, build, options) for name, options in kinds.items()]
     try:
         for store in stores:

@@ -1,6 +1,6 @@
-"""shared.py: the etcd engine beside the embedded one, GlusterFS, and a plain client of the same etcd.
+"""shared.py: compares the etcd engine with the embedded engine, GlusterFS and a plain client of the same etcd cluster.
 
-All run at once, and follow one another in each round. A figure is the median of its rounds.
+All peers run at the same time and take turns in each round. Each result is the median of its rounds.
 """
 import argparse
 import concurrent.futures
@@ -37,7 +37,7 @@ class Host(peers.Quorumfs):
         self.options = options
 
     def requests(self):
-        time.sleep(1.5)  # the status is a snapshot
+        time.sleep(1.5)  # Wait until the daemon has refreshed its cached status.
         with open(os.path.join(self.mount, ".quorumfs/status.json")) as file:
             return json.load(file)["requests"]
 
@@ -55,7 +55,7 @@ def seconds(*command):
 
 
 def make_archive(path, files):
-    """Files of 1 KiB, 100 in a directory."""
+    """Creates a tar archive of files of 1 KiB, with 100 files per directory."""
     with tarfile.open(path, "w") as archive:
         for i in range(files):
             info = tarfile.TarInfo(f"{i // 100}/{i}")
@@ -64,7 +64,7 @@ def make_archive(path, files):
 
 
 def measure_all(given, work, mounts, client):
-    """{title: {name of a peer: [figure of each round]}}"""
+    """Runs all measurements. Returns {title: {peer name: [result of each round]}}."""
     figures = {title: {} for title in (GET.title, PUT.title, CLONE, TAR)}
     archive, repository = os.path.join(work, "files.tar"), os.path.join(work, "repository")
     make_archive(archive, given.files)
@@ -114,7 +114,7 @@ def print_figures(figures):
 
 def run(given, stack):
     work = stack.enter_context(tempfile.TemporaryDirectory(prefix="quorumfs-shared-", dir=given.dir))
-    url = started(stack, peers.Etcd(work, given.build)).leader()  # all ask the same member
+    url = started(stack, peers.Etcd(work, given.build)).leader()  # All clients use the same etcd member.
 
     def host(name, options):
         return started(stack, Host(work, given.build, name, f"engine=etcd,endpoints={url},{options}"))

@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
-# slow_node.sh - what one node that is delayed by 2 s (DELAY=MS) costs: medians of puts and gets, with it and without, in
-# one run.
-# A put is open, write, close. A get is open, read, close: of a key just put, and of a key that nobody touched since the
-# store was mounted (looked up, opened and read from a replica for the first time).
-# Healthy and slow phases alternate, so that whatever else the machine does meets both. Figures are in the lines
-# that begin with '#'; nothing is judged.
+# slow_node.sh - measures the median latency of puts and gets with and without one slow node. The node is delayed by 2 s, or by
+# $DELAY milliseconds.
+#
+# A put is an open, a write and a close. A get is an open, a read and a close. Gets are measured both for a key that was just
+# written and for a key that has not been accessed since the mount, which must be looked up and read from a replica.
+#
+# Healthy and slow phases alternate, so that other load on the machine affects both equally. The results are in the lines that
+# begin with '#', and they are not checked against any limit.
 WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-1200}
 . "$(dirname "$0")/../lib/tap.sh"
 rounds=${ROUNDS:-5} count=${COUNT:-400}

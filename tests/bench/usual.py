@@ -1,7 +1,7 @@
-"""usual.py: what people do in a filesystem, in quorumfs beside ext4, passthrough_ll and GlusterFS.
+"""usual.py: compares everyday filesystem tasks on quorumfs, ext4, passthrough_ll and GlusterFS.
 
-All peers run at once, and follow one another at each task. A figure is the median of its rounds. For quorumfs the table also
-tells what one operation of a task costs: requests of the kernel, and steps of nodes (messages and direct reads).
+All peers run at the same time and take turns at each task. Each result is the median of its rounds. For quorumfs, the table
+also shows the FUSE requests and the node steps (messages and direct reads) per operation.
 """
 import argparse
 import collections
@@ -27,7 +27,7 @@ GIT = "git -c user.name=bench -c user.email=bench@localhost -c gc.auto=0 -c main
 PAGE = 8192
 POSTGRES = "setpriv --reuid=postgres --regid=postgres --init-groups"
 
-# `task(given, place)` is a context manager. It prepares, and gives what is timed and how many operations that is.
+# `task(given, place)` is a context manager. It prepares the task, and yields the function to time and its number of operations.
 Task = collections.namedtuple("Task", "id title operation task target")
 
 
@@ -36,11 +36,11 @@ def shell(command, place):
 
 
 def make_inputs(given):
-    """A tree of C files with 50 in a directory; the same as an archive, and as a repository."""
+    """Creates a tree of C files with 50 files per directory, and an archive and a git repository of the same tree."""
     draw, tree = random.Random(1), os.path.join(given.inputs, "tree")
     for i in range(given.files):
         os.makedirs(f"{tree}/{i // 50}", exist_ok=True)
-        lines = min(int(draw.lognormvariate(4.3, 1.1)) + 1, 4000)  # half of the files have less than 3 KiB
+        lines = min(int(draw.lognormvariate(4.3, 1.1)) + 1, 4000)  # Half of the files are smaller than 3 KiB.
         with open(f"{tree}/{i // 50}/{i}.c", "w") as file:
             file.writelines(f"const long value_{i}_{n} = {draw.getrandbits(40)};\n" for n in range(lines))
     with open(f"{tree}/Makefile", "w") as file:
@@ -90,7 +90,7 @@ def database(journal):
 
 @contextlib.contextmanager
 def pgbench(given, place):
-    """The server listens on a socket outside the peer. Only its data are inside."""
+    """Runs pgbench. Only the server's data directory is on the measured filesystem, and its socket is elsewhere."""
     programs = max(glob.glob("/usr/lib/postgresql/*/bin"), default=None)
     if programs is None:
         raise peers.Unavailable("PostgreSQL is not installed")
@@ -117,7 +117,7 @@ def updates(first_name):
             file.write(os.urandom(pages * PAGE))
         if first_name != "file":
             os.rename(f"{place}/{first_name}", f"{place}/file")
-        with open(f"{place}/file", "r+b", buffering=0) as file:  # as a database opens it
+        with open(f"{place}/file", "r+b", buffering=0) as file:  # Open the file as a database would.
             os.fsync(file.fileno())
             page = os.urandom(PAGE)
             yield lambda: [os.pwrite(file.fileno(), page, draw.randrange(pages) * PAGE) for _ in range(n)], n
@@ -153,8 +153,8 @@ TASKS = [
 
 
 def counters(peer):
-    """Requests of the kernel and steps of nodes so far."""
-    time.sleep(1.2)  # the engine's figures are a snapshot, and times of directories are stored within a second
+    """Returns the total numbers of FUSE requests and of node steps so far."""
+    time.sleep(1.2)  # The engine's counters are cached, and directory times are stored up to a second late.
     with open(os.path.join(peer.mount, ".quorumfs/metrics")) as file:
         samples = [line.rsplit(None, 1) for line in file if not line.startswith("#")]
     return [sum(int(value) for name, value in samples if name.startswith(families))
@@ -162,7 +162,7 @@ def counters(peer):
 
 
 def measure(given, task, peer, counts):
-    """Microseconds of one operation; with `counts` also its requests and steps."""
+    """Returns the microseconds per operation and, if `counts` is true, the FUSE requests and node steps per operation."""
     place = tempfile.mkdtemp(dir=peer.mount or peer.files)
     with task.task(given, place) as (work, operations):
         before = counters(peer) if counts else []
@@ -170,7 +170,8 @@ def measure(given, task, peer, counts):
         work()
         took = time.monotonic() - began
         after = counters(peer) if counts else []
-    # It keeps a descriptor for each file. Elsewhere the files stay: their removal would be the next task's load.
+    # passthrough_ll keeps a descriptor for each file, so its files must be removed. The other peers keep theirs, because the
+    # removal would slow down the next task.
     if isinstance(peer, peers.Passthrough):
         shutil.rmtree(place)
     return 1e6 * took / operations, [(b - a) / operations for a, b in zip(before, after)]
@@ -207,7 +208,7 @@ def start_peers(given, work, stack):
 def run(given, stack):
     tasks = [task for task in TASKS if not given.only or task.id in given.only]
     work = stack.enter_context(tempfile.TemporaryDirectory(prefix="quorumfs-usual-", dir=given.dir))
-    os.chmod(work, 0o755)  # for PostgreSQL's user
+    os.chmod(work, 0o755)  # The PostgreSQL user needs access.
     given.inputs = os.path.join(work, "inputs")
     make_inputs(given)
     running = list(start_peers(given, work, stack))

@@ -1,9 +1,9 @@
-/* fuzz.h - what the fuzzers share: each tries one kind of bytes that somebody else may have
- * written.
+/* fuzz.h - helpers shared by the fuzzers. Each fuzzer tests one kind of untrusted input.
  *
- * A fuzzer is one file with LLVMFuzzerTestOneInput. Built by clang in a build of its own
- * (tests/sanitize.sh) it is driven by libFuzzer, which draws inputs that reach new code; in every
- * other build by replay.c, which tries those of the corpus.
+ * A fuzzer is one file that defines LLVMFuzzerTestOneInput. In the clang build of
+ * tests/sanitize.sh, libFuzzer calls that function with inputs that it generates to reach new
+ * code. In every other build, replay.c calls it with the inputs of the corpus. The fuzzers are
+ * single-threaded and report a defect by aborting.
  */
 #pragma once
 
@@ -12,7 +12,8 @@
 
 int LLVMFuzzerTestOneInput(const guint8 *data, gsize size);
 
-/* The rest of an input; what is beyond its end is zeros, or no bytes. */
+/* The unread part of a fuzzer input. Past its end, numbers read as zero and byte strings are
+ * empty. */
 typedef struct {
   const guint8 *at, *end;
 } FuzzRest;
@@ -42,7 +43,8 @@ static inline guint64 fuzz_number(FuzzRest *rest, gsize bytes) {
   return number;
 }
 
-/* Mostly small, sometimes of any size: 1 or 9 bytes of the input. */
+/* Reads a number that is usually small and occasionally arbitrary. Consumes 1 or 9 bytes of the
+ * input. */
 static inline guint64 fuzz_any(FuzzRest *rest) {
   const guint64 first = fuzz_number(rest, 1);
   return first < 250 ? first : first < 255 ? G_MAXUINT64 - (first - 250) : fuzz_number(rest, 8);
@@ -53,7 +55,7 @@ static inline GLogWriterOutput fuzz_forget(GLogLevelFlags level, const GLogField
   return G_LOG_WRITER_HANDLED;
 }
 
-/* Warnings about what is tried are as they should be. */
+/* Discards all log messages, because warnings about invalid input are expected. */
 static inline void fuzz_silence(void) {
   static gboolean is_silent;
   if (!is_silent)

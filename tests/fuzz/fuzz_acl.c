@@ -1,5 +1,5 @@
-/* fuzz_acl.c - lists of extended attributes and access control lists, as a replica or a user may
- * give them. */
+/* fuzz_acl.c - fuzzes the parsers for extended attribute lists and access control lists, which
+ * may come from a replica or from a user. */
 #include "fs/inode/access.h"
 #include "fs/util/acl.h"
 #include "fuzz.h"
@@ -15,7 +15,8 @@ static void try_acl(const guint8 *value, gsize len, mode_t mode) {
   mode_t by_list = mode;
   qfs_acl_to_mode(value, len, &by_list);
   g_assert_cmpuint(by_list & ~0777u, ==, mode & ~0777u);
-  for (guint want = 0; want < 8; want++) /* who may do two things may do each of them */
+  /* A user who is granted a set of permissions must also be granted every subset. */
+  for (guint want = 0; want < 8; want++)
     for (guint less = 0;
          less < want && qfs_acl_allows(value, len, 1000, 1000, want, is_member, NULL); less++)
       g_assert_true((less & want) != less ||
@@ -31,7 +32,7 @@ int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
   gsize value_len, found_len = 0;
   const guint8 *bytes = g_bytes_get_data(value, &value_len);
   try_acl(bytes, value_len, mode);
-  /* A list that is none reads as far as it is one. */
+  /* A malformed attribute list must be readable up to the point where it becomes invalid. */
   g_autoptr(GByteArray) names = qfs_xattrs_names(list, mode & 1);
   g_assert_true(names->len == 0 || names->data[names->len - 1] == '\0');
   static const char *const lists[] = {QFS_ACL_ACCESS, QFS_ACL_DEFAULT, "user.x"};

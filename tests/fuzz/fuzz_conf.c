@@ -1,5 +1,6 @@
-/* fuzz_conf.c - store.conf and the options of the last mount, which may come with a disk or a
- * backup. What was read is written and read again. */
+/* fuzz_conf.c - fuzzes the parsers for store.conf and for the saved options of the last mount,
+ * which may come from a foreign disk or a backup. An input that parses must survive being
+ * written and read again. */
 #include "cluster/replicas/runtime/store_conf.h"
 #include "fs/daemon/options.h"
 #include "fuzz.h"

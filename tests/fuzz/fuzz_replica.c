@@ -1,7 +1,8 @@
-/* fuzz_replica.c - rows and redo logs in the files of a replica, as somebody who can write there
- * may leave them: with sums that are right. Whatever is read is put to use, as the store does.
+/* fuzz_replica.c - fuzzes the rows and redo logs of a replica. The inputs model an attacker who
+ * can write the replica's files and can therefore compute valid checksums. Every record that is
+ * read back is then used as the store would use it.
  *
- * An input is a row for one of the tables, column by column; or a record with any content; or an
+ * An input describes raw table rows column by column, or records with arbitrary content, or one
  * entry of the redo log.
  */
 #include "cluster/value_layout.h"
@@ -34,7 +35,7 @@ static void begin(void) {
   atexit(end);
 }
 
-/* ---- use ---- */
+/* ---- using the records that were read ---- */
 
 static void use_plan(QfsPlan *plan) {
   for (guint i = 0; plan != NULL && i < MIN(plan->chunks->len, 3); i++) {
@@ -74,7 +75,7 @@ static void use_records(GPtrArray *records) {
   }
 }
 
-/* All that reads the tables. */
+/* Calls the replica operations that read the tables, and uses the records that they return. */
 static void read_all(QfsReplica *replica) {
   const QfsReplicaOps *ops = replica->ops;
   g_autoptr(GPtrArray) records = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
@@ -130,7 +131,7 @@ static QfsRecord *draw_record(FuzzRest *rest) {
   return record;
 }
 
-/* A row as SQLite takes it: any type in any column. */
+/* Inserts a raw row into one of the tables. SQLite accepts a value of any type in any column. */
 static void put_row(FuzzRest *rest) {
   static const char *const tables_of[] = {"record", "chunk",     "intent",
                                           "meta",   "view_node", "view_unsettled"};
@@ -171,7 +172,7 @@ static void put_row(FuzzRest *rest) {
   sqlite3_finalize(statement);
 }
 
-/* With sums that are right. */
+/* Inserts `record` into the record table with valid checksums. */
 static void put_record(const QfsRecord *record) {
   sqlite3_stmt *statement =
       qfs_connection_statement((QfsConnection *)tables, QFS_SQL_RECORD_PUT, NULL);
@@ -194,7 +195,7 @@ static void try_rows(FuzzRest *rest, gboolean with_sums) {
   tables->ops->rollback(tables);
 }
 
-/* One entry with the bytes of the input and the sum that it must have (redo.h). */
+/* Writes the input as one redo log entry with a valid checksum (see redo.h), and loads the log. */
 static void try_log(FuzzRest *rest) {
   const gsize len = (gsize)(rest->end - rest->at), whole = len + 12;
   g_autofree guint8 *entry = g_malloc(whole);
@@ -210,7 +211,8 @@ static void try_log(FuzzRest *rest) {
   g_autoptr(QfsChanges) changes = qfs_changes_new();
   g_assert_true(qfs_redo_load(redo, 7, blocks, changes));
   use_records(changes->records);
-  g_assert_true(tables->ops->begin(tables, NULL)); /* where the store moves them */
+  /* Move the loaded changes into the tables, as the store would. */
+  g_assert_true(tables->ops->begin(tables, NULL));
   for (guint i = 0; i < changes->records->len; i++)
     put_record(changes->records->pdata[i]);
   for (guint i = 0; i < changes->intents->len; i++) {

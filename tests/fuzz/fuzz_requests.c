@@ -1,5 +1,5 @@
-/* fuzz_requests.c - what any user may write to the files below .quorumfs: requests to `rpc`,
- * commands, injected faults; and any name there. */
+/* fuzz_requests.c - fuzzes the control files below .quorumfs, which any user may try to write.
+ * The inputs cover requests to `rpc`, commands, fault injection and arbitrary path names. */
 #include "fs/control/control.h"
 #include "fuzz.h"
 #include "tests/lib/engine_memory.h"

@@ -1,4 +1,4 @@
-# In a build with libFuzzer (tests/sanitize.sh) these draw inputs; in all others they try those of the corpus.
+# In a build with libFuzzer (tests/sanitize.sh), these programs generate inputs. In other builds they replay the corpus.
 draws = '-fsanitize=fuzzer-no-link' in get_option('c_args')
 foreach name, dep : {'acl': fs_dep, 'conf': fs_dep, 'requests': fs_dep, 'replica': fs_dep}
   sources = ['fuzz_' + name + '.c'] + (draws ? [] : ['replay.c']) + (name == 'requests' ? ['../lib/engine_memory.c', '../lib/kv_table.c'] : [])

@@ -1,4 +1,4 @@
-/* replay.c - tries a fuzzer's inputs once more, without libFuzzer: `fuzz_NAME
+/* replay.c - runs a fuzzer on saved inputs without libFuzzer. The usage is `fuzz_NAME
  * FILE|DIRECTORY...`. */
 #include "fuzz.h"
 
@@ -11,7 +11,9 @@ static guint replay(const char *path) {
   guint count = 0;
   if (dir == NULL) {
     g_assert_true(g_file_get_contents(path, &data, &size, NULL));
-    g_autofree guint8 *exact = g_memdup2(data, size); /* so that a read beyond its end is noticed */
+    /* Copy the input to a buffer of its exact size, so that a sanitizer detects reads past the
+     * end. */
+    g_autofree guint8 *exact = g_memdup2(data, size);
     LLVMFuzzerTestOneInput(exact, size);
     return 1;
   }

@@ -1,8 +1,8 @@
-/* clockjump.c - LD_PRELOAD: a wall clock that is wrong by as many seconds as the file $QFS_CLOCK
- * says, at any moment.
+/* clockjump.c - an LD_PRELOAD library that shifts the wall clock by the number of seconds in the
+ * file $QFS_CLOCK.
  *
- * The file holds a number in text; whoever changes it replaces the file's 32 bytes in one write(2).
- * Other clocks are left alone. Safe for any threads.
+ * The file contains a decimal number. A test may change the offset at any time by replacing the
+ * file's 32 bytes with one write(2). Other clocks are not affected. The library is thread-safe.
  */
 #include <dlfcn.h>
 #include <fcntl.h>

@@ -1,6 +1,8 @@
-# complete.zsh DIRECTORY LINE: prints what zsh offers at the end of LINE, with the functions of DIRECTORY; one a line.
-# Completion works in a line editor only, so a second zsh has a terminal of its own. It prints NUL before and after. What it finds
-# out of all functions is kept in $HOME for the next time.
+# complete.zsh DIRECTORY LINE - prints the completions that zsh offers at the end of LINE, one per line. The completion
+# functions are loaded from DIRECTORY.
+#
+# Completion works only in a line editor, so the script starts a second zsh on a terminal of its own. That shell prints a NUL
+# before and after the completions. Its index of the completion functions is cached in $HOME for the next call.
 zmodload zsh/zpty
 zpty z zsh -f -i
 setup=$(mktemp)

@@ -1,11 +1,20 @@
-/* diskfault.c - LD_PRELOAD: a disk whose calls fail while the file $QFS_FAULTS says so.
+/* diskfault.c - an LD_PRELOAD library that makes file operations fail according to the rule in
+ * the file $QFS_FAULTS.
  *
- * The file holds "CALLS ERRNO PREFIX\n", padded to LENGTH bytes, which whoever changes it replaces
- * in one write(2): calls of the kinds in CALLS (w: write, truncate, allocate, remove and rename; s:
- * sync; r: read; o: open) on files whose path begins with PREFIX fail with ERRNO. CALLS of "-":
- * none. What is mapped is not touched. Safe for any threads.
+ * The file contains "CALLS ERRNO PREFIX\n", padded to LENGTH bytes. A test changes the rule by
+ * replacing the content with one write(2). The calls selected by CALLS fail with ERRNO on every
+ * file whose path begins with PREFIX. CALLS is "-" for none, or any of these letters:
+ *
+ *   w  write, truncate, allocate, remove, rename, and open for writing
+ *   s  sync
+ *   r  read
+ *   o  open
+ *
+ * Access through memory mappings is not affected. The library is thread-safe.
  */
-#undef _FILE_OFFSET_BITS /* both names of each call are defined here; 64-bit systems only */
+/* This file defines both the plain and the *64 variant of each call. It supports only 64-bit
+ * systems. */
+#undef _FILE_OFFSET_BITS
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -35,7 +44,7 @@ __attribute__((constructor)) static void begin(void) {
     rule = mapped;
 }
 
-/* errno is set when it does. */
+/* Returns nonzero and sets errno if the current rule makes `call` fail on `path`. */
 static int fails_path(char call, const char *path) {
   char copy[LENGTH + 1] = "", calls[16] = "", prefix[LENGTH] = "";
   int code = 0;

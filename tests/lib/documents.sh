@@ -1,27 +1,27 @@
 # shellcheck shell=bash
-# documents.sh - sourced first by tests that run what the documents say, as it stands there.
+# documents.sh - runs the commands in the documentation exactly as they are written. A test sources this file first.
 #
-#   . "$(dirname "$0")/../lib/documents.sh"     # goes on in a copy of this system, with HOME=/home/me; sources tap.sh
-#   play_section fs/doc/backup.md "Move a store"  # runs the blocks of code below this heading
+#   . "$(dirname "$0")/../lib/documents.sh"       # restarts the test in a copy of this system, and sources tap.sh
+#   play_section fs/doc/backup.md "Move a store"  # runs the code blocks below this heading
 #
-# A block ```sh is a script, which must succeed. A block ```console is a session: lines that begin with "$ " are commands, the
-# others what they print. There "..." stands for anything, and a number of ten digits and more, or that of a process, for any
-# other. Of a command with the comment "a few seconds later" the answer is waited for. A comment "<!-- not run: WHY -->" before
-# a block leaves it out.
+# In the copy, HOME is /home/me. A ```sh block is a script, which must succeed. A ```console block is a session: lines that
+# begin with "$ " are commands, and the other lines are their expected output. In that output, "..." matches any text, and a
+# process ID or a number of ten or more digits matches any other such number. A command with the comment "a few seconds later"
+# is repeated until its output matches. A block that follows the comment "<!-- not run: WHY -->" is skipped.
 
 if [ -z "${IN_COPY-}" ]; then
   top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/../.." && pwd)
   QUORUMFS=$(readlink -f "${QUORUMFS:-$top/build/quorumfs}")
 
-  # All that is written goes to memory, and ends with the namespace: whatever ends this test, nothing is left.
+  # Creates the copy of the system as an overlay in memory. It disappears with the namespace, however the test ends.
   make_copy() {
     local root=/mnt/root directory
-    umount --lazy --all -t fuse.quorumfs 2>/dev/null # this namespace's copies would keep mounts of others in use
+    umount --lazy --all -t fuse.quorumfs 2>/dev/null # Inherited mounts would keep other tests' stores in use.
     mount -t tmpfs -o size=4g none /mnt && mkdir /mnt/upper /mnt/work $root &&
       mount -t overlay -o lowerdir=/,upperdir=/mnt/upper,workdir=/mnt/work overlay $root &&
       mount --rbind /dev $root/dev && mount --rbind /sys $root/sys && mount -t proc proc $root/proc &&
       mount -t tmpfs -o mode=1777 none $root/tmp || return
-    for directory in "$top" "${QUORUMFS%/*}"; do # they may be on other disks
+    for directory in "$top" "${QUORUMFS%/*}"; do # The checkout and the build may be on other filesystems.
       [ -e "$root$directory/meson.build" ] || [ -e "$root$directory/build.ninja" ] ||
         { mkdir -p "$root$directory" && mount --rbind "$directory" "$root$directory"; } || return
     done
@@ -52,7 +52,8 @@ fi
 mkdir "$work/blocks"
 cd "$top" || exit 1
 
-# blocks FILE [HEADING]: the blocks of FILE below HEADING, or all of them, as $work/blocks/NN.sh and NN.console.
+# blocks FILE [HEADING]: extracts the code blocks below HEADING, or all code blocks of FILE, into $work/blocks/NN.sh and
+# $work/blocks/NN.console.
 blocks() {
   rm -f "$work"/blocks/*
   awk -v wanted="${2-}" -v dir="$work/blocks" '
@@ -67,7 +68,7 @@ blocks() {
     !code { previous = $0 }' "$top/$1"
 }
 
-# What differs each time, and how bash names itself.
+# Normalises the output that differs between runs: timestamps, process IDs and the prefix of bash's error messages.
 alike() {
   sed -E 's/[0-9]{10,}(-[0-9a-f]{16})?/N/g; s/(process|-CONT|-9) [0-9]+/\1 N/g; s/^[^ ]+: (eval: )?line [0-9]+: /bash: /'
 }

@@ -1,3 +1,4 @@
+/* engine_memory.c - implements the in-memory test engine that engine_memory.h describes. */
 #include "tests/lib/engine_memory.h"
 
 #include "tests/lib/kv_table.h"
@@ -5,16 +6,16 @@
 typedef struct {
   QfsEngine engine;
   GMutex lock;
-  KvTable *table;        /* lock */
-  KvHost host;           /* lock */
-  gboolean quorum;       /* lock */
-  QfsStatus fail_status; /* lock */
-  guint fail_count;      /* lock */
-  guint delay_us;        /* lock */
-  GCond changed;         /* the delay, or what is held */
-  guint waiting;         /* lock: changes that are not answered yet */
-  gboolean holds_reads;  /* lock */
-  GQueue held;           /* lock: of QfsRequest */
+  KvTable *table;        /* The contents of the store. Guarded by `lock`. */
+  KvHost host;           /* The only host that uses the table. Guarded by `lock`. */
+  gboolean quorum;       /* FALSE makes all changes fail. Guarded by `lock`. */
+  QfsStatus fail_status; /* Status of injected write failures. Guarded by `lock`. */
+  guint fail_count;      /* Number of writes that are still to fail. Guarded by `lock`. */
+  guint delay_us;        /* Delay before a change is answered. Guarded by `lock`. */
+  GCond changed;         /* Signalled when the delay changes or a read is held. */
+  guint waiting;         /* Number of unanswered changes. Guarded by `lock`. */
+  gboolean holds_reads;  /* TRUE while READ requests are held. Guarded by `lock`. */
+  GQueue held;           /* The held READ requests (QfsRequest). Guarded by `lock`. */
   GAsyncQueue *queue;
   GThread *thread;
 } Memory;

@@ -1,6 +1,8 @@
-/* engine_memory.h - an engine over the table in memory (kv_table.h), so that fs/ can be tried and
- * tested alone. Everything that QfsEngineOps promises except durability and replication.
- * Thread-safe: one mutex.
+/* engine_memory.h - an engine backed by the in-memory table of kv_table.h, for testing fs/ in
+ * isolation.
+ *
+ * The engine provides all guarantees of QfsEngineOps except durability and replication. One
+ * mutex makes all functions thread-safe. Errors are reported in the status of each request.
  */
 #pragma once
 
@@ -8,19 +10,24 @@
 
 G_BEGIN_DECLS
 
-/* Requests are answered inside submit. */
+/* Creates an empty engine, which the caller frees with qfs_engine_close. By default it answers
+ * each request before the submit call returns. */
 QfsEngine *qfs_memory_engine_new(void);
-/* From now on changes, also those that wait, are answered so long after their submission, in its
- * order, by another thread; reads are answered at once and see what was answered so far. 0: as in
- * the beginning. */
+/* Makes a background thread answer changes in submission order, each after a delay of `delay_us`
+ * microseconds. The new delay also applies to changes that are already waiting. Reads are still
+ * answered immediately and see only the changes answered so far. A delay of 0 restores the
+ * default. */
 void qfs_memory_engine_set_delay(QfsEngine *engine, guint delay_us);
-/* Without a quorum changes end with QFS_NO_QUORUM and the status says so. */
+/* Simulates the loss or return of the quorum. Without a quorum, changes fail with QFS_NO_QUORUM
+ * and the engine's status reports the loss. */
 void qfs_memory_engine_set_quorum(QfsEngine *engine, gboolean quorum);
-/* READs wait until they are let go. Those of short values never come here. */
+/* If `hold` is TRUE, READ requests wait until this function is called with FALSE. Reads of
+ * inline values are not affected, because they need no READ request. */
 void qfs_memory_engine_hold_reads(QfsEngine *engine, gboolean hold);
-void qfs_memory_engine_await_read(QfsEngine *engine); /* blocks until one is held */
-/* WRITEs from now on end with `status` instead, `count` times. Other changes do not: the front end
- * makes some by itself. */
+/* Blocks until at least one READ request is being held. */
+void qfs_memory_engine_await_read(QfsEngine *engine);
+/* Makes the next `count` WRITE requests fail with `status`. Other changes are not affected,
+ * because the filesystem layer issues some of those on its own. */
 void qfs_memory_engine_fail(QfsEngine *engine, QfsStatus status, guint count);
 
 G_END_DECLS

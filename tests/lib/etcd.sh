@@ -1,15 +1,15 @@
 # shellcheck shell=bash
-# etcd.sh - sourced after tap.sh: three etcd members and an object store for one test.
+# etcd.sh - starts three etcd members and an object store for one test. Source this file after tap.sh.
 #
 #   start_etcd && start_s3 || exit 1
-#   mount_host a read_leases          # at $work/a
+#   mount_host a read_leases          # mounts the store at $work/a
 #   kill_member "$(etcd_leader)"
 #
-# Each test has a loopback address of its own, so ports never collide, and a member that restarts
-# finds its port free. The exit trap of tap.sh ends the servers, after the mounts.
+# Each test has a loopback address of its own, so ports never collide, and a member that restarts finds its port free. The exit
+# trap of tap.sh stops the servers after it has removed the mounts.
 #
-# A machine that stalls must not change a result. Requests and leases therefore get long time limits
-# unless a test sets its own, and every test must tolerate an election at any time.
+# A machine that stalls must not change a result. Requests and leases therefore get long time limits unless a test sets its own,
+# and every test must tolerate an election at any time.
 
 [ -z "${etcd_host-}" ] || return 0
 : "${top:?source tap.sh first}" "${work:?}"
@@ -18,7 +18,7 @@
 
 etcd_host=127.$((64 + ($$ >> 16))).$(($$ >> 8 & 255)).$(($$ & 255))
 export no_proxy=$etcd_host${no_proxy:+,$no_proxy}
-# Data and logs of the members. In memory if there is room: each member reserves 128 MB of log.
+# The members keep their data and logs in memory if enough is free. Each member preallocates 128 MB for its log.
 if [ "$(df --output=avail -m /dev/shm 2>/dev/null | tail -1)" -ge 4096 ] 2>/dev/null; then
   etcd_dir=$(mktemp -d /dev/shm/quorumfs-etcd-XXXXXX)
 else
@@ -27,17 +27,17 @@ fi
 certs=$work/certs
 etcd_scheme=http etcd_flags=() etcdctl_flags=()
 etcd_endpoints= # "URL+URL+URL"
-etcd_login=     # ",cacert=...": the mount options of TLS and of the user
+etcd_login=     # ",cacert=...": the mount options for TLS and for authentication
 s3_options=     # ",chunks=..."
 declare -gA host_pid
 request_timeout_ms=${request_timeout_ms:-120000}
 
-# The argument of -o for the servers that were started.
+# Prints the mount options (the argument of -o) for the servers that were started.
 etcd_options() { echo "engine=etcd,endpoints=$etcd_endpoints$etcd_login$s3_options"; }
 
 # ---- servers ----
 
-start_server() { # NAME COMMAND...; no child of the test, whose `wait` is not to wait for it
+start_server() { # NAME COMMAND...: the server is detached, so that `wait` in the test does not wait for it.
   ("${@:2}" >>"$etcd_dir/$1.log" 2>&1 </dev/null 9>&- & echo $! >"$etcd_dir/$1.pid")
 }
 server_pid() { cat "$etcd_dir/$1.pid"; }
@@ -91,9 +91,9 @@ etcd_ctl() {
   return "$status"
 }
 
-# start_member N: does not wait, for a member without a majority never serves.
+# start_member N: starts an etcd member. It does not wait, because a member serves only when a majority is running.
 start_member() {
-  # With one thread and few collections it takes less of the processors.
+  # One thread and less frequent garbage collection reduce etcd's CPU usage.
   GOMAXPROCS=1 GOGC=400 start_server "m$1" \
     etcd --name "m$1" --data-dir "$etcd_dir/m$1" --logger zap --log-level warn \
     --listen-client-urls "$(member_url "$1")" --advertise-client-urls "$(member_url "$1")" \
@@ -116,7 +116,7 @@ restart_member() {
   start_member "$1" && await_member "$1"
 }
 
-# Prints the number of the leader; waits for an election.
+# Prints the number of the etcd leader. If an election is in progress, it waits for the result.
 etcd_leader() {
   local leader
   within 120 find_leader && echo "$leader"
@@ -197,7 +197,7 @@ start_s3() {
   done
   if uses_s3rver; then
     key_id=S3RVER s3_secret=S3RVER
-    # It needs DES for listings of several pages.
+    # s3rver needs the legacy cipher DES for listings of several pages.
     start_server s3 node --openssl-legacy-provider "$s3rver" --silent --directory "$work/s3" \
       --address "$etcd_host" --port 23799 --no-vhost-buckets "${flags[@]}" --configure-bucket bucket
   else
@@ -226,9 +226,9 @@ count_objects() { find_objects -print | wc -l; }
 # remove_object FILE: takes a file that find_objects printed. s3rver keeps metadata next to it.
 remove_object() { if uses_s3rver; then rm "${1%_object}"_*; else rm "$1"; fi; }
 
-# ---- hosts: mounts of the one store ----
+# ---- hosts: several mounts of the same store ----
 
-# mount_host NAME [OPTIONS]: at $work/NAME; its daemon is ${host_pid[NAME]}.
+# mount_host NAME [OPTIONS]: mounts the store at $work/NAME, and sets ${host_pid[NAME]} to the PID of the daemon.
 mount_host() {
   local mnt=$work/$1 daemon
   is_mounted || mkdir -p "$mnt"
@@ -244,14 +244,15 @@ expire_host() {
   etcd_ctl lease revoke "$lease" >/dev/null
 }
 
-# host_status NAME FILTER: what jq makes of its status.json. host_shows: that is true.
+# host_status NAME FILTER: prints the result of a jq filter on the host's status.json.
+# host_shows NAME FILTER: succeeds if that result is `true`.
 host_status() { jq -r "$2" "$work/$1/.quorumfs/status.json"; }
 host_shows() { [ "$(host_status "$1" "$2")" = true ]; }
 
-# mount_is_refused OPTIONS PART NAME: exits with 2, and says PART in one line.
+# mount_is_refused OPTIONS PART NAME: checks that the mount exits with status 2 and a one-line error that contains PART.
 mount_is_refused() { fails_with 2 "$2" "$3" "$QUORUMFS" mount -f -o "$1" "$mnt"; }
 
-# shown_by_host NAME: its arguments, its status and the log, where no secret may be.
+# shown_by_host NAME: prints the host's command line, mount options, status and log. None of them may contain a secret.
 shown_by_host() {
   cat "/proc/${host_pid[$1]}/cmdline" /proc/self/mountinfo "$work/log" \
     "$work/$1"/.quorumfs/{status,status.json,metrics,last-error} | tr '\0' ' '

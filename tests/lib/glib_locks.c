@@ -1,14 +1,14 @@
-/* glib_locks.c - tells ThreadSanitizer what GLib orders. GLib is built without it, and uses futexes
- * and reference counts of its own, so that whatever they guard would seem to race. Part of every
- * program in a build with b_sanitize=thread.
- */
+/* glib_locks.c - wrappers that report GLib's synchronisation to ThreadSanitizer. GLib is not
+ * instrumented and uses its own futexes and reference counts, so all data that they protect
+ * would appear to race. This file is linked into every program of a build with
+ * b_sanitize=thread. */
 #include <dlfcn.h>
 #include <glib.h>
 
 void __tsan_acquire(void *address);
 void __tsan_release(void *address);
 
-/* GLib's own `name`. */
+/* Resolves to GLib's original implementation of the function `name`. */
 #define REAL(name) ((__typeof__(&(name)))dlsym(RTLD_NEXT, #name))
 
 #define LOCKS(name, type)                                                                          \
@@ -60,9 +60,11 @@ gpointer(g_async_queue_pop)(GAsyncQueue *queue) {
   return data;
 }
 
-/* Who gives back the last reference comes after all who gave back theirs. GLib frees within its
- * call, so the order is told before that, and no other thread may count the object down in between.
- * ThreadSanitizer sees nothing of the turns: they would order threads that share no object. */
+/* The thread that drops the last reference to an object must be ordered after all threads that
+ * dropped theirs earlier. GLib frees the object inside the unref call, so the wrapper reports
+ * the ordering before that call. No other thread may drop a reference in between, so threads
+ * take turns on each object. The turns are hidden from ThreadSanitizer, because they would
+ * otherwise order threads that share no object. */
 #define UNSEEN __attribute__((no_sanitize_thread, noinline))
 
 typedef struct Turn {
@@ -120,7 +122,8 @@ UNREFS(g_ptr_array_unref, GPtrArray)
 UNREFS(g_array_unref, GArray)
 UNREFS(g_hash_table_unref, GHashTable)
 
-/* GLib's own slice gives its reference back unseen. */
+/* Replaces GLib's implementation, whose slices release their parent without passing through the
+ * g_bytes_unref wrapper of this file. */
 GBytes *(g_bytes_new_from_bytes)(GBytes *bytes, gsize offset, gsize length) {
   if (offset == 0 && length == g_bytes_get_size(bytes))
     return g_bytes_ref(bytes);
@@ -136,8 +139,8 @@ gboolean(g_atomic_ref_count_dec)(gatomicrefcount *count) {
   return is_last;
 }
 
-/* Who finds the value there reads it atomically; its partner is in GLib, and is done once more
- * here. */
+/* Threads that find the value initialised read it with an inline atomic load. The matching store
+ * is inside GLib, where ThreadSanitizer cannot see it, so this wrapper repeats the store. */
 void(g_once_init_leave)(volatile void *location, gsize result) {
   __tsan_release((void *)location);
   REAL(g_once_init_leave)(location, result);

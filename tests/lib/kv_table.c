@@ -1,4 +1,4 @@
-/* kv_table.c - see kv_table.h. */
+/* kv_table.c - implements the in-memory key-value table that kv_table.h describes. */
 #include "tests/lib/kv_table.h"
 
 #include "cluster/files/files.h"
@@ -6,19 +6,19 @@
 #include <string.h>
 
 struct KvTable {
-  GTree *records;      /* key -> QfsRecord, by directory and name */
-  GHashTable *places;  /* number of a file -> the key that it had last */
-  GHashTable *objects; /* QfsObjectId.unique -> Object */
+  GTree *records;      /* Maps a key to its QfsRecord, ordered by directory and name. */
+  GHashTable *places;  /* Maps a file number to the file's most recent key. */
+  GHashTable *objects; /* Maps QfsObjectId.unique to its Object. */
   guint64 last_number, last_write;
-  GArray *snapshots;  /* QfsSnapshot; only snapshots */
-  GHashTable *copies; /* position -> KvTable: the whole table as it was */
+  GArray *snapshots;  /* The named snapshots (QfsSnapshot). There are no automatic ones. */
+  GHashTable *copies; /* Maps a snapshot's position to a full copy of the KvTable. */
 };
 
 /* ---- chunks ---- */
 
 typedef struct {
-  GHashTable *chunks; /* index -> QfsChunk */
-  guint64 write;      /* the number of the last write to it */
+  GHashTable *chunks; /* Maps a chunk index to its QfsChunk. */
+  guint64 write;      /* Number of the latest write to this object. */
   guint pins;
   gboolean is_dropped;
 } Object;
@@ -153,7 +153,7 @@ static const QfsRecord *find_numbered(const KvTable *table, guint64 number) {
   return qfs_record_exists(record) && record->number == number ? record : NULL;
 }
 
-/* The next entry of the directory that `key` is in; NULL: there is none. */
+/* Returns the entry that follows `key` in the same directory, or NULL if there is none. */
 static const QfsRecord *find_after(const KvTable *table, const char *key, guint list_flags) {
   const char *name;
   gsize dir_len, its_dir_len;
@@ -191,7 +191,8 @@ static void commit(KvTable *table, const QfsTxn *txn) {
   for (guint i = 0; i < txn->n_writes; i++) {
     QfsRecord *record = txn->writes[i].record;
     g_assert_true(g_tree_lookup(table->records, record->key) == txn->writes[i].base);
-    g_assert_cmpint(qfs_record_compare(record, txn->writes[i].base), >, 0); /* T8 */
+    /* A written record must be newer than the record that it replaces. */
+    g_assert_cmpint(qfs_record_compare(record, txn->writes[i].base), >, 0);
     if (!qfs_object_is_none(record->object))
       write_chunks(table, record, txn->plan);
     if (qfs_txn_drops_object(txn, i))
@@ -214,12 +215,14 @@ typedef struct {
 } Read;
 
 struct KvCall {
-  QfsTxn txn; /* first: the rule's pointer is one to this */
+  QfsTxn txn; /* Must be the first field, because the QfsTxn pointer is cast to KvCall. */
   KvTable *table;
   KvHost *host;
   QfsRequest *request;
-  GArray *reads; /* in the order of the rule's questions: the same answers lead to the same ones */
-  guint n_asked; /* in this run */
+  /* The reads so far, in the order in which the rule requested them. Given the same answers, a
+   * rule requests the same reads again. */
+  GArray *reads;
+  guint n_asked; /* Number of reads that the current run of the rule has consumed. */
 };
 
 static void read_clear(gpointer data) {
@@ -238,7 +241,8 @@ static const QfsRecord *look(const KvTable *table, const Read *read) {
              : record;
 }
 
-/* No more is compared than kv.h promises, so that a rule which holds too little goes wrong. */
+/* Returns TRUE if the result of `read` is still valid at commit time. The check is no stricter
+ * than kv.h promises, so that a rule that protects too few of its reads fails in tests. */
 static gboolean still_holds(const KvTable *table, const Read *read) {
   const QfsRecord *now = look(table, read), *then = read->answer;
   if (read->question == DIRECTORY && read->hold == QFS_HOLD_NOTHING)
@@ -248,7 +252,9 @@ static gboolean still_holds(const KvTable *table, const Read *read) {
   return read->hold != QFS_HOLD_PARENT || qfs_key_dir(now->key) == qfs_key_dir(then->key);
 }
 
-/* A new question is a round trip: its answer is there for the next run. */
+/* Returns TRUE and the recorded answer if the rule has made this read before. A new read
+ * simulates a round trip. It returns FALSE, and its answer is available in the next run of the
+ * rule. */
 static gboolean ask(QfsTxn *txn, Read read, const QfsRecord **out) {
   KvCall *call = (KvCall *)txn;
   if (call->n_asked < call->reads->len) {
@@ -375,7 +381,7 @@ static QfsStatus transact(KvTable *table, KvHost *host, QfsRequest *request) {
   return request->status;
 }
 
-/* ---- the past: a snapshot is a copy of everything ---- */
+/* ---- history: a snapshot is a full copy of the table ---- */
 
 static gboolean copy_record(gpointer key, gpointer record, gpointer copy) {
   g_tree_insert(((KvTable *)copy)->records, key, qfs_record_ref(record));
@@ -422,7 +428,7 @@ static QfsStatus serve_moments(KvTable *table, QfsRequest *request) {
     g_array_remove_index(table->snapshots,
                          (guint)(named - (const QfsSnapshot *)table->snapshots->data));
     break;
-  case QFS_SNAPSHOTS_REMOVE_AUTOMATIC: /* it makes no automatic moments */
+  case QFS_SNAPSHOTS_REMOVE_AUTOMATIC: /* This table takes no automatic snapshots. */
   case QFS_SNAPSHOTS_HOLD:
   case QFS_SNAPSHOTS_RELEASE:
     break;

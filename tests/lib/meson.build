@@ -1,4 +1,4 @@
-# Preloaded under a daemon by tests of real faults.
+# Libraries that tests preload into a daemon to inject faults into its system calls.
 preloads = []
 foreach name : ['powerloss', 'clockjump', 'diskfault', 'slowfuse']
   preloads += shared_module(name, name + '.c', name_prefix: '', dependencies: cc.find_library('dl', required: false))

@@ -1,24 +1,26 @@
-/* powerloss.c - LD_PRELOAD: a disk that keeps what was synced, beside the files as the processes
- * see them.
+/* powerloss.c - an LD_PRELOAD library that simulates power failures. In addition to the files
+ * that the program sees, it maintains a copy that contains only the synced data.
  *
- *   QFS_LIVE=DIR    what the program works on. The files here are what the kernel's cache would
- *                   show.
- *   QFS_DISK=DIR    what would be left if the power failed now; tests/lib/powerloss.py makes it so:
- *                     tree/    the names below QFS_LIVE, as of the latest fsync of each directory
- *                     inode/N  the content of inode N, as of the latest fsync of it; names are
- *                              links to it
- *   QFS_CUT=N       the program is killed at its N-th change of a file or sync, before or after
- *                   that (by N's parity)
+ *   QFS_LIVE=DIR  The directory that the program works on. It represents the page cache.
+ *   QFS_DISK=DIR  The state that would survive a power failure now. tests/lib/powerloss.py
+ *                 restores the live directory from it.
+ *                   tree/    the names below QFS_LIVE, as of each directory's latest fsync
+ *                   inode/N  the content of inode N as of its latest fsync; the names in
+ *                            tree/ are hard links to these files
+ *   QFS_CUT=N     Kills the program at its N-th file change or sync: before the call if N is
+ *                 even, and after the call if N is odd.
  *
- * A name is durable only when its directory was synced after it was made, content only when the
- * file was synced: POSIX promises no more. Whatever is mapped (SQLite's -shm) is not seen here, and
- * never durable. fsync does not touch the real disk. Everything on the file system of QFS_LIVE is
- * followed, whatever its name.
+ * As in POSIX, a name is durable only if its directory was synced after the name was created,
+ * and content is durable only if the file was synced. Writes through memory mappings, such as
+ * SQLite's -shm file, are not tracked and never become durable. fsync does not reach the real
+ * disk. Every file on the filesystem of QFS_LIVE is tracked, regardless of its path.
  *
- * Safe for any threads: one lock. No file of QFS_LIVE is ever opened here: closing it would drop
- * the process's locks of it.
+ * One lock makes the library thread-safe. The library never opens a file in QFS_LIVE, because
+ * closing that descriptor would release the process's locks on the file.
  */
-#undef _FILE_OFFSET_BITS /* both names of each call are defined here; 64-bit systems only */
+/* This file defines both the plain and the *64 variant of each call. It supports only 64-bit
+ * systems. */
+#undef _FILE_OFFSET_BITS
 #include <dirent.h>
 #include <dlfcn.h>
 #include <errno.h>
@@ -42,7 +44,7 @@ typedef struct Inode Inode;
 struct Inode {
   Inode *next;
   ino_t number;
-  uint64_t *dirty; /* a bit per block */
+  uint64_t *dirty; /* Bitmap of the blocks that changed since the last sync. */
   size_t words;
 };
 
@@ -51,7 +53,7 @@ static Inode *inodes[BUCKETS];
 static char live[PATH_MAX], disk[PATH_MAX];
 static dev_t live_device;
 static unsigned long cut_at, calls;
-static pid_t owner; /* children of a fork are not the program */
+static pid_t owner; /* The process that is tracked. Its forked children are ignored. */
 
 static void die(const char *what) {
   dprintf(2, "powerloss: %s: %s\n", what, strerror(errno));
@@ -85,7 +87,8 @@ static int is_ours(int fd, struct stat *st, mode_t type) {
   return ours;
 }
 
-/* Called with the lock, before and after each change. */
+/* Kills the process if it has reached the call that $QFS_CUT selects. It is called with the lock
+ * held, before and after each change. */
 static void maybe_cut(int is_after) {
   if (cut_at == 0)
     return;
@@ -134,7 +137,7 @@ static void inode_path(ino_t number, char *out) {
   snprintf(out, PATH_MAX + 64, "%s/inode/%llu", disk, (unsigned long long)number);
 }
 
-/* What another file of this number left has nothing to do with the new one. */
+/* Discards the state of an earlier file whose inode number a new file has reused. */
 static void forget(ino_t number) {
   char path[PATH_MAX + 64];
   inode_path(number, path);
@@ -234,7 +237,7 @@ static void sync_dir(int fd) {
   snprintf(copy, sizeof copy, "%s/tree%s", disk, path + prefix);
   struct stat st;
   if (stat(copy, &st) != 0)
-    return; /* its own name is not durable: nothing below can be */
+    return; /* The directory's own name is not durable, so nothing below it can be durable. */
   char from[PATH_MAX + 258], to[2 * PATH_MAX + 266];
   struct dirent *entry;
   DIR *dir = opendir(path);
@@ -311,7 +314,8 @@ ssize_t pwrite64(int fd, const void *data, size_t len, off64_t offset) {
   return pwrite(fd, data, len, offset);
 }
 
-/* The position is before the data, or at the end with O_APPEND: both are marked. */
+/* The data lands at the file position, or at the end of the file with O_APPEND. The range that
+ * is marked dirty covers both cases. */
 ssize_t write(int fd, const void *data, size_t len) {
   REAL(write, ssize_t, int, const void *, size_t);
   struct stat before;
@@ -321,8 +325,9 @@ ssize_t write(int fd, const void *data, size_t len) {
   CHANGE(fd, real_write(fd, data, len), first, (size_t)(last - first));
 }
 
-/* Sizes need no mark: a sync always takes the size over. What a file shrank to nothing and grew
- * again is not there: holes are marked. */
+/* A sync always copies the file's size, so the size needs no tracking. The range between the old
+ * and the new size is marked dirty, so that old data does not reappear in a file that shrinks
+ * and grows again. */
 int ftruncate(int fd, off_t size) {
   REAL(ftruncate, int, int, off_t);
   struct stat before;
@@ -357,14 +362,14 @@ ssize_t writev(int fd, const struct iovec *parts, int count) {
   REAL(writev, ssize_t, int, const struct iovec *, int);
   struct stat before;
   if (is_ours(fd, &before, S_IFREG)) {
-    errno = ENOSYS; /* nobody here does */
+    errno = ENOSYS; /* The programs under test do not call writev on their files. */
     die("writev");
   }
   return real_writev(fd, parts, count);
 }
 
-/* ---- names: the directories are compared when they are synced; only a cut may come before or
- * after ---- */
+/* Changes of names need no tracking, because a directory is compared with its copy when it is
+ * synced. These wrappers only let $QFS_CUT kill the process before or after the call. */
 
 #define NAME_CHANGE(call)                                                                          \
   if (*live == '\0' || getpid() != owner)                                                          \

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""powerloss.py - the other half of powerloss.c: what is left of a directory when the power fails.
+"""powerloss.py - simulates what a power failure leaves of a directory. It works together with powerloss.c.
 
-    powerloss.py begin LIVE DISK             all that is in LIVE counts as synced; DISK is made afresh
-    powerloss.py cut LIVE DISK drop SEED     LIVE becomes what was synced, exactly
-    powerloss.py cut LIVE DISK torn SEED     the same, but of what was not synced some is there, some not: blocks
-                                             of 512 or 4096 bytes in no order, sizes, names
+    powerloss.py begin LIVE DISK             treats everything in LIVE as synced, and creates DISK from scratch
+    powerloss.py cut LIVE DISK drop SEED     resets LIVE to exactly the state that was synced
+    powerloss.py cut LIVE DISK torn SEED     does the same, but keeps a random part of the unsynced changes: blocks
+                                             of 512 or 4096 bytes in any order, file sizes and names
 
-Both end with everything in LIVE synced. No process may have LIVE open.
+After each command, everything in LIVE counts as synced. No process may have files in LIVE open.
 """
 import os
 import random
@@ -51,7 +51,7 @@ class Cut:
         return self.torn and self.random.random() < 0.5
 
     def mix(self, synced, latest):
-        """One of the contents that a file may have: `synced`, with some blocks of `latest`."""
+        """Returns a content that a file may have after a power failure: `synced`, with some blocks of `latest`."""
         if not self.torn or synced == latest:
             self.dropped += synced != latest
             return synced
@@ -86,7 +86,7 @@ class Cut:
             in_live = name in names_live
             in_tree = name in names_tree
             if name.endswith("-shm"):
-                # Mapped, never synced: gone, or whatever the kernel happened to write.
+                # A mapped file that was never synced is either lost or has the content that the kernel happened to write.
                 if in_live and self.perhaps():
                     copy_new(f"{new}/{name}", read(here))
             elif (in_live and os.path.isdir(here)) or (not in_live and os.path.isdir(there)):

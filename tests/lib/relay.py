@@ -1,4 +1,7 @@
-"""relay.py ADDRESS FROM:TO...: passes TCP connections on from port to port. SIGSTOP cuts them off."""
+"""relay.py ADDRESS FROM:TO...: forwards TCP connections from each port FROM to its port TO.
+
+A test sends SIGSTOP to the relay to simulate a network outage.
+"""
 import contextlib
 import socket
 import sys

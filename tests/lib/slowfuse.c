@@ -1,11 +1,11 @@
-/* slowfuse.c - LD_PRELOAD: a daemon that is held up, now and then, between the kernel's requests
- * and its answers to them.
+/* slowfuse.c - an LD_PRELOAD library that randomly delays the daemon between the kernel's FUSE
+ * requests and the replies.
  *
- * A machine that is busy, or shares its processors, stops any thread at any moment. What depends on
- * how quickly a request follows another, or an answer its request, shows itself in minutes this way
- * instead of days. One in $QFS_SLOW_ONE_IN (16) reads and writes of /dev/fuse takes up to
- * $QFS_SLOW_US (1000) longer, before or after it; with $QFS_SLOW_ANSWER only answers of so many
- * bytes, as 32 for open(2). Safe for any threads.
+ * A busy or shared machine can stop any thread at any time. These delays expose bugs that depend
+ * on the timing of requests and replies within minutes instead of days. One in $QFS_SLOW_ONE_IN
+ * (default 16) reads and writes of /dev/fuse is delayed by up to $QFS_SLOW_US (default 1000)
+ * microseconds, before or after the call. If $QFS_SLOW_ANSWER is set, only replies of that many
+ * bytes are delayed; for example, the reply to open(2) has 32 bytes. The library is thread-safe.
  */
 #include <dlfcn.h>
 #include <errno.h>

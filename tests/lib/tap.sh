@@ -1,27 +1,28 @@
 # shellcheck shell=bash
-# tap.sh - sourced by the mount tests: test points in TAP, and a store mounted in a temporary directory.
+# tap.sh - the library of the mount tests. It reports test points in TAP and mounts a store in a temporary directory.
 #
 #   . "$(dirname "$0")/../lib/tap.sh"
 #   mount_store nodes=3
 #   is "$(cat "$mnt/k")" v "a value is read back"
 #   finish
 #
-# Every random choice derives from $SEED, which is 1 unless the caller sets it. This file seeds
-# $RANDOM with it and provides random_bytes (tests/lib/bin) in place of /dev/urandom. Bash reseeds
-# $RANDOM in every subshell, so a subshell that draws numbers must assign RANDOM itself.
+# Every random choice derives from $SEED, which is 1 unless the caller sets it. This file seeds $RANDOM with it and provides
+# random_bytes (tests/lib/bin) in place of /dev/urandom. Bash reseeds $RANDOM in every subshell, so a subshell that draws
+# numbers must assign RANDOM itself.
 #
-# Tests run beside each other. So each has its mounts in a namespace of its own: what another one starts keeps none of them in use.
+# Tests run concurrently. Under root, each test gets its own mount namespace, so that the processes of other tests cannot keep
+# its mounts in use.
 #
-# With OVER_ETCD=plain or tls the store is in three etcd members and an object store (etcd.sh), and is
-# mounted with the further options in OVER_ETCD_OPTIONS. OVER_ETCD=no-s3: long values are in etcd, too.
+# With OVER_ETCD=plain or OVER_ETCD=tls, the store is kept in three etcd members and an object store (etcd.sh), and
+# OVER_ETCD_OPTIONS holds additional mount options. With OVER_ETCD=no-s3, large values are stored in etcd too.
 #
-# Whatever happens, the exit trap ends the daemons started here, by process id, and unmounts; a
-# watchdog does the same when the test hangs in the mount.
+# However the test ends, the exit trap stops its daemons by process ID and removes its mounts. A watchdog does the same if the
+# test hangs in the mount.
 
 set -u
 if [ "$(id -u)" -eq 0 ] && [ -z "${IN_NAMESPACE-}" ]; then
   export IN_NAMESPACE=yes
-  for propagation in private unchanged; do # in a plain chroot the root's can't be changed
+  for propagation in private unchanged; do # In a plain chroot, the propagation of / cannot be changed.
     ! unshare -m --propagation $propagation true 2>/dev/null || exec unshare -m --propagation $propagation bash "$0" "$@"
   done
   unset IN_NAMESPACE
@@ -53,7 +54,7 @@ store=$work/store
 mkdir "$mnt"
 points=0
 failures=0
-at_exit=() # functions to call when the daemons have ended
+at_exit=() # Functions that the exit trap calls after the daemons have stopped.
 
 diag() { printf '%s\n' "$*" | sed 's/^/# /'; }
 
@@ -90,21 +91,21 @@ is_timed() { [ -n "${TIMED-}" ]; }
 excused() { echo "# excused: $1 of $2 $3"; }
 
 is_over_etcd() { [ -n "${OVER_ETCD-}" ]; }
-# has_nodes NAME: guards points that are about nodes; over etcd it reports them as skipped.
+# has_nodes NAME: succeeds if the store has nodes. Over etcd it reports NAME as skipped and fails.
 has_nodes() { ! is_over_etcd || ! skip "$1" "a store in etcd has no nodes"; }
 
-# scaled COUNT: so many rounds or files; a part of them with SMALLER=DIVISOR, as in the suite `etcd`.
+# scaled COUNT: prints COUNT divided by $SMALLER, rounded up. The runs over etcd set SMALLER to do fewer rounds.
 scaled() { echo $((($1 + ${SMALLER:-1} - 1) / ${SMALLER:-1})); }
-# at_full_size NAME: guards points that mean nothing with less.
+# at_full_size NAME: succeeds unless SMALLER is set. Otherwise it reports NAME as skipped and fails.
 at_full_size() { [ -z "${SMALLER-}" ] || ! skip "$1" "takes thousands of requests: run it without SMALLER"; }
 
-# is GOT EXPECTED NAME
+# is GOT EXPECTED NAME: checks that the two strings are equal.
 is() {
   if [ "$1" = "$2" ]; then ok "$3"; else not_ok "$3" "got      '${1:0:2000}'
 expected '${2:0:2000}'"; fi
 }
 
-# has TEXT PART NAME
+# has TEXT PART NAME: checks that TEXT contains PART.
 has() {
   case $1 in
   *"$2"*) ok "$3" ;;
@@ -124,7 +125,8 @@ passes() {
   if [ "$status" -eq 0 ]; then ok "$name"; else not_ok "$name" "$* -> $status: ${output:0:2000}"; fi
 }
 
-# fails_with STATUS PART NAME COMMAND...: exits so, says PART in one line on standard error.
+# fails_with STATUS PART NAME COMMAND...: checks that the command exits with STATUS and prints exactly one line on standard
+# error, which contains PART.
 fails_with() {
   local expected=$1 part=$2 name=$3 output status=0
   shift 3
@@ -152,7 +154,7 @@ relay_points() {
   is $? 0 "all was run"
 }
 
-# limited SECONDS COMMAND...: the command may be a function of the test.
+# limited SECONDS COMMAND...: runs the command with a time limit. The command may be a shell function of the test.
 limited() {
   local seconds=$1
   shift
@@ -164,8 +166,8 @@ limited() {
   fi
 }
 
-# within SECONDS COMMAND...: polls until the command succeeds. A machine may stand still for seconds: a minute costs nothing
-# where all is well.
+# within SECONDS COMMAND...: repeats the command until it succeeds, and fails after SECONDS. Choose a generous limit such as 60:
+# a machine can stall for seconds, and a test that passes does not wait for the limit.
 within() {
   local deadline=$((${EPOCHREALTIME/[.,]/} + $1 * 1000000))
   shift
@@ -179,15 +181,15 @@ now_ms() { echo $((${EPOCHREALTIME/[.,]/} / 1000)); }
 
 is_mounted() { grep -qF " ${1:-$mnt} " /proc/self/mountinfo; }
 
-# Our daemon, or the shell that is about to become it.
+# alive PID: succeeds if the process is a running daemon, or the shell that is about to execute one.
 alive() {
   case $(cat "/proc/$1/comm" 2>/dev/null) in quorumfs | bash) ;; *) return 1 ;; esac
   ! grep -q '^State:.Z' "/proc/$1/status" 2>/dev/null
 }
 dead() { ! alive "$1"; }
 
-# mount_disks N SIZE: a small disk for each of the nodes 1 to N, at $work/diskI. Sets `options`, for mount_store. Skips the test
-# where that is not allowed.
+# mount_disks N SIZE: mounts a small tmpfs at $work/diskI for each node I from 1 to N, and sets `options` to the matching
+# options for mount_store. Skips the rest of the test if mounting is not permitted.
 mount_disks() {
   local i
   disks=() options=
@@ -201,7 +203,8 @@ mount_disks() {
 }
 release_disks() { local disk; for disk in "${disks[@]}"; do umount "$disk" 2>/dev/null; done; }
 
-# mount_shared_disk SIZE: one small disk for all nodes, at $disk. Sets `store`. Skips the test where that is not allowed.
+# mount_shared_disk SIZE: mounts one small tmpfs at $disk for all nodes, and sets `store` to a directory on it. Skips the rest
+# of the test if mounting is not permitted.
 mount_shared_disk() {
   disk=$work/disk
   store=$disk/store
@@ -209,8 +212,8 @@ mount_shared_disk() {
   mount -t tmpfs -o size="$1" none "$disk" 2>/dev/null || { skip "a small disk" "needs the right to mount a tmpfs"; finish; }
 }
 
-# mount_store [OPTIONS]: mounts $store on $mnt, in the foreground of a process of ours; its pid: $daemon. A test that is not about
-# deadlines sets request_timeout_ms, so that a machine that stands still for seconds fails no request and no node.
+# mount_store [OPTIONS]: mounts $store on $mnt. The daemon runs as a child of the test, and $daemon is its PID. A test that is
+# not about timeouts sets request_timeout_ms, so that a stall of the machine makes no request or node fail.
 mount_store() {
   local options=${store_options:-store=$store}${request_timeout_ms:+,timeout=$request_timeout_ms}${1:+,$1}
   ! is_over_etcd || options=$(sed -E 's/,(nodes=[0-9]+|replicas=[0-9]+|faults)//g' <<<"$options")
@@ -230,7 +233,7 @@ serves() {
   grep -q '^mounted' "$work/out" && timeout 30 cat "$mnt/.quorumfs/status" >/dev/null
 }
 
-# Ends the daemon as an administrator would, and waits for it.
+# Stops the daemon with SIGTERM, and waits until it has exited and the mount is gone.
 unmount_store() {
   kill -TERM "$daemon" 2>/dev/null
   within 60 dead "$daemon" || diag "the daemon $daemon does not end on SIGTERM"
@@ -251,7 +254,8 @@ pause_daemon() {
   within 60 not grep -qs '^State:.[^TZ]' "/proc/$daemon"/task/*/status
 }
 
-# Prints those of $work/pids that are still processes of this test. The number of one that has ended is soon a stranger's.
+# own_processes prints the PIDs in $work/pids that still belong to this test. The PID of a process that has exited can be reused
+# by an unrelated process.
 export STARTED_BY_TEST=$work
 own_processes() {
   local pid
@@ -291,7 +295,7 @@ on_exit() {
 }
 
 finish() {
-  # Built with a sanitizer, a daemon must end without a word of it.
+  # Stop the daemon first, so that the log includes any report that a sanitizer prints at exit.
   if [ -n "${daemon-}" ] && alive "$daemon"; then unmount_store; fi
   if [ -e "$work/log" ] && grep -qE 'Sanitizer|runtime error:|CRITICAL|assertion .* failed' "$work/log"; then
     not_ok "the sanitizers are silent" "$(grep -E -A15 'Sanitizer|runtime error:|CRITICAL|assertion .* failed' "$work/log" | head -60)"
@@ -305,7 +309,7 @@ finish() {
   exit 0
 }
 
-# A test that hangs in the mount cannot run its trap: killing the daemon sets it free.
+# A test that hangs in the mount cannot run its exit trap. This watchdog unblocks the test by killing its daemons.
 watch_for_hangs() {
   sleep "$WATCHDOG_SECONDS" &
   local sleeper=$!
@@ -322,7 +326,8 @@ trap 'exit 130' INT
 watch_for_hangs >&2 &
 watchdog=$!
 
-# preload LIBRARY NAME=VALUE...: from now on the daemon, and nothing else, runs with tests/lib/LIBRARY and these variables.
+# preload LIBRARY NAME=VALUE...: makes later daemons run with tests/lib/LIBRARY preloaded and with these environment variables.
+# Other commands are not affected.
 preload() {
   local shim=${QUORUMFS%/*}/tests/lib/$1 real=$QUORUMFS
   shift
@@ -337,7 +342,7 @@ END
   QUORUMFS=$work/bin/quorumfs
 }
 
-# Writes "TEXT I" to each of $keys keys, key0 and so on; do they all read so?
+# write_all writes "TEXT I" to the file keyI, for each I below $keys. read_all succeeds if all files have that content.
 # shellcheck disable=SC2154 # The test sets `keys`.
 write_all() { # TEXT
   local i
@@ -348,19 +353,20 @@ read_all() { # TEXT
   for ((i = 0; i < keys; i++)); do [ "$(cat "$mnt/key$i")" = "$1 $i" ] || return 1; done
 }
 
-# What was put lately waits in front of a replica's tables (storage/log/write_buffer.h) until it is settled.
+# Waits until recent writes are in the replicas' SQLite tables. A write stays in the write buffer (storage/log/write_buffer.h)
+# until it is durable.
 wait_for_tables() {
   [ ! -e "$mnt/.quorumfs/status.json" ] || within 20 is_settled || true
 }
 
-# sql NODE QUERY: what a replica's tables say, one row a line.
+# sql NODE QUERY: runs a query on the node's database and prints one line per row.
 sql() {
   case $2 in *record*) wait_for_tables ;; esac
   sqlite3 -readonly -cmd '.timeout 60000' "$store/node-$1/replica.db" "$2"
 }
 
-# stored timestamp|mtime_ns|atime_ns NAME: what the store has, not the daemon's memory. Over etcd a
-# second host tells it: call mount_witness first.
+# stored timestamp|mtime_ns|atime_ns NAME: prints the field as it is stored, bypassing the daemon's memory. Over etcd the field
+# is read through a second host, so call mount_witness first.
 stored() {
   local node
   if ! is_over_etcd; then
@@ -373,7 +379,7 @@ stored() {
 }
 mount_witness() { ! is_over_etcd || mount_host witness; }
 
-# load_store COUNT: the files load/000/0, 1, ... of 5 bytes, into a store that is not mounted.
+# load_store COUNT: creates COUNT files of 5 bytes, named load/000/0, load/000/1 and so on. The store must not be mounted.
 load_store() {
   if is_over_etcd; then
     mount_store && mkdir -p "$mnt/load/000" &&
@@ -384,10 +390,10 @@ load_store() {
   fi
 }
 
-# dir_of PATH: what the column `dir` has for what is in that directory of the mount.
+# dir_of PATH: prints the value that the SQL column `dir` has for the entries of this directory of the mount.
 dir_of() { [ -z "$1" ] || stat -c %i "$mnt/$1"; }
 
-# holders KEY KIND: how many of the replicas hold a record of this kind (0 tombstone, 1 value).
+# holders KEY KIND: prints how many replicas have a record of this kind for the key (0 is a tombstone, 1 is a value).
 holders() {
   local node count=0 dir=
   wait_for_tables
@@ -402,7 +408,8 @@ holders() {
 state() { cat "$mnt/.quorumfs/nodes/$1/state"; }
 set_state() { echo "$2" >"$mnt/.quorumfs/nodes/$1/state"; }
 is_up() { [ "$(state "$1")" = up ]; }
-# failure_of NODE: waits until it has failed, and prints that state. A second look may find it starting: it is tried again and again.
+# failure_of NODE: waits until the node has failed, and prints the state that it saw. Reading the state again could return
+# "starting", because the daemon keeps restarting a failed node.
 failure_of() {
   local seen
   within 60 sees_failure "$1"
@@ -410,11 +417,11 @@ failure_of() {
 }
 sees_failure() { seen=$(state "$1") && [[ $seen == failed:* ]]; }
 
-# status_number NAME: of status.json.
+# status_number NAME: prints a top-level number from status.json.
 status_number() { sed -n "s/^  \"$1\" : \([0-9]*\),*$/\1/p" "$mnt/.quorumfs/status.json"; }
 is_settled() { is_over_etcd || [ "$(status_number unsettled)" = 0 ]; }
 
-# Every record that a replica holds: its key, its timestamp, and all else that owners must agree on.
+# rows NODE: prints each file record of the node: its key, its timestamp and the other fields on which replicas must agree.
 rows() {
   sql "$1" "select hex(dir) || '/' || hex(name), printf('%020u', timestamp),
               kind || ' ' || mode || ' ' || uid || ' ' || gid || ' ' || size || ' ' || digest || ' ' ||
@@ -422,7 +429,7 @@ rows() {
             from record where substr(dir, 1, 1) <> '/'"
 }
 
-# Notes who owns each key; to be called while all nodes are up and none was ever away.
+# Records which nodes are the replicas of each key. Call it while all nodes are up, and before any has been unavailable.
 remember_owners() {
   local node
   for node in "$store"/node-*; do
@@ -431,8 +438,8 @@ remember_owners() {
   done >"$work/owners"
 }
 
-# Of every key at least K replicas, and all owners that were noted, hold the same newest version. What
-# is wrong is in $work/disagree.
+# Succeeds if at least K nodes have the same newest version of every key, including all the nodes that remember_owners recorded
+# for the key. Writes the differences to $work/disagree.
 replicas_agree() { # K
   local node
   touch "$work/owners"
@@ -457,13 +464,14 @@ replicas_agree() { # K
     END { check(); exit bad }' "$work/rows" >"$work/disagree"
 }
 
-# agreement K NAME: waits until replicas_agree.
+# agreement K NAME: checks that replicas_agree succeeds within a minute.
 agreement() {
   has_nodes "$2" || return 0
   if within 60 replicas_agree "$1"; then ok "$2"; else not_ok "$2" "$(cut -c1-300 "$work/disagree" | head -20)"; fi
 }
 
-# start_traffic MODE SEED: writers of all kinds (tests/lib/traffic.py) in $mnt; then `tell COMMAND` sets $answer.
+# start_traffic MODE SEED: starts tests/lib/traffic.py, which runs several kinds of writers in $mnt. Afterwards, `tell COMMAND`
+# sends it a command and sets $answer to the reply.
 start_traffic() {
   exec {traffic_err}>&1
   coproc TRAFFIC { exec python3 "$top/tests/lib/traffic.py" "$mnt" "$1" "$2" 2>&"$traffic_err"; }
@@ -483,8 +491,8 @@ tell() {
   read -r answer <&"$traffic_out" || { not_ok "the traffic goes on after: $1"; exit 1; }
 }
 
-# Now and then, when all five are in sync, a node or two leave, or return in the middle of what follows;
-# `wait "$disturber"` when it is over.
+# If all five nodes are in sync, injects a random fault or none: one or two nodes go down, or one crashes and possibly returns a
+# little later. If $disturber is set afterwards, the caller must wait for that process.
 # shellcheck disable=SC2034
 disturb_nodes() {
   # Every number is drawn first, so that later draws do not depend on the state of the nodes.
@@ -496,7 +504,7 @@ disturb_nodes() {
   1) set_state "$node" down && set_state $((1 + node % 5)) down ;;
   2) set_state "$node" crash ;;
   3)
-    # Back while writers are at work.
+    # The node returns while the writers are running.
     set_state "$node" crash
     { sleep "$pause" && set_state "$node" up; } 2>/dev/null &
     disturber=$!

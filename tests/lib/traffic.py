@@ -1,29 +1,29 @@
 #!/usr/bin/env python3
-"""traffic.py - writers of several kinds in a mount, and what may be found there after a fault.
+"""traffic.py - runs several kinds of writers in a mount, and verifies the store's content after a fault.
 
     traffic.py MOUNTPOINT crash|power|sync SEED
 
-reads commands from standard input and answers each with one line:
+The program reads commands from standard input and answers each with one line:
 
-    prepare                makes the directories of the writers
-    round PID OPERATIONS   runs all writers until so many operations were acknowledged, then kills PID with signal 9
-                           in the middle of it; PID 0: until the mount dies by itself, or so many
-    verify                 everything that was acknowledged is there, nothing else, nothing mixed: "good N" or "bad N";
-                           what was wrong goes to standard error
+    prepare                Creates the directories of the writers.
+    round PID OPERATIONS   Runs all writers until OPERATIONS operations are acknowledged, and then sends SIGKILL to PID
+                           while they still run. If PID is 0, nothing is killed, and the round also ends if the mount dies.
+    verify                 Checks that every acknowledged change is present and that no value is unexpected or mixed.
+                           Answers "good N" or "bad N", and prints the problems on standard error.
 
-What counts as acknowledged:
-    crash   every operation that returned success (the daemon is killed, the machine goes on)
-    sync    the same (the power fails, the store is mounted with -o sync)
-    power   what fsync(2), of the file or of the directory, or a write with O_SYNC or O_DSYNC, returned success for (the
-            power fails). What was not
-            synced may be there or not, but only as one of the versions since the synced one.
+The mode determines which operations count as acknowledged:
 
-A new file that stays open for a second without a write is stored empty. An empty file is therefore a valid state until
-the first write is acknowledged. With TIMED=1 in the environment it is valid only if that second did pass, and the number of
-such slow creations is printed at the end.
+    crash   Every operation that succeeded. The daemon is killed, but the machine keeps running.
+    sync    Every operation that succeeded. The power fails, and the store is mounted with -o sync.
+    power   Operations covered by a successful fsync(2) of the file or the directory, and successful writes with O_SYNC
+            or O_DSYNC. The power fails. A key may then have its last synced version or any later one.
 
-A subject is one key or two that change together. It keeps the states that it may be in: the one that is certain
-first, the latest last. Only one thread writes a subject, except the shared log and the names that are made with
+A new file that stays open for a second without a write is stored empty. An empty file is therefore a valid state until the
+first write is acknowledged. With TIMED=1 in the environment it is valid only if that second did pass, and the number of such
+slow creations is printed at the end.
+
+A subject is one key, or two keys that change together. It keeps a list of its valid states, from the last acknowledged one to
+the latest attempted one. Only one thread writes each subject, except for the shared log and the names that are created with
 O_EXCL.
 """
 import contextlib
@@ -42,7 +42,7 @@ ROOT = ""
 ABSENT = None
 DIRECTORY = "directory"
 TIMED = bool(os.environ.get("TIMED"))
-CREATION_SECONDS = 1  # QFS_CREATION_US
+CREATION_SECONDS = 1  # Must match QFS_CREATION_US.
 
 
 def digest(data):
@@ -57,7 +57,7 @@ def path_of(name):
 
 
 def look(name):
-    """What a key holds, to compare with what was written."""
+    """Returns the state of a key, in a form that can be compared with what was written."""
     path = path_of(name)
     try:
         descriptor = os.open(path, os.O_RDONLY)
@@ -90,7 +90,7 @@ def sync_directory(name):
 
 
 class Closing:
-    """Closes at the end; errors of close(2) are none of the store's answers."""
+    """A context manager that opens a file and closes it on exit. Errors of close(2) do not count as results of the store."""
 
     def __init__(self, name, flags):
         self.descriptor = os.open(path_of(name), flags, 0o644)
@@ -114,7 +114,7 @@ class Subject:
         return self.states[-1]
 
     def attempt(self, state, operation, sync):
-        """`operation` changes the subject to `state`; `sync` is called to make that durable, if given."""
+        """Calls `operation`, which changes the subject to `state`. Then calls `sync`, if given, to make the change durable."""
         self.states.append(state)
         operation()
         if MODE != "power":
@@ -139,7 +139,7 @@ class Subject:
 
 
 class Writer(threading.Thread):
-    """One kind of traffic. A subclass says what a step is."""
+    """A thread that generates one kind of traffic. Each subclass defines one step of that traffic."""
 
     def __init__(self, traffic, number):
         super().__init__(daemon=True)
@@ -160,8 +160,9 @@ class Writer(threading.Thread):
             try:
                 self.step()
             except OSError as error:
-                # With a healthy store the only failure is that the daemon is gone. Killed while it took a request
-                # over from the kernel, that request fails with EIO; over io_uring with whatever ended the kernel's copy.
+                # In a healthy store, an operation fails only because the daemon is gone. If the daemon is killed while it
+                # receives a request from the kernel, that request fails with EIO. Over io_uring it fails with the error that
+                # interrupted the kernel's copy.
                 if error.errno not in (errno.ENOTCONN, errno.ECONNABORTED) and not (
                         traffic.killed and error.errno in (errno.EIO, errno.ECANCELED, errno.EINTR, errno.EFAULT, errno.EAGAIN)):
                     traffic.problems.append(f"{self.dir}: {error}")
@@ -169,7 +170,7 @@ class Writer(threading.Thread):
             traffic.count()
 
     def again(self):
-        """Threads run once: the next round gets a fresh one with the same subjects."""
+        """Prepares the writer for the next round with the same subjects. A Python thread can be started only once."""
         threading.Thread.__init__(self, daemon=True)
 
     def content(self, size):
@@ -203,7 +204,7 @@ class Writer(threading.Thread):
         return (lambda: sync_directory(self.dir)) if self.random.random() < 0.4 else None
 
     def check_read(self, subject):
-        """A get is never older than what was acknowledged before."""
+        """Occasionally checks that a read returns the latest acknowledged state."""
         if MODE != "power" and self.random.random() < 0.15:
             found = subject.observe()
             if found != subject.latest():
@@ -214,7 +215,7 @@ class Writer(threading.Thread):
 
 
 class Put(Writer):
-    """Whole values, in place of each other."""
+    """Replaces whole values."""
     sizes = (1, 40, 300, 3000, 3000, 20000, 200000, 1000000)
 
     def prepare(self):
@@ -231,7 +232,7 @@ class Put(Writer):
 
 
 class Append(Writer):
-    """A log of its own: each record exactly once, in order."""
+    """Appends to logs that no other thread writes. Each record must appear exactly once and in order."""
 
     def prepare(self):
         self.subjects = [Subject((f"{self.dir}/log{i}",)) for i in range(2)]
@@ -263,7 +264,7 @@ class Append(Writer):
 
 
 class Patch(Writer):
-    """Parts of a value that has several chunks, overwritten in place."""
+    """Overwrites parts of a value of several chunks in place."""
     size = 400000
 
     def prepare(self):
@@ -290,7 +291,7 @@ class Patch(Writer):
 
 
 class Rename(Writer):
-    """A value goes from name to name: it is at one of them, always."""
+    """Renames a file between two names. The file must always exist under exactly one of them."""
 
     def prepare(self):
         self.subjects = [Subject((f"{self.dir}/a{i}", f"{self.dir}/to/b{i}")) for i in range(4)]
@@ -312,7 +313,7 @@ class Rename(Writer):
 
 
 class Delete(Writer):
-    """Values that come and go, directories too."""
+    """Creates and deletes files and directories."""
 
     def prepare(self):
         self.subjects = [Subject((f"{self.dir}/k{i}",)) for i in range(6)]
@@ -335,7 +336,7 @@ class Delete(Writer):
 
 
 class Big(Writer):
-    """Values of several writes, written beside and moved into place: whole, always."""
+    """Writes a temporary file in several writes and renames it into place. The value must always be complete."""
 
     def prepare(self):
         self.subjects = [Subject((f"{self.dir}/value",))]
@@ -353,7 +354,7 @@ class Big(Writer):
 
 
 class Exclusive(Writer):
-    """Several threads make the same names with O_EXCL: one of them has each, and it stays."""
+    """Several threads create the same names with O_EXCL. Exactly one thread wins each name, and its file must persist."""
 
     def prepare(self):
         self.dir = "exclusive"
@@ -397,7 +398,7 @@ class Exclusive(Writer):
                 problems.append(f"{name}: listed {there}, found {not there}")
         for name in present:
             os.unlink(path_of(f"{self.dir}/{name}"))
-        # Names that a power failure took or brings back may be made again: each round has its own.
+        # Each round uses new names, because a name that a power failure has removed could be created a second time.
         with self.traffic.lock:
             self.traffic.next_name += 1
         self.traffic.tried = set()
@@ -407,11 +408,11 @@ class Exclusive(Writer):
 
 
 class Shared(Writer):
-    """Several threads append to one log: no record lost, none twice, none torn, each thread's in order."""
+    """Several threads append to one log. No record may be lost, duplicated, torn or out of its thread's order."""
 
     def prepare(self):
         self.dir = "shared"
-        self.certain = 0  # records 1 to this are there for sure
+        self.certain = 0  # Records 1 to `certain` must be in the log.
         self.tried = 0
 
     def step(self):
@@ -461,7 +462,7 @@ class Shared(Writer):
 
 
 class Attributes(Writer):
-    """Modes and times of a value that stays."""
+    """Changes the mode and the times of a file without changing its value."""
 
     def prepare(self):
         self.subjects = [Subject((f"{self.dir}/k{i}",)) for i in range(2)]

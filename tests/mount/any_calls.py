@@ -1,9 +1,12 @@
-"""any_calls.py DIRECTORY ROUNDS SEED VIEW: four processes make calls by lot on the same few names.
-any_calls.py DIRECTORY: prints the view again.
+"""any_calls.py - four processes make random calls on the same few names.
 
-Each round has a directory of its own, and a few kinds of calls only, so that these meet often (Groce et al., "Swarm Testing",
-2012). CALLS in the environment fixes the kinds. No model judges what the calls read. After a round the program adds to the file VIEW what the directory shows.
-It prints the errors that no race explains, and last the number of calls.
+    any_calls.py DIRECTORY ROUNDS SEED VIEW   runs the calls
+    any_calls.py DIRECTORY                    prints the directory's state in the format of the file VIEW
+
+Each round has its own directory and uses only a few kinds of calls, so that those calls race often (Groce et al., "Swarm
+Testing", 2012). The environment variable CALLS fixes the kinds. The data that the calls read is not checked. After each round
+the program appends the state of the directory to the file VIEW. It prints the errors that no race explains, and finally the
+number of calls.
 """
 import collections
 import ctypes
@@ -18,7 +21,7 @@ import sys
 FILES = ["a", "a", "b", "d/a", "e/a"]
 LENGTHS = [0, 1, 100, 5000, 70000]
 NO_FILE = 999
-CALLS_PER_ROUND = 200  # of each process
+CALLS_PER_ROUND = 200  # per process
 EXPLAINED = {errno.ENOENT, errno.EEXIST, errno.ENOTEMPTY, errno.EBADF, errno.EINVAL, errno.ESTALE, errno.ENODATA, errno.ENXIO,
              errno.ENODEV}
 libc = ctypes.CDLL(None, use_errno=True)
@@ -30,7 +33,7 @@ def checked(result):
 
 
 class Caller:
-    """Each method whose name begins with do_ is a call."""
+    """Makes the calls. Each method whose name begins with do_ is one kind of call."""
 
     def __init__(self, directory, seed):
         self.directory = directory
@@ -83,11 +86,12 @@ class Caller:
         with open(self.name(), self.draw.choice(["wb", "ab", "w+b"]), buffering=0) as file:
             file.write(self.value())
 
-    def do_store_to_mapping(self):  # by the kernel: who stores behind a truncation gets EFAULT, and no signal
+    # The kernel does the store, so a store beyond a truncation returns EFAULT instead of raising a signal.
+    def do_store_to_mapping(self):
         try:
             with mmap.mmap(self.file(), 0) as pages, open("/proc/self/exe", "rb", buffering=0) as source:
                 source.readinto(memoryview(pages)[self.length():][:100])
-        except (ValueError, PermissionError):  # empty; not open for both
+        except (ValueError, PermissionError):  # The file is empty, or it is not open for both reading and writing.
             pass
         except OSError as error:
             if error.errno != errno.EFAULT:
@@ -133,7 +137,7 @@ class Caller:
 def work(directory, calls, seed):
     os.chdir(f"{top}/{directory}")
     caller, errors = Caller(directory, seed), collections.Counter()
-    # The kernel tells the next writer by EIO that a mapping of a replaced file was not written back.
+    # If a mapping of a replaced file could not be written back, the kernel reports EIO to the next writer.
     loses_pages = "do_store_to_mapping" in calls and {"do_put", "do_delete"} & set(calls)
     explained = EXPLAINED | ({errno.EIO} if loses_pages else set())
     for _ in range(CALLS_PER_ROUND):

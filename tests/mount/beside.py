@@ -1,7 +1,10 @@
-"""beside.py names|replaced DIR ROUNDS [QUORUMFS] - calls by path while other processes use the same file.
+"""beside.py names|replaced DIR ROUNDS [QUORUMFS] - makes calls by path while other processes use the same file.
 
-names: a file gets a second name and loses it again, while two processes stat it. replaced: all kinds of calls by path while
-another process replaces the file, by `quorumfs put` where the program is given, else by rename. Prints each kind of failure once.
+names     Adds and removes a hard link to a file while two processes stat the file.
+replaced  Makes all kinds of calls by path while another process replaces the file. That process uses `quorumfs put`
+          if QUORUMFS is given, and rename otherwise.
+
+The program prints each kind of failure once.
 """
 import os
 import signal

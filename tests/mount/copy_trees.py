@@ -1,8 +1,8 @@
-"""Trees for test_copy.sh.
+"""Creates, changes and compares directory trees for test_copy.sh.
 
-copy_trees.py fill DIR                 one of everything that a store can hold
-copy_trees.py stir DIR SEED            random changes of a few names below DIR/stirred
-copy_trees.py compare A B [FIELD...]   prints what differs, apart from these fields
+copy_trees.py fill DIR                 creates one example of everything that a store can hold
+copy_trees.py stir DIR SEED            makes random changes to a few names below DIR/stirred
+copy_trees.py compare A B [FIELD...]   prints the differences, ignoring the given fields
 """
 import contextlib
 import errno
@@ -18,7 +18,7 @@ K, M = 1 << 10, 1 << 20
 
 
 def write(path, *pieces, size=None):
-    """Pieces are (offset, length)."""
+    """Creates a file with random bytes in each piece, which is a pair (offset, length)."""
     with open(path, "wb", buffering=0) as file:
         for offset, length in pieces:
             os.pwrite(file.fileno(), random.randbytes(length), offset)
@@ -56,7 +56,7 @@ def fill(top):
         os.setxattr(name, "user.note", random.randbytes(20 * K))
     subprocess.run(["setfacl", "-m", "u:12:r,d:u:34:rw", "wide"], check=True)
     os.chmod(".", 0o751)
-    for _ in range(40):  # twice as deep as a path may be long
+    for _ in range(40):  # The resulting path is twice as long as PATH_MAX.
         os.mkdir("d" * 200)
         os.chdir("d" * 200)
     write("bottom", (0, 7))
@@ -71,12 +71,12 @@ def stir(top, seed):
         lambda a, b: shutil.rmtree(a), lambda a, b: os.symlink(f"/proc/none/{b}", a), lambda a, b: os.utime(a)]
     for _ in range(100):
         paths = ["/".join(random.choices("abc", k=random.randint(1, 3))) for _ in range(2)]
-        with contextlib.suppress(OSError):  # most of them don't fit the tree
+        with contextlib.suppress(OSError):  # Most random changes are invalid for the current tree.
             random.choice(changes)(*paths)
 
 
 def content(name):
-    """A digest of the blocks that are not all zeros, with their offsets."""
+    """Returns a digest of the file's non-zero blocks and their offsets."""
     digest, fd, at = hashlib.sha1(), os.open(name, os.O_RDONLY | os.O_NOATIME), 0
     try:
         while True:
@@ -101,7 +101,7 @@ def describe(name, path, facts, first_names):
         own.update(atime_ns=st.st_atime_ns, content=content(name))
     if stat.S_ISREG(st.st_mode) or stat.S_ISDIR(st.st_mode):
         own.update({key: os.getxattr(name, key) for key in os.listxattr(name) + ["user.quorumfs.birthtime"]})
-        if path:  # a new store's root is younger than the source's
+        if path:  # Skip the root directory, because a new store's root is newer than the source's.
             own["timestamp"] = os.getxattr(name, "user.quorumfs.timestamp")
     facts.update({(path, field): value for field, value in own.items()})
     if stat.S_ISDIR(st.st_mode):

@@ -1,7 +1,7 @@
-"""fs_memory.py FS_MEMORY MOUNTPOINT: checks the front end alone, over an engine in memory.
+"""fs_memory.py FS_MEMORY MOUNTPOINT: checks the FUSE front end alone, over an in-memory engine.
 
-Changes can be made slow, and the quorum taken away by a signal, so that what a real store does
-seldom happens every time: interrupted calls, publications under way, failures between open and write.
+Signals make the engine delay its writes or lose its quorum. This reproduces situations that are rare in a real store:
+interrupted calls, writes that are still in flight, and failures between an open and a write.
 """
 import contextlib
 import ctypes
@@ -23,7 +23,7 @@ LIBC = ctypes.CDLL(None, use_errno=True)
 AT_FDCWD = -100
 RENAME_NOREPLACE, RENAME_EXCHANGE = 1, 2
 CREATE = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
-UNTIL_QUICK_US = 60000000  # a delay that no pause of the machine outlasts
+UNTIL_QUICK_US = 60000000  # This delay is longer than any stall of the machine.
 
 mnt = sys.argv[2]
 
@@ -35,7 +35,7 @@ def check(name, good, info=""):
 
 
 class Mount:
-    """One mount; changes are answered after delay_us."""
+    """A mount of the in-memory engine, which answers each change after delay_us microseconds."""
 
     def __init__(self, delay_us=0):
         self.process = subprocess.Popen([sys.argv[1], mnt, str(delay_us)],
@@ -50,13 +50,13 @@ class Mount:
         wait_for(lambda: (b"quorum     yes" in status()) == there)
 
     def fail_twice(self):
-        """The next two writes end with ETIMEDOUT."""
+        """Makes the next two writes fail with ETIMEDOUT."""
         self.process.send_signal(signal.SIGHUP)
         self.process.stdout.readline()
 
     @contextlib.contextmanager
     def quick(self):
-        """Meanwhile changes are answered without delay."""
+        """Turns the engine's delay off for the duration of a `with` block."""
         self.switch(signal.SIGALRM)
         try:
             yield
@@ -64,12 +64,12 @@ class Mount:
             self.switch(signal.SIGALRM)
 
     def switch(self, what):
-        """SIGALRM: the delay of changes; SIGURG: are READs of long values held up?"""
+        """Toggles a fault. SIGALRM toggles the delay of changes, and SIGURG the blocking of READs of large values."""
         self.process.send_signal(what)
         self.process.stdout.readline()
 
     def stop(self):
-        """Exit status; what does not end raises."""
+        """Stops the daemon and returns its exit status. Raises an exception if it does not exit within 30 s."""
         self.process.send_signal(signal.SIGTERM)
         return self.process.wait(30)
 
@@ -119,7 +119,7 @@ def get(name):
 
 
 def error(function, *args):
-    """Name of the errno, or None."""
+    """Calls the function. Returns the name of the errno with which it fails, or None."""
     try:
         function(*args)
     except OSError as failure:
@@ -255,7 +255,7 @@ def test_open_files_without_name(mount):
     for take in (lambda: os.unlink(p("late")), lambda: os.rename(p("other"), p("late"))):
         put("late", big)
         put("other", b"other")
-        path = os.open(p("late"), os.O_PATH)  # as who has looked the name up and is about to open it
+        path = os.open(p("late"), os.O_PATH)  # This simulates a process that has looked up the name and is about to open it.
         take()
         with open(f"/proc/self/fd/{path}", "rb") as late:
             whole.append(late.read() == big)
@@ -323,7 +323,7 @@ def test_cached_readers(mount):
 
 
 def test_failed_write_back(mount):
-    """The kernel takes pages whose WRITE failed for stored ones."""
+    """Tests failed write-back. The kernel marks pages as clean even if their WRITE request failed."""
     page = mmap.PAGESIZE
     old = b"o" * 2 * page
     put("m", old)
@@ -342,7 +342,8 @@ def test_failed_write_back(mount):
 
     def write_back_first():
         shared[:3] = shared[page:page + 3] = b"NEW"
-        LIBC.sync_file_range(fd, ctypes.c_int64(0), ctypes.c_int64(page), 2)  # SYNC_FILE_RANGE_WRITE: as the kernel does by itself
+        # SYNC_FILE_RANGE_WRITE starts write-back in the same way as the kernel's own background flush.
+        LIBC.sync_file_range(fd, ctypes.c_int64(0), ctypes.c_int64(page), 2)
         return wait_for(lambda: shared[:3] == b"ooo", 10)
 
     check("nor what the kernel could not write back by itself", write_back_first())
@@ -359,7 +360,7 @@ def test_failed_write_back(mount):
 
 
 def test_pinned_readers(_mount):
-    """Opened beside a replacing writer: one version, of the first read, to its end."""
+    """A reader that opens a file while a writer replaces it keeps the version of its first read until the end."""
     old, new = b"o" * 300000, b"n" * 200000
 
     def read_beside_writer(stopwatch):
@@ -451,7 +452,7 @@ def test_listing(mount):
         wrong += following(stream) != names[i]
     check("telldir and seekdir", wrong == 0, wrong)
     wrong = 0
-    for i in (1700, 520, 1024, 1023, 2, 2900):  # pages that are read ahead are of no use then
+    for i in (1700, 520, 1024, 1023, 2, 2900):  # Seeking makes the pages that were read ahead useless.
         LIBC.seekdir(stream, places[i])
         wrong += [following(stream) for _ in range(count + 3 - i)] != names[i:]
     check("from each place the rest is listed to the end", wrong == 0, wrong)
@@ -496,21 +497,21 @@ def test_listing(mount):
 
 
 def test_reading_ahead(mount):
-    """Behind the first page of 512 the next one is read ahead: what changes meanwhile must be seen all the same."""
+    """After the first page of 512 entries, the daemon reads the next page ahead. The listing must still show later changes."""
     count = 3000
     os.mkdir(p("big"))
     for i in range(count):
         os.mknod(p(f"big/{i:05d}"), 0o100644)
     scan = os.scandir(p("big"))
     seen = [next(scan).name for _ in range(600)]
-    time.sleep(0.1)  # the entries from 1024 on are here
+    time.sleep(0.1)  # Let the daemon read ahead the entries from 1024 on.
     gone = [f"{i:05d}" for i in range(1030, 1530, 50)]
     for name in gone:
         os.unlink(p("big/" + name))
     os.rename(p("big/01031"), p("big/01032a"))
     os.mkdir(p("big/01033a"))
     put("big/01100", b"changed")
-    fd = os.open(p("big/01101a"), CREATE)  # not published
+    fd = os.open(p("big/01101a"), CREATE)  # This file is not stored yet.
     drop_caches()
     sizes = {entry.name: entry.stat(follow_symlinks=False).st_size for entry in scan}
     expected = sorted({f"{i:05d}" for i in range(count)} - set(gone) - {"01031"} | {"01032a", "01033a", "01101a"})
@@ -583,7 +584,7 @@ def test_appenders(mount):
 
 
 def interrupted(function, *args):
-    """errno of a call in a process that catches SIGINT, again and again until one meets the call."""
+    """Returns the errno of a call in a child process that catches SIGINT. Repeats the signal until the child exits."""
     handler = signal.signal(signal.SIGINT, lambda *unused: None)
     pid = os.fork()
     if pid == 0:
@@ -598,7 +599,7 @@ def interrupted(function, *args):
 
 
 def disturbed(mount, signals, function, *args):
-    """errno of a call in a process that gets these signals, several times, before its answer."""
+    """Returns the errno of a call in a child process that receives these signals several times while the call waits."""
     pid = os.fork()
     if pid == 0:
         for number in (signal.SIGCHLD, signal.SIGALRM, signal.SIGURG, signal.SIGUSR1):
@@ -608,14 +609,14 @@ def disturbed(mount, signals, function, *args):
         for number in signals:
             time.sleep(0.1)
             os.kill(pid, number)
-    time.sleep(0.3)  # so long the front end waits before it looks at them
+    time.sleep(0.3)  # The front end waits this long before it examines pending signals.
     with mount.quick():
         status = os.waitpid(pid, 0)[1]
     return errno.errorcode.get(os.waitstatus_to_exitcode(status))
 
 
 def begin(done, name, function, *args):
-    """In a thread; done[name] is its result."""
+    """Calls the function in a new thread, which stores the result in done[name]."""
     thread = threading.Thread(target=lambda: done.update({name: function(*args)}))
     thread.start()
     time.sleep(0.1)
@@ -623,23 +624,23 @@ def begin(done, name, function, *args):
 
 
 def test_size_after_pages():
-    """An append while a READ keeps a page locked, so that the kernel can't drop the pages behind it yet."""
+    """Tests an append while a READ keeps a page locked, which prevents the kernel from invalidating the later pages."""
     size, more = 100000, 1000
     with Mount(UNTIL_QUICK_US) as mount:
         with mount.quick():
             put("k", b"o" * size)
-        # With O_RDONLY it would read past the page cache if it met the end of that put.
+        # The reader uses O_RDWR. With O_RDONLY it would bypass the page cache if its open raced with the end of the put.
         reader, writer = os.open(p("k"), os.O_RDWR), os.open(p("k"), os.O_WRONLY | os.O_APPEND)
         os.posix_fadvise(reader, 0, 0, os.POSIX_FADV_RANDOM)
         done = {}
         threads = [begin(done, "write", os.write, writer, b"n" * more)]
-        os.pread(reader, more, size - more)  # the last page is cached as it is before the append
+        os.pread(reader, more, size - more)  # Cache the last page as it is before the append.
         mount.switch(signal.SIGURG)
         threads.append(begin(done, "locked", os.pread, reader, 1, 20000))
-        mount.process.stdout.readline()  # it is held
+        mount.process.stdout.readline()  # Wait until the engine blocks the READ.
         with mount.quick():
             time.sleep(0.1)
-            threads.append(begin(done, "list", os.listdir, mnt))  # tells attributes, too
+            threads.append(begin(done, "list", os.listdir, mnt))  # A listing also returns attributes.
             threads.append(begin(done, "size", lambda: os.stat(p("k")).st_size))
             threads.append(begin(done, "end", os.pread, reader, 2 * more, size - more))
             check("an append is neither answered nor its size told before older pages are dropped",
@@ -648,13 +649,13 @@ def test_size_after_pages():
             for thread in threads:
                 thread.join()
         check("and who reads meanwhile finds no zeros", done["end"] in (b"o" * more, b"o" * more + b"n" * more), set(done["end"]))
-        mount.switch(signal.SIGALRM)  # the end waits for no delay
+        mount.switch(signal.SIGALRM)  # Turn the delay off, so that the cleanup is fast.
         os.close(reader)
         os.close(writer)
 
 
 def test_page_that_is_written():
-    """It is dropped while its WRITE is under way, and read again."""
+    """Tests a page that the kernel drops while its WRITE is in flight, and then reads again."""
     page = mmap.PAGESIZE
     with Mount(4000000) as mount:
         with mount.quick():
@@ -662,7 +663,7 @@ def test_page_that_is_written():
         fd, direct = os.open(p("k"), os.O_RDWR), os.open(p("k"), os.O_RDONLY | os.O_DIRECT)
         done = {}
         threads = [begin(done, "write", os.pwrite, fd, b"n" * page, page)]
-        mmap.mmap(direct, 3 * page, mmap.MAP_PRIVATE, mmap.PROT_READ).close()  # the kernel drops all pages for that
+        mmap.mmap(direct, 3 * page, mmap.MAP_PRIVATE, mmap.PROT_READ).close()  # This makes the kernel drop all pages of the file.
         threads.append(begin(done, "read", os.pread, fd, page, page))
         with mount.quick():
             for thread in threads:
@@ -689,7 +690,7 @@ def test_interruption():
         with mount.quick():
             check("... whose value appears later", wait_for(lambda: os.path.exists(p("k")) and
                                                             get("k") == b"hello"))
-        mount.switch(signal.SIGALRM)  # the end waits for no delay
+        mount.switch(signal.SIGALRM)  # Turn the delay off, so that the cleanup is fast.
 
 
 def test_slow_engine():

@@ -1,7 +1,15 @@
-/* Mounts the in-memory engine in the foreground: fs_memory MOUNTPOINT [DELAY_US]. SIGUSR1 takes the
- * quorum away, SIGUSR2 gives it back. After SIGHUP nobody knows of the next two WRITEs whether they
- * took place. SIGALRM ends the delay of changes, or begins it again. SIGURG holds up READs of long
- * values, and tells when there is one, or lets them go. SIGINT and SIGTERM end the mount. */
+/* fs_memory_main.c - mounts the in-memory engine in the foreground.
+ *
+ *   fs_memory MOUNTPOINT [DELAY_US]
+ *
+ * Tests control the engine with signals:
+ * - SIGUSR1 removes the quorum, and SIGUSR2 restores it.
+ * - SIGHUP makes the next two WRITE requests fail with an unknown outcome.
+ * - SIGALRM switches the delay of changes off or on again.
+ * - SIGURG starts to hold READ requests for large values, and prints "held" when one arrives.
+ *   The next SIGURG releases them.
+ * - SIGINT and SIGTERM end the mount.
+ */
 #include "fs/fs.h"
 #include "tests/lib/engine_memory.h"
 
@@ -14,7 +22,7 @@ typedef struct {
   QfsEngine *engine;
   guint delay_us;
   GMutex lock;
-  QfsFs *fs; /* lock; NULL: it ends */
+  QfsFs *fs; /* The mounted filesystem, or NULL during shutdown. Guarded by `lock`. */
   sigset_t signals;
 } Context;
 
@@ -108,8 +116,8 @@ int main(int argc, char **argv) {
   g_mutex_lock(&context.lock);
   QfsFs *fs = g_steal_pointer(&context.fs);
   g_mutex_unlock(&context.lock);
-  qfs_fs_free(fs);         /* may wait for answers */
-  kill(getpid(), SIGTERM); /* ends the thread that waits for signals */
+  qfs_fs_free(fs);         /* This may block until the engine answers the pending requests. */
+  kill(getpid(), SIGTERM); /* Make the signal-handling thread exit. */
   g_thread_join(signals);
   qfs_engine_close(context.engine, 1000);
   return result == 0 ? 0 : 1;

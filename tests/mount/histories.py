@@ -1,15 +1,14 @@
-"""histories.py OPERATIONS STOP-FILE MOUNT...: mixed operations from all mounts of one store, judged.
+"""histories.py OPERATIONS STOP-FILE MOUNT...: checks that mixed operations on several mounts of one store are linearizable.
 
-Prints "enough" when so many operations have succeeded, and works until STOP-FILE exists. Then it
-prints what is wrong, and a summary.
+The program prints "enough" when OPERATIONS operations have succeeded, and continues until STOP-FILE exists. Then it prints the
+violations and a summary.
 
-Each value is written once, so linearizability can be decided exactly, by zones.
+Each value is written only once, so linearizability can be decided exactly with the zone algorithm.
 Source: Gibbons and Korach, "Testing Shared Memories", 1997.
 
-A `>` waits only 0.5 s for a reader of the kernel's cache, and a slower reader may get parts of two
-values (fs/doc/etcd.md). Mounts with read leases therefore read only the keys that are
-replaced by a rename. With TIMED=1 they read all keys, and slow mixed reads are excused.
-Each worker draws its operations from $SEED.
+An overwrite with `>` waits only 0.5 s for a reader of the kernel's cache, and a slower reader may get parts of two values
+(fs/doc/etcd.md). Mounts with read leases therefore read only the keys that are replaced by a rename. With TIMED=1 they read all
+keys, and slow mixed reads are excused. Each worker draws its operations from $SEED.
 """
 import bisect
 import collections
@@ -24,19 +23,19 @@ import time
 import zlib
 
 WORKERS_PER_MOUNT = 2
-# A calm key changes so seldom that kernels cache it. Some keys are written, others renamed over.
+# A CALM key changes so rarely that the kernels cache it. Some keys are overwritten, and others are replaced by rename.
 BUSY = ["written", "renamed", "d/written", "d/renamed"]
 CALM = [f"calm{i}/{name}" for i in range(6) for name in ("written", "renamed")]
 OPERATIONS_PER_LOG = 500  # After this many operations, all workers race to create a new log.
 TIMED = bool(os.environ.get("TIMED"))
 OUTAGES = {errno.EIO, errno.EHOSTDOWN, errno.ETIMEDOUT}
 
-# `end` is infinite if it failed: a failed change may take effect at any later time, or never.
+# `end` is infinite for a failed operation, because a failed change may take effect at any later time, or never.
 Op = collections.namedtuple("Op", "kind key value start end mount")
 
 
 def padded(name):
-    """Values differ in length, so that a wrong size shows."""
+    """Pads a value. Values differ in length, so that a wrong file size is detected."""
     return f"{name}{'.' * (zlib.crc32(name.encode()) % 400)}\n"
 
 
@@ -54,7 +53,7 @@ def read(path):
 
 
 def perform(kind, path, name):
-    """Returns what a read has found."""
+    """Performs one operation. For a read it returns the result."""
     if kind == "get":
         return read(path)
     if kind == "size":
@@ -105,7 +104,7 @@ def work(worker, mount, caches):
 
 
 def judge_value(ops):
-    """A value's zone lies between the first end and the last start of its put and its gets."""
+    """Yields a key's violations. A value's zone lies between the earliest end and the latest start of its put and gets."""
     groups = {op.value: [op] for op in ops if op.kind == "put"}
     for op in ops:
         if op.kind == "get" and op.end < math.inf:
@@ -141,7 +140,7 @@ def excuse_slow_mixtures(by_key, caching):
 
 
 def judge_log(ops, text):
-    """The final text tells the order, which has to agree with the clock."""
+    """Yields a log's violations. The order of the lines in the final text must agree with the real-time order of the appends."""
     lines = text.splitlines()
     size_after = dict(zip(lines, itertools.accumulate(len(line) + 1 for line in lines)))
     sizes = {0, *size_after.values()}

@@ -1,12 +1,13 @@
-/* kernel.h - what the tests ask of the running kernel. */
+/* kernel.h - lets tests detect features of the running kernel. It has no state and is
+ * thread-safe. */
 #pragma once
 
 #include <glib.h>
 #include <stdio.h>
 #include <sys/utsname.h>
 
-/* May a file be mapped MAP_SHARED that is read past the page cache? Before, mmap(2) fails with
- * ENODEV. */
+/* Returns TRUE if FUSE allows MAP_SHARED on a descriptor that bypasses the page cache. Before
+ * Linux 6.6, such an mmap(2) fails with ENODEV. */
 static inline gboolean linux_has_direct_maps(void) {
   struct utsname name;
   guint major = 0, minor = 0;

@@ -1,4 +1,4 @@
-"""Prints what a filesystem answers to operations on files with several names; run in two directories, and compared."""
+"""Prints the results of operations on hard links. test_links.sh compares the output on quorumfs and on a local filesystem."""
 import ctypes
 import errno
 import mmap
@@ -42,7 +42,7 @@ def same(*names):
 
 
 def pause():
-    time.sleep(0.02)  # the kernel's clock of ext4 ticks every 4 ms: what is told apart must be further apart
+    time.sleep(0.02)  # The clock for ext4 times ticks every 4 ms, so a shorter pause could give equal times.
 
 
 def changed(name, field, function, *args):

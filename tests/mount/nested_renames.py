@@ -1,6 +1,7 @@
-"""nested_renames.py DIR CALLS - six threads make CALLS calls each: they rename directories that lie in one another, make, write to and remove things there.
+"""nested_renames.py DIR CALLS - six threads rename nested directories, and create, write and remove entries in them.
 
-Prints "ended", or which calls did not return within ten minutes; then what failed in a way that no file system allows.
+Each thread makes CALLS calls. The program prints "ended", or the calls that did not return within ten minutes. It then prints
+the errors that no filesystem may return.
 """
 import errno
 import os

@@ -26,26 +26,28 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define WRITERS_MAX 4 /* One byte encodes the writer and one of 64 sorts. */
+#define WRITERS_MAX 4 /* One byte encodes the writer and the value's number modulo 64. */
 #define READERS 4
-#define RECENT 65536 /* writes of each writer whose times are kept */
+#define RECENT 65536 /* Number of recent writes per writer whose times are recorded. */
 #define SMALL 16
 #define SORTS 64
 #define LEN_MAX 1000000
 #define ROOM (LEN_MAX + 1000)
-#define PAUSE_US (G_USEC_PER_SEC / 2) /* readers may pause for a second */
+/* A slower read counts as paused. The mount tolerates pauses of up to one second. */
+#define PAUSE_US (G_USEC_PER_SEC / 2)
 
 typedef struct {
-  gint64 number, start_us, end_us; /* end 0: under way */
+  gint64 number, start_us, end_us; /* `end_us` is 0 while the write is in progress. */
 } Write;
 
-/* Shared by all processes; each Write has one writer. */
+/* The state that all processes share. Only one process modifies each Write. */
 typedef struct {
   gint64 stop;
-  gint64 written_start_us; /* latest beginning of a write that is over */
-  gint64 seen_start_us;    /* ... of one that somebody has read */
+  gint64 written_start_us; /* Latest start time of any completed write. */
+  gint64 seen_start_us;    /* Latest start time of any write that a reader has seen. */
   gint64 writes, reads, empty, mixed, stale, failed, excused;
-  gint64 latest_small[WRITERS_MAX][SMALL][SORTS]; /* number */
+  /* Number of the latest small value, by writer, length and number modulo SORTS. */
+  gint64 latest_small[WRITERS_MAX][SMALL][SORTS];
   Write write[WRITERS_MAX][RECENT];
 } Shared;
 
@@ -92,7 +94,7 @@ static void fill(guint8 *value, Head head) {
   }
 }
 
-/* Whose value that is; FALSE: nobody's. */
+/* Determines which write produced `value`. Returns FALSE if the bytes match no write. */
 static gboolean identify(const guint8 *value, gsize len, Head *out) {
   static guint8 expected[ROOM + 8];
   if (len < SMALL) {
@@ -154,7 +156,7 @@ static void write_all(guint writer, guint64 seed, gint64 writes) {
 
 /* --- readers --- */
 
-/* As cat does it. -1: failed. */
+/* Reads the whole file sequentially, as cat does. Returns its length, or -1 on an error. */
 static gssize read_value(guint8 *value, gsize piece) {
   const int fd = open(path, O_RDONLY);
   if (fd < 0)

@@ -1,7 +1,7 @@
-"""one_version.py QUORUMFS KEY READS SIZE: `quorumfs get --json` beside writers of all kinds; prints what is wrong.
+"""one_version.py QUORUMFS KEY READS SIZE: runs `quorumfs get --json` concurrently with writers, and prints inconsistencies.
 
-Each value is written once, so a value has one timestamp and one version, and each of those has one value. Only the empty value
-has many: the truncation by `>` is a version of its own when a rename, or an open for both, comes before the first write.
+Each value is written once, so values, timestamps and versions must correspond one to one. Only the empty value can have many
+versions. The truncation by `>` becomes a version of its own if a rename or an open with O_RDWR precedes the first write.
 """
 import json
 import os
@@ -32,7 +32,7 @@ def write(path, flags, value):
     fd = os.open(path, flags, 0o644)
     try:
         os.write(fd, value.encode())
-    except OSError as error:  # a file opened for both whose name went to another one: it has not been written
+    except OSError as error:  # A write with O_RDWR can fail, without effect, if another file has taken the name.
         if flags != os.O_RDWR:
             raise error
     finally:
@@ -66,7 +66,7 @@ def keep_writing(kind, pause):
 def main():
     replace(new_value())
     kinds = [replace, rename, put]
-    if SIZE <= 4096:  # by way of pages: more of them are several versions
+    if SIZE <= 4096:  # In-place writes go through the page cache, so a value of several pages would become several versions.
         kinds.append(in_place)
     writers = [threading.Thread(target=keep_writing, args=(kind, 0.002)) for kind in kinds]
     for writer in writers:

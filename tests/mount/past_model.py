@@ -1,9 +1,10 @@
-"""past_model.py MOUNT QUORUMFS COMMAND FILE: snapshots against a model, for test_past_model.sh.
+"""past_model.py MOUNT QUORUMFS COMMAND FILE: compares snapshots with a model, for test_past_model.sh.
 
-write: four writers change a directory each, and keep its state after each step. Meanwhile snapshots are made. Of each directory a
-snapshot must show one of the states between the step that had ended before its mkdir and the one that had begun by its end. What the
-snapshots show is saved in FILE.
-check: they show that still.
+With the command `write`, four writers each change one directory and record its state after every step, while snapshots are
+taken. For each directory, a snapshot must show a state between the last step that ended before the snapshot's mkdir began and
+the last step that began before that mkdir returned. The content of the snapshots is saved in FILE.
+
+The command `check` verifies that the snapshots still have that content.
 """
 import hashlib
 import json
@@ -23,7 +24,7 @@ NAMES = "abcdef"
 
 
 def describe(files):
-    """Of name -> (what tells files apart, bytes): the bytes of each name, and which names share a file."""
+    """Takes {name: (file identity, bytes)}. Returns each name's content digest and the names that are hard links to its file."""
     return {name: [hashlib.md5(data).hexdigest(), sorted(other for other in files if files[other][0] == file)]
             for name, (file, data) in files.items()}
 
@@ -40,9 +41,9 @@ class Writer(threading.Thread):
     def __init__(self, directory, seed):
         super().__init__()
         self.name, self.directory, self.dice = directory, f"{MOUNT}/{directory}", random.Random(seed)
-        self.files = {}  # name -> bytearray; links share one
+        self.files = {}  # name -> bytearray; hard links share one bytearray
         self.states = [{}]
-        self.halfway = {}  # number of a slow step that made a file -> the state with that file empty
+        self.halfway = {}  # number of a slow step that created a file -> the state in which that file is empty
         self.begun = self.ended = 0
         self.is_over = False
         self.steps = threading.Semaphore(0)  # the steps that this writer may still take
@@ -70,7 +71,7 @@ class Writer(threading.Thread):
             self.halfway[self.begun] = {**before, **describe({name: (None, b"")})}
 
     def step(self):
-        """Changes the model, and returns what changes the store alike, in one transaction."""
+        """Applies a random change to the model. Returns a function that applies it to the store in one transaction."""
         dice, files = self.dice, self.files
         name, other = dice.sample(NAMES, 2)
         path, other_path = f"{self.directory}/{name}", f"{self.directory}/{other}"
@@ -89,7 +90,7 @@ class Writer(threading.Thread):
         if kind == "remove":
             del files[name]
             return lambda: os.unlink(path)
-        if kind == "stamped":  # a name of its own, with timestamps that are older than every moment
+        if kind == "stamped":  # This key is written with explicit timestamps that are older than every snapshot.
             files["stamped"] = bytearray(data)
             command = [QUORUMFS, "put", "-q", "--timestamp", str(len(self.states)), f"{self.directory}/stamped", "-"]
             return lambda: subprocess.run(command, input=data, check=True)

@@ -1,8 +1,10 @@
-"""permissions.py MOUNT CASES SEED: what .quorumfs/rpc lets a user put and delete is what the kernel lets him write and remove.
+"""permissions.py MOUNT CASES SEED: checks that .quorumfs/rpc enforces the same permissions for put and delete as the kernel.
 
-Each case is a tree with owners, modes and access lists by lot, made twice. In one the user makes ordinary calls, in the other he asks
-the daemon, past the program. In a third one he watches what root changes, and is to be told of names that he could list, and of no
-others. Prints where the answers differ; then whether a race between asking and changing lets him in.
+Each case creates two identical trees with random owners, modes and ACLs. In one tree the user makes ordinary system calls. In
+the other the user sends requests directly to the daemon, bypassing the quorumfs command. In a third tree the user watches
+root's changes, and must get events for exactly the names that the user could list.
+
+The program prints each difference. Finally it checks that a race between a request and a rename cannot bypass the permissions.
 """
 import ctypes
 import errno
@@ -19,7 +21,7 @@ OUTCOMES = {}
 
 
 def as_user(uid, gid, groups, call):
-    """What `call` returns in a process of that user: a number."""
+    """Runs `call` in a process of the given user, and returns its result, which is a number."""
     child = os.fork()
     if child == 0:
         os.setgroups(groups)
@@ -35,7 +37,7 @@ def as_user(uid, gid, groups, call):
 
 
 def ask(text):
-    """Of the daemon; 0 or the errno that it names."""
+    """Sends a request to the daemon. Returns 0, or the errno in the reply."""
     fd = os.open(f"{MOUNT}/.quorumfs/rpc", os.O_RDWR)
     try:
         os.write(fd, text)
@@ -48,7 +50,7 @@ def ask(text):
 
 
 def access_list(mode):
-    """Of acl(5), with some named users and groups; its mask is in the group bits of the mode."""
+    """Returns a random ACL (see acl(5)) with some named users and groups. Its mask is taken from the group bits of the mode."""
     entries = [(1, mode >> 6 & 7, 0xFFFFFFFF)]
     entries += [(2, lot.randrange(8), uid) for uid in USERS if lot.random() < 0.5]
     entries += [(4, lot.randrange(8), 0xFFFFFFFF)]
@@ -58,8 +60,8 @@ def access_list(mode):
 
 
 def draw(is_dir):
-    """Owner, group, mode, access list."""
-    # Mostly such that something is allowed.
+    """Returns a random owner, group, mode and ACL."""
+    # Prefer modes that permit some access.
     mode = lot.choice((0o755, 0o775, 0o777, 0o711, 0o700, 0o070, 0o007, 0o733, lot.randrange(0o1000)))
     if is_dir and lot.random() < 0.4:
         mode |= 0o1000
@@ -90,7 +92,7 @@ def write(path):
 
 
 def remove(path, exists):
-    if not exists:  # nobody can remove what is not there: who may make it may delete it
+    if not exists:  # The kernel cannot remove a missing file. A user may delete a missing key if the user could create it.
         write(path)
     os.unlink(path)
     return 0
@@ -105,7 +107,7 @@ def compare_by_lot(number):
 
 
 def compare_split():
-    """One group may search the directory, another one write to it: that is no right to change it for who is in both."""
+    """One group may search a directory and another may write to it. A member of both still may not change the directory."""
     entries = ((1, 7, 0xFFFFFFFF), (4, 0, 0xFFFFFFFF), (8, 1, 2000), (8, 2, 2001), (16, 7, 0xFFFFFFFF), (32, 0, 0xFFFFFFFF))
     lower = 0, 0, 0o770, struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *entry) for entry in entries)
     compare("-put", (0, 0, 0o755, None), lower, None, 1000, 2000, [2001], False)
@@ -146,14 +148,14 @@ def compare_missing_directories(number):
 
 
 def may_list(path):
-    """Names, and what they are."""
+    """Raises an error unless the caller can both list the directory and read the attributes of its entries."""
     os.stat(f"{path}/.")
     os.listdir(path)
     return 0
 
 
 def watch(out, last):
-    """Writes what `events` tells, without timestamps, up to the change `last`."""
+    """Writes the lines of .quorumfs/events to `out`, without their timestamps, up to the change `last`."""
     with open(f"{MOUNT}/.quorumfs/events", "rb", buffering=0) as events:
         os.write(out, b"watching\n")
         text = b""
@@ -198,7 +200,7 @@ def compare_watching(number):
         told("rename", f"{top}/a/b/written", f"{top}/moved")
         os.rename(f"{MOUNT}/{top}/put", f"{MOUNT}/{top}/a/b/moved")
         told("rename", f"{top}/put", f"{top}/a/b/moved")
-        os.chmod(f"{MOUNT}/{top}/a", 0o700)  # from now on he may see less
+        os.chmod(f"{MOUNT}/{top}/a", 0o700)  # From here on, the user may see fewer events.
         os.chown(f"{MOUNT}/{top}/a", 0, 0)
         expected += [f"attr {top}/a\n"] * 2
         write(f"{MOUNT}/{top}/a/b/closed")
@@ -209,13 +211,13 @@ def compare_watching(number):
         got = lines.readlines()
     os.waitpid(child, 0)
     OUTCOMES["watch", sees[f"{top}/a"], sees[f"{top}/a/b"]] = 1
-    if sorted(got) != sorted(expected):  # a file that is only made is published a little later
+    if sorted(got) != sorted(expected):  # The order can differ, because a file that is created without a write is stored later.
         print(f"watched by {uid}:{gid} {groups}: {got}, and not {expected}; {upper[:3]} {lower[:3]}, "
               f"lists: {[bool(d[3]) for d in (upper, lower)]}")
 
 
 def race():
-    """He may exchange a directory of his with a closed one, and never makes, writes or deletes a key in that."""
+    """A user who keeps exchanging a writable directory with an inaccessible one must never change a key in the latter."""
     shared = f"{MOUNT}/exchanged"
     os.mkdir(shared)
     os.chmod(shared, 0o777)
@@ -271,6 +273,6 @@ for case in range(CASES):
         compare_watching(case)
         compare_missing_directories(case)
 print(OUTCOMES, file=sys.stderr)
-if CASES >= 150 and len(OUTCOMES) < 7:  # fewer lots may miss a sort
+if CASES >= 150 and len(OUTCOMES) < 7:  # A run with fewer cases may miss a kind of outcome by chance.
     print(f"not all sorts of outcomes: {OUTCOMES}")
 race()

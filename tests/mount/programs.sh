@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# programs.sh - real programs at work in one directory; run by test_programs.sh, as root and as an ordinary user.
+# programs.sh - runs real programs in one directory. test_programs.sh starts it as root and as an ordinary user.
 #
 #   programs.sh DIRECTORY SCRATCH [FILES]
 #
-# DIRECTORY is in the mount, SCRATCH elsewhere; both are empty. The large tree has FILES files (1000). One line "ok - NAME"
-# or "not ok - NAME" for each point, and what the program said before the latter.
+# DIRECTORY is in the mount, SCRATCH is outside it, and both are empty. The large tree has FILES files (default 1000). The
+# script prints "ok - NAME" or "not ok - NAME" for each check. The output of a program that failed precedes its "not ok" line.
 set -u
 export LC_ALL=C.UTF-8 HOME=$2 TMPDIR=$2
 dir=$1 scratch=$2 files=${3:-1000}
@@ -22,10 +22,10 @@ point() { # NAME COMMAND...
   fi
 }
 same() { [ "$1" = "$2" ] || { printf "got      '%s'\nexpected '%s'\n" "$1" "$2" && false; }; }
-# Nothing that rsync would change: bytes, modes, owners, times, attributes, access lists.
+# Succeeds if rsync finds no difference in content, modes, owners, times, extended attributes or ACLs.
 identical() { same "$(rsync -aHAXc --delete --dry-run --itemize-changes "$1/" "$2/" 2>&1)" ""; }
 
-# --- a tree of every kind ---
+# --- a tree with every kind of file ---
 
 make_tree() { # DIRECTORY
   local i

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: POSIX access control lists are kept in step with the mode, inherited, and decide for other users.
+# Goal: POSIX access control lists stay consistent with the mode, are inherited, and control the access of other users.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 if [ "$(id -u)" -ne 0 ]; then
@@ -45,7 +45,7 @@ is "$(getfattr -d -m - f)" "" "a list that the mode says all of is not kept"
 setfacl -m u::rwx,g::rx,o::x f
 is "$(stat -c %a f)$(getfattr -d -m - f)" 751 "it changes the mode only"
 
-# default lists
+# Test default ACLs.
 mkdir d
 setfacl -m d:u:1001:rwx,d:g::rx,d:o::- d
 is "$(acl d | tr ' ' '\n' | grep -c ^default)" 5 "a directory has a default list"

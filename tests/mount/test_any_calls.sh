@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Goal: no order of calls, among them `quorumfs put` and `delete`, ends the daemon, hangs, or gives an error that no race explains;
-# and none leaves something in a cache that the store does not have.
-# ROUNDS is the number of rounds of 800 calls (60).
+# Goal: no sequence of calls, including `quorumfs put` and `delete`, crashes the daemon, hangs, or returns an error that no race
+# explains. No sequence leaves a cache inconsistent with the store.
+# ROUNDS is the number of rounds of 800 calls (default 60).
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 rounds=$(scaled "${ROUNDS:-60}")

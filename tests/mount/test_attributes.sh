@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: extended attributes of files, directories and symlinks are stored, with the errors that other filesystems give,
-# are changed one by one without losing any, and go with their files.
+# Goal: extended attributes of files, directories and symlinks are stored, and fail with the same errors as on other
+# filesystems. Changing one attribute loses no other, and the attributes stay with their file.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: keys are files, for the shell and the usual tools, and a value lies on exactly K replicas.
+# Goal: keys behave as files for the shell and the usual tools, and each value is stored on exactly K replicas.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 mount_store || exit 1
@@ -74,7 +74,7 @@ passes "chmod" chmod 640 "$mnt/t"
 is "$(stat -c %a "$mnt/t")" 640 "sets the mode"
 passes "statfs tells space" test "$(stat -f -c %b "$mnt")" -gt 0
 if has_nodes "df tells of their disk"; then
-  # On one disk, with 3 replicas. Others write there meanwhile.
+  # With 3 replicas on one disk, df shows a third of the disk's usage. The tolerance allows for other writers on that disk.
   third_used() { awk '{ used[NR] = $1 } END { d = used[1] / 3 - used[2]; exit d * d > (used[1] / 50 + 1e8) ^ 2 }' <(df -B1 --output=used "$store" "$mnt" | tail -2); }
   passes "df tells as used what is used of the disk, and not what is kept for root" within 20 third_used
 fi

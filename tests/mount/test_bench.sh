@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: the benchmarks measure and report, so that figures can be had whenever somebody wants them. No figure is judged.
+# Goal: the benchmarks run and produce their reports. The results are not checked against any limit.
 . "$(dirname "$0")/../lib/tap.sh"
 if [ "$(id -u)" -ne 0 ]; then
   skip "benchmarks" "only root may run them"
@@ -12,7 +12,7 @@ bench() { # PROGRAM ARGUMENT...
   shift
   limited 200 python3 "$top/tests/bench/$program" --build "$build" --dir "$work" "$@" 2>&1
 }
-# PLACE...: the numbers there in the figures are all above 0.
+# above_zero PLACE...: checks that the results at these places in figures.json are all positive.
 above_zero() {
   python3 - "$work/figures.json" "$@" <<'END'
 import json, sys

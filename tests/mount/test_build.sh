@@ -1,21 +1,21 @@
 #!/usr/bin/env bash
-# Goal: this repository is cloned into the mount, checked, configured and built there; what was built runs
-# there and passes tests, and a second build knows what is to be done.
+# Goal: this repository can be cloned, checked, configured and built inside the mount. The built programs run there and pass
+# tests, and a second build rebuilds only what is needed.
 . "$(dirname "$0")/../lib/tap.sh"
 
-# Under load a node may be slow; that is not what is tested here.
+# The long timeout tolerates nodes that are slow under load, which is not the subject of this test.
 mount_store timeout=30000 || exit 1
 export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=safe.directory GIT_CONFIG_VALUE_0='*'
 export GIT_AUTHOR_NAME=t GIT_AUTHOR_EMAIL=t@example.org GIT_COMMITTER_NAME=t GIT_COMMITTER_EMAIL=t@example.org
 source=$top
-if ! git -C "$top" rev-parse HEAD >/dev/null 2>&1; then # unpacked from an archive
+if ! git -C "$top" rev-parse HEAD >/dev/null 2>&1; then # The source tree was unpacked from an archive.
   source=$work/source
   mkdir "$source"
   (cd "$top" && tar -cf - --exclude='./build*' --exclude=./.git .) | tar -C "$source" -xf -
   git -C "$source" init -q && git -C "$source" add . && git -C "$source" commit -q -m all
 fi
 
-# step NAME COMMAND...: with its time.
+# step NAME COMMAND...: checks that the command succeeds, and reports how long it took.
 step() {
   local name=$1 started status=0
   shift

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a node that returns catches up at a cost that goes by what it missed, not by what the store holds. Messages and
-# copied records are counted; times are shown only.
+# Goal: the cost of a node's catch-up depends on what the node missed, not on the size of the store. The test checks the numbers
+# of messages and copied records, and only reports the times. This is a larger run:
 #   CATCHUP_STORES="1000 1000000" CATCHUP_KEYS=10000 tests/mount/test_catchup.sh
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
@@ -9,12 +9,13 @@ load=${QUORUMFS%/*}/tests/bench/load
 [ -x "$load" ] || { echo "Bail out! $load is not there"; exit 1; }
 
 metric() { awk -v name="quorumfs_$1" 'index($1, name) == 1 { sum += $2 } END { print sum + 0 }' "$mnt/.quorumfs/metrics"; }
-# What catching up takes: the comparison of all holders after it goes by what the store holds, and settling by time.
+# Counts the messages that a catch-up uses. It excludes the later comparison of all replicas, which depends on the size of the
+# store, and the sync rounds, which depend on the elapsed time.
 messages() {
   awk '/^quorumfs_messages_sent_total{type="(hello|promise|view|intents|scan-records|scan-chunks|apply|chunks)"}/ { sum += $2 }
     END { print sum + 0 }' "$mnt/.quorumfs/metrics"
 }
-# N keys new.../i by a few writers.
+# Writes COUNT files missed/I, numbered from FIRST, with four threads.
 write_keys() { # FIRST COUNT
   python3 - "$mnt/missed" "$1" "$2" <<'END'
 import os, sys
@@ -31,14 +32,14 @@ END
 }
 
 nothing_moves() { grep -q '"gc_waits_for" : null' "$mnt/.quorumfs/status.json"; }
-catch_up() { # STORED NAME: sets messages, copied
+catch_up() { # STORED NAME: lets node 3 catch up, and sets $messages and $copied.
   local started=$1 before_messages before_copied took
   before_messages=$(messages) before_copied=$(metric catchup_copied_total)
   started=$(now_ms)
   set_state 3 up
   within 600 is_up 3 || { not_ok "$2: node 3 returns" "$(state 3)"; return 1; }
   took=$(($(now_ms) - started))
-  # Stand-ins are scanned from now on, by the same messages: all of these count, not those sent so far.
+  # The stand-ins are scanned next, with the same message types. Wait for the end, so that the count includes all of them.
   within 300 nothing_moves
   messages=$(($(messages) - before_messages))
   copied=$(($(metric catchup_copied_total) - before_copied))
@@ -56,7 +57,7 @@ declare -A messages_of
 for stored in ${CATCHUP_STORES:-1000 40000}; do
   store=$work/store-$stored
   diag "$stored keys: loaded $("$load" "$store" 5 3 "$stored")"
-  mount_store history=0 || exit 1 # an automatic moment is a record, which a node that is down misses
+  mount_store history=0 || exit 1 # An automatic snapshot would be one more record that the node misses.
   mkdir "$mnt/missed"
   missed=$(dir_of missed)
   sync "$mnt" # This stores the directory's times, which would otherwise be written a second later.
@@ -68,11 +69,11 @@ for stored in ${CATCHUP_STORES:-1000 40000}; do
   within 300 is_settled
   catch_up "$stored" "$stored keys" || exit 1
   messages_of[$stored]=$messages
-  # It should hold three of five keys, and is sent each by all three that hold it.
+  # The node is a replica of three in five keys, and it can receive each key from all three nodes that have it.
   passes "$stored keys: it got what it missed, and little else" test "$copied" -ge $((keys / 2)) -a "$copied" -le $((keys * 2))
   passes "$stored keys: messages in batches ($messages)" test "$messages" -lt "$keys"
   within 300 is_settled
-  # What stand-ins kept goes a little later.
+  # The copies on the stand-ins are removed a little later.
   within 300 three_copies
   is "$copies" $((3 * keys)) "$stored keys: three copies of each key that it missed"
   # Comparing all rows of a large store takes longer than anything else here.

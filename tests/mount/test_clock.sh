@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: whatever the wall clock does, while running and between mounts, timestamps are unique and increase, nothing is
-# lost, and explicit timestamps from the far future poison nothing. The clock is tests/lib/clockjump.c.
+# Goal: timestamps are unique and increasing and no data is lost, however the wall clock jumps during or between mounts. An
+# explicit timestamp in the far future affects no other key. tests/lib/clockjump.c fakes the clock.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 preload clockjump.so QFS_CLOCK="$work/clock"
@@ -9,7 +9,7 @@ clock 0
 mount_store || exit 1
 
 n=0 some=$(scaled 40)
-write_some() { # COUNT NAME: keys of their own, and one that is overwritten; all one after another
+write_some() { # COUNT NAME: writes new keys and overwrites one key, all sequentially.
   local i bad=0
   for ((i = 0; i < $1; i++)); do
     n=$((n + 1))
@@ -18,7 +18,7 @@ write_some() { # COUNT NAME: keys of their own, and one that is overwritten; all
   done
   is "$bad" 0 "$2: writes go on"
 }
-# The timestamps of the keys in the order in which they were written.
+# Prints the timestamps of the keys, in the order in which the keys were written.
 timestamps() {
   local node
   if is_over_etcd; then
@@ -55,7 +55,7 @@ jump 0 "true again"
 jump -2100000000 "before 1970"
 jump 0 "true once more"
 
-# While writers are at work.
+# The clock jumps while writers are running.
 stop=$work/stop
 writer() {
   local m=0
@@ -78,7 +78,7 @@ wait "${writers[@]}"
 passes "no write failed while the clock jumped" test ! -e "$work/failed"
 is "$(cat "$mnt/writer1") $(cat "$mnt/writer2")" "$(tail -1 "$work/acked1") $(tail -1 "$work/acked2")" "and the last of each is there"
 
-# Between mounts, after a kill and after an orderly end.
+# The clock jumps between mounts, both after a kill and after a clean unmount.
 for seconds in -86400 86400 -7200; do
   kill_daemon
   clock "$seconds"
@@ -92,7 +92,7 @@ for seconds in -86400 86400 -7200; do
   check "clock $((-seconds)) after a remount"
 done
 
-# Deletes: a clock that is ahead ends the grace period early, and still nothing returns.
+# A clock that jumps forward ends the grace period of tombstones early. Deleted keys still must not reappear.
 if has_nodes "deletes while a node is down"; then
   clock 0
   set_state 2 down
@@ -109,13 +109,13 @@ if has_nodes "deletes while a node is down"; then
   is "$(find "$mnt" -name 'k0001??' | wc -l)" 0 "none of the deleted keys is back"
 fi
 
-# Explicit timestamps from the far future: only their key is touched by them.
+# An explicit timestamp in the far future affects only its own key.
 "$QUORUMFS" put "$mnt/far" x --timestamp 18446744073709551000 >/dev/null
 "$QUORUMFS" delete "$mnt/gone" --timestamp 18446744073709551000 >/dev/null
 before=$(timestamps | tail -n 1)
 write_some 1 "explicit timestamps"
 after=$(timestamps | tail -n 1)
-# As text: they have more digits than the shell has.
+# Compare the timestamps as text, because they can overflow the shell's integers.
 # shellcheck disable=SC2071
 if [[ ${after#*|} > ${before#*|} && ${after#*|} < 18000000000000000000 ]]; then ok "they do not drag the clock along"
 else not_ok "they do not drag the clock along" "from $before to $after"; fi
@@ -127,7 +127,7 @@ kill_daemon
 mount_store || exit 1
 is "$(cat "$mnt/far") $(cat "$mnt/gone")" "y y" "after a kill as well"
 
-# Ties: the same on all replicas, whichever came first.
+# Among values with equal timestamps, the same one wins on all replicas, in any order of arrival.
 for order in "a b c" "c b a" "b c a"; do
   for value in $order; do "$QUORUMFS" put "$mnt/tie-${order// /}" "$value" --timestamp 77 >/dev/null; done
 done

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: bash, zsh and fish complete every command, every option of each and every mount option that --help tells.
+# Goal: bash, zsh and fish complete every command, command option and mount option that --help lists.
 . "$(dirname "$0")/../lib/tap.sh"
 root=$work/root
 passes "install" env DESTDIR="$root" meson install -C "$(dirname "$QUORUMFS")" --no-rebuild
@@ -9,7 +9,7 @@ mkdir -p "$work/home" "$work/path"
 ln -s "$QUORUMFS" "$work/path/quorumfs"
 export HOME=$work/home PATH=$work/path:$PATH
 
-# What a shell offers for the words, the last of which is being typed; one a line.
+# Each function offers_SHELL prints the shell's completions for the last of the given words, one per line.
 # shellcheck disable=SC1090,SC1091
 . "$share/bash-completion/completions/quorumfs"
 compopt() { :; }
@@ -28,7 +28,7 @@ offers_fish() {
 commands=$("$QUORUMFS" --help | sed -n '/^Commands:/,/^$/s/^  \([a-z]*\) .*/\1/p')
 mount_options=$("$QUORUMFS" mount --help | sed -n '/^Mount options/,/^Exit status/s/^  \([a-z_0-9]*\).*/\1/p')
 passes "--help has both" test "$(wc -w <<<"$commands")" -gt 10 -a "$(wc -w <<<"$mount_options")" -gt 10
-# missing OFFERED WANTED...: a list of commas and '=' are no part of a name.
+# missing OFFERED WANTED...: prints the wanted words that are not offered. It ignores a list prefix and any text from '=' on.
 missing() {
   local offered=$1 word
   shift

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: parallel readers and writers see whole values only, and lose nothing.
+# Goal: concurrent readers see only complete values, and concurrent writers lose no data.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 mount_store || exit 1
@@ -54,7 +54,7 @@ pids=()
 for n in 1 2 3 4 5 6 7 8; do append "$n" & pids+=($!); done
 wait "${pids[@]}"
 is "$(wc -l <"$mnt/appended")" $((8 * lines)) "8 appenders leave all their lines"
-# Who appends while the file is open for replacing comes after the truncation.
+# An append to a file that another process has opened with O_TRUNC is ordered after the truncation.
 python3 - "$mnt/replaced" <<'END'
 import subprocess, sys
 path = sys.argv[1]
@@ -104,7 +104,7 @@ for ((round = 0; round < 20; round++)); do
 done
 is "$wrong" 0 "of 8 who create a key or a directory exclusively one wins, 20 times"
 
-counter() { # NUMBER: moves its own file over the shared one
+counter() { # NUMBER: repeatedly renames its own file over the shared file.
   local i
   for ((i = $(scaled 100); i > 0; i--)); do
     printf '%2000s\n' "$1" >"$mnt/tmp$1" && mv "$mnt/tmp$1" "$mnt/moved"

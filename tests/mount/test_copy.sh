@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: quorumfs copy carries all of a store, lets the newer version win, and can be killed and run again.
-# COPY_ROUNDS=500 runs more rounds of random changes; SEED=N draws the same ones.
+# Goal: `quorumfs copy` copies everything in a store, lets the newer version win, and can be killed and run again.
+# COPY_ROUNDS=500 runs more rounds of random changes, and SEED=N reproduces them.
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 start_etcd && start_s3 || exit 1
@@ -17,7 +17,7 @@ up() { # MOUNTPOINT [OPTIONS]
 down() { "$QUORUMFS" umount "$1" >/dev/null; }
 copy() { "$QUORUMFS" copy "$@" 2>&1; }
 trees() { python3 "$top/tests/mount/copy_trees.py" "$@" 2>&1; }
-old_put() { # PATH: what is there after a put from long ago
+old_put() { # PATH: puts a value with an old timestamp, and prints the file's content afterwards.
   mkdir -p "${1%/*}" && "$QUORUMFS" put -q --timestamp 5 "$1" old 2>/dev/null
   cat "$1" 2>/dev/null
 }
@@ -30,7 +30,7 @@ has_tombstones() { # MOUNTPOINT
   is "$(old_put "$1/removed/sub/other")" old "a name that was never deleted takes that put"
 }
 
-# ---- everything ----
+# ---- every kind of file and attribute ----
 up "$a"
 is "$(trees fill "$a")" "" "the source has one of everything"
 mkdir -p "$a"/{removed,moved}/sub "$a/replaced"
@@ -40,21 +40,21 @@ mv -T "$a/moved" "$a/replaced"
 "$QUORUMFS" delete -q "$a/never/made/file"
 "$QUORUMFS" put -q --timestamp 18446744073709551615 "$a/last" value
 up "$b" size=20M
-ls -l "$b" "$b/size-1" >/dev/null 2>&1 # the kernel remembers that nothing is there
+ls -l "$b" "$b/size-1" >/dev/null 2>&1 # Make the kernel cache that the target is empty.
 has "$(copy "$a" "$b")" " 0 unchanged, 0 newer at the target, 0 failed" "a mount is copied to a mount"
 is "$(trees compare "$a" "$b")" "" "bytes, holes, links, attributes and timestamps are the same"
 has "$(cat "$b/.quorumfs/events")" " wide/599" "watchers of the target are told the paths"
 is "$(copy --json "$a" "$b" | sed 's/"unchanged": [1-9][0-9]*/N/')" \
   '{"command": "copy", "copied": 0, "deleted": 0, N, "superseded": 0, "failed": 0, "bytes": 0}' "a second run sends nothing"
 has "/$(copy "$b" "$a")" "/0 copied (0 bytes), 0 deletions" "nor does the way back"
-# So short a run may be over before the command first looks at it.
+# Retry, because such a short copy can finish before the command first shows its progress.
 shows_progress() { shown=$(script -qec "'$QUORUMFS' copy '$a' '$b'" /dev/null </dev/null) && [[ $shown == *$'\rcopy: '* ]]; }
 within 60 shows_progress
 has "$shown" $'\rcopy: 0 copied' "a terminal shows the progress"
 passes "a scrub finds nothing wrong with the copy" "$QUORUMFS" scrub "$b"
 
 # ---- stores that are not mounted ----
-there_and_back() { # OPTIONS of a new store in the middle
+there_and_back() { # OPTIONS: the mount options of a new intermediate store
   is "$(copy -q "$b.store" "$1")" "" "a store's directory is copied to options"
   has "/$(copy "$b.store" "$1")" "/0 copied (0 bytes), 0 deletions" "a second run sends nothing"
   is "$(copy -q "$1" "$(options_of "$c")")" "" "and on to a third store"
@@ -112,7 +112,7 @@ random_bytes 4M >"$a/slow" && ln -f "$a/slow" "$a/linked-2" && echo later >"$a/l
 copy -q "$a" "$b"
 is "$(stat -c %i "$b/linked-2")" "$(stat -c %i "$b/slow")" "a hard link goes to another file, although its former file changed later"
 copy -q "$b" "$a"
-copy -q "$a" "$b" # a directory that returns has a new timestamp
+copy -q "$a" "$b" # A directory that the reverse copy re-created has a new timestamp.
 is "$(trees compare "$a" "$b" atime_ns blocks)" "" "after the way back both are the same"
 
 echo x >"$a/tried" && ln "$a/tried" "$a/tried-link" && echo x >"$a/tried-alone"
@@ -120,7 +120,7 @@ for name in tried tried-alone; do "$QUORUMFS" delete -q -t 18000000000000000000 
 is "$(copy "$a" "$b" | sed -n 's/: left out: the target has deleted it later//p' | sort | xargs)" \
   "quorumfs: copy: tried quorumfs: copy: tried-alone" "files that the target deleted later are named"
 
-# ---- refusals ----
+# ---- invalid arguments ----
 fails_with 2 "the same store" "a store is not copied to itself" "$QUORUMFS" copy "$a" "$a/."
 fails_with 2 "lies in the source" "nor into itself" "$QUORUMFS" copy "$a" "store=$a/inner/store"
 fails_with 2 "name the mountpoint" "nor a part of one" "$QUORUMFS" copy "$a/wide" "$b"
@@ -147,14 +147,14 @@ else
   skip "other users" "needs root"
 fi
 
-# ---- killed ----
+# ---- a copy that is killed ----
 delay() { for node in 1 2 3; do echo "$1" >"$b/.quorumfs/nodes/$node/delay"; done; }
 has_pieces() { [ "$(store=$b.store sql 1 'select count(*) from chunk')$(store=$b.store sql 2 'select count(*) from chunk')" != 00 ]; }
 put 10 "$b/long" former
 random_bytes 40M >"$a/long"
 echo value >"$a/short"
 down "$a"
-delay 1000 # a piece a second
+delay 1000 # This slows the copy to one piece per second.
 "$QUORUMFS" copy "$a.store" "$b" >/dev/null 2>&1 &
 copier=$!
 within 60 has_pieces && within 60 grep -q short "$b/.quorumfs/events"
@@ -168,8 +168,8 @@ up "$a"
 is "$(trees compare "$a" "$b")" "" "and all is there"
 rm "$a/long"
 
-# ---- a source that goes on changing ----
-follows() { # TARGET [ANOTHER_HOST, which shows its own times for directories that it saw change]
+# ---- a source that keeps changing ----
+follows() { # TARGET [ANOTHER_HOST]: the other host shows its own times for the directories whose changes it has seen.
   local round differs='' seed=$SEED
   for ((round = 0; round < ${COPY_ROUNDS:-2} && ${#differs} == 0; round++)); do
     differs=$(
@@ -183,7 +183,7 @@ follows() { # TARGET [ANOTHER_HOST, which shows its own times for directories th
   diag "seed $seed, $round rounds"
   is "$differs" "" "the target follows random renames, links and deletions, with killed runs in between"
 }
-# Old files come to a path where the target has tombstones, by each way that a directory can take there.
+# Move old files to a path at which the target has tombstones, in each way that a directory can get there.
 for way in "mv o p" "mkdir p; mv o/q p" "mkdir -p p/q; mv o/q/r p/q" "mkdir -p p/q; mv -T o/q p/q" "mkdir n; mv o/q n; mv n p"; do
   (mkdir -p "$a"/ways/{o,p}/q/r && cd "$a/ways" && echo old >o/q/r/f && echo new >p/q/r/f)
   copy -q "$a" "$b"

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Goal: after kill -9 of the daemon every acknowledged write is there, and nothing half-written.
+# Goal: after kill -9 of the daemon, every acknowledged write is present and no value is partly written.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 rounds=${CRASH_ROUNDS:-3}
 mount_store || exit 1
 
-# Writes values of 1 to 40 repeated lines; a value is acknowledged once its number is in the journal.
-# The journal's line comes after the write returned success: one write(2), where some shells' printf needs one for each line.
+# Writes values of 1 to 40 repeated lines, and adds each value's number to a journal after its write has succeeded. Each value
+# is written with one write(2), whereas the printf of some shells would make one call per line.
 writer() { # NUMBER ROUND
   local n=0 value i
   while [ ! -e "$work/stop" ]; do
@@ -18,7 +18,7 @@ writer() { # NUMBER ROUND
   done
 }
 
-# The key holds all lines of one value, and not an older one than the last that was acknowledged.
+# Checks that the key has one complete value, which is at least as new as the last acknowledged one.
 check_key() { # WRITER SLOT
   local expected file=$mnt/w$1-$2 lines distinct round n
   expected=$(awk -v slot="$2" '$1 == slot { last = $2 " " $3 } END { print last }' "$work/journal$1")

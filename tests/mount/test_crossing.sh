@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Goal: whoever reads beside any kind of writer sees bytes that somebody wrote, and none older than the last write that
-# returned: every way to write crossed with every way to read (crossing/crossing.h). ext4 and tmpfs pass it as well, as far
-# as they promise the same, so the test itself is honest.
-# ROUNDS is the number of files in the main run (80). TIMED=1 also checks the promises to fast readers.
+# Goal: a reader that runs concurrently with a writer sees only bytes that were written, and none older than the last completed
+# write. The test combines every way of writing with every way of reading (crossing/crossing.h). To validate the test itself, it
+# also runs on ext4 and tmpfs, as far as they give the same guarantees.
+# ROUNDS is the number of files in the main run (default 80). TIMED=1 also checks the guarantees for fast readers.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 rounds=$(scaled "${ROUNDS:-80}")
@@ -25,12 +25,12 @@ crosses() {
 
 mount_store || exit 1
 
-# An open with O_TRUNC is followed by a look at the end, as perl does it for `>` and then `seek`.
+# Open a file with O_TRUNC and then seek to its end, as perl does for `>` followed by `seek`.
 printf hello >"$mnt/truncated"
 perl -e 'open(F, ">", $ARGV[0]) or die; seek(F, 0, 2); print F "abc"; close F' "$mnt/truncated"
 is "$(od -An -c "$mnt/truncated" | tr -d ' ')" abc "who opens with O_TRUNC and goes to the end writes at the beginning"
 
-# Stops before it closes the file, until the end of this test.
+# This writer stops before it closes the file, and stays stopped until the end of the test.
 echo old >"$mnt/stopped"
 bash -c 'exec >"$1" && echo half && kill -STOP $$' bash "$mnt/stopped" &
 stopped=$!
@@ -38,7 +38,7 @@ stopped=$!
 crosses "a file opened beside unlink is whole" "$mnt/crossed" --rounds "$few" --writer unlink --size 900
 crosses "no reader beside truncate sees more than the end of a page cleared" "$mnt/crossed" --rounds "$few" --writer truncate
 
-# Lines of three at once, and four who follow them from the beginning.
+# Three processes append lines concurrently, while four `tail -f` follow the file from its beginning.
 : >"$mnt/log"
 for i in 1 2 3 4; do
   tail -s 0.01 -n +1 -f "$mnt/log" >"$work/tail$i" &
@@ -69,12 +69,12 @@ is "$(cat "$work/differences")" "" "and tail -f shows each of them once"
 
 crosses "what is written in every way is read in every way" "$mnt/crossed" --rounds "$rounds" --quorumfs "$QUORUMFS"
 shows_half() { [ "$(cat "$mnt/stopped")" = half ]; }
-within 60 shows_half # it takes 10 s, and a smaller run comes here sooner
+within 60 shows_half # The new value appears after 10 s, and a short run gets here sooner.
 is "$(cat "$mnt/stopped")" half "the value before a \`>\` that stands still is given up after a while"
 kill -KILL "$stopped"
 wait "$stopped" 2>/dev/null
 
-# A daemon that is held up beside its answers to open(2), and then beside all requests and answers (lib/slowfuse.c).
+# Delay the daemon around its replies to open(2), and then around all requests and replies (lib/slowfuse.c).
 unmount_store
 preload slowfuse.so QFS_SLOW_ONE_IN='${ONE_IN-16}' QFS_SLOW_US=4000 QFS_SLOW_ANSWER='${ANSWER-0}'
 ONE_IN=2 ANSWER=32 mount_store || exit 1
@@ -84,7 +84,7 @@ unmount_store
 mount_store || exit 1
 crosses "a daemon that is held up shows nobody anything else" "$mnt/crossed" --rounds $((3 * few)) --quorumfs "$QUORUMFS"
 
-! is_over_etcd || finish # the rest does not use the mount
+! is_over_etcd || finish # The remaining checks do not use the mount.
 crosses "ext4, or what the temporary directory is on, gives what it promises" "$work/ordinary" --rounds $((2 * few)) --ordinary
 if [ "$(stat -f -c %T /dev/shm 2>/dev/null)" = tmpfs ] && shm=$(mktemp -d -p /dev/shm); then
   crosses "so does tmpfs" "$shm" --rounds $((2 * few)) --ordinary

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: whatever happens to one node's replica, no reader gets an error or a wrong byte, the node comes back by itself,
-# and all owners hold the same again.
+# Goal: whatever damage one node's replica suffers, no reader gets an error or wrong data. The node recovers automatically, and
+# all replicas agree again.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 options=scrub_period=2
@@ -9,8 +9,8 @@ control=$mnt/.quorumfs
 keys=400
 db=$store/node-2/replica.db
 
-# A value tells its own key and round, over and over, so that any byte of another one shows.
-value() { # KEY ROUND: short ones and, of every 20th key, one of 300 KiB
+# Prints a value that repeats its key and its round, so that data from any other value is detected.
+value() { # KEY ROUND: every 20th key has 300 KiB, and the others are small.
   local line="$1 of round $2 "
   if [ $(($1 % 20)) -eq 0 ]; then
     head -c 307200 < <(yes "$line")
@@ -23,7 +23,7 @@ for ((i = 0; i < keys; i++)); do value $i 0 >"$mnt/k$i"; done
 within 60 is_settled || exit 1
 remember_owners
 cp "$db-data" "$work/old.data"
-cp "$db" "$work/old.db" # while the log is still short: an older copy, to be put in place later
+cp "$db" "$work/old.db" # Save an old copy, while the log is still short, to be restored later.
 
 # Two readers and a writer run in the background. The writer uses `quorumfs put`, after which an open
 # descriptor keeps its version, so each read must return exactly one value, however slow it is.
@@ -67,7 +67,7 @@ unload() { # NAME
   wait "${readers[@]}"
   is "$(cat "$work"/wrong-*)" "" "$1: no reader got an error or a wrong byte"
 }
-# Rows mended plus replicas rebuilt: what `status` counts.
+# Prints the number of repaired rows plus the number of rebuilt replicas, as `status` reports them.
 repaired() { echo $(($(status_number mended_records) + $(status_number mended_chunks) + $(status_number replicas_rebuilt))); }
 more_than() { [ "$(repaired)" -gt "$1" ]; }
 all_up() {
@@ -85,7 +85,7 @@ comes_back() { # NAME BEFORE
   agreement 3 "$1: all owners hold the same"
 }
 
-garbage() { # FILE: over its middle third
+garbage() { # FILE: overwrites the middle third of the file with random bytes.
   local blocks=$(($(stat -c %s "$1") / 4096))
   random_bytes $(((blocks / 3) * 4))K | dd of="$1" bs=4096 seek=$((blocks / 3)) conv=notrunc status=none
 }
@@ -106,7 +106,7 @@ while_running "file truncated" truncate -s 20000 "$db"
 while_running "file deleted" rm "$db"
 while_running "file replaced by an older copy" bash -c "cp '$work/old.db' '$store/node-2/x' && mv '$store/node-2/x' '$db'"
 while_running "file overwritten by an older copy" cp "$work/old.db" "$db"
-# The bytes of long values: replica.db-data.
+# Damage replica.db-data, the file that holds the data of large values.
 while_running "data: random bytes" garbage "$db-data"
 while_running "data: truncated" truncate -s 70000 "$db-data"
 while_running "data: deleted" rm "$db-data"
@@ -114,7 +114,7 @@ while_running "data: overwritten by an older copy" cp "$work/old.data" "$db-data
 passes "what could not be used is kept aside" test -e "$store/node-2/replica.damaged"
 has "$(cat "$control/status")" "set aside as replica.damaged" "status tells why"
 
-# Single bits: where they are can't be known from outside, so by SQL, as someone with the shell would.
+# Corrupts one byte in each matching row. It uses SQL, because the position of a row in the file is unknown.
 flip() { # TABLE WHERE
   sqlite3 -cmd '.timeout 60000' -cmd 'pragma wal_autocheckpoint = 0' "$db" "update $1 set data = cast(substr(data, 1, length(data) / 2) as blob) ||
     x'a5' || substr(data, length(data) / 2 + 2) where $2"
@@ -139,7 +139,7 @@ within 60 scrubbed_since $((runs + 1))
 unload "bits of chunks"
 agreement 3 "bits of chunks: all owners hold the same"
 
-# The same with the daemon stopped: found at the next mount, or by the scrub after it.
+# Damages the replica while the daemon is stopped. The next mount, or the scrub after it, must find the damage.
 while_stopped() { # NAME COMMAND...
   local name=$1
   shift
@@ -157,20 +157,20 @@ while_stopped "stopped: data deleted" rm "$db-data"
 while_stopped "stopped: data overwritten by an older copy" cp "$work/old.data" "$db-data"
 while_stopped "stopped: older copy" bash -c "rm -f '$db'-*; cp '$work/old.db' '$db'"
 
-# By command.
+# `quorumfs repair` restores missing records.
 within 60 all_up
 before=$(status_number mended_records)
 sqlite3 -cmd '.timeout 60000' -cmd 'pragma wal_autocheckpoint = 0' "$db" "delete from record where kind = 1 and rowid % 2 = 0"
 output=$("$QUORUMFS" repair "$mnt" 2>&1)
 is $? 0 "repair exits 0: $output"
 passes "it brought back what was lost" test "$(status_number mended_records)" -gt "$before"
-# Chunk rows: names alone tell that they are gone. A value that was written in several pieces, and was moved.
+# Missing chunk rows must be detected from the row keys alone. The value is written in several pieces and then renamed.
 for ((i = 0; i < 20; i++)); do value $((20 * i)) 1; done >"$mnt/pieces"
 mv "$mnt/pieces" "$mnt/moved"
 within 60 all_up
 chunks() { sqlite3 -readonly -cmd '.timeout 60000' "$db" "select object_placement, object_unique, idx, version, checksum
   from chunk order by 1, 2, 3, 4" | md5sum; }
-"$QUORUMFS" gc "$mnt" >/dev/null # nothing but what values have is left
+"$QUORUMFS" gc "$mnt" >/dev/null # Remove the chunks that no value uses.
 before=$(chunks) mended=$(status_number mended_chunks)
 gone=$(sqlite3 -cmd '.timeout 60000' -cmd 'pragma wal_autocheckpoint = 0' "$db" "delete from chunk where rowid % 3 < 2; select changes()" | tail -n 1)
 output=$("$QUORUMFS" repair "$mnt" 2>&1)

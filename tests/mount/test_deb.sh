@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: `ninja deb` makes a Debian package that dpkg installs where its dependencies are, that works, and that dpkg removes
-# without a trace. It is installed in a directory that has a copy of this system's list of packages: the system is not changed.
+# Goal: `ninja deb` builds a Debian package that dpkg can install, that works, and that dpkg removes completely. The test
+# installs it in a directory with a copy of this system's package database, so the system is not changed.
 . "$(dirname "$0")/../lib/tap.sh"
 build=$(dirname "$QUORUMFS")
 if ! command -v dpkg-shlibdeps >/dev/null; then
@@ -19,7 +19,7 @@ for library in libc6 libfuse3 libglib2.0 libjson-glib libsqlite3 libxxhash libur
 done
 is "$(dpkg-deb -c "$package" | grep -vcE '^[-dl][-rwx]{9} root/root .* \./(usr/.*)?$')" 0 "its files are root's, below /usr"
 
-# ---- installed ----
+# ---- installation ----
 root=$work/root
 if [ "$(id -u)" -ne 0 ]; then
   skip "installed and removed" "only root"
@@ -28,7 +28,7 @@ fi
 mkdir -p "$root/var/lib/dpkg/info" "$root/var/lib/dpkg/updates"
 sed '/^Package: quorumfs$/,/^$/d' /var/lib/dpkg/status >"$root/var/lib/dpkg/status"
 files() { (cd "$root" && find . -path ./var -prune -o ! -type d -print | LC_ALL=C sort); }
-# Expanded here, where an unset name is an error: an empty --root would be the system itself.
+# Expand $root here, where an empty value is an error. With an empty --root, dpkg would change the real system.
 in_root=(dpkg "--root=${root:?}" "--log=$work/dpkg.log")
 passes "dpkg installs it, with its dependencies" "${in_root[@]}" -i "$package"
 is "$(files)" "./usr/bin/quorumfs
@@ -64,7 +64,7 @@ mount_store nodes=3
 is "$(echo blue >"$mnt/colour" && cat "$mnt/colour")" blue "what is installed mounts a store"
 unmount_store
 
-# ---- removed ----
+# ---- removal ----
 passes "dpkg removes it" "${in_root[@]}" -P quorumfs
 is "$(files)" "" "and leaves no file behind"
 finish

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a disk under one node that fills up, fails or is read-only is that node's failure alone: everything goes on, and
-# the node returns by itself once its disk is well.
+# Goal: a disk that is full, failing or read-only affects only its own node. The store keeps working, and the node returns
+# automatically when its disk works again.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
 keys=30
@@ -26,13 +26,13 @@ returns() { # NODE NAME
   agreement 3 "$2: all owners hold the same rows"
 }
 
-# A small disk of its own under node 2.
+# Give node 2 a small disk of its own.
 disk=$work/disk
 mkdir "$disk"
 if mount -t tmpfs -o size=8m none "$disk" 2>/dev/null; then
   mkdir "$disk/qfs"
   mount_store "node2=$disk/qfs/node" || exit 1
-  ln -s "$disk/qfs/node" "$store/node-2" # where the helpers of these tests look for replicas
+  ln -s "$disk/qfs/node" "$store/node-2" # The test helpers look for the replica at this path.
   passes "a small disk: keys are written" write_all small
   passes "more is written than fits on it" write_large 1 60
   failure=$(failure_of 2)
@@ -43,7 +43,7 @@ if mount -t tmpfs -o size=8m none "$disk" 2>/dev/null; then
   passes "writes go on" write_all without
   passes "reads too" read_all without
   passes "and deletes" rm "$mnt"/large{31..60}
-  # It is tried again while large values are on their way to it.
+  # The daemon restarts the failed node several times while large values are being sent to it.
   failed_times() { [ "$(grep -c 'node 2 failed' "$work/log")" -ge "$1" ]; }
   for ((attempt = 2; attempt <= 5; attempt++)); do
     write_large 31 45 || break
@@ -52,14 +52,14 @@ if mount -t tmpfs -o size=8m none "$disk" 2>/dev/null; then
   is "$attempt" 6 "it is tried again, and fails each time"
   settles() { if within 60 is_settled; then ok "$1"; else not_ok "$1" "$(cat "$mnt/.quorumfs/status")"; fi; }
   settles "the others settle without it"
-  # The disk grows, which is what an administrator would see to; what was deleted would not make room by itself, as
-  # the node was never told of it.
+  # Enlarge the disk, as an administrator would. The deletes alone free no space there, because the failed node never received
+  # them.
   mount -o remount,size=100m "$disk"
   returns 2 "with room again"
   passes "everything is whole afterwards" large_is_whole 30
   passes "and read" read_all without
 
-  # A file of somebody else fills the disk, and goes.
+  # An unrelated file fills the disk and is then removed.
   head -c 99000000 /dev/zero >"$disk/ballast" 2>/dev/null
   passes "writes go on beside a full disk" write_large 61 75
   passes "overwriting and deleting too" write_all ballast
@@ -67,7 +67,7 @@ if mount -t tmpfs -o size=8m none "$disk" 2>/dev/null; then
   returns 2 "after the ballast is gone"
   passes "everything is whole after that" read_all ballast
 
-  # Read-only from the start.
+  # The disk is already read-only when the store is mounted.
   unmount_store
   mount -o remount,ro "$disk"
   mount_store || exit 1
@@ -79,14 +79,14 @@ if mount -t tmpfs -o size=8m none "$disk" 2>/dev/null; then
   returns 2 "writable again"
   passes "it serves what it missed" read_all readonly
 
-  # Not mounted at all: nothing is made in its place.
+  # The node's disk is not mounted. The daemon must not create a new replica at the mount point.
   unmount_store
   mount -t tmpfs -o size=1m none "$disk"
   mount_store || exit 1
   has "$(failure_of 2)" "directory $disk/qfs is missing" "a disk that is not mounted: its node fails"
   passes "writes go on without it" write_all unmounted
   is "$(ls -A "$disk")" "" "nothing is made in its place"
-  within 60 umount "$disk" # the node looks there now and then
+  within 60 umount "$disk" # Retry, because the node accesses the directory periodically.
   returns 2 "mounted"
   passes "it serves what it missed meanwhile" read_all unmounted
   rm "$store/node-2"
@@ -96,7 +96,7 @@ else
   skip "a small disk under one node" "needs the right to mount a tmpfs"
 fi
 
-# Calls that fail under a node while it runs.
+# Inject failures into the system calls of a running node.
 preload diskfault.so QFS_FAULTS="$work/faults"
 faults() { printf '%-511s\n' "$*" | dd of="$work/faults" bs=512 conv=notrunc status=none; }
 faults -
@@ -130,7 +130,7 @@ disk_fails "read-only" w 30 1
 disk_fails "all fails" wsro 5 2
 
 passes "all keys are there" bash -c "cat '$mnt'/key* >/dev/null"
-# A limit of file sizes is a full disk, and neither the end of the daemon nor that of a node.
+# A file size limit is treated like a full disk. It terminates neither the daemon nor a node.
 unmount_store
 store=$work/limited
 ulimit -S -f 2000

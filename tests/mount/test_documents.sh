@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: every command of README.md, and of the pages in fs/doc that a test machine can run, works as it stands there, and prints
-# what is shown. test_incidents.sh plays the incidents, test_recipes.sh the tests of one's own.
+# Goal: every command in README.md and in fs/doc that a test machine can run works as written and prints the documented output.
+# test_incidents.sh covers the troubleshooting guide, and test_recipes.sh covers the recipes for users' own tests.
 . "$(dirname "$0")/../lib/documents.sh"
 export QUORUMFS_BUILD_DIR=${QUORUMFS%/*}
 # This mounts ~/kv and installs the program.
@@ -30,7 +30,7 @@ for title in "Read and write values" "Lock a file" "Compare and swap" "Watch for
   "Use quorumfs in your tests" "Fault injection"; do
   play_section fs/doc/scripting.md "$title"
 done
-within 60 quorumfs gc ~/kv # it gives up while data still moves to the three nodes
+within 60 quorumfs gc ~/kv # Retry, because gc fails while data is still moving to the three nodes.
 play_section fs/doc/scripting.md "JSON output of the other commands"
 quorumfs nodes ~/kv 2 up
 blocks fs/doc/scripting.md "Compare and swap"
@@ -46,7 +46,7 @@ for node in 1 2 3; do quorumfs nodes ~/kv $node up; done
 for node in 1 2 3; do mnt=~/kv within 60 is_up $node; done
 play_section fs/doc/security.md "What \`allow_other\` exposes"
 quorumfs umount ~/kv
-rm -r ~/.local/share/quorumfs/default # the backup guide copies a store that has all its nodes in its directory
+rm -r ~/.local/share/quorumfs/default # The backup guide needs a store that has all its nodes in its own directory.
 quorumfs mount -q -c ~/kv
 echo blue >~/kv/colour
 chmod 600 ~/kv/colour && setfacl -m u:nobody:r ~/kv/colour
@@ -64,7 +64,7 @@ within 60 has_moved
 for title in "Verify and clean up" "Copy a store"; do play_section fs/doc/operations.md "$title"; done
 quorumfs umount ~/kv
 at_boot=$(sed -n 's/^    @reboot //p' fs/doc/operations.md)
-env -i HOME="$HOME" LOGNAME=me SHELL=/bin/sh PATH=/usr/bin:/bin sh -c "$at_boot" # as cron(8) does
+env -i HOME="$HOME" LOGNAME=me SHELL=/bin/sh PATH=/usr/bin:/bin sh -c "$at_boot" # Use the same environment as cron(8).
 is "$(cat ~/kv/colour)" blue "at boot: $at_boot"
 quorumfs umount ~/kv
 finish

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a store of 0.2.0 is refused, and its files come to a new store as fs/doc/operations.md tells: 0.2.0 is built and mounts it.
+# Goal: a store of version 0.2.0 is refused, and its files can be migrated as fs/doc/operations.md describes. The test builds
+# version 0.2.0 to mount the old store.
 . "$(dirname "$0")/../lib/documents.sh"
 page=fs/doc/operations.md
 title="Migrate an older store"
@@ -7,13 +8,13 @@ if [ "$(git -C "$top" rev-parse --is-shallow-repository 2>/dev/null)" != false ]
   skip "$title" "no history here"
   finish
 fi
-unset QUORUMFS_BUILD_DIR # or the mount.sh of 0.2.0 would take this version for its own
+unset QUORUMFS_BUILD_DIR # Otherwise the mount.sh of 0.2.0 would use the current build.
 ln -s "$QUORUMFS" /usr/local/bin/quorumfs
 git clone -q --no-hardlinks "$top" ~/quorumfs && cd ~/quorumfs || exit 1
 blocks $page "$title"
 play "$work/blocks/01.sh"
 has "$(cat ../quorumfs-0.2/meson.build)" "version: '0.2.0'" "that is 0.2.0"
-CFLAGS=-O0 ../quorumfs-0.2/mount.sh ~/kv # not by `passes`, whose patience is short: it is built
+CFLAGS=-O0 ../quorumfs-0.2/mount.sh ~/kv # This runs without `passes`, because the build could exceed its time limit.
 is "$?" 0 "which mounts a store"
 echo blue >~/kv/colour
 chmod 600 ~/kv/colour && setfacl -m u:nobody:r ~/kv/colour

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: every request to the object store has a valid signature. A store keeps to its one bucket.
+# Goal: every request to the object store has a valid signature, and a store always uses the same bucket.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Goal: no write fails, is lost or is done twice when the member in use dies, stands still or is cut
-# off. A mount refuses to go on with an etcd that was restored from a snapshot, or wiped.
-# The timeout is longer than the test waits: a mount that sits it out fails. Pauses are only shown.
+# Goal: no write fails, is lost or is applied twice when the etcd member in use dies, stalls or is cut off. A mount refuses to
+# continue with an etcd cluster that was restored from a snapshot or wiped.
+# The request timeout is longer than the test waits, so a mount that merely waits for the timeout fails the test. The lengths of
+# the pauses are only reported.
 if [ -z "${OWN_NETWORK-}" ] && unshare -n ip rule add uidrange 1-1 dport 1 blackhole 2>/dev/null; then
   OWN_NETWORK=yes exec unshare -n bash "$0"
 fi
@@ -10,7 +11,7 @@ fi
 . "$top/tests/lib/etcd.sh"
 if [ -n "${OWN_NETWORK-}" ]; then
   ip link set lo up && ip rule add pref 100 lookup local && ip rule del pref 0 || exit 1
-  # Member N runs as the user 6000N, so that routing rules can tell whose packets they see.
+  # Member N runs as the user 6000N, so that routing rules can identify its packets.
   etcd() {
     exec setpriv --reuid "6000${2#m}" --inh-caps +dac_override --ambient-caps +dac_override etcd "$@"
   }
@@ -78,8 +79,8 @@ passes "each line is there once" cmp "$work/acknowledged" "$work/b/lines"
 is "$(host_status a '.failovers > 0')" true "failovers are counted"
 unmount_host b
 
-# ---- another history ----
-replace_cluster() { # COMMAND that makes the data of a member
+# ---- etcd is restored or wiped ----
+replace_cluster() { # COMMAND: creates the data directory of one member
   local member
   for member in 1 2 3; do kill_member $member && rm -r "$etcd_dir/m$member" && "$1" $member; done
   for member in 1 2 3; do start_member $member; done

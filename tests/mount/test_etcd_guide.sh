@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: the commands of fs/doc/etcd.md work as they stand there. Each machine has its own
-# namespaces of network, mounts, name and processes; `ssh` enters them.
+# Goal: the commands in fs/doc/etcd.md work as written. Each simulated machine has its own network, mount, UTS and PID
+# namespaces, and a fake `ssh` enters them.
 if [ -z "${IN_NETWORK-}" ] && unshare --net true 2>/dev/null; then
   IN_NETWORK=yes exec unshare --net bash "$0"
 fi
@@ -30,7 +30,7 @@ cat >"$work/bin/ssh" <<END
 exec nsenter --target "\$(cat "$work/\${1#root@}")" --net --mount --uts --pid --root --wd \
   sh -c "\${*:2}"
 END
-# What Debian's etcd.service does; and a machine that vanishes without a word to the others.
+# This fake systemctl starts etcd as Debian's etcd.service does. Its `poweroff` cuts the machine off without any notice.
 cat >"$work/bin/systemctl" <<'END'
 #!/bin/bash
 case $* in

@@ -1,7 +1,7 @@
 #!/bin/bash
-# Three mounts work on the same keys while etcd's members are killed, and hosts are cut off or
-# stopped. Each key's history must be linearizable (histories.py). OPERATIONS=100000 is a long run.
-# TIMED=1 adds the reads that can be judged only if they were fast.
+# Goal: the history of each key is linearizable (histories.py) while three mounts use the same keys, etcd members are killed,
+# and hosts are cut off or stopped.
+# OPERATIONS=100000 gives a long run. TIMED=1 adds the reads that can be checked only if they were fast.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Several mounts of one store in etcd are coherent: by default, with read leases, and after a pause.
+# Goal: several mounts of one store in etcd are coherent with the default options, with read leases, and after a pause.
 # TIMED=1 adds the cases of two_hosts.py that excuse a wrong result on a slow machine.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
@@ -73,14 +73,15 @@ sleep 0.6
 is "$(cat "$work/c/1/2/3/f")" new "a stale read is no older than allowed"
 unmount_host c
 
-# ---- a host sleeps past its lease ----
+# ---- a host is paused until its lease expires ----
 
 mount_host c lease=5,read_leases || exit 1
 echo old >"$work/a/locked"
 echo old >"$work/a/moved"
 within 120 takes_read_leases c
 is $? 0 "the host that is about to be stopped holds read leases"
-# In a process of its own: each child that closes these files would wait for the stopped daemon.
+# A separate process holds the files open. Otherwise each child of the test would block when it closes them, because the daemon
+# is stopped.
 coproc HOLDER {
   exec 2>&1 5<>"$work/c/locked" 6>>"$work/c/moved"
   flock 5 && echo locked

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a mount logs in by password, renews its token, and shows the password nowhere. A full etcd
-# can be mounted.
+# Goal: a mount logs in with a password, renews its token, and never reveals the password. A store can be mounted even if etcd
+# is out of space.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -20,7 +20,7 @@ QUORUMFS_ETCD_PASSWORD=wrong mount_is_refused "$anonymous,user=alice" "wrong use
 
 mount_host a read_leases || exit 1
 QUORUMFS_ETCD_PASSWORD=secret-of-alice etcd_login=,user=alice mount_host b || exit 1
-is_shared() { # VALUE NAME; `a` learns by its watch
+is_shared() { # VALUE NAME: writes through host b, and checks that host a learns the value through its watch.
   is "$(echo "$1" >"$work/b/key" && cat "$work/a/key" "$work/a/key" | xargs)" "$1 $1" "$2"
 }
 is_shared 1 "the password comes from a file, or from the environment"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: each way to mount and unmount works with a store in etcd, which has no directory.
+# Goal: every way of mounting and unmounting works for a store in etcd, which has no local directory.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"

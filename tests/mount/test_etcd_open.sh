@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a mount over TLS checks endpoints, certificates, rights and prefix before it writes. Only
-# such a mount loads the etcd engine and its libraries.
+# Goal: a mount over TLS checks the endpoints, certificates, permissions and prefix before it writes. Only a mount of a store in
+# etcd loads the etcd engine and its libraries.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -24,7 +24,7 @@ mount_is_refused "$good,$(identity "$work/other/alice")" "client certificate" "a
 mount_is_refused "$good,key=$certs/bob.key" "key=" "the key of another certificate"
 GIO_MODULE_DIR=$work/absent mount_is_refused "$good" glib-networking "GLib without TLS"
 
-start_single() { # N CERTIFICATE: a cluster of one member
+start_single() { # N CERTIFICATE: starts a cluster of one member.
   local etcd_flags=("${etcd_flags[@]}" --initial-cluster "m$1=$(peer_url "$1")"
     --cert-file "$certs/$2.crt" --key-file "$certs/$2.key" --enable-grpc-gateway=false)
   start_member "$1" && within 120 listens "2379$1"
@@ -36,7 +36,7 @@ mount_is_refused "$at=$(member_url 1)+$(member_url 5)$etcd_login" "different clu
 kill_member 4
 kill_member 5
 
-# ---- rights and prefix ----
+# ---- permissions and prefix ----
 etcd_ctl role grant-permission files --prefix read /shown/ >/dev/null
 etcd_ctl role grant-permission files --prefix readwrite /own/ >/dev/null
 mount_is_refused "$good,$(identity "$certs/bob")" "no right to the prefix" "an unknown user"
@@ -64,7 +64,7 @@ restart_member 3 && within 60 host_shows a '.members[3].fault | contains("no rig
 is $? 0 "a new connection reads the certificate again"
 mv "$work"/alice.{crt,key} "$certs"
 
-# ---- the module ----
+# ---- loading of the etcd module ----
 libraries() { grep -oE 'quorumfs-etcd\.so|lib(curl|nghttp2|protobuf-c|giognutls)' | sort -u | xargs; }
 is "$(libraries <"/proc/${host_pid[a]}/maps")" \
   "libcurl libgiognutls libnghttp2 libprotobuf-c quorumfs-etcd.so" "this mount has loaded the module"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: status, metrics, top and last-error tell how a store in etcd is, and their remedies work.
+# Goal: status, metrics, top and last-error report the state of a store in etcd, and the remedies that they suggest work.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -33,7 +33,7 @@ is "$(json '[.lease_left_ms, .write_us, .db_bytes, .revision, .requests] | all(.
   "it has lease, latency and size"
 is "$(json .quota_bytes) $(metric etcd_quota_bytes)" "33554432 33554432" "and the quota"
 is "$(grep -ciF -e node -e replica -e "$s3_secret" "$work/status")" 0 "and neither nodes nor secrets"
-top_shows_all() { # a member that is late counts as failed for a moment
+top_shows_all() { # The caller retries, because a member that answers late is briefly shown as failed.
   "$QUORUMFS" top -n 1 -d 0.1 "$a" >"$work/top"
   [ "$(grep -cE "^(leader|follower) .*$etcd_host|$HOSTNAME:|% of its quota" "$work/top")" = 6 ]
 }

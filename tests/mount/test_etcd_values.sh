@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: long values over etcd have the right bytes on every host, and leave no garbage.
-# KILLED_MIB=1024 is the size of the value whose writer is killed halfway.
+# Goal: large values in a store in etcd have the correct content on every host, and leave no garbage behind.
+# KILLED_MIB=1024 sets the size of the value whose writer is killed halfway.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -28,7 +28,7 @@ passes "a store that gets a bucket keeps its pieces in etcd" cmp "$work/8" "$b/i
 rm "$b/in-etcd"
 empty=$(count_objects)
 
-# ---- around the borders of regions, by two hosts in turns ----
+# ---- two hosts take turns writing near the boundaries of regions ----
 cat >"$work/borders.py" <<'END'
 import ctypes, os, random, sys
 REGION, NEAR = 16 << 20, 300000

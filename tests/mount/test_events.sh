@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Goal: .quorumfs/events and `quorumfs watch` tell every acknowledged change, once, in order, and nothing else.
+# Goal: .quorumfs/events and `quorumfs watch` report every acknowledged change exactly once and in order, and nothing else.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-# The time of last reading would be a change of its own, at any moment.
+# Without noatime, updates of atime would add events at unpredictable times.
 mount_store noatime && mount_witness || exit 1
 events=$mnt/.quorumfs/events
 
-# The changes since this was called last, without their timestamps.
+# `news` prints the events since its previous call, without their timestamps.
 echo 0 >"$work/since"
 news() {
   tail -c "+$(($(cat "$work/since") + 1))" "$events" >"$work/news"
@@ -66,7 +66,7 @@ within 60 stored_anew || not_ok "the times of a directory are stored"
 is "$(news)" "" "times of directories are no changes"
 ! is_over_etcd || unmount_host witness
 
-# What is not acknowledged is not told.
+# A change that is not acknowledged produces no event.
 if has_nodes "what is refused while nodes are down"; then
   set_state 1 down && set_state 2 down && set_state 3 crash
   (echo refused >"$mnt/never") 2>/dev/null
@@ -77,8 +77,9 @@ if has_nodes "what is refused while nodes are down"; then
   is "$(news | grep -v '^put after')" "" "what was refused is not there"
 fi
 
-# It grows, and readers follow it.
-for i in $(seq 200); do echo 0 >"$mnt/f$i"; done # a new file is two puts if a second passes between its open and its write
+# The events file grows, and readers can follow it.
+# Create the files first. A new file causes two puts if a second passes between its open and its write.
+for i in $(seq 200); do echo 0 >"$mnt/f$i"; done
 timeout 600 tail -n 0 -s 0.1 -f "$events" >"$work/tail" 2>"$work/tail.err" &
 tail_pid=$!
 follows() { echo x >"$mnt/marker" && grep -q marker "$work/tail"; }
@@ -96,8 +97,8 @@ is "$(wc -l <"$events")" "$(grep -c . "$events")" "cat reads it from the beginni
 is "$(tail -n 3 "$events" | wc -l)" 3 "tail reads its end"
 fails_with 1 "Permission denied" "it cannot be written" bash -c "echo x >'$events'"
 
-# quorumfs watch
-watch_out() { # NAME ARGUMENT...: started in the background; its pid is $!
+# Test `quorumfs watch`.
+watch_out() { # NAME ARGUMENT...: starts a watcher in the background. Its PID is $!.
   local name=$1
   shift
   "$QUORUMFS" watch "$@" >"$work/$name" 2>"$work/$name.err" &
@@ -111,7 +112,7 @@ two=$!
 mkdir "$mnt/d/e"
 listens() { : >"$mnt/d/e/marker" && rm "$mnt/d/e/marker" && [ -s "$work/$1" ]; }
 within 60 listens all && within 60 listens json
-# It listens from when it got there, which may be after all of the above: it needs changes until it has had two.
+# The watcher may have started after all the changes above, so keep making changes until it has seen two.
 ended() { : >"$mnt/d/e/marker" && rm "$mnt/d/e/marker" && dead "$two"; }
 within 60 ended
 wait "$two"
@@ -138,8 +139,8 @@ passes "watch ends when its reader does" within 60 watch_ended
 fails_with 2 "--count" "a wrong count" "$QUORUMFS" watch --count 0 "$mnt"
 fails_with 1 "not in a mounted" "watch outside a mount" "$QUORUMFS" watch /tmp
 
-# Parallel writers: each key's changes in the order of its versions, each acknowledged write once.
-! is_over_etcd || : >"$mnt/shared" # there >> makes a file by a change of its own
+# With concurrent writers, each acknowledged write appears once, and each key's events are in the order of its versions.
+! is_over_etcd || : >"$mnt/shared" # Over etcd, the creation of a file by >> would be an additional event.
 news >/dev/null
 before=$(stat -c %s "$events")
 for w in 1 2 3 4; do
@@ -159,7 +160,7 @@ for key in w1 w2 shared; do
 done
 
 if at_full_size "old lines go"; then
-  # Memory is bounded: old lines go.
+  # The memory for events is bounded, so old lines are discarded.
   all_read() { [ "$(grep -c 'put shared$' "$work/all")" -ge 200 ]; }
   within 60 all_read
   python3 - "$mnt" <<'END'
@@ -180,7 +181,7 @@ END
   within 60 all_told
   is "$(told_or_lost)" 6000 "watch keeps up, or says how much it lost"
 
-  # A watcher that was stopped meanwhile is told what it missed.
+  # A watcher that falls too far behind is notified that it has missed events.
   exec 8<"$events"
   cat <&8 >/dev/null
   python3 - "$mnt" <<'END'
@@ -196,7 +197,7 @@ END
   is "$((lost + $(grep -c ' put mmm' "$work/late")))" 6000 "who fell behind is told how much"
 fi
 
-# The end of the mount ends those who wait.
+# Unmounting terminates the watchers that are waiting for events.
 unmount_store
 wait "$all"
 is "$?" 1 "watch ends with the mount"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: nodes that are lost for good are given up by command: what waited for them goes on, and whoever was given up
-# returns empty, whatever its files say.
+# Goal: an operator can evict nodes that are permanently lost. Work that waited for those nodes then continues, and an evicted
+# node returns empty, whatever its files contain.
 . "$(dirname "$0")/../lib/tap.sh"
 # During the first mount, node 5 must stay slow without being marked failed, however long the writes take.
 request_timeout_ms=600000
@@ -8,7 +8,7 @@ mount_store faults || exit 1
 request_timeout_ms=30000
 keys=60
 
-# How many keys read as one of the texts, are refused, or read as anything else.
+# Counts the keys that have one of these texts ($good), that cannot be read ($refused), and that have other content ($wrong).
 count_reads() { # TEXT...
   local i value text hit
   good=0 refused=0 wrong=0
@@ -31,7 +31,7 @@ fails_with 1 "in use; take it down first" "a node that is up is not evicted" "$Q
 fails_with 1 "Device or resource busy" "nor through its file" bash -c "echo evict >'$mnt/.quorumfs/nodes/2/state'"
 is "$(state 2)" up "it stays up"
 
-# Two of five directories lost at once, with writes that are not settled, as another node is slow to get them.
+# Two of five node directories are lost at once. Some writes are not yet durable, because a third node receives them slowly.
 echo 600000 >"$mnt/.quorumfs/nodes/5/delay"
 passes "all keys are written again" write_all second
 kill_daemon
@@ -69,7 +69,7 @@ set_state 3 up && set_state 4 up
 within 60 is_up 3 && within 60 is_up 4
 within 60 is_settled
 
-# Tombstones need not wait for a node that is given up.
+# The collection of tombstones does not wait for an evicted node.
 set_state 5 down
 cp -a "$store/node-5" "$work/copy"
 passes "keys are deleted with a node down" bash -c "rm '$mnt'/key*"
@@ -94,7 +94,7 @@ set_state 3 crash && set_state 4 down && set_state 5 down
 fails_with 1 "no other node that has data is up" "the last one is not evicted" "$QUORUMFS" nodes "$mnt" 5 evict
 is "$(state 5)" down "it stays down"
 
-# A majority of the directories is lost: the others cannot start by themselves.
+# A majority of the node directories is lost, so the remaining nodes cannot start without an eviction.
 for i in 1 2 3 4 5; do set_state "$i" up; done
 for i in 1 2 3 4 5; do within 60 is_up "$i"; done
 passes "keys are written once more" write_all fourth

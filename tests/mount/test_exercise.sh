@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Goal: random operations on files give what a model in memory says, attribute by attribute and byte by byte: several
-# programs at once, root and an ordinary user, across mounts, and with nodes that fail and return underneath.
-# EXERCISE_SEEDS=N: that many seeds of each sort (2), of 1,000 operations; SEED=N: from that one on.
+# Goal: random file operations give the same attributes and bytes as an in-memory model. This holds for concurrent programs, for
+# root and an ordinary user, across remounts, and while nodes fail and return.
+# EXERCISE_SEEDS is the number of seeds of each kind (default 2), with 1,000 operations each. SEED is the first seed.
 . "$(dirname "$0")/../lib/tap.sh"
 seeds=${EXERCISE_SEEDS:-2}
 seed=$SEED
@@ -10,7 +10,7 @@ chmod 755 "$work"
 request_timeout_ms=30000
 mount_store "$allow_other" || exit 1
 
-# report NAME: of what was run with its output in $work/NAME.
+# report NAME: reports the result of the run whose output is in $work/NAME.
 report() {
   if grep -q 'no difference$' "$work/$1"; then
     ok "$1: $(tail -n 1 "$work/$1")"
@@ -25,7 +25,7 @@ run() { # NAME ARGUMENTS...
   "$exercise" --operations "$(scaled 1000)" "$@" "$mnt/$name" >"$work/$name" 2>&1
 }
 
-# Files of a few chunks, of a few pages, and long ones; the last ones belong to an ordinary user.
+# Test files of a few chunks, files of a few pages and large files. The last run is made by an ordinary user.
 run chunks --seed "$seed" --seeds "$seeds" &
 run pages --seed $((seed + 1000)) --seeds "$seeds" --size 30000 &
 run long --seed $((seed + 2000)) --seeds $(((seeds + 3) / 4)) --size 3000000 &
@@ -40,14 +40,14 @@ for job in $(jobs -p); do [ "$job" = "$watchdog" ] || [ "$job" = "$daemon" ] || 
 for name in chunks pages long; do report "$name"; done
 if [ "$(id -u)" -eq 0 ]; then report user; else skip user "only root can become somebody else"; fi
 
-# The daemon is another one each time; its process is noted for the trap that ends it.
+# Each remount starts a new daemon. Its PID is recorded, so that the exit trap can stop it.
 cat >"$work/remount" <<END
 #!/usr/bin/env bash
 "$QUORUMFS" umount "$mnt" && "$QUORUMFS" mount -o "${store_options:-store=$store}",timeout=30000 "$mnt" >/dev/null || exit 1
 sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' "$mnt/.quorumfs/status.json" >>"$work/pids"
 END
 chmod 755 "$work/remount"
-# Seeds that found something, and their sizes.
+# Replay the seeds that have found bugs, with their file sizes.
 while read -r known size; do
   run "known-$known" --seed "$known" --size "$size"
   report "known-$known"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: on a full disk that all nodes share writes fail with ENOSPC, nothing is damaged, reads and deletes go on, and
-# the space that deletes free can be used again.
+# Goal: when the disk that all nodes share is full, writes fail with ENOSPC and no data is damaged. Reads and deletes still
+# work, and the space that deletes free can be reused.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
 mount_shared_disk 60m
@@ -20,13 +20,13 @@ whole() {
 }
 rm -f "$mnt/big$((written + 1))"
 passes "what was written is whole" whole
-# A shell does not look at what close(2) returns: `: >` itself has to fail, or do it.
+# A shell ignores the result of close(2), so `: >` must either fail in open(2) or take effect.
 for ((i = 0, untrue = 0; i < 100; i++)); do
   if : >"$mnt/new$i"; then [ -e "$mnt/new$i" ]; else [ ! -e "$mnt/new$i" ]; fi || untrue=$((untrue + 1))
 done 2>/dev/null
 is "$untrue" 0 "\`: > file\` makes the file, or says that it does not"
 rm -f "$mnt"/new*
-# Whatever empties a file by its open(2) has lost the old value when the first write is refused.
+# The old value must survive if the first write is refused. It would be lost if open(2) truncated the file immediately.
 for i in 1 2 3 4 5; do head -c 1000000 /dev/zero | dd bs=1M iflag=fullblock of="$mnt/kept$i" 2>"$work/error" && echo stored; done >"$work/stored"
 is "$(cat "$work/stored")" "" "\`>\` and a write that does not fit fail"
 passes "and leave the old value" whole
@@ -41,7 +41,7 @@ is "$removed" 1 "deletes work on a full disk"
 again() { cp "$work/value" "$mnt/again" 2>/dev/null; }
 passes "and make room" within 60 again
 
-# Whether the logs can still be moved into the files depends on what was under way when the disk became full.
+# Whether SQLite can still checkpoint its logs depends on the operations that were in flight when the disk became full.
 rounds=0
 fill() {
   local i=0
@@ -55,8 +55,8 @@ fill_and_delete() {
 while [ "$rounds" -lt "${ROUNDS:-6}" ] && fill_and_delete; do rounds=$((rounds + 1)); done
 is "$rounds" "${ROUNDS:-6}" "time and again"
 passes "nothing else changed" whole
-# Whoever was refused gives the room of its log back; those who were not share the disk. With room again logs grow, and are not
-# cut: so they are looked at while the disk is full.
+# A node that runs out of space truncates its log, and so must the other nodes on that disk. The logs grow again when space is
+# free, so check them while the disk is full.
 logs_are_cut() { [ "$(cat "$store"/node-*/replica.db-wal | wc -c)" -lt 1000000 ]; }
 fill
 passes "no node keeps room in its log" within 60 logs_are_cut
@@ -66,7 +66,7 @@ mount_store || exit 1
 passes "nor at the next mount" whole
 is "$(cmp "$work/value" "$mnt/again" && echo same)" same "and the last value is there"
 
-# Small values lie in SQLite's pages, and each that is deleted leaves a tombstone there.
+# Small values are stored in SQLite's pages, and deleting one leaves a tombstone there.
 rm "$mnt"/*
 cat >"$work/fill.py" <<'END'
 import os, sys
@@ -83,14 +83,14 @@ except OSError as error:
 END
 { read -r error && read -r first; } < <(python3 "$work/fill.py" "$mnt" first)
 is "$error" "No space left on device" "small values fill the disk, too ($first)"
-# The nodes cut their logs after a refusal, which may make room for a few more short values.
+# The nodes truncate their logs after a refused write, which may free space for a few more small values.
 status_says() { "$QUORUMFS" status "$mnt" | grep -qE "$1"; }
 passes "status tells it" within 60 status_says "^(CANNOT WRITE|DEGRADED): .*the disks are (nearly )?full"
 is "$(find "$mnt" -name 'first*' -delete 2>&1)" "" "each of them can be deleted"
 { read -r error && read -r second; } < <(python3 "$work/fill.py" "$mnt" second)
 passes "and as good as as many be written again ($second)" test "$second" -gt $((first * 3 / 4))
 
-# The last byte is taken by somebody else, who goes on to take what deletes make free.
+# Another program fills the disk completely, and keeps taking the space that deletes free.
 take_all() { cat /dev/zero >>"$work/disk/other" 2>/dev/null; [ "$(stat -f -c %a "$work/disk")" -eq 0 ]; }
 passes "another program fills the disk" within 60 take_all
 cannot_write() { take_all && ! echo x 2>/dev/null >"$mnt/refused" && status_says "^CANNOT WRITE: the disks are full"; }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: of five disks three fill up, one after another. The first two nodes are done without. The third can't be: writes then
-# fail with ENOSPC, reads and deletes go on, and all is as before once there is room.
+# Goal: when three of five disks fill up in turn, the store continues without the first two nodes. It needs the third, so writes
+# then fail with ENOSPC while reads and deletes still work. The store recovers fully once space is free.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=3000
 mount_disks 3 64m
@@ -10,7 +10,7 @@ random_bytes 10000 >"$work/short"
 is_failed() { case $(state "$1") in failed:*) ;; *) return 1 ;; esac; }
 fill() { head -c 100000000 /dev/zero >"$work/disk$1/ballast" 2>/dev/null; }
 
-# Names that nodes 1, 2 and 3 own, and others.
+# Find some keys whose replicas are nodes 1, 2 and 3, and some keys with other replicas.
 owners() { getfattr --only-values -n user.quorumfs.replicas "$mnt/$1" 2>/dev/null | sed 's/=[^ ]*//g'; }
 theirs=() others=()
 for ((i = 0; i < 200 && ${#theirs[@]} < 4; i++)); do
@@ -40,7 +40,7 @@ read_all_as() { # FILE NAME...
   shift
   for name; do cmp "$file" "$mnt/$name" || return 1; done
 }
-# The first one may still be taken, and what the node's log gives back is filled, too.
+# The first write may still succeed. Each attempt also fills the space that the node has freed by truncating its log.
 is_refused() { # FILE
   cat /dev/zero >>"$work/disk3/ballast" 2>/dev/null
   [[ $(cp "$1" "$mnt/new" 2>&1) == *"No space left on device" ]]
@@ -59,7 +59,7 @@ passes "all is settled" within 60 is_settled
 passes "all are read as before" read_all_as "$work/long" "${theirs[@]}" "${others[@]}"
 unmount_store
 
-# With two replicas both acknowledge each write: a full disk must not be waited for.
+# With two replicas, both must acknowledge each write. The store must therefore stop waiting for a node whose disk is full.
 store=$work/store2
 mount_store "nodes=3,node2=$work/disk2/qfs/other" || exit 1
 fill 2
@@ -68,13 +68,13 @@ for ((i = 0; i < 20; i++)); do long+=("long$i"); done
 passes "with two replicas and one full disk every write succeeds" put_all "$work/long" "${long[@]}"
 passes "the node has failed" within 60 is_failed 2
 says_why() { [[ $("$QUORUMFS" status "$mnt") == *"node 2 failed: its disk is full"* ]]; }
-passes "and status says why" within 60 says_why # not while the node is being tried again
+passes "and status says why" within 60 says_why # Retry, because the reason is not shown while the node restarts.
 rm "$work/disk2/ballast"
 passes "it returns when there is room" within 60 is_up 2
 passes "with all that was written" read_all_as "$work/long" "${long[@]}"
 unmount_store
 
-# Node 2 has some 30 MB, and the others are left 14 each: too little for a half of it.
+# Node 2 holds about 30 MB. Each other node gets 14 MB of free space, which is too little for half of that data.
 rm -rf "$work"/disk?/qfs/*
 store=$work/store3
 mount_store "nodes=3,history=0,node1=$work/disk1/qfs/a,node2=$work/disk2/qfs/b,node3=$work/disk3/qfs/c" || exit 1

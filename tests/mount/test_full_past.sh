@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Goal: another program takes the last byte of the disk, and each byte that becomes free. Deletes go on, although moments keep what
-# they delete. The collectors go on, too, and no node fails.
+# Goal: deletes and garbage collection keep working, and no node fails, when another program takes all free disk space and every
+# byte that is freed. This holds although automatic snapshots retain the deleted data.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=5000
 mount_shared_disk 60m
 snapshots=$mnt/.quorumfs/snapshots
 mount_store history_step=200 || exit 1
 
-# Each value has a page of its own, so that few changes fill the log.
+# Each value takes a whole SQLite page, so that a few changes fill the log.
 value=$(printf 'v%.0s' {1..3000})
 for ((i = 0; i < 900; i++)); do echo "$value" >"$mnt/k$i"; done
 mkdir "$snapshots/all"
@@ -38,7 +38,7 @@ for i in {600..899}; do
 done >"$work/moments" 2>"$work/errors"
 is "$(cat "$work/errors")" "" "also slowly, while moments would be due"
 is "$(sort -u "$work/moments")" 0 "no moment is taken on a full disk"
-# Each past version leaves a tombstone when it is collected, and gc takes only those that are there.
+# Collecting a historical version leaves a tombstone. Wait for that first, because gc removes only existing tombstones.
 passes "the past is collected" within 60 grep -q '"past_collecting" : false' "$mnt/.quorumfs/status.json"
 passes "gc runs" "$QUORUMFS" gc "$mnt"
 has_no_rows() { [ "$(sqlite3 -readonly "$work/disk/store/node-1/replica.db" 'SELECT count(*) FROM record')" -lt 10 ]; }

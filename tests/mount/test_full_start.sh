@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: others fill all disks while the store is not mounted. It still starts, is read, and makes room by deletes.
+# Goal: a store whose disks were filled by other programs while it was unmounted still starts. It can be read, and deletes free
+# space.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
 mount_disks 5 48m

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a file that is larger than the disks, each node having one: its writer is told so in time, all goes on, also after a
-# restart, and deleting the file makes room for as much again; also if others have taken all the rest.
+# Goal: writing a file that is larger than the nodes' disks fails in time, and the store keeps working, also after a restart.
+# Deleting the file frees its space, even if other programs have filled the rest of the disks.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
 mount_disks 5 60m
@@ -14,7 +14,7 @@ passes "most of the disk was used ($size bytes)" test "$size" -gt 30000000
 is "$(cmp "$work/film" "$mnt/film" 2>&1 | grep -c EOF)" 1 "what was written is there"
 passes "a short file is written all the same" limited 60 sh -c "echo short >\"$mnt/short\""
 all_up() { [ "$(grep -cE '^[1-5] +up +yes' "$mnt/.quorumfs/status")" -eq 5 ]; }
-# Room is counted by figures that may be a moment old: a node can be given up for its full disk, and returns below.
+# The figures for free space can be slightly out of date, so a node can fail with a full disk. It returns later in the test.
 is "$(grep 'failed: ' "$mnt/.quorumfs/status" | grep -v 'disk is full')" "" "no node fails for another reason"
 
 unmount_store
@@ -26,11 +26,11 @@ passes "and can be deleted after another" limited 60 rm "$mnt/film"
 full "it still does not fit"
 passes "as much of it does as before" test "$(stat -c %s "$mnt/film")" -gt $((size * 3 / 4))
 passes "and can be deleted once more" limited 60 rm "$mnt/film"
-# A node that still had the deleted file had no room for the new one. It is tried again within 30 s.
+# A node that still had the deleted file had no space for the new one. The daemon restarts it within 30 s.
 passes "all nodes are up again" within 80 all_up
 passes "all is settled" within 60 is_settled
 
-# What deletes give back must not wait for room on the disk.
+# Freeing the space of deleted files must not itself require free disk space.
 for i in $(seq 30); do head -c 300000 "$work/film" >"$mnt/value$i"; done
 passes "all is settled again" within 60 is_settled
 take_all() {
@@ -45,7 +45,8 @@ write_short() { echo short >"$mnt/short"; }
 passes "and then others be written" within 60 write_short
 unmount_store
 
-# A node that was away still has a deleted file, and no room for its successor. fs/doc/troubleshooting.md says what to do.
+# A node that was unavailable still has a deleted file and no space for its replacement. Follow the remedy in
+# fs/doc/troubleshooting.md.
 for disk in "${disks[@]}"; do rm "$disk/other"; done
 mount_store "$options" || exit 1
 within 80 all_up

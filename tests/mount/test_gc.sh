@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Goal: what was deleted is forgotten when nothing can bring it back, and only then.
+# Goal: a tombstone is collected when the deleted key can no longer reappear, and not earlier.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-store_options=store=$store,history=0 # rows are counted
+store_options=store=$store,history=0 # History is off, because the test counts rows.
 mount_store || exit 1
 
-rows() { # WHERE: in all replicas together
+rows() { # WHERE: counts the matching rows in all replicas.
   local n=0 i
   wait_for_tables
   for i in 1 2 3 4 5; do
@@ -39,7 +39,7 @@ mount_store || exit 1
 echo x >"$mnt/k" && rm "$mnt/k"
 is "$("$QUORUMFS" gc "$mnt")" "51 deletes forgotten" "those of an earlier mount are counted with the new ones"
 
-# An older put is refused by a tombstone, and accepted when the key is forgotten.
+# A put with an older timestamp loses against a tombstone, but is applied after the tombstone has been collected.
 "$QUORUMFS" put "$mnt/k" new --timestamp 9 >/dev/null
 "$QUORUMFS" delete "$mnt/k" --timestamp 10 >/dev/null
 has "$("$QUORUMFS" put "$mnt/k" old --timestamp 5)" "superseded by 10" "a tombstone is remembered against older puts"
@@ -47,7 +47,7 @@ has "$("$QUORUMFS" put "$mnt/k" old --timestamp 5)" "superseded by 10" "a tombst
 is "$("$QUORUMFS" put "$mnt/k" old --timestamp 5)" applied "a forgotten key begins anew"
 is "$(cat "$mnt/k")" old "and holds the value"
 
-# A node that is away may hold what was deleted: nothing is collected until it is back.
+# An unavailable node may still have the deleted keys, so no tombstone is collected until the node returns.
 echo down >"$mnt/.quorumfs/nodes/2/state"
 for ((i = 200; i < 250; i++)); do rm "$mnt/d/$i"; done
 within 60 is_settled
@@ -60,18 +60,18 @@ echo up >"$mnt/.quorumfs/nodes/2/state"
 within 120 none_left
 is "$(tombstones)" 0 "they go when it is back"
 is "$(find "$mnt/d" -type f | wc -l)" 50 "nothing came back"
-tidy() { [ "$(rows "dir = '$(dir_of d)' and kind = 1")" -eq 150 ]; } # three of each of 50
+tidy() { [ "$(rows "dir = '$(dir_of d)' and kind = 1")" -eq 150 ]; } # 50 keys with three replicas each
 within 60 tidy
 is "$(rows "dir = '$(dir_of d)' and kind = 1")" 150 "stand-ins keep nothing for a node that is back"
 
-# A node restored from a copy made before the deletes brings nothing back.
+# A node that is restored from a copy made before the deletes does not make the deleted keys reappear.
 echo down >"$mnt/.quorumfs/nodes/3/state"
 cp -a "$store/node-3" "$work/copy"
 echo up >"$mnt/.quorumfs/nodes/3/state"
 node_is_up() { [ "$(cat "$mnt/.quorumfs/nodes/3/state")" = up ]; }
 within 60 node_is_up
 rm "$mnt"/d/*
-within 60 "$QUORUMFS" gc "$mnt" # it exits 1 while data is on the move after a node's return
+within 60 "$QUORUMFS" gc "$mnt" # Retry, because gc fails while data is moving after a node's return.
 is "$(tombstones)" 0 "deleted and collected"
 unmount_store
 rm -rf "$store/node-3"
@@ -85,7 +85,7 @@ has "$(cat "$work/log")" "older copy" "the log tells why node 3 was rebuilt"
 fails_with 1 "Invalid argument" "gc takes nothing but 'now'" bash -c "echo later >'$mnt/.quorumfs/gc'"
 unmount_store
 
-# By schedule, with a short grace period.
+# The periodic collector removes a tombstone after a short grace period.
 mount_store tombstone_grace=1 || exit 1
 echo x >"$mnt/short"
 rm "$mnt/short"

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: names of keys stay where directories close them off, and no output of ours carries what a terminal would obey.
+# Goal: the names in a directory are not revealed to users who cannot read it, and no output of quorumfs contains unescaped
+# terminal control characters.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 mount_store "$allow_other" || exit 1
@@ -19,7 +20,7 @@ until [ -s "$work/watch" ]; do "$QUORUMFS" put "$mnt/closed/secret$esc" y >/dev/
 wait "$watch"
 kill "$tail"
 
-if is_over_etcd; then # without etcd the lookup of the directory would fail before the put
+if is_over_etcd; then # With etcd stopped, the directory lookup would fail before the put, so provoke another error.
   "$QUORUMFS" put -q -t 18446744073709551615 "$mnt/closed/secret$esc" last
   why="Value too large"
 else
@@ -28,7 +29,7 @@ else
 fi
 fails_with 1 "$why" "a put fails" "$QUORUMFS" put "$mnt/closed/secret$esc" z
 "$QUORUMFS" put "$mnt/closed/secret$esc" z 2>"$work/put"
-cp "$control/last-error" "$work/last-error" # now: the get may fail for lack of nodes, too
+cp "$control/last-error" "$work/last-error" # Copy it now, because the get may also fail for lack of nodes.
 "$QUORUMFS" get "$mnt/closed/none$esc" 2>"$work/get"
 "$QUORUMFS" status "$mnt" >"$work/status" 2>&1
 cp "$control/log" "$work/kept-log"
@@ -43,7 +44,7 @@ done
 
 needs_root "what another user sees" || finish
 as_other() { setpriv --reuid 1234 --regid 1234 --clear-groups "$@"; }
-# Everything below .quorumfs that another user can read.
+# Prints every file below .quorumfs that another user can read.
 read_all() {
   local name
   for name in $(as_other ls "$control") nodes/{1,2,3,4,5}/{state,delay,drop}; do

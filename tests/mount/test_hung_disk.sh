@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a node whose disk hangs costs nobody anything while others are quicker, and time when all disks hang; never an error.
+# Goal: a node whose disk hangs delays no request while enough other nodes respond. If all disks hang, requests are delayed but
+# never fail.
 . "$(dirname "$0")/../lib/tap.sh"
 
 disk_root=$work/disks
@@ -17,7 +18,7 @@ done
 
 hang() { local node; for node; do fsfreeze --freeze "$disk_root/$node" && echo "$node" >>"$work/frozen"; done; }
 answer() { local node; for node; do fsfreeze --unfreeze "$disk_root/$node"; done; }
-# What hangs when the test ends must not keep whoever cleans up.
+# Unfreeze the disks when the test ends, so that the cleanup does not block.
 thaw_and_exit() {
   local status=$?
   for node in 1 2 3 4 5; do fsfreeze --unfreeze "$disk_root/$node" 2>/dev/null; done
@@ -26,14 +27,16 @@ thaw_and_exit() {
 }
 trap thaw_and_exit EXIT
 
-export log=$disk_root/2/qfs/log # who logs does not wait for that disk either
+export log=$disk_root/2/qfs/log # The log is on a disk that hangs, and logging must not block either.
 mount_store "$nodes,metrics=0,log=$log" || exit 1
 metrics_port=$(sed -n 's|^metrics .*:\([0-9]*\)/.*|\1|p' "$mnt/.quorumfs/status")
-for node in 1 2 3 4 5; do ln -s "$disk_root/$node/qfs/node" "$store/node-$node"; done # where the helpers look for replicas
+# The test helpers look for the replicas at these paths.
+for node in 1 2 3 4 5; do ln -s "$disk_root/$node/qfs/node" "$store/node-$node"; done
 wait_for_five() { within 60 all_up || diag "$(cat "$mnt/.quorumfs/status")"; }
 all_up() { [ "$(grep -cE '^[1-5] +up +yes' "$mnt/.quorumfs/status")" -eq 5 ]; }
 
-# Writers, readers and one who syncs, until $work/stop is there. Each failure is a line in $work/errors, each success counts.
+# Writers, readers and a process that syncs run until $work/stop exists. They count their successes, and add a line to
+# $work/errors for each failure.
 : >"$work/errors"
 write_on() { # WRITER
   local i=0
@@ -48,7 +51,7 @@ read_on() {
   while [ ! -e "$work/stop" ]; do
     i=$((i + 1))
     text=$(cat "$mnt/w1.$((i % 40))" 2>>"$work/errors") || echo "reader: $i" >>"$work/errors"
-    # Who opened it before `>`, and reads a while after that, finds it empty, as on any filesystem.
+    # A reader that opens the file before `>` and reads it some time later finds it empty, as on any filesystem.
     [[ -z $text || $text = "value "* ]] || echo "reader: '$text'" >>"$work/errors"
   done
 }
@@ -68,7 +71,7 @@ sync_on & workers+=($!)
 read_on & workers+=($!)
 
 counts() { cat "$work"/count[123] 2>/dev/null | tr '\n' ' '; }
-all_went_on() { # BEFORE: have both writers and who syncs got further, by some operations?
+all_went_on() { # BEFORE: succeeds if both writers and the syncing process have advanced by several operations.
   # shellcheck disable=SC2206,SC2207 # Each count is a word.
   local before=($1) now=($(counts)) i
   for i in 0 1 2; do [ "${now[i]:-0}" -ge $((${before[i]:-0} + 5)) ] || return 1; done
@@ -96,7 +99,7 @@ for node in 1 2 3 4 5; do
   goes_on "disk $node hangs: writing, reading and syncing go on"
   status_comes "and the status can be read"
   answer "$node"
-  wait_for_five # more than two that are behind at once are waited for
+  wait_for_five # If more than two nodes were behind at once, requests would wait for them.
 done
 no_errors "no call failed"
 
@@ -106,7 +109,7 @@ status_comes "and the status can be read"
 answer 4
 goes_on "one of them answers while the other hangs"
 passes "and catches up" within 60 is_up 4
-hang 5 # before that all would wait for it: three are needed
+hang 5 # Node 4 had to catch up first, because requests need three nodes.
 goes_on "then a third disk may hang"
 answer 2 5
 no_errors "no call failed"
@@ -132,7 +135,7 @@ echo last >"$mnt/last"
 within 60 is_settled
 agreement 3 "all owners hold the same rows"
 
-# Unmounting with a disk that hangs.
+# Unmount the store while a disk hangs.
 hang 3
 for ((i = 0; i < 20; i++)); do echo "$i" >"$mnt/at the end $i"; done
 before=$(now_ms)
@@ -152,7 +155,7 @@ is "$(state 3)" up "the disk answers, and its node returns"
 within 60 is_settled
 agreement 3 "all owners hold the same rows again"
 
-# A daemon is killed while a disk hangs: its process keeps all that it had locked until that disk answers.
+# A daemon that is killed while a disk hangs keeps all its locks until that disk responds.
 waits_for_disk() { [[ $(cat "/proc/$1/task/"*/status 2>/dev/null) = *"State:	D"* ]]; }
 writes_many() { local i; for ((i = 0; i < 40; i++)); do echo "killed $i" >"$mnt/killed$i" || return 1; done; }
 hang 2

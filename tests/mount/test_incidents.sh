@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Goal: who knows nothing but what he sees finds the remedy: each incident of fs/doc/troubleshooting.md is played to its end, with the
-# commands that `quorumfs status` or the page names. What status says is compared with the page.
+# Goal: an operator can resolve each incident in fs/doc/troubleshooting.md with the commands that `quorumfs status` or the guide
+# suggests, without further knowledge. The test also compares the output of status with the guide.
 . "$(dirname "$0")/../lib/documents.sh"
 page=fs/doc/troubleshooting.md
-stores=~/.local/share/quorumfs # four nodes on one disk, one on another
+stores=~/.local/share/quorumfs # Four nodes share one disk, and the fifth has its own.
 ln -s "$QUORUMFS" /usr/local/bin/quorumfs
 
 small_disk() { mkdir -p "$1" && mount -t tmpfs -o "size=$2" none "$1"; } # DIRECTORY SIZE
@@ -11,7 +11,7 @@ says() { quorumfs status ~/kv 2>&1 | grep -qE "$1"; }                   # PATTER
 is_healthy() { quorumfs status ~/kv >/dev/null; }
 pid() { sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' ~/kv/.quorumfs/status.json; }
 
-# The commands that status names, but for the last resort.
+# Prints the commands that status suggests, except for the last resort.
 named_commands() {
   quorumfs status ~/kv 2>&1 | sed -nE "s/^(To mend: |         )(quorumfs .*)/\2/p; s/.* is stopped; '([^']*)'.*/\1/p"
 }
@@ -21,13 +21,13 @@ do_as_status_says() {
   passes "which succeed" bash -e "$work/commands"
 }
 
-# incident TITLE PATTERN: what status says by now is told as PATTERN; the page's section is played.
+# incident TITLE PATTERN: waits until the output of status matches PATTERN, and then runs the guide's section TITLE.
 incident() {
   diag "$1"
   passes "status tells: $2" within 60 says "$2"
   play_section $page "$1"
 }
-over() { # NAME: all is well again
+over() { # NAME: checks that the store is healthy again and that its files are intact.
   passes "$1: the store is healthy again" within 60 is_healthy
   is "$(cat ~/kv/colour) $(cmp ~/long ~/kv/long && echo whole)" "blue whole" "$1: every file is whole"
   passes "$1: and can be written" cp ~/long ~/kv/long
@@ -67,14 +67,14 @@ random_bytes 20000000 >~/larger
 for n in {1..50}; do cp ~/larger ~/kv/large$n 2>"$work/said" || break; done
 has "$(cat "$work/said")" "No space left on device" "the disks fill up"
 passes "status tells that long writes fail" within 60 says "^DEGRADED: .* nearly full, and long writes may fail"
-# After the first write that is refused there may be room for some more short ones.
+# After the first refused write there may still be space for a few small values.
 fill() {
   for n in {1..9999}; do head -c 9000 ~/larger >~/kv/large-$n-$1 || break; done 2>>"$work/said"
   says "^CANNOT WRITE: the disks are full"
 }
 for round in {1..60}; do ! fill "$round" || break; done
 passes "metrics tell it, too" within 60 grep -qx "quorumfs_health 2" ~/kv/.quorumfs/metrics
-within 60 says "^To mend: delete keys" # a node may have failed on the full disk, until it is tried again
+within 60 says "^To mend: delete keys" # Wait for the restart of any node that failed on the full disk.
 incident "All disks are full" "^CANNOT WRITE: the disks are full"
 over "all full"
 
@@ -89,9 +89,10 @@ small_disk /disk2 30m
 cp -a /backing/kv /disk2
 quorumfs mount -q ~/kv
 head -c 100m /dev/zero 2>/dev/null >/disk2/ballast
-use() { cp ~/long ~/kv/long && echo blue >~/kv/colour && says "$1"; } # PATTERN: a node notices only when it is used
+# PATTERN: writes to the store and checks the status. A node notices a fault only when it is used.
+use() { cp ~/long ~/kv/long && echo blue >~/kv/colour && says "$1"; }
 passes "the disk of node 2 is full" within 60 use "its disk is full"
-# A node that failed is tried again, and is "starting" meanwhile: what the page shows of it is waited for.
+# A failed node is restarted periodically and then shows as "starting", so wait for the output that the guide shows.
 failure() { # TITLE PATTERN
   local block
   diag "$1"
@@ -124,7 +125,7 @@ passes "what was deleted is not told any more" within 60 not says "set aside as"
 over "overwritten"
 
 quorumfs umount ~/kv
-quorumfs mount -q ~/kv # the count begins anew
+quorumfs mount -q ~/kv # Remounting resets the count of rebuilt replicas.
 rm -r "$stores/default/node-4"
 passes "the loss is noticed when the replica is used" within 60 use "replicas rebuilt"
 within 60 is_healthy
@@ -146,12 +147,12 @@ passes "the store is healthy again" within 60 is_healthy
 passes "and can be written" cp ~/long ~/kv/long
 quorumfs umount ~/kv
 
-# A majority of the nodes is elsewhere.
+# A majority of the nodes is outside the store's directory, which is then lost.
 mkdir -p /disk1/kv /disk3/kv
 quorumfs mount -q -o node1=/disk1/kv/node1,node3=/disk3/kv/node3 ~/kv
 echo blue >~/kv/colour
 over "nodes elsewhere"
-within 60 rm -r "$stores/default" # the daemon may write its files again before the directory is gone
+within 60 rm -r "$stores/default" # Retry, because the daemon may re-create its files before the directory is gone.
 incident "The store's directory is lost" "the store's directory is missing"
 over "directory of the store lost"
 quorumfs umount ~/kv

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: what is installed works: program, man page, completion, mount -t fuse.quorumfs and fstab; ephemeral mounts start quickly and
-# leave nothing behind.
+# Goal: the installed program, man page and completions work, and so do mount -t fuse.quorumfs and fstab entries. Ephemeral
+# mounts start quickly and leave nothing behind.
 . "$(dirname "$0")/../lib/tap.sh"
 build=$(dirname "$QUORUMFS")
 root=$work/root
@@ -21,7 +21,7 @@ passes "the unit, which starts the program" test -x "$root$(program_of_unit "$pr
 is "$(ls "$prefix/share/doc/quorumfs/monitoring")" "alerts.yml
 grafana.json" "examples for Prometheus and Grafana"
 
-# With another prefix everything names the files that are there.
+# With another installation prefix, the installed files refer to paths below that prefix.
 passes "another prefix" meson setup --buildtype=release --prefix=/opt/any "$work/any" "$top"
 cp -p "$QUORUMFS" "$build/quorumfs-etcd.so" "$work/any"
 passes "install there" env DESTDIR="$work/there" meson install -C "$work/any" --no-rebuild
@@ -34,7 +34,7 @@ is "$(cd "$any" && find . -type f | sort)" "$(cd "$prefix" && find . -type f | s
 passes "uninstall" ninja -C "$work/any" uninstall
 is "$(find "$work" -path "$work/there/*" ! -type d)" "" "which leaves no file"
 
-# mount(8), in a mount namespace of our own, where /sbin has the link.
+# Tests mount(8) in a private mount namespace, in which /sbin contains the link to the mount helper.
 try_mount8() {
   mkdir -p "$work/sbin" "$work/kv"
   ln -sf "$QUORUMFS" "$work/sbin/mount.fuse.quorumfs"
@@ -73,7 +73,7 @@ no files: 32" "mount -t fuse.quorumfs, and by a line of fstab, with the exit sta
   fi
 fi
 
-# Ephemeral mounts.
+# Test ephemeral mounts.
 export TMPDIR=$work/tmp
 mkdir "$TMPDIR"
 best=99999
@@ -88,7 +88,7 @@ done
 diag "an ephemeral mount of 5 nodes serves after $best ms"
 is "$(ls -A "$TMPDIR")" "" "ephemeral mounts leave nothing behind"
 is "$(grep -c "$mnt" /proc/self/mountinfo)" 0 "nor a mount"
-# They never wait for the disk: where every sync fails they work all the same.
+# Ephemeral mounts never sync, so they work even if every sync call would fail.
 printf '%-511s\n' "s 5 $TMPDIR" >"$work/faults"
 preload diskfault.so QFS_FAULTS="$work/faults"
 "$QUORUMFS" mount -q -o ephemeral "$mnt"

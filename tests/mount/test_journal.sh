@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# Goal: systemd's journal gets the daemon's messages with fields: the mount, and the node and the key that they are about. Sockets
-# of the test stand for the journal's, in a mount namespace of our own.
+# Goal: the daemon's messages reach the systemd journal with fields for the mount, the node and the key. The test replaces the
+# journal's sockets with its own, in a private mount namespace.
 . "$(dirname "$0")/../lib/tap.sh"
 if [ "$(id -u)" -ne 0 ]; then
   skip "the journal" "only root"
   finish
 fi
 
-# journal.py FILE: writes each message to a line of FILE, its fields sorted.
-# journal.py run COMMAND...: the command's standard error is the journal.
+# journal.py FILE: acts as the journal, and writes each message with sorted fields as one line of FILE.
+# journal.py run COMMAND...: runs the command with its standard error connected to the journal.
 cat >"$work/journal.py" <<'END'
 import os, socket, sys
 if sys.argv[1] == "run":
@@ -42,7 +42,7 @@ use_journal() {
   within 60 grep -q '^mounted' "$work/foreground"
   "$QUORUMFS" umount "$mnt"
   wait "$!"
-  within 60 has_both_ends # it may not have read the last message yet
+  within 60 has_both_ends # The fake journal may not have read the last message yet.
   kill "$journal"
 }
 export -f use_journal has_both_ends within

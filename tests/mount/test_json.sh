@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Goal: what scripts ask for with --json is one object: a value with the timestamp that it has, or an error with a code.
+# Goal: with --json, a command prints one JSON object: either a value with its own timestamp, or an error with a code.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 mount_store faults || exit 1
 k=$mnt/k
 
-# json EXPRESSION TEXT: of the object `o`, which must be one line of strict JSON.
+# json EXPRESSION TEXT: parses TEXT, which must be one line of strict JSON, as `o`, and prints the Python expression.
 json() {
   python3 -c 'import json, sys
 text = sys.argv[2]
@@ -36,7 +36,8 @@ random_bytes 5000000 >"$mnt/large"
 is "$(python3 -c 'import base64, json, sys
 print(base64.b64decode(json.load(open(sys.argv[1]))["value_base64"]) == open(sys.argv[2], "rb").read())' "$work/large.json" "$mnt/large")" \
   True "5 MB, too"
-# What is kept of it has the timestamp of the rename, as has the value that took its name.
+# An open file that a rename has replaced must report no timestamp. Its retained copy has the timestamp of the rename, like the
+# file that took its name.
 is "$(python3 - "$mnt" <<'END'
 import errno, fcntl, mmap, os, sys
 os.chdir(sys.argv[1])
@@ -77,7 +78,8 @@ is "$(json 'o["code"]' "$("$QUORUMFS" get --json "$k" 2>&1)")" not-mounted "as g
 mount_store faults || exit 1
 
 # --- errors ---
-# error STATUS CODE NAME COMMAND...: says so in one object on standard error, nothing on standard output, and without --json ends alike.
+# error STATUS CODE NAME COMMAND...: checks that the command exits with STATUS, prints one object with CODE on standard error,
+# and prints nothing on standard output. Without --json it must exit with the same status.
 error() {
   local expected=$1 code=$2 name=$3 said status plain
   shift 3
@@ -126,7 +128,7 @@ error 3 conflict "a conflict of delete" delete "$mnt/cas" --if-timestamp 40
 is "$(json 'o["timestamp"]' "$("$QUORUMFS" delete "$mnt/cas" --if-timestamp 40 --json 2>&1)")" 41 "tells it, too"
 is "$(json 'o["timestamp"]' "$("$QUORUMFS" put "$mnt/nothing" x --if-timestamp 40 --json 2>&1)")" 0 "or 0 where there is no such key"
 fails_with 2 '"code": "not-a-key"' "get of a file of the store's own" "$QUORUMFS" get --json "$mnt/.quorumfs/status"
-# As the loop of fs/doc/scripting.md.
+# Increments the counter with the same loop as in fs/doc/scripting.md.
 add_one() {
   local now
   while :; do

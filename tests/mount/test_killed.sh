@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a killed daemon leaves nobody hanging, even when the kernel doesn't see that it is gone.
-# A thread that waits in the kernel can keep /dev/fuse open after kill -9; here another process holds it.
+# Goal: no process hangs after the daemon is killed, even if the kernel does not notice that the daemon is gone. A thread that
+# waits in the kernel can keep /dev/fuse open after kill -9. The test simulates this with another process.
 . "$(dirname "$0")/../lib/tap.sh"
 # The watcher needs the connection's abort file, which only root can reach if fusectl is not mounted.
 if ! is_root && ! mountpoint -q /sys/fs/fuse/connections; then
@@ -10,7 +10,7 @@ fi
 request_timeout_ms=30000
 mount_store || exit 1
 
-hold_device() { # PID: keeps a duplicate of its descriptor of /dev/fuse, prints a line when it has it
+hold_device() { # PID: duplicates the process's descriptor of /dev/fuse, prints a line, and keeps the duplicate open.
   exec python3 - "$1" <<'END'
 import ctypes, os, signal, sys
 pid, libc = int(sys.argv[1]), ctypes.CDLL(None, use_errno=True)
@@ -35,7 +35,7 @@ echo value >"$mnt/k"
 has_watcher() { [ "$(watcher "$daemon" | wc -l)" = 1 ]; }
 within 60 has_watcher
 is "$(watcher "$daemon" | wc -l)" 1 "the daemon has a watcher"
-# It may still be closing what it was born with.
+# The watcher may still be closing the descriptors that it inherited.
 holds_else() { readlink "/proc/$(watcher "$daemon")"/fd/* | grep -v '/abort$'; }
 within 60 not holds_else
 is "$(holds_else)" "" "which holds nothing else open"
@@ -61,8 +61,8 @@ mount_store || exit 1
 kill "$holder"
 wait "$holder" 2>/dev/null
 
-# Names are created, renamed and removed by the kernel's and by the command line's way while the daemon is killed;
-# in every other round the watcher first, so that mount and umount have to free the mount.
+# Kill the daemon while names are created, renamed and removed through system calls and through the quorumfs command. Every
+# second round kills the watcher first, so that mount and umount must release the dead mount themselves.
 churn_files() { echo x >"$mnt/$1" && mv "$mnt/$1" "$mnt/$1-moved" && rm "$mnt/$1-moved"; }
 churn_commands() { "$QUORUMFS" put "$mnt/$1" x && "$QUORUMFS" delete "$mnt/$1"; }
 # Runs the command until the round ends, and appends a line to $work/cycles each time it succeeds.

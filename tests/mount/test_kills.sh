@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
-# Goal: after each of many kills in the middle of traffic of every kind, all that was acknowledged is there, whole,
-# and what was under way has either happened or not.
+# Goal: after each of many kills of the daemon under mixed traffic, every acknowledged change is present and complete. A change
+# that was in flight has been applied either fully or not at all.
 . "$(dirname "$0")/../lib/tap.sh"
 rounds=${KILLS:-20}
-# Long, so that a busy machine does not fail an operation.
+# The timeout is long, so that no operation fails on a busy machine.
 options=timeout=60000
 mount_store $options || exit 1
 start_traffic crash "$SEED"
 
 bad=0 operations=0
 for ((round = 1; round <= rounds; round++)); do
-  # Sometimes within the first operations, when the start of the daemon has just ended.
+  # Some rounds kill the daemon within its first few operations, just after it has started.
   disturb_nodes
   tell "round $daemon $((RANDOM % 4 == 0 ? RANDOM % 20 : 50 + RANDOM % 250))"
   [ -z "$disturber" ] || wait "$disturber"

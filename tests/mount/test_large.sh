@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a large value goes in and comes out unchanged while the daemon's memory stays below 200 MiB.
-# LARGE_MIB is its size (256).
+# Goal: a large value is written and read back unchanged, while the daemon's memory stays below 200 MiB.
+# LARGE_MIB is the size of the value (default 256).
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 mib=${LARGE_MIB:-256}
@@ -10,7 +10,7 @@ if [ "$free_kib" -lt $((mib * 12 * 1024)) ]; then
   finish
 fi
 mount_store || exit 1
-# Not compressible and different in every chunk.
+# The data is incompressible and differs in every chunk.
 random_bytes $((mib * 1048576)) >"$work/original"
 started=$(now_ms)
 passes "cp of $mib MiB in" cp "$work/original" "$mnt/large"
@@ -23,8 +23,8 @@ rm "$work/back"
 peak_kib=$(awk '/^VmHWM/ { print $2 }' "/proc/$daemon/status")
 passes "the daemon's memory peaked at $((peak_kib / 1024)) MiB" test "$peak_kib" -lt $((200 * 1024))
 
-# A patch in the middle costs what the patch costs.
-within 600 is_settled # what came in is written by then
+# The cost of a small write in the middle of the file does not depend on the size of the file.
+within 600 is_settled # Wait until the copied data is on disk, so that it is not counted.
 offset=$((mib * 1048576 / 2 + 12345))
 written_before=$(awk '/^write_bytes/ { print $2 }' "/proc/$daemon/io")
 printf 'a patch across the middle' | dd of="$mnt/large" bs=1M seek=$offset oflag=seek_bytes conv=notrunc,fsync status=none

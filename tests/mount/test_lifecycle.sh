@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: mounting, unmounting, crashing and coming back: no stale mount, no hang, no lost value.
+# Goal: mounting, unmounting, crashing and restarting leave no stale mount, cause no hang and lose no value.
 . "$(dirname "$0")/../lib/tap.sh"
 
 daemon_pid() { sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' "${1:-$mnt}/.quorumfs/status.json"; }
@@ -96,7 +96,7 @@ has "$(cat "$work/said")" "'$work/a/b c/d'" "and quotes it where the shell needs
 passes "umount" "$QUORUMFS" umount "$work/a/b c/d"
 is "$(find "$work/a" -type d | wc -l)" 3 "the mountpoint stays"
 
-# Who goes on writing while the daemon is killed and the store mounted again.
+# A process keeps writing while the daemon is killed and the store is mounted again.
 if [ "$(id -u)" -eq 0 ]; then
   mount_background -o "store=$store" "$mnt"
   (while [ ! -e "$work/stop" ]; do echo x >"$mnt/log"; done) 2>/dev/null &
@@ -164,7 +164,7 @@ is "$(cat "$mnt/round")" 5 "which does it"
 daemon_pid >>"$work/pids"
 passes "umount" "$QUORUMFS" umount "$mnt"
 
-# Started by something that has closed its standard files, what is opened first would take their place.
+# If the daemon starts with descriptors 0 to 2 closed, the files of the store must not get those numbers.
 mount_without_files() { "$QUORUMFS" mount -q -o "store=$store" "$mnt" <&- >&- 2>&-; }
 passes "a mount without standard files returns" mount_without_files
 pid=$(sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' "$mnt/.quorumfs/status.json")

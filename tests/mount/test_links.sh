@@ -1,13 +1,12 @@
 #!/usr/bin/env bash
-# Goal: files have several names as on other filesystems, whatever is done through which of them, also for tools that
-# keep links, for the store's own commands, and across kill -9; and a file that another one was renamed over goes on for
-# who has it open.
+# Goal: hard links behave as on other filesystems, through any of a file's names. This includes tools that preserve links, the
+# quorumfs commands and kill -9. A file that is replaced by a rename stays usable through its open descriptors.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 mount_store || exit 1
 scenario=$top/tests/mount/links_scenario.py
 
-# The same operations on the filesystem of the temporary directory.
+# Run the same operations in the mount and on the filesystem of the temporary directory, and compare the results.
 mkdir "$work/beside" "$mnt/beside"
 (cd "$work/beside" && timeout 200 python3 "$scenario") >"$work/expected" 2>&1
 (cd "$mnt/beside" && timeout 200 python3 "$scenario") >"$work/got" 2>&1
@@ -15,23 +14,23 @@ passes "the scenario was run to its end" grep -q "one page cache" "$work/expecte
 is "$(diff "$work/expected" "$work/got")" "" "all answers are those of $(stat -f -c %T "$work")"
 
 names_of() { find "$1" -samefile "$2" -printf '%P\n' | sort | xargs; }
-records() { # SQL-condition: rows of all replicas
+records() { # SQL-CONDITION: prints the matching live records of all replicas.
   local i
   for i in 1 2 3 4 5; do sql "$i" "select dir || '/' || name from record where kind <> 0 and $1"; done | sort -u
 }
 
-# Numbers are the same from a listing, from attributes, and after a remount.
+# Inode numbers are the same in a listing, in stat(2) and after a remount.
 mkdir "$mnt/n" "$mnt/n/s"
 echo v >"$mnt/n/a"
 ln "$mnt/n/a" "$mnt/n/b" && ln "$mnt/n/b" "$mnt/n/s/c"
 is "$(names_of "$mnt/n" "$mnt/n/a")" "a b s/c" "find tells the names of a file"
 unmount_store
-mount_store noatime || exit 1 # a time of last reading is a new version, at any moment
+mount_store noatime || exit 1 # An update of atime would create a new version at an unpredictable time.
 is "$(find "$mnt/n" -type f -printf '%n %i\n' | sort -u | wc -l)" 1 "names and number are kept"
 is "$(ls -i "$mnt/n" | awk '$2 == "a" || $2 == "b" { print $1 }' | sort -u)" "$(stat -c %i "$mnt/n/s/c")" "a listing tells the same number"
 is "$(names_of "$mnt/n" "$mnt/n/s/c")" "a b s/c" "find after a remount"
 
-# ln -f, and tools that keep links.
+# Test `ln -f` and the tools that preserve hard links.
 echo other >"$mnt/n/o"
 ln -f "$mnt/n/o" "$mnt/n/b"
 is "$(cat "$mnt/n/b") $(stat -c %h "$mnt/n/a" "$mnt/n/b" | xargs)" "other 2 2" "ln -f replaces one name"
@@ -54,7 +53,7 @@ git init -q "$mnt/g" && (cd "$mnt/g" && echo 1 >f && git add f && git -c user.na
 passes "git clone --local" git clone -q --local "$mnt/g" "$mnt/g2"
 is "$(git -C "$mnt/g2" fsck 2>&1; find "$mnt/g2/.git/objects" -type f -links +1 | wc -l | sed 's/^0$/none/')" "$(find "$mnt/g/.git/objects" -type f | wc -l)" "links all objects"
 
-# The store's own commands and views.
+# Test hard links with the quorumfs commands and the views below .quorumfs.
 q() { "$QUORUMFS" "$@"; }
 exec 7<"$mnt/n/s/c"
 is "$(q put "$mnt/n/a" new) $(cat "$mnt/n/s/c") $(cat <&7)" "applied new v" "put by one name is read by another, and who has it open reads on"
@@ -84,7 +83,7 @@ fi
 passes "gc" q gc "$mnt"
 is "$(cat "$mnt/n/again")" changed "leaves it"
 
-# An open file that lost its last name is there until it is closed, and gone after a crash.
+# An open file whose last name was removed exists until it is closed, and is gone after a crash.
 echo text >"$mnt/n/x" && ln "$mnt/n/x" "$mnt/n/y"
 exec 8<>"$mnt/n/x"
 rm "$mnt/n/x" "$mnt/n/y"
@@ -102,7 +101,7 @@ if has_nodes "and its end"; then
   is "$(records "dir = '/orphan'")" "" "which is gone at the next start"
 fi
 
-# kill -9 in the middle: each name counts, and no file is without one.
+# After kill -9 during link operations, every link count is correct and no file is left without a name.
 mkdir "$mnt/k"
 links_agree() {
   python3 - "$mnt/k" <<'END'

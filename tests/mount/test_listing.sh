@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a directory of very many keys is listed completely and without repeats in constant memory, also while entries come
-# and go, and rm -rf of it misses nothing. ENTRIES is the number of keys (12,000).
+# Goal: a very large directory is listed completely, without duplicates and in constant memory, even while entries are added and
+# removed. rm -rf of the directory misses nothing. ENTRIES is the number of keys (default 12,000).
 entries=${ENTRIES:-12000}
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
@@ -10,7 +10,8 @@ mount_store "cached_names=$cached_names" || exit 1
 dir=$mnt/load/000
 resident_kib() { sed -n 's/^VmRSS:[^0-9]*\([0-9]*\) kB/\1/p' "/proc/$daemon/status"; }
 
-# lister churn|quiet names|attributes: every number below `entries` is there once, and what it had to hold for that.
+# lister.py DIRECTORY ENTRIES churn|quiet names|attributes: checks that each number below ENTRIES is listed exactly once, and
+# reports its own peak memory.
 cat >"$work/lister.py" <<'END'
 import os, resource, sys, threading
 top, entries, churn, attributes = sys.argv[1], int(sys.argv[2]), sys.argv[3] == "churn", sys.argv[4] == "attributes"

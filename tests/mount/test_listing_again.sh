@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: what the kernel knows of files is not told it again by a listing: `ls -l` of a directory that was listed before asks
-# for no file (it would ask for the access list of each), and still shows whatever changed in between, by whoever.
+# Goal: a listing does not resend attributes that the kernel already has, because the kernel would then request each file's ACL
+# again. A second `ls -l` therefore sends no request per file, but it still shows every change made in between.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 mount_store || exit 1
@@ -24,7 +24,7 @@ few "listed again, $files files cost a handful of requests ($requests)"
 is "$(cat "$work/second")" "$(cat "$work/first")" "and the list is the same"
 has "$(grep ' f1$' "$work/second")" "+ " "with the mark of an access list"
 
-# `>` voids the size that others were told, and not the mode: else the next open asks for that (fs/ops/open.c).
+# `>` invalidates the cached size but not the cached mode. Otherwise the next open would need a GETATTR (fs/ops/open.c).
 getattrs() { awk '/^quorumfs_fuse_requests_total.*"getattr"/ { print $2 }' "$mnt/.quorumfs/metrics"; }
 before=$(getattrs)
 echo 0 >"$mnt/rewritten" && echo 0 >"$mnt/rewritten"
@@ -34,7 +34,7 @@ done
 requests=$(($(getattrs) - before))
 few "300 puts of three processes ask for attributes a few times ($requests)"
 
-# Whatever changes is told; then it is compared with what the kernel learns when it knew nothing.
+# Change the files in various ways, and compare the listing with one that is made with an empty kernel cache.
 cd "$dir" || exit 1
 printf 'more' >>f2
 "$QUORUMFS" put "$dir/f3" "by command" >/dev/null
@@ -75,8 +75,8 @@ unmount_store && mount_store || exit 1
 shown >"$work/fresh"
 is "$(diff "$work/known" "$work/fresh")" "" "the list is the one that a kernel without memory gets"
 
-# Behind the first 512 names the next ones are read ahead, here from 1024 on: what others change then, of files that the
-# kernel does not know, is listed as it is.
+# After the first 512 names, the daemon reads the next names ahead, here from 1024 on. The listing must still show later changes
+# to those files, even though the kernel has not looked them up.
 at_full_size "names that are read ahead" || finish
 mkdir "$mnt/ahead"
 (cd "$mnt/ahead" && for ((i = 10000; i < 13000; i++)); do echo "$i" >"$i"; done)

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Goal: an operator finds the daemon's messages: in the file that was named, else in the system's log, and the latest ones always
-# below .quorumfs; `quorumfs status` ends with the command that shows them.
+# Goal: the daemon's messages go to the configured log file, or else to the system log, and the latest ones are always available
+# below .quorumfs. The output of `quorumfs status` ends with the command that shows them.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 export iso_time='[0-9]{4}-[0-9][0-9]-[0-9][0-9]T[0-9][0-9]:[0-9][0-9]:[0-9][0-9][-+][0-9][0-9]:[0-9][0-9]'
 said() { grep -Eq "^$iso_time $2\$" "$1"; }                      # FILE PATTERN
-shown() { bash -c "$("$QUORUMFS" status "$mnt" | tail -1)"; } # by the command that status ends with
+shown() { bash -c "$("$QUORUMFS" status "$mnt" | tail -1)"; } # Runs the command in the last line of the status.
 
-# ---- a file ----
+# ---- with a log file ----
 "$QUORUMFS" mount -q -o "store=$store,timeout=30000,log=$work/messages" "$mnt" || exit 1
 passes "log=FILE has the messages, with their times" within 60 said "$work/messages" "notice: serving $mnt from $store"
 is "$(stat -c %a "$work/messages")" 600 "it is for its owner, as it may name keys"
@@ -23,7 +23,7 @@ is "$("$QUORUMFS" nodes "$mnt" | wc -l)" 6 "the table of nodes is only that"
 "$QUORUMFS" umount "$mnt"
 passes "the end is in the file when umount returns" said "$work/messages" "notice: unmounted $mnt"
 
-# ---- no file ----
+# ---- without a log file ----
 mount_store || exit 1
 passes "without a file the latest messages are below .quorumfs" within 60 said "$mnt/.quorumfs/log" "notice: serving $mnt from $store"
 is "$(shown)" "$(cat "$mnt/.quorumfs/log")" "and status names that"
@@ -35,7 +35,7 @@ if [ "$(id -u)" -eq 0 ]; then
 fi
 unmount_store
 
-# ---- the system's log, in a /dev of our own: without one, and with systemd's journal ----
+# ---- in a private /dev: without a system log, and with the systemd journal ----
 in_own_dev() { # COMMAND...
   local name
   mkdir -p "$work/dev" && mount -t tmpfs none "$work/dev" || return 77
@@ -49,7 +49,7 @@ in_own_dev() { # COMMAND...
 try_background() {
   "$QUORUMFS" mount -q -o "store=$store,timeout=30000" "$mnt" || return
   "$QUORUMFS" status "$mnt" | tail -1
-  within 60 grep -q ' notice: serving ' "$mnt/.quorumfs/log" # it is said just after mount is told to return
+  within 60 grep -q ' notice: serving ' "$mnt/.quorumfs/log" # The daemon logs this just after it lets `mount` return.
   grep -c ' notice: serving ' "$mnt/.quorumfs/log"
   "$QUORUMFS" umount "$mnt" >/dev/null
 }

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Goal: any two of five nodes may be lost between two mounts, however the daemon ended, if the store was idle: their
-# directories are gone, empty, or restored from an older copy. Every key is read, listed, overwritten and deleted as if nothing had
-# happened, and no command is needed.
+# Goal: an idle store survives the loss of any two of its five nodes between two mounts, however the daemon ended. A lost node's
+# directory is missing, empty or restored from an older copy. Every key can still be read, listed, overwritten and deleted,
+# without any action by the operator.
 #
-# By default each way of ending meets each kind of loss, and each pair of nodes is lost at least twice. LOSSES=all tries every
-# combination of way, kind and pair.
+# By default, each way of ending the daemon is combined with each kind of loss, and each pair of nodes is lost at least twice.
+# LOSSES=all tries every combination of ending, kind of loss and pair.
 #
 # By default the daemon ends after it reports that all writes are durable. TIMED=1 tests the documented times instead, which a
 # slow machine can miss: an unmount directly after the last write, and a kill three seconds after it.
@@ -54,7 +54,7 @@ except (OSError, ValueError) as error:
     sys.exit(str(error))
 END
 
-# A store with a copy of its nodes from before: some keys of that time were deleted since.
+# Create a store and save a copy of its nodes. Some keys are deleted after the copy is made.
 mount_store || exit 1
 python3 "$work/keys.py" "$mnt" write older
 for i in 1 2 3 4 5 6; do echo older >"$mnt/d/deleted$i"; done
@@ -71,7 +71,7 @@ cp -a "$store" "$work/begun"
 quiet() { # With TIMED=1, waits for three seconds in short steps, so that a stall of the machine counts as one step.
   [ -z "${TIMED-}" ] || for _ in {1..30}; do sleep 0.1; done
 }
-# Each leaves in $work/WAY the store as it was when its daemon had ended.
+# Each of these functions ends the daemon in one way. The resulting state of the store is kept in $work/WAY.
 unmounted() { "$QUORUMFS" umount "$mnt"; wait "$daemon"; }
 terminated() { unmount_store; }
 killed() { quiet; kill_daemon; }
@@ -88,14 +88,14 @@ for way in unmounted terminated killed without_power; do
     python3 "$top/tests/lib/powerloss.py" begin "$live" "$disk"
     preload powerloss.so QFS_LIVE="$live" QFS_DISK="$disk"
   fi
-  mount_store history_step=3600000 || exit 1 # no moment becomes due in the quiet time
+  mount_store history_step=3600000 || exit 1 # No automatic snapshot may become due while the store is idle.
   python3 "$work/keys.py" "$mnt" write newest
   [ -n "${TIMED-}" ] || passes "$way: the writes become durable" within 60 is_settled
   "$way"
   mv "$store" "$work/$way"
   rm -rf "$live"
 done
-QUORUMFS=$program # on a disk that forgets nothing
+QUORUMFS=$program # The remaining mounts run without the power-loss simulation.
 
 lose() { # STORE NODE KIND
   rm -rf "${1:?}/node-$2"
@@ -107,7 +107,7 @@ lose() { # STORE NODE KIND
 
 began() { grep -q '^mounted' "$1" || dead "$2"; }
 
-try_without() { # WAY NODE NODE KIND: a line if something is wrong
+try_without() { # WAY NODE NODE KIND: mounts the store after the loss of two nodes, and prints a line if a check fails.
   local place=$work/$1-$2-$3-$4 pid said
   mkdir -p "$place/mnt"
   cp -a "$work/$1" "$place/store"

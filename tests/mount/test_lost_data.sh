@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: data of which no good copy is left costs its own file, and nothing else: one chunk is damaged, and the disk with the
-# other copy is lost.
+# Goal: the loss of all good copies of a chunk affects only the file that contains it. In this test, one copy of a chunk is
+# corrupt and the disk with the other copy is lost.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 export keys=100
@@ -16,7 +16,7 @@ owners=$(getfattr --only-values --absolute-names -n user.quorumfs.replicas "$mnt
 read -r first second <<<"$owners"
 diag "$big is at nodes $owners"
 
-# The first block of 64 KiB in the file of chunks that a row names.
+# Find the 64 KiB block of replica.db-data that the first chunk row refers to.
 block=$(sql "$first" "select data >> 17 from chunk where typeof(data) = 'integer' order by idx, version desc limit 1")
 passes "its chunks are in a file of their own" test -n "$block"
 dd if=/dev/zero of="$store/node-$first/replica.db-data" bs=64K seek="$block" count=1 conv=notrunc status=none
@@ -60,7 +60,7 @@ passes "nothing else is gone" read_all second
 is_healthy() { "$QUORUMFS" status "$mnt" >/dev/null; }
 passes "then all is well" within 60 is_healthy
 
-# Many files at once: each can be named, and goes from the list with what it lacks.
+# Damage many files at once. Status must list each of them until the file is deleted or overwritten.
 films=30
 mkdir "$mnt/many"
 passes "more long files are written" bash -c "for i in {1..$films}; do random_bytes 300000 >'$mnt/many/film'\$i || exit 1; done"
@@ -73,7 +73,7 @@ has "$("$QUORUMFS" scrub "$mnt")" "and $((films - 3)) more" "a scrub finds all c
 lost_names() { "$QUORUMFS" status --json "$mnt" | python3 -c 'import json, sys; print(*sorted(json.load(sys.stdin)["lost_names"]))'; }
 is "$(lost_names)" "$(cd "$mnt" && printf '%s\n' many/* | LC_ALL=C sort | xargs)" "status --json names all"
 is "$(grep -c 'many/film[0-9]*: no good copy' "$work/log")" "$films" "and the log each once"
-mkdir "$mnt/.quorumfs/snapshots/damaged" # it keeps the damaged rows, as an automatic moment would
+mkdir "$mnt/.quorumfs/snapshots/damaged" # The snapshot retains the damaged rows, as an automatic snapshot would.
 passes "most are deleted" bash -c "rm '$mnt'/many/film?*[0-9]"
 cp "$work/big" "$mnt/many/film1"
 only_left() { [ "$(lost_names)" = "$(echo many/film{2..9})" ]; }

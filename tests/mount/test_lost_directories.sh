@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: the store makes lost directories anew, so that whatever is left below them can be reached; what was deleted stays so.
+# Goal: the store re-creates lost directories, so that the surviving files below them are reachable. Deleted files stay deleted.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 umask 022
@@ -13,8 +13,8 @@ make_all() {
   done
 }
 
-# Inode numbers of files that any replica has, and of those that can be reached by their names.
-stored() { # but for past versions: in a slow run a moment has what was deleted
+# `stored` prints the inode numbers of the files in any replica, and `reached` those of the files that are reachable by path.
+stored() { # Ignores historical versions, because in a slow run an automatic snapshot retains deleted files.
   for node in 1 2 3 4 5; do sql "$node" "select number from record where kind = 1 and dir not like '/past/%'"; done | sort -u
 }
 reached() { (cd "$mnt" && find . -name .quorumfs -prune -o -type f -printf '%i\n') | sort; }
@@ -45,7 +45,7 @@ is "$(find "$mnt/lost+found" -mindepth 1 -maxdepth 1 -printf '%f\n' | grep -xc '
 is "$(find "$mnt" -path '*/.quorumfs' -prune -o -type d ! -perm 755 -print)" "" "directories have mode 0755"
 is "$(ls -d "$mnt/top0" "$mnt/top1" "$mnt/top2" 2>/dev/null)" "" "what was deleted stays so"
 
-# A directory that is lost without an eviction: by repair.
+# A repair re-creates a directory that was lost without an eviction.
 make_other() { mkdir "$mnt/other" && echo there >"$mnt/other/file"; }
 passes "a directory and a file are made" make_other
 ! is_root || chown 12:34 "$mnt/other/file"

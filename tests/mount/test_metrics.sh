@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: the metrics are served by HTTP, well formed and in base units, and whoever fetches them disturbs nobody.
+# Goal: the metrics are served over HTTP, are well formed and use base units. Fetching them does not disturb other clients.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 
@@ -17,7 +17,7 @@ port=${url##*:} port=${port%/*}
 hex=$(printf %04X "$port")
 is "$(awk '$4 == "0A" { print $2 }' /proc/net/tcp | grep ":$hex")" "0100007F:$hex" "only the loopback interface has it"
 
-# ask METHOD PATH: the status, the type and the text.
+# ask METHOD PATH: sends an HTTP request, and prints the status, content type and body of the response.
 ask() {
   python3 - "$port" "$@" <<'PYTHON'
 import http.client, sys
@@ -46,7 +46,7 @@ is "$(ask HEAD /metrics)" "$(head -1 "$work/answer")" "HEAD /metrics"
 is "$(code GET /status) $(code GET /metrics/../status)" "404 404" "there is nothing else"
 is "$(code POST /metrics) $(code DELETE /)" "405 405" "and nothing to be changed"
 
-# What promtool check metrics finds as well.
+# Apply the same naming rules as `promtool check metrics`.
 passes "names have base units, and the ends that their types ask for" awk '
   function complain(what) { print what ": " $0; bad = 1 }
   /^# TYPE / {
@@ -68,7 +68,7 @@ else
   skip "promtool has nothing to say" "no promtool here"
 fi
 
-# The examples ask for what there is: names, and the values of labels that they choose by.
+# The example alerts and dashboard must use only metric names and label values that exist.
 cat >"$work/used.py" <<'PYTHON'
 import json, re, sys
 metrics, alerts, board = (open(path, encoding="utf-8").read() for path in sys.argv[1:4])
@@ -103,7 +103,7 @@ fails_with 2 "metrics 127.0.0.1:$port: Address already in use" "a port that is t
   "$QUORUMFS" mount -c -o "store=$work/other,metrics=$port" "$work/mnt2"
 passes "then nothing was made" test ! -e "$work/mnt2" -a ! -e "$work/other"
 
-# Clients that say nothing, or never read.
+# Clients that never finish their request or never read the response must not block other clients.
 for _ in 1 2 3 4 5; do
   exec {client}<>"/dev/tcp/127.0.0.1/$port"
   printf 'GET /metrics HTTP/1.1\r\n' >&"$client"

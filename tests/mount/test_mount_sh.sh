@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: mount.sh builds, mounts and unmounts, twice without harm, and refuses what is wrong.
+# Goal: mount.sh builds, mounts and unmounts, can safely be run twice, and rejects invalid arguments.
 . "$(dirname "$0")/../lib/tap.sh"
 QUORUMFS_BUILD_DIR=$(dirname "$QUORUMFS")
 export QUORUMFS_BUILD_DIR
@@ -55,7 +55,7 @@ remember_daemon
 passes "-u" "$script" -u "$mnt"
 passes "a mountpoint that was there stays" test -d "$mnt"
 
-# What mount.sh says where it may not install: a PATH with nothing but what it needs itself.
+# Check the message of mount.sh when it cannot install packages. The PATH has only the tools that the script itself needs.
 mkdir "$work/bin"
 for tool in bash sh env id dirname cat mktemp rm printf grep sudo-absent; do
   ln -s "$(command -v "$tool")" "$work/bin/$tool" 2>/dev/null
@@ -66,7 +66,7 @@ rm "$work/bin/id" && mv "$work/bin/fake-id" "$work/bin/id" && chmod 755 "$work/b
 fails_with 2 "apt-get install -y --no-install-recommends gcc meson ninja-build pkg-config fuse3 libc6-dev libfuse3-dev libglib2.0-dev" \
   "without packages and rights it says what to install" env PATH="$work/bin" "$script" "$mnt"
 
-# Without /dev/fuse nothing is built: in a /dev of our own.
+# Without /dev/fuse, mount.sh builds nothing. This check uses a private /dev.
 without_fuse() {
   mkdir -p "$work/dev" && mount -t tmpfs none "$work/dev" && touch "$work/dev/null" && mount --bind /dev/null "$work/dev/null" &&
     mount --rbind "$work/dev" /dev || return 77
@@ -92,7 +92,7 @@ mount.sh: /dev/fuse: Read-only file system; root allows it by 'chmod 666 /dev/fu
   fi
 fi
 
-# Who waits for the first build sees that it goes on: tools that build nothing stand for those that take a minute.
+# The first build shows its progress. Fake build tools replace the real ones, which would take a minute.
 mkdir "$work/tools"
 cat >"$work/tools/meson" <<'END'
 #!/bin/sh
@@ -129,7 +129,7 @@ said=$(PATH=$work/tools:$PATH QUORUMFS_BUILD_DIR=$work/new-build "$script" "$mnt
 is "$? $said" "1 cc: no such file
 mount.sh: building failed: ninja -C $work/new-build quorumfs" "a build that fails tells why"
 
-# Two at once build once and mount two stores.
+# Two concurrent runs of mount.sh build once and mount two stores.
 limited 120 "$script" -o "store=$work/s1" "$work/m1" >/dev/null 2>&1 & first=$!
 limited 120 "$script" -o "store=$work/s2" "$work/m2" >/dev/null 2>&1 & second=$!
 wait "$first"; is "$?" 0 "two mount.sh at once: the first"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: names may be any bytes but '/' and NUL, up to 255; longer ones are refused; .quorumfs is reserved. So may those of the
-# nodes' directories, and they are found again.
+# Goal: a name may consist of up to 255 bytes other than '/' and NUL. Longer names are refused, and .quorumfs is reserved. The
+# nodes' directories may also have unusual names, and the next mount finds them again.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 mount_store || exit 1
@@ -52,7 +52,7 @@ is "$(cd "$mnt" && for ((i = 0; i < 30; i++)); do mkdir "$long" && cd "$long" ||
 is "$(find "$mnt" -name file -printf '%d\n')" 31 "find gets there"
 is "$(grep -c "put \($long/\)\{30\}file$" "$mnt/.quorumfs/events")" 1 "watchers are told the whole path"
 if has_nodes "deep names in replicas"; then
-  within 60 is_settled # two replicas answer a write, and the third may be late
+  within 60 is_settled # Two replicas acknowledge a write, and the third may receive it later.
   replicas=0
   for i in 1 2 3 4 5; do
     cd "$mnt/.quorumfs/nodes/$i/keys" || exit 1
@@ -78,7 +78,7 @@ unmount_store
 finds_nodes() { # NAME
   mount_store || exit 1
   is "$(cat "$mnt/colour")" blue "$1: the nodes are found at the next mount"
-  within 60 grep -q "all 5 nodes are up" "$mnt/.quorumfs/status" # one may have to catch up
+  within 60 grep -q "all 5 nodes are up" "$mnt/.quorumfs/status" # A node may have to catch up first.
   has "$(cat "$mnt/.quorumfs/status")" "all 5 nodes are up" "$1: all of them"
   within 60 is_settled
   unmount_store

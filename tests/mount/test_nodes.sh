@@ -1,16 +1,17 @@
 #!/usr/bin/env bash
-# Goal: with any two of five nodes away every key reads and writes; without a quorum writes fail at once
-# and nothing stale is read; whoever returns catches up, and in the end all owners hold the same.
+# Goal: every key can be read and written while any two of five nodes are unavailable. Without a quorum, writes fail immediately
+# and reads return no stale data. A returning node catches up, and finally all replicas agree.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-mount_store history=0 || exit 1 # else a node that is away may be behind by past versions, too
+mount_store history=0 || exit 1 # With history, an unavailable node could also miss historical versions.
 keys=60
 
 export keys
 
 passes "all keys are written with five nodes" write_all first
 is "$(state 1)" up "nodes are up"
-touch "$mnt" # else the directory's times are stored a second after the last new name, and who is away by then lacks them, too
+# Store the directory's times now. Otherwise they are written a second later, and a node that is down by then misses them.
+touch "$mnt"
 within 60 is_settled
 remember_owners
 set_state 1 down
@@ -20,7 +21,7 @@ set_state 3 down
 is "$? $(state 3)" "0 down" "and a second one"
 passes "all keys read with two nodes down" read_all first
 passes "all keys write with two nodes down" write_all second
-# Each counts once, however often it is written, and only where it belongs.
+# A key counts once in a node's backlog, however often it is written, and only if the node is one of its replicas.
 write_all second
 is_behind() { # NODE
   local own
@@ -157,5 +158,5 @@ set_state 1 down
 mv "$work/disk" "$work/away"
 fails_with 1 "directory $work/disk is missing" "up tells that a node's disk is away" "$QUORUMFS" nodes "$mnt" 1 up
 tells_missing() { "$QUORUMFS" status "$mnt" | grep -q "node 1 failed: its directory is missing"; }
-passes "and so does status" within 60 tells_missing # the node is "starting" while it is tried again
+passes "and so does status" within 60 tells_missing # Retry, because the node shows as "starting" during each restart.
 finish

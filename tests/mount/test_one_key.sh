@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
-# Goal: four writers and four readers of one key, values of 1 to 1,000,000 bytes by one write(2) each: no read is empty,
-# mixed or stale; meanwhile, and without them, a get of a quiet key that is cached is a single request of the kernel.
-# Each writer writes ROUNDS values (600). The writers use rename; with TIMED=1 they use `>`.
+# Goal: with four writers and four readers of one key, no read is empty, mixed or stale. Each value has 1 to 1,000,000 bytes and
+# is written with one write(2). With or without that load, a get of a cached, unchanged key takes a single FUSE request.
+# Each writer writes ROUNDS values (default 600). The writers use rename, or `>` with TIMED=1.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 method=rename
 ! is_timed || method=truncate
 mount_store || exit 1
 
-# requests OPERATION: how many of these the kernel has sent.
+# requests OPERATION: prints how many FUSE requests of this type the kernel has sent.
 requests() { sed -n "s/^quorumfs_fuse_requests_total{operation=\"$1\"} //p" "$work/metrics"; }
-counted() { # sets $opens, $others and $asked: what 1,000 gets of the quiet key cost
+counted() { # Sets $opens, $others and $asked to the requests that 1,000 gets of the unchanged key cause.
   local before_opens before_others before_asked i
   look() {
     cat "$mnt/.quorumfs/metrics" >"$work/metrics"
@@ -31,10 +31,10 @@ END
 
 echo quiet >"$mnt/quiet"
 cat "$mnt/quiet" >/dev/null
-sleep 1.1 # if that reader met the `>`, nothing is cached for a second
+sleep 1.1 # If that read raced with the `>`, the file is not cached for a second.
 cat "$mnt/quiet" >/dev/null
 counted
-# Looking at the metrics is an open and some reads itself; so is starting python.
+# Reading the metrics and starting Python cause a few additional requests.
 if [ "$opens" -ge 1000 ] && [ "$opens" -le 1005 ] && [ "$others" -le 40 ]; then
   ok "1,000 gets of a quiet key are 1,000 opens, and nothing else"
 else

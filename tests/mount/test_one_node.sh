@@ -1,20 +1,21 @@
 #!/usr/bin/env bash
-# Goal: neither a full disk nor whoever may write to the directory of one node can stop the others, or the process that they
-# share: on file systems that have no room for mapped memory either, while it runs and when it is started beside that disk.
+# Goal: neither a full disk nor a user who can write to one node's directory can stop the other nodes or the daemon. This
+# includes filesystems on which stores to mapped memory fail for lack of space, and disks that are already full at startup.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
 export keys=30
 random_bytes 9000 >"$work/value"
 
 is_failed() { case $(state "$1") in failed:*) ;; *) return 1 ;; esac; }
-fill() { # DIRECTORY: to the last block
+fill() { # DIRECTORY: fills its filesystem to the last block.
   dd if=/dev/zero of="$1/ballast" bs=64K status=none 2>/dev/null
   sync -f "$1"
   dd if=/dev/zero of="$1/ballast2" bs=1K status=none 2>/dev/null
   sync -f "$1"
 }
-# New names each time: a node gives its spare space back to a full disk, and can overwrite in that for ever.
-write_until_failed() { # NODE: renames, too, so that a start finds what it has to complete
+# Each call uses new names. A node releases its reserved space on a full disk, and could overwrite existing keys in that space
+# indefinitely.
+write_until_failed() { # NODE: also renames files, so that the next start has transactions to complete.
   local file
   for file in "$mnt/$(now_ms)-"{1..20}; do
     cp "$work/value" "$file.new" && mv "$file.new" "$file" || return 1
@@ -22,7 +23,7 @@ write_until_failed() { # NODE: renames, too, so that a start finds what it has t
   is_failed "$1"
 }
 
-# beside NAME SIZE MKFS...: node 2 on a small disk of its own.
+# beside NAME SIZE MKFS...: runs the checks with node 2 on a small filesystem of its own.
 beside() {
   local name=$1 disk=$work/$1 size=$2 before
   shift 2
@@ -63,14 +64,15 @@ beside() {
 beside ext4 40M mkfs.ext4 -q -b 1024 -m 0
 beside btrfs 130M mkfs.btrfs -q
 
-# Somebody may write to the directory of node 2.
+# Another process tampers with the directory of node 2.
 store=$work/store
 mount_store || exit 1
 dir=$store/node-2
 passes "keys are written" write_all first
 within 60 is_settled
 rebuilt() { [ "$(status_number replicas_rebuilt)" -gt "$1" ] && is_up 2; }
-written_and_rebuilt() { write_all "$1" && rebuilt "$2"; } # TEXT BEFORE: it has to be used to notice anything
+# TEXT BEFORE: writes first, because a node notices damage only when it is used.
+written_and_rebuilt() { write_all "$1" && rebuilt "$2"; }
 while_running() { # NAME COMMAND...
   local name=$1 before
   shift

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: a wrong command line is one clear line, exit status 2, and nothing is made or changed.
+# Goal: an invalid command line produces a one-line error and exit status 2, and creates or changes nothing.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 
@@ -48,7 +48,7 @@ fails_with 2 "node 1: $work/file: is not" "a file as node 1" "$QUORUMFS" mount -
 fails_with 2 "mountpoint /proc/xx" "a mountpoint that cannot be made" \
   "$QUORUMFS" mount -c -o "store=$store" /proc/xx
 for command in mount umount get delete status; do
-  [ "$command" = status ] && wrong_usage=3 || wrong_usage=2 # the others of status tell the store's health
+  [ "$command" = status ] && wrong_usage=3 || wrong_usage=2 # `status` uses the exit statuses 0 to 2 to report the store's health.
   fails_with "$wrong_usage" "the path is empty" "$command of an empty path" bash -c 'cd "$1" && "$2" "$3" ""' - "$mnt" "$QUORUMFS" $command
 done
 fails_with 2 "the path is empty" "put of an empty path" "$QUORUMFS" put "" v
@@ -110,7 +110,7 @@ fails_with 2 "option nodes=2: the store has 3 replicas of each key" "fewer nodes
 mount_store existing,node2="$work/second" || exit 1
 is "$(status_number nodes) $(status_number replicas)" "3 3" "an existing store gives the defaults"
 
-# ---- copies of a store one of whose nodes has a directory elsewhere ----
+# ---- copies of a store that has one node in an external directory ----
 echo original >"$mnt/k"
 within 60 is_settled
 unmount_store
@@ -142,19 +142,19 @@ is "$(cat "$mnt/k") $(state 2)" "original up" "a store that was renamed finds it
 unmount_store
 store=$work/elsewhere
 cp -a "$work/moved" "$store"
-rm -r "$work/moved" # as mv does from one filesystem to another
+rm -r "$work/moved" # Copy and remove, as mv does between filesystems.
 fails_with 2 "if it was moved, mount with -o node2=$work/second" "a store on another filesystem may be a copy" \
   "$QUORUMFS" mount -o "store=$store" "$mnt"
 mount_store node2="$work/second" || exit 1
 is "$(cat "$mnt/k") $(state 2)" "original up" "with the same directory again it is mounted"
 
-# ---- another number of nodes ----
+# ---- a different number of nodes ----
 unmount_store
 mount_store nodes=4 || exit 1
 has "$(cat "$work/out")" "moving its data from 3 nodes, 3 replicas to 4 nodes, 3 replicas" "mount tells that another number moves data"
 unmount_store
 
-# ---- limits of the process: named, and no disk's fault ----
+# ---- resource limits: the error names the limit instead of blaming a disk ----
 limited_mount() { (ulimit "$@" && "$QUORUMFS" mount -o "store=$work/limits,timeout=30000" "$mnt"); }
 passes "a low soft limit of open files is raised" limited_mount -S -n 20
 passes "all nodes are up" grep -q '^HEALTHY' "$mnt/.quorumfs/status"
@@ -162,7 +162,7 @@ passes "all nodes are up" grep -q '^HEALTHY' "$mnt/.quorumfs/status"
 fails_with 1 "the limit of 100 open files is too low: 5 nodes need 224; raise it (ulimit -H -n)" "a low hard one is named" \
   limited_mount -n 100
 fails_with 1 "KiB of memory is too low" "as is one of memory" limited_mount -v 400000
-# Root has as many threads as it likes.
+# The limit on threads does not apply to root, so this check runs as another user.
 mkdir "$work/user" && cp "$QUORUMFS" "$work/user/quorumfs" && mkdir "$work/user/mnt"
 chmod 755 "$work"
 as_user_of_few() {
@@ -179,7 +179,7 @@ else
   skip "and one of threads" "needs the right to mount"
 fi
 
-# Each flag that goes on to the kernel, with the output in a pipe, which nobody may keep open.
+# Try each flag that is passed on to the kernel. The output goes to a pipe, which no background process may keep open.
 mkdir "$work/flags"
 for flag in auto_unmount nodiratime noatime nostrictatime dirsync nosuid nodev noexec exec rw; do
   passes "$flag mounts" limited 60 bash -o pipefail -c '"$0" mount -o "ephemeral,$1" "$2" 2>&1 | cat' "$QUORUMFS" "$flag" "$work/flags"

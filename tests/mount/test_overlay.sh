@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: containers' layers: an overlay whose upper layer is in the mount shows what a plain directory shows after the same
-# work, also when it is mounted again, and when the store is.
+# Goal: the mount can hold the upper layer of an overlay filesystem, as containers use it. After the same operations, the
+# overlay has the same content as a plain directory, also after the overlay or the store is remounted.
 . "$(dirname "$0")/../lib/tap.sh"
 
 plain=$work/plain low=$work/low merged=$work/merged
@@ -26,7 +26,7 @@ fi
 fails_with 1 "the overlay at $merged has a layer in it" "umount names an overlay that uses the store" "$QUORUMFS" umount "$mnt"
 umount "$merged"
 
-# Everything but times, sizes and counts of links of directories, and what git notes of times and inodes.
+# Describes a tree. It omits all times, the sizes and link counts of directories, and git's files that record times or inodes.
 tree_of() {
   (
     cd "$1" || exit
@@ -39,7 +39,7 @@ same() { # WHAT
   if diff <(tree_of "$plain") <(tree_of "$merged") >"$work/diff"; then ok "$1"; else not_ok "$1" "$(head -40 "$work/diff")"; fi
 }
 
-# The image: what lies below.
+# Create the lower layer, which stands for a container image.
 (
   cd "$low" || exit 1
   mkdir -p etc/ssl var/lib/many usr/bin home/deep/er
@@ -77,7 +77,7 @@ change() {
   truncate -s 10 home/moved/er/file
   chown 1234 etc/ssl/cert
 }
-upgrade() { # as dpkg replaces the files of a package, and tar those of a backup
+upgrade() { # Replaces files as dpkg does in an upgrade, and as tar does when it restores a backup.
   local file
   for file in usr/bin/tool usr/bin/renamed home/old; do
     echo "new $file" >"$file.dpkg-new"
@@ -94,11 +94,12 @@ clear_all() {
   mkdir var && echo left >var/left
 }
 
-# step WORK NAME: does it in both places; they stay the same, also when the overlay is mounted again.
+# step WORK NAME: runs the function WORK in the plain directory and in the overlay. Checks that both have the same content, also
+# after the overlay is remounted.
 step() {
   local at said
-  # A Linux of today answers ESTALE for a name that it has looked up when another one of the same file is removed, whatever
-  # FUSE filesystem is the upper layer: each step begins with an overlay that has looked up nothing.
+  # With any FUSE upper layer, current Linux kernels return ESTALE for a cached name after another hard link to the file is
+  # removed. Each step therefore starts with a freshly mounted overlay.
   mount_again "$options"
   for at in "$plain" "$merged"; do
     said=$(limited 120 bash -euc "$(declare -f "$1"); low=$low; cd $at; $1" 2>&1) || not_ok "$2 in $at" "$said"

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# Goal: under any partition keys with a quorum on the coordinator's side work, others fail clearly and soon; no
-# stale value is read; after healing all owners hold the same.
+# Goal: under any network partition, keys with a quorum on the coordinator's side work, and requests for other keys fail quickly
+# with a clear error. No stale value is read, and all replicas agree after the partition heals.
 #
 # TIMED=1 also checks how long the failures take, which depends on the speed of the machine.
 . "$(dirname "$0")/../lib/tap.sh"
-# Nodes silent for half of it are given up.
+# A node that is silent for half of this timeout is removed from the in-sync set.
 request_timeout_ms=3000
 # Without access times and automatic snapshots the store writes nothing by itself, so it is idle when a partition begins.
 mount_store faults,noatime,history=0 || exit 1
 export keys=40
-limit_ms=$((2 * request_timeout_ms + 10000)) # who waits without a deadline waits longer
+limit_ms=$((2 * request_timeout_ms + 10000)) # Only a request without a deadline would take longer than this.
 
 part() { "$QUORUMFS" partition "$mnt" "$1"; }
 partition() { cat "$mnt/.quorumfs/partition"; }
@@ -18,7 +18,7 @@ took_less() { [ -z "${TIMED-}" ] || passes "$3" test "$1" -lt "$2"; } # MS LIMIT
 round=0
 expected=()
 
-# Tries every key; notes in $work/tried which writes were acknowledged ("+ key text") and how the others failed.
+# Tries to write every key. Records the acknowledged writes ("+ key text") and the errors of the others in $work/tried.
 try_all() { # TEXT
   local i before elapsed all=()
   slowest=0 acknowledged=0
@@ -35,9 +35,10 @@ try_all() { # TEXT
     all+=("$elapsed")
     [ "$elapsed" -le "$slowest" ] || slowest=$elapsed
   done
-  most=$(printf '%s\n' "${all[@]}" | sort -n | sed -n "$((keys * 9 / 10))p") # a pause of the machine hits few
+  # Use the 90th percentile, because a stall of the machine affects only a few requests.
+  most=$(printf '%s\n' "${all[@]}" | sort -n | sed -n "$((keys * 9 / 10))p")
 }
-# Whatever is read is the last acknowledged value, or one that failed later with an unknown outcome.
+# Each read must return the last acknowledged value, or the value of a later write that failed with an unknown outcome.
 check_reads() {
   local i value before elapsed
   wrong=0 answered=0 slowest=0
@@ -57,7 +58,7 @@ check_reads() {
 all_up() { local i; for i in 1 2 3 4 5; do is_up "$i" || return 1; done; }
 heal() { # NAME
   part heal
-  # First this: a node that was silent may still be given up just after the healing.
+  # Wait for durability first, because a silent node can still be removed from the in-sync set just after the partition heals.
   passes "$1: settled" within 60 is_settled
   if within 60 all_up; then ok "$1: all nodes return"; else not_ok "$1: all nodes return" "$(cat "$mnt/.quorumfs/status")"; fi
   passes "$1: and settled with them" within 60 is_settled
@@ -73,7 +74,7 @@ within 60 is_settled
 remember_owners
 is "$(partition)" "1 2 3 4 5" "one group at first"
 
-# A majority is with the coordinator: everything goes on.
+# Checks that all requests succeed while the coordinator can reach a majority of the nodes.
 majority_holds() { # GROUPS
   round=$((round + 1))
   passes "$1: made" part "$1"
@@ -94,9 +95,9 @@ majority_holds '4>1'
 majority_holds '1>4 5>1'
 majority_holds '1 2 4 5 | 3 1>5'
 
-# Only a minority is: writes fail clearly, and nothing stale is read. Where two nodes answer, keys that both of them own
-# have their majority until the silence of the others is known.
-minority_fails() { # GROUPS [KEYS]: how many may be written at first
+# Checks that writes fail with a clear error and no stale value is read while the coordinator can reach only a minority. If two
+# nodes are reachable, keys with replicas on both keep their quorum until the other nodes are found to be silent.
+minority_fails() { # GROUPS [KEYS]: KEYS is the number of writes that may succeed at first.
   round=$((round + 1))
   passes "$1: made" part "$1"
   : >"$work/errors"
@@ -121,8 +122,8 @@ minority_fails '3 | 1 2 4 5'
 minority_fails '1>2 1>3 1>4'
 minority_fails '2>1 3>1 4>1 5>1'
 
-# Any grouping, one-way cuts, slow and lossy links at once, drawn by lot. The coordinator is with the lowest of the first
-# group; who it reaches in both directions counts.
+# Creates a random combination of groups, one-way cuts, and slow or lossy links. The coordinator is located with the lowest node
+# of the first group. A node counts towards the quorum if the coordinator can reach it in both directions.
 by_lot() {
   local node coordinator='' cuts='' good=0 first='' second='' third='' slow=0
   for node in 1 2 3 4 5; do
@@ -137,7 +138,7 @@ by_lot() {
       1) cuts+=" $node>$coordinator" ;;
       *)
         good=$((good + 1))
-        # Slow but in time, and some loss: still of the quorum.
+        # A node with a short delay or slight message loss still counts towards the quorum.
         if [ $((RANDOM % 3)) -eq 0 ]; then
           slow=1
           if [ $((RANDOM % 2)) -eq 0 ]; then echo 100 >"$mnt/.quorumfs/nodes/$node/delay"; else echo 0.1 >"$mnt/.quorumfs/nodes/$node/drop"; fi
@@ -164,7 +165,7 @@ by_lot() {
 keys=12
 for ((lot = 0; lot < ${PARTITIONS:-1}; lot++)); do by_lot; done
 
-# Changing partitions under writers, and views with them.
+# Change the partition, and thus the view, repeatedly while writers are running.
 unmount_store
 mount_store faults,timeout=2000 || exit 1
 stop=$work/stop
@@ -202,7 +203,7 @@ unmount_store
 request_timeout_ms=30000
 mount_store faults || exit 1
 
-# What is no partition.
+# Invalid descriptions of a partition are rejected.
 part '1 2 3 | 4 5'
 for text in '1 2 3 | 4' '1 2 3 | 4 5 5' '1 2 3 | 4 6' '| 1 2 3 4 5' '1 2 3 4 5 |' '1>1' '1>' '1 > 9' 'healing' '1 2 3 4 5; 1>2' '1>2 | 3'; do
   fails_with 2 "partition: " "'$text' is refused" "$QUORUMFS" partition "$mnt" "$text"
@@ -214,7 +215,7 @@ passes "what is printed can be written" bash -c "printf '1 2 3 | 4 5\n1>2 3>1\n'
 is "$("$QUORUMFS" partition --json "$mnt")" '{"partition": "1 2 3 4 5\n1>2 3>1"}' "'partition --json' is JSON"
 heal "in the end"
 
-# The commands.
+# Test the command-line interface for nodes and faults.
 is "$("$QUORUMFS" nodes "$mnt" | wc -l)" 6 "'nodes' prints a table"
 passes "'nodes --json' is JSON of five nodes" bash -c "'$QUORUMFS' nodes --json '$mnt' | python3 -c 'import json,sys; assert [n[\"node\"] for n in json.load(sys.stdin)] == [1,2,3,4,5]'"
 passes "'nodes' takes a node down" "$QUORUMFS" nodes "$mnt" 2 down

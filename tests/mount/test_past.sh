@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: .quorumfs/at and .quorumfs/snapshots show the store as it was, read-only, to root and to who mounted it.
+# Goal: .quorumfs/at and .quorumfs/snapshots show earlier states of the store. They are read-only, and accessible to root and to
+# the user who mounted the store.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 chmod 755 "$work"
@@ -7,10 +8,10 @@ mount_store "history_step=500${allow_other:+,allow_other}" || exit 1
 export at=$mnt/.quorumfs/at snapshots=$mnt/.quorumfs/snapshots
 count_moments() { ls "$at" | wc -l; }
 newest_has() { [ "$(cat "$at/-0s/$1" 2>/dev/null)" = "$2" ]; }
-# All that a file has, but for its number and the time of its last reading.
+# Prints the metadata of every file in a tree, except for the inode number and atime.
 describe() { (cd "$1" && find . -mindepth 1 -printf '%p %y %m %U %G %s %n %T@ %C@ %l\n' | sort && getfattr -R -h -d -m - . | sort); }
 
-# --- as it was ---
+# --- a snapshot shows the earlier state ---
 mkdir -p "$mnt/dir/below"
 echo one >"$mnt/short"
 random_bytes 300000 >"$mnt/dir/long"
@@ -45,7 +46,7 @@ is "$(cd "$snapshots" && diff -rq --no-dereference first second | xargs)" "Only 
 Files first/link and second/link differ Only in second: moved Only in second: new Files first/short and second/short differ \
 Only in first: symlink" "diff -r of two moments finds each change"
 
-# --- numbers ---
+# --- inode numbers ---
 number() { stat -c %i "$1"; }
 is "$(number "$snapshots/first/unchanged")" "$(number "$snapshots/second/unchanged")" "an unchanged file keeps its number"
 is "$(stat -c %i "$mnt/short" "$snapshots"/*/short "$mnt/unchanged" "$snapshots/first/unchanged" | sort -u | wc -l)" 5 \
@@ -55,7 +56,7 @@ passes "cp from the past over the living file works" cp "$snapshots/first/short"
 is "$(cat "$mnt/short")" one "and brings the old value"
 passes "also where nothing has changed" cp "$snapshots/first/unchanged" "$mnt/unchanged"
 
-# --- read-only, and not for others ---
+# --- snapshots are read-only, and inaccessible to other users ---
 for command in "echo x >short" "echo x >>short" "touch made" "rm short" "mkdir made" "rmdir dir/below" "mv short other" \
   "chmod 0 short" "setfattr -n user.a -v b short" "ln short other" "ln -s short other" "truncate -s 0 short" \
   "mv $mnt/new ." "mv ../first ../third" "touch ../file"; do
@@ -80,7 +81,7 @@ fi
 tells_room() { "$QUORUMFS" status "$mnt" | grep -qE '^ +20[0-9-]+T[0-9:]+Z +[0-9.]+ KiB  first$'; }
 passes "status tells time and room of each snapshot" within 60 tells_room
 
-# --- automatic moments ---
+# --- automatic snapshots ---
 echo early >"$mnt/clock"
 passes "a change is followed by a moment" within 60 newest_has clock early
 sleep 1.1
@@ -93,16 +94,16 @@ passes "at/-0s is a symbolic link" test -L "$at/-0s"
 for name in -1000d 1999-01-01T00:00:00Z yesterday -1 -h -1x; do
   fails_with 1 "No such file" "at/$name is nothing" stat "$at/$name"
 done
-sleep 3 # times of directories follow within a second
+sleep 3 # Directory times are stored up to a second after the change.
 n=$(count_moments)
 cat "$mnt/clock" "$mnt/link" >/dev/null
 sleep 3
 is "$(count_moments)" "$n" "reading makes no moment"
 
-# --- the end ---
+# --- removal of a snapshot ---
 exec 5<"$snapshots/first/sparse"
 cat "$snapshots/first/short" >/dev/null && exec 6<"$snapshots/first"
-dd iflag=nocache count=0 status=none <&5 # what the kernel has cached stays readable
+dd iflag=nocache count=0 status=none <&5 # Drop the cached pages, which would otherwise stay readable.
 passes "rmdir ends a snapshot" rmdir "$snapshots/first"
 fails_with 1 "Stale file handle" "what was open in it is not read any more" head -c 10 <&5
 fails_with 1 "" "nor is a file opened anew that the kernel knows" cat /dev/fd/6/short
@@ -124,7 +125,7 @@ rmdir "$snapshots/second"
 no_past_row() { [ "$(sql 1 "select count(*) from record where dir like '/past/%' and kind <> 0")" = 0 ]; }
 passes "without moments no past version is left" within 60 no_past_row
 
-# --- more names than a page has ---
+# --- a listing of several pages ---
 mkdir "$mnt/many"
 (cd "$mnt/many" && seq 3000 | xargs touch)
 mkdir "$snapshots/many"

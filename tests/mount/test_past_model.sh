@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Goal: under four writers a snapshot equals a model of its moment, and stays so whatever happens to the store: past_model.py.
+# Goal: a snapshot taken under four concurrent writers matches a model of the store at that time (past_model.py). It stays
+# unchanged whatever happens to the store afterwards.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 export top
 model() { python3 "$top/tests/mount/past_model.py" "$mnt" "$QUORUMFS" "$1" "$work/saved"; }
 is_healthy() { "$QUORUMFS" status "$mnt" | head -1 | grep -q ^HEALTHY && ! "$QUORUMFS" status "$mnt" | grep -q ^moving; }
-# The kernel keeps what it has read of a snapshot, so each check has a new mount.
+# The kernel caches what it has read from a snapshot, so each check uses a new mount.
 check_anew() { # NAME [OPTIONS]
   unmount_store
   mount_store "history_step=300${2:+,$2}" || exit 1
@@ -44,7 +45,7 @@ within 120 is_healthy
 check_anew "and when it has, too"
 has "$("$QUORUMFS" scrub --json "$mnt")" '"mended_rows": 0' "the replicas agree on the past"
 
-mended=$(status_number mended_records) # whoever meets such a row mends it, also before the scrub
+mended=$(status_number mended_records) # Any read of a corrupt row repairs it, even before the scrub.
 set_state 1 down
 sqlite3 "$store/node-1/replica.db" "update record set data = 'rot' where dir like '/past/%' and kind = 1 and rowid % 3 = 0"
 set_state 1 up

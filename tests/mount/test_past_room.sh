@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Goal: automatic moments give way before a write fails; snapshots stay, are named, and can be ended on a full disk.
-# ROUNDS is the number of overwrites (100).
+# Goal: automatic snapshots are discarded before a write fails for lack of space. Named snapshots are kept and reported, and
+# they can be removed on a full disk.
+# ROUNDS is the number of overwrites (default 100).
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
 mount_shared_disk 120m
@@ -8,14 +9,14 @@ mount_store history_step=200 || exit 1
 export at=$mnt/.quorumfs/at snapshots=$mnt/.quorumfs/snapshots
 random_bytes 1000000 >"$work/value"
 available() { df -k --output=avail "$mnt" | tail -1; }
-fill() { # PREFIX: prints how many fitted
+fill() { # PREFIX: writes files until the disk is full, and prints their number.
   local i=0
   while cp "$work/value" "$mnt/$1$i" 2>"$work/error"; do i=$((i + 1)); done
   rm -f "$mnt/$1$i"
   echo $i
 }
 
-# --- history gives way ---
+# --- history is discarded to free space ---
 set_state 5 down
 overwrite() { # FLAGS OF DD
   local i
@@ -26,7 +27,7 @@ overwrite() { # FLAGS OF DD
 }
 overwrite
 is $? 0 "one key of 1 MB is overwritten on a small disk, with a node down: no ENOSPC"
-overwrite_in_place() { # until the moments have filled the disk
+overwrite_in_place() { # Overwrites until the automatic snapshots have filled the disk.
   for _ in {1..20}; do
     overwrite conv=notrunc || return 1
     ! grep -q "automatic moments end" "$work/log" || break
@@ -36,7 +37,7 @@ overwrite_in_place
 is $? 0 "nor when it is written in place"
 has "$(cat "$work/log")" "automatic moments end" "moments had to end for that"
 passes "some are left" test "$(ls "$at" | wc -l)" -gt 0
-within 60 test -e "$at/-0s" # no two moments have the same second, so their times may be ahead of the clock
+within 60 test -e "$at/-0s" # Each automatic snapshot gets a distinct second, so their times can be ahead of the clock.
 passes "and are whole" cmp "$at/-0s/hot" "$work/value"
 set_state 5 up
 within 60 is_up 5
@@ -58,7 +59,7 @@ again=$(fill second)
 passes "and as much fits after deletes as before ($with_history, $again)" test "$again" -ge $((with_history - 2))
 rm "$mnt"/second*
 
-# --- but not to the undelete that reads them ---
+# --- history is not discarded while an undelete reads it ---
 mkdir "$mnt/photos" "$work/elsewhere"
 photos=$((with_history * 2 / 3))
 for ((i = 1; i <= photos; i++)); do cp "$work/value" "$mnt/photos/$i"; done
@@ -75,7 +76,7 @@ again=$(fill second)
 passes "it does when it is closed ($again)" test "$again" -ge $((with_history - 2))
 rm "$mnt"/second*
 
-# --- snapshots do not ---
+# --- named snapshots are never discarded ---
 for ((i = 0; i < with_history / 2; i++)); do cp "$work/value" "$mnt/kept$i"; done
 mkdir "$snapshots/large"
 rm "$mnt"/kept*

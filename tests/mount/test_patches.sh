@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Goal: a short write within a long file is stored as a patch of its own size, survives kill -9, and joins its chunk later. No reader,
-# snapshot, time or timestamp notices the join.
+# Goal: a small write inside a large file is stored as a patch of the same size, survives kill -9, and is later compacted into
+# its chunk. Compaction is invisible to readers and snapshots, and changes no time or timestamp.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 options=nodes=3,replicas=3,noatime,history_step=3600000
 
-# update FILE COUNT SEED [PID]: writes 8 KiB so many times into the mount's FILE and into its model; then kills PID at once.
+# update FILE COUNT SEED [PID]: makes COUNT writes of 8 KiB to FILE in the mount and to its reference copy. If PID is given, it
+# kills that process immediately afterwards.
 update() {
   python3 - "$mnt/$1" "$work/$1" "${@:2}" <<'END'
 import os, random, sys
@@ -21,7 +22,7 @@ END
 }
 make_file() { random_bytes 1048576 >"$work/$1" && cp "$work/$1" "$mnt/$1"; }
 is_right() { dd if="$mnt/$1" iflag=direct bs=1M status=none | cmp - "$work/${2:-$1}"; }
-# The patches that no whole row has replaced.
+# Queries the patches on node 1 that compaction has not yet replaced with a whole chunk.
 unjoined() {
   wait_for_tables
   sql 1 "select $1 from chunks p where patch_offset is not null and not exists (select 1 from chunks w where w.patch_offset is null and

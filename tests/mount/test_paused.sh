@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Goal: the daemon stands still for longer than any request may take, as on a machine that is paused: when it goes on, no node is
-# taken for silent, and no request fails.
+# Goal: the daemon can be paused for longer than the request timeout, as on a suspended machine. When it resumes, no node is
+# suspected and no request fails.
 . "$(dirname "$0")/../lib/tap.sh"
-timeout_s=10 # a node whose disk is slow for half of it is given up, pause or not
+timeout_s=10 # A node whose disk stalls for half of this time is suspected even without a pause.
 ! is_over_etcd || timeout_s=2
 mount_store timeout=$((timeout_s * 1000)) || exit 1
 passes "settled" within 60 is_settled
@@ -34,7 +34,7 @@ for round in $(seq "$(scaled "${PAUSES:-2}")"); do
   before=$(rounds)
   passes "$round: traffic" within 60 went_on
   pause_daemon || not_ok "$round: the daemon stops"
-  sleep $((2 * timeout_s)) # the pause itself: two timeouts
+  sleep $((2 * timeout_s)) # The pause lasts two request timeouts.
   kill -CONT "$daemon"
   before=$(rounds)
   passes "$round: it goes on after the pause" within 60 went_on

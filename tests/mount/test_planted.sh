@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Goal: who can write into a directory of the store makes the daemon write, truncate, remove or show no file elsewhere, by no link
-# that he plants there, and keeps no command waiting.
+# Goal: an attacker who plants links in a directory of the store cannot make the daemon write, truncate, remove or reveal a file
+# elsewhere, and cannot make a command hang.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 
-# A replica's lock is opened first: what stands in its place keeps the others from being reached.
+# The files are tested in groups. A node opens its lock file first, so a link there would keep it from reaching the other files.
 lock=(replica.lock)
 file=(replica.db)
 aside=(replica.new replica.damaged replica.damaged.txt)
@@ -21,7 +21,7 @@ prepare() {
   before=$(elsewhere)
 }
 
-# plant KIND NAME...: at node 1 links in these places, to a file, to nothing, or to a directory with a replica.
+# plant KIND NAME...: replaces these files of node 1 with links to a file, to a missing path, or to a directory with a replica.
 plant() {
   local kind=$1 name
   for name in "${@:2}"; do

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a PostgreSQL database in the mount survives `pg_ctl -m immediate stop` again and again, while another program writes files of
-# 800 MB to the disk that all nodes share. ROUNDS is the number of recoveries (3). The test needs root.
+# Goal: a PostgreSQL database in the mount survives repeated `pg_ctl -m immediate stop`, while another program writes files of
+# 800 MB to the disk that all nodes share. ROUNDS is the number of recoveries (default 3). The test needs root.
 . "$(dirname "$0")/../lib/tap.sh"
 rounds=${ROUNDS:-3}
 bin=$(printf '%s\n' /usr/lib/postgresql/*/bin | tail -1)
@@ -18,7 +18,7 @@ as_postgres() { (cd / && exec setpriv --reuid=postgres --regid=postgres --init-g
 query() { as_postgres "$bin/psql" -h "$work/socket" -AtXq -d postgres -c "$1"; }
 control() { as_postgres "$bin/pg_ctl" -D "$data" -l "$work/socket/log" "$@" >>"$work/pg" 2>&1; }
 begin() { control -w -t 600 -o "-k $work/socket -c listen_addresses=''" start; }
-# Each transaction of pgbench adds the same to an account, a teller and a branch, and notes it.
+# Each pgbench transaction adds the same amount to an account, a teller and a branch, and records it in pgbench_history.
 sums() {
   query "select (select sum(abalance) from pgbench_accounts) = (select coalesce(sum(delta), 0) from pgbench_history)
             and (select sum(tbalance) from pgbench_tellers) = (select sum(bbalance) from pgbench_branches)"

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Goal: after the power failed for all nodes at once, what fsync(2) returned success for is there (with -o sync:
-# everything acknowledged), the rest is one of the versions written since or not there, nothing is mixed, and the store
-# opens. The disk is tests/lib/powerloss.c.
+# Goal: after a power failure on all nodes, the store opens and has every change for which fsync(2) succeeded. With -o sync it
+# has every acknowledged change. Later changes may be lost, but no value is a mixture of versions. tests/lib/powerloss.c
+# simulates the disk.
 . "$(dirname "$0")/../lib/tap.sh"
 rounds=${POWER_ROUNDS:-4}
 live=$work/live disk=$work/disk
 
-preload powerloss.so QFS_LIVE="$live" QFS_DISK="$disk" # a disk that forgets
+preload powerloss.so QFS_LIVE="$live" QFS_DISK="$disk" # Simulate a disk that loses unsynced writes.
 
 fresh_disk() {
   rm -rf "$live" "$disk"
@@ -20,7 +20,7 @@ power_fails() { # drop|torn
     { not_ok "the power fails"; exit 1; }
 }
 
-# Creation: cut at any of its steps, the next start serves; what is synced then stays.
+# Cut the power at a random step of the store's creation. The next start must succeed, and data synced after it must persist.
 bad=0
 for ((i = 0; i < ${POWER_STARTS:-8}; i++)); do
   fresh_disk
@@ -41,7 +41,7 @@ for ((i = 0; i < ${POWER_STARTS:-8}; i++)); do
 done
 is "$bad" 0 "a store whose creation was cut short serves at the next start, and keeps what is synced then"
 
-# A node moves to another directory: cut at any step, the next start serves, by the old directory or the new one.
+# Cut the power at various steps while a node moves to another directory. The next start must succeed with either directory.
 fresh_disk
 mount_store timeout=60000 || exit 1
 random_bytes 300000 >"$work/value"
@@ -53,7 +53,7 @@ for ((i = 0; i < moves; i++)); do
   rm -rf "$live" "$disk"
   cp -a "$work/unmoved" "$live"
   python3 "$top/tests/lib/powerloss.py" begin "$live" "$disk"
-  cut=$((1 + i * 40 / moves)) kind=torn # all of the move, and some of the start
+  cut=$((1 + i * 40 / moves)) kind=torn # The cuts cover the whole move and part of the startup.
   [ $((i % 3)) -ne 0 ] || kind=drop
   QFS_CUT=$cut mount_store "timeout=60000,node2=$live/elsewhere" >/dev/null
   power_fails "$kind"
@@ -65,8 +65,8 @@ for ((i = 0; i < moves; i++)); do
 done
 is "$bad" 0 "a store whose node was moving to another directory serves at the next start"
 
-# Traffic: cut at a moment that the writers choose, or at a step of the disk; starting again is cut too.
-# The deadline is long, so that a busy machine does not fail an operation.
+# Cuts the power under traffic, either after a number of operations or at a disk operation, and also during the restart. The
+# timeout is long, so that no operation fails on a busy machine.
 traffic_rounds() { # MODE OPTIONS
   local round bad=0 kind operations=0 again options=timeout=60000$2
   fresh_disk

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Goal: programs that people use work in the mount as on any filesystem, for root and for an ordinary user: tar, rsync, cp,
-# git, sqlite3 in both modes, vim, make and the compiler, xargs -P, python, find, du, rm (programs.sh).
+# Goal: common programs work in the mount as on any filesystem, for root and for an ordinary user. programs.sh runs tar, rsync,
+# cp, git, sqlite3 in two journal modes, vim, make, the compiler, xargs -P, python, find, du and rm.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 chmod 755 "$work"
 mount_store "$allow_other" || exit 1
 cp "$(dirname "$0")/programs.sh" "$work/programs.sh"
 
-# report WHO: turns the lines of programs.sh into points.
+# report WHO: converts the output of programs.sh into test points.
 report() {
   local line
   while IFS= read -r line; do
@@ -17,7 +17,7 @@ report() {
     *) diag "$line" ;;
     esac
   done
-  # Whoever ends early has too few.
+  # A run that ended early has too few test points.
   if [ "$((points - before))" -ge 82 ]; then ok "$1: all was run"; else not_ok "$1: all was run" "$((points - before)) points"; fi
 }
 before=0

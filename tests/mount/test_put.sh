@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Goal: what `quorumfs put` makes has the owner, the mode and the access lists of what `>` makes there.
+# Goal: a file that `quorumfs put` creates has the same owner, mode and ACLs as a file that `>` creates in the same place.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 mount_store "$allow_other" || exit 1
 
 look() { (cd "$1" && find . -exec stat -c '%n %A %u %g' {} + -exec getfacl -p {} + | sort); }
 
-# In $mnt/put and $mnt/shell, which were made alike: a key, one in new directories, one long value.
+# put_all and write_all create the same files in the identical directories $mnt/put and $mnt/shell. The files include a plain
+# key, a key in new directories and a large value.
 put_all() {
   "$QUORUMFS" put "$mnt/put/new" x && "$QUORUMFS" put "$mnt/put/a/b/deep" x && "$QUORUMFS" put "$mnt/put/if" x --if-timestamp 0 &&
     head -c 3000000 /dev/zero | "$QUORUMFS" put "$mnt/put/long" -
@@ -79,7 +80,7 @@ echo below | tee "$mnt/d/key" >"$mnt/file"
 echo other >"$work/other"
 if mount -t tmpfs none "$mnt/d" 2>/dev/null; then
   mount --bind "$work/other" "$mnt/file"
-  mount --bind "$mnt/dir" "$mnt/a" # the store's own, by another name
+  mount --bind "$mnt/dir" "$mnt/a" # This mounts a directory of the same store at a second path.
   for path in d/key d/in/new d file a/b/deep; do
     fails_with 1 "$mnt/$path: lies on another filesystem" "put to $path" "$QUORUMFS" put "$mnt/$path" x
     fails_with 2 "$mnt/$path: lies on another filesystem" "get of $path" "$QUORUMFS" get "$mnt/$path"

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Goal: what fs/doc/scripting.md recommends for tests of one's own works as it stands there.
+# Goal: the recipes in fs/doc/scripting.md for using quorumfs in a project's own tests work as written.
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/packages.sh"
 export TMPDIR=$work/tmp
 mkdir "$TMPDIR" "$work/recipes" "$work/bin"
 is_clean() { [ -z "$(ls -A "$TMPDIR")" ] && ! grep -q " $TMPDIR/" /proc/self/mountinfo; }
 
-# Each block of code that begins with the comment "# NAME" is the file NAME.
+# Extract each code block that begins with the comment "# NAME" into the file NAME.
 awk -v dir="$work/recipes/" '
   /^```/ { file = ""; first = $0 != "```"; next }
   first && /^# [A-Za-z_]+(\.[a-z]+)?$/ { file = dir $2 }
@@ -45,8 +45,8 @@ sed 's/= blue/= red/' colour.bats >wrong.bats
 quorumfs with bats wrong.bats >"$work/wrong" 2>&1
 is "$?" 1 "one that fails is told by the exit status"
 
-# --- a container, without one ---
-# packages_missing build on a machine without anything.
+# --- the container recipe, checked without a container runtime ---
+# With an empty PATH, packages_missing lists all packages that the build needs.
 wanted=$(PATH=/nonexistent packages_missing build 2>"$work/none" | sort | tr '\n' ' ')
 given=$(sed -n '/apt-get install/,/[^\\]$/p' Dockerfile | tr -s ' \\' '\n' | grep -xE 'gcc|fuse3|meson|ninja-build|pkg-config|protobuf-c-compiler|glib-networking|lib.*-dev' | sort | tr '\n' ' ')
 is "$given" "$wanted" "the image has the packages that the build needs"
@@ -54,7 +54,7 @@ built=$(sed -n '/meson setup/,$p' Dockerfile | tr -d '\\\n' | tr -s ' ' | sed 's
 installed=$(grep -E '^(meson setup|sudo meson install) ' "$top/fs/doc/operations.md" | sed 's/sudo //; 1s/$/ \&\&/' | paste -sd ' ')
 is "$built" "$installed" "and is built as fs/doc/operations.md installs it"
 
-# As the runtime would start it: namespaces of its own, the usual capabilities and SYS_ADMIN, few devices.
+# Imitates a container runtime, with separate namespaces, the default capabilities plus SYS_ADMIN, and only a few devices.
 in_container() {
   local device
   mkdir "$work/dev" && mount -t tmpfs -o dev,mode=755 none "$work/dev" || return

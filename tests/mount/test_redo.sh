@@ -1,19 +1,19 @@
 #!/usr/bin/env bash
-# Goal: whatever happens to the redo log of one node (storage/log/redo.h), while the daemon runs or after it was killed, all
-# that was acknowledged is there, nothing older comes back, and all owners agree.
+# Goal: damage to one node's redo log (storage/log/redo.h), while the daemon runs or after it was killed, loses no acknowledged
+# write. No older version reappears, and all replicas agree.
 . "$(dirname "$0")/../lib/tap.sh"
 options=timeout=60000
 mount_store $options || exit 1
 start_traffic crash "$SEED"
 
 redo_of() { echo "$store/node-$1/replica.db-redo"; }
-# Other bytes at some place of what is there.
+# Overwrites three bytes inside the file with random data.
 flip() { # FILE PLACE
   local size
   size=$(stat -c %s "$1" 2>/dev/null || echo 0)
   [ "$size" -eq 0 ] || random_bytes 3 | dd of="$1" bs=1 seek=$(($2 % size)) conv=notrunc 2>/dev/null
 }
-damage() { # HOW NODE: of its log
+damage() { # HOW NODE: damages the node's redo log.
   local file place=$((RANDOM * 32768))
   file=$(redo_of "$2")
   case $1 in
@@ -24,11 +24,12 @@ damage() { # HOW NODE: of its log
   older) [ ! -e "$work/older" ] || cp --sparse=always "$work/older" "$file" ;;
   a-directory) rm -f "$file" && mkdir "$file" && echo foreign >"$file/foreign" ;;
   garbage) random_bytes 10000000 >"$file" ;;
-  longer) for file in "$store"/node-*/replica.db-redo; do truncate -s 300G "$file"; done ;; # of all: nothing is lost
+  # This case extends the logs of all nodes, because it destroys no data.
+  longer) for file in "$store"/node-*/replica.db-redo; do truncate -s 300G "$file"; done ;;
   esac
 }
 
-# round HOW WHEN: traffic, in the middle of which the daemon is killed.
+# round HOW WHEN: kills the daemon under traffic, damages one log before or after the kill, and verifies the store.
 round() {
   local node=$((1 + RANDOM % 5)) wrong=
   [ "$1" != older ] || cp --sparse=always "$(redo_of "$node")" "$work/older" 2>/dev/null || rm -f "$work/older"
@@ -46,7 +47,7 @@ round() {
   is "$wrong" "" "all acknowledged is there: $1, $2 (node $node)"
   [ ! -d "$(redo_of "$node")" ] || rm -rf "$(redo_of "$node")"
 }
-# What was put behind a log stays there while the daemons come and go, and others are damaged.
+# The extension of the logs comes first, so that it stays in place during the later restarts and the other kinds of damage.
 for how in longer garbage flipped cut deleted another-nodes older a-directory; do round $how dead; done
 for how in flipped deleted; do round $how running; done
 within 60 is_settled

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: what a user asked of one mount is not lost silently at the next one, also after a kill; and commands say what is missing.
+# Goal: the options of one mount are not silently lost at the next mount, even after a kill. Commands report what is missing.
 . "$(dirname "$0")/../lib/tap.sh"
 mount_it() { # ARGUMENT...
   "$QUORUMFS" mount "$@" "$mnt" >"$work/out" 9>&- || exit 1

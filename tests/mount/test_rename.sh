@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Goal: a directory is renamed with everything below it in one step, also across kill -9 and beside writers in it; two
-# names are exchanged; what rename(2) refuses is refused.
+# Goal: a directory is renamed atomically with all its content, even across kill -9 and with concurrent writers in it. Two names
+# can be exchanged, and invalid renames fail as rename(2) specifies.
 . "$(dirname "$0")/../lib/tap.sh"
-# Under load a node may be slow; that is not what is tested here.
+# The long timeout tolerates nodes that are slow under load, which is not the subject of this test.
 request_timeout_ms=30000
 mount_store || exit 1
 
@@ -16,7 +16,7 @@ END
 }
 tree_of() { (cd "$1" && find . -printf '%p %y %m %T@ %l\n' | sort && find . -type f -print0 | sort -z | xargs -0 cat) | cksum; }
 
-# A tree of every kind.
+# Create a tree with every kind of file.
 mkdir -p "$mnt/a/sub/deep" "$mnt/a/empty"
 for i in 1 2 3 4 5 6 7 8; do echo "value $i" >"$mnt/a/sub/f$i"; done
 random_bytes 300000 >"$mnt/a/sub/deep/big"
@@ -44,7 +44,7 @@ is "$(rename2 none "$mnt/file" "$mnt/a" 2>&1)" EISDIR "a file not over a directo
 is "$(rename2 noreplace "$mnt/full" "$mnt/a" 2>&1)" EEXIST "nothing at all where that is asked for"
 is "$(tree_of "$mnt/a")" "$before" "and nothing changed by all that"
 
-# Exchange.
+# Test RENAME_EXCHANGE.
 echo one >"$mnt/one" && echo two >"$mnt/two"
 passes "files are exchanged" rename2 exchange "$mnt/one" "$mnt/two"
 is "$(cat "$mnt/one" "$mnt/two" | xargs)" "two one" "each has the other's value"
@@ -63,7 +63,7 @@ passes "trees with a link and a file of one name are exchanged" rename2 exchange
 rm "$mnt/right/same"
 is "$(stat -c %h "$mnt/other") $(cat "$mnt/other" "$mnt/left/same" | xargs)" "1 linked plain" "each is still what it was"
 
-# A whiteout is left under the old name.
+# RENAME_WHITEOUT leaves a whiteout at the old name.
 mkdir "$mnt/layer" "$mnt/layer/dir" && echo v >"$mnt/layer/file" && echo in >"$mnt/layer/dir/in" && echo old >"$mnt/layer/there"
 echo two >"$mnt/layer/linked" && ln "$mnt/layer/linked" "$mnt/layer/linked2"
 passes "a file is renamed, and a whiteout left" rename2 whiteout "$mnt/layer/file" "$mnt/layer/there"
@@ -76,7 +76,7 @@ is "$(cat "$mnt"/layer/{there,dir2/in,linked2,linked3} | xargs) $(stat -c %h "$m
 is "$(grep layer/file "$mnt/.quorumfs/events" | tail -2 | cut -d ' ' -f 2- | xargs -0)" "rename layer/file	layer/there
 mknod layer/file" "watchers are told of both"
 
-# Open files stay open, and what is written through them goes to the file under its new name.
+# Open descriptors stay valid, and writes through them reach the file under its new name.
 exec 7>>"$mnt/one/sub/f1" 8<"$mnt/one/sub/f2"
 mv "$mnt/one" "$mnt/moved"
 echo more >&7
@@ -89,7 +89,7 @@ mv "$mnt/moved" "$mnt/again"
 is "$(cat f3)" "value 3" "also when it is moved away under it"
 cd "$work" || exit 1
 
-# Writers beside.
+# Rename a directory while writers are working in it.
 mkdir "$mnt/busy0"
 writer() {
   local i at
@@ -106,7 +106,7 @@ writer() {
 writer 1 & w1=$!
 writer 2 & w2=$!
 moves=0
-# Both have written since the last move.
+# Succeeds when both writers have made progress since the last rename.
 wrote_more() { for w in 1 2; do [ "$(grep -c . "$work/written.$w")" -gt $((moves * 10)) ] || return 1; done; }
 while [ "$moves" -lt 8 ] && within 60 wrote_more && rename2 none "$mnt/busy$((moves % 2))" "$mnt/busy$(((moves + 1) % 2))"; do moves=$((moves + 1)); done
 touch "$work/stop"
@@ -120,7 +120,7 @@ is "$lost" 0 "and everything they wrote is in it ($moves moves, $(cat "$work"/wr
 is "$(ls "$at" | wc -l)" "$(cat "$work"/written.* | wc -l)" "and nothing else"
 passes "under one name" not test -e "$mnt/busy$(((moves + 1) % 2))"
 
-# Writes through open files, while the directory moves as often as it can: none may come too late with the old name.
+# Write through open descriptors while the directory is renamed continuously. No write may fail because it used the old name.
 mkdir "$mnt/swing0" && for i in 1 2 3 4; do echo "$i" >"$mnt/swing0/f$i"; done
 swing() {
   timeout 120 python3 - "$mnt/swing" "$((2 * $(scaled 200)))" <<'END'
@@ -149,7 +149,7 @@ END
 is "$(swing 2>&1)" moved "writes to open files in a directory that is renamed again and again never fail"
 is "$(cat "$mnt"/swing0/f? | fold -w 10 | sort -u)" yyyyyyyyyy "and arrive"
 
-# kill -9, while it is renamed to and fro.
+# Kill the daemon while a directory is renamed back and forth.
 files=$(scaled 150)
 mkdir -p "$mnt/k0/s"
 for ((i = 0; i < files; i++)); do echo "$i" >"$mnt/k0/s/f$i"; done
@@ -189,7 +189,7 @@ is "$lost $both" "0 0" "killed while it is renamed, a tree is whole under one of
 is "$(find "$mnt" -path "$mnt/.quorumfs" -prune -o -links 1 -printf '%i\n' -o -type d -printf '%i\n' | sort | uniq -d)" "" \
   "and no number was given twice"
 
-# What changes in a directory is noted there a second later, whatever has its name by then.
+# A directory's times are stored a second after a change. The update must reach the directory even if it is renamed meanwhile.
 mkdir "$mnt/t1" "$mnt/t2"
 touch -d '2001-02-03 04:05:06' "$mnt/t1" "$mnt/t2"
 : >"$mnt/t1/new"
@@ -231,7 +231,7 @@ mount_store || exit 1
 is "$(find "$mnt/nested" | sort)" "$nested" "what is seen then is what is stored"
 rm -rf "$mnt/nested"
 
-# Ten thousand keys, or NAMES.
+# Rename a tree of $NAMES keys (default 10,000).
 names=${NAMES:-10000}
 mkdir "$mnt/many"
 for ((i = 0; i < names / 100; i++)); do mkdir "$mnt/many/d$i" && (cd "$mnt/many/d$i" && for ((j = 0; j < 100; j++)); do echo "$j" >"f$j"; done); done
@@ -245,7 +245,7 @@ mount_store || exit 1
 is "$(rename2 none "$mnt/load/000" "$mnt/load/111" 2>&1)" "" "a directory with twice as many files is renamed"
 is "$(ls "$mnt/load")$(find "$mnt/load/111" -type f | wc -l)" 111$((2 * names + 1)) "all of it"
 
-# What was deleted, or is elsewhere by now, does not come back with an older timestamp.
+# A put with an older timestamp does not re-create a key that was deleted or moved away.
 old=$(date +%s%3N)
 old=$((old << 22))
 mkdir "$mnt/d"
@@ -265,7 +265,7 @@ mkdir "$mnt/none"
 has "$("$QUORUMFS" put "$mnt/none/k" old --timestamp "$old")" "superseded by" "also when there was no such directory then"
 is "$("$QUORUMFS" put "$mnt/none/k" old --timestamp "$((old + 9))")" applied "what is newer is taken"
 
-# Numbers.
+# Test inode numbers and file handles.
 inode=$(stat -c %i "$mnt/none" "$mnt/none/k" "$mnt/load/111/7" | tr '\n' ' ')
 ln "$mnt/none/k" "$mnt/other-name"
 cat >"$work/handle.py" <<'END'

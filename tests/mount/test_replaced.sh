@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Goal: node directories that are replaced by new ones, one after another, are rebuilt, once each, and no key is
-# lost although in the end a majority of the nodes is new. Directories that are exchanged, at rest or while the store runs, are
-# found again, and nothing is set aside or copied. Where a majority holds what is not the store's, the mount is refused.
+# Goal: node directories that are replaced by empty ones in turn are each rebuilt once, and no key is lost although finally a
+# majority of the nodes is new. Directories that are swapped, with the store mounted or unmounted, are recognised, and nothing
+# is quarantined or copied. The mount is refused if a majority of the directories holds foreign data.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 keys=30
@@ -41,14 +41,14 @@ is_refused() { # PART NAME
   is "$(diff <(echo "$before") <(files))" "" "$2: nothing is changed"
 }
 aside() { find "$store" -name 'replica.damaged*'; }
-serves_all() { # NAME: mounted, with all that was there
+serves_all() { # NAME: checks that the mounted store is in sync and has all its keys.
   passes "$1: all nodes are in sync" within 60 all_in_sync
   passes "$1: all keys are there" whole
   is "$(aside) $(status_number replicas_rebuilt)" " 0" "$1: nothing was set aside or copied"
   passes "$1: writes go on" bash -c "echo '$1' >'$mnt/after'"
   within 60 is_settled
 }
-rotate() { # NODE...: each gets the directory of the next one
+rotate() { # NODE...: gives each node the directory of the next one.
   local node last=$1
   mv "$store/node-$1" "$work/moved"
   for node in "${@:2}"; do mv "$store/node-$node" "$store/node-$last" && last=$node; done
@@ -56,7 +56,7 @@ rotate() { # NODE...: each gets the directory of the next one
 }
 found() { [ "$(grep -c 'its replica is now in' "$work/log")" -ge "$1" ]; }
 used_and_found() { echo 1 >"$mnt/after" && found "$1"; }
-# A node that is used looks at its files at once, and one that is not once in a timeout.
+# A node in use checks its files immediately. An idle node checks them once per request timeout.
 all=0 look=found request_timeout_ms=10000
 for nodes in "1 2" "3 1 5" "1 2 3 4 5"; do
   read -ra some <<<"$nodes"
@@ -64,7 +64,7 @@ for nodes in "1 2" "3 1 5" "1 2 3 4 5"; do
   mount_store || exit 1
   serves_all "directories of $nodes exchanged at rest"
   read -ra back < <(printf '%s\n' "${some[@]}" | tac | xargs)
-  pause_daemon # a node that looks between two moves finds no directory, and makes a new one
+  pause_daemon # A running node that found no directory between two moves would create a new one.
   rotate "${back[@]}"
   kill -CONT "$daemon"
   all=$((all + ${#some[@]}))
@@ -74,7 +74,7 @@ for nodes in "1 2" "3 1 5" "1 2 3 4 5"; do
   look=used_and_found request_timeout_ms=30000
 done
 
-# A disk at another's place, whose own disk is away; and one disk at both places.
+# Test one node's disk mounted in place of another's missing disk, and then one disk mounted in both places.
 mv "$store/node-2" "$work/away" && mv "$store/node-1" "$store/node-2"
 mkdir "$store/node-1" && chmod 700 "$store/node-1"
 mount_store || exit 1
@@ -106,9 +106,9 @@ mount_store || exit 1
 serves_all "its own store.conf"
 unmount_store
 
-# What was set aside with data stays when an empty replica is set aside after it.
+# A quarantined replica that has data is kept when an empty replica is quarantined later.
 records() { sqlite3 "$1" "select count(*) from record where kind = 1"; }
-replace_4() { # DIRECTORY WHAT: by another node's replica
+replace_4() { # DIRECTORY WHAT: replaces the replica of node 4 with another node's replica.
   rm "$store"/node-4/replica.db* && cp "$1"/replica.db* "$store/node-4" && mount_store || exit 1
   passes "node 4 with $2 is rebuilt" within 60 all_in_sync
   within 60 is_settled

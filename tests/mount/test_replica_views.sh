@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: .quorumfs/nodes/I/keys shows what that replica alone holds, read-only and never cached.
+# Goal: .quorumfs/nodes/I/keys shows the content of that node's replica alone. The view is read-only and never cached.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 mount_store nodes=5,replicas=3 || exit 1
@@ -20,7 +20,7 @@ chmod 640 "$mnt/colour"
 echo gone >"$mnt/gone" && rm "$mnt/gone"
 within 60 is_settled
 
-# Every key at exactly the nodes whose replica has the row.
+# Each key appears in the views of exactly those nodes whose replica has its row.
 wrong=
 for key in colour d/e/f/k d/e- d/link fifo large sparse d/n77; do
   dir=
@@ -52,7 +52,7 @@ ln -sfn elsewhere "$mnt/d/link"
 within 60 is_settled
 is "$(readlink "$(view "$at")/d/link")" elsewhere "that was changed"
 
-# Never cached, read-only.
+# The views are never cached and are read-only.
 exec 7<"$(view "$holder")/colour"
 echo green >"$mnt/colour"
 within 60 is_settled
@@ -78,7 +78,7 @@ is "$(stat -c %a "$(view 1)")" 500 "only the mounter may enter: directories that
 fails_with 1 "File name too long" "a long name" stat "$(view 1)/$(printf 'n%.0s' $(seq 256))"
 fails_with 1 "No such file" "a node that there is not" stat "$mnt/.quorumfs/nodes/6/keys"
 
-# A node that is down.
+# Test the view of a node that is down.
 set_state "$at" down
 fails_with 1 "Host is down" "reading at a node that is down" cat "$(view "$at")/large"
 fails_with 2 "Host is down" "listing at a node that is down" ls "$(view "$at")"
@@ -87,7 +87,7 @@ set_state "$at" up
 within 60 is_up "$at"
 passes "and it is back with the node" cmp "$mnt/large" "$(view "$at")/large"
 
-# A renamed value: its record moves, its chunks stay.
+# A rename moves a value's record to the replicas of the new key, but its chunks stay on their nodes.
 mv "$mnt/large" "$mnt/renamed"
 within 60 is_settled
 results=$(for i in 1 2 3 4 5; do
@@ -97,7 +97,7 @@ done | sort | uniq -c | awk '{ n += $1 } END { print n }')
 is "$results" 3 "a renamed value is whole, or its replica says that it has no data"
 unmount_store
 
-# With as many replicas as nodes all trees are the same.
+# If every node is a replica of every key, all views are identical.
 store=$work/store3
 mount_store nodes=3,replicas=3 || exit 1
 cp -r "$top/fs" "$mnt/fs"
@@ -114,7 +114,7 @@ is "$(diff -r --no-dereference "$(view 1)" "$(view 3)"; ls "$(view 1)/fs/later")
 is "$(ls -A -m "$mnt")" "fs, symlink" "the views are never listed"
 is "$(ls -m "$mnt/.quorumfs/nodes/1")" "delay, drop, keys, state" "but by name"
 
-# A damaged row is not shown as if it were good. Node 2 stays down: the repair after its return might mend the row first.
+# A corrupt row causes a read error. Node 2 stays down, because the repair after its return could fix the row before the check.
 echo precious >"$mnt/precious"
 within 60 is_settled
 is "$(sqlite3 -cmd '.timeout 60000' "$store/node-1/replica.db" \

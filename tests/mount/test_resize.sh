@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Goal: a store that is mounted with other numbers of nodes and replicas serves while its data moves, goes on after
-# kill -9, and ends with exactly the copies that it should have. QFS_RESIZE_KEYS: how many keys (default 1200).
+# Goal: a store that is remounted with a different number of nodes or replicas keeps serving while its data moves. The move
+# resumes after kill -9 and ends with exactly the right copies. QFS_RESIZE_KEYS is the number of keys (default 1200).
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 keys=${QFS_RESIZE_KEYS:-1200}
 patience=$((180 + keys / 200))
 
-# keys.py COMMAND DIRECTORY N: fill, check, or write on and on while noting what was acknowledged.
+# keys.py COMMAND DIRECTORY N: creates the keys, checks them, or writes continuously and records the acknowledged writes.
 cat >"$work/keys.py" <<'END'
 import os, signal, sys
 command, top, n = sys.argv[1], sys.argv[2], int(sys.argv[3])
@@ -70,13 +70,13 @@ traffic() { # FIRST
   writer=$!
   within 60 has_written "$1" || not_ok "the writer makes progress"
 }
-has_written() { grep -q "^$(($1 + 10))\$" "$work/journal"; } # ten rounds more
+has_written() { grep -q "^$(($1 + 10))\$" "$work/journal"; } # Succeeds after ten more rounds.
 stop_traffic() {
   kill "$writer" 2>/dev/null
   wait "$writer" 2>/dev/null
 }
 
-# How many records, and chunks of live values, there are in how many copies: "5 3000" means 3000 rows at five nodes.
+# Prints the distinct numbers of copies that the rows of the query have across the nodes. "5" means that every row has five.
 copies() { # QUERY
   local node
   for node in "$store"/node-*; do
@@ -107,7 +107,7 @@ mount_store || exit 1
 "${python[@]}" fill "$mnt" "$keys"
 unmount_store
 
-# ---- 5 and 3 -> 7 and 5, killed twice on the way ----
+# ---- from 5 nodes and 3 replicas to 7 and 5, with two kills during the move ----
 begin=$(now_ms)
 mount_store nodes=7,replicas=5 || exit 1
 passes "status tells where it goes, or that it has arrived" \
@@ -133,7 +133,7 @@ moved 7 5
 reaches_copies "$chunks" 5 "each chunk has 5 copies"
 is "$(cd "$store" && echo node-*)" "$(echo node-{1..7})" "seven nodes"
 
-# ---- back to 3 and 2 ----
+# ---- down to 3 nodes and 2 replicas ----
 unmount_store
 begin=$(now_ms)
 mount_store nodes=3,replicas=2 || exit 1
@@ -158,7 +158,7 @@ fails_with 2 "only while a majority of its nodes is there" "a majority is missin
   "$QUORUMFS" mount -o "store=$store,nodes=5,replicas=3" "$mnt"
 is "$(cd "$store" && find . | sort)" "$before" "nothing was made or changed"
 mv "$work/away/"* "$store"
-for node in 1 3; do # there, but of no use
+for node in 1 3; do # The directories exist, but their databases are corrupt.
   cp -r "$store/node-$node" "$work/away/$node"
   head -c 20000 /dev/zero | tr '\0' g >"$store/node-$node/replica.db"
 done

@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
-# Goal: a node restored from a copy made before 1,000 deletes whose tombstones are collected brings none of the keys back,
-# whether it is restored between two mounts or while the store runs, and although nobody remembers the deletes.
+# Goal: restoring a node from an old copy does not make 1,000 deleted keys reappear, although their tombstones have been
+# collected. This holds whether the node is restored between two mounts or while the store is running.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 keys=1000
 mount_store || exit 1
 
-in_all() { # WHERE: rows in all replicas together
+in_all() { # WHERE: counts the matching rows in all replicas.
   local rows=0 i
   for i in 1 2 3 4 5; do rows=$((rows + $(sql "$i" "select count(*) from record where $1"))); done
   echo "$rows"
 }
-copy_of() { # NODE: a copy of its directory, as a backup would have it
+copy_of() { # NODE: copies the node's directory, as a backup would.
   set_state "$1" down
   rm -rf "$work/copy"
   cp -a "$store/node-$1" "$work/copy"
@@ -31,7 +31,7 @@ for i in range(int(sys.argv[2])):
         file.write(f"value {i}\n" * (4000 if i % 100 == 0 else 1))
 END
 }
-count_readable() { # DIRECTORY: which of the names can be opened, listed or not
+count_readable() { # DIRECTORY: counts the keys that can be opened, whether or not they are listed.
   python3 - "$mnt/$1" "$keys" <<'END'
 import os, sys
 print(sum(os.path.exists(f"{sys.argv[1]}/{i}") for i in range(int(sys.argv[2]))))
@@ -40,7 +40,7 @@ END
 delete_and_collect() { # DIRECTORY
   find "$mnt/$1" -type f -delete
   is "$(find "$mnt/$1" -type f | wc -l)" 0 "$1: $keys keys are deleted"
-  within 60 "$QUORUMFS" gc "$mnt" # it exits 1 while data is on the move after a node's return
+  within 60 "$QUORUMFS" gc "$mnt" # Retry, because gc fails while data is moving after a node's return.
   is "$(in_all "kind = 0 and substr(dir, 1, 1) <> '/'")" 0 "$1: no tombstone is left in any replica"
 }
 stays_deleted() { # DIRECTORY NODE

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a key that rots in the index of a replica hides its row. Nobody takes that for a file that is not there, or for a hole; and
-# no repair takes the last good copy away. Of records and of chunks; at two holders, and at the only one that is up.
+# Goal: a corrupt key in a replica's index, which hides its row, is never mistaken for a missing file or a hole. No repair
+# removes the last good copy. The test corrupts records and chunks, both on two replicas and on the only replica that is up.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
 random_bytes 300000 >"$work/value"
@@ -18,7 +18,7 @@ data[at] = (data[at] + int(step)) % 256
 open(path, "wb").write(data)
 END
 }
-begin() { # NAME: a store with one file, unmounted; its holders are $a, $b and $c
+begin() { # NAME: creates an unmounted store with one file, whose replicas are the nodes $a, $b and $c.
   store=$work/$1
   mount_store || exit 1
   cp "$work/value" "$mnt/precious"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: what each operation on files is in the store (one put, one change of attributes, nothing at all), what an open
-# file goes on seeing, and what is refused, as the table in fs/doc/semantics.md says.
+# Goal: the mount behaves as fs/doc/semantics.md specifies. The test checks which changes each file operation makes in the
+# store, which data an open file sees, and which operations are refused.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 
@@ -676,7 +676,7 @@ fi
 mkdir "$mnt/listed"
 for i in {1..200}; do echo "$i" >"$mnt/listed/$i"; done
 within 60 is_settled
-# Who opened the file before sees what is written in place, also by a program that had opened it with O_TRUNC.
+# An existing reader sees in-place writes, even from a writer that opened the file with O_TRUNC.
 cat >"$work/log.py" <<'END'
 import os, sys
 writer = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: set-id bits and capabilities go when a file is written, truncated or given away, as they do on an ordinary file
-# system, and stat(2) says so at once.
+# Goal: set-ID bits and capabilities are cleared when a file is written, truncated or given a new owner, as on a local
+# filesystem. stat(2) shows the change immediately.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 allow=

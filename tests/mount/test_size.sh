@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: -o size= limits what the values take, df tells it, and what makes room always works.
+# Goal: -o size= limits the total size of the values, df reports the limit, and operations that free space always succeed.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
 
@@ -27,7 +27,7 @@ fails_with 1 "$full" "a value that grows beyond it" \
 passes "is what it was" cmp "$work/value" "$mnt/v1"
 passes "but what fits is added" bash -c 'head -c 90000 /dev/zero >>"$1"' - "$mnt/v2"
 
-# What takes no more than before.
+# Operations that need no additional space succeed.
 passes "an overwrite with as much" dd if="$work/value" of="$mnt/v3" bs=100000 conv=notrunc status=none
 passes "an overwrite with less" bash -c 'echo short >"$1"' - "$mnt/v3"
 adds_nothing() { cd "$mnt" && mkdir d && ln -s x s && ln v4 d/l && chmod 600 v4 && : >e && truncate -s 1G h && mv v5 d/m; }
@@ -43,7 +43,7 @@ fails_with 1 '{"code": "no-space", ' "which has a code for scripts" "$QUORUMFS" 
 passes "mv over a value makes room" mv "$mnt/n1" "$mnt/n2"
 passes "for a put" "$QUORUMFS" put "$mnt/n4" "$(value 60000 | base64 -w0)"
 
-# By way of staged pieces.
+# The limit also applies to large puts, which use staged chunks.
 rm -r "${mnt:?}"/*
 value 3000000 >"$work/large"
 put() { "$QUORUMFS" put "$mnt/$1" - <"$2"; }
@@ -55,7 +55,7 @@ value 5000000 >"$work/larger"
 fails_with 1 "$full" "one that is larger than the store" put large "$work/larger"
 passes "changes nothing" cmp "$work/large" "$mnt/large"
 
-# Writers at the same time share what is left.
+# Concurrent writers share the remaining space.
 for i in 1 2 3 4 5 6 7 8; do
   (for j in 1 2 3 4 5; do cat "$work/value" >"$mnt/p$i.$j"; done) 2>/dev/null &
   writers[i]=$!
@@ -66,7 +66,7 @@ sum() { find "$mnt" -type f -printf '%s\n' | awk '{ n += $1 } END { print n }'; 
 used() { sed -n 's/^quorumfs_value_bytes //p' "$mnt/.quorumfs/metrics"; }
 is "$(used)" "$(sum)" "the count is exact"
 
-# It is counted on by the nodes.
+# The nodes maintain the count of used bytes, so it survives a kill.
 kill_daemon
 mount_store size=2M || exit 1
 is "$(space | cut -d' ' -f1,3)" "2097152 0" "with a limit that is lower than what there is"
@@ -74,7 +74,7 @@ is "$(health)" "CANNOT WRITE: the values take all of size=; deletes go on, and m
 2" "status says so"
 fails_with 1 "$full" "nothing can be added" "$QUORUMFS" put "$mnt/new" x
 counts_right() { is_settled && [ "$(used)" = "$(sum)" ]; }
-within 60 counts_right # a start may have to bring the last writes to their third holder
+within 60 counts_right # After a start, the last writes may still have to reach their third replica.
 is "$(used)" "$(sum)" "the count is exact after kill -9, too"
 passes "but values be replaced by less" bash -c 'echo x >"$1/large"' - "$mnt"
 set_state 2 crash

@@ -7,7 +7,7 @@ mount_store faults || exit 1
 control=$mnt/.quorumfs
 export keys=50
 
-put_all() { # TEXT: the time of each put in microseconds, sorted, goes to $work/times
+put_all() { # TEXT: puts all keys, and writes the sorted latencies in microseconds to $work/times.
   local i before
   for ((i = 0; i < keys; i++)); do
     before=${EPOCHREALTIME/[.,]/}
@@ -16,7 +16,7 @@ put_all() { # TEXT: the time of each put in microseconds, sorted, goes to $work/
   done | sort -n >"$work/times"
   [ "$(wc -l <"$work/times")" = "$keys" ]
 }
-get_all() { # TEXT: the same for gets; every one by `quorumfs get`'s way, an open of a key whose pages are not cached
+get_all() { # TEXT: reads all keys, whose pages are not cached, and writes the sorted latencies to $work/times.
   local i before value
   for ((i = 0; i < keys; i++)); do
     before=${EPOCHREALTIME/[.,]/}
@@ -76,7 +76,7 @@ if within 60 is_up 4; then ok "in time again it returns"; else not_ok "in time a
 within 60 is_settled
 agreement 3 "all owners hold the same rows"
 
-# Slow, but in time: it stays.
+# A node that is slow but answers within the timeout stays in sync.
 echo 200 >"$control/nodes/2/delay"
 quick 100 "puts with a node 200 ms late" put_all late
 quick 100 "gets with a node 200 ms late" get_all late
@@ -110,7 +110,7 @@ for value in '' -0.1 1.1 nan inf 1e-1 0x1 half '0.1 0.2'; do
 done
 is "$(cat "$control/nodes/3/delay") $(cat "$control/nodes/3/drop")" "0 0" "and nothing was changed"
 
-# The metrics: every sample has its HELP and TYPE, and counts go up.
+# Every metric has HELP and TYPE lines, and the counters increase.
 cat "$control/metrics" >"$work/metrics"
 passes "metrics are well formed" awk '
   /^# HELP quorumfs_[a-z_]+ .+\.$/ { help[$3] = 1; next }

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Goal: fallocate, holes and where they are, copy_file_range: as on other filesystems, against a model in memory; and
-# holes take no space.
+# Goal: fallocate, holes, seeking for holes and copy_file_range behave as on other filesystems, as checked against an in-memory
+# model. Holes take no space.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 
-is_over_etcd || store_options=store=$store,history=0 # rows are counted
+is_over_etcd || store_options=store=$store,history=0 # History is off, because the test counts rows.
 mount_store nodes=3,replicas=3 || exit 1
 chunk_bytes() { sql 1 "select coalesce(sum(bytes), 0) from chunks"; }
 

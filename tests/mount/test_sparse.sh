@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: a file's blocks are what is stored of it: du, ls -s, cp, tar -S and rsync -S see its holes, and lose no byte.
+# Goal: a file's block count reflects the data that is stored. du, ls -s, cp, tar -S and rsync -S detect holes and lose no data.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 mount_store || exit 1
@@ -9,7 +9,7 @@ cd "$mnt/files" || exit 1
 
 blocks() { stat -c %b "$1"; }
 
-# What each way to make or fill a hole leaves: blocks of 512 bytes.
+# Check the number of 512-byte blocks after each way of creating or filling a hole.
 truncate -s 1G grown
 is "$(blocks grown)" 0 "a file that was made longer takes nothing"
 echo end >>grown
@@ -46,7 +46,7 @@ random_bytes 4096 >scattered
 for ((i = 1; i < 40; i++)); do random_bytes 3000 | dd of=scattered bs=1M seek="$i" conv=notrunc status=none; done
 : >empty
 
-# There and back.
+# Checks that a copy of the sparse files has the same content and has kept the holes.
 back_again() { # NAME
   local file wrong=
   for file in *; do cmp -s "$file" "$out/$file" || wrong+=" $file"; done

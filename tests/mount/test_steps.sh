@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Goal: what tar and cp do costs nodes few steps: no read for a name in a new directory, a value once in the redo log, and no write
-# for a chown that changes nothing.
+# Goal: the operations of tar and cp cause little work on the nodes. Creating a name in a new directory needs no read, a value
+# is written to the redo log once, and a chown that changes nothing causes no write.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 mount_store noatime,history=0 || exit 1
 
-# The engine's figures are a second old at most.
+# Wait before reading a metric, because the engine's counters can be up to a second old.
 metric() { sleep 1.2 && awk -v name="$1" 'index($1, name) == 1 { sum += $2 } END { print sum + 0 }' "$mnt/.quorumfs/metrics"; }
 reads_to_fill() { # DIRECTORY
   local i before
@@ -22,7 +22,7 @@ mkdir "$mnt/another"
 is "$(cat "$mnt/old/kept" "$mnt/new/200")" $'kept\n200' "the next mount finds what is in those directories"
 passes "there two nodes confirm that a name is new" test "$(reads_to_fill old)" -ge 200
 
-# written PYTHON: the bytes that the daemon writes meanwhile, in KiB.
+# written PYTHON: runs the Python code, and prints how many KiB the daemon wrote meanwhile.
 written() {
   local before
   within 60 is_settled

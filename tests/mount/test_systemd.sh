@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
-# Goal: the unit quorumfs@.service is one that systemd accepts, and its command does what Type=notify wants: it tells when the
-# store serves, and that it ends. A socket of the test stands for systemd's; then a systemd of the test's own starts, restarts and
-# stops the unit.
+# Goal: systemd accepts the unit quorumfs@.service, and the daemon reports readiness and shutdown as Type=notify requires. The
+# test first replaces systemd's socket with its own. Then a private systemd instance starts, restarts and stops the unit.
 . "$(dirname "$0")/../lib/tap.sh"
 unit=$work/units/quorumfs@.service
 mkdir "$work/units"
-# systemd wants the program to be there.
+# systemd requires the unit's program to exist.
 sed "s,/usr/bin/quorumfs,$(readlink -f "$QUORUMFS")," "$top/fs/dist/quorumfs@.service" >"$unit"
 if command -v systemd-analyze >/dev/null; then
   said=$(SYSTEMD_UNIT_PATH="$work/units:" systemd-analyze --man=no verify "$unit" 2>&1)
@@ -16,7 +15,7 @@ fi
 setting() { sed -n "s/^$1=//p" "$unit"; }
 is "$(setting Type) $(setting StateDirectory)" "notify quorumfs" "it waits for the daemon, and has a directory for stores"
 
-# Writes each datagram to a file, one line each.
+# listen.py writes each datagram that it receives to a file, as one line.
 cat >"$work/listen.py" <<'END'
 import socket, sys
 name, out = sys.argv[1:]
@@ -36,13 +35,13 @@ stop_listening() {
   wait "$listener" 2>/dev/null
 }
 
-# What systemd would run for the instance unit, whose mountpoint is %f.
+# Build the command that systemd would run for an instance of the unit, whose mount point is %f.
 mkdir "$work/state" "$work/state/$(setting StateDirectory)"
 read -r -a command <<<"$(setting ExecStart | sed "
   s,\${QUORUMFS_STORE},$(setting Environment=QUORUMFS_STORE),
   s,\${QUORUMFS_OPTIONS},$(setting Environment=QUORUMFS_OPTIONS),
   s,%S,$work/state,; s,%i,unit,; s,%f,$work/unit,")"
-if [ "$(id -u)" -ne 0 ]; then # allow_other
+if [ "$(id -u)" -ne 0 ]; then # The unit uses allow_other, which needs root.
   skip "its command" "only root"
 else
   listen "$work/notify" "$work/told"
@@ -56,7 +55,7 @@ else
   wait "$daemon"
   is "$?" 0 "it ends on SIGTERM, also while a file is open"
   exec 8<&-
-  within 60 grep -qx STOPPING=1 "$work/told" # the listener may be late
+  within 60 grep -qx STOPPING=1 "$work/told" # The listener may not have written the message yet.
   is "$(cat "$work/told")" "listening
 READY=1
 STOPPING=1" "and tells that it ends"
@@ -68,7 +67,7 @@ listen "@quorumfs-test-$$" "$work/told2"
 NOTIFY_SOCKET=@quorumfs-test-$$ mount_store nodes=1
 passes "an abstract socket" within 60 grep -qx READY=1 "$work/told2"
 unmount_store
-# In the background the daemon is a child of what systemd started, which alone knows when it is ready.
+# A background mount sends no notification, because its daemon is only a child of the process that systemd started.
 NOTIFY_SOCKET=@quorumfs-test-$$ "$QUORUMFS" mount -q -o "store=$store" "$mnt"
 "$QUORUMFS" umount "$mnt"
 within 60 grep -qx STOPPING=1 "$work/told2"
@@ -78,9 +77,9 @@ stop_listening
 NOTIFY_SOCKET=$work/nobody mount_store
 is "$(echo y >"$mnt/k" && cat "$mnt/k")" y "where nobody listens it serves all the same"
 
-# A systemd as process 1 of namespaces of its own. It sees this system's files, read-only, has no units but ours and those that
-# systemd must have, and may change nothing of the kernel's.
-boot() { # ROOT: in these namespaces
+# Runs systemd as process 1 in new namespaces. It sees this system's files read-only, has only our unit and the mandatory ones,
+# and cannot change any kernel setting.
+boot() { # ROOT: must be called inside the new namespaces.
   local root=$1 directory device major minor
   mount --make-rprivate / && mkdir "$root" && mount --bind / "$root" && mount -o remount,bind,ro "$root" &&
     mount -t proc none "$root/proc" && mount --bind "$root/proc/sys" "$root/proc/sys" &&
@@ -109,7 +108,7 @@ in_system() { # COMMAND...
   limited 90 nsenter --target "$init" --mount --pid --uts --ipc --cgroup --root --wd env PATH=/usr/sbin:/usr/bin bash -c "$*"
 }
 is_booted() {
-  read -r init _ <"/proc/$system/task/$system/children" # without an end of line
+  read -r init _ <"/proc/$system/task/$system/children" # The file has no final newline, so `read` reports a failure.
   [ -n "$init" ] && [ "$(in_system systemctl is-system-running)" = running ]
 }
 hierarchy=/sys/fs/cgroup

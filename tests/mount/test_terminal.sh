@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: a long run shows a bar on a terminal, and nowhere else; in the background messages go to the system's log.
+# Goal: a long-running command shows a progress bar only on a terminal. A background daemon logs to the system log.
 . "$(dirname "$0")/../lib/tap.sh"
 
 # ---- the system's log ----
@@ -33,7 +33,7 @@ END
   listener=$!
   within 60 test -S /dev/log || exit 1
 fi
-# Messages come in order: when this one is there, so are those before it.
+# Sends a marker to the system log and waits for it. Messages arrive in order, so all earlier messages have arrived too.
 mark() {
   python3 -c 'import socket, sys; socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(sys.argv[1].encode(), "/dev/log")' "mark $1."
   within 60 grep -qF "mark $1." "$work/system"
@@ -49,7 +49,7 @@ if [ -n "${listener-}" ]; then
   before=$(grep -cF "$ours" "$work/system")
   for ((i = 0; i < 50; i++)); do echo x >"$mnt/while-away"; done
   mark 2
-  # Something else may be told meanwhile.
+  # The limit allows for a few unrelated messages.
   passes "a node that is away is not told of again and again" test "$(grep -cF "$ours" "$work/system")" -le $((before + 10))
   "$QUORUMFS" nodes "$mnt" 2 up >/dev/null
   within 60 is_up 2
@@ -71,7 +71,7 @@ def take(fd):
 status = pty.spawn(sys.argv[2:], take)
 print(status, "bar" if b"\rscrub [" in seen and b"%" in seen else "no bar", "erased" if b"\x1b[K" in seen else "left", file=open(sys.argv[1], "w"))
 END
-# A run may be over before it is looked at: then there is nothing to show.
+# Retry, because a scrub can finish before the command first shows its progress.
 for ((i = 0; i < 20; i++)); do
   python3 "$work/on_terminal.py" "$work/terminal" "$QUORUMFS" scrub "$mnt" </dev/null >/dev/null
   [ "$(cat "$work/terminal")" = "0 no bar erased" ] || break

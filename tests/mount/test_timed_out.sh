@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a write that timed out may still take place, also after a read has not shown it; a newer write settles that.
+# Goal: a write that timed out may still be applied later, even after a read that did not show it. A newer write to the key
+# removes that uncertainty.
 . "$(dirname "$0")/../lib/tap.sh"
 # The delays must outlast several steps of the test, so it runs only in the soak tier. The simulator
 # checks the same rule exactly.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: times are stored to the nanosecond over all years that records hold, and a file's time of last reading follows
-# the rule of relatime, costing reads nothing and superseding nothing.
+# Goal: file times are stored with nanosecond precision over the whole range of a record. Updates of atime follow the relatime
+# rule, do not delay reads, and never supersede another change.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 cd "$work" || exit 1
@@ -30,7 +30,7 @@ mount_store || exit 1
 is "$(times "$mnt/old") $(times "$mnt/new")" \
   "-5000000001 -7123456789 4102444800000000001 9000000000000000002" "they are there at the next mount"
 
-# Times that the store chooses.
+# Check the times that the store assigns itself.
 exec 7>"$mnt/late"
 opened=$(date +%s%N)
 echo x >&7
@@ -59,7 +59,7 @@ os.chmod('$mnt/changed', 0o750)")
 within 30 is_stored
 is $? 0 "that time is stored, although a chmod follows"
 
-# relatime
+# Check the relatime rule.
 echo one >"$mnt/k"
 mtime=$(stat -c %.9Y "$mnt/k")
 before=$(stat -c '%.9Y %.9Z' "$mnt/k")
@@ -121,7 +121,7 @@ END
 echo x >"$mnt/rw"
 is "$(rdwr "$mnt/rw" 0)" "True True" "opened for both it counts when it reads"
 is "$(rdwr "$mnt/rw" "$(python3 -c 'import os; print(os.O_NOATIME)')")" "True False" "O_NOATIME leaves it alone"
-# Explicit times are never overtaken by a read before them.
+# The atime update of an earlier read never overwrites an atime that was set explicitly.
 lost=$(
   for i in $(seq "$(scaled 100)"); do
     echo "$i" >"$mnt/race"

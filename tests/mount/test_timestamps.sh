@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: put, get and delete with explicit timestamps: the newest wins everywhere, whatever the order.
+# Goal: with explicit timestamps on put and delete, the newest version wins on every replica, in any order of arrival.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 mount_store || exit 1
@@ -33,7 +33,7 @@ if has_nodes "a tie on every replica"; then
     3 "every replica has the same winner of a tie"
 fi
 is "$("$QUORUMFS" get "$mnt/tie")" "$(cat "$mnt/tie")" "which get and cat agree on"
-# Two values of one timestamp, both ways round: of one write, and sent in pieces.
+# Two values with the same timestamp have the same winner in either order, whether they are sent in one write or in pieces.
 put_filled() { head -c "$3" /dev/zero | tr '\0' "$2" | "$QUORUMFS" put "$mnt/$1" - --timestamp 7 >/dev/null; }
 wins_both_ways() { # SIZE
   local one other
@@ -70,7 +70,7 @@ is "$("$QUORUMFS" put "$mnt/zero" y --timestamp 1)" applied "is below 1"
 is "$("$QUORUMFS" put "$mnt/sign" a --timestamp 9223372036854775808)" applied "timestamps are unsigned"
 is "$("$QUORUMFS" put "$mnt/sign" b --timestamp 1)" "superseded by 9223372036854775808" "in their order too"
 
-# Whatever became of its directory, a deleted key stays so.
+# A deleted key stays deleted, whatever happens to its directory afterwards.
 n=0
 for between in 'rmdir d/s' 'mv d/s e' 'mv d e' 'rmdir d/s; echo x >d/s; rm d/s' 'rm -r d; ln -s x d; mv d e' 'mkdir e; mv -T e d/s' \
   'rm -r d; mkdir -p e/s; mv e d' 'mv d e; mkdir d f; mv f d/s'; do

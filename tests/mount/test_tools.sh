@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: the tools that people use work in the mount: git, tar, cp -a, sort, sed -i, tail -f, find, diff.
+# Goal: common tools work in the mount, including git, tar, cp -a, sort, sed -i, tail -f, find and diff.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 mount_store || exit 1
@@ -25,8 +25,8 @@ passes "tar kept the modes" test -x "$work/back/src/deep/er/run"
 passes "tar kept the times" test "$(stat -c %.9Y "$work/tree/doc/blob")" = "$(stat -c %.9Y "$mnt/tar/doc/blob")" -o \
   "$(stat -c %Y "$work/tree/doc/blob")" = "$(stat -c %Y "$mnt/tar/doc/blob")"
 
-# tar runs beside a writer that uses `>`. A writer that pauses for 0.1 s between open and write has
-# emptied its file (fs/doc/semantics.md), so this check depends on the speed of the machine.
+# tar runs concurrently with a writer that uses `>`. A writer that pauses for 0.1 s between open and write has emptied its file
+# (fs/doc/semantics.md), so this check depends on the speed of the machine.
 rewrite() {
   local i began ended
   RANDOM=$SEED

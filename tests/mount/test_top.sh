@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: `quorumfs top` shows what a store does, on terminals of any width and as plain text, obeys its keys, and leaves the terminal as
-# it was, whatever ends it.
+# Goal: `quorumfs top` shows the store's activity on terminals of any width and as plain text. It responds to key presses, and
+# it restores the terminal however it ends.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 mount_store "$allow_other" || exit 1
@@ -9,7 +9,7 @@ export TERM=xterm
 unset NO_COLOR COLUMNS
 esc=$'\e'
 
-# A key that is busier than others, for as long as the file is there.
+# Keep one key busier than all others while $work/busy exists.
 mkdir "$mnt/in"
 touch "$work/busy"
 while [ -e "$work/busy" ]; do
@@ -20,7 +20,7 @@ done 2>/dev/null &
 others=$!
 
 # ---- plain text ----
-# Frames have no puts if the writer stood still meanwhile.
+# The caller retries, because the frames show no puts if the writer stalled.
 frames_have_puts() {
   "$QUORUMFS" top -n 2 -d 0.5 "$mnt" >"$work/frames"
   ended=$?
@@ -74,7 +74,7 @@ is "$(COLUMNS=60 "$QUORUMFS" top -n 1 -d 0.2 "$mnt" | sed -z 's/ \\\n */ /g' | g
 set_state 5 up
 within 60 is_up 5
 
-# What was written, as it is.
+# Prints the raw output that top writes to a terminal.
 on_terminal() {
   timeout 60 script -qec "stty rows 24 cols 80; '$QUORUMFS' top -d 0.2 '$mnt' &
     until grep -q HEALTHY '$work/shown'; do sleep 0.05; done; kill \$!; wait" /dev/null </dev/null >"$work/shown"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: status and umount never hang: they name the process that is silent, or that keeps the mount in use, and what ends that.
-# And a daemon that ends unmounts its own mount alone, whatever has taken its place.
+# Goal: status and umount never hang. They name the process that does not respond or that keeps the mount in use, and suggest a
+# remedy. An exiting daemon unmounts only its own mount, never one that has replaced it.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 
@@ -19,7 +19,7 @@ fails_with 1 '{"code": "no-answer", ' "for scripts this has a code" "$QUORUMFS" 
 kill -CONT "$daemon"
 is "$("$QUORUMFS" status "$mnt" | head -1)" "HEALTHY: all 5 nodes are up; any 2 may fail" "when it goes on it answers"
 
-# One that hangs: it has the store and the mount, and takes no request.
+# hangs.py imitates a hung daemon. It holds the store's lock and the mount, but serves no request.
 cat >"$work/hangs.py" <<'END'
 import ctypes, os, signal, sys
 store, mountpoint = sys.argv[1:]
@@ -96,7 +96,7 @@ else
   unmount_store
 fi
 
-# Who only watches is no reason to stay mounted.
+# A running `quorumfs watch` does not prevent an unmount.
 mount_store || exit 1
 "$QUORUMFS" watch "$mnt" >"$work/watched" 2>"$work/watch.err" &
 reader=$!
@@ -106,7 +106,7 @@ passes "umount ends quorumfs watch" "$QUORUMFS" umount "$mnt"
 wait "$reader"
 is "$? $(cat "$work/watch.err")" "1 quorumfs: watch: the store was unmounted" "which says so"
 
-# Who mounts a store that is in use learns where, and by whom once its mount is detached.
+# An attempt to mount a store that is in use reports the existing mount point, or the process if that mount is detached.
 mount_store || exit 1
 fails_with 2 "(process $daemon), on $mnt; a second store has a directory of its own: -o store=DIR" "a store in use is told with its mount" \
   "$QUORUMFS" mount -c -o "store=$store" "$work/second"
@@ -135,7 +135,7 @@ passes "which then ends" within 60 dead "$daemon"
 
 mount_tmpfs() { mount -t tmpfs none "$mnt"; }
 mount_other() { store=$work/other mount_store; }
-leaves() { # SUCCESSOR NAME SIGNAL...: sent at once; a second one cuts the end short
+leaves() { # SUCCESSOR NAME SIGNAL...: the signals arrive together, and a second signal cuts the shutdown short.
   local successor=$1 name=$2 former held
   shift 2
   mount_store || exit 1

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: quorumfs undelete brings back what is missing, with attributes and links, and leaves what is there.
-# KEYS=100000 for the size that is to take less than 30 s; the time is told, and decides nothing.
+# Goal: `quorumfs undelete` restores missing files with their attributes and hard links, and leaves existing files unchanged.
+# KEYS=100000 gives the size that should take less than 30 s. The time is reported but not checked.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 mount_store history_step=300 || exit 1
@@ -64,7 +64,7 @@ fails_with 2 "is a tree" "a tree needs --at" undelete "$mnt/a"
 is "$(undelete --json "$mnt/a" 2>/dev/null | jq '.moments[] | select(.at == "whole") | .names')" 12 "without it the moments are listed"
 is "$(ls "$mnt/a")" "" "and nothing is done"
 is "$(undelete "$mnt/a" --at whole --json | jq -c '[.at, .restored, .failed, .stayed]')" '["whole",12,0,[]]' "mv a c; mkdir a; undelete a"
-touch -r "$mnt/c" "$mnt/a" # it was there, and stays as it is
+touch -r "$mnt/c" "$mnt/a" # undelete does not restore the times of a directory that already exists.
 is "$(describe "$mnt/a")" "$before" "the tree is back, with attributes and links"
 is "$(describe "$mnt/c")" "$before" "and the one that was moved is whole"
 passes "holes stay holes" test "$(stat -c %b "$mnt/a/sparse")" -lt 1000
@@ -81,7 +81,7 @@ mkdir "$work/into"
 passes "--into takes another directory" undelete "$mnt/a" --at whole --into "$work/into"
 passes "also outside the mount" diff -r --no-dereference -x fifo -x pipe "$work/into/a" "$mnt/c"
 
-# --- several paths, and a new moment between two of them ---
+# --- several paths, with a new automatic snapshot between two of them ---
 mkdir "$mnt/pair" "$work/pair" && echo old >"$mnt/pair/b" && echo old >"$mnt/pair/a"
 within 60 grep -qs old "$at/-0s/pair/a"
 mkfifo "$work/said" && exec 5<>"$work/said"
@@ -107,7 +107,7 @@ fails_with 1 "" "a snapshot whose name is no UTF-8" mkdir "$snapshots/"$'\xff'
 fails_with 2 "has no version: leave --json out" "get --json of the past" "$QUORUMFS" get --json "$snapshots/whole/a"
 fails_with 1 '"not-found"' "errors as JSON" undelete --json "$mnt/never"
 
-# --- a long value that is patched, deleted, restored and patched again ---
+# --- a large value that is patched, deleted, restored and patched again ---
 step() { # NAME OFFSET
   patch_at "$mnt/long" "$2" "$1" && patch_at "$work/long" "$2" "$1"
   mkdir "$snapshots/$1" && cp "$work/long" "$work/long-$1"
@@ -156,7 +156,7 @@ for signal in KILL TERM; do
   within 60 has_begun
   kill -$signal $! 2>/dev/null
   wait $! 2>/dev/null
-  [ $signal = TERM ] || within 60 rm -rf "$mnt"/.undelete-* # a write of who was killed may still take place
+  [ $signal = TERM ] || within 60 rm -rf "$mnt"/.undelete-* # Retry, because a write of the killed process may still be applied.
 done
 is "$(find "$mnt" -name '.undelete-*')" "" "a command that is asked to end leaves no draft"
 undelete "$mnt/many" --at many >/dev/null

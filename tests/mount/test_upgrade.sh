@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Goal: after an upgrade `status` and `mount` tell that the daemon still runs the program from before, and how to go over to the
-# new one; its store is the same.
+# Goal: after an upgrade, `status` and `mount` report that the daemon still runs the old program, and explain how to switch to
+# the new one. The store is unchanged by the switch.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 new=$QUORUMFS
 version=$("$new" --version | awk 'NR == 1 { print $2 }')
 program=$(readlink -f "$new")
-# The same program with another build id; and with a version before all others as well.
+# Create two copies of the program: one with a different build ID, and one that also has the lowest possible version.
 mkdir "$work/rebuilt" "$work/older"
 objcopy --dump-section .note.gnu.build-id="$work/note" "$program" "$work/copy"
 { head -c 16 "$work/note" && printf '\001\002\003\004\005\006' && tail -c +23 "$work/note"; } >"$work/note2"
@@ -55,7 +55,8 @@ refused $((schema + 1)) "was written by a newer quorumfs" "and one of a newer sc
 set_schema "$schema" 1
 
 mkdir "$work/schema"
-perl -0777 -pe 's/\0schema\0/\0schemb\0/g' "$work/older/quorumfs" >"$work/schema/quorumfs" # it tells none, as 0.2.0
+# This copy reports no schema, like version 0.2.0.
+perl -0777 -pe 's/\0schema\0/\0schemb\0/g' "$work/older/quorumfs" >"$work/schema/quorumfs"
 chmod 755 "$work/schema/quorumfs"
 QUORUMFS=$work/schema/quorumfs mount_store
 has "$("$new" status "$mnt" 2>&1 >/dev/null)" "which cannot read its store: to go over to it, see 'A store of" \

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a mount takes requests by io_uring where the kernel offers it, says so, and keeps its promises
-# although the queues of the processors have no common order.
+# Goal: a mount receives requests through io_uring if the kernel supports it, and reports that it does. Its guarantees hold
+# although the per-CPU queues have no common order.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 way() { sed -n 's/^requests *//p' "$mnt/.quorumfs/status"; }
@@ -20,7 +20,7 @@ else
   has "$(way)" "by io_uring, a queue for each of" "requests come by io_uring"
 fi
 
-# The file stays open so long that nobody waits for its close any more.
+# The truncated files stay open so long that readers no longer wait for their close.
 cat >"$work/order.py" <<'END'
 import os, sys, time
 processors, old = sorted(os.sched_getaffinity(0)), 0

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: an ordinary user mounts through fusermount3, and other users may do what modes and owners say, no
-# more. /dev/fuse is replaced in the test's mount namespace, so that nothing changes on the machine.
+# Goal: an ordinary user can mount through fusermount3, and other users get exactly the access that modes and owners allow. The
+# test replaces /dev/fuse in its own mount namespace, so the machine is not changed.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 if [ -z "${IN_NAMESPACE-}" ]; then
@@ -11,7 +11,7 @@ fi
 chmod 755 "$work"
 mkdir "$work/home" "$work/dev" "$work/bin"
 chown 65534:65534 "$work/home"
-# The program may lie where an ordinary user cannot go.
+# Copy the program, because the build directory may be inaccessible to an ordinary user.
 cp "$QUORUMFS" "$QUORUMFS-etcd.so" "$work/bin"
 chmod 755 "$work/bin" "$work/bin/quorumfs"
 QUORUMFS=$work/bin/quorumfs
@@ -27,7 +27,7 @@ fails_with 1 "Permission denied" "nor writes" "${as_user[@]}" bash -c "echo x > 
 passes "but does in a directory for all" "${as_user[@]}" bash -c "echo own > '$mnt/tmp/own'"
 is "$(stat -c %u:%g "$mnt/tmp/own")" 65534:65534 "as the owner"
 fails_with 1 "Operation not permitted" "chown needs root" "${as_user[@]}" chown 0 "$mnt/tmp/own"
-# The user keeps a descriptor of a file of his own, and root makes a file of that name.
+# The user keeps a descriptor of one of the user's files open, while root creates a new file with the same name.
 for way in delete put; do
   rm -f "$mnt/tmp/name"
   "${as_user[@]}" touch "$mnt/tmp/name"
@@ -39,7 +39,8 @@ for way in delete put; do
   is "$(cat "$mnt/tmp/name")" secret "after $way a descriptor does not write into the next file of its name"
 done
 rm "$mnt/tmp/name"
-# Root puts a name that the user has just made, and has not written yet. Who may write to the file then is its owner.
+# Root puts a value to a file that the user has created but not yet written. The user can still write to that file, so the user
+# must remain its owner.
 mkfifo -m 666 "$work/go"
 for i in 1 2 3 4 5; do
   "${as_user[@]}" bash -c "exec 7>'$mnt/tmp/made'; echo >'$work/go'; read -r <'$work/go'; echo mine >&7" &
@@ -137,7 +138,7 @@ passes "mounts again" "${as_user[@]}" "$QUORUMFS" mount -o "$patient" "$kv"
 pid=$(user_pid)
 echo "$pid" >>"$work/pids"
 kill -KILL "$pid"
-# A process is seen as a zombie while threads of it still hold the store.
+# A process can show as a zombie while some of its threads still hold the store open.
 ended() { dead "$pid" && [ "$(find /proc/"$pid"/task -mindepth 1 -maxdepth 1 | wc -l)" -le 1 ]; }
 within 60 ended
 mount_store allow_other || exit 1

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: `quorumfs with` gives a command a store of its own and leaves nothing behind, whatever ends it.
+# Goal: `quorumfs with` runs a command with a temporary store, and leaves nothing behind however the command ends.
 . "$(dirname "$0")/../lib/tap.sh"
 export TMPDIR=$work/tmp
 mkdir "$TMPDIR"
@@ -23,7 +23,8 @@ is "$("$QUORUMFS" with -o nodes=3 ls -d / --color=never)" / "options after the c
 passes "what the command left running in the mount keeps nothing there" is_clean
 kill "$(cat "$work/sleeper")"
 
-# start_waiting: a command that runs until it is killed; its pid and the daemon's are in $with and $served.
+# start_waiting: starts a command that runs until it is killed. Sets $with to the PID of `quorumfs with`, and $served to the PID
+# of the daemon.
 find_command() { command=$(pgrep -P "$with" -x sleep); }
 start_waiting() {
   rm -f "$work/ready"
@@ -31,7 +32,7 @@ start_waiting() {
   with=$!
   within 60 test -e "$work/ready"
   served=$(cat "$TMPDIR"/quorumfs-*/store/lock)
-  within 60 find_command # it is ready before it becomes sleep
+  within 60 find_command # The shell reports that it is ready before it executes sleep.
 }
 start_waiting
 kill -TERM "$with"

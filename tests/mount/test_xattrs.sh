@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Goal: virtual xattrs tell a version's timestamp, name, digest, birth and replicas; put --if-timestamp is conditional on the first, so
-# that of writers who race only one wins.
+# Goal: virtual extended attributes report a version's timestamp, identifier, digest, birth time and replicas. `put
+# --if-timestamp` is conditional on the timestamp, so only one of several racing writers wins.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-# Storing when a file was read last makes a new version, about a second later.
+# Without noatime, a read would create a new version about a second later.
 mount_store nodes=5,replicas=3,noatime || exit 1
 k=$mnt/k
 get() { getfattr --only-values --absolute-names -n "user.quorumfs.$1" "$2"; }
@@ -60,7 +60,7 @@ fails_with 1 "No such attribute" "others are absent" getfattr -n user.other "$k"
 fails_with 1 "No such attribute" "control files have none" getfattr -n user.quorumfs.timestamp "$mnt/.quorumfs/status"
 passes "cp -a goes on working" cp -a "$k" "$mnt/copy"
 
-# put --if-timestamp
+# Test `put --if-timestamp`.
 t=$(get timestamp "$k")
 is "$("$QUORUMFS" put "$k" one --if-timestamp "$t")" applied "put --if-timestamp of the stored one"
 fails_with 3 "$k: changed since: its timestamp is $(get timestamp "$k")" "of another" "$QUORUMFS" put "$k" two --if-timestamp "$t"
@@ -78,7 +78,7 @@ fails_with 2 "--if-timestamp" "a wrong one" "$QUORUMFS" put "$k" x --if-timestam
 said=$("$QUORUMFS" put -q "$k" x --if-timestamp 5 2>&1)
 is "$? $said" "3 " "with -q the exit status alone tells"
 
-# delete --if-timestamp
+# Test `delete --if-timestamp`.
 is "$("$QUORUMFS" put -q "$mnt/lock" mine --if-timestamp 0)" "" "put -q prints nothing"
 t=$(get timestamp "$mnt/lock")
 "$QUORUMFS" put -q "$mnt/lock" theirs
@@ -92,7 +92,7 @@ is "$("$QUORUMFS" delete "$mnt/lock2" --if-timestamp "$t") $(cat "$mnt/lock")" "
 is "$("$QUORUMFS" delete -q "$mnt/lock" --if-timestamp "$(get timestamp "$mnt/lock")")$(ls "$mnt" | grep lock)" "" "and the last one"
 fails_with 3 "there is no such key" "of an absent key" "$QUORUMFS" delete "$mnt/lock" --if-timestamp "$t"
 
-# Of a daemon in a container, which does not see who asks.
+# Test a daemon in its own PID namespace, as in a container, which cannot see the calling process.
 if unshare --pid --fork true 2>/dev/null; then
   inside=$work/contained
   mkdir "$inside"
@@ -109,7 +109,7 @@ else
   skip "from outside the daemon's PID namespace" "none can be made"
 fi
 
-# Scripts that count, with nodes that come and go: no increment is lost.
+# Scripts increment a counter while nodes fail and return. No increment may be lost.
 printf 0 >"$mnt/shell"
 cat >"$work/cas.sh" <<'END'
 for i in $(seq 15); do

@@ -1,15 +1,15 @@
-"""top_screen.py STEP... -- COMMAND...: runs COMMAND on a pseudo terminal of 80 columns and 24 lines, and looks at its screen.
+"""top_screen.py STEP... -- COMMAND...: runs COMMAND on a pseudo-terminal of 80 columns and 24 lines, and checks its screen.
 
-Steps, carried out one after the other, each within a minute; the first that fails is printed, with the screen:
-  see REGEX     a line of the screen matches
-  miss REGEX    none does, in a screen that was drawn after the step before
-  still REGEX   a line that matches is left alone while the time above it goes on: little is sent to a terminal far away
-  key TEXT      is typed
-  size COLUMNS  the terminal has so many from now on
-  signal NAME   goes to COMMAND
-  stopped       COMMAND is stopped, and the terminal is as it was before
-  run SHELL     a command of the test
-  end STATUS    COMMAND ends so (of a signal: its name), and the terminal is as it was before
+The steps run in order, and each has a time limit of one minute. The first step that fails is printed with the screen.
+  see REGEX     waits until a line of the screen matches
+  miss REGEX    waits for a screen, drawn after the previous step, in which no line matches
+  still REGEX   checks that the matching line is not redrawn while the clock advances, which saves bandwidth
+  key TEXT      types the text
+  size COLUMNS  changes the width of the terminal
+  signal NAME   sends the signal to COMMAND
+  stopped       waits until COMMAND is stopped and the terminal is restored
+  run SHELL     runs a shell command
+  end STATUS    waits until COMMAND ends with this exit status or signal name, and the terminal is restored
 """
 import collections
 import fcntl
@@ -28,7 +28,7 @@ PATIENCE = 60
 
 
 class Screen:
-    """What a terminal shows of the few commands that top uses; any other is an error."""
+    """Emulates a terminal for the few escape sequences that top uses. Any other sequence is an error."""
 
     def __init__(self):
         self.lines, self.other, self.hidden, self.row, self.drawn, self.rest = {}, False, False, 1, collections.Counter(), b""
@@ -75,7 +75,7 @@ def resize(fd, columns):
 
 
 def be_shell(command, begin, reports):
-    """Runs the command as a shell with job control does, which alone can be stopped; tells its process and what becomes of it."""
+    """Runs the command like a shell with job control, so that it can be stopped. Reports its PID and its changes of state."""
     os.read(begin, 1)
     pid = os.fork()
     if pid == 0:
@@ -105,12 +105,12 @@ class Run:
         self.pid = struct.unpack("i", os.read(self.reports, 4))[0]
 
     def look(self):
-        """Takes what there is, for a moment."""
+        """Waits briefly for output from the command, and processes it."""
         if select.select([self.fd], [], [], 0.05)[0]:
             try:
                 self.screen.take(os.read(self.fd, 65536))
                 return
-            except OSError:  # nobody has the terminal any more
+            except OSError:  # No process has the terminal open any more.
                 time.sleep(0.05)
         if select.select([self.reports], [], [], 0)[0] and self.status is None:
             status = struct.unpack("i", os.read(self.reports, 4))[0]
@@ -151,7 +151,7 @@ class Run:
         elif name == "run":
             return subprocess.run(["bash", "-c", value], check=False).returncode == 0
         elif name == "stopped":
-            return self.until(lambda: self.stopped) and self.until(self.is_restored)  # its last bytes may be unread
+            return self.until(lambda: self.stopped) and self.until(self.is_restored)  # The last output may not be read yet.
         elif name == "end":
             if not self.until(lambda: self.status is not None):
                 return False

@@ -1,8 +1,8 @@
-"""two_hosts.py A B [CASE]...: what one mount of a shared store shows of changes through another.
+"""two_hosts.py A B [CASE]...: checks how one mount of a multi-host store sees the changes made through another.
 
-Prints "ok - TEXT" or "not ok - TEXT" for each case. A case gets a new directory, as A and as B see it.
-A case that only root can run prints "root - TEXT" for other users. Random choices derive from $SEED.
-TIMED=1 adds the cases that excuse a wrong result on a slow machine, for the soak tier.
+The program prints "ok - TEXT" or "not ok - TEXT" for each case, where TEXT is the docstring of the case. Each case gets a new
+directory, as a path in A and as a path in B. For users other than root, a case that needs root prints "root - TEXT". Random
+choices derive from $SEED. TIMED=1 adds the cases that excuse a wrong result on a slow machine, for the soak tier.
 """
 import concurrent.futures
 import contextlib
@@ -63,7 +63,7 @@ def has_read_leases(directory):
 
 
 def warm(call, *args):
-    """Repeats a read until the mount can have its read lease, and the kernel its caches."""
+    """Repeats a read, so that the mount can acquire a read lease and the kernel can fill its caches."""
     for _ in range(8):
         outcome(call, *args)
         time.sleep(0.004)
@@ -174,7 +174,7 @@ def written_then_removed(a, b):
                 (a / name).unlink()
             else:
                 rename_over(a / name, b"other")
-            time.sleep(0.1)  # B has the store keep the file meanwhile
+            time.sleep(0.1)  # Give host B time to make the store retain the open file.
             same(file.read()[99999:], b"onew")
 
 
@@ -406,7 +406,7 @@ def slow_reader(a, b):
             readers.append(stack.enter_context(raw(b / str(i))))
             same(readers[-1].read(10), old[:10])
             replace(a / str(i), random_bytes(300000))
-        time.sleep(1.1)  # longer than a pause beside a `>` of the same host may be
+        time.sleep(1.1)  # This exceeds the pause that a reader may make during a `>` on its own host.
         for reader in readers:
             same(reader.read(), old[10:])
 

@@ -1,4 +1,4 @@
-# The store once more, with its rules breakable by name (storage/broken.h).
+# A second build of the store, in which a test can deliberately break a rule of the protocol by name (storage/broken.h).
 breakable = static_library('breakable', storage_sources, cluster_sources, etcd_host_sources, c_args: '-DQFS_BREAKABLE',
   dependencies: [glib_dep, sqlite_dep, xxhash_dep, thread_dep], include_directories: root_inc)
 sim = executable('sim',

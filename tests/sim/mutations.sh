@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# mutations.sh - does the simulator notice when a rule of the store is broken? See usage below.
+# mutations.sh - checks that the simulator detects each deliberately broken rule of the store. See the usage text below.
 #
-# mutations.txt has a line for each rule that the code can break by name (storage/broken.h):
-#   NAME: what the store does wrong then. [HINT]
-# The hint is what caught it when somebody last ran --hints: a scenario, or a seed with options. It only saves time: where
-# it catches nothing any more, all scenarios are run, and then seeds.
+# mutations.txt has one line for each rule that can be broken by name (storage/broken.h):
+#   NAME: what the store then does wrong. [HINT]
+# The hint is the scenario, or the seed with its options, that detected the mutation in the last run with --hints. It only saves
+# time. If the hint no longer detects the mutation, the script tries all scenarios and then random seeds.
 set -u
 
 here=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")" && pwd)
@@ -62,7 +62,8 @@ trap 'rm -rf "$work"' EXIT
 
 hint_of() { sed -n "s/^$1: .* \[\(.*\)\]\$/\1/p" "$table"; }
 
-# try NAME START N OPTION...: prints "SEED OPTION...: CHECK" of a seed that fails, but not with the rule.
+# try NAME START N OPTION...: searches N seeds for one that fails with the mutation NAME and passes without it.
+# Prints "SEED OPTION...: CHECK" for that seed.
 try() {
   local name=$1 start=$2 end=$(($2 + $3)) failure seed
   shift 3
@@ -87,7 +88,7 @@ passes_with_all_rules() {
   [ -e "$passed" ] || { "$sim" --scenario "$1" >/dev/null 2>&1 && : >"$passed"; }
 }
 
-# directed NAME SCENARIO...: prints the first that fails, and how, if it passes with the rule.
+# directed NAME SCENARIO...: prints the first scenario that fails with the mutation and passes without it, and its failure.
 directed() {
   local name=$1 scenario out
   shift
@@ -100,7 +101,7 @@ directed() {
   return 1
 }
 
-# catch NAME: by the hint or by searching: where the hint was, then everywhere.
+# catch NAME: searches for a run that detects the mutation. It tries the hint first and then widens the search.
 catch() {
   local name=$1 n=$seeds first=60 storage=() hint=()
   read -ra hint < <(hint_of "$name")
@@ -113,7 +114,8 @@ catch() {
   esac
   echo "# the hint for $name is out of date; 'tests/sim/mutations.sh --hints $name' updates it" >&2
   if directed "$name" "${scenarios[@]}"; then return 0; fi
-  case $name in storage_*) storage=(--storage sqlite) n=$((seeds / 5)) first=20 ;; esac # the model of storage has none of them
+  # Mutations of the storage layer need SQLite, because the simulator's storage model does not contain them.
+  case $name in storage_*) storage=(--storage sqlite) n=$((seeds / 5)) first=20 ;; esac
   [ "$first" -lt "$n" ] || first=$n
   if [ "${#hint[@]}" -gt 0 ] && try "$name" 1 "$n" "${hint[@]:1}"; then return 0; fi
   try "$name" 1 "$first" "${storage[@]}" || try "$name" 1 "$first" --unlimited "${storage[@]}" ||
@@ -124,7 +126,7 @@ catch() {
 mapfile -t scenarios < <("$sim" --directed --list | grep '^/')
 [ -z "$tap" ] || echo "1..${#only[@]}"
 caught=0 reported=0
-# Reports in the order of the table, as far as they are known.
+# Reports the results that are available so far, in the order of mutations.txt.
 report() {
   local name words how
   while [ "$reported" -lt "${#only[@]}" ] && [ -e "$work/${only[reported]}.end" ]; do

@@ -1,6 +1,6 @@
 #!/bin/sh
-# The store under simulated faults. --help lists the options; --seed S --trace replays one run.
-# Builds what is needed in build/ (or $QUORUMFS_BUILD_DIR) beside the sources.
+# run.sh - runs the store under simulated faults. --help lists the options, and --seed S --trace replays one run. The script
+# first builds the simulator in the checkout's build/ directory, or in $QUORUMFS_BUILD_DIR.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 build=${QUORUMFS_BUILD_DIR:-$root/build}

@@ -1,5 +1,10 @@
-/* engine_fixture.h - a real store of 5 nodes and 3 replicas on disk, opened through the engine, and
- * blocking puts and gets on it; for tests. */
+/* engine_fixture.h - a test fixture that opens a real store of 5 nodes and 3 replicas in a
+ * temporary directory.
+ *
+ * The helpers submit requests to the embedded engine and block until they complete. They may be
+ * called from several threads while the engine is open. A helper fails the test if it waits
+ * longer than DEADLINE_S seconds.
+ */
 #pragma once
 
 #include "cluster/engine.h"
@@ -28,7 +33,7 @@ static void close_engine(Fixture *f) {
   qfs_engine_close(g_steal_pointer(&f->engine), 5000);
 }
 
-/* `faults` not NULL: they may be injected. */
+/* Creates and opens the store. Fault injection is enabled if `faults` is not NULL. */
 static void set_up(Fixture *f, gconstpointer faults) {
   f->top = g_dir_make_tmp("qfs-engine-XXXXXX", NULL);
   f->config =
@@ -49,7 +54,7 @@ static void tear_down(Fixture *f, gconstpointer data) {
   g_free(f->top);
 }
 
-/* Waiting for requests. */
+/* Lets a test thread wait until one request has completed. */
 
 typedef struct {
   pthread_mutex_t lock;
@@ -66,9 +71,10 @@ static void wake_waiter(QfsRequest *request, gpointer user_data) {
   pthread_mutex_unlock(&waiter->lock);
 }
 
-static gint requests_run; /* atomic */
+static gint requests_run; /* Number of requests submitted so far. It is updated atomically. */
 
-/* Every other one lends the calling thread to the nodes. */
+/* Submits `request`, waits for it and returns its status. Every second request allows inline
+ * execution, so that the tests cover both modes. */
 static QfsStatus run_request(Fixture *f, QfsRequest *request) {
   Waiter waiter = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, FALSE};
   request->done = wake_waiter;
@@ -86,8 +92,8 @@ static QfsStatus run_request(Fixture *f, QfsRequest *request) {
   return request->status;
 }
 
-/* The key to which a path leads, newly allocated; directories above it are made. "#KEY" is a key
- * itself. */
+/* Returns the newly allocated key for `path`, and creates any missing parent directories. A path
+ * of the form "#KEY" stands for the literal key KEY. */
 static char *key_of(Fixture *f, const char *path) {
   guint64 dir = QFS_ROOT_NUMBER;
   g_auto(GStrv) names = g_strsplit(path, "/", -1);
@@ -120,7 +126,8 @@ static QfsStatus put(Fixture *f, const char *path, const char *value) {
   return status;
 }
 
-/* The value, newly allocated; NULL with *out_status (may be NULL) otherwise. */
+/* Returns the inline value at `path` as a newly allocated string, or NULL if the request fails.
+ * The status is stored in `out_status` unless that is NULL. */
 G_GNUC_UNUSED static char *get(Fixture *f, const char *path, QfsStatus *out_status) {
   g_autofree char *key = key_of(f, path);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
@@ -137,7 +144,7 @@ G_GNUC_UNUSED static char *get(Fixture *f, const char *path, QfsStatus *out_stat
   return value;
 }
 
-/* Writes bytes in the middle of a value. */
+/* Overwrites a part of the value at `path`, starting at `offset`. */
 G_GNUC_UNUSED static QfsStatus patch(Fixture *f, const char *path, guint64 offset,
                                      const char *bytes) {
   g_autofree char *key = key_of(f, path);
@@ -158,7 +165,8 @@ G_GNUC_UNUSED static QfsStatus node_action(Fixture *f, guint node, QfsNodeAction
   return status;
 }
 
-/* Until so many nodes are in sync, and everything is settled. */
+/* Waits until exactly `n_in_sync` nodes are in sync, the store has a quorum and all writes are
+ * durable. */
 G_GNUC_UNUSED static void wait_settled(Fixture *f, guint n_in_sync) {
   const gint64 until_us = g_get_monotonic_time() + DEADLINE_S * G_USEC_PER_SEC;
   for (;;) {

@@ -1,11 +1,13 @@
-/* fault_vfs.h - a default VFS for SQLite that counts, fails on demand, and knows what a power cut
- * leaves.
+/* fault_vfs.h - a SQLite VFS for tests that counts I/O, injects failures and simulates power
+ * failures.
  *
- * Set up once by fault_vfs_install(); everything goes on to the real VFS. The journal's and the
- * file's writes and syncs count as steps; when `fault_countdown` reaches 0 that step fails, and all
- * after it (a disk that broke stays broken) until fault_vfs_reset(). With `fault_image_dir` set,
- * each sync copies the file to there as it is: the directory is what stable storage holds. One
- * thread.
+ * fault_vfs_install() registers the VFS once, and tests control it through the global `fault`.
+ * Calls that do not fail are forwarded to the real VFS.
+ *
+ * Each write, truncation and sync is one step. When `fault.countdown` reaches 0, that step and
+ * all later ones fail until fault_vfs_reset() is called, as on a broken disk. If
+ * `fault.image_dir` is set, each sync copies the file to that directory, which then represents
+ * the contents of stable storage. The VFS is not thread-safe.
  */
 #pragma once
 
@@ -17,21 +19,24 @@
 static struct {
   sqlite3_vfs vfs;
   sqlite3_vfs *real;
-  int countdown; /* steps until the first failure; -1: none */
-  /* what a failing write answers; a failing sync answers IOERR_FSYNC, and never fails with
-   * SQLITE_FULL */
+  int countdown; /* Number of steps before the first failure, or -1 for no failure. */
+  /* The error that a failing write returns. A failing sync always returns SQLITE_IOERR_FSYNC,
+   * and syncs do not fail if this code is SQLITE_FULL. */
   int code;
   gboolean syncs_only;
-  gboolean lies; /* a write that fails has written all the same */
-  gboolean once; /* only one step fails */
-  /* the write that ends the next commit in the log is done, and answers SQLITE_FULL */
+  gboolean lies; /* If TRUE, a write that reports failure still writes its data. */
+  gboolean once; /* If TRUE, only one step fails instead of all later ones. */
+  /* If TRUE, the last write of the next commit to the WAL is performed but returns SQLITE_FULL. */
   gboolean fails_commit;
-  gssize space;           /* by how many bytes files may grow; -1: without end */
-  const char *unreadable; /* files whose names end so can't be read; NULL: none */
-  const char *unopenable; /* ... can't be opened */
+  gssize space; /* Number of bytes by which files may grow, or -1 for no limit. */
+  /* Reads fail on files whose names end in this suffix, unless it is NULL. */
+  const char *unreadable;
+  /* Opening fails for files whose names end in this suffix, unless it is NULL. */
+  const char *unopenable;
   guint syncs, reads, writes;
   const char *image_dir;
-  /* once, before the next read of a file whose name ends with */
+  /* A callback that runs once, before the next read of a file whose name ends in
+   * `before_read_of`. */
   void (*before_read)(gpointer data);
   const char *before_read_of;
   gpointer before_read_data;
@@ -40,8 +45,10 @@ static struct {
 typedef struct {
   sqlite3_file base;
   char *name;
-  gboolean is_last; /* a log: the head of a commit's last frame was written, its page comes next */
-  sqlite3_file *real; /* directly behind this struct */
+  /* TRUE if the previous write was the header of a WAL commit frame, so that the next write
+   * completes the commit. */
+  gboolean is_last;
+  sqlite3_file *real; /* The real VFS's file object, stored directly after this struct. */
 } FaultFile;
 
 static inline sqlite3_file *fault_real(sqlite3_file *file) {
@@ -62,7 +69,7 @@ static inline void fault_vfs_reset(void) {
 static gboolean fault_is_due(gboolean is_sync) {
   if (fault.countdown < 0 || (fault.syncs_only && !is_sync))
     return FALSE;
-  if (is_sync && fault.code == SQLITE_FULL) /* a full disk syncs */
+  if (is_sync && fault.code == SQLITE_FULL) /* A sync succeeds even on a full disk. */
     return FALSE;
   if (fault.countdown > 0) {
     fault.countdown--;
@@ -79,7 +86,8 @@ static gssize fault_length(sqlite3_file *file) {
   return (gssize)size;
 }
 
-/* Is there room for the file to become so long? */
+/* Reserves simulated disk space for the file to grow to `end` bytes. Returns FALSE if too little
+ * is left. */
 static gboolean fault_has_room(sqlite3_file *file, gssize end) {
   if (fault.space < 0)
     return TRUE;
@@ -106,7 +114,8 @@ static int fault_read(sqlite3_file *file, void *to, int n, sqlite3_int64 at) {
     return SQLITE_IOERR_READ;
   return fault_real(file)->pMethods->xRead(fault_real(file), to, n, at);
 }
-/* The page behind a frame's head that has the size of the file after the commit. */
+/* Returns TRUE if this write completes a commit in the WAL. That write is the page that follows
+ * a frame header with a nonzero database size. */
 static gboolean fault_ends_commit(sqlite3_file *file, const void *from, int n) {
   FaultFile *self = (FaultFile *)file;
   const guint8 *head = from;
@@ -144,8 +153,8 @@ static void fault_copy_to_image(const char *name) {
   g_autofree char *path = g_build_filename(fault.image_dir, base, NULL);
   g_autofree char *bytes = NULL;
   gsize len;
-  /* A descriptor of its own on a file that SQLite locks would drop the locks: only the log and the
-   * file are copied, and no other process is there. */
+  /* Opening and closing a second descriptor releases SQLite's locks on the file. That is
+   * harmless here, because no other process uses the database or its log. */
   g_assert_true(g_file_get_contents(name, &bytes, &len, NULL));
   g_assert_true(g_file_set_contents(path, bytes, (gssize)len, NULL));
 }
@@ -229,7 +238,7 @@ static int fault_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *file, in
   return code;
 }
 
-/* Becomes the default of every connection that is opened from now on. */
+/* Registers this VFS as the default for all SQLite connections that are opened later. */
 static inline void fault_vfs_install(void) {
   fault.real = sqlite3_vfs_find(NULL);
   fault.vfs = *fault.real;

@@ -21,7 +21,7 @@ further_sources = {
 }
 # These tests draw random numbers or have checks that depend on the speed of the machine.
 also_in_soak = ['engine_links', 'etcd_formats']
-# An engine that is closed while it works leaves memory to the end of the process.
+# Leak detection is off, because an engine that is closed during an operation does not free all its memory.
 unit_env = environment()
 unit_env.prepend('ASAN_OPTIONS', 'detect_leaks=0')
 

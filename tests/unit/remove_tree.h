@@ -1,4 +1,4 @@
-/* remove_tree.h - takes away a test's directory with everything in it. */
+/* remove_tree.h - recursively deletes a test's temporary directory. Errors are ignored. */
 #pragma once
 
 #include <glib.h>

@@ -1,5 +1,9 @@
-/* replica_fixture.h - a replica in a temporary directory, records to put into it, and SQL beside
- * it. */
+/* replica_fixture.h - a test fixture with one SQLite replica in a temporary directory.
+ *
+ * The helpers build records, store and read them, and run raw SQL on the replica's database.
+ * They block on disk I/O and fail the test on any error. The caller owns the records and strings
+ * that they return.
+ */
 #pragma once
 
 #include "storage/replica.h"
@@ -38,10 +42,12 @@ static inline void fixture_tear_down(Fixture *fixture, gconstpointer data) {
   g_free(fixture->dir);
 }
 
-/* What the death of the process leaves: the files as they are. */
+/* Simulates a process crash by copying the replica's current files to a new directory. Returns
+ * an unopened fixture for the copy, which end_left removes. */
 static inline Fixture fixture_after_death(const Fixture *fixture) {
   Fixture left = {.dir = g_dir_make_tmp("qfs-left-XXXXXX", NULL)};
-  /* Another process: closing a descriptor of a file here would drop SQLite's locks. */
+  /* A child process copies the files, because closing a descriptor in this process would release
+   * SQLite's locks. */
   g_autofree char *command =
       g_strdup_printf("for name in db db-wal db-redo db-data; do"
                       " [ ! -f '%s'/replica.$name ] || cp '%s'/replica.$name '%s' || exit 1; done",
@@ -63,15 +69,16 @@ static inline QfsReplica *fixture_reader(Fixture *fixture) {
   return reader;
 }
 
-/* What is in front of the tables (storage/log/write_buffer.h) goes into them. */
+/* Flushes the write buffer (storage/log/write_buffer.h) into the SQLite tables. */
 static inline void settle(QfsReplica *replica) {
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   gboolean more;
-  /* a scan reads the tables alone */
+  /* A scan reads only the tables, so it forces a flush of the write buffer. */
   g_assert_true(replica->ops->record_scan(replica, 0, NULL, 1, rows, &more, NULL));
 }
 
-/* Runs SQL as someone with the sqlite3 shell would, after everything went into the tables. */
+/* Flushes the write buffer and then runs `sql` on a separate connection, as a user of the
+ * sqlite3 shell would. */
 static inline void raw_sql(Fixture *fixture, const char *sql) {
   if (fixture->replica != NULL)
     settle(fixture->replica);
@@ -83,7 +90,8 @@ static inline void raw_sql(Fixture *fixture, const char *sql) {
   g_assert_cmpint(sqlite3_close(db), ==, SQLITE_OK);
 }
 
-/* The first column of the first row; NULL when there is none. */
+/* Flushes the write buffer, runs a query and returns the first column of its first row, or NULL
+ * if there is no row. */
 static inline char *raw_text(Fixture *fixture, const char *sql) {
   if (fixture->replica != NULL)
     settle(fixture->replica);
@@ -136,7 +144,7 @@ static inline void store_meta(QfsReplica *replica, const QfsNodeMeta *meta) {
   commit(replica);
 }
 
-/* Within an open transaction. */
+/* Applies `record` within the transaction that the caller has opened. */
 static inline QfsApplyResult apply(QfsReplica *replica, const QfsRecord *record, gboolean force) {
   g_autoptr(GError) error = NULL;
   QfsApplyResult result = (QfsApplyResult)-1;
@@ -145,7 +153,7 @@ static inline QfsApplyResult apply(QfsReplica *replica, const QfsRecord *record,
   return result;
 }
 
-/* In a transaction of its own. */
+/* Applies `record` in a transaction of its own. */
 static inline QfsApplyResult put(QfsReplica *replica, const QfsRecord *record) {
   begin(replica);
   QfsApplyResult result = apply(replica, record, FALSE);
@@ -227,7 +235,7 @@ static inline void assert_same(const QfsRecord *found, const QfsRecord *expected
   g_assert_cmpuint(found->digest, ==, expected->digest);
 }
 
-/* Extremes of every field; `bytes` of tail. */
+/* Returns a record with extreme values in its fields and an inline tail of `bytes` bytes. */
 static inline QfsRecord *full_record(const char *key, gsize bytes) {
   g_autofree guint8 *tail = g_malloc(bytes + 1);
   QfsRecord *record = qfs_record_new(key);
@@ -257,6 +265,6 @@ static inline QfsRecord *full_record(const char *key, gsize bytes) {
   return record;
 }
 
-/* g_test_add for a test over Fixture. */
+/* Registers a test case that uses this fixture. */
 #define ADD(path, function)                                                                        \
   g_test_add(path, Fixture, NULL, fixture_set_up, function, fixture_tear_down)

@@ -1,10 +1,11 @@
-/* Requests that ask whether they may change a key: what is asked, and that nothing happens where
- * the answer is no. */
+/* Tests requests that carry a permission callback. The tests check the arguments that the
+ * callback receives, and that a denied request changes nothing. */
 #include "engine_fixture.h"
 
-/* What request->may was told last, and what it says. */
+/* The arguments of the latest call of the permission callback, and the status that it returns. */
 static struct {
-  /* names of the directories, then "=", then the value and its number of names, or "-" */
+  /* The arguments as text: the directory names, then "=", then the file's value and link count,
+   * or "-" if there is no file. */
   GString *said;
   QfsStatus answer;
 } asked;
@@ -73,7 +74,8 @@ static void assert_value(Fixture *f, const char *key, const char *value) {
 }
 
 static void test_asked(Fixture *f, gconstpointer data) {
-  /* It is told every directory above the key, from its own up, and what is there. */
+  /* The permission callback receives every ancestor directory of the key, from the parent up to
+   * the root, and the key's current record. */
   g_assert_cmpint(write_new(f, "a/b/k"), ==, QFS_OK);
   g_assert_cmpstr(asked.said->str, ==, "/b /a / = old 1");
   assert_value(f, "a/b/k", "new");
@@ -87,7 +89,8 @@ static void test_asked(Fixture *f, gconstpointer data) {
 }
 
 static void test_denied(Fixture *f, gconstpointer data) {
-  /* Nothing happens, and nothing is left that a removal of the directory would wait for. */
+  /* A denied request changes nothing and leaves no state behind that would block the removal of
+   * the directory. */
   asked.answer = QFS_DENIED;
   g_assert_cmpint(write_new(f, "a/b/k"), ==, QFS_DENIED);
   g_assert_cmpint(delete_key(f, "a/b/k"), ==, QFS_DENIED);
@@ -111,15 +114,15 @@ static void test_only_asked(Fixture *f, gconstpointer data) {
 }
 
 static void test_no_directory(Fixture *f, gconstpointer data) {
-  /* Where there is none above the key there is nothing to ask. */
+  /* The permission callback is not called if the key's parent directory does not exist. */
   g_assert_cmpint(write_new(f, "#999/k"), ==, QFS_NOT_FOUND);
   g_assert_cmpint(delete_key(f, "#999/k"), ==, QFS_NOT_FOUND);
   g_assert_cmpstr(asked.said->str, ==, "nothing");
 }
 
 static void test_linked(Fixture *f, gconstpointer data) {
-  /* Of a file with several names it is told the file, and the directories of the name that is
-   * used. */
+  /* For a file with hard links, the permission callback receives the shared file and the
+   * ancestors of the name that the request used. */
   g_autofree char *key = key_of(f, "a/b/k");
   QfsRequest *link = qfs_request_new(QFS_REQUEST_LINK, key, NULL, NULL);
   link->key2 = key_of(f, "a/name");

@@ -1,5 +1,6 @@
-/* The bytes of chunks in a file of their own: written once, whole after every death, never another
- * chunk's, and their room is given back. */
+/* Tests the chunk file, which stores the data of chunks outside SQLite. The data must be written
+ * only once, survive any process crash and never be confused with another chunk's data. The disk
+ * space of removed chunks must be released. */
 #include "fault_vfs.h"
 #include "replica_fixture.h"
 
@@ -16,10 +17,11 @@
 #define OBJECT ((QfsObjectId){7, 9})
 #define SIZE QFS_CHUNK_SIZE
 
-/* Instead of the C library's: what a small disk and its file system answer. */
+/* Controls the replacements for fallocate and statvfs in this file, which simulate a small disk
+ * or a filesystem without holes. */
 static struct {
   gboolean knows_no_holes;
-  guint64 left; /* bytes; 0: as it is */
+  guint64 left; /* Free bytes that statvfs reports, or 0 to report the real value. */
 } disk;
 
 int fallocate(int fd, int mode, off_t offset, off_t len) {
@@ -39,13 +41,15 @@ int statvfs(const char *path, struct statvfs *out) {
   return result;
 }
 
-/* Instead of GLib's: it stands still. */
+/* The time that the replacement for g_get_monotonic_time returns. It advances only when a test
+ * changes it. */
 static gint64 now_us = G_USEC_PER_SEC;
 gint64 g_get_monotonic_time(void) {
   return now_us;
 }
 
-/* A disk that had plenty of room is looked at again a little later (write_buffer.c, PLENTY_MS). */
+/* Sets the simulated free disk space. The sleep is needed because a replica that saw ample space
+ * does not check again for AMPLE_SPACE_RECHECK_MS (write_buffer.c). */
 static void set_left(guint64 left) {
   disk.left = left;
   g_usleep(40 * 1000);
@@ -54,7 +58,7 @@ static void set_left(guint64 left) {
 static void set_up(Fixture *fixture, gconstpointer data) {
   fault_vfs_reset();
   fixture_set_up(fixture, data);
-  /* from the second transaction on they can wait in front */
+  /* The first transaction always goes to SQLite. Only later ones can use the write buffer. */
   put_text(fixture->replica, "first", 1, 1, "1");
 }
 
@@ -69,7 +73,7 @@ static void put_filled(QfsReplica *replica, guint64 index, guint64 version, char
   put_chunk(replica, OBJECT, index, version, version, text);
 }
 
-/* NULL: no chunk. */
+/* Returns the newest row of chunk `index` up to `max_version`, or NULL if there is none. */
 static QfsChunk *chunk_of(QfsReplica *replica, guint64 index, guint64 max_version) {
   g_autoptr(GError) error = NULL;
   QfsChunk *chunk = NULL;
@@ -78,7 +82,7 @@ static QfsChunk *chunk_of(QfsReplica *replica, guint64 index, guint64 max_versio
   return chunk;
 }
 
-/* `with` 0: there is none. */
+/* Asserts that a chunk is filled with the byte `with`, or that it does not exist if `with` is 0. */
 static void assert_filled(QfsReplica *replica, guint64 index, guint64 max_version, char with) {
   g_autoptr(QfsChunk) chunk = chunk_of(replica, index, max_version);
   if (with == 0) {
@@ -117,8 +121,8 @@ static gboolean checkpoint(QfsReplica *replica, GError **error) {
   return replica->ops->checkpoint(replica, TRUE, error);
 }
 
-/* Neither SQLite's file nor its log has them, before and after the row is in the tables, and
- * everybody reads them. */
+/* Chunk data is stored only in the chunk file, not in the SQLite database or its WAL. The writer
+ * and readers can read it both before and after the write buffer is flushed. */
 static void are_written_once(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
   for (guint i = 0; i < 64; i++)
@@ -139,15 +143,15 @@ static void are_written_once(Fixture *fixture, gconstpointer data) {
   g_assert_cmpstr(blocks, ==, "64");
 }
 
-/* Of several versions, in front and in the tables, each reader gets the greatest that it may see,
- * and listings have each once. */
+/* A chunk has versions in both the write buffer and the tables. A read returns the newest
+ * version up to its limit, and a listing contains each version once. */
 static void versions_are_merged(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
   put_filled(fixture->replica, 0, 2, 'b');
   put_filled(fixture->replica, 0, 6, 'f');
   settle(fixture->replica);
   put_filled(fixture->replica, 0, 4, 'd');
-  put_filled(fixture->replica, 0, 6, 'F'); /* put again */
+  put_filled(fixture->replica, 0, 6, 'F'); /* Overwrite a version that is already in the tables. */
   put_filled(fixture->replica, 5, 1, 'x');
   static const char expected[] = {0, 0, 'b', 'b', 'd', 'd', 'F', 'F'};
   for (guint64 version = 1; version < G_N_ELEMENTS(expected); version++) {
@@ -171,7 +175,7 @@ static void versions_are_merged(Fixture *fixture, gconstpointer data) {
   }
   g_assert_cmpstr(listed->str, ==, "0@2 0@4 0@6 5@1 ");
   g_string_free(listed, TRUE);
-  /* a writer sees its own transaction, and what is rolled back was never there */
+  /* Only the writer sees its uncommitted chunk, and a rollback removes the chunk. */
   begin(fixture->replica);
   g_autofree char *text = g_strnfill(SIZE, 'z');
   g_autoptr(GBytes) bytes = g_bytes_new(text, SIZE);
@@ -183,7 +187,7 @@ static void versions_are_merged(Fixture *fixture, gconstpointer data) {
   assert_filled(fixture->replica, 0, 9, 'F');
 }
 
-/* The death of the process takes nothing, and neither does the next one. */
+/* Committed chunks and records survive two process crashes in a row. */
 static void death_takes_nothing(Fixture *fixture, gconstpointer data) {
   put_filled(fixture->replica, 0, 1, 'a');
   settle(fixture->replica);
@@ -201,7 +205,8 @@ static void death_takes_nothing(Fixture *fixture, gconstpointer data) {
   end_left(&left);
 }
 
-/* Bytes that can't be read are not missing: the log does not end there, the replica fails. */
+/* A read error in the chunk file makes opening the replica fail. It must not be mistaken for the
+ * end of the redo log. */
 static void read_error_ends_no_log(Fixture *fixture, gconstpointer data) {
   put_filled(fixture->replica, 0, 1, 'a');
   put_text(fixture->replica, "k", 1, 1, "after");
@@ -217,8 +222,8 @@ static void read_error_ends_no_log(Fixture *fixture, gconstpointer data) {
   end_left(&left);
 }
 
-/* A loss of power may leave an entry of the log without the bytes that it names: it does not count
- * then, nor does what follows. */
+/* A power failure may leave a redo log entry without the chunk data that it refers to. That
+ * entry and all later ones are then discarded. */
 static void entry_without_bytes_is_none(Fixture *fixture, gconstpointer data) {
   put_filled(fixture->replica, 0, 1, 'a');
   put_text(fixture->replica, "k", 1, 1, "before");
@@ -237,8 +242,8 @@ static void entry_without_bytes_is_none(Fixture *fixture, gconstpointer data) {
   end_left(&left);
 }
 
-/* Before SQLite is told of a place its bytes are on stable storage; if that fails nothing goes
- * on. */
+/* Chunk data is synced before SQLite stores its location. If that sync fails, the replica
+ * refuses further transactions. */
 static void tables_wait_for_bytes(Fixture *fixture, gconstpointer data) {
   g_autoptr(GError) error = NULL;
   g_autoptr(GPtrArray) rows = new_records();
@@ -252,14 +257,15 @@ static void tables_wait_for_bytes(Fixture *fixture, gconstpointer data) {
   fault_vfs_reset();
   g_assert_false(fixture->replica->ops->begin(fixture->replica, NULL));
   fixture_close(fixture);
-  /* What the kernel may have dropped is written once more. */
+  /* Reopening writes the data again, because the kernel may have dropped it after the failed
+   * sync. */
   const guint writes = fault.writes;
   fixture_open(fixture);
   g_assert_cmpuint(fault.writes, >, writes);
   assert_filled(fixture->replica, 0, 1, 'a');
 }
 
-/* The place of a chunk that was removed is taken again only after that is on stable storage. */
+/* The block of a removed chunk is reused only after the removal is durable. */
 static void blocks_are_used_again(Fixture *fixture, gconstpointer data) {
   for (guint i = 0; i < 4; i++)
     put_filled(fixture->replica, i, 1, 'a');
@@ -276,7 +282,8 @@ static void blocks_are_used_again(Fixture *fixture, gconstpointer data) {
     assert_filled(fixture->replica, i, 1, expected[i]);
 }
 
-/* Replaced before it was in the tables, or after: both places become free. */
+/* The block of an overwritten chunk is freed, whether its row was still in the write buffer or
+ * already in the tables. */
 static void replaced_bytes_leave(Fixture *fixture, gconstpointer data) {
   put_filled(fixture->replica, 0, 1, 'a');
   put_filled(fixture->replica, 0, 1, 'b');
@@ -292,7 +299,7 @@ static void replaced_bytes_leave(Fixture *fixture, gconstpointer data) {
   assert_filled(fixture->replica, 2, 1, 'y');
 }
 
-/* What was removed gives its room back to the disk. */
+/* The disk space of removed chunks is returned to the filesystem. */
 static void room_is_given_back(Fixture *fixture, gconstpointer data) {
   gboolean more;
   for (guint i = 0; i < 20; i++)
@@ -315,7 +322,7 @@ static void room_is_given_back(Fixture *fixture, gconstpointer data) {
   assert_filled(fixture->replica, 49, 1, 'b');
 }
 
-/* Holes are punched when the writing has ended, or the disk needs the room. */
+/* Holes are punched for free blocks only after writing has stopped, or when disk space is low. */
 static void holes_wait_for_idle_time(Fixture *fixture, gconstpointer data) {
   enum { N = QFS_BLOCKS_KEPT + 44 };
   for (guint round = 1; round <= 2; round++) {
@@ -337,7 +344,8 @@ static void holes_wait_for_idle_time(Fixture *fixture, gconstpointer data) {
   }
 }
 
-/* A replica that is closed takes no more than it holds, whatever was removed last. */
+/* Closing a replica releases the disk space of all removed chunks, including the most recent
+ * ones. */
 static void closed_replica_keeps_no_room(Fixture *fixture, gconstpointer data) {
   for (guint i = 0; i < 20; i++)
     put_filled(fixture->replica, i, 1, 'a');
@@ -350,8 +358,8 @@ static void closed_replica_keeps_no_room(Fixture *fixture, gconstpointer data) {
   assert_filled(fixture->replica, 19, 1, 'a');
 }
 
-/* Setting a replica aside is cut off after its bytes were moved: who does it again keeps them
- * beside the file. */
+/* A quarantine is interrupted after it has renamed the chunk file. Repeating the quarantine must
+ * keep that renamed file. */
 static void cut_off_aside_keeps_bytes(Fixture *fixture, gconstpointer data) {
   g_autoptr(GError) error = NULL;
   g_autofree char *live = g_build_filename(fixture->dir, "replica.db-data", NULL);
@@ -365,8 +373,8 @@ static void cut_off_aside_keeps_bytes(Fixture *fixture, gconstpointer data) {
   fixture_open(fixture);
 }
 
-/* A disk that is filled and emptied again and again has its room back each time: SQLite's file
- * would keep it. */
+/* On a small disk, removing chunks returns their space to the filesystem. The data must not go
+ * into the SQLite file, which would never shrink. */
 static void little_room_is_given_back(Fixture *fixture, gconstpointer data) {
   gboolean more;
   set_left(32u << 20);
@@ -378,7 +386,7 @@ static void little_room_is_given_back(Fixture *fixture, gconstpointer data) {
   commit(fixture->replica);
   g_assert_true(checkpoint(fixture->replica, NULL));
   g_assert_cmpuint(file_size(fixture, "replica.db", TRUE), <, 6 * SIZE);
-  /* What earlier versions, or other long values, left free there is used first. */
+  /* If the SQLite file already has free pages, a new chunk uses those before the chunk file. */
   raw_sql(fixture, "PRAGMA wal_autocheckpoint = 0; CREATE TABLE t (b); INSERT INTO t VALUES "
                    "(zeroblob(4000000)); DROP TABLE t");
   g_assert_true(checkpoint(fixture->replica, NULL));
@@ -387,8 +395,8 @@ static void little_room_is_given_back(Fixture *fixture, gconstpointer data) {
   g_assert_cmpstr(blocks, ==, "0");
 }
 
-/* Where the file system can't take it back, a disk that was full has room again for what was
- * deleted there. */
+/* If the filesystem cannot punch holes, new chunks on a nearly full disk reuse the blocks of
+ * deleted chunks. */
 static void room_that_is_kept_is_used(Fixture *fixture, gconstpointer data) {
   gboolean more;
   disk.knows_no_holes = TRUE;
@@ -404,13 +412,14 @@ static void room_that_is_kept_is_used(Fixture *fixture, gconstpointer data) {
     put_filled(fixture->replica, i, 2, 'b');
   g_assert_true(checkpoint(fixture->replica, NULL));
   g_assert_cmpuint(data_size(fixture), ==, 20 * SIZE);
-  /* Its pages and its spare space (checkpoint.c), but not the 20 chunks. */
+  /* The database contains its own pages and its spare space (checkpoint.c), but not the 20
+   * chunks. */
   g_assert_cmpuint(file_size(fixture, "replica.db", FALSE), <=, 8 * SIZE);
   assert_filled(fixture->replica, 19, 2, 'b');
 }
 
-/* A commit that failed may have happened all the same, for who opens the file next: what it names
- * is not given away. */
+/* A commit that reports failure may still be visible after the replica is reopened. The blocks
+ * that it refers to must therefore not be freed yet. */
 static void failed_commit_keeps_its_blocks(Fixture *fixture, gconstpointer data) {
   enum { N = QFS_BLOCKS_KEPT + 44 };
   g_autofree char *text = g_strnfill(SIZE, 'a');
@@ -423,7 +432,7 @@ static void failed_commit_keeps_its_blocks(Fixture *fixture, gconstpointer data)
     const QfsChunk chunk = {.object = OBJECT, .index = i, .version = 1, .seq = 1, .data = bytes};
     g_assert_true(fixture->replica->ops->chunk_put(fixture->replica, &chunk, NULL));
   }
-  /* by SQLite */
+  /* Dropping an object forces the transaction to go directly to SQLite. */
   g_assert_true(
       fixture->replica->ops->object_drop(fixture->replica, (QfsObjectId){1, 1}, 1, &more, NULL));
   fault.fails_commit = TRUE;
@@ -436,7 +445,8 @@ static void failed_commit_keeps_its_blocks(Fixture *fixture, gconstpointer data)
   for (guint i = 0; i < N; i++)
     assert_filled(left.replica, i, 1, 'a');
   end_left(&left);
-  /* Once another one succeeded it did not happen, and they are free. */
+  /* After a later commit succeeds, the failed commit can no longer reappear, and its blocks are
+   * free. */
   put_text(fixture->replica, "k", 2, 2, "v");
   g_assert_true(checkpoint(fixture->replica, NULL));
   for (guint i = 0; i < N; i++)
@@ -444,17 +454,18 @@ static void failed_commit_keeps_its_blocks(Fixture *fixture, gconstpointer data)
   g_assert_cmpuint(data_size(fixture), ==, N * SIZE);
 }
 
-/* Blocks of a transaction that the death of the process ended, and of rows that went with it: found
- * in idle times. */
+/* A process crash loses track of blocks that were about to be freed. A later checkpoint finds
+ * them and makes them reusable. */
 static void forgotten_blocks_are_found(Fixture *fixture, gconstpointer data) {
   for (guint i = 0; i < 3; i++)
     put_filled(fixture->replica, i, 1, 'a');
   settle(fixture->replica);
   commit_durably(fixture->replica);
-  remove_chunk(fixture->replica, 1, 1); /* nobody will know of its block */
+  /* The crash loses the fact that this chunk's block is free. */
+  remove_chunk(fixture->replica, 1, 1);
   Fixture left = fixture_after_death(fixture);
   fixture_open(&left);
-  put_filled(left.replica, 3, 1, 'b'); /* what is free is not known yet */
+  put_filled(left.replica, 3, 1, 'b'); /* The reopened replica has not found its free blocks yet. */
   g_assert_cmpuint(data_size(&left), ==, 4 * SIZE);
   g_assert_true(checkpoint(left.replica, NULL));
   put_filled(left.replica, 4, 1, 'c');
@@ -465,7 +476,8 @@ static void forgotten_blocks_are_found(Fixture *fixture, gconstpointer data) {
   end_left(&left);
 }
 
-/* A wiped replica begins anew with all its blocks. */
+/* A committed wipe frees all blocks of the chunk file, and a wipe that is rolled back frees
+ * none. */
 static void wiping_frees_all(Fixture *fixture, gconstpointer data) {
   for (guint i = 0; i < 3; i++)
     put_filled(fixture->replica, i, 1, 'a');
@@ -484,8 +496,8 @@ static void wiping_frees_all(Fixture *fixture, gconstpointer data) {
   assert_filled(fixture->replica, 3, 2, 'c');
 }
 
-/* Somebody brings back a row whose block has another chunk's bytes by now: it is bad, and its end
- * takes nothing from the other. */
+/* An old chunk row is restored by hand after another chunk has reused its block. The row is
+ * reported as corrupt, and removing it must not free the other chunk's block. */
 static void foreign_block_is_not_freed(Fixture *fixture, gconstpointer data) {
   g_autoptr(GError) error = NULL;
   QfsChunk *chunk = NULL;
@@ -500,7 +512,7 @@ static void foreign_block_is_not_freed(Fixture *fixture, gconstpointer data) {
       fixture->replica->ops->chunk_get(fixture->replica, OBJECT, 0, 1, &chunk, NULL, &error));
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW);
   fixture_close(fixture);
-  fixture_open(fixture); /* now both claim it */
+  fixture_open(fixture); /* Both chunk rows now refer to the same block. */
   g_assert_true(checkpoint(fixture->replica, NULL));
   remove_chunk(fixture->replica, 0, 1);
   commit_durably(fixture->replica);
@@ -509,8 +521,8 @@ static void foreign_block_is_not_freed(Fixture *fixture, gconstpointer data) {
   assert_filled(fixture->replica, 2, 1, 'c');
 }
 
-/* While a reader is on its way from the row to the bytes, the row goes and its block is used
- * again. */
+/* Runs after a reader has fetched a chunk's row and before it reads the data. It removes the row
+ * and reuses the block for a newer version. */
 static void replace_under_reader(gpointer data) {
   QfsReplica *replica = data;
   remove_chunk(replica, 0, 1);
@@ -537,7 +549,8 @@ static void cut_file(const char *path) {
   g_assert_cmpint(truncate(path, 5000), ==, 0);
 }
 
-/* Without its bytes a replica is damaged, and says so before anybody relies on it. */
+/* A replica whose chunk file is missing or truncated reports corruption when it is opened.
+ * Deleting the file of an open replica is detected by the next checkpoint. */
 static void missing_file_is_noticed(Fixture *fixture, gconstpointer data) {
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db-data", NULL);
   void (*const harm[])(const char *) = {delete_file, cut_file};
@@ -548,7 +561,7 @@ static void missing_file_is_noticed(Fixture *fixture, gconstpointer data) {
     Fixture left = fixture_after_death(fixture);
     g_autofree char *copy = g_build_filename(left.dir, "replica.db-data", NULL);
     fixture_open(&left);
-    fixture_close(&left); /* all is in the tables */
+    fixture_close(&left); /* Closing flushes all rows into the tables. */
     harm[i](copy);
     g_assert_null(qfs_sqlite_replica_open(left.dir, 3, TRUE, FALSE, &error));
     g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
@@ -560,8 +573,8 @@ static void missing_file_is_noticed(Fixture *fixture, gconstpointer data) {
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
 }
 
-/* A disk that gives errors is no damage: the replica stays as it is, and is whole once they are
- * over. */
+/* Failure to open the chunk file is an I/O error, not corruption. The replica is intact once the
+ * file can be opened again. */
 static void unopenable_file_is_no_damage(Fixture *fixture, gconstpointer data) {
   g_autoptr(GError) error = NULL;
   put_filled(fixture->replica, 0, 1, 'a');
@@ -574,8 +587,8 @@ static void unopenable_file_is_no_damage(Fixture *fixture, gconstpointer data) {
   assert_filled(fixture->replica, 0, 1, 'a');
 }
 
-/* Where the disk has no room for a block the write is refused as a whole, and the next one finds
- * the place. */
+/* If the disk has no space for a block, the whole write fails. Later writes succeed when space
+ * is available, and no block is leaked. */
 static void full_disk_refuses(Fixture *fixture, gconstpointer data) {
   g_autofree char *text = g_strnfill(SIZE, 'z');
   g_autoptr(GBytes) bytes = g_bytes_new(text, SIZE);
@@ -591,7 +604,8 @@ static void full_disk_refuses(Fixture *fixture, gconstpointer data) {
   assert_filled(fixture->replica, 0, 1, 'a');
   assert_filled(fixture->replica, 1, 1, 0);
   fault.space = -1;
-  /* by SQLite: its commit failed, and nothing waits in front until one succeeds */
+  /* This chunk goes directly to SQLite, because the write buffer is bypassed after a failed
+   * commit until a commit succeeds. */
   put_filled(fixture->replica, 1, 1, 'b');
   put_filled(fixture->replica, 2, 1, 'c');
   assert_filled(fixture->replica, 1, 1, 'b');

@@ -1,5 +1,5 @@
-/* Goal: the busiest keys are found among many, at a cost that does not grow with the number of
- * requests; and the times of operations are told to an eighth. */
+/* Tests the sampled metrics. The busiest keys must be found among many at a cost that does not
+ * grow with the request rate, and latencies must be accurate to one eighth. */
 #include "fs/control/metrics/hot_keys.h"
 #include "fs/control/metrics/latency.h"
 
@@ -27,7 +27,7 @@ static void assert_first(QfsHotKeys *busiest, gint64 now_us, const char *key, do
   g_assert_cmpfloat(first->per_second, <=, at_most);
 }
 
-/* 20 requests a second, of which each is counted. */
+/* At 20 requests per second, every request is counted. */
 static void test_quiet(void) {
   QfsHotKeys *busiest = qfs_hot_keys_new(START_US);
   QfsSampler sampler = {0};
@@ -35,7 +35,7 @@ static void test_quiet(void) {
   for (int i = 0; i < 20 * 60; i++, now_us += G_USEC_PER_SEC / 20)
     ask(busiest, &sampler, i % 4 == 0 ? "seldom" : "often", now_us, NULL);
   assert_first(busiest, now_us, "often", 14, 16);
-  /* What rests is forgotten. */
+  /* Keys that have been idle for a minute drop out of the list. */
   now_us += 60 * (gint64)G_USEC_PER_SEC;
   g_autoptr(GPtrArray) keys = qfs_hot_keys_list(busiest, now_us);
   g_assert_cmpuint(keys->len, ==, 0);
@@ -44,7 +44,8 @@ static void test_quiet(void) {
   qfs_hot_keys_free(busiest);
 }
 
-/* 100,000 a second, one in ten for the same key, the rest for 50,000 others. */
+/* Sampling finds the hot key at 100,000 requests per second. One request in ten is for that key,
+ * and the rest are spread over 50,000 others. */
 static void test_many(void) {
   QfsHotKeys *busiest = qfs_hot_keys_new(START_US);
   QfsSampler sampler = {0};
@@ -57,7 +58,7 @@ static void test_many(void) {
   assert_first(busiest, now_us, "hot", 6000, 14000);
   g_assert_cmpuint(counted, <, 20 * 1500);
   g_assert_cmpuint(counted, >, 20 * 300);
-  /* Quiet again, each request counts as one. */
+  /* After an idle period, the sampler counts every request again. */
   now_us += 120 * (gint64)G_USEC_PER_SEC;
   g_assert_cmpuint(qfs_sampler_weight(&sampler, now_us), ==, 1);
   qfs_hot_keys_free(busiest);
@@ -81,7 +82,7 @@ static void test_times(void) {
   }
 }
 
-/* What a get pays for all this, to be read, not judged. */
+/* Prints the time that recording one operation takes. The time is not checked. */
 static void test_cost(void) {
   enum { ROUNDS = 10000000 };
   QfsOperations *operations = g_new0(QfsOperations, 1);
@@ -89,7 +90,8 @@ static void test_cost(void) {
   gint64 now_us = began_us;
   for (guint i = 0; i < ROUNDS; i++) {
     qfs_operations_record(operations, QFS_OPERATION_GET, now_us);
-    now_us += i % 32 == 0; /* the clock costs more than what is measured */
+    /* Simulate the clock, because reading it would cost more than the measured call. */
+    now_us += i % 32 == 0;
   }
   g_test_message("%.0f ns for each answer",
                  (double)(g_get_monotonic_time() - began_us) * 1000 / ROUNDS);

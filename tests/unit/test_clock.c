@@ -1,4 +1,5 @@
-/* test_clock.c - the hybrid logical clock: unique, increasing, under its ceiling. */
+/* test_clock.c - tests that the timestamps of the hybrid logical clock are unique, increasing
+ * and below the ceiling. It also tests the clock that excludes pauses of the process. */
 #include "cluster/hybrid_clock.h"
 #include "cluster/replicas/runtime/awake_clock.h"
 
@@ -74,7 +75,8 @@ static void test_awake(void) {
   g_assert_cmpint(qfs_awake_clock_read(&clock, start), ==, start);
   clock.beats = TRUE;
   gint64 now = qfs_awake_clock_read(&clock, start + QFS_AWAKE_GAP_MAX_US);
-  g_assert_cmpint(now, ==, start + QFS_AWAKE_GAP_MAX_US); /* a late beat is none yet */
+  /* A gap of exactly QFS_AWAKE_GAP_MAX_US does not yet count as a pause. */
+  g_assert_cmpint(now, ==, start + QFS_AWAKE_GAP_MAX_US);
   const gint64 resumed = start + QFS_AWAKE_GAP_MAX_US + 3600 * (gint64)G_USEC_PER_SEC;
   g_assert_cmpint(qfs_awake_clock_read(&clock, resumed), ==, now + QFS_AWAKE_GAP_MAX_US);
   g_assert_cmpint(qfs_awake_clock_read(&clock, resumed + 10), ==, now + QFS_AWAKE_GAP_MAX_US + 10);

@@ -1,5 +1,5 @@
-/* Goal: the files below .quorumfs say and do what fs/control/control.h promises, over an engine
- * that only records. */
+/* Tests that the control files below .quorumfs behave as fs/control/control.h specifies. The
+ * tests use a fake engine that only records requests. */
 #include "fs/control/control.h"
 #include "fs/util/log.h"
 
@@ -10,20 +10,20 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* The engine: remembers what it was asked, answers at once with `status`, or later when `hold` is
- * set. */
+/* The fake engine. It records each request and completes it immediately with `status`, or keeps
+ * it until release() if `hold` is set. */
 static struct {
   QfsEngine engine;
   QfsLinks links;
   QfsStatus status;
   gboolean hold, superseded;
   QfsRequest *held;
-  GPtrArray *log; /* element-type char*: one line per request */
+  GPtrArray *log; /* One line of text (char *) for each request other than GET. */
   GByteArray *staged;
-  GBytes *value;     /* of the latest WRITE that published */
-  QfsRecord *dir;    /* the only one that a GET finds; borrowed */
-  QfsAttr attr;      /* of the latest WRITE that published */
-  QfsRequestMay may; /* of the latest request */
+  GBytes *value;     /* Data of the latest WRITE that published a value. */
+  QfsRecord *dir;    /* The only record that a GET can find. It is borrowed. */
+  QfsAttr attr;      /* Attributes of the latest WRITE that published a value. */
+  QfsRequestMay may; /* Permission callback of the latest request. */
   guint discarded;
   GPtrArray *changed;
 } fake;
@@ -170,7 +170,8 @@ static void assert_lines(GPtrArray *lines, const char *expected) {
   g_assert_cmpstr(joined->str, ==, expected);
 }
 
-/* Synchronous faces of the asynchronous calls; EINPROGRESS while the answer is out. */
+/* The result of an asynchronous read or write of a control file. `error` is EINPROGRESS until
+ * the call completes. */
 typedef struct {
   int error;
   gsize written;
@@ -242,7 +243,7 @@ static void assert_file_says(Fixture *fixture, const char *path, const char *exp
   qfs_control_close(file);
 }
 
-/* Its latest line, after the time and the level. */
+/* Asserts that the last line of the log file at `path` is a warning with the text `expected`. */
 static void assert_log_ends(Fixture *fixture, const char *path, const char *expected) {
   QfsControlFile *file = open_root(fixture, path, O_RDONLY);
   g_autofree char *text = read_text(file, 0, 1 << 20, NULL);
@@ -272,7 +273,7 @@ static void test_tree(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(qfs_control_mode(fixture->control, "status"), ==, S_IFREG | 0644);
   g_assert_cmpuint(qfs_control_mode(fixture->control, "nodes/5/state"), ==, S_IFREG | 0644);
   g_assert_cmpuint(qfs_control_mode(fixture->control, "rpc"), ==, S_IFREG | 0666);
-  /* Whatever is listed is there, all the way down. */
+  /* Every name in a directory listing must exist. */
   g_auto(GStrv) nodes = qfs_control_list(fixture->control, "nodes");
   g_assert_cmpuint(g_strv_length(nodes), ==, 5);
   g_auto(GStrv) root = qfs_control_list(fixture->control, "");
@@ -305,9 +306,10 @@ static void test_status(Fixture *fixture, gconstpointer data) {
   g_assert_cmpint(json_object_get_int_member(second, "progress_percent"), ==, 41);
   g_assert_cmpint(json_object_get_int_member(second, "keys_copied"), ==, 50);
   g_assert_cmpint(json_object_get_int_member(second, "keys_to_copy"), ==, 90);
-  g_assert_false(json_object_has_member(second, "seconds_left")); /* it cannot be told */
+  /* The remaining time of this node is unknown. */
+  g_assert_false(json_object_has_member(second, "seconds_left"));
   g_assert_true(json_object_has_member(second, "disk_free_bytes"));
-  /* it failed: who knows? */
+  /* The free disk space of a failed node is unknown. */
   g_assert_false(
       json_object_has_member(json_array_get_object_element(nodes, 2), "disk_free_bytes"));
   QfsControlFile *table = open_root(fixture, "status", O_RDONLY);
@@ -318,13 +320,15 @@ static void test_status(Fixture *fixture, gconstpointer data) {
       strstr(human, "\n      copying chunks of long values: 3 of 30, about 4 minutes left\n"));
   g_assert_nonnull(strstr(human, "  in store\n"));
   g_assert_nonnull(strstr(human, "\n           no scrub has come to its end yet\n"));
-  g_assert_null(strstr(human, "broken")); /* why it failed is told in words, and by the log */
-  /* the verdict and the commands are as long as they are */
+  /* The table summarises the failure. Only the log has the raw reason. */
+  g_assert_null(strstr(human, "broken"));
+  /* The status table must fit in 80 columns. The verdict and remedies above it may be longer. */
   const char *figures = strstr(human, "\n\n");
   g_assert_nonnull(figures);
   g_assert_false(g_regex_match_simple("^.{81}", figures, G_REGEX_MULTILINE, 0));
   qfs_control_close(table);
-  g_assert_cmpuint(fake.log->len, ==, 0); /* no request: status touches no replica */
+  /* Reading the status must not send any request to the engine. */
+  g_assert_cmpuint(fake.log->len, ==, 0);
 }
 
 static void test_states(Fixture *fixture, gconstpointer data) {
@@ -333,7 +337,7 @@ static void test_states(Fixture *fixture, gconstpointer data) {
   assert_file_says(fixture, "nodes/3/state", "failed: disk broken\n");
   int error = 0;
   QfsControlFile *file = open_as(fixture, "nodes/3/state", O_RDONLY, geteuid() + 1, &error);
-  /* the reason may name a key */
+  /* Other users get only a generic reason, because the real one may contain a key name. */
   assert_reads(file, "failed: its storage failed (the log tells how)\n");
   qfs_control_close(file);
   assert_file_says(fixture, "nodes/4/state", "crashed\n");
@@ -412,7 +416,8 @@ static void test_faults(Fixture *fixture, gconstpointer data) {
   assert_file_says(fixture, "nodes/2/delay", "2000\n");
 }
 
-/* Without the option they can be read, and writing them is refused with its name. */
+/* Without the mount option `faults`, the fault injection files are read-only. The refusal of a
+ * write names that option. */
 static void test_faults_need_the_option(Fixture *fixture, gconstpointer data) {
   static const char *const paths[] = {"nodes/1/delay", "nodes/5/drop", "partition"};
   for (gsize i = 0; i < G_N_ELEMENTS(paths); i++) {
@@ -459,7 +464,7 @@ static void test_metrics(Fixture *fixture, gconstpointer data) {
   qfs_control_close(file);
   for (gsize i = 0; i < G_N_ELEMENTS(lines); i++)
     g_assert_nonnull(strstr(text, lines[i]));
-  /* Every sample follows the HELP and TYPE of its own name. */
+  /* Each sample must follow the HELP and TYPE lines of its own metric. */
   g_auto(GStrv) all = g_strsplit(text, "\n", -1);
   g_autofree char *name = NULL;
   for (char **line = all; **line != '\0'; line++) {
@@ -497,7 +502,8 @@ static void test_permissions(Fixture *fixture, gconstpointer data) {
       {"absent", O_RDONLY, ENOENT, ENOENT},
       {"last-error", O_RDONLY, EACCES, 0},
       {"log", O_RDONLY, EACCES, 0},
-      {"events", O_RDONLY, 0, 0}, /* what he may see */
+      /* Any user may open `events`, and gets only the events that the user may see. */
+      {"events", O_RDONLY, 0, 0},
   };
   for (gsize i = 0; i < G_N_ELEMENTS(cases); i++) {
     for (int as_root = 0; as_root < 2; as_root++) {
@@ -517,7 +523,8 @@ static void test_put(Fixture *fixture, gconstpointer data) {
   g_assert_cmpint(write_text(file, "val"), ==, 0);
   g_assert_cmpint(write_text(file, "ue"), ==, 0);
   assert_reads(file, "applied 5\n");
-  assert_reads(file, "applied 5\n"); /* carried out once */
+  /* A second read repeats the answer without executing the put again. */
+  assert_reads(file, "applied 5\n");
   g_autofree char *tail = read_text(file, 8, 100, NULL);
   g_assert_cmpstr(tail, ==, "5\n");
   g_assert_cmpint(write_text(file, "more"), ==, EINVAL);
@@ -586,7 +593,7 @@ static void test_refused(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(fake.changed->len, ==, 0);
   qfs_control_close(file);
   assert_log_ends(fixture, "last-error", "put of 'k' failed: no-quorum");
-  fake.status = QFS_UNKNOWN; /* perhaps applied: caches must not keep the old value */
+  fake.status = QFS_UNKNOWN; /* The put may have been applied, so caches must drop the old value. */
   file = open_root(fixture, "rpc", O_RDWR);
   g_assert_cmpint(write_text(file, "put - 22 k%1B[31m%C2%9B%9B%C3%9B%0A\nx"), ==, 0);
   g_autofree char *unknown = read_text(file, 0, 1000, NULL);
@@ -655,14 +662,15 @@ static void test_dropped(Fixture *fixture, gconstpointer data) {
   QfsControlFile *file = open_root(fixture, "rpc", O_RDWR);
   g_assert_cmpint(write_text(file, "put - 22 k\n"), ==, 0);
   g_assert_cmpint(write_text(file, piece), ==, 0);
-  qfs_control_close(file); /* not read: not carried out */
+  qfs_control_close(file); /* Closing the file without reading the answer cancels the put. */
   g_assert_cmpuint(fake.discarded, ==, 1);
   g_assert_cmpuint(fake.changed->len, ==, 0);
   fake.status = QFS_NO_QUORUM;
   file = open_root(fixture, "rpc", O_RDWR);
   g_assert_cmpint(write_text(file, "put - 22 k\n"), ==, 0);
   g_assert_cmpint(write_text(file, piece), ==, EHOSTDOWN);
-  g_assert_cmpint(write_text(file, "x"), ==, EHOSTDOWN); /* a put with a hole must not happen */
+  /* Later writes must fail too, or the value would have a gap. */
+  g_assert_cmpint(write_text(file, "x"), ==, EHOSTDOWN);
   int error;
   g_assert_null(read_text(file, 0, 100, &error));
   g_assert_cmpint(error, ==, EHOSTDOWN);
@@ -670,7 +678,8 @@ static void test_dropped(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(fake.discarded, ==, 1);
 }
 
-/* Other users' changes ask for permission, and nothing is kept for them before it was given. */
+/* Changes by other users carry a permission check, and no data is staged for them until that
+ * check has passed. */
 static void test_strangers(Fixture *fixture, gconstpointer data) {
   const uid_t stranger = geteuid() + 1;
   g_autofree char *piece = g_strnfill(3 << 20, 'x');
@@ -681,7 +690,7 @@ static void test_strangers(Fixture *fixture, gconstpointer data) {
   g_assert_nonnull(fake.may);
   qfs_control_close(file);
   put_below(fixture, "delete - k\n");
-  g_assert_null(fake.may); /* root's */
+  g_assert_null(fake.may); /* Requests by root need no permission check. */
   fake.status = QFS_DENIED;
   g_ptr_array_set_size(fake.log, 0);
   file = open_as(fixture, "rpc", O_RDWR, stranger, &error);
@@ -700,7 +709,7 @@ static void test_strangers(Fixture *fixture, gconstpointer data) {
   g_assert_null(open_as(fixture, "rpc", O_RDWR, stranger, &error));
   g_assert_cmpint(error, ==, EBUSY);
   file = open_as(fixture, "rpc", O_RDWR, stranger + 1, &error);
-  g_assert_nonnull(file); /* one user keeps no other out */
+  g_assert_nonnull(file); /* One user's limit on open files does not affect other users. */
   qfs_control_close(file);
   for (gsize i = 0; i < G_N_ELEMENTS(many); i++)
     qfs_control_close(many[i]);
@@ -718,7 +727,7 @@ static void test_overlap(Fixture *fixture, gconstpointer data) {
   int error;
   g_assert_null(read_text(file, 0, 100, &error));
   g_assert_cmpint(error, ==, EBUSY);
-  qfs_control_close(file); /* while it is under way: the answer still comes */
+  qfs_control_close(file); /* The pending read must still complete after the file is closed. */
   release();
   g_assert_cmpint(outcome.error, ==, 0);
   g_assert_cmpstr(outcome.text, ==, "applied 0\n");
@@ -766,7 +775,8 @@ static void test_wrong_headers(Fixture *fixture, gconstpointer data) {
   qfs_control_close(file);
   file = open_root(fixture, "rpc", O_RDWR);
   int error;
-  g_assert_null(read_text(file, 0, 100, &error)); /* nothing was asked for */
+  /* Reading fails if no request was written first. */
+  g_assert_null(read_text(file, 0, 100, &error));
   g_assert_cmpint(error, ==, EINVAL);
   qfs_control_close(file);
   g_assert_cmpuint(fake.log->len, ==, 0);
@@ -777,8 +787,11 @@ static void test_wrong_headers(Fixture *fixture, gconstpointer data) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_log_set_always_fatal(G_LOG_FATAL_MASK); /* warnings are what last-error is about */
-  g_log_set_default_handler(g_log_default_handler, NULL); /* newer GLib's tests take them away */
+  /* Warnings must not be fatal, because the tests of last-error provoke them. */
+  g_log_set_always_fatal(G_LOG_FATAL_MASK);
+  /* Restore the default log handler, because the test handler of newer GLib versions swallows
+   * messages. */
+  g_log_set_default_handler(g_log_default_handler, NULL);
   qfs_log_init(TRUE, NULL);
   ADD("the-tree-is-what-it-lists", test_tree);
   ADD("status-is-told-without-a-request", test_status);

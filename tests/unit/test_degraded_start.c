@@ -1,5 +1,5 @@
-/* Goal: too few in-sync nodes are left. What others have is enough, or the store says for which
- * nodes it waits. */
+/* Tests starting a store with too few in-sync nodes. Either the data on the other nodes is
+ * sufficient, or the store reports which nodes it is waiting for. */
 #include "engine_fixture.h"
 
 #define N_KEYS 60
@@ -47,7 +47,8 @@ static void assert_all(Fixture *f) {
   }
 }
 
-/* Half of the keys were written while all were there, the others while nodes 1 and 3 were away. */
+/* Writes all keys with every node up, overwrites half of them while nodes 1 and 3 are down, and
+ * closes the store. */
 static void write_with_two_away(Fixture *f) {
   put_all(f, 0, "first");
   wait_until(f, is_settled, GUINT_TO_POINTER(5));
@@ -65,20 +66,21 @@ static void lose(Fixture *f, guint node) {
 }
 
 static void test_one_lost(Fixture *f, gconstpointer data) {
-  /* Keys of nodes 1, 3 and 5 have no holder that is whole: what was settled is at 1 and 3, what
-   * came since at 2 and 4. No command is needed, and nothing is lost. */
+  /* After node 5 is lost, the keys of nodes 1, 3 and 5 have no complete replica. Their older
+   * durable versions are on nodes 1 and 3, and the later writes are on nodes 2 and 4. The store
+   * must recover everything without an operator. */
   write_with_two_away(f);
   lose(f, 5);
   open_engine(f);
-  assert_all(f); /* at once */
+  assert_all(f); /* The keys must be readable before the nodes have caught up. */
   wait_until(f, is_settled, GUINT_TO_POINTER(5));
   assert_all(f);
   g_assert_cmpint(put(f, "k0", "first"), ==, QFS_OK);
 }
 
 static void test_two_lost(Fixture *f, gconstpointer data) {
-  /* A write that two nodes acknowledged may be lost with them: that is for the operator to
-   * accept. */
+  /* Losing two nodes may lose a write that only those two acknowledged. The store therefore
+   * waits until the operator accepts the loss by evicting both. */
   write_with_two_away(f);
   lose(f, 4);
   lose(f, 5);
@@ -92,7 +94,8 @@ static void test_two_lost(Fixture *f, gconstpointer data) {
   g_assert_cmpint(node_action(f, 4, QFS_NODE_UP), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 5, QFS_NODE_UP), ==, QFS_OK);
   wait_until(f, is_settled, GUINT_TO_POINTER(5));
-  assert_all(f); /* node 2 has what was written by three nodes */
+  /* No data was lost, because node 2 received all writes while only three nodes were up. */
+  assert_all(f);
 }
 
 int main(int argc, char **argv) {

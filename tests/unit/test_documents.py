@@ -1,8 +1,8 @@
-"""test_documents.py ROOT: checks the references in the documents, and prints TAP.
+"""Goal: the references in the documents are valid. Usage: test_documents.py ROOT. The output is TAP.
 
 Every statement in fs/doc/semantics.md must end with a number such as [S1], and tests/guarantees.md must cite at least one test
-case for that number. Every cited test must exist, and every link must have a target. tests/guarantees.md describes the form of a
-citation.
+case for that number. Every cited test must exist, and every link must have a target. tests/guarantees.md describes the form of
+a citation.
 """
 import collections
 import os

@@ -1,4 +1,4 @@
-/* A thread that a disk keeps: who does what it was to do. */
+/* Tests that the watcher takes over the pending work of a thread that is blocked on a disk. */
 #include "cluster/replicas/runtime/effects.h"
 
 #include <pthread.h>
@@ -8,10 +8,10 @@
 
 typedef struct {
   QfsEffectsWatch *watch;
-  gint woken;   /* atomic: nodes, as bits */
-  gint run;     /* atomic: sum of what the effects carry */
-  gint at_disk; /* atomic: threads that say so */
-  gint answers; /* atomic: the disk does */
+  gint woken;   /* Bitmask of the nodes that were woken. Atomic. */
+  gint run;     /* Sum of the values of the effects that have run. Atomic. */
+  gint at_disk; /* Number of threads that have tried to access the disk. Atomic. */
+  gint answers; /* Set to TRUE when the simulated disk responds. Atomic. */
 } World;
 
 static void wake(gpointer owner, guint node) {
@@ -41,7 +41,8 @@ static void wait_for_name(const char *name) {
   }
 }
 
-/* It has effects 1 and 2, owes nodes 3 and 4, and hangs. */
+/* Queues the effects 1 and 2 and wake-ups for nodes 3 and 4, and then blocks on a simulated
+ * disk. Returns whether the thread was allowed to access the disk. */
 static gpointer hang(gpointer data) {
   World *world = data;
   QfsEffects *mine = qfs_effects_current();
@@ -54,12 +55,13 @@ static gpointer hang(gpointer data) {
   while (may && !g_atomic_int_get(&world->answers))
     g_usleep(200);
   if (may) {
-    /* which tells others where it hangs, should the process be killed */
+    /* The thread's name shows other processes which disk blocks it, in case this process is
+     * killed. */
     wait_for_name("qfs-visit-3");
     qfs_effects_leave_disk(mine);
     wait_for_name("hangs");
   }
-  run(world); /* what is left, if anything is */
+  run(world); /* Run any effects that the watcher has not taken over. */
   while (qfs_effects_pop_wake(mine, QFS_WAKE_LATER) != 0 ||
          qfs_effects_pop_wake(mine, QFS_WAKE_BATCHED) != 0)
     g_atomic_int_inc(&world->run);
@@ -67,10 +69,12 @@ static gpointer hang(gpointer data) {
 }
 
 static void test_taken_over(void) {
-  /* Its effects are run and its nodes woken while it hangs, and not once more afterwards. */
+  /* While a thread is blocked, the watcher runs its effects and wakes its nodes. The thread must
+   * not repeat that work afterwards. */
   World world = {0};
   world.watch = qfs_effects_watch_new(&world, wake, run);
-  for (guint round = 0; round < 3; round++) { /* also when the watcher has gone to sleep */
+  /* Later rounds begin after the watcher has gone to sleep. */
+  for (guint round = 0; round < 3; round++) {
     world.run = world.woken = world.answers = world.at_disk = 0;
     GThread *thread = g_thread_new("hangs", hang, &world);
     wait_for(&world.run, 3);
@@ -85,7 +89,8 @@ static void test_taken_over(void) {
 }
 
 static void test_few(void) {
-  /* Whatever hangs, only so many threads are there: the others go on at once. */
+  /* At most QFS_DISK_THREADS_MAX threads may block on disks. Any further thread is turned away
+   * immediately. */
   World world = {0};
   GThread *threads[QFS_DISK_THREADS_MAX + 2];
   guint there = 0;

@@ -1,4 +1,5 @@
-/* The embedded engine as its users see it: a real store of 5 nodes and 3 replicas on disk. */
+/* Tests the embedded engine through its public interface, on a real store with 5 nodes and 3
+ * replicas. */
 #include "engine_fixture.h"
 
 static void assert_holds(Fixture *f, const char *key, const char *expected) {
@@ -29,7 +30,7 @@ static guint count_entries(Fixture *f, const char *dir) {
 /* Tests. */
 
 static void test_put_get(Fixture *f, gconstpointer data) {
-  /* What was put is got, listed, and gone after a delete. */
+  /* A value that was put can be read and listed, and it disappears after a delete. */
   g_assert_cmpint(put(f, "colour", "blue"), ==, QFS_OK);
   g_assert_cmpint(put(f, "a/b/c", "deep"), ==, QFS_OK);
   assert_holds(f, "colour", "blue");
@@ -44,7 +45,7 @@ static void test_put_get(Fixture *f, gconstpointer data) {
 }
 
 static void test_counters(Fixture *f, gconstpointer data) {
-  /* What is acknowledged are the changes that were asked for, and nothing else. */
+  /* The counter of acknowledged requests includes puts and deletes, but not syncs or scrubs. */
   QfsRequest *sync = qfs_request_new(QFS_REQUEST_SYNC, NULL, NULL, NULL),
              *scrub = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
   g_assert_cmpint(put(f, "a", "1"), ==, QFS_OK);
@@ -62,7 +63,7 @@ static void test_counters(Fixture *f, gconstpointer data) {
 }
 
 static void test_restart(Fixture *f, gconstpointer data) {
-  /* Data survives a close and an open, and timestamps go on rising. */
+  /* Data survives closing and reopening the store, and existing keys can still be overwritten. */
   for (guint i = 0; i < 100; i++) {
     g_autofree char *key = g_strdup_printf("k%u", i);
     g_assert_cmpint(put(f, key, key), ==, QFS_OK);
@@ -80,7 +81,8 @@ static void test_restart(Fixture *f, gconstpointer data) {
 }
 
 static void test_two_down(Fixture *f, gconstpointer data) {
-  /* Any two of five may be down: everything stays readable and writable, and comes back in sync. */
+  /* With two of five nodes down, every key stays readable and writable. The nodes catch up when
+   * they return. */
   for (guint i = 0; i < 50; i++) {
     g_autofree char *key = g_strdup_printf("k%u", i);
     g_assert_cmpint(put(f, key, "before"), ==, QFS_OK);
@@ -88,7 +90,8 @@ static void test_two_down(Fixture *f, gconstpointer data) {
   g_assert_cmpint(node_action(f, 2, QFS_NODE_DOWN), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 4, QFS_NODE_CRASH), ==, QFS_OK);
   QfsEngineStatus *status = qfs_engine_status(f->engine);
-  g_assert_cmphex(status->placed, ==, 0x1f); /* what these two have is counted as missing */
+  /* The two unavailable nodes still count for placement, so their replicas count as missing. */
+  g_assert_cmphex(status->placed, ==, 0x1f);
   qfs_engine_status_free(status);
   for (guint i = 0; i < 50; i++) {
     g_autofree char *key = g_strdup_printf("k%u", i);
@@ -107,8 +110,8 @@ static void test_two_down(Fixture *f, gconstpointer data) {
 }
 
 static void test_majority_down(Fixture *f, gconstpointer data) {
-  /* No node is taken down that writes need. With a majority away puts are refused, and work again
-   * once one node is back. */
+  /* The engine refuses to take down a node that the write quorum needs. If a crash removes the
+   * majority anyway, puts are refused until one node returns. */
   g_assert_cmpint(put(f, "a", "1"), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 1, QFS_NODE_DOWN), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 2, QFS_NODE_DOWN), ==, QFS_OK);
@@ -144,7 +147,7 @@ static void test_lost_replica(Fixture *f, gconstpointer data) {
 }
 
 static void test_second_mount(Fixture *f, gconstpointer data) {
-  /* A store in use is refused and goes on undisturbed. */
+  /* Opening a store that is already in use fails, and does not disturb the first user. */
   g_autoptr(GError) error = NULL;
   g_assert_null(qfs_engine_open_embedded(&f->config, NULL, NULL, &error));
   g_assert_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_LOCKED);
@@ -155,13 +158,14 @@ static void test_second_mount(Fixture *f, gconstpointer data) {
   assert_holds(f, "a", "1");
 }
 
-/* Until everything is where it belongs. */
+/* Waits until the store has finished rebalancing to `nodes` nodes and `replicas` replicas. */
 static void wait_moved(Fixture *f, guint nodes, guint replicas) {
   const gint64 deadline_us = g_get_monotonic_time() + DEADLINE_S * G_USEC_PER_SEC;
   for (gboolean moved = FALSE; !moved; g_usleep(20000)) {
     g_assert_cmpint(g_get_monotonic_time(), <, deadline_us);
     QfsEngineStatus *status = qfs_engine_status(f->engine);
-    g_assert_cmpuint(status->count.rebuilt, ==, 0); /* nothing was damaged */
+    /* Rebalancing must not cause any node to be rebuilt. */
+    g_assert_cmpuint(status->count.rebuilt, ==, 0);
     moved = !status->resizing && status->nodes == nodes && status->replicas == replicas &&
             status->tombstone_gc_waits_for == NULL;
     qfs_engine_status_free(status);
@@ -186,8 +190,9 @@ static guint64 count_records(Fixture *f) {
 }
 
 static void test_resize(Fixture *f, gconstpointer data) {
-  /* Other N and K: every key is right while and after the data moves, with K copies; nodes that are
-   * too many leave nothing behind. */
+  /* Changes the numbers of nodes and replicas several times. Every key stays readable during
+   * rebalancing and ends up with exactly K replicas. The directories of removed nodes are
+   * deleted. */
   static const guint sizes[][2] = {{7, 5}, {5, 2}, {3, 3}, {1, 1}, {5, 3}};
   for (guint i = 0; i < 300; i++) {
     g_autofree char *key = g_strdup_printf("k%u", i);
@@ -203,7 +208,7 @@ static void test_resize(Fixture *f, gconstpointer data) {
         g_assert_cmpint(put(f, new_key, new_key), ==, QFS_OK);
     }
     wait_moved(f, sizes[n][0], sizes[n][1]);
-    /* Nodes report what they hold from time to time. */
+    /* Poll, because the nodes report their record counts only periodically. */
     const gint64 deadline_us = g_get_monotonic_time() + DEADLINE_S * G_USEC_PER_SEC;
     const guint64 expected = (300 + 30 * (n + 1)) * sizes[n][1];
     while (count_records(f) != expected) {
@@ -235,7 +240,8 @@ static gpointer run_client(gpointer data) {
 }
 
 static void test_many_clients(Fixture *f, gconstpointer data) {
-  /* Threads that put and get at once, with a node going down and up: each sees its own writes. */
+  /* Several threads put and get concurrently while a node goes down and up. Each thread must
+   * read its own writes. */
   Client clients[4];
   GThread *threads[4];
   for (guint i = 0; i < 4; i++) {
@@ -249,7 +255,7 @@ static void test_many_clients(Fixture *f, gconstpointer data) {
   wait_settled(f, 5);
 }
 
-/* Not a check: prints what one thread gets and puts per second. */
+/* Prints the latency of puts and gets from a single thread. The times are not checked. */
 static void test_speed(Fixture *f, gconstpointer data) {
   enum { ROUNDS = 20000 };
   g_assert_cmpint(put(f, "k", "value"), ==, QFS_OK);

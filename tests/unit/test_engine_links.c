@@ -1,18 +1,20 @@
-/* Goal: puts and gets of a real store succeed beside a slow, lossy or disconnected node.
+/* Tests that puts and gets on a real store succeed although a node is slow, loses messages or is
+ * disconnected.
  *
  * The checks that depend on the speed of the machine run only with TIMED=1, which the soak tier
- * sets. The simulator's /slow scenarios check the same rules in virtual time. */
+ * sets. The simulator's /slow scenarios check the same rules in virtual time.
+ */
 #include "engine_fixture.h"
 
 #define KEYS 400
-#define PATIENT_TIMEOUT_MS 20000 /* a node is given up after half of it */
+#define PATIENT_TIMEOUT_MS 20000 /* A silent node is suspected after half of this time. */
 #define LIMIT_US (8 * G_USEC_PER_SEC)
 
 static gboolean is_timed(void) {
   return g_getenv("TIMED") != NULL;
 }
 
-/* Faults. */
+/* Fault injection. */
 
 typedef struct {
   guint node;
@@ -34,7 +36,7 @@ static void inject(Fixture *f, Change change) {
   f->engine->ops->edit_links(f->engine, change_links, &change);
 }
 
-/* Waiting for the store. */
+/* Helpers that wait for a state of the store. */
 
 static guint nodes_up(Fixture *f) {
   QfsEngineStatus *status = qfs_engine_status(f->engine);
@@ -67,14 +69,15 @@ static guint64 hedged(Fixture *f) {
   return count;
 }
 
-/* Measuring. */
+/* Latency measurement. */
 
 static gint by_value(gconstpointer a, gconstpointer b) {
   const gint64 x = *(const gint64 *)a, y = *(const gint64 *)b;
   return x < y ? -1 : x > y;
 }
 
-/* Runs for all keys; prints and returns the median; none may wait for who does not answer. */
+/* Puts or gets every key, prints the latencies and returns their median. With TIMED=1 it also
+ * checks that no request waited for an unresponsive node. */
 static gint64 measure(Fixture *f, const char *what, gboolean puts) {
   g_autoptr(GArray) times = g_array_new(FALSE, FALSE, sizeof(gint64));
   for (guint i = 0; i < KEYS; i++) {
@@ -89,7 +92,8 @@ static gint64 measure(Fixture *f, const char *what, gboolean puts) {
     const gint64 took_us = g_get_monotonic_time() - begin_us;
     g_array_append_val(times, took_us);
     if (!puts)
-      g_usleep(1); /* what was put may still be in memory */
+      /* Pause between gets, because recently written values may still be served from memory. */
+      g_usleep(1);
   }
   g_array_sort(times, by_value);
   const gint64 *sorted = (const gint64 *)(gpointer)times->data;
@@ -134,7 +138,7 @@ static void test_slow(Fixture *f, gconstpointer data) {
   wait_for_nodes(f, 5);
 }
 
-/* A node that answers late but in time stays, and reads avoid it. */
+/* A node that answers late, but within the timeout, stays in the in-sync set. */
 static void test_late(Fixture *f, gconstpointer data) {
   measure(f, "first", TRUE);
   inject(f, (Change){.node = 2, .delay = "300"});
@@ -147,10 +151,10 @@ static void test_late(Fixture *f, gconstpointer data) {
   settle(f);
 }
 
-/* Where the whole machine is slow, giving up one node after another would end in refusing all
- * writes. */
+/* No node is suspected if all nodes are equally slow. Otherwise a slow machine would lose one
+ * node after another and finally refuse all writes. */
 static void test_all_slow_alike(Fixture *f, gconstpointer data) {
-  if (is_timed()) { /* The delay is then more than half of the timeout. */
+  if (is_timed()) { /* With this timeout, the injected delay exceeds half of the timeout. */
     close_engine(f);
     f->config.timeout_ms = 2000;
     open_engine(f);
@@ -159,7 +163,7 @@ static void test_all_slow_alike(Fixture *f, gconstpointer data) {
   for (guint i = 1; i <= 5; i++)
     inject(f, (Change){.node = i, .delay = "1300"});
   for (guint i = 0; i < 3; i++) {
-    const QfsStatus status = put(f, "key", "slow"); /* in time or not */
+    const QfsStatus status = put(f, "key", "slow"); /* The put may succeed or time out. */
     g_assert_true(status == QFS_OK || status == QFS_UNKNOWN);
     g_assert_cmpuint(nodes_up(f), ==, 5);
   }
@@ -167,8 +171,8 @@ static void test_all_slow_alike(Fixture *f, gconstpointer data) {
     inject(f, (Change){.node = i, .delay = "0"});
 }
 
-/* More is written than may be on its way at once: the one that holds everything up is given up. The
- * deadline is long: with a busy disk under all nodes the others are slow as well. */
+/* The test writes more data than may be in flight at once, so the slow node that blocks the
+ * writes is suspected. The timeout is long because a busy disk slows the other nodes too. */
 static void test_back_pressure(Fixture *f, gconstpointer data) {
   const gsize len = 1 << 20;
   g_autofree char *value = g_malloc(len + 1);
@@ -191,7 +195,7 @@ static void test_back_pressure(Fixture *f, gconstpointer data) {
   g_test_message("150 puts of 1 MiB took %" G_GINT64_FORMAT " ms, the worst %" G_GINT64_FORMAT
                  " ms",
                  (g_get_monotonic_time() - begin_us) / 1000, worst_us / 1000);
-  if (is_timed()) /* A slow writer does not get far enough ahead of the node. */
+  if (is_timed()) /* On a slow machine, the writer may not get far enough ahead of the slow node. */
     g_assert_true(given_up);
   inject(f, (Change){.node = 2, .delay = "0"});
   wait_for_nodes(f, 5);
@@ -209,8 +213,8 @@ static void test_lossy(Fixture *f, gconstpointer data) {
   settle(f);
 }
 
-/* Cut off from all but one node: everything ends by its deadline, and at once when that is known.
- */
+/* Only one node is reachable. Every request must end by its deadline, and puts are refused
+ * immediately once the loss of the quorum is known. */
 static void test_cut(Fixture *f, gconstpointer data) {
   measure(f, "first", TRUE);
   settle(f);
@@ -237,7 +241,8 @@ static void test_cut(Fixture *f, gconstpointer data) {
   settle(f);
 }
 
-/* Closing while messages and reads are on their way, or lost. */
+/* The next test closes the engine while messages and reads are delayed or lost. This callback
+ * frees its requests. */
 static void ignore_done(QfsRequest *request, gpointer user_data) {
   qfs_request_free(request);
 }

@@ -1,5 +1,5 @@
-/* The threaded environment with real nodes and replicas, under a coordinator that is only a puppet:
- * its functions are defined here, so the linker leaves the real one out. */
+/* Tests the threaded environment with real nodes and replicas, but with a stub coordinator. This
+ * file defines the coordinator's functions, so the linker omits the real ones. */
 #include "cluster/replicas/runtime/env_thread.h"
 #include "tests/unit/remove_tree.h"
 
@@ -9,19 +9,20 @@
 #define NODES 3
 #define DEADLINE_US (20 * G_USEC_PER_SEC)
 
-/* The puppet: GET reads node `request->node`, WRITE applies `request->record` there, NODE starts
- * and stops it, SYNC ends after `request->length` microseconds, LIST never ends. */
+/* The stub coordinator. GET reads from the node `request->node`, and WRITE applies
+ * `request->record` to that node. NODE starts or stops the node. SYNC completes after
+ * `request->length` microseconds, and LIST never completes. */
 
 struct QfsCoordinator {
   QfsEnv *env;
-  GHashTable *open; /* cookie -> QfsRequest */
+  GHashTable *open; /* Maps a message cookie to its pending QfsRequest. */
   guint64 next_cookie, next_incarnation;
   guint64 incarnation[NODES + 1];
   gboolean up[NODES + 1];
   guint64 epoch;
   guint starts_failed;
   char *reason;
-  GQueue timed; /* SYNC requests */
+  GQueue timed; /* The SYNC requests that are waiting for their time. */
   guint ticks;
 };
 
@@ -166,7 +167,7 @@ void qfs_coordinator_tick(QfsCoordinator *c) {
   }
 }
 
-/* Ends what was sent to this life of the node. */
+/* Completes all requests that were sent to this incarnation of the node. */
 void qfs_coordinator_node_gone(QfsCoordinator *c, guint node, guint64 incarnation,
                                const char *reason) {
   if (reason != NULL) {
@@ -238,7 +239,7 @@ static void tear_down(Fixture *f, gconstpointer data) {
   g_free(f->dir);
 }
 
-/* Waiting for one request. */
+/* Lets a test thread wait until a number of requests have completed. */
 
 typedef struct {
   pthread_mutex_t lock;
@@ -255,7 +256,8 @@ static void count_done(QfsRequest *request, gpointer user_data) {
   pthread_mutex_unlock(&waiter->lock);
 }
 
-static gint requests_run; /* atomic: each lends its thread in another way */
+/* Atomic request counter, used to rotate through the modes of inline execution. */
+static gint requests_run;
 
 static void wait_done(Waiter *waiter, guint n) {
   struct timespec until;
@@ -274,7 +276,8 @@ static QfsStatus run_request(Fixture *f, QfsRequest *request) {
   request->user_data = &waiter;
   request->run_inline = (QfsInline)(g_atomic_int_add(&requests_run, 1) % 4);
   qfs_env_thread_submit(f->threads, request);
-  qfs_env_thread_release(f->threads); /* without effect but where it gathers */
+  /* This call has an effect only in the mode QFS_INLINE_BATCH. */
+  qfs_env_thread_release(f->threads);
   wait_done(&waiter, 1);
   return request->status;
 }
@@ -290,7 +293,8 @@ static QfsStatus put(Fixture *f, guint node, const char *key, guint64 timestamp)
   return status;
 }
 
-/* Timestamp of the record, 0: none; *out_status may be NULL. */
+/* Returns the timestamp of the record of `key` on `node`, or 0 if there is none. `out_status`
+ * may be NULL. */
 static guint64 get(Fixture *f, guint node, const char *key, QfsStatus *out_status) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
   request->node = node;
@@ -326,7 +330,8 @@ static guint files_open_below(const char *path) {
 /* Tests. */
 
 static void test_put_get(Fixture *f, gconstpointer data) {
-  /* A put through a node's thread is seen by the next get through its read connections. */
+  /* A put that a node's thread has applied is visible to the next get through that node's read
+   * connections. */
   for (guint64 i = 1; i <= 50; i++) {
     const guint node = 1 + i % NODES;
     g_assert_cmpint(put(f, node, "a", i), ==, QFS_OK);
@@ -338,8 +343,8 @@ static void test_put_get(Fixture *f, gconstpointer data) {
 }
 
 static void test_down_closes_files(Fixture *f, gconstpointer data) {
-  /* A stopped node has no file open, its directory can be moved away and back, reads are refused.
-   */
+  /* A stopped node refuses reads and has no open files, so its directory can be moved away and
+   * back. */
   g_assert_cmpint(put(f, 2, "a", 7), ==, QFS_OK);
   g_assert_cmpuint(get(f, 2, "a", NULL), ==, 7);
   g_assert_cmpuint(files_open_below(f->dirs[1]), >, 0);
@@ -358,7 +363,8 @@ static void test_down_closes_files(Fixture *f, gconstpointer data) {
 }
 
 static void test_quick_restarts(Fixture *f, gconstpointer data) {
-  /* Stops and starts in a row, without waiting between, each end; the last life serves. */
+  /* A node is stopped and started repeatedly without waiting. Every request must complete, and
+   * the last incarnation must serve requests. */
   enum { ROUNDS = 20 };
   QfsRequest *requests[2 * ROUNDS];
   Waiter waiter = WAITER_INIT;
@@ -379,7 +385,7 @@ static void test_quick_restarts(Fixture *f, gconstpointer data) {
 }
 
 static void test_missing_parent(Fixture *f, gconstpointer data) {
-  /* A node whose directory's parent is missing does not open, and says why. */
+  /* A node fails to start, and reports the reason, if the parent of its directory is missing. */
   qfs_env_thread_free(f->threads);
   g_free(f->dirs[2]);
   f->dirs[2] = g_build_filename(f->dir, "no-such-disk", "qfs", NULL);
@@ -393,7 +399,7 @@ static void test_missing_parent(Fixture *f, gconstpointer data) {
 }
 
 static void test_damaged_replica(Fixture *f, gconstpointer data) {
-  /* A file that is no database is set aside and an empty replica takes its place. */
+  /* A replica file that is not a database is quarantined and replaced by an empty replica. */
   g_assert_cmpint(put(f, 1, "a", 5), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 1, QFS_NODE_DOWN), ==, QFS_OK);
   g_autofree char *path = g_build_filename(f->dirs[0], "replica.db", NULL);
@@ -427,15 +433,18 @@ static void next_in_chain(QfsRequest *request, gpointer user_data) {
   }
   QfsRequest *next = qfs_request_new(QFS_REQUEST_GET, "a", next_in_chain, chain);
   next->node = 1 + chain->left % NODES;
-  next->run_inline = QFS_INLINE_ALL; /* else another thread reads */
+  /* Without inline execution, another thread would perform the read. */
+  next->run_inline = QFS_INLINE_ALL;
   qfs_env_thread_submit(chain->f->threads, next);
 }
 
 static void test_chain(Fixture *f, gconstpointer data) {
-  /* Requests made from inside `done`, without end, need no stack. */
+  /* A long chain of requests, each submitted from the `done` callback of the previous one, must
+   * not grow the stack. */
   Chain chain = {.f = f, .waiter = WAITER_INIT, .left = 5000};
   for (guint node = 1; node <= NODES; node++)
-    g_assert_cmpint(put(f, node, "other", 1), ==, QFS_OK); /* they are open */
+    /* Make sure that each node has opened its replica. */
+    g_assert_cmpint(put(f, node, "other", 1), ==, QFS_OK);
   QfsRequest *first = qfs_request_new(QFS_REQUEST_GET, "a", next_in_chain, &chain);
   first->node = 1;
   first->run_inline = QFS_INLINE_ALL;
@@ -445,7 +454,8 @@ static void test_chain(Fixture *f, gconstpointer data) {
 }
 
 static void test_timer(Fixture *f, gconstpointer data) {
-  /* Ticks come at the earliest wish, never before, also when it is made while the timer sleeps. */
+  /* The timer fires at the earliest requested time and never before it, even if that time is
+   * requested while the timer thread sleeps. */
   QfsRequest *requests[3];
   Waiter waiter = WAITER_INIT;
   static const guint64 after_us[] = {60000, 20000, 40000};
@@ -487,8 +497,8 @@ static gpointer run_client(gpointer data) {
 }
 
 static void test_many_clients(Fixture *f, gconstpointer data) {
-  /* Several threads put and get while one of the nodes is stopped and started: every request ends
-   * once. */
+  /* Several threads put and get while one node is stopped and started. Every request must
+   * complete exactly once. */
   Client clients[4];
   GThread *threads[4];
   for (guint i = 0; i < 4; i++) {
@@ -505,7 +515,7 @@ static void test_many_clients(Fixture *f, gconstpointer data) {
 
 typedef struct {
   Waiter waiter;
-  GThread *by; /* who completed it */
+  GThread *by; /* The thread that completed the request. */
 } Lent;
 
 static void note_thread(QfsRequest *request, gpointer user_data) {
@@ -525,7 +535,7 @@ static QfsRequest *new_put(guint node, const char *key, guint64 timestamp, QfsIn
   return request;
 }
 
-/* How many of `n` puts the calling thread completed itself. */
+/* Performs `n` puts and returns how many of them the calling thread completed itself. */
 static guint puts_by_caller(Fixture *f, guint n, QfsInline run_inline) {
   guint by_caller = 0;
   const char *const keys[] = {"kept", "lent", "all"};
@@ -544,7 +554,8 @@ static guint puts_by_caller(Fixture *f, guint n, QfsInline run_inline) {
 }
 
 static void test_lent(Fixture *f, gconstpointer data) {
-  /* A lent thread does the work of nodes that sleep; one that is not never does. */
+  /* A caller that allows inline execution does the work of sleeping nodes. A caller that does
+   * not allow it never does. */
   g_assert_cmpuint(puts_by_caller(f, 50, QFS_INLINE_NOTHING), ==, 0);
   g_assert_cmpuint(puts_by_caller(f, 500, QFS_INLINE_FOR_ANSWER), >, 0);
   g_assert_cmpuint(puts_by_caller(f, 500, QFS_INLINE_ALL), >, 0);
@@ -558,8 +569,9 @@ static guint done_of(Waiter *waiter) {
 }
 
 static void test_gathered(Fixture *f, gconstpointer data) {
-  /* What a thread gathers rests until its release, which does it. (A node that happens to be awake
-   * goes on by itself.) */
+  /* Requests submitted with QFS_INLINE_BATCH wait until qfs_env_thread_release executes them.
+   * The test tolerates some exceptions, because a node that is already awake processes them by
+   * itself. */
   enum { ROUNDS = 20, REST_US = 20000 };
   guint idle_seq = 0, by_caller = 0;
   for (guint round = 1; round <= ROUNDS; round++) {
@@ -585,7 +597,8 @@ static void test_gathered(Fixture *f, gconstpointer data) {
 }
 
 static void test_stop(Fixture *f, gconstpointer data) {
-  /* Stopping ends what is open as unknown; later requests are refused. */
+  /* Stopping the environment completes pending requests with QFS_UNKNOWN, and later requests are
+   * refused. */
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, "a", NULL, NULL);
   Waiter waiter = WAITER_INIT;
   request->done = count_done;
@@ -600,8 +613,8 @@ static void test_stop(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(files_open_below(f->dir), ==, 0);
 }
 
-/* Links: what is delayed is late, and in order; what is cut never comes; healing lets everything
- * through. */
+/* The next test injects link faults with this callback. Delayed messages must arrive late but in
+ * order, messages on a cut link must never arrive, and a healed link must work again. */
 
 static void edit_links(QfsLinks *links, gpointer user_data) {
   *links = *(const QfsLinks *)user_data;
@@ -619,14 +632,16 @@ static void test_links(Fixture *f, gconstpointer data) {
   g_assert_cmpint(put(f, 2, "key", 2), ==, QFS_OK);
   g_assert_cmpint(g_get_monotonic_time() - begin_us, >=, 100000);
   begin_us = g_get_monotonic_time();
-  g_assert_cmpuint(get(f, 2, "key", NULL), ==, 2); /* direct reads go the same way */
+  /* Direct reads of the replica are delayed too. */
+  g_assert_cmpuint(get(f, 2, "key", NULL), ==, 2);
   g_assert_cmpint(g_get_monotonic_time() - begin_us, >=, 100000);
   begin_us = g_get_monotonic_time();
-  g_assert_cmpint(put(f, 1, "key", 2), ==, QFS_OK); /* of the other nodes nothing is delayed */
+  /* Messages to the other nodes are not delayed. */
+  g_assert_cmpint(put(f, 1, "key", 2), ==, QFS_OK);
   g_assert_cmpint(g_get_monotonic_time() - begin_us, <, 20 * G_USEC_PER_SEC);
 
-  /* Many at once, the last ones sent when the delay is gone already: none is lost or overtaken.
-   */
+  /* Send many messages and remove the delay halfway through. No message may be lost or
+   * overtaken. */
   Waiter waiter = WAITER_INIT;
   QfsRequest *requests[64];
   for (guint i = 0; i < G_N_ELEMENTS(requests); i++) {
@@ -648,14 +663,14 @@ static void test_links(Fixture *f, gconstpointer data) {
   }
   g_assert_cmpuint(get(f, 2, "key", NULL), ==, 73);
 
-  /* What is cut is lost for good; the requests end when the environment does. */
-  links.cut[0] = 1 << 2; /* 1>3 */
+  /* A read that is sent over a cut link is lost permanently and never completes. */
+  links.cut[0] = 1 << 2; /* Cut the link from node 1 to node 3. */
   qfs_env_thread_edit_links(f->threads, edit_links, &links);
   Waiter lost = WAITER_INIT;
   QfsRequest *read = qfs_request_new(QFS_REQUEST_GET, "key", count_done, &lost);
   read->node = 3;
   qfs_env_thread_submit(f->threads,
-                        read); /* the puppet does not ask again: it is freed by nobody else */
+                        read); /* The stub never retries, so the test frees this request. */
   g_usleep(50000);
   pthread_mutex_lock(&lost.lock);
   g_assert_cmpuint(lost.done, ==, 0);

@@ -1,4 +1,4 @@
-/* Goal: every outcome has the errno that the documentation promises, and none is forgotten. */
+/* Tests that every QfsStatus maps to the errno that the documentation specifies. */
 #include "fs/util/errno_map.h"
 
 #include <errno.h>
@@ -32,7 +32,8 @@ static const struct {
 static void test_every_status(void) {
   for (gsize i = 0; i < G_N_ELEMENTS(table); i++)
     g_assert_cmpint(qfs_status_to_errno(table[i].status), ==, table[i].error);
-  /* The table is complete: its statuses are consecutive and the next number has no name. */
+  /* Check that the table is complete. Its statuses must be consecutive and end with the last
+   * one. */
   for (gsize i = 0; i < G_N_ELEMENTS(table); i++)
     g_assert_cmpint((int)table[i].status, ==, (int)i);
   g_assert_cmpint((int)QFS_UNSUPPORTED + 1, ==, (int)G_N_ELEMENTS(table));

@@ -1,4 +1,5 @@
-/* test_etcd_formats.c - keys and values of a store in etcd, and lists of locks. */
+/* test_etcd_formats.c - tests the encoding of a store's keys and values in etcd, and the lists
+ * of file locks. */
 #include "cluster/etcd/coherence/lock_list.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/values/chunk_map.h"
@@ -78,7 +79,8 @@ static void test_regions(void) {
   }
 }
 
-/* Whoever may write to etcd can make checksums that are right. */
+/* The decoders must cope with random data that has valid checksums, because any client with
+ * write access to etcd can produce such data. */
 static void test_nonsense(void) {
   for (guint round = 0; round < 20000; round++) {
     GByteArray *out = g_byte_array_new();
@@ -118,7 +120,7 @@ static guint count_ranges(const QfsLockMode *modes) {
   return n;
 }
 
-/* Against a model that has a mode for each owner and byte. */
+/* Compares the lock list with a model that stores one lock mode for each owner and byte. */
 static void test_locks(void) {
   QfsLockMode model[OWNERS][BYTES] = {0};
   g_autoptr(GArray) list = etcd_lock_list_new();

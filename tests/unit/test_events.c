@@ -1,12 +1,13 @@
-/* Goal: the file of changes keeps its promises (fs/control/events.h): it grows, forgets whole
- * lines, and tells who fell behind; and changes reach the watcher once and in order
- * (cluster/change_feed.h). */
+/* Tests the events file (fs/control/events.h) and the change feed (cluster/change_feed.h). The
+ * file must drop only whole lines and notify readers that fall behind. The feed must deliver
+ * each change once and in order. */
 #include "fs/control/events.h"
 
 #include <errno.h>
 #include <string.h>
 
-static GPtrArray *returned; /* tokens, with '+' before those that are readable */
+/* The poll tokens that were returned, prefixed with '+' if data is readable and '-' otherwise. */
+static GPtrArray *returned;
 
 static void on_wake(gpointer token, gboolean readable, gpointer user_data) {
   g_ptr_array_add(returned, g_strconcat(readable ? "+" : "-", token, NULL));
@@ -30,7 +31,7 @@ static void reads(QfsEventsReader *reader, guint64 offset, gsize size, const cha
   g_assert_cmpstr(text, ==, expected);
 }
 
-/* One change is one line, whatever is in the names. */
+/* Each change produces exactly one line, whatever bytes its names contain. */
 static void test_lines(void) {
   set_up();
   QfsEvents *events = qfs_events_new(1000, on_wake, NULL);
@@ -62,24 +63,26 @@ static void test_escaping(void) {
     g_autofree char *back = qfs_events_unescape(escaped->str, escaped->len);
     g_assert_cmpstr(back, ==, key);
   }
-  /* What was not made by the above is taken as it is. */
+  /* Unescaping leaves invalid escape sequences unchanged. */
   g_autofree char *odd = qfs_events_unescape("\\q\\01\\", 6);
   g_assert_cmpstr(odd, ==, "\\q\\01\\");
 }
 
-/* Bounded memory: whole lines go, the size stays true, and the beginning of the file is what is
- * left. */
+/* The events file uses bounded memory by dropping its oldest lines. Its size still counts all
+ * lines, and a read at offset 0 starts with the oldest remaining line. */
 static void test_forgets_oldest(void) {
   set_up();
   QfsEvents *events = qfs_events_new(64, on_wake, NULL);
   QfsEventsReader *reader = qfs_events_open(events);
   for (guint i = 0; i < 100; i++)
-    add(events, QFS_CHANGE_PUT, 10 + i, "k", NULL); /* 9 bytes up to 99, then 10 */
+    /* A line has 9 bytes up to timestamp 99, and 10 bytes after that. */
+    add(events, QFS_CHANGE_PUT, 10 + i, "k", NULL);
   g_assert_cmpuint(qfs_events_size(events), ==, 90 * 9 + 10 * 10);
   const char *left = "104 put k\n105 put k\n106 put k\n107 put k\n108 put k\n109 put k\n";
   reads(reader, 0, 1000, left);
   reads(reader, strlen(left), 1000, "");
-  QfsEventsReader *tail = qfs_events_open(events); /* places count from the beginning of all */
+  /* This reader's offsets also count the lines that were dropped. */
+  QfsEventsReader *tail = qfs_events_open(events);
   reads(tail, 90 * 9 + 10 * 9, 1000, "109 put k\n");
   g_autoptr(GBytes) data = NULL;
   g_assert_cmpint(qfs_events_read(tail, 9, 10, &data), ==, ENODATA);
@@ -88,7 +91,8 @@ static void test_forgets_oldest(void) {
   qfs_events_free(events);
 }
 
-/* Who fell behind is told so, how much he missed, and goes on behind that. */
+/* A reader that falls behind gets a line with the number of lost events, and then continues with
+ * the oldest remaining line. */
 static void test_falls_behind(void) {
   set_up();
   QfsEvents *events = qfs_events_new(64, on_wake, NULL);
@@ -98,13 +102,14 @@ static void test_falls_behind(void) {
   reads(whole, 0, 18, "10 put k\n11 put k\n");
   reads(half, 0, 21, "10 put k\n11 put k\n12 ");
   for (guint i = 0; i < 10; i++)
-    add(events, QFS_CHANGE_PUT, 20 + i, "k", NULL); /* 23 ... 29 are left */
+    add(events, QFS_CHANGE_PUT, 20 + i, "k", NULL); /* Only the lines 23 to 29 remain afterwards. */
   reads(whole, 18, 1000, "0 lost 5\n");
   reads(whole, 27, 20, "23 put k\n24 put k\n25");
   reads(whole, 47, 1000, " put k\n26 put k\n27 put k\n28 put k\n29 put k\n");
   reads(half, 21, 3, "\n0 ");
   reads(half, 24, 100, "lost 5\n");
-  add(events, QFS_CHANGE_PUT, 30, "k", NULL); /* and again: 23 is gone, too */
+  /* This drops line 23, so the reader falls behind again. */
+  add(events, QFS_CHANGE_PUT, 30, "k", NULL);
   reads(half, 31, 1000, "0 lost 1\n");
   reads(half, 40, 9, "24 put k\n");
   qfs_events_close(whole);
@@ -112,7 +117,8 @@ static void test_falls_behind(void) {
   qfs_events_free(events);
 }
 
-/* A token comes back once: when there is something to read, replaced, or at the close. */
+/* Each poll token is returned exactly once, when data becomes readable, another token replaces
+ * it, or the reader is closed. */
 static void test_poll(void) {
   set_up();
   QfsEvents *events = qfs_events_new(64, on_wake, NULL);
@@ -138,16 +144,17 @@ static void test_poll(void) {
   qfs_events_free(events);
 }
 
-/* ---- the feed ---- */
+/* ---- the change feed ---- */
 
 #define THREADS 4
 #define CHANGES 5000
 
 typedef struct {
   QfsChangeFeed *feed;
-  GMutex lock; /* the coordinator's: pushes come one at a time */
+  GMutex lock; /* Serialises the pushes, as the coordinator's lock does. */
   guint64 pushed;
-  guint64 delivered; /* by the watcher, which is called by one thread at a time */
+  /* Number of changes delivered. Only one thread at a time calls the watcher that updates it. */
+  guint64 delivered;
   gint inside;
 } Feed;
 
@@ -169,7 +176,8 @@ static gpointer push_some(gpointer data) {
                                        &(QfsChange){.kind = QFS_CHANGE_DELETE, .record = record}));
     g_mutex_unlock(&feed->lock);
     qfs_change_feed_deliver(feed->feed);
-    g_assert_cmpuint(__atomic_load_n(&feed->delivered, __ATOMIC_RELAXED), >=, own); /* W2 */
+    /* When qfs_change_feed_deliver returns, the watcher must have received this thread's change. */
+    g_assert_cmpuint(__atomic_load_n(&feed->delivered, __ATOMIC_RELAXED), >=, own);
   }
   return NULL;
 }
@@ -179,7 +187,8 @@ static void test_feed_keeps_order(void) {
   g_autoptr(QfsRecord) record = qfs_record_new_tombstone("k", 1);
   const QfsChange change = {.kind = QFS_CHANGE_DELETE, .record = record};
   g_mutex_init(&feed.lock);
-  g_assert_false(qfs_change_feed_push(feed.feed, &change)); /* nobody watches */
+  /* A push returns FALSE while no watcher is registered. */
+  g_assert_false(qfs_change_feed_push(feed.feed, &change));
   qfs_change_feed_watch(feed.feed, on_change, &feed);
   GThread *threads[THREADS];
   for (guint i = 0; i < THREADS; i++)

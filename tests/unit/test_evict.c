@@ -1,5 +1,5 @@
-/* Goal: nodes that are given up by command: who may be, what opens again, and that they return
- * empty. */
+/* Tests the eviction of nodes: which nodes may be evicted, what an eviction unblocks, and that
+ * an evicted node returns empty. */
 #include "engine_fixture.h"
 
 #define N_KEYS 60
@@ -49,7 +49,8 @@ static void copy_replica(const char *from, const char *to) {
 }
 
 static void test_refused(Fixture *f, gconstpointer data) {
-  /* A node in use, and the last one with data, are not given up; nothing changes then. */
+  /* Evicting a node that is in use, or the last node that has data, is refused and changes
+   * nothing. */
   put_all(f, "v");
   wait_settled(f, 5);
   g_assert_cmpint(node_action(f, 2, QFS_NODE_EVICT), ==, QFS_BUSY);
@@ -66,14 +67,15 @@ static void test_refused(Fixture *f, gconstpointer data) {
 }
 
 static void test_returns_empty(Fixture *f, gconstpointer data) {
-  /* An evicted node stays closed until `up`, and then is wiped though its files were whole; the
-   * others hold enough copies afterwards. */
+  /* An evicted node stays closed until it is set to `up`. It is then wiped and rebuilt although
+   * its files were intact. Afterwards the store tolerates two other failures again. */
   put_all(f, "first");
   wait_settled(f, 5);
   g_assert_cmpint(node_action(f, 2, QFS_NODE_DOWN), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 2, QFS_NODE_EVICT), ==, QFS_OK);
   g_assert_cmpint(state_of(f, 2), ==, QFS_NODE_STATE_EVICTED);
-  g_assert_cmpint(node_action(f, 2, QFS_NODE_EVICT), ==, QFS_OK); /* once more: the same */
+  /* Evicting the same node again succeeds. */
+  g_assert_cmpint(node_action(f, 2, QFS_NODE_EVICT), ==, QFS_OK);
   put_all(f, "second");
   g_assert_cmpint(node_action(f, 2, QFS_NODE_UP), ==, QFS_OK);
   wait_settled(f, 5);
@@ -86,7 +88,8 @@ static void test_returns_empty(Fixture *f, gconstpointer data) {
 }
 
 static void test_remembered(Fixture *f, gconstpointer data) {
-  /* The decision outlives the daemon: opened again with its old files the node is wiped. */
+  /* An eviction survives a restart of the daemon. The node is wiped when it is opened with its
+   * old files. */
   put_all(f, "v");
   wait_settled(f, 5);
   g_assert_cmpint(node_action(f, 4, QFS_NODE_CRASH), ==, QFS_OK);
@@ -118,8 +121,8 @@ static guint wait_collected(Fixture *f) {
 }
 
 static void test_collecting(Fixture *f, gconstpointer data) {
-  /* Tombstones are not kept for an evicted node, and what it still has of the deleted keys never
-   * comes back. */
+  /* Garbage collection of tombstones does not wait for an evicted node. The node's old copies of
+   * the deleted keys must never reappear. */
   put_all(f, "v");
   wait_settled(f, 5);
   g_assert_cmpint(node_action(f, 3, QFS_NODE_DOWN), ==, QFS_OK);

@@ -1,4 +1,5 @@
-/* test_file_watch.c - storage/files/file_watch.h. */
+/* test_file_watch.c - tests that storage/files/file_watch.h detects when another program changes
+ * a replica's files. */
 #include "remove_tree.h"
 
 #include "storage/files/file_watch.h"
@@ -34,7 +35,8 @@ static void tear_down(Fixture *f, gconstpointer unused) {
   g_free(f->other);
 }
 
-/* Right after the path was followed, and after a while. */
+/* Asserts that the watch reports the interference `what`, both immediately after a full check
+ * and after enough time for the quick check to resolve the path again. */
 static void assert_noticed(Fixture *f, const char *what) {
   g_assert_cmpstr(qfs_file_watch_quick_check(f->watch), ==, what);
   g_assert_cmpstr(qfs_file_watch_check(f->watch), ==, what);
@@ -71,7 +73,8 @@ static void replaced(Fixture *f, gconstpointer unused) {
   assert_noticed(f, "another file is in its place");
 }
 
-/* It is the file that was read, whatever its name: the path tells it. */
+/* A renamed file is still the file that was opened, so only a check that resolves the path
+ * detects the rename. */
 static void moved_away(Fixture *f, gconstpointer unused) {
   g_assert_null(qfs_file_watch_check(f->watch));
   g_assert_cmpint(g_rename(f->path, f->other), ==, 0);
@@ -82,7 +85,7 @@ static void moved_away(Fixture *f, gconstpointer unused) {
   g_assert_cmpstr(qfs_file_watch_quick_check(f->watch), ==, "another file is in its place");
 }
 
-/* It only grows: SQLite does that, and nothing else. */
+/* SQLite only ever grows the WAL index, so any truncation of the index must be reported. */
 static void index_cut(Fixture *f, gconstpointer unused) {
   g_autofree char *index = g_strconcat(f->path, "-shm", NULL);
   write_file(index, "index");
@@ -90,7 +93,8 @@ static void index_cut(Fixture *f, gconstpointer unused) {
   write_file(index, "more");
   g_assert_null(qfs_file_watch_quick_check(watch));
   g_assert_null(qfs_file_watch_check(watch));
-  g_assert_cmpint(truncate(index, 8), ==, 0); /* longer than it was at first */
+  /* The index shrinks but stays longer than its initial size. */
+  g_assert_cmpint(truncate(index, 8), ==, 0);
   g_assert_cmpstr(qfs_file_watch_quick_check(watch), ==, QFS_FILE_WATCH_INDEX_TRUNCATED);
   qfs_file_watch_note_read(watch);
   g_assert_cmpstr(qfs_file_watch_quick_check_as_writer(watch), ==, QFS_FILE_WATCH_INDEX_TRUNCATED);

@@ -1,6 +1,6 @@
-/* test_hostile.c - who can write to a replica's directory can damage that replica, and nothing
- * else: no call on it lasts for ever, nothing outside is touched, and what can't be used is set
- * aside so that a new one takes its place. */
+/* test_hostile.c - tests that an attacker who can write to a replica's directory can damage only
+ * that replica. No call may hang, and no file outside the directory may be changed. An unusable
+ * replica must be quarantined and replaced by a new one. */
 #include "replica_fixture.h"
 #include "storage/sqlite/quarantine.h"
 
@@ -32,7 +32,8 @@ static void assert_begins_anew(Fixture *fixture) {
 
 /* ---- the schema ---- */
 
-/* Triggers do nothing, whether they come while the replica is open or before. */
+/* Triggers that an attacker adds never run, whether they are added before the replica is opened
+ * or while it is open. */
 static void triggers_are_idle(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 1, 1, "x");
   raw_sql(
@@ -53,7 +54,8 @@ static void triggers_are_idle(Fixture *fixture, gconstpointer data) {
   }
 }
 
-/* A table of ours is another thing now. */
+/* The replica reports corruption if one of its tables is replaced by a view or by a different
+ * table. */
 static void exchanged_table_is_found(Fixture *fixture, gconstpointer sql) {
   g_autoptr(GError) error = NULL;
   QfsApplyResult result;
@@ -70,7 +72,7 @@ static void exchanged_table_is_found(Fixture *fixture, gconstpointer sql) {
   assert_begins_anew(fixture);
 }
 
-/* An index that refuses what we write goes, and the rows stay. */
+/* A foreign index that would reject the replica's writes is dropped, and the rows are kept. */
 static void foreign_index_goes(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 1, 1, "x");
   raw_sql(fixture, "CREATE UNIQUE INDEX \"mine \"\" too\" ON record (kind)");
@@ -89,8 +91,9 @@ static void put_big_endian(guint8 *to, guint n, guint value) {
   }
 }
 
-/* Each page of the table leads 400 times to the next one, and the last one has its row: 400^5 of
- * them. */
+/* Crafts a B-tree in which each interior page points 400 times to the next page, so that the
+ * table appears to have 400^5 rows. Reading it must fail with a corruption error instead of
+ * hanging. */
 static void endless_table_ends(Fixture *fixture, gconstpointer data) {
   enum { PAGE = 4096, LEVELS = 5, CELLS = 400 };
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db", NULL), *bytes = NULL;
@@ -109,7 +112,7 @@ static void endless_table_ends(Fixture *fixture, gconstpointer data) {
   for (guint level = 0; level < LEVELS; level++) {
     guint8 *page = file + (gsize)(level == 0 ? first : old + level - 1) * PAGE;
     memset(page, 0, PAGE);
-    page[0] = 5; /* an inner page of a table */
+    page[0] = 5; /* SQLite's page type for an interior page of a table B-tree. */
     put_big_endian(page + 3, 2, CELLS);
     put_big_endian(page + 5, 2, PAGE - 5 * CELLS);
     put_big_endian(page + 8, 4, old + level + 1);
@@ -160,8 +163,9 @@ static void plant(Kind kind, const char *path, const char *elsewhere) {
   }
 }
 
-/* Something else stands in the place of a file: a new replica takes the place of all, and what a
- * link led to is as it was. */
+/* One of the replica's files is replaced by a directory, a FIFO or a symlink. The replica must
+ * be quarantined and recreated, without any change to the symlink's target. A replaced lock file
+ * needs no quarantine. */
 static void odd_files_go_aside(Fixture *fixture, gconstpointer data) {
   const char *name = data;
   Fixture other;
@@ -170,7 +174,9 @@ static void odd_files_go_aside(Fixture *fixture, gconstpointer data) {
                   *elsewhere = g_build_filename(other.dir, "file", NULL);
   g_autofree char *nowhere = g_strconcat(elsewhere, "-nowhere", NULL);
   g_assert_true(g_file_set_contents(elsewhere, "precious", -1, NULL));
-  for (guint i = 0; i < 2 * KINDS; i++) { /* twice: what lies aside is in the way of the next */
+  /* Try each kind twice, so that earlier quarantined files are in the way of the next
+   * quarantine. */
+  for (guint i = 0; i < 2 * KINDS; i++) {
     put_text(fixture->replica, "k", 3, 3, "x");
     fixture_close(fixture);
     plant(i % KINDS, path, elsewhere);
@@ -189,7 +195,8 @@ static void odd_files_go_aside(Fixture *fixture, gconstpointer data) {
   fixture_tear_down(&other, NULL);
 }
 
-/* The place where a new replica is made leads to another one: its files stay. */
+/* The temporary directory for a new replica is a symlink to another replica. The files of that
+ * other replica must stay intact. */
 static void link_to_another_replica(Fixture *fixture, gconstpointer data) {
   Fixture other;
   fixture_set_up(&other, NULL);
@@ -211,7 +218,7 @@ static void link_to_another_replica(Fixture *fixture, gconstpointer data) {
   fixture_tear_down(&other, NULL);
 }
 
-/* A new replica is made though somebody filled its place. */
+/* A new replica can be created even if its temporary directory already contains foreign entries. */
 static void filled_place(Fixture *fixture, gconstpointer data) {
   g_autofree char *fresh = g_build_filename(fixture->dir, "replica.new", NULL),
                   *file = g_build_filename(fresh, "replica.db", NULL);
@@ -228,7 +235,8 @@ static void filled_place(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(found.promised_epoch, ==, 7);
 }
 
-/* Why something was set aside is read from a file, too. */
+/* Reading the reason for a quarantine must not block if the file with the reason is replaced by
+ * a FIFO. */
 static void pipe_for_a_reason(Fixture *fixture, gconstpointer data) {
   g_autofree char *text = g_build_filename(fixture->dir, "replica.damaged.txt", NULL);
   fixture_close(fixture);
@@ -241,7 +249,8 @@ static void pipe_for_a_reason(Fixture *fixture, gconstpointer data) {
   fixture_open(fixture);
 }
 
-/* A length costs nothing to who writes it, and blocks take memory. */
+/* A huge sparse chunk file is rejected as corrupt. It costs an attacker nothing to create, but
+ * tracking its blocks would exhaust the memory. */
 static void endless_data(Fixture *fixture, gconstpointer data) {
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db-data", NULL);
   fixture_close(fixture);

@@ -1,4 +1,4 @@
-"""test_layers.py SOURCE BUILD: checks that the product's folders call each other in one direction.
+"""Goal: the product's folders call each other in one direction only. Usage: test_layers.py SOURCE BUILD.
 
 A file may call functions of its own layer and of the layers before it in LAYERS. A lower layer reaches a higher one only
 through a callback or a listener. tests/unit/upward_calls.txt lists the existing exceptions as "LAYER FUNCTION". That list may
@@ -32,7 +32,7 @@ LISTED = "tests/unit/upward_calls.txt"
 
 
 def objects(source, build):
-    """(layer, object file) of each source file of the product."""
+    """Yields (layer, object file) for each source file of the product."""
     with open(os.path.join(build, "compile_commands.json"), encoding="utf-8") as commands:
         for command in json.load(commands):
             path = os.path.relpath(os.path.join(command["directory"], command["file"]), source)
@@ -42,7 +42,7 @@ def objects(source, build):
 
 
 def symbols(path):
-    """(defined, used) functions and variables."""
+    """Returns the symbols that an object file defines, and the external symbols that it uses."""
     defined, used = set(), set()
     for line in subprocess.run(["nm", path], check=True, capture_output=True, text=True).stdout.splitlines():
         *_, kind, name = line.split()
@@ -66,7 +66,7 @@ def main():
     source, build = sys.argv[1:]
     home, uses = {}, collections.defaultdict(set)
     for layer, path in objects(source, build):
-        if not os.path.exists(path):  # built on demand
+        if not os.path.exists(path):  # Some objects are built only on demand.
             continue
         defined, used = symbols(path)
         home.update((name, layer) for name in defined)

@@ -1,4 +1,4 @@
-/* Files with several names, as the users of the embedded engine see them. */
+/* Tests hard links through the public interface of the embedded engine. */
 #include "engine_fixture.h"
 
 #include "storage/replica.h"
@@ -47,8 +47,8 @@ static QfsRecord *record_of(Fixture *f, const char *path) {
   return record;
 }
 
-/* The key has this value, of a file with so many names (0: a key without links; value NULL: there
- * is none). */
+/* Asserts that `key` has `value` and the link count `nlink`. A count of 0 means a file that has
+ * never been linked, and a NULL value means that the key does not exist. */
 static void assert_is(Fixture *f, const char *key, const char *value, guint nlink) {
   g_autofree char *found = get(f, key, NULL);
   g_assert_cmpstr(found, ==, value);
@@ -70,8 +70,8 @@ static void assert_count(Fixture *f, const char *dir, guint n) {
 }
 
 static void test_link(Fixture *f, gconstpointer data) {
-  /* All names of a file have its value and its attributes, whichever it is changed by; nothing is
-   * left when the last is gone. */
+  /* All hard links of a file share its value and attributes, whichever link is used to change
+   * it. Removing the last link removes the file. */
   g_autoptr(QfsRecord) file = NULL;
   g_assert_cmpint(put(f, "a", "one"), ==, QFS_OK);
   g_autoptr(QfsRecord) before = record_of(f, "a");
@@ -105,7 +105,7 @@ static void test_link(Fixture *f, gconstpointer data) {
 }
 
 static void test_refusals(Fixture *f, gconstpointer data) {
-  /* What cannot be linked, or where, is refused and changes nothing. */
+  /* A link or rename with an invalid source or destination is refused and changes nothing. */
   g_assert_cmpint(put(f, "d/a", "one"), ==, QFS_OK);
   g_assert_cmpint(put(f, "b", "two"), ==, QFS_OK);
   g_assert_cmpint(link_to(f, "d", "e", NULL), ==, QFS_IS_DIRECTORY);
@@ -122,8 +122,8 @@ static void test_refusals(Fixture *f, gconstpointer data) {
 }
 
 static void test_rename(Fixture *f, gconstpointer data) {
-  /* A name moves, is replaced, and is exchanged without the file; of two names of one file rename
-   * changes nothing. */
+  /* Renaming, replacing or exchanging a hard link affects only the name. A rename between two
+   * links to the same file changes nothing. */
   g_assert_cmpint(put(f, "a", "one"), ==, QFS_OK);
   g_assert_cmpint(put(f, "p", "plain"), ==, QFS_OK);
   g_assert_cmpint(link_to(f, "a", "b", NULL), ==, QFS_OK);
@@ -149,7 +149,7 @@ static void test_rename(Fixture *f, gconstpointer data) {
 }
 
 static void test_tree(Fixture *f, gconstpointer data) {
-  /* A directory is renamed with the links in it, which lead where they led. */
+  /* Hard links inside a directory still refer to the same file after the directory is renamed. */
   g_assert_cmpint(put(f, "d/s/a", "one"), ==, QFS_OK);
   g_assert_cmpint(link_to(f, "d/s/a", "d/b", NULL), ==, QFS_OK);
   g_assert_cmpint(link_to(f, "d/b", "out", NULL), ==, QFS_OK);
@@ -162,8 +162,8 @@ static void test_tree(Fixture *f, gconstpointer data) {
 }
 
 static void test_kept(Fixture *f, gconstpointer data) {
-  /* A file in chunks that is to be kept when it loses its last name stays readable under the key
-   * given. */
+  /* A large file loses its last link with a request that sets `keep`. The file must stay
+   * readable under that key. */
   g_autofree char *large = g_strnfill(300000, 'x');
   g_autoptr(QfsRecord) kept = NULL;
   g_assert_cmpint(put(f, "a", large), ==, QFS_OK);
@@ -204,8 +204,8 @@ static QfsStatus put_at(Fixture *f, const char *key, const char *value, guint64 
 }
 
 static void test_timestamps(Fixture *f, gconstpointer data) {
-  /* A delete with a timestamp takes the name away if no newer version of the file is stored, and is
-   * remembered. */
+  /* A delete with an explicit timestamp removes a hard link only if the file has no newer
+   * version. The deletion then also supersedes older puts to that name. */
   gboolean superseded;
   g_assert_cmpint(put(f, "a", "one"), ==, QFS_OK);
   g_assert_cmpint(link_to(f, "a", "b", NULL), ==, QFS_OK);
@@ -228,7 +228,7 @@ static void test_timestamps(Fixture *f, gconstpointer data) {
 }
 
 static void test_many(Fixture *f, gconstpointer data) {
-  /* The number of names goes beyond a byte. */
+  /* The link count can exceed 255. */
   g_assert_cmpint(put(f, "n0", "one"), ==, QFS_OK);
   guint n = 1;
   for (; n < 300; n++) {
@@ -238,8 +238,8 @@ static void test_many(Fixture *f, gconstpointer data) {
   assert_is(f, "n17", "one", 300);
 }
 
-/* In the closed store the file has so many names; the records of most of them are missing. Returns
- * how many nodes hold the file. */
+/* Sets the link count of the file `key` directly in the replicas of the closed store, without
+ * creating the links. Returns the number of nodes that store the file. */
 static guint claim_names(Fixture *f, const char *key, guint nlink) {
   guint replica_set = 0;
   for (guint node = 1; node <= f->config.nodes; node++) {
@@ -263,8 +263,8 @@ static guint claim_names(Fixture *f, const char *key, guint nlink) {
 }
 
 static void test_limit(Fixture *f, gconstpointer data) {
-  /* The last name that a file may have is given, the next one is refused and changes nothing, and
-   * is given again when another one is gone. */
+  /* A file can have exactly QFS_LINKS_MAX hard links. One more is refused without any change,
+   * and succeeds after another link is removed. */
   g_autoptr(QfsRecord) file = NULL;
   g_assert_cmpint(put(f, "a", "one"), ==, QFS_OK);
   g_assert_cmpint(link_to(f, "a", "b", &file), ==, QFS_OK);

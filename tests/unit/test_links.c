@@ -1,5 +1,5 @@
-/* Goal: the table of injected faults means what link_faults.h says, its parsers take nothing else,
- * and what is printed parses to the same. */
+/* Tests the table of injected link faults (link_faults.h). The parsers must accept only valid
+ * input, and a printed table must parse back to the same table. */
 #include "cluster/replicas/protocol/link_faults.h"
 #include "cluster/replicas/protocol/placement.h"
 #include "cluster/replicas/runtime/delay_line.h"
@@ -31,7 +31,7 @@ static void assert_text(const QfsLinks *links, const char *expected) {
   g_assert_cmpstr(text, ==, expected);
 }
 
-/* The nodes that requests reach, and whose answers come back, one bit each. */
+/* Returns the set of nodes whose link is not cut in the direction `way`. */
 static QfsNodeSet open_ways(const QfsLinks *links, QfsLinkWay way) {
   QfsNodeSet set = 0;
   for (guint i = 1; i <= links->nodes; i++)
@@ -57,7 +57,8 @@ static void test_meaning(void) {
   assert_ways("1>4", 0x17, 0x1f);
   assert_ways("4>1", 0x1f, 0x17);
   assert_ways("1>4 4>1 1>2", 0x15, 0x17);
-  assert_ways("2>4", 0x1f, 0x1f); /* nodes do not talk to one another */
+  /* This cut has no effect, because nodes do not send messages to each other. */
+  assert_ways("2>4", 0x1f, 0x1f);
   assert_ways("2 3 4 | 1 5 2>4", 0x06, 0x0e);
   assert_ways("2 3 4 | 1 5 1>4", 0x0e, 0x0e);
 }
@@ -87,7 +88,7 @@ static void test_text(void) {
   }
 }
 
-/* A partition replaces the former one, and leaves delays and losses alone. */
+/* A new partition replaces the previous one and leaves the delays and loss rates unchanged. */
 static void test_replaces(void) {
   QfsLinks links;
   g_autofree char *why = NULL;
@@ -204,8 +205,9 @@ static void test_loss(void) {
   g_assert_false(qfs_links_loses(&links, 1, QFS_LINK_TO_NODE, 0));
 }
 
-/* Random texts of the grammar's own letters, and mutations of a good one: refused without a change,
- * or taken and printed so that it parses to the same; all groups disjoint and complete. */
+/* Parses random texts and mutations of a valid partition. A rejected text must leave the table
+ * unchanged. An accepted text must put each node in exactly one group and survive printing and
+ * parsing again. */
 static void test_random_texts(void) {
   static const char letters[] = "0123456789||>>>  ,\n\theal-x\xc3";
   g_autoptr(GRand) rand = g_rand_new_with_seed(20);
@@ -249,11 +251,11 @@ static void test_random_texts(void) {
   g_assert_cmpuint(taken, >, 1000);
 }
 
-/* The delay line. */
+/* Tests of the delay line, which delivers items at a given time. */
 
 typedef struct {
   pthread_mutex_t lock;
-  GArray *arrived; /* lock: guint */
+  GArray *arrived; /* Numbers (guint) of the delivered items. Guarded by `lock`. */
 } Arrivals;
 
 static gint dropped;
@@ -274,7 +276,8 @@ static void test_delay_line(void) {
   Arrivals arrivals = {PTHREAD_MUTEX_INITIALIZER, g_array_new(FALSE, FALSE, sizeof(guint))};
   QfsDelayLine *line = qfs_delay_line_new(on_arrival, &arrivals, on_drop);
   const gint64 now_us = g_get_monotonic_time();
-  for (guint i = 300; i > 0; i--) /* later ones first; three of each time, in order */
+  /* Push the items in reverse order of their due times, with three items for each time. */
+  for (guint i = 300; i > 0; i--)
     qfs_delay_line_push(line, now_us + (gint64)((i - 1) / 3) * 100, GUINT_TO_POINTER(i));
   qfs_delay_line_push(line, now_us + (gint64)3600 * G_USEC_PER_SEC, GUINT_TO_POINTER(1000));
   for (guint arrived = 0; arrived < 300;) {

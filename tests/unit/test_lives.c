@@ -1,5 +1,5 @@
-/* What many lives of a store leave in the record of a value that is overwritten in place in each of
- * them. */
+/* Tests that the record of a large value stays small when the value is overwritten in place in
+ * each of many runs of the daemon. */
 #include "engine_fixture.h"
 
 #define LIVES 40
@@ -23,9 +23,9 @@ static void wait_for_reclaiming(Fixture *f) {
 }
 
 static void test_spans(Fixture *f, gconstpointer timeout_ms) {
-  /* Each life adds a span, for what the one before may have left is not known. Once there are some,
-   * a life that lasts until chunks were looked through brings them down to two: of the lives
-   * before, and of this one. */
+  /* Each run adds a span to the record, because the previous run may have left unknown chunk
+   * rows. After a run has completed a garbage collection of chunks, at most two spans may
+   * remain: one for all earlier runs and one for the current run. */
   g_autofree char *value = g_strnfill(300000, 'v');
   g_assert_cmpint(put(f, "big", value), ==, QFS_OK);
   for (guint i = 0; i < LIVES; i++) {

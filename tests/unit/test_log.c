@@ -1,5 +1,5 @@
-/* Goal: what is logged is in the log's file, in the order in which it came, whatever becomes of
- * that file, and when the daemon dies of its own mistake as well; and the latest of it is kept in
+/* Tests the daemon's log. Messages must reach the log file in order, even if the file is renamed
+ * or the daemon aborts. Lost messages must be reported, and the latest messages must be kept in
  * memory. */
 #include "fs/util/log.h"
 #include "fs/util/log_file.h"
@@ -80,14 +80,16 @@ static void test_gap(Fixture *fixture, gconstpointer data) {
   open_file(fixture);
   add(fixture, "one");
   add(fixture, "two");
-  g_assert_cmpint(g_unlink(fixture->path), ==, 0); /* there is room again */
+  /* Removing the link to /dev/full simulates freeing disk space. */
+  g_assert_cmpint(g_unlink(fixture->path), ==, 0);
   add(fixture, "three");
   assert_holds(fixture->path, "(2 messages are missing here)\nthree\n");
 }
 
 static void test_waits(Fixture *fixture, gconstpointer data) {
-  /* Until the disk takes lines, which here the thread's start stands for, who logs does not wait.
-   * What was too much is told in its place, also when nothing more is logged. */
+  /* Logging does not block while the disk is stalled, which the test simulates by starting the
+   * writer thread late. A note replaces the messages that overflowed the queue, even if nothing
+   * else is logged. */
   GError *error = NULL;
   g_autoptr(GString) expected = g_string_new(NULL);
   fixture->file = qfs_log_file_open(fixture->path, &error);
@@ -107,11 +109,13 @@ static void test_waits(Fixture *fixture, gconstpointer data) {
   assert_holds(fixture->path, expected->str);
 }
 
-/* The child is a daemon in the background, whose standard error nobody reads. */
+/* A failed assertion must reach the log file. The subprocess acts as a background daemon whose
+ * standard error is not read. */
 static void test_assertion(Fixture *fixture, gconstpointer data) {
   if (g_test_subprocess()) {
     GError *error = NULL;
-    g_assert_cmpint(g_rmdir(fixture->dir), ==, 0); /* its own, which nobody would remove */
+    /* The subprocess aborts before its teardown, so it removes its own directory now. */
+    g_assert_cmpint(g_rmdir(fixture->dir), ==, 0);
     g_assert_true(qfs_log_open(g_getenv("QFS_TEST_LOG"), &error));
     qfs_log_init(FALSE, NULL);
     qfs_log_to_system();
@@ -145,7 +149,8 @@ static void test_kept(void) {
   g_assert_cmpint(at_us, >=, before_us);
   g_autofree char *text = qfs_log_recent();
   g_auto(GStrv) lines = g_strsplit(text, "\n", -1);
-  g_assert_cmpuint(g_strv_length(lines), ==, QFS_LOG_KEPT + 1); /* and nothing after the last end */
+  /* The extra element is the empty string after the last newline. */
+  g_assert_cmpuint(g_strv_length(lines), ==, QFS_LOG_KEPT + 1);
   g_assert_true(g_str_has_suffix(lines[0], " notice: message 52"));
   g_assert_cmpstr(lines[QFS_LOG_KEPT - 1], ==, fault);
 }
@@ -153,7 +158,9 @@ static void test_kept(void) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_log_set_always_fatal(G_LOG_FATAL_MASK);
-  g_log_set_default_handler(g_log_default_handler, NULL); /* newer GLib's tests take them away */
+  /* Restore the default log handler, because the test handler of newer GLib versions swallows
+   * messages. */
+  g_log_set_default_handler(g_log_default_handler, NULL);
 #define CASE(path, function) g_test_add("/fs/log/" path, Fixture, NULL, set_up, function, tear_down)
   CASE("file-is-made-again-when-renamed", test_renamed);
   CASE("file-is-appended-to", test_appended);

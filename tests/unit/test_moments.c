@@ -1,4 +1,4 @@
-/* test_moments.c - the pure parts of the past: names of times, and keys of past versions. */
+/* test_moments.c - tests the parsing of snapshot times and the keys of historical versions. */
 #include "fs/util/snapshot_name.h"
 #include "storage/record/history_key.h"
 #include "storage/record/record.h"
@@ -32,7 +32,8 @@ static void test_times(void) {
     g_assert_false(qfs_snapshot_time_parse(bad[i], NOON, &time_s));
 }
 
-/* Past keys are in the order of their names, and then of time, whatever bytes a name has. */
+/* The keys of historical versions sort by the original key and then by time, whatever bytes the
+ * name contains. */
 static void test_keys(void) {
   static const char *const keys[] = {"7/a",     "7/a\1", "7/a\1\1", "7/a\1\2",
                                      "7/a\1ff", "7/a\2", "7/a0",    "7/b"};

@@ -1,5 +1,5 @@
-/* Goal: a mount that only another mount namespace has is found there, and another one that got its
- * device number is not taken for it. */
+/* Tests that a mount is found when it exists only in another mount namespace, and that a
+ * different mount with the same device number is not mistaken for it. */
 #include "fs/daemon/mount_users.h"
 
 #include <sched.h>
@@ -10,8 +10,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Mounts a tmpfs of the source "a b" on `dir` for itself alone, writes its minor number to `fd`, 0
- * if it may not, and waits. */
+/* Mounts a tmpfs with the source "a b" on `dir` in a private mount namespace. It writes the
+ * minor device number to `fd`, or 0 if mounting is not permitted, and waits to be killed. */
 G_GNUC_NORETURN static void mount_apart(const char *dir, int fd) {
   struct stat st;
   guint number = 0;

@@ -1,21 +1,22 @@
-/* The node against a SQLite replica in a temporary directory, with faults injected between the two.
- */
+/* Tests one node on a SQLite replica in a temporary directory, with faults injected between the
+ * node and the replica. */
 #include "cluster/replicas/node/node.h"
 #include "cluster/replicas/protocol/placement.h"
 
 #include <glib/gstdio.h>
 #include <sqlite3.h>
 
-/* Faults: the replica's table of functions, with a countdown before each. */
+/* The replica's real operations. The f_* functions wrap them to inject faults. */
 
 static const QfsReplicaOps *real;
-static int countdown; /* 0: no fault; 1: the next call fails */
+/* If nonzero, the replica call with this number fails, where 1 is the next call. */
+static int countdown;
 static QfsReplicaError fault_code;
-/* what the file and its disk are said to have; NULL: what they have */
+/* Simulated disk space figures for the replica's stats, or NULL for the real ones. */
 static const QfsReplicaStats *disk;
-static const char *fault_key; /* record_apply of this key finds the disk full, always */
+static const char *fault_key; /* record_apply always fails for this key with a full disk. */
 static guint commits, durable_commits, rollbacks;
-static guint looks; /* calls of stats */
+static guint looks; /* Number of calls of the replica's `stats` operation. */
 static gboolean in_transaction;
 
 static gboolean trip(GError **error) {
@@ -93,7 +94,7 @@ static gboolean f_stats(QfsReplica *self, QfsReplicaStats *out, GError **error) 
 /* Fixture. */
 
 typedef struct {
-  QfsEnv env; /* first */
+  QfsEnv env; /* Must be the first field, because the QfsEnv pointer is cast to Fixture. */
   char *dir;
   QfsReplicaOps faulty;
   QfsNode *node;
@@ -103,7 +104,7 @@ typedef struct {
 } Fixture;
 
 static void collect(QfsEnv *env, QfsMessage *reply) {
-  g_assert_false(in_transaction); /* N1 */
+  g_assert_false(in_transaction); /* A node may reply only after its transaction has ended. */
   g_ptr_array_add(((Fixture *)env)->replies, reply);
 }
 
@@ -220,7 +221,7 @@ static QfsMessage *add_chunks(Fixture *f, QfsMessageType type, QfsObjectId objec
   return message;
 }
 
-/* Timestamp of what the node holds for `key`; 0: nothing. */
+/* Returns the timestamp of the node's record for `key`, or 0 if there is none. */
 static guint64 held(Fixture *f, const char *key) {
   add(f, QFS_MESSAGE_READ)->key = g_strdup(key);
   run(f);
@@ -259,7 +260,7 @@ static void add_view(Fixture *f, guint64 epoch) {
 /* Tests. */
 
 static void test_hello(Fixture *f, gconstpointer data) {
-  /* A fresh node says its number and that it has no view; a repeated HELLO is answered the same. */
+  /* A new node answers HELLO with its number and no view. A repeated HELLO gets the same answer. */
   for (guint i = 0; i < 2; i++) {
     const QfsNodeMeta meta = meta_of(f);
     g_assert_cmpuint(meta.node, ==, 2);
@@ -270,7 +271,8 @@ static void test_hello(Fixture *f, gconstpointer data) {
 }
 
 static void test_wrong_number(Fixture *f, gconstpointer data) {
-  /* A replica that belongs to another node is refused, as one to be set aside, and closed. */
+  /* A node refuses and closes a replica that belongs to another node. The error marks the
+   * replica as foreign, which calls for a quarantine. */
   qfs_node_free(g_steal_pointer(&f->node));
   g_autoptr(GError) error = NULL;
   QfsReplica *replica = qfs_sqlite_replica_open(f->dir, 2, FALSE, FALSE, &error);
@@ -281,7 +283,8 @@ static void test_wrong_number(Fixture *f, gconstpointer data) {
 }
 
 static void test_epochs(Fixture *f, gconstpointer data) {
-  /* A view is a durable promise: older epochs change nothing, also later in the same batch (N2). */
+  /* Storing a view is a durable promise to refuse older epochs. The promise already applies to
+   * later requests in the same batch. */
   f->epoch = 4;
   add_put(f, "a", 10, 1, "old");
   add_view(f, 5);
@@ -308,8 +311,8 @@ static void test_epochs(Fixture *f, gconstpointer data) {
 }
 
 static void test_promise(Fixture *f, gconstpointer data) {
-  /* A promise is durable, leaves the view alone, and refuses what is older, views and promises too.
-   * It raises the generation if the replica is believed. */
+  /* A promise is durable and leaves the view unchanged. It makes the node refuse writes, views
+   * and promises of older epochs. With `force`, it also raises the replica's generation. */
   f->epoch = 5;
   add_view(f, 5);
   add(f, QFS_MESSAGE_PROMISE)->id = 7;
@@ -331,7 +334,7 @@ static void test_promise(Fixture *f, gconstpointer data) {
     g_assert_cmpuint(reply(f, i)->epoch, ==, 7);
   }
   f->epoch = 7;
-  add(f, QFS_MESSAGE_PROMISE)->id = 7; /* repeated */
+  add(f, QFS_MESSAGE_PROMISE)->id = 7; /* Repeating the same promise succeeds. */
   add_view(f, 7);
   run(f);
   g_assert_cmpint(reply(f, 0)->status, ==, QFS_OK);
@@ -346,7 +349,7 @@ static void test_promise(Fixture *f, gconstpointer data) {
 }
 
 static void test_newest(Fixture *f, gconstpointer data) {
-  /* An older version changes nothing; force replaces. */
+  /* Applying an older version changes nothing unless `force` is set. */
   add_put(f, "a", 20, 2, "new");
   add_put(f, "a", 10, 1, "old");
   add_put(f, "a", 20, 2, "new");
@@ -358,8 +361,8 @@ static void test_newest(Fixture *f, gconstpointer data) {
 }
 
 static void test_remove(Fixture *f, gconstpointer data) {
-  /* A row is removed only while it is the version that was meant; without a row there is nothing to
-   * do. */
+  /* REMOVE deletes a row only if it is still the specified version. Removing a missing row
+   * succeeds. */
   add_put(f, "a", 10, 1, "1");
   run(f);
   static const guint64 timestamps[] = {9, 11, 10, 10};
@@ -376,8 +379,9 @@ static void test_remove(Fixture *f, gconstpointer data) {
 }
 
 static void test_group_commit(Fixture *f, gconstpointer data) {
-  /* A batch is one transaction, durable when one request asks for it; reads in it see earlier
-   * writes and open none of their own; no cookie, no reply. */
+  /* A batch is one transaction, which is durable if any request asks for that. Reads see the
+   * earlier writes of their batch and start no transaction. A request without a cookie gets no
+   * reply. */
   add_put(f, "a", 10, 1, "1");
   add(f, QFS_MESSAGE_READ)->key = g_strdup("a");
   add_put(f, "b", 10, 2, "2")->durable = TRUE;
@@ -393,7 +397,8 @@ static void test_group_commit(Fixture *f, gconstpointer data) {
 }
 
 static void test_incarnations(Fixture *f, gconstpointer data) {
-  /* A new HELLO begins a new life; what was sent to an earlier one is lost (N4). */
+  /* A HELLO with a higher incarnation starts a new session. Later messages for an earlier
+   * incarnation are dropped without a reply. */
   add_put(f, "a", 10, 1, "1");
   add(f, QFS_MESSAGE_HELLO)->incarnation = ++f->incarnation;
   add_put(f, "b", 10, 2, "2")->incarnation = f->incarnation - 1;
@@ -411,7 +416,8 @@ static void test_incarnations(Fixture *f, gconstpointer data) {
 }
 
 static void test_intents(Fixture *f, gconstpointer data) {
-  /* An intent is durable but not visible; its commit applies and removes it, also twice. */
+  /* An intent is durable, but its records are invisible until COMMIT applies them. A COMMIT
+   * without records removes the intent. Duplicate messages are harmless. */
   for (guint i = 0; i < 2; i++) {
     QfsMessage *intent = add(f, QFS_MESSAGE_INTENT);
     intent->id = 7;
@@ -435,7 +441,7 @@ static void test_intents(Fixture *f, gconstpointer data) {
     commit->records = qfs_records_new();
     g_ptr_array_add(commit->records, value("b", 10, 1, "2"));
   }
-  add(f, QFS_MESSAGE_INTENTS); /* kept until the effect is durable everywhere */
+  add(f, QFS_MESSAGE_INTENTS); /* The intent is kept until its effect is durable on all replicas. */
   QfsMessage *end = add(f, QFS_MESSAGE_COMMIT);
   end->id = 7;
   end->records = qfs_records_new();
@@ -447,7 +453,8 @@ static void test_intents(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(reply(f, 4)->intents->len, ==, 0);
   g_assert_cmpuint(held(f, "b"), ==, 10);
   g_assert_cmpuint(held(f, "a"), ==, 0);
-  QfsMessage *late = add(f, QFS_MESSAGE_INTENT); /* a late copy does not bring it back */
+  /* A delayed duplicate must not restore the removed intent. */
+  QfsMessage *late = add(f, QFS_MESSAGE_INTENT);
   late->id = 7;
   late->records = qfs_records_new();
   g_ptr_array_add(late->records, value("a", 10, 1, "1"));
@@ -457,7 +464,8 @@ static void test_intents(Fixture *f, gconstpointer data) {
 }
 
 static void test_chunks(Fixture *f, gconstpointer data) {
-  /* Chunks are read by their version, trimmed below one, removed one by one. */
+  /* A chunk row is read by its exact version. DISCARD removes either all older versions or
+   * exactly one. */
   const QfsObjectId object = {.placement = 3, .unique = 4};
   add_chunks(f, QFS_MESSAGE_CHUNKS, object, 10, 2, "old");
   add_chunks(f, QFS_MESSAGE_CHUNKS, object, 20, 1, "new");
@@ -473,15 +481,16 @@ static void test_chunks(Fixture *f, gconstpointer data) {
   add_chunks(f, QFS_MESSAGE_CHUNK_GET, object, 21, 1, NULL);
   run(f);
   g_assert_cmpuint(reply(f, 1)->chunks->len, ==, 0);
-  g_assert_cmpuint(reply(f, 2)->chunks->len, ==, 0); /* not the next best */
+  /* CHUNK_GET does not fall back to an older version. */
+  g_assert_cmpuint(reply(f, 2)->chunks->len, ==, 0);
   add_chunks(f, QFS_MESSAGE_DISCARD, object, 20, 1, NULL)->discard = QFS_DISCARD_VERSION;
   run(f);
   g_assert_cmpuint(chunks_held(f, 0), ==, 1);
 }
 
 static void test_drop_object(Fixture *f, gconstpointer data) {
-  /* A large object goes in bounded steps while idle, other objects stay, and faults do not lose
-   * work that a full disk put off. */
+  /* A large object is removed in bounded steps while the node is idle, and other objects are
+   * kept. A step that fails on a full disk is retried later. */
   const QfsObjectId object = {.placement = 3, .unique = 4}, other = {.placement = 3, .unique = 5};
   add_chunks(f, QFS_MESSAGE_CHUNKS, object, 10, 200, "x");
   add_chunks(f, QFS_MESSAGE_CHUNKS, other, 10, 3, "y");
@@ -491,7 +500,7 @@ static void test_drop_object(Fixture *f, gconstpointer data) {
   const guint first = chunks_held(f, 0);
   g_assert_cmpuint(first, >, 3);
   fault_code = QFS_REPLICA_ERROR_NO_SPACE;
-  countdown = 3; /* checkpoint, begin, object_drop */
+  countdown = 3; /* The calls are checkpoint, begin and object_drop, so object_drop fails. */
   g_assert_false(qfs_node_idle(f->node));
   g_assert_cmpuint(chunks_held(f, 0), ==, first);
   guint steps = 1;
@@ -502,7 +511,8 @@ static void test_drop_object(Fixture *f, gconstpointer data) {
 }
 
 static void test_sync(Fixture *f, gconstpointer data) {
-  /* Marks are raised, never lowered, durably. */
+  /* SYNC raises the node's marks durably and never lowers them. WIPE resets the marks but keeps
+   * the clock's ceiling. */
   QfsMessage *sync = add(f, QFS_MESSAGE_SYNC);
   sync->mark = 5;
   sync->durable_mark = 4;
@@ -529,7 +539,8 @@ static void test_sync(Fixture *f, gconstpointer data) {
 }
 
 static void test_sync_alone(Fixture *f, gconstpointer data) {
-  /* What an fsync(2) waits for measures neither files nor disk; a round of settling does. */
+  /* A SYNC without a mark, which fsync(2) waits for, does not collect file and disk statistics.
+   * The SYNC of a sync round does. */
   add_put(f, "a", 10, 1, "1");
   run(f);
   durable_commits = looks = 0;
@@ -544,8 +555,8 @@ static void test_sync_alone(Fixture *f, gconstpointer data) {
 }
 
 static void test_wipe_repeated(Fixture *f, gconstpointer data) {
-  /* A repeated wipe takes nothing away that came after the first, and one that was rolled back is
-   * done again when its batch is served piece by piece. */
+  /* A repeated WIPE does not remove data that was written after the first one. A WIPE that was
+   * rolled back is executed again when its batch is retried one request at a time. */
   add_put(f, "a", 10, 1, "1");
   run(f);
   fault_key = "big";
@@ -561,7 +572,8 @@ static void test_wipe_repeated(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(held(f, "b"), ==, 10);
 }
 
-/* The next key from number *from on that node 2 of three owns, or not, if one copy is kept. */
+/* Returns the next key, numbered from *from on, that node 2 owns (or does not own, if `owned` is
+ * FALSE) in a store with three nodes and one replica. */
 static char *next_key(gboolean owned, guint *from) {
   for (;;) {
     char *key = g_strdup_printf("k%04u", (*from)++);
@@ -572,7 +584,7 @@ static char *next_key(gboolean owned, guint *from) {
 }
 
 static void test_scans(Fixture *f, gconstpointer data) {
-  /* Records are scanned by sequence number, a limited number at a time. */
+  /* A scan returns records in order of sequence number, up to its limit. */
   char *key[6] = {NULL};
   guint from = 0;
   for (guint i = 1; i <= 5; i++) {
@@ -609,7 +621,8 @@ static QfsMessage *add_purge(Fixture *f, const char *key, guint64 timestamp, gui
 }
 
 static void test_purge(Fixture *f, gconstpointer data) {
-  /* First what is older than the tombstone goes, then the tombstone, and never what is newer. */
+  /* PURGE first removes versions older than the tombstone, and with `force` also the tombstone
+   * itself. It never removes a newer version. */
   add_put(f, "old", 10, 1, "v");
   add_put(f, "new", 30, 9, "v");
   QfsMessage *apply = add(f, QFS_MESSAGE_APPLY);
@@ -625,8 +638,8 @@ static void test_purge(Fixture *f, gconstpointer data) {
     g_assert_cmpuint(held(f, "gone"), ==, i == 0 ? 20 : 0);
     g_assert_cmpuint(held(f, "new"), ==, 30);
   }
-  /* A tombstone that was collected elsewhere gives way to a later operation, and to no earlier
-   * one. */
+  /* A tombstone that other nodes have already collected is replaced by a write with a higher
+   * sequence number, but not by one with a lower number. */
   apply = add(f, QFS_MESSAGE_APPLY);
   apply->records = qfs_records_new();
   g_ptr_array_add(apply->records, tombstone_of("stayed", 20, 5));
@@ -639,7 +652,7 @@ static void test_purge(Fixture *f, gconstpointer data) {
 }
 
 static void test_no_space(Fixture *f, gconstpointer data) {
-  /* On a full disk only the requests that do not fit fail, and the node stays usable (N3). */
+  /* On a full disk, only the requests that do not fit fail, and the node stays usable. */
   fault_key = "big";
   add_put(f, "a", 10, 1, "1");
   add_put(f, "big", 10, 2, "2");
@@ -657,7 +670,7 @@ static void test_no_space(Fixture *f, gconstpointer data) {
   add_put(f, "big", 10, 4, "2");
   run(f);
   g_assert_cmpint(reply(f, 0)->status, ==, QFS_NO_SPACE);
-  /* A late copy of a request that was refused must not work after all. */
+  /* A delayed duplicate of a refused request must be refused too, even if it would now fit. */
   fault_key = NULL;
   add_put(f, "big", 10, 4, "2");
   run(f);
@@ -671,8 +684,9 @@ static void test_no_space(Fixture *f, gconstpointer data) {
 
 typedef enum { NEW, OVERDUE, TOMBSTONE } Brings;
 
-/* 0.5 MiB that are new, or that others have already, or a tombstone: the answer with so many MiB
- * that are free, that can be used again in the file, and that the file is yet to grow by. */
+/* Sends the node 0.5 MiB of new data, 0.5 MiB that other nodes already have, or a tombstone, and
+ * returns the status of the reply. The last three arguments simulate the free disk space, the
+ * reusable space inside the replica's file, and the file's pending growth. */
 static QfsStatus with_room(Fixture *f, Brings what, guint64 free_mib, guint64 reusable_mib,
                            guint64 owed_mib) {
   static guint64 cookie = 1000;
@@ -693,9 +707,10 @@ static QfsStatus with_room(Fixture *f, Brings what, guint64 free_mib, guint64 re
 }
 
 static void test_room(Fixture *f, gconstpointer data) {
-  /* With three replicas 0.5 MiB take up to 3.75 MiB, 4 MiB are a reserve. Where the file itself has
-   * room, 1 MiB of the disk and what one copy takes stay free: for a node that lacks what others
-   * took. Deletes need nothing. */
+  /* Checks when a node refuses writes for lack of space. With three replicas, 0.5 MiB of new
+   * data needs up to 3.75 MiB plus a reserve of 4 MiB. If the replica's file has reusable space,
+   * 1 MiB plus the size of one copy must stay free on the disk, for a node that has to catch up.
+   * Deletes need no free space. */
   add_view(f, 1);
   f->epoch = 1;
   run(f);
@@ -703,7 +718,7 @@ static void test_room(Fixture *f, gconstpointer data) {
   g_assert_cmpint(with_room(f, NEW, 7, 0, 0), ==, QFS_NO_SPACE);
   g_assert_cmpint(with_room(f, NEW, 3, 30, 0), ==, QFS_OK);
   g_assert_cmpint(with_room(f, NEW, 2, 30, 0), ==, QFS_NO_SPACE);
-  /* its neighbours may owe as much */
+  /* Other nodes on the same disk may have the same amount of pending growth. */
   g_assert_cmpint(with_room(f, NEW, 12, 0, 2), ==, QFS_NO_SPACE);
   g_assert_cmpint(with_room(f, OVERDUE, 3, 0, 0), ==, QFS_OK);
   g_assert_cmpint(with_room(f, OVERDUE, 3, 0, 2), ==, QFS_NO_SPACE);
@@ -711,7 +726,8 @@ static void test_room(Fixture *f, gconstpointer data) {
   g_assert_cmpint(with_room(f, TOMBSTONE, 0, 0, 0), ==, QFS_OK);
 }
 
-/* How many overdue copies of 1,000 bytes a node takes in a row, on a disk without a free byte. */
+/* Returns how many consecutive 1,000-byte writes with may_use_reserve the node accepts on a
+ * completely full disk. */
 static guint small_copies_taken(Fixture *f) {
   static guint64 n;
   const QfsReplicaStats full = {0};
@@ -730,8 +746,9 @@ static guint small_copies_taken(Fixture *f) {
 }
 
 static void test_grace(Fixture *f, gconstpointer data) {
-  /* Another program has taken the reserve. The node takes the few small copies that the others took
-   * before they noticed, and no more until there was room again. */
+  /* Another program has used up the disk space reserve. The node still accepts a few small
+   * writes that other nodes took before they noticed. It then accepts no more until space has
+   * been available again. */
   const guint taken = small_copies_taken(f);
   g_assert_cmpuint(taken, >=, 16);
   g_assert_cmpuint(taken, <=, 32);
@@ -741,7 +758,7 @@ static void test_grace(Fixture *f, gconstpointer data) {
 }
 
 static void test_plenty(Fixture *f, gconstpointer data) {
-  /* Where there is plenty of room the disk is asked once for many writes, whatever they bring. */
+  /* With ample disk space, the node checks the free space only once for many writes of any kind. */
   g_assert_cmpint(with_room(f, NEW, 100000, 0, 0), ==, QFS_OK);
   looks = 0;
   for (guint i = 0; i < 6; i++)
@@ -750,7 +767,7 @@ static void test_plenty(Fixture *f, gconstpointer data) {
 }
 
 static void test_corrupt_read(Fixture *f, gconstpointer data) {
-  /* A damaged record fails the node, which refuses everything until reopened. */
+  /* A corruption error fails the node, which then refuses all requests until it is reopened. */
   add_put(f, "a", 10, 1, "1");
   run(f);
   fault_code = QFS_REPLICA_ERROR_CORRUPT;
@@ -768,10 +785,10 @@ static void test_corrupt_read(Fixture *f, gconstpointer data) {
 }
 
 static void test_bad_row(Fixture *f, gconstpointer data) {
-  /* A record that does not match its checksum fails the requests that need it, and no others. */
+  /* A record that does not match its checksum fails only the requests that need that record. */
   add_put(f, "a", 10, 1, "1");
   add_put(f, "b", 10, 2, "2");
-  add(f, QFS_MESSAGE_SYNC)->durable = TRUE; /* into the tables */
+  add(f, QFS_MESSAGE_SYNC)->durable = TRUE; /* Flush the records into the SQLite tables. */
   run(f);
   g_autofree char *path = g_build_filename(f->dir, "replica.db", NULL);
   sqlite3 *db = NULL;
@@ -779,7 +796,7 @@ static void test_bad_row(Fixture *f, gconstpointer data) {
   g_assert_cmpint(sqlite3_exec(db, "UPDATE record SET mode = 1 WHERE name = 'a'", NULL, NULL, NULL),
                   ==, SQLITE_OK);
   sqlite3_close(db);
-  reopen_node(f); /* which knows of no row what it wrote itself */
+  reopen_node(f); /* Reopening clears the node's cache of the rows that it wrote. */
   add_put(f, "b", 11, 3, "3");
   add_put(f, "a", 11, 4, "4");
   add(f, QFS_MESSAGE_READ)->key = g_strdup("a");
@@ -797,7 +814,7 @@ static void test_bad_row(Fixture *f, gconstpointer data) {
   const guint64 fingerprint = reply(f, 4)->fingerprint;
   g_assert_cmpuint(held(f, "b"), ==, 11);
   g_assert_cmpuint(fingerprint, !=, 0);
-  for (guint i = 0; i < 2; i++) { /* a repeated request finds nothing to mend */
+  for (guint i = 0; i < 2; i++) { /* The second REPAIR finds that the row is already repaired. */
     QfsMessage *repair = add(f, QFS_MESSAGE_REPAIR);
     repair->key = g_strdup("a");
     repair->fingerprint = fingerprint;
@@ -811,9 +828,9 @@ static void test_bad_row(Fixture *f, gconstpointer data) {
 }
 
 static void test_fault_at_each_call(Fixture *f, gconstpointer data) {
-  /* Whichever storage call of a batch fails: every request in it is answered with the failure,
-   * nothing of it is kept, the node refuses more, and a reopened one serves the same batch (N1,
-   * N3). */
+  /* Fails each storage call of a batch in turn. Every request of the batch must get the error,
+   * and none of its changes may be kept. The node must refuse further requests, and must serve
+   * the same batch after it is reopened. */
   const QfsObjectId object = {.placement = 3, .unique = 4};
   f->epoch = 5;
   guint call = 0;

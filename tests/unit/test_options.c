@@ -1,4 +1,5 @@
-/* Goal: every mount option is understood, and every wrong one is refused with one line. */
+/* Tests that every mount option is parsed, and that every invalid one is refused with a one-line
+ * message. */
 #include "fs/daemon/options.h"
 
 #include <arpa/inet.h>
@@ -15,7 +16,7 @@ static QfsOptions *parse(const char *list) {
   return options;
 }
 
-/* Parses and settles; the error's message must contain `part` and be one line. */
+/* Asserts that the option list is refused with a one-line message that contains `part`. */
 static void assert_refused(const char *list, const char *part) {
   g_autoptr(QfsOptions) options = qfs_options_new();
   g_autoptr(GError) error = NULL;
@@ -222,7 +223,8 @@ static void test_existing_store(void) {
   g_autoptr(QfsOptions) same = parse("store=/s,nodes=7");
   qfs_options_adopt_store(same, 7, 3);
   g_assert_cmpuint(same->engine.replicas, ==, 3);
-  g_autoptr(QfsOptions) other = parse("store=/s,nodes=5"); /* the store is to have other ones */
+  /* An explicit node count overrides that of the existing store. */
+  g_autoptr(QfsOptions) other = parse("store=/s,nodes=5");
   qfs_options_adopt_store(other, 7, 3);
   g_assert_cmpuint(other->engine.nodes, ==, 5);
   g_assert_cmpuint(other->engine.replicas, ==, 3);

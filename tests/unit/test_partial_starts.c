@@ -1,5 +1,5 @@
-/* Goal: what the view says of starts that did not meet all nodes stays small, and says no less than
- * it did. */
+/* Tests the view's list of partial starts, which are starts that did not reach all nodes. The
+ * list must stay bounded without losing information. */
 #include "cluster/replicas/coordinator_private.h"
 
 #define NODES 12
@@ -13,7 +13,8 @@ static QfsCoordinator *coordinator_new(void) {
   return c;
 }
 
-/* A start in `epoch` that met all but these nodes; the view with its mark is in force. */
+/* Simulates a start in `epoch` that reached all nodes except `missing`, and installs the
+ * resulting view. */
 static void start(QfsCoordinator *c, guint64 epoch, QfsNodeSet missing) {
   QfsView view = c->view;
   c->first_epoch = epoch;
@@ -26,7 +27,7 @@ static QfsNodeSet pair(guint a, guint b) {
   return QFS_NODE_BIT(a) | QFS_NODE_BIT(b);
 }
 
-/* Of keys that both of these nodes hold: one. */
+/* Returns the hash of a key whose replicas include all of `nodes`. */
 static guint64 hash_at(const QfsCoordinator *c, QfsNodeSet nodes) {
   guint64 hash = 1;
   while ((nodes & ~qfs_view_set_replica_set(&c->view.non_durable[0], hash)) != 0)
@@ -35,7 +36,8 @@ static guint64 hash_at(const QfsCoordinator *c, QfsNodeSet nodes) {
 }
 
 static void test_keys(void) {
-  /* It speaks against what came before it, of keys that it could account for. */
+  /* A partial start discards only earlier writes, and only for keys of which it reached enough
+   * replicas. */
   g_autofree QfsCoordinator *c = coordinator_new();
   const guint64 blocked = hash_at(c, pair(1, 2)), served = hash_at(c, pair(3, 4));
   start(c, 7, pair(1, 2));
@@ -45,7 +47,8 @@ static void test_keys(void) {
 }
 
 static void test_implied(void) {
-  /* A start that met no fewer takes the place of an earlier one, and not one that met others. */
+  /* A partial start replaces an earlier entry if it reached at least the same nodes. It does not
+   * replace an entry that reached other nodes. */
   g_autofree QfsCoordinator *c = coordinator_new();
   const guint64 of_first = hash_at(c, pair(3, 4));
   start(c, 7, pair(1, 2));
@@ -57,12 +60,14 @@ static void test_implied(void) {
   g_assert_cmpuint(qfs_partial_start_discards(c, QFS_SEQ(6, 9), of_first), ==, QFS_SEQ(8, 0));
   g_assert_cmpuint(qfs_partial_start_discards(c, QFS_SEQ(8, 9), of_first), ==, 0);
   c->view.non_durable[c->view.n_non_durable_sets++] = (QfsViewSet){pair(5, 6) | QFS_NODE_BIT(7), 3};
-  start(c, 10, pair(5, 6)); /* what was written since may be hidden from it */
+  /* This start cannot see the writes under the new in-sync set, so it replaces no entry. */
+  start(c, 10, pair(5, 6));
   g_assert_cmpuint(c->view.n_partial_starts, ==, 3);
 }
 
 static void test_given_up(void) {
-  /* What only evicted nodes had is lost; it is not the same as to have met them. */
+  /* Data that only evicted nodes had counts as lost. However, an evicted node does not count as
+   * a node that the start reached. */
   g_autofree QfsCoordinator *c = coordinator_new();
   c->peer[1].evicted = c->peer[2].evicted = TRUE;
   start(c, 7, pair(1, 2) | QFS_NODE_BIT(3));
@@ -73,8 +78,8 @@ static void test_given_up(void) {
 }
 
 static void test_too_many(void) {
-  /* More starts than the view can name, each without two others: then all keys are blocked, and no
-   * entry is lost. */
+  /* There are more partial starts than the view can record, each missing a different pair of
+   * nodes. All keys must then be blocked, and no existing entry may be lost. */
   g_autofree QfsCoordinator *c = coordinator_new();
   guint64 epoch = 1;
   for (guint a = 1; a <= NODES; a++)
@@ -86,13 +91,14 @@ static void test_too_many(void) {
   g_assert_cmpuint(c->view.n_partial_starts, ==, QFS_PARTIAL_STARTS_MAX);
   g_assert_cmpmem(c->view.partial_starts, sizeof before.partial_starts, before.partial_starts,
                   sizeof before.partial_starts);
-  c->blocked = TRUE; /* as it is when such an entry is made */
+  c->blocked = TRUE; /* The coordinator sets this flag whenever it records a partial start. */
   for (guint64 hash = 1; hash < 100; hash++)
     g_assert_true(qfs_is_blocked(c, hash));
 }
 
 static void test_settled(void) {
-  /* When all is settled one number says it. */
+  /* Once all writes are durable, the single number discard_below replaces the list of partial
+   * starts. */
   g_autofree QfsCoordinator *c = coordinator_new();
   start(c, 7, pair(1, 2));
   c->first_epoch = 8;

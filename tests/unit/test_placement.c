@@ -1,4 +1,4 @@
-/* test_placement.c - rendezvous hashing. */
+/* test_placement.c - tests the placement of keys on nodes by rendezvous hashing. */
 #include "cluster/replicas/protocol/placement.h"
 
 static void test_size(void) {

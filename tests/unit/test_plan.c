@@ -1,13 +1,13 @@
-/* test_plan.c - layouts of values: a random run of writes and truncations against a plain
- * buffer. */
+/* test_plan.c - tests the layout of values in chunks. It applies random writes and truncations,
+ * and compares the result with a plain buffer. */
 #include "cluster/value_layout.h"
 
 #include <string.h>
 
-/* A value kept the way the store does: chunk rows and a record. */
+/* A value in the store's representation, which is a record and its chunk rows. */
 typedef struct {
   QfsRecord *record;
-  GHashTable *chunks; /* index -> GBytes */
+  GHashTable *chunks; /* Maps a chunk index to its data (GBytes). */
 } Store;
 
 static void store_apply(Store *store, QfsPlan *plan) {
@@ -34,7 +34,7 @@ static void store_apply(Store *store, QfsPlan *plan) {
   store->record = next;
 }
 
-/* What the chunks that the value has, and its tail, come to. */
+/* Returns the total size of the value's chunks and its inline tail. */
 static guint64 store_bytes(const Store *store) {
   guint64 bytes = g_bytes_get_size(store->record->tail);
   GHashTableIter iter;

@@ -1,4 +1,4 @@
-/* Records: order of versions, canonical encoding, sums, keys. */
+/* Tests the order of record versions, their canonical encoding, checksums and keys. */
 #include "storage/record/record.h"
 #include "storage/replica.h"
 
@@ -16,7 +16,7 @@ static QfsRecord *value(const char *key, guint64 timestamp, const char *text) {
   return record;
 }
 
-/* A higher timestamp wins whatever the rest says, up to the end of the unsigned range. */
+/* The higher timestamp wins regardless of other fields, over the whole unsigned 64-bit range. */
 static void newer_timestamp_wins(void) {
   const guint64 ascending[] = {0,
                                1,
@@ -50,7 +50,7 @@ static void tombstone_beats_value(void) {
   }
 }
 
-/* Absence is older than everything, and as old as itself. */
+/* A missing record (NULL) is older than any record and equal to another missing record. */
 static void absent_is_oldest(void) {
   g_autoptr(QfsRecord) tombstone = qfs_record_new_tombstone("k", 0);
 
@@ -61,7 +61,7 @@ static void absent_is_oldest(void) {
   g_assert_false(qfs_record_exists(tombstone));
 }
 
-/* The operation that wrote a version is no part of its identity. */
+/* The sequence number affects a record's checksum but not the order of versions. */
 static void seq_takes_no_part(void) {
   g_autoptr(QfsRecord) a = value("k", 3, "blue");
   g_autoptr(QfsRecord) b = qfs_record_copy(a);
@@ -80,7 +80,7 @@ static GBytes *random_bytes(GRand *rand) {
   return g_bytes_new(bytes, (gsize)g_rand_int_range(rand, 0, sizeof bytes + 1));
 }
 
-/* Few values per field, so that records often agree in most of them. */
+/* Returns one of only a few values, so that random records often agree in most fields. */
 static guint64 random_u64(GRand *rand) {
   const guint64 values[] = {0, 1, 255, (guint64)1 << 63, G_MAXUINT64};
   return values[g_rand_int_range(rand, 0, G_N_ELEMENTS(values))];
@@ -106,7 +106,8 @@ static QfsRecord *random_record(GRand *rand) {
   return record;
 }
 
-/* The order is total: antisymmetric, transitive, and 0 only for the same encoding. */
+/* The order of versions is total. It is antisymmetric and transitive, and two records are equal
+ * only if their timestamps and encodings are equal. */
 static void order_is_total(void) {
   g_autoptr(GRand) rand = g_rand_new_with_seed(42);
 
@@ -127,13 +128,13 @@ static void order_is_total(void) {
   }
 }
 
-/* Versions of one timestamp: whatever order they come in, and whatever times, modes and owners each
- * gets on the way, the same value is left. */
+/* Among versions with the same timestamp, the same value wins regardless of their order of
+ * arrival, file times and modes. */
 static void same_value_wins_in_any_order(void) {
   enum { N = 5 };
   const char *const texts[N] = {"aaa", "zzz", "a longer one", "", "m"};
   const char *left = NULL;
-  /* every sequence of five, four times with other attributes */
+  /* Try every sequence of five values, each with four variations of the attributes. */
   for (guint number = 0; number < 3125 * 4; number++) {
     g_autoptr(QfsRecord) winner = NULL;
     guint seen = 0, order = number / 4;
@@ -159,7 +160,8 @@ static void same_value_wins_in_any_order(void) {
   g_assert_nonnull(left);
 }
 
-/* The kind goes before the content, the content before anything else. */
+/* At equal timestamps, the kind decides the order first, then the digest of the content, and
+ * only then the other fields. */
 static void kind_then_content_decide(void) {
   g_autoptr(QfsRecord) a = value("k", 7, "aaa");
   for (QfsKind kind = QFS_KIND_VALUE; kind <= QFS_KIND_LINK; kind++)
@@ -235,17 +237,18 @@ static void change_spans(QfsRecord *r) {
   g_bytes_unref(r->spans);
   r->spans = qfs_spans_new(0, 7);
 }
-/* The same bytes, cut differently between xattrs and what follows. */
+/* Fills xattrs with zeros that resemble the fields after it, to check that the boundary of
+ * xattrs is encoded. */
 static void move_the_border(QfsRecord *r) {
   g_bytes_unref(r->xattrs);
   r->xattrs = g_bytes_new_static("\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0", 24);
 }
 
-/* No two different records have the same encoding or the same checksum. */
 static void change_number(QfsRecord *record) {
   record->number++;
 }
 
+/* Changing any field of a record changes its encoding, its order and its checksum. */
 static void every_field_is_encoded(void) {
   static const Change changes[] = {
       change_kind,   change_mode,      change_uid,    change_gid,         change_rdev,
@@ -271,11 +274,12 @@ static void every_field_is_encoded(void) {
   g_assert_cmpuint(qfs_record_checksum(original), !=, qfs_record_checksum(other_time));
 }
 
-/* The canonical encoding is what other versions of the program compute too: fixed for ever. */
+/* The canonical encoding must never change, because other versions of the program compute it
+ * too. */
 static void encoding_never_changes(void) {
   static const guint8 expected[] = {1,                                              /* kind */
                                     0,    0,    0,    0,    0,    0,    0,    12,   /* number */
-                                    0,    0,    0,    0,                            /* names */
+                                    0,    0,    0,    0,                            /* nlink */
                                     0,    0,    0x81, 0xa4,                         /* mode */
                                     0,    0,    0,    1,                            /* uid */
                                     0,    0,    0,    2,                            /* gid */
@@ -287,8 +291,8 @@ static void encoding_never_changes(void) {
                                     0,    0,    0,    0,    0,    0,    0,    7,    /* btime */
                                     1,    2,    3,    4,    5,    6,    7,    8,    /* digest */
                                     0,    0,    0,    1,    'x',                    /* xattrs */
-                                    0,    0,    0,    0,    0,    0,    0,    9,    /* object */
-                                    0,    0,    0,    0,    0,    0,    0,    10,   /* */
+                                    0,    0,    0,    0,    0,    0,    0,    9,    /* placement */
+                                    0,    0,    0,    0,    0,    0,    0,    10,   /* unique */
                                     0,    0,    0,    0,    0,    0,    0,    11, /* tail_offset */
                                     0,    0,    0,    0,                          /* spans */
                                     'h',  'i'};
@@ -314,7 +318,8 @@ static void encoding_never_changes(void) {
   g_assert_cmpuint(qfs_digest(NULL, 0), ==, qfs_digest("", 0));
 }
 
-/* Sums don't depend on whether a value is short enough to be hashed in one piece. */
+/* A checksum covers the end of a value, whether or not the value is small enough to be hashed in
+ * one piece. */
 static void checksum_covers_long_values(void) {
   for (gsize len = 700; len < 1200; len++) {
     g_autofree char *text = g_strnfill(len, 'a');
@@ -334,7 +339,7 @@ static void checksum_covers_long_values(void) {
   g_assert_cmpuint(qfs_record_checksum(record), ==, qfs_record_checksum(record));
 }
 
-/* A copy shares nothing that can change. */
+/* A copy of a record shares no mutable state with the original. */
 static void copy_is_private(void) {
   g_autoptr(QfsRecord) record = value("a/b", 3, "blue");
   g_autoptr(QfsRecord) shared = qfs_record_ref(record);
@@ -364,13 +369,14 @@ static void check_split(const char *key, const char *dir, const char *name) {
   g_assert_cmpstr(copy->key, ==, key);
 }
 
-/* A key is directory and name, and joining them gives the key again. */
+/* A key splits into directory and name at its last slash, and joining the two gives the key
+ * again. */
 static void key_splits_at_last_slash(void) {
   check_split("", "", "");
   check_split("a", "", "a");
   check_split("a/b", "a", "b");
   check_split("a/b/c", "a/b", "c");
-  /* The store's own keys never meet a user's. */
+  /* The store's internal keys begin with a slash, so they never collide with a user's keys. */
   check_split("/a", "/", "a");
   check_split("/a/b", "/a", "b");
   check_split("//a", "//", "a");
@@ -380,7 +386,8 @@ static const char *key_of_number(guint64 number, gconstpointer unused) {
   return number == 11 ? "top" : number == 12 ? "11/b" : number == 13 ? "12/c" : NULL;
 }
 
-/* Users' keys name their directory by number; the root, and the store's own keys, are in none. */
+/* A user's key identifies its parent directory by number. The root and the store's internal keys
+ * have no parent directory. */
 static void key_names_directory_by_number(void) {
   g_autofree char *top = qfs_key_in(QFS_ROOT_NUMBER, "12"), *deep = qfs_key_in(12, "a");
   g_autofree char *root = qfs_dir_text(QFS_ROOT_NUMBER), *dir = qfs_dir_text(12);
@@ -402,7 +409,7 @@ static void key_names_directory_by_number(void) {
   g_assert_false(qfs_key_is_in("/linked", QFS_LINK_DIR));
 }
 
-/* No two sequences of bytes share directory and name. */
+/* Splitting an arbitrary byte string as a key and joining the parts restores the string. */
 static void key_split_loses_nothing(void) {
   g_autoptr(GRand) rand = g_rand_new_with_seed(7);
 
@@ -426,7 +433,8 @@ static void check_validity(const char *name, gboolean valid, gboolean too_long) 
   g_assert_cmpint(qfs_name_is_valid(name, NULL), ==, valid);
 }
 
-/* Names are any bytes within the limits, but nothing that a path could mean otherwise. */
+/* A file name may contain any bytes up to the length limit. It must not be empty, be "." or
+ * "..", or contain a slash. */
 static void name_validity(void) {
   check_validity("a", TRUE, FALSE);
   check_validity("b\n\xff\x01 ", TRUE, FALSE);
@@ -442,7 +450,7 @@ static void name_validity(void) {
   check_validity(long_name, FALSE, TRUE);
 }
 
-/* Placement hashes are of the bytes alone, and never 0. */
+/* The placement hash of a key depends only on the key's bytes and is never 0. */
 static void key_hash(void) {
   g_assert_cmpuint(qfs_key_hash("a/b"), ==, qfs_digest("a/b", 3));
   g_assert_cmpuint(qfs_key_hash(""), !=, 0);

@@ -1,5 +1,5 @@
-/* Damage of replicas below a running store: what was damaged is answered from a good copy, and
- * mended. */
+/* Tests the corruption of replicas in a running store. Requests must be answered from a good
+ * copy, and the corrupt data must be repaired. */
 #include "engine_fixture.h"
 
 #include <sqlite3.h>
@@ -11,13 +11,14 @@ static sqlite3 *open_replica(Fixture *f, guint node) {
   sqlite3 *db = NULL;
   g_assert_cmpint(sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE, NULL), ==, SQLITE_OK);
   sqlite3_busy_timeout(db, 5000);
-  /* Whoever moves the log into the file counts as one who damages it. */
+  /* Disable checkpoints, because the node would treat a checkpoint by this connection as
+   * corruption of its file. */
   sqlite3_exec(db, "PRAGMA wal_autocheckpoint = 0", NULL, NULL, NULL);
   return db;
 }
 
-/* Runs SQL on a node's replica as someone with the sqlite3 shell would; returns how many rows
- * changed. */
+/* Runs `sql` on a node's replica, as a user of the sqlite3 shell would. Returns the number of
+ * changed rows. */
 static int run_sql(Fixture *f, guint node, const char *sql) {
   sqlite3 *db = open_replica(f, node);
   g_assert_cmpint(sqlite3_exec(db, sql, NULL, NULL, NULL), ==, SQLITE_OK);
@@ -26,7 +27,8 @@ static int run_sql(Fixture *f, guint node, const char *sql) {
   return changed;
 }
 
-/* The first column of all rows, each followed by ';'. */
+/* Runs a query on a node's replica and returns the first column of all rows, each followed by
+ * ';'. */
 static char *query(Fixture *f, guint node, const char *sql) {
   sqlite3 *db = open_replica(f, node);
   sqlite3_stmt *statement = NULL;
@@ -96,18 +98,20 @@ static gboolean all_mended_that_gets_met(Fixture *f, const QfsEngineStatus *stat
 }
 
 static void test_get(Fixture *f, gconstpointer data) {
-  /* Every record at one node rots: gets still answer, and those that they met are as before. */
+  /* Corrupts every value on one node. Gets must still succeed, and the corrupt records that they
+   * encounter must be repaired. */
   put_keys(f);
   wait_until(f, is_settled);
   g_autofree char *before = query(f, 2, DUMP);
   const int n = run_sql(f, 2, "UPDATE record SET data = data || x'00' WHERE kind = 1");
   g_assert_cmpint(n, >, 10);
   assert_keys(f);
-  /* A node that answered late is not asked for a while: until then no get meets its rows. */
+  /* Repeat the gets until one reaches the corrupt node, because reads avoid a node for a while
+   * after it has answered late. */
   wait_until(f, all_mended_that_gets_met);
   wait_until(f, is_settled);
-  /* Not all of them were met. Each that was good is as it was, each that was bad is as it was, or
-   * still bad. */
+  /* The gets may not have encountered every corrupt record. The timestamps and checksums must be
+   * unchanged, and each record must be either repaired or still corrupt. */
   g_autofree char *after = query(f, 2, DUMP);
   g_assert_cmpstr(after, ==, before);
   g_autofree char *left =
@@ -120,11 +124,11 @@ static void test_get(Fixture *f, gconstpointer data) {
 }
 
 static void test_put(Fixture *f, gconstpointer data) {
-  /* Every record at one node rots so that nothing can be compared with it: puts and deletes go on,
-   * and reach that node, too. */
+  /* Corrupts every value on one node, so that new versions cannot be compared with the stored
+   * ones. Puts must still succeed and must reach that node too. */
   put_keys(f);
   wait_until(f, is_settled);
-  close_engine(f); /* a node knows of no row that an earlier one of its lives wrote */
+  close_engine(f); /* Restarting clears the nodes' caches of the rows that they wrote. */
   g_assert_cmpint(run_sql(f, 3, "UPDATE record SET mode = mode + 1 WHERE kind = 1"), >, 10);
   open_engine(f);
   put_keys(f);
@@ -140,9 +144,9 @@ static void test_put(Fixture *f, gconstpointer data) {
 }
 
 static void test_put_needs_row(Fixture *f, gconstpointer data) {
-  /* With two replicas a put needs both. One of them has a bad row there: the put waits until that
-   * is mended, which must not wait for the put; and a rename, which keeps its keys locked,
-   * neither. */
+  /* With two replicas a put needs both, and one of them has a corrupt row for the key. The put
+   * waits for the repair, so the repair must not wait for the put. The same applies to a rename,
+   * which keeps its keys locked. */
   close_engine(f);
   remove_tree(f->config.store);
   f->config.nodes = f->config.replicas = 2;
@@ -167,7 +171,7 @@ static void test_put_needs_row(Fixture *f, gconstpointer data) {
   qfs_engine_status_free(status);
 }
 
-/* Scrub. */
+/* Tests of scrubbing. */
 
 static void scrub(Fixture *f, guint flags) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
@@ -189,14 +193,15 @@ static void assert_scrubbed(Fixture *f, guint bad, guint repaired) {
   qfs_engine_status_free(status);
 }
 
-/* What waits in front of the tables is moved there when something new is settled. */
+/* Flushes the nodes' write buffers into their tables, by making a new write and waiting for the
+ * sync round. */
 static void move_into_tables(Fixture *f) {
   g_assert_cmpint(put(f, "pushes", "x"), ==, QFS_OK);
   wait_until(f, is_settled);
 }
 
 static void test_scrub(Fixture *f, gconstpointer data) {
-  /* A scrub finds every bad row and every difference, and afterwards each replica is as before. */
+  /* A scrub finds every corrupt or missing row and restores each replica to its original state. */
   put_keys(f);
   wait_until(f, is_settled);
   g_autofree char *before1 = query(f, 1, DUMP), *before2 = query(f, 2, DUMP),
@@ -217,8 +222,8 @@ static void test_scrub(Fixture *f, gconstpointer data) {
 }
 
 static void test_repair(Fixture *f, gconstpointer data) {
-  /* A repair compares: it brings back what a replica lost and leaves data alone that it does not
-   * read; a scrub then finds that, too. */
+  /* Without QFS_SCRUB_VERIFY, a scrub only compares the replicas. It restores missing rows but
+   * does not notice corrupt data. A verifying scrub then repairs that data too. */
   put_keys(f);
   wait_until(f, is_settled);
   g_autofree char *before = query(f, 2, DUMP);
@@ -233,7 +238,8 @@ static void test_repair(Fixture *f, gconstpointer data) {
 }
 
 static void test_resurrected(Fixture *f, gconstpointer data) {
-  /* A row that came back at one node out of nothing is not spread: it goes. */
+  /* A scrub removes a row that exists on only one of the key's replicas, instead of copying it
+   * to the others. */
   g_assert_cmpint(put(f, "kept", "x"), ==, QFS_OK);
   g_assert_cmpint(put(f, "ghost", "x"), ==, QFS_OK);
   wait_until(f, is_settled);
@@ -260,7 +266,8 @@ static void test_resurrected(Fixture *f, gconstpointer data) {
   g_assert_cmpint(status, ==, QFS_NOT_FOUND);
 }
 
-/* The sum is that of the bytes, wherever they are. */
+/* A query that lists all chunk rows. Each checksum covers the chunk's data, whether that is in
+ * SQLite or in the chunk file. */
 #define CHUNK_DUMP                                                                                 \
   "SELECT object_unique || ' ' || idx || ' ' || version || ' ' || checksum"                        \
   " FROM chunk ORDER BY object_placement, object_unique, idx, version"
@@ -300,7 +307,8 @@ static void assert_big(Fixture *f, const char *value) {
 }
 
 static void test_chunks(Fixture *f, gconstpointer data) {
-  /* Chunks that rot at one node: reads are answered from the others, a scrub mends all of them. */
+  /* Corrupts chunks on one node. Reads must be answered from other nodes, and a scrub must
+   * repair every corrupt chunk. */
   g_autofree char *value = g_strnfill(1000000, 'v');
   put_big(f, value);
   g_autofree char *before = query(f, 2, CHUNK_DUMP);
@@ -338,17 +346,20 @@ static gboolean some_are_mended(Fixture *f, const QfsEngineStatus *status) {
 }
 
 static void test_holes(Fixture *f, gconstpointer data) {
-  /* Before anybody looks for rows that are gone: readers see no zeros in their place, and who
-   * writes in the middle of a chunk keeps its other bytes. What they met is given back. */
+  /* Deletes chunk rows and accesses the values before any scrub has run. A read must not return
+   * zeros for a missing chunk, and a partial write must keep the chunk's other bytes. The
+   * missing rows that requests encounter must be repaired. */
   g_autofree char *value = g_strnfill(1000000, 'v');
   put_big(f, value);
-  /* a chunk that is gone at both would be lost: half of them at each */
+  /* Delete a different half of the chunks on each node, because a chunk that is missing on both
+   * could be lost. */
   for (guint node = 2; node <= 3; node++)
     g_assert_cmpint(run_sql(f, node,
                             node == 2 ? "DELETE FROM chunk WHERE idx % 2 = 0"
                                       : "DELETE FROM chunk WHERE idx % 2 = 1"),
                     >, 5);
-  wait_until(f, some_are_mended); /* a node that answered late is not asked for a while */
+  /* Repeat the reads, because they avoid a node for a while after it has answered late. */
+  wait_until(f, some_are_mended);
   memcpy(value + 200000, "patch", 5);
   for (guint i = 0; i < BIG_KEYS; i++) {
     g_autofree char *key = g_strdup_printf("big%u", i);
@@ -371,11 +382,12 @@ static gboolean no_chunk_is_superseded(Fixture *f, const QfsEngineStatus *status
 }
 
 static void test_missing_chunks(Fixture *f, gconstpointer flags) {
-  /* Chunk rows that are gone at one node, of whatever write and under whatever name of the key, are
-   * given back by a scrub, and by a repair, which reads no data. */
+  /* A scrub restores the chunk rows that one node has lost, whichever write created them and
+   * however the key was renamed. This holds with and without verification of the data. */
   g_autofree char *value = g_strnfill(1000000, 'v');
   put_big(f, value);
-  /* data of several writes, and at other nodes than the record */
+  /* Give the values chunks from several writes, and rename them so that their records and chunks
+   * are on different nodes. */
   for (guint i = 0; i < BIG_KEYS; i += 2) {
     g_autofree char *key = g_strdup_printf("big%u", i), *name = g_strdup_printf("moved%u", i);
     for (guint k = 0; k < 3; k++)
@@ -397,15 +409,15 @@ static void test_missing_chunks(Fixture *f, gconstpointer flags) {
   g_assert_cmpuint(status->count.repaired_chunks, ==, (guint)gone);
   g_assert_cmpuint(status->count.rebuilt, ==, 0);
   qfs_engine_status_free(status);
-  scrub(f, GPOINTER_TO_UINT(flags)); /* nothing is left to do */
+  scrub(f, GPOINTER_TO_UINT(flags)); /* A second scrub must find nothing to repair. */
   assert_scrubbed(f, 0, 0);
 }
 
 static void test_unneeded_chunks(Fixture *f, gconstpointer data) {
-  /* Chunk rows that no record has, at one node only, are not spread. */
+  /* A scrub does not restore missing chunk rows if no record refers to them. */
   g_autofree char *value = g_strnfill(1000000, 'v');
   put_big(f, value);
-  /* The sign bit of numbers in `chunk` is flipped. */
+  /* The `chunk` table stores object numbers with the sign bit flipped. */
   const int gone =
       run_sql(f, 2,
               "DELETE FROM chunk WHERE object_unique = (SELECT CASE WHEN min(object_unique) < 0"
@@ -434,7 +446,7 @@ static gboolean a_scrub_ran(Fixture *f, const QfsEngineStatus *status) {
 }
 
 static void test_schedule(Fixture *f, gconstpointer data) {
-  /* By schedule, without a command. */
+  /* A periodic scrub repairs corruption without any command. */
   close_engine(f);
   f->config.scrub_period_s = 1;
   open_engine(f);
@@ -448,7 +460,7 @@ static void test_schedule(Fixture *f, gconstpointer data) {
   g_assert_cmpstr(after, ==, before);
 }
 
-/* Files changed behind the daemon's back. */
+/* Tests in which another program changes a replica's file. */
 
 static gboolean node_two_is_back(Fixture *f, const QfsEngineStatus *status) {
   return status->count.rebuilt > 0 && is_settled(f, status);
@@ -471,7 +483,8 @@ static void assert_rebuilt(Fixture *f, const char *before, gboolean is_aside) {
   qfs_engine_status_free(status);
 }
 
-/* What happens to the file while the store runs; `old` is a copy made before the keys were put. */
+/* Damages the replica file at `path` in the way that `how` names. `old` is a copy of the file
+ * from before the keys were put. */
 static void damage_file(Fixture *f, const char *how, const char *path, const char *old,
                         gsize old_len) {
   g_autofree char *other = replica_path(f, "other");
@@ -479,10 +492,10 @@ static void damage_file(Fixture *f, const char *how, const char *path, const cha
     g_assert_cmpint(g_unlink(path), ==, 0);
   } else if (strcmp(how, "truncated") == 0) {
     g_assert_cmpint(truncate(path, 5000), ==, 0);
-  } else if (strcmp(how, "replaced") == 0) { /* by another file of the same name */
+  } else if (strcmp(how, "replaced") == 0) { /* Rename the old copy over the file. */
     g_assert_true(g_file_set_contents(other, old, (gssize)old_len, NULL));
     g_assert_cmpint(g_rename(other, path), ==, 0);
-  } else { /* in its place */
+  } else { /* Overwrite the file in place with the old copy. */
     FILE *file = fopen(path, "r+");
     g_assert_nonnull(file);
     g_assert_cmpuint(fwrite(old, 1, old_len, file), ==, old_len);
@@ -492,7 +505,8 @@ static void damage_file(Fixture *f, const char *how, const char *path, const cha
 }
 
 static void test_file(Fixture *f, gconstpointer how) {
-  /* It is noticed without a write or a restart, and no get is answered from it. */
+  /* Damage to the file of an open replica is detected without a write or a restart. No get is
+   * answered from that file, and the node is rebuilt. */
   g_autofree char *path = replica_path(f, "replica.db");
   g_autofree char *old = NULL;
   gsize old_len = 0;
@@ -510,7 +524,8 @@ static void test_file(Fixture *f, gconstpointer how) {
 }
 
 static void test_file_at_start(Fixture *f, gconstpointer how) {
-  /* The same while it is closed: found when it is opened. */
+  /* Damage to the file of a closed replica is detected when the store is opened, and the node is
+   * rebuilt. */
   g_autofree char *path = replica_path(f, "replica.db");
   g_autofree char *old = NULL;
   gsize old_len = 0;
@@ -530,7 +545,7 @@ static void test_file_at_start(Fixture *f, gconstpointer how) {
 }
 
 static void test_foreign(Fixture *f, gconstpointer data) {
-  /* A database of another program in a replica's place is kept, and does not stop the node. */
+  /* Another program's database in place of a replica is quarantined, and the node is rebuilt. */
   g_autofree char *path = replica_path(f, "replica.db");
   put_keys(f);
   wait_until(f, is_settled);

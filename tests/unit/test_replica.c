@@ -1,7 +1,8 @@
-/* The SQLite replica as its callers see it: records. What else it holds: test_replica_parts.c. */
+/* Tests the records of the SQLite replica through its public interface. test_replica_parts.c
+ * covers chunks, intents and metadata. */
 #include "replica_fixture.h"
 
-/* Whatever is put in comes out, for every field and any size of value. */
+/* Every field of a stored record is read back unchanged, for inline values of any size. */
 static void every_field_survives(Fixture *fixture, gconstpointer data) {
   const gsize sizes[] = {0, 1, 900, 1100, 4096, QFS_INLINE_MAX};
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
@@ -19,7 +20,7 @@ static void every_field_survives(Fixture *fixture, gconstpointer data) {
   g_assert_null(none);
 }
 
-/* Names are any bytes but NUL and '/', up to the limits. */
+/* A name may contain any byte except NUL and '/', and keys may be very long. */
 static void names_are_any_bytes(Fixture *fixture, gconstpointer data) {
   g_autoptr(GString) long_key = g_string_new(NULL);
 
@@ -44,7 +45,7 @@ static void names_are_any_bytes(Fixture *fixture, gconstpointer data) {
   assert_text(fixture->replica, "/x", "store's");
 }
 
-/* What is older than the stored version changes nothing. */
+/* Applying a version older than the stored one changes nothing. */
 static void older_is_superseded(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
 
@@ -76,7 +77,7 @@ static void timestamps_are_unsigned(Fixture *fixture, gconstpointer data) {
   g_assert_cmpint(put_text(replica, "k", G_MAXUINT64, 1, "value"), ==, QFS_APPLY_SUPERSEDED);
 }
 
-/* At equal timestamps both orders of arrival end in the same version. */
+/* Two versions with equal timestamps give the same result in either order of arrival. */
 static void ties_converge(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   g_autoptr(QfsRecord) a = value_of("a", 9, 1, "blue");
@@ -95,7 +96,8 @@ static void ties_converge(Fixture *fixture, gconstpointer data) {
   assert_same(first, second);
 }
 
-/* A retry is answered as the same, and keeps the highest operation number. */
+/* Applying the stored version again returns QFS_APPLY_SAME, and the record keeps the highest
+ * sequence number. */
 static void same_version_raises_seq(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   const struct {
@@ -112,7 +114,7 @@ static void same_version_raises_seq(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(stats_of(replica).records, ==, 1);
 }
 
-/* Force stores what is older too, and lowers seq. */
+/* With `force`, an older version replaces a newer one and lowers the sequence number. */
 static void force_replaces(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   g_autoptr(QfsRecord) older = value_of("k", 2, 1, "older");
@@ -126,7 +128,8 @@ static void force_replaces(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(stats_of(replica).records, ==, 1);
 }
 
-/* Keys from a scan with pages of `limit`, joined by spaces. */
+/* Scans the replica in pages of `limit` records. Returns "seq:key" for each record, separated by
+ * spaces. */
 static char *scan(QfsReplica *replica, guint64 after_seq, const char *after_key, guint limit) {
   g_autoptr(GString) keys = g_string_new(NULL);
   g_autoptr(QfsRecord) last = NULL;
@@ -150,10 +153,11 @@ static char *scan(QfsReplica *replica, guint64 after_seq, const char *after_key,
   return g_string_free(g_steal_pointer(&keys), FALSE);
 }
 
-/* Scans follow (seq, key), tombstones included, whatever the size of a page. */
+/* A scan returns records and tombstones ordered by sequence number and key, for any page size. */
 static void scan_follows_seq_and_key(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
-  /* In order of memcmp of the whole key, which that of (directory, name) is not. */
+  /* These keys are in bytewise order of the whole key, which differs from the order by directory
+   * and name. */
   const char *keys[] = {"", "/own", "a", "a-", "a/b", "a/b/c", "a0", "b"};
 
   for (guint i = 0; i < G_N_ELEMENTS(keys); i++) {
@@ -198,7 +202,8 @@ static void scan_is_bounded_in_bytes(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(page->len, ==, 18);
 }
 
-/* Names of the children, those of tombstones with a '-' before. */
+/* Lists `dir` in pages of `limit` records. Returns the names separated by spaces, with a '-'
+ * before each tombstone. */
 static char *list(QfsReplica *replica, const char *dir, guint limit) {
   g_autoptr(GString) names = g_string_new(NULL);
   g_autofree char *after = NULL;
@@ -227,7 +232,8 @@ static char *list(QfsReplica *replica, const char *dir, guint limit) {
   return g_string_free(g_steal_pointer(&names), FALSE);
 }
 
-/* A listing has a directory's own children, in the order of bytes, without their data. */
+/* A listing contains only the direct children of a directory, in bytewise order and without the
+ * files' data. */
 static void list_is_ordered(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   g_autofree char *long_text = g_strnfill(20000, 'x');
@@ -254,7 +260,8 @@ static void list_is_ordered(Fixture *fixture, gconstpointer data) {
 }
 
 static void no_shared_count(Fixture *f, gconstpointer data) {
-  /* SQLite keeps no count of its memory: that is one lock for the threads of all nodes. */
+  /* SQLite's memory accounting must be disabled, because it would make the threads of all nodes
+   * share one lock. */
   g_assert_cmpint(sqlite3_memory_used(), ==, 0);
 }
 

@@ -1,9 +1,10 @@
-/* The SQLite replica on a disk that fails, fills up, or loses power; and what it asks of a good
- * one. */
+/* Tests the SQLite replica on a disk that fails, fills up or loses power. It also checks how
+ * much I/O the replica performs on a healthy disk. */
 #include "fault_vfs.h"
 #include "replica_fixture.h"
 
-/* What a power cut leaves of the replica, opened. */
+/* Opens the replica in `image_dir`, which contains only the synced data that would survive a
+ * power failure. */
 static Fixture after_power_cut(char *image_dir) {
   Fixture image = {.dir = image_dir};
   fault_vfs_reset();
@@ -11,7 +12,7 @@ static Fixture after_power_cut(char *image_dir) {
   return image;
 }
 
-/* A durable commit puts itself and all before it on stable storage, also when it is empty (S3). */
+/* A durable commit, even an empty one, puts itself and all earlier commits on stable storage. */
 static void durable_commit_survives_power_cut(Fixture *fixture, gconstpointer data) {
   for (guint with_rows = 0; with_rows < 2; with_rows++) {
     g_autofree char *image_dir = g_dir_make_tmp("qfs-image-XXXXXX", NULL);
@@ -44,7 +45,8 @@ static void durable_commit_survives_power_cut(Fixture *fixture, gconstpointer da
   }
 }
 
-/* Durable commits survive a power cut at any later moment, checkpoints and new logs included. */
+/* Durable commits survive a power failure at any later time, including after checkpoints and
+ * restarts of the WAL. */
 static void checkpoints_lose_nothing(Fixture *fixture, gconstpointer data) {
   g_autofree char *image_dir = g_dir_make_tmp("qfs-image-XXXXXX", NULL);
   g_autofree char *text = g_strnfill(60000, 'x');
@@ -66,7 +68,7 @@ static void checkpoints_lose_nothing(Fixture *fixture, gconstpointer data) {
     g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, i % 50 == 0, NULL));
     if (i % 10 != 5)
       continue;
-    /* At worst the latest durable one is what is left. */
+    /* The synced files must contain at least the latest durable commit. */
     g_autofree char *copy_dir = g_dir_make_tmp("qfs-copy-XXXXXX", NULL);
     const char *const names[] = {"replica.db", "replica.db-wal"};
     for (guint n = 0; n < 2; n++) {
@@ -90,7 +92,7 @@ static void checkpoints_lose_nothing(Fixture *fixture, gconstpointer data) {
   remove_tree(image_dir);
 }
 
-/* A commit that needn't be durable waits for no disk; with sync_always each one does. */
+/* A non-durable commit does not sync, unless the replica was opened with sync_always. */
 static void commit_syncs_when_asked(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 1, 1, "x");
   guint before = fault.syncs;
@@ -105,7 +107,7 @@ static void commit_syncs_when_asked(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(fault.syncs, ==, before + 1);
 }
 
-/* After a failed sync nothing goes on, be it one of ours or SQLite's; opened again, all is well. */
+/* After any sync fails, the replica refuses further work. It works normally once it is reopened. */
 static void failed_sync_ends_use(Fixture *fixture, gconstpointer data) {
   for (guint64 round = 1; round <= 2; round++) {
     QfsReplica *replica = fixture->replica;
@@ -113,7 +115,7 @@ static void failed_sync_ends_use(Fixture *fixture, gconstpointer data) {
     g_autoptr(GError) error = NULL;
     g_autoptr(GError) later = NULL;
 
-    if (round == 2) /* the log has begun: the only sync is that of the durable commit */
+    if (round == 2) /* Start the log first, so that the only sync is that of the durable commit. */
       put_text(replica, "k", 2 * round - 1, 1, "x");
     begin(replica);
     apply(replica, record, FALSE);
@@ -122,7 +124,8 @@ static void failed_sync_ends_use(Fixture *fixture, gconstpointer data) {
     g_assert_false(replica->ops->commit(replica, TRUE, &error));
     g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO);
     replica->ops->rollback(replica);
-    fault_vfs_reset(); /* the next sync succeeds, as Linux has it: that proves nothing */
+    /* As on Linux, the next sync would succeed, which does not prove that the data was written. */
+    fault_vfs_reset();
     g_assert_false(replica->ops->begin(replica, &later));
     g_assert_error(later, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO);
     g_assert_false(replica->ops->checkpoint(replica, TRUE, NULL));
@@ -134,7 +137,8 @@ static void failed_sync_ends_use(Fixture *fixture, gconstpointer data) {
   }
 }
 
-/* Two keys in one transaction, durable; FALSE with `error` and rolled back when any step failed. */
+/* Writes two keys in one durable transaction. If any step fails, it rolls back, sets `error` and
+ * returns FALSE. */
 static gboolean try_pair(QfsReplica *replica, guint64 timestamp, const char *text, GError **error) {
   g_autoptr(QfsRecord) a = value_of("pair/a", timestamp, timestamp, text);
   g_autoptr(QfsRecord) b = value_of("pair/b", timestamp, timestamp, text);
@@ -148,7 +152,8 @@ static gboolean try_pair(QfsReplica *replica, guint64 timestamp, const char *tex
   return ok;
 }
 
-/* Whichever write or sync fails, the transaction is whole or absent after opening again. */
+/* Fails each write or sync of a transaction in turn. After reopening, the transaction must be
+ * either complete or absent. */
 static void any_failing_step_leaves_whole_transactions(Fixture *fixture, gconstpointer data) {
   g_autofree char *old_text = g_strnfill(9000, 'o');
   g_autofree char *new_text = g_strnfill(30000, 'n');
@@ -174,7 +179,8 @@ static void any_failing_step_leaves_whole_transactions(Fixture *fixture, gconstp
   }
 }
 
-/* A full disk fails the transaction and nothing else: with room again, the same replica goes on. */
+/* A full disk fails only the current transaction. The replica works again without reopening once
+ * space is available. */
 static void full_disk_is_told(Fixture *fixture, gconstpointer data) {
   g_autofree char *text = g_strnfill(30000, 'n');
   g_autoptr(GError) error = NULL;
@@ -190,7 +196,7 @@ static void full_disk_is_told(Fixture *fixture, gconstpointer data) {
   assert_text(fixture->replica, "pair/b", text);
 }
 
-/* Listing long values reads none of their pages. */
+/* Listing a directory does not read the pages that hold the values. */
 static void list_reads_no_data(Fixture *fixture, gconstpointer data) {
   g_autofree char *text = g_strnfill(QFS_INLINE_MAX, 'x');
   g_autoptr(GPtrArray) out = new_records();
@@ -205,7 +211,7 @@ static void list_reads_no_data(Fixture *fixture, gconstpointer data) {
   g_assert_true(reader->ops->record_list(reader, "d", NULL, 1000, FALSE, out, &more, NULL));
   g_assert_cmpuint(out->len, ==, 100);
   g_assert_false(more);
-  g_assert_cmpuint(fault.reads, <, 60); /* the data is on 1,600 pages */
+  g_assert_cmpuint(fault.reads, <, 60); /* The values occupy 1,600 pages. */
 }
 
 static void faulty_set_up(Fixture *fixture, gconstpointer data) {
@@ -216,7 +222,7 @@ static void faulty_tear_down(Fixture *fixture, gconstpointer data) {
   fault_vfs_reset();
   fixture_tear_down(fixture, data);
 }
-/* A test that breaks, watches or cuts the disk. */
+/* Registers a test case that uses the fault-injecting VFS. */
 #define ADD_FAULTY(path, function)                                                                 \
   g_test_add(path, Fixture, NULL, faulty_set_up, function, faulty_tear_down)
 

@@ -1,5 +1,5 @@
-/* The SQLite replica as a file: opening, damage, faults of the disk, crashes, and the log's length.
- */
+/* Tests the files of the SQLite replica: opening them, detecting corruption, surviving crashes
+ * and bounding the size of the WAL. */
 #include "replica_fixture.h"
 
 #include "storage/log/write_buffer.h"
@@ -15,7 +15,8 @@ static guint64 size_of(Fixture *fixture, const char *name) {
   return stat(path, &st) == 0 ? (guint64)st.st_size : 0;
 }
 
-/* Opening as writer and as reader fails with `code` and, if not NULL, these words. */
+/* Asserts that opening the replica fails with `code`, both as a writer and as a reader. The
+ * writer's message must contain `words` unless that is NULL. */
 static void assert_refused(Fixture *fixture, gboolean create, int code, const char *words) {
   g_autoptr(GError) error = NULL;
   g_autoptr(GError) reader_error = NULL;
@@ -32,7 +33,7 @@ static void write_file(Fixture *fixture, const char *name, const char *bytes, gs
   g_assert_true(g_file_set_contents(path, bytes, (gssize)len, NULL));
 }
 
-/* Where there is no replica, opening says so and makes nothing. */
+/* Opening a missing replica without `create` reports its absence and creates nothing. */
 static void absent_is_told(Fixture *fixture, gconstpointer data) {
   g_autofree char *deep = g_build_filename(fixture->dir, "x", "y", NULL);
   g_autoptr(GError) error = NULL;
@@ -47,7 +48,8 @@ static void absent_is_told(Fixture *fixture, gconstpointer data) {
   g_assert_true(made->ops->meta_load(made, &meta, NULL));
   g_assert_cmpuint(meta.node, ==, 60);
 
-  /* A file that was cut to nothing holds no replica either; nothing of its log comes back. */
+  /* A database file that was truncated to zero bytes also counts as absent, and no old data may
+   * reappear from its log. */
   put_text(fixture->replica, "k", 1, 1, "x");
   fixture_close(fixture);
   write_file(fixture, "replica.db", "", 0);
@@ -56,7 +58,7 @@ static void absent_is_told(Fixture *fixture, gconstpointer data) {
   assert_text(fixture->replica, "k", NULL);
 }
 
-/* SQLite opens no file with so long a name: that is told, and nothing else happens. */
+/* A path that is too long for SQLite produces a clear error message. */
 static void long_path_is_told(Fixture *fixture, gconstpointer data) {
   g_autofree char *name = g_strnfill(250, 'x'),
                   *dir = g_build_filename(fixture->dir, name, name, NULL);
@@ -65,7 +67,7 @@ static void long_path_is_told(Fixture *fixture, gconstpointer data) {
   g_assert_nonnull(strstr(error->message, "this path is too long"));
 }
 
-/* A deleted file's log is not taken for a new file's. */
+/* The WAL of a deleted database must not be applied to a newly created one. */
 static void orphaned_log_is_ignored(Fixture *fixture, gconstpointer data) {
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db", NULL);
   g_autofree char *log = g_build_filename(fixture->dir, "replica.db-wal", NULL);
@@ -82,7 +84,7 @@ static void orphaned_log_is_ignored(Fixture *fixture, gconstpointer data) {
   assert_text(fixture->replica, "k", NULL);
 }
 
-/* There is one writer, and the second is told why. */
+/* A second writer is refused with a message that names the process of the first writer. */
 static void second_writer_is_refused(Fixture *fixture, gconstpointer data) {
   g_autoptr(GError) error = NULL;
 
@@ -91,13 +93,14 @@ static void second_writer_is_refused(Fixture *fixture, gconstpointer data) {
   g_autofree char *own =
       g_strdup_printf("is in use by another process (process %ld)", (long)getpid());
   g_assert_true(g_str_has_suffix(error->message, own));
-  put_text(fixture->replica, "k", 1, 1, "x"); /* the first is not disturbed */
+  put_text(fixture->replica, "k", 1, 1, "x"); /* The first writer is not affected. */
   fixture_close(fixture);
   fixture_open(fixture);
   assert_text(fixture->replica, "k", "x");
 }
 
-/* A file of another format, or of another program, is refused and not changed. */
+/* A database with another schema version, or from another program, is refused and left
+ * unchanged. */
 static void foreign_files_are_refused(Fixture *fixture, gconstpointer data) {
   fixture_close(fixture);
   raw_sql(fixture, "PRAGMA user_version = 11");
@@ -117,7 +120,7 @@ static void foreign_files_are_refused(Fixture *fixture, gconstpointer data) {
   assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FOREIGN, "another program");
 }
 
-/* What is no database at all is corrupt. */
+/* A file that is not a SQLite database is reported as corrupt. */
 static void garbage_is_refused(Fixture *fixture, gconstpointer data) {
   g_autofree char *garbage = g_strnfill(20000, 'g');
 
@@ -134,7 +137,8 @@ static void assert_failed(gboolean ok, GError *error, QfsReplicaError code, cons
   g_assert_true(strstr(error->message, words) != NULL);
   g_error_free(error);
 }
-/* `call` hands over &error. */
+/* Asserts that `call` fails with `code` and a message that contains `words`. The call must pass
+ * `&error` as its GError argument. */
 #define ASSERT_FAILED(call, code, words)                                                           \
   do {                                                                                             \
     GError *error = NULL;                                                                          \
@@ -144,8 +148,8 @@ static void assert_failed(gboolean ok, GError *error, QfsReplicaError code, cons
 #define ASSERT_CORRUPT(call, words) ASSERT_FAILED(call, QFS_REPLICA_ERROR_CORRUPT, words)
 #define ASSERT_BAD_ROW(call, words) ASSERT_FAILED(call, QFS_REPLICA_ERROR_BAD_ROW, words)
 
-/* Every way of reading the record "d/k" must find the damage; a listing only that of what it shows.
- */
+/* Corrupts the record "d/k" with `sql`, and asserts that every way of reading it detects the
+ * corruption. A listing need not detect corruption of the inline data, which it does not return. */
 static void assert_record_damage(Fixture *fixture, const char *sql, gboolean is_in_tail) {
   QfsReplica *replica = fixture->replica;
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
@@ -158,7 +162,8 @@ static void assert_record_damage(Fixture *fixture, const char *sql, gboolean is_
   begin(replica);
   apply(replica, good, TRUE);
   commit(replica);
-  g_ptr_array_add(out, qfs_record_ref(good)); /* stays, whatever fails */
+  /* A failing call must leave this existing element in the array. */
+  g_ptr_array_add(out, qfs_record_ref(good));
   raw_sql(fixture, sql);
   ASSERT_BAD_ROW(reader->ops->record_get(reader, "d/k", &found, &error), "d/k");
   g_assert_true(found == (QfsRecord *)0x1);
@@ -168,19 +173,19 @@ static void assert_record_damage(Fixture *fixture, const char *sql, gboolean is_
                    "d/k");
   g_assert_cmpuint(out->len, ==, 1);
 
-  /* Neither a new version nor a retry is judged by a rotten one ... */
+  /* Applying a version fails if it would have to be compared with the corrupt row. */
   begin(replica);
   ASSERT_BAD_ROW(replica->ops->record_apply(replica, good, FALSE, &result, &error), "d/k");
   g_assert_false(replica->ops->commit(replica, FALSE, NULL));
   replica->ops->rollback(replica);
-  /* ... but repair overwrites it. */
+  /* A forced apply, which repair uses, overwrites the corrupt row. */
   begin(replica);
   g_assert_cmpint(apply(replica, good, TRUE), ==, QFS_APPLY_APPLIED);
   commit(replica);
   assert_text(reader, "d/k", "some text");
 }
 
-/* A change of any stored column is found by its checksum, in every way of reading. */
+/* The checksums detect a change to any stored column, in every way of reading the record. */
 static void damaged_record_is_found(Fixture *fixture, gconstpointer data) {
   static const char *const columns[] = {
       "seq",           "kind",        "mode",         "uid",
@@ -200,7 +205,8 @@ static void damaged_record_is_found(Fixture *fixture, gconstpointer data) {
   assert_record_damage(fixture, "UPDATE record SET size = 'nine'", FALSE);
 }
 
-/* A flipped bit in the name of a column: nobody can use the table as it is. */
+/* A flipped bit in a column name makes the table unusable, so the replica is reported as corrupt
+ * when it is opened. */
 static void damaged_schema_is_found(Fixture *fixture, gconstpointer data) {
   g_autoptr(GError) error = NULL;
 
@@ -212,7 +218,8 @@ static void damaged_schema_is_found(Fixture *fixture, gconstpointer data) {
   g_assert_nonnull(strstr(error->message, "its table record is not as it was made"));
 }
 
-/* A timestamp that rotted doesn't turn a newer version away. */
+/* A corrupt timestamp is reported as a bad row instead of making a newer version look
+ * superseded. */
 static void damaged_timestamp_is_found(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   g_autoptr(QfsRecord) newer = value_of("k", 6, 6, "new");
@@ -220,7 +227,8 @@ static void damaged_timestamp_is_found(Fixture *fixture, gconstpointer data) {
 
   put_text(replica, "k", 5, 5, "old");
   raw_sql(fixture, "UPDATE record SET timestamp = 4611686018427387909");
-  fixture_close(fixture); /* who wrote the row himself knows better: version_cache.h */
+  /* Reopen, because the writer has cached the correct timestamp (version_cache.h). */
+  fixture_close(fixture);
   fixture_open(fixture);
   replica = fixture->replica;
   begin(replica);
@@ -243,7 +251,8 @@ static gboolean repair(QfsReplica *replica, const char *key, guint64 fingerprint
   return done;
 }
 
-/* A bad row is named, and replaced only while it is the one that was looked at. */
+/* The replica identifies a corrupt row. A repair replaces the row only if its fingerprint has
+ * not changed since it was inspected. */
 static void bad_row_is_mended(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   g_autoptr(QfsRecord) good = value_of("d/k", 5, 5, "good");
@@ -270,7 +279,8 @@ static void bad_row_is_mended(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(print_of(replica, "d/k"), ==, 0);
 }
 
-/* Damage of a chunk is found by a get and by a scan, that of its data by reading the data. */
+/* Gets and scans detect a corrupt chunk row. Corruption of the data is detected only by calls
+ * that read the data. */
 static void damaged_chunk_is_found(Fixture *fixture, gconstpointer data) {
   static const char *const damages[] = {
       "UPDATE chunk SET seq = seq + 1", "UPDATE chunk SET checksum = checksum + 1",
@@ -301,7 +311,7 @@ static void damaged_chunk_is_found(Fixture *fixture, gconstpointer data) {
   }
 }
 
-/* A row of an intent or of the metadata that changed or vanished is missed. */
+/* A changed or missing row of an intent or of the metadata is reported as corruption. */
 static void damaged_intent_and_metadata_are_found(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   g_autoptr(GPtrArray) records = new_records();
@@ -333,7 +343,7 @@ static void damaged_intent_and_metadata_are_found(Fixture *fixture, gconstpointe
     commit(replica);
     raw_sql(fixture, damages[i]);
     ASSERT_CORRUPT(replica->ops->meta_load(replica, &loaded, &error), "replica.db");
-    fixture_close(fixture); /* opened again, everything is stored anew */
+    fixture_close(fixture); /* After reopening, meta_store rewrites all of the metadata. */
     fixture_open(fixture);
     replica = fixture->replica;
     begin(replica);
@@ -344,7 +354,8 @@ static void damaged_intent_and_metadata_are_found(Fixture *fixture, gconstpointe
   }
 }
 
-/* Whatever page of the file is damaged, reading gives what was stored, nothing, or an error. */
+/* After random bit flips in the database file, a read returns the stored value, no record or an
+ * error, but never wrong data. */
 static void damaged_pages_never_lie(Fixture *fixture, gconstpointer data) {
   g_autoptr(GRand) rand = g_rand_new_with_seed(11);
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db", NULL);
@@ -379,7 +390,7 @@ static void damaged_pages_never_lie(Fixture *fixture, gconstpointer data) {
   }
 }
 
-/* What was committed is there after the process died without closing anything. */
+/* Committed transactions survive when the process exits without closing the replica. */
 static void survives_kill(Fixture *fixture, gconstpointer data) {
   fixture_close(fixture);
   pid_t child = fork();
@@ -398,7 +409,8 @@ static void survives_kill(Fixture *fixture, gconstpointer data) {
   g_assert_cmpint(waitpid(child, &status, 0), ==, child);
   g_assert_cmpint(status, ==, 0);
   g_assert_cmpuint(size_of(fixture, "replica.db-wal"), >, 0);
-  g_autoptr(QfsReplica) reader = fixture_reader(fixture); /* recovers the log by itself */
+  /* A reader recovers the log without a writer. */
+  g_autoptr(QfsReplica) reader = fixture_reader(fixture);
   assert_text(reader, "k7", "k7");
   fixture_open(fixture);
   assert_text(fixture->replica, "k99", "k99");
@@ -411,7 +423,8 @@ static guint64 write_much(Fixture *fixture, guint rounds, QfsReplica *reader, gu
 
   for (guint i = 0; i < rounds; i++) {
     g_autofree char *key = g_strdup_printf("k%u", i % 20);
-    g_autofree char *text = g_strnfill(50000, (char)('a' + ++*timestamp % 26)); /* no page stays */
+    /* Vary the content so that every page is rewritten. */
+    g_autofree char *text = g_strnfill(50000, (char)('a' + ++*timestamp % 26));
     put_text(fixture->replica, key, *timestamp, *timestamp, text);
     if (reader != NULL) {
       g_autoptr(QfsRecord) record = get(reader, key);
@@ -423,7 +436,8 @@ static guint64 write_much(Fixture *fixture, guint rounds, QfsReplica *reader, gu
   return longest;
 }
 
-/* The log stays short under constant writing and reading; with `everything` it becomes empty. */
+/* The WAL stays small under constant writing and reading. A checkpoint with `everything` empties
+ * it. */
 static void checkpoint_bounds_log(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
   guint64 timestamp = 0;
@@ -433,8 +447,8 @@ static void checkpoint_bounds_log(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(size_of(fixture, "replica.db-wal"), ==, 0);
 }
 
-/* On a tight disk a long log is cut to the space that it keeps. What stays of it brings no older
- * version back. */
+/* When disk space is low, a checkpoint truncates a long WAL to its reserved size. The old frames
+ * that remain must not bring back older versions after a crash. */
 static void cut_log_counts_no_more(Fixture *fixture, gconstpointer data) {
   guint64 timestamp = 0;
   fixture_close(fixture);
@@ -457,7 +471,8 @@ static void cut_log_counts_no_more(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(record->timestamp, ==, 21);
 }
 
-/* A reader that keeps its snapshot holds the log up; when it lets go, the log is short again. */
+/* The WAL grows while a reader keeps a transaction open. Its size is bounded again after that
+ * transaction ends. */
 static void reader_holds_log_up_for_a_while(Fixture *fixture, gconstpointer data) {
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db", NULL);
   guint64 timestamp = 0;
@@ -478,7 +493,7 @@ static void reader_holds_log_up_for_a_while(Fixture *fixture, gconstpointer data
   g_assert_cmpuint(frames_before, <=, 17 * 1024 * 1024);
 }
 
-/* People read a replica with the sqlite3 shell. */
+/* The tables and views of a replica can be queried conveniently with the sqlite3 shell. */
 static void file_is_readable_by_people(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsRecord) directory = qfs_record_new("kv");
   directory->kind = QFS_KIND_DIRECTORY;
@@ -508,7 +523,7 @@ static void file_is_readable_by_people(Fixture *fixture, gconstpointer data) {
 
 typedef struct {
   const char *dir;
-  int stop; /* atomic */
+  int stop; /* Set atomically to make the reader thread exit. */
   guint reads;
 } Reading;
 
@@ -530,15 +545,16 @@ static gpointer read_until_told(gpointer data) {
   return NULL;
 }
 
-/* Readers in other threads see versions rise, each whole, while the writer writes and checkpoints.
- */
+/* While the writer commits and checkpoints, readers in other threads see only complete versions
+ * with non-decreasing timestamps. */
 static void readers_run_beside_the_writer(Fixture *fixture, gconstpointer data) {
   Reading readings[3] = {{.dir = fixture->dir}, {.dir = fixture->dir}, {.dir = fixture->dir}};
   GThread *threads[3];
 
   put_text(fixture->replica, "other", 1, 1, "x");
   put_text(fixture->replica, "k", 1, 1, "x");
-  settle(fixture->replica); /* scans of a reader see the tables: storage/log/write_buffer.h */
+  /* Flush, because a reader's scans do not see the write buffer (storage/log/write_buffer.h). */
+  settle(fixture->replica);
   for (guint i = 0; i < 3; i++)
     threads[i] = g_thread_new("reader", read_until_told, &readings[i]);
   for (guint64 i = 2; i < 3000; i++) {

@@ -1,7 +1,9 @@
-/* The SQLite replica as its callers see it: chunks, intents, metadata, transactions, counters. */
+/* Tests the chunks, intents, metadata, transactions and counters of the SQLite replica through
+ * its public interface. */
 #include "replica_fixture.h"
 
-/* Text of the chunk, "-" when there is none, "newer" when there are only newer versions. */
+/* Returns the chunk's data as text. Returns "-" if the chunk does not exist, and "newer" if it
+ * has only versions above `max_version`. */
 static char *chunk_text(QfsReplica *replica, QfsObjectId object, guint64 index,
                         guint64 max_version) {
   g_autoptr(QfsChunk) chunk = NULL;
@@ -22,7 +24,8 @@ static void assert_chunk(QfsReplica *replica, QfsObjectId object, guint64 index,
   g_assert_cmpstr(found, ==, text);
 }
 
-/* The greatest version up to the wanted one is found, as unsigned. */
+/* chunk_get returns the highest version that does not exceed the requested one. Versions compare
+ * as unsigned numbers. */
 static void chunk_of_greatest_version(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   QfsObjectId object = {G_MAXUINT64 - 3, 4}, other = {4, G_MAXUINT64 - 3};
@@ -53,7 +56,8 @@ static void chunk_of_greatest_version(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(stats_of(replica).chunks, ==, 5);
 }
 
-/* Trimming takes what is older, removing takes one, and nothing else goes. */
+/* chunk_trim removes the older versions of a chunk, and chunk_remove removes exactly one
+ * version. Neither affects other rows. */
 static void chunk_trim_and_remove(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   QfsObjectId object = {1, 2};
@@ -78,7 +82,7 @@ static void chunk_trim_and_remove(Fixture *fixture, gconstpointer data) {
   assert_chunk(replica, object, 1, 29, "newer");
 }
 
-/* An object goes in steps, and no other with it. */
+/* object_drop removes an object's chunks in bounded steps and leaves other objects alone. */
 static void object_drops_in_steps(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   QfsObjectId object = {1, 2}, other = {1, 3};
@@ -113,7 +117,8 @@ static gint compare_chunks(gconstpointer a, gconstpointer b) {
   return 0;
 }
 
-/* Scans of chunks follow (seq, object, index, version) as unsigned, in pages of any size. */
+/* A chunk scan is ordered by sequence number, object, index and version as unsigned numbers, for
+ * any page size. */
 static void chunk_scan_is_ordered(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   const guint64 numbers[] = {1, (guint64)1 << 63, G_MAXUINT64};
@@ -144,7 +149,8 @@ static void chunk_scan_is_ordered(Fixture *fixture, gconstpointer data) {
   g_assert_true(replica->ops->chunk_scan(replica, 4, NULL, FALSE, 100, above, &more, NULL));
   g_assert_cmpuint(above->len, ==, total / 2);
   g_assert_false(more);
-  /* They are counted as they are scanned; a number that a scan can't be above has none. */
+  /* count_after counts exactly the rows that a scan would return. No row is above the maximum
+   * sequence number. */
   const guint64 after[] = {0, 3, 4, 5, G_MAXUINT64}, expected[] = {total, total, total / 2, 0, 0};
   for (gsize i = 0; i < G_N_ELEMENTS(after); i++) {
     guint64 records = 1, chunks;
@@ -168,7 +174,8 @@ static void intents_round_trip(Fixture *fixture, gconstpointer data) {
   g_assert_true(replica->ops->intent_put(replica, G_MAXUINT64, records, NULL));
   g_ptr_array_set_size(records, 2);
   g_assert_true(replica->ops->intent_put(replica, 5, records, NULL));
-  g_assert_true(replica->ops->intent_put(replica, G_MAXUINT64, records, NULL)); /* replaces */
+  /* Storing an intent with an existing ID replaces that intent. */
+  g_assert_true(replica->ops->intent_put(replica, G_MAXUINT64, records, NULL));
   commit(replica);
 
   g_assert_true(replica->ops->intent_list(replica, ids, NULL));
@@ -227,7 +234,8 @@ static void assert_meta(QfsReplica *replica, const QfsNodeMeta *expected) {
   g_assert_cmpuint(found.wake_seq, ==, expected->wake_seq);
 }
 
-/* Metadata comes back as it was stored, also by a reader, and after changes of every part. */
+/* The writer and readers load the metadata exactly as it was stored, after a change to any part
+ * of it. */
 static void meta_round_trip(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
@@ -303,18 +311,19 @@ static void rollback_leaves_nothing(Fixture *fixture, gconstpointer data) {
   apply(replica, record, FALSE);
   g_assert_true(replica->ops->meta_store(replica, &after, NULL));
   g_assert_true(replica->ops->chunk_put(replica, &chunk, NULL));
-  assert_text(replica, "k", "no"); /* its own transaction is visible */
+  assert_text(replica, "k", "no"); /* The writer sees its own uncommitted changes. */
   replica->ops->rollback(replica);
   replica->ops->rollback(replica);
 
   assert_text(replica, "k", "yes");
   assert_meta(replica, &before);
   g_assert_cmpuint(stats_of(replica).chunks, ==, 0);
-  store_meta(replica, &after); /* what was rolled back is not taken for stored */
+  /* The replica must not skip this write because of the identical one that was rolled back. */
+  store_meta(replica, &after);
   assert_meta(replica, &after);
 }
 
-/* A reader sees what was committed, and sees it at once. */
+/* A reader sees a transaction as soon as it commits, and not before. */
 static void reader_sees_only_committed(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
@@ -334,7 +343,7 @@ static void reader_sees_only_committed(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(stats_of(reader).records, ==, 2);
 }
 
-/* Wiping takes records, chunks and intents, and leaves the metadata. */
+/* A wipe removes all records, chunks and intents, and keeps the metadata. */
 static void wipe_leaves_metadata(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   QfsNodeMeta meta = {.node = 3, .generation = 4};
@@ -359,11 +368,12 @@ static void wipe_leaves_metadata(Fixture *fixture, gconstpointer data) {
   assert_meta(replica, &meta);
   QfsReplicaStats stats = stats_of(replica);
   g_assert_cmpuint(stats.records + stats.tombstones + stats.chunks, ==, 0);
-  put_text(replica, "k", 8, 1, "older"); /* than what nobody remembers */
+  /* An older version is accepted, because no trace of the wiped one remains. */
+  put_text(replica, "k", 8, 1, "older");
   assert_text(replica, "k", "older");
 }
 
-/* Counters follow every kind of change, and are known at once after opening again. */
+/* The row counters track every kind of change, and they are correct immediately after reopening. */
 static void stats_count_rows(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   g_autoptr(QfsRecord) tombstone = qfs_record_new_tombstone("a", 5);
@@ -384,7 +394,7 @@ static void stats_count_rows(Fixture *fixture, gconstpointer data) {
   g_assert_true(replica->ops->record_remove(replica, "b", NULL));
   g_assert_true(replica->ops->record_remove(replica, "absent", NULL));
   commit(replica);
-  /* What is in the log only is owed by the file until the log is moved. */
+  /* Data that is only in a log counts as pending growth of the database file until a checkpoint. */
   put_text(replica, "big", 1, 5, big);
   g_assert_cmpuint(stats_of(replica).pending_bytes, >, 0);
   g_assert_true(replica->ops->checkpoint(replica, TRUE, NULL));

@@ -1,6 +1,9 @@
-/* test_shm.c - the index of a replica's log, which is shared memory: who else has the file open is
- * safe, and the process survives when somebody cuts it (storage/sqlite/shm_guard.h), which brings
- * no deleted key back. And what readers recall by it: storage/sqlite/read_cache.h. */
+/* test_shm.c - tests the shared-memory index of a replica's WAL.
+ *
+ * Other programs must be able to use the database safely. Truncation of the index must neither
+ * kill the process nor make deleted keys reappear (storage/sqlite/shm_guard.h). The file also
+ * tests the read cache, which uses the index to detect commits (storage/sqlite/read_cache.h).
+ */
 #include "fault_vfs.h"
 #include "replica_fixture.h"
 
@@ -24,7 +27,7 @@ static sqlite3 *open_as_others_do(Fixture *fixture) {
   return db;
 }
 
-/* The two values, of one snapshot. */
+/* Reads both values of the pair with one statement, and therefore from one SQLite snapshot. */
 static void read_pair(sqlite3 *db, int *a, int *b) {
   sqlite3_stmt *statement = NULL;
   g_assert_cmpint(
@@ -40,7 +43,8 @@ static void read_pair(sqlite3 *db, int *a, int *b) {
   sqlite3_finalize(statement);
 }
 
-/* A snapshot stays whole while the log is moved again and again, and the next one is the newest. */
+/* Another connection's read transaction stays consistent across commits and checkpoints, and its
+ * next transaction sees the latest data. */
 static void others_read_what_is_there(Fixture *fixture, gconstpointer data) {
   put_number(fixture->replica, 1);
   sqlite3 *db = open_as_others_do(fixture);
@@ -62,19 +66,20 @@ static void others_read_what_is_there(Fixture *fixture, gconstpointer data) {
   sqlite3_close(db);
 }
 
-/* Somebody else's transaction and ours exclude each other. */
+/* Write transactions of the replica and of another connection exclude each other. */
 static void others_write_in_turn(Fixture *fixture, gconstpointer data) {
   sqlite3 *db = open_as_others_do(fixture);
   g_autoptr(QfsRecord) record = value_of("a", 1, 1, "x");
   begin(fixture->replica);
-  apply(fixture->replica, record, TRUE); /* which goes to the tables at once */
+  /* A forced apply bypasses the write buffer and locks the database. */
+  apply(fixture->replica, record, TRUE);
   g_assert_cmpint(sqlite3_exec(db, "begin immediate", NULL, NULL, NULL), ==, SQLITE_BUSY);
   commit(fixture->replica);
   g_assert_cmpint(sqlite3_exec(db, "begin immediate", NULL, NULL, NULL), ==, SQLITE_OK);
   g_autoptr(GError) error = NULL;
   QfsApplyResult result;
   begin(fixture->replica);
-  /* after a while */
+  /* The apply fails after it has waited for the lock for a while. */
   g_assert_false(
       fixture->replica->ops->record_apply(fixture->replica, record, TRUE, &result, &error));
   fixture->replica->ops->rollback(fixture->replica);
@@ -83,7 +88,8 @@ static void others_write_in_turn(Fixture *fixture, gconstpointer data) {
   sqlite3_close(db);
 }
 
-/* Readers that come and go all the time don't keep the log from being moved and begun anew. */
+/* A constant stream of short reads does not prevent the WAL from being checkpointed and
+ * restarted. */
 static void readers_let_the_log_go(Fixture *fixture, gconstpointer data) {
   g_autofree char *log = g_build_filename(fixture->dir, "replica.db-wal", NULL);
   g_autofree char *text = g_strnfill(3000, 'x');
@@ -105,14 +111,13 @@ static void readers_let_the_log_go(Fixture *fixture, gconstpointer data) {
   for (guint i = 0; i < 3; i++)
     qfs_replica_close(reader[i]);
   fixture_close(fixture);
-  /* moved, and gone, as SQLite does it at the last close */
+  /* Closing the last connection checkpoints and deletes the WAL, as is usual in SQLite. */
   g_assert_cmpint(g_stat(log, &st), ==, -1);
   fixture_open(fixture);
   assert_text(fixture->replica, "k", text);
 }
 
-/* A reader hands out what it read before until somebody, whoever it is, commits
- * (storage/sqlite/read_cache.h). */
+/* A reader returns cached records until any connection commits (storage/sqlite/read_cache.h). */
 static void recalled_until_a_commit(Fixture *fixture, gconstpointer data) {
   put_number(fixture->replica, 1);
   settle(fixture->replica);
@@ -130,7 +135,8 @@ static void recalled_until_a_commit(Fixture *fixture, gconstpointer data) {
   assert_text(reader, "pair/1", "2");
 }
 
-/* A reader that found a key absent knows that of all keys up to the next rows, and of no others. */
+/* A reader that finds a key absent caches the whole gap between the neighbouring rows. The gap
+ * must never hide a key that exists. */
 static void gap_ends_at_rows(Fixture *fixture, gconstpointer data) {
   static const char *const keys[] = {"",          "a",   "b",   "b-",  "z",    "/link/1",
                                      "/orphan/1", "2/a", "2/b", "2/c", "20/a", "3/a"};
@@ -144,7 +150,8 @@ static void gap_ends_at_rows(Fixture *fixture, gconstpointer data) {
         g_assert_cmpint(b != NULL, ==, is_stored[second]);
       }
     const guint next = round * 5 % G_N_ELEMENTS(keys);
-    g_autofree char *text = g_strnfill(6000, 'x'); /* too long for the cache of records */
+    /* This value is too large for the record cache. */
+    g_autofree char *text = g_strnfill(6000, 'x');
     g_autoptr(QfsRecord) record = value_of(keys[next], 1, round + 1, text);
     put(fixture->replica, record);
     settle(fixture->replica);
@@ -152,8 +159,8 @@ static void gap_ends_at_rows(Fixture *fixture, gconstpointer data) {
   }
 }
 
-/* The index is cut under the replica: neither the writer nor a reader is killed, the replica says
- * that it can't go on, and what was committed is there when it is opened anew. */
+/* The WAL index is truncated while the replica is open. The process must survive, the replica
+ * must report corruption, and committed data must be intact after reopening. */
 static void cut_index_is_survived(Fixture *fixture, gconstpointer data) {
   const gint64 left = GPOINTER_TO_INT(data);
   g_autofree char *index = g_build_filename(fixture->dir, "replica.db-shm", NULL);
@@ -165,7 +172,8 @@ static void cut_index_is_survived(Fixture *fixture, gconstpointer data) {
   assert_text(reader, "pair/0", "1");
   g_assert_cmpint(truncate(index, left), ==, 0);
   g_autoptr(QfsRecord) read = NULL;
-  reader->ops->record_get(reader, "pair/1", &read, NULL); /* whatever it says */
+  /* Any result is acceptable, provided that the process survives. */
+  reader->ops->record_get(reader, "pair/1", &read, NULL);
   g_autoptr(GError) error = NULL;
   QfsReplicaStats stats;
   g_autoptr(QfsRecord) next = value_of("next", 2, 2, "x");
@@ -199,15 +207,17 @@ static void put_or_delete(QfsReplica *replica, guint64 timestamp, QfsKind kind) 
   settle(replica);
 }
 
-/* The values are in the file itself, and that they were deleted is in its log only. */
+/* Writes and then deletes keys, so that the values are in the database file and the tombstones
+ * are only in the WAL. */
 static void put_and_delete(QfsReplica *replica) {
   put_or_delete(replica, 1, QFS_KIND_VALUE);
   g_assert_true(replica->ops->checkpoint(replica, TRUE, NULL));
   put_or_delete(replica, 2, QFS_KIND_TOMBSTONE);
 }
 
-/* How many are answered as if they had not been deleted. As cluster/replicas/runtime/reader_pool.c
- * reads: an answer counts if nobody objects afterwards. */
+/* Returns how many deleted keys the reader reports as existing. As in
+ * cluster/replicas/runtime/reader_pool.c, a result counts only if the file watch reports no
+ * interference afterwards. */
 static guint come_back(Fixture *fixture, QfsReplica *reader) {
   guint n = 0;
   for (guint i = 0; i < DELETED_KEYS; i++) {
@@ -220,10 +230,12 @@ static guint come_back(Fixture *fixture, QfsReplica *reader) {
   return n;
 }
 
-/* The later ones meet no page of the index that is not there: the first ones did. */
+/* Number of readers that are opened one after another. Only the first ones hit a missing page of
+ * the WAL index, so the later ones test a different case. */
 #define LATER_READERS 8
 
-/* Whichever of the replica's files is cut while it is read, and wherever. */
+/* No deleted key may reappear when any of the replica's SQLite files is truncated, to any
+ * length, while it is being read. */
 static void cut_file_brings_nothing_back(Fixture *fixture, gconstpointer data) {
   static const char *const names[] = {"replica.db", "replica.db-wal", "replica.db-shm"};
   static const guint lengths[] = {0, 200, 3000, 20000, 30000};
@@ -244,8 +256,8 @@ static void cut_file_brings_nothing_back(Fixture *fixture, gconstpointer data) {
   }
 }
 
-/* A page of the index that can't be read any more, as on a disk that fails: its file is as long as
- * ever. */
+/* Simulates a page of the WAL index that became unreadable, as on a failing disk, while the file
+ * has its full length. No deleted key may reappear. */
 static void lost_page_brings_nothing_back(Fixture *fixture, gconstpointer data) {
   g_autofree char *index = g_build_filename(fixture->dir, "replica.db-shm", NULL);
   GStatBuf st;

@@ -1,5 +1,5 @@
-/* test_spans.c - storage/record/spans.h, and how a record's spans decide which chunk rows are its
- * own. */
+/* test_spans.c - tests storage/record/spans.h, and how a record's spans select the chunk rows
+ * that belong to it. */
 #include "replica_fixture.h"
 
 #include "storage/record/spans.h"
@@ -37,7 +37,7 @@ static void spans_grow(void) {
   g_assert_false(qfs_spans_floor(late, 2, &found));
 }
 
-/* Only gaps that end below the number are closed. */
+/* Merging closes only those gaps between spans that end below the given number. */
 static void spans_merge(void) {
   g_autoptr(GBytes) one = qfs_spans_new(0, 6);
   g_autoptr(GBytes) two = qfs_spans_append(one, 9);
@@ -53,7 +53,7 @@ static void spans_merge(void) {
   assert_spans(still_nothing, "");
 }
 
-/* Spans are part of the encoding, before the tail. */
+/* The canonical encoding of a record includes its spans, before the inline tail. */
 static void spans_are_encoded(void) {
   g_autoptr(QfsRecord) record = value_of("k", 7, 1, "text");
   record->object = (QfsObjectId){1, 2};
@@ -65,7 +65,7 @@ static void spans_are_encoded(void) {
   g_assert_true(qfs_record_owns(next, 7) && !qfs_record_owns(next, 8));
   g_autoptr(GBytes) after = qfs_record_canonical(next);
   g_assert_cmpuint(g_bytes_get_size(after), ==, 113 + 4 + 16);
-  /* Not the same as a record with those bytes in its tail. */
+  /* The encoding must differ from that of a record that has the bytes of the spans in its tail. */
   g_autoptr(QfsRecord) other = qfs_record_copy(record);
   gsize len;
   const guint8 *bytes = g_bytes_get_data(after, &len);
@@ -92,7 +92,7 @@ static void assert_read(Fixture *fixture, GBytes *spans, const char *expected, g
   g_assert_cmpint(found_newer, ==, newer);
 }
 
-/* Rows of writes in the gaps are passed over, wherever they lie. */
+/* A read skips chunk rows whose write numbers lie outside the record's spans. */
 static void rows_of_others_are_not_read(Fixture *fixture, gconstpointer data) {
   g_autoptr(GBytes) one = qfs_spans_new(0, N(2));
   g_autoptr(GBytes) spans = qfs_spans_append(one, N(5));
@@ -113,7 +113,8 @@ static void rows_of_others_are_not_read(Fixture *fixture, gconstpointer data) {
   assert_read(fixture, one, "old", FALSE);
 }
 
-/* Records are found by the object that they name, chunks in the order of objects. */
+/* object_records finds the records that refer to an object, and chunk_list returns chunk rows
+ * ordered by object. */
 static void objects_are_found(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   const QfsObjectId other = {(guint64)1 << 63, 5};

@@ -1,5 +1,5 @@
-/* Goal: what a start decided about the batches and the files that it found still holds at the
- * starts after it, whichever nodes these meet. */
+/* Tests that the decisions of one recovery about interrupted transactions and replicas still
+ * hold at later starts, whichever nodes those starts reach. */
 #include "engine_fixture.h"
 
 #include "storage/replica.h"
@@ -14,7 +14,7 @@ static char *away_dir(Fixture *f, guint node) {
   return g_build_filename(f->top, name, NULL);
 }
 
-/* The node can't be opened: a file is where its directory was. */
+/* Makes a node impossible to open by moving its directory away and putting a file in its place. */
 static void take_away(Fixture *f, guint node) {
   g_autofree char *dir = dir_of(f, node), *away = away_dir(f, node);
   g_assert_cmpint(g_rename(dir, away), ==, 0);
@@ -49,7 +49,8 @@ static void set_up_three(Fixture *f, gconstpointer data) {
   open_engine(f);
 }
 
-/* As a rename that was cut off leaves it: `from` is to be deleted, `to` to hold its value. */
+/* Stores on `node` the intent that an interrupted rename of `from` to `to` would leave. Returns
+ * the intent's ID. */
 static guint64 leave_intent(Fixture *f, guint node, const char *from, const char *to) {
   g_autoptr(QfsReplica) replica = open_replica(f, node);
   g_autoptr(QfsRecord) old = NULL;
@@ -82,15 +83,16 @@ static void assert_moved(Fixture *f, gboolean moved) {
 }
 
 static void test_void_intent(Fixture *f, gconstpointer data) {
-  /* Only node 3 has the intent, and a start does without it. Nothing is written. The next one meets
-   * node 3, but not one of the two that went on: what clients have seen since stays so. */
+  /* Only node 3 has the intent of a rename, and the store starts without node 3 and writes
+   * nothing. The next start reaches node 3 but not node 2. The rename must stay discarded,
+   * because clients may have seen the old state. */
   g_assert_cmpint(put(f, "from", "value"), ==, QFS_OK);
   wait_settled(f, 3);
   close_engine(f);
   const guint64 id = leave_intent(f, 3, "from", "to");
   take_away(f, 3);
   open_engine(f);
-  qfs_engine_close(g_steal_pointer(&f->engine), 0); /* at once: nothing is settled yet */
+  qfs_engine_close(g_steal_pointer(&f->engine), 0); /* Close immediately, before any sync round. */
   const QfsNodeMeta meta = meta_of(f, 1);
   g_assert_cmpuint(meta.view.discard_below, >, id);
   bring_back(f, 3);
@@ -103,8 +105,9 @@ static void test_void_intent(Fixture *f, gconstpointer data) {
 }
 
 static void test_void_record(Fixture *f, gconstpointer data) {
-  /* The same of a version that only node 3 has: as part of a batch it may have been undone in part
-   * by the next start. */
+  /* Only node 3 has a tombstone, and the store starts without node 3. The tombstone must stay
+   * discarded when node 3 returns, because it could belong to a transaction that the earlier
+   * start aborted. */
   g_assert_cmpint(put(f, "from", "value"), ==, QFS_OK);
   wait_settled(f, 3);
   close_engine(f);
@@ -132,7 +135,8 @@ static void test_void_record(Fixture *f, gconstpointer data) {
 }
 
 static void test_intent_of_all(Fixture *f, gconstpointer data) {
-  /* The same intent, but the start meets node 3: it is carried out, and stays so. */
+  /* Only node 3 has the intent of a rename, and the next start reaches node 3. The rename must
+   * be completed and must stay in effect at a later start without node 3. */
   g_assert_cmpint(put(f, "from", "value"), ==, QFS_OK);
   wait_settled(f, 3);
   close_engine(f);
@@ -152,8 +156,8 @@ static void test_intent_of_all(Fixture *f, gconstpointer data) {
 }
 
 static void test_generation(Fixture *f, gconstpointer data) {
-  /* A replica that was opened once more shows less in a copy from before than what a majority
-   * remembers, from the first view on, though nothing was written. */
+  /* Each start raises the generation that the view requires of a replica, even if nothing is
+   * written. An older copy of the replica can therefore be recognised as outdated. */
   wait_settled(f, 3);
   qfs_engine_close(g_steal_pointer(&f->engine), 0);
   const QfsNodeMeta before = meta_of(f, 3);

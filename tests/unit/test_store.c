@@ -1,5 +1,5 @@
-/* The directory of a store: making, locking, refusing, and leaving everything as it was on failure.
- */
+/* Tests creating, locking, moving and recovering the directory of a store. A failed open must
+ * leave all files unchanged. */
 #include "cluster/replicas/runtime/store.h"
 
 #include "cluster/replicas/runtime/store_conf.h"
@@ -10,7 +10,7 @@
 
 typedef struct {
   char *top;
-  QfsEngineConfig config; /* store below `top`, 3 nodes, 2 replicas */
+  QfsEngineConfig config; /* A store below `top` with 3 nodes and 2 replicas. */
 } Fixture;
 
 static void set_up(Fixture *f, gconstpointer data) {
@@ -19,7 +19,7 @@ static void set_up(Fixture *f, gconstpointer data) {
   f->config.store = g_build_filename(f->top, "deep", "store", NULL);
 }
 
-/* Every path below `path`, sorted, one per line; also removes them when asked to. */
+/* Appends every path below `path` to `out`, and removes the files too if `and_remove` is set. */
 static void walk(const char *path, GPtrArray *out, gboolean and_remove) {
   g_autoptr(GDir) dir = g_dir_open(path, 0, NULL);
   const char *name = NULL;
@@ -61,7 +61,8 @@ static QfsStore *open_ok(const Fixture *f) {
   return store;
 }
 
-/* Refused with `text` in the message, and nothing below `top` was touched. */
+/* Asserts that opening the store fails with `code` and a one-line message that contains `text`,
+ * and that no file was created or removed. */
 static void assert_refused(const Fixture *f, QfsEngineError code, const char *text) {
   g_autofree char *before = tree(f);
   g_autoptr(GError) error = NULL;
@@ -73,7 +74,7 @@ static void assert_refused(const Fixture *f, QfsEngineError code, const char *te
   g_assert_cmpstr(after, ==, before);
 }
 
-/* A store that served once. */
+/* Creates a store, marks it as ready and closes it. Returns its UUID, which the caller frees. */
 static char *make_ready(const Fixture *f) {
   g_autoptr(QfsStore) store = open_ok(f);
   g_autoptr(GError) error = NULL;
@@ -103,7 +104,7 @@ static char *node_dir(const Fixture *f, guint node) {
 }
 
 static void test_made_and_found(Fixture *f, gconstpointer data) {
-  /* A store that became ready is the same one at the next open. */
+  /* A store that has become ready keeps its identity and settings when it is opened again. */
   guint nodes = 0, replicas = 0;
   g_assert_false(qfs_store_probe(f->config.store, NULL, &nodes, &replicas));
   g_autofree char *uuid = make_ready(f);
@@ -128,7 +129,7 @@ static void test_unmade(Fixture *f, gconstpointer data) {
 }
 
 static void test_bad_config(Fixture *f, gconstpointer data) {
-  /* Each wrong setting is one clear line and nothing is made. */
+  /* Each invalid setting is refused with a clear one-line message, and nothing is created. */
   f->config.replicas = 4;
   assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "replicas=4 is more than nodes=3");
   f->config.replicas = 0;
@@ -152,15 +153,16 @@ static void test_bad_config(Fixture *f, gconstpointer data) {
 }
 
 static void test_not_a_directory(Fixture *f, gconstpointer data) {
-  /* A file in the way is an error. */
+  /* Opening fails if a regular file is in the path of the store's directory. */
   g_autofree char *deep = g_path_get_dirname(f->config.store);
   g_assert_true(g_file_set_contents(deep, "x", 1, NULL));
   assert_refused(f, QFS_ENGINE_ERROR_FAILED, "cannot make directory");
 }
 
 static void test_other_size(Fixture *f, gconstpointer data) {
-  /* Another N and K are taken while a majority of the nodes is there, and remembered with all
-   * places until nothing is left above N; with less than a majority nothing changes. */
+  /* The numbers of nodes and replicas can change only while a majority of the nodes is present.
+   * After shrinking, the store remembers the directories of the removed nodes until rebalancing
+   * has finished. */
   g_autofree char *uuid = make_ready(f);
   g_autofree char *dir[2] = {node_dir(f, 1), node_dir(f, 2)};
   f->config.nodes = 5;
@@ -184,7 +186,7 @@ static void test_other_size(Fixture *f, gconstpointer data) {
   store = open_ok(f);
   g_assert_true(qfs_store_ready(store, NULL));
   qfs_store_close(store);
-  store = open_ok(f); /* killed before the data had moved */
+  store = open_ok(f); /* Reopen as if the daemon had been killed before rebalancing finished. */
   g_assert_false(qfs_store_is_resized(store));
   g_assert_cmpuint(qfs_store_known(store), ==, 5);
   g_assert_true(qfs_store_ready(store, NULL));
@@ -195,7 +197,7 @@ static void test_other_size(Fixture *f, gconstpointer data) {
   qfs_store_close(store);
 }
 
-/* Bytes of chunks behind a hole of 8 MiB, and another one at the end. */
+/* Creates a sparse 16 MiB chunk file with a few bytes of data in the middle. */
 static void make_data(const char *dir) {
   g_autofree char *path = g_build_filename(dir, "replica.db-data", NULL);
   const int fd = open(path, O_WRONLY | O_CREAT, 0600);
@@ -217,8 +219,9 @@ static void assert_data(const char *dir) {
 }
 
 static void test_moved_node(Fixture *f, gconstpointer data) {
-  /* A node's new place: its replica that is there is used, else it is moved there; another node's
-   * or another store's is refused, and a failed open moves nothing. */
+  /* When a node is given a new directory, its replica is moved there unless it is there already.
+   * A directory with the replica of another node or store is refused, and a failed open moves
+   * nothing. */
   g_autofree char *uuid = make_ready(f);
   QfsView view = {.nodes = 3, .replicas = 2, .epoch = 4};
   g_strlcpy(view.store, uuid, sizeof view.store);
@@ -228,7 +231,7 @@ static void test_moved_node(Fixture *f, gconstpointer data) {
   make_replica(usual, 2, &view);
   make_data(usual);
   f->config.node_dirs[1] = g_strdup(elsewhere);
-  qfs_store_close(open_ok(f)); /* never ready */
+  qfs_store_close(open_ok(f)); /* The store is closed before it becomes ready. */
   g_assert_true(g_file_test(before, G_FILE_TEST_EXISTS));
   g_assert_false(g_file_test(after, G_FILE_TEST_EXISTS));
   QfsStore *store = open_ok(f);
@@ -250,7 +253,8 @@ static void test_moved_node(Fixture *f, gconstpointer data) {
   f->config.node_dirs[1] = g_strdup(foreign);
   assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "already holds a replica of another store");
 
-  g_clear_pointer(&f->config.node_dirs[1], g_free); /* what was given once is remembered */
+  /* The store remembers a node directory that was given earlier. */
+  g_clear_pointer(&f->config.node_dirs[1], g_free);
   store = open_ok(f);
   g_assert_cmpstr(qfs_store_node_dir(store, 2), ==, elsewhere);
   qfs_store_close(store);
@@ -265,7 +269,8 @@ static void test_moved_node(Fixture *f, gconstpointer data) {
 }
 
 static void test_locked(Fixture *f, gconstpointer data) {
-  /* A store in use is refused with the process that uses it, and free again after its close. */
+  /* Opening a store that is in use fails with a message that names the process. It succeeds
+   * after the store is closed. */
   g_autofree char *uuid = make_ready(f);
   QfsStore *first = open_ok(f);
   g_autofree char *process =
@@ -282,7 +287,7 @@ static void set_conf(const Fixture *f, const char *text) {
 }
 
 static void test_foreign_conf(Fixture *f, gconstpointer data) {
-  /* A newer format and a damaged file are refused, each with its own words. */
+  /* A store.conf with a newer format and a corrupt one are refused with different messages. */
   g_autofree char *uuid = make_ready(f);
   set_conf(f, "[store]\nformat=2\nfuture=yes\n");
   assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "has format 2, newer than this program reads");
@@ -295,8 +300,9 @@ static void test_foreign_conf(Fixture *f, gconstpointer data) {
 }
 
 static void test_interrupted(Fixture *f, gconstpointer data) {
-  /* A creation that was killed midway is begun again, also with other settings: nothing was
-   * acknowledged. Replicas in places that it did not name are not touched. */
+  /* An interrupted creation of a store starts over, even with different settings, because no
+   * write was acknowledged. Replicas in directories that the first attempt did not use are left
+   * untouched. */
   g_assert_cmpint(g_mkdir_with_parents(f->config.store, 0700), ==, 0);
   QfsStoreConf conf = {.nodes = 3, .replicas = 3, .creating = TRUE};
   g_autofree char *old_uuid = g_uuid_string_random();
@@ -322,7 +328,8 @@ static void test_interrupted(Fixture *f, gconstpointer data) {
 }
 
 static void test_lost_conf(Fixture *f, gconstpointer data) {
-  /* Without store.conf a majority of the replicas tells what the store is; a minority does not. */
+  /* If store.conf is lost, it can be reconstructed from a majority of the replicas but not from
+   * a minority. */
   QfsView view = {.nodes = 3, .replicas = 2, .epoch = 4};
   g_strlcpy(view.store, "0a1b2c3d-0000-4000-8000-000000000001", sizeof view.store);
   g_assert_cmpint(g_mkdir_with_parents(f->config.store, 0700), ==, 0);
@@ -353,7 +360,8 @@ static void remove_store(const Fixture *f) {
   g_assert_cmpint(g_rmdir(f->config.store), ==, 0);
 }
 
-/* Three nodes on disks of their own; the store's directory is lost. Returns its UUID. */
+/* Creates a store with three nodes in the directories `disks`, and then deletes the store's own
+ * directory. Returns the store's UUID. */
 static char *lose_directory(Fixture *f, char *disks[3]) {
   for (guint i = 0; i < 3; i++)
     name_node(f, i + 1, disks[i]);
@@ -373,8 +381,8 @@ static char *lose_directory(Fixture *f, char *disks[3]) {
 }
 
 static void test_lost_directory(Fixture *f, gconstpointer data) {
-  /* Any one node leads to the others, and tells their number; a store that was made in place of the
-   * lost one has to go first. */
+  /* After the store's directory is lost, the directory of any one node is enough to find all the
+   * others. A new store that was created in its place must be moved away first. */
   g_autofree char *first = g_build_filename(f->top, "disk1", NULL),
                   *second = g_build_filename(f->top, "disk2", NULL);
   g_autofree char *third = g_build_filename(f->top, "disk3", NULL);
@@ -396,7 +404,8 @@ static void test_lost_directory(Fixture *f, gconstpointer data) {
     g_assert_cmpstr(qfs_store_node_dir(store, i + 1), ==, disks[i]);
   qfs_store_close(store);
 
-  /* Also without the others: they may be on disks that are not mounted. */
+  /* The store is also recovered if the other nodes are missing, because their disks may not be
+   * mounted. */
   g_autofree char *away = g_build_filename(f->top, "away", NULL),
                   *gone = g_build_filename(f->top, "gone", NULL);
   g_assert_cmpint(g_rename(first, away), ==, 0);
@@ -408,8 +417,8 @@ static void test_lost_directory(Fixture *f, gconstpointer data) {
 }
 
 static void test_lost_directory_elsewhere(Fixture *f, gconstpointer data) {
-  /* In another directory it may be a copy: the other nodes are to be named, and the error does
-   * so. */
+  /* A store that is recovered in a different directory could be a copy. The user must then name
+   * all node directories, and the error message lists the options for that. */
   g_autofree char *first = g_build_filename(f->top, "disk1", NULL),
                   *second = g_build_filename(f->top, "disk2", NULL);
   g_autofree char *third = g_build_filename(f->top, "disk3", NULL);
@@ -438,9 +447,10 @@ static gboolean wait_for_fault(const QfsStore *store, const char *part) {
 }
 
 static void test_kept(Fixture *f, gconstpointer data) {
-  /* While the store is in use its own files are written again, as soon as their directory is there,
-   * and keep others out. */
-  const GLogLevelFlags fatal = g_log_set_always_fatal(G_LOG_FATAL_MASK); /* it warns */
+  /* If the directory of an open store is deleted and created again, the store rewrites its files
+   * there and locks out other users again. */
+  /* The store logs warnings in this test, so they must not be fatal. */
+  const GLogLevelFlags fatal = g_log_set_always_fatal(G_LOG_FATAL_MASK);
   QfsStore *store = open_ok(f);
   g_assert_true(qfs_store_ready(store, NULL));
   g_autofree char *conf = g_build_filename(f->config.store, "store.conf", NULL);
@@ -459,7 +469,7 @@ static void test_kept(Fixture *f, gconstpointer data) {
 }
 
 static void test_places(Fixture *f, gconstpointer data) {
-  /* A node's place given once is remembered; a later one replaces it. */
+  /* The store remembers the directory given for a node until a different one is given. */
   f->config.node_dirs[1] = g_build_filename(f->top, "disk", NULL);
   g_autofree char *uuid = make_ready(f);
   g_autofree char *disk = g_steal_pointer(&f->config.node_dirs[1]);
@@ -487,8 +497,8 @@ static void become(Fixture *f, const char *dir) {
 }
 
 static void test_copied(Fixture *f, gconstpointer data) {
-  /* A copy uses no directory of the original's nodes, neither remembered nor behind a link, and
-   * takes no replica from there. */
+  /* A copy of a store must not use the node directories of the original, whether store.conf or a
+   * symlink refers to them. It must not move replicas out of them either. */
   g_autofree char *disk = g_build_filename(f->top, "disk", NULL),
                   *copy = g_build_filename(f->top, "copy", NULL);
   g_autofree char *replica = g_build_filename(disk, "replica.db", NULL),
@@ -515,7 +525,8 @@ static void test_copied(Fixture *f, gconstpointer data) {
   qfs_store_close(store);
   g_assert_true(g_file_test(replica, G_FILE_TEST_EXISTS));
 
-  g_clear_pointer(&f->config.node_dirs[1], g_free); /* each goes its own way from now on */
+  /* From now on, the copy and the original are independent. */
+  g_clear_pointer(&f->config.node_dirs[1], g_free);
   qfs_store_close(open_ok(f));
   become(f, original);
   store = open_ok(f);
@@ -524,8 +535,8 @@ static void test_copied(Fixture *f, gconstpointer data) {
 }
 
 static void test_copy_of_unfinished(Fixture *f, gconstpointer data) {
-  /* A copy that was made while the original was created removes nothing that the original has by
-   * now. */
+  /* A copy of a store was taken while the store was being created. Opening the copy must not
+   * remove the replicas that the original has created since. */
   g_autofree char *disk = g_build_filename(f->top, "disk", NULL),
                   *copy = g_build_filename(f->top, "copy", NULL);
   g_autofree char *replica = g_build_filename(disk, "replica.db", NULL);
@@ -544,8 +555,8 @@ static void test_copy_of_unfinished(Fixture *f, gconstpointer data) {
 }
 
 static void test_moved_store(Fixture *f, gconstpointer data) {
-  /* A store that is moved by rename finds its nodes, below it and elsewhere; so does one whose
-   * store.conf notes no place. */
+  /* A store whose directory was renamed still finds its nodes, both inside and outside that
+   * directory. So does a store whose store.conf does not record its own location. */
   g_autofree char *disk = g_build_filename(f->top, "disk", NULL),
                   *moved = g_build_filename(f->top, "moved", NULL);
   g_autofree char *below = g_build_filename(moved, "below", NULL);

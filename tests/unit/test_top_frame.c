@@ -1,10 +1,11 @@
-/* Goal: `quorumfs top` tells what happened between two readings of status.json, and what is under
- * way. */
+/* Tests that `quorumfs top` shows the activity between two readings of status.json, and the
+ * repairs in progress. */
 #include "fs/cli/top/frame.h"
 
 #include <string.h>
 
-/* The lines of a frame after `seconds`, 80 columns wide, with one blank where there are several. */
+/* Renders an 80-column frame from two JSON readings that are `seconds` apart. Returns its text
+ * with runs of spaces collapsed. */
 static char *frame(const char *former, const char *now, double seconds, TopSort sort) {
   g_autoptr(JsonNode) before = json_from_string(former, NULL), node = json_from_string(now, NULL);
   g_assert_true(before != NULL && node != NULL);
@@ -21,7 +22,8 @@ static char *frame(const char *former, const char *now, double seconds, TopSort 
     g_assert_cmpint(g_utf8_strlen(line->text, -1), <=, 80);
     g_string_append_printf(text, "%s\n", line->text);
   }
-  g_string_replace(text, "\u00a0", " ", 0); /* between a number and its unit */
+  /* The frame has a no-break space between a number and its unit. */
+  g_string_replace(text, "\u00a0", " ", 0);
   while (g_string_replace(text, "  ", " ", 0) > 0)
     ;
   return g_string_free(g_steal_pointer(&text), FALSE);
@@ -32,7 +34,8 @@ static void assert_shows(const char *text, const char *lines) {
     g_error("'%s' is not in '%s'", lines, text);
 }
 
-/* Since the mount 1000 puts took 5 ms; since the former reading 98 took 20 us, and two 3 ms. */
+/* The frame must describe only the puts since the previous reading, of which 98 took 20 us and
+ * two took 3 ms. It must ignore the 1000 earlier puts of 5 ms. */
 static void test_operations(void) {
   g_autofree char *text =
       frame("{\"operations\": {\"get\": {\"count\": 7, \"times_us\": [[9, 7]]},"

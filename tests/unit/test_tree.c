@@ -1,5 +1,5 @@
-/* Goal: what one replica's rows look like as files (storage/replica_tree.h): exactly its live keys,
- * in the order of names, whatever page size; and values read as they were written. */
+/* Tests the view of one replica as a file tree (storage/replica_tree.h). Listings must contain
+ * exactly the live keys in name order for any page size, and values must read back as written. */
 #include "storage/replica_tree.h"
 
 #include "tests/unit/replica_fixture.h"
@@ -22,7 +22,8 @@ static void store(Fixture *fixture, QfsRecord *record) {
   qfs_record_unref(record);
 }
 
-/* "name ..." of what is in `dir`, asked for in pages of `limit`; '/' marks directories. */
+/* Lists `dir` in pages of `limit` entries. Returns the names separated by spaces, with a '/'
+ * after each directory. */
 static char *listed(QfsReplica *reader, const char *dir, guint limit) {
   GString *text = g_string_new(NULL);
   g_autofree char *after = NULL;
@@ -62,7 +63,7 @@ static void test_list(Fixture *fixture, gconstpointer data) {
   store(fixture, value_of("12/a", 1, 5, "5"));
   store(fixture, qfs_record_new_tombstone("13/x", 2));
   store(fixture, value_of("/orphan/1", 1, 7, "7"));
-  for (guint i = 0; i < 1500; i++) { /* more than a page of them */
+  for (guint i = 0; i < 1500; i++) { /* Create more tombstones than fit in one page of a listing. */
     g_autofree char *key = g_strdup_printf("14/%04u", i);
     store(fixture, i == 1400 ? value_of(key, 1, 8, "8") : qfs_record_new_tombstone(key, 2));
   }
@@ -115,7 +116,8 @@ static QfsRecord *chunked(const char *key, const char *object_of, guint64 number
   QfsRecord *record = value_of(key, number, 1, "tail");
   record->object = (QfsObjectId){qfs_key_hash(object_of), 7};
   record->tail_offset = 2 * QFS_CHUNK_SIZE;
-  record->attr.size = record->tail_offset + 6; /* two bytes more than there are */
+  /* The size exceeds the stored tail by two bytes, which must read as zeros. */
+  record->attr.size = record->tail_offset + 6;
   g_bytes_unref(record->spans);
   record->spans = qfs_spans_new(number, number);
   return record;
@@ -141,7 +143,8 @@ static void test_values(Fixture *fixture, gconstpointer data) {
   reads(reader, small, 4, 100, QFS_TREE_HERE, "o", 1);
   reads(reader, small, 5, 100, QFS_TREE_HERE, "", 0);
   reads(reader, small, 500, 100, QFS_TREE_HERE, "", 0);
-  reads(reader, own, 10, 3, QFS_TREE_HERE, "\0\0\0", 3); /* a hole, for all that is known */
+  /* A missing chunk of a file that was never renamed is taken to be a hole. */
+  reads(reader, own, 10, 3, QFS_TREE_HERE, "\0\0\0", 3);
   reads(reader, moved, 10, 3, QFS_TREE_ELSEWHERE, NULL, 0);
   store_chunk(fixture, own->object, 1, number, "chunk");
   qfs_replica_close(reader);

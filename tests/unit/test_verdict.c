@@ -1,11 +1,11 @@
-/* Goal: `status` begins with a true judgement of the store and with the gentlest remedy that
- * helps. */
+/* Tests the verdict at the top of `quorumfs status`. It must describe the store's health
+ * correctly and suggest the least destructive remedy that works. */
 #include "fs/control/status/disks.h"
 #include "fs/control/status/verdict.h"
 
 #include <string.h>
 
-/* Five nodes, three replicas, all in sync. */
+/* Returns the status of a healthy store with five nodes and three replicas. */
 static QfsEngineStatus *healthy(void) {
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
   status->nodes = status->nodes_in_force = status->wanted_nodes = 5;
@@ -20,8 +20,8 @@ static QfsEngineStatus *healthy(void) {
   return status;
 }
 
-/* Takes `status` over; remedies are joined by '|', and this program's path in them is
- * "quorumfs". */
+/* Asserts the verdict for `status`, and frees `status`. The expected `remedies` are joined by
+ * '|', with "quorumfs" in place of this program's path. They are not checked if NULL. */
 static void assert_verdict(QfsEngineStatus *status, ControlHealth health, const char *summary,
                            const char *remedies) {
   g_autoptr(ControlVerdict) verdict = control_verdict_new(status, "/mnt/my kv");
@@ -43,7 +43,8 @@ static void test_healthy(void) {
   assert_verdict(one, CONTROL_HEALTHY, "the only node is up; no node may fail", "");
 }
 
-/* `disks`: a digit for each node. */
+/* Asserts the description of a disk layout. `disks` has one digit per node, which identifies
+ * that node's disk. */
 static void assert_disks(const char *disks, guint replicas, const char *expected) {
   QfsEngineStatus *status = healthy();
   status->nodes = status->nodes_in_force = (guint)strlen(disks);
@@ -87,7 +88,9 @@ static void test_lost_files(void) {
                  "quorumfs status --json '/mnt/my kv'");
 }
 
-/* Where the disks of the others died, mkdir made their directories on the system's disk. */
+/* Returns a healthy status in which `disks` has one digit per node for that node's disk. Nodes
+ * can end up sharing the system disk if their directories are recreated after their own disks
+ * fail. */
 static QfsEngineStatus *on_disks(const char *disks, const char *store_dir) {
   QfsEngineStatus *status = healthy();
   status->store_dir = g_strdup(store_dir);
@@ -106,18 +109,21 @@ static void test_shared_disk(void) {
   assert_verdict(on_disks("11334", "/srv/kv"), CONTROL_HEALTHY,
                  "all 5 nodes are up; any 2 may fail", "");
   QfsEngineStatus *status = on_disks("11111", "/srv/kv");
-  for (guint i = 0; i < 5; i++) { /* the default: nobody was promised more disks */
+  /* In the default layout, all nodes are in the store's directory, and sharing one disk is
+   * expected. */
+  for (guint i = 0; i < 5; i++) {
     g_free(status->node[i].dir);
     status->node[i].dir = g_strdup_printf("/srv/kv/node-%u", i + 1);
   }
   assert_verdict(status, CONTROL_HEALTHY, "all 5 nodes are up; any 2 may fail", "");
 }
 
-/* The replicas are whole again, and what they had in common is gone. */
+/* The verdict keeps warning about possible data loss after three evicted nodes have been
+ * rebuilt. */
 static void test_given_up(void) {
   QfsEngineStatus *status = healthy();
   status->evicted_nodes = 0x7;
-  status->evicted_ms = G_GINT64_CONSTANT(1766491200000); /* noon in UTC */
+  status->evicted_ms = G_GINT64_CONSTANT(1766491200000); /* 2025-12-23 at noon UTC. */
   assert_verdict(status, CONTROL_DEGRADED,
                  "all 5 nodes are up; any 2 may fail; files may be missing or old since "
                  "2025-12-23, when nodes 1, 2 and 3 were given up",
@@ -137,7 +143,8 @@ static void test_down(void) {
                  "quorumfs nodes '/mnt/my kv' 2 up|quorumfs nodes '/mnt/my kv' 4 up");
 }
 
-/* From five nodes to three: who has left is no fault, and cannot be taken up. */
+/* After the store shrinks from five nodes to three, a removed node that is down is not reported
+ * as a fault. */
 static void test_left(void) {
   QfsEngineStatus *status = healthy();
   status->nodes_in_force = status->wanted_nodes = 3;
@@ -163,7 +170,7 @@ static void assert_remedy(const char *reason, const char *summary, const char *r
   assert_verdict(status, CONTROL_DEGRADED, summary, remedy);
 }
 
-/* What is not the disk's fault is not to be mended there. */
+/* If the disk did not cause a node's failure, the remedy must not point at the disk. */
 static void test_other_faults(void) {
   assert_remedy("its directory holds the replica of node 2",
                 "node 3 failed: its files belong to another node; one more may fail",
@@ -175,7 +182,8 @@ static void test_other_faults(void) {
       "raise that limit, and mount again; or end what uses it up: node 3 then returns by itself");
 }
 
-/* Words in the name of a directory are no fault. */
+/* Words such as "full" or "quota" in a directory name must not be mistaken for the cause of a
+ * failure. */
 static void test_names(void) {
   QfsEngineStatus *status = healthy();
   status->node[2].state = QFS_NODE_STATE_FAILED;
@@ -192,7 +200,8 @@ static void test_names(void) {
                  "all 5 nodes are up; any 2 may fail; the store's directory is missing", NULL);
 }
 
-/* After a return to an earlier version nothing is lost, and nothing is to be given up. */
+/* After a downgrade of quorumfs, the verdict must recommend the newer version instead of an
+ * eviction, because no data is lost. */
 static void test_newer(void) {
   QfsEngineStatus *status = healthy();
   status->nodes = status->nodes_in_force = status->wanted_nodes = status->replicas =
@@ -219,7 +228,7 @@ static void test_unmounted_disk(void) {
                  "returns by itself");
 }
 
-/* All nodes are elsewhere, or some are below it: the directory is named once. */
+/* A missing store directory produces only one remedy, even if a node's directory was inside it. */
 static void test_lost_store(void) {
   QfsEngineStatus *status = healthy();
   status->store_dir = g_strdup("/srv/kv");
@@ -250,7 +259,8 @@ static void test_lost_store(void) {
                  "make room on the disk of /srv/kv; its files are then written again");
 }
 
-/* Three of five directories were deleted: all nodes are open, and none may serve. */
+/* The directories of three of five nodes were deleted. All nodes are open but none may serve, so
+ * the verdict asks for the files or an eviction. */
 static void test_lost_majority(void) {
   QfsEngineStatus *status = healthy();
   status->quorum = FALSE;
@@ -279,7 +289,8 @@ static void test_all_full(void) {
                  "all 5 nodes are up; the disks are nearly full, and long writes may fail",
                  "delete keys, or make room on the disks of nodes 1, 2 and 3");
   status = healthy();
-  for (guint i = 0; i < 3; i++) /* too many to do without */
+  /* Three full nodes are too many for the other nodes to take over. */
+  for (guint i = 0; i < 3; i++)
     status->node[i].is_full = TRUE;
   assert_verdict(status, CONTROL_CANNOT_WRITE, "the disks are full; deletes go on, and make room",
                  "delete keys, or make room on the disks of nodes 1, 2 and 3");
@@ -301,8 +312,8 @@ static void test_all_full(void) {
                  "delete keys, or make room on the disk of node 3");
 }
 
-/* The option size= is no matter of disks: a store that is all of it has room again when something
- * is deleted. */
+/* When the store reaches the limit of the size= option, the remedy is to delete keys or raise
+ * the limit, not to free disk space. */
 static void test_size(void) {
   const char *remedy = "delete keys, or unmount, and mount with a size= of more than 4.0 MiB";
   QfsEngineStatus *status = healthy();
@@ -322,7 +333,8 @@ static void test_size(void) {
       "all 5 nodes are up; the values take nearly all of size=, and long writes may fail", remedy);
 }
 
-/* Evicting is refused then. */
+/* If the files of all nodes are lost, the verdict recommends a backup, because an eviction would
+ * be refused. */
 static void test_lost_all(void) {
   QfsEngineStatus *status = healthy();
   status->quorum = FALSE;
@@ -338,7 +350,8 @@ static void test_lost_all(void) {
   status = healthy();
   status->quorum = FALSE;
   for (guint i = 0; i < 5; i++)
-    status->node[i].state = QFS_NODE_STATE_DOWN; /* with all that they have */
+    /* These nodes are only down and still have their data. */
+    status->node[i].state = QFS_NODE_STATE_DOWN;
   status->waited_for = 0x1f;
   assert_verdict(status, CONTROL_CANNOT_WRITE,
                  "nodes 1, 2, 3, 4 and 5 are down; writes need 3 of 5 nodes", NULL);
@@ -366,7 +379,8 @@ static void test_returning_needs_nothing(void) {
   assert_verdict(status, CONTROL_DEGRADED, "node 5 is being rebuilt; one more may fail", "");
 }
 
-/* What is wanted protects nobody before it is there. */
+/* While the replica count is being raised, the verdict bases the fault tolerance on the current
+ * count instead of the target. */
 static void test_moving(void) {
   QfsEngineStatus *status = healthy();
   status->replicas = 1;
@@ -376,14 +390,14 @@ static void test_moving(void) {
   status->replicas = 2;
   assert_verdict(status, CONTROL_DEGRADED,
                  "files are being copied to more nodes; any one may fail until then", "");
-  status = healthy(); /* to fewer */
+  status = healthy(); /* A store that is shrinking is healthy. */
   status->wanted_nodes = 3;
   status->wanted_replicas = 2;
   assert_verdict(status, CONTROL_HEALTHY, "all 5 nodes are up; any 2 may fail", "");
 }
 
-/* Two replicas of each key, and a node is away: until others have taken over, some keys have
- * one. */
+/* With two replicas per key and one node down, some keys have a single replica until other nodes
+ * have taken over. */
 static void test_taking_over(void) {
   QfsEngineStatus *status = healthy();
   status->replicas = status->wanted_replicas = 2;
@@ -409,7 +423,7 @@ static void test_no_majority(void) {
                  "'/mnt/my kv' 3 up");
 }
 
-/* The costly remedy is last, and names the node that is waited for. */
+/* Eviction is the last remedy in the list, and it names the node that the store is waiting for. */
 static void test_waits(void) {
   QfsEngineStatus *status = healthy();
   status->node[0].state = QFS_NODE_STATE_DOWN;
@@ -443,7 +457,7 @@ static void test_time_left(void) {
   }
 }
 
-/* Three members and two hosts, all well. */
+/* Returns the status of a healthy multi-host store with three etcd members and two hosts. */
 static QfsEngineStatus *shared(void) {
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
   status->quorum = TRUE;

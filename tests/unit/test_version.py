@@ -1,5 +1,7 @@
-"""test_version.py ROOT VERSION PROGRAM: checks that the newest release in fs/doc/CHANGELOG.md is VERSION, the version in
-meson.build, and that it names the schema that PROGRAM writes. A change of the schema must therefore be recorded there. Prints TAP.
+"""Goal: the newest release in fs/doc/CHANGELOG.md is the version in meson.build, and it names the schema that the program
+writes. A change of the schema must therefore be recorded in the changelog.
+
+Usage: test_version.py ROOT VERSION PROGRAM. The output is TAP.
 """
 import os
 import re

@@ -1,5 +1,5 @@
-/* What a replica keeps in front of SQLite: never seen late, never lost by the death of the process,
- * never brought back. */
+/* Tests the write buffer and redo log in front of SQLite. A committed change must be visible
+ * immediately and survive a process crash, and an obsolete log entry must never be replayed. */
 #include "fault_vfs.h"
 #include "replica_fixture.h"
 
@@ -9,7 +9,7 @@
 #define ROWS_IN_TABLES                                                                             \
   "select group_concat(dir || '/' || name || '=' || cast(data as text), ' ') from record"
 
-/* What the tables have, without moving anything there. */
+/* Returns the records in the SQLite tables as text, without flushing the write buffer. */
 static char *in_tables(Fixture *fixture) {
   Fixture beside = {.dir = fixture->dir};
   return raw_text(&beside, ROWS_IN_TABLES);
@@ -20,7 +20,8 @@ static void assert_in_tables(Fixture *fixture, const char *expected) {
   g_assert_cmpstr(rows, ==, expected);
 }
 
-/* The first commit of a replica's life brings the salt, and goes to the tables. */
+/* Opens a replica and makes its first commit. That commit stores the salt of the redo log, so it
+ * always goes directly to the tables. */
 static void set_up(Fixture *fixture, gconstpointer data) {
   fault_vfs_reset();
   fixture_set_up(fixture, data);
@@ -33,7 +34,8 @@ static void tear_down(Fixture *fixture, gconstpointer data) {
   fixture_tear_down(fixture, data);
 }
 
-/* ... with `n_redo` bytes of the redo log; -1: all. */
+/* Simulates a process crash that leaves the first `n_redo` bytes of the redo log, or all of it
+ * if `n_redo` is -1. */
 static Fixture after_death(const Fixture *fixture, gssize n_redo) {
   Fixture left = fixture_after_death(fixture);
   g_autofree char *redo = g_build_filename(left.dir, "replica.db-redo", NULL);
@@ -89,7 +91,7 @@ static gint by_key(gconstpointer a, gconstpointer b) {
 
 #define NUMBERS_MAX 4
 
-/* Where the replica has the directories of the first numbers. */
+/* Returns the keys of the records with the file numbers 1 to NUMBERS_MAX, as "number:key" pairs. */
 static char *directories(QfsReplica *replica) {
   GString *text = g_string_new(NULL);
   for (guint64 number = 1; number <= NUMBERS_MAX; number++) {
@@ -111,7 +113,8 @@ static QfsRecord *directory_at(const char *key, guint64 number, guint64 timestam
   return record;
 }
 
-/* A small transaction is not in the tables, and everybody sees it all the same. */
+/* A small transaction stays in the write buffer, but the writer and all readers see it
+ * immediately. */
 static void is_seen_at_once(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
   g_autoptr(QfsReplica) other = fixture_reader(fixture);
@@ -137,7 +140,7 @@ static void is_seen_at_once(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(stats.records, ==, 3);
   g_assert_cmpuint(stats.pending_bytes, >=, redo_size(fixture));
 
-  /* What is not committed, nobody else sees; what is rolled back, nobody. */
+  /* Only the writer sees an uncommitted change, and no connection sees it after a rollback. */
   g_autoptr(QfsRecord) later = value_of("d/k", 3, 3, "later");
   begin(fixture->replica);
   apply(fixture->replica, later, FALSE);
@@ -149,7 +152,7 @@ static void is_seen_at_once(Fixture *fixture, gconstpointer data) {
   assert_text(fixture->replica, "d/k", "new");
 }
 
-/* The last writer wins there, too. */
+/* The last-writer-wins rule also applies to records in the write buffer. */
 static void obeys_the_rule(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   g_assert_cmpint(put_text(replica, "first", 1, 1, "1"), ==, QFS_APPLY_SAME);
@@ -159,10 +162,11 @@ static void obeys_the_rule(Fixture *fixture, gconstpointer data) {
   g_assert_cmpint(put_text(replica, "k", 5, 7, "five"), ==, QFS_APPLY_SAME);
   g_assert_cmpint(put_text(replica, "k", 5, 3, "five"), ==, QFS_APPLY_SAME);
   g_autoptr(QfsRecord) tombstone = qfs_record_new_tombstone("k", 5);
-  g_assert_cmpint(put(replica, tombstone), ==, QFS_APPLY_APPLIED); /* equal: a tombstone wins */
+  /* A tombstone wins over a value with the same timestamp. */
+  g_assert_cmpint(put(replica, tombstone), ==, QFS_APPLY_APPLIED);
   g_assert_cmpint(put_text(replica, "k", 5, 8, "five"), ==, QFS_APPLY_SUPERSEDED);
   g_assert_cmpint(put_text(replica, "k", 6, 9, "six"), ==, QFS_APPLY_APPLIED);
-  begin(replica); /* within a transaction, too */
+  begin(replica); /* The rule also applies between writes of the same transaction. */
   g_autoptr(QfsRecord) seven = value_of("k", 7, 10, "seven"), old = value_of("k", 6, 11, "old");
   g_assert_cmpint(apply(replica, seven, FALSE), ==, QFS_APPLY_APPLIED);
   g_assert_cmpint(apply(replica, old, FALSE), ==, QFS_APPLY_SUPERSEDED);
@@ -174,7 +178,8 @@ static void obeys_the_rule(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(found->seq, ==, 10);
 }
 
-/* A higher number of the operation of the very version is kept, also when it waits in front. */
+/* Applying the stored version with a higher sequence number raises that number, both in the
+ * write buffer and after the flush. */
 static void higher_seq_is_kept(Fixture *fixture, gconstpointer data) {
   g_assert_cmpint(put_text(fixture->replica, "first", 1, 9, "1"), ==, QFS_APPLY_SAME);
   g_autoptr(QfsRecord) before = get(fixture->replica, "first");
@@ -184,7 +189,8 @@ static void higher_seq_is_kept(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(after->seq, ==, 9);
 }
 
-/* The keys of intent `id`, or "none". */
+/* Asserts that the concatenated keys of the intent `id` equal `expected`, which is "none" if the
+ * intent must not exist. */
 static void assert_intent(QfsReplica *replica, guint64 id, const char *expected) {
   g_autoptr(GPtrArray) records = NULL;
   g_autoptr(GArray) ids = g_array_new(FALSE, FALSE, sizeof(guint64));
@@ -223,7 +229,8 @@ static void assert_intents_after_death(const Fixture *fixture, const char *one, 
   end_left(&left);
 }
 
-/* Intents wait there like records, and so does their end: also of those that have moved. */
+/* Storing and removing intents goes through the write buffer and survives a crash. This includes
+ * the removal of an intent that was already flushed. */
 static void intents_wait_too(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
   Fixture beside = {.dir = fixture->dir};
@@ -237,7 +244,8 @@ static void intents_wait_too(Fixture *fixture, gconstpointer data) {
   remove_intent(fixture->replica, 1);
   assert_intent(reader, 1, "none");
   assert_intents_after_death(fixture, "none", "cd");
-  assert_intent(fixture->replica, 2, "cd"); /* this moves them */
+  /* Listing the intents through the writer flushes the write buffer. */
+  assert_intent(fixture->replica, 2, "cd");
   g_autofree char *moved = raw_text(&beside, "select group_concat(id) from intent");
   g_assert_cmpstr(moved, ==, "2,2");
 
@@ -249,7 +257,7 @@ static void intents_wait_too(Fixture *fixture, gconstpointer data) {
   assert_intents_after_death(fixture, "none", "ef");
 }
 
-/* Every field of a record comes through the log. */
+/* Every field of a record survives replay of the redo log. */
 static void record_comes_back_whole(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsRecord) record = value_of("d/e/k\377", G_MAXUINT64 - 5, 77, "tail");
   record->kind = QFS_KIND_SPECIAL;
@@ -273,7 +281,8 @@ static void record_comes_back_whole(Fixture *fixture, gconstpointer data) {
   put(fixture->replica, record);
   g_assert_cmpuint(redo_size(fixture), >, 0);
   Fixture left = after_death(fixture, -1);
-  g_autoptr(QfsReplica) reader = fixture_reader(&left); /* before anybody writes */
+  /* Open a reader before any writer has recovered the log. */
+  g_autoptr(QfsReplica) reader = fixture_reader(&left);
   fixture_open(&left);
   QfsReplica *const where[] = {fixture->replica, reader, left.replica};
   for (guint i = 0; i < G_N_ELEMENTS(where); i++) {
@@ -289,8 +298,8 @@ static void record_comes_back_whole(Fixture *fixture, gconstpointer data) {
   end_left(&left);
 }
 
-/* Whatever is left of the log, it is a beginning of what was committed; readers and the next writer
- * agree on it. */
+/* Wherever the redo log is cut off, recovery yields a prefix of the committed transactions. A
+ * reader and the next writer must recover the same prefix. */
 static void death_leaves_a_beginning(Fixture *fixture, gconstpointer data) {
   for (guint i = 1; i <= 4; i++) {
     g_autofree char *text = g_strdup_printf("%u", i);
@@ -315,7 +324,7 @@ static void death_leaves_a_beginning(Fixture *fixture, gconstpointer data) {
     g_assert_cmpuint(version, ==, seen != NULL ? seen->timestamp : 0);
     g_assert_cmpuint(version, >=, last);
     last = version;
-    /* It is in the tables now, and nothing of the log counts any more. */
+    /* The recovered data is now in the tables, so a second crash must give the same state. */
     Fixture again = after_death(&left, -1);
     fixture_open(&again);
     g_autoptr(QfsRecord) still = get(again.replica, "a");
@@ -326,7 +335,7 @@ static void death_leaves_a_beginning(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(last, ==, 5);
 }
 
-/* A log that belongs to an earlier state of the tables is not applied to a later one. */
+/* A redo log that belongs to an earlier state of the tables is not applied to a later state. */
 static void moved_log_is_void(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "old");
   g_autofree char *redo = g_build_filename(fixture->dir, "replica.db-redo", NULL);
@@ -335,7 +344,8 @@ static void moved_log_is_void(Fixture *fixture, gconstpointer data) {
   g_assert_true(g_file_get_contents(redo, &bytes, &len, NULL));
   settle(fixture->replica);
   begin(fixture->replica);
-  g_assert_true(fixture->replica->ops->record_remove(fixture->replica, "k", NULL)); /* collected */
+  /* Remove the row, as garbage collection would. */
+  g_assert_true(fixture->replica->ops->record_remove(fixture->replica, "k", NULL));
   commit(fixture->replica);
   Fixture left = after_death(fixture, -1);
   g_autofree char *to = g_build_filename(left.dir, "replica.db-redo", NULL);
@@ -343,7 +353,8 @@ static void moved_log_is_void(Fixture *fixture, gconstpointer data) {
   fixture_open(&left);
   assert_text(left.replica, "k", NULL);
   end_left(&left);
-  /* Entries of the time before the tables were moved never follow new ones, wherever those end. */
+  /* Log entries from before a flush must not be replayed after newer entries, wherever the newer
+   * ones end. */
   put_text(fixture->replica, "x", 6, 6, "a");
   Fixture after = after_death(fixture, -1);
   fixture_open(&after);
@@ -352,7 +363,7 @@ static void moved_log_is_void(Fixture *fixture, gconstpointer data) {
   end_left(&after);
 }
 
-/* Closing moves all of it, and leaves no log. */
+/* Closing the replica flushes the write buffer and deletes the redo log. */
 static void closing_leaves_none(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "x");
   g_assert_true(has_redo(fixture));
@@ -362,7 +373,7 @@ static void closing_leaves_none(Fixture *fixture, gconstpointer data) {
   fixture_open(fixture);
 }
 
-/* A log that somebody deleted is there again as soon as the tables have what was in it. */
+/* If another program deletes the redo log, the replica creates a new one after the next flush. */
 static void deleted_log_comes_back(Fixture *fixture, gconstpointer data) {
   g_autofree char *redo = g_build_filename(fixture->dir, "replica.db-redo", NULL);
   put_text(fixture->replica, "k", 5, 5, "x");
@@ -374,8 +385,8 @@ static void deleted_log_comes_back(Fixture *fixture, gconstpointer data) {
   assert_after_death(fixture, "k", "z");
 }
 
-/* What can't be written to the log goes to the tables; what can't be written at all fails, and is
- * in neither. */
+/* A transaction goes directly to the tables if the redo log cannot be written. If that fails
+ * too, the commit fails and leaves no trace. */
 static void log_that_fails(Fixture *fixture, gconstpointer data) {
   g_autofree char *redo = g_build_filename(fixture->dir, "replica.db-redo", NULL);
   g_assert_cmpint(g_mkdir(redo, 0700), ==, 0);
@@ -394,14 +405,14 @@ static void log_that_fails(Fixture *fixture, gconstpointer data) {
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE);
   fixture->replica->ops->rollback(fixture->replica);
   assert_text(fixture->replica, "k", "y");
-  fault_vfs_reset(); /* there is room again */
+  fault_vfs_reset(); /* Disk space is available again. */
   assert_after_death(fixture, "k", "y");
   put_text(fixture->replica, "k", 8, 8, "later");
   assert_after_death(fixture, "k", "later");
 }
 
-/* A transaction of SQLite that failed may be there after a death. What is committed next is there
- * in any case. */
+/* A failed SQLite commit may or may not be visible after a crash. Earlier and later commits must
+ * survive in either case. */
 static void failed_commit_in_doubt(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "x");
   fault.lies = TRUE;
@@ -416,8 +427,8 @@ static void failed_commit_in_doubt(Fixture *fixture, gconstpointer data) {
   assert_after_death(fixture, "k", "y");
 }
 
-/* With a full disk what a dead process left is there to be read, and goes to the tables when there
- * is room. */
+/* After a crash, the changes in the redo log are readable even on a full disk. They are flushed
+ * once space is available. */
 static void full_disk_at_start(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "x");
   Fixture left = after_death(fixture, -1);
@@ -440,7 +451,8 @@ static void full_disk_at_start(Fixture *fixture, gconstpointer data) {
   end_left(&check);
 }
 
-/* After a failed sync nothing goes to the log either: its state of the tables may be gone. */
+/* After a failed sync, the replica does not append to the redo log either, because the state of
+ * the tables that the log builds on may be lost. */
 static void failed_sync_ends_the_log(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "x");
   begin(fixture->replica);
@@ -467,8 +479,8 @@ static void flip(const Fixture *fixture, gsize at) {
   g_assert_true(g_file_set_contents(path, bytes, (gssize)len, NULL));
 }
 
-/* Entries behind a damaged one are void for good, also when the very entry that was damaged is
- * written again. */
+/* The log entries after a corrupt one are discarded permanently, even if the corrupt entry is
+ * later written again with identical bytes. */
 static void damaged_log_stays_void(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "damaged");
   put_text(fixture->replica, "x", 6, 6, "behind it");
@@ -488,7 +500,8 @@ static void damaged_log_stays_void(Fixture *fixture, gconstpointer data) {
   end_left(&left);
 }
 
-/* What was appended although the disk said no is void once the tables have it. */
+/* An append to the redo log reports failure but writes its entry. That entry must not be
+ * replayed after the change has gone to the tables. */
 static void failed_append_is_void(Fixture *fixture, gconstpointer data) {
   fault.lies = fault.once = TRUE;
   fault.code = SQLITE_FULL;
@@ -504,7 +517,8 @@ static void failed_append_is_void(Fixture *fixture, gconstpointer data) {
   end_left(&left);
 }
 
-/* Whatever somebody puts behind the entries, they count; and no more is read than there can be. */
+/* Garbage after the last redo log entry does not invalidate the entries, and recovery reads no
+ * more than the maximum size of a log. */
 static void long_rest_is_ignored(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "x");
   Fixture left = after_death(fixture, -1);
@@ -516,8 +530,8 @@ static void long_rest_is_ignored(Fixture *fixture, gconstpointer data) {
   end_left(&left);
 }
 
-/* On a full disk the tables' log is moved although what is in front does not fit there: that makes
- * room for it. */
+/* On a full disk, the WAL is checkpointed even though the write buffer cannot be flushed yet.
+ * The checkpoint frees the space that the flush needs. */
 static void makes_room_on_a_full_disk(Fixture *fixture, gconstpointer data) {
   g_autofree char *long_text = g_strnfill(80000, 'y');
   put_text(fixture->replica, "long", 2, 2, long_text);
@@ -536,7 +550,7 @@ static void makes_room_on_a_full_disk(Fixture *fixture, gconstpointer data) {
   g_assert_cmpstr(k, ==, "x");
 }
 
-/* A log that is there and can't be read is no empty one. */
+/* A redo log that exists but cannot be read is an I/O error. It must not be treated as empty. */
 static void unreadable_log_is_a_failure(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "x");
   Fixture left = after_death(fixture, -1);
@@ -550,7 +564,7 @@ static void unreadable_log_is_a_failure(Fixture *fixture, gconstpointer data) {
   end_left(&left);
 }
 
-/* Long transactions are SQLite's, and all of it is there. */
+/* A large transaction bypasses the write buffer and goes to the tables completely. */
 static void long_transactions_do_not_wait(Fixture *fixture, gconstpointer data) {
   begin(fixture->replica);
   for (guint i = 0; i < 1000; i++) {
@@ -564,12 +578,13 @@ static void long_transactions_do_not_wait(Fixture *fixture, gconstpointer data) 
   g_assert_cmpstr(count, ==, "1000");
 }
 
-/* What waits is bounded, whatever the sizes; long records don't wait. */
+/* The size of the redo log is bounded, and large records bypass the write buffer. */
 static void is_bounded(Fixture *fixture, gconstpointer data) {
   g_autofree char *text = g_strnfill(7000, 'x'), *long_text = g_strnfill(80000, 'y');
   gsize most = 0;
   for (guint i = 2; i <= 400; i++) {
-    text[0] = (char)('a' + i % 2); /* else the log has it once */
+    /* Vary the value, because the log would store identical data only once. */
+    text[0] = (char)('a' + i % 2);
     put_text(fixture->replica, "k", i, i, text);
     most = MAX(most, redo_size(fixture));
   }
@@ -577,8 +592,9 @@ static void is_bounded(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(most, <=, 2048 * 1024);
   put_text(fixture->replica, "long", 2, 2, long_text);
   g_autofree char *long_one = g_strdup_printf("/first=1 /k=%s /long=%s", text, long_text);
-  assert_in_tables(fixture, long_one); /* in their order: F2 */
-  /* A checkpoint moves what is due, and only that. */
+  /* The buffered record must reach the tables no later than the large record that followed it. */
+  assert_in_tables(fixture, long_one);
+  /* A routine checkpoint flushes the write buffer only if enough data has accumulated. */
   put_text(fixture->replica, "k", 500, 500, "few");
   g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, FALSE, NULL));
   assert_in_tables(fixture, long_one);
@@ -600,8 +616,8 @@ static void put_as(Fixture *fixture, const char *key, guint64 timestamp, const c
   g_assert_true(fixture->replica->ops->commit(fixture->replica, durable, NULL));
 }
 
-/* What is durable waits in front, too, for one sync; the tables must have been synced once for
- * it. */
+/* Once the tables have been synced, a durable commit also stays in the write buffer and costs
+ * one sync. */
 static void durable_waits_in_front(Fixture *fixture, gconstpointer data) {
   put_as(fixture, "first", 2, "2", TRUE);
   assert_in_tables(fixture, "/first=2");
@@ -611,11 +627,11 @@ static void durable_waits_in_front(Fixture *fixture, gconstpointer data) {
     put_as(fixture, "k", i, text, TRUE);
     assert_in_tables(fixture, "/first=2");
     g_assert_cmpuint(fault.syncs, ==, before + 1);
-    begin(fixture->replica); /* nothing is new */
+    begin(fixture->replica); /* An empty durable commit needs no further sync. */
     g_assert_true(fixture->replica->ops->commit(fixture->replica, TRUE, NULL));
     g_assert_cmpuint(fault.syncs, ==, before + 1);
   }
-  guint before = fault.syncs; /* it moves as durably as it was */
+  guint before = fault.syncs; /* Flushing durable changes must sync the tables. */
   settle(fixture->replica);
   g_assert_cmpuint(fault.syncs, ==, before + 1);
   put_as(fixture, "k", 10, "10", TRUE);
@@ -624,16 +640,16 @@ static void durable_waits_in_front(Fixture *fixture, gconstpointer data) {
   settle(fixture->replica);
   put_as(fixture, "k", 12, "12", FALSE);
   before = fault.syncs;
-  settle(fixture->replica); /* nothing was promised */
+  settle(fixture->replica); /* Flushing non-durable changes needs no sync. */
   g_assert_cmpuint(fault.syncs, ==, before);
   put_as(fixture, "k", 13, "13", TRUE);
   assert_in_tables(fixture, "/first=2 /k=13");
 }
 
-/* A sync need not tell the disk of a new length, but for one in many; and what lies ahead is no
- * entry. */
+/* The redo log is extended in large steps, so that few syncs have to update the file's length.
+ * Recovery must not mistake the preallocated space for entries. */
 static void log_grows_ahead(Fixture *fixture, gconstpointer data) {
-  put_as(fixture, "first", 2, "2", TRUE); /* the tables are synced */
+  put_as(fixture, "first", 2, "2", TRUE); /* The first durable commit syncs the tables. */
   guint grown = 0;
   gsize size = 0;
   for (guint i = 3; i < 1000; i++) {
@@ -650,8 +666,8 @@ static void log_grows_ahead(Fixture *fixture, gconstpointer data) {
   end_left(&left);
 }
 
-/* Files as a loss of power may leave them: of each in `stale` what it was when it was synced, of
- * others all. */
+/* Returns a copy of the replica as a power failure may leave it. Each file whose bit is set in
+ * `stale` has only its synced content, and the others have their current content. */
 static Fixture after_power_cut(const Fixture *fixture, const char *synced_dir, guint stale) {
   static const char *const names[] = {"replica.db", "replica.db-wal", "replica.db-redo"};
   Fixture left = {.dir = g_dir_make_tmp("qfs-cut-XXXXXX", NULL)};
@@ -659,20 +675,22 @@ static Fixture after_power_cut(const Fixture *fixture, const char *synced_dir, g
     g_autofree char *command =
         g_strdup_printf("cp '%s/%s' '%s' 2>/dev/null",
                         (stale >> i & 1) != 0 ? synced_dir : fixture->dir, names[i], left.dir);
-    g_assert_cmpint(system(command), !=, -1); /* some are not there */
+    /* The copy may fail, because some of the files may not exist. */
+    g_assert_cmpint(system(command), !=, -1);
   }
   return left;
 }
 
-/* What came to the log after a transaction of SQLite does not outlive it, though it is another
- * file. */
+/* If a power failure loses a SQLite transaction, the redo log entries that followed it are
+ * discarded too, although they are in another file. */
 static void log_counts_for_its_tables_only(Fixture *fixture, gconstpointer data) {
   g_autofree char *synced_dir = g_dir_make_tmp("qfs-synced-XXXXXX", NULL);
   g_autofree char *long_text = g_strnfill(80000, 'y');
   fault.image_dir = synced_dir;
   put_as(fixture, "first", 2, "2", FALSE);
   g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, TRUE, NULL));
-  put_text(fixture->replica, "first", 3, 3, long_text); /* to the tables, where nothing waits */
+  /* This large value goes directly to the tables while the write buffer is empty. */
+  put_text(fixture->replica, "first", 3, 3, long_text);
   put_text(fixture->replica, "second", 4, 4, "x");
   fault.image_dir = NULL;
   Fixture left = after_power_cut(fixture, synced_dir, 1 << 1);
@@ -685,8 +703,8 @@ static void log_counts_for_its_tables_only(Fixture *fixture, gconstpointer data)
 
 #define CUT_KEYS 5
 
-/* What is there is what the puts up to some one from `least` to `most` made: put i was of key i %
- * CUT_KEYS. */
+/* Asserts that the replica contains exactly the puts 1 to n, for some n between `least` and
+ * `most`. Put i wrote the key i % CUT_KEYS. */
 static void assert_is_a_beginning(Fixture *left, guint least, guint most) {
   guint64 found[CUT_KEYS], last = 0;
   for (guint i = 0; i < CUT_KEYS; i++) {
@@ -712,7 +730,7 @@ static void cut_power(Fixture *fixture, const char *synced_dir, guint least, gui
   fault.image_dir = synced_dir;
 }
 
-/* The process dies and another one goes on. */
+/* Simulates a process crash and reopens the replica. */
 static void live_again(Fixture *fixture) {
   const char *const synced_dir = fault.image_dir;
   fault.image_dir = NULL;
@@ -723,8 +741,8 @@ static void live_again(Fixture *fixture) {
   fixture_open(fixture);
 }
 
-/* Whatever of what was not synced a loss of power takes, in whichever file: a beginning is left,
- * with all that was durable. */
+/* A power failure may lose the unsynced data of any combination of files. The result must be a
+ * prefix of the commits that includes every durable one. */
 static void power_cut_takes_no_promise(Fixture *fixture, gconstpointer data) {
   enum { PUTS = 500, STEPS = 14 };
   g_autofree char *synced_dir = g_dir_make_tmp("qfs-synced-XXXXXX", NULL);
@@ -755,7 +773,8 @@ static void power_cut_takes_no_promise(Fixture *fixture, gconstpointer data) {
   remove_tree(synced_dir);
 }
 
-/* What somebody reads is the same wherever it is, whatever was done before. */
+/* After random changes, listings, lookups by number and counters give the same results before
+ * and after a flush of the write buffer. */
 static void makes_no_difference(Fixture *fixture, gconstpointer data) {
   static const char *const dirs[] = {"", "a", "a/b", "a-", "b"};
   g_autoptr(GRand) dice = g_rand_new_with_seed(7);
@@ -801,11 +820,11 @@ static void makes_no_difference(Fixture *fixture, gconstpointer data) {
   }
 }
 
-/* Readers of other threads never miss what was committed, while it moves from one place to the
- * other. */
+/* State of a reader thread that checks that it never misses a committed record while the write
+ * buffer is being flushed. */
 typedef struct {
   QfsReplica *reader;
-  gint committed, quit; /* atomic */
+  gint committed, quit; /* The latest committed timestamp and the stop flag. Both are atomic. */
 } Watcher;
 
 static gpointer watch(gpointer data) {

@@ -1,5 +1,5 @@
-/* test_xattrs.c - the list of extended attributes as bytes, and what access lists and modes make of
- * each other. */
+/* test_xattrs.c - tests the encoding of extended attribute lists, and the interaction between
+ * access control lists and file modes. */
 #include "fs/util/acl.h"
 #include "storage/record/xattrs.h"
 
@@ -87,7 +87,8 @@ static void test_damage(void) {
   }
 }
 
-/* user::rwx user:7:MASKED group::r-x mask::rw- other::--x, little-endian */
+/* The ACL "user::rwx user:7:rwx group::r-x mask::rw- other::--x" in the kernel's little-endian
+ * format. */
 static const guint8 acl[] = {
     2,    0, 0, 0,                         /* version */
     0x01, 0, 7, 0, 0xff, 0xff, 0xff, 0xff, /* USER_OBJ */

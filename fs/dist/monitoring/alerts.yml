@@ -1,4 +1,4 @@
-# Example alerts on a store that is mounted with -o metrics=9400. In prometheus.yml:
+# Example alerts for a store that is mounted with -o metrics=9400. To use them, add this to prometheus.yml:
 #
 #   rule_files: [/usr/share/doc/quorumfs/monitoring/alerts.yml]
 #   scrape_configs:
@@ -33,7 +33,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the disk of node {{ $labels.node }} has {{ $value | humanizePercentage }} left"
-      - alert: QuorumfsNearlyFull # of a store with -o size=
+      - alert: QuorumfsNearlyFull # Applies only to a store that is mounted with -o size=.
         expr: quorumfs_value_bytes / (quorumfs_size_max_bytes > 0) > 0.9
         for: 10m
         labels: {severity: warning}
@@ -63,13 +63,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: one put in a hundred takes more than {{ $value | humanizeDuration }}"
-      - alert: QuorumfsScrubOverdue # a timestamp of 0: never; a period of 0: none is wanted
+      - alert: QuorumfsScrubOverdue # The timestamp is 0 if no scrub has finished. The period is 0 if scrubs are disabled.
         expr: time() - quorumfs_scrub_last_timestamp_seconds > 3 * quorumfs_scrub_period_seconds and quorumfs_scrub_period_seconds > 0
-        for: 6h # a new store has its first one soon
+        for: 6h # This delay gives a new store time for its first scrub.
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the replicas were last compared {{ $value | humanizeDuration }} ago, or never"
-  - name: quorumfs-etcd # of a store with -o engine=etcd
+  - name: quorumfs-etcd # These alerts apply to a store that is mounted with -o engine=etcd.
     rules:
       - alert: QuorumfsMemberAway
         expr: quorumfs_etcd_member_up == 0

@@ -1,20 +1,28 @@
-/* crossing.h - every way to write a file crossed with every way to read it: who reads sees what
- * somebody wrote.
+/* crossing.h - a test that combines every way to write a file with every way to read it, and
+ * checks that readers see only data that was written.
  *
- * A run consists of rounds. In each, one process writes one file in one way, and up to three others
- * read it, each in its own way, all drawn by lot from the seed. Each read is judged by the file's
- * history (history.h): it shows versions that were there while it lasted, none older than the last
- * write that had returned before it began, or than what the same reader saw before, and zeros only
- * in holes. How much of it has to be of the same version is told by the table in ways.c, for each
- * way to write and to read.
+ * A run consists of rounds. In each round, one process writes a file in one way while up to
+ * three other processes read it, each in its own way. All random choices derive from the seed.
+ * Each read is checked against the file's history (history.h):
+ * - It may return only versions that existed while the read was in progress.
+ * - It may not return a version older than the last write that completed before the read began,
+ *   or older than a version that the same reader has already seen.
+ * - It may return zeros only in holes.
  *
- * Beside a writer that uses O_TRUNC or creates the file, the stronger promises of that table hold
- * only if nobody pauses. They are checked only with --timed, which counts the reads that break one
- * of them during a pause as excused. Without that option such reads are held to `b`, and no result
- * depends on the speed of the machine.
+ * For each pair of a writer and a reader, the table in ways.c states how much of one read must
+ * come from a single version.
  *
- * With --ordinary everything is judged as `b` of that table, and zeros may follow the end of a file
- * that is cut: ext4 and tmpfs promise no more.
+ * If the writer uses O_TRUNC or creates the file, the stronger guarantees of that table hold
+ * only if no process pauses. They are checked only with --timed, which counts a read that
+ * violates one of them during a pause as excused. Without that option, such reads need only meet
+ * level `b` (each byte comes from some valid version), and no result depends on the speed of the
+ * machine.
+ *
+ * With --ordinary, all reads need only meet level `b`, and zeros may follow the end of a
+ * truncated file. ext4 and tmpfs guarantee no more than that.
+ *
+ * The processes are single-threaded and communicate through shared memory. A wrong read is
+ * printed and counted. A writer exits if one of its system calls fails.
  */
 #pragma once
 
@@ -24,21 +32,25 @@
 G_BEGIN_DECLS
 
 #define WAYS_MAX 24
-#define ONE_WRITE_MAX 1044480u /* bytes that write(2) puts at once; of more it makes several puts */
+/* Maximum number of bytes that write(2) stores atomically. A larger write becomes several puts. */
+#define ONE_WRITE_MAX 1044480u
 
 typedef struct {
-  gint64 passes, wrong, excused; /* atomic */
+  /* Numbers of all reads, wrong reads and excused reads. They are updated atomically. */
+  gint64 passes, wrong, excused;
 } Cell;
 
 typedef struct {
-  const char *path;     /* of the file */
-  const char *quorumfs; /* the program, for `quorumfs put`; NULL: there is none */
+  const char *path;     /* Path of the file under test. */
+  const char *quorumfs; /* Path of the program that runs `quorumfs put`, or NULL. */
   gboolean ordinary, timed;
-  gboolean has_direct; /* O_DIRECT works there: on tmpfs since Linux 6.6 */
+  /* TRUE if the filesystem supports O_DIRECT, as tmpfs does since Linux 6.6. */
+  gboolean has_direct;
   guint64 seed;
-  guint32 size; /* about which the sizes of this round are drawn */
+  guint32 size; /* Typical file size of this round. Actual sizes are chosen around it. */
   History *history;
-  Cell (*cell)[WAYS_MAX]; /* shared: of each way to write, and to read */
+  /* Counters in shared memory, indexed by way to write and by way to read. */
+  Cell (*cell)[WAYS_MAX];
 } Crossing;
 
 /* --- ways.c, writers.c, in_place.c --- */
@@ -48,32 +60,36 @@ typedef struct {
   History *history;
   guint way;
   SimRandom random;
-  int fd; /* kept from one change to the next, or -1 */
+  int fd; /* Descriptor that stays open between changes, or -1. */
   int fd_flags;
-  guint8 *bytes; /* of FILE_MAX, aligned for O_DIRECT */
+  guint8 *bytes; /* Buffer of FILE_MAX bytes, aligned for O_DIRECT. */
 } Writer;
 
 typedef struct {
   const char *name;
-  /* once; FALSE: the round is over, as the file or its history is full */
+  /* Changes the file once. Returns FALSE if the round must end because the file or its history
+   * is full. */
   gboolean (*change)(Writer *writer);
-  int flags;            /* of open(2) */
-  const char *promises; /* a letter for each way to read */
+  int flags;            /* Flags for open(2). */
+  const char *promises; /* One guarantee letter (see ways.c) for each way to read. */
 } WayToWrite;
 
 extern const WayToWrite ways_to_write[];
 extern const guint n_ways_to_write;
+/* Returns FALSE if this way to write needs O_DIRECT or the quorumfs program, and that is
+ * unavailable. */
 gboolean is_possible(const Crossing *crossing, guint way);
 
+/* Runs the writer of one round, which makes at most `changes` changes to the file. */
 void write_for(const Crossing *crossing, guint way, guint64 seed, guint changes);
-/* A file of about the round's size, which readers find. */
+/* Creates the file with about the round's size, before the readers start. */
 void write_first(const Crossing *crossing, guint way, guint64 seed);
 
-/* For the ways. */
+/* Helpers for the functions that implement the ways to write. */
 guint32 draw_size(Writer *writer);
 int writer_open(Writer *writer, int flags);
 void writer_close(Writer *writer);
-/* offset -1: write(2) */
+/* Writes `len` bytes at `offset`, or at the file position if `offset` is -1. Exits on failure. */
 void write_all(Writer *writer, int fd, const guint8 *bytes, gsize len, gint64 offset);
 void fail(const char *what) G_GNUC_NORETURN;
 gboolean change_by_replacing(Writer *writer);
@@ -94,48 +110,55 @@ gboolean change_by_fallocate(Writer *writer);
 
 typedef struct Reader Reader;
 
-/* What the bytes come through. Where the kernel cuts a file it clears the rest of the last page,
- * under the hands of who copies from that. */
+/* The path by which data reaches a reader. It determines when the reader may see zeros past the
+ * end of the file. When the kernel truncates a file it clears the rest of the last page, even
+ * while a reader is copying from that page. */
 typedef enum {
-  THROUGH_REQUESTS, /* O_DIRECT */
-  THROUGH_PAGES,    /* those that truncate(2) cuts */
-  THROUGH_A_MAP,    /* any, as a mapping shows what is behind the end */
+  THROUGH_REQUESTS, /* O_DIRECT reads, which never return zeros past the end. */
+  THROUGH_PAGES,    /* The page cache, which may return zeros past the end after truncate(2). */
+  THROUGH_A_MAP,    /* A mapping, which always exposes the zeros past the end of the file. */
 } Through;
 
 typedef struct {
   const char *name;
-  void (*pass)(Reader *reader); /* reads and judges once */
+  void (*pass)(Reader *reader); /* Reads the file once and checks the result. */
   Through through;
 } WayToRead;
 
 extern const WayToRead ways_to_read[];
 extern const guint n_ways_to_read;
 
+/* Runs one reader, which reads and checks the file repeatedly until the round ends. */
 void read_for(const Crossing *crossing, guint way_to_write, guint way, guint64 seed);
 
 /* --- judge.c --- */
 
-/* What one read may have seen. */
+/* The ranges of versions that one read is allowed to have seen. */
 typedef struct {
   const Crossing *crossing;
-  guint way_to_write, way;    /* the cell that it counts for */
-  guint32 open_from, open_to; /* versions that were there while the descriptor was opened */
+  guint way_to_write, way; /* Indexes of the cell that counts this read. */
+  /* Range of the versions that existed while the open call was in progress. */
+  guint32 open_from, open_to;
   gint64 began_us;
-  guint32 finished; /* when it began to be read: later ones were being written */
-  guint32 from, to; /* versions that were there while it was read */
-  guint32 shown;    /* the latest one that was read whole: who reads again sees none before it */
+  /* Newest finished version when the read began. Later versions were still being written. */
+  guint32 finished;
+  guint32 from, to; /* Range of the versions that existed during the read. */
+  /* Newest version that this reader has read whole. Its later reads must not see an older one. */
+  guint32 shown;
   gboolean wrong;
 } Look;
 
-/* Each reports what is wrong. `ended`: the file's end was found after these bytes. */
+/* Each of these functions checks one observation of a reader and reports any violation. `ended`
+ * means that the reader found the end of the file after these bytes. */
 void judge_bytes(Look *look, guint32 offset, const guint8 *bytes, gsize len, gboolean ended);
 void judge_size(Look *look, gint64 size);
 void judge_absence(Look *look);
-/* A mapping has no page there. */
+/* Checks that a SIGBUS at `offset` of a mapping is explained by a version that ends before that
+ * page. */
 void judge_bus_error(Look *look, guint32 offset);
 void judge_error(Look *look, const char *call);
-/* Column n_ways_to_read is for what a writer is told himself. FALSE: enough of this cell was
- * reported. */
+/* Counts a wrong result. Returns FALSE if enough failures of this cell have been printed
+ * already. The column n_ways_to_read counts wrong results that the writer itself observes. */
 gboolean count_wrong(const Crossing *crossing, guint way_to_write, guint way);
 
 G_END_DECLS

@@ -1,4 +1,5 @@
-/* history.c - see history.h. */
+/* history.c - records the versions of the file under test and matches bytes against them. See
+ * history.h. */
 #include "history.h"
 #include "tests/sim/random.h"
 
@@ -20,9 +21,10 @@ void history_restart(History *h, guint32 round) {
   __atomic_store_n(&h->stop, 0, __ATOMIC_SEQ_CST);
 }
 
-/* --- what bytes say --- */
+/* --- the content that each version writes --- */
 
-/* Eight bytes, each of which follows from all of these, and none is 0. */
+/* Returns the eight bytes that version `by` writes at `offset` in `round`. Each byte depends on
+ * all three arguments, and no byte is zero. */
 static guint64 word_of(guint32 round, guint32 by, guint32 offset) {
   const guint64 mixed = sim_mix((guint64)round << 46 | (guint64)by << 32 | offset / 8);
   return GUINT64_TO_LE(mixed | G_GUINT64_CONSTANT(0x8080808080808080));
@@ -120,7 +122,8 @@ guint32 history_finished(const History *h) {
   return __atomic_load_n(&h->finished, __ATOMIC_SEQ_CST);
 }
 
-/* Bytes that are as version `by` writes them there; 0: zeros. */
+/* Returns how many leading bytes equal the data that version `by` writes at `offset`. If `by` is
+ * 0, it counts leading zeros. */
 static gsize match_extent(const History *h, guint32 by, guint32 offset, const guint8 *bytes,
                           gsize len) {
   for (gsize i = 0; i < len;) {

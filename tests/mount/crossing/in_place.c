@@ -1,4 +1,4 @@
-/* in_place.c - the ways to write a part of a file: see crossing.h. */
+/* in_place.c - the ways to write that modify a part of the file. See crossing.h. */
 #include "crossing.h"
 
 #include <errno.h>
@@ -29,9 +29,9 @@ static Range whole_of(const Version *version) {
   return (Range){.len = version->size};
 }
 
-/* Somewhere in the file, also around the borders of pages; now and then at its end or beyond. What
- * is written by several puts begins at a border, and then they part at borders, too: else a reader
- * may find a page of which one has written half. */
+/* Chooses a random range to write. It often starts near a page boundary, and sometimes at or
+ * past the end of the file. A range that needs several puts starts on a page boundary, so that
+ * the puts are also split on page boundaries. Otherwise a reader could see a half-written page. */
 static Range draw_range(Writer *w) {
   const guint32 size = newest(w)->size;
   if (size == 0)
@@ -60,7 +60,8 @@ static Range aligned(Range range) {
   return (Range){.offset = start, .len = end - start};
 }
 
-/* Drafts the version in which the range is written, and fills it in. */
+/* Drafts the version that results from writing `range`, and fills the writer's buffer with the
+ * data. Returns FALSE if the history is full. */
 static gboolean draft_range(Writer *w, Range range) {
   Version *version = history_draft(w->history, w->way);
   if (version == NULL)
@@ -83,7 +84,8 @@ gboolean change_in_place(Writer *w) {
   return TRUE;
 }
 
-/* What is appended belongs to who wrote the end before: where it lies tells the rest. */
+/* Appends to the file. The new bytes continue the pattern of the file's last extent, because
+ * their offset is enough to identify the append that wrote them. */
 gboolean change_by_append(Writer *w) {
   const Version *last = newest(w);
   const guint32 start = last->size;
@@ -126,7 +128,7 @@ gboolean change_by_mapping(Writer *w) {
   return TRUE;
 }
 
-/* Several requests at once, which are finished in any order. */
+/* Writes a range with several concurrent asynchronous requests, which may complete in any order. */
 gboolean change_by_aio(Writer *w) {
   const Range range = aligned(draw_range(w));
   const int fd = writer_open(w, ways_to_write[w->way].flags);

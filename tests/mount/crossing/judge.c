@@ -1,22 +1,24 @@
-/* judge.c - may a reader have seen that? See crossing.h. */
+/* judge.c - checks whether a reader was allowed to see the data that it read. See crossing.h. */
 #include "crossing.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
-#define SHOWN_MAX 2 /* reports of each cell */
+#define SHOWN_MAX 2 /* Maximum number of failures printed for each writer and reader pair. */
 #define PAGE 4096u
-#define PAUSE_US 100000 /* ways.c */
+/* A process that takes this long is considered to have paused (see ways.c). */
+#define PAUSE_US 100000
 
-/* --- which versions --- */
+/* --- the versions that a read may see --- */
 
 static const Version *version_at(const Look *look, guint32 i) {
   return &look->crossing->history->version[i];
 }
 
-/* May version `i` be seen through this descriptor? What it opened stays what it is when the name
- * leads to another file; after `quorumfs put` it may stay or follow. */
+/* Returns TRUE if version `i` may be visible through the reader's descriptor. A descriptor keeps
+ * its file when the name is given to another file. After `quorumfs put`, it may see either the
+ * old or the new value. */
 static gboolean is_reachable(const Look *look, guint32 i) {
   const Version *version = version_at(look, i), *opened = version_at(look, look->open_to);
   if (version->file > opened->file)
@@ -26,14 +28,16 @@ static gboolean is_reachable(const Look *look, guint32 i) {
   return i >= look->open_from && version_at(look, i + 1)->put != version->put;
 }
 
-/* Only the promises for O_TRUNC and for new files have a time limit. */
+/* Returns TRUE if the writer's guarantee has a time limit, which applies only to O_TRUNC and to
+ * new files. */
 static gboolean depends_on_speed(const Look *look) {
   const WayToWrite *way = &ways_to_write[look->way_to_write];
   return way->change == change_by_replacing || way->change == change_by_pieces ||
          way->change == change_by_unlinking || way->change == change_by_any;
 }
 
-/* The weakest promise that the concurrent writers make to a fast reader of this kind. */
+/* Returns the weakest guarantee that the concurrent writes give to this kind of reader if it
+ * does not pause. */
 static char promise_of(const Look *look) {
   static const char from_least[] = "bpew";
   if (look->crossing->ordinary || (depends_on_speed(look) && !look->crossing->timed))
@@ -45,7 +49,7 @@ static char promise_of(const Look *look) {
   return *least;
 }
 
-/* Is this a new file whose writer paused before the first write? */
+/* Returns TRUE if version `i` is a new file whose writer paused before the first write. */
 static gboolean is_left_empty(const Look *look, guint32 i) {
   const Version *version = version_at(look, i);
   const gint64 end_us = version->finished_us != 0 ? version->finished_us : g_get_monotonic_time();
@@ -59,7 +63,7 @@ static gboolean may_show(const Look *look, guint32 i, char promise) {
          (state == STATE_VALUE || (state == STATE_PASSING && promise != 'w'));
 }
 
-/* The promise that remains after pauses of the reader or of a writer. */
+/* Returns the guarantee that remains after any pauses of the reader or of a writer. */
 static char promise_after_pauses(const Look *look) {
   const char promise = promise_of(look);
   if (!depends_on_speed(look))
@@ -77,15 +81,17 @@ static void count_excused(const Look *look) {
                      __ATOMIC_SEQ_CST);
 }
 
-/* The kernel takes a page first and looks at the size second. If a whole append comes between, it
- * shows the zeros of the empty file's page in place of the new bytes (fs/doc/semantics.md). */
+/* Returns TRUE if the first write to an empty file began and finished during this read. The
+ * kernel fetches a page first and checks the file size afterwards. If a whole append happens in
+ * between, the reader gets the zeros of the empty file's page instead of the new bytes
+ * (fs/doc/semantics.md). */
 static gboolean outlasted_first_write(const Look *look, const Version *version) {
   const Version *next = version + 1;
   return version->state == STATE_PASSING && version < version_at(look, look->to) &&
          next->begun_us > look->began_us && next->finished_us != 0;
 }
 
-/* Up to where zeros may follow the end of a version. */
+/* Returns the offset up to which this reader may see zeros past the end of `version`. */
 static guint32 zeros_to(const Look *look, const Version *version) {
   const Through through = ways_to_read[look->way].through;
   if (look->crossing->ordinary)
@@ -104,14 +110,14 @@ static gsize match(const Look *look, guint32 i, guint32 offset, const guint8 *by
                        zeros_to(look, version));
 }
 
-/* --- what is reported --- */
+/* --- failure reports --- */
 
 gboolean count_wrong(const Crossing *crossing, guint way_to_write, guint way) {
   return __atomic_fetch_add(&crossing->cell[way_to_write][way].wrong, 1, __ATOMIC_SEQ_CST) <
          SHOWN_MAX;
 }
 
-/* The first and the last ones that may be seen. */
+/* Appends a description of the first and last few versions that the read was allowed to see. */
 static void describe_versions(const Look *look, GString *text) {
   const gint64 now_us = g_get_monotonic_time();
   g_string_append(text, "; after");
@@ -155,7 +161,8 @@ static void report(Look *look, const char *format, ...) {
   fprintf(stderr, "%s\n", text->str);
 }
 
-/* The bytes at `at` that one version wrote, or nobody. Returns where they end. */
+/* Describes the run of bytes at `at` that comes from one version, or from no version. Returns
+ * the index at which the run ends. */
 static gsize describe_run(const Look *look, guint32 offset, const guint8 *bytes, gsize len,
                           gsize at, GString *text) {
   gsize n;
@@ -181,9 +188,10 @@ static void report_bytes(Look *look, guint32 offset, const guint8 *bytes, gsize 
          offset + wrong_at);
 }
 
-/* --- judgements --- */
+/* --- checks --- */
 
-/* All of one version? Sets how far the best one goes. */
+/* Returns TRUE if all bytes come from a single allowed version. Otherwise `out_matched` receives
+ * the length of the longest match. */
 static gboolean is_whole(Look *look, char promise, guint32 offset, const guint8 *bytes, gsize len,
                          gboolean ended, gsize *out_matched) {
   *out_matched = 0;
@@ -201,8 +209,9 @@ static gboolean is_whole(Look *look, char promise, guint32 offset, const guint8 
   return FALSE;
 }
 
-/* Where a read(2) may have stopped that began at `offset` and got no further than `end`: at the end
- * of a page, or of a version, as the file may have grown when the next one followed. */
+/* Returns the last offset between `offset` and `end` at which a read(2) may have stopped. A read
+ * can stop at a page boundary. It can also stop at the end of a version, because the file may
+ * have grown before the next read. */
 static guint32 last_stop(const Look *look, guint32 offset, guint32 end) {
   guint32 stop = MAX(end - end % PAGE, offset);
   for (guint32 i = look->open_from; i <= look->to; i++)
@@ -211,8 +220,8 @@ static guint32 last_stop(const Look *look, guint32 offset, guint32 end) {
   return stop;
 }
 
-/* How many bytes from `offset` on are of a single version; with `p`, up to where a read may have
- * stopped. */
+/* Returns how many bytes from `offset` come from a single allowed version. For the per-page
+ * guarantee `p`, the count is rounded down to a point at which a read may have stopped. */
 static gsize piece_of(const Look *look, char promise, guint32 offset, const guint8 *bytes,
                       gsize len) {
   gsize best = 0;
@@ -223,7 +232,8 @@ static gsize piece_of(const Look *look, char promise, guint32 offset, const guin
                                        : last_stop(look, offset, offset + (guint32)best) - offset;
 }
 
-/* Each byte of one of them, or each page? */
+/* Returns TRUE if each byte (guarantee `b`) or each page (guarantee `p`) comes from an allowed
+ * version. */
 static gboolean is_pieced(const Look *look, char promise, guint32 offset, const guint8 *bytes,
                           gsize len, gboolean ended, gsize *out_matched) {
   gsize matched = 0, piece = 1;
@@ -258,8 +268,8 @@ void judge_bytes(Look *look, guint32 offset, const guint8 *bytes, gsize len, gbo
     report_bytes(look, offset, bytes, len, matched, ended);
 }
 
-/* The size that is told may be the former one until the write returns, also to who has read the
- * bytes already. */
+/* Checks a file size that stat reported. Until a write returns, stat may report the previous
+ * size, even to a reader that has already read the new bytes. */
 void judge_size(Look *look, gint64 size) {
   const gboolean between = promise_after_pauses(look) == 'b';
   Look told = *look;

@@ -1,5 +1,5 @@
-/* main.c - rounds of writers and readers of one file, and what came of them: see crossing.h, and
- * --help. */
+/* main.c - runs rounds of one writer and several readers on one file, and prints the results.
+ * See crossing.h and --help. */
 #include "crossing.h"
 
 #include <errno.h>
@@ -13,8 +13,8 @@
 
 #define READERS_MAX 3
 
-/* Around what is stored in the record (64 KiB, 16 KiB of an end), pages, chunks (64 KiB), and one
- * write(2). */
+/* File sizes near the limits of an inline value (64 KiB), an inline tail (16 KiB), a page, a
+ * chunk (64 KiB) and one atomic write(2). */
 static const guint32 sizes[] = {1,     20,    255,   256,    257,    900,    4095,
                                 4096,  4097,  8192,  12289,  16383,  16384,  16385,
                                 65535, 65536, 65537, 131072, 200001, 1044480};
@@ -43,7 +43,8 @@ static pid_t fork_or_fail(void) {
   return child;
 }
 
-/* One file. FALSE: a process failed, that is, a call of the writer did. */
+/* Runs one round on a new file. Returns FALSE if a child process failed, which usually means
+ * that a system call of the writer failed. */
 static gboolean run_round(Crossing *crossing, guint way, const guint *readers, guint n_readers,
                           guint64 seed) {
   history_restart(crossing->history, crossing->history->round + 1);
@@ -81,8 +82,9 @@ static char *text_of_cell(const Cell *cell) {
   return cell->passes > 0 ? g_strdup_printf("%" G_GINT64_FORMAT, cell->passes) : g_strdup(".");
 }
 
-/* A row for each way to write: reads by each way to read, and before them how many were wrong.
- * TRUE: all were right, and there were some. */
+/* Prints a table with a row for each way to write and a column for each way to read. A cell
+ * shows the number of reads, preceded by the number of wrong reads if there were any. Returns
+ * TRUE if there was at least one read and none was wrong. */
 static gboolean print_cells(const Crossing *crossing) {
   gint64 wrong = 0, reads = 0, excused = 0;
   printf("%-12s", "wrong/reads");
@@ -136,8 +138,8 @@ static gboolean has_direct(const char *path) {
   return fd >= 0;
 }
 
-/* Of a round: those that were asked for, or one by turns, so that every pair meets, and others by
- * lot. */
+/* Chooses the readers of a round and returns their number. Unless --reader names them, the first
+ * reader rotates so that every writer meets every reader, and the others are random. */
 static guint choose_readers(const Crossing *crossing, SimRandom *random, guint turn,
                             guint *readers) {
   g_auto(GStrv) names = reader_option != NULL ? g_strsplit(reader_option, ",", READERS_MAX) : NULL;

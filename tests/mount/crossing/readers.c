@@ -1,4 +1,4 @@
-/* readers.c - the ways to read a file: see crossing.h. */
+/* readers.c - implements the ways to read the file under test. See crossing.h. */
 #include "crossing.h"
 #include "tests/mount/kernel.h"
 
@@ -19,15 +19,15 @@ struct Reader {
   const Crossing *crossing;
   History *history;
   SimRandom random;
-  Look look;       /* of the present descriptor */
-  int fd;          /* -1: none */
-  guint passes;    /* through it, that are left */
-  gboolean fresh;  /* nothing was read through it yet */
-  gint64 position; /* where reading on goes on */
-  guint8 *map;     /* NULL: none */
+  Look look;       /* The versions that the current descriptor may see. */
+  int fd;          /* The current descriptor, or -1. */
+  guint passes;    /* Number of passes left before the file is reopened. */
+  gboolean fresh;  /* TRUE until the first read through the current descriptor. */
+  gint64 position; /* Offset at which the `tail` reader continues. */
+  guint8 *map;     /* The current mapping, or NULL. */
   gsize map_len;
-  int copy;      /* a memfd that sendfile writes to */
-  guint8 *bytes; /* of FILE_MAX, aligned for O_DIRECT */
+  int copy;      /* A memfd that receives the output of sendfile. */
+  guint8 *bytes; /* Buffer of FILE_MAX bytes, aligned for O_DIRECT. */
 };
 
 /* --- descriptors --- */
@@ -41,15 +41,17 @@ static void reader_close(Reader *r) {
   r->fd = -1;
 }
 
-/* A read begins. What it shows is not older than what is finished, or was seen. */
+/* Records the start of a read. The read must not return a version older than the newest one that
+ * has finished or that this reader has seen. */
 static void reader_begins(Reader *r) {
   r->look.began_us = g_get_monotonic_time();
   r->look.finished = history_finished(r->history);
   r->look.from = MAX(r->look.finished, r->look.shown);
 }
 
-/* Through the last descriptor a value of several writes was perhaps seen while it grew. Who opens
- * the file anew is given the one before, until it is finished. */
+/* Relaxes the rule that a reader never sees an older version. The previous descriptor may have
+ * seen a value that was still being written in several pieces. A new descriptor gets the
+ * preceding value until the last piece is written. */
 static void forget_pieces(Reader *r) {
   const guint32 shown = r->look.shown;
   if (ways_to_write[r->history->version[shown].way].change == change_by_pieces)
@@ -74,8 +76,9 @@ static gboolean reader_open(Reader *r, int flags) {
   return FALSE;
 }
 
-/* A descriptor that stays open for some passes. What was opened beside a value of several writes
- * may begin with the one before: the first pass counts from the open on. */
+/* Keeps one descriptor open for a random number of passes. A descriptor that was opened while a
+ * value was being written in pieces may start with the preceding value. The first pass therefore
+ * counts as having begun at the open call. */
 static gboolean reader_keep(Reader *r, int flags) {
   if (r->fd < 0 || r->passes == 0 || r->look.wrong) {
     r->look.wrong = FALSE;
@@ -93,7 +96,8 @@ static void seen(Reader *r) {
   r->look.to = history_begun(r->history);
 }
 
-/* These bytes, which begin at `offset`, and perhaps the end behind them. */
+/* Checks the `len` bytes that were read from `offset`. `ended` means that the end of the file
+ * followed them. */
 static void seen_bytes(Reader *r, gint64 offset, gsize len, gboolean ended) {
   seen(r);
   r->fresh = FALSE;
@@ -107,8 +111,8 @@ static gsize draw_piece(Reader *r) {
   return pieces[sim_random_below(&r->random, G_N_ELEMENTS(pieces))];
 }
 
-/* read(2) from `offset` to the end; at most so much at once, each up to a border of pages. FALSE:
- * failed. */
+/* Reads from `offset` to the end of the file with read(2). Each call reads at most `piece` bytes
+ * and ends on a page boundary. Returns FALSE on an error. */
 static gboolean read_on(Reader *r, gint64 offset, gsize piece, gsize *out_len) {
   const gboolean direct = (fcntl(r->fd, F_GETFL) & O_DIRECT) != 0;
   gsize len = 0;
@@ -116,7 +120,8 @@ static gboolean read_on(Reader *r, gint64 offset, gsize piece, gsize *out_len) {
   while ((n = read(r->fd, r->bytes + len,
                    MIN(piece - ((gsize)offset + len) % PAGE, FILE_MAX - len))) > 0) {
     len += (gsize)n;
-    if (direct && n % PAGE != 0) /* the end; ext4 reads nothing unaligned */
+    /* A partial page is the end of the file. ext4 rejects a further, unaligned O_DIRECT read. */
+    if (direct && n % PAGE != 0)
       break;
   }
   *out_len = len;
@@ -174,7 +179,7 @@ static void pass_again(Reader *r) {
   read_all(r, draw_piece(r));
 }
 
-/* Of the file that is open. */
+/* Calls fstat on the open file and checks the reported size. Returns FALSE if fstat fails. */
 static gboolean look_at_size(Reader *r, struct stat *out) {
   if (fstat(r->fd, out) != 0) {
     judge_error(&r->look, "fstat");
@@ -185,8 +190,8 @@ static gboolean look_at_size(Reader *r, struct stat *out) {
   return TRUE;
 }
 
-/* As tail -f does it: looks at the size, reads what is new, and begins anew when the file became
- * shorter. */
+/* Reads like `tail -f`. It checks the size, reads the new data, and restarts from the beginning
+ * if the file has shrunk. */
 static void pass_on(Reader *r) {
   if (!reader_keep(r, O_RDONLY))
     return;
@@ -252,13 +257,13 @@ static void pass_sendfile(Reader *r) {
 /* --- mappings --- */
 
 static sigjmp_buf on_bus_error;
-static volatile gsize copied; /* bytes */
+static volatile gsize copied; /* Number of bytes copied from the mapping so far. */
 
 static void bus_error(int signal_number) {
   siglongjmp(on_bus_error, 1);
 }
 
-/* Copies what the mapping shows of a file that is said to have `size` bytes. */
+/* Copies `size` bytes from the mapping and checks them. A SIGBUS ends the copy early. */
 static void read_map(Reader *r, gsize size) {
   copied = 0;
   if (sigsetjmp(on_bus_error, 1) == 0) {
@@ -309,22 +314,26 @@ static void pass_map_kept(Reader *r) {
     pass_map(r, MAP_SHARED, FILE_MAX);
 }
 
-/* --- the table --- */
+/* --- the table of ways to read --- */
 
 const WayToRead ways_to_read[] = {
-    /* and read(2) to the end, in pieces of 4 KiB to all, and close */
+    /* Opens the file, reads it to the end in pieces of 4 KiB or more, and closes it. */
     {"open", pass_open, THROUGH_PAGES},
-    {"direct", pass_direct, THROUGH_REQUESTS}, /* the same with O_DIRECT */
-    {"stat-read", pass_stat, THROUGH_PAGES},   /* stat(2), open, and read as many bytes */
-    {"kept", pass_kept, THROUGH_PAGES}, /* a descriptor that stays open: one pread(2) of all */
-    {"kept-rdwr", pass_kept_both, THROUGH_PAGES}, /* opened for reading and writing */
+    {"direct", pass_direct, THROUGH_REQUESTS}, /* Like "open", but with O_DIRECT. */
+    /* Calls stat(2), opens the file and reads the reported number of bytes. */
+    {"stat-read", pass_stat, THROUGH_PAGES},
+    /* Keeps the file open and reads all of it with one pread(2). */
+    {"kept", pass_kept, THROUGH_PAGES},
+    {"kept-rdwr", pass_kept_both, THROUGH_PAGES}, /* Like "kept", but opened with O_RDWR. */
     {"kept-direct", pass_kept_direct, THROUGH_REQUESTS},
-    {"kept-again", pass_again, THROUGH_PAGES}, /* back to the beginning, and read(2) to the end */
-    {"tail", pass_on, THROUGH_PAGES},          /* goes on where it was, as tail -f does */
+    /* Keeps the file open, seeks to the start and reads to the end. */
+    {"kept-again", pass_again, THROUGH_PAGES},
+    {"tail", pass_on, THROUGH_PAGES}, /* Continues at its last offset, like `tail -f`. */
     {"sendfile", pass_sendfile, THROUGH_A_MAP},
-    {"map-shared", pass_map_shared, THROUGH_A_MAP}, /* open, fstat, mmap */
+    {"map-shared", pass_map_shared, THROUGH_A_MAP}, /* Calls open, fstat and mmap for each pass. */
     {"map-private", pass_map_private, THROUGH_A_MAP},
-    {"map-kept", pass_map_kept, THROUGH_A_MAP}, /* a mapping that stays, and fstat */
+    /* Keeps one mapping and calls fstat for each pass. */
+    {"map-kept", pass_map_kept, THROUGH_A_MAP},
 };
 const guint n_ways_to_read = G_N_ELEMENTS(ways_to_read);
 

@@ -1,27 +1,29 @@
-/* ways.c - the ways to write, and what readers are promised beside each of them.
+/* ways.c - the table of the ways to write, with the guarantee that each gives to each kind of
+ * concurrent reader.
  *
- *   w  whole: all of one version, from the first byte to the last, and ending where that ends
- *   e  the same, or empty between an open with O_TRUNC and the first write
- *   p  each page of 4 KiB is of one version
- *   b  each byte is of one; the end is between the ends of these versions
+ *   w  The read returns one whole version, from its first byte to its end.
+ *   e  Like w, but the file may be empty between an open with O_TRUNC and the first write.
+ *   p  Each 4 KiB page comes from one version.
+ *   b  Each byte comes from some version, and the end lies between the ends of those versions.
  *
- * Why not more:
- *   - `>` takes the pages away from who has the file open already, and from mappings, as on ext4.
- *     Who opens it beside a `>` reads a whole value.
- *   - The kernel copies into the pages of O_RDWR and of mappings while others copy out of them, as
- *     on ext4.
- *   - An open with O_TRUNC waits for who is reading, and a reader of a new file for its first
- *     write, but for nobody who stands still for 100 ms: such a reader gets `b`, and such a
- *     writer's new file is seen empty.
- *   - What is written by several requests (aio, copy) grows in steps, which stat(2) tells.
- *   - A new file is published with its first write; an open with O_RDWR needs one that is there,
- *     and may find it empty.
+ * The guarantees are not stronger for these reasons:
+ * - As on ext4, `>` removes the cached pages of existing descriptors and mappings. A reader that
+ *   opens the file during a `>` does read a whole value.
+ * - As on ext4, the kernel copies writes through O_RDWR descriptors and mappings into cached
+ *   pages while readers copy from those pages.
+ * - An open with O_TRUNC waits for active readers, and a reader of a new file waits for the
+ *   first write. Neither waits for a process that pauses for 100 ms. A paused reader gets only
+ *   `b`, and the new file of a paused writer appears empty.
+ * - A write that consists of several requests (aio, copy) grows the file in steps, and stat(2)
+ *   reports the intermediate sizes.
+ * - A new file is published with its first write. An open with O_RDWR needs the file to exist in
+ *   the store, and may therefore find it empty.
  */
 #include "crossing.h"
 
 #include <fcntl.h>
 
-/* Columns: ways_to_read in readers.c, which says what they are.
+/* Each column of guarantee letters belongs to one entry of ways_to_read in readers.c.
  *
  *                                                       open
  *                                                       | direct
@@ -34,14 +36,16 @@
  *                                                       | | | | | | | | sendfile
  *                                                       | | | | | | | | | map-shared
  *                                                       | | | | | | | | | | map-private
- *                                                       | | | | | | | | | | | map-kept */
+ *                                                       | | | | | | | | | | | map-kept
+ */
 const WayToWrite ways_to_write[] = {
-    /* `>` and one write(2) */
+    /* Opens with O_TRUNC, like the shell's `>`, and calls write(2) once. */
     {"replace", change_by_replacing, O_WRONLY, "w w w b b w b b b b b b"},
     {"replace-rdwr", change_by_replacing, O_RDWR, "b b b b b b b b b b b b"},
-    /* `>` and several */
+    /* Opens with O_TRUNC and calls write(2) several times. */
     {"pieces", change_by_pieces, O_WRONLY, "w w w b b w b b b b b b"},
-    {"append", change_by_append, O_WRONLY | O_APPEND, "w w w w w w w w w w w w"}, /* `>>` */
+    /* Appends like the shell's `>>`. */
+    {"append", change_by_append, O_WRONLY | O_APPEND, "w w w w w w w w w w w w"},
     {"append-rdwr", change_by_append, O_RDWR | O_APPEND, "b b b b b b b b b b b b"},
     {"wronly", change_in_place, O_WRONLY, "p p p p p p p b p b b b"},
     {"wronly-sync", change_in_place, O_WRONLY | O_SYNC, "p p p p p p p b p b b b"},
@@ -49,23 +53,24 @@ const WayToWrite ways_to_write[] = {
     {"rdwr-dsync", change_in_place, O_RDWR | O_DSYNC, "b b b b b b b b b b b b"},
     {"direct", change_in_place, O_WRONLY | O_DIRECT, "p p p p p p p b p b b b"},
     {"direct-rdwr", change_in_place, O_RDWR | O_DIRECT, "p p p p p p p b p b b b"},
-    /* io_submit(2) */
+    /* Writes asynchronously with io_submit(2). */
     {"aio", change_by_aio, O_WRONLY | O_DIRECT, "p p b p p p p b p b b b"},
     {"aio-rdwr", change_by_aio, O_RDWR | O_DIRECT, "p p b p p p p b p b b b"},
-    /* and msync(2) */
+    /* Writes through a shared mapping and calls msync(2). */
     {"mapping", change_by_mapping, O_RDWR, "b b b b b b b b b b b b"},
-    /* copy_file_range(2) */
+    /* Writes with copy_file_range(2). */
     {"copy", change_by_copy, O_WRONLY, "p p b p p p p b p b b b"},
-    /* holes, growth, filling */
+    /* Punches holes or extends the file with fallocate(2), mixed with ordinary writes. */
     {"fallocate", change_by_fallocate, O_WRONLY, "b b b b b b b b b b b b"},
-    /* to less, to more, filling */
+    /* Shrinks or extends the file with truncate(2), mixed with ordinary writes. */
     {"truncate", change_by_truncate, O_WRONLY, "b b b b b b b b b b b b"},
-    /* and made anew */
+    /* Unlinks the file and creates it again. */
     {"unlink", change_by_unlinking, O_WRONLY, "w w w w e w w w e e e e"},
-    {"rename", change_by_renaming, O_WRONLY, "w w w w w w w w w w w w"}, /* over it */
-    /* quorumfs put */
+    /* Renames a new file over the file under test. */
+    {"rename", change_by_renaming, O_WRONLY, "w w w w w w w w w w w w"},
+    /* Replaces the file with `quorumfs put`. */
     {"put", change_by_put, 0, "w w w w w w w w w w w w"},
-    /* what each of them promises */
+    /* Picks a random way for each change, and the guarantee of that way applies. */
     {"any", change_by_any, 0, "w w w w w w w w w w w w"},
 };
 const guint n_ways_to_write = G_N_ELEMENTS(ways_to_write);

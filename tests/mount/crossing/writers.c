@@ -1,5 +1,5 @@
-/* writers.c - the ways to write a file as a whole, and what all ways share; the others are in
- * in_place.c. */
+/* writers.c - the ways to write that replace the whole file, and the helpers that all writers
+ * share. The ways that modify a part of the file are in in_place.c. */
 #include "crossing.h"
 
 #include <errno.h>
@@ -20,9 +20,10 @@ void fail(const char *what) {
   _exit(2);
 }
 
-/* --- for all ways --- */
+/* --- shared helpers --- */
 
-/* Around the borders of what is stored inline, of pages and of chunks; mostly about the round's. */
+/* Chooses the size of a value. It is usually the round's size or differs from it by one byte, so
+ * that it lies near the limit of an inline value, a page or a chunk. */
 guint32 draw_size(Writer *w) {
   const guint32 size = w->crossing->size;
   switch (sim_random_below(&w->random, 6)) {
@@ -43,7 +44,8 @@ void writer_close(Writer *w) {
   w->fd = -1;
 }
 
-/* A descriptor that stays open for some changes. */
+/* Returns a descriptor opened with `flags`. The same descriptor is usually reused for several
+ * changes. */
 int writer_open(Writer *w, int flags) {
   if (w->fd >= 0 && w->fd_flags == flags && !sim_random_percent(&w->random, 10))
     return w->fd;
@@ -61,7 +63,8 @@ void write_all(Writer *w, int fd, const guint8 *bytes, gsize len, gint64 offset)
     fail("write");
 }
 
-/* The next version: `len` bytes of its own. */
+/* Drafts a version that replaces the whole file with `len` new bytes, and fills the writer's
+ * buffer. Returns NULL if the history is full. */
 static Version *draft_value(Writer *w, guint32 len) {
   Version *version = history_draft(w->history, w->way);
   if (version == NULL)
@@ -82,9 +85,9 @@ static Version *draft_state(Writer *w, State state) {
   return version;
 }
 
-/* --- the ways --- */
+/* --- the ways to write --- */
 
-/* The opener sees its own truncation. */
+/* Checks that the process that opened the file with O_TRUNC sees a size of zero. */
 static void check_truncated(Writer *w, int fd) {
   struct stat st;
   const gint64 end = lseek(fd, 0, SEEK_END);
@@ -97,8 +100,8 @@ static void check_truncated(Writer *w, int fd) {
             (gint64)st.st_size, end, w->crossing->seed);
 }
 
-/* Opens the file with O_TRUNC, which `opened` is the draft of, and writes a value by so many
- * write(2)s. */
+/* Opens the file with O_TRUNC and writes a new value with `pieces` calls of write(2). `opened`
+ * is the drafted version for the truncated file. Returns FALSE if the history is full. */
 static gboolean write_anew(Writer *w, const Version *opened, int flags, guint pieces) {
   const guint32 len = MIN(draw_size(w), pieces * ONE_WRITE_MAX);
   if (opened == NULL)
@@ -199,7 +202,7 @@ gboolean change_by_put(Writer *w) {
   return TRUE;
 }
 
-/* Each change in another way. */
+/* Makes one change in a randomly chosen way. */
 gboolean change_by_any(Writer *w) {
   const guint way = w->way;
   writer_close(w);

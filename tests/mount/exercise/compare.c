@@ -1,4 +1,4 @@
-/* compare.c - the real files against the model. */
+/* compare.c - compares the real files with the in-memory model. */
 #include "exercise.h"
 
 #include <dirent.h>
@@ -46,7 +46,7 @@ void compare_stat(Exercise *e, Node *node, const struct stat *st, const char *ho
   if (!node_is_dir(node) && st->st_nlink != node->names->len)
     differ(e, "node %u: links by %s are %u, not %u", node->serial, how, (guint)st->st_nlink,
            node->names->len);
-  /* Filesystems may say 1: directories are not counted. */
+  /* A filesystem that does not count subdirectories may report a link count of 1. */
   if (node_is_dir(node) && st->st_nlink != 1 && node->names->len > 0 &&
       st->st_nlink != 2 + node->subdirs)
     differ(e, "node %u: links by %s are %u, with %u directories in it", node->serial, how,
@@ -72,7 +72,7 @@ static gint compare_strings(gconstpointer a, gconstpointer b) {
   return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* In the order of names. */
+/* Returns a sorted copy of a space-separated list of names. */
 static char *sorted(const char *names) {
   g_auto(GStrv) parts = g_strsplit(names, " ", -1);
   qsort(parts, g_strv_length(parts), sizeof *parts, compare_strings);
@@ -102,7 +102,8 @@ static gboolean append_key(gpointer key, gpointer value, gpointer user_data) {
   return FALSE;
 }
 
-/* By path, or by descriptor when that is NULL. */
+/* Compares the extended attributes, which are read through `path`, or through `fd` if `path` is
+ * NULL. */
 static void compare_xattrs(Exercise *e, Node *node, const char *path, int fd) {
   if (!node_is_dir(node) && !node_is_file(node))
     return;
@@ -142,7 +143,7 @@ static void compare_bytes(Exercise *e, const Node *node, guint64 offset, const g
          node->bytes->len);
 }
 
-/* All of it, by pieces of a size that is drawn. */
+/* Reads the whole file in pieces of a random size and compares it with the model. */
 static void compare_read(Exercise *e, Node *node, int fd, const char *how) {
   static const gsize pieces[] = {1 << 22, 1 << 22, 131072, 5000};
   const gsize piece = pieces[below(e, G_N_ELEMENTS(pieces))];
@@ -168,7 +169,8 @@ static void compare_map(Exercise *e, Node *node, int fd) {
   if (len == 0)
     return;
   guint8 *start = mmap(NULL, len, PROT_READ, percent(e, 50) ? MAP_SHARED : MAP_PRIVATE, fd, 0);
-  if (start == MAP_FAILED && errno == ENODEV && !e->maps_direct) /* a reader beside writers */
+  /* Before Linux 6.6, a reader cannot create a shared mapping while the file has writers. */
+  if (start == MAP_FAILED && errno == ENODEV && !e->maps_direct)
     start = mmap(NULL, len, PROT_READ, MAP_PRIVATE, fd, 0);
   if (start == MAP_FAILED)
     differ(e, "node %u: mmap: %s", node->serial, g_strerror(errno));
@@ -176,7 +178,7 @@ static void compare_map(Exercise *e, Node *node, int fd) {
   munmap(start, len);
 }
 
-/* What is called a hole reads as zeros, and bytes are where the file says. */
+/* Checks that every range that SEEK_HOLE and SEEK_DATA report as a hole contains only zeros. */
 static void compare_holes(Exercise *e, const Node *node, int fd) {
   const off_t before = lseek(fd, 0, SEEK_CUR);
   const off_t size = node->bytes->len;
@@ -263,8 +265,8 @@ static void compare_maps(Exercise *e, Node *node) {
   }
 }
 
-/* By its name or by what is open of it: not always by both, so that what caches hold stays
- * untouched. */
+/* Compares a node through its path or through its open descriptors and mappings. The choice is
+ * random, because always using every route would refresh the caches and hide stale data. */
 void compare_node(Exercise *e, Node *node) {
   gboolean seen = FALSE;
   for (guint i = 0; i < e->open->len; i++) {

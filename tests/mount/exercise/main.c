@@ -1,5 +1,5 @@
-/* main.c - random operations on real files, compared with a model in memory: see exercise.h, and
- * --help. */
+/* main.c - applies random operations to real files and compares the results with an in-memory
+ * model. See exercise.h and --help. */
 #include "exercise.h"
 #include "tests/mount/kernel.h"
 
@@ -12,7 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* --- what happened --- */
+/* --- logging and failure reports --- */
 
 void operation_begin(Exercise *e, const char *format, ...) {
   va_list args;
@@ -76,7 +76,7 @@ static void enter(Exercise *e, const char *path) {
     differ(e, "%s: %s", path, g_strerror(errno));
 }
 
-/* The same files must be there, of another mount. */
+/* Remounts the filesystem and checks that all files are unchanged. */
 static void remount(Exercise *e, const char *path) {
   operation_begin(e, "remount");
   close_all(e);
@@ -126,7 +126,8 @@ static void run_seed(Exercise *e, guint64 seed) {
   for (e->count = 1; e->count <= e->operations; e->count++) {
     node_faults_enter(faults);
     const guint64 logged = e->logged;
-    while (e->logged == logged) /* what was drawn may have nothing to work on */
+    /* Retry, because the chosen operation may have found no suitable target. */
+    while (e->logged == logged)
       operate(e);
     if (e->count % 500 == 0)
       compare_tree(e);

@@ -1,10 +1,10 @@
-/* model.c - see model.h. */
+/* model.c - implements the in-memory model of a directory tree. See model.h. */
 #include "model.h"
 
 #include <string.h>
 #include <unistd.h>
 
-/* Clocks of files are coarser than ours. */
+/* Tolerance for file timestamps, which come from a coarser clock than the test's. */
 #define SLACK_NS (G_GINT64_CONSTANT(50) * 1000000)
 
 /* --- times --- */
@@ -19,7 +19,7 @@ void stamp_changed(Stamp *stamp, gint64 now_ns) {
 
 void stamp_perhaps(Stamp *stamp, gint64 now_ns) {
   if (stamp->state != STAMP_SEEN)
-    return; /* what is allowed already is more */
+    return; /* The other states already allow the timestamp to change. */
   stamp->state = STAMP_PERHAPS;
   stamp->low = now_ns - SLACK_NS;
 }
@@ -165,8 +165,9 @@ void model_unlink(Model *model, Name *name, gint64 now_ns) {
   if (name->node->names->len > 0)
     node_status_changed(name->node, now_ns);
   else
-    stamp_perhaps(&name->node->ctime, now_ns); /* POSIX leaves it open */
-  g_tree_remove(dir->children, name->text);    /* frees it */
+    /* POSIX does not specify whether removing the last link updates ctime. */
+    stamp_perhaps(&name->node->ctime, now_ns);
+  g_tree_remove(dir->children, name->text); /* This also frees `name`. */
   parent_changed(dir, now_ns);
 }
 

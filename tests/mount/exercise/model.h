@@ -1,8 +1,9 @@
-/* model.h - what a directory tree must look like, in memory.
+/* model.h - an in-memory model of the expected state of a directory tree.
  *
- * Owns: nodes, their names, bytes, attributes, and what is known of their times. Leaves to others:
- * the real files. A node lives while it has names, open descriptors or mappings; names of a node
- * that is a directory are one at most.
+ * The model stores nodes (its inodes) with their names, content, attributes and expected
+ * timestamps. It never accesses the real files. A node exists while it has a name, an open
+ * descriptor or a mapping. A directory has at most one name. The model is not thread-safe, and
+ * misuse fails an assertion.
  */
 #pragma once
 
@@ -11,13 +12,13 @@
 
 G_BEGIN_DECLS
 
-/* A time that the filesystem chooses. */
+/* The model's expectation for a timestamp that the filesystem chooses. */
 typedef enum {
-  STAMP_UNKNOWN, /* anything */
-  STAMP_SEEN,    /* `value` exactly: seen so, or set so, and nothing has changed it since */
-  STAMP_CHANGED, /* not before `low` */
-  STAMP_PERHAPS, /* either */
-  STAMP_ANY,     /* anything, but then it stays */
+  STAMP_UNKNOWN, /* Any value is accepted. */
+  STAMP_SEEN,    /* The timestamp must equal `value`, which was last observed or set. */
+  STAMP_CHANGED, /* The timestamp was updated and must not be earlier than `low`. */
+  STAMP_PERHAPS, /* The timestamp either equals `value` or is not earlier than `low`. */
+  STAMP_ANY,     /* Any value is accepted once, and must then stay the same. */
 } StampState;
 
 typedef struct {
@@ -32,30 +33,30 @@ struct Name {
   Node *dir;
   char *text;
   Node *node;
-  guint index; /* in Model.names */
+  guint index; /* Position of this name in Model.names. */
 };
 
 struct Node {
   guint serial;
-  guint refs; /* names, descriptors, mappings */
+  guint refs; /* Number of names, descriptors and mappings that refer to the node. */
   mode_t mode;
   uid_t uid;
   gid_t gid;
-  ino_t ino; /* 0: not seen since it was mounted */
+  ino_t ino; /* Inode number, or 0 if it has not been observed since the last mount. */
   Stamp mtime, ctime, atime;
-  GPtrArray *names;  /* of Name, not owned */
-  GTree *children;   /* directories: text -> Name, owned */
-  GByteArray *bytes; /* files */
-  char *target;      /* symlinks */
-  GTree *xattrs;     /* name -> GBytes */
+  GPtrArray *names;  /* The node's hard links (Name). The array does not own them. */
+  GTree *children;   /* For a directory, maps each file name to its Name, which it owns. */
+  GByteArray *bytes; /* Content of a regular file. */
+  char *target;      /* Target of a symbolic link. */
+  GTree *xattrs;     /* Maps the name of each extended attribute to its value (GBytes). */
   guint subdirs;
-  /* pages of a shared mapping may not be written back: times are anybody's guess */
+  /* TRUE while a shared mapping may have dirty pages, which makes mtime and ctime unpredictable. */
   gboolean mapped;
 };
 
 typedef struct {
-  Node *root;       /* no name */
-  GPtrArray *names; /* of Name, all but the root's, in no order that matters beyond the seed */
+  Node *root;       /* The root directory, which has no Name. */
+  GPtrArray *names; /* Every Name in the tree, in an arbitrary order that the seed determines. */
   guint next_serial;
   uid_t uid;
   gid_t gid;
@@ -65,7 +66,7 @@ Model *model_new(void);
 void model_free(Model *model);
 
 Node *node_ref(Node *node);
-void node_unref(Node *node); /* accepts NULL */
+void node_unref(Node *node); /* Releases a reference. `node` may be NULL. */
 static inline gboolean node_is_dir(const Node *node) {
   return S_ISDIR(node->mode);
 }
@@ -73,40 +74,48 @@ static inline gboolean node_is_file(const Node *node) {
   return S_ISREG(node->mode);
 }
 
-/* A new node without a name; times are from `now_ns` on. The caller owns the reference. */
+/* Creates a node without a name, whose timestamps must not be earlier than `now_ns`. The caller
+ * owns the returned reference. */
 Node *model_node_new(Model *model, mode_t mode, gint64 now_ns);
-/* Gives it a name, which must be free. The directory's times change. */
+/* Links `node` into `dir` under the unused name `text`, and updates the directory's timestamps. */
 Name *model_link(Model *model, Node *dir, const char *text, Node *node, gint64 now_ns);
-/* Takes it away, and the reference with it. */
+/* Removes and frees `name`, which releases its reference to the node. */
 void model_unlink(Model *model, Name *name, gint64 now_ns);
-/* The nodes of two names are exchanged. */
+/* Swaps the nodes that two names refer to. */
 void model_exchange(Model *model, Name *a, Name *b, gint64 now_ns);
 
 Name *model_find(const Node *dir, const char *text);
-/* Relative to the root, which is ".". NULL: it has no name. Any of several, by `which`. */
+/* Returns a newly allocated path of `node` relative to the root ("."), or NULL if the node has
+ * no name. `which` selects one of its hard links. */
 char *node_path(const Node *node, guint which);
 char *name_path(const Node *dir, const char *text);
 guint node_depth(const Node *dir);
-/* Is `node` in the directory, or the directory itself? */
+/* Returns TRUE if `node` is `dir` or a descendant of `dir`. */
 gboolean node_is_below(const Node *node, const Node *dir);
 
-/* What the file is after the bytes were written at this offset; zeros fill what is between. */
+/* Writes `bytes` into the modelled file at `offset`. A gap after the previous end is filled with
+ * zeros. */
 void node_write(Node *node, guint64 offset, gconstpointer bytes, gsize len);
 void node_resize(Node *node, guint64 size);
-void node_zero(Node *node, guint64 offset, guint64 len); /* up to the end of the file */
+/* Zeroes a range of the file without extending the file. */
+void node_zero(Node *node, guint64 offset, guint64 len);
 
 void stamp_set(Stamp *stamp, gint64 value);
 void stamp_changed(Stamp *stamp, gint64 now_ns);
 void stamp_perhaps(Stamp *stamp, gint64 now_ns);
-/* FALSE: that cannot be. Otherwise what was seen is what it must be from now on. */
+/* Returns FALSE if the observed timestamp `seen` contradicts the model. Otherwise `seen` becomes
+ * the expected value, unless the state is STAMP_UNKNOWN. */
 gboolean stamp_check(Stamp *stamp, gint64 seen, gint64 now_ns);
-/* Bytes or size changed; attributes or names changed. */
+/* Records a change of the content or size, which updates mtime and ctime. */
 void node_modified(Node *node, gint64 now_ns);
-/* ... by write(2), truncate(2) and the like: set-id bits go unless root does it. */
+/* Records a change by write(2), truncate(2) or a similar call. Such a call also clears the
+ * set-ID bits unless root makes it. */
 void node_written(Node *node, gint64 now_ns);
 void node_drop_setid(Node *node);
-/* Nothing of its mappings is on its way any more: its times, of the stores or set since, stay. */
+/* Records that the node's mappings have no dirty pages any more, so that its timestamps must be
+ * stable from the next observation on. */
 void node_written_back(Node *node);
+/* Records a change of the attributes or hard links, which updates only ctime. */
 void node_status_changed(Node *node, gint64 now_ns);
 
 G_END_DECLS

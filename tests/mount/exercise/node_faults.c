@@ -1,8 +1,10 @@
-/* node_faults.c - one or two of five nodes are down, crashed, or on their way back, all the time.
+/* node_faults.c - a thread that continually stops, crashes and restarts up to two of the store's
+ * five nodes.
  *
- * Two are a minority that everything must survive, but a version that is not settled survives the
- * loss of one node only: so a node crashes while another is away only after all is settled, for
- * which operations are held up.
+ * The store must survive the failure of any two nodes, because they are a minority. However, a
+ * version that is not yet durable survives the loss of only one node. Before the thread crashes
+ * a node while another is unavailable, it therefore pauses the operations and waits until all
+ * writes are durable.
  */
 #include "exercise.h"
 
@@ -16,13 +18,15 @@
 #define DEADLINE_US (60 * G_USEC_PER_SEC)
 
 struct NodeFaults {
-  char *mount; /* absolute */
+  char *mount; /* Absolute path of the mount point. */
   SimRandom random;
   GThread *thread;
-  GMutex quiet; /* held by each operation, and by who waits until all is settled */
+  /* Held during each operation, and by the fault thread while it waits for all writes to be
+   * durable. */
+  GMutex quiet;
   GMutex lock;
   GCond stopped;
-  gboolean stop; /* lock */
+  gboolean stop; /* Asks the fault thread to exit. Guarded by `lock`. */
   gboolean away[NODES + 1];
   guint count;
 };
@@ -50,7 +54,7 @@ static gboolean file_says(const char *path, const char *text) {
   return g_file_get_contents(path, &got, NULL, NULL) && strstr(got, text) != NULL;
 }
 
-/* Waits for `text`, or for the end. */
+/* Waits until the file at `path` contains `text`. Exits the process after DEADLINE_US. */
 static void wait_for(NodeFaults *faults, const char *path, const char *text) {
   const gint64 deadline = g_get_monotonic_time() + DEADLINE_US;
   while (!file_says(path, text)) {
@@ -81,7 +85,7 @@ static void take_away(NodeFaults *faults, guint node, gboolean alone) {
   faults->away[node] = TRUE;
 }
 
-/* Until the next fault; FALSE: it is over. */
+/* Sleeps for `ms` milliseconds between faults. Returns FALSE if the thread was asked to stop. */
 static gboolean pause_ms(NodeFaults *faults, guint ms) {
   const gint64 until = g_get_monotonic_time() + ms * G_TIME_SPAN_MILLISECOND;
   g_mutex_lock(&faults->lock);

@@ -1,4 +1,5 @@
-/* operations_attributes.c - modes, owners, times, extended attributes, statfs. */
+/* operations_attributes.c - the exerciser's operations on modes, owners, timestamps and extended
+ * attributes, and its statfs check. */
 #include "exercise.h"
 
 #include <errno.h>
@@ -10,11 +11,12 @@
 
 #define XATTR_NAMES 6
 
-/* What is changed: by a path, or by a descriptor, which may be all that a node has. */
+/* The node that an operation changes. It is addressed by a path or by a descriptor, which is the
+ * only way to reach an unlinked file. */
 typedef struct {
   Node *node;
   char *path;
-  int fd; /* -1: by path */
+  int fd; /* The descriptor to use, or -1 to use `path`. */
 } Target;
 
 static gboolean choose(Exercise *e, Target *out) {
@@ -47,7 +49,8 @@ static void change_mode(Exercise *e, const Target *target) {
   node_status_changed(node, e->now_ns);
 }
 
-/* Only root may; set-id bits of what may be executed go. */
+/* Changes the owner if the test runs as root. This clears a file's set-user-ID bit, and its
+ * set-group-ID bit if the file is group-executable. */
 static void change_owner(Exercise *e, const Target *target) {
   if (geteuid() != 0)
     return;
@@ -129,7 +132,8 @@ static void change_xattr(Exercise *e, const Target *target) {
   g_autoptr(GBytes) bytes = g_bytes_new(value, len);
   const GBytes *old = g_tree_lookup(node->xattrs, name);
   if (old != NULL && g_bytes_equal(old, bytes))
-    stamp_perhaps(&node->ctime, e->now_ns); /* nothing changes */
+    /* The value is unchanged, so the filesystem need not update ctime. */
+    stamp_perhaps(&node->ctime, e->now_ns);
   else
     node_status_changed(node, e->now_ns);
   g_tree_replace(node->xattrs, g_strdup(name), g_steal_pointer(&bytes));

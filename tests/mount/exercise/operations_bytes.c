@@ -1,4 +1,5 @@
-/* operations_bytes.c - opening, reading, writing, truncating, making holes. */
+/* operations_bytes.c - the exerciser's operations that open, read, write and truncate files and
+ * punch holes. */
 #include "exercise.h"
 
 #include <errno.h>
@@ -58,7 +59,8 @@ static guint8 *random_bytes(Exercise *e, gsize len) {
   return bytes;
 }
 
-/* Mostly small, sometimes large, often at the edges of pages and chunks. */
+/* Chooses a length that is usually small, sometimes large, and often near a multiple of the page
+ * or chunk size. */
 static guint64 any_length(Exercise *e) {
   guint64 len = (guint64)sim_random_spread(&e->random, 1, e->size_max / 2);
   if (percent(e, 15))
@@ -106,7 +108,7 @@ static void opened(Exercise *e, Node *node, int fd, int flags) {
   compare_node(e, node);
 }
 
-/* O_CREAT, with or without O_EXCL, by any access. */
+/* Opens a random name with O_CREAT, a random access mode and sometimes O_EXCL. */
 static void create(Exercise *e) {
   Node *dir = any_dir(e);
   g_autofree char *text = g_strdup(any_text(e));
@@ -116,7 +118,8 @@ static void create(Exercise *e) {
   const mode_t mode = 0600 | below(e, 0200);
   const gboolean exclusive = (flags & O_EXCL) != 0;
   if (there != NULL && !exclusive && !node_is_file(there->node) && !node_is_dir(there->node))
-    return; /* a fifo would wait, a symlink be followed */
+    /* Skip this name, because opening a FIFO would block and a symlink would be followed. */
+    return;
   operation_begin(e, "create '%s' flags %o mode %o", path, flags, mode);
   const int fd = open(path, flags, mode);
   const int error = there == NULL ? 0 : exclusive ? EEXIST : node_is_dir(there->node) ? EISDIR : 0;
@@ -131,7 +134,7 @@ static void create(Exercise *e) {
   node_unref(node);
 }
 
-/* Through a symlink beside it now and then. */
+/* Opens an existing file by one of its names, with random flags. */
 static void open_existing(Exercise *e) {
   Node *node = any_file(e);
   if (node == NULL)
@@ -215,7 +218,7 @@ static void note_replaced(Exercise *e, const Node *node) {
   }
 }
 
-/* `>`: what is there is replaced by what is written, by one write or several. */
+/* Replaces a file's content as the shell's `>` does, with zero or more writes. */
 static void replace_file(Exercise *e) {
   Node *dir = any_dir(e);
   g_autofree char *text = g_strdup(any_text(e));
@@ -254,7 +257,7 @@ static void replace_file(Exercise *e) {
   node_unref(node);
 }
 
-/* `>>` by a descriptor of its own. */
+/* Appends to a file through a new descriptor, as the shell's `>>` does. */
 static void append_file(Exercise *e) {
   Node *node = any_file(e);
   if (node == NULL || node->bytes->len >= e->size_max)
@@ -273,7 +276,9 @@ static void append_file(Exercise *e) {
 
 /* --- read --- */
 
-/* semantics.md: who is in the middle of a value that a `>` replaces may get the old one to its end. */
+/* Returns TRUE if the read continued in a value that has since been replaced. semantics.md
+ * allows a reader that is in the middle of a value to finish it after an open with O_TRUNC
+ * replaces it. */
 static gboolean goes_on_with_replaced(const Open *open, guint64 offset, gsize len,
                                       const guint8 *bytes, gssize got) {
   for (guint i = 0; i < open->replaced->len && offset == open->read_to; i++) {
@@ -379,7 +384,7 @@ static void allocate(Exercise *e) {
   compare_node(e, node);
 }
 
-/* From one descriptor to another, as cp does it. */
+/* Copies a range between two open descriptors with copy_file_range(2), as cp does. */
 static void copy_range(Exercise *e) {
   Open *from = any_open(e), *to = any_open(e);
   if (from == NULL || !reads(from) || !writes(to) || (to->flags & O_APPEND) ||
@@ -390,7 +395,7 @@ static void copy_range(Exercise *e) {
   gsize len = MIN(any_length(e), e->size_max - (gsize)offset2);
   len = from_offset >= from->node->bytes->len ? 0 : MIN(len, from->node->bytes->len - from_offset);
   if (from_offset == from->read_to && from->replaced->len > 0)
-    return; /* the kernel reads for it, and may go on with a replaced value */
+    return; /* Skip the copy, because the kernel's read could continue in a replaced value. */
   operation_begin(e, "copy %zu from node %u at %ld to node %u at %ld", len, from->node->serial,
                   (long)offset, to->node->serial, (long)offset2);
   for (gsize done = 0; done < len;) {

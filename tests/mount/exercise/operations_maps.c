@@ -1,4 +1,4 @@
-/* operations_maps.c - files mapped into memory, shared and private. */
+/* operations_maps.c - the exerciser's operations on shared and private memory mappings. */
 #include "exercise.h"
 
 #include <errno.h>
@@ -25,7 +25,8 @@ static Open *open_for_map(Exercise *e, int access) {
   return NULL;
 }
 
-/* A private mapping shows the file, and what is written there is nobody else's. */
+/* Checks that a private mapping shows the file's content and that a write to the mapping does
+ * not change the file. */
 static void map_private(Exercise *e) {
   Open *open = open_for_map(e, O_RDONLY);
   if (open == NULL)
@@ -57,7 +58,8 @@ static void map_shared(Exercise *e) {
       mmap(NULL, len, writable ? PROT_READ | PROT_WRITE : PROT_READ, MAP_SHARED, open->fd, 0);
   if (start == MAP_FAILED && errno == ENODEV && (open->flags & O_ACCMODE) == O_RDONLY &&
       !e->maps_direct)
-    return; /* a reader beside writers: only private mappings */
+    /* Before Linux 6.6, a reader can create only private mappings while the file has writers. */
+    return;
   if (start == MAP_FAILED)
     differ(e, "mmap: %s", g_strerror(errno));
   node->atime.state = STAMP_UNKNOWN;
@@ -71,7 +73,7 @@ static Map *any_map(Exercise *e) {
   return e->maps->len > 0 ? g_ptr_array_index(e->maps, below(e, e->maps->len)) : NULL;
 }
 
-/* What is stored in memory is in the file at once. */
+/* Writes through a shared mapping. The data must be visible in the file immediately. */
 static void write_map(Exercise *e) {
   Map *map = any_map(e);
   if (map == NULL || !map->writable)
@@ -86,7 +88,8 @@ static void write_map(Exercise *e) {
   memset(map->start + offset, 'A' + (int)below(e, 26), len);
   node_write(node, offset, map->start + offset, len);
   node->mapped = TRUE;
-  node->atime.state = STAMP_UNKNOWN; /* the page may have been read for it */
+  /* The write may have read the page in, which can update atime. */
+  node->atime.state = STAMP_UNKNOWN;
   compare_node(e, node);
 }
 
@@ -98,7 +101,8 @@ static void sync_all_of(Exercise *e, const Node *node) {
   }
 }
 
-/* Afterwards nothing is on its way any more, and times stay. */
+/* Calls msync on all mappings of a file. Afterwards no page is dirty, so the file's timestamps
+ * must be stable. */
 static void sync_map(Exercise *e) {
   Map *map = any_map(e);
   if (map == NULL)

@@ -1,4 +1,5 @@
-/* operations_names.c - making, removing, linking and renaming. */
+/* operations_names.c - the exerciser's operations that create, remove, link and rename directory
+ * entries. */
 #include "exercise.h"
 
 #include <errno.h>
@@ -9,7 +10,7 @@
 
 #define DEPTH_MAX 4
 
-/* --- choosing --- */
+/* --- choosing targets --- */
 
 Name *any_name(Exercise *e) {
   GPtrArray *names = e->model->names;
@@ -51,7 +52,7 @@ const char *any_text(Exercise *e) {
   return text;
 }
 
-/* A directory and a name in it: one that exists, or any. */
+/* Picks a directory and a name in it. The name is either an existing entry or a random one. */
 static void any_place(Exercise *e, Node **dir, char **text) {
   const Name *name = percent(e, 55) ? any_name(e) : NULL;
   *dir = name != NULL ? name->dir : any_dir(e);
@@ -68,7 +69,7 @@ static void compare_dir(Exercise *e, Node *dir) {
     compare_listing(e, dir);
 }
 
-/* Absent, for lookups by every way. */
+/* Checks that lstat of `path` fails with ENOENT. */
 static void compare_absent(Exercise *e, const char *path) {
   struct stat st;
   if (lstat(path, &st) == 0)
@@ -77,7 +78,7 @@ static void compare_absent(Exercise *e, const char *path) {
     differ(e, "%s: lstat: %s", path, g_strerror(errno));
 }
 
-/* --- making --- */
+/* --- creating --- */
 
 static void added(Exercise *e, Node *dir, const char *text, Node *node) {
   model_link(e->model, dir, text, node, e->now_ns);
@@ -159,7 +160,8 @@ static void removed(Exercise *e, Name *name) {
   compare_absent(e, path);
   compare_dir(e, dir);
   if (!node_is_dir(node))
-    compare_node(e, node); /* by another name, or by what is open */
+    /* The node may still be reachable through another hard link or a descriptor. */
+    compare_node(e, node);
   node_unref(node);
 }
 
@@ -193,7 +195,8 @@ static void remove_dir(Exercise *e) {
 
 /* --- renaming --- */
 
-/* As Linux checks it, in this order. */
+/* Returns the errno that a rename must fail with, or 0. The checks are in the same order as in
+ * Linux. */
 static int rename_error(const Name *from, const Node *dir, const Name *to, guint flags) {
   if (from == NULL)
     return ENOENT;
@@ -240,7 +243,8 @@ static void exchange(Exercise *e, Name *from, Name *to) {
   compare_dir(e, to->dir);
 }
 
-/* `whiteout`: a device 0/0 is left under the old name. */
+/* Applies a successful rename to the model and compares the result. If `whiteout` is set, the
+ * rename leaves a character device 0/0 under the old name. */
 static void replace(Exercise *e, Name *from, Node *dir, const char *text, Name *to,
                     gboolean whiteout) {
   Node *node = node_ref(from->node);
@@ -297,7 +301,7 @@ static void rename_any(Exercise *e) {
 }
 
 void operate_on_names(Exercise *e) {
-  /* Trees that are small are made larger, and the other way round. */
+  /* Prefer to create names while the tree is small, and to remove names when it is large. */
   const guint size = e->model->names->len;
   const guint kind = below(e, 100);
   if (size < 10 ? kind < 70 : size < 60 ? kind < 35 : kind < 10)
