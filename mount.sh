@@ -2,7 +2,7 @@
 # mount.sh - mounts a store on a fresh machine. It installs the missing packages, builds quorumfs and then mounts.
 set -eu -o pipefail
 
-top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")" && pwd)
+top=$(dirname -- "$(realpath -- "${BASH_SOURCE[0]}")")
 build=${QUORUMFS_BUILD_DIR:-$top/build}
 program=$build/quorumfs
 # shellcheck source=tests/lib/fuse.sh
@@ -44,14 +44,16 @@ fail() {
 quietly() {
   local log status=0
   log=$(mktemp)
-  "$@" 2>&1 </dev/null | tee "$log" | show_progress || status=$?
+  exec 8>"$log" 7<"$log" && rm -f "$log" # An interruption then leaves no file behind.
+  # Without pdeathsig the command would continue if this script were killed.
+  setpriv --pdeathsig TERM "$@" </dev/null > >(tee /dev/fd/8 | show_progress) 2>&1 || status=$?
+  wait $! || true
   if [ "$status" -ne 0 ]; then
-    cat "$log" >&2
-    rm -f "$log"
+    cat <&7 >&2
     printf 'mount.sh: building failed: %s\n' "$*" >&2
     exit 1
   fi
-  rm -f "$log"
+  exec 7<&- 8>&-
 }
 
 show_progress() {
@@ -68,6 +70,7 @@ build_program() {
     return
   fi
   mkdir -p "$build" || fail "$build cannot be made"
+  [ -w "$build" ] || fail "cannot write to $build; set QUORUMFS_BUILD_DIR to a directory of your own"
   # The lock prevents concurrent runs of mount.sh from building at the same time.
   exec 9<"$build"
   flock 9
@@ -129,4 +132,4 @@ fi
 problem=$(check_fuse) || fail "$problem"
 packages_require build || exit 2
 build_program
-QUORUMFS_UNMOUNT="$0 -u" exec "$program" mount --create --remove --reuse ${options[@]+"${options[@]}"} -- "$mountpoint"
+QUORUMFS_UNMOUNT="$(printf %q "$0") -u" exec "$program" mount --create --remove --reuse ${options[@]+"${options[@]}"} -- "$mountpoint"

@@ -2,7 +2,8 @@
 # run.sh - installs what is missing, builds, and runs one tier of tests. See tests/README.md.
 set -u
 
-top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/.." && pwd)
+unset CDPATH
+top=$(dirname -- "$(dirname -- "$(realpath -- "${BASH_SOURCE[0]}")")")
 build=$(realpath -m "${QUORUMFS_BUILD_DIR:-$top/build}")
 # shellcheck source=tests/lib/fuse.sh
 . "$top/tests/lib/fuse.sh"
@@ -69,6 +70,7 @@ parse_arguments() {
       ;;
     --list) only_list=yes ;;
     --strict) report_options+=(--strict) ;;
+    '') refuse "the name of a test cannot be empty" ;;
     -*) refuse "unknown option '$1'; see tests/run.sh --help" ;;
     *) patterns+=("$1") ;;
     esac
@@ -146,6 +148,7 @@ select_tests() {
       refuse "the $tier tier has no test '$pattern'; --list prints the tests of a tier"
     tests+=("${matches[@]}")
   done
+  mapfile -t tests < <(printf '%s\n' "${tests[@]}" | awk '!seen[$0]++')
 }
 
 # Installs what the selected tests need beyond the default tier.
@@ -178,14 +181,18 @@ clean_up() {
 # is random too, so that short runs do not always cover the same tests.
 soak() {
   local deadline=$((SECONDS + soak_seconds)) name fresh_seed
-  local -a queue=() started=()
+  local -a queue=() started=() repeated
+  mapfile -t repeated < <(printf '%s\n' "${tests[@]}" | grep -vx soak-known-failures)
   while [ "$SECONDS" -lt "$deadline" ]; do
     if [ "$(jobs -pr | wc -l)" -gt "$(nproc)" ]; then
       wait -n
       continue
     fi
     if [ "${#queue[@]}" -eq 0 ]; then
-      mapfile -t queue < <(shuf -e "${tests[@]}")
+      mapfile -t queue < <(shuf -e "${repeated[@]}")
+      # The known failures do not depend on the seed, so they run once, before all other tests.
+      [[ ${#started[@]} -gt 0 || ${#repeated[@]} -eq ${#tests[@]} ]] || queue=(soak-known-failures "${queue[@]}")
+      [ "${#queue[@]}" -gt 0 ] || break
     fi
     name=${queue[0]} queue=("${queue[@]:1}") fresh_seed=$((SRANDOM % 1000000000))
     started+=("$name")
@@ -205,7 +212,13 @@ exec </dev/null
 cd "$top" || exit 2
 packages_require build default || exit 2
 
-work=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-run-XXXXXX") || exit 2
+# The tests put temporary paths into mount options and commands, so those must be absolute and plain.
+temporary=$(realpath -m -- "${TMPDIR:-/tmp}")
+if [[ $temporary == *[^[:alnum:]/._-]* ]]; then
+  echo "Using /tmp, because the path in TMPDIR has special characters."
+  temporary=/tmp
+fi
+work=$(mktemp -d "$temporary/quorumfs-run-XXXXXX") || exit 2
 trap clean_up EXIT
 trap 'echo "run.sh: interrupted" >&2 && exit 130' HUP INT TERM
 configure

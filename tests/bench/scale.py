@@ -17,7 +17,7 @@ from cases import Case
 from measuring import measure, summary
 
 GET = Case("get", "get, hot", "get", [])
-GET_RANDOM = Case("get-random", "get by lot", "get", [], size=40, random=True)
+GET_RANDOM = Case("get-random", "random get", "get", [], size=40, random=True)
 PUT = Case("put", "put over a value", "put", [])
 LIST_DIRECTORY = 1000
 
@@ -84,7 +84,7 @@ def keys_part(work, build, rounds, counts):
 
         def by_lot(store):
             return measure(build, store, Case("get", "", "get", [], size=40, random=True, keys=store.keys))
-        table["get by lot over all keys, µs"] = {n: summary(v, "median_us") for n, v in in_turn(stores, rounds, by_lot).items()}
+        table["random get over all keys, µs"] = {n: summary(v, "median_us") for n, v in in_turn(stores, rounds, by_lot).items()}
         table["ls -l of 1,000 of them, ms"] = {n: summary(v, "ms") for n, v in in_turn(stores, rounds, list_ms).items()}
         memory = {s.name: memory_mib(s.pid) for s in stores}
         table["memory of the daemon afterwards, MiB"] = {n: {"value": m, "low": m, "high": m} for n, m in memory.items()}

@@ -6,7 +6,7 @@
 #
 # In the copy, HOME is /home/me. A ```sh block is a script, which must succeed. A ```console block is a session: lines that
 # begin with "$ " are commands, and the other lines are their expected output. In that output, "..." matches any text, and a
-# process ID or a number of ten or more digits matches any other such number. A command with the comment "a few seconds later"
+# process ID or a number of ten or more digits matches any other such number. A command whose comment says "seconds later"
 # is repeated until its output matches. A block that follows the comment "<!-- not run: WHY -->" is skipped.
 
 if [ -z "${IN_COPY-}" ]; then
@@ -88,7 +88,7 @@ run_and_compare() { # COMMAND EXPECTED
 step() { # COMMAND EXPECTED
   local patience=0
   [ -n "$1" ] || return
-  [[ $1 != *"# a few seconds later"* ]] || patience=60
+  [[ $1 != *"# "*" seconds later"* ]] || patience=60
   if within $patience run_and_compare "$1" "$2"; then
     ok "\$ ${1//$'\n'/; }"
   else

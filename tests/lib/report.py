@@ -11,8 +11,9 @@ import os
 import re
 import sys
 
-POINT = re.compile(r"(not )?ok\b[ 0-9]*(?:- )?(.*?)\s*(?:#\s*(SKIP|TODO)\b\s*(.*))?$")
-PROGRAM_SKIPPED = re.compile(r"1\.\.0\s*#\s*SKIP\b\s*(.*)")
+POINT = re.compile(r"(not )?ok\b[ 0-9]*(?:- )?(.*?)\s*(?:#\s*((?i:SKIP|TODO))\S*\s*(.*))?$")
+PROGRAM_SKIPPED = re.compile(r"1\.\.0\s*#\s*(?i:SKIP)\S*\s*(.*)")
+PLAN = re.compile(r"1\.\.[0-9]+")
 EXCUSED = "# excused: "
 UNAVOIDABLE_SKIPS = os.path.join(os.path.dirname(__file__), "unavoidable_skips.txt")
 OUTPUT_LINES_MAX = 200
@@ -32,6 +33,7 @@ class Result:
         self.failures = []  # descriptions
         self.skips = []  # reasons
         self.excuses = []
+        self.expected_failures = 0
         for line in self.stdout:
             self.read_line(line, may_skip)
         is_explained = self.failures and entry["result"] in ("FAIL", "ERROR")
@@ -39,8 +41,10 @@ class Result:
             self.failures.append(f"the program ended with {entry['result']}")
         elif not (self.passed or self.failures or self.skips):
             self.failures.append("the program reported no test point")
-        if self.excuses and tier != "soak":
-            self.failures.append("only a test of the soak tier may excuse samples")
+        elif not self.failures and not any(map(PLAN.match, self.stdout)):
+            self.failures.append("the program did not print its plan, 1..N")
+        if (self.excuses or self.expected_failures) and tier != "soak":
+            self.failures.append("only a test of the soak tier may excuse samples or expect failures")
 
     def read_line(self, line, may_skip):
         if line.startswith(EXCUSED):
@@ -49,9 +53,11 @@ class Result:
             self.skip("the whole program", match[1], may_skip)
         elif match := POINT.match(line):
             failed, name, directive, reason = match.groups()
-            if directive == "TODO" and failed:
+            directive = directive and directive.upper()
+            if directive == "TODO" and failed and reason:
+                self.expected_failures += 1
                 self.skips.append(f"expected failure: {name}: {reason}")
-            elif directive == "TODO":
+            elif directive == "TODO" and not failed:
                 self.failures.append(f"{name} passed, but is listed as an expected failure")
             elif failed:
                 self.failures.append(name)
@@ -85,8 +91,7 @@ def read_results(arguments):
     for path in filter(os.path.exists, arguments.logs):
         with open(path, encoding="utf-8", errors="replace") as log:
             results += [Result(json.loads(line), arguments.tier, may_skip) for line in log if line.strip()]
-    reported = {result.name for result in results}
-    absent = [name for name in arguments.expect if name not in reported]
+    absent = (collections.Counter(arguments.expect) - collections.Counter(result.name for result in results)).elements()
     return results + [Result({"name": name, "result": "no result"}, arguments.tier, may_skip) for name in absent]
 
 
@@ -126,6 +131,7 @@ def print_summary(results, arguments):
             print(f"excused by {result.name}: {excuse}")
     skips = print_skips(results, arguments.not_started)
     option = "" if arguments.tier == "default" else f" --{arguments.tier}"
+    option += " --strict" if arguments.strict else ""
     for result in failed:
         print(f"FAILED {result.name}:", *(f"  {failure}" for failure in result.failures), sep="\n")
         seed = f" --seed {result.seed}" if result.seed else ""

@@ -66,8 +66,15 @@ ok() {
 not_ok() {
   points=$((points + 1))
   failures=$((failures + 1))
+  [ "$BASHPID" = $$ ] || echo "$1" >>"$work/lost-failures"
   printf 'not ok %d - %s\n' "$points" "$1"
   [ $# -lt 2 ] || diag "$2"
+}
+
+# Bash calls this in a subshell. Without it, a mistyped check would silently vanish.
+command_not_found_handle() {
+  echo "$1: command not found" | tee -a "$work/lost-failures" >&2
+  return 127
 }
 
 # skip NAME REASON: reports a check that cannot run here. CI accepts only the reasons in
@@ -237,7 +244,7 @@ serves() {
 unmount_store() {
   kill -TERM "$daemon" 2>/dev/null
   within 60 dead "$daemon" || diag "the daemon $daemon does not end on SIGTERM"
-  wait "$daemon" 2>/dev/null
+  reap "$daemon"
   within 60 not is_mounted || diag "still mounted"
 }
 
@@ -245,7 +252,17 @@ not() { ! "$@"; }
 
 kill_daemon() {
   kill -KILL "$daemon" 2>/dev/null
-  wait "$daemon" 2>/dev/null
+  reap "$daemon"
+}
+
+# reap PID: waits for a child process and returns its status. A crash fails the test.
+reap() {
+  local status=0
+  wait "$1" 2>/dev/null || status=$?
+  case $([ "$status" -le 128 ] || kill -l "$status" 2>/dev/null) in
+  ABRT | BUS | FPE | ILL | SEGV | SYS | TRAP) not_ok "process $1 does not crash" "it ended with SIG$(kill -l "$status")" ;;
+  esac
+  return "$status"
 }
 
 # pause_daemon: sends SIGSTOP and waits until every thread has stopped. Continue with `kill -CONT "$daemon"`.
@@ -297,6 +314,11 @@ on_exit() {
 finish() {
   # Stop the daemon first, so that the log includes any report that a sanitizer prints at exit.
   if [ -n "${daemon-}" ] && alive "$daemon"; then unmount_store; fi
+  local pid
+  [ ! -e "$work/pids" ] || while read -r pid; do
+    if [ ! -e "/proc/$pid" ]; then reap "$pid"; fi
+  done <"$work/pids"
+  [ ! -e "$work/lost-failures" ] || not_ok "no failure was lost in a subshell" "$(cat "$work/lost-failures")"
   if [ -e "$work/log" ] && grep -qE 'Sanitizer|runtime error:|CRITICAL|assertion .* failed' "$work/log"; then
     not_ok "the sanitizers are silent" "$(grep -E -A15 'Sanitizer|runtime error:|CRITICAL|assertion .* failed' "$work/log" | head -60)"
   fi
@@ -333,10 +355,11 @@ preload() {
   shift
   [ -e "$shim" ] || { echo "Bail out! $shim is not there"; exit 1; }
   mkdir "$work/bin"
+  ln -s "$shim" "$work/bin/shim.so" # LD_PRELOAD cannot hold a path with spaces.
   cat >"$work/bin/quorumfs" <<END
 #!/bin/bash
-[ "\$1" != mount ] || export LD_PRELOAD=$shim $*
-ASAN_OPTIONS=verify_asan_link_order=0:\$ASAN_OPTIONS exec $real "\$@"
+[ "\$1" != mount ] || export LD_PRELOAD=$work/bin/shim.so $*
+ASAN_OPTIONS=verify_asan_link_order=0:\$ASAN_OPTIONS exec ${real@Q} "\$@"
 END
   chmod +x "$work/bin/quorumfs"
   QUORUMFS=$work/bin/quorumfs

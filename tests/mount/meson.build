@@ -46,6 +46,7 @@ mount_tests = {
   'full_start': {'tier': 'full'},
   'full_value': {'tier': 'full'},
   'gc': {'tier': 'full'},
+  'harness': {'tier': 'full'},
   'hidden': {'tier': 'full'},
   'hung_disk': {'tier': 'system', 'alone': true},
   'incidents': {'tier': 'full'},
@@ -144,6 +145,7 @@ not_over_etcd = {
   'it applies, but takes minutes: run it by hand': [
     'build', 'programs', 'postgres'],
   'it has an engine of its own': ['fs_memory'],
+  'it tests the test scripts': ['harness'],
 }
 # --full runs these tests over etcd, and --system runs the others.
 etcd_core = ['basics', 'timestamps', 'put', 'names']
