@@ -70,12 +70,12 @@ is "$(grep -cF " $mnt " /proc/self/mountinfo)" 1 "there is one mount, not two"
 kill -KILL "$daemon"
 within 60 dead "$daemon"
 export XDG_DATA_HOME=$work/data
-flags=noexec,sync${allow_other:+,allow_other}
-mount_background -o "$flags" "$mnt"
+mount_flags=noexec,sync${allow_other:+,allow_other}
+mount_background -o "$mount_flags" "$mnt"
 is "$? $(cat "$mnt/p")" "0 precious" "without store= the next mount takes the store of the dead one, not the default"
 kill -KILL "$daemon"
 within 60 dead "$daemon"
-fails_with 2 " mount -o store=$store,$flags $mnt'" "the command to mount again names all options" \
+fails_with 2 " mount -o store=$store,$mount_flags $mnt'" "the command to mount again names all options" \
   "$QUORUMFS" get "$mnt/p"
 mount_background "$mnt"
 is "$? $(cat "$mnt/p") $(findmnt -n -o OPTIONS "$mnt" | grep -o noexec)" "0 precious noexec" "without -o it is mounted as it was"

@@ -57,7 +57,7 @@ passes "a mountpoint that was there stays" test -d "$mnt"
 
 # Check the message of mount.sh when it cannot install packages. The PATH has only the tools that the script itself needs.
 mkdir "$work/bin"
-for tool in bash sh env id dirname cat mktemp rm printf grep sudo-absent; do
+for tool in bash sh env id dirname realpath cat mktemp rm printf grep sudo-absent; do
   ln -s "$(command -v "$tool")" "$work/bin/$tool" 2>/dev/null
 done
 ln -sf "$(command -v false)" "$work/bin/sudo"

@@ -149,15 +149,15 @@ def moved_back_without_stat(a, b):
     """a directory that the other host has moved can soon be renamed without a stat"""
     results = []
 
-    def is_not_stale():
-        results.append(outcome(os.rename, a / "done/job", a / "todo/job"))
+    def is_not_stale(source, target):
+        results.append(outcome(os.rename, source, target))
         return results[-1] != "ESTALE"
     for name in "todo", "todo/job", "done":
         (a / name).mkdir()
     for _ in range(20):
-        (b / "todo/job").rename(b / "done/job")
-        wait_until(is_not_stale)  # The daemon notifies the kernel in the background.
-        same(results[-1], None)
+        for source, target in (b / "todo/job", b / "done/job"), (a / "done/job", a / "todo/job"):
+            wait_until(lambda: is_not_stale(source, target))  # The daemon notifies the kernel in the background.
+            same(results[-1], None)
     print(f"excused: {results.count('ESTALE')} of {len(results)} renames of a moved directory failed with ESTALE")
 
 
