@@ -59,7 +59,7 @@ mkdir "$work/schema"
 perl -0777 -pe 's/\0schema\0/\0schemb\0/g' "$work/older/quorumfs" >"$work/schema/quorumfs"
 chmod 755 "$work/schema/quorumfs"
 QUORUMFS=$work/schema/quorumfs mount_store
-has "$("$new" status "$mnt" 2>&1 >/dev/null)" "which cannot read its store: to go over to it, see 'A store of" \
+has "$("$new" status "$mnt" 2>&1 >/dev/null)" "which cannot read its store: to go over to it, see 'Migrate an older store" \
   "status does not advise to mount again what the new program cannot read"
 unmount_store
 
