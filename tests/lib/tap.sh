@@ -71,9 +71,11 @@ not_ok() {
   [ $# -lt 2 ] || diag "$2"
 }
 
-# Bash calls this in a subshell. Without it, a mistyped check would silently vanish.
+# Bash calls this in a subshell. Without it, a mistyped check would silently vanish. It must use only
+# builtins, because a missing command here would call it again.
 command_not_found_handle() {
-  echo "$1: command not found" | tee -a "$work/lost-failures" >&2
+  echo "$1: command not found" >>"$work/lost-failures"
+  echo "$1: command not found" >&2
   return 127
 }
 

@@ -10,7 +10,7 @@ script_ends() {
 }
 script_ends 0 "a correct script passes" 'mount_store && kill_daemon && mount_store'
 script_ends 1 "a daemon that crashes fails the script" 'ulimit -c 0; mount_store && kill -SEGV "$daemon" && within 60 dead "$daemon"'
-script_ends 1 "so does a mistyped check" 'pases name true'
+script_ends 1 "so does a mistyped check" 'PATH=/nonexistent pases name true'
 script_ends 1 "so does a failed check in a subshell" ': "$(is 1 2 lost)"'
 script_ends 1 "so does an early exit" 'exit 0'
 

@@ -47,7 +47,7 @@ is "$?" 1 "one that fails is told by the exit status"
 
 # --- the container recipe, checked without a container runtime ---
 # With an empty PATH, packages_missing lists all packages that the build needs.
-wanted=$(PATH=/nonexistent packages_missing build 2>"$work/none" | sort | tr '\n' ' ')
+wanted=$(unset -f command_not_found_handle && PATH=/nonexistent packages_missing build 2>"$work/none" | sort | tr '\n' ' ')
 given=$(sed -n '/apt-get install/,/[^\\]$/p' Dockerfile | tr -s ' \\' '\n' | grep -xE 'gcc|fuse3|meson|ninja-build|pkg-config|protobuf-c-compiler|glib-networking|lib.*-dev' | sort | tr '\n' ' ')
 is "$given" "$wanted" "the image has the packages that the build needs"
 built=$(sed -n '/meson setup/,$p' Dockerfile | tr -d '\\\n' | tr -s ' ' | sed 's/.*cd .src && //; s,/build,build-install,g')
