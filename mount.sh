@@ -42,18 +42,15 @@ fail() {
 
 # Runs a command and shows its output only if it fails. On a terminal it also shows ninja's progress.
 quietly() {
-  local log status=0
   log=$(mktemp)
-  exec 8>"$log" 7<"$log" && rm -f "$log" # An interruption then leaves no file behind.
+  trap 'rm -f "$log"' EXIT
   # Without pdeathsig the command would continue if this script were killed.
-  setpriv --pdeathsig TERM "$@" </dev/null > >(tee /dev/fd/8 | show_progress) 2>&1 || status=$?
-  wait $! || true
-  if [ "$status" -ne 0 ]; then
-    cat <&7 >&2
+  if ! setpriv --pdeathsig TERM "$@" 2>&1 </dev/null | tee "$log" | show_progress; then
+    cat "$log" >&2
     printf 'mount.sh: building failed: %s\n' "$*" >&2
     exit 1
   fi
-  exec 7<&- 8>&-
+  rm -f "$log" # The trap does not run when the script ends with exec.
 }
 
 show_progress() {
