@@ -84,7 +84,7 @@ typedef struct {
 
 /* Records a start of the store that proceeded without reaching all nodes. The entry applies to a
  * key if the nodes that were reached must have seen every version of the key that was
- * acknowledged under the first `n_sets` entries of QfsView.unsettled. For such a key, any other
+ * acknowledged under the first `n_sets` entries of QfsView.non_durable. For such a key, any other
  * write from before the start is discarded when it turns up later. */
 typedef struct {
   guint64 below; /* Lowest sequence number that was issued by this start or later. */

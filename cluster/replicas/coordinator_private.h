@@ -205,7 +205,7 @@ struct QfsCoordinator {
      * (replica.h). */
     guint64 wake_seq, idle_seq;
     guint64 idle_seq_sent; /* Highest idle marker that every in-sync node has received. */
-    QfsNodeSet wake_acked; /* Nodes that know that the store has left the idle state. */
+    QfsNodeSet wake_acked; /* Nodes that have recorded that writes have resumed. */
     /* Nodes that have recorded on stable storage that the store has left the idle state. */
     QfsNodeSet wake_synced;
     /* TRUE if nodes are asked to record the end of the idle state on stable storage. */

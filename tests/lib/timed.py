@@ -1,8 +1,9 @@
 """Support for checks that hold only if the caller is fast enough.
 
-Some promises of the mount have a time limit. For example, a reader that pauses for more than a second
-while its file is overwritten continues in the new content. A test cannot control the daemon's clock, so such a check runs
-only with TIMED=1, which the soak tier sets, and it reports how many slow samples it discarded.
+Some promises of the mount have a time limit. For example, a reader that pauses for more than a
+second while its file is overwritten continues in the new content. A test cannot control the daemon's
+clock, so such a check runs only with TIMED=1, which the soak tier sets, and it reports how many
+slow samples it discarded.
 """
 import os
 import time
@@ -11,9 +12,9 @@ TIMED = bool(os.environ.get("TIMED"))
 ATTEMPTS_MAX = 50
 
 
-def report_excused(count, total, description):
+def report_excused(count, total, description, file=None):
     """Prints the line that tests/lib/report.py collects."""
-    print(f"# excused: {count} of {total} {description}", flush=True)
+    print(f"# excused: {count} of {total} {description}", file=file, flush=True)
 
 
 class Stopwatch:

@@ -37,11 +37,12 @@ import sys
 import threading
 import time
 
+from timed import TIMED, report_excused
+
 MODE = "crash"
 ROOT = ""
 ABSENT = None
 DIRECTORY = "directory"
-TIMED = bool(os.environ.get("TIMED"))
 CREATION_SECONDS = 1  # Must match QFS_CREATION_US.
 
 
@@ -581,8 +582,7 @@ def main():
             print("bad" if problems else "good", len(problems), flush=True)
     if TIMED:
         slow = traffic.creations_were_slow
-        print(f"# excused: {sum(slow)} of {len(slow)} new files took a second to write and could have been stored empty",
-              file=sys.stderr)
+        report_excused(sum(slow), len(slow), "new files took a second to write and could have been stored empty", sys.stderr)
 
 
 main()

@@ -22,12 +22,13 @@ import sys
 import time
 import zlib
 
+from timed import TIMED
+
 WORKERS_PER_MOUNT = 2
 # A CALM key changes so rarely that the kernels cache it. Some keys are overwritten, and others are replaced by rename.
 BUSY = ["written", "renamed", "d/written", "d/renamed"]
 CALM = [f"calm{i}/{name}" for i in range(6) for name in ("written", "renamed")]
 OPERATIONS_PER_LOG = 500  # After this many operations, all workers race to create a new log.
-TIMED = bool(os.environ.get("TIMED"))
 OUTAGES = {errno.EIO, errno.EHOSTDOWN, errno.ETIMEDOUT}
 
 # `end` is infinite for a failed operation, because a failed change may take effect at any later time, or never.

@@ -114,10 +114,10 @@ def write(saved):
     made = {}
     for i in range(len(saved), len(saved) + 8):
         # The snapshot is taken when the writers have done about half of their next steps.
-        halfway = (i - len(saved)) * STEPS_PER_SNAPSHOT + STEPS_PER_SNAPSHOT // 2
+        middle_step = (i - len(saved)) * STEPS_PER_SNAPSHOT + STEPS_PER_SNAPSHOT // 2
         for writer in writers:
             writer.steps.release(STEPS_PER_SNAPSHOT)
-        while all(writer.is_alive() for writer in writers) and min(writer.ended for writer in writers) < halfway:
+        while all(writer.is_alive() for writer in writers) and min(writer.ended for writer in writers) < middle_step:
             time.sleep(0.001)
         ended = [writer.ended for writer in writers]
         os.mkdir(f"{SNAPSHOTS}/s{i}")

@@ -239,7 +239,7 @@ def race():
         return 0
 
     def put():
-        # The exchanges are even in number, so the puts that come after the last one are allowed.
+        # An even number of exchanges restores the original names, so every put after the last exchange is allowed.
         allowed = done = 0
         while done < puts or (allowed == 0 and done < 1000 * puts):
             done += 1

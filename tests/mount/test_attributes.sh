@@ -114,13 +114,7 @@ if root:
     os.close(fd)
     point(os.listxattr("prog") == ["user.stays"], "also through a descriptor for reading and writing")
 END
-while read -r line; do
-  case $line in
-  "ok - "*) ok "${line#ok - }" ;;
-  "not ok - "*) not_ok "${line#not ok - }" ;;
-  *) diag "$line" ;;
-  esac
-done < <(cd "$mnt" && limited 200 python3 "$work/attributes.py" 2>&1 || echo "not ok - the program ended with $?")
+HANG_SECONDS=200 relay_points env -C "$mnt" python3 "$work/attributes.py"
 
 unmount_store
 mount_store "" || exit 1

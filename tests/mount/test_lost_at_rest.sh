@@ -69,7 +69,7 @@ unmount_store
 cp -a "$store" "$work/begun"
 
 quiet() { # With TIMED=1, waits for three seconds in short steps, so that a stall of the machine counts as one step.
-  [ -z "${TIMED-}" ] || for _ in {1..30}; do sleep 0.1; done
+  ! is_timed || for _ in {1..30}; do sleep 0.1; done
 }
 # Each of these functions ends the daemon in one way. The resulting state of the store is kept in $work/WAY.
 unmounted() { "$QUORUMFS" umount "$mnt"; wait "$daemon"; }
@@ -90,7 +90,7 @@ for way in unmounted terminated killed without_power; do
   fi
   mount_store history_step=3600000 || exit 1 # No automatic snapshot may become due while the store is idle.
   python3 "$work/keys.py" "$mnt" write newest
-  [ -n "${TIMED-}" ] || passes "$way: the writes become durable" within 60 is_settled
+  is_timed || passes "$way: the writes become durable" within 60 is_settled
   "$way"
   mv "$store" "$work/$way"
   rm -rf "$live"

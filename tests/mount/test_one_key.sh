@@ -66,7 +66,7 @@ result=$(tail -n 1 "$work/result")
 is "$status" 0 "4 writers and 4 readers of one key, by $method: $result"
 [ "$status" -eq 0 ] || diag "$(head -20 "$work/wrong")"
 read -r _ _ reads _ <<<"$result"
-passes "the readers ran beside the writers" test "$reads" -gt 0
+passes "the readers ran beside the writers" test "$reads" -gt "$(scaled 100)"
 counted
 if [ "$opens" -ge 1000 ] && [ "$opens" -le 1005 ] && [ "$others" -le 40 ]; then
   ok "the quiet key is still one request a get"

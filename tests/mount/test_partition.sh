@@ -14,7 +14,7 @@ limit_ms=$((2 * request_timeout_ms + 10000)) # Only a request without a deadline
 part() { "$QUORUMFS" partition "$mnt" "$1"; }
 partition() { cat "$mnt/.quorumfs/partition"; }
 has_no_quorum() { grep -q '^quorum *NO' "$mnt/.quorumfs/status"; }
-took_less() { [ -z "${TIMED-}" ] || passes "$3" test "$1" -lt "$2"; } # MS LIMIT_MS NAME
+took_less() { ! is_timed || passes "$3" test "$1" -lt "$2"; } # MS LIMIT_MS NAME
 round=0
 expected=()
 

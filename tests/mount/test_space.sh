@@ -160,13 +160,7 @@ point(error_of(os.lseek, sparse, 0, os.SEEK_DATA) == "ENXIO" and os.fstat(sparse
 fallocate(sparse, ZERO, 0, 1 << 41)
 point(os.fstat(sparse).st_size == 1 << 41 and os.pread(sparse, 4, 1 << 39) == bytes(4), "a long range of zeros")
 END
-while read -r line; do
-  case $line in
-  "ok - "*) ok "${line#ok - }" ;;
-  "not ok - "*) not_ok "${line#not ok - }" ;;
-  *) diag "$line" ;;
-  esac
-done < <(limited 200 python3 "$work/space.py" "$mnt" 2>&1 || echo "not ok - the program ended with $?")
+HANG_SECONDS=200 relay_points python3 "$work/space.py" "$mnt"
 
 rm -f "$mnt"/*
 "$QUORUMFS" gc "$mnt" >/dev/null

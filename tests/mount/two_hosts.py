@@ -22,6 +22,8 @@ import threading
 import time
 import traceback
 
+from timed import TIMED
+
 CASES = []
 case = CASES.append
 NOBODY = 65534
@@ -35,7 +37,7 @@ def root_case(check):
 
 
 def timing_case(check):
-    if os.environ.get("TIMED"):
+    if TIMED:
         case(check)
 
 

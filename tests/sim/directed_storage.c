@@ -246,7 +246,7 @@ static gboolean put_lost(Disk *disk, guint64 i) {
 }
 
 static void test_lost_chunk(void) {
-  /* A replica is told to mark a chunk as lost. It must keep a good copy if it has one, and
+  /* A request marks a chunk as lost. The replica must keep a good copy if it has one, and
    * otherwise reads of the chunk must fail. Scans must report both cases correctly. */
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_chunk_free);
   g_autoptr(GError) error = NULL;

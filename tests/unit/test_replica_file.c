@@ -448,7 +448,7 @@ static void checkpoint_bounds_log(Fixture *fixture, gconstpointer data) {
 }
 
 /* When disk space is low, a checkpoint truncates a long WAL to its reserved size. The old frames
- * that remain must not bring back older versions after a crash. */
+ * that remain must not restore older versions after a crash. */
 static void cut_log_counts_no_more(Fixture *fixture, gconstpointer data) {
   guint64 timestamp = 0;
   fixture_close(fixture);
