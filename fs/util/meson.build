@@ -9,5 +9,6 @@ fs_sources += files(
   'printable.c',
   'shell.c',
   'snapshot_name.c',
+  'suggest.c',
   'timer.c',
 )

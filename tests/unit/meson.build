@@ -9,7 +9,7 @@ unit_tests = [
     'repair', 'starts', 'store', 'options']],
   [fs_dep, [
     'busiest', 'errno_map', 'events', 'log', 'moments', 'verdict', 'xattrs',
-    'control', 'mount_users', 'top_frame']],
+    'control', 'mount_users', 'suggest', 'top_frame']],
 ]
 # Sources that a test needs and that are not in its library.
 further_sources = {
