@@ -3,7 +3,7 @@
 # journal's sockets with its own, in a private mount namespace.
 . "$(dirname "$0")/../lib/tap.sh"
 if [ "$(id -u)" -ne 0 ]; then
-  skip "the journal" "only root"
+  skip "logging to the systemd journal" "only root"
   finish
 fi
 
@@ -49,18 +49,19 @@ export -f use_journal has_both_ends within
 export work mnt store QUORUMFS
 timeout 240 unshare -m bash -c use_journal 2>"$work/said"
 if [ "$?" -eq 77 ]; then
-  skip "the journal" "no /run of our own here"
+  skip "logging to the systemd journal" "no /run of our own here"
   finish
 fi
 about="QUORUMFS_MOUNT=$mnt"
 has_line() { # NAME LINE
   if grep -qxF -- "$2" "$work/messages"; then ok "$1"; else not_ok "$1" "$(cat "$work/messages" "$work/said")"; fi
 }
-has_line "a message has its level and the mount" "MESSAGE=unmounted $mnt|PRIORITY=5|$about|SYSLOG_IDENTIFIER=quorumfs"
-has_line "one about a node has that" \
+has_line "a journal entry has fields for the priority and the mount point" \
+  "MESSAGE=unmounted $mnt|PRIORITY=5|$about|SYSLOG_IDENTIFIER=quorumfs"
+has_line "a journal entry about a node has the field QUORUMFS_NODE" \
   "MESSAGE=node 2 is not evicted: it is in use; take it down first|PRIORITY=4|$about|QUORUMFS_NODE=2|SYSLOG_IDENTIFIER=quorumfs"
 is "$(grep -c "^MESSAGE=put of 'colour' failed: .*|PRIORITY=4|QUORUMFS_KEY=colour|$about|SYSLOG" "$work/messages")" 1 \
-  "one about a key has that"
+  "a journal entry about a key has the field QUORUMFS_KEY"
 is "$(grep -c "^MESSAGE=unmounted $mnt|" "$work/messages")" 2 \
-  "so has a daemon in the foreground whose standard error is the journal"
+  "a foreground daemon also logs these fields if its standard error is the journal"
 finish

@@ -18,7 +18,7 @@ process = libc.syscall(434, pid, 0)
 def target(fd):
     try:
         return os.readlink(f"/proc/{pid}/fd/{fd}")
-    except FileNotFoundError:  # closed meanwhile
+    except FileNotFoundError:  # The descriptor was closed in the meantime.
         return None
 held = [libc.syscall(438, process, int(fd), 0) for fd in os.listdir(f"/proc/{pid}/fd") if target(fd) == "/dev/fuse"]
 print("held" if held and min(held) >= 0 else "failed: " + os.strerror(ctypes.get_errno()), flush=True)
@@ -34,12 +34,12 @@ gone() { timeout -k 1 10 stat "$mnt/k" 2>&1 | grep -q 'not connected'; }
 echo value >"$mnt/k"
 has_watcher() { [ "$(watcher "$daemon" | wc -l)" = 1 ]; }
 within 60 has_watcher
-is "$(watcher "$daemon" | wc -l)" 1 "the daemon has a watcher"
+is "$(watcher "$daemon" | wc -l)" 1 "the daemon has a watcher process"
 # The watcher may still be closing the descriptors that it inherited.
-holds_else() { readlink "/proc/$(watcher "$daemon")"/fd/* | grep -v '/abort$'; }
-within 60 not holds_else
-is "$(holds_else)" "" "which holds nothing else open"
-is "$(grep -F "$store" "/proc/$(watcher "$daemon")/maps")" "" "nor anything of the store in its memory"
+other_open_files() { readlink "/proc/$(watcher "$daemon")"/fd/* | grep -v '/abort$'; }
+within 60 not other_open_files
+is "$(other_open_files)" "" "the watcher has only the FUSE abort file open"
+is "$(grep -F "$store" "/proc/$(watcher "$daemon")/maps")" "" "the watcher maps no file of the store"
 
 coproc HOLDER { hold_device "$daemon"; }
 # shellcheck disable=SC2154
@@ -47,15 +47,15 @@ holder=$HOLDER_PID
 echo "$holder" >>"$work/pids"
 read -r line <&"${HOLDER[0]}"
 if ! is_root && [ "$line" = "failed: Operation not permitted" ]; then
-  skip "another process holds the daemon's device" "needs root" # The kernel may restrict ptrace.
+  skip "another process keeps the daemon's /dev/fuse descriptor open" "needs root" # The kernel may restrict ptrace.
 else
-  is "$line" held "another process holds the daemon's device"
+  is "$line" held "another process keeps the daemon's /dev/fuse descriptor open"
 fi
 guard=$(watcher "$daemon")
 kill -9 "$daemon"
-passes "who uses the mount is told at once" within 60 gone
-passes "the watcher has ended" within 60 ended "$guard"
-passes "umount works" limited 60 "$QUORUMFS" umount "$mnt"
+passes "access to the mount fails instead of hanging after the daemon is killed" within 60 gone
+passes "the watcher exits after the daemon is killed" within 60 ended "$guard"
+passes "umount succeeds after the daemon is killed" limited 60 "$QUORUMFS" umount "$mnt"
 mount_store || exit 1
 
 kill "$holder"
@@ -81,14 +81,14 @@ for ((round = 1; round <= ${KILL_ROUNDS:-10}; round++)); do
   done
   within 60 has_watcher || not_ok "round $round: the daemon has a watcher"
   guard=$(watcher "$daemon")
-  within 60 has_cycles $((10 + RANDOM % 30)) || not_ok "round $round: the names change before the kill"
+  within 60 has_cycles $((10 + RANDOM % 30)) || not_ok "round $round: files are created, renamed and removed before the kill"
   [ $((round % 2)) -eq 0 ] || kill -9 "$guard" 2>/dev/null
   kill -9 "$daemon"
   touch "$work/stop"
   limited 60 "$QUORUMFS" umount --lazy "$mnt" >/dev/null 2>&1 || hung=$((hung + 1))
   wait "${loops[@]}"
-  mount_store || { not_ok "round $round: mounts again"; break; }
+  mount_store || { not_ok "round $round: the store mounts again"; break; }
 done
-is "$hung" 0 "umount never hangs after a kill among changing names ($((round - 1)) rounds)"
-is "$(cat "$mnt/k")" value "the store serves"
+is "$hung" 0 "umount never hangs after a kill during file operations ($((round - 1)) rounds)"
+is "$(cat "$mnt/k")" value "a file is readable after all the kills"
 finish

@@ -17,13 +17,13 @@ for ((round = 1; round <= rounds; round++)); do
   operations=$((operations + ${answer#* }))
   kill_daemon
   : >"$work/log"
-  mount_store $options || { not_ok "mounts again after kill $round"; break; }
+  mount_store $options || { not_ok "the store mounts again after kill $round"; break; }
   tell verify
   [ "$answer" = "good 0" ] || { diag "kill $round: $answer; $(tail -30 "$work/log")"; bad=$((bad + 1)); }
   if [ $((round % 50)) -eq 0 ] || [ "$round" -eq "$rounds" ]; then
-    is "$bad" 0 "after $round kills everything acknowledged was there ($operations operations)"
+    is "$bad" 0 "every acknowledged change survives $round kills of the daemon ($operations operations)"
     within 60 is_settled
-    agreement 3 "and all owners hold the same rows"
+    agreement 3 "all replicas agree after the kills"
   fi
 done
 stop_traffic

@@ -18,8 +18,8 @@ top, entries, churn, attributes = sys.argv[1], int(sys.argv[2]), sys.argv[3] == 
 stop, changes = threading.Event(), 0
 
 
-def come_and_go():
-    """Names before, between and after those that stay; two of three are gone again."""
+def create_and_remove():
+    """Creates names that sort before, between and after the permanent ones, and removes two of every three."""
     global changes
     while not stop.is_set():
         name = "%s%d" % ("-5z"[changes % 3], entries + changes)
@@ -31,7 +31,7 @@ def come_and_go():
 
 
 seen, wrong, others = bytearray(entries // 8 + 1), [], 0
-threads = [threading.Thread(target=come_and_go)] if churn else []
+threads = [threading.Thread(target=create_and_remove)] if churn else []
 for t in threads:
     t.start()
 with os.scandir(top) as listing:
@@ -50,7 +50,7 @@ for t in threads:
     t.join()
 count = sum(bin(byte).count("1") for byte in seen)
 peak_mib = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss // 1024
-print("%d changes meanwhile, %d other names, at most %d MiB" % (changes, others, peak_mib), file=sys.stderr)
+print("%d concurrent changes, %d other names, at most %d MiB" % (changes, others, peak_mib), file=sys.stderr)
 print(count, "of", entries, wrong[:5], "small" if peak_mib < 40 else "at most %d MiB" % peak_mib)
 END
 
@@ -62,21 +62,22 @@ listed() {
   grown=$((($(resident_kib) - before) / 1024))
   diag "$3: $(($(now_ms) - started)) ms, $(cat "$work/listed"); the daemon grew by $grown MiB to $(($(resident_kib) / 1024)) MiB"
 }
-listed quiet names "all names, each once"
-passes "in constant memory of the daemon" test "$grown" -lt 32
-listed churn names "also while others come and go"
-listed quiet attributes "all names with their attributes"
-passes "in constant memory of the daemon" test "$grown" -lt 48
-is "$(find "$dir" -type f -name '[0-9]*' ! -name "5$entries*" -size 5c | wc -l)" "$entries" "find finds all"
-listed churn attributes "attributes, while others come and go"
+listed quiet names "a large listing returns each name exactly once"
+passes "listing the names grows the daemon by less than 32 MiB" test "$grown" -lt 32
+listed churn names "a listing returns each name once while other files are created and removed"
+listed quiet attributes "a large listing with attributes returns each name exactly once"
+passes "listing with attributes grows the daemon by less than 48 MiB" test "$grown" -lt 48
+is "$(find "$dir" -type f -name '[0-9]*' ! -name "5$entries*" -size 5c | wc -l)" "$entries" \
+  "find lists every file of a large directory"
+listed churn attributes "a listing with attributes is complete while other files are created and removed"
 started=$(now_ms)
 limited "$WATCHDOG_SECONDS" rm -rf "$dir"
-is "$?" 0 "rm -rf"
+is "$?" 0 "rm -rf of a large directory succeeds"
 diag "rm -rf: $(($(now_ms) - started)) ms; the daemon has $(($(resident_kib) / 1024)) MiB"
-passes "misses nothing" test ! -e "$dir"
+passes "the large directory is gone after rm -rf" test ! -e "$dir"
 mkdir "$dir"
-is "$(ls -A "$dir")" "" "and a new directory of that name is empty"
+is "$(ls -A "$dir")" "" "a new directory with the name of the removed one is empty"
 unmount_store
 mount_store "cached_names=$cached_names" || exit 1
-is "$(ls -A "$dir")" "" "also at the next mount"
+is "$(ls -A "$dir")" "" "the new directory is still empty after a remount"
 finish

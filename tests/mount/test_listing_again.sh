@@ -7,7 +7,9 @@ mount_store || exit 1
 dir=$mnt/d
 files=$(scaled 3000)
 
-asked() { awk '/^quorumfs_fuse_requests_total.*"(lookup|getattr|getxattr)"/ { n += $2 } END { print n }' "$mnt/.quorumfs/metrics"; }
+count_requests() {
+  awk '/^quorumfs_fuse_requests_total.*"(lookup|getattr|getxattr)"/ { n += $2 } END { print n }' "$mnt/.quorumfs/metrics"
+}
 few() { # NAME
   if is_over_etcd; then skip "$1" "the kernel keeps no names of a shared store"; else passes "$1" test "$requests" -lt 60; fi
 }
@@ -17,12 +19,12 @@ mkdir "$dir"
 (cd "$dir" && for ((i = 0; i < files; i++)); do echo "$i" >"f$i"; done)
 setfacl -m u:12345:r "$dir/f1"
 shown >"$work/first"
-before=$(asked)
+before=$(count_requests)
 shown >"$work/second"
-requests=$(($(asked) - before))
-few "listed again, $files files cost a handful of requests ($requests)"
-is "$(cat "$work/second")" "$(cat "$work/first")" "and the list is the same"
-has "$(grep ' f1$' "$work/second")" "+ " "with the mark of an access list"
+requests=$(($(count_requests) - before))
+few "a second listing of $files files needs fewer than 60 requests ($requests)"
+is "$(cat "$work/second")" "$(cat "$work/first")" "the second listing equals the first"
+has "$(grep ' f1$' "$work/second")" "+ " "the second listing marks the file that has an ACL"
 
 # `>` invalidates the cached size but not the cached mode. Otherwise the next open would need a GETATTR (fs/ops/open.c).
 getattrs() { awk '/^quorumfs_fuse_requests_total.*"getattr"/ { print $2 }' "$mnt/.quorumfs/metrics"; }
@@ -32,7 +34,7 @@ for writer in 1 2 3; do
   (env test -s "$mnt/rewritten" && for ((i = $(scaled 100); i > 0; i--)); do echo "$writer" >"$mnt/rewritten"; done)
 done
 requests=$(($(getattrs) - before))
-few "300 puts of three processes ask for attributes a few times ($requests)"
+few "300 overwrites by three processes need fewer than 60 getattr requests ($requests)"
 
 # Change the files in various ways, and compare the listing with one that is made with an empty kernel cache.
 cd "$dir" || exit 1
@@ -57,27 +59,28 @@ exec 9>&-
 cd / || exit 1
 line() { grep " $1\$" "$work/third" | awk '{ print $1, $2, $3, $4, $5 }'; }
 me="$(id -u) $(id -g)"
-is "$(line f1)" "-rw-r--r-- 1 $me 2" "an access list that was removed"
-is "$(line f2)" "-rw-r--r-- 1 $me 6" "a value that was appended to"
-is "$(line f3)" "-rw-r--r-- 1 $me 10" "a value that was put by command"
-is "$(line f4)" "-rw------- 1 $me 2" "a mode"
-needs_root "an owner" && is "$(line f5)" "-rw-r--r-- 1 12345 12346 2" "an owner"
-has "$(grep ' f6$' "$work/third")" "2001-02-03 04:05:06.789" "a time"
-has "$(line f7)" "+ 1 $me 2" "a new access list"
-is "$(line f8)$(line f9)$(line f11)$(line f12)" "" "names that were taken away, also by command"
-is "$(line f10), $(line linked)" "-rw-r--r-- 2 $me 3, -rw-r--r-- 2 $me 3" "a second name"
-is "$(line new)" "-rw-r--r-- 1 $me 10" "a name that was made by command"
-is "$(line f14)" "-rw-r--r-- 1 $me 12345" "a size"
-is "$(line f15)" "drwxr-xr-x 1 $me 0" "a directory in place of a file"
+is "$(line f1)" "-rw-r--r-- 1 $me 2" "a repeated listing shows that an ACL was removed"
+is "$(line f2)" "-rw-r--r-- 1 $me 6" "a repeated listing shows the size after an append"
+is "$(line f3)" "-rw-r--r-- 1 $me 10" "a repeated listing shows the size after quorumfs put"
+is "$(line f4)" "-rw------- 1 $me 2" "a repeated listing shows a changed mode"
+needs_root "a repeated listing shows a changed owner" &&
+  is "$(line f5)" "-rw-r--r-- 1 12345 12346 2" "a repeated listing shows a changed owner"
+has "$(grep ' f6$' "$work/third")" "2001-02-03 04:05:06.789" "a repeated listing shows a changed mtime"
+has "$(line f7)" "+ 1 $me 2" "a repeated listing shows a new ACL"
+is "$(line f8)$(line f9)$(line f11)$(line f12)" "" "a repeated listing omits files that were deleted or renamed"
+is "$(line f10), $(line linked)" "-rw-r--r-- 2 $me 3, -rw-r--r-- 2 $me 3" "a repeated listing shows a new hard link"
+is "$(line new)" "-rw-r--r-- 1 $me 10" "a repeated listing shows a file that quorumfs put created"
+is "$(line f14)" "-rw-r--r-- 1 $me 12345" "a repeated listing shows the size after truncate"
+is "$(line f15)" "drwxr-xr-x 1 $me 0" "a repeated listing shows a directory that replaced a file"
 
 shown >"$work/known"
 unmount_store && mount_store || exit 1
 shown >"$work/fresh"
-is "$(diff "$work/known" "$work/fresh")" "" "the list is the one that a kernel without memory gets"
+is "$(diff "$work/known" "$work/fresh")" "" "a listing with a warm kernel cache equals one after a remount"
 
 # After the first 512 names, the daemon reads the next names ahead, here from 1024 on. The listing must still show later changes
 # to those files, even though the kernel has not looked them up.
-at_full_size "names that are read ahead" || finish
+at_full_size "read-ahead of directory entries" || finish
 mkdir "$mnt/ahead"
 (cd "$mnt/ahead" && for ((i = 10000; i < 13000; i++)); do echo "$i" >"$i"; done)
 unmount_store && mount_store || exit 1
@@ -99,6 +102,6 @@ os.rename(top, top + "-moved")
 print(begun + [entry.name for entry in scan] == names)
 END
 python3 "$work/ahead.py" "$QUORUMFS" "$mnt/ahead" >"$work/ahead"
-is "$(sed -n 1p "$work/ahead")" "3000 True 17 False 3" "what was read ahead is not shown once it changed"
-is "$(sed -n 2p "$work/ahead")" "True" "a directory that is renamed meanwhile is listed to the end"
+is "$(sed -n 1p "$work/ahead")" "3000 True 17 False 3" "a listing shows changes to entries that the daemon had read ahead"
+is "$(sed -n 2p "$work/ahead")" "True" "a directory that is renamed during a listing is listed completely"
 finish

@@ -9,29 +9,31 @@ shown() { bash -c "$("$QUORUMFS" status "$mnt" | tail -1)"; } # Runs the command
 
 # ---- with a log file ----
 "$QUORUMFS" mount -q -o "store=$store,timeout=30000,log=$work/messages" "$mnt" || exit 1
-passes "log=FILE has the messages, with their times" within 60 said "$work/messages" "notice: serving $mnt from $store"
-is "$(stat -c %a "$work/messages")" 600 "it is for its owner, as it may name keys"
+passes "log=FILE writes timestamped messages to the file" within 60 said "$work/messages" "notice: serving $mnt from $store"
+is "$(stat -c %a "$work/messages")" 600 "only the owner can read the log file"
 has "$("$QUORUMFS" status "$mnt")" "log        no warnings since the mount" "status says that there are no warnings"
 mv "$work/messages" "$work/messages.1"
-passes "a fault" not "$QUORUMFS" nodes "$mnt" 2 evict
-passes "the file is made again when it was renamed" within 60 said "$work/messages" "warning: node 2 is not evicted: .*"
-is "$(grep -c evicted "$work/messages.1")" 0 "and the former one is left alone"
-is "$(shown)" "$(cat "$work/messages")" "status ends with the command that shows it"
-passes "last-error carries its time" said "$mnt/.quorumfs/last-error" "warning: node 2 is not evicted: .*"
-passes "and status tells how old it is" grep -Eqx 'log        last warning (just now|[0-9]+ (second|minute)s? ago)' "$mnt/.quorumfs/status"
-is "$("$QUORUMFS" nodes "$mnt" | wc -l)" 6 "the table of nodes is only that"
+passes "evicting a running node fails, which logs a warning" not "$QUORUMFS" nodes "$mnt" 2 evict
+passes "the log file is re-created after it is renamed" within 60 said "$work/messages" "warning: node 2 is not evicted: .*"
+is "$(grep -c evicted "$work/messages.1")" 0 "the renamed log file gets no new messages"
+is "$(shown)" "$(cat "$work/messages")" "status ends with a command that prints the log file"
+passes "last-error includes the time of the warning" said "$mnt/.quorumfs/last-error" "warning: node 2 is not evicted: .*"
+passes "status reports the age of the last warning" \
+  grep -Eqx 'log        last warning (just now|[0-9]+ (second|minute)s? ago)' "$mnt/.quorumfs/status"
+is "$("$QUORUMFS" nodes "$mnt" | wc -l)" 6 "the nodes command prints only the table of nodes"
 "$QUORUMFS" umount "$mnt"
-passes "the end is in the file when umount returns" said "$work/messages" "notice: unmounted $mnt"
+passes "the unmount is in the log file when umount returns" said "$work/messages" "notice: unmounted $mnt"
 
 # ---- without a log file ----
 mount_store || exit 1
-passes "without a file the latest messages are below .quorumfs" within 60 said "$mnt/.quorumfs/log" "notice: serving $mnt from $store"
-is "$(shown)" "$(cat "$mnt/.quorumfs/log")" "and status names that"
-passes "in 80 columns" not grep -Eq '^log.{78}|^ {11}cat .{66}' <("$QUORUMFS" status "$mnt")
+passes "without log=, the latest messages are in .quorumfs/log" \
+  within 60 said "$mnt/.quorumfs/log" "notice: serving $mnt from $store"
+is "$(shown)" "$(cat "$mnt/.quorumfs/log")" "without log=, status ends with a command that prints .quorumfs/log"
+passes "the lines about the log in status fit in 80 columns" not grep -Eq '^log.{78}|^ {11}cat .{66}' <("$QUORUMFS" status "$mnt")
 for ((i = 0; i < 120; i++)); do echo nonsense >"$mnt/.quorumfs/gc"; done 2>/dev/null
-is "$(wc -l <"$mnt/.quorumfs/log")" 100 "100 are kept"
+is "$(wc -l <"$mnt/.quorumfs/log")" 100 ".quorumfs/log keeps the last 100 messages"
 if [ "$(id -u)" -eq 0 ]; then
-  is "$(stat -c %a "$mnt/.quorumfs/log")" 400 "for who mounted the store"
+  is "$(stat -c %a "$mnt/.quorumfs/log")" 400 "only the user who mounted the store can read .quorumfs/log"
 fi
 unmount_store
 
@@ -64,17 +66,17 @@ try_journal() {
 export -f in_own_dev try_background try_journal within
 export work mnt store QUORUMFS
 if [ "$(id -u)" -ne 0 ]; then
-  skip "a system without a log, and one with a journal" "only root"
+  skip "logging without a system log, and with the journal" "only root"
 else
   output=$(timeout 120 unshare -m bash -c 'in_own_dev try_background')
   if [ "$?" -eq 77 ]; then
-    skip "a system without a log, and one with a journal" "no /dev of our own here"
+    skip "logging without a system log, and with the journal" "no /dev of our own here"
   else
     # The indentation of this line depends on the length of the temporary directory's name.
     is "${output#           }" "cat $mnt/.quorumfs/log
-1" "in a container without a system log nothing is lost"
+1" "without a system log, status points to .quorumfs/log, which has the messages"
     is "$(timeout 120 unshare -m bash -c 'in_own_dev try_journal')" "           journalctl -t quorumfs
-1" "where there is a journal status names that"
+1" "with the systemd journal, status points to journalctl"
   fi
 fi
 finish

@@ -18,7 +18,7 @@ kinds=(gone empty older)
 program=$QUORUMFS
 
 cat >"$work/keys.py" <<'END'
-"""keys.py DIRECTORY write VALUE | use VALUE: makes 100 keys; or does everything with them. One line for what is wrong."""
+"""keys.py DIRECTORY write VALUE | use VALUE: creates 100 keys, or reads, lists, overwrites and deletes them."""
 import os, sys
 top, what, value = sys.argv[1:]
 names = [f"key{i}" for i in range(100)]
@@ -118,7 +118,7 @@ try_without() { # WAY NODE NODE KIND: mounts the store after the loss of two nod
   echo "$pid" >>"$work/pids"
   within 120 began "$place/out" "$pid"
   if ! grep -q '^mounted' "$place/out"; then
-    echo "$1, nodes $2 and $3 $4: does not serve: $(tail -1 "$place/log")"
+    echo "$1, nodes $2 and $3 $4: the mount failed: $(tail -1 "$place/log")"
   elif ! said=$(timeout 120 python3 "$work/keys.py" "$place/mnt" use newest 2>&1); then
     echo "$1, nodes $2 and $3 $4: $said"
   fi
@@ -141,6 +141,6 @@ for way in unmounted terminated killed without_power; do
     done
     wait "${tries[@]}"
   done
-  is "$(cat "$work/$way.wrong")" "" "$way: without any two nodes everything is there, and goes on ($tried losses)"
+  is "$(cat "$work/$way.wrong")" "" "$way: all keys stay readable and writable after the loss of two nodes ($tried cases)"
 done
 finish

@@ -6,54 +6,54 @@ export QUORUMFS_BUILD_DIR
 script=$top/mount.sh
 remember_daemon() { sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' "$mnt/.quorumfs/status.json" >>"$work/pids"; }
 
-has "$("$script" --help)" "Usage: mount.sh" "--help"
-fails_with 2 "mountpoint is missing" "no mountpoint" "$script"
-fails_with 2 "--wibble" "an unknown flag" "$script" --wibble "$mnt"
-fails_with 2 "needs options" "-o without options" "$script" -o
-fails_with 2 "takes no options" "-u with -o" "$script" -u -o sync "$mnt"
-fails_with 2 "wibble" "an unknown option" "$script" -o "store=$store,wibble" "$work/new"
-fails_with 2 "replicas=4" "replicas=4 of nodes=3" "$script" -o "store=$store,nodes=3,replicas=4" "$work/new"
+has "$("$script" --help)" "Usage: mount.sh" "mount.sh --help prints the usage"
+fails_with 2 "mountpoint is missing" "mount.sh requires a mount point" "$script"
+fails_with 2 "--wibble" "mount.sh rejects an unknown flag" "$script" --wibble "$mnt"
+fails_with 2 "needs options" "mount.sh rejects -o without options" "$script" -o
+fails_with 2 "takes no options" "mount.sh rejects -u together with -o" "$script" -u -o sync "$mnt"
+fails_with 2 "wibble" "mount.sh rejects an unknown mount option" "$script" -o "store=$store,wibble" "$work/new"
+fails_with 2 "replicas=4" "mount.sh rejects more replicas than nodes" "$script" -o "store=$store,nodes=3,replicas=4" "$work/new"
 touch "$work/file"
-fails_with 2 "not a directory" "a file as mountpoint" "$script" -o "store=$store" "$work/file"
+fails_with 2 "not a directory" "mount.sh rejects a file as the mount point" "$script" -o "store=$store" "$work/file"
 mkdir -p "$work/full/of"
 fails_with 2 "is not empty, and a mount would hide what is in it: move that away, or name another directory" \
-  "a directory with something in it" "$script" -o "store=$store" "$work/full"
-passes "nothing was made" test ! -e "$work/new" -a ! -e "$store"
+  "mount.sh rejects a non-empty mount point" "$script" -o "store=$store" "$work/full"
+passes "rejected runs of mount.sh create nothing" test ! -e "$work/new" -a ! -e "$store"
 
 rmdir "$mnt"
 said=$(limited 60 "$script" -o "store=$store" "$mnt" 2>"$work/said.err")
-is "$?" 0 "mounts, and makes the mountpoint"
+is "$?" 0 "mount.sh creates the mount point and mounts the store"
 remember_daemon
-has "$said" "$mnt" "says where"
-has "$said" "$store" "says where the store is"
-has "$said" "mount.sh -u $mnt" "says how to unmount"
+has "$said" "$mnt" "mount.sh prints the mount point"
+has "$said" "$store" "mount.sh prints the store's directory"
+has "$said" "mount.sh -u $mnt" "mount.sh prints the command to unmount"
 echo blue >"$mnt/colour"
-is "$(cat "$mnt/colour")" blue "serves"
+is "$(cat "$mnt/colour")" blue "a file can be written and read in the new mount"
 said=$(limited 60 "$script" -o "store=$store" "$mnt")
-is "$?" 0 "a second time does no harm"
-has "$said" "already mounted" "and says so"
-is "$(grep -cF " $mnt " /proc/self/mountinfo)" 1 "and mounts nothing more"
-fails_with 2 "already mounted" "another store at the same place" "$script" -o "store=$work/other" "$mnt"
-fails_with 2 "in use by another mount" "the same store at another place" "$script" -o "store=$store" "$work/new"
-passes "which is not made" test ! -e "$work/new" -a ! -e "$work/other"
-passes "-u unmounts" "$script" -u "$mnt"
-passes "it is gone" not is_mounted
-passes "with the mountpoint, which mount.sh had made" test ! -e "$mnt"
-fails_with 1 "no quorumfs store is mounted" "-u of what is not mounted" "$script" -u "$mnt"
+is "$?" 0 "a second run of mount.sh succeeds"
+has "$said" "already mounted" "the second run reports that the store is already mounted"
+is "$(grep -cF " $mnt " /proc/self/mountinfo)" 1 "the second run adds no mount"
+fails_with 2 "already mounted" "mount.sh rejects another store on the same mount point" "$script" -o "store=$work/other" "$mnt"
+fails_with 2 "in use by another mount" "mount.sh rejects a second mount of the same store" "$script" -o "store=$store" "$work/new"
+passes "the rejected mounts create no directory" test ! -e "$work/new" -a ! -e "$work/other"
+passes "mount.sh -u succeeds" "$script" -u "$mnt"
+passes "the mount is gone after mount.sh -u" not is_mounted
+passes "mount.sh -u removes a mount point that mount.sh created" test ! -e "$mnt"
+fails_with 1 "no quorumfs store is mounted" "mount.sh -u fails if nothing is mounted" "$script" -u "$mnt"
 
 # The default store is below XDG_DATA_HOME.
 said=$(XDG_DATA_HOME=$work/data limited 60 "$script" "$mnt")
-is "$?" 0 "mounts without options"
+is "$?" 0 "mount.sh mounts without options"
 remember_daemon
-has "$said" "$work/data/quorumfs/default" "the default store"
+has "$said" "$work/data/quorumfs/default" "the default store is below XDG_DATA_HOME"
 five() { [ "$(find "$work/data/quorumfs/default" -name replica.db | wc -l)" -eq 5 ]; }
-passes "has five nodes" within 60 five
-passes "-u" "$script" -u "$mnt"
+passes "the default store has five nodes" within 60 five
+passes "mount.sh -u unmounts the default store" "$script" -u "$mnt"
 mkdir "$mnt"
 limited 60 "$script" -o "store=$store" "$mnt" >/dev/null
 remember_daemon
-passes "-u" "$script" -u "$mnt"
-passes "a mountpoint that was there stays" test -d "$mnt"
+passes "mount.sh -u unmounts from a mount point that the user created" "$script" -u "$mnt"
+passes "mount.sh -u keeps a mount point that the user created" test -d "$mnt"
 
 # Check the message of mount.sh when it cannot install packages. The PATH has only the tools that the script itself needs.
 mkdir "$work/bin"
@@ -64,7 +64,7 @@ ln -sf "$(command -v false)" "$work/bin/sudo"
 printf '#!%s\necho 1000\n' "$(command -v bash)" >"$work/bin/fake-id"
 rm "$work/bin/id" && mv "$work/bin/fake-id" "$work/bin/id" && chmod 755 "$work/bin/id"
 fails_with 2 "apt-get install -y --no-install-recommends gcc meson ninja-build pkg-config fuse3 libc6-dev libfuse3-dev libglib2.0-dev" \
-  "without packages and rights it says what to install" env PATH="$work/bin" "$script" "$mnt"
+  "mount.sh lists the missing packages if it cannot install them" env PATH="$work/bin" "$script" "$mnt"
 
 # Without /dev/fuse, mount.sh builds nothing. This check uses a private /dev.
 without_fuse() {
@@ -79,16 +79,16 @@ without_fuse() {
 }
 export -f without_fuse
 export script work mnt
-if needs_root "without /dev/fuse"; then
+if needs_root "mount.sh without /dev/fuse"; then
   said=$(timeout 60 unshare -m bash -c without_fuse)
   if [ "$?" -eq 77 ]; then
-    skip "without /dev/fuse" "no /dev of our own here"
+    skip "mount.sh without /dev/fuse" "no /dev of our own here"
   else
     is "$said" "mount.sh: /dev/fuse is missing: load the module with 'modprobe fuse' (in a container: give it the device)
 2
 mount.sh: /dev/fuse: Read-only file system; root allows it by 'chmod 666 /dev/fuse' (in a container: give it the device)
-2" "without /dev/fuse, or the right to use it, it says what to do"
-    passes "before anything is built" test ! -e "$work/built"
+2" "mount.sh explains what to do if /dev/fuse is missing or inaccessible"
+    passes "mount.sh builds nothing if /dev/fuse is unusable" test ! -e "$work/built"
   fi
 fi
 
@@ -116,24 +116,24 @@ said=$(build_on_terminal -o "store=$store" "$mnt")
 is "$? $(tr '\r' '\n' <<<"$said" | sed 's/\x1b\[K//g' | grep . | head -n 4)" "0 $building
 [1/2]
 [2/2]
-mounted $mnt" "the first build tells on a terminal how far it is"
+mounted $mnt" "the first build shows its progress on a terminal"
 remember_daemon
-passes "-u" "$script" -u "$mnt"
+passes "mount.sh -u succeeds after a build on a terminal" "$script" -u "$mnt"
 rm -r "$work/new-build"
 is "$(PATH=$work/tools:$PATH QUORUMFS_BUILD_DIR=$work/new-build "$script" -o "store=$store" "$mnt" 2>&1 | head -n 2)" "$building
-mounted $mnt" "and elsewhere that it builds"
+mounted $mnt" "without a terminal, the first build prints only one line"
 remember_daemon
-passes "-u" "$script" -u "$mnt"
+passes "mount.sh -u succeeds after a build without a terminal" "$script" -u "$mnt"
 rm "$work/new-build/compiles"
 said=$(PATH=$work/tools:$PATH QUORUMFS_BUILD_DIR=$work/new-build "$script" "$mnt" 2>&1)
 is "$? $said" "1 cc: no such file
-mount.sh: building failed: ninja -C $work/new-build quorumfs" "a build that fails tells why"
+mount.sh: building failed: ninja -C $work/new-build quorumfs" "mount.sh shows the output of a failed build"
 
 # Two concurrent runs of mount.sh build once and mount two stores.
 limited 120 "$script" -o "store=$work/s1" "$work/m1" >/dev/null 2>&1 & first=$!
 limited 120 "$script" -o "store=$work/s2" "$work/m2" >/dev/null 2>&1 & second=$!
-wait "$first"; is "$?" 0 "two mount.sh at once: the first"
-wait "$second"; is "$?" 0 "and the second"
-passes "-u" "$script" -u "$work/m1"
-passes "-u" "$script" -u "$work/m2"
+wait "$first"; is "$?" 0 "the first of two concurrent runs of mount.sh succeeds"
+wait "$second"; is "$?" 0 "the second of two concurrent runs of mount.sh succeeds"
+passes "mount.sh -u unmounts the first of the two stores" "$script" -u "$work/m1"
+passes "mount.sh -u unmounts the second of the two stores" "$script" -u "$work/m2"
 finish

@@ -36,20 +36,20 @@ cat "$mnt/quiet" >/dev/null
 counted
 # Reading the metrics and starting Python cause a few additional requests.
 if [ "$opens" -ge 1000 ] && [ "$opens" -le 1005 ] && [ "$others" -le 40 ]; then
-  ok "1,000 gets of a quiet key are 1,000 opens, and nothing else"
+  ok "1,000 reads of an unchanged key need only 1,000 FUSE open requests"
 else
-  not_ok "1,000 gets of a quiet key are 1,000 opens, and nothing else" "$opens opens, $others others"
+  not_ok "1,000 reads of an unchanged key need only 1,000 FUSE open requests" "$opens opens, $others others"
 fi
 
 "${QUORUMFS%/*}/tests/mount/one_key" "$mnt/key" "$method" "$(scaled "${ROUNDS:-600}")" >"$work/result" 2>"$work/wrong" &
 traffic=$!
-passes "answered from memory: no replica was read for most of them ($asked were)" test "$asked" -lt 500
-if has_nodes "a node goes and comes"; then
+passes "most reads of an unchanged key are served from memory ($asked reached a replica)" test "$asked" -lt 500
+if has_nodes "the next read goes to a replica after a node goes down"; then
   set_state 1 down
   before=$(sed -n 's/^quorumfs_gets_total //p' "$mnt/.quorumfs/metrics")
   cat "$mnt/quiet" >/dev/null
   after=$(sed -n 's/^quorumfs_gets_total //p' "$mnt/.quorumfs/metrics")
-  passes "a node that goes or comes makes the next get ask again" test "$after" -gt "$before"
+  passes "the next read goes to a replica after a node goes down" test "$after" -gt "$before"
   set_state 1 up
   within 60 is_up 1
 fi
@@ -58,21 +58,21 @@ quiet_key_is_read() {
   local i
   for ((i = 0; i < 200; i++)); do [ "$(cat "$mnt/quiet")" = quiet ] || return 1; done
 }
-passes "a quiet key is read beside them" quiet_key_is_read
+passes "an unchanged key is readable while another key is under load" quiet_key_is_read
 wait "$traffic"
 status=$?
 grep '^#' "$work/result"
 result=$(tail -n 1 "$work/result")
-is "$status" 0 "4 writers and 4 readers of one key, by $method: $result"
+is "$status" 0 "4 readers of a key see only complete, current values while 4 writers use $method: $result"
 [ "$status" -eq 0 ] || diag "$(head -20 "$work/wrong")"
 read -r _ _ reads _ <<<"$result"
-passes "the readers ran beside the writers" test "$reads" -gt "$(scaled 100)"
+passes "the readers ran concurrently with the writers" test "$reads" -gt "$(scaled 100)"
 counted
 if [ "$opens" -ge 1000 ] && [ "$opens" -le 1005 ] && [ "$others" -le 40 ]; then
-  ok "the quiet key is still one request a get"
+  ok "a read of the unchanged key still needs one FUSE request after the load"
 else
-  not_ok "the quiet key is still one request a get" "$opens opens, $others others"
+  not_ok "a read of the unchanged key still needs one FUSE request after the load" "$opens opens, $others others"
 fi
 within 60 is_settled
-agreement 3 "all owners hold the same rows"
+agreement 3 "all replicas agree after the concurrent writes"
 finish

@@ -17,7 +17,7 @@ mount_store || exit 1
 mkdir "$mnt/upper" "$mnt/work"
 if ! overlay redirect_dir=off 2>"$work/why"; then
   if [ "$(id -u)" -ne 0 ] || ! grep -q overlay /proc/filesystems; then
-    skip "overlays" "not possible here: $(head -1 "$work/why")"
+    skip "overlay filesystems on the mount" "not possible here: $(head -1 "$work/why")"
   else
     not_ok "an overlay is mounted over an upper layer in the mount" "$(cat "$work/why")"
   fi
@@ -102,11 +102,11 @@ step() {
   # removed. Each step therefore starts with a freshly mounted overlay.
   mount_again "$options"
   for at in "$plain" "$merged"; do
-    said=$(limited 120 bash -euc "$(declare -f "$1"); low=$low; cd $at; $1" 2>&1) || not_ok "$2 in $at" "$said"
+    said=$(limited 120 bash -euc "$(declare -f "$1"); low=$low; cd $at; $1" 2>&1) || not_ok "the commands succeed in $at: $2" "$said"
     [ -z "$said" ] || diag "$2 in $at: $said"
   done
-  same "$2"
-  mount_again "$options" && same "$2: mounted again"
+  same "the overlay matches a plain directory after $2"
+  mount_again "$options" && same "the remounted overlay matches a plain directory after $2"
 }
 
 for options in redirect_dir=off redirect_dir=on,metacopy=on; do
@@ -116,18 +116,20 @@ for options in redirect_dir=off redirect_dir=on,metacopy=on; do
   cp -a "$low/." "$plain"
   overlay "$options"
   step remove_and_rename "files and directories are removed and renamed"
-  is "$(stat -c '%F %t,%T' "$mnt/upper/etc/conf" "$mnt/upper/usr/bin/tool" | sort -u)" "character special file 0,0" "whiteouts hide what is below"
-  step make_again "names are used again, for other things"
-  is "$(getfattr --absolute-names --only-values -n trusted.overlay.opaque "$mnt/upper/etc/ssl")" y "a new directory hides the former one"
-  step change "modes, owners, attributes, links and bytes are changed"
-  step upgrade "files are replaced as by dpkg and tar"
-  step versions "git goes from branch to branch"
+  is "$(stat -c '%F %t,%T' "$mnt/upper/etc/conf" "$mnt/upper/usr/bin/tool" | sort -u)" "character special file 0,0" \
+    "removed and renamed files leave whiteouts in the upper layer"
+  step make_again "removed names are reused for other files"
+  is "$(getfattr --absolute-names --only-values -n trusted.overlay.opaque "$mnt/upper/etc/ssl")" y \
+    "a re-created directory is marked opaque"
+  step change "modes, owners, attributes, links and contents are changed"
+  step upgrade "files are replaced as dpkg and tar do"
+  step versions "git switches branches"
   umount "$merged"
   unmount_store
   mount_store && overlay "$options"
-  same "the store is mounted again"
-  step clear_all "most of it is removed"
+  same "the overlay matches a plain directory after the store is remounted"
+  step clear_all "most files are removed"
   umount "$merged"
-  at_full_size "with other options" || break
+  at_full_size "an overlay with redirect_dir=on and metacopy=on" || break
 done
 finish

@@ -59,31 +59,33 @@ all_up() { local i; for i in 1 2 3 4 5; do is_up "$i" || return 1; done; }
 heal() { # NAME
   part heal
   # Wait for durability first, because a silent node can still be removed from the in-sync set just after the partition heals.
-  passes "$1: settled" within 60 is_settled
-  if within 60 all_up; then ok "$1: all nodes return"; else not_ok "$1: all nodes return" "$(cat "$mnt/.quorumfs/status")"; fi
-  passes "$1: and settled with them" within 60 is_settled
+  passes "$1: all writes become durable after healing" within 60 is_settled
+  if within 60 all_up; then ok "$1: all nodes return after healing"; else
+    not_ok "$1: all nodes return after healing" "$(cat "$mnt/.quorumfs/status")"
+  fi
+  passes "$1: all writes are durable after the nodes return" within 60 is_settled
   check_reads
-  is "$answered $wrong" "$keys 0" "$1: every key reads as it was written"
-  agreement 3 "$1: all owners hold the same rows"
+  is "$answered $wrong" "$keys 0" "$1: every key has the right value after healing"
+  agreement 3 "$1: all replicas agree after healing"
 }
 
-passes "all keys are written" write_all first
+passes "all keys are written before any partition" write_all first
 for ((i = 0; i < keys; i++)); do expected[i]="first $i"; done
 sync "$mnt" # This stores the directory's times, which would otherwise be written a second later.
 within 60 is_settled
 remember_owners
-is "$(partition)" "1 2 3 4 5" "one group at first"
+is "$(partition)" "1 2 3 4 5" "all nodes are in one group after the mount"
 
 # Checks that all requests succeed while the coordinator can reach a majority of the nodes.
 majority_holds() { # GROUPS
   round=$((round + 1))
-  passes "$1: made" part "$1"
+  passes "$1: the partition is applied" part "$1"
   : >"$work/errors"
   try_all "round$round"
-  is "$acknowledged" "$keys" "$1: every key is written (slowest: $slowest ms)"
+  is "$acknowledged" "$keys" "$1: every key is writable (slowest: $slowest ms)"
   [ "$acknowledged" = "$keys" ] || diag "$(sort "$work/errors" | uniq -c | head)"
   check_reads
-  is "$answered $wrong" "$keys 0" "$1: every key is read (slowest: $slowest ms)"
+  is "$answered $wrong" "$keys 0" "$1: every key is readable (slowest: $slowest ms)"
   heal "$1"
 }
 majority_holds '1 2 3 | 4 5'
@@ -99,20 +101,21 @@ majority_holds '1 2 4 5 | 3 1>5'
 # nodes are reachable, keys with replicas on both keep their quorum until the other nodes are found to be silent.
 minority_fails() { # GROUPS [KEYS]: KEYS is the number of writes that may succeed at first.
   round=$((round + 1))
-  passes "$1: made" part "$1"
+  passes "$1: the partition is applied" part "$1"
   : >"$work/errors"
   try_all "round$round"
-  passes "$1: at first no more than ${2:-0} keys are written ($acknowledged)" test "$acknowledged" -le "${2:-0}"
-  took_less "$slowest" "$limit_ms" "$1: each fails by its deadline (slowest: $slowest ms)"
-  is "$(grep -vcE 'Host is down|Connection timed out' "$work/errors")" 0 "$1: each fails with 'Host is down' or 'Connection timed out'"
+  passes "$1: at most ${2:-0} writes succeed before the quorum loss is detected ($acknowledged)" test "$acknowledged" -le "${2:-0}"
+  took_less "$slowest" "$limit_ms" "$1: each write ends by its deadline (slowest: $slowest ms)"
+  is "$(grep -vcE 'Host is down|Connection timed out' "$work/errors")" 0 \
+    "$1: each failed write reports 'Host is down' or 'Connection timed out'"
   passes "$1: the status says that there is no quorum" within 60 has_no_quorum
   : >"$work/errors"
   try_all "round$round again"
-  is "$acknowledged" 0 "$1: still none"
-  is "$(grep -c 'Host is down' "$work/errors")" "$keys" "$1: once that is known, each is refused and none times out"
-  took_less "$most" 1000 "$1: nine in ten fail within a second once that is known ($most ms, slowest: $slowest ms)"
+  is "$acknowledged" 0 "$1: no write succeeds after the quorum loss is detected"
+  is "$(grep -c 'Host is down' "$work/errors")" "$keys" "$1: without a quorum, writes are refused instead of timing out"
+  took_less "$most" 1000 "$1: without a quorum, 90% of writes fail within a second ($most ms, slowest: $slowest ms)"
   check_reads
-  is "$wrong" 0 "$1: nothing stale is read ($answered of $keys answered, slowest: $slowest ms)"
+  is "$wrong" 0 "$1: no read returns a stale value ($answered of $keys answered, slowest: $slowest ms)"
   took_less "$slowest" "$limit_ms" "$1: each read ends by its deadline"
   passes "$1: there is still no quorum" has_no_quorum
   heal "$1"
@@ -124,7 +127,7 @@ minority_fails '2>1 3>1 4>1 5>1'
 
 # Creates a random combination of groups, one-way cuts, and slow or lossy links. The coordinator is located with the lowest node
 # of the first group. A node counts towards the quorum if the coordinator can reach it in both directions.
-by_lot() {
+random_partition() {
   local node coordinator='' cuts='' good=0 first='' second='' third='' slow=0
   for node in 1 2 3 4 5; do
     case $((RANDOM % 6)) in
@@ -155,7 +158,7 @@ by_lot() {
   groups=${groups#| }
   [ -n "$coordinator" ] || { groups='1 2 3 4 5' good=5; }
   groups+=$cuts
-  diag "by lot: '$groups', $good reachable, slow or lossy: $slow"
+  diag "random partition: '$groups', $good reachable, slow or lossy: $slow"
   if [ "$good" -ge 3 ]; then majority_holds "$groups"; else minority_fails "$groups" "$((good == 2 ? keys - 1 : 0))"; fi
   for node in 1 2 3 4 5; do
     echo 0 >"$mnt/.quorumfs/nodes/$node/delay"
@@ -163,7 +166,7 @@ by_lot() {
   done
 }
 keys=12
-for ((lot = 0; lot < ${PARTITIONS:-1}; lot++)); do by_lot; done
+for ((lot = 0; lot < ${PARTITIONS:-1}; lot++)); do random_partition; done
 
 # Change the partition, and thus the view, repeatedly while writers are running.
 unmount_store
@@ -195,10 +198,10 @@ bad=0
 for w in 1 2 3; do
   read -r _ _ _ n <"$mnt/w$w"
   [ "$n" -ge "$(cat "$work/acked$w")" ] || bad=$((bad + 1))
-  diag "writer $w: $(cat "$work/acked$w") acknowledged last, $n is stored"
+  diag "writer $w: the last acknowledged value is $(cat "$work/acked$w"), $n is stored"
 done
-is "$bad" 0 "nothing acknowledged is lost while partitions come and go"
-agreement 3 "all owners hold the same rows after that"
+is "$bad" 0 "no acknowledged write is lost while the partition changes repeatedly"
+agreement 3 "all replicas agree after the changing partitions"
 unmount_store
 request_timeout_ms=30000
 mount_store faults || exit 1
@@ -206,29 +209,32 @@ mount_store faults || exit 1
 # Invalid descriptions of a partition are rejected.
 part '1 2 3 | 4 5'
 for text in '1 2 3 | 4' '1 2 3 | 4 5 5' '1 2 3 | 4 6' '| 1 2 3 4 5' '1 2 3 4 5 |' '1>1' '1>' '1 > 9' 'healing' '1 2 3 4 5; 1>2' '1>2 | 3'; do
-  fails_with 2 "partition: " "'$text' is refused" "$QUORUMFS" partition "$mnt" "$text"
-  fails_with 1 "Invalid argument" "by the file, too" bash -c "echo '$text' >'$mnt/.quorumfs/partition'"
+  fails_with 2 "partition: " "the partition command rejects '$text'" "$QUORUMFS" partition "$mnt" "$text"
+  fails_with 1 "Invalid argument" "the partition file rejects '$text'" bash -c "echo '$text' >'$mnt/.quorumfs/partition'"
 done
-has "$(cat "$mnt/.quorumfs/last-error")" "nothing was changed" "with the reason in last-error"
-is "$(partition)" "1 2 3 | 4 5" "and nothing was changed"
-passes "what is printed can be written" bash -c "printf '1 2 3 | 4 5\n1>2 3>1\n' >'$mnt/.quorumfs/partition' && cat '$mnt/.quorumfs/partition' >'$work/text' && cat '$work/text' >'$mnt/.quorumfs/partition' && cat '$mnt/.quorumfs/partition' | cmp - '$work/text'"
-is "$("$QUORUMFS" partition --json "$mnt")" '{"partition": "1 2 3 4 5\n1>2 3>1"}' "'partition --json' is JSON"
-heal "in the end"
+has "$(cat "$mnt/.quorumfs/last-error")" "nothing was changed" "last-error explains why a partition was rejected"
+is "$(partition)" "1 2 3 | 4 5" "a rejected partition leaves the current one in place"
+passes "the content of the partition file can be written back to it" \
+  bash -c "printf '1 2 3 | 4 5\n1>2 3>1\n' >'$mnt/.quorumfs/partition' && cat '$mnt/.quorumfs/partition' >'$work/text' && cat '$work/text' >'$mnt/.quorumfs/partition' && cat '$mnt/.quorumfs/partition' | cmp - '$work/text'"
+is "$("$QUORUMFS" partition --json "$mnt")" '{"partition": "1 2 3 4 5\n1>2 3>1"}' "'partition --json' prints the partition as JSON"
+heal "after the rejected partitions"
 
 # Test the command-line interface for nodes and faults.
 is "$("$QUORUMFS" nodes "$mnt" | wc -l)" 6 "'nodes' prints a table"
-passes "'nodes --json' is JSON of five nodes" bash -c "'$QUORUMFS' nodes --json '$mnt' | python3 -c 'import json,sys; assert [n[\"node\"] for n in json.load(sys.stdin)] == [1,2,3,4,5]'"
+passes "'nodes --json' lists five nodes" \
+  bash -c "'$QUORUMFS' nodes --json '$mnt' | python3 -c 'import json,sys; assert [n[\"node\"] for n in json.load(sys.stdin)] == [1,2,3,4,5]'"
 passes "'nodes' takes a node down" "$QUORUMFS" nodes "$mnt" 2 down
-is "$(state 2)" down "it is down"
-passes "and up" "$QUORUMFS" nodes "$mnt" 2 up
-fails_with 2 "not one of" "another state is refused" "$QUORUMFS" nodes "$mnt" 2 sideways
-fails_with 2 "no node 6" "there is no node 6" "$QUORUMFS" nodes "$mnt" 6 down
-fails_with 2 "state is missing" "a state is needed" "$QUORUMFS" nodes "$mnt" 2
-passes "'nodes --help'" "$QUORUMFS" nodes --help
-passes "'partition --help'" "$QUORUMFS" partition --help
+is "$(state 2)" down "the node is down after 'nodes 2 down'"
+passes "'nodes' brings a node up" "$QUORUMFS" nodes "$mnt" 2 up
+fails_with 2 "not one of" "'nodes' rejects an unknown state" "$QUORUMFS" nodes "$mnt" 2 sideways
+fails_with 2 "no node 6" "'nodes' rejects a nonexistent node" "$QUORUMFS" nodes "$mnt" 6 down
+fails_with 2 "state is missing" "'nodes' requires a state after the node number" "$QUORUMFS" nodes "$mnt" 2
+passes "'nodes --help' succeeds" "$QUORUMFS" nodes --help
+passes "'partition --help' succeeds" "$QUORUMFS" partition --help
 unmount_store
 mount_store || exit 1
-fails_with 1 "option 'faults'" "without the option the command says what is missing" "$QUORUMFS" partition "$mnt" '1 2 3 | 4 5'
-fails_with 1 "Operation not permitted" "and the file refuses" bash -c "echo '1 2 3 | 4 5' >'$mnt/.quorumfs/partition'"
-is "$(partition)" "1 2 3 4 5" "reading is allowed"
+fails_with 1 "option 'faults'" "the partition command requires -o faults" "$QUORUMFS" partition "$mnt" '1 2 3 | 4 5'
+fails_with 1 "Operation not permitted" "writing the partition file requires -o faults" \
+  bash -c "echo '1 2 3 | 4 5' >'$mnt/.quorumfs/partition'"
+is "$(partition)" "1 2 3 4 5" "the partition file is readable without -o faults"
 finish

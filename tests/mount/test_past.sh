@@ -6,7 +6,7 @@ request_timeout_ms=30000
 chmod 755 "$work"
 mount_store "history_step=500${allow_other:+,allow_other}" || exit 1
 export at=$mnt/.quorumfs/at snapshots=$mnt/.quorumfs/snapshots
-count_moments() { ls "$at" | wc -l; }
+count_automatic() { ls "$at" | wc -l; }
 newest_has() { [ "$(cat "$at/-0s/$1" 2>/dev/null)" = "$2" ]; }
 # Prints the metadata of every file in a tree, except for the inode number and atime.
 describe() { (cd "$1" && find . -mindepth 1 -printf '%p %y %m %U %G %s %n %T@ %C@ %l\n' | sort && getfattr -R -h -d -m - . | sort); }
@@ -28,7 +28,7 @@ echo full >"$mnt/emptied" && : >"$mnt/emptied" && : >"$mnt/dir/below/empty"
 passes "mkdir makes a snapshot" mkdir "$snapshots/first"
 before=$(describe "$mnt")
 cp -a "$mnt/dir/long" "$work/long"
-is "$(describe "$snapshots/first")" "$before" "it has names, links, times and attributes, also those of just before"
+is "$(describe "$snapshots/first")" "$before" "a snapshot has the latest names, links, times and attributes"
 tar --xattrs --acls -C "$snapshots/first" -cf "$work/first.tar" .
 echo two >"$mnt/short" && setfattr -n user.taste -v sour "$mnt/short"
 echo patch | dd of="$mnt/link" bs=1 seek=70000 conv=notrunc status=none
@@ -37,99 +37,105 @@ echo new >"$mnt/new"
 mkdir "$snapshots/second"
 unmount_store
 mount_store "history_step=500${allow_other:+,allow_other}" || exit 1
-is "$(describe "$snapshots/first")" "$before" "and keeps them through changes and an unmount"
-passes "a long value has its old bytes" cmp "$snapshots/first/link" "$work/long"
+is "$(describe "$snapshots/first")" "$before" "a snapshot is unaffected by later changes and a remount"
+passes "a large file in a snapshot keeps its old content" cmp "$snapshots/first/link" "$work/long"
 tar --xattrs --acls -C "$snapshots/first" -cf "$work/again.tar" .
-passes "tar of it twice is identical" cmp "$work/first.tar" "$work/again.tar"
-passes "holes stay holes" test "$(tar -S -C "$snapshots/first" -cf - sparse | wc -c)" -lt 100000
+passes "two tar archives of the same snapshot are identical" cmp "$work/first.tar" "$work/again.tar"
+passes "a sparse file is still sparse in a snapshot" test "$(tar -S -C "$snapshots/first" -cf - sparse | wc -c)" -lt 100000
 is "$(cd "$snapshots" && diff -rq --no-dereference first second | xargs)" "Only in first: dir Only in first: fifo \
 Files first/link and second/link differ Only in second: moved Only in second: new Files first/short and second/short differ \
-Only in first: symlink" "diff -r of two moments finds each change"
+Only in first: symlink" "diff -r of two snapshots finds each change"
 
 # --- inode numbers ---
 number() { stat -c %i "$1"; }
-is "$(number "$snapshots/first/unchanged")" "$(number "$snapshots/second/unchanged")" "an unchanged file keeps its number"
+is "$(number "$snapshots/first/unchanged")" "$(number "$snapshots/second/unchanged")" \
+  "an unchanged file has the same inode number in two snapshots"
 is "$(stat -c %i "$mnt/short" "$snapshots"/*/short "$mnt/unchanged" "$snapshots/first/unchanged" | sort -u | wc -l)" 5 \
-  "versions differ from each other, and from living files"
-is "$(number "$snapshots/first/link")" "$(number "$snapshots/first/dir/long")" "names of one file share it"
-passes "cp from the past over the living file works" cp "$snapshots/first/short" "$mnt/short"
-is "$(cat "$mnt/short")" one "and brings the old value"
-passes "also where nothing has changed" cp "$snapshots/first/unchanged" "$mnt/unchanged"
+  "versions in snapshots and live files have distinct inode numbers"
+is "$(number "$snapshots/first/link")" "$(number "$snapshots/first/dir/long")" "hard links in a snapshot share an inode number"
+passes "cp from a snapshot over the live file succeeds" cp "$snapshots/first/short" "$mnt/short"
+is "$(cat "$mnt/short")" one "cp from a snapshot restores the old value"
+passes "cp from a snapshot over an unchanged live file succeeds" cp "$snapshots/first/unchanged" "$mnt/unchanged"
 
 # --- snapshots are read-only, and inaccessible to other users ---
 for command in "echo x >short" "echo x >>short" "touch made" "rm short" "mkdir made" "rmdir dir/below" "mv short other" \
   "chmod 0 short" "setfattr -n user.a -v b short" "ln short other" "ln -s short other" "truncate -s 0 short" \
   "mv $mnt/new ." "mv ../first ../third" "touch ../file"; do
-  fails_with 1 "Read-only file system" "refused: ${command/$mnt/kv}" bash -c "cd $snapshots/first && $command"
+  fails_with 1 "Read-only file system" "a snapshot rejects: ${command/$mnt/kv}" bash -c "cd $snapshots/first && $command"
 done
 # This directory has no write permission, so the kernel itself refuses everyone but root.
 if is_root; then refusal="Read-only file system"; else refusal="Permission denied"; fi
-fails_with 1 "$refusal" "refused: mkdir at/now" mkdir "$at/now"
-fails_with 1 "cross-device" "a past file gets no living name" ln "$snapshots/first/short" "$mnt/other"
-fails_with 1 "File exists" "a snapshot's name is given once" mkdir "$snapshots/first"
+fails_with 1 "$refusal" "mkdir in .quorumfs/at is rejected" mkdir "$at/now"
+fails_with 1 "cross-device" "a file in a snapshot cannot be hard-linked into the live tree" ln "$snapshots/first/short" "$mnt/other"
+fails_with 1 "File exists" "two snapshots cannot have the same name" mkdir "$snapshots/first"
 if [ -n "${IN_NAMESPACE-}" ]; then
   as_nobody() { setpriv --reuid 65534 --regid 65534 --clear-groups "$@"; }
-  fails_with 1 "Permission denied" "another user may not enter" as_nobody cat "$snapshots/first/unchanged"
-  fails_with 2 "Permission denied" "nor list the moments" as_nobody ls "$at"
-  fails_with 1 "Permission denied" "nor end a snapshot" as_nobody rmdir "$snapshots/first"
-  is "$(as_nobody cat "$mnt/.quorumfs/status" "$mnt/.quorumfs/status.json" | grep -c first)" 0 "nor read its name"
+  fails_with 1 "Permission denied" "another user cannot read a snapshot" as_nobody cat "$snapshots/first/unchanged"
+  fails_with 2 "Permission denied" "another user cannot list the automatic snapshots" as_nobody ls "$at"
+  fails_with 1 "Permission denied" "another user cannot remove a snapshot" as_nobody rmdir "$snapshots/first"
+  is "$(as_nobody cat "$mnt/.quorumfs/status" "$mnt/.quorumfs/status.json" | grep -c first)" 0 \
+    "another user cannot see snapshot names in the status"
 else
-  skip "another user may not enter" "needs root"
+  skip "another user cannot read a snapshot" "needs root"
 fi
 
 # --- status ---
-tells_room() { "$QUORUMFS" status "$mnt" | grep -qE '^ +20[0-9-]+T[0-9:]+Z +[0-9.]+ KiB  first$'; }
-passes "status tells time and room of each snapshot" within 60 tells_room
+reports_snapshot_size() { "$QUORUMFS" status "$mnt" | grep -qE '^ +20[0-9-]+T[0-9:]+Z +[0-9.]+ KiB  first$'; }
+passes "status reports the time and disk space of a named snapshot" within 60 reports_snapshot_size
 
 # --- automatic snapshots ---
 echo early >"$mnt/clock"
-passes "a change is followed by a moment" within 60 newest_has clock early
+passes "an automatic snapshot follows a change" within 60 newest_has clock early
 sleep 1.1
 early=$(date -u +%FT%TZ) early_local=$(TZ=Etc/GMT-2 date +%FT%T+02:00)
 sleep 1.1
 echo late >"$mnt/clock"
 within 60 newest_has clock late
-is "$(cat "$at/$early/clock") $(cat "$at/$early_local/clock")" "early early" "a time leads to the moment at or before it"
+is "$(cat "$at/$early/clock") $(cat "$at/$early_local/clock")" "early early" \
+  "at/TIME resolves to the last snapshot at or before that time"
 passes "at/-0s is a symbolic link" test -L "$at/-0s"
 for name in -1000d 1999-01-01T00:00:00Z yesterday -1 -h -1x; do
-  fails_with 1 "No such file" "at/$name is nothing" stat "$at/$name"
+  fails_with 1 "No such file" "at/$name does not exist" stat "$at/$name"
 done
 sleep 3 # Directory times are stored up to a second after the change.
-n=$(count_moments)
+n=$(count_automatic)
 cat "$mnt/clock" "$mnt/link" >/dev/null
 sleep 3
-is "$(count_moments)" "$n" "reading makes no moment"
+is "$(count_automatic)" "$n" "reads cause no automatic snapshot"
 
 # --- removal of a snapshot ---
 exec 5<"$snapshots/first/sparse"
 cat "$snapshots/first/short" >/dev/null && exec 6<"$snapshots/first"
 dd iflag=nocache count=0 status=none <&5 # Drop the cached pages, which would otherwise stay readable.
-passes "rmdir ends a snapshot" rmdir "$snapshots/first"
-fails_with 1 "Stale file handle" "what was open in it is not read any more" head -c 10 <&5
-fails_with 1 "" "nor is a file opened anew that the kernel knows" cat /dev/fd/6/short
+passes "rmdir removes a snapshot" rmdir "$snapshots/first"
+fails_with 1 "Stale file handle" "reading an open file of a removed snapshot fails with ESTALE" head -c 10 <&5
+fails_with 1 "" "a cached file of a removed snapshot cannot be opened again" cat /dev/fd/6/short
 exec 5<&- 6<&-
-is "$(ls "$snapshots")" second "and it is not listed"
-is "$("$QUORUMFS" gc --past "$mnt")" "all automatic moments have ended; 1 snapshot stays" "gc --past"
-is "$(count_moments) $(cat "$snapshots/second/short")" "0 two" "ends all automatic moments, and no snapshot"
+is "$(ls "$snapshots")" second "a removed snapshot is not listed"
+is "$("$QUORUMFS" gc --past "$mnt")" "all automatic moments have ended; 1 snapshot stays" \
+  "gc reports that it removed the history"
+is "$(count_automatic) $(cat "$snapshots/second/short")" "0 two" \
+  "removing the history deletes all automatic snapshots and keeps named ones"
 echo again >"$mnt/clock"
 within 60 newest_has clock again
 unmount_store
 mount_store ro,history=0 || exit 1
-passes "a mount that only reads ends no moment" test "$(count_moments)" -gt 0
+passes "a read-only mount with history=0 removes no automatic snapshot" test "$(count_automatic)" -gt 0
 unmount_store
 mount_store history=0,history_step=100 || exit 1
 echo none >"$mnt/clock"
 sleep 2
-is "$(count_moments) $(ls "$snapshots")" "0 second" "history=0 ends them, too, and makes none"
+is "$(count_automatic) $(ls "$snapshots")" "0 second" "history=0 removes the automatic snapshots and takes no new ones"
 rmdir "$snapshots/second"
-no_past_row() { [ "$(sql 1 "select count(*) from record where dir like '/past/%' and kind <> 0")" = 0 ]; }
-passes "without moments no past version is left" within 60 no_past_row
+has_no_history_rows() { [ "$(sql 1 "select count(*) from record where dir like '/past/%' and kind <> 0")" = 0 ]; }
+passes "no historical version remains after all snapshots are removed" within 60 has_no_history_rows
 
 # --- a listing of several pages ---
 mkdir "$mnt/many"
 (cd "$mnt/many" && seq 3000 | xargs touch)
 mkdir "$snapshots/many"
 (cd "$mnt/many" && seq 1 2 3000 | xargs rm && seq 3001 5000 | xargs touch && seq 1500 2 2500 | xargs touch)
-is "$(ls -l "$snapshots/many/many" | awk 'NR > 1 { print $NF }' | sort -n | md5sum)" "$(seq 3000 | md5sum)" "a long listing is whole"
+is "$(ls -l "$snapshots/many/many" | awk 'NR > 1 { print $NF }' | sort -n | md5sum)" "$(seq 3000 | md5sum)" \
+  "a large directory in a snapshot is listed completely"
 unmount_store
 finish

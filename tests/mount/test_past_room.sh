@@ -26,7 +26,7 @@ overwrite() { # FLAGS OF DD
   done
 }
 overwrite
-is $? 0 "one key of 1 MB is overwritten on a small disk, with a node down: no ENOSPC"
+is $? 0 "repeated overwrites of a 1 MB file cause no ENOSPC on a small disk with a node down"
 overwrite_in_place() { # Overwrites until the automatic snapshots have filled the disk.
   for _ in {1..20}; do
     overwrite conv=notrunc || return 1
@@ -34,11 +34,11 @@ overwrite_in_place() { # Overwrites until the automatic snapshots have filled th
   done
 }
 overwrite_in_place
-is $? 0 "nor when it is written in place"
-has "$(cat "$work/log")" "automatic moments end" "moments had to end for that"
-passes "some are left" test "$(ls "$at" | wc -l)" -gt 0
+is $? 0 "repeated in-place writes cause no ENOSPC on a small disk"
+has "$(cat "$work/log")" "automatic moments end" "the log reports that automatic snapshots were removed to free space"
+passes "some automatic snapshots remain after space was freed" test "$(ls "$at" | wc -l)" -gt 0
 within 60 test -e "$at/-0s" # Each automatic snapshot gets a distinct second, so their times can be ahead of the clock.
-passes "and are whole" cmp "$at/-0s/hot" "$work/value"
+passes "the newest automatic snapshot is intact after space was freed" cmp "$at/-0s/hot" "$work/value"
 set_state 5 up
 within 60 is_up 5
 rm "$mnt/hot"
@@ -50,13 +50,13 @@ before=$(available)
 export before
 rm "$mnt"/deleted*
 is_free() { [ "$(available)" -gt $((before + 7000)) ]; }
-passes "df counts the room of history as free" within 60 is_free
-passes "though it is kept" test "$(status_number history_bytes)" -gt 7000000
+passes "df counts the space that history uses as free" within 60 is_free
+passes "the history is kept although df counts it as free" test "$(status_number history_bytes)" -gt 7000000
 with_history=$(fill first)
-is "$(status_number history_bytes)" 0 "no write fails while history keeps anything"
+is "$(status_number history_bytes)" 0 "all history is discarded before a write fails with ENOSPC"
 rm "$mnt"/first*
 again=$(fill second)
-passes "and as much fits after deletes as before ($with_history, $again)" test "$again" -ge $((with_history - 2))
+passes "as many files fit after deleting them as before ($with_history, $again)" test "$again" -ge $((with_history - 2))
 rm "$mnt"/second*
 
 # --- history is not discarded while an undelete reads it ---
@@ -67,13 +67,15 @@ within 60 cmp -s "$at/-0s/photos/$photos" "$work/value"
 moment=$(ls "$at" | tail -1)
 exec 5<"$at/$moment"
 rm -r "$mnt/photos"
-has "$("$QUORUMFS" undelete "$mnt/photos" --at "$moment" 2>&1)" "to another disk" "an undelete that does not fit says where to go"
-passes "a moment that is open has not given way" "$QUORUMFS" undelete "$mnt/photos" --at "$moment" --into "$work/elsewhere"
-is "$(ls "$work/elsewhere/photos" | wc -l)" $photos "and has all files"
+has "$("$QUORUMFS" undelete "$mnt/photos" --at "$moment" 2>&1)" "to another disk" \
+  "undelete suggests another disk if the files do not fit"
+passes "an open automatic snapshot is not discarded to free space" \
+  "$QUORUMFS" undelete "$mnt/photos" --at "$moment" --into "$work/elsewhere"
+is "$(ls "$work/elsewhere/photos" | wc -l)" $photos "undelete restores all files from the open snapshot"
 exec 5<&-
 rm -r "$mnt/photos"
 again=$(fill second)
-passes "it does when it is closed ($again)" test "$again" -ge $((with_history - 2))
+passes "the automatic snapshot's space is reclaimed once it is closed ($again files fit)" test "$again" -ge $((with_history - 2))
 rm "$mnt"/second*
 
 # --- named snapshots are never discarded ---
@@ -81,15 +83,15 @@ for ((i = 0; i < with_history / 2; i++)); do cp "$work/value" "$mnt/kept$i"; don
 mkdir "$snapshots/large"
 rm "$mnt"/kept*
 beside=$(fill third)
-passes "a snapshot keeps its room ($beside)" test "$beside" -lt $((with_history * 3 / 4))
+passes "a named snapshot keeps its disk space ($beside files fit)" test "$beside" -lt $((with_history * 3 / 4))
 is_named() { ! cp "$work/value" "$mnt/more$RANDOM" 2>/dev/null && grep -q "snapshots keep .*'large'" "$mnt/.quorumfs/last-error"; }
-passes "last-error names it" within 60 is_named
-has "$("$QUORUMFS" status "$mnt")" "snapshots keep what was deleted" "and so does status"
-passes "it is whole" cmp "$snapshots/large/kept0" "$work/value"
+passes "last-error names the snapshot that occupies the full disk" within 60 is_named
+has "$("$QUORUMFS" status "$mnt")" "snapshots keep what was deleted" "status reports that snapshots keep deleted data"
+passes "the named snapshot is intact after the disk filled up" cmp "$snapshots/large/kept0" "$work/value"
 cat /dev/zero >"$disk/other" 2>/dev/null
-passes "rmdir ends it on a disk that is full to the last byte" rmdir "$snapshots/large"
+passes "rmdir removes a snapshot on a completely full disk" rmdir "$snapshots/large"
 fits() { cp "$work/value" "$mnt/fits" 2>/dev/null; }
-passes "which makes room" within 60 fits
+passes "removing the snapshot frees disk space" within 60 fits
 unmount_store
 umount "$disk"
 finish

@@ -23,70 +23,71 @@ END
 make_file() { random_bytes 1048576 >"$work/$1" && cp "$work/$1" "$mnt/$1"; }
 is_right() { dd if="$mnt/$1" iflag=direct bs=1M status=none | cmp - "$work/${2:-$1}"; }
 # Queries the patches on node 1 that compaction has not yet replaced with a whole chunk.
-unjoined() {
+uncompacted() {
   wait_for_tables
   sql 1 "select $1 from chunks p where patch_offset is not null and not exists (select 1 from chunks w where w.patch_offset is null and
          (w.object_unique, w.idx) = (p.object_unique, p.idx) and w.version > p.version) ${2-}"
 }
-all_joined() { [ "$(unjoined 'count(*)')" = 0 ]; }
+all_compacted() { [ "$(uncompacted 'count(*)')" = 0 ]; }
 version() { stat -c '%s %b %y %z' "$mnt/$1" && getfattr --absolute-names --only-values -n user.quorumfs.version "$mnt/$1"; }
 
 mount_store $options,history=0 || exit 1
 make_file file
 update file 200 1
 before=$(version file)
-passes "a file reads as it was updated" is_right file
-passes "its patches are joined" within 60 all_joined
+passes "a file has the right content after small in-place writes" is_right file
+passes "the patches of a file are compacted" within 60 all_compacted
 has_rows() { [ "$(sql 1 'select count(*) from chunks')" = "$1" ]; }
-passes "and then each chunk is one row again" within 60 has_rows 16
-passes "it reads the same" is_right file
-is "$(version file)" "$before" "with the same size, times and timestamp"
+passes "each chunk is a single row after compaction" within 60 has_rows 16
+passes "the file reads the same after compaction" is_right file
+is "$(version file)" "$before" "compaction does not change the file's size, times or timestamp"
 
 update file 50 2
 mv "$mnt/file" "$mnt/moved"
-passes "a file that was renamed meanwhile is joined, too" within 60 all_joined
+passes "the patches of a renamed file are compacted" within 60 all_compacted
 mv "$mnt/moved" "$mnt/file"
 
 truncate -s 1M "$mnt/sparse" "$work/sparse"
 update sparse 200 3
-passes "a file with holes reads as it was updated" is_right sparse
-passes "and is joined" within 60 all_joined
-passes "and reads the same" is_right sparse
+passes "a sparse file has the right content after small in-place writes" is_right sparse
+passes "the patches of a sparse file are compacted" within 60 all_compacted
+passes "the sparse file reads the same after compaction" is_right sparse
 rm "$mnt/sparse"
 
 update file 2000 4 "$daemon"
 kill_daemon
 mount_store $options || exit 1
-passes "each update survives kill -9" is_right file
-is "$(unjoined 'max(bytes)')" 8192 "a patch has the bytes of its write, and no more"
-passes "no chunk has more than 16" test "$(unjoined 'count(*)' 'group by idx order by 1 desc limit 1')" -le 16
-passes "patches share blocks" test "$(unjoined 'max(slot)')" -gt 0
-passes "gc keeps them" within 60 "$QUORUMFS" gc "$mnt"
-passes "and a scrub finds no fault" within 60 "$QUORUMFS" scrub "$mnt"
-passes "so that the file is still right" is_right file
+passes "every in-place write survives kill -9" is_right file
+is "$(uncompacted 'max(bytes)')" 8192 "a patch stores only the bytes of its write"
+passes "no chunk has more than 16 patches" test "$(uncompacted 'count(*)' 'group by idx order by 1 desc limit 1')" -le 16
+passes "several patches share a block of the data file" test "$(uncompacted 'max(slot)')" -gt 0
+passes "gc succeeds on a store with patches" within 60 "$QUORUMFS" gc "$mnt"
+passes "scrub finds no fault in a store with patches" within 60 "$QUORUMFS" scrub "$mnt"
+passes "the patched file is intact after gc and scrub" is_right file
 
 mkdir "$mnt/.quorumfs/snapshots/patched"
 cp "$work/file" "$work/then"
 update file 400 5
-passes "later updates join what a crash has left" within 60 all_joined
-passes "the file is right" is_right file
-passes "and so is a snapshot with the old patches" cmp "$mnt/.quorumfs/snapshots/patched/file" "$work/then"
+passes "later writes compact the patches that a crash left behind" within 60 all_compacted
+passes "the file is intact after the leftover patches are compacted" is_right file
+passes "a snapshot with the old patches is intact after compaction" cmp "$mnt/.quorumfs/snapshots/patched/file" "$work/then"
 
 set_state 1 down
 update file 100 6
 set_state 1 up
 passes "a node that missed patches catches up" within 60 is_up 1
-passes "and has the file" within 60 cmp "$mnt/.quorumfs/nodes/1/keys/file" "$work/file"
+passes "the node that caught up has the right content of the patched file" \
+  within 60 cmp "$mnt/.quorumfs/nodes/1/keys/file" "$work/file"
 
 update file 20 7
 unmount_store
 mount_store $options || exit 1
-passes "the file is right after an unmount" is_right file
+passes "the patched file is intact after a remount" is_right file
 unmount_store
 
 mount_shared_disk 120m
 mount_store $options,history=0 || exit 1
 random_bytes 16777216 >"$work/long" && cp "$work/long" "$mnt/long"
-passes "updates do not fill a small disk with patches" update long 3000 8
-passes "and the file is right" is_right long
+passes "in-place writes do not fill a small disk with patches" update long 3000 8
+passes "the file on the small disk has the right content" is_right long
 finish

@@ -5,7 +5,7 @@
 timeout_s=10 # A node whose disk stalls for half of this time is suspected even without a pause.
 ! is_over_etcd || timeout_s=2
 mount_store timeout=$((timeout_s * 1000)) || exit 1
-passes "settled" within 60 is_settled
+passes "the new store has no writes that are not yet durable" within 60 is_settled
 
 cat >"$work/writer.py" <<'END'
 import os, sys
@@ -29,21 +29,22 @@ python3 "$work/writer.py" "$mnt/key" "$work/stop" "$work/done" "$work/errors" &
 writer=$!
 rounds() { wc -l <"$work/done"; }
 export before
-went_on() { [ "$(rounds)" -ge $((before + 20)) ]; }
+made_progress() { [ "$(rounds)" -ge $((before + 20)) ]; }
 for round in $(seq "$(scaled "${PAUSES:-2}")"); do
   before=$(rounds)
-  passes "$round: traffic" within 60 went_on
-  pause_daemon || not_ok "$round: the daemon stops"
+  passes "round $round: the writer makes progress before the pause" within 60 made_progress
+  pause_daemon || not_ok "round $round: the daemon is paused"
   sleep $((2 * timeout_s)) # The pause lasts two request timeouts.
   kill -CONT "$daemon"
   before=$(rounds)
-  passes "$round: it goes on after the pause" within 60 went_on
+  passes "round $round: the writer makes progress after the pause" within 60 made_progress
 done
 : >"$work/stop"
 wait "$writer"
-is "$(cat "$work/errors")" "" "no request failed"
-has_nodes "no node was given up" || finish
-is "$(grep -vc '^quorumfs: \(quorum: writes are possible\|serving .*\)$' "$work/log")" 0 "and no node was given up"
-is "$(grep -cE '^[1-5] +up +yes' "$mnt/.quorumfs/status")" 5 "all are up and in sync"
+is "$(cat "$work/errors")" "" "no request fails because of a pause"
+has_nodes "no node is suspected because of a pause" || finish
+is "$(grep -vc '^quorumfs: \(quorum: writes are possible\|serving .*\)$' "$work/log")" 0 \
+  "no node is suspected because of a pause"
+is "$(grep -cE '^[1-5] +up +yes' "$mnt/.quorumfs/status")" 5 "all nodes are up and in sync after the pauses"
 unmount_store
 finish

@@ -34,15 +34,15 @@ plant() {
 }
 
 check() { # KIND WHAT NAME...
-  local what="links to $1 for $2"
+  local what="symlinks to $1 in place of $2"
   prepare
   mkdir "$store/node-1"
   plant "$1" "${@:3}"
   if "$QUORUMFS" mount -o "store=$store" "$mnt" >"$work/said" 2>&1; then
     echo x >"$mnt/k"
-    "$QUORUMFS" umount "$mnt" || not_ok "unmounts with $what"
+    "$QUORUMFS" umount "$mnt" || not_ok "the store unmounts with $what"
   fi
-  untouched "a new store beside $what touches nothing elsewhere"
+  untouched "creating a store with $what changes no outside file"
 
   prepare
   mount_store
@@ -50,26 +50,28 @@ check() { # KIND WHAT NAME...
   within 60 is_settled
   unmount_store
   plant "$1" "${@:3}"
-  mount_store || not_ok "mounts with $what"
-  is "$(cat "$mnt"/k?? | wc -c)" 3000000 "with $what all is read"
+  mount_store || not_ok "the store mounts with $what"
+  is "$(cat "$mnt"/k?? | wc -c)" 3000000 "all data is readable with $what"
   said=$(cat "$mnt/.quorumfs/status" "$mnt/.quorumfs/status.json")
-  if [[ $said == *"not yours"* ]]; then not_ok "status shows nothing of $what" "$said"; else ok "status shows nothing of $what"; fi
+  local name="status reveals no outside file with $what"
+  if [[ $said == *"not yours"* ]]; then not_ok "$name" "$said"; else ok "$name"; fi
   rm "$mnt"/k*
   unmount_store
-  untouched "and nothing elsewhere is touched"
+  untouched "using a store with $what changes no outside file"
 }
 
 for kind in "a file" nothing "a directory"; do
-  check "$kind" "a replica's lock" "${lock[@]}"
-  check "$kind" "its file" "${file[@]}"
-  check "$kind" "what is set aside" "${aside[@]}"
-  check "$kind" "its logs" "${logs[@]}"
+  check "$kind" "a replica's lock file" "${lock[@]}"
+  check "$kind" "a replica's database" "${file[@]}"
+  check "$kind" "a replica's temporary and quarantine files" "${aside[@]}"
+  check "$kind" "a replica's auxiliary files" "${logs[@]}"
 done
 
 for target in "$others/victim" "$others/new"; do
   prepare
   ln -s "$target" "$store/lock"
-  fails_with 1 "lock" "a link to ${target##*/} for the store's lock is refused" "$QUORUMFS" mount -o "store=$store" "$mnt"
-  untouched "and nothing elsewhere is touched"
+  fails_with 1 "lock" "mount rejects a symlink to '${target##*/}' as the store's lock file" \
+    "$QUORUMFS" mount -o "store=$store" "$mnt"
+  untouched "a symlink as the store's lock file changes no outside file"
 done
 finish

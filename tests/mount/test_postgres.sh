@@ -24,8 +24,10 @@ sums() {
             and (select sum(tbalance) from pgbench_tellers) = (select sum(bbalance) from pgbench_branches)"
 }
 
-if as_postgres "$bin/initdb" -D "$data" >"$work/pg" 2>&1; then ok "a database is made"; else not_ok "a database is made" "$(tail -5 "$work/pg")"; fi
-begin || { not_ok "it starts" "$(tail -5 "$work/socket/log")"; finish; }
+if as_postgres "$bin/initdb" -D "$data" >"$work/pg" 2>&1; then ok "initdb creates a database in the mount"; else
+  not_ok "initdb creates a database in the mount" "$(tail -5 "$work/pg")"
+fi
+begin || { not_ok "PostgreSQL starts" "$(tail -5 "$work/socket/log")"; finish; }
 as_postgres "$bin/pgbench" -h "$work/socket" -i -q -s 2 postgres >>"$work/pg" 2>&1
 
 while :; do dd if=/dev/zero of="$work/other" bs=1M count=800 conv=fsync status=none; done &
@@ -38,18 +40,18 @@ for ((round = 1; round <= rounds; round++)); do
   control -m immediate stop
   wait "$bench"
   started=$(now_ms)
-  if begin; then ok "round $round: it recovers, in $(($(now_ms) - started)) ms"; else
-    not_ok "round $round: it recovers" "$(tail -5 "$work/socket/log")"
+  if begin; then ok "round $round: PostgreSQL recovers, in $(($(now_ms) - started)) ms"; else
+    not_ok "round $round: PostgreSQL recovers" "$(tail -5 "$work/socket/log")"
     break
   fi
   after=$(query "select count(*) from pgbench_history")
-  is "$(sums) $((after >= before))" "t 1" "round $round: the sums agree, and all $before transactions are there"
+  is "$(sums) $((after >= before))" "t 1" "round $round: the balances agree, and all $before committed transactions survive"
 done
 kill "$writer"
 wait "$writer" 2>/dev/null
 control -m fast stop
 errors=$(grep -cE 'PANIC|could not (write|fsync|read|open)|Host is down|timed out' "$work/socket/log")
-is "$errors" 0 "the database met no failing call"
+is "$errors" 0 "PostgreSQL logs no I/O error"
 diag "$(grep -E 'requests|nodes ' "$mnt/.quorumfs/status")"
 diag "$(grep -E 'going on without|no quorum' "$work/log" | sort | uniq -c)"
 finish

@@ -17,7 +17,7 @@ fresh_disk() {
 power_fails() { # drop|torn
   kill_daemon
   python3 "$top/tests/lib/powerloss.py" cut "$live" "$disk" "$1" "$RANDOM" >>"$work/cuts" ||
-    { not_ok "the power fails"; exit 1; }
+    { not_ok "the power failure is simulated"; exit 1; }
 }
 
 # Cut the power at a random step of the store's creation. The next start must succeed, and data synced after it must persist.
@@ -36,10 +36,10 @@ for ((i = 0; i < ${POWER_STARTS:-8}; i++)); do
   dd of="$mnt/kept" conv=fsync status=none <<<"kept $i" || diag "fsync failed"
   power_fails drop
   mount_store timeout=60000 || { bad=$((bad + 1)); diag "after creation was cut at step $cut and finished: $(tail -3 "$work/log")"; continue; }
-  [ "$(cat "$mnt/kept" 2>&1)" = "kept $i" ] || { bad=$((bad + 1)); diag "what was synced after a start is gone (step $cut)"; }
+  [ "$(cat "$mnt/kept" 2>&1)" = "kept $i" ] || { bad=$((bad + 1)); diag "synced data is lost after the restart (step $cut)"; }
   unmount_store
 done
-is "$bad" 0 "a store whose creation was cut short serves at the next start, and keeps what is synced then"
+is "$bad" 0 "a store starts after a power failure during its creation, and keeps data that is synced afterwards"
 
 # Cut the power at various steps while a node moves to another directory. The next start must succeed with either directory.
 fresh_disk
@@ -63,7 +63,7 @@ for ((i = 0; i < moves; i++)); do
   fi
   kill_daemon
 done
-is "$bad" 0 "a store whose node was moving to another directory serves at the next start"
+is "$bad" 0 "a store starts after a power failure during the move of a node to another directory"
 
 # Cuts the power under traffic, either after a number of operations or at a disk operation, and also during the restart. The
 # timeout is long, so that no operation fails on a busy machine.
@@ -85,13 +85,13 @@ traffic_rounds() { # MODE OPTIONS
       power_fails "$kind"
     done
     : >"$work/log"
-    mount_store "$options" || { not_ok "$1: starts after failure $round"; break; }
+    mount_store "$options" || { not_ok "$1: the store starts after power failure $round"; break; }
     tell verify
     [ "$answer" = "good 0" ] || { diag "failure $round ($kind): $answer; $(tail -30 "$work/log")"; bad=$((bad + 1)); }
   done
-  is "$bad" 0 "$1: after $((round - 1)) power failures everything synced is there and whole ($operations operations)"
+  is "$bad" 0 "$1: all synced data is intact after $((round - 1)) power failures ($operations operations)"
   within 60 is_settled
-  agreement 3 "$1: all owners hold the same rows"
+  agreement 3 "$1: all replicas agree after the power failures"
   stop_traffic
   unmount_store
 }

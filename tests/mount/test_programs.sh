@@ -18,7 +18,8 @@ report() {
     esac
   done
   # A run that ended early has too few test points.
-  if [ "$((points - before))" -ge 82 ]; then ok "$1: all was run"; else not_ok "$1: all was run" "$((points - before)) points"; fi
+  local name="$1: programs.sh runs to its end"
+  if [ "$((points - before))" -ge 82 ]; then ok "$name"; else not_ok "$name" "$((points - before)) points"; fi
 }
 before=0
 mkdir "$mnt/own" "$work/own"
@@ -29,8 +30,8 @@ if [ "$(id -u)" -eq 0 ]; then
   chown 65534:65534 "$mnt/user" "$work/user"
   report "user" < <(setpriv --reuid 65534 --regid 65534 --clear-groups bash "$work/programs.sh" "$mnt/user" "$work/user" 400 2>&1)
 else
-  skip "an ordinary user beside root" "only root can become somebody else"
+  skip "the programs work for a second, ordinary user" "only root can become somebody else"
 fi
 within 60 is_settled
-agreement 3 "all owners hold the same rows"
+agreement 3 "all replicas agree after the programs have run"
 finish

@@ -28,7 +28,7 @@ same() { # NAME COMMAND...: the command prepares the directory $1
     done
     (umask "$mask" && put_all) >"$work/said" 2>&1 || diag "$(cat "$work/said")"
     (umask "$mask" && write_all)
-    is "$(look "$mnt/put")" "$(look "$mnt/shell")" "$name, umask $mask"
+    is "$(look "$mnt/put")" "$(look "$mnt/shell")" "put and > give new files the same permissions $name, umask $mask"
   done
 }
 
@@ -39,24 +39,24 @@ with_short_list() { setfacl -d -m u::rwx,g::rx,o::- "$1"; }
 both() { of_group "$1" && with_list "$1"; }
 
 same "in a plain directory" secret
-same "in a directory that hands down its group" of_group
-same "in a directory with a default list" with_list
-same "in one with a default list that is a mode" with_short_list
-same "in one with both" both
+same "in a setgid directory" of_group
+same "in a directory with a default ACL" with_list
+same "in a directory with a minimal default ACL" with_short_list
+same "in a setgid directory with a default ACL" both
 
 (umask 077 && echo x >"$mnt/mine" && "$QUORUMFS" put "$mnt/secret" x >/dev/null)
-is "$(stat -c %a "$mnt/secret")" 600 "with the umask 077 nobody else reads it"
+is "$(stat -c %a "$mnt/secret")" 600 "put creates a file with mode 0600 under umask 077"
 is "$(umask 000 && "$QUORUMFS" put "$mnt/mine" y && stat -c %a "$mnt/mine")" "applied
-600" "a key that is there keeps its mode"
+600" "put keeps the mode of an existing file"
 setfacl -m u:1234:r "$mnt/mine"
 before=$(getfacl -p "$mnt/mine")
 "$QUORUMFS" put "$mnt/mine" z >/dev/null
-is "$(getfacl -p "$mnt/mine")" "$before" "and its access list"
-if needs_root "it belongs to the caller's group"; then
+is "$(getfacl -p "$mnt/mine")" "$before" "put keeps the ACL of an existing file"
+if needs_root "a file that put creates belongs to the caller's group"; then
   setpriv --regid 1234 --clear-groups "$QUORUMFS" put "$mnt/group" x >/dev/null
-  is "$(stat -c '%u %g' "$mnt/group")" "0 1234" "it belongs to the caller's group"
+  is "$(stat -c '%u %g' "$mnt/group")" "0 1234" "a file that put creates belongs to the caller's group"
 fi
-fails_with 1 "Not a directory" "below a value there is no key" "$QUORUMFS" put "$mnt/mine/k" x
+fails_with 1 "Not a directory" "put below a regular file fails" "$QUORUMFS" put "$mnt/mine/k" x
 
 # ---- symbolic links ----
 mkdir "$mnt/real"
@@ -69,10 +69,11 @@ for path in link links dangling linked/a/b; do "$QUORUMFS" put -q "$mnt/$path" "
 is "$(cd "$mnt" && tail -n +1 mine real/absent real/a/b | tr -d '\n')" \
   "==> mine <==links==> real/absent <==dangling==> real/a/b <==linked/a/b" \
   "put follows symbolic links as > does"
-fails_with 1 "$work/outside: not in a mounted" "but not out of the store" "$QUORUMFS" put "$mnt/out" x
+fails_with 1 "$work/outside: not in a mounted" "put does not follow a symbolic link out of the store" "$QUORUMFS" put "$mnt/out" x
 "$QUORUMFS" delete -q "$mnt/linked/a/b"
 "$QUORUMFS" delete -q "$mnt/link"
-is "$(ls "$mnt/real/a")$(readlink "$mnt/link" "$mnt/links")$(cat "$mnt/mine")" linklinks "delete removes what rm does"
+is "$(ls "$mnt/real/a")$(readlink "$mnt/link" "$mnt/links")$(cat "$mnt/mine")" linklinks \
+  "delete treats symbolic links as rm does"
 
 # ---- other filesystems that are mounted inside the store ----
 mkdir "$mnt/d" "$mnt/d/in" "$mnt/dir" "$mnt/a"
@@ -82,52 +83,58 @@ if mount -t tmpfs none "$mnt/d" 2>/dev/null; then
   mount --bind "$work/other" "$mnt/file"
   mount --bind "$mnt/dir" "$mnt/a" # This mounts a directory of the same store at a second path.
   for path in d/key d/in/new d file a/b/deep; do
-    fails_with 1 "$mnt/$path: lies on another filesystem" "put to $path" "$QUORUMFS" put "$mnt/$path" x
-    fails_with 2 "$mnt/$path: lies on another filesystem" "get of $path" "$QUORUMFS" get "$mnt/$path"
-    fails_with 1 "$mnt/$path: lies on another filesystem" "delete of $path" "$QUORUMFS" delete "$mnt/$path"
+    fails_with 1 "$mnt/$path: lies on another filesystem" "put rejects $path on a nested mount" "$QUORUMFS" put "$mnt/$path" x
+    fails_with 2 "$mnt/$path: lies on another filesystem" "get rejects $path on a nested mount" "$QUORUMFS" get "$mnt/$path"
+    fails_with 1 "$mnt/$path: lies on another filesystem" "delete rejects $path on a nested mount" "$QUORUMFS" delete "$mnt/$path"
   done
-  has "$("$QUORUMFS" put --json "$mnt/d/key" x 2>&1)" '"not-mounted"' "the code is not-mounted"
-  is "$(ls "$mnt/d")$(cat "$mnt/file")" other "what is mounted is as it was"
-  passes "beside it keys are put" "$QUORUMFS" put "$mnt/dd" x
+  has "$("$QUORUMFS" put --json "$mnt/d/key" x 2>&1)" '"not-mounted"' "put --json reports not-mounted on a nested mount"
+  is "$(ls "$mnt/d")$(cat "$mnt/file")" other "the rejected commands leave the nested mounts unchanged"
+  passes "put works next to a nested mount" "$QUORUMFS" put "$mnt/dd" x
   umount "$mnt/a" "$mnt/file" "$mnt/d"
   is "$(cat "$mnt/d/key" "$mnt/file")" "below
-below" "and what is below it, too"
-  passes "there it is reached again" "$QUORUMFS" put "$mnt/d/key" x
+below" "the rejected commands leave the files hidden by the nested mounts unchanged"
+  passes "put works again after the nested mount is removed" "$QUORUMFS" put "$mnt/d/key" x
 elif needs_root "filesystems inside the store"; then
   skip "filesystems inside the store" "needs the right to mount a tmpfs"
 fi
 mkdir "$mnt/aimed-at" && ln -s "$mnt/aimed-at" "$work/shortcut"
-is "$("$QUORUMFS" put "$work/shortcut/key" value) $("$QUORUMFS" get "$work/shortcut/key")" "applied value" "a link from outside leads to a directory"
-is "$("$QUORUMFS" status --json "$work/shortcut" | grep '"pid"')" "$(grep '"pid"' "$mnt/.quorumfs/status.json")" "also for status"
+is "$("$QUORUMFS" put "$work/shortcut/key" value) $("$QUORUMFS" get "$work/shortcut/key")" "applied value" \
+  "put and get follow a symbolic link from outside into the store"
+is "$("$QUORUMFS" status --json "$work/shortcut" | grep '"pid"')" "$(grep '"pid"' "$mnt/.quorumfs/status.json")" \
+  "status follows a symbolic link from outside into the store"
 
 echo ready >"$mnt/log"
 exec 5>"$mnt/log"
 sleep 1.2
-is "$(cat "$mnt/log")" ready "the former log stays until the first write"
+is "$(cat "$mnt/log")" ready "a file opened with > keeps its old content until the first write"
 exec 5>&-
 rm "$mnt/log"
 exec 5>"$mnt/log"
-is "$(cat "$mnt/log")" "" "a log that was removed first is empty"
+is "$(cat "$mnt/log")" "" "a file that is removed before it is opened with > is empty"
 exec 5>&-
 
 { echo out && echo err >&2; } >"$mnt/twice" 2>"$mnt/twice"
 { echo out && echo err >&2; } >"$mnt/once" 2>&1
-is "$(cat "$mnt/twice" "$mnt/once")" $'err\nout\nerr' "two descriptors keep one output, and one descriptor keeps both"
+is "$(cat "$mnt/twice" "$mnt/once")" $'err\nout\nerr' ">f 2>f keeps only one output, and >f 2>&1 keeps both"
 
-if has_nodes "the kernel's own locks"; then
+if has_nodes "put replaces a locked file with an unlocked one that has the same inode number"; then
   number=$(stat -c %i "$mnt/aimed-at/key")
   exec 7<"$mnt/aimed-at/key" && flock 7
   "$QUORUMFS" put "$mnt/aimed-at/key" other >/dev/null
-  is "$(flock -n "$mnt/aimed-at/key" stat -c %i "$mnt/aimed-at/key")" "$number" "a put leaves the lock behind, and keeps the inode number"
+  is "$(flock -n "$mnt/aimed-at/key" stat -c %i "$mnt/aimed-at/key")" "$number" \
+    "put replaces a locked file with an unlocked one that has the same inode number"
   exec 7<&-
 fi
 exec 7>>"$mnt/aimed-at/key"
 "$QUORUMFS" put "$mnt/aimed-at/key" 12345 >/dev/null
-is "$(stat -c %s "$mnt/aimed-at/key" && printf 678 >&7 && stat -c %s "$mnt/aimed-at/key")" $'5\n8' "who appends beside a put changes the size that others see"
+is "$(stat -c %s "$mnt/aimed-at/key" && printf 678 >&7 && stat -c %s "$mnt/aimed-at/key")" $'5\n8' \
+  "an append through a descriptor opened before a put changes the visible size"
 exec 7>&-
 { touch -d 2001-01-01 "$mnt/aimed-at/key"; } >"$mnt/aimed-at/key"
-passes "the truncation sets the time when it is stored" test "$(stat -c %Y "$mnt/aimed-at/key")" -gt 1700000000
+passes "a deferred truncation sets the mtime when it is stored" test "$(stat -c %Y "$mnt/aimed-at/key")" -gt 1700000000
 
-is "$(python3 "$top/tests/mount/beside.py" replaced "$mnt" "$(scaled 2000)" "$QUORUMFS" 2>&1)" "" "calls by path beside put: none fails"
-is "$(python3 "$top/tests/mount/beside.py" replaced "$mnt" "$(scaled 2000)" 2>&1)" "" "and beside rename"
+is "$(python3 "$top/tests/mount/beside.py" replaced "$mnt" "$(scaled 2000)" "$QUORUMFS" 2>&1)" "" \
+  "system calls on a path never fail while put replaces the file"
+is "$(python3 "$top/tests/mount/beside.py" replaced "$mnt" "$(scaled 2000)" 2>&1)" "" \
+  "system calls on a path never fail while rename replaces the file"
 finish

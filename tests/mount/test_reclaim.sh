@@ -20,7 +20,8 @@ all_up() { for i in 1 2 3 4 5; do is_up "$i" || return 1; done; }
 # Write eight values of 16 chunks, with three replicas each.
 for i in 1 2 3 4 5 6 7 8; do value a 1048576 >"$mnt/$i"; done
 live=$((8 * 16 * 3))
-within 60 chunks_are "$live" && ok "values take the rows that they need" || not_ok "rows" "$(chunks), not $live"
+within 60 chunks_are "$live" && ok "each chunk is stored as one row per replica" ||
+  not_ok "each chunk is stored as one row per replica" "$(chunks), not $live"
 
 # Kill the daemon while values are overwritten, changed in place, deleted and written. The input of one put never ends.
 mkfifo "$work/endless"
@@ -39,21 +40,24 @@ kill_daemon
 exec 8>&-
 wait "$writer" "$putter" 2>/dev/null
 grown() { [ "$(chunks)" -gt "$live" ]; }
-grown && ok "rows are left that no value has" || not_ok "rows are left that no value has" "$(chunks)"
+grown && ok "a kill leaves unreferenced chunk rows behind" ||
+  not_ok "a kill leaves unreferenced chunk rows behind" "$(chunks)"
 
 mount_store || exit 1
 within 60 all_up
 rm -f "$mnt/8" "$mnt/staged"
 live=$((6 * 16 * 3))
-passes "gc runs" within 60 "$QUORUMFS" gc "$mnt" # Retry, because gc fails while data is moving after a start.
-within 60 chunks_are "$live" && ok "gc leaves the rows that the values need" || not_ok "gc leaves the rows that the values need" "$(chunks), not $live"
-is "$(cat "$mnt/1" "$mnt/4" | tr -d b | wc -c)" 0 "what was overwritten is whole"
-is "$(dd if="$mnt/5" bs=65536 skip=3 count=1 status=none | tr -d c | wc -c)" 0 "what was changed in place is whole"
-is "$(head -c 196608 "$mnt/5" | tr -d a | wc -c)" 0 "and so is what stayed"
-is "$(stat -c %s "$mnt/6")" 1048576 "and its size"
-passes "metrics count what was reclaimed" \
+passes "gc succeeds after the kill" within 60 "$QUORUMFS" gc "$mnt" # Retry, because gc fails while data is moving after a start.
+within 60 chunks_are "$live" && ok "gc leaves only the chunk rows that are in use" ||
+  not_ok "gc leaves only the chunk rows that are in use" "$(chunks), not $live"
+is "$(cat "$mnt/1" "$mnt/4" | tr -d b | wc -c)" 0 "overwritten values are intact after gc"
+is "$(dd if="$mnt/5" bs=65536 skip=3 count=1 status=none | tr -d c | wc -c)" 0 \
+  "a chunk that was changed in place is intact after gc"
+is "$(head -c 196608 "$mnt/5" | tr -d a | wc -c)" 0 "the unchanged chunks of that value are intact after gc"
+is "$(stat -c %s "$mnt/6")" 1048576 "a value that was changed in place keeps its size"
+passes "the metrics count the reclaimed chunks" \
   grep -Eq '^quorumfs_chunks_reclaimed_total [1-9]' "$mnt/.quorumfs/metrics"
-passes "and status.json" test "$(status_number gc_chunks)" -gt 0
+passes "status.json counts the reclaimed chunks" test "$(status_number gc_chunks)" -gt 0
 
 # Chunks of values that were replaced or deleted while a node was down are reclaimed automatically when the node returns.
 set_state 2 down
@@ -62,8 +66,9 @@ rm "$mnt/4"
 live=$((5 * 16 * 3))
 set_state 2 up
 within 60 is_up 2
-within 60 chunks_are "$live" && ok "rows of a node that was away go by themselves" || not_ok "rows of a node that was away" "$(chunks), not $live"
-is "$(cat "$mnt/1" "$mnt/2" "$mnt/3" | tr -d f | wc -c)" 0 "the values are whole"
+within 60 chunks_are "$live" && ok "a returning node's obsolete chunks are reclaimed automatically" ||
+  not_ok "a returning node's obsolete chunks are reclaimed automatically" "$(chunks), not $live"
+is "$(cat "$mnt/1" "$mnt/2" "$mnt/3" | tr -d f | wc -c)" 0 "values written while a node was down are intact"
 
 # A value that is changed in each of several runs of the daemon keeps its content, and its record stays small.
 for life in 1 2 3; do
@@ -73,12 +78,14 @@ for life in 1 2 3; do
   within 60 all_up
 done
 is "$(for life in 1 2 3; do dd if="$mnt/5" bs=65536 skip="$life" count=1 status=none | head -n 1; done | tr '\n' ' ')" \
-  "1 2 3 " "changes of several lives are there"
-passes "gc runs once more" within 60 "$QUORUMFS" gc "$mnt"
-within 60 chunks_are "$live" && ok "and nothing else is" || not_ok "and nothing else is" "$(chunks), not $live"
+  "1 2 3 " "in-place writes from several runs of the daemon are all kept"
+passes "gc succeeds after several kills" within 60 "$QUORUMFS" gc "$mnt"
+within 60 chunks_are "$live" && ok "gc leaves no unreferenced chunk rows after several kills" ||
+  not_ok "gc leaves no unreferenced chunk rows after several kills" "$(chunks), not $live"
 
 # The kernel has not looked these names up since the mount.
 "$QUORUMFS" delete "$mnt/1" >/dev/null && "$QUORUMFS" put "$mnt/2" short >/dev/null
 live=$((3 * 16 * 3))
-within 60 chunks_are "$live" && ok "put and delete give the old values' room back" || not_ok "room after put and delete" "$(chunks), not $live"
+within 60 chunks_are "$live" && ok "put and delete free the chunks of the old values" ||
+  not_ok "put and delete free the chunks of the old values" "$(chunks), not $live"
 finish

@@ -41,16 +41,16 @@ round() {
   kill_daemon
   [ "$2" = running ] || damage "$1" "$node"
   : >"$work/log"
-  mount_store $options || { not_ok "mounts with a log that was $1 ($2)"; exit 1; }
+  mount_store $options || { not_ok "the store mounts with a damaged redo log (damage: $1, daemon: $2)"; exit 1; }
   tell verify
   [ "$answer" = "good 0" ] || wrong="$answer; $(tail -30 "$work/log")"
-  is "$wrong" "" "all acknowledged is there: $1, $2 (node $node)"
+  is "$wrong" "" "no acknowledged write is lost with a damaged redo log (damage: $1, daemon: $2, node $node)"
   [ ! -d "$(redo_of "$node")" ] || rm -rf "$(redo_of "$node")"
 }
 # The extension of the logs comes first, so that it stays in place during the later restarts and the other kinds of damage.
 for how in longer garbage flipped cut deleted another-nodes older a-directory; do round $how dead; done
 for how in flipped deleted; do round $how running; done
 within 60 is_settled
-agreement 3 "all owners hold the same rows"
+agreement 3 "all replicas agree after the redo logs were damaged"
 stop_traffic
 finish

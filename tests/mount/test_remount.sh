@@ -12,45 +12,47 @@ rmdir "$mnt"
 mount_it -c --remove -o "store=$store,sync,size=50M,timeout=9000"
 kill_it
 mount_it -o existing
-is "$(status_number size_max_bytes)" $((50 << 20)) "after a kill 'existing' alone keeps the options"
-has "$("$QUORUMFS" status "$mnt")" "sync       each write" "status tells of sync"
-has "$("$QUORUMFS" umount "$mnt" 2>&1)" "mount -c --remove -o" "umount tells how to mount it so again"
-passes "the mountpoint goes although the daemon that made it was killed" test ! -e "$mnt"
-fails_with 3 "'quorumfs mount -c" "status of what is not mounted names the command" "$QUORUMFS" status "$mnt"
+is "$(status_number size_max_bytes)" $((50 << 20)) "after a kill, -o existing alone keeps the previous options"
+has "$("$QUORUMFS" status "$mnt")" "sync       each write" "status reports that -o sync is in effect"
+has "$("$QUORUMFS" umount "$mnt" 2>&1)" "mount -c --remove -o" "umount prints the command to mount again with the same flags"
+passes "--remove removes the mount point although the daemon that created it was killed" test ! -e "$mnt"
+fails_with 3 "'quorumfs mount -c" "status of an unmounted path suggests the mount command" "$QUORUMFS" status "$mnt"
 
 mount_it -c --remove -o "store=$store,timeout=8000"
-is "$(grep ^without "$work/out")" "without these options of the last mount: sync,size=50M" "options that are left out are named"
+is "$(grep ^without "$work/out")" "without these options of the last mount: sync,size=50M" \
+  "mount lists the options of the last mount that are now omitted"
 "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
 mount_it -c --remove -o "store=$store,timeout=8000,sync"
 "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
 mount_it -q -c --remove -o "store=$store,timeout=8000"
-has "$(cat "$mnt/.quorumfs/log")" "without these options of the last mount: sync" "with -q in the log"
-fails_with 3 "name the mountpoint" "status of the store's directory" "$QUORUMFS" status "$store"
-fails_with 2 "PATH is missing" "nodes without a path" "$QUORUMFS" nodes 2 down
-has "$("$QUORUMFS" help put)" "--if-timestamp" "help with a command"
+has "$(cat "$mnt/.quorumfs/log")" "without these options of the last mount: sync" \
+  "with -q, mount lists the omitted options in the log"
+fails_with 3 "name the mountpoint" "status of the store's directory asks for the mount point" "$QUORUMFS" status "$store"
+fails_with 2 "PATH is missing" "the nodes command requires a path" "$QUORUMFS" nodes 2 down
+has "$("$QUORUMFS" help put)" "--if-timestamp" "'help put' prints the options of put"
 echo kept >"$mnt/k"
-fails_with 1 "standard input" "a closed input is no empty value" sh -c '"$0" put "$1" - <&-' "$QUORUMFS" "$mnt/k"
-is "$(cat "$mnt/k")" kept "and changes nothing"
+fails_with 1 "standard input" "put fails if standard input is closed" sh -c '"$0" put "$1" - <&-' "$QUORUMFS" "$mnt/k"
+is "$(cat "$mnt/k")" kept "put with a closed standard input keeps the old value"
 
 mkdir "$mnt/d" && ln -s d "$mnt/current"
-write_until_told() { echo 1 >"$mnt/current/f" && grep -q "put d/f" "$work/told"; }
+write_until_reported() { echo 1 >"$mnt/current/f" && grep -q "put d/f" "$work/told"; }
 for path in current/ current/f; do
   : >"$work/told"
   timeout 60 "$QUORUMFS" watch -n 1 "$mnt/$path" >>"$work/told" 9>&- &
-  passes "watch $path follows the symbolic link" within 30 write_until_told
+  passes "watch $path follows the symbolic link" within 30 write_until_reported
   wait $!
 done
 
 set_state 2 down
 on_terminal() { python3 -c 'import pty, sys; pty.spawn(sys.argv[1:])' sh -c 'stty rows $2 cols 80; "$0" status "$1"' "$QUORUMFS" "$mnt" "$1"; }
-has "$(on_terminal 24 | tail -2)" "DEGRADED: node 2 is down" "on a low terminal status ends with its verdict"
-is "$(on_terminal 99 | grep -c DEGRADED)" 1 "on a high one it tells it once"
+has "$(on_terminal 24 | tail -2)" "DEGRADED: node 2 is down" "on a short terminal, status repeats its verdict at the end"
+is "$(on_terminal 99 | grep -c DEGRADED)" 1 "on a tall terminal, status prints its verdict once"
 
 kill_it
 "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
-passes "umount of a dead mount removes the mountpoint, too" test ! -e "$mnt"
+passes "umount of a dead mount also honours --remove" test ! -e "$mnt"
 mkdir "$mnt"
-passes "it mounts when called as mount.fuse does" "$QUORUMFS" "$store" "$mnt" -o rw 9>&-
+passes "quorumfs mounts when it is called with the arguments of mount.fuse" "$QUORUMFS" "$store" "$mnt" -o rw 9>&-
 "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
-passes "a mountpoint that the user made stays" test -d "$mnt"
+passes "umount keeps a mount point that the user created" test -d "$mnt"
 finish

@@ -26,55 +26,60 @@ chmod 640 "$mnt/a/sub/f3"
 touch -d '2001-02-03 04:05:06' "$mnt/a/sub/f4"
 before=$(tree_of "$mnt/a")
 passes "a tree is renamed" rename2 none "$mnt/a" "$mnt/b"
-is "$(tree_of "$mnt/b")" "$before" "with all that is in it"
-passes "and is gone from its old name" not test -e "$mnt/a"
-is "$(cat "$mnt/a/sub/f1" 2>&1)" "cat: $mnt/a/sub/f1: No such file or directory" "nothing is left behind"
+is "$(tree_of "$mnt/b")" "$before" "the renamed tree has all its content"
+passes "the old name of the renamed tree is gone" not test -e "$mnt/a"
+is "$(cat "$mnt/a/sub/f1" 2>&1)" "cat: $mnt/a/sub/f1: No such file or directory" \
+  "no file is reachable under the old name of the tree"
 mkdir "$mnt/a"
 is "$(ls -A "$mnt/a")" "" "a new directory of the old name is empty"
-passes "an empty directory is replaced" rename2 none "$mnt/b" "$mnt/a"
-is "$(tree_of "$mnt/a")" "$before" "by the whole tree"
+passes "a tree is renamed over an empty directory" rename2 none "$mnt/b" "$mnt/a"
+is "$(tree_of "$mnt/a")" "$before" "the tree is complete after it replaced the empty directory"
 
 mkdir -p "$mnt/full/x"
-is "$(rename2 none "$mnt/a" "$mnt/full" 2>&1)" ENOTEMPTY "not over a directory that is not empty"
-is "$(rename2 none "$mnt/a" "$mnt/a/sub/in" 2>&1)" EINVAL "not into itself"
-is "$(rename2 none "$mnt/a/sub" "$mnt/a" 2>&1)" ENOTEMPTY "not over what it is in"
+is "$(rename2 none "$mnt/a" "$mnt/full" 2>&1)" ENOTEMPTY "a rename over a non-empty directory fails"
+is "$(rename2 none "$mnt/a" "$mnt/a/sub/in" 2>&1)" EINVAL "a directory cannot be moved into itself"
+is "$(rename2 none "$mnt/a/sub" "$mnt/a" 2>&1)" ENOTEMPTY "a directory cannot be renamed over its parent"
 echo v >"$mnt/file"
-is "$(rename2 none "$mnt/a" "$mnt/file" 2>&1)" ENOTDIR "not over a file"
-is "$(rename2 none "$mnt/file" "$mnt/a" 2>&1)" EISDIR "a file not over a directory"
-is "$(rename2 noreplace "$mnt/full" "$mnt/a" 2>&1)" EEXIST "nothing at all where that is asked for"
-is "$(tree_of "$mnt/a")" "$before" "and nothing changed by all that"
+is "$(rename2 none "$mnt/a" "$mnt/file" 2>&1)" ENOTDIR "a directory cannot be renamed over a file"
+is "$(rename2 none "$mnt/file" "$mnt/a" 2>&1)" EISDIR "a file cannot be renamed over a directory"
+is "$(rename2 noreplace "$mnt/full" "$mnt/a" 2>&1)" EEXIST "RENAME_NOREPLACE fails if the target exists"
+is "$(tree_of "$mnt/a")" "$before" "the failed renames leave the tree unchanged"
 
 # Test RENAME_EXCHANGE.
 echo one >"$mnt/one" && echo two >"$mnt/two"
-passes "files are exchanged" rename2 exchange "$mnt/one" "$mnt/two"
-is "$(cat "$mnt/one" "$mnt/two" | xargs)" "two one" "each has the other's value"
-passes "trees are exchanged" rename2 exchange "$mnt/a" "$mnt/full"
-is "$(tree_of "$mnt/full")" "$before" "the tree under the other name"
-is "$(ls "$mnt/a")" x "and the other way round"
-passes "a file and a tree are exchanged" rename2 exchange "$mnt/one" "$mnt/full"
-is "$(tree_of "$mnt/one") $(cat "$mnt/full")" "$before two" "too"
-is "$(rename2 exchange "$mnt/one" "$mnt/nowhere" 2>&1)" ENOENT "but not with nothing"
-is "$(rename2 exchange "$mnt/one" "$mnt/one/sub" 2>&1)" EINVAL "nor with what is inside"
+passes "RENAME_EXCHANGE swaps two files" rename2 exchange "$mnt/one" "$mnt/two"
+is "$(cat "$mnt/one" "$mnt/two" | xargs)" "two one" "each exchanged file has the other's content"
+passes "RENAME_EXCHANGE swaps two trees" rename2 exchange "$mnt/a" "$mnt/full"
+is "$(tree_of "$mnt/full")" "$before" "the first exchanged tree is complete under the second name"
+is "$(ls "$mnt/a")" x "the second exchanged tree is under the first name"
+passes "RENAME_EXCHANGE swaps a file and a tree" rename2 exchange "$mnt/one" "$mnt/full"
+is "$(tree_of "$mnt/one") $(cat "$mnt/full")" "$before two" "the exchanged file and tree keep their content"
+is "$(rename2 exchange "$mnt/one" "$mnt/nowhere" 2>&1)" ENOENT "RENAME_EXCHANGE fails if the target is missing"
+is "$(rename2 exchange "$mnt/one" "$mnt/one/sub" 2>&1)" EINVAL "a directory cannot be exchanged with its subdirectory"
 
 mkdir "$mnt/left" "$mnt/right"
 echo linked >"$mnt/other" && ln "$mnt/other" "$mnt/left/same" && echo plain >"$mnt/right/same"
 cat "$mnt/left/same" "$mnt/right/same" >/dev/null
-passes "trees with a link and a file of one name are exchanged" rename2 exchange "$mnt/left" "$mnt/right"
+passes "RENAME_EXCHANGE swaps trees that have a hard link and a plain file of the same name" \
+  rename2 exchange "$mnt/left" "$mnt/right"
 rm "$mnt/right/same"
-is "$(stat -c %h "$mnt/other") $(cat "$mnt/other" "$mnt/left/same" | xargs)" "1 linked plain" "each is still what it was"
+is "$(stat -c %h "$mnt/other") $(cat "$mnt/other" "$mnt/left/same" | xargs)" "1 linked plain" \
+  "the hard link and the plain file keep their identities after the exchange"
 
 # RENAME_WHITEOUT leaves a whiteout at the old name.
 mkdir "$mnt/layer" "$mnt/layer/dir" && echo v >"$mnt/layer/file" && echo in >"$mnt/layer/dir/in" && echo old >"$mnt/layer/there"
 echo two >"$mnt/layer/linked" && ln "$mnt/layer/linked" "$mnt/layer/linked2"
-passes "a file is renamed, and a whiteout left" rename2 whiteout "$mnt/layer/file" "$mnt/layer/there"
-passes "so is a directory" rename2 whiteout "$mnt/layer/dir" "$mnt/layer/dir2"
-passes "and one name of two" rename2 whiteout "$mnt/layer/linked" "$mnt/layer/linked3"
-is "$(rename2 whiteout-noreplace "$mnt/layer/there" "$mnt/layer/dir2" 2>&1)" EEXIST "nothing is replaced where that is asked for"
+passes "RENAME_WHITEOUT renames a file" rename2 whiteout "$mnt/layer/file" "$mnt/layer/there"
+passes "RENAME_WHITEOUT renames a directory" rename2 whiteout "$mnt/layer/dir" "$mnt/layer/dir2"
+passes "RENAME_WHITEOUT renames one of two hard links" rename2 whiteout "$mnt/layer/linked" "$mnt/layer/linked3"
+is "$(rename2 whiteout-noreplace "$mnt/layer/there" "$mnt/layer/dir2" 2>&1)" EEXIST \
+  "RENAME_WHITEOUT with RENAME_NOREPLACE fails if the target exists"
 is "$(stat -c '%n %F %a %t,%T %h' "$mnt"/layer/{file,dir,linked} | sed 's|.*/||')" \
-  "$(printf '%s character special file 0 0,0 1\n' file dir linked)" "whiteouts are devices 0/0"
-is "$(cat "$mnt"/layer/{there,dir2/in,linked2,linked3} | xargs) $(stat -c %h "$mnt/layer/linked2")" "v in two two 2" "what was renamed is whole"
+  "$(printf '%s character special file 0 0,0 1\n' file dir linked)" "whiteouts are character devices with the number 0/0"
+is "$(cat "$mnt"/layer/{there,dir2/in,linked2,linked3} | xargs) $(stat -c %h "$mnt/layer/linked2")" "v in two two 2" \
+  "files renamed with RENAME_WHITEOUT are intact"
 is "$(grep layer/file "$mnt/.quorumfs/events" | tail -2 | cut -d ' ' -f 2- | xargs -0)" "rename layer/file	layer/there
-mknod layer/file" "watchers are told of both"
+mknod layer/file" "RENAME_WHITEOUT produces a rename event and a mknod event"
 
 # Open descriptors stay valid, and writes through them reach the file under its new name.
 exec 7>>"$mnt/one/sub/f1" 8<"$mnt/one/sub/f2"
@@ -82,11 +87,11 @@ mv "$mnt/one" "$mnt/moved"
 echo more >&7
 read -r line <&8
 exec 7>&- 8<&-
-is "$(xargs <"$mnt/moved/sub/f1")" "value 1 more" "an open file is appended to under its new name"
-is "$line" "value 2" "and read"
-cd "$mnt/moved/sub" && is "$(cat f3)" "value 3" "so does a shell that stands in it"
+is "$(xargs <"$mnt/moved/sub/f1")" "value 1 more" "an open file can be appended to after its directory is renamed"
+is "$line" "value 2" "an open file can be read after its directory is renamed"
+cd "$mnt/moved/sub" && is "$(cat f3)" "value 3" "a shell can read files from inside a renamed directory"
 mv "$mnt/moved" "$mnt/again"
-is "$(cat f3)" "value 3" "also when it is moved away under it"
+is "$(cat f3)" "value 3" "relative paths work after the working directory's parent is renamed"
 cd "$work" || exit 1
 
 # Rename a directory while writers are working in it.
@@ -114,11 +119,11 @@ wait "$w1" "$w2"
 at=$mnt/busy$((moves % 2))
 lost=0
 while read -r name a b; do [ "$(cat "$at/$name")" = "$a $b" ] || lost=$((lost + 1)); done < <(cat "$work"/written.*)
-is "$moves" 8 "a directory is moved beside writers in it"
-passes "which wrote" test "$(cat "$work"/written.* | wc -l)" -gt 20
-is "$lost" 0 "and everything they wrote is in it ($moves moves, $(cat "$work"/written.* | wc -l) files)"
-is "$(ls "$at" | wc -l)" "$(cat "$work"/written.* | wc -l)" "and nothing else"
-passes "under one name" not test -e "$mnt/busy$(((moves + 1) % 2))"
+is "$moves" 8 "a directory is renamed while writers create files in it"
+passes "the writers made progress during the renames" test "$(cat "$work"/written.* | wc -l)" -gt 20
+is "$lost" 0 "the renamed directory has every written file ($moves moves, $(cat "$work"/written.* | wc -l) files)"
+is "$(ls "$at" | wc -l)" "$(cat "$work"/written.* | wc -l)" "the renamed directory has no extra files"
+passes "the renamed directory exists under only one name" not test -e "$mnt/busy$(((moves + 1) % 2))"
 
 # Write through open descriptors while the directory is renamed continuously. No write may fail because it used the old name.
 mkdir "$mnt/swing0" && for i in 1 2 3 4; do echo "$i" >"$mnt/swing0/f$i"; done
@@ -129,7 +134,7 @@ dirs = [sys.argv[1] + "0", sys.argv[1] + "1"]
 over, errors = False, collections.Counter()
 def write(fd):
     done = False
-    while not done: # once at least
+    while not done: # Write at least once.
         done = over
         try:
             os.pwrite(fd, b"y" * 10, 0)
@@ -146,8 +151,8 @@ for thread in threads:
 print("moved", *errors.items())
 END
 }
-is "$(swing 2>&1)" moved "writes to open files in a directory that is renamed again and again never fail"
-is "$(cat "$mnt"/swing0/f? | fold -w 10 | sort -u)" yyyyyyyyyy "and arrive"
+is "$(swing 2>&1)" moved "writes to open files never fail while their directory is renamed repeatedly"
+is "$(cat "$mnt"/swing0/f? | fold -w 10 | sort -u)" yyyyyyyyyy "writes made during the repeated renames are stored"
 
 # Kill the daemon while a directory is renamed back and forth.
 files=$(scaled 150)
@@ -185,9 +190,9 @@ for round in $(seq "$(scaled 8)"); do
   [ -d "$at" ] || at=$mnt/k1
   [ "$(cat "$at"/s/* 2>/dev/null | sort -n | cksum)" = "$(seq 0 $((files - 1)) | cksum)" ] || lost=$((lost + 1))
 done
-is "$lost $both" "0 0" "killed while it is renamed, a tree is whole under one of the names"
+is "$lost $both" "0 0" "after a kill during a rename, the tree is complete under exactly one name"
 is "$(find "$mnt" -path "$mnt/.quorumfs" -prune -o -links 1 -printf '%i\n' -o -type d -printf '%i\n' | sort | uniq -d)" "" \
-  "and no number was given twice"
+  "no inode number is assigned twice after the kills"
 
 # A directory's times are stored a second after a change. The update must reach the directory even if it is renamed meanwhile.
 mkdir "$mnt/t1" "$mnt/t2"
@@ -199,7 +204,7 @@ mv "$mnt/t2" "$mnt/t1"
 unmount_store
 mount_store || exit 1
 is "$(stat -c %Y "$mnt/t3") $(date -d "$(stat -c %y "$mnt/t1")" '+%F %T')" "$changed 2001-02-03 04:05:06" \
-  "a directory's times stay its own when another one takes its name"
+  "a directory keeps its times when another directory takes its name"
 
 # Prints how each round ended: the results of both moves, and how many of the two files can be reached.
 move_into_each_other() {
@@ -221,14 +226,16 @@ with concurrent.futures.ThreadPoolExecutor(2) as pool:
         print(*results, sum(len(files) for _, _, files in os.walk(path)), sep=", ")
 END
 }
-is "$(move_into_each_other 2>&1 | sort -u)" "Invalid argument, moved, 2" "of two directories that are moved into each other, one is refused"
+is "$(move_into_each_other 2>&1 | sort -u)" "Invalid argument, moved, 2" \
+  "if two directories are moved into each other concurrently, one move fails"
 
 mkdir "$mnt/nested"
-is "$(python3 "$top/tests/mount/nested_renames.py" "$mnt/nested" "$(scaled 4000)" 2>&1)" ended "directories that lie in one another are renamed at once, and nobody waits for ever"
+is "$(python3 "$top/tests/mount/nested_renames.py" "$mnt/nested" "$(scaled 4000)" 2>&1)" ended \
+  "concurrent renames of nested directories do not deadlock"
 nested=$(find "$mnt/nested" | sort)
 unmount_store
 mount_store || exit 1
-is "$(find "$mnt/nested" | sort)" "$nested" "what is seen then is what is stored"
+is "$(find "$mnt/nested" | sort)" "$nested" "the result of the concurrent renames is the same after a remount"
 rm -rf "$mnt/nested"
 
 # Rename a tree of $NAMES keys (default 10,000).
@@ -236,14 +243,14 @@ names=${NAMES:-10000}
 mkdir "$mnt/many"
 for ((i = 0; i < names / 100; i++)); do mkdir "$mnt/many/d$i" && (cd "$mnt/many/d$i" && for ((j = 0; j < 100; j++)); do echo "$j" >"f$j"; done); done
 passes "a tree of $names keys is renamed" rename2 none "$mnt/many" "$mnt/renamed"
-is "$(find "$mnt/renamed" -name 'f*' | wc -l)" "$names" "all of it"
-passes "in one step" not test -e "$mnt/many"
+is "$(find "$mnt/renamed" -name 'f*' | wc -l)" "$names" "the renamed large tree has all its files"
+passes "the old name of the large tree is gone" not test -e "$mnt/many"
 
 unmount_store
 load_store $((2 * names + 1)) || exit 1
 mount_store || exit 1
-is "$(rename2 none "$mnt/load/000" "$mnt/load/111" 2>&1)" "" "a directory with twice as many files is renamed"
-is "$(ls "$mnt/load")$(find "$mnt/load/111" -type f | wc -l)" 111$((2 * names + 1)) "all of it"
+is "$(rename2 none "$mnt/load/000" "$mnt/load/111" 2>&1)" "" "a directory with $((2 * names + 1)) files is renamed"
+is "$(ls "$mnt/load")$(find "$mnt/load/111" -type f | wc -l)" 111$((2 * names + 1)) "the renamed large directory has all its files"
 
 # A put with an older timestamp does not re-create a key that was deleted or moved away.
 old=$(date +%s%3N)
@@ -252,24 +259,27 @@ mkdir "$mnt/d"
 echo new >"$mnt/d/k"
 mv "$mnt/d" "$mnt/moved"
 mkdir "$mnt/d"
-has "$("$QUORUMFS" put "$mnt/d/k" old --timestamp "$old")" "superseded by" "a value from before another directory had the name is superseded"
-passes "and not there" not test -e "$mnt/d/k"
-is "$(cat "$mnt/moved/k")" new "what was moved is as it was"
+has "$("$QUORUMFS" put "$mnt/d/k" old --timestamp "$old")" "superseded by" \
+  "a put that is older than the rename of its directory is superseded"
+passes "the superseded put creates no file" not test -e "$mnt/d/k"
+is "$(cat "$mnt/moved/k")" new "the superseded put leaves the moved file unchanged"
 rmdir "$mnt/d"
 rm "$mnt/moved/k"
 rmdir "$mnt/moved"
 mkdir "$mnt/moved"
-has "$("$QUORUMFS" put "$mnt/moved/k" old --timestamp "$old")" "superseded by" "what was deleted stays so when its directory was made anew"
+has "$("$QUORUMFS" put "$mnt/moved/k" old --timestamp "$old")" "superseded by" \
+  "an old put does not revive a deleted file in a re-created directory"
 "$QUORUMFS" delete "$mnt/none/k" --timestamp "$((old + 5))" >/dev/null
 mkdir "$mnt/none"
-has "$("$QUORUMFS" put "$mnt/none/k" old --timestamp "$old")" "superseded by" "also when there was no such directory then"
-is "$("$QUORUMFS" put "$mnt/none/k" old --timestamp "$((old + 9))")" applied "what is newer is taken"
+has "$("$QUORUMFS" put "$mnt/none/k" old --timestamp "$old")" "superseded by" \
+  "a delete supersedes an older put even if the directory did not exist at the time"
+is "$("$QUORUMFS" put "$mnt/none/k" old --timestamp "$((old + 9))")" applied "a put that is newer than the delete is applied"
 
 # Test inode numbers and file handles.
 inode=$(stat -c %i "$mnt/none" "$mnt/none/k" "$mnt/load/111/7" | tr '\n' ' ')
 ln "$mnt/none/k" "$mnt/other-name"
 cat >"$work/handle.py" <<'END'
-"""handle.py save FILE PATH...: the handles of paths; handle.py open FILE MOUNT: what they lead to."""
+"""handle.py save FILE PATH...: saves file handles. handle.py open FILE MOUNT: prints the content of their files."""
 import ctypes, os, pickle, sys
 
 libc = ctypes.CDLL(None, use_errno=True)
@@ -300,10 +310,10 @@ unmount_store
 mount_store || exit 1
 if [ "$(id -u)" -eq 0 ]; then
   is "$(python3 "$work/handle.py" open "$work/handles" "$mnt" 2>&1 | tr '\n' ' ')" "k vvvvv old " \
-    "file handles lead to their files, which the kernel has never looked up by name"
+    "file handles open their files after a remount, without a lookup by name"
 else
   skip "file handles" "only root may open them"
 fi
-is "$(stat -c %i "$mnt/none" "$mnt/none/k" "$mnt/load/111/7" | tr '\n' ' ')" "$inode" "inode numbers stay over an unmount"
-passes "and fit into 32 bits" test "$(tr ' ' '\n' <<<"$inode" | sort -n | tail -n 1)" -lt 4294967296
+is "$(stat -c %i "$mnt/none" "$mnt/none/k" "$mnt/load/111/7" | tr '\n' ' ')" "$inode" "inode numbers are the same after a remount"
+passes "inode numbers fit in 32 bits" test "$(tr ' ' '\n' <<<"$inode" | sort -n | tail -n 1)" -lt 4294967296
 finish

@@ -23,19 +23,19 @@ for _ in range(int(sys.argv[3])):
 for name, count in sizes.items():
     print(f"# {count} names: median {statistics.median(times[name]) * 1e6:.0f} us")
 END
-is "$?" 0 "both are renamed by rename(2)"
+is "$?" 0 "rename(2) renames a small and a large directory"
 
 has_renamed() { [ "$(status_number renames)" -gt "$1" ]; }
 for round in $(seq "$(scaled 5)"); do
   enough=$(($(status_number renames) + RANDOM % 200))
   (cd "$mnt" && exec perl -e '1 while rename("large", "small/large") || rename("small/large", "large")') 9>&- &
   mover=$!
-  passes "round $round: it moves to and fro" within 60 has_renamed $enough
+  passes "round $round: the large directory is renamed back and forth" within 60 has_renamed $enough
   kill_daemon
   wait $mover
   mount_store || exit 1
   found=$(for dir in large small/large; do [ ! -d "$mnt/$dir" ] || ls -U "$mnt/$dir" | wc -l; done)
-  is "$found" "$names" "round $round: after kill -9 it has one name, and all its files"
+  is "$found" "$names" "round $round: after kill -9, the directory has one name and all its files"
 done
 unmount_store
 finish

@@ -9,7 +9,7 @@ mount_store || exit 1
 for ((i = 0; i < keys; i++)); do echo "value $i" >"$mnt/k$i"; done
 
 all_in_sync() { [ "$(grep -cE '^[1-5] +up +yes' "$mnt/.quorumfs/status")" -eq 5 ]; }
-whole() {
+all_intact() {
   local i
   for ((i = 0; i < keys; i++)); do [ "$(cat "$mnt/k$i")" = "value $i" ] || return 1; done
 }
@@ -21,15 +21,15 @@ for node in 1 2 3; do
   mv "$store/node-$node" "$work/old-$node"
   mount_store || exit 1
   passes "node $node with a new directory is rebuilt" within 60 all_in_sync
-  passes "all keys are there" whole
+  passes "all keys are intact after node $node is rebuilt" all_intact
   unmount_store
   before=$(rebuilds)
   mount_store || exit 1
-  passes "at the next mount all are in sync" within 60 all_in_sync
-  is "$(rebuilds)" "$before" "and nothing is rebuilt"
+  passes "all nodes are in sync at the next mount" within 60 all_in_sync
+  is "$(rebuilds)" "$before" "node $node is not rebuilt again at the next mount"
 done
 echo 1 >"$mnt/after"
-is "$(cat "$mnt/after")" 1 "and writes go on"
+is "$(cat "$mnt/after")" 1 "writes succeed after three nodes were replaced"
 within 60 is_settled
 unmount_store
 
@@ -38,14 +38,14 @@ is_refused() { # PART NAME
   local before
   before=$(files)
   fails_with 1 "$1" "$2: the mount is refused" "$QUORUMFS" mount -o "store=$store" "$mnt"
-  is "$(diff <(echo "$before") <(files))" "" "$2: nothing is changed"
+  is "$(diff <(echo "$before") <(files))" "" "$2: the refused mount changes no file"
 }
-aside() { find "$store" -name 'replica.damaged*'; }
+quarantined() { find "$store" -name 'replica.damaged*'; }
 serves_all() { # NAME: checks that the mounted store is in sync and has all its keys.
   passes "$1: all nodes are in sync" within 60 all_in_sync
-  passes "$1: all keys are there" whole
-  is "$(aside) $(status_number replicas_rebuilt)" " 0" "$1: nothing was set aside or copied"
-  passes "$1: writes go on" bash -c "echo '$1' >'$mnt/after'"
+  passes "$1: all keys are intact" all_intact
+  is "$(quarantined) $(status_number replicas_rebuilt)" " 0" "$1: no replica is quarantined or rebuilt"
+  passes "$1: writes succeed" bash -c "echo '$1' >'$mnt/after'"
   within 60 is_settled
 }
 rotate() { # NODE...: gives each node the directory of the next one.
@@ -62,14 +62,14 @@ for nodes in "1 2" "3 1 5" "1 2 3 4 5"; do
   read -ra some <<<"$nodes"
   rotate "${some[@]}"
   mount_store || exit 1
-  serves_all "directories of $nodes exchanged at rest"
+  serves_all "directories of nodes $nodes swapped while unmounted"
   read -ra back < <(printf '%s\n' "${some[@]}" | tac | xargs)
   pause_daemon # A running node that found no directory between two moves would create a new one.
   rotate "${back[@]}"
   kill -CONT "$daemon"
   all=$((all + ${#some[@]}))
-  passes "directories of $nodes put back while it runs: each node finds its own" within 60 "$look" "$all"
-  serves_all "directories of $nodes put back while it runs"
+  passes "directories of nodes $nodes swapped back while mounted: each node finds its replica" within 60 "$look" "$all"
+  serves_all "directories of nodes $nodes swapped back while mounted"
   unmount_store
   look=used_and_found request_timeout_ms=30000
 done
@@ -78,32 +78,32 @@ done
 mv "$store/node-2" "$work/away" && mv "$store/node-1" "$store/node-2"
 mkdir "$store/node-1" && chmod 700 "$store/node-1"
 mount_store || exit 1
-passes "node 1 in the place of node 2, which is away: all keys are there" whole
-passes "node 2 is rebuilt" within 60 all_in_sync
-is "$(status_number replicas_rebuilt) $(aside)" "1 " "and no other one"
+passes "all keys are intact with node 1's directory in place of the missing one of node 2" all_intact
+passes "the node whose directory is missing is rebuilt" within 60 all_in_sync
+is "$(status_number replicas_rebuilt) $(quarantined)" "1 " "only one node is rebuilt, and no replica is quarantined"
 within 60 is_settled
 unmount_store
 rotate 1 2
 if mount --bind "$store/node-3" "$store/node-4" 2>/dev/null; then
   mount_store || exit 1
   one_serves() { [[ "$(state 3) $(state 4)" == "up failed: "* ]]; }
-  passes "one directory at the places of two nodes: its own node serves" within 60 one_serves
-  passes "and all keys are there" whole
-  is "$(aside)" "" "nothing is set aside"
+  passes "if two nodes see the same directory, only its own node uses it" within 60 one_serves
+  passes "all keys are intact while two nodes see the same directory" all_intact
+  is "$(quarantined)" "" "no replica is quarantined while two nodes see the same directory"
   umount -l "$store/node-4"
-  passes "the other one returns with its own" within 60 all_in_sync
+  passes "the second node returns when it gets its own directory back" within 60 all_in_sync
   within 60 is_settled
   unmount_store
 else
-  skip "one directory at the places of two nodes" "needs root"
+  skip "two nodes that see the same directory" "needs root"
 fi
 
 cp "$store/store.conf" "$work/store.conf"
 sed -i 's/^uuid=.*/uuid=01234567-89ab-4def-8123-456789abcdef/' "$store/store.conf"
-is_refused "$store/node-1 holds a replica of another store" "the store.conf of another store"
+is_refused "$store/node-1 holds a replica of another store" "with the store.conf of another store"
 cp "$work/store.conf" "$store/store.conf"
 mount_store || exit 1
-serves_all "its own store.conf"
+serves_all "with the original store.conf restored"
 unmount_store
 
 # A quarantined replica that has data is kept when an empty replica is quarantined later.
@@ -119,10 +119,10 @@ unmount_store
 held=$(records "$store/node-5/replica.db")
 passes "node 5 holds keys" test "$held" -gt 0
 replace_4 "$store/node-5" "the replica of node 5"
-is "$(records "$store/node-4/replica.damaged")" "$held" "that one is set aside"
+is "$(records "$store/node-4/replica.damaged")" "$held" "the foreign replica is quarantined"
 replace_4 "$work/empty/node-4" "an empty replica"
-is "$(records "$store/node-4/replica.damaged")" 0 "that is set aside, too"
-is "$(records "$store/node-4/replica.damaged.2")" "$held" "beside the one with data"
+is "$(records "$store/node-4/replica.damaged")" 0 "the empty foreign replica is also quarantined"
+is "$(records "$store/node-4/replica.damaged.2")" "$held" "the earlier quarantined replica with data is kept"
 mount_store || exit 1
-passes "and all keys are there" whole
+passes "all keys are intact after both quarantines" all_intact
 finish

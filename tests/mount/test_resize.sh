@@ -12,7 +12,7 @@ import os, signal, sys
 command, top, n = sys.argv[1], sys.argv[2], int(sys.argv[3])
 def path(i): return f"{top}/d{i % 20}/key{i}"
 def value(i): return f"value of {i}\n"
-def expected(i): # deleted, big, or small
+def expected(i): # A key is deleted, large or small.
     if i % 97 == 5: return None
     return (value(i) * 20000)[:300000] if i % 1000 == 7 else value(i)
 def read(p):
@@ -30,8 +30,8 @@ elif command == "check":
     wrong = [i for i in range(n) if read(path(i)) != expected(i)]
     print(f"{len(wrong)} wrong" + "".join(f", {path(i)}" for i in wrong[:5]))
 elif command == "write":
-    # Each round changes a key and reads another one back. The journal has what was acknowledged. Asked to end it
-    # finishes its round: who ends between open and write leaves an empty file, as after `: > k`.
+    # Each round changes a key and reads another one back. The journal records the acknowledged writes. On SIGTERM the
+    # writer finishes its round, because an exit between open and write would leave an empty file.
     asked = []
     signal.signal(signal.SIGTERM, lambda *_: asked.append(True))
     journal = open(sys.argv[4], "a", buffering=1)
@@ -45,13 +45,13 @@ elif command == "write":
             journal.write(f"{i}\n")
             if read(path(i % n)) != expected(i % n): journal.write(f"WRONG {path(i % n)}\n")
         except OSError as error:
-            sys.exit(f"# the writer ends: {error}")
+            sys.exit(f"# the writer failed: {error}")
 elif command == "journal":
     last, wrong = {}, []
     for line in open(sys.argv[4]):
         if line.startswith("WRONG"): wrong.append(line.strip())
         else: last[int(line) % 300] = int(line)
-    # The write under way at a kill may have been applied: it is one of the next start's numbers.
+    # A write that was in progress at a kill may have been applied, so a higher number is also correct.
     for k, i in last.items():
         got = read(f"{top}/t{k}")
         if got is None or int(got.split()[1]) < i: wrong.append(f"t{k}: {got!r}, not {i}")
@@ -95,10 +95,11 @@ reaches_copies() { # QUERY COUNT NAME
 }
 
 moved() { # NODES REPLICAS
-  if within "$patience" at_rest; then ok "everything is where it belongs"; else not_ok "everything is where it belongs" "$(cat "$mnt/.quorumfs/status")"; fi
-  is "$(status_number nodes_in_force) $(status_number replicas)" "$1 $2" "$1 nodes and $2 replicas are in force"
-  is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is right"
-  is "$("${python[@]}" journal "$mnt" "$keys" "$work/journal")" "0 wrong" "and so is all that was written meanwhile"
+  local name="the rebalance to $1 nodes and $2 replicas finishes"
+  if within "$patience" at_rest; then ok "$name"; else not_ok "$name" "$(cat "$mnt/.quorumfs/status")"; fi
+  is "$(status_number nodes_in_force) $(status_number replicas)" "$1 $2" "status.json reports $1 nodes and $2 replicas"
+  is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is intact after the rebalance"
+  is "$("${python[@]}" journal "$mnt" "$keys" "$work/journal")" "0 wrong" "every write made during the rebalance is kept"
   reaches_copies "$records" "$2" "each record has $2 copies"
 }
 
@@ -110,14 +111,14 @@ unmount_store
 # ---- from 5 nodes and 3 replicas to 7 and 5, with two kills during the move ----
 begin=$(now_ms)
 mount_store nodes=7,replicas=5 || exit 1
-passes "status tells where it goes, or that it has arrived" \
+passes "status reports the target or the result of the resize" \
   grep -qE '^moving +to 7 nodes, 5 replicas|5 replicas of each key' "$mnt/.quorumfs/status"
 traffic 0
 within 60 is_at_work
 kill_daemon
 stop_traffic
 mount_store || exit 1
-passes "it is remembered after kill -9" is_remembered
+passes "the resize is remembered after kill -9" is_remembered
 traffic 100000
 within 60 is_at_work
 kill_daemon
@@ -128,10 +129,10 @@ within "$patience" at_rest
 stop_traffic
 is $? 0 "no read or write failed while the data moved"
 diag "$keys keys moved from 5 nodes and 3 replicas to 7 and 5, killed twice, in $(($(now_ms) - begin)) ms"
-passes "traffic went on meanwhile" test "$(wc -l <"$work/journal")" -gt 30
+passes "the writer made progress during the rebalance" test "$(wc -l <"$work/journal")" -gt 30
 moved 7 5
 reaches_copies "$chunks" 5 "each chunk has 5 copies"
-is "$(cd "$store" && echo node-*)" "$(echo node-{1..7})" "seven nodes"
+is "$(cd "$store" && echo node-*)" "$(echo node-{1..7})" "the store has seven node directories"
 
 # ---- down to 3 nodes and 2 replicas ----
 unmount_store
@@ -145,52 +146,52 @@ diag "from 7 and 5 to 3 and 2 in $(($(now_ms) - begin)) ms"
 moved 3 2
 reaches_copies "$chunks" 2 "each chunk has 2 copies"
 others_are_gone() { [ "$(cd "$store" && echo node-*)" = "node-1 node-2 node-3" ]; }
-passes "the others are gone" within 60 others_are_gone
+passes "the directories of the removed nodes are deleted" within 60 others_are_gone
 forgotten() { ! grep -q places "$store/store.conf"; }
-passes "and forgotten" within 60 forgotten
+passes "store.conf no longer lists the removed nodes" within 60 forgotten
 
 # ---- without a majority of the nodes ----
 unmount_store
 mkdir "$work/away"
 mv "$store/node-1" "$store/node-3" "$work/away"
 before=$(cd "$store" && find . | sort)
-fails_with 2 "only while a majority of its nodes is there" "a majority is missing" \
+fails_with 2 "only while a majority of its nodes is there" "a resize is refused if a majority of the nodes is missing" \
   "$QUORUMFS" mount -o "store=$store,nodes=5,replicas=3" "$mnt"
-is "$(cd "$store" && find . | sort)" "$before" "nothing was made or changed"
+is "$(cd "$store" && find . | sort)" "$before" "the refused resize creates and removes no file"
 mv "$work/away/"* "$store"
 for node in 1 3; do # The directories exist, but their databases are corrupt.
   cp -r "$store/node-$node" "$work/away/$node"
   head -c 20000 /dev/zero | tr '\0' g >"$store/node-$node/replica.db"
 done
 output=$("$QUORUMFS" mount -o "store=$store,nodes=5,replicas=3" "$mnt" 2>&1)
-is $? 1 "a majority is unusable: the mount fails"
-has "$(tail -1 <<<"$output")" "too few of their replicas are usable" "and says why"
-passes "no new node was made" test ! -e "$store/node-4"
-has "$(cat "$store/store.conf")" "nodes=3" "the store keeps its size"
+is $? 1 "a resize fails if a majority of the replicas is corrupt"
+has "$(tail -1 <<<"$output")" "too few of their replicas are usable" "the failed resize reports that too few replicas are usable"
+passes "the failed resize creates no new node" test ! -e "$store/node-4"
+has "$(cat "$store/store.conf")" "nodes=3" "store.conf keeps the old number of nodes after the failed resize"
 for node in 1 3; do
   rm -f "$store/node-$node/"replica.*
   cp "$work/away/$node/"replica.* "$store/node-$node"
 done
 mount_store || exit 1
 within 60 at_rest
-is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is there with the old size"
+is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is intact after the failed resize"
 
 # ---- a node in another directory ----
 unmount_store
 mount_store node2="$work/disk" || exit 1
 within 60 is_up 2
 is "$(state 2) $(status_number replicas_rebuilt)" "up 0" "a node that is given another directory is up without a rebuild"
-passes "its replica is there" test -e "$work/disk/replica.db"
-passes "and no longer where it was" test ! -e "$store/node-2/replica.db"
-is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is right"
+passes "the node's replica is in its new directory" test -e "$work/disk/replica.db"
+passes "the node's replica is gone from its old directory" test ! -e "$store/node-2/replica.db"
+is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is intact after node2= moved a node"
 unmount_store
 mv "$work/disk" "$work/disk2"
 mount_store node2="$work/disk2" || exit 1
 within 60 is_up 2
 is "$(state 2) $(status_number replicas_rebuilt)" "up 0" "a node whose directory was moved by hand is up without a rebuild"
-is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is right"
+is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is intact after a node was moved by hand"
 unmount_store
-fails_with 2 "holds the replica of node 2" "another node's directory" \
+fails_with 2 "holds the replica of node 2" "mount rejects one node's directory for another node" \
   "$QUORUMFS" mount -o "store=$store,node3=$work/disk2,node2=$work/new" "$mnt"
-passes "nothing was moved" test -e "$store/node-3/replica.db" -a -e "$work/disk2/replica.db" -a ! -e "$work/new"
+passes "the rejected mount moves no replica" test -e "$store/node-3/replica.db" -a -e "$work/disk2/replica.db" -a ! -e "$work/new"
 finish

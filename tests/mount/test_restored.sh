@@ -44,26 +44,27 @@ delete_and_collect() { # DIRECTORY
   is "$(in_all "kind = 0 and substr(dir, 1, 1) <> '/'")" 0 "$1: no tombstone is left in any replica"
 }
 stays_deleted() { # DIRECTORY NODE
-  if within 60 is_up "$2"; then ok "$1: the restored node is taken back"; else not_ok "$1: the restored node is taken back" "$(state "$2")"; fi
-  is "$(find "$mnt/$1" -type f | wc -l)" 0 "$1: none of the keys is listed"
-  is "$(count_readable "$1")" 0 "$1: none is found by name"
+  if within 60 is_up "$2"; then ok "$1: the restored node rejoins"; else not_ok "$1: the restored node rejoins" "$(state "$2")"; fi
+  is "$(find "$mnt/$1" -type f | wc -l)" 0 "$1: no deleted key is listed"
+  is "$(count_readable "$1")" 0 "$1: no deleted key is found by name"
   within 60 is_settled
-  is "$(in_all "dir = '$(dir_of "$1")' and kind = 1")" 0 "$1: none is in any replica"
-  is "$(find "$mnt/kept" -type f | wc -l)" "$keys" "$1: what was not deleted is there"
-  agreement 3 "$1: all owners hold the same rows"
+  is "$(in_all "dir = '$(dir_of "$1")' and kind = 1")" 0 "$1: no replica has a deleted key"
+  is "$(find "$mnt/kept" -type f | wc -l)" "$keys" "$1: the keys that were not deleted still exist"
+  agreement 3 "$1: all replicas agree after the restore"
 }
 
 fill kept
 fill between
 within 60 is_settled
 copy_of 3
-passes "the copy holds many of the keys" test "$(sqlite3 "$work/copy/replica.db" "select count(*) from record where dir = '$(dir_of between)'")" -gt $((keys / 3))
+passes "the backup of node 3 contains many of the keys" \
+  test "$(sqlite3 "$work/copy/replica.db" "select count(*) from record where dir = '$(dir_of between)'")" -gt $((keys / 3))
 delete_and_collect between
 unmount_store
 restore 3
 mount_store || exit 1
 stays_deleted between 3
-has "$(cat "$work/log")" "older copy" "the log tells why node 3 was rebuilt"
+has "$(cat "$work/log")" "older copy" "the log explains why node 3 was rebuilt"
 
 fill running
 within 60 is_settled
@@ -73,8 +74,8 @@ set_state 4 down
 restore 4
 set_state 4 up
 stays_deleted running 4
-is "$(grep -c "node 4: its replica can't be used, it is an older copy" "$work/log")" 1 "the log tells why node 4 was rebuilt"
+is "$(grep -c "node 4: its replica can't be used, it is an older copy" "$work/log")" 1 "the log explains why node 4 was rebuilt"
 unmount_store
 mount_store || exit 1
-is "$(find "$mnt" -type f | wc -l)" "$keys" "nothing else is there at the next mount"
+is "$(find "$mnt" -type f | wc -l)" "$keys" "no deleted key reappears at the next mount"
 finish

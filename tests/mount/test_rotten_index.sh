@@ -5,7 +5,7 @@
 request_timeout_ms=10000
 random_bytes 300000 >"$work/value"
 
-rot() { # TABLE NODE STEP: adds STEP to a byte in the key of one entry of the table's index
+corrupt_index() { # TABLE NODE STEP: adds STEP to a byte in the key of one entry of the table's index
   python3 - "$1" "$store/node-$2/replica.db" "$3" <<'END'
 import sqlite3, sys
 table, path, step = sys.argv[1:]
@@ -30,7 +30,7 @@ is_right_or_refused() {
   local said
   said=$(cmp "$work/value" "$mnt/precious" 2>&1) || [[ $said =~ Input/output|Host\ is\ down ]] || { echo "$said"; false; }
 }
-is_mended() {
+is_repaired() {
   local node
   "$QUORUMFS" scrub "$mnt" >/dev/null 2>&1
   for node in $a $b $c; do is_up "$node" && cmp -s "$work/value" "$mnt/.quorumfs/nodes/$node/keys/precious" || return; done
@@ -40,19 +40,20 @@ for table in record chunk; do
   for step in -1 1; do
     for first in read scrub; do
       begin "$table$step$first"
-      rot $table "$a" $step && rot $table "$b" $step
+      corrupt_index $table "$a" $step && corrupt_index $table "$b" $step
       mount_store || exit 1
-      [ $first = scrub ] || passes "$table $step, two holders: the file is read" cmp "$work/value" "$mnt/precious"
-      passes "$table $step, $first first: all three have it again" within 60 is_mended
+      [ $first = scrub ] ||
+        passes "corrupt $table index ($step) on two replicas: the file is readable" cmp "$work/value" "$mnt/precious"
+      passes "corrupt $table index ($step), $first first: all three replicas are repaired" within 60 is_repaired
       unmount_store
     done
     begin "$table${step}alone"
-    rot $table "$a" $step
+    corrupt_index $table "$a" $step
     mount_store || exit 1
     set_state "$b" crash && set_state "$c" crash
-    passes "$table $step, the only holder: no wrong answer" is_right_or_refused
+    passes "corrupt $table index ($step) on the only replica that is up: a read returns no wrong data" is_right_or_refused
     set_state "$b" up && set_state "$c" up
-    passes "$table $step: with the others all three have it again" within 60 is_mended
+    passes "corrupt $table index ($step): the replica is repaired when the others return" within 60 is_repaired
     unmount_store
   done
 done
