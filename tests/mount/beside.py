@@ -33,7 +33,7 @@ def replace_always():
             os.rename(other, key)
 
 
-def name_and_unname():
+def link_and_unlink():
     os.link(key, other)
     with open(other, "w") as file:
         file.write("value")
@@ -41,7 +41,7 @@ def name_and_unname():
 
 
 CALLS = {
-    "names": [name_and_unname],
+    "names": [link_and_unlink],
     "replaced": [
         lambda: os.getxattr(key, "user.quorumfs.timestamp"),
         lambda: os.getxattr(key, "user.quorumfs.version"),

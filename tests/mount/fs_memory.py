@@ -160,42 +160,42 @@ def test_without_quorum(mount):
                        ("mkdir", lambda: os.mkdir(p("d2"))), ("unlink", lambda: os.unlink(p("old"))),
                        ("rename", lambda: os.rename(p("old"), p("o2"))),
                        ("chmod", lambda: os.chmod(p("old"), 0o600))):
-        check(f"without quorum {name} says EHOSTDOWN", error(call) == "EHOSTDOWN")
-    check("without quorum what was there is there",
+        check(f"without a quorum, {name} fails with EHOSTDOWN", error(call) == "EHOSTDOWN")
+    check("without a quorum, existing files can still be read and listed",
           get("old") == b"value" and wait_for(lambda: sorted(os.listdir(mnt)) == ["dir", "old"]))
     mount.quorum(True)
-    check("with the quorum back writes go on at once", put("old", b"value") == 5)
+    check("writes succeed as soon as the quorum returns", put("old", b"value") == 5)
 
     fd = os.open(p("old"), os.O_WRONLY | os.O_TRUNC)
     mount.quorum(False)
-    check("a write that has no quorum fails itself", error(os.write, fd, b"zz") == "EHOSTDOWN")
+    check("without a quorum, write(2) itself returns the error", error(os.write, fd, b"zz") == "EHOSTDOWN")
     os.close(fd)
     check("a failed overwrite leaves the old value",
           get("old") == b"value" and os.stat(p("old")).st_size == 5)
     mount.quorum(True)
     if TIMED:  # After a second, a new file is stored empty.
         result = first_fast_result(lambda stopwatch: create_without_quorum(mount, stopwatch), 1)
-        check("a failed creation leaves no name", result == ("EHOSTDOWN", True), result)
+        check("a file whose creation failed does not appear in the directory", result == ("EHOSTDOWN", True), result)
     fd = os.open(p("old"), os.O_WRONLY | os.O_TRUNC)
     mount.quorum(False)
     error(os.write, fd, b"first")
     mount.quorum(True)
     os.write(fd, b"2")
     os.close(fd)
-    check("after a failed write the next one stands on its own and replaces", get("old") == b"2")
+    check("after a failed first write, the next write replaces the old value", get("old") == b"2")
 
 
 def test_truncation(mount):
     put("k", b"old")
     fd = os.open(p("k"), os.O_WRONLY | os.O_TRUNC)
-    check("from an open with O_TRUNC to its first write the size is 0", os.stat(p("k")).st_size == 0 and get("k") == b"old")
+    check("between an open with O_TRUNC and the first write, the size is 0", os.stat(p("k")).st_size == 0 and get("k") == b"old")
     put("k", b"app", os.O_WRONLY | os.O_APPEND)
     os.close(fd)
-    check("an append after the truncation builds on nothing", get("k") == b"app")
+    check("an append after a pending truncation starts from an empty file", get("k") == b"app")
     fd = os.open(p("k"), os.O_WRONLY | os.O_TRUNC)
     os.chmod(p("k"), 0o600)
     os.close(fd)
-    check("chmod beside a truncation keeps both",
+    check("a chmod during a pending truncation keeps both changes",
           get("k") == b"" and os.stat(p("k")).st_mode & 0o777 == 0o600)
     put("k", b"abc")
     fd = os.open(p("k"), os.O_WRONLY | os.O_TRUNC)
@@ -209,37 +209,38 @@ def test_truncation(mount):
         os.close(os.open(p("k"), CREATE, 0o644))
         put("k", b"%d" % i)
         lost += get("k") != b"%d" % i
-    check("`: > k; echo x > k` loses no echo", lost == 0, lost)
+    check("`: > k; echo x > k` never loses the echo", lost == 0, lost)
     fd = os.open(p("k"), os.O_WRONLY | os.O_TRUNC | os.O_APPEND)
     os.write(fd, b"a")
     os.write(fd, b"b")
     os.close(fd)
-    check("O_TRUNC with O_APPEND begins anew", get("k") == b"ab")
+    check("O_TRUNC with O_APPEND discards the old content", get("k") == b"ab")
 
 
 def test_pending_creation(mount):
     before = os.stat(mnt).st_mtime_ns
     fd = os.open(p("new"), os.O_WRONLY | os.O_CREAT, 0o644)
     check("a created file is listed before it is written", "new" in os.listdir(mnt))
-    check("its directory has a new mtime", os.stat(mnt).st_mtime_ns > before)
-    check("O_EXCL finds it", error(os.open, p("new"), os.O_CREAT | os.O_EXCL) == "EEXIST")
+    check("creating a file updates the directory's mtime before the first write", os.stat(mnt).st_mtime_ns > before)
+    check("O_EXCL fails on a file that is created but not yet written",
+          error(os.open, p("new"), os.O_CREAT | os.O_EXCL) == "EEXIST")
     os.unlink(p("new"))
     os.write(fd, b"zz")
     state = os.fstat(fd)
-    check("it can be unlinked and written", (state.st_size, state.st_nlink) == (2, 0))
+    check("a new file can be unlinked before its first write, and then written", (state.st_size, state.st_nlink) == (2, 0))
     os.close(fd)
-    check("... and is gone", "new" not in os.listdir(mnt))
+    check("a new file that was unlinked does not reappear when it is closed", "new" not in os.listdir(mnt))
     os.mkdir(p("dir"))
     fd = os.open(p("dir/new"), os.O_WRONLY | os.O_CREAT, 0o644)
-    check("its directory is not empty", error(os.rmdir, p("dir")) == "ENOTEMPTY")
+    check("rmdir fails on a directory that contains only an unwritten new file", error(os.rmdir, p("dir")) == "ENOTEMPTY")
     os.close(fd)
-    check("an unwritten file is published at close",
+    check("a new file that is closed without a write is stored empty",
           wait_for(lambda: os.listdir(p("dir")) == ["new"]) and get("dir/new") == b"")
     os.unlink(p("dir/new"))
     os.rmdir(p("dir"))
 
 
-def test_open_files_without_name(mount):
+def test_unlinked_open_files(mount):
     big = random.Random(1).randbytes(300000)
     put("u", big)
     fd = os.open(p("u"), os.O_RDWR)
@@ -248,7 +249,7 @@ def test_open_files_without_name(mount):
     check("an unlinked open file is readable and writable",
           os.pread(fd, 400000, 0) == big[:100] + b"AAAA" + big[104:])
     put("u", b"other")
-    check("a file made under its old name is another one",
+    check("a new file with the name of an unlinked open file is a different inode",
           os.fstat(fd).st_ino != os.stat(p("u")).st_ino and get("u") == b"other")
     os.close(fd)
     whole = []
@@ -260,15 +261,16 @@ def test_open_files_without_name(mount):
         with open(f"/proc/self/fd/{path}", "rb") as late:
             whole.append(late.read() == big)
         os.close(path)
-    check("who opens a file whose name was taken meanwhile reads it whole", all(whole), whole)
+    check("a file that is removed or replaced between lookup and open is read completely", all(whole), whole)
     put("target", big)
     put("source", b"source")
     reader, writer = os.open(p("target"), os.O_RDONLY), os.open(p("target"), os.O_WRONLY)
     os.rename(p("source"), p("target"))
-    check("a file that was renamed over stays readable where it is open",
+    check("an open file stays readable after a rename has replaced it",
           os.pread(reader, 400000, 0) == big and get("target") == b"source")
     os.pwrite(writer, b"12", 1)
-    check("... and is written to", os.pread(reader, 4, 0) == big[:1] + b"12" + big[3:4] and get("target") == b"source")
+    check("an open file stays writable after a rename has replaced it",
+          os.pread(reader, 4, 0) == big[:1] + b"12" + big[3:4] and get("target") == b"source")
     os.close(reader)
     os.close(writer)
 
@@ -279,11 +281,11 @@ def test_inode_numbers(mount):
     os.rename(p("i"), p("j"))
     check("rename keeps the inode number", os.stat(p("j")).st_ino == number)
     put("i", b"2")
-    check("a new file under the old name has another", os.stat(p("i")).st_ino != number)
+    check("a new file with the old name gets a different inode number", os.stat(p("i")).st_ino != number)
     listed = {entry.name: entry.inode() for entry in os.scandir(mnt)}
-    check("listing and stat agree", all(os.lstat(p(n)).st_ino == i for n, i in listed.items()))
+    check("readdir and stat report the same inode numbers", all(os.lstat(p(n)).st_ino == i for n, i in listed.items()))
     drop_caches()
-    check("... also after the kernel forgot them",
+    check("inode numbers are unchanged after the kernel has dropped its caches",
           all(os.lstat(p(n)).st_ino == i for n, i in listed.items()))
 
 
@@ -300,11 +302,11 @@ def test_cached_readers(mount):
         os.close(writer)
         stale += (os.pread(fd, 1, 7000) != letter or shared[1:2] != letter or
                   private[9000:9001] != letter)
-    check("open readers and maps see every write that returned", stale == 0, stale)
+    check("open readers and mappings see every completed write", stale == 0, stale)
     for i in range(200):
         put("c", b"%d" % i, os.O_WRONLY | os.O_APPEND)
         stale += os.pread(fd, 100, os.fstat(fd).st_size - len(b"%d" % i)) != b"%d" % i
-    check("... and every append", stale == 0, stale)
+    check("an open reader sees every completed append", stale == 0, stale)
     shared.close()
     private.close()
     os.close(fd)
@@ -316,7 +318,7 @@ def test_cached_readers(mount):
     shared[4096:4100] = b"efgh"
     shared.flush()
     data = get("rw")
-    check("a shared writable map and an append go together",
+    check("writes to a shared mapping and an append to the same file are all kept",
           (data[:4], data[4096:4100], data[8192:]) == (b"abcd", b"efgh", b"tail"))
     shared.close()
     os.close(fd)
@@ -335,10 +337,10 @@ def test_failed_write_back(mount):
 
     mount.quorum(False)
     shared[:3] = b"NEW"
-    check("msync tells that it could not store", error(shared.flush) == "EHOSTDOWN")
-    check("what msync could not store is read by nobody", wait_for(is_old, 10), get("m")[:9])
-    check("write(2) through the page cache fails", error(os.pwrite, fd, b"NEW", 0) == "EHOSTDOWN")
-    check("... and leaves nothing in the cache", wait_for(is_old, 10), shared[:9])
+    check("msync fails with EHOSTDOWN without a quorum", error(shared.flush) == "EHOSTDOWN")
+    check("data that msync failed to store is not visible to readers", wait_for(is_old, 10), get("m")[:9])
+    check("write(2) through the page cache fails without a quorum", error(os.pwrite, fd, b"NEW", 0) == "EHOSTDOWN")
+    check("a failed write(2) leaves no data in the page cache", wait_for(is_old, 10), shared[:9])
 
     def write_back_first():
         shared[:3] = shared[page:page + 3] = b"NEW"
@@ -346,15 +348,17 @@ def test_failed_write_back(mount):
         LIBC.sync_file_range(fd, ctypes.c_int64(0), ctypes.c_int64(page), 2)
         return wait_for(lambda: shared[:3] == b"ooo", 10)
 
-    check("nor what the kernel could not write back by itself", write_back_first())
+    check("data whose background write-back failed is not visible to readers", write_back_first())
     mount.quorum(True)
-    check("fsync(2) then fails, once", [error(os.fsync, fd) for _ in range(2)] == ["EHOSTDOWN", None])
-    check("and the pages beside are stored", get("m") == old[:page] + b"NEW" + old[page + 3:])
+    check("fsync(2) reports a failed write-back exactly once", [error(os.fsync, fd) for _ in range(2)] == ["EHOSTDOWN", None])
+    check("the other dirty pages are stored after one page's write-back has failed",
+          get("m") == old[:page] + b"NEW" + old[page + 3:])
     put("m", old, os.O_WRONLY)
     mount.fail_twice()
-    check("what may have been stored is read anew", write_back_first())
-    check("... and nothing beside it was written back for that", error(put, "other", b"x") == "ETIMEDOUT")
-    check("... but later", error(shared.flush) == "ETIMEDOUT" and get("m") == old[:page] + b"NEW" + old[page + 3:])
+    check("a page whose write-back timed out is read again from the store", write_back_first())
+    check("invalidating the timed-out page does not write back other dirty pages", error(put, "other", b"x") == "ETIMEDOUT")
+    check("a later msync reports the timeout and stores the other dirty pages",
+          error(shared.flush) == "ETIMEDOUT" and get("m") == old[:page] + b"NEW" + old[page + 3:])
     shared.close()
     os.close(fd)
 
@@ -363,7 +367,7 @@ def test_pinned_readers(_mount):
     """A reader that opens a file while a writer replaces it keeps the version of its first read until the end."""
     old, new = b"o" * 300000, b"n" * 200000
 
-    def read_beside_writer(stopwatch):
+    def read_during_overwrite(stopwatch):
         put("p", old)
         writer = os.open(p("p"), os.O_WRONLY | os.O_TRUNC)
         with stopwatch:
@@ -377,17 +381,19 @@ def test_pinned_readers(_mount):
         return begun, whole
 
     if TIMED:  # A reader that pauses for a second loses the old value.
-        begun, whole = first_fast_result(read_beside_writer, 0.5)
-        check("who has begun to read goes on with what it began", begun == old)
-        check("who opened before a value of several writes reads the old one", whole == old)
+        begun, whole = first_fast_result(read_during_overwrite, 0.5)
+        check("a reader that has started reading keeps its version during an overwrite", begun == old)
+        check("a reader that opened the file before an unfinished overwrite gets the old value", whole == old)
     put("p", new)
     writer = os.open(p("p"), os.O_WRONLY | os.O_TRUNC)
     readers = [os.open(p("p"), os.O_RDONLY) for _ in range(2)]
     os.write(writer, old)
     os.close(writer)
-    check("who has not begun when that is over reads the new value", os.pread(readers[0], 400000, 0) == old)
+    check("a reader whose first read comes after the overwrite has finished gets the new value",
+          os.pread(readers[0], 400000, 0) == old)
     put("p", new)
-    check("... or one that came after it", os.pread(readers[1], 400000, 0) == new)
+    check("a reader whose first read comes after a second overwrite gets the newest value",
+          os.pread(readers[1], 400000, 0) == new)
     for reader in readers:
         os.close(reader)
 
@@ -395,25 +401,25 @@ def test_pinned_readers(_mount):
 def test_names(mount):
     put("a", b"1")
     put("b", b"2")
-    check("RENAME_NOREPLACE spares the target", error(rename2, "a", "b", RENAME_NOREPLACE) == "EEXIST")
+    check("RENAME_NOREPLACE fails if the target exists", error(rename2, "a", "b", RENAME_NOREPLACE) == "EEXIST")
     rename2("a", "b", RENAME_EXCHANGE)
-    check("RENAME_EXCHANGE exchanges, by the same rules as over replicas", (get("a"), get("b")) == (b"2", b"1"))
+    check("RENAME_EXCHANGE swaps two files", (get("a"), get("b")) == (b"2", b"1"))
     os.link(p("b"), p("l"))
-    check("a link is another name", get("l") == b"1" and os.stat(p("b")).st_nlink == 2)
+    check("a hard link has the same content and raises the link count", get("l") == b"1" and os.stat(p("b")).st_nlink == 2)
     check("a name of 256 bytes is too long", error(os.stat, p("n" * 256)) == "ENAMETOOLONG")
-    check(".quorumfs is taken", error(os.mkdir, p(".quorumfs")) == "EEXIST" and
+    check("the name .quorumfs is reserved and not listed", error(os.mkdir, p(".quorumfs")) == "EEXIST" and
           ".quorumfs" not in os.listdir(mnt))
     os.mkfifo(p("fifo"))
     if os.geteuid() == 0:
         os.mknod(p("null"), 0o20600, os.makedev(1, 3))
-        check("special files keep type and number", os.stat(p("null")).st_rdev == os.makedev(1, 3))
+        check("a device file keeps its device number", os.stat(p("null")).st_rdev == os.makedev(1, 3))
     os.mkdir(p("group"))
     group = 5 if os.geteuid() == 0 else os.getegid()
     os.chown(p("group"), -1, group)
     os.chmod(p("group"), 0o2775)
     put("group/f", b"")
     os.mkdir(p("group/d"))
-    check("a set-gid directory passes its group on", os.stat(p("group/f")).st_gid == group and
+    check("new entries inherit the group of a set-group-ID directory", os.stat(p("group/f")).st_gid == group and
           os.stat(p("group/d")).st_mode & 0o2000 and os.stat(p("group/d")).st_gid == group)
     os.utime(p("a"), ns=(-5, 123456789123456789))
     state = os.stat(p("a"))
@@ -450,17 +456,17 @@ def test_listing(mount):
     for i in random.Random(2).sample(range(count), 100):
         LIBC.seekdir(stream, places[i])
         wrong += following(stream) != names[i]
-    check("telldir and seekdir", wrong == 0, wrong)
+    check("seekdir returns to the position that telldir reported", wrong == 0, wrong)
     wrong = 0
     for i in (1700, 520, 1024, 1023, 2, 2900):  # Seeking makes the pages that were read ahead useless.
         LIBC.seekdir(stream, places[i])
         wrong += [following(stream) for _ in range(count + 3 - i)] != names[i:]
-    check("from each place the rest is listed to the end", wrong == 0, wrong)
+    check("a listing continues to the end after seekdir", wrong == 0, wrong)
     LIBC.rewinddir(stream)
     for _ in range(1100):
         following(stream)
     LIBC.rewinddir(stream)
-    check("rewinddir in the middle", [following(stream) for _ in range(count + 3)] == names)
+    check("rewinddir in the middle of a listing restarts it", [following(stream) for _ in range(count + 3)] == names)
     LIBC.rewinddir(stream)
     for _ in range(1600):
         following(stream)
@@ -469,7 +475,7 @@ def test_listing(mount):
         os.mknod(p("big/" + name), 0o100644)
     LIBC.seekdir(stream, places[50])
     rest = [following(stream) for _ in range(count + 3 - 50 + len(new))]
-    check("after seekdir names that came meanwhile hide no others",
+    check("after seekdir, newly created entries do not hide existing ones",
           [name for name in rest if name not in new] == names[50:], len(set(names[50:]) - set(rest)))
     for name in new:
         os.unlink(p("big/" + name))
@@ -480,7 +486,7 @@ def test_listing(mount):
             os.unlink(p("big/" + name))
             removed += 1
     LIBC.closedir(stream)
-    check("removing while listing skips nothing", removed == count and os.listdir(p("big")) == [])
+    check("removing entries during a listing skips none", removed == count and os.listdir(p("big")) == [])
 
     for i in range(400):
         os.mknod(p(f"big/{i:03d}"), 0o100644)
@@ -490,7 +496,7 @@ def test_listing(mount):
         os.unlink(p(f"big/{i:03d}"))
     drop_caches()
     list(scan)
-    check("an old page of a listing brings no removed name back",
+    check("a stale page of a listing does not resurrect removed files",
           all(error(os.stat, p(f"big/{i:03d}")) == "ENOENT" for i in range(200, 400)))
     shutil.rmtree(p("big"))
     check("rm -r removes everything", "big" not in os.listdir(mnt))
@@ -515,16 +521,17 @@ def test_reading_ahead(mount):
     drop_caches()
     sizes = {entry.name: entry.stat(follow_symlinks=False).st_size for entry in scan}
     expected = sorted({f"{i:05d}" for i in range(count)} - set(gone) - {"01031"} | {"01032a", "01033a", "01101a"})
-    check("what came, went and moved while a page was read ahead is listed as it is", seen + list(sizes) == expected,
+    check("a listing shows creations, removals and renames made after its page was read ahead", seen + list(sizes) == expected,
           set(seen + list(sizes)) ^ set(expected))
-    check("with the attributes of now", sizes["01100"] == 7)
-    check("nothing that went comes back", all(error(os.stat, p("big/" + name)) == "ENOENT" for name in gone))
+    check("a listing that was read ahead returns current attributes", sizes["01100"] == 7)
+    check("a listing that was read ahead does not resurrect removed files",
+          all(error(os.stat, p("big/" + name)) == "ENOENT" for name in gone))
     os.close(fd)
 
     scan = os.scandir(p("big"))
     for _ in range(600):
         next(scan)
-    check("a listing that is given up in the middle", scan.close() is None)
+    check("a listing can be closed before its end", scan.close() is None)
     shutil.rmtree(p("big"))
 
 
@@ -563,7 +570,7 @@ def test_readers_and_writers(mount):
         stop.set()
         for worker in workers:
             worker.join()
-        check(f"reads of {size} bytes beside two writers return only bytes that were written",
+        check(f"reads of {size} bytes during two concurrent overwrites return only bytes that were written",
               foreign == 0 and all(worker.exitcode == 0 for worker in workers), foreign)
         if TIMED:  # A reader that pauses in the middle of a value can continue in a newer one.
             check(f"values of {size} bytes are read whole while two processes overwrite them", fast == 0, fast)
@@ -580,7 +587,7 @@ def test_appenders(mount):
         worker.start()
     for worker in workers:
         worker.join()
-    check("eight appenders lose nothing", len(set(get("log").splitlines())) == 800)
+    check("eight concurrent appenders lose no line", len(set(get("log").splitlines())) == 800)
 
 
 def interrupted(function, *args):
@@ -643,12 +650,13 @@ def test_size_after_pages():
             threads.append(begin(done, "list", os.listdir, mnt))  # A listing also returns attributes.
             threads.append(begin(done, "size", lambda: os.stat(p("k")).st_size))
             threads.append(begin(done, "end", os.pread, reader, 2 * more, size - more))
-            check("an append is neither answered nor its size told before older pages are dropped",
+            check("an append does not return or show its new size until stale pages are invalidated",
                   "write" not in done and done.get("size", size) == size, done.keys())
             mount.switch(signal.SIGURG)
             for thread in threads:
                 thread.join()
-        check("and who reads meanwhile finds no zeros", done["end"] in (b"o" * more, b"o" * more + b"n" * more), set(done["end"]))
+        check("a read during an append returns no spurious zeros",
+              done["end"] in (b"o" * more, b"o" * more + b"n" * more), set(done["end"]))
         mount.switch(signal.SIGALRM)  # Turn the delay off, so that the cleanup is fast.
         os.close(reader)
         os.close(writer)
@@ -668,7 +676,7 @@ def test_page_that_is_written():
         with mount.quick():
             for thread in threads:
                 thread.join()
-        check("a page that is dropped while it is written is not filled with what was there before",
+        check("a page that is evicted during its write is not refilled with the old data",
               os.pread(fd, page, page) == b"n" * page, set(done["read"]))
         os.close(fd)
         os.close(direct)
@@ -677,42 +685,44 @@ def test_page_that_is_written():
 def test_interruption():
     with Mount(UNTIL_QUICK_US) as mount:
         result = interrupted(LIBC.mkdir, p("d").encode(), 0o755)
-        check("SIGINT ends a waiting call", result == "EINTR", result)
+        check("SIGINT interrupts a blocked mkdir", result == "EINTR", result)
         with mount.quick():
-            check("what it asked for is seen when it happens after all",
+            check("an interrupted mkdir becomes visible when it completes later",
                   wait_for(lambda: os.path.isdir(p("d"))))
 
         def write():
             return LIBC.write(os.open(p("k"), CREATE, 0o644), b"hello", 5)
 
         result = interrupted(write)
-        check("SIGINT ends a waiting write", result == "EINTR", result)
+        check("SIGINT interrupts a blocked write", result == "EINTR", result)
         with mount.quick():
-            check("... whose value appears later", wait_for(lambda: os.path.exists(p("k")) and
-                                                            get("k") == b"hello"))
+            check("an interrupted write becomes visible when it completes later",
+                  wait_for(lambda: os.path.exists(p("k")) and get("k") == b"hello"))
         mount.switch(signal.SIGALRM)  # Turn the delay off, so that the cleanup is fast.
 
 
 def test_slow_engine():
     with Mount(4000000) as mount:
         result = disturbed(mount, (signal.SIGSTOP, signal.SIGCONT), LIBC.mkdir, p("stopped").encode(), 0o755)
-        check("who is stopped in a call gets its answer", result is None and os.path.isdir(p("stopped")), result)
+        check("a call completes although its process is stopped and resumed",
+              result is None and os.path.isdir(p("stopped")), result)
         result = disturbed(mount, (signal.SIGCHLD, signal.SIGALRM, signal.SIGURG, signal.SIGUSR1), LIBC.mkdir, p("signalled").encode(), 0o755)
-        check("who handles other signals meanwhile gets its answer", result is None and os.path.isdir(p("signalled")), result)
+        check("a call completes although its process handles other signals meanwhile",
+              result is None and os.path.isdir(p("signalled")), result)
         fd = os.open(p("pending"), CREATE, 0o644)
-        check("a reader of an unwritten new file does not wait for ever", get("pending") == b"")
+        check("a reader of an unwritten new file does not block forever", get("pending") == b"")
         took = []
         for _ in range(50):
             begin = time.monotonic()
             get("pending")
             took.append(time.monotonic() - begin)
         if TIMED:
-            check("... and the next ones do not wait, as the quickest of them shows", min(took) < 0.015, took)
+            check("later readers of an unwritten new file do not wait", min(took) < 0.015, took)
         writer = threading.Thread(target=os.write, args=(fd, b"v"))
         writer.start()
         time.sleep(0.1)
         size = os.stat(p("pending")).st_size
-        check("the size is the published one", size == 0 or not writer.is_alive())
+        check("stat does not include a write that is still in flight in the size", size == 0 or not writer.is_alive())
         with mount.quick():
             writer.join()
         os.close(fd)
@@ -727,44 +737,45 @@ def test_slow_engine():
             thread.join(30)
         with mount.quick():
             result = mount.process.wait(30)
-        check("calls that wait do not hold up the end",
+        check("blocked calls do not prevent the daemon from shutting down",
               result == 0 and not any(t.is_alive() for t in waiting), result)
-        check("it is unmounted", not os.path.ismount(mnt))
+        check("the mount is gone after the shutdown", not os.path.ismount(mnt))
 
 
-def test_ends():
+def test_shutdown():
     with Mount() as mount:
         fds = [os.open(p("a"), CREATE, 0o644), os.open(p("b"), os.O_RDWR | os.O_CREAT),
                os.open(mnt, os.O_RDONLY)]
-        check("SIGTERM with open files ends it", mount.stop() == 0)
+        check("the daemon exits cleanly on SIGTERM while files are open", mount.stop() == 0)
         for fd in fds:
             error(os.close, fd)
     with Mount() as mount:
-        check("umount ends it", subprocess.call(["fusermount3", "-u", mnt]) == 0 and mount.process.wait(60) == 0)
+        check("the daemon exits cleanly after an unmount",
+              subprocess.call(["fusermount3", "-u", mnt]) == 0 and mount.process.wait(60) == 0)
     with Mount() as mount:
         fd = os.open(p("a"), CREATE, 0o644)
         subprocess.call(["fusermount3", "-uz", mnt])
         os.write(fd, b"1")
-        check("after a lazy umount open files work", mount.process.poll() is None)
+        check("open files still work after a lazy unmount", mount.process.poll() is None)
         os.close(fd)
-        check("... and the last close ends it", mount.process.wait(60) == 0)
+        check("the daemon exits when the last file is closed after a lazy unmount", mount.process.wait(60) == 0)
 
 
 def main():
     for delay_us in (0, 500):
         print(f"# changes take {delay_us} us")
         for test in (test_without_quorum, test_truncation, test_pending_creation,
-                     test_open_files_without_name, test_inode_numbers, test_cached_readers,
+                     test_unlinked_open_files, test_inode_numbers, test_cached_readers,
                      test_failed_write_back, test_pinned_readers, test_names, test_listing, test_reading_ahead, test_readers_and_writers, test_appenders):
             with Mount(delay_us) as mount:
                 test(mount)
                 result = mount.stop()
-                check(f"{test.__name__[5:].replace('_', ' ')}: a clean end", result == 0, result)
+                check(f"the daemon exits cleanly after {test.__name__}", result == 0, result)
     test_size_after_pages()
     test_page_that_is_written()
     test_interruption()
     test_slow_engine()
-    test_ends()
+    test_shutdown()
 
 
 main()

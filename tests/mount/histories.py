@@ -104,13 +104,13 @@ def work(worker, mount, caches):
     return history, wrong
 
 
-def judge_value(ops):
+def value_violations(ops):
     """Yields a key's violations. A value's zone lies between the earliest end and the latest start of its put and gets."""
     groups = {op.value: [op] for op in ops if op.kind == "put"}
     for op in ops:
         if op.kind == "get" and op.end < math.inf:
             if op.value not in groups or op.end < groups[op.value][0].start:
-                yield f"nobody had written that: {op}"
+                yield f"a read returned a value that had not been written: {op}"
             else:
                 groups[op.value].append(op)
     zones = [(min(group, key=lambda op: op.end), max(group, key=lambda op: op.start))
@@ -140,13 +140,13 @@ def excuse_slow_mixtures(by_key, caching):
     print(f"excused: {excused} of {reads} cached reads of overwritten keys were slow and mixed two values")
 
 
-def judge_log(ops, text):
+def log_violations(ops, text):
     """Yields a log's violations. The order of the lines in the final text must agree with the real-time order of the appends."""
     lines = text.splitlines()
     size_after = dict(zip(lines, itertools.accumulate(len(line) + 1 for line in lines)))
     sizes = {0, *size_after.values()}
     if len(size_after) != len(lines) or set(lines) - {op.value for op in ops}:
-        yield f"{ops[0].key} has a line twice, or one that nobody wrote"
+        yield f"{ops[0].key} has a duplicate line, or a line that was never written"
     order = []
     for op in ops:
         if op.kind == "append" and op.value in size_after:
@@ -162,20 +162,20 @@ def judge_log(ops, text):
         latest = op if not latest or op.start > latest.start else latest
 
 
-def check_judges():
+def test_checkers():
     def op(kind, value, start, end):
         return Op(kind, "k", value, start, end, "")
     old, slow = op("put", "old", 0, 1), op("put", "new", 2, 9)
-    assert not list(judge_value([old, slow, op("get", "old", 3, 4), op("get", "new", 5, 6)]))
-    assert list(judge_value([old, slow, op("get", "new", 3, 4), op("get", "old", 5, 6)]))
-    assert list(judge_value([old, slow, op("get", "old", 10, 11)]))
-    assert list(judge_log([op("append", "a", 0, 1)], ""))
-    assert list(judge_log([op("append", "a", 0, 1), op("size", 0, 2, 3)], "a\n"))
+    assert not list(value_violations([old, slow, op("get", "old", 3, 4), op("get", "new", 5, 6)]))
+    assert list(value_violations([old, slow, op("get", "new", 3, 4), op("get", "old", 5, 6)]))
+    assert list(value_violations([old, slow, op("get", "old", 10, 11)]))
+    assert list(log_violations([op("append", "a", 0, 1)], ""))
+    assert list(log_violations([op("append", "a", 0, 1), op("size", 0, 2, 3)], "a\n"))
 
 
 def main():
     mounts = sys.argv[3:]
-    check_judges()
+    test_checkers()
     caching = {os.path.basename(mount) for mount in mounts
                if "never stale: read leases" in read(f"{mount}/.quorumfs/status")}
     by_key, wrong = collections.defaultdict(list), []
@@ -196,13 +196,13 @@ def main():
     for key, ops in by_key.items():
         path = f"{mounts[0]}/{key}"
         if key in BUSY + CALM:
-            wrong += judge_value(ops)
+            wrong += value_violations(ops)
         else:
-            wrong += judge_log(ops, read(path) if perform("size", path, "") else "")
+            wrong += log_violations(ops, read(path) if perform("size", path, "") else "")
     ops = [op for ops in by_key.values() for op in ops if op.mount]
     done = collections.Counter(op.mount for op in ops if op.end < math.inf)
     if len(done) < len(mounts):
-        wrong.append("a mount has done nothing")
+        wrong.append("a mount completed no operation")
     for line in wrong[:20]:
         print(line.replace("..", ""))
     print(f"{succeeded.value} operations {dict(done)}, {sum(op.end == math.inf for op in ops)} failed,",

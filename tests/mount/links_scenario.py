@@ -11,7 +11,7 @@ libc = ctypes.CDLL(None, use_errno=True)
 NOREPLACE, EXCHANGE = 1, 2
 
 
-def told(name, function, *args, **more):
+def print_result(name, function, *args, **more):
     try:
         print(name, function(*args, **more))
     except OSError as e:
@@ -54,7 +54,7 @@ def changed(name, field, function, *args):
 
 def names():
     put("a", b"one")
-    told("link", os.link, "a", "b")
+    print_result("link", os.link, "a", "b")
     print("count", count("a"), count("b"), same("a", "b"), get("b"))
     os.mkdir("d")
     os.link("b", "d/c")
@@ -92,18 +92,18 @@ def refused():
     put("a", b"one")
     put("b", b"two")
     os.mkdir("d")
-    told("directory", os.link, "d", "e")
-    told("there", os.link, "a", "b")
-    told("itself", os.link, "a", "a")
-    told("over a directory", os.link, "a", "d")
-    told("absent", os.link, "x", "e")
-    told("no directory", os.link, "a", "x/e")
-    told("below a file", os.link, "a", "b/e")
-    told("other filesystem", os.link, "/proc/self/status", "e")
-    told("too long", os.link, "a", "n" * 256)
+    print_result("directory", os.link, "d", "e")
+    print_result("there", os.link, "a", "b")
+    print_result("itself", os.link, "a", "a")
+    print_result("over a directory", os.link, "a", "d")
+    print_result("absent", os.link, "x", "e")
+    print_result("no directory", os.link, "a", "x/e")
+    print_result("below a file", os.link, "a", "b/e")
+    print_result("other filesystem", os.link, "/proc/self/status", "e")
+    print_result("too long", os.link, "a", "n" * 256)
     fd = os.open("a", os.O_RDWR)
     os.unlink("a")
-    told("unlinked", os.link, "/proc/self/fd/%d" % fd, "e", follow_symlinks=True)
+    print_result("unlinked", os.link, "/proc/self/fd/%d" % fd, "e", follow_symlinks=True)
     os.close(fd)
 
 
@@ -126,10 +126,10 @@ def renames():
     put("a", b"one")
     os.link("a", "b")
     put("p", b"plain")
-    told("to itself", os.rename, "a", "b")
+    print_result("to itself", os.rename, "a", "b")
     print("both there", sorted(os.listdir(".")), count("a"))
-    told("noreplace", rename2, "a", "b", NOREPLACE)
-    told("exchanged with itself", rename2, "a", "b", EXCHANGE)
+    print_result("noreplace", rename2, "a", "b", NOREPLACE)
+    print_result("exchanged with itself", rename2, "a", "b", EXCHANGE)
     print("ctime", changed("b", "st_ctime_ns", os.rename, "a", "c"))
     print("renamed", same("b", "c"), count("c"))
     rename2("c", "p", EXCHANGE)

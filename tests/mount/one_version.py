@@ -12,7 +12,7 @@ import time
 
 QUORUMFS, KEY, READS, SIZE = sys.argv[1], sys.argv[2], int(sys.argv[3]), int(sys.argv[4])
 if not os.path.exists(os.path.join(os.path.dirname(KEY), ".quorumfs")):
-    sys.exit(f"{KEY}: not at the top of a mount: nothing else may be replaced")
+    sys.exit(f"{KEY}: refusing to overwrite a file that is not in the root directory of a mount")
 written = set()
 lock = threading.Lock()
 enough = threading.Event()
@@ -78,7 +78,7 @@ def main():
         value, timestamp, version = got["value"], got["timestamp"], got["version"]
         reads += 1
         if value not in written and value != "":
-            print(f"nobody wrote {value[:40]}... of {len(value)} bytes")
+            print(f"read a value that was never written: {value[:40]}... ({len(value)} bytes)")
         if value_of.setdefault(timestamp, value) != value or value_of.setdefault(version, value) != value:
             print(f"{version} has two values")
         if timestamp_of.setdefault(value, timestamp) != timestamp and value != "":
@@ -88,7 +88,7 @@ def main():
         writer.join()
     print(f"{reads} reads, {len(timestamp_of)} values of {count}", file=sys.stderr)
     if len(timestamp_of) < 2:
-        print("no value was replaced meanwhile")
+        print("the value never changed during the reads")
 
 
 main()

@@ -137,7 +137,7 @@ def write(saved):
             if saved[snapshot][writer.name] in halfway:
                 excused += 1
             else:
-                print(f"{snapshot}/{writer.name} is none of the states {ended} to {begun}; SEED={seed}")
+                print(f"{snapshot}/{writer.name} matches none of the model's states {ended} to {begun}; SEED={seed}")
                 wrong += 1
     if TIMED:
         report_excused(excused, len(made) * len(writers), "snapshots with an empty new file of a slow writer")

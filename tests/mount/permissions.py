@@ -15,7 +15,7 @@ import sys
 import time
 
 MOUNT, CASES = sys.argv[1], int(sys.argv[2])
-lot = random.Random(int(sys.argv[3]))
+rng = random.Random(int(sys.argv[3]))
 USERS, GROUPS = (1000, 1001, 1002), (2000, 2001, 2002)
 OUTCOMES = {}
 
@@ -52,9 +52,9 @@ def ask(text):
 def access_list(mode):
     """Returns a random ACL (see acl(5)) with some named users and groups. Its mask is taken from the group bits of the mode."""
     entries = [(1, mode >> 6 & 7, 0xFFFFFFFF)]
-    entries += [(2, lot.randrange(8), uid) for uid in USERS if lot.random() < 0.5]
-    entries += [(4, lot.randrange(8), 0xFFFFFFFF)]
-    entries += [(8, lot.randrange(8), gid) for gid in GROUPS if lot.random() < 0.5]
+    entries += [(2, rng.randrange(8), uid) for uid in USERS if rng.random() < 0.5]
+    entries += [(4, rng.randrange(8), 0xFFFFFFFF)]
+    entries += [(8, rng.randrange(8), gid) for gid in GROUPS if rng.random() < 0.5]
     entries += [(16, mode >> 3 & 7, 0xFFFFFFFF), (32, mode & 7, 0xFFFFFFFF)]
     return struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *entry) for entry in entries)
 
@@ -62,13 +62,13 @@ def access_list(mode):
 def draw(is_dir):
     """Returns a random owner, group, mode and ACL."""
     # Prefer modes that permit some access.
-    mode = lot.choice((0o755, 0o775, 0o777, 0o711, 0o700, 0o070, 0o007, 0o733, lot.randrange(0o1000)))
-    if is_dir and lot.random() < 0.4:
+    mode = rng.choice((0o755, 0o775, 0o777, 0o711, 0o700, 0o070, 0o007, 0o733, rng.randrange(0o1000)))
+    if is_dir and rng.random() < 0.4:
         mode |= 0o1000
-    return lot.choice((0, *USERS)), lot.choice((0, *GROUPS)), mode, access_list(mode) if lot.random() < 0.4 else None
+    return rng.choice((0, *USERS)), rng.choice((0, *GROUPS)), mode, access_list(mode) if rng.random() < 0.4 else None
 
 
-def dress(path, drawn):
+def set_permissions(path, drawn):
     uid, gid, mode, acl = drawn
     os.chown(path, uid, gid)
     os.chmod(path, mode)
@@ -81,9 +81,9 @@ def make(root, upper, lower, file):
     if file is not None:
         with open(f"{MOUNT}/{root}/a/b/k", "w", encoding="utf-8") as out:
             out.write("old")
-        dress(f"{MOUNT}/{root}/a/b/k", file)
-    dress(f"{MOUNT}/{root}/a/b", lower)
-    dress(f"{MOUNT}/{root}/a", upper)
+        set_permissions(f"{MOUNT}/{root}/a/b/k", file)
+    set_permissions(f"{MOUNT}/{root}/a/b", lower)
+    set_permissions(f"{MOUNT}/{root}/a", upper)
 
 
 def write(path):
@@ -98,12 +98,12 @@ def remove(path, exists):
     return 0
 
 
-def compare_by_lot(number):
+def compare_random_case(number):
     upper, lower = draw(True), draw(True)
-    file = draw(False) if lot.random() < 0.7 else None
-    uid, gid = lot.choice(USERS), lot.choice(GROUPS)
-    groups = [group for group in GROUPS if lot.random() < 0.4]
-    compare(number, upper, lower, file, uid, gid, groups, lot.random() < 0.4)
+    file = draw(False) if rng.random() < 0.7 else None
+    uid, gid = rng.choice(USERS), rng.choice(GROUPS)
+    groups = [group for group in GROUPS if rng.random() < 0.4]
+    compare(number, upper, lower, file, uid, gid, groups, rng.random() < 0.4)
 
 
 def compare_split():
@@ -131,13 +131,13 @@ def compare(number, upper, lower, file, uid, gid, groups, deletes):
     changed = not os.path.exists(f"{MOUNT}/{key.decode()}") if deletes else \
         os.path.exists(f"{MOUNT}/{key.decode()}") and open(f"{MOUNT}/{key.decode()}", encoding="utf-8").read() == "new"
     if got != expected or (changed != (got == 0) and not (deletes and file is None)):
-        print(f"{what} by {uid}:{gid} {groups}: the kernel says {expected}, the daemon {got}, changed: {changed}; "
-              f"{upper[:3]} {lower[:3]} {file and file[:3]}, lists: {[bool(d and d[3]) for d in (upper, lower, file)]}")
+        print(f"{what} by {uid}:{gid} {groups}: the kernel returned {expected}, the daemon {got}, changed: {changed}; "
+              f"{upper[:3]} {lower[:3]} {file and file[:3]}, ACLs: {[bool(d and d[3]) for d in (upper, lower, file)]}")
 
 
 def compare_missing_directories(number):
     """A delete below missing directories is allowed exactly if the user could create them."""
-    upper, lower, uid, gid = draw(True), draw(True), lot.choice(USERS), lot.choice(GROUPS)
+    upper, lower, uid, gid = draw(True), draw(True), rng.choice(USERS), rng.choice(GROUPS)
     for twin in ("kernel", "daemon"):
         make(f"{twin}-missing{number}", upper, lower, None)
     expected = as_user(uid, gid, [], lambda: os.mkdir(f"{MOUNT}/kernel-missing{number}/a/b/no") or 0)
@@ -168,8 +168,8 @@ def watch(out, last):
 
 
 def compare_watching(number):
-    upper, lower, uid, gid = draw(True), draw(True), lot.choice(USERS), lot.choice(GROUPS)
-    groups = [group for group in GROUPS if lot.random() < 0.4]
+    upper, lower, uid, gid = draw(True), draw(True), rng.choice(USERS), rng.choice(GROUPS)
+    groups = [group for group in GROUPS if rng.random() < 0.4]
     top = f"watched{number}"
     make(top, upper, lower, (0, 0, 0o644, None))
     source, target = os.pipe()
@@ -183,7 +183,7 @@ def compare_watching(number):
                 for path in (top, f"{top}/a", f"{top}/a/b")}
         expected = []
 
-        def told(kind, path, new_path=None):
+        def expect_event(kind, path, new_path=None):
             here, there = (path is not None and sees[os.path.dirname(path)] for path in (path, new_path))
             if new_path is not None and here != there:
                 expected.append(f"delete {path}\n" if here else f"put {new_path}\n")
@@ -195,11 +195,11 @@ def compare_watching(number):
             ask(f"put - 22 {path}/put\nx".encode())
             os.chmod(f"{MOUNT}/{path}/put", 0o600)
             for kind, name in (("put", "written"), ("put", "put"), ("attr", "put")):
-                told(kind, f"{path}/{name}")
+                expect_event(kind, f"{path}/{name}")
         os.rename(f"{MOUNT}/{top}/a/b/written", f"{MOUNT}/{top}/moved")
-        told("rename", f"{top}/a/b/written", f"{top}/moved")
+        expect_event("rename", f"{top}/a/b/written", f"{top}/moved")
         os.rename(f"{MOUNT}/{top}/put", f"{MOUNT}/{top}/a/b/moved")
-        told("rename", f"{top}/put", f"{top}/a/b/moved")
+        expect_event("rename", f"{top}/put", f"{top}/a/b/moved")
         os.chmod(f"{MOUNT}/{top}/a", 0o700)  # From here on, the user may see fewer events.
         os.chown(f"{MOUNT}/{top}/a", 0, 0)
         expected += [f"attr {top}/a\n"] * 2
@@ -212,8 +212,8 @@ def compare_watching(number):
     os.waitpid(child, 0)
     OUTCOMES["watch", sees[f"{top}/a"], sees[f"{top}/a/b"]] = 1
     if sorted(got) != sorted(expected):  # The order can differ, because a file that is created without a write is stored later.
-        print(f"watched by {uid}:{gid} {groups}: {got}, and not {expected}; {upper[:3]} {lower[:3]}, "
-              f"lists: {[bool(d[3]) for d in (upper, lower)]}")
+        print(f"watched by {uid}:{gid} {groups}: got {got}, expected {expected}; {upper[:3]} {lower[:3]}, "
+              f"ACLs: {[bool(d[3]) for d in (upper, lower)]}")
 
 
 def race():
@@ -235,7 +235,7 @@ def race():
         for _ in range(exchanges):
             if libc.renameat2(-100, f"{shared}/mine".encode(), -100, f"{shared}/closed".encode(), 2) != 0:
                 return ctypes.get_errno()
-            time.sleep(lot.random() * 0.003)
+            time.sleep(rng.random() * 0.003)
         return 0
 
     def put():
@@ -258,21 +258,21 @@ def race():
     if statuses[0] != 0:
         print(f"the directories can't be exchanged: {os.strerror(statuses[0])}")
     inside = next(f"{shared}/{name}" for name in ("mine", "closed") if os.stat(f"{shared}/{name}").st_ino == closed)
-    print(f"{allowed} puts of one of three were allowed", file=sys.stderr)
+    print(f"{allowed} puts were allowed for one of the three writers", file=sys.stderr)
     there = {name: open(f"{inside}/{name}", encoding="utf-8").read() for name in os.listdir(inside)}
     if there != {"kept": "old"}:
-        print(f"a race let him into the closed directory: {there}")
+        print(f"a race let the user change the inaccessible directory: {there}")
     if allowed == 0:
         print("no put was allowed")
 
 
 compare_split()
 for case in range(CASES):
-    compare_by_lot(case)
+    compare_random_case(case)
     if case % 4 == 0:
         compare_watching(case)
         compare_missing_directories(case)
 print(OUTCOMES, file=sys.stderr)
 if CASES >= 150 and len(OUTCOMES) < 7:  # A run with fewer cases may miss a kind of outcome by chance.
-    print(f"not all sorts of outcomes: {OUTCOMES}")
+    print(f"some kinds of outcome never occurred: {OUTCOMES}")
 race()

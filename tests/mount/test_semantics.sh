@@ -37,7 +37,7 @@ def events():
 
 
 def changes(f, *args):
-    """What the store acknowledged because of that call."""
+    """Makes the call, and returns the changes that the store acknowledged meanwhile."""
     before = len(events())
     f(*args)
     return [line.split(" ", 1)[1] for line in events()[before:]]
@@ -67,7 +67,7 @@ def metric(operation):
                 return int(line.split()[1])
 
 
-def new_files_are_not_asked_for():
+def creation_needs_no_getattr():
     os.mkdir("asked")
     asked = [metric("getattr")]
     for flags in WHOLE | os.O_EXCL, WHOLE:
@@ -75,7 +75,7 @@ def new_files_are_not_asked_for():
             write(f"asked/{flags}-{i}", b"n", flags)
         asked.append(metric("getattr"))
     point(asked[2] - asked[1] < asked[1] - asked[0] + 100,
-          "and takes no more requests for attributes than with O_EXCL")
+          "creating a file without O_EXCL needs no more getattr requests than with O_EXCL")
     for name in os.listdir("asked"):
         os.unlink("asked/" + name)
     os.rmdir("asked")
@@ -88,7 +88,7 @@ def timed_point(attempt, limit_seconds, is_right, name):
         point(result is not None and is_right(result), name, repr(result)[:200])
 
 
-def made_and_written(stopwatch):
+def create_and_write(stopwatch):
     with stopwatch:
         got = changes(write, "new", b"n")
     os.unlink("new")
@@ -97,18 +97,18 @@ def made_and_written(stopwatch):
 
 def puts():
     one = b"1" * ONE_PUT_MAX
-    write("k", b"old")  # a new file is stored empty if its first write is late
+    write("k", b"old")  # A new file is stored empty if its first write is late.
     point(changes(write, "k", one) == ["put k"], "a write(2) of 1,044,480 bytes is one put")
     point(changes(write, "k", b"+" * ONE_PUT_MAX, os.O_WRONLY | os.O_APPEND) == ["put k"]
-          and read("k") == one + b"+" * ONE_PUT_MAX, "so is one that appends")
+          and read("k") == one + b"+" * ONE_PUT_MAX, "an appending write(2) of 1,044,480 bytes is one put")
     point(changes(write, "k", b"3" * 3000000) == ["put k"] * 3 and read("k") == b"3" * 3000000,
           "a write(2) of 3,000,000 bytes is three puts")
     fd = os.open("k", os.O_WRONLY)
     point(changes(os.pwrite, fd, b"in place", 1000000) == ["put k"], "a write in place is one put")
     os.close(fd)
-    timed_point(made_and_written, 1, lambda got: got == ["put new"], "making a file and writing it is one put")
+    timed_point(create_and_write, 1, lambda got: got == ["put new"], "creating a file and writing to it is one put")
     if not os.environ.get("OVER_ETCD"):
-        new_files_are_not_asked_for()
+        creation_needs_no_getattr()
     before = len(events())
     os.close(os.open("none", WHOLE, 0o644))
     deadline = time.monotonic() + 20
@@ -117,23 +117,24 @@ def puts():
     point([line.split(" ", 1)[1] for line in events()[before:]] == ["put none"] and read("none") == b"",
           "`: > key` is one put, of an empty value")
     fd = os.open("mine", WHOLE | os.O_EXCL, 0o644)
-    point(events()[-1].endswith(" put mine"), "O_EXCL is a put at once")
+    point(events()[-1].endswith(" put mine"), "an open with O_EXCL stores the new file immediately")
     os.close(fd)
     point(changes(os.truncate, "k", 1500000) == ["put k"] and len(read("k")) == 1500000, "truncation is one put")
     fd = os.open("k", os.O_RDWR)
     point(changes(libc.fallocate, fd, 3, 65536, 1000000) == ["put k"], "punching a hole is one put")
     os.utime("k", (1, 1))
     libc.fallocate(fd, 1, 0, 1000000)
-    point(os.fstat(fd).st_mtime > 1, "fallocate that keeps the size sets the time of the last change")
-    point(changes(os.pwrite, fd, b"both", 7) == ["put k"], "a write through a descriptor for both is a put when it returns")
+    point(os.fstat(fd).st_mtime > 1, "fallocate with FALLOC_FL_KEEP_SIZE updates the mtime")
+    point(changes(os.pwrite, fd, b"both", 7) == ["put k"], "a write through an O_RDWR descriptor is stored before it returns")
     view = mmap.mmap(fd, 1500000)
 
-    def store():  # the kernel may write some of it by itself before it is asked to
+    def store():  # The kernel may write some pages back before the msync.
         view[5] = 1
         view[1200000] = 2
         view.flush()
 
-    point(set(changes(store)) == {"put k"} and read("k")[1200000] == 2, "msync puts what was stored to a mapping")
+    point(set(changes(store)) == {"put k"} and read("k")[1200000] == 2,
+          "msync stores the data that was written to a shared mapping")
     view.close()
     os.close(fd)
 
@@ -148,29 +149,30 @@ def attributes():
         seen.append(changes(*call))
         seen.append(number("big") > version)
         version = number("big")
-    point(seen == [["attr big"], True] * 4, "a change of attributes is one change, and a new version", seen)
+    point(seen == [["attr big"], True] * 4, "each attribute change is one event and creates a new version", seen)
     if os.geteuid() == 0:
-        point(changes(os.chown, "big", 1, 2) == ["attr big"], "chown is one change")
-    point(read("big") == b"b" * 3000000, "the value stays")
+        point(changes(os.chown, "big", 1, 2) == ["attr big"], "chown produces one event")
+    point(read("big") == b"b" * 3000000, "attribute changes leave the file's content unchanged")
 
 
 def names():
-    point(changes(os.mkdir, "d") == ["mkdir d"], "mkdir is one change")
+    point(changes(os.mkdir, "d") == ["mkdir d"], "mkdir produces one event")
     point(changes(os.symlink, "to", "d/s") == ["symlink d/s"] and changes(os.mkfifo, "d/p") == ["mknod d/p"],
-          "so are symlink and mknod")
+          "symlink and mknod each produce one event")
     write("d/f", b"f")
-    point(changes(os.rename, "d/f", "d/g") == ["rename d/f\td/g"], "rename of a file is one change")
-    point(changes(os.rename, "d", "e") == ["rename d\te"], "and of a directory with all that is in it")
-    point(changes(os.link, "e/g", "e/h") == ["link e/g\te/h"], "link is one change")
-    point(changes(os.unlink, "e/h") == ["delete e/h"] and read("e/g") == b"f", "unlink of one of two names is one change")
+    point(changes(os.rename, "d/f", "d/g") == ["rename d/f\td/g"], "renaming a file produces one event")
+    point(changes(os.rename, "d", "e") == ["rename d\te"], "renaming a non-empty directory produces one event")
+    point(changes(os.link, "e/g", "e/h") == ["link e/g\te/h"], "creating a hard link produces one event")
+    point(changes(os.unlink, "e/h") == ["delete e/h"] and read("e/g") == b"f",
+          "removing one of two hard links produces one event")
     for name in ("g", "s", "p"):
         os.unlink("e/" + name)
-    point(changes(os.rmdir, "e") == ["delete e"], "rmdir is one change")
+    point(changes(os.rmdir, "e") == ["delete e"], "rmdir produces one event")
     server = socket.socket(socket.AF_UNIX)
     server.bind("socket")
     server.listen()
     socket.socket(socket.AF_UNIX).connect("socket")
-    point(changes(os.unlink, "socket") == ["delete socket"], "a socket is made and connected to")
+    point(changes(os.unlink, "socket") == ["delete socket"], "a Unix socket can be created, connected to and removed")
 
 
 def nothing_happens(f, name):
@@ -187,13 +189,14 @@ def not_in_the_store():
         fcntl.flock(fd, fcntl.LOCK_EX)
         fcntl.fcntl(fd, F_OFD_SETLK, lock)
 
-    nothing_happens(locks, "locks are the kernel's: the store is not asked")
+    nothing_happens(locks, "taking file locks changes nothing in the store")
     point(error_of(fcntl.flock, other, fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN"
-          and error_of(fcntl.fcntl, other, F_OFD_SETLK, lock) == "EAGAIN", "flock and OFD locks exclude each other's owners")
+          and error_of(fcntl.fcntl, other, F_OFD_SETLK, lock) == "EAGAIN",
+          "flock and OFD locks block conflicting locks on another descriptor")
     child = os.fork()
     if child == 0:
         os._exit(0 if error_of(fcntl.lockf, other, fcntl.LOCK_EX | fcntl.LOCK_NB) in ("EAGAIN", "EACCES") else 1)
-    point(os.waitpid(child, 0)[1] == 0, "and locks of processes")
+    point(os.waitpid(child, 0)[1] == 0, "an OFD lock blocks a POSIX lock of another process")
     os.close(fd)
     os.close(other)
     before = metric("fsync"), metric("fsyncdir")
@@ -201,7 +204,7 @@ def not_in_the_store():
     none = metric("fsync"), metric("fsyncdir")
     subprocess.check_call(["sync", "k", "."])
     point(none == before and (metric("fsync"), metric("fsyncdir")) == (before[0] + 1, before[1] + 1),
-          "sync FILE and sync DIRECTORY reach the store, syncfs(2) does not", (before, none))
+          "sync FILE and sync DIRECTORY reach the daemon, but syncfs(2) does not", (before, none))
 
 
 def numbers():
@@ -210,11 +213,11 @@ def numbers():
     a, b = os.stat("a").st_ino, os.stat("b").st_ino
     write("a", b"replaced")
     os.rename("a", "c")
-    point(a != b and os.stat("c").st_ino == a, "a file keeps its number when it is replaced by > and renamed")
+    point(a != b and os.stat("c").st_ino == a, "a file keeps its inode number when it is overwritten with > and renamed")
     os.mkdir("dir")
     os.mkdir("dir/sub")
     state = os.stat("dir")
-    point((state.st_size, state.st_nlink, state.st_blocks) == (0, 1, 0), "a directory has no size, and 1 as its count of links")
+    point((state.st_size, state.st_nlink, state.st_blocks) == (0, 1, 0), "a directory has size 0 and link count 1")
 
 
 def linux_has_direct_maps():
@@ -243,7 +246,7 @@ def pinned_once(stopwatch, flags=os.O_TRUNC):
     return got == old and again == new and others == new
 
 
-def made_once(stopwatch):
+def read_new_file_once(stopwatch):
     """A reader that opened a new file before its first write reads that write."""
     with stopwatch:
         writer = os.open("made once", WHOLE)
@@ -266,21 +269,23 @@ def readers():
     os.rename("beside", "r")
     got += [os.pread(reader, 10, 0), read("r")]
     point(got == [b"old", b"new", 3, b"new", b"moved over it"],
-          "who has a file open sees what `>` puts, and not what is renamed over it", got)
+          "an open reader sees an overwrite with `>`, but not a file that is renamed over it", got)
     os.close(reader)
-    timed_point(pinned_once, 0.5, bool, "who opens beside a `>` under way reads the old value to its end, then the new one")
+    timed_point(pinned_once, 0.5, bool, "a reader that opens a file during a `>` finishes the old value, then reads the new one")
     timed_point(lambda stopwatch: pinned_once(stopwatch, os.O_APPEND), 0.5, bool,
-                "so does who opens beside one that appends, when a `>` follows")
+                "a reader that opens a file during an append finishes the old value despite a later `>`")
     write("pin", b"old")
     writer = os.open("pin", os.O_WRONLY | os.O_TRUNC)
     reader = os.open("pin", os.O_RDONLY)
     os.write(writer, b"two")
     kinds = [mmap.MAP_PRIVATE] + ([mmap.MAP_SHARED] if linux_has_direct_maps() else [])
     maps = [mmap.mmap(reader, 3, kind, mmap.PROT_READ) for kind in kinds]
-    point(all(view[:] == b"two" for view in maps), "who opened beside a > maps the newest value", [view[:] for view in maps])
+    point(all(view[:] == b"two" for view in maps),
+          "a reader that opened a file during a > maps the newest value", [view[:] for view in maps])
     os.pwrite(writer, b"2", 0)
     write("pin", b"ABC", os.O_WRONLY)
-    point(all(view[:] == b"ABC" for view in maps), "and sees what is put later", [view[:] for view in maps])
+    point(all(view[:] == b"ABC" for view in maps),
+          "the mapping of a protected reader shows later writes", [view[:] for view in maps])
     os.close(writer)
     writer = os.open("pin", os.O_WRONLY | os.O_TRUNC)
     os.close(reader)
@@ -290,15 +295,15 @@ def readers():
     got = [os.pread(first, 9, 0), os.pread(second, 9, 0)]
     os.close(first)
     os.close(second)
-    point(got == [b"new", b"new"], "and who begins to read when it is over the new one at once", got)
+    point(got == [b"new", b"new"], "a reader whose first read comes after the > has finished gets the new value", got)
 
 
-def another_pass_beside_a_writer():
+def reread_during_overwrite():
     seen = []
     for old in b"old", b"":
         for flags in 0, os.O_DIRECT:
             write("pass", old)
-            writer = os.open("pass", os.O_WRONLY | os.O_TRUNC)  # so the reader is one that pins
+            writer = os.open("pass", os.O_WRONLY | os.O_TRUNC)  # This makes the next reader a protected reader.
             reader = os.open("pass", os.O_RDONLY | flags)
             os.close(writer)
             write("pass", old)
@@ -309,11 +314,11 @@ def another_pass_beside_a_writer():
             seen.append(os.pread(reader, 4096, 0))
             os.close(writer)
             os.close(reader)
-    point(seen == [b"new"] * 4, "who reads from the beginning again sees what a `>` has written so far", seen)
+    point(seen == [b"new"] * 4, "a reader that restarts at offset 0 sees what a `>` has written so far", seen)
 
 
 def pass_once(stopwatch, size, between):
-    """A later pass of a reader that pins, with a `>` and then `between` in its middle."""
+    """A protected reader reads a file a second time. A `>` and a call of `between` interrupt that pass."""
     write("pass", b"o" * size)
     writer = os.open("pass", os.O_WRONLY | os.O_APPEND)
     reader = os.open("pass", os.O_RDONLY)
@@ -326,9 +331,9 @@ def pass_once(stopwatch, size, between):
         between(reader)
         got += os.pread(reader, size, 10)
     between(reader)
-    behind_the_end = os.pread(reader, size, 50)
+    past_the_end = os.pread(reader, size, 50)
     os.close(reader)
-    return got == b"o" * size and behind_the_end == b""
+    return got == b"o" * size and past_the_end == b""
 
 
 def later_passes():
@@ -336,13 +341,14 @@ def later_passes():
         with mmap.mmap(fd, 0, mmap.MAP_PRIVATE, mmap.PROT_READ) as view:
             return view[:]
 
-    for between, name in ((lambda fd: None, "a later pass reads one version, too"), (look_at_mapping, "whatever is mapped meanwhile")):
+    for between, name in ((lambda fd: None, "a protected reader's second pass reads a single version"),
+                          (look_at_mapping, "mapping the file does not change the version that a second pass reads")):
         for size in 100, 20000, 1500000:
             timed_point(lambda stopwatch: pass_once(stopwatch, size, between), 0.5, bool, f"{name} ({size} bytes)")
 
 
 def two_writers_once(stopwatch):
-    """What a reader gets who begins after one `>` has written, and waits while another one writes."""
+    """Returns the result of a read that starts after one `>` has written, and waits while a second `>` writes."""
     write("two", b"oldest")
     first, second = (os.open("two", os.O_WRONLY | os.O_TRUNC) for _ in range(2))
     os.write(first, b"first")
@@ -361,7 +367,7 @@ def two_writers_once(stopwatch):
 def two_writers():
     for _ in range(10):
         timed_point(two_writers_once, 0.5, lambda got: got in (b"first", b"second"),
-                    "a second `>` of one write brings no value back that the first has replaced")
+                    "with two concurrent `>` writers, a reader never gets the value that the first one replaced")
 
 
 def replaced_before_the_first_read():
@@ -372,7 +378,7 @@ def replaced_before_the_first_read():
         write("late", b"b" * 300000)
         late += os.pread(reader, 300000, 0) != b"b" * 300000
         os.close(reader)
-    point(late == 0, "who reads for the first time after `>` returned sees that, each time", late)
+    point(late == 0, "a first read after `>` has returned always gets the new value", late)
 
 
 STOPS_HALFWAY = """
@@ -385,8 +391,8 @@ for letter in b"ab":
 """
 
 
-def half_there(stopwatch):
-    """What is seen of a value of two writes between them: by who opens the file, and after somebody else has appended."""
+def read_during_paused_overwrite(stopwatch):
+    """Pauses a `>` between its two writes. Returns two reads in the pause, one after an append, and one at the end."""
     write("half", b"o" * 300000)
     writer = subprocess.Popen([sys.executable, "-c", STOPS_HALFWAY, "half"])
     os.waitpid(writer.pid, os.WUNTRACED)
@@ -402,20 +408,20 @@ def half_there(stopwatch):
 
 def values_of_several_writes():
     first, both = b"a" * 70000, b"a" * 70000 + b"b" * 70000
-    timed_point(half_there, 5, lambda got: got[:2] == [b"o" * 300000] * 2,
-                "who opens beside a `>` of several writes reads the old value until the file is closed")
-    got = half_there(Stopwatch())
-    point(got[2:] == [first + b"!", both], "but what somebody else appends meanwhile is seen at once",
+    timed_point(read_during_paused_overwrite, 5, lambda got: got[:2] == [b"o" * 300000] * 2,
+                "a reader gets the old value until a `>` with several writes closes the file")
+    got = read_during_paused_overwrite(Stopwatch())
+    point(got[2:] == [first + b"!", both], "an append by another process during a `>` is visible immediately",
           [(len(value), value[:1]) for value in got])
     write("log", b"of yesterday")
     log = os.open("log", WHOLE)
     got = [os.write(log, b"one\n") and os.write(log, b"two\n") and read("log"), os.write(log, b"three\n") and read("log")]
     os.close(log)
-    point(got == [b"one\ntwo\n", b"one\ntwo\nthree\n"], "a log is read while it is written", got)
+    point(got == [b"one\ntwo\n", b"one\ntwo\nthree\n"], "a log file can be read while its writer keeps it open", got)
 
 
 def changed_before_the_first_write():
-    """Nobody finds a file empty because somebody changes its attributes or names between `>` and the first write."""
+    """Changing a file's attributes or names between `>` and the first write must not make the file appear empty."""
     def change(f, name="k"):
         write("k", b"old")
         write("o", b"other")
@@ -436,14 +442,15 @@ def changed_before_the_first_write():
     seen = [change(f) for f in (lambda fd: os.fchmod(fd, 0o600), lambda fd: subprocess.run(["touch", "k"]), lambda fd: os.setxattr("k", "user.a", b"1"),
                                 lambda fd: os.link("k", "k2"), lambda fd: subprocess.run(["sync", "k"]))]
     seen.append(change(lambda fd: os.rename("k", "k2"), "k2"))
-    point(seen == [kept] * 6, "who changes the attributes or names of a file between `>` and its first write does not empty it", seen)
+    point(seen == [kept] * 6, "changing a file's attributes or names between `>` and the first write does not empty it", seen)
     seen = change(lambda fd: os.rename("o", "k"))
-    point(seen == (b"old", b"other", b"other"), "nor who renames another one over it", seen)
+    point(seen == (b"old", b"other", b"other"), "a rename over a file between `>` and the first write empties neither file", seen)
     write("k", b"old")
     fd = os.open("k", WHOLE)
     os.fchmod(fd, 0o600)
     os.close(fd)
-    point(read("k") == b"" and os.stat("k").st_mode & 0o777 == 0o600, "closed without a write it is empty, and has its new mode")
+    point(read("k") == b"" and os.stat("k").st_mode & 0o777 == 0o600,
+          "a file that is truncated, chmodded and closed without a write is empty and has the new mode")
     os.unlink("k")
 
     directory = os.open(".", os.O_RDONLY)
@@ -453,12 +460,12 @@ def changed_before_the_first_write():
     os.fsync(directory)
     got = [line.split(" ", 1)[1] for line in events()[before:]]
     os.close(fd)
-    point(got == ["put lock"], "the fsync of a directory stores the files made in it, also those that are open and empty", got)
+    point(got == ["put lock"], "fsync of a directory stores its new files, even those that are still open and empty", got)
     before = len(events())
     fd = os.open("lock2", WHOLE)
     while len(events()) == before:
         time.sleep(0.05)
-    point(events()[-1].endswith("put lock2"), "and a file that stays open and empty is stored by itself")
+    point(events()[-1].endswith("put lock2"), "a new file that stays open and empty is eventually stored without fsync")
     os.close(fd)
     os.close(directory)
 
@@ -473,9 +480,9 @@ def seen_by_other_processes(stopwatch):
     return size, tar.returncode, tarfile.open(fileobj=io.BytesIO(tar.stdout)).extractfile("emptied").read()
 
 
-def beside_writers():
+def concurrent_with_writers():
     timed_point(seen_by_other_processes, 0.1, lambda got: got == (b"5 1\n", 0, b"hello"),
-                "to other processes stat(2) tells the size of the old value, and tar packs that")
+                "between `>` and the first write, stat(2) and tar in other processes see the old value")
     write("emptied", b"hello")
     fd = os.open("emptied", os.O_WRONLY | os.O_TRUNC)
     sizes = os.fstat(fd).st_size, os.lseek(fd, 0, os.SEEK_END), os.stat("emptied").st_size
@@ -487,23 +494,24 @@ def beside_writers():
     os.write(fd, b"abc")
     os.close(fd)
     point(sizes == (0, 0, 0) and still == (0, 0) and before == b"hello" and read("emptied") == b"abc",
-          "from `>` to its first write the size is 0 for who writes, and read(2) gives the old value", (sizes, still, before))
-    point(size_for_others == b"0\n", "when nothing was written for a while it tells 0, as a mapping finds the file empty")
+          "between `>` and the first write, the writer sees size 0 and read(2) returns the old value", (sizes, still, before))
+    point(size_for_others == b"0\n", "other processes see size 0 if no write follows the `>` for a while")
     made = os.open("made", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
-    point(read("made") == b"", "a file that `>` makes anew is read empty when its first write takes long")
-    timed_point(made_once, 0.5, bool, "but not by who begins to read after that")
+    point(read("made") == b"", "a file that `>` creates reads as empty if the first write is delayed")
+    timed_point(read_new_file_once, 0.5, bool, "a reader of a new file gets the first write if it starts reading after that write")
     fd, both = os.open("emptied", os.O_WRONLY | os.O_TRUNC), os.open("emptied", os.O_RDWR)
-    point(read("emptied") == b"abc", "who opens one for reading and writing before that does not empty it for others")
+    point(read("emptied") == b"abc", "an O_RDWR open between `>` and the first write does not empty the file for other readers")
     for opened in made, fd, both:
         os.close(opened)
     for length in 900, 300000:
         write("gone", b"g" * length)
-        path = os.open("gone", os.O_PATH)  # as who has looked the name up and is about to open it
+        path = os.open("gone", os.O_PATH)  # This simulates a process between its lookup and its open.
         os.unlink("gone")
         write("gone", b"another")
         late = read("/proc/self/fd/%d" % path)
         os.close(path)
-        point(late == b"g" * length, "a file of %d bytes that was removed on the way to its open is read whole" % length, late[:9])
+        point(late == b"g" * length,
+              "a file of %d bytes that is removed between lookup and open is read completely" % length, late[:9])
     write("over", b"1" * 3000)
     path = os.open("over", os.O_PATH)
     write("over.new", b"2" * 3000)
@@ -512,10 +520,13 @@ def beside_writers():
     write("/proc/self/fd/%d" % path, b"3" * 3000, os.O_WRONLY | os.O_TRUNC)
     os.close(path)
     if os.environ.get("OVER_ETCD"):
-        point(before == read("over") == b"2" * 3000, "`>` into a file that was renamed over leaves its successor alone, as on ext4")
+        point(before == read("over") == b"2" * 3000,
+              "`>` to a file that a rename has replaced leaves the new file unchanged, as on ext4")
     else:
         point(before == b"2" * 3000 and read("over") == b"3" * 3000,
-              "`>` into a file that is renamed over on the way to its open is read by all", (before[:1], read("over")[:1]))
+             
+              "`>` to a file that a rename replaces between lookup and open is visible to all readers",
+              (before[:1], read("over")[:1]))
     old, new = b"o" * 300000, b"n" * 200000
     write("put", old)
     reader, writer = os.open("put", os.O_RDONLY), os.open("put", os.O_WRONLY | os.O_APPEND)
@@ -528,9 +539,9 @@ def beside_writers():
     again = os.pread(reader, 400000, 0)
     os.close(reader)
     os.close(writer)
-    point(got == old and again == old and others == new, "who has a file open beside `quorumfs put` goes on with the old value",
+    point(got == old and again == old and others == new, "an open reader keeps the old value after `quorumfs put`",
           (len(got), len(again), len(others)))
-    point(read("put") == new + b"more", "and who appends to it with the new one")
+    point(read("put") == new + b"more", "a descriptor opened before `quorumfs put` appends to the new value")
 
 
 def whole(name, data, flags):
@@ -540,15 +551,15 @@ def whole(name, data, flags):
     return got == (len(data), data)
 
 
-def for_both():
-    """Who may read by the descriptor that he truncated by is not to find the old value; nor is anybody else then."""
+def truncating_opens():
+    """A truncating descriptor that can also read must not see the old value, so the truncation is immediate for everyone."""
     got = []
     for flag in 0, os.O_APPEND, os.O_DIRECT:
         write("both", b"old")
         fd = os.open("both", os.O_RDWR | os.O_TRUNC | flag)
         got += [os.fstat(fd).st_size, read("both")]
         os.close(fd)
-    point(got == [0, b""] * 3, "O_TRUNC with O_RDWR empties the file for all at once", got)
+    point(got == [0, b""] * 3, "O_TRUNC with O_RDWR empties the file immediately for all readers", got)
 
     got = []
     for n, flags in enumerate(a | t | c for a in range(4) for t in (0, os.O_TRUNC) for c in (0, os.O_CREAT)):
@@ -557,7 +568,7 @@ def for_both():
         os.write(first, b"new")
         os.close(first)
         got.append(read(f"unwritten{n}"))
-    point(got == [b"new"] * 16, "a file that `>` has just made can be opened in every way", got)
+    point(got == [b"new"] * 16, "a file that `>` has just created can be opened with any flags", got)
 
     def direct_pass(stopwatch, letter):
         with stopwatch:
@@ -570,7 +581,7 @@ def for_both():
     letters = (bytes([letter]) for letter in range(98, 256))
     for _ in range(3):
         timed_point(lambda stopwatch: direct_pass(stopwatch, next(letters)), 0.9, bool,
-                    "each pass of a direct reader stays with one version")
+                    "each pass of an O_DIRECT reader reads a single version")
     os.close(reader)
 
     got = []
@@ -581,11 +592,12 @@ def for_both():
         os.close(a)
         os.close(b)
         got.append(read("twice"))
-    point(got == [b"AAAABB", b"AAAABB", b"BB"], "of two that empty a file the second replaces the value only from its beginning", got)
+    point(got == [b"AAAABB", b"AAAABB", b"BB"],
+          "the second of two O_TRUNC writers replaces the value only if it writes at offset 0", got)
 
 
 def emptied():
-    """The times of a file between `>` and the first write, and after a close without one."""
+    """Checks the mtime of a file between `>` and the first write, and after a close without one."""
     def empty(f):
         write("k", b"old")
         os.utime("k", (1, 1))
@@ -595,12 +607,14 @@ def emptied():
         os.close(fd)
         return seen, os.stat("k").st_mtime_ns
     seen, after = empty(lambda fd: None)
-    point(seen == after > time.time_ns() - 60 * 10 ** 9, "an emptied file has the time of its open(2)", (seen, after))
-    point(empty(lambda fd: os.utime(fd, (5, 5))) == (5 * 10 ** 9,) * 2, "or the one that its writer gives it, as cp -p does")
+    point(seen == after > time.time_ns() - 60 * 10 ** 9,
+          "the mtime of a file emptied by O_TRUNC is the time of the open(2)", (seen, after))
+    point(empty(lambda fd: os.utime(fd, (5, 5))) == (5 * 10 ** 9,) * 2,
+          "a file emptied by O_TRUNC keeps the mtime that its writer sets, as cp -p does")
 
 
 def sizes_after_truncation():
-    """The size that who opened with O_TRUNC gives the file, and the bytes that he writes to it then."""
+    """Opens a file with O_TRUNC, resizes it and writes to it. Yields whether its content is correct, for each variant."""
     for flags in os.O_WRONLY, os.O_RDWR:
         for resize in os.ftruncate, lambda fd, size: os.posix_fallocate(fd, 0, size):
             fd = os.open("sized", flags | os.O_CREAT | os.O_TRUNC, 0o644)
@@ -612,52 +626,54 @@ def sizes_after_truncation():
 
 def refused():
     got = list(sizes_after_truncation())
-    point(all(got), "what is written behind `>` and ftruncate or fallocate leaves the size", got)
+    point(all(got), "a write after O_TRUNC and ftruncate or fallocate keeps the file's size", got)
     write("f", b"value")
     point(error_of(os.open, ".", os.O_TMPFILE | os.O_RDWR, 0o600) == "ENOTSUP"
           and error_of(os.open, ".", os.O_TMPFILE | os.O_WRONLY, 0o600) == "ENOTSUP", "O_TMPFILE is refused with EOPNOTSUPP")
     clone, source = os.open("clone", os.O_RDWR | os.O_CREAT, 0o644), os.open("f", os.O_RDONLY)
     FICLONE, FIEMAP, GETFLAGS = 0x40049409, 0xC020660B, 0x80086601
-    point(error_of(fcntl.ioctl, clone, FICLONE, source) == "ENOTSUP", "files are not cloned")
-    point(os.copy_file_range(source, clone, 5) == 5 and read("clone") == b"value", "but copied by copy_file_range")
+    point(error_of(fcntl.ioctl, clone, FICLONE, source) == "ENOTSUP", "cloning a file with FICLONE is refused with EOPNOTSUPP")
+    point(os.copy_file_range(source, clone, 5) == 5 and read("clone") == b"value", "copy_file_range copies a file")
     point(error_of(fcntl.ioctl, source, FIEMAP, bytes(32)) == "ENOTSUP"
           and error_of(fcntl.ioctl, source, GETFLAGS, bytes(8)) == "ENOTTY", "chattr, lsattr and filefrag are refused")
-    point(whole("direct", b"d" * 10001, os.O_DIRECT), "O_DIRECT works, also where nothing is aligned")
+    point(whole("direct", b"d" * 10001, os.O_DIRECT), "O_DIRECT works with unaligned offsets and lengths")
     os.close(clone)
     os.close(source)
     huge = os.open("huge", os.O_RDWR | os.O_CREAT, 0o644)
     os.ftruncate(huge, 1 << 62)
     point(os.stat("huge").st_size == 1 << 62 and error_of(os.ftruncate, huge, (1 << 62) + 1) == "EFBIG"
-          and error_of(os.pwrite, huge, b"x", 1 << 62) == "EFBIG", "a file has up to 2^62 bytes; beyond it is EFBIG")
+          and error_of(os.pwrite, huge, b"x", 1 << 62) == "EFBIG",
+          "a file can have 2^62 bytes, and growing it further fails with EFBIG")
     os.close(huge)
     os.symlink("x" * 4095, "longest")
-    point(len(os.readlink("longest")) == 4095, "a symbolic link of 4,095 bytes")
+    point(len(os.readlink("longest")) == 4095, "a symbolic link can have a target of 4,095 bytes")
     birth = subprocess.run(["stat", "-c", "%w", "f"], stdout=subprocess.PIPE, check=True).stdout.strip()
     point(birth == b"-" and float(os.getxattr("f", "user.quorumfs.birthtime")) > 0,
-          "stat(1) has no time of birth; it is an extended attribute")
+          "the birth time is available as an extended attribute, but not from stat(1)")
 
 
 def watched():
-    """inotify tells what is done through the mount; `quorumfs put` comes past it."""
+    """inotify reports the changes made by file operations. `quorumfs put` bypasses it."""
     write("by-shell", b"old")  # A new file would be stored empty first if its write were late.
     fd = libc.inotify_init1(os.O_NONBLOCK)
     libc.inotify_add_watch(fd, b".", 0x2 | 0x100)  # IN_MODIFY, IN_CREATE
     before = len(events())
     subprocess.check_call([quorumfs, "put", "by-command", "v"], stdout=subprocess.DEVNULL)
     write("by-shell", b"v")
-    told, deadline = b"", time.monotonic() + 20
-    while b"by-shell" not in told and time.monotonic() < deadline:
+    reported, deadline = b"", time.monotonic() + 20
+    while b"by-shell" not in reported and time.monotonic() < deadline:
         if select.select([fd], [], [], 1)[0]:
-            told += os.read(fd, 65536)
-    point(b"by-shell" in told and b"by-command" not in told, "inotify tells what is done through the mount", told)
+            reported += os.read(fd, 65536)
+    point(b"by-shell" in reported and b"by-command" not in reported,
+          "inotify reports file operations in the mount, but not `quorumfs put`", reported)
     lines = [line.split(" ", 1)[1] for line in events()[before:]]
-    point(lines == ["put by-command", "put by-shell"], "events tells everything", lines)
+    point(lines == ["put by-command", "put by-shell"], ".quorumfs/events reports both file operations and `quorumfs put`", lines)
     os.close(fd)
 
 
-for part in (puts, attributes, names, not_in_the_store, numbers, readers, another_pass_beside_a_writer,
+for part in (puts, attributes, names, not_in_the_store, numbers, readers, reread_during_overwrite,
              later_passes, two_writers, replaced_before_the_first_read, values_of_several_writes,
-             changed_before_the_first_write, beside_writers, for_both, emptied, refused, watched):
+             changed_before_the_first_write, concurrent_with_writers, truncating_opens, emptied, refused, watched):
     os.chdir(top)
     part()
 END
@@ -665,11 +681,11 @@ relay_points python3 "$work/semantics.py" "$mnt" "$QUORUMFS"
 inode=$(stat -c %i "$mnt/c")
 unmount_store
 mount_store || exit 1
-is "$(stat -c %i "$mnt/c")" "$inode" "a file has the same number at the next mount"
+is "$(stat -c %i "$mnt/c")" "$inode" "a file has the same inode number after a remount"
 
-if has_nodes "settling"; then
+if has_nodes "a write becomes durable without fsync"; then
   echo settled >"$mnt/settled"
-  if within 60 is_settled; then ok "what is put is settled by itself"; else not_ok "what is put is settled by itself"; fi
+  if within 60 is_settled; then ok "a write becomes durable without fsync"; else not_ok "a write becomes durable without fsync"; fi
 fi
 
 # A listing is complete, or it fails.
@@ -690,11 +706,11 @@ print(os.pread(reader, 99, 0).decode(), end='')
 END
 is "$(python3 "$work/log.py" "$mnt/log-of-a-command")" "NEW value
 NEW value
-appended" "an open reader sees what who opened with O_TRUNC writes later"
+appended" "an open reader sees later writes by a writer that opened the file with O_TRUNC"
 
-has_nodes "nodes are down" || finish
+has_nodes "directory listings are complete or fail while nodes are down" || finish
 for i in 1 2; do set_state $i down; done
 is "$(ls "$mnt/listed" | wc -l)" 200 "with two nodes down a listing is complete"
 set_state 3 crash
-fails_with 2 "Host is down" "a listing that would lack names fails" ls "$mnt/listed"
+fails_with 2 "Host is down" "a directory listing fails if it would be incomplete" ls "$mnt/listed"
 finish

@@ -79,7 +79,7 @@ for uid in (NOBODY, 0):
             make(mode, False)
             error = as_user(uid, act)
             print(f"{uid} {name} {mode:o}: {error} {stat.S_IMODE(os.stat('f').st_mode):o}")
-            # Once more: what was remembered of the first time.
+            # Repeat the change, to check any state that the first one left cached.
             os.chmod("f", mode)
             error = as_user(uid, act)
             print(f"{uid} {name} {mode:o} again: {error} {stat.S_IMODE(os.stat('f').st_mode):o}")
@@ -90,7 +90,7 @@ for uid in (NOBODY, 0):
         error = as_user(uid, act)
         print(f"{uid} {name} with a capability again: {error} {has_capability()}")
 
-# Who is not its owner: by writing, and in no other way.
+# A user other than the owner clears the bits only by changing the file's content.
 STRANGER = 65533
 for name in ("write", "write, open for both", "truncate", "ftruncate", "fallocate", "chgrp", "chown to nobody new", "read"):
     for mode in (0o4755, 0o6777):
@@ -119,11 +119,12 @@ for uid in (NOBODY, 0):
 END
   done
   diff "$work/plain.out" "$work/mnt.out" >"$work/differences"
-  passes "the cases were looked at" test "$(wc -l <"$work/mnt.out")" -ge 300
-  is "$(head -20 "$work/differences")" "" "set-id bits and capabilities go when they go on $(stat -f -c %T "$work/plain")"
-  has "$(cat "$work/mnt.out")" "65534 write 4755: 0 755" "who is not root takes them by writing"
+  passes "the script ran at least 300 set-ID cases" test "$(wc -l <"$work/mnt.out")" -ge 300
+  is "$(head -20 "$work/differences")" "" \
+    "set-ID bits and capabilities are cleared in the same cases as on $(stat -f -c %T "$work/plain")"
+  has "$(cat "$work/mnt.out")" "65534 write 4755: 0 755" "a write by an ordinary user clears the set-user-ID bit"
 else
-  skip "set-id bits and capabilities go" "only root can give files away"
+  skip "set-ID bits and capabilities are cleared as on a local filesystem" "only root can change a file's owner"
 fi
 
 finish

@@ -45,70 +45,79 @@ in_time() {
   elapsed=$(($(now_ms) - started))
   if ! is_timed || [ "$elapsed" -lt 20000 ]; then ok "$name"; else not_ok "$name" "took $elapsed ms"; fi
 }
-given_up() { grep -q "going on without it" "$work/log" && [[ $(state 4) = failed:* ]]; }
+is_suspected() { grep -q "going on without it" "$work/log" && [[ $(state 4) = failed:* ]]; }
 counter() { awk -v name="quorumfs_$1" '$1 == name { print $2 }' "$control/metrics"; }
 
-quick 1000 "puts with healthy links" put_all healthy
-quick 1000 "gets with healthy links" get_all healthy
+quick 1000 "puts succeed with healthy links" put_all healthy
+quick 1000 "gets succeed with healthy links" get_all healthy
 within 60 is_settled
 remember_owners
 
-is "$(cat "$control/nodes/4/delay") $(cat "$control/nodes/4/drop")" "0 0" "no delay and no loss at first"
-passes "node 4 is delayed by 20 s" bash -c "echo 20000 >'$control/nodes/4/delay'"
-is "$(cat "$control/nodes/4/delay")" 20000 "the delay is read back"
-quick 1000 "puts just after node 4 became slow" put_all slow
-quick 1000 "gets just after" get_all slow
-within 60 given_up
-quick 1000 "puts with node 4 slow for a while" put_all slower
-quick 1000 "gets with node 4 slow for a while" get_all slower
-in_time "new keys" bash -c "mkdir '$mnt/new' && for i in {1..20}; do echo \$i >'$mnt/new/'\$i || exit 1; done"
-in_time "a listing" bash -c "[ \$(ls '$mnt/new' | wc -l) = 20 ]"
-in_time "a large value and fsync" dd if=/dev/zero of="$mnt/large" bs=1M count=16 conv=fsync status=none
-in_time "deletes" rm -r "$mnt/new"
-has "$(state 4)" "failed: " "the slow node is given up, and the status says so: $(state 4)"
+is "$(cat "$control/nodes/4/delay") $(cat "$control/nodes/4/drop")" "0 0" \
+  "a node has no injected delay or message loss by default"
+passes "a delay of 20 s can be injected for node 4" bash -c "echo 20000 >'$control/nodes/4/delay'"
+is "$(cat "$control/nodes/4/delay")" 20000 "the delay file shows the injected delay"
+quick 1000 "puts succeed just after node 4 becomes slow" put_all slow
+quick 1000 "gets succeed just after node 4 becomes slow" get_all slow
+within 60 is_suspected
+quick 1000 "puts succeed after node 4 has been slow for a while" put_all slower
+quick 1000 "gets succeed after node 4 has been slow for a while" get_all slower
+in_time "creating files does not wait for the slow node" \
+  bash -c "mkdir '$mnt/new' && for i in {1..20}; do echo \$i >'$mnt/new/'\$i || exit 1; done"
+in_time "listing a directory does not wait for the slow node" bash -c "[ \$(ls '$mnt/new' | wc -l) = 20 ]"
+in_time "writing and syncing a large file does not wait for the slow node" \
+  dd if=/dev/zero of="$mnt/large" bs=1M count=16 conv=fsync status=none
+in_time "deleting files does not wait for the slow node" rm -r "$mnt/new"
+has "$(state 4)" "failed: " "the slow node is reported as failed: $(state 4)"
 started=$(grep -c 'node 4' "$work/log")
 sleep 6
-is "$(grep -c 'node 4' "$work/log")" "$started" "it is not taken back and given up again and again"
-within 60 is_settled && ok "the others settle without it" || not_ok "the others settle without it"
+is "$(grep -c 'node 4' "$work/log")" "$started" "the slow node does not flap between up and failed"
+within 60 is_settled && ok "writes become durable without the slow node" || not_ok "writes become durable without the slow node"
 
 echo 0 >"$control/nodes/4/delay"
-if within 60 is_up 4; then ok "in time again it returns"; else not_ok "in time again it returns" "$(state 4)"; fi
+if within 60 is_up 4; then
+  ok "the slow node rejoins when its delay is removed"
+else
+  not_ok "the slow node rejoins when its delay is removed" "$(state 4)"
+fi
 within 60 is_settled
-agreement 3 "all owners hold the same rows"
+agreement 3 "all replicas agree after the slow node has rejoined"
 
 # A node that is slow but answers within the timeout stays in sync.
 echo 200 >"$control/nodes/2/delay"
-quick 100 "puts with a node 200 ms late" put_all late
-quick 100 "gets with a node 200 ms late" get_all late
+quick 100 "puts succeed while a node is delayed by 200 ms" put_all late
+quick 100 "gets succeed while a node is delayed by 200 ms" get_all late
 sleep 2
-is "$(state 2)" up "who answers late but in time stays in sync"
+is "$(state 2)" up "a slow node that answers within the timeout stays in sync"
 echo 0 >"$control/nodes/2/delay"
 diag "hedged reads so far: $(counter hedged_reads_total)"
 
 echo 0.3 >"$control/nodes/1/drop"
 echo 0.3 >"$control/nodes/5/drop"
-is "$(cat "$control/nodes/5/drop")" 0.3 "a loss is read back"
-quick 1000 "puts with two lossy nodes" put_all lossy
-quick 1000 "gets with two lossy nodes" get_all lossy
-passes "a large value with two lossy nodes" bash -c "random_bytes 8M >'$work/data' && cp '$work/data' '$mnt/data' && cmp '$work/data' '$mnt/data'"
-passes "rename and delete with two lossy nodes" bash -c "mv '$mnt/data' '$mnt/moved' && rm '$mnt/moved'"
-passes "settling with two lossy nodes" within 60 is_settled
+is "$(cat "$control/nodes/5/drop")" 0.3 "the drop file shows the injected loss rate"
+quick 1000 "puts succeed while two nodes lose messages" put_all lossy
+quick 1000 "gets succeed while two nodes lose messages" get_all lossy
+passes "a large file is written and read back while two nodes lose messages" \
+  bash -c "random_bytes 8M >'$work/data' && cp '$work/data' '$mnt/data' && cmp '$work/data' '$mnt/data'"
+passes "rename and delete succeed while two nodes lose messages" bash -c "mv '$mnt/data' '$mnt/moved' && rm '$mnt/moved'"
+passes "writes become durable while two nodes lose messages" within 60 is_settled
 echo 0 >"$control/nodes/1/drop"
 echo 0 >"$control/nodes/5/drop"
 within 60 is_up 1 && within 60 is_up 5
-is "$(state 1) $(state 5)" "up up" "both are in sync afterwards"
-passes "every key has its last value" get_all lossy
+is "$(state 1) $(state 5)" "up up" "both nodes are in sync after the message loss ends"
+passes "every key has its latest value after the message loss" get_all lossy
 within 60 is_settled
-agreement 3 "all owners hold the same rows in the end"
+agreement 3 "all replicas agree after the message loss"
 
 for value in '' -1 abc 600001 1e3 '5 5' 0x10; do
   fails_with 1 "Invalid argument" "a delay of '$value' is refused" bash -c "echo '$value' >'$control/nodes/3/delay'"
 done
-has "$(cat "$control/last-error")" "nodes/3/delay: a delay is a number" "with the reason in last-error"
+has "$(cat "$control/last-error")" "nodes/3/delay: a delay is a number" "last-error explains why the delay was refused"
 for value in '' -0.1 1.1 nan inf 1e-1 0x1 half '0.1 0.2'; do
-  fails_with 1 "Invalid argument" "a loss of '$value' is refused" bash -c "echo '$value' >'$control/nodes/3/drop'"
+  fails_with 1 "Invalid argument" "a loss rate of '$value' is refused" bash -c "echo '$value' >'$control/nodes/3/drop'"
 done
-is "$(cat "$control/nodes/3/delay") $(cat "$control/nodes/3/drop")" "0 0" "and nothing was changed"
+is "$(cat "$control/nodes/3/delay") $(cat "$control/nodes/3/drop")" "0 0" \
+  "the refused values leave the delay and the loss rate unchanged"
 
 # Every metric has HELP and TYPE lines, and the counters increase.
 cat "$control/metrics" >"$work/metrics"
@@ -123,7 +132,7 @@ passes "metrics are well formed" awk '
     if (type[name] == "counter" && name !~ /_total$/) { print "counter: " $0; bad = 1 }
     if ($1 in seen) { print "twice: " $0; bad = 1 }
     seen[$1] = 1; next }
-  { print "not understood: " $0; bad = 1 }
+  { print "malformed line: " $0; bad = 1 }
   END { exit bad }' "$work/metrics"
 before=$(counter puts_total)
 echo x >"$mnt/counted"
@@ -132,12 +141,14 @@ before=$(counter deletes_total)
 rm "$mnt/counted"
 is "$(counter deletes_total)" $((before + 1)) "a delete is counted"
 passes "messages are counted by type" test "$(counter 'messages_sent_total{type="apply"}')" -gt 100
-is "$(counter 'node_state{node="3",state="up"}')" 1 "the state of a node"
-passes "what was copied to the returning nodes" test "$(counter 'catchup_copied_total{kind="record"}')" -gt 0
+is "$(counter 'node_state{node="3",state="up"}')" 1 "the metrics report the state of a node"
+passes "the metrics count the records copied during catch-up" test "$(counter 'catchup_copied_total{kind="record"}')" -gt 0
 
 unmount_store
 mount_store || exit 1
-fails_with 1 "Operation not permitted" "without the option nothing can be delayed" bash -c "echo 5 >'$control/nodes/3/delay'"
-has "$(cat "$control/last-error")" "option 'faults'" "and last-error names the option"
-fails_with 1 "Operation not permitted" "nor dropped" bash -c "echo 0.5 >'$control/nodes/3/drop'"
+fails_with 1 "Operation not permitted" "injecting a delay is refused without the option faults" \
+  bash -c "echo 5 >'$control/nodes/3/delay'"
+has "$(cat "$control/last-error")" "option 'faults'" "last-error names the missing option faults"
+fails_with 1 "Operation not permitted" "injecting message loss is refused without the option faults" \
+  bash -c "echo 0.5 >'$control/nodes/3/drop'"
 finish

@@ -38,7 +38,7 @@ def error_of(f, *args):
 
 
 def holes_agree(fd, model):
-    """The whole map: what is said to be a hole is zeros, data and holes take turns up to the end."""
+    """Returns whether every reported hole contains only zeros, and data and holes alternate up to the end of the file."""
     size, at = len(model), 0
     while at < size:
         try:
@@ -56,7 +56,7 @@ def holes_agree(fd, model):
     return True
 
 
-def exercise(path, flags, seed, steps, room):
+def exercise(path, flags, seed, steps, max_offset):
     rand = random.Random(seed)
     os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o644))
     fd = os.open(path, flags)
@@ -64,7 +64,7 @@ def exercise(path, flags, seed, steps, room):
     model = bytearray()
     for step in range(steps):
         what = rand.choice(["write", "write", "punch", "zero", "zero-keep", "grow", "keep", "truncate"])
-        offset, length = rand.randrange(room), rand.choice([1, 100, 5000, 65536, 150000])
+        offset, length = rand.randrange(max_offset), rand.choice([1, 100, 5000, 65536, 150000])
         length = rand.randrange(1, length + 1)
         end = offset + length
         if rand.random() < 0.3:
@@ -103,62 +103,64 @@ def exercise(path, flags, seed, steps, room):
 
 
 os.chdir(sys.argv[1])
-for flags, name in ((os.O_RDWR, "both"), (os.O_WRONLY, "writing")):
+for flags, name in ((os.O_RDWR, "O_RDWR"), (os.O_WRONLY, "O_WRONLY")):
     for seed in range(6):
-        room = (2000, 100000, 600000)[seed % 3]
-        wrong = exercise("random", flags, seed, 150 // int(os.environ.get("SMALLER", 1)), room)
-        point(wrong == "", "bytes, size and holes of a file opened for %s, seed %d %s" % (name, seed, wrong))
+        max_offset = (2000, 100000, 600000)[seed % 3]
+        wrong = exercise("random", flags, seed, 150 // int(os.environ.get("SMALLER", 1)), max_offset)
+        point(wrong == "", "content, size and holes match the model with %s, seed %d %s" % (name, seed, wrong))
 
 fd = os.open("f", os.O_RDWR | os.O_CREAT, 0o644)
 point(error_of(os.lseek, fd, 0, os.SEEK_DATA) == "ENXIO" and error_of(os.lseek, fd, 0, os.SEEK_HOLE) == "ENXIO",
-      "an empty file has neither bytes nor holes")
+      "SEEK_DATA and SEEK_HOLE fail with ENXIO in an empty file")
 os.pwrite(fd, b"x" * 300000, 0)
 point(os.lseek(fd, 5, os.SEEK_DATA) == 5 and os.lseek(fd, 5, os.SEEK_HOLE) == 300000,
-      "of a file without holes the hole is at its end")
-point(error_of(os.lseek, fd, 300000, os.SEEK_HOLE) == "ENXIO", "there is nothing beyond the end")
+      "SEEK_HOLE returns the end of a file that has no holes")
+point(error_of(os.lseek, fd, 300000, os.SEEK_HOLE) == "ENXIO", "SEEK_HOLE at the end of the file fails with ENXIO")
 point(error_of(fallocate, fd, COLLAPSE, 0, 65536) == "ENOTSUP"
-      and error_of(fallocate, fd, INSERT, 0, 65536) == "ENOTSUP", "collapsing and inserting are refused")
-point(error_of(fallocate, fd, PUNCH, 0, 1) == "ENOTSUP", "a hole is made only with the size kept")
+      and error_of(fallocate, fd, INSERT, 0, 65536) == "ENOTSUP", "fallocate refuses to collapse or insert a range")
+point(error_of(fallocate, fd, PUNCH, 0, 1) == "ENOTSUP", "punching a hole requires FALLOC_FL_KEEP_SIZE")
 read_only = os.open("f", os.O_RDONLY)
-point(error_of(fallocate, read_only, 0, 0, 1) == "EBADF", "through a descriptor for reading nothing is changed")
-point(error_of(fallocate, fd, 0, 0, 0) == "EINVAL", "a length of 0 is refused")
+point(error_of(fallocate, read_only, 0, 0, 1) == "EBADF", "fallocate on a read-only descriptor fails with EBADF")
+point(error_of(fallocate, fd, 0, 0, 0) == "EINVAL", "fallocate refuses a length of 0")
 before = os.fstat(fd)
 fallocate(fd, KEEP | PUNCH, 100, 100)
 after = os.fstat(fd)
-point(after.st_mtime_ns > before.st_mtime_ns and after.st_ctime_ns > before.st_ctime_ns, "a hole changes the times")
+point(after.st_mtime_ns > before.st_mtime_ns and after.st_ctime_ns > before.st_ctime_ns,
+      "punching a hole updates the mtime and the ctime")
 map_fd = os.open("map", os.O_RDWR | os.O_CREAT, 0o644)
 os.pwrite(map_fd, b"m" * 200000, 0)
 import mmap
 view = mmap.mmap(map_fd, 200000)
 seen = view[70000] == ord("m")
 fallocate(map_fd, KEEP | PUNCH, 65536, 65536)
-point(seen and view[70000] == 0 and view[131072] == ord("m"), "a hole is seen through a mapping")
+point(seen and view[70000] == 0 and view[131072] == ord("m"), "a punched hole is visible through an existing mapping")
 stored = os.open("stored", os.O_RDWR | os.O_CREAT, 0o644)
 os.ftruncate(stored, 200000)
 pages = mmap.mmap(stored, 200000)
 pages[100000] = 1
 point(error_of(os.lseek, stored, 0, os.SEEK_DATA) == "none" and os.lseek(stored, 0, os.SEEK_DATA) <= 100000,
-      "what was stored through a mapping is no hole, though nothing was synced")
+      "SEEK_DATA finds data that was written to a mapping but not synced")
 os.chmod("f", 0o4755)
 fallocate(fd, 0, 0, 400000)
-point(os.fstat(fd).st_size == 400000, "posix_fallocate extends")
+point(os.fstat(fd).st_size == 400000, "posix_fallocate extends the file")
 target = os.open("copy", os.O_RDWR | os.O_CREAT, 0o644)
 at = ctypes.c_long(0)
 point(libc.copy_file_range(fd, ctypes.byref(at), target, None, 300000, 0) == 300000
-      and os.pread(target, 300000, 0) == os.pread(fd, 300000, 0), "copy_file_range copies")
+      and os.pread(target, 300000, 0) == os.pread(fd, 300000, 0), "copy_file_range copies the data correctly")
 point(error_of(os.lseek, os.open(".quorumfs/status", os.O_RDONLY), 0, os.SEEK_DATA) == "EINVAL",
-      "control files have no map of holes")
+      "SEEK_DATA on a control file fails with EINVAL")
 sparse = os.open("sparse", os.O_RDWR | os.O_CREAT, 0o644)
 os.ftruncate(sparse, 1 << 40)
 os.pwrite(sparse, b"data", 1 << 39)
 unit = 65536 if os.environ.get("OVER_ETCD") else 4096
 point(os.lseek(sparse, 0, os.SEEK_DATA) == 1 << 39 and os.lseek(sparse, 1 << 39, os.SEEK_HOLE) == (1 << 39) + unit,
-      "four bytes are found in a terabyte of nothing")
+      "SEEK_DATA finds four bytes in a sparse file of 1 TiB")
 fallocate(sparse, KEEP | PUNCH, 0, 1 << 40)
 point(error_of(os.lseek, sparse, 0, os.SEEK_DATA) == "ENXIO" and os.fstat(sparse).st_size == 1 << 40,
-      "and punched out")
+      "punching a hole of 1 TiB removes all data and keeps the size")
 fallocate(sparse, ZERO, 0, 1 << 41)
-point(os.fstat(sparse).st_size == 1 << 41 and os.pread(sparse, 4, 1 << 39) == bytes(4), "a long range of zeros")
+point(os.fstat(sparse).st_size == 1 << 41 and os.pread(sparse, 4, 1 << 39) == bytes(4),
+      "zeroing a range of 2 TiB extends the file, which reads as zeros")
 END
 HANG_SECONDS=200 relay_points python3 "$work/space.py" "$mnt"
 
@@ -167,16 +169,24 @@ rm -f "$mnt"/*
 is_over_etcd || within 60 eval '[ "$(chunk_bytes)" = 0 ]'
 random_bytes 8000000 >"$mnt/big"
 nearly_all_bytes() { [ "$(chunk_bytes)" -ge 7900000 ]; }
-if has_nodes "bytes in a replica"; then
-  if within 60 nearly_all_bytes; then ok "bytes take space, but for a tail"; else not_ok "bytes take space, but for a tail" "$(chunk_bytes)"; fi
+if has_nodes "a large file takes space in a replica"; then
+  if within 60 nearly_all_bytes; then
+    ok "a large file takes space in a replica"
+  else
+    not_ok "a large file takes space in a replica" "$(chunk_bytes)"
+  fi
 fi
 fallocate -p -o 0 -l 7000000 "$mnt/big"
 less_than_a_chunk_more() { [ "$(chunk_bytes)" -le 1065536 ]; }
-if has_nodes "holes in a replica"; then
-  if within 60 less_than_a_chunk_more; then ok "holes give it back"; else not_ok "holes give it back" "$(chunk_bytes)"; fi
+if has_nodes "punching a hole frees space in a replica"; then
+  if within 60 less_than_a_chunk_more; then
+    ok "punching a hole frees space in a replica"
+  else
+    not_ok "punching a hole frees space in a replica" "$(chunk_bytes)"
+  fi
 fi
-is "$(head -c 7000000 "$mnt/big" | tr -d '\0' | wc -c)" 0 "and read as zeros"
-has_nodes "nodes are down" || finish
+is "$(head -c 7000000 "$mnt/big" | tr -d '\0' | wc -c)" 0 "a punched hole reads as zeros"
+has_nodes "fallocate fails without a quorum" || finish
 set_state 1 down && set_state 2 crash
-fails_with 1 "Host is down" "without a quorum it fails" fallocate -p -o 0 -l 8000000 "$mnt/big"
+fails_with 1 "Host is down" "fallocate fails without a quorum" fallocate -p -o 0 -l 8000000 "$mnt/big"
 finish

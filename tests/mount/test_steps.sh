@@ -14,13 +14,13 @@ reads_to_fill() { # DIRECTORY
   echo $(($(metric quorumfs_node_reads_total) - before))
 }
 mkdir "$mnt/new" "$mnt/old"
-passes "200 names in a new directory cost hardly a read" test "$(reads_to_fill new)" -lt 100
+passes "creating 200 files in a new directory needs fewer than 100 node reads" test "$(reads_to_fill new)" -lt 100
 echo kept >"$mnt/old/kept"
 unmount_store
 mount_store noatime,history=0 || exit 1
 mkdir "$mnt/another"
-is "$(cat "$mnt/old/kept" "$mnt/new/200")" $'kept\n200' "the next mount finds what is in those directories"
-passes "there two nodes confirm that a name is new" test "$(reads_to_fill old)" -ge 200
+is "$(cat "$mnt/old/kept" "$mnt/new/200")" $'kept\n200' "files in new directories are found after a remount"
+passes "creating a file in a directory from an earlier mount reads from the nodes" test "$(reads_to_fill old)" -ge 200
 
 # written PYTHON: runs the Python code, and prints how many KiB the daemon wrote meanwhile.
 written() {
@@ -40,12 +40,12 @@ for i in 1 2 3; do echo "$i" >>"$mnt/log"; done
 kill_daemon
 mount_store noatime,history=0 || exit 1
 passes "the value survives kill -9" cmp "$mnt/value" "$work/value"
-is "$(stat -c %a "$mnt/value") $(xargs <"$mnt/log")" "640 more 1 2 3" "and so do its mode, and appends"
+is "$(stat -c %a "$mnt/value") $(xargs <"$mnt/log")" "640 more 1 2 3" "the mode change and the appends survive kill -9"
 
 asked() { metric 'quorumfs_fuse_requests_total{operation="getxattr"}'; }
 before=$(asked)
 python3 -c 'import os, sys; file = os.open(sys.argv[1], os.O_RDWR); [os.pwrite(file, b"x", i) for i in range(500)]' "$mnt/log"
-passes "the kernel does not ask for capabilities before each write of a database" test $(($(asked) - before)) -lt 100
+passes "the kernel does not request security.capability before every in-place write" test $(($(asked) - before)) -lt 100
 
 cat >"$work/chown.py" <<'END'
 import os, sys, time
@@ -61,6 +61,6 @@ print(all(is_stored(0, os.getuid()) for _ in range(2000)), is_stored(0.01, os.ge
 END
 read -r at_once later other < <(python3 "$work/chown.py" "$mnt/value")
 is "$at_once" False "a writer's chown to the same owner right after a change stores nothing"
-is "$later" True "a later one sets the ctime"
-is "$other" True "and one to another owner always does"
+is "$later" True "a later chown to the same owner updates the ctime"
+is "$other" True "a chown to another owner always updates the ctime"
 finish

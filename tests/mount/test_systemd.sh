@@ -13,7 +13,7 @@ else
   skip "systemd accepts the unit" "no systemd-analyze here"
 fi
 setting() { sed -n "s/^$1=//p" "$unit"; }
-is "$(setting Type) $(setting StateDirectory)" "notify quorumfs" "it waits for the daemon, and has a directory for stores"
+is "$(setting Type) $(setting StateDirectory)" "notify quorumfs" "the unit has Type=notify and a state directory for stores"
 
 # listen.py writes each datagram that it receives to a file, as one line.
 cat >"$work/listen.py" <<'END'
@@ -42,40 +42,41 @@ read -r -a command <<<"$(setting ExecStart | sed "
   s,\${QUORUMFS_OPTIONS},$(setting Environment=QUORUMFS_OPTIONS),
   s,%S,$work/state,; s,%i,unit,; s,%f,$work/unit,")"
 if [ "$(id -u)" -ne 0 ]; then # The unit uses allow_other, which needs root.
-  skip "its command" "only root"
+  skip "the unit's command mounts a store" "only root can run the unit's command"
 else
   listen "$work/notify" "$work/told"
   NOTIFY_SOCKET=$work/notify "${command[@]}" >"$work/out" 2>>"$work/log" &
   daemon=$!
   echo "$daemon" >>"$work/pids"
-  passes "its command tells when it is ready" within 60 grep -qx READY=1 "$work/told"
-  is "$(echo x >"$work/unit/k" && cat "$work/unit/k") $(ls "$work/state/quorumfs")" "x unit" "and serves then, a store of its own"
+  passes "the unit's command sends READY=1" within 60 grep -qx READY=1 "$work/told"
+  is "$(echo x >"$work/unit/k" && cat "$work/unit/k") $(ls "$work/state/quorumfs")" "x unit" \
+    "the mount works after READY=1, with its store in the state directory"
   exec 8<"$work/unit/k"
   kill -TERM "$daemon"
   wait "$daemon"
-  is "$?" 0 "it ends on SIGTERM, also while a file is open"
+  is "$?" 0 "the daemon exits with status 0 on SIGTERM while a file is open"
   exec 8<&-
   within 60 grep -qx STOPPING=1 "$work/told" # The listener may not have written the message yet.
   is "$(cat "$work/told")" "listening
 READY=1
-STOPPING=1" "and tells that it ends"
-  passes "and unmounts" not is_mounted "$work/unit"
+STOPPING=1" "the daemon sends STOPPING=1 when it shuts down"
+  passes "the daemon unmounts the store when it shuts down" not is_mounted "$work/unit"
   stop_listening
 fi
 
 listen "@quorumfs-test-$$" "$work/told2"
 NOTIFY_SOCKET=@quorumfs-test-$$ mount_store nodes=1
-passes "an abstract socket" within 60 grep -qx READY=1 "$work/told2"
+passes "the daemon sends READY=1 to an abstract socket" within 60 grep -qx READY=1 "$work/told2"
 unmount_store
 # A background mount sends no notification, because its daemon is only a child of the process that systemd started.
 NOTIFY_SOCKET=@quorumfs-test-$$ "$QUORUMFS" mount -q -o "store=$store" "$mnt"
 "$QUORUMFS" umount "$mnt"
 within 60 grep -qx STOPPING=1 "$work/told2"
 is "$(tail -n +2 "$work/told2")" "READY=1
-STOPPING=1" "a mount in the background tells nothing"
+STOPPING=1" "a background mount sends no notification"
 stop_listening
 NOTIFY_SOCKET=$work/nobody mount_store
-is "$(echo y >"$mnt/k" && cat "$mnt/k")" y "where nobody listens it serves all the same"
+is "$(echo y >"$mnt/k" && cat "$mnt/k")" y "the mount works when nothing listens on NOTIFY_SOCKET"
 
 # Runs systemd as process 1 in new namespaces. It sees this system's files read-only, has only our unit and the mandatory ones,
 # and cannot change any kernel setting.
@@ -115,7 +116,7 @@ hierarchy=/sys/fs/cgroup
 [ "$(stat -f -c %T "$hierarchy")" = cgroup2fs ] || hierarchy=$hierarchy/systemd
 group=$hierarchy/quorumfs-test-$$
 if [ "$(id -u)" -ne 0 ] || [ ! -x /lib/systemd/systemd ] || ! mkdir "$group" 2>/dev/null; then
-  skip "a real systemd" "only root, where systemd is installed and control groups can be made"
+  skip "a real systemd starts, restarts and stops the unit" "needs root, systemd and permission to create control groups"
   finish
 fi
 export -f boot
@@ -126,16 +127,16 @@ system=$!
 within 60 is_booted || diag "$(cat "$work/boot")"
 main_pid() { in_system systemctl show -P MainPID quorumfs@run-kv; }
 is "$(in_system 'systemctl start quorumfs@run-kv && echo x >/run/kv/k && cat /run/kv/k && ls /var/lib/quorumfs')" $'x\nrun-kv' \
-  "a real systemd starts it, and waits until it serves"
+  "a real systemd starts the unit and waits until the mount is ready"
 former=$(main_pid)
-is "$(in_system 'systemctl restart quorumfs@run-kv && cat /run/kv/k')" x "restarts it"
+is "$(in_system 'systemctl restart quorumfs@run-kv && cat /run/kv/k')" x "systemd restarts the unit, and the data is still there"
 killed=$(main_pid)
-passes "as another process" test "$killed" -ne "$former"
+passes "the restarted unit runs a new process" test "$killed" -ne "$former"
 in_system "kill -KILL $killed"
 is_back() { [ "$(main_pid)" != "$killed" ] && [ "$(in_system 'systemctl is-active quorumfs@run-kv; cat /run/kv/k')" = $'active\nx' ]; }
-passes "starts it again after a crash" within 60 is_back
+passes "systemd restarts the unit after a crash" within 60 is_back
 is "$(in_system 'exec 8</run/kv/k; systemctl stop quorumfs@run-kv; systemctl show -P Result -P ActiveState quorumfs@run-kv
-  grep -c /run/kv /proc/self/mountinfo')" $'success\ninactive\n0' "and stops it, also while a file is open"
+  grep -c /run/kv /proc/self/mountinfo')" $'success\ninactive\n0' "systemd stops the unit while a file is open"
 kill -KILL "$init"
 wait "$system" 2>/dev/null
 find "$group" -depth -type d -exec rmdir {} \;

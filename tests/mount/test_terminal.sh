@@ -42,7 +42,7 @@ mark() {
 for ((i = 0; i < 60; i++)); do random_bytes 400000 >"$mnt/k$i"; done
 if [ -n "${listener-}" ]; then
   ours="quorumfs[$(status_number pid)]: "
-  passes "in the background messages go to the system's log" within 60 grep -qF "${ours}serving " "$work/system"
+  passes "a background daemon logs to the system log" within 60 grep -qF "${ours}serving " "$work/system"
   "$QUORUMFS" nodes "$mnt" 2 down >/dev/null
   echo x >"$mnt/while-away"
   mark 1
@@ -50,13 +50,13 @@ if [ -n "${listener-}" ]; then
   for ((i = 0; i < 50; i++)); do echo x >"$mnt/while-away"; done
   mark 2
   # The limit allows for a few unrelated messages.
-  passes "a node that is away is not told of again and again" test "$(grep -cF "$ours" "$work/system")" -le $((before + 10))
+  passes "a node that is down does not flood the system log" test "$(grep -cF "$ours" "$work/system")" -le $((before + 10))
   "$QUORUMFS" nodes "$mnt" 2 up >/dev/null
   within 60 is_up 2
   kill "$listener"
   rm -f /dev/log
 else
-  skip "messages go to the system's log" "needs root"
+  skip "a background daemon logs to the system log" "needs root"
 fi
 
 # ---- a terminal ----
@@ -76,8 +76,8 @@ for ((i = 0; i < 20; i++)); do
   python3 "$work/on_terminal.py" "$work/terminal" "$QUORUMFS" scrub "$mnt" </dev/null >/dev/null
   [ "$(cat "$work/terminal")" = "0 no bar erased" ] || break
 done
-is "$(cat "$work/terminal")" "0 bar erased" "a scrub shows a bar on a terminal and takes it away"
+is "$(cat "$work/terminal")" "0 bar erased" "scrub shows a progress bar on a terminal and erases it afterwards"
 "$QUORUMFS" scrub "$mnt" >"$work/out" 2>"$work/error"
-is "$(cat "$work/error")" "" "and none elsewhere"
-passes "umount" "$QUORUMFS" umount "$mnt"
+is "$(cat "$work/error")" "" "scrub shows no progress bar when its output is redirected"
+passes "umount stops the background daemon" "$QUORUMFS" umount "$mnt"
 finish

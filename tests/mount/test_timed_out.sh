@@ -29,13 +29,13 @@ within 30 is_read left
 within 30 overwrite
 if grep -q "Host is down" "$work/left" || [ $(($(now_ms) - began)) -ge "$late_ms" ]; then
   excused 1 1 "runs in which the machine paused"
-  skip "a write that timed out" "this machine paused: $(cat "$work/left")"
+  skip "a write that timed out can take effect later" "this machine paused: $(cat "$work/left")"
   finish
 fi
 excused 0 1 "runs in which the machine paused"
 has "$(cat "$work/left")" "Connection timed out" "a write to slow nodes times out"
 within 60 shows left $'old\nlate'
-is "$seen, then $(get left)" $'old, then old\nlate' "a write that timed out takes place after a read has not shown it"
+is "$seen, then $(get left)" $'old, then old\nlate' "a write that timed out can take effect after a read that did not show it"
 within 30 is_settled
-is "$(get settled)" newer "a write after it wins"
+is "$(get settled)" newer "a newer write supersedes a write that timed out"
 finish

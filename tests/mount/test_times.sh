@@ -19,16 +19,17 @@ echo x >"$mnt/old"
 mkdir "$mnt/dir"
 utime "$mnt/old" -5000000001 -7123456789
 utime "$mnt/dir" -1 -9000000000000000002
-is "$(times "$mnt/old") $(times "$mnt/dir")" "-5000000001 -7123456789 -1 -9000000000000000002" "times before 1970, to the nanosecond"
+is "$(times "$mnt/old") $(times "$mnt/dir")" "-5000000001 -7123456789 -1 -9000000000000000002" \
+  "times before 1970 are stored with nanosecond precision"
 echo x >"$mnt/new"
 utime "$mnt/new" 4102444800000000001 9000000000000000002
-is "$(times "$mnt/new")" "4102444800000000001 9000000000000000002" "times after 2038"
+is "$(times "$mnt/new")" "4102444800000000001 9000000000000000002" "times after 2038 are stored with nanosecond precision"
 touch -d '9999-01-01' "$mnt/far"
-is "$(stat -c %y "$mnt/far" | cut -c1-4)" 2262 "what is later than records hold becomes the latest that they do"
+is "$(stat -c %y "$mnt/far" | cut -c1-4)" 2262 "a time beyond the supported range is clamped to the year 2262"
 unmount_store
 mount_store || exit 1
 is "$(times "$mnt/old") $(times "$mnt/new")" \
-  "-5000000001 -7123456789 4102444800000000001 9000000000000000002" "they are there at the next mount"
+  "-5000000001 -7123456789 4102444800000000001 9000000000000000002" "times before 1970 and after 2038 survive a remount"
 
 # Check the times that the store assigns itself.
 exec 7>"$mnt/late"
@@ -36,7 +37,7 @@ opened=$(date +%s%N)
 echo x >&7
 exec 7>&-
 written=$(python3 -c 'import os, sys; print(os.stat(sys.argv[1]).st_mtime_ns)' "$mnt/late")
-is "$(python3 -c "print($written >= $opened)")" True "the time of a first write is when it is written, not when it is opened"
+is "$(python3 -c "print($written >= $opened)")" True "the mtime of a new file is the time of its first write, not of its open"
 mkdir "$mnt/changed"
 mkdir "$mnt/changed/in"
 changed_ns=$(times "$mnt/changed" | cut -d ' ' -f 2)
@@ -44,12 +45,12 @@ chmod 700 "$mnt/changed"
 ctime_ns() { python3 -c 'import os, sys; print(os.stat(sys.argv[1]).st_ctime_ns)' "$1"; }
 ctime=$(ctime_ns "$mnt/changed")
 is_stored() { [ "$(stored mtime_ns changed)" = "$changed_ns" ]; }
-if within 60 is_stored; then ok "a directory's time of change is stored"; else not_ok "a directory's time of change is stored"; fi
-is "$(ctime_ns "$mnt/changed")" "$ctime" "which sets no later ctime back"
+if within 60 is_stored; then ok "a directory's mtime is stored"; else not_ok "a directory's mtime is stored"; fi
+is "$(ctime_ns "$mnt/changed")" "$ctime" "storing a directory's mtime does not revert a later ctime"
 utime "$mnt/changed" 0 7000000000000000000
 mkdir "$mnt/changed/more"
 is "$(python3 -c "import os; print(os.stat('$mnt/changed').st_mtime_ns < 7000000000000000000)")" True \
-  "what is made in a directory sets its time, also from one in the future"
+  "creating an entry updates the directory's mtime, even if that was in the future"
 utime "$mnt/changed" 0 7000000000000000000
 changed_ns=$(python3 -c "
 import os
@@ -57,7 +58,7 @@ os.mkdir('$mnt/changed/last')
 print(os.stat('$mnt/changed').st_mtime_ns)
 os.chmod('$mnt/changed', 0o750)")
 within 30 is_stored
-is $? 0 "that time is stored, although a chmod follows"
+is $? 0 "a directory's new mtime is stored even if a chmod follows immediately"
 
 # Check the relatime rule.
 echo one >"$mnt/k"
@@ -67,22 +68,27 @@ within 60 is_settled
 version=$(timestamps k)
 cat "$mnt/k" >/dev/null
 first=$(atime_ns "$mnt/k")
-is "$(python3 -c "print($first > int('${mtime/./}'))")" True "the first read after a write sets the time of last reading"
+is "$(python3 -c "print($first > int('${mtime/./}'))")" True "the first read after a write updates the atime"
 cat "$mnt/k" >/dev/null
 head -c1 "$mnt/k" >/dev/null
-is "$(atime_ns "$mnt/k")" "$first" "the next ones do not"
-is "$(stat -c '%.9Y %.9Z' "$mnt/k")" "$before" "and mtime and ctime stay"
-if within 60 eval '[ "$(stored_atime k)" = "$first" ]'; then ok "it is stored soon"; else not_ok "it is stored soon" "$(stored_atime k)"; fi
-is "$(timestamps k)" "$version" "as the same version: reading supersedes nothing"
+is "$(atime_ns "$mnt/k")" "$first" "further reads do not update the atime"
+is "$(stat -c '%.9Y %.9Z' "$mnt/k")" "$before" "reading leaves the mtime and the ctime unchanged"
+if within 60 eval '[ "$(stored_atime k)" = "$first" ]'; then
+  ok "the new atime is eventually stored"
+else
+  not_ok "the new atime is eventually stored" "$(stored_atime k)"
+fi
+is "$(timestamps k)" "$version" "an atime update does not change the version's timestamp"
 within 60 is_settled
 "$QUORUMFS" put "$mnt/stamped" new --timestamp 9 >/dev/null
 cat "$mnt/stamped" >/dev/null
 within 60 eval '[ "$(stored_atime stamped)" != "$(stored mtime_ns stamped)" ]'
-is "$("$QUORUMFS" put "$mnt/stamped" newer --timestamp 10)" applied "a put with the next timestamp goes through after a read"
+is "$("$QUORUMFS" put "$mnt/stamped" newer --timestamp 10)" applied \
+  "a put with the next higher timestamp is applied after an atime update"
 chmod 600 "$mnt/k"
 cat "$mnt/k" >/dev/null
 later() { [ "$(stored_atime "$1")" -gt "$2" ]; }
-passes "a read after a change of attributes sets it, also from the page cache" within 60 later k "$first"
+passes "a read after chmod updates the atime, even from the page cache" within 60 later k "$first"
 now=$(date +%s)
 utime "$mnt/k" $(((now - 3600) * 1000000000)) $(((now - 7200) * 1000000000))
 chmod 644 "$mnt/k"
@@ -90,22 +96,26 @@ cat "$mnt/k" >/dev/null # ctime is now older than atime
 set_to=$(((now + 50000) * 1000000000))
 utime "$mnt/k" "$set_to" $(((now - 7200) * 1000000000))
 cat "$mnt/k" >/dev/null
-is "$(atime_ns "$mnt/k")" "$set_to" "a time in the future stays"
+is "$(atime_ns "$mnt/k")" "$set_to" "a read does not change an atime that is in the future"
 : >"$mnt/empty"
 touch -a -d '2001-01-01' "$mnt/empty"
 cat "$mnt/empty"
-passes "of an empty file, too" within 60 later empty "$(((now - 1) * 1000000000))"
+passes "reading an empty file updates its atime" within 60 later empty "$(((now - 1) * 1000000000))"
 cat "$mnt/old" >/dev/null
-is "$(python3 -c "print($(atime_s "$mnt/old") >= $now)")" True "and of one that was read before 1970"
+is "$(python3 -c "print($(atime_s "$mnt/old") >= $now)")" True "a read updates an atime from before 1970"
 reading_is_stored() { [ "$(stored_atime old)" -gt 0 ]; }
-if within 60 reading_is_stored; then ok "which is stored, too"; else not_ok "which is stored, too" "$(stored_atime old)"; fi
+if within 60 reading_is_stored; then
+  ok "the update of an atime from before 1970 is stored"
+else
+  not_ok "the update of an atime from before 1970 is stored" "$(stored_atime old)"
+fi
 touch -a -d '2001-01-01' "$mnt/dir"
 ls "$mnt/dir"
-is "$(python3 -c "print($(atime_s "$mnt/dir") >= $now)")" True "of a directory that is listed"
+is "$(python3 -c "print($(atime_s "$mnt/dir") >= $now)")" True "listing a directory updates its atime"
 ln -s k "$mnt/link"
 touch -h -a -d '2001-01-01' "$mnt/link"
 readlink "$mnt/link" >/dev/null
-is "$(python3 -c "print($(atime_s "$mnt/link") >= $now)")" True "of a symlink that is followed"
+is "$(python3 -c "print($(atime_s "$mnt/link") >= $now)")" True "reading a symbolic link updates its atime"
 rdwr() {
   python3 - "$1" "$2" <<'END'
 import os, sys
@@ -119,8 +129,9 @@ print(before == 1000, os.stat(path).st_atime > 1000)
 END
 }
 echo x >"$mnt/rw"
-is "$(rdwr "$mnt/rw" 0)" "True True" "opened for both it counts when it reads"
-is "$(rdwr "$mnt/rw" "$(python3 -c 'import os; print(os.O_NOATIME)')")" "True False" "O_NOATIME leaves it alone"
+is "$(rdwr "$mnt/rw" 0)" "True True" "an O_RDWR descriptor updates the atime when it reads, not when it is opened"
+is "$(rdwr "$mnt/rw" "$(python3 -c 'import os; print(os.O_NOATIME)')")" "True False" \
+  "a read with O_NOATIME leaves the atime unchanged"
 # The atime update of an earlier read never overwrites an atime that was set explicitly.
 lost=$(
   for i in $(seq "$(scaled 100)"); do
@@ -130,23 +141,27 @@ lost=$(
     [ "$(atime_s "$mnt/race")" = 1000 ] || echo "$i"
   done
 )
-is "$lost" "" "touch after a read wins"
-if within 60 eval '[ "$(stored_atime race)" = 1000000000000 ]'; then ok "and is what is stored"; else not_ok "and is what is stored" "$(stored_atime race)"; fi
+is "$lost" "" "an atime set by touch overrides the update from an earlier read"
+if within 60 eval '[ "$(stored_atime race)" = 1000000000000 ]'; then
+  ok "the atime set by touch is the one that is stored"
+else
+  not_ok "the atime set by touch is the one that is stored" "$(stored_atime race)"
+fi
 cat "$mnt/k" >/dev/null
-if has_nodes "nodes are down"; then
+if has_nodes "reads succeed without a quorum"; then
   set_state 2 down && set_state 3 crash
-  passes "without a quorum reads go on" cat "$mnt/new"
+  passes "reads succeed without a quorum" cat "$mnt/new"
   for i in 2 3; do set_state $i up; done
   within 60 is_up 2 && within 60 is_up 3
 fi
 cat "$mnt/race" >/dev/null
 unmount_store
 mount_store || exit 1
-is "$(python3 -c "print($(atime_s "$mnt/race") >= $now)")" True "what was noted just before an unmount is there after it"
+is "$(python3 -c "print($(atime_s "$mnt/race") >= $now)")" True "an atime update just before an unmount survives the remount"
 unmount_store
 mount_store noatime || exit 1
 touch -a -d @1000 "$mnt/k"
 cat "$mnt/k" >/dev/null
 ls "$mnt" >/dev/null
-is "$(atime_s "$mnt/k")" 1000 "with -o noatime nothing is noted"
+is "$(atime_s "$mnt/k")" 1000 "reads do not update the atime with -o noatime"
 finish

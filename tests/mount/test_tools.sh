@@ -16,11 +16,11 @@ cd /
 tar -C "$work/tree" -cf "$work/tree.tar" .
 
 mkdir "$mnt/tar"
-passes "tar extracts" tar -C "$mnt/tar" -xf "$work/tree.tar"
-passes "the same tree" diff -r "$work/tree" "$mnt/tar"
-passes "tar packs" tar -C "$mnt/tar" -cf "$work/back.tar" .
+passes "tar extracts an archive into the mount" tar -C "$mnt/tar" -xf "$work/tree.tar"
+passes "the extracted tree matches the original" diff -r "$work/tree" "$mnt/tar"
+passes "tar archives a tree in the mount" tar -C "$mnt/tar" -cf "$work/back.tar" .
 mkdir "$work/back" && tar -C "$work/back" -xf "$work/back.tar"
-passes "the same again" diff -r "$work/tree" "$work/back"
+passes "the archive made from the mount matches the original tree" diff -r "$work/tree" "$work/back"
 passes "tar kept the modes" test -x "$work/back/src/deep/er/run"
 passes "tar kept the times" test "$(stat -c %.9Y "$work/tree/doc/blob")" = "$(stat -c %.9Y "$mnt/tar/doc/blob")" -o \
   "$(stat -c %Y "$work/tree/doc/blob")" = "$(stat -c %Y "$mnt/tar/doc/blob")"
@@ -40,7 +40,7 @@ rewrite() {
   done
 }
 paused() { awk -v name="$1" -v from="$2" -v to="$3" '$1 == name && $2 <= to && $3 >= from { found = 1 } END { exit !found }' "$work/pauses"; }
-check_tar_beside_writer() {
+check_tar_during_writes() {
   local i writer name size began ended broken='' slow=0 packed=0
   mkdir "$mnt/busy" "$work/packed"
   for i in 1 2 3 4 5 6 7 8; do echo "begin 0 end" >"$mnt/busy/$i"; done
@@ -58,31 +58,31 @@ check_tar_beside_writer() {
   while read -r name size began ended; do
     if [ "$size" = 0 ] && paused "$name" "$began" "$ended"; then slow=$((slow + 1)); else broken+="$name: $size bytes; "; fi
   done <"$work/broken"
-  is "$broken" "" "whatever tar packs beside \`>\` and does not complain of is whole"
+  is "$broken" "" "every file that tar archives without a warning during concurrent \`>\` writes is complete"
   excused "$slow" "$packed" "files that tar found empty while their writer paused"
 }
-! is_timed || check_tar_beside_writer
+! is_timed || check_tar_during_writes
 
-passes "cp -a" cp -a "$work/tree/src" "$mnt/copied"
-passes "the same" diff -r "$work/tree/src" "$mnt/copied"
+passes "cp -a copies a tree into the mount" cp -a "$work/tree/src" "$mnt/copied"
+passes "the tree copied by cp -a matches the original" diff -r "$work/tree/src" "$mnt/copied"
 
 mkdir "$mnt/repo" && cp -r "$work/tree/." "$mnt/repo"
-passes "git init" git -C "$mnt/repo" init -q
-passes "git add" git -C "$mnt/repo" add .
-passes "git commit" git -C "$mnt/repo" commit -q -m one
+passes "git init succeeds in the mount" git -C "$mnt/repo" init -q
+passes "git add succeeds in the mount" git -C "$mnt/repo" add .
+passes "git commit succeeds in the mount" git -C "$mnt/repo" commit -q -m one
 echo more >>"$mnt/repo/src/file1.c"
-passes "git commit -a" git -C "$mnt/repo" commit -q -a -m two
-passes "git gc" git -C "$mnt/repo" gc -q
-passes "git fsck" git -C "$mnt/repo" fsck --full --strict
+passes "git commit -a succeeds in the mount" git -C "$mnt/repo" commit -q -a -m two
+passes "git gc succeeds in the mount" git -C "$mnt/repo" gc -q
+passes "git fsck finds no errors" git -C "$mnt/repo" fsck --full --strict
 is "$(git -C "$mnt/repo" status --porcelain)" "" "git status is clean"
-passes "git clone out of the mount" git clone -q "$mnt/repo" "$work/clone"
-passes "gives the same files" diff -r -x .git "$mnt/repo" "$work/clone"
+passes "git clones a repository out of the mount" git clone -q "$mnt/repo" "$work/clone"
+passes "the clone has the same files as the repository in the mount" diff -r -x .git "$mnt/repo" "$work/clone"
 
 seq 2000 | shuf --random-source=<(random_bytes 100K) >"$mnt/unsorted"
-passes "sort -o onto itself" sort -n -o "$mnt/unsorted" "$mnt/unsorted"
-is "$(md5sum <"$mnt/unsorted")" "$(seq 2000 | md5sum)" "sorts"
-passes "sed -i" sed -i 's/^1$/one/' "$mnt/unsorted"
-is "$(head -1 "$mnt/unsorted")" one "edits"
+passes "sort -o can overwrite its input file" sort -n -o "$mnt/unsorted" "$mnt/unsorted"
+is "$(md5sum <"$mnt/unsorted")" "$(seq 2000 | md5sum)" "the file is sorted after sort -o"
+passes "sed -i succeeds in the mount" sed -i 's/^1$/one/' "$mnt/unsorted"
+is "$(head -1 "$mnt/unsorted")" one "the file contains the change made by sed -i"
 passes "a script in the mount runs" bash -c "printf '#!/bin/sh\necho ran\n' >'$mnt/script' && chmod 755 '$mnt/script' && '$mnt/script'"
 
 echo first >"$mnt/followed"
@@ -97,10 +97,10 @@ wait "$follower" 2>/dev/null
 mkdir "$mnt/many"
 keys=$(scaled 3000)
 for i in $(seq "$keys"); do echo "$i" >"$mnt/many/k$i"; done
-is "$(find "$mnt/many" -type f | wc -l)" "$keys" "a directory of $keys keys is listed whole"
-is "$(find "$mnt/many" -type f | sort -u | wc -l)" "$keys" "without repeats"
+is "$(find "$mnt/many" -type f | wc -l)" "$keys" "a directory of $keys keys is listed completely"
+is "$(find "$mnt/many" -type f | sort -u | wc -l)" "$keys" "the listing of a large directory has no duplicates"
 is "$(ls -l "$mnt/many" | awk 'NR > 1 { sum += $5 } END { print sum }')" \
   "$(seq "$keys" | wc -c)" "ls -l has the right sizes"
-passes "rm -rf" rm -rf "$mnt/many"
-passes "misses nothing" test ! -e "$mnt/many"
+passes "rm -rf succeeds on a large directory" rm -rf "$mnt/many"
+passes "the large directory is gone after rm -rf" test ! -e "$mnt/many"
 finish

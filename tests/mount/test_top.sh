@@ -28,20 +28,22 @@ frames_have_puts() {
 }
 within 60 frames_have_puts
 is "$ended $(grep -c '^HEALTHY: all 5 nodes are up' "$work/frames")" "0 2" "-n 2 prints two frames of plain text"
-passes "with operations a second and how long they take" grep -Eqx 'put +[1-9][0-9.]* +[0-9.]+ [um]?s +[0-9.]+ [um]?s' "$work/frames"
-passes "with the nodes" grep -Eq '^5 +up ' "$work/frames"
-passes "with the busiest key first" grep -Eq -A1 '^a second  busiest keys' "$work/frames"
-has "$(grep -A1 'busiest keys' "$work/frames" | tail -1)" "in/hot key" "which is the one that is used"
-is "$(grep -c "$esc" "$work/frames") $(grep -cE '.{81}' "$work/frames")" "0 0" "without commands for a terminal, in 80 columns"
+passes "top shows the rate and the latency of operations" \
+  grep -Eqx 'put +[1-9][0-9.]* +[0-9.]+ [um]?s +[0-9.]+ [um]?s' "$work/frames"
+passes "top lists the nodes" grep -Eq '^5 +up ' "$work/frames"
+passes "top has a table of the busiest keys" grep -Eq -A1 '^a second  busiest keys' "$work/frames"
+has "$(grep -A1 'busiest keys' "$work/frames" | tail -1)" "in/hot key" "top lists the busiest key first"
+is "$(grep -c "$esc" "$work/frames") $(grep -cE '.{81}' "$work/frames")" "0 0" \
+  "the plain text has no escape sequences and fits in 80 columns"
 COLUMNS=200 "$QUORUMFS" top -n 1 -d 0.5 "$mnt" >"$work/wide"
-passes "in 200 columns the keys are beside the operations" grep -Eq '^operation .* busiest keys$' "$work/wide"
+passes "with 200 columns, top shows the keys next to the operations" grep -Eq '^operation .* busiest keys$' "$work/wide"
 if [ "$(id -u)" -eq 0 ]; then
   other=$(setpriv --reuid 1234 --regid 1234 --clear-groups "$QUORUMFS" top -n 1 -d 0.2 "$mnt")
-  is "$(grep -c 'hot key' <<<"$other") $(grep -c '^HEALTHY' <<<"$other")" "0 1" "another user sees no keys"
+  is "$(grep -c 'hot key' <<<"$other") $(grep -c '^HEALTHY' <<<"$other")" "0 1" "top shows no key names to another user"
 fi
-has "$("$QUORUMFS" top -n1 -d.2 "$mnt")" "HEALTHY" "values may follow short options without a blank"
-fails_with 2 "--delay soon" "a wrong delay" "$QUORUMFS" top -d soon "$mnt"
-fails_with 2 "--count 0" "a wrong count" "$QUORUMFS" top -n 0 "$mnt"
+has "$("$QUORUMFS" top -n1 -d.2 "$mnt")" "HEALTHY" "top accepts a value attached to a short option"
+fails_with 2 "--delay soon" "top refuses an invalid delay" "$QUORUMFS" top -d soon "$mnt"
+fails_with 2 "--count 0" "top refuses a count of 0" "$QUORUMFS" top -n 0 "$mnt"
 
 # ---- a terminal ----
 top() { # NAME STEP...
@@ -53,24 +55,29 @@ top() { # NAME STEP...
     not_ok "$name" "$said"
   fi
 }
-top "q leaves, and the terminal is as before" see '^HEALTHY' see '^put +[1-9]' see 'hot key' key q end 0
-top "what stays the same is not sent again" see '^node ' still '^node ' key q end 0
-top "s sorts by something else" see '\(by node\)' key s see '\(by lag\)' key s see '\(by keys\)' key s see '\(by size\)' key s see '\(by node\)' key q end 0
-top "h explains the columns, and goes back" see 'q leaves, h helps' see '^node ' key h see '^q +leaves' miss '^node ' key h see '^node ' key q end 0
-top "a wider terminal has the keys beside" see '^operation +a second +median +99%$' size 200 see '^operation .* busiest keys' key q end 0
+top "the key q quits top and restores the terminal" see '^HEALTHY' see '^put +[1-9]' see 'hot key' key q end 0
+top "top does not redraw unchanged lines" see '^node ' still '^node ' key q end 0
+top "the key s cycles through the sort orders" \
+  see '\(by node\)' key s see '\(by lag\)' key s see '\(by keys\)' key s see '\(by size\)' key s see '\(by node\)' key q end 0
+top "the key h shows and hides the help" \
+  see 'q leaves, h helps' see '^node ' key h see '^q +leaves' miss '^node ' key h see '^node ' key q end 0
+top "top moves the keys next to the operations when the terminal gets wider" \
+  see '^operation +a second +median +99%$' size 200 see '^operation .* busiest keys' key q end 0
 top "Ctrl-C restores the terminal" see '^HEALTHY' key '\x03' end SIGINT
 for signal in SIGTERM SIGHUP SIGQUIT SIGABRT SIGSEGV; do
-  top "so does $signal" see '^HEALTHY' signal $signal end $signal
+  top "top restores the terminal on $signal" see '^HEALTHY' signal $signal end $signal
 done
-top "Ctrl-Z gives the terminal back, and fg goes on" see '^HEALTHY' key '\x1a' stopped signal SIGCONT see '^HEALTHY' key q end 0
-top "a daemon that stands still is told, and q leaves all the same" see '^HEALTHY' run "kill -STOP $daemon" \
+top "Ctrl-Z restores the terminal, and top resumes after fg" \
+  see '^HEALTHY' key '\x1a' stopped signal SIGCONT see '^HEALTHY' key q end 0
+top "top reports an unresponsive daemon, and q still quits" see '^HEALTHY' run "kill -STOP $daemon" \
   see '^the daemon does not answer' key q end 0 run "kill -CONT $daemon"
 kill -CONT "$daemon"
-top "a node that is down is seen" see '^5 +up' run "echo down >'$mnt/.quorumfs/nodes/5/state'" see '^DEGRADED: node 5 is down' see '^To mend: ' see ' up$' see '^5 +down +[0-9]+ keys ' \
+top "top shows that a node is down, and how to fix it" \
+  see '^5 +up' run "echo down >'$mnt/.quorumfs/nodes/5/state'" see '^DEGRADED: node 5 is down' see '^To mend: ' see ' up$' see '^5 +down +[0-9]+ keys ' \
   run "echo up >'$mnt/.quorumfs/nodes/5/state'" see '^5 +up' key q end 0
 set_state 5 down
 is "$(COLUMNS=60 "$QUORUMFS" top -n 1 -d 0.2 "$mnt" | sed -z 's/ \\\n */ /g' | grep '^To mend')" "$("$QUORUMFS" status "$mnt" | grep '^To mend')" \
-  "the remedy is one command for a shell, also where it takes two lines"
+  "the command that top suggests is still valid shell when it wraps onto two lines"
 set_state 5 up
 within 60 is_up 5
 
@@ -81,15 +88,15 @@ on_terminal() {
   cat "$work/shown"
 }
 if command -v script >/dev/null; then
-  passes "there are colours" grep -q "$esc\[32mHEALTHY" <(on_terminal)
-  is "$(NO_COLOR=1 on_terminal | grep -c "$esc\[[0-9;]*[1-9]m")" 0 "and none with NO_COLOR"
+  passes "top uses colours on a terminal" grep -q "$esc\[32mHEALTHY" <(on_terminal)
+  is "$(NO_COLOR=1 on_terminal | grep -c "$esc\[[0-9;]*[1-9]m")" 0 "top uses no colours with NO_COLOR"
   dumb=$(TERM=dumb on_terminal)
   is "$(grep -c "$esc" <<<"$dumb") $(grep -c -m1 '^HEALTHY' <<<"$dumb")" "0 1" "TERM=dumb gets plain text"
 else
-  skip "colours" "no script(1) here"
+  skip "top uses colours on a terminal" "no script(1) here"
 fi
 
 rm "$work/busy"
 wait "$others"
-top "the end of the store ends it" see '^HEALTHY' run "kill $daemon" end 1
+top "top exits with status 1 when the daemon exits" see '^HEALTHY' run "kill $daemon" end 1
 finish

@@ -9,15 +9,18 @@ kill -STOP "$daemon"
 is_stopped() { grep -q '^State:.T' "/proc/$daemon/status"; }
 within 60 is_stopped
 silent="$mnt: its daemon, process $daemon, is stopped; 'kill -CONT $daemon' lets it go on, 'kill -9 $daemon' ends it"
-fails_with 3 "$silent" "status of a stopped daemon" "$QUORUMFS" status "$mnt"
-fails_with 1 "$silent" "the table of its nodes" "$QUORUMFS" nodes "$mnt"
-fails_with 1 "$silent" "umount" "$QUORUMFS" umount "$mnt"
-fails_with 2 "$silent" "mount, in its place" "$QUORUMFS" mount -o "store=$work/other" "$mnt"
-fails_with 2 "$silent" "get" "$QUORUMFS" get "$mnt/k"
-fails_with 1 "$silent" "put" "$QUORUMFS" put "$mnt/k" x
-fails_with 1 '{"code": "no-answer", ' "for scripts this has a code" "$QUORUMFS" put --json "$mnt/k" x
+fails_with 3 "$silent" "status reports that the daemon is stopped" "$QUORUMFS" status "$mnt"
+fails_with 1 "$silent" "nodes reports that the daemon is stopped" "$QUORUMFS" nodes "$mnt"
+fails_with 1 "$silent" "umount reports that the daemon is stopped" "$QUORUMFS" umount "$mnt"
+fails_with 2 "$silent" "mount on the same mount point reports that the daemon is stopped" \
+  "$QUORUMFS" mount -o "store=$work/other" "$mnt"
+fails_with 2 "$silent" "get reports that the daemon is stopped" "$QUORUMFS" get "$mnt/k"
+fails_with 1 "$silent" "put reports that the daemon is stopped" "$QUORUMFS" put "$mnt/k" x
+fails_with 1 '{"code": "no-answer", ' "put --json reports a stopped daemon with the code no-answer" \
+  "$QUORUMFS" put --json "$mnt/k" x
 kill -CONT "$daemon"
-is "$("$QUORUMFS" status "$mnt" | head -1)" "HEALTHY: all 5 nodes are up; any 2 may fail" "when it goes on it answers"
+is "$("$QUORUMFS" status "$mnt" | head -1)" "HEALTHY: all 5 nodes are up; any 2 may fail" \
+  "status works again after the daemon is resumed"
 
 # hangs.py imitates a hung daemon. It holds the store's lock and the mount, but serves no request.
 cat >"$work/hangs.py" <<'END'
@@ -38,15 +41,16 @@ if [ "$(id -u)" -eq 0 ]; then
   hung=$!
   within 60 grep -q mounted "$work/hangs"
   silent="$work/hung: its daemon, process $hung, does not answer; 'kill -9 $hung' ends it, and the next mount has all that was"
-  fails_with 3 "$silent" "status of a daemon that hangs" "$QUORUMFS" status "$work/hung"
-  fails_with 1 "$silent" "its umount" "$QUORUMFS" umount "$work/hung"
-  fails_with 2 "$silent" "a mount in its place" "$QUORUMFS" mount -o "store=$work/other" "$work/hung"
-  fails_with 3 "$work/hung (its daemon does not answer)" "status without a path" "$QUORUMFS" status
+  fails_with 3 "$silent" "status reports a hung daemon" "$QUORUMFS" status "$work/hung"
+  fails_with 1 "$silent" "umount reports a hung daemon" "$QUORUMFS" umount "$work/hung"
+  fails_with 2 "$silent" "mount on the same mount point reports a hung daemon" \
+    "$QUORUMFS" mount -o "store=$work/other" "$work/hung"
+  fails_with 3 "$work/hung (its daemon does not answer)" "status without a path reports a hung daemon" "$QUORUMFS" status
   kill -9 "$hung"
   wait "$hung" 2>/dev/null
-  passes "which then goes on" "$QUORUMFS" umount "$work/hung"
+  passes "umount succeeds after the hung daemon is killed" "$QUORUMFS" umount "$work/hung"
 else
-  skip "a daemon that hangs" "only root can mount by itself"
+  skip "commands report a hung daemon" "only root can call mount(2)"
 fi
 
 mkdir "$mnt/dir"
@@ -54,41 +58,45 @@ tail -f "$mnt/.quorumfs/status" >/dev/null 2>&1 &
 reader=$!
 has_it_open() { grep -q "$mnt" <(readlink "/proc/$reader"/fd/*); }
 within 60 has_it_open
-fails_with 1 "is in use by process $reader (tail, in $mnt/.quorumfs/status)" "umount names who has a file open" "$QUORUMFS" umount "$mnt"
+fails_with 1 "is in use by process $reader (tail, in $mnt/.quorumfs/status)" "umount names the process that has a file open" \
+  "$QUORUMFS" umount "$mnt"
 kill "$reader"
 wait "$reader" 2>/dev/null
 if [ "$(id -u)" -eq 0 ]; then
   mount -t tmpfs none "$mnt/dir"
-  fails_with 1 "$mnt: $mnt/dir is mounted in it; unmount that first" "and what is mounted there" "$QUORUMFS" umount "$mnt"
+  fails_with 1 "$mnt: $mnt/dir is mounted in it; unmount that first" \
+    "umount names a filesystem that is mounted inside the mount" "$QUORUMFS" umount "$mnt"
   umount "$mnt/dir"
 fi
 (cd "$mnt/dir" && exec sleep 1000) &
 worker=$!
 works_there() { [ "$(readlink "/proc/$worker/cwd")" = "$mnt/dir" ] && [ "$(cat "/proc/$worker/comm")" = sleep ]; }
 within 60 works_there
-fails_with 1 "is in use by process $worker (sleep, in $mnt/dir)" "and who works there" "$QUORUMFS" umount "$mnt"
+fails_with 1 "is in use by process $worker (sleep, in $mnt/dir)" \
+  "umount names the process whose working directory is in the mount" "$QUORUMFS" umount "$mnt"
 kill "$worker"
 wait "$worker" 2>/dev/null
 
 if [ "$(id -u)" -eq 0 ] && unshare -m true 2>/dev/null; then
   unshare -m --propagation private sleep 1000 &
   worker=$!
-  is_apart() { [ "$(cat "/proc/$worker/comm")" = sleep ]; }
-  within 60 is_apart
+  has_own_namespace() { [ "$(cat "/proc/$worker/comm")" = sleep ]; }
+  within 60 has_own_namespace
   fails_with 1 "another mount namespace, that of process $worker, still has it; 'nsenter -t $worker -m umount $mnt' ends that" \
     "umount names another mount namespace that has the mount" "$QUORUMFS" umount "$mnt"
-  fails_with 2 "(process $daemon); 'kill $daemon' unmounts it and ends it" "mount names the way out, too" "$QUORUMFS" mount -o "store=$store" "$mnt"
+  fails_with 2 "(process $daemon); 'kill $daemon' unmounts it and ends it" \
+    "mount explains how to stop the daemon that still uses the store" "$QUORUMFS" mount -o "store=$store" "$mnt"
   nsenter -t "$worker" -m umount "$mnt"
-  passes "and what it recommends ends the daemon" within 60 dead "$daemon"
+  passes "the nsenter command that umount suggests makes the daemon exit" within 60 dead "$daemon"
   kill "$worker"
   wait "$worker" 2>/dev/null
 
   "$QUORUMFS" mount -c --remove -o "store=$store" "$work/made" >/dev/null
   unshare -m --propagation private sleep 1000 &
   worker=$!
-  within 60 is_apart
-  passes "umount of a mount with --remove ends its copies in other namespaces" "$QUORUMFS" umount "$work/made"
-  passes "and leaves no bare mountpoint" test ! -e "$work/made"
+  within 60 has_own_namespace
+  passes "umount of a mount made with --remove also unmounts it in other namespaces" "$QUORUMFS" umount "$work/made"
+  passes "umount removes the mount point of a mount made with --remove" test ! -e "$work/made"
   kill "$worker"
   wait "$worker" 2>/dev/null
 else
@@ -102,13 +110,15 @@ mount_store || exit 1
 reader=$!
 waits_for_changes() { grep -q "$mnt/.quorumfs/events" <(readlink "/proc/$reader"/fd/*); }
 within 60 waits_for_changes
-passes "umount ends quorumfs watch" "$QUORUMFS" umount "$mnt"
+passes "umount succeeds while quorumfs watch is running" "$QUORUMFS" umount "$mnt"
 wait "$reader"
-is "$? $(cat "$work/watch.err")" "1 quorumfs: watch: the store was unmounted" "which says so"
+is "$? $(cat "$work/watch.err")" "1 quorumfs: watch: the store was unmounted" \
+  "watch reports that the store was unmounted and exits with status 1"
 
 # An attempt to mount a store that is in use reports the existing mount point, or the process if that mount is detached.
 mount_store || exit 1
-fails_with 2 "(process $daemon), on $mnt; a second store has a directory of its own: -o store=DIR" "a store in use is told with its mount" \
+fails_with 2 "(process $daemon), on $mnt; a second store has a directory of its own: -o store=DIR" \
+  "mounting a store that is in use reports its current mount point" \
   "$QUORUMFS" mount -c -o "store=$store" "$work/second"
 echo x >"$mnt/k"
 tail -f "$mnt/k" >/dev/null 2>&1 &
@@ -116,22 +126,25 @@ reader=$!
 within 60 has_it_open
 "$QUORUMFS" umount --lazy "$mnt"
 if grep -qs fuse_connection "/proc/$daemon"/fdinfo/*; then
-  fails_with 2 "which was detached while in use by process $reader (tail, in " "or with who keeps it" "$QUORUMFS" mount -o "store=$store" "$mnt"
+  fails_with 2 "which was detached while in use by process $reader (tail, in " \
+    "mounting a lazily unmounted store names the process that still uses it" "$QUORUMFS" mount -o "store=$store" "$mnt"
 else
-  skip "or with who keeps it" "this kernel does not tell which connection a daemon has"
+  skip "mounting a lazily unmounted store names the process that still uses it" \
+    "this kernel does not report a daemon's FUSE connection"
 fi
 kill "$reader"
 wait "$reader" 2>/dev/null
-passes "its daemon ends with the last file" within 60 dead "$daemon"
+passes "the daemon of a detached mount exits when the last file is closed" within 60 dead "$daemon"
 
 mount_store || exit 1
 kill -STOP "$daemon"
 within 60 is_stopped
 "$QUORUMFS" umount --lazy "$mnt" 2>/dev/null
-fails_with 2 "(process $daemon), which is stopped; 'kill -CONT $daemon' lets it go on" "or that its daemon is stopped" \
+fails_with 2 "(process $daemon), which is stopped; 'kill -CONT $daemon' lets it go on" \
+  "mounting a store that is in use reports that its daemon is stopped" \
   "$QUORUMFS" mount -o "store=$store" "$mnt"
 kill -CONT "$daemon"
-passes "which then ends" within 60 dead "$daemon"
+passes "the daemon of a detached mount exits after it is resumed" within 60 dead "$daemon"
 
 mount_tmpfs() { mount -t tmpfs none "$mnt"; }
 mount_other() { store=$work/other mount_store; }
@@ -142,28 +155,30 @@ leaves() { # SUCCESSOR NAME SIGNAL...: the signals arrive together, and a second
   former=$daemon
   echo old >"$mnt/k"
   exec {held}<"$mnt/k"
-  passes "$name: a mount in use is detached" "$QUORUMFS" umount --lazy "$mnt"
+  passes "$name: umount --lazy detaches a mount that is in use" "$QUORUMFS" umount --lazy "$mnt"
   "$successor" || exit 1
   echo new >"$mnt/k"
   kill -STOP "$former"
   for signal in "$@"; do kill -"$signal" "$former"; done
   kill -CONT "$former"
-  passes "$name: its daemon ends" within 60 dead "$former"
-  is "$(cat "$mnt/k")" new "$name: what is mounted there now stays"
+  passes "$name: the daemon of the detached mount exits" within 60 dead "$former"
+  is "$(cat "$mnt/k")" new "$name: the exiting daemon leaves the new mount in place"
   exec {held}<&-
   if [ "$daemon" = "$former" ]; then umount "$mnt"; else unmount_store; fi
 }
-leaves mount_other "another store" TERM
-leaves mount_other "another store, ended in haste" TERM INT
+leaves mount_other "replaced by another store" TERM
+leaves mount_other "replaced by another store, forced shutdown" TERM INT
 if [ "$(id -u)" -eq 0 ] && unshare -m true 2>/dev/null; then
-  leaves mount_tmpfs "a tmpfs" TERM
-  leaves mount_tmpfs "a tmpfs, ended in haste" TERM INT
+  leaves mount_tmpfs "replaced by a tmpfs" TERM
+  leaves mount_tmpfs "replaced by a tmpfs, forced shutdown" TERM INT
 else
-  skip "a tmpfs" "only root can mount one"
+  skip "an exiting daemon leaves a tmpfs on its mount point in place" "only root can mount a tmpfs"
 fi
 
 mount_store || exit 1
 said=$(cd "$mnt/dir" && echo x >k && { "$QUORUMFS" umount "$mnt" <k 2>&1; true; })
-is "$(grep -o 'process [0-9]* ([a-z]*' <<<"$said" | sed 's/ [0-9]*//')" "process (bash" "umount from inside the mount names the shell that is there, and not itself"
-passes "and does it where only the command itself is there" bash -c 'cd "$1/dir" && exec "$2" umount "$1" <k' bash "$mnt" "$QUORUMFS"
+is "$(grep -o 'process [0-9]* ([a-z]*' <<<"$said" | sed 's/ [0-9]*//')" "process (bash" \
+  "umount run inside the mount names the calling shell, but not itself"
+passes "umount succeeds if it is itself the only process that uses the mount" \
+  bash -c 'cd "$1/dir" && exec "$2" umount "$1" <k' bash "$mnt" "$QUORUMFS"
 finish

@@ -11,42 +11,44 @@ describe() { (cd "$1" && find . -printf '%p %y %m %U %G %s %n %T@ %l\n' | sort &
 patch_at() { printf %s "$3" | dd of="$1" bs=100 seek="$2" oflag=seek_bytes conv=notrunc status=none; }
 
 # --- one file ---
-fails_with 1 "no moment" "nothing comes from nothing" undelete "$mnt/colour"
+fails_with 1 "no moment" "undelete fails for a file that no snapshot contains" undelete "$mnt/colour"
 for value in blue green; do
   echo $value >"$mnt/colour"
   within 60 grep -qs $value "$at/-0s/colour"
 done
 rm "$mnt/colour"
 within 60 not test -e "$at/-0s/colour"
-has "$(cd "$mnt" && undelete colour)" "1 brought back" "a file comes back"
-is "$(cat "$mnt/colour")" green "from the newest moment that has it"
+has "$(cd "$mnt" && undelete colour)" "1 brought back" "undelete restores a deleted file"
+is "$(cat "$mnt/colour")" green "the restored file comes from the newest snapshot that contains it"
 echo red >"$mnt/colour"
-has "$(undelete "$mnt/colour")" "is there and stays: $mnt/colour" "what is there is listed"
-is "$(cat "$mnt/colour")" red "and stays"
+has "$(undelete "$mnt/colour")" "is there and stays: $mnt/colour" "undelete reports a file that already exists"
+is "$(cat "$mnt/colour")" red "undelete leaves an existing file unchanged"
 within 60 grep -qs red "$at/-0s/colour"
 undelete "$mnt/colour" --into "$work" >/dev/null
-is "$(cat "$work/colour")" green "--into brings the version before the present one"
-fails_with 1 "has a 'colour' already" "a name that is taken there is an error" undelete "$mnt/colour" --into "$work"
+is "$(cat "$work/colour")" green "--into restores the version before the current one"
+fails_with 1 "has a 'colour' already" "--into fails if the name already exists in the target directory" \
+  undelete "$mnt/colour" --into "$work"
 for value in v1 v2; do
   echo $value >"$mnt/dated" && touch -d 2020-01-01 "$mnt/dated" && mkdir "$snapshots/$value"
 done
 chmod 600 "$mnt/dated"
 undelete "$mnt/dated" --into "$work" >/dev/null
-is "$(cat "$work/dated")" v1 "also one of the same size and time"
+is "$(cat "$work/dated")" v1 "--into finds a previous version with the same size and mtime as the current one"
 rm "$mnt/dated" && rmdir "$snapshots"/v[12]
-fails_with 2 "is in the future" "and so is a time that has not come" undelete "$mnt/colour" --at 2999-01-01
+fails_with 2 "is in the future" "--at refuses a time in the future" undelete "$mnt/colour" --at 2999-01-01
 mkdir "$mnt/two" && touch "$mnt"/two/{x,y} && mkdir "$snapshots/two" && rm "$mnt"/two/{x,y}
 undelete "$mnt"/two/{x,never,y} >/dev/null 2>&1
-is "$? $(ls -m "$mnt/two")" "1 x, y" "of several paths each is tried"
+is "$? $(ls -m "$mnt/two")" "1 x, y" "undelete continues with the remaining paths after one fails"
 rm -r "$mnt/two" && rmdir "$snapshots/two"
 mkdir "$mnt/here" && echo final >"$mnt/here/draft"
 unmount_store
 mount_store history_step=300 || exit 1
 (cd "$mnt/here" && rm -r "$mnt/here" && undelete draft >/dev/null)
-is "$(cat "$mnt/here/draft")" final "the first rm of a mount is undone at once, also from the deleted directory"
+is "$(cat "$mnt/here/draft")" final \
+  "the first rm after mounting can be undone immediately, even from inside the deleted directory"
 "$QUORUMFS" gc --past "$mnt" >/dev/null
 rm "$mnt/here/draft"
-passes "and so is the first one after gc --past" undelete "$mnt/here/draft"
+passes "the first rm after the history was purged can be undone" undelete "$mnt/here/draft"
 
 # --- a tree ---
 mkdir -p "$mnt/a/below/deep" "$mnt/a/shared"
@@ -60,32 +62,35 @@ chmod 400 "$mnt/a/empty" && chmod 500 "$mnt/a/below/deep" && touch -d 2001-02-03
 mkdir "$snapshots/whole"
 before=$(describe "$mnt/a")
 mv "$mnt/a" "$mnt/c" && mkdir "$mnt/a"
-fails_with 2 "is a tree" "a tree needs --at" undelete "$mnt/a"
-is "$(undelete --json "$mnt/a" 2>/dev/null | jq '.moments[] | select(.at == "whole") | .names')" 12 "without it the moments are listed"
-is "$(ls "$mnt/a")" "" "and nothing is done"
-is "$(undelete "$mnt/a" --at whole --json | jq -c '[.at, .restored, .failed, .stayed]')" '["whole",12,0,[]]' "mv a c; mkdir a; undelete a"
+fails_with 2 "is a tree" "restoring a directory tree requires --at" undelete "$mnt/a"
+is "$(undelete --json "$mnt/a" 2>/dev/null | jq '.moments[] | select(.at == "whole") | .names')" 12 \
+  "without --at, undelete lists the snapshots that contain the tree"
+is "$(ls "$mnt/a")" "" "without --at, undelete restores nothing of the tree"
+is "$(undelete "$mnt/a" --at whole --json | jq -c '[.at, .restored, .failed, .stayed]')" '["whole",12,0,[]]' \
+  "undelete restores a tree that was moved away and replaced by an empty directory"
 touch -r "$mnt/c" "$mnt/a" # undelete does not restore the times of a directory that already exists.
-is "$(describe "$mnt/a")" "$before" "the tree is back, with attributes and links"
-is "$(describe "$mnt/c")" "$before" "and the one that was moved is whole"
-passes "holes stay holes" test "$(stat -c %b "$mnt/a/sparse")" -lt 1000
+is "$(describe "$mnt/a")" "$before" "the restored tree has its original attributes and links"
+is "$(describe "$mnt/c")" "$before" "the tree that was moved away is unchanged"
+passes "a restored sparse file keeps its holes" test "$(stat -c %b "$mnt/a/sparse")" -lt 1000
 echo changed >"$mnt/a/below/long"
-is "$(stat -c %s "$mnt/c/below/long")" 300000 "they are new files"
+is "$(stat -c %s "$mnt/c/below/long")" 300000 "writing to a restored file does not change the file that was moved away"
 rm -r "$mnt/a/shared/"* "$mnt/a/below" && ln -s "$work" "$mnt/a/below"
 is "$(undelete "$mnt/a" --at whole --json 2>/dev/null | jq -c "[.restored, .failed, (.stayed | index(\"$mnt/a/below\") != null)]")" '[2,1,true]' \
-  "a symbolic link in the place of a directory stays, and that counts as a failure"
-passes "and is not followed" test ! -e "$work/long"
-is "$(getfacl -cp "$mnt/a/shared/"*)" "$(getfacl -cp "$mnt/c/shared/"*)" "a file inherits no access list that it did not have"
+  "a symbolic link in place of a directory is kept and counted as a failure"
+passes "undelete does not follow a symbolic link in place of a directory" test ! -e "$work/long"
+is "$(getfacl -cp "$mnt/a/shared/"*)" "$(getfacl -cp "$mnt/c/shared/"*)" \
+  "a restored file does not inherit its directory's default ACL"
 rm -r "$mnt/a"
-has "$(undelete "$mnt/a/below/long" --at whole)" "3 brought back" "directories on the way are made"
+has "$(undelete "$mnt/a/below/long" --at whole)" "3 brought back" "undelete creates missing parent directories"
 mkdir "$work/into"
-passes "--into takes another directory" undelete "$mnt/a" --at whole --into "$work/into"
-passes "also outside the mount" diff -r --no-dereference -x fifo -x pipe "$work/into/a" "$mnt/c"
+passes "--into restores a tree to a directory outside the mount" undelete "$mnt/a" --at whole --into "$work/into"
+passes "the tree restored outside the mount matches the original" diff -r --no-dereference -x fifo -x pipe "$work/into/a" "$mnt/c"
 
 # --- several paths, with a new automatic snapshot between two of them ---
 mkdir "$mnt/pair" "$work/pair" && echo old >"$mnt/pair/b" && echo old >"$mnt/pair/a"
 within 60 grep -qs old "$at/-0s/pair/a"
 mkfifo "$work/said" && exec 5<>"$work/said"
-dd if=/dev/zero of="$work/said" bs=4096 oflag=nonblock 2>/dev/null # the pipe is full, so the command waits after the first path
+dd if=/dev/zero of="$work/said" bs=4096 oflag=nonblock 2>/dev/null # A full pipe blocks the command after the first path.
 "$QUORUMFS" undelete "$mnt"/pair/{a,b} --at -0s --into "$work/pair" >"$work/said" &
 waiting=$!
 within 60 test -e "$work/pair/a"
@@ -94,18 +99,20 @@ within 60 grep -qs new "$at/-0s/pair/b"
 head -c 8192 <&5 >/dev/null
 wait "$waiting"
 exec 5<&-
-is "$(cat "$work"/pair/{a,b})" $'old\nold' "all paths of a command come from one moment"
+is "$(cat "$work"/pair/{a,b})" $'old\nold' "all paths of one undelete command come from the same snapshot"
 
 # --- bad input ---
-fails_with 2 "is no snapshot, and no time" "--at of nonsense" undelete "$mnt/a" --at tomorrow
-fails_with 2 "no path" "--at of a path" undelete "$mnt/a" --at ../..
-fails_with 1 "no moment is as old" "--at of long ago" undelete "$mnt/a" --at -99d
-fails_with 1 "was not there" "a path that the moment lacks" undelete "$mnt/never" --at whole
-fails_with 1 "No such file" "--into of nothing" undelete "$mnt/a" --at whole --into "$work/nothing"
-fails_with 1 "Read-only" "--into the snapshots" undelete "$mnt/a" --at whole --into "$snapshots"
-fails_with 1 "" "a snapshot whose name is no UTF-8" mkdir "$snapshots/"$'\xff'
-fails_with 2 "has no version: leave --json out" "get --json of the past" "$QUORUMFS" get --json "$snapshots/whole/a"
-fails_with 1 '"not-found"' "errors as JSON" undelete --json "$mnt/never"
+fails_with 2 "is no snapshot, and no time" "--at refuses a value that is neither a snapshot nor a time" \
+  undelete "$mnt/a" --at tomorrow
+fails_with 2 "no path" "--at refuses a path" undelete "$mnt/a" --at ../..
+fails_with 1 "no moment is as old" "--at fails for a time before the oldest snapshot" undelete "$mnt/a" --at -99d
+fails_with 1 "was not there" "undelete fails for a path that the snapshot does not contain" undelete "$mnt/never" --at whole
+fails_with 1 "No such file" "--into fails for a directory that does not exist" undelete "$mnt/a" --at whole --into "$work/nothing"
+fails_with 1 "Read-only" "--into fails for the read-only snapshots directory" undelete "$mnt/a" --at whole --into "$snapshots"
+fails_with 1 "" "a snapshot name that is not valid UTF-8 is refused" mkdir "$snapshots/"$'\xff'
+fails_with 2 "has no version: leave --json out" "get --json refuses a path in a snapshot" \
+  "$QUORUMFS" get --json "$snapshots/whole/a"
+fails_with 1 '"not-found"' "undelete --json reports errors as JSON" undelete --json "$mnt/never"
 
 # --- a large value that is patched, deleted, restored and patched again ---
 step() { # NAME OFFSET
@@ -122,8 +129,10 @@ patch_at "$mnt/long" 400000 last && patch_at "$work/long" 400000 last
 "$QUORUMFS" gc --past "$mnt" >/dev/null && "$QUORUMFS" gc "$mnt" >/dev/null
 unmount_store
 mount_store || exit 1
-passes "it has the right bytes now" cmp "$mnt/long" "$work/long"
-for name in patched more restored; do passes "and at the moment '$name'" cmp "$snapshots/$name/long" "$work/long-$name"; done
+passes "a large file that was patched, restored and patched again has the right content" cmp "$mnt/long" "$work/long"
+for name in patched more restored; do
+  passes "the large file has the right content in the snapshot '$name'" cmp "$snapshots/$name/long" "$work/long-$name"
+done
 
 # --- many keys ---
 keys=${KEYS:-1100}
@@ -146,9 +155,9 @@ before=$(describe "$mnt/many" | md5sum)
 rm -r "$mnt/many"
 began=$(now_ms)
 said=$(undelete "$mnt/many" --at many)
-diag "$keys keys came back in $(($(now_ms) - began)) ms"
-has "$said" "$((keys + (keys + 999) / 1000 + 1)) brought back" "$keys deleted keys come back"
-is "$(describe "$mnt/many" | md5sum)" "$before" "with attributes and links"
+diag "$keys keys were restored in $(($(now_ms) - began)) ms"
+has "$said" "$((keys + (keys + 999) / 1000 + 1)) brought back" "undelete restores $keys deleted keys"
+is "$(describe "$mnt/many" | md5sum)" "$before" "the $keys restored keys have their original attributes and links"
 rm -r "$mnt/many"
 has_begun() { compgen -G "$mnt/.undelete-*/0/200" >/dev/null || test -e "$mnt/many"; }
 for signal in KILL TERM; do
@@ -158,8 +167,8 @@ for signal in KILL TERM; do
   wait $! 2>/dev/null
   [ $signal = TERM ] || within 60 rm -rf "$mnt"/.undelete-* # Retry, because a write of the killed process may still be applied.
 done
-is "$(find "$mnt" -name '.undelete-*')" "" "a command that is asked to end leaves no draft"
+is "$(find "$mnt" -name '.undelete-*')" "" "undelete leaves no temporary directory after SIGTERM"
 undelete "$mnt/many" --at many >/dev/null
-is "$(describe "$mnt/many" | md5sum)" "$before" "also when it is killed, interrupted, and run again"
+is "$(describe "$mnt/many" | md5sum)" "$before" "undelete restores the whole tree when it is run again after SIGKILL and SIGTERM"
 unmount_store
 finish

@@ -15,27 +15,29 @@ LC_ALL=C sed "s/${version//./\\.}/${version//[1-9]/0}/g" "$work/rebuilt/quorumfs
 chmod 755 "$work/rebuilt/quorumfs" "$work/older/quorumfs"
 
 mount_store nodes=1
-is "$("$new" status "$mnt" 2>&1 >/dev/null)" "" "nothing is said of a daemon of this program"
-is "$("$work/older/quorumfs" status "$mnt" 2>&1 >/dev/null)" "" "nor by an older program"
+is "$("$new" status "$mnt" 2>&1 >/dev/null)" "" "status prints no upgrade notice if the daemon runs the same program"
+is "$("$work/older/quorumfs" status "$mnt" 2>&1 >/dev/null)" "" "an older program prints no upgrade notice about a newer daemon"
 own=$(sed -n 's/^  "build" : "\([0-9a-f]*\)",$/\1/p' "$mnt/.quorumfs/status.json")
-is "${#own}" 12 "status.json has the build"
+is "${#own}" 12 "status.json contains the build ID"
 echo precious >"$mnt/k"
 unmount_store
 
 QUORUMFS=$work/older/quorumfs mount_store
 said="quorumfs: the daemon runs quorumfs ${version//[1-9]/0} (build 010203040506), and this program is $version (build $own): \
 to go over to it, unmount with '$program umount $mnt' and mount again with the same options"
-is "$("$new" status "$mnt" 2>&1 >/dev/null)" "$said" "status tells of an older daemon"
+is "$("$new" status "$mnt" 2>&1 >/dev/null)" "$said" "status reports that the daemon runs an older version"
 "$new" status "$mnt" >/dev/null 2>&1
-is "$?" 0 "which is as healthy as before"
-is "$("$new" status --json "$mnt" 2>&1 >/dev/null)" "" "with --json the versions are for the reader to compare"
-is "$("$new" mount --reuse -o "store=$store" "$mnt" 2>&1 >/dev/null)" "$said" "so does mount where it is mounted already"
+is "$?" 0 "status still exits with 0 when the daemon is older"
+is "$("$new" status --json "$mnt" 2>&1 >/dev/null)" "" "status --json prints no upgrade notice"
+is "$("$new" mount --reuse -o "store=$store" "$mnt" 2>&1 >/dev/null)" "$said" \
+  "mount --reuse reports that the daemon runs an older version"
 has "$(QUORUMFS_UNMOUNT='./mount.sh -u' "$new" mount --reuse -o "store=$store" "$mnt" 2>&1)" "with './mount.sh -u $mnt'" \
-  "it names the command that mount.sh wants"
-passes "unmounted as it says" "$program" umount "$mnt"
+  "the upgrade notice suggests the unmount command in QUORUMFS_UNMOUNT"
+passes "the suggested umount command succeeds" "$program" umount "$mnt"
 wait "$daemon"
 mount_store
-is "$(cat "$mnt/k") $("$new" status "$mnt" 2>&1 >/dev/null)" "precious " "and mounted again, all is there, and nothing is said"
+is "$(cat "$mnt/k") $("$new" status "$mnt" 2>&1 >/dev/null)" "precious " \
+  "after a remount with the new program, the data is intact and the notice is gone"
 unmount_store
 
 set_schema() { # SCHEMA NODE...
@@ -46,12 +48,12 @@ refused() { # SCHEMA TEXT NAME
   set_schema "$1" 1
   sums=$(cd "$store" && md5sum node-*/* store.conf)
   fails_with 2 "$2" "$3" "$new" mount -o "store=$store" "$mnt"
-  is "$(cd "$store" && md5sum node-*/* store.conf)" "$sums" "and changes nothing"
+  is "$(cd "$store" && md5sum node-*/* store.conf)" "$sums" "the refused mount leaves the store's files unchanged"
 }
 schema=$("$new" --version | awk '/^store schema/ { print $3 }')
 refused $((schema - 1)) "was written by an earlier quorumfs (schema $((schema - 1)), this one has $schema): to copy its files" \
   "mount refuses a store of an earlier schema"
-refused $((schema + 1)) "was written by a newer quorumfs" "and one of a newer schema"
+refused $((schema + 1)) "was written by a newer quorumfs" "mount refuses a store with a newer schema"
 set_schema "$schema" 1
 
 mkdir "$work/schema"
@@ -60,9 +62,10 @@ perl -0777 -pe 's/\0schema\0/\0schemb\0/g' "$work/older/quorumfs" >"$work/schema
 chmod 755 "$work/schema/quorumfs"
 QUORUMFS=$work/schema/quorumfs mount_store
 has "$("$new" status "$mnt" 2>&1 >/dev/null)" "which cannot read its store: to go over to it, see 'Migrate an older store" \
-  "status does not advise to mount again what the new program cannot read"
+  "status suggests a migration, not a remount, if the new program cannot read the store"
 unmount_store
 
 QUORUMFS=$work/rebuilt/quorumfs mount_store
-has "$("$new" status "$mnt" 2>&1 >/dev/null)" "runs quorumfs $version (build 010203040506)" "another build of the same version"
+has "$("$new" status "$mnt" 2>&1 >/dev/null)" "runs quorumfs $version (build 010203040506)" \
+  "status reports a daemon that runs another build of the same version"
 finish

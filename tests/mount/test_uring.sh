@@ -6,18 +6,18 @@ request_timeout_ms=30000
 way() { sed -n 's/^requests *//p' "$mnt/.quorumfs/status"; }
 
 mount_store nouring || exit 1
-has "$(cat "$mnt/.quorumfs/status.json")" '"transport" : "/dev/fuse"' "with nouring requests come by /dev/fuse"
-is "$(way)" "by /dev/fuse: the mount has the option nouring" "status tells why"
+has "$(cat "$mnt/.quorumfs/status.json")" '"transport" : "/dev/fuse"' "with nouring, requests arrive through /dev/fuse"
+is "$(way)" "by /dev/fuse: the mount has the option nouring" "status reports that the option nouring disables io_uring"
 unmount_store
 
 mount_store || exit 1
 if [ "$(cat /sys/module/fuse/parameters/enable_uring 2>/dev/null)" != Y ]; then
-  is "$(way)" "by /dev/fuse: the kernel offers no io_uring" "status tells why there is no io_uring"
-  skip "requests come by io_uring" "the kernel offers none"
+  is "$(way)" "by /dev/fuse: the kernel offers no io_uring" "status reports that the kernel does not offer io_uring"
+  skip "requests arrive through io_uring" "the kernel offers none"
 elif [[ $(way) == *"may not use io_uring" || $(way) == *"on each processor" ]]; then
-  skip "requests come by io_uring" "$(way)"
+  skip "requests arrive through io_uring" "$(way)"
 else
-  has "$(way)" "by io_uring, a queue for each of" "requests come by io_uring"
+  has "$(way)" "by io_uring, a queue for each of" "requests arrive through io_uring"
 fi
 
 # The truncated files stay open so long that readers no longer wait for their close.
@@ -38,5 +38,5 @@ for i in range(10):
             old += reader.read() != ""
 print(old)
 END
-is "$(limited 200 python3 "$work/order.py" "$mnt")" 0 "who has emptied and closed a file finds it empty from another processor"
+is "$(limited 200 python3 "$work/order.py" "$mnt")" 0 "a file that was truncated and closed reads as empty from another CPU"
 finish

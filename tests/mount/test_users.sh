@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 if [ -z "${IN_NAMESPACE-}" ]; then
-  skip "ordinary users" "only root can make a namespace"
+  skip "ordinary users can mount and use a store" "only root can make a namespace"
   finish
 fi
 
@@ -21,11 +21,12 @@ mount_store allow_other || exit 1
 echo shared >"$mnt/shared"
 (umask 077 && echo secret >"$mnt/secret")
 mkdir -m 1777 "$mnt/tmp"
-is "$("${as_user[@]}" cat "$mnt/shared")" shared "another user reads what modes allow"
-fails_with 1 "Permission denied" "and nothing else" "${as_user[@]}" cat "$mnt/secret"
-fails_with 1 "Permission denied" "nor writes" "${as_user[@]}" bash -c "echo x > '$mnt/shared'"
-passes "but does in a directory for all" "${as_user[@]}" bash -c "echo own > '$mnt/tmp/own'"
-is "$(stat -c %u:%g "$mnt/tmp/own")" 65534:65534 "as the owner"
+is "$("${as_user[@]}" cat "$mnt/shared")" shared "another user can read a world-readable file"
+fails_with 1 "Permission denied" "another user cannot read a private file" "${as_user[@]}" cat "$mnt/secret"
+fails_with 1 "Permission denied" "another user cannot write to a file without write permission" \
+  "${as_user[@]}" bash -c "echo x > '$mnt/shared'"
+passes "another user can create a file in a world-writable directory" "${as_user[@]}" bash -c "echo own > '$mnt/tmp/own'"
+is "$(stat -c %u:%g "$mnt/tmp/own")" 65534:65534 "a new file belongs to the user who created it"
 fails_with 1 "Operation not permitted" "chown needs root" "${as_user[@]}" chown 0 "$mnt/tmp/own"
 # The user keeps a descriptor of one of the user's files open, while root creates a new file with the same name.
 for way in delete put; do
@@ -36,7 +37,7 @@ for way in delete put; do
   (umask 077 && echo secret >"$mnt/tmp/name")
   "${as_user[@]}" bash -c 'echo evil >&7' 2>/dev/null
   exec 7>&-
-  is "$(cat "$mnt/tmp/name")" secret "after $way a descriptor does not write into the next file of its name"
+  is "$(cat "$mnt/tmp/name")" secret "after $way, an old descriptor cannot write to a new file with the same name"
 done
 rm "$mnt/tmp/name"
 # Root puts a value to a file that the user has created but not yet written. The user can still write to that file, so the user
@@ -51,24 +52,33 @@ for i in 1 2 3 4 5; do
   stat -c %u "$mnt/tmp/made"
   rm "$mnt/tmp/made"
 done >"$work/owners"
-is "$(sort -u "$work/owners")" 65534 "a put over a file that a user has just made leaves it his"
-fails_with 1 "Permission denied" "put does not go around permissions" "${as_user[@]}" "$QUORUMFS" put "$mnt/shared" x
-fails_with 1 "Permission denied" "nor for a new key" "${as_user[@]}" "$QUORUMFS" put "$mnt/new" x
-fails_with 1 "Permission denied" "nor does delete" "${as_user[@]}" "$QUORUMFS" delete "$mnt/shared"
-is "$(cat "$mnt/shared") $("${as_user[@]}" "$QUORUMFS" put "$mnt/shared" x --json 2>&1 | sed 's/,.*//')" 'shared {"code": "denied"' "nothing changed, and scripts are told why"
-is "$("${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/d/put" one) $(stat -c %u:%g "$mnt/tmp/d/put")" "applied 65534:65534" "another user puts where he may write"
-is "$(head -c 5000000 /dev/zero | "${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/d/large" -) $(stat -c %s "$mnt/tmp/d/large")" "applied 5000000" "also 5 MB"
-fails_with 1 "Permission denied" "5 MB are not even taken where he may not" \
+is "$(sort -u "$work/owners")" 65534 "root's put to a file that a user has just created keeps that user as the owner"
+fails_with 1 "Permission denied" "put is refused without write permission on the file" \
+  "${as_user[@]}" "$QUORUMFS" put "$mnt/shared" x
+fails_with 1 "Permission denied" "put of a new key is refused without write permission on the directory" \
+  "${as_user[@]}" "$QUORUMFS" put "$mnt/new" x
+fails_with 1 "Permission denied" "delete is refused without write permission on the directory" \
+  "${as_user[@]}" "$QUORUMFS" delete "$mnt/shared"
+is "$(cat "$mnt/shared") $("${as_user[@]}" "$QUORUMFS" put "$mnt/shared" x --json 2>&1 | sed 's/,.*//')" 'shared {"code": "denied"' \
+  "a refused put changes nothing, and --json reports the code denied"
+is "$("${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/d/put" one) $(stat -c %u:%g "$mnt/tmp/d/put")" "applied 65534:65534" \
+  "another user can put a key in a world-writable directory"
+is "$(head -c 5000000 /dev/zero | "${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/d/large" -) $(stat -c %s "$mnt/tmp/d/large")" "applied 5000000" \
+  "another user can put a value of 5 MB"
+fails_with 1 "Permission denied" "a put of 5 MB is refused without write permission" \
   "${as_user[@]}" bash -c "head -c 5000000 /dev/zero | '$QUORUMFS' put '$mnt/shared' -"
-is "$("${as_user[@]}" "$QUORUMFS" delete "$mnt/tmp/d/put" && ls "$mnt/tmp/d")" $'applied\nlarge' "and deletes"
+is "$("${as_user[@]}" "$QUORUMFS" delete "$mnt/tmp/d/put" && ls "$mnt/tmp/d")" $'applied\nlarge' \
+  "another user can delete a key that the user owns"
 echo root >"$mnt/tmp/root" && chmod 666 "$mnt/tmp/root"
-fails_with 1 "Permission denied" "but not what is another's in a sticky directory" "${as_user[@]}" "$QUORUMFS" delete "$mnt/tmp/root"
-is "$("${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/root" x)" applied "though he may write to it"
-fails_with 1 "for the user who mounted the store" "the last timestamps are not for all" \
+fails_with 1 "Permission denied" "a user cannot delete another user's key in a sticky directory" \
+  "${as_user[@]}" "$QUORUMFS" delete "$mnt/tmp/root"
+is "$("${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/root" x)" applied \
+  "a user can put to another user's writable key in a sticky directory"
+fails_with 1 "for the user who mounted the store" "only the user who mounted the store may use the highest timestamps" \
   "${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/own" x --timestamp 18446744073709551615
 SEED=$SEED
 is "$(python3 "$top/tests/mount/permissions.py" "$mnt" "${PERMISSIONS:-150}" "$SEED" 2> >(sed 's/^/# /' >&2))" "" \
-  "who may put, delete and watch is who may write, remove and list for the kernel, seed $SEED"
+  "put, delete and watch enforce the same permissions as the kernel, seed $SEED"
 mkdir -m 700 "$mnt/closed"
 mkfifo -m 666 "$work/seen"
 "${as_user[@]}" tail -f "$mnt/.quorumfs/events" >"$work/seen" 2>/dev/null &
@@ -84,57 +94,61 @@ mv "$mnt/closed/k" "$mnt/tmp/k"
 mv "$mnt/tmp/k" "$mnt/closed/k"
 wait "$watcher"
 is "$(cut -d ' ' -f 2- "$work/watched")" $'put tmp/d/k\nput tmp/k\ndelete tmp/k' \
-  "watch tells another user what happens where he may look, and no name elsewhere"
-is "$(head -n 3 <&8)" "$(cat "$work/watched")" "events does, too"
+  "watch shows another user only the changes in directories that the user may list"
+is "$(head -n 3 <&8)" "$(cat "$work/watched")" ".quorumfs/events shows another user the same changes as watch"
 exec 8<&-
 kill "$tail"
-if has_nodes "who may switch nodes"; then
-  fails_with 1 "Permission denied" "nodes are the mounter's to switch" \
+if has_nodes "another user cannot change a node's state"; then
+  fails_with 1 "Permission denied" "another user cannot change a node's state" \
     "${as_user[@]}" bash -c "echo down > '$mnt/.quorumfs/nodes/1/state'"
 fi
-is "$("${as_user[@]}" "$QUORUMFS" get "$mnt/shared")" shared "get is for all"
-passes "status too" "${as_user[@]}" "$QUORUMFS" status "$mnt"
-if has_nodes "who may read their files"; then
-  fails_with 2 "Permission denied" "the store's files are not" "${as_user[@]}" ls "$store"
+is "$("${as_user[@]}" "$QUORUMFS" get "$mnt/shared")" shared "another user can run get"
+passes "another user can run status" "${as_user[@]}" "$QUORUMFS" status "$mnt"
+if has_nodes "another user cannot list the store's directory"; then
+  fails_with 2 "Permission denied" "another user cannot list the store's directory" "${as_user[@]}" ls "$store"
 fi
-fails_with 1 "only the user who mounted the store" "umount is not" "${as_user[@]}" "$QUORUMFS" umount "$mnt"
-fails_with 1 "only the user who mounted the store" "nor with --lazy" "${as_user[@]}" "$QUORUMFS" umount --lazy "$mnt"
+fails_with 1 "only the user who mounted the store" "another user cannot unmount the store" \
+  "${as_user[@]}" "$QUORUMFS" umount "$mnt"
+fails_with 1 "only the user who mounted the store" "another user cannot unmount the store with --lazy" \
+  "${as_user[@]}" "$QUORUMFS" umount --lazy "$mnt"
 unmount_store
 mount_store || exit 1
-fails_with 1 "Permission denied" "without allow_other nobody else enters" "${as_user[@]}" cat "$mnt/shared"
+fails_with 1 "Permission denied" "without allow_other, another user cannot access the mount" "${as_user[@]}" cat "$mnt/shared"
 unmount_store
 
 read -r major minor < <(stat -c '%t %T' /dev/fuse)
 if ! mount -t tmpfs -o dev,mode=755 none "$work/dev" || ! mknod "$work/dev/fuse" c $((16#$major)) $((16#$minor)); then
-  skip "mounting as an ordinary user" "no device can be made here"
+  skip "an ordinary user can mount a store" "no device can be made here"
   finish
 fi
 chmod 600 "$work/dev/fuse"
 mount --bind "$work/dev/fuse" /dev/fuse
 kv=$work/home/kv
 patient=timeout=$request_timeout_ms
-fails_with 2 "chmod 666 /dev/fuse" "where /dev/fuse forbids it, it says how to allow it" \
+fails_with 2 "chmod 666 /dev/fuse" "mount explains how to get access to /dev/fuse when it is denied" \
   "${as_user[@]}" "$QUORUMFS" mount -c "$kv"
-is "$(ls -A "$work/home")" "" "and makes nothing"
+is "$(ls -A "$work/home")" "" "the failed mount creates no files"
 chmod 666 "$work/dev/fuse"
 if ! grep -qs '^user_allow_other' /etc/fuse.conf; then
-  fails_with 2 "user_allow_other" "allow_other needs root's consent" "${as_user[@]}" "$QUORUMFS" mount -c -o allow_other "$kv"
+  fails_with 2 "user_allow_other" "an ordinary user needs user_allow_other in fuse.conf to use allow_other" \
+    "${as_user[@]}" "$QUORUMFS" mount -c -o allow_other "$kv"
 fi
-fails_with 2 "fusermount3 is missing" "without fusermount3 it says what to install" \
+fails_with 2 "fusermount3 is missing" "mount reports that fusermount3 is missing" \
   "${as_user[@]}" env PATH=/nonexistent "$QUORUMFS" mount -c "$kv"
-passes "an ordinary user mounts" "${as_user[@]}" "$QUORUMFS" mount -c -o "$patient" "$kv"
+passes "an ordinary user can mount a store" "${as_user[@]}" "$QUORUMFS" mount -c -o "$patient" "$kv"
 user_pid() { "${as_user[@]}" sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' "$kv/.quorumfs/status.json"; }
 user_pid >>"$work/pids"
-passes "writes" "${as_user[@]}" bash -c "echo mine > '$kv/k'"
-is "$("${as_user[@]}" cat "$kv/k")" mine "reads"
-is "$("${as_user[@]}" "$QUORUMFS" put "$kv/p" v)" applied "puts"
+passes "an ordinary user can write a file in the user's own mount" "${as_user[@]}" bash -c "echo mine > '$kv/k'"
+is "$("${as_user[@]}" cat "$kv/k")" mine "an ordinary user can read the file back"
+is "$("${as_user[@]}" "$QUORUMFS" put "$kv/p" v)" applied "an ordinary user can run put in the user's own mount"
 fails_with 3 "$kv: Permission denied (user nobody mounted it without allow_other; ask as that user: 'sudo -u nobody quorumfs status $kv')" \
-  "status of a store that its user shares with nobody tells root how to ask" "$QUORUMFS" status "$kv"
-passes "switches nodes" "${as_user[@]}" bash -c "echo down > '$kv/.quorumfs/nodes/1/state' && echo up > '$kv/.quorumfs/nodes/1/state'"
+  "status explains to root how to query a user's private mount" "$QUORUMFS" status "$kv"
+passes "an ordinary user can change a node's state in the user's own mount" \
+  "${as_user[@]}" bash -c "echo down > '$kv/.quorumfs/nodes/1/state' && echo up > '$kv/.quorumfs/nodes/1/state'"
 is "$(stat -c %U "$work/home/.local/share/quorumfs/default")" nobody "the store is below the user's home"
-passes "unmounts" "${as_user[@]}" "$QUORUMFS" umount "$kv"
-passes "it is gone" not is_mounted "$kv"
-passes "mounts again" "${as_user[@]}" "$QUORUMFS" mount -o "$patient" "$kv"
+passes "an ordinary user can unmount the store" "${as_user[@]}" "$QUORUMFS" umount "$kv"
+passes "the user's mount is gone after umount" not is_mounted "$kv"
+passes "an ordinary user can mount the store again" "${as_user[@]}" "$QUORUMFS" mount -o "$patient" "$kv"
 pid=$(user_pid)
 echo "$pid" >>"$work/pids"
 kill -KILL "$pid"
@@ -142,30 +156,32 @@ kill -KILL "$pid"
 ended() { dead "$pid" && [ "$(find /proc/"$pid"/task -mindepth 1 -maxdepth 1 | wc -l)" -le 1 ]; }
 within 60 ended
 mount_store allow_other || exit 1
-fails_with 3 "the daemon of the mount $kv is gone" "after a crash status without a path tells so, not of another user's store" \
+fails_with 3 "the daemon of the mount $kv is gone" \
+  "after a crash, status without a path reports the user's dead mount, not another user's store" \
   "${as_user[@]}" "$QUORUMFS" status
 unmount_store
-passes "cleans up after a crash" "${as_user[@]}" "$QUORUMFS" mount "$kv"
+passes "an ordinary user can mount over the dead mount after a crash" "${as_user[@]}" "$QUORUMFS" mount "$kv"
 user_pid >>"$work/pids"
-is "$("${as_user[@]}" cat "$kv/k")" mine "with the value"
-passes "unmounts" "${as_user[@]}" "$QUORUMFS" umount "$kv"
+is "$("${as_user[@]}" cat "$kv/k")" mine "the user's data survives the crash"
+passes "an ordinary user can unmount the recovered store" "${as_user[@]}" "$QUORUMFS" umount "$kv"
 
-passes "mounts again" "${as_user[@]}" "$QUORUMFS" mount -o "$patient" "$kv"
+passes "an ordinary user can mount the recovered store again" "${as_user[@]}" "$QUORUMFS" mount -o "$patient" "$kv"
 former=$(user_pid)
 echo "$former" >>"$work/pids"
 "${as_user[@]}" tail -f "$kv/k" >/dev/null 2>&1 &
 reader=$!
 has_it_open() { readlink "/proc/$reader"/fd/* | grep -qxF "$kv/k"; }
 within 60 has_it_open
-passes "detaches a mount in use" "${as_user[@]}" "$QUORUMFS" umount --lazy "$kv"
-passes "mounts another store there" "${as_user[@]}" "$QUORUMFS" mount -o "store=$work/home/other,$patient" "$kv"
+passes "an ordinary user can detach a busy mount with umount --lazy" "${as_user[@]}" "$QUORUMFS" umount --lazy "$kv"
+passes "an ordinary user can mount another store on the same mount point" \
+  "${as_user[@]}" "$QUORUMFS" mount -o "store=$work/home/other,$patient" "$kv"
 user_pid >>"$work/pids"
 kill -TERM "$former"
 within 60 dead "$former"
-passes "which stays when the former daemon ends" "${as_user[@]}" "$QUORUMFS" status "$kv"
+passes "the new mount stays in place when the previous daemon exits" "${as_user[@]}" "$QUORUMFS" status "$kv"
 kill "$reader"
 wait "$reader" 2>/dev/null
-passes "unmounts" "${as_user[@]}" "$QUORUMFS" umount "$kv"
+passes "an ordinary user can unmount the second store" "${as_user[@]}" "$QUORUMFS" umount "$kv"
 umount /dev/fuse
 umount "$work/dev"
 finish

@@ -24,7 +24,7 @@ import sys
 import termios
 import time
 
-PATIENCE = 60
+STEP_SECONDS = 60
 
 
 class Screen:
@@ -39,7 +39,7 @@ class Screen:
         while text:
             command = re.match(rb"\x1b\[(\??[0-9;]*)([A-Za-z])", text)
             if command:
-                self.obey(command[1], command[2])
+                self.apply_escape(command[1], command[2])
                 text = text[command.end():]
             elif text.startswith(b"\x1b") and len(text) < 12:
                 self.rest = text
@@ -50,7 +50,7 @@ class Screen:
                 self.lines[self.row] = self.lines.get(self.row, b"") + plain[0]
                 text = text[plain.end():]
 
-    def obey(self, numbers, letter):
+    def apply_escape(self, numbers, letter):
         if letter == b"H":
             self.row = int(numbers.split(b";")[0])
         elif letter == b"K":
@@ -74,7 +74,7 @@ def resize(fd, columns):
     fcntl.ioctl(fd, termios.TIOCSWINSZ, struct.pack("HHHH", 24, columns, 0, 0))
 
 
-def be_shell(command, begin, reports):
+def run_with_job_control(command, begin, reports):
     """Runs the command like a shell with job control, so that it can be stopped. Reports its PID and its changes of state."""
     os.read(begin, 1)
     pid = os.fork()
@@ -98,7 +98,7 @@ class Run:
         (begin, begins), (self.reports, reports) = os.pipe(), os.pipe()
         shell, self.fd = pty.fork()
         if shell == 0:
-            be_shell(command, begin, reports)
+            run_with_job_control(command, begin, reports)
         resize(self.fd, 80)
         self.before = termios.tcgetattr(self.fd)
         os.write(begins, b"x")
@@ -117,9 +117,9 @@ class Run:
             self.stopped = os.WIFSTOPPED(status)
             self.status = None if self.stopped else status
 
-    def until(self, is_so):
-        deadline = time.monotonic() + PATIENCE
-        while not is_so():
+    def until(self, condition):
+        deadline = time.monotonic() + STEP_SECONDS
+        while not condition():
             if time.monotonic() > deadline:
                 return False
             self.look()
@@ -167,7 +167,8 @@ def main():
         name = steps.pop(0)
         value = steps.pop(0) if name != "stopped" else ""
         if not run.step(name, value):
-            print(f"{name} {value}: not so; status {run.status}, the terminal {'is' if run.is_restored() else 'is not'} restored")
+            print(f"step '{name} {value}' failed; status {run.status},",
+                  f"the terminal {'is' if run.is_restored() else 'is not'} restored")
             print("\n".join(run.screen.text()))
             if run.status is None:
                 os.kill(run.pid, signal.SIGKILL)

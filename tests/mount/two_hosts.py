@@ -103,7 +103,7 @@ REPLACERS = (pathlib.Path.write_bytes, rename_over, put)
 
 @case
 def values(a, b):
-    """open and stat show a replaced value"""
+    """open and stat show a value that the other host has replaced"""
     for i, replace in enumerate(REPLACERS):
         for value in (b"one", b"two", b"longer" * 500, b"s"):
             warm((b / str(i)).read_bytes)
@@ -114,7 +114,7 @@ def values(a, b):
 
 @case
 def names(a, b):
-    """names come, move and go, also those of directories and symbolic links"""
+    """files, directories and symbolic links that the other host creates, renames or removes are seen immediately"""
     (a / "d").mkdir()
     (a / "d/f").write_bytes(b"v")
     warm((b / "d/f").read_bytes)
@@ -165,7 +165,7 @@ def moved_back_without_stat(a, b):
 
 @case
 def written_then_removed(a, b):
-    """an open file shows the last write before its removal"""
+    """an open file shows the other host's last write before that host removed it"""
     for i in range(8):
         name = f"{i}/f"
         (a / str(i)).mkdir()
@@ -182,7 +182,7 @@ def written_then_removed(a, b):
 
 @case
 def attributes(a, b):
-    """permissions, times and extended attributes"""
+    """changes of permissions, times and extended attributes by the other host are seen immediately"""
     (a / "f").write_bytes(b"v")
     for path, mode in ((a / "f", 0o600), (a / "f", 0o644), (a, 0o700)):
         warm((b / "f").read_bytes)
@@ -208,7 +208,7 @@ def permissions(a, b):
 
 @root_case
 def capabilities(a, b):
-    """a user's write takes away the capabilities that the other host has just given to a program"""
+    """a user's write clears the capabilities that the other host has just set"""
     setfsuid = ctypes.CDLL(None).setfsuid
     with raw(b / "f", "w+b") as file:
         for _ in range(30):
@@ -224,7 +224,7 @@ def capabilities(a, b):
 
 @root_case
 def truncation_of_setuid(a, b):
-    """a user's ftruncate takes away the set-uid bit that the other host has just set"""
+    """a user's ftruncate clears the set-user-ID bit that the other host has just set"""
     with raw(b / "f", "w+b") as file:
         for size in range(1, 20):
             os.chmod(a / "f", 0o4777)
@@ -238,7 +238,7 @@ def truncation_of_setuid(a, b):
 
 @case
 def access_list_of_open_file(a, b):
-    """an open file shows the access list that the other host has set, a moment later"""
+    """an open file eventually shows the ACL that the other host has set"""
     name = "system.posix_acl_access"
     (a / "f").write_bytes(b"v")
     with raw(b / "f") as file:
@@ -252,7 +252,7 @@ def access_list_of_open_file(a, b):
 
 @case
 def descriptors(a, b):
-    """a descriptor that was open before reads what is appended, overwritten and replaced"""
+    """an open descriptor sees the other host's appends, in-place writes and overwrites"""
     for mode in ("rb", "r+b"):
         (a / mode).write_bytes(b"one")
         warm((b / mode).read_bytes)
@@ -269,7 +269,7 @@ def descriptors(a, b):
 
 @case
 def sent_files(a, b):
-    """sendfile(2) sends what was appended and replaced: after fstat(2), and soon without it"""
+    """sendfile(2) sees the other host's writes immediately after fstat(2), and eventually without it"""
     def sent(file):
         with open(os.memfd_create("sent"), "rb") as copy:
             os.sendfile(copy.fileno(), file.fileno(), 0, 99)
@@ -290,7 +290,7 @@ def sent_files(a, b):
 
 @case
 def cached_readers(a, b):
-    """a reader of the page cache sees appends, also when its file has left the directory of its lease"""
+    """a cached reader sees the other host's appends, even after the file was moved or unlinked"""
     for i in range(10):
         (a / "f").write_bytes(b"0")
         (a / str(i)).mkdir()
@@ -305,7 +305,7 @@ def cached_readers(a, b):
 
 @case
 def put_over_readers(a, b):
-    """after a put readers and mappings keep the old value wherever they read, and appends go to the new one"""
+    """after the other host's put, open readers and mappings keep the old value, and appends go to the new one"""
     for old, new in ((b"old" * 3000, b"n"), (random_bytes(300000), random_bytes(400000))):
         put(a / "f", old)
         warm((b / "f").read_bytes)
@@ -323,7 +323,7 @@ def put_over_readers(a, b):
 
 @case
 def whole_puts(a, b):
-    """beside puts a reader that seeks gets one value, and none that is older than it saw before"""
+    """during the other host's puts, each open reads a single version, and versions never go backwards"""
     put(a / "f", b"%04d" % 0 * 100)
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         writer = pool.submit(lambda: [put(a / "f", b"%04d" % i * 100) for i in range(1, 25)])
@@ -339,7 +339,7 @@ def whole_puts(a, b):
 
 @case
 def empty_files(a, b):
-    """a file that is made or emptied without a write is so when close(2) has returned"""
+    """the other host sees a file that was created or emptied without a write as soon as close(2) returns"""
     subprocess.run(["bash", "-ec", """for i in {1..10}; do
         : >$0/$i; [ -e $1/$i ]; echo x >$0/$i; [ -s $1/$i ]; : >$0/$i; [ ! -s $1/$i ]
         : >>$0/a$i; [ -e $1/a$i ]; done""", a, b], check=True)
@@ -350,8 +350,8 @@ def empty_files(a, b):
 
 
 @case
-def emptied_beside_writers(a, b):
-    """close(2) stores a truncation, whichever other descriptors the process has"""
+def truncation_with_other_writers(a, b):
+    """close(2) stores a truncation even if the process has other descriptors of the file open"""
     for top, flags, written in ((b, os.O_APPEND, b""), (b, 0, b""), (a, os.O_APPEND, b""), (a, 0, b"x")):
         for _ in range(10):
             (a / "f").write_bytes(b"old")
@@ -364,7 +364,7 @@ def emptied_beside_writers(a, b):
 
 @case
 def moved_files(a, b):
-    """a descriptor writes to its file, not to the one that has the name now"""
+    """a descriptor keeps writing to its file after the other host has renamed it and reused the name"""
     with raw(b / "log", "ab") as log:
         log.write(b"1")
         (a / "log").rename(a / "old")
@@ -381,7 +381,7 @@ def moved_files(a, b):
 
 @case
 def removed_files(a, b):
-    """an open file that is removed stays readable and writable, as one file for both hosts"""
+    """a removed file stays readable and writable through open descriptors on both hosts"""
     for value in (b"short", random_bytes(200000)):
         (a / "f").write_bytes(value)
         with raw(b / "f", "r+b") as file:
@@ -399,7 +399,7 @@ def removed_files(a, b):
 
 @case
 def slow_reader(a, b):
-    """a reader finishes the version that it began"""
+    """a slow reader finishes its version after the other host has replaced the file"""
     old = random_bytes(200000)
     with contextlib.ExitStack() as stack:
         readers = []
@@ -415,7 +415,7 @@ def slow_reader(a, b):
 
 @case
 def events(a, b):
-    """events name paths that this host has never looked up"""
+    """events show the full paths of files that this host has never looked up"""
     (a / "d/e").mkdir(parents=True)
     (a / "d/e/f").write_bytes(b"v")
     (b / "last").write_bytes(b"v")
@@ -468,7 +468,7 @@ def whole_cached_values(a, b):
 
 @case
 def creators(a, b):
-    """of two creators one wins with O_EXCL, and neither loses a line with O_APPEND"""
+    """when both hosts create a file, only one succeeds with O_EXCL, and no data is lost with O_APPEND"""
     def create(path):
         return outcome(lambda: raw(path, "xb").close()) or "won"
     for i in range(15):
@@ -498,7 +498,7 @@ def rotation(a, b):
 
 @case
 def attribute_lists(a, b):
-    """no extended attribute is lost while both hosts add some"""
+    """no extended attribute is lost while both hosts add attributes to one file"""
     def add(path, name):
         for i in range(15):
             os.setxattr(path, f"user.{name}{i}", b"v")
@@ -509,7 +509,7 @@ def attribute_lists(a, b):
 
 @case
 def scramble(a, b):
-    """random changes of a few names give only a disk's errors, and both hosts agree in the end"""
+    """random concurrent changes cause only errors that a local filesystem could return, and both hosts agree afterwards"""
     def hold(path, other):
         with raw(path, "a+b") as file:
             outcome(other.rename, path)
@@ -520,7 +520,7 @@ def scramble(a, b):
                 os.pread(file.fileno(), 9, 0)
                 same(os.fstat(file.fileno()).st_ino, number)
             except OSError as error:
-                raise AssertionError("an open file fails") from error
+                raise AssertionError("an operation on an open file failed") from error
 
     changes = [hold, os.rename, os.rename, os.link, lambda p, _: p.unlink(),
                lambda p, _: p.read_bytes(), lambda p, _: p.write_bytes(b"w" * 300),
@@ -548,7 +548,7 @@ def scramble(a, b):
 
 @case
 def flocks(a, b):
-    """flock excludes the other host until close or death, and a signal ends the wait"""
+    """flock blocks the other host until the holder closes the file or dies, and a signal interrupts the wait"""
     with raw(a / "f", "wb") as ours, raw(b / "f", "wb") as theirs:
         fcntl.flock(ours, fcntl.LOCK_SH)
         fcntl.flock(theirs, fcntl.LOCK_SH)
@@ -566,7 +566,7 @@ def flocks(a, b):
 
 @case
 def ranges(a, b):
-    """fcntl locks ranges, tells what is in the way, and ends with any close"""
+    """fcntl range locks work across hosts, F_GETLK reports the conflict, and any close releases them"""
     layout, exclusive = "hhqqi4x", fcntl.LOCK_EX | fcntl.LOCK_NB
     with raw(a / "f", "w+b") as ours, raw(b / "f", "r+b") as theirs:
         fcntl.lockf(ours, exclusive, 10, 5)
@@ -580,7 +580,7 @@ def ranges(a, b):
 
 @case
 def mappings(a, b):
-    """a counter in a mapping loses no step under a lock"""
+    """a counter that both hosts read through a mapping under flock loses no increment"""
     def count(path):
         with raw(path, "r+b") as file, mmap.mmap(file.fileno(), 1, mmap.MAP_PRIVATE) as mapped:
             for _ in range(15):
@@ -594,7 +594,7 @@ def mappings(a, b):
 
 @case
 def databases(a, b):
-    """two hosts change one SQLite database"""
+    """two hosts write to one SQLite database concurrently without corrupting it"""
     def run(top, *statements):
         with contextlib.closing(sqlite3.connect(top / "db", 120, isolation_level=None)) as db:
             return [db.execute(statement).fetchall() for statement in statements]

@@ -129,9 +129,9 @@ def undetected_mistakes():
     text = without_code("    code\n\nOne. [S1]\n\nTwo.\n\n- Three. [S2]\n- Four. [S2]\n\n| head |\n|---|\n| five [S3] |\n| six [S4] |\n")
     table = (
         "| S1 | one | `semantics.sh: no such case`<br>`` semantics.sh: from `>` to nowhere `` |\n"
-        "| S2 | three | `nosuchtest.c: x`<br>`semantics.sh: mkdir is one change` |\n"
+        "| S2 | three | `nosuchtest.c: x`<br>`semantics.sh: mkdir produces one event` |\n"
         "| S3 | five | |\n"
-        "| S5 | seven | `semantics.sh: mkdir is one change` |\n"
+        "| S5 | seven | `semantics.sh: mkdir produces one event` |\n"
     )
     expected_mismatches = [
         "S2 has 2 statements and 1 rows", "S4 has 1 statements and 0 rows", "S5 has 0 statements and 1 rows", "S3 cites no test case",
