@@ -6,84 +6,85 @@ mount_store || exit 1
 
 echo blue >"$mnt/colour"
 is "$?" 0 "echo > writes a key"
-is "$(cat "$mnt/colour")" blue "cat prints it"
-is "$(stat -c %s "$mnt/colour")" 5 "stat tells its size"
-is "$(ls "$mnt")" colour "ls lists it"
-if has_nodes "where the value lies"; then
+is "$(cat "$mnt/colour")" blue "cat prints the value of a key"
+is "$(stat -c %s "$mnt/colour")" 5 "stat reports the size of the value"
+is "$(ls "$mnt")" colour "ls lists the key"
+if has_nodes "a value is stored on its replicas"; then
   within 60 is_settled
-  is "$(holders colour 1)" 3 "the value lies in exactly 3 of 5 SQLite files"
+  is "$(holders colour 1)" 3 "a value is stored in exactly 3 of 5 SQLite files"
   node=$(for i in 1 2 3 4 5; do [ -z "$(sql "$i" "select 1 from record where name = 'colour'")" ] || echo "$i"; done | head -1)
   is "$(sql "$node" "select cast(data as text) from record where dir = '' and name = 'colour'")" blue \
-    "the sqlite3 shell reads it"
+    "the sqlite3 shell can read the value from a replica"
 fi
 rm "$mnt/colour"
-is "$?" 0 "rm deletes it"
+is "$?" 0 "rm deletes a key"
 fails_with 1 "No such file or directory" "cat of a deleted key fails" cat "$mnt/colour"
-if has_nodes "where the delete lies"; then
+if has_nodes "a deletion is stored on the key's replicas"; then
   within 60 is_settled
-  is "$(holders colour 0)" 3 "the delete lies as a tombstone in exactly 3 of 5 SQLite files"
-  is "$(holders colour 1)" 0 "and the value in none"
+  is "$(holders colour 0)" 3 "a deletion is stored as a tombstone in exactly 3 of 5 SQLite files"
+  is "$(holders colour 1)" 0 "no SQLite file has the deleted value"
 fi
 
 : >"$mnt/empty"
-is "$(stat -c %s "$mnt/empty")" 0 ": > makes an empty value"
-is "$(wc -c <"$mnt/empty")" 0 "which is read as empty"
+is "$(stat -c %s "$mnt/empty")" 0 "': > file' creates a file of size 0"
+is "$(wc -c <"$mnt/empty")" 0 "reading an empty file returns no bytes"
 echo one >"$mnt/log" && echo two >>"$mnt/log"
-is "$(cat "$mnt/log")" $'one\ntwo' ">> appends"
+is "$(cat "$mnt/log")" $'one\ntwo' ">> appends to a file"
 echo three >"$mnt/log"
-is "$(cat "$mnt/log")" three "> replaces"
+is "$(cat "$mnt/log")" three "> replaces the content of a file"
 
-passes "mkdir" mkdir "$mnt/d"
-passes "mkdir -p" mkdir -p "$mnt/d/e/f"
-fails_with 1 "File exists" "mkdir of what exists" mkdir "$mnt/d"
+passes "mkdir creates a directory" mkdir "$mnt/d"
+passes "mkdir -p creates nested directories" mkdir -p "$mnt/d/e/f"
+fails_with 1 "File exists" "mkdir fails if the directory exists" mkdir "$mnt/d"
 echo deep >"$mnt/d/e/f/g"
-is "$(cat "$mnt/d/e/f/g")" deep "a key in a directory"
-fails_with 1 "Directory not empty" "rmdir of a full directory" rmdir "$mnt/d/e/f"
-fails_with 1 "Is a directory" "rm of a directory" rm "$mnt/d/e"
-fails_with 1 "Is a directory" "a directory holds no value" bash -c "echo x > '$mnt/d'"
-fails_with 1 "Not a directory" "a value holds no keys" bash -c "echo x > '$mnt/log/x'"
+is "$(cat "$mnt/d/e/f/g")" deep "a file in a nested directory can be written and read"
+fails_with 1 "Directory not empty" "rmdir fails on a directory that is not empty" rmdir "$mnt/d/e/f"
+fails_with 1 "Is a directory" "rm fails on a directory" rm "$mnt/d/e"
+fails_with 1 "Is a directory" "writing to a directory fails with EISDIR" bash -c "echo x > '$mnt/d'"
+fails_with 1 "Not a directory" "creating a file below a regular file fails with ENOTDIR" bash -c "echo x > '$mnt/log/x'"
 rm "$mnt/d/e/f/g"
-passes "rmdir of an empty directory" rmdir "$mnt/d/e/f"
-is "$(ls "$mnt/d/e" | wc -l)" 0 "an empty directory stays"
+passes "rmdir removes an empty directory" rmdir "$mnt/d/e/f"
+is "$(ls "$mnt/d/e" | wc -l)" 0 "a directory still exists after its last entry is removed"
 passes "rm -r removes a tree" rm -r "$mnt/d"
-fails_with 2 "No such file" "and all of it" ls "$mnt/d"
+fails_with 2 "No such file" "the directory is gone after rm -r" ls "$mnt/d"
 
 echo a >"$mnt/a" && echo b >"$mnt/b"
-passes "mv" mv "$mnt/a" "$mnt/c"
-is "$(cat "$mnt/c")" a "moves the value"
-fails_with 1 "No such file" "away from its old name" cat "$mnt/a"
-passes "mv over an existing key" mv "$mnt/c" "$mnt/b"
-is "$(cat "$mnt/b")" a "replaces it"
-mkdir "$mnt/sub" && passes "mv into a directory" mv "$mnt/b" "$mnt/sub/"
-is "$(cat "$mnt/sub/b")" a "keeps the value"
-if has_nodes "where moved values lie"; then
+passes "mv renames a file" mv "$mnt/a" "$mnt/c"
+is "$(cat "$mnt/c")" a "a renamed file keeps its content"
+fails_with 1 "No such file" "the old name is gone after a rename" cat "$mnt/a"
+passes "mv renames a file over an existing one" mv "$mnt/c" "$mnt/b"
+is "$(cat "$mnt/b")" a "a rename replaces the content of the target"
+mkdir "$mnt/sub" && passes "mv moves a file into a directory" mv "$mnt/b" "$mnt/sub/"
+is "$(cat "$mnt/sub/b")" a "a file that was moved into a directory keeps its content"
+if has_nodes "a rename is stored on the replicas"; then
   within 60 is_settled
-  is "$(holders sub/b 1) $(holders b 0)" "3 3" "the replicas followed the moves"
+  is "$(holders sub/b 1) $(holders b 0)" "3 3" \
+    "after a rename, 3 replicas have the new name and 3 have a tombstone for the old one"
 fi
 
 printf 0123456789 >"$mnt/t"
-passes "truncate shortens" truncate -s 4 "$mnt/t"
-is "$(cat "$mnt/t")" 0123 "to what it says"
-passes "truncate extends" truncate -s 6 "$mnt/t"
-is "$(od -An -c "$mnt/t" | tr -d ' ')" '0123\0\0' "with zeros"
+passes "truncate shortens a file" truncate -s 4 "$mnt/t"
+is "$(cat "$mnt/t")" 0123 "a shortened file keeps its first bytes"
+passes "truncate extends a file" truncate -s 6 "$mnt/t"
+is "$(od -An -c "$mnt/t" | tr -d ' ')" '0123\0\0' "an extended file is padded with zeros"
 printf XY | dd of="$mnt/t" bs=1 seek=2 conv=notrunc status=none
-is "$(od -An -c "$mnt/t" | tr -d ' ')" '01XY\0\0' "dd conv=notrunc patches in place"
-passes "touch" touch -d @1234567890.123456789 "$mnt/t"
-is "$(stat -c %.9Y "$mnt/t")" 1234567890.123456789 "keeps nanoseconds"
-passes "chmod" chmod 640 "$mnt/t"
-is "$(stat -c %a "$mnt/t")" 640 "sets the mode"
-passes "statfs tells space" test "$(stat -f -c %b "$mnt")" -gt 0
-if has_nodes "df tells of their disk"; then
+is "$(od -An -c "$mnt/t" | tr -d ' ')" '01XY\0\0' "dd conv=notrunc overwrites bytes in place"
+passes "touch -d sets the mtime" touch -d @1234567890.123456789 "$mnt/t"
+is "$(stat -c %.9Y "$mnt/t")" 1234567890.123456789 "the mtime has nanosecond precision"
+passes "chmod succeeds" chmod 640 "$mnt/t"
+is "$(stat -c %a "$mnt/t")" 640 "stat shows the mode that chmod set"
+passes "statfs reports a nonzero capacity" test "$(stat -f -c %b "$mnt")" -gt 0
+if has_nodes "df reports the usage of the nodes' disk"; then
   # With 3 replicas on one disk, df shows a third of the disk's usage. The tolerance allows for other writers on that disk.
   third_used() { awk '{ used[NR] = $1 } END { d = used[1] / 3 - used[2]; exit d * d > (used[1] / 50 + 1e8) ^ 2 }' <(df -B1 --output=used "$store" "$mnt" | tail -2); }
-  passes "df tells as used what is used of the disk, and not what is kept for root" within 20 third_used
+  passes "df reports the disk's usage, excluding the blocks reserved for root" within 20 third_used
 fi
 
 cp "$BASH" "$mnt/bash"
-passes "cp and cmp" cmp "$BASH" "$mnt/bash"
-is "$(stat -c %s "$mnt/bash")" "$(stat -c %s "$BASH")" "the size is right"
+passes "a large file copied into the mount equals the original" cmp "$BASH" "$mnt/bash"
+is "$(stat -c %s "$mnt/bash")" "$(stat -c %s "$BASH")" "a large file copied into the mount has the right size"
 dd if="$mnt/bash" bs=1 skip=65530 count=20 status=none | cmp - <(dd if="$BASH" bs=1 skip=65530 count=20 status=none)
-is "$?" 0 "a read across a chunk border"
+is "$?" 0 "a read across a chunk boundary returns the right bytes"
 exec 7<"$mnt/log"
 rm "$mnt/log"
 is "$(cat <&7)" three "an unlinked open file stays readable"

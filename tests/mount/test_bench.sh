@@ -24,22 +24,24 @@ END
 }
 
 output=$(bench bench.py --quick --rounds 1 --only get --only put-durable --peer ext4 --before "$build" --json "$work/figures.json")
-is $? 0 "a run beside ext4 succeeds: $(tail -n 1 <<<"$output")"
-has "$output" "get, hot, µs" "it prints a table"
-has "$output" "durable put / ext4 write and fsync" "and how that stands to the targets"
-passes "and keeps the figures" above_zero get/quorumfs get/ext4 get/before put-durable/quorumfs put-durable/ext4
+is $? 0 "bench.py runs a comparison with ext4: $(tail -n 1 <<<"$output")"
+has "$output" "get, hot, µs" "bench.py prints a table of results"
+has "$output" "durable put / ext4 write and fsync" "bench.py compares the results with the targets"
+passes "bench.py --json saves the results" above_zero get/quorumfs get/ext4 get/before put-durable/quorumfs put-durable/ext4
 output=$(bench bench.py --only nothing)
-is $? 1 "an unknown case is refused"
-has "$output" "no such case" "with the reason"
+is $? 1 "bench.py refuses an unknown case"
+has "$output" "no such case" "bench.py says that the case is unknown"
 output=$(bench scale.py --part keys --keys 100 --keys 300 --rounds 1)
-is $? 0 "what growth costs is measured, too: $(tail -n 1 <<<"$output")"
-has "$output" "300 keys" "for the numbers of keys that were asked for"
+is $? 0 "scale.py runs: $(tail -n 1 <<<"$output")"
+has "$output" "300 keys" "scale.py reports on the requested numbers of keys"
 chmod 755 "$work"
 output=$(bench usual.py --files 20 --rounds 1 --only copy --only commit --only updates --peer ext4)
-is $? 0 "usual work is measured: $(tail -n 1 <<<"$output")"
-is "$(awk '/^(cp|git|8 KiB)/ && $NF >= 3 && $(NF - 1) >= 1' <<<"$output" | wc -l)" 3 "with the requests and the steps of nodes that a change takes"
+is $? 0 "usual.py runs: $(tail -n 1 <<<"$output")"
+is "$(awk '/^(cp|git|8 KiB)/ && $NF >= 3 && $(NF - 1) >= 1' <<<"$output" | wc -l)" 3 \
+  "usual.py reports the requests and node steps per change"
 output=$(bench clients.py --rounds 1 --seconds 0.02)
-is $? 0 "many clients are measured: $(tail -n 1 <<<"$output")"
-is "$(awk '/^put of 1,024 B, .dev.fuse, / && $NF > 0 && $(NF - 1) > 0' <<<"$output" | wc -l)" 4 "with the time under both locks"
-passes "nothing stays mounted" bash -c "! grep -q '$work/quorumfs-' /proc/mounts"
+is $? 0 "clients.py runs: $(tail -n 1 <<<"$output")"
+is "$(awk '/^put of 1,024 B, .dev.fuse, / && $NF > 0 && $(NF - 1) > 0' <<<"$output" | wc -l)" 4 \
+  "clients.py reports how long both locks are held"
+passes "the benchmarks leave nothing mounted" bash -c "! grep -q '$work/quorumfs-' /proc/mounts"
 finish

@@ -25,24 +25,25 @@ step() {
   diag "$name: $(($(now_ms) - started)) ms"
 }
 repo=$mnt/repo
-step "git clone" git clone -q --no-local "$source" "$repo"
-is "$(git -C "$repo" rev-parse HEAD)" "$(git -C "$source" rev-parse HEAD)" "the same commit"
-step "git fsck" git -C "$repo" fsck --full --strict
+step "git clones the repository into the mount" git clone -q --no-local "$source" "$repo"
+is "$(git -C "$repo" rev-parse HEAD)" "$(git -C "$source" rev-parse HEAD)" "the clone is at the same commit as the source"
+step "git fsck finds no error in the clone" git -C "$repo" fsck --full --strict
 is "$(git -C "$repo" status --porcelain)" "" "git status is clean"
-step "meson setup" meson setup -Doptimization=0 "$repo/build" "$repo"
+step "meson configures a build in the mount" meson setup -Doptimization=0 "$repo/build" "$repo"
 units=(clock record xattrs replica linked)
 targets=(quorumfs "${units[@]/#/tests/unit/test_}")
-step "ninja" ninja -C "$repo/build" "${targets[@]}"
-has "$(ninja -C "$repo/build" "${targets[@]}")" "no work to do" "built again, nothing is to be done"
-is "$("$repo/build/quorumfs" --version)" "$("$QUORUMFS" --version)" "the program runs"
+step "ninja builds the project in the mount" ninja -C "$repo/build" "${targets[@]}"
+has "$(ninja -C "$repo/build" "${targets[@]}")" "no work to do" "a second build has nothing to do"
+is "$("$repo/build/quorumfs" --version)" "$("$QUORUMFS" --version)" "the program that was built in the mount runs"
 for unit in "${units[@]}"; do
-  step "test_$unit" "$repo/build/tests/unit/test_$unit"
+  step "test_$unit passes when built and run in the mount" "$repo/build/tests/unit/test_$unit"
 done
 touch "$repo/fs/util/errno_map.c"
-is "$(ninja -C "$repo/build" -n "${targets[@]}" | grep -c 'Compiling C object')" 1 "what was touched is compiled anew"
-step "ninja clean" ninja -C "$repo/build" -t clean
-step "rm -rf" rm -rf "$repo"
-passes "misses nothing" test ! -e "$repo"
+is "$(ninja -C "$repo/build" -n "${targets[@]}" | grep -c 'Compiling C object')" 1 \
+  "only the touched source file needs recompiling"
+step "ninja cleans the build directory" ninja -C "$repo/build" -t clean
+step "rm -rf of the clone succeeds" rm -rf "$repo"
+passes "the clone is gone after rm -rf" test ! -e "$repo"
 within 30 is_settled
-agreement 3 "all owners hold the same rows"
+agreement 3 "all replicas have the same rows"
 finish

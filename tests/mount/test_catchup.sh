@@ -6,7 +6,7 @@
 request_timeout_ms=30000
 keys=${CATCHUP_KEYS:-2000}
 load=${QUORUMFS%/*}/tests/bench/load
-[ -x "$load" ] || { echo "Bail out! $load is not there"; exit 1; }
+[ -x "$load" ] || { echo "Bail out! $load does not exist"; exit 1; }
 
 metric() { awk -v name="quorumfs_$1" 'index($1, name) == 1 { sum += $2 } END { print sum + 0 }' "$mnt/.quorumfs/metrics"; }
 # Counts the messages that a catch-up uses. It excludes the later comparison of all replicas, which depends on the size of the
@@ -64,24 +64,29 @@ for stored in ${CATCHUP_STORES:-1000 40000}; do
   within 300 is_settled
   set_state 3 down
   is "$(state 3)" down "$stored keys: node 3 is down"
-  if write_keys 0 "$keys"; then ok "$stored keys: $keys keys are written without it"; else not_ok "$stored keys: $keys keys are written without it"; fi
+  if write_keys 0 "$keys"; then
+    ok "$stored keys: $keys keys are written while node 3 is down"
+  else
+    not_ok "$stored keys: $keys keys are written while node 3 is down"
+  fi
   sync "$mnt/missed"
   within 300 is_settled
   catch_up "$stored" "$stored keys" || exit 1
   messages_of[$stored]=$messages
   # The node is a replica of three in five keys, and it can receive each key from all three nodes that have it.
-  passes "$stored keys: it got what it missed, and little else" test "$copied" -ge $((keys / 2)) -a "$copied" -le $((keys * 2))
-  passes "$stored keys: messages in batches ($messages)" test "$messages" -lt "$keys"
+  passes "$stored keys: catch-up copies little more than the node missed" \
+    test "$copied" -ge $((keys / 2)) -a "$copied" -le $((keys * 2))
+  passes "$stored keys: catch-up needs fewer messages ($messages) than there are missed keys" test "$messages" -lt "$keys"
   within 300 is_settled
   # The copies on the stand-ins are removed a little later.
   within 300 three_copies
-  is "$copies" $((3 * keys)) "$stored keys: three copies of each key that it missed"
+  is "$copies" $((3 * keys)) "$stored keys: each missed key ends up with exactly three copies"
   # Comparing all rows of a large store takes longer than anything else here.
-  [ "$stored" -gt 10000 ] || agreement 3 "$stored keys: all owners hold the same rows"
+  [ "$stored" -gt 10000 ] || agreement 3 "$stored keys: all replicas have the same rows"
   set_state 3 down
   within 300 is_settled
   catch_up "$stored" "$stored keys, nothing missed" || exit 1
-  is "$copied" 0 "$stored keys: who missed nothing is sent nothing"
+  is "$copied" 0 "$stored keys: nothing is copied to a node that missed nothing"
   unmount_store
 done
 smallest='' largest=''
@@ -89,6 +94,6 @@ for messages in "${messages_of[@]}"; do
   [ -n "$smallest" ] && [ "$smallest" -le "$messages" ] || smallest=$messages
   [ -n "$largest" ] && [ "$largest" -ge "$messages" ] || largest=$messages
 done
-passes "as many messages in a small store as in a large one ($smallest to $largest)" \
+passes "catch-up takes about as many messages in a large store as in a small one ($smallest to $largest)" \
   test "$largest" -le $((smallest + smallest / 4 + 50))
 finish

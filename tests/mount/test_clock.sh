@@ -16,7 +16,7 @@ write_some() { # COUNT NAME: writes new keys and overwrites one key, all sequent
     printf -v name '%06d' "$n"
     { echo "$n" >"$mnt/k$name" && echo "$n" >"$mnt/over"; } || bad=$((bad + 1))
   done
-  is "$bad" 0 "$2: writes go on"
+  is "$bad" 0 "$2: writes succeed"
 }
 # Prints the timestamps of the keys, in the order in which the keys were written.
 timestamps() {
@@ -34,10 +34,10 @@ check() { # NAME
   within 60 is_settled
   timestamps >"$work/timestamps"
   is "$(wc -l <"$work/timestamps")" "$n" "$1: each key has one timestamp, the same on all replicas"
-  passes "$1: they increase in the order of writing" \
+  passes "$1: timestamps increase in the order of the writes" \
     bash -c "cut -d '|' -f 2 '$work/timestamps' | sort -c -u"
   is "$(cat "$mnt/over")" "$n" "$1: the newest value is the one written last"
-  is "$(cat "$mnt"/k?????? | tail -1)" "$n" "$1: nothing is lost"
+  is "$(cat "$mnt"/k?????? | tail -1)" "$n" "$1: the last key written has its value"
 }
 jump() { # SECONDS NAME
   clock "$1"
@@ -45,15 +45,15 @@ jump() { # SECONDS NAME
   check "$2"
 }
 
-write_some "$some" "a true clock"
-check "a true clock"
-jump -7200 "two hours back"
-jump 36000 "ten hours ahead"
-jump -36000 "twenty hours back"
-jump 31536000 "a year ahead"
-jump 0 "true again"
-jump -2100000000 "before 1970"
-jump 0 "true once more"
+write_some "$some" "correct clock"
+check "correct clock"
+jump -7200 "clock two hours back"
+jump 36000 "clock ten hours ahead"
+jump -36000 "clock twenty hours back"
+jump 31536000 "clock a year ahead"
+jump 0 "clock corrected from the future"
+jump -2100000000 "clock before 1970"
+jump 0 "clock corrected from before 1970"
 
 # The clock jumps while writers are running.
 stop=$work/stop
@@ -76,37 +76,38 @@ done
 touch "$stop"
 wait "${writers[@]}"
 passes "no write failed while the clock jumped" test ! -e "$work/failed"
-is "$(cat "$mnt/writer1") $(cat "$mnt/writer2")" "$(tail -1 "$work/acked1") $(tail -1 "$work/acked2")" "and the last of each is there"
+is "$(cat "$mnt/writer1") $(cat "$mnt/writer2")" "$(tail -1 "$work/acked1") $(tail -1 "$work/acked2")" \
+  "each writer's last value is stored after the clock jumps"
 
 # The clock jumps between mounts, both after a kill and after a clean unmount.
 for seconds in -86400 86400 -7200; do
   kill_daemon
   clock "$seconds"
   mount_store || exit 1
-  write_some "$some" "clock $seconds after a kill"
-  check "clock $seconds after a kill"
+  write_some "$some" "clock offset $seconds s after a kill"
+  check "clock offset $seconds s after a kill"
   unmount_store
   clock $((-seconds))
   mount_store || exit 1
-  write_some "$some" "clock $((-seconds)) after a remount"
-  check "clock $((-seconds)) after a remount"
+  write_some "$some" "clock offset $((-seconds)) s after a remount"
+  check "clock offset $((-seconds)) s after a remount"
 done
 
 # A clock that jumps forward ends the grace period of tombstones early. Deleted keys still must not reappear.
-if has_nodes "deletes while a node is down"; then
+if has_nodes "a clock jump does not purge tombstones while a node is down"; then
   clock 0
   set_state 2 down
   passes "keys are deleted while node 2 is down" bash -c "rm '$mnt'/k0001??"
   clock 8640000
-  write_some 5 "100 days ahead"
+  write_some 5 "clock 100 days ahead"
   within 60 is_settled
-  has "$("$QUORUMFS" gc "$mnt" 2>&1)" "waits for node 2" "with the clock 100 days ahead collecting still waits for node 2"
+  has "$("$QUORUMFS" gc "$mnt" 2>&1)" "waits for node 2" "gc still waits for node 2 with the clock 100 days ahead"
   set_state 2 up
   within 60 is_up 2
   clock 0
   # The command fails while data is still moving back to node 2.
-  passes "the deletes are collected when node 2 is back" within 60 "$QUORUMFS" gc "$mnt"
-  is "$(find "$mnt" -name 'k0001??' | wc -l)" 0 "none of the deleted keys is back"
+  passes "gc purges the tombstones when node 2 is back" within 60 "$QUORUMFS" gc "$mnt"
+  is "$(find "$mnt" -name 'k0001??' | wc -l)" 0 "none of the deleted keys reappears"
 fi
 
 # An explicit timestamp in the far future affects only its own key.
@@ -117,26 +118,26 @@ write_some 1 "explicit timestamps"
 after=$(timestamps | tail -n 1)
 # Compare the timestamps as text, because they can overflow the shell's integers.
 # shellcheck disable=SC2071
-if [[ ${after#*|} > ${before#*|} && ${after#*|} < 18000000000000000000 ]]; then ok "they do not drag the clock along"
-else not_ok "they do not drag the clock along" "from $before to $after"; fi
-passes "a plain write goes above it" bash -c "echo y >'$mnt/far'"
-is "$(cat "$mnt/far")" y "and is read"
-passes "also above a delete from the future" bash -c "echo y >'$mnt/gone'"
-is "$(cat "$mnt/gone")" y "and is read, too"
+if [[ ${after#*|} > ${before#*|} && ${after#*|} < 18000000000000000000 ]]; then ok "a future timestamp does not affect other keys"
+else not_ok "a future timestamp does not affect other keys" "from $before to $after"; fi
+passes "a file with a future timestamp can be overwritten" bash -c "echo y >'$mnt/far'"
+is "$(cat "$mnt/far")" y "the write supersedes the value with the future timestamp"
+passes "a file that was deleted with a future timestamp can be created again" bash -c "echo y >'$mnt/gone'"
+is "$(cat "$mnt/gone")" y "the write supersedes the deletion with the future timestamp"
 kill_daemon
 mount_store || exit 1
-is "$(cat "$mnt/far") $(cat "$mnt/gone")" "y y" "after a kill as well"
+is "$(cat "$mnt/far") $(cat "$mnt/gone")" "y y" "writes that superseded future timestamps survive a kill of the daemon"
 
 # Among values with equal timestamps, the same one wins on all replicas, in any order of arrival.
 for order in "a b c" "c b a" "b c a"; do
   for value in $order; do "$QUORUMFS" put "$mnt/tie-${order// /}" "$value" --timestamp 77 >/dev/null; done
 done
 within 60 is_settled
-is "$(cat "$mnt"/tie-* | sort -u | wc -l)" 1 "a tie has the same winner in any order"
-has_nodes "ties on every replica" || finish
+is "$(cat "$mnt"/tie-* | sort -u | wc -l)" 1 "among equal timestamps, the same value wins in any order of arrival"
+has_nodes "all replicas choose the same value among equal timestamps" || finish
 for order in abc cba bca; do
   is "$(for i in 1 2 3 4 5; do sql "$i" "select hex(data) from record where name = 'tie-$order'"; done | sort | uniq -c | wc -l)" \
-    1 "$order: and on every replica"
+    1 "order $order: all replicas choose the same value among equal timestamps"
 done
-agreement 3 "all owners hold the same rows"
+agreement 3 "all replicas have the same rows"
 finish

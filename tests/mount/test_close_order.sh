@@ -6,7 +6,7 @@ request_timeout_ms=30000
 mount_store faults || exit 1
 
 cat >"$work/order.py" <<'END'
-"""order.py MOUNT: prints the kinds of changes that were told before an empty file that was closed before them."""
+"""order.py MOUNT: prints each kind of change whose event precedes that of an empty file that was closed earlier."""
 import os
 import sys
 
@@ -61,11 +61,12 @@ for kind, change in CHANGES.items():
             os.close(second)
         delay(0)
         write(f"{kind}-end", b"x")
-        told = ""
-        while f"{kind}-end" not in told:
-            told += (events.read(1 << 20) or b"").decode()
-    if any(told.rindex(f" {kind}{i}-first") > told.rindex(f" {kind}{i}-second") for i in range(TRIES)):
+        reported = ""
+        while f"{kind}-end" not in reported:
+            reported += (events.read(1 << 20) or b"").decode()
+    if any(reported.rindex(f" {kind}{i}-first") > reported.rindex(f" {kind}{i}-second") for i in range(TRIES)):
         print(kind)
 END
-is "$(limited 200 python3 "$work/order.py" "$mnt" 2>&1; echo "$?")" 0 "no change overtakes a file that was closed empty"
+is "$(limited 200 python3 "$work/order.py" "$mnt" 2>&1; echo "$?")" 0 \
+  "a file that is closed empty is stored before any later change"
 finish

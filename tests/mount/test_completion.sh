@@ -2,7 +2,7 @@
 # Goal: bash, zsh and fish complete every command, command option and mount option that --help lists.
 . "$(dirname "$0")/../lib/tap.sh"
 root=$work/root
-passes "install" env DESTDIR="$root" meson install -C "$(dirname "$QUORUMFS")" --no-rebuild
+passes "meson install succeeds" env DESTDIR="$root" meson install -C "$(dirname "$QUORUMFS")" --no-rebuild
 share=$(find "$root" -type d -path '*/share/bash-completion/completions')
 share=${share%/bash-completion/*}
 mkdir -p "$work/home" "$work/path"
@@ -27,7 +27,7 @@ offers_fish() {
 
 commands=$("$QUORUMFS" --help | sed -n '/^Commands:/,/^$/s/^  \([a-z]*\) .*/\1/p')
 mount_options=$("$QUORUMFS" mount --help | sed -n '/^Mount options/,/^Exit status/s/^  \([a-z_0-9]*\).*/\1/p')
-passes "--help has both" test "$(wc -w <<<"$commands")" -gt 10 -a "$(wc -w <<<"$mount_options")" -gt 10
+passes "--help lists commands and mount options" test "$(wc -w <<<"$commands")" -gt 10 -a "$(wc -w <<<"$mount_options")" -gt 10
 # missing OFFERED WANTED...: prints the wanted words that are not offered. It ignores a list prefix and any text from '=' on.
 missing() {
   local offered=$1 word
@@ -38,28 +38,28 @@ missing() {
 }
 for shell in bash zsh fish; do
   if ! command -v "$shell" >/dev/null; then
-    skip "$shell" "it is not here"
+    skip "$shell completion works" "$shell is not installed"
     continue
   fi
   # shellcheck disable=SC2086
-  is "$(missing "$(offers_$shell quorumfs "")" $commands)" "" "$shell knows every command"
+  is "$(missing "$(offers_$shell quorumfs "")" $commands)" "" "$shell completes every command"
   for command in $commands; do
     options=$("$QUORUMFS" "$command" --help | grep -E '^ +-' | grep -oE '^ +-[a-zA-Z]|--[a-z][-a-z]*' | tr -d ' ' | sort -u)
     offered=$(offers_$shell quorumfs "$command" - && offers_$shell quorumfs "$command" --)
     # shellcheck disable=SC2086
-    is "$(missing "$offered" $options)" "" "$shell knows every option of $command"
+    is "$(missing "$offered" $options)" "" "$shell completes every option of $command"
   done
   # shellcheck disable=SC2086
-  is "$(missing "$(offers_$shell quorumfs mount -o sync,)" ${mount_options/sync/})" "" "$shell knows every mount option"
-  is "$(offers_$shell quorumfs nodes "$mnt" 1 u)" up "$shell knows the states of nodes"
+  is "$(missing "$(offers_$shell quorumfs mount -o sync,)" ${mount_options/sync/})" "" "$shell completes every mount option"
+  is "$(offers_$shell quorumfs nodes "$mnt" 1 u)" up "$shell completes node states"
 done
 mount_store nodes=3
 for shell in bash zsh fish; do
   if command -v "$shell" >/dev/null; then
-    is "$(offers_$shell quorumfs nodes "$mnt" "" | sort | tr '\n' ' ')" "1 2 3 " "$shell knows the nodes of a store"
+    is "$(offers_$shell quorumfs nodes "$mnt" "" | sort | tr '\n' ' ')" "1 2 3 " "$shell completes node numbers"
   fi
 done
 unmount_store
 mkdir "$work/dir with space"
-is "$(cd "$work" && offers_bash quorumfs umount dir)" "dir with space" "directories"
+is "$(cd "$work" && offers_bash quorumfs umount dir)" "dir with space" "bash completes a directory name with spaces"
 finish

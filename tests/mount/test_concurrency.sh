@@ -38,7 +38,7 @@ watch_values & pids+=($!)
 wait "${pids[@]}"
 touch "$work/stop"
 wait "${writers[@]}"
-is "$(sort "$work/bad" | uniq -c)" "" "$((2 * rounds)) reads beside two writers return only bytes that were written"
+is "$(sort "$work/bad" | uniq -c)" "" "$((2 * rounds)) reads concurrent with two writers return only bytes that were written"
 if is_timed; then
   is "$(awk '$1 < 100000' "$work/torn")" "" "no read that took less than 0.1 s is empty or mixed"
   excused "$(awk '$1 >= 100000' "$work/torn" | wc -l)" $((2 * rounds)) "reads that were slow, and empty or mixed"
@@ -53,7 +53,7 @@ append() { # NUMBER
 pids=()
 for n in 1 2 3 4 5 6 7 8; do append "$n" & pids+=($!); done
 wait "${pids[@]}"
-is "$(wc -l <"$mnt/appended")" $((8 * lines)) "8 appenders leave all their lines"
+is "$(wc -l <"$mnt/appended")" $((8 * lines)) "8 concurrent appenders lose no line"
 # An append to a file that another process has opened with O_TRUNC is ordered after the truncation.
 python3 - "$mnt/replaced" <<'END'
 import subprocess, sys
@@ -64,14 +64,14 @@ subprocess.run(f"seq 1 3 >>'{path}'", shell=True, check=True)
 file.write("#\n")
 file.close()
 END
-is "$(cat "$mnt/replaced")" $'#\n2\n3' "what is appended after > stays when the replacing writer begins to write"
-is "$(grep -c -x 'appender [1-8] line [0-9]* end' "$mnt/appended")" $((8 * lines)) "all of them whole"
-is "$(sort -u "$mnt/appended" | wc -l)" $((8 * lines)) "and different"
+is "$(cat "$mnt/replaced")" $'#\n2\n3' "an append after another process's O_TRUNC open survives that process's write"
+is "$(grep -c -x 'appender [1-8] line [0-9]* end' "$mnt/appended")" $((8 * lines)) "concurrently appended lines are intact"
+is "$(sort -u "$mnt/appended" | wc -l)" $((8 * lines)) "no concurrently appended line is duplicated"
 in_order=0
 for n in 1 2 3 4 5 6 7 8; do
   grep "^appender $n " "$mnt/appended" | awk '{ print $4 }' | sort -c -n 2>/dev/null && in_order=$((in_order + 1))
 done
-is "$in_order" 8 "each appender's in order"
+is "$in_order" 8 "each appender's lines are in order"
 
 lost=0
 for ((i = rounds; i > 0; i--)); do
@@ -79,13 +79,13 @@ for ((i = rounds; i > 0; i--)); do
   echo "$i" >"$mnt/truncated"
   [ "$(cat "$mnt/truncated")" = "$i" ] || lost=$((lost + 1))
 done
-is "$lost" 0 ": > k; echo x > k leaves x, each time"
+is "$lost" 0 "': > k; echo x > k' always leaves x in the file"
 
 echo old >"$mnt/held"
 exec 7<"$mnt/held"
 echo new >"$mnt/held"
-is "$?" 0 "a value that a reader holds open is replaced"
-is "$(cat "$mnt/held")" new "others read the new one"
+is "$?" 0 "a file can be replaced while a reader has it open"
+is "$(cat "$mnt/held")" new "a new reader sees the new value while the old one is still open"
 exec 7<&-
 
 race() { # ROUND NUMBER
@@ -102,7 +102,7 @@ for ((round = 0; round < 20; round++)); do
   [ "$(wc -l <"$work/won$round")" = 1 ] && [ "$(wc -l <"$work/locked$round")" = 1 ] &&
     [ "$(cat "$mnt/exclusive$round")" = "$(cat "$work/won$round")" ] || wrong=$((wrong + 1))
 done
-is "$wrong" 0 "of 8 who create a key or a directory exclusively one wins, 20 times"
+is "$wrong" 0 "exactly one of 8 concurrent exclusive creates or mkdirs succeeds, in each of 20 rounds"
 
 counter() { # NUMBER: repeatedly renames its own file over the shared file.
   local i
@@ -115,7 +115,7 @@ rm -f "$work/stop"
 : >"$work/bad"
 check_moved() {
   while [ ! -e "$work/stop" ]; do
-    [ "$(wc -c <"$mnt/moved")" = 2001 ] || echo "not whole" >>"$work/bad"
+    [ "$(wc -c <"$mnt/moved")" = 2001 ] || echo "incomplete file" >>"$work/bad"
   done
 }
 check_moved & checker=$!
@@ -124,11 +124,11 @@ for n in 1 2 3 4; do counter "$n" & pids+=($!); done
 wait "${pids[@]}"
 touch "$work/stop"
 wait "$checker"
-is "$(cat "$work/bad")" "" "readers of a name that others move over see whole files"
+is "$(cat "$work/bad")" "" "readers see complete files while other files are renamed over the name"
 within 60 is_settled
-agreement 3 "all owners hold the same rows"
+agreement 3 "all replicas have the same rows"
 cat >"$work/made.py" <<'END'
-"""made.py DIRECTORY ROUNDS: how many listings lacked a file that had been made, while it was closed or first written."""
+"""made.py DIRECTORY ROUNDS: counts the listings that miss a new file during its close or its first write."""
 import os
 import sys
 import threading
@@ -149,5 +149,5 @@ for i in range(int(sys.argv[2])):
 print(missed)
 END
 is "$(for i in 1 2 3 4; do python3 "$work/made.py" "$mnt/made$i" "$(scaled 400)" 2>&1 & done | xargs)" "0 0 0 0" \
-  "a listing has each new file, also one that is stored meanwhile"
+  "a listing includes every new file, even one that is being stored"
 finish

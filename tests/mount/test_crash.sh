@@ -61,15 +61,15 @@ for ((round = 1; round <= rounds; round++)); do
   kill_daemon
   touch "$work/stop"
   wait "${writers[@]}"
-  mount_store || { not_ok "round $round: mounts again"; break; }
+  mount_store || { not_ok "round $round: the store mounts after the kill"; break; }
   bad=0
   for w in 1 2 3 4; do
     for ((slot = 0; slot < 7; slot++)); do check_key "$w" "$slot" || bad=$((bad + 1)); done
   done
-  is "$bad" 0 "round $round: everything acknowledged is there and whole ($(cat "$work"/journal? | wc -l) writes)"
+  is "$bad" 0 "round $round: every acknowledged write is intact after kill -9 ($(cat "$work"/journal? | wc -l) writes)"
 done
 echo after >"$mnt/after"
-is "$(cat "$mnt/after")" after "the store goes on writing"
+is "$(cat "$mnt/after")" after "the store accepts writes after the crashes"
 mkdir "$mnt/dir"
 within 60 is_settled
 touch "$mnt/dir/file"
@@ -77,7 +77,7 @@ sync "$mnt/dir"
 changed=$(stat -c '%y %z' "$mnt/dir")
 kill_daemon
 mount_store || exit 1
-is "$(stat -c '%y %z' "$mnt/dir")" "$changed" "a directory that was synced has the time of its last change"
+is "$(stat -c '%y %z' "$mnt/dir")" "$changed" "the times of a synced directory survive a crash"
 within 60 is_settled
-agreement 3 "all owners hold the same rows"
+agreement 3 "all replicas have the same rows"
 finish

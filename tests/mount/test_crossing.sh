@@ -28,15 +28,15 @@ mount_store || exit 1
 # Open a file with O_TRUNC and then seek to its end, as perl does for `>` followed by `seek`.
 printf hello >"$mnt/truncated"
 perl -e 'open(F, ">", $ARGV[0]) or die; seek(F, 0, 2); print F "abc"; close F' "$mnt/truncated"
-is "$(od -An -c "$mnt/truncated" | tr -d ' ')" abc "who opens with O_TRUNC and goes to the end writes at the beginning"
+is "$(od -An -c "$mnt/truncated" | tr -d ' ')" abc "a write after O_TRUNC and a seek to the end lands at offset 0"
 
 # This writer stops before it closes the file, and stays stopped until the end of the test.
 echo old >"$mnt/stopped"
 bash -c 'exec >"$1" && echo half && kill -STOP $$' bash "$mnt/stopped" &
 stopped=$!
 
-crosses "a file opened beside unlink is whole" "$mnt/crossed" --rounds "$few" --writer unlink --size 900
-crosses "no reader beside truncate sees more than the end of a page cleared" "$mnt/crossed" --rounds "$few" --writer truncate
+crosses "a file opened during an unlink is read completely" "$mnt/crossed" --rounds "$few" --writer unlink --size 900
+crosses "a concurrent truncate shows readers at most a zeroed end of a page" "$mnt/crossed" --rounds "$few" --writer truncate
 
 # Three processes append lines concurrently, while four `tail -f` follow the file from its beginning.
 : >"$mnt/log"
@@ -54,23 +54,23 @@ for i in 1 2 3; do
   writers[i]=$!
 done
 wait "${writers[@]}"
-is "$(sort -u "$mnt/log" | grep -c '^line [0-9]* of [123] 0*$')" $((3 * lines)) "lines appended by three at once are all there"
-tails_are_there() {
+is "$(sort -u "$mnt/log" | grep -c '^line [0-9]* of [123] 0*$')" $((3 * lines)) "three concurrent appenders lose no line"
+tails_caught_up() {
   local i
   for i in 1 2 3 4; do [ "$(stat -c %s "$work/tail$i")" -ge "$(stat -c %s "$mnt/log")" ] || return 1; done
 }
-within 60 tails_are_there
+within 60 tails_caught_up
 kill "${tails[@]}"
 wait "${tails[@]}" 2>/dev/null
 for i in 1 2 3 4; do
   cmp "$mnt/log" "$work/tail$i" >>"$work/differences" 2>&1
 done
-is "$(cat "$work/differences")" "" "and tail -f shows each of them once"
+is "$(cat "$work/differences")" "" "tail -f shows each concurrently appended line once"
 
-crosses "what is written in every way is read in every way" "$mnt/crossed" --rounds "$rounds" --quorumfs "$QUORUMFS"
+crosses "every read method sees valid data during every write method" "$mnt/crossed" --rounds "$rounds" --quorumfs "$QUORUMFS"
 shows_half() { [ "$(cat "$mnt/stopped")" = half ]; }
 within 60 shows_half # The new value appears after 10 s, and a short run gets here sooner.
-is "$(cat "$mnt/stopped")" half "the value before a \`>\` that stands still is given up after a while"
+is "$(cat "$mnt/stopped")" half "a stalled \`>\` stops showing readers the previous value after a timeout"
 kill -KILL "$stopped"
 wait "$stopped" 2>/dev/null
 
@@ -78,18 +78,18 @@ wait "$stopped" 2>/dev/null
 unmount_store
 preload slowfuse.so QFS_SLOW_ONE_IN='${ONE_IN-16}' QFS_SLOW_US=4000 QFS_SLOW_ANSWER='${ANSWER-0}'
 ONE_IN=2 ANSWER=32 mount_store || exit 1
-crosses "who truncates again and again harms no reader, however late the daemon is" "$mnt/crossed" --rounds "$few" \
+crosses "repeated truncation does not disturb readers when open replies are delayed" "$mnt/crossed" --rounds "$few" \
   --writer replace-rdwr --reader sendfile,kept,map-kept --size 20
 unmount_store
 mount_store || exit 1
-crosses "a daemon that is held up shows nobody anything else" "$mnt/crossed" --rounds $((3 * few)) --quorumfs "$QUORUMFS"
+crosses "readers see valid data when all FUSE requests are delayed" "$mnt/crossed" --rounds $((3 * few)) --quorumfs "$QUORUMFS"
 
 ! is_over_etcd || finish # The remaining checks do not use the mount.
-crosses "ext4, or what the temporary directory is on, gives what it promises" "$work/ordinary" --rounds $((2 * few)) --ordinary
+crosses "the checks also pass on the temporary directory's filesystem" "$work/ordinary" --rounds $((2 * few)) --ordinary
 if [ "$(stat -f -c %T /dev/shm 2>/dev/null)" = tmpfs ] && shm=$(mktemp -d -p /dev/shm); then
-  crosses "so does tmpfs" "$shm" --rounds $((2 * few)) --ordinary
+  crosses "the checks also pass on tmpfs" "$shm" --rounds $((2 * few)) --ordinary
   rm -rf "$shm"
 else
-  skip "so does tmpfs" "there is none in /dev/shm"
+  skip "the checks also pass on tmpfs" "/dev/shm is not a usable tmpfs"
 fi
 finish

@@ -77,42 +77,43 @@ all_up() {
 }
 scrubs() { status_number scrub_runs; }
 scrubbed_since() { [ "$(scrubs)" -gt "$1" ]; }
-comes_back() { # NAME BEFORE
-  within 60 more_than "$2" && ok "$1: it was noticed and repaired, and counted" ||
-    not_ok "$1: it was noticed and repaired, and counted" "$(cat "$control/status")"
+recovers() { # NAME BEFORE
+  within 60 more_than "$2" && ok "$1: the damage is detected, repaired and counted" ||
+    not_ok "$1: the damage is detected, repaired and counted" "$(cat "$control/status")"
   unload "$1"
   within 60 all_up && ok "$1: the node is up again" || not_ok "$1: the node is up again" "$(cat "$control/status")"
-  agreement 3 "$1: all owners hold the same"
+  agreement 3 "$1: all replicas have the same rows"
 }
 
 garbage() { # FILE: overwrites the middle third of the file with random bytes.
   local blocks=$(($(stat -c %s "$1") / 4096))
   random_bytes $(((blocks / 3) * 4))K | dd of="$1" bs=4096 seek=$((blocks / 3)) conv=notrunc status=none
 }
-mended() { echo $(($(status_number mended_records) + $(status_number mended_chunks))); }
+repaired_rows() { echo $(($(status_number mended_records) + $(status_number mended_chunks))); }
 while_running() { # NAME COMMAND...
   local name=$1 before rows
   shift
-  before=$(repaired) rows=$(mended)
+  before=$(repaired) rows=$(repaired_rows)
   load
   drop_mount_caches "$mnt"
   "$@"
   drop_mount_caches "$mnt"
-  comes_back "$name" "$before"
-  passes "$name: the rows that were mended are counted ($(($(mended) - rows)))" test "$(mended)" -gt "$rows"
+  recovers "$name" "$before"
+  passes "$name: status counts the repaired rows ($(($(repaired_rows) - rows)))" test "$(repaired_rows)" -gt "$rows"
 }
-while_running "random bytes over the middle of the file" garbage "$db"
-while_running "file truncated" truncate -s 20000 "$db"
-while_running "file deleted" rm "$db"
-while_running "file replaced by an older copy" bash -c "cp '$work/old.db' '$store/node-2/x' && mv '$store/node-2/x' '$db'"
-while_running "file overwritten by an older copy" cp "$work/old.db" "$db"
+while_running "database partly overwritten with random bytes" garbage "$db"
+while_running "database truncated" truncate -s 20000 "$db"
+while_running "database deleted" rm "$db"
+while_running "database replaced by an older copy" \
+  bash -c "cp '$work/old.db' '$store/node-2/x' && mv '$store/node-2/x' '$db'"
+while_running "database overwritten by an older copy" cp "$work/old.db" "$db"
 # Damage replica.db-data, the file that holds the data of large values.
-while_running "data: random bytes" garbage "$db-data"
-while_running "data: truncated" truncate -s 70000 "$db-data"
-while_running "data: deleted" rm "$db-data"
-while_running "data: overwritten by an older copy" cp "$work/old.data" "$db-data"
-passes "what could not be used is kept aside" test -e "$store/node-2/replica.damaged"
-has "$(cat "$control/status")" "set aside as replica.damaged" "status tells why"
+while_running "data file partly overwritten with random bytes" garbage "$db-data"
+while_running "data file truncated" truncate -s 70000 "$db-data"
+while_running "data file deleted" rm "$db-data"
+while_running "data file overwritten by an older copy" cp "$work/old.data" "$db-data"
+passes "an unusable replica is kept as replica.damaged" test -e "$store/node-2/replica.damaged"
+has "$(cat "$control/status")" "set aside as replica.damaged" "status reports the quarantined replica"
 
 # Corrupts one byte in each matching row. It uses SQL, because the position of a row in the file is unknown.
 flip() { # TABLE WHERE
@@ -122,22 +123,24 @@ flip() { # TABLE WHERE
 before=$(status_number mended_records)
 load
 flip record "kind = 1 and length(data) > 0 and rowid % 3 = 0"
-mended_more() { [ "$(status_number mended_records)" -gt "$before" ]; }
-within 60 mended_more && ok "bits of records: mended row by row" || not_ok "bits of records: mended row by row" "$(cat "$control/status")"
+more_records() { [ "$(status_number mended_records)" -gt "$before" ]; }
+within 60 more_records && ok "corrupt records are repaired row by row" ||
+  not_ok "corrupt records are repaired row by row" "$(cat "$control/status")"
 runs=$(scrubs)
 within 60 scrubbed_since $((runs + 1))
-unload "bits of records"
-agreement 3 "bits of records: all owners hold the same"
+unload "corrupt records"
+agreement 3 "corrupt records: all replicas have the same rows"
 
 before=$(status_number mended_chunks) runs=$(scrubs)
 load
 flip chunk "rowid % 2 = 0"
 drop_mount_caches "$mnt"
 more_chunks() { [ "$(status_number mended_chunks)" -gt "$before" ]; }
-within 60 more_chunks && ok "bits of chunks: mended row by row" || not_ok "bits of chunks: mended row by row" "$(cat "$control/status")"
+within 60 more_chunks && ok "corrupt chunks are repaired row by row" ||
+  not_ok "corrupt chunks are repaired row by row" "$(cat "$control/status")"
 within 60 scrubbed_since $((runs + 1))
-unload "bits of chunks"
-agreement 3 "bits of chunks: all owners hold the same"
+unload "corrupt chunks"
+agreement 3 "corrupt chunks: all replicas have the same rows"
 
 # Damages the replica while the daemon is stopped. The next mount, or the scrub after it, must find the damage.
 while_stopped() { # NAME COMMAND...
@@ -148,14 +151,14 @@ while_stopped() { # NAME COMMAND...
   "$@"
   mount_store "$options" || exit 1
   load
-  comes_back "$name" 0
+  recovers "$name" 0
 }
-while_stopped "stopped: random bytes" garbage "$db"
-while_stopped "stopped: truncated" truncate -s 20000 "$db"
-while_stopped "stopped: deleted" rm "$db"
-while_stopped "stopped: data deleted" rm "$db-data"
-while_stopped "stopped: data overwritten by an older copy" cp "$work/old.data" "$db-data"
-while_stopped "stopped: older copy" bash -c "rm -f '$db'-*; cp '$work/old.db' '$db'"
+while_stopped "database corrupted while unmounted" garbage "$db"
+while_stopped "database truncated while unmounted" truncate -s 20000 "$db"
+while_stopped "database deleted while unmounted" rm "$db"
+while_stopped "data file deleted while unmounted" rm "$db-data"
+while_stopped "data file overwritten by an older copy while unmounted" cp "$work/old.data" "$db-data"
+while_stopped "database overwritten by an older copy while unmounted" bash -c "rm -f '$db'-*; cp '$work/old.db' '$db'"
 
 # `quorumfs repair` restores missing records.
 within 60 all_up
@@ -163,7 +166,7 @@ before=$(status_number mended_records)
 sqlite3 -cmd '.timeout 60000' -cmd 'pragma wal_autocheckpoint = 0' "$db" "delete from record where kind = 1 and rowid % 2 = 0"
 output=$("$QUORUMFS" repair "$mnt" 2>&1)
 is $? 0 "repair exits 0: $output"
-passes "it brought back what was lost" test "$(status_number mended_records)" -gt "$before"
+passes "repair restores the missing records" test "$(status_number mended_records)" -gt "$before"
 # Missing chunk rows must be detected from the row keys alone. The value is written in several pieces and then renamed.
 for ((i = 0; i < 20; i++)); do value $((20 * i)) 1; done >"$mnt/pieces"
 mv "$mnt/pieces" "$mnt/moved"
@@ -174,13 +177,13 @@ chunks() { sqlite3 -readonly -cmd '.timeout 60000' "$db" "select object_placemen
 before=$(chunks) mended=$(status_number mended_chunks)
 gone=$(sqlite3 -cmd '.timeout 60000' -cmd 'pragma wal_autocheckpoint = 0' "$db" "delete from chunk where rowid % 3 < 2; select changes()" | tail -n 1)
 output=$("$QUORUMFS" repair "$mnt" 2>&1)
-is $? 0 "repair without $gone chunk rows of one node exits 0: $output"
+is $? 0 "repair exits 0 when one node lacks $gone chunk rows: $output"
 as_before() { [ "$(chunks)" = "$before" ]; }
 within 60 as_before
-is "$(chunks)" "$before" "it brought back every one"
-passes "and counted them" test $(($(status_number mended_chunks) - mended)) -ge "$gone" -a "$gone" -gt 10
-has "$("$QUORUMFS" scrub "$mnt" --json)" '"lost_rows": 0' "scrub tells what it found, as JSON"
-has "$(cat "$control/scrub")" "last run" ".quorumfs/scrub tells of the last run"
-fails_with 1 "Invalid argument" "scrub takes nothing but 'now'" bash -c "echo later >'$control/scrub'"
-agreement 3 "all owners hold the same"
+is "$(chunks)" "$before" "repair restores every missing chunk row"
+passes "status counts the restored chunk rows" test $(($(status_number mended_chunks) - mended)) -ge "$gone" -a "$gone" -gt 10
+has "$("$QUORUMFS" scrub "$mnt" --json)" '"lost_rows": 0' "scrub --json reports that no row is lost"
+has "$(cat "$control/scrub")" "last run" ".quorumfs/scrub reports the last run"
+fails_with 1 "Invalid argument" ".quorumfs/scrub accepts only the word 'now'" bash -c "echo later >'$control/scrub'"
+agreement 3 "all replicas have the same rows after the repairs"
 finish

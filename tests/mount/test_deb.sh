@@ -7,22 +7,23 @@ if ! command -v dpkg-shlibdeps >/dev/null; then
   skip "a Debian package" "no dpkg-shlibdeps here"
   finish
 fi
-passes "ninja deb" ninja -C "$build" deb
+passes "ninja deb succeeds" ninja -C "$build" deb
 version=$("$QUORUMFS" --version | awk 'NR == 1 { print $2 }')
 package=$build/quorumfs_${version}_$(dpkg --print-architecture).deb
-passes "makes a package with the version in its name" test -s "$package"
+passes "the package file has the version in its name" test -s "$package"
 field() { dpkg-deb -f "$package" "$1"; }
-is "$(field Package) $(field Version)" "quorumfs $version" "its fields"
+is "$(field Package) $(field Version)" "quorumfs $version" "the Package and Version fields are correct"
 for library in libc6 libfuse3 libglib2.0 libjson-glib libsqlite3 libxxhash liburing libmicrohttpd libcurl \
   libnghttp2 libprotobuf-c glib-networking fuse3; do
-  has ", $(field Depends)" ", $library" "it depends on $library"
+  has ", $(field Depends)" ", $library" "the package depends on $library"
 done
-is "$(dpkg-deb -c "$package" | grep -vcE '^[-dl][-rwx]{9} root/root .* \./(usr/.*)?$')" 0 "its files are root's, below /usr"
+is "$(dpkg-deb -c "$package" | grep -vcE '^[-dl][-rwx]{9} root/root .* \./(usr/.*)?$')" 0 \
+  "all packaged files belong to root and are below /usr"
 
 # ---- installation ----
 root=$work/root
 if [ "$(id -u)" -ne 0 ]; then
-  skip "installed and removed" "only root"
+  skip "dpkg installs and removes the package" "only root"
   finish
 fi
 mkdir -p "$root/var/lib/dpkg/info" "$root/var/lib/dpkg/updates"
@@ -30,7 +31,7 @@ sed '/^Package: quorumfs$/,/^$/d' /var/lib/dpkg/status >"$root/var/lib/dpkg/stat
 files() { (cd "$root" && find . -path ./var -prune -o ! -type d -print | LC_ALL=C sort); }
 # Expand $root here, where an empty value is an error. With an empty --root, dpkg would change the real system.
 in_root=(dpkg "--root=${root:?}" "--log=$work/dpkg.log")
-passes "dpkg installs it, with its dependencies" "${in_root[@]}" -i "$package"
+passes "dpkg installs the package, and its dependencies are satisfied" "${in_root[@]}" -i "$package"
 is "$(files)" "./usr/bin/quorumfs
 ./usr/lib/quorumfs/quorumfs-etcd.so
 ./usr/lib/systemd/system/quorumfs@.service
@@ -52,19 +53,20 @@ is "$(files)" "./usr/bin/quorumfs
 ./usr/share/doc/quorumfs/troubleshooting.md
 ./usr/share/fish/vendor_completions.d/quorumfs.fish
 ./usr/share/man/man1/quorumfs.1.gz
-./usr/share/zsh/vendor-completions/_quorumfs" "what it installs"
-is "$(readlink -f "$root/usr/sbin/mount.fuse.quorumfs")" "$root/usr/bin/quorumfs" "mount.fuse.quorumfs is the program"
+./usr/share/zsh/vendor-completions/_quorumfs" "the package installs exactly the expected files"
+is "$(readlink -f "$root/usr/sbin/mount.fuse.quorumfs")" "$root/usr/bin/quorumfs" "mount.fuse.quorumfs links to quorumfs"
 zcat "$root/usr/share/doc/quorumfs/changelog.gz" >"$work/changelog"
 is "$(dpkg-parsechangelog -l "$work/changelog" -S Version)" "$version" \
   "the changelog begins with this version"
-has "$(cat "$root/usr/share/doc/quorumfs/copyright")" "Permission is hereby granted" "the copyright has the license"
-is "$(cd "$root" && md5sum --quiet -c "$root/var/lib/dpkg/info/quorumfs.md5sums" 2>&1)" "" "its sums are right"
+has "$(cat "$root/usr/share/doc/quorumfs/copyright")" "Permission is hereby granted" "the copyright file contains the license"
+is "$(cd "$root" && md5sum --quiet -c "$root/var/lib/dpkg/info/quorumfs.md5sums" 2>&1)" "" \
+  "the installed files match their md5sums"
 QUORUMFS=$root/usr/bin/quorumfs
 mount_store nodes=3
-is "$(echo blue >"$mnt/colour" && cat "$mnt/colour")" blue "what is installed mounts a store"
+is "$(echo blue >"$mnt/colour" && cat "$mnt/colour")" blue "the installed program mounts a store"
 unmount_store
 
 # ---- removal ----
-passes "dpkg removes it" "${in_root[@]}" -P quorumfs
-is "$(files)" "" "and leaves no file behind"
+passes "dpkg purges the package" "${in_root[@]}" -P quorumfs
+is "$(files)" "" "purging the package leaves no file behind"
 finish

@@ -16,14 +16,14 @@ for _ in {1..10}; do
   pids+=($!)
 done
 wait "${pids[@]}"
-is "$(grep -c 'does it$' "$work/jobs")" 1 "of ten processes one does the job"
+is "$(grep -c 'does it$' "$work/jobs")" 1 "exactly one of ten concurrent processes runs the job"
 rm ~/kv/job.done
 setsid bash -c "${job/echo/sleep 1000; echo}" &
 holder=$!
 within 60 not flock -n ~/kv/job.lock true
 kill -KILL -- "-$holder"
 wait "$holder" 2>/dev/null
-has "$(bash -c "$job")" "does it" "the next one does it if the first one is killed"
+has "$(bash -c "$job")" "does it" "the next process runs the job if the first one is killed"
 
 play_section fs/doc/operations.md "Put each node on its own disk"
 for title in "Read and write values" "Lock a file" "Compare and swap" "Watch for changes" "Find the replicas of a file" \
@@ -36,12 +36,12 @@ quorumfs nodes ~/kv 2 up
 blocks fs/doc/scripting.md "Compare and swap"
 loop_ends() { # NAME
   timeout 60 bash "$work/blocks/01.sh" >"$work/said" 2>&1
-  passes "the loop ends where $1" test "$?" -ne 124
+  passes "the compare-and-swap loop terminates when $1" test "$?" -ne 124
 }
 quorumfs put -q ~/kv/counter 1 --timestamp 18446744073709551615
-loop_ends "the value can be read and not replaced"
+loop_ends "the value can be read but not replaced"
 for node in 1 2 3; do quorumfs nodes ~/kv $node crash; done
-loop_ends "it cannot be read"
+loop_ends "the value cannot be read"
 for node in 1 2 3; do quorumfs nodes ~/kv $node up; done
 for node in 1 2 3; do mnt=~/kv within 60 is_up $node; done
 play_section fs/doc/security.md "What \`allow_other\` exposes"
@@ -52,9 +52,9 @@ echo blue >~/kv/colour
 chmod 600 ~/kv/colour && setfacl -m u:nobody:r ~/kv/colour
 lists=$(getfacl -cp ~/kv/colour)
 for title in "Back up a live mount" "Copy the store's directory"; do play_section fs/doc/backup.md "$title"; done
-is "$(getfacl -cp ~/kv/colour)" "$lists" "what comes back from the archive is open to those who were listed, and to nobody else"
+is "$(getfacl -cp ~/kv/colour)" "$lists" "a file restored from the archive has its original ACL"
 tar_commands=$(grep -ohE '\btar -[^`|]*|\brsync -[^`|]*' README.md fs/doc/*.md fs/doc/quorumfs.1 | grep -v '^tar -S$\|^rsync -S$')
-is "$(grep -vE '^tar --xattrs --acls |^rsync -aHAX' <<<"$tar_commands")" "" "so it is with every command for tar and rsync"
+is "$(grep -vE '^tar --xattrs --acls |^rsync -aHAX' <<<"$tar_commands")" "" "every documented tar and rsync command keeps ACLs"
 # scrub and gc wait only a few seconds for nodes that catch up, and for data that moves.
 has_moved() { jq -e '(.moving | not) and all(.node[]; .state == "up")' ~/kv/.quorumfs/status.json; }
 for title in "Take a node down" "Change the number of nodes or replicas" "Upgrade quorumfs"; do
@@ -65,6 +65,6 @@ for title in "Verify and clean up" "Copy a store"; do play_section fs/doc/operat
 quorumfs umount ~/kv
 at_boot=$(sed -n 's/^    @reboot //p' fs/doc/operations.md)
 env -i HOME="$HOME" LOGNAME=me SHELL=/bin/sh PATH=/usr/bin:/bin sh -c "$at_boot" # Use the same environment as cron(8).
-is "$(cat ~/kv/colour)" blue "at boot: $at_boot"
+is "$(cat ~/kv/colour)" blue "the documented @reboot command mounts the store: $at_boot"
 quorumfs umount ~/kv
 finish

@@ -14,43 +14,43 @@ chunks=chunks=$server/bucket/a/folder,chunks_cacert=$certs/ca.crt
 signed=$chunks,chunks_region=eu-test-1,chunks_key_file=$work/s3.key
 
 mount_is_refused "$etcd,chunks=$server/bucket,chunks_key_file=$work/s3.key" chunks_cacert= \
-  "an untrusted certificate"
-mount_is_refused "$etcd,$chunks" "chunks_key_file=" "no keys"
-mount_is_refused "$etcd,$signed,chunks_key_file=$work/wrong" "keys are wrong" "a wrong secret"
-mount_is_refused "$etcd,$signed,chunks=$server/absent" "does not exist" "no such bucket"
+  "mount refuses an object store with an untrusted certificate"
+mount_is_refused "$etcd,$chunks" "chunks_key_file=" "mount fails without S3 credentials"
+mount_is_refused "$etcd,$signed,chunks_key_file=$work/wrong" "keys are wrong" "mount fails with a wrong S3 secret"
+mount_is_refused "$etcd,$signed,chunks=$server/absent" "does not exist" "mount fails if the bucket does not exist"
 echo 1 403 AccessDenied >"$work/fault"
-mount_is_refused "$etcd,$signed" AccessDenied "a bucket that is only to be read"
-is "$(etcd_ctl get --prefix '' --keys-only)$(count_objects)" 0 "none of these has written anything"
+mount_is_refused "$etcd,$signed" AccessDenied "mount refuses a read-only bucket"
+is "$(etcd_ctl get --prefix '' --keys-only)$(count_objects)" 0 "the refused mounts wrote nothing to etcd or the bucket"
 : >"$etcd_dir/s3.log"
 
 random_bytes 5M >"$work/long"
 mount_host a && cp "$work/long" "$work/a/early" && unmount_host a || exit 1
 mount_host a "$signed,garbage_delay=3" || exit 1
-passes "a store gets a bucket later, and keeps its values" cmp "$work/long" "$work/a/early"
-mount_is_refused "$etcd" "in a bucket" "from then on chunks= is needed"
-mount_is_refused "$etcd,$signed,chunks=$server/bucket" "another bucket" "and must be the same"
+passes "a store keeps its values when a bucket is added" cmp "$work/long" "$work/a/early"
+mount_is_refused "$etcd" "in a bucket" "a store that has a bucket cannot be mounted without it"
+mount_is_refused "$etcd,$signed,chunks=$server/bucket" "another bucket" "a store cannot be mounted with a different bucket"
 
 AWS_ACCESS_KEY_ID=temporary AWS_SECRET_ACCESS_KEY=secret/of+s3 AWS_SESSION_TOKEN=secret-token \
   AWS_REGION=eu-test-1 mount_host b "$chunks,garbage_delay=3" || exit 1
 echo 3 503 SlowDown >"$work/fault"
-passes "a long value is written, though uploads fail at first" cp "$work/long" "$work/a/long"
-is "$(grep -c ' 503$' "$etcd_dir/s3.log")" 3 "three did"
-passes "a host with a session token reads it" cmp "$work/long" "$work/b/long"
-passes "the pieces are below the store's identity" \
+passes "a large value is written although the first uploads fail" cp "$work/long" "$work/a/long"
+is "$(grep -c ' 503$' "$etcd_dir/s3.log")" 3 "exactly three S3 requests failed with status 503"
+passes "a host that uses an S3 session token reads the large value" cmp "$work/long" "$work/b/long"
+passes "blobs are stored in a folder named after the store ID" \
   test -d "$work/s3/bucket/a/folder/$(host_status a .store_id)"
 
 echo 1000 403 QuotaExceeded >"$work/fault"
 has "$(cp "$work/long" "$work/b/more" 2>&1)" "No space left" "a full bucket gives ENOSPC"
-is "$({ shown_by_host a && shown_by_host b; } | grep -c 'secret[-/]')" 0 "no secret is shown"
+is "$({ shown_by_host a && shown_by_host b; } | grep -c 'secret[-/]')" 0 "no output reveals the S3 secret or token"
 
 kill_host a
 expire_host a || exit 1
 within 120 grep -q '^GET .*?marker=.* 200$' "$etcd_dir/s3.log"
-is $? 0 "the pieces of a host that died are listed, page by page"
+is $? 0 "the blobs of a dead host are listed with pagination"
 only_marker_is_left() { [ "$(count_objects)" = 1 ]; }
 rm -f "$work/b/long" "$work/b/more"
 within 120 only_marker_is_left
-is $? 0 "the pieces of a removed value are deleted"
-is "$(grep -E '^(GET|DELETE) .* 403$' "$etcd_dir/s3.log")" "" "no signature was rejected"
+is $? 0 "the blobs of a deleted value are removed from the bucket"
+is "$(grep -E '^(GET|DELETE) .* 403$' "$etcd_dir/s3.log")" "" "the object store rejected no request signature"
 unmount_host b
 finish

@@ -43,12 +43,12 @@ survives() { # FAULT REMEDY NAME
   leader=$(etcd_leader) before=$(acknowledged)
   "$1" "$leader" || exit 1
   within 120 has_acknowledged $(($(acknowledged) + 5))
-  is $? 0 "writes go on when the leader $3"
+  is $? 0 "writes continue when the etcd leader $3"
   diag "the longest pause: $(longest_pause "$before") ms"
-  is "$(echo "$3" >"$work/a/key" && cat "$work/b/key")" "$3" "and the other host sees them"
+  is "$(echo "$3" >"$work/a/key" && cat "$work/b/key")" "$3" "another host sees new writes after the leader $3"
   "$2" "$leader"
   within 120 is_at_leader
-  is $? 0 "the member is taken back"
+  is $? 0 "the mount uses all members again after the leader $3 and recovers"
 }
 
 cut_from_hosts() { ip rule add pref 1 dport "2379$1" blackhole; }
@@ -56,26 +56,26 @@ cut_from_peers() {
   ip rule add pref 1 dport "2380$1" blackhole && ip rule add pref 1 sport "2380$1" blackhole &&
     ip rule add pref 1 uidrange "6000$1-6000$1" dport 23801-23803 blackhole
 }
-mend_network() { while ip rule del pref 1 2>/dev/null; do :; done; }
+restore_network() { while ip rule del pref 1 2>/dev/null; do :; done; }
 stop_member() { kill -TERM "$(server_pid "m$1")"; }
 
 append_lines &
 writer=$!
 within 120 has_acknowledged 2 && within 120 is_at_leader
-is $? 0 "requests go to the leader"
+is $? 0 "requests go to the etcd leader"
 survives kill_member restart_member "is killed"
 survives stop_member restart_member "shuts down"
-survives pause_member resume_member "stands still"
+survives pause_member resume_member "is paused"
 if [ -n "${OWN_NETWORK-}" ]; then
-  survives cut_from_hosts mend_network "is cut off from the hosts"
-  survives cut_from_peers mend_network "is cut off from its peers"
+  survives cut_from_hosts restore_network "is cut off from the hosts"
+  survives cut_from_peers restore_network "is cut off from its peers"
 else
-  skip "a member is cut off" "needs a network namespace with routing rules"
+  skip "writes continue when the etcd leader is cut off" "needs a network namespace with routing rules"
 fi
 touch "$work/stop"
 wait $writer
-is $? 0 "no write has failed"
-passes "each line is there once" cmp "$work/acknowledged" "$work/b/lines"
+is $? 0 "no write failed during the failovers"
+passes "each acknowledged append is stored exactly once" cmp "$work/acknowledged" "$work/b/lines"
 is "$(host_status a '.failovers > 0')" true "failovers are counted"
 unmount_host b
 
@@ -90,13 +90,13 @@ restore() {
     --data-dir "$etcd_dir/m$1" --initial-advertise-peer-urls "$(peer_url "$1")" \
     --initial-cluster "m1=$(peer_url 1),m2=$(peer_url 2),m3=$(peer_url 3)" &>/dev/null
 }
-gives_up() { # WHAT
+refuses_cluster() { # WHAT
   within 120 host_shows a '.last_fault | contains("wiped or restored")'
-  is $? 0 "status tells that etcd was $1"
-  has "$("$QUORUMFS" status "$work/a")" "To mend: unmount, and mount again" "and what to do"
-  passes "the cache is not served" not cat "$work/a/key"
-  passes "writes fail" not mkdir "$work/a/new"
-  has "$(cat "$work/a/.quorumfs/last-error")" "mount again" "last-error has the way out"
+  is $? 0 "status reports that etcd was $1"
+  has "$("$QUORUMFS" status "$work/a")" "To mend: unmount, and mount again" "status advises a remount after etcd was $1"
+  passes "cached values are not served after etcd was $1" not cat "$work/a/key"
+  passes "writes fail after etcd was $1" not mkdir "$work/a/new"
+  has "$(cat "$work/a/.quorumfs/last-error")" "mount again" "last-error advises a remount after etcd was $1"
   unmount_host a
 }
 
@@ -105,9 +105,9 @@ member_ctl "$(etcd_leader)" snapshot save "$work/snapshot" &>/dev/null || exit 1
 for value in {1..10}; do echo "$value" >"$work/a/key"; done
 cat "$work/a/key" >/dev/null
 replace_cluster restore
-gives_up restored
+refuses_cluster restored
 mount_host a || exit 1
-is "$(cat "$work/a/key")" saved "a new mount has the snapshot's values"
+is "$(cat "$work/a/key")" saved "a new mount sees the values of the restored etcd snapshot"
 replace_cluster true
-gives_up wiped
+refuses_cluster wiped
 finish

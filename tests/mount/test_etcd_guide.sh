@@ -9,7 +9,7 @@ fi
 guide=fs/doc/etcd.md
 if [ -z "${IN_NETWORK-}" ] || ! ip link add name switch up type bridge ||
   ! ip link add name trial type veth; then
-  skip "three machines" "no network of namespaces can be made here"
+  skip "the setup of three machines works" "cannot create a bridge between network namespaces"
   finish
 fi
 ip link set lo up

@@ -26,7 +26,7 @@ lose_member() { # NUMBER WHAT
   kill_member "$1"
   began=$(now_ms)
   within 120 writes h1
-  diag "writes go on $(($(now_ms) - began)) ms after the death of $2"
+  diag "writes resume $(($(now_ms) - began)) ms after the death of $2"
   restart_member "$1"
   recovers "the death of $2"
 }

@@ -52,8 +52,8 @@ read_20() { for _ in {1..20}; do read -r _ <"$1"; done; }
 
 start_etcd single && mount_host a && mount_host b "$allow_other" || exit 1
 mkdir -p "$work/a/1/2/3" && echo old >"$work/a/1/2/3/f"
-is "$(least_cost b open_once "$work/b/1/2/3/f")" 1 "an open costs one request at any depth"
-is "$(least_cost b write_once "$work/b/1/2/3/f")" 2 "echo > costs two"
+is "$(least_cost b open_once "$work/b/1/2/3/f")" 1 "an open costs one etcd request at any directory depth"
+is "$(least_cost b write_once "$work/b/1/2/3/f")" 2 "echo > costs two etcd requests"
 cases default
 unmount_host a
 unmount_host b
@@ -61,16 +61,16 @@ unmount_host b
 mount_host a read_leases && mount_host b "read_leases${allow_other:+,allow_other}" || exit 1
 within 120 takes_read_leases b
 is $? 0 "a host takes a read lease on each directory of a path that it reads often"
-cheap "a hot get under a read lease costs none" b 0 read_20 "$work/b/1/2/3/f"
+cheap "repeated reads under a read lease cost no etcd request" b 0 read_20 "$work/b/1/2/3/f"
 cases read_leases
 
 mount_host c stale_reads=3600000 || exit 1
-cheap "with stale_reads neither" c 0 read_20 "$work/c/1/2/3/f"
+cheap "repeated reads with stale_reads cost no etcd request" c 0 read_20 "$work/c/1/2/3/f"
 unmount_host c
 mount_host c stale_reads=500 && read_20 "$work/c/1/2/3/f" || exit 1
 echo new >"$work/a/1/2/3/g" && mv "$work/a/1/2/3/g" "$work/a/1/2/3/f"
 sleep 0.6
-is "$(cat "$work/c/1/2/3/f")" new "a stale read is no older than allowed"
+is "$(cat "$work/c/1/2/3/f")" new "a cached read is no older than stale_reads allows"
 unmount_host c
 
 # ---- a host is paused until its lease expires ----
@@ -100,20 +100,20 @@ kill -STOP "${host_pid[c]}"
 echo newer >"$work/a/1/2/3/f"
 mv "$work/a/moved" "$work/a/1/moved"
 exec 7<"$work/a/locked"
-passes "another host gets the lock of a sleeping one" flock 7
+passes "another host acquires the lock of a paused host" flock 7
 cat "$work/c/1/2/3/f" >"$work/read" &
 sleep 0.2
 kill -CONT "${host_pid[c]}"
 wait $!
-is "$(cat "$work/read")" newer "neither a sleeping host nor its kernel shows what it had"
+is "$(cat "$work/read")" newer "a resumed host does not serve stale data from its own or the kernel's cache"
 echo >&"${HOLDER[1]}"
 hear
 has "$heard" "Input/output error" "a read under a lost lock fails"
 hear
-has "$heard" "Input/output error" "so does a write"
+has "$heard" "Input/output error" "a write under a lost lock fails"
 hear
 is "$heard $(cat "$work/a/locked" "$work/a/1/moved" | xargs)" "released old old more" \
-  "after the release it writes again, to a file that has moved meanwhile"
+  "after unlocking, the resumed host appends to a file that was renamed during the pause"
 echo >&"${HOLDER[1]}"
 exec 7<&-
 

@@ -12,42 +12,43 @@ request_timeout_ms=30000
 anonymous=engine=etcd,endpoints=$etcd_endpoints,timeout=30000
 unset QUORUMFS_ETCD_PASSWORD
 
-mount_is_refused "$anonymous" "wants a login" "no user"
-mount_is_refused "$anonymous,user=alice" "password_file=" "no password"
-mount_is_refused "$anonymous,user=alice,password_file=$work/absent" "$work/absent" "no such file"
+mount_is_refused "$anonymous" "wants a login" "mount fails without a user if etcd requires a login"
+mount_is_refused "$anonymous,user=alice" "password_file=" "mount fails with a user but no password"
+mount_is_refused "$anonymous,user=alice,password_file=$work/absent" "$work/absent" \
+  "mount fails if the password file is missing"
 QUORUMFS_ETCD_PASSWORD=wrong mount_is_refused "$anonymous,user=alice" "wrong user name or password" \
-  "a wrong password"
+  "mount fails with a wrong password"
 
 mount_host a read_leases || exit 1
 QUORUMFS_ETCD_PASSWORD=secret-of-alice etcd_login=,user=alice mount_host b || exit 1
 is_shared() { # VALUE NAME: writes through host b, and checks that host a learns the value through its watch.
   is "$(echo "$1" >"$work/b/key" && cat "$work/a/key" "$work/a/key" | xargs)" "$1 $1" "$2"
 }
-is_shared 1 "the password comes from a file, or from the environment"
+is_shared 1 "the password can come from a file or from the environment"
 sleep 5
-is_shared 2 "tokens that have expired are renewed"
+is_shared 2 "expired authentication tokens are renewed"
 etcd_ctl role add another >/dev/null
-is_shared 3 "and those that a change of the roles has outdated"
+is_shared 3 "tokens invalidated by a role change are renewed"
 restart_member "$(etcd_leader)" || exit 1
 is_shared 4 "a new watch gets a valid token"
 
 etcd_ctl user revoke-role alice files >/dev/null
-mount_is_refused "$(etcd_options),timeout=30000" "no right" "a user without a role"
+mount_is_refused "$(etcd_options),timeout=30000" "no right" "mount fails for an etcd user without a role"
 blames_rights() { "$QUORUMFS" status "$work/b" | grep -q '^CANNOT WRITE: etcd refuses this host.*no right'; }
 within 180 blames_rights
-is $? 0 "a mount that loses its right says so, and does not blame the network"
+is $? 0 "status reports revoked etcd permissions instead of a network fault"
 etcd_ctl user grant-role alice files >/dev/null
 within 120 host_shows a .quorum && within 120 host_shows b .quorum
-is_shared 5 "the mounts go on when the role is back"
-is "$({ shown_by_host a && shown_by_host b; } | grep -c secret-of)" 0 "the password is shown nowhere"
+is_shared 5 "the mounts recover when the role is granted again"
+is "$({ shown_by_host a && shown_by_host b; } | grep -c secret-of)" 0 "no output reveals the password"
 unmount_host b
 
 for _ in {1..100}; do head -c 1M /dev/zero | etcd_ctl put ballast 2>&1 | grep -q "space exceeded" && break; done
 within 120 host_shows a .full
-is $? 0 "the alarm of a full etcd is seen"
+is $? 0 "the mount detects etcd's out-of-space alarm"
 mount_host b || exit 1
-is "$(cat "$work/b/key")" 5 "a full etcd is mounted and read"
-fails_with 1 "No space left" "and refuses writes" mkdir "$work/b/more"
+is "$(cat "$work/b/key")" 5 "a store in a full etcd can be mounted and read"
+fails_with 1 "No space left" "writes to a full etcd fail with ENOSPC" mkdir "$work/b/more"
 unmount_host a
 unmount_host b
 finish

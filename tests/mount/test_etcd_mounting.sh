@@ -8,51 +8,52 @@ export XDG_DATA_HOME=$work/data
 options=$(etcd_options),timeout=$request_timeout_ms,lease=3600
 note_daemon() { pid=$(status_number pid) && echo "$pid" >>"$work/pids"; }
 
-fails_with 2 "endpoints=" "no endpoints" "$QUORUMFS" mount -c -o engine=etcd "$work/none"
-fails_with 2 "does not apply" "nodes" "$QUORUMFS" mount -c -o "$options,nodes=3" "$work/none"
-fails_with 2 "there is no store" "existing" "$QUORUMFS" mount -c -o "$options,existing" "$work/none"
-fails_with 2 "there is no store" "a copy from no store" "$QUORUMFS" copy "$options" "store=$work/none"
-passes "make no mountpoint" test ! -e "$work/none"
+fails_with 2 "endpoints=" "engine=etcd without endpoints= is refused" "$QUORUMFS" mount -c -o engine=etcd "$work/none"
+fails_with 2 "does not apply" "nodes= is refused with engine=etcd" "$QUORUMFS" mount -c -o "$options,nodes=3" "$work/none"
+fails_with 2 "there is no store" "the option 'existing' fails if etcd has no store" \
+  "$QUORUMFS" mount -c -o "$options,existing" "$work/none"
+fails_with 2 "there is no store" "copy fails if etcd has no source store" "$QUORUMFS" copy "$options" "store=$work/none"
+passes "the refused commands create no directory" test ! -e "$work/none"
 
 said=$(cd "$work" && "$QUORUMFS" mount -o "$options,password_file=password" "$mnt" 2>&1)
 note_daemon
-has "$said" "new store in /quorumfs of etcd $etcd_endpoints" "mount names the store"
+has "$said" "new store in /quorumfs of etcd $etcd_endpoints" "mount prints the prefix and endpoints of the new store"
 is "$(sed -n 's/^warning: //p' <<<"$said")" "$(jq -r '.warning // ""' "$mnt/.quorumfs/status.json")" \
-  "and shows the warning about etcd's version"
-passes "the mount table has etcd and noatime" grep -q "^etcd $mnt fuse.quorumfs .*noatime" /proc/mounts
+  "mount prints the same warning about etcd's version as status.json"
+passes "the mount table shows the source etcd and noatime" grep -q "^etcd $mnt fuse.quorumfs .*noatime" /proc/mounts
 echo blue >"$mnt/colour"
-has "$("$QUORUMFS" mount --reuse -o "$options" "$mnt" 2>/dev/null)" "already mounted" "--reuse"
-fails_with 2 "already mounted" "is not for another prefix" \
+has "$("$QUORUMFS" mount --reuse -o "$options" "$mnt" 2>/dev/null)" "already mounted" "mount --reuse accepts the same store"
+fails_with 2 "already mounted" "mount --reuse refuses a mount of another prefix" \
   "$QUORUMFS" mount --reuse -o "$options,prefix=/quorumfs2" "$mnt"
 
 mkdir "$work/tmp"
 # shellcheck disable=SC2016
 is "$(TMPDIR=$work/tmp "$QUORUMFS" with -o "$options,existing" sh -c 'cd $QUORUMFS; cat colour; echo x >new')" \
-  blue "with mounts the store a second time"
-is "$(cat "$mnt/new" && ls -A "$work/tmp")" x "and removes its mountpoint, but no files"
+  blue "'quorumfs with' mounts the store a second time"
+is "$(cat "$mnt/new" && ls -A "$work/tmp")" x "'quorumfs with' removes its mount point and keeps the files"
 
 kill -STOP "$pid"
-fails_with 3 "kill -CONT $pid" "a stopped daemon is named" "$QUORUMFS" status "$mnt"
+fails_with 3 "kill -CONT $pid" "status reports a stopped daemon and how to resume it" "$QUORUMFS" status "$mnt"
 kill -KILL "$pid"
 within 60 has_ended "$pid"
 fails_with 3 "endpoints=$etcd_endpoints" "after kill -9 status says how to mount" "$QUORUMFS" status "$mnt"
-passes "a mount without options" "$QUORUMFS" mount "$mnt"
+passes "mount without options succeeds after kill -9" "$QUORUMFS" mount "$mnt"
 note_daemon
-is "$(cat "$mnt/colour")" blue "is of the same store"
+is "$(cat "$mnt/colour")" blue "mount without options mounts the same store again"
 again=$("$QUORUMFS" umount "$mnt")
-passes "umount says how to mount again" sh -c "${again#mount again with: }"
+passes "the mount command that umount prints succeeds" sh -c "${again#mount again with: }"
 note_daemon
-is "$(cat "$mnt/colour")" blue "the same store"
+is "$(cat "$mnt/colour")" blue "the mount command that umount prints mounts the same store"
 "$QUORUMFS" umount "$mnt" >/dev/null
 
-if needs_root "the helper of mount(8) takes a line of fstab"; then
+if needs_root "the mount(8) helper accepts fstab options"; then
   ln -s "$QUORUMFS" "$work/mount.fuse.quorumfs"
-  passes "the helper of mount(8) takes a line of fstab" \
+  passes "the mount(8) helper accepts fstab options" \
     "$work/mount.fuse.quorumfs" etcd "$mnt" -o "rw,$options,allow_other,_netdev,nofail"
   note_daemon
-  is "$(cat "$mnt/colour")" blue "and mounts the store"
+  is "$(cat "$mnt/colour")" blue "the mount(8) helper mounts the store"
   umount "$mnt"
-  passes "umount(8) ends the daemon" within 60 has_ended "$pid"
+  passes "umount(8) stops the daemon" within 60 has_ended "$pid"
 fi
 
 read -r -a command < <(sed -n 's/^ExecStart=[^ ]*//p' "$top/fs/dist/quorumfs@.service" |
@@ -60,6 +61,6 @@ read -r -a command < <(sed -n 's/^ExecStart=[^ ]*//p' "$top/fs/dist/quorumfs@.se
 "$QUORUMFS" "${command[@]}" 2>>"$work/log" &
 daemon=$!
 echo "$daemon" >>"$work/pids"
-passes "the command of the systemd unit mounts it" within 60 grep -qx blue "$mnt/colour"
-passes "no store was made on this machine" test ! -e "$XDG_DATA_HOME"
+passes "the command of the systemd unit mounts the store" within 60 grep -qx blue "$mnt/colour"
+passes "no local store was created" test ! -e "$XDG_DATA_HOME"
 finish

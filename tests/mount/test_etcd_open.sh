@@ -13,16 +13,16 @@ make_certificate bob
 certs=$work/other make_certificate alice
 
 # ---- endpoints and certificates ----
-mount_is_refused "$at=https://$etcd_host:1" "connection refused" "nobody listens"
-mount_is_refused "$at=${etcd_endpoints//https/http}" "https://" "http:// to a member with TLS"
-mount_is_refused "$at=$etcd_endpoints" "trusted authority" "no cacert="
-mount_is_refused "$good,cacert=$work/other/ca.crt" "trusted authority" "another authority"
-mount_is_refused "$good,cacert=$work/absent" "$work/absent" "cacert= names no file"
-mount_is_refused "$good,cacert=$certs/ca.key" "cacert=" "cacert= has no certificate"
-mount_is_refused "$at=$etcd_endpoints,$ca" "client certificate" "no client certificate"
-mount_is_refused "$good,$(identity "$work/other/alice")" "client certificate" "a forged one"
-mount_is_refused "$good,key=$certs/bob.key" "key=" "the key of another certificate"
-GIO_MODULE_DIR=$work/absent mount_is_refused "$good" glib-networking "GLib without TLS"
+mount_is_refused "$at=https://$etcd_host:1" "connection refused" "mount fails if nothing listens at the endpoint"
+mount_is_refused "$at=${etcd_endpoints//https/http}" "https://" "mount fails with http:// to a member that uses TLS"
+mount_is_refused "$at=$etcd_endpoints" "trusted authority" "mount fails without cacert= for a private CA"
+mount_is_refused "$good,cacert=$work/other/ca.crt" "trusted authority" "mount fails if cacert= names another CA"
+mount_is_refused "$good,cacert=$work/absent" "$work/absent" "mount fails if the cacert= file is missing"
+mount_is_refused "$good,cacert=$certs/ca.key" "cacert=" "mount fails if the cacert= file has no certificate"
+mount_is_refused "$at=$etcd_endpoints,$ca" "client certificate" "mount fails without a client certificate"
+mount_is_refused "$good,$(identity "$work/other/alice")" "client certificate" "mount fails with a forged client certificate"
+mount_is_refused "$good,key=$certs/bob.key" "key=" "mount fails if key= does not match the certificate"
+GIO_MODULE_DIR=$work/absent mount_is_refused "$good" glib-networking "mount fails if GLib has no TLS support"
 
 start_single() { # N CERTIFICATE: starts a cluster of one member.
   local etcd_flags=("${etcd_flags[@]}" --initial-cluster "m$1=$(peer_url "$1")"
@@ -31,58 +31,59 @@ start_single() { # N CERTIFICATE: starts a cluster of one member.
 }
 etcd_host=127.0.0.2 make_certificate elsewhere
 start_single 4 elsewhere && start_single 5 server && await_member 5 || exit 1
-mount_is_refused "$at=$(member_url 4)$etcd_login" "another host name" "a certificate of another host"
-mount_is_refused "$at=$(member_url 1)+$(member_url 5)$etcd_login" "different clusters" "two clusters"
+mount_is_refused "$at=$(member_url 4)$etcd_login" "another host name" "mount refuses a certificate for another host name"
+mount_is_refused "$at=$(member_url 1)+$(member_url 5)$etcd_login" "different clusters" \
+  "mount refuses endpoints of two different clusters"
 kill_member 4
 kill_member 5
 
 # ---- permissions and prefix ----
 etcd_ctl role grant-permission files --prefix read /shown/ >/dev/null
 etcd_ctl role grant-permission files --prefix readwrite /own/ >/dev/null
-mount_is_refused "$good,$(identity "$certs/bob")" "no right to the prefix" "an unknown user"
-mount_is_refused "$good,prefix=/other" "no right to the prefix /other/" "a prefix of others"
-mount_is_refused "$good,prefix=/shown" "read and write" "a prefix that is only to be read"
-is "$(etcd_ctl get --prefix '' --keys-only)" "" "none of these has written a key"
+mount_is_refused "$good,$(identity "$certs/bob")" "no right to the prefix" "mount fails for an unknown etcd user"
+mount_is_refused "$good,prefix=/other" "no right to the prefix /other/" "mount fails without permission for the prefix"
+mount_is_refused "$good,prefix=/shown" "read and write" "mount refuses a read-only prefix"
+is "$(etcd_ctl get --prefix '' --keys-only)" "" "the refused mounts wrote no key to etcd"
 etcd_ctl put /quorumfs-used/config x >/dev/null
-mount_is_refused "$good,prefix=/quorumfs-used" /quorumfs-used/config "a prefix with foreign keys"
+mount_is_refused "$good,prefix=/quorumfs-used" /quorumfs-used/config "mount refuses a prefix that has unrelated keys"
 etcd_ctl put /quorumfs-new/format "quorumfs 2 3f2b8c1e-5d47-4a90-b6e3-7c0d9a1f4e28" >/dev/null
-mount_is_refused "$good,prefix=/quorumfs-new" "another format" "a store of a later format"
+mount_is_refused "$good,prefix=/quorumfs-new" "another format" "mount refuses a store of a newer format"
 
 etcd_endpoints=https://$etcd_host:1+$etcd_endpoints mount_host a prefix=/own || exit 1
 is "$(echo blue >"$work/a/colour" && cat "$work/a/colour")" blue \
-  "rights to PREFIX/ are enough, and an endpoint may be down"
+  "mount needs permission only for PREFIX/, and tolerates an endpoint that is down"
 is "quorumfs 1 $(host_status a .store_id)" "$(etcd_ctl get /own/format --print-value-only)" \
-  "the store has a format and an identity"
+  "etcd has the format version and the ID of the store"
 within 60 host_shows a '.quota_bytes == 2147483648'
-is $? 0 "the quota is found over TLS"
+is $? 0 "the mount reads etcd's quota over TLS"
 is "$(host_status a '.warning // "" | contains("stale")')" \
   "$(host_status a '[.members[].version | values][0] | split(".") | map(tonumber) |
-     . < [3, 5, 28] or (. >= [3, 6] and . < [3, 6, 9])')" "an old etcd is warned about"
+     . < [3, 5, 28] or (. >= [3, 6] and . < [3, 6, 9])')" "status warns if the etcd version is too old"
 
 for file in crt key; do mv "$certs/alice.$file" "$work" && cp "$certs/bob.$file" "$certs/alice.$file"; done
 restart_member 3 && within 60 host_shows a '.members[3].fault | contains("no right")'
-is $? 0 "a new connection reads the certificate again"
+is $? 0 "a new connection reloads the client certificate"
 mv "$work"/alice.{crt,key} "$certs"
 
 # ---- loading of the etcd module ----
 libraries() { grep -oE 'quorumfs-etcd\.so|lib(curl|nghttp2|protobuf-c|giognutls)' | sort -u | xargs; }
 is "$(libraries <"/proc/${host_pid[a]}/maps")" \
-  "libcurl libgiognutls libnghttp2 libprotobuf-c quorumfs-etcd.so" "this mount has loaded the module"
+  "libcurl libgiognutls libnghttp2 libprotobuf-c quorumfs-etcd.so" "an etcd mount loads the etcd module"
 loaded=$(LD_DEBUG=files "$QUORUMFS" put "$work/a/colour" red 2>&1)
-has "$loaded" libglib "the dynamic linker tells what put loads"
-is "$(libraries <<<"$loaded")" "" "nothing of the module"
+has "$loaded" libglib "LD_DEBUG lists the libraries that put loads"
+is "$(libraries <<<"$loaded")" "" "put loads neither the etcd module nor its libraries"
 mount_store nodes=1 || exit 1
-is "$(libraries <"/proc/$daemon/maps")" "" "nor does an embedded mount"
+is "$(libraries <"/proc/$daemon/maps")" "" "an embedded mount loads neither the etcd module nor its libraries"
 unmount_store
 
 module=${QUORUMFS%/*}/quorumfs-etcd.so
 installed=$work/usr/lib/quorumfs/quorumfs-etcd.so
 install -D "$QUORUMFS" "$work/usr/bin/quorumfs"
 QUORUMFS=$work/usr/bin/quorumfs
-fails_with 1 "$installed" "a missing module is named" "$QUORUMFS" mount -f -o "$good" "$mnt"
+fails_with 1 "$installed" "mount reports the path of a missing etcd module" "$QUORUMFS" mount -f -o "$good" "$mnt"
 mkdir -p "${installed%/*}"
 perl -0777 -pe 's/[0-9a-f]{40}\0/"0" x 40 . "\0"/ge' "$module" >"$installed"
-fails_with 1 "another build" "one of another build is refused" "$QUORUMFS" mount -f -o "$good" "$mnt"
+fails_with 1 "another build" "mount refuses an etcd module from another build" "$QUORUMFS" mount -f -o "$good" "$mnt"
 cp "$module" "$installed"
 mount_host b prefix=/own || exit 1
 is "$(cat "$work/b/colour")" red "the installed program finds the installed module"

@@ -15,7 +15,7 @@ says() { # EXIT-STATUS WORDS MOUNT
   "$QUORUMFS" status "$3" >"$work/status" 2>&1
   [ $? -eq "$1" ] && grep -qF "$2" "$work/status"
 }
-comes_to() { # EXIT-STATUS WORDS [MOUNT]
+expect_status() { # EXIT-STATUS WORDS [MOUNT]
   local name="status exits with $1: $2"
   if within 120 says "$1" "$2" "${3:-$a}"; then ok "$name"; else not_ok "$name" "$(cat "$work/status")"; fi
 }
@@ -24,15 +24,15 @@ names_leader() {
 }
 
 echo blue >"$a/colour"
-comes_to 0 "HEALTHY: 3 of 3 etcd members serve; 2 hosts have the store mounted"
-has "$(cat "$work/status")" "$HOSTNAME:$a (this one)" "it names this host"
-is "$(json '.hosts[] | select(.this | not).name')" "$HOSTNAME:$work/b" "and the other one"
+expect_status 0 "HEALTHY: 3 of 3 etcd members serve; 2 hosts have the store mounted"
+has "$(cat "$work/status")" "$HOSTNAME:$a (this one)" "status lists this host"
+is "$(json '.hosts[] | select(.this | not).name')" "$HOSTNAME:$work/b" "status lists the other host"
 within 60 names_leader
-is $? 0 "and the leader"
+is $? 0 "status identifies the etcd leader"
 is "$(json '[.lease_left_ms, .write_us, .db_bytes, .revision, .requests] | all(. > 0)')" true \
-  "it has lease, latency and size"
-is "$(json .quota_bytes) $(metric etcd_quota_bytes)" "33554432 33554432" "and the quota"
-is "$(grep -ciF -e node -e replica -e "$s3_secret" "$work/status")" 0 "and neither nodes nor secrets"
+  "status reports the lease, latency, database size, revision and request count"
+is "$(json .quota_bytes) $(metric etcd_quota_bytes)" "33554432 33554432" "status and metrics report etcd's quota"
+is "$(grep -ciF -e node -e replica -e "$s3_secret" "$work/status")" 0 "status mentions no nodes, replicas or secrets"
 top_shows_all() { # The caller retries, because a member that answers late is briefly shown as failed.
   "$QUORUMFS" top -n 1 -d 0.1 "$a" >"$work/top"
   [ "$(grep -cE "^(leader|follower) .*$etcd_host|$HOSTNAME:|% of its quota" "$work/top")" = 6 ]
@@ -42,46 +42,46 @@ is $? 0 "top shows members, hosts and the quota"
 mapfile -t names < <(sed '1,/name: quorumfs-etcd/d' "$top/fs/dist/monitoring/alerts.yml" |
   grep -oE 'quorumfs_\w+' | sort -u)
 for name in "${names[@]}"; do
-  passes "the alerts find $name" grep -q "^${name}[ {]" "$a/.quorumfs/metrics"
+  passes "the metric $name, which an alert uses, exists" grep -q "^${name}[ {]" "$a/.quorumfs/metrics"
 done
 
 for command in nodes scrub repair partition; do
-  fails_with 1 "does not apply" "$command does not apply" "$QUORUMFS" $command "$a"
+  fails_with 1 "does not apply" "$command is refused for a store in etcd" "$QUORUMFS" $command "$a"
 done
-fails_with 1 '"unsupported"' "scripts get a code for that" "$QUORUMFS" nodes --json "$a" 1 down
-fails_with 1 "not supported" "the files refuse it, too" bash -c "echo now >$a/.quorumfs/scrub"
-has "$(cat "$a/.quorumfs/last-error")" "does not apply" "and last-error says why"
-fails_with 1 "not supported" "no snapshot is made" mkdir "$a/.quorumfs/snapshots/monday"
-has "$(cat "$a/.quorumfs/last-error")" "keeps no past" "and last-error says why not"
-fails_with 2 "not supported" "no moment is listed" ls "$a/.quorumfs/at"
-fails_with 1 "keeps no past" "undelete says so in one line" "$QUORUMFS" undelete "$a/colour"
-fails_with 1 "keeps no past" "and gc --past" "$QUORUMFS" gc --past "$a"
-fails_with 2 "No such file" "no node has keys" ls "$a/.quorumfs/nodes/1/keys"
-fails_with 1 "not supported" "no replicas are named" getfattr -n user.quorumfs.replicas "$a/colour"
+fails_with 1 '"unsupported"' "nodes --json reports the error code 'unsupported'" "$QUORUMFS" nodes --json "$a" 1 down
+fails_with 1 "not supported" "writing to .quorumfs/scrub is refused" bash -c "echo now >$a/.quorumfs/scrub"
+has "$(cat "$a/.quorumfs/last-error")" "does not apply" "last-error says that scrub does not apply to etcd"
+fails_with 1 "not supported" "creating a snapshot is refused for a store in etcd" mkdir "$a/.quorumfs/snapshots/monday"
+has "$(cat "$a/.quorumfs/last-error")" "keeps no past" "last-error says that a store in etcd keeps no history"
+fails_with 2 "not supported" "listing automatic snapshots is refused for a store in etcd" ls "$a/.quorumfs/at"
+fails_with 1 "keeps no past" "undelete says that a store in etcd keeps no history" "$QUORUMFS" undelete "$a/colour"
+fails_with 1 "keeps no past" "gc of the history says that a store in etcd keeps none" "$QUORUMFS" gc --past "$a"
+fails_with 2 "No such file" "a store in etcd has no per-node key listing" ls "$a/.quorumfs/nodes/1/keys"
+fails_with 1 "not supported" "a store in etcd has no replicas xattr" getfattr -n user.quorumfs.replicas "$a/colour"
 
 "$QUORUMFS" delete -q -t 9 "$a/deleted"
-is "$("$QUORUMFS" put -t 5 "$work/b/deleted" old)" "superseded by 9" "a delete is remembered"
-is "$("$QUORUMFS" gc "$a")" "1 deletes forgotten" "until gc"
-is "$("$QUORUMFS" put -t 5 "$work/b/deleted" old)" applied "has forgotten it"
+is "$("$QUORUMFS" put -t 5 "$work/b/deleted" old)" "superseded by 9" "a tombstone supersedes an older put from another host"
+is "$("$QUORUMFS" gc "$a")" "1 deletes forgotten" "gc purges the tombstone"
+is "$("$QUORUMFS" put -t 5 "$work/b/deleted" old)" applied "the older put is applied after the tombstone is purged"
 
 random_bytes 1000000 >"$work/long"
 mount_host hasty timeout=10000,compact=0 || exit 1
 kill_s3
-fails_with 1 "object store" "a long value needs the object store" \
+fails_with 1 "object store" "put of a large value fails while the object store is down" \
   "$QUORUMFS" put "$work/hasty/long" - <"$work/long"
-fails_with 1 "Input/output error" "write(2) fails with EIO then" \
+fails_with 1 "Input/output error" "a large write(2) fails with EIO while the object store is down" \
   dd if="$work/long" of="$work/hasty/long" bs=1M status=none
-comes_to 2 "the object store fails" "$work/hasty"
+expect_status 2 "the object store fails" "$work/hasty"
 plain=$(etcd_options),timeout=10000
 start_s3 tls || exit 1
-mount_is_refused "$plain" s3+https "http:// to an object store with TLS"
+mount_is_refused "$plain" s3+https "mount fails with http:// to an object store that uses TLS"
 kill_s3 && start_s3 || exit 1
-passes "which returns" within 60 cp "$work/long" "$work/hasty/long"
-comes_to 0 HEALTHY "$work/hasty"
+passes "large writes succeed when the object store is back" within 60 cp "$work/long" "$work/hasty/long"
+expect_status 0 HEALTHY "$work/hasty"
 
 etcd_endpoints=$(member_url 1) mount_host lonely compact=0 || exit 1
-comes_to 0 "the cluster has 3 members, and this mount can use only the 1 in" "$work/lonely"
-is "$(json '.warning // "" | contains("members")')" false "a mount that knows all is not warned"
+expect_status 0 "the cluster has 3 members, and this mount can use only the 1 in" "$work/lonely"
+is "$(json '.warning // "" | contains("members")')" false "a mount that has the endpoints of all members gets no warning"
 unmount_host lonely
 
 revision=$(etcd_ctl get none -w json | jq .header.revision)
@@ -91,42 +91,43 @@ is_compacted
 is $? 1 "with compact=0 etcd keeps its old revisions"
 mount_host tidy prefix=/tidy,compact=1 || exit 1
 within 60 is_compacted
-is $? 0 "with compact=1 a mount removes them"
+is $? 0 "with compact=1 a mount compacts etcd's old revisions"
 unmount_host tidy
 etcd_ctl del --prefix /tidy/ >/dev/null
 
-fails_with 1 "long: File too large (a file stores 8 MiB at most, unless" "put of too much says why" \
+fails_with 1 "long: File too large (a file stores 8 MiB at most, unless" "put reports the 8 MiB limit without an object store" \
   "$QUORUMFS" put "$small/long" - < <(random_bytes 20M)
 random_bytes 9M >"$work/9"
-fails_with 1 "File too large" "write(2) fails with EFBIG" \
+fails_with 1 "File too large" "write(2) beyond 8 MiB fails with EFBIG without an object store" \
   dd if="$work/9" of="$small/written" bs=1M status=none
-passes "and last-error names the option" grep -q "'written'.*chunks=" "$small/.quorumfs/last-error"
+passes "last-error names the option that lifts the size limit" grep -q "'written'.*chunks=" "$small/.quorumfs/last-error"
 mount_host large prefix=/small,compact=0 && cp "$work/long" "$work/large/late" || exit 1
-fails_with 1 "Input/output error" "another host has added an object store" cp "$small/late" /dev/null
-comes_to 2 "mount with the chunks= of the other hosts" "$small"
+fails_with 1 "Input/output error" "a host without the object store cannot read a value that is stored there" \
+  cp "$small/late" /dev/null
+expect_status 2 "mount with the chunks= of the other hosts" "$small"
 unmount_host large
 unmount_host small
 etcd_ctl del --prefix /small/ >/dev/null
 
 for _ in {1..100}; do etcd_ctl put ballast <"$work/long" 2>&1 | grep -q "space exceeded" && break; done
 fails_with 1 "No space left" "at etcd's quota writes fail" bash -c "echo red >>$a/colour"
-has "$(cat "$a/.quorumfs/last-error")" "etcdctl alarm disarm" "last-error has the way out"
-is "$(cat "$work/b/colour")" blue "reads go on"
-comes_to 2 "CANNOT WRITE: etcd has reached its quota"
-passes "the recipe of status works" env ETCDCTL_ENDPOINTS="$(member_url 1)" \
+has "$(cat "$a/.quorumfs/last-error")" "etcdctl alarm disarm" "last-error explains how to clear etcd's quota alarm"
+is "$(cat "$work/b/colour")" blue "reads succeed at etcd's quota"
+expect_status 2 "CANNOT WRITE: etcd has reached its quota"
+passes "the etcdctl commands that status suggests succeed" env ETCDCTL_ENDPOINTS="$(member_url 1)" \
   ETCDCTL_COMMAND_TIMEOUT=60s sh -c "$(json '.remedies[] | select(startswith("etcdctl"))')"
-comes_to 0 HEALTHY
-passes "writes go on" bash -c "echo red >$a/colour"
+expect_status 0 HEALTHY
+passes "writes succeed after the quota alarm is cleared" bash -c "echo red >$a/colour"
 
 kill_member 1
-comes_to 1 "DEGRADED: 1 of 3 etcd members does not serve"
-is "$(metric 'etcd_member_up{.*:23791"}')" 0 "the metrics say which"
+expect_status 1 "DEGRADED: 1 of 3 etcd members does not serve"
+is "$(metric 'etcd_member_up{.*:23791"}')" 0 "the metrics show which member is down"
 kill_member 2
-comes_to 2 "CANNOT WRITE"
-comes_to 2 "let the member at $(member_url 3), which runs, reach the others"
-fails_with 1 "etcd" "put says who is missing" "$QUORUMFS" put "$work/hasty/colour" x
-passes "umount needs no etcd" "$QUORUMFS" umount "$work/hasty"
+expect_status 2 "CANNOT WRITE"
+expect_status 2 "let the member at $(member_url 3), which runs, reach the others"
+fails_with 1 "etcd" "put names etcd as the cause when etcd has no quorum" "$QUORUMFS" put "$work/hasty/colour" x
+passes "umount succeeds when etcd has no quorum" "$QUORUMFS" umount "$work/hasty"
 start_member 1
 start_member 2
-comes_to 0 HEALTHY
+expect_status 0 HEALTHY
 finish

@@ -17,14 +17,14 @@ random_bytes 8M >"$work/8"
 
 # ---- without an object store ----
 mount_host a $options || exit 1
-passes "8 MiB stay in etcd" cp "$work/8" "$a/in-etcd"
-fails_with 1 "File too large" "one more piece does not" \
+passes "a file of 8 MiB is stored without an object store" cp "$work/8" "$a/in-etcd"
+fails_with 1 "File too large" "a file cannot grow beyond 8 MiB without an object store" \
   dd if="$work/8" of="$a/in-etcd" bs=1M count=1 oflag=append conv=notrunc status=none
-eventually "they are pieces" not has_no_keys data/p
+eventually "without an object store, blobs are stored in etcd" not has_no_keys data/p
 unmount_host a
 
 start_s3 && mount_host b $options && mount_host a $options || exit 1
-passes "a store that gets a bucket keeps its pieces in etcd" cmp "$work/8" "$b/in-etcd"
+passes "blobs in etcd stay readable after a bucket is added" cmp "$work/8" "$b/in-etcd"
 rm "$b/in-etcd"
 empty=$(count_objects)
 
@@ -56,11 +56,11 @@ for turn in range(40):
             assert start - 65536 <= os.lseek(reader, start - REGION // 2, os.SEEK_DATA) <= first, turn
             assert start + 4 * NEAR > os.lseek(reader, first, os.SEEK_HOLE) > first, turn
 END
-passes "writes, holes and cuts across regions read the same on the other host" \
+passes "writes, holes and truncations across region boundaries are visible on the other host" \
   python3 "$work/borders.py" "$work/model" "$a/borders" "$b/borders"
 rm "$a/borders" "$work/model"
-eventually "the pieces of removed values leave the bucket" has_objects "$empty"
-eventually "and etcd" has_no_keys data/p
+eventually "the blobs of deleted values are removed from the bucket" has_objects "$empty"
+eventually "the blobs of deleted values are removed from etcd" has_no_keys data/p
 
 # ---- a writer dies ----
 echo old >"$a/big"
@@ -69,18 +69,18 @@ mkfifo "$work/input"
 "$QUORUMFS" put "$a/big" - <"$work/input" 2>/dev/null &
 exec 5>"$work/input"
 for ((i = 0; i < half; i += 8)); do cat "$work/8"; done >&5
-eventually "half of a long put is in the bucket" has_more_objects $((empty + half / 2))
-is "$(cat "$b/big")" old "another host reads the old value meanwhile"
+eventually "an unfinished large put uploads blobs to the bucket" has_more_objects $((empty + half / 2))
+is "$(cat "$b/big")" old "another host reads the old value during an unfinished put"
 kill_host a
 expire_host a || exit 1
 killed_ms=$(now_ms)
 exec 5>&-
 wait $!
-is $? 1 "the put fails with its host"
-is "$(cat "$b/big")" old "the old value stays"
-eventually "the other host collects the pieces" has_objects "$empty"
+is $? 1 "the put fails when its host is killed"
+is "$(cat "$b/big")" old "the old value survives the interrupted put"
+eventually "the other host collects the blobs of the interrupted put" has_objects "$empty"
 diag "$half MiB were gone $(($(now_ms) - killed_ms)) ms after the kill"
-eventually "and their map" has_no_keys data/r
+eventually "the other host collects the blob index of the interrupted put" has_no_keys data/r
 fusermount3 -uz "$a"
 mount_host a $options || exit 1
 
@@ -93,22 +93,22 @@ eventually "a reader pins the version that another host replaces" not has_no_key
 "$QUORUMFS" gc "$a" >/dev/null
 cat <&5 >>"$work/read"
 exec 5<&-
-passes "and reads it to its end after a collection" cmp "$work/8" "$work/read"
+passes "the reader finishes the pinned version after gc" cmp "$work/8" "$work/read"
 is "$(cat "$b/big")" new "the next reader gets the new value"
-eventually "then the pieces go" has_objects "$empty"
+eventually "the blobs of the pinned version are removed after the reader closes it" has_objects "$empty"
 
 # ---- damage ----
 head -c 200000 "$work/8" | "$QUORUMFS" put "$a/rots" - >/dev/null
 piece=$(find_objects -size +100k)
 printf rottenrotten | dd of="$piece" bs=1 seek=70000 conv=notrunc status=none
-fails_with 1 "Input/output error" "a rotten piece is an error" cp "$b/rots" /dev/null
-has "$(cat "$b/.quorumfs/last-error")" "is damaged" "last-error says so"
+fails_with 1 "Input/output error" "reading a corrupt blob fails with EIO" cp "$b/rots" /dev/null
+has "$(cat "$b/.quorumfs/last-error")" "is damaged" "last-error reports the corrupt blob"
 remove_object "$piece"
-fails_with 1 "Input/output error" "so is a missing one" cp "$b/rots" /dev/null
-has "$(cat "$b/.quorumfs/last-error")" "is missing" "last-error says that, too"
-has "$("$QUORUMFS" status "$b")" "DEGRADED: pieces of long values were missing" "and so does status"
+fails_with 1 "Input/output error" "reading a missing blob fails with EIO" cp "$b/rots" /dev/null
+has "$(cat "$b/.quorumfs/last-error")" "is missing" "last-error reports the missing blob"
+has "$("$QUORUMFS" status "$b")" "DEGRADED: pieces of long values were missing" "status reports the missing blob"
 echo fine >"$b/rots"
-is "$(cat "$a/rots")" fine "such a value can be replaced"
+is "$(cat "$a/rots")" fine "a value with a missing blob can be overwritten"
 unmount_host a
 unmount_host b
 finish

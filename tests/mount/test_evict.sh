@@ -27,9 +27,10 @@ export keys
 passes "all keys are written" write_all first
 within 60 is_settled
 remember_owners
-fails_with 1 "in use; take it down first" "a node that is up is not evicted" "$QUORUMFS" nodes "$mnt" 2 evict
-fails_with 1 "Device or resource busy" "nor through its file" bash -c "echo evict >'$mnt/.quorumfs/nodes/2/state'"
-is "$(state 2)" up "it stays up"
+fails_with 1 "in use; take it down first" "evicting a node that is up is refused" "$QUORUMFS" nodes "$mnt" 2 evict
+fails_with 1 "Device or resource busy" "evicting a node that is up through its state file is refused" \
+  bash -c "echo evict >'$mnt/.quorumfs/nodes/2/state'"
+is "$(state 2)" up "the node stays up after the refused evictions"
 
 # Two of five node directories are lost at once. Some writes are not yet durable, because a third node receives them slowly.
 echo 600000 >"$mnt/.quorumfs/nodes/5/delay"
@@ -38,33 +39,38 @@ kill_daemon
 rm -rf "$store/node-1" "$store/node-2"
 mount_store || exit 1
 count_reads second
-passes "keys whose newest version may be lost are refused ($refused)" test "$refused" -ge 1
-is "$wrong $((good + refused))" "0 $keys" "the others read right"
+passes "reads fail for keys whose newest version may be lost ($refused)" test "$refused" -ge 1
+is "$wrong $((good + refused))" "0 $keys" "all other keys have their newest value"
 output=$("$QUORUMFS" status "$mnt")
-is $? 2 "status exits as where nothing can be written"
-has "$output" "CANNOT WRITE: some files cannot be read or written until nodes 1 and 2 return with their files" "it says so"
-has "$(cat "$mnt/.quorumfs/metrics")" "quorumfs_health 2" "and so do the metrics"
+is $? 2 "status exits with 2 while some keys are unavailable"
+has "$output" "CANNOT WRITE: some files cannot be read or written until nodes 1 and 2 return with their files" \
+  "status names the nodes that the unavailable keys need"
+has "$(cat "$mnt/.quorumfs/metrics")" "quorumfs_health 2" "the health metric is 2 while some keys are unavailable"
 before=$refused
-passes "the first one is evicted" "$QUORUMFS" nodes "$mnt" 1 evict
-is "$(state 1)" evicted "its state"
+passes "the first lost node can be evicted" "$QUORUMFS" nodes "$mnt" 1 evict
+is "$(state 1)" evicted "the state of the node is 'evicted'"
 count_reads second
-is "$refused" "$before" "the other one may still return: its keys stay refused"
-passes "the second one is evicted" "$QUORUMFS" nodes "$mnt" 2 evict
+is "$refused" "$before" "the keys stay unavailable while the second lost node may still return"
+passes "the second lost node can be evicted" "$QUORUMFS" nodes "$mnt" 2 evict
 count_reads first second
-is "$good $refused $wrong" "$keys 0 0" "then every key reads"
-passes "and writes" write_all third
-has "$("$QUORUMFS" status "$mnt")" "when nodes 1 and 2 were given up" "what may be lost is told"
-passes "until somebody has seen it" bash -c "echo seen >'$mnt/.quorumfs/status'"
-passes "and no longer" not grep -q "may be missing" "$mnt/.quorumfs/status"
-has "$("$QUORUMFS" nodes "$mnt")" evicted "nodes shows it"
+is "$good $refused $wrong" "$keys 0 0" "every key can be read after both lost nodes are evicted"
+passes "every key can be written after both lost nodes are evicted" write_all third
+has "$("$QUORUMFS" status "$mnt")" "when nodes 1 and 2 were given up" "status warns that the evictions may have lost data"
+passes "writing 'seen' to the status file acknowledges the data loss warning" bash -c "echo seen >'$mnt/.quorumfs/status'"
+passes "the data loss warning is gone after it is acknowledged" not grep -q "may be missing" "$mnt/.quorumfs/status"
+has "$("$QUORUMFS" nodes "$mnt")" evicted "quorumfs nodes shows the evicted state"
 set_state 1 up
 set_state 2 up
-if within 60 is_up 1 && within 60 is_up 2; then ok "both return"; else not_ok "both return" "$(state 1) $(state 2)"; fi
+if within 60 is_up 1 && within 60 is_up 2; then
+  ok "both evicted nodes rejoin"
+else
+  not_ok "both evicted nodes rejoin" "$(state 1) $(state 2)"
+fi
 within 60 is_settled
-agreement 3 "all owners hold the same rows"
+agreement 3 "all replicas have the same rows"
 set_state 3 down && set_state 4 down
 count_reads third
-is "$good" "$keys" "and any two others may be down"
+is "$good" "$keys" "after the rebuild, all keys can be read with two other nodes down"
 set_state 3 up && set_state 4 up
 within 60 is_up 3 && within 60 is_up 4
 within 60 is_settled
@@ -74,25 +80,30 @@ set_state 5 down
 cp -a "$store/node-5" "$work/copy"
 passes "keys are deleted with a node down" bash -c "rm '$mnt'/key*"
 within 60 is_settled
-fails_with 1 "node 5" "collecting waits for it" "$QUORUMFS" gc "$mnt"
-passes "it is evicted" "$QUORUMFS" nodes "$mnt" 5 evict
+fails_with 1 "node 5" "gc waits for the node that is down" "$QUORUMFS" gc "$mnt"
+passes "the node that is down can be evicted" "$QUORUMFS" nodes "$mnt" 5 evict
 within 60 bash -c "[ \"\$(sed -n 's/^  \"gc_running\" : \\([a-z]*\\),*\$/\\1/p' '$mnt/.quorumfs/status.json')\" = false ]"
-passes "collecting goes on" "$QUORUMFS" gc "$mnt"
+passes "gc succeeds after the eviction" "$QUORUMFS" gc "$mnt"
 left=0
 for node in 1 2 3 4; do left=$((left + $(sql "$node" "select count(*) from record where kind = 0 and substr(dir, 1, 1) <> '/'"))); done
 is "$left" 0 "no tombstone is left"
 rm -rf "$store/node-5" && cp -a "$work/copy" "$store/node-5"
 unmount_store
 mount_store || exit 1
-if within 60 is_up 5; then ok "with its old files it returns at the next mount"; else not_ok "it returns" "$(state 5)"; fi
+if within 60 is_up 5; then
+  ok "an evicted node with its old files rejoins at the next mount"
+else
+  not_ok "an evicted node with its old files rejoins at the next mount" "$(state 5)"
+fi
 within 60 is_settled
-is "$(find "$mnt" -mindepth 1 | wc -l)" 0 "nothing comes back"
+is "$(find "$mnt" -mindepth 1 | wc -l)" 0 "the old files of the evicted node resurrect no deleted key"
 set_state 1 down && set_state 2 down
-is "$(find "$mnt" -mindepth 1 | wc -l)" 0 "not with others down either"
-fails_with 1 "No such file" "not for cat" cat "$mnt/key7"
+is "$(find "$mnt" -mindepth 1 | wc -l)" 0 "no deleted key is listed when two other nodes are down"
+fails_with 1 "No such file" "a deleted key cannot be read when two other nodes are down" cat "$mnt/key7"
 set_state 3 crash && set_state 4 down && set_state 5 down
-fails_with 1 "no other node that has data is up" "the last one is not evicted" "$QUORUMFS" nodes "$mnt" 5 evict
-is "$(state 5)" down "it stays down"
+fails_with 1 "no other node that has data is up" "evicting a node is refused when no other node is up" \
+  "$QUORUMFS" nodes "$mnt" 5 evict
+is "$(state 5)" down "the node stays down after the refused eviction"
 
 # A majority of the node directories is lost, so the remaining nodes cannot start without an eviction.
 for i in 1 2 3 4 5; do set_state "$i" up; done
@@ -103,16 +114,17 @@ big_all() {
   local i
   for ((i = 0; i < 30; i++)); do cp "$work/big" "$mnt/new$i" && mv "$mnt/new$i" "$mnt/big$i" || return 1; done
 }
-passes "large ones, too" big_all
+passes "large files are written" big_all
 within 60 is_settled
 unmount_store
 rm -rf "$store/node-1" "$store/node-2" "$store/node-3"
 mount_store || exit 1
-fails_with 1 "Host is down" "nothing is read" cat "$mnt/key1"
-has "$(cat "$mnt/.quorumfs/status")" "3 replicas of each key, 2 acknowledge a write" "status knows the store's numbers all the same"
+fails_with 1 "Host is down" "reads fail when three of five node directories are lost" cat "$mnt/key1"
+has "$(cat "$mnt/.quorumfs/status")" "3 replicas of each key, 2 acknowledge a write" \
+  "status shows the replica count and write quorum with three nodes lost"
 day_before=$(date +%F)
 for i in 1 2 3; do passes "node $i is evicted" "$QUORUMFS" nodes "$mnt" "$i" evict; done
-fails_with 1 "Host is down" "two of five are no majority for writes" bash -c "echo x >'$mnt/key1'"
+fails_with 1 "Host is down" "writes fail with only two of five nodes up" bash -c "echo x >'$mnt/key1'"
 for i in 1 2 3; do set_state "$i" up; done
 for i in 1 2 3; do
   if within 60 is_up "$i"; then ok "node $i returns empty"; else not_ok "node $i returns empty" "$(state "$i")"; fi
@@ -140,28 +152,29 @@ for ((i = 0; i < 30; i++)); do
 done
 is "$wrong" 0 "every key that is left has its value"
 output=$("$QUORUMFS" status "$mnt")
-is $? 1 "with all nodes up status still tells that data may be lost"
+is $? 1 "status still exits with 1 for possible data loss when all nodes are up"
 # The date may have changed during the test.
-has "${output//$day_before/$(date +%F)}" "files may be missing or old since $(date +%F), when nodes 1, 2 and 3 were given up" "since when, and with whom"
-passes "few are lost: $absent of $keys, $big of 30 large ones" test "$absent" -lt 20 -a "$big" -lt 12
-lost_told() { [ "$(status_number lost_values)" -ge 1 ] && grep -q 'big[0-9]*: its value was only at evicted nodes' "$work/log"; }
-passes "values whose data is lost are removed, counted and named in the log" within 60 lost_told
-passes "some are" test $((absent + big)) -ge 1
-passes "and all can be written" write_all fifth
+has "${output//$day_before/$(date +%F)}" "files may be missing or old since $(date +%F), when nodes 1, 2 and 3 were given up" \
+  "status gives the date of the possible loss and the evicted nodes"
+passes "few files are lost: $absent of $keys small ones, $big of 30 large ones" test "$absent" -lt 20 -a "$big" -lt 12
+loss_is_reported() { [ "$(status_number lost_values)" -ge 1 ] && grep -q 'big[0-9]*: its value was only at evicted nodes' "$work/log"; }
+passes "values whose data is lost are removed, counted and named in the log" within 60 loss_is_reported
+passes "at least one file was lost with the three nodes" test $((absent + big)) -ge 1
+passes "all keys can be written after the loss" write_all fifth
 within 60 is_settled
 set_state 4 down && set_state 5 down
 count_reads fifth
-is "$good" "$keys" "they are on the new nodes"
+is "$good" "$keys" "all keys can be read from the three rebuilt nodes alone"
 set_state 4 up && set_state 5 up
 within 60 is_up 4 && within 60 is_up 5
 unmount_store
 mount_store || exit 1
-has "$("$QUORUMFS" status "$mnt")" "nodes 1, 2 and 3 were given up" "the next mount tells of the loss, too"
-fails_with 1 "Invalid argument" "a wrong word does not end that" bash -c "echo now >'$mnt/.quorumfs/status'"
-passes "until somebody has seen it" bash -c "echo seen >'$mnt/.quorumfs/status'"
+has "$("$QUORUMFS" status "$mnt")" "nodes 1, 2 and 3 were given up" "the data loss warning survives a remount"
+fails_with 1 "Invalid argument" "the status file refuses a word other than 'seen'" bash -c "echo now >'$mnt/.quorumfs/status'"
+passes "the data loss warning can be acknowledged after a remount" bash -c "echo seen >'$mnt/.quorumfs/status'"
 is_healthy() { "$QUORUMFS" status "$mnt" >/dev/null; }
-passes "then the store is healthy" within 60 is_healthy
+passes "the store is healthy after the warning is acknowledged" within 60 is_healthy
 unmount_store
 mount_store || exit 1
-passes "and stays so" within 60 is_healthy
+passes "the store is still healthy after another remount" within 60 is_healthy
 finish

@@ -13,9 +13,9 @@ mount_store "$allow_other" || exit 1
 # report NAME: reports the result of the run whose output is in $work/NAME.
 report() {
   if grep -q 'no difference$' "$work/$1"; then
-    ok "$1: $(tail -n 1 "$work/$1")"
+    ok "random operations match the model ($1): $(tail -n 1 "$work/$1")"
   else
-    not_ok "$1: $(grep -a '^DIFFERENCE' "$work/$1" | cat -v)" "$(cat -v "$work/$1")"
+    not_ok "random operations match the model ($1): $(grep -a '^DIFFERENCE' "$work/$1" | cat -v)" "$(cat -v "$work/$1")"
   fi
 }
 run() { # NAME ARGUMENTS...
@@ -38,7 +38,7 @@ if [ "$(id -u)" -eq 0 ]; then
 fi
 for job in $(jobs -p); do [ "$job" = "$watchdog" ] || [ "$job" = "$daemon" ] || wait "$job"; done
 for name in chunks pages long; do report "$name"; done
-if [ "$(id -u)" -eq 0 ]; then report user; else skip user "only root can become somebody else"; fi
+if [ "$(id -u)" -eq 0 ]; then report user; else skip "random operations as another user" "only root can switch users"; fi
 
 # Each remount starts a new daemon. Its PID is recorded, so that the exit trap can stop it.
 cat >"$work/remount" <<END
@@ -61,9 +61,9 @@ END
 run mounts --seed $((seed + 4000)) --seeds $(((seeds + 1) / 2)) --remount "$work/remount"
 report mounts
 
-has_nodes "nodes fail and return" || finish
+has_nodes "random operations match the model while nodes fail and return" || finish
 run faults --seed $((seed + 5000)) --seeds "$seeds" --faults "$mnt"
 report faults
 within 30 is_settled
-agreement 3 "all owners hold the same rows"
+agreement 3 "all replicas have the same rows"
 finish

@@ -17,18 +17,18 @@ for ((i = 0; i < 200 && ${#theirs[@]} < 4; i++)); do
   echo old >"$mnt/key$i"
   if [ "$(owners "key$i")" = "1 2 3" ]; then theirs+=("key$i"); elif [ "${#others[@]}" -lt 8 ]; then others+=("key$i"); fi
 done
-passes "there are names that nodes 1, 2 and 3 own" test "${#theirs[@]}" -eq 4
-passes "settled" within 60 is_settled
+passes "four keys have nodes 1, 2 and 3 as their replicas" test "${#theirs[@]}" -eq 4
+passes "the initial writes become durable" within 60 is_settled
 
 more() { cp "$work/long" "$mnt/more$EPOCHREALTIME"; }
 more_and_failed() { more && is_failed "$1"; } # NODE
 for node in 1 2; do
   fill $node
-  passes "the disk of node $node is full: it fails" within 60 more_and_failed $node
-  passes "all is settled without it" within 60 is_settled
+  passes "node $node fails when its disk is full" within 60 more_and_failed $node
+  passes "writes become durable without node $node" within 60 is_settled
 done
 fill 3
-is "$(grep -cE '^[345] +up +yes' "$mnt/.quorumfs/status")" 3 "nodes 3, 4 and 5 are up, as more can't be done without"
+is "$(grep -cE '^[345] +up +yes' "$mnt/.quorumfs/status")" 3 "nodes 3, 4 and 5 stay up because the quorum needs them"
 
 put_all() { # FILE NAME...
   local file=$1 name
@@ -45,18 +45,19 @@ is_refused() { # FILE
   cat /dev/zero >>"$work/disk3/ballast" 2>/dev/null
   [[ $(cp "$1" "$mnt/new" 2>&1) == *"No space left on device" ]]
 }
-passes "no long value is written" within 60 is_refused "$work/long"
-passes "no short one is" within 60 is_refused "$work/short"
-is "$(cat "$mnt/${theirs[0]}")" old "what is there is read"
-passes "and can be deleted" rm "$mnt/${theirs[0]}"
+passes "a large write fails with ENOSPC when the third disk is full" within 60 is_refused "$work/long"
+passes "a small write fails with ENOSPC when the third disk is full" within 60 is_refused "$work/short"
+is "$(cat "$mnt/${theirs[0]}")" old "a file can be read with three disks full"
+passes "a file can be deleted with three disks full" rm "$mnt/${theirs[0]}"
 
 rm "$work/disk3/ballast"
-passes "when the third has room all is written" within 60 put_all "$work/long" "${theirs[@]}" "${others[@]}" 2>/dev/null
-passes "and read" read_all_as "$work/long" "${theirs[@]}" "${others[@]}"
+passes "writes succeed when the third disk has space again" \
+  within 60 put_all "$work/long" "${theirs[@]}" "${others[@]}" 2>/dev/null
+passes "the new values can be read while two disks are still full" read_all_as "$work/long" "${theirs[@]}" "${others[@]}"
 rm "$work/disk1/ballast" "$work/disk2/ballast"
-for node in 1 2; do passes "node $node returns by itself" within 60 is_up $node; done
-passes "all is settled" within 60 is_settled
-passes "all are read as before" read_all_as "$work/long" "${theirs[@]}" "${others[@]}"
+for node in 1 2; do passes "node $node rejoins automatically when its disk has space" within 60 is_up $node; done
+passes "all writes become durable after the nodes rejoin" within 60 is_settled
+passes "all files are intact after the nodes rejoin" read_all_as "$work/long" "${theirs[@]}" "${others[@]}"
 unmount_store
 
 # With two replicas, both must acknowledge each write. The store must therefore stop waiting for a node whose disk is full.
@@ -66,12 +67,12 @@ fill 2
 long=()
 for ((i = 0; i < 20; i++)); do long+=("long$i"); done
 passes "with two replicas and one full disk every write succeeds" put_all "$work/long" "${long[@]}"
-passes "the node has failed" within 60 is_failed 2
+passes "with two replicas, the node with the full disk fails" within 60 is_failed 2
 says_why() { [[ $("$QUORUMFS" status "$mnt") == *"node 2 failed: its disk is full"* ]]; }
-passes "and status says why" within 60 says_why # Retry, because the reason is not shown while the node restarts.
+passes "status names the full disk" within 60 says_why # Retry, because the reason is not shown while the node restarts.
 rm "$work/disk2/ballast"
-passes "it returns when there is room" within 60 is_up 2
-passes "with all that was written" read_all_as "$work/long" "${long[@]}"
+passes "the failed node rejoins when its disk has space" within 60 is_up 2
+passes "the files written while the disk was full are intact" read_all_as "$work/long" "${long[@]}"
 unmount_store
 
 # Node 2 holds about 30 MB. Each other node gets 14 MB of free space, which is too little for half of that data.
@@ -82,11 +83,11 @@ random_bytes 1000000 >"$work/mega"
 for ((i = 0; i < 45; i++)); do cp "$work/mega" "$mnt/mega$i"; done
 within 60 is_settled
 for node in 1 3; do fallocate -l $(($(df -B1 --output=avail "$work/disk$node" | tail -1) - 14000000)) "$work/disk$node/ballast"; done
-tells_of_it() {
+reports_no_space() {
   cat /dev/zero >>"$work/disk2/ballast" 2>/dev/null
   [[ $("$QUORUMFS" status "$mnt") == "CANNOT WRITE: all 3 nodes are up; room runs out for node 2; the other disks lack the room"* ]]
 }
-passes "a full disk whose files fit nowhere else is kept, and status says that writes fail" within 60 tells_of_it
+passes "a full node stays up if its data fits nowhere else, and status says that writes fail" within 60 reports_no_space
 unmount_store
 release_disks
 finish

@@ -27,31 +27,31 @@ echo "$taker" >>"$work/pids"
 is_full() { [ "$(stat -f -c %a "$work/disk")" -eq 0 ]; }
 passes "another program fills the disk" within 60 is_full
 says_full() { ! echo x 2>/dev/null >"$mnt/refused" && "$QUORUMFS" status "$mnt" | grep -q "^CANNOT WRITE: the disks are full"; }
-passes "status says so" within 60 says_full
+passes "status reports that the disks are full" within 60 says_full
 
-passes "a snapshot of 300 deleted values can be ended" rmdir "$snapshots/all"
-passes "values can be deleted" rm "$mnt"/k{300..599}
-count_moments() { find "$mnt/.quorumfs/at" -mindepth 1 -maxdepth 1 -type d | wc -l; }
+passes "a snapshot that retains 300 deleted values can be removed on a full disk" rmdir "$snapshots/all"
+passes "values can be deleted on a full disk" rm "$mnt"/k{300..599}
+count_snapshots() { find "$mnt/.quorumfs/at" -mindepth 1 -maxdepth 1 -type d | wc -l; }
 for i in {600..899}; do
   rm "$mnt/k$i" || break
-  [ $((i % 30)) -ne 0 ] || { sleep 0.25 && count_moments; }
+  [ $((i % 30)) -ne 0 ] || { sleep 0.25 && count_snapshots; }
 done >"$work/moments" 2>"$work/errors"
-is "$(cat "$work/errors")" "" "also slowly, while moments would be due"
-is "$(sort -u "$work/moments")" 0 "no moment is taken on a full disk"
+is "$(cat "$work/errors")" "" "deletes spread over several snapshot intervals succeed on a full disk"
+is "$(sort -u "$work/moments")" 0 "no automatic snapshot is taken on a full disk"
 # Collecting a historical version leaves a tombstone. Wait for that first, because gc removes only existing tombstones.
-passes "the past is collected" within 60 grep -q '"past_collecting" : false' "$mnt/.quorumfs/status.json"
-passes "gc runs" "$QUORUMFS" gc "$mnt"
+passes "history is collected on a full disk" within 60 grep -q '"past_collecting" : false' "$mnt/.quorumfs/status.json"
+passes "gc succeeds on a full disk" "$QUORUMFS" gc "$mnt"
 has_no_rows() { [ "$(sqlite3 -readonly "$work/disk/store/node-1/replica.db" 'SELECT count(*) FROM record')" -lt 10 ]; }
-passes "and leaves neither past versions nor tombstones" within 60 has_no_rows
+passes "gc leaves neither historical versions nor tombstones" within 60 has_no_rows
 is "$(grep 'node . failed' "$work/log")" "" "no node has failed"
 
 kill "$taker"
 wait "$taker" 2>/dev/null
 rm "$disk/other"
 writes() { echo x 2>/dev/null >"$mnt/again"; }
-passes "with room again values can be written" within 60 writes
-has_moment() { [ "$(count_moments)" -gt 0 ]; }
-passes "and moments are taken" within 60 has_moment
+passes "writes succeed when disk space is available again" within 60 writes
+has_snapshot() { [ "$(count_snapshots)" -gt 0 ]; }
+passes "automatic snapshots resume when disk space is available again" within 60 has_snapshot
 unmount_store
 umount "$disk"
 finish

@@ -15,16 +15,16 @@ for end in unmount_store kill_daemon; do
   $end
   for disk in "${disks[@]}"; do cat /dev/zero >"$disk/ballast" 2>/dev/null; done
   mount_store || exit 1
-  has "$(cat "$work/out")" "CANNOT WRITE: the disks are full" "$end: the mount says that the disks are full"
-  is "$(cat "$mnt/short")" "$end" "$end: a short value is read"
-  passes "$end: and a long one" cmp "$work/long" "$mnt/long"
-  passes "$end: a file can be deleted" rm "$mnt/long"
+  has "$(cat "$work/out")" "CANNOT WRITE: the disks are full" "after $end: mount says that the disks are full"
+  is "$(cat "$mnt/short")" "$end" "after $end: a small file can be read from full disks"
+  passes "after $end: a large file can be read from full disks" cmp "$work/long" "$mnt/long"
+  passes "after $end: a file can be deleted from full disks" rm "$mnt/long"
   rm "$work"/disk?/ballast
-  passes "$end: with room it is healthy again" within 60 is_healthy
+  passes "after $end: the store is healthy once disk space is freed" within 60 is_healthy
 done
 
 cat /dev/zero >"$work/disk3/ballast" 2>/dev/null
-passes "status tells of one disk that fills while the store is idle" within 60 grep -q '^DEGRADED.*node 3' "$mnt/.quorumfs/status"
+passes "status reports a disk that fills up while the store is idle" within 60 grep -q '^DEGRADED.*node 3' "$mnt/.quorumfs/status"
 unmount_store
 release_disks
 finish

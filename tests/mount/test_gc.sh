@@ -20,15 +20,15 @@ is_settled() { grep -qx 'unsettled  0' "$mnt/.quorumfs/status"; }
 mkdir "$mnt/d"
 for ((i = 0; i < 300; i++)); do echo "$i" >"$mnt/d/$i"; done
 for ((i = 0; i < 200; i++)); do rm "$mnt/d/$i"; done
-is "$(tombstones)" 600 "a delete leaves a tombstone at each of three owners"
+is "$(tombstones)" 600 "a delete leaves a tombstone on each of three replicas"
 counted() { grep -q 'tombstones 600 rows' "$mnt/.quorumfs/status"; }
 within 60 counted
-has "$(cat "$mnt/.quorumfs/status")" "tombstones 600 rows" "status counts them"
-is "$("$QUORUMFS" gc "$mnt")" "200 deletes forgotten" "gc collects them"
+has "$(cat "$mnt/.quorumfs/status")" "tombstones 600 rows" "status counts the tombstones"
+is "$("$QUORUMFS" gc "$mnt")" "200 deletes forgotten" "gc purges the tombstones"
 is "$(tombstones)" 0 "no tombstone is left in any replica"
-is "$(find "$mnt/d" -type f | wc -l)" 100 "what was not deleted is there"
-has "$(cat "$mnt/.quorumfs/gc")" "200 deletes forgotten" ".quorumfs/gc tells of the last run"
-is "$("$QUORUMFS" gc --json "$mnt")" '{"command": "gc", "collected": 0, "reclaimed_chunks": 0}' "gc tells what it did as JSON"
+is "$(find "$mnt/d" -type f | wc -l)" 100 "gc keeps the files that were not deleted"
+has "$(cat "$mnt/.quorumfs/gc")" "200 deletes forgotten" ".quorumfs/gc reports the last run"
+is "$("$QUORUMFS" gc --json "$mnt")" '{"command": "gc", "collected": 0, "reclaimed_chunks": 0}' "gc --json reports its counts"
 
 mkdir "$mnt/e"
 for ((i = 0; i < 50; i++)); do echo "$i" >"$mnt/e/$i"; done
@@ -37,32 +37,32 @@ within 60 is_settled
 unmount_store
 mount_store || exit 1
 echo x >"$mnt/k" && rm "$mnt/k"
-is "$("$QUORUMFS" gc "$mnt")" "51 deletes forgotten" "those of an earlier mount are counted with the new ones"
+is "$("$QUORUMFS" gc "$mnt")" "51 deletes forgotten" "gc counts the tombstones of an earlier mount with the new ones"
 
 # A put with an older timestamp loses against a tombstone, but is applied after the tombstone has been collected.
 "$QUORUMFS" put "$mnt/k" new --timestamp 9 >/dev/null
 "$QUORUMFS" delete "$mnt/k" --timestamp 10 >/dev/null
-has "$("$QUORUMFS" put "$mnt/k" old --timestamp 5)" "superseded by 10" "a tombstone is remembered against older puts"
+has "$("$QUORUMFS" put "$mnt/k" old --timestamp 5)" "superseded by 10" "a tombstone supersedes an older put"
 "$QUORUMFS" gc "$mnt" >/dev/null
-is "$("$QUORUMFS" put "$mnt/k" old --timestamp 5)" applied "a forgotten key begins anew"
-is "$(cat "$mnt/k")" old "and holds the value"
+is "$("$QUORUMFS" put "$mnt/k" old --timestamp 5)" applied "an older put is applied after the tombstone is purged"
+is "$(cat "$mnt/k")" old "the key has the value of the older put"
 
 # An unavailable node may still have the deleted keys, so no tombstone is collected until the node returns.
 echo down >"$mnt/.quorumfs/nodes/2/state"
 for ((i = 200; i < 250; i++)); do rm "$mnt/d/$i"; done
 within 60 is_settled
 output=$("$QUORUMFS" gc "$mnt" 2>&1)
-is $? 1 "gc fails while a node is away"
-has "$output" "waits for node 2" "and says what it waits for"
-is "$(find "$mnt/d" -type f | wc -l)" 50 "the deletes hold"
-passes "tombstones are kept" test "$(tombstones)" -gt 0
+is $? 1 "gc fails while a node is down"
+has "$output" "waits for node 2" "gc names the node that it waits for"
+is "$(find "$mnt/d" -type f | wc -l)" 50 "deleted files stay deleted while a node is down"
+passes "tombstones are kept while a node is down" test "$(tombstones)" -gt 0
 echo up >"$mnt/.quorumfs/nodes/2/state"
 within 120 none_left
-is "$(tombstones)" 0 "they go when it is back"
-is "$(find "$mnt/d" -type f | wc -l)" 50 "nothing came back"
+is "$(tombstones)" 0 "the tombstones are purged when the node is back"
+is "$(find "$mnt/d" -type f | wc -l)" 50 "no deleted file reappears when the node is back"
 tidy() { [ "$(rows "dir = '$(dir_of d)' and kind = 1")" -eq 150 ]; } # 50 keys with three replicas each
 within 60 tidy
-is "$(rows "dir = '$(dir_of d)' and kind = 1")" 150 "stand-ins keep nothing for a node that is back"
+is "$(rows "dir = '$(dir_of d)' and kind = 1")" 150 "stand-in nodes drop their copies when the node is back"
 
 # A node that is restored from a copy made before the deletes does not make the deleted keys reappear.
 echo down >"$mnt/.quorumfs/nodes/3/state"
@@ -72,17 +72,17 @@ node_is_up() { [ "$(cat "$mnt/.quorumfs/nodes/3/state")" = up ]; }
 within 60 node_is_up
 rm "$mnt"/d/*
 within 60 "$QUORUMFS" gc "$mnt" # Retry, because gc fails while data is moving after a node's return.
-is "$(tombstones)" 0 "deleted and collected"
+is "$(tombstones)" 0 "gc purges the tombstones of the remaining files"
 unmount_store
 rm -rf "$store/node-3"
 cp -a "$work/copy" "$store/node-3"
 mount_store || exit 1
-passes "the old copy was taken back in" within 60 node_is_up
-is "$(find "$mnt/d" -mindepth 1 | wc -l)" 0 "none of the deleted keys came back"
-is "$(rows "dir = '$(dir_of d)' and kind = 1")" 0 "in no replica"
-has "$(cat "$work/log")" "older copy" "the log tells why node 3 was rebuilt"
+passes "a node that was restored from an old copy rejoins" within 60 node_is_up
+is "$(find "$mnt/d" -mindepth 1 | wc -l)" 0 "the old copy of a node resurrects no deleted key"
+is "$(rows "dir = '$(dir_of d)' and kind = 1")" 0 "no replica has a value of a deleted key"
+has "$(cat "$work/log")" "older copy" "the log says why node 3 was rebuilt"
 
-fails_with 1 "Invalid argument" "gc takes nothing but 'now'" bash -c "echo later >'$mnt/.quorumfs/gc'"
+fails_with 1 "Invalid argument" ".quorumfs/gc accepts only the word 'now'" bash -c "echo later >'$mnt/.quorumfs/gc'"
 unmount_store
 
 # The periodic collector removes a tombstone after a short grace period.
@@ -92,5 +92,5 @@ rm "$mnt/short"
 # The collector runs once a minute, so one check per second is enough.
 was_collected() { sleep 1 && [ "$(status_number gc_collected)" -ge 1 ] && none_left; }
 within 300 was_collected
-is $? 0 "a tombstone goes by itself after its grace period"
+is $? 0 "a tombstone is purged automatically after its grace period"
 finish

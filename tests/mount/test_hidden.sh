@@ -27,13 +27,13 @@ else
   for node in 1 2 3; do set_state "$node" crash; done
   why="Host is down"
 fi
-fails_with 1 "$why" "a put fails" "$QUORUMFS" put "$mnt/closed/secret$esc" z
+fails_with 1 "$why" "a put that cannot be stored reports the cause" "$QUORUMFS" put "$mnt/closed/secret$esc" z
 "$QUORUMFS" put "$mnt/closed/secret$esc" z 2>"$work/put"
 cp "$control/last-error" "$work/last-error" # Copy it now, because the get may also fail for lack of nodes.
 "$QUORUMFS" get "$mnt/closed/none$esc" 2>"$work/get"
 "$QUORUMFS" status "$mnt" >"$work/status" 2>&1
 cp "$control/log" "$work/kept-log"
-has "$(cat "$work/last-error")" "closed/secret?" "last-error names the key to who mounted the store"
+has "$(cat "$work/last-error")" "closed/secret?" "last-error shows the key to the user who mounted the store"
 for said in watched watch put get status last-error kept-log log; do
   if [ -s "$work/$said" ] && ! LC_ALL=C grep -qP '[\x00-\x08\x0b-\x1f\x7f]|\xc2[\x80-\x9f]|(^|[\x00-\x7f])[\x80-\x9f]' "$work/$said"; then
     ok "no control characters in $said"
@@ -42,7 +42,7 @@ for said in watched watch put get status last-error kept-log log; do
   fi
 done
 
-needs_root "what another user sees" || finish
+needs_root "another user sees no name from a private directory" || finish
 as_other() { setpriv --reuid 1234 --regid 1234 --clear-groups "$@"; }
 # Prints every file below .quorumfs that another user can read.
 read_all() {
@@ -53,5 +53,9 @@ read_all() {
 }
 others=$(read_all; as_other ls -R "$control" 2>/dev/null)
 has "$others" "since the mount" "another user may read the status"
-if [[ $others == *secret* ]]; then not_ok "but no name in a closed directory" "$others"; else ok "but no name in a closed directory"; fi
+if [[ $others == *secret* ]]; then
+  not_ok "another user sees no name from a private directory" "$others"
+else
+  ok "another user sees no name from a private directory"
+fi
 finish

@@ -71,21 +71,21 @@ sync_on & workers+=($!)
 read_on & workers+=($!)
 
 counts() { cat "$work"/count[123] 2>/dev/null | tr '\n' ' '; }
-all_went_on() { # BEFORE: succeeds if both writers and the syncing process have advanced by several operations.
+all_advanced() { # BEFORE: succeeds if both writers and the syncing process have advanced by several operations.
   # shellcheck disable=SC2206,SC2207 # Each count is a word.
   local before=($1) now=($(counts)) i
   for i in 0 1 2; do [ "${now[i]:-0}" -ge $((${before[i]:-0} + 5)) ] || return 1; done
 }
-goes_on() { # NAME
-  if within 30 all_went_on "$(counts)"; then ok "$1"; else not_ok "$1" "$(counts); $(cat "$mnt/.quorumfs/status")"; fi
+makes_progress() { # NAME
+  if within 30 all_advanced "$(counts)"; then ok "$1"; else not_ok "$1" "$(counts); $(cat "$mnt/.quorumfs/status")"; fi
 }
-status_comes() { # NAME
+status_responds() { # NAME
   local before
   before=$(now_ms)
   timeout 20 cat "$mnt/.quorumfs/status" >"$work/status"
   is "$? $(head -c 5 "$work/status" | grep -c .)" "0 1" "$1, after $(($(now_ms) - before)) ms"
 }
-metrics_come() { # NAME
+metrics_respond() { # NAME
   exec {client}<>"/dev/tcp/127.0.0.1/$metrics_port"
   printf 'GET /metrics HTTP/1.0\r\n\r\n' >&"$client"
   has "$(timeout 20 cat <&"$client")" "quorumfs_build_info{" "$1"
@@ -93,67 +93,68 @@ metrics_come() { # NAME
 }
 no_errors() { is "$(head -5 "$work/errors")" "" "$1"; }
 
-within 60 all_went_on "0 0 0"
+within 60 all_advanced "0 0 0"
 for node in 1 2 3 4 5; do
   hang "$node"
-  goes_on "disk $node hangs: writing, reading and syncing go on"
-  status_comes "and the status can be read"
+  makes_progress "writes, reads and syncs continue while disk $node hangs"
+  status_responds "the status can be read while disk $node hangs"
   answer "$node"
   wait_for_five # If more than two nodes were behind at once, requests would wait for them.
 done
-no_errors "no call failed"
+no_errors "no call failed while single disks hung"
 
 hang 2 4
-goes_on "two of five hang: others take over"
-status_comes "and the status can be read"
+makes_progress "requests continue while two of five disks hang"
+status_responds "the status can be read while two disks hang"
 answer 4
-goes_on "one of them answers while the other hangs"
-passes "and catches up" within 60 is_up 4
+makes_progress "requests continue when one of two hung disks recovers"
+passes "the node of the recovered disk catches up while the other disk hangs" within 60 is_up 4
 hang 5 # Node 4 had to catch up first, because requests need three nodes.
-goes_on "then a third disk may hang"
+makes_progress "requests continue when another disk hangs after that catch-up"
 answer 2 5
-no_errors "no call failed"
+no_errors "no call failed while two disks hung"
 wait_for_five
 
 hang 1 2 3 4 5
 sleep 1
 before=$(counts)
-status_comes "all five hang: the status can be read"
-metrics_come "and the metrics be fetched"
+status_responds "the status can be read while all five disks hang"
+metrics_respond "the metrics can be fetched while all five disks hang"
 sleep 5
-is "$(counts)" "$before" "and everybody waits, also for longer than the timeout"
+is "$(counts)" "$before" "requests wait beyond the timeout while all five disks hang"
 answer 1 2 3 4 5
-goes_on "they answer again: everybody goes on"
-no_errors "no call failed"
-has "$(grep -c 'no quorum' "$work/log") " "0 " "there always was a quorum"
+makes_progress "requests resume when all five disks recover"
+no_errors "no call failed while all five disks hung"
+has "$(grep -c 'no quorum' "$work/log") " "0 " "the log reports no loss of quorum"
 wait_for_five
 
 touch "$work/stop"
 wait "${workers[@]}"
-no_errors "nor did the last ones"
+no_errors "no call failed before the workers stopped"
 echo last >"$mnt/last"
 within 60 is_settled
-agreement 3 "all owners hold the same rows"
+agreement 3 "all replicas have the same rows"
 
 # Unmount the store while a disk hangs.
 hang 3
 for ((i = 0; i < 20; i++)); do echo "$i" >"$mnt/at the end $i"; done
 before=$(now_ms)
 said=$(timeout 60 "$QUORUMFS" umount "$mnt" 2>&1)
-is "$?" 0 "the store is unmounted in $(($(now_ms) - before)) ms"
-has "$said" "whose disk does not answer" "with a word on why its process stays"
-has "$(cat "$work/log")" "node 3: the disk of" "and the log tells which disk"
+is "$?" 0 "with a hung disk, the store is unmounted in $(($(now_ms) - before)) ms"
+has "$said" "whose disk does not answer" "umount explains that the hung disk keeps the daemon from exiting"
+has "$(cat "$work/log")" "node 3: the disk of" "the log names the hung disk"
 former=$daemon
 mount_store "log=$log,metrics=$metrics_port" || exit 1
-is "$(cat "$mnt/last") $(cat "$mnt/at the end 7")" "last 7" "it is mounted again while the disk hangs, with all that was written"
-passes "status names the process that the disk keeps" \
+is "$(cat "$mnt/last") $(cat "$mnt/at the end 7")" "last 7" \
+  "a new mount has all written data while the disk still hangs"
+passes "status names the old daemon that is blocked on the hung disk" \
   within 60 grep -q "process $former still uses .*; node 3 returns by itself" "$mnt/.quorumfs/status"
 answer 3
 wait "$former"
 wait_for_five
-is "$(state 3)" up "the disk answers, and its node returns"
+is "$(state 3)" up "node 3 rejoins when its disk recovers"
 within 60 is_settled
-agreement 3 "all owners hold the same rows again"
+agreement 3 "all replicas have the same rows again"
 
 # A daemon that is killed while a disk hangs keeps all its locks until that disk responds.
 waits_for_disk() { [[ $(cat "/proc/$1/task/"*/status 2>/dev/null) = *"State:	D"* ]]; }
@@ -165,24 +166,28 @@ writes_many
 former=$daemon
 kill -KILL "$former"
 sleep 0.5
-if waits_for_disk "$former"; then ok "killed, the daemon waits for the disk"; else not_ok "killed, the daemon waits for the disk"; fi
+if waits_for_disk "$former"; then
+  ok "a killed daemon is blocked on the hung disk"
+else
+  not_ok "a killed daemon is blocked on the hung disk"
+fi
 before=$(now_ms)
 mount_store "log=$log,metrics=$metrics_port" || exit 1
 ok "the store is mounted again in $(($(now_ms) - before)) ms"
 is "$(cat "$mnt"/killed{0,19,39})" "killed 0
 killed 19
-killed 39" "with all that was written"
-passes "writing goes on" writes_many
-if waits_for_disk "$former"; then ok "while the disk hangs on"; else not_ok "while the disk hangs on"; fi
+killed 39" "the mount after the kill has all written data"
+passes "writes succeed on the mount after the kill" writes_many
+if waits_for_disk "$former"; then ok "the killed daemon is still blocked"; else not_ok "the killed daemon is still blocked"; fi
 failure=$(failure_of 2)
-has "$failure" "failed: " "and its node is not there: $failure"
+has "$failure" "failed: " "the node with the hung disk is failed in the new mount: $failure"
 answer 2
 wait "$former" 2>/dev/null
 wait_for_five
-is "$(state 2)" up "the disk answers, and its node returns"
+is "$(state 2)" up "node 2 rejoins when its disk recovers"
 within 60 is_settled
-agreement 3 "all owners hold the same rows in the end"
+agreement 3 "all replicas have the same rows in the end"
 logged_all() { [ "$(tail -n "$(wc -l <"$mnt/.quorumfs/log")" "$log")" = "$(cat "$mnt/.quorumfs/log")" ]; }
-passes "the log on that disk has every message, in order" within 60 logged_all
+passes "the log file on the disk that hung has every message, in order" within 60 logged_all
 unmount_store
 finish
