@@ -79,9 +79,18 @@ void cli_fail_conflict(const char *timestamp, const char *format, ...) G_GNUC_PR
 void cli_error(const char *format, ...) G_GNUC_PRINTF(1, 2);
 /* Selects whether later errors are printed as JSON objects or as plain text. */
 void cli_errors_as_json(gboolean json);
-/* Appends `len` bytes of UTF-8 `text` to `out` as a quoted JSON string, with all control
- * characters escaped. */
-void cli_json_append(GString *out, const char *text, gsize len);
+
+/* Returns a new JSON object whose first member, "command", names the command that it describes. */
+JsonObject *cli_json_result(const char *command);
+/* Returns a new JSON string with `text`, in which bytes that are not valid UTF-8 are replaced. */
+JsonNode *cli_json_text(const char *text);
+/* Returns `object` as one newly allocated line of JSON that ends in a newline and contains no
+ * other control characters. All strings in the object must be valid UTF-8. */
+char *cli_json_line(JsonObject *object);
+/* Prints cli_json_line(object) as cli_print does. */
+gboolean cli_print_json(JsonObject *object);
+/* Makes cli_json_line add `path` to every later object, as the member "mountpoint". */
+void cli_json_name_mount(const char *path);
 
 /* The help text and the argument rules of one subcommand. */
 typedef struct {

@@ -71,31 +71,14 @@ CliCode cli_code(int error) {
   }
 }
 
-void cli_json_append(GString *out, const char *text, gsize len) {
-  g_string_append_c(out, '"');
-  for (const char *at = text; at < text + len; at = g_utf8_next_char(at)) {
-    const gunichar c = g_utf8_get_char(at);
-    if (c == '"' || c == '\\')
-      g_string_append_printf(out, "\\%c", (char)c);
-    else if (c == '\n')
-      g_string_append(out, "\\n");
-    /* Escape control characters so that no terminal interprets them. */
-    else if (g_unichar_iscntrl(c))
-      g_string_append_printf(out, "\\u%04x", c);
-    else
-      g_string_append_len(out, at, g_utf8_next_char(at) - at);
-  }
-  g_string_append_c(out, '"');
-}
-
 static void report_json(CliCode code, const char *timestamp, const char *message) {
-  g_autofree char *text = g_utf8_make_valid(message, -1);
-  g_autoptr(GString) line = g_string_new(NULL);
-  g_string_append_printf(line, "{\"code\": \"%s\", \"message\": ", words[code]);
-  cli_json_append(line, text, strlen(text));
+  g_autoptr(JsonObject) object = json_object_new();
+  json_object_set_string_member(object, "code", words[code]);
+  json_object_set_member(object, "message", cli_json_text(message));
   if (timestamp != NULL)
-    g_string_append_printf(line, ", \"timestamp\": \"%s\"", timestamp);
-  fprintf(stderr, "%s}\n", line->str);
+    json_object_set_string_member(object, "timestamp", timestamp);
+  g_autofree char *line = cli_json_line(object);
+  fputs(line, stderr);
 }
 
 static void report(CliCode code, const char *timestamp, const char *format, va_list args) {

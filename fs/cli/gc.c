@@ -7,11 +7,10 @@ static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
                collected = cli_number(status, "gc_last_collected");
   const gboolean *json = data;
   if (*json) {
-    g_autofree char *object =
-        g_strdup_printf("{\"command\": \"gc\", \"collected\": %" G_GINT64_FORMAT
-                        ", \"reclaimed_chunks\": %" G_GINT64_FORMAT "}\n",
-                        collected, chunks);
-    return cli_print(object) ? CLI_OK : CLI_FAILED;
+    g_autoptr(JsonObject) object = cli_json_result(run->command);
+    json_object_set_int_member(object, "purged_tombstones", collected);
+    json_object_set_int_member(object, "reclaimed_chunks", chunks);
+    return cli_print_json(object) ? CLI_OK : CLI_FAILED;
   }
   g_autofree char *line = g_strdup_printf("%" G_GINT64_FORMAT " deletes forgotten\n", collected);
   g_autofree char *more =
@@ -26,10 +25,13 @@ static int print_history_result(const CliJob *run, JsonObject *status, gpointer 
   for (guint i = 0; i < json_array_get_length(all_snapshots); i++)
     snapshots +=
         !json_object_get_null_member(json_array_get_object_element(all_snapshots, i), "snapshot");
-  g_autofree char *line =
-      *json ? g_strdup_printf("{\"command\": \"gc\", \"snapshots\": %u}\n", snapshots)
-            : g_strdup_printf("all automatic moments have ended; %u snapshot%s\n", snapshots,
-                              snapshots == 1 ? " stays" : "s stay");
+  if (*json) {
+    g_autoptr(JsonObject) object = cli_json_result(run->command);
+    json_object_set_int_member(object, "named_snapshots", snapshots);
+    return cli_print_json(object) ? CLI_OK : CLI_FAILED;
+  }
+  g_autofree char *line = g_strdup_printf("all automatic moments have ended; %u snapshot%s\n",
+                                          snapshots, snapshots == 1 ? " stays" : "s stay");
   return cli_print(line) ? CLI_OK : CLI_FAILED;
 }
 

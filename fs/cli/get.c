@@ -139,20 +139,21 @@ static int print_version(const char *path) {
     error = read_version(path, value, &version);
   if (error != 0)
     return failed(path, error == EAGAIN ? EBUSY : error);
-  const char *bytes = (const char *)value->data;
-  g_autoptr(GString) line = g_string_new("{");
   /* g_utf8_validate_len also rejects NUL bytes, so a value that contains one is printed in
    * base64. */
-  if (value->len == 0 || g_utf8_validate_len(bytes, value->len, NULL)) {
-    g_string_append(line, "\"value\": ");
-    cli_json_append(line, bytes, value->len);
-  } else {
-    g_autofree char *base64 = g_base64_encode(value->data, value->len);
-    g_string_append_printf(line, "\"value_base64\": \"%s\"", base64);
-  }
-  g_string_append_printf(line, ", \"timestamp\": \"%" G_GUINT64_FORMAT "\", \"version\": \"%s\"}\n",
-                         version.timestamp, version.version);
-  return cli_print(line->str) ? CLI_OK : GET_ERROR;
+  const char *bytes = value->len > 0 ? (const char *)value->data : "";
+  const gboolean is_text = g_utf8_validate_len(bytes, value->len, NULL);
+  g_autofree char *text =
+      is_text ? g_strndup(bytes, value->len) : g_base64_encode(value->data, value->len);
+  g_autofree char *timestamp = g_strdup_printf("%" G_GUINT64_FORMAT, version.timestamp);
+  g_autoptr(JsonObject) object = json_object_new();
+  json_object_set_string_member(object, is_text ? "value" : "value_base64", text);
+  /* The value can be as large as JSON_BYTES_MAX, so release the copies that are no longer needed. */
+  g_clear_pointer(&text, g_free);
+  g_clear_pointer(&value, g_byte_array_unref);
+  json_object_set_string_member(object, "timestamp", timestamp);
+  json_object_set_string_member(object, "version", version.version);
+  return cli_print_json(object) ? CLI_OK : GET_ERROR;
 }
 
 int cli_get(int argc, char **argv) {

@@ -5,6 +5,7 @@ program_sources += files(
   'error.c',
   'gc.c',
   'get.c',
+  'json.c',
   'main.c',
   'mount.c',
   'nodes.c',

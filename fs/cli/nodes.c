@@ -59,9 +59,10 @@ static int print_state(const char *root, const char *name, guint64 number) {
   g_autofree char *state = cli_read_control(root, name, NULL);
   g_autofree char *word =
       g_strndup(state != NULL ? state : "", state != NULL ? strcspn(state, ":% \n") : 0);
-  g_autofree char *line =
-      g_strdup_printf("{\"node\": %" G_GUINT64_FORMAT ", \"state\": \"%s\"}\n", number, word);
-  return cli_print(line) ? CLI_OK : CLI_FAILED;
+  g_autoptr(JsonObject) object = json_object_new();
+  json_object_set_int_member(object, "node", (gint64)number);
+  json_object_set_string_member(object, "state", word);
+  return cli_print_json(object) ? CLI_OK : CLI_FAILED;
 }
 
 static int set_state(const char *root, const char *node, const char *state, gboolean json) {

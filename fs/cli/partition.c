@@ -30,10 +30,9 @@ static int print_groups(const char *root, gboolean json) {
     return CLI_FAILED;
   }
   if (json) {
-    g_auto(GStrv) lines = g_strsplit(g_strchomp(text), "\n", -1);
-    g_autofree char *joined = g_strjoinv("\\n", lines);
-    g_autofree char *object = g_strdup_printf("{\"partition\": \"%s\"}\n", joined);
-    return cli_print(object) ? CLI_OK : CLI_FAILED;
+    g_autoptr(JsonObject) object = json_object_new();
+    json_object_set_string_member(object, "partition", g_strchomp(text));
+    return cli_print_json(object) ? CLI_OK : CLI_FAILED;
   }
   return cli_print(text) ? CLI_OK : CLI_FAILED;
 }

@@ -72,12 +72,15 @@ static int copy_value(const char *path, int to) {
 static int print_outcome(const char *outcome, const char *timestamp, const CliChange *change) {
   if (change->quiet)
     return CLI_OK;
-  gboolean superseded = strcmp(outcome, "superseded") == 0;
-  g_autofree char *line =
-      change->json
-          ? g_strdup_printf("{\"outcome\": \"%s\", \"timestamp\": \"%s\"}\n", outcome, timestamp)
-          : g_strdup_printf("%s%s%s\n", outcome, superseded ? " by " : "",
-                            superseded ? timestamp : "");
+  if (change->json) {
+    g_autoptr(JsonObject) object = json_object_new();
+    json_object_set_string_member(object, "outcome", outcome);
+    json_object_set_string_member(object, "timestamp", timestamp);
+    return cli_print_json(object) ? CLI_OK : CLI_FAILED;
+  }
+  g_autofree char *line = strcmp(outcome, "superseded") == 0
+                              ? g_strdup_printf("superseded by %s\n", timestamp)
+                              : g_strconcat(outcome, "\n", NULL);
   return cli_print(line) ? CLI_OK : CLI_FAILED;
 }
 

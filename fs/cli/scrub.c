@@ -29,19 +29,20 @@ static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
                repaired = cli_number(status, "scrub_last_mended"),
                lost = cli_number(status, "scrub_last_lost");
   const gboolean *json = data;
+  const int outcome = lost == 0 ? CLI_OK : CLI_FAILED;
+  if (*json) {
+    g_autoptr(JsonObject) object = cli_json_result(run->command);
+    json_object_set_int_member(object, "corrupt_rows", bad);
+    json_object_set_int_member(object, "repaired_rows", repaired);
+    json_object_set_int_member(object, "lost_rows", lost);
+    return cli_print_json(object) ? outcome : CLI_FAILED;
+  }
   g_autofree char *names = lost_text(status);
-  g_autofree char *line =
-      *json ? g_strdup_printf("{\"command\": \"%s\", \"bad_rows\": %" G_GINT64_FORMAT
-                              ", \"mended_rows\": %" G_GINT64_FORMAT
-                              ", \"lost_rows\": %" G_GINT64_FORMAT "}\n",
-                              run->command, bad, repaired, lost)
-            : g_strdup_printf("%" G_GINT64_FORMAT
-                              " damaged copies of files or chunks found, %" G_GINT64_FORMAT
-                              " mended, %" G_GINT64_FORMAT " without a good copy%s%s\n",
-                              bad, repaired, lost, lost > 0 ? " " : "", names);
-  if (!cli_print(line))
-    return CLI_FAILED;
-  return lost == 0 ? CLI_OK : CLI_FAILED;
+  g_autofree char *line = g_strdup_printf(
+      "%" G_GINT64_FORMAT " damaged copies of files or chunks found, %" G_GINT64_FORMAT
+      " mended, %" G_GINT64_FORMAT " without a good copy%s%s\n",
+      bad, repaired, lost, lost > 0 ? " " : "", names);
+  return cli_print(line) ? outcome : CLI_FAILED;
 }
 
 static int run(int argc, char **argv, const char *command, const char *summary) {

@@ -64,42 +64,37 @@ static gboolean concerns(const Watch *watch, const Line *line) {
           is_below(watch->key, line->new_key));
 }
 
-static void add_member(GString *object, const char *name, const char *text) {
-  g_string_append_printf(object, "%c\"%s\":", object->len == 0 ? '{' : ',', name);
-  cli_json_append(object, text, strlen(text));
-}
-
 /* Adds a key as a JSON member. Keys are arbitrary bytes but JSON is Unicode, so invalid
  * sequences are replaced, and the exact key is then added percent-encoded as the member
  * NAME_uri. */
-static void add_key(GString *object, const char *name, const char *key) {
-  g_autofree char *text = g_utf8_make_valid(key, -1);
-  add_member(object, name, text);
+static void add_key(JsonObject *object, const char *name, const char *key) {
+  json_object_set_member(object, name, cli_json_text(key));
   if (g_utf8_validate(key, -1, NULL))
     return;
   g_autofree char *member = g_strconcat(name, "_uri", NULL);
   g_autofree char *escaped = g_uri_escape_bytes((const guint8 *)key, strlen(key), "/");
-  add_member(object, member, escaped);
+  json_object_set_string_member(object, member, escaped);
 }
 
 static char *json_of(const Line *line) {
-  if (strcmp(line->kind, "lost") == 0)
-    return g_strdup_printf("{\"lost\":%" G_GINT64_FORMAT "}", g_ascii_strtoll(line->key, NULL, 10));
-  GString *object = g_string_new(NULL);
-  add_member(object, "timestamp", line->timestamp);
-  add_member(object, "change", line->kind);
+  g_autoptr(JsonObject) object = json_object_new();
+  if (strcmp(line->kind, "lost") == 0) {
+    json_object_set_int_member(object, "lost", g_ascii_strtoll(line->key, NULL, 10));
+    return cli_json_line(object);
+  }
+  json_object_set_string_member(object, "timestamp", line->timestamp);
+  json_object_set_string_member(object, "change", line->kind);
   add_key(object, "key", line->key);
   if (line->new_key != NULL)
     add_key(object, "new_key", line->new_key);
-  g_string_append_c(object, '}');
-  return g_string_free(object, FALSE);
+  return cli_json_line(object);
 }
 
 static void take_line(Watch *watch, const char *text) {
   Line line = {0};
   if (watch->left > 0 && parse_line(text, &line) && concerns(watch, &line)) {
-    g_autofree char *json = watch->json ? json_of(&line) : NULL;
-    g_string_append_printf(watch->out, "%s\n", json != NULL ? json : text);
+    g_autofree char *printed = watch->json ? json_of(&line) : g_strconcat(text, "\n", NULL);
+    g_string_append(watch->out, printed);
     watch->left--;
   }
   line_clear(&line);

@@ -39,10 +39,10 @@ static char *summary_json(const QfsCopyCounts *counts) {
       [QFS_COPY_UNCHANGED] = "unchanged", [QFS_COPY_SUPERSEDED] = "superseded",
       [QFS_COPY_FAILED] = "failed",       [QFS_COPY_BYTES] = "bytes",
   };
-  GString *line = g_string_new("{\"command\": \"copy\"");
+  g_autoptr(JsonObject) object = cli_json_result("copy");
   for (guint i = 0; i < QFS_COPY_COUNTS; i++)
-    g_string_append_printf(line, ", \"%s\": %" G_GUINT64_FORMAT, names[i], counts->of[i]);
-  return g_string_free(g_string_append(line, "}\n"), FALSE);
+    json_object_set_int_member(object, names[i], (gint64)counts->of[i]);
+  return cli_json_line(object);
 }
 
 static char *summary_text(const QfsCopyCounts *counts) {

@@ -28,7 +28,7 @@ typedef struct {
   char *root, *key;
   char *target; /* Destination directory, to which the restored paths are relative. */
   gboolean ran_out_of_space;
-  GString *skipped; /* Paths skipped because they exist, as the elements of a JSON array. */
+  JsonArray *skipped; /* With --json, the paths that were skipped because they exist. */
 } Undelete;
 
 static void undelete_clear(Undelete *u) {
@@ -36,14 +36,9 @@ static void undelete_clear(Undelete *u) {
   g_free(u->root);
   g_free(u->key);
   g_free(u->target);
-  g_string_free(u->skipped, TRUE);
+  json_array_unref(u->skipped);
 }
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Undelete, undelete_clear)
-
-static void append_json_text(GString *out, const char *text) {
-  g_autofree char *valid = g_utf8_make_valid(text, -1);
-  cli_json_append(out, valid, strlen(valid));
-}
 
 static int fail(const Undelete *u, const char *what, int error) {
   if (error == EOPNOTSUPP && cli_is_multihost(u->root))
@@ -136,34 +131,41 @@ static const char *when_of(JsonArray *snapshots, guint i) {
   return snapshot_of(snapshots, i) != NULL ? snapshot_of(snapshots, i) : time_of(snapshots, i);
 }
 
-static void append_snapshot(const Undelete *u, GString *out, JsonArray *snapshots, guint i,
-                            guint64 n) {
+static void append_row(GString *table, JsonArray *snapshots, guint i, guint64 entries) {
   const char *snapshot = snapshot_of(snapshots, i);
-  if (!u->json) {
-    g_autofree char *name = qfs_shell_word(when_of(snapshots, i));
-    g_string_append_printf(out, "%s  %10" G_GUINT64_FORMAT "%s%s\n", time_of(snapshots, i), n,
-                           snapshot != NULL ? "  snapshot " : "", snapshot != NULL ? name : "");
-    return;
-  }
-  g_string_append_printf(out, "%s{\"time\": \"%s\", \"names\": %" G_GUINT64_FORMAT ", \"at\": ",
-                         out->str[out->len - 1] == '[' ? "" : ", ", time_of(snapshots, i), n);
-  append_json_text(out, when_of(snapshots, i));
-  g_string_append_c(out, '}');
+  g_autofree char *name = qfs_shell_word(when_of(snapshots, i));
+  g_string_append_printf(table, "%s  %10" G_GUINT64_FORMAT "%s%s\n", time_of(snapshots, i), entries,
+                         snapshot != NULL ? "  snapshot " : "", snapshot != NULL ? name : "");
+}
+
+static void append_object(JsonArray *list, JsonArray *snapshots, guint i, guint64 entries) {
+  JsonObject *object = json_object_new();
+  json_object_set_string_member(object, "time", time_of(snapshots, i));
+  json_object_set_int_member(object, "entries", (gint64)entries);
+  json_object_set_member(object, "at", cli_json_text(when_of(snapshots, i)));
+  json_array_add_object_element(list, object);
 }
 
 static int list_snapshots(const Undelete *u, JsonArray *snapshots) {
-  g_autoptr(GString) out = g_string_new(u->json ? "{\"command\": \"undelete\", \"moments\": ["
-                                                : "moment                     names\n");
+  g_autoptr(GString) table = g_string_new("moment                     names\n");
+  g_autoptr(JsonObject) result = cli_json_result("undelete");
+  JsonArray *list = json_array_new();
+  json_object_set_array_member(result, "snapshots", list);
   for (guint i = 0; i < json_array_get_length(snapshots); i++) {
     struct stat st;
     guint64 names = 0;
     const int error = stat_in_snapshot(u, when_of(snapshots, i), &st, &names);
-    if (error == 0)
-      append_snapshot(u, out, snapshots, i, names);
+    if (error == 0 && u->json)
+      append_object(list, snapshots, i, names);
+    else if (error == 0)
+      append_row(table, snapshots, i, names);
     else if (error != ENOENT && error != ESTALE)
       fail(u, when_of(snapshots, i), error);
   }
-  cli_print(u->json ? g_string_append(out, "]}\n")->str : qfs_printable(out->str));
+  if (u->json)
+    cli_print_json(result);
+  else
+    cli_print(table->str);
   cli_fail(CLI_CODE_USAGE, "undelete: %s is a tree: choose one of these moments with --at",
            u->path);
   return CLI_USAGE;
@@ -250,7 +252,7 @@ static void report_skipped(const char *path, gpointer data) {
   Undelete *u = data;
   g_autofree char *whole = g_build_filename(u->target, path, NULL);
   if (u->json) {
-    append_json_text(g_string_append(u->skipped, u->skipped->len > 0 ? ", " : ""), whole);
+    json_array_add_element(u->skipped, cli_json_text(whole));
     return;
   }
   g_autofree char *quoted = qfs_shell_word(whole);
@@ -265,20 +267,20 @@ static void report_failed(const char *path, int error, gpointer data) {
 }
 
 static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
-  g_autoptr(GString) out = g_string_new(NULL);
+  const int outcome = counts->failed == 0 ? CLI_OK : CLI_FAILED;
   if (u->json) {
-    append_json_text(g_string_append(out, "{\"command\": \"undelete\", \"at\": "), u->at);
-    g_string_append_printf(out,
-                           ", \"restored\": %" G_GUINT64_FORMAT ", \"failed\": %" G_GUINT64_FORMAT
-                           ", \"stayed\": [%s]}\n",
-                           counts->restored, counts->failed, u->skipped->str);
-  } else {
-    g_string_printf(out,
-                    "%" G_GUINT64_FORMAT " brought back from %s, %" G_GUINT64_FORMAT
-                    " there already, %" G_GUINT64_FORMAT " failed\n",
-                    counts->restored, qfs_printable(u->at), counts->n_skipped, counts->failed);
+    g_autoptr(JsonObject) object = cli_json_result("undelete");
+    json_object_set_member(object, "at", cli_json_text(u->at));
+    json_object_set_int_member(object, "restored", (gint64)counts->restored);
+    json_object_set_int_member(object, "failed", (gint64)counts->failed);
+    json_object_set_array_member(object, "skipped", json_array_ref(u->skipped));
+    return cli_print_json(object) ? outcome : CLI_FAILED;
   }
-  return cli_print(out->str) && counts->failed == 0 ? CLI_OK : CLI_FAILED;
+  g_autofree char *line =
+      g_strdup_printf("%" G_GUINT64_FORMAT " brought back from %s, %" G_GUINT64_FORMAT
+                      " there already, %" G_GUINT64_FORMAT " failed\n",
+                      counts->restored, u->at, counts->n_skipped, counts->failed);
+  return cli_print(line) ? outcome : CLI_FAILED;
 }
 
 static volatile sig_atomic_t stopped_by;
@@ -488,7 +490,7 @@ int cli_undelete(int argc, char **argv) {
                           .snapshots = snapshots,
                           .into = into,
                           .json = json,
-                          .skipped = g_string_new(NULL)};
+                          .skipped = json_array_new()};
     const int own = run(&u);
     status = MAX(status, own);
   }
