@@ -77,6 +77,9 @@ void cli_fail_conflict(const char *timestamp, const char *format, ...) G_GNUC_PR
 /* Like cli_fail with the generic category CLI_CODE_FAILED. Intended for commands that have no
  * --json option. */
 void cli_error(const char *format, ...) G_GNUC_PRINTF(1, 2);
+/* Reports that `command` has chosen the store at `mountpoint`. This prints a line to standard
+ * error or, with --json, adds the member "mountpoint" to the result and to errors. */
+void cli_announce_mount(const char *command, const char *mountpoint);
 /* Selects whether later errors are printed as JSON objects or as plain text. */
 void cli_errors_as_json(gboolean json);
 
@@ -169,15 +172,24 @@ gboolean cli_read_daemon(const char *root, int *out_pid, char **out_store);
  * older version of this program, or a different build of the same version. */
 void cli_warn_outdated_daemon(const char *root);
 
-/* Chooses the mount for a command that was given no path. The first of these that exists is
- * used:
+/* The effect that a command has on the store. */
+typedef enum {
+  CLI_HARMLESS, /* It reads, verifies or repairs. */
+  CLI_DISRUPTS, /* It discards data or history, or it makes the store or a node unavailable. */
+} CliAccess;
+
+/* Returns a newly allocated path in the store that `command` is to act on, or NULL after printing
+ * an error. This is `path` itself unless that is NULL. Otherwise it is the first of these mount
+ * points that exists:
  * - the mount at $QUORUMFS;
  * - the mount that contains the working directory;
  * - the caller's only mount, even if its daemon is dead (for root, the only mount of any user).
  *
- * Returns the newly allocated mount point, or NULL after printing an error.
+ * With CLI_DISRUPTS, the choice is announced with cli_announce_mount, and it is stricter: a
+ * $QUORUMFS that names no mount is an error, and the last rule accepts neither another user's
+ * mount nor the temporary mount of another command.
  */
-char *cli_choose_mount(const char *command);
+char *cli_choose_mount(const char *command, const char *path, CliAccess access);
 /* Writes `text` and a newline to ROOT/.quorumfs/NAME. Returns 0 or an errno value. */
 int cli_write_control(const char *root, const char *name, const char *text);
 /* Reads and parses status.json of the mount at `root`. Returns its top-level object, which
@@ -198,11 +210,12 @@ struct CliJob {
    * its progress. `percent` may be NULL. */
   const char *running, *waits_for, *percent;
   gboolean needs_replicas;
+  CliAccess access;
   /* Called when the job has finished. Prints the result and returns the exit status. */
   int (*on_finished)(const CliJob *run, JsonObject *status, gpointer data);
 };
 /* Starts the background job `run` and waits until it has finished or has been blocked for
- * several seconds. Returns the exit status. */
+ * several seconds. `path` is passed to cli_choose_mount and may be NULL. Returns the exit status. */
 int cli_run_job(const char *path, const CliJob *run, gpointer data);
 /* Returns TRUE if `path` is in a mount of a multi-host store (etcd engine). */
 gboolean cli_is_multihost(const char *path);

@@ -112,3 +112,10 @@ void cli_fail_conflict(const char *timestamp, const char *format, ...) {
   report(CLI_CODE_CONFLICT, timestamp, format, args);
   va_end(args);
 }
+
+void cli_announce_mount(const char *command, const char *mountpoint) {
+  if (as_json)
+    cli_json_name_mount(mountpoint);
+  else
+    cli_error("%s: using the store mounted at %s", command, mountpoint);
+}

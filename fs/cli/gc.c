@@ -44,7 +44,7 @@ int cli_gc(int argc, char **argv) {
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
-      .arguments = "PATH",
+      .arguments = "[PATH]",
       .summary = "Collects tombstones, whatever their age: the store no longer remembers what was "
                  "deleted, and\n"
                  "gives back space that no value uses any more, as a crash may leave it. Nothing\n"
@@ -52,7 +52,7 @@ int cli_gc(int argc, char **argv) {
                  "mount.\n"
                  "Exit status: 0 done, 1 not (it goes on when what it waits for is over), 2 wrong "
                  "usage.",
-      .min = 1,
+      .min = 0,
       .max = 1,
   };
   int status = CLI_USAGE;
@@ -62,11 +62,13 @@ int cli_gc(int argc, char **argv) {
   static const CliJob run = {.command = "gc",
                              .running = "gc_running",
                              .waits_for = "gc_waits_for",
+                             .access = CLI_DISRUPTS,
                              .on_finished = print_result};
   static const CliJob history_job = {.command = "gc",
                                      .word = "past",
                                      .running = "past_collecting",
                                      .waits_for = "past_waits_for",
+                                     .access = CLI_DISRUPTS,
                                      .on_finished = print_history_result};
   return cli_run_job(arguments[0], history ? &history_job : &run, &json);
 }

@@ -16,6 +16,7 @@ program_sources += files(
   'rpc.c',
   'scrub.c',
   'status.c',
+  'store_choice.c',
   'umount.c',
   'watch.c',
   'with.c',

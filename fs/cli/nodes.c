@@ -110,7 +110,7 @@ int cli_nodes(int argc, char **argv) {
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
-      .arguments = "[PATH [N up|down|crash|evict]]",
+      .arguments = "[PATH] [N up|down|crash|evict]",
       .summary =
           "Prints the nodes of the store that PATH lies in (default: the one that the working\n"
           "directory is in, else as for status), or opens or closes node N: 'down' settles\n"
@@ -128,19 +128,21 @@ int cli_nodes(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
-  guint count = g_strv_length(arguments);
-  if (count == 2) {
-    cli_fail(CLI_CODE_USAGE, "nodes: %s is missing; see 'quorumfs nodes --help'",
-             g_ascii_isdigit(*arguments[0]) && !g_ascii_isdigit(*arguments[1]) ? "PATH"
-                                                                               : "a state");
+  /* The change, "N STATE", is the last two arguments, whether or not a path precedes it. */
+  const guint count = g_strv_length(arguments);
+  char **change = count >= 2 ? arguments + count - 2 : NULL;
+  if (count == 2 && g_ascii_isdigit(*change[1])) {
+    cli_fail(CLI_CODE_USAGE,
+             "nodes: missing state after the node number; see 'quorumfs nodes --help'");
     return CLI_USAGE;
   }
-  g_autofree char *path = count > 0 ? g_strdup(arguments[0]) : cli_choose_mount("nodes");
+  g_autofree char *path = cli_choose_mount("nodes", count == 2 ? NULL : arguments[0],
+                                           change != NULL ? CLI_DISRUPTS : CLI_HARMLESS);
   g_autofree char *root = NULL;
   if (path == NULL)
     return CLI_USAGE;
   if (!cli_check_responsive("nodes", path) || !cli_find_mount(path, TRUE, &root, NULL) ||
       cli_lacks_replicas("nodes", root))
     return CLI_FAILED;
-  return count == 3 ? set_state(root, arguments[1], arguments[2], json) : print_nodes(root, json);
+  return change != NULL ? set_state(root, change[0], change[1], json) : print_nodes(root, json);
 }

@@ -6,7 +6,7 @@
 #include <errno.h>
 
 static const CliUsage usage = {
-    .arguments = "PATH [GROUPS|heal]",
+    .arguments = "[PATH] [GROUPS|heal]",
     .summary = "Prints the groups that the links of the store are parted into, or parts them. The "
                "store must be\n"
                "mounted with -o faults.\n"
@@ -18,7 +18,7 @@ static const CliUsage usage = {
                "nodes only, so a\n"
                "cut matters when one end is where the coordinator is.\n"
                "Exit status: 0 done, 1 not, 2 wrong usage.",
-    .min = 1,
+    .min = 0,
     .max = 1000,
 };
 
@@ -58,6 +58,12 @@ static int set_groups(const char *root, const char *groups) {
   return error == 0 ? CLI_OK : CLI_FAILED;
 }
 
+/* Returns TRUE if the first argument, `word`, starts the description of a partition and is
+ * therefore not a path. */
+static gboolean is_partition(const char *word) {
+  return g_regex_match_simple("^(heal|[0-9|>\\s]+)$", word, G_REGEX_RAW, 0);
+}
+
 int cli_partition(int argc, char **argv) {
   gboolean json = FALSE;
   const GOptionEntry entries[] = {
@@ -68,12 +74,18 @@ int cli_partition(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
+  const char *given = arguments[0] != NULL && !is_partition(arguments[0]) ? arguments[0] : NULL;
+  char **words = given != NULL ? arguments + 1 : arguments;
+  g_autofree char *path =
+      cli_choose_mount("partition", given, *words != NULL ? CLI_DISRUPTS : CLI_HARMLESS);
+  if (path == NULL)
+    return CLI_USAGE;
   g_autofree char *root = NULL;
-  if (!cli_find_mount(arguments[0], TRUE, &root, NULL) || cli_lacks_replicas("partition", root))
+  if (!cli_find_mount(path, TRUE, &root, NULL) || cli_lacks_replicas("partition", root))
     return CLI_FAILED;
-  if (arguments[1] == NULL)
+  if (*words == NULL)
     return print_groups(root, json);
-  g_autofree char *groups = g_strjoinv(" ", arguments + 1);
+  g_autofree char *groups = g_strjoinv(" ", words);
   const int result = set_groups(root, groups);
   return result == CLI_OK && json ? print_groups(root, TRUE) : result;
 }

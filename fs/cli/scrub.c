@@ -51,7 +51,7 @@ static int run(int argc, char **argv, const char *command, const char *summary) 
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print JSON, errors too", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
-  const CliUsage usage = {.arguments = "PATH", .summary = summary, .min = 1, .max = 1};
+  const CliUsage usage = {.arguments = "[PATH]", .summary = summary, .min = 0, .max = 1};
   int status = CLI_USAGE;
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
@@ -61,6 +61,7 @@ static int run(int argc, char **argv, const char *command, const char *summary) 
                         .waits_for = "scrub_waits_for",
                         .percent = "scrub_progress_percent",
                         .needs_replicas = TRUE,
+                        .access = CLI_HARMLESS,
                         .on_finished = print_result};
   return cli_run_job(arguments[0], &scrub, &json);
 }

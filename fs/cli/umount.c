@@ -194,12 +194,12 @@ int cli_umount(int argc, char **argv) {
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
-      .arguments = "MOUNTPOINT",
+      .arguments = "[MOUNTPOINT]",
       .summary = "Unmounts the store and returns when it is closed. Also "
                  "removes what a crashed daemon left mounted, and ends 'quorumfs watch'.\n"
                  "Of a store that is not the default one it tells how to mount it again.\n"
                  "Exit status: 0 unmounted, 1 not, 2 wrong usage.",
-      .min = 1,
+      .min = 0,
       .max = 1,
   };
   int status = CLI_USAGE;
@@ -207,7 +207,10 @@ int cli_umount(int argc, char **argv) {
   if (arguments == NULL)
     return status;
   qfs_watchdog_abort_dead_mounts();
-  g_autofree char *path = qfs_mountpoint_resolve(arguments[0]);
+  g_autofree char *chosen = cli_choose_mount("umount", arguments[0], CLI_DISRUPTS);
+  if (chosen == NULL)
+    return CLI_USAGE;
+  g_autofree char *path = qfs_mountpoint_resolve(chosen);
   g_autoptr(QfsMount) mount = qfs_mounts_find(path);
   if (!qfs_mount_is_ours(mount)) {
     cli_error("%s: no quorumfs store is mounted there", path);

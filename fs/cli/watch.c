@@ -178,7 +178,7 @@ int cli_watch(int argc, char **argv) {
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
-      .arguments = "PATH",
+      .arguments = "[PATH]",
       .summary = "Waits, and prints changes of PATH and of everything below it, one line each, as "
                  "they are acknowledged:\n"
                  "  TIMESTAMP put|attr|mkdir|symlink|mknod|delete KEY\n"
@@ -189,7 +189,7 @@ int cli_watch(int argc, char **argv) {
                  "are missing here.\n"
                  "Exit status: 0 after N changes, 1 the store was unmounted or cannot be watched, "
                  "2 wrong usage.",
-      .min = 1,
+      .min = 0,
       .max = 1,
   };
   int status = CLI_USAGE;
@@ -201,8 +201,11 @@ int cli_watch(int argc, char **argv) {
     cli_fail(CLI_CODE_USAGE, "watch: --count %s: not a number from 1 on", count);
     return CLI_USAGE;
   }
+  g_autofree char *watched = cli_choose_mount("watch", arguments[0], CLI_HARMLESS);
+  if (watched == NULL)
+    return CLI_USAGE;
   g_autofree char *root = NULL, *key = NULL;
-  if (!cli_find_target(arguments[0], TRUE, g_str_has_suffix(arguments[0], "/"), &root, &key))
+  if (!cli_find_target(watched, TRUE, g_str_has_suffix(watched, "/"), &root, &key))
     return CLI_FAILED;
   while (g_str_has_suffix(key, "/"))
     key[strlen(key) - 1] = '\0';

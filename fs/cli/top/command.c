@@ -257,7 +257,7 @@ int cli_top(int argc, char **argv) {
     cli_error("top: --count %s: not a number from 1 on", count);
     return CLI_USAGE;
   }
-  g_autofree char *path = arguments[0] != NULL ? g_strdup(arguments[0]) : cli_choose_mount("top");
+  g_autofree char *path = cli_choose_mount("top", arguments[0], CLI_HARMLESS);
   g_autofree char *root = NULL;
   if (path == NULL || !cli_check_responsive("top", path) ||
       !cli_find_mount(path, TRUE, &root, NULL))

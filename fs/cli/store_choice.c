@@ -1,0 +1,111 @@
+/* store_choice.c - chooses the mount for a command that acts on a whole store and was given no
+ * path. See cli_choose_mount in cli.h for the rules. */
+#include "fs/cli/cli.h"
+#include "fs/daemon/ephemeral.h"
+
+#include <string.h>
+#include <unistd.h>
+
+static const QfsMount *mount_at(GPtrArray *mounts, guint i) {
+  return g_ptr_array_index(mounts, i);
+}
+
+/* Returns the newly allocated absolute form of `path` if it is the mount point of a store, and
+ * otherwise NULL. */
+static char *as_mountpoint(const char *path) {
+  g_autofree char *absolute = g_canonicalize_filename(path, NULL);
+  g_autoptr(QfsMount) mount = cli_mount_of(absolute);
+  return mount != NULL && strcmp(mount->path, absolute) == 0 ? g_steal_pointer(&absolute) : NULL;
+}
+
+/* Removes the mounts that are hidden by a later mount on the same path and, unless the caller is
+ * root, those of other users. Dead mounts are kept, because the user needs to hear about them. */
+static void keep_accessible(GPtrArray *mounts) {
+  g_autoptr(GHashTable) seen = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+  for (guint i = mounts->len; i-- > 0;) {
+    const QfsMount *mount = mount_at(mounts, i);
+    const gboolean is_accessible = geteuid() == 0 || mount->uid == geteuid();
+    if (!is_accessible || !g_hash_table_add(seen, g_strdup(mount->path)))
+      g_ptr_array_remove_index(mounts, i);
+  }
+}
+
+/* Removes the temporary mounts that belong to other commands, unless they are the only mounts. */
+static void drop_temporary(GPtrArray *mounts) {
+  guint lasting = 0;
+  for (guint i = 0; i < mounts->len; i++)
+    lasting += !qfs_temporary_has(mount_at(mounts, i)->path);
+  for (guint i = mounts->len; lasting > 0 && i-- > 0;)
+    if (qfs_temporary_has(mount_at(mounts, i)->path))
+      g_ptr_array_remove_index(mounts, i);
+}
+
+static void report_several(const char *command, GPtrArray *mounts) {
+  g_autoptr(GString) paths = g_string_new(NULL);
+  for (guint i = 0; i < mounts->len; i++) {
+    const char *path = mount_at(mounts, i)->path;
+    const CliProbeResult answer = cli_probe(path);
+    const gboolean is_dead = answer == CLI_PROBE_ERROR && qfs_mountpoint_is_dead(path);
+    g_string_append_printf(paths, "%s%s%s", i > 0 ? ", " : "", path,
+                           is_dead                       ? " (daemon not running)"
+                           : answer == CLI_PROBE_TIMEOUT ? " (daemon not responding)"
+                                                         : "");
+  }
+  cli_fail(CLI_CODE_USAGE, "%s: several stores are mounted; specify one of: %s", command,
+           paths->str);
+}
+
+/* Returns the caller's only mount, or NULL after printing an error. */
+static char *find_only_mount(const char *command, CliAccess access) {
+  g_autoptr(GPtrArray) mounts = qfs_mounts_list();
+  const gboolean is_any_mounted = mounts->len > 0;
+  keep_accessible(mounts);
+  drop_temporary(mounts);
+  if (mounts->len == 0) {
+    cli_fail(CLI_CODE_NOT_MOUNTED,
+             is_any_mounted ? "%s: you have not mounted a quorumfs store; to use another user's "
+                              "store, specify its path"
+                            : "%s: no quorumfs store is mounted",
+             command);
+    return NULL;
+  }
+  if (mounts->len > 1) {
+    report_several(command, mounts);
+    return NULL;
+  }
+  const QfsMount *only = mount_at(mounts, 0);
+  if (access == CLI_DISRUPTS && (only->uid != geteuid() || qfs_temporary_has(only->path))) {
+    cli_fail(CLI_CODE_USAGE,
+             "%s: the only mounted store, %s, belongs to another %s; specify its path to use it",
+             command, only->path, only->uid != geteuid() ? "user" : "quorumfs command");
+    return NULL;
+  }
+  return g_strdup(only->path);
+}
+
+static char *find_default_mount(const char *command, CliAccess access) {
+  const char *variable = g_getenv("QUORUMFS");
+  if (variable != NULL && *variable != '\0') {
+    char *named = as_mountpoint(variable);
+    if (named != NULL)
+      return named;
+    if (access == CLI_DISRUPTS) {
+      cli_fail(CLI_CODE_NOT_MOUNTED,
+               "%s: $QUORUMFS is set to %s, but no store is mounted there; specify a path or unset "
+               "the variable",
+               command, variable);
+      return NULL;
+    }
+  }
+  g_autoptr(QfsMount) around = cli_mount_of(".");
+  return around != NULL ? g_strdup(around->path) : find_only_mount(command, access);
+}
+
+char *cli_choose_mount(const char *command, const char *path, CliAccess access) {
+  if (path != NULL)
+    return g_strdup(path);
+  char *chosen = find_default_mount(command, access);
+  if (chosen != NULL && access == CLI_DISRUPTS)
+    cli_announce_mount(command, chosen);
+  return chosen;
+}
