@@ -96,6 +96,32 @@ static GPtrArray *split_values(char **argv, const GOptionEntry *entries, gboolea
   return words;
 }
 
+/* Returns the word that GLib has rejected as an unknown option, or NULL if `error` has another
+ * cause. GLib identifies the word only by ending its message with it. */
+static const char *find_unknown_option(const GError *error) {
+  return g_error_matches(error, G_OPTION_ERROR, G_OPTION_ERROR_UNKNOWN_OPTION)
+             ? strchr(error->message, '-')
+             : NULL;
+}
+
+/* Adds the long names of the options that the help shows to `names`. */
+static void add_option_names(GPtrArray *names, const GOptionEntry *entries) {
+  for (const GOptionEntry *entry = entries; entry != NULL && entry->long_name != NULL; entry++)
+    if (*entry->long_name != '\0' && (entry->flags & G_OPTION_FLAG_HIDDEN) == 0)
+      g_ptr_array_add(names, (gpointer)entry->long_name);
+}
+
+/* Prints the usage error for the unknown `option`. `entries` and `common` are the valid options. */
+static void report_unknown_option(const char *command, const CliUsage *usage, const char *option,
+                                  const GOptionEntry *entries, const GOptionEntry *common) {
+  g_autoptr(GPtrArray) names = g_ptr_array_new();
+  add_option_names(names, entries);
+  add_option_names(names, common);
+  g_ptr_array_add(names, NULL);
+  cli_fail_unknown(command, "option", option, (const char *const *)names->pdata,
+                   usage->takes_value ? "put '--' before a value that starts with '-'" : NULL);
+}
+
 char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntry *entries,
                  int *out_status) {
   g_auto(GStrv) arguments = NULL;
@@ -127,10 +153,11 @@ char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntr
   *out_status = CLI_USAGE;
   cli_errors_as_json(asks_for_json(entries, argv));
   if (!g_option_context_parse(context, &argc, &left_argv, &error)) {
-    const gboolean is_value =
-        usage->takes_value && g_error_matches(error, G_OPTION_ERROR, G_OPTION_ERROR_UNKNOWN_OPTION);
-    cli_fail(CLI_CODE_USAGE, "%s: %s%s; see '%s --help'", command, error->message,
-             is_value ? " (a value that begins with '-' goes after '--')" : "", program);
+    const char *unknown = find_unknown_option(error);
+    if (unknown != NULL)
+      report_unknown_option(command, usage, unknown, entries, own);
+    else
+      cli_fail(CLI_CODE_USAGE, "%s: %s; see '%s --help'", command, error->message, program);
     return NULL;
   }
   if (help) {

@@ -74,6 +74,12 @@ void cli_fail(CliCode code, const char *format, ...) G_GNUC_PRINTF(2, 3);
 /* Like cli_fail, for a failed --if-timestamp condition. The JSON object also contains
  * `timestamp`, which is the stored timestamp, or "0" if the key does not exist. */
 void cli_fail_conflict(const char *timestamp, const char *format, ...) G_GNUC_PRINTF(2, 3);
+/* Prints the usage error for an unknown `word`. It suggests the most similar of the NULL-terminated
+ * `candidates`, or, if none is close, gives `hint` (which may be NULL) and refers to the help. `kind` says what the word should have
+ * been, such as "option". `command` is NULL for the arguments of the program itself. Options are
+ * listed in `candidates` by their long names, without dashes. */
+void cli_fail_unknown(const char *command, const char *kind, const char *word,
+                      const char *const *candidates, const char *hint);
 /* Like cli_fail with the generic category CLI_CODE_FAILED. Intended for commands that have no
  * --json option. */
 void cli_error(const char *format, ...) G_GNUC_PRINTF(1, 2);

@@ -2,6 +2,7 @@
  * object. */
 #include "fs/cli/cli.h"
 #include "fs/util/printable.h"
+#include "fs/util/suggest.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -111,6 +112,24 @@ void cli_fail_conflict(const char *timestamp, const char *format, ...) {
   va_start(args, format);
   report(CLI_CODE_CONFLICT, timestamp, format, args);
   va_end(args);
+}
+
+void cli_fail_unknown(const char *command, const char *kind, const char *word,
+                      const char *const *candidates, const char *hint) {
+  const gsize dashes = strspn(word, "-");
+  g_autofree char *name = g_strndup(word + dashes, strcspn(word + dashes, "="));
+  const char *similar = qfs_suggest(name, candidates);
+  g_autoptr(GString) text = g_string_new(NULL);
+  if (command != NULL)
+    g_string_printf(text, "%s: ", command);
+  g_string_append_printf(text, "unknown %s '%s'; ", kind, word);
+  if (similar != NULL)
+    g_string_append_printf(text, "did you mean '%s%s'?", dashes > 0 ? "--" : "", similar);
+  else
+    g_string_append_printf(text, "%s%ssee 'quorumfs %s%s--help'", hint != NULL ? hint : "",
+                           hint != NULL ? ", or " : "", command != NULL ? command : "",
+                           command != NULL ? " " : "");
+  cli_fail(CLI_CODE_USAGE, "%s", text->str);
 }
 
 void cli_announce_mount(const char *command, const char *mountpoint) {

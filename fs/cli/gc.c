@@ -38,8 +38,10 @@ static int print_history_result(const CliJob *run, JsonObject *status, gpointer 
 int cli_gc(int argc, char **argv) {
   gboolean json = FALSE, history = FALSE;
   const GOptionEntry entries[] = {
-      {"past", 0, 0, G_OPTION_ARG_NONE, &history,
-       "instead, end all automatic moments; snapshots stay", NULL},
+      {"history", 0, 0, G_OPTION_ARG_NONE, &history, "delete all automatic snapshots instead",
+       NULL},
+      /* This is the former name of --history. */
+      {"past", 0, G_OPTION_FLAG_HIDDEN, G_OPTION_ARG_NONE, &history, NULL, NULL},
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print JSON, errors too", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };

@@ -128,6 +128,18 @@ static void open_standard_files(void) {
     close(fd);
 }
 
+/* Prints the error for a first argument that is neither a command nor an option of the program. */
+static void report_unknown(const char *word) {
+  static const char *const options[] = {"help", "version", NULL};
+  const char *names[G_N_ELEMENTS(commands) + 2] = {"help"};
+  for (gsize i = 0; i < G_N_ELEMENTS(commands); i++)
+    names[i + 1] = commands[i].name;
+  if (word[0] == '-')
+    cli_fail_unknown(NULL, "option", word, options, "put options after the command");
+  else
+    cli_fail_unknown(NULL, "command", word, names, NULL);
+}
+
 int main(int argc, char **argv) {
   open_standard_files();
   g_autofree char *name = argc > 0 ? g_path_get_basename(argv[0]) : NULL;
@@ -156,7 +168,6 @@ int main(int argc, char **argv) {
   for (gsize i = 0; i < G_N_ELEMENTS(commands); i++)
     if (strcmp(command, commands[i].name) == 0)
       return commands[i].run(argc - 1, argv + 1);
-  cli_error("unknown %s '%s'%s; see 'quorumfs --help'", command[0] == '-' ? "option" : "command",
-            command, strcmp(command, "unmount") == 0 ? ": it is called umount" : "");
+  report_unknown(command);
   return CLI_USAGE;
 }
