@@ -19,7 +19,7 @@ static void draw(const CliJob *run, JsonObject *status, gint64 began_us) {
   if (!isatty(STDERR_FILENO))
     return;
   if (run->percent == NULL) {
-    g_printerr("\r%s: at work for %d s", run->command,
+    g_printerr("\r%s: running for %d s", run->command,
                (int)((g_get_monotonic_time() - began_us) / G_USEC_PER_SEC));
     return;
   }
@@ -62,7 +62,8 @@ static gboolean poll_job(const char *root, const CliJob *run, gint64 began_us, g
   if (*waited <= BLOCKED_POLLS_MAX)
     return FALSE;
   erase(run);
-  cli_fail(CLI_CODE_BLOCKED, "%s: waits for %s; it goes on by itself when that is over",
+  cli_fail(CLI_CODE_BLOCKED,
+           "%s: not finished: waiting for %s; it will resume automatically in the background",
            run->command, waits_for);
   return TRUE;
 }

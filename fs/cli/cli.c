@@ -127,8 +127,8 @@ char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntr
   g_auto(GStrv) arguments = NULL;
   gboolean help = FALSE, version = FALSE;
   const GOptionEntry own[] = {
-      {"help", 'h', 0, G_OPTION_ARG_NONE, &help, "print this text", NULL},
-      {"version", 'V', 0, G_OPTION_ARG_NONE, &version, "print the version", NULL},
+      {"help", 'h', 0, G_OPTION_ARG_NONE, &help, "show this help", NULL},
+      {"version", 'V', 0, G_OPTION_ARG_NONE, &version, "show the version", NULL},
       {G_OPTION_REMAINING, 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &arguments, NULL, NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
@@ -171,8 +171,8 @@ char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntr
   int count = (int)count_arguments(arguments);
   if (count < usage->min) {
     g_auto(GStrv) names = g_strsplit(usage->arguments, " ", -1);
-    cli_fail(CLI_CODE_USAGE, "%s: an argument is missing: %s; see '%s --help'", command,
-             names[count], program);
+    cli_fail(CLI_CODE_USAGE, "%s: missing argument %s; see '%s --help'", command, names[count],
+             program);
     return NULL;
   }
   if (count > usage->max) {
@@ -192,7 +192,7 @@ char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntr
 gboolean cli_print(const char *text) {
   g_autofree char *printable = qfs_printable(g_strdup(text));
   if (fputs(printable, stdout) == EOF || fflush(stdout) == EOF) {
-    cli_error("standard output: %s", g_strerror(errno));
+    cli_error("cannot write to standard output: %s", g_strerror(errno));
     return FALSE;
   }
   return TRUE;
@@ -240,10 +240,11 @@ static void report_access_denied(const char *path, const char *absolute) {
     return;
   }
   g_autofree char *word = qfs_shell_word(absolute);
-  g_autofree char *command = g_str_has_suffix(g_get_prgname(), " copy")
-                                 ? g_strdup("; unmount it, and name its store's directory")
-                                 : g_strdup_printf("; ask as that user: 'sudo -u %s %s %s'",
-                                                   user->pw_name, g_get_prgname(), word);
+  g_autofree char *command =
+      g_str_has_suffix(g_get_prgname(), " copy")
+          ? g_strdup("; unmount it and specify the store's directory instead")
+          : g_strdup_printf("; run the command as that user: 'sudo -u %s %s %s'", user->pw_name,
+                            g_get_prgname(), word);
   cli_fail(CLI_CODE_DENIED, "%s: %s (user %s mounted it without allow_other%s)", path,
            g_strerror(EACCES), user->pw_name, geteuid() == 0 ? command : "");
 }
@@ -251,8 +252,9 @@ static void report_access_denied(const char *path, const char *absolute) {
 static void report_not_mounted(const char *path, const char *absolute) {
   g_autofree char *conf = g_build_filename(absolute, "store.conf", NULL);
   cli_fail(CLI_CODE_NOT_MOUNTED, "%s: not in a mounted quorumfs store; %s", path,
-           access(conf, F_OK) == 0 ? "it is a store's own directory: name the mountpoint"
-                                   : "'quorumfs mount -c --remove MOUNTPOINT' mounts one");
+           access(conf, F_OK) == 0
+               ? "this is a store's data directory, so specify its mount point instead"
+               : "to mount one, run 'quorumfs mount MOUNTPOINT'");
 }
 
 static void report_not_found(const char *path, const char *absolute) {
@@ -270,7 +272,8 @@ static void report_not_found(const char *path, const char *absolute) {
   g_autofree char *point = qfs_shell_word(dead->path);
   g_autofree char *command = qfs_remount_command(dead);
   cli_fail(CLI_CODE_NOT_MOUNTED,
-           "%s: the daemon of the mount %s is gone; mount again with '%s', or unmount with '%s "
+           "%s: the daemon that served %s is no longer running; mount again with '%s', or unmount "
+           "with '%s "
            "umount %s'",
            path, dead->path, command, program, point);
 }
@@ -336,14 +339,15 @@ gboolean cli_find_mount(const char *path, gboolean include_self, char **out_root
   }
   if (root == NULL) {
     if (!include_self && is_mount_root(absolute))
-      cli_fail(CLI_CODE_NOT_A_KEY, "%s: is the mountpoint, not a key", path);
+      cli_fail(CLI_CODE_NOT_A_KEY, "%s: this is the mount point, not a key", path);
     else
       report_not_found(path, absolute);
     return FALSE;
   }
   if (!include_self && is_hidden(root, absolute + strlen(root))) {
     cli_fail(CLI_CODE_NOT_MOUNTED,
-             "%s: lies on another filesystem, which is mounted inside the store %s", path, root);
+             "%s: this path is on another filesystem that is mounted inside the store at %s", path,
+             root);
     return FALSE;
   }
   if (out_key != NULL) {
@@ -405,7 +409,8 @@ JsonObject *cli_parse_status(const char *text, JsonParser *parser, GError **erro
   JsonNode *node = json_parser_get_root(parser);
   if (node != NULL && JSON_NODE_HOLDS_OBJECT(node))
     return json_node_get_object(node);
-  g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "status.json is not an object");
+  g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL,
+              "status.json does not contain a JSON object");
   return NULL;
 }
 
@@ -425,8 +430,8 @@ gboolean cli_is_multihost(const char *path) {
 gboolean cli_lacks_replicas(const char *command, const char *root) {
   if (!cli_is_multihost(root))
     return FALSE;
-  cli_fail(CLI_CODE_UNSUPPORTED, "%s: " QFS_NO_REPLICAS "; 'quorumfs status' shows its members",
-           command);
+  cli_fail(CLI_CODE_UNSUPPORTED,
+           "%s: " QFS_NO_REPLICAS "; run 'quorumfs status' to see the etcd members", command);
   return TRUE;
 }
 
@@ -463,6 +468,7 @@ gboolean cli_parse_timestamp(const char *option, const char *text) {
   guint64 timestamp;
   if (g_ascii_string_to_unsigned(text, 10, 0, G_MAXUINT64, &timestamp, NULL))
     return TRUE;
-  cli_fail(CLI_CODE_USAGE, "--%s %s: not a number from 0 to 18446744073709551615", option, text);
+  cli_fail(CLI_CODE_USAGE, "invalid --%s '%s': expected an integer from 0 to 18446744073709551615",
+           option, text);
   return FALSE;
 }

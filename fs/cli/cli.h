@@ -113,6 +113,11 @@ typedef struct {
   const char *too_many; /* Hint appended to the error "too many arguments"; may be NULL. */
 } CliUsage;
 
+/* The paragraph of a help text that summarizes the rules of cli_choose_mount. */
+#define CLI_HELP_PATH                                                                              \
+  "PATH is any path in the mounted store. The default is the store at $QUORUMFS,\n"                \
+  "or else the one that contains the working directory, or else your only mount.\n"
+
 /* Parses argv using the options in `entries`, which may be NULL. Returns the non-option
  * arguments as a newly allocated, NULL-terminated array. Returns NULL after printing the help,
  * the version or an error; *out_status is then the exit status. */

@@ -6,24 +6,31 @@ int cli_delete(int argc, char **argv) {
   gboolean json = FALSE, quiet = FALSE;
   const GOptionEntry entries[] = {
       {"timestamp", 't', 0, G_OPTION_ARG_FILENAME, &timestamp,
-       "delete as of this timestamp, 0 to 2^64-1 (default: the store's clock)", "T"},
+       "use timestamp T (default: the store's clock)", "T"},
       {"if-timestamp", 'i', 0, G_OPTION_ARG_FILENAME, &if_timestamp,
-       "only if the stored version has this timestamp (0: if there is none)", "T"},
-      {"quiet", 'q', 0, G_OPTION_ARG_NONE, &quiet, "print nothing but errors", NULL},
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print JSON, errors too", NULL},
+       "delete only if the key's current timestamp is T", "T"},
+      {"quiet", 'q', 0, G_OPTION_ARG_NONE, &quiet, "print only errors", NULL},
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
       .arguments = "PATH",
-      .summary =
-          "Deletes the key PATH, a path in the mount; deleting an absent key succeeds and is "
-          "remembered.\n"
-          "Prints 'applied', or 'superseded by T' when a version of the newer timestamp T is "
-          "stored.\n"
-          "With --if-timestamp it deletes only the version that you know: 'get --json PATH' tells "
-          "its timestamp.\n"
-          "Exit status: 0 a majority acknowledged, 1 not, 2 wrong usage, 3 the stored timestamp is "
-          "another one.",
+      .summary = "Delete a key. PATH is the key's file in a mounted store. Deleting a missing key\n"
+                 "succeeds, and the deletion still overrides later puts with lower timestamps.",
+      .description =
+          "Timestamps range from 0 to 2^64-1, and the highest one wins. The command prints\n"
+          "'applied', or 'superseded by T' if the key already has a newer version with\n"
+          "timestamp T. Both count as success.\n"
+          "\n"
+          "To delete only a version that you have read, get its timestamp with\n"
+          "'quorumfs get --json PATH' and pass it to --if-timestamp. The timestamp 0\n"
+          "matches a missing key.\n"
+          "\n"
+          "Exit status:\n"
+          "  0  a majority of the replicas acknowledged the deletion\n"
+          "  1  the deletion failed, or it timed out and its outcome is unknown\n"
+          "  2  usage error\n"
+          "  3  the key's timestamp does not match --if-timestamp",
       .min = 1,
       .max = 1,
   };

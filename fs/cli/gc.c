@@ -12,9 +12,10 @@ static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
     json_object_set_int_member(object, "reclaimed_chunks", chunks);
     return cli_print_json(object) ? CLI_OK : CLI_FAILED;
   }
-  g_autofree char *line = g_strdup_printf("%" G_GINT64_FORMAT " deletes forgotten\n", collected);
-  g_autofree char *more =
-      g_strdup_printf("%" G_GINT64_FORMAT " unused chunks of long values removed\n", chunks);
+  g_autofree char *line = g_strdup_printf("purged %" G_GINT64_FORMAT " tombstone%s\n", collected,
+                                          collected == 1 ? "" : "s");
+  g_autofree char *more = g_strdup_printf(
+      "freed %" G_GINT64_FORMAT " unused chunk%s of large files\n", chunks, chunks == 1 ? "" : "s");
   return cli_print(line) && (chunks == 0 || cli_print(more)) ? CLI_OK : CLI_FAILED;
 }
 
@@ -30,8 +31,9 @@ static int print_history_result(const CliJob *run, JsonObject *status, gpointer 
     json_object_set_int_member(object, "named_snapshots", snapshots);
     return cli_print_json(object) ? CLI_OK : CLI_FAILED;
   }
-  g_autofree char *line = g_strdup_printf("all automatic moments have ended; %u snapshot%s\n",
-                                          snapshots, snapshots == 1 ? " stays" : "s stay");
+  g_autofree char *line =
+      g_strdup_printf("deleted all automatic snapshots; kept %u named snapshot%s\n", snapshots,
+                      snapshots == 1 ? "" : "s");
   return cli_print(line) ? CLI_OK : CLI_FAILED;
 }
 
@@ -42,18 +44,24 @@ int cli_gc(int argc, char **argv) {
        NULL},
       /* This is the former name of --history. */
       {"past", 0, G_OPTION_FLAG_HIDDEN, G_OPTION_ARG_NONE, &history, NULL, NULL},
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print JSON, errors too", NULL},
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
       .arguments = "[PATH]",
-      .summary = "Collects tombstones, whatever their age: the store no longer remembers what was "
-                 "deleted, and\n"
-                 "gives back space that no value uses any more, as a crash may leave it. Nothing\n"
-                 "comes back by that: it needs every node to be up and in sync. PATH is in the "
-                 "mount.\n"
-                 "Exit status: 0 done, 1 not (it goes on when what it waits for is over), 2 wrong "
-                 "usage.",
+      .summary = "Run garbage collection now. This purges all tombstones (the records of deleted\n"
+                 "keys), regardless of their age, and frees the chunks of data that no file uses.\n"
+                 "All nodes must be up and in sync, so that no deleted key can reappear.",
+      .description = CLI_HELP_PATH
+      "\n"
+      "With --history, the command deletes all automatic snapshots and the old file\n"
+      "versions that only they contain. This cannot be undone. Named snapshots are\n"
+      "kept.\n"
+      "\n"
+      "Exit status:\n"
+      "  0  the collection finished\n"
+      "  1  it failed, or it is blocked and will resume in the background\n"
+      "  2  usage error, or no store could be chosen",
       .min = 0,
       .max = 1,
   };

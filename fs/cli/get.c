@@ -22,19 +22,19 @@ static int failed(const char *path, int error) {
   const char *explanation = cli_explain(path, error);
   /* EINVAL means a pipe or a device, and ENXIO a socket. */
   if (error == EINVAL || error == ENXIO) {
-    cli_fail(CLI_CODE_NOT_A_KEY, "%s: is not a regular file", path);
+    cli_fail(CLI_CODE_NOT_A_KEY, "%s: not a regular file", path);
     return GET_ERROR;
   }
   if (error == EHOSTDOWN && !cli_is_multihost(path))
-    explanation = "no replica that certainly has the newest version is up";
+    explanation = "no available replica is known to have the latest version";
   else if (error == ENODATA)
-    explanation = "it was made just now, and has no value yet";
+    explanation = "the file is being created and has no value yet";
   else if (error == EBUSY)
-    explanation = "it is changed again and again while it is read";
+    explanation = "the file kept changing while it was being read; try again";
   else if (error == ENOTTY)
-    explanation = "it is outside of the mount, or the daemon is older than this command";
+    explanation = "the file is outside the store, or the daemon is too old to support --json";
   else if (error == EFBIG)
-    explanation = "more than 1 GiB as JSON";
+    explanation = "--json supports values of up to 1 GiB";
   const CliCode code = error == ENODATA ? CLI_CODE_NOT_FOUND : cli_code(error);
   if (explanation != NULL && error != ETIMEDOUT)
     cli_fail(code, "%s: %s (%s)", path, g_strerror(error), explanation);
@@ -83,7 +83,7 @@ static int copy_out(const char *path, int fd) {
       if (put < 0 && errno == EINTR)
         continue;
       if (put < 0) {
-        cli_fail(CLI_CODE_FAILED, "standard output: %s", g_strerror(errno));
+        cli_fail(CLI_CODE_FAILED, "cannot write to standard output: %s", g_strerror(errno));
         return GET_ERROR;
       }
       done += put;
@@ -159,17 +159,22 @@ static int print_version(const char *path) {
 int cli_get(int argc, char **argv) {
   gboolean json = FALSE;
   const GOptionEntry entries[] = {
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json,
-       "print value, timestamp and version as JSON, errors too", NULL},
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
       .arguments = "PATH",
-      .summary = "Prints the value of the key PATH, a path in the mount, byte for byte.\n"
-                 "With --json: an object with the members value, timestamp and version, all of one "
-                 "version; a value\n"
-                 "that is not UTF-8, or has a NUL, is in value_base64 instead.\n"
-                 "Exit status: 0 with the value, 1 when there is none, 2 on an error.",
+      .summary = "Print the value of a key, byte for byte. PATH is the key's file in a mounted\n"
+                 "store.",
+      .description =
+          "With --json, the output is an object with the members value, timestamp and\n"
+          "version, which all describe the same version of the key. A value that is not\n"
+          "valid UTF-8 or contains a NUL byte is returned in value_base64 instead.\n"
+          "\n"
+          "Exit status:\n"
+          "  0  the value was printed\n"
+          "  1  the key does not exist\n"
+          "  2  any other error",
       .min = 1,
       .max = 1,
   };
@@ -182,8 +187,8 @@ int cli_get(int argc, char **argv) {
   if (!cli_find_mount(path, FALSE, &root, &key))
     return GET_ERROR;
   if (json && g_str_has_prefix(key, ".quorumfs/")) {
-    cli_fail(CLI_CODE_NOT_A_KEY, "%s: what is below .quorumfs has no version: leave --json out",
-             path);
+    cli_fail(CLI_CODE_NOT_A_KEY,
+             "%s: files under .quorumfs have no version; omit --json to read them", path);
     return GET_ERROR;
   }
   if (json && cli_is_reserved(path, key))

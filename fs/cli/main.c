@@ -10,52 +10,53 @@
 typedef struct {
   const char *name;
   int (*run)(int argc, char **argv);
+  const char *summary; /* Shown in the help and by the shell completions; at most 67 characters. */
 } Command;
 
 static const Command commands[] = {
-    {"mount", cli_mount},       {"umount", cli_umount},       {"put", cli_put},
-    {"get", cli_get},           {"delete", cli_delete},       {"status", cli_status},
-    {"nodes", cli_nodes},       {"partition", cli_partition}, {"gc", cli_gc},
-    {"scrub", cli_scrub},       {"repair", cli_repair},       {"watch", cli_watch},
-    {"top", cli_top},           {"with", cli_with},           {"copy", cli_copy},
-    {"undelete", cli_undelete},
+    {"mount", cli_mount, "Mount a store, creating it if necessary"},
+    {"umount", cli_umount, "Unmount a store and wait until it is closed"},
+    {"put", cli_put, "Set the value of a key atomically, or compare and swap it"},
+    {"get", cli_get, "Print the value of a key"},
+    {"delete", cli_delete, "Delete a key"},
+    {"undelete", cli_undelete, "Restore deleted files or directories from a snapshot"},
+    {"status", cli_status, "Show the health of a store and how to fix any problems"},
+    {"nodes", cli_nodes, "List the nodes, or start, stop or evict one"},
+    {"top", cli_top, "Show live operations, latency, nodes and the busiest keys"},
+    {"watch", cli_watch, "Print changes to files as they happen"},
+    {"gc", cli_gc, "Purge the records of deleted keys, or delete automatic snapshots"},
+    {"scrub", cli_scrub, "Verify all checksums and repair corrupt data"},
+    {"repair", cli_repair, "Compare the replicas and repair differences (faster than scrub)"},
+    {"copy", cli_copy, "Copy a whole store into another"},
+    {"with", cli_with, "Run a command with a temporary store, for testing"},
+    {"partition", cli_partition, "Simulate a network partition between nodes, for testing"},
 };
 
-static const char help[] =
+static const char help_head[] =
     "Usage: quorumfs COMMAND [ARGUMENT...]\n"
     "\n"
-    "A replicated key-value store whose front end is a filesystem: keys are files.\n"
+    "quorumfs is a replicated key-value store that is mounted as a filesystem.\n"
+    "Each key is a file, and its value is the content of that file.\n"
     "\n"
-    "Commands:\n"
-    "  mount [-f] [-o OPTIONS] MOUNTPOINT   mount a store; made if it is new\n"
-    "  umount [-l] MOUNTPOINT               unmount and wait until the store is closed\n"
-    "  put PATH VALUE|-                     store a value ('-': from standard input); "
-    "compare-and-swap\n"
-    "  get PATH                             print a value\n"
-    "  delete PATH                          delete a key\n"
-    "  undelete PATH... [--at WHEN]         bring back deleted files or trees\n"
-    "  status [PATH]                        is the store healthy, and what to do if not\n"
-    "  nodes [PATH [N up|down|crash|evict]] the nodes; opens, closes or gives up one\n"
-    "  top [-d SECONDS] [PATH]              a live view: operations, how long they take, nodes, "
-    "busiest keys\n"
-    "  watch PATH                           prints changes as they are acknowledged\n"
-    "  gc [--past] PATH                     forgets deleted keys, whatever their age; or the "
-    "history\n"
-    "  scrub PATH                           verifies every byte of every replica, mends what is "
-    "bad\n"
-    "  repair PATH                          compares all replicas, mends what differs\n"
-    "  copy SOURCE TARGET                   copies a whole store into another; resumable\n"
-    "  with [-o OPTIONS] COMMAND...         runs a command with a temporary store, for tests\n"
-    "  partition PATH [GROUPS|heal]         parts the links between nodes, for tests\n"
-    "\n"
-    "'quorumfs COMMAND --help' tells more about each, 'man quorumfs' all. Guides are in "
-    "share/doc/quorumfs: troubleshooting.md,\n"
-    "operations.md, backup.md, semantics.md, scripting.md, security.md, etcd.md,\n"
-    "architecture.md, glossary.md and CHANGELOG.md.\n"
+    "Commands:\n";
+
+static const char help_tail[] =
     "\n"
     "Options:\n"
-    "  -h, --help       print this text\n"
-    "  -V, --version    print the version, and the schema of the stores that it writes\n";
+    "  -h, --help     show this help\n"
+    "  -V, --version  show the program version and the store schema version\n"
+    "\n"
+    "Run 'quorumfs COMMAND --help' for the arguments and options of a command, or\n"
+    "'man quorumfs' for the full reference. The guides are in share/doc/quorumfs:\n"
+    "troubleshooting.md, operations.md, backup.md, semantics.md, scripting.md,\n"
+    "security.md, etcd.md, architecture.md, glossary.md and CHANGELOG.md.\n";
+
+static int print_help(void) {
+  g_autoptr(GString) text = g_string_new(help_head);
+  for (gsize i = 0; i < G_N_ELEMENTS(commands); i++)
+    g_string_append_printf(text, "  %-9s  %s\n", commands[i].name, commands[i].summary);
+  return cli_print(g_string_append(text, help_tail)->str) ? CLI_OK : CLI_FAILED;
+}
 
 /* Exit statuses that mount(8) defines and passes on from its helper programs. */
 enum { MOUNT8_USAGE = 1, MOUNT8_FAILED = 32 };
@@ -101,8 +102,8 @@ static int run_for_mount8(int argc, char **argv) {
     }
   }
   if (named == (store != NULL)) {
-    cli_error(named ? "source '%s' and -o name a store each: leave one out"
-                    : "source '%s': give the store's directory",
+    cli_error(named ? "both the source '%s' and the -o options specify a store; remove one of them"
+                    : "invalid source '%s': specify the path of the store's directory",
               argv[1]);
     return CLI_USAGE;
   }
@@ -153,7 +154,7 @@ int main(int argc, char **argv) {
     return status == CLI_OK ? CLI_OK : status == CLI_USAGE ? MOUNT8_USAGE : MOUNT8_FAILED;
   }
   if (argc < 2) {
-    cli_error("a command is missing; see 'quorumfs --help'");
+    cli_error("missing command; see 'quorumfs --help'");
     return CLI_USAGE;
   }
   if (argc == 3 && strcmp(argv[1], "help") == 0) {
@@ -162,7 +163,7 @@ int main(int argc, char **argv) {
   }
   const char *command = argv[1];
   if (strcmp(command, "--help") == 0 || strcmp(command, "-h") == 0 || strcmp(command, "help") == 0)
-    return cli_print(help) ? CLI_OK : CLI_FAILED;
+    return print_help();
   if (strcmp(command, "--version") == 0 || strcmp(command, "-V") == 0)
     return cli_print_version();
   for (gsize i = 0; i < G_N_ELEMENTS(commands); i++)

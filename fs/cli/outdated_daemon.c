@@ -23,14 +23,15 @@ void cli_warn_outdated_daemon(const char *root) {
   const char *command = g_getenv("QUORUMFS_UNMOUNT");
   const gboolean is_named = command != NULL && *command != '\0';
   g_autofree char *both =
-      g_strdup_printf("the daemon runs quorumfs %s (build %s), and this program is %s (build %s)",
+      g_strdup_printf("the daemon runs quorumfs %s (build %s), but this program is %s (build %s)",
                       version, build, QFS_VERSION, own);
   if (json_object_get_int_member_with_default(status, "schema", 0) !=
       (gint64)qfs_sqlite_replica_schema())
-    cli_error("%s, which cannot read its store: to go over to it, see 'Migrate an older "
-              "store' in operations.md",
+    cli_error("%s, which uses a different store format; to upgrade, see 'Migrate an older store' "
+              "in operations.md",
               both);
   else
-    cli_error("%s: to go over to it, unmount with '%s%s %s' and mount again with the same options",
-              both, is_named ? command : program, is_named ? "" : " umount", path);
+    cli_error(
+        "%s; to upgrade the daemon, unmount with '%s%s %s' and mount again with the same options",
+        both, is_named ? command : program, is_named ? "" : " umount", path);
 }

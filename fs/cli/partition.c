@@ -7,17 +7,22 @@
 
 static const CliUsage usage = {
     .arguments = "[PATH] [GROUPS|heal]",
-    .summary = "Prints the groups that the links of the store are parted into, or parts them. The "
-               "store must be\n"
-               "mounted with -o faults.\n"
-               "GROUPS: '1 2 3 | 4 5' names every node once; the coordinator is with the first "
-               "group, at its\n"
-               "lowest node, and reaches nobody else. '1>4' after the groups, or alone, is a "
-               "one-way cut: what\n"
-               "goes from node 1 to node 4 is lost. Messages flow between the coordinator and "
-               "nodes only, so a\n"
-               "cut matters when one end is where the coordinator is.\n"
-               "Exit status: 0 done, 1 not, 2 wrong usage.",
+    .summary = "Show, create or heal a simulated network partition between the nodes, for\n"
+               "testing. To change it, the store must be mounted with '-o faults'.",
+    .description = CLI_HELP_PATH
+    "\n"
+    "GROUPS lists every node once, with '|' between the groups: '1 2 3 | 4 5'. The\n"
+    "coordinator runs at the lowest-numbered node of the first group and cannot\n"
+    "reach the other groups.\n"
+    "\n"
+    "'1>4', alone or after the groups, drops the messages from node 1 to node 4.\n"
+    "Nodes talk only to the coordinator, so such a one-way cut has an effect only if\n"
+    "the coordinator is at one of its ends.\n"
+    "\n"
+    "Exit status:\n"
+    "  0  success\n"
+    "  1  failure\n"
+    "  2  usage error, or no store could be chosen",
     .min = 0,
     .max = 1000,
 };
@@ -42,7 +47,7 @@ static int set_groups(const char *root, const char *groups) {
   g_autofree char *why = NULL;
   QfsLinks links;
   if (!cli_read_nodes(root, &nodes) || nodes < 1 || nodes > QFS_NODES_MAX) {
-    cli_error("partition: the status of the store can't be read");
+    cli_error("partition: cannot read the number of nodes from the store's status");
     return CLI_FAILED;
   }
   qfs_links_init(&links, nodes);
@@ -52,7 +57,8 @@ static int set_groups(const char *root, const char *groups) {
   }
   int error = cli_write_control(root, "partition", groups);
   if (error == EPERM)
-    cli_fail(CLI_CODE_DENIED, "partition: the store must be mounted with the option 'faults'");
+    cli_fail(CLI_CODE_DENIED,
+             "partition: fault injection is disabled; mount the store with '-o faults'");
   else if (error != 0)
     cli_fail(cli_code(error), "partition: %s", g_strerror(error));
   return error == 0 ? CLI_OK : CLI_FAILED;
@@ -67,7 +73,7 @@ static gboolean is_partition(const char *word) {
 int cli_partition(int argc, char **argv) {
   gboolean json = FALSE;
   const GOptionEntry entries[] = {
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print JSON, errors too", NULL},
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   int status = CLI_USAGE;

@@ -49,10 +49,10 @@ gboolean cli_process_is_stopped(int pid) {
 }
 
 static void report_stopped(const char *where, int pid) {
-  cli_fail(
-      CLI_CODE_NO_ANSWER,
-      "%s: its daemon, process %d, is stopped; 'kill -CONT %d' lets it go on, 'kill -9 %d' ends it",
-      where, pid, pid, pid);
+  cli_fail(CLI_CODE_NO_ANSWER,
+           "%s: the daemon (process %d) is suspended; resume it with 'kill -CONT %d', or terminate "
+           "it with 'kill -9 %d'",
+           where, pid, pid, pid);
 }
 
 static void report(const char *command, const char *path) {
@@ -60,14 +60,13 @@ static void report(const char *command, const char *path) {
   const int pid = mount != NULL ? daemon_of(mount) : 0;
   g_autofree char *where = g_strdup_printf("%s: %s", command, mount != NULL ? mount->path : path);
   if (pid == 0)
-    cli_fail(CLI_CODE_NO_ANSWER, "%s: its daemon does not answer", where);
+    cli_fail(CLI_CODE_NO_ANSWER, "%s: the daemon is not responding", where);
   else if (cli_process_is_stopped(pid))
     report_stopped(where, pid);
   else
     cli_fail(CLI_CODE_NO_ANSWER,
-             "%s: its daemon, process %d, does not answer; 'kill -9 %d' ends it, and the next "
-             "mount has all that was "
-             "acknowledged",
+             "%s: the daemon (process %d) is not responding; terminate it with 'kill -9 %d' and "
+             "mount again; no acknowledged write will be lost",
              where, pid, pid);
 }
 

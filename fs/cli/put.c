@@ -8,27 +8,32 @@ int cli_put(int argc, char **argv) {
   gboolean json = FALSE, quiet = FALSE;
   const GOptionEntry entries[] = {
       {"timestamp", 't', 0, G_OPTION_ARG_FILENAME, &timestamp,
-       "store under this timestamp, 0 to 2^64-1 (default: the store's clock)", "T"},
+       "use timestamp T (default: the store's clock)", "T"},
       {"if-timestamp", 'i', 0, G_OPTION_ARG_FILENAME, &if_timestamp,
-       "only if the stored version has this timestamp (0: if there is none)", "T"},
-      {"quiet", 'q', 0, G_OPTION_ARG_NONE, &quiet, "print nothing but errors", NULL},
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print JSON, errors too", NULL},
+       "write only if the key's current timestamp is T", "T"},
+      {"quiet", 'q', 0, G_OPTION_ARG_NONE, &quiet, "print only errors", NULL},
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
       .arguments = "PATH VALUE|-",
-      .summary = "Stores VALUE (with '-': all of standard input) as the value of the key PATH, a "
-                 "path in the "
-                 "mount.\n"
-                 "Missing parent directories are made, and symbolic links followed; modes are "
-                 "those of '>' and mkdir(1). The value is replaced in one step, whatever "
-                 "its size.\n"
-                 "Prints 'applied', or 'superseded by T' when a version of the newer timestamp T "
-                 "is stored.\n"
-                 "With --if-timestamp, compare-and-swap: fails when the stored timestamp differs\n"
-                 "('getfattr -n user.quorumfs.timestamp PATH' tells it).\n"
-                 "Exit status: 0 a majority acknowledged, 1 not, 2 wrong usage, 3 the stored "
-                 "timestamp is another one.",
+      .summary = "Atomically set the value of a key. PATH is the key's file in a mounted store.\n"
+                 "If VALUE is '-', the value is read from standard input. Missing parent\n"
+                 "directories are created, and symbolic links are followed. New files and\n"
+                 "directories get the same permissions as with '>' and mkdir(1).",
+      .description =
+          "Timestamps range from 0 to 2^64-1, and the highest one wins. The command prints\n"
+          "'applied', or 'superseded by T' if the key already has a newer version with\n"
+          "timestamp T. Both count as success.\n"
+          "\n"
+          "For compare-and-swap, read the timestamp with 'quorumfs get --json PATH' and\n"
+          "pass it to --if-timestamp. Pass 0 to require that the key does not exist.\n"
+          "\n"
+          "Exit status:\n"
+          "  0  a majority of the replicas acknowledged the write\n"
+          "  1  the write failed, or it timed out and its outcome is unknown\n"
+          "  2  usage error\n"
+          "  3  the key's timestamp does not match --if-timestamp",
       .min = 2,
       .max = 2,
       .takes_value = TRUE,

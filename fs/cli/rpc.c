@@ -31,8 +31,9 @@ static int failed_in_store(const char *path, int error) {
 static int refused(const char *path, int error) {
   if (error != EPERM)
     return failed_in_store(path, error);
-  return failed(path, error,
-                "timestamps so near the last one are for the user who mounted the store, and root");
+  return failed(
+      path, error,
+      "only root and the user who mounted the store may use timestamps this close to the maximum");
 }
 
 static gboolean write_all(int fd, const char *data, gsize len) {
@@ -59,7 +60,7 @@ static int copy_value(const char *path, int to) {
     if (got < 0 && errno == EINTR)
       continue;
     if (got < 0) {
-      cli_fail(cli_code(errno), "standard input: %s", g_strerror(errno));
+      cli_fail(cli_code(errno), "cannot read standard input: %s", g_strerror(errno));
       return CLI_FAILED;
     }
     if (!write_all(to, buffer, (gsize)got))
@@ -91,9 +92,10 @@ static int report_conflict(const CliChange *change, const char *stored) {
   if (change->quiet)
     return CLI_CONFLICT;
   if (strcmp(stored, "0") == 0)
-    cli_fail_conflict(stored, "%s: changed since: there is no such key", path);
+    cli_fail_conflict(stored, "%s: --if-timestamp does not match: the key does not exist", path);
   else
-    cli_fail_conflict(stored, "%s: changed since: its timestamp is %s", path, stored);
+    cli_fail_conflict(stored, "%s: --if-timestamp does not match: the current timestamp is %s",
+                      path, stored);
   return CLI_CONFLICT;
 }
 
@@ -107,12 +109,14 @@ static int print_answer(const CliChange *change, char *answer) {
   if (count == 2 && strcmp(words[0], "conflict") == 0)
     return report_conflict(change, words[1]);
   if (count >= 2 && strcmp(words[0], "error") == 0 && atoi(words[1]) == EINVAL) {
-    cli_fail(CLI_CODE_NOT_A_KEY, "%s: is not a regular file", path);
+    cli_fail(CLI_CODE_NOT_A_KEY, "%s: not a regular file", path);
     return CLI_FAILED;
   }
   if (count >= 2 && strcmp(words[0], "error") == 0)
     return failed(path, atoi(words[1]), count == 3 ? words[2] : NULL);
-  cli_error("%s: the daemon gave an answer that is not understood", path);
+  cli_error(
+      "%s: unexpected reply from the daemon, which may be running a different version of quorumfs",
+      path);
   return CLI_FAILED;
 }
 
@@ -177,7 +181,7 @@ int cli_rpc(const CliChange *change) {
       (change->if_timestamp != NULL && !cli_parse_timestamp("if-timestamp", change->if_timestamp)))
     return CLI_USAGE;
   if (g_str_has_suffix(path, "/")) {
-    cli_fail(CLI_CODE_NOT_A_KEY, "%s: a key does not end in '/'", path);
+    cli_fail(CLI_CODE_NOT_A_KEY, "%s: a key cannot end in '/'", path);
     return CLI_FAILED;
   }
   /* A put follows a final symbolic link, as the shell's '>' does. A delete removes the link
@@ -191,7 +195,9 @@ int cli_rpc(const CliChange *change) {
   g_autofree char *rpc = g_build_filename(root, ".quorumfs", "rpc", NULL);
   int fd = open(rpc, O_RDWR | O_CLOEXEC);
   if (fd < 0)
-    return failed(path, errno, errno == EBUSY ? "other users put too much at the same time" : NULL);
+    return failed(
+        path, errno,
+        errno == EBUSY ? "too many put or delete requests are in progress; try again later" : NULL);
   if (!look_up_parents(root, key, creates)) {
     int error = errno;
     close(fd);

@@ -9,7 +9,7 @@
 static char *lost_text(JsonObject *status) {
   const gint64 all = cli_number(status, "lost_files");
   if (all == 0 && cli_number(status, "scrub_last_lost") > 0)
-    return g_strdup("in past versions of files, which go with their moments");
+    return g_strdup("in old file versions that exist only in snapshots");
   JsonArray *names = json_object_has_member(status, "lost_names")
                          ? json_object_get_array_member(status, "lost_names")
                          : NULL;
@@ -39,8 +39,8 @@ static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
   }
   g_autofree char *names = lost_text(status);
   g_autofree char *line = g_strdup_printf(
-      "%" G_GINT64_FORMAT " damaged copies of files or chunks found, %" G_GINT64_FORMAT
-      " mended, %" G_GINT64_FORMAT " without a good copy%s%s\n",
+      "%" G_GINT64_FORMAT " corrupt copies of files or chunks found, %" G_GINT64_FORMAT
+      " repaired, %" G_GINT64_FORMAT " unrecoverable%s%s\n",
       bad, repaired, lost, lost > 0 ? " " : "", names);
   return cli_print(line) ? outcome : CLI_FAILED;
 }
@@ -48,10 +48,22 @@ static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
 static int run(int argc, char **argv, const char *command, const char *summary) {
   gboolean json = FALSE;
   const GOptionEntry entries[] = {
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print JSON, errors too", NULL},
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
-  const CliUsage usage = {.arguments = "[PATH]", .summary = summary, .min = 0, .max = 1};
+  const CliUsage usage = {
+      .arguments = "[PATH]",
+      .summary = summary,
+      .description = CLI_HELP_PATH
+      "\n"
+      "Exit status:\n"
+      "  0  the run finished, and every problem that it found was repaired\n"
+      "  1  some data has no intact copy, or the run failed, or it is blocked and\n"
+      "     will resume in the background\n"
+      "  2  usage error, or no store could be chosen",
+      .min = 0,
+      .max = 1,
+  };
   int status = CLI_USAGE;
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
@@ -66,21 +78,14 @@ static int run(int argc, char **argv, const char *command, const char *summary) 
   return cli_run_job(arguments[0], &scrub, &json);
 }
 
-#define EXIT_STATUS                                                                                \
-  "PATH is in the mount.\n"                                                                        \
-  "Exit status: 0 done and all is well now, 1 not (something has no good copy, or the run waits; " \
-  "it goes on\nby itself when that is over), 2 wrong usage."
-
 int cli_scrub(int argc, char **argv) {
   return run(argc, argv, "scrub",
-             "Reads everything that is stored, verifies every checksum, compares all replicas, and "
-             "mends what is\n"
-             "damaged or differs. The store serves meanwhile. " EXIT_STATUS);
+             "Read all stored data, verify every checksum, compare the replicas, and repair\n"
+             "any copy that is corrupt or out of date. The store stays available meanwhile.");
 }
 
 int cli_repair(int argc, char **argv) {
   return run(argc, argv, "repair",
-             "Compares the versions of all keys at all their replicas and mends what differs, "
-             "without reading the\n"
-             "data: quicker than scrub. " EXIT_STATUS);
+             "Compare the versions of every key on its replicas, and repair any differences.\n"
+             "This is faster than 'quorumfs scrub', because it does not read the file data.");
 }

@@ -43,8 +43,8 @@ static gboolean wait_for_end(int pidfd, const char *path, int pid) {
     /* The remaining threads of a dying daemon usually exit during this last poll. */
     result = poll(&poll_fd, 1, POLL_MS);
   if (result != 1 && qfs_process_is_exiting(pid)) {
-    cli_error("%s: unmounted, and the store is closed but for a node whose disk does not answer: "
-              "process %d ends when it does",
+    cli_error("%s: unmounted, but one node could not be closed because its disk is not responding; "
+              "the daemon (process %d) will exit when the disk responds",
               path, pid);
     return TRUE;
   }
@@ -82,14 +82,16 @@ static gboolean unmount_with_retries(const QfsMount *mount, gboolean lazy, GErro
 static void report_users(const QfsMount *mount) {
   g_autoptr(QfsMount) inner = qfs_mounts_find_in(mount);
   if (inner != NULL) {
-    cli_error("%s: %s is mounted in it; unmount that first", mount->path, inner->path);
+    cli_error("cannot unmount %s: %s is mounted inside it; unmount that first", mount->path,
+              inner->path);
     return;
   }
   g_autofree char *users = qfs_mount_users(mount->minor);
   g_autofree char *path = qfs_shell_word(mount->path);
   g_autofree char *program = qfs_shell_program();
-  cli_error("%s: is in use by %s; '%s umount --lazy %s' detaches it all the same", mount->path,
-            users != NULL ? users : "a process that this user may not see", program, path);
+  cli_error("cannot unmount %s: it is in use by %s; to detach it anyway, run '%s umount --lazy %s'",
+            mount->path, users != NULL ? users : "a process that you are not permitted to inspect",
+            program, path);
 }
 
 /* Prints an error and returns TRUE if another mount namespace still has the mount, which keeps
@@ -108,8 +110,8 @@ static gboolean report_other_namespace(const QfsMount *mount, int pidfd, int dae
   if ((pid = qfs_mount_elsewhere(mount->minor, mount->source, &there)) == 0)
     return FALSE;
   g_autofree char *path = qfs_shell_word(there);
-  cli_error("%s: unmounted here, but another mount namespace, that of process %d, still has it; "
-            "'nsenter -t %d -m umount %s' ends that, and so does 'kill %d'",
+  cli_error("%s: unmounted here, but still mounted in the mount namespace of process %d; unmount "
+            "it there with 'nsenter -t %d -m umount %s', or stop the daemon with 'kill %d'",
             mount->path, pid, pid, path, daemon_pid);
   return TRUE;
 }
@@ -144,7 +146,9 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
    * keep the daemon running. */
   g_autoptr(QfsMount) overlay = lazy || stale ? NULL : qfs_mounts_find_overlay(mount);
   if (overlay != NULL) {
-    cli_error("%s: the overlay at %s has a layer in it; unmount that first", path, overlay->path);
+    cli_error("cannot unmount %s: it contains a layer of the overlay filesystem at %s; unmount the "
+              "overlay first",
+              path, overlay->path);
     return CLI_FAILED;
   }
   /* Read the saved options now, because those of an etcd mount are deleted at unmount. */
@@ -190,15 +194,23 @@ int cli_umount(int argc, char **argv) {
   gboolean lazy = FALSE;
   const GOptionEntry entries[] = {
       {"lazy", 'l', 0, G_OPTION_ARG_NONE, &lazy,
-       "detach although files are open; the daemon ends when the last is closed", NULL},
+       "detach now, and close the store when no file is open", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
       .arguments = "[MOUNTPOINT]",
-      .summary = "Unmounts the store and returns when it is closed. Also "
-                 "removes what a crashed daemon left mounted, and ends 'quorumfs watch'.\n"
-                 "Of a store that is not the default one it tells how to mount it again.\n"
-                 "Exit status: 0 unmounted, 1 not, 2 wrong usage.",
+      .summary =
+          "Unmount a store and wait until its daemon has closed it. This also cleans up the\n"
+          "mount of a crashed daemon, and stops any 'quorumfs watch' on the store. For a\n"
+          "store other than the default one, it prints the command that mounts it again.",
+      .description =
+          "The default MOUNTPOINT is $QUORUMFS, or else the mount that contains the working\n"
+          "directory, or else your only mount.\n"
+          "\n"
+          "Exit status:\n"
+          "  0  the store was unmounted\n"
+          "  1  failure\n"
+          "  2  usage error, or no store could be chosen",
       .min = 0,
       .max = 1,
   };
@@ -217,7 +229,7 @@ int cli_umount(int argc, char **argv) {
     return CLI_FAILED;
   }
   if (geteuid() != 0 && mount->uid != geteuid()) {
-    cli_error("%s: only the user who mounted the store, and root, may unmount it", path);
+    cli_error("%s: only root and the user who mounted the store may unmount it", path);
     return CLI_FAILED;
   }
   leave_mount();

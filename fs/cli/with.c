@@ -54,11 +54,11 @@ static int run_command(char **command, const char *path) {
     signal(SIGPIPE, SIG_DFL);
     execvp(command[0], command);
     const int error = errno;
-    cli_error("with: %s: %s", command[0], g_strerror(error));
+    cli_error("with: cannot run %s: %s", command[0], g_strerror(error));
     _exit(error == ENOENT ? WITH_NOT_FOUND : WITH_NOT_EXECUTABLE);
   }
   if (command_pid < 0) {
-    cli_error("with: fork: %s", g_strerror(errno));
+    cli_error("with: cannot create a process: %s", g_strerror(errno));
     return WITH_FAILED;
   }
   /* The terminal delivers SIGINT and SIGQUIT to the command directly, so they are not forwarded. */
@@ -118,20 +118,23 @@ int cli_with(int argc, char **argv) {
   g_auto(GStrv) lists = NULL;
   const GOptionEntry entries[] = {
       {"options", 'o', 0, G_OPTION_ARG_FILENAME_ARRAY, &lists,
-       "mount options: see 'quorumfs mount --help'", "OPTIONS"},
+       "mount options; see 'quorumfs mount --help'", "OPTIONS"},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
       .arguments = "COMMAND [ARGUMENT...]",
-      .summary =
-          "Mounts a new, temporary store, runs COMMAND with the mountpoint's path in "
-          "$QUORUMFS, and removes\n"
-          "everything when COMMAND ends, or when anything is killed. Nothing is synced, so "
-          "it is quick.\n"
-          "With -o engine=etcd,... it mounts that store while COMMAND runs, and the files stay.\n"
-          "Exit status: COMMAND's; 125 no store could be mounted, 126 COMMAND cannot be "
-          "run, 127 it is not\n"
-          "found, 128+N it was ended by signal N.",
+      .summary = "Mount a new temporary store, and run COMMAND with $QUORUMFS set to its mount\n"
+                 "point. The store is deleted when COMMAND exits or is killed. It is meant for\n"
+                 "tests, and it is fast because it never syncs to disk.",
+      .description =
+          "With '-o engine=etcd,...', that store is mounted while COMMAND runs, and its\n"
+          "files are kept afterwards.\n"
+          "\n"
+          "The exit status is that of COMMAND, or:\n"
+          "  125    the store could not be mounted, or usage error\n"
+          "  126    COMMAND could not be executed\n"
+          "  127    COMMAND was not found\n"
+          "  128+N  COMMAND was killed by signal N",
       .min = 1,
       .max = G_MAXINT,
       .runs_command = TRUE,

@@ -33,7 +33,7 @@ _quorumfs_options() {
   copy) echo '-q --quiet -j --json' ;;
   get) echo '-j --json' ;;
   undelete) echo '--at --into -j --json' ;;
-  gc) echo '--past -j --json' ;;
+  gc) echo '--history -j --json' ;;
   status | nodes | scrub | repair | partition) echo '-j --json' ;;
   with) echo '-o --options=' ;;
   watch) echo '-j --json -n --count=' ;;

@@ -8,7 +8,7 @@ end
 
 function __quorumfs_commands
     for line in (quorumfs --help | string match -r '^  [a-z]+ .*')
-        echo (string match -r '[a-z]+' -- $line)\t(string sub -s 40 -- $line)
+        echo (string match -r '[a-z]+' -- $line)\t(string replace -r '^ +[a-z]+ +' '' -- $line)
     end
 end
 

@@ -5,7 +5,7 @@ _quorumfs_commands() {
   local line
   local -a commands
   for line in ${(f)"$(_call_program commands $program --help)"}; do
-    [[ $line =~ '^  ([a-z]+) ' ]] && commands+=("$match[1]:${line[40,-1]}")
+    [[ $line =~ '^  ([a-z]+) +(.*)' ]] && commands+=("$match[1]:$match[2]")
   done
   _describe -t commands command commands
 }

@@ -12,7 +12,7 @@ G_STATIC_ASSERT(QFS_ETCD_VALUE_MAX == 8 << 20);
 const char *qfs_failure_explain_multihost(int error) {
   switch (error) {
   case EHOSTDOWN:
-    return "etcd does not answer; nothing was changed";
+    return "etcd is not responding; nothing was changed";
   case ETIMEDOUT:
     return "the outcome is unknown: it may or may not have been applied";
   case EIO:
@@ -20,9 +20,10 @@ const char *qfs_failure_explain_multihost(int error) {
   case ENOSPC:
     return "etcd has reached its quota, or the object store is full; see 'quorumfs status'";
   case EFBIG:
-    return "a file stores 8 MiB at most, unless the mount has an object store: -o chunks=URL";
+    return "files are limited to 8 MiB unless the store is mounted with an object store (-o "
+           "s3=URL)";
   case EOVERFLOW:
-    return "no timestamp is above the stored one";
+    return "the key already has the highest possible timestamp";
   default:
     return NULL;
   }
@@ -38,13 +39,14 @@ char *qfs_failure_space_commands(const QfsMultihostStatus *shared) {
  * or NULL if the engine knows none. */
 static char *find_cause(const QfsMultihostStatus *shared, QfsStatus status) {
   if (status == QFS_IO && shared->lost_locks > 0)
-    return g_strdup("this host lost a lock, and writes nothing until that is released");
+    return g_strdup(
+        "this host lost a file lock and refuses writes until the program that held it releases it");
   if (status == QFS_NO_SPACE && (shared->is_full || shared->bucket_fault == NULL)) {
     g_autofree char *recipe = qfs_failure_space_commands(shared);
-    return g_strconcat("etcd has reached its quota; to mend: ", recipe, NULL);
+    return g_strconcat("etcd has reached its quota; to free space, run: ", recipe, NULL);
   }
   if ((status == QFS_IO || status == QFS_NO_SPACE) && shared->bucket_fault != NULL)
-    return g_strconcat("the object store fails: ", shared->bucket_fault, NULL);
+    return g_strconcat("the object store returned an error: ", shared->bucket_fault, NULL);
   return NULL;
 }
 
@@ -68,7 +70,9 @@ static char *name_snapshots(const QfsEngineStatus *status) {
   g_autofree char *size = g_format_size_full(status->snapshots_bytes, G_FORMAT_SIZE_IEC_UNITS),
                   *plain = g_str_to_ascii(size, "C");
   GString *text = g_string_new(NULL);
-  g_string_printf(text, "snapshots keep %s, which rmdir in .quorumfs/snapshots frees:", plain);
+  g_string_printf(
+      text,
+      "named snapshots use %s; to free it, remove them with rmdir in .quorumfs/snapshots:", plain);
   for (guint i = 0; i < MIN(largest->len, SNAPSHOTS_SHOWN); i++)
     g_string_append_printf(text, "%s '%s'", i > 0 ? "," : "",
                            g_array_index(largest, QfsSnapshot, i).name);
@@ -98,7 +102,7 @@ char *qfs_failure_describe(QfsEngine *engine, QfsStatus status) {
   const char *last = now->shared->last_fault;
   char *text = find_cause(now->shared, status);
   if (text == NULL)
-    text = last != NULL ? g_strdup_printf("%s (last fault: %s)", meaning, last) : g_strdup(meaning);
+    text = last != NULL ? g_strdup_printf("%s (last error: %s)", meaning, last) : g_strdup(meaning);
   qfs_engine_status_free(now);
   return text;
 }

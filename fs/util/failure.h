@@ -6,7 +6,7 @@
 
 G_BEGIN_DECLS
 
-#define QFS_NO_REPLICAS "does not apply to a store in etcd, which keeps the replicas itself"
+#define QFS_NO_REPLICAS "not supported by the etcd engine, because etcd manages replication itself"
 
 /* Returns a static explanation of the errno value `error` in a multi-host store, or NULL if the
  * error needs no explanation. */

@@ -20,19 +20,20 @@ struct CopyChannel {
 static const char *explain(int code) {
   switch (code) {
   case EACCES:
-    return "only root and the user who mounted it may copy";
+    return "only root and the user who mounted the store may run 'quorumfs copy' on it";
   case EPROTO:
-    return "its daemon is of another version; unmount it, and mount it again";
+    return "the daemon runs a different version of quorumfs; unmount the store and mount it again";
   case ESTALE:
-    return "the file keeps changing";
+    return "the file kept changing while it was being copied; run the copy again";
   case ENOTCONN:
   case ECONNABORTED:
   case ECANCELED: /* With io_uring, the end of the connection is reported as ECANCELED. */
-    return "its daemon is gone";
+    return "the store's daemon is no longer running";
   case EHOSTDOWN:
-    return "too few of its nodes, or of etcd's members, are up";
+    return "no quorum: too few nodes or etcd members are available";
   case EFBIG:
-    return "File too large: without chunks= a store in etcd takes files of 8 MiB at most";
+    return "File too large (an etcd store limits files to 8 MiB unless it is mounted with -o "
+           "s3=URL)";
   default:
     return g_strerror(code);
   }

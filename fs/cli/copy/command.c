@@ -30,7 +30,7 @@ static void report_failure(const char *path, const GError *error) {
 
 static void report_left_out(const char *path) {
   erase_progress();
-  cli_error("copy: %s: left out: the target has deleted it later", path);
+  cli_error("copy: %s: skipped, because the target has a newer deletion of this file", path);
 }
 
 static char *summary_json(const QfsCopyCounts *counts) {
@@ -48,12 +48,12 @@ static char *summary_json(const QfsCopyCounts *counts) {
 static char *summary_text(const QfsCopyCounts *counts) {
   const guint64 *n = counts->of;
   g_autofree char *size = size_text(counts);
-  return g_strdup_printf("%" G_GUINT64_FORMAT " copied (%s), %" G_GUINT64_FORMAT " deletions, "
-                         "%" G_GUINT64_FORMAT " unchanged, %" G_GUINT64_FORMAT
-                         " newer at the target, "
-                         "%" G_GUINT64_FORMAT " failed\n",
-                         n[QFS_COPY_COPIED], size, n[QFS_COPY_TOMBSTONES], n[QFS_COPY_UNCHANGED],
-                         n[QFS_COPY_SUPERSEDED], n[QFS_COPY_FAILED]);
+  return g_strdup_printf(
+      "%" G_GUINT64_FORMAT " copied (%s), %" G_GUINT64_FORMAT " deletions copied, "
+      "%" G_GUINT64_FORMAT " unchanged, %" G_GUINT64_FORMAT " newer in the target, "
+      "%" G_GUINT64_FORMAT " failed\n",
+      n[QFS_COPY_COPIED], size, n[QFS_COPY_TOMBSTONES], n[QFS_COPY_UNCHANGED],
+      n[QFS_COPY_SUPERSEDED], n[QFS_COPY_FAILED]);
 }
 
 static gboolean is_same(const char *a, const char *b) {
@@ -81,7 +81,10 @@ static int prepare(CopyEndpoint *source, CopyEndpoint *target, char **arguments)
     return CLI_USAGE;
   }
   if (status == CLI_OK && lies_in(target, source)) {
-    cli_fail(CLI_CODE_USAGE, "copy: %s lies in the source", target->store);
+    cli_fail(
+        CLI_CODE_USAGE,
+        "copy: the target directory %s is inside the source store; choose a directory outside it",
+        target->store);
     return CLI_USAGE;
   }
   if (status == CLI_OK)
@@ -111,27 +114,31 @@ static int run(char **arguments, gboolean json, gboolean quiet) {
 int cli_copy(int argc, char **argv) {
   gboolean json = FALSE, quiet = FALSE;
   const GOptionEntry entries[] = {
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print JSON, errors too", NULL},
-      {"quiet", 'q', 0, G_OPTION_ARG_NONE, &quiet, "print nothing but errors", NULL},
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
+      {"quiet", 'q', 0, G_OPTION_ARG_NONE, &quiet, "print only errors", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
       .arguments = "SOURCE TARGET",
-      .summary = "Copies a whole store into another: files, directories, links, attributes,\n"
-                 "timestamps and deletions. Of two versions of a name the newer one stays, so a\n"
-                 "newer deletion removes a file at TARGET. Run it again to resume, or to copy\n"
-                 "what has changed.",
+      .summary =
+          "Copy a whole store into another, including directories, links, attributes,\n"
+          "timestamps and deletions. If both stores have a version of a file, the newer one\n"
+          "wins, so a newer deletion in SOURCE removes the file from TARGET. Run the\n"
+          "command again to resume an interrupted copy or to copy later changes.",
       .description =
-          "SOURCE and TARGET are each one of:\n"
-          "  MOUNTPOINT    of a mounted store; for root and the user who mounted it\n"
-          "  DIRECTORY     of a store that is not mounted\n"
-          "  OPTIONS       as for 'quorumfs mount -o', such as engine=etcd,endpoints=URL\n"
-          "                or store=DIR; a TARGET that does not exist is made\n"
+          "SOURCE and TARGET can each be:\n"
+          "  MOUNTPOINT  a mounted store (only for root and the user who mounted it)\n"
+          "  DIRECTORY   the directory of a store that is not mounted\n"
+          "  OPTIONS     mount options, such as store=DIR or engine=etcd,endpoints=URL;\n"
+          "              in this form, TARGET is created if it does not exist\n"
           "\n"
-          "A file that TARGET has deleted later is left out, and named on standard error.\n"
+          "A file that was deleted from TARGET after its last change in SOURCE is skipped\n"
+          "and reported on standard error.\n"
           "\n"
-          "Exit status: 0 TARGET has the newer version of every name, on stable storage,\n"
-          "1 not, 2 wrong usage.",
+          "Exit status:\n"
+          "  0  TARGET has the newer version of every file, on stable storage\n"
+          "  1  the copy failed or is incomplete\n"
+          "  2  usage error",
       .min = 2,
       .max = 2,
   };

@@ -18,7 +18,8 @@ static int examine_options(CopyEndpoint *endpoint, const char *list) {
     return CLI_USAGE;
   }
   if (options->ephemeral) {
-    cli_fail(CLI_CODE_USAGE, "copy: option ephemeral: the store would be gone after the copy");
+    cli_fail(CLI_CODE_USAGE, "copy: the option 'ephemeral' is not allowed, because the store would "
+                             "be deleted after the copy");
     return CLI_USAGE;
   }
   g_autofree char *limits =
@@ -33,7 +34,7 @@ static int examine_mount(CopyEndpoint *endpoint, const char *path) {
   if (!cli_find_mount(path, TRUE, &endpoint->mountpoint, &key))
     return CLI_FAILED;
   if (*key != '\0') {
-    cli_fail(CLI_CODE_USAGE, "copy: %s: only whole stores are copied; name the mountpoint, %s",
+    cli_fail(CLI_CODE_USAGE, "copy: %s: cannot copy part of a store; specify its mount point, %s",
              path, endpoint->mountpoint);
     return CLI_USAGE;
   }
@@ -66,8 +67,8 @@ int copy_endpoint_examine(CopyEndpoint *endpoint, const char *argument) {
   /* The path may be a mount point on which nothing is mounted at present, so a store is created
    * there only on explicit request. */
   cli_fail(CLI_CODE_NOT_MOUNTED,
-           "copy: %s: neither a quorumfs mount nor a store that you may read%s%s", argument,
-           endpoint->is_target ? "; to make a new store there, write " : "",
+           "copy: %s: not a quorumfs mount point or a readable store directory%s%s", argument,
+           endpoint->is_target ? "; to create a store there, specify " : "",
            endpoint->is_target ? store : "");
   return CLI_USAGE;
 }

@@ -45,7 +45,8 @@ static int fail(const Undelete *u, const char *what, int error) {
     cli_fail(CLI_CODE_UNSUPPORTED, "undelete: " QFS_NO_HISTORY);
   else
     cli_fail(cli_code(error), "undelete: %s: %s", what,
-             error == ESTALE ? "its moment has ended meanwhile" : g_strerror(error));
+             error == ESTALE ? "the snapshot was deleted while it was being read"
+                             : g_strerror(error));
   return CLI_FAILED;
 }
 
@@ -135,7 +136,7 @@ static void append_row(GString *table, JsonArray *snapshots, guint i, guint64 en
   const char *snapshot = snapshot_of(snapshots, i);
   g_autofree char *name = qfs_shell_word(when_of(snapshots, i));
   g_string_append_printf(table, "%s  %10" G_GUINT64_FORMAT "%s%s\n", time_of(snapshots, i), entries,
-                         snapshot != NULL ? "  snapshot " : "", snapshot != NULL ? name : "");
+                         snapshot != NULL ? "  " : "", snapshot != NULL ? name : "");
 }
 
 static void append_object(JsonArray *list, JsonArray *snapshots, guint i, guint64 entries) {
@@ -147,7 +148,7 @@ static void append_object(JsonArray *list, JsonArray *snapshots, guint i, guint6
 }
 
 static int list_snapshots(const Undelete *u, JsonArray *snapshots) {
-  g_autoptr(GString) table = g_string_new("moment                     names\n");
+  g_autoptr(GString) table = g_string_new("snapshot time            entries  name\n");
   g_autoptr(JsonObject) result = cli_json_result("undelete");
   JsonArray *list = json_array_new();
   json_object_set_array_member(result, "snapshots", list);
@@ -166,8 +167,8 @@ static int list_snapshots(const Undelete *u, JsonArray *snapshots) {
     cli_print_json(result);
   else
     cli_print(table->str);
-  cli_fail(CLI_CODE_USAGE, "undelete: %s is a tree: choose one of these moments with --at",
-           u->path);
+  cli_fail(CLI_CODE_USAGE,
+           "undelete: %s is a directory; choose one of the listed snapshots with --at", u->path);
   return CLI_USAGE;
 }
 
@@ -214,7 +215,8 @@ static int choose_snapshot(Undelete *u) {
   g_autoptr(GError) error = NULL;
   JsonObject *status = cli_read_status(u->root, parser, &error);
   if (status == NULL || !json_object_has_member(status, "moments")) {
-    cli_fail(CLI_CODE_FAILED, "undelete: %s", error != NULL ? error->message : "no past is kept");
+    cli_fail(CLI_CODE_FAILED, "undelete: %s",
+             error != NULL ? error->message : "this store keeps no snapshots");
     return CLI_FAILED;
   }
   JsonArray *snapshots = json_object_get_array_member(status, "moments");
@@ -238,11 +240,15 @@ static int choose_snapshot(Undelete *u) {
   if (u->at != NULL)
     return CLI_OK;
   if (json_array_get_length(snapshots) > 0)
-    cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s: no moment has it; the oldest that is kept is of %s",
-             u->path, time_of(snapshots, 0));
+    cli_fail(CLI_CODE_NOT_FOUND,
+             "undelete: %s: not found in any snapshot; the oldest snapshot is from %s", u->path,
+             time_of(snapshots, 0));
   else
-    cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s: the store keeps no moment%s", u->path,
-             json_object_get_int_member(status, "history_s") == 0 ? " (history=0)" : " at present");
+    cli_fail(CLI_CODE_NOT_FOUND, "undelete: cannot restore %s: the store has no snapshots%s",
+             u->path,
+             json_object_get_int_member(status, "history_s") == 0
+                 ? " (automatic snapshots are disabled by history=0)"
+                 : "");
   return CLI_FAILED;
 }
 
@@ -256,7 +262,7 @@ static void report_skipped(const char *path, gpointer data) {
     return;
   }
   g_autofree char *quoted = qfs_shell_word(whole);
-  printf("is there and stays: %s\n", qfs_printable(quoted));
+  printf("skipped (already exists): %s\n", qfs_printable(quoted));
 }
 
 static void report_failed(const char *path, int error, gpointer data) {
@@ -277,8 +283,8 @@ static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
     return cli_print_json(object) ? outcome : CLI_FAILED;
   }
   g_autofree char *line =
-      g_strdup_printf("%" G_GUINT64_FORMAT " brought back from %s, %" G_GUINT64_FORMAT
-                      " there already, %" G_GUINT64_FORMAT " failed\n",
+      g_strdup_printf("%" G_GUINT64_FORMAT " restored from snapshot %s, %" G_GUINT64_FORMAT
+                      " skipped, %" G_GUINT64_FORMAT " failed\n",
                       counts->restored, u->at, counts->n_skipped, counts->failed);
   return cli_print(line) ? outcome : CLI_FAILED;
 }
@@ -308,7 +314,8 @@ static gboolean is_name_taken(const Undelete *u, const QfsRestore *what) {
   if (fstatat(what->from, what->path, &st, AT_SYMLINK_NOFOLLOW) != 0 || S_ISDIR(st.st_mode) ||
       fstatat(what->to, what->path, &st, AT_SYMLINK_NOFOLLOW) != 0)
     return FALSE;
-  cli_fail(cli_code(EEXIST), "undelete: %s has a '%s' already: choose another directory", u->target,
+  cli_fail(cli_code(EEXIST),
+           "undelete: %s already contains '%s'; choose another directory for --into", u->target,
            what->path);
   return TRUE;
 }
@@ -336,12 +343,13 @@ static int restore(Undelete *u) {
   if (what.from >= 0)
     close(what.from);
   if (stopped_by != 0) {
-    cli_fail(CLI_CODE_FAILED, "undelete: interrupted; run it again for the rest");
+    cli_fail(CLI_CODE_FAILED,
+             "undelete: interrupted; run the command again to restore the remaining files");
     status = CLI_FAILED;
   }
   if (u->ran_out_of_space && !u->json)
-    cli_error("undelete: the disk is full, and the next write may end automatic moments: bring the "
-              "rest to another disk now, with --into");
+    cli_error("undelete: the disk is full, and further writes may delete automatic snapshots to "
+              "free space; restore the remaining files to another disk now, with --into");
   if (snapshot_fd >= 0)
     close(snapshot_fd);
   close(what.to);
@@ -356,22 +364,23 @@ static int check_snapshot(const Undelete *u) {
     return fail(u, u->at, errno);
   if (fd < 0 && !qfs_snapshot_time_parse(u->at, 0, &time_s)) {
     cli_fail(CLI_CODE_USAGE,
-             "undelete: --at: '%s' is no snapshot, and no time such as -1h or 2026-12-18T10:00:00Z",
+             "undelete: invalid --at '%s': expected the name of a snapshot, or a time such as -1h "
+             "or 2026-12-18T10:00:00Z",
              u->at);
     return CLI_USAGE;
   }
   if (fd < 0) {
-    cli_fail(
-        CLI_CODE_NOT_FOUND,
-        "undelete: no moment is as old as %s; 'quorumfs status' tells since when there are some",
-        u->at);
+    cli_fail(CLI_CODE_NOT_FOUND,
+             "undelete: no snapshot exists at or before %s; .quorumfs/at in the mount lists the "
+             "available times",
+             u->at);
     return CLI_FAILED;
   }
   close(fd);
   struct stat st;
   const int error = stat_in_snapshot(u, u->at, &st, NULL);
   if (error == ENOENT)
-    cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s was not there at %s", u->path, u->at);
+    cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s does not exist in snapshot %s", u->path, u->at);
   return error == 0 ? CLI_OK : error == ENOENT ? CLI_FAILED : fail(u, u->path, error);
 }
 
@@ -396,7 +405,9 @@ static int resolve_snapshot(Undelete *u) {
   /* A time such as "23:59" that was meant for yesterday refers to today, and so lies in the
    * future. */
   if (qfs_snapshot_time_parse(u->at, now_s, &time_s) && time_s > now_s) {
-    cli_fail(CLI_CODE_USAGE, "undelete: --at %s is in the future: add the date", u->at);
+    cli_fail(CLI_CODE_USAGE,
+             "undelete: --at %s is in the future; include the date if you meant an earlier day",
+             u->at);
     return CLI_USAGE;
   }
   g_free(u->at);
@@ -414,7 +425,8 @@ static int check_access(const Undelete *u) {
   if (entries != NULL)
     closedir(entries);
   if (error == EACCES)
-    cli_fail(CLI_CODE_DENIED, "undelete: the past is for root and for who mounted the store");
+    cli_fail(CLI_CODE_DENIED,
+             "undelete: only root and the user who mounted the store may read snapshots");
   return error == 0 ? CLI_OK : error == EACCES ? CLI_FAILED : fail(u, path, error);
 }
 
@@ -438,7 +450,7 @@ static int run(Undelete *u) {
   if (u->into != NULL && is_in_snapshot(u->into))
     return fail(u, u->into, EROFS);
   if (u->at != NULL && !qfs_name_is_valid(u->at, NULL)) {
-    cli_fail(CLI_CODE_USAGE, "undelete: --at takes a time or the name of a snapshot, and no path");
+    cli_fail(CLI_CODE_USAGE, "undelete: --at expects a time or the name of a snapshot, not a path");
     return CLI_USAGE;
   }
   if (!cli_find_target(u->path, TRUE, FALSE, &u->root, &u->key) || cli_is_reserved(u->path, u->key))
@@ -455,25 +467,31 @@ int cli_undelete(int argc, char **argv) {
   g_autofree char *at = NULL, *into = NULL;
   gboolean json = FALSE;
   const GOptionEntry entries[] = {
-      {"at", 0, 0, G_OPTION_ARG_FILENAME, &at, "a snapshot, or a time: -1h, 2026-12-18T10:00:00Z",
+      {"at", 0, 0, G_OPTION_ARG_FILENAME, &at, "restore from this snapshot or point in time",
        "WHEN"},
-      {"into", 0, 0, G_OPTION_ARG_FILENAME, &into, "bring it back into this existing directory",
-       "DIR"},
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print JSON, errors too", NULL},
+      {"into", 0, 0, G_OPTION_ARG_FILENAME, &into, "restore into this existing directory", "DIR"},
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
       .arguments = "PATH...",
-      .summary =
-          "Brings back what is missing at PATH, as new files with their old attributes.\n"
-          "What is there stays, and is listed. A file comes from the newest moment that has\n"
-          "it. A tree needs --at; without it the moments are listed, with the number of\n"
-          "names below PATH.",
+      .summary = "Restore deleted files or directories from a snapshot, with their original\n"
+                 "attributes. Existing files are never overwritten; they are listed as skipped.",
       .description =
-          "To get an overwritten file back, use --into: it takes the newest version that\n"
-          "differs from the present one. All versions: ls -l .quorumfs/at/*/PATH\n"
-          "Exit status: 0 nothing is missing any more, 1 something is, 2 wrong usage or\n"
-          "a tree without --at.",
+          "By default, a file is restored from the newest snapshot that contains it. A\n"
+          "directory requires --at. Without it, the command lists the snapshots that\n"
+          "contain the directory, each with the number of entries below it.\n"
+          "\n"
+          "WHEN is the name of a snapshot, or a time such as -1h or 2026-12-18T10:00:00Z.\n"
+          "\n"
+          "To recover an overwritten file, use --into, which restores the newest version\n"
+          "that differs from the current one. To list all versions of a file, run\n"
+          "'ls -l .quorumfs/at/*/PATH' at the top of the mount.\n"
+          "\n"
+          "Exit status:\n"
+          "  0  all missing files were restored\n"
+          "  1  some files could not be restored\n"
+          "  2  usage error, or a directory without --at",
       .min = 1,
       .max = G_MAXINT,
   };
