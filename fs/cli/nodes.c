@@ -131,9 +131,9 @@ int cli_nodes(int argc, char **argv) {
   /* The change, "N STATE", is the last two arguments, whether or not a path precedes it. */
   const guint count = g_strv_length(arguments);
   char **change = count >= 2 ? arguments + count - 2 : NULL;
-  if (count == 2 && g_ascii_isdigit(*change[1])) {
+  if (count == 2 && (!g_ascii_isdigit(*change[0]) || g_ascii_isdigit(*change[1]))) {
     cli_fail(CLI_CODE_USAGE,
-             "nodes: missing state after the node number; see 'quorumfs nodes --help'");
+             "nodes: expected a node number and a state; see 'quorumfs nodes --help'");
     return CLI_USAGE;
   }
   g_autofree char *path = cli_choose_mount("nodes", count == 2 ? NULL : arguments[0],

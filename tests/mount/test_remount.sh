@@ -28,7 +28,8 @@ mount_it -q -c --remove -o "store=$store,timeout=8000"
 has "$(cat "$mnt/.quorumfs/log")" "without these options of the last mount: sync" \
   "with -q, mount lists the omitted options in the log"
 fails_with 3 "name the mountpoint" "status of the store's directory asks for the mount point" "$QUORUMFS" status "$store"
-fails_with 2 "PATH is missing" "the nodes command requires a path" "$QUORUMFS" nodes 2 down
+fails_with 2 "expected a node number and a state" "the nodes command requires a node number before the state" \
+  "$QUORUMFS" nodes "$mnt" down
 has "$("$QUORUMFS" help put)" "--if-timestamp" "'help put' prints the options of put"
 echo kept >"$mnt/k"
 fails_with 1 "standard input" "put fails if standard input is closed" sh -c '"$0" put "$1" - <&-' "$QUORUMFS" "$mnt/k"
