@@ -199,7 +199,7 @@ typedef struct {
   char *store_fault;
   QfsNodeStatus node[QFS_NODES_MAX]; /* Status of each node. Node i is at index i - 1. */
   /* Status of a multi-host store, which has no nodes. NULL for other stores. */
-  QfsMultihostStatus *shared;
+  QfsMultihostStatus *multihost;
 } QfsEngineStatus;
 
 typedef struct QfsEngine QfsEngine;

@@ -91,7 +91,7 @@ typedef struct {
   guint64 n_sets;
   QfsNodeSet seen; /* The nodes that the start reached. */
   /* Evicted nodes. The operator accepted the loss of data that only they had. */
-  QfsNodeSet given_up;
+  QfsNodeSet evicted;
 } QfsPartialStart;
 
 /* The configuration and membership of the store, as persisted on a majority of the nodes. See

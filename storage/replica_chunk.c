@@ -14,7 +14,7 @@ static gboolean next_row(QfsReplica *replica, QfsObjectId object, guint64 index,
       return FALSE;
     if (row == NULL || !qfs_spans_floor(spans, row->version, &wanted))
       return TRUE;
-    if (wanted == row->version || BROKEN(rows_of_others_read)) {
+    if (wanted == row->version || BROKEN(read_ignores_spans)) {
       *out_row = g_steal_pointer(&row);
       return TRUE;
     }

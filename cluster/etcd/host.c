@@ -59,7 +59,7 @@ static gboolean follow_commit(EtcdHost *host, GArray *events) {
   const EtcdCommit *own = events != NULL ? etcd_commits_match(&host->commits, &head, events) : NULL;
   if (head.clock < CLOCK_FOLLOWED_MAX)
     host->session.clock.last = MAX(host->session.clock.last, head.clock);
-  if (own == NULL || !(own->is_reported || BROKEN(etcd_late_commit_not_told)))
+  if (own == NULL || !(own->is_reported || BROKEN(etcd_late_commit_not_reported)))
     etcd_notify_listener(&host->subscribers, events, head.note);
   etcd_locks_follow(&host->locks, events);
   etcd_visibility_add(&host->visibility, events, &head);

@@ -35,7 +35,7 @@ void etcd_host_submit(EtcdHost *host, QfsRequest *request);
 /* Releases a staged object that will not be published, so that it is garbage collected. */
 void etcd_host_discard(EtcdHost *host, QfsObjectId object);
 /* Fills in the host's part of the status: `quorum`, the counters and the garbage collection
- * fields. In status->shared, which must be allocated, it sets hosts, revision, lease_left_ms,
+ * fields. In status->multihost, which must be allocated, it sets hosts, revision, lease_left_ms,
  * lost_locks, last_fault, lacks_bucket, found_corruption, conflicts, sessions, blobs_collected
  * and compactions. */
 void etcd_host_status(EtcdHost *host, QfsEngineStatus *status);

@@ -44,18 +44,18 @@ static gboolean is_in_touch(const EtcdHost *host) {
 }
 
 void etcd_host_status(EtcdHost *host, QfsEngineStatus *status) {
-  QfsMultihostStatus *shared = status->shared;
+  QfsMultihostStatus *multihost = status->multihost;
   const gint64 left_us = host->session.valid_until_us - etcd_now_us(&host->io);
   status->quorum = is_in_touch(host);
   status->count = host->count;
-  shared->revision = (guint64)MAX(host->io.revision, host->mirror.applied);
-  shared->lease_left_ms = host->session.id != 0 ? MAX(left_us, 0) / 1000 : 0;
-  shared->lost_locks = etcd_locks_count_lost(&host->locks);
-  shared->last_fault = g_strdup(host->io.last_fault);
-  shared->lacks_bucket = host->io.lacks_bucket;
-  shared->found_corruption = etcd_now_us(&host->io) < host->io.report_corruption_until_us;
-  shared->conflicts = host->conflicts;
-  shared->sessions = host->session.count;
-  list_hosts(host, shared->hosts);
+  multihost->revision = (guint64)MAX(host->io.revision, host->mirror.applied);
+  multihost->lease_left_ms = host->session.id != 0 ? MAX(left_us, 0) / 1000 : 0;
+  multihost->lost_locks = etcd_locks_count_lost(&host->locks);
+  multihost->last_fault = g_strdup(host->io.last_fault);
+  multihost->lacks_bucket = host->io.lacks_bucket;
+  multihost->found_corruption = etcd_now_us(&host->io) < host->io.report_corruption_until_us;
+  multihost->conflicts = host->conflicts;
+  multihost->sessions = host->session.count;
+  list_hosts(host, multihost->hosts);
   etcd_collector_status(&host->collector, status);
 }

@@ -47,7 +47,7 @@ static gboolean require_orphans(QfsTxn *txn) {
   gboolean is_empty;
   if (!txn->ops->is_empty(txn, txn->request->number, &is_empty))
     return FALSE;
-  return !is_empty || BROKEN(orphans_made_of_nothing) || qfs_txn_refuse(txn, QFS_NOT_FOUND);
+  return !is_empty || BROKEN(removed_directory_recreated) || qfs_txn_refuse(txn, QFS_NOT_FOUND);
 }
 
 void qfs_rule_create(QfsTxn *txn) {
@@ -60,7 +60,7 @@ void qfs_rule_create(QfsTxn *txn) {
    * directory with this name, so that keys deleted in that directory stay deleted. */
   const QfsRecord *last = request->kind == QFS_KIND_DIRECTORY ? name.entry : NULL;
   guint64 timestamp, number = 0;
-  if (last != NULL && request->number == 0 && !BROKEN(directory_number_forgotten))
+  if (last != NULL && request->number == 0 && !BROKEN(recreated_directory_gets_new_inode))
     number = last->number;
   if ((number == 0 && !qfs_choose_number(txn, &number)) ||
       !qfs_choose_timestamp(txn, qfs_name_timestamp(&name), &timestamp))

@@ -57,7 +57,8 @@ guint64 qfs_name_timestamp(const QfsName *name) {
 }
 
 static gboolean has_other_names(const QfsName *name) {
-  return name->file != name->entry && (name->file->attr.nlink > 1 || BROKEN(link_file_stays));
+  return name->file != name->entry &&
+         (name->file->attr.nlink > 1 || BROKEN(linked_file_not_deleted));
 }
 
 static gboolean is_kept(const QfsTxn *txn, const QfsName *name) {
@@ -76,7 +77,7 @@ const QfsRecord *qfs_name_drop(QfsTxn *txn, const QfsName *name, guint64 timesta
     return NULL;
   if (has_other_names(name)) {
     next = qfs_txn_put(txn, file, qfs_next_version(txn, file, file->key, timestamp));
-    next->attr.nlink -= !BROKEN(link_count_stays);
+    next->attr.nlink -= !BROKEN(link_count_not_decremented);
     return next;
   }
   if (is_kept(txn, name)) {

@@ -11,7 +11,7 @@ static gboolean require_removable(QfsTxn *txn, const QfsRecord *entry) {
     return !(flags & QFS_REMOVE_DIRECTORY) || qfs_txn_refuse(txn, QFS_NOT_DIRECTORY);
   if (flags & QFS_REMOVE_NON_DIRECTORY)
     return qfs_txn_refuse(txn, QFS_IS_DIRECTORY);
-  return BROKEN(rmdir_full) || qfs_require_empty(txn, entry);
+  return BROKEN(rmdir_removes_nonempty_directory) || qfs_require_empty(txn, entry);
 }
 
 /* Chooses the timestamp of a tombstone. A tombstone wins over a version with an equal timestamp,
@@ -88,7 +88,7 @@ static gboolean require_permission_to_remove(QfsTxn *txn, const QfsName *name) {
 static void reserve_directory(QfsTxn *txn, const QfsName *name) {
   const QfsRecord *entry = name->entry;
   guint64 number = entry != NULL ? entry->number : 0;
-  if (qfs_record_exists(entry) || (number != 0 && BROKEN(place_not_renewed))) {
+  if (qfs_record_exists(entry) || (number != 0 && BROKEN(reserved_inode_expires_early))) {
     qfs_txn_answer(txn, entry, NULL);
     return;
   }

@@ -42,7 +42,7 @@ static gboolean require_tree(QfsTxn *txn, const QfsName *from, const QfsName *to
            qfs_require_no_loop(txn, to->entry, from->key);
   if (!qfs_require_parent(txn, to->key))
     return FALSE;
-  if (qfs_is_directory(to->entry) && !BROKEN(full_directory_replaced) &&
+  if (qfs_is_directory(to->entry) && !BROKEN(nonempty_directory_replaced) &&
       !qfs_require_empty(txn, to->entry))
     return FALSE;
   return qfs_require_no_loop(txn, from->entry, to->key);
@@ -53,8 +53,8 @@ static gboolean require_tree(QfsTxn *txn, const QfsName *from, const QfsName *to
  * timestamp). */
 static gboolean read_is_used(QfsTxn *txn, const QfsName *from, const QfsName *to, gboolean *out) {
   guint64 floor = 0;
-  if (to->entry == NULL && qfs_is_directory(from->entry) && !BROKEN(path_below_floor_is_new) &&
-      !qfs_read_floor(txn, to->key, &floor))
+  if (to->entry == NULL && qfs_is_directory(from->entry) &&
+      !BROKEN(moved_directory_gets_no_floor) && !qfs_read_floor(txn, to->key, &floor))
     return FALSE;
   *out = to->entry != NULL || floor != 0;
   return TRUE;
@@ -73,7 +73,7 @@ static const QfsRecord *move(QfsTxn *txn, const QfsName *from, const QfsName *to
   QfsRecord *moved =
       qfs_txn_put(txn, to->entry, qfs_next_version(txn, from->entry, to->key, timestamp));
   if (qfs_is_directory(moved))
-    moved->digest = is_used && !BROKEN(replaced_directory_forgotten) ? timestamp : 0;
+    moved->digest = is_used && !BROKEN(replaced_directory_leaves_no_floor) ? timestamp : 0;
   if (!qfs_key_is_nameless(to->key))
     qfs_add_event(txn, QFS_CHANGE_RENAME, moved, from->key);
   if (from->file == from->entry || qfs_name_dangles(from))

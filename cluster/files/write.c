@@ -8,7 +8,7 @@
 static gboolean read_file(QfsTxn *txn, QfsName *name) {
   if (!qfs_name_read(txn, name))
     return FALSE;
-  if (BROKEN(link_written_over))
+  if (BROKEN(write_replaces_hard_link))
     name->file = name->entry;
   return !qfs_name_dangles(name) || qfs_txn_refuse(txn, QFS_IO);
 }
@@ -118,7 +118,7 @@ static gboolean require_place(QfsTxn *txn) {
   if (!qfs_require_parent(txn, request->key) ||
       ((request->flags & QFS_WRITE_TIMESTAMP) && !qfs_read_floor(txn, request->key, &floor)))
     return FALSE;
-  if (floor != 0 && request->timestamp <= floor && !BROKEN(moved_away_forgotten))
+  if (floor != 0 && request->timestamp <= floor && !BROKEN(rename_leaves_no_floor))
     return qfs_superseded(txn, NULL, floor);
   return TRUE;
 }
@@ -226,7 +226,8 @@ static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
   const guint64 size = request->attr.size;
   if (!qfs_record_exists(base))
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
-  if (request->number != 0 && request->number != base->number && !BROKEN(another_file_changed))
+  if (request->number != 0 && request->number != base->number &&
+      !BROKEN(setattr_changes_replacement_file))
     return finish_unchanged(txn, base, QFS_STALE);
   if (qfs_is_atime_update(request) && base->attr.atime_ns >= request->attr.atime_ns)
     return finish_unchanged(txn, base, QFS_OK);
@@ -276,7 +277,7 @@ void qfs_rule_setattr(QfsTxn *txn) {
   /* An atime update can keep the version's timestamp, because the later atime breaks the tie.
    * The exception is a stored atime before 1970, which sorts above later times. */
   const gboolean keeps_timestamp =
-      is_atime_update && base->attr.atime_ns >= 0 && !BROKEN(note_is_a_version);
+      is_atime_update && base->attr.atime_ns >= 0 && !BROKEN(atime_update_gets_new_timestamp);
   guint64 timestamp = base->timestamp;
   if (!keeps_timestamp && !qfs_choose_timestamp(txn, base->timestamp, &timestamp))
     return;

@@ -50,7 +50,7 @@ QfsCoordinator *qfs_coordinator_new(QfsEnv *env, const QfsCoordinatorConfig *con
   c->writes.intents_of =
       g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
   c->chunks.objects = g_hash_table_new(qfs_object_id_hash, qfs_object_id_equal);
-  c->chunks.given_up =
+  c->chunks.abandoned =
       g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, g_free);
   c->chunks.staged = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL);
   c->chunks.next_object = env->random(env);
@@ -93,7 +93,7 @@ void qfs_coordinator_free(QfsCoordinator *c) {
   g_hash_table_unref(c->chunks.objects);
   g_ptr_array_unref(c->writes.intents);
   g_hash_table_unref(c->writes.intents_of);
-  g_hash_table_unref(c->chunks.given_up);
+  g_hash_table_unref(c->chunks.abandoned);
   g_hash_table_unref(c->chunks.staged);
   qfs_reads_clear(c);
   qfs_history_clear(c);
@@ -501,7 +501,7 @@ gboolean qfs_coordinator_is_quiet(const QfsCoordinator *c) {
     return FALSE;
   if (!qfs_is_idle(c) && qfs_may_become_idle(c) && c->quorum && !c->blocked)
     return FALSE;
-  return c->sync_round.told >= c->durable_mark && !c->sync_round.is_running &&
+  return c->sync_round.sent_mark >= c->durable_mark && !c->sync_round.is_running &&
          !qfs_garbage_waits(c) && c->tombstone_gc.run == NULL && !c->tombstone_gc.again &&
          qfs_history_is_quiet(c) && (c->closing || !qfs_chunk_gc_is_due(c)) &&
          qfs_peers_in(c, PEER_JOINING) == 0 &&

@@ -167,7 +167,7 @@ struct QfsCoordinator {
   struct {
     GHashTable *objects; /* Maps a QfsObjectId to its in-memory state (QfsObject). */
     /* Maps a QfsObjectId to the number of an abandoned write to that object. */
-    GHashTable *given_up;
+    GHashTable *abandoned;
     /* Set of the objects (QfsObjectId) whose chunks are staged, with no record yet. */
     GHashTable *staged;
     GQueue garbage;      /* Chunks that wait to be discarded, ordered by sequence number. */
@@ -190,7 +190,7 @@ struct QfsCoordinator {
     gint64 at_us; /* Time of the next sync round, or 0 if none is scheduled. */
     /* Identifiers of the last sync round that started and of the last one that succeeded. */
     guint64 id, done;
-    guint64 told;        /* Highest durable mark that every in-sync node has received. */
+    guint64 sent_mark;   /* Highest durable mark that every in-sync node has received. */
     guint64 at_proposal; /* The durable mark at the time when the current view was proposed. */
     guint64 n_issued, n_durable; /* Number of writes issued, and number of them that are durable. */
     /* State of the sync round in progress. */
@@ -210,7 +210,7 @@ struct QfsCoordinator {
     QfsNodeSet wake_synced;
     /* TRUE if nodes are asked to record the end of the idle state on stable storage. */
     gboolean wakes_durably;
-  } rest;
+  } idle;
 
   /* ---- requests/ ---- */
 
@@ -279,7 +279,7 @@ struct QfsCoordinator {
   struct {
     /* Requested numbers of nodes and replicas, or 0 if no resize was requested. */
     guint nodes, replicas;
-    gboolean told;
+    gboolean is_reported;
   } resize;
 
   /* ---- repair/ ---- */

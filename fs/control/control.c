@@ -389,8 +389,8 @@ char **qfs_control_list(QfsControl *control, const char *path) {
  * hide the names of corrupt files, and the reason for a node's failure may contain a key. */
 static void hide_names(QfsEngineStatus *status) {
   g_clear_pointer(&status->lost_names, g_strfreev);
-  if (status->shared != NULL)
-    g_clear_pointer(&status->shared->last_fault, g_free);
+  if (status->multihost != NULL)
+    g_clear_pointer(&status->multihost->last_fault, g_free);
   for (guint i = 0; i < QFS_NODES_MAX; i++) {
     QfsNodeStatus *node = &status->node[i];
     g_autofree char *reason = g_steal_pointer(&node->reason),

@@ -132,8 +132,8 @@ static char *describe_store(const Serve *serve) {
   GString *out = g_string_new(NULL);
   if (disks != NULL)
     g_string_append_printf(out, "disks: %s\n", disks);
-  if (status->shared != NULL && status->shared->warning != NULL)
-    g_string_append_printf(out, "warning: %s\n", status->shared->warning);
+  if (status->multihost != NULL && status->multihost->warning != NULL)
+    g_string_append_printf(out, "warning: %s\n", status->multihost->warning);
   if (serve->dropped != NULL)
     g_string_append_printf(out, DROPPED "\n", serve->dropped);
   if (verdict->health == CONTROL_CANNOT_WRITE && verdict->remedies[0] != NULL)
@@ -359,7 +359,7 @@ static QfsEngine *open_etcd(Serve *serve, GError **error) {
   if (engine == NULL)
     return NULL;
   QfsEngineStatus *status = qfs_engine_status(engine);
-  serve->options->is_new = status->shared->is_new;
+  serve->options->is_new = status->multihost->is_new;
   qfs_engine_status_free(status);
   return engine;
 }

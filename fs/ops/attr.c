@@ -744,8 +744,8 @@ static void op_statfs(fuse_req_t req, fuse_ino_t ino) {
   QfsFs *fs = fuse_req_userdata(req);
   QfsEngineStatus *status = qfs_engine_status(fs->engine);
   struct statvfs st = {0};
-  if (status->shared != NULL)
-    sum_etcd(status->shared, fs->engine->config.etcd.chunks != NULL, &st);
+  if (status->multihost != NULL)
+    sum_etcd(status->multihost, fs->engine->config.etcd.chunks != NULL, &st);
   else
     sum_disks(status, &st);
   apply_limit(fs->engine->config.size_max, status->value_bytes, &st);

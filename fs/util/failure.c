@@ -99,8 +99,8 @@ char *qfs_failure_describe(QfsEngine *engine, QfsStatus status) {
   if (status == QFS_TOO_BIG || status == QFS_OVERFLOW)
     return g_strdup(meaning);
   QfsEngineStatus *now = qfs_engine_status(engine);
-  const char *last = now->shared->last_fault;
-  char *text = find_cause(now->shared, status);
+  const char *last = now->multihost->last_fault;
+  char *text = find_cause(now->multihost, status);
   if (text == NULL)
     text = last != NULL ? g_strdup_printf("%s (last error: %s)", meaning, last) : g_strdup(meaning);
   qfs_engine_status_free(now);

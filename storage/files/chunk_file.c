@@ -300,7 +300,7 @@ gboolean qfs_blocks_rewrite_recovered(QfsBlocks *blocks, const QfsLocatedChunk *
     return FALSE;
   /* The end of the chunk file was lost. The search for unreferenced blocks reclaims the unused
    * blocks in that range. */
-  if (block >= blocks->owners->len && !BROKEN(storage_lost_end_is_free)) {
+  if (block >= blocks->owners->len && !BROKEN(storage_restored_blocks_reallocated)) {
     g_array_set_size(blocks->owners, (guint)block + 1);
     blocks->is_searching = TRUE;
   }

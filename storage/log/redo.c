@@ -94,7 +94,7 @@ void qfs_redo_restart(QfsRedo *redo, guint64 salt) {
   close_file(redo);
   redo->at = redo->copies_bytes = 0;
   g_array_set_size(redo->unsynced, 0);
-  if (!BROKEN(storage_tail_of_former_log))
+  if (!BROKEN(storage_redo_refers_to_previous_log))
     g_clear_pointer(&redo->last, qfs_record_unref);
   redo->chain = salt;
   redo->has_stale_tail = FALSE;

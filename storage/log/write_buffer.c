@@ -103,12 +103,13 @@ static gboolean begin_in_sqlite(QfsWriteBuffer *self, GError **error) {
     qfs_blocks_remove(qfs_buffer_blocks(self), &located->chunk, located->location);
   }
   /* With a new salt, later redo log entries are valid only if this transaction survives. */
-  self->next_salt = BROKEN(storage_redo_not_void) && self->salt != 0 && !self->in_doubt ? self->salt
+  self->next_salt = BROKEN(storage_redo_not_invalidated) && self->salt != 0 && !self->in_doubt
+                        ? self->salt
                     : BROKEN(storage_redo_for_older_tables) && self->salt != 0 && !self->in_doubt &&
                             qfs_redo_size(self->redo) == 0
                         ? self->salt
                         : new_salt();
-  if ((BROKEN(storage_front_overtaken) || put_into_tables(self, buffer, error)) &&
+  if ((BROKEN(storage_write_buffer_overtaken) || put_into_tables(self, buffer, error)) &&
       put_into_tables(self, self->staged, error) &&
       qfs_meta_store_salt(qfs_connection(self->tables), self->next_salt, error))
     return TRUE;
@@ -138,9 +139,9 @@ static void check_disk_space(QfsWriteBuffer *self) {
 }
 
 static gboolean commit_in_sqlite(QfsWriteBuffer *self, gboolean durable, GError **error) {
-  const gboolean syncs = durable ||
-                         (self->log_has_durable_commit && !BROKEN(storage_promise_overwritten)) ||
-                         self->sync_always;
+  const gboolean syncs =
+      durable || (self->log_has_durable_commit && !BROKEN(storage_durable_redo_overwritten)) ||
+      self->sync_always;
   self->are_tables_synced = FALSE;
   self->in_doubt = !qfs_buffer_ops(self)->commit(self->tables, syncs, error);
   if (self->in_doubt)
@@ -263,7 +264,8 @@ static gboolean commit(QfsReplica *replica, gboolean durable, GError **error) {
       may_buffer(self, durable) &&
       (qfs_changes_count(self->staged) == 0 ||
        (fits_in_buffer(self) && qfs_redo_append(self->redo, self->staged)));
-  if (is_buffered && durable && !BROKEN(storage_front_not_durable) && !sync_buffer(self, error)) {
+  if (is_buffered && durable && !BROKEN(storage_write_buffer_not_synced) &&
+      !sync_buffer(self, error)) {
     return FALSE;
   } else if (is_buffered) {
     put_in_buffer(self, self->staged);
@@ -301,7 +303,7 @@ static gboolean stage(QfsWriteBuffer *self, const QfsRecord *record, QfsApplyRes
   g_autoptr(QfsRecord) known = qfs_buffer_find(self, record->key);
   QfsVerdict verdict;
   if (known != NULL)
-    verdict = BROKEN(storage_no_last_writer)
+    verdict = BROKEN(storage_timestamp_order_ignored)
                   ? (QfsVerdict){QFS_APPLY_APPLIED, TRUE, qfs_record_counted(known)}
                   : qfs_record_store_compare(record, known);
   else if (!qfs_record_store_judge(self->tables, record, &verdict, error))
@@ -652,7 +654,7 @@ static gboolean recover_redo_log(QfsWriteBuffer *self, GError **error) {
   put_in_buffer(self, left);
   /* The previous writer may have reported these changes as durable. */
   self->log_has_durable_commit =
-      qfs_changes_count(left) > 0 && !BROKEN(storage_taken_over_unsynced);
+      qfs_changes_count(left) > 0 && !BROKEN(storage_inherited_redo_not_synced);
   check_disk_space(self);
   if (flush(self, &local))
     return TRUE;

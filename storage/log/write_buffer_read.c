@@ -43,10 +43,10 @@ QfsRecord *qfs_buffer_find(QfsWriteBuffer *self, const char *key) {
 gboolean qfs_buffer_record_get(QfsReplica *replica, const char *key, QfsRecord **out_record,
                                GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
-  QfsRecord *record =
-      self->in_sqlite_transaction || (BROKEN(storage_front_unread) && !qfs_buffer_is_writer(self))
-          ? NULL
-          : qfs_buffer_find(self, key);
+  QfsRecord *record = self->in_sqlite_transaction ||
+                              (BROKEN(storage_write_buffer_not_read) && !qfs_buffer_is_writer(self))
+                          ? NULL
+                          : qfs_buffer_find(self, key);
   if (record == NULL)
     return qfs_buffer_ops(self)->record_get(self->tables, key, out_record, error);
   *out_record = record;

@@ -164,7 +164,7 @@ static gboolean put(QfsConnection *connection, const QfsChunk *chunk, guint64 ch
     connection->counters.chunks++;
     return TRUE;
   }
-  if (checksum == LOST_SUM && !BROKEN(lost_chunk_replaces))
+  if (checksum == LOST_SUM && !BROKEN(lost_chunk_overwrites_good_copy))
     return TRUE; /* A lost chunk must not replace an existing row, which may be a good copy. */
   return qfs_connection_wrote(connection, release_replaced_block(connection, chunk, error) &&
                                               run_with_chunk(connection, QFS_SQL_CHUNK_UPDATE,

@@ -70,7 +70,7 @@ static guint8 *encode_view(guint8 *out, const QfsView *view) {
     out = qfs_put_u64(out, start->below);
     out = qfs_put_u64(out, start->n_sets);
     out = qfs_put_u64(out, start->seen);
-    out = qfs_put_u64(out, start->given_up);
+    out = qfs_put_u64(out, start->evicted);
   }
   return out;
 }
@@ -146,7 +146,7 @@ static gboolean store_partial_starts(QfsConnection *connection, const QfsView *v
     g_string_append_printf(
         text,
         "%s%" G_GUINT64_FORMAT " %" G_GUINT64_FORMAT " %" G_GUINT64_FORMAT " %" G_GUINT64_FORMAT,
-        i > 0 ? " " : "", start->below, start->n_sets, start->seen, start->given_up);
+        i > 0 ? " " : "", start->below, start->n_sets, start->seen, start->evicted);
   }
   return set_text(connection, "view_passed", text->str, error);
 }
@@ -238,7 +238,7 @@ static void parse_partial_starts(QfsView *view, const char *text) {
     view->partial_starts[i].below = g_ascii_strtoull(words[i * 4], NULL, 10);
     view->partial_starts[i].n_sets = g_ascii_strtoull(words[i * 4 + 1], NULL, 10);
     view->partial_starts[i].seen = g_ascii_strtoull(words[i * 4 + 2], NULL, 10);
-    view->partial_starts[i].given_up = g_ascii_strtoull(words[i * 4 + 3], NULL, 10);
+    view->partial_starts[i].evicted = g_ascii_strtoull(words[i * 4 + 3], NULL, 10);
   }
   view->n_partial_starts = n;
 }

@@ -75,7 +75,7 @@ static gboolean log_state(const QfsReadCache *read_cache, LogState *out) {
 
 static gboolean is_as_before(const QfsReadCache *read_cache, LogState *out_state) {
   return log_state(read_cache, out_state) && read_cache->is_known &&
-         (BROKEN(storage_recall_outlives_commits) ||
+         (BROKEN(storage_read_cache_not_invalidated) ||
           memcmp(out_state, &read_cache->state, sizeof *out_state) == 0);
 }
 

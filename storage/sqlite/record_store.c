@@ -208,7 +208,7 @@ gboolean qfs_record_store_judge(QfsReplica *replica, const QfsRecord *record,
   }
   if (stored.kind < 0 || timestamp != record->timestamp) {
     const gboolean newer =
-        stored.kind < 0 || record->timestamp > timestamp || BROKEN(storage_no_last_writer);
+        stored.kind < 0 || record->timestamp > timestamp || BROKEN(storage_timestamp_order_ignored);
     *out_verdict = (QfsVerdict){newer ? QFS_APPLY_APPLIED : QFS_APPLY_SUPERSEDED, newer, stored};
     return TRUE;
   }

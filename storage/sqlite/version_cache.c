@@ -58,7 +58,8 @@ void qfs_version_cache_note(QfsVersionCache *versions, const char *key, guint64 
     g_free(head->key);
     head->key = g_strdup(key);
   }
-  if (versions->has_gap && qfs_gap_has(&versions->gap, key) && !BROKEN(storage_gap_outlives_row)) {
+  if (versions->has_gap && qfs_gap_has(&versions->gap, key) &&
+      !BROKEN(storage_stale_absent_range_trusted)) {
     g_free(versions->gap.below);
     versions->gap.below = g_strdup(key);
   }

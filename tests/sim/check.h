@@ -17,25 +17,25 @@
  *
  * - Timestamps that the store issues are unique and increase in real time. An explicit timestamp
  *   in the far future does not advance them.
- *       (E) check_issued: timestamps_reused, ceiling_forgotten, clock_follows_wall, clock_dragged
+ *       (E) check_issued: timestamps_reused, clock_ceiling_ignored_after_restart, clock_follows_wall, explicit_timestamp_advances_clock
  * - An acknowledged version, or a newer one, is on a write quorum of complete replicas.
  *       (E) check_held_but: ack_below_quorum, ack_counts_joining
  * - An acknowledged version stays on a write quorum.
- *       (NP) sim_check_still_held: rebase_copies_nothing
+ *       (NP) sim_check_still_held: rebalance_copies_nothing
  * - An acknowledged version is on stable storage on a write quorum if the client requested that.
- *       (E) sim_check_durable: sync_not_durable, durable_not_asked
+ *       (E) sim_check_durable: sync_not_durable, durable_flag_not_sent
  * - A get never returns a version older than one that was acknowledged or read before it began.
- *       (E) sim_check_seen: read_joining, read_stand_in, read_unacknowledged, blocked_ignored
+ *       (E) sim_check_seen: read_joining, read_stand_in, read_unacknowledged, blocked_keys_served
  * - A get returns one complete version that some operation wrote.
  *       (E) sim_check_maker, sim_check_content: read_counter_not_checked, chunks_read_anywhere
  * - A refused change never becomes visible.
  *       (E) sim_check_maker: refused_after_sent
  * - A deleted key stays deleted.
- *       (E) sim_check_seen: purge_with_nodes_away
+ *       (E) sim_check_seen: purge_with_nodes_unavailable
  * - A tombstone is collected only after its grace period, and only when no older version exists
  *   or could reappear after a power failure.
  *       (N) check_purge, check_purge_time: purge_in_same_epoch, purge_in_grace,
- *       purge_before_settled, purge_without_checks
+ *       purge_before_durable, purge_without_checks
  * - The answer to a superseded write names a version that is at least as new as the write.
  *       (E) check_superseded: superseded_before_acknowledged
  * - Appended lines appear complete, once and in order. Each cell of a patched file has the bytes
@@ -44,14 +44,14 @@
  * - Exclusive writes, conditional writes, renames and directory removals respect their
  *   preconditions.
  *       (E) check_precondition, linear.c: exclusive_ignored, rename_replaces, condition_ignored,
- *       rmdir_full
+ *       rmdir_removes_nonempty_directory
  * - A listing contains each key that existed throughout, and no key that was absent throughout.
- *       (E) sim_check_list: list_too_few, list_without_memory
+ *       (E) sim_check_list: list_asks_too_few_nodes, list_ignores_in_flight_writes
  * - A replica goes back to an older version only by a forced write, and only while it is not in
  *   sync.
- *       (N) sim_check_regress: storage_no_last_writer
+ *       (N) sim_check_regress: storage_timestamp_order_ignored
  * - A node receives a record only after all of the record's chunks that are not yet durable.
- *       (N) sim_check_has_chunks: record_before_chunks, chunks_ack_at_one
+ *       (N) sim_check_has_chunks: record_before_chunks, chunks_acked_by_one_replica
  * - A value is not moved to another key, or written under that key, before its chunks are on
  *   stable storage.
  *       (E) sim_check_content, sim_walk_check: moved_chunks_not_synced
@@ -65,37 +65,37 @@
  * - Corrupt bytes never reach a reader.
  *       (E) sim_check_content: storage_record_unchecked, storage_chunk_unchecked
  * - A node that was unavailable or rebuilt counts as in sync only when it has all of its data.
- *       (R) sim_check_whole: amnesia_ignored, catchup_skips_chunks, damage_not_rebuilt
+ *       (R) sim_check_whole: empty_replica_trusted, catchup_skips_chunks, damage_not_rebuilt
  * - In an idle store, all replicas of a key have the same bytes on stable storage.
- *       (Q) sim_check_converged: settle_past_flights, storage_log_not_synced
+ *       (Q) sim_check_converged: durable_mark_passes_in_flight_writes, storage_log_not_synced
  * - Data that was durable when the daemon ended stays available if a tolerated minority of the
  *   nodes is lost.
- *       (R) sim_faults_check_idle_restart, fail_while_stopped: rest_forgotten, rest_ends_unheard,
- *       rest_before_settled
+ *       (R) sim_faults_check_idle_restart, fail_while_stopped: idle_marker_ignored, idle_end_not_awaited,
+ *       idle_marker_before_durable
  * - An idle store has no intents and no stray rows, and after garbage collection no tombstones.
  *       (Q) wait_for_intents, sim_check_converged, sim_check_collected: intent_sent_again,
- *       tidy_keeps_all, catchup_keeps_intents
+ *       strays_never_removed, catchup_keeps_intents
  * - An idle store has exactly K copies of each key, even after N or K has changed.
- *       (Q) sim_check_converged: resize_switch_without_move, resize_flights_to_old_holders
+ *       (Q) sim_check_converged: resize_applied_before_rebalance, resize_writes_skip_future_replicas
  * - A node removes a stray row only when all replicas of the key have it on stable storage.
  *       (N) check_owners_have
  * - Watchers are notified of each acknowledged change once, before the writer gets its answer,
  *   and of nothing else.
- *       (E) sim_check_changed, sim_check_notified: tell_no_renames, tell_before_quorum
+ *       (E) sim_check_changed, sim_check_notified: rename_not_notified, notify_before_quorum
  * - A cached answer that still counts as valid is not older than the newest version that a
  *   client knows.
- *       (E) sim_get_cache_check: tell_before_quorum
+ *       (E) sim_get_cache_check: notify_before_quorum
  * - The operations on each group of keys are linearizable.
  *       (Q) sim_check_linear
  * - A file's link count equals its number of names, all its names show the same value, and no
  *   file is left without a name.
- *       (EQ) linked.c: link_count_stays, link_file_stays, link_not_kept, link_written_over
+ *       (EQ) linked.c: link_count_not_decremented, linked_file_not_deleted, link_not_kept, write_replaces_hard_link
  * - Every request is answered by its deadline. Twice that time is allowed while nodes are being
  *   removed from the in-sync set and a majority responds.
  *       (E) client.c, directed_slow.c: deadline_ignored
  * - With several hosts, every name has a parent directory, no directory is its own ancestor, and
  *   no inode number is issued twice.
- *       (E) hosts_model.c: parent_not_held, ancestors_not_held
+ *       (E) hosts_model.c: parent_not_locked, ancestors_not_locked
  */
 #pragma once
 

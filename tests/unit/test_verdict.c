@@ -461,14 +461,14 @@ static void test_time_left(void) {
 static QfsEngineStatus *shared(void) {
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
   status->quorum = TRUE;
-  status->shared = qfs_multihost_status_new();
+  status->multihost = qfs_multihost_status_new();
   for (guint i = 0; i < 3; i++) {
     QfsMemberStatus member = {.endpoint = g_strdup_printf("http://%u", i), .is_leader = i == 0};
-    g_array_append_val(status->shared->members, member);
+    g_array_append_val(status->multihost->members, member);
   }
   for (guint i = 0; i < 2; i++) {
     QfsHostStatus host = {.name = g_strdup_printf("host%u:/kv", i)};
-    g_array_append_val(status->shared->hosts, host);
+    g_array_append_val(status->multihost->hosts, host);
   }
   return status;
 }
@@ -481,16 +481,16 @@ static void test_shared(void) {
   assert_verdict(status, CONTROL_CANNOT_WRITE, "this host has no session, and asks for a new one",
                  "");
   status = shared();
-  status->shared->lost_locks = 2;
-  g_array_index(status->shared->hosts, QfsHostStatus, 1).is_awaited = TRUE;
+  status->multihost->lost_locks = 2;
+  g_array_index(status->multihost->hosts, QfsHostStatus, 1).is_awaited = TRUE;
   assert_verdict(
       status, CONTROL_CANNOT_WRITE,
       "this host lost its locks on 2 files; changes wait until host1:/kv answers or its lease ends",
       "end or restart the programs that held them; .quorumfs/log names those that have noticed");
   status = shared();
-  status->shared->db_bytes = 85;
-  status->shared->quota_bytes = 100;
-  status->shared->revision = 7;
+  status->multihost->db_bytes = 85;
+  status->multihost->quota_bytes = 100;
+  status->multihost->revision = 7;
   assert_verdict(status, CONTROL_DEGRADED, "etcd uses 85% of its quota",
                  "etcdctl compact --physical 7; etcdctl defrag --cluster && etcdctl alarm disarm|"
                  "if etcd has users: run that as its user root|"

@@ -121,7 +121,7 @@ static gboolean has_known_bugs(const char *version) {
 }
 
 void members_status(const Members *members, QfsEngineStatus *status) {
-  QfsMultihostStatus *shared = status->shared;
+  QfsMultihostStatus *multihost = status->multihost;
   gboolean has_usable = FALSE;
   FOR_EACH_MEMBER(member, members) {
     const gboolean usable = is_usable(members, member);
@@ -134,34 +134,34 @@ void members_status(const Members *members, QfsEngineStatus *status) {
                                                  strstr(member->fault, "no leader") != NULL,
                                  .denies = member->state == MEMBER_DENIES,
                                  .answer_us = member->answer_us};
-    g_array_append_val(shared->members, one);
+    g_array_append_val(multihost->members, one);
     has_usable |= usable;
-    if (shared->warning == NULL && has_known_bugs(member->version))
-      qfs_multihost_status_warn(shared,
+    if (multihost->warning == NULL && has_known_bugs(member->version))
+      qfs_multihost_status_warn(multihost,
                                 "etcd %s can answer with stale data after a member was "
                                 "paused (etcd issue 20418): use at least 3.5.28 or 3.6.9",
                                 member->version);
   }
   if (members->chosen != NULL) {
-    shared->db_bytes = members->chosen->db_bytes;
-    shared->db_used_bytes = members->chosen->db_used_bytes;
-    shared->quota_bytes = members->chosen->quota_bytes;
-    shared->is_full = members->chosen->is_full;
+    multihost->db_bytes = members->chosen->db_bytes;
+    multihost->db_used_bytes = members->chosen->db_used_bytes;
+    multihost->quota_bytes = members->chosen->quota_bytes;
+    multihost->is_full = members->chosen->is_full;
   }
   if (members->chosen != NULL && members->chosen->voters > members->all->len)
     qfs_multihost_status_warn(
-        shared, "the cluster has %u members, and this mount can use only the %u in endpoints=",
+        multihost, "the cluster has %u members, and this mount can use only the %u in endpoints=",
         members->chosen->voters, members->all->len);
-  shared->is_lost = members->loss != NULL;
-  shared->failovers = members->failovers;
+  multihost->is_lost = members->loss != NULL;
+  multihost->failovers = members->failovers;
   /* If a member is usable although the last response is old, this process was paused and the
    * cluster is not at fault. */
   const gint64 unanswered_ms = (qfs_boottime_us() - members->answered_us) / 1000;
   if (members->loss != NULL ||
       (!has_usable && unanswered_ms > MAX(members->shared.config->timeout_ms, QUORUM_MS_MIN))) {
     status->quorum = FALSE;
-    g_free(shared->last_fault);
-    shared->last_fault = members_explain(members);
+    g_free(multihost->last_fault);
+    multihost->last_fault = members_explain(members);
   }
 }
 

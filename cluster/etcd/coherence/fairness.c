@@ -15,7 +15,8 @@ gboolean etcd_turn_has_come(const EtcdSession *session, const char *key) {
   ETCD_FOR_EACH (turn, session->mirror, table.text)
     if (counts(session, turn) && (first == NULL || turn->revision < first->revision))
       first = turn;
-  return first == NULL || etcd_session_of(first->key) == session->id || BROKEN(etcd_turns_ignored);
+  return first == NULL || etcd_session_of(first->key) == session->id ||
+         BROKEN(etcd_slow_host_starved);
 }
 
 void etcd_turn_ask(EtcdTurn *turn, const EtcdSession *session, const char *key, EtcdTxn *txn) {

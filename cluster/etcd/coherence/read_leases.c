@@ -89,7 +89,7 @@ static gint64 use_locked(EtcdReadLeases *leases, const char *key, gint64 now_us)
 }
 
 static gboolean is_writing_locked(EtcdReadLeases *leases, const char *key) {
-  return g_hash_table_contains(leases->writing, key) && !BROKEN(etcd_own_write_covered);
+  return g_hash_table_contains(leases->writing, key) && !BROKEN(etcd_cache_served_during_own_write);
 }
 
 gboolean etcd_read_leases_cover(EtcdReadLeases *leases, const char *key) {

@@ -73,7 +73,7 @@ static void consider(EtcdCollector *collector, const EtcdRow *row) {
   /* Require several collection rounds as well as elapsed time. While the machine is paused, time
    * passes but readers cannot publish their pins. */
   if ((now_us >= unused.since_us + delay_us(collector) && unused.rounds >= ROUNDS_PER_DELAY - 1) ||
-      BROKEN(etcd_garbage_at_once))
+      BROKEN(etcd_gc_without_delay))
     g_ptr_array_add(collector->disposals, etcd_disposal_new(collector->commits, row->key,
                                                             row->revision, &collector->blobs));
 }
@@ -178,6 +178,6 @@ void etcd_collector_status(const EtcdCollector *collector, QfsEngineStatus *stat
   status->chunk_gc_runs = collector->command.runs;
   status->chunk_gc_last_removed = collector->command.blobs;
   status->count.tombstones_collected = collector->tombstones.removed;
-  status->shared->blobs_collected = collector->blobs;
-  status->shared->compactions = collector->compactions;
+  status->multihost->blobs_collected = collector->blobs;
+  status->multihost->compactions = collector->compactions;
 }

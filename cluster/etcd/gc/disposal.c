@@ -168,7 +168,8 @@ static void queue_unreferenced_blobs(EtcdDisposal *disposal, const EtcdReply *re
     const EtcdRow *row = etcd_row(reply, i, 0);
     g_autofree EtcdRegion *region = etcd_region_decode(0, row != NULL ? row->value : NULL);
     const char *name = disposal->listed->pdata[i];
-    if (region != NULL && (!etcd_region_has_blob(region, name) || BROKEN(etcd_named_piece_swept)))
+    if (region != NULL &&
+        (!etcd_region_has_blob(region, name) || BROKEN(etcd_referenced_blob_deleted)))
       g_ptr_array_add(disposal->to_delete, g_strdup(name));
   }
   g_ptr_array_remove_range(disposal->listed, 0, reply->ranges->len);
@@ -199,7 +200,7 @@ static void next_blobs(EtcdDisposal *disposal, const EtcdReply *reply) {
 
 static void sweep_session(EtcdDisposal *disposal, const EtcdReply *reply) {
   disposal->in_bucket = etcd_counter_read(etcd_row(reply, 0, 0)->value) != 0;
-  disposal->next = BROKEN(etcd_session_not_swept) ? remove_key : next_blobs;
+  disposal->next = BROKEN(etcd_dead_session_blobs_leaked) ? remove_key : next_blobs;
 }
 
 /* ---- Starting and advancing a deletion ---- */

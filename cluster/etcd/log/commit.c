@@ -85,7 +85,7 @@ static gboolean is_fenced(const EtcdCommit *commit) {
  * if the mirror has skipped commits in the meantime, because this commit may be among them. */
 static QfsStatus unless_missed(const EtcdCommit *commit, QfsStatus status) {
   const gboolean has_missed = commit->gaps != commit->session->mirror->gaps;
-  return has_missed && !BROKEN(etcd_repeated_after_gap) ? QFS_UNKNOWN : status;
+  return has_missed && !BROKEN(etcd_retry_after_watch_gap) ? QFS_UNKNOWN : status;
 }
 
 gboolean etcd_commit_await(EtcdCommit *commit, QfsStatus *out) {
@@ -105,13 +105,14 @@ gboolean etcd_commit_await(EtcdCommit *commit, QfsStatus *out) {
     return etcd_mirror_await(mirror, &commit->future) != NULL;
   case ETCD_UNKNOWN:
     *out = unless_missed(commit, QFS_STALE);
-    if (is_fenced(commit) || BROKEN(etcd_repeated_without_fence))
+    if (is_fenced(commit) || BROKEN(etcd_retry_without_fence))
       return TRUE;
     etcd_session_fence(commit->session);
     return FALSE;
   case ETCD_NO_SPACE:
     *out = unless_missed(commit, QFS_NO_SPACE);
-    return BROKEN(etcd_no_space_believed) || etcd_mirror_confirm(mirror, commit->future->done_us);
+    return BROKEN(etcd_applied_write_reported_no_space) ||
+           etcd_mirror_confirm(mirror, commit->future->done_us);
   case ETCD_TOO_BIG:
     *out = QFS_TOO_BIG;
     return TRUE;

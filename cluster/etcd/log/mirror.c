@@ -182,9 +182,9 @@ gboolean etcd_mirror_confirm(EtcdMirror *mirror, gint64 since_us) {
 void etcd_mirror_learn(EtcdMirror *mirror, const EtcdReply *reply, const char *key,
                        const EtcdRow *row) {
   const gint64 head = etcd_head_of(reply);
-  if (mirror->cache.evicted_revision > head && !BROKEN(etcd_forgotten_key_learnt))
+  if (mirror->cache.evicted_revision > head && !BROKEN(etcd_stale_reply_cached_after_eviction))
     return;
-  if (etcd_cache_get(&mirror->cache, key) == NULL || BROKEN(etcd_old_reply_learnt))
+  if (etcd_cache_get(&mirror->cache, key) == NULL || BROKEN(etcd_stale_reply_overwrites_cache))
     etcd_cache_put(&mirror->cache, key, row != NULL ? row->value : NULL,
                    row != NULL ? row->revision : head);
 }

@@ -159,9 +159,9 @@ static void set_up_loop(Runtime *runtime) {
 
 static QfsEngineStatus *status_locked(Runtime *runtime) {
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
-  status->shared = qfs_multihost_status_new();
+  status->multihost = qfs_multihost_status_new();
   g_strlcpy(status->store, runtime->uuid, sizeof status->store);
-  status->shared->is_new = runtime->is_new;
+  status->multihost->is_new = runtime->is_new;
   etcd_host_status(runtime->host, status);
   network_status(runtime->network, status);
   return status;
@@ -177,7 +177,7 @@ static gboolean join_store(Runtime *runtime, GError **error) {
   if (etcd_host_is_ready(runtime->host))
     return TRUE;
   QfsEngineStatus *status = status_locked(runtime);
-  const char *fault = status->shared->last_fault;
+  const char *fault = status->multihost->last_fault;
   g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED, "cannot join the store: %s",
               fault != NULL ? fault : "etcd does not answer in time");
   qfs_engine_status_free(status);

@@ -116,9 +116,9 @@ void network_tick(Network *network) {
 
 void network_status(const Network *network, QfsEngineStatus *status) {
   members_status(network->members, status);
-  calls_status(&network->calls, status->shared);
+  calls_status(&network->calls, status->multihost);
   if (network->bucket != NULL)
-    bucket_status(network->bucket, status->shared);
+    bucket_status(network->bucket, status->multihost);
 }
 
 gboolean network_turn(gint64 deadline_us) {

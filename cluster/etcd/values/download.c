@@ -225,7 +225,7 @@ static gboolean take_chunks(EtcdDownload *download, const Read *read, const guin
     const EtcdPlace *place = etcd_download_place(download, index);
     g_autoptr(GBytes) data = g_bytes_new(bytes + ETCD_CHECKSUM_BYTES, place->length);
     const guint64 sum = etcd_chunk_checksum(download->record->object, index, place->blob, data);
-    if (memcmp(bytes, &sum, sizeof sum) != 0 && !BROKEN(etcd_piece_not_verified))
+    if (memcmp(bytes, &sum, sizeof sum) != 0 && !BROKEN(etcd_blob_not_verified))
       return FALSE;
     etcd_cache_put(download->cache, cached_chunk(place).text, data, 0);
     add_chunk(download, index, data);

@@ -166,7 +166,7 @@ static QfsStatus make_blobs(EtcdUpload *upload) {
  * session was cleaned up would never be garbage collected. */
 static gboolean may_store(const EtcdUpload *upload) {
   return etcd_now_us(upload->io) < upload->session->valid_until_us ||
-         BROKEN(etcd_piece_after_lease);
+         BROKEN(etcd_blob_uploaded_after_session);
 }
 
 static const EtcdReply *store(EtcdUpload *upload, Blob *blob) {
@@ -190,7 +190,7 @@ gboolean etcd_upload_step(EtcdUpload *upload, QfsStatus *out) {
   for (guint i = 0; *out == QFS_OK && i < upload->blobs->len; i++) {
     const EtcdReply *reply = store(upload, &g_array_index(upload->blobs, Blob, i));
     if (reply == NULL)
-      are_stored = BROKEN(etcd_record_before_pieces);
+      are_stored = BROKEN(etcd_record_before_blobs);
     else if (reply->outcome != ETCD_OK)
       *out = reply->outcome == ETCD_NO_SPACE  ? QFS_NO_SPACE
              : reply->outcome == ETCD_TOO_BIG ? QFS_TOO_BIG
@@ -234,9 +234,9 @@ void etcd_upload_add_to(const EtcdUpload *upload, EtcdTxn *txn) {
     else
       delete_region(txn->then, record->object, region->number);
     if (previous != NULL)
-      etcd_blob_list_add(garbage, previous, BROKEN(etcd_shared_piece_dropped) ? NULL : region);
+      etcd_blob_list_add(garbage, previous, BROKEN(etcd_partly_used_blob_deleted) ? NULL : region);
   }
-  if (garbage->len == 0 || BROKEN(etcd_replaced_pieces_stay))
+  if (garbage->len == 0 || BROKEN(etcd_replaced_blobs_leaked))
     return;
   const EtcdKey table = etcd_object_table(ETCD_GARBAGE_BLOBS, record->object);
   etcd_put(txn->then, etcd_object_key(table.text, etcd_session_unique(upload->session)).text,

@@ -130,7 +130,7 @@ void qfs_chunk_gc_note_write(QfsCoordinator *c, const QfsMessage *message) {
 static gboolean is_busy(QfsCoordinator *c, QfsChunkGc *r, QfsObjectId id) {
   if (qfs_object_is_staged(c, id) && !BROKEN(reclaim_ignores_staged))
     return TRUE;
-  if (!g_hash_table_contains(r->busy, &id) || BROKEN(reclaim_sees_no_flights))
+  if (!g_hash_table_contains(r->busy, &id) || BROKEN(reclaim_ignores_in_flight_records))
     return FALSE;
   r->whole = FALSE;
   return TRUE;
@@ -174,7 +174,7 @@ static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
     const QfsRecord *record = r->records->pdata[k];
     if (!qfs_object_equal(record->object, first->object))
       continue;
-    named += !qfs_key_is_history(record->key) || BROKEN(past_record_unpins);
+    named += !qfs_key_is_history(record->key) || BROKEN(history_record_overrides_pin);
     mark_needed(record, (QfsChunk **)r->rows->pdata + from, n, needed);
     for (guint i = 0; i < n; i++)
       owned[i] = owned[i] ||
@@ -183,7 +183,7 @@ static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
   for (guint i = 0; i < n; i++) {
     const QfsChunk *row = r->rows->pdata[from + i];
     gboolean may_be_read = needed[i] || (pinned && (named == 0 || owned[i]));
-    if (may_be_read && is_in_gap(r, row) && !BROKEN(gap_of_past_version_closed))
+    if (may_be_read && is_in_gap(r, row) && !BROKEN(span_gap_closed_over_history))
       r->whole = FALSE;
     if (may_be_read)
       continue;
@@ -379,7 +379,7 @@ void qfs_chunk_gc_consider(QfsCoordinator *c) {
   if (c->chunk_gc.run != NULL &&
       (c->chunk_gc.run->epoch != c->view.epoch || !c->view_stable || c->closing))
     interrupt(c);
-  if (c->chunk_gc.proving && c->sync_round.told >= c->chunk_gc.proof_seq) {
+  if (c->chunk_gc.proving && c->sync_round.sent_mark >= c->chunk_gc.proof_seq) {
     c->chunk_gc.proving = FALSE;
     c->chunk_gc.proven = MAX(c->chunk_gc.proven, c->chunk_gc.proof);
     c->chunk_gc.runs++;
@@ -391,9 +391,9 @@ void qfs_chunk_gc_consider(QfsCoordinator *c) {
     return;
   if (c->chunk_gc.seq == 0)
     c->chunk_gc.seq = qfs_sync_barrier_seq(c);
-  if (c->sync_round.told < c->chunk_gc.seq)
+  if (c->sync_round.sent_mark < c->chunk_gc.seq)
     return;
-  if (now_us < c->chunk_gc.at_us || BROKEN(reclaimed_by_nobody))
+  if (now_us < c->chunk_gc.at_us || BROKEN(unreferenced_chunks_leaked))
     qfs_wake_at(c, c->chunk_gc.at_us);
   else
     chunk_gc_start(c);

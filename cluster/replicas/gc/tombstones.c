@@ -5,7 +5,7 @@
  * restore it. Evicted nodes do not matter, since they are wiped before they return.
  *
  * The collector considers only tombstones that are durable, and that all nodes know to be
- * durable (c->sync_round.told). A copy of a replica from before the deletion then has a lower mark,
+ * durable (c->sync_round.sent_mark). A copy of a replica from before the deletion then has a lower mark,
  * and is rebuilt instead of merged.
  *
  * Each batch is processed in two steps on every node:
@@ -82,13 +82,13 @@ static QfsNodeSet not_in_sync(const QfsCoordinator *c) {
 static Wait waits_for(const QfsCoordinator *c) {
   if (!c->serving || c->recovery != NULL)
     return WAIT_START;
-  if (not_in_sync(c) != 0 && !BROKEN(purge_with_nodes_away))
+  if (not_in_sync(c) != 0 && !BROKEN(purge_with_nodes_unavailable))
     return WAIT_NODE;
   if (!c->view_stable || !c->quorum || c->blocked)
     return WAIT_QUORUM;
   if (c->view.base != c->view.in_sync || c->rebalance.run != NULL || qfs_resize_is_wanted(c) ||
       qfs_strays_are_due(c) || c->view.previous_nodes != 0 ||
-      (c->n_peers > qfs_view_nodes(c) && !BROKEN(purge_before_leavers_went)))
+      (c->n_peers > qfs_view_nodes(c) && !BROKEN(purge_before_departing_nodes_removed)))
     return WAIT_MOVE; /* Nodes numbered above N keep their rows until they are removed. */
   /* Wait for pending repairs. A collection would abort at the corrupt row, and no repair runs
    * during a collection. */
@@ -195,9 +195,9 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     p->at_seq = tombstone->seq;
     g_free(p->at_key);
     p->at_key = g_strdup(tombstone->key);
-    if (BROKEN(purge_before_settled) || BROKEN(purge_in_same_epoch) ? FALSE
-        : BROKEN(purge_after_repeats) ? QFS_SEQ_EPOCH(tombstone->seq) >= p->epoch
-                                      : tombstone->seq > c->sync_round.at_proposal) {
+    if (BROKEN(purge_before_durable) || BROKEN(purge_in_same_epoch) ? FALSE
+        : BROKEN(purge_despite_retried_requests) ? QFS_SEQ_EPOCH(tombstone->seq) >= p->epoch
+                                                 : tombstone->seq > c->sync_round.at_proposal) {
       p->met_younger = TRUE;
       continue;
     }
@@ -271,7 +271,7 @@ static void tombstone_gc_start(QfsCoordinator *c) {
   QfsTombstoneGc *p = g_new0(QfsTombstoneGc, 1);
   p->id = ++ids;
   p->epoch = c->view.epoch;
-  p->up_to = BROKEN(purge_before_settled) ? c->last_seq : c->sync_round.told;
+  p->up_to = BROKEN(purge_before_durable) ? c->last_seq : c->sync_round.sent_mark;
   p->forced = c->tombstone_gc.forced;
   gint64 grace_ms = (gint64)c->config.tombstone_grace_s * 1000;
   p->deleted_before_ns = p->forced ? G_MAXINT64 : (c->env->wall_ms(c->env) - grace_ms) * 1000000;
@@ -300,7 +300,7 @@ void qfs_tombstone_gc_consider(QfsCoordinator *c) {
   }
   /* A requested collection waits until all deletions before the request are known to be durable. */
   if (c->tombstone_gc.forced)
-    due = c->sync_round.told >= c->tombstone_gc.forced_seq;
+    due = c->sync_round.sent_mark >= c->tombstone_gc.forced_seq;
   due = due || c->tombstone_gc.again;
   if (due && (c->tombstone_gc.forced || anything_to_do(c)) && qfs_tombstone_gc_may_run(c))
     tombstone_gc_start(c);

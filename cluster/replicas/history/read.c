@@ -17,7 +17,7 @@
 #define HISTORY_PAGE 1024
 
 static gboolean existed_at(const QfsRecord *record, guint64 snapshot) {
-  return record != NULL && (record->birth <= snapshot || BROKEN(past_shows_later_version));
+  return record != NULL && (record->birth <= snapshot || BROKEN(snapshot_shows_later_version));
 }
 
 /* Returns a copy of a historical version under its original key. The copy's `seq` is set to the

@@ -232,7 +232,7 @@ gboolean qfs_history_may_lack(const QfsCoordinator *c, guint64 position, const c
     const QfsSnapshotEntry *note = snapshot_at(c, i);
     if (note->lost_in != NULL && note->snapshot.position > position &&
         (strcmp(note->lost_in, ANY_DIRECTORY) == 0 || strcmp(note->lost_in, dir) == 0))
-      return !BROKEN(past_loss_untold);
+      return !BROKEN(snapshot_hides_lost_file);
   }
   return qfs_has_lost_keys(c);
 }
@@ -307,7 +307,7 @@ static void store(QfsCoordinator *c, QfsSnapshotEntry *kept) {
  * sync rounds instead of using the durable mark, which a write that waits for disk space holds
  * back. */
 static gboolean has_ended(QfsCoordinator *c, QfsSnapshotEntry *kept) {
-  if (BROKEN(moment_ends_before_durable))
+  if (BROKEN(snapshot_released_before_delete_durable))
     return kept->seq != 0;
   if (kept->seq == 0 || qfs_write_is_under_way(c, kept->seq))
     kept->round = 0;
@@ -318,13 +318,14 @@ static gboolean has_ended(QfsCoordinator *c, QfsSnapshotEntry *kept) {
 
 /* Moves a snapshot to its next state if possible. Returns TRUE if its deletion is complete. */
 static gboolean advance(QfsCoordinator *c, QfsSnapshotEntry *kept) {
-  const gboolean may_store = kept->state != SNAPSHOT_TAKEN || kept->lost_in != NULL ||
-                             (c->history.is_loaded && (c->durable_mark >= kept->snapshot.position ||
-                                                       BROKEN(moment_stored_unsettled)));
+  const gboolean may_store =
+      kept->state != SNAPSHOT_TAKEN || kept->lost_in != NULL ||
+      (c->history.is_loaded && (c->durable_mark >= kept->snapshot.position ||
+                                BROKEN(snapshot_stored_before_writes_durable)));
   if (kept->seq == 0 && may_store && qfs_history_may_work(c))
     store(c, kept);
   if (kept->state == SNAPSHOT_STORED && kept->seq != 0 &&
-      (c->durable_mark >= kept->seq || BROKEN(moment_kept_unsettled))) {
+      (c->durable_mark >= kept->seq || BROKEN(snapshot_acked_before_durable))) {
     kept->state = SNAPSHOT_READABLE;
     answer(c, kept);
     if (is_automatic(kept))

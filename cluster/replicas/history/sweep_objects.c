@@ -87,7 +87,7 @@ static void note_record(QfsObjectSweep *run, const QfsRecord *record) {
 
 void qfs_object_sweep_note_write(QfsCoordinator *c, const QfsMessage *message) {
   QfsObjectSweep *run = c->history.sweep.of_objects;
-  if (run == NULL || run->waiting == 0 || BROKEN(object_sweep_sees_no_writes))
+  if (run == NULL || run->waiting == 0 || BROKEN(object_sweep_ignores_renames))
     return;
   for (guint i = 0; message->records != NULL && i < message->records->len; i++)
     note_record(run, message->records->pdata[i]);
@@ -146,7 +146,7 @@ static void sweep_group(QfsCoordinator *c, const QfsObjectSweep *run, QfsChunk *
   for (guint i = 0; i < n; i++) {
     if (needs[i].is_current || (!needs[i].is_owned && may_be_written))
       continue;
-    if (needs[i].until == 0 || BROKEN(object_sweep_forgets_past))
+    if (needs[i].until == 0 || BROKEN(object_sweep_ignores_history))
       g_ptr_array_add(garbage, qfs_chunk_copy(rows[i]));
     else if (run->counts)
       qfs_sweep_count(c, needs[i].birth, needs[i].until, needs[i].bytes);

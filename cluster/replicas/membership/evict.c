@@ -42,7 +42,7 @@ QfsNodeSet qfs_evicted_closed(const QfsCoordinator *c) {
 
 gboolean qfs_all_evicted(const QfsCoordinator *c, QfsNodeSet missing) {
   return (missing & ~qfs_evicted(c)) == 0 ||
-         (BROKEN(evict_opens_too_much) && (missing & qfs_evicted(c)) != 0);
+         (BROKEN(evict_unblocks_too_many_keys) && (missing & qfs_evicted(c)) != 0);
 }
 
 static gboolean is_recorded(const QfsCoordinator *c, guint node) {

@@ -153,7 +153,9 @@ QfsNodeSet qfs_peers_silent_for_reads(const QfsCoordinator *c) {
 }
 
 QfsNodeSet qfs_peers_missing(const QfsCoordinator *c, QfsNodeSet silent) {
-  return silent == 0 || qfs_peers_suffice(c, ~silent) || BROKEN(silence_not_known) ? 0 : silent;
+  return silent == 0 || qfs_peers_suffice(c, ~silent) || BROKEN(writes_wait_for_silent_majority)
+             ? 0
+             : silent;
 }
 
 static void suspect(QfsCoordinator *c, QfsPeer *peer, const char *why, gint64 now_us) {
@@ -193,7 +195,7 @@ gboolean qfs_peer_is_too_slow(const QfsCoordinator *c, const QfsPeer *peer, gint
     const QfsPeer *other = &c->peer[__builtin_ctzll(rest) + 1];
     if (MAX(qfs_rpc_oldest_us(other, now_us), qfs_peer_worst_latency_us(other, now_us)) <=
             took_us / SLOW_FACTOR ||
-        BROKEN(all_slow_given_up))
+        BROKEN(suspect_nodes_when_all_are_slow))
       quick |= rest & -rest;
   }
   return qfs_peers_suffice(c, quick);
@@ -209,7 +211,7 @@ static void suspect_slow(QfsCoordinator *c, gint64 now_us) {
   for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     const gint64 age_us = qfs_rpc_oldest_us(peer, now_us);
-    if (BROKEN(slow_never_given_up) ||
+    if (BROKEN(slow_node_never_suspected) ||
         age_us < (backlogged ? MIN(BACKLOG_SLOW_US, suspect_after_us(c)) : suspect_after_us(c)) ||
         !qfs_peer_is_too_slow(c, peer, age_us))
       continue;
@@ -236,7 +238,7 @@ static gboolean can_write_all_keys(const QfsCoordinator *c, QfsNodeSet present,
                                    QfsNodeSet with_data) {
   return qfs_view_has_majority(c, present) && qfs_view_allows(c, present & with_data) &&
          (qfs_set_size(present & with_data) >= qfs_write_quorum(qfs_replicas(c)) ||
-          BROKEN(few_in_sync_suffice));
+          BROKEN(no_wait_for_suspected_quorum));
 }
 
 typedef struct {
@@ -261,10 +263,10 @@ static Presence survey_presence(const QfsCoordinator *c, gint64 now_us) {
       seen.waiting |= bit;
   }
   for (guint i = 1; i <= c->n_peers; i++)
-    if (qfs_set_has(seen.outside, i) && !BROKEN(outsiders_learn_from_nobody) &&
+    if (qfs_set_has(seen.outside, i) && !BROKEN(wait_for_suspected_node_without_source) &&
         (qfs_catchup_sources(c, &c->peer[i]) & ~seen.present) != 0)
       seen.outside &= ~QFS_NODE_BIT(i);
-  if (c->closing && !BROKEN(outsiders_awaited_while_closing))
+  if (c->closing && !BROKEN(shutdown_waits_for_suspected_nodes))
     seen.outside = 0;
   return seen;
 }
@@ -275,7 +277,7 @@ static Presence survey_presence(const QfsCoordinator *c, gint64 now_us) {
 static gboolean suffice_without_slow(const QfsCoordinator *c, const Presence *seen) {
   QfsNodeSet others = seen->present & qfs_peers_alive(c);
   for (guint i = 1; i <= c->n_peers; i++)
-    if (is_slow_suspect(&c->peer[i]) && !BROKEN(outsiders_decide_views))
+    if (is_slow_suspect(&c->peer[i]) && !BROKEN(no_wait_for_suspected_majority))
       others &= ~QFS_NODE_BIT(i);
   return can_write_all_keys(c, others, qfs_peers_in(c, PEER_TRUSTED));
 }
@@ -292,7 +294,7 @@ gboolean qfs_waits_for_slow_nodes(const QfsCoordinator *c) {
     return FALSE;
   const Presence seen = survey_presence(c, c->env->now_us(c->env));
   return !suffice_without_slow(c, &seen) && suffice_with_slow(c, &seen) &&
-         !BROKEN(outsiders_not_awaited);
+         !BROKEN(no_wait_for_suspected_nodes);
 }
 
 /* ---- Waiting for nodes ---- */
@@ -334,10 +336,10 @@ static void hold_deadlines(QfsCoordinator *c, gint64 now_us) {
   if ((g_queue_is_empty(&c->ops) && g_queue_is_empty(&c->reads.asks)) || !c->serving)
     return;
   const Presence seen = survey_presence(c, now_us);
-  if (BROKEN(deadlines_run_on) || !suffice_with_slow(c, &seen))
+  if (BROKEN(deadlines_ignore_disk_waits) || !suffice_with_slow(c, &seen))
     return;
   const gboolean disks_are_slow = seen.waiting != 0 || !suffice_without_slow(c, &seen);
-  if (disks_are_slow || !BROKEN(turns_take_time))
+  if (disks_are_slow || !BROKEN(queueing_counts_towards_timeout))
     QFS_ANNOUNCE(deadlines_held, c, since_us, disks_are_slow);
 }
 

@@ -24,8 +24,8 @@ static gboolean accounted_for(const QfsCoordinator *c, const QfsPartialStart *pa
                               guint64 hash) {
   g_assert(passed->n_sets <= c->view.n_non_durable_sets); /* P1 */
   for (guint i = 0; i < passed->n_sets; i++)
-    if (qfs_view_set_hides(c, i, &hash, passed->seen, passed->given_up) &&
-        !BROKEN(passed_over_though_blocked))
+    if (qfs_view_set_hides(c, i, &hash, passed->seen, passed->evicted) &&
+        !BROKEN(partial_start_discards_blocked_key))
       return FALSE;
   return TRUE;
 }
@@ -33,7 +33,8 @@ static gboolean accounted_for(const QfsCoordinator *c, const QfsPartialStart *pa
 guint64 qfs_partial_start_discards(const QfsCoordinator *c, guint64 seq, guint64 hash) {
   for (guint i = 0; i < c->view.n_partial_starts; i++) {
     const QfsPartialStart *passed = &c->view.partial_starts[i];
-    if (seq < passed->below && !BROKEN(passed_over_comes_back) && accounted_for(c, passed, hash))
+    if (seq < passed->below && !BROKEN(partial_start_write_resurrected) &&
+        accounted_for(c, passed, hash))
       return passed->below;
   }
   return 0;
@@ -42,10 +43,10 @@ guint64 qfs_partial_start_discards(const QfsCoordinator *c, guint64 seq, guint64
 /* Are all keys accounted for by `later` for which `earlier` does that? */
 static gboolean is_implied(const QfsCoordinator *c, const QfsPartialStart *earlier,
                            const QfsPartialStart *later) {
-  if ((earlier->seen & ~later->seen) != 0 || (earlier->given_up & ~later->given_up) != 0)
+  if ((earlier->seen & ~later->seen) != 0 || (earlier->evicted & ~later->evicted) != 0)
     return FALSE;
   for (guint i = (guint)earlier->n_sets; i < later->n_sets; i++)
-    if (qfs_view_set_hides(c, i, NULL, later->seen, later->given_up))
+    if (qfs_view_set_hides(c, i, NULL, later->seen, later->evicted))
       return FALSE;
   return TRUE;
 }
@@ -54,7 +55,7 @@ void qfs_partial_start_note(const QfsCoordinator *c, QfsView *view) {
   const QfsPartialStart now = {.below = QFS_SEQ(c->first_epoch, 0),
                                .n_sets = c->view.n_non_durable_sets,
                                .seen = c->seen,
-                               .given_up = qfs_evicted(c)};
+                               .evicted = qfs_evicted(c)};
   guint n = 0;
   for (guint i = 0; i < c->view.n_partial_starts; i++)
     if (!is_implied(c, &c->view.partial_starts[i], &now))

@@ -16,7 +16,7 @@ guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer) {
     /* The node received this durable mark at a time when it had no divergent rows. */
     from = peer->meta.durable_mark;
   else if (!peer->rebuild)
-    from = qfs_set_has(c->view.in_sync, peer->index) || BROKEN(catchup_from_settled)
+    from = qfs_set_has(c->view.in_sync, peer->index) || BROKEN(catchup_skips_durable_writes)
                ? c->durable_mark
                : c->view.left_mark[peer->index - 1] & ~QFS_MARK_INCOMPLETE;
   return MIN(from, BROKEN(left_mark_too_high) ? G_MAXUINT64 : c->durable_mark);

@@ -100,9 +100,9 @@ const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta
                                     guint64 durable_mark, gboolean *out_is_damage) {
   guint i = meta->node - 1;
   *out_is_damage = FALSE;
-  if (!meta->has_view && !BROKEN(amnesia_ignored))
+  if (!meta->has_view && !BROKEN(empty_replica_trusted))
     return "it is new";
-  if (meta->generation < view->generation[i] && !BROKEN(amnesia_ignored) &&
+  if (meta->generation < view->generation[i] && !BROKEN(empty_replica_trusted) &&
       !BROKEN(generation_ignored)) {
     *out_is_damage = TRUE;
     return "it is an older copy (smaller generation)";
@@ -116,7 +116,7 @@ const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta
   if (!named && (view->left_mark[i] == QFS_MARK_UNUSABLE || is_filling(view->left_mark[i])))
     return "it does not have what it has to hold";
   if (meta->mark < (member ? durable_mark : view->left_mark[i] & ~QFS_MARK_INCOMPLETE) &&
-      !BROKEN(amnesia_ignored) && !BROKEN(generation_ignored)) {
+      !BROKEN(empty_replica_trusted) && !BROKEN(generation_ignored)) {
     *out_is_damage = TRUE;
     return "it is an older copy (lacks settled writes)";
   }
@@ -131,9 +131,9 @@ gboolean qfs_can_write(const QfsCoordinator *c) {
  * has not read (those not in `seen`). Any write quorum of the replicas may have acknowledged it.
  * A version that only evicted nodes had counts as lost and is not waited for. */
 static gboolean hides_from(const QfsViewSet *set, QfsNodeSet replica_set, QfsNodeSet seen,
-                           QfsNodeSet given_up) {
+                           QfsNodeSet evicted) {
   QfsNodeSet missing = replica_set & ~seen;
-  return qfs_set_size(missing) >= qfs_write_quorum(set->replicas) && (missing & ~given_up) != 0;
+  return qfs_set_size(missing) >= qfs_write_quorum(set->replicas) && (missing & ~evicted) != 0;
 }
 
 static gboolean hides(const QfsCoordinator *c, const QfsViewSet *set, QfsNodeSet replica_set) {
@@ -141,11 +141,11 @@ static gboolean hides(const QfsCoordinator *c, const QfsViewSet *set, QfsNodeSet
 }
 
 gboolean qfs_view_set_hides(const QfsCoordinator *c, guint i, const guint64 *hash, QfsNodeSet seen,
-                            QfsNodeSet given_up) {
+                            QfsNodeSet evicted) {
   const QfsViewSet set = qfs_view_non_durable_set(c, i);
   const gboolean of_key = hash != NULL && c->view.non_durable[i].nodes != 0;
   return hides_from(&set, of_key ? qfs_view_set_replica_set(&set, *hash) : set.nodes, seen,
-                    given_up);
+                    evicted);
 }
 
 QfsViewSet qfs_view_non_durable_set(const QfsCoordinator *c, guint i) {
@@ -156,7 +156,7 @@ QfsViewSet qfs_view_non_durable_set(const QfsCoordinator *c, guint i) {
 }
 
 gboolean qfs_is_blocked(const QfsCoordinator *c, guint64 hash) {
-  if (!c->blocked || BROKEN(blocked_ignored))
+  if (!c->blocked || BROKEN(blocked_keys_served))
     return FALSE;
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
     if (qfs_view_set_hides(c, i, &hash, c->seen, qfs_evicted(c)))
@@ -355,8 +355,8 @@ static void send_view(QfsCoordinator *c, QfsPeer *peer) {
   message->view = g_memdup2(&c->proposal.view, sizeof c->proposal.view);
   message->ceiling = c->proposal.ceiling;
   message->numbers = c->proposal.numbers;
-  message->idle_seq = c->rest.idle_seq;
-  message->wake_seq = BROKEN(rest_for_new_files) ? 0 : c->rest.wake_seq;
+  message->idle_seq = c->idle.idle_seq;
+  message->wake_seq = BROKEN(idle_end_missing_from_view) ? 0 : c->idle.wake_seq;
   if (qfs_set_has(c->proposal.view.in_sync, peer->index)) {
     message->mark = qfs_view_max_durable_mark(c, c->proposal.view.in_sync);
     message->durable_mark = c->durable_mark;
@@ -470,9 +470,10 @@ static void mark_strays(QfsCoordinator *c, QfsView *view) {
 
 /* Removes from `view` the earlier in-sync sets, once all writes made under them are durable. */
 static void drop_sets(QfsCoordinator *c, QfsView *view) {
-  if ((c->blocked || c->recovery != NULL || !c->view_proven) && !BROKEN(unsettled_sets_forgotten))
+  if ((c->blocked || c->recovery != NULL || !c->view_proven) &&
+      !BROKEN(view_drops_non_durable_sets))
     return;
-  const gboolean all = qfs_all_writes_durable(c) || BROKEN(unsettled_sets_forgotten);
+  const gboolean all = qfs_all_writes_durable(c) || BROKEN(view_drops_non_durable_sets);
   if (!all && c->durable_mark < c->set_after)
     return;
   view->n_non_durable_sets = 0;
@@ -644,5 +645,5 @@ void qfs_view_evaluate(QfsCoordinator *c) {
     return; /* A suitable proposal is already in progress. */
   }
   c->view_stale = FALSE;
-  qfs_view_propose(c, want, BROKEN(base_forgotten) ? want : c->view.base | want);
+  qfs_view_propose(c, want, BROKEN(base_set_reset_on_view_change) ? want : c->view.base | want);
 }

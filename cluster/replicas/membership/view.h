@@ -90,9 +90,9 @@ QfsNodeSet qfs_view_blocking_nodes(const QfsCoordinator *c);
 QfsViewSet qfs_view_non_durable_set(const QfsCoordinator *c, guint i);
 /* Returns TRUE if a start that has read only the nodes in `seen` may have missed a version
  * acknowledged under entry `i` of the view's list of in-sync sets. `hash` selects one key, and
- * NULL means any key. Versions that only the evicted nodes in given_up had are ignored. */
+ * NULL means any key. Versions that only the nodes in `evicted` had are ignored. */
 gboolean qfs_view_set_hides(const QfsCoordinator *c, guint i, const guint64 *hash, QfsNodeSet seen,
-                            QfsNodeSet given_up);
+                            QfsNodeSet evicted);
 /* Records in `view` that any write quorum of nodes may have versions that no other node has. The
  * entry stays until all writes are durable. */
 void qfs_view_add_all(QfsView *view);
@@ -162,7 +162,7 @@ gboolean qfs_idle_note_reply(QfsCoordinator *c, const QfsMessage *reply);
  * without that record. */
 void qfs_idle_forget_peer(QfsCoordinator *c, QfsPeer *peer);
 /* Enters the idle state if all writes are durable and returns TRUE. The sync round that is
- * starting must then send the idle marker c->rest.rested. */
+ * starting must then send the idle marker c->idle.idle_seq. */
 gboolean qfs_idle_begin(QfsCoordinator *c);
 /* Merges the idle marker from the metadata of a newly opened node into the coordinator's state. */
 void qfs_idle_merge_meta(QfsCoordinator *c, const QfsNodeMeta *meta);

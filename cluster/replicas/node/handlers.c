@@ -67,7 +67,7 @@ static gboolean serve_view(QfsNode *node, const QfsMessage *request, QfsMessage 
 
 static gboolean serve_sync(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                            GError **error) {
-  node->durable |= !BROKEN(settle_not_durable);
+  node->durable |= !BROKEN(sync_round_answered_before_sync);
   raise_marks(node, request, reply);
   /* Collect statistics only for a SYNC with a mark. One without a mark may serve a waiting
    * fsync(2), which needs no statistics. They are also costly, because after a stat Linux
@@ -429,7 +429,7 @@ static gboolean serve_discard(QfsNode *node, const QfsMessage *request, QfsMessa
       break;
     case QFS_DISCARD_OLDER:
       ok = replica->ops->chunk_trim(replica, chunk->object, chunk->index, request->id,
-                                    chunk->version + BROKEN(discard_too_much), error);
+                                    chunk->version + BROKEN(discard_removes_current_row), error);
       break;
     case QFS_DISCARD_VERSION:
       ok = replica->ops->chunk_remove(replica, chunk->object, chunk->index, chunk->version, error);

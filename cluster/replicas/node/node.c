@@ -271,7 +271,7 @@ static gboolean attempt(QfsNode *node, QfsMessage **requests, guint n, GPtrArray
     node->replica->ops->rollback(node->replica);
   node->in_transaction = FALSE;
   node->last_chunk_seq = 0;
-  if (ok && BROKEN(failed_commit_answered)) {
+  if (ok && BROKEN(failed_commit_reported_as_success)) {
     g_clear_error(error);
     return TRUE;
   }

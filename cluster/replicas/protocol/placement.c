@@ -22,7 +22,7 @@ guint qfs_placement_order(guint64 hash, QfsNodeSet among, guint *out) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
     guint64 w = weight(hash, node);
     guint at = n++;
-    for (; at > (BROKEN(placement_unsteady) ? 2 : 0) && weights[at - 1] < w; at--) {
+    for (; at > (BROKEN(placement_order_ignored) ? 2 : 0) && weights[at - 1] < w; at--) {
       weights[at] = weights[at - 1];
       out[at] = out[at - 1];
     }

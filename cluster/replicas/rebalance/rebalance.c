@@ -58,7 +58,7 @@ void qfs_rebalance_stop(QfsCoordinator *c) {
   g_free(r->at_key);
   qfs_chunk_free(r->at_chunk);
   for (guint i = 1; i <= QFS_NODES_MAX; i++) {
-    if (!BROKEN(copy_goes_on_after_move))
+    if (!BROKEN(copy_retried_after_rebalance))
       qfs_rpc_fence_to_epoch(&c->peer[i], copy_done);
     if (r->deferred[i] != NULL)
       g_ptr_array_unref(r->deferred[i]);
@@ -81,7 +81,7 @@ static QfsNodeSet copy_targets(QfsCoordinator *c, const QfsRebalance *r, guint64
   QfsNodeSet have = qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & r->set;
   if (qfs_pick(c, hash, have) != r->source)
     return 0;
-  return BROKEN(rebase_copies_nothing) ? 0 : qfs_rebalance_replica_set(c, hash) & ~have;
+  return BROKEN(rebalance_copies_nothing) ? 0 : qfs_rebalance_replica_set(c, hash) & ~have;
 }
 
 QfsNodeSet qfs_rebalance_replica_set(const QfsCoordinator *c, guint64 hash) {
@@ -425,7 +425,7 @@ static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
   qfs_writes_resend_to_new_replicas(
       c); /* Send the writes that are not yet durable to the future replicas too. */
   qfs_writes_dispatch(c);
-  if (BROKEN(resize_switch_without_move))
+  if (BROKEN(resize_applied_before_rebalance))
     r->done = TRUE;
   else if (c->rebalance.run == r)
     rebalance_step(c);
@@ -438,7 +438,7 @@ void qfs_rebalance_consider(QfsCoordinator *c) {
   if (r != NULL &&
       (r->set != c->view.in_sync || c->recovery != NULL ||
        (due ? !same_target(&r->target, &target) : !r->done)) &&
-      !BROKEN(mover_goes_on))
+      !BROKEN(rebalance_ignores_target_change))
     qfs_rebalance_stop(c);
   else if (r != NULL && r->source == 0 && r->left == 0 && has_deferred_copies(r))
     send_deferred(c, c->rebalance.run);

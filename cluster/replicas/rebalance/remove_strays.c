@@ -57,7 +57,7 @@ static gboolean removal_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *re
 
 static gboolean owns(const QfsCoordinator *c, guint node, guint64 hash) {
   return qfs_set_has(qfs_placement_replica_set(hash, qfs_view_all(c), qfs_replicas(c)), node) ||
-         BROKEN(purge_without_checks) || BROKEN(tidy_keeps_all);
+         BROKEN(purge_without_checks) || BROKEN(strays_never_removed);
 }
 
 static void removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -178,19 +178,21 @@ void qfs_strays_consider(QfsCoordinator *c) {
   static guint64 ids;
   /* Stop the removal if the view changes or a rebalance begins. Its earlier scan results could
    * otherwise delete rows that the rebalance copies to their future replicas. */
-  if (c->strays.run != NULL && (c->strays.run->epoch != c->view.epoch || !c->view_stable ||
-                                (!qfs_strays_are_due(c) && !BROKEN(tidy_while_moving))))
+  if (c->strays.run != NULL &&
+      (c->strays.run->epoch != c->view.epoch || !c->view_stable ||
+       (!qfs_strays_are_due(c) && !BROKEN(strays_removed_during_rebalance))))
     qfs_strays_stop(c);
   /* Wait until the writes that went to stand-in nodes are durable, because only then are they
    * certain to be on their usual replicas. */
   if (c->strays.run != NULL || !qfs_strays_are_due(c) || !c->view_stable ||
       c->strays.done_epoch == c->view.epoch ||
-      (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0 || c->sync_round.told < c->set_after)
+      (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0 ||
+      c->sync_round.sent_mark < c->set_after)
     return;
   QfsStrayRemoval *t = g_new0(QfsStrayRemoval, 1);
   t->id = ++ids;
   t->epoch = c->view.epoch;
-  t->up_to = c->sync_round.told;
+  t->up_to = c->sync_round.sent_mark;
   c->strays.run = t;
   strays_step(c);
 }

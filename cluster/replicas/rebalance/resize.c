@@ -117,7 +117,7 @@ static void add_peers(QfsCoordinator *c, guint n) {
  * reach that majority. */
 static void retire_peers(QfsCoordinator *c) {
   if (!c->view_stable || c->recovery != NULL || c->closing ||
-      (c->view.previous_nodes != 0 && !BROKEN(leavers_removed_early)))
+      (c->view.previous_nodes != 0 && !BROKEN(departing_nodes_removed_early)))
     return;
   for (guint i = c->n_peers; i > needed_nodes(c); i--) {
     QfsPeer *peer = &c->peer[i];
@@ -153,9 +153,9 @@ gboolean qfs_resize_marks_leavers(const QfsCoordinator *c) {
 }
 
 static void report_resized(QfsCoordinator *c) {
-  if (!qfs_resize_is_over(c) || c->resize.told)
+  if (!qfs_resize_is_over(c) || c->resize.is_reported)
     return;
-  c->resize.told = TRUE;
+  c->resize.is_reported = TRUE;
   if (c->config.resized != NULL)
     c->config.resized(c->config.resized_data);
 }
@@ -174,7 +174,7 @@ void qfs_coordinator_resize(QfsCoordinator *c, guint nodes, guint replicas) {
   g_assert(c->serving);
   c->resize.nodes = nodes;
   c->resize.replicas = replicas;
-  c->resize.told = FALSE;
+  c->resize.is_reported = FALSE;
   c->view_dirty = TRUE;
   if (qfs_resize_is_wanted(c))
     qfs_log(c, G_LOG_LEVEL_MESSAGE,

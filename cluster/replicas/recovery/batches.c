@@ -43,10 +43,10 @@ void qfs_recovery_init_batches(QfsRecovery *r) {
  * others may have built on what they saw without it. */
 static guint64 row_discarded_since(const QfsCoordinator *c, guint node, const QfsRecord *record) {
   const QfsRecovery *r = c->recovery;
-  if (r->is_degraded &&
-      (BROKEN(void_counts_when_united) || record->seq <= qfs_degraded_start_durable_at(c, node)))
+  if (r->is_degraded && (BROKEN(discarded_write_revived_by_degraded_start) ||
+                         record->seq <= qfs_degraded_start_durable_at(c, node)))
     return 0;
-  if (record->seq < r->discard_below && !BROKEN(void_versions_taken))
+  if (record->seq < r->discard_below && !BROKEN(discarded_write_revived_by_recovery))
     return r->discard_below;
   return qfs_partial_start_discards(c, record->seq, qfs_key_hash(record->key));
 }
@@ -72,7 +72,7 @@ static guint64 discarded_since(const QfsCoordinator *c, const QfsFoundIntent *fo
     return c->recovery->discard_below;
   for (guint i = 0; i < found->records->len; i++) {
     const QfsRecord *record = found->records->pdata[i];
-    const guint64 passed = is_own(found, record) && !BROKEN(passed_over_by_half)
+    const guint64 passed = is_own(found, record) && !BROKEN(partial_start_transaction_applied_late)
                                ? qfs_partial_start_discards(c, found->id, qfs_key_hash(record->key))
                                : 0;
     if (passed != 0 && (since == 0 || passed < since))
@@ -104,8 +104,8 @@ static gboolean is_seen_without(QfsCoordinator *c, const QfsFoundIntent *found) 
  * storage at all holders by then. */
 static gboolean is_abandoned(QfsCoordinator *c, const QfsFoundIntent *found) {
   QfsRecovery *r = c->recovery;
-  if (found->discarded_since != 0 && !BROKEN(abandoned_intent_revived) &&
-      !(BROKEN(straggler_intent_lives) && (found->at & r->members) != 0))
+  if (found->discarded_since != 0 && !BROKEN(aborted_intent_applied) &&
+      !(BROKEN(straggler_intent_applied) && (found->at & r->members) != 0))
     return TRUE;
   if ((found->at & r->members) != 0)
     return FALSE;
@@ -128,7 +128,7 @@ static gboolean is_of_abandoned(const QfsNonMemberRow *foreign, GPtrArray *aband
   for (guint i = 0; i < abandoned->len; i++) {
     const QfsFoundIntent *found = abandoned->pdata[i];
     if (found->discarded_since != 0 && foreign->record->seq >= found->discarded_since &&
-        !BROKEN(straggler_rows_void))
+        !BROKEN(rows_after_abort_discarded))
       continue;
     for (guint j = 0; j < found->records->len; j++)
       if (is_of(foreign, found, found->records->pdata[j]))
@@ -142,7 +142,7 @@ static gboolean are_discarded_needed(const QfsRecovery *r, const GPtrArray *rows
                                      GPtrArray *abandoned) {
   const QfsNonMemberRow *first = rows->pdata[0];
   /* The lives that did without it have collected its versions: it would show them as absent. */
-  if (qfs_record_is_automatic_snapshot(first->record) && !BROKEN(void_moment_trusted))
+  if (qfs_record_is_automatic_snapshot(first->record) && !BROKEN(discarded_snapshot_revived))
     return FALSE;
   const QfsRecord *at_members = g_hash_table_lookup(r->records, first->record->key);
   guint64 latest = at_members != NULL ? at_members->seq : 0, discarded_since = 0;
@@ -155,7 +155,7 @@ static gboolean are_discarded_needed(const QfsRecovery *r, const GPtrArray *rows
     discarded_at |= foreign->discarded_since != 0 ? QFS_NODE_BIT(foreign->node) : 0;
   }
   return r->discarded_needed > 0 && qfs_set_size(discarded_at) >= r->discarded_needed &&
-         (latest < discarded_since || BROKEN(void_counts_beside_later_row));
+         (latest < discarded_since || BROKEN(discarded_write_revived_despite_later_row));
 }
 
 static void take_non_member_rows(QfsRecovery *r, GPtrArray *abandoned) {
@@ -168,7 +168,7 @@ static void take_non_member_rows(QfsRecovery *r, GPtrArray *abandoned) {
     for (guint i = 0; i < rows->len; i++) {
       const QfsNonMemberRow *foreign = rows->pdata[i];
       if ((foreign->discarded_since == 0 || keep_discarded) &&
-          (!is_of_abandoned(foreign, abandoned) || BROKEN(abandoned_batch_by_half)))
+          (!is_of_abandoned(foreign, abandoned) || BROKEN(aborted_transaction_half_applied)))
         qfs_recovery_take_record(r, foreign->record);
     }
   }
@@ -200,7 +200,7 @@ static void compare_intent(QfsCoordinator *c, QfsRecord *record) {
   QfsRecovery *r = c->recovery;
   guint64 hash = qfs_key_hash(record->key);
   QfsNodeSet whole = qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & r->members;
-  guint node = BROKEN(recovery_settled_intents) ? whole == 0 : qfs_pick(c, hash, whole);
+  guint node = BROKEN(recovery_applies_superseded_intents) ? whole == 0 : qfs_pick(c, hash, whole);
   if (node == 0) {
     qfs_recovery_take_record(r, record);
     return;
@@ -224,7 +224,7 @@ static void scan_finished(QfsCoordinator *c) {
     QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
     found->discarded_since = discarded_since(c, found);
     found->seen_without = is_seen_without(c, found);
-    found->abandoned = is_abandoned(c, found) && !BROKEN(recovery_old_intents);
+    found->abandoned = is_abandoned(c, found) && !BROKEN(recovery_applies_aborted_intents);
     if (found->abandoned)
       g_ptr_array_add(abandoned, found);
   }
@@ -287,7 +287,9 @@ void qfs_recovery_spread_intents(QfsCoordinator *c) {
   r->left = 1; /* answers may come at once */
   for (GList *link = ids; link != NULL; link = link->next) {
     QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
-    QfsNodeSet lack = found->abandoned || BROKEN(intents_not_spread) ? 0 : r->members & ~found->at;
+    QfsNodeSet lack = found->abandoned || BROKEN(recovery_does_not_replicate_intent)
+                          ? 0
+                          : r->members & ~found->at;
     for (; lack != 0; lack &= lack - 1) {
       QfsPeer *peer = &c->peer[__builtin_ctzll(lack) + 1];
       Spread *spread = g_new0(Spread, 1);
@@ -321,7 +323,7 @@ static QfsNodeSet leaves_from(const QfsCoordinator *c, const QfsFoundIntent *fou
   const QfsRecovery *r = c->recovery;
   QfsNodeSet nodes = r->scanned & qfs_peers_alive(c);
   return found->abandoned && found->id >= c->view.discard_below &&
-                 !BROKEN(abandoned_intent_goes_first)
+                 !BROKEN(aborted_intent_removed_before_undo)
              ? nodes & r->members
              : nodes;
 }

@@ -208,7 +208,7 @@ static void divergent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *repl
 static gboolean held_before(const QfsCoordinator *c, const QfsCatchup *u, guint64 hash) {
   const QfsNodeSet with = c->view.base | QFS_NODE_BIT(u->node);
   return qfs_set_has(qfs_placement_replica_set(hash, with, qfs_replicas(c)), u->node) ||
-         BROKEN(put_back_at_stand_in);
+         BROKEN(rollback_sent_to_stand_in);
 }
 
 /* Returns TRUE if a stand-in must receive the version that it missed in the same step that
@@ -241,7 +241,7 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
     return;
   }
   if (status == QFS_NO_QUORUM && is_at_others(c, divergent->key) &&
-      !BROKEN(catchup_takes_silence_for_loss)) {
+      !BROKEN(catchup_treats_silent_replica_as_lost)) {
     u->next_divergent--;
     u->pauses = TRUE;
     qfs_wake_at(c, c->env->now_us(c->env) + SILENT_PAUSE_US);
@@ -259,7 +259,7 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
   /* The replacement record must wait for its prerequisites (prerequisites.c). Keep the divergent
    * row until then, so that the key is never missing from the node. */
   if (record != NULL && qfs_set_has(qfs_prerequisites_missing(c, record), u->node) &&
-      !BROKEN(put_back_before_chunks)) {
+      !BROKEN(rollback_record_before_chunks)) {
     u->next_divergent--;
     u->pauses = c->writes.has_deferred = TRUE;
     return;
@@ -284,7 +284,7 @@ static void send_durable_mark(QfsCoordinator *c, const QfsCatchup *u) {
 }
 
 static void check_next_divergent(QfsCoordinator *c, QfsCatchup *u) {
-  if (u->next_divergent < u->divergent_rows->len && !BROKEN(catchup_skips_extras) &&
+  if (u->next_divergent < u->divergent_rows->len && !BROKEN(catchup_keeps_divergent_rows) &&
       !(BROKEN(rebuilt_without_wipe) && c->peer[u->node].rebuild)) {
     QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent++];
     qfs_fetch_any(c, divergent->key, divergent_fetched, ticket_new(u));
@@ -501,7 +501,7 @@ static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   c->stat.rebuilt += peer->restored; /* A new node had no data, so it does not count as rebuilt. */
   peer->rebuild_started = TRUE;
   peer->damaged = FALSE;
-  peer->rebuild = peer->rebuild && !BROKEN(rebuilt_once_wiped);
+  peer->rebuild = peer->rebuild && !BROKEN(wiped_node_trusted_early);
   peer->meta.wiped = reply->id;
   peer->meta.durable_mark = 0;
   qfs_peer_note_quarantine(c, peer, reply);
@@ -552,7 +552,7 @@ static gboolean still_counts(const QfsCoordinator *c, guint64 intent) {
     const QfsReplicatedWrite *write = link->data;
     if (write->message->id == intent &&
         (write->seq == intent || !write->quorum || qfs_garbage_has_intent(c, intent) ||
-         BROKEN(commit_sent_again_keeps_intent)))
+         BROKEN(resent_commit_keeps_intent)))
       return TRUE;
   }
   for (const GList *link = c->writes.retained.head; link != NULL; link = link->next)
@@ -599,10 +599,10 @@ static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet 
  * must then store keys that it never had, and that no trusted node may have. */
 static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted) {
   return !c->peer[node].rebuild &&
-         (qfs_set_has(c->view.base, node) || BROKEN(few_suffice_after_resize)) &&
+         (qfs_set_has(c->view.base, node) || BROKEN(too_few_catchup_sources_after_resize)) &&
          (qfs_set_has(c->view.in_sync, node) ||
           (c->view.left_mark[node - 1] & QFS_MARK_INCOMPLETE) == 0 ||
-          BROKEN(few_suffice_after_resize)) &&
+          BROKEN(too_few_catchup_sources_after_resize)) &&
          sources_suffice(c, node, trusted);
 }
 
@@ -641,17 +641,17 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
   case STAGE_DIVERGENT: {
     /* The node starts receiving new writes only now, so that a wipe cannot erase any of them. */
     if (peer->state == PEER_KNOWN) {
-      if (!may_catch_up(c, u->node) && !BROKEN(catchup_from_nobody)) {
+      if (!may_catch_up(c, u->node) && !BROKEN(catchup_finishes_without_sources)) {
         /* The nodes that were to serve as sources are no longer available. */
         catchup_restart(c, u);
         return;
       }
       peer->state = PEER_JOINING;
-      u->until = BROKEN(catchup_from_mark_of_others) ? c->durable_mark : c->last_seq;
+      u->until = BROKEN(catchup_copies_only_durable_writes) ? c->durable_mark : c->last_seq;
       u->durable_at_join = c->durable_mark;
       /* Choose the sources now: a node that became trusted after the catch-up began may have
        * writes from that interval. */
-      if (!BROKEN(catchup_asks_those_of_before))
+      if (!BROKEN(catchup_ignores_new_sources))
         u->all = qfs_peers_in(c, PEER_TRUSTED);
       qfs_writes_join(c);
       if (peer->catchup != u)
@@ -702,7 +702,7 @@ void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer) {
   u->everything = peer->rebuild || (c->view.left_mark[peer->index - 1] & QFS_MARK_INCOMPLETE) != 0;
   u->from = qfs_catchup_from(c, peer);
   u->at_seq = u->from;
-  if (BROKEN(catchup_asks_those_of_before))
+  if (BROKEN(catchup_ignores_new_sources))
     u->all = trusted;
   u->deferred = qfs_records_new();
   u->intents = g_array_new(FALSE, FALSE, sizeof(guint64));

@@ -47,7 +47,7 @@ static gboolean is_plain(guint64 mark) {
 
 QfsNodeSet qfs_members_present(const QfsCoordinator *c) {
   return qfs_peers_intact(c) &
-         (BROKEN(recovery_members_too_many) ? ~(QfsNodeSet)0 : c->view.in_sync);
+         (BROKEN(recovery_trusts_stale_node) ? ~(QfsNodeSet)0 : c->view.in_sync);
 }
 
 static QfsNodeSet stragglers(const QfsCoordinator *c) {
@@ -64,7 +64,8 @@ guint64 qfs_degraded_start_from(const QfsCoordinator *c) {
   guint64 from = c->durable_mark;
   for (guint i = 1; i <= qfs_view_nodes(c); i++)
     if (!qfs_set_has(c->view.in_sync, i) && is_plain(c->view.left_mark[i - 1]))
-      from = MIN(from, BROKEN(unite_from_settled) ? c->durable_mark : c->view.left_mark[i - 1]);
+      from = MIN(from, BROKEN(degraded_start_skips_durable_writes) ? c->durable_mark
+                                                                   : c->view.left_mark[i - 1]);
   return from;
 }
 
@@ -90,21 +91,23 @@ static QfsNodeSet missing_nodes(const QfsCoordinator *c) {
 gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet members) {
   gboolean helped =
       c->serving && !qfs_recovery_has_unscanned_node(c) && qfs_catchup_may_complete(c);
-  if (BROKEN(unite_never) || helped || !qfs_view_allows(c, members | stragglers(c)))
+  if (BROKEN(degraded_start_disabled) || helped || !qfs_view_allows(c, members | stragglers(c)))
     return FALSE;
   const QfsNodeSet missing = missing_nodes(c);
   const guint replicas = qfs_replicas(c), recent = qfs_set_size(missing & recent_members(c));
   const gboolean has_member =
-      BROKEN(former_members_awaited) ? recent < qfs_set_size(c->view.in_sync) : members != 0;
+      BROKEN(degraded_start_not_resumed) ? recent < qfs_set_size(c->view.in_sync) : members != 0;
   return qfs_all_evicted(c, missing) || /* U4 */
          (has_member && recent < qfs_write_quorum(replicas) && qfs_set_size(missing) < replicas);
 }
 
 guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c) {
   const guint replicas = qfs_replicas(c), missing = qfs_set_size(missing_nodes(c));
-  if (missing + qfs_write_quorum(replicas) <= replicas || BROKEN(void_never_counts))
+  if (missing + qfs_write_quorum(replicas) <= replicas || BROKEN(discarded_last_copy_ignored))
     return 0;
-  return qfs_evicted(c) != 0 || BROKEN(void_counts_beside_holder) ? 1 : replicas - missing;
+  return qfs_evicted(c) != 0 || BROKEN(discarded_write_revived_despite_replica)
+             ? 1
+             : replicas - missing;
 }
 
 /* Who left last. */
@@ -121,7 +124,7 @@ static QfsNodeSet latest(const QfsCoordinator *c, QfsNodeSet nodes) {
 QfsNodeSet qfs_degraded_start_begin(QfsCoordinator *c, QfsNodeSet members) {
   if (members != 0)
     return members;
-  c->durable_mark = c->sync_round.told = qfs_degraded_start_from(c);
+  c->durable_mark = c->sync_round.sent_mark = qfs_degraded_start_from(c);
   qfs_view_suspect_all(c);
   return latest(c, stragglers(c));
 }

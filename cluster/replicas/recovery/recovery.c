@@ -84,12 +84,13 @@ static void adopt_view(QfsCoordinator *c, const QfsView *view) {
   /* If nodes were evicted, a later scrub must search for lost directories once those nodes are
    * back. */
   c->scrub_state.lost = c->scrub_state.lost || qfs_evicted(c) != 0;
-  c->sync_round.told = c->durable_mark;
+  c->sync_round.sent_mark = c->durable_mark;
   c->last_seq = MAX(c->last_seq, c->durable_mark);
-  if (BROKEN(ceiling_forgotten))
+  if (BROKEN(clock_ceiling_ignored_after_restart))
     ceiling = 0;
   qfs_clock_init(&c->clock, c->config.coordinator_id, ceiling, ceiling);
-  c->next_number = c->number_ceiling = BROKEN(numbers_forgotten) ? QFS_ROOT_NUMBER : numbers;
+  c->next_number = c->number_ceiling =
+      BROKEN(inode_numbers_reused_after_restart) ? QFS_ROOT_NUMBER : numbers;
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
     if (peer->state == PEER_KNOWN)
@@ -165,7 +166,7 @@ void qfs_recovery_meet_latecomer(QfsCoordinator *c, QfsPeer *peer) {
   if (!c->view_known || c->serving || !peer->meta.has_view)
     return;
   const gboolean knows_more =
-      peer->meta.view.epoch > c->chosen_epoch && !BROKEN(newer_view_of_latecomer_ignored);
+      peer->meta.view.epoch > c->chosen_epoch && !BROKEN(recovery_ignores_late_newer_view);
   if (knows_more && !peer->evicted && c->first_epoch == 0) {
     c->view_known = FALSE;
     return;
@@ -280,7 +281,7 @@ void qfs_recovery_view_done(QfsCoordinator *c) {
       c->peer[i].state = PEER_JOINING;
   for (guint i = 1; i <= c->n_peers; i++) {
     gboolean known = c->peer[i].state == PEER_KNOWN && !c->peer[i].rebuild;
-    if (qfs_set_has(r->members, i) || (known && !BROKEN(recovery_skips_extras_nodes)))
+    if (qfs_set_has(r->members, i) || (known && !BROKEN(recovery_scans_only_in_sync_nodes)))
       r->scanned |= QFS_NODE_BIT(i);
   }
   g_assert((r->relied & ~r->scanned) == 0);

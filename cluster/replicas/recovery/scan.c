@@ -178,10 +178,10 @@ static void write_record(QfsCoordinator *c, const QfsRecord *record) {
   message->records = qfs_records_new();
   QfsRecord *copy = qfs_record_copy(record);
   copy->seq = qfs_next_seq(c);
-  if (BROKEN(recovery_old_numbers))
+  if (BROKEN(recovery_keeps_old_sequence_numbers))
     copy->seq = record->seq;
   message->first_seq = record->seq;
-  if (BROKEN(copy_gets_new_birth))
+  if (BROKEN(recovered_version_gets_new_birth_seq))
     copy->birth = copy->seq;
   g_ptr_array_add(message->records, copy);
   guint64 hash = qfs_key_hash(record->key);

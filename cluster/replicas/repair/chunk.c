@@ -96,7 +96,7 @@ static void fix(QfsCoordinator *c, Work *work) {
 /* Marks a row without a good copy as lost on the nodes, so that tasks that read all rows can
  * continue. The row's sequence number is capped, because a corrupt row may report any value. */
 static void mark_lost(QfsCoordinator *c, Work *work) {
-  if ((work->repair->needed == 0 && !work->repair->missing) || BROKEN(lost_chunk_stops_others)) {
+  if ((work->repair->needed == 0 && !work->repair->missing) || BROKEN(lost_chunk_blocks_catchup)) {
     over(c, work, QFS_IO);
     return;
   }
@@ -207,7 +207,7 @@ void qfs_repair_chunk_start(QfsCoordinator *c, QfsRepair *repair) {
   work->asked = work->replica_set | (repair->subjects & qfs_peers_alive(c));
   /* Before a row is declared lost, ask all nodes: a node that is catching up may have the only
    * good copy. */
-  if (repair->needed != 0 && !BROKEN(lost_chunk_unsought))
+  if (repair->needed != 0 && !BROKEN(chunk_declared_lost_early))
     work->asked |= qfs_peers_alive(c);
   work->left = qfs_set_size(work->asked);
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {

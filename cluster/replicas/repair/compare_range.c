@@ -175,7 +175,7 @@ static void set_range(const QfsScrubRange *s, QfsMessage *message) {
  * replicas. Records of earlier runs are always compared, because recovery has sent all valid
  * ones to all replicas. */
 static guint64 compared_up_to(const QfsCoordinator *c, const QfsScrubRange *s) {
-  return s->pass == QFS_SCRUB_RECORDS && !BROKEN(compare_leaves_out_earlier_lives)
+  return s->pass == QFS_SCRUB_RECORDS && !BROKEN(compare_skips_earlier_runs)
              ? MAX(c->durable_mark, QFS_SEQ(c->first_epoch, 0))
              : c->durable_mark;
 }
@@ -275,7 +275,7 @@ static void repair_group(QfsCoordinator *c, const QfsScrubRange *s, guint from, 
     if (!qfs_object_equal(record->object, object))
       continue;
     guint i = to;
-    if (BROKEN(scrub_gives_oldest))
+    if (BROKEN(scrub_restores_oldest_row))
       for (i = from + 1;
            i < to && !qfs_record_owns(record, g_array_index(s->rows, Row, i - 1).name.version);)
         i++;
@@ -309,7 +309,7 @@ static gboolean is_garbage(const QfsCoordinator *c, const QfsRecord *record) {
   guint64 until;
   g_autofree char *original_key = qfs_history_key_original(record->key, &until);
   return original_key != NULL && !qfs_history_contains(c, record->birth, until) &&
-         !BROKEN(scrub_mends_garbage);
+         !BROKEN(scrub_restores_garbage);
 }
 
 static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {

@@ -29,7 +29,7 @@ typedef struct {
 gboolean qfs_repair_is_known(QfsCoordinator *c, const QfsRepair *repair) {
   const QfsKey *key =
       repair->key != NULL && repair->reported != 0 ? qfs_key_find(c, repair->key) : NULL;
-  return key != NULL && key->have_base && !BROKEN(mend_waits_for_writes);
+  return key != NULL && key->have_base && !BROKEN(repair_waits_for_writes);
 }
 
 static void over(QfsCoordinator *c, Work *work, QfsStatus status) {

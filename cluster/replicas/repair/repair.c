@@ -88,7 +88,7 @@ void qfs_repairs_clear(QfsCoordinator *c) {
 /* Returns TRUE if the other nodes have all of this node's data. Otherwise the node must not be
  * rebuilt merely because of some corrupt rows. */
 static gboolean is_dispensable(const QfsCoordinator *c, const QfsPeer *peer) {
-  return BROKEN(last_holder_fails) ||
+  return BROKEN(last_replica_quarantined) ||
          qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED) & ~QFS_NODE_BIT(peer->index));
 }
 
@@ -98,7 +98,7 @@ static QfsNodeSet may_have_copies(const QfsCoordinator *c, guint64 hash) {
   const QfsNodeSet stand_ins = qfs_replica_set(c, hash) & qfs_peers_in(c, PEER_TRUSTED);
   const QfsNodeSet owners =
       qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & qfs_peers_alive(c);
-  return BROKEN(mend_asks_readable_alone) ? 0 : stand_ins | owners;
+  return BROKEN(repair_asks_only_readable_nodes) ? 0 : stand_ins | owners;
 }
 
 /* Returns TRUE if a replica that was not asked may still return with a good copy. */
@@ -107,7 +107,7 @@ static gboolean may_return(const QfsCoordinator *c, guint64 hash, QfsNodeSet ask
       qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & ~asked;
   for (QfsNodeSet rest = unavailable; rest != 0; rest &= rest - 1) {
     const QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
-    if (!peer->rebuild && !peer->evicted && !BROKEN(lost_record_goes_early))
+    if (!peer->rebuild && !peer->evicted && !BROKEN(record_declared_lost_early))
       return TRUE;
   }
   return FALSE;
@@ -140,9 +140,10 @@ static gboolean decide(QfsCoordinator *c, const Work *work, QfsRecord **out_winn
       continue;
     int order = qfs_record_compare(found->record, winner);
     gboolean spreads = found->record->seq > c->durable_mark ||
-                       lacking(work, found->record) * 2 <= n || BROKEN(mend_spreads_minority);
-    if (spreads && ((BROKEN(mend_from_oldest) ? winner == NULL || order < 0 : order > 0) ||
-                    (order == 0 && found->record->seq > winner->seq)))
+                       lacking(work, found->record) * 2 <= n || BROKEN(repair_spreads_minority_row);
+    if (spreads &&
+        ((BROKEN(repair_uses_oldest_version) ? winner == NULL || order < 0 : order > 0) ||
+         (order == 0 && found->record->seq > winner->seq)))
       winner = found->record;
   }
   *out_winner = winner;
@@ -161,12 +162,12 @@ static QfsRecord *copy_of_others(const QfsCoordinator *c, const Work *work) {
       continue;
     const gboolean is_certain = peer->state == PEER_TRUSTED ||
                                 record->seq <= qfs_catchup_from(c, peer) ||
-                                BROKEN(mend_takes_unacknowledged);
+                                BROKEN(repair_uses_unacknowledged_version);
     QfsRecord **newest = is_certain ? &certain : &doubtful;
     if (qfs_record_compare(record, *newest) > 0)
       *newest = record;
   }
-  return certain != NULL || BROKEN(mend_drops_doubtful_copy) ? certain : doubtful;
+  return certain != NULL || BROKEN(repair_drops_unconfirmed_copy) ? certain : doubtful;
 }
 
 /* ---- Writing the correct version to the replicas ---- */
@@ -219,7 +220,7 @@ static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRe
   message->records = qfs_records_new();
   if (message->type == QFS_MESSAGE_REMOVE)
     g_ptr_array_add(message->records, qfs_record_ref(found->record));
-  if (winner != NULL && holds && !(BROKEN(mend_removes) && found->bad))
+  if (winner != NULL && holds && !(BROKEN(repair_removes_repairable_row) && found->bad))
     g_ptr_array_add(message->records, qfs_record_ref(winner));
   return message;
 }

@@ -248,7 +248,8 @@ static void garbage_send(QfsCoordinator *c, Garbage *garbage) {
  * garbage, and so may still need the chunks or the intent. The durable mark is not used here,
  * because one write that waits for disk space must not prevent all other space from being freed. */
 static gboolean is_still_needed(QfsCoordinator *c, const Garbage *garbage) {
-  return (qfs_write_is_under_way(c, garbage->seq) && !BROKEN(garbage_before_new_holders)) ||
+  return (qfs_write_is_under_way(c, garbage->seq) &&
+          !BROKEN(chunks_discarded_before_new_replica)) ||
          (garbage->intent != 0 && qfs_write_is_under_way(c, garbage->intent));
 }
 
@@ -274,10 +275,11 @@ void qfs_garbage_collect(QfsCoordinator *c) {
     GList *next = link->next;
     Garbage *garbage = link->data;
     QfsObject *object = qfs_object_find(c, garbage->id);
-    gboolean pinned = object != NULL && object->pins > 0 && !BROKEN(garbage_pinned);
-    gboolean durable =
-        (garbage->round != 0 && garbage->round <= c->sync_round.done) || BROKEN(garbage_early);
-    if (durable && !pinned && is_still_needed(c, garbage) && !BROKEN(garbage_early)) {
+    gboolean pinned = object != NULL && object->pins > 0 && !BROKEN(pinned_chunks_discarded);
+    gboolean durable = (garbage->round != 0 && garbage->round <= c->sync_round.done) ||
+                       BROKEN(chunks_discarded_before_durable);
+    if (durable && !pinned && is_still_needed(c, garbage) &&
+        !BROKEN(chunks_discarded_before_durable)) {
       garbage->round = 0;
     } else if (durable && !pinned) {
       garbage_send(c, garbage);
@@ -300,21 +302,21 @@ guint64 qfs_next_write(QfsCoordinator *c) {
 void qfs_writes_uncertain(QfsCoordinator *c) {
   /* Counters start at 1, so all write numbers of the next epoch are above this bound. */
   c->chunks.extend_above = QFS_SEQ(c->epoch_seen + 1, 0);
-  g_hash_table_remove_all(c->chunks.given_up);
+  g_hash_table_remove_all(c->chunks.abandoned);
   QFS_ANNOUNCE(chunks_uncertain, c);
 }
 
 void qfs_object_abandon_write(QfsCoordinator *c, QfsObjectId id, guint64 number) {
-  g_hash_table_replace(c->chunks.given_up, g_memdup2(&id, sizeof id),
+  g_hash_table_replace(c->chunks.abandoned, g_memdup2(&id, sizeof id),
                        g_memdup2(&number, sizeof number));
   QFS_ANNOUNCE(chunks_uncertain, c);
   QFS_ANNOUNCE(chunks_orphaned, c);
 }
 
 gboolean qfs_object_may_extend(QfsCoordinator *c, QfsObjectId id, guint64 newest) {
-  const guint64 *number = g_hash_table_lookup(c->chunks.given_up, &id);
+  const guint64 *number = g_hash_table_lookup(c->chunks.abandoned, &id);
   return newest > c->chunks.extend_above &&
-         (number == NULL || newest > (BROKEN(given_up_forgotten) ? 0 : *number));
+         (number == NULL || newest > (BROKEN(refused_write_chunks_included) ? 0 : *number));
 }
 
 void qfs_object_stage(QfsCoordinator *c, QfsObjectId id) {

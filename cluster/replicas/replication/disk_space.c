@@ -66,7 +66,7 @@ guint qfs_space_rows(const QfsCoordinator *c, guint wanted) {
 /* Returns the replicas of `hash` that have no space for the payload and cannot be replaced. */
 static QfsNodeSet lacking(QfsCoordinator *c, guint64 hash, gsize payload) {
   QfsNodeSet full = qfs_peers_in(c, PEER_TRUSTED) & ~nodes_with_space(c, payload, 0);
-  if (full == 0 || BROKEN(full_holder_owes_more))
+  if (full == 0 || BROKEN(writes_pile_up_for_full_replica))
     return 0;
   full &= qfs_replica_set(c, hash);
   for (QfsNodeSet rest = full; rest != 0; rest &= rest - 1)
@@ -89,7 +89,7 @@ gboolean qfs_space_may_come(const QfsCoordinator *c, gint64 since_us) {
       c->chunks.garbage.length > 0 || c->history.freeing_since_us != 0 ||
       (c->chunks.discarded_us != 0 && now_us - c->chunks.discarded_us < GIVING_BACK_US);
   since_us = MAX(since_us, c->history.freed_space_us);
-  return is_collecting && !BROKEN(room_not_awaited) &&
+  return is_collecting && !BROKEN(write_does_not_wait_for_gc) &&
          now_us - since_us < (gint64)c->config.timeout_ms * 1000 / 2;
 }
 

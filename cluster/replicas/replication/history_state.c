@@ -5,12 +5,12 @@
 
 guint64 qfs_history_newest_snapshot(const QfsCoordinator *c) {
   const gboolean is_unknown =
-      c->config.has_history && !c->history.is_loaded && !BROKEN(past_unkept_until_loaded);
+      c->config.has_history && !c->history.is_loaded && !BROKEN(no_history_until_snapshots_loaded);
   const guint64 start = is_unknown ? QFS_SEQ(c->first_epoch, 0) : 0;
   for (guint i = c->history.snapshots->len; i-- > 0;) {
     const QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
     if (kept->lost_in == NULL &&
-        (kept->state != SNAPSHOT_TAKEN || !BROKEN(past_unkept_until_stored)))
+        (kept->state != SNAPSHOT_TAKEN || !BROKEN(no_history_until_snapshot_stored)))
       return MAX(start, kept->snapshot.position);
   }
   return start;
@@ -34,7 +34,7 @@ gboolean qfs_history_use_snapshot(QfsCoordinator *c, guint64 position) {
       return TRUE;
     }
   }
-  return BROKEN(past_read_after_its_end);
+  return BROKEN(deleted_snapshot_readable);
 }
 
 gboolean qfs_history_needs(const QfsCoordinator *c, const QfsRecord *version) {
@@ -55,7 +55,7 @@ gboolean qfs_snapshot_contains(const QfsSnapshotEntry *kept, guint64 birth, guin
 gboolean qfs_history_contains(const QfsCoordinator *c, guint64 birth, guint64 until) {
   for (guint i = c->history.snapshots->len; i-- > 0;)
     if (qfs_snapshot_contains(c->history.snapshots->pdata[i],
-                              BROKEN(past_collected_early) ? until : birth, until))
+                              BROKEN(history_collected_early) ? until : birth, until))
       return TRUE;
   return !c->history.is_loaded;
 }

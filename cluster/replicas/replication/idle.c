@@ -31,7 +31,7 @@
 #define FULL_RETRY_US (250 * 1000)
 
 gboolean qfs_is_idle(const QfsCoordinator *c) {
-  return !c->rest.awake && c->rest.idle_seq != 0 && c->rest.idle_seq_sent == c->rest.idle_seq;
+  return !c->idle.awake && c->idle.idle_seq != 0 && c->idle.idle_seq_sent == c->idle.idle_seq;
 }
 
 static gboolean is_a_disk_full(const QfsCoordinator *c) {
@@ -60,69 +60,69 @@ static void wake_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
 }
 
 void qfs_idle_send_wake(QfsCoordinator *c, QfsNodeSet nodes) {
-  nodes &= c->rest.awake ? qfs_peers_alive(c) &
-                               ~(c->rest.wakes_durably ? c->rest.wake_synced : c->rest.wake_acked)
+  nodes &= c->idle.awake ? qfs_peers_alive(c) &
+                               ~(c->idle.wakes_durably ? c->idle.wake_synced : c->idle.wake_acked)
                          : 0;
   for (; nodes != 0; nodes &= nodes - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_WAKE, peer->index);
-    message->wake_seq = c->rest.wake_seq;
-    message->durable = c->rest.wakes_durably;
+    message->wake_seq = c->idle.wake_seq;
+    message->durable = c->idle.wakes_durably;
     qfs_rpc_send(c, peer, message, wake_reply, NULL);
   }
 }
 
 void qfs_idle_end(QfsCoordinator *c, gboolean durable) {
-  if (c->rest.awake && (c->rest.wakes_durably || !durable))
+  if (c->idle.awake && (c->idle.wakes_durably || !durable))
     return;
-  if (!c->rest.awake) {
-    c->rest.wake_seq = c->last_seq;
-    c->rest.wake_acked = c->rest.wake_synced = 0;
-    g_assert(c->rest.wake_seq > c->rest.idle_seq);
+  if (!c->idle.awake) {
+    c->idle.wake_seq = c->last_seq;
+    c->idle.wake_acked = c->idle.wake_synced = 0;
+    g_assert(c->idle.wake_seq > c->idle.idle_seq);
   }
-  c->rest.awake = TRUE;
-  c->rest.wakes_durably = durable;
+  c->idle.awake = TRUE;
+  c->idle.wakes_durably = durable;
   qfs_idle_send_wake(c, ~(QfsNodeSet)0);
 }
 
 gboolean qfs_idle_has_ended(const QfsCoordinator *c, gboolean durable) {
-  return c->rest.awake &&
-         (BROKEN(rest_ends_unheard) ||
-          qfs_view_has_majority(c, durable && !BROKEN(rest_ends_unsynced) ? c->rest.wake_synced
-                                                                          : c->rest.wake_acked));
+  return c->idle.awake &&
+         (BROKEN(idle_end_not_awaited) ||
+          qfs_view_has_majority(c, durable && !BROKEN(idle_end_not_synced) ? c->idle.wake_synced
+                                                                           : c->idle.wake_acked));
 }
 
 gboolean qfs_idle_note_reply(QfsCoordinator *c, const QfsMessage *reply) {
-  if (!c->rest.awake || reply->status != QFS_OK || reply->wake_seq != c->rest.wake_seq)
+  if (!c->idle.awake || reply->status != QFS_OK || reply->wake_seq != c->idle.wake_seq)
     return FALSE;
   const gboolean had = qfs_idle_has_ended(c, FALSE), had_synced = qfs_idle_has_ended(c, TRUE);
-  c->rest.wake_acked |= QFS_NODE_BIT(reply->node);
+  c->idle.wake_acked |= QFS_NODE_BIT(reply->node);
   if (reply->durable)
-    c->rest.wake_synced |= QFS_NODE_BIT(reply->node);
+    c->idle.wake_synced |= QFS_NODE_BIT(reply->node);
   return had != qfs_idle_has_ended(c, FALSE) || had_synced != qfs_idle_has_ended(c, TRUE);
 }
 
 void qfs_idle_forget_peer(QfsCoordinator *c, QfsPeer *peer) {
-  c->rest.wake_acked &= ~QFS_NODE_BIT(peer->index);
-  c->rest.wake_synced &= ~QFS_NODE_BIT(peer->index);
+  c->idle.wake_acked &= ~QFS_NODE_BIT(peer->index);
+  c->idle.wake_synced &= ~QFS_NODE_BIT(peer->index);
 }
 
 gboolean qfs_idle_begin(QfsCoordinator *c) {
   if (((!qfs_all_writes_durable(c) || c->view.n_partial_starts > 0) &&
-       !BROKEN(rest_before_settled)) ||
+       !BROKEN(idle_marker_before_durable)) ||
       !qfs_may_become_idle(c))
     return FALSE;
-  c->rest.awake = FALSE;
+  c->idle.awake = FALSE;
   /* Using the current epoch puts the idle marker above every `wake_seq` number of earlier runs. */
-  c->rest.idle_seq = MAX(c->last_seq, QFS_SEQ(c->view.epoch, 0));
+  c->idle.idle_seq = MAX(c->last_seq, QFS_SEQ(c->view.epoch, 0));
   return TRUE;
 }
 
 /* ---- Startup ---- */
 
 void qfs_idle_merge_meta(QfsCoordinator *c, const QfsNodeMeta *meta) {
-  c->rest.wake_seq = MAX(c->rest.wake_seq, meta->wake_seq);
-  c->rest.idle_seq = MAX(c->rest.idle_seq, meta->idle_seq);
+  c->idle.wake_seq = MAX(c->idle.wake_seq, meta->wake_seq);
+  c->idle.idle_seq = MAX(c->idle.idle_seq, meta->idle_seq);
 }
 
 /* Returns TRUE if the store was idle when it stopped: a majority of the nodes is present, and
@@ -140,9 +140,9 @@ static gboolean was_idle(const QfsCoordinator *c) {
 }
 
 void qfs_idle_consider_start(QfsCoordinator *c) {
-  if (c->serving || !was_idle(c) || BROKEN(rest_forgotten))
+  if (c->serving || !was_idle(c) || BROKEN(idle_marker_ignored))
     return;
   c->view.n_non_durable_sets = 0;
   /* The view that is proposed next delivers the idle marker to the nodes. */
-  c->rest.idle_seq_sent = c->rest.idle_seq;
+  c->idle.idle_seq_sent = c->idle.idle_seq;
 }

@@ -101,7 +101,7 @@ void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsReplicatedWrite 
   for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
     const QfsReplicatedWrite *write = link->data;
     if (write == refused || write->message->type != QFS_MESSAGE_APPLY ||
-        BROKEN(refused_forgets_others))
+        BROKEN(refusal_hides_in_flight_write))
       continue;
     QfsRecord *record = write->message->records->pdata[0];
     if (strcmp(record->key, key->key) == 0 && qfs_record_compare(record, newest) > 0)
@@ -111,7 +111,7 @@ void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsReplicatedWrite 
     qfs_record_ref(newest);
   qfs_record_unref(key->newest);
   key->newest = newest;
-  if (!BROKEN(refused_wakes_nobody))
+  if (!BROKEN(refusal_does_not_wake_waiters))
     wake_ack_waiters(c, key);
 }
 

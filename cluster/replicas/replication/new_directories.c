@@ -45,5 +45,5 @@ gboolean qfs_new_directories_lack(const QfsNewDirectories *dirs, const char *key
     return FALSE;
   const guint64 dir = qfs_key_dir(key);
   return dir > QFS_ROOT_NUMBER && dir <= dirs->last &&
-         (dir >= dirs->first || BROKEN(old_directory_is_new));
+         (dir >= dirs->first || BROKEN(old_directory_treated_as_new));
 }

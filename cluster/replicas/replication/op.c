@@ -107,7 +107,7 @@ void qfs_op_finish(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
   } else {
     c->env->complete(c->env, request);
   }
-  if (BROKEN(claims_end_with_answers) && op->on_release != NULL)
+  if (BROKEN(directory_lock_released_early) && op->on_release != NULL)
     op->on_release(c, op);
   if (!op->sent) {
     op->dead = TRUE;
@@ -201,7 +201,7 @@ static gboolean keys_have_quorum(QfsCoordinator *c, const QfsOp *op, QfsNodeSet 
  * almost no data, and the writes in flight may be waiting for the disk space that it frees. */
 static gboolean removes(const QfsOp *op) {
   return op->request != NULL && op->request->type == QFS_REQUEST_REMOVE &&
-         !BROKEN(delete_waits_for_room);
+         !BROKEN(delete_waits_for_disk_space);
 }
 
 gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
@@ -232,7 +232,8 @@ gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
 /* Requests to start or stop a node keep their deadline, because the operator may need a timely
  * answer in order to deal with the slow nodes. */
 void qfs_ops_extend_deadlines(QfsCoordinator *c, gint64 by_us, gboolean all) {
-  const gboolean turns_come = !qfs_writes_lack_space(c) || BROKEN(turn_awaited_behind_full_disk);
+  const gboolean turns_come =
+      !qfs_writes_lack_space(c) || BROKEN(queued_behind_full_disk_without_deadline);
   GQueue ops = c->ops;
   g_queue_init(&c->ops);
   for (GList *link = g_queue_pop_head_link(&ops); link != NULL;

@@ -19,7 +19,7 @@ QfsNodeSet qfs_prerequisite_chunks_missing(QfsCoordinator *c, QfsObjectId id, gu
   QfsNodeSet lack = 0;
   for (guint i = 0; object != NULL && i < object->writes->len; i++) {
     QfsReplicatedWrite *chunks = object->writes->pdata[i];
-    if (chunks->seq < seq && !(BROKEN(chunks_ack_at_one) && chunks->acked != 0))
+    if (chunks->seq < seq && !(BROKEN(chunks_acked_by_one_replica) && chunks->acked != 0))
       lack |= qfs_write_targets(c, chunks) & ~chunks->acked;
   }
   return lack;
@@ -72,7 +72,8 @@ static QfsNodeSet lack_newer(QfsCoordinator *c, const QfsReplicatedWrite *write)
 
 QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicatedWrite *write) {
   const GPtrArray *records = write->message->records;
-  QfsNodeSet lack = write->obsolete && !BROKEN(obsolete_not_held) ? lack_newer(c, write) : 0;
+  QfsNodeSet lack =
+      write->obsolete && !BROKEN(obsolete_record_sent_first) ? lack_newer(c, write) : 0;
   if (write->message->type == QFS_MESSAGE_INTENT)
     return 0; /* it is no change yet */
   /* Whether it has the record's own patch, the node checks. */

@@ -92,7 +92,7 @@ static void take_answer(ChunkRead *cr, QfsRead *read) {
     if (cr->first->chunks[i] != NULL || read->chunks[i] == NULL)
       continue;
     cr->first->chunks[i] = g_steal_pointer(&read->chunks[i]);
-    if (cr->first->chunks[i]->has_patches && !BROKEN(row_given_without_patches))
+    if (cr->first->chunks[i]->has_patches && !BROKEN(read_repair_omits_patches))
       continue;
     QfsChunk *name = g_memdup2(cr->first->chunks[i], sizeof(QfsChunk));
     name->data = NULL;

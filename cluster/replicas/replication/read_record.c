@@ -134,7 +134,7 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
  */
 static gboolean majority_is_enough(QfsCoordinator *c, Fetch *fetch) {
   if (!c->phase.is_known || c->phase.n_sets == 0 || fetch->best == NULL ||
-      fetch->best->seq <= (fetch->any && !BROKEN(catchup_forgets_what_start_found)
+      fetch->best->seq <= (fetch->any && !BROKEN(catchup_ignores_recovered_version)
                                ? c->phase.found_after
                                : c->phase.sets[0].after))
     return FALSE;
@@ -163,7 +163,7 @@ static void majority_decide(QfsCoordinator *c, Fetch *fetch) {
      * from it directly. */
     const QfsNodeSet back = qfs_readable(c, fetch->hash) & fetch->answered &
                             ~qfs_peers_silent_for_reads(c) & ~fetch->failed & ~fetch->absent_at;
-    if (back != 0 && !BROKEN(holder_stays_mute))
+    if (back != 0 && !BROKEN(get_ignores_recovered_replica))
       fetch_step(c, fetch);
     else
       fetch_unknown(c, fetch);
@@ -231,7 +231,8 @@ static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
   QfsNodeSet answer = readable & ~qfs_peers_silent_for_reads(c);
   QfsNodeSet left = answer & ~fetch->failed & ~fetch->absent_at;
   if (fetch->absent_at != 0 &&
-      (left == 0 || qfs_set_size(fetch->absent_at) >= (BROKEN(absence_of_one) ? 1 : 2))) {
+      (left == 0 ||
+       qfs_set_size(fetch->absent_at) >= (BROKEN(absence_on_one_replica_trusted) ? 1 : 2))) {
     if (qfs_set_size(fetch->absent_at) >= 2)
       qfs_record_cache_note_absent(c, fetch->key, fetch->hash, fetch->counter);
     fetch_end(c, fetch, QFS_OK, NULL);

@@ -43,13 +43,14 @@ void qfs_record_cache_clear(QfsCoordinator *c) {
 
 static gboolean is_current(QfsCoordinator *c, guint64 hash, guint64 counter, guint64 epoch) {
   return epoch == c->view.epoch &&
-         (counter == qfs_key_counter(c, hash) || BROKEN(recent_kept_too_long));
+         (counter == qfs_key_counter(c, hash) || BROKEN(stale_cached_record_trusted));
 }
 
 gboolean qfs_record_cache_is_absent(QfsCoordinator *c, const char *key, guint64 hash) {
   const QfsAbsence *absence = &c->record_cache.absent[hash % QFS_ABSENCES];
   return absence->key != NULL && strcmp(absence->key, key) == 0 &&
-         (is_current(c, hash, absence->counter, absence->epoch) || BROKEN(absence_kept_too_long));
+         (is_current(c, hash, absence->counter, absence->epoch) ||
+          BROKEN(stale_negative_cache_trusted));
 }
 
 void qfs_record_cache_note_absent(QfsCoordinator *c, GRefString *key, guint64 hash,

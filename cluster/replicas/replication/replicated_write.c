@@ -16,9 +16,9 @@
  * the running rebalance has finished. */
 static QfsNodeSet joining(QfsCoordinator *c, guint64 hash) {
   QfsNodeSet result =
-      BROKEN(resize_flights_to_old_holders) ? 0 : qfs_rebalance_replica_set(c, hash);
-  for (QfsNodeSet rest = BROKEN(joins_after_copying) ? 0 : qfs_peers_in(c, PEER_JOINING); rest != 0;
-       rest &= rest - 1) {
+      BROKEN(resize_writes_skip_future_replicas) ? 0 : qfs_rebalance_replica_set(c, hash);
+  for (QfsNodeSet rest = BROKEN(no_new_writes_during_catchup) ? 0 : qfs_peers_in(c, PEER_JOINING);
+       rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
     QfsNodeSet with = c->view.in_sync | QFS_NODE_BIT(node);
     result |= qfs_placement_replica_set(hash, with, qfs_replicas(c)) & QFS_NODE_BIT(node);
@@ -50,7 +50,7 @@ static char *dependent_key(const QfsRecord *record) {
 }
 
 static gboolean precedes_versions(const QfsMessage *message) {
-  if (message->type != QFS_MESSAGE_APPLY || BROKEN(version_before_its_past))
+  if (message->type != QFS_MESSAGE_APPLY || BROKEN(version_sent_before_its_history))
     return message->type == QFS_MESSAGE_INTENT;
   const QfsRecord *record = message->records->pdata[0];
   return qfs_key_is_history(record->key) && qfs_record_exists(record) &&
@@ -102,7 +102,7 @@ static QfsMessage *message_for(QfsCoordinator *c, QfsReplicatedWrite *write, gui
   message->records = qfs_records_new();
   for (guint i = 0; i < write->n_hashes; i++) {
     if ((qfs_key_targets(c, write->hashes[i]) & bit) &&
-        !(BROKEN(intent_commit_half) && message->records->len > 0))
+        !(BROKEN(rename_stores_one_record) && message->records->len > 0))
       g_ptr_array_add(message->records,
                       qfs_record_ref(g_ptr_array_index(write->message->records, i)));
   }
@@ -127,7 +127,7 @@ static gboolean write_has_quorum(QfsCoordinator *c, QfsReplicatedWrite *write) {
   const gboolean any = BROKEN(ack_counts_joining) || BROKEN(ack_counts_returning_member);
   const QfsNodeSet acked = write->acked & (any ? ~(QfsNodeSet)0 : complete_nodes(c));
   guint needed = qfs_write_quorum(qfs_replicas(c)) - BROKEN(ack_below_quorum);
-  if (BROKEN(chunks_ack_at_one) && write->message->chunks != NULL)
+  if (BROKEN(chunks_acked_by_one_replica) && write->message->chunks != NULL)
     needed = 1;
   for (guint i = 0; i < write->n_hashes; i++) {
     const guint64 hash = write->hashes[i];
@@ -155,8 +155,9 @@ static gboolean write_is_refused(QfsCoordinator *c, QfsReplicatedWrite *write) {
   if (write->message->chunks != NULL && write->full != 0 && write->outstanding == 0 &&
       is_stopped_by_full(c, write, write->hashes[0]))
     return TRUE;
-  const QfsNodeSet done = BROKEN(refused_with_holder) ? write->full | write->acked : write->full;
-  return ((!write->tainted && write->acked == 0) || BROKEN(refused_with_holder)) &&
+  const QfsNodeSet done =
+      BROKEN(refused_although_stored) ? write->full | write->acked : write->full;
+  return ((!write->tainted && write->acked == 0) || BROKEN(refused_although_stored)) &&
          write->outstanding == 0 && write->full != 0 && (qfs_write_targets(c, write) & ~done) == 0;
 }
 
@@ -172,7 +173,7 @@ static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {
   }
   if ((write->quorum || (write->recovery && may_count)) &&
       ((qfs_write_targets(c, write) & ~write->acked) == 0 ||
-       (BROKEN(flight_complete_at_quorum) && write->quorum))) {
+       (BROKEN(write_complete_at_quorum) && write->quorum))) {
     if (write->on_complete != NULL)
       write->on_complete(c, write, write->data);
     write->on_complete = NULL;
@@ -368,7 +369,7 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
   /* Only an intent may carry records with sequence numbers below that of the write. */
   for (guint i = 0; message->records != NULL && i < message->records->len; i++)
     g_assert(((QfsRecord *)message->records->pdata[i])->seq >= write->seq ||
-             message->type == QFS_MESSAGE_INTENT || BROKEN(recovery_old_numbers));
+             message->type == QFS_MESSAGE_INTENT || BROKEN(recovery_keeps_old_sequence_numbers));
   write->n_hashes = n_hashes;
   write->hashes = g_memdup2(hashes, n_hashes * sizeof *hashes);
   write->split = split;
@@ -403,7 +404,7 @@ static gboolean fail_full_node(QfsCoordinator *c, const QfsReplicatedWrite *writ
   const gboolean is_late =
       write->quorum && now_us - MAX(write->full_since_us, c->history.freed_space_us) >
                            (gint64)c->config.timeout_ms * 1000;
-  if (!is_late && (c->recovery == NULL || BROKEN(full_node_holds_up_start)))
+  if (!is_late && (c->recovery == NULL || BROKEN(full_node_delays_recovery)))
     return FALSE;
   for (QfsNodeSet full = write->full; full != 0; full &= full - 1) {
     guint node = (guint)__builtin_ctzll(full) + 1;
@@ -528,7 +529,7 @@ static void leave_in_their_epoch(QfsCoordinator *c) {
         write = retained_find(c, sent->seq);
       if (write == NULL || write->round != sent->round ||
           !qfs_set_has(qfs_write_targets(c, write), i))
-        rpc->message->fenced = !BROKEN(repeated_to_former_holders);
+        rpc->message->fenced = !BROKEN(retry_sent_to_previous_stand_in);
     }
 }
 
@@ -540,7 +541,8 @@ void qfs_writes_resend_to_new_replicas(QfsCoordinator *c) {
   for (GList *link = c->writes.retained.head; link != NULL;) {
     GList *next = link->next;
     QfsReplicatedWrite *write = link->data;
-    if ((qfs_write_targets(c, write) & ~write->acked) != 0 && !BROKEN(flights_not_revived))
+    if ((qfs_write_targets(c, write) & ~write->acked) != 0 &&
+        !BROKEN(write_not_sent_to_new_replicas))
       write_revive(c, write);
     link = next;
   }

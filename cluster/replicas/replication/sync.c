@@ -51,9 +51,9 @@ static void sync_round_finish(QfsCoordinator *c) {
   gboolean progress = c->sync_round.mark > c->durable_mark;
   c->durable_mark = MAX(c->durable_mark, c->sync_round.mark);
   c->sync_round.n_durable = c->sync_round.n_issued_at_start;
-  c->sync_round.told = c->sync_round.sent_mark_next;
+  c->sync_round.sent_mark = c->sync_round.sent_mark_next;
   if (c->sync_round.idle_seq != 0)
-    c->rest.idle_seq_sent = c->sync_round.idle_seq;
+    c->idle.idle_seq_sent = c->sync_round.idle_seq;
   qfs_quota_sync_done(c);
   qfs_writes_release_durable(c);
   qfs_garbage_collect(c);
@@ -61,7 +61,7 @@ static void sync_round_finish(QfsCoordinator *c) {
       qfs_strays_are_due(c) || c->view.n_non_durable_sets > 1 || c->view.n_partial_starts > 0)
     /* The view may now drop old in-sync sets whose writes have become durable. */
     c->view_dirty = TRUE;
-  gboolean again = !qfs_all_writes_durable(c) || c->sync_round.told < c->durable_mark ||
+  gboolean again = !qfs_all_writes_durable(c) || c->sync_round.sent_mark < c->durable_mark ||
                    (!qfs_is_idle(c) && qfs_may_become_idle(c)) || qfs_garbage_waits(c);
   if (again && c->closing && qfs_all_writes_durable(c))
     qfs_sync_round_start(c);
@@ -82,28 +82,29 @@ static void sync_round_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply
     qfs_sync_round_schedule(c);
     return;
   }
-  if ((reply == NULL || c->view_stale) && !BROKEN(settle_despite_loss)) {
+  if ((reply == NULL || c->view_stale) && !BROKEN(sync_round_counts_failed_node)) {
     /* Abort the sync round, and retry after the view has been updated. */
     c->sync_round.is_running = FALSE;
     qfs_sync_round_schedule(c);
     return;
   }
   c->sync_round.waiting &= ~QFS_NODE_BIT(peer->index);
-  if (c->sync_round.waiting == 0 || BROKEN(settle_without_all))
+  if (c->sync_round.waiting == 0 || BROKEN(sync_round_ends_after_one_reply))
     sync_round_finish(c);
 }
 
 static guint64 complete_mark(QfsCoordinator *c, guint64 *out_issued) {
   QfsReplicatedWrite *first = g_queue_peek_head(&c->writes.under_way);
   *out_issued = c->sync_round.n_issued - g_queue_get_length(&c->writes.under_way);
-  return first != NULL && !BROKEN(settle_past_flights) ? first->seq - 1 : c->last_seq;
+  return first != NULL && !BROKEN(durable_mark_passes_in_flight_writes) ? first->seq - 1
+                                                                        : c->last_seq;
 }
 
 void qfs_sync_round_start(QfsCoordinator *c) {
   c->sync_round.at_us = 0;
   if (!c->view_known || !c->serving)
     return;
-  if (!BROKEN(full_node_keeps_unsettled))
+  if (!BROKEN(full_node_blocks_durable_mark))
     qfs_peers_fail_full(c);
   /* All in-sync nodes must take part in a sync round, so wait until the view has dropped the
    * unavailable ones. Also wait while the view is stale: nodes may remember an abandoned
@@ -120,7 +121,7 @@ void qfs_sync_round_start(QfsCoordinator *c) {
   qfs_garbage_round(c);
   c->sync_round.mark = complete_mark(c, &c->sync_round.n_issued_at_start);
   c->sync_round.sent_mark_next = c->durable_mark;
-  c->sync_round.idle_seq = qfs_idle_begin(c) ? c->rest.idle_seq : 0;
+  c->sync_round.idle_seq = qfs_idle_begin(c) ? c->idle.idle_seq : 0;
   c->sync_round.waiting = members;
   for (; members != 0; members &= members - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(members) + 1];

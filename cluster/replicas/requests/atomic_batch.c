@@ -109,8 +109,8 @@ static void carry_records(Carrier *carrier, const GPtrArray *earlier) {
 
 static gboolean is_to_be_carried(const QfsCoordinator *c, const QfsReplicatedWrite *intent,
                                  QfsNodeSet targets) {
-  if (BROKEN(intent_carries_nothing) ||
-      (BROKEN(complete_intents_forgotten) && !g_ptr_array_find(c->writes.intents, intent, NULL)))
+  if (BROKEN(intent_omits_dependencies) || (BROKEN(intent_omits_non_durable_intent) &&
+                                            !g_ptr_array_find(c->writes.intents, intent, NULL)))
     return FALSE;
   return (targets & ~intent->acked) != 0;
 }
@@ -144,7 +144,7 @@ static void carry_earlier(QfsCoordinator *c, QfsMessage *message, QfsNodeSet tar
   find_earlier(c, &carrier, message->records, carrier.n_own, G_MAXUINT64);
   for (const QfsReplicatedWrite *intent; (intent = g_queue_pop_head(&carrier.to_carry)) != NULL;) {
     carry_records(&carrier, intent->message->records);
-    if (!BROKEN(intent_carries_one_step))
+    if (!BROKEN(intent_omits_indirect_dependencies))
       find_earlier(c, &carrier, intent->message->records, intent->n_hashes, intent->seq);
   }
   if (carrier.records->len - carrier.n_own > CARRIED_MAX)

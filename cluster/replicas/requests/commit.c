@@ -11,7 +11,7 @@ void qfs_commit_answer(QfsTransaction *t) {
 
 static void notify_watchers(const QfsTransaction *t) {
   const QfsCoordinatorConfig *config = &t->c->config;
-  if (BROKEN(tell_no_renames) && t->txn.n_writes > 1 && t->op->request != NULL)
+  if (BROKEN(rename_not_notified) && t->txn.n_writes > 1 && t->op->request != NULL)
     return;
   for (guint i = 0; config->changed != NULL && i < t->txn.n_events; i++)
     config->changed(&t->txn.events[i], config->changed_data);
@@ -33,7 +33,7 @@ QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
     keep_replaced(t);
   const guint64 seq = qfs_next_seq(c);
   QfsMessage *message = qfs_message_new(type, 0);
-  message->durable = (t->txn.is_durable || c->config.sync) && !BROKEN(durable_not_asked);
+  message->durable = (t->txn.is_durable || c->config.sync) && !BROKEN(durable_flag_not_sent);
   message->records = qfs_records_new();
   for (guint i = 0; i < t->txn.n_writes; i++) {
     QfsKey *key = qfs_transaction_key(t, i);
@@ -46,11 +46,11 @@ QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
     key->newest = qfs_record_ref(record);
     qfs_key_bump(c, key->hash);
     g_ptr_array_add(message->records, qfs_record_ref(record));
-    if (BROKEN(clock_dragged))
+    if (BROKEN(explicit_timestamp_advances_clock))
       c->clock.last = c->clock.ceiling = MAX(c->clock.ceiling, record->timestamp);
   }
   t->op->sent = TRUE;
-  if (BROKEN(tell_before_quorum))
+  if (BROKEN(notify_before_quorum))
     notify_watchers(t);
   return message;
 }
@@ -60,7 +60,7 @@ QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
  * discarded. */
 static void drop_object(const QfsTransaction *t, guint64 seq, const QfsRecord *base) {
   if (t->snapshot != 0 && qfs_spans_get(base->spans, 0).lo <= t->snapshot &&
-      !BROKEN(past_object_dropped))
+      !BROKEN(history_object_discarded))
     qfs_history_sweep_object(t->c, seq, base->object);
   else
     qfs_garbage_add(t->c, seq, QFS_DISCARD_OBJECT, base->object, NULL);
@@ -74,11 +74,11 @@ void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq) {
   for (guint i = 0; i < txn->n_writes; i++)
     if (qfs_txn_drops_object(txn, i))
       drop_object(t, seq, txn->writes[i].base);
-  if (BROKEN(garbage_early))
+  if (BROKEN(chunks_discarded_before_durable))
     qfs_garbage_collect(c);
   qfs_quota_release(c, t->op);
   /* Notify watchers before the operations that wait for these keys are answered. */
-  if (!BROKEN(tell_before_quorum))
+  if (!BROKEN(notify_before_quorum))
     notify_watchers(t);
   for (guint i = 0; i < txn->n_writes; i++) {
     qfs_directory_note(c, txn->writes[i].record);

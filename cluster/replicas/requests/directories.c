@@ -70,7 +70,7 @@ static gboolean is_wanted(const Search *search, const QfsRecord *record) {
     return TRUE;
   return qfs_record_exists(record) && record->number == search->number &&
          !qfs_record_is_link(record) &&
-         ((search->is_any && !BROKEN(files_not_found_by_number)) ||
+         ((search->is_any && !BROKEN(inode_lookup_finds_only_directories)) ||
           record->kind == QFS_KIND_DIRECTORY);
 }
 
@@ -169,7 +169,7 @@ gboolean qfs_claim_removing(QfsCoordinator *c, QfsClaims *claims, guint64 number
 }
 
 gboolean qfs_claim_moving(QfsCoordinator *c, QfsClaims *claims) {
-  if (c->directories.moving == NULL || BROKEN(directories_moved_together))
+  if (c->directories.moving == NULL || BROKEN(directory_renames_not_serialized))
     c->directories.moving = claims;
   return c->directories.moving == claims;
 }

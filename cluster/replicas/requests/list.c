@@ -117,7 +117,7 @@ static GPtrArray *keys_in_memory(QfsCoordinator *c, Page *page) {
     const char *name;
     gsize dir_len;
     qfs_key_split(key->key, &dir_len, &name);
-    if (BROKEN(list_without_memory) || !key->have_base)
+    if (BROKEN(list_ignores_in_flight_writes) || !key->have_base)
       continue;
     if (page->number != 0) {
       if (!qfs_key_is_history(key->key))
@@ -126,7 +126,7 @@ static GPtrArray *keys_in_memory(QfsCoordinator *c, Page *page) {
     }
     if (dir_len != len || memcmp(key->key, page->dir, len) != 0 || name[0] == '\0' ||
         (page->after != NULL &&
-         strcmp(name, page->after) <= (BROKEN(page_repeats_its_start) ? -1 : 0)))
+         strcmp(name, page->after) <= (BROKEN(list_page_repeats_last_name) ? -1 : 0)))
       continue;
     if (key->key[0] == '/' && len == 0)
       continue;
@@ -245,7 +245,7 @@ static void page_again(QfsCoordinator *c, gpointer data) {
 static void page_start(QfsCoordinator *c, Page *page) {
   QfsNodeSet trusted = qfs_listable(c) & ~page->failed & ~qfs_peers_silent_for_reads(c);
   guint base = qfs_set_size(c->view.base),
-        need = base - MIN(base, qfs_replicas(c)) + !BROKEN(list_too_few);
+        need = base - MIN(base, qfs_replicas(c)) + !BROKEN(list_asks_too_few_nodes);
   if (qfs_set_size(trusted) < need && page->repairing && !g_queue_is_empty(&c->repair.queue)) {
     page->repairing = FALSE;
     page->failed = 0;

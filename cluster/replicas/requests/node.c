@@ -205,7 +205,7 @@ static void sync_step(QfsCoordinator *c, QfsOp *op);
 
 static gboolean sync_enough(QfsCoordinator *c, const Sync *sync) {
   guint quorum = qfs_write_quorum(qfs_replicas(c));
-  if (c->rest.awake && !qfs_idle_has_ended(c, TRUE))
+  if (c->idle.awake && !qfs_idle_has_ended(c, TRUE))
     return FALSE;
   for (guint i = 0; i < sync->lagging->len; i++) {
     const Lagging *lag = &g_array_index(sync->lagging, Lagging, i);
@@ -291,13 +291,13 @@ static void sync_send(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
   sync->epoch = c->view.epoch;
   /* A majority of all nodes must durably record that the store is no longer idle, so ask them
    * all. */
-  if (c->rest.awake && !qfs_idle_has_ended(c, TRUE))
+  if (c->idle.awake && !qfs_idle_has_ended(c, TRUE))
     nodes |= qfs_peers_alive(c);
   sync->waiting = nodes;
   for (; nodes != 0; nodes &= nodes - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
-    message->wake_seq = c->rest.wake_seq;
+    message->wake_seq = c->idle.wake_seq;
     qfs_rpc_send(c, peer, message, sync_reply, sync);
   }
 }

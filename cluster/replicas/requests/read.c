@@ -61,7 +61,7 @@ static gboolean may_have_read_older(QfsCoordinator *c, const QfsRead *read,
                                     const QfsRecord *record) {
   const QfsObject *object = qfs_object_find(c, record->object);
   return read->is_overwritten && qfs_record_newest_write(record) < c->chunks.discarded_seq &&
-         (object == NULL || object->pins == 0) && !BROKEN(rows_of_the_past_read);
+         (object == NULL || object->pins == 0) && !BROKEN(read_returns_history_chunks);
 }
 
 static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {

@@ -171,7 +171,7 @@ static gboolean wait_for_ceiling(QfsTransaction *t) {
 
 static gboolean ask_timestamp(QfsTxn *txn, guint64 *out) {
   QfsTransaction *t = (QfsTransaction *)txn;
-  if (BROKEN(ceiling_not_durable))
+  if (BROKEN(clock_exceeds_stored_ceiling))
     t->c->clock.ceiling = G_MAXUINT64;
   *out = qfs_clock_next(&t->c->clock, t->c->env->wall_ms(t->c->env));
   return *out != 0 || wait_for_ceiling(t);
@@ -197,7 +197,7 @@ static gint64 ask_wall_ns(QfsTxn *txn) {
  * change events is valid only once that version is acknowledged. */
 static gboolean has_read_acknowledged(const QfsTransaction *t) {
   if (t->txn.confirms ? BROKEN(superseded_before_acknowledged)
-                      : t->txn.n_writes == 0 && BROKEN(refusal_not_awaited))
+                      : t->txn.n_writes == 0 && BROKEN(refusal_based_on_pending_write))
     return TRUE;
   for (guint i = 0; i < t->op->n_keys; i++)
     if (!qfs_key_wait_acked(t->op->keys[i], t->op))
@@ -241,7 +241,7 @@ void qfs_transaction_run(QfsCoordinator *c, QfsOp *op) {
   qfs_txn_reset(&t->txn, op->request);
   t->n_asked = 0;
   t->is_stopped = FALSE;
-  t->is_atime_update = qfs_is_atime_update(op->request) && !BROKEN(reading_makes_past);
+  t->is_atime_update = qfs_is_atime_update(op->request) && !BROKEN(atime_update_creates_history);
   t->is_deciding = TRUE;
   qfs_files_decide(&t->txn);
   t->is_deciding = FALSE;

@@ -61,7 +61,7 @@ void qfs_chunks_retire(QfsTransaction *t) {
         (!((const QfsChunk *)t->chunks.rows->pdata[i])->is_patch || BROKEN(patch_retires_chunk)))
       g_ptr_array_add(newer, chunk_new(t, g_array_index(planned, QfsPlanChunk, i).index));
   /* Keep the rows written up to the newest snapshot, because a historical version may use them. */
-  const guint64 from = t->snapshot != 0 && !BROKEN(past_chunks_trimmed) ? t->snapshot + 1 : 0;
+  const guint64 from = t->snapshot != 0 && !BROKEN(history_chunks_discarded) ? t->snapshot + 1 : 0;
   if (newer->len > 0)
     qfs_garbage_add_older(t->c, write->record->seq, from, g_steal_pointer(&newer));
 }
@@ -218,7 +218,7 @@ static void add_chunk(QfsTransaction *t, GBytes *base) {
  * holes, the count is marked as unknown. A value must never wrongly appear to have no holes, or
  * a later patch could be stored where no row exists. */
 static void add_chunk_unread(QfsTransaction *t) {
-  if (qfs_plan_wants_row(t->txn.plan, next_planned(t)) && !BROKEN(uncounted_holes_forgotten))
+  if (qfs_plan_wants_row(t->txn.plan, next_planned(t)) && !BROKEN(uncounted_holes_recorded_as_none))
     t->txn.plan->is_uncounted = TRUE;
   add_chunk(t, NULL);
 }
@@ -245,7 +245,7 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
   QfsRecord *base = t->txn.writes[0].base;
   if (qfs_op_is_dead(c, op))
     return;
-  if (base != qfs_transaction_key(t, 0)->newest && !BROKEN(refused_built_on) &&
+  if (base != qfs_transaction_key(t, 0)->newest && !BROKEN(write_builds_on_refused_version) &&
       !BROKEN(append_at_old_end)) {
     /* The version that this write builds on has been refused for lack of disk space. Run the
      * rule again. */

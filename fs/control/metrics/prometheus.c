@@ -318,8 +318,8 @@ char *control_metrics_text(QfsControl *control, const QfsEngineStatus *status) {
   kernel(out, control->requests);
   answered(out, &control->operations);
   durations(out, &control->operations);
-  if (status->shared != NULL)
-    etcd(out, status->shared);
+  if (status->multihost != NULL)
+    etcd(out, status->multihost);
   else
     replicas(out, control, status);
   return g_string_free(out, FALSE);

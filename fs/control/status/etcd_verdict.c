@@ -27,7 +27,7 @@ static void note(Findings *found, ControlHealth health, const char *remedy, cons
 }
 
 static void judge_members(Findings *found, const QfsEngineStatus *status) {
-  const QfsMultihostStatus *shared = status->shared;
+  const QfsMultihostStatus *shared = status->multihost;
   const char *denial = NULL;
   guint silent = 0;
   gboolean has_leader = FALSE;
@@ -90,7 +90,7 @@ static void judge_hosts(Findings *found, const QfsMultihostStatus *shared) {
 }
 
 ControlVerdict *control_etcd_verdict_new(const QfsEngineStatus *status) {
-  const QfsMultihostStatus *shared = status->shared;
+  const QfsMultihostStatus *shared = status->multihost;
   g_autoptr(GStrvBuilder) remedies = g_strv_builder_new();
   Findings found = {CONTROL_HEALTHY, g_string_new(NULL), remedies};
   if (shared->is_lost)

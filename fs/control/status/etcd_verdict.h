@@ -9,7 +9,7 @@
 
 G_BEGIN_DECLS
 
-/* Returns the health verdict of a store in etcd; status->shared must not be NULL. Free the
+/* Returns the health verdict of a store in etcd; status->multihost must not be NULL. Free the
  * result with control_verdict_free. */
 ControlVerdict *control_etcd_verdict_new(const QfsEngineStatus *status);
 

@@ -281,10 +281,10 @@ char *control_status_text(const QfsControl *control, const QfsEngineStatus *stat
   append_transport(out, control);
   if (control->metrics_url != NULL)
     g_string_append_printf(out, "metrics    %s\n", control->metrics_url);
-  if (status->shared != NULL) {
-    control_etcd_append_stats(out, &config->etcd, status->shared);
+  if (status->multihost != NULL) {
+    control_etcd_append_stats(out, &config->etcd, status->multihost);
     append_traffic(out, status);
-    control_etcd_append_tables(out, status->shared);
+    control_etcd_append_tables(out, status->multihost);
   } else {
     append_replicas(out, config, status, with_log);
   }
@@ -500,7 +500,7 @@ char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gb
   status_add_number(json, "pid", (guint64)getpid());
   status_add_number(json, "pid_namespace", qfs_pid_namespace());
   g_autofree char *store = qfs_options_store_name(&control->engine->config);
-  status_add_text(json, "engine", status->shared != NULL ? "etcd" : "embedded");
+  status_add_text(json, "engine", status->multihost != NULL ? "etcd" : "embedded");
   status_add_text(json, "store", store);
   status_add_text(json, "store_id", status->store);
   status_add_text(json, "metrics_url", control->metrics_url);
@@ -516,8 +516,8 @@ char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gb
     if (control_counters[i].member != NULL)
       status_add_number(json, control_counters[i].member,
                         control_counter_value(&control_counters[i], &status->count));
-  if (status->shared != NULL)
-    control_etcd_add_json(json, &control->engine->config.etcd, status->shared);
+  if (status->multihost != NULL)
+    control_etcd_add_json(json, &control->engine->config.etcd, status->multihost);
   else
     add_replicas(json, control, status, with_keys);
   add_operations(json, &control->operations);

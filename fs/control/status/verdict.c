@@ -528,7 +528,7 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
 /* ---- the verdict ---- */
 
 ControlVerdict *control_verdict_new(const QfsEngineStatus *status, const char *mountpoint) {
-  if (status->shared != NULL)
+  if (status->multihost != NULL)
     return control_etcd_verdict_new(status);
   const QfsNodeSet in_sync = nodes_in(status, QFS_NODE_STATE_UP);
   const guint up = (guint)__builtin_popcountll(in_sync);
