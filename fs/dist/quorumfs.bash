@@ -90,6 +90,8 @@ _quorumfs() {
     return
   fi
   _quorumfs_count_arguments
+  # In "nodes N STATE" the path is omitted, so the state comes one position earlier.
+  [[ $command/$first != nodes/[0-9]* ]] || count=$((count + 1))
   case $command/$count in
   nodes/1)
     local root=$first

@@ -60,6 +60,8 @@ function __quorumfs_arguments
             return
     end
     set -l arguments (string match -v -- '-*' $words[3..-1])
+    # In "nodes N STATE" the path is omitted, so the state comes one position earlier.
+    string match -qr '^nodes/[0-9]' -- "$words[2]/$arguments[1]"; and set -p arguments .
     switch $words[2](count $arguments)
         case nodes1
             ls $arguments[1]/.quorumfs/nodes 2>/dev/null
@@ -78,6 +80,6 @@ end
 
 complete -c quorumfs -f
 complete -c quorumfs -n 'not __quorumfs_word 2 >/dev/null' -a '(__quorumfs_commands)'
-complete -c quorumfs -n 'not __quorumfs_word 2 >/dev/null' -s h -l help -d 'print the commands'
-complete -c quorumfs -n 'not __quorumfs_word 2 >/dev/null' -s V -l version -d 'print the version'
+complete -c quorumfs -n 'not __quorumfs_word 2 >/dev/null' -s h -l help -d 'show the help'
+complete -c quorumfs -n 'not __quorumfs_word 2 >/dev/null' -s V -l version -d 'show the version'
 complete -c quorumfs -n '__quorumfs_word 2 >/dev/null' -a '(__quorumfs_arguments)'

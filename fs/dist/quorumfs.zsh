@@ -30,8 +30,13 @@ _quorumfs_mount_options() {
   _values -s , 'mount option' $values
 }
 
-# Completes the node numbers of the store that the first argument names.
+# Completes the node numbers of the store that the first argument names. If that argument is
+# itself a node number, because the path was omitted, completes the states.
 _quorumfs_nodes() {
+  if [[ $line[1] == <-> ]]; then
+    compadd up down crash evict
+    return
+  fi
   local -a nodes=(${(Q)line[1]}/.quorumfs/nodes/*(N:t))
   compadd -a nodes
 }
@@ -41,7 +46,7 @@ _quorumfs() {
   local -a match mbegin mend specs
   if (( CURRENT == 2 )); then
     if [[ $PREFIX == -* ]]; then
-      _arguments '(-h --help)'{-h,--help}'[print the commands]' '(-V --version)'{-V,--version}'[print the version]'
+      _arguments '(-h --help)'{-h,--help}'[show the help]' '(-V --version)'{-V,--version}'[show the version]'
     else
       _quorumfs_commands
     fi

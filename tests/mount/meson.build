@@ -23,6 +23,7 @@ mount_tests = {
   'crossing': {'tier': 'full', 'soak': ['ROUNDS=400', 'TIMED=1']},
   'damage': {'tier': 'full'},
   'deb': {'tier': 'system'},
+  'default_mount': {'tier': 'full'},
   'disk': {'tier': 'full'},
   'documents': {'tier': 'full'},
   'earlier_store': {'tier': 'system'},
@@ -47,6 +48,7 @@ mount_tests = {
   'full_value': {'tier': 'full'},
   'gc': {'tier': 'full'},
   'harness': {'tier': 'full'},
+  'help': {'tier': 'full'},
   'hidden': {'tier': 'full'},
   'hung_disk': {'tier': 'system', 'alone': true},
   'incidents': {'tier': 'full'},
@@ -137,11 +139,11 @@ not_over_etcd = {
     'size'],
   'it mounts stores by their directories; etcd_mounting is its counterpart': [
     'options', 'lifecycle', 'umount', 'with', 'remount', 'mount_sh', 'systemd', 'upgrade', 'log',
-    'earlier_store'],
+    'earlier_store', 'default_mount'],
   'it expects figures of nodes; etcd_status is its counterpart': [
     'metrics', 'top'],
   'it tests what is installed or documented, with stores of its own': [
-    'install', 'deb', 'completion', 'recipes', 'documents', 'bench'],
+    'install', 'deb', 'completion', 'help', 'recipes', 'documents', 'bench'],
   'it applies, but takes minutes: run it by hand': [
     'build', 'programs', 'postgres'],
   'it has an engine of its own': ['fs_memory'],

@@ -101,7 +101,7 @@ if has_nodes "a clock jump does not purge tombstones while a node is down"; then
   clock 8640000
   write_some 5 "clock 100 days ahead"
   within 60 is_settled
-  has "$("$QUORUMFS" gc "$mnt" 2>&1)" "waits for node 2" "gc still waits for node 2 with the clock 100 days ahead"
+  has "$("$QUORUMFS" gc "$mnt" 2>&1)" "waiting for node 2" "gc still waits for node 2 with the clock 100 days ahead"
   set_state 2 up
   within 60 is_up 2
   clock 0

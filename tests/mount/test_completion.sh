@@ -52,6 +52,7 @@ for shell in bash zsh fish; do
   # shellcheck disable=SC2086
   is "$(missing "$(offers_$shell quorumfs mount -o sync,)" ${mount_options/sync/})" "" "$shell completes every mount option"
   is "$(offers_$shell quorumfs nodes "$mnt" 1 u)" up "$shell completes node states"
+  is "$(offers_$shell quorumfs nodes 1 u)" up "$shell completes the states of a node without a path"
 done
 mount_store nodes=3
 for shell in bash zsh fish; do

@@ -41,11 +41,11 @@ mv -T "$a/moved" "$a/replaced"
 "$QUORUMFS" put -q --timestamp 18446744073709551615 "$a/last" value
 up "$b" size=20M
 ls -l "$b" "$b/size-1" >/dev/null 2>&1 # Make the kernel cache that the target is empty.
-has "$(copy "$a" "$b")" " 0 unchanged, 0 newer at the target, 0 failed" "a mount is copied to a mount"
+has "$(copy "$a" "$b")" " 0 unchanged, 0 newer in the target, 0 failed" "a mount is copied to a mount"
 is "$(trees compare "$a" "$b")" "" "the copy has the same bytes, holes, links, attributes and timestamps"
 has "$(cat "$b/.quorumfs/events")" " wide/599" "the copied paths appear in the target's events"
-is "$(copy --json "$a" "$b" | sed 's/"unchanged": [1-9][0-9]*/N/')" \
-  '{"command": "copy", "copied": 0, "deleted": 0, N, "superseded": 0, "failed": 0, "bytes": 0}' \
+is "$(copy --json "$a" "$b" | sed 's/"unchanged":[1-9][0-9]*/N/')" \
+  '{"command":"copy","copied":0,"deleted":0,N,"superseded":0,"failed":0,"bytes":0}' \
   "a second copy between mounts transfers nothing"
 has "/$(copy "$b" "$a")" "/0 copied (0 bytes), 0 deletions" "a copy in the reverse direction transfers nothing"
 # Retry, because such a short copy can finish before the command first shows its progress.
@@ -119,22 +119,22 @@ is "$(trees compare "$a" "$b" atime_ns blocks)" "" "both stores are equal after 
 
 echo x >"$a/tried" && ln "$a/tried" "$a/tried-link" && echo x >"$a/tried-alone"
 for name in tried tried-alone; do "$QUORUMFS" delete -q -t 18000000000000000000 "$b/$name"; done
-is "$(copy "$a" "$b" | sed -n 's/: left out: the target has deleted it later//p' | sort | xargs)" \
+is "$(copy "$a" "$b" | sed -n 's/: skipped, because the target has a newer deletion of this file//p' | sort | xargs)" \
   "quorumfs: copy: tried quorumfs: copy: tried-alone" "copy reports the files that the target deleted later"
 
 # ---- invalid arguments ----
 fails_with 2 "the same store" "copy refuses to copy a store to itself" "$QUORUMFS" copy "$a" "$a/."
-fails_with 2 "lies in the source" "copy refuses a target inside the source" "$QUORUMFS" copy "$a" "store=$a/inner/store"
-fails_with 2 "name the mountpoint" "copy refuses a subdirectory as the source" "$QUORUMFS" copy "$a/wide" "$b"
-fails_with 2 "write store=$c" "copy refuses to create a store in an unused mount point" "$QUORUMFS" copy "$a" "$c"
+fails_with 2 "is inside the source store" "copy refuses a target inside the source" "$QUORUMFS" copy "$a" "store=$a/inner/store"
+fails_with 2 "specify its mount point" "copy refuses a subdirectory as the source" "$QUORUMFS" copy "$a/wide" "$b"
+fails_with 2 "specify store=$c" "copy refuses to create a store in an unused mount point" "$QUORUMFS" copy "$a" "$c"
 fails_with 2 "there is none" "copy refuses a source that does not exist" "$QUORUMFS" copy "store=$work/none" "store=$work/new"
-fails_with 2 '"code": "usage"' "copy --json reports an unknown option as JSON" \
+fails_with 2 '"code":"usage"' "copy --json reports an unknown option as JSON" \
   "$QUORUMFS" copy --json "$a" "store=$work/new,colour=blue"
 is "$(ls -d "$work"/{none,new} 2>/dev/null)" "" "the refused copies created no store"
 fails_with 2 "on $b" "copy refuses the directory of a mounted store and names its mount point" "$QUORUMFS" copy "$a" "$b.store"
 fails_with 1 "target: No space left" "a full target stops the copy" "$QUORUMFS" copy "$a" "$(options_of "$work/small"),size=1M"
 random_bytes 9M >"$a/nine"
-has "$(copy "$a" "$(s3_options='' etcd_options),prefix=/plain,timeout=60000")" "nine: target: File too large: without chunks=" \
+has "$(copy "$a" "$(s3_options='' etcd_options),prefix=/plain,timeout=60000")" "nine: target: File too large (an etcd store limits files to 8 MiB" \
   "copy names a file that is too large for etcd and suggests a fix"
 fails_with 1 "Protocol error" "the daemon refuses a malformed copy request" \
   sh -c "exec <>'$a/.quorumfs/copy'; echo nonsense >&0; cat"
@@ -168,7 +168,7 @@ kill -KILL "$copier"
 wait "$copier" 2>/dev/null
 delay 0
 is "$(head -c 100 "$b/long")" former "the target keeps its previous value when copy is killed"
-is "$(copy "$a.store" "$b")" "1 copied (40.0 MiB), 0 deletions, 1 unchanged, 0 newer at the target, 0 failed" \
+is "$(copy "$a.store" "$b")" "1 copied (40.0 MiB), 0 deletions copied, 1 unchanged, 0 newer in the target, 0 failed" \
   "the next copy transfers only what the killed one had not"
 up "$a"
 is "$(trees compare "$a" "$b")" "" "the target equals the source after the resumed copy"

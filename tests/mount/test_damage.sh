@@ -182,7 +182,7 @@ as_before() { [ "$(chunks)" = "$before" ]; }
 within 60 as_before
 is "$(chunks)" "$before" "repair restores every missing chunk row"
 passes "status counts the restored chunk rows" test $(($(status_number mended_chunks) - mended)) -ge "$gone" -a "$gone" -gt 10
-has "$("$QUORUMFS" scrub "$mnt" --json)" '"lost_rows": 0' "scrub --json reports that no row is lost"
+has "$("$QUORUMFS" scrub "$mnt" --json)" '"lost_rows":0' "scrub --json reports that no row is lost"
 has "$(cat "$control/scrub")" "last run" ".quorumfs/scrub reports the last run"
 fails_with 1 "Invalid argument" ".quorumfs/scrub accepts only the word 'now'" bash -c "echo later >'$control/scrub'"
 agreement 3 "all replicas have the same rows after the repairs"

@@ -46,22 +46,22 @@ for name in "${names[@]}"; do
 done
 
 for command in nodes scrub repair partition; do
-  fails_with 1 "does not apply" "$command is refused for a store in etcd" "$QUORUMFS" $command "$a"
+  fails_with 1 "not supported by the etcd engine" "$command is refused for a store in etcd" "$QUORUMFS" $command "$a"
 done
 fails_with 1 '"unsupported"' "nodes --json reports the error code 'unsupported'" "$QUORUMFS" nodes --json "$a" 1 down
 fails_with 1 "not supported" "writing to .quorumfs/scrub is refused" bash -c "echo now >$a/.quorumfs/scrub"
-has "$(cat "$a/.quorumfs/last-error")" "does not apply" "last-error says that scrub does not apply to etcd"
+has "$(cat "$a/.quorumfs/last-error")" "not supported by the etcd engine" "last-error says that scrub does not apply to etcd"
 fails_with 1 "not supported" "creating a snapshot is refused for a store in etcd" mkdir "$a/.quorumfs/snapshots/monday"
-has "$(cat "$a/.quorumfs/last-error")" "keeps no past" "last-error says that a store in etcd keeps no history"
+has "$(cat "$a/.quorumfs/last-error")" "snapshots are not supported" "last-error says that a store in etcd keeps no history"
 fails_with 2 "not supported" "listing automatic snapshots is refused for a store in etcd" ls "$a/.quorumfs/at"
-fails_with 1 "keeps no past" "undelete says that a store in etcd keeps no history" "$QUORUMFS" undelete "$a/colour"
-fails_with 1 "keeps no past" "gc of the history says that a store in etcd keeps none" "$QUORUMFS" gc --past "$a"
+fails_with 1 "snapshots are not supported" "undelete says that a store in etcd keeps no history" "$QUORUMFS" undelete "$a/colour"
+fails_with 1 "snapshots are not supported" "gc of the history says that a store in etcd keeps none" "$QUORUMFS" gc --history "$a"
 fails_with 2 "No such file" "a store in etcd has no per-node key listing" ls "$a/.quorumfs/nodes/1/keys"
 fails_with 1 "not supported" "a store in etcd has no replicas xattr" getfattr -n user.quorumfs.replicas "$a/colour"
 
 "$QUORUMFS" delete -q -t 9 "$a/deleted"
 is "$("$QUORUMFS" put -t 5 "$work/b/deleted" old)" "superseded by 9" "a tombstone supersedes an older put from another host"
-is "$("$QUORUMFS" gc "$a")" "1 deletes forgotten" "gc purges the tombstone"
+is "$("$QUORUMFS" gc "$a")" "purged 1 tombstone" "gc purges the tombstone"
 is "$("$QUORUMFS" put -t 5 "$work/b/deleted" old)" applied "the older put is applied after the tombstone is purged"
 
 random_bytes 1000000 >"$work/long"
@@ -95,7 +95,7 @@ is $? 0 "with compact=1 a mount compacts etcd's old revisions"
 unmount_host tidy
 etcd_ctl del --prefix /tidy/ >/dev/null
 
-fails_with 1 "long: File too large (a file stores 8 MiB at most, unless" "put reports the 8 MiB limit without an object store" \
+fails_with 1 "long: File too large (files are limited to 8 MiB unless" "put reports the 8 MiB limit without an object store" \
   "$QUORUMFS" put "$small/long" - < <(random_bytes 20M)
 random_bytes 9M >"$work/9"
 fails_with 1 "File too large" "write(2) beyond 8 MiB fails with EFBIG without an object store" \

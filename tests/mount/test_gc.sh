@@ -24,11 +24,11 @@ is "$(tombstones)" 600 "a delete leaves a tombstone on each of three replicas"
 counted() { grep -q 'tombstones 600 rows' "$mnt/.quorumfs/status"; }
 within 60 counted
 has "$(cat "$mnt/.quorumfs/status")" "tombstones 600 rows" "status counts the tombstones"
-is "$("$QUORUMFS" gc "$mnt")" "200 deletes forgotten" "gc purges the tombstones"
+is "$("$QUORUMFS" gc "$mnt")" "purged 200 tombstones" "gc purges the tombstones"
 is "$(tombstones)" 0 "no tombstone is left in any replica"
 is "$(find "$mnt/d" -type f | wc -l)" 100 "gc keeps the files that were not deleted"
 has "$(cat "$mnt/.quorumfs/gc")" "200 deletes forgotten" ".quorumfs/gc reports the last run"
-is "$("$QUORUMFS" gc --json "$mnt")" '{"command": "gc", "collected": 0, "reclaimed_chunks": 0}' "gc --json reports its counts"
+is "$("$QUORUMFS" gc --json "$mnt")" '{"command":"gc","purged_tombstones":0,"reclaimed_chunks":0}' "gc --json reports its counts"
 
 mkdir "$mnt/e"
 for ((i = 0; i < 50; i++)); do echo "$i" >"$mnt/e/$i"; done
@@ -37,7 +37,7 @@ within 60 is_settled
 unmount_store
 mount_store || exit 1
 echo x >"$mnt/k" && rm "$mnt/k"
-is "$("$QUORUMFS" gc "$mnt")" "51 deletes forgotten" "gc counts the tombstones of an earlier mount with the new ones"
+is "$("$QUORUMFS" gc "$mnt")" "purged 51 tombstones" "gc counts the tombstones of an earlier mount with the new ones"
 
 # A put with an older timestamp loses against a tombstone, but is applied after the tombstone has been collected.
 "$QUORUMFS" put "$mnt/k" new --timestamp 9 >/dev/null
@@ -53,7 +53,7 @@ for ((i = 200; i < 250; i++)); do rm "$mnt/d/$i"; done
 within 60 is_settled
 output=$("$QUORUMFS" gc "$mnt" 2>&1)
 is $? 1 "gc fails while a node is down"
-has "$output" "waits for node 2" "gc names the node that it waits for"
+has "$output" "waiting for node 2" "gc names the node that it waits for"
 is "$(find "$mnt/d" -type f | wc -l)" 50 "deleted files stay deleted while a node is down"
 passes "tombstones are kept while a node is down" test "$(tombstones)" -gt 0
 echo up >"$mnt/.quorumfs/nodes/2/state"

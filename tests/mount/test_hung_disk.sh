@@ -141,7 +141,7 @@ for ((i = 0; i < 20; i++)); do echo "$i" >"$mnt/at the end $i"; done
 before=$(now_ms)
 said=$(timeout 60 "$QUORUMFS" umount "$mnt" 2>&1)
 is "$?" 0 "with a hung disk, the store is unmounted in $(($(now_ms) - before)) ms"
-has "$said" "whose disk does not answer" "umount explains that the hung disk keeps the daemon from exiting"
+has "$said" "because its disk is not responding" "umount explains that the hung disk keeps the daemon from exiting"
 has "$(cat "$work/log")" "node 3: the disk of" "the log names the hung disk"
 former=$daemon
 mount_store "log=$log,metrics=$metrics_port" || exit 1

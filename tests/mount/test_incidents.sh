@@ -13,7 +13,7 @@ pid() { sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' ~/kv/.quorumfs/status.json; }
 
 # Prints the commands that status suggests, except for the last resort.
 named_commands() {
-  quorumfs status ~/kv 2>&1 | sed -nE "s/^(To mend: |         )(quorumfs .*)/\2/p; s/.* is stopped; '([^']*)'.*/\1/p"
+  quorumfs status ~/kv 2>&1 | sed -nE "s/^(To mend: |         )(quorumfs .*)/\2/p; s/.* is suspended; resume it with '([^']*)'.*/\1/p"
 }
 do_as_status_says() {
   named_commands >"$work/commands"
@@ -50,11 +50,11 @@ passes "status reports which nodes share a disk" says "^disks +nodes 1, 3, 4 and
 
 pid >>"$work/pids"
 kill -9 "$(pid)"
-incident "The daemon was killed" "is gone; mount again"
+incident "The daemon was killed" "is no longer running; mount again"
 over "after the daemon was killed"
 
 kill -STOP "$(pid)"
-incident "The daemon is stopped" "is stopped"
+incident "The daemon is stopped" "is suspended"
 do_as_status_says
 over "after the daemon was stopped"
 

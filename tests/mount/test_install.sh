@@ -73,9 +73,9 @@ blue
 wrong option: 1
 no files: 32" "mount -t fuse.quorumfs and an fstab entry work, with the exit statuses of mount(8)"
     has "$(cat "$work/mount8.err")" "nodes=0" "mount(8) reports an invalid option"
-    has "$(cat "$work/mount8.err")" "source 'none': give the store's directory" \
+    has "$(cat "$work/mount8.err")" "invalid source 'none': specify the path of the store's directory" \
       "mount(8) rejects a source that is not a store's directory"
-    has "$(cat "$work/mount8.err")" "name a store each" "mount(8) rejects a source and a store= option that name different stores"
+    has "$(cat "$work/mount8.err")" "options specify a store; remove one" "mount(8) rejects a source and a store= option that name different stores"
   fi
 fi
 

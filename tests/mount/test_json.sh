@@ -17,7 +17,7 @@ attribute() { getfattr --absolute-names --only-values -n "user.quorumfs.$1" "$2"
 # --- get ---
 "$QUORUMFS" put "$k" blue --timestamp 18446744073709551614 >/dev/null
 is "$("$QUORUMFS" get --json "$k")" \
-  "{\"value\": \"blue\", \"timestamp\": \"18446744073709551614\", \"version\": \"$(attribute version "$k")\"}" \
+  "{\"value\":\"blue\",\"timestamp\":\"18446744073709551614\",\"version\":\"$(attribute version "$k")\"}" \
   "get --json prints the value, the timestamp and the version"
 "$QUORUMFS" put "$mnt/empty" '' >/dev/null
 is "$(json 'o["value"] == "" and len(o)' "$("$QUORUMFS" get -j "$mnt/empty")")" 3 \
@@ -136,13 +136,13 @@ is "$(json 'o["timestamp"]' "$("$QUORUMFS" delete "$mnt/cas" --if-timestamp 40 -
   "a conflict of delete reports the stored timestamp"
 is "$(json 'o["timestamp"]' "$("$QUORUMFS" put "$mnt/nothing" x --if-timestamp 40 --json 2>&1)")" 0 \
   "a conflict on a missing key reports timestamp 0"
-fails_with 2 '"code": "not-a-key"' "get --json rejects a file below .quorumfs" "$QUORUMFS" get --json "$mnt/.quorumfs/status"
+fails_with 2 '"code":"not-a-key"' "get --json rejects a file below .quorumfs" "$QUORUMFS" get --json "$mnt/.quorumfs/status"
 # Increments the counter with the same loop as in fs/doc/scripting.md.
 add_one() {
   local now
   while :; do
     now=$("$QUORUMFS" get --json "$mnt/counter") || return 1
-    [[ $now =~ \"value\":\ \"([0-9]+).*\"timestamp\":\ \"([0-9]+) ]]
+    [[ $now =~ \"value\":\"([0-9]+).*\"timestamp\":\"([0-9]+) ]]
     "$QUORUMFS" put "$mnt/counter" $((BASH_REMATCH[1] + 1)) --if-timestamp "${BASH_REMATCH[2]}" >/dev/null 2>&1
     case $? in 0) return ;; 3) ;; *) return 1 ;; esac
   done
@@ -153,7 +153,7 @@ wait "${counters[@]}"
 is "$(cat "$mnt/counter") $(cat "$work/failed" 2>/dev/null)" "20 " "four concurrent compare-and-swap loops lose no increment"
 
 has_nodes "JSON output about nodes" || finish
-is "$("$QUORUMFS" nodes "$mnt" 2 down --json)" '{"node": 2, "state": "down"}' "nodes --json prints the new state of the node"
+is "$("$QUORUMFS" nodes "$mnt" 2 down --json)" '{"node":2,"state":"down"}' "nodes --json prints the new state of the node"
 error 2 usage "a state change of a nonexistent node" nodes "$mnt" 9 up
 "$QUORUMFS" nodes "$mnt" 2 up
 is "$("$QUORUMFS" partition "$mnt" '1 2 3 | 4 5' --json)" "$("$QUORUMFS" partition "$mnt" --json)" \

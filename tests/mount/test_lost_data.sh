@@ -31,7 +31,7 @@ was_rebuilt() { [ "$(status_number replicas_rebuilt)" -ge 1 ] && all_up; }
 within 180 was_rebuilt
 is $? 0 "the node whose directory was lost is rebuilt"
 fails_with 1 "Input/output error" "reading a file with no good copy fails with EIO" cat "$mnt/$big"
-fails_with 2 '{"code": "io-error", ' "get --json reports io-error for the damaged file" "$QUORUMFS" get --json "$mnt/$big"
+fails_with 2 '{"code":"io-error",' "get --json reports io-error for the damaged file" "$QUORUMFS" get --json "$mnt/$big"
 passes "undamaged files are readable after the rebuild" read_all first
 passes "undamaged files are writable after the rebuild" write_all second
 within 60 is_settled
@@ -46,7 +46,7 @@ has "$output" "restore from a backup, or delete: $big" "status names the lost fi
 has "$(cat "$work/log")" "$big: no good copy of some of its data is left" "the log names the lost file"
 output=$("$QUORUMFS" scrub "$mnt")
 is $? 1 "scrub exits 1 when a file is lost"
-has "$output" "1 without a good copy in $big" "scrub names the lost file"
+has "$output" "1 unrecoverable in $big" "scrub names the lost file"
 scrubbed=$(status_number scrubbed_ms)
 passes "status.json reports when the scrub ended" test "$scrubbed" -gt 0
 
@@ -84,7 +84,7 @@ rm -r "$mnt/many"
 passes "the store is healthy once all lost files are deleted" within 60 is_healthy
 fails_with 1 "Input/output error" "reading a lost file in a snapshot fails with EIO" \
   cat "$mnt/.quorumfs/snapshots/damaged/many/film2"
-has "$("$QUORUMFS" scrub "$mnt")" "without a good copy in past versions of files" "scrub reports lost data in historical versions"
+has "$("$QUORUMFS" scrub "$mnt")" "unrecoverable in old file versions" "scrub reports lost data in historical versions"
 scrubbed=$(status_number scrubbed_ms)
 
 unmount_store

@@ -69,15 +69,15 @@ refused fsname= "option fsname needs a value"
 for flag in sync ro ephemeral allow_other; do
   refused $flag=1 "option '$flag' takes no value"
 done
-fails_with 2 "an argument is missing: MOUNTPOINT" "mount requires a mount point" "$QUORUMFS" mount -o "store=$store"
+fails_with 2 "missing argument MOUNTPOINT" "mount requires a mount point" "$QUORUMFS" mount -o "store=$store"
 fails_with 2 "too many arguments: a store is named with '-o store=DIR'" "mount rejects a store as a positional argument" \
   "$QUORUMFS" mount "$store" "$mnt"
 fails_with 2 "--wibble" "mount rejects an unknown flag" "$QUORUMFS" mount --wibble "$mnt"
 fails_with 2 "wibble" "quorumfs rejects an unknown command" "$QUORUMFS" wibble
 fails_with 2 "missing" "quorumfs requires a command" "$QUORUMFS"
-fails_with 2 "unknown command 'unmount': it is called umount" "quorumfs suggests umount for 'unmount'" "$QUORUMFS" unmount "$mnt"
-fails_with 2 "an argument is missing: VALUE|-" "put requires a value" "$QUORUMFS" put "$mnt/k"
-fails_with 2 "(a value that begins with '-' goes after '--')" "put explains how to pass a value that begins with '-'" \
+fails_with 2 "unknown command 'unmount'; did you mean 'umount'?" "quorumfs suggests umount for 'unmount'" "$QUORUMFS" unmount "$mnt"
+fails_with 2 "missing argument VALUE|-" "put requires a value" "$QUORUMFS" put "$mnt/k"
+fails_with 2 "put '--' before a value that starts with '-'" "put explains how to pass a value that begins with '-'" \
   "$QUORUMFS" put "$mnt/k" -5
 fails_with 2 "timestamp" "put rejects a non-numeric timestamp" "$QUORUMFS" put "$mnt/k" v --timestamp soon
 fails_with 2 "timestamp" "put rejects a negative timestamp" "$QUORUMFS" put "$mnt/k" v --timestamp=-1

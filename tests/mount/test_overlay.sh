@@ -23,7 +23,7 @@ if ! overlay redirect_dir=off 2>"$work/why"; then
   fi
   finish
 fi
-fails_with 1 "the overlay at $merged has a layer in it" "umount names an overlay that uses the store" "$QUORUMFS" umount "$mnt"
+fails_with 1 "a layer of the overlay filesystem at $merged" "umount names an overlay that uses the store" "$QUORUMFS" umount "$mnt"
 umount "$merged"
 
 # Describes a tree. It omits all times, the sizes and link counts of directories, and git's files that record times or inodes.

@@ -216,7 +216,7 @@ has "$(cat "$mnt/.quorumfs/last-error")" "nothing was changed" "last-error expla
 is "$(partition)" "1 2 3 | 4 5" "a rejected partition leaves the current one in place"
 passes "the content of the partition file can be written back to it" \
   bash -c "printf '1 2 3 | 4 5\n1>2 3>1\n' >'$mnt/.quorumfs/partition' && cat '$mnt/.quorumfs/partition' >'$work/text' && cat '$work/text' >'$mnt/.quorumfs/partition' && cat '$mnt/.quorumfs/partition' | cmp - '$work/text'"
-is "$("$QUORUMFS" partition --json "$mnt")" '{"partition": "1 2 3 4 5\n1>2 3>1"}' "'partition --json' prints the partition as JSON"
+is "$("$QUORUMFS" partition --json "$mnt")" '{"partition":"1 2 3 4 5\n1>2 3>1"}' "'partition --json' prints the partition as JSON"
 heal "after the rejected partitions"
 
 # Test the command-line interface for nodes and faults.
@@ -228,12 +228,12 @@ is "$(state 2)" down "the node is down after 'nodes 2 down'"
 passes "'nodes' brings a node up" "$QUORUMFS" nodes "$mnt" 2 up
 fails_with 2 "not one of" "'nodes' rejects an unknown state" "$QUORUMFS" nodes "$mnt" 2 sideways
 fails_with 2 "no node 6" "'nodes' rejects a nonexistent node" "$QUORUMFS" nodes "$mnt" 6 down
-fails_with 2 "state is missing" "'nodes' requires a state after the node number" "$QUORUMFS" nodes "$mnt" 2
+fails_with 2 "expected a node number and a state" "'nodes' requires a state after the node number" "$QUORUMFS" nodes "$mnt" 2
 passes "'nodes --help' succeeds" "$QUORUMFS" nodes --help
 passes "'partition --help' succeeds" "$QUORUMFS" partition --help
 unmount_store
 mount_store || exit 1
-fails_with 1 "option 'faults'" "the partition command requires -o faults" "$QUORUMFS" partition "$mnt" '1 2 3 | 4 5'
+fails_with 1 "with '-o faults'" "the partition command requires -o faults" "$QUORUMFS" partition "$mnt" '1 2 3 | 4 5'
 fails_with 1 "Operation not permitted" "writing the partition file requires -o faults" \
   bash -c "echo '1 2 3 | 4 5' >'$mnt/.quorumfs/partition'"
 is "$(partition)" "1 2 3 4 5" "the partition file is readable without -o faults"

@@ -112,7 +112,7 @@ fails_with 1 "Stale file handle" "reading an open file of a removed snapshot fai
 fails_with 1 "" "a cached file of a removed snapshot cannot be opened again" cat /dev/fd/6/short
 exec 5<&- 6<&-
 is "$(ls "$snapshots")" second "a removed snapshot is not listed"
-is "$("$QUORUMFS" gc --past "$mnt")" "all automatic moments have ended; 1 snapshot stays" \
+is "$("$QUORUMFS" gc --history "$mnt")" "deleted all automatic snapshots; kept 1 named snapshot" \
   "gc reports that it removed the history"
 is "$(count_automatic) $(cat "$snapshots/second/short")" "0 two" \
   "removing the history deletes all automatic snapshots and keeps named ones"

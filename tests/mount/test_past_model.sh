@@ -18,7 +18,7 @@ passes "each snapshot shows a state from between the start and end of its mkdir"
 kill_daemon
 mount_store history_step=300 || exit 1
 passes "snapshots are unchanged after kill -9" model check
-"$QUORUMFS" gc --past "$mnt" >/dev/null && "$QUORUMFS" gc "$mnt" >/dev/null
+"$QUORUMFS" gc --history "$mnt" >/dev/null && "$QUORUMFS" gc "$mnt" >/dev/null
 check_after_remount "snapshots are unchanged after the history is removed and garbage is collected"
 
 set_state 2 down
@@ -43,7 +43,7 @@ check_after_remount "snapshots are unchanged after the resize to 3 nodes and 2 r
 check_after_remount "snapshots are unchanged during a resize to 7 nodes and 4 replicas" nodes=7,replicas=4
 within 120 is_healthy
 check_after_remount "snapshots are unchanged after the resize to 7 nodes and 4 replicas"
-has "$("$QUORUMFS" scrub --json "$mnt")" '"mended_rows": 0' "scrub finds that the replicas agree on the history"
+has "$("$QUORUMFS" scrub --json "$mnt")" '"repaired_rows":0' "scrub finds that the replicas agree on the history"
 
 mended=$(status_number mended_records) # Any read of a corrupt row repairs it, even before the scrub.
 set_state 1 down

@@ -42,7 +42,7 @@ passes "the newest automatic snapshot is intact after space was freed" cmp "$at/
 set_state 5 up
 within 60 is_up 5
 rm "$mnt/hot"
-"$QUORUMFS" gc --past "$mnt" >/dev/null && "$QUORUMFS" gc "$mnt" >/dev/null
+"$QUORUMFS" gc --history "$mnt" >/dev/null && "$QUORUMFS" gc "$mnt" >/dev/null
 
 for i in 1 2 3 4 5 6 7 8; do cp "$work/value" "$mnt/deleted$i"; done
 within 60 cmp -s "$at/-0s/deleted8" "$work/value"
@@ -84,7 +84,7 @@ mkdir "$snapshots/large"
 rm "$mnt"/kept*
 beside=$(fill third)
 passes "a named snapshot keeps its disk space ($beside files fit)" test "$beside" -lt $((with_history * 3 / 4))
-is_named() { ! cp "$work/value" "$mnt/more$RANDOM" 2>/dev/null && grep -q "snapshots keep .*'large'" "$mnt/.quorumfs/last-error"; }
+is_named() { ! cp "$work/value" "$mnt/more$RANDOM" 2>/dev/null && grep -q "named snapshots use .*'large'" "$mnt/.quorumfs/last-error"; }
 passes "last-error names the snapshot that occupies the full disk" within 60 is_named
 has "$("$QUORUMFS" status "$mnt")" "snapshots keep what was deleted" "status reports that snapshots keep deleted data"
 passes "the named snapshot is intact after the disk filled up" cmp "$snapshots/large/kept0" "$work/value"

@@ -83,9 +83,9 @@ if mount -t tmpfs none "$mnt/d" 2>/dev/null; then
   mount --bind "$work/other" "$mnt/file"
   mount --bind "$mnt/dir" "$mnt/a" # This mounts a directory of the same store at a second path.
   for path in d/key d/in/new d file a/b/deep; do
-    fails_with 1 "$mnt/$path: lies on another filesystem" "put rejects $path on a nested mount" "$QUORUMFS" put "$mnt/$path" x
-    fails_with 2 "$mnt/$path: lies on another filesystem" "get rejects $path on a nested mount" "$QUORUMFS" get "$mnt/$path"
-    fails_with 1 "$mnt/$path: lies on another filesystem" "delete rejects $path on a nested mount" "$QUORUMFS" delete "$mnt/$path"
+    fails_with 1 "$mnt/$path: this path is on another filesystem" "put rejects $path on a nested mount" "$QUORUMFS" put "$mnt/$path" x
+    fails_with 2 "$mnt/$path: this path is on another filesystem" "get rejects $path on a nested mount" "$QUORUMFS" get "$mnt/$path"
+    fails_with 1 "$mnt/$path: this path is on another filesystem" "delete rejects $path on a nested mount" "$QUORUMFS" delete "$mnt/$path"
   done
   has "$("$QUORUMFS" put --json "$mnt/d/key" x 2>&1)" '"not-mounted"' "put --json reports not-mounted on a nested mount"
   is "$(ls "$mnt/d")$(cat "$mnt/file")" other "the rejected commands leave the nested mounts unchanged"

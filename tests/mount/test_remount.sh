@@ -16,7 +16,7 @@ is "$(status_number size_max_bytes)" $((50 << 20)) "after a kill, -o existing al
 has "$("$QUORUMFS" status "$mnt")" "sync       each write" "status reports that -o sync is in effect"
 has "$("$QUORUMFS" umount "$mnt" 2>&1)" "mount -c --remove -o" "umount prints the command to mount again with the same flags"
 passes "--remove removes the mount point although the daemon that created it was killed" test ! -e "$mnt"
-fails_with 3 "'quorumfs mount -c" "status of an unmounted path suggests the mount command" "$QUORUMFS" status "$mnt"
+fails_with 3 "run 'quorumfs mount MOUNTPOINT'" "status of an unmounted path suggests the mount command" "$QUORUMFS" status "$mnt"
 
 mount_it -c --remove -o "store=$store,timeout=8000"
 is "$(grep ^without "$work/out")" "without these options of the last mount: sync,size=50M" \
@@ -27,7 +27,7 @@ mount_it -c --remove -o "store=$store,timeout=8000,sync"
 mount_it -q -c --remove -o "store=$store,timeout=8000"
 has "$(cat "$mnt/.quorumfs/log")" "without these options of the last mount: sync" \
   "with -q, mount lists the omitted options in the log"
-fails_with 3 "name the mountpoint" "status of the store's directory asks for the mount point" "$QUORUMFS" status "$store"
+fails_with 3 "specify its mount point" "status of the store's directory asks for the mount point" "$QUORUMFS" status "$store"
 fails_with 2 "expected a node number and a state" "the nodes command requires a node number before the state" \
   "$QUORUMFS" nodes "$mnt" down
 has "$("$QUORUMFS" help put)" "--if-timestamp" "'help put' prints the options of put"

@@ -45,7 +45,7 @@ passes "the space of deleted files can be reused immediately" tee "$mnt/n1" "$mn
 diag "before that: $began, now: $(space)"
 fails_with 1 "$full" "a put that exceeds the freed space fails with ENOSPC" \
   "$QUORUMFS" put "$mnt/n4" "$(value 70000 | base64 -w0)"
-fails_with 1 '{"code": "no-space", ' "put --json reports a full store with the code no-space" \
+fails_with 1 '{"code":"no-space",' "put --json reports a full store with the code no-space" \
   "$QUORUMFS" put --json "$mnt/n4" "$(value 70000 | base64 -w0)"
 passes "mv over an existing file succeeds in a full store" mv "$mnt/n1" "$mnt/n2"
 passes "a put can use the space that mv has freed" "$QUORUMFS" put "$mnt/n4" "$(value 60000 | base64 -w0)"

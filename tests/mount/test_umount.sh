@@ -8,7 +8,7 @@ mount_store || exit 1
 kill -STOP "$daemon"
 is_stopped() { grep -q '^State:.T' "/proc/$daemon/status"; }
 within 60 is_stopped
-silent="$mnt: its daemon, process $daemon, is stopped; 'kill -CONT $daemon' lets it go on, 'kill -9 $daemon' ends it"
+silent="$mnt: the daemon (process $daemon) is suspended; resume it with 'kill -CONT $daemon', or terminate it with 'kill -9 $daemon'"
 fails_with 3 "$silent" "status reports that the daemon is stopped" "$QUORUMFS" status "$mnt"
 fails_with 1 "$silent" "nodes reports that the daemon is stopped" "$QUORUMFS" nodes "$mnt"
 fails_with 1 "$silent" "umount reports that the daemon is stopped" "$QUORUMFS" umount "$mnt"
@@ -16,7 +16,7 @@ fails_with 2 "$silent" "mount on the same mount point reports that the daemon is
   "$QUORUMFS" mount -o "store=$work/other" "$mnt"
 fails_with 2 "$silent" "get reports that the daemon is stopped" "$QUORUMFS" get "$mnt/k"
 fails_with 1 "$silent" "put reports that the daemon is stopped" "$QUORUMFS" put "$mnt/k" x
-fails_with 1 '{"code": "no-answer", ' "put --json reports a stopped daemon with the code no-answer" \
+fails_with 1 '{"code":"no-answer",' "put --json reports a stopped daemon with the code no-answer" \
   "$QUORUMFS" put --json "$mnt/k" x
 kill -CONT "$daemon"
 is "$("$QUORUMFS" status "$mnt" | head -1)" "HEALTHY: all 5 nodes are up; any 2 may fail" \
@@ -40,12 +40,12 @@ if [ "$(id -u)" -eq 0 ]; then
   python3 "$work/hangs.py" "$work/hung-store" "$work/hung" >"$work/hangs" &
   hung=$!
   within 60 grep -q mounted "$work/hangs"
-  silent="$work/hung: its daemon, process $hung, does not answer; 'kill -9 $hung' ends it, and the next mount has all that was"
+  silent="$work/hung: the daemon (process $hung) is not responding; terminate it with 'kill -9 $hung' and mount again; no acknowledged"
   fails_with 3 "$silent" "status reports a hung daemon" "$QUORUMFS" status "$work/hung"
   fails_with 1 "$silent" "umount reports a hung daemon" "$QUORUMFS" umount "$work/hung"
   fails_with 2 "$silent" "mount on the same mount point reports a hung daemon" \
     "$QUORUMFS" mount -o "store=$work/other" "$work/hung"
-  fails_with 3 "$work/hung (its daemon does not answer)" "status without a path reports a hung daemon" "$QUORUMFS" status
+  fails_with 3 "$work/hung (daemon not responding)" "status without a path reports a hung daemon" "$QUORUMFS" status
   kill -9 "$hung"
   wait "$hung" 2>/dev/null
   passes "umount succeeds after the hung daemon is killed" "$QUORUMFS" umount "$work/hung"
@@ -64,7 +64,7 @@ kill "$reader"
 wait "$reader" 2>/dev/null
 if [ "$(id -u)" -eq 0 ]; then
   mount -t tmpfs none "$mnt/dir"
-  fails_with 1 "$mnt: $mnt/dir is mounted in it; unmount that first" \
+  fails_with 1 "$mnt: $mnt/dir is mounted inside it; unmount that first" \
     "umount names a filesystem that is mounted inside the mount" "$QUORUMFS" umount "$mnt"
   umount "$mnt/dir"
 fi
@@ -82,7 +82,7 @@ if [ "$(id -u)" -eq 0 ] && unshare -m true 2>/dev/null; then
   worker=$!
   has_own_namespace() { [ "$(cat "/proc/$worker/comm")" = sleep ]; }
   within 60 has_own_namespace
-  fails_with 1 "another mount namespace, that of process $worker, still has it; 'nsenter -t $worker -m umount $mnt' ends that" \
+  fails_with 1 "in the mount namespace of process $worker; unmount it there with 'nsenter -t $worker -m umount $mnt'" \
     "umount names another mount namespace that has the mount" "$QUORUMFS" umount "$mnt"
   fails_with 2 "(process $daemon); 'kill $daemon' unmounts it and ends it" \
     "mount explains how to stop the daemon that still uses the store" "$QUORUMFS" mount -o "store=$store" "$mnt"

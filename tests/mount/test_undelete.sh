@@ -11,22 +11,22 @@ describe() { (cd "$1" && find . -printf '%p %y %m %U %G %s %n %T@ %l\n' | sort &
 patch_at() { printf %s "$3" | dd of="$1" bs=100 seek="$2" oflag=seek_bytes conv=notrunc status=none; }
 
 # --- one file ---
-fails_with 1 "no moment" "undelete fails for a file that no snapshot contains" undelete "$mnt/colour"
+fails_with 1 "the store has no snapshots" "undelete fails for a file that no snapshot contains" undelete "$mnt/colour"
 for value in blue green; do
   echo $value >"$mnt/colour"
   within 60 grep -qs $value "$at/-0s/colour"
 done
 rm "$mnt/colour"
 within 60 not test -e "$at/-0s/colour"
-has "$(cd "$mnt" && undelete colour)" "1 brought back" "undelete restores a deleted file"
+has "$(cd "$mnt" && undelete colour)" "1 restored from" "undelete restores a deleted file"
 is "$(cat "$mnt/colour")" green "the restored file comes from the newest snapshot that contains it"
 echo red >"$mnt/colour"
-has "$(undelete "$mnt/colour")" "is there and stays: $mnt/colour" "undelete reports a file that already exists"
+has "$(undelete "$mnt/colour")" "skipped (already exists): $mnt/colour" "undelete reports a file that already exists"
 is "$(cat "$mnt/colour")" red "undelete leaves an existing file unchanged"
 within 60 grep -qs red "$at/-0s/colour"
 undelete "$mnt/colour" --into "$work" >/dev/null
 is "$(cat "$work/colour")" green "--into restores the version before the current one"
-fails_with 1 "has a 'colour' already" "--into fails if the name already exists in the target directory" \
+fails_with 1 "already contains 'colour'" "--into fails if the name already exists in the target directory" \
   undelete "$mnt/colour" --into "$work"
 for value in v1 v2; do
   echo $value >"$mnt/dated" && touch -d 2020-01-01 "$mnt/dated" && mkdir "$snapshots/$value"
@@ -46,7 +46,7 @@ mount_store history_step=300 || exit 1
 (cd "$mnt/here" && rm -r "$mnt/here" && undelete draft >/dev/null)
 is "$(cat "$mnt/here/draft")" final \
   "the first rm after mounting can be undone immediately, even from inside the deleted directory"
-"$QUORUMFS" gc --past "$mnt" >/dev/null
+"$QUORUMFS" gc --history "$mnt" >/dev/null
 rm "$mnt/here/draft"
 passes "the first rm after the history was purged can be undone" undelete "$mnt/here/draft"
 
@@ -62,11 +62,11 @@ chmod 400 "$mnt/a/empty" && chmod 500 "$mnt/a/below/deep" && touch -d 2001-02-03
 mkdir "$snapshots/whole"
 before=$(describe "$mnt/a")
 mv "$mnt/a" "$mnt/c" && mkdir "$mnt/a"
-fails_with 2 "is a tree" "restoring a directory tree requires --at" undelete "$mnt/a"
-is "$(undelete --json "$mnt/a" 2>/dev/null | jq '.moments[] | select(.at == "whole") | .names')" 12 \
+fails_with 2 "is a directory" "restoring a directory tree requires --at" undelete "$mnt/a"
+is "$(undelete --json "$mnt/a" 2>/dev/null | jq '.snapshots[] | select(.at == "whole") | .entries')" 12 \
   "without --at, undelete lists the snapshots that contain the tree"
 is "$(ls "$mnt/a")" "" "without --at, undelete restores nothing of the tree"
-is "$(undelete "$mnt/a" --at whole --json | jq -c '[.at, .restored, .failed, .stayed]')" '["whole",12,0,[]]' \
+is "$(undelete "$mnt/a" --at whole --json | jq -c '[.at, .restored, .failed, .skipped]')" '["whole",12,0,[]]' \
   "undelete restores a tree that was moved away and replaced by an empty directory"
 touch -r "$mnt/c" "$mnt/a" # undelete does not restore the times of a directory that already exists.
 is "$(describe "$mnt/a")" "$before" "the restored tree has its original attributes and links"
@@ -75,13 +75,13 @@ passes "a restored sparse file keeps its holes" test "$(stat -c %b "$mnt/a/spars
 echo changed >"$mnt/a/below/long"
 is "$(stat -c %s "$mnt/c/below/long")" 300000 "writing to a restored file does not change the file that was moved away"
 rm -r "$mnt/a/shared/"* "$mnt/a/below" && ln -s "$work" "$mnt/a/below"
-is "$(undelete "$mnt/a" --at whole --json 2>/dev/null | jq -c "[.restored, .failed, (.stayed | index(\"$mnt/a/below\") != null)]")" '[2,1,true]' \
+is "$(undelete "$mnt/a" --at whole --json 2>/dev/null | jq -c "[.restored, .failed, (.skipped | index(\"$mnt/a/below\") != null)]")" '[2,1,true]' \
   "a symbolic link in place of a directory is kept and counted as a failure"
 passes "undelete does not follow a symbolic link in place of a directory" test ! -e "$work/long"
 is "$(getfacl -cp "$mnt/a/shared/"*)" "$(getfacl -cp "$mnt/c/shared/"*)" \
   "a restored file does not inherit its directory's default ACL"
 rm -r "$mnt/a"
-has "$(undelete "$mnt/a/below/long" --at whole)" "3 brought back" "undelete creates missing parent directories"
+has "$(undelete "$mnt/a/below/long" --at whole)" "3 restored from" "undelete creates missing parent directories"
 mkdir "$work/into"
 passes "--into restores a tree to a directory outside the mount" undelete "$mnt/a" --at whole --into "$work/into"
 passes "the tree restored outside the mount matches the original" diff -r --no-dereference -x fifo -x pipe "$work/into/a" "$mnt/c"
@@ -102,15 +102,15 @@ exec 5<&-
 is "$(cat "$work"/pair/{a,b})" $'old\nold' "all paths of one undelete command come from the same snapshot"
 
 # --- bad input ---
-fails_with 2 "is no snapshot, and no time" "--at refuses a value that is neither a snapshot nor a time" \
+fails_with 2 "expected the name of a snapshot, or a time" "--at refuses a value that is neither a snapshot nor a time" \
   undelete "$mnt/a" --at tomorrow
-fails_with 2 "no path" "--at refuses a path" undelete "$mnt/a" --at ../..
-fails_with 1 "no moment is as old" "--at fails for a time before the oldest snapshot" undelete "$mnt/a" --at -99d
-fails_with 1 "was not there" "undelete fails for a path that the snapshot does not contain" undelete "$mnt/never" --at whole
+fails_with 2 "not a path" "--at refuses a path" undelete "$mnt/a" --at ../..
+fails_with 1 "no snapshot exists at or before" "--at fails for a time before the oldest snapshot" undelete "$mnt/a" --at -99d
+fails_with 1 "does not exist in snapshot whole" "undelete fails for a path that the snapshot does not contain" undelete "$mnt/never" --at whole
 fails_with 1 "No such file" "--into fails for a directory that does not exist" undelete "$mnt/a" --at whole --into "$work/nothing"
 fails_with 1 "Read-only" "--into fails for the read-only snapshots directory" undelete "$mnt/a" --at whole --into "$snapshots"
 fails_with 1 "" "a snapshot name that is not valid UTF-8 is refused" mkdir "$snapshots/"$'\xff'
-fails_with 2 "has no version: leave --json out" "get --json refuses a path in a snapshot" \
+fails_with 2 "have no version; omit --json" "get --json refuses a path in a snapshot" \
   "$QUORUMFS" get --json "$snapshots/whole/a"
 fails_with 1 '"not-found"' "undelete --json reports errors as JSON" undelete --json "$mnt/never"
 
@@ -126,7 +126,7 @@ rm "$mnt/long"
 undelete "$mnt/long" --at patched >/dev/null && cp "$work/long-patched" "$work/long"
 step restored 70003
 patch_at "$mnt/long" 400000 last && patch_at "$work/long" 400000 last
-"$QUORUMFS" gc --past "$mnt" >/dev/null && "$QUORUMFS" gc "$mnt" >/dev/null
+"$QUORUMFS" gc --history "$mnt" >/dev/null && "$QUORUMFS" gc "$mnt" >/dev/null
 unmount_store
 mount_store || exit 1
 passes "a large file that was patched, restored and patched again has the right content" cmp "$mnt/long" "$work/long"
@@ -156,7 +156,7 @@ rm -r "$mnt/many"
 began=$(now_ms)
 said=$(undelete "$mnt/many" --at many)
 diag "$keys keys were restored in $(($(now_ms) - began)) ms"
-has "$said" "$((keys + (keys + 999) / 1000 + 1)) brought back" "undelete restores $keys deleted keys"
+has "$said" "$((keys + (keys + 999) / 1000 + 1)) restored from" "undelete restores $keys deleted keys"
 is "$(describe "$mnt/many" | md5sum)" "$before" "the $keys restored keys have their original attributes and links"
 rm -r "$mnt/many"
 has_begun() { compgen -G "$mnt/.undelete-*/0/200" >/dev/null || test -e "$mnt/many"; }

@@ -23,8 +23,8 @@ echo precious >"$mnt/k"
 unmount_store
 
 QUORUMFS=$work/older/quorumfs mount_store
-said="quorumfs: the daemon runs quorumfs ${version//[1-9]/0} (build 010203040506), and this program is $version (build $own): \
-to go over to it, unmount with '$program umount $mnt' and mount again with the same options"
+said="quorumfs: the daemon runs quorumfs ${version//[1-9]/0} (build 010203040506), but this program is $version (build $own); \
+to upgrade the daemon, unmount with '$program umount $mnt' and mount again with the same options"
 is "$("$new" status "$mnt" 2>&1 >/dev/null)" "$said" "status reports that the daemon runs an older version"
 "$new" status "$mnt" >/dev/null 2>&1
 is "$?" 0 "status still exits with 0 when the daemon is older"
@@ -61,7 +61,7 @@ mkdir "$work/schema"
 perl -0777 -pe 's/\0schema\0/\0schemb\0/g' "$work/older/quorumfs" >"$work/schema/quorumfs"
 chmod 755 "$work/schema/quorumfs"
 QUORUMFS=$work/schema/quorumfs mount_store
-has "$("$new" status "$mnt" 2>&1 >/dev/null)" "which cannot read its store: to go over to it, see 'Migrate an older store" \
+has "$("$new" status "$mnt" 2>&1 >/dev/null)" "which uses a different store format; to upgrade, see 'Migrate an older store" \
   "status suggests a migration, not a remount, if the new program cannot read the store"
 unmount_store
 

@@ -59,7 +59,7 @@ fails_with 1 "Permission denied" "put of a new key is refused without write perm
   "${as_user[@]}" "$QUORUMFS" put "$mnt/new" x
 fails_with 1 "Permission denied" "delete is refused without write permission on the directory" \
   "${as_user[@]}" "$QUORUMFS" delete "$mnt/shared"
-is "$(cat "$mnt/shared") $("${as_user[@]}" "$QUORUMFS" put "$mnt/shared" x --json 2>&1 | sed 's/,.*//')" 'shared {"code": "denied"' \
+is "$(cat "$mnt/shared") $("${as_user[@]}" "$QUORUMFS" put "$mnt/shared" x --json 2>&1 | sed 's/,.*//')" 'shared {"code":"denied"' \
   "a refused put changes nothing, and --json reports the code denied"
 is "$("${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/d/put" one) $(stat -c %u:%g "$mnt/tmp/d/put")" "applied 65534:65534" \
   "another user can put a key in a world-writable directory"
@@ -74,7 +74,7 @@ fails_with 1 "Permission denied" "a user cannot delete another user's key in a s
   "${as_user[@]}" "$QUORUMFS" delete "$mnt/tmp/root"
 is "$("${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/root" x)" applied \
   "a user can put to another user's writable key in a sticky directory"
-fails_with 1 "for the user who mounted the store" "only the user who mounted the store may use the highest timestamps" \
+fails_with 1 "the user who mounted the store may use timestamps" "only the user who mounted the store may use the highest timestamps" \
   "${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/own" x --timestamp 18446744073709551615
 SEED=$SEED
 is "$(python3 "$top/tests/mount/permissions.py" "$mnt" "${PERMISSIONS:-150}" "$SEED" 2> >(sed 's/^/# /' >&2))" "" \
@@ -107,9 +107,9 @@ passes "another user can run status" "${as_user[@]}" "$QUORUMFS" status "$mnt"
 if has_nodes "another user cannot list the store's directory"; then
   fails_with 2 "Permission denied" "another user cannot list the store's directory" "${as_user[@]}" ls "$store"
 fi
-fails_with 1 "only the user who mounted the store" "another user cannot unmount the store" \
+fails_with 1 "the user who mounted the store may unmount it" "another user cannot unmount the store" \
   "${as_user[@]}" "$QUORUMFS" umount "$mnt"
-fails_with 1 "only the user who mounted the store" "another user cannot unmount the store with --lazy" \
+fails_with 1 "the user who mounted the store may unmount it" "another user cannot unmount the store with --lazy" \
   "${as_user[@]}" "$QUORUMFS" umount --lazy "$mnt"
 unmount_store
 mount_store || exit 1
@@ -141,7 +141,7 @@ user_pid >>"$work/pids"
 passes "an ordinary user can write a file in the user's own mount" "${as_user[@]}" bash -c "echo mine > '$kv/k'"
 is "$("${as_user[@]}" cat "$kv/k")" mine "an ordinary user can read the file back"
 is "$("${as_user[@]}" "$QUORUMFS" put "$kv/p" v)" applied "an ordinary user can run put in the user's own mount"
-fails_with 3 "$kv: Permission denied (user nobody mounted it without allow_other; ask as that user: 'sudo -u nobody quorumfs status $kv')" \
+fails_with 3 "$kv: Permission denied (user nobody mounted it without allow_other; run the command as that user: 'sudo -u nobody quorumfs status $kv')" \
   "status explains to root how to query a user's private mount" "$QUORUMFS" status "$kv"
 passes "an ordinary user can change a node's state in the user's own mount" \
   "${as_user[@]}" bash -c "echo down > '$kv/.quorumfs/nodes/1/state' && echo up > '$kv/.quorumfs/nodes/1/state'"
@@ -156,7 +156,7 @@ kill -KILL "$pid"
 ended() { dead "$pid" && [ "$(find /proc/"$pid"/task -mindepth 1 -maxdepth 1 | wc -l)" -le 1 ]; }
 within 60 ended
 mount_store allow_other || exit 1
-fails_with 3 "the daemon of the mount $kv is gone" \
+fails_with 3 "the daemon that served $kv is no longer running" \
   "after a crash, status without a path reports the user's dead mount, not another user's store" \
   "${as_user[@]}" "$QUORUMFS" status
 unmount_store

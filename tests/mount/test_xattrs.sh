@@ -81,17 +81,17 @@ passes "cp -a works despite the virtual attributes" cp -a "$k" "$mnt/copy"
 # Test `put --if-timestamp`.
 t=$(get timestamp "$k")
 is "$("$QUORUMFS" put "$k" one --if-timestamp "$t")" applied "put --if-timestamp is applied if the timestamp matches"
-fails_with 3 "$k: changed since: its timestamp is $(get timestamp "$k")" "put --if-timestamp fails if the timestamp differs" \
+fails_with 3 "$k: --if-timestamp does not match: the current timestamp is $(get timestamp "$k")" "put --if-timestamp fails if the timestamp differs" \
   "$QUORUMFS" put "$k" two --if-timestamp "$t"
 is "$(cat "$k")" one "the failed conditional put leaves the value unchanged"
 is "$("$QUORUMFS" put "$mnt/a/b" first --if-timestamp 0)" applied "put --if-timestamp 0 creates a key that does not exist"
-fails_with 3 "changed since" "put --if-timestamp 0 fails if the key exists" "$QUORUMFS" put "$mnt/a/b" second --if-timestamp 0
-fails_with 3 "there is no such key" "put with a non-zero --if-timestamp fails if the key does not exist" \
+fails_with 3 "--if-timestamp does not match" "put --if-timestamp 0 fails if the key exists" "$QUORUMFS" put "$mnt/a/b" second --if-timestamp 0
+fails_with 3 "the key does not exist" "put with a non-zero --if-timestamp fails if the key does not exist" \
   "$QUORUMFS" put "$mnt/c/d" x --if-timestamp 7
 passes "the failed conditional put creates no parent directory" test ! -e "$mnt/c"
 rm "$mnt/a/b"
 is "$("$QUORUMFS" put "$mnt/a/b" again --if-timestamp 0)" applied "put --if-timestamp 0 succeeds after the key was deleted"
-fails_with 3 "changed since" "a conditional put of a large value fails if the timestamp differs" \
+fails_with 3 "--if-timestamp does not match" "a conditional put of a large value fails if the timestamp differs" \
   bash -c "head -c 3000000 /dev/zero | '$QUORUMFS' put '$k' - --if-timestamp $t"
 is "$(head -c 3000000 /dev/zero | "$QUORUMFS" put "$k" - --if-timestamp "$(get timestamp "$k")")" applied \
   "a conditional put of a large value is applied if the timestamp matches"
@@ -104,19 +104,19 @@ is "$? $said" "3 " "with -q, a failed conditional put prints nothing and exits w
 is "$("$QUORUMFS" put -q "$mnt/lock" mine --if-timestamp 0)" "" "put -q prints nothing"
 t=$(get timestamp "$mnt/lock")
 "$QUORUMFS" put -q "$mnt/lock" theirs
-fails_with 3 "changed since: its timestamp is $(get timestamp "$mnt/lock")" \
+fails_with 3 "--if-timestamp does not match: the current timestamp is $(get timestamp "$mnt/lock")" \
   "delete --if-timestamp fails if the timestamp differs" \
   "$QUORUMFS" delete "$mnt/lock" --if-timestamp "$t"
 is "$(cat "$mnt/lock")" theirs "the failed conditional delete leaves the key in place"
 ln "$mnt/lock" "$mnt/lock2"
 t=$(get timestamp "$mnt/lock2")
-fails_with 3 "changed since: its timestamp is $t" "a conditional delete of a hard link fails if the timestamp differs" \
+fails_with 3 "--if-timestamp does not match: the current timestamp is $t" "a conditional delete of a hard link fails if the timestamp differs" \
   "$QUORUMFS" delete "$mnt/lock2" --if-timestamp 5
 is "$("$QUORUMFS" delete "$mnt/lock2" --if-timestamp "$t") $(cat "$mnt/lock")" "applied theirs" \
   "a conditional delete with the matching timestamp removes only that hard link"
 is "$("$QUORUMFS" delete -q "$mnt/lock" --if-timestamp "$(get timestamp "$mnt/lock")")$(ls "$mnt" | grep lock)" "" \
   "a conditional delete removes the last hard link"
-fails_with 3 "there is no such key" "delete --if-timestamp fails if the key does not exist" \
+fails_with 3 "the key does not exist" "delete --if-timestamp fails if the key does not exist" \
   "$QUORUMFS" delete "$mnt/lock" --if-timestamp "$t"
 
 # Test a daemon in its own PID namespace, as in a container, which cannot see the calling process.
@@ -130,7 +130,7 @@ if unshare --pid --fork true 2>/dev/null; then
   t=$(get timestamp "$inside/k")
   is "$("$QUORUMFS" put "$inside/k" two --if-timestamp "$t")" applied \
     "a put from another PID namespace is applied if the timestamp matches"
-  fails_with 3 "changed since" "a put from another PID namespace fails if the timestamp differs" \
+  fails_with 3 "--if-timestamp does not match" "a put from another PID namespace fails if the timestamp differs" \
     "$QUORUMFS" put "$inside/k" three --if-timestamp "$t"
   is "$(cat "$inside/k")" two "the failed put from another PID namespace leaves the value unchanged"
   passes "umount succeeds for a daemon in another PID namespace" "$QUORUMFS" umount "$inside"
