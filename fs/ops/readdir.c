@@ -580,14 +580,18 @@ static void run_readdir(QfsCall *call) {
   if (dir->inode->control && dir->entries == NULL &&
       !qfs_keys_is_dir(call->fs, dir->inode, &node, &key))
     take_page(dir, control_entries(call->fs, dir->inode), 0, FALSE);
-  /* Earlier pages may have shrunk, so several fetches may be needed to reach `ordinal`. The
-   * number of known page boundaries limits the attempts. */
-  if (has_page_locked(dir, ordinal) || call->attempts++ > dir->marks->len + 1) {
+  if (has_page_locked(dir, ordinal)) {
     g_mutex_unlock(&dir->lock);
     answer(call, dir);
-    return;
+  } else if (call->attempts++ <= dir->marks->len + 1) {
+    /* Earlier pages may have shrunk, so several fetches may be needed to reach `ordinal`. Each
+     * of them adds a page boundary. */
+    fetch_unlock(call, ordinal);
+  } else {
+    /* The fetches make no progress. An empty reply would mean the end of the directory. */
+    g_mutex_unlock(&dir->lock);
+    qfs_call_reply_errno(call, EIO);
   }
-  fetch_unlock(call, ordinal);
 }
 
 static void start(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,

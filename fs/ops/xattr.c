@@ -136,13 +136,11 @@ static void got_record(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "getxattr", request->status);
     return;
   }
-  g_autoptr(QfsRecord) record = request->record != NULL ? qfs_record_ref(request->record) : NULL;
-  /* The file was removed after the caller resolved its name, so use its last cached record. */
-  if (request->status == QFS_NOT_FOUND) {
-    g_mutex_lock(&call->fs->lock);
-    record = call->inode->record != NULL ? qfs_record_ref(call->inode->record) : NULL;
-    g_mutex_unlock(&call->fs->lock);
-  }
+  /* If the file was removed after the caller resolved its name, use its last cached record. */
+  g_mutex_lock(&call->fs->lock);
+  QfsRecord *found = request->status == QFS_OK ? request->record : call->inode->record;
+  g_autoptr(QfsRecord) record = found != NULL ? qfs_record_ref(found) : NULL;
+  g_mutex_unlock(&call->fs->lock);
   g_autofree char *value = record != NULL ? find(call->name)->of_record(record) : NULL;
   reply_value(call, value);
 }

@@ -680,7 +680,8 @@ void qfs_env_thread_run(QfsEnvThread *self, const QfsCoordinatorConfig *config,
   watched.lost_data = self;
   for (guint i = 0; i < self->nodes; i++)
     qfs_node_thread_set_store(self->node[i], config->store, store_conf);
-  g_assert(enter(self) == NULL && self->timer == NULL && !self->quit);
+  const QfsCoordinator *running = enter(self);
+  g_assert(running == NULL && self->timer == NULL && !self->quit);
   self->timer = g_thread_new("qfs-timer", run_timer, self);
   self->coordinator = qfs_coordinator_new(&self->env, &watched);
   qfs_coordinator_start(self->coordinator);
