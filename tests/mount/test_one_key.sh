@@ -33,9 +33,9 @@ echo quiet >"$mnt/quiet"
 cat "$mnt/quiet" >/dev/null
 sleep 1.1 # If that read raced with the `>`, the file is not cached for a second.
 cat "$mnt/quiet" >/dev/null
-counted
 # Reading the metrics and starting Python cause a few additional requests.
-if [ "$opens" -ge 1000 ] && [ "$opens" -le 1005 ] && [ "$others" -le 40 ]; then
+gets_need_only_opens() { counted && [ "$opens" -ge 1000 ] && [ "$opens" -le 1005 ] && [ "$others" -le 40 ]; }
+if gets_need_only_opens; then
   ok "1,000 reads of an unchanged key need only 1,000 FUSE open requests"
 else
   not_ok "1,000 reads of an unchanged key need only 1,000 FUSE open requests" "$opens opens, $others others"
@@ -67,8 +67,9 @@ is "$status" 0 "4 readers of a key see only complete, current values while 4 wri
 [ "$status" -eq 0 ] || diag "$(head -20 "$work/wrong")"
 read -r _ _ reads _ <<<"$result"
 passes "the readers ran concurrently with the writers" test "$reads" -gt "$(scaled 100)"
-counted
-if [ "$opens" -ge 1000 ] && [ "$opens" -le 1005 ] && [ "$others" -le 40 ]; then
+# Over etcd, renaming a cached name suspends the kernel's caching of names in that directory for some seconds (etcd.md).
+if is_over_etcd && [ "$method" = rename ]; then within 60 gets_need_only_opens; fi
+if gets_need_only_opens; then
   ok "a read of the unchanged key still needs one FUSE request after the load"
 else
   not_ok "a read of the unchanged key still needs one FUSE request after the load" "$opens opens, $others others"

@@ -22,11 +22,13 @@ END
 }
 make_file() { random_bytes 1048576 >"$work/$1" && cp "$work/$1" "$mnt/$1"; }
 is_right() { dd if="$mnt/$1" iflag=direct bs=1M status=none | cmp - "$work/${2:-$1}"; }
-# Queries the patches on node 1 that compaction has not yet replaced with a whole chunk.
+# Queries the patches on node 1 that compaction has not yet replaced with a whole chunk. The view shows versions as text, which
+# must not be compared as such: the first version with 12 digits appears in the third epoch.
 uncompacted() {
   wait_for_tables
   sql 1 "select $1 from chunks p where patch_offset is not null and not exists (select 1 from chunks w where w.patch_offset is null and
-         (w.object_unique, w.idx) = (p.object_unique, p.idx) and w.version > p.version) ${2-}"
+         (w.object_unique, w.idx) = (p.object_unique, p.idx) and
+         cast(w.version as integer) > cast(p.version as integer)) ${2-}"
 }
 all_compacted() { [ "$(uncompacted 'count(*)')" = 0 ]; }
 version() { stat -c '%s %b %y %z' "$mnt/$1" && getfattr --absolute-names --only-values -n user.quorumfs.version "$mnt/$1"; }
