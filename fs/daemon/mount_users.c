@@ -1,6 +1,7 @@
 /* mount_users.c - searches /proc for the processes that use a mount. See mount_users.h. */
 #include "fs/daemon/mount_users.h"
 
+#include "fs/daemon/mountpoint.h"
 #include "fs/daemon/own_mount.h"
 
 #include <fcntl.h>
@@ -11,49 +12,23 @@
 
 #define NAMED_MAX 5
 
-/* A mount as it appears in one process's mount namespace. */
-typedef struct {
-  char *id;   /* Mount ID, as shown in mountinfo and fdinfo. */
-  char *path; /* Mount point in that namespace. */
-} View;
-
-static void view_clear(View *view) {
-  g_free(view->id);
-  g_free(view->path);
-}
-G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(View, view_clear)
-
 static char *read_of(const char *pid, const char *name) {
   g_autofree char *path = g_build_filename("/proc", pid, name, NULL);
   char *text = NULL;
   return g_file_get_contents(path, &text, NULL, NULL) ? text : NULL;
 }
 
-/* Returns TRUE if a line of mountinfo has the mount source `source`, which is the field after "
- * - TYPE ". */
-static gboolean has_source(const char *line, const char *source) {
-  const char *end = strstr(line, " - ");
-  g_auto(GStrv) fields = g_strsplit(end != NULL ? end + strlen(" - ") : "", " ", 3);
-  g_autofree char *found = g_strv_length(fields) == 3 ? g_strcompress(fields[1]) : NULL;
-  return g_strcmp0(found, source) == 0;
-}
-
-/* Finds the mount in the namespace of process `pid`. Returns FALSE if the process does not see
- * the mount. A NULL `source` matches any mount source. */
-static gboolean find_view(const char *pid, guint minor, const char *source, View *out) {
-  g_autofree char *text = read_of(pid, "mountinfo");
-  g_autofree char *device = g_strdup_printf("0:%u", minor);
-  g_auto(GStrv) lines = g_strsplit(text != NULL ? text : "", "\n", -1);
-  for (char **line = lines; *line != NULL; line++) {
-    g_auto(GStrv) fields = g_strsplit(*line, " ", 6);
-    if (g_strv_length(fields) < 6 || strcmp(fields[2], device) != 0 ||
-        (source != NULL && !has_source(*line, source)))
-      continue;
-    out->id = g_strdup(fields[0]);
-    out->path = g_strcompress(fields[4]);
-    return TRUE;
+/* Returns the mount as it appears in the mount namespace of process `pid`, or NULL if the process
+ * does not see it. A NULL `source` matches any mount source. */
+static QfsMount *find_view(const char *pid, guint minor, const char *source) {
+  g_autoptr(GPtrArray) mounts = qfs_mounts_of_process(pid);
+  for (guint i = 0; i < mounts->len; i++) {
+    const QfsMount *mount = g_ptr_array_index(mounts, i);
+    if (mount->major == 0 && mount->minor == minor &&
+        (source == NULL || strcmp(mount->source, source) == 0))
+      return g_ptr_array_steal_index(mounts, i);
   }
-  return FALSE;
+  return NULL;
 }
 
 static gboolean is_below(const char *path, const char *dir) {
@@ -62,7 +37,7 @@ static gboolean is_below(const char *path, const char *dir) {
 }
 
 /* Returns the process's working or root directory if it is inside the mount, and otherwise NULL. */
-static char *directory_in(const char *pid, const View *view) {
+static char *directory_in(const char *pid, const QfsMount *view) {
   static const char *const names[] = {"cwd", "root"};
   for (gsize i = 0; i < G_N_ELEMENTS(names); i++) {
     g_autofree char *link = g_build_filename("/proc", pid, names[i], NULL);
@@ -73,9 +48,9 @@ static char *directory_in(const char *pid, const View *view) {
   return NULL;
 }
 
-static char *open_file_in(const char *pid, const View *view) {
+static char *open_file_in(const char *pid, const QfsMount *view) {
   g_autofree char *infos = g_build_filename("/proc", pid, "fdinfo", NULL);
-  g_autofree char *wanted = g_strdup_printf("mnt_id:\t%s\n", view->id);
+  g_autofree char *wanted = g_strdup_printf("mnt_id:\t%d\n", view->id);
   g_autoptr(GDir) dir = g_dir_open(infos, 0, NULL);
   for (const char *fd; dir != NULL && (fd = g_dir_read_name(dir)) != NULL;) {
     g_autofree char *name = g_build_filename("fdinfo", fd, NULL);
@@ -89,7 +64,7 @@ static char *open_file_in(const char *pid, const View *view) {
   return NULL;
 }
 
-static char *mapped_file_in(const char *pid, guint minor, const View *view) {
+static char *mapped_file_in(const char *pid, guint minor, const QfsMount *view) {
   g_autofree char *text = read_of(pid, "maps");
   g_autofree char *device = g_strdup_printf(" 00:%02x ", minor);
   return text != NULL && strstr(text, device) != NULL ? g_strdup(view->path) : NULL;
@@ -98,13 +73,13 @@ static char *mapped_file_in(const char *pid, guint minor, const View *view) {
 /* Returns the newly allocated path through which the process uses the mount, or NULL if it does
  * not use the mount. */
 static char *use_of(const char *pid, guint minor) {
-  g_auto(View) view = {NULL, NULL};
-  if (!find_view(pid, minor, NULL, &view))
+  g_autoptr(QfsMount) view = find_view(pid, minor, NULL);
+  if (view == NULL)
     return NULL;
-  char *where = directory_in(pid, &view);
+  char *where = directory_in(pid, view);
   if (where == NULL)
-    where = open_file_in(pid, &view);
-  return where != NULL ? where : mapped_file_in(pid, minor, &view);
+    where = open_file_in(pid, view);
+  return where != NULL ? where : mapped_file_in(pid, minor, view);
 }
 
 /* Like use_of, but matches by device number only, because a detached mount appears in no mount
@@ -197,10 +172,10 @@ char *qfs_mount_users_of(int pid) {
 int qfs_mount_elsewhere(guint minor, const char *source, char **out_path) {
   g_autoptr(GDir) proc = g_dir_open("/proc", 0, NULL);
   for (const char *pid; proc != NULL && (pid = g_dir_read_name(proc)) != NULL;) {
-    g_auto(View) view = {NULL, NULL};
-    if (!is_pid(pid) || !find_view(pid, minor, source, &view))
+    g_autoptr(QfsMount) view = is_pid(pid) ? find_view(pid, minor, source) : NULL;
+    if (view == NULL)
       continue;
-    *out_path = g_steal_pointer(&view.path);
+    *out_path = g_steal_pointer(&view->path);
     return atoi(pid);
   }
   return 0;

@@ -5,10 +5,12 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <libmount.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <sys/vfs.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
@@ -41,41 +43,40 @@ gboolean qfs_mount_is_ours(const QfsMount *mount) {
   return mount != NULL && strcmp(mount->type, "fuse.quorumfs") == 0;
 }
 
-/* Parses one line of mountinfo. The format is "ID PARENT MAJ:MIN ROOT PATH OPTIONS [FIELD...] -
- * TYPE SOURCE SUPEROPTIONS", and a space in a field is written as \040. */
-static QfsMount *parse_line(const char *line) {
-  g_auto(GStrv) fields = g_strsplit(line, " ", -1);
-  guint count = g_strv_length(fields), dash = 6;
-  while (dash < count && strcmp(fields[dash], "-") != 0)
-    dash++;
-  if (dash + 2 >= count)
-    return NULL;
+static QfsMount *mount_new(struct libmnt_fs *entry) {
+  const char *source = mnt_fs_get_source(entry), *options = mnt_fs_get_fs_options(entry);
   QfsMount *mount = g_new0(QfsMount, 1);
-  mount->id = atoi(fields[0]);
-  mount->parent = atoi(fields[1]);
-  mount->path = g_strcompress(fields[4]);
-  mount->type = g_strcompress(fields[dash + 1]);
-  mount->source = g_strcompress(fields[dash + 2]);
-  const char *colon = strchr(fields[2], ':');
-  mount->minor = colon != NULL ? (unsigned)strtoul(colon + 1, NULL, 10) : 0;
-  mount->options = g_strcompress(dash + 3 < count ? fields[dash + 3] : "");
-  const char *user = strstr(mount->options, "user_id=");
-  mount->uid = user != NULL ? (unsigned)strtoul(user + strlen("user_id="), NULL, 10) : 0;
+  mount->id = mnt_fs_get_id(entry);
+  mount->parent = mnt_fs_get_parent_id(entry);
+  mount->path = g_strdup(mnt_fs_get_target(entry));
+  mount->type = g_strdup(mnt_fs_get_fstype(entry));
+  mount->source = g_strdup(source != NULL ? source : "");
+  mount->options = g_strdup(options != NULL ? options : "");
+  mount->major = major(mnt_fs_get_devno(entry));
+  mount->minor = minor(mnt_fs_get_devno(entry));
+  char *user = NULL;
+  if (mnt_fs_get_option(entry, "user_id", &user, NULL) == 0 && user != NULL)
+    mount->uid = (unsigned)strtoul(user, NULL, 10);
   return mount;
 }
 
-static GPtrArray *all_mounts(void) {
+/* libmount is used only to parse the table. Its search functions (mnt_table_find_*) may
+ * canonicalize mount points, which would block on a FUSE mount whose daemon hangs. */
+GPtrArray *qfs_mounts_of_process(const char *pid) {
   GPtrArray *mounts = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_mount_free);
-  g_autofree char *text = NULL;
-  if (!g_file_get_contents("/proc/self/mountinfo", &text, NULL, NULL))
-    return mounts;
-  g_auto(GStrv) lines = g_strsplit(text, "\n", -1);
-  for (char **line = lines; *line != NULL; line++) {
-    QfsMount *mount = parse_line(*line);
-    if (mount != NULL)
-      g_ptr_array_add(mounts, mount);
-  }
+  g_autofree char *file = g_build_filename("/proc", pid, "mountinfo", NULL);
+  struct libmnt_table *table = mnt_new_table_from_file(file);
+  struct libmnt_iter *iter = mnt_new_iter(MNT_ITER_FORWARD);
+  struct libmnt_fs *entry;
+  while (table != NULL && iter != NULL && mnt_table_next_fs(table, iter, &entry) == 0)
+    g_ptr_array_add(mounts, mount_new(entry));
+  mnt_free_iter(iter);
+  mnt_unref_table(table);
   return mounts;
+}
+
+static GPtrArray *all_mounts(void) {
+  return qfs_mounts_of_process("self");
 }
 
 GPtrArray *qfs_mounts_list(void) {

@@ -25,6 +25,7 @@ typedef struct {
   char *type;
   char *source;
   char *options;      /* Superblock options of the file system. */
+  unsigned int major; /* Major device number, which is 0 for a FUSE mount. */
   unsigned int minor; /* Minor device number, which identifies the connection of a FUSE mount. */
   unsigned int uid;   /* For a FUSE mount, the user who mounted it. */
 } QfsMount;
@@ -32,6 +33,11 @@ typedef struct {
 void qfs_mount_free(QfsMount *mount); /* Frees a mount table entry. Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsMount, qfs_mount_free)
 
+/* Returns a new array of the mounts (QfsMount) of any type that a process sees, oldest first.
+ * `pid` is the name of the process's directory in /proc. The array is empty if the table cannot
+ * be read. Like all qfs_mounts_* functions, this never accesses a mounted file system, so it does
+ * not block on a daemon that hangs. */
+GPtrArray *qfs_mounts_of_process(const char *pid);
 /* Returns a new array of all quorumfs mounts (QfsMount), oldest first. Never returns NULL. */
 GPtrArray *qfs_mounts_list(void);
 
