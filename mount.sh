@@ -129,4 +129,4 @@ fi
 problem=$(check_fuse) || fail "$problem"
 packages_require build || exit 2
 build_program
-QUORUMFS_UNMOUNT="$(printf %q "$0") -u" exec "$program" mount --create --remove --reuse ${options[@]+"${options[@]}"} -- "$mountpoint"
+QUORUMFS_UNMOUNT="$(printf %q "$0") -u" exec "$program" mount --reuse ${options[@]+"${options[@]}"} -- "$mountpoint"

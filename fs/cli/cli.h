@@ -39,8 +39,12 @@ int cli_with(int argc, char **argv);
 int cli_copy(int argc, char **argv);
 int cli_undelete(int argc, char **argv);
 
-/* Mounts a store for the duration of one command. The effect is that of `quorumfs mount -q -c
- * --remove -o LIST PATH`, except that the daemon is a child process that exits when this process
+/* Like cli_mount, but refuses a missing mount point instead of creating it. mount(8) expects that
+ * of a helper, and a mistyped path in fstab would otherwise go unnoticed. */
+int cli_mount_for_mount8(int argc, char **argv);
+
+/* Mounts a store for the duration of one command. The effect is that of `quorumfs mount -q
+ * -o LIST PATH`, except that the daemon is a child process that exits when this process
  * does. If `existing` is set, a missing store is an error and is not created. Returns the exit
  * status of the mount. *out_daemon receives the daemon's PID, or 0 if no daemon was started. */
 int cli_mount_for_command(const char *list, gboolean existing, const char *path, pid_t *out_daemon);

@@ -111,7 +111,7 @@ static int run_for_mount8(int argc, char **argv) {
   g_ptr_array_add(arguments, argv[2]);
   int count = (int)arguments->len;
   g_ptr_array_add(arguments, NULL);
-  return cli_mount(count, (char **)arguments->pdata);
+  return cli_mount_for_mount8(count, (char **)arguments->pdata);
 }
 
 /* Opens /dev/null on any standard descriptor that the parent process left closed. Otherwise the

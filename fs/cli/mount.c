@@ -78,7 +78,8 @@ static const char description[] =
 
 typedef struct {
   char **lists; /* The arguments of all -o options. */
-  gboolean foreground, create, remove, reuse, quiet;
+  gboolean foreground, reuse, quiet;
+  gboolean create; /* Create a missing mount point, and remove it again at unmount. */
   gboolean existing;
   pid_t *out_child; /* Receives the daemon's PID for cli_mount_for_command; otherwise NULL. */
 } Flags;
@@ -422,7 +423,6 @@ static int mount_at(const Flags *flags, const char *path) {
     return usage_error(error);
   if (options->engine.store != NULL && !check_directories(point->path, &options->engine))
     return CLI_USAGE;
-  point->remove = flags->remove;
   if (point->mounted)
     return already_mounted(flags, options, point);
   if (options->engine.store != NULL && (!check_store(options->engine.store) || !check_new(options)))
@@ -444,25 +444,23 @@ int cli_mount_for_command(const char *list, gboolean existing, const char *path,
                           pid_t *out_daemon) {
   char *lists[] = {(char *)list, NULL};
   *out_daemon = 0;
-  return mount_at(&(Flags){.lists = lists,
-                           .create = TRUE,
-                           .remove = TRUE,
-                           .existing = existing,
-                           .out_child = out_daemon},
-                  path);
+  return mount_at(
+      &(Flags){.lists = lists, .create = TRUE, .existing = existing, .out_child = out_daemon},
+      path);
 }
 
-int cli_mount(int argc, char **argv) {
-  Flags flags = {0};
+static int parse_and_mount(int argc, char **argv, gboolean create) {
+  Flags flags = {.create = create};
+  gboolean ignored = FALSE;
   g_auto(GStrv) lists = NULL;
   const GOptionEntry entries[] = {
       {"options", 'o', 0, G_OPTION_ARG_FILENAME_ARRAY, &lists, "mount options, see below",
        "OPTIONS"},
       {"foreground", 'f', 0, G_OPTION_ARG_NONE, &flags.foreground,
        "stay in the foreground; messages go to standard error", NULL},
-      {"create", 'c', 0, G_OPTION_ARG_NONE, &flags.create, "make a missing mountpoint", NULL},
-      {"remove", 0, 0, G_OPTION_ARG_NONE, &flags.remove,
-       "remove at unmount the mountpoint that --create made", NULL},
+      /* These two flags select what is now the default. Existing scripts still pass them. */
+      {"create", 'c', G_OPTION_FLAG_HIDDEN, G_OPTION_ARG_NONE, &ignored, NULL, NULL},
+      {"remove", 0, G_OPTION_FLAG_HIDDEN, G_OPTION_ARG_NONE, &ignored, NULL, NULL},
       {"reuse", 0, 0, G_OPTION_ARG_NONE, &flags.reuse,
        "succeed when this store is already mounted there", NULL},
       {"quiet", 'q', 0, G_OPTION_ARG_NONE, &flags.quiet, "print nothing but errors", NULL},
@@ -470,9 +468,9 @@ int cli_mount(int argc, char **argv) {
   };
   static const CliUsage usage = {
       .arguments = "MOUNTPOINT",
-      .summary = "Mounts a store of replicated keys on MOUNTPOINT, in the background, and returns "
-                 "when it\n"
-                 "serves. A store that does not exist is made.",
+      .summary = "Mounts a store on MOUNTPOINT, starts its daemon in the background, and returns\n"
+                 "when the store is ready. The store is created if it does not exist. A missing\n"
+                 "MOUNTPOINT is created too, and removed again at unmount.",
       .description = description,
       .min = 1,
       .max = 1,
@@ -484,4 +482,12 @@ int cli_mount(int argc, char **argv) {
     return status;
   flags.lists = lists;
   return mount_at(&flags, arguments[0]);
+}
+
+int cli_mount(int argc, char **argv) {
+  return parse_and_mount(argc, argv, TRUE);
+}
+
+int cli_mount_for_mount8(int argc, char **argv) {
+  return parse_and_mount(argc, argv, FALSE);
 }

@@ -214,13 +214,15 @@ static gboolean check_empty(const char *path, GError **error) {
 }
 
 /* Checks that `path` can be created, which requires its nearest existing ancestor to be a
- * writable directory. */
+ * writable directory. A dangling symbolic link is refused, because mkdir(2) does not follow it. */
 static gboolean check_creatable(const char *path, GError **error) {
-  g_autofree char *above = g_path_get_dirname(path);
+  g_autofree char *above = g_strdup(path);
   struct stat st;
   while (stat(above, &st) != 0) {
     if (errno != ENOENT || strcmp(above, "/") == 0)
       return fail(error, path, g_strerror(errno));
+    if (lstat(above, &st) == 0)
+      return fail(error, path, "the path contains a dangling symbolic link; create its target");
     char *next = g_path_get_dirname(above);
     g_free(above);
     above = next;
@@ -254,7 +256,7 @@ static gboolean examine(QfsMountpoint *point, gboolean create, GError **error) {
   if (result == ENOENT) {
     point->missing = TRUE;
     return create ? check_creatable(point->path, error)
-                  : fail(error, point->path, "No such file or directory; 'mount -c' makes it");
+                  : fail(error, point->path, g_strerror(ENOENT));
   }
   if (result != 0)
     return fail(error, point->path, g_strerror(result));
@@ -285,9 +287,8 @@ static gboolean make_directory(QfsMountpoint *point, const char *path, GError **
   if (mkdir(path, 0777) != 0)
     return errno == EEXIST || fail(error, path, g_strerror(errno));
   g_ptr_array_add(point->made, g_strdup(path));
-  if (point->remove)
-    /* If setting the mark fails, only this process knows that the directory must be removed. */
-    lsetxattr(path, REMOVE_XATTR, "", 0, 0);
+  /* If setting the mark fails, only this process knows that the directory must be removed. */
+  lsetxattr(path, REMOVE_XATTR, "", 0, 0);
   return TRUE;
 }
 

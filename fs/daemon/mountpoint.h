@@ -62,8 +62,7 @@ gboolean qfs_mount_is_ours(const QfsMount *mount);
 
 typedef struct {
   char *path;       /* Absolute path, with symbolic links resolved. */
-  gboolean create;  /* Create the directory if it does not exist. */
-  gboolean remove;  /* At unmount, remove the directories that were created. */
+  gboolean create;  /* Create the directory if it does not exist, and remove it at unmount. */
   gboolean missing; /* The directory did not exist when it was examined. */
   /* Set if the directory holds the dead mount of a crashed daemon. qfs_mountpoint_prepare
    * removes that mount, or leaves it for qfs_mountpoint_replace_dead to replace. */
@@ -93,8 +92,7 @@ gboolean qfs_mountpoint_replace_dead(QfsMountpoint *point, const char *from, GEr
  * to the underlying directory. */
 void qfs_mountpoint_remove_created(QfsMountpoint *point);
 /* After an unmount, removes `path` and its ancestors if they are empty and marked for removal.
- * This cleans up after a daemon that created them with --remove but was killed before it could
- * remove them. */
+ * This cleans up after a daemon that created them but was killed before it could remove them. */
 void qfs_mountpoint_remove_marked(const char *path);
 
 /* Unmounts `path`, with umount2(2) for root and with fusermount3 for other users. If `lazy` is

@@ -4,7 +4,6 @@
 #include "fs/util/shell.h"
 #include "storage/files/plain_file.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -135,8 +134,5 @@ char *qfs_remount_command_with(const QfsMount *mount, const char *options) {
   g_autofree char *word = qfs_shell_word(options != NULL ? options : unknown),
                   *path = qfs_shell_word(mount->path);
   g_autofree char *program = qfs_shell_program();
-  /* The mount point may have been removed at unmount. */
-  const gboolean is_missing = access(mount->path, F_OK) != 0 && errno == ENOENT;
-  return g_strdup_printf("%s mount %s-o %s %s", program, is_missing ? "-c --remove " : "", word,
-                         path);
+  return g_strdup_printf("%s mount -o %s %s", program, word, path);
 }

@@ -436,8 +436,7 @@ static int run(Serve *serve, GError **error) {
     unmount_store(serve);
     /* Remove the mount point before closing the store. A new daemon that is waiting for the
      * store's lock then finds the mount point missing and creates it again. */
-    if (serve->point->remove)
-      qfs_mountpoint_remove_created(serve->point);
+    qfs_mountpoint_remove_created(serve->point);
     qfs_mountpoint_remove_marked(serve->point->path);
   } else {
     qfs_mountpoint_remove_created(serve->point);

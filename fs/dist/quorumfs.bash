@@ -27,7 +27,7 @@ _quorumfs_complete_mount_options() {
 
 _quorumfs_options() {
   case $1 in
-  mount) echo '-o --options= -f --foreground -c --create --remove --reuse -q --quiet' ;;
+  mount) echo '-o --options= -f --foreground --reuse -q --quiet' ;;
   umount) echo '-l --lazy' ;;
   put | delete) echo '-t --timestamp= -i --if-timestamp= -q --quiet -j --json' ;;
   copy) echo '-q --quiet -j --json' ;;

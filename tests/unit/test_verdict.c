@@ -346,7 +346,7 @@ static void test_lost_all(void) {
                  "if you still have their files: unmount, put them back in place, and mount|"
                  "else begin anew, and restore your backup: quorumfs umount '/mnt/my kv' && mv "
                  "'/srv/my kv' '/srv/my kv'.lost && "
-                 "quorumfs mount -c -o 'store=/srv/my kv' '/mnt/my kv'");
+                 "quorumfs mount -o 'store=/srv/my kv' '/mnt/my kv'");
   status = healthy();
   status->quorum = FALSE;
   for (guint i = 0; i < 5; i++)

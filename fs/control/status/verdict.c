@@ -422,7 +422,7 @@ static void add_backup_remedy(GPtrArray *out, const QfsEngineStatus *status, con
                   *word = qfs_shell_word(option);
   add_remedy(out,
              "else begin anew, and restore your backup: %s umount %s && mv %s %s.lost && %s mount "
-             "-c -o %s %s",
+             "-o %s %s",
              program, path, store, store, program, word, path);
 }
 
