@@ -12,26 +12,27 @@ program=$build/quorumfs
 
 usage() {
   cat <<'END'
-Usage: mount.sh [-o OPTIONS] MOUNTPOINT     mount a store, in the background
-       mount.sh -u MOUNTPOINT               unmount it; remove MOUNTPOINT if mount.sh made it
+Usage: mount.sh [-o OPTIONS] MOUNTPOINT     mount a store in the background
+       mount.sh -u MOUNTPOINT               unmount it
        mount.sh --help
 
-Installs the packages that are missing (as root or by sudo; else it says which), builds quorumfs in
-build/, makes MOUNTPOINT if there is none, mounts, and returns when the store serves. Keys are files:
+Installs missing packages, builds quorumfs in build/, mounts the store, and returns
+when it is ready. Without root or sudo, it lists the missing packages instead.
+A missing MOUNTPOINT is created, and removed again at unmount. Each key is a file:
   echo blue > MOUNTPOINT/colour; cat MOUNTPOINT/colour; rm MOUNTPOINT/colour
 
-Options for -o, separated by commas (all of them: build/quorumfs mount --help):
+Options for -o, separated by commas (for all options: build/quorumfs mount --help):
   store=DIR     the store's directory (default: $XDG_DATA_HOME/quorumfs/default,
                 or ~/.local/share/quorumfs/default)
-  nodes=N       nodes (default: 5; other ones than before: the data moves)
-  replicas=K    replicas of each key (default: (N+1)/2)
-  nodeI=DIR     directory of node I, such as one on another disk
-  sync          every write is on stable storage before it is acknowledged
-  ephemeral     a temporary store, deleted at unmount
+  nodes=N       number of nodes (default: 5); changing it rebalances the data
+  replicas=K    number of replicas of each key (default: (N+1)/2)
+  nodeI=DIR     directory of node I, for example on another disk
+  sync          put every write on stable storage before acknowledging it
+  ephemeral     use a temporary store that is deleted at unmount
   engine=etcd,endpoints=URL+URL+URL
-                a store in etcd, shared by many machines: fs/doc/etcd.md
+                keep the store in etcd, shared by several machines (fs/doc/etcd.md)
 
-Exit status: 0 mounted (or it was already), 1 failed, 2 wrong usage or packages are missing.
+Exit status: 0 mounted or already mounted, 1 failure, 2 usage error or missing packages.
 END
 }
 
@@ -47,7 +48,7 @@ quietly() {
   # Without pdeathsig the command would continue if this script were killed.
   if ! setpriv --pdeathsig TERM "$@" 2>&1 </dev/null | tee "$log" | show_progress; then
     cat "$log" >&2
-    printf 'mount.sh: building failed: %s\n' "$*" >&2
+    printf 'mount.sh: the build failed: %s\n' "$*" >&2
     exit 1
   fi
   rm -f "$log" # The trap does not run when the script ends with exec.
@@ -66,13 +67,13 @@ build_program() {
   if [ -x "$program" ] && [ ! -w "$build" ]; then
     return
   fi
-  mkdir -p "$build" || fail "$build cannot be made"
+  mkdir -p "$build" || fail "cannot create the build directory $build"
   [ -w "$build" ] || fail "cannot write to $build; set QUORUMFS_BUILD_DIR to a directory of your own"
   # The lock prevents concurrent runs of mount.sh from building at the same time.
   exec 9<"$build"
   flock 9
   if [ ! -e "$build/build.ninja" ]; then
-    echo "mount.sh: building quorumfs, which takes a minute the first time" >&2
+    echo "mount.sh: building quorumfs; the first build takes about a minute" >&2
     quietly meson setup --buildtype=release "$build" "$top"
   fi
   quietly ninja -C "$build" quorumfs
@@ -98,7 +99,7 @@ while [ $# -gt 0 ]; do
     exit 0
     ;;
   -o)
-    [ $# -ge 2 ] || fail "-o needs options; see mount.sh --help"
+    [ $# -ge 2 ] || fail "-o requires a list of options; see mount.sh --help"
     options+=(-o "$2")
     shift
     ;;
@@ -110,20 +111,20 @@ while [ $# -gt 0 ]; do
     ;;
   -*) fail "unknown option '$1'; see mount.sh --help" ;;
   *)
-    [ -z "$mountpoint" ] || fail "one mountpoint, not several; see mount.sh --help"
+    [ -z "$mountpoint" ] || fail "only one mount point may be given; see mount.sh --help"
     mountpoint=$1
     ;;
   esac
   shift
 done
 for argument in "$@"; do
-  [ -z "$mountpoint" ] || fail "one mountpoint, not several; see mount.sh --help"
+  [ -z "$mountpoint" ] || fail "only one mount point may be given; see mount.sh --help"
   mountpoint=$argument
 done
-[ -n "$mountpoint" ] || fail "a mountpoint is missing; see mount.sh --help"
+[ -n "$mountpoint" ] || fail "no mount point was given; see mount.sh --help"
 
 if [ "$mode" = unmount ]; then
-  [ "${#options[@]}" -eq 0 ] || fail "-u takes no options; see mount.sh --help"
+  [ "${#options[@]}" -eq 0 ] || fail "-u cannot be combined with -o; see mount.sh --help"
   unmount "$mountpoint"
 fi
 problem=$(check_fuse) || fail "$problem"

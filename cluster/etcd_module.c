@@ -30,7 +30,7 @@ QfsEngine *qfs_engine_open_etcd(const QfsEngineConfig *config, GError **error) {
   }
   if (!g_str_equal(module->build, qfs_etcd_build)) {
     g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED,
-                "%s is of another build than this program: install both again", path);
+                "%s is from a different build than the quorumfs program; reinstall quorumfs", path);
     return NULL;
   }
   return module->open(config, error);

@@ -245,7 +245,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   fs->cached_names = config->cached_names > 0 ? config->cached_names : QFS_CACHED_NAMES_DEFAULT;
   fs->wants_uring = config->uring && !fs->is_multihost;
   if (!config->uring && !fs->is_multihost)
-    fs->without_uring = "the mount has the option nouring";
+    fs->without_uring = "disabled by the mount option nouring";
   fs->uid = config->uid;
   fs->gid = config->gid;
   fs->ready = config->ready;
@@ -271,7 +271,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   }
   fs->se = session_new(config, fs);
   if (fs->se == NULL) {
-    g_set_error(error, QFS_FS_ERROR, QFS_FS_ERROR_OPTION, "a mount option was refused by libfuse");
+    g_set_error(error, QFS_FS_ERROR, QFS_FS_ERROR_OPTION, "libfuse rejected a mount option");
     qfs_fs_free(fs);
     return NULL;
   }
@@ -411,7 +411,8 @@ void qfs_fs_free(QfsFs *fs) {
     qfs_fs_store_dir_times(fs);
     qfs_atime_store_all(fs);
     if (!drain(fs, DRAIN_US)) {
-      g_warning("%d requests do not end: their disks do not answer",
+      g_warning("shutting down with %d unfinished requests, which are blocked on disks that are "
+                "not responding",
                 g_atomic_int_get(&fs->in_flight));
       return;
     }

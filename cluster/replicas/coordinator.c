@@ -309,15 +309,16 @@ void qfs_peer_check_replica(QfsCoordinator *c, QfsPeer *peer) {
     want_quarantine(peer, rebuild_reason);
   if (c->view.epoch != 0)
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "node %u: its replica can't be used, %s: it is rebuilt from its peers", peer->index,
-            rebuild_reason);
+            "node %u: its replica is unusable because %s; rebuilding it from the other nodes",
+            peer->index, rebuild_reason);
 }
 
 static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   if (reply == NULL)
     return;
   if (reply->status != QFS_OK || reply->meta == NULL) {
-    qfs_peer_fail(c, peer, reply->reason ? reply->reason : "did not open", FALSE);
+    qfs_peer_fail(c, peer, reply->reason ? reply->reason : "its replica could not be opened",
+                  FALSE);
     return;
   }
   gint64 took_us = peer->hello_sent_us != 0 ? c->env->now_us(c->env) - peer->hello_sent_us : 0;
@@ -338,7 +339,7 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   peer->stats = reply->stats;
   if (peer->meta.has_view && c->config.store[0] != '\0' &&
       strcmp(peer->meta.view.store, c->config.store) != 0) {
-    qfs_peer_fail(c, peer, "belongs to another store", FALSE);
+    qfs_peer_fail(c, peer, "its replica belongs to another store", FALSE);
     return;
   }
   c->epoch_seen = MAX(c->epoch_seen, peer->meta.promised_epoch);
@@ -451,7 +452,7 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
     if (reply->bad != NULL)
       qfs_repair_bad_row(c, peer, reply->bad, TRUE, reply->reason);
     else
-      qfs_peer_fail(c, peer, reply->reason ? reply->reason : "storage failed", reply->corrupt);
+      qfs_peer_fail(c, peer, reply->reason ? reply->reason : "storage failure", reply->corrupt);
     return FALSE;
   }
 }
@@ -473,7 +474,7 @@ void qfs_peers_fail_full(QfsCoordinator *c) {
     return;
   for (QfsNodeSet rest = full; rest != 0; rest &= rest - 1)
     qfs_peer_fail(c, &c->peer[__builtin_ctzll(rest) + 1],
-                  "disk full: it can't even write down what it has", FALSE);
+                  "disk full: the node cannot even record which writes it has stored", FALSE);
 }
 
 /* ---- Queries ---- */

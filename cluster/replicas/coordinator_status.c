@@ -7,7 +7,7 @@
 /* ---- Status of the nodes ---- */
 
 static const char *silence_reason(const QfsPeer *peer) {
-  return peer->is_slow ? "waits for its disk" : "does not answer";
+  return peer->is_slow ? "waiting for its disk" : "not responding";
 }
 
 static QfsNodeState closed_state(const QfsPeer *peer) {

@@ -111,7 +111,7 @@ static gboolean check_path(const char *what, const char *dir, char **out_nearest
   }
   if (!S_ISDIR(st.st_mode)) {
     if (strcmp(nearest, dir) == 0)
-      cli_error("%s %s: is not a directory", what, dir);
+      cli_error("%s %s: not a directory", what, dir);
     else
       cli_error("%s %s: %s is not a directory", what, dir, nearest);
     return FALSE;
@@ -137,7 +137,7 @@ static gboolean check_store(const char *store) {
   g_autofree char *trial = g_build_filename(nearest, ".quorumfs-XXXXXX", NULL);
   if (g_mkdtemp(trial) != NULL && rmdir(trial) == 0)
     return TRUE;
-  cli_error("store %s: cannot be made in %s: %s", store, nearest, g_strerror(errno));
+  cli_error("store %s: cannot create a directory in %s: %s", store, nearest, g_strerror(errno));
   return FALSE;
 }
 
@@ -177,12 +177,13 @@ static gboolean check_new(QfsOptions *options) {
   }
   options->is_new = !is_there;
   if (options->is_new && options->is_for_one_command && options->engine.existing) {
-    cli_error("store %s: there is none", store);
+    cli_error("store %s does not exist", store);
     return FALSE;
   }
   if (options->is_new && options->engine.existing) {
-    cli_error("store %s: there is none, and the option 'existing' makes none; is its disk mounted? "
-              "If only this directory is lost, name a node: -o node1=DIR",
+    cli_error("store %s does not exist, and the option 'existing' forbids creating it; check that "
+              "its disk is mounted, or, if only this directory was lost, give a surviving node "
+              "with -o node1=DIR",
               store);
     return FALSE;
   }
@@ -190,8 +191,8 @@ static gboolean check_new(QfsOptions *options) {
   for (const char *name; dir != NULL && (name = g_dir_read_name(dir)) != NULL;) {
     if (may_be_there(options, name))
       continue;
-    cli_error("store %s: there is no store, but other files, such as '%s'; name the store's "
-              "directory, or a new one",
+    cli_error("store %s: the directory contains other files, such as '%s', but no store; choose an "
+              "existing store or an empty directory",
               store, name);
     return FALSE;
   }
@@ -218,7 +219,8 @@ static gboolean check_directories(const char *mountpoint, const QfsEngineConfig 
       return FALSE;
     g_autofree char *real = qfs_mountpoint_resolve(dir);
     if (inside(real, mountpoint) || inside(mountpoint, real)) {
-      cli_error("mountpoint %s and the store's directory %s lie in one another", mountpoint, dir);
+      cli_error("mount point %s and data directory %s overlap; neither may be inside the other",
+                mountpoint, dir);
       return FALSE;
     }
   }
@@ -230,7 +232,7 @@ static gboolean check_directories(const char *mountpoint, const QfsEngineConfig 
 static gboolean open_log(const char *path, const char *mountpoint) {
   g_autofree char *real = path != NULL ? qfs_mountpoint_resolve(path) : NULL;
   if (real != NULL && inside(real, mountpoint)) {
-    cli_error("log %s: lies in the mountpoint %s", path, mountpoint);
+    cli_error("log file %s must not be inside the mount point %s", path, mountpoint);
     return FALSE;
   }
   g_autoptr(GError) error = NULL;
@@ -244,19 +246,20 @@ static gboolean open_log(const char *path, const char *mountpoint) {
  * reported before a store is created. */
 static gboolean check_fuse(const QfsOptions *options, const char *mountpoint) {
   if (access("/dev/fuse", F_OK) != 0) {
-    cli_error("/dev/fuse is missing: load the module with 'modprobe fuse' (in a container: give it "
-              "the device)");
+    cli_error("/dev/fuse is missing; load the kernel module with 'modprobe fuse', or, in a "
+              "container, pass the device through");
     return FALSE;
   }
   if (access("/dev/fuse", R_OK | W_OK) != 0) {
-    cli_error("/dev/fuse: %s; root allows it by 'chmod 666 /dev/fuse'", g_strerror(errno));
+    cli_error("cannot use /dev/fuse: %s; root can grant access with 'chmod 666 /dev/fuse'",
+              g_strerror(errno));
     return FALSE;
   }
   for (guint i = 0; i < options->fuse->len; i++) {
     const char *option = g_ptr_array_index(options->fuse, i);
     if (g_regex_match_simple("^(fs|def|root)?context=", option, 0, 0) &&
         access("/sys/fs/selinux/enforce", F_OK) != 0) {
-      cli_error("option %s: SELinux is not in use here", option);
+      cli_error("option %s requires SELinux, which is not enabled on this system", option);
       return FALSE;
     }
   }
@@ -264,19 +267,19 @@ static gboolean check_fuse(const QfsOptions *options, const char *mountpoint) {
     return TRUE;
   g_autofree char *fusermount = g_find_program_in_path("fusermount3");
   if (fusermount == NULL) {
-    cli_error("fusermount3 is missing, without it only root can mount: install the package fuse3");
+    cli_error("fusermount3 is missing, so only root can mount; install the package fuse3");
     return FALSE;
   }
   if (access(mountpoint, F_OK) == 0 && access(mountpoint, W_OK) != 0) {
-    cli_error("mountpoint %s: %s; a user must be able to write there", mountpoint,
-              g_strerror(errno));
+    cli_error("mount point %s: %s; you need write permission on the directory to mount on it",
+              mountpoint, g_strerror(errno));
     return FALSE;
   }
   g_autofree char *conf = NULL;
   if (options->allow_other && g_file_get_contents("/etc/fuse.conf", &conf, NULL, NULL) &&
       !g_regex_match_simple("^\\s*user_allow_other\\s*$", conf, G_REGEX_MULTILINE, 0)) {
-    cli_error("option allow_other: root allows it to users by a line 'user_allow_other' in "
-              "/etc/fuse.conf");
+    cli_error("allow_other and allow_root are restricted to root; to permit them, add the line "
+              "'user_allow_other' to /etc/fuse.conf");
     return FALSE;
   }
   return TRUE;
@@ -323,9 +326,9 @@ static void note_other_size(QfsOptions *options) {
   guint nodes, replicas;
   if (!options->is_new && wants_other_size(engine) &&
       qfs_store_probe(engine->store, engine->node_dirs, &nodes, &replicas))
-    options->note =
-        g_strdup_printf("moving its data from %u nodes, %u replicas to %u nodes, %u replicas\n",
-                        nodes, replicas, engine->nodes, engine->replicas);
+    options->note = g_strdup_printf("resizing the store from %u nodes, %u replicas to %u nodes, %u "
+                                    "replicas in the background\n",
+                                    nodes, replicas, engine->nodes, engine->replicas);
 }
 
 /* Returns TRUE if the options refer to `store`, which is a store name as status.json reports it. */
@@ -354,12 +357,12 @@ static int already_mounted(const Flags *flags, const QfsOptions *options,
     if (!flags->quiet && !cli_print(line))
       return CLI_FAILED;
     if (!flags->quiet && wants_change(flags, options, point->path))
-      cli_error(
-          "already mounted, so these options are not used: unmount first, then mount with them");
+      cli_error("the store is already mounted, so the new options were ignored; unmount it first "
+                "to apply them");
     cli_warn_outdated_daemon(point->path);
     return CLI_OK;
   }
-  cli_error("mountpoint %s: already mounted (store %s)", point->path, known ? store : "unknown");
+  cli_error("mount point %s: already mounted (store %s)", point->path, known ? store : "unknown");
   return CLI_USAGE;
 }
 
@@ -386,7 +389,8 @@ static gboolean adopt_dead_mount(QfsOptions *options, const char *path, gboolean
   }
   g_autofree char *command = qfs_remount_command(mount);
   g_set_error(error, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_UNUSABLE,
-              "mountpoint %s: the daemon of the mount there is gone; name the store, as in '%s'",
+              "mount point %s has a dead mount whose store cannot be selected automatically; "
+              "specify the store, as in '%s'",
               real, command);
   return FALSE;
 }
@@ -454,16 +458,16 @@ static int parse_and_mount(int argc, char **argv, gboolean create) {
   gboolean ignored = FALSE;
   g_auto(GStrv) lists = NULL;
   const GOptionEntry entries[] = {
-      {"options", 'o', 0, G_OPTION_ARG_FILENAME_ARRAY, &lists, "mount options, see below",
+      {"options", 'o', 0, G_OPTION_ARG_FILENAME_ARRAY, &lists, "set mount options (listed below)",
        "OPTIONS"},
       {"foreground", 'f', 0, G_OPTION_ARG_NONE, &flags.foreground,
-       "stay in the foreground; messages go to standard error", NULL},
+       "stay in the foreground and log to standard error", NULL},
       /* These two flags select what is now the default. Existing scripts still pass them. */
       {"create", 'c', G_OPTION_FLAG_HIDDEN, G_OPTION_ARG_NONE, &ignored, NULL, NULL},
       {"remove", 0, G_OPTION_FLAG_HIDDEN, G_OPTION_ARG_NONE, &ignored, NULL, NULL},
       {"reuse", 0, 0, G_OPTION_ARG_NONE, &flags.reuse,
-       "succeed when this store is already mounted there", NULL},
-      {"quiet", 'q', 0, G_OPTION_ARG_NONE, &flags.quiet, "print nothing but errors", NULL},
+       "succeed if this store is already mounted there", NULL},
+      {"quiet", 'q', 0, G_OPTION_ARG_NONE, &flags.quiet, "print only errors", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
@@ -474,7 +478,7 @@ static int parse_and_mount(int argc, char **argv, gboolean create) {
       .description = description,
       .min = 1,
       .max = 1,
-      .too_many = ": a store is named with '-o store=DIR'",
+      .too_many = "; to select a store, use '-o store=DIR'",
   };
   int status = CLI_USAGE;
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);

@@ -40,9 +40,10 @@ static int wait_for_report(pid_t child, int fd) {
   while (waitpid(child, &wait_status, 0) < 0 && errno == EINTR)
     ;
   if (WIFSIGNALED(wait_status))
-    cli_error("the daemon was killed by signal %d before it served", WTERMSIG(wait_status));
+    cli_error("the daemon was killed by signal %d before the mount was ready",
+              WTERMSIG(wait_status));
   else
-    cli_error("the daemon ended before it served");
+    cli_error("the daemon exited before the mount was ready");
   return CLI_FAILED;
 }
 
@@ -54,14 +55,14 @@ gboolean qfs_daemon_start(QfsDaemon *daemon, gboolean foreground, int *out_statu
     return TRUE;
   int fds[2];
   if (pipe2(fds, O_CLOEXEC) != 0) {
-    cli_error("pipe: %s", g_strerror(errno));
+    cli_error("cannot start the daemon: pipe: %s", g_strerror(errno));
     *out_status = CLI_FAILED;
     return FALSE;
   }
   fflush(NULL);
   pid_t child = fork();
   if (child < 0) {
-    cli_error("fork: %s", g_strerror(errno));
+    cli_error("cannot start the daemon: fork: %s", g_strerror(errno));
     *out_status = CLI_FAILED;
     return FALSE;
   }
@@ -113,7 +114,7 @@ static void notify_systemd(const QfsDaemon *daemon, const char *state) {
   const int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
   if (fd < 0 ||
       sendto(fd, state, strlen(state), MSG_NOSIGNAL, (struct sockaddr *)&address, size) < 0)
-    g_warning("systemd cannot be told %s: %s", state, g_strerror(errno));
+    g_warning("cannot send the notification %s to systemd: %s", state, g_strerror(errno));
   if (fd >= 0)
     close(fd);
 }

@@ -100,7 +100,8 @@ char *qfs_temporary_make(GError **error) {
     if (lock(path, TRUE) >= 0)
       return g_steal_pointer(&path);
     if (rmdir(path) == 0) {
-      g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "%s: cannot be locked", path);
+      g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED,
+                  "cannot lock the temporary directory %s", path);
       return NULL;
     }
   }

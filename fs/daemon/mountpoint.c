@@ -193,8 +193,8 @@ void qfs_mountpoint_free(QfsMountpoint *point) {
 }
 
 static gboolean fail(GError **error, const char *path, const char *reason) {
-  g_set_error(error, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_UNUSABLE, "mountpoint %s: %s", path,
-              reason);
+  g_set_error(error, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_UNUSABLE, "mount point %s: %s",
+              path, reason);
   return FALSE;
 }
 
@@ -206,11 +206,10 @@ static gboolean check_empty(const char *path, GError **error) {
   for (struct dirent *entry; empty && (entry = readdir(dir)) != NULL;)
     empty = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0;
   closedir(dir);
-  return empty || fail(error, path,
-                       "is not empty, and a mount would hide what is in it: move that away, or "
-                       "name another directory "
-                       "(files written there while nothing was mounted: move them away, mount, "
-                       "copy them in)");
+  return empty ||
+         fail(error, path,
+              "the directory is not empty, and mounting would hide its files; choose another "
+              "directory, or move the files away, mount, and copy them into the store");
 }
 
 /* Checks that `path` can be created, which requires its nearest existing ancestor to be a
@@ -246,7 +245,8 @@ static gboolean examine(QfsMountpoint *point, gboolean create, GError **error) {
   if (qfs_mountpoint_is_dead(point->path)) {
     point->stale = TRUE;
     return qfs_mount_is_ours(mount) ||
-           fail(error, point->path, "holds a broken mount of another file system");
+           fail(error, point->path,
+                "a broken mount of another filesystem is in the way; unmount it first");
   }
   int result = stat(point->path, &st) == 0 ? 0 : errno;
   if (result == 0 && qfs_mount_is_ours(mount)) {
@@ -261,7 +261,7 @@ static gboolean examine(QfsMountpoint *point, gboolean create, GError **error) {
   if (result != 0)
     return fail(error, point->path, g_strerror(result));
   if (!S_ISDIR(st.st_mode))
-    return fail(error, point->path, "is not a directory");
+    return fail(error, point->path, "not a directory");
   return check_empty(point->path, error);
 }
 
@@ -360,7 +360,7 @@ static gboolean unmount_by_fusermount(const char *path, gboolean lazy, GError **
   if (!g_spawn_sync("/", (char **)argv, NULL, G_SPAWN_SEARCH_PATH | G_SPAWN_STDOUT_TO_DEV_NULL,
                     NULL, NULL, NULL, &output, &status, &spawn_error)) {
     g_set_error(error, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_SYSTEM,
-                "%s: cannot be unmounted without fusermount3 (package fuse3): %s", path,
+                "cannot unmount %s without fusermount3 (install the package fuse3): %s", path,
                 spawn_error->message);
     return FALSE;
   }
@@ -370,7 +370,8 @@ static gboolean unmount_by_fusermount(const char *path, gboolean lazy, GError **
   gboolean busy = strcasestr(output, "busy") != NULL || *output == '\0';
   g_set_error(error, QFS_MOUNTPOINT_ERROR,
               busy ? QFS_MOUNTPOINT_ERROR_BUSY : QFS_MOUNTPOINT_ERROR_SYSTEM, "%s: %s", path,
-              *output != '\0' ? output : "cannot be unmounted: busy, or not yours");
+              *output != '\0' ? output
+                              : "cannot unmount: the mount is busy or belongs to another user");
   return FALSE;
 }
 

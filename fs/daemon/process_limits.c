@@ -67,7 +67,7 @@ gboolean qfs_limits_prepare(guint nodes, GError **error) {
       continue;
     g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_MFILE,
                 "the limit of %" G_GUINT64_FORMAT " %s is too low: %u nodes need %" G_GUINT64_FORMAT
-                "; raise it (ulimit -H %s)",
+                "; raise the hard limit (ulimit -H %s)",
                 (guint64)granted / limits[i].unit, limits[i].what, nodes,
                 limits[i].needed / limits[i].unit, limits[i].option);
     return FALSE;
@@ -76,9 +76,8 @@ gboolean qfs_limits_prepare(guint nodes, GError **error) {
   const int code = try_threads(threads);
   if (code != 0)
     g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_AGAIN,
-                "%u nodes need %u threads, which cannot be started: %s; raise the limit of "
-                "processes, of the user (ulimit -H -u) or "
-                "of the container",
+                "%u nodes need %u threads, which cannot be started: %s; raise the process limit of "
+                "the user (ulimit -H -u) or of the container",
                 nodes, threads, g_strerror(code));
   return code == 0;
 }

@@ -86,7 +86,7 @@ static gpointer handle_signals(gpointer data) {
   int number = 0;
   while (sigwait(&set, &number) != 0)
     ;
-  g_message("ending on signal %d", number);
+  g_message("received signal %d; shutting down", number);
   g_rw_lock_writer_lock(&serve->lock);
   serve->ending = TRUE;
   if (serve->fs != NULL)
@@ -95,7 +95,8 @@ static gpointer handle_signals(gpointer data) {
   const struct timespec timeout = {.tv_sec = SHUTDOWN_TIMEOUT_S};
   while (sigtimedwait(&set, NULL, &timeout) < 0 && errno == EINTR)
     ;
-  g_warning("the end takes too long: detaching %s", serve->point->path);
+  g_warning("shutdown timed out or was forced by a second signal; detaching the mount %s",
+            serve->point->path);
   const int root = qfs_own_mount_open(&serve->own, serve->point->path);
   if (root >= 0)
     qfs_own_mount_detach(root, serve->point->path, NULL);
@@ -153,10 +154,10 @@ static void report_ready(gpointer user_data) {
   g_autofree char *text =
       serve->quiet ? g_strdup("") : g_strconcat(described, store, options->note, NULL);
   if (!qfs_daemon_ready(serve->daemon, text)) {
-    g_warning("nobody waits for the mount any more: unmounting");
+    g_warning("the mount command exited before the store was ready; unmounting");
     kill(getpid(), SIGTERM);
   } else {
-    g_message("serving %s from %s", serve->point->path, name);
+    g_message("mounted %s (store %s)", serve->point->path, name);
   }
 }
 
@@ -315,16 +316,19 @@ static void explain_lock(const char *store, GError *error) {
   g_autofree char *users = path == NULL ? qfs_mount_users_of(holder) : NULL;
   if (path != NULL)
     error->message = g_strdup_printf(
-        "%s, on %s; a second store has a directory of its own: -o store=DIR", output, path);
+        "%s, mounted on %s; to mount a second store, give it its own directory with -o store=DIR",
+        output, path);
   else if (cli_process_is_stopped(holder))
-    error->message =
-        g_strdup_printf("%s, which is stopped; 'kill -CONT %d' lets it go on, 'kill -9 %d' ends it",
-                        output, holder, holder);
+    error->message = g_strdup_printf(
+        "%s, which is stopped; resume it with 'kill -CONT %d' or terminate it with 'kill -9 %d'",
+        output, holder, holder);
   else if (users != NULL)
-    error->message = g_strdup_printf("%s, which was detached while in use by %s", output, users);
+    error->message =
+        g_strdup_printf("%s, which was unmounted lazily but is still in use by %s", output, users);
   /* The store is mounted in another mount namespace. */
   else if (holder > 0 && !qfs_process_is_exiting(holder))
-    error->message = g_strdup_printf("%s; 'kill %d' unmounts it and ends it", output, holder);
+    error->message =
+        g_strdup_printf("%s; run 'kill %d' to unmount it and stop its daemon", output, holder);
   else
     error->message = g_steal_pointer(&output);
 }
@@ -427,7 +431,8 @@ static int run(Serve *serve, GError **error) {
   if (serve_metrics(serve, error) && mount_store(serve, error)) {
     if (!qfs_watchdog_watch(&serve->watchdog, serve->own.minor,
                             qfs_metrics_http_socket(serve->metrics)))
-      g_info("no watcher: %s cannot be freed at once if this process is killed",
+      g_info("the watchdog process is not running; if the daemon is killed, %s may not be released "
+             "immediately",
              serve->point->path);
     result = qfs_fs_run(serve->fs) == 0 ? CLI_OK : CLI_FAILED;
     qfs_daemon_ending(serve->daemon);
@@ -477,7 +482,7 @@ int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboo
     g_error_free(error);
   } else if (daemon->pipe_fd >= 0) {
     status = CLI_FAILED;
-    qfs_daemon_failed(daemon, status, "unmounted before it served");
+    qfs_daemon_failed(daemon, status, "the store was unmounted before it was ready");
   } else {
     g_message("unmounted %s", point->path);
   }

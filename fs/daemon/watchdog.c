@@ -143,7 +143,7 @@ static void abort_connection(guint minor) {
   if (fd < 0)
     return;
   if (write(fd, "1", 1) != 1)
-    g_debug("connection %u: %s", minor, g_strerror(errno));
+    g_debug("cannot abort FUSE connection %u: %s", minor, g_strerror(errno));
   close(fd);
 }
 

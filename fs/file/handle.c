@@ -74,7 +74,7 @@ static void start_publication_unlock(QfsFs *fs, QfsInode *inode, QfsHandle *clos
 
 static void orphan_removed(QfsRequest *request, gpointer user_data) {
   QfsFs *fs = user_data;
-  qfs_fs_log_failure(fs, "remove of unlinked file", request->key, request->status);
+  qfs_fs_log_failure(fs, "cleanup of an unlinked file", request->key, request->status);
   qfs_fs_request_end(fs, request);
 }
 
@@ -291,7 +291,7 @@ static void publication_done(QfsRequest *request, gpointer user_data) {
   const gboolean is_unreported = !newer && pub->call == NULL;
   publication_end_unlock(pub);
   if (is_unreported)
-    qfs_fs_log_failure(fs, "publication of an emptied file", request->key, status);
+    qfs_fs_log_failure(fs, "deferred creation or truncation", request->key, status);
   qfs_fs_request_end(fs, request);
 }
 
@@ -443,7 +443,7 @@ gboolean qfs_call_publish_first_unlock(QfsCall *call, QfsInode *inode, QfsPublis
     return FALSE;
   if (call->failure != QFS_OK) {
     g_mutex_unlock(&call->fs->lock);
-    qfs_call_reply_status(call, "publication before the change", call->failure);
+    qfs_call_reply_status(call, "deferred creation or truncation", call->failure);
     return TRUE;
   }
   if (inode->blocked > 0) {

@@ -475,7 +475,9 @@ static void nudge(gpointer data) {
   if (!g_spawn_async("/", argv, &no_variables,
                      G_SPAWN_STDOUT_TO_DEV_NULL | G_SPAWN_STDERR_TO_DEV_NULL, NULL, NULL, NULL,
                      &error))
-    g_warning("a request may wait until the next one comes: %s", error->message);
+    g_warning("cannot run stat(1) to wake up the FUSE connection, so a request may be delayed "
+              "until the next one arrives: %s",
+              error->message);
 }
 
 /* Handles the io_uring side of requests that always arrive through /dev/fuse. INIT selects the

@@ -48,8 +48,10 @@ void qfs_transport_open(QfsFs *fs) {
   const int result = fuse_session_custom_io(fs->se, &io, fuse_session_fd(fs->se));
   if (result == 0)
     return;
-  g_warning("files that are being replaced can't be mapped MAP_SHARED: %s", g_strerror(-result));
-  fs->without_uring = "libfuse can't hand its answers over";
+  g_warning("cannot install custom I/O handlers in libfuse, so mmap with MAP_SHARED will fail on "
+            "files that are being replaced: %s",
+            g_strerror(-result));
+  fs->without_uring = "libfuse does not support the custom I/O handlers that io_uring needs";
 }
 
 void qfs_transport_choose(QfsFs *fs, gconstpointer request, const QfsUringHooks *hooks) {
@@ -57,7 +59,7 @@ void qfs_transport_choose(QfsFs *fs, gconstpointer request, const QfsUringHooks 
   if (!fs->wants_uring || fs->without_uring != NULL)
     return;
   if ((init->flags & FUSE_INIT_EXT) == 0 || (init->flags2 & OVER_IO_URING) == 0)
-    fs->without_uring = "the kernel offers no io_uring";
+    fs->without_uring = "the kernel does not offer FUSE over io_uring";
   else
     g_atomic_pointer_set(&fs->uring, qfs_uring_new(fuse_session_fd(fs->se), QFS_MAX_WRITE, hooks,
                                                    &fs->without_uring));
@@ -66,6 +68,6 @@ void qfs_transport_choose(QfsFs *fs, gconstpointer request, const QfsUringHooks 
 guint qfs_transport_queues(gpointer data, const char **out_why) {
   QfsFs *fs = data;
   QfsUring *uring = qfs_transport_uring(fs);
-  *out_why = uring != NULL ? "the kernel has refused io_uring" : fs->without_uring;
+  *out_why = uring != NULL ? "the kernel rejected the io_uring queues" : fs->without_uring;
   return uring != NULL ? qfs_uring_queues(uring) : 0;
 }

@@ -718,8 +718,8 @@ QfsUring *qfs_uring_new(int device, gsize payload_max, const QfsUringHooks *hook
   }
   if (uring->n_queues > 0 && are_all_ready(uring))
     return uring;
-  *out_why = uring->n_queues > 0 ? "this process may not use io_uring"
-                                 : "io_uring needs a thread on each processor";
+  *out_why = uring->n_queues > 0 ? "this process is not permitted to use io_uring"
+                                 : "cannot determine the number of CPUs, which io_uring requires";
   qfs_uring_hang_up(uring);
   qfs_uring_free(uring);
   return NULL;

@@ -203,7 +203,7 @@ void history_reply_failure(QfsCall *call, const QfsRequest *request) {
     qfs_fs_log_failure(call->fs, request->flags == QFS_SNAPSHOTS_LIST ? "listing" : "change",
                        QFS_CONTROL_NAME "/" QFS_SNAPSHOTS_NAME, request->status);
   else
-    qfs_fs_log_failure(call->fs, "read of the past",
+    qfs_fs_log_failure(call->fs, "snapshot read",
                        request->key != NULL ? request->key : request->record->key, request->status);
   qfs_call_reply_errno(call, qfs_status_to_errno(request->status));
 }

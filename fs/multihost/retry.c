@@ -266,7 +266,7 @@ void qfs_retry_submit(QfsFs *fs, QfsInode *inode, QfsRequest *request) {
 }
 
 static void keeping_done(QfsRequest *request, gpointer fs) {
-  qfs_fs_log_failure(fs, "keeping of a removed file", request->key, request->status);
+  qfs_fs_log_failure(fs, "preservation of an unlinked open file", request->key, request->status);
   qfs_request_free(request);
 }
 

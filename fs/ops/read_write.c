@@ -366,7 +366,7 @@ static void run_multihost_read(QfsCall *call) {
   qfs_fs_drop_pins(fs, pins);
   call->run = run_read;
   if (is_lost)
-    qfs_call_reply_status(call, "read under a lost lock", QFS_IO);
+    qfs_call_reply_status(call, "read after the loss of a file lock", QFS_IO);
   else
     run_read(call);
 }

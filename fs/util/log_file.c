@@ -38,8 +38,9 @@ QfsLogFile *qfs_log_file_open(const char *path, GError **error) {
     close(fd);
   }
   if (failure != 0) {
-    g_set_error(error, G_FILE_ERROR, g_file_error_from_errno(failure), "log %s: %s", path,
-                failure == EINVAL ? "is no regular file" : g_strerror(failure));
+    g_set_error(error, G_FILE_ERROR, g_file_error_from_errno(failure),
+                "cannot open log file %s: %s", path,
+                failure == EINVAL ? "not a regular file" : g_strerror(failure));
     return NULL;
   }
   QfsLogFile *file = g_new0(QfsLogFile, 1);
@@ -85,7 +86,7 @@ static gboolean write_all(int fd, const char *text, gsize len) {
 /* Inserts a note that `missed` lines were dropped into the queue at the given byte position (-1
  * for the end). The caller holds the lock. */
 static void note_gap(QfsLogFile *file, gssize place, guint missed) {
-  g_autofree char *gap = g_strdup_printf("(%u messages are missing here)\n", missed);
+  g_autofree char *gap = g_strdup_printf("(%u log messages were dropped here)\n", missed);
   g_string_insert(file->waiting, place, gap);
   file->noted += missed;
 }

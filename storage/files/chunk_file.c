@@ -36,7 +36,7 @@
 #define REUSE_US G_USEC_PER_SEC
 #define REUSE_PART 64
 
-#define FILE_TRUNCATED "the file with the bytes of its chunks was cut"
+#define FILE_TRUNCATED "the chunk data file was truncated"
 
 #define SLOT_BYTES 4096
 #define SLOTS (QFS_CHUNK_SIZE / SLOT_BYTES)
@@ -235,11 +235,11 @@ gboolean qfs_blocks_open(QfsBlocks *blocks, guint64 named, const char **out_dama
     return FALSE;
   const guint64 n = ((guint64)size + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE;
   if (is_beyond_disk(blocks, (guint64)size)) {
-    *out_damage = "the file with the bytes of its chunks is longer than any can be";
+    *out_damage = "the chunk data file is larger than the maximum possible size";
     return TRUE;
   }
   *out_damage = n >= named ? NULL
-                : n == 0   ? "the file with the bytes of its chunks is gone"
+                : n == 0   ? "the chunk data file is empty or has disappeared"
                            : FILE_TRUNCATED;
   blocks->length = size;
   g_array_set_size(blocks->owners, (guint)n);
@@ -252,7 +252,7 @@ const char *qfs_blocks_check_file(QfsBlocks *blocks) {
   if (blocks->fd < 0 || fstat(blocks->fd, &st) != 0)
     return NULL;
   if (st.st_nlink == 0)
-    return "the file with the bytes of its chunks was deleted, or another one is in its place";
+    return "the chunk data file was deleted or replaced";
   return st.st_size < blocks->length ? FILE_TRUNCATED : NULL;
 }
 

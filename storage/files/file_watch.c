@@ -116,11 +116,11 @@ static const char *compare(QfsFileWatch *watch, guint turn, const Stamp *found) 
   const Stamp known = watch->stamp;
   pthread_mutex_unlock(&watch->lock);
   if (found->device != known.device || found->inode != known.inode)
-    return "another file is in its place";
+    return "the database file was replaced by another file";
   const gboolean moving = turn % 2 != 0 || turn != __atomic_load_n(&watch->turn, __ATOMIC_SEQ_CST);
   if (!moving && (found->size != known.size || found->changed_s != known.changed_s ||
                   found->changed_ns != known.changed_ns))
-    return "somebody else wrote to the file";
+    return "another program modified the database file";
   return NULL;
 }
 
@@ -152,7 +152,8 @@ const char *qfs_file_watch_check(QfsFileWatch *watch) {
   __atomic_store_n(&watch->path_us, coarse_us(), __ATOMIC_RELAXED);
   const guint turn = __atomic_load_n(&watch->turn, __ATOMIC_SEQ_CST);
   Stamp now;
-  return take_stamp(watch->path, &now) ? compare(watch, turn, &now) : "the file was deleted";
+  return take_stamp(watch->path, &now) ? compare(watch, turn, &now)
+                                       : "the database file was deleted";
 }
 
 gboolean qfs_file_is_at(const QfsFileId *file, const char *path) {

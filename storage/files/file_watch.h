@@ -36,7 +36,7 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsFileWatch, qfs_file_watch_unref)
 void qfs_file_watch_begin(QfsFileWatch *watch);
 void qfs_file_watch_end(QfsFileWatch *watch);
 
-#define QFS_FILE_WATCH_INDEX_TRUNCATED "somebody cut the index of its log"
+#define QFS_FILE_WATCH_INDEX_TRUNCATED "another program truncated the index of the write-ahead log"
 /* Returns TRUE if the WAL index is smaller than it was at an earlier check. */
 gboolean qfs_file_watch_is_index_truncated(QfsFileWatch *watch);
 /* Returns TRUE if the WAL (replica.db-wal) is shorter than the `bytes` that the writer has

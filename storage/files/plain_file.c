@@ -29,6 +29,6 @@ char *qfs_plain_read(const char *path, gsize bytes_max) {
 }
 
 const char *qfs_plain_strerror(int code) {
-  return code == ELOOP || code == EINVAL ? "is a symbolic link, or no plain file"
+  return code == ELOOP || code == EINVAL ? "not a regular file (symbolic links are not followed)"
                                          : g_strerror(code);
 }

@@ -242,8 +242,7 @@ static gboolean may_buffer(const QfsWriteBuffer *self, gboolean durable) {
 static gboolean sync_buffer(QfsWriteBuffer *self, GError **error) {
   self->log_has_durable_commit |= qfs_redo_size(self->redo) > 0;
   return !qfs_sqlite_replica_syncs() || qfs_redo_sync(self->redo, qfs_buffer_blocks(self)) ||
-         qfs_connection_fail_sync(qfs_connection(self->tables), error,
-                                  "the redo log can't be synced");
+         qfs_connection_fail_sync(qfs_connection(self->tables), error, "cannot sync the redo log");
 }
 
 static void put_in_buffer(QfsWriteBuffer *self, const QfsChanges *changes) {
@@ -643,13 +642,13 @@ static gboolean recover_redo_log(QfsWriteBuffer *self, GError **error) {
   if (self->salt != 0 && !BROKEN(storage_redo_not_replayed) &&
       !qfs_redo_load(self->redo, self->salt, qfs_buffer_blocks(self), left))
     return qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_IO, error,
-                                    "its redo log can't be read");
+                                    "cannot read the redo log");
   qfs_redo_truncate(self->redo);
   for (guint i = 0; i < left->chunks->len; i++)
     if (!qfs_blocks_rewrite_recovered(qfs_buffer_blocks(self),
                                       &g_array_index(left->chunks, QfsLocatedChunk, i)))
       return qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_IO, error,
-                                      "the bytes of its chunks can't be written again");
+                                      "cannot rewrite chunk data from the redo log");
   qfs_blocks_forget_copies(qfs_buffer_blocks(self));
   put_in_buffer(self, left);
   /* The previous writer may have reported these changes as durable. */

@@ -119,7 +119,7 @@ gboolean qfs_connection_check_log(QfsConnection *connection, GError **error) {
       !qfs_file_watch_is_log_truncated(connection->watch, bytes))
     return TRUE;
   return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
-                                  "somebody cut its log");
+                                  "another program truncated the write-ahead log");
 }
 
 gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everything, GError **error) {
@@ -159,7 +159,7 @@ gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everythin
   /* SQLITE_BUSY means that a reader prevented a complete checkpoint. The remaining frames can
    * safely be copied later. */
   if (code != SQLITE_OK && (code & 0xff) != SQLITE_BUSY)
-    return qfs_connection_fail(connection, "can't move the log into the file", error);
+    return qfs_connection_fail(connection, "cannot checkpoint the write-ahead log", error);
 
   if (frames >= 0)
     connection->log_frames = (guint)frames;
@@ -186,7 +186,8 @@ static gboolean sync_log(QfsConnection *connection, GError **error) {
              : log->pMethods->xSync(log, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY);
   if (code == SQLITE_OK)
     return TRUE;
-  g_autofree char *what = g_strdup_printf("the log can't be synced: %s", sqlite3_errstr(code));
+  g_autofree char *what =
+      g_strdup_printf("cannot sync the write-ahead log: %s", sqlite3_errstr(code));
   return qfs_connection_fail_sync(connection, error, what);
 }
 

@@ -188,7 +188,7 @@ gboolean qfs_chunk_store_put_located(QfsReplica *replica, const QfsLocatedChunk 
 
 static void fail_unreadable(QfsConnection *connection, GError **error) {
   qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error,
-                           "the bytes of its chunks can't be read");
+                           "cannot read the chunk data file");
 }
 
 /* Reads chunk data from the chunk file. Returns NULL if the data is unavailable, and sets

@@ -126,11 +126,12 @@ gboolean qfs_connection_is_usable(QfsConnection *connection, GError **error) {
     return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
                                     QFS_FILE_WATCH_INDEX_TRUNCATED);
   if (connection->shm_state == QFS_SHM_PRIVATE)
-    return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error,
-                                    "the disk is full: the index of its log can't be written");
+    return qfs_connection_fail_with(
+        connection, QFS_REPLICA_ERROR_IO, error,
+        "the disk is full: cannot write the index of the write-ahead log");
   return !connection->has_failed ||
          qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error,
-                                  "not used any more since it could not be synced");
+                                  "the database is no longer used because an earlier sync failed");
 }
 
 sqlite3_stmt *qfs_connection_statement(QfsConnection *connection, QfsSql id, GError **error) {
@@ -315,15 +316,15 @@ QfsConnection *qfs_connection_open(const char *dir, gboolean is_writer, gboolean
     const int most = sqlite3_vfs_find(NULL)->mxPathname - PATH_MORE_BYTES;
     if (strlen(connection->path) > (gsize)most)
       qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error,
-                               "this path is too long: SQLite takes %d bytes", most);
+                               "the path is too long: SQLite accepts at most %d bytes", most);
     else
-      qfs_connection_fail(connection, "can't be opened", error);
+      qfs_connection_fail(connection, "cannot open the database", error);
     return NULL;
   }
   sqlite3_busy_timeout(connection->db, is_writer ? WRITER_BUSY_MS : READER_BUSY_MS);
   harden(connection);
   if (sqlite3_exec(connection->db, set_up_sql(is_writer), NULL, NULL, NULL) != SQLITE_OK) {
-    qfs_connection_fail(connection, "can't be opened", error);
+    qfs_connection_fail(connection, "cannot open the database", error);
     return NULL;
   }
   if (!qfs_sqlite_replica_syncs() &&
@@ -342,7 +343,7 @@ gboolean qfs_connection_start_log(QfsConnection *connection, GError **error) {
   if (sqlite3_prepare_v2(connection->db, "PRAGMA journal_mode = WAL", -1, &statement, NULL) !=
           SQLITE_OK ||
       sqlite3_step(statement) != SQLITE_ROW) {
-    qfs_connection_fail(connection, "write-ahead logging can't be turned on", error);
+    qfs_connection_fail(connection, "cannot enable write-ahead logging", error);
     sqlite3_finalize(statement);
     return FALSE;
   }
@@ -351,13 +352,13 @@ gboolean qfs_connection_start_log(QfsConnection *connection, GError **error) {
    * fail. */
   gboolean is_kept = sqlite3_step(statement) == SQLITE_DONE;
   if (!is_kept)
-    qfs_connection_fail(connection, "write-ahead logging can't be turned on", error);
+    qfs_connection_fail(connection, "cannot enable write-ahead logging", error);
   sqlite3_finalize(statement);
   if (!is_kept)
     return FALSE;
   if (!is_on)
     return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error,
-                                    "write-ahead logging can't be turned on");
+                                    "cannot enable write-ahead logging");
   qfs_connection_watch_log(connection);
   return qfs_connection_exec(connection, limit, error);
 }
@@ -469,7 +470,7 @@ gboolean qfs_connection_commit(QfsConnection *connection, gboolean durable, GErr
   /* Chunk data must be on stable storage before SQLite commits rows that refer to it. */
   if (qfs_sqlite_replica_syncs() && !BROKEN(storage_bytes_not_synced) &&
       !qfs_blocks_sync(connection->blocks))
-    return qfs_connection_fail_sync(connection, error, "the bytes of its chunks can't be synced");
+    return qfs_connection_fail_sync(connection, error, "cannot sync the chunk data file");
   if (!qfs_meta_store_counters(connection, error) || !run_id(connection, QFS_SQL_COMMIT, error))
     return qfs_connection_wrote(connection, FALSE);
   connection->in_transaction = FALSE;

@@ -90,8 +90,9 @@ gboolean qfs_intent_store_get(QfsReplica *replica, guint64 id, GPtrArray **out_r
     g_ptr_array_add(records, record);
   }
   if (!is_whole || total != records->len)
-    return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
-                                    "intent %" G_GUINT64_FORMAT " lacks records", id);
+    return qfs_connection_fail_with(
+        connection, QFS_REPLICA_ERROR_CORRUPT, error,
+        "the stored multi-key transaction %" G_GUINT64_FORMAT " is incomplete", id);
   *out_records = records->len > 0 ? g_steal_pointer(&records) : NULL;
   return TRUE;
 }

@@ -306,7 +306,7 @@ static gboolean load_view(QfsConnection *connection, QfsView *view, GError **err
       break;
     if (!take_view_node(view, nodes))
       return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
-                                      "the view names a node that can't be");
+                                      "the stored membership contains an invalid node number");
   }
   statement = qfs_connection_statement(connection, QFS_SQL_VIEW_NON_DURABLE_ALL, error);
   if (statement == NULL)
@@ -318,8 +318,9 @@ static gboolean load_view(QfsConnection *connection, QfsView *view, GError **err
     if (!row)
       return TRUE;
     if (view->n_non_durable_sets == QFS_VIEW_SETS_MAX)
-      return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
-                                      "the view has too many unsettled sets");
+      return qfs_connection_fail_with(
+          connection, QFS_REPLICA_ERROR_CORRUPT, error,
+          "the stored membership contains too many node sets with writes that are not yet durable");
     QfsViewSet *set = &view->non_durable[view->n_non_durable_sets++];
     set->nodes = qfs_column_u64(sets, 1);
     set->replicas = (guint32)sqlite3_column_int(sets, 2);
@@ -359,7 +360,7 @@ gboolean qfs_meta_load(QfsReplica *replica, QfsNodeMeta *out_meta, GError **erro
   g_autoptr(GBytes) encoding = encode(&meta);
   if (digest_of(encoding) != checksum)
     return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
-                                    "the metadata does not match its checksum");
+                                    "the node's metadata does not match its checksum");
   *out_meta = meta;
   return TRUE;
 }

@@ -79,7 +79,8 @@ gboolean qfs_replica_has_plain_files(const char *dir, GError **error) {
     g_autofree char *path = live_path(dir, suffixes[i]);
     if (is_plain(path))
       continue;
-    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FOREIGN, "%s is no plain file", path);
+    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FOREIGN, "%s is not a regular file",
+                path);
     return FALSE;
   }
   return TRUE;
@@ -91,7 +92,7 @@ gboolean qfs_replica_clear_place(const char *dir, const char *name, GError **err
   if (is_plain(path) || rename_somewhere(path, to))
     return TRUE;
   g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
-              "%s is no plain file, and can't be set aside: %s", path, g_strerror(errno));
+              "%s is not a regular file and cannot be moved aside: %s", path, g_strerror(errno));
   return FALSE;
 }
 
@@ -203,7 +204,7 @@ static gboolean keep_newest(const char *dir, GError **error) {
     done = rename_newest(dir, number, suffixes[i]);
   if (!done)
     g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
-                "%s/replica.damaged can't be kept under another name: %s", dir, g_strerror(errno));
+                "cannot rename the existing %s/replica.damaged: %s", dir, g_strerror(errno));
   return done;
 }
 
@@ -229,8 +230,8 @@ static gboolean move_away(const char *dir, const char *suffix, GError **error) {
     vfs->xDelete(vfs, from, 0);
     return TRUE;
   }
-  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO, "%s can't be set aside: %s", from,
-              g_strerror(errno));
+  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
+              "cannot move the corrupt file %s aside: %s", from, g_strerror(errno));
   return FALSE;
 }
 
@@ -257,7 +258,8 @@ gboolean qfs_replica_quarantine(const char *dir, const char *reason, const QfsNo
       return FALSE;
   if (meta != NULL && !put_new_in_place(dir)) {
     g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
-                "%s: a new replica can't take its place: %s", dir, g_strerror(errno));
+                "%s: cannot replace the corrupt replica with a new one: %s", dir,
+                g_strerror(errno));
     return FALSE;
   }
   return TRUE;

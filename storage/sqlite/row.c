@@ -164,7 +164,7 @@ QfsRecord *qfs_row_read(QfsConnection *connection, sqlite3_stmt *row, QfsRowShap
 
 gboolean qfs_row_fail_bad_index(QfsConnection *connection, const char *what, GError **error) {
   return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
-                                  "the index of %s leads to the wrong row", what);
+                                  "the index of %s is corrupt: it points to the wrong row", what);
 }
 
 gboolean qfs_row_check_index(QfsConnection *connection, const char *key, QfsGap *out_gap,

@@ -45,34 +45,32 @@
 
 /* The columns of a record, which the tables `record` and `intent` share. */
 #define RECORD_COLUMNS                                                                             \
-  "  dir TEXT NOT NULL,               -- number of the directory that it is in; '': the root\n"    \
-  "  name TEXT NOT NULL,              -- what follows; '' in '' is the root\n"                     \
-  "  timestamp INTEGER NOT NULL,      -- unsigned, the greatest wins\n"                            \
-  "  seq INTEGER NOT NULL,            -- operation that wrote it: epoch << 35 | counter\n"         \
-  "  birth INTEGER NOT NULL,          -- operation that first wrote this version\n"                \
-  "  kind INTEGER NOT NULL,           -- 0 tombstone 1 value 2 directory 3 symlink 4 special 5 "   \
-  "link\n"                                                                                         \
-  "                                   -- + 256 * number of links that name it\n"                   \
-  "  number INTEGER NOT NULL,         -- of the file; what is in a directory has its number as "   \
-  "dir\n"                                                                                          \
+  "  dir TEXT NOT NULL,            -- file number of the parent directory; '' for the root\n"      \
+  "  name TEXT NOT NULL,           -- file name; the root itself has dir = '' and name = ''\n"     \
+  "  timestamp INTEGER NOT NULL,   -- unsigned; the version with the highest one wins\n"           \
+  "  seq INTEGER NOT NULL,         -- sequence number of the write: epoch << 35 | counter\n"       \
+  "  birth INTEGER NOT NULL,       -- sequence number of the first write of this version\n"        \
+  "  kind INTEGER NOT NULL,        -- low byte: 0 tombstone, 1 regular file, 2 directory,\n"       \
+  "                                -- 3 symlink, 4 special file, 5 hard link; higher bits:\n"      \
+  "                                -- the number of hard links that refer to this record\n"        \
+  "  number INTEGER NOT NULL,      -- file number; a directory's entries have it as dir\n"         \
   "  mode INTEGER NOT NULL,\n"                                                                     \
   "  uid INTEGER NOT NULL,\n"                                                                      \
   "  gid INTEGER NOT NULL,\n"                                                                      \
   "  rdev INTEGER NOT NULL,\n"                                                                     \
-  "  size INTEGER NOT NULL,           -- bytes, chunks included\n"                                 \
+  "  size INTEGER NOT NULL,        -- size in bytes, including the data in chunks\n"               \
   "  atime_ns INTEGER NOT NULL,\n"                                                                 \
   "  mtime_ns INTEGER NOT NULL,\n"                                                                 \
   "  ctime_ns INTEGER NOT NULL,\n"                                                                 \
   "  btime_ns INTEGER NOT NULL,\n"                                                                 \
-  "  digest INTEGER NOT NULL,         -- of the whole value\n"                                     \
-  "  object_placement INTEGER NOT NULL, -- with object_unique: names the chunks; 0, 0: none\n"     \
-  "  object_unique INTEGER NOT NULL,\n"                                                            \
-  "  tail_offset INTEGER NOT NULL,    -- bytes before it are in chunks, the rest in data\n"        \
-  "  checksum INTEGER NOT NULL,       -- XXH3 of everything\n"                                     \
-  "  head_checksum INTEGER NOT NULL,  -- XXH3 of everything but data\n"                            \
-  "  xattrs BLOB NOT NULL,\n"                                                                      \
-  "  spans BLOB NOT NULL,             -- numbers of the writes whose chunks it has: pairs (from, " \
-  "to)\n"
+  "  digest INTEGER NOT NULL,      -- hash of the whole value\n"                                   \
+  "  object_placement INTEGER NOT NULL, -- first half of the id of the value's chunks\n"           \
+  "  object_unique INTEGER NOT NULL, -- second half; both are 0 if there are no chunks\n"          \
+  "  tail_offset INTEGER NOT NULL, -- bytes before this offset are in chunks, the rest in data\n"  \
+  "  checksum INTEGER NOT NULL,    -- XXH3 of the record, including data\n"                        \
+  "  head_checksum INTEGER NOT NULL, -- XXH3 of all columns except data\n"                         \
+  "  xattrs BLOB NOT NULL,         -- extended attributes\n"                                       \
+  "  spans BLOB NOT NULL,          -- (from, to) ranges of chunk.version that form this value\n"
 
 #define KIND_WORD                                                                                  \
   "CASE kind & 255 WHEN 0 THEN 'tombstone' WHEN 1 THEN 'value' WHEN 2 THEN 'directory'"            \
@@ -98,8 +96,8 @@
 /* This table holds the newest version of every key, including tombstones, and the historical
  * versions (storage/record/history_key.h). Catch-up reads it in the order of sequence numbers. */
 #define RECORD_TABLE                                                                               \
-  "CREATE TABLE record (\n" RECORD_COLUMNS "  data BLOB NOT NULL,              -- the value from " \
-  "tail_offset on; a symlink's target; a link's file\n"                                            \
+  "CREATE TABLE record (\n" RECORD_COLUMNS                                                         \
+  "  data BLOB NOT NULL,           -- the value from tail_offset on, or a link's target\n"         \
   "  PRIMARY KEY (dir, name)\n"                                                                    \
   ");\n"                                                                                           \
   "CREATE INDEX record_seq ON record (seq, " QFS_SCHEMA_KEY                                        \
@@ -108,9 +106,9 @@
 #define INTENT_TABLE                                                                               \
   "CREATE TABLE intent (\n"                                                                        \
   "  id INTEGER NOT NULL,\n"                                                                       \
-  "  pos INTEGER NOT NULL,            -- from 0\n"                                                 \
-  "  total INTEGER NOT NULL,          -- records of this batch, the same in every "                \
-  "row\n" RECORD_COLUMNS "  data BLOB NOT NULL,\n"                                                 \
+  "  pos INTEGER NOT NULL,         -- position of the record in the transaction, from 0\n"         \
+  "  total INTEGER NOT NULL,       -- number of records in the transaction\n" RECORD_COLUMNS       \
+  "  data BLOB NOT NULL,\n"                                                                        \
   "  PRIMARY KEY (id, pos)\n"                                                                      \
   ");\n"
 /* This view shows the records with their paths, for users of the sqlite3 shell. A directory
@@ -125,8 +123,8 @@
   "  " KIND_WORD " AS kind,\n"                                                                     \
   "  printf('%u', timestamp) AS timestamp,\n"                                                      \
   "  size,\n"                                                                                      \
-  "  CASE WHEN kind & 255 IN (1, 3, 5) AND tail_offset = 0 THEN data END AS value -- NULL: in "    \
-  "chunks\n"                                                                                       \
+  "  CASE WHEN kind & 255 IN (1, 3, 5) AND tail_offset = 0 THEN data END AS value\n"               \
+  "  -- value is NULL if the data is stored in chunks\n"                                           \
   "FROM record LEFT JOIN directory USING (dir) WHERE dir NOT LIKE '/past/%';\n"
 
 /* This view shows the table `chunk` in readable form. A chunk's data begins at offset 65536 *
@@ -141,7 +139,7 @@
   "  seq,\n" \
   "  patch_offset,\n" \
   "  CASE typeof(data) WHEN 'integer' THEN data & 131071 ELSE length(data) END AS bytes,\n" \
-  "  CASE typeof(data) WHEN 'integer' THEN data >> 17 & 2147483647 END AS block, -- NULL: in the row\n" \
+  "  CASE typeof(data) WHEN 'integer' THEN data >> 17 & 2147483647 END AS block, -- NULL if inline\n" \
   "  CASE typeof(data) WHEN 'integer' THEN max((data >> 48) - 1, 0) END AS slot\n" \
   "FROM chunk;\n"
 /* clang-format on */
@@ -151,17 +149,17 @@ static const char create_sql[] = RECORD_TABLE
     /* This table holds the chunks of large values. A chunk is replaced by adding a row with a
      * higher version. A row belongs to the records whose `spans` contain its version. */
     "CREATE TABLE chunk (\n"
-    "  object_placement INTEGER NOT NULL, -- sign bit flipped, see the view chunks\n"
-    "  object_unique INTEGER NOT NULL,  -- sign bit flipped\n"
-    "  idx INTEGER NOT NULL,            -- covers bytes [65536 * idx, 65536 * (idx + 1))\n"
-    "  version INTEGER NOT NULL,        -- number of the write that brought it; sign bit flipped\n"
+    "  object_placement INTEGER NOT NULL, -- sign bit flipped; the view `chunks` undoes that\n"
+    "  object_unique INTEGER NOT NULL, -- sign bit flipped\n"
+    "  idx INTEGER NOT NULL,         -- the chunk covers bytes [65536 * idx, 65536 * (idx + 1))\n"
+    "  version INTEGER NOT NULL,     -- number of the write that stored the row; sign bit flipped\n"
     "  seq INTEGER NOT NULL,\n"
-    "  patch_offset INTEGER,            -- NULL: whole; else where data lies over the older rows\n"
-    "  checksum INTEGER NOT NULL,       -- XXH3 of everything\n"
-    "  head_checksum INTEGER NOT NULL,  -- XXH3 of everything but data\n"
-    "  data BLOB NOT NULL,              -- up to 65536 bytes, what is missing reads as zeros; or "
-    "an integer,\n"
-    "                                   -- which tells where they are: see the view chunks\n"
+    "  patch_offset INTEGER,         -- NULL for a whole chunk; otherwise the offset at which\n"
+    "                                -- data overlays the older rows of this chunk\n"
+    "  checksum INTEGER NOT NULL,    -- XXH3 of the chunk, including data\n"
+    "  head_checksum INTEGER NOT NULL, -- XXH3 of all columns except data\n"
+    "  data BLOB NOT NULL,           -- up to 65536 bytes (missing bytes read as zeros), or their\n"
+    "                                -- location in replica.db-data; see the view `chunks`\n"
     "  PRIMARY KEY (object_placement, object_unique, idx, version)\n"
     ");\n"
     "CREATE INDEX chunk_seq ON chunk (seq, object_placement, object_unique, idx, version);\n"
@@ -176,16 +174,18 @@ static const char create_sql[] = RECORD_TABLE
     /* The next two tables hold the membership that a majority has agreed on. They complement the
      * view_* rows of the table `meta`. */
     "CREATE TABLE view_node (\n"
-    "  node INTEGER PRIMARY KEY,        -- from 1\n"
-    "  in_sync INTEGER NOT NULL,        -- 1: holds everything that it has to\n"
-    "  base INTEGER NOT NULL,           -- 1: in the set for which in-sync nodes hold everything\n"
-    "  left_mark INTEGER NOT NULL,      -- settled mark when it was last in sync\n"
-    "  generation INTEGER NOT NULL      -- least that its file shows\n"
+    "  node INTEGER PRIMARY KEY,     -- node number, from 1\n"
+    "  in_sync INTEGER NOT NULL,     -- 1 if the node has every write that belongs on it\n"
+    "  base INTEGER NOT NULL,        -- 1 if the node is in the base set, the nodes among which\n"
+    "                                -- all keys were last placed completely\n"
+    "  left_mark INTEGER NOT NULL,   -- the durable mark when the node was last in sync\n"
+    "  generation INTEGER NOT NULL   -- a replica with a lower generation is an outdated copy\n"
     ");\n"
     "CREATE TABLE view_unsettled (\n"
-    "  pos INTEGER PRIMARY KEY,         -- from 0\n"
-    "  nodes INTEGER NOT NULL,          -- bit i-1 stands for node i\n"
-    "  replicas INTEGER NOT NULL        -- of each key, at that time\n"
+    "  pos INTEGER PRIMARY KEY,      -- position in the list, from 0\n"
+    "  nodes INTEGER NOT NULL,       -- a set of nodes that may have writes that are not yet\n"
+    "                                -- durable; bit i-1 stands for node i\n"
+    "  replicas INTEGER NOT NULL     -- number of replicas of each key when the set was in use\n"
     ");\n"
 
     KEYS_VIEW CHUNKS_VIEW;
@@ -232,7 +232,7 @@ gboolean qfs_schema_check(QfsConnection *connection, GError **error) {
   g_autofree char *foreign = NULL;
   sqlite3_stmt *statement = NULL;
   if (sqlite3_prepare_v2(connection->db, sql_all, -1, &statement, NULL) != SQLITE_OK)
-    return qfs_connection_fail(connection, "its schema can't be read", error);
+    return qfs_connection_fail(connection, "cannot read the database schema", error);
   int code;
   while ((code = sqlite3_step(statement)) == SQLITE_ROW) {
     const char *name = (const char *)sqlite3_column_text(statement, 1),
@@ -247,13 +247,13 @@ gboolean qfs_schema_check(QfsConnection *connection, GError **error) {
     sqlite3_free(quoted);
   }
   if (code != SQLITE_DONE)
-    qfs_connection_fail(connection, "its schema can't be read", error);
+    qfs_connection_fail(connection, "cannot read the database schema", error);
   sqlite3_finalize(statement);
   if (code != SQLITE_DONE)
     return FALSE;
   if (foreign != NULL)
     return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
-                                    "its table %s is not as it was made", foreign);
+                                    "the definition of table %s has been altered", foreign);
   return drop->len == 0 || qfs_connection_exec(connection, drop->str, error);
 }
 
@@ -269,19 +269,22 @@ gboolean qfs_schema_inspect(QfsConnection *connection, QfsSchemaState *out_state
     return TRUE;
   }
   if (application_id != QFS_SCHEMA_APPLICATION_ID)
-    return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_FOREIGN, error,
-                                    "is a database of another program, not a replica");
+    return qfs_connection_fail_with(
+        connection, QFS_REPLICA_ERROR_FOREIGN, error,
+        "the database belongs to another program and is not a quorumfs replica");
   if (version > QFS_SCHEMA_VERSION)
-    return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_FORMAT, error,
-                                    "has schema version %" G_GINT64_FORMAT
-                                    ", and this program knows none above %d: use a newer quorumfs",
-                                    version, QFS_SCHEMA_VERSION);
+    return qfs_connection_fail_with(
+        connection, QFS_REPLICA_ERROR_FORMAT, error,
+        "the replica has schema version %" G_GINT64_FORMAT
+        ", but this program supports only version %d; use a newer quorumfs",
+        version, QFS_SCHEMA_VERSION);
   if (version < QFS_SCHEMA_VERSION)
-    return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_FORMAT, error,
-                                    "has schema version %" G_GINT64_FORMAT
-                                    ", and this program knows %d: mount the store with"
-                                    " the quorumfs that made it, and copy its files to a new one",
-                                    version, QFS_SCHEMA_VERSION);
+    return qfs_connection_fail_with(
+        connection, QFS_REPLICA_ERROR_FORMAT, error,
+        "the replica has schema version %" G_GINT64_FORMAT
+        ", but this program supports only version %d; mount the store with the quorumfs version "
+        "that created it, and copy its files to a new store",
+        version, QFS_SCHEMA_VERSION);
   *out_state = QFS_SCHEMA_CURRENT;
   return TRUE;
 }

@@ -53,7 +53,7 @@ static gboolean sync_directory(const char *dir, GError **error) {
   gboolean ok = fd >= 0 && (!qfs_sqlite_replica_syncs() || fsync(fd) == 0);
 
   if (!ok)
-    set_system_error(dir, "can't be synced", errno, error);
+    set_system_error(dir, "cannot sync the directory", errno, error);
   if (fd >= 0)
     close(fd);
   return ok;
@@ -66,7 +66,7 @@ static gboolean make_directory(const char *dir, GError **error) {
   if (g_file_test(dir, G_FILE_TEST_IS_DIR))
     return TRUE;
   if (g_mkdir_with_parents(dir, 0700) != 0) {
-    set_system_error(dir, "can't be made", errno, error);
+    set_system_error(dir, "cannot create the directory", errno, error);
     return FALSE;
   }
   return sync_directory(parent, error);
@@ -144,10 +144,11 @@ static int take_lock(const char *dir, guint32 node, GError **error) {
     return file.fd;
   }
   if (errno != EWOULDBLOCK)
-    set_system_error(path, "can't be locked", errno, error);
+    set_system_error(path, "cannot lock the file", errno, error);
   else if (qfs_process_is_exiting(file.holder))
     g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
-                "%s is in use by process %d, which ends when the disk answers", dir, file.holder);
+                "%s is in use by process %d, which cannot exit until the disk responds", dir,
+                file.holder);
   else
     g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
                 "%s is in use by another process (process %d)", dir, file.holder);
@@ -155,7 +156,7 @@ static int take_lock(const char *dir, guint32 node, GError **error) {
 }
 
 static void set_absent_error(const char *dir, GError **error) {
-  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_ABSENT, "%s holds no replica", dir);
+  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_ABSENT, "%s contains no replica", dir);
 }
 
 /* Creates the schema and the initial metadata of an empty database in one transaction. */
@@ -220,7 +221,7 @@ static void close_replica(QfsReplica *replica) {
   qfs_blocks_release_space(connection->blocks, TRUE);
   qfs_connection_close(connection);
   if (dir != NULL)
-    qfs_replica_quarantine(dir, "too damaged to be emptied", NULL, NULL);
+    qfs_replica_quarantine(dir, "the replica is too corrupt to be wiped in place", NULL, NULL);
   if (lock_fd >= 0)
     close(lock_fd); /* Releases the lock. */
 }
@@ -245,15 +246,16 @@ static gboolean check_integrity(QfsConnection *connection, GError **error) {
   if (sqlite3_prepare_v2(connection->db, "PRAGMA quick_check(1)", -1, &statement, NULL) !=
           SQLITE_OK ||
       sqlite3_step(statement) != SQLITE_ROW) {
-    qfs_connection_fail(connection, "can't be checked", error);
+    qfs_connection_fail(connection, "cannot run the integrity check", error);
     sqlite3_finalize(statement);
     return FALSE;
   }
   g_autofree char *verdict = g_strdup((const char *)sqlite3_column_text(statement, 0));
   sqlite3_finalize(statement);
   return g_strcmp0(verdict, "ok") == 0 ||
-         qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error, "is damaged: %s",
-                                  verdict != NULL ? verdict : "no answer");
+         qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
+                                  "the integrity check failed: %s",
+                                  verdict != NULL ? verdict : "no result");
 }
 
 /* Deletes all records, chunks and intents. If this fails because the database is corrupt, the
@@ -319,7 +321,7 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
   /* Reserve space for the next start, as soon as the disk has enough. */
   reserve_for_next_start(connection);
   if (statvfs(connection->dir, &disk) != 0 || stat(connection->dir, &dir) != 0) {
-    set_system_error(connection->dir, "can't be measured", errno, error);
+    set_system_error(connection->dir, "cannot determine the free disk space", errno, error);
     return FALSE;
   }
   const guint64 page_size = pragma_number(connection, "PRAGMA page_size");
@@ -460,9 +462,8 @@ QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create, gboo
   const gboolean is_open =
       qfs_blocks_open(connection->blocks, connection->counters.blocks, &damage);
   if (!is_open || damage != NULL) {
-    qfs_connection_fail_with(
-        connection, is_open ? QFS_REPLICA_ERROR_CORRUPT : QFS_REPLICA_ERROR_IO, error, "%s",
-        is_open ? damage : "the file with the bytes of its chunks can't be opened");
+    qfs_connection_fail_with(connection, is_open ? QFS_REPLICA_ERROR_CORRUPT : QFS_REPLICA_ERROR_IO,
+                             error, "%s", is_open ? damage : "cannot open the chunk data file");
     return NULL;
   }
   connection->watch = qfs_file_watch_new(connection->path);

@@ -78,7 +78,7 @@ static void succeed(Job *job, const EtcdReply *reply) {
 static void fail(Job *job, EtcdOutcome outcome, const char *fault) {
   Bucket *bucket = job->bucket;
   g_free(bucket->fault);
-  bucket->fault = g_strdup_printf("the bucket %s: %s", bucket->account->url, fault);
+  bucket->fault = g_strdup_printf("S3 bucket %s: %s", bucket->account->url, fault);
   job->next_try_us = qfs_boottime_us() + job->pause_us;
   job->pause_us = MIN(2 * job->pause_us, G_USEC_PER_SEC);
   if (outcome != ETCD_UNKNOWN || job->next_try_us >= job->deadline_us)
@@ -113,7 +113,7 @@ static void take_listing(Job *job, const HttpResult *result) {
     job->request.after = g_steal_pointer(&page->next_marker);
     send_job(job);
   } else {
-    fail(job, ETCD_REFUSED, "its answer is no S3 listing");
+    fail(job, ETCD_REFUSED, "the server's reply is not a valid S3 object listing");
   }
 }
 
@@ -128,14 +128,14 @@ static EtcdOutcome outcome_of(long status, const char *code) {
 
 static const char *hint_for(long status, const char *code) {
   if (outcome_of(status, code) == ETCD_NO_SPACE)
-    return "it is full";
+    return "the bucket is full";
   if (g_str_equal(code, "RequestTimeTooSkewed"))
-    return "this host's clock is wrong";
+    return "this host's clock differs too much from the server's";
   if (status == 301 || g_str_equal(code, "AuthorizationHeaderMalformed"))
-    return "it is in another region";
+    return "the bucket is in another region; check s3_region=";
   if (status == 401 || status == 403)
-    return "the keys are wrong, or lack the right";
-  return status == 404 ? "it does not exist" : "the request failed";
+    return "access denied: the credentials are wrong or lack permission";
+  return status == 404 ? "the bucket does not exist" : "the request failed";
 }
 
 /* Handles an error response. Only the S3 error code is reported, because the rest of the
@@ -144,7 +144,8 @@ static void take_error(Job *job, const HttpResult *result) {
   g_autoptr(S3Document) error = s3_parse(result->body);
   const gboolean is_absent = g_str_equal(error->code, "NoSuchKey");
   if (is_absent && job->request.verb == S3_GET) {
-    succeed(job, &(EtcdReply){.outcome = ETCD_NOT_FOUND, .reason = "the bucket lacks a piece"});
+    succeed(job, &(EtcdReply){.outcome = ETCD_NOT_FOUND,
+                              .reason = "an object is missing from the S3 bucket"});
   } else if (is_absent && job->request.verb == S3_DELETE) {
     succeed(job, &(EtcdReply){0});
   } else {
@@ -162,8 +163,8 @@ static void take_no_response(Job *job, const HttpResult *result) {
                                 job->bucket->succeeded_us == 0 &&
                                 g_str_has_prefix(job->bucket->account->url, "http:");
   g_autofree char *fault = g_strconcat(result->fault,
-                                       is_untrusted   ? " (see chunks_cacert=)"
-                                       : may_want_tls ? " (it may want s3+https://)"
+                                       is_untrusted   ? " (check s3_cacert=)"
+                                       : may_want_tls ? " (the server may require s3+https://)"
                                                       : "",
                                        NULL);
   fail(job, is_untrusted ? ETCD_REFUSED : ETCD_UNKNOWN, fault);
@@ -257,7 +258,9 @@ Bucket *bucket_new(const QfsEngineConfig *config, Http *http, GError **error) {
 }
 
 void bucket_free(Bucket *bucket) {
-  const EtcdReply ended = {.outcome = ETCD_UNKNOWN, .reason = "the mount ends"};
+  const EtcdReply ended = {.outcome = ETCD_UNKNOWN,
+                           .reason =
+                               "the request was canceled because the store is being unmounted"};
   for (Lane *lane = bucket->lanes; lane < bucket->lanes + LANES; lane++) {
     while (lane->running.length > 0)
       finish(g_queue_peek_head(&lane->running), &ended);

@@ -93,7 +93,9 @@ static void finish_txn(Call *call, const GrpcResult *result) {
   } else if (reply.revision < call->revision) {
     /* A lower revision means either a stale read or a restored etcd behind a proxy. Reconnect,
      * because the check of a new connection distinguishes the two. */
-    grpc_channel_close(call->member->channel, "its revision went back");
+    grpc_channel_close(
+        call->member->channel,
+        "the member's revision number decreased, so it may have been restored from a backup");
     fail(call, ETCD_UNKNOWN, grpc_channel_fault(call->member->channel));
   } else {
     shared->revision = MAX(shared->revision, reply.revision);
@@ -107,7 +109,7 @@ static void finish_other(Call *call, const GrpcResult *result) {
   if (lease == NULL || lease->header == NULL || (call->kind == GRANT && lease->id <= 0))
     fail(call, ETCD_UNKNOWN, ETCD_MALFORMED);
   else if (call->kind == RENEW && lease->ttl <= 0)
-    fail(call, ETCD_NOT_FOUND, "the lease has ended");
+    fail(call, ETCD_NOT_FOUND, "the etcd lease has expired");
   else
     finish(call, &(EtcdReply){.succeeded = TRUE,
                               .revision = lease->header->revision,
@@ -201,13 +203,13 @@ void calls_compact(Calls *calls, gint64 revision, EtcdDone done, gpointer user_d
 static const char *abandon_reason(const Call *call) {
   const Members *members = call->calls->members;
   if (call->member == NULL)
-    return "not sent";
+    return "the request was not sent to etcd";
   if (member_fault(call->member) != NULL)
     return member_fault(call->member);
   if (members->term > call->term)
-    return "the leader has changed";
+    return "the etcd leader changed during the request";
   if ((qfs_boottime_us() - call->sent_us) / 1000 >= members->shared.config->timeout_ms)
-    return "no reply within the timeout";
+    return "the request timed out";
   return NULL;
 }
 
@@ -234,11 +236,12 @@ void calls_status(const Calls *calls, QfsMultihostStatus *status) {
   status->write_us = calls->write_us;
   if (calls->may_not_compact)
     qfs_multihost_status_warn(status,
-                              "etcd does not let this user compact its history: start etcd with "
-                              "--auto-compaction-retention=5m, and mount with compact=0");
+                              "this etcd user is not allowed to compact etcd's history; start etcd "
+                              "with --auto-compaction-retention=5m and mount with compact=0");
 }
 
 void calls_abort(Calls *calls) {
   while (calls->under_way.length > 0)
-    fail(g_queue_peek_head(&calls->under_way), ETCD_UNKNOWN, "the mount ends");
+    fail(g_queue_peek_head(&calls->under_way), ETCD_UNKNOWN,
+         "the request was canceled because the store is being unmounted");
 }

@@ -46,8 +46,8 @@ static GTlsDatabase *read_authorities(const char *path, GError **error) {
   g_autoptr(GError) failure = NULL;
   g_autolist(GTlsCertificate) all = g_tls_certificate_list_new_from_file(path, &failure);
   if (all == NULL) {
-    g_set_error(error, G_IO_ERROR, G_IO_ERROR_FAILED, "cacert=%s: %s", path,
-                failure != NULL ? failure->message : "the file has no PEM certificate");
+    g_set_error(error, G_IO_ERROR, G_IO_ERROR_FAILED, "cannot load cacert=%s: %s", path,
+                failure != NULL ? failure->message : "the file contains no PEM certificate");
     return NULL;
   }
   g_autofree char *absolute = g_canonicalize_filename(path, NULL);
@@ -58,8 +58,9 @@ static GTlsDatabase *read_authorities(const char *path, GError **error) {
 static gboolean read_certificates(Dialer *dialer, GError **error) {
   const QfsEtcdConfig *config = dialer->config;
   if (!g_tls_backend_supports_tls(g_tls_backend_get_default())) {
-    g_set_error(error, G_IO_ERROR, G_IO_ERROR_FAILED,
-                "https:// endpoints need TLS for GLib: install the package glib-networking");
+    g_set_error(
+        error, G_IO_ERROR, G_IO_ERROR_FAILED,
+        "https:// endpoints require GLib's TLS support; install the package glib-networking");
     return FALSE;
   }
   g_autoptr(GTlsDatabase) authorities = NULL;
@@ -69,7 +70,7 @@ static gboolean read_certificates(Dialer *dialer, GError **error) {
   const char *key = config->key != NULL ? config->key : config->cert;
   if (config->cert != NULL &&
       (identity = g_tls_certificate_new_from_files(config->cert, key, error)) == NULL) {
-    g_prefix_error(error, "cert=%s, key=%s: ", config->cert, key);
+    g_prefix_error(error, "cannot load cert=%s, key=%s: ", config->cert, key);
     return FALSE;
   }
   g_set_object(&dialer->authorities, authorities);
@@ -112,20 +113,21 @@ void dialer_free(Dialer *dialer) {
 
 static const char *explain(const Attempt *attempt, const GError *error) {
   if (attempt->flaws & G_TLS_CERTIFICATE_UNKNOWN_CA)
-    return "its certificate is not signed by a trusted authority (see cacert=)";
+    return "the server's certificate is not signed by a trusted certificate authority (check "
+           "cacert=)";
   if (attempt->flaws & G_TLS_CERTIFICATE_BAD_IDENTITY)
-    return "its certificate is for another host name";
+    return "the server's certificate was issued for a different host name";
   if (attempt->flaws & (G_TLS_CERTIFICATE_EXPIRED | G_TLS_CERTIFICATE_NOT_ACTIVATED))
-    return "its certificate has expired, or is not valid yet";
+    return "the server's certificate has expired or is not yet valid";
   if (g_error_matches(error, G_IO_ERROR, G_IO_ERROR_CONNECTION_REFUSED))
     return "connection refused";
   if (g_error_matches(error, G_TLS_ERROR, G_TLS_ERROR_CERTIFICATE_REQUIRED))
-    return "it wants a client certificate that it trusts (see cert= and key=)";
+    return "the server requires a client certificate that it trusts (check cert= and key=)";
   if (g_error_matches(error, G_TLS_ERROR, G_TLS_ERROR_NOT_TLS) ||
       g_error_matches(error, G_TLS_ERROR, G_TLS_ERROR_EOF) ||
       g_error_matches(error, G_IO_ERROR, G_IO_ERROR_BROKEN_PIPE))
-    return "it broke the TLS handshake off: it has no TLS, or does not trust the client "
-           "certificate (see cert= and key=)";
+    return "the server aborted the TLS handshake; either it does not use TLS or it does not trust "
+           "the client certificate (check cert= and key=)";
   return error->message;
 }
 

@@ -183,7 +183,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
 static int on_stream_closed(nghttp2_session *session, int32_t id, uint32_t error, void *channel) {
   GrpcCall *call = find_call(channel, id);
   if (call != NULL)
-    end_call(call, GRPC_BROKEN, "it ended the request without a reply");
+    end_call(call, GRPC_BROKEN, "the server ended the request without a reply");
   return 0;
 }
 
@@ -217,13 +217,15 @@ void grpc_channel_close(GrpcChannel *channel, const char *reason) {
  * certificate only after the handshake. */
 static void lose_connection(GrpcChannel *channel, const GError *error) {
   if (channel->received > 0)
-    grpc_channel_close(channel, error != NULL ? error->message : "it closed the connection");
+    grpc_channel_close(channel,
+                       error != NULL ? error->message : "the server closed the connection");
   else if (G_IS_TLS_CONNECTION(channel->stream))
     grpc_channel_close(channel,
-                       "it closed the new connection: it may want a client certificate "
-                       "that it trusts, with the key of that certificate (see cert= and key=)");
+                       "the server closed the connection immediately; it may require a trusted "
+                       "client certificate and the matching private key (check cert= and key=)");
   else
-    grpc_channel_close(channel, "it closed the new connection: it may want https://");
+    grpc_channel_close(channel,
+                       "the server closed the connection immediately; it may require https://");
 }
 
 static void receive(GrpcChannel *channel) {
@@ -239,7 +241,7 @@ static void receive(GrpcChannel *channel) {
     if (n <= 0)
       lose_connection(channel, error);
     else if (nghttp2_session_mem_recv(channel->session, buffer, n) < 0)
-      grpc_channel_close(channel, "it does not speak gRPC");
+      grpc_channel_close(channel, "the server's reply is not valid gRPC");
     /* TLS may buffer bytes that poll does not report. */
   } while (G_IS_TLS_CONNECTION(channel->stream));
 }
@@ -257,7 +259,7 @@ static gboolean fill_out(GrpcChannel *channel) {
          (n = nghttp2_session_mem_send(channel->session, &data)) > 0)
     g_byte_array_append(channel->out, data, n);
   if (n < 0 || !nghttp2_session_check_request_allowed(channel->session))
-    grpc_channel_close(channel, "it is shutting down, or does not speak gRPC");
+    grpc_channel_close(channel, "the server is shutting down or does not support gRPC");
   return channel->out->len > 0;
 }
 

@@ -101,7 +101,7 @@ Http *http_new(guint timeout_ms) {
   Http *http = (Http *)g_source_new(&funcs, sizeof *http);
   if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK ||
       (http->multi = curl_multi_init()) == NULL)
-    g_error("libcurl does not start");
+    g_error("cannot initialize libcurl");
   http->timeout_ms = timeout_ms;
   http->sockets = g_hash_table_new_full(NULL, NULL, NULL, source_free);
   curl_multi_setopt(http->multi, CURLMOPT_SOCKETFUNCTION, watch_socket);

@@ -13,7 +13,7 @@
 #define SILENT_MS 1000
 #define SILENT_OVERTAKEN 6
 #define RECONNECT_MS_MIN 3000
-#define NO_ANSWER "it does not answer"
+#define NO_ANSWER "the server is not responding"
 
 static void probe(Member *member);
 
@@ -120,13 +120,15 @@ static void conclude(Member *member, MemberState state, const char *fault) {
 static void conclude_failure(Member *member, const GrpcResult *result) {
   if (rpc_is_denied(result)) {
     g_autofree char *fault = g_strdup_printf(
-        "permission denied: the user that %s names is unknown, or has no right to the prefix %s",
+        "permission denied: the etcd user given by %s does not exist or has no access to the "
+        "prefix %s",
         member->shared->password != NULL ? "user=" : "cert=", member->shared->prefix);
     conclude(member, MEMBER_DENIES, fault);
   } else if (strstr(result->reason, "authentication failed") != NULL) {
     conclude(member, MEMBER_DENIES, "wrong user name or password");
   } else if (member->shared->password == NULL && rpc_wants_login(result)) {
-    conclude(member, MEMBER_DENIES, "it wants a login (see user=, or cert= and key=)");
+    conclude(member, MEMBER_DENIES,
+             "the server requires authentication (set user=, or cert= and key=)");
   } else {
     conclude(member, MEMBER_DOWN, result->code == GRPC_OK ? ETCD_MALFORMED : result->reason);
   }
@@ -165,19 +167,21 @@ static void on_status(const GrpcResult *result, gpointer data) {
 static const char *find_difference(const Member *member, const Pb__RangeResponse *range) {
   const MemberShared *shared = member->shared;
   if (range->header->cluster_id != shared->cluster_id)
-    return "it belongs to another cluster";
+    return "the member belongs to a different etcd cluster";
   if (shared->format != NULL) {
     const ProtobufCBinaryData value =
         range->n_kvs == 1 ? range->kvs[0]->value : (ProtobufCBinaryData){0};
     g_autoptr(GBytes) format = g_bytes_new(value.data, value.len);
     if (!g_bytes_equal(format, shared->format))
-      return "it does not have this store any more";
+      return "the member no longer has this store's data";
   }
   /* A restored cluster restarts its Raft terms. A term of 0 is ignored, because a member reports
    * it until it has applied an entry. */
   if (range->header->raft_term != 0 && range->header->raft_term < member->term)
-    return "its Raft term went back";
-  return range->header->revision < member->probed_revision ? "its revision went back" : NULL;
+    return "the member's Raft term decreased, so it may have been restored from a backup";
+  return range->header->revision < member->probed_revision
+             ? "the member's revision number decreased, so it may have been restored from a backup"
+             : NULL;
 }
 
 static void on_format(const GrpcResult *result, gpointer data) {

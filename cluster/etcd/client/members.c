@@ -62,7 +62,7 @@ char *members_explain(const Members *members) {
     last = fault;
   }
   if (last == NULL)
-    g_string_assign(text, "etcd does not answer in time");
+    g_string_assign(text, "etcd did not respond in time");
   else
     g_string_append_printf(text, ": %s", last);
   return g_string_free(text, FALSE);
@@ -81,7 +81,7 @@ static void look_for_loss(Members *members) {
   }
   if (stranger != NULL && members->loss == NULL && members->shared.format != NULL)
     members->loss = g_strdup_printf(
-        "etcd was wiped or restored from a snapshot (%s: %s): unmount, and mount again",
+        "etcd was wiped or restored from a snapshot (%s: %s); unmount the store and mount it again",
         stranger->endpoint, stranger->fault);
 }
 
@@ -138,8 +138,8 @@ void members_status(const Members *members, QfsEngineStatus *status) {
     has_usable |= usable;
     if (multihost->warning == NULL && has_known_bugs(member->version))
       qfs_multihost_status_warn(multihost,
-                                "etcd %s can answer with stale data after a member was "
-                                "paused (etcd issue 20418): use at least 3.5.28 or 3.6.9",
+                                "etcd %s can return stale data after a member was paused (etcd "
+                                "issue 20418); upgrade to at least 3.5.28 or 3.6.9",
                                 member->version);
   }
   if (members->chosen != NULL) {
@@ -149,9 +149,10 @@ void members_status(const Members *members, QfsEngineStatus *status) {
     multihost->is_full = members->chosen->is_full;
   }
   if (members->chosen != NULL && members->chosen->voters > members->all->len)
-    qfs_multihost_status_warn(
-        multihost, "the cluster has %u members, and this mount can use only the %u in endpoints=",
-        members->chosen->voters, members->all->len);
+    qfs_multihost_status_warn(multihost,
+                              "the etcd cluster has %u members, but endpoints= lists only %u; list "
+                              "all of them so that the mount can fail over",
+                              members->chosen->voters, members->all->len);
   multihost->is_lost = members->loss != NULL;
   multihost->failovers = members->failovers;
   /* If a member is usable although the last response is old, this process was paused and the
@@ -171,7 +172,8 @@ static char *read_password(const QfsEtcdConfig *config, GError **error) {
   const char *password = g_getenv("QUORUMFS_ETCD_PASSWORD");
   if (password == NULL)
     g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
-                "user= needs a password: give password_file=, or set QUORUMFS_ETCD_PASSWORD");
+                "user= requires a password; set password_file= or the environment variable "
+                "QUORUMFS_ETCD_PASSWORD");
   return g_strdup(password);
 }
 

@@ -12,7 +12,7 @@
 #include "cluster/etcd/protocol/txn.h"
 
 #define ETCD_METHOD(name) "/etcdserverpb." name
-#define ETCD_MALFORMED "its reply is malformed"
+#define ETCD_MALFORMED "the server's reply is malformed"
 
 /* Serializes a protobuf message. The caller owns the result. */
 GBytes *rpc_pack(const ProtobufCMessage *message);

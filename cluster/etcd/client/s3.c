@@ -20,7 +20,9 @@ static gboolean read_url(S3Account *account, const char *url, GError **error) {
       "^s3\\+(https?://[^/@?#]+/[\\w.-]+)((?:/(?!\\.\\.?(?:/|$))[^/]+)*)/?$", G_REGEX_RAW, 0, NULL);
   g_autoptr(GMatchInfo) match = NULL;
   if (!g_regex_match(form, url, 0, &match))
-    return refuse(error, "chunks= must be s3+https://HOST/BUCKET[/FOLDER], or s3+http://...");
+    return refuse(
+        error,
+        "s3= must have the form s3+https://HOST/BUCKET[/FOLDER] or s3+http://HOST/BUCKET[/FOLDER]");
   g_autofree char *folder = g_match_info_fetch(match, 2);
   account->url = g_match_info_fetch(match, 1);
   account->folder = *folder != '\0' ? g_strconcat(folder + 1, "/", NULL) : g_strdup("");
@@ -33,7 +35,8 @@ static gboolean read_key_file(S3Account *account, const char *path, GError **err
     return FALSE;
   const char *colon = strchr(text, ':');
   if (colon == NULL || strpbrk(text, "\r\n") != NULL)
-    return refuse(error, "chunks_key_file: the file must have one line, KEY:SECRET");
+    return refuse(error,
+                  "the file given by s3_key_file= must contain one line of the form KEY:SECRET");
   account->key_id = g_strndup(text, colon - text);
   account->secret = g_strdup(colon + 1);
   return TRUE;
@@ -46,8 +49,8 @@ static gboolean read_keys(S3Account *account, const char *path, GError **error) 
   account->secret = g_strdup(from_environment("AWS_SECRET_ACCESS_KEY"));
   account->session_token = g_strdup(from_environment("AWS_SESSION_TOKEN"));
   if (account->key_id == NULL || account->secret == NULL)
-    return refuse(error, "chunks= needs keys: give chunks_key_file=, or set AWS_ACCESS_KEY_ID and "
-                         "AWS_SECRET_ACCESS_KEY");
+    return refuse(error, "s3= requires credentials; set s3_key_file=, or the environment variables "
+                         "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
   return TRUE;
 }
 

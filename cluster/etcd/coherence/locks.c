@@ -89,8 +89,8 @@ static void lose(EtcdLocks *locks, File *file) {
   const gboolean is_new = g_hash_table_add(locks->lost, &file->number);
   g_mutex_unlock(&locks->lock);
   if (is_new)
-    g_message("process %u has lost its lock on inode %" G_GUINT64_FORMAT
-              ": this host changes nothing until the lock is released",
+    g_message("process %u lost its file lock on inode %" G_GUINT64_FORMAT
+              "; writes from this host fail until the process releases the lock",
               g_array_index(file->held, QfsLock, 0).pid, file->number);
 }
 

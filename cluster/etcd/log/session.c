@@ -142,7 +142,7 @@ static EtcdTxn *join_txn(EtcdSession *session) {
   while (etcd_mirror_next(session->mirror, etcd_table(ETCD_SEATS, seat).text, NULL) != NULL)
     seat++;
   if (seat >= SEATS) {
-    etcd_note_fault(io, "the store has %u mounts, and cannot have more", SEATS);
+    etcd_note_fault(io, "the store already has %u mounts, which is the maximum", SEATS);
     return NULL;
   }
   const EtcdKey table = etcd_table(ETCD_SEATS, seat);
@@ -195,7 +195,7 @@ void etcd_session_follow(EtcdSession *session) {
   const EtcdSlot *guard =
       etcd_mirror_find(session->mirror, etcd_session_key(session, ETCD_GUARDS).text);
   if (guard == NULL && session->id != 0) {
-    g_message("this host's session in etcd has ended; it begins a new one");
+    g_message("this host's etcd session has expired or was revoked; starting a new session");
     forget_lease(session);
   } else if (guard != NULL && etcd_counter_read(guard->value) != session->epoch) {
     if (session->id == 0)

@@ -53,8 +53,8 @@ static void forget_decision(Change *change) {
 static gboolean may_commit(EtcdCall *call) {
   EtcdLocks *locks = &call->host->locks;
   if (etcd_locks_count_lost(locks) > 0 && !BROKEN(etcd_write_after_lost_lock)) {
-    etcd_note_fault(&call->host->io, "this host has lost a lock, and changes nothing until the "
-                                     "program that took it releases it or ends");
+    etcd_note_fault(&call->host->io, "a process on this host lost a file lock; writes fail until "
+                                     "that process releases the lock or exits");
     etcd_call_answer(call, QFS_IO);
   }
   return etcd_call_may_commit(call) &&
@@ -131,7 +131,7 @@ static void send_commit(Change *change) {
 static gboolean decide_again(Change *change) {
   EtcdCall *call = &change->call;
   if (++change->misses == MISSES_MAX) {
-    etcd_note_fault(&call->host->io, "the pieces of the value are gone");
+    etcd_note_fault(&call->host->io, "the chunks of the value no longer exist");
     etcd_call_answer(call, call->request->type == QFS_REQUEST_KEEP ? QFS_STALE : QFS_IO);
     return FALSE;
   }

@@ -27,7 +27,7 @@ static gboolean add_entries(EtcdHost *host, const EtcdReply *reply, guint range,
     QfsRecord *entry =
         etcd_record_decode(etcd_key_file(row->key), row->value, NULL, reply->revision, NULL);
     if (entry == NULL) {
-      etcd_note_fault(&host->io, "the key %s is damaged", row->key);
+      etcd_note_fault(&host->io, "the etcd key %s is corrupt", row->key);
       return FALSE;
     }
     etcd_mirror_learn(&host->mirror, reply, row->key, row);

@@ -71,7 +71,8 @@ static void send_commit(Stage *stage) {
 }
 
 static void refuse_collected(EtcdCall *call) {
-  etcd_note_fault(&call->host->io, "the host was away for so long that its pieces were collected");
+  etcd_note_fault(&call->host->io, "this host was disconnected until the chunks that it had "
+                                   "uploaded were garbage-collected; write the file again");
   etcd_call_answer(call, QFS_IO);
 }
 

@@ -43,7 +43,7 @@ static gboolean want_record(EtcdTransaction *t, const char *key) {
 }
 
 static gboolean refuse_damaged(EtcdTransaction *t, const EtcdSlot *slot) {
-  etcd_note_fault(mirror_of(t)->io, "the key %s is damaged", slot->key);
+  etcd_note_fault(mirror_of(t)->io, "the etcd key %s is corrupt", slot->key);
   return qfs_txn_refuse(&t->decision, QFS_IO);
 }
 

@@ -178,8 +178,9 @@ static gboolean join_store(Runtime *runtime, GError **error) {
     return TRUE;
   QfsEngineStatus *status = status_locked(runtime);
   const char *fault = status->multihost->last_fault;
-  g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED, "cannot join the store: %s",
-              fault != NULL ? fault : "etcd does not answer in time");
+  g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED,
+              "cannot register this host with the store: %s",
+              fault != NULL ? fault : "etcd did not respond in time");
   qfs_engine_status_free(status);
   return FALSE;
 }

@@ -63,7 +63,7 @@ static gboolean reach_cluster(Opening *opening, GError **error) {
     continue;
   g_autofree char *faults = members_explain(members);
   if (members_count(members, MEMBER_SUSPECT) + members_count(members, MEMBER_WRONG_STORE) > 0)
-    return REFUSE(error, "the endpoints are of different clusters: %s", faults);
+    return REFUSE(error, "the endpoints belong to different etcd clusters: %s", faults);
   if (members->chosen == NULL && members_choose(members) == NULL)
     return REFUSE(error, "cannot use %s", faults);
   return TRUE;
@@ -121,9 +121,9 @@ static gboolean run(Opening *opening, const EtcdTxn *txn, GError **error) {
     if (await_reply(opening))
       return TRUE;
     if (strstr(opening->reason, "permission denied") != NULL)
-      return REFUSE(
-          error, "permission denied: etcd's user needs the right to read and write the prefix %s",
-          opening->prefix);
+      return REFUSE(error,
+                    "permission denied: the etcd user needs read and write access to the prefix %s",
+                    opening->prefix);
   } while ((opening->outcome == ETCD_REFUSED || opening->outcome == ETCD_UNKNOWN) &&
            network_turn(deadline_us));
   g_set_error_literal(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED, opening->reason);
@@ -149,13 +149,14 @@ static gboolean check_format(const Opening *opening, GError **error) {
     return TRUE;
   if (format == NULL || !g_str_has_prefix(format, "quorumfs "))
     return REFUSE(error,
-                  "the prefix %s has keys that are not of a quorumfs store, such as %s%.80s: "
-                  "choose another prefix=",
+                  "the etcd prefix %s contains keys that do not belong to a quorumfs store, such "
+                  "as %s%.80s; choose another prefix=",
                   opening->prefix, opening->prefix, opening->first_key);
   if (!g_str_has_prefix(format, FORMAT_HEAD) ||
       !g_uuid_string_is_valid(format + strlen(FORMAT_HEAD)))
     return REFUSE(error,
-                  "the store at %s has another format than 1, which this version of quorumfs reads",
+                  "the store at the etcd prefix %s has an unsupported format; this version of "
+                  "quorumfs reads only format 1",
                   opening->prefix);
   return TRUE;
 }
@@ -171,7 +172,7 @@ static gboolean find_store(Opening *opening, const QfsEngineConfig *config, GErr
     return FALSE;
   opening->is_new = opening->format == NULL;
   return !opening->is_new || !config->existing ||
-         REFUSE(error, "there is no store at the prefix %s of this etcd", opening->prefix);
+         REFUSE(error, "no store exists at the etcd prefix %s", opening->prefix);
 }
 
 /* Sets `key` to `value` if the range [first, end) is empty, and then rereads the store's keys.
@@ -184,7 +185,8 @@ static gboolean claim(Opening *opening, const char *key, const char *value, cons
   if (!run(opening, txn, error) || !read_store(opening, error))
     return FALSE;
   return opening->format != NULL ||
-         REFUSE(error, "the store at %s was just deleted", opening->prefix);
+         REFUSE(error, "the store at the etcd prefix %s was deleted while it was being opened",
+                opening->prefix);
 }
 
 static gboolean ensure_store(Opening *opening, GError **error) {
@@ -206,8 +208,9 @@ static gboolean await_bucket(Opening *opening, GError **error) {
     return TRUE;
   if (opening->outcome == ETCD_NOT_FOUND)
     return REFUSE(error,
-                  "the store at %s keeps its long values in another bucket or folder: give the "
-                  "same chunks= as on the other hosts; if it is, put back the object marker-%s",
+                  "the store at the etcd prefix %s keeps its large values in a different S3 bucket "
+                  "or folder; use the same s3= as on the other hosts, or, if it is the same, "
+                  "restore the object marker-%s",
                   opening->prefix, opening->bucket_id);
   return REFUSE(error, "cannot use %s", opening->reason);
 }
@@ -247,8 +250,8 @@ static gboolean open_without_bucket(Opening *opening, GError **error) {
     return FALSE;
   if (opening->bucket_id != NULL)
     return REFUSE(error,
-                  "the store at %s keeps its long values in a bucket: give the same chunks= as on "
-                  "the other hosts",
+                  "the store at the etcd prefix %s keeps its large values in an S3 bucket; use the "
+                  "same s3= as on the other hosts",
                   opening->prefix);
   return TRUE;
 }

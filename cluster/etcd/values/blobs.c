@@ -11,7 +11,9 @@ static gboolean for_bucket(EtcdIo *io, EtcdFuture **out) {
   EtcdFuture *future = *out = etcd_future_new(io);
   if (etcd_has_bucket(io))
     return TRUE;
-  etcd_note_fault(io, "another host keeps long values in an object store: mount with chunks=");
+  etcd_note_fault(
+      io,
+      "another host has stored large values in an S3 bucket; mount with the same s3= as that host");
   io->lacks_bucket = future->is_done = TRUE;
   future->done_us = future->sent_us;
   future->reply.outcome = ETCD_REFUSED;

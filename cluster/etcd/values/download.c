@@ -93,7 +93,7 @@ static void add_region(EtcdDownload *download, guint64 number, GBytes *value) {
   if (region != NULL)
     g_hash_table_replace(download->regions, &region->number, region);
   else
-    fail(download, "key", etcd_region_key(download->record->object, number).text, "damaged");
+    fail(download, "etcd key", etcd_region_key(download->record->object, number).text, "corrupt");
 }
 
 static gboolean load_cached(EtcdDownload *download, guint64 first, guint64 end) {
@@ -251,7 +251,7 @@ static gboolean step_read(EtcdDownload *download, Read *read) {
   if (bytes == NULL && download->missing == NULL)
     download->missing = g_strdup(name.text);
   if (bytes != NULL && !take_chunks(download, read, bytes))
-    fail(download, "piece", name.text, "damaged");
+    fail(download, "S3 object", name.text, "corrupt");
   return TRUE;
 }
 
@@ -266,7 +266,7 @@ gboolean etcd_download_chunks(EtcdDownload *download) {
   if (!etcd_download_verify(download))
     return FALSE;
   if (download->status == QFS_OK)
-    fail(download, "piece", download->missing, "missing");
+    fail(download, "S3 object", download->missing, "missing");
   return TRUE;
 }
 

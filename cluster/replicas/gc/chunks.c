@@ -297,8 +297,8 @@ static void listed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
 
 static void chunk_gc_end(QfsCoordinator *c, QfsChunkGc *r) {
   if (r->removed > 0)
-    qfs_log(c, G_LOG_LEVEL_MESSAGE, "%" G_GUINT64_FORMAT " chunks that no value has were reclaimed",
-            r->removed);
+    qfs_log(c, G_LOG_LEVEL_MESSAGE,
+            "garbage collection removed %" G_GUINT64_FORMAT " unused chunks", r->removed);
   c->chunk_gc.last_removed = r->removed;
   if (!c->chunk_gc.wanted) /* not asked for again meanwhile */
     c->chunk_gc.forced = FALSE;

@@ -102,18 +102,17 @@ char *qfs_tombstone_gc_reason(const QfsCoordinator *c) {
   case WAIT_NOTHING:
     return NULL;
   case WAIT_START:
-    return g_strdup("the end of the start");
+    return g_strdup("startup to finish");
   case WAIT_NODE:
-    return g_strdup_printf("node %u, which is not in sync",
-                           (guint)__builtin_ctzll(not_in_sync(c)) + 1);
+    return g_strdup_printf("node %u to be in sync", (guint)__builtin_ctzll(not_in_sync(c)) + 1);
   case WAIT_QUORUM:
     return g_strdup("a quorum");
   case WAIT_MOVE:
-    return g_strdup("data on the move");
+    return g_strdup("rebalancing to finish");
   case WAIT_RENAMES:
-    return g_strdup("the end of renames");
+    return g_strdup("renames to finish");
   case WAIT_REPAIRS:
-    return g_strdup("bad rows to be mended");
+    return g_strdup("corrupt rows to be repaired");
   }
   g_assert_not_reached();
 }
@@ -232,7 +231,7 @@ static void tombstone_gc_end(QfsCoordinator *c, QfsTombstoneGc *p) {
     return;
   }
   if (c->tombstone_gc.removed > 0)
-    qfs_log(c, G_LOG_LEVEL_MESSAGE, "%" G_GUINT64_FORMAT " tombstones collected",
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "garbage collection purged %" G_GUINT64_FORMAT " tombstones",
             c->tombstone_gc.removed);
   c->tombstone_gc.last_ms = c->env->wall_ms(c->env);
   c->tombstone_gc.last_removed = c->tombstone_gc.removed;

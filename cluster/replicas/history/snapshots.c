@@ -149,7 +149,7 @@ static gboolean is_freeing_space(const QfsCoordinator *c) {
 void qfs_history_free_space(QfsCoordinator *c) {
   const guint n = BROKEN(history_stays_on_full_disk) ? 0 : count_that_may_end(c, FOR_A_WRITE);
   if (n > 0)
-    qfs_log(c, G_LOG_LEVEL_MESSAGE, "a write needs room: all automatic moments end");
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "a write needs more space: deleting all automatic snapshots");
   end_oldest_automatic(c, n, FOR_A_WRITE);
   if (c->history.sweep.has_garbage && !c->history.sweep.is_urgent)
     qfs_sweep_want(c, TRUE);
@@ -177,7 +177,8 @@ static void enforce_space_limit(QfsCoordinator *c) {
     qfs_sweep_want(c, TRUE);
     return;
   }
-  qfs_log(c, G_LOG_LEVEL_MESSAGE, "room is short: %u of %u automatic moments end", (n + 1) / 2, n);
+  qfs_log(c, G_LOG_LEVEL_MESSAGE, "space is low: deleting %u of %u automatic snapshots",
+          (n + 1) / 2, n);
   end_oldest_automatic(c, (n + 1) / 2, TO_SAVE_SPACE);
 }
 

@@ -101,7 +101,9 @@ void qfs_evict_out_of_sync(QfsCoordinator *c) {
   for (guint i = 1; i <= c->n_peers; i++)
     if (!qfs_set_has(c->view.in_sync, i) && !c->peer[i].evicted) {
       qfs_log(c, G_LOG_LEVEL_WARNING,
-              "node %u: it may have older versions of lost keys: it will be wiped, too", i);
+              "node %u will be wiped and rebuilt too, because it may have outdated versions of the "
+              "lost keys",
+              i);
       c->peer[i].evicted = c->peer[i].rebuild = TRUE;
     }
 }
@@ -149,24 +151,24 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer) {
   if (peer->evicted && !peer->wanted)
     return QFS_OK;
   if (is_in_use(peer)) {
-    qfs_log(c, G_LOG_LEVEL_WARNING, "node %u is not evicted: it is in use; take it down first",
-            node);
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "node %u cannot be evicted while it is in use; take it down first", node);
     return QFS_BUSY;
   }
   if (is_last(c, node)) {
-    qfs_log(c, G_LOG_LEVEL_WARNING, "node %u is not evicted: no other node that has data is up",
-            node);
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "node %u cannot be evicted because no other node with data is up", node);
     return QFS_INVALID;
   }
   peer->evicted = peer->rebuild = TRUE;
   c->losses_reported &= ~QFS_NODE_BIT(node);
-  qfs_log(
-      c, G_LOG_LEVEL_WARNING,
-      "node %u is evicted: what only it had is given up, and it will be wiped before it returns",
-      node);
+  qfs_log(c, G_LOG_LEVEL_WARNING,
+          "node %u has been evicted: data that existed only on this node is lost, and the node "
+          "will be wiped before it rejoins",
+          node);
   if (qfs_has_lost_keys(c))
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "so many nodes are evicted that keys have lost all their replicas");
+            "some keys are lost because all nodes that stored them have been evicted");
   QFS_ANNOUNCE(node_evicted, c);
   gboolean was_blocked = c->blocked;
   if (qfs_has_lost_keys(c) || (was_blocked && has_lost_writes(c)))

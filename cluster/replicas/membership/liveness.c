@@ -163,7 +163,7 @@ static void suspect(QfsCoordinator *c, QfsPeer *peer, const char *why, gint64 no
   if (was_in_sync && now_us - peer->trusted_since_us > SUSPICION_RESET_US)
     peer->suspicions = 0;
   if (was_in_sync || peer->suspicions == 0)
-    qfs_log(c, G_LOG_LEVEL_WARNING, "node %u %s: going on without it", peer->index, why);
+    qfs_log(c, G_LOG_LEVEL_WARNING, "node %u %s; continuing without it", peer->index, why);
   peer->suspicions++;
   qfs_peer_lost(c, peer, PEER_SUSPECT);
 }
@@ -181,7 +181,7 @@ static void suspect_silent(QfsCoordinator *c, gint64 now_us) {
     if (peer->state == PEER_TRUSTED && !others_suffice)
       continue;
     peer->is_slow = FALSE;
-    suspect(c, peer, "does not answer", now_us);
+    suspect(c, peer, "is not responding", now_us);
   }
 }
 
@@ -216,7 +216,7 @@ static void suspect_slow(QfsCoordinator *c, gint64 now_us) {
         !qfs_peer_is_too_slow(c, peer, age_us))
       continue;
     peer->is_slow = TRUE;
-    suspect(c, peer, "is much slower than the others", now_us);
+    suspect(c, peer, "is much slower than the other nodes", now_us);
   }
 }
 

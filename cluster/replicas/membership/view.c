@@ -101,11 +101,11 @@ const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta
   guint i = meta->node - 1;
   *out_is_damage = FALSE;
   if (!meta->has_view && !BROKEN(empty_replica_trusted))
-    return "it is new";
+    return "it is new and empty";
   if (meta->generation < view->generation[i] && !BROKEN(empty_replica_trusted) &&
       !BROKEN(generation_ignored)) {
     *out_is_damage = TRUE;
-    return "it is an older copy (smaller generation)";
+    return "it is an outdated copy (its generation number is too low)";
   }
   /* A node must have the current durable mark only if its own stored view also lists it as in
    * sync. A view that the node never received implies nothing about its mark. */
@@ -114,11 +114,11 @@ const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta
   if (!named && view->left_mark[i] == QFS_MARK_EVICTED)
     return BROKEN(evicted_not_wiped) ? NULL : "it was evicted";
   if (!named && (view->left_mark[i] == QFS_MARK_UNUSABLE || is_filling(view->left_mark[i])))
-    return "it does not have what it has to hold";
+    return "it is incomplete";
   if (meta->mark < (member ? durable_mark : view->left_mark[i] & ~QFS_MARK_INCOMPLETE) &&
       !BROKEN(empty_replica_trusted) && !BROKEN(generation_ignored)) {
     *out_is_damage = TRUE;
-    return "it is an older copy (lacks settled writes)";
+    return "it is an outdated copy (it lacks durable writes)";
   }
   return NULL;
 }
@@ -179,12 +179,13 @@ void qfs_view_update_blocked(QfsCoordinator *c) {
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
     blocked = blocked || qfs_view_set_hides(c, i, NULL, c->seen, qfs_evicted(c));
   if (c->blocked && !blocked)
-    qfs_log(c, G_LOG_LEVEL_MESSAGE, "all unsettled writes are accounted for again");
+    qfs_log(
+        c, G_LOG_LEVEL_MESSAGE,
+        "all keys are available again: no recent write depends on an unavailable node any more");
   else if (blocked && !c->blocked)
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "some keys are not available: only nodes that are missing or damaged may have their "
-            "newest version; they wait until "
-            "these nodes return or are evicted");
+            "some keys are unavailable because their newest version may exist only on missing or "
+            "corrupt nodes; bring those nodes back or evict them");
   c->blocked = blocked;
 }
 
@@ -267,8 +268,8 @@ static void proposal_done(QfsCoordinator *c) {
   c->number_ceiling = MAX(c->number_ceiling, c->proposal.numbers);
   if (layout) {
     admit(c, old.nodes + 1);
-    qfs_log(c, G_LOG_LEVEL_MESSAGE, "the store has %u nodes and %u replicas", qfs_view_nodes(c),
-            qfs_replicas(c));
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "the store now has %u nodes and %u replicas of each key",
+            qfs_view_nodes(c), qfs_replicas(c));
   }
   /* Promote the nodes that have caught up. During a recovery, this happens when the recovery
    * ends. */
@@ -617,10 +618,10 @@ void qfs_view_evaluate(QfsCoordinator *c) {
   c->quorum = majority && qfs_view_allows(c, want);
   if (had && !c->quorum)
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "no quorum: %u of %u nodes answer, %u in sync: writes are refused", qfs_set_size(alive),
-            qfs_view_nodes(c), qfs_set_size(want));
+            "quorum lost: %u of %u nodes are responding and %u are in sync; writes will fail",
+            qfs_set_size(alive), qfs_view_nodes(c), qfs_set_size(want));
   else if (!had && c->quorum)
-    qfs_log(c, G_LOG_LEVEL_MESSAGE, "quorum: writes are possible");
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "quorum reached: the store accepts writes");
   if (!c->quorum) {
     if (!c->view_stable && !proposal_can_succeed(c, alive)) {
       /* The proposal cannot succeed. Return to the last durable view, under which returning

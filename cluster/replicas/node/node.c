@@ -33,7 +33,7 @@ QfsNode *qfs_node_new(QfsEnv *env, guint number, guint64 incarnation, QfsReplica
     return NULL;
   if (meta->node != number) {
     g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FOREIGN,
-                "it belongs to node %u, not to node %u", meta->node, number);
+                "the replica belongs to node %u, not to node %u", meta->node, number);
     return NULL;
   }
   QfsNode *node = g_new0(QfsNode, 1);
@@ -221,7 +221,8 @@ static gboolean serve_one(QfsNode *node, const QfsMessage *request, QfsMessage *
     return TRUE;
   }
   if (brings_data(request) && was_refused(node, request)) {
-    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE, "the disk was full");
+    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE,
+                "an earlier write failed because the disk was full");
     return FALSE;
   }
   if (brings_data(request) && !has_space(node, request, error))

@@ -72,14 +72,15 @@ static gboolean read_node(Reader *reader, guint *out_node) {
   const char c = next(reader);
   guint64 number = 0;
   if (c == '\0')
-    return complain(reader->out_why, "a node's number is missing at the end");
+    return complain(reader->out_why, "expected a node number at the end");
   if (!g_ascii_isdigit(c))
-    return complain(reader->out_why, "'%c' where a node's number is expected",
+    return complain(reader->out_why, "expected a node number, but found '%c'",
                     g_ascii_isprint(c) ? c : '?');
   for (; g_ascii_isdigit(*reader->at); reader->at++)
     number = MIN(number * 10 + (guint64)(*reader->at - '0'), 1000000);
   if (number < 1 || number > reader->nodes)
-    return complain(reader->out_why, "there is no node %" G_GUINT64_FORMAT ": nodes are 1 to %u",
+    return complain(reader->out_why,
+                    "node %" G_GUINT64_FORMAT " does not exist; the nodes are numbered 1 to %u",
                     number, reader->nodes);
   *out_node = (guint)number;
   return TRUE;
@@ -92,7 +93,7 @@ static gboolean read_cut(Reader *reader, guint from, QfsLinks *links) {
   if (!read_node(reader, &to))
     return FALSE;
   if (from == to)
-    return complain(reader->out_why, "%u>%u: a node's way to itself can't be cut", from, to);
+    return complain(reader->out_why, "%u>%u: a node cannot be disconnected from itself", from, to);
   links->cut[from - 1] |= QFS_NODE_BIT(to);
   return TRUE;
 }
@@ -105,40 +106,44 @@ static gboolean read_partition(Reader *reader, QfsLinks *links) {
     guint node = 0;
     if (*reader->at == '|') {
       if (cuts)
-        return complain(reader->out_why, "groups come before cuts");
+        return complain(reader->out_why,
+                        "groups of nodes must be listed before one-way cuts such as 1>2");
       if (group == 0)
-        return complain(reader->out_why, "a group is empty");
+        return complain(reader->out_why, "a group of nodes is empty");
       links->group[links->groups++] = group;
       group = 0;
       reader->at++;
       if (next(reader) == '\0')
-        return complain(reader->out_why, "a group is empty");
+        return complain(reader->out_why, "a group of nodes is empty");
       continue;
     }
     if (!read_node(reader, &node))
       return FALSE;
     if (next(reader) == '>') {
       if (group == 0 && links->groups > 0 && !cuts)
-        return complain(reader->out_why, "a group is empty");
+        return complain(reader->out_why, "a group of nodes is empty");
       cuts = TRUE;
       if (!read_cut(reader, node, links))
         return FALSE;
       continue;
     }
     if (cuts)
-      return complain(reader->out_why, "groups come before cuts");
+      return complain(reader->out_why,
+                      "groups of nodes must be listed before one-way cuts such as 1>2");
     if (qfs_set_has(named, node))
-      return complain(reader->out_why, "node %u is named twice", node);
+      return complain(reader->out_why, "node %u is listed twice", node);
     named |= QFS_NODE_BIT(node);
     group |= QFS_NODE_BIT(node);
   }
   if (named == 0 && !cuts)
-    return complain(reader->out_why, "no groups and no cuts; 'heal' ends a partition");
+    return complain(reader->out_why,
+                    "expected groups of nodes or one-way cuts; write 'heal' to end a partition");
   if (named == 0)
     group = named = qfs_set_all(links->nodes);
   const QfsNodeSet missing = qfs_set_all(links->nodes) & ~named;
   if (missing != 0)
-    return complain(reader->out_why, "node %d is in no group", __builtin_ctzll(missing) + 1);
+    return complain(reader->out_why, "node %d is not in any group; every node must be listed",
+                    __builtin_ctzll(missing) + 1);
   links->group[links->groups++] = group;
   return TRUE;
 }
@@ -189,7 +194,7 @@ gboolean qfs_links_parse_delay(QfsLinks *links, guint node, const char *text, ch
   g_autofree char *word = stripped(text);
   guint64 ms = 0;
   if (!g_ascii_string_to_unsigned(word, 10, 0, QFS_LINKS_DELAY_MAX_MS, &ms, NULL))
-    return complain(out_why, "a delay is a number of milliseconds from 0 to %d",
+    return complain(out_why, "the delay must be a number of milliseconds from 0 to %d",
                     QFS_LINKS_DELAY_MAX_MS);
   links->delay_ms[node - 1] = (guint)ms;
   return TRUE;
@@ -203,7 +208,8 @@ gboolean qfs_links_parse_drop(QfsLinks *links, guint node, const char *text, cha
   const gboolean plain = *word != '\0' && strspn(word, "0123456789.") == strlen(word);
   const gdouble drop = g_ascii_strtod(word, &end);
   if (!plain || end == word || *end != '\0' || !(drop >= 0 && drop <= 1))
-    return complain(out_why, "a probability of loss is a number from 0 to 1, such as 0.3");
+    return complain(out_why,
+                    "the probability of message loss must be a number from 0 to 1, such as 0.3");
   links->drop[node - 1] = drop;
   return TRUE;
 }

@@ -124,7 +124,8 @@ static void lost_value_removed(QfsCoordinator *c, const QfsRequest *request, gpo
   if (status == QFS_OK) {
     c->stat.lost_values++;
     g_autofree char *path = qfs_key_path(c, key);
-    qfs_log(c, G_LOG_LEVEL_WARNING, "%s: its value was only at evicted nodes: removed", path);
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "%s: removed the file because its data existed only on evicted nodes", path);
     if (c->config.watch != NULL)
       c->config.watch(key, c->config.watch_data);
   }
@@ -173,7 +174,8 @@ static QfsRecord *record_to_copy(QfsCoordinator *c, QfsRecord *record) {
     return qfs_record_ref(record);
   c->stat.lost_values++;
   g_autofree char *path = qfs_key_path(c, record->key);
-  qfs_log(c, G_LOG_LEVEL_WARNING, "%s: its value was only at evicted nodes: removed", path);
+  qfs_log(c, G_LOG_LEVEL_WARNING,
+          "%s: removed the file because its data existed only on evicted nodes", path);
   QfsRecord *tombstone = qfs_record_new_tombstone(record->key, record->timestamp);
   tombstone->seq = record->seq;
   tombstone->attr.ctime_ns = c->env->wall_ms(c->env) * 1000000;
@@ -418,10 +420,11 @@ static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
   r->set = r->sources = c->view.in_sync;
   c->rebalance.run = r;
   if (target->nodes != qfs_view_nodes(c) || target->replicas != qfs_replicas(c))
-    qfs_log(c, G_LOG_LEVEL_MESSAGE, "data moves to %u nodes and %u replicas", target->nodes,
-            target->replicas);
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "rebalancing the data to %u nodes with %u replicas of each key",
+            target->nodes, target->replicas);
   else
-    qfs_log(c, G_LOG_LEVEL_MESSAGE, "the nodes that are up take over from those that are away");
+    qfs_log(c, G_LOG_LEVEL_MESSAGE,
+            "copying the keys of the unavailable nodes to the remaining nodes");
   qfs_writes_resend_to_new_replicas(
       c); /* Send the writes that are not yet durable to the future replicas too. */
   qfs_writes_dispatch(c);

@@ -129,7 +129,8 @@ static void chunks_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
 static void strays_end(QfsCoordinator *c, QfsStrayRemoval *t) {
   if (t->removed > 0)
     qfs_log(c, G_LOG_LEVEL_INFO,
-            "%" G_GUINT64_FORMAT " rows were removed from nodes that do not own them", t->removed);
+            "removed %" G_GUINT64_FORMAT " rows from nodes that are no longer responsible for them",
+            t->removed);
   c->stat.strays_removed += t->removed;
   c->strays.done_epoch = t->epoch;
   c->view_dirty = TRUE; /* The next view records that no stray rows remain. */

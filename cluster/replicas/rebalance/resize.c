@@ -140,8 +140,7 @@ static void retire_peers(QfsCoordinator *c) {
     peer->retired = FALSE;
     qfs_view_update_blocked(c); /* A removed node can no longer make any key unavailable. */
     c->view_dirty = TRUE;
-    qfs_log(c, G_LOG_LEVEL_MESSAGE,
-            "node %u is no longer part of the store: its replica was removed", i);
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u has left the store, and its replica was deleted", i);
   }
 }
 
@@ -178,7 +177,7 @@ void qfs_coordinator_resize(QfsCoordinator *c, guint nodes, guint replicas) {
   c->view_dirty = TRUE;
   if (qfs_resize_is_wanted(c))
     qfs_log(c, G_LOG_LEVEL_MESSAGE,
-            "the store is to have %u nodes and %u replicas instead of %u and %u", nodes, replicas,
-            qfs_view_nodes(c), qfs_replicas(c));
+            "resizing the store to %u nodes and %u replicas (from %u nodes and %u replicas)", nodes,
+            replicas, qfs_view_nodes(c), qfs_replicas(c));
   qfs_after_event(c);
 }

@@ -708,8 +708,8 @@ void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer) {
   u->intents = g_array_new(FALSE, FALSE, sizeof(guint64));
   peer->catchup = u;
   qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u %s", peer->index,
-          peer->rebuild_started ? "goes on being rebuilt from its peers"
-          : peer->rebuild       ? "is rebuilt from its peers"
+          peer->rebuild_started ? "is resuming its rebuild from the other nodes"
+          : peer->rebuild       ? "is being rebuilt from the other nodes"
                                 : "is catching up");
   catchup_step(c, u);
 }

@@ -150,7 +150,8 @@ static gboolean choose_view(QfsCoordinator *c) {
   /* Check the number of nodes only after a majority has confirmed the view. The first reply may
    * come from a node that has been unavailable since the store had more nodes. */
   if (newest->nodes > c->n_peers) {
-    c->failure = g_strdup_printf("it has %u nodes, and the places of only %u are known",
+    c->failure = g_strdup_printf("the store has %u nodes, but the directories of only %u are "
+                                 "known; name the others with -o nodeI=DIR",
                                  newest->nodes, c->n_peers);
     return FALSE;
   }
@@ -201,9 +202,10 @@ void qfs_recovery_end(QfsCoordinator *c) {
     }
   if (r->todo_records->len > 0 || r->todo_chunks->len > 0) {
     qfs_chunk_gc_want(c);
-    qfs_log(c, G_LOG_LEVEL_MESSAGE,
-            "recovered %u records and %u chunks written before the last stop", r->todo_records->len,
-            r->todo_chunks->len);
+    qfs_log(
+        c, G_LOG_LEVEL_MESSAGE,
+        "recovery copied %u records and %u chunks that were written just before the last shutdown",
+        r->todo_records->len, r->todo_chunks->len);
   }
   r->seen_before = c->seen;
   if (r->is_degraded)
@@ -340,7 +342,8 @@ gboolean qfs_recovery_has_unscanned_node(const QfsCoordinator *c) {
 static void degraded_start(QfsCoordinator *c, QfsNodeSet members) {
   QfsNodeSet begin = qfs_degraded_start_begin(c, members);
   qfs_log(c, G_LOG_LEVEL_WARNING,
-          "too many in-sync nodes are missing, but what they have is at others: these are united");
+          "too many in-sync nodes are missing, but other nodes have their data; recovering by "
+          "merging the replicas of those nodes");
   recovery_start(c, begin, qfs_degraded_start_from(c));
   c->recovery->is_degraded = TRUE;
   c->recovery->discarded_needed = qfs_degraded_start_discarded_needed(c);

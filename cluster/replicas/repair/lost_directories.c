@@ -70,8 +70,8 @@ static void directory_made(QfsCoordinator *c, const QfsRequest *request, gpointe
   if (status == QFS_OK) {
     c->stat.recreated_directories++;
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "a directory was lost, and something in it was not: that is in " LOST_AND_FOUND
-            "/%" G_GUINT64_FORMAT " now",
+            "a directory was lost; its surviving contents are now in " LOST_AND_FOUND
+            "/%" G_GUINT64_FORMAT,
             lost->number);
     if (c->config.watch != NULL)
       c->config.watch(request->key, c->config.watch_data);

@@ -227,7 +227,8 @@ static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRe
 
 void qfs_repair_unreachable(QfsCoordinator *c, QfsPeer *peer) {
   if (++peer->unreachable_rows >= QFS_UNREACHABLE_ROWS_MAX)
-    qfs_peer_fail(c, peer, "damaged rows can't be reached by their names", TRUE);
+    qfs_peer_fail(c, peer, "corrupt rows cannot be found by their keys, so they cannot be repaired",
+                  TRUE);
 }
 
 static void check_reported(QfsCoordinator *c, const Work *work) {
@@ -264,7 +265,8 @@ static void fix(QfsCoordinator *c, QfsOp *op, QfsRecord *winner) {
 
 static void log_removed(QfsCoordinator *c, const char *path, gpointer data) {
   (void)data;
-  qfs_log(c, G_LOG_LEVEL_WARNING, "%s: no good copy of its record is left: removed", path);
+  qfs_log(c, G_LOG_LEVEL_WARNING,
+          "%s: removed the file because no intact copy of its record remains", path);
 }
 
 static void all_inspected(QfsCoordinator *c, QfsOp *op) {
@@ -364,7 +366,7 @@ static void handle_blocking_loss(QfsCoordinator *c, QfsRepair *repair, const cha
 }
 
 static void log_lost(QfsCoordinator *c, const char *path, gpointer what) {
-  qfs_log(c, G_LOG_LEVEL_WARNING, "%s: no good copy of %s is left", path, (const char *)what);
+  qfs_log(c, G_LOG_LEVEL_WARNING, "%s: no intact copy of %s remains", path, (const char *)what);
 }
 
 static const char *file_of(const QfsRepair *repair) {
@@ -381,7 +383,7 @@ static gboolean is_lost_file(const GQueue *repairs, const char *file) {
 /* Moves a repair without a good copy to the list of lost rows. The row is checked again later,
  * because the file may be deleted or rewritten, or a good copy may return. */
 static void keep_lost(QfsCoordinator *c, QfsRepair *repair) {
-  char *what = repair->key != NULL ? "its record" : "some of its data";
+  char *what = repair->key != NULL ? "the file's record" : "part of the file's data";
   if (!repair->lost) {
     c->stat.lost_rows++;
     /* Log only one line per file. */
@@ -389,7 +391,7 @@ static void keep_lost(QfsCoordinator *c, QfsRepair *repair) {
         !is_lost_file(&c->repair.queue, file_of(repair)))
       qfs_key_find_path(c, file_of(repair), log_lost, what);
   }
-  handle_blocking_loss(c, repair, "no good copy of a record is left");
+  handle_blocking_loss(c, repair, "a record is corrupt, and no intact copy remains");
   repair->lost = TRUE;
   repair->subjects = repair->reported = repair->needed = 0;
   repair->missing = FALSE;

@@ -72,15 +72,15 @@ void qfs_scrub_interrupt(QfsCoordinator *c) {
 
 static const char *waits_for(const QfsCoordinator *c) {
   if (!c->serving || c->recovery != NULL)
-    return "the end of the start";
+    return "startup to finish";
   if (!c->view_stable || c->view_dirty || !c->quorum || c->blocked ||
       (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0)
     return "a quorum";
   if (c->view.base != c->view.in_sync && c->rebalance.run == NULL && !qfs_rebalance_is_due(c))
-    return "the nodes that are away";
+    return "the unavailable nodes to return";
   if (c->view.base != c->view.in_sync || c->rebalance.run != NULL || qfs_resize_is_wanted(c))
-    return "data on the move";
-  return c->tombstone_gc.run != NULL ? "collecting tombstones" : NULL;
+    return "rebalancing to finish";
+  return c->tombstone_gc.run != NULL ? "garbage collection to finish" : NULL;
 }
 
 const char *qfs_scrub_reason(const QfsCoordinator *c) {
@@ -177,7 +177,8 @@ static void verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoint
   const QfsChunk *last =
       reply->chunks != NULL && reply->chunks->len > 0 ? reply->chunks->pdata[0] : NULL;
   if (reply->more && last != NULL && qfs_chunk_order(last, &s->at.chunk) <= 0) {
-    qfs_peer_fail(c, peer, "damaged rows can't be reached by their names", TRUE);
+    qfs_peer_fail(c, peer, "corrupt rows cannot be found by their keys, so they cannot be repaired",
+                  TRUE);
     return;
   }
   if (reply->more && last != NULL)
@@ -213,11 +214,12 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
   }
   if (state->last_bad + state->last_repaired > 0)
     qfs_log(c, G_LOG_LEVEL_MESSAGE,
-            "%s: %" G_GUINT64_FORMAT " bad rows found, %" G_GUINT64_FORMAT " rows mended",
+            "%s finished: found %" G_GUINT64_FORMAT " corrupt rows, repaired %" G_GUINT64_FORMAT
+            " rows",
             s->verify ? "scrub" : "repair", state->last_bad, state->last_repaired);
   if (c->stat.recreated_directories > state->recreated_logged)
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "%" G_GUINT64_FORMAT " lost directories were made anew: look at their owners and modes",
+            "recreated %" G_GUINT64_FORMAT " lost directories; check their owners and permissions",
             c->stat.recreated_directories - state->recreated_logged);
   state->recreated_logged = c->stat.recreated_directories;
   state->lost = FALSE;

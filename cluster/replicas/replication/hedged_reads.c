@@ -213,7 +213,7 @@ static void deliver(QfsCoordinator *c, QfsAsk *ask, QfsRead *read) {
 static void deliver_failure(QfsCoordinator *c, QfsAsk *ask) {
   guint node = ask->open != 0 ? (guint)__builtin_ctzll(ask->open) + 1 : 0;
   g_autoptr(QfsRead) read = qfs_read_new(ask->what.kind, node);
-  qfs_read_fail(read, QFS_NO_QUORUM, "no answer");
+  qfs_read_fail(read, QFS_NO_QUORUM, "the node did not respond");
   deliver(c, ask, read);
 }
 

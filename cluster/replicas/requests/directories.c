@@ -195,7 +195,7 @@ char *qfs_key_path(const QfsCoordinator *c, const char *key) {
       qfs_key_is_history(key) ? qfs_history_key_original(key, NULL) : NULL;
   g_autofree char *path =
       qfs_key_to_path(original_key != NULL ? original_key : key, place_of, c->directories.places);
-  return g_strconcat(original_key != NULL ? "a past version of " : "", path, NULL);
+  return g_strconcat(original_key != NULL ? "a historical version of " : "", path, NULL);
 }
 
 typedef struct {

@@ -12,8 +12,8 @@ static void node_wait(QfsCoordinator *c, QfsOp *op) {
 
 static void stop(QfsCoordinator *c, QfsPeer *peer, gboolean crash) {
   if (peer->wanted && !peer->evicted)
-    qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u %s on request", peer->index,
-            crash ? "crashes" : "goes down");
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u %s at a user's request", peer->index,
+            crash ? "is simulating a crash" : "is going down");
   peer->wanted = FALSE;
   peer->crashed = crash;
   g_clear_pointer(&peer->reason, g_free);
@@ -68,14 +68,13 @@ static void log_needed(QfsCoordinator *c, const QfsPeer *peer) {
               others = qfs_set_size(qfs_peers_alive(c) & ~QFS_NODE_BIT(peer->index));
   if (nodes_returning(c) != 0)
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "node %u stays up: without it writes would be refused until nodes are back in sync "
-            "that are catching up "
-            "('crash' closes it all the same)",
+            "node %u cannot be taken down yet: writes would fail until the nodes that are catching "
+            "up are in sync (use 'crash' to force it)",
             peer->index);
   else
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "node %u stays up: writes need %u of %u nodes, and without it %u would be up ('crash' "
-            "closes it all the same)",
+            "node %u cannot be taken down: writes need %u of %u nodes, and only %u would remain up "
+            "(use 'crash' to force it)",
             peer->index, nodes / 2 + 1, nodes, others);
 }
 

@@ -116,7 +116,8 @@ static void warn_blocked_nodes(const Embedded *self, QfsNodeSet nodes) {
   for (; nodes != 0; nodes &= nodes - 1) {
     const guint node = (guint)__builtin_ctzll(nodes) + 1;
     g_autofree char *dir = qfs_env_thread_node_dir(self->threads, node);
-    g_warning("node %u: the disk of %s does not answer: the store is closed without it", node, dir);
+    g_warning("node %u: the disk of %s is not responding; closing the store without this node",
+              node, dir);
   }
 }
 
@@ -163,7 +164,7 @@ static char *node_reasons(Embedded *self, gboolean *out_failed) {
   qfs_engine_status_free(status);
   *out_failed = line->len > 0;
   if (line->len == 0)
-    g_string_append(line, "its nodes did not answer in time");
+    g_string_append(line, "its nodes did not respond in time");
   return g_string_free(line, FALSE);
 }
 
@@ -199,7 +200,8 @@ static gboolean wait_for_start(Embedded *self, GError **error) {
   const char *dir = qfs_store_dir(self->store);
   g_autofree char *failure = qfs_env_thread_failure(self->threads);
   if (failure != NULL) {
-    g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED, "store %s: %s", dir, failure);
+    g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED, "cannot open store %s: %s", dir,
+                failure);
     return FALSE;
   }
   const gboolean serves = qfs_env_thread_wait(self->threads, qfs_coordinator_is_serving, 0);
@@ -216,9 +218,9 @@ static gboolean wait_for_start(Embedded *self, GError **error) {
                 reasons);
   else
     g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED,
-                "store %s: other nodes or replicas can be had only while a majority of its nodes "
-                "is there: %s",
-                dir, failed ? reasons : "too few of their replicas are usable");
+                "cannot change the number of nodes or replicas of store %s without a majority of "
+                "its nodes: %s",
+                dir, failed ? reasons : "too few replicas are usable");
   return FALSE;
 }
 

@@ -829,7 +829,8 @@ QfsStatus qfs_env_thread_inspect(QfsEnvThread *self, guint node, QfsReaderFunc i
          g_get_monotonic_time() < until_us)
     g_usleep(500);
   if (!visits) {
-    *out_reason = g_strdup("disks that do not answer keep all threads that may look into replicas");
+    *out_reason = g_strdup(
+        "all threads that can inspect replicas are blocked on disks that are not responding");
     return QFS_NO_QUORUM;
   }
   const QfsStatus status =

@@ -169,7 +169,8 @@ static gboolean is_of_this_store(const QfsNodeThread *self, QfsReplica *replica,
   if (self->store == NULL || self->store[0] == '\0' || !meta->has_view ||
       strcmp(meta->view.store, self->store) == 0)
     return TRUE;
-  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FOREIGN, "it belongs to another store");
+  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FOREIGN,
+              "the replica belongs to another store");
   return FALSE;
 }
 
@@ -200,7 +201,7 @@ static QfsNode *try_open(QfsNodeThread *self, guint64 incarnation, guint32 *out_
   *out_owner = owner;
   if (owner == self->number && is_other_file) {
     g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT,
-                "another file is in its place");
+                "the database file was replaced by another file");
     return NULL;
   }
   return qfs_node_new(&self->env, self->number, incarnation, g_steal_pointer(&replica), error);
@@ -223,7 +224,8 @@ static const char *find_replica(const QfsNodeThread *self, guint32 node) {
 static void move_to(QfsNodeThread *self, const char *dir) {
   if (strcmp(self->dir, dir) == 0)
     return;
-  g_warning("node %u: its replica is now in %s", self->number, dir);
+  g_warning("node %u: found its replica in %s and is using that directory from now on",
+            self->number, dir);
   pthread_mutex_lock(&self->lock);
   g_free(self->dir);
   self->dir = g_strdup(dir);
@@ -263,8 +265,8 @@ static gboolean quarantine(QfsNodeThread *self, const char *reason, const QfsNod
   g_autoptr(GError) error = NULL;
   const gboolean ok = qfs_replica_quarantine(self->dir, reason, meta, &error);
   if (ok)
-    g_warning("node %u: replica set aside as %s/replica.damaged: %s", self->number, self->dir,
-              reason);
+    g_warning("node %u: renamed its unusable replica to %s/replica.damaged: %s", self->number,
+              self->dir, reason);
   else
     g_warning("node %u: %s", self->number, error->message);
   return ok;
@@ -291,7 +293,7 @@ static gboolean open_node(QfsNodeThread *self, guint64 incarnation, gboolean is_
   }
   if (self->node == NULL) {
     self->hooks.gone(self->hooks.owner, self->number, incarnation,
-                     error != NULL ? error->message : "cannot be opened");
+                     error != NULL ? error->message : "cannot open the replica");
     return FALSE;
   }
   if (self->conf != NULL)

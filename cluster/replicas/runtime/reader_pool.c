@@ -92,7 +92,7 @@ static void return_reader(QfsReaderPool *pool, QfsReplica *reader, gboolean usab
 void qfs_reader_pool_run(QfsReaderPool *pool, QfsRead *read) {
   QfsReplica *reader = NULL;
   if (!take_reader(pool, &reader)) {
-    qfs_read_fail(read, QFS_NO_QUORUM, "the node is closed");
+    qfs_read_fail(read, QFS_NO_QUORUM, "the node is down");
     return;
   }
   gboolean usable = FALSE;
@@ -131,7 +131,7 @@ QfsStatus qfs_reader_pool_inspect(QfsReaderPool *pool, QfsReaderFunc inspect, gp
   if (!ok || file_problem != NULL)
     *out_reason = g_strdup(file_problem != NULL ? file_problem
                            : error != NULL      ? error->message
-                                                : "it cannot be read");
+                                                : "cannot read the replica");
   return_reader(pool, reader, usable && file_problem == NULL);
   return ok && file_problem == NULL ? QFS_OK : QFS_IO;
 }

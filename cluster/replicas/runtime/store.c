@@ -61,19 +61,21 @@ static void set_errno_error(GError **error, const char *what, const char *path, 
 static gboolean check_config(const QfsEngineConfig *config, GError **error) {
   g_autofree char *line = NULL;
   if (config->store == NULL || *config->store == '\0')
-    line = g_strdup("store: no directory given");
+    line = g_strdup("store= requires a directory");
   else if (config->nodes < 1 || config->nodes > QFS_NODES_MAX)
-    line = g_strdup_printf("nodes=%u is not between 1 and %d", config->nodes, QFS_NODES_MAX);
+    line = g_strdup_printf("nodes=%u is out of range; it must be between 1 and %d", config->nodes,
+                           QFS_NODES_MAX);
   else if (config->replicas < 1)
-    line = g_strdup("replicas=0: at least one is needed");
+    line = g_strdup("replicas=0 is out of range; it must be at least 1");
   else if (config->replicas > config->nodes)
-    line = g_strdup_printf("replicas=%u is more than nodes=%u", config->replicas, config->nodes);
+    line = g_strdup_printf("replicas=%u must not be greater than nodes=%u", config->replicas,
+                           config->nodes);
   for (guint i = 0; line == NULL && i < QFS_NODES_MAX; i++)
     if (config->node_dirs[i] != NULL && i >= config->nodes)
-      line = g_strdup_printf("node%u=%s: there are only %u nodes", i + 1, config->node_dirs[i],
+      line = g_strdup_printf("node%u=%s: the store has only %u nodes", i + 1, config->node_dirs[i],
                              config->nodes);
     else if (config->node_dirs[i] != NULL && *config->node_dirs[i] == '\0')
-      line = g_strdup_printf("node%u= names no directory", i + 1);
+      line = g_strdup_printf("node%u= requires a directory", i + 1);
   if (line == NULL)
     return TRUE;
   g_set_error_literal(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG, line);
@@ -94,8 +96,8 @@ static gboolean place_nodes(QfsStore *store, const QfsEngineConfig *config, GErr
                               ? g_strdup(store->conf.node_dirs[i])
                               : qfs_default_node_dir(store->dir, i + 1);
     if (!g_hash_table_add(seen, store->node_dirs[i])) {
-      g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG, "%s is given to two nodes",
-                  store->node_dirs[i]);
+      g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
+                  "two nodes cannot share the directory %s", store->node_dirs[i]);
       return FALSE;
     }
   }
@@ -123,7 +125,7 @@ static gboolean make_dirs(QfsStore *store, const char *path, GError **error) {
   if (strcmp(parent, path) != 0 && !make_dirs(store, parent, error))
     return FALSE;
   if (g_mkdir(path, 0700) < 0) {
-    set_errno_error(error, "make directory", path, errno);
+    set_errno_error(error, "create directory", path, errno);
     return FALSE;
   }
   g_ptr_array_add(store->made_dirs, g_strdup(path));
@@ -132,10 +134,10 @@ static gboolean make_dirs(QfsStore *store, const char *path, GError **error) {
 
 static void set_locked_error(const QfsStore *store, int holder, GError **error) {
   if (holder > 0 && qfs_process_is_exiting(holder))
-    g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_LOCKED,
-                "store %s is in use by process %d, which was killed and ends when a disk answers "
-                "that it waits for",
-                store->dir, holder);
+    g_set_error(
+        error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_LOCKED,
+        "store %s is in use by process %d, which was killed but cannot exit until a disk responds",
+        store->dir, holder);
   else if (holder > 0)
     g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_LOCKED,
                 "store %s is in use by another mount (process %d)", store->dir, holder);
@@ -204,7 +206,7 @@ static gboolean recover_conf(QfsStore *store, const QfsEngineConfig *config, gbo
     return FALSE;
   if (!*out_found)
     return TRUE;
-  g_message("store %s had no store.conf: its nodes told what it was", store->dir);
+  g_message("store %s: store.conf was missing and has been recovered from the nodes", store->dir);
   qfs_store_conf_clear(&store->conf);
   store->conf = conf;
   return place_nodes(store, config, error);
@@ -304,7 +306,7 @@ static gboolean check_identity(const QfsStore *store, guint node, GError **error
   g_autofree QfsNodeMeta *meta = g_new0(QfsNodeMeta, 1);
   g_autofree char *what = NULL;
   if (replica == NULL || !replica->ops->meta_load(replica, meta, &failure))
-    what = g_strdup_printf("what is there cannot be used: %s", failure->message);
+    what = g_strdup_printf("contains a replica that cannot be used: %s", failure->message);
   else if (meta->node != node)
     what = g_strdup_printf("holds the replica of node %u", meta->node);
   else if (meta->has_view && strcmp(meta->view.store, store->conf.uuid) != 0) {
@@ -408,15 +410,16 @@ static gboolean move_replica(QfsStore *store, guint node, const char *from, GErr
     ok = ok && copy_file(from, to, side_files[i], &source_failed);
   if (ok && sync_dir(to, NULL) && copy_file(from, to, "replica.db", &source_failed) &&
       sync_dir(to, NULL)) {
-    g_message("node %u: its replica was moved from %s to %s", node, from, to);
+    g_message("node %u: moved its replica from %s to %s", node, from, to);
     return TRUE;
   }
   const int err = errno;
   remove_replica(to);
   g_clear_pointer(&store->previous_dirs[node - 1], g_free);
   if (source_failed) {
-    g_warning("node %u: its replica in %s cannot be read (%s): it is rebuilt in %s from its peers",
-              node, from, g_strerror(err), to);
+    g_warning(
+        "node %u: cannot read its replica in %s (%s); rebuilding it in %s from the other nodes",
+        node, from, g_strerror(err), to);
     return TRUE;
   }
   set_errno_error(error, "move a replica to", to, err);
@@ -458,11 +461,11 @@ static gboolean check_resize(const QfsStore *store, char *const *previous_dirs, 
   }
   if (!qfs_store_is_resized(store) || there >= store->conf.nodes / 2 + 1)
     return TRUE;
-  g_set_error(
-      error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
-      "store %s has %u nodes and %u replicas: it gets nodes=%u, replicas=%u only while a majority "
-      "of its nodes is there, and only %u are",
-      store->dir, store->conf.nodes, store->conf.replicas, store->nodes, store->replicas, there);
+  g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
+              "store %s has %u nodes and %u replicas; changing to nodes=%u, replicas=%u requires a "
+              "majority of its nodes, but only %u are available",
+              store->dir, store->conf.nodes, store->conf.replicas, store->nodes, store->replicas,
+              there);
   return FALSE;
 }
 
@@ -491,7 +494,7 @@ static void find_replicas(QfsStore *store) {
       exchange(store->node_dirs, i, own - 1);
       exchange(store->previous_dirs, i, own - 1);
       store->is_exchanged = TRUE;
-      g_message("node %u: its replica is in %s", own, store->node_dirs[own - 1]);
+      g_message("node %u: found its replica in %s", own, store->node_dirs[own - 1]);
     }
 }
 
@@ -511,7 +514,8 @@ static gboolean check_owners(const QfsStore *store, GError **error) {
     if (is_foreign)
       g_string_append_printf(wrong, "%s%s holds a replica of another store", comma, dir);
     else if (label.node != i + 1)
-      g_string_append_printf(wrong, "%s%s, the place of node %u, holds the replica of node %u",
+      g_string_append_printf(wrong,
+                             "%s%s is the directory of node %u but holds the replica of node %u",
                              comma, dir, i + 1, label.node);
     else
       right++;
@@ -521,10 +525,10 @@ static gboolean check_owners(const QfsStore *store, GError **error) {
     return TRUE;
   g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED, "store %s: %s: %s", store->dir,
               wrong->str,
-              is_other_store ? "put the store.conf back that belongs to these replicas, or the "
-                               "replicas that belong to it"
-                             : "mount the disks where they belong, or name the directory of each "
-                               "of these nodes (nodeI=DIR)");
+              is_other_store ? "restore the store.conf that belongs to these replicas, or the "
+                               "replicas that belong to this store.conf"
+                             : "mount each disk at its usual place, or give the directory of each "
+                               "of these nodes with -o nodeI=DIR");
   return FALSE;
 }
 
@@ -544,10 +548,10 @@ static gboolean check_schemas(const QfsStore *store, GError **error) {
   g_set_error(
       error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
       other > known
-          ? "store %s was written by a newer quorumfs (schema %u, this one has %u): use that one"
-          : "store %s was written by an earlier quorumfs (schema %u, this one has %u): to copy its "
-            "files to a new store, see "
-            "'Migrate an older store' in operations.md",
+          ? "store %s was written by a newer version of quorumfs (schema %u; this version uses "
+            "%u); upgrade quorumfs"
+          : "store %s was written by an older version of quorumfs (schema %u; this version uses "
+            "%u); to copy its files to a new store, see 'Migrate an older store' in operations.md",
       store->dir, other, known);
   return FALSE;
 }
@@ -564,9 +568,9 @@ static gboolean check_copy(const QfsStore *store, const QfsEngineConfig *config,
   if (outside->len == 0)
     return TRUE;
   g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
-              "store %s was copied or moved from %s, and has nodes elsewhere: if it was moved, "
-              "mount with -o %s; "
-              "if it is a copy, name the copies of these directories instead",
+              "store %s was copied or moved from %s, and some of its nodes are in other "
+              "directories; if it was moved, mount with -o %s; if it is a copy, give the paths of "
+              "the copied node directories instead",
               store->dir, store->conf.directory, outside->str);
   return FALSE;
 }
@@ -740,7 +744,7 @@ void qfs_store_note_loss(QfsStore *store, QfsNodeSet nodes) {
   const QfsNodeSet noted = qfs_store_loss(store, &at_ms);
   if ((nodes & ~noted) != 0 &&
       !set_loss(store, noted | nodes, noted != 0 ? at_ms : g_get_real_time() / 1000, &error))
-    g_warning("that data may be lost can't be noted: %s", error->message);
+    g_warning("cannot record on disk that data may have been lost: %s", error->message);
 }
 
 gboolean qfs_store_forget_loss(QfsStore *store, GError **error) {
@@ -761,7 +765,7 @@ void qfs_store_note_scrub(const QfsStore *store) {
   g_autofree char *text = g_strdup_printf("%" G_GINT64_FORMAT "\n", g_get_real_time() / 1000);
   g_autoptr(GError) error = NULL;
   if (!g_file_set_contents_full(path, text, -1, G_FILE_SET_CONTENTS_CONSISTENT, 0600, &error))
-    g_message("when the last scrub ended can't be noted: %s", error->message);
+    g_message("cannot record the time of the last scrub: %s", error->message);
 }
 
 /* If the store never became ready, removes everything that the open created. */

@@ -45,7 +45,8 @@ static char *take_lock(QfsStoreGuard *self, const char *path) {
   struct stat st;
   if (!qfs_lock_file_take(&file, path, never_take_over_lock, NULL))
     return errno == EWOULDBLOCK
-               ? g_strdup_printf("process %d has made another store there", file.holder)
+               ? g_strdup_printf("process %d has created another store in the same directory",
+                                 file.holder)
                : g_strdup_printf("cannot lock %s: %s", path, g_strerror(errno));
   if (!qfs_lock_file_sign(&file) || fstat(file.fd, &st) != 0) {
     const int code = errno;
@@ -90,7 +91,7 @@ static char *restore_files(QfsStoreGuard *self) {
   if (fault == NULL && !write_conf(self, &error))
     fault = g_strdup(error->message);
   if (fault == NULL)
-    g_message("store %s: its files were gone, and are written again", self->dir);
+    g_message("store %s: recreated the missing store.conf or lock file", self->dir);
   return fault;
 }
 
@@ -101,7 +102,7 @@ static void set_fault(QfsStoreGuard *self, char *fault) {
   self->fault = fault;
   g_mutex_unlock(&self->lock);
   if (is_new)
-    g_warning("the store's own files are gone: %s", fault);
+    g_warning("the files in the store's directory were deleted and cannot be recreated: %s", fault);
 }
 
 static gboolean sleep_until_due(QfsStoreGuard *self) {

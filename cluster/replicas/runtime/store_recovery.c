@@ -153,12 +153,12 @@ gboolean qfs_store_recover_conf(const char *dir, char *const *named, QfsStoreCon
   const gboolean is_known = places.nodes != 0 && places.moved_from == NULL;
   if (view == NULL || (!is_known && survey.agreeing < view->nodes / 2 + 1)) {
     g_autofree char *missing = name_missing(&places);
-    g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED,
-                "store %s has no store.conf, and only %u of its %u nodes %s found, which do not "
-                "tell what it was: mount the disks "
-                "of the others, or name their directories, as in '-o %s'",
-                dir, survey.agreeing, view != NULL ? view->nodes : MAX(places.nodes, survey.places),
-                survey.agreeing == 1 ? "is" : "are", missing);
+    g_set_error(
+        error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED,
+        "store %s has no store.conf, and only %u of its %u nodes %s found, which is too few to "
+        "recover it; mount the disks of the other nodes, or give their directories, as in '-o %s'",
+        dir, survey.agreeing, view != NULL ? view->nodes : MAX(places.nodes, survey.places),
+        survey.agreeing == 1 ? "is" : "are", missing);
     return FALSE;
   }
   *out = (QfsStoreConf){
@@ -197,7 +197,8 @@ char *qfs_store_foreign_advice(const char *dir, const char *node_dir) {
   QfsStoreConf copy = {0};
   if (!qfs_store_conf_read_copy(dir, node_dir, &copy) || copy.directory == NULL) {
     qfs_store_conf_clear(&copy);
-    return g_strdup("name the directory of that store, or a new one, by store=DIR");
+    return g_strdup(
+        "use store=DIR to select that store, or choose an empty directory for the node");
   }
   /* If the other store was in this same directory, the present store was created after that
    * directory had been lost. */
@@ -205,8 +206,8 @@ char *qfs_store_foreign_advice(const char *dir, const char *node_dir) {
   const gboolean is_here = !copy.is_moved;
   qfs_store_conf_clear(&copy);
   if (is_here)
-    return g_strdup_printf(
-        "that one was in %s before this one; 'mv %s %s.new', then mount as now, brings it back",
-        there, there, there);
-  return g_strdup_printf("that one is mounted by '-o store=%s'", there);
+    return g_strdup_printf("that store was in %s before the current one was created; to restore "
+                           "it, run 'mv %s %s.new' and repeat this mount command",
+                           there, there, there);
+  return g_strdup_printf("to mount that store, use '-o store=%s'", there);
 }
