@@ -157,7 +157,7 @@ static void report_ready(gpointer user_data) {
     g_warning("the mount command exited before the store was ready; unmounting");
     kill(getpid(), SIGTERM);
   } else {
-    g_message("mounted %s (store %s)", serve->point->path, name);
+    g_message("serving %s from %s", serve->point->path, name);
   }
 }
 

@@ -406,7 +406,8 @@ static void test_faults(Fixture *fixture, gconstpointer data) {
   assert_file_says(fixture, "partition", "1 2 3 | 4 5\n1>2\n");
   assert_refused(fixture, "nodes/2/delay", "soon\n", "*nodes/2/delay: *; nothing was changed");
   assert_refused(fixture, "nodes/2/drop", "2\n", "*nodes/2/drop: *; nothing was changed");
-  assert_refused(fixture, "partition", "1 2\n", "*partition: node 3 is in no group; nothing*");
+  assert_refused(fixture, "partition", "1 2\n",
+                 "*partition: node 3 is not in any group; every node must be listed; nothing*");
   assert_refused(fixture, "partition", "", "*partition: *; nothing was changed");
   g_autofree char *lengthy = g_strnfill(100000, ' ');
   assert_refused(fixture, "partition", lengthy, "*partition: the text is too long*");

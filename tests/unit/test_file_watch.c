@@ -57,20 +57,20 @@ static void own_writes(Fixture *f, gconstpointer unused) {
 static void written_to(Fixture *f, gconstpointer unused) {
   g_assert_null(qfs_file_watch_check(f->watch));
   write_file(f->path, "more");
-  assert_noticed(f, "somebody else wrote to the file");
+  assert_noticed(f, "another program modified the database file");
 }
 
 static void deleted(Fixture *f, gconstpointer unused) {
   g_assert_null(qfs_file_watch_check(f->watch));
   g_assert_cmpint(g_unlink(f->path), ==, 0);
-  assert_noticed(f, "the file was deleted");
+  assert_noticed(f, "the database file was deleted");
 }
 
 static void replaced(Fixture *f, gconstpointer unused) {
   write_file(f->other, "text");
   g_assert_null(qfs_file_watch_check(f->watch));
   g_assert_cmpint(g_rename(f->other, f->path), ==, 0);
-  assert_noticed(f, "another file is in its place");
+  assert_noticed(f, "the database file was replaced by another file");
 }
 
 /* A renamed file is still the file that was opened, so only a check that resolves the path
@@ -78,11 +78,13 @@ static void replaced(Fixture *f, gconstpointer unused) {
 static void moved_away(Fixture *f, gconstpointer unused) {
   g_assert_null(qfs_file_watch_check(f->watch));
   g_assert_cmpint(g_rename(f->path, f->other), ==, 0);
-  g_assert_cmpstr(qfs_file_watch_check(f->watch), ==, "the file was deleted");
+  g_assert_cmpstr(qfs_file_watch_check(f->watch), ==, "the database file was deleted");
   write_file(f->path, "text");
-  g_assert_cmpstr(qfs_file_watch_check(f->watch), ==, "another file is in its place");
+  g_assert_cmpstr(qfs_file_watch_check(f->watch), ==,
+                  "the database file was replaced by another file");
   g_usleep(3 * QFS_FILE_WATCH_PATH_US);
-  g_assert_cmpstr(qfs_file_watch_quick_check(f->watch), ==, "another file is in its place");
+  g_assert_cmpstr(qfs_file_watch_quick_check(f->watch), ==,
+                  "the database file was replaced by another file");
 }
 
 /* SQLite only ever grows the WAL index, so any truncation of the index must be reported. */

@@ -83,7 +83,7 @@ static void test_gap(Fixture *fixture, gconstpointer data) {
   /* Removing the link to /dev/full simulates freeing disk space. */
   g_assert_cmpint(g_unlink(fixture->path), ==, 0);
   add(fixture, "three");
-  assert_holds(fixture->path, "(2 messages are missing here)\nthree\n");
+  assert_holds(fixture->path, "(2 log messages were dropped here)\nthree\n");
 }
 
 static void test_waits(Fixture *fixture, gconstpointer data) {
@@ -102,7 +102,7 @@ static void test_waits(Fixture *fixture, gconstpointer data) {
   }
   qfs_log_file_start(fixture->file);
   qfs_log_file_flush(fixture->file, PATIENCE_US);
-  g_string_append(expected, "(7 messages are missing here)\n");
+  g_string_append(expected, "(7 log messages were dropped here)\n");
   assert_holds(fixture->path, expected->str);
   add(fixture, "after");
   g_string_append(expected, "after\n");

@@ -53,7 +53,7 @@ static void absent_is_told(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 1, 1, "x");
   fixture_close(fixture);
   write_file(fixture, "replica.db", "", 0);
-  assert_refused(fixture, FALSE, QFS_REPLICA_ERROR_ABSENT, "holds no replica");
+  assert_refused(fixture, FALSE, QFS_REPLICA_ERROR_ABSENT, "contains no replica");
   fixture_open(fixture);
   assert_text(fixture->replica, "k", NULL);
 }
@@ -64,7 +64,7 @@ static void long_path_is_told(Fixture *fixture, gconstpointer data) {
                   *dir = g_build_filename(fixture->dir, name, name, NULL);
   g_autoptr(GError) error = NULL;
   g_assert_null(qfs_sqlite_replica_open(dir, 3, TRUE, FALSE, &error));
-  g_assert_nonnull(strstr(error->message, "this path is too long"));
+  g_assert_nonnull(strstr(error->message, "the path is too long"));
 }
 
 /* The WAL of a deleted database must not be applied to a newly created one. */
@@ -105,7 +105,7 @@ static void foreign_files_are_refused(Fixture *fixture, gconstpointer data) {
   fixture_close(fixture);
   raw_sql(fixture, "PRAGMA user_version = 11");
   assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FORMAT,
-                 "has schema version 11, and this program knows 15");
+                 "has schema version 11, but this program supports only version 15");
   raw_sql(fixture, "PRAGMA user_version = 16");
   assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FORMAT, "has schema version 16");
   g_autofree char *version = raw_text(fixture, "PRAGMA user_version");
@@ -215,7 +215,7 @@ static void damaged_schema_is_found(Fixture *fixture, gconstpointer data) {
   raw_sql(fixture, "ALTER TABLE record RENAME COLUMN tail_offset TO tail_offseu");
   g_assert_null(qfs_sqlite_replica_open(fixture->dir, 3, TRUE, FALSE, &error));
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
-  g_assert_nonnull(strstr(error->message, "its table record is not as it was made"));
+  g_assert_nonnull(strstr(error->message, "the definition of table record has been altered"));
 }
 
 /* A corrupt timestamp is reported as a bad row instead of making a newer version look
@@ -328,8 +328,8 @@ static void damaged_intent_and_metadata_are_found(Fixture *fixture, gconstpointe
   raw_sql(fixture, "DELETE FROM intent WHERE id = 1 AND pos = 2;"
                    "DELETE FROM intent WHERE id = 2 AND pos = 0;"
                    "UPDATE intent SET data = 'y' WHERE id = 3 AND pos = 1");
-  ASSERT_CORRUPT(replica->ops->intent_get(replica, 1, &found, &error), "intent 1");
-  ASSERT_CORRUPT(replica->ops->intent_get(replica, 2, &found, &error), "intent 2");
+  ASSERT_CORRUPT(replica->ops->intent_get(replica, 1, &found, &error), "multi-key transaction 1");
+  ASSERT_CORRUPT(replica->ops->intent_get(replica, 2, &found, &error), "multi-key transaction 2");
   ASSERT_CORRUPT(replica->ops->intent_get(replica, 3, &found, &error), "\"k\"");
 
   static const char *const damages[] = {

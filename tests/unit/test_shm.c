@@ -184,7 +184,8 @@ static void cut_index_is_survived(Fixture *fixture, gconstpointer data) {
   fixture->replica->ops->rollback(fixture->replica);
   g_assert_false(fixture->replica->ops->stats(fixture->replica, &stats, &error));
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
-  g_assert_nonnull(strstr(error->message, "somebody cut the index of its log"));
+  g_assert_nonnull(
+      strstr(error->message, "another program truncated the index of the write-ahead log"));
   qfs_replica_close(reader);
   fixture_close(fixture);
   fixture_open(fixture);

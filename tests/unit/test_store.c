@@ -131,7 +131,7 @@ static void test_unmade(Fixture *f, gconstpointer data) {
 static void test_bad_config(Fixture *f, gconstpointer data) {
   /* Each invalid setting is refused with a clear one-line message, and nothing is created. */
   f->config.replicas = 4;
-  assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "replicas=4 is more than nodes=3");
+  assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "replicas=4 must not be greater than nodes=3");
   f->config.replicas = 0;
   assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "replicas=0");
   f->config.replicas = 2;
@@ -141,11 +141,11 @@ static void test_bad_config(Fixture *f, gconstpointer data) {
   assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "nodes=65");
   f->config.nodes = 3;
   f->config.node_dirs[3] = g_strdup("/x");
-  assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "node4=/x: there are only 3 nodes");
+  assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "node4=/x: the store has only 3 nodes");
   g_clear_pointer(&f->config.node_dirs[3], g_free);
   f->config.node_dirs[0] = g_build_filename(f->top, "a", NULL);
   f->config.node_dirs[2] = g_build_filename(f->top, "b", "..", "a", NULL);
-  assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "is given to two nodes");
+  assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "two nodes cannot share the directory");
   g_clear_pointer(&f->config.node_dirs[2], g_free);
   g_free(f->config.node_dirs[0]);
   f->config.node_dirs[0] = g_build_filename(f->top, "no-such-disk", "a", NULL);
@@ -156,7 +156,7 @@ static void test_not_a_directory(Fixture *f, gconstpointer data) {
   /* Opening fails if a regular file is in the path of the store's directory. */
   g_autofree char *deep = g_path_get_dirname(f->config.store);
   g_assert_true(g_file_set_contents(deep, "x", 1, NULL));
-  assert_refused(f, QFS_ENGINE_ERROR_FAILED, "cannot make directory");
+  assert_refused(f, QFS_ENGINE_ERROR_FAILED, "cannot create directory");
 }
 
 static void test_other_size(Fixture *f, gconstpointer data) {
@@ -170,7 +170,7 @@ static void test_other_size(Fixture *f, gconstpointer data) {
   QfsView view = {.nodes = 3, .replicas = 2, .epoch = 4};
   make_replica(dir[0], 1, &view);
   assert_refused(f, QFS_ENGINE_ERROR_CONFIG,
-                 "only while a majority of its nodes is there, and only 1 are");
+                 "requires a majority of its nodes, but only 1 are available");
   make_replica(dir[1], 2, &view);
   QfsStore *store = open_ok(f);
   g_assert_true(qfs_store_is_resized(store));
@@ -180,7 +180,7 @@ static void test_other_size(Fixture *f, gconstpointer data) {
   g_assert_true(qfs_store_resized(store, NULL));
   qfs_store_close(store);
   f->config.nodes = f->config.replicas = 2;
-  assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "only while a majority of its nodes is there");
+  assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "requires a majority of its nodes");
   g_autofree char *third = node_dir(f, 3);
   make_replica(third, 3, &view);
   store = open_ok(f);
@@ -336,7 +336,7 @@ static void test_lost_conf(Fixture *f, gconstpointer data) {
   g_autofree char *first = node_dir(f, 1);
   g_autofree char *third = node_dir(f, 3);
   make_replica(first, 1, &view);
-  assert_refused(f, QFS_ENGINE_ERROR_FAILED, "do not tell what it was");
+  assert_refused(f, QFS_ENGINE_ERROR_FAILED, "too few to recover it");
   view.epoch = 5;
   make_replica(third, 3, &view);
   QfsStore *store = open_ok(f);
@@ -391,8 +391,8 @@ static void test_lost_directory(Fixture *f, gconstpointer data) {
   g_autofree char *other = make_ready(f);
   g_assert_cmpstr(other, !=, uuid);
   name_node(f, 2, second);
-  g_autofree char *advice =
-      g_strdup_printf("'mv %s %s.new', then mount as now", f->config.store, f->config.store);
+  g_autofree char *advice = g_strdup_printf("'mv %s %s.new' and repeat this mount command",
+                                            f->config.store, f->config.store);
   assert_refused(f, QFS_ENGINE_ERROR_CONFIG, advice);
   remove_store(f);
   guint nodes = 0, replicas = 0;
@@ -512,9 +512,10 @@ static void test_copied(Fixture *f, gconstpointer data) {
   copy_conf(f, copy);
   g_autofree char *original = g_strdup(f->config.store);
   become(f, copy);
-  g_autofree char *told = g_strdup_printf(
-      "copied or moved from %s, and has nodes elsewhere: if it was moved, mount with -o node2=%s;",
-      original, disk);
+  g_autofree char *told =
+      g_strdup_printf("copied or moved from %s, and some of its nodes are in other directories; if "
+                      "it was moved, mount with -o node2=%s;",
+                      original, disk);
   assert_refused(f, QFS_ENGINE_ERROR_CONFIG, told);
   f->config.node_dirs[1] = g_build_filename(f->top, "disk-copy", NULL);
   g_assert_cmpint(symlink(disk, link), ==, 0);

@@ -177,7 +177,7 @@ static void test_other_faults(void) {
                 "put its own directory, or its disk, in the place of any node; node 3 then returns "
                 "by itself");
   assert_remedy(
-      "/disk3/qfs/replica.db: can't be opened (SQLite 14, Too many open files)",
+      "/disk3/qfs/replica.db: cannot open the database (SQLite 14, Too many open files)",
       "node 3 failed: the daemon gets no more files (ulimit -n); one more may fail",
       "raise that limit, and mount again; or end what uses it up: node 3 then returns by itself");
 }
@@ -208,8 +208,9 @@ static void test_newer(void) {
       status->wanted_replicas = status->placed = 1;
   status->quorum = FALSE;
   status->node[0].state = QFS_NODE_STATE_FAILED;
-  status->node[0].reason = g_strdup("/disk1/qfs/replica.db: has schema version 12, and this "
-                                    "program knows none above 11: use a newer quorumfs");
+  status->node[0].reason =
+      g_strdup("/disk1/qfs/replica.db: the replica has schema version 12, but this "
+               "program supports only version 11; use a newer quorumfs");
   status->waited_for = 1;
   status->waits_for = g_strdup("node 1");
   assert_verdict(
