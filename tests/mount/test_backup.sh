@@ -3,7 +3,7 @@
 . "$(dirname "$0")/../lib/documents.sh"
 page=fs/doc/backup.md
 ln -s "$QUORUMFS" /usr/local/bin/quorumfs
-quorumfs mount -q -c --remove ~/kv || exit 1
+quorumfs mount -q ~/kv || exit 1
 for title in "Restore a file" "Restore a directory tree"; do play_section $page "$title"; done
 setfattr -n user.note -v kept ~/kv/project/b && setfacl -m u:12:r ~/kv/project/b && touch -d @1000000000 ~/kv/project/b
 play_section $page "Back up from a snapshot"

@@ -47,7 +47,7 @@ for node in 1 2 3; do mnt=~/kv within 60 is_up $node; done
 play_section fs/doc/security.md "What \`allow_other\` exposes"
 quorumfs umount ~/kv
 rm -r ~/.local/share/quorumfs/default # The backup guide needs a store that has all its nodes in its own directory.
-quorumfs mount -q -c ~/kv
+quorumfs mount -q ~/kv
 echo blue >~/kv/colour
 chmod 600 ~/kv/colour && setfacl -m u:nobody:r ~/kv/colour
 lists=$(getfacl -cp ~/kv/colour)

@@ -21,7 +21,7 @@ chmod 600 ~/kv/colour && setfacl -m u:nobody:r ~/kv/colour
 setfattr -n user.taste -v sweet ~/kv/colour
 lists=$(getfacl -cp ~/kv/colour)
 ../quorumfs-0.2/mount.sh -u ~/kv
-fails_with 2 "'$title' in operations.md" "this version refuses a 0.2.0 store and points to the guide" quorumfs mount -c ~/kv
+fails_with 2 "'$title' in operations.md" "this version refuses a 0.2.0 store and points to the guide" quorumfs mount ~/kv
 play "$work/blocks/02.sh"
 is "$(cat ~/kv/colour) $(getfattr --only-values -n user.taste --absolute-names ~/kv/colour)" "blue sweet" \
   "the migrated store has the files and their xattrs"

@@ -8,10 +8,10 @@ export XDG_DATA_HOME=$work/data
 options=$(etcd_options),timeout=$request_timeout_ms,lease=3600
 note_daemon() { pid=$(status_number pid) && echo "$pid" >>"$work/pids"; }
 
-fails_with 2 "endpoints=" "engine=etcd without endpoints= is refused" "$QUORUMFS" mount -c -o engine=etcd "$work/none"
-fails_with 2 "does not apply" "nodes= is refused with engine=etcd" "$QUORUMFS" mount -c -o "$options,nodes=3" "$work/none"
+fails_with 2 "endpoints=" "engine=etcd without endpoints= is refused" "$QUORUMFS" mount -o engine=etcd "$work/none"
+fails_with 2 "does not apply" "nodes= is refused with engine=etcd" "$QUORUMFS" mount -o "$options,nodes=3" "$work/none"
 fails_with 2 "there is no store" "the option 'existing' fails if etcd has no store" \
-  "$QUORUMFS" mount -c -o "$options,existing" "$work/none"
+  "$QUORUMFS" mount -o "$options,existing" "$work/none"
 fails_with 2 "there is no store" "copy fails if etcd has no source store" "$QUORUMFS" copy "$options" "store=$work/none"
 passes "the refused commands create no directory" test ! -e "$work/none"
 

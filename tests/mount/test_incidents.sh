@@ -42,7 +42,7 @@ mount -t tmpfs none /backing
 mkdir /backing/kv
 mount --bind /backing /disk2
 random_bytes 1000000 >~/long
-quorumfs mount -q -c -o node2=/disk2/kv/node2 ~/kv || exit 1
+quorumfs mount -q -o node2=/disk2/kv/node2 ~/kv || exit 1
 echo blue >~/kv/colour
 cp ~/long ~/kv/long
 over "after the first mount"
@@ -163,7 +163,7 @@ quorumfs umount ~/kv
 rm -r "$stores/default"
 has "$(quorumfs mount ~/kv)" "new store" "mount creates a new store if no option names the old nodes"
 quorumfs umount ~/kv
-find_again=$(grep -m 1 '^quorumfs mount -c --remove -o node1=/disk1/kv/node1 ' $page)
+find_again=$(grep -m 1 '^quorumfs mount -o node1=/disk1/kv/node1 ' $page)
 eval "$find_again" 2>"$work/said"
 sed -n "s/.*; '\(mv [^']*\)', then mount as now.*/\1/p" "$work/said" >"$work/commands"
 passes "naming an old node then fails and suggests a command: $(cat "$work/commands")" test -s "$work/commands"

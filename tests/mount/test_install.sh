@@ -56,6 +56,7 @@ try_mount8() {
   mount -t fuse.quorumfs -o "store=$work/other" "$work/kv-store" "$work/kv" && echo "one of two stores"
   mount -t fuse.quorumfs -o nodes=0 "$work/kv-store" "$work/kv"
   echo "wrong option: $?"
+  mount -t fuse.quorumfs "$work/kv-store" "$work/absent" && echo "a mount point that does not exist"
   (ulimit -n 100 && mount -t fuse.quorumfs "$work/kv-store" "$work/kv")
   echo "no files: $?"
 }

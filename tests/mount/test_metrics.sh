@@ -101,7 +101,7 @@ else
 fi
 
 fails_with 2 "metrics 127.0.0.1:$port: Address already in use" "mount fails if the metrics port is in use" \
-  "$QUORUMFS" mount -c -o "store=$work/other,metrics=$port" "$work/mnt2"
+  "$QUORUMFS" mount -o "store=$work/other,metrics=$port" "$work/mnt2"
 passes "a mount that fails on the metrics port creates nothing" test ! -e "$work/mnt2" -a ! -e "$work/other"
 
 # Clients that never finish their request or never read the response must not block other clients.

@@ -21,9 +21,9 @@ refused engine=etcd "does not apply to engine=etcd"
 refused engine=none "none"
 refused ephemeral "exclude"
 fails_with 2 "store $store: there is none" "-o existing does not create a store" \
-  "$QUORUMFS" mount -c -o "store=$store,existing" "$mnt/x"
+  "$QUORUMFS" mount -o "store=$store,existing" "$mnt/x"
 fails_with 2 "needs a value" "mount rejects -o store without a value" "$QUORUMFS" mount -o store "$mnt"
-fails_with 2 "mountpoint" "mount rejects a mount point inside the store" "$QUORUMFS" mount -c -o "store=$store" "$store/mnt"
+fails_with 2 "mountpoint" "mount rejects a mount point inside the store" "$QUORUMFS" mount -o "store=$store" "$store/mnt"
 fails_with 2 "mountpoint" "mount rejects a store inside the mount point" "$QUORUMFS" mount -o "store=$mnt/store" "$mnt"
 fails_with 2 "log $work/none/log: No such file" "mount rejects a log file in a missing directory" \
   "$QUORUMFS" mount -o "store=$store,log=$work/none/log" "$mnt"
@@ -40,9 +40,15 @@ fails_with 2 "move them away, mount, copy them in" "mount rejects a non-empty mo
   "$QUORUMFS" mount -o "store=$store" "$work/full"
 fails_with 2 "store $work/full: there is no store, but other files, such as 'x'" "mount creates no store among other files" \
   "$QUORUMFS" mount -o "store=$work/full" "$mnt"
-fails_with 2 "No such file or directory; 'mount -c' makes it" "mount rejects a missing mount point" \
-  "$QUORUMFS" mount -o "store=$store" "$work/none"
-fails_with 2 "Not a directory" "mount rejects a mount point below a file" "$QUORUMFS" mount -c -o "store=$store" "$work/file/x"
+fails_with 1 "mount point $work/none: No such file or directory" "the helper for mount(8) rejects a missing mount point" \
+  "$QUORUMFS" "$store" "$work/none" -o rw
+ln -s none "$work/dangling"
+for path in dangling dangling/x; do
+  fails_with 2 "dangling symbolic link" "mount rejects a mount point at or below a dangling symbolic link ($path)" \
+    "$QUORUMFS" mount -o "store=$store" "$work/$path"
+done
+passes "the rejected mounts create neither a mount point nor a store" test ! -e "$work/none" -a ! -e "$store"
+fails_with 2 "Not a directory" "mount rejects a mount point below a file" "$QUORUMFS" mount -o "store=$store" "$work/file/x"
 fails_with 2 "not a directory" "mount rejects a file as the store's directory" "$QUORUMFS" mount -o "store=$work/file" "$mnt"
 fails_with 2 "not a directory" "mount rejects a file as a node's directory" \
   "$QUORUMFS" mount -o "store=$store,node3=$work/file" "$mnt"
@@ -53,7 +59,7 @@ fails_with 2 "store /proc/x: cannot be made" "mount fails if the store's directo
 fails_with 2 "node 1: $work/file: is not" "mount rejects a file as the directory of node 1" \
   "$QUORUMFS" mount -o "store=$store,node1=$work/file" "$mnt"
 fails_with 2 "mountpoint /proc/xx" "mount fails if the mount point cannot be created" \
-  "$QUORUMFS" mount -c -o "store=$store" /proc/xx
+  "$QUORUMFS" mount -o "store=$store" /proc/xx
 for command in mount umount get delete status; do
   [ "$command" = status ] && wrong_usage=3 || wrong_usage=2 # `status` uses the exit statuses 0 to 2 to report the store's health.
   fails_with "$wrong_usage" "the path is empty" "$command rejects an empty path" \
@@ -103,7 +109,7 @@ mount_store nodes=3,replicas=3,node2="$work/second",sync,x-test,noauto,defaults 
 is "$(ls "$work/second/replica.db")" "$work/second/replica.db" "node2= sets the directory of node 2"
 is "$(grep -c . "$mnt/.quorumfs/status.json" >/dev/null && status_number replicas)" 3 "replicas= sets the number of replicas"
 fails_with 2 "in use by another mount" "a second mount of the same store is rejected" \
-  "$QUORUMFS" mount -c -o "store=$store,node2=$work/second" "$work/mnt2"
+  "$QUORUMFS" mount -o "store=$store,node2=$work/second" "$work/mnt2"
 fails_with 2 "already mounted" "a second mount on the same mount point is rejected" "$QUORUMFS" mount -o "store=$store" "$mnt"
 fails_with 2 "already mounted" "--reuse rejects another store on the same mount point" \
   "$QUORUMFS" mount --reuse -o "store=$work/other" "$mnt"
@@ -115,7 +121,7 @@ is "$("$QUORUMFS" mount --reuse -o "store=$store,nodes=3" "$mnt" 2>&1 >/dev/null
 fails_with 2 "node 1: $work/file" "--reuse rejects an invalid option value" \
   "$QUORUMFS" mount --reuse -o "store=$store,node1=$work/file" "$mnt"
 fails_with 2 "in use by another mount" "nodes= cannot be changed while the store is mounted" \
-  "$QUORUMFS" mount -c -o "store=$store,nodes=5" "$work/mnt2"
+  "$QUORUMFS" mount -o "store=$store,nodes=5" "$work/mnt2"
 passes "the rejected second mounts create no directory" test ! -e "$work/mnt2" -a ! -e "$work/other"
 unmount_store
 fails_with 2 "option nodes=2: the store has 3 replicas of each key" "mount rejects fewer nodes than replicas" \

@@ -91,11 +91,11 @@ if [ "$(id -u)" -eq 0 ] && unshare -m true 2>/dev/null; then
   kill "$worker"
   wait "$worker" 2>/dev/null
 
-  "$QUORUMFS" mount -c --remove -o "store=$store" "$work/made" >/dev/null
+  "$QUORUMFS" mount -o "store=$store" "$work/made" >/dev/null
   unshare -m --propagation private sleep 1000 &
   worker=$!
   within 60 has_own_namespace
-  passes "umount of a mount made with --remove also unmounts it in other namespaces" "$QUORUMFS" umount "$work/made"
+  passes "umount of a mount whose mount point was created for it also unmounts it in other namespaces" "$QUORUMFS" umount "$work/made"
   passes "umount removes the mount point of a mount made with --remove" test ! -e "$work/made"
   kill "$worker"
   wait "$worker" 2>/dev/null
@@ -119,7 +119,7 @@ is "$? $(cat "$work/watch.err")" "1 quorumfs: watch: the store was unmounted" \
 mount_store || exit 1
 fails_with 2 "(process $daemon), on $mnt; a second store has a directory of its own: -o store=DIR" \
   "mounting a store that is in use reports its current mount point" \
-  "$QUORUMFS" mount -c -o "store=$store" "$work/second"
+  "$QUORUMFS" mount -o "store=$store" "$work/second"
 echo x >"$mnt/k"
 tail -f "$mnt/k" >/dev/null 2>&1 &
 reader=$!

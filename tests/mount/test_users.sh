@@ -126,16 +126,16 @@ mount --bind "$work/dev/fuse" /dev/fuse
 kv=$work/home/kv
 patient=timeout=$request_timeout_ms
 fails_with 2 "chmod 666 /dev/fuse" "mount explains how to get access to /dev/fuse when it is denied" \
-  "${as_user[@]}" "$QUORUMFS" mount -c "$kv"
+  "${as_user[@]}" "$QUORUMFS" mount "$kv"
 is "$(ls -A "$work/home")" "" "the failed mount creates no files"
 chmod 666 "$work/dev/fuse"
 if ! grep -qs '^user_allow_other' /etc/fuse.conf; then
   fails_with 2 "user_allow_other" "an ordinary user needs user_allow_other in fuse.conf to use allow_other" \
-    "${as_user[@]}" "$QUORUMFS" mount -c -o allow_other "$kv"
+    "${as_user[@]}" "$QUORUMFS" mount -o allow_other "$kv"
 fi
 fails_with 2 "fusermount3 is missing" "mount reports that fusermount3 is missing" \
-  "${as_user[@]}" env PATH=/nonexistent "$QUORUMFS" mount -c "$kv"
-passes "an ordinary user can mount a store" "${as_user[@]}" "$QUORUMFS" mount -c -o "$patient" "$kv"
+  "${as_user[@]}" env PATH=/nonexistent "$QUORUMFS" mount "$kv"
+passes "an ordinary user can mount a store" "${as_user[@]}" "$QUORUMFS" mount -o "$patient" "$kv"
 user_pid() { "${as_user[@]}" sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' "$kv/.quorumfs/status.json"; }
 user_pid >>"$work/pids"
 passes "an ordinary user can write a file in the user's own mount" "${as_user[@]}" bash -c "echo mine > '$kv/k'"
