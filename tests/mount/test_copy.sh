@@ -127,7 +127,7 @@ fails_with 2 "the same store" "copy refuses to copy a store to itself" "$QUORUMF
 fails_with 2 "is inside the source store" "copy refuses a target inside the source" "$QUORUMFS" copy "$a" "store=$a/inner/store"
 fails_with 2 "specify its mount point" "copy refuses a subdirectory as the source" "$QUORUMFS" copy "$a/wide" "$b"
 fails_with 2 "specify store=$c" "copy refuses to create a store in an unused mount point" "$QUORUMFS" copy "$a" "$c"
-fails_with 2 "there is none" "copy refuses a source that does not exist" "$QUORUMFS" copy "store=$work/none" "store=$work/new"
+fails_with 2 "store $work/none does not exist" "copy refuses a source that does not exist" "$QUORUMFS" copy "store=$work/none" "store=$work/new"
 fails_with 2 '"code":"usage"' "copy --json reports an unknown option as JSON" \
   "$QUORUMFS" copy --json "$a" "store=$work/new,colour=blue"
 is "$(ls -d "$work"/{none,new} 2>/dev/null)" "" "the refused copies created no store"

@@ -13,10 +13,10 @@ server=s3+${s3_url%/bucket}
 chunks=chunks=$server/bucket/a/folder,chunks_cacert=$certs/ca.crt
 signed=$chunks,chunks_region=eu-test-1,chunks_key_file=$work/s3.key
 
-mount_is_refused "$etcd,chunks=$server/bucket,chunks_key_file=$work/s3.key" chunks_cacert= \
+mount_is_refused "$etcd,chunks=$server/bucket,chunks_key_file=$work/s3.key" s3_cacert= \
   "mount refuses an object store with an untrusted certificate"
-mount_is_refused "$etcd,$chunks" "chunks_key_file=" "mount fails without S3 credentials"
-mount_is_refused "$etcd,$signed,chunks_key_file=$work/wrong" "keys are wrong" "mount fails with a wrong S3 secret"
+mount_is_refused "$etcd,$chunks" "s3_key_file=" "mount fails without S3 credentials"
+mount_is_refused "$etcd,$signed,chunks_key_file=$work/wrong" "credentials are wrong" "mount fails with a wrong S3 secret"
 mount_is_refused "$etcd,$signed,chunks=$server/absent" "does not exist" "mount fails if the bucket does not exist"
 echo 1 403 AccessDenied >"$work/fault"
 mount_is_refused "$etcd,$signed" AccessDenied "mount refuses a read-only bucket"
@@ -27,8 +27,8 @@ random_bytes 5M >"$work/long"
 mount_host a && cp "$work/long" "$work/a/early" && unmount_host a || exit 1
 mount_host a "$signed,garbage_delay=3" || exit 1
 passes "a store keeps its values when a bucket is added" cmp "$work/long" "$work/a/early"
-mount_is_refused "$etcd" "in a bucket" "a store that has a bucket cannot be mounted without it"
-mount_is_refused "$etcd,$signed,chunks=$server/bucket" "another bucket" "a store cannot be mounted with a different bucket"
+mount_is_refused "$etcd" "in an S3 bucket" "a store that has a bucket cannot be mounted without it"
+mount_is_refused "$etcd,$signed,chunks=$server/bucket" "a different S3 bucket" "a store cannot be mounted with a different bucket"
 
 AWS_ACCESS_KEY_ID=temporary AWS_SECRET_ACCESS_KEY=secret/of+s3 AWS_SESSION_TOKEN=secret-token \
   AWS_REGION=eu-test-1 mount_host b "$chunks,garbage_delay=3" || exit 1

@@ -96,7 +96,7 @@ refuses_cluster() { # WHAT
   has "$("$QUORUMFS" status "$work/a")" "To mend: unmount, and mount again" "status advises a remount after etcd was $1"
   passes "cached values are not served after etcd was $1" not cat "$work/a/key"
   passes "writes fail after etcd was $1" not mkdir "$work/a/new"
-  has "$(cat "$work/a/.quorumfs/last-error")" "mount again" "last-error advises a remount after etcd was $1"
+  has "$(cat "$work/a/.quorumfs/last-error")" "mount it again" "last-error advises a remount after etcd was $1"
   unmount_host a
 }
 

@@ -12,7 +12,7 @@ request_timeout_ms=30000
 anonymous=engine=etcd,endpoints=$etcd_endpoints,timeout=30000
 unset QUORUMFS_ETCD_PASSWORD
 
-mount_is_refused "$anonymous" "wants a login" "mount fails without a user if etcd requires a login"
+mount_is_refused "$anonymous" "requires authentication" "mount fails without a user if etcd requires a login"
 mount_is_refused "$anonymous,user=alice" "password_file=" "mount fails with a user but no password"
 mount_is_refused "$anonymous,user=alice,password_file=$work/absent" "$work/absent" \
   "mount fails if the password file is missing"
@@ -33,8 +33,8 @@ restart_member "$(etcd_leader)" || exit 1
 is_shared 4 "a new watch gets a valid token"
 
 etcd_ctl user revoke-role alice files >/dev/null
-mount_is_refused "$(etcd_options),timeout=30000" "no right" "mount fails for an etcd user without a role"
-blames_rights() { "$QUORUMFS" status "$work/b" | grep -q '^CANNOT WRITE: etcd refuses this host.*no right'; }
+mount_is_refused "$(etcd_options),timeout=30000" "no access" "mount fails for an etcd user without a role"
+blames_rights() { "$QUORUMFS" status "$work/b" | grep -q '^CANNOT WRITE: etcd refuses this host.*no access'; }
 within 180 blames_rights
 is $? 0 "status reports revoked etcd permissions instead of a network fault"
 etcd_ctl user grant-role alice files >/dev/null

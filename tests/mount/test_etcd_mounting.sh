@@ -10,9 +10,9 @@ note_daemon() { pid=$(status_number pid) && echo "$pid" >>"$work/pids"; }
 
 fails_with 2 "endpoints=" "engine=etcd without endpoints= is refused" "$QUORUMFS" mount -o engine=etcd "$work/none"
 fails_with 2 "does not apply" "nodes= is refused with engine=etcd" "$QUORUMFS" mount -o "$options,nodes=3" "$work/none"
-fails_with 2 "there is no store" "the option 'existing' fails if etcd has no store" \
+fails_with 2 "no store exists" "the option 'existing' fails if etcd has no store" \
   "$QUORUMFS" mount -o "$options,existing" "$work/none"
-fails_with 2 "there is no store" "copy fails if etcd has no source store" "$QUORUMFS" copy "$options" "store=$work/none"
+fails_with 2 "no store exists" "copy fails if etcd has no source store" "$QUORUMFS" copy "$options" "store=$work/none"
 passes "the refused commands create no directory" test ! -e "$work/none"
 
 said=$(cd "$work" && "$QUORUMFS" mount -o "$options,password_file=password" "$mnt" 2>&1)

@@ -15,8 +15,8 @@ certs=$work/other make_certificate alice
 # ---- endpoints and certificates ----
 mount_is_refused "$at=https://$etcd_host:1" "connection refused" "mount fails if nothing listens at the endpoint"
 mount_is_refused "$at=${etcd_endpoints//https/http}" "https://" "mount fails with http:// to a member that uses TLS"
-mount_is_refused "$at=$etcd_endpoints" "trusted authority" "mount fails without cacert= for a private CA"
-mount_is_refused "$good,cacert=$work/other/ca.crt" "trusted authority" "mount fails if cacert= names another CA"
+mount_is_refused "$at=$etcd_endpoints" "trusted certificate authority" "mount fails without cacert= for a private CA"
+mount_is_refused "$good,cacert=$work/other/ca.crt" "trusted certificate authority" "mount fails if cacert= names another CA"
 mount_is_refused "$good,cacert=$work/absent" "$work/absent" "mount fails if the cacert= file is missing"
 mount_is_refused "$good,cacert=$certs/ca.key" "cacert=" "mount fails if the cacert= file has no certificate"
 mount_is_refused "$at=$etcd_endpoints,$ca" "client certificate" "mount fails without a client certificate"
@@ -31,8 +31,8 @@ start_single() { # N CERTIFICATE: starts a cluster of one member.
 }
 etcd_host=127.0.0.2 make_certificate elsewhere
 start_single 4 elsewhere && start_single 5 server && await_member 5 || exit 1
-mount_is_refused "$at=$(member_url 4)$etcd_login" "another host name" "mount refuses a certificate for another host name"
-mount_is_refused "$at=$(member_url 1)+$(member_url 5)$etcd_login" "different clusters" \
+mount_is_refused "$at=$(member_url 4)$etcd_login" "a different host name" "mount refuses a certificate for another host name"
+mount_is_refused "$at=$(member_url 1)+$(member_url 5)$etcd_login" "different etcd clusters" \
   "mount refuses endpoints of two different clusters"
 kill_member 4
 kill_member 5
@@ -40,14 +40,14 @@ kill_member 5
 # ---- permissions and prefix ----
 etcd_ctl role grant-permission files --prefix read /shown/ >/dev/null
 etcd_ctl role grant-permission files --prefix readwrite /own/ >/dev/null
-mount_is_refused "$good,$(identity "$certs/bob")" "no right to the prefix" "mount fails for an unknown etcd user"
-mount_is_refused "$good,prefix=/other" "no right to the prefix /other/" "mount fails without permission for the prefix"
+mount_is_refused "$good,$(identity "$certs/bob")" "no access to the prefix" "mount fails for an unknown etcd user"
+mount_is_refused "$good,prefix=/other" "no access to the prefix /other/" "mount fails without permission for the prefix"
 mount_is_refused "$good,prefix=/shown" "read and write" "mount refuses a read-only prefix"
 is "$(etcd_ctl get --prefix '' --keys-only)" "" "the refused mounts wrote no key to etcd"
 etcd_ctl put /quorumfs-used/config x >/dev/null
 mount_is_refused "$good,prefix=/quorumfs-used" /quorumfs-used/config "mount refuses a prefix that has unrelated keys"
 etcd_ctl put /quorumfs-new/format "quorumfs 2 3f2b8c1e-5d47-4a90-b6e3-7c0d9a1f4e28" >/dev/null
-mount_is_refused "$good,prefix=/quorumfs-new" "another format" "mount refuses a store of a newer format"
+mount_is_refused "$good,prefix=/quorumfs-new" "unsupported format" "mount refuses a store of a newer format"
 
 etcd_endpoints=https://$etcd_host:1+$etcd_endpoints mount_host a prefix=/own || exit 1
 is "$(echo blue >"$work/a/colour" && cat "$work/a/colour")" blue \
@@ -61,7 +61,7 @@ is "$(host_status a '.warning // "" | contains("stale")')" \
      . < [3, 5, 28] or (. >= [3, 6] and . < [3, 6, 9])')" "status warns if the etcd version is too old"
 
 for file in crt key; do mv "$certs/alice.$file" "$work" && cp "$certs/bob.$file" "$certs/alice.$file"; done
-restart_member 3 && within 60 host_shows a '.members[3].fault | contains("no right")'
+restart_member 3 && within 60 host_shows a '.members[3].fault | contains("no access")'
 is $? 0 "a new connection reloads the client certificate"
 mv "$work"/alice.{crt,key} "$certs"
 
@@ -83,7 +83,7 @@ QUORUMFS=$work/usr/bin/quorumfs
 fails_with 1 "$installed" "mount reports the path of a missing etcd module" "$QUORUMFS" mount -f -o "$good" "$mnt"
 mkdir -p "${installed%/*}"
 perl -0777 -pe 's/[0-9a-f]{40}\0/"0" x 40 . "\0"/ge' "$module" >"$installed"
-fails_with 1 "another build" "mount refuses an etcd module from another build" "$QUORUMFS" mount -f -o "$good" "$mnt"
+fails_with 1 "a different build" "mount refuses an etcd module from another build" "$QUORUMFS" mount -f -o "$good" "$mnt"
 cp "$module" "$installed"
 mount_host b prefix=/own || exit 1
 is "$(cat "$work/b/colour")" red "the installed program finds the installed module"

@@ -80,7 +80,7 @@ passes "large writes succeed when the object store is back" within 60 cp "$work/
 expect_status 0 HEALTHY "$work/hasty"
 
 etcd_endpoints=$(member_url 1) mount_host lonely compact=0 || exit 1
-expect_status 0 "the cluster has 3 members, and this mount can use only the 1 in" "$work/lonely"
+expect_status 0 "the etcd cluster has 3 members, but endpoints= lists only 1;" "$work/lonely"
 is "$(json '.warning // "" | contains("members")')" false "a mount that has the endpoints of all members gets no warning"
 unmount_host lonely
 

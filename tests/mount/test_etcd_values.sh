@@ -102,7 +102,7 @@ head -c 200000 "$work/8" | "$QUORUMFS" put "$a/rots" - >/dev/null
 piece=$(find_objects -size +100k)
 printf rottenrotten | dd of="$piece" bs=1 seek=70000 conv=notrunc status=none
 fails_with 1 "Input/output error" "reading a corrupt blob fails with EIO" cp "$b/rots" /dev/null
-has "$(cat "$b/.quorumfs/last-error")" "is damaged" "last-error reports the corrupt blob"
+has "$(cat "$b/.quorumfs/last-error")" "is corrupt" "last-error reports the corrupt blob"
 remove_object "$piece"
 fails_with 1 "Input/output error" "reading a missing blob fails with EIO" cp "$b/rots" /dev/null
 has "$(cat "$b/.quorumfs/last-error")" "is missing" "last-error reports the missing blob"

@@ -101,7 +101,7 @@ set_state 1 down && set_state 2 down
 is "$(find "$mnt" -mindepth 1 | wc -l)" 0 "no deleted key is listed when two other nodes are down"
 fails_with 1 "No such file" "a deleted key cannot be read when two other nodes are down" cat "$mnt/key7"
 set_state 3 crash && set_state 4 down && set_state 5 down
-fails_with 1 "no other node that has data is up" "evicting a node is refused when no other node is up" \
+fails_with 1 "no other node with data is up" "evicting a node is refused when no other node is up" \
   "$QUORUMFS" nodes "$mnt" 5 evict
 is "$(state 5)" down "the node stays down after the refused eviction"
 
@@ -157,7 +157,7 @@ is $? 1 "status still exits with 1 for possible data loss when all nodes are up"
 has "${output//$day_before/$(date +%F)}" "files may be missing or old since $(date +%F), when nodes 1, 2 and 3 were given up" \
   "status gives the date of the possible loss and the evicted nodes"
 passes "few files are lost: $absent of $keys small ones, $big of 30 large ones" test "$absent" -lt 20 -a "$big" -lt 12
-loss_is_reported() { [ "$(status_number lost_values)" -ge 1 ] && grep -q 'big[0-9]*: its value was only at evicted nodes' "$work/log"; }
+loss_is_reported() { [ "$(status_number lost_values)" -ge 1 ] && grep -q 'big[0-9]*: removed the file because its data existed only on evicted nodes' "$work/log"; }
 passes "values whose data is lost are removed, counted and named in the log" within 60 loss_is_reported
 passes "at least one file was lost with the three nodes" test $((absent + big)) -ge 1
 passes "all keys can be written after the loss" write_all fifth

@@ -80,7 +80,7 @@ mount_store || exit 1
 passes "a node that was restored from an old copy rejoins" within 60 node_is_up
 is "$(find "$mnt/d" -mindepth 1 | wc -l)" 0 "the old copy of a node resurrects no deleted key"
 is "$(rows "dir = '$(dir_of d)' and kind = 1")" 0 "no replica has a value of a deleted key"
-has "$(cat "$work/log")" "older copy" "the log says why node 3 was rebuilt"
+has "$(cat "$work/log")" "outdated copy" "the log says why node 3 was rebuilt"
 
 fails_with 1 "Invalid argument" ".quorumfs/gc accepts only the word 'now'" bash -c "echo later >'$mnt/.quorumfs/gc'"
 unmount_store

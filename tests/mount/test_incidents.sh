@@ -165,7 +165,7 @@ has "$(quorumfs mount ~/kv)" "new store" "mount creates a new store if no option
 quorumfs umount ~/kv
 find_again=$(grep -m 1 '^quorumfs mount -o node1=/disk1/kv/node1 ' $page)
 eval "$find_again" 2>"$work/said"
-sed -n "s/.*; '\(mv [^']*\)', then mount as now.*/\1/p" "$work/said" >"$work/commands"
+sed -n "s/.*, run '\(mv [^']*\)' and repeat this mount command.*/\1/p" "$work/said" >"$work/commands"
 passes "naming an old node then fails and suggests a command: $(cat "$work/commands")" test -s "$work/commands"
 passes "the command that the error suggests succeeds" bash -e "$work/commands"
 passes "mount finds all old nodes from the directory of one" bash -c "$find_again"

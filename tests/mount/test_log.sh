@@ -14,10 +14,10 @@ is "$(stat -c %a "$work/messages")" 600 "only the owner can read the log file"
 has "$("$QUORUMFS" status "$mnt")" "log        no warnings since the mount" "status says that there are no warnings"
 mv "$work/messages" "$work/messages.1"
 passes "evicting a running node fails, which logs a warning" not "$QUORUMFS" nodes "$mnt" 2 evict
-passes "the log file is re-created after it is renamed" within 60 said "$work/messages" "warning: node 2 is not evicted: .*"
+passes "the log file is re-created after it is renamed" within 60 said "$work/messages" "warning: node 2 cannot be evicted while it is in use; .*"
 is "$(grep -c evicted "$work/messages.1")" 0 "the renamed log file gets no new messages"
 is "$(shown)" "$(cat "$work/messages")" "status ends with a command that prints the log file"
-passes "last-error includes the time of the warning" said "$mnt/.quorumfs/last-error" "warning: node 2 is not evicted: .*"
+passes "last-error includes the time of the warning" said "$mnt/.quorumfs/last-error" "warning: node 2 cannot be evicted while it is in use; .*"
 passes "status reports the age of the last warning" \
   grep -Eqx 'log        last warning (just now|[0-9]+ (second|minute)s? ago)' "$mnt/.quorumfs/status"
 is "$("$QUORUMFS" nodes "$mnt" | wc -l)" 6 "the nodes command prints only the table of nodes"

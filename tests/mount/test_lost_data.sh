@@ -43,7 +43,7 @@ is $? 1 "status exits 1 when a file is lost"
 has "$output" "DEGRADED: all 3 nodes are up; any one may fail; no good copy is left of data in 1 file" \
   "status reports that one file has no good copy"
 has "$output" "restore from a backup, or delete: $big" "status names the lost file"
-has "$(cat "$work/log")" "$big: no good copy of some of its data is left" "the log names the lost file"
+has "$(cat "$work/log")" "$big: no intact copy of part of the file's data remains" "the log names the lost file"
 output=$("$QUORUMFS" scrub "$mnt")
 is $? 1 "scrub exits 1 when a file is lost"
 has "$output" "1 unrecoverable in $big" "scrub names the lost file"
@@ -74,7 +74,7 @@ done
 has "$("$QUORUMFS" scrub "$mnt")" "and $((films - 3)) more" "scrub finds every file whose copies are all corrupt"
 lost_names() { "$QUORUMFS" status --json "$mnt" | python3 -c 'import json, sys; print(*sorted(json.load(sys.stdin)["lost_names"]))'; }
 is "$(lost_names)" "$(cd "$mnt" && printf '%s\n' many/* | LC_ALL=C sort | xargs)" "status --json lists all lost files"
-is "$(grep -c 'many/film[0-9]*: no good copy' "$work/log")" "$films" "the log names each lost file once"
+is "$(grep -c 'many/film[0-9]*: no intact copy' "$work/log")" "$films" "the log names each lost file once"
 mkdir "$mnt/.quorumfs/snapshots/damaged" # The snapshot retains the damaged rows, as an automatic snapshot would.
 passes "most of the lost files are deleted" bash -c "rm '$mnt'/many/film?*[0-9]"
 cp "$work/big" "$mnt/many/film1"

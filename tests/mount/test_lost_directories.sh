@@ -36,9 +36,9 @@ passes "a scrub runs after the evicted nodes return" within 60 compared
 made=$(count_recreated)
 passes "lost directories are re-created ($made)" test "$made" -ge 1
 has "$(cat "$mnt/.quorumfs/status")" "$made lost directories made anew" "status reports the number of re-created directories"
-has "$(cat "$mnt/.quorumfs/last-error")" "$made lost directories were made anew" \
+has "$(cat "$mnt/.quorumfs/last-error")" "recreated $made lost directories" \
   "last-error reports the number of re-created directories"
-is "$(grep -c 'a directory was lost, and something in it was not' "$work/log")" "$made" "the log reports each re-created directory"
+is "$(grep -c 'a directory was lost; its surviving contents' "$work/log")" "$made" "the log reports each re-created directory"
 is "$(reached)" "$(stored)" "every surviving file is reachable by a path"
 passes "more than half of the files survive: $(reached | wc -l) of $((dirs - 3))" test "$(reached | wc -l)" -gt $((dirs / 2))
 is "$(find "$mnt" -name .quorumfs -prune -o -type f -exec cat {} + | grep -vc '^text [0-9]*$')" 0 "every surviving file is readable"

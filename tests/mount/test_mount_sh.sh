@@ -7,16 +7,16 @@ script=$top/mount.sh
 remember_daemon() { sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' "$mnt/.quorumfs/status.json" >>"$work/pids"; }
 
 has "$("$script" --help)" "Usage: mount.sh" "mount.sh --help prints the usage"
-fails_with 2 "mountpoint is missing" "mount.sh requires a mount point" "$script"
+fails_with 2 "no mount point was given" "mount.sh requires a mount point" "$script"
 fails_with 2 "--wibble" "mount.sh rejects an unknown flag" "$script" --wibble "$mnt"
-fails_with 2 "needs options" "mount.sh rejects -o without options" "$script" -o
-fails_with 2 "takes no options" "mount.sh rejects -u together with -o" "$script" -u -o sync "$mnt"
+fails_with 2 "requires a list of options" "mount.sh rejects -o without options" "$script" -o
+fails_with 2 "cannot be combined with -o" "mount.sh rejects -u together with -o" "$script" -u -o sync "$mnt"
 fails_with 2 "wibble" "mount.sh rejects an unknown mount option" "$script" -o "store=$store,wibble" "$work/new"
 fails_with 2 "replicas=4" "mount.sh rejects more replicas than nodes" "$script" -o "store=$store,nodes=3,replicas=4" "$work/new"
 touch "$work/file"
 fails_with 2 "not a directory" "mount.sh rejects a file as the mount point" "$script" -o "store=$store" "$work/file"
 mkdir -p "$work/full/of"
-fails_with 2 "is not empty, and a mount would hide what is in it: move that away, or name another directory" \
+fails_with 2 "is not empty, and mounting would hide its files; choose another directory" \
   "mount.sh rejects a non-empty mount point" "$script" -o "store=$store" "$work/full"
 passes "rejected runs of mount.sh create nothing" test ! -e "$work/new" -a ! -e "$store"
 
@@ -84,9 +84,9 @@ if needs_root "mount.sh without /dev/fuse"; then
   if [ "$?" -eq 77 ]; then
     skip "mount.sh without /dev/fuse" "no /dev of our own here"
   else
-    is "$said" "mount.sh: /dev/fuse is missing: load the module with 'modprobe fuse' (in a container: give it the device)
+    is "$said" "mount.sh: /dev/fuse is missing; load the kernel module with 'modprobe fuse', or, in a container, pass the device through
 2
-mount.sh: /dev/fuse: Read-only file system; root allows it by 'chmod 666 /dev/fuse' (in a container: give it the device)
+mount.sh: cannot use /dev/fuse: Read-only file system; root can grant access with 'chmod 666 /dev/fuse' (in a container, pass the device through)
 2" "mount.sh explains what to do if /dev/fuse is missing or inaccessible"
     passes "mount.sh builds nothing if /dev/fuse is unusable" test ! -e "$work/built"
   fi
@@ -127,7 +127,7 @@ passes "mount.sh -u succeeds after a build without a terminal" "$script" -u "$mn
 rm "$work/new-build/compiles"
 said=$(PATH=$work/tools:$PATH QUORUMFS_BUILD_DIR=$work/new-build "$script" "$mnt" 2>&1)
 is "$? $said" "1 cc: no such file
-mount.sh: building failed: ninja -C $work/new-build quorumfs" "mount.sh shows the output of a failed build"
+mount.sh: the build failed: ninja -C $work/new-build quorumfs" "mount.sh shows the output of a failed build"
 
 # Two concurrent runs of mount.sh build once and mount two stores.
 limited 120 "$script" -o "store=$work/s1" "$work/m1" >/dev/null 2>&1 & first=$!

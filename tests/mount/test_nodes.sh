@@ -42,7 +42,7 @@ passes "the status file reports a quorum with two nodes down" grep -q '^quorum *
 
 fails_with 1 "Device or resource busy" "a node that the write quorum needs cannot be taken down" \
   bash -c "echo down >'$mnt/.quorumfs/nodes/5/state'"
-fails_with 1 "node 5 stays up: writes need 3 of 5 nodes, and without it 2 would be up ('crash' closes" \
+fails_with 1 "node 5 cannot be taken down: writes need 3 of 5 nodes, and only 2 would remain up (use 'crash' to force it)" \
   "the nodes command explains why the node must stay up" "$QUORUMFS" nodes "$mnt" 5 down
 passes "writes continue after the refused request to take a node down" write_all second
 within 60 is_settled
@@ -51,7 +51,7 @@ set_state 5 crash
 is "$?" 0 "a node that the write quorum needs can be made to crash"
 exec 5>&-
 passes "the log reports a truncation that could not be stored at close" \
-  within 60 grep -q "emptied file of 'key2' failed" "$work/log"
+  within 60 grep -q "deferred creation or truncation of 'key2' failed" "$work/log"
 fails_with 1 "Host is down" "truncate fails with 'Host is down' without a quorum" truncate -s 0 "$mnt/key2"
 for ((i = 0; i < keys; i++)); do echo third >"$mnt/key$i"; done 2>"$work/errors"
 is "$(grep -c 'Host is down' "$work/errors")" "$keys" "every write fails without a quorum"

@@ -20,25 +20,25 @@ refused node9=/tmp/x "node9"
 refused engine=etcd "does not apply to engine=etcd"
 refused engine=none "none"
 refused ephemeral "exclude"
-fails_with 2 "store $store: there is none" "-o existing does not create a store" \
+fails_with 2 "store $store does not exist" "-o existing does not create a store" \
   "$QUORUMFS" mount -o "store=$store,existing" "$mnt/x"
 fails_with 2 "needs a value" "mount rejects -o store without a value" "$QUORUMFS" mount -o store "$mnt"
-fails_with 2 "mountpoint" "mount rejects a mount point inside the store" "$QUORUMFS" mount -o "store=$store" "$store/mnt"
-fails_with 2 "mountpoint" "mount rejects a store inside the mount point" "$QUORUMFS" mount -o "store=$mnt/store" "$mnt"
-fails_with 2 "log $work/none/log: No such file" "mount rejects a log file in a missing directory" \
+fails_with 2 "overlap; neither may be inside the other" "mount rejects a mount point inside the store" "$QUORUMFS" mount -o "store=$store" "$store/mnt"
+fails_with 2 "overlap; neither may be inside the other" "mount rejects a store inside the mount point" "$QUORUMFS" mount -o "store=$mnt/store" "$mnt"
+fails_with 2 "log file $work/none/log: No such file" "mount rejects a log file in a missing directory" \
   "$QUORUMFS" mount -o "store=$store,log=$work/none/log" "$mnt"
-fails_with 2 "log $work: Is a directory" "mount rejects a directory as the log file" \
+fails_with 2 "log file $work: Is a directory" "mount rejects a directory as the log file" \
   "$QUORUMFS" mount -o "store=$store,log=$work" "$mnt"
-fails_with 2 "log $mnt/log: lies in the mountpoint" "mount rejects a log file inside the mount point" \
+fails_with 2 "log file $mnt/log must not be inside the mount point" "mount rejects a log file inside the mount point" \
   "$QUORUMFS" mount -o "store=$store,log=$mnt/log" "$mnt"
 refused log= "a file is missing"
 refused log "option log needs a value"
 touch "$work/file"
 mkdir "$work/full" && touch "$work/full/x"
 fails_with 2 "not a directory" "mount rejects a file as the mount point" "$QUORUMFS" mount -o "store=$store" "$work/file"
-fails_with 2 "move them away, mount, copy them in" "mount rejects a non-empty mount point" \
+fails_with 2 "move the files away, mount, and copy them into the store" "mount rejects a non-empty mount point" \
   "$QUORUMFS" mount -o "store=$store" "$work/full"
-fails_with 2 "store $work/full: there is no store, but other files, such as 'x'" "mount creates no store among other files" \
+fails_with 2 "store $work/full: the directory contains other files, such as 'x', but no store" "mount creates no store among other files" \
   "$QUORUMFS" mount -o "store=$work/full" "$mnt"
 fails_with 1 "mount point $work/none: No such file or directory" "the helper for mount(8) rejects a missing mount point" \
   "$QUORUMFS" "$store" "$work/none" -o rw
@@ -54,11 +54,11 @@ fails_with 2 "not a directory" "mount rejects a file as a node's directory" \
   "$QUORUMFS" mount -o "store=$store,node3=$work/file" "$mnt"
 fails_with 2 "store $work/file/x: $work/file is not" "mount rejects a store below a file" \
   "$QUORUMFS" mount -o "store=$work/file/x" "$mnt"
-fails_with 2 "store /proc/x: cannot be made" "mount fails if the store's directory cannot be created" \
+fails_with 2 "store /proc/x: cannot create a directory" "mount fails if the store's directory cannot be created" \
   "$QUORUMFS" mount -o store=/proc/x "$mnt"
-fails_with 2 "node 1: $work/file: is not" "mount rejects a file as the directory of node 1" \
+fails_with 2 "node 1: $work/file: not a directory" "mount rejects a file as the directory of node 1" \
   "$QUORUMFS" mount -o "store=$store,node1=$work/file" "$mnt"
-fails_with 2 "mountpoint /proc/xx" "mount fails if the mount point cannot be created" \
+fails_with 2 "mount point /proc/xx" "mount fails if the mount point cannot be created" \
   "$QUORUMFS" mount -o "store=$store" /proc/xx
 for command in mount umount get delete status; do
   [ "$command" = status ] && wrong_usage=3 || wrong_usage=2 # `status` uses the exit statuses 0 to 2 to report the store's health.
@@ -69,14 +69,14 @@ fails_with 2 "the path is empty" "put rejects an empty path" "$QUORUMFS" put "" 
 if [ -e /sys/fs/selinux/enforce ]; then
   skip "mount rejects -o context= without SELinux" "SELinux is in use here"
 else
-  refused context=system_u:object_r:tmp_t:s0 "SELinux is not in use"
+  refused context=system_u:object_r:tmp_t:s0 "requires SELinux"
 fi
 refused fsname= "option fsname needs a value"
 for flag in sync ro ephemeral allow_other; do
   refused $flag=1 "option '$flag' takes no value"
 done
 fails_with 2 "missing argument MOUNTPOINT" "mount requires a mount point" "$QUORUMFS" mount -o "store=$store"
-fails_with 2 "too many arguments: a store is named with '-o store=DIR'" "mount rejects a store as a positional argument" \
+fails_with 2 "too many arguments; to select a store, use '-o store=DIR'" "mount rejects a store as a positional argument" \
   "$QUORUMFS" mount "$store" "$mnt"
 fails_with 2 "--wibble" "mount rejects an unknown flag" "$QUORUMFS" mount --wibble "$mnt"
 fails_with 2 "wibble" "quorumfs rejects an unknown command" "$QUORUMFS" wibble
@@ -114,7 +114,7 @@ fails_with 2 "already mounted" "a second mount on the same mount point is reject
 fails_with 2 "already mounted" "--reuse rejects another store on the same mount point" \
   "$QUORUMFS" mount --reuse -o "store=$work/other" "$mnt"
 passes "--reuse succeeds if the store is already mounted" "$QUORUMFS" mount --reuse -o "store=$store,node2=$work/second" "$mnt"
-has "$("$QUORUMFS" mount --reuse -o "store=$store,ro" "$mnt" 2>&1 >/dev/null)" "unmount first" \
+has "$("$QUORUMFS" mount --reuse -o "store=$store,ro" "$mnt" 2>&1 >/dev/null)" "unmount it first" \
   "--reuse with other options says that they are not used"
 is "$("$QUORUMFS" mount --reuse -o "store=$store,nodes=3" "$mnt" 2>&1 >/dev/null)" "" \
   "--reuse prints no warning if the options only describe the store"
@@ -171,7 +171,7 @@ is "$(cat "$mnt/k") $(state 2)" "original up" "the moved store mounts when node2
 # ---- a different number of nodes ----
 unmount_store
 mount_store nodes=4 || exit 1
-has "$(cat "$work/out")" "moving its data from 3 nodes, 3 replicas to 4 nodes, 3 replicas" \
+has "$(cat "$work/out")" "resizing the store from 3 nodes, 3 replicas to 4 nodes, 3 replicas" \
   "mount reports that a new number of nodes moves data"
 unmount_store
 
@@ -180,7 +180,7 @@ limited_mount() { (ulimit "$@" && "$QUORUMFS" mount -o "store=$work/limits,timeo
 passes "a low soft limit of open files is raised" limited_mount -S -n 20
 passes "all nodes are up despite the low soft limit" grep -q '^HEALTHY' "$mnt/.quorumfs/status"
 "$QUORUMFS" umount "$mnt"
-fails_with 1 "the limit of 100 open files is too low: 5 nodes need 224; raise it (ulimit -H -n)" \
+fails_with 1 "the limit of 100 open files is too low: 5 nodes need 224; raise the hard limit (ulimit -H -n)" \
   "mount reports a low hard limit of open files" limited_mount -n 100
 fails_with 1 "KiB of memory is too low" "mount reports a low memory limit" limited_mount -v 400000
 # The limit on threads does not apply to root, so this check runs as another user.

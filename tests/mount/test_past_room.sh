@@ -30,12 +30,12 @@ is $? 0 "repeated overwrites of a 1 MB file cause no ENOSPC on a small disk with
 overwrite_in_place() { # Overwrites until the automatic snapshots have filled the disk.
   for _ in {1..20}; do
     overwrite conv=notrunc || return 1
-    ! grep -q "automatic moments end" "$work/log" || break
+    ! grep -q "deleting .* automatic snapshots" "$work/log" || break
   done
 }
 overwrite_in_place
 is $? 0 "repeated in-place writes cause no ENOSPC on a small disk"
-has "$(cat "$work/log")" "automatic moments end" "the log reports that automatic snapshots were removed to free space"
+passes "the log reports that automatic snapshots were removed to free space" grep -q "deleting .* automatic snapshots" "$work/log"
 passes "some automatic snapshots remain after space was freed" test "$(ls "$at" | wc -l)" -gt 0
 within 60 test -e "$at/-0s" # Each automatic snapshot gets a distinct second, so their times can be ahead of the clock.
 passes "the newest automatic snapshot is intact after space was freed" cmp "$at/-0s/hot" "$work/value"

@@ -43,7 +43,7 @@ done
 wait "$writer"
 is "$(cat "$work/errors")" "" "no request fails because of a pause"
 has_nodes "no node is suspected because of a pause" || finish
-is "$(grep -vc '^quorumfs: \(quorum: writes are possible\|serving .*\)$' "$work/log")" 0 \
+is "$(grep -vc '^quorumfs: \(quorum reached: the store accepts writes\|serving .*\)$' "$work/log")" 0 \
   "no node is suspected because of a pause"
 is "$(grep -cE '^[1-5] +up +yes' "$mnt/.quorumfs/status")" 5 "all nodes are up and in sync after the pauses"
 unmount_store

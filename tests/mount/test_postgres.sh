@@ -53,5 +53,5 @@ control -m fast stop
 errors=$(grep -cE 'PANIC|could not (write|fsync|read|open)|Host is down|timed out' "$work/socket/log")
 is "$errors" 0 "PostgreSQL logs no I/O error"
 diag "$(grep -E 'requests|nodes ' "$mnt/.quorumfs/status")"
-diag "$(grep -E 'going on without|no quorum' "$work/log" | sort | uniq -c)"
+diag "$(grep -E 'continuing without|quorum lost' "$work/log" | sort | uniq -c)"
 finish

@@ -14,7 +14,7 @@ all_intact() {
   for ((i = 0; i < keys; i++)); do [ "$(cat "$mnt/k$i")" = "value $i" ] || return 1; done
 }
 
-rebuilds() { grep -c 'is rebuilt from its peers' "$work/log"; }
+rebuilds() { grep -c 'is being rebuilt from the other nodes\|rebuilding it from the other nodes' "$work/log"; }
 
 for node in 1 2 3; do
   unmount_store
@@ -54,7 +54,7 @@ rotate() { # NODE...: gives each node the directory of the next one.
   for node in "${@:2}"; do mv "$store/node-$node" "$store/node-$last" && last=$node; done
   mv "$work/moved" "$store/node-$last"
 }
-found() { [ "$(grep -c 'its replica is now in' "$work/log")" -ge "$1" ]; }
+found() { [ "$(grep -c 'found its replica in .* from now on' "$work/log")" -ge "$1" ]; }
 used_and_found() { echo 1 >"$mnt/after" && found "$1"; }
 # A node in use checks its files immediately. An idle node checks them once per request timeout.
 all=0 look=found request_timeout_ms=10000

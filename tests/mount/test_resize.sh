@@ -155,7 +155,7 @@ unmount_store
 mkdir "$work/away"
 mv "$store/node-1" "$store/node-3" "$work/away"
 before=$(cd "$store" && find . | sort)
-fails_with 2 "only while a majority of its nodes is there" "a resize is refused if a majority of the nodes is missing" \
+fails_with 2 "requires a majority of its nodes" "a resize is refused if a majority of the nodes is missing" \
   "$QUORUMFS" mount -o "store=$store,nodes=5,replicas=3" "$mnt"
 is "$(cd "$store" && find . | sort)" "$before" "the refused resize creates and removes no file"
 mv "$work/away/"* "$store"
@@ -165,7 +165,7 @@ for node in 1 3; do # The directories exist, but their databases are corrupt.
 done
 output=$("$QUORUMFS" mount -o "store=$store,nodes=5,replicas=3" "$mnt" 2>&1)
 is $? 1 "a resize fails if a majority of the replicas is corrupt"
-has "$(tail -1 <<<"$output")" "too few of their replicas are usable" "the failed resize reports that too few replicas are usable"
+has "$(tail -1 <<<"$output")" "too few replicas are usable" "the failed resize reports that too few replicas are usable"
 passes "the failed resize creates no new node" test ! -e "$store/node-4"
 has "$(cat "$store/store.conf")" "nodes=3" "store.conf keeps the old number of nodes after the failed resize"
 for node in 1 3; do

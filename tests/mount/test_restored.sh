@@ -64,7 +64,7 @@ unmount_store
 restore 3
 mount_store || exit 1
 stays_deleted between 3
-has "$(cat "$work/log")" "older copy" "the log explains why node 3 was rebuilt"
+has "$(cat "$work/log")" "outdated copy" "the log explains why node 3 was rebuilt"
 
 fill running
 within 60 is_settled
@@ -74,7 +74,7 @@ set_state 4 down
 restore 4
 set_state 4 up
 stays_deleted running 4
-is "$(grep -c "node 4: its replica can't be used, it is an older copy" "$work/log")" 1 "the log explains why node 4 was rebuilt"
+is "$(grep -c "node 4: its replica is unusable because it is an outdated copy" "$work/log")" 1 "the log explains why node 4 was rebuilt"
 unmount_store
 mount_store || exit 1
 is "$(find "$mnt" -type f | wc -l)" "$keys" "no deleted key reappears at the next mount"

@@ -45,7 +45,7 @@ in_time() {
   elapsed=$(($(now_ms) - started))
   if ! is_timed || [ "$elapsed" -lt 20000 ]; then ok "$name"; else not_ok "$name" "took $elapsed ms"; fi
 }
-is_suspected() { grep -q "going on without it" "$work/log" && [[ $(state 4) = failed:* ]]; }
+is_suspected() { grep -q "continuing without it" "$work/log" && [[ $(state 4) = failed:* ]]; }
 counter() { awk -v name="quorumfs_$1" '$1 == name { print $2 }' "$control/metrics"; }
 
 quick 1000 "puts succeed with healthy links" put_all healthy
@@ -112,7 +112,7 @@ agreement 3 "all replicas agree after the message loss"
 for value in '' -1 abc 600001 1e3 '5 5' 0x10; do
   fails_with 1 "Invalid argument" "a delay of '$value' is refused" bash -c "echo '$value' >'$control/nodes/3/delay'"
 done
-has "$(cat "$control/last-error")" "nodes/3/delay: a delay is a number" "last-error explains why the delay was refused"
+has "$(cat "$control/last-error")" "nodes/3/delay: the delay must be a number" "last-error explains why the delay was refused"
 for value in '' -0.1 1.1 nan inf 1e-1 0x1 half '0.1 0.2'; do
   fails_with 1 "Invalid argument" "a loss rate of '$value' is refused" bash -c "echo '$value' >'$control/nodes/3/drop'"
 done

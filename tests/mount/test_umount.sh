@@ -84,7 +84,7 @@ if [ "$(id -u)" -eq 0 ] && unshare -m true 2>/dev/null; then
   within 60 has_own_namespace
   fails_with 1 "in the mount namespace of process $worker; unmount it there with 'nsenter -t $worker -m umount $mnt'" \
     "umount names another mount namespace that has the mount" "$QUORUMFS" umount "$mnt"
-  fails_with 2 "(process $daemon); 'kill $daemon' unmounts it and ends it" \
+  fails_with 2 "(process $daemon); run 'kill $daemon' to unmount it and stop its daemon" \
     "mount explains how to stop the daemon that still uses the store" "$QUORUMFS" mount -o "store=$store" "$mnt"
   nsenter -t "$worker" -m umount "$mnt"
   passes "the nsenter command that umount suggests makes the daemon exit" within 60 dead "$daemon"
@@ -117,7 +117,7 @@ is "$? $(cat "$work/watch.err")" "1 quorumfs: watch: the store was unmounted" \
 
 # An attempt to mount a store that is in use reports the existing mount point, or the process if that mount is detached.
 mount_store || exit 1
-fails_with 2 "(process $daemon), on $mnt; a second store has a directory of its own: -o store=DIR" \
+fails_with 2 "(process $daemon), mounted on $mnt; to mount a second store, give it its own directory with -o store=DIR" \
   "mounting a store that is in use reports its current mount point" \
   "$QUORUMFS" mount -o "store=$store" "$work/second"
 echo x >"$mnt/k"
@@ -126,7 +126,7 @@ reader=$!
 within 60 has_it_open
 "$QUORUMFS" umount --lazy "$mnt"
 if grep -qs fuse_connection "/proc/$daemon"/fdinfo/*; then
-  fails_with 2 "which was detached while in use by process $reader (tail, in " \
+  fails_with 2 "which was unmounted lazily but is still in use by process $reader (tail, in " \
     "mounting a lazily unmounted store names the process that still uses it" "$QUORUMFS" mount -o "store=$store" "$mnt"
 else
   skip "mounting a lazily unmounted store names the process that still uses it" \
@@ -140,7 +140,7 @@ mount_store || exit 1
 kill -STOP "$daemon"
 within 60 is_stopped
 "$QUORUMFS" umount --lazy "$mnt" 2>/dev/null
-fails_with 2 "(process $daemon), which is stopped; 'kill -CONT $daemon' lets it go on" \
+fails_with 2 "(process $daemon), which is stopped; resume it with 'kill -CONT $daemon'" \
   "mounting a store that is in use reports that its daemon is stopped" \
   "$QUORUMFS" mount -o "store=$store" "$mnt"
 kill -CONT "$daemon"

@@ -51,9 +51,9 @@ refused() { # SCHEMA TEXT NAME
   is "$(cd "$store" && md5sum node-*/* store.conf)" "$sums" "the refused mount leaves the store's files unchanged"
 }
 schema=$("$new" --version | awk '/^store schema/ { print $3 }')
-refused $((schema - 1)) "was written by an earlier quorumfs (schema $((schema - 1)), this one has $schema): to copy its files" \
+refused $((schema - 1)) "was written by an older version of quorumfs (schema $((schema - 1)); this version uses $schema); to copy its files" \
   "mount refuses a store of an earlier schema"
-refused $((schema + 1)) "was written by a newer quorumfs" "mount refuses a store with a newer schema"
+refused $((schema + 1)) "was written by a newer version of quorumfs" "mount refuses a store with a newer schema"
 set_schema "$schema" 1
 
 mkdir "$work/schema"
