@@ -15,7 +15,7 @@ mount_it -o existing
 is "$(status_number size_max_bytes)" $((50 << 20)) "after a kill, -o existing alone keeps the previous options"
 has "$("$QUORUMFS" status "$mnt")" "sync       each write" "status reports that -o sync is in effect"
 has "$("$QUORUMFS" umount "$mnt" 2>&1)" "mount -o store=$store," "umount prints the command to mount again with the same options"
-passes "--remove removes the mount point although the daemon that created it was killed" test ! -e "$mnt"
+passes "umount removes the mount point although the daemon that created it was killed" test ! -e "$mnt"
 fails_with 3 "run 'quorumfs mount MOUNTPOINT'" "status of an unmounted path suggests the mount command" "$QUORUMFS" status "$mnt"
 
 mount_it -o "store=$store,timeout=8000"
@@ -51,7 +51,7 @@ is "$(on_terminal 99 | grep -c DEGRADED)" 1 "on a tall terminal, status prints i
 
 kill_it
 "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
-passes "umount of a dead mount also honours --remove" test ! -e "$mnt"
+passes "umount of a dead mount also removes the mount point that mount created" test ! -e "$mnt"
 mkdir "$mnt"
 passes "quorumfs mounts when it is called with the arguments of mount.fuse" "$QUORUMFS" "$store" "$mnt" -o rw 9>&-
 "$QUORUMFS" umount "$mnt" >/dev/null 2>&1

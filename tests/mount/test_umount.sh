@@ -95,8 +95,8 @@ if [ "$(id -u)" -eq 0 ] && unshare -m true 2>/dev/null; then
   unshare -m --propagation private sleep 1000 &
   worker=$!
   within 60 has_own_namespace
-  passes "umount of a mount whose mount point was created for it also unmounts it in other namespaces" "$QUORUMFS" umount "$work/made"
-  passes "umount removes the mount point of a mount made with --remove" test ! -e "$work/made"
+  passes "umount also ends the copies of a mount in other namespaces if mount created its mount point" "$QUORUMFS" umount "$work/made"
+  passes "umount removes the mount point that mount created" test ! -e "$work/made"
   kill "$worker"
   wait "$worker" 2>/dev/null
 else
