@@ -367,8 +367,8 @@ static void test_files_in_use(void) {
                  "process 4711 still uses /disk3/qfs; node 3 returns by itself when it has ended");
   status = healthy();
   status->node[2].state = QFS_NODE_STATE_FAILED;
-  status->node[2].reason = g_strdup(
-      "/disk3/qfs is in use by process 4711, which was killed and ends when the disk answers");
+  status->node[2].reason =
+      g_strdup("/disk3/qfs is in use by process 4711, which cannot exit until the disk responds");
   assert_verdict(status, CONTROL_DEGRADED,
                  "node 3 failed: its disk does not answer; one more may fail",
                  "process 4711 still uses /disk3/qfs; node 3 returns by itself when it has ended");
