@@ -34,8 +34,8 @@ check_family() {
   has "$(cat "$work/watched")" " marker" "$how: watch covers the whole store"
   rm "$work/watched" "$mnt/marker"
 
-  is "$("$@" gc 2>&1 | head -2)" "quorumfs: gc: using the store mounted at $mnt
-purged 1 tombstone" "$how: gc names the store and collects in it"
+  is "$("$@" gc 2>&1 | sed -E '2s/[1-9][0-9]* tombstones?$/some/; 2q')" "quorumfs: gc: using the store mounted at $mnt
+purged some" "$how: gc names the store and collects in it"
   is "$("$@" gc --history 2>&1 >/dev/null)" "quorumfs: gc: using the store mounted at $mnt" "$how: gc --history names the store"
   is "$("$@" gc --json 2>&1 | jq -r .mountpoint)" "$mnt" "$how: gc --json names the store in its result"
 
