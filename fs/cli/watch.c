@@ -22,10 +22,11 @@ typedef struct {
 } Watch;
 
 typedef struct {
-  char *timestamp, *kind, *key, *new_key;
+  char *time, *timestamp, *kind, *key, *new_key;
 } Line;
 
 static void line_clear(Line *line) {
+  g_free(line->time);
   g_free(line->timestamp);
   g_free(line->kind);
   g_free(line->key);
@@ -37,14 +38,14 @@ static char *key_of(const char *text, gsize len) {
 }
 
 static gboolean parse_line(const char *text, Line *out) {
-  const char *kind = strchr(text, ' ');
-  const char *key = kind != NULL ? strchr(kind + 1, ' ') : NULL;
-  if (key == NULL)
+  g_auto(GStrv) fields = g_strsplit(text, " ", 4);
+  if (g_strv_length(fields) != 4)
     return FALSE;
-  const char *tab = strchr(key, '\t');
-  out->timestamp = g_strndup(text, (gsize)(kind - text));
-  out->kind = g_strndup(kind + 1, (gsize)(key - kind - 1));
-  out->key = key_of(key + 1, tab != NULL ? (gsize)(tab - key - 1) : strlen(key + 1));
+  const char *keys = fields[3], *tab = strchr(keys, '\t');
+  out->time = g_strdup(fields[0]);
+  out->timestamp = g_strdup(fields[1]);
+  out->kind = g_strdup(fields[2]);
+  out->key = key_of(keys, strcspn(keys, "\t"));
   out->new_key = tab != NULL ? key_of(tab + 1, strlen(tab + 1)) : NULL;
   return TRUE;
 }
@@ -82,6 +83,7 @@ static char *json_of(const Line *line) {
     json_object_set_int_member(object, "lost", g_ascii_strtoll(line->key, NULL, 10));
     return cli_json_line(object);
   }
+  json_object_set_string_member(object, "time", line->time);
   json_object_set_string_member(object, "timestamp", line->timestamp);
   json_object_set_string_member(object, "change", line->kind);
   add_key(object, "key", line->key);
@@ -172,23 +174,28 @@ int cli_watch(int argc, char **argv) {
   gboolean json = FALSE;
   g_autofree char *count = NULL;
   const GOptionEntry entries[] = {
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print each change as a JSON object, errors too",
-       NULL},
-      {"count", 'n', 0, G_OPTION_ARG_FILENAME, &count, "end after so many changes", "N"},
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print changes and errors as JSON objects", NULL},
+      {"count", 'n', 0, G_OPTION_ARG_FILENAME, &count, "exit after N changes", "N"},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
       .arguments = "[PATH]",
-      .summary = "Waits, and prints changes of PATH and of everything below it, one line each, as "
-                 "they are acknowledged:\n"
-                 "  TIMESTAMP put|attr|mkdir|symlink|mknod|delete KEY\n"
-                 "  TIMESTAMP rename|link KEY<tab>NEW-KEY\n"
-                 "Keys are relative to the mount; backslash and control characters are escaped as "
-                 "printf %b undoes it.\n"
-                 "'0 lost N': the reader of the output was too slow, and N changes of the store "
-                 "are missing here.\n"
-                 "Exit status: 0 after N changes, 1 the store was unmounted or cannot be watched, "
-                 "2 wrong usage.",
+      .summary =
+          "Prints each change to PATH, or to anything below it, as soon as the change is\n"
+          "acknowledged. Without PATH, it watches the whole store that 'quorumfs status'\n"
+          "would show. Each line has one of these forms:\n"
+          "\n"
+          "  TIME TIMESTAMP put|attr|mkdir|symlink|mknod|delete KEY\n"
+          "  TIME TIMESTAMP rename|link KEY<tab>NEW-KEY\n"
+          "  TIME 0 lost N\n"
+          "\n"
+          "TIME is the time of the change in UTC, and TIMESTAMP identifies the new version.\n"
+          "Keys are relative to the mount point. Backslashes and control characters in them\n"
+          "are escaped, and 'printf %b' decodes them. A 'lost' line means that N changes\n"
+          "were skipped because the output was not read fast enough.\n"
+          "\n"
+          "Exit status: 0 after --count changes, 1 if the store was unmounted or cannot be\n"
+          "watched, 2 for invalid usage.",
       .min = 0,
       .max = 1,
   };
@@ -198,7 +205,7 @@ int cli_watch(int argc, char **argv) {
     return status;
   guint64 left = G_MAXUINT64;
   if (count != NULL && !g_ascii_string_to_unsigned(count, 10, 1, G_MAXUINT64, &left, NULL)) {
-    cli_fail(CLI_CODE_USAGE, "watch: --count %s: not a number from 1 on", count);
+    cli_fail(CLI_CODE_USAGE, "watch: --count %s: expected a positive integer", count);
     return CLI_USAGE;
   }
   g_autofree char *watched = cli_choose_mount("watch", arguments[0], CLI_HARMLESS);
@@ -216,7 +223,8 @@ int cli_watch(int argc, char **argv) {
    * harmless because that user's stream starts with the next event anyway. */
   if (fd < 0 || (lseek(fd, 0, SEEK_END) < 0 && errno != ESPIPE)) {
     cli_fail(cli_code(errno), "watch: %s",
-             errno == EBUSY ? "too many others watch the store" : g_strerror(errno));
+             errno == EBUSY ? "too many processes are already watching the store"
+                            : g_strerror(errno));
     if (fd >= 0)
       close(fd);
     return CLI_FAILED;

@@ -5,6 +5,7 @@
  */
 #include "fs/control/events.h"
 #include "fs/util/printable.h"
+#include "fs/util/snapshot_name.h"
 
 #include <errno.h>
 #include <string.h>
@@ -27,7 +28,7 @@ struct QfsEventsReader {
   guint64 end;     /* Position in the file at which the last read ended. */
   guint64 seen;    /* Number of newlines before `end`. */
   gboolean within; /* Set if the last read ended in the middle of a line. */
-  char *gap;       /* The line "0 lost N\n" that the reader gets at offset `gap_at`, or NULL. */
+  char *gap;       /* The "lost" line that the reader gets at offset `gap_at`, or NULL. */
   guint64 gap_at;
   gpointer token;
   GList link; /* Link in events->waiting while the reader has a token. */
@@ -70,8 +71,21 @@ char *qfs_events_unescape(const char *text, gsize len) {
   return g_string_free(out, FALSE);
 }
 
+/* Appends the field that starts every line. The time cannot be derived from a version's timestamp,
+ * because users may choose timestamps freely. */
+static GString *append_time(GString *line) {
+  g_autofree char *time = qfs_snapshot_time_text(g_get_real_time() / G_USEC_PER_SEC);
+  return g_string_append_c(g_string_append(line, time), ' ');
+}
+
+/* Appends the line that stands for `count` missed changes. */
+static GString *append_lost(GString *out, guint64 count) {
+  g_string_append_printf(append_time(out), "0 lost %" G_GUINT64_FORMAT "\n", count);
+  return out;
+}
+
 static GString *line_of(const QfsChange *change, const char *key, const char *old_key) {
-  GString *line = g_string_new(NULL);
+  GString *line = append_time(g_string_new(NULL));
   g_string_append_printf(line, "%" G_GUINT64_FORMAT " %s ", change->record->timestamp,
                          qfs_change_kind_name(change->kind));
   if (change->kind == QFS_CHANGE_RENAME || change->kind == QFS_CHANGE_LINK) {
@@ -172,7 +186,7 @@ void qfs_events_add_as(QfsEvents *events, const QfsChange *change, const char *k
 }
 
 void qfs_events_add_missed(QfsEvents *events) {
-  add_line(events, g_string_new("0 lost 0\n"));
+  add_line(events, append_lost(g_string_new(NULL), 0));
 }
 
 guint64 qfs_events_size(QfsEvents *events) {
@@ -213,8 +227,8 @@ void qfs_events_close(QfsEventsReader *reader) {
 static void make_gap_locked(QfsEventsReader *reader, guint64 offset) {
   const QfsEvents *events = reader->events;
   g_free(reader->gap);
-  reader->gap = g_strdup_printf("%s0 lost %" G_GUINT64_FORMAT "\n", reader->within ? "\n" : "",
-                                events->dropped - reader->seen);
+  GString *gap = g_string_new(reader->within ? "\n" : "");
+  reader->gap = g_string_free(append_lost(gap, events->dropped - reader->seen), FALSE);
   reader->gap_at = offset;
   reader->shift = events->start - (offset + strlen(reader->gap));
   reader->end = events->start;

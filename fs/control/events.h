@@ -3,9 +3,10 @@
  *
  * Each change is one line:
  *
- *     TIMESTAMP put|attr|mkdir|symlink|mknod|delete KEY
- *     TIMESTAMP rename|link KEY<TAB>NEW-KEY
+ *     TIME TIMESTAMP put|attr|mkdir|symlink|mknod|delete KEY
+ *     TIME TIMESTAMP rename|link KEY<TAB>NEW-KEY
  *
+ * TIME is the wall-clock time in UTC at which the line was added, such as 2026-12-18T10:00:00Z.
  * Keys are escaped by qfs_events_escape so that they contain no newline. The root is written as
  * ".".
  *
@@ -14,7 +15,7 @@
  * retained lines, beginning with the oldest.
  *
  * A sequential reader whose next bytes are no longer retained has fallen behind. It gets the
- * line "0 lost N" in place of the N lines that it missed, preceded by a newline if it was in the
+ * line "TIME 0 lost N" in place of the N lines that it missed, preceded by a newline if it was in the
  * middle of a line, and then continues at the oldest retained line. Any other read of discarded
  * data fails with ENODATA.
  *
@@ -49,7 +50,7 @@ void qfs_events_add(QfsEvents *events, const QfsChange *change);
  * source of a rename or link. */
 void qfs_events_add_as(QfsEvents *events, const QfsChange *change, const char *key,
                        const char *old_key);
-/* Appends the line "0 lost 0", which means that this host has missed an unknown number of
+/* Appends the line "TIME 0 lost 0", which means that this host has missed an unknown number of
  * changes. */
 void qfs_events_add_missed(QfsEvents *events);
 /* Returns the total size in bytes of all lines added so far, including discarded ones. */

@@ -68,9 +68,10 @@ blocks() {
     !code { previous = $0 }' "$top/$1"
 }
 
-# Normalises the output that differs between runs: timestamps, process IDs and the prefix of bash's error messages.
+# Normalises the output that differs between runs: the times of events, timestamps, process IDs and the prefix of bash's error messages.
 alike() {
-  sed -E 's/[0-9]{10,}(-[0-9a-f]{16})?/N/g; s/(process|-CONT|-9) [0-9]+/\1 N/g; s/^[^ ]+: (eval: )?line [0-9]+: /bash: /'
+  sed -E 's/^[0-9-]{10}T[0-9:]{8}Z ([0-9]{10,})/TIME \1/
+    s/[0-9]{10,}(-[0-9a-f]{16})?/N/g; s/(process|-CONT|-9) [0-9]+/\1 N/g; s/^[^ ]+: (eval: )?line [0-9]+: /bash: /'
 }
 
 said_as() { # EXPECTED

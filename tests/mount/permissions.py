@@ -155,7 +155,7 @@ def may_list(path):
 
 
 def watch(out, last):
-    """Writes the lines of .quorumfs/events to `out`, without their timestamps, up to the change `last`."""
+    """Writes the lines of .quorumfs/events to `out`, without their times and timestamps, up to the change `last`."""
     with open(f"{MOUNT}/.quorumfs/events", "rb", buffering=0) as events:
         os.write(out, b"watching\n")
         text = b""
@@ -163,7 +163,7 @@ def watch(out, last):
             text += events.read(65536) or b""
             time.sleep(0.001)
     for line in text.splitlines(True):
-        os.write(out, line.split(b" ", 1)[1])
+        os.write(out, line.split(b" ", 2)[2])
     return 0
 
 

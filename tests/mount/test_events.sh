@@ -6,18 +6,21 @@ request_timeout_ms=30000
 mount_store noatime && mount_witness || exit 1
 events=$mnt/.quorumfs/events
 
-# `news` prints the events since its previous call, without their timestamps.
+# `news` prints the events since its previous call, without their times and timestamps.
 echo 0 >"$work/since"
 news() {
   tail -c "+$(($(cat "$work/since") + 1))" "$events" >"$work/news"
   echo $(($(cat "$work/since") + $(stat -c %s "$work/news"))) >"$work/since"
-  cut -d ' ' -f 2- "$work/news"
+  cut -d ' ' -f 3- "$work/news"
 }
 news >/dev/null
 
+began=$(date +%s)
 echo blue >"$mnt/colour"
 is "$(news)" "put colour" "a completed write appears in the events file"
-is "$(tail -1 "$events" | cut -d ' ' -f 1)" "$(stored timestamp colour)" "an event has the timestamp of its version"
+is "$(tail -1 "$events" | cut -d ' ' -f 2)" "$(stored timestamp colour)" "an event has the timestamp of its version"
+event_time=$(date -d "$(tail -1 "$events" | cut -d ' ' -f 1)" +%s)
+passes "an event starts with the time of the change" test "$began" -le "$event_time" -a "$event_time" -le "$(date +%s)"
 echo more >>"$mnt/colour"
 truncate -s 3 "$mnt/colour"
 : >"$mnt/colour"
@@ -127,7 +130,7 @@ within 60 grep -q 'gone' "$work/json" || not_ok "watch reports a change promptly
 within 60 grep -q 'gone' "$work/all"
 has "$(cat "$work/all")" "put elsewhere" "watch of the mount reports changes anywhere in it"
 is "$(grep -c elsewhere "$work/json")" 0 "watch of a directory omits changes outside it"
-is "$(grep -v marker "$work/json" | sed 's/"timestamp":"[0-9]*"/T/' | tail -3)" \
+is "$(grep -v marker "$work/json" | sed 's/"time":"[0-9T:-]*Z","timestamp":"[0-9]*"/T/' | tail -3)" \
   "$(printf '%s\n' '{T,"change":"put","key":"d/k"}' '{T,"change":"put","key":"d/x�y","key_uri":"d/x%FFy"}' \
     '{T,"change":"rename","key":"d/k","new_key":"gone"}')" "watch --json prints one object per change"
 is "$(cat "$work/all.err" "$work/json.err")" "" "watch prints no error"
@@ -156,7 +159,7 @@ tail -c "+$((before + 1))" "$events" >"$work/parallel"
 is "$(grep -c 'put w[1-4]$' "$work/parallel") $(grep -c 'put shared$' "$work/parallel")" "200 200" \
   "each write of concurrent writers produces exactly one event"
 for key in w1 w2 shared; do
-  awk -v key="$key" '$3 == key { print $1 }' "$work/parallel" >"$work/order"
+  awk -v key="$key" '$4 == key { print $2 }' "$work/parallel" >"$work/order"
   passes "the events of $key are in timestamp order" sort -c -n -u "$work/order"
 done
 
@@ -176,10 +179,10 @@ END
   size=$(stat -c %s "$work/cat")
   [ "$size" -le 1048576 ] && [ "$size" -gt 1000000 ] && ok "the latest MiB of events is kept" ||
     not_ok "the latest MiB of events is kept" "$size"
-  is "$(head -1 "$work/cat" | cut -d ' ' -f 2)" put "old events are discarded in whole lines"
+  is "$(head -1 "$work/cat" | cut -d ' ' -f 3)" put "old events are discarded in whole lines"
   fails_with 1 "No data" "reading at the offset of a discarded event fails" \
     dd if="$events" of=/dev/null bs=1 skip=10 count=1 status=none
-  reported_or_lost() { awk '/ put nnnn/ { n++ } $2 == "lost" { n += $3 } END { print n + 0 }' "$work/all"; }
+  reported_or_lost() { awk '/ put nnnn/ { n++ } $3 == "lost" { n += $4 } END { print n + 0 }' "$work/all"; }
   all_reported() { [ "$(reported_or_lost)" -ge 6000 ]; }
   within 60 all_reported
   is "$(reported_or_lost)" 6000 "watch reports every event or counts it as lost"
@@ -196,7 +199,7 @@ for i in range(6000):
 END
   cat <&8 >"$work/late"
   exec 8<&-
-  lost=$(sed -n '1s/^0 lost \([0-9]*\)$/\1/p' "$work/late")
+  lost=$(sed -n '1s/^[^ ]* 0 lost \([0-9]*\)$/\1/p' "$work/late")
   is "$((lost + $(grep -c ' put mmm' "$work/late")))" 6000 "a reader that falls behind gets the number of lost events"
 fi
 

@@ -74,13 +74,13 @@ ln "$mnt/n/s/c" "$mnt/n/again"
 tail -n 1 "$mnt/.quorumfs/events" >"$work/events"
 echo changed >"$mnt/n/again"
 tail -n 2 "$mnt/.quorumfs/events" >>"$work/events"
-is "$(sed 's/^[0-9]* //' "$work/events" | xargs -d '\n' | tr '\t' '>')" "link n/s/c>n/again put n/again put n/s/c" \
+is "$(cut -d ' ' -f 3- "$work/events" | xargs -d '\n' | tr '\t' '>')" "link n/s/c>n/again put n/again put n/s/c" \
   "a write produces an event for each hard link"
 mkdir "$mnt/many" && echo one >"$mnt/many/file"
 for ((i = 0; i < 150; i++)); do echo "$mnt/many/n$i"; done | xargs -n 1 ln "$mnt/many/file"
 before=$(stat -c %s "$mnt/.quorumfs/events")
 echo two >>"$mnt/many/file"
-is "$(tail -c "+$((before + 1))" "$mnt/.quorumfs/events" | cut -d ' ' -f 2- | sort -u | grep -c '^put many/')" 100 \
+is "$(tail -c "+$((before + 1))" "$mnt/.quorumfs/events" | cut -d ' ' -f 3- | sort -u | grep -c '^put many/')" 100 \
   "a write produces events for at most 100 hard links"
 rm -r "$mnt/many"
 if has_nodes "a hard link in a node's keys directory"; then

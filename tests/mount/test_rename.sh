@@ -78,7 +78,7 @@ is "$(stat -c '%n %F %a %t,%T %h' "$mnt"/layer/{file,dir,linked} | sed 's|.*/||'
   "$(printf '%s character special file 0 0,0 1\n' file dir linked)" "whiteouts are character devices with the number 0/0"
 is "$(cat "$mnt"/layer/{there,dir2/in,linked2,linked3} | xargs) $(stat -c %h "$mnt/layer/linked2")" "v in two two 2" \
   "files renamed with RENAME_WHITEOUT are intact"
-is "$(grep layer/file "$mnt/.quorumfs/events" | tail -2 | cut -d ' ' -f 2- | xargs -0)" "rename layer/file	layer/there
+is "$(grep layer/file "$mnt/.quorumfs/events" | tail -2 | cut -d ' ' -f 3- | xargs -0)" "rename layer/file	layer/there
 mknod layer/file" "RENAME_WHITEOUT produces a rename event and a mknod event"
 
 # Open descriptors stay valid, and writes through them reach the file under its new name.

@@ -40,7 +40,7 @@ def changes(f, *args):
     """Makes the call, and returns the changes that the store acknowledged meanwhile."""
     before = len(events())
     f(*args)
-    return [line.split(" ", 1)[1] for line in events()[before:]]
+    return [line.split(" ", 2)[2] for line in events()[before:]]
 
 
 def write(name, data, flags=WHOLE):
@@ -114,7 +114,7 @@ def puts():
     deadline = time.monotonic() + 20
     while len(events()) == before and time.monotonic() < deadline:
         time.sleep(0.01)
-    point([line.split(" ", 1)[1] for line in events()[before:]] == ["put none"] and read("none") == b"",
+    point([line.split(" ", 2)[2] for line in events()[before:]] == ["put none"] and read("none") == b"",
           "`: > key` is one put, of an empty value")
     fd = os.open("mine", WHOLE | os.O_EXCL, 0o644)
     point(events()[-1].endswith(" put mine"), "an open with O_EXCL stores the new file immediately")
@@ -458,7 +458,7 @@ def changed_before_the_first_write():
     before = len(events())
     fd = os.open("lock", WHOLE)
     os.fsync(directory)
-    got = [line.split(" ", 1)[1] for line in events()[before:]]
+    got = [line.split(" ", 2)[2] for line in events()[before:]]
     os.close(fd)
     point(got == ["put lock"], "fsync of a directory stores its new files, even those that are still open and empty", got)
     before = len(events())
@@ -666,7 +666,7 @@ def watched():
             reported += os.read(fd, 65536)
     point(b"by-shell" in reported and b"by-command" not in reported,
           "inotify reports file operations in the mount, but not `quorumfs put`", reported)
-    lines = [line.split(" ", 1)[1] for line in events()[before:]]
+    lines = [line.split(" ", 2)[2] for line in events()[before:]]
     point(lines == ["put by-command", "put by-shell"], ".quorumfs/events reports both file operations and `quorumfs put`", lines)
     os.close(fd)
 

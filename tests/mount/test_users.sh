@@ -93,9 +93,10 @@ echo x >"$mnt/closed/k"
 mv "$mnt/closed/k" "$mnt/tmp/k"
 mv "$mnt/tmp/k" "$mnt/closed/k"
 wait "$watcher"
-is "$(cut -d ' ' -f 2- "$work/watched")" $'put tmp/d/k\nput tmp/k\ndelete tmp/k' \
+is "$(cut -d ' ' -f 3- "$work/watched")" $'put tmp/d/k\nput tmp/k\ndelete tmp/k' \
   "watch shows another user only the changes in directories that the user may list"
-is "$(head -n 3 <&8)" "$(cat "$work/watched")" ".quorumfs/events shows another user the same changes as watch"
+is "$(head -n 3 <&8 | cut -d ' ' -f 2-)" "$(cut -d ' ' -f 2- "$work/watched")" \
+  ".quorumfs/events shows another user the same changes as watch"
 exec 8<&-
 kill "$tail"
 if has_nodes "another user cannot change a node's state"; then

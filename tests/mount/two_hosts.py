@@ -420,7 +420,7 @@ def events(a, b):
     (a / "d/e/f").write_bytes(b"v")
     (b / "last").write_bytes(b"v")
     lines = (b.parent / ".quorumfs/events").read_text().splitlines()[-2:]
-    same([line.split()[1:] for line in lines],
+    same([line.split()[2:] for line in lines],
          [["put", f"{a.name}/d/e/f"], ["put", f"{a.name}/last"]])
 
 # ---- at the same time ----

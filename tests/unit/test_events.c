@@ -24,11 +24,16 @@ static void add(QfsEvents *events, QfsChangeKind kind, guint64 timestamp, const 
   qfs_events_add(events, &(QfsChange){kind, record, former, NULL});
 }
 
+/* The time that `reads` substitutes for the real time at the start of each line. */
+#define T "2000-01-01T00:00:00Z "
+
 static void reads(QfsEventsReader *reader, guint64 offset, gsize size, const char *expected) {
   g_autoptr(GBytes) data = NULL;
   g_assert_cmpint(qfs_events_read(reader, offset, size, &data), ==, 0);
   g_autofree char *text = g_strndup(g_bytes_get_data(data, NULL), g_bytes_get_size(data));
-  g_assert_cmpstr(text, ==, expected);
+  g_autoptr(GRegex) time = g_regex_new("\\d{4}-\\d\\d-\\d\\dT\\d\\d:\\d\\d:\\d\\dZ ", 0, 0, NULL);
+  g_autofree char *normalized = g_regex_replace_literal(time, text, -1, 0, T, 0, NULL);
+  g_assert_cmpstr(normalized, ==, expected);
 }
 
 /* Each change produces exactly one line, whatever bytes its names contain. */
@@ -40,15 +45,13 @@ static void test_lines(void) {
   add(events, QFS_CHANGE_MKDIR, 1, "", NULL);
   add(events, QFS_CHANGE_DELETE, 2, "x\ny\\z\x01\xc3\xa4\t", NULL);
   add(events, QFS_CHANGE_RENAME, 3, "new\tname", "old name");
-  const char *text = "18446744073709551615 put a/b c\n"
-                     "1 mkdir .\n"
-                     "2 delete x\\ny\\\\z\\0001\xc3\xa4\\t\n"
-                     "3 rename old name\tnew\\tname\n";
+  const char *text = T "18446744073709551615 put a/b c\n" T "1 mkdir .\n" T
+                       "2 delete x\\ny\\\\z\\0001\xc3\xa4\\t\n" T "3 rename old name\tnew\\tname\n";
   reads(reader, 0, 1000, text);
   g_assert_cmpuint(qfs_events_size(events), ==, strlen(text));
   reads(reader, strlen(text), 1000, "");
   reads(reader, strlen(text) + 50, 1000, "");
-  reads(reader, 4, 5, "67440");
+  reads(reader, strlen(T) + 4, 5, "67440");
   qfs_events_close(reader);
   qfs_events_free(events);
 }
@@ -72,20 +75,21 @@ static void test_escaping(void) {
  * lines, and a read at offset 0 starts with the oldest remaining line. */
 static void test_forgets_oldest(void) {
   set_up();
-  QfsEvents *events = qfs_events_new(64, on_wake, NULL);
+  QfsEvents *events = qfs_events_new(211, on_wake, NULL);
   QfsEventsReader *reader = qfs_events_open(events);
   for (guint i = 0; i < 100; i++)
-    /* A line has 9 bytes up to timestamp 99, and 10 bytes after that. */
+    /* A line has 30 bytes up to timestamp 99, and 31 bytes after that. */
     add(events, QFS_CHANGE_PUT, 10 + i, "k", NULL);
-  g_assert_cmpuint(qfs_events_size(events), ==, 90 * 9 + 10 * 10);
-  const char *left = "104 put k\n105 put k\n106 put k\n107 put k\n108 put k\n109 put k\n";
+  g_assert_cmpuint(qfs_events_size(events), ==, 90 * 30 + 10 * 31);
+  const char *left = T "104 put k\n" T "105 put k\n" T "106 put k\n" T "107 put k\n" T
+                       "108 put k\n" T "109 put k\n";
   reads(reader, 0, 1000, left);
   reads(reader, strlen(left), 1000, "");
   /* This reader's offsets also count the lines that were dropped. */
   QfsEventsReader *tail = qfs_events_open(events);
-  reads(tail, 90 * 9 + 10 * 9, 1000, "109 put k\n");
+  reads(tail, 90 * 30 + 9 * 31, 1000, T "109 put k\n");
   g_autoptr(GBytes) data = NULL;
-  g_assert_cmpint(qfs_events_read(tail, 9, 10, &data), ==, ENODATA);
+  g_assert_cmpint(qfs_events_read(tail, 30, 10, &data), ==, ENODATA);
   qfs_events_close(tail);
   qfs_events_close(reader);
   qfs_events_free(events);
@@ -95,23 +99,23 @@ static void test_forgets_oldest(void) {
  * the oldest remaining line. */
 static void test_falls_behind(void) {
   set_up();
-  QfsEvents *events = qfs_events_new(64, on_wake, NULL);
+  QfsEvents *events = qfs_events_new(211, on_wake, NULL);
   QfsEventsReader *whole = qfs_events_open(events), *half = qfs_events_open(events);
   for (guint i = 0; i < 4; i++)
     add(events, QFS_CHANGE_PUT, 10 + i, "k", NULL);
-  reads(whole, 0, 18, "10 put k\n11 put k\n");
-  reads(half, 0, 21, "10 put k\n11 put k\n12 ");
+  reads(whole, 0, 60, T "10 put k\n" T "11 put k\n");
+  reads(half, 0, 84, T "10 put k\n" T "11 put k\n" T "12 ");
   for (guint i = 0; i < 10; i++)
     add(events, QFS_CHANGE_PUT, 20 + i, "k", NULL); /* Only the lines 23 to 29 remain afterwards. */
-  reads(whole, 18, 1000, "0 lost 5\n");
-  reads(whole, 27, 20, "23 put k\n24 put k\n25");
-  reads(whole, 47, 1000, " put k\n26 put k\n27 put k\n28 put k\n29 put k\n");
-  reads(half, 21, 3, "\n0 ");
-  reads(half, 24, 100, "lost 5\n");
+  reads(whole, 60, 1000, T "0 lost 5\n");
+  reads(whole, 90, 83, T "23 put k\n" T "24 put k\n" T "25");
+  reads(whole, 173, 1000, " put k\n" T "26 put k\n" T "27 put k\n" T "28 put k\n" T "29 put k\n");
+  reads(half, 84, 24, "\n" T "0 ");
+  reads(half, 108, 100, "lost 5\n");
   /* This drops line 23, so the reader falls behind again. */
   add(events, QFS_CHANGE_PUT, 30, "k", NULL);
-  reads(half, 31, 1000, "0 lost 1\n");
-  reads(half, 40, 9, "24 put k\n");
+  reads(half, 115, 1000, T "0 lost 1\n");
+  reads(half, 145, 30, T "24 put k\n");
   qfs_events_close(whole);
   qfs_events_close(half);
   qfs_events_free(events);
@@ -121,7 +125,7 @@ static void test_falls_behind(void) {
  * it, or the reader is closed. */
 static void test_poll(void) {
   set_up();
-  QfsEvents *events = qfs_events_new(64, on_wake, NULL);
+  QfsEvents *events = qfs_events_new(211, on_wake, NULL);
   QfsEventsReader *reader = qfs_events_open(events), *other = qfs_events_open(events);
   g_assert_false(qfs_events_poll(reader, (gpointer) "a"));
   g_assert_false(qfs_events_poll(reader, (gpointer) "b"));
@@ -135,7 +139,7 @@ static void test_poll(void) {
   g_assert_cmpstr(returned->pdata[2], ==, "+b");
   g_assert_true(qfs_events_poll(reader, (gpointer) "d"));
   g_assert_cmpstr(returned->pdata[3], ==, "-d");
-  reads(reader, 0, 100, "1 put k\n");
+  reads(reader, 0, 100, T "1 put k\n");
   g_assert_false(qfs_events_poll(reader, NULL));
   add(events, QFS_CHANGE_PUT, 2, "k", NULL);
   g_assert_true(qfs_events_poll(reader, NULL));
