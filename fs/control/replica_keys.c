@@ -57,7 +57,7 @@ static int query_replica(QfsControl *control, guint node, QfsReaderFunc inspect,
     g_autofree char *key =
         state->entries != NULL ? qfs_key_join(state->key, "") : g_strdup(state->key);
     g_autofree char *path = control_path_of(control, key);
-    qfs_log_key(path, "node %u: looking at '%s': %s", node, path, reason);
+    qfs_log_key(path, "node %u: cannot read '%s' from its replica: %s", node, path, reason);
   }
   return qfs_status_to_errno(status);
 }

@@ -100,7 +100,7 @@ else
   skip "promtool accepts the example alerts" "no promtool here"
 fi
 
-fails_with 2 "metrics 127.0.0.1:$port: Address already in use" "mount fails if the metrics port is in use" \
+fails_with 2 "cannot serve metrics on 127.0.0.1:$port: Address already in use" "mount fails if the metrics port is in use" \
   "$QUORUMFS" mount -o "store=$work/other,metrics=$port" "$work/mnt2"
 passes "a mount that fails on the metrics port creates nothing" test ! -e "$work/mnt2" -a ! -e "$work/other"
 

@@ -52,8 +52,8 @@ QfsMetricsHttp *qfs_metrics_http_listen(const struct sockaddr *address, socklen_
   if (fd < 0) {
     const int code = errno;
     g_autofree char *text = address_text(address, address_len);
-    g_set_error(error, G_FILE_ERROR, (gint)g_file_error_from_errno(code), "metrics %s: %s", text,
-                g_strerror(code));
+    g_set_error(error, G_FILE_ERROR, (gint)g_file_error_from_errno(code),
+                "cannot serve metrics on %s: %s", text, g_strerror(code));
     return NULL;
   }
   struct sockaddr_storage taken;
@@ -97,7 +97,8 @@ static enum MHD_Result answer(void *user_data, struct MHD_Connection *connection
                     metrics[] = "text/plain; version=0.0.4; charset=utf-8";
   const QfsMetricsHttp *http = user_data;
   if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
-    return reply(connection, MHD_HTTP_METHOD_NOT_ALLOWED, plain, g_strdup("only GET\n"));
+    return reply(connection, MHD_HTTP_METHOD_NOT_ALLOWED, plain,
+                 g_strdup("method not allowed; use GET or HEAD\n"));
   /* Respond on the second callback. Responding on the first would prevent connection reuse. */
   if (*state == NULL) {
     *state = connection;
@@ -107,11 +108,12 @@ static enum MHD_Result answer(void *user_data, struct MHD_Connection *connection
     return reply(connection, MHD_HTTP_OK, plain,
                  g_strdup("quorumfs: the metrics are at /metrics\n"));
   if (strcmp(path, "/metrics") != 0)
-    return reply(connection, MHD_HTTP_NOT_FOUND, plain, g_strdup("there is only /metrics\n"));
+    return reply(connection, MHD_HTTP_NOT_FOUND, plain,
+                 g_strdup("not found; the metrics are at /metrics\n"));
   char *text = http->text(http->user_data);
-  return text != NULL
-             ? reply(connection, MHD_HTTP_OK, metrics, text)
-             : reply(connection, MHD_HTTP_SERVICE_UNAVAILABLE, plain, g_strdup("not mounted\n"));
+  return text != NULL ? reply(connection, MHD_HTTP_OK, metrics, text)
+                      : reply(connection, MHD_HTTP_SERVICE_UNAVAILABLE, plain,
+                              g_strdup("the store is not mounted\n"));
 }
 
 gboolean qfs_metrics_http_start(QfsMetricsHttp *http, QfsMetricsText text, gpointer user_data,
@@ -124,8 +126,8 @@ gboolean qfs_metrics_http_start(QfsMetricsHttp *http, QfsMetricsText text, gpoin
                                   MHD_OPTION_CONNECTION_TIMEOUT, IDLE_SECONDS_MAX, MHD_OPTION_END);
   if (http->server != NULL) /* The server now owns the socket and closes it when it stops. */
     return TRUE;
-  g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "metrics %s: the server can't be started",
-              http->url);
+  g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED,
+              "cannot serve metrics on %s: the HTTP server failed to start", http->url);
   return FALSE;
 }
 
