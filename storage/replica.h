@@ -200,6 +200,9 @@ typedef struct {
   guint64 disk_reserved; /* Free bytes that only root may use. */
   guint64 disk_files, disk_files_free;
   gboolean is_quarantine_gone; /* TRUE if the directory contains no quarantined replica. */
+  /* A replica never sets this. The coordinator sets it in its copy when the node has caught up,
+   * because the counts and sizes then date from before the catch-up until the next report. */
+  gboolean is_outdated;
 } QfsReplicaStats;
 
 /* Identifies a row that does not match its checksum. The key or chunk id is reported as stored,

@@ -281,6 +281,7 @@ static void proposal_done(QfsCoordinator *c) {
        * first. */
       c->peer[i].rebuild = c->peer[i].rebuild_started = FALSE;
       c->peer[i].state = PEER_TRUSTED;
+      c->peer[i].stats.is_outdated = TRUE;
       qfs_missed_forget(&c->peer[i]);
       c->peer[i].is_slow = FALSE;
       /* The backoff is reset only now. A node can open successfully and still fail, for example
