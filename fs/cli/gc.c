@@ -20,12 +20,12 @@ static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
 }
 
 static int print_history_result(const CliJob *run, JsonObject *status, gpointer data) {
-  JsonArray *all_snapshots = json_object_get_array_member(status, "moments");
+  JsonArray *all_snapshots = json_object_get_array_member(status, "snapshots");
   const gboolean *json = data;
   guint snapshots = 0;
   for (guint i = 0; i < json_array_get_length(all_snapshots); i++)
     snapshots +=
-        !json_object_get_null_member(json_array_get_object_element(all_snapshots, i), "snapshot");
+        !json_object_get_null_member(json_array_get_object_element(all_snapshots, i), "name");
   if (*json) {
     g_autoptr(JsonObject) object = cli_json_result(run->command);
     json_object_set_int_member(object, "named_snapshots", snapshots);
@@ -75,9 +75,9 @@ int cli_gc(int argc, char **argv) {
                              .access = CLI_DISRUPTS,
                              .on_finished = print_result};
   static const CliJob history_job = {.command = "gc",
-                                     .word = "past",
-                                     .running = "past_collecting",
-                                     .waits_for = "past_waits_for",
+                                     .word = "history",
+                                     .running = "history_gc_running",
+                                     .waits_for = "history_gc_waits_for",
                                      .access = CLI_DISRUPTS,
                                      .on_finished = print_history_result};
   return cli_run_job(arguments[0], history ? &history_job : &run, &json);

@@ -20,6 +20,7 @@ program_sources += files(
   'umount.c',
   'watch.c',
   'with.c',
+  'wrap.c',
 )
 subdir('copy')
 subdir('top')

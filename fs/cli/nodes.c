@@ -39,7 +39,7 @@ static int print_nodes(const char *root, gboolean json) {
   g_autofree char *text = cli_read_control(root, json ? "status.json" : "status", &error);
   g_autofree char *nodes = text != NULL && json ? nodes_json(text, &error) : NULL;
   if (text == NULL || (json && nodes == NULL)) {
-    cli_error("nodes: %s", error->message);
+    cli_error("nodes: cannot read the status of the store: %s", error->message);
     return CLI_FAILED;
   }
   return cli_print(json ? nodes : table_of(text)) ? CLI_OK : CLI_FAILED;
@@ -68,12 +68,12 @@ static int print_state(const char *root, const char *name, guint64 number) {
 static int set_state(const char *root, const char *node, const char *state, gboolean json) {
   guint64 number = 0;
   if (!g_ascii_string_to_unsigned(node, 10, 1, 64, &number, NULL)) {
-    cli_fail(CLI_CODE_USAGE, "nodes: '%s' is no node's number", node);
+    cli_fail(CLI_CODE_USAGE, "nodes: '%s' is not a valid node number", node);
     return CLI_USAGE;
   }
   static const char *const states[] = {"up", "down", "crash", "evict", NULL};
   if (!g_strv_contains(states, state)) {
-    cli_fail(CLI_CODE_USAGE, "nodes: '%s' is not one of up, down, crash, evict", state);
+    cli_fail(CLI_CODE_USAGE, "nodes: unknown action '%s'; use up, down, crash or evict", state);
     return CLI_USAGE;
   }
   g_autofree char *name = g_strdup_printf("nodes/%" G_GUINT64_FORMAT "/state", number);
@@ -106,21 +106,21 @@ static int set_state(const char *root, const char *node, const char *state, gboo
 int cli_nodes(int argc, char **argv) {
   gboolean json = FALSE;
   const GOptionEntry entries[] = {
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print JSON, errors too", NULL},
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
       .arguments = "[PATH] [N up|down|crash|evict]",
       .summary =
-          "Prints the nodes of the store that PATH lies in (default: the one that the working\n"
-          "directory is in, else as for status), or opens or closes node N: 'down' settles\n"
-          "first, waits for nodes that are catching up where writes would be refused without N, "
-          "and\n"
-          "is refused where too few nodes would stay; 'crash' closes it at once, whatever "
-          "follows.\n"
-          "'evict' gives up what only a closed or failed node N has, for good; 'up' then takes it\n"
-          "back as an empty node that is rebuilt from the others.\n"
-          "Exit status: 0 done, 1 not, 2 wrong usage.",
+          "Lists the nodes of the store, or changes the state of node N.\n\n" CLI_HELP_PATH "\n"
+          "  up     Start the node. It first copies the changes that it missed.\n"
+          "  down   Stop the node cleanly, once its data is durable. If writes need the\n"
+          "         node, wait for other nodes that are catching up, or fail if none is.\n"
+          "  crash  Stop the node immediately, even if the store then cannot write.\n"
+          "  evict  Declare the data of a stopped or failed node permanently lost. A later\n"
+          "         'up' wipes the node and rebuilds it from the other nodes.\n"
+          "\n"
+          "Exit status: 0 on success, 1 on failure, 2 for invalid usage.",
       .min = 0,
       .max = 3,
   };

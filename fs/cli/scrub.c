@@ -25,8 +25,8 @@ static char *lost_text(JsonObject *status) {
 }
 
 static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
-  const gint64 bad = cli_number(status, "scrub_last_bad"),
-               repaired = cli_number(status, "scrub_last_mended"),
+  const gint64 bad = cli_number(status, "scrub_last_corrupt"),
+               repaired = cli_number(status, "scrub_last_repaired"),
                lost = cli_number(status, "scrub_last_lost");
   const gboolean *json = data;
   const int outcome = lost == 0 ? CLI_OK : CLI_FAILED;
@@ -69,7 +69,7 @@ static int run(int argc, char **argv, const char *command, const char *summary) 
   if (arguments == NULL)
     return status;
   const CliJob scrub = {.command = command,
-                        .running = "scrub_wanted",
+                        .running = "scrub_requested",
                         .waits_for = "scrub_waits_for",
                         .percent = "scrub_progress_percent",
                         .needs_replicas = TRUE,

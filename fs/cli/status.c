@@ -1,5 +1,7 @@
 /* status.c - the `quorumfs status` command. */
 #include "fs/cli/cli.h"
+#include "fs/cli/wrap.h"
+#include "fs/control/status/format.h"
 #include "fs/control/status/verdict.h"
 
 #include <string.h>
@@ -23,41 +25,61 @@ static int exit_status(const char *text, gboolean json) {
   return HEALTH_UNKNOWN;
 }
 
-/* Prints the health verdict again if the status text is taller than the terminal, so that the
- * verdict has scrolled out of view. */
-static void repeat_verdict(const char *text) {
-  struct winsize size;
-  const char *end = strstr(text, "\n\n");
-  if (end == NULL || ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_col == 0)
-    return;
+/* Returns `text` with its lines wrapped to `width` columns. A continuation line is aligned with
+ * the values of the status, or indented a little further than a remedy. */
+static char *wrap_lines(const char *text, guint width) {
   g_auto(GStrv) lines = g_strsplit(text, "\n", -1);
-  gsize rows = 0;
-  for (char **line = lines; *line != NULL; line++)
-    rows += 1 + strlen(*line) / size.ws_col;
-  g_autofree char *verdict = g_strdup_printf("\n%.*s\n", (int)(end - text), text);
-  if (rows > size.ws_row)
-    cli_print(verdict);
+  for (char **line = lines; *line != NULL; line++) {
+    g_auto(GStrv) parts = cli_wrap(*line, width, line == lines ? 2 : STATUS_LABEL_WIDTH);
+    g_free(*line);
+    *line = g_strjoinv("\n", parts);
+  }
+  return g_strjoinv("\n", lines);
+}
+
+/* Prints the status text. On a terminal, long lines are wrapped, and the verdict is repeated at the
+ * end if it would otherwise scroll out of view. Other output keeps one line per item, for scripts. */
+static gboolean print_text(const char *text) {
+  struct winsize size;
+  if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_col == 0)
+    return cli_print(text);
+  g_autofree char *wrapped = wrap_lines(text, size.ws_col);
+  g_auto(GStrv) lines = g_strsplit(wrapped, "\n", -1);
+  const char *end = strstr(wrapped, "\n\n");
+  g_autofree char *verdict = end != NULL && g_strv_length(lines) > size.ws_row
+                                 ? g_strdup_printf("\n%.*s\n", (int)(end - wrapped), wrapped)
+                                 : g_strdup("");
+  return cli_print(wrapped) && cli_print(verdict);
+}
+
+/* Returns the summary at the start of the status text, and a hint on how to see the rest. */
+static char *summary_of(const char *text) {
+  const char *details = strstr(text, STATUS_DETAILS_HEADING);
+  if (details == NULL) /* An older daemon does not separate the details. */
+    return g_strdup(text);
+  return g_strdup_printf("%.*s\nAdd -v to see more details and where to find the log.\n",
+                         (int)(details - text), text);
 }
 
 int cli_status(int argc, char **argv) {
-  gboolean json = FALSE;
+  gboolean json = FALSE, verbose = FALSE;
   const GOptionEntry entries[] = {
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print JSON, errors too", NULL},
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the status and errors as JSON", NULL},
+      {"verbose", 'v', 0, G_OPTION_ARG_NONE, &verbose,
+       "also show snapshots, statistics and the log command", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
       .arguments = "[PATH]",
-      .summary =
-          "Tells whether the store that PATH lies in is healthy, what to do if not, and the state "
-          "of its\n"
-          "nodes (default: the store at $QUORUMFS, else the one that the working directory is in, "
-          "else the only\n"
-          "one that you have mounted; for root: that anybody has).\n"
-          "Of a store in etcd it tells members, hosts, lease, latency and the use of the quota.\n"
-          "Works also when every node is down. Ends with the command that shows the daemon's log.\n"
-          "Exit status: 0 healthy, 1 degraded (all keys are served, but fewer nodes may fail than "
-          "usual, or\n"
-          "room runs out), 2 all files or some cannot be written, 3 cannot tell, or wrong usage.",
+      .summary = "Shows whether the store is healthy, how to fix any problem, the state of its\n"
+                 "nodes and its use of space. For a store in etcd, it shows the etcd members and\n"
+                 "the hosts instead of nodes. The command works even when every node is down.\n"
+                 "\n" CLI_HELP_PATH "\n"
+                 "Exit status:\n"
+                 "  0  healthy\n"
+                 "  1  degraded: the store works but needs attention\n"
+                 "  2  some or all files cannot be written\n"
+                 "  3  the health could not be determined, or the usage was invalid",
       .min = 0,
       .max = 1,
   };
@@ -73,14 +95,13 @@ int cli_status(int argc, char **argv) {
   g_autoptr(GError) error = NULL;
   g_autofree char *text = cli_read_control(root, json ? "status.json" : "status", &error);
   if (text == NULL) {
-    cli_error("status: %s", error->message);
+    cli_error("status: cannot read the status of the store: %s", error->message);
     return HEALTH_UNKNOWN;
   }
-  if (!cli_print(text))
+  g_autofree char *shown = json || verbose ? g_strdup(text) : summary_of(text);
+  if (!(json ? cli_print(shown) : print_text(shown)))
     return HEALTH_UNKNOWN;
-  if (!json) {
-    repeat_verdict(text);
+  if (!json)
     cli_warn_outdated_daemon(root);
-  }
   return exit_status(text, json);
 }

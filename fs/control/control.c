@@ -243,15 +243,13 @@ const char *qfs_control_explain(int error) {
   case EHOSTDOWN:
     return "too few nodes are up; nothing was changed";
   case ETIMEDOUT:
-    return "the outcome is unknown: it may or may not have been applied";
+    return "the outcome is unknown: the change may or may not have been applied";
   case EIO:
-    return "no replica could do it";
+    return "the operation failed on every replica; see 'quorumfs status'";
   case ENOSPC:
-    return "disks are full that the store cannot do without, or the store has the size that it was "
-           "mounted with; "
-           "nothing was changed";
+    return "too many disks are full, or the store has reached its size= limit; nothing was changed";
   case EOVERFLOW:
-    return "no timestamp is above the stored one";
+    return "the stored version already has the highest possible timestamp";
   default:
     return NULL;
   }
@@ -396,7 +394,7 @@ static void hide_names(QfsEngineStatus *status) {
     g_autofree char *reason = g_steal_pointer(&node->reason),
                     *quarantine = g_steal_pointer(&node->quarantine);
     node->reason = reason != NULL ? g_strdup(control_plain_reason(reason, node->dir)) : NULL;
-    node->quarantine = quarantine != NULL ? g_strdup("damaged") : NULL;
+    node->quarantine = quarantine != NULL ? g_strdup("it was corrupt") : NULL;
   }
 }
 
@@ -438,7 +436,7 @@ static char *make_text(QfsControl *control, Entry entry, guint node, gboolean tr
   } else if (entry == ENTRY_GC) {
     text = control_gc_text(status);
   } else if (entry == ENTRY_SCRUB || entry == ENTRY_REPAIR) {
-    text = control_scrub_text(status, entry == ENTRY_SCRUB);
+    text = control_scrub_text(status);
   } else {
     g_autofree char *state = control_node_state_text(&status->node[node - 1]);
     text = g_strconcat(state, "\n", NULL);
@@ -656,10 +654,12 @@ static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done
   const char *name = file->entry == ENTRY_GC      ? "gc"
                      : file->entry == ENTRY_SCRUB ? "scrub"
                                                   : "repair";
-  const gboolean is_history = file->entry == ENTRY_GC && g_strcmp0(word, "past") == 0;
+  /* Version 0.6.0 used the word "past" for "history". */
+  const gboolean is_history =
+      file->entry == ENTRY_GC && (g_strcmp0(word, "history") == 0 || g_strcmp0(word, "past") == 0);
   if (g_strcmp0(word, "now") != 0 && !is_history) {
-    g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, "%s: only 'now'%s can be written there", name,
-          file->entry == ENTRY_GC ? " or 'past'" : "");
+    g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, ".quorumfs/%s: invalid command; write 'now'%s", name,
+          file->entry == ENTRY_GC ? " or 'history'" : "");
     done(EINVAL, 0, user_data);
     return;
   }
@@ -682,12 +682,13 @@ static int forget_loss(QfsControl *control, GBytes *data) {
   g_autofree char *word = parse_word(data);
   g_autoptr(GError) error = NULL;
   if (g_strcmp0(word, "seen") != 0 || control->engine->ops->forget_loss == NULL) {
-    g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, "status: only 'seen' can be written there");
+    g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL,
+          ".quorumfs/status: invalid command; write 'seen' to clear a warning about data loss");
     return EINVAL;
   }
   if (control->engine->ops->forget_loss(control->engine, &error))
     return 0;
-  g_warning("status: %s", error->message);
+  g_warning("cannot clear the warning about data loss: %s", error->message);
   return EIO;
 }
 

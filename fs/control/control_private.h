@@ -45,8 +45,9 @@ char *control_path_of(QfsControl *control, const char *key);
 
 /* Returns the newly allocated contents of the `metrics` file. `status` is borrowed. */
 char *control_metrics_text(QfsControl *control, const QfsEngineStatus *status);
-/* Returns the newly allocated contents of the `status` file. Set `with_log` for a reader who may
- * see the log; the text then names the snapshots and ends with the command that shows the log. */
+/* Returns the newly allocated contents of the `status` file: a summary, STATUS_DETAILS_HEADING and
+ * the details. Set `with_log` for a reader who may see the log; the text then names the snapshots
+ * and ends with the command that shows the log. */
 char *control_status_text(const QfsControl *control, const QfsEngineStatus *status,
                           gboolean with_log);
 /* Appends the summary of history and snapshots to the `status` text. Individual snapshots are
@@ -57,8 +58,9 @@ void control_append_history(GString *out, const QfsEngineStatus *status, gboolea
 void control_add_history(JsonBuilder *json, const QfsEngineStatus *status, gboolean with_names);
 /* Returns the newly allocated contents of the `gc` file. */
 char *control_gc_text(const QfsEngineStatus *status);
-/* Returns the newly allocated contents of the `scrub` and `repair` files. */
-char *control_scrub_text(const QfsEngineStatus *status, gboolean verify);
+/* Returns the newly allocated contents of the `scrub` and `repair` files. The two are identical,
+ * because a repair is a scrub that skips the checksums, and only one of them runs at a time. */
+char *control_scrub_text(const QfsEngineStatus *status);
 /* Returns the newly allocated contents of status.json. Set `with_keys` for a reader who may see
  * file names; the hot keys and the snapshots are then included. */
 char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gboolean with_keys);

@@ -31,9 +31,7 @@ gboolean control_faults_allowed(QfsControl *control, const char *path) {
   if (control->engine->config.faults && control->engine->ops->edit_links != NULL)
     return TRUE;
   g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL,
-        ".quorumfs/%s: faults can be injected only into a store that is mounted with the option "
-        "'faults'",
-        path);
+        ".quorumfs/%s: fault injection is disabled; remount with -o faults to enable it", path);
   return FALSE;
 }
 
@@ -72,9 +70,9 @@ int control_fault_write(QfsControl *control, ControlFault fault, guint node, GBy
   g_autofree char *name = file_name(fault, node);
   Edit edit = {.fault = fault, .node = node, .text = text};
   if (len > TEXT_BYTES_MAX)
-    edit.why = g_strdup("the text is too long");
+    edit.why = g_strdup("the input is too long");
   else if (strlen(text) != len)
-    edit.why = g_strdup("the text holds a zero byte");
+    edit.why = g_strdup("the input contains a NUL byte");
   else
     control->engine->ops->edit_links(control->engine, edit_links, &edit);
   if (edit.why != NULL) {

@@ -34,7 +34,8 @@ _quorumfs_options() {
   get) echo '-j --json' ;;
   undelete) echo '--at --into -j --json' ;;
   gc) echo '--history -j --json' ;;
-  status | nodes | scrub | repair | partition) echo '-j --json' ;;
+  status) echo '-j --json -v --verbose' ;;
+  nodes | scrub | repair | partition) echo '-j --json' ;;
   with) echo '-o --options=' ;;
   watch) echo '-j --json -n --count=' ;;
   top) echo '-d --delay= -n --count=' ;;

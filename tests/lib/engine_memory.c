@@ -86,7 +86,8 @@ static void memory_submit(QfsEngine *engine, QfsRequest *r) {
 static QfsEngineStatus *memory_status(QfsEngine *engine) {
   Memory *m = (Memory *)engine;
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
-  status->nodes = status->replicas = status->write_quorum = 1;
+  status->nodes = status->nodes_in_force = status->wanted_nodes = 1;
+  status->replicas = status->wanted_replicas = status->write_quorum = 1;
   g_mutex_lock(&m->lock);
   status->quorum = m->quorum;
   g_mutex_unlock(&m->lock);

@@ -102,6 +102,7 @@ mount_tests = {
   'slow': {'tier': 'full', 'soak': ['TIMED=1']},
   'space': {'tier': 'full'},
   'sparse': {'tier': 'full'},
+  'status': {'tier': 'full'},
   'steps': {'tier': 'full'},
   'systemd': {'tier': 'system'},
   'terminal': {'tier': 'full'},
@@ -141,7 +142,7 @@ not_over_etcd = {
     'options', 'lifecycle', 'umount', 'with', 'remount', 'mount_sh', 'systemd', 'upgrade', 'log',
     'earlier_store', 'default_mount'],
   'it expects figures of nodes; etcd_status is its counterpart': [
-    'metrics', 'top'],
+    'metrics', 'status', 'top'],
   'it tests what is installed or documented, with stores of its own': [
     'install', 'deb', 'completion', 'help', 'recipes', 'documents', 'bench'],
   'it applies, but takes minutes: run it by hand': [

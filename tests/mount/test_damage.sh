@@ -68,7 +68,7 @@ unload() { # NAME
   is "$(cat "$work"/wrong-*)" "" "$1: no reader got an error or a wrong byte"
 }
 # Prints the number of repaired rows plus the number of rebuilt replicas, as `status` reports them.
-repaired() { echo $(($(status_number mended_records) + $(status_number mended_chunks) + $(status_number replicas_rebuilt))); }
+repaired() { echo $(($(status_number repaired_records) + $(status_number repaired_chunks) + $(status_number replicas_rebuilt))); }
 more_than() { [ "$(repaired)" -gt "$1" ]; }
 all_up() {
   local n
@@ -89,7 +89,7 @@ garbage() { # FILE: overwrites the middle third of the file with random bytes.
   local blocks=$(($(stat -c %s "$1") / 4096))
   random_bytes $(((blocks / 3) * 4))K | dd of="$1" bs=4096 seek=$((blocks / 3)) conv=notrunc status=none
 }
-repaired_rows() { echo $(($(status_number mended_records) + $(status_number mended_chunks))); }
+repaired_rows() { echo $(($(status_number repaired_records) + $(status_number repaired_chunks))); }
 while_running() { # NAME COMMAND...
   local name=$1 before rows
   shift
@@ -113,17 +113,17 @@ while_running "data file truncated" truncate -s 70000 "$db-data"
 while_running "data file deleted" rm "$db-data"
 while_running "data file overwritten by an older copy" cp "$work/old.data" "$db-data"
 passes "an unusable replica is kept as replica.damaged" test -e "$store/node-2/replica.damaged"
-has "$(cat "$control/status")" "set aside as replica.damaged" "status reports the quarantined replica"
+has "$(cat "$control/status")" "quarantined as replica.damaged" "status reports the quarantined replica"
 
 # Corrupts one byte in each matching row. It uses SQL, because the position of a row in the file is unknown.
 flip() { # TABLE WHERE
   sqlite3 -cmd '.timeout 60000' -cmd 'pragma wal_autocheckpoint = 0' "$db" "update $1 set data = cast(substr(data, 1, length(data) / 2) as blob) ||
     x'a5' || substr(data, length(data) / 2 + 2) where $2"
 }
-before=$(status_number mended_records)
+before=$(status_number repaired_records)
 load
 flip record "kind = 1 and length(data) > 0 and rowid % 3 = 0"
-more_records() { [ "$(status_number mended_records)" -gt "$before" ]; }
+more_records() { [ "$(status_number repaired_records)" -gt "$before" ]; }
 within 60 more_records && ok "corrupt records are repaired row by row" ||
   not_ok "corrupt records are repaired row by row" "$(cat "$control/status")"
 runs=$(scrubs)
@@ -131,11 +131,11 @@ within 60 scrubbed_since $((runs + 1))
 unload "corrupt records"
 agreement 3 "corrupt records: all replicas have the same rows"
 
-before=$(status_number mended_chunks) runs=$(scrubs)
+before=$(status_number repaired_chunks) runs=$(scrubs)
 load
 flip chunk "rowid % 2 = 0"
 drop_mount_caches "$mnt"
-more_chunks() { [ "$(status_number mended_chunks)" -gt "$before" ]; }
+more_chunks() { [ "$(status_number repaired_chunks)" -gt "$before" ]; }
 within 60 more_chunks && ok "corrupt chunks are repaired row by row" ||
   not_ok "corrupt chunks are repaired row by row" "$(cat "$control/status")"
 within 60 scrubbed_since $((runs + 1))
@@ -162,11 +162,11 @@ while_stopped "database overwritten by an older copy while unmounted" bash -c "r
 
 # `quorumfs repair` restores missing records.
 within 60 all_up
-before=$(status_number mended_records)
+before=$(status_number repaired_records)
 sqlite3 -cmd '.timeout 60000' -cmd 'pragma wal_autocheckpoint = 0' "$db" "delete from record where kind = 1 and rowid % 2 = 0"
 output=$("$QUORUMFS" repair "$mnt" 2>&1)
 is $? 0 "repair exits 0: $output"
-passes "repair restores the missing records" test "$(status_number mended_records)" -gt "$before"
+passes "repair restores the missing records" test "$(status_number repaired_records)" -gt "$before"
 # Missing chunk rows must be detected from the row keys alone. The value is written in several pieces and then renamed.
 for ((i = 0; i < 20; i++)); do value $((20 * i)) 1; done >"$mnt/pieces"
 mv "$mnt/pieces" "$mnt/moved"
@@ -174,14 +174,14 @@ within 60 all_up
 chunks() { sqlite3 -readonly -cmd '.timeout 60000' "$db" "select object_placement, object_unique, idx, version, checksum
   from chunk order by 1, 2, 3, 4" | md5sum; }
 "$QUORUMFS" gc "$mnt" >/dev/null # Remove the chunks that no value uses.
-before=$(chunks) mended=$(status_number mended_chunks)
+before=$(chunks) mended=$(status_number repaired_chunks)
 gone=$(sqlite3 -cmd '.timeout 60000' -cmd 'pragma wal_autocheckpoint = 0' "$db" "delete from chunk where rowid % 3 < 2; select changes()" | tail -n 1)
 output=$("$QUORUMFS" repair "$mnt" 2>&1)
 is $? 0 "repair exits 0 when one node lacks $gone chunk rows: $output"
 as_before() { [ "$(chunks)" = "$before" ]; }
 within 60 as_before
 is "$(chunks)" "$before" "repair restores every missing chunk row"
-passes "status counts the restored chunk rows" test $(($(status_number mended_chunks) - mended)) -ge "$gone" -a "$gone" -gt 10
+passes "status counts the restored chunk rows" test $(($(status_number repaired_chunks) - mended)) -ge "$gone" -a "$gone" -gt 10
 has "$("$QUORUMFS" scrub "$mnt" --json)" '"lost_rows":0' "scrub --json reports that no row is lost"
 has "$(cat "$control/scrub")" "last run" ".quorumfs/scrub reports the last run"
 fails_with 1 "Invalid argument" ".quorumfs/scrub accepts only the word 'now'" bash -c "echo later >'$control/scrub'"

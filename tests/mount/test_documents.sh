@@ -56,7 +56,7 @@ is "$(getfacl -cp ~/kv/colour)" "$lists" "a file restored from the archive has i
 tar_commands=$(grep -ohE '\btar -[^`|]*|\brsync -[^`|]*' README.md fs/doc/*.md fs/doc/quorumfs.1 | grep -v '^tar -S$\|^rsync -S$')
 is "$(grep -vE '^tar --xattrs --acls |^rsync -aHAX' <<<"$tar_commands")" "" "every documented tar and rsync command keeps ACLs"
 # scrub and gc wait only a few seconds for nodes that catch up, and for data that moves.
-has_moved() { jq -e '(.moving | not) and all(.node[]; .state == "up")' ~/kv/.quorumfs/status.json; }
+has_moved() { jq -e '(.rebalancing | not) and all(.node[]; .state == "up")' ~/kv/.quorumfs/status.json; }
 for title in "Take a node down" "Change the number of nodes or replicas" "Upgrade quorumfs"; do
   play_section fs/doc/operations.md "$title"
 done

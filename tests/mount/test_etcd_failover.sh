@@ -91,9 +91,9 @@ restore() {
     --initial-cluster "m1=$(peer_url 1),m2=$(peer_url 2),m3=$(peer_url 3)" &>/dev/null
 }
 refuses_cluster() { # WHAT
-  within 120 host_shows a '.last_fault | contains("wiped or restored")'
+  within 120 host_shows a '.last_error | contains("wiped or restored")'
   is $? 0 "status reports that etcd was $1"
-  has "$("$QUORUMFS" status "$work/a")" "To mend: unmount, and mount again" "status advises a remount after etcd was $1"
+  has "$("$QUORUMFS" status "$work/a")" "To fix: unmount the store and mount it again" "status advises a remount after etcd was $1"
   passes "cached values are not served after etcd was $1" not cat "$work/a/key"
   passes "writes fail after etcd was $1" not mkdir "$work/a/new"
   has "$(cat "$work/a/.quorumfs/last-error")" "mount it again" "last-error advises a remount after etcd was $1"

@@ -34,7 +34,7 @@ is_shared 4 "a new watch gets a valid token"
 
 etcd_ctl user revoke-role alice files >/dev/null
 mount_is_refused "$(etcd_options),timeout=30000" "no access" "mount fails for an etcd user without a role"
-blames_rights() { "$QUORUMFS" status "$work/b" | grep -q '^CANNOT WRITE: etcd refuses this host.*no access'; }
+blames_rights() { "$QUORUMFS" status "$work/b" | grep -q '^CANNOT WRITE: etcd denies access to this host.*no access'; }
 within 180 blames_rights
 is $? 0 "status reports revoked etcd permissions instead of a network fault"
 etcd_ctl user grant-role alice files >/dev/null

@@ -61,7 +61,7 @@ is "$(host_status a '.warning // "" | contains("stale")')" \
      . < [3, 5, 28] or (. >= [3, 6] and . < [3, 6, 9])')" "status warns if the etcd version is too old"
 
 for file in crt key; do mv "$certs/alice.$file" "$work" && cp "$certs/bob.$file" "$certs/alice.$file"; done
-restart_member 3 && within 60 host_shows a '.members[3].fault | contains("no access")'
+restart_member 3 && within 60 host_shows a '.members[3].error | contains("no access")'
 is $? 0 "a new connection reloads the client certificate"
 mv "$work"/alice.{crt,key} "$certs"
 

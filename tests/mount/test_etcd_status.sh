@@ -12,7 +12,7 @@ a=$work/a small=$work/small
 json() { "$QUORUMFS" status --json "${2:-$a}" | jq -r "$1"; }
 metric() { sed -n "s/^quorumfs_$1 //p" "$a/.quorumfs/metrics"; }
 says() { # EXIT-STATUS WORDS MOUNT
-  "$QUORUMFS" status "$3" >"$work/status" 2>&1
+  "$QUORUMFS" status -v "$3" >"$work/status" 2>&1
   [ $? -eq "$1" ] && grep -qF "$2" "$work/status"
 }
 expect_status() { # EXIT-STATUS WORDS [MOUNT]
@@ -24,8 +24,8 @@ names_leader() {
 }
 
 echo blue >"$a/colour"
-expect_status 0 "HEALTHY: 3 of 3 etcd members serve; 2 hosts have the store mounted"
-has "$(cat "$work/status")" "$HOSTNAME:$a (this one)" "status lists this host"
+expect_status 0 "HEALTHY: 3 of 3 etcd members are up; 2 hosts have the store mounted"
+has "$(cat "$work/status")" "$HOSTNAME:$a (this host)" "status lists this host"
 is "$(json '.hosts[] | select(.this | not).name')" "$HOSTNAME:$work/b" "status lists the other host"
 within 60 names_leader
 is $? 0 "status identifies the etcd leader"
@@ -35,7 +35,7 @@ is "$(json .quota_bytes) $(metric etcd_quota_bytes)" "33554432 33554432" "status
 is "$(grep -ciF -e node -e replica -e "$s3_secret" "$work/status")" 0 "status mentions no nodes, replicas or secrets"
 top_shows_all() { # The caller retries, because a member that answers late is briefly shown as failed.
   "$QUORUMFS" top -n 1 -d 0.1 "$a" >"$work/top"
-  [ "$(grep -cE "^(leader|follower) .*$etcd_host|$HOSTNAME:|% of its quota" "$work/top")" = 6 ]
+  [ "$(grep -cE "^(leader|follower) .*$etcd_host|$HOSTNAME:|% of quota" "$work/top")" = 6 ]
 }
 within 60 top_shows_all
 is $? 0 "top shows members, hosts and the quota"
@@ -115,16 +115,16 @@ has "$(cat "$a/.quorumfs/last-error")" "etcdctl alarm disarm" "last-error explai
 is "$(cat "$work/b/colour")" blue "reads succeed at etcd's quota"
 expect_status 2 "CANNOT WRITE: etcd has reached its quota"
 passes "the etcdctl commands that status suggests succeed" env ETCDCTL_ENDPOINTS="$(member_url 1)" \
-  ETCDCTL_COMMAND_TIMEOUT=60s sh -c "$(json '.remedies[] | select(startswith("etcdctl"))')"
+  ETCDCTL_COMMAND_TIMEOUT=60s sh -c "$(json '.remedies[] | ltrimstr("free up space in etcd with: ") | select(startswith("etcdctl"))')"
 expect_status 0 HEALTHY
 passes "writes succeed after the quota alarm is cleared" bash -c "echo red >$a/colour"
 
 kill_member 1
-expect_status 1 "DEGRADED: 1 of 3 etcd members does not serve"
+expect_status 1 "DEGRADED: 1 of 3 etcd members is unavailable"
 is "$(metric 'etcd_member_up{.*:23791"}')" 0 "the metrics show which member is down"
 kill_member 2
 expect_status 2 "CANNOT WRITE"
-expect_status 2 "let the member at $(member_url 3), which runs, reach the others"
+expect_status 2 "the etcd member at $(member_url 3) is running but has no leader"
 fails_with 1 "etcd" "put names etcd as the cause when etcd has no quorum" "$QUORUMFS" put "$work/hasty/colour" x
 passes "umount succeeds when etcd has no quorum" "$QUORUMFS" umount "$work/hasty"
 start_member 1

@@ -106,7 +106,7 @@ has "$(cat "$b/.quorumfs/last-error")" "is corrupt" "last-error reports the corr
 remove_object "$piece"
 fails_with 1 "Input/output error" "reading a missing blob fails with EIO" cp "$b/rots" /dev/null
 has "$(cat "$b/.quorumfs/last-error")" "is missing" "last-error reports the missing blob"
-has "$("$QUORUMFS" status "$b")" "DEGRADED: pieces of long values were missing" "status reports the missing blob"
+has "$("$QUORUMFS" status "$b")" "DEGRADED: parts of large files were found missing" "status reports the missing blob"
 echo fine >"$b/rots"
 is "$(cat "$a/rots")" fine "a value with a missing blob can be overwritten"
 unmount_host a

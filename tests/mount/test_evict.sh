@@ -43,7 +43,7 @@ passes "reads fail for keys whose newest version may be lost ($refused)" test "$
 is "$wrong $((good + refused))" "0 $keys" "all other keys have their newest value"
 output=$("$QUORUMFS" status "$mnt")
 is $? 2 "status exits with 2 while some keys are unavailable"
-has "$output" "CANNOT WRITE: some files cannot be read or written until nodes 1 and 2 return with their files" \
+has "$output" "CANNOT WRITE: some files cannot be read or written until nodes 1 and 2 return with their data" \
   "status names the nodes that the unavailable keys need"
 has "$(cat "$mnt/.quorumfs/metrics")" "quorumfs_health 2" "the health metric is 2 while some keys are unavailable"
 before=$refused
@@ -55,7 +55,7 @@ passes "the second lost node can be evicted" "$QUORUMFS" nodes "$mnt" 2 evict
 count_reads first second
 is "$good $refused $wrong" "$keys 0 0" "every key can be read after both lost nodes are evicted"
 passes "every key can be written after both lost nodes are evicted" write_all third
-has "$("$QUORUMFS" status "$mnt")" "when nodes 1 and 2 were given up" "status warns that the evictions may have lost data"
+has "$("$QUORUMFS" status "$mnt")" "because nodes 1 and 2 were evicted" "status warns that the evictions may have lost data"
 passes "writing 'seen' to the status file acknowledges the data loss warning" bash -c "echo seen >'$mnt/.quorumfs/status'"
 passes "the data loss warning is gone after it is acknowledged" not grep -q "may be missing" "$mnt/.quorumfs/status"
 has "$("$QUORUMFS" nodes "$mnt")" evicted "quorumfs nodes shows the evicted state"
@@ -120,7 +120,7 @@ unmount_store
 rm -rf "$store/node-1" "$store/node-2" "$store/node-3"
 mount_store || exit 1
 fails_with 1 "Host is down" "reads fail when three of five node directories are lost" cat "$mnt/key1"
-has "$(cat "$mnt/.quorumfs/status")" "3 replicas of each key, 2 acknowledge a write" \
+has "$(cat "$mnt/.quorumfs/status")" "each key is stored on 3 of 5 nodes; a write needs 2 of them" \
   "status shows the replica count and write quorum with three nodes lost"
 day_before=$(date +%F)
 for i in 1 2 3; do passes "node $i is evicted" "$QUORUMFS" nodes "$mnt" "$i" evict; done
@@ -154,7 +154,7 @@ is "$wrong" 0 "every key that is left has its value"
 output=$("$QUORUMFS" status "$mnt")
 is $? 1 "status still exits with 1 for possible data loss when all nodes are up"
 # The date may have changed during the test.
-has "${output//$day_before/$(date +%F)}" "files may be missing or old since $(date +%F), when nodes 1, 2 and 3 were given up" \
+has "${output//$day_before/$(date +%F)}" "files may be missing or outdated because nodes 1, 2 and 3 were evicted on $(date +%F)" \
   "status gives the date of the possible loss and the evicted nodes"
 passes "few files are lost: $absent of $keys small ones, $big of 30 large ones" test "$absent" -lt 20 -a "$big" -lt 12
 loss_is_reported() { [ "$(status_number lost_values)" -ge 1 ] && grep -q 'big[0-9]*: removed the file because its data existed only on evicted nodes' "$work/log"; }
@@ -169,7 +169,7 @@ set_state 4 up && set_state 5 up
 within 60 is_up 4 && within 60 is_up 5
 unmount_store
 mount_store || exit 1
-has "$("$QUORUMFS" status "$mnt")" "nodes 1, 2 and 3 were given up" "the data loss warning survives a remount"
+has "$("$QUORUMFS" status "$mnt")" "nodes 1, 2 and 3 were evicted" "the data loss warning survives a remount"
 fails_with 1 "Invalid argument" "the status file refuses a word other than 'seen'" bash -c "echo now >'$mnt/.quorumfs/status'"
 passes "the data loss warning can be acknowledged after a remount" bash -c "echo seen >'$mnt/.quorumfs/status'"
 is_healthy() { "$QUORUMFS" status "$mnt" >/dev/null; }

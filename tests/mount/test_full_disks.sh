@@ -85,7 +85,7 @@ within 60 is_settled
 for node in 1 3; do fallocate -l $(($(df -B1 --output=avail "$work/disk$node" | tail -1) - 14000000)) "$work/disk$node/ballast"; done
 reports_no_space() {
   cat /dev/zero >>"$work/disk2/ballast" 2>/dev/null
-  [[ $("$QUORUMFS" status "$mnt") == "CANNOT WRITE: all 3 nodes are up; room runs out for node 2; the other disks lack the room"* ]]
+  [[ $("$QUORUMFS" status "$mnt") == "CANNOT WRITE: all 3 nodes are up; disk space is low on node 2; the other disks are too full"* ]]
 }
 passes "a full node stays up if its data fits nowhere else, and status says that writes fail" within 60 reports_no_space
 unmount_store

@@ -39,7 +39,7 @@ done >"$work/moments" 2>"$work/errors"
 is "$(cat "$work/errors")" "" "deletes spread over several snapshot intervals succeed on a full disk"
 is "$(sort -u "$work/moments")" 0 "no automatic snapshot is taken on a full disk"
 # Collecting a historical version leaves a tombstone. Wait for that first, because gc removes only existing tombstones.
-passes "history is collected on a full disk" within 60 grep -q '"past_collecting" : false' "$mnt/.quorumfs/status.json"
+passes "history is collected on a full disk" within 60 grep -q '"history_gc_running" : false' "$mnt/.quorumfs/status.json"
 passes "gc succeeds on a full disk" "$QUORUMFS" gc "$mnt"
 has_no_rows() { [ "$(sqlite3 -readonly "$work/disk/store/node-1/replica.db" 'SELECT count(*) FROM record')" -lt 10 ]; }
 passes "gc leaves neither historical versions nor tombstones" within 60 has_no_rows

@@ -15,19 +15,19 @@ rows() { # WHERE: counts the matching rows in all replicas.
 }
 tombstones() { rows "kind = 0"; }
 none_left() { [ "$(tombstones)" -eq 0 ]; }
-is_settled() { grep -qx 'unsettled  0' "$mnt/.quorumfs/status"; }
+is_settled() { grep -qx 'unsynced   0 writes .*' "$mnt/.quorumfs/status"; }
 
 mkdir "$mnt/d"
 for ((i = 0; i < 300; i++)); do echo "$i" >"$mnt/d/$i"; done
 for ((i = 0; i < 200; i++)); do rm "$mnt/d/$i"; done
 is "$(tombstones)" 600 "a delete leaves a tombstone on each of three replicas"
-counted() { grep -q 'tombstones 600 rows' "$mnt/.quorumfs/status"; }
+counted() { grep -q 'tombstones 600 stored' "$mnt/.quorumfs/status"; }
 within 60 counted
-has "$(cat "$mnt/.quorumfs/status")" "tombstones 600 rows" "status counts the tombstones"
+has "$(cat "$mnt/.quorumfs/status")" "tombstones 600 stored" "status counts the tombstones"
 is "$("$QUORUMFS" gc "$mnt")" "purged 200 tombstones" "gc purges the tombstones"
 is "$(tombstones)" 0 "no tombstone is left in any replica"
 is "$(find "$mnt/d" -type f | wc -l)" 100 "gc keeps the files that were not deleted"
-has "$(cat "$mnt/.quorumfs/gc")" "200 deletes forgotten" ".quorumfs/gc reports the last run"
+has "$(cat "$mnt/.quorumfs/gc")" "200 tombstones purged" ".quorumfs/gc reports the last run"
 is "$("$QUORUMFS" gc --json "$mnt")" '{"command":"gc","purged_tombstones":0,"reclaimed_chunks":0}' "gc --json reports its counts"
 
 mkdir "$mnt/e"

@@ -31,7 +31,7 @@ fails_with 1 "$why" "a put that cannot be stored reports the cause" "$QUORUMFS" 
 "$QUORUMFS" put "$mnt/closed/secret$esc" z 2>"$work/put"
 cp "$control/last-error" "$work/last-error" # Copy it now, because the get may also fail for lack of nodes.
 "$QUORUMFS" get "$mnt/closed/none$esc" 2>"$work/get"
-"$QUORUMFS" status "$mnt" >"$work/status" 2>&1
+"$QUORUMFS" status -v "$mnt" >"$work/status" 2>&1
 cp "$control/log" "$work/kept-log"
 has "$(cat "$work/last-error")" "closed/secret?" "last-error shows the key to the user who mounted the store"
 for said in watched watch put get status last-error kept-log log; do

@@ -148,7 +148,7 @@ mount_store "log=$log,metrics=$metrics_port" || exit 1
 is "$(cat "$mnt/last") $(cat "$mnt/at the end 7")" "last 7" \
   "a new mount has all written data while the disk still hangs"
 passes "status names the old daemon that is blocked on the hung disk" \
-  within 60 grep -q "process $former still uses .*; node 3 returns by itself" "$mnt/.quorumfs/status"
+  within 60 grep -q "process $former is still using .*; node 3 restarts automatically" "$mnt/.quorumfs/status"
 answer 3
 wait "$former"
 wait_for_five

@@ -7,13 +7,13 @@ stores=~/.local/share/quorumfs # Four nodes share one disk, and the fifth has it
 ln -s "$QUORUMFS" /usr/local/bin/quorumfs
 
 small_disk() { mkdir -p "$1" && mount -t tmpfs -o "size=$2" none "$1"; } # DIRECTORY SIZE
-says() { quorumfs status ~/kv 2>&1 | grep -qE "$1"; }                   # PATTERN
+says() { quorumfs status -v ~/kv 2>&1 | grep -qE "$1"; }                # PATTERN
 is_healthy() { quorumfs status ~/kv >/dev/null; }
 pid() { sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' ~/kv/.quorumfs/status.json; }
 
 # Prints the commands that status suggests, except for the last resort.
 named_commands() {
-  quorumfs status ~/kv 2>&1 | sed -nE "s/^(To mend: |         )(quorumfs .*)/\2/p; s/.* is suspended; resume it with '([^']*)'.*/\1/p"
+  quorumfs status ~/kv 2>&1 | sed -nE "s/^(To fix: | +)start node [0-9]+ with: //p; s/.* is suspended; resume it with '([^']*)'.*/\1/p"
 }
 do_as_status_says() {
   named_commands >"$work/commands"
@@ -46,7 +46,7 @@ quorumfs mount -q -o node2=/disk2/kv/node2 ~/kv || exit 1
 echo blue >~/kv/colour
 cp ~/long ~/kv/long
 over "after the first mount"
-passes "status reports which nodes share a disk" says "^disks +nodes 1, 3, 4 and 5 share one; none may fail"
+passes "status reports which nodes share a disk" says "^disks +nodes 1, 3, 4 and 5 share a disk; one disk failure can stop the store"
 
 pid >>"$work/pids"
 kill -9 "$(pid)"
@@ -66,7 +66,7 @@ over "after three nodes crashed"
 random_bytes 20000000 >~/larger
 for n in {1..50}; do cp ~/larger ~/kv/large$n 2>"$work/said" || break; done
 has "$(cat "$work/said")" "No space left on device" "a write fails with ENOSPC when the disks fill up"
-passes "status warns that large writes may fail" within 60 says "^DEGRADED: .* nearly full, and long writes may fail"
+passes "status warns that large writes may fail" within 60 says "^DEGRADED: .* nearly full, so large writes may fail"
 # After the first refused write there may still be space for a few small values.
 fill() {
   for n in {1..9999}; do head -c 9000 ~/larger >~/kv/large-$n-$1 || break; done 2>>"$work/said"
@@ -74,7 +74,7 @@ fill() {
 }
 for round in {1..60}; do ! fill "$round" || break; done
 passes "the health metric reports that the store cannot write" within 60 grep -qx "quorumfs_health 2" ~/kv/.quorumfs/metrics
-within 60 says "^To mend: delete keys" # Wait for the restart of any node that failed on the full disk.
+within 60 says "^To fix: delete files" # Wait for the restart of any node that failed on the full disk.
 incident "All disks are full" "^CANNOT WRITE: the disks are full"
 over "after all disks were full"
 
@@ -119,10 +119,10 @@ failure "A disk is missing or has failed" "its directory is missing"
 over "after a missing disk was replaced"
 
 random_bytes 400K | dd of="$stores/default/node-3/replica.db" bs=4096 conv=notrunc status=none
-passes "a corrupt replica is detected when it is used" within 60 use "set aside as replica.damaged"
+passes "a corrupt replica is detected when it is used" within 60 use "quarantined as replica.damaged"
 within 60 is_healthy
-incident "A replica is corrupt" "set aside as replica.damaged"
-passes "status stops reporting a quarantined replica once it is deleted" within 60 not says "set aside as"
+incident "A replica is corrupt" "quarantined as replica.damaged"
+passes "status stops reporting a quarantined replica once it is deleted" within 60 not says "quarantined as"
 over "after a replica was corrupted"
 
 quorumfs umount ~/kv
@@ -142,7 +142,7 @@ over "after a deleted file was restored"
 quorumfs umount ~/kv
 rm -r "$stores"/default/node-[345]
 quorumfs mount -q ~/kv
-incident "Nodes are permanently lost" "it waits for what only nodes 3, 4 and 5 may have"
+incident "Nodes are permanently lost" "waiting for data that may exist only on nodes 3, 4 and 5"
 play_section $page "What an eviction can lose"
 passes "the store is healthy again after the lost nodes are evicted" within 60 is_healthy
 passes "a file can be written after the lost nodes are evicted" cp ~/long ~/kv/long

@@ -5,13 +5,13 @@
 request_timeout_ms=30000
 export iso_time='[0-9]{4}-[0-9][0-9]-[0-9][0-9]T[0-9][0-9]:[0-9][0-9]:[0-9][0-9][-+][0-9][0-9]:[0-9][0-9]'
 said() { grep -Eq "^$iso_time $2\$" "$1"; }                      # FILE PATTERN
-shown() { bash -c "$("$QUORUMFS" status "$mnt" | tail -1)"; } # Runs the command in the last line of the status.
+shown() { bash -c "$("$QUORUMFS" status -v "$mnt" | tail -1)"; } # Runs the command in the last line of the status.
 
 # ---- with a log file ----
 "$QUORUMFS" mount -q -o "store=$store,timeout=30000,log=$work/messages" "$mnt" || exit 1
 passes "log=FILE writes timestamped messages to the file" within 60 said "$work/messages" "notice: serving $mnt from $store"
 is "$(stat -c %a "$work/messages")" 600 "only the owner can read the log file"
-has "$("$QUORUMFS" status "$mnt")" "log        no warnings since the mount" "status says that there are no warnings"
+has "$("$QUORUMFS" status -v "$mnt")" "log        no warnings since the mount" "status says that there are no warnings"
 mv "$work/messages" "$work/messages.1"
 passes "evicting a running node fails, which logs a warning" not "$QUORUMFS" nodes "$mnt" 2 evict
 passes "the log file is re-created after it is renamed" within 60 said "$work/messages" "warning: node 2 cannot be evicted while it is in use; .*"
@@ -29,7 +29,7 @@ mount_store || exit 1
 passes "without log=, the latest messages are in .quorumfs/log" \
   within 60 said "$mnt/.quorumfs/log" "notice: serving $mnt from $store"
 is "$(shown)" "$(cat "$mnt/.quorumfs/log")" "without log=, status ends with a command that prints .quorumfs/log"
-passes "the lines about the log in status fit in 80 columns" not grep -Eq '^log.{78}|^ {11}cat .{66}' <("$QUORUMFS" status "$mnt")
+passes "the lines about the log in status fit in 80 columns" not grep -Eq '^log.{78}|^ {11}cat .{66}' <("$QUORUMFS" status -v "$mnt")
 for ((i = 0; i < 120; i++)); do echo nonsense >"$mnt/.quorumfs/gc"; done 2>/dev/null
 is "$(wc -l <"$mnt/.quorumfs/log")" 100 ".quorumfs/log keeps the last 100 messages"
 if [ "$(id -u)" -eq 0 ]; then
@@ -50,7 +50,7 @@ in_own_dev() { # COMMAND...
 }
 try_background() {
   "$QUORUMFS" mount -q -o "store=$store,timeout=30000" "$mnt" || return
-  "$QUORUMFS" status "$mnt" | tail -1
+  "$QUORUMFS" status -v "$mnt" | tail -1
   within 60 grep -q ' notice: serving ' "$mnt/.quorumfs/log" # The daemon logs this just after it lets `mount` return.
   grep -c ' notice: serving ' "$mnt/.quorumfs/log"
   "$QUORUMFS" umount "$mnt" >/dev/null

@@ -40,9 +40,9 @@ is_loss_counted() { [ "$(status_number lost_files)" = 1 ]; }
 passes "status.json counts one lost file" within 60 is_loss_counted
 output=$("$QUORUMFS" status "$mnt")
 is $? 1 "status exits 1 when a file is lost"
-has "$output" "DEGRADED: all 3 nodes are up; any one may fail; no good copy is left of data in 1 file" \
+has "$output" "DEGRADED: all 3 nodes are up; any 1 may fail; 1 file has data with no intact replica" \
   "status reports that one file has no good copy"
-has "$output" "restore from a backup, or delete: $big" "status names the lost file"
+has "$output" "restore the damaged files from a backup, or delete them: $big" "status names the lost file"
 has "$(cat "$work/log")" "$big: no intact copy of part of the file's data remains" "the log names the lost file"
 output=$("$QUORUMFS" scrub "$mnt")
 is $? 1 "scrub exits 1 when a file is lost"

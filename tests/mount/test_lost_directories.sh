@@ -18,7 +18,7 @@ stored() { # Ignores historical versions, because in a slow run an automatic sna
   for node in 1 2 3 4 5; do sql "$node" "select number from record where kind = 1 and dir not like '/past/%'"; done | sort -u
 }
 reached() { (cd "$mnt" && find . -name .quorumfs -prune -o -type f -printf '%i\n') | sort; }
-count_recreated() { status_number remade_directories; }
+count_recreated() { status_number recreated_directories; }
 compared() { [ "$(status_number scrub_runs)" -ge 1 ] && is_settled; }
 
 passes "directories and files are created" make_all
@@ -35,7 +35,8 @@ done
 passes "a scrub runs after the evicted nodes return" within 60 compared
 made=$(count_recreated)
 passes "lost directories are re-created ($made)" test "$made" -ge 1
-has "$(cat "$mnt/.quorumfs/status")" "$made lost directories made anew" "status reports the number of re-created directories"
+has "$(cat "$mnt/.quorumfs/status")" "lost directories recreated since the mount: $made" \
+  "status reports the number of re-created directories"
 has "$(cat "$mnt/.quorumfs/last-error")" "recreated $made lost directories" \
   "last-error reports the number of re-created directories"
 is "$(grep -c 'a directory was lost; its surviving contents' "$work/log")" "$made" "the log reports each re-created directory"

@@ -36,7 +36,8 @@ passes "keys written with two nodes down have their new values" read_all second
 passes "files and directories can be created and removed with two nodes down" \
   bash -c "mkdir '$mnt/new' && echo x >'$mnt/new/k' && rm '$mnt/new/k' && rmdir '$mnt/new'"
 within 60 is_settled
-is "$(cd "$mnt" && "$QUORUMFS" status | head -1)" "DEGRADED: nodes 1 and 3 are down; no other may fail" \
+is "$(cd "$mnt" && "$QUORUMFS" status | head -1)" \
+  "DEGRADED: nodes 1 and 3 are down; the store cannot tolerate another failure (warning: all nodes share one disk)" \
   "status without a path reports on the mount of the working directory"
 passes "the status file reports a quorum with two nodes down" grep -q '^quorum *yes' "$mnt/.quorumfs/status"
 
@@ -80,7 +81,7 @@ said=$("$QUORUMFS" status "$mnt")
 is "$?" 2 "status exits 2 with all nodes down"
 has "$said" "CANNOT WRITE: nodes 1, 2, 3, 4 and 5 are down; writes need 3 of 5 nodes" \
   "status reports which nodes are down and that writes fail"
-has "$said" "To mend: $QUORUMFS nodes $mnt 1 up" "status suggests the command that brings a node up"
+has "$said" "To fix: start node 1 with: $QUORUMFS nodes $mnt 1 up" "status suggests the command that brings a node up"
 "$QUORUMFS" status --json "$mnt" >"$work/json"
 is "$?" 2 "status --json exits 2 with all nodes down"
 is "$(python3 -c 'import json, sys; print(json.load(open(sys.argv[1]))["health"])' "$work/json")" cannot-write \
@@ -149,7 +150,7 @@ is "$(cat "$mnt/colour")" green "a key is writable after two node directories ar
 # An idle node checks its files only once per request timeout, so this function keeps the nodes in use.
 both_are_rebuilt() {
   touch "$mnt/colour" "$mnt"/key? && [ "$(status_number replicas_rebuilt)" -eq 2 ] &&
-    [ "$(head -1 "$mnt/.quorumfs/status")" = "HEALTHY: all 5 nodes are up; any 2 may fail" ]
+    [ "$(head -1 "$mnt/.quorumfs/status")" = "HEALTHY: all 5 nodes are up; any 2 may fail (warning: all nodes share one disk)" ]
 }
 passes "both nodes are rebuilt and the store is healthy" within 60 both_are_rebuilt
 agreement 3 "every key has three copies again"

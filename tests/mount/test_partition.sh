@@ -226,7 +226,7 @@ passes "'nodes --json' lists five nodes" \
 passes "'nodes' takes a node down" "$QUORUMFS" nodes "$mnt" 2 down
 is "$(state 2)" down "the node is down after 'nodes 2 down'"
 passes "'nodes' brings a node up" "$QUORUMFS" nodes "$mnt" 2 up
-fails_with 2 "not one of" "'nodes' rejects an unknown state" "$QUORUMFS" nodes "$mnt" 2 sideways
+fails_with 2 "unknown action 'sideways'" "'nodes' rejects an unknown state" "$QUORUMFS" nodes "$mnt" 2 sideways
 fails_with 2 "no node 6" "'nodes' rejects a nonexistent node" "$QUORUMFS" nodes "$mnt" 6 down
 fails_with 2 "expected a node number and a state" "'nodes' requires a state after the node number" "$QUORUMFS" nodes "$mnt" 2
 passes "'nodes --help' succeeds" "$QUORUMFS" nodes --help

@@ -80,7 +80,7 @@ else
 fi
 
 # --- status ---
-reports_snapshot_size() { "$QUORUMFS" status "$mnt" | grep -qE '^ +20[0-9-]+T[0-9:]+Z +[0-9.]+ KiB  first$'; }
+reports_snapshot_size() { "$QUORUMFS" status -v "$mnt" | grep -qE '^ +20[0-9-]+T[0-9:]+Z +[0-9.]+ KiB  first$'; }
 passes "status reports the time and disk space of a named snapshot" within 60 reports_snapshot_size
 
 # --- automatic snapshots ---

@@ -86,7 +86,7 @@ beside=$(fill third)
 passes "a named snapshot keeps its disk space ($beside files fit)" test "$beside" -lt $((with_history * 3 / 4))
 is_named() { ! cp "$work/value" "$mnt/more$RANDOM" 2>/dev/null && grep -q "named snapshots use .*'large'" "$mnt/.quorumfs/last-error"; }
 passes "last-error names the snapshot that occupies the full disk" within 60 is_named
-has "$("$QUORUMFS" status "$mnt")" "snapshots keep what was deleted" "status reports that snapshots keep deleted data"
+has "$("$QUORUMFS" status "$mnt")" "named snapshots still hold deleted data" "status reports that snapshots keep deleted data"
 passes "the named snapshot is intact after the disk filled up" cmp "$snapshots/large/kept0" "$work/value"
 cat /dev/zero >"$disk/other" 2>/dev/null
 passes "rmdir removes a snapshot on a completely full disk" rmdir "$snapshots/large"

@@ -13,7 +13,7 @@ mount_it -o "store=$store,sync,size=50M,timeout=9000"
 kill_it
 mount_it -o existing
 is "$(status_number size_max_bytes)" $((50 << 20)) "after a kill, -o existing alone keeps the previous options"
-has "$("$QUORUMFS" status "$mnt")" "sync       each write" "status reports that -o sync is in effect"
+has "$("$QUORUMFS" status -v "$mnt")" "sync       each write" "status reports that -o sync is in effect"
 has "$("$QUORUMFS" umount "$mnt" 2>&1)" "mount -o store=$store," "umount prints the command to mount again with the same options"
 passes "umount removes the mount point although the daemon that created it was killed" test ! -e "$mnt"
 fails_with 3 "run 'quorumfs mount MOUNTPOINT'" "status of an unmounted path suggests the mount command" "$QUORUMFS" status "$mnt"
@@ -45,8 +45,8 @@ for path in current/ current/f; do
 done
 
 set_state 2 down
-on_terminal() { python3 -c 'import pty, sys; pty.spawn(sys.argv[1:])' sh -c 'stty rows $2 cols 80; "$0" status "$1"' "$QUORUMFS" "$mnt" "$1"; }
-has "$(on_terminal 24 | tail -2)" "DEGRADED: node 2 is down" "on a short terminal, status repeats its verdict at the end"
+on_terminal() { python3 -c 'import pty, sys; pty.spawn(sys.argv[1:])' sh -c 'stty rows $2 cols 80; "$0" status -v "$1"' "$QUORUMFS" "$mnt" "$1"; }
+has "$(on_terminal 24 | tail -6)" "DEGRADED: node 2 is down" "on a short terminal, status repeats its verdict at the end"
 is "$(on_terminal 99 | grep -c DEGRADED)" 1 "on a tall terminal, status prints its verdict once"
 
 kill_it

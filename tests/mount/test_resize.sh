@@ -59,11 +59,11 @@ elif command == "journal":
 END
 python=(python3 "$work/keys.py")
 
-moving() { grep -q '"moving" : true' "$mnt/.quorumfs/status.json"; }
+moving() { grep -q '"rebalancing" : true' "$mnt/.quorumfs/status.json"; }
 at_rest() { ! moving && grep -q '"gc_waits_for" : null' "$mnt/.quorumfs/status.json"; }
-in_force() { [ "$(status_number nodes_in_force) $(status_number replicas)" = "$1 $2" ] && ! moving; }
+in_force() { [ "$(status_number current_nodes) $(status_number replicas)" = "$1 $2" ] && ! moving; }
 is_remembered() { moving || in_force 7 5; }
-moves_data() { moving && [ "$(status_number moving_percent)" -gt 0 ]; }
+moves_data() { moving && [ "$(status_number rebalance_percent)" -gt 0 ]; }
 is_at_work() { moves_data || at_rest; }
 traffic() { # FIRST
   "${python[@]}" write "$mnt" "$keys" "$work/journal" "$1" 9>&- &
@@ -97,7 +97,7 @@ reaches_copies() { # QUERY COUNT NAME
 moved() { # NODES REPLICAS
   local name="the rebalance to $1 nodes and $2 replicas finishes"
   if within "$patience" at_rest; then ok "$name"; else not_ok "$name" "$(cat "$mnt/.quorumfs/status")"; fi
-  is "$(status_number nodes_in_force) $(status_number replicas)" "$1 $2" "status.json reports $1 nodes and $2 replicas"
+  is "$(status_number current_nodes) $(status_number replicas)" "$1 $2" "status.json reports $1 nodes and $2 replicas"
   is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is intact after the rebalance"
   is "$("${python[@]}" journal "$mnt" "$keys" "$work/journal")" "0 wrong" "every write made during the rebalance is kept"
   reaches_copies "$records" "$2" "each record has $2 copies"
@@ -112,7 +112,7 @@ unmount_store
 begin=$(now_ms)
 mount_store nodes=7,replicas=5 || exit 1
 passes "status reports the target or the result of the resize" \
-  grep -qE '^moving +to 7 nodes, 5 replicas|5 replicas of each key' "$mnt/.quorumfs/status"
+  grep -qE '^rebalance +to 7 nodes and 5 replicas|each key is stored on 5 of 7 nodes' "$mnt/.quorumfs/status"
 traffic 0
 within 60 is_at_work
 kill_daemon

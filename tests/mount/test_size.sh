@@ -22,9 +22,9 @@ passes "the write that failed with ENOSPC leaves no file" test ! -e "$mnt/v42"
 is "$(space)" "4194304 $((41 * 100000 / 4096 * 4096 + 4096)) $(((4194304 - 4100000) / 4096 * 4096))" \
   "df reports the used and the remaining space"
 passes "the status file reports the used space and the limit" \
-  grep -qx 'values  *3\.9.MiB of at most 4\.0.MiB' "$mnt/.quorumfs/status"
+  grep -qx 'space  *3\.9 MiB in files (limit 4\.0 MiB), .* in snapshots' "$mnt/.quorumfs/status"
 health() { "$QUORUMFS" status "$mnt" | head -1; echo "${PIPESTATUS[0]}"; }
-is "$(health)" "DEGRADED: all 5 nodes are up; the values take nearly all of size=, and long writes may fail
+is "$(health)" "DEGRADED: all 5 nodes are up; the store is close to its size limit, so large writes may fail (warning: all nodes share one disk)
 1" "status reports DEGRADED when the store is nearly full"
 fails_with 1 "$full" "an append that exceeds the limit fails with ENOSPC" \
   dd if=/dev/zero bs=94400 count=1 oflag=append conv=notrunc status=none of="$mnt/v1"
@@ -39,7 +39,7 @@ adds_nothing() { cd "$mnt" && mkdir d && ln -s x s && ln v4 d/l && chmod 600 v4 
 passes "directories, links, mode changes, empty files and holes need no free space" adds_nothing
 passes "files can be deleted from a full store" rm "$mnt/v6" "$mnt/v7"
 began=$(space)
-is "$(health)" "HEALTHY: all 5 nodes are up; any 2 may fail
+is "$(health)" "HEALTHY: all 5 nodes are up; any 2 may fail (warning: all nodes share one disk)
 0" "the store is healthy again after the deletes"
 passes "the space of deleted files can be reused immediately" tee "$mnt/n1" "$mnt/n2" "$mnt/n3" <"$work/value"
 diag "before that: $began, now: $(space)"
@@ -77,7 +77,7 @@ is "$(used)" "$(sum)" "the metric of used bytes equals the sum of the file sizes
 kill_daemon
 mount_store size=2M || exit 1
 is "$(space | cut -d' ' -f1,3)" "2097152 0" "df reports no free space when size= is lower than the space in use"
-is "$(health)" "CANNOT WRITE: the values take all of size=; deletes go on, and make room
+is "$(health)" "CANNOT WRITE: the store has reached its size limit; files can still be read and deleted (warning: all nodes share one disk)
 2" "status reports CANNOT WRITE when the store exceeds its limit"
 fails_with 1 "$full" "a new key is refused when the store exceeds its limit" "$QUORUMFS" put "$mnt/new" x
 counts_right() { is_settled && [ "$(used)" = "$(sum)" ]; }

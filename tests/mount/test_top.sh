@@ -31,15 +31,15 @@ is "$ended $(grep -c '^HEALTHY: all 5 nodes are up' "$work/frames")" "0 2" "-n 2
 passes "top shows the rate and the latency of operations" \
   grep -Eqx 'put +[1-9][0-9.]* +[0-9.]+ [um]?s +[0-9.]+ [um]?s' "$work/frames"
 passes "top lists the nodes" grep -Eq '^5 +up ' "$work/frames"
-passes "top has a table of the busiest keys" grep -Eq -A1 '^a second  busiest keys' "$work/frames"
-has "$(grep -A1 'busiest keys' "$work/frames" | tail -1)" "in/hot key" "top lists the busiest key first"
+passes "top has a table of the busiest keys" grep -Eq -A1 '^ +ops/s  hot keys' "$work/frames"
+has "$(grep -A1 'hot keys$' "$work/frames" | tail -1)" "in/hot key" "top lists the busiest key first"
 is "$(grep -c "$esc" "$work/frames") $(grep -cE '.{81}' "$work/frames")" "0 0" \
   "the plain text has no escape sequences and fits in 80 columns"
 COLUMNS=200 "$QUORUMFS" top -n 1 -d 0.5 "$mnt" >"$work/wide"
-passes "with 200 columns, top shows the keys next to the operations" grep -Eq '^operation .* busiest keys$' "$work/wide"
+passes "with 200 columns, top shows the keys next to the operations" grep -Eq '^operation .* hot keys$' "$work/wide"
 if [ "$(id -u)" -eq 0 ]; then
   other=$(setpriv --reuid 1234 --regid 1234 --clear-groups "$QUORUMFS" top -n 1 -d 0.2 "$mnt")
-  is "$(grep -c 'hot key' <<<"$other") $(grep -c '^HEALTHY' <<<"$other")" "0 1" "top shows no key names to another user"
+  is "$(grep -c 'in/hot key' <<<"$other") $(grep -c '^HEALTHY' <<<"$other")" "0 1" "top shows no key names to another user"
 fi
 has "$("$QUORUMFS" top -n1 -d.2 "$mnt")" "HEALTHY" "top accepts a value attached to a short option"
 fails_with 2 "--delay soon" "top refuses an invalid delay" "$QUORUMFS" top -d soon "$mnt"
@@ -55,14 +55,14 @@ top() { # NAME STEP...
     not_ok "$name" "$said"
   fi
 }
-top "the key q quits top and restores the terminal" see '^HEALTHY' see '^put +[1-9]' see 'hot key' key q end 0
+top "the key q quits top and restores the terminal" see '^HEALTHY' see '^put +[1-9]' see 'in/hot key' key q end 0
 top "top does not redraw unchanged lines" see '^node ' still '^node ' key q end 0
 top "the key s cycles through the sort orders" \
   see '\(by node\)' key s see '\(by lag\)' key s see '\(by keys\)' key s see '\(by size\)' key s see '\(by node\)' key q end 0
 top "the key h shows and hides the help" \
-  see 'q leaves, h helps' see '^node ' key h see '^q +leaves' miss '^node ' key h see '^node ' key q end 0
+  see 'q: quit  h: help' see '^node ' key h see '^q +quit' miss '^node ' key h see '^node ' key q end 0
 top "top moves the keys next to the operations when the terminal gets wider" \
-  see '^operation +a second +median +99%$' size 200 see '^operation .* busiest keys' key q end 0
+  see '^operation +ops/s +median +p99$' size 200 see '^operation .* hot keys' key q end 0
 top "Ctrl-C restores the terminal" see '^HEALTHY' key '\x03' end SIGINT
 for signal in SIGTERM SIGHUP SIGQUIT SIGABRT SIGSEGV; do
   top "top restores the terminal on $signal" see '^HEALTHY' signal $signal end $signal
@@ -70,13 +70,13 @@ done
 top "Ctrl-Z restores the terminal, and top resumes after fg" \
   see '^HEALTHY' key '\x1a' stopped signal SIGCONT see '^HEALTHY' key q end 0
 top "top reports an unresponsive daemon, and q still quits" see '^HEALTHY' run "kill -STOP $daemon" \
-  see '^the daemon does not answer' key q end 0 run "kill -CONT $daemon"
+  see '^the daemon is not responding' key q end 0 run "kill -CONT $daemon"
 kill -CONT "$daemon"
 top "top shows that a node is down, and how to fix it" \
-  see '^5 +up' run "echo down >'$mnt/.quorumfs/nodes/5/state'" see '^DEGRADED: node 5 is down' see '^To mend: ' see ' up$' see '^5 +down +[0-9]+ keys ' \
+  see '^5 +up' run "echo down >'$mnt/.quorumfs/nodes/5/state'" see '^DEGRADED: node 5 is down' see '^To fix: ' see ' up$' see '^5 +down +[0-9]+ keys ' \
   run "echo up >'$mnt/.quorumfs/nodes/5/state'" see '^5 +up' key q end 0
 set_state 5 down
-is "$(COLUMNS=60 "$QUORUMFS" top -n 1 -d 0.2 "$mnt" | sed -z 's/ \\\n */ /g' | grep '^To mend')" "$("$QUORUMFS" status "$mnt" | grep '^To mend')" \
+is "$(COLUMNS=60 "$QUORUMFS" top -n 1 -d 0.2 "$mnt" | sed -z 's/ \\\n */ /g; s/with:\n */with: /' | grep '^To fix')" "$("$QUORUMFS" status "$mnt" | grep '^To fix')" \
   "the command that top suggests is still valid shell when it wraps onto two lines"
 set_state 5 up
 within 60 is_up 5

@@ -19,7 +19,7 @@ fails_with 1 "$silent" "put reports that the daemon is stopped" "$QUORUMFS" put 
 fails_with 1 '{"code":"no-answer",' "put --json reports a stopped daemon with the code no-answer" \
   "$QUORUMFS" put --json "$mnt/k" x
 kill -CONT "$daemon"
-is "$("$QUORUMFS" status "$mnt" | head -1)" "HEALTHY: all 5 nodes are up; any 2 may fail" \
+is "$("$QUORUMFS" status "$mnt" | head -1)" "HEALTHY: all 5 nodes are up; any 2 may fail (warning: all nodes share one disk)" \
   "status works again after the daemon is resumed"
 
 # hangs.py imitates a hung daemon. It holds the store's lock and the mount, but serves no request.

@@ -3,21 +3,21 @@
 # although the per-CPU queues have no common order.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-way() { sed -n 's/^requests *//p' "$mnt/.quorumfs/status"; }
+way() { sed -n 's/^transport *//p' "$mnt/.quorumfs/status"; }
 
 mount_store nouring || exit 1
 has "$(cat "$mnt/.quorumfs/status.json")" '"transport" : "/dev/fuse"' "with nouring, requests arrive through /dev/fuse"
-is "$(way)" "by /dev/fuse: disabled by the mount option nouring" "status reports that the option nouring disables io_uring"
+is "$(way)" "/dev/fuse: disabled by the mount option nouring" "status reports that the option nouring disables io_uring"
 unmount_store
 
 mount_store || exit 1
 if [ "$(cat /sys/module/fuse/parameters/enable_uring 2>/dev/null)" != Y ]; then
-  is "$(way)" "by /dev/fuse: the kernel does not offer FUSE over io_uring" "status reports that the kernel does not offer io_uring"
+  is "$(way)" "/dev/fuse: the kernel does not offer FUSE over io_uring" "status reports that the kernel does not offer io_uring"
   skip "requests arrive through io_uring" "the kernel offers none"
 elif [[ $(way) == *"not permitted to use io_uring" || $(way) == *"which io_uring requires" ]]; then
   skip "requests arrive through io_uring" "$(way)"
 else
-  has "$(way)" "by io_uring, a queue for each of" "requests arrive through io_uring"
+  has "$(way)" "io_uring, with one queue for each of" "requests arrive through io_uring"
 fi
 
 # The truncated files stay open so long that readers no longer wait for their close.

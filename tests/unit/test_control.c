@@ -84,7 +84,7 @@ static void release(void) {
 
 static QfsEngineStatus *fake_status(QfsEngine *engine) {
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
-  status->nodes = 5;
+  status->nodes = status->nodes_in_force = status->wanted_nodes = 5;
   status->replicas = 3;
   status->write_quorum = 2;
   status->quorum = TRUE;
@@ -101,6 +101,7 @@ static QfsEngineStatus *fake_status(QfsEngine *engine) {
   status->node[4].state = QFS_NODE_STATE_REBUILDING;
   status->node[4].progress = 10;
   status->node[4].replica.records = 77;
+  status->node[0].replica.is_outdated = TRUE;
   status->node[1].left_s = -1;
   status->node[1].read = (QfsRows){50, 30};
   status->node[1].to_read = (QfsRows){90, 30};
@@ -297,7 +298,7 @@ static void test_status(Fixture *fixture, gconstpointer data) {
   g_assert_true(json_parser_load_from_data(parser, text, -1, NULL));
   JsonObject *object = json_node_get_object(json_parser_get_root(parser));
   g_assert_cmpint(json_object_get_int_member(object, "nodes"), ==, 5);
-  g_assert_cmpint(json_object_get_int_member(object, "unsettled"), ==, 4);
+  g_assert_cmpint(json_object_get_int_member(object, "non_durable_versions"), ==, 4);
   g_assert_cmpint(json_object_get_int_member(object, "pid"), ==, getpid());
   JsonArray *nodes = json_object_get_array_member(object, "node");
   g_assert_cmpuint(json_array_get_length(nodes), ==, 5);
@@ -315,11 +316,14 @@ static void test_status(Fixture *fixture, gconstpointer data) {
   QfsControlFile *table = open_root(fixture, "status", O_RDONLY);
   g_autofree char *human = read_text(table, 0, 100000, NULL);
   g_assert_nonnull(strstr(human, "catching-up 41%"));
+  /* The outdated counts of a node that has just caught up are not shown. */
+  g_assert_true(g_regex_match_simple("^1 +up +yes +0 +counting +- ", human, G_REGEX_MULTILINE, 0));
   g_assert_nonnull(strstr(human, "\n      copying keys: 50 of 90\n"));
   g_assert_nonnull(
-      strstr(human, "\n      copying chunks of long values: 3 of 30, about 4 minutes left\n"));
-  g_assert_nonnull(strstr(human, "  in store\n"));
-  g_assert_nonnull(strstr(human, "\n           no scrub has come to its end yet\n"));
+      strstr(human, "\n      copying chunks of large files: 3 of 30, about 4 minutes left\n"));
+  /* A directory inside the store's directory is not listed. */
+  g_assert_null(strstr(human, "directory: "));
+  g_assert_nonnull(strstr(human, "\nlast scrub never\n"));
   /* The table summarises the failure. Only the log has the raw reason. */
   g_assert_null(strstr(human, "broken"));
   /* The status table must fit in 80 columns. The verdict and remedies above it may be longer. */
@@ -338,7 +342,7 @@ static void test_states(Fixture *fixture, gconstpointer data) {
   int error = 0;
   QfsControlFile *file = open_as(fixture, "nodes/3/state", O_RDONLY, geteuid() + 1, &error);
   /* Other users get only a generic reason, because the real one may contain a key name. */
-  assert_reads(file, "failed: its storage failed (the log tells how)\n");
+  assert_reads(file, "failed: storage error (see the log)\n");
   qfs_control_close(file);
   assert_file_says(fixture, "nodes/4/state", "crashed\n");
   assert_file_says(fixture, "nodes/5/state", "rebuilding 10%\n");
@@ -410,7 +414,7 @@ static void test_faults(Fixture *fixture, gconstpointer data) {
                  "*partition: node 3 is not in any group; every node must be listed; nothing*");
   assert_refused(fixture, "partition", "", "*partition: *; nothing was changed");
   g_autofree char *lengthy = g_strnfill(100000, ' ');
-  assert_refused(fixture, "partition", lengthy, "*partition: the text is too long*");
+  assert_refused(fixture, "partition", lengthy, "*partition: the input is too long*");
   assert_file_says(fixture, "partition", "1 2 3 | 4 5\n1>2\n");
   assert_takes(fixture, "partition", "heal");
   assert_file_says(fixture, "partition", "1 2 3 4 5\n");
@@ -423,7 +427,7 @@ static void test_faults_need_the_option(Fixture *fixture, gconstpointer data) {
   static const char *const paths[] = {"nodes/1/delay", "nodes/5/drop", "partition"};
   for (gsize i = 0; i < G_N_ELEMENTS(paths); i++) {
     int error = 0;
-    g_test_expect_message("quorumfs", QFS_LOG_REFUSAL, "*option 'faults'*");
+    g_test_expect_message("quorumfs", QFS_LOG_REFUSAL, "*remount with -o faults*");
     g_assert_null(open_as(fixture, paths[i], O_WRONLY, 0, &error));
     g_assert_cmpint(error, ==, EPERM);
     g_test_assert_expected_messages();
@@ -440,12 +444,12 @@ static void test_metrics(Fixture *fixture, gconstpointer data) {
       "\nquorumfs_hedged_reads_total 13\n",
       "\nquorumfs_messages_sent_total{type=\"apply\"} 14\n",
       "\nquorumfs_catchup_copied_total{kind=\"record\"} 15\n",
-      "\nquorumfs_unsettled_versions 4\n",
+      "\nquorumfs_non_durable_versions 4\n",
       "\nquorumfs_node_keys{node=\"5\"} 77\n",
       "\nquorumfs_node_state{node=\"2\",state=\"catching-up\"} 1\n",
       "\nquorumfs_node_state{node=\"2\",state=\"up\"} 0\n",
       "\nquorumfs_node_in_sync{node=\"1\"} 1\n",
-      "\nquorumfs_node_answer_seconds{node=\"1\"} 0.000250\n",
+      "\nquorumfs_node_response_seconds{node=\"1\"} 0.000250\n",
       "\nquorumfs_fuse_requests_total{operation=\"open\"} 2\n",
       "\nquorumfs_fuse_requests_total{operation=\"other\"} 1\n",
       "\nquorumfs_operations_total{operation=\"put\"} 1\n",

@@ -1,6 +1,7 @@
 /* Tests that `quorumfs top` shows the activity between two readings of status.json, and the
  * repairs in progress. */
 #include "fs/cli/top/frame.h"
+#include "fs/cli/wrap.h"
 
 #include <string.h>
 
@@ -22,8 +23,6 @@ static char *frame(const char *former, const char *now, double seconds, TopSort 
     g_assert_cmpint(g_utf8_strlen(line->text, -1), <=, 80);
     g_string_append_printf(text, "%s\n", line->text);
   }
-  /* The frame has a no-break space between a number and its unit. */
-  g_string_replace(text, "\u00a0", " ", 0);
   while (g_string_replace(text, "  ", " ", 0) > 0)
     ;
   return g_string_free(g_steal_pointer(&text), FALSE);
@@ -38,32 +37,33 @@ static void assert_shows(const char *text, const char *lines) {
  * two took 3 ms. It must ignore the 1000 earlier puts of 5 ms. */
 static void test_operations(void) {
   g_autofree char *text =
-      frame("{\"operations\": {\"get\": {\"count\": 7, \"times_us\": [[9, 7]]},"
-            " \"put\": {\"count\": 1000, \"times_us\": [[5000, 1000]]}}}",
-            "{\"operations\": {\"get\": {\"count\": 7, \"times_us\": [[9, 7]]},"
-            " \"put\": {\"count\": 1100, \"times_us\": [[20, 98], [3000, 2], [5000, 1000]]}}}",
+      frame("{\"operations\": {\"get\": {\"count\": 7, \"latency_us\": [[9, 7]]},"
+            " \"put\": {\"count\": 1000, \"latency_us\": [[5000, 1000]]}}}",
+            "{\"operations\": {\"get\": {\"count\": 7, \"latency_us\": [[9, 7]]},"
+            " \"put\": {\"count\": 1100, \"latency_us\": [[20, 98], [3000, 2], [5000, 1000]]}}}",
             2, TOP_BY_NUMBER);
-  assert_shows(text, "\noperation a second median 99%\nget 0 - -\nput 50 20 us 3.0 ms\n");
+  assert_shows(text, "\noperation ops/s median p99\nget 0 - -\nput 50 20 us 3.0 ms\n");
 }
 
 static void test_repairs(void) {
   g_autofree char *none =
       frame("{}", "{\"node\": [{\"node\": 1, \"state\": \"up\"}]}", 1, TOP_BY_NUMBER);
-  assert_shows(none, "\nrepairs: none\n");
+  assert_shows(none, "\nbackground tasks: none\n");
   g_autofree char *text = frame("{}",
                                 "{\"node\": [{\"node\": 1, \"state\": \"rebuilding\", "
                                 "\"progress_percent\": 41, \"seconds_left\": 250}]}",
                                 1, TOP_BY_NUMBER);
-  assert_shows(text, "\nrepairs: node 1 rebuilding 41% (about 4 minutes left)\n");
-  g_autofree char *moving = frame("{}",
-                                  "{\"moving\": true, \"wanted_nodes\": 7, \"moving_percent\": 3, "
-                                  "\"moving_waits_for\": \"node 2\"}",
-                                  1, TOP_BY_NUMBER);
-  assert_shows(moving, "\nrepairs: moving to 7 nodes 3% (waits for node 2)\n");
+  assert_shows(text, "\nbackground tasks: node 1 rebuilding 41% (about 4 minutes left)\n");
+  g_autofree char *moving =
+      frame("{}",
+            "{\"rebalancing\": true, \"target_nodes\": 7, \"rebalance_percent\": 3, "
+            "\"rebalance_waits_for\": \"node 2\"}",
+            1, TOP_BY_NUMBER);
+  assert_shows(moving, "\nbackground tasks: rebalancing to 7 nodes 3% (waiting for node 2)\n");
   g_autofree char *others =
       frame("{}", "{\"scrub_running\": true, \"scrub_progress_percent\": 9, \"gc_running\": true}",
             1, TOP_BY_NUMBER);
-  assert_shows(others, "\nrepairs: comparing replicas 9%, collecting tombstones\n");
+  assert_shows(others, "\nbackground tasks: scrubbing 9%, purging tombstones\n");
 }
 
 static void assert_order(TopSort sort, const char *first, const char *second) {
@@ -85,10 +85,27 @@ static void test_order(void) {
   assert_order(TOP_BY_SIZE, second, first);
 }
 
+static void assert_wraps(const char *text, guint width, const char *expected) {
+  g_auto(GStrv) lines = cli_wrap(text, width, 2);
+  g_autofree char *joined = g_strjoinv("\n", lines);
+  g_assert_cmpstr(joined, ==, expected);
+}
+
+/* A wrapped command must stay valid for a shell, even if a path in it contains a space. */
+static void test_wrap(void) {
+  assert_wraps("", 10, "");
+  assert_wraps("  a   b", 10, "  a   b");
+  assert_wraps("it isn't too long", 10, "it isn't\n  too long");
+  assert_wraps("fix with: q '/my kv' 2 up", 25, "fix with: q '/my kv' 2 up");
+  assert_wraps("fix with: q '/my kv' 2 up", 24, "fix with:\n  q '/my kv' 2 up");
+  assert_wraps("fix with: q '/my kv' 2 up", 13, "fix with:\n  q \\\n  '/my kv' \\\n  2 up");
+}
+
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_test_add_func("/fs/top/operations-since-the-former-reading", test_operations);
   g_test_add_func("/fs/top/repairs-under-way", test_repairs);
   g_test_add_func("/fs/top/nodes-in-the-order-that-was-asked-for", test_order);
+  g_test_add_func("/fs/top/wrapped-commands-stay-valid", test_wrap);
   return g_test_run();
 }

@@ -40,7 +40,8 @@ static void test_healthy(void) {
   QfsEngineStatus *one = healthy();
   one->nodes = one->nodes_in_force = one->wanted_nodes = one->replicas = one->wanted_replicas =
       one->placed = 1;
-  assert_verdict(one, CONTROL_HEALTHY, "the only node is up; no node may fail", "");
+  assert_verdict(one, CONTROL_HEALTHY,
+                 "the only node is up; the store cannot tolerate a node failure", "");
 }
 
 /* Asserts the description of a disk layout. `disks` has one digit per node, which identifies
@@ -61,15 +62,17 @@ static void assert_disks(const char *disks, guint replicas, const char *expected
 }
 
 static void test_disks(void) {
-  assert_disks("11111", 3, "all nodes are on one, which must not fail");
-  assert_disks("12345", 3, "one for each node; any 2 of 5 may fail");
-  assert_disks("123", 2, "one for each node; any 1 of 3 may fail");
-  assert_disks("12344", 3, "nodes 4 and 5 share one; any 1 of 4 may fail");
-  assert_disks("12121", 3, "nodes 1, 3 and 5 share one, nodes 2 and 4 share one; none may fail");
-  assert_disks("12341156", 3, "nodes 1, 5 and 6 share one; none may fail");
+  assert_disks("11111", 3, "all nodes share one disk; if it fails, all data is lost");
+  assert_disks("12345", 3, "each node has its own disk; any 2 of the 5 disks may fail");
+  assert_disks("123", 2, "each node has its own disk; any 1 of the 3 disks may fail");
+  assert_disks("12344", 3, "nodes 4 and 5 share a disk; any 1 of the 4 disks may fail");
+  assert_disks("12121", 3,
+               "nodes 1, 3 and 5 share a disk, nodes 2 and 4 share a disk; one disk failure can "
+               "stop the store");
+  assert_disks("12341156", 3, "nodes 1, 5 and 6 share a disk; one disk failure can stop the store");
   assert_disks("1122334", 4,
-               "nodes 1 and 2 share one, nodes 3 and 4 share one, nodes 5 and 6 share one; any 1 "
-               "of 4 may fail");
+               "nodes 1 and 2 share a disk, nodes 3 and 4 share a disk, nodes 5 and 6 share a "
+               "disk; any 1 of the 4 disks may fail");
 }
 
 static void test_lost_files(void) {
@@ -77,45 +80,58 @@ static void test_lost_files(void) {
   status->lost_files = 1;
   status->lost_names = g_strsplit("a b", "|", -1);
   assert_verdict(status, CONTROL_DEGRADED,
-                 "all 5 nodes are up; any 2 may fail; no good copy is left of data in 1 file",
-                 "restore from a backup, or delete: 'a b'");
+                 "all 5 nodes are up; any 2 may fail; 1 file has data with no intact replica",
+                 "restore the damaged files from a backup, or delete them: 'a b'");
   status = healthy();
   status->lost_files = 5;
   status->lost_names = g_strsplit("a|b/c|d", "|", -1);
   assert_verdict(status, CONTROL_DEGRADED,
-                 "all 5 nodes are up; any 2 may fail; no good copy is left of data in 5 files",
-                 "restore from a backup, or delete: a, b/c, d and 2 more, the lost_names of: "
-                 "quorumfs status --json '/mnt/my kv'");
+                 "all 5 nodes are up; any 2 may fail; 5 files have data with no intact replica",
+                 "restore the damaged files from a backup, or delete them: a, b/c, d and 2 more; "
+                 "find them under lost_names with: quorumfs status --json '/mnt/my kv'");
 }
 
-/* Returns a healthy status in which `disks` has one digit per node for that node's disk. Nodes
- * can end up sharing the system disk if their directories are recreated after their own disks
- * fail. */
-static QfsEngineStatus *on_disks(const char *disks, const char *store_dir) {
+/* Returns a healthy status in which `disks` has one digit per node for that node's disk. The nodes
+ * have directories of their own unless `is_default` puts them in the store's directory. */
+static QfsEngineStatus *on_disks(const char *disks, gboolean is_default) {
   QfsEngineStatus *status = healthy();
-  status->store_dir = g_strdup(store_dir);
+  status->store_dir = g_strdup("/srv/kv");
   for (guint i = 0; i < 5; i++) {
     status->node[i].replica.disk = (guint64)disks[i];
     status->node[i].replica.disk_total = 1 << 30;
+    if (is_default) {
+      g_free(status->node[i].dir);
+      status->node[i].dir = g_strdup_printf("/srv/kv/node-%u", i + 1);
+    }
   }
   return status;
 }
 
+/* A layout gets the same verdict however the directories of the nodes were configured. */
 static void test_shared_disk(void) {
-  assert_verdict(on_disks("11134", "/srv/kv"), CONTROL_DEGRADED,
-                 "all 5 nodes are up; nodes 1, 2 and 3 share a disk, which must not fail",
-                 "give node 3 a disk of its own: unmount, and mount with -o node3=DIR, where DIR "
-                 "is on that disk");
-  assert_verdict(on_disks("11334", "/srv/kv"), CONTROL_HEALTHY,
-                 "all 5 nodes are up; any 2 may fail", "");
-  QfsEngineStatus *status = on_disks("11111", "/srv/kv");
-  /* In the default layout, all nodes are in the store's directory, and sharing one disk is
-   * expected. */
-  for (guint i = 0; i < 5; i++) {
-    g_free(status->node[i].dir);
-    status->node[i].dir = g_strdup_printf("/srv/kv/node-%u", i + 1);
+  for (gboolean is_default = FALSE; is_default <= TRUE; is_default++) {
+    assert_verdict(on_disks("11111", is_default), CONTROL_HEALTHY,
+                   "all 5 nodes are up; any 2 may fail (warning: all nodes share one disk)", "");
+    assert_verdict(on_disks("11134", is_default), CONTROL_HEALTHY,
+                   "all 5 nodes are up; any 2 may fail (warning: nodes 1, 2 and 3 share one disk)",
+                   "");
+    assert_verdict(on_disks("11334", is_default), CONTROL_HEALTHY,
+                   "all 5 nodes are up; any 2 may fail", "");
   }
-  assert_verdict(status, CONTROL_HEALTHY, "all 5 nodes are up; any 2 may fail", "");
+  QfsEngineStatus *status = on_disks("11111", TRUE);
+  g_autofree char *advice = qfs_disks_advice(status);
+  g_assert_cmpstr(advice, ==, "to survive a disk failure, put at most 2 nodes on each disk");
+  status->node[1].state = QFS_NODE_STATE_DOWN;
+  assert_verdict(
+      status, CONTROL_DEGRADED,
+      "node 2 is down; the store can tolerate 1 more failure (warning: all nodes share one disk)",
+      NULL);
+  /* Nodes that are being removed cause no warning. */
+  status = on_disks("12344", FALSE);
+  status->wanted_nodes = 3;
+  status->wanted_replicas = 2;
+  assert_verdict(status, CONTROL_HEALTHY,
+                 "all 5 nodes are up, nodes 4 and 5 are being removed; any 2 may fail", "");
 }
 
 /* The verdict keeps warning about possible data loss after three evicted nodes have been
@@ -125,22 +141,24 @@ static void test_given_up(void) {
   status->evicted_nodes = 0x7;
   status->evicted_ms = G_GINT64_CONSTANT(1766491200000); /* 2025-12-23 at noon UTC. */
   assert_verdict(status, CONTROL_DEGRADED,
-                 "all 5 nodes are up; any 2 may fail; files may be missing or old since "
-                 "2025-12-23, when nodes 1, 2 and 3 were given up",
-                 "restore what is missing from a backup; then this ends the message: echo seen > "
-                 "'/mnt/my kv'/.quorumfs/status");
+                 "all 5 nodes are up; any 2 may fail; files may be missing or outdated because "
+                 "nodes 1, 2 and 3 were evicted on 2025-12-23",
+                 "restore any missing files from a backup, then clear this warning with: echo seen "
+                 "> '/mnt/my kv'/.quorumfs/status");
 }
 
 static void test_down(void) {
   QfsEngineStatus *status = healthy();
   status->node[1].state = QFS_NODE_STATE_DOWN;
-  assert_verdict(status, CONTROL_DEGRADED, "node 2 is down; one more may fail",
-                 "quorumfs nodes '/mnt/my kv' 2 up");
+  assert_verdict(status, CONTROL_DEGRADED, "node 2 is down; the store can tolerate 1 more failure",
+                 "start node 2 with: quorumfs nodes '/mnt/my kv' 2 up");
   status = healthy();
   status->node[1].state = QFS_NODE_STATE_DOWN;
   status->node[3].state = QFS_NODE_STATE_CRASHED;
-  assert_verdict(status, CONTROL_DEGRADED, "nodes 2 and 4 are down; no other may fail",
-                 "quorumfs nodes '/mnt/my kv' 2 up|quorumfs nodes '/mnt/my kv' 4 up");
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "nodes 2 and 4 are down; the store cannot tolerate another failure",
+                 "start node 2 with: quorumfs nodes '/mnt/my kv' 2 up|start node 4 with: quorumfs "
+                 "nodes '/mnt/my kv' 4 up");
 }
 
 /* After the store shrinks from five nodes to three, a removed node that is down is not reported
@@ -151,7 +169,7 @@ static void test_left(void) {
   status->replicas = status->wanted_replicas = 2;
   status->placed = 0x7;
   status->node[4].state = QFS_NODE_STATE_DOWN;
-  assert_verdict(status, CONTROL_HEALTHY, "all 3 nodes are up; any one may fail", "");
+  assert_verdict(status, CONTROL_HEALTHY, "all 3 nodes are up; any 1 may fail", "");
 }
 
 static void test_failed_disk(void) {
@@ -159,8 +177,10 @@ static void test_failed_disk(void) {
   status->node[2].state = QFS_NODE_STATE_FAILED;
   status->node[2].reason =
       g_strdup("/disk3/qfs/replica.db: commit: database or disk is full (SQLite 13)");
-  assert_verdict(status, CONTROL_DEGRADED, "node 3 failed: its disk is full; one more may fail",
-                 "make room on the disk of /disk3/qfs; node 3 then returns by itself");
+  assert_verdict(
+      status, CONTROL_DEGRADED,
+      "node 3 failed: its disk is full; the store can tolerate 1 more failure",
+      "free up space on the disk that holds /disk3/qfs; node 3 then restarts automatically");
 }
 
 static void assert_remedy(const char *reason, const char *summary, const char *remedy) {
@@ -172,14 +192,16 @@ static void assert_remedy(const char *reason, const char *summary, const char *r
 
 /* If the disk did not cause a node's failure, the remedy must not point at the disk. */
 static void test_other_faults(void) {
-  assert_remedy("its directory holds the replica of node 2",
-                "node 3 failed: its files belong to another node; one more may fail",
-                "put its own directory, or its disk, in the place of any node; node 3 then returns "
-                "by itself");
   assert_remedy(
-      "/disk3/qfs/replica.db: cannot open the database (SQLite 14, Too many open files)",
-      "node 3 failed: the daemon gets no more files (ulimit -n); one more may fail",
-      "raise that limit, and mount again; or end what uses it up: node 3 then returns by itself");
+      "its directory holds the replica of node 2",
+      "node 3 failed: its files belong to another node; the store can tolerate 1 more failure",
+      "put the node's own directory or disk back at the path of any node; node 3 then restarts "
+      "automatically");
+  assert_remedy("/disk3/qfs/replica.db: cannot open the database (SQLite 14, Too many open files)",
+                "node 3 failed: the daemon has run out of file descriptors (ulimit -n); the store "
+                "can tolerate 1 more failure",
+                "raise the daemon's resource limit and remount, or stop the programs that exhaust "
+                "it; node 3 then restarts automatically");
 }
 
 /* Words such as "full" or "quota" in a directory name must not be mistaken for the cause of a
@@ -192,7 +214,8 @@ static void test_names(void) {
   status->node[2].reason =
       g_strdup("/home/fuller/quota/replica.db: file is not a database (SQLite 26)");
   assert_verdict(status, CONTROL_DEGRADED,
-                 "node 3 failed: its files are damaged; one more may fail", NULL);
+                 "node 3 failed: its files are corrupt; the store can tolerate 1 more failure",
+                 NULL);
   status = healthy();
   status->store_dir = g_strdup("/home/fuller/kv");
   status->store_fault = g_strdup("directory /home/fuller/kv is missing");
@@ -216,7 +239,7 @@ static void test_newer(void) {
   assert_verdict(
       status, CONTROL_CANNOT_WRITE,
       "node 1 failed: its files were written by a newer quorumfs; writes need 1 of 1 nodes",
-      "unmount, and mount with the version of quorumfs that wrote them, or a later one");
+      "remount with the version of quorumfs that last wrote to the store, or a later one");
 }
 
 static void test_unmounted_disk(void) {
@@ -224,9 +247,9 @@ static void test_unmounted_disk(void) {
   status->node[2].state = QFS_NODE_STATE_FAILED;
   status->node[2].reason = g_strdup("directory /disk3 is missing");
   assert_verdict(status, CONTROL_DEGRADED,
-                 "node 3 failed: its directory is missing; one more may fail",
-                 "mount the disk of /disk3/qfs, or make /disk3 if the disk is new; node 3 then "
-                 "returns by itself");
+                 "node 3 failed: its directory is missing; the store can tolerate 1 more failure",
+                 "mount the disk that holds /disk3/qfs, or create /disk3 if the disk is new; node "
+                 "3 then restarts automatically");
 }
 
 /* A missing store directory produces only one remedy, even if a node's directory was inside it. */
@@ -236,8 +259,8 @@ static void test_lost_store(void) {
   status->store_fault = g_strdup("directory /srv/kv is missing");
   assert_verdict(status, CONTROL_DEGRADED,
                  "all 5 nodes are up; any 2 may fail; the store's directory is missing",
-                 "mount the disk of /srv/kv, or make /srv/kv if the disk is new; its files are "
-                 "then written again");
+                 "mount the disk that holds /srv/kv, or create /srv/kv if the disk is new; "
+                 "store.conf is then recreated automatically");
   status = healthy();
   status->store_dir = g_strdup("/srv/kv");
   status->store_fault = g_strdup("directory /srv/kv is missing");
@@ -246,18 +269,19 @@ static void test_lost_store(void) {
   g_free(status->node[4].dir);
   status->node[4].dir = g_strdup("/srv/kv/node-5");
   assert_verdict(status, CONTROL_DEGRADED,
-                 "node 5 failed: its directory is missing; one more may fail; the store's "
-                 "directory is missing",
-                 "mount the disk of /srv/kv, or make /srv/kv if the disk is new; its files are "
-                 "then written again");
+                 "node 5 failed: its directory is missing; the store can tolerate 1 more failure; "
+                 "the store's directory is missing",
+                 "mount the disk that holds /srv/kv, or create /srv/kv if the disk is new; "
+                 "store.conf is then recreated automatically");
   status = healthy();
   status->store_dir = g_strdup("/srv/kv");
   status->store_fault =
       g_strdup("Failed to create file “/srv/kv/store.conf.X”: No space left on device");
-  assert_verdict(status, CONTROL_DEGRADED,
-                 "all 5 nodes are up; any 2 may fail; store.conf is gone, and cannot be written: "
-                 "its disk is full",
-                 "make room on the disk of /srv/kv; its files are then written again");
+  assert_verdict(
+      status, CONTROL_DEGRADED,
+      "all 5 nodes are up; any 2 may fail; store.conf is missing and cannot be recreated: its disk "
+      "is full",
+      "free up space on the disk that holds /srv/kv; store.conf is then recreated automatically");
 }
 
 /* The directories of three of five nodes were deleted. All nodes are open but none may serve, so
@@ -269,54 +293,57 @@ static void test_lost_majority(void) {
     status->node[i].state = QFS_NODE_STATE_CATCHING_UP;
   status->waited_for = 0x1c;
   status->waits_for = g_strdup("nodes 3 4 5");
-  assert_verdict(
-      status, CONTROL_CANNOT_WRITE, "it waits for what only nodes 3, 4 and 5 may have",
-      "if you still have their files: unmount, put them back in place, and mount|"
-      "only if the files of node 3 are lost for good: quorumfs nodes '/mnt/my kv' 3 evict|"
-      "only if the files of node 4 are lost for good: quorumfs nodes '/mnt/my kv' 4 evict|"
-      "only if the files of node 5 are lost for good: quorumfs nodes '/mnt/my kv' 5 evict");
+  assert_verdict(status, CONTROL_CANNOT_WRITE,
+                 "waiting for data that may exist only on nodes 3, 4 and 5",
+                 "if you still have the nodes' directories, unmount the store, put them back, and "
+                 "mount it again|only if the data of node 3 is permanently lost, evict it with: "
+                 "quorumfs nodes '/mnt/my kv' 3 evict|only if the data of node 4 is permanently "
+                 "lost, evict it with: quorumfs nodes '/mnt/my kv' 4 evict|only if the data of "
+                 "node 5 is permanently lost, evict it with: quorumfs nodes '/mnt/my kv' 5 evict");
 }
 
 static void test_all_full(void) {
   QfsEngineStatus *status = healthy();
   for (guint i = 0; i < 5; i++)
     status->node[i].is_full = TRUE;
-  assert_verdict(status, CONTROL_CANNOT_WRITE, "the disks are full; deletes go on, and make room",
-                 "delete keys, or make room on the disks of the nodes");
+  assert_verdict(status, CONTROL_CANNOT_WRITE,
+                 "the disks are full; files can still be read and deleted",
+                 "delete files from the store, or free up space on the disks of the nodes");
   status = healthy();
   for (guint i = 0; i < 3; i++)
     status->node[i].is_nearly_full = TRUE;
   assert_verdict(status, CONTROL_DEGRADED,
-                 "all 5 nodes are up; the disks are nearly full, and long writes may fail",
-                 "delete keys, or make room on the disks of nodes 1, 2 and 3");
+                 "all 5 nodes are up; the disks are nearly full, so large writes may fail",
+                 "delete files from the store, or free up space on the disks of nodes 1, 2 and 3");
   status = healthy();
   /* Three full nodes are too many for the other nodes to take over. */
   for (guint i = 0; i < 3; i++)
     status->node[i].is_full = TRUE;
-  assert_verdict(status, CONTROL_CANNOT_WRITE, "the disks are full; deletes go on, and make room",
-                 "delete keys, or make room on the disks of nodes 1, 2 and 3");
+  assert_verdict(status, CONTROL_CANNOT_WRITE,
+                 "the disks are full; files can still be read and deleted",
+                 "delete files from the store, or free up space on the disks of nodes 1, 2 and 3");
   status = healthy();
   status->node[2].is_full = TRUE;
-  assert_verdict(status, CONTROL_DEGRADED, "all 5 nodes are up; room runs out for node 3",
-                 "delete keys, or make room on the disk of node 3");
+  assert_verdict(status, CONTROL_DEGRADED, "all 5 nodes are up; disk space is low on node 3",
+                 "delete files from the store, or free up space on the disk of node 3");
   status = healthy();
   status->node[2].is_nearly_full = status->node[2].is_irreplaceable = TRUE;
   assert_verdict(status, CONTROL_DEGRADED,
-                 "all 5 nodes are up; room runs out for node 3; the other disks lack the room to "
-                 "take over, so some long writes fail",
-                 "delete keys, or make room on the disk of node 3");
+                 "all 5 nodes are up; disk space is low on node 3; the other disks are too full to "
+                 "take over, so some large writes fail",
+                 "delete files from the store, or free up space on the disk of node 3");
   status = healthy();
   status->node[2].is_full = status->node[2].is_irreplaceable = TRUE;
   assert_verdict(status, CONTROL_CANNOT_WRITE,
-                 "all 5 nodes are up; room runs out for node 3; the other disks lack the room to "
+                 "all 5 nodes are up; disk space is low on node 3; the other disks are too full to "
                  "take over, so some writes fail",
-                 "delete keys, or make room on the disk of node 3");
+                 "delete files from the store, or free up space on the disk of node 3");
 }
 
 /* When the store reaches the limit of the size= option, the remedy is to delete keys or raise
  * the limit, not to free disk space. */
 static void test_size(void) {
-  const char *remedy = "delete keys, or unmount, and mount with a size= of more than 4.0 MiB";
+  const char *remedy = "delete files, or remount with a size= limit above 4.0 MiB";
   QfsEngineStatus *status = healthy();
   status->size_max = 4 << 20;
   status->value_bytes = 3 << 20;
@@ -324,14 +351,15 @@ static void test_size(void) {
   status = healthy();
   status->size_max = status->value_bytes = 4 << 20;
   assert_verdict(status, CONTROL_CANNOT_WRITE,
-                 "the values take all of size=; deletes go on, and make room", remedy);
+                 "the store has reached its size limit; files can still be read and deleted",
+                 remedy);
   status = healthy();
   status->size_max = 4 << 20;
   status->value_bytes = 4100000;
   status->quota_refused_bytes = 100000;
   assert_verdict(
       status, CONTROL_DEGRADED,
-      "all 5 nodes are up; the values take nearly all of size=, and long writes may fail", remedy);
+      "all 5 nodes are up; the store is close to its size limit, so large writes may fail", remedy);
 }
 
 /* If the files of all nodes are lost, the verdict recommends a backup, because an eviction would
@@ -343,11 +371,11 @@ static void test_lost_all(void) {
     status->node[i].state = QFS_NODE_STATE_CATCHING_UP;
   status->waited_for = 0x1f;
   status->store_dir = g_strdup("/srv/my kv");
-  assert_verdict(status, CONTROL_CANNOT_WRITE, "the files of all nodes are lost",
-                 "if you still have their files: unmount, put them back in place, and mount|"
-                 "else begin anew, and restore your backup: quorumfs umount '/mnt/my kv' && mv "
-                 "'/srv/my kv' '/srv/my kv'.lost && "
-                 "quorumfs mount -o 'store=/srv/my kv' '/mnt/my kv'");
+  assert_verdict(status, CONTROL_CANNOT_WRITE, "all nodes have lost their data",
+                 "if you still have the nodes' directories, unmount the store, put them back, and "
+                 "mount it again|otherwise, restore your backup into a new store, which you can "
+                 "create with: quorumfs umount '/mnt/my kv' && mv '/srv/my kv' '/srv/my kv'.lost "
+                 "&& quorumfs mount -o 'store=/srv/my kv' '/mnt/my kv'");
   status = healthy();
   status->quorum = FALSE;
   for (guint i = 0; i < 5; i++)
@@ -362,22 +390,26 @@ static void test_files_in_use(void) {
   QfsEngineStatus *status = healthy();
   status->node[2].state = QFS_NODE_STATE_FAILED;
   status->node[2].reason = g_strdup("/disk3/qfs is in use by another process (process 4711)");
-  assert_verdict(status, CONTROL_DEGRADED,
-                 "node 3 failed: another process uses its files; one more may fail",
-                 "process 4711 still uses /disk3/qfs; node 3 returns by itself when it has ended");
+  assert_verdict(
+      status, CONTROL_DEGRADED,
+      "node 3 failed: another process is using its files; the store can tolerate 1 more failure",
+      "process 4711 is still using /disk3/qfs; node 3 restarts automatically when that process "
+      "exits");
   status = healthy();
   status->node[2].state = QFS_NODE_STATE_FAILED;
   status->node[2].reason =
       g_strdup("/disk3/qfs is in use by process 4711, which cannot exit until the disk responds");
   assert_verdict(status, CONTROL_DEGRADED,
-                 "node 3 failed: its disk does not answer; one more may fail",
-                 "process 4711 still uses /disk3/qfs; node 3 returns by itself when it has ended");
+                 "node 3 failed: its disk has hung; the store can tolerate 1 more failure",
+                 "process 4711 is still using /disk3/qfs; node 3 restarts automatically when that "
+                 "process exits");
 }
 
 static void test_returning_needs_nothing(void) {
   QfsEngineStatus *status = healthy();
   status->node[4].state = QFS_NODE_STATE_REBUILDING;
-  assert_verdict(status, CONTROL_DEGRADED, "node 5 is being rebuilt; one more may fail", "");
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "node 5 is being rebuilt; the store can tolerate 1 more failure", "");
 }
 
 /* While the replica count is being raised, the verdict bases the fault tolerance on the current
@@ -386,15 +418,18 @@ static void test_moving(void) {
   QfsEngineStatus *status = healthy();
   status->replicas = 1;
   assert_verdict(status, CONTROL_DEGRADED,
-                 "files are being copied to more nodes; no node may fail until then", "");
+                 "files are being copied to more nodes; the store cannot tolerate a node failure "
+                 "until that is done",
+                 "");
   status = healthy();
   status->replicas = 2;
   assert_verdict(status, CONTROL_DEGRADED,
-                 "files are being copied to more nodes; any one may fail until then", "");
+                 "files are being copied to more nodes; any 1 may fail until that is done", "");
   status = healthy(); /* A store that is shrinking is healthy. */
   status->wanted_nodes = 3;
   status->wanted_replicas = 2;
-  assert_verdict(status, CONTROL_HEALTHY, "all 5 nodes are up; any 2 may fail", "");
+  assert_verdict(status, CONTROL_HEALTHY,
+                 "all 5 nodes are up, nodes 4 and 5 are being removed; any 2 may fail", "");
 }
 
 /* With two replicas per key and one node down, some keys have a single replica until other nodes
@@ -403,14 +438,15 @@ static void test_taking_over(void) {
   QfsEngineStatus *status = healthy();
   status->replicas = status->wanted_replicas = 2;
   status->node[1].state = QFS_NODE_STATE_DOWN;
-  assert_verdict(status, CONTROL_DEGRADED, "node 2 is down; no other may fail",
-                 "quorumfs nodes '/mnt/my kv' 2 up");
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "node 2 is down; the store cannot tolerate another failure",
+                 "start node 2 with: quorumfs nodes '/mnt/my kv' 2 up");
   status = healthy();
   status->replicas = status->wanted_replicas = 2;
   status->node[1].state = QFS_NODE_STATE_DOWN;
   status->placed = 0x1d;
-  assert_verdict(status, CONTROL_DEGRADED, "node 2 is down; one more may fail",
-                 "quorumfs nodes '/mnt/my kv' 2 up");
+  assert_verdict(status, CONTROL_DEGRADED, "node 2 is down; the store can tolerate 1 more failure",
+                 "start node 2 with: quorumfs nodes '/mnt/my kv' 2 up");
 }
 
 static void test_no_majority(void) {
@@ -420,8 +456,8 @@ static void test_no_majority(void) {
     status->node[i].state = QFS_NODE_STATE_DOWN;
   assert_verdict(status, CONTROL_CANNOT_WRITE,
                  "nodes 1, 2 and 3 are down; writes need 3 of 5 nodes",
-                 "quorumfs nodes '/mnt/my kv' 1 up|quorumfs nodes '/mnt/my kv' 2 up|quorumfs nodes "
-                 "'/mnt/my kv' 3 up");
+                 "start node 1 with: quorumfs nodes '/mnt/my kv' 1 up|start node 2 with: quorumfs "
+                 "nodes '/mnt/my kv' 2 up|start node 3 with: quorumfs nodes '/mnt/my kv' 3 up");
 }
 
 /* Eviction is the last remedy in the list, and it names the node that the store is waiting for. */
@@ -433,11 +469,11 @@ static void test_waits(void) {
   status->waits_for = g_strdup("node 4");
   assert_verdict(
       status, CONTROL_CANNOT_WRITE,
-      "some files cannot be read or written until node 4 returns with its files; "
-      "node 4 failed: its storage failed (the log tells how), node 1 is down",
-      "quorumfs nodes '/mnt/my kv' 1 up|"
-      "check the disk of /disk4/qfs: is it mounted and writable? node 4 then returns by itself|"
-      "only if the files of node 4 are lost for good: quorumfs nodes '/mnt/my kv' 4 evict");
+      "some files cannot be read or written until node 4 returns with its data; node 4 failed: "
+      "storage error (see the log), node 1 is down",
+      "start node 1 with: quorumfs nodes '/mnt/my kv' 1 up|check that the disk that holds "
+      "/disk4/qfs is mounted and writable; node 4 then restarts automatically|only if the data of "
+      "node 4 is permanently lost, evict it with: quorumfs nodes '/mnt/my kv' 4 evict");
 }
 
 static void test_time_left(void) {
@@ -445,8 +481,8 @@ static void test_time_left(void) {
     gint64 seconds;
     const char *words;
   } table[] = {{-1, NULL},
-               {0, "some seconds left"},
-               {9, "some seconds left"},
+               {0, "a few seconds left"},
+               {9, "a few seconds left"},
                {44, "about 40 seconds left"},
                {119, "about 120 seconds left"},
                {150, "about 3 minutes left"},
@@ -476,27 +512,28 @@ static QfsEngineStatus *shared(void) {
 
 static void test_shared(void) {
   assert_verdict(shared(), CONTROL_HEALTHY,
-                 "3 of 3 etcd members serve; 2 hosts have the store mounted", "");
+                 "3 of 3 etcd members are up; 2 hosts have the store mounted", "");
   QfsEngineStatus *status = shared();
   status->quorum = FALSE;
-  assert_verdict(status, CONTROL_CANNOT_WRITE, "this host has no session, and asks for a new one",
-                 "");
+  assert_verdict(status, CONTROL_CANNOT_WRITE,
+                 "this host has lost its etcd session and is starting a new one", "");
   status = shared();
   status->multihost->lost_locks = 2;
   g_array_index(status->multihost->hosts, QfsHostStatus, 1).is_awaited = TRUE;
-  assert_verdict(
-      status, CONTROL_CANNOT_WRITE,
-      "this host lost its locks on 2 files; changes wait until host1:/kv answers or its lease ends",
-      "end or restart the programs that held them; .quorumfs/log names those that have noticed");
+  assert_verdict(status, CONTROL_CANNOT_WRITE,
+                 "this host lost its locks on 2 files; writes are delayed until host host1:/kv "
+                 "responds or its lease expires",
+                 "stop or restart the programs that held the lost locks; .quorumfs/log lists those "
+                 "that have had an error");
   status = shared();
   status->multihost->db_bytes = 85;
   status->multihost->quota_bytes = 100;
   status->multihost->revision = 7;
   assert_verdict(status, CONTROL_DEGRADED, "etcd uses 85% of its quota",
-                 "etcdctl compact --physical 7; etcdctl defrag --cluster && etcdctl alarm disarm|"
-                 "if etcd has users: run that as its user root|"
-                 "if that frees too little: restart the members with a higher "
-                 "--quota-backend-bytes, and do it again");
+                 "free up space in etcd with: etcdctl compact --physical 7; etcdctl defrag "
+                 "--cluster && etcdctl alarm disarm|if etcd has authentication enabled, run those "
+                 "commands as its root user|if that frees too little space, restart the etcd "
+                 "members with a higher --quota-backend-bytes and repeat the commands");
 }
 
 int main(int argc, char **argv) {

@@ -128,7 +128,7 @@ static gboolean show(Top *top) {
   const int age_s = (int)((late_us + top->delay_us) / G_USEC_PER_SEC);
   g_autofree char *notice =
       late_us >= LATE_US
-          ? g_strdup_printf("the daemon does not answer; what follows is %d s old", age_s)
+          ? g_strdup_printf("the daemon is not responding; the figures below are %d s old", age_s)
           : NULL;
   top->view.notice = notice;
   top_screen_size(&top->view.width, &top->view.height);
@@ -192,7 +192,7 @@ static int top_of(const char *root, double seconds, guint64 count, gboolean coun
   };
   const int fd = start_reader(root, top.delay_us);
   if (fd < 0) {
-    cli_error("top: %s", g_strerror(errno));
+    cli_error("top: cannot create a pipe: %s", g_strerror(errno));
     return CLI_FAILED;
   }
   GError *error = NULL;
@@ -202,7 +202,7 @@ static int top_of(const char *root, double seconds, guint64 count, gboolean coun
   if (top.live)
     top_screen_leave();
   if (error != NULL) {
-    cli_error("top: the store cannot be read any more: %s", error->message);
+    cli_error("top: cannot read the status of the store: %s", error->message);
     g_error_free(error);
   }
   reading_free(top.previous);
@@ -216,32 +216,29 @@ static gboolean parse_seconds(const char *text, double *out) {
   if (text == NULL || ((g_ascii_isdigit(*text) || *text == '.') && *end == '\0' &&
                        *out >= SECONDS_MIN && *out <= SECONDS_MAX))
     return TRUE;
-  cli_error("top: --delay %s: not a number of seconds from 0.1 to 86400", text);
+  cli_error("top: --delay %s: expected a number of seconds from 0.1 to 86400", text);
   return FALSE;
 }
 
 int cli_top(int argc, char **argv) {
   g_autofree char *delay = NULL, *count = NULL;
   const GOptionEntry entries[] = {
-      {"delay", 'd', 0, G_OPTION_ARG_FILENAME, &delay, "time between two looks (default: 1)",
+      {"delay", 'd', 0, G_OPTION_ARG_FILENAME, &delay, "seconds between refreshes (default: 1)",
        "SECONDS"},
-      {"count", 'n', 0, G_OPTION_ARG_FILENAME, &count,
-       "print so many frames as plain text, and end", "N"},
+      {"count", 'n', 0, G_OPTION_ARG_FILENAME, &count, "print N refreshes as plain text and exit",
+       "N"},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
       .arguments = "[PATH]",
-      .summary =
-          "Shows what the store that PATH lies in does (default: as for status), again each "
-          "second: is it\n"
-          "healthy, repairs under way, operations a second and how long they take, the nodes, and, "
-          "to who\n"
-          "mounted the store and root, the busiest keys.\n"
-          "Keys: q leaves, s sorts the nodes by something else, h explains the columns.\n"
-          "Where there is no screen (a pipe, TERM=dumb) it prints a frame of plain text each time. "
-          "NO_COLOR is\n"
-          "respected.\n"
-          "Exit status: 0 left, or all frames printed; 1 the store cannot be read; 2 wrong usage.",
+      .summary = "Shows a live view of the store: its health, background tasks, operations per\n"
+                 "second, latency and nodes. Root and the user who mounted the store also see the\n"
+                 "most active keys.\n\n" CLI_HELP_PATH "\n"
+                 "Press q to quit, s to change the sort order of the nodes, and h for help.\n"
+                 "If the output is not a terminal, or TERM is dumb, each refresh is printed as\n"
+                 "plain text. Set NO_COLOR to disable colours.\n"
+                 "\n"
+                 "Exit status: 0 on success, 1 if the status cannot be read, 2 for invalid usage.",
       .min = 0,
       .max = 1,
   };
@@ -254,7 +251,7 @@ int cli_top(int argc, char **argv) {
   if (!parse_seconds(delay, &seconds))
     return CLI_USAGE;
   if (count != NULL && !g_ascii_string_to_unsigned(count, 10, 1, G_MAXUINT64, &frames, NULL)) {
-    cli_error("top: --count %s: not a number from 1 on", count);
+    cli_error("top: --count %s: expected a positive integer", count);
     return CLI_USAGE;
   }
   g_autofree char *path = cli_choose_mount("top", arguments[0], CLI_HARMLESS);

@@ -1,9 +1,10 @@
 /* frame.c - lays out the display of `quorumfs top` as lines of text. See frame.h. */
 #include "fs/cli/top/frame.h"
 
+#include "fs/cli/wrap.h"
+#include "fs/control/status/format.h"
 #include "fs/control/status/verdict.h"
 #include "fs/util/printable.h"
-#include "fs/util/shell.h"
 
 #include <string.h>
 
@@ -55,22 +56,11 @@ static void add(GPtrArray *lines, guint width, TopStyle style, const char *forma
   g_ptr_array_add(lines, line);
 }
 
-/* Adds `text`, wrapped at word boundaries. Continuation lines are indented by two spaces, and
- * every line except the last ends with `joint`. */
-static void add_text(GPtrArray *lines, guint width, TopStyle style, const char *joint,
-                     const char *text) {
-  const glong space = (glong)width - (glong)strlen(joint);
-  g_auto(GStrv) words = g_strsplit(text, " ", -1);
-  g_autoptr(GString) line = g_string_new(words[0]);
-  for (char **word = words + 1; words[0] != NULL && *word != NULL; word++) {
-    if (g_utf8_strlen(line->str, -1) + 1 + g_utf8_strlen(*word, -1) > space) {
-      add(lines, width, style, "%s%s", line->str, joint);
-      g_string_printf(line, "  %s", *word);
-    } else {
-      g_string_append_printf(line, " %s", *word);
-    }
-  }
-  add(lines, width, style, "%s", line->str);
+/* Adds `text` as one or more lines, wrapped to `width`. */
+static void add_text(GPtrArray *lines, guint width, TopStyle style, const char *text) {
+  g_auto(GStrv) parts = cli_wrap(text, width, 2);
+  for (char **part = parts; *part != NULL; part++)
+    add(lines, width, style, "%s", *part);
 }
 
 /* ---- accessors for status.json ---- */
@@ -105,24 +95,23 @@ static void add_head(GPtrArray *lines, const TopView *view) {
   const TopStyle style = *title == 'H' ? TOP_GOOD : *title == 'D' ? TOP_WARNING : TOP_BAD;
   const gboolean has_keys = view->height > 0;
   add(lines, view->width, TOP_HEADER, "%s  %squorumfs on %s", time,
-      has_keys ? "q leaves, h helps  " : "", view->mountpoint);
+      has_keys ? "q: quit  h: help  " : "", view->mountpoint);
   if (view->notice != NULL) {
     add(lines, view->width, TOP_BAD, "%s", view->notice);
     return;
   }
   g_autofree char *health = g_strdup_printf("%s: %s", title, text(view->now, "summary"));
-  add_text(lines, view->width, style, "", health);
+  add_text(lines, view->width, style, health);
   JsonArray *remedies = array(view->now, "remedies");
   if (remedies == NULL || json_array_get_length(remedies) == 0)
     return;
   const guint more = json_array_get_length(remedies) - 1;
-  const char *first = json_array_get_string_element(remedies, 0);
-  g_autofree char *program = qfs_shell_program();
-  g_autofree char *others =
-      more > 0 ? g_strdup_printf(" (and %u more: quorumfs status)", more) : g_strdup("");
-  g_autofree char *remedy = g_strdup_printf("To mend: %s%s", first, others);
-  /* Wrap a command with backslashes, so that it can be pasted into a shell as one command. */
-  add_text(lines, view->width, TOP_PLAIN, g_str_has_prefix(first, program) ? " \\" : "", remedy);
+  g_autofree char *remedy =
+      g_strconcat(CONTROL_REMEDY_LABEL, json_array_get_string_element(remedies, 0), NULL);
+  add_text(lines, view->width, TOP_PLAIN, remedy);
+  if (more > 0)
+    add(lines, view->width, TOP_PLAIN, "  ('quorumfs status' lists %u more step%s)", more,
+        more == 1 ? "" : "s");
 }
 
 static void append_work(GString *out, const char *format, ...) G_GNUC_PRINTF(2, 3);
@@ -136,7 +125,7 @@ static void append_work(GString *out, const char *format, ...) {
 
 static void append_waiting(GString *out, JsonObject *status, const char *name) {
   if (text(status, name) != NULL)
-    g_string_append_printf(out, " (waits for %s)", text(status, name));
+    g_string_append_printf(out, " (waiting for %s)", text(status, name));
 }
 
 static void add_work(GPtrArray *lines, const TopView *view) {
@@ -154,18 +143,18 @@ static void add_work(GPtrArray *lines, const TopView *view) {
     if (left != NULL)
       g_string_append_printf(out, " (%s)", left);
   }
-  if (json_object_get_boolean_member_with_default(status, "moving", FALSE)) {
-    append_work(out, "moving to %d nodes %d%%", (int)number(status, "wanted_nodes"),
-                (int)number(status, "moving_percent"));
-    append_waiting(out, status, "moving_waits_for");
+  if (json_object_get_boolean_member_with_default(status, "rebalancing", FALSE)) {
+    append_work(out, "rebalancing to %d nodes %d%%", (int)number(status, "target_nodes"),
+                (int)number(status, "rebalance_percent"));
+    append_waiting(out, status, "rebalance_waits_for");
   }
   if (json_object_get_boolean_member_with_default(status, "scrub_running", FALSE)) {
-    append_work(out, "comparing replicas %d%%", (int)number(status, "scrub_progress_percent"));
+    append_work(out, "scrubbing %d%%", (int)number(status, "scrub_progress_percent"));
     append_waiting(out, status, "scrub_waits_for");
   }
   if (json_object_get_boolean_member_with_default(status, "gc_running", FALSE))
-    append_work(out, "collecting tombstones");
-  add(lines, view->width, TOP_PLAIN, "repairs: %s", out->len > 0 ? out->str : "none");
+    append_work(out, "purging tombstones");
+  add(lines, view->width, TOP_PLAIN, "background tasks: %s", out->len > 0 ? out->str : "none");
 }
 
 /* ---- operations ---- */
@@ -218,13 +207,13 @@ static void add_operations(GPtrArray *lines, const TopView *view) {
   JsonObject *now = object_of(view->now, "operations"),
              *previous = object_of(view->previous, "operations");
   g_autoptr(GList) names = now != NULL ? json_object_get_members(now) : NULL;
-  add(lines, view->width, TOP_HEADER, "%-10s  %9s  %9s  %9s", "operation", "a second", "median",
-      "99%");
+  add(lines, view->width, TOP_HEADER, "%-10s  %9s  %9s  %9s", "operation", "ops/s", "median",
+      "p99");
   for (GList *l = names; l != NULL; l = l->next) {
     JsonObject *kind = object_of(now, l->data), *before = object_of(previous, l->data);
     const guint count =
         before != NULL ? (guint)number(kind, "count") - (guint)number(before, "count") : 0;
-    JsonArray *times = array(kind, "times_us"), *previous_times = array(before, "times_us");
+    JsonArray *times = array(kind, "latency_us"), *previous_times = array(before, "latency_us");
     g_autofree char *often = before == NULL ? g_strdup("-")
                              : count == 0   ? g_strdup("0")
                                             : rate(count / view->seconds);
@@ -271,18 +260,21 @@ static void add_nodes(GPtrArray *lines, const TopView *view) {
   g_ptr_array_sort_with_data(sorted, compare_nodes, &sort);
   static const char *const marks[TOP_SORTS] = {"node", "lag", "keys", "size"};
   add(lines, view->width, TOP_HEADER, "%-4s  %-16s  %11s  %9s  %10s  %9s  (by %s)", "node", "state",
-      "lag", "keys", "size", "reads in", marks[sort]);
+      "lag", "keys", "size", "read time", marks[sort]);
   for (guint i = 0; i < sorted->len; i++) {
     JsonObject *node = g_ptr_array_index(sorted, i);
     const gboolean up = json_object_get_boolean_member_with_default(node, "in_sync", FALSE);
+    const gboolean is_counted =
+        !json_object_get_boolean_member_with_default(node, "counts_outdated", FALSE);
+    g_autofree char *keys = is_counted ? g_strdup_printf("%" G_GINT64_FORMAT, number(node, "keys"))
+                                       : g_strdup("counting");
     g_autofree char *size =
-        g_format_size_full((guint64)number(node, "bytes"), G_FORMAT_SIZE_IEC_UNITS);
+        is_counted ? status_size_text((guint64)number(node, "bytes")) : g_strdup("-");
     g_autofree char *lag = lag_of(node);
     g_autofree char *reads =
         duration(up && number(node, "read_us") > 0 ? number(node, "read_us") : -1);
-    add(lines, view->width, up ? TOP_PLAIN : TOP_WARNING,
-        "%-4d  %-16s  %11s  %9" G_GINT64_FORMAT "  %10s  %9s", (int)number(node, "node"),
-        text(node, "state"), lag, number(node, "keys"), size, reads);
+    add(lines, view->width, up ? TOP_PLAIN : TOP_WARNING, "%-4d  %-16s  %11s  %9s  %10s  %9s",
+        (int)number(node, "node"), text(node, "state"), lag, keys, size, reads);
   }
 }
 
@@ -293,20 +285,19 @@ static void add_etcd(GPtrArray *lines, const TopView *view) {
   const gint64 bytes = number(status, "db_bytes"), quota = number(status, "quota_bytes");
   g_autofree char *reads = duration(number(status, "read_us")),
                   *writes = duration(number(status, "write_us"));
-  g_autofree char *size = quota > 0
-                              ? g_strdup_printf("%d%% of its quota", (int)(bytes * 100 / quota))
-                              : g_format_size_full((guint64)bytes, G_FORMAT_SIZE_IEC_UNITS);
-  add(lines, view->width, TOP_PLAIN, "etcd: reads in %s, writes in %s, uses %s; lease %.1f s",
+  g_autofree char *size = quota > 0 ? g_strdup_printf("%d%% of quota", (int)(bytes * 100 / quota))
+                                    : status_size_text((guint64)bytes);
+  add(lines, view->width, TOP_PLAIN, "etcd: read %s, write %s, database %s, lease %.1f s left",
       reads, writes, size, (double)number(status, "lease_left_ms") / 1e3);
 }
 
 static void add_members_and_hosts(GPtrArray *lines, const TopView *view) {
   JsonArray *members = array(view->now, "members"), *hosts = array(view->now, "hosts");
-  add(lines, view->width, TOP_HEADER, "%-11s  %12s  %s", "state", "answers in", "member");
+  add(lines, view->width, TOP_HEADER, "%-11s  %12s  %s", "state", "latency", "etcd member");
   for (guint i = 0; i < json_array_get_length(members); i++) {
     JsonObject *member = json_array_get_object_element(members, i);
-    const gboolean up = text(member, "fault") == NULL;
-    g_autofree char *time = duration(up ? number(member, "answer_us") : -1);
+    const gboolean up = text(member, "error") == NULL;
+    g_autofree char *time = duration(up ? number(member, "response_us") : -1);
     add(lines, view->width, up ? TOP_PLAIN : TOP_WARNING, "%-11s  %12s  %s", text(member, "state"),
         time, text(member, "endpoint"));
   }
@@ -314,20 +305,22 @@ static void add_members_and_hosts(GPtrArray *lines, const TopView *view) {
   for (guint i = 0; i < json_array_get_length(hosts); i++) {
     JsonObject *host = json_array_get_object_element(hosts, i);
     add(lines, view->width,
-        json_object_get_boolean_member(host, "awaited") ? TOP_WARNING : TOP_PLAIN, "%11d  %12d  %s",
-        (int)number(host, "read_leases"), (int)number(host, "locked_files"), text(host, "name"));
+        json_object_get_boolean_member(host, "delays_writes") ? TOP_WARNING : TOP_PLAIN,
+        "%11d  %12d  %s", (int)number(host, "read_leases"), (int)number(host, "locked_files"),
+        text(host, "name"));
   }
 }
 
 /* ---- keys ---- */
 
 static void add_keys(GPtrArray *lines, const TopView *view, guint width, guint space) {
-  JsonArray *keys = array(view->now, "busiest");
+  JsonArray *keys = array(view->now, "hot_keys");
   if (keys == NULL) { /* The daemon omits the hot keys for unprivileged users. */
-    add(lines, width, TOP_PLAIN, "the busiest keys are shown to who mounted the store, and root");
+    add(lines, width, TOP_PLAIN,
+        "only root and the user who mounted the store can see the hot keys");
     return;
   }
-  add(lines, width, TOP_HEADER, "%8s  %s", "a second", "busiest keys");
+  add(lines, width, TOP_HEADER, "%8s  %s", "ops/s", "hot keys");
   for (guint i = 0; i < json_array_get_length(keys) && i < space; i++) {
     JsonObject *key = json_array_get_object_element(keys, i);
     g_autofree char *often = rate(json_object_get_double_member_with_default(key, "per_second", 0));
@@ -354,18 +347,18 @@ static void add_right_column(GPtrArray *lines, guint first, GPtrArray *right) {
 
 static void add_help(GPtrArray *lines, guint width) {
   static const char *const help[] = {
-      "q  leaves      s  sorts the nodes by number, lag, keys, size      h  back",
+      "q  quit     s  sort the nodes by number, lag, keys or size     h  close help",
       "",
-      "get        opens of a file for reading; what the kernel has cached is not read",
-      "read       reads that the kernel has no copy of",
-      "put        writes, and all else that makes a new version",
-      "sync       fsync: waits for the disks of a majority",
-      "median     half of the operations since the last look took no longer",
-      "99%        all but one of a hundred took no longer",
-      "lag        requests that the node has not answered yet; if it is away, keys that",
-      "           it misses",
-      "reads in   usual time of a read from the node's files",
-      "busiest    gets, puts, deletes and renames of a key, as of the last seconds",
+      "get        files opened for reading",
+      "read       reads that were not served from the kernel's cache",
+      "put        writes and other changes that create a new version of a file",
+      "sync       fsync calls, which wait for the disks of a majority of the replicas",
+      "median     median latency since the last refresh",
+      "p99        99th percentile of the latency since the last refresh",
+      "lag        requests awaiting the node's reply; for a node that is not in sync,",
+      "           the number of keys that it is missing",
+      "read time  typical latency of a read from the node's replica",
+      "hot keys   keys with the most gets, puts, deletes and renames in recent seconds",
   };
   for (gsize i = 0; i < G_N_ELEMENTS(help); i++)
     add(lines, width, TOP_PLAIN, "%s", help[i]);

@@ -123,7 +123,7 @@ static const char *time_of(JsonArray *snapshots, guint i) {
 
 static const char *snapshot_of(JsonArray *snapshots, guint i) {
   return json_object_get_string_member_with_default(json_array_get_object_element(snapshots, i),
-                                                    "snapshot", NULL);
+                                                    "name", NULL);
 }
 
 /* Returns the --at argument that selects snapshot `i`: its name if it has one, and otherwise its
@@ -214,12 +214,12 @@ static int choose_snapshot(Undelete *u) {
   g_autoptr(JsonParser) parser = json_parser_new();
   g_autoptr(GError) error = NULL;
   JsonObject *status = cli_read_status(u->root, parser, &error);
-  if (status == NULL || !json_object_has_member(status, "moments")) {
+  if (status == NULL || !json_object_has_member(status, "snapshots")) {
     cli_fail(CLI_CODE_FAILED, "undelete: %s",
              error != NULL ? error->message : "this store keeps no snapshots");
     return CLI_FAILED;
   }
-  JsonArray *snapshots = json_object_get_array_member(status, "moments");
+  JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
   for (guint i = json_array_get_length(snapshots); i-- > 0;) {
     struct stat st;
     const int failure = stat_in_snapshot(u, when_of(snapshots, i), &st, NULL);

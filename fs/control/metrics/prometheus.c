@@ -1,6 +1,7 @@
 /* prometheus.c - generates .quorumfs/metrics in the Prometheus text format, version 0.0.4. */
 #include "fs/control/control_private.h"
 #include "fs/control/metrics/counters.h"
+#include "fs/control/status/disks.h"
 #include "fs/control/status/verdict.h"
 #include "fs/version.h"
 
@@ -47,7 +48,8 @@ void qfs_control_count_request(QfsControl *control, guint opcode) {
 }
 
 static void kernel(GString *out, gint *requests) {
-  header(out, "fuse_requests_total", "counter", "Requests of the kernel; they wrap at 2^32.");
+  header(out, "fuse_requests_total", "counter",
+         "FUSE requests received from the kernel. The counter wraps at 2^32.");
   for (guint i = 0; i < CONTROL_OPCODES; i++) {
     if (opcodes[i] == NULL)
       continue;
@@ -58,7 +60,7 @@ static void kernel(GString *out, gint *requests) {
 
 static void answered(GString *out, QfsOperations *operations) {
   header(out, "operations_total", "counter",
-         "Operations on keys that were answered; they wrap at 2^32.");
+         "Completed operations on keys. The counter wraps at 2^32.");
   for (QfsOperation operation = QFS_OPERATION_NONE + 1; operation < QFS_OPERATIONS; operation++) {
     g_autofree char *labels = g_strdup_printf("{operation=\"%s\"}", qfs_operation_name(operation));
     sample(out, "operations_total", labels, (guint)g_atomic_int_get(&operations->count[operation]));
@@ -69,8 +71,8 @@ static void answered(GString *out, QfsOperations *operations) {
  * about 17 s. */
 static void durations(GString *out, QfsOperations *operations) {
   header(out, "operation_seconds", "histogram",
-         "Time from a request of the kernel to its answer; of many only some are taken, each for "
-         "several.");
+         "Latency of operations, from the kernel's request to the reply. Under load it is "
+         "estimated from a sample.");
   for (QfsOperation operation = QFS_OPERATION_NONE + 1; operation < QFS_OPERATIONS; operation++) {
     const char *name = qfs_operation_name(operation);
     guint64 count = 0;
@@ -106,8 +108,8 @@ static void by_type(GString *out, const char *name, const char *help, const guin
 
 static void messages(GString *out, const QfsEngineCounters *count) {
   by_type(out, "messages_sent_total",
-          "Requests that the coordinator sent to nodes, repeated ones too.", count->sent);
-  by_type(out, "messages_received_total", "Answers of nodes that reached the coordinator.",
+          "Requests that the coordinator sent to nodes, including retransmissions.", count->sent);
+  by_type(out, "messages_received_total", "Replies that the coordinator received from nodes.",
           count->received);
 }
 
@@ -118,7 +120,8 @@ static void states(GString *out, const QfsEngineStatus *status) {
                                      QFS_NODE_STATE_REBUILDING, QFS_NODE_STATE_OPENING,
                                      QFS_NODE_STATE_DOWN,       QFS_NODE_STATE_CRASHED,
                                      QFS_NODE_STATE_FAILED,     QFS_NODE_STATE_EVICTED};
-  header(out, "node_state", "gauge", "1 for the state that the node is in, 0 for the others.");
+  header(out, "node_state", "gauge",
+         "1 for the current state of the node, 0 for all other states.");
   for (guint i = 0; i < status->nodes; i++)
     for (guint s = 0; s < G_N_ELEMENTS(all); s++) {
       g_autofree char *labels =
@@ -167,7 +170,7 @@ static guint64 read_us(const QfsNodeStatus *node) {
 
 static void behind(GString *out, const QfsEngineStatus *status) {
   header(out, "node_behind_keys", "gauge",
-         "Keys of which the node lacks the newest version; 100000: or more; none: not known.");
+         "Keys whose newest version the node is missing, capped at 100000. Absent if unknown.");
   for (guint i = 0; i < status->nodes; i++) {
     g_autofree char *labels = g_strdup_printf("{node=\"%u\"}", i + 1);
     if (status->node[i].behind >= 0)
@@ -181,19 +184,25 @@ static void nodes(GString *out, const QfsEngineStatus *status) {
     NodeValue value;
     gboolean is_us;
   } gauges[] = {
-      {"node_in_sync", "1: the node counts towards quorums and serves reads.", in_sync, FALSE},
-      {"node_lag_operations", "Requests sent to the node and not yet answered.", lag, FALSE},
-      {"node_keys", "Keys that the node's replica holds.", keys, FALSE},
-      {"node_tombstones", "Tombstones that the node's replica holds.", tombstones, FALSE},
-      {"node_chunks", "Chunks of large values that the node's replica holds.", chunks, FALSE},
-      {"node_bytes", "Size of the node's replica.", bytes, FALSE},
+      {"node_in_sync",
+       "1 if the node is in sync, so that it counts towards quorums and serves reads.", in_sync,
+       FALSE},
+      {"node_lag_operations", "Requests sent to the node that are still awaiting a reply.", lag,
+       FALSE},
+      {"node_keys", "Keys stored on the node.", keys, FALSE},
+      {"node_tombstones", "Tombstones (records of deleted keys) stored on the node.", tombstones,
+       FALSE},
+      {"node_chunks", "Chunks of large files stored on the node.", chunks, FALSE},
+      {"node_bytes", "Disk space used by the node's replica.", bytes, FALSE},
       {"node_disk_total_bytes", "Size of the file system that holds the replica.", disk_total,
        FALSE},
       {"node_disk_free_bytes",
-       "Free space of the file system that holds the replica; none: the node does not tell.",
+       "Free space on the file system that holds the replica. Absent while the node is "
+       "unavailable.",
        disk_free, FALSE},
-      {"node_answer_seconds", "Usual time from a request to the node's answer.", answer_us, TRUE},
-      {"node_read_seconds", "Usual time of a direct read of the node.", read_us, TRUE},
+      {"node_response_seconds", "Typical time that the node takes to reply to a request.",
+       answer_us, TRUE},
+      {"node_read_seconds", "Typical latency of a read from the node's replica.", read_us, TRUE},
   };
   states(out, status);
   behind(out, status);
@@ -210,33 +219,41 @@ static void nodes(GString *out, const QfsEngineStatus *status) {
 }
 
 static void replicas(GString *out, const QfsControl *control, const QfsEngineStatus *status) {
-  single(out, "nodes", "gauge", status->nodes, "Nodes of the store.");
-  single(out, "replicas", "gauge", status->replicas, "Replicas of each key.");
-  single(out, "write_quorum", "gauge", status->write_quorum, "Replicas that acknowledge a write.");
-  single(out, "recovering", "gauge", status->recovering ? 1 : 0, "1: the start is not finished.");
-  single(out, "epoch", "gauge", status->epoch, "Number of the current epoch.");
+  single(out, "nodes", "gauge", status->nodes, "Number of nodes in the store.");
+  single(out, "replicas", "gauge", status->replicas, "Number of replicas of each key.");
+  single(out, "write_quorum", "gauge", status->write_quorum,
+         "Number of replicas that must acknowledge a write.");
+  single(out, "shared_disk_nodes", "gauge", (guint64)__builtin_popcountll(qfs_disks_shared(status)),
+         "Number of nodes on a shared disk whose failure would stop the store, or 0 if there is no "
+         "such disk.");
+  single(out, "recovering", "gauge", status->recovering ? 1 : 0,
+         "1 while startup recovery is in progress.");
+  single(out, "epoch", "gauge", status->epoch,
+         "A number that increases whenever a node joins or leaves the set of in-sync nodes.");
   single(out, "value_bytes", "gauge", status->value_bytes,
-         "Bytes of all values, of one copy each, without holes.");
+         "Total size of all files, counting one replica of each and excluding holes.");
   single(out, "history_bytes", "gauge", status->history_bytes,
-         "Bytes that automatic moments keep, of one copy each; free when needed.");
+         "Size of the old versions that only automatic snapshots keep, counting one replica. It is "
+         "freed when disk space runs low.");
   single(out, "snapshots_bytes", "gauge", status->snapshots_bytes,
-         "Bytes that snapshots keep, of one copy each.");
+         "Size of the old versions that named snapshots keep, counting one replica.");
   single(out, "size_max_bytes", "gauge", control->engine->config.size_max,
-         "What they may come to, by the option size; 0: any.");
+         "Limit on the total size of all files, from the size= option, or 0 if there is no limit.");
   single(out, "lost_files", "gauge", status->lost_files,
-         "Files with data of which no good copy is left.");
-  single(out, "given_up_timestamp_seconds", "gauge", (guint64)status->evicted_ms / 1000,
-         "When nodes were given up with which data may have been lost, in seconds since 1970; 0: "
-         "none, or somebody has seen it.");
-  single(out, "unsettled_versions", "gauge", status->non_durable,
-         "Versions that are not yet on stable storage at all their holders.");
+         "Files that contain data with no intact replica.");
+  single(out, "data_loss_timestamp_seconds", "gauge", (guint64)status->evicted_ms / 1000,
+         "Unix time of an eviction that may have lost data, or 0 if there was none or an operator "
+         "has cleared the warning.");
+  single(out, "non_durable_versions", "gauge", status->non_durable,
+         "Versions that are not yet on stable storage on all their replicas.");
   single(out, "scrub_runs_total", "counter", status->scrub_runs,
-         "Comparisons of all replicas that came to their end.");
+         "Completed scrub and repair passes over all replicas.");
   single(out, "scrub_last_timestamp_seconds", "gauge", (guint64)MAX(status->scrubbed_ms, 0) / 1000,
-         "When the last scrub ended, also before the mount, in seconds since 1970; 0: none did.");
+         "Unix time at which the last scrub finished, including scrubs of earlier mounts, or 0 if "
+         "none has.");
   single(
-      out, "scrub_period_seconds", "gauge", control->engine->config.scrub_period_s,
-      "How often all replicas are to be compared, by the option scrub_period; 0: only by command.");
+      out, "scrub_interval_seconds", "gauge", control->engine->config.scrub_period_s,
+      "Time between automatic scrubs, from the scrub_interval= option, or 0 if they are disabled.");
   messages(out, &status->count);
   nodes(out, status);
 }
@@ -248,9 +265,10 @@ static void members(GString *out, GArray *all) {
     const char *name, *help;
     void (*print)(GString *out, const char *name, const char *labels, guint64 value);
   } gauges[] = {
-      {"etcd_member_up", "1: the member serves this host.", sample},
-      {"etcd_member_leader", "1: the member is the leader.", sample},
-      {"etcd_member_answer_seconds", "Time that the member took to tell its status.", seconds},
+      {"etcd_member_up", "1 if the etcd member is serving requests from this host.", sample},
+      {"etcd_member_leader", "1 if the etcd member is the leader.", sample},
+      {"etcd_member_response_seconds",
+       "Time that the etcd member took to reply to the last status request.", seconds},
   };
   for (guint g = 0; g < G_N_ELEMENTS(gauges); g++) {
     header(out, gauges[g].name, "gauge", gauges[g].help);
@@ -267,53 +285,58 @@ static void members(GString *out, GArray *all) {
 
 static void etcd(GString *out, const QfsMultihostStatus *shared) {
   members(out, shared->members);
-  header(out, "etcd_request_seconds", "gauge", "Usual time of a request to etcd.");
+  header(out, "etcd_request_seconds", "gauge", "Typical latency of a request to etcd.");
   seconds(out, "etcd_request_seconds", "{kind=\"read\"}", shared->read_us);
   seconds(out, "etcd_request_seconds", "{kind=\"write\"}", shared->write_us);
-  header(out, "lease_left_seconds", "gauge", "Rest of this host's lease; 0: it has no session.");
+  header(out, "lease_left_seconds", "gauge",
+         "Time until this host's etcd lease expires, or 0 if the host has no session.");
   seconds(out, "lease_left_seconds", "", (guint64)MAX(shared->lease_left_ms, 0) * 1000);
   single(out, "etcd_revision", "gauge", shared->revision,
-         "The revision of etcd that this host has seen.");
+         "The latest etcd revision that this host has seen.");
   single(out, "etcd_database_bytes", "gauge", shared->db_bytes,
-         "Size of etcd's database; the quota limits it.");
+         "Size of etcd's database file, which counts towards its quota.");
   single(out, "etcd_database_used_bytes", "gauge", shared->db_used_bytes,
-         "The same without free pages.");
-  single(out, "etcd_quota_bytes", "gauge", shared->quota_bytes, "etcd's quota; 0: not known.");
+         "Size of etcd's database, excluding free pages.");
+  single(out, "etcd_quota_bytes", "gauge", shared->quota_bytes,
+         "Maximum size of etcd's database, or 0 if it is unknown.");
   single(out, "etcd_full", "gauge", shared->is_full != FALSE,
-         "1: etcd has raised its NOSPACE alarm.");
-  single(out, "hosts", "gauge", shared->hosts->len, "Mounts of the store, with this one.");
+         "1 if etcd has reached its quota and raised the NOSPACE alarm.");
+  single(out, "hosts", "gauge", shared->hosts->len,
+         "Number of mounts of the store, including this one.");
   single(out, "lost_locks", "gauge", shared->lost_locks,
-         "Files whose locks this host has lost; it cannot write meanwhile.");
+         "Files whose locks this host has lost. The host cannot write until they are released.");
   single(out, "bucket_failing", "gauge", shared->bucket_fault != NULL,
-         "1: the last request to the object store failed.");
+         "1 if the last request to the S3 object store failed.");
   single(out, "etcd_requests_total", "counter", shared->requests,
-         "Transactions and ranges sent to etcd.");
+         "Transactions and range reads sent to etcd.");
   single(out, "bucket_requests_total", "counter", shared->bucket_requests,
-         "Requests to the object store.");
+         "Requests sent to the S3 object store.");
   single(out, "conflicts_total", "counter", shared->conflicts,
-         "Transactions that were repeated because another one came first.");
+         "Transactions that were retried because they conflicted with another transaction.");
   single(out, "failovers_total", "counter", shared->failovers,
-         "Changes to another member of etcd.");
+         "Number of times that this host switched to another etcd member.");
   single(out, "sessions_total", "counter", shared->sessions,
-         "Sessions of this host; each but the first follows a lost lease.");
-  single(out, "pieces_collected_total", "counter", shared->blobs_collected,
-         "Unused pieces of long values that this host deleted.");
+         "etcd sessions that this host has started. Each one after the first means that a lease "
+         "was lost.");
+  single(out, "blobs_collected_total", "counter", shared->blobs_collected,
+         "Unused blobs (parts of large files) that this host has deleted.");
   single(out, "compactions_total", "counter", shared->compactions,
-         "Compactions of etcd's history by this host.");
+         "Compactions of etcd's revision history that this host has run.");
 }
 
 char *control_metrics_text(QfsControl *control, const QfsEngineStatus *status) {
   GString *out = g_string_new(NULL);
-  header(out, "build_info", "gauge", "1, with the version of the daemon.");
+  header(out, "build_info", "gauge", "Always 1. The label gives the version of the daemon.");
   sample(out, "build_info", "{version=\"" QFS_VERSION "\"}", 1);
   g_autoptr(ControlVerdict) verdict = control_verdict_new(status, control->mountpoint);
   single(out, "health", "gauge", verdict->health,
-         "What 'quorumfs status' exits with. 0: healthy, 1: degraded, 2: all files or some cannot "
-         "be written.");
-  single(out, "quorum", "gauge", status->quorum ? 1 : 0,
-         "1: enough nodes are up for writes, which also need room.");
+         "Health of the store: 0 if healthy, 1 if degraded, 2 if some or all files cannot be "
+         "written. Equals the exit status of 'quorumfs status'.");
+  single(
+      out, "quorum", "gauge", status->quorum ? 1 : 0,
+      "1 if enough nodes are up to accept writes. Writes can still fail for lack of disk space.");
   single(out, "reclaim_runs_total", "counter", status->chunk_gc_runs,
-         "Searches for chunks that no value has which looked at all chunks.");
+         "Completed garbage collection passes over all chunks.");
   counters(out, &status->count);
   kernel(out, control->requests);
   answered(out, &control->operations);

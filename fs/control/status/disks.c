@@ -4,20 +4,21 @@
 #include "fs/control/status/verdict.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 typedef struct {
   guint count;
   QfsNodeSet nodes[QFS_NODES_MAX]; /* For each disk, the set of nodes on it. */
 } Disks;
 
-static Disks find_disks(const QfsEngineStatus *status) {
+/* Groups the first `nodes` nodes by disk. If `only_up` is FALSE, a node that is not up counts
+ * for the disk that it last reported. */
+static Disks find_disks(const QfsEngineStatus *status, guint nodes, gboolean only_up) {
   guint64 number[QFS_NODES_MAX];
   Disks disks = {0};
-  for (guint i = 0; i < status->nodes; i++) {
+  for (guint i = 0; i < nodes; i++) {
     const QfsReplicaStats *stats = &status->node[i].replica;
     guint at = 0;
-    if (status->node[i].state != QFS_NODE_STATE_UP || stats->disk_total == 0)
+    if ((only_up && status->node[i].state != QFS_NODE_STATE_UP) || stats->disk_total == 0)
       continue;
     while (at < disks.count && number[at] != stats->disk)
       at++;
@@ -45,51 +46,60 @@ static guint disks_that_may_fail(const Disks *disks, guint nodes_that_may_fail) 
 }
 
 guint qfs_disks_count(const QfsEngineStatus *status) {
-  const Disks disks = find_disks(status);
+  const Disks disks = find_disks(status, status->nodes, TRUE);
   guint known = 0;
   for (guint i = 0; i < disks.count; i++)
     known += (guint)__builtin_popcountll(disks.nodes[i]);
   return known == status->nodes ? disks.count : 0;
 }
 
-gboolean qfs_disks_has_own_dir(const QfsEngineStatus *status, guint node) {
-  const char *dir = status->node[node - 1].dir, *store = status->store_dir;
-  const gsize len = store != NULL ? strlen(store) : 0;
-  return dir != NULL && store != NULL && (strncmp(dir, store, len) != 0 || dir[len] != '/');
+QfsNodeSet qfs_disks_shared(const QfsEngineStatus *status) {
+  const Disks disks = find_disks(status, MIN(status->nodes, status->wanted_nodes), FALSE);
+  QfsNodeSet most = 0;
+  for (guint i = 0; i < disks.count; i++)
+    if (__builtin_popcountll(disks.nodes[i]) > __builtin_popcountll(most))
+      most = disks.nodes[i];
+  return (guint)__builtin_popcountll(most) > MAX(control_wanted_margin(status), 1) ? most : 0;
 }
 
-QfsNodeSet qfs_disks_shared(const QfsEngineStatus *status) {
-  const Disks disks = find_disks(status);
-  for (guint i = 0; i < disks.count; i++) {
-    const guint count = (guint)__builtin_popcountll(disks.nodes[i]);
-    gboolean is_own = FALSE;
-    for (QfsNodeSet rest = disks.nodes[i]; rest != 0; rest &= rest - 1)
-      is_own = is_own || qfs_disks_has_own_dir(status, (guint)__builtin_ctzll(rest) + 1);
-    if (is_own && count > 1 && count > control_wanted_margin(status))
-      return disks.nodes[i];
-  }
-  return 0;
+char *qfs_disks_warning(const QfsEngineStatus *status) {
+  const QfsNodeSet shared = qfs_disks_shared(status);
+  if (shared == 0)
+    return NULL;
+  g_autofree char *names = control_name_nodes(shared);
+  const gboolean is_all = (guint)__builtin_popcountll(shared) == status->wanted_nodes;
+  return g_strdup_printf("%s share one disk", is_all ? "all nodes" : names);
+}
+
+char *qfs_disks_advice(const QfsEngineStatus *status) {
+  const guint margin = control_wanted_margin(status);
+  if (qfs_disks_shared(status) == 0 || margin == 0)
+    return NULL;
+  return g_strdup_printf("to survive a disk failure, put at most %u node%s on each disk", margin,
+                         margin == 1 ? "" : "s");
 }
 
 char *qfs_disks_describe(const QfsEngineStatus *status) {
-  const Disks disks = find_disks(status);
+  const Disks disks = find_disks(status, status->nodes, TRUE);
   if (disks.count == 0)
     return NULL;
+  const gboolean is_all = qfs_disks_count(status) == 1 ||
+                          (guint)__builtin_popcountll(qfs_disks_shared(status)) == status->nodes;
   if (disks.count == 1)
-    return g_strdup_printf("all nodes%s are on one, which must not fail",
-                           qfs_disks_count(status) == 1 ? "" : " that are up");
+    return g_strdup(is_all ? "all nodes share one disk; if it fails, all data is lost"
+                           : "all nodes that are up share one disk");
   GString *out = g_string_new(NULL);
   for (guint i = 0; i < disks.count; i++) {
     g_autofree char *names = control_name_nodes(disks.nodes[i]);
     if ((disks.nodes[i] & (disks.nodes[i] - 1)) != 0)
-      g_string_append_printf(out, "%s%s share one", out->len > 0 ? ", " : "", names);
+      g_string_append_printf(out, "%s%s share a disk", out->len > 0 ? ", " : "", names);
   }
   if (out->len == 0)
-    g_string_append(out, "one for each node");
+    g_string_append(out, "each node has its own disk");
   const guint may = disks_that_may_fail(&disks, control_may_fail(status));
   if (may == 0)
-    g_string_append(out, "; none may fail");
+    g_string_append(out, "; one disk failure can stop the store");
   else
-    g_string_append_printf(out, "; any %u of %u may fail", may, disks.count);
+    g_string_append_printf(out, "; any %u of the %u disks may fail", may, disks.count);
   return g_string_free(out, FALSE);
 }

@@ -16,14 +16,17 @@ guint qfs_disks_count(const QfsEngineStatus *status);
 /* Returns a newly allocated description of how the in-sync nodes are spread over disks and how
  * many disks may fail. Returns NULL if no node is in sync. */
 char *qfs_disks_describe(const QfsEngineStatus *status);
-/* Returns TRUE if node `node` (numbered from 1) was given a directory outside the store's
- * directory. */
-gboolean qfs_disks_has_own_dir(const QfsEngineStatus *status, guint node);
 
-/* Looks for a disk that is a single point of failure although the user placed at least one of
- * its nodes explicitly. Losing such a disk would cost the store its majority, or a key all of
- * its replicas. Returns the nodes on that disk, or 0 if there is no such disk. Nodes that are
- * all inside the store's directory are not reported, because they are expected to share a disk. */
+/* Looks for a shared disk that is a single point of failure, because it holds more nodes than may
+ * fail at once. Returns the nodes on the worst such disk, or 0 if there is none. The result depends
+ * only on where the nodes are, and not on how their directories were configured. A node that is
+ * down counts for its last known disk, and a node that is being removed does not count. */
 QfsNodeSet qfs_disks_shared(const QfsEngineStatus *status);
+/* Returns a newly allocated warning about the nodes that qfs_disks_shared reports, such as "all
+ * nodes share one disk", or NULL if there are none. */
+char *qfs_disks_warning(const QfsEngineStatus *status);
+/* Returns newly allocated advice on how to spread the nodes over disks. Returns NULL if there is no
+ * warning, or if the store has too few nodes or replicas for any layout to survive a disk failure. */
+char *qfs_disks_advice(const QfsEngineStatus *status);
 
 G_END_DECLS

@@ -12,16 +12,19 @@ static const char *state_of(const QfsMemberStatus *member) {
 static void append_session(GString *out, const QfsEtcdConfig *config,
                            const QfsMultihostStatus *shared) {
   if (shared->lease_left_ms > 0)
-    g_string_append_printf(
-        out, "lease      %.1f of %u s left; session %" G_GUINT64_FORMAT " since the mount\n",
-        (double)shared->lease_left_ms / 1e3, config->lease_s, shared->sessions);
+    g_string_append_printf(out,
+                           "lease      %.1f of %u s left; %" G_GUINT64_FORMAT
+                           " session%s started since the mount\n",
+                           (double)shared->lease_left_ms / 1e3, config->lease_s, shared->sessions,
+                           shared->sessions == 1 ? "" : "s");
   else
-    g_string_append(out, "lease      NONE: this host has no session\n");
+    g_string_append(out, "lease      EXPIRED: this host has no etcd session\n");
   if (config->stale_reads_ms > 0)
-    g_string_append_printf(out, "caching    reads may be %u ms old\n", config->stale_reads_ms);
+    g_string_append_printf(out, "caching    reads may return data that is up to %u ms old\n",
+                           config->stale_reads_ms);
   else
     g_string_append_printf(out, "caching    reads are never stale: %s\n",
-                           config->read_leases ? "read leases" : "etcd confirms them");
+                           config->read_leases ? "read leases" : "each read is checked with etcd");
 }
 
 static void append_space(GString *out, const QfsEtcdConfig *config,
@@ -29,33 +32,31 @@ static void append_space(GString *out, const QfsEtcdConfig *config,
   g_autofree char *size = status_size_text(shared->db_bytes),
                   *used = status_size_text(shared->db_used_bytes);
   g_autofree char *quota =
-      shared->quota_bytes > 0 ? status_size_text(shared->quota_bytes) : g_strdup("unknown size");
-  g_string_append_printf(out, "database   %s, of a quota of %s; %s in use\n", size, quota, used);
+      shared->quota_bytes > 0 ? status_size_text(shared->quota_bytes) : g_strdup("unknown");
+  g_string_append_printf(out, "space      etcd database %s (%s in use), quota %s\n", size, used,
+                         quota);
   if (config->chunks != NULL)
-    g_string_append_printf(out, "chunks     %s\n", config->chunks);
+    g_string_append_printf(out, "S3         %s\n", config->chunks);
   else
-    g_string_append_printf(out, "chunks     in etcd: a file stores %d MiB at most\n",
+    g_string_append_printf(out, "S3         not configured, so files are limited to %d MiB\n",
                            QFS_ETCD_VALUE_MAX >> 20);
   if (shared->bucket_fault != NULL)
-    g_string_append_printf(out, "           FAILS: %s\n", shared->bucket_fault);
+    g_string_append_printf(out, "           the last request failed: %s\n", shared->bucket_fault);
 }
 
-void control_etcd_append_stats(GString *out, const QfsEtcdConfig *config,
-                               const QfsMultihostStatus *shared) {
-  if (shared->warning != NULL)
-    g_string_append_printf(out, "warning    %s\n", shared->warning);
+void control_etcd_append_details(GString *out, const QfsEtcdConfig *config,
+                                 const QfsMultihostStatus *shared) {
   append_session(out, config, shared);
-  append_space(out, config, shared);
   g_string_append_printf(out, "revision   %" G_GUINT64_FORMAT "\n", shared->revision);
-  g_string_append_printf(out, "latency    etcd reads in %.1f ms, and writes in %.1f ms\n",
+  g_string_append_printf(out, "latency    etcd reads take %.1f ms, writes %.1f ms\n",
                          (double)shared->read_us / 1e3, (double)shared->write_us / 1e3);
   g_string_append_printf(
       out,
-      "requests   %" G_GUINT64_FORMAT " to etcd, %" G_GUINT64_FORMAT
-      " to the object store; %" G_GUINT64_FORMAT " conflicts, %" G_GUINT64_FORMAT " failovers\n",
+      "requests   %" G_GUINT64_FORMAT " to etcd, %" G_GUINT64_FORMAT " to S3; %" G_GUINT64_FORMAT
+      " conflicts, %" G_GUINT64_FORMAT " failovers\n",
       shared->requests, shared->bucket_requests, shared->conflicts, shared->failovers);
   if (shared->last_fault != NULL)
-    g_string_append_printf(out, "last fault %s\n", shared->last_fault);
+    g_string_append_printf(out, "last error %s\n", shared->last_fault);
 }
 
 static void append_member(GString *out, const QfsMemberStatus *member) {
@@ -69,8 +70,12 @@ static void append_member(GString *out, const QfsMemberStatus *member) {
     g_string_append_printf(out, "          %s\n", member->fault);
 }
 
-void control_etcd_append_tables(GString *out, const QfsMultihostStatus *shared) {
-  g_string_append(out, "\nstate     version  answers in  member\n");
+void control_etcd_append_summary(GString *out, const QfsEtcdConfig *config,
+                                 const QfsMultihostStatus *shared) {
+  if (shared->warning != NULL)
+    g_string_append_printf(out, "warning    %s\n", shared->warning);
+  append_space(out, config, shared);
+  g_string_append(out, "\nstate     version     latency  etcd member\n");
   for (guint i = 0; i < shared->members->len; i++)
     append_member(out, &g_array_index(shared->members, QfsMemberStatus, i));
   g_string_append(out, "\nread leases  locked files  host\n");
@@ -78,8 +83,8 @@ void control_etcd_append_tables(GString *out, const QfsMultihostStatus *shared) 
     const QfsHostStatus *host = &g_array_index(shared->hosts, QfsHostStatus, i);
     g_string_append_printf(out, "%11u  %12u  %s%s\n", host->read_leases, host->locked_files,
                            host->name,
-                           host->is_this      ? " (this one)"
-                           : host->is_awaited ? " (changes wait for it)"
+                           host->is_this      ? " (this host)"
+                           : host->is_awaited ? " (delaying writes)"
                                               : "");
   }
 }
@@ -95,9 +100,9 @@ static void add_members(JsonBuilder *json, GArray *members) {
     status_add_text(json, "endpoint", member->endpoint);
     status_add_text(json, "state", state_of(member));
     status_add_text(json, "version", member->version);
-    status_add_text(json, "fault", member->fault);
+    status_add_text(json, "error", member->fault);
     status_add_flag(json, "in_use", member->is_in_use);
-    status_add_number(json, "answer_us", member->answer_us);
+    status_add_number(json, "response_us", member->answer_us);
     json_builder_end_object(json);
   }
   json_builder_end_array(json);
@@ -111,7 +116,7 @@ static void add_hosts(JsonBuilder *json, GArray *hosts) {
     json_builder_begin_object(json);
     status_add_text(json, "name", host->name);
     status_add_flag(json, "this", host->is_this);
-    status_add_flag(json, "awaited", host->is_awaited);
+    status_add_flag(json, "delays_writes", host->is_awaited);
     status_add_number(json, "read_leases", host->read_leases);
     status_add_number(json, "locked_files", host->locked_files);
     json_builder_end_object(json);
@@ -122,10 +127,10 @@ static void add_hosts(JsonBuilder *json, GArray *hosts) {
 void control_etcd_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
                            const QfsMultihostStatus *shared) {
   status_add_text(json, "prefix", config->prefix);
-  status_add_text(json, "chunks", config->chunks);
+  status_add_text(json, "s3", config->chunks);
   status_add_text(json, "warning", shared->warning);
-  status_add_text(json, "last_fault", shared->last_fault);
-  status_add_text(json, "bucket_fault", shared->bucket_fault);
+  status_add_text(json, "last_error", shared->last_fault);
+  status_add_text(json, "bucket_error", shared->bucket_fault);
   status_add_flag(json, "full", shared->is_full);
   status_add_number(json, "lease_left_ms", (guint64)MAX(shared->lease_left_ms, 0));
   status_add_number(json, "revision", shared->revision);
@@ -140,7 +145,7 @@ void control_etcd_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
   status_add_number(json, "conflicts", shared->conflicts);
   status_add_number(json, "failovers", shared->failovers);
   status_add_number(json, "sessions", shared->sessions);
-  status_add_number(json, "pieces_collected", shared->blobs_collected);
+  status_add_number(json, "blobs_collected", shared->blobs_collected);
   status_add_number(json, "compactions", shared->compactions);
   add_members(json, shared->members);
   add_hosts(json, shared->hosts);

@@ -10,12 +10,13 @@
 
 G_BEGIN_DECLS
 
-/* Appends the lease, caching, space and request statistics to the status text, one "name value"
- * line each. */
-void control_etcd_append_stats(GString *out, const QfsEtcdConfig *config,
-                               const QfsMultihostStatus *shared);
-/* Appends the table of etcd members and the table of hosts to the status text. */
-void control_etcd_append_tables(GString *out, const QfsMultihostStatus *shared);
+/* Appends the use of space and the tables of etcd members and hosts to the status text. */
+void control_etcd_append_summary(GString *out, const QfsEtcdConfig *config,
+                                 const QfsMultihostStatus *shared);
+/* Appends the lease, caching and request statistics to the status text, one "name value" line
+ * each. */
+void control_etcd_append_details(GString *out, const QfsEtcdConfig *config,
+                                 const QfsMultihostStatus *shared);
 /* Adds the etcd statistics, members and hosts to the JSON object that `json` is currently
  * building. */
 void control_etcd_add_json(JsonBuilder *json, const QfsEtcdConfig *config,

@@ -38,54 +38,60 @@ static void judge_members(Findings *found, const QfsEngineStatus *status) {
       denial = member->fault;
     if (member->fault == NULL || member->denies)
       continue;
-    g_autofree char *remedy =
-        g_strdup_printf(member->lacks_leader ? "let the member at %s, which runs, reach the others"
-                                             : "start etcd at %s, or mend the network to it",
-                        member->endpoint);
+    g_autofree char *remedy = g_strdup_printf(
+        member->lacks_leader ? "the etcd member at %s is running but has no leader; check that it "
+                               "can reach the other members"
+                             : "start etcd at %s, or fix the network connection to it",
+        member->endpoint);
     g_strv_builder_add(found->remedies, remedy);
     silent++;
   }
   if (silent > 0)
     note(found, silent < shared->members->len ? CONTROL_DEGRADED : CONTROL_CANNOT_WRITE, NULL,
-         "%u of %u etcd members do%s not serve", silent, shared->members->len,
-         silent == 1 ? "es" : "");
+         "%u of %u etcd members %s unavailable", silent, shared->members->len,
+         silent == 1 ? "is" : "are");
   if (denial != NULL)
     note(found, status->quorum ? CONTROL_DEGRADED : CONTROL_CANNOT_WRITE,
-         "give this host's user its right in etcd (security.md); after a change of the password, "
-         "unmount and mount again",
-         "etcd refuses this host: %s", denial);
+         "grant this host's etcd user access to the store's prefix (see security.md); if the "
+         "password has changed, remount",
+         "etcd denies access to this host: %s", denial);
   else if (!status->quorum && !shared->is_full && shared->lost_locks == 0)
     note(found, CONTROL_CANNOT_WRITE, NULL,
-         has_leader ? "this host has no session, and asks for a new one"
-                    : "this host reaches no leader");
+         has_leader ? "this host has lost its etcd session and is starting a new one"
+                    : "this host cannot reach the etcd leader");
 }
 
 static void judge_space(Findings *found, const QfsMultihostStatus *shared) {
   const guint percent =
       shared->quota_bytes > 0 ? (guint)(shared->db_bytes * 100 / shared->quota_bytes) : 0;
-  g_autofree char *recipe = qfs_failure_space_commands(shared);
+  g_autofree char *commands = qfs_failure_space_commands(shared);
+  g_autofree char *recipe =
+      g_strconcat("free up space in etcd" CONTROL_COMMAND_MARK, commands, NULL);
   if (shared->is_full)
     note(found, CONTROL_CANNOT_WRITE, recipe, "etcd has reached its quota");
   else if (percent >= NEARLY_FULL_PERCENT)
     note(found, CONTROL_DEGRADED, recipe, "etcd uses %u%% of its quota", percent);
   else
     return;
-  g_strv_builder_add(found->remedies, "if etcd has users: run that as its user root");
-  g_strv_builder_add(found->remedies, "if that frees too little: restart the members with a higher "
-                                      "--quota-backend-bytes, and do it again");
+  g_strv_builder_add(found->remedies,
+                     "if etcd has authentication enabled, run those commands as its root user");
+  g_strv_builder_add(found->remedies,
+                     "if that frees too little space, restart the etcd members with a higher "
+                     "--quota-backend-bytes and repeat the commands");
 }
 
 static void judge_hosts(Findings *found, const QfsMultihostStatus *shared) {
   if (shared->lost_locks > 0)
     note(found, CONTROL_CANNOT_WRITE,
-         "end or restart the programs that held them; .quorumfs/log names those that have noticed",
+         "stop or restart the programs that held the lost locks; .quorumfs/log lists those that "
+         "have had an error",
          "this host lost its locks on %u file%s", shared->lost_locks,
          shared->lost_locks == 1 ? "" : "s");
   for (guint i = 0; i < shared->hosts->len; i++) {
     const QfsHostStatus *host = &g_array_index(shared->hosts, QfsHostStatus, i);
     if (host->is_awaited)
-      note(found, CONTROL_DEGRADED, NULL, "changes wait until %s answers or its lease ends",
-           host->name);
+      note(found, CONTROL_DEGRADED, NULL,
+           "writes are delayed until host %s responds or its lease expires", host->name);
   }
 }
 
@@ -94,25 +100,26 @@ ControlVerdict *control_etcd_verdict_new(const QfsEngineStatus *status) {
   g_autoptr(GStrvBuilder) remedies = g_strv_builder_new();
   Findings found = {CONTROL_HEALTHY, g_string_new(NULL), remedies};
   if (shared->is_lost)
-    note(&found, CONTROL_CANNOT_WRITE, "unmount, and mount again",
-         "etcd was wiped, or restored from a snapshot");
+    note(&found, CONTROL_CANNOT_WRITE, "unmount the store and mount it again",
+         "etcd was wiped or restored from a backup while the store was mounted");
   else
     judge_members(&found, status);
   judge_space(&found, shared);
   judge_hosts(&found, shared);
   if (shared->bucket_fault != NULL)
     note(&found, CONTROL_CANNOT_WRITE,
-         "mend the object store; the next request that it serves ends this message",
-         "the object store fails, which has the long values");
+         "fix the S3 object store; this warning clears after the next successful request",
+         "requests to the S3 object store, which holds the large files, are failing");
   if (shared->found_corruption)
     note(&found, CONTROL_DEGRADED,
-         "see that all hosts have the same chunks=; write the files anew that .quorumfs/log names",
-         "pieces of long values were missing or damaged in the last hour");
+         "check that all hosts use the same s3= option, and rewrite the files that .quorumfs/log "
+         "lists",
+         "parts of large files were found missing or corrupt in the last hour");
   if (shared->lacks_bucket)
-    note(&found, CONTROL_CANNOT_WRITE, "unmount, and mount with the chunks= of the other hosts",
-         "long values are in an object store that this mount does not know");
+    note(&found, CONTROL_CANNOT_WRITE, "remount with the same s3= option as the other hosts",
+         "large files are kept in an S3 object store, but this mount has no s3= option");
   if (found.health == CONTROL_HEALTHY)
-    note(&found, CONTROL_HEALTHY, NULL, "%u of %u etcd members serve; %u host%s the store mounted",
+    note(&found, CONTROL_HEALTHY, NULL, "%u of %u etcd members are up; %u host%s the store mounted",
          shared->members->len, shared->members->len, shared->hosts->len,
          shared->hosts->len == 1 ? " has" : "s have");
   ControlVerdict *verdict = g_new(ControlVerdict, 1);

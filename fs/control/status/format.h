@@ -8,6 +8,11 @@
 
 G_BEGIN_DECLS
 
+#define STATUS_LABEL_WIDTH 11 /* The column at which the values in the `status` file start. */
+/* The text that separates the summary in the `status` file from the details. `quorumfs status`
+ * prints the details only with --verbose. */
+#define STATUS_DETAILS_HEADING "\nDetails:\n"
+
 /* Returns a byte count as newly allocated text, such as "1.5 MiB". */
 char *status_size_text(guint64 bytes);
 

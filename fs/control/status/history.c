@@ -15,12 +15,13 @@ static void append_history(GString *out, const QfsEngineStatus *status) {
     }
   if (oldest == NULL) {
     g_string_append_printf(out, "history    %s\n",
-                           status->history_s == 0 ? "none is kept (history=0)" : "no moment yet");
+                           status->history_s == 0 ? "disabled (history=0)"
+                                                  : "no automatic snapshots yet");
     return;
   }
   g_autofree char *since = qfs_snapshot_time_text(oldest->time_s),
                   *space = status_size_text(status->history_bytes);
-  g_string_append_printf(out, "history    %u moment%s since %s; %s, free when needed\n", n,
+  g_string_append_printf(out, "history    %u automatic snapshot%s since %s, using %s\n", n,
                          n == 1 ? "" : "s", since, space);
 }
 
@@ -44,17 +45,17 @@ void control_append_history(GString *out, const QfsEngineStatus *status, gboolea
   }
   g_autofree char *space = status_size_text(status->snapshots_bytes);
   if (n > 0)
-    g_string_append_printf(out, "snapshots  %u; they keep %s that was replaced or deleted\n%s", n,
-                           space, lines->str);
+    g_string_append_printf(out, "snapshots  %u named, keeping %s of replaced or deleted data\n%s",
+                           n, space, lines->str);
 }
 
 void control_add_history(JsonBuilder *json, const QfsEngineStatus *status, gboolean with_names) {
   status_add_number(json, "history_s", status->history_s);
   status_add_number(json, "history_bytes", status->history_bytes);
   status_add_number(json, "snapshots_bytes", status->snapshots_bytes);
-  status_add_flag(json, "past_collecting", status->history_gc_running);
-  status_add_text(json, "past_waits_for", status->quorum ? NULL : "a quorum");
-  json_builder_set_member_name(json, "moments");
+  status_add_flag(json, "history_gc_running", status->history_gc_running);
+  status_add_text(json, "history_gc_waits_for", status->quorum ? NULL : "a quorum");
+  json_builder_set_member_name(json, "snapshots");
   json_builder_begin_array(json);
   for (guint i = 0; with_names && status->snapshots != NULL && i < status->snapshots->len; i++) {
     const QfsSnapshot *snapshot = &g_array_index(status->snapshots, QfsSnapshot, i);
@@ -62,7 +63,7 @@ void control_add_history(JsonBuilder *json, const QfsEngineStatus *status, gbool
                     *name = snapshot->name != NULL ? g_utf8_make_valid(snapshot->name, -1) : NULL;
     json_builder_begin_object(json);
     status_add_text(json, "time", time);
-    status_add_text(json, "snapshot", name);
+    status_add_text(json, "name", name);
     status_add_number(json, "bytes", snapshot->space);
     json_builder_end_object(json);
   }

@@ -50,51 +50,45 @@ char *control_node_state_text(const QfsNodeStatus *node) {
   if (has_progress(node->state))
     return g_strdup_printf("%s %u%%", control_state_name(node->state), MIN(node->progress, 100));
   if (node->state == QFS_NODE_STATE_FAILED) {
-    g_autofree char *reason = g_strdup(node->reason != NULL ? node->reason : "no reason known");
+    g_autofree char *reason = g_strdup(node->reason != NULL ? node->reason : "unknown reason");
     return g_strdup_printf("failed: %s", g_strdelimit(reason, "\n\r", ' '));
   }
   return g_strdup(control_state_name(node->state));
 }
 
 #define HOT_KEYS_SHOWN 50
-#define SINCE "since the mount: "
 
-/* Appends each nonzero corruption counter on its own line, or "none found" if all are zero.
- * `indent` is the column at which the text starts. */
+/* Appends one line for each nonzero corruption counter, or a line that says that all are zero.
+ * Every line except the first is indented by `indent` columns. */
 static void append_damage_counts(GString *out, const QfsEngineCounters *count, int indent) {
   gboolean any = FALSE;
-  g_string_append(out, SINCE);
   for (guint i = 0; i < control_n_counters; i++) {
     const guint64 number = control_counter_value(&control_counters[i], count);
     if (number == 0 || control_counters[i].damage == NULL)
       continue;
-    g_string_append_printf(out, "%*s%" G_GUINT64_FORMAT " %s\n",
-                           any ? indent + (int)strlen(SINCE) : 0, "", number,
-                           control_counters[i].damage);
+    g_string_append_printf(out, "%*s%s since the mount: %" G_GUINT64_FORMAT "\n", any ? indent : 0,
+                           "", control_counters[i].damage, number);
     any = TRUE;
   }
   if (!any)
-    g_string_append(out, "none found\n");
+    g_string_append(out, "no corruption found since the mount\n");
 }
 
 static void append_scrub(GString *out, const QfsEngineStatus *status) {
   const char *name = status->scrub_verifies ? "scrub" : "repair";
   if (status->scrub_waits_for != NULL)
-    g_string_append_printf(out, "%s waits for %s\n", name, status->scrub_waits_for);
+    g_string_append_printf(out, "%s is waiting for %s\n", name, status->scrub_waits_for);
   else if (status->scrub_running)
     g_string_append_printf(out, "%s %u%%\n", name, status->scrub_progress);
   else
     g_string_append(out, "idle\n");
 }
 
-/* Returns the text for a node's directory in the node table. A directory inside the store is
- * abbreviated to fit 80 columns; the store's path is already shown, and such a node needs no -o
- * nodeI= option. */
-static const char *place(const char *dir, const char *store) {
-  if (dir == NULL || store == NULL) /* Some engines have no directories. */
-    return "-";
-  const gsize len = strlen(store);
-  return strncmp(dir, store, len) == 0 && dir[len] == '/' ? "in store" : dir;
+/* Returns TRUE if a node's directory `dir` is outside the store's directory. Only then is it worth
+ * showing. Either argument is NULL in an engine that has no directories. */
+static gboolean is_outside(const char *dir, const char *store) {
+  return dir != NULL && store != NULL &&
+         !(g_str_has_prefix(dir, store) && dir[strlen(store)] == '/');
 }
 
 /* Appends the progress of a node's catch-up or rebuild. The node copies the chunks of large
@@ -107,39 +101,47 @@ static void append_progress(GString *out, const QfsNodeStatus *node) {
   if (has_progress(node->state) && all > 0)
     g_string_append_printf(out,
                            "      copying %s: %" G_GUINT64_FORMAT " of %" G_GUINT64_FORMAT "%s%s\n",
-                           chunks ? "chunks of long values" : "keys", read, all,
+                           chunks ? "chunks of large files" : "keys", read, all,
                            left != NULL ? ", " : "", left != NULL ? left : "");
 }
 
-static void append_node(GString *out, guint number, const QfsNodeStatus *node, const char *store) {
+/* Appends the row of node `number` (counted from 1) to the node table, followed by indented notes. */
+static void append_node(GString *out, const QfsEngineStatus *status, guint number,
+                        const char *store) {
+  const QfsNodeStatus *node = &status->node[number - 1];
   g_autofree char *state = has_progress(node->state) ? control_node_state_text(node)
                                                      : g_strdup(control_state_name(node->state));
-  g_autofree char *bytes = status_size_text(node->replica.bytes);
+  const gboolean is_counted = !node->replica.is_outdated;
+  g_autofree char *keys = is_counted ? g_strdup_printf("%" G_GUINT64_FORMAT, node->replica.records)
+                                     : g_strdup("counting");
+  g_autofree char *bytes = is_counted ? status_size_text(node->replica.bytes) : g_strdup("-");
   g_autofree char *space =
       control_node_reports(node) ? status_size_text(node->replica.disk_free) : g_strdup("-");
   g_autofree char *lag =
       node->in_sync ? g_strdup_printf("%" G_GUINT64_FORMAT, node->lag) : g_strdup("-");
-  const char *dir = place(node->dir, store);
-  const gboolean fits = strlen(dir) <= strlen("directory");
-  g_string_append_printf(out, "%-4u  %-15s  %-7s  %5s  %8" G_GUINT64_FORMAT "  %9s  %9s  %s\n",
-                         number, state, node->in_sync ? "yes" : "no", lag, node->replica.records,
-                         bytes, space, fits ? dir : "its own:");
-  if (!fits)
-    g_string_append_printf(out, "      %s\n", dir);
+  g_string_append_printf(out, "%-4u  %-16s  %-7s  %5s  %9s  %10s  %10s\n", number, state,
+                         node->in_sync ? "yes" : "no", lag, keys, bytes, space);
   append_progress(out, node);
   if (!node->in_sync && node->behind >= 0)
     g_string_append_printf(out, "      behind by %s%" G_GINT64_FORMAT " key%s\n",
                            node->behind == QFS_BEHIND_MAX ? "at least " : "", node->behind,
                            node->behind == 1 ? "" : "s");
+  if (number > status->wanted_nodes)
+    g_string_append(out, number > status->nodes_in_force
+                             ? "      no longer part of the store\n"
+                             : "      being removed: its keys are moving to the remaining nodes\n");
   if (node->quarantine != NULL)
-    g_string_append_printf(out, "      set aside as replica.damaged: %s\n", node->quarantine);
+    g_string_append_printf(out, "      old replica quarantined as replica.damaged: %s\n",
+                           node->quarantine);
+  if (is_outside(node->dir, store))
+    g_string_append_printf(out, "      directory: %s\n", node->dir);
 }
 
 static void append_verdict(GString *out, const ControlVerdict *verdict) {
   g_string_append_printf(out, "%s: %s\n", control_health_title(verdict->health), verdict->summary);
   for (char **remedy = verdict->remedies; *remedy != NULL; remedy++)
-    g_string_append_printf(out, "%s%s\n", remedy == verdict->remedies ? "To mend: " : "         ",
-                           *remedy);
+    g_string_append_printf(out, "%*s%s\n", (int)strlen(CONTROL_REMEDY_LABEL),
+                           remedy == verdict->remedies ? CONTROL_REMEDY_LABEL : "", *remedy);
   g_string_append_c(out, '\n');
 }
 
@@ -167,43 +169,47 @@ static void append_log(GString *out, const QfsControl *control) {
   g_autofree char *when = at_us != 0 ? ago(at_us) : NULL;
   g_autofree char *control_file = g_build_filename(control->mountpoint, ".quorumfs", "log", NULL);
   g_autofree char *command = qfs_log_command(control_file);
-  g_string_append_printf(out, "\nlog        %s%s\n%s%s\n",
+  g_string_append_printf(out, "log        %s%s\n%s%s\n",
                          when != NULL ? "last warning " : "no warnings since the mount",
-                         when != NULL ? when : "", strlen(command) > 80 - 11 ? "" : "           ",
-                         command);
+                         when != NULL ? when : "",
+                         strlen(command) > 80 - STATUS_LABEL_WIDTH ? "" : "           ", command);
 }
 
-static void append_size(GString *out, const QfsEngineStatus *status, guint64 size_max) {
+static void append_space(GString *out, const QfsEngineStatus *status, guint64 size_max) {
+  if (status->recovering) {
+    g_string_append(out, "space      not known until the store has started\n");
+    return;
+  }
   g_autofree char *used = status_size_text(status->value_bytes),
-                  *limit = status_size_text(size_max);
-  g_string_append_printf(out, "values     %s%s%s\n", status->recovering ? "not known yet" : used,
-                         size_max != 0 ? " of at most " : "", size_max != 0 ? limit : "");
+                  *limit = status_size_text(size_max),
+                  *kept = status_size_text(status->history_bytes + status->snapshots_bytes);
+  g_string_append_printf(out, "space      %s in files", used);
+  if (size_max != 0)
+    g_string_append_printf(out, " (limit %s)", limit);
+  g_string_append_printf(out, ", %s in snapshots\n", kept);
 }
 
-static void append_numbers(GString *out, const QfsEngineStatus *status) {
+static void append_maintenance(GString *out, const QfsEngineStatus *status) {
   guint64 tombstones = 0;
   for (guint i = 0; i < status->nodes; i++)
     tombstones += status->node[i].replica.tombstones;
-  g_string_append_printf(out, "unsettled  %" G_GUINT64_FORMAT "\n", status->non_durable);
   g_string_append_printf(
-      out, "tombstones %" G_GUINT64_FORMAT " rows, collecting %s%s\n", tombstones,
-      status->tombstone_gc_waits_for != NULL ? "waits for "
-      : status->tombstone_gc_running         ? "is under way"
-                                             : "goes by age",
+      out, "unsynced   %" G_GUINT64_FORMAT " writes are not yet durable on all their replicas\n",
+      status->non_durable);
+  g_string_append_printf(
+      out, "tombstones %" G_GUINT64_FORMAT " stored; %s%s\n", tombstones,
+      status->tombstone_gc_waits_for != NULL ? "purging is waiting for "
+      : status->tombstone_gc_running         ? "purging now"
+                                             : "each is purged when its grace period ends",
       status->tombstone_gc_waits_for != NULL ? status->tombstone_gc_waits_for : "");
-  g_string_append(out, "damage     ");
-  append_damage_counts(out, &status->count, 11);
+  g_string_append_printf(out, "reclaimed  %" G_GUINT64_FORMAT " unused chunks since the mount\n",
+                         status->count.chunks_reclaimed);
+  g_string_append(out, "integrity  ");
+  append_damage_counts(out, &status->count, STATUS_LABEL_WIDTH);
   g_string_append(out, "scrub      ");
   append_scrub(out, status);
   g_autofree char *scrubbed = status->scrubbed_ms != 0 ? ago(status->scrubbed_ms * 1000) : NULL;
-  g_string_append_printf(out, "           %s%s\n",
-                         scrubbed != NULL ? "the last scrub ended "
-                                          : "no scrub has come to its end yet",
-                         scrubbed != NULL ? scrubbed : "");
-  g_string_append_printf(
-      out, "reclaimed  %" G_GUINT64_FORMAT " chunks that no value had, since the mount\n",
-      status->count.chunks_reclaimed);
-  g_string_append_printf(out, "epoch      %" G_GUINT64_FORMAT "\n", status->epoch);
+  g_string_append_printf(out, "last scrub %s\n", scrubbed != NULL ? scrubbed : "never");
 }
 
 static void append_traffic(GString *out, const QfsEngineStatus *status) {
@@ -211,43 +217,52 @@ static void append_traffic(GString *out, const QfsEngineStatus *status) {
                          status->count.gets);
   g_string_append_printf(out,
                          "writes     %" G_GUINT64_FORMAT " puts, %" G_GUINT64_FORMAT
-                         " deletes, %" G_GUINT64_FORMAT " renames:\n"
+                         " deletes, %" G_GUINT64_FORMAT " renames since the mount\n"
                          "           %" G_GUINT64_FORMAT " acknowledged, %" G_GUINT64_FORMAT
-                         " timed out, %" G_GUINT64_FORMAT " refused, since the mount\n",
+                         " timed out, %" G_GUINT64_FORMAT " refused\n",
                          status->count.puts, status->count.deletes, status->count.renames,
                          status->count.acknowledged, status->count.timed_out,
                          status->count.refused);
 }
 
-static void append_replicas(GString *out, const QfsEngineConfig *config,
-                            const QfsEngineStatus *status, gboolean with_names) {
-  guint up = 0;
-  for (guint i = 0; i < status->nodes; i++)
-    up += status->node[i].state == QFS_NODE_STATE_UP;
-  g_string_append_printf(out,
-                         "nodes      %u, %u up; %u replicas of each key, %u acknowledge a write\n",
-                         status->nodes, up, status->replicas, status->write_quorum);
-  g_autofree char *disks = qfs_disks_describe(status);
-  if (disks != NULL)
-    g_string_append_printf(out, "disks      %s\n", disks);
+static void append_disks(GString *out, const QfsEngineStatus *status) {
+  g_autofree char *disks = qfs_disks_describe(status), *advice = qfs_disks_advice(status);
+  if (disks == NULL)
+    return;
+  g_string_append_printf(out, "disks      %s\n", disks);
+  if (advice != NULL)
+    g_string_append_printf(out, "%*s%s\n%*s(remount with -o node1=DIR,node2=DIR,...)\n",
+                           STATUS_LABEL_WIDTH, "", advice, STATUS_LABEL_WIDTH, "");
+}
+
+static void append_embedded_summary(GString *out, const QfsEngineConfig *config,
+                                    const QfsEngineStatus *status) {
+  g_string_append_printf(
+      out, "replicas   each key is stored on %u of %u nodes; a write needs %u of them\n",
+      status->replicas, status->nodes_in_force, status->write_quorum);
   if (status->resizing)
-    g_string_append_printf(out, "moving     to %u nodes, %u replicas: %u%%%s%s\n",
+    g_string_append_printf(out, "rebalance  to %u nodes and %u replicas: %u%% done%s%s\n",
                            status->wanted_nodes, status->wanted_replicas, status->resize_progress,
-                           status->resize_waits_for != NULL ? ", waits for " : "",
+                           status->resize_waits_for != NULL ? ", waiting for " : "",
                            status->resize_waits_for != NULL ? status->resize_waits_for : "");
+  append_disks(out, status);
+  append_space(out, status, config->size_max);
+  g_string_append_printf(out, "\n%-4s  %-16s  %-7s  %5s  %9s  %10s  %10s\n", "node", "state",
+                         "in-sync", "lag", "keys", "size", "disk free");
+  for (guint number = 1; number <= status->nodes; number++)
+    append_node(out, status, number, config->store);
+}
+
+static void append_embedded_details(GString *out, const QfsEngineStatus *status,
+                                    gboolean with_names) {
   g_string_append_printf(out, "quorum     %s%s\n", status->quorum ? "yes" : "NO: every write fails",
-                         status->recovering ? "; start is not finished" : "");
+                         status->recovering ? "; startup recovery has not finished" : "");
   if (status->waits_for != NULL)
-    g_string_append_printf(out, "waits      for %s to return with what only they may have\n",
+    g_string_append_printf(out, "waiting    for %s, which may have the only copy of some data\n",
                            status->waits_for);
-  append_size(out, status, config->size_max);
+  g_string_append_printf(out, "epoch      %" G_GUINT64_FORMAT "\n", status->epoch);
   control_append_history(out, status, with_names);
-  append_numbers(out, status);
-  append_traffic(out, status);
-  g_string_append_printf(out, "\n%-4s  %-15s  %-7s  %5s  %8s  %9s  %9s  %s\n", "node", "state",
-                         "in-sync", "lag", "keys", "size", "free", "directory");
-  for (guint i = 0; i < status->nodes; i++)
-    append_node(out, i + 1, &status->node[i], config->store);
+  append_maintenance(out, status);
 }
 
 static guint count_queues(const QfsControl *control, const char **out_why) {
@@ -259,10 +274,10 @@ static void append_transport(GString *out, const QfsControl *control) {
   const char *why;
   const guint queues = count_queues(control, &why);
   if (queues > 0)
-    g_string_append_printf(out, "requests   by io_uring, a queue for each of %u processors\n",
+    g_string_append_printf(out, "transport  io_uring, with one queue for each of %u CPUs\n",
                            queues);
   else if (why != NULL)
-    g_string_append_printf(out, "requests   by /dev/fuse: %s\n", why);
+    g_string_append_printf(out, "transport  /dev/fuse: %s\n", why);
 }
 
 char *control_status_text(const QfsControl *control, const QfsEngineStatus *status,
@@ -273,21 +288,24 @@ char *control_status_text(const QfsControl *control, const QfsEngineStatus *stat
   GString *out = g_string_new(NULL);
   append_verdict(out, verdict);
   g_string_append_printf(out, "store      %s\n", store);
+  if (status->multihost != NULL)
+    control_etcd_append_summary(out, &config->etcd, status->multihost);
+  else
+    append_embedded_summary(out, config, status);
+  g_string_append(out, STATUS_DETAILS_HEADING);
   if (*status->store != '\0')
-    g_string_append_printf(out, "           %s\n", status->store);
+    g_string_append_printf(out, "store ID   %s\n", status->store);
   g_string_append_printf(out, "daemon     quorumfs %s, process %d\n", QFS_VERSION, (int)getpid());
   if (control->engine->config.sync)
     g_string_append(out, "sync       each write is on stable storage before it returns\n");
   append_transport(out, control);
   if (control->metrics_url != NULL)
     g_string_append_printf(out, "metrics    %s\n", control->metrics_url);
-  if (status->multihost != NULL) {
-    control_etcd_append_stats(out, &config->etcd, status->multihost);
-    append_traffic(out, status);
-    control_etcd_append_tables(out, status->multihost);
-  } else {
-    append_replicas(out, config, status, with_log);
-  }
+  if (status->multihost != NULL)
+    control_etcd_append_details(out, &config->etcd, status->multihost);
+  else
+    append_embedded_details(out, status, with_log);
+  append_traffic(out, status);
   if (with_log)
     append_log(out, control);
   return g_string_free(out, FALSE);
@@ -296,23 +314,22 @@ char *control_status_text(const QfsControl *control, const QfsEngineStatus *stat
 char *control_gc_text(const QfsEngineStatus *status) {
   GString *out = g_string_new(status->tombstone_gc_running ? "running\n" : "idle\n");
   if (status->tombstone_gc_waits_for != NULL)
-    g_string_append_printf(out, "waits for %s\n", status->tombstone_gc_waits_for);
+    g_string_append_printf(out, "waiting for %s\n", status->tombstone_gc_waits_for);
   if (status->tombstone_gc_last_ms != 0) {
     g_autoptr(GDateTime) at = g_date_time_new_from_unix_local(status->tombstone_gc_last_ms / 1000);
     g_autofree char *text = at != NULL ? g_date_time_format_iso8601(at) : NULL;
-    g_string_append_printf(out, "last run %s, %" G_GUINT64_FORMAT " deletes forgotten\n",
+    g_string_append_printf(out, "last run %s, %" G_GUINT64_FORMAT " tombstones purged\n",
                            text != NULL ? text : "at an unknown time",
                            status->tombstone_gc_last_removed);
   }
-  g_string_append_printf(out, "%" G_GUINT64_FORMAT " deletes forgotten since the mount\n",
+  g_string_append_printf(out, "%" G_GUINT64_FORMAT " tombstones purged since the mount\n",
                          status->count.tombstones_collected);
-  g_string_append_printf(
-      out, "%" G_GUINT64_FORMAT " unused chunks of long values removed since the mount\n",
-      status->count.chunks_reclaimed);
+  g_string_append_printf(out, "%" G_GUINT64_FORMAT " unused chunks reclaimed since the mount\n",
+                         status->count.chunks_reclaimed);
   return g_string_free(out, FALSE);
 }
 
-char *control_scrub_text(const QfsEngineStatus *status, gboolean verify) {
+char *control_scrub_text(const QfsEngineStatus *status) {
   GString *out = g_string_new(NULL);
   append_scrub(out, status);
   if (status->scrub_last_ms != 0) {
@@ -320,8 +337,8 @@ char *control_scrub_text(const QfsEngineStatus *status, gboolean verify) {
     g_autofree char *text = at != NULL ? g_date_time_format_iso8601(at) : NULL;
     g_string_append_printf(out,
                            "last run %s (%s), %" G_GUINT64_FORMAT
-                           " damaged copies of files or chunks found, %" G_GUINT64_FORMAT
-                           " mended, %" G_GUINT64_FORMAT " without a good copy\n",
+                           " corrupt records or chunks found, %" G_GUINT64_FORMAT
+                           " repaired, %" G_GUINT64_FORMAT " with no intact replica\n",
                            text != NULL ? text : "at an unknown time",
                            status->scrub_last_verified ? "scrub" : "repair", status->scrub_last_bad,
                            status->scrub_last_repaired, status->scrub_last_lost);
@@ -345,15 +362,16 @@ static void add_node(JsonBuilder *json, guint number, const QfsNodeStatus *node)
   }
   if (node->state == QFS_NODE_STATE_FAILED)
     status_add_text(json, "reason", node->reason);
-  status_add_text(json, "set_aside", node->quarantine);
+  status_add_text(json, "quarantine_reason", node->quarantine);
   status_add_flag(json, "in_sync", node->in_sync);
   status_add_number(json, "lag", node->lag);
   if (node->behind >= 0)
     status_add_number(json, "behind", (guint64)node->behind);
+  status_add_flag(json, "counts_outdated", node->replica.is_outdated);
   status_add_number(json, "keys", node->replica.records);
   status_add_number(json, "tombstones", node->replica.tombstones);
   status_add_number(json, "chunks", node->replica.chunks);
-  status_add_number(json, "answer_us", node->answer_us);
+  status_add_number(json, "response_us", node->answer_us);
   status_add_number(json, "read_us", node->read_us);
   status_add_number(json, "bytes", node->replica.bytes);
   status_add_number(json, "disk_total_bytes", node->replica.disk_total);
@@ -372,7 +390,7 @@ static void add_operations(JsonBuilder *json, QfsOperations *operations) {
     json_builder_set_member_name(json, qfs_operation_name(operation));
     json_builder_begin_object(json);
     status_add_number(json, "count", (guint)g_atomic_int_get(&operations->count[operation]));
-    json_builder_set_member_name(json, "times_us");
+    json_builder_set_member_name(json, "latency_us");
     json_builder_begin_array(json);
     for (guint bucket = 0; bucket < QFS_OPERATION_BUCKETS; bucket++) {
       const guint count = qfs_operations_bucket_count(operations, operation, bucket);
@@ -392,7 +410,7 @@ static void add_operations(JsonBuilder *json, QfsOperations *operations) {
 /* Adds the list of hot keys. A file with hard links is listed under one of its names. */
 static void add_hot_keys(JsonBuilder *json, QfsControl *control) {
   g_autoptr(GPtrArray) keys = qfs_hot_keys_list(control->hot_keys, g_get_monotonic_time());
-  json_builder_set_member_name(json, "busiest");
+  json_builder_set_member_name(json, "hot_keys");
   json_builder_begin_array(json);
   for (guint i = 0; i < MIN(keys->len, HOT_KEYS_SHOWN); i++) {
     const QfsHotKey *busy = g_ptr_array_index(keys, i);
@@ -423,7 +441,7 @@ static void add_verdict(JsonBuilder *json, const ControlVerdict *verdict) {
 /* Returns the JSON text with each latency histogram collapsed onto one line, because its
  * hundreds of numbers would clutter the output. Also appends a final newline. */
 static char *fold_times(const char *text) {
-  static const char name[] = "\"times_us\" : [";
+  static const char name[] = "\"latency_us\" : [";
   GString *out = g_string_new(NULL);
   for (const char *times; (times = strstr(text, name)) != NULL;) {
     g_string_append_len(out, text, times + strlen(name) - text);
@@ -454,32 +472,34 @@ static void add_replicas(JsonBuilder *json, const QfsControl *control,
   status_add_number(json, "nodes", status->nodes);
   status_add_number(json, "replicas", status->replicas);
   status_add_number(json, "write_quorum", status->write_quorum);
-  status_add_number(json, "nodes_in_force", status->nodes_in_force);
-  status_add_flag(json, "moving", status->resizing);
-  status_add_number(json, "wanted_nodes", status->wanted_nodes);
-  status_add_number(json, "wanted_replicas", status->wanted_replicas);
-  status_add_number(json, "moving_percent", status->resize_progress);
-  status_add_text(json, "moving_waits_for", status->resize_waits_for);
+  status_add_number(json, "current_nodes", status->nodes_in_force);
+  status_add_flag(json, "rebalancing", status->resizing);
+  status_add_number(json, "target_nodes", status->wanted_nodes);
+  status_add_number(json, "target_replicas", status->wanted_replicas);
+  status_add_number(json, "rebalance_percent", status->resize_progress);
+  status_add_text(json, "rebalance_waits_for", status->resize_waits_for);
   status_add_flag(json, "recovering", status->recovering);
   status_add_text(json, "waits_for", status->waits_for);
+  status_add_number(json, "shared_disk_nodes",
+                    (guint64)__builtin_popcountll(qfs_disks_shared(status)));
   status_add_number(json, "epoch", status->epoch);
   status_add_number(json, "value_bytes", status->value_bytes);
   status_add_number(json, "size_max_bytes", control->engine->config.size_max);
   control_add_history(json, status, with_names);
-  status_add_number(json, "unsettled", status->non_durable);
+  status_add_number(json, "non_durable_versions", status->non_durable);
   status_add_number(json, "lost_files", status->lost_files);
   add_lost_names(json, status);
-  status_add_number(json, "given_up_ms", (guint64)status->evicted_ms);
+  status_add_number(json, "data_loss_since_ms", (guint64)status->evicted_ms);
   status_add_flag(json, "scrub_running", status->scrub_running);
-  status_add_flag(json, "scrub_wanted", status->scrub_wanted);
+  status_add_flag(json, "scrub_requested", status->scrub_wanted);
   status_add_text(json, "scrub_waits_for", status->scrub_waits_for);
   status_add_number(json, "scrub_progress_percent", status->scrub_progress);
   status_add_number(json, "scrub_runs", status->scrub_runs);
   status_add_number(json, "scrub_last_ms", (guint64)MAX(status->scrub_last_ms, 0));
   status_add_number(json, "scrubbed_ms", (guint64)MAX(status->scrubbed_ms, 0));
   status_add_flag(json, "scrub_last_verified", status->scrub_last_verified);
-  status_add_number(json, "scrub_last_bad", status->scrub_last_bad);
-  status_add_number(json, "scrub_last_mended", status->scrub_last_repaired);
+  status_add_number(json, "scrub_last_corrupt", status->scrub_last_bad);
+  status_add_number(json, "scrub_last_repaired", status->scrub_last_repaired);
   status_add_number(json, "scrub_last_lost", status->scrub_last_lost);
   json_builder_set_member_name(json, "node");
   json_builder_begin_array(json);

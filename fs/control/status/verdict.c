@@ -22,7 +22,7 @@ const char *control_health_code(ControlHealth health) {
 
 #define MISSING "its directory is missing"
 #define OTHERS "its files belong to another node"
-#define NO_MORE "the daemon gets no more "
+#define NO_MORE "the daemon has run out of "
 #define NEWER "its files were written by a newer quorumfs"
 
 /* Returns `text` without any occurrence of the path `dir` or of its parent. A directory name
@@ -42,8 +42,8 @@ const char *control_plain_reason(const char *reason, const char *dir) {
   } table[] = {
       {"full", "its disk is full"},
       {"No space", "its disk is full"},
-      {"quota", "its disk quota is used up"},
-      {"Too many open files", NO_MORE "files (ulimit -n)"},
+      {"quota", "its disk quota is exceeded"},
+      {"Too many open files", NO_MORE "file descriptors (ulimit -n)"},
       {"Cannot allocate memory", NO_MORE "memory"},
       {"out of memory", NO_MORE "memory"},
       {"Read-only", "its disk is read-only"},
@@ -54,24 +54,25 @@ const char *control_plain_reason(const char *reason, const char *dir) {
       {"was deleted", "its files were deleted"},
       {"replaced by another file", "its files were replaced"},
       {"another program modified", "another program wrote to its files"},
-      {"not responding", "it does not answer"},
-      {"too slowly", "it answers too slowly"},
-      {"in use by another", "another process uses its files"},
-      {"until the disk responds", "its disk does not answer"},
+      {"not responding", "it is not responding"},
+      {"too slowly", "it responds too slowly"},
+      {"in use by another", "another process is using its files"},
+      {"until the disk responds", "its disk has hung"},
+      {"waiting for its disk", "its disk is too slow"},
       {"another store", "its files belong to another store"},
       {"use a newer quorumfs", NEWER},
       {"belongs to node", OTHERS},
       {"holds the replica of node", OTHERS},
-      {"I/O error", "its disk gives errors"},
-      {"Input/output error", "its disk gives errors"},
-      {"malformed", "its files are damaged"},
-      {"not a database", "its files are damaged"},
+      {"I/O error", "its disk returns I/O errors"},
+      {"Input/output error", "its disk returns I/O errors"},
+      {"malformed", "its files are corrupt"},
+      {"not a database", "its files are corrupt"},
   };
   g_autofree char *text = reason != NULL && dir != NULL ? leave_out(reason, dir) : g_strdup(reason);
   for (gsize i = 0; text != NULL && i < G_N_ELEMENTS(table); i++)
     if (strstr(text, table[i].part) != NULL || strcmp(text, table[i].words) == 0)
       return table[i].words;
-  return "its storage failed (the log tells how)";
+  return "storage error (see the log)";
 }
 
 char *control_time_left(gint64 seconds) {
@@ -91,7 +92,7 @@ char *control_time_left(gint64 seconds) {
       return g_strdup_printf("about %" G_GINT64_FORMAT " %s left",
                              table[i].unit == 1 ? (count + 5) / 10 * 10 : count, table[i].name);
     }
-  return g_strdup("some seconds left");
+  return g_strdup("a few seconds left");
 }
 
 /* ---- the summary sentence ---- */
@@ -133,6 +134,14 @@ static QfsNodeSet nodes_in(const QfsEngineStatus *status, QfsNodeState state) {
   return nodes;
 }
 
+/* Returns the nodes that still serve requests but will leave when the store has shrunk. */
+static QfsNodeSet leaving_nodes(const QfsEngineStatus *status) {
+  QfsNodeSet nodes = 0;
+  for (guint i = status->wanted_nodes; i < members(status); i++)
+    nodes |= (QfsNodeSet)1 << i;
+  return nodes;
+}
+
 static void append_state(GString *out, QfsNodeSet nodes, const char *words) {
   if (nodes == 0)
     return;
@@ -157,7 +166,7 @@ static char *describe_nodes(const QfsEngineStatus *status) {
   append_state(out,
                nodes_in(status, QFS_NODE_STATE_DOWN) | nodes_in(status, QFS_NODE_STATE_CRASHED),
                "down");
-  append_state(out, nodes_in(status, QFS_NODE_STATE_EVICTED), "given up (evicted)");
+  append_state(out, nodes_in(status, QFS_NODE_STATE_EVICTED), "evicted");
   append_state(out, nodes_in(status, QFS_NODE_STATE_OPENING), "starting");
   append_state(out, nodes_in(status, QFS_NODE_STATE_CATCHING_UP), "catching up");
   append_state(out, nodes_in(status, QFS_NODE_STATE_REBUILDING), "being rebuilt");
@@ -187,15 +196,18 @@ static gboolean lacks_margin(const QfsEngineStatus *status) {
   return control_may_fail(status) < control_wanted_margin(status);
 }
 
+/* Appends how many nodes may fail. `more` is set if some nodes are unavailable already. */
 static void append_margin(GString *out, guint margin, gboolean more, gboolean is_moving) {
   if (margin == 0)
-    g_string_append_printf(out, "; no %s may fail", more ? "other" : "node");
-  else if (margin == 1)
-    g_string_append(out, more ? "; one more may fail" : "; any one may fail");
+    g_string_append_printf(out, "; the store cannot tolerate %s failure",
+                           more ? "another" : "a node");
+  else if (more)
+    g_string_append_printf(out, "; the store can tolerate %u more failure%s", margin,
+                           margin == 1 ? "" : "s");
   else
-    g_string_append_printf(out, more ? "; %u more may fail" : "; any %u may fail", margin);
+    g_string_append_printf(out, "; any %u may fail", margin);
   if (is_moving)
-    g_string_append(out, " until then");
+    g_string_append(out, " until that is done");
 }
 
 #define SMALL_WRITE_BYTES 4096
@@ -264,7 +276,7 @@ static void append_store_fault(GString *out, const QfsEngineStatus *status) {
   if (reason != NULL && strcmp(reason, MISSING) == 0)
     g_string_append(out, "; the store's directory is missing");
   else if (reason != NULL)
-    g_string_append_printf(out, "; store.conf is gone, and cannot be written: %s", reason);
+    g_string_append_printf(out, "; store.conf is missing and cannot be recreated: %s", reason);
 }
 
 /* Returns TRUE if every node has returned empty, in which case eviction is refused. While any
@@ -285,21 +297,16 @@ static void append_unserved(GString *out, const QfsEngineStatus *status) {
   const gboolean is_one = (status->waited_for & (status->waited_for - 1)) == 0;
   g_autofree char *names = control_name_nodes(status->waited_for);
   g_string_append_printf(out, "some files cannot be read or written until %s %s; ", names,
-                         is_one ? "returns with its files" : "return with their files");
-}
-
-static void append_shared(GString *out, QfsNodeSet nodes) {
-  g_autofree char *names = control_name_nodes(nodes);
-  g_string_append_printf(out, "; %s share a disk, which must not fail", names);
+                         is_one ? "returns with its data" : "return with their data");
 }
 
 static void append_low_space(GString *out, const QfsEngineStatus *status) {
   g_autofree char *names = control_name_nodes(nodes_with(status, SPACE_FOR_SMALL_WRITES));
-  g_string_append_printf(out, "; room runs out for %s", names);
+  g_string_append_printf(out, "; disk space is low on %s", names);
   if (irreplaceable_full_nodes(status, SPACE_FOR_SMALL_WRITES) != 0)
-    g_string_append_printf(out, "; the other disks lack the room to take over, so some %s fail",
+    g_string_append_printf(out, "; the other disks are too full to take over, so some %s fail",
                            irreplaceable_full_nodes(status, NO_SPACE) != 0 ? "writes"
-                                                                           : "long writes");
+                                                                           : "large writes");
 }
 
 static void append_loss(GString *out, const QfsEngineStatus *status) {
@@ -308,24 +315,23 @@ static void append_loss(GString *out, const QfsEngineStatus *status) {
   g_autoptr(GDateTime) at = g_date_time_new_from_unix_local(status->evicted_ms / 1000);
   g_autofree char *day = at != NULL ? g_date_time_format(at, "%F") : NULL;
   g_autofree char *names = control_name_nodes(status->evicted_nodes);
-  g_string_append_printf(out, "; files may be missing or old since %s, when %s %s given up",
-                         day != NULL ? day : "some day", names,
-                         (status->evicted_nodes & (status->evicted_nodes - 1)) != 0 ? "were"
-                                                                                    : "was");
+  g_string_append_printf(
+      out, "; files may be missing or outdated because %s %s evicted on %s", names,
+      (status->evicted_nodes & (status->evicted_nodes - 1)) != 0 ? "were" : "was",
+      day != NULL ? day : "an unknown date");
 }
 
 static char *summarize(const QfsEngineStatus *status, ControlHealth health, guint up) {
   const gboolean by_size = space_in_size(status) > space_on_disks(status);
   if (space_of(status) == NO_SPACE)
-    return g_strdup_printf("%s; deletes go on, and make room",
-                           by_size ? "the values take all of size=" : "the disks are full");
+    return g_strdup_printf("%s; files can still be read and deleted",
+                           by_size ? "the store has reached its size limit" : "the disks are full");
   if (is_all_lost(status))
-    return g_strdup("the files of all nodes are lost");
+    return g_strdup("all nodes have lost their data");
   if (came_back_empty(status) != 0) {
     g_autofree char *names = control_name_nodes(status->waited_for);
-    return g_strdup_printf("it waits for what only %s may have", names);
+    return g_strdup_printf("waiting for data that may exist only on %s", names);
   }
-  const QfsNodeSet shared = qfs_disks_shared(status);
   GString *out = g_string_new(NULL);
   append_unserved(out, status);
   g_autofree char *nodes = describe_nodes(status);
@@ -340,24 +346,23 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
     g_string_append(out, "the only node is up");
   else
     g_string_append_printf(out, "all %u nodes are up", members(status));
+  append_state(out, leaving_nodes(status), "being removed");
   if (health == CONTROL_CANNOT_WRITE && up <= status->nodes_in_force / 2)
     g_string_append_printf(out, "; writes need %u of %u nodes", status->nodes_in_force / 2 + 1,
                            status->nodes_in_force);
   else if (!status->quorum)
     g_string_append(out, "; the store is starting");
   else if (space_of(status) == SPACE_FOR_SMALL_WRITES)
-    g_string_append_printf(out, "; %s, and long writes may fail",
-                           by_size ? "the values take nearly all of size="
+    g_string_append_printf(out, "; %s, so large writes may fail",
+                           by_size ? "the store is close to its size limit"
                                    : "the disks are nearly full");
   else if (nodes_with(status, SPACE_FOR_SMALL_WRITES) != 0)
     append_low_space(out, status);
-  else if (shared != 0)
-    append_shared(out, shared);
   else if (!has_unavailable_keys(status))
     append_margin(out, control_may_fail(status), up < members(status), is_moving);
   if (status->lost_files > 0)
-    g_string_append_printf(out, "; no good copy is left of data in %u file%s", status->lost_files,
-                           status->lost_files == 1 ? "" : "s");
+    g_string_append_printf(out, "; %u file%s data with no intact replica", status->lost_files,
+                           status->lost_files == 1 ? " has" : "s have");
   append_loss(out, status);
   append_store_fault(out, status);
   return g_string_free(out, FALSE);
@@ -379,15 +384,19 @@ static void add_remedy(GPtrArray *out, const char *format, ...) {
 static void add_disk_remedy(GPtrArray *out, const char *reason, const char *dir,
                             const char *to_make, const char *then) {
   if (strstr(reason, "full") != NULL || strstr(reason, "quota") != NULL)
-    add_remedy(out, "make room on the disk of %s; %s", dir, then);
+    add_remedy(out, "free up space on the disk that holds %s; %s", dir, then);
   else if (strcmp(reason, MISSING) == 0)
-    add_remedy(out, "mount the disk of %s, or make %s if the disk is new; %s", dir, to_make, then);
+    add_remedy(out, "mount the disk that holds %s, or create %s if the disk is new; %s", dir,
+               to_make, then);
   else if (g_str_has_prefix(reason, NO_MORE))
-    add_remedy(out, "raise that limit, and mount again; or end what uses it up: %s", then);
+    add_remedy(
+        out,
+        "raise the daemon's resource limit and remount, or stop the programs that exhaust it; %s",
+        then);
   else if (strcmp(reason, OTHERS) == 0)
-    add_remedy(out, "put its own directory, or its disk, in the place of any node; %s", then);
+    add_remedy(out, "put the node's own directory or disk back at the path of any node; %s", then);
   else
-    add_remedy(out, "check the disk of %s: is it mounted and writable? %s", dir, then);
+    add_remedy(out, "check that the disk that holds %s is mounted and writable; %s", dir, then);
 }
 
 /* Extracts from a node's failure reason the PID of the process that is using the node's files,
@@ -404,12 +413,13 @@ static void add_failure_remedy(GPtrArray *out, const QfsEngineStatus *status, in
   const char *dir = status->node[i].dir != NULL ? status->node[i].dir : "its directory";
   const int holder = lock_holder_of(status->node[i].reason);
   if (holder > 0) {
-    add_remedy(out, "process %d still uses %s; node %d returns by itself when it has ended", holder,
-               dir, i + 1);
+    add_remedy(
+        out, "process %d is still using %s; node %d restarts automatically when that process exits",
+        holder, dir, i + 1);
     return;
   }
   g_autofree char *above = g_path_get_dirname(dir),
-                  *then = g_strdup_printf("node %d then returns by itself", i + 1);
+                  *then = g_strdup_printf("node %d then restarts automatically", i + 1);
   /* A problem with the store's own directory is reported once, and not for each node inside it. */
   if (status->store_fault == NULL || strcmp(above, status->store_dir) != 0)
     add_disk_remedy(out, reason_of(&status->node[i]), dir, above, then);
@@ -420,10 +430,12 @@ static void add_backup_remedy(GPtrArray *out, const QfsEngineStatus *status, con
   const char *dir = status->store_dir != NULL ? status->store_dir : "DIR";
   g_autofree char *store = qfs_shell_word(dir), *option = qfs_options_escape("store=", dir),
                   *word = qfs_shell_word(option);
-  add_remedy(out,
-             "else begin anew, and restore your backup: %s umount %s && mv %s %s.lost && %s mount "
-             "-o %s %s",
-             program, path, store, store, program, word, path);
+  add_remedy(
+      out,
+      "otherwise, restore your backup into a new store, which you can create" CONTROL_COMMAND_MARK
+      "%s umount %s && mv %s %s.lost && %s mount "
+      "-c -o %s %s",
+      program, path, store, store, program, word, path);
 }
 
 #define LOST_NAMES_SHOWN 3
@@ -439,11 +451,12 @@ static void add_lost_remedy(GPtrArray *out, const QfsEngineStatus *status, const
     g_string_append_printf(names, "%s%s", shown > 0 ? ", " : "", word);
   }
   if (shown < status->lost_files)
-    g_string_append_printf(names, "%s%u %s, the lost_names of: %s status --json %s",
-                           shown > 0 ? " and " : "", status->lost_files - shown,
-                           shown > 0 ? "more" : "files", program, path);
+    g_string_append_printf(
+        names, "%s%u %s; find them under lost_names" CONTROL_COMMAND_MARK "%s status --json %s",
+        shown > 0 ? " and " : "", status->lost_files - shown, shown > 0 ? "more" : "in total",
+        program, path);
   if (status->lost_files > 0)
-    add_remedy(out, "restore from a backup, or delete: %s", names->str);
+    add_remedy(out, "restore the damaged files from a backup, or delete them: %s", names->str);
 }
 
 /* Returns the nodes that failed only because a newer quorumfs wrote their files. Their data is
@@ -456,22 +469,6 @@ static QfsNodeSet written_by_newer(const QfsEngineStatus *status) {
   return nodes;
 }
 
-/* Recommends moving one node off a shared disk, choosing the highest-numbered node that was
- * placed explicitly. After that move, the status shows whether more nodes must follow. */
-static void add_shared_remedy(GPtrArray *out, const QfsEngineStatus *status) {
-  for (QfsNodeSet rest = qfs_disks_shared(status); rest != 0;) {
-    const guint node = 64 - (guint)__builtin_clzll(rest);
-    if (qfs_disks_has_own_dir(status, node)) {
-      add_remedy(out,
-                 "give node %u a disk of its own: unmount, and mount with -o node%u=DIR, where DIR "
-                 "is on that disk",
-                 node, node);
-      return;
-    }
-    rest &= ~((QfsNodeSet)1 << (node - 1));
-  }
-}
-
 static char **find_remedies(const QfsEngineStatus *status, const char *mountpoint) {
   g_autoptr(GPtrArray) out = g_ptr_array_new_with_free_func(g_free);
   g_autofree char *program = qfs_shell_program();
@@ -482,45 +479,52 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
   const QfsNodeSet newer = written_by_newer(status),
                    failed = nodes_in(status, QFS_NODE_STATE_FAILED) & ~newer;
   for (QfsNodeSet rest = closed; rest != 0; rest &= rest - 1)
-    add_remedy(out, "%s nodes %s %d up", program, path, __builtin_ctzll(rest) + 1);
+    add_remedy(out, "start node %d" CONTROL_COMMAND_MARK "%s nodes %s %d up",
+               __builtin_ctzll(rest) + 1, program, path, __builtin_ctzll(rest) + 1);
   if (status->store_fault != NULL)
     add_disk_remedy(out, control_plain_reason(status->store_fault, status->store_dir),
-                    status->store_dir, status->store_dir, "its files are then written again");
+                    status->store_dir, status->store_dir,
+                    "store.conf is then recreated automatically");
   if (newer != 0)
     add_remedy(out,
-               "unmount, and mount with the version of quorumfs that wrote them, or a later one");
+               "remount with the version of quorumfs that last wrote to the store, or a later one");
   for (QfsNodeSet rest = failed; rest != 0; rest &= rest - 1)
     add_failure_remedy(out, status, __builtin_ctzll(rest));
   if (came_back_empty(status) != 0)
-    add_remedy(out, "if you still have their files: unmount, put them back in place, and mount");
+    add_remedy(out, "if you still have the nodes' directories, unmount the store, put them back, "
+                    "and mount it again");
   if (is_all_lost(status))
     add_backup_remedy(out, status, program, path);
   for (QfsNodeSet rest = is_all_lost(status) ? 0 : status->waited_for & ~newer; rest != 0;
        rest &= rest - 1)
-    add_remedy(out, "only if the files of node %d are lost for good: %s nodes %s %d evict",
+    add_remedy(out,
+               "only if the data of node %d is permanently lost, evict it" CONTROL_COMMAND_MARK
+               "%s nodes %s %d evict",
                __builtin_ctzll(rest) + 1, program, path, __builtin_ctzll(rest) + 1);
   if (space_in_size(status) != SPACE_FOR_ALL) {
     g_autofree char *size = g_format_size_full(status->size_max, G_FORMAT_SIZE_IEC_UNITS);
-    add_remedy(out, "delete keys, or unmount, and mount with a size= of more than %s", size);
+    add_remedy(out, "delete files, or remount with a size= limit above %s", size);
   }
   const QfsNodeSet low_on_space = nodes_with(status, SPACE_FOR_SMALL_WRITES);
   if (low_on_space != 0) {
     g_autofree char *names = control_name_nodes(low_on_space);
-    add_remedy(out, "delete keys, or make room on the disk%s of %s",
+    add_remedy(out, "delete files from the store, or free up space on the disk%s of %s",
                (low_on_space & (low_on_space - 1)) != 0 ? "s" : "",
                low_on_space == nodes_in(status, QFS_NODE_STATE_UP) ? "the nodes" : names);
     if (status->snapshots_bytes != 0)
       add_remedy(out,
-                 "snapshots keep what was deleted: end some, by rmdir in %s/.quorumfs/snapshots",
+                 "named snapshots still hold deleted data; remove one" CONTROL_COMMAND_MARK
+                 "rmdir %s/.quorumfs/snapshots/NAME",
                  path);
   }
-  add_shared_remedy(out, status);
   add_lost_remedy(out, status, program, path);
   if (status->evicted_nodes != 0)
-    add_remedy(out,
-               "restore what is missing from a backup; then this ends the message: echo seen > "
-               "%s/.quorumfs/status",
-               path);
+    add_remedy(
+        out,
+        "restore any missing files from a backup, then clear this warning" CONTROL_COMMAND_MARK
+        "echo seen > "
+        "%s/.quorumfs/status",
+        path);
   g_ptr_array_add(out, NULL);
   return (char **)g_ptr_array_steal(out, NULL);
 }
@@ -538,12 +542,14 @@ ControlVerdict *control_verdict_new(const QfsEngineStatus *status, const char *m
     verdict->health = CONTROL_CANNOT_WRITE;
   else if (up < members(status) || space_of(status) == SPACE_FOR_SMALL_WRITES ||
            status->store_fault != NULL || lacks_margin(status) || status->lost_files > 0 ||
-           status->evicted_nodes != 0 || nodes_with(status, SPACE_FOR_SMALL_WRITES) != 0 ||
-           qfs_disks_shared(status) != 0)
+           status->evicted_nodes != 0 || nodes_with(status, SPACE_FOR_SMALL_WRITES) != 0)
     verdict->health = CONTROL_DEGRADED;
   else
     verdict->health = CONTROL_HEALTHY;
-  verdict->summary = summarize(status, verdict->health, up);
+  g_autofree char *summary = summarize(status, verdict->health, up),
+                  *warning = qfs_disks_warning(status);
+  verdict->summary = warning != NULL ? g_strdup_printf("%s (warning: %s)", summary, warning)
+                                     : g_steal_pointer(&summary);
   verdict->remedies = find_remedies(status, mountpoint);
   return verdict;
 }

@@ -14,7 +14,9 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  CONTROL_HEALTHY, /* Every node is in sync. */
+  /* Every node is in sync. The placement of the nodes on disks never affects the health; it only
+   * adds a warning to the summary. */
+  CONTROL_HEALTHY,
   /* All files except corrupt ones are available, but something needs attention: for example, the
    * store tolerates fewer node failures than usual, or disk space is running out. */
   CONTROL_DEGRADED,
@@ -22,6 +24,11 @@ typedef enum {
    * left, or the store is still starting. */
   CONTROL_CANNOT_WRITE,
 } ControlHealth;
+
+/* In a recommendation, this text introduces a shell command that extends to the end of the line. */
+#define CONTROL_COMMAND_MARK " with: "
+/* The label that precedes the first recommendation in `status` and `top`. */
+#define CONTROL_REMEDY_LABEL "To fix: "
 
 typedef struct {
   ControlHealth health;

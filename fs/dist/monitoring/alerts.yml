@@ -7,76 +7,76 @@
 groups:
   - name: quorumfs
     rules:
-      - alert: QuorumfsGone
+      - alert: QuorumfsDown
         expr: up{job="quorumfs"} == 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "The store of {{ $labels.instance }} is not mounted, or its daemon does not answer"
+          summary: "{{ $labels.instance }}: the store is not mounted, or its daemon is not responding"
       - alert: QuorumfsCannotWrite
         expr: quorumfs_health == 2
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: all files or some cannot be written"
-          description: "'quorumfs status' tells what to do."
-      - alert: QuorumfsNodeAway
+          summary: "{{ $labels.instance }}: some or all files cannot be written"
+          description: "Run 'quorumfs status' to see the cause and how to fix it."
+      - alert: QuorumfsNodeOutOfSync
         expr: quorumfs_node_in_sync == 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: node {{ $labels.node }} has not been in sync for 15 minutes"
-          description: "'quorumfs status' tells what to do."
+          summary: "{{ $labels.instance }}: node {{ $labels.node }} has been out of sync for 15 minutes"
+          description: "Run 'quorumfs status' to see the cause and how to fix it."
       - alert: QuorumfsDiskNearlyFull
         expr: quorumfs_node_disk_free_bytes / (quorumfs_node_disk_total_bytes > 0) < 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: the disk of node {{ $labels.node }} has {{ $value | humanizePercentage }} left"
+          summary: "{{ $labels.instance }}: the disk of node {{ $labels.node }} has {{ $value | humanizePercentage }} free space left"
       - alert: QuorumfsNearlyFull # Applies only to a store that is mounted with -o size=.
         expr: quorumfs_value_bytes / (quorumfs_size_max_bytes > 0) > 0.9
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: the values take {{ $value | humanizePercentage }} of what they may"
+          summary: "{{ $labels.instance }}: the store has reached {{ $value | humanizePercentage }} of its size limit"
       - alert: QuorumfsDataLost
-        expr: quorumfs_lost_files > 0 or quorumfs_given_up_timestamp_seconds > 0
+        expr: quorumfs_lost_files > 0 or quorumfs_data_loss_timestamp_seconds > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: data has no good copy any more, or may be lost with nodes that were given up"
-      - alert: QuorumfsDamage
-        expr: sum by (instance) (increase(quorumfs_bad_rows_total[1h])) > 0
+          summary: "{{ $labels.instance }}: some files have no intact replica, or an eviction may have lost data"
+      - alert: QuorumfsCorruption
+        expr: sum by (instance) (increase(quorumfs_corrupt_rows_total[1h])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: rows did not match their checksums: look at the disks"
-          description: "They are replaced by good copies. 'quorumfs status' tells how many were found."
-      - alert: QuorumfsOutcomesUnknown
+          summary: "{{ $labels.instance }}: corrupt data was found in the last hour; check the disks"
+          description: "Corrupt data is repaired automatically from intact replicas. 'quorumfs status -v' shows how much was found."
+      - alert: QuorumfsWritesTimeOut
         expr: increase(quorumfs_timeouts_total[10m]) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: writes end with ETIMEDOUT"
+          summary: "{{ $labels.instance }}: writes are timing out (ETIMEDOUT)"
       - alert: QuorumfsSlowPuts
         expr: >-
           histogram_quantile(0.99, sum by (instance, le) (rate(quorumfs_operation_seconds_bucket{operation="put"}[10m]))) > 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: one put in a hundred takes more than {{ $value | humanizeDuration }}"
-      - alert: QuorumfsScrubOverdue # The timestamp is 0 if no scrub has finished. The period is 0 if scrubs are disabled.
-        expr: time() - quorumfs_scrub_last_timestamp_seconds > 3 * quorumfs_scrub_period_seconds and quorumfs_scrub_period_seconds > 0
+          summary: "{{ $labels.instance }}: the 99th percentile of write latency is {{ $value | humanizeDuration }}"
+      - alert: QuorumfsScrubOverdue # The timestamp is 0 if no scrub has finished. The interval is 0 if scrubs are disabled.
+        expr: time() - quorumfs_scrub_last_timestamp_seconds > 3 * quorumfs_scrub_interval_seconds and quorumfs_scrub_interval_seconds > 0
         for: 6h # This delay gives a new store time for its first scrub.
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: the replicas were last compared {{ $value | humanizeDuration }} ago, or never"
+          summary: "{{ $labels.instance }}: no scrub has finished for {{ $value | humanizeDuration }}"
   - name: quorumfs-etcd # These alerts apply to a store that is mounted with -o engine=etcd.
     rules:
-      - alert: QuorumfsMemberAway
+      - alert: QuorumfsEtcdMemberDown
         expr: quorumfs_etcd_member_up == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: etcd at {{ $labels.endpoint }} does not serve"
+          summary: "{{ $labels.instance }}: the etcd member at {{ $labels.endpoint }} is unavailable"
       - alert: QuorumfsEtcdNearlyFull
         expr: quorumfs_etcd_database_bytes / (quorumfs_etcd_quota_bytes > 0) > 0.8
         for: 5m
@@ -87,15 +87,15 @@ groups:
         expr: increase(quorumfs_sessions_total[10m]) > 0 and quorumfs_sessions_total > 1
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: this host was paused or cut off for longer than its lease"
+          summary: "{{ $labels.instance }}: this host lost its etcd lease because it was paused or disconnected"
       - alert: QuorumfsLocksLost
         expr: quorumfs_lost_locks > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: locks were lost; writes fail until their holders release them"
-      - alert: QuorumfsObjectStoreFails
+          summary: "{{ $labels.instance }}: this host lost file locks; writes fail until the programs that held them release them"
+      - alert: QuorumfsObjectStoreFailing
         expr: quorumfs_bucket_failing == 1
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: long values can be neither read nor written"
+          summary: "{{ $labels.instance }}: S3 requests are failing, so large files cannot be read or written"
