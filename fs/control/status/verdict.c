@@ -433,8 +433,7 @@ static void add_backup_remedy(GPtrArray *out, const QfsEngineStatus *status, con
   add_remedy(
       out,
       "otherwise, restore your backup into a new store, which you can create" CONTROL_COMMAND_MARK
-      "%s umount %s && mv %s %s.lost && %s mount "
-      "-c -o %s %s",
+      "%s umount %s && mv %s %s.lost && %s mount -o %s %s",
       program, path, store, store, program, word, path);
 }
 
