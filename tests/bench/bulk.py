@@ -10,7 +10,7 @@ import peers
 
 IDS = ["write-1g", "read-1g", "ls", "history"]
 TITLES = {"write-1g": "write 1 GiB and fsync, s", "read-1g": "read 1 GiB, cached, s", "ls": "ls -l of 100,000 files, s",
-          "history": "overwrite 100,000 after a moment, s"}
+          "history": "overwrite 100,000 after a snapshot, s"}
 MIB = 1024
 ENTRIES = 100_000
 
@@ -76,21 +76,21 @@ def list_rounds(running, rounds):
     return took
 
 
-def overwrite(beside, options):
+def overwrite(peer, options):
     """Times the overwriting of all files in a new store.
 
     With history enabled, the mount takes an automatic snapshot before its first change, so each key leaves a historical
     version.
     """
-    work = tempfile.mkdtemp(dir=beside.dir)
+    work = tempfile.mkdtemp(dir=peer.dir)
     try:
         for _ in ("fill", "overwrite"):
-            store = peers.Quorumfs(tempfile.mkdtemp(dir=work), beside.build)
+            store = peers.Quorumfs(tempfile.mkdtemp(dir=work), peer.build)
             store.options = "store=" + os.path.join(work, "store") + options
             try:
                 store.start()
                 before = time.monotonic()
-                fill(store.target, beside.build)
+                fill(store.target, peer.build)
                 seconds = time.monotonic() - before
             finally:
                 store.stop()

@@ -3,8 +3,8 @@
 #
 #   (none)   compares quorumfs with other stores (bench.py)
 #   scale    measures how the costs grow with the size of the store (scale.py)
-#   etcd     measures the etcd engine (shared.py)
-#   usual    measures tar, git and databases (usual.py)
+#   etcd     measures the etcd engine (multihost.py)
+#   everyday measures tar, git and databases (everyday.py)
 #   clients  measures many concurrent clients (clients.py)
 set -eu
 
@@ -15,8 +15,8 @@ program=bench.py
 case ${1-} in
 scale) program=scale.py && shift ;;
 clients) program=clients.py && shift ;;
-usual) program=usual.py && shift ;;
-etcd) program=shared.py && shift ;;
+everyday) program=everyday.py && shift ;;
+etcd) program=multihost.py && shift ;;
 esac
 
 # shellcheck source=tests/lib/packages.sh

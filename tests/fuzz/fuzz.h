@@ -16,12 +16,12 @@ int LLVMFuzzerTestOneInput(const guint8 *data, gsize size);
  * empty. */
 typedef struct {
   const guint8 *at, *end;
-} FuzzRest;
+} FuzzInput;
 
-static inline GBytes *fuzz_bytes(FuzzRest *rest, gsize len) {
-  const gsize there = MIN(len, (gsize)(rest->end - rest->at));
-  GBytes *bytes = g_bytes_new(rest->at, there);
-  rest->at += there;
+static inline GBytes *fuzz_bytes(FuzzInput *input, gsize len) {
+  const gsize there = MIN(len, (gsize)(input->end - input->at));
+  GBytes *bytes = g_bytes_new(input->at, there);
+  input->at += there;
   return bytes;
 }
 
@@ -30,28 +30,28 @@ static inline void fuzz_drop(GBytes *bytes) {
     g_bytes_unref(bytes);
 }
 
-static inline char *fuzz_text(FuzzRest *rest, gsize len) {
-  g_autoptr(GBytes) bytes = fuzz_bytes(rest, len);
+static inline char *fuzz_text(FuzzInput *input, gsize len) {
+  g_autoptr(GBytes) bytes = fuzz_bytes(input, len);
   return g_strndup(g_bytes_get_size(bytes) > 0 ? g_bytes_get_data(bytes, NULL) : "",
                    g_bytes_get_size(bytes));
 }
 
-static inline guint64 fuzz_number(FuzzRest *rest, gsize bytes) {
+static inline guint64 fuzz_number(FuzzInput *input, gsize bytes) {
   guint64 number = 0;
   for (gsize i = 0; i < bytes; i++)
-    number = number << 8 | (rest->at < rest->end ? *rest->at++ : 0);
+    number = number << 8 | (input->at < input->end ? *input->at++ : 0);
   return number;
 }
 
 /* Reads a number that is usually small and occasionally arbitrary. Consumes 1 or 9 bytes of the
  * input. */
-static inline guint64 fuzz_any(FuzzRest *rest) {
-  const guint64 first = fuzz_number(rest, 1);
-  return first < 250 ? first : first < 255 ? G_MAXUINT64 - (first - 250) : fuzz_number(rest, 8);
+static inline guint64 fuzz_any(FuzzInput *input) {
+  const guint64 first = fuzz_number(input, 1);
+  return first < 250 ? first : first < 255 ? G_MAXUINT64 - (first - 250) : fuzz_number(input, 8);
 }
 
-static inline GLogWriterOutput fuzz_forget(GLogLevelFlags level, const GLogField *fields, gsize n,
-                                           gpointer data) {
+static inline GLogWriterOutput fuzz_discard_log(GLogLevelFlags level, const GLogField *fields,
+                                                gsize n, gpointer data) {
   return G_LOG_WRITER_HANDLED;
 }
 
@@ -59,6 +59,6 @@ static inline GLogWriterOutput fuzz_forget(GLogLevelFlags level, const GLogField
 static inline void fuzz_silence(void) {
   static gboolean is_silent;
   if (!is_silent)
-    g_log_set_writer_func(fuzz_forget, NULL, NULL);
+    g_log_set_writer_func(fuzz_discard_log, NULL, NULL);
   is_silent = TRUE;
 }

@@ -24,11 +24,11 @@ static void try_acl(const guint8 *value, gsize len, mode_t mode) {
 }
 
 int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
-  FuzzRest rest = {data, data + size};
-  const mode_t mode = (mode_t)fuzz_number(&rest, 2);
-  const gsize len = fuzz_number(&rest, 1);
-  g_autoptr(GBytes) value = fuzz_bytes(&rest, len);
-  g_autoptr(GBytes) list = fuzz_bytes(&rest, G_MAXSIZE);
+  FuzzInput input = {data, data + size};
+  const mode_t mode = (mode_t)fuzz_number(&input, 2);
+  const gsize len = fuzz_number(&input, 1);
+  g_autoptr(GBytes) value = fuzz_bytes(&input, len);
+  g_autoptr(GBytes) list = fuzz_bytes(&input, G_MAXSIZE);
   gsize value_len, found_len = 0;
   const guint8 *bytes = g_bytes_get_data(value, &value_len);
   try_acl(bytes, value_len, mode);

@@ -111,34 +111,34 @@ static void read_all(QfsReplica *replica) {
 
 /* ---- inputs ---- */
 
-static QfsRecord *draw_record(FuzzRest *rest) {
-  g_autofree char *key = fuzz_text(rest, fuzz_number(rest, 1) % 32);
+static QfsRecord *draw_record(FuzzInput *input) {
+  g_autofree char *key = fuzz_text(input, fuzz_number(input, 1) % 32);
   QfsRecord *record = qfs_record_new(key);
   GBytes **const parts[] = {&record->tail, &record->xattrs, &record->spans};
-  record->kind = (QfsKind)fuzz_any(rest);
-  record->timestamp = fuzz_any(rest);
-  record->seq = fuzz_any(rest) & G_MAXINT64;
-  record->attr.mode = (guint32)fuzz_number(rest, 2);
-  record->attr.nlink = (guint32)fuzz_any(rest);
-  record->attr.size = fuzz_any(rest);
-  record->attr.rdev = fuzz_any(rest);
-  record->object = (QfsObjectId){fuzz_any(rest), fuzz_any(rest)};
-  record->tail_offset = fuzz_any(rest);
+  record->kind = (QfsKind)fuzz_any(input);
+  record->timestamp = fuzz_any(input);
+  record->seq = fuzz_any(input) & G_MAXINT64;
+  record->attr.mode = (guint32)fuzz_number(input, 2);
+  record->attr.nlink = (guint32)fuzz_any(input);
+  record->attr.size = fuzz_any(input);
+  record->attr.rdev = fuzz_any(input);
+  record->object = (QfsObjectId){fuzz_any(input), fuzz_any(input)};
+  record->tail_offset = fuzz_any(input);
   for (gsize i = 0; i < G_N_ELEMENTS(parts); i++) {
     g_bytes_unref(*parts[i]);
-    *parts[i] = fuzz_bytes(rest, fuzz_number(rest, 1));
+    *parts[i] = fuzz_bytes(input, fuzz_number(input, 1));
   }
   return record;
 }
 
 /* Inserts a raw row into one of the tables. SQLite accepts a value of any type in any column. */
-static void put_row(FuzzRest *rest) {
+static void put_row(FuzzInput *input) {
   static const char *const tables_of[] = {"record", "chunk",     "intent",
                                           "meta",   "view_node", "view_unsettled"};
   static const char *const names[] = {"view_nodes", "view_replicas", "view_epoch",  "checksum",
                                       "generation", "mark",          "view_passed", "view_store",
                                       "node",       "count_records"};
-  const char *table = tables_of[fuzz_number(rest, 1) % G_N_ELEMENTS(tables_of)];
+  const char *table = tables_of[fuzz_number(input, 1) % G_N_ELEMENTS(tables_of)];
   g_autofree char *count = g_strdup_printf("SELECT count(*) FROM pragma_table_info('%s')", table);
   gint64 columns;
   g_assert_true(qfs_connection_number((QfsConnection *)tables, count, &columns, NULL));
@@ -151,11 +151,11 @@ static void put_row(FuzzRest *rest) {
   g_assert_cmpint(sqlite3_prepare_v2(((QfsConnection *)tables)->db, sql->str, -1, &statement, NULL),
                   ==, SQLITE_OK);
   for (int i = 1; i <= columns; i++) {
-    const guint64 type = fuzz_number(rest, 1) % 5;
+    const guint64 type = fuzz_number(input, 1) % 5;
     g_autoptr(GBytes) bytes =
-        type == 1 || type == 2 ? fuzz_bytes(rest, fuzz_number(rest, 1)) : NULL;
+        type == 1 || type == 2 ? fuzz_bytes(input, fuzz_number(input, 1)) : NULL;
     if (type == 0)
-      sqlite3_bind_int64(statement, i, (sqlite3_int64)fuzz_any(rest));
+      sqlite3_bind_int64(statement, i, (sqlite3_int64)fuzz_any(input));
     else if (type == 1)
       sqlite3_bind_blob(statement, i, g_bytes_get_data(bytes, NULL), (int)g_bytes_get_size(bytes),
                         SQLITE_TRANSIENT);
@@ -163,9 +163,9 @@ static void put_row(FuzzRest *rest) {
       sqlite3_bind_text(statement, i, g_bytes_get_data(bytes, NULL), (int)g_bytes_get_size(bytes),
                         SQLITE_TRANSIENT);
     else if (type == 3)
-      sqlite3_bind_double(statement, i, (double)fuzz_any(rest) / 3);
+      sqlite3_bind_double(statement, i, (double)fuzz_any(input) / 3);
     else if (i == 1)
-      sqlite3_bind_text(statement, i, names[fuzz_number(rest, 1) % G_N_ELEMENTS(names)], -1,
+      sqlite3_bind_text(statement, i, names[fuzz_number(input, 1) % G_N_ELEMENTS(names)], -1,
                         SQLITE_STATIC);
   }
   sqlite3_step(statement);
@@ -181,14 +181,14 @@ static void put_record(const QfsRecord *record) {
   sqlite3_reset(statement);
 }
 
-static void try_rows(FuzzRest *rest, gboolean with_sums) {
+static void try_rows(FuzzInput *input, gboolean with_sums) {
   g_assert_true(tables->ops->begin(tables, NULL));
-  while (rest->at < rest->end) {
+  while (input->at < input->end) {
     if (with_sums) {
-      g_autoptr(QfsRecord) record = draw_record(rest);
+      g_autoptr(QfsRecord) record = draw_record(input);
       put_record(record);
     } else {
-      put_row(rest);
+      put_row(input);
     }
   }
   read_all(tables);
@@ -196,11 +196,11 @@ static void try_rows(FuzzRest *rest, gboolean with_sums) {
 }
 
 /* Writes the input as one redo log entry with a valid checksum (see redo.h), and loads the log. */
-static void try_log(FuzzRest *rest) {
-  const gsize len = (gsize)(rest->end - rest->at), whole = len + 12;
+static void try_log(FuzzInput *input) {
+  const gsize len = (gsize)(input->end - input->at), whole = len + 12;
   g_autofree guint8 *entry = g_malloc(whole);
   if (len > 0)
-    memcpy(entry + 12, rest->at, len);
+    memcpy(entry + 12, input->at, len);
   qfs_put_u64(qfs_put_u32(entry, (guint32)len),
               XXH3_64bits_withSeed(entry + 12, len, 7 ^ (guint64)whole));
   g_autofree char *path = g_build_filename(dir, "replica.db-redo", NULL);
@@ -225,13 +225,13 @@ static void try_log(FuzzRest *rest) {
 }
 
 int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
-  FuzzRest rest = {data, data + size};
+  FuzzInput input = {data, data + size};
   if (tables == NULL)
     begin();
-  const guint64 kind = fuzz_number(&rest, 1) % 3;
+  const guint64 kind = fuzz_number(&input, 1) % 3;
   if (kind == 2)
-    try_log(&rest);
+    try_log(&input);
   else
-    try_rows(&rest, kind == 1);
+    try_rows(&input, kind == 1);
   return 0;
 }

@@ -27,10 +27,10 @@ static void on_read(int error, GBytes *data, gpointer calls) {
     g_bytes_unref(data);
 }
 
-static void use(QfsControlFile *file, FuzzRest *rest) {
+static void use(QfsControlFile *file, FuzzInput *input) {
   guint calls = 0, expected = 0;
-  for (; rest->at < rest->end && expected < 8; expected++)
-    qfs_control_write(file, 0, fuzz_bytes(rest, fuzz_any(rest)), on_written, &calls);
+  for (; input->at < input->end && expected < 8; expected++)
+    qfs_control_write(file, 0, fuzz_bytes(input, fuzz_any(input)), on_written, &calls);
   for (guint i = 0; i < 2; i++, expected++)
     qfs_control_read(file, (off_t)i, 100, on_read, &calls);
   g_assert_cmpuint(calls, ==, expected);
@@ -39,8 +39,8 @@ static void use(QfsControlFile *file, FuzzRest *rest) {
 int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
   static const char *const paths[] = {"rpc",           "partition", "nodes/1/delay", "nodes/2/drop",
                                       "nodes/1/state", "gc",        "scrub"};
-  FuzzRest rest = {data, data + size};
-  const guint64 choice = fuzz_number(&rest, 1);
+  FuzzInput input = {data, data + size};
+  const guint64 choice = fuzz_number(&input, 1);
   fuzz_silence();
   QfsEngine *engine = qfs_memory_engine_new();
   QfsEngineOps ops = *engine->ops;
@@ -55,7 +55,7 @@ int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
   const QfsCaller caller = {.uid = (choice & 128) != 0 ? 0 : geteuid() + 1};
   g_autofree char *path = choice % 8 < G_N_ELEMENTS(paths)
                               ? g_strdup(paths[choice % 8])
-                              : fuzz_text(&rest, fuzz_number(&rest, 1));
+                              : fuzz_text(&input, fuzz_number(&input, 1));
   int error = 0;
   qfs_control_size(control, path);
   g_strfreev(qfs_control_list(control, path));
@@ -63,7 +63,7 @@ int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
       qfs_control_open(control, path, (choice & 64) != 0 ? O_RDONLY : O_RDWR, &caller, &error);
   g_assert_true((file != NULL) == (error == 0));
   if (file != NULL)
-    use(file, &rest);
+    use(file, &input);
   qfs_control_close(file);
   qfs_control_free(control);
   engine->ops = own;

@@ -70,8 +70,8 @@ static void write_chunks(KvTable *table, QfsRecord *record, QfsPlan *plan) {
     return;
   for (guint i = 0; i < plan->chunks->len; i++) {
     const QfsPlanChunk *planned = &g_array_index(plan->chunks, QfsPlanChunk, i);
-    const QfsChunk *former = g_hash_table_lookup(object->chunks, &planned->index);
-    GBytes *base = former != NULL ? former->data : NULL;
+    const QfsChunk *previous = g_hash_table_lookup(object->chunks, &planned->index);
+    GBytes *base = previous != NULL ? previous->data : NULL;
     QfsChunk *chunk = g_new(QfsChunk, 1);
     *chunk = (QfsChunk){.index = planned->index, .data = qfs_plan_chunk_data(planned, base)};
     qfs_plan_count(plan, planned, base, chunk->data);
@@ -411,7 +411,7 @@ static QfsStatus make_snapshot(KvTable *table, QfsRequest *request) {
   return QFS_OK;
 }
 
-static QfsStatus serve_moments(KvTable *table, QfsRequest *request) {
+static QfsStatus serve_snapshots(KvTable *table, QfsRequest *request) {
   const QfsSnapshot *named = qfs_snapshot_list_find_by_name(table->snapshots, request->key);
   switch ((QfsSnapshotAction)request->flags) {
   case QFS_SNAPSHOTS_LIST:
@@ -445,7 +445,7 @@ static QfsStatus serve(KvTable *table, KvHost *host, QfsRequest *request) {
     return QFS_STALE;
   switch (request->type) {
   case QFS_REQUEST_SNAPSHOTS:
-    return serve_moments(table, request);
+    return serve_snapshots(table, request);
   case QFS_REQUEST_READ:
     return read_bytes(table, request);
   case QFS_REQUEST_SEEK:

@@ -42,11 +42,11 @@ static void hold_up(int fd) {
     state = ((unsigned long)now.tv_nsec ^ (unsigned long)&state) | 1;
   }
   state = state * 6364136223846793005UL + 1442695040888963407UL;
-  const unsigned lot = (unsigned)(state >> 33);
-  if (lot % one_in != 0 || !is_fuse(fd))
+  const unsigned draw = (unsigned)(state >> 33);
+  if (draw % one_in != 0 || !is_fuse(fd))
     return;
   const int error = errno;
-  usleep(lot / one_in % longest_us + 1);
+  usleep(draw / one_in % longest_us + 1);
   errno = error;
 }
 

@@ -35,10 +35,10 @@ output=$(bench scale.py --part keys --keys 100 --keys 300 --rounds 1)
 is $? 0 "scale.py runs: $(tail -n 1 <<<"$output")"
 has "$output" "300 keys" "scale.py reports on the requested numbers of keys"
 chmod 755 "$work"
-output=$(bench usual.py --files 20 --rounds 1 --only copy --only commit --only updates --peer ext4)
-is $? 0 "usual.py runs: $(tail -n 1 <<<"$output")"
+output=$(bench everyday.py --files 20 --rounds 1 --only copy --only commit --only updates --peer ext4)
+is $? 0 "everyday.py runs: $(tail -n 1 <<<"$output")"
 is "$(awk '/^(cp|git|8 KiB)/ && $NF >= 3 && $(NF - 1) >= 1' <<<"$output" | wc -l)" 3 \
-  "usual.py reports the requests and node steps per change"
+  "everyday.py reports the requests and node steps per change"
 output=$(bench clients.py --rounds 1 --seconds 0.02)
 is $? 0 "clients.py runs: $(tail -n 1 <<<"$output")"
 is "$(awk '/^put of 1,024 B, .dev.fuse, / && $NF > 0 && $(NF - 1) > 0' <<<"$output" | wc -l)" 4 \

@@ -160,7 +160,7 @@ static GPtrArray *all_records(Sim *sim) {
   g_autoptr(GPtrArray) walking = sim_walk_keys(sim), linked = sim_linked_keys(sim);
   add_records(sim, walking, records);
   add_records(sim, linked, records);
-  for (guint node = 1; sim->past != NULL && node <= sim->nodes_n; node++)
+  for (guint node = 1; sim->snapshots != NULL && node <= sim->nodes_n; node++)
     g_ptr_array_extend_and_steal(records, sim_disk_historical_records(&sim->disk[node]));
   return records;
 }

@@ -1,18 +1,18 @@
 /* directed.c - registers and runs the scripted scenarios, which cover situations that random
- * faults produce too rarely (see hand.h).
+ * faults produce too rarely (see harness.h).
  *
  * Each scenario is a separate test point. The first failure ends the process.
  */
-#include "hand.h"
+#include "harness.h"
 
 static const char *requested_path;
 
-void hand_add_known_failure(const char *path, GTestFunc scenario) {
+void harness_add_known_failure(const char *path, GTestFunc scenario) {
   if (g_strcmp0(path, requested_path) == 0)
     g_test_add_func(path, scenario);
 }
 
-int hand_run_directed(char *program, char *path, gboolean tap, gboolean list) {
+int harness_run_directed(char *program, char *path, gboolean tap, gboolean list) {
   char quiet[] = "-q", points[] = "--tap", names[] = "-l", only[] = "-p";
   char *how = list ? names : tap ? points : quiet;
   char *arguments[] = {program, how, path != NULL ? only : NULL, path, NULL};
@@ -20,13 +20,13 @@ int hand_run_directed(char *program, char *path, gboolean tap, gboolean list) {
   int argc = path != NULL ? 4 : 2;
   g_test_init(&argc, &argv, NULL);
   requested_path = path;
-  directed_batches_add();
-  directed_starts_add();
-  directed_sizes_add();
+  directed_transactions_add();
+  directed_recovery_add();
+  directed_resize_add();
   directed_directories_add();
-  directed_damage_add();
-  directed_forget_add();
-  directed_passed_add();
+  directed_corruption_add();
+  directed_purge_add();
+  directed_partial_start_add();
   directed_catchup_add();
   directed_chunks_add();
   directed_one_node_add();

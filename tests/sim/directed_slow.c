@@ -1,51 +1,51 @@
 /* directed_slow.c - tests when the store waits for hanging disks or unreachable nodes, and when
  * it continues without them (liveness.c). */
-#include "hand.h"
+#include "harness.h"
 
 #define MS 1000
 
 static const guint owners[] = {1, 4, 5, 0};
 
 /* Returns a store with five nodes and one value, whose replicas are nodes 1, 4 and 5. */
-static Hand *hand_with(char **key) {
-  Hand *hand = hand_new(5, 3);
-  *key = hand_key(hand, "key", hand_nodes(owners));
-  g_assert_cmpint(hand_put(hand, *key, "old"), ==, QFS_OK);
-  hand_wait_idle(hand, qfs_set_all(5));
-  return hand;
+static Harness *harness_with_value(char **key) {
+  Harness *harness = harness_new(5, 3);
+  *key = harness_key(harness, "key", harness_nodes(owners));
+  g_assert_cmpint(harness_put(harness, *key, "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
+  return harness;
 }
 
-static void lose_all(Hand *hand, guint first, guint last) {
+static void lose_all(Harness *harness, guint first, guint last) {
   for (guint node = first; node <= last; node++)
-    hand_lose(hand, node, HAND_ALL);
+    harness_drop_requests(harness, node, HARNESS_ALL);
 }
 
-static void stall(Hand *hand, guint first, guint last, gint64 time_us) {
+static void stall(Harness *harness, guint first, guint last, gint64 time_us) {
   for (guint node = first; node <= last; node++)
-    hand_stall(hand, node, time_us);
+    harness_stall(harness, node, time_us);
 }
 
-static gint64 put_takes_us(Hand *hand, const char *key, const char *value, QfsStatus wanted) {
-  const gint64 before_us = hand->now_us;
-  g_assert_cmpint(hand_put(hand, key, value), ==, wanted);
-  return hand->now_us - before_us;
+static gint64 put_takes_us(Harness *harness, const char *key, const char *value, QfsStatus wanted) {
+  const gint64 before_us = harness->now_us;
+  g_assert_cmpint(harness_put(harness, key, value), ==, wanted);
+  return harness->now_us - before_us;
 }
 
-static void test_each_in_turn(void) {
+static void test_writes_do_not_wait_for_one_hanging_disk(void) {
   /* One disk hangs. Writes must not wait for it, and its node must return to the in-sync set
    * when it responds again. */
   for (guint node = 1; node <= 5; node++) {
     g_autofree char *key = NULL;
-    Hand *hand = hand_with(&key);
-    hand_stall(hand, node, 10 * HAND_SECOND);
+    Harness *harness = harness_with_value(&key);
+    harness_stall(harness, node, 10 * HARNESS_SECOND);
     for (guint i = 0; i < 800; i++) {
-      g_assert_cmpint(put_takes_us(hand, key, i % 2 ? "one" : "another", QFS_OK), <, 100 * MS);
-      hand_run(hand, 10 * MS);
+      g_assert_cmpint(put_takes_us(harness, key, i % 2 ? "one" : "another", QFS_OK), <, 100 * MS);
+      harness_run(harness, 10 * MS);
     }
-    g_assert_true(hand_is_out_of_sync(hand, GUINT_TO_POINTER(node)));
-    hand_assert_value(hand, key, "one");
-    hand_wait_idle(hand, qfs_set_all(5));
-    hand_free(hand);
+    g_assert_true(harness_is_out_of_sync(harness, GUINT_TO_POINTER(node)));
+    harness_assert_value(harness, key, "one");
+    harness_wait_idle(harness, qfs_set_all(5));
+    harness_free(harness);
   }
 }
 
@@ -53,320 +53,335 @@ static void test_each_in_turn(void) {
  * the timeout. Returns TRUE if the node was removed from the in-sync set. */
 static gboolean is_suspected_after_values_of(gsize length) {
   g_autofree char *value = g_strnfill(length, 'v');
-  Hand *hand = hand_new(3, 3);
+  Harness *harness = harness_new(3, 3);
   gboolean suspected = FALSE;
-  hand_slow_down(hand, 2, ~HAND_TYPE(HELLO), 600 * MS);
+  harness_slow_down(harness, 2, ~HARNESS_TYPE(HELLO), 600 * MS);
   for (guint i = 0; i < 300 && !suspected; i++) {
     g_autofree char *key = g_strdup_printf("key%u", i);
-    g_assert_cmpint(hand_put(hand, key, value), ==, QFS_OK);
-    hand_run(hand, MS);
-    suspected = hand_is_out_of_sync(hand, GUINT_TO_POINTER(2));
+    g_assert_cmpint(harness_put(harness, key, value), ==, QFS_OK);
+    harness_run(harness, MS);
+    suspected = harness_is_out_of_sync(harness, GUINT_TO_POINTER(2));
   }
-  hand_slow_down(hand, 2, 0, 0);
-  hand_wait_idle(hand, qfs_set_all(3));
-  hand_free(hand);
+  harness_slow_down(harness, 2, 0, 0);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_free(harness);
   return suspected;
 }
 
-static void test_back_pressure(void) {
+static void test_node_is_suspected_only_if_it_blocks_writes(void) {
   /* A slow node is removed from the in-sync set only if its backlog makes new writes wait. */
   g_assert_false(is_suspected_after_values_of(10));
   g_assert_true(is_suspected_after_values_of(1 << 20));
 }
 
-static void test_two(void) {
+static void test_writes_succeed_with_two_hanging_replicas(void) {
   /* The disks of two of a key's three replicas hang. Other nodes must take over, so that writes
    * succeed. */
   g_autofree char *key = NULL;
-  Hand *hand = hand_with(&key);
-  stall(hand, 4, 5, 20 * HAND_SECOND);
-  g_assert_cmpint(put_takes_us(hand, key, "new", QFS_OK), <, 2 * HAND_SECOND);
-  hand_assert_value(hand, key, "new");
-  g_assert_cmpint(put_takes_us(hand, key, "newer", QFS_OK), <, 10 * MS);
-  hand_wait_idle(hand, qfs_set_all(5));
-  hand_assert_value(hand, key, "newer");
-  hand_free(hand);
+  Harness *harness = harness_with_value(&key);
+  stall(harness, 4, 5, 20 * HARNESS_SECOND);
+  g_assert_cmpint(put_takes_us(harness, key, "new", QFS_OK), <, 2 * HARNESS_SECOND);
+  harness_assert_value(harness, key, "new");
+  g_assert_cmpint(put_takes_us(harness, key, "newer", QFS_OK), <, 10 * MS);
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_assert_value(harness, key, "newer");
+  harness_free(harness);
 }
 
-static void test_not_yet_durable(void) {
+static void test_reads_wait_for_a_non_durable_version(void) {
   /* The newest version is known to be on only one responsive node. While the two hanging
    * replicas are being replaced, reads must wait for the stand-ins and return that version. */
   g_autofree char *key = NULL;
-  Hand *hand = hand_with(&key);
-  g_assert_cmpint(hand_put(hand, key, "new"), ==, QFS_OK);
-  stall(hand, 4, 5, 20 * HAND_SECOND);
-  for (const gint64 end_us = hand->now_us + 5 * HAND_SECOND; hand->now_us < end_us;
-       hand_run(hand, MS / 10))
-    hand_assert_value(hand, key, "new");
-  hand_wait_idle(hand, qfs_set_all(5));
-  hand_free(hand);
+  Harness *harness = harness_with_value(&key);
+  g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
+  stall(harness, 4, 5, 20 * HARNESS_SECOND);
+  for (const gint64 end_us = harness->now_us + 5 * HARNESS_SECOND; harness->now_us < end_us;
+       harness_run(harness, MS / 10))
+    harness_assert_value(harness, key, "new");
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_free(harness);
 }
 
-static void test_all(void) {
+static void test_requests_wait_when_all_disks_hang(void) {
   /* All disks hang for many times the timeout. Requests must wait and then succeed, and all
    * nodes must stay in sync. */
   g_autofree char *key = NULL;
-  Hand *hand = hand_with(&key);
-  stall(hand, 1, 5, 30 * HAND_SECOND);
-  hand->read_us = 30 * HAND_SECOND;
+  Harness *harness = harness_with_value(&key);
+  stall(harness, 1, 5, 30 * HARNESS_SECOND);
+  harness->read_us = 30 * HARNESS_SECOND;
   QfsRequest *sync = qfs_request_new(QFS_REQUEST_SYNC, key, NULL, NULL);
   QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, "key", NULL, NULL);
-  hand_submit(hand, sync);
-  hand_submit(hand, get);
-  g_assert_cmpint(put_takes_us(hand, key, "new", QFS_OK), >=, 29 * HAND_SECOND);
-  hand->read_us = 0;
-  g_assert_cmpint(hand_wait(hand, sync), ==, QFS_OK);
-  g_assert_cmpint(hand_wait(hand, get), ==, QFS_NOT_FOUND);
-  g_assert_cmpuint(qfs_coordinator_in_sync(hand->coordinator), ==, qfs_set_all(5));
-  hand_assert_value(hand, key, "new");
-  hand_free(hand);
+  harness_submit(harness, sync);
+  harness_submit(harness, get);
+  g_assert_cmpint(put_takes_us(harness, key, "new", QFS_OK), >=, 29 * HARNESS_SECOND);
+  harness->read_us = 0;
+  g_assert_cmpint(harness_wait(harness, sync), ==, QFS_OK);
+  g_assert_cmpint(harness_wait(harness, get), ==, QFS_NOT_FOUND);
+  g_assert_cmpuint(qfs_coordinator_in_sync(harness->coordinator), ==, qfs_set_all(5));
+  harness_assert_value(harness, key, "new");
+  harness_free(harness);
 }
 
-static void test_needed_again(void) {
+static void test_write_waits_for_suspected_nodes_it_needs(void) {
   /* Nodes 4 and 5 are removed from the in-sync set because their disks hang, and then a third
    * node fails. A write must wait until the two nodes are back. */
   g_autofree char *key = NULL;
-  Hand *hand = hand_with(&key);
-  stall(hand, 4, 5, 15 * HAND_SECOND);
-  g_assert_cmpint(hand_put(hand, key, "new"), ==, QFS_OK);
-  hand_make_unavailable(hand, 3);
-  g_assert_cmpint(put_takes_us(hand, key, "newer", QFS_OK), >, 5 * HAND_SECOND);
-  hand_assert_value(hand, key, "newer");
-  hand_free(hand);
+  Harness *harness = harness_with_value(&key);
+  stall(harness, 4, 5, 15 * HARNESS_SECOND);
+  g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
+  harness_make_unavailable(harness, 3);
+  g_assert_cmpint(put_takes_us(harness, key, "newer", QFS_OK), >, 5 * HARNESS_SECOND);
+  harness_assert_value(harness, key, "newer");
+  harness_free(harness);
 }
 
-static void test_too_few_in_sync(void) {
+static void test_write_waits_if_too_few_nodes_are_in_sync(void) {
   /* All three nodes store every key. Node 1 is removed from the in-sync set because its disk
    * hangs. When it returns, node 2 is removed for the same reason, and node 1 stalls again
    * before it has caught up. Nodes 1 and 3 are a majority, but only node 3 counts towards a
    * write quorum. A write must wait and then succeed. */
   for (guint later = 0; later <= 1; later++) {
-    Hand *hand = hand_new(3, 3);
-    g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
-    hand_wait_idle(hand, qfs_set_all(3));
-    hand_stall(hand, 1, 5 * HAND_SECOND);
-    g_assert_cmpint(hand_put(hand, "key", "new"), ==, QFS_OK);
-    hand_run_until(hand, hand_is_out_of_sync, GUINT_TO_POINTER(1));
-    hand_stall(hand, 2, 60 * HAND_SECOND);
-    QfsRequest *request = hand_put_request("key", "newer");
+    Harness *harness = harness_new(3, 3);
+    g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_set_all(3));
+    harness_stall(harness, 1, 5 * HARNESS_SECOND);
+    g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
+    harness_run_until(harness, harness_is_out_of_sync, GUINT_TO_POINTER(1));
+    harness_stall(harness, 2, 60 * HARNESS_SECOND);
+    QfsRequest *request = harness_put_request("key", "newer");
     if (!later)
-      hand_submit(hand, request);
-    hand_slow_down(hand, 1, ~HAND_TYPE(HELLO), 20 * HAND_SECOND);
-    hand_run_until(hand, hand_is_out_of_sync, GUINT_TO_POINTER(2));
+      harness_submit(harness, request);
+    harness_slow_down(harness, 1, ~HARNESS_TYPE(HELLO), 20 * HARNESS_SECOND);
+    harness_run_until(harness, harness_is_out_of_sync, GUINT_TO_POINTER(2));
     if (later)
-      hand_submit(hand, request);
-    const gint64 since_us = hand->now_us;
-    g_assert_cmpint(hand_wait(hand, request), ==, QFS_OK);
-    g_assert_cmpint(hand->now_us - since_us, >, 5 * HAND_SECOND);
-    hand_assert_value(hand, "key", "newer");
-    hand_free(hand);
+      harness_submit(harness, request);
+    const gint64 since_us = harness->now_us;
+    g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
+    g_assert_cmpint(harness->now_us - since_us, >, 5 * HARNESS_SECOND);
+    harness_assert_value(harness, "key", "newer");
+    harness_free(harness);
   }
 }
 
-static gboolean is_open(Hand *hand, gconstpointer node) {
-  return hand->node[GPOINTER_TO_UINT(node)].node != NULL;
+static gboolean is_open(Harness *harness, gconstpointer node) {
+  return harness->node[GPOINTER_TO_UINT(node)].node != NULL;
 }
 
-static void test_too_few_during_catch_up(void) {
+static void test_write_waits_for_a_node_that_is_catching_up(void) {
   /* Node 1 is catching up after a crash when the disk of node 2 hangs. Nodes 1 and 3 are a
    * majority, but node 1 does not count towards a write quorum yet. A write must wait for node 1
    * or node 2 and then succeed. */
-  Hand *hand = hand_new(3, 3);
-  g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
-  hand_wait_idle(hand, qfs_set_all(3));
-  hand_make_unavailable(hand, 1);
-  g_assert_cmpint(hand_put(hand, "key", "new"), ==, QFS_OK);
-  hand_slow_down(hand, 1, ~HAND_TYPE(HELLO), 900 * MS);
-  hand->unavailable = 0;
-  hand_run_until(hand, is_open, GUINT_TO_POINTER(1));
-  hand_stall(hand, 2, 30 * HAND_SECOND);
-  hand_run_until(hand, hand_is_out_of_sync, GUINT_TO_POINTER(2));
-  g_assert_cmpint(put_takes_us(hand, "key", "newer", QFS_OK), >, 0);
-  hand_assert_value(hand, "key", "newer");
-  hand_free(hand);
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_make_unavailable(harness, 1);
+  g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
+  harness_slow_down(harness, 1, ~HARNESS_TYPE(HELLO), 900 * MS);
+  harness->unavailable = 0;
+  harness_run_until(harness, is_open, GUINT_TO_POINTER(1));
+  harness_stall(harness, 2, 30 * HARNESS_SECOND);
+  harness_run_until(harness, harness_is_out_of_sync, GUINT_TO_POINTER(2));
+  g_assert_cmpint(put_takes_us(harness, "key", "newer", QFS_OK), >, 0);
+  harness_assert_value(harness, "key", "newer");
+  harness_free(harness);
 }
 
-static void test_needed_for_majority(void) {
+static void test_write_waits_for_node_needed_for_a_majority(void) {
   /* Four of seven nodes are running. One of them was removed from the in-sync set because its
    * disk hung, and stalls again before it has caught up. The other three are a write quorum, but
    * not the majority that a view change needs. A write must wait for the fourth node. */
-  Hand *hand = hand_new(7, 5);
-  g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
-  hand_wait_idle(hand, qfs_set_all(7));
-  hand_stall(hand, 4, 5 * HAND_SECOND);
+  Harness *harness = harness_new(7, 5);
+  g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(7));
+  harness_stall(harness, 4, 5 * HARNESS_SECOND);
   /* Write two keys, because each is stored on only five of the seven nodes. */
   for (guint i = 0; i < 40; i++)
-    g_assert_cmpint(hand_put(hand, i % 2 ? "one" : "another", "new"), ==, QFS_OK);
-  hand_run_until(hand, hand_is_out_of_sync, GUINT_TO_POINTER(4));
-  hand_slow_down(hand, 4, ~HAND_TYPE(HELLO), 5 * HAND_SECOND);
-  hand_make_unavailable(hand, 5);
-  hand_make_unavailable(hand, 6);
-  hand_run(hand, 5 * HAND_SECOND);
-  hand_make_unavailable(hand, 7);
-  g_assert_cmpint(put_takes_us(hand, "key", "newer", QFS_OK), >, 5 * HAND_SECOND);
-  hand_assert_value(hand, "key", "newer");
-  hand_free(hand);
+    g_assert_cmpint(harness_put(harness, i % 2 ? "one" : "another", "new"), ==, QFS_OK);
+  harness_run_until(harness, harness_is_out_of_sync, GUINT_TO_POINTER(4));
+  harness_slow_down(harness, 4, ~HARNESS_TYPE(HELLO), 5 * HARNESS_SECOND);
+  harness_make_unavailable(harness, 5);
+  harness_make_unavailable(harness, 6);
+  harness_run(harness, 5 * HARNESS_SECOND);
+  harness_make_unavailable(harness, 7);
+  g_assert_cmpint(put_takes_us(harness, "key", "newer", QFS_OK), >, 5 * HARNESS_SECOND);
+  harness_assert_value(harness, "key", "newer");
+  harness_free(harness);
 }
 
 /* Submits `n` renames back and forth at once, each of which must wait for the previous one.
  * Returns the total time. */
-static gint64 rename_takes_us(Hand *hand, guint n, QfsStatus wanted) {
-  const gint64 before_us = hand->now_us;
+static gint64 rename_takes_us(Harness *harness, guint n, QfsStatus wanted) {
+  const gint64 before_us = harness->now_us;
   g_autoptr(GPtrArray) requests = g_ptr_array_new();
   for (guint i = 0; i < n; i++) {
-    g_ptr_array_add(requests, hand_two_keys(QFS_REQUEST_RENAME, i % 2 ? "there" : "key",
-                                            i % 2 ? "key" : "there"));
-    hand_submit(hand, requests->pdata[i]);
+    g_ptr_array_add(requests, harness_two_keys(QFS_REQUEST_RENAME, i % 2 ? "there" : "key",
+                                               i % 2 ? "key" : "there"));
+    harness_submit(harness, requests->pdata[i]);
   }
   for (guint i = 0; i < n; i++)
-    g_assert_cmpint(hand_wait(hand, requests->pdata[i]), ==, wanted);
-  return hand->now_us - before_us;
+    g_assert_cmpint(harness_wait(harness, requests->pdata[i]), ==, wanted);
+  return harness->now_us - before_us;
 }
 
-static void test_turns(void) {
+static void test_queued_renames_do_not_time_out(void) {
   /* All nodes respond in time, but thirty renames wait for each other for longer than the
    * request timeout. They must all succeed, because the delay is not caused by an unavailable
    * node. */
-  Hand *hand = hand_new(5, 3);
-  g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
-  hand_wait_idle(hand, qfs_set_all(5));
+  Harness *harness = harness_new(5, 3);
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
   for (guint node = 1; node <= 5; node++)
-    hand_slow_down(hand, node, ~HAND_TYPE(HEARTBEAT), 80 * MS);
-  g_assert_cmpint(rename_takes_us(hand, 30, QFS_OK), >, 4 * HAND_SECOND);
-  hand_assert_value(hand, "key", "value");
-  hand_free(hand);
+    harness_slow_down(harness, node, ~HARNESS_TYPE(HEARTBEAT), 80 * MS);
+  g_assert_cmpint(rename_takes_us(harness, 30, QFS_OK), >, 4 * HARNESS_SECOND);
+  harness_assert_value(harness, "key", "value");
+  harness_free(harness);
 }
 
-static void test_learns_from_nobody(void) {
+static void test_write_times_out_if_catchup_has_no_source(void) {
   /* Nodes 2 and 3 are removed from the in-sync set because their disks hang. Then nodes 1 and 4,
    * from which they would catch up, become unreachable. Waiting cannot help, so a write must
    * fail on time. */
   g_autofree char *key = NULL;
-  Hand *hand = hand_with(&key);
-  stall(hand, 2, 3, 5 * HAND_SECOND);
-  g_assert_cmpint(hand_put(hand, "more", "new"), ==, QFS_OK);
-  hand_run_until(hand, hand_is_out_of_sync, GUINT_TO_POINTER(2));
-  hand_run_until(hand, hand_is_out_of_sync, GUINT_TO_POINTER(3));
-  lose_all(hand, 1, 1);
-  lose_all(hand, 4, 4);
-  g_assert_cmpint(put_takes_us(hand, key, "new", QFS_NO_QUORUM), <, 3 * HAND_SECOND);
-  hand_free(hand);
+  Harness *harness = harness_with_value(&key);
+  stall(harness, 2, 3, 5 * HARNESS_SECOND);
+  g_assert_cmpint(harness_put(harness, "more", "new"), ==, QFS_OK);
+  harness_run_until(harness, harness_is_out_of_sync, GUINT_TO_POINTER(2));
+  harness_run_until(harness, harness_is_out_of_sync, GUINT_TO_POINTER(3));
+  lose_all(harness, 1, 1);
+  lose_all(harness, 4, 4);
+  g_assert_cmpint(put_takes_us(harness, key, "new", QFS_NO_QUORUM), <, 3 * HARNESS_SECOND);
+  harness_free(harness);
 }
 
-static void test_slow_view(void) {
+static void test_write_outlasts_a_slow_view_change(void) {
   /* Two replicas become unreachable, and each of the two rounds of the view change takes almost
    * as long as a node may be silent. The write must succeed, even though it exceeds its normal
    * deadline. */
   g_autofree char *key = NULL;
-  Hand *hand = hand_with(&key);
-  lose_all(hand, 4, 5);
-  hand_slow_down(hand, 3, HAND_TYPE(PROMISE) | HAND_TYPE(VIEW), 900 * MS);
-  const gint64 took_us = put_takes_us(hand, key, "new", QFS_OK);
-  g_assert_cmpint(took_us, >, 2 * HAND_SECOND);
-  g_assert_cmpint(took_us, <, 4 * HAND_SECOND);
-  hand_assert_value(hand, key, "new");
-  hand_free(hand);
+  Harness *harness = harness_with_value(&key);
+  lose_all(harness, 4, 5);
+  harness_slow_down(harness, 3, HARNESS_TYPE(PROMISE) | HARNESS_TYPE(VIEW), 900 * MS);
+  const gint64 took_us = put_takes_us(harness, key, "new", QFS_OK);
+  g_assert_cmpint(took_us, >, 2 * HARNESS_SECOND);
+  g_assert_cmpint(took_us, <, 4 * HARNESS_SECOND);
+  harness_assert_value(harness, key, "new");
+  harness_free(harness);
 }
 
-static void test_no_majority(void) {
+static void test_writes_fail_in_time_without_a_majority(void) {
   /* Three of five nodes become unreachable. A write that was already sent must end at its
    * deadline, and later writes must fail immediately. The result must be the same if the disk of
    * a fourth node hangs. */
   for (guint hangs = 0; hangs <= 1; hangs++) {
     g_autofree char *key = NULL;
-    Hand *hand = hand_with(&key);
-    lose_all(hand, 3, 5);
+    Harness *harness = harness_with_value(&key);
+    lose_all(harness, 3, 5);
     if (hangs)
-      hand_stall(hand, 2, 20 * HAND_SECOND);
-    const gint64 took_us = put_takes_us(hand, key, "new", QFS_UNKNOWN);
-    g_assert_cmpint(took_us, >=, 2 * HAND_SECOND);
-    g_assert_cmpint(took_us, <, 3 * HAND_SECOND);
-    g_assert_cmpint(put_takes_us(hand, "more", "new", QFS_NO_QUORUM), <, 1 * MS);
-    hand_free(hand);
+      harness_stall(harness, 2, 20 * HARNESS_SECOND);
+    const gint64 took_us = put_takes_us(harness, key, "new", QFS_UNKNOWN);
+    g_assert_cmpint(took_us, >=, 2 * HARNESS_SECOND);
+    g_assert_cmpint(took_us, <, 3 * HARNESS_SECOND);
+    g_assert_cmpint(put_takes_us(harness, "more", "new", QFS_NO_QUORUM), <, 1 * MS);
+    harness_free(harness);
   }
 }
 
-static gboolean was_asked(Hand *hand, gconstpointer unused) {
-  return hand->sent[3][QFS_MESSAGE_PROMISE] > 1;
+static gboolean was_asked(Harness *harness, gconstpointer unused) {
+  return harness->sent[3][QFS_MESSAGE_PROMISE] > 1;
 }
 
-static void test_stuck_view(void) {
+static void test_write_times_out_if_view_change_is_stuck(void) {
   /* Two nodes are unreachable, and a third becomes unreachable when the view change begins. The
    * view change cannot finish, so the write must end at its deadline. */
   g_autofree char *key = NULL;
-  Hand *hand = hand_with(&key);
-  lose_all(hand, 4, 5);
-  QfsRequest *request = hand_put_request(key, "new");
-  hand_submit(hand, request);
-  const gint64 before_us = hand->now_us;
-  hand_slow_down(hand, 3, HAND_TYPE(PROMISE), 60 * HAND_SECOND);
-  hand_run_until(hand, was_asked, NULL);
-  lose_all(hand, 3, 3);
-  g_assert_cmpint(hand_wait(hand, request), ==, QFS_UNKNOWN);
-  g_assert_cmpint(hand->now_us - before_us, <, 3 * HAND_SECOND);
-  hand_free(hand);
+  Harness *harness = harness_with_value(&key);
+  lose_all(harness, 4, 5);
+  QfsRequest *request = harness_put_request(key, "new");
+  harness_submit(harness, request);
+  const gint64 before_us = harness->now_us;
+  harness_slow_down(harness, 3, HARNESS_TYPE(PROMISE), 60 * HARNESS_SECOND);
+  harness_run_until(harness, was_asked, NULL);
+  lose_all(harness, 3, 3);
+  g_assert_cmpint(harness_wait(harness, request), ==, QFS_UNKNOWN);
+  g_assert_cmpint(harness->now_us - before_us, <, 3 * HARNESS_SECOND);
+  harness_free(harness);
 }
 
-static void test_read_overtaken(void) {
+static void test_slow_get_ignores_unacknowledged_put(void) {
   /* A put overtakes a slow read, which then finds a version that is not yet acknowledged. The
    * get must return the old version. */
-  Hand *hand = hand_new(1, 1);
-  g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
-  hand_wait_idle(hand, NODES(1));
+  Harness *harness = harness_new(1, 1);
+  g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1));
   QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, "key", NULL, NULL);
-  QfsRequest *put = hand_put_request("key", "newer");
-  hand->read_us = HAND_SECOND / 20;
-  hand_submit(hand, get);
-  hand->read_us = 0;
-  hand_lose_replies(hand, 1, HAND_TYPE(APPLY));
-  hand_submit(hand, put);
-  hand_run(hand, HAND_SECOND / 10);
-  g_assert_true(hand_is_answered(get) && !hand_is_answered(put));
+  QfsRequest *put = harness_put_request("key", "newer");
+  harness->read_us = HARNESS_SECOND / 20;
+  harness_submit(harness, get);
+  harness->read_us = 0;
+  harness_drop_replies(harness, 1, HARNESS_TYPE(APPLY));
+  harness_submit(harness, put);
+  harness_run(harness, HARNESS_SECOND / 10);
+  g_assert_true(harness_is_answered(get) && !harness_is_answered(put));
   g_assert_cmpuint(get->record->attr.size, ==, strlen("old"));
-  hand_lose_replies(hand, 1, 0);
-  g_assert_cmpint(hand_wait(hand, put), ==, QFS_OK);
+  harness_drop_replies(harness, 1, 0);
+  g_assert_cmpint(harness_wait(harness, put), ==, QFS_OK);
   qfs_request_free(get);
-  hand_free(hand);
+  harness_free(harness);
 }
 
-static void test_closing(void) {
+static void test_shutdown_does_not_wait_for_suspected_node(void) {
   /* A put that was already sent needs a node that was removed from the in-sync set because its
    * disk hangs. The store shuts down, so that node will never catch up. The put must end at its
    * deadline. */
-  Hand *hand = hand_new(3, 3);
-  hand_stall(hand, 1, 30 * HAND_SECOND);
-  g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
-  hand_run_until(hand, hand_is_out_of_sync, GUINT_TO_POINTER(1));
-  hand_lose(hand, 2, HAND_TYPE(APPLY));
-  QfsRequest *request = hand_put_request("key", "new");
-  hand_submit(hand, request);
-  hand_run(hand, 100 * MS);
-  hand_make_unavailable(hand, 2);
-  hand_run(hand, 5 * HAND_SECOND);
-  g_assert_false(hand_is_answered(request));
-  qfs_coordinator_shutdown(hand->coordinator);
-  hand_run(hand, 3 * HAND_SECOND);
-  g_assert_true(hand_is_answered(request));
+  Harness *harness = harness_new(3, 3);
+  harness_stall(harness, 1, 30 * HARNESS_SECOND);
+  g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
+  harness_run_until(harness, harness_is_out_of_sync, GUINT_TO_POINTER(1));
+  harness_drop_requests(harness, 2, HARNESS_TYPE(APPLY));
+  QfsRequest *request = harness_put_request("key", "new");
+  harness_submit(harness, request);
+  harness_run(harness, 100 * MS);
+  harness_make_unavailable(harness, 2);
+  harness_run(harness, 5 * HARNESS_SECOND);
+  g_assert_false(harness_is_answered(request));
+  qfs_coordinator_shutdown(harness->coordinator);
+  harness_run(harness, 3 * HARNESS_SECOND);
+  g_assert_true(harness_is_answered(request));
   g_assert_cmpint(request->status, ==, QFS_UNKNOWN);
   qfs_request_free(request);
-  hand_free(hand);
+  harness_free(harness);
 }
 
 void directed_slow_add(void) {
-  g_test_add_func("/slow/given-up-and-the-store-closes", test_closing);
-  g_test_add_func("/slow/read-that-a-put-overtakes", test_read_overtaken);
-  g_test_add_func("/slow/each-disk-in-turn", test_each_in_turn);
-  g_test_add_func("/slow/back-pressure", test_back_pressure);
-  g_test_add_func("/slow/two-of-three-owners", test_two);
-  g_test_add_func("/slow/unsettled-version", test_not_yet_durable);
-  g_test_add_func("/slow/all-disks", test_all);
-  g_test_add_func("/slow/given-up-and-needed-again", test_needed_again);
-  g_test_add_func("/slow/too-few-in-sync", test_too_few_in_sync);
-  g_test_add_func("/slow/too-few-in-sync-beside-who-returns", test_too_few_during_catch_up);
-  g_test_add_func("/slow/needed-for-a-majority", test_needed_for_majority);
-  g_test_add_func("/slow/waiting-for-one-another", test_turns);
-  g_test_add_func("/slow/given-up-and-nobody-to-learn-from", test_learns_from_nobody);
-  g_test_add_func("/slow/view-that-takes-longer-than-the-deadline", test_slow_view);
-  g_test_add_func("/slow/cut-off-from-a-majority", test_no_majority);
-  g_test_add_func("/slow/view-that-can-not-come", test_stuck_view);
+  g_test_add_func("/slow/shutdown-does-not-wait-for-suspected-node",
+                  test_shutdown_does_not_wait_for_suspected_node);
+  g_test_add_func("/slow/slow-get-ignores-unacknowledged-put",
+                  test_slow_get_ignores_unacknowledged_put);
+  g_test_add_func("/slow/writes-do-not-wait-for-one-hanging-disk",
+                  test_writes_do_not_wait_for_one_hanging_disk);
+  g_test_add_func("/slow/node-is-suspected-only-if-it-blocks-writes",
+                  test_node_is_suspected_only_if_it_blocks_writes);
+  g_test_add_func("/slow/writes-succeed-with-two-hanging-replicas",
+                  test_writes_succeed_with_two_hanging_replicas);
+  g_test_add_func("/slow/reads-wait-for-a-non-durable-version",
+                  test_reads_wait_for_a_non_durable_version);
+  g_test_add_func("/slow/requests-wait-when-all-disks-hang",
+                  test_requests_wait_when_all_disks_hang);
+  g_test_add_func("/slow/write-waits-for-suspected-nodes-it-needs",
+                  test_write_waits_for_suspected_nodes_it_needs);
+  g_test_add_func("/slow/write-waits-if-too-few-nodes-are-in-sync",
+                  test_write_waits_if_too_few_nodes_are_in_sync);
+  g_test_add_func("/slow/write-waits-for-a-node-that-is-catching-up",
+                  test_write_waits_for_a_node_that_is_catching_up);
+  g_test_add_func("/slow/write-waits-for-node-needed-for-a-majority",
+                  test_write_waits_for_node_needed_for_a_majority);
+  g_test_add_func("/slow/queued-renames-do-not-time-out", test_queued_renames_do_not_time_out);
+  g_test_add_func("/slow/write-times-out-if-catchup-has-no-source",
+                  test_write_times_out_if_catchup_has_no_source);
+  g_test_add_func("/slow/write-outlasts-a-slow-view-change",
+                  test_write_outlasts_a_slow_view_change);
+  g_test_add_func("/slow/writes-fail-in-time-without-a-majority",
+                  test_writes_fail_in_time_without_a_majority);
+  g_test_add_func("/slow/write-times-out-if-view-change-is-stuck",
+                  test_write_times_out_if_view_change_is_stuck);
 }

@@ -1,6 +1,6 @@
 /* directed_storage.c - tests a single SQLite replica on simulated files with I/O errors and
  * power failures (sim_vfs.h). */
-#include "hand.h"
+#include "harness.h"
 #include "sim_vfs.h"
 
 #include <glib/gstdio.h>
@@ -71,7 +71,7 @@ static guint64 version(Disk *disk, const char *key) {
   return record != NULL ? record->timestamp : 0;
 }
 
-static void test_failed_sync(void) {
+static void test_data_is_durable_again_after_a_failed_sync(void) {
   /* A sync fails, and the kernel drops some writes that it still shows in its cache. After the
    * replica has been reopened and has made a durable commit, all data that it can read must
    * survive a power failure. */
@@ -103,7 +103,7 @@ static void test_failed_sync(void) {
   g_assert_cmpuint(n_failed, >, DRAWS / 2);
 }
 
-static void test_beginning(void) {
+static void test_power_failure_leaves_a_prefix_of_commits(void) {
   /* A power failure must leave a prefix of the commits that includes the last durable commit. */
   for (guint64 seed = 1; seed <= DRAWS; seed++) {
     Disk disk;
@@ -166,7 +166,7 @@ static guint64 last_of_mix(Disk *disk) {
   return last;
 }
 
-static void test_promises(void) {
+static void test_durable_commits_survive_power_failures(void) {
   /* Random durable and non-durable writes go to the redo log and to the tables, with occasional
    * flushes and process kills. Each power failure must leave a prefix of the commits that
    * includes the last durable commit. */
@@ -245,7 +245,7 @@ static gboolean put_lost(Disk *disk, guint64 i) {
          ops->commit(disk->replica, FALSE, NULL);
 }
 
-static void test_lost_chunk(void) {
+static void test_lost_chunk_marker_does_not_replace_good_copy(void) {
   /* A request marks a chunk as lost. The replica must keep a good copy if it has one, and
    * otherwise reads of the chunk must fail. Scans must report both cases correctly. */
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_chunk_free);
@@ -270,7 +270,7 @@ static void test_lost_chunk(void) {
   disk_end(&disk);
 }
 
-static void test_bytes(void) {
+static void test_surviving_version_has_its_chunk_data(void) {
   /* Whichever version of a value survives a power failure must have its bytes. This must hold
    * although chunks are stored outside the tables and the redo log, and although the disk space
    * of older versions is reused. */
@@ -311,7 +311,7 @@ static void put_patch(Disk *disk, guint64 i) {
                 ops->commit(disk->replica, TRUE, NULL));
 }
 
-static void test_shared_block(void) {
+static void test_block_with_live_patches_is_not_reused(void) {
   /* Three patches share a block. After a restart, the two later patches are replayed from the
    * redo log and removed before the search for used blocks has found the first. New writes must
    * not overwrite the first patch. */
@@ -347,7 +347,7 @@ static void assert_patch(Disk *disk, guint64 i) {
                 ((const char *)g_bytes_get_data(patch->data, NULL))[4999] == (char)i);
 }
 
-static void test_copies(void) {
+static void test_small_durable_commit_needs_one_sync(void) {
   /* A durable commit of a few bytes must need only one flush, so a power failure may leave only
    * their copies in the redo log. Their blocks must still count as used afterwards, even if the
    * end of the block file was lost. */
@@ -368,7 +368,7 @@ static void test_copies(void) {
   }
 }
 
-static void test_unreadable_at_start(void) {
+static void test_read_error_during_replay_loses_no_write(void) {
   /* Each read during the loading of the redo log is made to fail in turn. The replica must
    * either refuse to open or have every write. */
   guint n_refused = 0;
@@ -396,12 +396,20 @@ static void test_unreadable_at_start(void) {
 }
 
 void directed_storage_add(void) {
-  g_test_add_func("/storage/a-shared-block-stays-during-the-search", test_shared_block);
-  g_test_add_func("/storage/a-read-fails-at-the-start", test_unreadable_at_start);
-  g_test_add_func("/storage/one-flush-for-a-few-bytes", test_copies);
-  g_test_add_func("/storage/power-takes-no-bytes", test_bytes);
-  g_test_add_func("/storage/lost-chunk-beside-a-good-copy", test_lost_chunk);
-  g_test_add_func("/storage/after-a-failed-sync", test_failed_sync);
-  g_test_add_func("/storage/power-leaves-a-beginning", test_beginning);
-  g_test_add_func("/storage/power-takes-no-promise", test_promises);
+  g_test_add_func("/storage/block-with-live-patches-is-not-reused",
+                  test_block_with_live_patches_is_not_reused);
+  g_test_add_func("/storage/read-error-during-replay-loses-no-write",
+                  test_read_error_during_replay_loses_no_write);
+  g_test_add_func("/storage/small-durable-commit-needs-one-sync",
+                  test_small_durable_commit_needs_one_sync);
+  g_test_add_func("/storage/surviving-version-has-its-chunk-data",
+                  test_surviving_version_has_its_chunk_data);
+  g_test_add_func("/storage/lost-chunk-marker-does-not-replace-good-copy",
+                  test_lost_chunk_marker_does_not_replace_good_copy);
+  g_test_add_func("/storage/data-is-durable-again-after-a-failed-sync",
+                  test_data_is_durable_again_after_a_failed_sync);
+  g_test_add_func("/storage/power-failure-leaves-a-prefix-of-commits",
+                  test_power_failure_leaves_a_prefix_of_commits);
+  g_test_add_func("/storage/durable-commits-survive-power-failures",
+                  test_durable_commits_survive_power_failures);
 }

@@ -1,7 +1,7 @@
 /* disk_private.h - functions shared by the files that implement disk.h.
  *
  * disk.c creates, damages and inspects a disk. fault_replica.c implements the fault-injecting
- * replica that a node uses. disk_rot.c corrupts and changes single rows. The invariants and the
+ * replica that a node uses. disk_corrupt.c corrupts and changes single rows. The invariants and the
  * rules for threading and errors are those of disk.h.
  */
 #pragma once

@@ -6,8 +6,8 @@
  * coordinator, and the completion of a request is an event too. Any other event can therefore
  * occur between any two of these steps.
  */
-#include "moments.h"
 #include "sim.h"
+#include "triggers.h"
 
 /* Factor by which an occasional slow message exceeds the usual latency. */
 #define STRAGGLER 20

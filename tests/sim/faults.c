@@ -1,7 +1,7 @@
 /* faults.c - chooses the kind and time of each fault, and starts and stops fault injection. */
 #include "faults_private.h"
 
-#include "moments.h"
+#include "triggers.h"
 
 static const char *const kind_names[FAULT_KINDS] = {
     [FAULT_KILL] = "kill",
@@ -242,7 +242,7 @@ void sim_faults_start(Sim *sim, gint64 gap_us) {
   faults->gap_us = gap_us;
   if (!faults->caring) {
     faults->caring = TRUE;
-    sim_faults_care(sim, NULL);
+    sim_faults_restart_nodes(sim, NULL);
   }
   sim_after(sim, sim_random_range(rng(sim), 1, 2 * gap_us), on_fault, NULL);
   sim_faults_hang_start(sim);

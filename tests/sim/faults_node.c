@@ -3,7 +3,7 @@
 #include "faults_private.h"
 
 #include "check.h"
-#include "moments.h"
+#include "triggers.h"
 
 gboolean sim_faults_may_break(const Sim *sim, guint node) {
   const SimFaults *faults = sim->faults;

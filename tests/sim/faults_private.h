@@ -4,8 +4,8 @@
  *   faults_store.c   faults of the whole store
  *   faults_node.c    faults of one node
  *   faults_silent.c  changes of rows that cause no error
- *   faults_care.c    ends faults and brings broken nodes back
- *   faults_rest.c    loss of nodes while the daemon of an idle store is stopped
+ *   faults_heal.c    ends faults and brings broken nodes back
+ *   faults_idle.c    loss of nodes while the daemon of an idle store is stopped
  *   faults_busy.c    an overloaded machine
  *   faults_hang.c    hanging disks
  *
@@ -54,7 +54,7 @@ typedef enum {
   FAULT_EVICT,
   FAULT_PLANTED,         /* Rows change silently between test phases (faults_silent.c). */
   FAULT_BUSY,            /* All nodes are slow (faults_busy.c). */
-  FAULT_LOST_WHILE_IDLE, /* Nodes are lost while the daemon is stopped (faults_rest.c). */
+  FAULT_LOST_WHILE_IDLE, /* Nodes are lost while the daemon is stopped (faults_idle.c). */
   FAULT_HANG,            /* The disks of any number of nodes hang (faults_hang.c). */
   FAULT_KINDS,
 } FaultKind;
@@ -108,7 +108,7 @@ void sim_faults_resize(Sim *sim);
 void sim_faults_disturb_links(Sim *sim, FaultKind kind);
 void sim_faults_set_all_links(Sim *sim, guint loss_percent, guint duplicate_percent);
 
-/* ---- faults_rest.c ---- */
+/* ---- faults_idle.c ---- */
 
 /* Records whether the store is idle. Must be called just before the daemon ends. */
 void sim_faults_note_idle(Sim *sim);
@@ -139,11 +139,11 @@ guint sim_faults_pick_node(Sim *sim);
 /* Starts a fault of the given kind on a node and marks the node as broken. */
 void sim_faults_break_node(Sim *sim, FaultKind kind, guint number);
 
-/* ---- faults_care.c ---- */
+/* ---- faults_heal.c ---- */
 
 /* Restarts closed nodes whose fault has ended and notes which nodes have recovered. This event
  * reschedules itself periodically. */
-void sim_faults_care(Sim *sim, gpointer unused);
+void sim_faults_restart_nodes(Sim *sim, gpointer unused);
 /* Submits an operator command for a node and ignores the answer. */
 void sim_faults_ask_node(Sim *sim, guint node, QfsNodeAction action);
 /* Submits an operator command for a node. `done` receives the request and must free it. Does

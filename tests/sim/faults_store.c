@@ -3,7 +3,7 @@
 #include "faults_private.h"
 
 #include "check.h"
-#include "moments.h"
+#include "triggers.h"
 
 void sim_faults_jump_clock(Sim *sim) {
   gint64 ms = sim_random_spread(rng(sim), 100, 5 * 3600 * 1000);

@@ -3,7 +3,7 @@
 #include "history.h"
 
 #include "check.h"
-#include "moments.h"
+#include "triggers.h"
 
 static const char *const kind_names[] = {
     "get",    "list",  "sync",    "write", "append", "patch", "truncate", "zero",

@@ -30,7 +30,7 @@ typedef enum {
   SIM_KEY_CHILD,     /* A file in the directory that is created and removed repeatedly. */
 } SimKeyClass;
 
-/* A cached answer of a GET, with the conditions under which it stays valid (check_trust.c). */
+/* A cached answer of a GET, with the conditions under which it stays valid (check_cache.c). */
 typedef struct {
   QfsRecord *record;
   guint64 validity;

@@ -6,7 +6,7 @@
  * sequential filesystem model (hosts_model.h). Set HOSTS_SEEDS=N in the environment to run more
  * than the default number of seeds, and HOSTS_START to choose the first seed.
  */
-#include "hand.h"
+#include "harness.h"
 #include "hosts_model.h"
 #include "random.h"
 

@@ -1,7 +1,7 @@
 /* linked_private.h - state shared by the files of the hard link workload.
  *
- * linked.c contains the clients, linked_known.c contains the model of the expected state, and
- * linked_rest.c compares an idle store with the model. The invariants and the rules for
+ * linked.c contains the clients, linked_model.c contains the model of the expected state, and
+ * linked_check.c compares an idle store with the model. The invariants and the rules for
  * threading and errors are in linked.h.
  */
 #pragma once

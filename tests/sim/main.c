@@ -6,10 +6,10 @@
  * points.
  */
 #include "faults.h"
-#include "hand.h"
+#include "harness.h"
 #include "jobs.h"
 #include "storage/broken.h"
-#include "story.h"
+#include "trace_summary.h"
 
 #include <string.h>
 
@@ -17,7 +17,7 @@ const char *qfs_broken_rule;
 
 static struct {
   gint64 seeds, start, seed;
-  gboolean unlimited, past, verbose, trace, until_failure, directed, list;
+  gboolean unlimited, history, verbose, trace, until_failure, directed, list;
   char *storage;
   gint jobs, nodes, replicas, tail;
   gint timeout_s; /* CPU seconds after which a seed counts as hanging. */
@@ -42,7 +42,7 @@ static SimStorage storage_wanted(void) {
 
 static SimJobsConfig jobs_config(void) {
   return (SimJobsConfig){.options = {.unlimited = arguments.unlimited,
-                                     .past = arguments.past,
+                                     .history = arguments.history,
                                      .storage = storage_wanted(),
                                      .nodes = (guint)arguments.nodes,
                                      .replicas = (guint)arguments.replicas},
@@ -54,7 +54,7 @@ static SimJobsConfig jobs_config(void) {
 static const char *replay_options(void) {
   static char text[128];
   g_snprintf(text, sizeof text, "%s%s%s%s", arguments.unlimited ? " --unlimited" : "",
-             arguments.past ? " --past" : "", arguments.storage != NULL ? " --storage " : "",
+             arguments.history ? " --history" : "", arguments.storage != NULL ? " --storage " : "",
              arguments.storage != NULL ? arguments.storage : "");
   if (arguments.nodes != 0)
     g_snprintf(text + strlen(text), sizeof text - strlen(text), " --nodes %d --replicas %d",
@@ -75,7 +75,7 @@ static void report_failure(guint64 seed, const char *why, const char *log) {
     g_autofree char *again = sim_jobs_trace(&config, seed, trace, NULL);
     if (g_strcmp0(again, why) != 0)
       printf("# the second run: %s\n", again != NULL ? again : "passed");
-    sim_story_print(trace, why, (guint)arguments.tail, stdout);
+    sim_trace_summary_print(trace, why, (guint)arguments.tail, stdout);
     fclose(trace);
   }
   printf("# replay: tests/sim/run.sh --seed %" G_GUINT64_FORMAT " --trace%s\n", seed,
@@ -224,7 +224,7 @@ int main(int argc, char **argv) {
       {"start", 0, 0, G_OPTION_ARG_INT64, &arguments.start, "The first one (1)", "S"},
       {"seed", 0, 0, G_OPTION_ARG_INT64, &arguments.seed, "This seed alone", "S"},
       {"trace", 0, 0, G_OPTION_ARG_NONE, &arguments.trace, "With --seed: print every event", NULL},
-      {"past", 0, 0, G_OPTION_ARG_NONE, &arguments.past,
+      {"history", 0, 0, G_OPTION_ARG_NONE, &arguments.history,
        "The store keeps moments, and a client reads them", NULL},
       {"unlimited", 0, 0, G_OPTION_ARG_NONE, &arguments.unlimited,
        "Any number of nodes may fail at once", NULL},
@@ -261,7 +261,7 @@ int main(int argc, char **argv) {
     return 2;
   }
   if (arguments.directed || arguments.scenario != NULL)
-    return hand_run_directed(argv[0], arguments.scenario, arguments.tap != NULL, arguments.list);
+    return harness_run_directed(argv[0], arguments.scenario, arguments.tap != NULL, arguments.list);
   if (arguments.seed >= 0)
     return trace_one();
   if (arguments.tap != NULL)

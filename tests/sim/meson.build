@@ -2,16 +2,16 @@
 breakable = static_library('breakable', storage_sources, cluster_sources, etcd_host_sources, c_args: '-DQFS_BREAKABLE',
   dependencies: [glib_dep, sqlite_dep, xxhash_dep, thread_dep], include_directories: root_inc)
 sim = executable('sim',
-  'main.c', 'jobs.c', 'story.c', 'scenario.c', 'queue.c', 'trace.c', 'env_sim.c', 'daemon.c', 'disk.c', 'disk_rot.c',
+  'main.c', 'jobs.c', 'trace_summary.c', 'scenario.c', 'queue.c', 'trace.c', 'env_sim.c', 'daemon.c', 'disk.c', 'disk_corrupt.c',
   'fault_replica.c', 'sim_vfs.c', 'mem_disk.c', 'mem_replica.c', 'content.c', 'history.c', 'client.c', 'workload.c',
-  'faults.c', 'faults_store.c', 'faults_node.c', 'faults_care.c', 'faults_rest.c', 'faults_silent.c', 'faults_busy.c', 'faults_hang.c', 'moments.c', 'walk.c', 'check.c',
-  'check_changes.c', 'check_trust.c', 'check_chunks.c', 'check_content.c', 'check_list.c', 'check_final.c', 'linear.c',
-  'past.c', 'directed_past.c', 'linked.c', 'linked_known.c', 'linked_rest.c', 'ask.c', 'hand.c', 'directed.c', 'directed_batches.c',
-  'directed_starts.c', 'directed_damage.c', 'directed_forget.c', 'directed_passed.c', 'directed_rest.c', 'directed_room.c', 'directed_orphans.c',
+  'faults.c', 'faults_store.c', 'faults_node.c', 'faults_heal.c', 'faults_idle.c', 'faults_silent.c', 'faults_busy.c', 'faults_hang.c', 'triggers.c', 'walk.c', 'check.c',
+  'check_changes.c', 'check_cache.c', 'check_chunks.c', 'check_content.c', 'check_list.c', 'check_final.c', 'linear.c',
+  'snapshots.c', 'directed_history.c', 'linked.c', 'linked_model.c', 'linked_check.c', 'sync_request.c', 'harness.c', 'directed.c', 'directed_transactions.c',
+  'directed_recovery.c', 'directed_corruption.c', 'directed_purge.c', 'directed_partial_start.c', 'directed_idle.c', 'directed_disk_space.c', 'directed_orphans.c',
   'directed_catchup.c', 'directed_chunks.c',
-  'directed_listing.c', 'directed_slow.c', 'directed_one_node.c', 'directed_sizes.c', 'directed_directories.c',
+  'directed_listing.c', 'directed_slow.c', 'directed_one_node.c', 'directed_resize.c', 'directed_directories.c',
   'directed_storage.c', 'hosts.c', 'hosts_model.c', '../lib/kv_table.c',
-  'etcd/world.c', 'etcd/server.c', 'etcd/network.c', 'etcd/clients.c', 'etcd/judge.c',
+  'etcd/world.c', 'etcd/server.c', 'etcd/network.c', 'etcd/clients.c', 'etcd/check_hosts.c',
   link_with: breakable, dependencies: [glib_dep, sqlite_dep, xxhash_dep, thread_dep], include_directories: root_inc)
 
 # The tier and the arguments of each run. Every 20th seed runs on SQLite.
@@ -21,11 +21,11 @@ sim_tests = {
   'survivable-first': ['default', ['--tap', 'survivable', '--seeds', '40']],
   'survivable-more': ['default', ['--tap', 'survivable', '--seeds', '210', '--start', '41']],
   'survivable': ['full', ['--tap', 'survivable', '--seeds', '750', '--start', '251']],
-  'survivable-rest': ['system', ['--tap', 'survivable', '--seeds', '3000', '--start', '1001']],
+  'survivable-long': ['system', ['--tap', 'survivable', '--seeds', '3000', '--start', '1001']],
   'unlimited': ['full', ['--tap', 'unlimited', '--unlimited', '--seeds', '500', '--start', '100001']],
-  'unlimited-rest': ['system', ['--tap', 'unlimited', '--unlimited', '--seeds', '500', '--start', '100501']],
-  'past': ['full', ['--tap', 'past', '--past', '--seeds', '250', '--start', '200001']],
-  'past-rest': ['system', ['--tap', 'past', '--past', '--seeds', '350', '--start', '200251']],
+  'unlimited-long': ['system', ['--tap', 'unlimited', '--unlimited', '--seeds', '500', '--start', '100501']],
+  'history': ['full', ['--tap', 'history', '--history', '--seeds', '250', '--start', '200001']],
+  'history-long': ['system', ['--tap', 'history', '--history', '--seeds', '350', '--start', '200251']],
   'etcd': ['full', ['--scenario', '/etcd', '--tap', 'directed']],
 }
 foreach name, entry : sim_tests
@@ -38,7 +38,7 @@ test('sim-mutations', find_program('mutations.sh'), args: ['--tap'], depends: si
   env: {'SIM': sim.full_path()}, suite: 'full', protocol: 'tap', priority: 50, timeout: 2 * hang_seconds)
 
 # The soak tier starts from the fresh seed in the environment.
-foreach name, options : {'survivable': [], 'unlimited': ['--unlimited'], 'past': ['--past']}
+foreach name, options : {'survivable': [], 'unlimited': ['--unlimited'], 'history': ['--history']}
   test('soak-sim-' + name, bash, suite: 'soak', protocol: 'tap', timeout: hang_seconds,
     args: ['-c', 'exec "$@" --start "${SEED:-1}"', 'bash', sim, '--tap', name, '--seeds', '500', options])
 endforeach

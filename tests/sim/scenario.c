@@ -15,7 +15,7 @@
 #include "cluster/replicas/protocol/placement.h"
 #include "faults.h"
 #include "linked.h"
-#include "past.h"
+#include "snapshots.h"
 #include "walk.h"
 #include "workload.h"
 
@@ -167,7 +167,7 @@ static Sim *sim_new(const SimOptions *options, const SimTrace *trace, SimResult 
   sim->faults = sim_faults_new(sim);
   sim->walk = sim_walk_new(sim);
   sim->linked = sim_linked_new(sim);
-  sim->past = sim_snapshots_new(sim);
+  sim->snapshots = sim_snapshots_new(sim);
   return sim;
 }
 
@@ -181,7 +181,7 @@ static void sim_free(Sim *sim) {
   sim_faults_free(sim->faults);
   sim_walk_free(sim->walk);
   sim_linked_free(sim->linked);
-  sim_snapshots_free(sim->past);
+  sim_snapshots_free(sim->snapshots);
   sim_clients_free(sim->clients);
   sim_history_free(sim->history);
   g_free(sim);
@@ -575,7 +575,7 @@ void sim_run_seed(const SimOptions *options, const SimTrace *trace, SimResult *r
   sim_walk_check(sim, "tombstones were collected");
   sim_linked_check(sim, "tombstones were collected");
   sim_snapshots_check(sim, "tombstones were collected");
-  if (sim->past != NULL) {
+  if (sim->snapshots != NULL) {
     sim_snapshots_delete_all(sim);
     collect_tombstones(sim);
   }

@@ -10,11 +10,11 @@
  *   sim_vfs.c                   simulated files for SQLite
  *   workload.c, client.c        the clients
  *   content.c                   the data that clients write
- *   faults*.c, moments.c        the choice and timing of faults
+ *   faults*.c, triggers.c        the choice and timing of faults
  *   history.c                   the record of operations and their results
  *   check*.c, linear.c          the checks of those results
  *   scenario.c, walk.c          the phases of one seed, and the directory rename workload
- *   main.c, jobs.c, story.c     running many seeds and reporting failures
+ *   main.c, jobs.c, trace_summary.c     running many seeds and reporting failures
  *
  * Invariants:
  *  W1. Everything that happens is an event. Nothing depends on real time, memory addresses or
@@ -45,7 +45,7 @@ typedef enum { SIM_STORAGE_AUTO, SIM_STORAGE_MEMORY, SIM_STORAGE_SQLITE } SimSto
 typedef struct {
   guint64 seed;
   gboolean unlimited; /* TRUE to inject more faults than the store is required to survive. */
-  gboolean past;      /* TRUE to enable snapshots and the client that reads them. */
+  gboolean history;   /* TRUE to enable snapshots and the client that reads them. */
   SimStorage storage;
   guint nodes, replicas; /* N and K. A value of 0 lets the seed choose. */
 } SimOptions;
@@ -161,9 +161,9 @@ struct Sim {
   SimHistory *history;
   SimClients *clients;
   SimFaults *faults;
-  SimWalk *walk;      /* The directory rename workload, or NULL if this seed has none. */
-  SimLinked *linked;  /* The hard link workload, or NULL if this seed has none. */
-  SimSnapshots *past; /* The client that reads snapshots, or NULL if this run has none. */
+  SimWalk *walk;           /* The directory rename workload, or NULL if this seed has none. */
+  SimLinked *linked;       /* The hard link workload, or NULL if this seed has none. */
+  SimSnapshots *snapshots; /* The client that reads snapshots, or NULL if this run has none. */
   SimArmedTrigger awaited[SIM_TRIGGERS_MAX];
 };
 

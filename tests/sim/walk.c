@@ -1,9 +1,9 @@
 /* walk.c - implements the workload that renames a directory while files are created in it. */
 #include "walk.h"
 
-#include "ask.h"
 #include "check.h"
 #include "content.h"
+#include "sync_request.h"
 
 #include <sys/stat.h>
 
@@ -87,15 +87,16 @@ void sim_walk_prepare(Sim *sim) {
   if (walk == NULL)
     return;
   g_autofree char *inner = qfs_key_in(NUMBER, "s");
-  gboolean ok = sim_ask_status(sim, mkdir_request("walk0", NUMBER)) == QFS_OK &&
-                sim_ask_status(sim, mkdir_request(inner, INNER_NUMBER)) == QFS_OK;
+  gboolean ok = sim_sync_request_status(sim, mkdir_request("walk0", NUMBER)) == QFS_OK &&
+                sim_sync_request_status(sim, mkdir_request(inner, INNER_NUMBER)) == QFS_OK;
   for (guint i = 0; ok && i < 3; i++) {
     File *file = file_new(walk, i == 2, i == 1 ? 150000 : 300);
     file->certain = file->kept = TRUE;
     g_ptr_array_add(walk->files, file);
-    ok = sim_ask_status(sim, write_request(file, NULL, NULL)) == QFS_OK;
+    ok = sim_sync_request_status(sim, write_request(file, NULL, NULL)) == QFS_OK;
   }
-  ok = ok && sim_ask_status(sim, qfs_request_new(QFS_REQUEST_SYNC, NULL, NULL, NULL)) == QFS_OK;
+  ok = ok &&
+       sim_sync_request_status(sim, qfs_request_new(QFS_REQUEST_SYNC, NULL, NULL, NULL)) == QFS_OK;
   SIM_CHECK(sim, ok, "a directory to walk about can't be made");
 }
 
@@ -273,7 +274,7 @@ static File *find(const SimWalk *walk, const char *key) {
 
 /* Returns the inode number of the file or directory at `key`, or 0 if there is none. */
 static guint64 number_at(Sim *sim, const char *key) {
-  QfsRequest *request = sim_ask(sim, qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL));
+  QfsRequest *request = sim_sync_request(sim, qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL));
   SIM_CHECK(sim, request->status == QFS_OK || request->status == QFS_NOT_FOUND, "%s: %s", key,
             qfs_status_name(request->status));
   const guint64 number = request->status == QFS_OK ? request->record->number : 0;
@@ -286,12 +287,12 @@ static gboolean is_there(Sim *sim, const char *key) {
 }
 
 static void check_bytes(Sim *sim, const char *key, const File *file) {
-  QfsRequest *got = sim_ask(sim, qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL));
+  QfsRequest *got = sim_sync_request(sim, qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL));
   SIM_CHECK(sim, got->status == QFS_OK, "%s: %s", key, qfs_status_name(got->status));
   QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, key, NULL, NULL);
   read->record = qfs_record_ref(got->record);
   read->length = got->record->attr.size;
-  sim_ask(sim, read);
+  sim_sync_request(sim, read);
   SIM_CHECK(sim, read->status == QFS_OK && sim_value_is(read->data, file->value, file->size),
             "%s is not as it was written: %s, %" G_GUINT64_FORMAT " bytes", key,
             qfs_status_name(read->status), got->record->attr.size);
@@ -303,7 +304,7 @@ static void check_bytes(Sim *sim, const char *key, const File *file) {
  * right contents. */
 static void check_files_in(Sim *sim, guint64 number, const char *when) {
   g_autofree char *dir = qfs_dir_text(number);
-  g_autoptr(GPtrArray) entries = sim_ask_list(sim, dir);
+  g_autoptr(GPtrArray) entries = sim_sync_list(sim, dir);
   for (guint i = 0; i < entries->len; i++) {
     const QfsRecord *entry = entries->pdata[i];
     if (entry->number == INNER_NUMBER) {
@@ -345,7 +346,7 @@ void sim_walk_check(Sim *sim, const char *when) {
     const gboolean there = is_there(sim, file->key);
     SIM_CHECK(sim, there || !file->certain, "%s is missing after %s", file->key, when);
     if (there)
-      sim_check_owners_agree(sim, file->key);
+      sim_check_replicas_agree(sim, file->key);
     else
       g_ptr_array_remove_index(walk->files, i - 1);
   }

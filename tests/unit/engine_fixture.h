@@ -167,7 +167,7 @@ G_GNUC_UNUSED static QfsStatus node_action(Fixture *f, guint node, QfsNodeAction
 
 /* Waits until exactly `n_in_sync` nodes are in sync, the store has a quorum and all writes are
  * durable. */
-G_GNUC_UNUSED static void wait_settled(Fixture *f, guint n_in_sync) {
+G_GNUC_UNUSED static void wait_durable(Fixture *f, guint n_in_sync) {
   const gint64 until_us = g_get_monotonic_time() + DEADLINE_S * G_USEC_PER_SEC;
   for (;;) {
     QfsEngineStatus *status = qfs_engine_status(f->engine);

@@ -88,7 +88,7 @@ static gssize fault_length(sqlite3_file *file) {
 
 /* Reserves simulated disk space for the file to grow to `end` bytes. Returns FALSE if too little
  * is left. */
-static gboolean fault_has_room(sqlite3_file *file, gssize end) {
+static gboolean fault_has_space(sqlite3_file *file, gssize end) {
   if (fault.space < 0)
     return TRUE;
   const gssize more = MAX(end - fault_length(file), 0);
@@ -136,7 +136,7 @@ static int fault_write(sqlite3_file *file, const void *from, int n, sqlite3_int6
       fault_real(file)->pMethods->xWrite(fault_real(file), from, n, at);
     return fault.code;
   }
-  if (!fault_has_room(file, (gssize)at + n))
+  if (!fault_has_space(file, (gssize)at + n))
     return SQLITE_FULL;
   fault.writes++;
   return fault_real(file)->pMethods->xWrite(fault_real(file), from, n, at);

@@ -5,10 +5,10 @@ unit_tests = [
     'replica_parts', 'shm', 'spans', 'tree', 'write_buffer', 'etcd_formats']],
   [cluster_dep, [
     'allowed', 'clock', 'degraded_start', 'effects', 'engine', 'engine_links', 'env_thread',
-    'evict', 'linked', 'links', 'lives', 'node', 'partial_starts', 'placement', 'plan',
+    'evict', 'linked', 'links', 'restarts', 'node', 'partial_starts', 'placement', 'plan',
     'repair', 'starts', 'store', 'options']],
   [fs_dep, [
-    'busiest', 'errno_map', 'events', 'log', 'moments', 'verdict', 'xattrs',
+    'busiest', 'errno_map', 'events', 'log', 'snapshots', 'verdict', 'xattrs',
     'control', 'mount_users', 'suggest', 'top_frame']],
 ]
 # Sources that a test needs and that are not in its library.

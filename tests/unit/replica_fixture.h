@@ -70,7 +70,7 @@ static inline QfsReplica *fixture_reader(Fixture *fixture) {
 }
 
 /* Flushes the write buffer (storage/log/write_buffer.h) into the SQLite tables. */
-static inline void settle(QfsReplica *replica) {
+static inline void flush_to_tables(QfsReplica *replica) {
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   gboolean more;
   /* A scan reads only the tables, so it forces a flush of the write buffer. */
@@ -81,7 +81,7 @@ static inline void settle(QfsReplica *replica) {
  * sqlite3 shell would. */
 static inline void raw_sql(Fixture *fixture, const char *sql) {
   if (fixture->replica != NULL)
-    settle(fixture->replica);
+    flush_to_tables(fixture->replica);
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db", NULL);
   sqlite3 *db = NULL;
   g_assert_cmpint(sqlite3_open(path, &db), ==, SQLITE_OK);
@@ -94,7 +94,7 @@ static inline void raw_sql(Fixture *fixture, const char *sql) {
  * if there is no row. */
 static inline char *raw_text(Fixture *fixture, const char *sql) {
   if (fixture->replica != NULL)
-    settle(fixture->replica);
+    flush_to_tables(fixture->replica);
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db", NULL);
   sqlite3 *db = NULL;
   sqlite3_stmt *statement = NULL;

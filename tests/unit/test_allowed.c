@@ -141,14 +141,15 @@ static void test_linked(Fixture *f, gconstpointer data) {
 }
 
 #define ADD(path, function)                                                                        \
-  g_test_add("/cluster/allowed/" path, Fixture, NULL, set_up_asking, function, tear_down_asking)
+  g_test_add("/cluster/permission-check/" path, Fixture, NULL, set_up_asking, function,            \
+             tear_down_asking)
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  ADD("is-told-all-above-the-key-and-what-is-there", test_asked);
-  ADD("denied-nothing-happens", test_denied);
-  ADD("asking-alone-changes-nothing", test_only_asked);
-  ADD("without-a-directory-nothing-is-asked", test_no_directory);
-  ADD("of-several-names-the-file-is-told", test_linked);
+  ADD("receives-ancestors-and-current-record", test_asked);
+  ADD("denied-request-changes-nothing", test_denied);
+  ADD("check-only-request-changes-nothing", test_only_asked);
+  ADD("is-skipped-if-the-parent-is-missing", test_no_directory);
+  ADD("receives-the-target-of-a-hard-link", test_linked);
   return g_test_run();
 }

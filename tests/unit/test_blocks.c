@@ -123,13 +123,13 @@ static gboolean checkpoint(QfsReplica *replica, GError **error) {
 
 /* Chunk data is stored only in the chunk file, not in the SQLite database or its WAL. The writer
  * and readers can read it both before and after the write buffer is flushed. */
-static void are_written_once(Fixture *fixture, gconstpointer data) {
+static void chunk_data_is_written_only_once(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
   for (guint i = 0; i < 64; i++)
     put_filled(fixture->replica, i, 1, (char)('a' + i % 26));
   assert_filled(fixture->replica, 3, 1, 'd');
   assert_filled(reader, 3, 1, 'd');
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   assert_filled(fixture->replica, 3, 1, 'd');
   assert_filled(reader, 3, 1, 'd');
   assert_filled(reader, 64, 1, 0);
@@ -145,11 +145,11 @@ static void are_written_once(Fixture *fixture, gconstpointer data) {
 
 /* A chunk has versions in both the write buffer and the tables. A read returns the newest
  * version up to its limit, and a listing contains each version once. */
-static void versions_are_merged(Fixture *fixture, gconstpointer data) {
+static void buffered_and_flushed_versions_are_merged(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
   put_filled(fixture->replica, 0, 2, 'b');
   put_filled(fixture->replica, 0, 6, 'f');
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   put_filled(fixture->replica, 0, 4, 'd');
   put_filled(fixture->replica, 0, 6, 'F'); /* Overwrite a version that is already in the tables. */
   put_filled(fixture->replica, 5, 1, 'x');
@@ -188,9 +188,9 @@ static void versions_are_merged(Fixture *fixture, gconstpointer data) {
 }
 
 /* Committed chunks and records survive two process crashes in a row. */
-static void death_takes_nothing(Fixture *fixture, gconstpointer data) {
+static void commits_survive_process_crashes(Fixture *fixture, gconstpointer data) {
   put_filled(fixture->replica, 0, 1, 'a');
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   put_filled(fixture->replica, 1, 1, 'b');
   put_text(fixture->replica, "with", 2, 2, "it");
   Fixture left = fixture_after_death(fixture);
@@ -207,7 +207,7 @@ static void death_takes_nothing(Fixture *fixture, gconstpointer data) {
 
 /* A read error in the chunk file makes opening the replica fail. It must not be mistaken for the
  * end of the redo log. */
-static void read_error_ends_no_log(Fixture *fixture, gconstpointer data) {
+static void read_error_does_not_truncate_the_log(Fixture *fixture, gconstpointer data) {
   put_filled(fixture->replica, 0, 1, 'a');
   put_text(fixture->replica, "k", 1, 1, "after");
   Fixture left = fixture_after_death(fixture);
@@ -224,7 +224,7 @@ static void read_error_ends_no_log(Fixture *fixture, gconstpointer data) {
 
 /* A power failure may leave a redo log entry without the chunk data that it refers to. That
  * entry and all later ones are then discarded. */
-static void entry_without_bytes_is_none(Fixture *fixture, gconstpointer data) {
+static void redo_entry_without_data_is_discarded(Fixture *fixture, gconstpointer data) {
   put_filled(fixture->replica, 0, 1, 'a');
   put_text(fixture->replica, "k", 1, 1, "before");
   put_filled(fixture->replica, 1, 1, 'b');
@@ -244,7 +244,7 @@ static void entry_without_bytes_is_none(Fixture *fixture, gconstpointer data) {
 
 /* Chunk data is synced before SQLite stores its location. If that sync fails, the replica
  * refuses further transactions. */
-static void tables_wait_for_bytes(Fixture *fixture, gconstpointer data) {
+static void data_is_synced_before_its_location(Fixture *fixture, gconstpointer data) {
   g_autoptr(GError) error = NULL;
   g_autoptr(GPtrArray) rows = new_records();
   gboolean more;
@@ -266,10 +266,10 @@ static void tables_wait_for_bytes(Fixture *fixture, gconstpointer data) {
 }
 
 /* The block of a removed chunk is reused only after the removal is durable. */
-static void blocks_are_used_again(Fixture *fixture, gconstpointer data) {
+static void block_is_reused_only_after_durable_removal(Fixture *fixture, gconstpointer data) {
   for (guint i = 0; i < 4; i++)
     put_filled(fixture->replica, i, 1, 'a');
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   commit_durably(fixture->replica);
   remove_chunk(fixture->replica, 2, 1);
   put_filled(fixture->replica, 4, 1, 'b');
@@ -284,12 +284,12 @@ static void blocks_are_used_again(Fixture *fixture, gconstpointer data) {
 
 /* The block of an overwritten chunk is freed, whether its row was still in the write buffer or
  * already in the tables. */
-static void replaced_bytes_leave(Fixture *fixture, gconstpointer data) {
+static void overwritten_block_is_freed(Fixture *fixture, gconstpointer data) {
   put_filled(fixture->replica, 0, 1, 'a');
   put_filled(fixture->replica, 0, 1, 'b');
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   put_filled(fixture->replica, 0, 1, 'c');
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   commit_durably(fixture->replica);
   put_filled(fixture->replica, 1, 1, 'x');
   put_filled(fixture->replica, 2, 1, 'y');
@@ -300,7 +300,7 @@ static void replaced_bytes_leave(Fixture *fixture, gconstpointer data) {
 }
 
 /* The disk space of removed chunks is returned to the filesystem. */
-static void room_is_given_back(Fixture *fixture, gconstpointer data) {
+static void removing_chunks_frees_disk_space(Fixture *fixture, gconstpointer data) {
   gboolean more;
   for (guint i = 0; i < 20; i++)
     put_filled(fixture->replica, i, 1, 'a');
@@ -323,7 +323,7 @@ static void room_is_given_back(Fixture *fixture, gconstpointer data) {
 }
 
 /* Holes are punched for free blocks only after writing has stopped, or when disk space is low. */
-static void holes_wait_for_idle_time(Fixture *fixture, gconstpointer data) {
+static void holes_are_punched_when_idle(Fixture *fixture, gconstpointer data) {
   enum { N = QFS_BLOCKS_KEPT + 44 };
   for (guint round = 1; round <= 2; round++) {
     gboolean more;
@@ -346,10 +346,10 @@ static void holes_wait_for_idle_time(Fixture *fixture, gconstpointer data) {
 
 /* Closing a replica releases the disk space of all removed chunks, including the most recent
  * ones. */
-static void closed_replica_keeps_no_room(Fixture *fixture, gconstpointer data) {
+static void closing_frees_disk_space(Fixture *fixture, gconstpointer data) {
   for (guint i = 0; i < 20; i++)
     put_filled(fixture->replica, i, 1, 'a');
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   for (guint i = 0; i < 19; i++)
     remove_chunk(fixture->replica, i, 1);
   fixture_close(fixture);
@@ -360,7 +360,7 @@ static void closed_replica_keeps_no_room(Fixture *fixture, gconstpointer data) {
 
 /* A quarantine is interrupted after it has renamed the chunk file. Repeating the quarantine must
  * keep that renamed file. */
-static void cut_off_aside_keeps_bytes(Fixture *fixture, gconstpointer data) {
+static void interrupted_quarantine_keeps_chunk_file(Fixture *fixture, gconstpointer data) {
   g_autoptr(GError) error = NULL;
   g_autofree char *live = g_build_filename(fixture->dir, "replica.db-data", NULL);
   g_autofree char *quarantine = g_build_filename(fixture->dir, "replica.damaged-data", NULL);
@@ -375,7 +375,7 @@ static void cut_off_aside_keeps_bytes(Fixture *fixture, gconstpointer data) {
 
 /* On a small disk, removing chunks returns their space to the filesystem. The data must not go
  * into the SQLite file, which would never shrink. */
-static void little_room_is_given_back(Fixture *fixture, gconstpointer data) {
+static void space_is_freed_on_a_small_disk(Fixture *fixture, gconstpointer data) {
   gboolean more;
   set_left(32u << 20);
   g_assert_true(checkpoint(fixture->replica, NULL));
@@ -397,7 +397,7 @@ static void little_room_is_given_back(Fixture *fixture, gconstpointer data) {
 
 /* If the filesystem cannot punch holes, new chunks on a nearly full disk reuse the blocks of
  * deleted chunks. */
-static void room_that_is_kept_is_used(Fixture *fixture, gconstpointer data) {
+static void blocks_are_reused_without_hole_punching(Fixture *fixture, gconstpointer data) {
   gboolean more;
   disk.knows_no_holes = TRUE;
   for (guint i = 0; i < 20; i++)
@@ -426,7 +426,7 @@ static void failed_commit_keeps_its_blocks(Fixture *fixture, gconstpointer data)
   g_autoptr(GBytes) bytes = g_bytes_new(text, SIZE);
   g_autoptr(GError) error = NULL;
   gboolean more;
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   begin(fixture->replica);
   for (guint i = 0; i < N; i++) {
     const QfsChunk chunk = {.object = OBJECT, .index = i, .version = 1, .seq = 1, .data = bytes};
@@ -456,10 +456,10 @@ static void failed_commit_keeps_its_blocks(Fixture *fixture, gconstpointer data)
 
 /* A process crash loses track of blocks that were about to be freed. A later checkpoint finds
  * them and makes them reusable. */
-static void forgotten_blocks_are_found(Fixture *fixture, gconstpointer data) {
+static void blocks_leaked_by_a_crash_are_reclaimed(Fixture *fixture, gconstpointer data) {
   for (guint i = 0; i < 3; i++)
     put_filled(fixture->replica, i, 1, 'a');
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   commit_durably(fixture->replica);
   /* The crash loses the fact that this chunk's block is free. */
   remove_chunk(fixture->replica, 1, 1);
@@ -478,7 +478,7 @@ static void forgotten_blocks_are_found(Fixture *fixture, gconstpointer data) {
 
 /* A committed wipe frees all blocks of the chunk file, and a wipe that is rolled back frees
  * none. */
-static void wiping_frees_all(Fixture *fixture, gconstpointer data) {
+static void wipe_frees_all_blocks(Fixture *fixture, gconstpointer data) {
   for (guint i = 0; i < 3; i++)
     put_filled(fixture->replica, i, 1, 'a');
   begin(fixture->replica);
@@ -498,7 +498,7 @@ static void wiping_frees_all(Fixture *fixture, gconstpointer data) {
 
 /* An old chunk row is restored by hand after another chunk has reused its block. The row is
  * reported as corrupt, and removing it must not free the other chunk's block. */
-static void foreign_block_is_not_freed(Fixture *fixture, gconstpointer data) {
+static void block_of_another_chunk_is_not_freed(Fixture *fixture, gconstpointer data) {
   g_autoptr(GError) error = NULL;
   QfsChunk *chunk = NULL;
   put_filled(fixture->replica, 0, 1, 'a');
@@ -530,10 +530,10 @@ static void replace_under_reader(gpointer data) {
   put_filled(replica, 0, 2, 'b');
 }
 
-static void reader_looks_again(Fixture *fixture, gconstpointer data) {
+static void reader_retries_if_its_block_is_reused(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
   put_filled(fixture->replica, 0, 1, 'a');
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   assert_filled(reader, 0, 9, 'a');
   fault.before_read_data = fixture->replica;
   fault.before_read_of = "-data";
@@ -551,7 +551,7 @@ static void cut_file(const char *path) {
 
 /* A replica whose chunk file is missing or truncated reports corruption when it is opened.
  * Deleting the file of an open replica is detected by the next checkpoint. */
-static void missing_file_is_noticed(Fixture *fixture, gconstpointer data) {
+static void missing_chunk_file_is_detected(Fixture *fixture, gconstpointer data) {
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db-data", NULL);
   void (*const harm[])(const char *) = {delete_file, cut_file};
   for (guint i = 0; i < 3; i++)
@@ -575,7 +575,7 @@ static void missing_file_is_noticed(Fixture *fixture, gconstpointer data) {
 
 /* Failure to open the chunk file is an I/O error, not corruption. The replica is intact once the
  * file can be opened again. */
-static void unopenable_file_is_no_damage(Fixture *fixture, gconstpointer data) {
+static void open_error_is_not_corruption(Fixture *fixture, gconstpointer data) {
   g_autoptr(GError) error = NULL;
   put_filled(fixture->replica, 0, 1, 'a');
   fixture_close(fixture);
@@ -589,7 +589,7 @@ static void unopenable_file_is_no_damage(Fixture *fixture, gconstpointer data) {
 
 /* If the disk has no space for a block, the whole write fails. Later writes succeed when space
  * is available, and no block is leaked. */
-static void full_disk_refuses(Fixture *fixture, gconstpointer data) {
+static void full_disk_fails_the_whole_write(Fixture *fixture, gconstpointer data) {
   g_autofree char *text = g_strnfill(SIZE, 'z');
   g_autoptr(GBytes) bytes = g_bytes_new(text, SIZE);
   const QfsChunk chunk = {.object = OBJECT, .index = 1, .version = 1, .seq = 1, .data = bytes};
@@ -619,27 +619,28 @@ static void full_disk_refuses(Fixture *fixture, gconstpointer data) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   fault_vfs_install();
-  ADD_BLOCKS("bytes-are-written-once", are_written_once);
-  ADD_BLOCKS("versions-in-front-and-in-tables-are-merged", versions_are_merged);
-  ADD_BLOCKS("death-takes-nothing", death_takes_nothing);
-  ADD_BLOCKS("entry-without-bytes-is-none", entry_without_bytes_is_none);
-  ADD_BLOCKS("read-error-ends-no-log", read_error_ends_no_log);
-  ADD_BLOCKS("tables-wait-for-bytes", tables_wait_for_bytes);
-  ADD_BLOCKS("removed-chunk's-block-is-used-again-once-that-is-durable", blocks_are_used_again);
-  ADD_BLOCKS("replaced-bytes-leave", replaced_bytes_leave);
-  ADD_BLOCKS("room-is-given-back", room_is_given_back);
-  ADD_BLOCKS("holes-wait-for-idle-time", holes_wait_for_idle_time);
-  ADD_BLOCKS("closed-replica-keeps-no-room", closed_replica_keeps_no_room);
-  ADD_BLOCKS("cut-off-aside-keeps-bytes", cut_off_aside_keeps_bytes);
-  ADD_BLOCKS("little-room-is-given-back", little_room_is_given_back);
-  ADD_BLOCKS("room-that-the-disk-does-not-take-back-is-used", room_that_is_kept_is_used);
+  ADD_BLOCKS("chunk-data-is-written-only-once", chunk_data_is_written_only_once);
+  ADD_BLOCKS("buffered-and-flushed-versions-are-merged", buffered_and_flushed_versions_are_merged);
+  ADD_BLOCKS("commits-survive-process-crashes", commits_survive_process_crashes);
+  ADD_BLOCKS("redo-entry-without-data-is-discarded", redo_entry_without_data_is_discarded);
+  ADD_BLOCKS("read-error-does-not-truncate-the-log", read_error_does_not_truncate_the_log);
+  ADD_BLOCKS("data-is-synced-before-its-location", data_is_synced_before_its_location);
+  ADD_BLOCKS("block-is-reused-only-after-durable-removal",
+             block_is_reused_only_after_durable_removal);
+  ADD_BLOCKS("overwritten-block-is-freed", overwritten_block_is_freed);
+  ADD_BLOCKS("removing-chunks-frees-disk-space", removing_chunks_frees_disk_space);
+  ADD_BLOCKS("holes-are-punched-when-idle", holes_are_punched_when_idle);
+  ADD_BLOCKS("closing-frees-disk-space", closing_frees_disk_space);
+  ADD_BLOCKS("interrupted-quarantine-keeps-chunk-file", interrupted_quarantine_keeps_chunk_file);
+  ADD_BLOCKS("space-is-freed-on-a-small-disk", space_is_freed_on_a_small_disk);
+  ADD_BLOCKS("blocks-are-reused-without-hole-punching", blocks_are_reused_without_hole_punching);
   ADD_BLOCKS("failed-commit-keeps-its-blocks", failed_commit_keeps_its_blocks);
-  ADD_BLOCKS("forgotten-blocks-are-found", forgotten_blocks_are_found);
-  ADD_BLOCKS("wiping-frees-all", wiping_frees_all);
-  ADD_BLOCKS("foreign-block-is-not-freed", foreign_block_is_not_freed);
-  ADD_BLOCKS("reader-looks-again", reader_looks_again);
-  ADD_BLOCKS("missing-file-is-noticed", missing_file_is_noticed);
-  ADD_BLOCKS("unopenable-file-is-no-damage", unopenable_file_is_no_damage);
-  ADD_BLOCKS("full-disk-refuses", full_disk_refuses);
+  ADD_BLOCKS("blocks-leaked-by-a-crash-are-reclaimed", blocks_leaked_by_a_crash_are_reclaimed);
+  ADD_BLOCKS("wipe-frees-all-blocks", wipe_frees_all_blocks);
+  ADD_BLOCKS("block-of-another-chunk-is-not-freed", block_of_another_chunk_is_not_freed);
+  ADD_BLOCKS("reader-retries-if-its-block-is-reused", reader_retries_if_its_block_is_reused);
+  ADD_BLOCKS("missing-chunk-file-is-detected", missing_chunk_file_is_detected);
+  ADD_BLOCKS("open-error-is-not-corruption", open_error_is_not_corruption);
+  ADD_BLOCKS("full-disk-fails-the-whole-write", full_disk_fails_the_whole_write);
   return g_test_run();
 }

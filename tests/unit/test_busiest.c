@@ -101,9 +101,9 @@ static void test_cost(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/fs/busiest/each-request-counts-while-there-are-few", test_quiet);
-  g_test_add_func("/fs/busiest/one-key-among-many", test_many);
-  g_test_add_func("/fs/operations/times-are-told-to-an-eighth", test_times);
-  g_test_add_func("/fs/operations/cost", test_cost);
+  g_test_add_func("/fs/busiest/every-request-is-counted-at-a-low-rate", test_quiet);
+  g_test_add_func("/fs/busiest/sampling-finds-the-hot-key", test_many);
+  g_test_add_func("/fs/operations/latencies-are-accurate-to-one-eighth", test_times);
+  g_test_add_func("/fs/operations/recording-overhead", test_cost);
   return g_test_run();
 }

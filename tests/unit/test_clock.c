@@ -88,10 +88,12 @@ static void test_awake(void) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_test_add_func("/cluster/clock/timestamps-increase-within-a-millisecond", test_increases);
-  g_test_add_func("/cluster/clock/a-wall-clock-going-back-changes-nothing", test_backwards);
+  g_test_add_func("/cluster/clock/timestamps-increase-when-the-wall-clock-goes-back",
+                  test_backwards);
   g_test_add_func("/cluster/clock/nothing-is-issued-above-the-ceiling", test_ceiling);
-  g_test_add_func("/cluster/clock/a-restart-repeats-nothing", test_restart);
-  g_test_add_func("/cluster/clock/a-full-counter-carries", test_counter_carries);
-  g_test_add_func("/cluster/clock/a-pause-of-the-process-does-not-count", test_awake);
+  g_test_add_func("/cluster/clock/timestamps-are-not-reused-after-a-restart", test_restart);
+  g_test_add_func("/cluster/clock/counter-overflow-carries-into-milliseconds",
+                  test_counter_carries);
+  g_test_add_func("/cluster/clock/paused-time-does-not-count-as-elapsed", test_awake);
   return g_test_run();
 }

@@ -685,7 +685,7 @@ static void test_dropped(Fixture *fixture, gconstpointer data) {
 
 /* Changes by other users carry a permission check, and no data is staged for them until that
  * check has passed. */
-static void test_strangers(Fixture *fixture, gconstpointer data) {
+static void test_other_users(Fixture *fixture, gconstpointer data) {
   const uid_t stranger = geteuid() + 1;
   g_autofree char *piece = g_strnfill(3 << 20, 'x');
   int error = 0;
@@ -798,26 +798,26 @@ int main(int argc, char **argv) {
    * messages. */
   g_log_set_default_handler(g_log_default_handler, NULL);
   qfs_log_init(TRUE, NULL);
-  ADD("the-tree-is-what-it-lists", test_tree);
-  ADD("status-is-told-without-a-request", test_status);
+  ADD("every-listed-name-exists", test_tree);
+  ADD("status-needs-no-store-request", test_status);
   ADD("states-are-one-line-each", test_states);
-  ADD("state-takes-up-down-crash-and-nothing-else", test_commands);
+  ADD("state-file-accepts-only-valid-commands", test_commands);
   ADD("faults-are-read-and-written", test_faults);
-  ADD("faults-need-the-option", test_faults_need_the_option);
+  ADD("fault-injection-needs-the-mount-option", test_faults_need_the_option);
   ADD("metrics", test_metrics);
-  ADD("a-command-ends-when-it-is-carried-out", test_command_ends_when_done);
-  ADD("strangers-may-look-and-not-touch", test_permissions);
-  ADD("rpc/strangers-ask-for-permission", test_strangers);
+  ADD("command-returns-when-it-has-finished", test_command_ends_when_done);
+  ADD("other-users-have-read-only-access", test_permissions);
+  ADD("rpc/other-users-get-a-permission-check", test_other_users);
   ADD("rpc/put", test_put);
   ADD("rpc/put-in-one-write", test_put_in_one_write);
-  ADD("rpc/put-of-an-empty-value-at-the-last-timestamp", test_put_of_nothing);
+  ADD("rpc/put-of-an-empty-value-at-the-maximum-timestamp", test_put_of_nothing);
   ADD("rpc/delete", test_delete);
-  ADD("rpc/superseded-tells-by-what", test_superseded);
-  ADD("rpc/errors-are-answers", test_refused);
-  ADD("rpc/a-new-key-is-as-open-would-make-it", test_created);
+  ADD("rpc/superseded-reply-has-the-newer-timestamp", test_superseded);
+  ADD("rpc/errors-are-returned-in-the-reply", test_refused);
+  ADD("rpc/new-key-gets-the-same-attributes-as-with-open", test_created);
   ADD("rpc/large-values-are-staged", test_large);
-  ADD("rpc/what-is-not-finished-is-dropped", test_dropped);
+  ADD("rpc/unfinished-put-is-cancelled", test_dropped);
   ADD("rpc/one-call-at-a-time", test_overlap);
-  ADD("rpc/wrong-headers-are-refused", test_wrong_headers);
+  ADD("rpc/invalid-headers-are-refused", test_wrong_headers);
   return g_test_run();
 }

@@ -19,7 +19,7 @@ static void wait_until(Fixture *f, Condition condition, gconstpointer data) {
   }
 }
 
-static gboolean is_settled(const QfsEngineStatus *status, gconstpointer n_in_sync) {
+static gboolean is_durable(const QfsEngineStatus *status, gconstpointer n_in_sync) {
   guint in_sync = 0;
   for (guint i = 0; i < status->nodes; i++)
     in_sync += status->node[i].in_sync ? 1 : 0;
@@ -49,13 +49,13 @@ static void assert_all(Fixture *f) {
 
 /* Writes all keys with every node up, overwrites half of them while nodes 1 and 3 are down, and
  * closes the store. */
-static void write_with_two_away(Fixture *f) {
+static void write_with_two_down(Fixture *f) {
   put_all(f, 0, "first");
-  wait_until(f, is_settled, GUINT_TO_POINTER(5));
+  wait_until(f, is_durable, GUINT_TO_POINTER(5));
   g_assert_cmpint(node_action(f, 1, QFS_NODE_DOWN), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 3, QFS_NODE_DOWN), ==, QFS_OK);
   put_all(f, N_KEYS / 2, "second");
-  wait_until(f, is_settled, GUINT_TO_POINTER(3));
+  wait_until(f, is_durable, GUINT_TO_POINTER(3));
   close_engine(f);
 }
 
@@ -69,11 +69,11 @@ static void test_one_lost(Fixture *f, gconstpointer data) {
   /* After node 5 is lost, the keys of nodes 1, 3 and 5 have no complete replica. Their older
    * durable versions are on nodes 1 and 3, and the later writes are on nodes 2 and 4. The store
    * must recover everything without an operator. */
-  write_with_two_away(f);
+  write_with_two_down(f);
   lose(f, 5);
   open_engine(f);
   assert_all(f); /* The keys must be readable before the nodes have caught up. */
-  wait_until(f, is_settled, GUINT_TO_POINTER(5));
+  wait_until(f, is_durable, GUINT_TO_POINTER(5));
   assert_all(f);
   g_assert_cmpint(put(f, "k0", "first"), ==, QFS_OK);
 }
@@ -81,7 +81,7 @@ static void test_one_lost(Fixture *f, gconstpointer data) {
 static void test_two_lost(Fixture *f, gconstpointer data) {
   /* Losing two nodes may lose a write that only those two acknowledged. The store therefore
    * waits until the operator accepts the loss by evicting both. */
-  write_with_two_away(f);
+  write_with_two_down(f);
   lose(f, 4);
   lose(f, 5);
   open_engine(f);
@@ -93,7 +93,7 @@ static void test_two_lost(Fixture *f, gconstpointer data) {
   wait_until(f, waits_for, NULL);
   g_assert_cmpint(node_action(f, 4, QFS_NODE_UP), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 5, QFS_NODE_UP), ==, QFS_OK);
-  wait_until(f, is_settled, GUINT_TO_POINTER(5));
+  wait_until(f, is_durable, GUINT_TO_POINTER(5));
   /* No data was lost, because node 2 received all writes while only three nodes were up. */
   assert_all(f);
 }
@@ -101,9 +101,10 @@ static void test_two_lost(Fixture *f, gconstpointer data) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_log_set_always_fatal(G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL);
-#define ADD(path, test) g_test_add("/cluster/unite/" path, Fixture, NULL, set_up, test, tear_down)
-  ADD("what-stragglers-have-is-enough", test_one_lost);
-  ADD("lost-nodes-are-named-and-evicted", test_two_lost);
+#define ADD(path, test)                                                                            \
+  g_test_add("/cluster/degraded-start/" path, Fixture, NULL, set_up, test, tear_down)
+  ADD("merges-data-from-out-of-sync-nodes", test_one_lost);
+  ADD("waits-until-lost-nodes-are-evicted", test_two_lost);
 #undef ADD
   return g_test_run();
 }

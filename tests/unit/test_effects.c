@@ -108,7 +108,7 @@ static void test_few(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/cluster/effects/of-a-thread-that-hangs-are-taken-over", test_taken_over);
-  g_test_add_func("/cluster/effects/few-threads-go-to-disks", test_few);
+  g_test_add_func("/cluster/effects/another-thread-takes-over-from-a-hung-thread", test_taken_over);
+  g_test_add_func("/cluster/effects/number-of-threads-in-disk-io-is-limited", test_few);
   return g_test_run();
 }

@@ -100,7 +100,7 @@ static void test_two_down(Fixture *f, gconstpointer data) {
   }
   g_assert_cmpint(node_action(f, 2, QFS_NODE_UP), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 4, QFS_NODE_UP), ==, QFS_OK);
-  wait_settled(f, 5);
+  wait_durable(f, 5);
   g_assert_cmpint(node_action(f, 1, QFS_NODE_DOWN), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 3, QFS_NODE_DOWN), ==, QFS_OK);
   for (guint i = 0; i < 50; i++) {
@@ -120,7 +120,7 @@ static void test_majority_down(Fixture *f, gconstpointer data) {
   g_assert_cmpint(node_action(f, 3, QFS_NODE_CRASH), ==, QFS_OK);
   g_assert_cmpint(put(f, "a", "2"), ==, QFS_NO_QUORUM);
   g_assert_cmpint(node_action(f, 1, QFS_NODE_UP), ==, QFS_OK);
-  wait_settled(f, 3);
+  wait_durable(f, 3);
   assert_holds(f, "a", "1");
   g_assert_cmpint(put(f, "a", "3"), ==, QFS_OK);
   assert_holds(f, "a", "3");
@@ -132,12 +132,12 @@ static void test_lost_replica(Fixture *f, gconstpointer data) {
     g_autofree char *key = g_strdup_printf("k%u", i);
     g_assert_cmpint(put(f, key, key), ==, QFS_OK);
   }
-  wait_settled(f, 5);
+  wait_durable(f, 5);
   close_engine(f);
   g_autofree char *dir = g_build_filename(f->config.store, "node-3", NULL);
   remove_tree(dir);
   open_engine(f);
-  wait_settled(f, 5);
+  wait_durable(f, 5);
   g_assert_cmpint(node_action(f, 1, QFS_NODE_DOWN), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 2, QFS_NODE_DOWN), ==, QFS_OK);
   for (guint i = 0; i < 50; i++) {
@@ -181,7 +181,7 @@ static void resize(Fixture *f, guint nodes, guint replicas) {
 
 static guint64 count_records(Fixture *f) {
   guint64 n = 0;
-  wait_settled(f, f->config.nodes);
+  wait_durable(f, f->config.nodes);
   QfsEngineStatus *status = qfs_engine_status(f->engine);
   for (guint i = 0; i < status->nodes; i++)
     n += status->node[i].replica.records;
@@ -252,7 +252,7 @@ static void test_many_clients(Fixture *f, gconstpointer data) {
   g_assert_cmpint(node_action(f, 5, QFS_NODE_UP), ==, QFS_OK);
   for (guint i = 0; i < 4; i++)
     g_thread_join(threads[i]);
-  wait_settled(f, 5);
+  wait_durable(f, 5);
 }
 
 /* Prints the latency of puts and gets from a single thread. The times are not checked. */
@@ -273,14 +273,14 @@ int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_log_set_always_fatal(G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL);
 #define ADD(path, test) g_test_add("/cluster/engine/" path, Fixture, NULL, set_up, test, tear_down)
-  ADD("what-was-put-is-got-listed-and-deleted", test_put_get);
+  ADD("put-get-list-and-delete", test_put_get);
   ADD("data-survives-restarts", test_restart);
   ADD("two-of-five-may-be-down", test_two_down);
-  ADD("majority-down-refuses-puts", test_majority_down);
+  ADD("puts-are-refused-without-a-majority", test_majority_down);
   ADD("deleted-replica-is-rebuilt", test_lost_replica);
-  ADD("acknowledged-are-changes", test_counters);
+  ADD("acknowledged-counter-counts-only-changes", test_counters);
   ADD("second-mount-is-refused", test_second_mount);
-  ADD("another-size-moves-the-data", test_resize);
+  ADD("resize-rebalances-the-data", test_resize);
   ADD("each-client-sees-its-own-writes", test_many_clients);
   if (g_test_perf())
     ADD("speed", test_speed);

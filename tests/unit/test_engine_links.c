@@ -107,7 +107,7 @@ static gint64 measure(Fixture *f, const char *what, gboolean puts) {
   return sorted[KEYS / 2];
 }
 
-static void settle(Fixture *f) {
+static void wait_until_idle(Fixture *f) {
   const gint64 until_us = g_get_monotonic_time() + DEADLINE_S * G_USEC_PER_SEC;
   for (guint64 non_durable = 1; non_durable > 0;) {
     QfsEngineStatus *status = qfs_engine_status(f->engine);
@@ -120,9 +120,9 @@ static void settle(Fixture *f) {
 
 static void test_slow(Fixture *f, gconstpointer data) {
   measure(f, "first", TRUE);
-  settle(f);
+  wait_until_idle(f);
   const gint64 put_us = measure(f, "healthy", TRUE);
-  settle(f);
+  wait_until_idle(f);
   const gint64 get_us = measure(f, "healthy", FALSE);
   inject(f, (Change){.node = 4, .delay = "20000"});
   const gint64 slow_get_us = measure(f, "node 4 slow", FALSE);
@@ -131,7 +131,7 @@ static void test_slow(Fixture *f, gconstpointer data) {
   g_test_message("medians against healthy ones: puts %.2f, gets %.2f",
                  (gdouble)slow_put_us / (gdouble)put_us, (gdouble)slow_get_us / (gdouble)get_us);
   wait_for_nodes(f, 4);
-  settle(f);
+  wait_until_idle(f);
   measure(f, "node 4 given up", TRUE);
   measure(f, "node 4 given up", FALSE);
   inject(f, (Change){.node = 4, .delay = "0"});
@@ -148,11 +148,11 @@ static void test_late(Fixture *f, gconstpointer data) {
     g_usleep(300000);
   }
   g_assert_cmpuint(nodes_up(f), ==, 5);
-  settle(f);
+  wait_until_idle(f);
 }
 
 /* No node is suspected if all links are equally slow and the delay is less than half of the
- * timeout. The scenario /slow/all-disks covers slow disks, for which there is no such limit. */
+ * timeout. The scenario /slow/requests-wait-when-all-disks-hang covers slow disks, for which there is no such limit. */
 static void test_all_slow_alike(Fixture *f, gconstpointer data) {
   g_assert_cmpint(put(f, "key", "quick"), ==, QFS_OK);
   for (guint i = 1; i <= 5; i++)
@@ -177,7 +177,7 @@ static void test_back_pressure(Fixture *f, gconstpointer data) {
   f->config.timeout_ms = 60000;
   open_engine(f);
   inject(f, (Change){.node = 2, .delay = "900"});
-  gboolean given_up = FALSE;
+  gboolean suspected = FALSE;
   const gint64 begin_us = g_get_monotonic_time();
   gint64 worst_us = 0;
   for (guint i = 0; i < 150; i++) {
@@ -185,16 +185,16 @@ static void test_back_pressure(Fixture *f, gconstpointer data) {
     const gint64 before_us = g_get_monotonic_time();
     g_assert_cmpint(put(f, key, value), ==, QFS_OK);
     worst_us = MAX(worst_us, g_get_monotonic_time() - before_us);
-    given_up = given_up || nodes_up(f) < 5;
+    suspected = suspected || nodes_up(f) < 5;
   }
   g_test_message("150 puts of 1 MiB took %" G_GINT64_FORMAT " ms, the worst %" G_GINT64_FORMAT
                  " ms",
                  (g_get_monotonic_time() - begin_us) / 1000, worst_us / 1000);
   if (is_timed()) /* On a slow machine, the writer may not get far enough ahead of the slow node. */
-    g_assert_true(given_up);
+    g_assert_true(suspected);
   inject(f, (Change){.node = 2, .delay = "0"});
   wait_for_nodes(f, 5);
-  settle(f);
+  wait_until_idle(f);
 }
 
 static void test_lossy(Fixture *f, gconstpointer data) {
@@ -205,14 +205,14 @@ static void test_lossy(Fixture *f, gconstpointer data) {
   for (guint node = 1; node <= 2; node++)
     inject(f, (Change){.node = node, .drop = "0"});
   wait_for_nodes(f, 5);
-  settle(f);
+  wait_until_idle(f);
 }
 
 /* Only one node is reachable. Every request must end by its deadline, and puts are refused
  * immediately once the loss of the quorum is known. */
 static void test_cut(Fixture *f, gconstpointer data) {
   measure(f, "first", TRUE);
-  settle(f);
+  wait_until_idle(f);
   inject(f, (Change){.partition = "3 | 1 2 4 5"});
   g_assert_cmpint(put(f, "key0", "cut"), !=, QFS_OK);
   guint answered = 0;
@@ -233,7 +233,7 @@ static void test_cut(Fixture *f, gconstpointer data) {
   inject(f, (Change){.partition = "heal"});
   wait_for_nodes(f, 5);
   g_assert_cmpint(put(f, "key0", "healed"), ==, QFS_OK);
-  settle(f);
+  wait_until_idle(f);
 }
 
 /* The next test closes the engine while messages and reads are delayed or lost. This callback
@@ -268,11 +268,11 @@ int main(int argc, char **argv) {
   g_test_add("/engine-links/" name, Fixture, "faults", set_up, test, tear_down)
 #define ADD(name, test) ADD_AS(set_up, name, test)
   ADD_AS(set_up_patient, "slow-node", test_slow);
-  ADD_AS(set_up_patient, "late-node-stays", test_late);
-  ADD("all-slow-alike", test_all_slow_alike);
+  ADD_AS(set_up_patient, "node-within-the-timeout-stays-in-sync", test_late);
+  ADD("equally-slow-nodes-are-not-suspected", test_all_slow_alike);
   ADD("back-pressure", test_back_pressure);
   ADD_AS(set_up_patient, "lossy-nodes", test_lossy);
-  ADD("cut-off", test_cut);
-  ADD("closing", test_close);
+  ADD("requests-end-in-time-without-a-quorum", test_cut);
+  ADD("close-with-delayed-and-lost-messages", test_close);
   return g_test_run();
 }

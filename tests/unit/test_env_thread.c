@@ -553,7 +553,7 @@ static guint puts_by_caller(Fixture *f, guint n, QfsInline run_inline) {
   return by_caller;
 }
 
-static void test_lent(Fixture *f, gconstpointer data) {
+static void test_inline(Fixture *f, gconstpointer data) {
   /* A caller that allows inline execution does the work of sleeping nodes. A caller that does
    * not allow it never does. */
   g_assert_cmpuint(puts_by_caller(f, 50, QFS_INLINE_NOTHING), ==, 0);
@@ -568,11 +568,11 @@ static guint done_of(Waiter *waiter) {
   return done;
 }
 
-static void test_gathered(Fixture *f, gconstpointer data) {
+static void test_batched(Fixture *f, gconstpointer data) {
   /* Requests submitted with QFS_INLINE_BATCH wait until qfs_env_thread_release executes them.
    * The test tolerates some exceptions, because a node that is already awake processes them by
    * itself. */
-  enum { ROUNDS = 20, REST_US = 20000 };
+  enum { ROUNDS = 20, PAUSE_US = 20000 };
   guint idle_seq = 0, by_caller = 0;
   for (guint round = 1; round <= ROUNDS; round++) {
     Lent lent[2] = {{.waiter = WAITER_INIT}, {.waiter = WAITER_INIT}};
@@ -582,7 +582,7 @@ static void test_gathered(Fixture *f, gconstpointer data) {
           new_put(1 + round % NODES, "gathered", 2 * round + i, QFS_INLINE_BATCH, &lent[i]);
       qfs_env_thread_submit(f->threads, requests[i]);
     }
-    g_usleep(REST_US);
+    g_usleep(PAUSE_US);
     idle_seq += done_of(&lent[0].waiter) == 0 && done_of(&lent[1].waiter) == 0;
     qfs_env_thread_release(f->threads);
     for (guint i = 0; i < 2; i++) {
@@ -687,17 +687,17 @@ int main(int argc, char **argv) {
 #define ADD(path, test)                                                                            \
   g_test_add("/cluster/env-thread/" path, Fixture, NULL, set_up, test, tear_down)
   ADD("put-is-seen-by-the-next-get", test_put_get);
-  ADD("down-closes-the-files", test_down_closes_files);
-  ADD("quick-restarts-each-end", test_quick_restarts);
+  ADD("stopped-node-closes-its-files", test_down_closes_files);
+  ADD("requests-complete-during-rapid-restarts", test_quick_restarts);
   ADD("missing-disk-fails-the-node-with-a-reason", test_missing_parent);
-  ADD("damaged-replica-is-set-aside", test_damaged_replica);
-  ADD("requests-from-done-need-no-stack", test_chain);
-  ADD("ticks-come-in-time", test_timer);
-  ADD("every-request-ends-once-under-restarts", test_many_clients);
-  ADD("a-lent-thread-does-the-work-of-nodes", test_lent);
-  ADD("what-a-thread-gathers-rests-until-its-release", test_gathered);
-  ADD("stop-ends-what-is-open", test_stop);
-  ADD("links-delay-and-lose", test_links);
+  ADD("corrupt-replica-is-quarantined", test_damaged_replica);
+  ADD("chained-requests-do-not-grow-the-stack", test_chain);
+  ADD("timer-fires-at-the-requested-time", test_timer);
+  ADD("every-request-completes-once-during-restarts", test_many_clients);
+  ADD("caller-executes-node-work-inline", test_inline);
+  ADD("batched-requests-wait-until-released", test_batched);
+  ADD("stop-completes-pending-requests", test_stop);
+  ADD("link-faults-delay-and-drop-messages", test_links);
 #undef ADD
   return g_test_run();
 }

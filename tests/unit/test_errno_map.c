@@ -52,6 +52,6 @@ static void test_never_misleading(void) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_test_add_func("/fs/errno-map/every-status-has-its-errno", test_every_status);
-  g_test_add_func("/fs/errno-map/no-outcome-looks-like-another-trouble", test_never_misleading);
+  g_test_add_func("/fs/errno-map/no-status-maps-to-a-misleading-errno", test_never_misleading);
   return g_test_run();
 }

@@ -49,14 +49,14 @@ static GBytes *flipped(GBytes *bytes, gsize at) {
 static void test_records(void) {
   for (gsize len = 250; len < 260; len++) {
     g_autoptr(QfsRecord) record = draw_record(len);
-    g_autoptr(GBytes) value = etcd_record_encode(record), rotten_tail = flipped(record->tail, 3);
+    g_autoptr(GBytes) value = etcd_record_encode(record), corrupt_tail = flipped(record->tail, 3);
     g_autoptr(QfsRecord) again = etcd_record_decode("7/k", value, record->tail, 1, NULL);
     g_assert_cmpint(qfs_record_compare(record, again), ==, 0);
     if (etcd_has_separate_tail(record))
-      g_assert_null(etcd_record_decode("7/k", value, rotten_tail, 1, NULL));
+      g_assert_null(etcd_record_decode("7/k", value, corrupt_tail, 1, NULL));
     for (gsize at = 0; at < g_bytes_get_size(value); at++) {
-      g_autoptr(GBytes) rotten = flipped(value, at), cut = g_bytes_new_from_bytes(value, 0, at);
-      g_assert_null(etcd_record_decode("7/k", rotten, NULL, 1, NULL));
+      g_autoptr(GBytes) corrupt = flipped(value, at), cut = g_bytes_new_from_bytes(value, 0, at);
+      g_assert_null(etcd_record_decode("7/k", corrupt, NULL, 1, NULL));
       g_assert_null(etcd_record_decode("7/k", cut, NULL, 1, NULL));
     }
   }
@@ -149,7 +149,7 @@ int main(int argc, char **argv) {
   g_test_add_func("/etcd-formats/keys", test_keys);
   g_test_add_func("/etcd-formats/records", test_records);
   g_test_add_func("/etcd-formats/regions", test_regions);
-  g_test_add_func("/etcd-formats/nonsense", test_nonsense);
+  g_test_add_func("/etcd-formats/decoders-survive-random-data", test_nonsense);
   g_test_add_func("/etcd-formats/locks", test_locks);
   return g_test_run();
 }

@@ -19,9 +19,9 @@ static void set_up(void) {
 }
 
 static void add(QfsEvents *events, QfsChangeKind kind, guint64 timestamp, const char *key,
-                const char *former) {
+                const char *old_key) {
   g_autoptr(QfsRecord) record = qfs_record_new_tombstone(key, timestamp);
-  qfs_events_add(events, &(QfsChange){kind, record, former, NULL});
+  qfs_events_add(events, &(QfsChange){kind, record, old_key, NULL});
 }
 
 /* The time that `reads` substitutes for the real time at the start of each line. */
@@ -73,7 +73,7 @@ static void test_escaping(void) {
 
 /* The events file uses bounded memory by dropping its oldest lines. Its size still counts all
  * lines, and a read at offset 0 starts with the oldest remaining line. */
-static void test_forgets_oldest(void) {
+static void test_drops_oldest(void) {
   set_up();
   QfsEvents *events = qfs_events_new(211, on_wake, NULL);
   QfsEventsReader *reader = qfs_events_open(events);
@@ -210,11 +210,12 @@ static void test_feed_keeps_order(void) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_test_add_func("/fs/events/a-change-is-one-line", test_lines);
-  g_test_add_func("/fs/events/escaping-is-undone", test_escaping);
-  g_test_add_func("/fs/events/the-oldest-lines-go", test_forgets_oldest);
-  g_test_add_func("/fs/events/who-falls-behind-is-told", test_falls_behind);
-  g_test_add_func("/fs/events/tokens-come-back-once", test_poll);
-  g_test_add_func("/cluster/change/once-and-in-order-from-many-threads", test_feed_keeps_order);
+  g_test_add_func("/fs/events/escaping-round-trips", test_escaping);
+  g_test_add_func("/fs/events/oldest-lines-are-dropped", test_drops_oldest);
+  g_test_add_func("/fs/events/slow-reader-is-notified-of-lost-events", test_falls_behind);
+  g_test_add_func("/fs/events/each-poll-token-is-returned-once", test_poll);
+  g_test_add_func("/cluster/change/concurrent-changes-are-delivered-once-and-in-order",
+                  test_feed_keeps_order);
   int status = g_test_run();
   g_clear_pointer(&returned, g_ptr_array_unref);
   return status;

@@ -52,7 +52,7 @@ static void test_refused(Fixture *f, gconstpointer data) {
   /* Evicting a node that is in use, or the last node that has data, is refused and changes
    * nothing. */
   put_all(f, "v");
-  wait_settled(f, 5);
+  wait_durable(f, 5);
   g_assert_cmpint(node_action(f, 2, QFS_NODE_EVICT), ==, QFS_BUSY);
   g_assert_cmpint(state_of(f, 2), ==, QFS_NODE_STATE_UP);
   g_assert_cmpint(node_action(f, 6, QFS_NODE_EVICT), ==, QFS_INVALID);
@@ -62,7 +62,7 @@ static void test_refused(Fixture *f, gconstpointer data) {
   g_assert_cmpint(state_of(f, 5), ==, QFS_NODE_STATE_DOWN);
   for (guint node = 1; node <= 5; node++)
     g_assert_cmpint(node_action(f, node, QFS_NODE_UP), ==, QFS_OK);
-  wait_settled(f, 5);
+  wait_durable(f, 5);
   assert_all(f, "v");
 }
 
@@ -70,7 +70,7 @@ static void test_returns_empty(Fixture *f, gconstpointer data) {
   /* An evicted node stays closed until it is set to `up`. It is then wiped and rebuilt although
    * its files were intact. Afterwards the store tolerates two other failures again. */
   put_all(f, "first");
-  wait_settled(f, 5);
+  wait_durable(f, 5);
   g_assert_cmpint(node_action(f, 2, QFS_NODE_DOWN), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 2, QFS_NODE_EVICT), ==, QFS_OK);
   g_assert_cmpint(state_of(f, 2), ==, QFS_NODE_STATE_EVICTED);
@@ -78,7 +78,7 @@ static void test_returns_empty(Fixture *f, gconstpointer data) {
   g_assert_cmpint(node_action(f, 2, QFS_NODE_EVICT), ==, QFS_OK);
   put_all(f, "second");
   g_assert_cmpint(node_action(f, 2, QFS_NODE_UP), ==, QFS_OK);
-  wait_settled(f, 5);
+  wait_durable(f, 5);
   QfsEngineStatus *status = qfs_engine_status(f->engine);
   g_assert_cmpuint(status->count.rebuilt, ==, 1);
   qfs_engine_status_free(status);
@@ -91,12 +91,12 @@ static void test_remembered(Fixture *f, gconstpointer data) {
   /* An eviction survives a restart of the daemon. The node is wiped when it is opened with its
    * old files. */
   put_all(f, "v");
-  wait_settled(f, 5);
+  wait_durable(f, 5);
   g_assert_cmpint(node_action(f, 4, QFS_NODE_CRASH), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 4, QFS_NODE_EVICT), ==, QFS_OK);
   close_engine(f);
   open_engine(f);
-  wait_settled(f, 5);
+  wait_durable(f, 5);
   QfsEngineStatus *status = qfs_engine_status(f->engine);
   g_assert_cmpuint(status->count.rebuilt, ==, 1);
   qfs_engine_status_free(status);
@@ -124,7 +124,7 @@ static void test_collecting(Fixture *f, gconstpointer data) {
   /* Garbage collection of tombstones does not wait for an evicted node. The node's old copies of
    * the deleted keys must never reappear. */
   put_all(f, "v");
-  wait_settled(f, 5);
+  wait_durable(f, 5);
   g_assert_cmpint(node_action(f, 3, QFS_NODE_DOWN), ==, QFS_OK);
   g_autofree char *dir = node_dir(f, 3);
   g_autofree char *quarantine = g_strconcat(dir, ".aside", NULL);
@@ -135,7 +135,7 @@ static void test_collecting(Fixture *f, gconstpointer data) {
     g_assert_cmpint(run_request(f, request), ==, QFS_OK);
     qfs_request_free(request);
   }
-  wait_settled(f, 4);
+  wait_durable(f, 4);
   QfsEngineStatus *status = qfs_engine_status(f->engine);
   g_assert_nonnull(status->tombstone_gc_waits_for);
   qfs_engine_status_free(status);
@@ -143,7 +143,7 @@ static void test_collecting(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(wait_collected(f), >=, N_KEYS);
   copy_replica(quarantine, dir);
   g_assert_cmpint(node_action(f, 3, QFS_NODE_UP), ==, QFS_OK);
-  wait_settled(f, 5);
+  wait_durable(f, 5);
   assert_all(f, NULL);
   g_assert_cmpint(node_action(f, 1, QFS_NODE_DOWN), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 2, QFS_NODE_DOWN), ==, QFS_OK);
@@ -154,10 +154,10 @@ int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_log_set_always_fatal(G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL);
 #define ADD(path, test) g_test_add("/cluster/evict/" path, Fixture, NULL, set_up, test, tear_down)
-  ADD("nodes-in-use-and-the-last-one-are-not-given-up", test_refused);
+  ADD("active-node-and-last-node-cannot-be-evicted", test_refused);
   ADD("evicted-node-returns-empty", test_returns_empty);
-  ADD("the-decision-outlives-the-daemon", test_remembered);
-  ADD("tombstones-do-not-wait-for-evicted-nodes", test_collecting);
+  ADD("eviction-survives-a-restart", test_remembered);
+  ADD("tombstone-gc-does-not-wait-for-evicted-nodes", test_collecting);
 #undef ADD
   return g_test_run();
 }

@@ -45,7 +45,7 @@ static void assert_noticed(Fixture *f, const char *what) {
   g_assert_cmpstr(qfs_file_watch_quick_check(f->watch), ==, what);
 }
 
-static void own_writes(Fixture *f, gconstpointer unused) {
+static void own_writes_are_not_reported(Fixture *f, gconstpointer unused) {
   assert_noticed(f, NULL);
   qfs_file_watch_begin(f->watch);
   write_file(f->path, "more");
@@ -54,19 +54,19 @@ static void own_writes(Fixture *f, gconstpointer unused) {
   assert_noticed(f, NULL);
 }
 
-static void written_to(Fixture *f, gconstpointer unused) {
+static void foreign_write_is_detected_immediately(Fixture *f, gconstpointer unused) {
   g_assert_null(qfs_file_watch_check(f->watch));
   write_file(f->path, "more");
   assert_noticed(f, "another program modified the database file");
 }
 
-static void deleted(Fixture *f, gconstpointer unused) {
+static void deletion_is_detected_immediately(Fixture *f, gconstpointer unused) {
   g_assert_null(qfs_file_watch_check(f->watch));
   g_assert_cmpint(g_unlink(f->path), ==, 0);
   assert_noticed(f, "the database file was deleted");
 }
 
-static void replaced(Fixture *f, gconstpointer unused) {
+static void replacement_is_detected_immediately(Fixture *f, gconstpointer unused) {
   write_file(f->other, "text");
   g_assert_null(qfs_file_watch_check(f->watch));
   g_assert_cmpint(g_rename(f->other, f->path), ==, 0);
@@ -75,7 +75,7 @@ static void replaced(Fixture *f, gconstpointer unused) {
 
 /* A renamed file is still the file that was opened, so only a check that resolves the path
  * detects the rename. */
-static void moved_away(Fixture *f, gconstpointer unused) {
+static void rename_is_detected_by_the_path_check(Fixture *f, gconstpointer unused) {
   g_assert_null(qfs_file_watch_check(f->watch));
   g_assert_cmpint(g_rename(f->path, f->other), ==, 0);
   g_assert_cmpstr(qfs_file_watch_check(f->watch), ==, "the database file was deleted");
@@ -88,7 +88,7 @@ static void moved_away(Fixture *f, gconstpointer unused) {
 }
 
 /* SQLite only ever grows the WAL index, so any truncation of the index must be reported. */
-static void index_cut(Fixture *f, gconstpointer unused) {
+static void truncated_wal_index_is_detected_immediately(Fixture *f, gconstpointer unused) {
   g_autofree char *index = g_strconcat(f->path, "-shm", NULL);
   write_file(index, "index");
   g_autoptr(QfsFileWatch) watch = qfs_file_watch_new(f->path);
@@ -103,7 +103,7 @@ static void index_cut(Fixture *f, gconstpointer unused) {
   g_assert_cmpstr(qfs_file_watch_check(watch), ==, QFS_FILE_WATCH_INDEX_TRUNCATED);
 }
 
-static void never_there(Fixture *f, gconstpointer unused) {
+static void file_that_never_existed_is_not_reported(Fixture *f, gconstpointer unused) {
   g_autoptr(QfsFileWatch) watch = qfs_file_watch_new(f->other);
   g_assert_null(qfs_file_watch_quick_check(watch));
   g_assert_null(qfs_file_watch_check(watch));
@@ -114,12 +114,12 @@ static void never_there(Fixture *f, gconstpointer unused) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  ADD("own-writes-are-expected", own_writes);
-  ADD("writes-of-others-are-noticed-at-once", written_to);
-  ADD("a-deleted-file-is-noticed-at-once", deleted);
-  ADD("a-replaced-file-is-noticed-at-once", replaced);
-  ADD("a-file-that-was-moved-away-is-noticed-by-its-path", moved_away);
-  ADD("an-index-that-was-cut-is-noticed-at-once", index_cut);
-  ADD("a-file-that-never-was-there-is-not-missed", never_there);
+  ADD("own-writes-are-not-reported", own_writes_are_not_reported);
+  ADD("foreign-write-is-detected-immediately", foreign_write_is_detected_immediately);
+  ADD("deletion-is-detected-immediately", deletion_is_detected_immediately);
+  ADD("replacement-is-detected-immediately", replacement_is_detected_immediately);
+  ADD("rename-is-detected-by-the-path-check", rename_is_detected_by_the_path_check);
+  ADD("truncated-wal-index-is-detected-immediately", truncated_wal_index_is_detected_immediately);
+  ADD("file-that-never-existed-is-not-reported", file_that_never_existed_is_not_reported);
   return g_test_run();
 }

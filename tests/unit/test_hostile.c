@@ -17,14 +17,14 @@ static void assert_refused(Fixture *fixture, int code) {
   g_test_message("%s", error->message);
 }
 
-static void assert_begins_anew(Fixture *fixture) {
+static void assert_starts_empty(Fixture *fixture) {
   g_autoptr(GError) error = NULL;
   g_assert_true(qfs_replica_quarantine(fixture->dir, "hostile", NULL, &error));
   g_assert_no_error(error);
   fixture_open(fixture);
   assert_text(fixture->replica, "k", NULL);
   put_text(fixture->replica, "k", 2, 2, "new");
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   fixture_close(fixture);
   fixture_open(fixture);
   assert_text(fixture->replica, "k", "new");
@@ -69,7 +69,7 @@ static void exchanged_table_is_found(Fixture *fixture, gconstpointer sql) {
   fixture->replica->ops->rollback(fixture->replica);
   fixture_close(fixture);
   assert_refused(fixture, QFS_REPLICA_ERROR_CORRUPT);
-  assert_begins_anew(fixture);
+  assert_starts_empty(fixture);
 }
 
 /* A foreign index that would reject the replica's writes is dropped, and the rows are kept. */
@@ -77,7 +77,7 @@ static void foreign_index_goes(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 1, 1, "x");
   raw_sql(fixture, "CREATE UNIQUE INDEX \"mine \"\" too\" ON record (kind)");
   put_text(fixture->replica, "l", 2, 2, "y");
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   assert_text(fixture->replica, "k", "x");
   assert_text(fixture->replica, "l", "y");
 }
@@ -129,7 +129,7 @@ static void endless_table_ends(Fixture *fixture, gconstpointer data) {
   g_assert_false(fixture->replica->ops->meta_load(fixture->replica, &meta, &error));
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
   fixture_close(fixture);
-  assert_begins_anew(fixture);
+  assert_starts_empty(fixture);
 }
 
 /* ---- files ---- */
@@ -185,7 +185,7 @@ static void odd_files_go_aside(Fixture *fixture, gconstpointer data) {
       assert_text(fixture->replica, "k", "x");
     } else {
       assert_refused(fixture, QFS_REPLICA_ERROR_FOREIGN);
-      assert_begins_anew(fixture);
+      assert_starts_empty(fixture);
     }
   }
   g_autofree char *text = NULL;
@@ -264,7 +264,7 @@ static void endless_data(Fixture *fixture, gconstpointer data) {
     return;
   }
   assert_refused(fixture, QFS_REPLICA_ERROR_CORRUPT);
-  assert_begins_anew(fixture);
+  assert_starts_empty(fixture);
 }
 
 static void add(const char *path, gconstpointer data, void (*test)(Fixture *, gconstpointer)) {
@@ -273,20 +273,20 @@ static void add(const char *path, gconstpointer data, void (*test)(Fixture *, gc
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  add("/storage/hostile/triggers", NULL, triggers_are_idle);
-  add("/storage/hostile/view-for-a-table", "DROP TABLE record; CREATE VIEW record AS " FOR_EVER,
-      exchanged_table_is_found);
-  add("/storage/hostile/another-table", "DROP TABLE record; CREATE TABLE record (dir, name)",
-      exchanged_table_is_found);
-  add("/storage/hostile/index", NULL, foreign_index_goes);
-  add("/storage/hostile/endless-table", NULL, endless_table_ends);
-  add("/storage/hostile/endless-data", NULL, endless_data);
+  add("/storage/hostile/foreign-triggers-never-run", NULL, triggers_are_idle);
+  add("/storage/hostile/table-replaced-by-a-view",
+      "DROP TABLE record; CREATE VIEW record AS " FOR_EVER, exchanged_table_is_found);
+  add("/storage/hostile/table-with-a-different-definition",
+      "DROP TABLE record; CREATE TABLE record (dir, name)", exchanged_table_is_found);
+  add("/storage/hostile/foreign-index-is-dropped", NULL, foreign_index_goes);
+  add("/storage/hostile/crafted-b-tree-does-not-hang-reads", NULL, endless_table_ends);
+  add("/storage/hostile/huge-sparse-chunk-file-is-rejected", NULL, endless_data);
   for (guint i = 0; i < G_N_ELEMENTS(files); i++) {
     g_autofree char *path = g_strconcat("/storage/hostile/in-the-place-of/", files[i], NULL);
     add(path, files[i], odd_files_go_aside);
   }
-  add("/storage/hostile/link-to-another-replica", NULL, link_to_another_replica);
-  add("/storage/hostile/filled-place", NULL, filled_place);
-  add("/storage/hostile/pipe-for-a-reason", NULL, pipe_for_a_reason);
+  add("/storage/hostile/symlink-to-another-replica-is-not-followed", NULL, link_to_another_replica);
+  add("/storage/hostile/foreign-files-in-the-temporary-directory", NULL, filled_place);
+  add("/storage/hostile/fifo-as-quarantine-reason-does-not-block", NULL, pipe_for_a_reason);
   return g_test_run();
 }

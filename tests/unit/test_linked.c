@@ -173,7 +173,7 @@ static void test_kept(Fixture *f, gconstpointer data) {
   g_assert_cmpstr(kept->key, ==, "/orphan/2");
   assert_count(f, "/orphan", 1);
   assert_count(f, QFS_LINK_DIR, 0);
-  wait_settled(f, 5);
+  wait_durable(f, 5);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_READ, kept->key, NULL, NULL);
   request->record = qfs_record_ref(kept);
   request->length = 300000;
@@ -268,7 +268,7 @@ static void test_limit(Fixture *f, gconstpointer data) {
   g_autoptr(QfsRecord) file = NULL;
   g_assert_cmpint(put(f, "a", "one"), ==, QFS_OK);
   g_assert_cmpint(link_to(f, "a", "b", &file), ==, QFS_OK);
-  wait_settled(f, 5);
+  wait_durable(f, 5);
   close_engine(f);
   g_assert_cmpuint(claim_names(f, file->key, QFS_LINKS_MAX - 1), ==, 3);
   open_engine(f);
@@ -284,14 +284,15 @@ static void test_limit(Fixture *f, gconstpointer data) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-#define ADD(path, func) g_test_add("/cluster/linked/" path, Fixture, NULL, set_up, func, tear_down)
-  ADD("all-names-are-one-file", test_link);
-  ADD("refusals-change-nothing", test_refusals);
-  ADD("names-move-without-the-file", test_rename);
+#define ADD(path, func)                                                                            \
+  g_test_add("/cluster/hard-links/" path, Fixture, NULL, set_up, func, tear_down)
+  ADD("links-share-value-and-attributes", test_link);
+  ADD("refused-requests-change-nothing", test_refusals);
+  ADD("rename-affects-only-the-name", test_rename);
   ADD("links-in-a-renamed-directory", test_tree);
-  ADD("kept-without-names", test_kept);
+  ADD("kept-file-is-readable-after-the-last-unlink", test_kept);
   ADD("explicit-timestamps", test_timestamps);
-  ADD("many-names", test_many);
-  ADD("no-more-names-than-65000", test_limit);
+  ADD("link-count-can-exceed-255", test_many);
+  ADD("link-count-is-limited-to-65000", test_limit);
   return g_test_run();
 }

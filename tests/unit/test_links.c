@@ -300,13 +300,13 @@ static void test_delay_line(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/links/meaning", test_meaning);
-  g_test_add_func("/links/text", test_text);
-  g_test_add_func("/links/a-partition-replaces-the-former", test_replaces);
-  g_test_add_func("/links/refused", test_refused);
-  g_test_add_func("/links/numbers", test_numbers);
-  g_test_add_func("/links/loss", test_loss);
-  g_test_add_func("/links/random-texts", test_random_texts);
-  g_test_add_func("/links/delay-line", test_delay_line);
+  g_test_add_func("/link-faults/partitions-block-the-right-links", test_meaning);
+  g_test_add_func("/link-faults/partitions-are-parsed-and-printed", test_text);
+  g_test_add_func("/link-faults/new-partition-replaces-the-previous-one", test_replaces);
+  g_test_add_func("/link-faults/invalid-partitions-are-refused", test_refused);
+  g_test_add_func("/link-faults/delays-and-loss-rates-are-parsed", test_numbers);
+  g_test_add_func("/link-faults/messages-are-dropped-at-the-configured-rate", test_loss);
+  g_test_add_func("/link-faults/random-texts", test_random_texts);
+  g_test_add_func("/link-faults/delay-line", test_delay_line);
   return g_test_run();
 }

@@ -162,11 +162,11 @@ int main(int argc, char **argv) {
    * messages. */
   g_log_set_default_handler(g_log_default_handler, NULL);
 #define CASE(path, function) g_test_add("/fs/log/" path, Fixture, NULL, set_up, function, tear_down)
-  CASE("file-is-made-again-when-renamed", test_renamed);
+  CASE("file-is-recreated-after-a-rename", test_renamed);
   CASE("file-is-appended-to", test_appended);
-  CASE("what-is-missing-is-told", test_gap);
-  CASE("what-waited-is-in-order", test_waits);
-  CASE("a-failed-assertion-is-in-the-file", test_assertion);
-  g_test_add_func("/fs/log/the-latest-are-kept-with-times", test_kept);
+  CASE("lost-messages-are-reported", test_gap);
+  CASE("queued-messages-keep-their-order", test_waits);
+  CASE("failed-assertion-is-logged", test_assertion);
+  g_test_add_func("/fs/log/recent-messages-are-kept-with-their-times", test_kept);
   return g_test_run();
 }

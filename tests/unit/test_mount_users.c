@@ -23,7 +23,7 @@ G_GNUC_NORETURN static void mount_apart(const char *dir, int fd) {
   _exit(0);
 }
 
-static void elsewhere_is_the_same_mount(void) {
+static void same_mount_is_recognised_at_another_path(void) {
   g_autofree char *dir = g_dir_make_tmp("quorumfs-test-XXXXXX", NULL), *path = NULL;
   int ends[2];
   guint number = 0;
@@ -50,6 +50,7 @@ static void elsewhere_is_the_same_mount(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/fs/mount-users/elsewhere-is-the-same-mount", elsewhere_is_the_same_mount);
+  g_test_add_func("/fs/mount-users/same-mount-is-recognised-at-another-path",
+                  same_mount_is_recognised_at_another_path);
   return g_test_run();
 }

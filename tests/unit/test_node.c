@@ -687,12 +687,13 @@ typedef enum { NEW, OVERDUE, TOMBSTONE } Brings;
 /* Sends the node 0.5 MiB of new data, 0.5 MiB that other nodes already have, or a tombstone, and
  * returns the status of the reply. The last three arguments simulate the free disk space, the
  * reusable space inside the replica's file, and the file's pending growth. */
-static QfsStatus with_room(Fixture *f, Brings what, guint64 free_mib, guint64 reusable_mib,
-                           guint64 owed_mib) {
+static QfsStatus write_with_free_space(Fixture *f, Brings what, guint64 free_mib,
+                                       guint64 reusable_mib, guint64 pending_mib) {
   static guint64 cookie = 1000;
   g_autofree char *data = g_strnfill(QFS_CHUNK_SIZE, 'x');
-  const QfsReplicaStats said = {
-      .disk_free = free_mib << 20, .reusable = reusable_mib << 20, .pending_bytes = owed_mib << 20};
+  const QfsReplicaStats said = {.disk_free = free_mib << 20,
+                                .reusable = reusable_mib << 20,
+                                .pending_bytes = pending_mib << 20};
   QfsMessage *message = what == TOMBSTONE
                             ? add_put(f, "gone", 10, 1, "")
                             : add_chunks(f, QFS_MESSAGE_CHUNKS, (QfsObjectId){1, 2}, 10, 8, data);
@@ -706,7 +707,7 @@ static QfsStatus with_room(Fixture *f, Brings what, guint64 free_mib, guint64 re
   return reply(f, 0)->status;
 }
 
-static void test_room(Fixture *f, gconstpointer data) {
+static void test_disk_reserve(Fixture *f, gconstpointer data) {
   /* Checks when a node refuses writes for lack of space. With three replicas, 0.5 MiB of new
    * data needs up to 3.75 MiB plus a reserve of 4 MiB. If the replica's file has reusable space,
    * 1 MiB plus the size of one copy must stay free on the disk, for a node that has to catch up.
@@ -714,16 +715,16 @@ static void test_room(Fixture *f, gconstpointer data) {
   add_view(f, 1);
   f->epoch = 1;
   run(f);
-  g_assert_cmpint(with_room(f, NEW, 20, 0, 0), ==, QFS_OK);
-  g_assert_cmpint(with_room(f, NEW, 7, 0, 0), ==, QFS_NO_SPACE);
-  g_assert_cmpint(with_room(f, NEW, 3, 30, 0), ==, QFS_OK);
-  g_assert_cmpint(with_room(f, NEW, 2, 30, 0), ==, QFS_NO_SPACE);
+  g_assert_cmpint(write_with_free_space(f, NEW, 20, 0, 0), ==, QFS_OK);
+  g_assert_cmpint(write_with_free_space(f, NEW, 7, 0, 0), ==, QFS_NO_SPACE);
+  g_assert_cmpint(write_with_free_space(f, NEW, 3, 30, 0), ==, QFS_OK);
+  g_assert_cmpint(write_with_free_space(f, NEW, 2, 30, 0), ==, QFS_NO_SPACE);
   /* Other nodes on the same disk may have the same amount of pending growth. */
-  g_assert_cmpint(with_room(f, NEW, 12, 0, 2), ==, QFS_NO_SPACE);
-  g_assert_cmpint(with_room(f, OVERDUE, 3, 0, 0), ==, QFS_OK);
-  g_assert_cmpint(with_room(f, OVERDUE, 3, 0, 2), ==, QFS_NO_SPACE);
-  g_assert_cmpint(with_room(f, OVERDUE, 1, 0, 0), ==, QFS_NO_SPACE);
-  g_assert_cmpint(with_room(f, TOMBSTONE, 0, 0, 0), ==, QFS_OK);
+  g_assert_cmpint(write_with_free_space(f, NEW, 12, 0, 2), ==, QFS_NO_SPACE);
+  g_assert_cmpint(write_with_free_space(f, OVERDUE, 3, 0, 0), ==, QFS_OK);
+  g_assert_cmpint(write_with_free_space(f, OVERDUE, 3, 0, 2), ==, QFS_NO_SPACE);
+  g_assert_cmpint(write_with_free_space(f, OVERDUE, 1, 0, 0), ==, QFS_NO_SPACE);
+  g_assert_cmpint(write_with_free_space(f, TOMBSTONE, 0, 0, 0), ==, QFS_OK);
 }
 
 /* Returns how many consecutive 1,000-byte writes with may_use_reserve the node accepts on a
@@ -753,16 +754,16 @@ static void test_grace(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(taken, >=, 16);
   g_assert_cmpuint(taken, <=, 32);
   g_assert_cmpuint(small_copies_taken(f), ==, 0);
-  g_assert_cmpint(with_room(f, OVERDUE, 3, 0, 0), ==, QFS_OK);
+  g_assert_cmpint(write_with_free_space(f, OVERDUE, 3, 0, 0), ==, QFS_OK);
   g_assert_cmpuint(small_copies_taken(f), ==, taken);
 }
 
 static void test_plenty(Fixture *f, gconstpointer data) {
   /* With ample disk space, the node checks the free space only once for many writes of any kind. */
-  g_assert_cmpint(with_room(f, NEW, 100000, 0, 0), ==, QFS_OK);
+  g_assert_cmpint(write_with_free_space(f, NEW, 100000, 0, 0), ==, QFS_OK);
   looks = 0;
   for (guint i = 0; i < 6; i++)
-    g_assert_cmpint(with_room(f, i % 2 ? NEW : OVERDUE, 100000, 0, 0), ==, QFS_OK);
+    g_assert_cmpint(write_with_free_space(f, i % 2 ? NEW : OVERDUE, 100000, 0, 0), ==, QFS_OK);
   g_assert_cmpuint(looks, ==, 0);
 }
 
@@ -867,28 +868,28 @@ static void test_fault_at_each_call(Fixture *f, gconstpointer data) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
 #define ADD(path, test) g_test_add("/cluster/node/" path, Fixture, NULL, set_up, test, tear_down)
-  ADD("hello-tells-what-the-node-remembers", test_hello);
+  ADD("hello-returns-the-stored-state", test_hello);
   ADD("replica-of-another-node-is-refused", test_wrong_number);
-  ADD("older-epochs-change-nothing", test_epochs);
+  ADD("requests-from-older-epochs-are-refused", test_epochs);
   ADD("a-promise-refuses-older-epochs-and-changes-no-view", test_promise);
-  ADD("apply-tells-the-newer-timestamp", test_newest);
-  ADD("remove-takes-only-the-version-meant", test_remove);
+  ADD("apply-returns-the-newer-timestamp", test_newest);
+  ADD("remove-deletes-only-the-specified-version", test_remove);
   ADD("batch-is-one-transaction", test_group_commit);
-  ADD("message-of-an-earlier-life-is-lost", test_incarnations);
+  ADD("message-for-an-earlier-incarnation-is-dropped", test_incarnations);
   ADD("intent-is-invisible-until-committed", test_intents);
   ADD("chunks-are-read-and-trimmed-by-version", test_chunks);
   ADD("large-object-is-dropped-in-steps", test_drop_object);
   ADD("marks-only-rise-until-wiped", test_sync);
-  ADD("sync-without-mark-measures-nothing", test_sync_alone);
-  ADD("repeated-wipe-takes-nothing-more", test_wipe_repeated);
+  ADD("sync-without-a-mark-collects-no-statistics", test_sync_alone);
+  ADD("duplicate-wipe-keeps-newer-data", test_wipe_repeated);
   ADD("scans-are-limited", test_scans);
-  ADD("purge-is-in-order", test_purge);
+  ADD("purge-removes-older-versions-before-the-tombstone", test_purge);
   ADD("full-disk-fails-only-what-does-not-fit", test_no_space);
-  ADD("room-that-is-kept-for-what-others-have", test_room);
-  ADD("plenty-of-room-is-asked-for-once", test_plenty);
-  ADD("small-copies-on-a-full-disk", test_grace);
-  ADD("damaged-record-fails-the-node", test_corrupt_read);
-  ADD("bad-record-fails-only-what-needs-it", test_bad_row);
+  ADD("disk-reserve-is-only-for-data-that-other-nodes-have", test_disk_reserve);
+  ADD("ample-free-space-is-checked-only-once", test_plenty);
+  ADD("full-disk-accepts-a-few-small-writes", test_grace);
+  ADD("corruption-error-fails-the-node", test_corrupt_read);
+  ADD("bad-checksum-fails-only-requests-for-that-record", test_bad_row);
   ADD("fault-at-each-storage-call-changes-nothing", test_fault_at_each_call);
 #undef ADD
   return g_test_run();

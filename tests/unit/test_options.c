@@ -316,20 +316,21 @@ static void test_secrets(void) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_test_add_func("/fs/options/defaults", test_defaults);
-  g_test_add_func("/fs/options/replicas-follow-nodes", test_replicas_follow_nodes);
-  g_test_add_func("/fs/options/every-option-is-understood", test_everything);
+  g_test_add_func("/fs/options/default-replica-count-depends-on-node-count",
+                  test_replicas_follow_nodes);
+  g_test_add_func("/fs/options/every-option-is-parsed", test_everything);
   g_test_add_func("/fs/options/sizes-have-units", test_size);
-  g_test_add_func("/fs/options/where-metrics-are-served", test_metrics);
-  g_test_add_func("/fs/options/the-last-one-counts", test_last_wins);
+  g_test_add_func("/fs/options/metrics-address-is-parsed", test_metrics);
+  g_test_add_func("/fs/options/last-occurrence-wins", test_last_wins);
   g_test_add_func("/fs/options/commas-and-backslashes-can-be-escaped", test_escapes);
   g_test_add_func("/fs/options/relative-paths-become-absolute", test_relative_paths);
   g_test_add_func("/fs/options/libfuse-options-are-passed-on", test_passed_on);
   g_test_add_func("/fs/options/fstab-options-are-ignored", test_ignored);
-  g_test_add_func("/fs/options/wrong-ones-are-refused-in-one-line", test_refused);
-  g_test_add_func("/fs/options/an-existing-store-gives-the-defaults", test_existing_store);
+  g_test_add_func("/fs/options/invalid-options-get-a-one-line-error", test_refused);
+  g_test_add_func("/fs/options/existing-store-provides-the-defaults", test_existing_store);
   g_test_add_func("/fs/options/etcd-has-its-own-defaults", test_etcd_defaults);
-  g_test_add_func("/fs/options/those-of-etcd-are-understood-and-remembered", test_etcd_remembered);
-  g_test_add_func("/fs/options/wrong-ones-of-etcd-are-refused", test_etcd_refused);
-  g_test_add_func("/fs/options/secrets-are-refused-and-not-repeated", test_secrets);
+  g_test_add_func("/fs/options/etcd-options-are-parsed-and-stored", test_etcd_remembered);
+  g_test_add_func("/fs/options/invalid-etcd-options-are-refused", test_etcd_refused);
+  g_test_add_func("/fs/options/secrets-are-refused-and-not-echoed", test_secrets);
   return g_test_run();
 }

@@ -65,7 +65,7 @@ static void test_implied(void) {
   g_assert_cmpuint(c->view.n_partial_starts, ==, 3);
 }
 
-static void test_given_up(void) {
+static void test_evicted_nodes(void) {
   /* Data that only evicted nodes had counts as lost. However, an evicted node does not count as
    * a node that the start reached. */
   g_autofree QfsCoordinator *c = coordinator_new();
@@ -96,7 +96,7 @@ static void test_too_many(void) {
     g_assert_true(qfs_is_blocked(c, hash));
 }
 
-static void test_settled(void) {
+static void test_cleared_when_durable(void) {
   /* Once all writes are durable, the single number discard_below replaces the list of partial
    * starts. */
   g_autofree QfsCoordinator *c = coordinator_new();
@@ -109,10 +109,11 @@ static void test_settled(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/cluster/passed/of-keys-that-were-accounted-for", test_keys);
-  g_test_add_func("/cluster/passed/a-later-one-takes-its-place", test_implied);
-  g_test_add_func("/cluster/passed/evicted-nodes", test_given_up);
-  g_test_add_func("/cluster/passed/too-many", test_too_many);
-  g_test_add_func("/cluster/passed/settled", test_settled);
+  g_test_add_func("/cluster/partial-start/discards-only-writes-to-unblocked-keys", test_keys);
+  g_test_add_func("/cluster/partial-start/later-entry-replaces-one-that-it-implies", test_implied);
+  g_test_add_func("/cluster/partial-start/evicted-nodes", test_evicted_nodes);
+  g_test_add_func("/cluster/partial-start/number-of-entries-is-bounded", test_too_many);
+  g_test_add_func("/cluster/partial-start/entries-are-cleared-once-writes-are-durable",
+                  test_cleared_when_durable);
   return g_test_run();
 }

@@ -69,10 +69,10 @@ static void test_stable(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/cluster/placement/a-key-has-exactly-K-holders", test_size);
+  g_test_add_func("/cluster/placement/a-key-has-exactly-K-replicas", test_size);
   g_test_add_func("/cluster/placement/losing-a-node-moves-only-its-keys", test_minimal_change);
-  g_test_add_func("/cluster/placement/holders-are-the-head-of-the-order", test_order);
+  g_test_add_func("/cluster/placement/replicas-are-the-first-nodes-in-placement-order", test_order);
   g_test_add_func("/cluster/placement/a-directory-spreads-over-all-nodes", test_balance);
-  g_test_add_func("/cluster/placement/it-never-changes", test_stable);
+  g_test_add_func("/cluster/placement/algorithm-never-changes", test_stable);
   return g_test_run();
 }

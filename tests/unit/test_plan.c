@@ -161,6 +161,6 @@ int main(int argc, char **argv) {
   g_test_add_func("/cluster/plan/small-writes-read-back", test_small);
   g_test_add_func("/cluster/plan/writes-around-the-limits-read-back", test_medium);
   g_test_add_func("/cluster/plan/writes-of-many-chunks-read-back", test_large);
-  g_test_add_func("/cluster/plan/a-part-costs-a-part", test_cost);
+  g_test_add_func("/cluster/plan/partial-write-stores-only-affected-chunks", test_cost);
   return g_test_run();
 }

@@ -62,7 +62,7 @@ static void absent_is_oldest(void) {
 }
 
 /* The sequence number affects a record's checksum but not the order of versions. */
-static void seq_takes_no_part(void) {
+static void sequence_number_does_not_affect_order(void) {
   g_autoptr(QfsRecord) a = value("k", 3, "blue");
   g_autoptr(QfsRecord) b = qfs_record_copy(a);
 
@@ -162,7 +162,7 @@ static void same_value_wins_in_any_order(void) {
 
 /* At equal timestamps, the kind decides the order first, then the digest of the content, and
  * only then the other fields. */
-static void kind_then_content_decide(void) {
+static void ties_are_broken_by_kind_then_content(void) {
   g_autoptr(QfsRecord) a = value("k", 7, "aaa");
   for (QfsKind kind = QFS_KIND_VALUE; kind <= QFS_KIND_LINK; kind++)
     for (guint64 digest = 1; digest <= 3; digest++) {
@@ -320,7 +320,7 @@ static void encoding_never_changes(void) {
 
 /* A checksum covers the end of a value, whether or not the value is small enough to be hashed in
  * one piece. */
-static void checksum_covers_long_values(void) {
+static void checksum_covers_large_values(void) {
   for (gsize len = 700; len < 1200; len++) {
     g_autofree char *text = g_strnfill(len, 'a');
     g_autoptr(QfsRecord) record = value("some/key", 1, text);
@@ -340,7 +340,7 @@ static void checksum_covers_long_values(void) {
 }
 
 /* A copy of a record shares no mutable state with the original. */
-static void copy_is_private(void) {
+static void copy_shares_no_mutable_state(void) {
   g_autoptr(QfsRecord) record = value("a/b", 3, "blue");
   g_autoptr(QfsRecord) shared = qfs_record_ref(record);
   g_autoptr(QfsRecord) copy = qfs_record_copy(record);
@@ -388,7 +388,7 @@ static const char *key_of_number(guint64 number, gconstpointer unused) {
 
 /* A user's key identifies its parent directory by number. The root and the store's internal keys
  * have no parent directory. */
-static void key_names_directory_by_number(void) {
+static void identifies_its_parent_by_inode_number(void) {
   g_autofree char *top = qfs_key_in(QFS_ROOT_NUMBER, "12"), *deep = qfs_key_in(12, "a");
   g_autofree char *root = qfs_dir_text(QFS_ROOT_NUMBER), *dir = qfs_dir_text(12);
   g_assert_cmpstr(top, ==, "12");
@@ -410,7 +410,7 @@ static void key_names_directory_by_number(void) {
 }
 
 /* Splitting an arbitrary byte string as a key and joining the parts restores the string. */
-static void key_split_loses_nothing(void) {
+static void split_and_join_round_trip(void) {
   g_autoptr(GRand) rand = g_rand_new_with_seed(7);
 
   for (guint round = 0; round < 20000; round++) {
@@ -463,17 +463,20 @@ int main(int argc, char **argv) {
   g_test_add_func("/storage/record/tombstone-beats-value-at-equal-timestamps",
                   tombstone_beats_value);
   g_test_add_func("/storage/record/absent-is-older-than-everything", absent_is_oldest);
-  g_test_add_func("/storage/record/seq-takes-no-part-in-the-order", seq_takes_no_part);
+  g_test_add_func("/storage/record/sequence-number-does-not-affect-order",
+                  sequence_number_does_not_affect_order);
   g_test_add_func("/storage/record/order-is-total", order_is_total);
   g_test_add_func("/storage/record/same-value-wins-in-any-order", same_value_wins_in_any_order);
-  g_test_add_func("/storage/record/kind-then-content-decide", kind_then_content_decide);
+  g_test_add_func("/storage/record/ties-are-broken-by-kind-then-content",
+                  ties_are_broken_by_kind_then_content);
   g_test_add_func("/storage/record/every-field-is-encoded", every_field_is_encoded);
   g_test_add_func("/storage/record/encoding-never-changes", encoding_never_changes);
-  g_test_add_func("/storage/record/checksum-covers-long-values", checksum_covers_long_values);
-  g_test_add_func("/storage/record/copy-is-private", copy_is_private);
+  g_test_add_func("/storage/record/checksum-covers-large-values", checksum_covers_large_values);
+  g_test_add_func("/storage/record/copy-shares-no-mutable-state", copy_shares_no_mutable_state);
   g_test_add_func("/storage/key/splits-at-its-last-slash", key_splits_at_last_slash);
-  g_test_add_func("/storage/key/splitting-loses-nothing", key_split_loses_nothing);
-  g_test_add_func("/storage/key/names-its-directory-by-number", key_names_directory_by_number);
+  g_test_add_func("/storage/key/split-and-join-round-trip", split_and_join_round_trip);
+  g_test_add_func("/storage/key/identifies-its-parent-by-inode-number",
+                  identifies_its_parent_by_inode_number);
   g_test_add_func("/storage/key/names-are-valid-within-limits", name_validity);
   g_test_add_func("/storage/key/hash-is-never-zero", key_hash);
   return g_test_run();

@@ -75,7 +75,7 @@ static void wait_until(Fixture *f, Holds holds) {
   }
 }
 
-static gboolean is_settled(Fixture *f, const QfsEngineStatus *status) {
+static gboolean is_durable(Fixture *f, const QfsEngineStatus *status) {
   guint in_sync = 0;
   for (guint i = 0; i < status->nodes; i++)
     in_sync += status->node[i].in_sync ? 1 : 0;
@@ -86,30 +86,30 @@ static gboolean is_settled(Fixture *f, const QfsEngineStatus *status) {
   "SELECT dir || '/' || name || ' ' || timestamp || ' ' || digest || ' ' || checksum"              \
   " FROM record WHERE name <> 'pushes' ORDER BY dir, name"
 
-static gboolean all_mended(Fixture *f, const QfsEngineStatus *status) {
+static gboolean all_repaired(Fixture *f, const QfsEngineStatus *status) {
   return status->count.bad_records > 0 &&
          status->count.repaired_records == status->count.bad_records;
 }
 
-static gboolean all_mended_that_gets_met(Fixture *f, const QfsEngineStatus *status) {
+static gboolean all_read_rows_repaired(Fixture *f, const QfsEngineStatus *status) {
   if (status->count.bad_records == 0)
     assert_keys(f);
-  return all_mended(f, status);
+  return all_repaired(f, status);
 }
 
 static void test_get(Fixture *f, gconstpointer data) {
   /* Corrupts every value on one node. Gets must still succeed, and the corrupt records that they
    * encounter must be repaired. */
   put_keys(f);
-  wait_until(f, is_settled);
+  wait_until(f, is_durable);
   g_autofree char *before = query(f, 2, DUMP);
   const int n = run_sql(f, 2, "UPDATE record SET data = data || x'00' WHERE kind = 1");
   g_assert_cmpint(n, >, 10);
   assert_keys(f);
   /* Repeat the gets until one reaches the corrupt node, because reads avoid a node for a while
    * after it has answered late. */
-  wait_until(f, all_mended_that_gets_met);
-  wait_until(f, is_settled);
+  wait_until(f, all_read_rows_repaired);
+  wait_until(f, is_durable);
   /* The gets may not have encountered every corrupt record. The timestamps and checksums must be
    * unchanged, and each record must be either repaired or still corrupt. */
   g_autofree char *after = query(f, 2, DUMP);
@@ -127,14 +127,14 @@ static void test_put(Fixture *f, gconstpointer data) {
   /* Corrupts every value on one node, so that new versions cannot be compared with the stored
    * ones. Puts must still succeed and must reach that node too. */
   put_keys(f);
-  wait_until(f, is_settled);
+  wait_until(f, is_durable);
   close_engine(f); /* Restarting clears the nodes' caches of the rows that they wrote. */
   g_assert_cmpint(run_sql(f, 3, "UPDATE record SET mode = mode + 1 WHERE kind = 1"), >, 10);
   open_engine(f);
   put_keys(f);
   assert_keys(f);
-  wait_until(f, all_mended);
-  wait_until(f, is_settled);
+  wait_until(f, all_repaired);
+  wait_until(f, is_durable);
   g_autofree char *left =
       query(f, 3, "SELECT count(*) FROM record WHERE kind = 1 AND mode <> 33188");
   g_assert_cmpstr(left, ==, "0;");
@@ -152,7 +152,7 @@ static void test_put_needs_row(Fixture *f, gconstpointer data) {
   f->config.nodes = f->config.replicas = 2;
   open_engine(f);
   put_keys(f);
-  wait_until(f, is_settled);
+  wait_until(f, is_durable);
   g_assert_cmpint(run_sql(f, 2, "UPDATE record SET mode = mode + 1 WHERE kind = 1"), ==, KEYS);
   for (guint i = 0; i < KEYS; i += 2) {
     g_autofree char *key = g_strdup_printf("key%u", i), *to = g_strdup_printf("key%u", i + 1);
@@ -164,7 +164,7 @@ static void test_put_needs_row(Fixture *f, gconstpointer data) {
     g_assert_cmpint(put(f, to, to), ==, QFS_OK);
   }
   assert_keys(f);
-  wait_until(f, is_settled);
+  wait_until(f, is_durable);
   QfsEngineStatus *status = qfs_engine_status(f->engine);
   g_assert_cmpuint(status->count.rebuilt, ==, 0);
   g_assert_cmpuint(status->count.timed_out, ==, 0);
@@ -197,21 +197,21 @@ static void assert_scrubbed(Fixture *f, guint bad, guint repaired) {
  * sync round. */
 static void move_into_tables(Fixture *f) {
   g_assert_cmpint(put(f, "pushes", "x"), ==, QFS_OK);
-  wait_until(f, is_settled);
+  wait_until(f, is_durable);
 }
 
 static void test_scrub(Fixture *f, gconstpointer data) {
   /* A scrub finds every corrupt or missing row and restores each replica to its original state. */
   put_keys(f);
-  wait_until(f, is_settled);
+  wait_until(f, is_durable);
   g_autofree char *before1 = query(f, 1, DUMP), *before2 = query(f, 2, DUMP),
                   *before3 = query(f, 3, DUMP);
-  const int rotten = run_sql(f, 2, "UPDATE record SET data = data || x'00' WHERE kind = 1");
+  const int corrupt = run_sql(f, 2, "UPDATE record SET data = data || x'00' WHERE kind = 1");
   const int gone = run_sql(f, 1, "DELETE FROM record WHERE kind = 1 AND rowid % 2 = 0");
-  g_assert_cmpint(rotten, >, 5);
+  g_assert_cmpint(corrupt, >, 5);
   g_assert_cmpint(gone, >, 2);
   scrub(f, QFS_SCRUB_VERIFY);
-  assert_scrubbed(f, (guint)rotten, (guint)(rotten + gone));
+  assert_scrubbed(f, (guint)corrupt, (guint)(corrupt + gone));
   move_into_tables(f);
   g_autofree char *after1 = query(f, 1, DUMP), *after2 = query(f, 2, DUMP),
                   *after3 = query(f, 3, DUMP);
@@ -225,14 +225,14 @@ static void test_repair(Fixture *f, gconstpointer data) {
   /* Without QFS_SCRUB_VERIFY, a scrub only compares the replicas. It restores missing rows but
    * does not notice corrupt data. A verifying scrub then repairs that data too. */
   put_keys(f);
-  wait_until(f, is_settled);
+  wait_until(f, is_durable);
   g_autofree char *before = query(f, 2, DUMP);
   const int gone = run_sql(f, 2, "DELETE FROM record WHERE kind = 1 AND rowid % 2 = 0");
-  const int rotten = run_sql(f, 2, "UPDATE record SET data = data || x'00' WHERE kind = 1");
+  const int corrupt = run_sql(f, 2, "UPDATE record SET data = data || x'00' WHERE kind = 1");
   scrub(f, 0);
   assert_scrubbed(f, 0, (guint)gone);
   scrub(f, QFS_SCRUB_VERIFY);
-  assert_scrubbed(f, (guint)rotten, (guint)rotten);
+  assert_scrubbed(f, (guint)corrupt, (guint)corrupt);
   g_autofree char *after = query(f, 2, DUMP);
   g_assert_cmpstr(after, ==, before);
 }
@@ -242,7 +242,7 @@ static void test_resurrected(Fixture *f, gconstpointer data) {
    * to the others. */
   g_assert_cmpint(put(f, "kept", "x"), ==, QFS_OK);
   g_assert_cmpint(put(f, "ghost", "x"), ==, QFS_OK);
-  wait_until(f, is_settled);
+  wait_until(f, is_durable);
   guint node = 0, replica_set = 0;
   for (guint i = 1; i <= 5; i++) {
     g_autofree char *n = query(f, i, "SELECT count(*) FROM record WHERE name = 'ghost'");
@@ -293,7 +293,7 @@ static void put_big(Fixture *f, const char *value) {
     g_autofree char *key = g_strdup_printf("big%u", i);
     g_assert_cmpint(put(f, key, value), ==, QFS_OK);
   }
-  wait_until(f, is_settled);
+  wait_until(f, is_durable);
 }
 
 static void assert_big(Fixture *f, const char *value) {
@@ -312,14 +312,14 @@ static void test_chunks(Fixture *f, gconstpointer data) {
   g_autofree char *value = g_strnfill(1000000, 'v');
   put_big(f, value);
   g_autofree char *before = query(f, 2, CHUNK_DUMP);
-  const int rotten = run_sql(f, 2, "UPDATE chunk SET data = data || x'00' WHERE rowid % 3 = 0");
-  g_assert_cmpint(rotten, >, 5);
+  const int corrupt = run_sql(f, 2, "UPDATE chunk SET data = data || x'00' WHERE rowid % 3 = 0");
+  g_assert_cmpint(corrupt, >, 5);
   assert_big(f, value);
   scrub(f, QFS_SCRUB_VERIFY);
   wait_until(f, scrub_is_done);
   QfsEngineStatus *status = qfs_engine_status(f->engine);
-  g_assert_cmpuint(status->count.bad_chunks, ==, (guint)rotten);
-  g_assert_cmpuint(status->count.repaired_chunks, ==, (guint)rotten);
+  g_assert_cmpuint(status->count.bad_chunks, ==, (guint)corrupt);
+  g_assert_cmpuint(status->count.repaired_chunks, ==, (guint)corrupt);
   g_assert_cmpuint(status->count.rebuilt, ==, 0);
   qfs_engine_status_free(status);
   g_autofree char *after = query(f, 2, CHUNK_DUMP);
@@ -327,7 +327,7 @@ static void test_chunks(Fixture *f, gconstpointer data) {
   scrub(f, QFS_SCRUB_VERIFY);
   wait_until(f, scrub_is_done);
   status = qfs_engine_status(f->engine);
-  g_assert_cmpuint(status->count.bad_chunks, ==, (guint)rotten);
+  g_assert_cmpuint(status->count.bad_chunks, ==, (guint)corrupt);
   qfs_engine_status_free(status);
 }
 
@@ -339,7 +339,7 @@ static QfsStatus rename_key(Fixture *f, const char *from, const char *to) {
   return status;
 }
 
-static gboolean some_are_mended(Fixture *f, const QfsEngineStatus *status) {
+static gboolean some_are_repaired(Fixture *f, const QfsEngineStatus *status) {
   g_autofree char *value = g_strnfill(1000000, 'v');
   assert_big(f, value);
   return status->count.repaired_chunks > 0;
@@ -359,7 +359,7 @@ static void test_holes(Fixture *f, gconstpointer data) {
                                       : "DELETE FROM chunk WHERE idx % 2 = 1"),
                     >, 5);
   /* Repeat the reads, because they avoid a node for a while after it has answered late. */
-  wait_until(f, some_are_mended);
+  wait_until(f, some_are_repaired);
   memcpy(value + 200000, "patch", 5);
   for (guint i = 0; i < BIG_KEYS; i++) {
     g_autofree char *key = g_strdup_printf("big%u", i);
@@ -378,7 +378,7 @@ static gboolean no_chunk_is_superseded(Fixture *f, const QfsEngineStatus *status
     if (atoi(n) > 0)
       return FALSE;
   }
-  return is_settled(f, status);
+  return is_durable(f, status);
 }
 
 static void test_missing_chunks(Fixture *f, gconstpointer flags) {
@@ -451,11 +451,11 @@ static void test_schedule(Fixture *f, gconstpointer data) {
   f->config.scrub_period_s = 1;
   open_engine(f);
   put_keys(f);
-  wait_until(f, is_settled);
+  wait_until(f, is_durable);
   g_autofree char *before = query(f, 4, DUMP);
   run_sql(f, 4, "UPDATE record SET data = data || x'00' WHERE kind = 1");
   wait_until(f, a_scrub_ran);
-  wait_until(f, all_mended);
+  wait_until(f, all_repaired);
   g_autofree char *after = query(f, 4, DUMP);
   g_assert_cmpstr(after, ==, before);
 }
@@ -463,7 +463,7 @@ static void test_schedule(Fixture *f, gconstpointer data) {
 /* Tests in which another program changes a replica's file. */
 
 static gboolean node_two_is_back(Fixture *f, const QfsEngineStatus *status) {
-  return status->count.rebuilt > 0 && is_settled(f, status);
+  return status->count.rebuilt > 0 && is_durable(f, status);
 }
 
 static char *replica_path(Fixture *f, const char *name) {
@@ -511,12 +511,12 @@ static void test_file(Fixture *f, gconstpointer how) {
   g_autofree char *old = NULL;
   gsize old_len = 0;
   g_assert_cmpint(put(f, "before", "x"), ==, QFS_OK);
-  wait_until(f, is_settled);
+  wait_until(f, is_durable);
   close_engine(f);
   g_assert_true(g_file_get_contents(path, &old, &old_len, NULL));
   open_engine(f);
   put_keys(f);
-  wait_until(f, is_settled);
+  wait_until(f, is_durable);
   g_autofree char *before = query(f, 2, DUMP);
   damage_file(f, how, path, old, old_len);
   assert_keys(f);
@@ -530,12 +530,12 @@ static void test_file_at_start(Fixture *f, gconstpointer how) {
   g_autofree char *old = NULL;
   gsize old_len = 0;
   g_assert_cmpint(put(f, "before", "x"), ==, QFS_OK);
-  wait_until(f, is_settled);
+  wait_until(f, is_durable);
   close_engine(f);
   g_assert_true(g_file_get_contents(path, &old, &old_len, NULL));
   open_engine(f);
   put_keys(f);
-  wait_until(f, is_settled);
+  wait_until(f, is_durable);
   g_autofree char *before = query(f, 2, DUMP);
   close_engine(f);
   damage_file(f, how, path, old, old_len);
@@ -548,7 +548,7 @@ static void test_foreign(Fixture *f, gconstpointer data) {
   /* Another program's database in place of a replica is quarantined, and the node is rebuilt. */
   g_autofree char *path = replica_path(f, "replica.db");
   put_keys(f);
-  wait_until(f, is_settled);
+  wait_until(f, is_durable);
   g_autofree char *before = query(f, 2, DUMP);
   close_engine(f);
   g_assert_cmpint(g_unlink(path), ==, 0);
@@ -563,31 +563,32 @@ static void test_foreign(Fixture *f, gconstpointer data) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_log_set_always_fatal(G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL);
-#define ADD(path, test) g_test_add("/cluster/mend/" path, Fixture, NULL, set_up, test, tear_down)
-  ADD("gets-are-answered-and-what-they-met-is-mended", test_get);
-  ADD("puts-go-on-and-reach-the-damaged-node", test_put);
-  ADD("put-that-needs-the-bad-row-does-not-wait-for-itself", test_put_needs_row);
-  ADD("scrub-mends-all", test_scrub);
-  ADD("repair-compares-only", test_repair);
-  ADD("chunks-are-mended-row-by-row", test_chunks);
-  g_test_add("/cluster/mend/missing-chunks-are-found-by-scrub", Fixture,
+#define ADD(path, test) g_test_add("/cluster/repair/" path, Fixture, NULL, set_up, test, tear_down)
+  ADD("gets-succeed-and-repair-corrupt-records", test_get);
+  ADD("puts-succeed-and-reach-the-corrupt-node", test_put);
+  ADD("put-and-repair-of-the-same-row-do-not-deadlock", test_put_needs_row);
+  ADD("scrub-repairs-every-row", test_scrub);
+  ADD("scrub-without-verify-only-compares-replicas", test_repair);
+  ADD("corrupt-chunks-are-repaired", test_chunks);
+  g_test_add("/cluster/repair/missing-chunks-are-restored-with-verify", Fixture,
              GUINT_TO_POINTER(QFS_SCRUB_VERIFY), set_up_without_faults, test_missing_chunks,
              tear_down);
-  g_test_add("/cluster/mend/missing-chunks-are-found-by-repair", Fixture, GUINT_TO_POINTER(0),
-             set_up_without_faults, test_missing_chunks, tear_down);
-  ADD("missing-chunks-are-no-holes", test_holes);
-  ADD("chunks-that-nobody-needs-do-not-spread", test_unneeded_chunks);
+  g_test_add("/cluster/repair/missing-chunks-are-restored-without-verify", Fixture,
+             GUINT_TO_POINTER(0), set_up_without_faults, test_missing_chunks, tear_down);
+  ADD("missing-chunks-are-not-read-as-zeros", test_holes);
+  ADD("unreferenced-chunks-are-not-restored", test_unneeded_chunks);
   ADD("resurrected-row-does-not-spread", test_resurrected);
-  ADD("scrub-runs-by-schedule", test_schedule);
+  ADD("scrub-runs-periodically", test_schedule);
 #undef ADD
   static const char *const ways[] = {"deleted", "truncated", "replaced", "overwritten"};
   for (guint i = 0; i < G_N_ELEMENTS(ways); i++) {
-    g_autofree char *running = g_strdup_printf("/cluster/mend/file-%s-while-it-is-open", ways[i]);
-    g_autofree char *closed = g_strdup_printf("/cluster/mend/file-%s-while-it-is-closed", ways[i]);
+    g_autofree char *running = g_strdup_printf("/cluster/repair/file-%s-while-it-is-open", ways[i]);
+    g_autofree char *closed =
+        g_strdup_printf("/cluster/repair/file-%s-while-it-is-closed", ways[i]);
     g_test_add(running, Fixture, ways[i], set_up_without_faults, test_file, tear_down);
     g_test_add(closed, Fixture, ways[i], set_up_without_faults, test_file_at_start, tear_down);
   }
-  g_test_add("/cluster/mend/foreign-file-is-set-aside", Fixture, NULL, set_up, test_foreign,
+  g_test_add("/cluster/repair/foreign-database-is-quarantined", Fixture, NULL, set_up, test_foreign,
              tear_down);
   return g_test_run();
 }

@@ -3,7 +3,7 @@
 #include "replica_fixture.h"
 
 /* Every field of a stored record is read back unchanged, for inline values of any size. */
-static void every_field_survives(Fixture *fixture, gconstpointer data) {
+static void every_field_round_trips(Fixture *fixture, gconstpointer data) {
   const gsize sizes[] = {0, 1, 900, 1100, 4096, QFS_INLINE_MAX};
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
 
@@ -21,7 +21,7 @@ static void every_field_survives(Fixture *fixture, gconstpointer data) {
 }
 
 /* A name may contain any byte except NUL and '/', and keys may be very long. */
-static void names_are_any_bytes(Fixture *fixture, gconstpointer data) {
+static void names_may_contain_any_bytes(Fixture *fixture, gconstpointer data) {
   g_autoptr(GString) long_key = g_string_new(NULL);
 
   for (guint i = 1; i < 256; i++) {
@@ -115,7 +115,7 @@ static void same_version_raises_seq(Fixture *fixture, gconstpointer data) {
 }
 
 /* With `force`, an older version replaces a newer one and lowers the sequence number. */
-static void force_replaces(Fixture *fixture, gconstpointer data) {
+static void force_replaces_a_newer_version(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   g_autoptr(QfsRecord) older = value_of("k", 2, 1, "older");
 
@@ -154,7 +154,7 @@ static char *scan(QfsReplica *replica, guint64 after_seq, const char *after_key,
 }
 
 /* A scan returns records and tombstones ordered by sequence number and key, for any page size. */
-static void scan_follows_seq_and_key(Fixture *fixture, gconstpointer data) {
+static void scan_is_ordered_by_seq_and_key(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   /* These keys are in bytewise order of the whole key, which differs from the order by directory
    * and name. */
@@ -259,7 +259,7 @@ static void list_is_ordered(Fixture *fixture, gconstpointer data) {
   }
 }
 
-static void no_shared_count(Fixture *f, gconstpointer data) {
+static void sqlite_memory_statistics_are_disabled(Fixture *f, gconstpointer data) {
   /* SQLite's memory accounting must be disabled, because it would make the threads of all nodes
    * share one lock. */
   g_assert_cmpint(sqlite3_memory_used(), ==, 0);
@@ -267,15 +267,16 @@ static void no_shared_count(Fixture *f, gconstpointer data) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  ADD("/storage/replica/memory-is-not-counted", no_shared_count);
-  ADD("/storage/replica/every-field-survives", every_field_survives);
-  ADD("/storage/replica/names-are-any-bytes", names_are_any_bytes);
+  ADD("/storage/replica/sqlite-memory-statistics-are-disabled",
+      sqlite_memory_statistics_are_disabled);
+  ADD("/storage/replica/every-field-round-trips", every_field_round_trips);
+  ADD("/storage/replica/names-may-contain-any-bytes", names_may_contain_any_bytes);
   ADD("/storage/replica/older-timestamp-is-superseded", older_is_superseded);
   ADD("/storage/replica/timestamps-are-unsigned", timestamps_are_unsigned);
   ADD("/storage/replica/ties-converge-in-any-order", ties_converge);
   ADD("/storage/replica/same-version-raises-seq", same_version_raises_seq);
-  ADD("/storage/replica/force-replaces-what-is-newer", force_replaces);
-  ADD("/storage/replica/scan-follows-seq-and-key", scan_follows_seq_and_key);
+  ADD("/storage/replica/force-replaces-a-newer-version", force_replaces_a_newer_version);
+  ADD("/storage/replica/scan-is-ordered-by-seq-and-key", scan_is_ordered_by_seq_and_key);
   ADD("/storage/replica/scan-is-bounded-in-bytes", scan_is_bounded_in_bytes);
   ADD("/storage/replica/list-is-ordered-and-without-data", list_is_ordered);
   return g_test_run();

@@ -26,7 +26,7 @@ static void durable_commit_survives_power_cut(Fixture *fixture, gconstpointer da
 
     fault.image_dir = image_dir;
     put_text(fixture->replica, "first", 10 + with_rows, 1, "a new log is synced once more");
-    settle(fixture->replica);
+    flush_to_tables(fixture->replica);
     put_text(fixture->replica, "a", 10 + with_rows, 1, with_rows ? "a1" : "a0");
     g_autoptr(QfsRecord) record = value_of("b", 10 + with_rows, 1, with_rows ? "b1" : "b0");
     begin(fixture->replica);
@@ -108,7 +108,7 @@ static void commit_syncs_when_asked(Fixture *fixture, gconstpointer data) {
 }
 
 /* After any sync fails, the replica refuses further work. It works normally once it is reopened. */
-static void failed_sync_ends_use(Fixture *fixture, gconstpointer data) {
+static void failed_sync_disables_the_replica(Fixture *fixture, gconstpointer data) {
   for (guint64 round = 1; round <= 2; round++) {
     QfsReplica *replica = fixture->replica;
     g_autoptr(QfsRecord) record = value_of("k", 2 * round, 1, "x");
@@ -154,7 +154,7 @@ static gboolean try_pair(QfsReplica *replica, guint64 timestamp, const char *tex
 
 /* Fails each write or sync of a transaction in turn. After reopening, the transaction must be
  * either complete or absent. */
-static void any_failing_step_leaves_whole_transactions(Fixture *fixture, gconstpointer data) {
+static void transactions_are_atomic_at_every_failure(Fixture *fixture, gconstpointer data) {
   g_autofree char *old_text = g_strnfill(9000, 'o');
   g_autofree char *new_text = g_strnfill(30000, 'n');
   guint64 timestamp = 0;
@@ -181,7 +181,7 @@ static void any_failing_step_leaves_whole_transactions(Fixture *fixture, gconstp
 
 /* A full disk fails only the current transaction. The replica works again without reopening once
  * space is available. */
-static void full_disk_is_told(Fixture *fixture, gconstpointer data) {
+static void full_disk_fails_only_one_transaction(Fixture *fixture, gconstpointer data) {
   g_autofree char *text = g_strnfill(30000, 'n');
   g_autoptr(GError) error = NULL;
 
@@ -233,10 +233,11 @@ int main(int argc, char **argv) {
              durable_commit_survives_power_cut);
   ADD_FAULTY("/storage/replica/checkpoints-lose-nothing-in-a-power-cut", checkpoints_lose_nothing);
   ADD_FAULTY("/storage/replica/commit-syncs-only-when-asked", commit_syncs_when_asked);
-  ADD_FAULTY("/storage/replica/failed-sync-ends-use", failed_sync_ends_use);
-  ADD_FAULTY("/storage/replica/any-failing-step-leaves-whole-transactions",
-             any_failing_step_leaves_whole_transactions);
-  ADD_FAULTY("/storage/replica/full-disk-fails-one-transaction", full_disk_is_told);
+  ADD_FAULTY("/storage/replica/failed-sync-disables-the-replica", failed_sync_disables_the_replica);
+  ADD_FAULTY("/storage/replica/transactions-are-atomic-at-every-failure",
+             transactions_are_atomic_at_every_failure);
+  ADD_FAULTY("/storage/replica/full-disk-fails-only-one-transaction",
+             full_disk_fails_only_one_transaction);
   ADD_FAULTY("/storage/replica/list-reads-no-data", list_reads_no_data);
   return g_test_run();
 }

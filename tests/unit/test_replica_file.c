@@ -34,7 +34,7 @@ static void write_file(Fixture *fixture, const char *name, const char *bytes, gs
 }
 
 /* Opening a missing replica without `create` reports its absence and creates nothing. */
-static void absent_is_told(Fixture *fixture, gconstpointer data) {
+static void missing_replica_is_reported_not_created(Fixture *fixture, gconstpointer data) {
   g_autofree char *deep = g_build_filename(fixture->dir, "x", "y", NULL);
   g_autoptr(GError) error = NULL;
 
@@ -59,7 +59,7 @@ static void absent_is_told(Fixture *fixture, gconstpointer data) {
 }
 
 /* A path that is too long for SQLite produces a clear error message. */
-static void long_path_is_told(Fixture *fixture, gconstpointer data) {
+static void overlong_path_gets_a_clear_error(Fixture *fixture, gconstpointer data) {
   g_autofree char *name = g_strnfill(250, 'x'),
                   *dir = g_build_filename(fixture->dir, name, name, NULL);
   g_autoptr(GError) error = NULL;
@@ -186,7 +186,7 @@ static void assert_record_damage(Fixture *fixture, const char *sql, gboolean is_
 }
 
 /* The checksums detect a change to any stored column, in every way of reading the record. */
-static void damaged_record_is_found(Fixture *fixture, gconstpointer data) {
+static void corrupt_record_is_detected(Fixture *fixture, gconstpointer data) {
   static const char *const columns[] = {
       "seq",           "kind",        "mode",         "uid",
       "gid",           "rdev",        "size",         "atime_ns",
@@ -207,7 +207,7 @@ static void damaged_record_is_found(Fixture *fixture, gconstpointer data) {
 
 /* A flipped bit in a column name makes the table unusable, so the replica is reported as corrupt
  * when it is opened. */
-static void damaged_schema_is_found(Fixture *fixture, gconstpointer data) {
+static void corrupt_schema_is_detected(Fixture *fixture, gconstpointer data) {
   g_autoptr(GError) error = NULL;
 
   put_text(fixture->replica, "k", 1, 1, "x");
@@ -220,7 +220,7 @@ static void damaged_schema_is_found(Fixture *fixture, gconstpointer data) {
 
 /* A corrupt timestamp is reported as a bad row instead of making a newer version look
  * superseded. */
-static void damaged_timestamp_is_found(Fixture *fixture, gconstpointer data) {
+static void corrupt_timestamp_is_detected_by_apply(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   g_autoptr(QfsRecord) newer = value_of("k", 6, 6, "new");
   QfsApplyResult result;
@@ -253,7 +253,7 @@ static gboolean repair(QfsReplica *replica, const char *key, guint64 fingerprint
 
 /* The replica identifies a corrupt row. A repair replaces the row only if its fingerprint has
  * not changed since it was inspected. */
-static void bad_row_is_mended(Fixture *fixture, gconstpointer data) {
+static void corrupt_row_is_repaired_only_if_unchanged(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   g_autoptr(QfsRecord) good = value_of("d/k", 5, 5, "good");
   QfsRecord *found = NULL;
@@ -281,7 +281,7 @@ static void bad_row_is_mended(Fixture *fixture, gconstpointer data) {
 
 /* Gets and scans detect a corrupt chunk row. Corruption of the data is detected only by calls
  * that read the data. */
-static void damaged_chunk_is_found(Fixture *fixture, gconstpointer data) {
+static void corrupt_chunk_is_detected(Fixture *fixture, gconstpointer data) {
   static const char *const damages[] = {
       "UPDATE chunk SET seq = seq + 1", "UPDATE chunk SET checksum = checksum + 1",
       "UPDATE chunk SET head_checksum = 0", "UPDATE chunk SET version = version + 1",
@@ -312,7 +312,7 @@ static void damaged_chunk_is_found(Fixture *fixture, gconstpointer data) {
 }
 
 /* A changed or missing row of an intent or of the metadata is reported as corruption. */
-static void damaged_intent_and_metadata_are_found(Fixture *fixture, gconstpointer data) {
+static void corrupt_intent_and_metadata_are_detected(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   g_autoptr(GPtrArray) records = new_records();
   GPtrArray *found = NULL;
@@ -356,7 +356,7 @@ static void damaged_intent_and_metadata_are_found(Fixture *fixture, gconstpointe
 
 /* After random bit flips in the database file, a read returns the stored value, no record or an
  * error, but never wrong data. */
-static void damaged_pages_never_lie(Fixture *fixture, gconstpointer data) {
+static void corrupt_pages_never_return_wrong_data(Fixture *fixture, gconstpointer data) {
   g_autoptr(GRand) rand = g_rand_new_with_seed(11);
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db", NULL);
   g_autofree char *bytes = NULL;
@@ -449,7 +449,7 @@ static void checkpoint_bounds_log(Fixture *fixture, gconstpointer data) {
 
 /* When disk space is low, a checkpoint truncates a long WAL to its reserved size. The old frames
  * that remain must not restore older versions after a crash. */
-static void cut_log_counts_no_more(Fixture *fixture, gconstpointer data) {
+static void truncated_wal_restores_no_old_versions(Fixture *fixture, gconstpointer data) {
   guint64 timestamp = 0;
   fixture_close(fixture);
   fixture->replica = qfs_tables_open(fixture->dir, 3, FALSE, FALSE, NULL);
@@ -473,7 +473,7 @@ static void cut_log_counts_no_more(Fixture *fixture, gconstpointer data) {
 
 /* The WAL grows while a reader keeps a transaction open. Its size is bounded again after that
  * transaction ends. */
-static void reader_holds_log_up_for_a_while(Fixture *fixture, gconstpointer data) {
+static void wal_is_bounded_again_after_a_long_read(Fixture *fixture, gconstpointer data) {
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db", NULL);
   guint64 timestamp = 0;
   sqlite3 *db = NULL;
@@ -494,7 +494,7 @@ static void reader_holds_log_up_for_a_while(Fixture *fixture, gconstpointer data
 }
 
 /* The tables and views of a replica can be queried conveniently with the sqlite3 shell. */
-static void file_is_readable_by_people(Fixture *fixture, gconstpointer data) {
+static void file_can_be_queried_with_sqlite3(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsRecord) directory = qfs_record_new("kv");
   directory->kind = QFS_KIND_DIRECTORY;
   directory->number = 12;
@@ -527,7 +527,7 @@ typedef struct {
   guint reads;
 } Reading;
 
-static gpointer read_until_told(gpointer data) {
+static gpointer read_until_stopped(gpointer data) {
   Reading *reading = data;
   g_autoptr(QfsReplica) reader = qfs_sqlite_replica_open_reader(reading->dir, NULL);
   guint64 latest = 0;
@@ -547,16 +547,16 @@ static gpointer read_until_told(gpointer data) {
 
 /* While the writer commits and checkpoints, readers in other threads see only complete versions
  * with non-decreasing timestamps. */
-static void readers_run_beside_the_writer(Fixture *fixture, gconstpointer data) {
+static void readers_run_concurrently_with_the_writer(Fixture *fixture, gconstpointer data) {
   Reading readings[3] = {{.dir = fixture->dir}, {.dir = fixture->dir}, {.dir = fixture->dir}};
   GThread *threads[3];
 
   put_text(fixture->replica, "other", 1, 1, "x");
   put_text(fixture->replica, "k", 1, 1, "x");
   /* Flush, because a reader's scans do not see the write buffer (storage/log/write_buffer.h). */
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   for (guint i = 0; i < 3; i++)
-    threads[i] = g_thread_new("reader", read_until_told, &readings[i]);
+    threads[i] = g_thread_new("reader", read_until_stopped, &readings[i]);
   for (guint64 i = 2; i < 3000; i++) {
     g_autofree char *text = g_strnfill(i * 7 % 20000, 'x');
     put_text(fixture->replica, "k", i, i, text);
@@ -571,25 +571,32 @@ static void readers_run_beside_the_writer(Fixture *fixture, gconstpointer data) 
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  ADD("/storage/replica/absence-is-told-and-nothing-made", absent_is_told);
+  ADD("/storage/replica/missing-replica-is-reported-not-created",
+      missing_replica_is_reported_not_created);
   ADD("/storage/replica/orphaned-log-is-ignored", orphaned_log_is_ignored);
-  ADD("/storage/replica/long-path-is-told", long_path_is_told);
+  ADD("/storage/replica/overlong-path-gets-a-clear-error", overlong_path_gets_a_clear_error);
   ADD("/storage/replica/second-writer-is-refused", second_writer_is_refused);
   ADD("/storage/replica/newer-and-foreign-files-are-refused", foreign_files_are_refused);
   ADD("/storage/replica/garbage-is-refused", garbage_is_refused);
-  ADD("/storage/replica/damaged-record-is-found", damaged_record_is_found);
-  ADD("/storage/replica/damaged-schema-is-found", damaged_schema_is_found);
-  ADD("/storage/replica/damaged-timestamp-is-found-by-apply", damaged_timestamp_is_found);
-  ADD("/storage/replica/bad-row-is-mended-if-it-is-still-that-one", bad_row_is_mended);
-  ADD("/storage/replica/damaged-chunk-is-found", damaged_chunk_is_found);
-  ADD("/storage/replica/damaged-intent-and-metadata-are-found",
-      damaged_intent_and_metadata_are_found);
-  ADD("/storage/replica/damaged-pages-never-lie", damaged_pages_never_lie);
+  ADD("/storage/replica/corrupt-record-is-detected", corrupt_record_is_detected);
+  ADD("/storage/replica/corrupt-schema-is-detected", corrupt_schema_is_detected);
+  ADD("/storage/replica/corrupt-timestamp-is-detected-by-apply",
+      corrupt_timestamp_is_detected_by_apply);
+  ADD("/storage/replica/corrupt-row-is-repaired-only-if-unchanged",
+      corrupt_row_is_repaired_only_if_unchanged);
+  ADD("/storage/replica/corrupt-chunk-is-detected", corrupt_chunk_is_detected);
+  ADD("/storage/replica/corrupt-intent-and-metadata-are-detected",
+      corrupt_intent_and_metadata_are_detected);
+  ADD("/storage/replica/corrupt-pages-never-return-wrong-data",
+      corrupt_pages_never_return_wrong_data);
   ADD("/storage/replica/commits-survive-kill", survives_kill);
   ADD("/storage/replica/checkpoint-bounds-the-log", checkpoint_bounds_log);
-  ADD("/storage/replica/cut-log-counts-no-more", cut_log_counts_no_more);
-  ADD("/storage/replica/reader-holds-the-log-up-for-a-while", reader_holds_log_up_for_a_while);
-  ADD("/storage/replica/file-is-readable-by-people", file_is_readable_by_people);
-  ADD("/storage/replica/readers-run-beside-the-writer", readers_run_beside_the_writer);
+  ADD("/storage/replica/truncated-wal-restores-no-old-versions",
+      truncated_wal_restores_no_old_versions);
+  ADD("/storage/replica/wal-is-bounded-again-after-a-long-read",
+      wal_is_bounded_again_after_a_long_read);
+  ADD("/storage/replica/file-can-be-queried-with-sqlite3", file_can_be_queried_with_sqlite3);
+  ADD("/storage/replica/readers-run-concurrently-with-the-writer",
+      readers_run_concurrently_with_the_writer);
   return g_test_run();
 }

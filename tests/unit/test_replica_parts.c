@@ -26,7 +26,7 @@ static void assert_chunk(QfsReplica *replica, QfsObjectId object, guint64 index,
 
 /* chunk_get returns the highest version that does not exceed the requested one. Versions compare
  * as unsigned numbers. */
-static void chunk_of_greatest_version(Fixture *fixture, gconstpointer data) {
+static void chunk_get_returns_the_highest_version(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   QfsObjectId object = {G_MAXUINT64 - 3, 4}, other = {4, G_MAXUINT64 - 3};
   const guint64 high = (guint64)1 << 63;
@@ -58,7 +58,7 @@ static void chunk_of_greatest_version(Fixture *fixture, gconstpointer data) {
 
 /* chunk_trim removes the older versions of a chunk, and chunk_remove removes exactly one
  * version. Neither affects other rows. */
-static void chunk_trim_and_remove(Fixture *fixture, gconstpointer data) {
+static void chunk_trim_and_remove_keep_other_rows(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   QfsObjectId object = {1, 2};
   const guint64 versions[] = {10, 20, 30, G_MAXUINT64};
@@ -83,7 +83,7 @@ static void chunk_trim_and_remove(Fixture *fixture, gconstpointer data) {
 }
 
 /* object_drop removes an object's chunks in bounded steps and leaves other objects alone. */
-static void object_drops_in_steps(Fixture *fixture, gconstpointer data) {
+static void object_is_dropped_in_steps(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   QfsObjectId object = {1, 2}, other = {1, 3};
   gboolean more = TRUE;
@@ -324,7 +324,7 @@ static void rollback_leaves_nothing(Fixture *fixture, gconstpointer data) {
 }
 
 /* A reader sees a transaction as soon as it commits, and not before. */
-static void reader_sees_only_committed(Fixture *fixture, gconstpointer data) {
+static void reader_sees_only_committed_data(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
   g_autoptr(QfsRecord) two = value_of("k", 2, 2, "two");
@@ -344,7 +344,7 @@ static void reader_sees_only_committed(Fixture *fixture, gconstpointer data) {
 }
 
 /* A wipe removes all records, chunks and intents, and keeps the metadata. */
-static void wipe_leaves_metadata(Fixture *fixture, gconstpointer data) {
+static void wipe_keeps_the_metadata(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   QfsNodeMeta meta = {.node = 3, .generation = 4};
   g_autoptr(GPtrArray) records = new_records();
@@ -416,15 +416,17 @@ static void stats_count_rows(Fixture *fixture, gconstpointer data) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  ADD("/storage/replica/chunk-of-greatest-version-is-found", chunk_of_greatest_version);
-  ADD("/storage/replica/chunk-trim-and-remove-take-no-others", chunk_trim_and_remove);
-  ADD("/storage/replica/object-drops-in-steps", object_drops_in_steps);
+  ADD("/storage/replica/chunk-get-returns-the-highest-version",
+      chunk_get_returns_the_highest_version);
+  ADD("/storage/replica/chunk-trim-and-remove-keep-other-rows",
+      chunk_trim_and_remove_keep_other_rows);
+  ADD("/storage/replica/object-is-dropped-in-steps", object_is_dropped_in_steps);
   ADD("/storage/replica/chunk-scan-is-ordered", chunk_scan_is_ordered);
   ADD("/storage/replica/intents-round-trip", intents_round_trip);
   ADD("/storage/replica/metadata-round-trips", meta_round_trip);
   ADD("/storage/replica/rollback-leaves-nothing", rollback_leaves_nothing);
-  ADD("/storage/replica/reader-sees-only-what-was-committed", reader_sees_only_committed);
-  ADD("/storage/replica/wipe-leaves-the-metadata", wipe_leaves_metadata);
+  ADD("/storage/replica/reader-sees-only-committed-data", reader_sees_only_committed_data);
+  ADD("/storage/replica/wipe-keeps-the-metadata", wipe_keeps_the_metadata);
   ADD("/storage/replica/stats-count-rows", stats_count_rows);
   return g_test_run();
 }

@@ -120,12 +120,12 @@ static void readers_let_the_log_go(Fixture *fixture, gconstpointer data) {
 /* A reader returns cached records until any connection commits (storage/sqlite/read_cache.h). */
 static void recalled_until_a_commit(Fixture *fixture, gconstpointer data) {
   put_number(fixture->replica, 1);
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
   g_autoptr(QfsRecord) read = get(reader, "pair/0"), recalled = get(reader, "pair/0");
   g_assert_true(read == recalled);
   put_number(fixture->replica, 2);
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   g_autoptr(QfsRecord) newer = get(reader, "pair/0");
   g_assert_cmpuint(newer->timestamp, ==, 2);
   g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, TRUE, NULL));
@@ -154,7 +154,7 @@ static void gap_ends_at_rows(Fixture *fixture, gconstpointer data) {
     g_autofree char *text = g_strnfill(6000, 'x');
     g_autoptr(QfsRecord) record = value_of(keys[next], 1, round + 1, text);
     put(fixture->replica, record);
-    settle(fixture->replica);
+    flush_to_tables(fixture->replica);
     is_stored[next] = TRUE;
   }
 }
@@ -166,7 +166,7 @@ static void cut_index_is_survived(Fixture *fixture, gconstpointer data) {
   g_autofree char *index = g_build_filename(fixture->dir, "replica.db-shm", NULL);
   QfsReplica *reader = fixture_reader(fixture);
   put_number(fixture->replica, 1);
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   g_clear_pointer(&reader, qfs_replica_close);
   reader = fixture_reader(fixture);
   assert_text(reader, "pair/0", "1");
@@ -205,7 +205,7 @@ static void put_or_delete(QfsReplica *replica, guint64 timestamp, QfsKind kind) 
     apply(replica, record, FALSE);
   }
   commit(replica);
-  settle(replica);
+  flush_to_tables(replica);
 }
 
 /* Writes and then deletes keys, so that the values are in the database file and the tombstones
@@ -277,21 +277,21 @@ int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   fault_vfs_install();
   fault_vfs_reset();
-  g_test_add("/storage/shm/others-read", Fixture, NULL, fixture_set_up, others_read_what_is_there,
-             fixture_tear_down);
-  g_test_add("/storage/shm/others-write", Fixture, NULL, fixture_set_up, others_write_in_turn,
-             fixture_tear_down);
-  g_test_add("/storage/shm/log-moves", Fixture, NULL, fixture_set_up, readers_let_the_log_go,
-             fixture_tear_down);
-  g_test_add("/storage/shm/cut", Fixture, NULL, fixture_set_up, cut_index_is_survived,
-             fixture_tear_down);
-  g_test_add("/storage/shm/cut-file-brings-nothing-back", Fixture, NULL, fixture_set_up,
+  g_test_add("/storage/shm/other-connections-read-consistently", Fixture, NULL, fixture_set_up,
+             others_read_what_is_there, fixture_tear_down);
+  g_test_add("/storage/shm/write-transactions-exclude-each-other", Fixture, NULL, fixture_set_up,
+             others_write_in_turn, fixture_tear_down);
+  g_test_add("/storage/shm/short-reads-do-not-block-checkpoints", Fixture, NULL, fixture_set_up,
+             readers_let_the_log_go, fixture_tear_down);
+  g_test_add("/storage/shm/truncated-wal-index-is-survived", Fixture, NULL, fixture_set_up,
+             cut_index_is_survived, fixture_tear_down);
+  g_test_add("/storage/shm/truncated-file-resurrects-no-key", Fixture, NULL, fixture_set_up,
              cut_file_brings_nothing_back, fixture_tear_down);
-  g_test_add("/storage/shm/lost-page-brings-nothing-back", Fixture, NULL, fixture_set_up,
+  g_test_add("/storage/shm/unreadable-page-resurrects-no-key", Fixture, NULL, fixture_set_up,
              lost_page_brings_nothing_back, fixture_tear_down);
-  g_test_add("/storage/recall/a-gap-ends-at-rows", Fixture, NULL, fixture_set_up, gap_ends_at_rows,
-             fixture_tear_down);
-  g_test_add("/storage/recall/until-a-commit", Fixture, NULL, fixture_set_up,
+  g_test_add("/storage/read-cache/cached-gap-hides-no-existing-key", Fixture, NULL, fixture_set_up,
+             gap_ends_at_rows, fixture_tear_down);
+  g_test_add("/storage/read-cache/commit-invalidates-the-cache", Fixture, NULL, fixture_set_up,
              recalled_until_a_commit, fixture_tear_down);
   return g_test_run();
 }

@@ -93,7 +93,7 @@ static void assert_read(Fixture *fixture, GBytes *spans, const char *expected, g
 }
 
 /* A read skips chunk rows whose write numbers lie outside the record's spans. */
-static void rows_of_others_are_not_read(Fixture *fixture, gconstpointer data) {
+static void rows_outside_the_spans_are_not_read(Fixture *fixture, gconstpointer data) {
   g_autoptr(GBytes) one = qfs_spans_new(0, N(2));
   g_autoptr(GBytes) spans = qfs_spans_append(one, N(5));
   g_autoptr(GBytes) longer = qfs_spans_append(spans, N(8));
@@ -115,7 +115,7 @@ static void rows_of_others_are_not_read(Fixture *fixture, gconstpointer data) {
 
 /* object_records finds the records that refer to an object, and chunk_list returns chunk rows
  * ordered by object. */
-static void objects_are_found(Fixture *fixture, gconstpointer data) {
+static void records_are_found_by_object(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   const QfsObjectId other = {(guint64)1 << 63, 5};
   g_autoptr(QfsRecord) a = full_record("a", 100), b = full_record("b", 0);
@@ -159,7 +159,7 @@ int main(int argc, char **argv) {
   g_test_add_func("/storage/spans/grow", spans_grow);
   g_test_add_func("/storage/spans/merge", spans_merge);
   g_test_add_func("/storage/spans/are-encoded", spans_are_encoded);
-  ADD("/storage/spans/rows-of-others-are-not-read", rows_of_others_are_not_read);
-  ADD("/storage/spans/objects-are-found", objects_are_found);
+  ADD("/storage/spans/rows-outside-the-spans-are-not-read", rows_outside_the_spans_are_not_read);
+  ADD("/storage/spans/records-are-found-by-object", records_are_found_by_object);
   return g_test_run();
 }

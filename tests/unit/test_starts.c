@@ -9,20 +9,20 @@ static char *dir_of(Fixture *f, guint node) {
   return g_build_filename(f->config.store, name, NULL);
 }
 
-static char *away_dir(Fixture *f, guint node) {
+static char *hidden_dir(Fixture *f, guint node) {
   g_autofree char *name = g_strdup_printf("away-%u", node);
   return g_build_filename(f->top, name, NULL);
 }
 
 /* Makes a node impossible to open by moving its directory away and putting a file in its place. */
-static void take_away(Fixture *f, guint node) {
-  g_autofree char *dir = dir_of(f, node), *away = away_dir(f, node);
+static void make_unavailable(Fixture *f, guint node) {
+  g_autofree char *dir = dir_of(f, node), *away = hidden_dir(f, node);
   g_assert_cmpint(g_rename(dir, away), ==, 0);
   g_assert_true(g_file_set_contents(dir, "", 0, NULL));
 }
 
-static void bring_back(Fixture *f, guint node) {
-  g_autofree char *dir = dir_of(f, node), *away = away_dir(f, node);
+static void make_available(Fixture *f, guint node) {
+  g_autofree char *dir = dir_of(f, node), *away = hidden_dir(f, node);
   g_assert_cmpint(g_remove(dir), ==, 0);
   g_assert_cmpint(g_rename(away, dir), ==, 0);
 }
@@ -82,34 +82,34 @@ static void assert_moved(Fixture *f, gboolean moved) {
   g_assert_cmpstr(to, ==, moved ? "value" : NULL);
 }
 
-static void test_void_intent(Fixture *f, gconstpointer data) {
+static void test_discarded_intent(Fixture *f, gconstpointer data) {
   /* Only node 3 has the intent of a rename, and the store starts without node 3 and writes
    * nothing. The next start reaches node 3 but not node 2. The rename must stay discarded,
    * because clients may have seen the old state. */
   g_assert_cmpint(put(f, "from", "value"), ==, QFS_OK);
-  wait_settled(f, 3);
+  wait_durable(f, 3);
   close_engine(f);
   const guint64 id = leave_intent(f, 3, "from", "to");
-  take_away(f, 3);
+  make_unavailable(f, 3);
   open_engine(f);
   qfs_engine_close(g_steal_pointer(&f->engine), 0); /* Close immediately, before any sync round. */
   const QfsNodeMeta meta = meta_of(f, 1);
   g_assert_cmpuint(meta.view.discard_below, >, id);
-  bring_back(f, 3);
-  take_away(f, 2);
+  make_available(f, 3);
+  make_unavailable(f, 2);
   open_engine(f);
-  wait_settled(f, 2);
+  wait_durable(f, 2);
   assert_moved(f, FALSE);
   close_engine(f);
-  bring_back(f, 2);
+  make_available(f, 2);
 }
 
-static void test_void_record(Fixture *f, gconstpointer data) {
+static void test_discarded_record(Fixture *f, gconstpointer data) {
   /* Only node 3 has a tombstone, and the store starts without node 3. The tombstone must stay
    * discarded when node 3 returns, because it could belong to a transaction that the earlier
    * start aborted. */
   g_assert_cmpint(put(f, "from", "value"), ==, QFS_OK);
-  wait_settled(f, 3);
+  wait_durable(f, 3);
   close_engine(f);
   QfsReplica *replica = open_replica(f, 3);
   g_autoptr(QfsRecord) record = NULL;
@@ -122,43 +122,43 @@ static void test_void_record(Fixture *f, gconstpointer data) {
                 replica->ops->commit(replica, TRUE, NULL));
   g_assert_cmpint(result, ==, QFS_APPLY_APPLIED);
   qfs_replica_close(replica);
-  take_away(f, 3);
+  make_unavailable(f, 3);
   open_engine(f);
   qfs_engine_close(g_steal_pointer(&f->engine), 0);
-  bring_back(f, 3);
-  take_away(f, 2);
+  make_available(f, 3);
+  make_unavailable(f, 2);
   open_engine(f);
-  wait_settled(f, 2);
+  wait_durable(f, 2);
   assert_moved(f, FALSE);
   close_engine(f);
-  bring_back(f, 2);
+  make_available(f, 2);
 }
 
 static void test_intent_of_all(Fixture *f, gconstpointer data) {
   /* Only node 3 has the intent of a rename, and the next start reaches node 3. The rename must
    * be completed and must stay in effect at a later start without node 3. */
   g_assert_cmpint(put(f, "from", "value"), ==, QFS_OK);
-  wait_settled(f, 3);
+  wait_durable(f, 3);
   close_engine(f);
   leave_intent(f, 3, "from", "to");
-  take_away(f, 2);
+  make_unavailable(f, 2);
   open_engine(f);
-  wait_settled(f, 2);
+  wait_durable(f, 2);
   assert_moved(f, TRUE);
   qfs_engine_close(g_steal_pointer(&f->engine), 0);
-  bring_back(f, 2);
-  take_away(f, 3);
+  make_available(f, 2);
+  make_unavailable(f, 3);
   open_engine(f);
-  wait_settled(f, 2);
+  wait_durable(f, 2);
   assert_moved(f, TRUE);
   close_engine(f);
-  bring_back(f, 3);
+  make_available(f, 3);
 }
 
 static void test_generation(Fixture *f, gconstpointer data) {
   /* Each start raises the generation that the view requires of a replica, even if nothing is
    * written. An older copy of the replica can therefore be recognised as outdated. */
-  wait_settled(f, 3);
+  wait_durable(f, 3);
   qfs_engine_close(g_steal_pointer(&f->engine), 0);
   const QfsNodeMeta before = meta_of(f, 3);
   open_engine(f);
@@ -173,13 +173,13 @@ static void test_generation(Fixture *f, gconstpointer data) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_log_set_always_fatal(G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL);
-  g_test_add("/cluster/starts/intent-that-a-start-did-without", Fixture, NULL, set_up_three,
-             test_void_intent, tear_down);
-  g_test_add("/cluster/starts/version-that-a-start-did-without", Fixture, NULL, set_up_three,
-             test_void_record, tear_down);
-  g_test_add("/cluster/starts/intent-that-a-start-found", Fixture, NULL, set_up_three,
+  g_test_add("/cluster/recovery/discarded-intent-stays-discarded", Fixture, NULL, set_up_three,
+             test_discarded_intent, tear_down);
+  g_test_add("/cluster/recovery/discarded-version-stays-discarded", Fixture, NULL, set_up_three,
+             test_discarded_record, tear_down);
+  g_test_add("/cluster/recovery/intent-found-at-start-is-applied", Fixture, NULL, set_up_three,
              test_intent_of_all, tear_down);
-  g_test_add("/cluster/starts/copy-from-before-an-opening-shows-it", Fixture, NULL, set_up_three,
+  g_test_add("/cluster/recovery/generation-identifies-an-older-copy", Fixture, NULL, set_up_three,
              test_generation, tear_down);
   return g_test_run();
 }

@@ -583,22 +583,22 @@ static void test_moved_store(Fixture *f, gconstpointer data) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
 #define ADD(path, test) g_test_add("/cluster/store/" path, Fixture, NULL, set_up, test, tear_down)
-  ADD("made-once-and-found-again", test_made_and_found);
-  ADD("unfinished-one-leaves-nothing", test_unmade);
-  ADD("wrong-settings-are-refused-with-one-line", test_bad_config);
-  ADD("file-in-the-way-is-refused", test_not_a_directory);
-  ADD("another-size-needs-a-majority", test_other_size);
-  ADD("node-is-moved-or-found-moved", test_moved_node);
-  ADD("second-mount-is-refused-with-the-process", test_locked);
-  ADD("foreign-store-conf-is-refused", test_foreign_conf);
-  ADD("interrupted-creation-begins-again", test_interrupted);
-  ADD("lost-store-conf-is-told-by-a-majority", test_lost_conf);
-  ADD("lost-directory-is-made-again-from-any-node", test_lost_directory);
-  ADD("lost-directory-elsewhere-may-be-a-copy", test_lost_directory_elsewhere);
-  ADD("files-of-a-store-in-use-are-written-again", test_kept);
-  ADD("places-of-nodes-are-remembered", test_places);
-  ADD("copy-leaves-the-nodes-of-the-original-alone", test_copied);
-  ADD("copy-of-an-unfinished-one-removes-nothing", test_copy_of_unfinished);
+  ADD("identity-and-settings-persist", test_made_and_found);
+  ADD("unfinished-creation-leaves-no-files", test_unmade);
+  ADD("invalid-settings-get-a-one-line-error", test_bad_config);
+  ADD("regular-file-in-the-path-is-refused", test_not_a_directory);
+  ADD("resize-needs-a-majority", test_other_size);
+  ADD("replica-moves-to-a-new-node-directory", test_moved_node);
+  ADD("second-mount-error-names-the-process", test_locked);
+  ADD("newer-or-corrupt-store-conf-is-refused", test_foreign_conf);
+  ADD("interrupted-creation-starts-over", test_interrupted);
+  ADD("lost-store-conf-is-rebuilt-from-a-majority", test_lost_conf);
+  ADD("lost-directory-is-recovered-from-any-node", test_lost_directory);
+  ADD("recovery-in-another-directory-needs-all-node-paths", test_lost_directory_elsewhere);
+  ADD("open-store-rewrites-its-deleted-files", test_kept);
+  ADD("node-directories-are-remembered", test_places);
+  ADD("copy-does-not-use-the-nodes-of-the-original", test_copied);
+  ADD("copy-of-an-unfinished-store-removes-nothing", test_copy_of_unfinished);
   ADD("moved-store-finds-its-nodes", test_moved_store);
 #undef ADD
   return g_test_run();

@@ -7,8 +7,8 @@
 
 /* Renders an 80-column frame from two JSON readings that are `seconds` apart. Returns its text
  * with runs of spaces collapsed. */
-static char *frame(const char *former, const char *now, double seconds, TopSort sort) {
-  g_autoptr(JsonNode) before = json_from_string(former, NULL), node = json_from_string(now, NULL);
+static char *frame(const char *previous, const char *now, double seconds, TopSort sort) {
+  g_autoptr(JsonNode) before = json_from_string(previous, NULL), node = json_from_string(now, NULL);
   g_assert_true(before != NULL && node != NULL);
   const TopView view = {.previous = json_node_get_object(before),
                         .now = json_node_get_object(node),
@@ -103,9 +103,9 @@ static void test_wrap(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/fs/top/operations-since-the-former-reading", test_operations);
-  g_test_add_func("/fs/top/repairs-under-way", test_repairs);
-  g_test_add_func("/fs/top/nodes-in-the-order-that-was-asked-for", test_order);
+  g_test_add_func("/fs/top/shows-operations-since-the-previous-sample", test_operations);
+  g_test_add_func("/fs/top/shows-repairs-in-progress", test_repairs);
+  g_test_add_func("/fs/top/sorts-nodes-in-the-requested-order", test_order);
   g_test_add_func("/fs/top/wrapped-commands-stay-valid", test_wrap);
   return g_test_run();
 }

@@ -162,7 +162,7 @@ int main(int argc, char **argv) {
 #define ADD(path, function)                                                                        \
   g_test_add(path, Fixture, NULL, fixture_set_up, function, fixture_tear_down)
   ADD("/storage/tree/lists-live-keys", test_list);
-  ADD("/storage/tree/finds-what-it-lists", test_lookup);
-  ADD("/storage/tree/values-and-where-their-chunks-are", test_values);
+  ADD("/storage/tree/lookup-finds-every-listed-key", test_lookup);
+  ADD("/storage/tree/reads-values-and-locates-their-chunks", test_values);
   return g_test_run();
 }

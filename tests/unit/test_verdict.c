@@ -136,7 +136,7 @@ static void test_shared_disk(void) {
 
 /* The verdict keeps warning about possible data loss after three evicted nodes have been
  * rebuilt. */
-static void test_given_up(void) {
+static void test_evicted_nodes(void) {
   QfsEngineStatus *status = healthy();
   status->evicted_nodes = 0x7;
   status->evicted_ms = G_GINT64_CONSTANT(1766491200000); /* 2025-12-23 at noon UTC. */
@@ -510,7 +510,7 @@ static QfsEngineStatus *shared(void) {
   return status;
 }
 
-static void test_shared(void) {
+static void test_etcd_store(void) {
   assert_verdict(shared(), CONTROL_HEALTHY,
                  "3 of 3 etcd members are up; 2 hosts have the store mounted", "");
   QfsEngineStatus *status = shared();
@@ -538,30 +538,30 @@ static void test_shared(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/verdict/healthy-store-tells-its-margin", test_healthy);
-  g_test_add_func("/verdict/disks-that-may-fail", test_disks);
-  g_test_add_func("/verdict/closed-nodes-are-taken-up", test_down);
-  g_test_add_func("/verdict/nodes-that-left-are-no-fault", test_left);
-  g_test_add_func("/verdict/disk-that-has-too-many-nodes", test_shared_disk);
-  g_test_add_func("/verdict/nodes-that-took-data-along", test_given_up);
+  g_test_add_func("/verdict/healthy-store-reports-its-fault-tolerance", test_healthy);
+  g_test_add_func("/verdict/reports-how-many-disks-may-fail", test_disks);
+  g_test_add_func("/verdict/recommends-starting-stopped-nodes", test_down);
+  g_test_add_func("/verdict/removed-node-is-not-a-fault", test_left);
+  g_test_add_func("/verdict/warns-about-nodes-that-share-a-disk", test_shared_disk);
+  g_test_add_func("/verdict/warns-about-data-loss-after-evictions", test_evicted_nodes);
   g_test_add_func("/verdict/lost-files", test_lost_files);
-  g_test_add_func("/verdict/full-disk-needs-room", test_failed_disk);
-  g_test_add_func("/verdict/names-of-directories-are-no-faults", test_names);
-  g_test_add_func("/verdict/files-of-a-newer-version-are-not-lost", test_newer);
-  g_test_add_func("/verdict/unmounted-disk-is-to-be-mounted", test_unmounted_disk);
-  g_test_add_func("/verdict/lost-directory-of-the-store-is-told-once", test_lost_store);
-  g_test_add_func("/verdict/size-that-is-reached", test_size);
-  g_test_add_func("/verdict/files-in-use-name-the-process", test_files_in_use);
-  g_test_add_func("/verdict/all-lost-needs-a-backup", test_lost_all);
-  g_test_add_func("/verdict/what-is-not-the-disks-fault", test_other_faults);
-  g_test_add_func("/verdict/lost-majority-waits-for-its-files", test_lost_majority);
-  g_test_add_func("/verdict/full-disks-take-no-writes", test_all_full);
-  g_test_add_func("/verdict/returning-node-needs-nothing", test_returning_needs_nothing);
-  g_test_add_func("/verdict/replicas-count-when-they-are-there", test_moving);
-  g_test_add_func("/verdict/nodes-that-are-away-take-replicas-along", test_taking_over);
-  g_test_add_func("/verdict/no-majority-cannot-write", test_no_majority);
+  g_test_add_func("/verdict/full-disk-remedy-is-to-free-space", test_failed_disk);
+  g_test_add_func("/verdict/directory-name-is-not-mistaken-for-a-cause", test_names);
+  g_test_add_func("/verdict/newer-file-format-remedy-is-to-upgrade", test_newer);
+  g_test_add_func("/verdict/unmounted-disk-remedy-is-to-mount-it", test_unmounted_disk);
+  g_test_add_func("/verdict/missing-store-directory-is-reported-once", test_lost_store);
+  g_test_add_func("/verdict/size-limit-remedy-is-to-delete-or-raise-it", test_size);
+  g_test_add_func("/verdict/locked-replica-names-the-process", test_files_in_use);
+  g_test_add_func("/verdict/loss-of-all-nodes-needs-a-backup", test_lost_all);
+  g_test_add_func("/verdict/disk-is-not-blamed-for-other-failures", test_other_faults);
+  g_test_add_func("/verdict/lost-majority-needs-its-files-or-an-eviction", test_lost_majority);
+  g_test_add_func("/verdict/reports-that-full-disks-refuse-writes", test_all_full);
+  g_test_add_func("/verdict/returning-node-needs-no-action", test_returning_needs_nothing);
+  g_test_add_func("/verdict/tolerance-uses-the-current-replica-count", test_moving);
+  g_test_add_func("/verdict/unavailable-node-reduces-redundancy", test_taking_over);
+  g_test_add_func("/verdict/reports-that-writes-fail-without-a-majority", test_no_majority);
   g_test_add_func("/verdict/evicting-is-the-last-resort", test_waits);
-  g_test_add_func("/verdict/time-left-in-words", test_time_left);
-  g_test_add_func("/fs/verdict/a-store-in-etcd", test_shared);
+  g_test_add_func("/verdict/remaining-time-is-human-readable", test_time_left);
+  g_test_add_func("/fs/verdict/etcd-store", test_etcd_store);
   return g_test_run();
 }

@@ -36,7 +36,7 @@ static void tear_down(Fixture *fixture, gconstpointer data) {
 
 /* Simulates a process crash that leaves the first `n_redo` bytes of the redo log, or all of it
  * if `n_redo` is -1. */
-static Fixture after_death(const Fixture *fixture, gssize n_redo) {
+static Fixture after_crash(const Fixture *fixture, gssize n_redo) {
   Fixture left = fixture_after_death(fixture);
   g_autofree char *redo = g_build_filename(left.dir, "replica.db-redo", NULL);
   if (n_redo >= 0 && g_file_test(redo, G_FILE_TEST_EXISTS))
@@ -45,7 +45,7 @@ static Fixture after_death(const Fixture *fixture, gssize n_redo) {
 }
 
 static void assert_after_death(const Fixture *fixture, const char *key, const char *text) {
-  Fixture left = after_death(fixture, -1);
+  Fixture left = after_crash(fixture, -1);
   fixture_open(&left);
   assert_text(left.replica, key, text);
   end_left(&left);
@@ -115,7 +115,7 @@ static QfsRecord *directory_at(const char *key, guint64 number, guint64 timestam
 
 /* A small transaction stays in the write buffer, but the writer and all readers see it
  * immediately. */
-static void is_seen_at_once(Fixture *fixture, gconstpointer data) {
+static void commit_is_visible_immediately(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
   g_autoptr(QfsReplica) other = fixture_reader(fixture);
   put_text(fixture->replica, "d/k", 2, 2, "new");
@@ -153,7 +153,7 @@ static void is_seen_at_once(Fixture *fixture, gconstpointer data) {
 }
 
 /* The last-writer-wins rule also applies to records in the write buffer. */
-static void obeys_the_rule(Fixture *fixture, gconstpointer data) {
+static void last_writer_wins(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
   g_assert_cmpint(put_text(replica, "first", 1, 1, "1"), ==, QFS_APPLY_SAME);
   g_assert_cmpint(put_text(replica, "k", 5, 5, "five"), ==, QFS_APPLY_APPLIED);
@@ -172,7 +172,7 @@ static void obeys_the_rule(Fixture *fixture, gconstpointer data) {
   g_assert_cmpint(apply(replica, old, FALSE), ==, QFS_APPLY_SUPERSEDED);
   commit(replica);
   assert_in_tables(fixture, "/first=1");
-  settle(replica);
+  flush_to_tables(replica);
   assert_in_tables(fixture, "/first=1 /k=seven");
   g_autoptr(QfsRecord) found = get(replica, "k");
   g_assert_cmpuint(found->seq, ==, 10);
@@ -183,7 +183,7 @@ static void obeys_the_rule(Fixture *fixture, gconstpointer data) {
 static void higher_seq_is_kept(Fixture *fixture, gconstpointer data) {
   g_assert_cmpint(put_text(fixture->replica, "first", 1, 9, "1"), ==, QFS_APPLY_SAME);
   g_autoptr(QfsRecord) before = get(fixture->replica, "first");
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   g_autoptr(QfsRecord) after = get(fixture->replica, "first");
   g_assert_cmpuint(before->seq, ==, 9);
   g_assert_cmpuint(after->seq, ==, 9);
@@ -222,7 +222,7 @@ static void remove_intent(QfsReplica *replica, guint64 id) {
 }
 
 static void assert_intents_after_death(const Fixture *fixture, const char *one, const char *two) {
-  Fixture left = after_death(fixture, -1);
+  Fixture left = after_crash(fixture, -1);
   fixture_open(&left);
   assert_intent(left.replica, 1, one);
   assert_intent(left.replica, 2, two);
@@ -231,7 +231,7 @@ static void assert_intents_after_death(const Fixture *fixture, const char *one, 
 
 /* Storing and removing intents goes through the write buffer and survives a crash. This includes
  * the removal of an intent that was already flushed. */
-static void intents_wait_too(Fixture *fixture, gconstpointer data) {
+static void intents_are_buffered(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
   Fixture beside = {.dir = fixture->dir};
   put_intent(fixture->replica, 1, "a", "b");
@@ -258,7 +258,7 @@ static void intents_wait_too(Fixture *fixture, gconstpointer data) {
 }
 
 /* Every field of a record survives replay of the redo log. */
-static void record_comes_back_whole(Fixture *fixture, gconstpointer data) {
+static void every_field_survives_replay(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsRecord) record = value_of("d/e/k\377", G_MAXUINT64 - 5, 77, "tail");
   record->kind = QFS_KIND_SPECIAL;
   record->attr = (QfsAttr){.mode = 020644,
@@ -280,7 +280,7 @@ static void record_comes_back_whole(Fixture *fixture, gconstpointer data) {
   record->spans = qfs_spans_new(3, 9);
   put(fixture->replica, record);
   g_assert_cmpuint(redo_size(fixture), >, 0);
-  Fixture left = after_death(fixture, -1);
+  Fixture left = after_crash(fixture, -1);
   /* Open a reader before any writer has recovered the log. */
   g_autoptr(QfsReplica) reader = fixture_reader(&left);
   fixture_open(&left);
@@ -300,7 +300,7 @@ static void record_comes_back_whole(Fixture *fixture, gconstpointer data) {
 
 /* Wherever the redo log is cut off, recovery yields a prefix of the committed transactions. A
  * reader and the next writer must recover the same prefix. */
-static void death_leaves_a_beginning(Fixture *fixture, gconstpointer data) {
+static void crash_leaves_a_prefix_of_commits(Fixture *fixture, gconstpointer data) {
   for (guint i = 1; i <= 4; i++) {
     g_autofree char *text = g_strdup_printf("%u", i);
     g_autoptr(QfsRecord) a = value_of("a", i + 1, i, text), b = value_of("b", i + 1, i, text);
@@ -313,7 +313,7 @@ static void death_leaves_a_beginning(Fixture *fixture, gconstpointer data) {
   guint64 last = 0;
   g_assert_cmpuint(size, >, 400);
   for (gsize cut = 0; cut <= size; cut += cut + 40 < size ? 37 : 1) {
-    Fixture left = after_death(fixture, (gssize)cut);
+    Fixture left = after_crash(fixture, (gssize)cut);
     QfsReplica *reader = fixture_reader(&left);
     g_autoptr(QfsRecord) seen = get(reader, "a");
     qfs_replica_close(reader);
@@ -325,7 +325,7 @@ static void death_leaves_a_beginning(Fixture *fixture, gconstpointer data) {
     g_assert_cmpuint(version, >=, last);
     last = version;
     /* The recovered data is now in the tables, so a second crash must give the same state. */
-    Fixture again = after_death(&left, -1);
+    Fixture again = after_crash(&left, -1);
     fixture_open(&again);
     g_autoptr(QfsRecord) still = get(again.replica, "a");
     g_assert_cmpuint(still != NULL ? still->timestamp : 0, ==, version);
@@ -336,18 +336,18 @@ static void death_leaves_a_beginning(Fixture *fixture, gconstpointer data) {
 }
 
 /* A redo log that belongs to an earlier state of the tables is not applied to a later state. */
-static void moved_log_is_void(Fixture *fixture, gconstpointer data) {
+static void flushed_log_is_not_replayed(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "old");
   g_autofree char *redo = g_build_filename(fixture->dir, "replica.db-redo", NULL);
   g_autofree char *bytes = NULL;
   gsize len;
   g_assert_true(g_file_get_contents(redo, &bytes, &len, NULL));
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   begin(fixture->replica);
   /* Remove the row, as garbage collection would. */
   g_assert_true(fixture->replica->ops->record_remove(fixture->replica, "k", NULL));
   commit(fixture->replica);
-  Fixture left = after_death(fixture, -1);
+  Fixture left = after_crash(fixture, -1);
   g_autofree char *to = g_build_filename(left.dir, "replica.db-redo", NULL);
   g_assert_true(g_file_set_contents(to, bytes, (gssize)len, NULL));
   fixture_open(&left);
@@ -356,7 +356,7 @@ static void moved_log_is_void(Fixture *fixture, gconstpointer data) {
   /* Log entries from before a flush must not be replayed after newer entries, wherever the newer
    * ones end. */
   put_text(fixture->replica, "x", 6, 6, "a");
-  Fixture after = after_death(fixture, -1);
+  Fixture after = after_crash(fixture, -1);
   fixture_open(&after);
   assert_text(after.replica, "x", "a");
   assert_text(after.replica, "k", NULL);
@@ -364,7 +364,7 @@ static void moved_log_is_void(Fixture *fixture, gconstpointer data) {
 }
 
 /* Closing the replica flushes the write buffer and deletes the redo log. */
-static void closing_leaves_none(Fixture *fixture, gconstpointer data) {
+static void close_deletes_the_log(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "x");
   g_assert_true(has_redo(fixture));
   fixture_close(fixture);
@@ -374,12 +374,12 @@ static void closing_leaves_none(Fixture *fixture, gconstpointer data) {
 }
 
 /* If another program deletes the redo log, the replica creates a new one after the next flush. */
-static void deleted_log_comes_back(Fixture *fixture, gconstpointer data) {
+static void deleted_log_is_recreated(Fixture *fixture, gconstpointer data) {
   g_autofree char *redo = g_build_filename(fixture->dir, "replica.db-redo", NULL);
   put_text(fixture->replica, "k", 5, 5, "x");
   g_assert_cmpint(g_unlink(redo), ==, 0);
   put_text(fixture->replica, "k", 6, 6, "y");
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   put_text(fixture->replica, "k", 7, 7, "z");
   assert_in_tables(fixture, "/first=1 /k=y");
   assert_after_death(fixture, "k", "z");
@@ -387,7 +387,7 @@ static void deleted_log_comes_back(Fixture *fixture, gconstpointer data) {
 
 /* A transaction goes directly to the tables if the redo log cannot be written. If that fails
  * too, the commit fails and leaves no trace. */
-static void log_that_fails(Fixture *fixture, gconstpointer data) {
+static void log_failure_falls_back_to_the_tables(Fixture *fixture, gconstpointer data) {
   g_autofree char *redo = g_build_filename(fixture->dir, "replica.db-redo", NULL);
   g_assert_cmpint(g_mkdir(redo, 0700), ==, 0);
   put_text(fixture->replica, "k", 5, 5, "x");
@@ -413,7 +413,7 @@ static void log_that_fails(Fixture *fixture, gconstpointer data) {
 
 /* A failed SQLite commit may or may not be visible after a crash. Earlier and later commits must
  * survive in either case. */
-static void failed_commit_in_doubt(Fixture *fixture, gconstpointer data) {
+static void failed_commit_loses_no_other_commit(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "x");
   fault.lies = TRUE;
   fault.code = SQLITE_FULL;
@@ -429,10 +429,10 @@ static void failed_commit_in_doubt(Fixture *fixture, gconstpointer data) {
 
 /* After a crash, the changes in the redo log are readable even on a full disk. They are flushed
  * once space is available. */
-static void full_disk_at_start(Fixture *fixture, gconstpointer data) {
+static void log_is_readable_on_a_full_disk(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "x");
-  Fixture left = after_death(fixture, -1);
-  Fixture check = after_death(fixture, -1);
+  Fixture left = after_crash(fixture, -1);
+  Fixture check = after_crash(fixture, -1);
   fault.countdown = 0;
   fault.code = SQLITE_FULL;
   fixture_open(&left);
@@ -444,7 +444,7 @@ static void full_disk_at_start(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(stats.records, ==, 2);
   fault_vfs_reset();
   put_text(left.replica, "k2", 6, 6, "y");
-  settle(left.replica);
+  flush_to_tables(left.replica);
   assert_in_tables(&left, "/first=1 /k=x /k2=y");
   g_clear_pointer(&reader, qfs_replica_close);
   end_left(&left);
@@ -453,7 +453,7 @@ static void full_disk_at_start(Fixture *fixture, gconstpointer data) {
 
 /* After a failed sync, the replica does not append to the redo log either, because the state of
  * the tables that the log builds on may be lost. */
-static void failed_sync_ends_the_log(Fixture *fixture, gconstpointer data) {
+static void failed_sync_stops_log_appends(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "x");
   begin(fixture->replica);
   fault.syncs_only = TRUE;
@@ -481,10 +481,10 @@ static void flip(const Fixture *fixture, gsize at) {
 
 /* The log entries after a corrupt one are discarded permanently, even if the corrupt entry is
  * later written again with identical bytes. */
-static void damaged_log_stays_void(Fixture *fixture, gconstpointer data) {
+static void entries_after_corruption_stay_discarded(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "damaged");
   put_text(fixture->replica, "x", 6, 6, "behind it");
-  Fixture left = after_death(fixture, -1);
+  Fixture left = after_crash(fixture, -1);
   flip(&left, 60);
   fixture_open(&left);
   assert_text(left.replica, "k", NULL);
@@ -492,7 +492,7 @@ static void damaged_log_stays_void(Fixture *fixture, gconstpointer data) {
   g_autofree char *long_text = g_strnfill(80000, 'y');
   put_text(left.replica, "x", 20, 20, long_text);
   put_text(left.replica, "k", 5, 5, "damaged");
-  Fixture again = after_death(&left, -1);
+  Fixture again = after_crash(&left, -1);
   fixture_open(&again);
   assert_text(again.replica, "k", "damaged");
   assert_text(again.replica, "x", long_text);
@@ -502,7 +502,7 @@ static void damaged_log_stays_void(Fixture *fixture, gconstpointer data) {
 
 /* An append to the redo log reports failure but writes its entry. That entry must not be
  * replayed after the change has gone to the tables. */
-static void failed_append_is_void(Fixture *fixture, gconstpointer data) {
+static void failed_append_is_not_replayed(Fixture *fixture, gconstpointer data) {
   fault.lies = fault.once = TRUE;
   fault.code = SQLITE_FULL;
   fault.countdown = 0;
@@ -511,7 +511,7 @@ static void failed_append_is_void(Fixture *fixture, gconstpointer data) {
   assert_in_tables(fixture, "/first=1 /k=old");
   g_autofree char *long_text = g_strnfill(80000, 'y');
   put_text(fixture->replica, "k", 6, 6, long_text);
-  Fixture left = after_death(fixture, -1);
+  Fixture left = after_crash(fixture, -1);
   fixture_open(&left);
   assert_text(left.replica, "k", long_text);
   end_left(&left);
@@ -519,9 +519,9 @@ static void failed_append_is_void(Fixture *fixture, gconstpointer data) {
 
 /* Garbage after the last redo log entry does not invalidate the entries, and recovery reads no
  * more than the maximum size of a log. */
-static void long_rest_is_ignored(Fixture *fixture, gconstpointer data) {
+static void trailing_garbage_is_ignored(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "x");
-  Fixture left = after_death(fixture, -1);
+  Fixture left = after_crash(fixture, -1);
   g_autofree char *redo = g_build_filename(left.dir, "replica.db-redo", NULL);
   g_assert_cmpint(truncate(redo, G_GINT64_CONSTANT(3) << 30), ==, 0);
   fixture_open(&left);
@@ -532,7 +532,7 @@ static void long_rest_is_ignored(Fixture *fixture, gconstpointer data) {
 
 /* On a full disk, the WAL is checkpointed even though the write buffer cannot be flushed yet.
  * The checkpoint frees the space that the flush needs. */
-static void makes_room_on_a_full_disk(Fixture *fixture, gconstpointer data) {
+static void checkpoint_frees_space_on_a_full_disk(Fixture *fixture, gconstpointer data) {
   g_autofree char *long_text = g_strnfill(80000, 'y');
   put_text(fixture->replica, "long", 2, 2, long_text);
   g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, TRUE, NULL));
@@ -551,9 +551,9 @@ static void makes_room_on_a_full_disk(Fixture *fixture, gconstpointer data) {
 }
 
 /* A redo log that exists but cannot be read is an I/O error. It must not be treated as empty. */
-static void unreadable_log_is_a_failure(Fixture *fixture, gconstpointer data) {
+static void unreadable_log_is_an_io_error(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "x");
-  Fixture left = after_death(fixture, -1);
+  Fixture left = after_crash(fixture, -1);
   fault.unreadable = "-redo";
   g_autoptr(GError) error = NULL;
   g_assert_null(qfs_sqlite_replica_open(left.dir, 3, TRUE, FALSE, &error));
@@ -565,7 +565,7 @@ static void unreadable_log_is_a_failure(Fixture *fixture, gconstpointer data) {
 }
 
 /* A large transaction bypasses the write buffer and goes to the tables completely. */
-static void long_transactions_do_not_wait(Fixture *fixture, gconstpointer data) {
+static void large_transactions_bypass_the_buffer(Fixture *fixture, gconstpointer data) {
   begin(fixture->replica);
   for (guint i = 0; i < 1000; i++) {
     g_autofree char *key = g_strdup_printf("many/%u", i);
@@ -579,7 +579,7 @@ static void long_transactions_do_not_wait(Fixture *fixture, gconstpointer data) 
 }
 
 /* The size of the redo log is bounded, and large records bypass the write buffer. */
-static void is_bounded(Fixture *fixture, gconstpointer data) {
+static void log_size_is_bounded(Fixture *fixture, gconstpointer data) {
   g_autofree char *text = g_strnfill(7000, 'x'), *long_text = g_strnfill(80000, 'y');
   gsize most = 0;
   for (guint i = 2; i <= 400; i++) {
@@ -618,7 +618,7 @@ static void put_as(Fixture *fixture, const char *key, guint64 timestamp, const c
 
 /* Once the tables have been synced, a durable commit also stays in the write buffer and costs
  * one sync. */
-static void durable_waits_in_front(Fixture *fixture, gconstpointer data) {
+static void durable_commit_is_buffered(Fixture *fixture, gconstpointer data) {
   put_as(fixture, "first", 2, "2", TRUE);
   assert_in_tables(fixture, "/first=2");
   for (guint i = 3; i < 10; i++) {
@@ -632,15 +632,15 @@ static void durable_waits_in_front(Fixture *fixture, gconstpointer data) {
     g_assert_cmpuint(fault.syncs, ==, before + 1);
   }
   guint before = fault.syncs; /* Flushing durable changes must sync the tables. */
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   g_assert_cmpuint(fault.syncs, ==, before + 1);
   put_as(fixture, "k", 10, "10", TRUE);
   assert_in_tables(fixture, "/first=2 /k=9");
   put_as(fixture, "k", 11, "11", FALSE);
-  settle(fixture->replica);
+  flush_to_tables(fixture->replica);
   put_as(fixture, "k", 12, "12", FALSE);
   before = fault.syncs;
-  settle(fixture->replica); /* Flushing non-durable changes needs no sync. */
+  flush_to_tables(fixture->replica); /* Flushing non-durable changes needs no sync. */
   g_assert_cmpuint(fault.syncs, ==, before);
   put_as(fixture, "k", 13, "13", TRUE);
   assert_in_tables(fixture, "/first=2 /k=13");
@@ -648,7 +648,7 @@ static void durable_waits_in_front(Fixture *fixture, gconstpointer data) {
 
 /* The redo log is extended in large steps, so that few syncs have to update the file's length.
  * Recovery must not mistake the preallocated space for entries. */
-static void log_grows_ahead(Fixture *fixture, gconstpointer data) {
+static void log_is_preallocated(Fixture *fixture, gconstpointer data) {
   put_as(fixture, "first", 2, "2", TRUE); /* The first durable commit syncs the tables. */
   guint grown = 0;
   gsize size = 0;
@@ -659,7 +659,7 @@ static void log_grows_ahead(Fixture *fixture, gconstpointer data) {
   }
   assert_in_tables(fixture, "/first=2");
   g_assert_cmpuint(grown, <, 10);
-  Fixture left = after_death(fixture, -1);
+  Fixture left = after_crash(fixture, -1);
   fixture_open(&left);
   g_autoptr(QfsRecord) found = get(left.replica, "k");
   g_assert_cmpuint(found->timestamp, ==, 999);
@@ -683,7 +683,7 @@ static Fixture after_power_cut(const Fixture *fixture, const char *synced_dir, g
 
 /* If a power failure loses a SQLite transaction, the redo log entries that followed it are
  * discarded too, although they are in another file. */
-static void log_counts_for_its_tables_only(Fixture *fixture, gconstpointer data) {
+static void log_is_discarded_with_lost_table_commits(Fixture *fixture, gconstpointer data) {
   g_autofree char *synced_dir = g_dir_make_tmp("qfs-synced-XXXXXX", NULL);
   g_autofree char *long_text = g_strnfill(80000, 'y');
   fault.image_dir = synced_dir;
@@ -705,7 +705,7 @@ static void log_counts_for_its_tables_only(Fixture *fixture, gconstpointer data)
 
 /* Asserts that the replica contains exactly the puts 1 to n, for some n between `least` and
  * `most`. Put i wrote the key i % CUT_KEYS. */
-static void assert_is_a_beginning(Fixture *left, guint least, guint most) {
+static void assert_is_prefix(Fixture *left, guint least, guint most) {
   guint64 found[CUT_KEYS], last = 0;
   for (guint i = 0; i < CUT_KEYS; i++) {
     g_autofree char *key = g_strdup_printf("cut/%u", i);
@@ -724,7 +724,7 @@ static void cut_power(Fixture *fixture, const char *synced_dir, guint least, gui
   for (guint stale = 0; stale < 8; stale++) {
     Fixture left = after_power_cut(fixture, synced_dir, stale);
     fixture_open(&left);
-    assert_is_a_beginning(&left, least, most);
+    assert_is_prefix(&left, least, most);
     end_left(&left);
   }
   fault.image_dir = synced_dir;
@@ -734,7 +734,7 @@ static void cut_power(Fixture *fixture, const char *synced_dir, guint least, gui
 static void live_again(Fixture *fixture) {
   const char *const synced_dir = fault.image_dir;
   fault.image_dir = NULL;
-  Fixture left = after_death(fixture, -1);
+  Fixture left = after_crash(fixture, -1);
   end_left(fixture);
   *fixture = left;
   fault.image_dir = synced_dir;
@@ -743,7 +743,7 @@ static void live_again(Fixture *fixture) {
 
 /* A power failure may lose the unsynced data of any combination of files. The result must be a
  * prefix of the commits that includes every durable one. */
-static void power_cut_takes_no_promise(Fixture *fixture, gconstpointer data) {
+static void durable_commits_survive_power_failures(Fixture *fixture, gconstpointer data) {
   enum { PUTS = 500, STEPS = 14 };
   g_autofree char *synced_dir = g_dir_make_tmp("qfs-synced-XXXXXX", NULL);
   g_autofree char *long_text = g_strnfill(80000, 'y');
@@ -761,7 +761,7 @@ static void power_cut_takes_no_promise(Fixture *fixture, gconstpointer data) {
     put_as(fixture, key, i, step < 4 ? long_text : "x", durable);
     durable_up_to = durable ? i : durable_up_to;
     if (step >= 90 && step < 94)
-      settle(fixture->replica);
+      flush_to_tables(fixture->replica);
     else if (step == 94)
       g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, TRUE, NULL));
     else if (step >= 95 && step < 97)
@@ -775,7 +775,7 @@ static void power_cut_takes_no_promise(Fixture *fixture, gconstpointer data) {
 
 /* After random changes, listings, lookups by number and counters give the same results before
  * and after a flush of the write buffer. */
-static void makes_no_difference(Fixture *fixture, gconstpointer data) {
+static void flush_does_not_change_query_results(Fixture *fixture, gconstpointer data) {
   static const char *const dirs[] = {"", "a", "a/b", "a-", "b"};
   g_autoptr(GRand) dice = g_rand_new_with_seed(7);
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
@@ -806,7 +806,7 @@ static void makes_no_difference(Fixture *fixture, gconstpointer data) {
     g_autoptr(GPtrArray) before = g_ptr_array_new_with_free_func(g_free);
     for (guint d = 0; d < G_N_ELEMENTS(dirs); d++)
       g_ptr_array_add(before, listing(reader, dirs[d], limit, round % 2));
-    settle(fixture->replica);
+    flush_to_tables(fixture->replica);
     g_autofree char *live_after = directories(reader);
     g_assert_cmpstr(live_before, ==, live_after);
     for (guint d = 0; d < G_N_ELEMENTS(dirs); d++) {
@@ -844,7 +844,7 @@ static gpointer watch(gpointer data) {
   return NULL;
 }
 
-static void nobody_misses_it(Fixture *fixture, gconstpointer data) {
+static void concurrent_readers_miss_no_commit(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 2, 2, "x");
   Watcher watcher = {.reader = fixture_reader(fixture), .committed = 2};
   GThread *thread = g_thread_new("watch", watch, &watcher);
@@ -852,7 +852,7 @@ static void nobody_misses_it(Fixture *fixture, gconstpointer data) {
     put_text(fixture->replica, "k", i, i, "x");
     g_atomic_int_set(&watcher.committed, (gint)i);
     if (i % 3 == 0)
-      settle(fixture->replica);
+      flush_to_tables(fixture->replica);
   }
   g_atomic_int_set(&watcher.quit, 1);
   g_thread_join(thread);
@@ -863,32 +863,32 @@ int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   fault_vfs_install();
 #define FRONT(path, function)                                                                      \
-  g_test_add("/storage/front/" path, Fixture, NULL, set_up, function, tear_down)
-  FRONT("is-seen-at-once", is_seen_at_once);
-  FRONT("obeys-the-rule", obeys_the_rule);
+  g_test_add("/storage/write-buffer/" path, Fixture, NULL, set_up, function, tear_down)
+  FRONT("commit-is-visible-immediately", commit_is_visible_immediately);
+  FRONT("last-writer-wins", last_writer_wins);
   FRONT("higher-seq-is-kept", higher_seq_is_kept);
-  FRONT("intents-wait-too", intents_wait_too);
-  FRONT("record-comes-back-whole", record_comes_back_whole);
-  FRONT("death-leaves-a-beginning", death_leaves_a_beginning);
-  FRONT("moved-log-is-void", moved_log_is_void);
-  FRONT("closing-leaves-none", closing_leaves_none);
-  FRONT("deleted-log-comes-back", deleted_log_comes_back);
-  FRONT("log-that-fails", log_that_fails);
-  FRONT("failed-commit-in-doubt", failed_commit_in_doubt);
-  FRONT("full-disk-at-start", full_disk_at_start);
-  FRONT("failed-sync-ends-the-log", failed_sync_ends_the_log);
-  FRONT("damaged-log-stays-void", damaged_log_stays_void);
-  FRONT("failed-append-is-void", failed_append_is_void);
-  FRONT("long-rest-is-ignored", long_rest_is_ignored);
-  FRONT("makes-room-on-a-full-disk", makes_room_on_a_full_disk);
-  FRONT("unreadable-log-is-a-failure", unreadable_log_is_a_failure);
-  FRONT("long-transactions-do-not-wait", long_transactions_do_not_wait);
-  FRONT("is-bounded", is_bounded);
-  FRONT("durable-waits-in-front", durable_waits_in_front);
-  FRONT("log-grows-ahead", log_grows_ahead);
-  FRONT("log-counts-for-its-tables-only", log_counts_for_its_tables_only);
-  FRONT("power-cut-takes-no-promise", power_cut_takes_no_promise);
-  FRONT("makes-no-difference", makes_no_difference);
-  FRONT("nobody-misses-it", nobody_misses_it);
+  FRONT("intents-are-buffered", intents_are_buffered);
+  FRONT("every-field-survives-replay", every_field_survives_replay);
+  FRONT("crash-leaves-a-prefix-of-commits", crash_leaves_a_prefix_of_commits);
+  FRONT("flushed-log-is-not-replayed", flushed_log_is_not_replayed);
+  FRONT("close-deletes-the-log", close_deletes_the_log);
+  FRONT("deleted-log-is-recreated", deleted_log_is_recreated);
+  FRONT("log-failure-falls-back-to-the-tables", log_failure_falls_back_to_the_tables);
+  FRONT("failed-commit-loses-no-other-commit", failed_commit_loses_no_other_commit);
+  FRONT("log-is-readable-on-a-full-disk", log_is_readable_on_a_full_disk);
+  FRONT("failed-sync-stops-log-appends", failed_sync_stops_log_appends);
+  FRONT("entries-after-corruption-stay-discarded", entries_after_corruption_stay_discarded);
+  FRONT("failed-append-is-not-replayed", failed_append_is_not_replayed);
+  FRONT("trailing-garbage-is-ignored", trailing_garbage_is_ignored);
+  FRONT("checkpoint-frees-space-on-a-full-disk", checkpoint_frees_space_on_a_full_disk);
+  FRONT("unreadable-log-is-an-io-error", unreadable_log_is_an_io_error);
+  FRONT("large-transactions-bypass-the-buffer", large_transactions_bypass_the_buffer);
+  FRONT("log-size-is-bounded", log_size_is_bounded);
+  FRONT("durable-commit-is-buffered", durable_commit_is_buffered);
+  FRONT("log-is-preallocated", log_is_preallocated);
+  FRONT("log-is-discarded-with-lost-table-commits", log_is_discarded_with_lost_table_commits);
+  FRONT("durable-commits-survive-power-failures", durable_commits_survive_power_failures);
+  FRONT("flush-does-not-change-query-results", flush_does_not_change_query_results);
+  FRONT("concurrent-readers-miss-no-commit", concurrent_readers_miss_no_commit);
   return g_test_run();
 }

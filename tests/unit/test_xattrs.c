@@ -141,9 +141,9 @@ static void test_acl(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/fs/xattrs/equal-attributes-are-equal-bytes", test_order);
+  g_test_add_func("/fs/xattrs/equal-attributes-have-equal-encodings", test_order);
   g_test_add_func("/fs/xattrs/errors", test_errors);
-  g_test_add_func("/fs/xattrs/damaged-lists", test_damage);
-  g_test_add_func("/fs/acl/list-and-mode", test_acl);
+  g_test_add_func("/fs/xattrs/corrupt-lists", test_damage);
+  g_test_add_func("/fs/acl/acl-and-mode-stay-consistent", test_acl);
   return g_test_run();
 }

@@ -1,6 +1,6 @@
 /* server.h - an in-memory model of etcd with transactions, leases, compaction and a quota.
  *
- * The server keeps all revisions for the checks in judge.c, but refuses hosts access to
+ * The server keeps all revisions for the checks in check_hosts.c, but refuses hosts access to
  * compacted revisions. It reports failures in the outcome of an EtcdReply. A transaction that
  * etcd would reject as malformed aborts the process. The server is used on one thread.
  */

@@ -3,7 +3,7 @@
  * choose the first seed. */
 #include "world.h"
 
-#include "tests/sim/hand.h"
+#include "tests/sim/harness.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -26,7 +26,7 @@ static const Mix mixes[] = {
      {[GET] = 10, [OPEN] = 10, [LIST] = 3, [CREATE] = 3, [UNLINK] = 8, [DELETE] = 2, [MKDIR] = 6,
       [RMDIR] = 10, [RENAME] = 35, [EXCHANGE] = 10, [LINK] = 3, [GC] = 1}},
     {"/etcd/locks", 100, FALSE, 2, 0, 10000, 1000, 1500, {[LOCK] = 30, [PUT] = 60, [GET] = 10}},
-    {"/etcd/long-values", 40, FALSE, 2, 50, 8000, 1500, 1500,
+    {"/etcd/large-values", 40, FALSE, 2, 50, 8000, 1500, 1500,
      {[GET] = 20, [READ] = 20, [PUT] = 8, [APPEND] = 3, [PATCH] = 10, [PUNCH] = 4, [TRUNCATE] = 4,
       [STAGE] = 12, [UNLINK] = 6, [RENAME] = 2, [LINK] = 2, [KEEP] = 8}},
     {"/etcd/readers", 20, TRUE, 2, 50, 10000, 2500, 1500,

@@ -3,7 +3,7 @@
  *   world.c     workloads, faults and the final checks of a run
  *   clients.c   the programs on the hosts, with their requests and caches
  *   network.c   the engine's env.h, with delays, lost messages and watches
- *   judge.c     the invariants
+ *   check_hosts.c     the invariants
  *
  * The simulation has one thread, and the seed determines every event. A failed check aborts the
  * process and prints the seed.
@@ -113,7 +113,7 @@ struct World {
   guint busy; /* Number of running clients plus number of unanswered requests. */
   guint64 directories[DIRECTORIES];
 
-  /* The following fields belong to judge.c. */
+  /* The following fields belong to check_hosts.c. */
   gint64 judged;        /* The newest revision that has been checked. */
   gint64 floor;         /* The newest revision that any answer has reflected. */
   GHashTable *commits;  /* Maps the name of each commit to its Op. */
@@ -147,7 +147,7 @@ void clients_probe(Host *host);
 void clients_read_probe(Host *host); /* Submits a get of the key that clients_probe has written. */
 void op_free(gpointer op);
 
-/* ---- Functions of judge.c ---- */
+/* ---- Functions of check_hosts.c ---- */
 void judge_init(World *world);
 void judge_clear(World *world);
 /* Records which request each newly sent commit belongs to. Must be called after every call into

@@ -1,4 +1,4 @@
-/* hand.h - a test harness in which each scenario scripts its own faults.
+/* harness.h - a test harness in which each scenario scripts its own faults.
  *
  * The harness runs the real coordinator and nodes on in-memory storage (mem_disk.h), in virtual
  * time and without random faults. Messages arrive in the order in which they were sent, unless
@@ -16,7 +16,7 @@
 #include "cluster/replicas/protocol/placement.h"
 #include "mem_replica.h"
 
-#define HAND_SECOND G_GINT64_CONSTANT(1000000)
+#define HARNESS_SECOND G_GINT64_CONSTANT(1000000)
 
 typedef struct {
   MemDisk *disk;
@@ -28,10 +28,10 @@ typedef struct {
   guint late;
   gint64 late_us;
   gint64 still_us; /* Requests other than heartbeats do not arrive before this time. */
-} HandNode;
+} HarnessNode;
 
 typedef struct {
-  QfsEnv env; /* Must be first, because callbacks cast the environment to a Hand. */
+  QfsEnv env; /* Must be first, because callbacks cast the environment to a Harness. */
   guint nodes, replicas;
   gint64 now_us, wake_us;
   guint ticks_now; /* Number of consecutive ticks that were due immediately. */
@@ -39,10 +39,10 @@ typedef struct {
   guint64 random, next_id;
   GQueue events; /* Pending events, sorted by time. */
   QfsCoordinatorConfig config;
-  QfsCoordinator *coordinator;      /* The coordinator, or NULL if the daemon is not running. */
-  HandNode node[QFS_NODES_MAX + 1]; /* Indexed by node number, starting at 1. */
-  QfsNodeSet unavailable;           /* Nodes that fail to open. */
-  QfsNodeSet full;                  /* Nodes that refuse requests as if their disks were full. */
+  QfsCoordinator *coordinator;         /* The coordinator, or NULL if the daemon is not running. */
+  HarnessNode node[QFS_NODES_MAX + 1]; /* Indexed by node number, starting at 1. */
+  QfsNodeSet unavailable;              /* Nodes that fail to open. */
+  QfsNodeSet full;                     /* Nodes that refuse requests as if their disks were full. */
   /* Bit mask of the request types that the `full` nodes refuse. If it is 0, they refuse all
    * requests that need disk space. */
   guint full_types;
@@ -56,121 +56,122 @@ typedef struct {
   /* Number of requests sent to each node by type, including dropped requests. */
   guint sent[QFS_NODES_MAX + 1][QFS_MESSAGE_TYPES];
   guint longest_intent; /* Largest number of records that one intent has contained. */
-} Hand;
+} Harness;
 
-#define HAND_TYPE(NAME) (1u << QFS_MESSAGE_##NAME)
-#define HAND_ALL (~0u)
+#define HARNESS_TYPE(NAME) (1u << QFS_MESSAGE_##NAME)
+#define HARNESS_ALL (~0u)
 
-#define NODES(...) hand_nodes((const guint[]){__VA_ARGS__, 0})
+#define NODES(...) harness_nodes((const guint[]){__VA_ARGS__, 0})
 /* Returns the set of the node numbers in a zero-terminated array. */
-QfsNodeSet hand_nodes(const guint *numbers);
+QfsNodeSet harness_nodes(const guint *numbers);
 
 /* Creates and starts a store, and waits until all nodes are in sync and the store is idle. The
- * caller frees the result with hand_free. */
-Hand *hand_new(guint nodes, guint replicas);
-void hand_free(Hand *hand);
+ * caller frees the result with harness_free. */
+Harness *harness_new(guint nodes, guint replicas);
+void harness_free(Harness *harness);
 
 /* ---- Running the store and injecting faults ---- */
 
 /* Starts the daemon and waits for recovery. Returns TRUE if the store serves requests, and FALSE
  * if recovery cannot finish. */
-gboolean hand_start(Hand *hand);
-void hand_begin(Hand *hand); /* Starts the daemon without waiting for recovery. */
+gboolean harness_start(Harness *harness);
+void harness_begin(Harness *harness); /* Starts the daemon without waiting for recovery. */
 /* Kills the daemon and all node processes. */
-void hand_kill(Hand *hand);
+void harness_kill(Harness *harness);
 /* Kills the daemon. All nodes outside `keep` lose the data that is not on stable storage. */
-void hand_lose_power(Hand *hand, QfsNodeSet keep);
+void harness_lose_power(Harness *harness, QfsNodeSet keep);
 /* Crashes the node's process. The node is reopened later unless it is in the set of unavailable
  * nodes. */
-void hand_crash(Hand *hand, guint node);
+void harness_crash(Harness *harness, guint node);
 /* Runs the simulation for `time_us` microseconds of virtual time. */
-void hand_run(Hand *hand, gint64 time_us);
-typedef gboolean (*HandCondition)(Hand *hand, gconstpointer data);
+void harness_run(Harness *harness, gint64 time_us);
+typedef gboolean (*HarnessCondition)(Harness *harness, gconstpointer data);
 /* Runs the simulation until `condition` returns TRUE. */
-void hand_run_until(Hand *hand, HandCondition condition, gconstpointer data);
+void harness_run_until(Harness *harness, HarnessCondition condition, gconstpointer data);
 /* Crashes the node, prevents it from reopening, and waits until it has left the in-sync set. */
-void hand_make_unavailable(Hand *hand, guint node);
-/* A HandCondition that holds when the node is not in sync. The node number is passed with
+void harness_make_unavailable(Harness *harness, guint node);
+/* A HarnessCondition that holds when the node is not in sync. The node number is passed with
  * GUINT_TO_POINTER. */
-gboolean hand_is_out_of_sync(Hand *hand, gconstpointer node);
-/* A HandCondition that holds when the node has no chunk rows. The node number is passed with
+gboolean harness_is_out_of_sync(Harness *harness, gconstpointer node);
+/* A HarnessCondition that holds when the node has no chunk rows. The node number is passed with
  * GUINT_TO_POINTER. */
-gboolean hand_has_no_chunks(Hand *hand, gconstpointer node);
+gboolean harness_has_no_chunks(Harness *harness, gconstpointer node);
 /* Runs the simulation until exactly the nodes `in_sync` are in sync and the store is idle. */
-void hand_wait_idle(Hand *hand, QfsNodeSet in_sync);
+void harness_wait_idle(Harness *harness, QfsNodeSet in_sync);
 /* From now on, drops requests to the node whose type is in the bit mask `types`. A mask of 0
  * drops nothing. */
-void hand_lose(Hand *hand, guint node, guint types);
+void harness_drop_requests(Harness *harness, guint node, guint types);
 /* From now on, drops replies from the node whose type is in the bit mask `types`. */
-void hand_lose_replies(Hand *hand, guint node, guint types);
+void harness_drop_replies(Harness *harness, guint node, guint types);
 /* From now on, delays requests to the node by `late_us` if their type is in the bit mask
  * `types`. */
-void hand_slow_down(Hand *hand, guint node, guint types, gint64 late_us);
+void harness_slow_down(Harness *harness, guint node, guint types, gint64 late_us);
 /* Makes the node's disk hang for `time_us` microseconds. The node still answers heartbeats. */
-void hand_stall(Hand *hand, guint node, gint64 time_us);
+void harness_stall(Harness *harness, guint node, gint64 time_us);
 /* From now on, saves a copy of each request of this type to the node. */
-void hand_keep(Hand *hand, guint node, QfsMessageType type);
+void harness_save_requests(Harness *harness, guint node, QfsMessageType type);
 /* Delivers the saved copies of requests, and stops saving copies. */
-void hand_deliver_kept(Hand *hand);
+void harness_deliver_saved(Harness *harness);
 
 /* ---- requests ---- */
 
 /* Submits a request without waiting for the answer. The caller still owns the request. */
-void hand_submit(Hand *hand, QfsRequest *request);
-gboolean hand_is_answered(const QfsRequest *request);
+void harness_submit(Harness *harness, QfsRequest *request);
+gboolean harness_is_answered(const QfsRequest *request);
 /* Submits the request if necessary, waits for the answer, frees the request and returns its
  * status. */
-QfsStatus hand_wait(Hand *hand, QfsRequest *request);
+QfsStatus harness_wait(Harness *harness, QfsRequest *request);
 /* Submits the request so that only `nodes` receive its writes, kills the daemon before the
  * request is answered, and frees the request. */
-void hand_write_only_to(Hand *hand, QfsNodeSet nodes, QfsRequest *request);
+void harness_write_only_to(Harness *harness, QfsNodeSet nodes, QfsRequest *request);
 /* The functions whose names end in "request" return a new request that has not been submitted. */
-QfsRequest *hand_put_request(const char *key, const char *value);
-QfsRequest *hand_append_request(const char *key, const char *value);
+QfsRequest *harness_put_request(const char *key, const char *value);
+QfsRequest *harness_append_request(const char *key, const char *value);
 /* Returns a new request with two keys, such as a RENAME or a LINK. */
-QfsRequest *hand_two_keys(QfsRequestType type, const char *key, const char *key2);
+QfsRequest *harness_two_keys(QfsRequestType type, const char *key, const char *key2);
 /* The following functions each run one request, wait for the answer and return its status. */
-QfsStatus hand_put(Hand *hand, const char *key, const char *value);
-QfsStatus hand_rename(Hand *hand, const char *key, const char *key2);
-QfsStatus hand_link(Hand *hand, const char *key, const char *key2);
-QfsStatus hand_remove(Hand *hand, const char *key);
-QfsRequest *hand_mkdir_request(const char *key);
-QfsRequest *hand_rmdir_request(const char *key);
-QfsStatus hand_mkdir(Hand *hand, const char *key);
-/* Returns the inode number that hand_mkdir_request assigns to a directory created at `key`. */
-guint64 hand_number(const char *key);
-/* Returns the newly allocated key of `name` in the directory that hand_mkdir_request creates at
+QfsStatus harness_put(Harness *harness, const char *key, const char *value);
+QfsStatus harness_rename(Harness *harness, const char *key, const char *key2);
+QfsStatus harness_link(Harness *harness, const char *key, const char *key2);
+QfsStatus harness_remove(Harness *harness, const char *key);
+QfsRequest *harness_mkdir_request(const char *key);
+QfsRequest *harness_rmdir_request(const char *key);
+QfsStatus harness_mkdir(Harness *harness, const char *key);
+/* Returns the inode number that harness_mkdir_request assigns to a directory created at `key`. */
+guint64 harness_number(const char *key);
+/* Returns the newly allocated key of `name` in the directory that harness_mkdir_request creates at
  * `dir`. */
-char *hand_in(const char *dir, const char *name);
+char *harness_child_key(const char *dir, const char *name);
 /* Returns the inode number of the file at `key`, or 0 if there is no such file. */
-guint64 hand_number_at(Hand *hand, const char *key);
-QfsStatus hand_rmdir(Hand *hand, const char *key);
+guint64 harness_number_at(Harness *harness, const char *key);
+QfsStatus harness_rmdir(Harness *harness, const char *key);
 /* Runs an operator command on a node and returns its status. */
-QfsStatus hand_act(Hand *hand, guint node, QfsNodeAction action);
+QfsStatus harness_node_command(Harness *harness, guint node, QfsNodeAction action);
 /* Evicts the nodes and brings them up again empty. Afterwards all nodes can be opened. */
-void hand_replace(Hand *hand, QfsNodeSet nodes);
+void harness_replace(Harness *harness, QfsNodeSet nodes);
 /* Reads the complete value of `key` into a newly allocated string. Returns NULL if the key does
  * not exist. */
-char *hand_get(Hand *hand, const char *key);
+char *harness_get(Harness *harness, const char *key);
 /* Returns the link count of the file at `key`, or 0 if there is no such file. */
-guint hand_links(Hand *hand, const char *key);
+guint harness_links(Harness *harness, const char *key);
 
 /* ---- Inspecting the store ---- */
 
 /* Returns a newly allocated key with this prefix whose replicas are exactly `owners`. */
-char *hand_key(Hand *hand, const char *prefix, QfsNodeSet owners);
+char *harness_key(Harness *harness, const char *prefix, QfsNodeSet owners);
 /* Returns a newly allocated key whose replicas are exactly `owners`, and for which node `next`
  * becomes a replica when node `gone` is unavailable. */
-char *hand_key_with_next(Hand *hand, const char *prefix, QfsNodeSet owners, guint gone, guint next);
+char *harness_key_with_next(Harness *harness, const char *prefix, QfsNodeSet owners, guint gone,
+                            guint next);
 /* Returns the node's committed record of `key`, or NULL. The node's disk owns the record. */
-const QfsRecord *hand_row(Hand *hand, guint node, const char *key);
+const QfsRecord *harness_row(Harness *harness, guint node, const char *key);
 /* Returns the number of intents that the node has stored. */
-guint hand_intents(Hand *hand, guint node);
-QfsNodeMeta hand_meta(Hand *hand, guint node);
+guint harness_intents(Harness *harness, guint node);
+QfsNodeMeta harness_meta(Harness *harness, guint node);
 
-#define hand_assert_value(hand, key, value)                                                        \
+#define harness_assert_value(harness, key, value)                                                  \
   G_STMT_START {                                                                                   \
-    g_autofree char *held_ = hand_get(hand, key);                                                  \
+    g_autofree char *held_ = harness_get(harness, key);                                            \
     g_assert_cmpstr(held_, ==, value);                                                             \
   }                                                                                                \
   G_STMT_END
@@ -180,17 +181,17 @@ QfsNodeMeta hand_meta(Hand *hand, guint node);
 /* Runs the scenarios under `path` and returns the exit status. If `path` is NULL, runs all
  * scenarios except those of the etcd engine. If `list` is TRUE, only prints the names of the
  * scenarios in running order. */
-int hand_run_directed(char *program, char *path, gboolean tap, gboolean list);
+int harness_run_directed(char *program, char *path, gboolean tap, gboolean list);
 /* Registers a scenario of known_failures.txt. It runs only if --scenario names it exactly. */
-void hand_add_known_failure(const char *path, GTestFunc scenario);
+void harness_add_known_failure(const char *path, GTestFunc scenario);
 /* Each of the following functions registers one file's scenarios with GLib's test framework. */
-void directed_batches_add(void);
-void directed_starts_add(void);
-void directed_sizes_add(void);
+void directed_transactions_add(void);
+void directed_recovery_add(void);
+void directed_resize_add(void);
 void directed_directories_add(void);
-void directed_damage_add(void);
-void directed_forget_add(void);
-void directed_passed_add(void);
+void directed_corruption_add(void);
+void directed_purge_add(void);
+void directed_partial_start_add(void);
 void directed_catchup_add(void);
 void directed_chunks_add(void);
 void directed_listing_add(void);

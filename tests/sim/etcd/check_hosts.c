@@ -1,4 +1,4 @@
-/* judge.c - checks the behaviour of the hosts against the revision history of the etcd server.
+/* check_hosts.c - checks the behaviour of the hosts against the revision history of the etcd server.
  *
  * hosts.c tests the filesystem rules themselves. This file runs them again on the server's true
  * state, and checks these invariants:

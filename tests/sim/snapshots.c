@@ -1,11 +1,11 @@
-/* past.c - implements the client that creates, reads and deletes snapshots, and checks their
+/* snapshots.c - implements the client that creates, reads and deletes snapshots, and checks their
  * contents. */
-#include "past.h"
+#include "snapshots.h"
 
-#include "ask.h"
 #include "check.h"
 #include "cluster/replicas/coordinator_private.h"
 #include "linked.h"
+#include "sync_request.h"
 
 #include <string.h>
 
@@ -46,32 +46,32 @@ static void tracked_snapshot_free(gpointer data) {
 }
 
 SimSnapshots *sim_snapshots_new(Sim *sim) {
-  if (!sim->options.past)
+  if (!sim->options.history)
     return NULL;
-  SimSnapshots *past = g_new0(SimSnapshots, 1);
-  past->snapshots = g_ptr_array_new_with_free_func(tracked_snapshot_free);
-  past->listed = g_string_new(NULL);
-  past->bytes = g_byte_array_new();
+  SimSnapshots *reader = g_new0(SimSnapshots, 1);
+  reader->snapshots = g_ptr_array_new_with_free_func(tracked_snapshot_free);
+  reader->listed = g_string_new(NULL);
+  reader->bytes = g_byte_array_new();
   sim->config.has_history = TRUE;
   sim->config.history_s =
       sim_random_percent(&sim->random, 15) ? 0 : 1 + sim_random_below(&sim->random, 30);
   sim->config.snapshot_interval_ms = (guint)sim_random_spread(&sim->random, 20, 2000);
-  return past;
+  return reader;
 }
 
-void sim_snapshots_free(SimSnapshots *past) {
-  if (past == NULL)
+void sim_snapshots_free(SimSnapshots *reader) {
+  if (reader == NULL)
     return;
-  g_ptr_array_unref(past->snapshots);
-  g_string_free(past->listed, TRUE);
-  g_byte_array_unref(past->bytes);
-  g_free(past);
+  g_ptr_array_unref(reader->snapshots);
+  g_string_free(reader->listed, TRUE);
+  g_byte_array_unref(reader->bytes);
+  g_free(reader);
 }
 
-static TrackedSnapshot *find(const SimSnapshots *past, guint64 position) {
-  for (guint i = past->snapshots->len; i-- > 0;)
-    if (((TrackedSnapshot *)past->snapshots->pdata[i])->position == position)
-      return past->snapshots->pdata[i];
+static TrackedSnapshot *find(const SimSnapshots *reader, guint64 position) {
+  for (guint i = reader->snapshots->len; i-- > 0;)
+    if (((TrackedSnapshot *)reader->snapshots->pdata[i])->position == position)
+      return reader->snapshots->pdata[i];
   return NULL;
 }
 
@@ -91,7 +91,7 @@ static void track_snapshot(Sim *sim, guint64 position) {
     snapshot->floors[i] =
         (SimFloor){is_known ? qfs_record_ref(key->floor) : NULL, key->floor_invoke_us};
   }
-  g_ptr_array_add(sim->past->snapshots, snapshot);
+  g_ptr_array_add(sim->snapshots->snapshots, snapshot);
   SIM_TRACE(sim, "moment %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT " is taken",
             QFS_SEQ_EPOCH(position), QFS_SEQ_COUNTER(position));
 }
@@ -99,12 +99,12 @@ static void track_snapshot(Sim *sim, guint64 position) {
 /* This is the only access to the coordinator's internals, and it only detects when a snapshot is
  * taken. */
 void sim_snapshots_after_event(Sim *sim) {
-  if (sim->past == NULL || sim->coordinator == NULL)
+  if (sim->snapshots == NULL || sim->coordinator == NULL)
     return;
   const GPtrArray *snapshots = sim->coordinator->history.snapshots;
   for (guint i = snapshots->len; i-- > 0;) {
     const QfsSnapshotEntry *kept = snapshots->pdata[i];
-    if (find(sim->past, kept->snapshot.position) != NULL)
+    if (find(sim->snapshots, kept->snapshot.position) != NULL)
       return;
     track_snapshot(sim, kept->snapshot.position);
   }
@@ -248,24 +248,24 @@ static QfsRequest *page_request(Sim *sim, const TrackedSnapshot *snapshot, const
 /* Checks the answer to a read of a snapshot. Returns the next request of that read, or NULL if
  * the read is complete. */
 static QfsRequest *read_on(Sim *sim, TrackedSnapshot *snapshot, const QfsRequest *request) {
-  SimSnapshots *past = sim->past;
+  SimSnapshots *reader = sim->snapshots;
   if (!is_answered(sim, snapshot, request))
     return NULL;
   if (request->type == QFS_REQUEST_LIST) {
     if (request->after == NULL)
-      g_string_truncate(past->listed, 0);
-    check_page(sim, snapshot, request, past->listed);
+      g_string_truncate(reader->listed, 0);
+    check_page(sim, snapshot, request, reader->listed);
     return request->more ? page_request(sim, snapshot, request->key, request) : NULL;
   }
   QfsRecord *record = request->status == QFS_OK ? request->record : NULL;
   if (request->type == QFS_REQUEST_GET)
-    g_byte_array_set_size(past->bytes, 0);
+    g_byte_array_set_size(reader->bytes, 0);
   else
-    g_byte_array_append(past->bytes, g_bytes_get_data(request->data, NULL),
+    g_byte_array_append(reader->bytes, g_bytes_get_data(request->data, NULL),
                         (guint)g_bytes_get_size(request->data));
-  if (record != NULL && record->kind == QFS_KIND_VALUE && past->bytes->len < record->attr.size)
-    return read_request(snapshot, record, past->bytes->len);
-  g_autoptr(GBytes) data = g_bytes_new(past->bytes->data, past->bytes->len);
+  if (record != NULL && record->kind == QFS_KIND_VALUE && reader->bytes->len < record->attr.size)
+    return read_request(snapshot, record, reader->bytes->len);
+  g_autoptr(GBytes) data = g_bytes_new(reader->bytes->data, reader->bytes->len);
   check_version(sim, snapshot, sim_history_find_key(sim->history, request->key), record, data);
   return NULL;
 }
@@ -277,8 +277,8 @@ static QfsRequest *snapshots_request(QfsSnapshotAction action, const char *name)
 }
 
 static void check_snapshots_are_there(Sim *sim, const GArray *snapshots) {
-  for (guint i = 0; i < sim->past->snapshots->len && !sim->loss_accepted; i++) {
-    const TrackedSnapshot *snapshot = sim->past->snapshots->pdata[i];
+  for (guint i = 0; i < sim->snapshots->snapshots->len && !sim->loss_accepted; i++) {
+    const TrackedSnapshot *snapshot = sim->snapshots->snapshots->pdata[i];
     const QfsSnapshot *listed_snapshot =
         snapshot->name != NULL ? qfs_snapshot_list_find_by_name(snapshots, snapshot->name) : NULL;
     SIM_CHECK(sim,
@@ -289,7 +289,7 @@ static void check_snapshots_are_there(Sim *sim, const GArray *snapshots) {
 }
 
 static QfsRequest *end_request(Sim *sim, const QfsSnapshot *snapshot) {
-  g_clear_pointer(&find(sim->past, snapshot->position)->name, g_free);
+  g_clear_pointer(&find(sim->snapshots, snapshot->position)->name, g_free);
   return snapshots_request(QFS_SNAPSHOTS_REMOVE, snapshot->name);
 }
 
@@ -299,13 +299,13 @@ static const char *directory_of(const SimKey *key, char **to_free) {
 
 /* Chooses the client's next request at random, given the list of existing snapshots. */
 static QfsRequest *choose(Sim *sim, const GArray *snapshots) {
-  SimSnapshots *past = sim->past;
+  SimSnapshots *reader = sim->snapshots;
   const guint roll = sim_random_below(&sim->random, 100);
   guint n_snapshots = 0;
   for (guint i = 0; i < snapshots->len; i++)
     n_snapshots += g_array_index(snapshots, QfsSnapshot, i).name != NULL;
   if (snapshots->len == 0 || (roll < 12 && n_snapshots < SNAPSHOTS_MAX)) {
-    g_autofree char *name = g_strdup_printf("s%u", ++past->n_names);
+    g_autofree char *name = g_strdup_printf("s%u", ++reader->n_names);
     return snapshots_request(QFS_SNAPSHOTS_CREATE, name);
   }
   const QfsSnapshot *listed_snapshot =
@@ -317,9 +317,9 @@ static QfsRequest *choose(Sim *sim, const GArray *snapshots) {
   const SimKey *key =
       sim->history->keys->pdata[sim_random_below(&sim->random, sim->history->keys->len)];
   g_autofree char *dir = NULL;
-  past->snapshot = find(past, listed_snapshot->position);
-  return roll < 40 ? page_request(sim, past->snapshot, directory_of(key, &dir), NULL)
-                   : request_at(past->snapshot, QFS_REQUEST_GET, key->name);
+  reader->snapshot = find(reader, listed_snapshot->position);
+  return roll < 40 ? page_request(sim, reader->snapshot, directory_of(key, &dir), NULL)
+                   : request_at(reader->snapshot, QFS_REQUEST_GET, key->name);
 }
 
 /* ---- the client ---- */
@@ -340,16 +340,16 @@ static void think(Sim *sim) {
 
 static void on_answered(Sim *sim, gpointer data) {
   QfsRequest *request = data, *next = NULL;
-  SimSnapshots *past = sim->past;
+  SimSnapshots *reader = sim->snapshots;
   SIM_TRACE(sim, "past: request %d/%u of '%s' at %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT ": %s",
             request->type, request->flags, request->key != NULL ? request->key : "",
             QFS_SEQ_EPOCH(request->snapshot), QFS_SEQ_COUNTER(request->snapshot),
             qfs_status_name(request->status));
   if (request->type != QFS_REQUEST_SNAPSHOTS) {
-    next = past->is_running ? read_on(sim, past->snapshot, request) : NULL;
+    next = reader->is_running ? read_on(sim, reader->snapshot, request) : NULL;
   } else if (request->status == QFS_OK && request->flags == QFS_SNAPSHOTS_CREATE) {
-    find(past, request->snapshot)->name = past->is_running ? g_strdup(request->key) : NULL;
-  } else if (request->snapshots != NULL && past->is_running) {
+    find(reader, request->snapshot)->name = reader->is_running ? g_strdup(request->key) : NULL;
+  } else if (request->snapshots != NULL && reader->is_running) {
     check_snapshots_are_there(sim, request->snapshots);
     next = choose(sim, request->snapshots);
   }
@@ -367,7 +367,7 @@ static void on_answer(QfsRequest *request, gpointer data) {
 }
 
 static void on_turn(Sim *sim, gpointer data) {
-  if (!sim->past->is_running)
+  if (!sim->snapshots->is_running)
     return;
   if (sim_daemon_is_up(sim))
     submit(sim, snapshots_request(QFS_SNAPSHOTS_LIST, NULL));
@@ -376,21 +376,21 @@ static void on_turn(Sim *sim, gpointer data) {
 }
 
 void sim_snapshots_start(Sim *sim) {
-  if (sim->past == NULL)
+  if (sim->snapshots == NULL)
     return;
-  sim->past->is_running = TRUE;
+  sim->snapshots->is_running = TRUE;
   think(sim);
 }
 
 void sim_snapshots_stop(Sim *sim) {
-  if (sim->past != NULL)
-    sim->past->is_running = FALSE;
+  if (sim->snapshots != NULL)
+    sim->snapshots->is_running = FALSE;
 }
 
 /* ---- Checks of an idle store ---- */
 
 static GArray *list_snapshots(Sim *sim, const char *when) {
-  QfsRequest *request = sim_ask(sim, snapshots_request(QFS_SNAPSHOTS_LIST, NULL));
+  QfsRequest *request = sim_sync_request(sim, snapshots_request(QFS_SNAPSHOTS_LIST, NULL));
   SIM_CHECK(sim, request->status == QFS_OK, "after %s moments can't be listed: %s", when,
             qfs_status_name(request->status));
   GArray *snapshots = g_steal_pointer(&request->snapshots);
@@ -406,7 +406,7 @@ static void check_readable(Sim *sim, const TrackedSnapshot *snapshot, const QfsR
 
 static void read_to_end(Sim *sim, TrackedSnapshot *snapshot, QfsRequest *request) {
   while (request != NULL) {
-    check_readable(sim, snapshot, sim_ask(sim, request));
+    check_readable(sim, snapshot, sim_sync_request(sim, request));
     QfsRequest *next = read_on(sim, snapshot, request);
     qfs_request_free(request);
     request = next;
@@ -420,7 +420,8 @@ static void check_links(Sim *sim, const TrackedSnapshot *snapshot) {
   for (guint i = 0; i < keys->len; i++) {
     if (((const char *)keys->pdata[i])[0] == '/')
       continue;
-    QfsRequest *request = sim_ask(sim, request_at(snapshot, QFS_REQUEST_GET, keys->pdata[i]));
+    QfsRequest *request =
+        sim_sync_request(sim, request_at(snapshot, QFS_REQUEST_GET, keys->pdata[i]));
     const QfsStatus status = request->status;
     check_readable(sim, snapshot, request);
     if (status == QFS_OK)
@@ -441,13 +442,13 @@ static void check_links(Sim *sim, const TrackedSnapshot *snapshot) {
 }
 
 void sim_snapshots_check(Sim *sim, const char *when) {
-  if (sim->past == NULL)
+  if (sim->snapshots == NULL)
     return;
   g_autoptr(GArray) snapshots = list_snapshots(sim, when);
   check_snapshots_are_there(sim, snapshots);
   for (guint i = 0; i < snapshots->len; i++) {
     const QfsSnapshot *listed_snapshot = &g_array_index(snapshots, QfsSnapshot, i);
-    TrackedSnapshot *snapshot = find(sim->past, listed_snapshot->position);
+    TrackedSnapshot *snapshot = find(sim->snapshots, listed_snapshot->position);
     if (listed_snapshot->name == NULL && sim_random_below(&sim->random, snapshots->len) >= 3)
       continue;
     for (guint k = 0; k < sim->history->keys->len; k++)
@@ -460,17 +461,18 @@ void sim_snapshots_check(Sim *sim, const char *when) {
 }
 
 void sim_snapshots_delete_all(Sim *sim) {
-  if (sim->past == NULL)
+  if (sim->snapshots == NULL)
     return;
   g_autoptr(GArray) snapshots = list_snapshots(sim, "all else");
   for (guint i = 0; i < snapshots->len; i++)
     if (g_array_index(snapshots, QfsSnapshot, i).name != NULL)
       SIM_CHECK(sim,
-                sim_ask_status(sim, end_request(sim, &g_array_index(snapshots, QfsSnapshot, i))) ==
-                    QFS_OK,
+                sim_sync_request_status(
+                    sim, end_request(sim, &g_array_index(snapshots, QfsSnapshot, i))) == QFS_OK,
                 "a snapshot can't be ended");
   SIM_CHECK(sim,
-            sim_ask_status(sim, snapshots_request(QFS_SNAPSHOTS_REMOVE_AUTOMATIC, NULL)) == QFS_OK,
+            sim_sync_request_status(sim, snapshots_request(QFS_SNAPSHOTS_REMOVE_AUTOMATIC, NULL)) ==
+                QFS_OK,
             "the history can't be ended");
   sim_run_for(sim, 10 * SIM_SECOND);
   for (guint i = 1; i <= sim->nodes_n; i++) {

@@ -1,4 +1,4 @@
-/* check_trust.c - checks the rule that lets the filesystem cache the answer of a GET.
+/* check_cache.c - checks the rule that lets the filesystem cache the answer of a GET.
  *
  * An answer stays valid while the coordinator's validity number is unchanged and no change of
  * the key has been reported since the GET was submitted. The check sends no requests of its own.

@@ -1,9 +1,9 @@
-/* linked_rest.c - checks the files of the hard link workload when the store is idle. */
+/* linked_check.c - checks the files of the hard link workload when the store is idle. */
 #include "linked_private.h"
 
-#include "ask.h"
 #include "check.h"
 #include "content.h"
+#include "sync_request.h"
 
 GPtrArray *sim_linked_keys(const Sim *sim) {
   GPtrArray *keys = g_ptr_array_new_with_free_func(g_free);
@@ -31,7 +31,7 @@ static void check_bytes(Sim *sim, QfsRecord *record, guint value) {
   QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, record->key, NULL, NULL);
   read->record = qfs_record_ref(record);
   read->length = record->attr.size;
-  sim_ask(sim, read);
+  sim_sync_request(sim, read);
   SIM_CHECK(sim,
             read->status == QFS_OK &&
                 sim_value_is(read->data, SIM_LINKED_VALUE_BASE + value, record->attr.size),
@@ -41,7 +41,7 @@ static void check_bytes(Sim *sim, QfsRecord *record, guint value) {
 
 /* Returns a new reference to the record of `key`, or NULL if the key does not exist. */
 static QfsRecord *get(Sim *sim, const char *key) {
-  QfsRequest *request = sim_ask(sim, qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL));
+  QfsRequest *request = sim_sync_request(sim, qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL));
   SIM_CHECK(sim, request->status == QFS_OK || request->status == QFS_NOT_FOUND, "%s: %s", key,
             qfs_status_name(request->status));
   QfsRecord *record = request->status == QFS_OK ? qfs_record_ref(request->record) : NULL;
@@ -60,7 +60,7 @@ static void check_names(Sim *sim, const char *when) {
               "%s is %s after %s", name, records[i] != NULL ? "there" : "missing", when);
     if (known && records[i] != NULL)
       sim_linked_check_record(sim, i, records[i]);
-    sim_check_owners_agree(sim, name);
+    sim_check_replicas_agree(sim, name);
   }
   for (guint i = 0; i < SIM_LINKED_NAMES; i++)
     if (sim_linked_is_there_now(linked, i, records[i]))
@@ -70,7 +70,7 @@ static void check_names(Sim *sim, const char *when) {
     if (records[i] == NULL)
       continue;
     check_bytes(sim, records[i], sim_linked_file_at(linked, i)->value);
-    sim_check_owners_agree(sim, records[i]->key);
+    sim_check_replicas_agree(sim, records[i]->key);
     if (!sim_linked_is_own_key(records[i]->key))
       g_clear_pointer(&sim_linked_file_at(linked, i)->key, g_free);
     qfs_record_unref(records[i]);
@@ -79,7 +79,7 @@ static void check_names(Sim *sim, const char *when) {
 }
 
 static void check_files(Sim *sim, const char *when) {
-  g_autoptr(GPtrArray) files = sim_ask_list(sim, QFS_LINK_DIR);
+  g_autoptr(GPtrArray) files = sim_sync_list(sim, QFS_LINK_DIR);
   for (guint i = 0; i < files->len; i++) {
     const QfsRecord *file = files->pdata[i];
     gboolean named = FALSE;
@@ -102,7 +102,7 @@ static void check_orphans(Sim *sim, const char *when) {
       continue;
     SIM_CHECK(sim, record->attr.nlink == 0, "%s counts %u names", orphan->key, record->attr.nlink);
     check_bytes(sim, record, orphan->value);
-    sim_check_owners_agree(sim, orphan->key);
+    sim_check_replicas_agree(sim, orphan->key);
     orphan->certain = TRUE;
   }
 }

@@ -2,7 +2,7 @@
  * each of many runs of the daemon. */
 #include "engine_fixture.h"
 
-#define LIVES 40
+#define RUNS 40
 
 static guint spans_of(Fixture *f, const char *key) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
@@ -28,13 +28,13 @@ static void test_spans(Fixture *f, gconstpointer timeout_ms) {
    * remain: one for all earlier runs and one for the current run. */
   g_autofree char *value = g_strnfill(300000, 'v');
   g_assert_cmpint(put(f, "big", value), ==, QFS_OK);
-  for (guint i = 0; i < LIVES; i++) {
+  for (guint i = 0; i < RUNS; i++) {
     qfs_engine_close(g_steal_pointer(&f->engine), GPOINTER_TO_UINT(timeout_ms));
     open_engine(f);
     g_assert_cmpint(patch(f, "big", i * 1000, "p"), ==, QFS_OK);
     g_assert_cmpuint(spans_of(f, "big"), <=, i + 2);
   }
-  g_test_message("%u spans after %u lives", spans_of(f, "big"), LIVES);
+  g_test_message("%u spans after %u lives", spans_of(f, "big"), RUNS);
   wait_for_reclaiming(f);
   g_assert_cmpint(patch(f, "big", 7, "q"), ==, QFS_OK);
   g_assert_cmpuint(spans_of(f, "big"), <=, 2);
@@ -43,9 +43,9 @@ static void test_spans(Fixture *f, gconstpointer timeout_ms) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_log_set_always_fatal(G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL);
-  g_test_add("/cluster/lives/spans-stay-few-when-closed-in-order", Fixture, GUINT_TO_POINTER(5000),
-             set_up_without_faults, test_spans, tear_down);
-  g_test_add("/cluster/lives/spans-stay-few-when-ended-at-once", Fixture, GUINT_TO_POINTER(0),
-             set_up_without_faults, test_spans, tear_down);
+  g_test_add("/cluster/restarts/span-count-is-bounded-after-clean-shutdowns", Fixture,
+             GUINT_TO_POINTER(5000), set_up_without_faults, test_spans, tear_down);
+  g_test_add("/cluster/restarts/span-count-is-bounded-after-abrupt-shutdowns", Fixture,
+             GUINT_TO_POINTER(0), set_up_without_faults, test_spans, tear_down);
   return g_test_run();
 }

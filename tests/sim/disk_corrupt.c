@@ -1,4 +1,4 @@
-/* disk_rot.c - corrupts, changes or removes single rows on a node's disk without notifying the
+/* disk_corrupt.c - corrupts, changes or removes single rows on a node's disk without notifying the
  * node. */
 #include "disk_private.h"
 

@@ -1,4 +1,4 @@
-"""shared.py: compares the etcd engine with the embedded engine, GlusterFS and a plain client of the same etcd cluster.
+"""multihost.py: compares the etcd engine with the embedded engine, GlusterFS and a plain client of the same etcd cluster.
 
 All peers run at the same time and take turns in each round. Each result is the median of its rounds.
 """
@@ -113,7 +113,7 @@ def print_figures(figures):
 
 
 def run(given, stack):
-    work = stack.enter_context(tempfile.TemporaryDirectory(prefix="quorumfs-shared-", dir=given.dir))
+    work = stack.enter_context(tempfile.TemporaryDirectory(prefix="quorumfs-multihost-", dir=given.dir))
     url = started(stack, peers.Etcd(work, given.build)).leader()  # All clients use the same etcd member.
 
     def host(name, options):

@@ -1,11 +1,11 @@
-/* faults_care.c - ends the faults of nodes and restarts broken nodes until the store is healthy
+/* faults_heal.c - ends the faults of nodes and restarts broken nodes until the store is healthy
  * again. */
 #include "faults_private.h"
 
 #include "check.h"
 
 /* Interval at which broken nodes are checked and restarted. */
-#define CARE_US (200 * SIM_MS)
+#define RESTART_INTERVAL_US (200 * SIM_MS)
 
 static void request_over(QfsRequest *request, gpointer unused) {
   qfs_request_free(request);
@@ -47,7 +47,7 @@ static void look_whether_whole(Sim *sim, guint node, gboolean is_in_sync) {
   sim->faults->was_in_sync[node] = in_sync;
 }
 
-void sim_faults_care(Sim *sim, gpointer unused) {
+void sim_faults_restart_nodes(Sim *sim, gpointer unused) {
   SimFaults *faults = sim->faults;
   sim_faults_check_idle_restart(sim);
   if (sim->coordinator != NULL && !sim->closing) {
@@ -70,7 +70,7 @@ void sim_faults_care(Sim *sim, gpointer unused) {
         sim_disk_keep_copy(&sim->disk[i]);
     }
   }
-  sim_after(sim, CARE_US, sim_faults_care, NULL);
+  sim_after(sim, RESTART_INTERVAL_US, sim_faults_restart_nodes, NULL);
 }
 
 /* ---- Ending faults ---- */

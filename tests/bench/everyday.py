@@ -1,4 +1,4 @@
-"""usual.py: compares everyday filesystem tasks on quorumfs, ext4, passthrough_ll and GlusterFS.
+"""everyday.py: compares everyday filesystem tasks on quorumfs, ext4, passthrough_ll and GlusterFS.
 
 All peers run at the same time and take turns at each task. Each result is the median of its rounds. For quorumfs, the table
 also shows the FUSE requests and the node steps (messages and direct reads) per operation.
@@ -207,7 +207,7 @@ def start_peers(given, work, stack):
 
 def run(given, stack):
     tasks = [task for task in TASKS if not given.only or task.id in given.only]
-    work = stack.enter_context(tempfile.TemporaryDirectory(prefix="quorumfs-usual-", dir=given.dir))
+    work = stack.enter_context(tempfile.TemporaryDirectory(prefix="quorumfs-everyday-", dir=given.dir))
     os.chmod(work, 0o755)  # The PostgreSQL user needs access.
     given.inputs = os.path.join(work, "inputs")
     make_inputs(given)
@@ -241,7 +241,7 @@ def at_least(least):
 
 
 def main():
-    parser = argparse.ArgumentParser(prog="run.sh usual", description=__doc__.partition(": ")[2])
+    parser = argparse.ArgumentParser(prog="run.sh everyday", description=__doc__.partition(": ")[2])
     parser.add_argument("--rounds", type=at_least(1), default=3)
     parser.add_argument("--files", type=at_least(8), default=2000,
                         help="of the tree (2000). All tasks grow with it: 1,000 small files, 500 commits, a file of 62.5 MiB")

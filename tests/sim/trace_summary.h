@@ -1,4 +1,4 @@
-/* story.h - prints the most relevant lines from the trace of a failed run.
+/* trace_summary.h - prints the most relevant lines from the trace of a failed run.
  *
  * The summary contains faults, starts and ends of processes, the store's log messages, the lines
  * about the keys that the failure message names, and the last lines of the trace. The caller
@@ -11,4 +11,4 @@
 
 /* Prints a summary of the complete `trace` to `out`, with at most `n` lines in each section.
  * `why` is the failure message. */
-void sim_story_print(FILE *trace, const char *why, guint n, FILE *out);
+void sim_trace_summary_print(FILE *trace, const char *why, guint n, FILE *out);

@@ -1,5 +1,5 @@
-/* moments.c - arms and fires the faults that are triggered by a message or an acknowledgement. */
-#include "moments.h"
+/* triggers.c - arms and fires the faults that are triggered by a message or an acknowledgement. */
+#include "triggers.h"
 
 #include "faults.h"
 

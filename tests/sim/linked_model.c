@@ -1,4 +1,4 @@
-/* linked_known.c - maintains the hard link workload's model of which file each name refers to. */
+/* linked_model.c - maintains the hard link workload's model of which file each name refers to. */
 #include "linked_private.h"
 
 #include "check.h"

@@ -1,4 +1,4 @@
-/* test_moments.c - tests the parsing of snapshot times and the keys of historical versions. */
+/* test_snapshots.c - tests the parsing of snapshot times and the keys of historical versions. */
 #include "fs/util/snapshot_name.h"
 #include "storage/record/history_key.h"
 #include "storage/record/record.h"
@@ -56,7 +56,7 @@ static void test_keys(void) {
 int main(int argc, char **argv) {
   g_setenv("TZ", "CET-1", TRUE);
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/moments/times", test_times);
-  g_test_add_func("/moments/keys", test_keys);
+  g_test_add_func("/snapshots/times-are-parsed", test_times);
+  g_test_add_func("/snapshots/historical-keys-sort-by-key-and-time", test_keys);
   return g_test_run();
 }

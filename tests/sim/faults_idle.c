@@ -1,4 +1,4 @@
-/* faults_rest.c - loses nodes while the daemon of an idle store is stopped. All writes were
+/* faults_idle.c - loses nodes while the daemon of an idle store is stopped. All writes were
  * durable when the daemon ended, so every key must stay available as long as the losses are
  * within the fault budget. */
 #include "faults_private.h"

@@ -1,5 +1,5 @@
-/* ask.c - implements the synchronous requests that a simulated run uses between its phases. */
-#include "ask.h"
+/* sync_request.c - implements the synchronous requests that a simulated run uses between its phases. */
+#include "sync_request.h"
 
 #include "check.h"
 
@@ -13,7 +13,7 @@ static gboolean is_answered(Sim *sim) {
   return answered;
 }
 
-QfsRequest *sim_ask(Sim *sim, QfsRequest *request) {
+QfsRequest *sim_sync_request(Sim *sim, QfsRequest *request) {
   answered = FALSE;
   request->done = on_answered;
   SIM_CHECK(sim, sim->coordinator != NULL, "nobody to ask for %s", request->key);
@@ -23,14 +23,14 @@ QfsRequest *sim_ask(Sim *sim, QfsRequest *request) {
   return request;
 }
 
-QfsStatus sim_ask_status(Sim *sim, QfsRequest *request) {
-  QfsStatus status = sim_ask(sim, request)->status;
+QfsStatus sim_sync_request_status(Sim *sim, QfsRequest *request) {
+  QfsStatus status = sim_sync_request(sim, request)->status;
   qfs_request_free(request);
   return status;
 }
 
-GPtrArray *sim_ask_list(Sim *sim, const char *dir) {
-  QfsRequest *request = sim_ask(sim, qfs_request_new(QFS_REQUEST_LIST, dir, NULL, NULL));
+GPtrArray *sim_sync_list(Sim *sim, const char *dir) {
+  QfsRequest *request = sim_sync_request(sim, qfs_request_new(QFS_REQUEST_LIST, dir, NULL, NULL));
   SIM_CHECK(sim, request->status == QFS_OK && !request->more, "listing %s: %s", dir,
             qfs_status_name(request->status));
   GPtrArray *entries = g_ptr_array_ref(request->entries);
@@ -40,7 +40,7 @@ GPtrArray *sim_ask_list(Sim *sim, const char *dir) {
 
 /* A tombstone and a missing row count as equal, because garbage collection removes a tombstone
  * from one node after another and may be in progress. */
-void sim_check_owners_agree(Sim *sim, const char *key) {
+void sim_check_replicas_agree(Sim *sim, const char *key) {
   const QfsNodeSet owners = qfs_coordinator_owners(sim->coordinator, key);
   g_autoptr(QfsRecord) first = NULL;
   for (QfsNodeSet rest = owners; rest != 0; rest &= rest - 1) {

@@ -1,4 +1,4 @@
-/* moments.h - faults that are triggered by a chosen message or acknowledgement.
+/* triggers.h - faults that are triggered by a chosen message or acknowledgement.
  *
  * A fault at a random time rarely hits the few microseconds between two protocol steps, whereas
  * a triggered fault always does. This module tracks the armed triggers, at most one of each

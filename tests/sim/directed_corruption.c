@@ -1,0 +1,362 @@
+/* directed_corruption.c - tests how reads, writes, catch-up and garbage collection deal with corrupt
+ * rows (repair.c, cluster/replicas/gc/tombstones.c). */
+#include "harness.h"
+
+static gboolean is_purged(Harness *harness, gconstpointer key) {
+  for (guint i = 1; i <= harness->nodes; i++)
+    if (harness_row(harness, i, key) != NULL)
+      return FALSE;
+  return TRUE;
+}
+
+static void set_row(Harness *harness, guint node, const char *key, const QfsRecord *record) {
+  MemDisk *disk = harness->node[node].disk;
+  mem_disk_begin(disk);
+  mem_disk_set_row(disk, key, record);
+  mem_disk_commit(disk, TRUE);
+}
+
+static void test_corrupt_tombstone_is_repaired_and_purged(void) {
+  /* A requested garbage collection finds a corrupt tombstone. The tombstone must be repaired and
+   * then collected on all nodes. */
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  g_assert_cmpint(harness_remove(harness, "key"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  mem_disk_corrupt_row(harness->node[3].disk, "key");
+  g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL)), ==,
+                  QFS_OK);
+  harness_run_until(harness, is_purged, "key");
+  harness_free(harness);
+}
+
+static void test_get_finds_row_missing_on_one_replica(void) {
+  /* A damaged page hides a row on one node. A get that asks this node first must still find the
+   * key on another node. */
+  Harness *harness = harness_new(3, 3);
+  for (guint i = 1; i <= 3; i++) {
+    g_autofree char *key = g_strdup_printf("key%u", i);
+    g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_set_all(3));
+    /* Hide the row on each node in turn, because any node may be asked first. */
+    for (guint node = 1; node <= 3; node++) {
+      g_autoptr(QfsRecord) row = qfs_record_ref((QfsRecord *)harness_row(harness, node, key));
+      set_row(harness, node, key, NULL);
+      harness_assert_value(harness, key, "value");
+      set_row(harness, node, key, row);
+    }
+  }
+  harness_free(harness);
+}
+
+static void test_write_waits_for_repair_of_corrupt_row(void) {
+  /* A write needs the node with a corrupt row for its quorum. The row must be repaired while the
+   * write waits. */
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness->unavailable = NODES(2);
+  harness_crash(harness, 2);
+  harness_wait_idle(harness, NODES(1, 3));
+  mem_disk_corrupt_row(harness->node[1].disk, "key");
+  g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1, 3));
+  g_assert_nonnull(harness_row(harness, 1, "key"));
+  harness_assert_value(harness, "key", "new");
+  harness_free(harness);
+}
+
+#define SIZE 200000
+
+static void corrupt_chunk(Harness *harness, guint node) {
+  MemDisk *disk = harness->node[node].disk;
+  mem_disk_corrupt_chunk(disk, g_tree_node_key(g_tree_node_first(disk->chunks)));
+}
+
+static guint bad_chunks(Harness *harness, guint node) {
+  guint n = 0;
+  for (GTreeNode *at = g_tree_node_first(harness->node[node].disk->chunks); at != NULL;
+       at = g_tree_node_next(at))
+    n += mem_chunk_is_bad(g_tree_node_value(at));
+  return n;
+}
+
+static void lose_disk(Harness *harness, guint node) {
+  harness_make_unavailable(harness, node);
+  mem_disk_erase(harness->node[node].disk);
+  harness->unavailable = 0;
+}
+
+static gboolean is_answered(Harness *harness, gconstpointer request) {
+  return harness_is_answered(request);
+}
+
+static QfsStatus read_status(Harness *harness, const char *key) {
+  QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
+  harness_submit(harness, get);
+  harness_run_until(harness, is_answered, get);
+  QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, key, NULL, NULL);
+  read->record = qfs_record_ref(get->record);
+  read->length = SIZE;
+  qfs_request_free(get);
+  return harness_wait(harness, read);
+}
+
+static void test_read_of_unrepairable_chunk_fails(void) {
+  /* A chunk is corrupted on node 1, and the other replica loses its disk. All other values must
+   * be copied to the new disk. The chunk must be marked as lost there, so that a read fails and
+   * does not return zeros. */
+  Harness *harness = harness_new(3, 2);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 2));
+  g_autofree char *other = harness_key(harness, "other", NODES(1, 2));
+  g_assert_cmpint(harness_put(harness, key, value), ==, QFS_OK);
+  g_assert_cmpint(harness_put(harness, other, "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  corrupt_chunk(harness, 1);
+  lose_disk(harness, 2);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_assert_value(harness, other, "value");
+  g_assert_cmpuint(bad_chunks(harness, 1), ==, 1);
+  g_assert_cmpuint(bad_chunks(harness, 2), ==, 1);
+  g_assert_cmpint(read_status(harness, key), ==, QFS_IO);
+  g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
+  harness_free(harness);
+}
+
+static void test_unrepairable_record_affects_only_its_key(void) {
+  /* A record is corrupted on node 1, and the other replica loses its disk. That key is lost, but
+   * all other keys must survive. */
+  Harness *harness = harness_new(3, 2);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 2));
+  g_autofree char *other = harness_key(harness, "other", NODES(1, 2));
+  g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+  g_assert_cmpint(harness_put(harness, other, "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  mem_disk_corrupt_row(harness->node[1].disk, key);
+  lose_disk(harness, 2);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_assert_value(harness, other, "value");
+  harness_assert_value(harness, key, NULL);
+  g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
+  harness_free(harness);
+}
+
+static gboolean has_joined(Harness *harness, gconstpointer node) {
+  return qfs_set_has(harness_meta(harness, GPOINTER_TO_UINT(node)).view.in_sync,
+                     GPOINTER_TO_UINT(node));
+}
+
+static void test_record_is_repaired_from_returning_node(void) {
+  /* A record is corrupted on one replica, the second replica loses its disk, and the third is
+   * temporarily unavailable. The key must be restored from the third replica when it returns. */
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 3));
+  g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_make_unavailable(harness, 3);
+  mem_disk_corrupt_row(harness->node[1].disk, key);
+  harness_make_unavailable(harness, 2);
+  mem_disk_erase(harness->node[2].disk);
+  harness->unavailable = NODES(3);
+  harness_run(harness, 10 * HARNESS_SECOND);
+  harness->unavailable = 0;
+  harness_run_until(harness, has_joined, GUINT_TO_POINTER(3));
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_run(harness, 10 * HARNESS_SECOND);
+  harness_assert_value(harness, key, "value");
+  harness_free(harness);
+}
+
+static void test_chunk_is_repaired_from_returning_node(void) {
+  /* A chunk is corrupted on one replica, and the second replica loses its disk. The third
+   * replica has returned but not yet caught up when the new disk is rebuilt. Its good copy of
+   * the chunk must be used. */
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 3));
+  g_assert_cmpint(harness_put(harness, key, value), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_make_unavailable(harness, 3);
+  harness_make_unavailable(harness, 2);
+  mem_disk_erase(harness->node[2].disk);
+  corrupt_chunk(harness, 1);
+  harness_drop_requests(harness, 3, HARNESS_TYPE(SCAN_RECORDS));
+  harness->unavailable = 0;
+  harness_run_until(harness, has_joined, GUINT_TO_POINTER(2));
+  g_assert_false(has_joined(harness, GUINT_TO_POINTER(3)));
+  g_assert_cmpuint(bad_chunks(harness, 1) + bad_chunks(harness, 2), ==, 0);
+  harness_assert_value(harness, key, value);
+  harness_free(harness);
+}
+
+static void test_repair_uses_newest_copy_on_stand_in(void) {
+  /* A key is written while one replica is unavailable, and the row on the other replica is then
+   * corrupted. The repair must use the stand-in, which has the newest version. */
+  Harness *harness = harness_new(3, 2);
+  g_autofree char *key = harness_key(harness, "key", NODES(2, 3));
+  g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_make_unavailable(harness, 2);
+  g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
+  mem_disk_corrupt_row(harness->node[3].disk, key);
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_assert_value(harness, key, "new");
+  harness_free(harness);
+}
+
+static void test_catchup_finishes_despite_corrupt_source_row(void) {
+  /* A returning node must read all rows of the other nodes to catch up. One of those rows is
+   * corrupt, and the returning node has its only good copy. The catch-up must finish and the
+   * value must survive. */
+  Harness *harness = harness_new(5, 2);
+  g_autofree char *key = harness_key(harness, "key", NODES(2, 3));
+  g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_make_unavailable(harness, 5);
+  harness_run(harness, 10 * HARNESS_SECOND); /* Let the other nodes take over the keys of node 5. */
+  harness_make_unavailable(harness, 2);
+  mem_disk_corrupt_row(harness->node[3].disk, key);
+  harness->unavailable = NODES(5);
+  harness_wait_idle(harness, NODES(1, 2, 3, 4));
+  harness_assert_value(harness, key, "value");
+  harness_free(harness);
+}
+
+static void test_repair_ignores_unacknowledged_version(void) {
+  /* A row is corrupted on one replica, and the other replica returns with a newer version that
+   * was never acknowledged and that a restart has discarded. The repair must use the
+   * acknowledged version. */
+  Harness *harness = harness_new(3, 2);
+  g_autofree char *key = harness_key(harness, "key", NODES(2, 3));
+  g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+  harness_drop_requests(harness, 3, HARNESS_ALL);
+  harness_submit(harness, harness_put_request(key, "lost"));
+  harness_run(harness, HARNESS_SECOND / 20);
+  harness_kill(harness);
+  harness_drop_requests(harness, 3, 0);
+  harness->unavailable = NODES(2);
+  g_assert_true(harness_start(harness));
+  mem_disk_corrupt_row(harness->node[3].disk, key);
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_assert_value(harness, key, "value");
+  harness_free(harness);
+}
+
+static void test_repair_uses_unconfirmed_last_copy(void) {
+  /* Node 3 fails just after a write, so it is unknown whether its last row was acknowledged.
+   * Then the row is corrupted on node 2, and node 1 loses its disk. The repair must use the row
+   * of node 3, which is the last copy. */
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  harness_make_unavailable(harness, 3);
+  harness_wait_idle(harness, NODES(1, 2));
+  mem_disk_corrupt_row(harness->node[2].disk, "key");
+  harness_crash(harness, 1);
+  mem_disk_erase(harness->node[1].disk);
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_assert_value(harness, "key", "value");
+  harness_free(harness);
+}
+
+static void test_only_node_keeps_serving_with_corrupt_rows(void) {
+  /* The only node has so many corrupt rows that it would normally be rebuilt. It must stay in
+   * service, so that its intact rows remain readable. */
+  Harness *harness = harness_new(1, 1);
+  for (guint i = 0; i < 1100; i++) {
+    g_autofree char *key = g_strdup_printf("key%u", i);
+    g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+  }
+  harness_wait_idle(harness, qfs_set_all(1));
+  for (guint i = 1; i < 1100; i++) {
+    g_autofree char *key = g_strdup_printf("key%u", i);
+    mem_disk_corrupt_row(harness->node[1].disk, key);
+  }
+  g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL)), ==,
+                  QFS_OK);
+  harness_run(harness, 60 * HARNESS_SECOND);
+  harness_assert_value(harness, "key0", "value");
+  g_assert_cmpint(harness_put(harness, "key0", "new"), ==, QFS_OK);
+  harness_free(harness);
+}
+
+static guint64 scrubs(Harness *harness) {
+  return qfs_coordinator_scrubs(harness->coordinator);
+}
+
+static void test_overdue_scrub_starts_after_a_restart(void) {
+  /* The daemon is restarted more often than the scrub period. An overdue scrub must begin soon
+   * after a start, and a scrub that is not due must not. */
+  Harness *harness = harness_new(3, 3);
+  harness->config.scrub_period_s = 86400;
+  harness->config.scrubbed_ms =
+      harness->env.wall_ms(&harness->env) - G_GINT64_CONSTANT(86400) * 1000;
+  harness_kill(harness);
+  g_assert_true(harness_start(harness));
+  harness_run(harness, 1200 * HARNESS_SECOND);
+  g_assert_cmpuint(scrubs(harness), ==, 1);
+  harness->config.scrubbed_ms = harness->env.wall_ms(&harness->env);
+  harness_kill(harness);
+  g_assert_true(harness_start(harness));
+  harness_run(harness, 1200 * HARNESS_SECOND);
+  g_assert_cmpuint(scrubs(harness), ==, 0);
+  harness_free(harness);
+}
+
+static gboolean has_scrubbed_since(Harness *harness, gconstpointer runs) {
+  return qfs_coordinator_scrubs(harness->coordinator) > *(const guint64 *)runs;
+}
+
+static void test_scrub_restores_write_lost_by_two_replicas(void) {
+  /* Two disks lose a write and keep the previous version. A scrub must restore the new version
+   * from the third disk. */
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  g_autoptr(QfsRecord) old = qfs_record_ref(harness_row(harness, 1, "key"));
+  g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  set_row(harness, 1, "key", old);
+  set_row(harness, 2, "key", old);
+  const guint64 runs = qfs_coordinator_scrubs(harness->coordinator);
+  g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL)), ==,
+                  QFS_OK);
+  harness_run_until(harness, has_scrubbed_since, &runs);
+  for (guint node = 1; node <= 3; node++)
+    g_assert_cmpint(qfs_record_compare(harness_row(harness, node, "key"), old), >, 0);
+  harness_free(harness);
+}
+
+void directed_corruption_add(void) {
+  g_test_add_func("/corruption/scrub-restores-write-lost-by-two-replicas",
+                  test_scrub_restores_write_lost_by_two_replicas);
+  g_test_add_func("/corruption/overdue-scrub-starts-after-a-restart",
+                  test_overdue_scrub_starts_after_a_restart);
+  g_test_add_func("/corruption/record-is-repaired-from-returning-node",
+                  test_record_is_repaired_from_returning_node);
+  g_test_add_func("/corruption/chunk-is-repaired-from-returning-node",
+                  test_chunk_is_repaired_from_returning_node);
+  g_test_add_func("/corruption/repair-uses-newest-copy-on-stand-in",
+                  test_repair_uses_newest_copy_on_stand_in);
+  g_test_add_func("/corruption/catchup-finishes-despite-corrupt-source-row",
+                  test_catchup_finishes_despite_corrupt_source_row);
+  g_test_add_func("/corruption/repair-ignores-unacknowledged-version",
+                  test_repair_ignores_unacknowledged_version);
+  g_test_add_func("/corruption/repair-uses-unconfirmed-last-copy",
+                  test_repair_uses_unconfirmed_last_copy);
+  g_test_add_func("/corruption/only-node-keeps-serving-with-corrupt-rows",
+                  test_only_node_keeps_serving_with_corrupt_rows);
+  g_test_add_func("/corruption/read-of-unrepairable-chunk-fails",
+                  test_read_of_unrepairable_chunk_fails);
+  g_test_add_func("/corruption/unrepairable-record-affects-only-its-key",
+                  test_unrepairable_record_affects_only_its_key);
+  g_test_add_func("/corruption/get-finds-row-missing-on-one-replica",
+                  test_get_finds_row_missing_on_one_replica);
+  g_test_add_func("/corruption/write-waits-for-repair-of-corrupt-row",
+                  test_write_waits_for_repair_of_corrupt_row);
+  g_test_add_func("/corruption/corrupt-tombstone-is-repaired-and-purged",
+                  test_corrupt_tombstone_is_repaired_and_purged);
+}

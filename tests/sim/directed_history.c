@@ -1,0 +1,741 @@
+/* directed_history.c - tests the contents of snapshots, the data that they retain, and their expiry
+ * (cluster/replicas/history). */
+#include "harness.h"
+#include "tests/lib/kv_table.h"
+
+#include <string.h>
+
+#define SIZE 200000
+#define ALL qfs_set_all(5)
+#define STEP_US (QFS_SNAPSHOT_INTERVAL_S * HARNESS_SECOND)
+
+/* ---- helpers ---- */
+
+static Harness *harness_with_replicas_and_history(guint replicas, guint history_s) {
+  Harness *harness = harness_new(5, replicas);
+  harness_kill(harness);
+  harness->config.has_history = TRUE;
+  harness->config.history_s = history_s;
+  harness->config.snapshot_interval_ms = QFS_SNAPSHOT_INTERVAL_S * 1000;
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, ALL);
+  return harness;
+}
+
+static Harness *harness_with_history(guint history_s) {
+  return harness_with_replicas_and_history(3, history_s);
+}
+
+static gboolean is_answered(Harness *harness, gconstpointer request) {
+  return harness_is_answered(request);
+}
+
+static QfsRequest *ask(Harness *harness, QfsRequest *request) {
+  harness_submit(harness, request);
+  harness_run_until(harness, is_answered, request);
+  return request;
+}
+
+static QfsRequest *snapshots_request(QfsSnapshotAction action, const char *name) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, name, NULL, NULL);
+  request->flags = action;
+  return request;
+}
+
+static guint64 take_snapshot(Harness *harness, const char *name) {
+  QfsRequest *request = ask(harness, snapshots_request(QFS_SNAPSHOTS_CREATE, name));
+  const guint64 position = request->snapshot;
+  g_assert_cmpint(request->status, ==, QFS_OK);
+  qfs_request_free(request);
+  return position;
+}
+
+static void end_snapshot(Harness *harness, const char *name) {
+  g_assert_cmpint(harness_wait(harness, snapshots_request(QFS_SNAPSHOTS_REMOVE, name)), ==, QFS_OK);
+}
+
+static GArray *snapshots_of(Harness *harness) {
+  QfsRequest *request = ask(harness, snapshots_request(QFS_SNAPSHOTS_LIST, NULL));
+  GArray *snapshots = g_steal_pointer(&request->snapshots);
+  g_assert_cmpint(request->status, ==, QFS_OK);
+  qfs_request_free(request);
+  return snapshots;
+}
+
+static guint count_snapshots(Harness *harness) {
+  g_autoptr(GArray) snapshots = snapshots_of(harness);
+  return snapshots->len;
+}
+
+typedef QfsRequest *(*Serve)(gpointer engine, QfsRequest *request);
+
+/* Reads `key` in a snapshot. Returns a newly allocated string with the link count, a colon and
+ * the value, or with the name of the error status. */
+static char *describe_at(Serve serve, gpointer engine, guint64 snapshot, const char *key) {
+  QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL),
+             *read = qfs_request_new(QFS_REQUEST_READ, NULL, NULL, NULL);
+  get->snapshot = read->snapshot = snapshot;
+  read->status = serve(engine, get)->status;
+  if (read->status == QFS_OK) {
+    read->record = qfs_record_ref(get->record);
+    read->length = get->record->attr.size;
+    serve(engine, read);
+  }
+  GString *text = g_string_new(read->status != QFS_OK ? qfs_status_name(read->status) : NULL);
+  if (read->status == QFS_OK) {
+    g_string_printf(text, "%u:", MAX(get->record->attr.nlink, 1));
+    g_string_append_len(text, g_bytes_get_data(read->data, NULL), (gssize)read->length);
+    for (gsize i = 0; i < text->len; i++)
+      text->str[i] = text->str[i] != '\0' ? text->str[i] : '0';
+  }
+  qfs_request_free(get);
+  qfs_request_free(read);
+  return g_string_free(text, FALSE);
+}
+
+static QfsRequest *serve_by_store(gpointer harness, QfsRequest *request) {
+  return ask(harness, request);
+}
+
+static void assert_was(Harness *harness, guint64 snapshot, const char *key, const char *value) {
+  g_autofree char *found = describe_at(serve_by_store, harness, snapshot, key),
+                  *expected = g_strconcat("1:", value, NULL);
+  g_assert_cmpuint(strlen(found), ==, strlen(expected));
+  g_assert_true(strcmp(found, expected) == 0);
+}
+
+static void assert_fails(Harness *harness, guint64 snapshot, const char *key, QfsStatus status) {
+  g_autofree char *found = describe_at(serve_by_store, harness, snapshot, key);
+  g_assert_cmpstr(found, ==, qfs_status_name(status));
+}
+
+static QfsRequest *patch_request(const char *key, guint64 offset, const char *bytes) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, NULL, NULL);
+  request->offset = offset;
+  request->data = g_bytes_new(bytes, strlen(bytes));
+  return request;
+}
+
+static void patch(Harness *harness, const char *key, guint64 offset, const char *bytes) {
+  g_assert_cmpint(harness_wait(harness, patch_request(key, offset, bytes)), ==, QFS_OK);
+}
+
+static void put(Harness *harness, const char *key, const char *value) {
+  g_assert_cmpint(harness_put(harness, key, value), ==, QFS_OK);
+}
+
+static guint count_chunks(Harness *harness) {
+  guint n = 0;
+  for (guint node = 1; node <= harness->nodes; node++)
+    n += qfs_set_has(harness->unavailable, node)
+             ? 0
+             : (guint)g_tree_nnodes(harness->node[node].disk->chunks);
+  return n;
+}
+
+static gboolean has_historical_version(Harness *harness, guint node, const char *key,
+                                       guint64 until) {
+  g_autofree char *history_key = qfs_history_key(key, until);
+  return qfs_record_exists(harness_row(harness, node, history_key));
+}
+
+/* ---- The contents of a snapshot ---- */
+
+typedef struct {
+  KvTable *table;
+  KvHost host;
+} Model;
+
+static QfsRequest *serve_by_table(gpointer model, QfsRequest *request) {
+  kv_table_serve(((Model *)model)->table, &((Model *)model)->host, request);
+  return request;
+}
+
+static QfsRequest *random_change(guint32 seed, const char *const *keys, guint n_keys) {
+  g_autoptr(GRand) rng = g_rand_new_with_seed(seed);
+  const char *key = keys[g_rand_int_range(rng, 0, (gint)n_keys)],
+             *key2 = keys[g_rand_int_range(rng, 0, (gint)n_keys)];
+  g_autofree char *bytes =
+      g_strnfill((gsize)g_rand_int_range(rng, 1, g_rand_boolean(rng) ? 50 : SIZE), 'a' + seed % 26);
+  switch (g_rand_int_range(rng, 0, 8)) {
+  case 0:
+    return harness_two_keys(QFS_REQUEST_RENAME, key, key2);
+  case 1:
+    return harness_two_keys(QFS_REQUEST_LINK, key, key2);
+  case 2:
+    return qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
+  case 3:
+    return harness_append_request(key, bytes);
+  case 4:
+  case 5:
+    return patch_request(key, (guint64)g_rand_int_range(rng, 0, SIZE), bytes);
+  default:
+    return harness_put_request(key, bytes);
+  }
+}
+
+static void test_snapshots_match_the_reference_model(void) {
+  /* The reference table copies all data for each snapshot. The replicated store must return the
+   * same contents while snapshots are deleted in arbitrary order. The file names are chosen so
+   * that the keys of their historical versions could be confused. */
+  static const char *const keys[] = {"a", "a\001", "a\001\001", "a\002", "ab", "b"};
+  Harness *harness = harness_with_history(0);
+  Model model = {.table = kv_table_new()};
+  guint64 in_store[4] = {0}, in_table[4];
+  for (guint32 step = 1; step <= 600; step++) {
+    QfsRequest *expected = serve_by_table(&model, random_change(step, keys, G_N_ELEMENTS(keys)));
+    g_assert_cmpint(harness_wait(harness, random_change(step, keys, G_N_ELEMENTS(keys))), ==,
+                    expected->status);
+    qfs_request_free(expected);
+    if (step % 10 != 0)
+      continue;
+    const guint slot = g_str_hash(keys[step % 6]) * step / 7 % G_N_ELEMENTS(in_store);
+    g_autofree char *name = g_strdup_printf("%u", slot);
+    if (in_store[slot] != 0) {
+      end_snapshot(harness, name);
+      qfs_request_free(serve_by_table(&model, snapshots_request(QFS_SNAPSHOTS_REMOVE, name)));
+      harness_wait_idle(harness, ALL);
+    }
+    for (guint i = 0; i < G_N_ELEMENTS(in_store) * G_N_ELEMENTS(keys); i++) {
+      const guint other = i / G_N_ELEMENTS(keys);
+      const char *key = keys[i % G_N_ELEMENTS(keys)];
+      if (in_store[other] == 0)
+        continue;
+      g_autofree char *found = describe_at(serve_by_store, harness, in_store[other], key),
+                      *right = describe_at(serve_by_table, &model, in_table[other], key);
+      g_assert_true(strcmp(found, right) == 0);
+    }
+    in_store[slot] = take_snapshot(harness, name);
+    QfsRequest *made = serve_by_table(&model, snapshots_request(QFS_SNAPSHOTS_CREATE, name));
+    in_table[slot] = made->snapshot;
+    qfs_request_free(made);
+  }
+  kv_table_free(model.table);
+  harness_free(harness);
+}
+
+static void test_atime_update_creates_no_history(void) {
+  Harness *harness = harness_with_history(0);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 3));
+  put(harness, key, "value");
+  const guint64 snapshot = take_snapshot(harness, "s");
+  QfsRequest *note = qfs_request_new(QFS_REQUEST_SETATTR, key, NULL, NULL);
+  note->mask = QFS_ATTR_ATIME;
+  note->attr.atime_ns = G_MAXINT64;
+  g_assert_cmpint(harness_wait(harness, note), ==, QFS_OK);
+  harness_wait_idle(harness, ALL);
+  g_assert_cmpint(harness_row(harness, 1, key)->attr.atime_ns, ==, G_MAXINT64);
+  g_assert_false(has_historical_version(harness, 1, key, snapshot));
+  assert_was(harness, snapshot, key, "value");
+  harness_free(harness);
+}
+
+static void test_write_keeps_history_while_snapshots_load(void) {
+  Harness *harness = harness_with_history(0);
+  put(harness, "key", "old");
+  const guint64 snapshot = take_snapshot(harness, "s");
+  harness_wait_idle(harness, ALL);
+  harness_kill(harness);
+  harness->read_us = HARNESS_SECOND / 4;
+  g_assert_true(harness_start(harness));
+  harness->read_us = 0;
+  put(harness, "key", "new");
+  harness_wait_idle(harness, ALL);
+  assert_was(harness, snapshot, "key", "old");
+  harness_free(harness);
+}
+
+/* ---- Power failures ---- */
+
+static void test_historical_version_comes_first(gconstpointer is_rename) {
+  /* Node 1 misses a historical version, and a single node keeps its unsynced data in a power
+   * failure. No node may store the new version, or an intent for it, without the historical
+   * version, so the snapshot must still show the old value. */
+  Harness *harness = harness_with_history(0);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 3)),
+                  *to = harness_key(harness, "to", NODES(3, 4, 5));
+  put(harness, key, "old");
+  const guint64 snapshot = take_snapshot(harness, "s");
+  harness_wait_idle(harness, ALL);
+  put(harness, "awake", "x");
+  QfsRequest *request =
+      is_rename ? harness_two_keys(QFS_REQUEST_RENAME, key, to) : harness_put_request(key, "new");
+  harness_drop_requests(harness, 1, HARNESS_TYPE(APPLY));
+  harness_submit(harness, request);
+  harness_run(harness, 2000);
+  if (!is_rename) /* Let the next write reach node 1. */
+    harness_drop_requests(harness, 1, 0);
+  QfsRequest *second = harness_put_request(is_rename ? "other" : key, "newer");
+  harness_submit(harness, second);
+  harness_run(harness, 2000);
+  harness_lose_power(harness, is_rename ? NODES(4) : NODES(1));
+  harness_drop_requests(harness, 1, 0);
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, ALL);
+  assert_was(harness, snapshot, key, "old");
+  harness_wait(harness, request);
+  harness_wait(harness, second);
+  harness_free(harness);
+}
+
+static void test_snapshot_deletion_is_durable(void) {
+  Harness *harness = harness_with_history(0);
+  put(harness, "key", "old");
+  take_snapshot(harness, "s");
+  end_snapshot(harness, "s");
+  harness_lose_power(harness, 0);
+  g_assert_true(harness_start(harness));
+  g_assert_cmpuint(count_snapshots(harness), ==, 0);
+  harness_free(harness);
+}
+
+static void test_snapshot_is_atomic_in_a_power_failure(void) {
+  /* No write becomes durable while a snapshot is created, and only one node keeps its unsynced
+   * data in a power failure. If the snapshot exists afterwards, it must contain the write that
+   * preceded it. */
+  for (guint keeper = 1; keeper <= 5; keeper++) {
+    Harness *harness = harness_with_history(0);
+    const QfsNodeSet others = ALL & ~QFS_NODE_BIT(keeper);
+    g_autofree char *key = harness_key(harness, "key", others & (others - 1));
+    put(harness, key, "value");
+    for (guint node = 1; node <= 5; node++)
+      harness_drop_requests(harness, node, HARNESS_TYPE(SYNC));
+    QfsRequest *request = snapshots_request(QFS_SNAPSHOTS_CREATE, "s");
+    harness_submit(harness, request);
+    harness_run(harness, HARNESS_SECOND / 10);
+    harness_lose_power(harness, QFS_NODE_BIT(keeper));
+    for (guint node = 1; node <= 5; node++)
+      harness_drop_requests(harness, node, 0);
+    g_assert_true(harness_start(harness));
+    g_assert_cmpint(harness_wait(harness, request), ==, QFS_UNKNOWN);
+    g_autoptr(GArray) snapshots = snapshots_of(harness);
+    if (snapshots->len > 0)
+      assert_was(harness, g_array_index(snapshots, QfsSnapshot, 0).position, key, "value");
+    harness_free(harness);
+  }
+}
+
+static void test_span_gap_with_historical_chunks_stays_open(void) {
+  /* A power failure loses a version but preserves its historical copy and its chunks. The next
+   * write leaves a gap in its spans for those chunks. The gap must stay open although a
+   * historical record refers to the chunks. */
+  Harness *harness = harness_with_history(0);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 3)),
+                  *value = g_strnfill(SIZE, 'v');
+  put(harness, key, value);
+  const guint64 snapshot = take_snapshot(harness, "s");
+  g_autoptr(QfsRecord) before = qfs_record_ref(harness_row(harness, 1, key));
+  patch(harness, key, 0, "lost");
+  harness_wait_idle(harness, ALL);
+  harness_kill(harness);
+  g_autoptr(QfsRecord) copy = qfs_record_copy(harness_row(harness, 1, key));
+  g_free(copy->key);
+  copy->key = qfs_history_key(key, snapshot + 1);
+  /* Place the copy in the snapshot, so that garbage collection does not remove it early. */
+  copy->birth = snapshot;
+  for (guint node = 1; node <= 3; node++) {
+    mem_disk_begin(harness->node[node].disk);
+    mem_disk_set_row(harness->node[node].disk, key, before);
+    mem_disk_set_row(harness->node[node].disk, copy->key, copy);
+    mem_disk_commit(harness->node[node].disk, TRUE);
+  }
+  g_assert_true(harness_start(harness));
+  patch(harness, key, SIZE - 1, "v");
+  /* Restart twice, because garbage collection can only prove gaps from earlier epochs to be
+   * empty. */
+  for (guint i = 0; i < 2; i++) {
+    harness_run(harness, 5 * HARNESS_SECOND);
+    harness_kill(harness);
+    g_assert_true(harness_start(harness));
+    g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL)), ==,
+                    QFS_OK);
+    harness_run(harness, 5 * HARNESS_SECOND);
+    patch(harness, key, SIZE - 1, "v");
+  }
+  harness_assert_value(harness, key, value);
+  harness_free(harness);
+}
+
+/* ---- Garbage collection ---- */
+
+static void test_gc_works_while_a_node_is_unavailable(void) {
+  /* The chunks of patched, replaced and deleted values must be collected when the last snapshot
+   * that needs them is deleted, even while a node is unavailable. */
+  Harness *harness = harness_with_history(0);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  harness_make_unavailable(harness, 5);
+  put(harness, "patched", value);
+  harness_wait_idle(harness, NODES(1, 2, 3, 4));
+  const guint of_one = count_chunks(harness);
+  put(harness, "replaced", value);
+  put(harness, "deleted", value);
+  const guint64 first = take_snapshot(harness, "first");
+  patch(harness, "patched", 0, "w");
+  patch(harness, "deleted", 0, "w");
+  put(harness, "replaced", "short");
+  take_snapshot(harness, "second");
+  for (guint i = 0; i < 10; i++)
+    patch(harness, "patched", 0, "x");
+  g_assert_cmpint(harness_remove(harness, "deleted"), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1, 2, 3, 4));
+  g_assert_cmpuint(count_chunks(harness), ==, 3 * of_one + 3 * 3);
+  end_snapshot(harness, "second");
+  harness_wait_idle(harness, NODES(1, 2, 3, 4));
+  harness_run(harness, HARNESS_SECOND);
+  g_assert_cmpuint(count_chunks(harness), ==, 3 * of_one + 3);
+  assert_was(harness, first, "patched", value);
+  assert_was(harness, first, "deleted", value);
+  assert_was(harness, first, "replaced", value);
+  end_snapshot(harness, "first");
+  harness_wait_idle(harness, NODES(1, 2, 3, 4));
+  harness_run(harness, HARNESS_SECOND);
+  g_assert_cmpuint(count_chunks(harness), ==, of_one);
+  assert_fails(harness, first, "patched", QFS_STALE);
+  harness_free(harness);
+}
+
+static void test_gc_keeps_chunks_during_a_rename(void) {
+  /* Garbage collection asks the replicas of a value's new name before a rename, and those of its
+   * old name after the rename. It must not remove the value's chunks. */
+  Harness *harness = harness_with_history(0);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  harness->replicas = 2;
+  qfs_coordinator_resize(harness->coordinator, 5, 2);
+  harness_run(harness, 10 * HARNESS_SECOND);
+  g_autofree char *from = harness_key(harness, "from", NODES(1, 2)),
+                  *to = harness_key(harness, "to", NODES(3, 4));
+  put(harness, from, value);
+  take_snapshot(harness, "s");
+  patch(harness, from, 0, "v");
+  harness_run(harness, 5 * HARNESS_SECOND);
+  for (guint node = 1; node <= 2; node++)
+    harness_drop_requests(harness, node, HARNESS_TYPE(OBJECT_RECORDS));
+  end_snapshot(harness, "s");
+  harness_run(harness, HARNESS_SECOND / 20);
+  g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
+  for (guint node = 1; node <= 2; node++)
+    harness_drop_requests(harness, node, 0);
+  harness_run(harness, 5 * HARNESS_SECOND);
+  harness_assert_value(harness, to, value);
+  harness_free(harness);
+}
+
+static void test_gc_keeps_chunks_pinned_by_a_reader(void) {
+  /* A reader has pinned a version that is then deleted, while a snapshot keeps an older version
+   * of the same value. Garbage collection must keep the reader's chunks. */
+  Harness *harness = harness_with_history(0);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 3)),
+                  *value = g_strnfill(SIZE, 'v');
+  put(harness, key, value);
+  take_snapshot(harness, "s");
+  patch(harness, key, 0, "w");
+  harness_wait_idle(harness, ALL);
+  QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, NULL, NULL, NULL);
+  read->record = qfs_record_ref(harness_row(harness, 1, key));
+  read->length = 1;
+  qfs_coordinator_pin(harness->coordinator, read->record->object);
+  g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
+  g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL)), ==,
+                  QFS_OK);
+  harness_run(harness, 5 * HARNESS_SECOND);
+  g_assert_cmpint(ask(harness, read)->status, ==, QFS_OK);
+  g_assert_cmpmem(g_bytes_get_data(read->data, NULL), 1, "w", 1);
+  qfs_request_free(read);
+  harness_free(harness);
+}
+
+/* ---- Automatic snapshots ---- */
+
+static gboolean has_snapshot_with(Harness *harness, const char *key, const char *value) {
+  g_autoptr(GArray) snapshots = snapshots_of(harness);
+  g_autofree char *expected = g_strconcat("1:", value, NULL);
+  gboolean has = FALSE;
+  for (guint i = 0; i < snapshots->len && !has; i++) {
+    g_autofree char *found = describe_at(serve_by_store, harness,
+                                         g_array_index(snapshots, QfsSnapshot, i).position, key);
+    has = strcmp(found, expected) == 0;
+  }
+  return has;
+}
+
+static void test_first_change_after_mount_takes_a_snapshot(void) {
+  Harness *harness = harness_with_history(3600);
+  put(harness, "key", "last");
+  harness_kill(harness);
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, ALL);
+  const guint before = count_snapshots(harness);
+  harness_run(harness, 3 * STEP_US);
+  /* No snapshot is taken while nothing changes. */
+  g_assert_cmpuint(count_snapshots(harness), ==, before);
+  g_assert_cmpint(harness_remove(harness, "key"), ==, QFS_OK);
+  harness_wait_idle(harness, ALL);
+  g_assert_true(has_snapshot_with(harness, "key", "last"));
+  harness_free(harness);
+}
+
+static void test_automatic_snapshots_are_thinned_by_age(void) {
+  /* A key changes every five seconds for three hours, while one node is unavailable and the wall
+   * clock jumps. Automatic snapshots must be thinned out according to their age. */
+  Harness *harness = harness_with_history(QFS_HISTORY_S_DEFAULT);
+  harness_make_unavailable(harness, 5);
+  for (guint i = 0; i < 3 * 3600 / 5; i++) {
+    put(harness, "key", "value");
+    harness_run(harness, 5 * HARNESS_SECOND + 1);
+    if (i % 100 == 99)
+      harness->wall_offset_ms +=
+          (i % 200 == 99 ? 1 : -2) * G_GINT64_CONSTANT(100) * 24 * 3600 * 1000;
+  }
+  g_autoptr(GArray) snapshots = snapshots_of(harness);
+  const gint64 now_s = g_array_index(snapshots, QfsSnapshot, snapshots->len - 1).uptime_s;
+  guint in_minutes = 0, in_hour = 0, older = 0;
+  for (guint i = 0; i < snapshots->len; i++) {
+    const gint64 age_s = now_s - g_array_index(snapshots, QfsSnapshot, i).uptime_s;
+    ++*(age_s <= 600 ? &in_minutes : age_s <= 3600 ? &in_hour : &older);
+  }
+  g_test_message("%u of ten minutes, %u of the hour, %u older", in_minutes, in_hour, older);
+  g_assert_true(in_minutes >= 59 && in_minutes <= 62);
+  g_assert_true(in_hour >= 49 && in_hour <= 52);
+  g_assert_true(older >= 1 && older <= 3);
+  harness_free(harness);
+}
+
+static void test_snapshots_do_not_expire_while_idle(void) {
+  /* Snapshots must not expire while nothing changes, so that the first accidental delete after a
+   * long pause can be undone. */
+  Harness *harness = harness_with_history(60);
+  put(harness, "key", "friday");
+  harness_run(harness, 1000 * HARNESS_SECOND);
+  g_assert_cmpint(harness_remove(harness, "key"), ==, QFS_OK);
+  harness_run(harness, 2 * STEP_US);
+  g_assert_true(has_snapshot_with(harness, "key", "friday"));
+  for (guint i = 0; i < 15; i++) {
+    put(harness, "other", "x");
+    harness_run(harness, STEP_US + HARNESS_SECOND);
+  }
+  g_assert_false(has_snapshot_with(harness, "key", "friday"));
+  harness_free(harness);
+}
+
+static void test_snapshots_are_deleted_when_space_is_low(void) {
+  Harness *harness = harness_with_history(3600);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  put(harness, "kept", "in a snapshot");
+  const guint64 snapshot = take_snapshot(harness, "s");
+  put(harness, "deleted", value);
+  harness_run(harness, 2 * STEP_US);
+  g_assert_cmpint(harness_remove(harness, "deleted"), ==, QFS_OK);
+  harness_wait_idle(harness, ALL);
+  for (guint node = 1; node <= 5; node++)
+    harness->node[node].disk->free_bytes = 4u << 20;
+  const guint before = count_snapshots(harness);
+  QfsRequest *request = harness_put_request("new", value);
+  harness_submit(harness, request);
+  while (count_chunks(harness) > 0 && !harness_is_answered(request))
+    harness_run(harness, 1000);
+  /* The in-memory disks do not update their free space, so the test does it. */
+  for (guint node = 1; node <= 5; node++)
+    harness->node[node].disk->free_bytes = 1u << 29;
+  g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
+  g_assert_cmpuint(count_snapshots(harness), <, before);
+  g_assert_cmpuint(qfs_coordinator_in_sync(harness->coordinator), ==, ALL);
+  assert_was(harness, snapshot, "kept", "in a snapshot");
+  harness_free(harness);
+}
+
+/* ---- Data loss ---- */
+
+static void test_reading_a_lost_file_returns_an_error(void) {
+  Harness *harness = harness_with_history(0);
+  g_autofree char *lost = harness_key(harness, "lost", NODES(1, 2, 3)),
+                  *left = harness_key(harness, "left", NODES(3, 4, 5));
+  put(harness, lost, "old");
+  put(harness, left, "old");
+  const guint64 before = take_snapshot(harness, "before");
+  put(harness, lost, "new");
+  put(harness, left, "new");
+  harness_wait_idle(harness, ALL);
+  harness->unavailable = NODES(1, 2, 3);
+  for (guint node = 1; node <= 3; node++)
+    harness_crash(harness, node);
+  harness_run(harness, HARNESS_SECOND / 3);
+  harness_replace(harness, NODES(1, 2, 3));
+  harness_wait_idle(harness, ALL);
+  const guint64 after = take_snapshot(harness, "after");
+  for (guint daemon_run = 0; daemon_run < 2; daemon_run++) {
+    assert_was(harness, before, left, "old");
+    assert_fails(harness, before, lost, QFS_IO);
+    assert_fails(harness, after, lost, QFS_NOT_FOUND);
+    harness_kill(harness);
+    g_assert_true(harness_start(harness));
+    harness_wait_idle(harness, ALL);
+  }
+  harness_free(harness);
+}
+
+static void test_gc_keeps_the_chunk_below_a_patch(void) {
+  /* A snapshot is deleted, and garbage collection examines a value that has a patch on top of a
+   * chunk. The chunk below the patch must be kept. */
+  Harness *harness = harness_with_history(0);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  put(harness, "key", value);
+  take_snapshot(harness, "before");
+  QfsRequest *request = patch_request("key", 10, "patch");
+  request->flags = QFS_WRITE_PATCH;
+  g_assert_true(ask(harness, request)->is_patched);
+  qfs_request_free(request);
+  memcpy(value + 10, "patch", 5);
+  patch(harness, "key", QFS_CHUNK_SIZE, "whole");
+  memcpy(value + QFS_CHUNK_SIZE, "whole", 5);
+  harness_wait_idle(harness, ALL);
+  const guint rows = count_chunks(harness);
+  end_snapshot(harness, "before");
+  harness_run(harness, 60 * HARNESS_SECOND);
+  g_assert_cmpuint(count_chunks(harness), <, rows);
+  harness_assert_value(harness, "key", value);
+  harness_free(harness);
+}
+
+static void test_stale_reader_gets_no_snapshot_bytes(void) {
+  /* A reader requests a version whose chunk has been replaced and discarded, while a snapshot
+   * keeps an older row of that chunk. The read must fail and must not return the snapshot's
+   * bytes. */
+  Harness *harness = harness_with_history(0);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  put(harness, "key", value);
+  take_snapshot(harness, "before");
+  QfsRequest *first = ask(harness, patch_request("key", 0, "1"));
+  patch(harness, "key", 0, "2");
+  harness_run(harness, 10 * HARNESS_SECOND);
+  QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, "key", NULL, NULL);
+  read->record = qfs_record_ref(first->record);
+  read->length = 1;
+  g_assert_cmpint(harness_wait(harness, read), ==, QFS_STALE);
+  qfs_request_free(first);
+  harness_free(harness);
+}
+
+static gboolean has_sent_more_to_4(Harness *harness, gconstpointer applies) {
+  return harness->sent[4][QFS_MESSAGE_APPLY] > GPOINTER_TO_UINT(applies);
+}
+
+static void test_discarded_snapshot_does_not_reappear(void) {
+  /* Only node 4 receives the record of an automatic snapshot, and the store restarts without
+   * that node. All nodes of that start are then evicted. The other rows of node 4 become valid
+   * again, but the snapshot must not reappear. */
+  Harness *harness = harness_with_replicas_and_history(5, 3600);
+  put(harness, "key", "value");
+  harness_run(harness, STEP_US / 2);
+  for (guint node = 1; node <= 5; node++)
+    harness_drop_requests(harness, node, node != 4 ? HARNESS_TYPE(APPLY) : 0);
+  harness_run_until(harness, has_sent_more_to_4,
+                    GUINT_TO_POINTER(harness->sent[4][QFS_MESSAGE_APPLY]));
+  harness_run(harness, HARNESS_SECOND / 100);
+  harness_kill(harness);
+  /* Let nodes 2 and 4 learn the next view, but keep them from catching up. */
+  for (guint node = 1; node <= 5; node++)
+    harness_drop_requests(harness, node,
+                          node % 2 == 0 ? HARNESS_TYPE(INTENTS) | HARNESS_TYPE(SCAN_RECORDS) : 0);
+  harness->unavailable = NODES(2, 4);
+  g_assert_true(harness_start(harness));
+  const guint before = count_snapshots(harness);
+  harness->unavailable = 0;
+  harness_run(harness, HARNESS_SECOND);
+  harness_make_unavailable(harness, 5);
+  harness_run(harness, HARNESS_SECOND / 10);
+  harness_kill(harness);
+  harness_drop_requests(harness, 2, 0);
+  harness_drop_requests(harness, 4, 0);
+  harness->unavailable = NODES(1, 3, 5);
+  g_assert_false(harness_start(harness));
+  harness_replace(harness, NODES(1, 3, 5));
+  harness_wait_idle(harness, ALL);
+  g_assert_cmpuint(count_snapshots(harness), ==, before);
+  harness_free(harness);
+}
+
+static void test_scrub_does_not_restore_garbage(void) {
+  /* A historical version that no snapshot needs is waiting for garbage collection, and one
+   * replica has already discarded one of its chunks. A scrub must not restore that chunk. */
+  Harness *harness = harness_with_history(0);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 3)),
+                  *value = g_strnfill(SIZE, 'v');
+  put(harness, key, value);
+  take_snapshot(harness, "before");
+  patch(harness, key, 0, "first");
+  harness_wait_idle(harness, ALL);
+  for (guint node = 1; node <= 5; node++)
+    harness_drop_requests(harness, node,
+                          HARNESS_TYPE(WALK) | (node != 3 ? HARNESS_TYPE(DISCARD) : 0));
+  end_snapshot(harness, "before");
+  const guint chunks = (guint)g_tree_nnodes(harness->node[3].disk->chunks);
+  patch(harness, key, 0, "second");
+  g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_SYNC, NULL, NULL, NULL)), ==,
+                  QFS_OK);
+  harness_run(harness, 2 * HARNESS_SECOND);
+  g_assert_cmpuint(g_tree_nnodes(harness->node[3].disk->chunks), ==, chunks - 1);
+  g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL)), ==,
+                  QFS_OK);
+  g_assert_cmpuint(harness->sent[3][QFS_MESSAGE_REPAIR], ==, 0);
+  harness_free(harness);
+}
+
+/* An unacknowledged write reaches only node 1. The store restarts without that node and takes a
+ * snapshot. Later, recovery has to rely on node 1, and the write appears in the snapshot. */
+static void test_write_returns_in_snapshot(void) {
+  Harness *harness = harness_with_replicas_and_history(2, 0);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 2));
+  harness_write_only_to(harness, NODES(1), harness_put_request(key, "revived"));
+  harness->unavailable = NODES(1);
+  g_assert_true(harness_start(harness));
+  const guint64 snapshot = take_snapshot(harness, "without");
+  assert_fails(harness, snapshot, key, QFS_NOT_FOUND);
+  harness_kill(harness);
+  harness->unavailable = NODES(2);
+  g_assert_true(harness_start(harness));
+  harness->unavailable = 0;
+  harness_wait_idle(harness, ALL);
+  g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
+  assert_fails(harness, snapshot, key, QFS_NOT_FOUND);
+  harness_free(harness);
+}
+
+void directed_history_add(void) {
+  harness_add_known_failure("/known/write-returns-in-snapshot", test_write_returns_in_snapshot);
+  g_test_add_func("/history/discarded-snapshot-does-not-reappear",
+                  test_discarded_snapshot_does_not_reappear);
+  g_test_add_func("/history/scrub-does-not-restore-garbage", test_scrub_does_not_restore_garbage);
+  g_test_add_func("/history/snapshots-match-the-reference-model",
+                  test_snapshots_match_the_reference_model);
+  g_test_add_func("/history/atime-update-creates-no-history", test_atime_update_creates_no_history);
+  g_test_add_func("/history/write-keeps-history-while-snapshots-load",
+                  test_write_keeps_history_while_snapshots_load);
+  g_test_add_data_func("/history/old-version-is-saved-before-a-put", NULL,
+                       test_historical_version_comes_first);
+  g_test_add_data_func("/history/old-version-is-saved-before-an-intent", "rename",
+                       test_historical_version_comes_first);
+  g_test_add_func("/history/snapshot-deletion-is-durable", test_snapshot_deletion_is_durable);
+  g_test_add_func("/history/snapshot-is-atomic-in-a-power-failure",
+                  test_snapshot_is_atomic_in_a_power_failure);
+  g_test_add_func("/history/span-gap-with-historical-chunks-stays-open",
+                  test_span_gap_with_historical_chunks_stays_open);
+  g_test_add_func("/history/gc-works-while-a-node-is-unavailable",
+                  test_gc_works_while_a_node_is_unavailable);
+  g_test_add_func("/history/gc-keeps-chunks-during-a-rename", test_gc_keeps_chunks_during_a_rename);
+  g_test_add_func("/history/gc-keeps-chunks-pinned-by-a-reader",
+                  test_gc_keeps_chunks_pinned_by_a_reader);
+  g_test_add_func("/history/first-change-after-mount-takes-a-snapshot",
+                  test_first_change_after_mount_takes_a_snapshot);
+  g_test_add_func("/history/automatic-snapshots-are-thinned-by-age",
+                  test_automatic_snapshots_are_thinned_by_age);
+  g_test_add_func("/history/snapshots-do-not-expire-while-idle",
+                  test_snapshots_do_not_expire_while_idle);
+  g_test_add_func("/history/gc-keeps-the-chunk-below-a-patch",
+                  test_gc_keeps_the_chunk_below_a_patch);
+  g_test_add_func("/history/stale-reader-gets-no-snapshot-bytes",
+                  test_stale_reader_gets_no_snapshot_bytes);
+  g_test_add_func("/history/snapshots-are-deleted-when-space-is-low",
+                  test_snapshots_are_deleted_when_space_is_low);
+  g_test_add_func("/history/reading-a-lost-file-returns-an-error",
+                  test_reading_a_lost_file_returns_an_error);
+}

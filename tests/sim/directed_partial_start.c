@@ -1,0 +1,456 @@
+/* directed_partial_start.c - tests partial starts, which serve the keys that are not blocked by missing
+ * nodes. An unacknowledged write to such a key must be discarded if it turns up later on a
+ * returning node (partial_starts.c). */
+#include "harness.h"
+
+/* Starts the store without the nodes `unavailable`, which include nodes 1 and 4. Checks that a key is
+ * blocked if those two nodes form a write quorum for it. */
+static void start_without(Harness *harness, QfsNodeSet unavailable) {
+  g_autofree char *blocked = harness_key(harness, "blocked", NODES(1, 4, 5));
+  harness->unavailable = unavailable;
+  g_assert_true(harness_start(harness));
+  g_assert_true(qfs_coordinator_is_blocked(harness->coordinator, blocked));
+}
+
+static char *child_of(Harness *harness, const char *dir, const char *name) {
+  g_autofree char *prefix = harness_child_key(dir, name);
+  return harness_key(harness, prefix, NODES(2, 3, 5));
+}
+
+typedef enum { SAME_RUN, NEXT_RUN, RUN_AFTER_NEXT } Return;
+
+/* Brings all nodes back, including node 4. `how` selects whether they return in this daemon run,
+ * the next one or the one after that. */
+static void return_of_4(Harness *harness, Return how) {
+  if (how != SAME_RUN)
+    harness_kill(harness);
+  if (how == RUN_AFTER_NEXT) {
+    start_without(harness, NODES(1, 4));
+    harness_kill(harness);
+  }
+  harness->unavailable = 0;
+  if (how != SAME_RUN)
+    g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, qfs_set_all(harness->nodes));
+}
+
+static void check_removed_directory(Return how) {
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *dir = harness_key(harness, "dir", NODES(2, 3, 4));
+  g_autofree char *first = child_of(harness, dir, "first"),
+                  *second = child_of(harness, dir, "second");
+  g_assert_cmpint(harness_wait(harness, harness_mkdir_request(dir)), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_write_only_to(harness, NODES(4), harness_rmdir_request(dir));
+  g_assert_cmpint(harness_row(harness, 4, dir)->kind, ==, QFS_KIND_TOMBSTONE);
+  start_without(harness, NODES(1, 4));
+  g_assert_cmpint(harness_put(harness, first, "value"), ==, QFS_OK);
+  return_of_4(harness, how);
+  harness_assert_value(harness, first, "value");
+  g_assert_cmpint(harness_put(harness, second, "value"), ==, QFS_OK);
+  g_assert_cmpint(harness_row(harness, 4, dir)->kind, ==, QFS_KIND_DIRECTORY);
+  harness_free(harness);
+}
+
+/* Only node 4 has the unacknowledged removal of a directory. A start without that node creates a
+ * file in the directory. The directory and the file must survive the return of node 4. */
+static void test_unseen_rmdir_is_discarded_in_the_next_run(void) {
+  check_removed_directory(NEXT_RUN);
+}
+static void test_unseen_rmdir_is_discarded_in_the_same_run(void) {
+  check_removed_directory(SAME_RUN);
+}
+static void test_unseen_rmdir_is_discarded_two_runs_later(void) {
+  check_removed_directory(RUN_AFTER_NEXT);
+}
+
+static void test_unseen_compare_and_swap_is_discarded(void) {
+  /* Only node 4 has an unacknowledged compare-and-swap with a far-future timestamp. A start
+   * without that node acknowledges a competing compare-and-swap, which must still be in effect
+   * after node 4 returns. */
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4));
+  QfsRequest *first = harness_put_request(key, "old"), *hidden = harness_put_request(key, "hidden"),
+             *swap = harness_put_request(key, "new");
+  first->flags |= QFS_WRITE_TIMESTAMP;
+  first->timestamp = 5;
+  hidden->flags |= QFS_WRITE_TIMESTAMP | QFS_WRITE_IF_TIMESTAMP;
+  hidden->timestamp = G_GUINT64_CONSTANT(1) << 63;
+  swap->flags |= QFS_WRITE_IF_TIMESTAMP;
+  hidden->if_timestamp = swap->if_timestamp = 5;
+  g_assert_cmpint(harness_wait(harness, first), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_write_only_to(harness, NODES(4), hidden);
+  start_without(harness, NODES(1, 4));
+  g_assert_cmpint(harness_wait(harness, swap), ==, QFS_OK);
+  return_of_4(harness, NEXT_RUN);
+  harness_assert_value(harness, key, "new");
+  harness_free(harness);
+}
+
+static void test_unseen_exclusive_create_is_discarded(void) {
+  /* Only node 4 has an unacknowledged exclusive creation over a tombstone. A start without that
+   * node acknowledges another exclusive creation of the key, which must still be in effect after
+   * node 4 returns. */
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4));
+  QfsRequest *hidden = harness_put_request(key, "hidden"),
+             *other = harness_put_request(key, "other");
+  hidden->flags |= QFS_WRITE_EXCLUSIVE | QFS_WRITE_TIMESTAMP;
+  hidden->timestamp = G_GUINT64_CONSTANT(1) << 63;
+  other->flags |= QFS_WRITE_EXCLUSIVE;
+  g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
+  g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_write_only_to(harness, NODES(4), hidden);
+  start_without(harness, NODES(1, 4));
+  g_assert_cmpint(harness_wait(harness, other), ==, QFS_OK);
+  return_of_4(harness, NEXT_RUN);
+  harness_assert_value(harness, key, "other");
+  harness_free(harness);
+}
+
+static void test_rename_with_one_blocked_key_is_discarded(void) {
+  /* Only node 4 has the intent of a rename. A start without that node serves the source key,
+   * while the target key is blocked. The whole rename must be discarded when node 4 returns. */
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *from = harness_key(harness, "from", NODES(2, 3, 4)),
+                  *to = harness_key(harness, "to", NODES(1, 4, 5));
+  g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_write_only_to(harness, NODES(4), harness_two_keys(QFS_REQUEST_RENAME, from, to));
+  g_assert_cmpuint(harness_intents(harness, 4), ==, 1);
+  start_without(harness, NODES(1, 4));
+  harness_assert_value(harness, from, "value");
+  harness_kill(harness);
+  harness->unavailable = QFS_NODE_BIT(1);
+  g_assert_true(harness_start(harness));
+  harness_assert_value(harness, from, "value");
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_assert_value(harness, from, "value");
+  harness_assert_value(harness, to, NULL);
+  harness_free(harness);
+}
+
+static void test_write_to_blocked_key_is_kept(void) {
+  /* Node 4 has the acknowledged version of a key that was blocked during a partial start. That
+   * version must be used when node 4 returns. */
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 4, 5));
+  g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_drop_requests(harness, 5, HARNESS_TYPE(APPLY));
+  g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
+  harness_kill(harness);
+  harness_drop_requests(harness, 5, 0);
+  start_without(harness, NODES(1, 4));
+  harness_kill(harness);
+  harness->unavailable = QFS_NODE_BIT(1);
+  g_assert_true(harness_start(harness));
+  harness_assert_value(harness, key, "new");
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_assert_value(harness, key, "new");
+  harness_free(harness);
+}
+
+static void test_rmdir_stays_discarded_after_degraded_start(void) {
+  /* Only node 4 has the removal of a directory, and a start without that node serves all keys.
+   * Node 5 then fails too. A degraded start has to use nodes 4 and 5, because node 3 is missing.
+   * The removal must stay discarded. */
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *dir = harness_key(harness, "dir", NODES(2, 3, 4)),
+                  *child = child_of(harness, dir, "child");
+  g_assert_cmpint(harness_wait(harness, harness_mkdir_request(dir)), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_write_only_to(harness, NODES(4), harness_rmdir_request(dir));
+  harness->unavailable = NODES(4);
+  g_assert_true(harness_start(harness));
+  g_assert_cmpint(harness_put(harness, child, "value"), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1, 2, 3, 5));
+  harness->unavailable = NODES(4, 5);
+  harness_crash(harness, 5);
+  harness_run_until(harness, harness_is_out_of_sync, GUINT_TO_POINTER(5));
+  g_assert_cmpint(harness_put(harness, child, "newer"), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1, 2, 3));
+  harness_kill(harness);
+  harness->unavailable = NODES(3);
+  g_assert_true(harness_start(harness));
+  harness_assert_value(harness, child, "newer");
+  harness_wait_idle(harness, NODES(1, 2, 4, 5));
+  g_assert_cmpint(harness_row(harness, 4, dir)->kind, ==, QFS_KIND_DIRECTORY);
+  g_assert_cmpint(harness_row(harness, 2, dir)->kind, ==, QFS_KIND_DIRECTORY);
+  harness_free(harness);
+}
+
+/* In a store with seven nodes and four replicas, a start without nodes 1, 3 and 4 creates a file
+ * in `dir`. The next start has those three nodes but lacks the two nodes in `missing`. The file
+ * must survive. */
+static void degraded_start_without(Harness *harness, const char *dir, QfsNodeSet missing) {
+  g_autofree char *prefix = harness_child_key(dir, "child");
+  g_autofree char *child = harness_key(harness, prefix, NODES(2, 5, 6, 7));
+  harness->unavailable = NODES(1, 3, 4);
+  g_assert_true(harness_start(harness));
+  g_assert_cmpint(harness_put(harness, child, "value"), ==, QFS_OK);
+  harness_kill(harness);
+  harness->unavailable = missing;
+  g_assert_true(harness_start(harness));
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(7));
+  harness_assert_value(harness, child, "value");
+}
+
+static void check_directory_of_four(gboolean make_durable, QfsNodeSet removed_at,
+                                    QfsNodeSet missing) {
+  Harness *harness = harness_new(7, 4);
+  g_autofree char *dir = harness_key(harness, "dir", NODES(2, 3, 4, 6));
+  g_assert_cmpint(harness_wait(harness, harness_mkdir_request(dir)), ==, QFS_OK);
+  if (make_durable)
+    harness_wait_idle(harness, qfs_set_all(7));
+  harness_write_only_to(harness, removed_at, harness_rmdir_request(dir));
+  degraded_start_without(harness, dir, missing);
+  g_assert_cmpint(harness_row(harness, 4, dir)->kind, ==, QFS_KIND_DIRECTORY);
+  harness_free(harness);
+}
+
+/* One of a directory's four replicas has a discarded removal, and two other nodes are missing.
+ * The removal must stay discarded, because a replica still has the directory. */
+static void test_rmdir_stays_discarded_if_a_replica_remains(void) {
+  check_directory_of_four(TRUE, NODES(4), NODES(5, 7));
+}
+
+/* Two of a directory's four replicas have a discarded removal, and the other two are missing.
+ * The directory must survive, because an intervening start copied it to nodes 5 and 7. */
+static void test_rmdir_stays_discarded_if_a_later_row_remains(void) {
+  check_directory_of_four(FALSE, NODES(3, 4), NODES(2, 6));
+}
+
+static void test_discarded_version_is_replicated_once_read(void) {
+  /* The only available rows of a key are from an unacknowledged write. Once a client has read
+   * that version, it must be copied to all replicas. */
+  Harness *harness = harness_new(7, 4);
+  g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4, 6));
+  g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(7));
+  harness_write_only_to(harness, NODES(3, 4), harness_put_request(key, "hidden"));
+  harness->unavailable = NODES(3, 4);
+  g_assert_true(harness_start(harness));
+  g_assert_cmpint(harness_put(harness, "other", "value"), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1, 2, 5, 6, 7));
+  harness_kill(harness);
+  harness->unavailable = NODES(2, 6);
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, NODES(1, 3, 4, 5, 7));
+  harness_assert_value(harness, key, "hidden");
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(7));
+  g_assert_cmpuint(harness_row(harness, 2, key)->timestamp, ==,
+                   harness_row(harness, 4, key)->timestamp);
+  harness_free(harness);
+}
+
+static void test_acknowledged_value_is_recovered_from_last_row(void) {
+  /* A start without nodes 2 and 4 gives a value a new sequence number, so the row on node 4
+   * counts as discarded. All nodes of that start are then evicted, and recovery begins with node
+   * 2, which missed the value. The value must be recovered from node 4. */
+  Harness *harness = harness_new(5, 4);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 3, 4));
+  g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_drop_requests(harness, 2, HARNESS_TYPE(APPLY));
+  g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
+  harness_kill(harness);
+  harness_drop_requests(harness, 2, 0);
+  harness->unavailable = NODES(2, 4);
+  g_assert_true(harness_start(harness));
+  for (guint i = 2; i <= 4; i += 2)
+    /* Let nodes 2 and 4 learn the next view, but keep them from catching up. */
+    harness_drop_requests(harness, i, HARNESS_TYPE(INTENTS) | HARNESS_TYPE(SCAN_RECORDS));
+  harness->unavailable = 0;
+  harness_run(harness, HARNESS_SECOND);
+  harness_make_unavailable(harness, 5);
+  harness_run(harness, HARNESS_SECOND / 10);
+  g_assert_cmpuint(harness_meta(harness, 2).view.in_sync, ==, NODES(1, 3));
+  harness_kill(harness);
+  for (guint i = 2; i <= 4; i += 2)
+    harness_drop_requests(harness, i, 0);
+  harness->unavailable = NODES(1, 3, 5);
+  g_assert_false(harness_start(harness));
+  harness_replace(harness, NODES(1, 3, 5));
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_assert_value(harness, key, "new");
+  harness_free(harness);
+}
+
+static void restart(Harness *harness, QfsNodeSet unavailable) {
+  harness_kill(harness);
+  harness->unavailable = unavailable;
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, qfs_set_all(harness->nodes) & ~unavailable);
+}
+
+static void test_stale_node_and_restored_copy_are_no_quorum(void) {
+  /* Node 3 has missed a value, node 2 is restored from an older copy, and node 1 is unavailable.
+   * The store must not serve requests until node 1 returns. */
+  Harness *harness = harness_new(3, 3);
+  mem_disk_keep_copy(harness->node[2].disk);
+  restart(harness, 0);
+  restart(harness, NODES(3));
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1, 2));
+  harness_kill(harness);
+  g_assert_true(mem_disk_restore_copy(harness->node[2].disk));
+  harness->unavailable = NODES(1);
+  g_assert_false(harness_start(harness));
+  restart(harness, 0);
+  harness_assert_value(harness, "key", "value");
+  harness_free(harness);
+}
+
+static gboolean is_with_4(Harness *harness, gconstpointer unused) {
+  return !harness_is_out_of_sync(harness, GUINT_TO_POINTER(4));
+}
+
+static gboolean is_compared(Harness *harness, gconstpointer times) {
+  return harness->sent[4][QFS_MESSAGE_SCAN_RECORDS] > GPOINTER_TO_UINT(times);
+}
+
+/* Checks that the nodes in `at` have the same version of the key as node 4, and that its value
+ * is "old". */
+static void check_copies(Harness *harness, const char *key, QfsNodeSet at) {
+  for (guint i = 1; i <= harness->nodes; i++)
+    if (qfs_set_has(at, i))
+      g_assert_cmpuint(harness_row(harness, i, key)->timestamp, ==,
+                       harness_row(harness, 4, key)->timestamp);
+  harness_assert_value(harness, key, "old");
+}
+
+/* Restarts the store with nodes 1 and 5 in sync, using the data of nodes 2 and 3 as well.
+ * Recovery does not wait for the slow node 4, which nevertheless becomes the first of the key's
+ * replicas (nodes 2 to 4) to be in sync again. */
+static void return_of_4_before_2_and_3(Harness *harness) {
+  harness->unavailable = 0;
+  harness_drop_requests(harness, 4, HARNESS_TYPE(HELLO));
+  g_assert_true(harness_start(harness));
+  harness_drop_requests(harness, 2, HARNESS_TYPE(SCAN_RECORDS));
+  harness_drop_requests(harness, 3, HARNESS_TYPE(SCAN_RECORDS));
+  harness_drop_requests(harness, 4, 0);
+  harness_run_until(harness, is_with_4, NULL);
+  harness_drop_requests(harness, 2, 0);
+  harness_drop_requests(harness, 3, 0);
+  harness_wait_idle(harness, qfs_set_all(5));
+}
+
+static void test_first_returning_replica_gets_acknowledged_value(void) {
+  /* Nodes 2 and 3 have missed a value, which their stand-ins, nodes 1 and 5, have. Only node 4
+   * has a later, unacknowledged version. All replicas must end up with the acknowledged value. */
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4));
+  harness_make_unavailable(harness, 2);
+  harness_make_unavailable(harness, 3);
+  g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
+  harness_write_only_to(harness, NODES(4), harness_put_request(key, "hidden"));
+  return_of_4_before_2_and_3(harness);
+  check_copies(harness, key, NODES(2, 3));
+  harness_free(harness);
+}
+
+static void test_replicas_agree_on_undecidable_write(void) {
+  /* Only node 4 has the unacknowledged creation of a file, and the other replicas are out of
+   * sync. No node can decide whether the file counts until a replica is in sync, so node 4 must
+   * not wait for that. In the end, all replicas must have the file or none. */
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4));
+  harness_make_unavailable(harness, 2);
+  harness_make_unavailable(harness, 3);
+  harness_write_only_to(harness, NODES(4), harness_put_request(key, "hidden"));
+  return_of_4_before_2_and_3(harness);
+  harness_run(harness, HARNESS_SECOND);
+  /* The file may be kept or discarded, but the replicas must agree. */
+  for (guint i = 2; i <= 3; i++)
+    g_assert_cmpint(harness_row(harness, i, key) != NULL, ==, harness_row(harness, 4, key) != NULL);
+  harness_free(harness);
+}
+
+static void test_catchup_retries_an_unresponsive_replica(void) {
+  /* Node 4 returns with an unacknowledged version while the only other remaining replica does
+   * not respond. That replica must be asked again, so that node 4 gets the acknowledged version. */
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4));
+  g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
+  harness_write_only_to(harness, NODES(4), harness_put_request(key, "hidden"));
+  harness->unavailable = NODES(4);
+  g_assert_true(harness_start(harness));
+  harness_make_unavailable(harness, 3);
+  g_assert_cmpint(harness_put(harness, "other", "value"), ==, QFS_OK);
+  harness_drop_requests(harness, 2, HARNESS_ALL);
+  harness_run(harness, 2 * HARNESS_SECOND);
+  harness->unavailable = NODES(3);
+  harness_run_until(harness, is_compared,
+                    GUINT_TO_POINTER(harness->sent[4][QFS_MESSAGE_SCAN_RECORDS]));
+  harness_run(harness, HARNESS_SECOND / 10);
+  harness_drop_requests(harness, 2, 0);
+  harness_run_until(harness, is_with_4, NULL);
+  harness_run(harness, HARNESS_SECOND);
+  check_copies(harness, key, NODES(2));
+  harness_free(harness);
+}
+
+/* An unacknowledged write reaches only node 1. The store restarts without that node and removes the
+ * directory. Later, recovery has to rely on node 1, and it revives the write. */
+static void test_write_returns_in_removed_directory(void) {
+  Harness *harness = harness_new(3, 2);
+  g_autofree char *dir = harness_key(harness, "dir", NODES(2, 3)),
+                  *prefix = harness_child_key(dir, "file");
+  g_autofree char *file = harness_key(harness, prefix, NODES(1, 2));
+  g_assert_cmpint(harness_mkdir(harness, dir), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_write_only_to(harness, NODES(1), harness_put_request(file, "revived"));
+  harness->unavailable = NODES(1);
+  g_assert_true(harness_start(harness));
+  g_assert_cmpint(harness_rmdir(harness, dir), ==, QFS_OK);
+  harness_kill(harness);
+  harness->unavailable = NODES(2);
+  g_assert_true(harness_start(harness));
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_assert_value(harness, file, NULL);
+  harness_free(harness);
+}
+
+void directed_partial_start_add(void) {
+  harness_add_known_failure("/known/write-returns-in-removed-directory",
+                            test_write_returns_in_removed_directory);
+  g_test_add_func("/partial-start/rmdir-stays-discarded-after-degraded-start",
+                  test_rmdir_stays_discarded_after_degraded_start);
+  g_test_add_func("/partial-start/rmdir-stays-discarded-if-a-replica-remains",
+                  test_rmdir_stays_discarded_if_a_replica_remains);
+  g_test_add_func("/partial-start/rmdir-stays-discarded-if-a-later-row-remains",
+                  test_rmdir_stays_discarded_if_a_later_row_remains);
+  g_test_add_func("/partial-start/discarded-version-is-replicated-once-read",
+                  test_discarded_version_is_replicated_once_read);
+  g_test_add_func("/partial-start/acknowledged-value-is-recovered-from-last-row",
+                  test_acknowledged_value_is_recovered_from_last_row);
+  g_test_add_func("/partial-start/stale-node-and-restored-copy-are-no-quorum",
+                  test_stale_node_and_restored_copy_are_no_quorum);
+  g_test_add_func("/partial-start/unseen-rmdir-is-discarded-in-the-next-run",
+                  test_unseen_rmdir_is_discarded_in_the_next_run);
+  g_test_add_func("/partial-start/unseen-rmdir-is-discarded-in-the-same-run",
+                  test_unseen_rmdir_is_discarded_in_the_same_run);
+  g_test_add_func("/partial-start/unseen-rmdir-is-discarded-two-runs-later",
+                  test_unseen_rmdir_is_discarded_two_runs_later);
+  g_test_add_func("/partial-start/unseen-compare-and-swap-is-discarded",
+                  test_unseen_compare_and_swap_is_discarded);
+  g_test_add_func("/partial-start/unseen-exclusive-create-is-discarded",
+                  test_unseen_exclusive_create_is_discarded);
+  g_test_add_func("/partial-start/rename-with-one-blocked-key-is-discarded",
+                  test_rename_with_one_blocked_key_is_discarded);
+  g_test_add_func("/partial-start/write-to-blocked-key-is-kept", test_write_to_blocked_key_is_kept);
+  g_test_add_func("/partial-start/first-returning-replica-gets-acknowledged-value",
+                  test_first_returning_replica_gets_acknowledged_value);
+  g_test_add_func("/partial-start/replicas-agree-on-undecidable-write",
+                  test_replicas_agree_on_undecidable_write);
+  g_test_add_func("/partial-start/catchup-retries-an-unresponsive-replica",
+                  test_catchup_retries_an_unresponsive_replica);
+}
