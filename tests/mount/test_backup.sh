@@ -36,6 +36,6 @@ is "$(cat ~/kv/.quorumfs/snapshots/before-the-move/colour)" blue "a moved store 
 rmdir ~/kv/.quorumfs/snapshots/before-the-move
 play_section $page "Remove a secret permanently"
 passes "the files still exist after the secret is removed" test -s ~/kv/colour
-quorumfs umount -q ~/kv
+quorumfs umount ~/kv
 passes "the cleaned store contains no trace of the secret" not grep -rqe hunter2 -e password ~/kv-clean
 finish

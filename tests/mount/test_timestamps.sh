@@ -116,7 +116,7 @@ is "$?" 1 "get of an absent key exits 1"
 fails_with 2 "Is a directory" "get of a directory exits 2" "$QUORUMFS" get "$mnt/p"
 fails_with 1 "Is a directory" "put refuses to replace a directory" "$QUORUMFS" put "$mnt/p" x
 fails_with 1 "Not a directory" "put refuses a path below a regular file" "$QUORUMFS" put "$mnt/in/x" x
-fails_with 1 "mountpoint" "put refuses the mount point as a key" "$QUORUMFS" put "$mnt" x
+fails_with 1 "is the mount point, not a key" "put refuses the mount point as a key" "$QUORUMFS" put "$mnt" x
 fails_with 1 "reserved" "put refuses a path in .quorumfs" "$QUORUMFS" put "$mnt/.quorumfs/x" x
 fails_with 1 "File name too long" "put refuses a name of 256 bytes" "$QUORUMFS" put "$mnt/$(printf 'n%.0s' $(seq 256))" x
 finish

@@ -244,8 +244,8 @@ static int choose_snapshot(Undelete *u) {
              "undelete: %s: not found in any snapshot; the oldest snapshot is from %s", u->path,
              time_of(snapshots, 0));
   else
-    cli_fail(CLI_CODE_NOT_FOUND, "undelete: cannot restore %s: the store has no snapshots%s",
-             u->path,
+    cli_fail(CLI_CODE_NOT_FOUND,
+             "undelete: %s: cannot restore it, because the store has no snapshots%s", u->path,
              json_object_get_int_member(status, "history_s") == 0
                  ? " (automatic snapshots are disabled by history=0)"
                  : "");
