@@ -46,13 +46,16 @@ static struct {
 } options = {.size = 1024, .clients = 1, .count = 0, .keys = 100, .seconds = 0.5};
 
 static const GOptionEntry entries[] = {
-    {"size", 0, 0, G_OPTION_ARG_INT, &options.size, "Bytes of a value (1024)", "BYTES"},
-    {"clients", 0, 0, G_OPTION_ARG_INT, &options.clients, "Threads (1)", "N"},
-    {"seconds", 0, 0, G_OPTION_ARG_DOUBLE, &options.seconds, "How long (0.5)", "S"},
+    {"size", 0, 0, G_OPTION_ARG_INT, &options.size, "Size of a value in bytes (default: 1024)",
+     "BYTES"},
+    {"clients", 0, 0, G_OPTION_ARG_INT, &options.clients, "Number of threads (default: 1)", "N"},
+    {"seconds", 0, 0, G_OPTION_ARG_DOUBLE, &options.seconds, "Duration in seconds (default: 0.5)",
+     "S"},
     {"count", 0, 0, G_OPTION_ARG_INT, &options.count, "... or how many operations a client", "N"},
-    {"keys", 0, 0, G_OPTION_ARG_INT, &options.keys, "How many values there are (100)", "N"},
-    {"random", 0, 0, G_OPTION_ARG_NONE, &options.random, "Keys of gets by lot", NULL},
-    {"tag", 0, 0, G_OPTION_ARG_STRING, &options.tag, "Part of the names of new keys", "TEXT"},
+    {"keys", 0, 0, G_OPTION_ARG_INT, &options.keys, "Number of keys (default: 100)", "N"},
+    {"random", 0, 0, G_OPTION_ARG_NONE, &options.random, "Choose the keys of gets at random", NULL},
+    {"tag", 0, 0, G_OPTION_ARG_STRING, &options.tag, "Text to include in the names of new keys",
+     "TEXT"},
     {NULL, 0, 0, 0, NULL, NULL, NULL}};
 
 typedef struct {

@@ -171,12 +171,12 @@ static void sync_file(int fd, const struct stat *st) {
       const off_t offset = (off_t)(word * 64 + (size_t)__builtin_ctzll(bits)) * BLOCK;
       const ssize_t len = pread(fd, block, BLOCK, offset);
       if (len < 0)
-        die("reading what is synced");
+        die("reading the synced copy");
       if (real_pwrite(to, block, (size_t)len, offset) != len)
-        die("writing what is synced");
+        die("writing the synced copy");
     }
   if (real_ftruncate(to, st->st_size) != 0)
-    die("cutting what is synced");
+    die("truncating the synced copy");
   close(to);
   if (inode->dirty != NULL)
     memset(inode->dirty, 0, inode->words * sizeof *inode->dirty);

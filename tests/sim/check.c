@@ -63,27 +63,30 @@ static void check_xattrs(Sim *sim, const SimOp *op, const SimKey *key, const Sim
   gconstpointer bytes = g_bytes_get_data(record->xattrs, &len);
   memcpy(&id, bytes, len == sizeof id ? len : 0);
   const SimOp *setter = sim_history_op(sim->history, id);
-  SIM_CHECK(sim, setter != NULL && sim_op_possible(setter), "%s saw %s with attributes of %s",
+  SIM_CHECK(sim, setter != NULL && sim_op_possible(setter),
+            "%s saw %s with extended attributes from %s, which cannot have taken effect",
             sim_op_text(op), key->name, sim_op_text(setter));
   gboolean here =
       setter->key == key || (key->class == SIM_KEY_TOKEN && setter->key->class == SIM_KEY_TOKEN);
   gboolean sets = setter->kind == SIM_OP_SETATTR || sim_op_creates(setter, setter->key);
   SIM_CHECK(sim, here && sets && (maker->kind != SIM_OP_SETATTR || setter == maker),
-            "%s saw %s, made by %s, with attributes of %s", sim_op_text(op), key->name,
-            sim_op_text(maker), sim_op_text(setter));
+            "%s saw the version of %s from %s with the extended attributes from %s",
+            sim_op_text(op), key->name, sim_op_text(maker), sim_op_text(setter));
 }
 
 SimOp *sim_check_maker(Sim *sim, const SimOp *op, SimKey *key, const QfsRecord *record) {
   SimOp *maker = record->kind == QFS_KIND_TOMBSTONE
                      ? remover_of(key, record)
                      : sim_history_op(sim->history, sim_op_of_ns(record->attr.ctime_ns));
-  SIM_CHECK(sim, maker != NULL, "%s saw %s@%" G_GUINT64_FORMAT " kind %d that nobody wrote",
-            sim_op_text(op), key->name, record->timestamp, record->kind);
-  SIM_CHECK(sim, maker->key == key || maker->key2 == key, "%s saw at %s what %s wrote",
-            sim_op_text(op), key->name, sim_op_text(maker));
+  SIM_CHECK(sim, maker != NULL,
+            "%s saw %s@%" G_GUINT64_FORMAT " (kind %d), which no operation wrote", sim_op_text(op),
+            key->name, record->timestamp, record->kind);
+  SIM_CHECK(sim, maker->key == key || maker->key2 == key,
+            "%s saw under the key %s a version that %s wrote to another key", sim_op_text(op),
+            key->name, sim_op_text(maker));
   SIM_CHECK(sim, sim_op_possible(maker),
-            "%s saw %s@%" G_GUINT64_FORMAT ", which %s certainly did not write", sim_op_text(op),
-            key->name, record->timestamp, sim_op_text(maker));
+            "%s saw %s@%" G_GUINT64_FORMAT " from %s, which cannot have taken effect",
+            sim_op_text(op), key->name, record->timestamp, sim_op_text(maker));
   check_xattrs(sim, op, key, maker, record);
   return maker;
 }
@@ -112,7 +115,8 @@ static void check_same_version(Sim *sim, const SimOp *op, const SimKey *key, Sim
   gboolean again =
       record->kind == QFS_KIND_TOMBSTONE && record->timestamp == maker->record->timestamp;
   SIM_CHECK(sim, again || same_but_for_reading(record, maker->record),
-            "%s saw %s@%" G_GUINT64_FORMAT " by %s, which made @%" G_GUINT64_FORMAT,
+            "%s saw %s@%" G_GUINT64_FORMAT
+            " from %s, but that operation wrote a different version, @%" G_GUINT64_FORMAT,
             sim_op_text(op), key->name, record->timestamp, sim_op_text(maker),
             maker->record->timestamp);
 }
@@ -121,13 +125,14 @@ SimOp *sim_check_seen(Sim *sim, SimOp *op, SimKey *key, const QfsRecord *record,
                       const SimFloor *floor) {
   if (record == NULL) {
     SIM_CHECK(sim, !qfs_record_exists(sim_floor_record(key, floor)),
-              "%s found nothing, not even a tombstone, of %s, known @%" G_GUINT64_FORMAT,
+              "%s found neither a value nor a tombstone for %s, but clients had already seen "
+              "@%" G_GUINT64_FORMAT,
               sim_op_text(op), key->name, floor->record->timestamp);
     return NULL;
   }
   SIM_CHECK(sim, sim_record_order(record, sim_floor_record(key, floor)) >= 0,
-            "%s saw %s@%" G_GUINT64_FORMAT " kind %d, older than @%" G_GUINT64_FORMAT
-            " kind %d, known before it began",
+            "stale read: %s saw %s@%" G_GUINT64_FORMAT
+            " (kind %d), but clients had already seen @%" G_GUINT64_FORMAT " (kind %d)",
             sim_op_text(op), key->name, record->timestamp, record->kind, floor->record->timestamp,
             floor->record->kind);
   SimOp *maker = sim_check_maker(sim, op, key, record);
@@ -135,8 +140,8 @@ SimOp *sim_check_seen(Sim *sim, SimOp *op, SimKey *key, const QfsRecord *record,
   SIM_CHECK(sim,
             !qfs_record_exists(record) || !sim_is_purged(key, record) ||
                 maker->end_us > key->purged_us || op->invoke_us <= key->purged_us,
-            "%s saw %s@%" G_GUINT64_FORMAT " come back after its tombstone @%" G_GUINT64_FORMAT
-            " was collected",
+            "%s saw the deleted version %s@%" G_GUINT64_FORMAT
+            " reappear after its tombstone @%" G_GUINT64_FORMAT " was purged",
             sim_op_text(op), key->name, record->timestamp, key->purged->timestamp);
   /* A slow get may return a version that was deleted, and whose tombstone was collected, before
    * the answer arrived. */
@@ -217,8 +222,10 @@ static void check_held_but(Sim *sim, const char *key, const QfsRecord *record, L
     return;
   guint n = count_replicas_with(sim, key, record, look, except);
   guint quorum = sim_write_quorum(sim);
-  SIM_CHECK(sim, n >= quorum, "%s@%" G_GUINT64_FORMAT " is %s on %u replicas, not on %u: %s", key,
-            record->timestamp, how, n, quorum, when);
+  SIM_CHECK(sim, n >= quorum,
+            "%s@%" G_GUINT64_FORMAT
+            " is %s on only %u replicas, but the write quorum is %u (checked after: %s)",
+            key, record->timestamp, how, n, quorum, when);
 }
 
 static void check_held(Sim *sim, const char *key, const QfsRecord *record, Look look,
@@ -250,13 +257,13 @@ void sim_check_still_held(Sim *sim, const char *name) {
   for (guint i = 0; i < sim->history->keys->len; i++) {
     const SimKey *key = g_ptr_array_index(sim->history->keys, i);
     if (name == NULL || strcmp(name, key->name) == 0)
-      check_held(sim, key->name, key->acked, sim_disk_record, "left",
-                 sim->coordinator != NULL ? "rows were taken away" : "the daemon is gone");
+      check_held(sim, key->name, key->acked, sim_disk_record, "stored",
+                 sim->coordinator != NULL ? "rows were removed" : "the daemon ended");
   }
 }
 
 void sim_check_held(Sim *sim, const char *key, const QfsRecord *record) {
-  check_held(sim, key, record, sim_disk_record, "held", "watchers are told of it");
+  check_held(sim, key, record, sim_disk_record, "stored", "watchers were notified");
 }
 
 /* ---- Acknowledgements ---- */
@@ -269,8 +276,8 @@ static void check_issued(Sim *sim, SimOp *op, guint64 timestamp) {
   SIM_CHECK(sim, other == NULL || other == op, "%s and %s both got timestamp %" G_GUINT64_FORMAT,
             sim_op_text(op), sim_op_text(other), timestamp);
   SIM_CHECK(sim, timestamp > op->issued_floor,
-            "%s got timestamp %" G_GUINT64_FORMAT ", not above %" G_GUINT64_FORMAT
-            " acknowledged before it began",
+            "%s got timestamp %" G_GUINT64_FORMAT
+            ", which is not above the already acknowledged timestamp %" G_GUINT64_FORMAT,
             sim_op_text(op), timestamp, op->issued_floor);
   g_hash_table_insert(history->issued, g_memdup2(&timestamp, sizeof timestamp), op);
   history->greatest_issued = MAX(history->greatest_issued, timestamp);
@@ -292,10 +299,11 @@ static void check_superseded(Sim *sim, SimOp *op, const QfsRequest *request) {
             sim_op_text(op), op->timestamp, request->superseded_by);
   if (request->record != NULL) {
     SIM_CHECK(sim, request->record->timestamp >= request->superseded_by,
-              "%s was superseded by %" G_GUINT64_FORMAT " but is told of %" G_GUINT64_FORMAT,
+              "%s was superseded by timestamp %" G_GUINT64_FORMAT
+              ", but the reply has a record with timestamp %" G_GUINT64_FORMAT,
               sim_op_text(op), request->superseded_by, request->record->timestamp);
     sim_check_seen(sim, op, op->key, request->record, &op->floor);
-    check_held(sim, op->key->name, request->record, sim_disk_record, "held", sim_op_text(op));
+    check_held(sim, op->key->name, request->record, sim_disk_record, "stored", sim_op_text(op));
   }
 }
 
@@ -309,13 +317,13 @@ static void check_precondition(Sim *sim, SimOp *op) {
                          op->kind == SIM_OP_RENAME || op->kind == SIM_OP_RMDIR;
   if (needs_absent)
     SIM_CHECK(sim, sim_may_be_absent(op->key, &op->floor, op),
-              "%s succeeded although the key was there", sim_op_text(op));
+              "%s succeeded although the key existed", sim_op_text(op));
   if (needs_there)
     SIM_CHECK(sim, sim_may_exist(op->key, &op->floor, op),
               "%s succeeded although the key was absent", sim_op_text(op));
   if (op->kind == SIM_OP_RENAME && op->exclusive)
     SIM_CHECK(sim, sim_may_be_absent(op->key2, &op->floor2, op),
-              "%s succeeded although the target was there", sim_op_text(op));
+              "%s succeeded although the target existed", sim_op_text(op));
   if (op->conditional && op->if_version != 0 && op->floor.record != NULL)
     SIM_CHECK(sim, op->if_timestamp >= op->floor.record->timestamp,
               "%s succeeded on version %" G_GUINT64_FORMAT " although a newer one was acknowledged",
@@ -326,15 +334,15 @@ static void check_precondition(Sim *sim, SimOp *op) {
  * the version still belongs to the operation that wrote it. */
 static void check_atime_or_compact(Sim *sim, SimOp *op) {
   const QfsRecord *record = op->record;
-  SIM_CHECK(sim, record != NULL && strcmp(record->key, op->key->name) == 0, "%s: of another key",
-            sim_op_text(op));
+  SIM_CHECK(sim, record != NULL && strcmp(record->key, op->key->name) == 0,
+            "%s returned no record, or the record of another key", sim_op_text(op));
   SIM_CHECK(sim, op->count > 0 || record->attr.atime_ns >= SIM_OP_NS(op->id),
-            "%s: its time is not there", sim_op_text(op));
+            "%s was acknowledged but did not update the atime", sim_op_text(op));
   check_precondition(sim, op);
   sim_check_seen(sim, op, op->key, record, &op->floor);
   if (op->count > 0 && (guint64)op->first * SIM_CELL >= record->tail_offset)
     return; /* A compaction beyond the last chunk writes nothing. */
-  check_held_but(sim, op->key->name, record, sim_disk_record, "held", sim_op_text(op),
+  check_held_but(sim, op->key->name, record, sim_disk_record, "stored", sim_op_text(op),
                  incomplete_nodes(sim));
   sim_history_acked(op->key, op, record);
 }
@@ -352,28 +360,29 @@ void sim_check_acknowledged(Sim *sim, SimOp *op, const QfsRequest *request) {
   SimKey *key = op->kind == SIM_OP_RENAME ? op->key2 : op->key;
   const SimFloor *floor = op->kind == SIM_OP_RENAME ? &op->floor2 : &op->floor;
   const QfsRecord *record = op->record;
-  SIM_CHECK(sim, record != NULL, "%s was acknowledged without its version", sim_op_text(op));
-  SIM_CHECK(sim, strcmp(record->key, key->name) == 0, "%s made a version of %s", sim_op_text(op),
-            record->key);
+  SIM_CHECK(sim, record != NULL, "%s was acknowledged but returned no record", sim_op_text(op));
+  SIM_CHECK(sim, strcmp(record->key, key->name) == 0, "%s wrote to the wrong key, %s",
+            sim_op_text(op), record->key);
   /* An operation may succeed by repeating the current version if it has an explicit timestamp,
    * or if it deletes a key that already has the highest possible timestamp. */
   gboolean may_repeat = op->has_timestamp || record->timestamp == G_MAXUINT64;
   SIM_CHECK(sim, sim_record_order(record, sim_floor_record(key, floor)) > (may_repeat ? -1 : 0),
-            "%s made @%" G_GUINT64_FORMAT ", not newer than @%" G_GUINT64_FORMAT " before it",
+            "%s wrote @%" G_GUINT64_FORMAT
+            ", which is not newer than the previous version @%" G_GUINT64_FORMAT,
             sim_op_text(op), record->timestamp, floor->record->timestamp);
   gboolean removal = op->kind == SIM_OP_REMOVE || op->kind == SIM_OP_RMDIR;
-  SIM_CHECK(sim, removal == (record->kind == QFS_KIND_TOMBSTONE), "%s made a version of kind %d",
-            sim_op_text(op), record->kind);
+  SIM_CHECK(sim, removal == (record->kind == QFS_KIND_TOMBSTONE),
+            "%s wrote a record of the wrong kind (%d)", sim_op_text(op), record->kind);
   check_precondition(sim, op);
   sim_check_notified(sim, op, key, record);
-  check_held_but(sim, key->name, record, sim_disk_record, "held", sim_op_text(op),
+  check_held_but(sim, key->name, record, sim_disk_record, "stored", sim_op_text(op),
                  incomplete_nodes(sim));
   if (op->durable || sim->config.sync)
     sim_check_durable(sim, op, key, record);
   if (op->has_timestamp)
     SIM_CHECK(sim, record->timestamp == op->timestamp,
-              "%s got timestamp %" G_GUINT64_FORMAT ", not %" G_GUINT64_FORMAT, sim_op_text(op),
-              record->timestamp, op->timestamp);
+              "%s got timestamp %" G_GUINT64_FORMAT " instead of the requested %" G_GUINT64_FORMAT,
+              sim_op_text(op), record->timestamp, op->timestamp);
   else if (key->class != SIM_KEY_STAMPED)
     check_issued(sim, op, record->timestamp);
   sim_check_seen(sim, op, key, record, floor);
@@ -384,11 +393,11 @@ void sim_check_refused(Sim *sim, SimOp *op) {
   switch (op->status) {
   case QFS_EXISTS:
     if (op->kind != SIM_OP_RENAME)
-      SIM_CHECK(sim, sim_may_exist(op->key, &op->floor, op), "%s although the key was absent",
-                sim_op_text(op));
+      SIM_CHECK(sim, sim_may_exist(op->key, &op->floor, op),
+                "%s reported that the key exists, but it was absent", sim_op_text(op));
     else
-      SIM_CHECK(sim, sim_may_exist(op->key2, &op->floor2, op), "%s although the target was absent",
-                sim_op_text(op));
+      SIM_CHECK(sim, sim_may_exist(op->key2, &op->floor2, op),
+                "%s reported that the target exists, but it was absent", sim_op_text(op));
     break;
   case QFS_NOT_FOUND:
     /* The error may refer to a missing parent directory. That is possible in the directory that
@@ -396,20 +405,22 @@ void sim_check_refused(Sim *sim, SimOp *op) {
      * files. */
     if (op->key->class != SIM_KEY_CHILD &&
         (sim->power_losses == 0 || strchr(op->key->name, '/') == NULL))
-      SIM_CHECK(sim, sim_may_be_absent(op->key, &op->floor, op), "%s although the key was there",
-                sim_op_text(op));
+      SIM_CHECK(sim, sim_may_be_absent(op->key, &op->floor, op),
+                "%s reported that the key is absent, but it existed", sim_op_text(op));
     break;
   case QFS_STALE:
-    SIM_CHECK(sim, op->conditional, "%s was not conditional", sim_op_text(op));
+    SIM_CHECK(sim, op->conditional,
+              "%s failed with a stale timestamp although it was not conditional", sim_op_text(op));
     break;
   case QFS_OVERFLOW:
-    SIM_CHECK(sim, op->key->class == SIM_KEY_STAMPED, "%s on a key without explicit timestamps",
+    SIM_CHECK(sim, op->key->class == SIM_KEY_STAMPED,
+              "%s reported a timestamp overflow on a key without explicit timestamps",
               sim_op_text(op));
     break;
   case QFS_INVALID:
   case QFS_TOO_BIG:
   case QFS_NAME_TOO_LONG:
-    sim_fail(sim, "%s was refused for no reason", sim_op_text(op));
+    sim_fail(sim, "%s was refused although the request was valid", sim_op_text(op));
   case QFS_OK:
   case QFS_NOT_DIRECTORY:
   case QFS_IS_DIRECTORY:
@@ -437,8 +448,8 @@ static void check_stored(Sim *sim, const SimOp *op, GBytes *data) {
   for (gsize i = 0; i < len; i++)
     bytes += value[i] != 0;
   SIM_CHECK(sim, qfs_record_stored(op->record) >= bytes,
-            "%s: %" G_GUINT64_FORMAT " bytes are said to be stored, and %" G_GSIZE_FORMAT
-            " are there",
+            "%s: the record counts %" G_GUINT64_FORMAT
+            " stored bytes, but the value has %" G_GSIZE_FORMAT " nonzero bytes",
             sim_op_text(op), qfs_record_stored(op->record), bytes);
 }
 
@@ -448,8 +459,8 @@ void sim_check_get(Sim *sim, SimOp *op, gboolean found, GBytes *data) {
   SimOp *maker = sim_check_seen(sim, op, op->key, op->record, &op->floor);
   op->seen_version = maker != NULL ? maker->id : 0;
   if (!found) {
-    SIM_CHECK(sim, sim_may_be_absent(op->key, &op->floor, NULL), "%s although the key was there",
-              sim_op_text(op));
+    SIM_CHECK(sim, sim_may_be_absent(op->key, &op->floor, NULL),
+              "%s reported that the key is absent, but it existed", sim_op_text(op));
     return;
   }
   SIM_CHECK(sim, sim_may_exist(op->key, &op->floor, NULL), "%s found a key that was absent",
@@ -481,8 +492,8 @@ static gboolean is_evicted(const Sim *sim, guint node) {
 static void check_purge_time(Sim *sim, guint node, const QfsRecord *tombstone) {
   gint64 age_ms = sim->greatest_wall_ms - tombstone->attr.ctime_ns / 1000000;
   SIM_CHECK(sim, sim->collect_forced || age_ms >= (gint64)sim->config.tombstone_grace_s * 1000,
-            "node %u collected the tombstone %s@%" G_GUINT64_FORMAT " after %" G_GINT64_FORMAT
-            " ms, before its grace of %u s was over",
+            "node %u purged the tombstone %s@%" G_GUINT64_FORMAT " after %" G_GINT64_FORMAT
+            " ms, before the grace period of %u s ended",
             node, tombstone->key, tombstone->timestamp, age_ms, sim->config.tombstone_grace_s);
   /* Nodes above N are skipped, because they are wiped before they join the store. */
   for (guint i = 1, n = qfs_coordinator_nodes(sim->coordinator); i <= n; i++) {
@@ -490,8 +501,8 @@ static void check_purge_time(Sim *sim, guint node, const QfsRecord *tombstone) {
     /* A node with damaged files is skipped, because it is wiped when it returns. */
     if (!is_evicted(sim, i) && !sim->disk[i].lost && sim_disk_meta(&sim->disk[i], meta))
       SIM_CHECK(sim, meta->durable_mark >= tombstone->seq,
-                "node %u collected the tombstone %s@%" G_GUINT64_FORMAT
-                ", which node %u does not know to be settled",
+                "node %u purged the tombstone %s@%" G_GUINT64_FORMAT
+                " before node %u knew that it was durable",
                 node, tombstone->key, tombstone->timestamp, i);
   }
 }
@@ -531,12 +542,13 @@ static void check_purge(Sim *sim, guint node, SimKey *key, const QfsRecord *tomb
       SIM_CHECK(sim,
                 left[j] == NULL || left[j]->kind == QFS_KIND_TOMBSTONE ||
                     left[j]->seq > tombstone->seq,
-                "node %u collected the tombstone %s@%" G_GUINT64_FORMAT
-                ", but node %u holds %s@%" G_GUINT64_FORMAT,
-                node, key->name, tombstone->timestamp, i, j == 0 ? "" : "on stable storage ",
+                "node %u purged the tombstone %s@%" G_GUINT64_FORMAT
+                ", but node %u still has %sthe older version @%" G_GUINT64_FORMAT,
+                node, key->name, tombstone->timestamp, i, j == 0 ? "" : "a durable copy of ",
                 left[j]->timestamp);
   }
-  SIM_CHECK(sim, remover_of(key, tombstone) != NULL, "%s@%" G_GUINT64_FORMAT " was never deleted",
+  SIM_CHECK(sim, remover_of(key, tombstone) != NULL,
+            "the purged tombstone %s@%" G_GUINT64_FORMAT " does not come from any delete",
             key->name, tombstone->timestamp);
   sim_history_purged(sim, key, tombstone);
 }
@@ -561,8 +573,8 @@ static void check_owners_have(Sim *sim, guint node, const SimKey *key, const Qfs
       continue;
     g_autoptr(QfsRecord) held = sim_disk_durable_record(&sim->disk[i], key->name);
     SIM_CHECK(sim, sim_record_order(held, old) >= 0,
-              "node %u, no owner, let %s@%" G_GUINT64_FORMAT
-              " go, which owner %u does not have durably",
+              "node %u removed its stray copy of %s@%" G_GUINT64_FORMAT
+              " before replica %u had it on stable storage",
               node, key->name, old->timestamp, i);
   }
 }
@@ -578,8 +590,8 @@ static gboolean owners_are_gone(Sim *sim, const SimKey *key) {
 void sim_check_regress(Sim *sim, guint node, const QfsRecord *old, const QfsRecord *new,
                        gboolean force) {
   SimKey *key = sim_history_find_key(sim->history, old->key);
-  SIM_TRACE(sim, "node %u goes back from %s@%" G_GUINT64_FORMAT " to @%" G_GUINT64_FORMAT, node,
-            old->key, old->timestamp, new != NULL ? new->timestamp : 0);
+  SIM_TRACE(sim, "node %u reverts %s@%" G_GUINT64_FORMAT " to @%" G_GUINT64_FORMAT, node, old->key,
+            old->timestamp, new != NULL ? new->timestamp : 0);
   gboolean in_sync = is_in_sync(sim, node);
   if (new == NULL && key == NULL &&
       (old->kind == QFS_KIND_TOMBSTONE || !owns_name(sim, node, old->key)))
@@ -596,7 +608,7 @@ void sim_check_regress(Sim *sim, guint node, const QfsRecord *old, const QfsReco
       check_purge(sim, node, key, old);
     else
       SIM_CHECK(sim, sim_record_order(old, key->acked) < 0 || sim->loss_accepted,
-                "node %u is in sync and removed %s@%" G_GUINT64_FORMAT, node, old->key,
+                "node %u removed %s@%" G_GUINT64_FORMAT " although it is in sync", node, old->key,
                 old->timestamp);
     return;
   }
@@ -616,23 +628,23 @@ void sim_check_regress(Sim *sim, guint node, const QfsRecord *old, const QfsReco
             "node %u replaced %s@%" G_GUINT64_FORMAT " by the older @%" G_GUINT64_FORMAT, node,
             old->key, old->timestamp, new->timestamp);
   SIM_CHECK(sim, !in_sync,
-            "node %u is in sync but was forced back from %s@%" G_GUINT64_FORMAT
+            "node %u is in sync but was forced to revert %s@%" G_GUINT64_FORMAT
             " to @%" G_GUINT64_FORMAT,
             node, old->key, old->timestamp, new != NULL ? new->timestamp : 0);
 }
 
 void sim_check_repaired(Sim *sim, guint node, const QfsRecord *old, const QfsRecord *new) {
   const SimKey *key = sim_history_find_key(sim->history, old->key);
-  SIM_TRACE(sim, "node %u has the row of %s@%" G_GUINT64_FORMAT " mended to @%" G_GUINT64_FORMAT,
-            node, old->key, old->timestamp, new != NULL ? new->timestamp : 0);
+  SIM_TRACE(sim, "node %u repairs the row %s@%" G_GUINT64_FORMAT " with @%" G_GUINT64_FORMAT, node,
+            old->key, old->timestamp, new != NULL ? new->timestamp : 0);
   /* The repaired row only needs to cover the acknowledged version, because writes in flight are
    * sent again. */
   if (key == NULL || key->acked == NULL || sim->loss_accepted || sim_is_purged(key, key->acked) ||
       sim_is_leftover(key, old))
     return;
   SIM_CHECK(sim, !is_in_sync(sim, node) || sim_record_order(new, key->acked) >= 0,
-            "node %u is in sync, and its row of %s@%" G_GUINT64_FORMAT
-            " was mended to @%" G_GUINT64_FORMAT ", but @%" G_GUINT64_FORMAT " was acknowledged",
+            "in-sync node %u repaired the row %s@%" G_GUINT64_FORMAT " with @%" G_GUINT64_FORMAT
+            ", which is older than the acknowledged @%" G_GUINT64_FORMAT,
             node, old->key, old->timestamp, new != NULL ? new->timestamp : 0,
             key->acked->timestamp);
 }
@@ -644,8 +656,8 @@ void sim_check_merge(Sim *sim, guint node, const QfsRecord *old, const QfsRecord
                           : order < 0 ? QFS_APPLY_SUPERSEDED
                                       : QFS_APPLY_SAME;
   SIM_CHECK(sim, result == wanted,
-            "node %u merged %s@%" G_GUINT64_FORMAT " kind %d into @%" G_GUINT64_FORMAT
-            " kind %d: result %d, not %d",
+            "node %u applied %s@%" G_GUINT64_FORMAT " (kind %d) over @%" G_GUINT64_FORMAT
+            " (kind %d) with result %d; expected %d",
             node, new->key, new->timestamp, new->kind, old != NULL ? old->timestamp : 0,
             old != NULL ? (int)old->kind : -1, result, wanted);
 }
@@ -684,10 +696,9 @@ void sim_check_wipe(Sim *sim, guint node) {
   /* After accepted data loss, an intact node may be wiped too. It may have other versions of the
    * keys that were declared lost while it was unavailable (evict.c). */
   SIM_CHECK(sim, sim->disk[node].rolled_back || sim->loss_accepted,
-            "node %u was wiped, but its replica never lost anything", node);
+            "node %u was wiped although its replica had lost no data", node);
   SIM_CHECK(sim, sim->disk[node].wiped_incarnation != sim->disk[node].wipe_incarnation,
-            "node %u was wiped twice by one request: what it was given after the first is gone",
-            node);
+            "one request wiped node %u twice, which destroyed the data copied in between", node);
 }
 
 void sim_check_promises(Sim *sim, guint node, const QfsNodeMeta *old, const QfsNodeMeta *new) {
@@ -702,6 +713,6 @@ void sim_check_promises(Sim *sim, guint node, const QfsNodeMeta *old, const QfsN
   };
   for (guint i = 0; i < G_N_ELEMENTS(promises); i++)
     SIM_CHECK(sim, promises[i].new >= promises[i].old,
-              "node %u went back with %s, from %" G_GUINT64_FORMAT " to %" G_GUINT64_FORMAT, node,
+              "node %u decreased %s from %" G_GUINT64_FORMAT " to %" G_GUINT64_FORMAT, node,
               promises[i].what, promises[i].old, promises[i].new);
 }

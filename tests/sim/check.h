@@ -17,7 +17,8 @@
  *
  * - Timestamps that the store issues are unique and increase in real time. An explicit timestamp
  *   in the far future does not advance them.
- *       (E) check_issued: timestamps_reused, clock_ceiling_ignored_after_restart, clock_follows_wall, explicit_timestamp_advances_clock
+ *       (E) check_issued: timestamps_reused, clock_ceiling_ignored_after_restart,
+ *       clock_follows_wall, explicit_timestamp_advances_clock
  * - An acknowledged version, or a newer one, is on a write quorum of complete replicas.
  *       (E) check_held_but: ack_below_quorum, ack_counts_joining
  * - An acknowledged version stays on a write quorum.
@@ -65,18 +66,19 @@
  * - Corrupt bytes never reach a reader.
  *       (E) sim_check_content: storage_record_unchecked, storage_chunk_unchecked
  * - A node that was unavailable or rebuilt counts as in sync only when it has all of its data.
- *       (R) sim_check_whole: empty_replica_trusted, catchup_skips_chunks, damage_not_rebuilt
+ *       (R) sim_check_whole: empty_replica_trusted, catchup_skips_chunks
  * - In an idle store, all replicas of a key have the same bytes on stable storage.
  *       (Q) sim_check_converged: durable_mark_passes_in_flight_writes, storage_log_not_synced
  * - Data that was durable when the daemon ended stays available if a tolerated minority of the
  *   nodes is lost.
- *       (R) sim_faults_check_idle_restart, fail_while_stopped: idle_marker_ignored, idle_end_not_awaited,
- *       idle_marker_before_durable
+ *       (R) sim_faults_check_idle_restart, fail_while_stopped: idle_marker_ignored,
+ *       idle_end_not_awaited, idle_marker_before_durable
  * - An idle store has no intents and no stray rows, and after garbage collection no tombstones.
  *       (Q) wait_for_intents, sim_check_converged, sim_check_collected: intent_sent_again,
  *       strays_never_removed, catchup_keeps_intents
  * - An idle store has exactly K copies of each key, even after N or K has changed.
- *       (Q) sim_check_converged: resize_applied_before_rebalance, resize_writes_skip_future_replicas
+ *       (Q) sim_check_converged: resize_applied_before_rebalance,
+ *       resize_writes_skip_future_replicas
  * - A node removes a stray row only when all replicas of the key have it on stable storage.
  *       (N) check_owners_have
  * - Watchers are notified of each acknowledged change once, before the writer gets its answer,
@@ -89,7 +91,8 @@
  *       (Q) sim_check_linear
  * - A file's link count equals its number of names, all its names show the same value, and no
  *   file is left without a name.
- *       (EQ) linked.c: link_count_not_decremented, linked_file_not_deleted, link_not_kept, write_replaces_hard_link
+ *       (EQ) linked.c: link_count_not_decremented, linked_file_not_deleted, link_not_kept,
+ *       write_replaces_hard_link
  * - Every request is answered by its deadline. Twice that time is allowed while nodes are being
  *   removed from the in-sync set and a majority responds.
  *       (E) client.c, directed_slow.c: deadline_ignored

@@ -28,7 +28,8 @@ void sim_get_cache_check(Sim *sim, SimKey *key, SimCachedGet *out) {
       cached_get->run != out->run || cached_get->notifications != out->notifications)
     return;
   SIM_CHECK(sim, !is_outdated(key, cached_get->record),
-            "%s@%" G_GUINT64_FORMAT " would be taken on trust, and there is @%" G_GUINT64_FORMAT,
+            "the cached version %s@%" G_GUINT64_FORMAT
+            " still counts as valid, but the newer @%" G_GUINT64_FORMAT " exists",
             key->name, cached_get->record->timestamp, key->floor->timestamp);
   sim->result->trusted++;
 }

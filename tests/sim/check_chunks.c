@@ -88,8 +88,8 @@ void sim_check_has_chunks(Sim *sim, guint node, const QfsRecord *record) {
           is_covered(mem, row, record))
         continue;
       SIM_CHECK(sim, has_or_newer(mem, row, record),
-                "node %u has %s@%" G_GUINT64_FORMAT ", but not its chunk %" G_GUINT64_FORMAT
-                "@%" G_GUINT64_FORMAT ", which node %u has and which is not settled",
+                "node %u has %s@%" G_GUINT64_FORMAT " without its chunk %" G_GUINT64_FORMAT
+                "@%" G_GUINT64_FORMAT ", which is on node %u and not yet durable",
                 node, record->key, record->timestamp, row->index, row->version, i);
     }
   }

@@ -30,18 +30,19 @@ static gboolean certainly_older(const SimOp *a, const SimOp *b) {
 static void check_value(Sim *sim, SimOp *op, const QfsRecord *record, GBytes *data) {
   guint writer_id = sim_op_of_ns(record->attr.mtime_ns);
   const SimOp *writer = sim_history_op(sim->history, writer_id);
-  SIM_CHECK(sim, writer != NULL, "%s read a value that nobody wrote", sim_op_text(op));
+  SIM_CHECK(sim, writer != NULL, "%s read a value that no operation wrote", sim_op_text(op));
   gboolean moved = op->key->class == SIM_KEY_TOKEN;
   SIM_CHECK(sim, moved ? writer->key->class == SIM_KEY_TOKEN : writer->key == op->key,
-            "%s read what %s wrote", sim_op_text(op), sim_op_text(writer));
-  SIM_CHECK(sim, sim_op_possible(writer), "%s read what %s certainly did not write",
+            "%s read data that %s wrote to another key", sim_op_text(op), sim_op_text(writer));
+  SIM_CHECK(sim, sim_op_possible(writer), "%s read data from %s, which cannot have taken effect",
             sim_op_text(op), sim_op_text(writer));
   SIM_CHECK(sim, record->attr.size == writer->size,
-            "%s: size %" G_GUINT64_FORMAT ", but %s wrote %" G_GSIZE_FORMAT, sim_op_text(op),
-            record->attr.size, sim_op_text(writer), writer->size);
+            "%s saw size %" G_GUINT64_FORMAT ", but %s wrote %" G_GSIZE_FORMAT " bytes",
+            sim_op_text(op), record->attr.size, sim_op_text(writer), writer->size);
   if (data != NULL)
-    SIM_CHECK(sim, sim_value_is(data, writer_id, writer->size), "%s read other bytes than %s wrote",
-              sim_op_text(op), sim_op_text(writer));
+    SIM_CHECK(sim, sim_value_is(data, writer_id, writer->size),
+              "%s read bytes that differ from those that %s wrote", sim_op_text(op),
+              sim_op_text(writer));
   op->seen_content = writer_id;
 }
 
@@ -57,16 +58,18 @@ static GPtrArray *parse_lines(Sim *sim, SimOp *op, GBytes *data) {
     gsize start = at;
     guint id;
     SIM_CHECK(sim, sim_line_parse(bytes, len, &at, &id),
-              "%s read a broken line at %" G_GSIZE_FORMAT " of %" G_GSIZE_FORMAT, sim_op_text(op),
-              start, len);
+              "%s read a malformed line at offset %" G_GSIZE_FORMAT " of %" G_GSIZE_FORMAT " bytes",
+              sim_op_text(op), start, len);
     SimOp *writer = sim_history_op(sim->history, id);
     SIM_CHECK(sim, writer != NULL && writer->key == op->key && sim_op_possible(writer),
-              "%s read the line of %s", sim_op_text(op), sim_op_text(writer));
+              "%s read a line from %s, which cannot have written to this key", sim_op_text(op),
+              sim_op_text(writer));
     SIM_CHECK(sim, !g_ptr_array_find(lines, writer, NULL), "%s read the line of %s twice",
               sim_op_text(op), sim_op_text(writer));
     if (writer->kind == SIM_OP_APPEND && writer->outcome == SIM_APPLIED)
       SIM_CHECK(sim, writer->offset == start,
-                "%s read at %" G_GSIZE_FORMAT " the line of %s, put at %" G_GUINT64_FORMAT,
+                "%s read at offset %" G_GSIZE_FORMAT
+                " the line that %s appended at offset %" G_GUINT64_FORMAT,
                 sim_op_text(op), start, sim_op_text(writer), writer->offset);
     g_ptr_array_add(lines, writer);
   }
@@ -104,12 +107,14 @@ static void check_lines(Sim *sim, SimOp *op, const QfsRecord *record, GBytes *da
   for (guint i = 0; i < lines->len; i++) {
     const SimOp *line = g_ptr_array_index(lines, i);
     SIM_CHECK(sim, !has_version(line) || line->record->timestamp <= timestamp,
-              "%s read at @%" G_GUINT64_FORMAT " the later line of %s", sim_op_text(op), timestamp,
-              sim_op_text(line));
+              "%s read version @%" G_GUINT64_FORMAT ", which contains a line from the later %s",
+              sim_op_text(op), timestamp, sim_op_text(line));
     SIM_CHECK(sim, i == 0 || !certainly_older(line, g_ptr_array_index(lines, i - 1)),
-              "%s read the line of %s after a later one", sim_op_text(op), sim_op_text(line));
+              "%s read lines out of order: the line of %s follows a newer one", sim_op_text(op),
+              sim_op_text(line));
     SIM_CHECK(sim, !is_cleared(op->key, line, timestamp),
-              "%s read the line of %s, which was cleared", sim_op_text(op), sim_op_text(line));
+              "%s read the line of %s although it had been overwritten or deleted", sim_op_text(op),
+              sim_op_text(line));
   }
   for (guint i = 0; i < op->key->ops->len; i++) {
     SimOp *line = g_ptr_array_index(op->key->ops, i);
@@ -118,7 +123,8 @@ static void check_lines(Sim *sim, SimOp *op, const QfsRecord *record, GBytes *da
     if (!is_line || line->outcome != SIM_APPLIED || line->record->timestamp > timestamp)
       continue;
     SIM_CHECK(sim, g_ptr_array_find(lines, line, NULL) || may_be_cleared(op->key, line, timestamp),
-              "%s read @%" G_GUINT64_FORMAT " without the line of %s @%" G_GUINT64_FORMAT,
+              "%s read version @%" G_GUINT64_FORMAT
+              ", which lacks the line that %s wrote in version @%" G_GUINT64_FORMAT,
               sim_op_text(op), timestamp, sim_op_text(line), line->record->timestamp);
   }
 }
@@ -162,13 +168,15 @@ static void check_cell(Sim *sim, SimOp *op, guint64 timestamp, guint cell, guint
         id == seen && (last == NULL || !certainly_older(other, last)))
       return;
   }
-  sim_fail(sim, "%s read @%" G_GUINT64_FORMAT " cell %u as op %u left it, not as %s",
+  sim_fail(sim,
+           "%s read version @%" G_GUINT64_FORMAT
+           ", in which cell %u has the bytes of op %u instead of those of %s",
            sim_op_text(op), timestamp, cell, seen, sim_op_text(last));
 }
 
 static void check_cells(Sim *sim, SimOp *op, const QfsRecord *record, GBytes *data) {
-  SIM_CHECK(sim, record->attr.size % SIM_CELL == 0, "%s: size %" G_GUINT64_FORMAT, sim_op_text(op),
-            record->attr.size);
+  SIM_CHECK(sim, record->attr.size % SIM_CELL == 0, "%s saw the unexpected size %" G_GUINT64_FORMAT,
+            sim_op_text(op), record->attr.size);
   if (data == NULL)
     return;
   const guint8 *bytes = g_bytes_get_data(data, NULL);
@@ -184,8 +192,8 @@ static void check_cells(Sim *sim, SimOp *op, const QfsRecord *record, GBytes *da
 void sim_check_content(Sim *sim, SimOp *op, const QfsRecord *record, GBytes *data) {
   if (data != NULL)
     SIM_CHECK(sim, g_bytes_get_size(data) == record->attr.size,
-              "%s read %" G_GSIZE_FORMAT " bytes of %" G_GUINT64_FORMAT, sim_op_text(op),
-              g_bytes_get_size(data), record->attr.size);
+              "%s read %" G_GSIZE_FORMAT " bytes, but the size of the value is %" G_GUINT64_FORMAT,
+              sim_op_text(op), g_bytes_get_size(data), record->attr.size);
   switch (op->key->class) {
   case SIM_KEY_LOG:
     check_lines(sim, op, record, data);

@@ -32,8 +32,9 @@ static void check_chunks(Sim *sim, const SimKey *key, const QfsRecord *record) {
                       (chunk == NULL || (chunk->version == first->version &&
                                          g_bytes_equal(chunk->data, first->data))),
                   "chunk %" G_GUINT64_FORMAT " of %s@%" G_GUINT64_FORMAT
-                  " differs at node %u: object %" G_GINT64_MODIFIER "x/%" G_GINT64_MODIFIER
-                  "x: version %" G_GUINT64_FORMAT " there, %" G_GUINT64_FORMAT " elsewhere",
+                  " differs on node %u: object %" G_GINT64_MODIFIER "x/%" G_GINT64_MODIFIER
+                  "x has version %" G_GUINT64_FORMAT " there and %" G_GUINT64_FORMAT
+                  " on another replica",
                   index, key->name, record->timestamp, node, record->object.placement,
                   record->object.unique, chunk != NULL ? chunk->version : 0,
                   first != NULL ? first->version : 0);
@@ -56,11 +57,13 @@ static void check_owners_agree(Sim *sim, const SimKey *key, QfsNodeSet owners,
     if (sim_is_leftover(key, record))
       g_clear_pointer(&record, qfs_record_unref);
     if (have_first)
-      SIM_CHECK(
-          sim,
-          (record == NULL) == (first == NULL) && (record == NULL || same_encoding(record, first)),
-          "%s: node %u holds @%" G_GUINT64_FORMAT ", another owner @%" G_GUINT64_FORMAT, key->name,
-          node, record != NULL ? record->timestamp : 0, first != NULL ? first->timestamp : 0);
+      SIM_CHECK(sim,
+                (record == NULL) == (first == NULL) &&
+                    (record == NULL || same_encoding(record, first)),
+                "%s: the replicas differ: node %u has @%" G_GUINT64_FORMAT
+                " and another replica has @%" G_GUINT64_FORMAT,
+                key->name, node, record != NULL ? record->timestamp : 0,
+                first != NULL ? first->timestamp : 0);
     else
       first = g_steal_pointer(&record);
     have_first = TRUE;
@@ -76,7 +79,7 @@ static void check_durable_on_replicas(Sim *sim, const SimKey *key, QfsNodeSet ow
       continue;
     g_autoptr(QfsRecord) durable = sim_disk_durable_record(&sim->disk[node], key->name);
     SIM_CHECK(sim, sim_record_order(durable, record) >= 0,
-              "%s@%" G_GUINT64_FORMAT " counts as settled, but node %u has @%" G_GUINT64_FORMAT
+              "%s@%" G_GUINT64_FORMAT " counts as durable, but node %u has @%" G_GUINT64_FORMAT
               " on stable storage",
               key->name, record->timestamp, node, durable != NULL ? durable->timestamp : 0);
   }
@@ -84,21 +87,22 @@ static void check_durable_on_replicas(Sim *sim, const SimKey *key, QfsNodeSet ow
 
 static void check_key(Sim *sim, const SimKey *key) {
   QfsNodeSet owners = qfs_coordinator_owners(sim->coordinator, key->name);
-  SIM_CHECK(sim, qfs_set_size(owners) == sim->replicas_k, "%s has %u owners", key->name,
-            qfs_set_size(owners));
+  SIM_CHECK(sim, qfs_set_size(owners) == sim->replicas_k,
+            "%s has the wrong number of replicas (%u)", key->name, qfs_set_size(owners));
   g_autoptr(QfsRecord) record = NULL;
   check_owners_agree(sim, key, owners, &record);
   SIM_CHECK(sim, sim_record_order(record, key->floor) >= 0 || sim->loss_accepted,
-            "%s: the owners agree on @%" G_GUINT64_FORMAT ", but @%" G_GUINT64_FORMAT
+            "%s: all replicas have @%" G_GUINT64_FORMAT ", but @%" G_GUINT64_FORMAT
             " was acknowledged",
             key->name, record != NULL ? record->timestamp : 0, key->floor->timestamp);
   for (guint node = 1; node <= sim->nodes_all; node++) {
     g_autoptr(QfsRecord) other = sim_disk_record(&sim->disk[node], key->name);
     SIM_CHECK(sim, sim_is_leftover(key, other) || sim_record_order(other, record) <= 0,
-              "%s: node %u, no owner, holds @%" G_GUINT64_FORMAT ", newer than the owners",
+              "%s: node %u has a stray row @%" G_GUINT64_FORMAT
+              " that is newer than the version on the replicas",
               key->name, node, other->timestamp);
     SIM_CHECK(sim, other == NULL || qfs_set_has(owners, node),
-              "%s: node %u, no owner, holds @%" G_GUINT64_FORMAT, key->name, node,
+              "%s: node %u still has a stray row @%" G_GUINT64_FORMAT, key->name, node,
               other->timestamp);
   }
   check_durable_on_replicas(sim, key, owners, record);
@@ -126,7 +130,7 @@ void sim_check_collected(Sim *sim) {
                 record->timestamp);
       /* Rows that a node stored as a stand-in must have been removed by now. */
       SIM_CHECK(sim, record == NULL || qfs_set_has(owners, node),
-                "node %u, no owner, still holds %s@%" G_GUINT64_FORMAT, node, key->name,
+                "node %u still has the stray row %s@%" G_GUINT64_FORMAT, node, key->name,
                 record->timestamp);
     }
   }
@@ -196,7 +200,7 @@ void sim_check_reclaimed(Sim *sim) {
                 "node %u still has chunk %" G_GUINT64_FORMAT " of object %" G_GINT64_MODIFIER
                 "x/%" G_GINT64_MODIFIER "x, version %" G_GUINT64_FORMAT ", which %s",
                 node, row->index, row->object.placement, row->object.unique, row->version,
-                needed ? "others own" : "no record needs");
+                needed ? "belongs on other nodes" : "no record needs");
     }
   }
 }

@@ -41,8 +41,8 @@ static void check_version(Sim *sim, SimOp *op, SimKey *key, const QfsRecord *ent
               before == NULL || entry->timestamp > before->timestamp ||
                   (entry->timestamp == before->timestamp &&
                    entry->attr.atime_ns >= before->attr.atime_ns),
-              "%s saw %s@%" G_GUINT64_FORMAT ", older than @%" G_GUINT64_FORMAT
-              ", known before it began",
+              "stale listing: %s saw %s@%" G_GUINT64_FORMAT
+              ", but clients had already seen @%" G_GUINT64_FORMAT,
               sim_op_text(op), key->name, entry->timestamp, floor->record->timestamp);
 }
 
@@ -50,16 +50,17 @@ static void check_entry(Sim *sim, SimOp *op, const QfsRecord *entry, const char 
   gsize dir_len;
   const char *name;
   qfs_key_split(entry->key, &dir_len, &name);
-  SIM_CHECK(sim, previous == NULL || strcmp(name, previous) > 0, "%s: %s after %s", sim_op_text(op),
-            name, previous);
-  SIM_CHECK(sim, entry->kind != QFS_KIND_TOMBSTONE, "%s: %s is a tombstone", sim_op_text(op),
-            entry->key);
+  SIM_CHECK(sim, previous == NULL || strcmp(name, previous) > 0,
+            "%s: the listing is out of order: %s follows %s", sim_op_text(op), name, previous);
+  SIM_CHECK(sim, entry->kind != QFS_KIND_TOMBSTONE, "%s: the listing contains the tombstone %s",
+            sim_op_text(op), entry->key);
   SimKey *key = sim_history_find_key(sim->history, entry->key);
-  SIM_CHECK(sim, key != NULL && is_in_page(key, op, NULL), "%s: nobody wrote %s", sim_op_text(op),
-            entry->key);
+  SIM_CHECK(sim, key != NULL && is_in_page(key, op, NULL),
+            "%s: the listing contains %s, which no operation wrote", sim_op_text(op), entry->key);
   const SimFloor *floor = &op->floors[key->index];
   check_version(sim, op, key, entry, floor);
-  SIM_CHECK(sim, sim_may_exist(key, floor, NULL), "%s: %s was absent throughout", sim_op_text(op),
+  SIM_CHECK(sim, sim_may_exist(key, floor, NULL),
+            "%s: the listing contains %s, which was absent throughout", sim_op_text(op),
             entry->key);
 }
 
@@ -78,11 +79,12 @@ void sim_check_list(Sim *sim, SimOp *op, GPtrArray *entries, gboolean more) {
     gsize dir_len;
     qfs_key_split(entry->key, &dir_len, &last);
   }
-  SIM_CHECK(sim, !more || entries->len > 0, "%s: more, but nothing yet", sim_op_text(op));
+  SIM_CHECK(sim, !more || entries->len > 0, "%s: an empty page claims that more pages follow",
+            sim_op_text(op));
   for (guint i = 0; i < sim->history->keys->len; i++) {
     const SimKey *key = g_ptr_array_index(sim->history->keys, i);
     if (is_in_page(key, op, more ? last : NULL) && !is_listed(entries, key->name))
-      SIM_CHECK(sim, sim_may_be_absent(key, &op->floors[i], NULL), "%s: %s is missing",
-                sim_op_text(op), key->name);
+      SIM_CHECK(sim, sim_may_be_absent(key, &op->floors[i], NULL),
+                "%s: %s is missing from the listing", sim_op_text(op), key->name);
   }
 }

@@ -156,12 +156,13 @@ static void was_sought(SimClient *client, QfsRequest *request) {
   qfs_request_free(request);
   if (answered) {
     SIM_CHECK(sim, to >= from && to <= size && (!hole || to > from || from == size),
-              "%s: a %s after %" G_GUINT64_FORMAT " was said to be at %" G_GUINT64_FORMAT
-              " of %" G_GUINT64_FORMAT,
-              sim_op_text(client->op), hole ? "hole" : "byte", from, to, size);
+              "%s: seeking the next %s from offset %" G_GUINT64_FORMAT
+              " returned the invalid offset %" G_GUINT64_FORMAT " (size %" G_GUINT64_FORMAT ")",
+              sim_op_text(client->op), hole ? "hole" : "data", from, to, size);
     for (guint64 at = from; !hole && at < to; at++)
       SIM_CHECK(sim, client->bytes->data[at] == 0,
-                "%s: %" G_GUINT64_FORMAT " was said to be in a hole", sim_op_text(client->op), at);
+                "%s: a seek reported a hole at offset %" G_GUINT64_FORMAT ", which has data",
+                sim_op_text(client->op), at);
     client->sought = to;
   }
   client->seek = !answered || to == size ? SEEK_OVER : hole ? SEEK_DATA_NEXT : SEEK_HOLE_NEXT;
@@ -175,8 +176,8 @@ static void was_read(SimClient *client, QfsRequest *request) {
     guint64 left = client->got->record->attr.size - client->bytes->len;
     gsize len = request->data != NULL ? g_bytes_get_size(request->data) : 0;
     SIM_CHECK(sim, len == MIN(left, request->length),
-              "%s: a read of %" G_GUINT64_FORMAT " bytes gave %" G_GSIZE_FORMAT
-              " of %" G_GUINT64_FORMAT,
+              "%s: a read of %" G_GUINT64_FORMAT " bytes returned %" G_GSIZE_FORMAT
+              " although %" G_GUINT64_FORMAT " remained",
               sim_op_text(client->op), request->length, len, left);
     g_byte_array_append(client->bytes, g_bytes_get_data(request->data, NULL), (guint)len);
     qfs_request_free(request);
@@ -185,7 +186,7 @@ static void was_read(SimClient *client, QfsRequest *request) {
   }
   qfs_request_free(request);
   if (status == QFS_STALE && ++client->tries < READ_TRIES) {
-    SIM_TRACE(sim, "%s: read again", sim_op_text(client->op));
+    SIM_TRACE(sim, "%s: retrying the read", sim_op_text(client->op));
     unpin(client);
     g_clear_pointer(&client->got, qfs_request_free);
     submit(client, request_new(client, QFS_REQUEST_GET, client->op->key->name));
@@ -428,7 +429,8 @@ static void check_in_time(const SimClient *client) {
   const gint64 counted_us = MIN(took_us, MAX(sim->now_us - sim->slow_until_us, 0));
   SIM_CHECK(sim,
             in_time || (counted_us <= 2 * timeout_us + DEADLINE_SLACK_US && majority_answers(sim)),
-            "%s was answered after %" G_GINT64_FORMAT " us", sim_op_text(client->op), took_us);
+            "%s missed its deadline and was answered after %" G_GINT64_FORMAT " us",
+            sim_op_text(client->op), took_us);
   sim->result->prolonged += took_us > timeout_us + TICK_US;
 }
 
@@ -438,7 +440,7 @@ static void on_done(QfsRequest *request, gpointer user_data) {
   SIM_CHECK(client->sim,
             !sim_faults_only_hangs(client->sim) ||
                 (request->status != QFS_NO_QUORUM && request->status != QFS_UNKNOWN),
-            "%s failed, for slowness alone: %s", sim_op_text(client->op),
+            "%s failed although the only faults were slow disks: %s", sim_op_text(client->op),
             qfs_status_name(request->status));
   if (request->type == QFS_REQUEST_GET && request->status == QFS_OK)
     sim_get_cache_store(client->op->key, &client->asked, request->record);

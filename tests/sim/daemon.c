@@ -23,8 +23,8 @@ static void gone_free(gpointer data) {
 
 static void on_gone(Sim *sim, gpointer data) {
   Gone *gone = data;
-  SIM_TRACE(sim, "node %u.%" G_GUINT64_FORMAT " is gone: %s", gone->number, gone->incarnation,
-            gone->reason != NULL ? gone->reason : "as asked");
+  SIM_TRACE(sim, "node %u.%" G_GUINT64_FORMAT " has stopped: %s", gone->number, gone->incarnation,
+            gone->reason != NULL ? gone->reason : "on request");
   qfs_coordinator_node_gone(sim->coordinator, gone->number, gone->incarnation, gone->reason);
   gone_free(gone);
 }
@@ -104,7 +104,7 @@ void sim_node_quarantine(Sim *sim, SimNode *node, const QfsMessage *wipe) {
 
 void sim_node_start(Sim *sim, guint number, guint64 incarnation) {
   SimNode *node = &sim->node[number];
-  SIM_CHECK(sim, !node->started, "node %u was started while it runs", number);
+  SIM_CHECK(sim, !node->started, "node %u was started although it was already running", number);
   node->started = TRUE;
   node->process = incarnation;
   node->quarantine_incarnation = 0;
@@ -192,7 +192,7 @@ static void on_may_resize(Sim *sim, gpointer unused) {
 }
 
 void sim_daemon_resize(Sim *sim, guint nodes, guint replicas) {
-  SIM_TRACE(sim, "the store is to have %u nodes and %u replicas", nodes, replicas);
+  SIM_TRACE(sim, "resizing to %u nodes and %u replicas", nodes, replicas);
   for (guint i = MIN(nodes, sim->nodes_n) + 1; i <= sim->nodes_all; i++)
     /* Any data on a node that joins or leaves the store may be wiped. */
     sim->disk[i].rolled_back = sim->disk[i].fresh = TRUE;
@@ -218,7 +218,7 @@ void sim_daemon_start(Sim *sim, gboolean create) {
   sim->wake_id++;
   for (guint i = 1; i <= sim->nodes_all; i++) /* Incarnation numbers restart in each daemon run. */
     sim->disk[i].wiped_incarnation = 0, sim->disk[i].evicted = FALSE;
-  SIM_TRACE(sim, "daemon starts, life %u", sim->run);
+  SIM_TRACE(sim, "daemon starts, run %u", sim->run);
   sim->coordinator = qfs_coordinator_new(&sim->env, &sim->config);
   qfs_coordinator_start(sim->coordinator);
   sim_after_in_run(sim, 0, on_may_resize, NULL, NULL);
@@ -230,7 +230,7 @@ static void add_counts(Sim *sim) {
   sim->result->hedged += status->count.hedged;
   SIM_CHECK(sim,
             status->count.recreated_directories == 0 || sim->loss_accepted || sim->power_losses > 0,
-            "%" G_GUINT64_FORMAT " directories were made anew, though none was lost",
+            "%" G_GUINT64_FORMAT " directories were recreated although none was lost",
             status->count.recreated_directories);
   qfs_engine_status_free(status);
 }

@@ -493,7 +493,8 @@ static void test_automatic_snapshots_are_thinned_by_age(void) {
     const gint64 age_s = now_s - g_array_index(snapshots, QfsSnapshot, i).uptime_s;
     ++*(age_s <= 600 ? &in_minutes : age_s <= 3600 ? &in_hour : &older);
   }
-  g_test_message("%u of ten minutes, %u of the hour, %u older", in_minutes, in_hour, older);
+  g_test_message("snapshots: %u from the last ten minutes, %u from the last hour, %u older",
+                 in_minutes, in_hour, older);
   g_assert_true(in_minutes >= 59 && in_minutes <= 62);
   g_assert_true(in_hour >= 49 && in_hour <= 52);
   g_assert_true(older >= 1 && older <= 3);

@@ -51,7 +51,8 @@ QfsReplica *sim_disk_open(SimDisk *disk, gboolean create, GError **error) {
   g_assert(!disk->writer_open);
   sim_disk_close_peeks(disk); /* Opening a damaged database may require exclusive access. */
   if (disk->absent) {
-    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO, "injected: the directory is away");
+    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
+                "injected: the directory is unavailable");
     return NULL;
   }
   disk->failed = disk->crashed = FALSE;
@@ -131,9 +132,10 @@ void sim_disk_keep_copy(SimDisk *disk) {
 }
 
 void sim_disk_quarantine(SimDisk *disk) {
-  SIM_TRACE(disk->sim, "disk %u: replica set aside", disk->node);
+  SIM_TRACE(disk->sim, "disk %u: replica quarantined", disk->node);
   SIM_CHECK(disk->sim, disk->rolled_back,
-            "the replica of node %u is damaged, but nothing was done to it", disk->node);
+            "the replica of node %u was reported as corrupt although no fault was injected",
+            disk->node);
   sim_disk_damage(disk, SIM_DAMAGE_DELETE);
 }
 
@@ -160,7 +162,7 @@ static QfsReplica *open_peek(SimDisk *disk, const char *dir) {
   QfsReplica *replica = qfs_sqlite_replica_open_reader(dir, &error);
   if (replica == NULL && !may_be_unreadable(disk) &&
       !g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_ABSENT))
-    sim_fail(disk->sim, "cannot look into %s: %s", dir, error->message);
+    sim_fail(disk->sim, "cannot inspect %s: %s", dir, error->message);
   return replica;
 }
 
@@ -263,7 +265,7 @@ GPtrArray *sim_disk_historical_records(SimDisk *disk) {
     g_autofree char *after = g_steal_pointer(&at);
     if (!from->ops->record_walk(from, after, QFS_AFTER_ALL_HISTORY, FALSE, 1000, records, bad, &at,
                                 &more, &error))
-      sim_fail(disk->sim, "node %u: listing the past: %s", disk->node, error->message);
+      sim_fail(disk->sim, "node %u: listing historical versions: %s", disk->node, error->message);
   }
   sim_vfs_set_quiet(FALSE);
   return records;

@@ -64,7 +64,7 @@ gboolean sim_disk_corrupt_row(SimDisk *disk, const char *key) {
     mem_disk_corrupt_row(disk->mem, key);
   else if (!corrupt_in_file(disk, key))
     return FALSE;
-  SIM_TRACE(disk->sim, "disk %u: the row of %s rots", disk->node, key);
+  SIM_TRACE(disk->sim, "disk %u: the row of %s is corrupted", disk->node, key);
   g_hash_table_insert(disk->bad_rows, g_strdup(key), g_steal_pointer(&record));
   disk->lost = disk->ever_lost = disk->rolled_back = TRUE;
   return TRUE;
@@ -113,7 +113,8 @@ gboolean sim_disk_corrupt_chunk(SimDisk *disk) {
     ok = disk->mem != NULL ||
          change_chunk_in_file(disk, id, "UPDATE chunk SET data = data || x'00'");
     SIM_TRACE(disk->sim,
-              "disk %u: chunk %" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT " of object %08x rots",
+              "disk %u: chunk %" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT
+              " of object %08x is corrupted",
               disk->node, id->index, id->version, (guint)id->object.unique);
     g_ptr_array_add(disk->bad_chunks, id);
     disk->lost = disk->ever_lost = disk->rolled_back = TRUE;
@@ -148,7 +149,7 @@ gboolean sim_disk_lose_chunk(SimDisk *disk) {
   }
   SIM_TRACE(disk->sim,
             "disk %u: chunk %" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT
-            " of object %08x is silently gone",
+            " of object %08x is silently removed",
             disk->node, id->index, id->version, (guint)id->object.unique);
   disk->lost = disk->ever_lost = disk->rolled_back = TRUE;
   return TRUE;

@@ -117,13 +117,13 @@ static char *first_of(const QfsMessage *m) {
     return g_string_free(text, FALSE);
   }
   if (m->meta != NULL)
-    return g_strdup_printf("mark %" G_GUINT64_FORMAT " settled %" G_GUINT64_FORMAT
+    return g_strdup_printf("mark %" G_GUINT64_FORMAT " durable mark %" G_GUINT64_FORMAT
                            " generation %" G_GUINT64_FORMAT " epoch %" G_GUINT64_FORMAT
                            " in sync %" G_GINT64_MODIFIER "x",
                            m->meta->mark, m->meta->durable_mark, m->meta->generation,
                            m->meta->view.epoch, m->meta->view.in_sync);
   if (m->type == QFS_MESSAGE_SYNC || m->view != NULL)
-    return g_strdup_printf("mark %" G_GUINT64_FORMAT " settled %" G_GUINT64_FORMAT
+    return g_strdup_printf("mark %" G_GUINT64_FORMAT " durable mark %" G_GUINT64_FORMAT
                            " in sync %" G_GINT64_MODIFIER "x",
                            m->mark, m->durable_mark, m->view != NULL ? m->view->in_sync : 0);
   return g_strdup(m->key != NULL ? m->key : "");
@@ -246,7 +246,7 @@ static void on_node_works(Sim *sim, gpointer data) {
     g_ptr_array_set_free_func(node->inbox, NULL);
     g_ptr_array_remove_range(node->inbox, 0, n);
     g_ptr_array_set_free_func(node->inbox, message_drop);
-    SIM_TRACE(sim, "node %u handles %u", node->number, n);
+    SIM_TRACE(sim, "node %u handles %u messages", node->number, n);
     guint types = 0;
     for (guint i = 0; i < n; i++) {
       const QfsMessage *message = g_ptr_array_index(batch, i);

@@ -294,8 +294,8 @@ static void check_was_lost(SimDisk *disk, const QfsChunk *id) {
     if (qfs_chunk_order(disk->lost_chunks->pdata[i], id) == 0)
       return;
   SIM_CHECK(disk->sim, FALSE,
-            "node %u was given chunk %" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT
-            " of object %08x, which it never lost",
+            "a repair sent node %u the chunk %" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT
+            " of object %08x, which it had not lost",
             disk->node, id->index, id->version, (guint)id->object.unique);
 }
 static gboolean fault_chunk_repair(QfsReplica *self, const QfsChunk *id, guint64 fingerprint,

@@ -12,9 +12,9 @@ static const char *const kind_names[FAULT_KINDS] = {
     [FAULT_DUPLICATES] = "duplicates",
     [FAULT_KILL_AT_MESSAGE] = "kill at a message",
     [FAULT_KILL_AT_ACK] = "kill at an acknowledgement",
-    [FAULT_CLOCK_AT_START] = "clock jump between lives",
-    [FAULT_KILL_AND_NODE_DOWN] = "kill at a message, its node away at the start",
-    [FAULT_LATE_COPY] = "late copy of a message",
+    [FAULT_CLOCK_AT_START] = "clock jump between daemon runs",
+    [FAULT_KILL_AND_NODE_DOWN] = "kill at a message, with its node down at the restart",
+    [FAULT_LATE_COPY] = "late duplicate of a message",
     [FAULT_COLLECT] = "gc command",
     [FAULT_SCRUB] = "scrub command",
     [FAULT_CRASH_AT_MESSAGE] = "crash at a message",
@@ -27,18 +27,18 @@ static const char *const kind_names[FAULT_KINDS] = {
     [FAULT_FULL_DISK] = "full disk",
     [FAULT_PARTITION] = "partition",
     [FAULT_ONE_WAY] = "one-way partition",
-    [FAULT_RESIZE] = "other N or K",
+    [FAULT_RESIZE] = "resize",
     [FAULT_SLOW] = "slow node",
     [FAULT_LOSSY_NODE] = "lossy node",
-    [FAULT_BAD_ROWS] = "bad rows",
+    [FAULT_BAD_ROWS] = "corrupt rows",
     [FAULT_DISK_LOST] = "disk lost",
     [FAULT_OLD_COPY] = "old copy",
-    [FAULT_BIT_FLIPS] = "bit rot",
+    [FAULT_BIT_FLIPS] = "bit flips",
     [FAULT_DAMAGE] = "damaged files",
     [FAULT_EVICT] = "evicted",
     [FAULT_PLANTED] = "silent changes",
     [FAULT_BUSY] = "busy machine",
-    [FAULT_LOST_WHILE_IDLE] = "lost at rest",
+    [FAULT_LOST_WHILE_IDLE] = "nodes lost while the daemon is stopped",
     [FAULT_HANG] = "hanging disks",
 };
 
@@ -275,7 +275,7 @@ void sim_faults_break(Sim *sim, guint n) {
     if (qfs_set_has(sim->faults->held, number))
       continue;
     FaultKind kind = kinds[sim_random_below(rng(sim), G_N_ELEMENTS(kinds))];
-    SIM_TRACE(sim, "fault: %s at node %u, at once", kind_names[kind], number);
+    SIM_TRACE(sim, "fault: %s at node %u, immediately", kind_names[kind], number);
     sim_faults_break_node(sim, kind, number);
     sim_faults_count(sim, kind);
     n--;
@@ -290,7 +290,7 @@ void sim_faults_break_one_more(Sim *sim) {
 void sim_faults_evict(Sim *sim, QfsNodeSet nodes) {
   for (; nodes != 0; nodes &= nodes - 1) {
     guint number = (guint)__builtin_ctzll(nodes) + 1;
-    SIM_TRACE(sim, "node %u is given up", number);
+    SIM_TRACE(sim, "node %u is evicted", number);
     sim->disk[number].lost = sim->disk[number].rolled_back = TRUE;
     sim_faults_ask_node(sim, number, QFS_NODE_EVICT);
   }
@@ -298,7 +298,7 @@ void sim_faults_evict(Sim *sim, QfsNodeSet nodes) {
 
 void sim_faults_evict_one(Sim *sim) {
   guint number = 1 + sim_random_below(rng(sim), sim->nodes_n);
-  SIM_TRACE(sim, "fault: %s at node %u, for long", kind_names[FAULT_EVICT], number);
+  SIM_TRACE(sim, "fault: %s at node %u, long-lasting", kind_names[FAULT_EVICT], number);
   sim_faults_break_node(sim, FAULT_EVICT, number);
   sim_faults_count(sim, FAULT_EVICT);
 }

@@ -27,7 +27,7 @@ static void on_hang(Sim *sim, gpointer unused) {
   if (!faults->active)
     return;
   SIM_CHECK(sim, !sim_faults_only_hangs(sim) || sim_has_quorum(sim),
-            "no quorum, for slowness alone");
+            "the quorum was lost although the only faults were slow disks");
   const gint64 until_us = sim->now_us + sim_random_spread(rng, 20 * SIM_MS, 12 * SIM_SECOND);
   const guint share = 10 + sim_random_below(rng, 91); /* Percentage of the disks that hang. */
   SIM_TRACE(sim, "fault: %s", sim_fault_name(FAULT_HANG));

@@ -31,7 +31,7 @@ void sim_faults_note_idle(Sim *sim) {
 
 static void lose_one(Sim *sim, guint number) {
   SimDisk *disk = &sim->disk[number];
-  SIM_TRACE(sim, "fault: node %u is lost while the daemon is away", number);
+  SIM_TRACE(sim, "fault: node %u is lost while the daemon is stopped", number);
   sim_faults_count(sim, FAULT_LOST_WHILE_IDLE);
   sim->faults->broken |= QFS_NODE_BIT(number);
   sim->faults->held |= QFS_NODE_BIT(number);
@@ -71,7 +71,8 @@ void sim_faults_check_idle_restart(Sim *sim) {
       !qfs_coordinator_is_serving(sim->coordinator))
     return;
   const char *key = sim->options.unlimited ? NULL : blocked_key(sim);
-  SIM_CHECK(sim, key == NULL, "%s is not available, though the store was at rest", key);
+  SIM_CHECK(sim, key == NULL, "%s is unavailable although the store was idle when the daemon ended",
+            key);
   faults->idle_run = 0;
 }
 
@@ -87,6 +88,6 @@ void sim_faults_restart_without(Sim *sim) {
     sim_faults_lose_power(sim);
   while (sim->coordinator != NULL)
     sim_run_for(sim, 1);
-  SIM_CHECK(sim, sim->faults->idle_run != 0, "the store was not at rest when its daemon ended");
+  SIM_CHECK(sim, sim->faults->idle_run != 0, "the store was not idle when its daemon ended");
   lose_some(sim);
 }

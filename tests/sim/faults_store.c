@@ -96,7 +96,7 @@ static void on_closing(Sim *sim, gpointer data) {
     return;
   }
   if (is_quiet(sim) || sim->now_us >= closing->until_us) {
-    SIM_TRACE(sim, "daemon is shut down%s", is_quiet(sim) ? "" : ", not settled");
+    SIM_TRACE(sim, "daemon is shut down%s", is_quiet(sim) ? "" : " before all writes are durable");
     sim_faults_note_idle(sim);
     sim_daemon_kill(sim);
     sim->result->crashes--;

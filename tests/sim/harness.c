@@ -150,7 +150,8 @@ static void on_open(Harness *harness, const Event *event) {
     return;
   if (qfs_set_has(harness->unavailable, event->node)) {
     node->process = 0;
-    qfs_coordinator_node_gone(harness->coordinator, event->node, event->process, "it is away");
+    qfs_coordinator_node_gone(harness->coordinator, event->node, event->process,
+                              "injected: the node is unavailable");
     return;
   }
   node->node = qfs_node_new(&harness->env, event->node, event->process,

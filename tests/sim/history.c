@@ -6,8 +6,9 @@
 #include "triggers.h"
 
 static const char *const kind_names[] = {
-    "get",    "list",  "sync",    "write", "append", "patch", "truncate", "zero",
-    "create", "mkdir", "setattr", "note",  "remove", "rmdir", "rename",
+    "get",      "list",  "sync",   "write", "append",  "patch",
+    "truncate", "zero",  "create", "mkdir", "setattr", "atime-or-compact",
+    "remove",   "rmdir", "rename",
 };
 static const char *const outcome_names[] = {"pending",    "answered", "applied",
                                             "superseded", "refused",  "unknown"};

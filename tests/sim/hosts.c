@@ -228,7 +228,7 @@ static void test_mix(gconstpointer data) {
   const guint start = g_getenv("HOSTS_START") != NULL ? (guint)atoi(g_getenv("HOSTS_START")) : 1;
   for (guint seed = start; seed < start + seeds; seed++)
     run_seed(mix, seed, &tally);
-  g_test_message("%u seeds: %u conflicts, %u calls failed, %u were done without an answer", seeds,
+  g_test_message("%u seeds: %u conflicts, %u calls failed, %u took effect without an answer", seeds,
                  tally.conflicts, tally.failed, tally.done_unknown);
   /* Verify that the runs exercised conflicts, failures, unknown outcomes and every action. */
   g_assert_true(tally.conflicts >= seeds && tally.failed >= seeds && tally.done_unknown > 0);

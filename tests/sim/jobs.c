@@ -86,7 +86,7 @@ static void prepare_process(void) {
 static void *shared_new(gsize size) {
   void *shared = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   if (shared == MAP_FAILED)
-    g_error("no memory to share");
+    g_error("cannot allocate shared memory");
   return shared;
 }
 

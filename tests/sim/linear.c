@@ -343,8 +343,7 @@ static void check_group(Sim *sim, guint group, gint64 horizon_us) {
         sim, "history: %12" G_GINT64_FORMAT " .. %12" G_GINT64_FORMAT " %s saw %u/%u",
         search.step[i].invoke_us, search.step[i].end_us == G_MAXINT64 ? -1 : search.step[i].end_us,
         sim_op_text(search.step[i].op), search.step[i].seen.content, search.step[i].seen.version);
-  sim_fail(sim, "no order of the %u operations on %s explains their answers", search.n,
-           search.slots[0]->name);
+  sim_fail(sim, "the %u operations on %s are not linearizable", search.n, search.slots[0]->name);
 }
 
 void sim_check_linear(Sim *sim) {

@@ -86,13 +86,14 @@ static void judged(Sim *sim, const SimLinkedAsk *ask, const QfsRequest *request)
   }
   gboolean possible = status == QFS_OK || status == QFS_NOT_FOUND || status == QFS_EXISTS ||
                       (status == QFS_INVALID && ask->kind == WRITE);
-  SIM_CHECK(sim, possible, "operation %d on linked%u, linked%u: %s", ask->kind, ask->a, ask->b,
-            qfs_status_name(status));
+  SIM_CHECK(sim, possible,
+            "operation %d on linked%u and linked%u returned the unexpected status %s", ask->kind,
+            ask->a, ask->b, qfs_status_name(status));
   if (!linked->known)
     return;
   const QfsStatus wanted = sim_linked_expected(linked, ask);
-  SIM_CHECK(sim, status == wanted, "operation %d on linked%u, linked%u: %s, not %s", ask->kind,
-            ask->a, ask->b, qfs_status_name(status), qfs_status_name(wanted));
+  SIM_CHECK(sim, status == wanted, "operation %d on linked%u and linked%u returned %s; expected %s",
+            ask->kind, ask->a, ask->b, qfs_status_name(status), qfs_status_name(wanted));
   if (status != QFS_OK)
     return;
   if (ask->kind == READ)
@@ -259,5 +260,5 @@ void sim_linked_stop(Sim *sim) {
     return;
   sim->linked->active = FALSE;
   SIM_CHECK(sim, sim_run_until(sim, is_idle, 60 * SIM_SECOND),
-            "the linking clients' requests have no end");
+            "the requests of the hard link workload did not finish");
 }

@@ -24,8 +24,8 @@ GPtrArray *sim_linked_keys(const Sim *sim) {
 
 static void check_bytes(Sim *sim, QfsRecord *record, guint value) {
   if (value == SIM_LINKED_WHITEOUT) {
-    SIM_CHECK(sim, record->kind == QFS_KIND_SPECIAL && record->attr.size == 0, "%s is no whiteout",
-              record->key);
+    SIM_CHECK(sim, record->kind == QFS_KIND_SPECIAL && record->attr.size == 0,
+              "%s is not a whiteout", record->key);
     return;
   }
   QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, record->key, NULL, NULL);
@@ -35,7 +35,8 @@ static void check_bytes(Sim *sim, QfsRecord *record, guint value) {
   SIM_CHECK(sim,
             read->status == QFS_OK &&
                 sim_value_is(read->data, SIM_LINKED_VALUE_BASE + value, record->attr.size),
-            "%s is not the value %u: %s", record->key, value, qfs_status_name(read->status));
+            "%s does not contain the expected value %u (read status: %s)", record->key, value,
+            qfs_status_name(read->status));
   qfs_request_free(read);
 }
 
@@ -57,7 +58,8 @@ static void check_names(Sim *sim, const char *when) {
     g_autofree char *name = sim_linked_name(i);
     records[i] = get(sim, name);
     SIM_CHECK(sim, !known || (records[i] != NULL) == (linked->name[i] != SIM_LINKED_NONE),
-              "%s is %s after %s", name, records[i] != NULL ? "there" : "missing", when);
+              "%s is unexpectedly %s after %s", name, records[i] != NULL ? "present" : "missing",
+              when);
     if (known && records[i] != NULL)
       sim_linked_check_record(sim, i, records[i]);
     sim_check_replicas_agree(sim, name);
@@ -86,7 +88,7 @@ static void check_files(Sim *sim, const char *when) {
     for (guint k = 0; k < SIM_LINKED_NAMES && !named; k++)
       named = sim->linked->name[k] != SIM_LINKED_NONE &&
               g_strcmp0(sim_linked_file_at(sim->linked, k)->key, file->key) == 0;
-    SIM_CHECK(sim, named, "%s counts %u names, and none leads there, after %s", file->key,
+    SIM_CHECK(sim, named, "%s has the link count %u, but no name refers to it after %s", file->key,
               file->attr.nlink, when);
   }
 }
@@ -96,11 +98,13 @@ static void check_orphans(Sim *sim, const char *when) {
   for (guint i = 0; i < linked->orphans->len; i++) {
     SimOrphan *orphan = linked->orphans->pdata[i];
     g_autoptr(QfsRecord) record = get(sim, orphan->key);
-    SIM_CHECK(sim, record != NULL || !orphan->certain, "%s was kept, and is missing after %s",
-              orphan->key, when);
+    SIM_CHECK(sim, record != NULL || !orphan->certain,
+              "the unlinked file %s should have been kept, but is missing after %s", orphan->key,
+              when);
     if (record == NULL)
       continue;
-    SIM_CHECK(sim, record->attr.nlink == 0, "%s counts %u names", orphan->key, record->attr.nlink);
+    SIM_CHECK(sim, record->attr.nlink == 0, "the unlinked file %s has the link count %u",
+              orphan->key, record->attr.nlink);
     check_bytes(sim, record, orphan->value);
     sim_check_replicas_agree(sim, orphan->key);
     orphan->certain = TRUE;

@@ -110,18 +110,20 @@ void sim_linked_check_record(Sim *sim, guint i, const QfsRecord *record) {
   SimLinkedFile *file = sim_linked_file_at(linked, i);
   const guint n = sim_linked_count(linked, linked->name[i]);
   SIM_CHECK(sim, record->attr.size == g_array_index(linked->values, gsize, file->value),
-            "%s has %" G_GUINT64_FORMAT " bytes, and not the value %u", name, record->attr.size,
-            file->value);
+            "%s has %" G_GUINT64_FORMAT " bytes, which does not match the expected value %u", name,
+            record->attr.size, file->value);
   SIM_CHECK(sim, (record->kind == QFS_KIND_SPECIAL) == (file->value == SIM_LINKED_WHITEOUT),
-            "%s is of kind %d", name, record->kind);
+            "%s has the wrong kind (%d)", name, record->kind);
   if (!sim_linked_is_own_key(record->key)) {
-    SIM_CHECK(sim, n == 1 && strcmp(record->key, name) == 0, "%s is at %s, and has %u names", name,
+    SIM_CHECK(sim, n == 1 && strcmp(record->key, name) == 0,
+              "%s is stored under the plain key %s, but should have %u hard links", name,
               record->key, n);
     return;
   }
-  SIM_CHECK(sim, record->attr.nlink == n, "%s counts %u names of %u", name, record->attr.nlink, n);
-  SIM_CHECK(sim, file->key == NULL || strcmp(file->key, record->key) == 0, "%s is at %s, not at %s",
-            name, record->key, file->key);
+  SIM_CHECK(sim, record->attr.nlink == n, "%s has the link count %u; expected %u", name,
+            record->attr.nlink, n);
+  SIM_CHECK(sim, file->key == NULL || strcmp(file->key, record->key) == 0,
+            "%s is stored under %s; expected %s", name, record->key, file->key);
   if (file->key == NULL)
     file->key = g_strdup(record->key);
 }
@@ -151,12 +153,12 @@ void sim_linked_identify(Sim *sim, guint i, const QfsRecord *record) {
   for (guint v = 0; v < linked->values->len && found == SIM_LINKED_NONE; v++)
     if (g_array_index(linked->values, gsize, v) == record->attr.size)
       found = v;
-  SIM_CHECK(sim, found != SIM_LINKED_NONE, "nobody wrote %" G_GUINT64_FORMAT " bytes to %s",
+  SIM_CHECK(sim, found != SIM_LINKED_NONE, "no operation wrote %" G_GUINT64_FORMAT " bytes to %s",
             record->attr.size, record->key);
   SIM_CHECK(sim,
             sim_linked_file_at(linked, i)->value == SIM_LINKED_NONE ||
                 sim_linked_file_at(linked, i)->value == found,
-            "%s has the value %u by one name and %u by another", record->key,
+            "%s has the value %u through one hard link and %u through another", record->key,
             sim_linked_file_at(linked, i)->value, found);
   sim_linked_file_at(linked, i)->value = found;
 }
@@ -168,8 +170,8 @@ void sim_linked_check_counts(Sim *sim, const QfsRecord *const *records) {
       continue;
     const guint n = sim_linked_count(linked, linked->name[i]);
     SIM_CHECK(sim, records[i]->attr.nlink == (sim_linked_is_own_key(records[i]->key) ? n : 0),
-              "%s counts %u names, and has %u", records[i]->key, records[i]->attr.nlink, n);
-    SIM_CHECK(sim, sim_linked_is_own_key(records[i]->key) || n == 1, "%s is at a name, and has %u",
-              records[i]->key, n);
+              "%s has the link count %u but %u names", records[i]->key, records[i]->attr.nlink, n);
+    SIM_CHECK(sim, sim_linked_is_own_key(records[i]->key) || n == 1,
+              "%s is stored under a plain key but has %u names", records[i]->key, n);
   }
 }

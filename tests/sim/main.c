@@ -74,7 +74,7 @@ static void report_failure(guint64 seed, const char *why, const char *log) {
     setvbuf(trace, NULL, _IOLBF, 0);
     g_autofree char *again = sim_jobs_trace(&config, seed, trace, NULL);
     if (g_strcmp0(again, why) != 0)
-      printf("# the second run: %s\n", again != NULL ? again : "passed");
+      printf("# the replay had a different result: %s\n", again != NULL ? again : "passed");
     sim_trace_summary_print(trace, why, (guint)arguments.tail, stdout);
     fclose(trace);
   }
@@ -146,10 +146,9 @@ static void print_fault_counts(const Totals *t) {
 static void print_totals(const Totals *t, gint64 real_us) {
   double n = (double)MAX(t->seeds, 1);
   printf("# per seed: %.0f operations, %.0f acknowledged puts, %.0f gets, %.1f crashes, %.1f node "
-         "crashes, "
-         "%.0f lost messages, %.1f hedged reads, %.1f to be trusted, %.1f faults, %.0f events, "
-         "%.1f s; %" G_GUINT64_FORMAT " histories in order, %" G_GUINT64_FORMAT
-         " undecided, %" G_GUINT64_FORMAT " answers later than usual\n",
+         "crashes, %.0f lost messages, %.1f hedged reads, %.1f valid cache hits, %.1f faults, %.0f "
+         "events, %.1f s; %" G_GUINT64_FORMAT " linearizable histories, %" G_GUINT64_FORMAT
+         " undecided, %" G_GUINT64_FORMAT " answers with an extended deadline\n",
          (double)t->operations / n, (double)t->acked_puts / n, (double)t->gets / n,
          (double)t->crashes / n, (double)t->node_crashes / n, (double)t->lost / n,
          (double)t->hedged / n, (double)t->trusted / n, (double)t->faults / n,
@@ -157,7 +156,7 @@ static void print_totals(const Totals *t, gint64 real_us) {
          t->linear_open, t->prolonged);
   if (t->waiting > 0)
     printf("# %" G_GUINT64_FORMAT
-           " seeds ended waiting for a disk that was lost beyond what must be survived\n",
+           " seeds ended waiting for a lost disk, after more failures than the store tolerates\n",
            t->waiting);
   if (arguments.verbose)
     print_fault_counts(t);
@@ -220,40 +219,44 @@ static int trace_one(void) {
 
 int main(int argc, char **argv) {
   const GOptionEntry entries[] = {
-      {"seeds", 0, 0, G_OPTION_ARG_INT64, &arguments.seeds, "How many seeds (100)", "N"},
-      {"start", 0, 0, G_OPTION_ARG_INT64, &arguments.start, "The first one (1)", "S"},
-      {"seed", 0, 0, G_OPTION_ARG_INT64, &arguments.seed, "This seed alone", "S"},
+      {"seeds", 0, 0, G_OPTION_ARG_INT64, &arguments.seeds, "Number of seeds to run (default: 100)",
+       "N"},
+      {"start", 0, 0, G_OPTION_ARG_INT64, &arguments.start, "First seed to run (default: 1)", "S"},
+      {"seed", 0, 0, G_OPTION_ARG_INT64, &arguments.seed, "Run only this seed", "S"},
       {"trace", 0, 0, G_OPTION_ARG_NONE, &arguments.trace, "With --seed: print every event", NULL},
       {"history", 0, 0, G_OPTION_ARG_NONE, &arguments.history,
-       "The store keeps moments, and a client reads them", NULL},
+       "Enable snapshots and add a client that checks them", NULL},
       {"unlimited", 0, 0, G_OPTION_ARG_NONE, &arguments.unlimited,
-       "Any number of nodes may fail at once", NULL},
+       "Let more nodes fail at once than the store tolerates", NULL},
       {"storage", 0, 0, G_OPTION_ARG_STRING, &arguments.storage,
-       "memory or sqlite (one in 20 is sqlite)", "KIND"},
-      {"nodes", 0, 0, G_OPTION_ARG_INT, &arguments.nodes, "Number of nodes (drawn)", "N"},
-      {"replicas", 0, 0, G_OPTION_ARG_INT, &arguments.replicas, "Number of replicas (drawn)", "K"},
-      {"jobs", 'j', 0, G_OPTION_ARG_INT, &arguments.jobs, "Seeds at the same time (2)", "J"},
+       "Storage: memory or sqlite (default: sqlite for every 20th seed)", "KIND"},
+      {"nodes", 0, 0, G_OPTION_ARG_INT, &arguments.nodes, "Number of nodes (default: random)", "N"},
+      {"replicas", 0, 0, G_OPTION_ARG_INT, &arguments.replicas,
+       "Number of replicas (default: random)", "K"},
+      {"jobs", 'j', 0, G_OPTION_ARG_INT, &arguments.jobs,
+       "Number of seeds to run in parallel (default: 2)", "J"},
       {"until-failure", 0, 0, G_OPTION_ARG_NONE, &arguments.until_failure,
-       "Begin no more seeds once one has failed", NULL},
+       "Stop after the first failing seed", NULL},
       {"timeout", 0, 0, G_OPTION_ARG_INT, &arguments.timeout_s,
-       "Seconds of the processor after which a seed counts as hanging (60)", "S"},
+       "CPU seconds after which a seed counts as hanging (default: 60)", "S"},
       {"tail", 0, 0, G_OPTION_ARG_INT, &arguments.tail,
-       "Trace lines to show of a failure, of each sort (40)", "N"},
+       "Trace lines in each section of a failure report (default: 40)", "N"},
       {"verbose", 'v', 0, G_OPTION_ARG_NONE, &arguments.verbose,
-       "A line per seed, and how often each kind of fault happened", NULL},
+       "Print a line for each seed, and the number of faults of each kind", NULL},
       {"directed", 0, 0, G_OPTION_ARG_NONE, &arguments.directed,
-       "The scenarios that are written out, and no seeds", NULL},
+       "Run the scripted scenarios instead of random seeds", NULL},
       {"list", 0, 0, G_OPTION_ARG_NONE, &arguments.list,
-       "With --directed: print their names, in their order", NULL},
+       "With --directed: list the scenarios instead of running them", NULL},
       {"scenario", 0, 0, G_OPTION_ARG_STRING, &arguments.scenario,
-       "This one alone, or all that begin so", "/PATH"},
+       "Run only this scenario, or all scenarios below this path", "/PATH"},
       {"break", 0, 0, G_OPTION_ARG_STRING, &qfs_broken_rule,
-       "Break this rule of the store (mutations.txt)", "RULE"},
+       "Enable this mutation from mutations.txt", "RULE"},
       {"tap", 0, 0, G_OPTION_ARG_STRING, &arguments.tap,
-       "Test points; \"same\": the same trace twice", "NAME"},
+       "Print TAP under this name; the name \"same\" checks that runs are deterministic", "NAME"},
       {NULL},
   };
-  g_autoptr(GOptionContext) context = g_option_context_new("- the store under simulated faults");
+  g_autoptr(GOptionContext) context =
+      g_option_context_new("- run the store under simulated faults");
   g_autoptr(GError) error = NULL;
   g_option_context_add_main_entries(context, entries, NULL);
   if (!g_option_context_parse(context, &argc, &argv, &error)) {

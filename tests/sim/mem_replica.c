@@ -31,7 +31,8 @@ static gboolean is_readable(QfsReplica *self, const MemRow *row, GError **error)
   qfs_bad_row_free(replica->bad);
   replica->bad = g_new0(QfsBadRow, 1);
   replica->bad->key = g_strdup(row->record->key);
-  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW, "%s rotted", row->record->key);
+  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW, "%s is corrupt",
+              row->record->key);
   return FALSE;
 }
 
@@ -290,7 +291,7 @@ static gboolean is_chunk_readable(QfsReplica *self, const QfsChunk *chunk, GErro
   replica->bad->is_chunk = TRUE;
   replica->bad->chunk = *chunk;
   replica->bad->chunk.data = NULL;
-  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW, "a chunk rotted");
+  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW, "a chunk is corrupt");
   return FALSE;
 }
 

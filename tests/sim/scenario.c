@@ -66,9 +66,10 @@ void sim_after_in_run(Sim *sim, gint64 delay_us, SimEventFn fn, gpointer data,
 static void next_event(Sim *sim) {
   SimEvent event;
   if (!sim_queue_pop(&sim->queue, &event))
-    sim_fail(sim, "nothing will ever happen again");
+    sim_fail(sim, "the simulation is deadlocked: no events are pending");
   sim->now_us = event.at_us;
-  SIM_CHECK(sim, ++sim->result->events < EVENTS_MAX, "no end after %d events", EVENTS_MAX);
+  SIM_CHECK(sim, ++sim->result->events < EVENTS_MAX, "the run did not finish within %d events",
+            EVENTS_MAX);
   if (event.run == 0 || event.run == sim->run)
     event.fn(sim, event.data);
   else if (event.drop != NULL)
@@ -195,7 +196,8 @@ static gboolean is_up(Sim *sim) {
 
 static void create(Sim *sim) {
   sim_daemon_start(sim, TRUE);
-  SIM_CHECK(sim, sim_run_until(sim, is_up, 10 * SIM_SECOND), "a new store does not serve");
+  SIM_CHECK(sim, sim_run_until(sim, is_up, 10 * SIM_SECOND),
+            "a new store did not start serving requests");
   SIM_CHECK(sim, qfs_coordinator_is_serving(sim->coordinator), "a new store is stuck");
   sim_clients_prepare(sim);
   sim_walk_prepare(sim);
@@ -208,8 +210,8 @@ static void describe(Sim *sim) {
   qfs_coordinator_status(sim->coordinator, status);
   SIM_TRACE(sim,
             "status: epoch %" G_GUINT64_FORMAT
-            " quorum %d recovering %d unsettled %" G_GUINT64_FORMAT " serving %d stuck %d quiet %d"
-            " N %u resizing %d to %u/%u waits for %s",
+            " quorum %d recovering %d non-durable %" G_GUINT64_FORMAT
+            " serving %d stuck %d quiet %d N %u resizing %d to %u/%u waits for %s",
             status->epoch, status->quorum, status->recovering, status->non_durable,
             qfs_coordinator_is_serving(sim->coordinator),
             qfs_coordinator_is_stuck(sim->coordinator), qfs_coordinator_is_quiet(sim->coordinator),
@@ -235,7 +237,7 @@ static void wait_for_intents(Sim *sim) {
   if (sim_run_until(sim, no_intents, 5 * SIM_SECOND))
     return;
   guint n = sim_intents_left(sim, &node);
-  sim_fail(sim, "node %u still has %u intents of batches that are over", node, n);
+  sim_fail(sim, "node %u still has %u intents of finished transactions", node, n);
 }
 
 /* Returns the number of in-sync nodes in the newest view that any node has stored. */
@@ -287,11 +289,11 @@ static void accept_loss(Sim *sim) {
     sim_run_for(sim, SIM_SECOND);
     if (sim->now_us > deadline_us) {
       describe(sim);
-      sim_fail(sim, "not at rest %d s after all lost nodes were evicted",
+      sim_fail(sim, "the store is not idle %d s after all lost nodes were evicted",
                (int)(QUIET_TIMEOUT_US / SIM_SECOND));
     }
   }
-  SIM_TRACE(sim, "at rest after lost nodes were evicted");
+  SIM_TRACE(sim, "idle after lost nodes were evicted");
   sim_check_converged(sim);
   wait_for_intents(sim);
 }
@@ -314,11 +316,12 @@ static gboolean wait_until_idle(Sim *sim, const char *when) {
       describe(sim);
       if (may_wait_forever(sim))
         return FALSE;
-      sim_fail(sim, "not at rest %d s after %s", (int)(QUIET_TIMEOUT_US / SIM_SECOND), when);
+      sim_fail(sim, "the store is not idle %d s after %s", (int)(QUIET_TIMEOUT_US / SIM_SECOND),
+               when);
     }
     sim_run_for(sim, 20 * SIM_MS);
   }
-  SIM_TRACE(sim, "at rest after %s", when);
+  SIM_TRACE(sim, "idle after %s", when);
   sim->smallest_n = sim->nodes_n;
   sim->smallest_k = sim->replicas_k;
   sim_history_all_durable(sim);
@@ -378,7 +381,7 @@ static void evict_before_collecting(Sim *sim) {
   sim_faults_evict_one(sim);
   sim_run_for(sim, TAKE_OVER_US);
   SIM_CHECK(sim, sim_run_until(sim, others_are_well, QUIET_TIMEOUT_US),
-            "the others do not settle after a node was evicted");
+            "writes did not become durable after a node was evicted");
   remove_some(sim);
   sim_daemon_collect(sim);
   sim_run_for(sim, 12 * SIM_SECOND);
@@ -418,7 +421,7 @@ static void plant_and_scrub(Sim *sim) {
   gint64 deadline_us = sim->now_us + QUIET_TIMEOUT_US;
   /* Wait for two scrubs, because a running scrub may already have passed the changed rows. */
   while (sim_daemon_scrubs(sim) < runs + 2) {
-    SIM_CHECK(sim, sim->now_us < deadline_us, "no scrub comes to its end");
+    SIM_CHECK(sim, sim->now_us < deadline_us, "no scrub finished in time");
     sim_run_for(sim, 20 * SIM_MS);
     if (sim->config.scrub_period_s == 0 && sim_daemon_scrubs(sim) == runs + 1)
       break;
@@ -442,7 +445,7 @@ static void clients_and_faults(Sim *sim) {
   sim_faults_start(sim, sim->fast ? sim_random_spread(&sim->random, 10 * SIM_MS, 120 * SIM_MS)
                                   : sim_random_spread(&sim->random, 10 * SIM_MS, 1 * SIM_SECOND));
   SIM_CHECK(sim, sim_run_until(sim, sim_clients_are_idle, 3600 * (gint64)SIM_SECOND),
-            "clients are not done after an hour");
+            "the clients did not finish within an hour");
   SIM_TRACE(sim, "clients are done after %" G_GINT64_FORMAT " us", sim->now_us - begin_us);
   sim_walk_stop(sim);
   sim_linked_stop(sim);
@@ -496,7 +499,7 @@ static void fail_in_turn(Sim *sim) {
     sim_run_for(sim, TAKE_OVER_US);
     if (!sim_run_until(sim, others_are_well, QUIET_TIMEOUT_US)) {
       describe(sim);
-      sim_fail(sim, "the others do not settle after %u nodes failed one after another", i + 1);
+      sim_fail(sim, "writes did not become durable after %u nodes failed one after another", i + 1);
     }
   }
   read_everything(sim, "with a minority down, one after another");
@@ -516,11 +519,12 @@ static void fail_while_stopped(Sim *sim) {
     return;
   sim_faults_restart_without(sim);
   sim_run_for(sim, TAKE_OVER_US);
-  read_everything(sim, "without nodes that were lost at rest");
-  change_everything(sim, "without nodes that were lost at rest");
-  read_everything(sim, "without nodes that were lost at rest, after changes");
+  read_everything(sim, "without the nodes that were lost while the daemon was stopped");
+  change_everything(sim, "without the nodes that were lost while the daemon was stopped");
+  read_everything(sim,
+                  "without the nodes that were lost while the daemon was stopped, after changes");
   sim_faults_stop(sim);
-  wait_until_idle(sim, "nodes were lost at rest");
+  wait_until_idle(sim, "nodes were lost while the daemon was stopped");
 }
 
 static void restart(Sim *sim) {

@@ -27,7 +27,8 @@ typedef struct {
 
 struct SimSnapshots {
   gboolean is_running;
-  GPtrArray *snapshots; /* All snapshots that the coordinator has taken, as Moment structs. */
+  GPtrArray
+      *snapshots; /* All snapshots that the coordinator has taken, as TrackedSnapshot structs. */
   guint n_names;
   /* State of the read that is in progress. */
   TrackedSnapshot *snapshot;
@@ -92,7 +93,7 @@ static void track_snapshot(Sim *sim, guint64 position) {
         (SimFloor){is_known ? qfs_record_ref(key->floor) : NULL, key->floor_invoke_us};
   }
   g_ptr_array_add(sim->snapshots->snapshots, snapshot);
-  SIM_TRACE(sim, "moment %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT " is taken",
+  SIM_TRACE(sim, "snapshot %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT " is taken",
             QFS_SEQ_EPOCH(position), QFS_SEQ_COUNTER(position));
 }
 
@@ -112,7 +113,7 @@ void sim_snapshots_after_event(Sim *sim) {
 
 /* ---- Checking the contents of a snapshot ---- */
 
-#define SNAPSHOT_FORMAT "moment %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT
+#define SNAPSHOT_FORMAT "snapshot %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT
 #define SNAPSHOT_ARGUMENTS(snapshot)                                                               \
   QFS_SEQ_EPOCH((snapshot)->position), QFS_SEQ_COUNTER((snapshot)->position)
 
@@ -121,8 +122,8 @@ void sim_snapshots_after_event(Sim *sim) {
 static void check_as_before(Sim *sim, TrackedSnapshot *snapshot, const char *what, char *text) {
   const char *before = g_hash_table_lookup(snapshot->seen, what);
   SIM_CHECK(sim, before == NULL || strcmp(before, text) == 0,
-            "at " SNAPSHOT_FORMAT " '%s' is %s, and was %s", SNAPSHOT_ARGUMENTS(snapshot), what,
-            text, before);
+            "in " SNAPSHOT_FORMAT ", '%s' is now %s but was %s in an earlier read",
+            SNAPSHOT_ARGUMENTS(snapshot), what, text, before);
   g_hash_table_replace(snapshot->seen, g_strdup(what), text);
 }
 
@@ -157,8 +158,8 @@ static void check_version(Sim *sim, TrackedSnapshot *snapshot, SimKey *key, QfsR
   check_as_before(sim, snapshot, key->name, describe(record));
   if (record == NULL) {
     SIM_CHECK(sim, may_be_absent(snapshot, key),
-              SNAPSHOT_FORMAT " lacks %s, known @%" G_GUINT64_FORMAT, SNAPSHOT_ARGUMENTS(snapshot),
-              key->name, floor->record->timestamp);
+              SNAPSHOT_FORMAT " lacks %s, although clients had already seen @%" G_GUINT64_FORMAT,
+              SNAPSHOT_ARGUMENTS(snapshot), key->name, floor->record->timestamp);
     return;
   }
   SimOp reading = {.kind = SIM_OP_GET,
@@ -170,10 +171,11 @@ static void check_version(Sim *sim, TrackedSnapshot *snapshot, SimKey *key, QfsR
                    .record = record};
   const SimOp *maker = sim_check_maker(sim, &reading, key, record);
   SIM_CHECK(sim, maker->id <= snapshot->n_ops,
-            SNAPSHOT_FORMAT " shows %s by %s, which began after it", SNAPSHOT_ARGUMENTS(snapshot),
-            key->name, sim_op_text(maker));
+            SNAPSHOT_FORMAT " shows %s from %s, which began after the snapshot was taken",
+            SNAPSHOT_ARGUMENTS(snapshot), key->name, sim_op_text(maker));
   SIM_CHECK(sim, floor->record == NULL || record->timestamp >= floor->record->timestamp,
-            SNAPSHOT_FORMAT " shows %s@%" G_GUINT64_FORMAT ", older than @%" G_GUINT64_FORMAT,
+            SNAPSHOT_FORMAT " shows %s@%" G_GUINT64_FORMAT
+                            ", although clients had already seen @%" G_GUINT64_FORMAT,
             SNAPSHOT_ARGUMENTS(snapshot), key->name, record->timestamp, floor->record->timestamp);
   if (record->kind == QFS_KIND_VALUE && data != NULL)
     sim_check_content(sim, &reading, record, data);
@@ -183,7 +185,7 @@ static void check_version(Sim *sim, TrackedSnapshot *snapshot, SimKey *key, QfsR
  * snapshot may expire during the read, but a named snapshot must not disappear. */
 static gboolean is_answered(Sim *sim, const TrackedSnapshot *snapshot, const QfsRequest *request) {
   SIM_CHECK(sim, request->status != QFS_STALE || snapshot->name == NULL || sim->loss_accepted,
-            "snapshot %s, " SNAPSHOT_FORMAT ", is gone", snapshot->name,
+            "'%s', which is " SNAPSHOT_FORMAT ", has disappeared", snapshot->name,
             SNAPSHOT_ARGUMENTS(snapshot));
   return !sim->loss_accepted && (request->status == QFS_OK || request->status == QFS_NOT_FOUND);
 }
@@ -341,7 +343,8 @@ static void think(Sim *sim) {
 static void on_answered(Sim *sim, gpointer data) {
   QfsRequest *request = data, *next = NULL;
   SimSnapshots *reader = sim->snapshots;
-  SIM_TRACE(sim, "past: request %d/%u of '%s' at %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT ": %s",
+  SIM_TRACE(sim,
+            "snapshots: request %d/%u of '%s' at %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT ": %s",
             request->type, request->flags, request->key != NULL ? request->key : "",
             QFS_SEQ_EPOCH(request->snapshot), QFS_SEQ_COUNTER(request->snapshot),
             qfs_status_name(request->status));
@@ -391,7 +394,7 @@ void sim_snapshots_stop(Sim *sim) {
 
 static GArray *list_snapshots(Sim *sim, const char *when) {
   QfsRequest *request = sim_sync_request(sim, snapshots_request(QFS_SNAPSHOTS_LIST, NULL));
-  SIM_CHECK(sim, request->status == QFS_OK, "after %s moments can't be listed: %s", when,
+  SIM_CHECK(sim, request->status == QFS_OK, "listing the snapshots failed after %s: %s", when,
             qfs_status_name(request->status));
   GArray *snapshots = g_steal_pointer(&request->snapshots);
   qfs_request_free(request);
@@ -400,7 +403,7 @@ static GArray *list_snapshots(Sim *sim, const char *when) {
 
 static void check_readable(Sim *sim, const TrackedSnapshot *snapshot, const QfsRequest *request) {
   SIM_CHECK(sim, is_answered(sim, snapshot, request) || request->status == QFS_STALE,
-            "at rest '%s' of " SNAPSHOT_FORMAT " can't be read: %s", request->key,
+            "the store is idle, but '%s' in " SNAPSHOT_FORMAT " cannot be read: %s", request->key,
             SNAPSHOT_ARGUMENTS(snapshot), qfs_status_name(request->status));
 }
 
@@ -436,8 +439,8 @@ static void check_links(Sim *sim, const TrackedSnapshot *snapshot) {
     for (guint k = 0; k < files->len; k++)
       names += ((const QfsRecord *)files->pdata[k])->number == file->number;
     SIM_CHECK(sim, names == MAX(file->attr.nlink, 1),
-              "at " SNAPSHOT_FORMAT " %s has %u names, and counts %u", SNAPSHOT_ARGUMENTS(snapshot),
-              file->key, names, file->attr.nlink);
+              "in " SNAPSHOT_FORMAT ", %s has %u names but the link count %u",
+              SNAPSHOT_ARGUMENTS(snapshot), file->key, names, file->attr.nlink);
   }
 }
 
@@ -463,24 +466,25 @@ void sim_snapshots_check(Sim *sim, const char *when) {
 void sim_snapshots_delete_all(Sim *sim) {
   if (sim->snapshots == NULL)
     return;
-  g_autoptr(GArray) snapshots = list_snapshots(sim, "all else");
+  g_autoptr(GArray) snapshots = list_snapshots(sim, "all other checks");
   for (guint i = 0; i < snapshots->len; i++)
     if (g_array_index(snapshots, QfsSnapshot, i).name != NULL)
       SIM_CHECK(sim,
                 sim_sync_request_status(
                     sim, end_request(sim, &g_array_index(snapshots, QfsSnapshot, i))) == QFS_OK,
-                "a snapshot can't be ended");
+                "deleting a named snapshot failed");
   SIM_CHECK(sim,
             sim_sync_request_status(sim, snapshots_request(QFS_SNAPSHOTS_REMOVE_AUTOMATIC, NULL)) ==
                 QFS_OK,
-            "the history can't be ended");
+            "deleting the automatic snapshots failed");
   sim_run_for(sim, 10 * SIM_SECOND);
   for (guint i = 1; i <= sim->nodes_n; i++) {
     g_autoptr(GPtrArray) records = sim_disk_historical_records(&sim->disk[i]);
     for (guint k = 0; k < records->len; k++) {
       const QfsRecord *record = records->pdata[k];
       SIM_CHECK(sim, !qfs_key_is_history(record->key) || !qfs_record_exists(record),
-                "node %u has %s, though no moment is left", i, record->key);
+                "node %u still has the historical version %s although no snapshot remains", i,
+                record->key);
     }
   }
 }

@@ -16,7 +16,8 @@ static gboolean is_answered(Sim *sim) {
 QfsRequest *sim_sync_request(Sim *sim, QfsRequest *request) {
   answered = FALSE;
   request->done = on_answered;
-  SIM_CHECK(sim, sim->coordinator != NULL, "nobody to ask for %s", request->key);
+  SIM_CHECK(sim, sim->coordinator != NULL,
+            "cannot submit a request for %s because the daemon is down", request->key);
   qfs_coordinator_submit(sim->coordinator, request);
   SIM_CHECK(sim, sim_run_until(sim, is_answered, 60 * SIM_SECOND), "%s was never answered",
             request->key);
@@ -31,7 +32,7 @@ QfsStatus sim_sync_request_status(Sim *sim, QfsRequest *request) {
 
 GPtrArray *sim_sync_list(Sim *sim, const char *dir) {
   QfsRequest *request = sim_sync_request(sim, qfs_request_new(QFS_REQUEST_LIST, dir, NULL, NULL));
-  SIM_CHECK(sim, request->status == QFS_OK && !request->more, "listing %s: %s", dir,
+  SIM_CHECK(sim, request->status == QFS_OK && !request->more, "listing %s failed: %s", dir,
             qfs_status_name(request->status));
   GPtrArray *entries = g_ptr_array_ref(request->entries);
   qfs_request_free(request);
@@ -48,7 +49,7 @@ void sim_check_replicas_agree(Sim *sim, const char *key) {
     QfsRecord *record = sim_disk_record(&sim->disk[node], key);
     const gboolean exists = qfs_record_exists(record);
     const gboolean same = exists ? sim_record_order(record, first) == 0 : !qfs_record_exists(first);
-    SIM_CHECK(sim, rest == owners || same, "%s differs at node %u from the other owners", key,
+    SIM_CHECK(sim, rest == owners || same, "%s on node %u differs from the other replicas", key,
               node);
     qfs_record_unref(first);
     first = record;

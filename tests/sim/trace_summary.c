@@ -62,10 +62,10 @@ static gboolean names_a_key(const Summary *summary, const char *line) {
 }
 
 static gboolean is_event(const char *line) {
-  static const char *const marks[] = {" fault",    " log: ",     " daemon ", " power ",
-                                      " crashes",  " opens: ",   " wiped",   " goes back ",
-                                      " at rest ", " status: ",  " damage",  " aside",
-                                      " clients ", " history: ", " is gone"};
+  static const char *const marks[] = {" fault",       " log: ",     " daemon ",      " power ",
+                                      " crashes",     " opens: ",   " wiped",        " reverts ",
+                                      " idle after ", " status: ",  " damage",       " quarantined",
+                                      " clients ",    " history: ", " has stopped: "};
   for (guint i = 0; i < G_N_ELEMENTS(marks); i++)
     if (strstr(line, marks[i]) != NULL)
       return TRUE;
@@ -98,16 +98,14 @@ void sim_trace_summary_print(FILE *trace, const char *why, guint n, FILE *out) {
       keep(&summary.key_lines, line, n);
     keep(&summary.last, line, n);
   }
-  fprintf(
-      out,
-      "# Seconds, then what happened. N.I is incarnation I of node N; #C pairs a request with its "
-      "answer;\n# KEY@T is version T of KEY; [from, to] of an operation is its outcome and "
-      "status.\n");
+  fprintf(out, "# Each line has the time in seconds and an event. N.I is incarnation I of node "
+               "N.\n# #C pairs a request with its reply. KEY@T is the version of KEY with "
+               "timestamp T.\n# The brackets after an operation contain its outcome and status.\n");
   print_lines(&summary.events,
-              "what went wrong, lives and deaths, the store's log (the latest):", out);
+              "the latest faults, process starts and exits, and log messages:", out);
   for (guint i = 0; i < summary.n_keys; i++)
     fprintf(out, "# key: %s\n", summary.key[i]);
-  print_lines(&summary.key_lines, "everything about these keys (the latest):", out);
+  print_lines(&summary.key_lines, "the latest events that concern these keys:", out);
   print_lines(&summary.last, "the last lines of the trace:", out);
   for (guint i = 0; i < summary.n_keys; i++)
     g_free(summary.key[i]);

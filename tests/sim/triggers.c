@@ -27,7 +27,7 @@ static gboolean trigger_fires(Sim *sim, SimTrigger trigger, guint types) {
   if (awaited->left == 0 || !sim_faults_are_active(sim) ||
       (awaited->types != 0 && (types & awaited->types) == 0) || --awaited->left > 0)
     return FALSE;
-  SIM_TRACE(sim, "fault: the moment has come");
+  SIM_TRACE(sim, "fault: a trigger fires");
   return TRUE;
 }
 

@@ -97,7 +97,7 @@ void sim_walk_prepare(Sim *sim) {
   }
   ok = ok &&
        sim_sync_request_status(sim, qfs_request_new(QFS_REQUEST_SYNC, NULL, NULL, NULL)) == QFS_OK;
-  SIM_CHECK(sim, ok, "a directory to walk about can't be made");
+  SIM_CHECK(sim, ok, "cannot create the directory of the rename workload");
 }
 
 /* After a power failure, forgets the directory's name and treats files that were not known to be
@@ -137,8 +137,9 @@ static void moved(QfsRequest *request, gpointer data) {
   walk->moving = FALSE;
   switch (request->status) {
   case QFS_OK:
-    SIM_CHECK(sim, !known || walk->at == move->from, "walk%u was moved, but it was at walk%u",
-              move->from, walk->at);
+    SIM_CHECK(sim, !known || walk->at == move->from,
+              "renaming walk%u succeeded although the directory was at walk%u", move->from,
+              walk->at);
     walk->at = move->to;
     break;
   case QFS_NO_QUORUM:
@@ -149,14 +150,14 @@ static void moved(QfsRequest *request, gpointer data) {
     break;
   case QFS_NOT_EMPTY:
     SIM_CHECK(sim, !known || walk->at == move->to,
-              "walk%u is not empty, but all of it should be at walk%u", move->to, walk->at);
+              "walk%u is not empty although all files should be in walk%u", move->to, walk->at);
     break;
   case QFS_UNKNOWN:
   case QFS_IO:
     walk->at = NAMES;
     break;
   default:
-    sim_fail(sim, "moving walk%u to walk%u: %s", move->from, move->to,
+    sim_fail(sim, "renaming walk%u to walk%u failed: %s", move->from, move->to,
              qfs_status_name(request->status));
   }
   qfs_request_free(request);
@@ -199,12 +200,12 @@ static void made(QfsRequest *request, gpointer data) {
   Sim *sim = make->sim;
   SimWalk *walk = sim->walk;
   const gboolean is_refused = request->status == QFS_NO_QUORUM || request->status == QFS_NO_SPACE;
-  SIM_TRACE(sim, "%s in the walking directory: %s", make->file->key,
+  SIM_TRACE(sim, "creating %s in the renamed directory returned %s", make->file->key,
             qfs_status_name(request->status));
   SIM_CHECK(sim,
             is_refused || request->status == QFS_OK || request->status == QFS_UNKNOWN ||
                 request->status == QFS_IO,
-            "making %s: %s", make->file->key, qfs_status_name(request->status));
+            "creating %s failed: %s", make->file->key, qfs_status_name(request->status));
   walk->making = FALSE;
   note_power_loss(sim);
   make->file->certain = request->status == QFS_OK;
@@ -253,7 +254,7 @@ void sim_walk_stop(Sim *sim) {
     return;
   sim->walk->active = FALSE;
   SIM_CHECK(sim, sim_run_until(sim, is_idle, 60 * SIM_SECOND),
-            "the walking directory's requests have no end");
+            "the requests of the rename workload did not finish");
 }
 
 /* ---- Checking the directory's name and contents ---- */
@@ -294,7 +295,7 @@ static void check_bytes(Sim *sim, const char *key, const File *file) {
   read->length = got->record->attr.size;
   sim_sync_request(sim, read);
   SIM_CHECK(sim, read->status == QFS_OK && sim_value_is(read->data, file->value, file->size),
-            "%s is not as it was written: %s, %" G_GUINT64_FORMAT " bytes", key,
+            "%s differs from what was written (read status: %s, %" G_GUINT64_FORMAT " bytes)", key,
             qfs_status_name(read->status), got->record->attr.size);
   qfs_request_free(got);
   qfs_request_free(read);
@@ -312,8 +313,9 @@ static void check_files_in(Sim *sim, guint64 number, const char *when) {
       continue;
     }
     File *file = find(sim->walk, entry->key);
-    SIM_CHECK(sim, file != NULL, "%s is there after %s, though it was refused or never made",
-              entry->key, when);
+    SIM_CHECK(sim, file != NULL,
+              "%s exists after %s although its creation was refused or never requested", entry->key,
+              when);
     check_bytes(sim, entry->key, file);
     file->certain = file->kept = TRUE;
   }
@@ -330,15 +332,16 @@ void sim_walk_check(Sim *sim, const char *when) {
     const guint64 number = number_at(sim, dir);
     if (number == 0)
       continue;
-    SIM_CHECK(sim, number == NUMBER, "walk%u is another directory after %s: %" G_GUINT64_FORMAT,
-              name, when, number);
+    SIM_CHECK(sim, number == NUMBER,
+              "walk%u is a different directory after %s (inode %" G_GUINT64_FORMAT ")", name, when,
+              number);
     SIM_CHECK(sim, at == NAMES, "the directory is both at walk%u and walk%u after %s", at, name,
               when);
     at = name;
   }
-  SIM_CHECK(sim, at < NAMES, "the walking directory is gone after %s", when);
+  SIM_CHECK(sim, at < NAMES, "the directory of the rename workload is missing after %s", when);
   SIM_CHECK(sim, walk->at == NAMES || walk->at == at,
-            "the directory is at walk%u after %s, not at walk%u", at, when, walk->at);
+            "the directory is at walk%u after %s; expected walk%u", at, when, walk->at);
   walk->at = at;
   check_files_in(sim, NUMBER, when);
   for (guint i = walk->files->len; i > 0; i--) {

@@ -311,7 +311,7 @@ static void removing_chunks_frees_disk_space(Fixture *fixture, gconstpointer dat
   commit(fixture->replica);
   g_assert_true(checkpoint(fixture->replica, NULL));
   if (file_size(fixture, "replica.db-data", TRUE) >= 20 * SIZE) {
-    g_test_skip("no holes in files here");
+    g_test_skip("the filesystem cannot punch holes");
     return;
   }
   g_assert_cmpuint(file_size(fixture, "replica.db-data", TRUE), <, 3 * SIZE);

@@ -6,7 +6,7 @@
 #define MS(x) ((guint64)(x) << QFS_CLOCK_MS_SHIFT)
 
 static void test_increases(void) {
-  g_test_message("goal: every timestamp is greater than the one before, also within a millisecond");
+  g_test_message("Timestamps increase strictly, even within one millisecond.");
   QfsClock clock;
   qfs_clock_init(&clock, 7, 0, G_MAXUINT64);
   guint64 last = 0;
@@ -19,7 +19,7 @@ static void test_increases(void) {
 }
 
 static void test_backwards(void) {
-  g_test_message("goal: a wall clock that jumps back by hours changes nothing");
+  g_test_message("Timestamps keep increasing when the wall clock jumps back by hours.");
   QfsClock clock;
   qfs_clock_init(&clock, 0, 0, G_MAXUINT64);
   guint64 before = qfs_clock_next(&clock, G_GINT64_CONSTANT(100) * 3600 * 1000);
@@ -30,7 +30,7 @@ static void test_backwards(void) {
 
 static void test_ceiling(void) {
   g_test_message(
-      "goal: nothing is issued above the ceiling; raising it goes on above the last one");
+      "No timestamp exceeds the ceiling, and timestamps continue to increase after it is raised.");
   QfsClock clock;
   qfs_clock_init(&clock, 1, MS(10), MS(20));
   guint64 low = qfs_clock_next(&clock, 15);
@@ -43,7 +43,7 @@ static void test_ceiling(void) {
 }
 
 static void test_restart(void) {
-  g_test_message("goal: a clock that starts again above the old ceiling repeats nothing");
+  g_test_message("A clock that restarts above the previous ceiling reuses no timestamp.");
   QfsClock clock, again;
   qfs_clock_init(&clock, 0, 0, MS(5000));
   guint64 greatest = 0;
@@ -54,7 +54,7 @@ static void test_restart(void) {
 }
 
 static void test_counter_carries(void) {
-  g_test_message("goal: more timestamps than the counter holds carry into the milliseconds");
+  g_test_message("An overflow of the counter carries into the milliseconds.");
   QfsClock clock;
   qfs_clock_init(&clock, 255, 0, G_MAXUINT64);
   guint64 first = qfs_clock_next(&clock, 1);
@@ -69,7 +69,7 @@ static void test_counter_carries(void) {
 
 static void test_awake(void) {
   g_test_message(
-      "goal: time in which the process stood still does not count; somebody's sleep does");
+      "Time during which the whole process was paused does not count, but ordinary sleeping does.");
   QfsAwakeClock clock = {0};
   const gint64 start = 77 * G_USEC_PER_SEC;
   g_assert_cmpint(qfs_awake_clock_read(&clock, start), ==, start);

@@ -107,7 +107,7 @@ static gint64 measure(Fixture *f, const char *what, gboolean puts) {
   return sorted[KEYS / 2];
 }
 
-static void wait_until_idle(Fixture *f) {
+static void wait_until_durable(Fixture *f) {
   const gint64 until_us = g_get_monotonic_time() + DEADLINE_S * G_USEC_PER_SEC;
   for (guint64 non_durable = 1; non_durable > 0;) {
     QfsEngineStatus *status = qfs_engine_status(f->engine);
@@ -120,20 +120,20 @@ static void wait_until_idle(Fixture *f) {
 
 static void test_slow(Fixture *f, gconstpointer data) {
   measure(f, "first", TRUE);
-  wait_until_idle(f);
+  wait_until_durable(f);
   const gint64 put_us = measure(f, "healthy", TRUE);
-  wait_until_idle(f);
+  wait_until_durable(f);
   const gint64 get_us = measure(f, "healthy", FALSE);
   inject(f, (Change){.node = 4, .delay = "20000"});
   const gint64 slow_get_us = measure(f, "node 4 slow", FALSE);
   const gint64 slow_put_us = measure(f, "node 4 slow", TRUE);
   g_assert_cmpuint(hedged(f), >, 0);
-  g_test_message("medians against healthy ones: puts %.2f, gets %.2f",
+  g_test_message("medians relative to a healthy store: puts %.2f, gets %.2f",
                  (gdouble)slow_put_us / (gdouble)put_us, (gdouble)slow_get_us / (gdouble)get_us);
   wait_for_nodes(f, 4);
-  wait_until_idle(f);
-  measure(f, "node 4 given up", TRUE);
-  measure(f, "node 4 given up", FALSE);
+  wait_until_durable(f);
+  measure(f, "node 4 suspected", TRUE);
+  measure(f, "node 4 suspected", FALSE);
   inject(f, (Change){.node = 4, .delay = "0"});
   wait_for_nodes(f, 5);
 }
@@ -148,7 +148,7 @@ static void test_late(Fixture *f, gconstpointer data) {
     g_usleep(300000);
   }
   g_assert_cmpuint(nodes_up(f), ==, 5);
-  wait_until_idle(f);
+  wait_until_durable(f);
 }
 
 /* No node is suspected if all links are equally slow and the delay is less than half of the
@@ -194,7 +194,7 @@ static void test_back_pressure(Fixture *f, gconstpointer data) {
     g_assert_true(suspected);
   inject(f, (Change){.node = 2, .delay = "0"});
   wait_for_nodes(f, 5);
-  wait_until_idle(f);
+  wait_until_durable(f);
 }
 
 static void test_lossy(Fixture *f, gconstpointer data) {
@@ -205,14 +205,14 @@ static void test_lossy(Fixture *f, gconstpointer data) {
   for (guint node = 1; node <= 2; node++)
     inject(f, (Change){.node = node, .drop = "0"});
   wait_for_nodes(f, 5);
-  wait_until_idle(f);
+  wait_until_durable(f);
 }
 
 /* Only one node is reachable. Every request must end by its deadline, and puts are refused
  * immediately once the loss of the quorum is known. */
 static void test_cut(Fixture *f, gconstpointer data) {
   measure(f, "first", TRUE);
-  wait_until_idle(f);
+  wait_until_durable(f);
   inject(f, (Change){.partition = "3 | 1 2 4 5"});
   g_assert_cmpint(put(f, "key0", "cut"), !=, QFS_OK);
   guint answered = 0;
@@ -233,7 +233,7 @@ static void test_cut(Fixture *f, gconstpointer data) {
   inject(f, (Change){.partition = "heal"});
   wait_for_nodes(f, 5);
   g_assert_cmpint(put(f, "key0", "healed"), ==, QFS_OK);
-  wait_until_idle(f);
+  wait_until_durable(f);
 }
 
 /* The next test closes the engine while messages and reads are delayed or lost. This callback

@@ -259,7 +259,7 @@ static void endless_data(Fixture *fixture, gconstpointer data) {
   while (truncate(path, size) != 0)
     size /= 2;
   if (size < G_GINT64_CONSTANT(1) << 43) {
-    g_test_skip("the file system has no files of that length");
+    g_test_skip("the filesystem does not support files of this size");
     fixture_open(fixture);
     return;
   }

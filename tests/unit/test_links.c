@@ -20,7 +20,7 @@ static void assert_refused(const QfsLinks *links, const char *text) {
   QfsLinks copy = *links;
   g_autofree char *why = NULL;
   if (qfs_links_parse_partition(&copy, text, &why))
-    g_error("'%s' was taken", text);
+    g_error("'%s' was accepted", text);
   g_assert_nonnull(why);
   g_assert_null(strchr(why, '\n'));
   g_assert_cmpmem(&copy, sizeof copy, links, sizeof *links);
@@ -247,7 +247,7 @@ static void test_random_texts(void) {
     }
     g_string_free(text, TRUE);
   }
-  g_test_message("%u of 200000 texts were taken", taken);
+  g_test_message("%u of 200000 texts were accepted", taken);
   g_assert_cmpuint(taken, >, 1000);
 }
 

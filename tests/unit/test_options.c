@@ -23,7 +23,7 @@ static void assert_refused(const char *list, const char *part) {
   gboolean ok = qfs_options_add(options, list, &error) && qfs_options_finish(options, &error) &&
                 qfs_options_resolve_counts(options, &error);
   if (ok)
-    g_test_message("'%s' was taken", list);
+    g_test_message("'%s' was accepted", list);
   g_assert_false(ok);
   g_assert_error(error, QFS_OPTIONS_ERROR, 0);
   g_assert_null(strchr(error->message, '\n'));

@@ -2,7 +2,8 @@
 #include "cluster/replicas/protocol/placement.h"
 
 static void test_size(void) {
-  g_test_message("goal: exactly K holders, all of the set; the whole set when it is smaller");
+  g_test_message(
+      "A key has K replicas among the given nodes, or all of them if there are fewer than K.");
   for (guint64 hash = 1; hash < 2000; hash++) {
     QfsNodeSet all = qfs_set_all(7);
     QfsNodeSet replica_set = qfs_placement_replica_set(hash * 7919, all, 4);
@@ -15,7 +16,7 @@ static void test_size(void) {
 }
 
 static void test_minimal_change(void) {
-  g_test_message("goal: without a node, only its keys get another holder, one each");
+  g_test_message("Removing a node gives each of its keys one new replica and moves no other key.");
   for (guint64 hash = 1; hash < 2000; hash++) {
     QfsNodeSet all = qfs_set_all(5), without = all & ~QFS_NODE_BIT(3);
     QfsNodeSet before = qfs_placement_replica_set(hash * 104729, all, 3);
@@ -28,7 +29,7 @@ static void test_minimal_change(void) {
 }
 
 static void test_order(void) {
-  g_test_message("goal: the holders are the first K of the rendezvous order");
+  g_test_message("The replicas are the first K nodes in the rendezvous order.");
   guint order[QFS_NODES_MAX];
   for (guint64 hash = 1; hash < 500; hash++) {
     guint n = qfs_placement_order(hash, qfs_set_all(9), order);
@@ -43,8 +44,7 @@ static void test_order(void) {
 }
 
 static void test_balance(void) {
-  g_test_message(
-      "goal: the keys of one directory spread evenly: within a tenth of the mean over 20,000 keys");
+  g_test_message("Of 20,000 keys in one directory, each node gets within 10%% of the mean.");
   guint count[6] = {0};
   for (guint i = 0; i < 20000; i++) {
     g_autofree char *key = g_strdup_printf("dir/file-%u", i);
@@ -60,7 +60,7 @@ static void test_balance(void) {
 
 static void test_stable(void) {
   g_test_message(
-      "goal: placement never changes between versions: data would be looked for elsewhere");
+      "Placement must not change between versions, or existing data would not be found.");
   static const QfsNodeSet expected[] = {0x0d, 0x07, 0x1c, 0x0b};
   for (guint64 i = 0; i < G_N_ELEMENTS(expected); i++)
     g_assert_cmpuint(qfs_placement_replica_set((i + 1) * 1000003, qfs_set_all(5), 3), ==,

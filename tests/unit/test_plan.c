@@ -120,25 +120,26 @@ static void run(guint32 seed, guint max_len, guint max_offset) {
 }
 
 static void test_small(void) {
-  g_test_message("goal: runs of small writes read back as a plain buffer would");
+  g_test_message("Sequences of small writes give the same content as writes to a plain buffer.");
   for (guint32 seed = 1; seed <= 40; seed++)
     run(seed, 300, 3000);
 }
 
 static void test_medium(void) {
-  g_test_message("goal: writes around the inline limit, the tail limit and chunk borders");
+  g_test_message(
+      "Writes near the inline limit, the tail limit and chunk boundaries are read back correctly.");
   for (guint32 seed = 1; seed <= 40; seed++)
     run(seed, 70000, 200000);
 }
 
 static void test_large(void) {
-  g_test_message("goal: writes of many chunks");
+  g_test_message("Writes that span many chunks are read back correctly.");
   for (guint32 seed = 1; seed <= 4; seed++)
     run(seed, 1 << 20, 3 << 20);
 }
 
 static void test_cost(void) {
-  g_test_message("goal: overwriting a part costs what the part costs");
+  g_test_message("Overwriting part of a value stores only the affected chunks.");
   g_autofree guint8 *bytes = g_malloc0(8 << 20);
   g_autoptr(GBytes) all = g_bytes_new(bytes, 8 << 20);
   g_autoptr(QfsPlan) whole = qfs_plan_write(NULL, TRUE, 0, all);

@@ -66,8 +66,8 @@ static void wait_until(Fixture *f, Holds holds) {
     QfsEngineStatus *status = qfs_engine_status(f->engine);
     done = holds(f, status);
     if (!done && g_get_monotonic_time() > until_us)
-      g_error("waited in vain: quorum %d, unsettled %" G_GUINT64_FORMAT ", bad %" G_GUINT64_FORMAT
-              "+%" G_GUINT64_FORMAT ", mended %" G_GUINT64_FORMAT,
+      g_error("timed out: quorum %d, non-durable %" G_GUINT64_FORMAT ", bad %" G_GUINT64_FORMAT
+              "+%" G_GUINT64_FORMAT ", repaired %" G_GUINT64_FORMAT,
               status->quorum, status->non_durable, status->count.bad_records,
               status->count.bad_chunks, status->count.repaired_records);
     qfs_engine_status_free(status);

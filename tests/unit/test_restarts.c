@@ -34,7 +34,7 @@ static void test_spans(Fixture *f, gconstpointer timeout_ms) {
     g_assert_cmpint(patch(f, "big", i * 1000, "p"), ==, QFS_OK);
     g_assert_cmpuint(spans_of(f, "big"), <=, i + 2);
   }
-  g_test_message("%u spans after %u lives", spans_of(f, "big"), RUNS);
+  g_test_message("%u spans after %u daemon runs", spans_of(f, "big"), RUNS);
   wait_for_reclaiming(f);
   g_assert_cmpint(patch(f, "big", 7, "q"), ==, QFS_OK);
   g_assert_cmpuint(spans_of(f, "big"), <=, 2);

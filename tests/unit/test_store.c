@@ -512,11 +512,11 @@ static void test_copied(Fixture *f, gconstpointer data) {
   copy_conf(f, copy);
   g_autofree char *original = g_strdup(f->config.store);
   become(f, copy);
-  g_autofree char *told =
+  g_autofree char *expected =
       g_strdup_printf("copied or moved from %s, and some of its nodes are in other directories; if "
                       "it was moved, mount with -o node2=%s;",
                       original, disk);
-  assert_refused(f, QFS_ENGINE_ERROR_CONFIG, told);
+  assert_refused(f, QFS_ENGINE_ERROR_CONFIG, expected);
   f->config.node_dirs[1] = g_build_filename(f->top, "disk-copy", NULL);
   g_assert_cmpint(symlink(disk, link), ==, 0);
   assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "node3=");

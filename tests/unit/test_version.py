@@ -36,13 +36,13 @@ def main():
     schemas = [int((re.findall(r"^- Store schema (?:\d+ to )?(\d+)\b", text, re.M) or [0])[0]) for _, text in entries]
     said = subprocess.run([PROGRAM, "--version"], capture_output=True, text=True, check=True).stdout
     schema = int(re.search(r"^#define QFS_SCHEMA_VERSION (\d+)$", read("storage/sqlite/schema.h"), re.M).group(1))
-    check("--version tells the version and the schema that is written", said, f"quorumfs {VERSION}\nstore schema {schema}\n")
+    check("--version prints the version and the store schema", said, f"quorumfs {VERSION}\nstore schema {schema}\n")
     check("the newest release in the changelog is this version", versions[0], VERSION)
-    check("and tells its schema", schemas[0], schema)
-    check("versions rise", versions, sorted(set(versions), key=numbers, reverse=True))
-    check("every entry tells its schema", 0 in schemas, False)
-    check("schemas rise, too", schemas, sorted(schemas, reverse=True))
-    check("the man page is of this version", re.search(r'"quorumfs ([0-9.]+)"', read("fs/doc/quorumfs.1")).group(1), VERSION)
+    check("the newest release names the current schema", schemas[0], schema)
+    check("the changelog lists versions from newest to oldest", versions, sorted(set(versions), key=numbers, reverse=True))
+    check("every release names its schema", 0 in schemas, False)
+    check("schema numbers never decrease between releases", schemas, sorted(schemas, reverse=True))
+    check("the man page has the current version", re.search(r'"quorumfs ([0-9.]+)"', read("fs/doc/quorumfs.1")).group(1), VERSION)
     print(f"1..{points}")
     return 1 if failed else 0
 

@@ -11,8 +11,8 @@
 
 /* Returns the records in the SQLite tables as text, without flushing the write buffer. */
 static char *in_tables(Fixture *fixture) {
-  Fixture beside = {.dir = fixture->dir};
-  return raw_text(&beside, ROWS_IN_TABLES);
+  Fixture other = {.dir = fixture->dir};
+  return raw_text(&other, ROWS_IN_TABLES);
 }
 
 static void assert_in_tables(Fixture *fixture, const char *expected) {
@@ -233,10 +233,10 @@ static void assert_intents_after_death(const Fixture *fixture, const char *one, 
  * the removal of an intent that was already flushed. */
 static void intents_are_buffered(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
-  Fixture beside = {.dir = fixture->dir};
+  Fixture other = {.dir = fixture->dir};
   put_intent(fixture->replica, 1, "a", "b");
   put_intent(fixture->replica, 2, "c", "d");
-  g_autofree char *rows = raw_text(&beside, "select count(*) from intent");
+  g_autofree char *rows = raw_text(&other, "select count(*) from intent");
   g_assert_cmpstr(rows, ==, "0");
   assert_intent(reader, 1, "ab");
   assert_intents_after_death(fixture, "ab", "cd");
@@ -246,7 +246,7 @@ static void intents_are_buffered(Fixture *fixture, gconstpointer data) {
   assert_intents_after_death(fixture, "none", "cd");
   /* Listing the intents through the writer flushes the write buffer. */
   assert_intent(fixture->replica, 2, "cd");
-  g_autofree char *moved = raw_text(&beside, "select group_concat(id) from intent");
+  g_autofree char *moved = raw_text(&other, "select group_concat(id) from intent");
   g_assert_cmpstr(moved, ==, "2,2");
 
   remove_intent(fixture->replica, 2);

@@ -23,7 +23,7 @@ static void assert_value(GBytes *list, const char *name, const char *value) {
 }
 
 static void test_order(void) {
-  g_test_message("goal: equal attributes are equal bytes, in whatever order they were set");
+  g_test_message("Equal attributes have the same encoding, in whatever order they were set.");
   g_autoptr(GBytes) a = NULL;
   g_autoptr(GBytes) b = NULL;
   set(&a, "user.b", "2");
@@ -45,7 +45,7 @@ static void test_order(void) {
 }
 
 static void test_errors(void) {
-  g_test_message("goal: what is there, what is not, and what is too much");
+  g_test_message("Existing, missing and oversized attributes cause the right errors.");
   g_autoptr(GBytes) list = NULL;
   GBytes *none = NULL;
   set(&list, "user.a", "1");
@@ -64,7 +64,7 @@ static void test_errors(void) {
 }
 
 static void test_damage(void) {
-  g_test_message("goal: bytes that are no list read as far as they are one");
+  g_test_message("A corrupt attribute list is read up to its first invalid entry.");
   g_autoptr(GBytes) list = NULL;
   set(&list, "user.a", "1");
   set(&list, "user.b", "22");
@@ -107,7 +107,7 @@ static guint8 perm(GBytes *list, const char *name, guint entry) {
 
 static void test_acl(void) {
   g_test_message(
-      "goal: access list and mode follow each other; a default list and the mode asked for meet");
+      "The access ACL and the mode stay consistent, and the requested mode masks a default ACL.");
   g_assert_true(qfs_acl_is_valid(acl, sizeof acl));
   g_assert_false(qfs_acl_is_valid(acl, sizeof acl - 1));
   g_assert_false(qfs_acl_is_valid(acl, 3));

@@ -251,8 +251,8 @@ static void test_mix(gconstpointer data) {
     g_assert_true(seeds < mix->seeds || mix->weight[action] == 0 || tally.done[action] > 0);
     done += tally.done[action];
   }
-  g_test_message("%u seeds: %u requests done, %u failed (%u done all the same, %u for lost locks); "
-                 "%u reads from memory; %u hosts lost a session, %u gaps",
+  g_test_message("%u seeds: %u requests succeeded, %u failed (%u took effect anyway, %u because of "
+                 "lost locks); %u cached reads; %u lost sessions, %u watch gaps",
                  seeds, done, tally.failed, tally.done_unknown, tally.locks_lost, tally.from_memory,
                  tally.sessions_lost, tally.gaps);
   /* Verify that the runs exercised unknown outcomes, lost sessions and gaps in watches. */
