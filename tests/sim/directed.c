@@ -5,19 +5,41 @@
  */
 #include "harness.h"
 
-static const char *requested_path;
+static const char *requested_path; /* The argument of --scenario, or NULL to run all scenarios. */
+static guint n_registered;
+
+/* Returns TRUE if `path` is the requested path or lies below it. */
+static gboolean is_requested(const char *path) {
+  if (requested_path == NULL)
+    return TRUE;
+  g_autofree char *prefix = g_strconcat(requested_path, "/", NULL);
+  return g_str_equal(path, requested_path) || g_str_has_prefix(path, prefix);
+}
+
+void harness_add(const char *path, GTestFunc scenario) {
+  if (!is_requested(path))
+    return;
+  g_test_add_func(path, scenario);
+  n_registered++;
+}
+
+void harness_add_with_data(const char *path, gconstpointer data, GTestDataFunc scenario) {
+  if (!is_requested(path))
+    return;
+  g_test_add_data_func(path, data, scenario);
+  n_registered++;
+}
 
 void harness_add_known_failure(const char *path, GTestFunc scenario) {
   if (g_strcmp0(path, requested_path) == 0)
-    g_test_add_func(path, scenario);
+    harness_add(path, scenario);
 }
 
-int harness_run_directed(char *program, char *path, gboolean tap, gboolean list) {
-  char quiet[] = "-q", points[] = "--tap", names[] = "-l", only[] = "-p";
-  char *how = list ? names : tap ? points : quiet;
-  char *arguments[] = {program, how, path != NULL ? only : NULL, path, NULL};
+int harness_run_directed(char *program, const char *path, gboolean tap, gboolean list) {
+  char quiet[] = "-q", points[] = "--tap", names[] = "-l";
+  char *arguments[] = {program, list ? names : tap ? points : quiet, NULL};
   char **argv = arguments;
-  int argc = path != NULL ? 4 : 2;
+  int argc = 2;
   g_test_init(&argc, &argv, NULL);
   requested_path = path;
   directed_transactions_add();
@@ -41,5 +63,9 @@ int harness_run_directed(char *program, char *path, gboolean tap, gboolean list)
   /* The etcd simulations are slow, so they run only on request, as a separate test. */
   if (path != NULL || list)
     directed_etcd_add();
+  if (n_registered == 0) {
+    g_printerr("sim: no scenario matches '%s'; --directed --list shows all scenarios\n", path);
+    return 2;
+  }
   return g_test_run();
 }

@@ -379,23 +379,23 @@ static void test_stand_in_keeps_a_row_that_the_quorum_needs(void) {
 }
 
 void directed_catchup_add(void) {
-  g_test_add_func("/catchup/stand-in-keeps-a-row-that-the-quorum-needs",
-                  test_stand_in_keeps_a_row_that_the_quorum_needs);
-  g_test_add_func("/catchup/stand-in-is-not-sent-an-older-version",
-                  test_stand_in_is_not_sent_an_older_version);
-  g_test_add_data_func("/catchup/status-reports-catchup-progress", NULL, test_progress);
-  g_test_add_data_func("/catchup/status-reports-rebuild-progress", "is rebuilt", test_progress);
-  g_test_add_func("/catchup/node-down-waits-for-returning-nodes",
-                  test_node_down_waits_for_returning_nodes);
-  g_test_add_func("/catchup/node-down-is-refused-if-catchup-stalls",
-                  test_node_down_is_refused_if_catchup_stalls);
-  g_test_add_func("/catchup/copies-many-non-durable-writes", test_copies_many_non_durable_writes);
-  g_test_add_func("/catchup/copies-from-a-node-that-synced-later",
-                  test_copies_from_a_node_that_synced_later);
-  g_test_add_func("/catchup/does-not-finish-without-a-source-node",
-                  test_does_not_finish_without_a_source_node);
-  g_test_add_func("/catchup/node-counts-for-quorum-only-when-in-sync",
-                  test_node_counts_for_quorum_only_when_in_sync);
-  g_test_add_func("/catchup/listing-is-correct-while-a-node-lags",
-                  test_listing_is_correct_while_a_node_lags);
+  harness_add("/catchup/stand-in-keeps-a-row-that-the-quorum-needs",
+              test_stand_in_keeps_a_row_that_the_quorum_needs);
+  harness_add("/catchup/stand-in-is-not-sent-an-older-version",
+              test_stand_in_is_not_sent_an_older_version);
+  harness_add_with_data("/catchup/status-reports-catchup-progress", NULL, test_progress);
+  harness_add_with_data("/catchup/status-reports-rebuild-progress", "is rebuilt", test_progress);
+  harness_add("/catchup/node-down-waits-for-returning-nodes",
+              test_node_down_waits_for_returning_nodes);
+  harness_add("/catchup/node-down-is-refused-if-catchup-stalls",
+              test_node_down_is_refused_if_catchup_stalls);
+  harness_add("/catchup/copies-many-non-durable-writes", test_copies_many_non_durable_writes);
+  harness_add("/catchup/copies-from-a-node-that-synced-later",
+              test_copies_from_a_node_that_synced_later);
+  harness_add("/catchup/does-not-finish-without-a-source-node",
+              test_does_not_finish_without_a_source_node);
+  harness_add("/catchup/node-counts-for-quorum-only-when-in-sync",
+              test_node_counts_for_quorum_only_when_in_sync);
+  harness_add("/catchup/listing-is-correct-while-a-node-lags",
+              test_listing_is_correct_while_a_node_lags);
 }

@@ -270,21 +270,21 @@ static void test_full_node_does_not_resurrect_renamed_value(void) {
 }
 
 void directed_chunks_add(void) {
-  g_test_add_func("/chunks/gc-keeps-staged-chunks", test_gc_keeps_staged_chunks);
-  g_test_add_func("/chunks/gc-keeps-chunks-during-a-rename", test_gc_keeps_chunks_during_a_rename);
-  g_test_add_func("/chunks/keep-size-write-does-not-extend-the-value",
-                  test_keep_size_write_does_not_extend_the_value);
-  g_test_add_func("/chunks/refused-write-leaves-no-bytes", test_refused_write_leaves_no_bytes);
-  g_test_add_func("/chunks/full-node-gets-no-chunks-of-deleted-value",
-                  test_full_node_gets_no_chunks_of_deleted_value);
-  g_test_add_func("/chunks/full-node-does-not-resurrect-renamed-value",
-                  test_full_node_does_not_resurrect_renamed_value);
-  g_test_add_func("/chunks/pending-patch-is-dropped-after-delete",
-                  test_pending_patch_is_dropped_after_delete);
-  g_test_add_func("/chunks/hard-linked-value-survives-power-failure",
-                  test_hard_linked_value_survives_power_failure);
-  g_test_add_func("/chunks/renamed-value-survives-power-failure",
-                  test_renamed_value_survives_power_failure);
-  g_test_add_func("/chunks/atime-update-waits-for-concurrent-write",
-                  test_atime_update_waits_for_concurrent_write);
+  harness_add("/chunks/gc-keeps-staged-chunks", test_gc_keeps_staged_chunks);
+  harness_add("/chunks/gc-keeps-chunks-during-a-rename", test_gc_keeps_chunks_during_a_rename);
+  harness_add("/chunks/keep-size-write-does-not-extend-the-value",
+              test_keep_size_write_does_not_extend_the_value);
+  harness_add("/chunks/refused-write-leaves-no-bytes", test_refused_write_leaves_no_bytes);
+  harness_add("/chunks/full-node-gets-no-chunks-of-deleted-value",
+              test_full_node_gets_no_chunks_of_deleted_value);
+  harness_add("/chunks/full-node-does-not-resurrect-renamed-value",
+              test_full_node_does_not_resurrect_renamed_value);
+  harness_add("/chunks/pending-patch-is-dropped-after-delete",
+              test_pending_patch_is_dropped_after_delete);
+  harness_add("/chunks/hard-linked-value-survives-power-failure",
+              test_hard_linked_value_survives_power_failure);
+  harness_add("/chunks/renamed-value-survives-power-failure",
+              test_renamed_value_survives_power_failure);
+  harness_add("/chunks/atime-update-waits-for-concurrent-write",
+              test_atime_update_waits_for_concurrent_write);
 }

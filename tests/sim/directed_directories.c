@@ -332,28 +332,26 @@ static void test_files_are_found_by_inode_number(void) {
 }
 
 void directed_directories_add(void) {
-  g_test_add_func("/directories/files-are-found-by-inode-number",
-                  test_files_are_found_by_inode_number);
-  g_test_add_func("/directories/exchange-with-an-ancestor-is-refused",
-                  test_exchange_with_an_ancestor_is_refused);
-  g_test_add_func("/directories/concurrent-renames-create-no-cycle",
-                  test_concurrent_renames_create_no_cycle);
-  g_test_add_func("/directories/rename-waits-for-pending-opposite-rename",
-                  test_rename_waits_for_pending_opposite_rename);
-  g_test_add_func("/directories/nonempty-directory-is-not-replaced",
-                  test_nonempty_directory_is_not_replaced);
-  g_test_add_func("/directories/deletes-survive-recreating-the-parent",
-                  test_deletes_survive_recreating_the_parent);
-  g_test_add_func("/directories/old-path-supersedes-writes-before-rename",
-                  test_old_path_supersedes_writes_before_rename);
-  g_test_add_func("/directories/deletes-survive-replacing-the-parent",
-                  test_deletes_survive_replacing_the_parent);
-  g_test_add_func("/directories/moved-directory-gets-higher-deletion-floor",
-                  test_moved_directory_gets_higher_deletion_floor);
-  g_test_add_func("/directories/reserved-inode-lasts-as-long-as-tombstones",
-                  test_reserved_inode_lasts_as_long_as_tombstones);
-  g_test_add_func("/directories/delayed-mtime-skips-replacement-directory",
-                  test_delayed_mtime_skips_replacement_directory);
-  g_test_add_func("/directories/inode-numbers-are-never-reused",
-                  test_inode_numbers_are_never_reused);
+  harness_add("/directories/files-are-found-by-inode-number", test_files_are_found_by_inode_number);
+  harness_add("/directories/exchange-with-an-ancestor-is-refused",
+              test_exchange_with_an_ancestor_is_refused);
+  harness_add("/directories/concurrent-renames-create-no-cycle",
+              test_concurrent_renames_create_no_cycle);
+  harness_add("/directories/rename-waits-for-pending-opposite-rename",
+              test_rename_waits_for_pending_opposite_rename);
+  harness_add("/directories/nonempty-directory-is-not-replaced",
+              test_nonempty_directory_is_not_replaced);
+  harness_add("/directories/deletes-survive-recreating-the-parent",
+              test_deletes_survive_recreating_the_parent);
+  harness_add("/directories/old-path-supersedes-writes-before-rename",
+              test_old_path_supersedes_writes_before_rename);
+  harness_add("/directories/deletes-survive-replacing-the-parent",
+              test_deletes_survive_replacing_the_parent);
+  harness_add("/directories/moved-directory-gets-higher-deletion-floor",
+              test_moved_directory_gets_higher_deletion_floor);
+  harness_add("/directories/reserved-inode-lasts-as-long-as-tombstones",
+              test_reserved_inode_lasts_as_long_as_tombstones);
+  harness_add("/directories/delayed-mtime-skips-replacement-directory",
+              test_delayed_mtime_skips_replacement_directory);
+  harness_add("/directories/inode-numbers-are-never-reused", test_inode_numbers_are_never_reused);
 }

@@ -135,14 +135,13 @@ static void test_refused_write_does_not_affect_queued_requests(void) {
 }
 
 void directed_disk_space_add(void) {
-  g_test_add_func("/disk-space/refused-write-does-not-affect-queued-requests",
-                  test_refused_write_does_not_affect_queued_requests);
-  g_test_add_func("/disk-space/writes-are-refused-if-a-required-node-is-full",
-                  test_writes_are_refused_if_a_required_node_is_full);
-  g_test_add_func("/disk-space/write-waits-for-gc-to-free-space",
-                  test_write_waits_for_gc_to_free_space);
-  g_test_add_func("/disk-space/delete-bypasses-blocked-writes",
-                  test_delete_bypasses_blocked_writes);
-  g_test_add_func("/disk-space/request-behind-blocked-rename-ends-in-time",
-                  test_request_behind_blocked_rename_ends_in_time);
+  harness_add("/disk-space/refused-write-does-not-affect-queued-requests",
+              test_refused_write_does_not_affect_queued_requests);
+  harness_add("/disk-space/writes-are-refused-if-a-required-node-is-full",
+              test_writes_are_refused_if_a_required_node_is_full);
+  harness_add("/disk-space/write-waits-for-gc-to-free-space",
+              test_write_waits_for_gc_to_free_space);
+  harness_add("/disk-space/delete-bypasses-blocked-writes", test_delete_bypasses_blocked_writes);
+  harness_add("/disk-space/request-behind-blocked-rename-ends-in-time",
+              test_request_behind_blocked_rename_ends_in_time);
 }

@@ -703,40 +703,39 @@ static void test_write_returns_in_snapshot(void) {
 
 void directed_history_add(void) {
   harness_add_known_failure("/known/write-returns-in-snapshot", test_write_returns_in_snapshot);
-  g_test_add_func("/history/discarded-snapshot-does-not-reappear",
-                  test_discarded_snapshot_does_not_reappear);
-  g_test_add_func("/history/scrub-does-not-restore-garbage", test_scrub_does_not_restore_garbage);
-  g_test_add_func("/history/snapshots-match-the-reference-model",
-                  test_snapshots_match_the_reference_model);
-  g_test_add_func("/history/atime-update-creates-no-history", test_atime_update_creates_no_history);
-  g_test_add_func("/history/write-keeps-history-while-snapshots-load",
-                  test_write_keeps_history_while_snapshots_load);
-  g_test_add_data_func("/history/old-version-is-saved-before-a-put", NULL,
-                       test_historical_version_comes_first);
-  g_test_add_data_func("/history/old-version-is-saved-before-an-intent", "rename",
-                       test_historical_version_comes_first);
-  g_test_add_func("/history/snapshot-deletion-is-durable", test_snapshot_deletion_is_durable);
-  g_test_add_func("/history/snapshot-is-atomic-in-a-power-failure",
-                  test_snapshot_is_atomic_in_a_power_failure);
-  g_test_add_func("/history/span-gap-with-historical-chunks-stays-open",
-                  test_span_gap_with_historical_chunks_stays_open);
-  g_test_add_func("/history/gc-works-while-a-node-is-unavailable",
-                  test_gc_works_while_a_node_is_unavailable);
-  g_test_add_func("/history/gc-keeps-chunks-during-a-rename", test_gc_keeps_chunks_during_a_rename);
-  g_test_add_func("/history/gc-keeps-chunks-pinned-by-a-reader",
-                  test_gc_keeps_chunks_pinned_by_a_reader);
-  g_test_add_func("/history/first-change-after-mount-takes-a-snapshot",
-                  test_first_change_after_mount_takes_a_snapshot);
-  g_test_add_func("/history/automatic-snapshots-are-thinned-by-age",
-                  test_automatic_snapshots_are_thinned_by_age);
-  g_test_add_func("/history/snapshots-do-not-expire-while-idle",
-                  test_snapshots_do_not_expire_while_idle);
-  g_test_add_func("/history/gc-keeps-the-chunk-below-a-patch",
-                  test_gc_keeps_the_chunk_below_a_patch);
-  g_test_add_func("/history/stale-reader-gets-no-snapshot-bytes",
-                  test_stale_reader_gets_no_snapshot_bytes);
-  g_test_add_func("/history/snapshots-are-deleted-when-space-is-low",
-                  test_snapshots_are_deleted_when_space_is_low);
-  g_test_add_func("/history/reading-a-lost-file-returns-an-error",
-                  test_reading_a_lost_file_returns_an_error);
+  harness_add("/history/discarded-snapshot-does-not-reappear",
+              test_discarded_snapshot_does_not_reappear);
+  harness_add("/history/scrub-does-not-restore-garbage", test_scrub_does_not_restore_garbage);
+  harness_add("/history/snapshots-match-the-reference-model",
+              test_snapshots_match_the_reference_model);
+  harness_add("/history/atime-update-creates-no-history", test_atime_update_creates_no_history);
+  harness_add("/history/write-keeps-history-while-snapshots-load",
+              test_write_keeps_history_while_snapshots_load);
+  harness_add_with_data("/history/old-version-is-saved-before-a-put", NULL,
+                        test_historical_version_comes_first);
+  harness_add_with_data("/history/old-version-is-saved-before-an-intent", "rename",
+                        test_historical_version_comes_first);
+  harness_add("/history/snapshot-deletion-is-durable", test_snapshot_deletion_is_durable);
+  harness_add("/history/snapshot-is-atomic-in-a-power-failure",
+              test_snapshot_is_atomic_in_a_power_failure);
+  harness_add("/history/span-gap-with-historical-chunks-stays-open",
+              test_span_gap_with_historical_chunks_stays_open);
+  harness_add("/history/gc-works-while-a-node-is-unavailable",
+              test_gc_works_while_a_node_is_unavailable);
+  harness_add("/history/gc-keeps-chunks-during-a-rename", test_gc_keeps_chunks_during_a_rename);
+  harness_add("/history/gc-keeps-chunks-pinned-by-a-reader",
+              test_gc_keeps_chunks_pinned_by_a_reader);
+  harness_add("/history/first-change-after-mount-takes-a-snapshot",
+              test_first_change_after_mount_takes_a_snapshot);
+  harness_add("/history/automatic-snapshots-are-thinned-by-age",
+              test_automatic_snapshots_are_thinned_by_age);
+  harness_add("/history/snapshots-do-not-expire-while-idle",
+              test_snapshots_do_not_expire_while_idle);
+  harness_add("/history/gc-keeps-the-chunk-below-a-patch", test_gc_keeps_the_chunk_below_a_patch);
+  harness_add("/history/stale-reader-gets-no-snapshot-bytes",
+              test_stale_reader_gets_no_snapshot_bytes);
+  harness_add("/history/snapshots-are-deleted-when-space-is-low",
+              test_snapshots_are_deleted_when_space_is_low);
+  harness_add("/history/reading-a-lost-file-returns-an-error",
+              test_reading_a_lost_file_returns_an_error);
 }

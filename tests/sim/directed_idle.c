@@ -182,16 +182,15 @@ static void test_rebuilt_node_learns_that_idle_state_ended(void) {
 }
 
 void directed_idle_add(void) {
-  g_test_add_func("/idle/store-survives-losing-any-two-of-five-nodes",
-                  test_store_survives_losing_any_two_of_five_nodes);
-  g_test_add_func("/idle/store-survives-losing-any-three-of-seven-nodes",
-                  test_store_survives_losing_any_three_of_seven_nodes);
-  g_test_add_func("/idle/write-invalidates-the-idle-marker",
-                  test_write_invalidates_the_idle_marker);
-  g_test_add_func("/idle/write-waits-until-majority-leaves-idle-state",
-                  test_write_waits_until_majority_leaves_idle_state);
-  g_test_add_func("/idle/fsync-makes-the-end-of-idle-state-durable",
-                  test_fsync_makes_the_end_of_idle_state_durable);
-  g_test_add_func("/idle/rebuilt-node-learns-that-idle-state-ended",
-                  test_rebuilt_node_learns_that_idle_state_ended);
+  harness_add("/idle/store-survives-losing-any-two-of-five-nodes",
+              test_store_survives_losing_any_two_of_five_nodes);
+  harness_add("/idle/store-survives-losing-any-three-of-seven-nodes",
+              test_store_survives_losing_any_three_of_seven_nodes);
+  harness_add("/idle/write-invalidates-the-idle-marker", test_write_invalidates_the_idle_marker);
+  harness_add("/idle/write-waits-until-majority-leaves-idle-state",
+              test_write_waits_until_majority_leaves_idle_state);
+  harness_add("/idle/fsync-makes-the-end-of-idle-state-durable",
+              test_fsync_makes_the_end_of_idle_state_durable);
+  harness_add("/idle/rebuilt-node-learns-that-idle-state-ended",
+              test_rebuilt_node_learns_that_idle_state_ended);
 }

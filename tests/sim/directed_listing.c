@@ -59,9 +59,8 @@ static void test_times_out_if_nodes_do_not_respond(void) {
 }
 
 void directed_listing_add(void) {
-  g_test_add_func("/listing/rmdir-succeeds-with-many-tombstones",
-                  test_rmdir_succeeds_with_many_tombstones);
-  g_test_add_func("/listing/succeeds-with-many-tombstones", test_succeeds_with_many_tombstones);
-  g_test_add_func("/listing/times-out-if-nodes-do-not-respond",
-                  test_times_out_if_nodes_do_not_respond);
+  harness_add("/listing/rmdir-succeeds-with-many-tombstones",
+              test_rmdir_succeeds_with_many_tombstones);
+  harness_add("/listing/succeeds-with-many-tombstones", test_succeeds_with_many_tombstones);
+  harness_add("/listing/times-out-if-nodes-do-not-respond", test_times_out_if_nodes_do_not_respond);
 }

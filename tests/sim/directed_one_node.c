@@ -270,6 +270,6 @@ void directed_one_node_add(void) {
   for (guint i = 0; i < G_N_ELEMENTS(steps) * G_N_ELEMENTS(faults); i++) {
     g_autofree char *path = g_strdup_printf("/one-node/%s/%s", steps[i / G_N_ELEMENTS(faults)].name,
                                             faults[i % G_N_ELEMENTS(faults)].name);
-    g_test_add_data_func(path, GUINT_TO_POINTER(i), cross);
+    harness_add_with_data(path, GUINT_TO_POINTER(i), cross);
   }
 }

@@ -133,12 +133,11 @@ static void test_value_with_lost_chunks_is_dropped(void) {
 }
 
 void directed_orphans_add(void) {
-  g_test_add_func("/orphans/value-with-lost-chunks-is-dropped",
-                  test_value_with_lost_chunks_is_dropped);
-  g_test_add_func("/orphans/lost-directory-reappears-in-lost-and-found",
-                  test_lost_directory_reappears_in_lost_and_found);
-  g_test_add_func("/orphans/deleted-directory-is-not-recreated",
-                  test_deleted_directory_is_not_recreated);
-  g_test_add_func("/orphans/directory-is-not-recreated-during-rmdir",
-                  test_directory_is_not_recreated_during_rmdir);
+  harness_add("/orphans/value-with-lost-chunks-is-dropped", test_value_with_lost_chunks_is_dropped);
+  harness_add("/orphans/lost-directory-reappears-in-lost-and-found",
+              test_lost_directory_reappears_in_lost_and_found);
+  harness_add("/orphans/deleted-directory-is-not-recreated",
+              test_deleted_directory_is_not_recreated);
+  harness_add("/orphans/directory-is-not-recreated-during-rmdir",
+              test_directory_is_not_recreated_during_rmdir);
 }

@@ -422,35 +422,35 @@ static void test_write_returns_in_removed_directory(void) {
 void directed_partial_start_add(void) {
   harness_add_known_failure("/known/write-returns-in-removed-directory",
                             test_write_returns_in_removed_directory);
-  g_test_add_func("/partial-start/rmdir-stays-discarded-after-degraded-start",
-                  test_rmdir_stays_discarded_after_degraded_start);
-  g_test_add_func("/partial-start/rmdir-stays-discarded-if-a-replica-remains",
-                  test_rmdir_stays_discarded_if_a_replica_remains);
-  g_test_add_func("/partial-start/rmdir-stays-discarded-if-a-later-row-remains",
-                  test_rmdir_stays_discarded_if_a_later_row_remains);
-  g_test_add_func("/partial-start/discarded-version-is-replicated-once-read",
-                  test_discarded_version_is_replicated_once_read);
-  g_test_add_func("/partial-start/acknowledged-value-is-recovered-from-last-row",
-                  test_acknowledged_value_is_recovered_from_last_row);
-  g_test_add_func("/partial-start/stale-node-and-restored-copy-are-no-quorum",
-                  test_stale_node_and_restored_copy_are_no_quorum);
-  g_test_add_func("/partial-start/unseen-rmdir-is-discarded-in-the-next-run",
-                  test_unseen_rmdir_is_discarded_in_the_next_run);
-  g_test_add_func("/partial-start/unseen-rmdir-is-discarded-in-the-same-run",
-                  test_unseen_rmdir_is_discarded_in_the_same_run);
-  g_test_add_func("/partial-start/unseen-rmdir-is-discarded-two-runs-later",
-                  test_unseen_rmdir_is_discarded_two_runs_later);
-  g_test_add_func("/partial-start/unseen-compare-and-swap-is-discarded",
-                  test_unseen_compare_and_swap_is_discarded);
-  g_test_add_func("/partial-start/unseen-exclusive-create-is-discarded",
-                  test_unseen_exclusive_create_is_discarded);
-  g_test_add_func("/partial-start/rename-with-one-blocked-key-is-discarded",
-                  test_rename_with_one_blocked_key_is_discarded);
-  g_test_add_func("/partial-start/write-to-blocked-key-is-kept", test_write_to_blocked_key_is_kept);
-  g_test_add_func("/partial-start/first-returning-replica-gets-acknowledged-value",
-                  test_first_returning_replica_gets_acknowledged_value);
-  g_test_add_func("/partial-start/replicas-agree-on-undecidable-write",
-                  test_replicas_agree_on_undecidable_write);
-  g_test_add_func("/partial-start/catchup-retries-an-unresponsive-replica",
-                  test_catchup_retries_an_unresponsive_replica);
+  harness_add("/partial-start/rmdir-stays-discarded-after-degraded-start",
+              test_rmdir_stays_discarded_after_degraded_start);
+  harness_add("/partial-start/rmdir-stays-discarded-if-a-replica-remains",
+              test_rmdir_stays_discarded_if_a_replica_remains);
+  harness_add("/partial-start/rmdir-stays-discarded-if-a-later-row-remains",
+              test_rmdir_stays_discarded_if_a_later_row_remains);
+  harness_add("/partial-start/discarded-version-is-replicated-once-read",
+              test_discarded_version_is_replicated_once_read);
+  harness_add("/partial-start/acknowledged-value-is-recovered-from-last-row",
+              test_acknowledged_value_is_recovered_from_last_row);
+  harness_add("/partial-start/stale-node-and-restored-copy-are-no-quorum",
+              test_stale_node_and_restored_copy_are_no_quorum);
+  harness_add("/partial-start/unseen-rmdir-is-discarded-in-the-next-run",
+              test_unseen_rmdir_is_discarded_in_the_next_run);
+  harness_add("/partial-start/unseen-rmdir-is-discarded-in-the-same-run",
+              test_unseen_rmdir_is_discarded_in_the_same_run);
+  harness_add("/partial-start/unseen-rmdir-is-discarded-two-runs-later",
+              test_unseen_rmdir_is_discarded_two_runs_later);
+  harness_add("/partial-start/unseen-compare-and-swap-is-discarded",
+              test_unseen_compare_and_swap_is_discarded);
+  harness_add("/partial-start/unseen-exclusive-create-is-discarded",
+              test_unseen_exclusive_create_is_discarded);
+  harness_add("/partial-start/rename-with-one-blocked-key-is-discarded",
+              test_rename_with_one_blocked_key_is_discarded);
+  harness_add("/partial-start/write-to-blocked-key-is-kept", test_write_to_blocked_key_is_kept);
+  harness_add("/partial-start/first-returning-replica-gets-acknowledged-value",
+              test_first_returning_replica_gets_acknowledged_value);
+  harness_add("/partial-start/replicas-agree-on-undecidable-write",
+              test_replicas_agree_on_undecidable_write);
+  harness_add("/partial-start/catchup-retries-an-unresponsive-replica",
+              test_catchup_retries_an_unresponsive_replica);
 }

@@ -200,16 +200,16 @@ static void test_waits_until_departing_nodes_are_removed(void) {
 }
 
 void directed_purge_add(void) {
-  g_test_add_func("/purge/waits-until-departing-nodes-are-removed",
-                  test_waits_until_departing_nodes_are_removed);
-  g_test_add_func("/purge/duplicate-put-does-not-resurrect-key",
-                  test_duplicate_put_does_not_resurrect_key);
-  g_test_add_func("/purge/put-resent-in-new-view-does-not-resurrect-key",
-                  test_put_resent_in_new_view_does_not_resurrect_key);
-  g_test_add_func("/purge/delayed-stray-removal-keeps-the-last-copy",
-                  test_delayed_stray_removal_keeps_the_last_copy);
-  g_test_add_func("/purge/retry-to-stand-in-does-not-resurrect-key",
-                  test_retry_to_stand_in_does_not_resurrect_key);
-  g_test_add_func("/purge/rebalance-retry-does-not-resurrect-key",
-                  test_rebalance_retry_does_not_resurrect_key);
+  harness_add("/purge/waits-until-departing-nodes-are-removed",
+              test_waits_until_departing_nodes_are_removed);
+  harness_add("/purge/duplicate-put-does-not-resurrect-key",
+              test_duplicate_put_does_not_resurrect_key);
+  harness_add("/purge/put-resent-in-new-view-does-not-resurrect-key",
+              test_put_resent_in_new_view_does_not_resurrect_key);
+  harness_add("/purge/delayed-stray-removal-keeps-the-last-copy",
+              test_delayed_stray_removal_keeps_the_last_copy);
+  harness_add("/purge/retry-to-stand-in-does-not-resurrect-key",
+              test_retry_to_stand_in_does_not_resurrect_key);
+  harness_add("/purge/rebalance-retry-does-not-resurrect-key",
+              test_rebalance_retry_does_not_resurrect_key);
 }

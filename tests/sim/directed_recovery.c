@@ -525,32 +525,29 @@ static void test_adopts_newer_view_from_a_late_node(void) {
 }
 
 void directed_recovery_add(void) {
-  g_test_add_func("/recovery/adopts-newer-view-from-a-late-node",
-                  test_adopts_newer_view_from_a_late_node);
-  g_test_add_func("/recovery/interrupted-degraded-start-is-resumed",
-                  test_interrupted_degraded_start_is_resumed);
-  g_test_add_func("/recovery/completes-writes-before-serving",
-                  test_completes_writes_before_serving);
-  g_test_add_func("/recovery/rejoined-node-is-not-mistaken-for-old-copy",
-                  test_rejoined_node_is_not_mistaken_for_old_copy);
-  g_test_add_func("/recovery/node-that-missed-a-view-is-not-wiped",
-                  test_node_that_missed_a_view_is_not_wiped);
-  g_test_add_func("/recovery/shrink-keeps-nodes-until-a-majority-agrees",
-                  test_shrink_keeps_nodes_until_a_majority_agrees);
-  g_test_add_func("/recovery/discarded-version-stays-discarded",
-                  test_discarded_version_stays_discarded);
-  g_test_add_func("/recovery/half-applied-rename-is-completed",
-                  test_half_applied_rename_is_completed);
-  g_test_add_func("/recovery/view-promised-by-a-minority-never-wins",
-                  test_view_promised_by_a_minority_never_wins);
-  g_test_add_func("/recovery/applied-unlink-survives-degraded-start",
-                  test_applied_unlink_survives_degraded_start);
-  g_test_add_func("/recovery/aborted-unlink-stays-aborted-on-stale-nodes",
-                  test_aborted_unlink_stays_aborted_on_stale_nodes);
-  g_test_add_func("/recovery/aborted-rename-stays-aborted-while-blocked",
-                  test_aborted_rename_stays_aborted_while_blocked);
-  g_test_add_func("/recovery/degraded-start-does-not-apply-half-a-rename",
-                  test_degraded_start_does_not_apply_half_a_rename);
-  g_test_add_func("/recovery/superseded-intent-is-not-applied",
-                  test_superseded_intent_is_not_applied);
+  harness_add("/recovery/adopts-newer-view-from-a-late-node",
+              test_adopts_newer_view_from_a_late_node);
+  harness_add("/recovery/interrupted-degraded-start-is-resumed",
+              test_interrupted_degraded_start_is_resumed);
+  harness_add("/recovery/completes-writes-before-serving", test_completes_writes_before_serving);
+  harness_add("/recovery/rejoined-node-is-not-mistaken-for-old-copy",
+              test_rejoined_node_is_not_mistaken_for_old_copy);
+  harness_add("/recovery/node-that-missed-a-view-is-not-wiped",
+              test_node_that_missed_a_view_is_not_wiped);
+  harness_add("/recovery/shrink-keeps-nodes-until-a-majority-agrees",
+              test_shrink_keeps_nodes_until_a_majority_agrees);
+  harness_add("/recovery/discarded-version-stays-discarded",
+              test_discarded_version_stays_discarded);
+  harness_add("/recovery/half-applied-rename-is-completed", test_half_applied_rename_is_completed);
+  harness_add("/recovery/view-promised-by-a-minority-never-wins",
+              test_view_promised_by_a_minority_never_wins);
+  harness_add("/recovery/applied-unlink-survives-degraded-start",
+              test_applied_unlink_survives_degraded_start);
+  harness_add("/recovery/aborted-unlink-stays-aborted-on-stale-nodes",
+              test_aborted_unlink_stays_aborted_on_stale_nodes);
+  harness_add("/recovery/aborted-rename-stays-aborted-while-blocked",
+              test_aborted_rename_stays_aborted_while_blocked);
+  harness_add("/recovery/degraded-start-does-not-apply-half-a-rename",
+              test_degraded_start_does_not_apply_half_a_rename);
+  harness_add("/recovery/superseded-intent-is-not-applied", test_superseded_intent_is_not_applied);
 }

@@ -140,12 +140,12 @@ static void test_rebalance_restarts_after_a_late_node_failure(void) {
 }
 
 void directed_resize_add(void) {
-  g_test_add_func("/resize/reducing-then-raising-replicas-keeps-rows",
-                  test_reducing_then_raising_replicas_keeps_rows);
-  g_test_add_func("/resize/rebalance-restarts-after-a-late-node-failure",
-                  test_rebalance_restarts_after_a_late_node_failure);
-  g_test_add_func("/resize/returning-node-gets-newly-assigned-keys",
-                  test_returning_node_gets_newly_assigned_keys);
-  g_test_add_func("/resize/recovery-tolerates-node-that-missed-a-shrink",
-                  test_recovery_tolerates_node_that_missed_a_shrink);
+  harness_add("/resize/reducing-then-raising-replicas-keeps-rows",
+              test_reducing_then_raising_replicas_keeps_rows);
+  harness_add("/resize/rebalance-restarts-after-a-late-node-failure",
+              test_rebalance_restarts_after_a_late_node_failure);
+  harness_add("/resize/returning-node-gets-newly-assigned-keys",
+              test_returning_node_gets_newly_assigned_keys);
+  harness_add("/resize/recovery-tolerates-node-that-missed-a-shrink",
+              test_recovery_tolerates_node_that_missed_a_shrink);
 }

@@ -353,35 +353,33 @@ static void test_shutdown_does_not_wait_for_suspected_node(void) {
 }
 
 void directed_slow_add(void) {
-  g_test_add_func("/slow/shutdown-does-not-wait-for-suspected-node",
-                  test_shutdown_does_not_wait_for_suspected_node);
-  g_test_add_func("/slow/slow-get-ignores-unacknowledged-put",
-                  test_slow_get_ignores_unacknowledged_put);
-  g_test_add_func("/slow/writes-do-not-wait-for-one-hanging-disk",
-                  test_writes_do_not_wait_for_one_hanging_disk);
-  g_test_add_func("/slow/node-is-suspected-only-if-it-blocks-writes",
-                  test_node_is_suspected_only_if_it_blocks_writes);
-  g_test_add_func("/slow/writes-succeed-with-two-hanging-replicas",
-                  test_writes_succeed_with_two_hanging_replicas);
-  g_test_add_func("/slow/reads-wait-for-a-non-durable-version",
-                  test_reads_wait_for_a_non_durable_version);
-  g_test_add_func("/slow/requests-wait-when-all-disks-hang",
-                  test_requests_wait_when_all_disks_hang);
-  g_test_add_func("/slow/write-waits-for-suspected-nodes-it-needs",
-                  test_write_waits_for_suspected_nodes_it_needs);
-  g_test_add_func("/slow/write-waits-if-too-few-nodes-are-in-sync",
-                  test_write_waits_if_too_few_nodes_are_in_sync);
-  g_test_add_func("/slow/write-waits-for-a-node-that-is-catching-up",
-                  test_write_waits_for_a_node_that_is_catching_up);
-  g_test_add_func("/slow/write-waits-for-node-needed-for-a-majority",
-                  test_write_waits_for_node_needed_for_a_majority);
-  g_test_add_func("/slow/queued-renames-do-not-time-out", test_queued_renames_do_not_time_out);
-  g_test_add_func("/slow/write-times-out-if-catchup-has-no-source",
-                  test_write_times_out_if_catchup_has_no_source);
-  g_test_add_func("/slow/write-outlasts-a-slow-view-change",
-                  test_write_outlasts_a_slow_view_change);
-  g_test_add_func("/slow/writes-fail-in-time-without-a-majority",
-                  test_writes_fail_in_time_without_a_majority);
-  g_test_add_func("/slow/write-times-out-if-view-change-is-stuck",
-                  test_write_times_out_if_view_change_is_stuck);
+  harness_add("/slow/shutdown-does-not-wait-for-suspected-node",
+              test_shutdown_does_not_wait_for_suspected_node);
+  harness_add("/slow/slow-get-ignores-unacknowledged-put",
+              test_slow_get_ignores_unacknowledged_put);
+  harness_add("/slow/writes-do-not-wait-for-one-hanging-disk",
+              test_writes_do_not_wait_for_one_hanging_disk);
+  harness_add("/slow/node-is-suspected-only-if-it-blocks-writes",
+              test_node_is_suspected_only_if_it_blocks_writes);
+  harness_add("/slow/writes-succeed-with-two-hanging-replicas",
+              test_writes_succeed_with_two_hanging_replicas);
+  harness_add("/slow/reads-wait-for-a-non-durable-version",
+              test_reads_wait_for_a_non_durable_version);
+  harness_add("/slow/requests-wait-when-all-disks-hang", test_requests_wait_when_all_disks_hang);
+  harness_add("/slow/write-waits-for-suspected-nodes-it-needs",
+              test_write_waits_for_suspected_nodes_it_needs);
+  harness_add("/slow/write-waits-if-too-few-nodes-are-in-sync",
+              test_write_waits_if_too_few_nodes_are_in_sync);
+  harness_add("/slow/write-waits-for-a-node-that-is-catching-up",
+              test_write_waits_for_a_node_that_is_catching_up);
+  harness_add("/slow/write-waits-for-node-needed-for-a-majority",
+              test_write_waits_for_node_needed_for_a_majority);
+  harness_add("/slow/queued-renames-do-not-time-out", test_queued_renames_do_not_time_out);
+  harness_add("/slow/write-times-out-if-catchup-has-no-source",
+              test_write_times_out_if_catchup_has_no_source);
+  harness_add("/slow/write-outlasts-a-slow-view-change", test_write_outlasts_a_slow_view_change);
+  harness_add("/slow/writes-fail-in-time-without-a-majority",
+              test_writes_fail_in_time_without_a_majority);
+  harness_add("/slow/write-times-out-if-view-change-is-stuck",
+              test_write_times_out_if_view_change_is_stuck);
 }

@@ -396,20 +396,20 @@ static void test_read_error_during_replay_loses_no_write(void) {
 }
 
 void directed_storage_add(void) {
-  g_test_add_func("/storage/block-with-live-patches-is-not-reused",
-                  test_block_with_live_patches_is_not_reused);
-  g_test_add_func("/storage/read-error-during-replay-loses-no-write",
-                  test_read_error_during_replay_loses_no_write);
-  g_test_add_func("/storage/small-durable-commit-needs-one-sync",
-                  test_small_durable_commit_needs_one_sync);
-  g_test_add_func("/storage/surviving-version-has-its-chunk-data",
-                  test_surviving_version_has_its_chunk_data);
-  g_test_add_func("/storage/lost-chunk-marker-does-not-replace-good-copy",
-                  test_lost_chunk_marker_does_not_replace_good_copy);
-  g_test_add_func("/storage/data-is-durable-again-after-a-failed-sync",
-                  test_data_is_durable_again_after_a_failed_sync);
-  g_test_add_func("/storage/power-failure-leaves-a-prefix-of-commits",
-                  test_power_failure_leaves_a_prefix_of_commits);
-  g_test_add_func("/storage/durable-commits-survive-power-failures",
-                  test_durable_commits_survive_power_failures);
+  harness_add("/storage/block-with-live-patches-is-not-reused",
+              test_block_with_live_patches_is_not_reused);
+  harness_add("/storage/read-error-during-replay-loses-no-write",
+              test_read_error_during_replay_loses_no_write);
+  harness_add("/storage/small-durable-commit-needs-one-sync",
+              test_small_durable_commit_needs_one_sync);
+  harness_add("/storage/surviving-version-has-its-chunk-data",
+              test_surviving_version_has_its_chunk_data);
+  harness_add("/storage/lost-chunk-marker-does-not-replace-good-copy",
+              test_lost_chunk_marker_does_not_replace_good_copy);
+  harness_add("/storage/data-is-durable-again-after-a-failed-sync",
+              test_data_is_durable_again_after_a_failed_sync);
+  harness_add("/storage/power-failure-leaves-a-prefix-of-commits",
+              test_power_failure_leaves_a_prefix_of_commits);
+  harness_add("/storage/durable-commits-survive-power-failures",
+              test_durable_commits_survive_power_failures);
 }

@@ -135,11 +135,10 @@ static void trace_message(Sim *sim, const char *what, const QfsMessage *m) {
   g_autofree char *first = first_of(m);
   SIM_TRACE(sim,
             "%s %u.%" G_GUINT64_FORMAT " %s%s #%" G_GUINT64_FORMAT " epoch %" G_GUINT64_FORMAT
-            "%s%s%s %s %s",
+            "%s%s %s %s",
             what, m->node, m->incarnation, qfs_message_type_name(m->type),
             m->is_reply ? " reply" : "", m->cookie, m->epoch, m->durable ? " durable" : "",
-            m->durable ? " durable" : "", m->force ? " force" : "",
-            m->is_reply ? qfs_status_name(m->status) : "", first);
+            m->force ? " force" : "", m->is_reply ? qfs_status_name(m->status) : "", first);
 }
 
 static void message_drop(gpointer message) {

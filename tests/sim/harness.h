@@ -180,11 +180,15 @@ QfsNodeMeta harness_meta(Harness *harness, guint node);
 
 /* Runs the scenarios under `path` and returns the exit status. If `path` is NULL, runs all
  * scenarios except those of the etcd engine. If `list` is TRUE, only prints the names of the
- * scenarios in running order. */
-int harness_run_directed(char *program, char *path, gboolean tap, gboolean list);
+ * scenarios in running order. If no scenario matches `path`, prints an error and returns 2. */
+int harness_run_directed(char *program, const char *path, gboolean tap, gboolean list);
+/* These two functions register a scenario with GLib's test framework, provided that it is under
+ * the path given to harness_run_directed. */
+void harness_add(const char *path, GTestFunc scenario);
+void harness_add_with_data(const char *path, gconstpointer data, GTestDataFunc scenario);
 /* Registers a scenario of known_failures.txt. It runs only if --scenario names it exactly. */
 void harness_add_known_failure(const char *path, GTestFunc scenario);
-/* Each of the following functions registers one file's scenarios with GLib's test framework. */
+/* Each of the following functions registers the scenarios of one file. */
 void directed_transactions_add(void);
 void directed_recovery_add(void);
 void directed_resize_add(void);

@@ -238,5 +238,5 @@ static void test_mix(gconstpointer data) {
 
 void directed_hosts_add(void) {
   for (guint i = 0; i < G_N_ELEMENTS(mixes); i++)
-    g_test_add_data_func(mixes[i].path, &mixes[i], test_mix);
+    harness_add_with_data(mixes[i].path, &mixes[i], test_mix);
 }

@@ -34,6 +34,8 @@ foreach name, entry : sim_tests
 endforeach
 test('sim-etcd-first', sim, args: sim_tests['etcd'][1], env: {'ETCD_SEEDS': '5'},
   suite: 'default', protocol: 'tap', timeout: hang_seconds)
+test('sim-command-line', bash, args: [files('command_line.sh'), sim], suite: 'default', protocol: 'tap',
+  timeout: hang_seconds)
 test('sim-mutations', find_program('mutations.sh'), args: ['--tap'], depends: sim,
   env: {'SIM': sim.full_path()}, suite: 'full', protocol: 'tap', priority: 50, timeout: 2 * hang_seconds)
 

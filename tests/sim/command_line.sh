@@ -1,0 +1,33 @@
+#!/usr/bin/env bash
+# command_line.sh SIM - tests the selection of scenarios and the trace output of the simulator, and reports in TAP.
+set -u
+
+sim=${1:?Usage: tests/sim/command_line.sh SIM}
+points=0 status=0
+
+# check NAME ACTUAL EXPECTED: reports one test point.
+check() {
+  points=$((points + 1))
+  if [ "$2" = "$3" ]; then
+    echo "ok $points - $1"
+  else
+    echo "not ok $points - $1"
+    printf '%s\n' "got: $2" "expected: $3" | sed 's/^/# /'
+    status=1
+  fi
+}
+
+output=$("$sim" --scenario /nonexistent 2>&1 >/dev/null)
+check "an unknown scenario is an error" "$?: ${output%%;*}" "2: sim: no scenario matches '/nonexistent'"
+
+scenarios=$("$sim" --directed --list | grep '^/' | sort)
+check "a path selects exactly the scenarios below it" \
+  "$("$sim" --scenario /listing --list | grep '^/' | sort)" "$(grep '^/listing/' <<<"$scenarios")"
+check "every scenario that mutations.txt names exists" \
+  "$(sed -n 's|.*\[\(/.*\)\]$|\1|p' "$(dirname "$0")/mutations.txt" | sort -u | comm -23 - <(echo "$scenarios"))" ""
+
+check "the trace shows the durable flag of a message once" \
+  "$("$sim" --seed 1 --trace | grep -oE ' epoch [0-9]+( durable)+' | cut -d ' ' -f 4- | sort -u)" durable
+
+echo "1..$points"
+exit "$status"
