@@ -74,7 +74,7 @@ static void check_xattrs(Sim *sim, const SimOp *op, const SimKey *key, const Sim
             sim_op_text(op), key->name, sim_op_text(maker), sim_op_text(setter));
 }
 
-SimOp *sim_check_maker(Sim *sim, const SimOp *op, SimKey *key, const QfsRecord *record) {
+SimOp *sim_check_writer(Sim *sim, const SimOp *op, SimKey *key, const QfsRecord *record) {
   SimOp *maker = record->kind == QFS_KIND_TOMBSTONE
                      ? remover_of(key, record)
                      : sim_history_op(sim->history, sim_op_of_ns(record->attr.ctime_ns));
@@ -93,7 +93,7 @@ SimOp *sim_check_maker(Sim *sim, const SimOp *op, SimKey *key, const QfsRecord *
 
 /* Returns TRUE if two records are the same version, ignoring updates of the atime and the
  * compaction of patches. */
-static gboolean same_but_for_reading(const QfsRecord *a, const QfsRecord *b) {
+static gboolean same_except_atime(const QfsRecord *a, const QfsRecord *b) {
   g_autoptr(QfsRecord) copy = qfs_record_copy(a);
   copy->attr.atime_ns = b->attr.atime_ns;
   qfs_set_bytes(&copy->spans, g_bytes_ref(b->spans));
@@ -114,7 +114,7 @@ static void check_same_version(Sim *sim, const SimOp *op, const SimKey *key, Sim
    * timestamp. */
   gboolean again =
       record->kind == QFS_KIND_TOMBSTONE && record->timestamp == maker->record->timestamp;
-  SIM_CHECK(sim, again || same_but_for_reading(record, maker->record),
+  SIM_CHECK(sim, again || same_except_atime(record, maker->record),
             "%s saw %s@%" G_GUINT64_FORMAT
             " from %s, but that operation wrote a different version, @%" G_GUINT64_FORMAT,
             sim_op_text(op), key->name, record->timestamp, sim_op_text(maker),
@@ -135,7 +135,7 @@ SimOp *sim_check_seen(Sim *sim, SimOp *op, SimKey *key, const QfsRecord *record,
             " (kind %d), but clients had already seen @%" G_GUINT64_FORMAT " (kind %d)",
             sim_op_text(op), key->name, record->timestamp, record->kind, floor->record->timestamp,
             floor->record->kind);
-  SimOp *maker = sim_check_maker(sim, op, key, record);
+  SimOp *maker = sim_check_writer(sim, op, key, record);
   check_same_version(sim, op, key, maker, record);
   SIM_CHECK(sim,
             !qfs_record_exists(record) || !sim_is_purged(key, record) ||
@@ -214,8 +214,8 @@ guint sim_write_quorum(const Sim *sim) {
   return MIN(sim->replicas_k, sim->smallest_k) / 2 + 1;
 }
 
-static void check_held_but(Sim *sim, const char *key, const QfsRecord *record, Look look,
-                           const char *how, const char *when, QfsNodeSet except) {
+static void check_quorum_excluding(Sim *sim, const char *key, const QfsRecord *record, Look look,
+                                   const char *how, const char *when, QfsNodeSet except) {
   const SimKey *known = sim_history_find_key(sim->history, key);
   if (record == NULL || sim->loss_accepted ||
       (sim_is_purged(known, record) && known->acked != record))
@@ -228,9 +228,9 @@ static void check_held_but(Sim *sim, const char *key, const QfsRecord *record, L
             key, record->timestamp, how, n, quorum, when);
 }
 
-static void check_held(Sim *sim, const char *key, const QfsRecord *record, Look look,
-                       const char *how, const char *when) {
-  check_held_but(sim, key, record, look, how, when, 0);
+static void check_quorum(Sim *sim, const char *key, const QfsRecord *record, Look look,
+                         const char *how, const char *when) {
+  check_quorum_excluding(sim, key, record, look, how, when, 0);
 }
 
 /* Returns the nodes that are catching up or being rebuilt. Their copies do not count towards a
@@ -250,20 +250,21 @@ static QfsNodeSet incomplete_nodes(Sim *sim) {
 }
 
 void sim_check_durable(Sim *sim, const SimOp *op, const SimKey *key, const QfsRecord *record) {
-  check_held(sim, key->name, record, sim_disk_durable_record, "on stable storage", sim_op_text(op));
+  check_quorum(sim, key->name, record, sim_disk_durable_record, "on stable storage",
+               sim_op_text(op));
 }
 
-void sim_check_still_held(Sim *sim, const char *name) {
+void sim_check_still_on_quorum(Sim *sim, const char *name) {
   for (guint i = 0; i < sim->history->keys->len; i++) {
     const SimKey *key = g_ptr_array_index(sim->history->keys, i);
     if (name == NULL || strcmp(name, key->name) == 0)
-      check_held(sim, key->name, key->acked, sim_disk_record, "stored",
-                 sim->coordinator != NULL ? "rows were removed" : "the daemon ended");
+      check_quorum(sim, key->name, key->acked, sim_disk_record, "stored",
+                   sim->coordinator != NULL ? "rows were removed" : "the daemon ended");
   }
 }
 
-void sim_check_held(Sim *sim, const char *key, const QfsRecord *record) {
-  check_held(sim, key, record, sim_disk_record, "stored", "watchers were notified");
+void sim_check_on_quorum(Sim *sim, const char *key, const QfsRecord *record) {
+  check_quorum(sim, key, record, sim_disk_record, "stored", "watchers were notified");
 }
 
 /* ---- Acknowledgements ---- */
@@ -303,7 +304,7 @@ static void check_superseded(Sim *sim, SimOp *op, const QfsRequest *request) {
               ", but the reply has a record with timestamp %" G_GUINT64_FORMAT,
               sim_op_text(op), request->superseded_by, request->record->timestamp);
     sim_check_seen(sim, op, op->key, request->record, &op->floor);
-    check_held(sim, op->key->name, request->record, sim_disk_record, "stored", sim_op_text(op));
+    check_quorum(sim, op->key->name, request->record, sim_disk_record, "stored", sim_op_text(op));
   }
 }
 
@@ -342,8 +343,8 @@ static void check_atime_or_compact(Sim *sim, SimOp *op) {
   sim_check_seen(sim, op, op->key, record, &op->floor);
   if (op->count > 0 && (guint64)op->first * SIM_CELL >= record->tail_offset)
     return; /* A compaction beyond the last chunk writes nothing. */
-  check_held_but(sim, op->key->name, record, sim_disk_record, "stored", sim_op_text(op),
-                 incomplete_nodes(sim));
+  check_quorum_excluding(sim, op->key->name, record, sim_disk_record, "stored", sim_op_text(op),
+                         incomplete_nodes(sim));
   sim_history_acked(op->key, op, record);
 }
 
@@ -375,8 +376,8 @@ void sim_check_acknowledged(Sim *sim, SimOp *op, const QfsRequest *request) {
             "%s wrote a record of the wrong kind (%d)", sim_op_text(op), record->kind);
   check_precondition(sim, op);
   sim_check_notified(sim, op, key, record);
-  check_held_but(sim, key->name, record, sim_disk_record, "stored", sim_op_text(op),
-                 incomplete_nodes(sim));
+  check_quorum_excluding(sim, key->name, record, sim_disk_record, "stored", sim_op_text(op),
+                         incomplete_nodes(sim));
   if (op->durable || sim->config.sync)
     sim_check_durable(sim, op, key, record);
   if (op->has_timestamp)
@@ -564,7 +565,7 @@ static gboolean owns(Sim *sim, guint node, const SimKey *key) {
 
 /* Checks that all replicas of the key have a row on stable storage before another node removes
  * its stray copy. */
-static void check_owners_have(Sim *sim, guint node, const SimKey *key, const QfsRecord *old) {
+static void check_stray_removal(Sim *sim, guint node, const SimKey *key, const QfsRecord *old) {
   if (sim_is_leftover(key, old) || sim_is_purged(key, old))
     return;
   QfsNodeSet owners = qfs_coordinator_owners(sim->coordinator, key->name);
@@ -579,7 +580,7 @@ static void check_owners_have(Sim *sim, guint node, const SimKey *key, const Qfs
   }
 }
 
-static gboolean owners_are_gone(Sim *sim, const SimKey *key) {
+static gboolean all_replicas_lost(Sim *sim, const SimKey *key) {
   QfsNodeSet owners = qfs_coordinator_owners(sim->coordinator, key->name);
   for (guint i = 1; i <= sim->nodes_all; i++)
     if (qfs_set_has(owners, i) && !sim->disk[i].lost && !is_evicted(sim, i))
@@ -597,8 +598,8 @@ void sim_check_regress(Sim *sim, guint node, const QfsRecord *old, const QfsReco
       (old->kind == QFS_KIND_TOMBSTONE || !owns_name(sim, node, old->key)))
     return; /* This key is not in the history. The workload that uses it checks the final state. */
   if (new == NULL && in_sync &&key != NULL && !owns(sim, node, key)) {
-    check_owners_have(sim, node, key, old);
-    if (old->kind == QFS_KIND_TOMBSTONE && sim->coordinator != NULL && owners_are_gone(sim, key))
+    check_stray_removal(sim, node, key, old);
+    if (old->kind == QFS_KIND_TOMBSTONE && sim->coordinator != NULL && all_replicas_lost(sim, key))
       /* No node has the tombstone any more, so it counts as collected. */
       sim_history_purged(sim, key, old);
     return;
@@ -621,7 +622,7 @@ void sim_check_regress(Sim *sim, guint node, const QfsRecord *old, const QfsReco
     if (owns(sim, node, key))
       check_purge(sim, node, key, old);
     else
-      check_owners_have(sim, node, key, old);
+      check_stray_removal(sim, node, key, old);
     return;
   }
   SIM_CHECK(sim, force || (!in_sync && old->kind == QFS_KIND_TOMBSTONE && old->seq < new->seq),
@@ -675,7 +676,7 @@ static gboolean may_be_hidden(Sim *sim, const SimKey *key) {
   return TRUE;
 }
 
-void sim_check_whole(Sim *sim, guint node) {
+void sim_check_caught_up(Sim *sim, guint node) {
   for (guint i = 0; i < sim->history->keys->len; i++) {
     const SimKey *key = g_ptr_array_index(sim->history->keys, i);
     if (key->acked == NULL || sim->loss_accepted ||

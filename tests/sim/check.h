@@ -20,17 +20,17 @@
  *       (E) check_issued: timestamps_reused, clock_ceiling_ignored_after_restart,
  *       clock_follows_wall, explicit_timestamp_advances_clock
  * - An acknowledged version, or a newer one, is on a write quorum of complete replicas.
- *       (E) check_held_but: ack_below_quorum, ack_counts_joining
+ *       (E) check_quorum_excluding: ack_below_quorum, ack_counts_joining
  * - An acknowledged version stays on a write quorum.
- *       (NP) sim_check_still_held: rebalance_copies_nothing
+ *       (NP) sim_check_still_on_quorum: rebalance_copies_nothing
  * - An acknowledged version is on stable storage on a write quorum if the client requested that.
  *       (E) sim_check_durable: sync_not_durable, durable_flag_not_sent
  * - A get never returns a version older than one that was acknowledged or read before it began.
  *       (E) sim_check_seen: read_joining, read_stand_in, read_unacknowledged, blocked_keys_served
  * - A get returns one complete version that some operation wrote.
- *       (E) sim_check_maker, sim_check_content: read_counter_not_checked, chunks_read_anywhere
+ *       (E) sim_check_writer, sim_check_content: read_counter_not_checked, chunks_read_anywhere
  * - A refused change never becomes visible.
- *       (E) sim_check_maker: refused_after_sent
+ *       (E) sim_check_writer: refused_after_sent
  * - A deleted key stays deleted.
  *       (E) sim_check_seen: purge_with_nodes_unavailable
  * - A tombstone is collected only after its grace period, and only when no older version exists
@@ -66,7 +66,7 @@
  * - Corrupt bytes never reach a reader.
  *       (E) sim_check_content: storage_record_unchecked, storage_chunk_unchecked
  * - A node that was unavailable or rebuilt counts as in sync only when it has all of its data.
- *       (R) sim_check_whole: empty_replica_trusted, catchup_skips_chunks
+ *       (R) sim_check_caught_up: empty_replica_trusted, catchup_skips_chunks
  * - In an idle store, all replicas of a key have the same bytes on stable storage.
  *       (Q) sim_check_converged: durable_mark_passes_in_flight_writes, storage_log_not_synced
  * - Data that was durable when the daemon ended stays available if a tolerated minority of the
@@ -80,7 +80,7 @@
  *       (Q) sim_check_converged: resize_applied_before_rebalance,
  *       resize_writes_skip_future_replicas
  * - A node removes a stray row only when all replicas of the key have it on stable storage.
- *       (N) check_owners_have
+ *       (N) check_stray_removal
  * - Watchers are notified of each acknowledged change once, before the writer gets its answer,
  *   and of nothing else.
  *       (E) sim_check_changed, sim_check_notified: rename_not_notified, notify_before_quorum
@@ -125,7 +125,7 @@ SimOp *sim_check_seen(Sim *sim, SimOp *op, SimKey *key, const QfsRecord *record,
                       const SimFloor *floor);
 /* Returns the operation that wrote `record`. The run fails if there is no such operation, or if
  * that operation certainly had no effect. */
-SimOp *sim_check_maker(Sim *sim, const SimOp *op, SimKey *key, const QfsRecord *record);
+SimOp *sim_check_writer(Sim *sim, const SimOp *op, SimKey *key, const QfsRecord *record);
 /* Returns TRUE if the key may have been absent at some time since `floor` was its newest known
  * version. The operation `except` is ignored. */
 gboolean sim_may_be_absent(const SimKey *key, const SimFloor *floor, const SimOp *except);
@@ -151,7 +151,7 @@ void sim_get_cache_store(SimKey *key, const SimCachedGet *asked, QfsRecord *reco
  * changes that no client requested. */
 void sim_get_cache_invalidate(const char *key, gpointer sim);
 /* Forgets which changes were reported to watchers, because the daemon has ended. */
-void sim_check_changes_forget(Sim *sim);
+void sim_check_changes_reset(Sim *sim);
 
 /* ---- Checks at the storage steps of a node ---- */
 
@@ -174,15 +174,15 @@ void sim_check_merge(Sim *sim, guint node, const QfsRecord *old, const QfsRecord
                      QfsApplyResult result);
 /* Checks that a node that has joined the in-sync set has every acknowledged version that belongs
  * on it. */
-void sim_check_whole(Sim *sim, guint node);
+void sim_check_caught_up(Sim *sim, guint node);
 /* Checks that an update of the node's metadata does not lower its epoch, view, generation or
  * clock ceiling. */
 void sim_check_promises(Sim *sim, guint node, const QfsNodeMeta *old, const QfsNodeMeta *new);
 /* Checks that the newest acknowledged version of key `name` is still on a write quorum. Checks
  * all keys if `name` is NULL. */
-void sim_check_still_held(Sim *sim, const char *name);
+void sim_check_still_on_quorum(Sim *sim, const char *name);
 /* Checks that `record` or a newer version is on a write quorum. */
-void sim_check_held(Sim *sim, const char *key, const QfsRecord *record);
+void sim_check_on_quorum(Sim *sim, const char *key, const QfsRecord *record);
 
 /* ---- Checks after all faults have ended ---- */
 

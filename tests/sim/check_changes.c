@@ -41,7 +41,7 @@ void sim_check_changed(const QfsChange *change, gpointer data) {
   if (record->kind != QFS_KIND_TOMBSTONE)
     SIM_CHECK(sim, op != NULL && op->outcome != SIM_REFUSED,
               "watchers were notified of a refused or unknown operation: %s", sim_op_text(op));
-  sim_check_held(sim, key->name, record);
+  sim_check_on_quorum(sim, key->name, record);
 }
 
 void sim_check_notified(Sim *sim, const SimOp *op, const SimKey *key, const QfsRecord *record) {
@@ -53,7 +53,7 @@ void sim_check_notified(Sim *sim, const SimOp *op, const SimKey *key, const QfsR
             sim_op_text(op));
 }
 
-void sim_check_changes_forget(Sim *sim) {
+void sim_check_changes_reset(Sim *sim) {
   for (guint i = 0; i < sim->history->keys->len; i++)
     g_hash_table_remove_all(((SimKey *)g_ptr_array_index(sim->history->keys, i))->notified);
 }

@@ -45,8 +45,8 @@ static void check_chunks(Sim *sim, const SimKey *key, const QfsRecord *record) {
   }
 }
 
-static void check_owners_agree(Sim *sim, const SimKey *key, QfsNodeSet owners,
-                               QfsRecord **out_record) {
+static void check_replicas_agree(Sim *sim, const SimKey *key, QfsNodeSet owners,
+                                 QfsRecord **out_record) {
   g_autoptr(QfsRecord) first = NULL;
   gboolean have_first = FALSE;
   for (guint node = 1; node <= sim->nodes_all; node++) {
@@ -90,7 +90,7 @@ static void check_key(Sim *sim, const SimKey *key) {
   SIM_CHECK(sim, qfs_set_size(owners) == sim->replicas_k,
             "%s has the wrong number of replicas (%u)", key->name, qfs_set_size(owners));
   g_autoptr(QfsRecord) record = NULL;
-  check_owners_agree(sim, key, owners, &record);
+  check_replicas_agree(sim, key, owners, &record);
   SIM_CHECK(sim, sim_record_order(record, key->floor) >= 0 || sim->loss_accepted,
             "%s: all replicas have @%" G_GUINT64_FORMAT ", but @%" G_GUINT64_FORMAT
             " was acknowledged",

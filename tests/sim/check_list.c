@@ -28,7 +28,7 @@ static gboolean is_version(const QfsRecord *listed, const QfsRecord *whole) {
  * directly, so the check uses the complete record if the history has it. */
 static void check_version(Sim *sim, SimOp *op, SimKey *key, const QfsRecord *entry,
                           const SimFloor *floor) {
-  const SimOp *maker = sim_check_maker(sim, op, key, entry);
+  const SimOp *maker = sim_check_writer(sim, op, key, entry);
   const QfsRecord *before = sim_floor_record(key, floor);
   if (is_version(entry, key->floor))
     sim_check_seen(sim, op, key, key->floor, floor);

@@ -75,7 +75,7 @@ static QfsRequest *request_new(SimClient *client, QfsRequestType type, const cha
   return request;
 }
 
-static void on_read_on(Sim *sim, gpointer data) {
+static void on_continue_read(Sim *sim, gpointer data) {
   SimClient *client = data;
   submit(client, g_steal_pointer(&client->later));
 }
@@ -119,7 +119,7 @@ static void read_more(SimClient *client) {
   request->length = MIN(request->length, 2 * QFS_CHUNK_SIZE);
   client->later = request;
   sim_after(client->sim, sim_random_spread(&client->sim->random, 1 * SIM_MS, 1500 * SIM_MS),
-            on_read_on, client);
+            on_continue_read, client);
 }
 
 static void got(SimClient *client, QfsRequest *request) {
@@ -148,7 +148,7 @@ static void got(SimClient *client, QfsRequest *request) {
   read_more(client);
 }
 
-static void was_sought(SimClient *client, QfsRequest *request) {
+static void on_seek_done(SimClient *client, QfsRequest *request) {
   Sim *sim = client->sim;
   guint64 from = client->sought, to = request->offset, size = client->bytes->len;
   gboolean hole = client->seek == SEEK_HOLE_NEXT;
@@ -169,7 +169,7 @@ static void was_sought(SimClient *client, QfsRequest *request) {
   read_more(client);
 }
 
-static void was_read(SimClient *client, QfsRequest *request) {
+static void on_read_done(SimClient *client, QfsRequest *request) {
   Sim *sim = client->sim;
   QfsStatus status = request->status;
   if (status == QFS_OK) {
@@ -244,7 +244,7 @@ static void stage_more(SimClient *client) {
   submit(client, request);
 }
 
-static void on_stage_on(Sim *sim, gpointer data) {
+static void on_continue_staging(Sim *sim, gpointer data) {
   SimClient *client = data;
   if (sim->coordinator != NULL && client->run == sim->run) {
     stage_more(client);
@@ -255,15 +255,15 @@ static void on_stage_on(Sim *sim, gpointer data) {
   end(client, request, NULL);
 }
 
-static void was_staged(SimClient *client, QfsRequest *request) {
+static void on_staged(SimClient *client, QfsRequest *request) {
   Sim *sim = client->sim;
   if (request->status == QFS_OK) {
     client->staged += g_bytes_get_size(request->data);
     client->object = request->object;
     qfs_request_free(request);
     if (client->slow)
-      sim_after(sim, sim_random_spread(&sim->random, 1 * SIM_MS, 1500 * SIM_MS), on_stage_on,
-                client);
+      sim_after(sim, sim_random_spread(&sim->random, 1 * SIM_MS, 1500 * SIM_MS),
+                on_continue_staging, client);
     else
       stage_more(client);
     return;
@@ -277,7 +277,7 @@ static void was_staged(SimClient *client, QfsRequest *request) {
 
 /* Handles the answer to the final WRITE, and discards the staged chunks if they were certainly
  * not published. */
-static void was_published(SimClient *client, QfsRequest *request) {
+static void on_published(SimClient *client, QfsRequest *request) {
   Sim *sim = client->sim;
   gboolean perhaps = request->status == QFS_OK || request->status == QFS_UNKNOWN;
   if ((!perhaps || request->superseded) && sim->coordinator != NULL && client->run == sim->run)
@@ -447,13 +447,13 @@ static void on_done(QfsRequest *request, gpointer user_data) {
   if (request->type == QFS_REQUEST_GET)
     got(client, request);
   else if (request->type == QFS_REQUEST_READ)
-    was_read(client, request);
+    on_read_done(client, request);
   else if (request->type == QFS_REQUEST_SEEK)
-    was_sought(client, request);
+    on_seek_done(client, request);
   else if (request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_STAGE))
-    was_staged(client, request);
+    on_staged(client, request);
   else if (request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_STAGED))
-    was_published(client, request);
+    on_published(client, request);
   else
     end(client, request, NULL);
 }

@@ -244,7 +244,7 @@ void sim_daemon_kill(Sim *sim) {
   /* Events that the coordinator schedules while it is freed belong to the run that ends here, so
    * they are discarded. */
   g_clear_pointer(&sim->coordinator, qfs_coordinator_free);
-  sim_check_changes_forget(sim);
+  sim_check_changes_reset(sim);
   for (guint i = 1; i <= sim->nodes_all; i++) {
     sim->disk[i].dying = TRUE;
     close_node(&sim->node[i]);

@@ -117,7 +117,7 @@ static gboolean commit_inner(FaultReplica *replica, gboolean durable, GError **e
     replica->disk->corrupt = replica->disk->evicted = FALSE;
   }
   for (guint i = 0; i < replica->watched->len; i++)
-    sim_check_still_held(replica->disk->sim, g_ptr_array_index(replica->watched, i));
+    sim_check_still_on_quorum(replica->disk->sim, g_ptr_array_index(replica->watched, i));
   return TRUE;
 }
 

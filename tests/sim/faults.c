@@ -127,7 +127,7 @@ static FaultKind pick_kind(Sim *sim) {
   }
 }
 
-static void happen_at(Sim *sim, FaultKind kind, guint number);
+static void inject_at(Sim *sim, FaultKind kind, guint number);
 
 /* Restores a recently saved copy of a node's files. The writes that the copy lacks may not be
  * durable yet. */
@@ -135,7 +135,7 @@ static void on_restore(Sim *sim, gpointer data) {
   guint number = GPOINTER_TO_UINT(data);
   if (sim->faults->active && sim->coordinator != NULL && sim_faults_may_break(sim, number) &&
       sim_faults_may_lose(sim, number))
-    happen_at(sim, FAULT_OLD_COPY, number);
+    inject_at(sim, FAULT_OLD_COPY, number);
 }
 
 void sim_faults_keep_copy(Sim *sim, guint node) {
@@ -144,7 +144,7 @@ void sim_faults_keep_copy(Sim *sim, guint node) {
             GUINT_TO_POINTER(node));
 }
 
-static void happen(Sim *sim, FaultKind kind) {
+static void inject(Sim *sim, FaultKind kind) {
   guint number = 0;
   if (sim->coordinator == NULL)
     return;
@@ -159,7 +159,7 @@ static void happen(Sim *sim, FaultKind kind) {
   }
   if (kind >= FAULT_BAD_ROWS && !sim_faults_may_lose(sim, number))
     return;
-  happen_at(sim, kind, number);
+  inject_at(sim, kind, number);
 }
 
 static gboolean collects(const Sim *sim) {
@@ -171,7 +171,7 @@ static void on_collect(Sim *sim, gpointer unused) {
     sim_daemon_collect(sim);
 }
 
-static void happen_at(Sim *sim, FaultKind kind, guint number) {
+static void inject_at(Sim *sim, FaultKind kind, guint number) {
   SIM_TRACE(sim, "fault: %s%s%.0u", kind_names[kind], number != 0 ? " at node " : "", number);
   sim_faults_count(sim, kind);
   switch (kind) {
@@ -229,7 +229,7 @@ static void on_fault(Sim *sim, gpointer unused) {
   SimFaults *faults = sim->faults;
   if (!faults->active || faults->only_hangs)
     return;
-  happen(sim, pick_kind(sim));
+  inject(sim, pick_kind(sim));
   /* Clients cannot finish if the daemon is always killed before its start completes, so faults
    * become less frequent in a very long run. */
   const gint64 gap_us = sim->now_us < STARVED_US ? faults->gap_us : MAX(faults->gap_us, SIM_SECOND);

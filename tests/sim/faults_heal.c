@@ -38,12 +38,12 @@ static QfsNodeSet closed_nodes(const Sim *sim) {
 
 /* Checks that a node that has just become in sync has all of its data. A node with a faulty link
  * is skipped, because writes may reach it much later. */
-static void look_whether_whole(Sim *sim, guint node, gboolean is_in_sync) {
+static void check_recovered_nodes(Sim *sim, guint node, gboolean is_in_sync) {
   const SimLink *to = &sim->node[node].to;
   gboolean good = !to->cut && to->loss_percent == 0 && to->delay_us == 0;
   gboolean in_sync = is_in_sync && sim->node[node].node != NULL && sim_daemon_is_up(sim);
   if (in_sync && !sim->faults->was_in_sync[node] && good)
-    sim_check_whole(sim, node);
+    sim_check_caught_up(sim, node);
   sim->faults->was_in_sync[node] = in_sync;
 }
 
@@ -55,7 +55,7 @@ void sim_faults_restart_nodes(Sim *sim, gpointer unused) {
                      closed = closed_nodes(sim);
     faults->broken &= qfs_set_all(sim->config.nodes);
     for (guint i = 1; i <= sim->config.nodes; i++) {
-      look_whether_whole(sim, i, qfs_set_has(in_sync, i));
+      check_recovered_nodes(sim, i, qfs_set_has(in_sync, i));
       if (qfs_set_has(faults->held, i))
         continue;
       if (qfs_set_has(closed, i))
@@ -124,7 +124,7 @@ static gboolean has_failed(const SimNode *node) {
   return node->node == NULL || qfs_node_meta(node->node) == NULL;
 }
 
-static gboolean are_well(Sim *sim, QfsNodeSet nodes) {
+static gboolean are_healthy(Sim *sim, QfsNodeSet nodes) {
   /* A daemon that has not yet been given the desired N and K may be idle at the previous size. */
   if (!sim_daemon_is_up(sim) || sim->asked_in != sim->run ||
       !qfs_coordinator_is_quiet(sim->coordinator))
@@ -138,7 +138,7 @@ static gboolean are_well(Sim *sim, QfsNodeSet nodes) {
 }
 
 gboolean sim_is_healthy(Sim *sim) {
-  return are_well(sim, qfs_set_all(sim->nodes_n));
+  return are_healthy(sim, qfs_set_all(sim->nodes_n));
 }
 
 gboolean sim_has_quorum(Sim *sim) {
@@ -150,5 +150,5 @@ gboolean sim_has_quorum(Sim *sim) {
 }
 
 gboolean sim_is_healthy_except_faulty(Sim *sim) {
-  return are_well(sim, qfs_set_all(sim->nodes_n) & ~sim->faults->held);
+  return are_healthy(sim, qfs_set_all(sim->nodes_n) & ~sim->faults->held);
 }

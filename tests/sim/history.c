@@ -376,10 +376,10 @@ void sim_history_power_lost(Sim *sim) {
     key->floor = ref_or_null(key->durable);
     key->acked = ref_or_null(key->durable);
     key->floor_invoke_us = key->acked_invoke_us = key->durable_invoke_us;
-    sim_check_still_held(sim, key->name);
+    sim_check_still_on_quorum(sim, key->name);
   }
 }
 
 void sim_history_check_kept(Sim *sim) {
-  sim_check_still_held(sim, NULL);
+  sim_check_still_on_quorum(sim, NULL);
 }

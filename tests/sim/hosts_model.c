@@ -170,7 +170,7 @@ static QfsStatus check_free(const HostsModel *model, const char *key) {
   return named(model, key) != NULL ? QFS_EXISTS : has_parent(model, key) ? QFS_OK : QFS_NOT_FOUND;
 }
 
-static QfsStatus carry_out(HostsModel *model, const QfsRequest *request, const QfsTxn *decision) {
+static QfsStatus execute(HostsModel *model, const QfsRequest *request, const QfsTxn *decision) {
   Inode *inode = named(model, request->key);
   QfsStatus status = QFS_OK;
   if (inode == NULL && request->type != QFS_REQUEST_WRITE && request->type != QFS_REQUEST_CREATE)
@@ -206,7 +206,7 @@ static QfsStatus carry_out(HostsModel *model, const QfsRequest *request, const Q
 }
 
 void hosts_model_apply(HostsModel *model, const QfsRequest *request, const QfsTxn *decision) {
-  const QfsStatus expected = carry_out(model, request, decision);
+  const QfsStatus expected = execute(model, request, decision);
   g_assert_cmpstr(qfs_status_name(decision->status), ==, qfs_status_name(expected));
   /* A write is never superseded, however far behind its host's clock is. */
   g_assert_false(decision->superseded);

@@ -63,7 +63,7 @@ static void learned(Sim *sim, const SimLinkedAsk *ask, const QfsRequest *request
   if (++linked->learning <= SIM_LINKED_NAMES)
     return;
   const QfsRecord *record = request->status == QFS_OK ? request->record : NULL;
-  if (sim_linked_is_there_now(linked, ask->a, record))
+  if (sim_linked_exists_now(linked, ask->a, record))
     sim_linked_identify(sim, ask->a, record);
   if (linked->learning == 2 * SIM_LINKED_NAMES) {
     for (guint i = 0; i < SIM_LINKED_NAMES; i++)

@@ -65,7 +65,7 @@ static void check_names(Sim *sim, const char *when) {
     sim_check_replicas_agree(sim, name);
   }
   for (guint i = 0; i < SIM_LINKED_NAMES; i++)
-    if (sim_linked_is_there_now(linked, i, records[i]))
+    if (sim_linked_exists_now(linked, i, records[i]))
       sim_linked_identify(sim, i, records[i]);
   sim_linked_check_counts(sim, (const QfsRecord *const *)records);
   for (guint i = 0; i < SIM_LINKED_NAMES; i++) {

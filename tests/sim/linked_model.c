@@ -130,7 +130,7 @@ void sim_linked_check_record(Sim *sim, guint i, const QfsRecord *record) {
 
 /* ---- Rebuilding the model from the records that the store returns ---- */
 
-gboolean sim_linked_is_there_now(SimLinked *linked, guint i, const QfsRecord *record) {
+gboolean sim_linked_exists_now(SimLinked *linked, guint i, const QfsRecord *record) {
   if (record == NULL) {
     linked->name[i] = SIM_LINKED_NONE;
     return FALSE;

@@ -78,7 +78,7 @@ void sim_linked_apply(SimLinked *linked, const SimLinkedAsk *ask);
 void sim_linked_check_record(Sim *sim, guint i, const QfsRecord *record);
 /* Updates the model with the file that a GET of the i-th name returned. Returns FALSE if
  * `record` is NULL, which means that the name does not exist. */
-gboolean sim_linked_is_there_now(SimLinked *linked, guint i, const QfsRecord *record);
+gboolean sim_linked_exists_now(SimLinked *linked, guint i, const QfsRecord *record);
 /* Determines which value the i-th name has and stores it in the model. */
 void sim_linked_identify(Sim *sim, guint i, const QfsRecord *record);
 /* Checks the link counts of `records`, which has one record or NULL for each name. */

@@ -371,7 +371,7 @@ static void restore_after_collecting(Sim *sim) {
   wait_until_idle(sim, "a copy from before the deletes was restored");
 }
 
-static gboolean others_are_well(Sim *sim) {
+static gboolean others_are_healthy(Sim *sim) {
   return sim_is_healthy_except_faulty(sim);
 }
 
@@ -380,7 +380,7 @@ static gboolean others_are_well(Sim *sim) {
 static void evict_before_collecting(Sim *sim) {
   sim_faults_evict_one(sim);
   sim_run_for(sim, TAKE_OVER_US);
-  SIM_CHECK(sim, sim_run_until(sim, others_are_well, QUIET_TIMEOUT_US),
+  SIM_CHECK(sim, sim_run_until(sim, others_are_healthy, QUIET_TIMEOUT_US),
             "writes did not become durable after a node was evicted");
   remove_some(sim);
   sim_daemon_collect(sim);
@@ -497,7 +497,7 @@ static void fail_in_turn(Sim *sim) {
   for (guint i = 0; i < n; i++) {
     sim_faults_break(sim, 1);
     sim_run_for(sim, TAKE_OVER_US);
-    if (!sim_run_until(sim, others_are_well, QUIET_TIMEOUT_US)) {
+    if (!sim_run_until(sim, others_are_healthy, QUIET_TIMEOUT_US)) {
       describe(sim);
       sim_fail(sim, "writes did not become durable after %u nodes failed one after another", i + 1);
     }

@@ -169,7 +169,7 @@ static void check_version(Sim *sim, TrackedSnapshot *snapshot, SimKey *key, QfsR
                    .outcome = SIM_ANSWERED,
                    .floor = *floor,
                    .record = record};
-  const SimOp *maker = sim_check_maker(sim, &reading, key, record);
+  const SimOp *maker = sim_check_writer(sim, &reading, key, record);
   SIM_CHECK(sim, maker->id <= snapshot->n_ops,
             SNAPSHOT_FORMAT " shows %s from %s, which began after the snapshot was taken",
             SNAPSHOT_ARGUMENTS(snapshot), key->name, sim_op_text(maker));

@@ -321,7 +321,7 @@ static gboolean is_right_at(const World *world, const Op *op, gint64 revision) {
   return is_right;
 }
 
-void judge_remembered(World *world, const char *key, const QfsRecord *record) {
+void judge_cached_read(World *world, const char *key, const QfsRecord *record) {
   for (gint64 revision = world->floor;; revision++) {
     /* The cached record must match some sufficiently recent revision. */
     g_assert_cmpint(revision, <=, world->server->revision);

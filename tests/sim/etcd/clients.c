@@ -64,7 +64,7 @@ static void open_value(Client *client, const Op *op) {
     etcd_host_pin(client->host->product, client->opened->object);
 }
 
-static void go_on_after_success(Client *client, const Op *op) {
+static void continue_after_success(Client *client, const Op *op) {
   World *world = client->host->world;
   const QfsRequest *request = op->request;
   const QfsRecord *record = request->record;
@@ -102,7 +102,7 @@ static void answered(QfsRequest *request, gpointer data) {
     g_hash_table_remove(host->memory, request->key2 != NULL ? request->key2 : "");
   }
   if (request->status == QFS_OK)
-    go_on_after_success(client, op);
+    continue_after_success(client, op);
   if (op->action == READ)
     close_value(client);
   client->seen = qfs_record_exists(request->record) ? request->record->timestamp : 0;
@@ -221,7 +221,7 @@ static gboolean fit_open(Client *client, QfsRequest *request) {
       etcd_host_current_us(host->product, request->key, 0) < 0)
     return TRUE;
   host->world->tally->from_memory++;
-  judge_remembered(host->world, request->key, record);
+  judge_cached_read(host->world, request->key, record);
   return FALSE;
 }
 

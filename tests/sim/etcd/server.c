@@ -189,7 +189,7 @@ static gboolean has_put(const GArray *ops) {
   return has;
 }
 
-static void carry_out(Server *server, const EtcdOp *op, GPtrArray *ranges) {
+static void execute(Server *server, const EtcdOp *op, GPtrArray *ranges) {
   if (op->kind == ETCD_PUT) {
     write_key(server, op->key, op->value, op->lease);
     return;
@@ -226,7 +226,7 @@ EtcdReply server_txn(Server *server, const EtcdTxn *txn) {
   }
   g_autoptr(GPtrArray) ranges = g_ptr_array_new_with_free_func((GDestroyNotify)g_array_unref);
   for (guint i = 0; i < ops->len; i++)
-    carry_out(server, &g_array_index(ops, EtcdOp, i), ranges);
+    execute(server, &g_array_index(ops, EtcdOp, i), ranges);
   EtcdReply reply = end_revision(server);
   if (puts && server->is_filling) {
     server->is_full = TRUE;

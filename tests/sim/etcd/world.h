@@ -161,7 +161,7 @@ void judge_revision(World *world, gint64 revision);
 void judge_answer(Op *op);
 /* Checks that a result served from a host's cache is not stale. `record` is NULL if the key was
  * cached as absent. */
-void judge_remembered(World *world, const char *key, const QfsRecord *record);
+void judge_cached_read(World *world, const char *key, const QfsRecord *record);
 /* Checks that a host's watchers receive change events in commit order. */
 void judge_event(const QfsChange *change, gpointer host);
 /* Checks that a host may upload the blob `name` to the bucket. */
