@@ -19,6 +19,7 @@
 #include "cluster/replicas/recovery/progress.h"
 #include "cluster/replicas/runtime/reader_pool.h"
 #include "cluster/request.h"
+#include "cluster/settings.h"
 
 G_BEGIN_DECLS
 
@@ -28,15 +29,10 @@ typedef struct {
   guint replicas; /* Number of replicas of each key (K), from 1 to N. */
   /* Directory of each node. NULL selects the default, STORE/node-I. */
   char *node_dirs[QFS_NODES_MAX];
-  gboolean sync;    /* Make every write durable before acknowledging it. */
   guint timeout_ms; /* Time limit for one request. */
-  guint tombstone_grace_s;
-  guint scrub_period_s;       /* Interval between automatic scrubs. 0 disables them. */
-  guint history_s;            /* How long automatic snapshots are kept. 0 disables them. */
-  guint snapshot_interval_ms; /* Interval between automatic snapshots. */
-  /* Quota for the total size of all values in bytes, counting one replica of each. 0 means no
-   * quota. */
-  guint64 size_max;
+  /* Settings that override those of the store when it is opened. They are not saved. Use
+   * qfs_engine_settings to read the settings that are in effect. */
+  QfsSettings settings;
   gboolean faults; /* Allow fault injection. */
   /* Open only an existing store, and never create one. For the embedded engine, the caller
    * enforces this. */
@@ -44,7 +40,7 @@ typedef struct {
   /* The store is deleted when the process exits, so nothing is synced to disk. The process must
    * not have another store open. */
   gboolean temporary;
-  /* Settings of the etcd engine, which also uses timeout_ms and tombstone_grace_s. */
+  /* Options of the etcd engine, which also uses timeout_ms and `settings`. */
   QfsEtcdConfig etcd;
 } QfsEngineConfig;
 
@@ -250,6 +246,13 @@ typedef struct {
   /* Acknowledges the possible data loss shown in status.evicted_nodes, so that it is no longer
    * reported. NULL if the engine does not track such losses. */
   gboolean (*forget_loss)(QfsEngine *engine, GError **error);
+  /* Returns the settings that are in effect, without waiting for a disk. This operation and
+   * `configure` are NULL if the engine's settings are fixed by QfsEngineConfig. */
+  QfsSettings (*settings)(QfsEngine *engine);
+  /* Applies the settings that are set in `changes`. With `save`, it first stores them durably,
+   * which blocks. If that fails, it returns FALSE and changes nothing. */
+  gboolean (*configure)(QfsEngine *engine, const QfsSettings *changes, gboolean save,
+                        GError **error);
   /* Makes as much data durable as possible within `timeout_ms`, stops all threads and frees the
    * engine. Call it once. Requests that are still in progress are aborted with QFS_UNKNOWN.
    * Returns FALSE if some threads are stuck on unresponsive disks. The store is then closed and
@@ -333,6 +336,9 @@ static inline void qfs_engine_release(QfsEngine *engine) {
 static inline QfsEngineStatus *qfs_engine_status(QfsEngine *engine) {
   return engine->ops->status(engine);
 }
+static inline QfsSettings qfs_engine_settings(QfsEngine *engine) {
+  return engine->ops->settings != NULL ? engine->ops->settings(engine) : engine->config.settings;
+}
 static inline void qfs_engine_pin(QfsEngine *engine, QfsObjectId object) {
   engine->ops->pin(engine, object);
 }
@@ -350,6 +356,12 @@ static inline guint64 qfs_engine_validity(QfsEngine *engine) {
 }
 static inline gboolean qfs_engine_close(QfsEngine *engine, guint timeout_ms) {
   return engine->ops->close(engine, timeout_ms);
+}
+
+/* Returns the current value of one setting. */
+static inline guint64 qfs_engine_setting(QfsEngine *engine, QfsSetting setting) {
+  const QfsSettings settings = qfs_engine_settings(engine);
+  return qfs_settings_get(&settings, setting);
 }
 
 G_END_DECLS

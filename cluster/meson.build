@@ -6,7 +6,9 @@ cluster_sources = files(
   'multihost.c',
   'request.c',
   'retention.c',
+  'settings.c',
   'status.c',
+  'units.c',
   'value_layout.c',
 )
 subdir('files')

@@ -383,6 +383,8 @@ gboolean qfs_replica_chunk(QfsReplica *replica, QfsObjectId object, guint64 inde
  * node number. With sync_always, every commit is durable. Blocks while the logs are recovered. */
 QfsReplica *qfs_sqlite_replica_open(const char *dir, guint32 node, gboolean create,
                                     gboolean sync_always, GError **error);
+/* Changes sync_always for the later commits of a replica that qfs_sqlite_replica_open returned. */
+void qfs_sqlite_replica_set_sync_always(QfsReplica *replica, gboolean sync_always);
 /* Opens a read-only connection to the replica in `dir`. Lookups and listings see all committed
  * data, but scans see only the data that has reached the SQLite tables. write_buffer.h has the
  * details. */

@@ -228,6 +228,26 @@ void qfs_coordinator_tick(QfsCoordinator *c) {
   qfs_after_event(c);
 }
 
+void qfs_coordinator_config_set(QfsCoordinatorConfig *config, const QfsSettings *settings) {
+  config->sync = qfs_settings_get(settings, QFS_SETTING_SYNC) != 0;
+  config->size_max = qfs_settings_get(settings, QFS_SETTING_SIZE);
+  config->history_s = (guint)qfs_settings_get(settings, QFS_SETTING_HISTORY);
+  config->snapshot_interval_ms = (guint)qfs_settings_get(settings, QFS_SETTING_SNAPSHOT_INTERVAL);
+  config->tombstone_grace_s = (guint)qfs_settings_get(settings, QFS_SETTING_TOMBSTONE_GRACE);
+  config->scrub_period_s = (guint)qfs_settings_get(settings, QFS_SETTING_SCRUB_INTERVAL);
+}
+
+void qfs_coordinator_configure(QfsCoordinator *c, const QfsSettings *settings) {
+  const QfsCoordinatorConfig previous = c->config;
+  qfs_coordinator_config_set(&c->config, settings);
+  if (c->config.size_max != previous.size_max)
+    c->quota.refused = 0;
+  if (c->config.scrub_period_s != previous.scrub_period_s)
+    qfs_scrub_reschedule(c);
+  qfs_history_reconfigure(c, &previous);
+  qfs_after_event(c);
+}
+
 void qfs_coordinator_node_gone(QfsCoordinator *c, guint node, guint64 incarnation,
                                const char *reason) {
   QfsPeer *peer = &c->peer[node];

@@ -87,6 +87,9 @@ typedef struct {
   gpointer lost_data;
 } QfsCoordinatorConfig;
 
+/* Copies the values of `settings`, or their defaults, to the corresponding fields of `config`. */
+void qfs_coordinator_config_set(QfsCoordinatorConfig *config, const QfsSettings *settings);
+
 /* Creates a coordinator that does nothing until qfs_coordinator_start. `config` is copied, and
  * `env` must outlive the coordinator. */
 QfsCoordinator *qfs_coordinator_new(QfsEnv *env, const QfsCoordinatorConfig *config);
@@ -109,6 +112,8 @@ void qfs_coordinator_tick(QfsCoordinator *coordinator);
  * while the store is serving. Data moves in the background, and the coordinator asks the
  * environment to start any additional nodes. */
 void qfs_coordinator_resize(QfsCoordinator *coordinator, guint nodes, guint replicas);
+/* Replaces the settings. Requests that are in progress may use the old or the new values. */
+void qfs_coordinator_configure(QfsCoordinator *coordinator, const QfsSettings *settings);
 /* Reports that a node has closed. `reason` is NULL if the node was stopped on command. Otherwise
  * it says why the node's replica failed or could not be opened. */
 void qfs_coordinator_node_gone(QfsCoordinator *coordinator, guint node, guint64 incarnation,

@@ -11,6 +11,7 @@
  */
 #pragma once
 
+#include "cluster/settings.h"
 #include "fs/daemon/mountpoint.h"
 
 #include <glib.h>
@@ -28,6 +29,7 @@ int cli_put(int argc, char **argv);
 int cli_get(int argc, char **argv);
 int cli_delete(int argc, char **argv);
 int cli_status(int argc, char **argv);
+int cli_config(int argc, char **argv);
 int cli_nodes(int argc, char **argv);
 int cli_partition(int argc, char **argv);
 int cli_gc(int argc, char **argv);
@@ -207,6 +209,8 @@ typedef enum {
 char *cli_choose_mount(const char *command, const char *path, CliAccess access);
 /* Writes `text` and a newline to ROOT/.quorumfs/NAME. Returns 0 or an errno value. */
 int cli_write_control(const char *root, const char *name, const char *text);
+/* Reads the settings of the mount at `root` into *out. Fails for a store in etcd. */
+gboolean cli_read_settings(const char *root, QfsSettings *out, GError **error);
 /* Reads and parses status.json of the mount at `root`. Returns its top-level object, which
  * `parser` owns. On failure, returns NULL and sets *error. */
 JsonObject *cli_read_status(const char *root, JsonParser *parser, GError **error);

@@ -21,6 +21,7 @@ static const Command commands[] = {
     {"delete", cli_delete, "Delete a key"},
     {"undelete", cli_undelete, "Restore deleted files or directories from a snapshot"},
     {"status", cli_status, "Show the health of a store and how to fix any problems"},
+    {"config", cli_config, "List or change the settings of a store, such as history and size"},
     {"nodes", cli_nodes, "List the nodes, or start, stop or evict one"},
     {"top", cli_top, "Show live operations, latency, nodes and the busiest keys"},
     {"watch", cli_watch, "Print changes to files as they happen"},

@@ -1,6 +1,7 @@
 program_sources += files(
   'background_job.c',
   'cli.c',
+  'config.c',
   'delete.c',
   'error.c',
   'gc.c',

@@ -15,66 +15,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static const char description[] =
-    "Mount options (-o, separated by commas; '\\,' is a comma in a value; the last one counts):\n"
-    "  store=DIR             the store's directory (default: $XDG_DATA_HOME/quorumfs/default,\n"
-    "                        or ~/.local/share/quorumfs/default)\n"
-    "  existing              fail if there is no store, as where its disk is not mounted: for "
-    "scripts\n"
-    "  nodes=N               nodes, 1 to 64 (default: 5; an existing store knows its own)\n"
-    "  replicas=K            replicas of each key, 1 to N (default: (N+1)/2); an existing store "
-    "takes\n"
-    "                        other numbers, too, and moves its data in the background\n"
-    "  node1=DIR, node2=DIR, ...\n"
-    "                        a node's own directory, such as one on another disk; a node that was\n"
-    "                        elsewhere is moved there\n"
-    "  sync                  a write is on stable storage before it is acknowledged\n"
-    "  timeout=MS            deadline of operations that need nodes which are away, 100 to 600000 "
-    "(default: 2000)\n"
-    "  tombstone_grace=SECONDS\n"
-    "                        how long deletes are remembered at least (default: 86400)\n"
-    "  scrub_period=SECONDS  how often everything is read and compared (default: 86400; 0: never)\n"
-    "  history=SECONDS       how long files can be had back as they were (default: 86400; 0: only\n"
-    "                        from snapshots)\n"
-    "  history_step=MS       how soon after a change such a moment is kept (default: 10000)\n"
-    "  size=SIZE             what all values may take, one copy of each, such as 10G (default: 0, "
-    "any)\n"
-    "  nouring               take requests by /dev/fuse, also where the kernel offers io_uring\n"
-    "  cached_names=N        files that the kernel may keep known at once (default: 131072)\n"
-    "  log=FILE              messages are appended to FILE, with their times, not sent to the "
-    "system log\n"
-    "  metrics=PORT          the metrics are served at http://127.0.0.1:PORT/metrics, for "
-    "Prometheus; 0: any\n"
-    "                        free port, which 'quorumfs status' tells; ADDRESS:PORT: there\n"
-    "  ephemeral             a store in a temporary directory, deleted at unmount\n"
-    "  faults                allow fault injection\n"
-    "  engine=NAME           embedded (default): on this machine; etcd: shared by many, see below\n"
-    "  allow_other, allow_root, ro, noexec, nosuid, nodev, noatime, fsname=NAME, ...\n"
-    "                        as for every FUSE filesystem\n"
-    "\n"
-    "With engine=etcd (see etcd.md) timeout is 5000 and noatime is on by default. store,\n"
-    "nodes, replicas, nodeI, scrub_period, history, size, ephemeral and faults do not apply.\n"
-    "  endpoints=URL+URL     the members of the cluster, such as https://a:2379+https://b:2379\n"
-    "  prefix=PATH           the store's place among etcd's keys (default: /quorumfs)\n"
-    "  cacert=FILE           the authority of the members' certificates (default: the system's)\n"
-    "  cert=FILE             this host's certificate; its name is the login\n"
-    "  key=FILE              the private key of that certificate\n"
-    "  user=NAME             log in with a password\n"
-    "  password_file=FILE    has that password (default: $QUORUMFS_ETCD_PASSWORD)\n"
-    "  chunks=URL            s3+https://HOST/BUCKET[/FOLDER]: the object store for long values;\n"
-    "                        without it a file stores 8 MiB at most\n"
-    "  chunks_region=NAME    its region (default: $AWS_REGION, or us-east-1)\n"
-    "  chunks_cacert=FILE    the authority of its certificate (default: the system's)\n"
-    "  chunks_key_file=FILE  has KEY:SECRET (default: $AWS_ACCESS_KEY_ID, $AWS_SECRET_ACCESS_KEY)\n"
-    "  read_leases           repeated reads cost no request; writers wait for this host\n"
-    "  stale_reads=MS        reads may be so old (default: 0, never)\n"
-    "  lease=SECONDS         a silent host loses its locks after so long, 2 to 3600 (default: 10)\n"
-    "  garbage_delay=SECONDS\n"
-    "                        unused pieces of long values stay so long, at least 3 (default: 60)\n"
-    "  compact=SECONDS       compact the cluster's history beyond this age (default: 300; 0: no)\n"
-    "\n"
-    "Exit status: 0 serving (-f: unmounted), 1 failed, 2 refused, and nothing was changed: wrong\n"
-    "usage, the store or the mountpoint is in use, or etcd or the object store cannot be used.";
+static const char exit_status_help[] =
+    "Exit status: 0 mounted (with -f: unmounted again), 1 failed, 2 refused without\n"
+    "changing anything: the arguments are invalid, the store or the mount point is in\n"
+    "use, or etcd or the object store cannot be used.";
 
 typedef struct {
   char **lists; /* The arguments of all -o options. */
@@ -470,7 +414,9 @@ static int parse_and_mount(int argc, char **argv, gboolean create) {
       {"quiet", 'q', 0, G_OPTION_ARG_NONE, &flags.quiet, "print only errors", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
-  static const CliUsage usage = {
+  g_autofree char *options_help = qfs_options_help();
+  g_autofree char *description = g_strconcat(options_help, "\n", exit_status_help, NULL);
+  const CliUsage usage = {
       .arguments = "MOUNTPOINT",
       .summary = "Mounts a store on MOUNTPOINT, starts its daemon in the background, and returns\n"
                  "when the store is ready. The store is created if it does not exist. A missing\n"

@@ -23,6 +23,7 @@ typedef enum {
   ENTRY_ROOT,
   ENTRY_STATUS,
   ENTRY_STATUS_JSON,
+  ENTRY_CONFIG,
   ENTRY_LAST_ERROR,
   ENTRY_LOG,
   ENTRY_RPC,
@@ -294,6 +295,7 @@ static Entry parse_path(QfsControl *control, const char *path, guint *out_node) 
       {"", ENTRY_ROOT},
       {"status", ENTRY_STATUS},
       {"status.json", ENTRY_STATUS_JSON},
+      {"config", ENTRY_CONFIG},
       {"last-error", ENTRY_LAST_ERROR},
       {"log", ENTRY_LOG},
       {"rpc", ENTRY_RPC},
@@ -339,6 +341,7 @@ mode_t qfs_control_mode(QfsControl *control, const char *path) {
   case ENTRY_LOG:
     return S_IFREG | 0400;
   case ENTRY_STATUS:
+  case ENTRY_CONFIG:
   case ENTRY_GC:
   case ENTRY_SCRUB:
   case ENTRY_REPAIR:
@@ -360,10 +363,10 @@ guint64 qfs_control_size(QfsControl *control, const char *path) {
 }
 
 char **qfs_control_list(QfsControl *control, const char *path) {
-  static const char *const root[] = {"status", "status.json", "metrics",          "last-error",
-                                     "rpc",    "nodes",       "partition",        "gc",
-                                     "scrub",  "repair",      "events",           "log",
-                                     "copy",   QFS_AT_NAME,   QFS_SNAPSHOTS_NAME, NULL};
+  static const char *const root[] = {
+      "status",    "status.json", "metrics",   "last-error",       "rpc",    "nodes",
+      "partition", "gc",          "scrub",     "repair",           "events", "log",
+      "copy",      "config",      QFS_AT_NAME, QFS_SNAPSHOTS_NAME, NULL};
   static const char *const node_dir[] = {"state", "delay", "drop", "keys", NULL};
   guint node;
   switch (parse_path(control, path, &node)) {
@@ -418,6 +421,8 @@ static char *make_text(QfsControl *control, Entry entry, guint node, gboolean tr
     g_autofree char *fault = qfs_log_last_fault(&at_us);
     return fault != NULL ? g_strconcat(fault, "\n", NULL) : g_strdup("");
   }
+  if (entry == ENTRY_CONFIG)
+    return control_config_text(control);
   if (entry == ENTRY_LOG)
     return qfs_log_recent();
   ControlFault fault;
@@ -716,8 +721,9 @@ void qfs_control_write(QfsControlFile *file, off_t offset, GBytes *data, QfsCont
     done(error, error == 0 ? g_bytes_get_size(data) : 0, user_data);
     return;
   }
-  if (file->entry == ENTRY_STATUS) {
-    int error = forget_loss(file->control, data);
+  if (file->entry == ENTRY_STATUS || file->entry == ENTRY_CONFIG) {
+    int error = file->entry == ENTRY_STATUS ? forget_loss(file->control, data)
+                                            : control_config_write(file->control, data);
     done(error, error == 0 ? g_bytes_get_size(data) : 0, user_data);
     return;
   }

@@ -78,6 +78,12 @@ char *control_node_state_text(const QfsNodeStatus *node);
 int control_key_read(QfsControl *control, guint node, const QfsRecord *record, guint64 offset,
                      gsize size, GBytes **out_data);
 
+/* Returns the newly allocated contents of the `config` file: one line NAME=VALUE per setting. */
+char *control_config_text(QfsControl *control);
+/* Saves and applies all the assignments in `data`, which is borrowed. Blocks on the disks. Returns
+ * 0, or logs the reason, changes nothing and returns an errno value. */
+int control_config_write(QfsControl *control, GBytes *data);
+
 /* The kinds of network faults that can be injected through control files (faults.c). */
 typedef enum { CONTROL_DELAY, CONTROL_DROP, CONTROL_PARTITION } ControlFault;
 /* Returns the current setting of an injected fault as newly allocated text. `node` is ignored

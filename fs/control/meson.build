@@ -1,4 +1,5 @@
 fs_sources += files(
+  'config.c',
   'control.c',
   'copy.c',
   'events.c',

@@ -1,5 +1,5 @@
 options_src = files(
-  'option_values.c',
+  'option_table.c',
   'options.c',
   'options_etcd.c',
 )

@@ -1,9 +1,10 @@
 /* options.c - parses, validates and formats the mount options. See options.h. */
 #include "fs/daemon/options.h"
 
+#include "fs/daemon/option_table.h"
 #include "fs/daemon/options_etcd.h"
+#include "fs/util/suggest.h"
 
-#include <netdb.h>
 #include <string.h>
 
 /* Options that are passed to libfuse unchanged. A name that ends in '=' accepts any value.
@@ -33,6 +34,19 @@ static const char *const ignored_names[] = {
     "comment=",
 };
 
+/* Former and alternative names of options, with their current names. */
+static const char *const aliases[][2] = {
+    {"history_step", "snapshot_interval"},
+    {"scrub_period", "scrub_interval"},
+    {"cached_names", "inode_cache"},
+    {"chunks", "s3"},
+    {"chunks_region", "s3_region"},
+    {"chunks_cacert", "s3_cacert"},
+    {"chunks_key_file", "s3_key_file"},
+    {"garbage_delay", "gc_delay"},
+    {"async", "nosync"},
+};
+
 static gboolean in_table(const char *item, const char *const *names, gsize n_names) {
   for (gsize i = 0; i < n_names; i++) {
     gsize len = strlen(names[i]);
@@ -44,11 +58,7 @@ static gboolean in_table(const char *item, const char *const *names, gsize n_nam
 
 QfsOptions *qfs_options_new(void) {
   QfsOptions *options = g_new0(QfsOptions, 1);
-  qfs_etcd_options_init(&options->engine.etcd);
-  options->engine.tombstone_grace_s = QFS_OPTIONS_GRACE_S_DEFAULT;
-  options->engine.history_s = QFS_HISTORY_S_DEFAULT;
-  options->engine.snapshot_interval_ms = QFS_SNAPSHOT_INTERVAL_S * 1000;
-  options->engine.scrub_period_s = QFS_OPTIONS_SCRUB_S_DEFAULT;
+  qfs_option_set_defaults(options);
   options->uring = TRUE;
   options->fuse = g_ptr_array_new_with_free_func(g_free);
   options->others = g_ptr_array_new_with_free_func(g_free);
@@ -58,166 +68,145 @@ QfsOptions *qfs_options_new(void) {
 void qfs_options_free(QfsOptions *options) {
   if (options == NULL)
     return;
-  g_free(options->engine.store);
-  qfs_etcd_options_clear(&options->engine.etcd);
+  qfs_option_clear_all(options);
+  g_free(options->engine.etcd.host_name);
   g_free(options->embedded_option);
   g_free(options->etcd_option);
   g_free(options->temporary);
-  g_free(options->log);
   g_free(options->note);
-  for (guint i = 0; i < QFS_NODES_MAX; i++)
-    g_free(options->engine.node_dirs[i]);
   g_ptr_array_unref(options->fuse);
   g_ptr_array_unref(options->others);
   g_free(options);
 }
 
-/* Parses the metrics address, such as "9400", "127.0.0.1:9400" or "[::1]:9400". Host names are
- * not accepted, because resolving them can be slow. */
-static gboolean parse_address(const char *name, const char *value, QfsOptions *options,
-                              GError **error) {
-  const char *colon = strrchr(value, ':'), *port = colon != NULL ? colon + 1 : value;
-  g_autofree char *host =
-      colon != NULL ? g_strndup(value, (gsize)(colon - value)) : g_strdup("127.0.0.1");
-  const gsize len = strlen(host);
-  const gboolean in_brackets = len > 2 && host[0] == '[' && host[len - 1] == ']';
-  if (in_brackets) {
-    host[len - 1] = '\0';
-    memmove(host, host + 1, len - 1);
-  }
-  const struct addrinfo hints = {.ai_family = in_brackets ? AF_INET6 : AF_INET,
-                                 .ai_socktype = SOCK_STREAM,
-                                 .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV};
-  struct addrinfo *found = NULL;
-  if (!g_ascii_string_to_unsigned(port, 10, 0, G_MAXUINT16, NULL, NULL) || *host == '\0' ||
-      getaddrinfo(host, port, &hints, &found) != 0)
+/* ---- Names ---- */
+
+char *qfs_options_name_of(const char *item) {
+  g_autofree char *name = g_strndup(item, strcspn(item, "="));
+  for (gsize i = 0; i < G_N_ELEMENTS(aliases); i++)
+    if (strcmp(name, aliases[i][0]) == 0)
+      return g_strdup(aliases[i][1]);
+  return g_steal_pointer(&name);
+}
+
+/* Returns the text after the first '=' of `item`, or NULL if there is none. */
+static const char *value_of(const char *item) {
+  const char *equals = strchr(item, '=');
+  return equals != NULL ? equals + 1 : NULL;
+}
+
+gboolean qfs_options_find_setting(const char *name, QfsSetting *out) {
+  return qfs_setting_find(name, out) ||
+         (g_str_has_prefix(name, "no") && qfs_setting_find(name + 2, out) &&
+          qfs_setting_table[*out].range.unit == QFS_UNIT_SWITCH);
+}
+
+/* Fails with a message that suggests a similar setting or, with `any_option`, a similar option. */
+static gboolean fail_unknown(const char *name, gboolean any_option, GError **error) {
+  g_autoptr(GPtrArray) names = g_ptr_array_new();
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
+    g_ptr_array_add(names, (gpointer)qfs_setting_table[i].name);
+  if (any_option)
+    qfs_option_list_names(names);
+  for (gsize i = 0; any_option && i < G_N_ELEMENTS(fuse_names); i++)
+    g_ptr_array_add(names, (gpointer)fuse_names[i]);
+  g_ptr_array_add(names, NULL);
+  const char *similar = qfs_suggest(name, (const char *const *)names->pdata);
+  const char *what = any_option ? "option" : "setting";
+  if (similar != NULL)
+    return qfs_option_fail(error, "unknown %s '%s'; did you mean '%s'?", what, name, similar);
+  return qfs_option_fail(error, "unknown %s '%s'; see 'quorumfs %s --help'", what, name,
+                         any_option ? "mount" : "config");
+}
+
+/* ---- Settings ---- */
+
+static gboolean set_setting(QfsSettings *settings, QfsSetting setting, const char *value,
+                            GError **error) {
+  g_autoptr(GError) failure = NULL;
+  return qfs_settings_parse(settings, setting, value, &failure) ||
+         qfs_option_fail(error, "%s", failure->message);
+}
+
+static gboolean parse_assignment(QfsSettings *settings, const char *item, GError **error) {
+  g_autofree char *name = qfs_options_name_of(item);
+  QfsSetting setting;
+  if (qfs_option_find(name) != NULL || in_table(item, fuse_names, G_N_ELEMENTS(fuse_names)))
     return qfs_option_fail(
-        error, "option %s=%s: neither a port (0 to 65535) nor ADDRESS:PORT, such as 127.0.0.1:9400",
-        name, value);
-  memcpy(&options->metrics, found->ai_addr, found->ai_addrlen);
-  options->metrics_len = found->ai_addrlen;
-  freeaddrinfo(found);
+        error, "%s is a mount option, not a setting; to change it, unmount and mount again", name);
+  if (!qfs_options_find_setting(name, &setting))
+    return fail_unknown(name, FALSE, error);
+  if (value_of(item) == NULL || strcmp(name, qfs_setting_table[setting].name) != 0)
+    return qfs_option_fail(error, "expected %s=VALUE instead of '%s'",
+                           qfs_setting_table[setting].name, item);
+  return set_setting(settings, setting, value_of(item), error);
+}
+
+gboolean qfs_options_parse_settings(QfsSettings *settings, const char *text, GError **error) {
+  g_auto(GStrv) items = g_strsplit_set(text, ", \t\n", -1);
+  QfsSettings parsed = *settings;
+  for (char **item = items; *item != NULL; item++)
+    if (**item != '\0' && !parse_assignment(&parsed, *item, error))
+      return FALSE;
+  *settings = parsed;
   return TRUE;
 }
 
-/* Returns the node number in an option name, such as 7 for "node7", or 0 for any other name. */
-static guint node_of_name(const char *name) {
-  guint64 node;
-  if (!g_str_has_prefix(name, "node") || name[4] == '0' ||
-      !g_ascii_string_to_unsigned(name + 4, 10, 1, QFS_NODES_MAX, &node, NULL))
-    return 0;
-  return (guint)node;
+/* ---- Parsing a list of mount options ---- */
+
+/* Remembers the first option that is specific to each engine, for qfs_options_finish. */
+static void note_scope(QfsOptions *options, const char *name, QfsOptionScope scope) {
+  char **first = scope == QFS_FOR_ETCD ? &options->etcd_option : &options->embedded_option;
+  if (scope != QFS_FOR_ANY_ENGINE && *first == NULL)
+    *first = g_strdup(name);
 }
 
-static gboolean is_flag(const char *name) {
-  static const char *const flags[] = {"sync",   "async", "ephemeral", "existing",
-                                      "faults", "uring", "nouring",   "nodiratime"};
-  return in_table(name, flags, G_N_ELEMENTS(flags)) ||
-         in_table(name, fuse_names, G_N_ELEMENTS(fuse_names)) ||
-         in_table(name, ignored_names, G_N_ELEMENTS(ignored_names));
-}
-
-static gboolean add_named(QfsOptions *options, const char *name, const char *value,
-                          GError **error) {
-  QfsEngineConfig *engine = &options->engine;
-  guint node = node_of_name(name);
-  if (node != 0)
-    return qfs_option_path(name, value, "directory", &engine->node_dirs[node - 1], error);
-  if (strcmp(name, "store") == 0)
-    return qfs_option_path(name, value, "directory", &engine->store, error);
-  if (strcmp(name, "log") == 0)
-    return qfs_option_path(name, value, "file", &options->log, error);
-  if (strcmp(name, "metrics") == 0)
-    return parse_address(name, value, options, error);
-  if (strcmp(name, "nodes") == 0)
-    return qfs_option_number(name, value, 1, QFS_NODES_MAX, &engine->nodes, error);
-  if (strcmp(name, "replicas") == 0)
-    return qfs_option_number(name, value, 1, QFS_NODES_MAX, &engine->replicas, error);
-  if (strcmp(name, "timeout") == 0)
-    return qfs_option_number(name, value, QFS_OPTIONS_TIMEOUT_MS_MIN, QFS_OPTIONS_TIMEOUT_MS_MAX,
-                             &engine->timeout_ms, error);
-  if (strcmp(name, "tombstone_grace") == 0)
-    return qfs_option_number(name, value, 0, G_MAXINT32, &engine->tombstone_grace_s, error);
-  if (strcmp(name, "scrub_period") == 0)
-    return qfs_option_number(name, value, 0, G_MAXINT32, &engine->scrub_period_s, error);
-  if (strcmp(name, "history") == 0)
-    return qfs_option_number(name, value, 0, G_MAXINT32, &engine->history_s, error);
-  if (strcmp(name, "history_step") == 0)
-    return qfs_option_number(name, value, 100, 3600 * 1000, &engine->snapshot_interval_ms, error);
-  if (strcmp(name, "size") == 0)
-    return qfs_option_size(name, value, &engine->size_max, error);
-  if (strcmp(name, "cached_names") == 0)
-    return qfs_option_number(name, value, 1, G_MAXINT32, &options->cached_names, error);
-  if (strcmp(name, "engine") == 0) {
-    options->is_etcd = strcmp(value, "etcd") == 0;
-    return options->is_etcd || strcmp(value, "embedded") == 0 ||
-           qfs_option_fail(error, "option engine=%s: not an engine (there are: embedded, etcd)",
-                           value);
-  }
-  if (is_flag(name))
-    return qfs_option_fail(error, "option '%s' takes no value: %s=%s", name, name, value);
-  return qfs_option_fail(error, "unknown option '%s='", name);
-}
-
-static gboolean add_flag(QfsOptions *options, const char *name, GError **error) {
-  static const char *const need_value[] = {
-      "store",        "nodes",        "replicas", "timeout",     "tombstone_grace",
-      "scrub_period", "cached_names", "engine",   "fsname",      "log",
-      "metrics",      "size",         "history",  "history_step"};
-  if (strcmp(name, "sync") == 0)
-    options->engine.sync = TRUE;
-  else if (strcmp(name, "async") == 0)
-    options->engine.sync = FALSE;
-  else if (strcmp(name, "ephemeral") == 0)
-    options->ephemeral = TRUE;
-  else if (strcmp(name, "existing") == 0)
-    options->engine.existing = TRUE;
-  else if (strcmp(name, "uring") == 0)
-    options->uring = TRUE;
-  else if (strcmp(name, "nouring") == 0)
-    options->uring = FALSE;
-  else if (strcmp(name, "nodiratime") == 0)
-    options->nodiratime = TRUE;
-  else if (strcmp(name, "faults") == 0)
-    options->engine.faults = TRUE;
-  else if (in_table(name, need_value, G_N_ELEMENTS(need_value)) || node_of_name(name) != 0)
+/* Adds a setting. As with other mount options, "NAME" turns a switch on and "noNAME" turns it
+ * off. */
+static gboolean add_setting(QfsOptions *options, QfsSetting setting, const char *name,
+                            const char *value, GError **error) {
+  const QfsSettingInfo *info = &qfs_setting_table[setting];
+  const gboolean is_negated = strcmp(name, info->name) != 0;
+  if (value != NULL && is_negated)
+    return qfs_option_fail(error, "option %s takes no value", name);
+  if (value == NULL && info->range.unit != QFS_UNIT_SWITCH)
     return qfs_option_fail(error, "option %s needs a value: %s=VALUE", name, name);
-  else if (strcmp(name, "remount") == 0)
-    return qfs_option_fail(
-        error,
-        "option remount: a mounted store keeps its options; unmount it, and mount it with others");
-  else
-    return qfs_option_fail(error, "unknown option '%s'", name);
-  return TRUE;
+  if (value == NULL)
+    value = is_negated ? "off" : "on";
+  note_scope(options, name, info->is_for_etcd ? QFS_FOR_ANY_ENGINE : QFS_FOR_EMBEDDED);
+  return set_setting(&options->settings, setting, value, error);
 }
 
-/* Returns TRUE for an option that is not saved in options->others. These options describe the
- * store itself, except `log`, which is saved separately with its absolute path. */
-static gboolean is_saved_elsewhere(const char *item) {
-  static const char *const names[] = {"store=", "nodes=", "replicas=", "log=", "ephemeral"};
-  return in_table(item, names, G_N_ELEMENTS(names)) ||
-         g_regex_match_simple("^node[0-9]+=", item, 0, 0);
-}
-
-static gboolean is_embedded_option(const char *name) {
-  static const char *const names[] = {"store",     "nodes",  "replicas", "scrub_period", "size",
-                                      "ephemeral", "faults", "history",  "history_step", "uring"};
-  return in_table(name, names, G_N_ELEMENTS(names)) || node_of_name(name) != 0;
-}
-
-static gboolean add_etcd_option(QfsOptions *options, const char *name, const char *value,
+static gboolean add_fuse_option(QfsOptions *options, const char *item, const char *name,
                                 GError **error) {
-  g_autofree char *item = qfs_etcd_options_set(&options->engine.etcd, name, value, error);
-  if (item == NULL)
-    return FALSE;
-  /* mount(8) adds user=NAME when an ordinary user mounts an fstab entry, so the embedded engine
-   * must ignore this option instead of rejecting it. */
-  if (strcmp(name, "user") == 0)
-    return TRUE;
-  if (options->etcd_option == NULL)
-    options->etcd_option = g_strdup(name);
-  g_ptr_array_add(options->others, g_steal_pointer(&item));
+  if (g_strcmp0(value_of(item), "") == 0)
+    return qfs_option_fail(error, "option %s needs a value: %s=VALUE", name, name);
+  options->allow_other |= strcmp(name, "allow_other") == 0 || strcmp(name, "allow_root") == 0;
+  options->fsname_given |= strcmp(name, "fsname") == 0;
+  g_ptr_array_add(options->fuse, g_strdup(item));
+  g_ptr_array_add(options->others, g_strdup(item));
   return TRUE;
+}
+
+static gboolean is_standard_option(const char *item) {
+  return in_table(item, fuse_names, G_N_ELEMENTS(fuse_names)) ||
+         in_table(item, ignored_names, G_N_ELEMENTS(ignored_names));
+}
+
+/* Fails with the most helpful message for an option that is not accepted. */
+static gboolean refuse(const char *name, GError **error) {
+  g_autofree char *with_value = g_strconcat(name, "=", NULL);
+  const char *hint = qfs_option_hint(name);
+  if (hint != NULL)
+    return qfs_option_fail(error, "%s", hint);
+  if (is_standard_option(name))
+    return qfs_option_fail(error, "option %s takes no value", name);
+  if (is_standard_option(with_value))
+    return qfs_option_fail(error, "option %s needs a value: %s=VALUE", name, name);
+  if (strcmp(name, "remount") == 0)
+    return qfs_option_fail(error, "option remount is not supported; change settings with 'quorumfs "
+                                  "config', or unmount and mount again");
+  return fail_unknown(name, TRUE, error);
 }
 
 static gboolean add_item(QfsOptions *options, const char *item, GError **error) {
@@ -226,29 +215,20 @@ static gboolean add_item(QfsOptions *options, const char *item, GError **error) 
   if (*item == '\0' || g_str_has_prefix(item, "x-") || g_str_has_prefix(item, "X-") ||
       in_table(item, ignored_names, G_N_ELEMENTS(ignored_names)))
     return TRUE;
-  const char *equals = strchr(item, '='), *value = equals != NULL ? equals + 1 : NULL;
-  g_autofree char *name = g_strndup(item, strcspn(item, "="));
-  if (qfs_etcd_options_has(name))
-    return add_etcd_option(options, name, value, error);
-  const char *hint = qfs_etcd_options_hint(name);
-  if (hint != NULL)
-    return qfs_option_fail(error, "%s", hint);
-  if (options->embedded_option == NULL && is_embedded_option(name))
-    options->embedded_option = g_strdup(name);
-  if (!is_saved_elsewhere(item))
-    g_ptr_array_add(options->others, g_strdup(item));
-  if (in_table(item, fuse_names, G_N_ELEMENTS(fuse_names))) {
-    if (g_str_has_suffix(item, "=") && strchr(item, '=')[1] == '\0')
-      return qfs_option_fail(error, "option %.*s needs a value: %sVALUE", (int)strlen(item) - 1,
-                             item, item);
-    if (strcmp(item, "allow_other") == 0 || strcmp(item, "allow_root") == 0)
-      options->allow_other = TRUE;
-    if (g_str_has_prefix(item, "fsname="))
-      options->fsname_given = TRUE;
-    g_ptr_array_add(options->fuse, g_strdup(item));
-    return TRUE;
-  }
-  return value != NULL ? add_named(options, name, value, error) : add_flag(options, name, error);
+  g_autofree char *name = qfs_options_name_of(item);
+  const QfsOption *option = qfs_option_find(name);
+  QfsSetting setting;
+  if (qfs_options_find_setting(name, &setting))
+    return add_setting(options, setting, name, value_of(item), error);
+  if (in_table(item, fuse_names, G_N_ELEMENTS(fuse_names)))
+    return add_fuse_option(options, item, name, error);
+  if (option == NULL)
+    return refuse(name, error);
+  /* mount(8) adds user=NAME when an ordinary user mounts an fstab entry, so the embedded engine
+   * must ignore this option instead of rejecting it. */
+  if (strcmp(name, "user") != 0)
+    note_scope(options, name, qfs_option_scope(option));
+  return qfs_option_set(options, option, name, value_of(item), error);
 }
 
 gboolean qfs_options_add(QfsOptions *options, const char *list, GError **error) {
@@ -282,9 +262,9 @@ char *qfs_options_store_name(const QfsEngineConfig *engine) {
 
 static gboolean finish_etcd(QfsOptions *options, GError **error) {
   if (options->embedded_option != NULL)
-    return qfs_option_fail(error,
-                           "option %s is for the embedded engine: it does not apply to engine=etcd",
+    return qfs_option_fail(error, "option %s does not apply to engine=etcd",
                            options->embedded_option);
+  options->engine.settings = options->settings;
   /* Default to noatime, because updating atime is a write that evicts the file from every host's
    * cache. */
   if (!options->wants_atime)
@@ -300,19 +280,20 @@ gboolean qfs_options_finish(QfsOptions *options, GError **error) {
   if (options->is_etcd)
     return finish_etcd(options, error);
   if (options->etcd_option != NULL)
-    return qfs_option_fail(error, "option %s needs engine=etcd", options->etcd_option);
-  if (engine->history_s == 0 && qfs_options_has_fuse(options, "ro"))
-    /* A read-only mount creates no snapshots, and history=0 must not make it expire existing
-     * ones. */
-    engine->history_s = QFS_HISTORY_S_DEFAULT;
+    return qfs_option_fail(error, "option %s requires engine=etcd", options->etcd_option);
+  /* A read-only mount must not remove snapshots. */
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
+    if (qfs_setting_table[i].limits_history && qfs_options_has_fuse(options, "ro"))
+      options->settings.is_set[i] = FALSE;
   if (options->ephemeral) {
     if (options->engine.existing)
-      return qfs_option_fail(error, "options ephemeral and existing exclude each other");
+      return qfs_option_fail(error, "options ephemeral and existing cannot be used together");
     if (engine->store != NULL)
-      return qfs_option_fail(error, "options ephemeral and store= exclude each other");
+      return qfs_option_fail(error, "options ephemeral and store= cannot be used together");
     for (guint i = 0; i < QFS_NODES_MAX; i++)
       if (engine->node_dirs[i] != NULL)
-        return qfs_option_fail(error, "options ephemeral and node%u= exclude each other", i + 1);
+        return qfs_option_fail(error, "options ephemeral and node%u= cannot be used together",
+                               i + 1);
   } else if (engine->store == NULL) {
     engine->store = qfs_options_default_store();
   }
@@ -337,21 +318,21 @@ gboolean qfs_options_resolve_counts(QfsOptions *options, GError **error) {
   if (engine->replicas == 0)
     engine->replicas = (engine->nodes + 1) / 2;
   if (engine->replicas > engine->nodes && options->adopts_replicas)
-    return qfs_option_fail(
-        error,
-        "option nodes=%u: the store has %u replicas of each key; give it fewer, too, as in "
-        "nodes=%u,replicas=%u",
-        engine->nodes, engine->replicas, engine->nodes, (engine->nodes + 1) / 2);
+    return qfs_option_fail(error,
+                           "option nodes=%u: the store has %u replicas of each key, which needs at "
+                           "least as many nodes; reduce both, as in nodes=%u,replicas=%u",
+                           engine->nodes, engine->replicas, engine->nodes, (engine->nodes + 1) / 2);
   if (engine->replicas > engine->nodes)
-    return qfs_option_fail(error, "option replicas=%u: there are only %u nodes", engine->replicas,
-                           engine->nodes);
+    return qfs_option_fail(
+        error, "option replicas=%u: there are only %u nodes, and each replica needs its own node",
+        engine->replicas, engine->nodes);
   for (guint i = 0; i < QFS_NODES_MAX; i++) {
     if (engine->node_dirs[i] == NULL)
       continue;
     if (i >= engine->nodes)
       return qfs_option_fail(
-          error, "option node%u=: there are only %u nodes; more are added by nodes=N,replicas=K",
-          i + 1, engine->nodes);
+          error, "option node%u=: there are only %u nodes; to add nodes, also give nodes=N", i + 1,
+          engine->nodes);
     for (guint j = 0; j < i; j++)
       if (engine->node_dirs[j] != NULL && strcmp(engine->node_dirs[i], engine->node_dirs[j]) == 0)
         return qfs_option_fail(error, "options node%u= and node%u= name the same directory", j + 1,
@@ -373,14 +354,16 @@ static void append_escaped(GString *string, const char *name, const char *text) 
 
 char *qfs_options_others(const QfsOptions *options) {
   GString *string = g_string_new(NULL);
-  for (guint i = 0; i < options->others->len; i++)
-    append_escaped(string, "", g_ptr_array_index(options->others, i));
-  if (options->is_etcd && options->engine.etcd.user != NULL)
-    append_escaped(string, "user=", options->engine.etcd.user);
+  g_autofree char *settings = qfs_settings_to_list(&options->settings);
+  for (guint i = 0; i < options->others->len; i++) {
+    const char *item = g_ptr_array_index(options->others, i);
+    if (options->is_etcd || !g_str_has_prefix(item, "user="))
+      append_escaped(string, "", item);
+  }
+  if (options->is_etcd && *settings != '\0')
+    append_escaped(string, settings, "");
   if (options->is_etcd && options->wants_atime)
     append_escaped(string, "", "relatime");
-  if (options->log != NULL)
-    append_escaped(string, "log=", options->log);
   return g_string_free(string, FALSE);
 }
 

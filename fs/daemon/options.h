@@ -1,8 +1,8 @@
 /* options.h - parses and validates the mount options given with `-o`, without accessing the
  * disk.
  *
- * This module defines the names, ranges and defaults of the options, and which options are
- * passed on to libfuse. Whether the store and the mount point are usable is checked in
+ * An option is either a setting of the store (cluster/settings.h), an option of quorumfs for one
+ * mount (option_table.c), or a standard option that is passed on to libfuse or ignored. Whether the store and the mount point are usable is checked in
  * fs/cli/mount.c and mountpoint.c.
  *
  * Call the functions in this order: qfs_options_new, qfs_options_add for each -o,
@@ -18,7 +18,6 @@
 #pragma once
 
 #include "cluster/engine.h"
-#include "fs/daemon/option_values.h"
 
 #include <sys/socket.h>
 
@@ -27,18 +26,25 @@ G_BEGIN_DECLS
 #define QFS_OPTIONS_NODES_DEFAULT 5
 #define QFS_OPTIONS_TIMEOUT_MS_DEFAULT 2000
 #define QFS_OPTIONS_TIMEOUT_MS_ETCD 5000 /* An etcd leader election takes about 2 s. */
-#define QFS_OPTIONS_TIMEOUT_MS_MIN 100
-#define QFS_OPTIONS_TIMEOUT_MS_MAX 600000
-#define QFS_OPTIONS_GRACE_S_DEFAULT 86400
-#define QFS_OPTIONS_SCRUB_S_DEFAULT 86400
 /* The mount source of a store in etcd. It takes the place of the store's directory in the mount
  * table and in fstab. */
 #define QFS_ETCD_SOURCE "etcd"
+
+#define QFS_UNITS_HELP                                                                             \
+  "A DURATION is written like 250ms, 5s, 10m, 12h or 7d, and a SIZE like 1.5G.\n"
+#define QFS_NO_SETTINGS                                                                            \
+  "a store in etcd has no saved settings; each host gives its options when it mounts the store"
+
+#define QFS_OPTIONS_ERROR (qfs_options_error_quark())
+GQuark qfs_options_error_quark(void);
 
 typedef struct {
   /* The engine's configuration, which owns its path strings. `nodes` and `replicas` are 0 until
    * they are given or their defaults are filled in. */
   QfsEngineConfig engine;
+  /* The settings that were given. The embedded engine receives them only after the mount has
+   * succeeded. */
+  QfsSettings settings;
   /* Set for engine=etcd. The store then has no nodes, and `engine.store` is NULL. */
   gboolean is_etcd;
   /* For each engine, the name of the first given option that is specific to that engine, or NULL
@@ -46,7 +52,7 @@ typedef struct {
   char *embedded_option, *etcd_option;
   gboolean wants_atime;
   gboolean uring, nodiratime;
-  guint cached_names; /* Value of cached_names=; 0 selects the default. */
+  guint cached_names; /* Value of inode_cache=; 0 selects the default. */
   gboolean ephemeral; /* The daemon chooses, creates and finally removes the store's directory. */
   /* Temporary directory for an ephemeral store, if the caller has already created one
    * (ephemeral.h). */
@@ -64,8 +70,7 @@ typedef struct {
   socklen_t metrics_len;
   gboolean allow_other; /* Set if `fuse` contains allow_other or allow_root. */
   gboolean fsname_given;
-  /* The given options as unescaped strings, except `log` and the settings that the store records
-   * itself. */
+  /* The given options as unescaped strings, except the settings and the layout of the store. */
   GPtrArray *others;
   GPtrArray *fuse; /* The options for libfuse, as unescaped strings. */
 } QfsOptions;
@@ -77,6 +82,20 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsOptions, qfs_options_free)
 
 /* Parses one comma-separated list of options. After a failure, `options` may only be freed. */
 gboolean qfs_options_add(QfsOptions *options, const char *list, GError **error);
+
+/* Parses assignments such as "history=7d", separated by commas or white space, into `settings`.
+ * On failure, `settings` is unchanged. */
+gboolean qfs_options_parse_settings(QfsSettings *settings, const char *text, GError **error);
+
+/* Returns the newly allocated name of an option that is written as NAME or NAME=VALUE. A former
+ * name is replaced by the current one. */
+char *qfs_options_name_of(const char *item);
+/* Looks up the setting that the mount option `name` changes. Returns FALSE if there is none. */
+gboolean qfs_options_find_setting(const char *name, QfsSetting *out);
+
+/* Return the newly allocated help text for all mount options, and for the settings alone. */
+char *qfs_options_help(void);
+char *qfs_options_settings_help(void);
 
 /* Returns the newly allocated directory of the default store, which is used when no store is
  * named. */
@@ -100,8 +119,8 @@ gboolean qfs_options_resolve_counts(QfsOptions *options, GError **error);
  * was given, the store's directory is used as the fsname. */
 char *qfs_options_fuse_string(const QfsOptions *options);
 /* Returns the given options as a newly allocated -o argument. It omits the store's directory,
- * the settings that the store records itself (nodes, replicas and node directories), and the
- * options that only mount(8) uses. */
+ * the layout and the settings that the store saves itself, and the options that only mount(8)
+ * uses. */
 char *qfs_options_others(const QfsOptions *options);
 /* Returns `name` (such as "store=") followed by `value`, escaped for use with -o. The result is
  * newly allocated. */

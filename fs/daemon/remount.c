@@ -53,27 +53,35 @@ static char **read_items(const char *store) {
   return g_regex_split_simple("(?<!\\\\),", text != NULL ? text : "", G_REGEX_RAW, 0);
 }
 
-char *qfs_remount_limits(const char *store) {
+char *qfs_remount_timeout(const char *store) {
   g_auto(GStrv) items = read_items(store);
-  GString *limits = g_string_new(NULL);
+  const char *last = "";
   for (char **item = items; *item != NULL; item++)
-    if (g_regex_match_simple("^(size|history|timeout|tombstone_grace)=\\w+$", *item, G_REGEX_RAW,
-                             0))
-      g_string_append_printf(limits, "%s%s", limits->len > 0 ? "," : "", *item);
-  return g_string_free(limits, FALSE);
+    if (g_regex_match_simple("^timeout=[\\w.]+$", *item, G_REGEX_RAW, 0))
+      last = *item;
+  return g_strdup(last);
+}
+
+/* Returns TRUE if the option `name` is in `options`, whose qfs_options_others is `others`. The
+ * options of a mount by an earlier version include settings. */
+static gboolean is_given(const QfsOptions *options, const char *others, const char *name) {
+  QfsSetting setting;
+  if (qfs_options_find_setting(name, &setting))
+    return options->settings.is_set[setting];
+  g_autofree char *pattern = g_strdup_printf("(^|,)%s($|[,=])", name);
+  return g_regex_match_simple(pattern, others, G_REGEX_RAW, 0);
 }
 
 char *qfs_remount_dropped(const QfsOptions *options) {
   if (options->is_etcd)
     return NULL;
-  g_autofree char *now = qfs_options_others(options);
+  g_autofree char *others = qfs_options_others(options);
   g_auto(GStrv) items = read_items(options->engine.store);
   g_autoptr(GString) dropped = g_string_new(NULL);
   for (char **item = items; *item != NULL; item++) {
-    g_autofree char *name = g_strndup(*item, strspn(*item, G_CSET_a_2_z "_"));
-    g_autofree char *given = g_strdup_printf("(^|,)%s($|[,=])", name);
-    if (*name != '\0' && strcmp(name, "existing") != 0 &&
-        !g_regex_match_simple(given, now, G_REGEX_RAW, 0))
+    g_autofree char *name = qfs_options_name_of(*item);
+    if (g_regex_match_simple("^\\w+$", name, G_REGEX_RAW, 0) && strcmp(name, "existing") != 0 &&
+        !is_given(options, others, name))
       g_string_append_printf(dropped, ",%s", *item);
   }
   return dropped->len > 0 ? g_strdup(dropped->str + 1) : NULL;
@@ -83,7 +91,7 @@ static void write_in(const char *dir, const char *name, const char *text) {
   g_autofree char *path = g_build_filename(dir, name, NULL);
   g_autoptr(GError) error = NULL;
   if (!g_file_set_contents_full(path, text, -1, G_FILE_SET_CONTENTS_CONSISTENT, 0600, &error))
-    g_info("the options of this mount are not remembered: %s", error->message);
+    g_info("cannot save the mount options for remounting after a crash: %s", error->message);
 }
 
 void qfs_remount_save(const QfsOptions *options, const char *mountpoint) {

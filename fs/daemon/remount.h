@@ -3,7 +3,8 @@
  *
  * The file `options` in the store's directory holds the options of the current mount in -o
  * syntax, and the file `lock` holds the PID of its daemon. A mount of a store in etcd keeps both
- * files in a directory of its own, below /run/quorumfs or the user's runtime directory.
+ * files in a directory of its own, below /run/quorumfs or the user's runtime directory. The file
+ * has no settings that the store saves, because repeating them would undo `quorumfs config`.
  *
  * Errors: no function reports an error. An unreadable file is treated as missing information.
  *
@@ -31,9 +32,9 @@ gboolean qfs_mount_is_etcd(const QfsMount *mount);
 /* Returns the PID of the daemon that serves or last served `mount`, or 0 if it is unknown. No
  * request is sent to the daemon. */
 int qfs_remount_daemon(const QfsMount *mount);
-/* Returns the size=, history=, timeout= and tombstone_grace= options of the last mount of
- * `store` as a newly allocated, possibly empty -o argument. */
-char *qfs_remount_limits(const char *store);
+/* Returns the timeout= option of the last mount of `store` as a newly allocated -o argument, which
+ * is empty if that mount had none. */
+char *qfs_remount_timeout(const char *store);
 
 /* Returns a newly allocated -o argument that recreates the dead mount `mount`. It names the
  * store, and includes the other saved options only if the caller made that mount. Returns NULL

@@ -48,6 +48,7 @@ typedef struct {
   QfsWatchdog watchdog;
   char *temporary; /* Temporary directory of an ephemeral store, or NULL. */
   char *dropped;   /* Options that the previous mount had and this mount lacks, or NULL. */
+  char *unsaved;   /* Settings that were given but could not be saved, or NULL. */
   mode_t umask;    /* The user's original umask. */
   QfsEngine *engine;
   QfsMetricsHttp *metrics; /* HTTP metrics server; NULL unless metrics= was given. */
@@ -137,6 +138,10 @@ static char *describe_store(const Serve *serve) {
     g_string_append_printf(out, "warning: %s\n", status->multihost->warning);
   if (serve->dropped != NULL)
     g_string_append_printf(out, DROPPED "\n", serve->dropped);
+  if (serve->unsaved != NULL)
+    g_string_append_printf(
+        out, "warning: these settings could not be saved and apply to this mount only: %s\n",
+        serve->unsaved);
   if (verdict->health == CONTROL_CANNOT_WRITE && verdict->remedies[0] != NULL)
     g_string_append_printf(out, "%s: %s; see 'quorumfs status'\n",
                            control_health_title(verdict->health), verdict->summary);
@@ -274,6 +279,23 @@ static gboolean mount_store(Serve *serve, GError **error) {
   return TRUE;
 }
 
+/* Applies the settings that were given as mount options and, unless the mount is read-only, saves
+ * them. This is done only once the mount has succeeded, so that a failed mount changes nothing. If
+ * they cannot be saved, they still apply, because the user may need them to free a full disk. */
+static void apply_settings(Serve *serve) {
+  QfsEngine *engine = serve->engine;
+  const QfsSettings *settings = &serve->options->settings;
+  g_autofree char *list = qfs_settings_to_list(settings);
+  g_autoptr(GError) error = NULL;
+  if (engine->ops->configure == NULL || *list == '\0' ||
+      engine->ops->configure(engine, settings, !qfs_options_has_fuse(serve->options, "ro"), &error))
+    return;
+  g_warning("cannot save the settings %s, so they apply to this mount only: %s", list,
+            error->message);
+  serve->unsaved = g_steal_pointer(&list);
+  engine->ops->configure(engine, settings, FALSE, NULL);
+}
+
 static void unmount_store(Serve *serve) {
   g_rw_lock_writer_lock(&serve->lock);
   QfsFs *fs = g_steal_pointer(&serve->fs);
@@ -369,7 +391,11 @@ static QfsEngine *open_etcd(Serve *serve, GError **error) {
 }
 
 static QfsEngine *open_embedded(Serve *serve, GError **error) {
-  const QfsEngineConfig *config = &serve->options->engine;
+  QfsEngineConfig *config = &serve->options->engine;
+  /* Until apply_settings, neither the old nor the new retention may expire a snapshot. */
+  if (serve->options->settings.is_set[QFS_SETTING_HISTORY])
+    qfs_settings_set(&config->settings, QFS_SETTING_HISTORY,
+                     qfs_setting_table[QFS_SETTING_HISTORY].range.max);
   gint64 until_us = g_get_monotonic_time() + LOCK_TIMEOUT_US,
          check_at_us = until_us - LOCK_TIMEOUT_US + SHORT_WAIT_US;
   for (;;) {
@@ -429,6 +455,7 @@ static int run(Serve *serve, GError **error) {
   qfs_remount_save(serve->options, serve->point->path);
   int result = CLI_FAILED;
   if (serve_metrics(serve, error) && mount_store(serve, error)) {
+    apply_settings(serve);
     if (!qfs_watchdog_watch(&serve->watchdog, serve->own.minor,
                             qfs_metrics_http_socket(serve->metrics)))
       g_info("the watchdog process is not running; if the daemon is killed, %s may not be released "

@@ -1,8 +1,10 @@
 # bash completion for quorumfs                                             -*- shell-script -*-
 # shellcheck disable=SC2207 # compgen prints the candidates as words to be split.
-# Completes commands, options, mount options, node numbers and node states. Paths are completed as file names.
+# Completes commands, options, mount options, settings, node numbers and node states. Paths are completed as file names.
 
-_quorumfs_mount_options='store= existing nodes= replicas= node1= sync async timeout= tombstone_grace= scrub_period= history= history_step= size= cached_names= nouring log= metrics= ephemeral
+_quorumfs_settings='sync= size= history= snapshot_interval= tombstone_grace= scrub_interval='
+_quorumfs_mount_options='store= existing nodes= replicas= node1= timeout= sync nosync '$_quorumfs_settings'
+  inode_cache= nouring log= metrics= ephemeral
   faults engine=embedded engine=etcd allow_other allow_root auto_unmount ro rw noexec nosuid nodev noatime fsname=
   endpoints= prefix= cacert= cert= key= user= password_file= chunks= chunks_region= chunks_cacert=
   chunks_key_file= read_leases stale_reads= lease= garbage_delay= compact='
@@ -35,7 +37,7 @@ _quorumfs_options() {
   undelete) echo '--at --into -j --json' ;;
   gc) echo '--history -j --json' ;;
   status) echo '-j --json -v --verbose' ;;
-  nodes | scrub | repair | partition) echo '-j --json' ;;
+  config | nodes | scrub | repair | partition) echo '-j --json' ;;
   with) echo '-o --options=' ;;
   watch) echo '-j --json -n --count=' ;;
   top) echo '-d --delay= -n --count=' ;;
@@ -68,7 +70,7 @@ _quorumfs() {
   local count first
   COMPREPLY=()
   if [ "$COMP_CWORD" -eq 1 ]; then
-    COMPREPLY=($(compgen -W 'mount umount put get delete undelete status nodes top watch with gc scrub repair partition copy
+    COMPREPLY=($(compgen -W 'mount umount put get delete undelete status config nodes top watch with gc scrub repair partition copy
       --help --version' -- "$cur"))
     return
   fi
@@ -100,6 +102,12 @@ _quorumfs() {
     COMPREPLY=($(compgen -W "$(ls "$root/.quorumfs/nodes" 2>/dev/null)" -- "$cur"))
     ;;
   nodes/2) COMPREPLY=($(compgen -W 'up down crash evict' -- "$cur")) ;;
+  config/*)
+    [[ ${COMP_WORDS[COMP_CWORD]} != = && ${COMP_WORDS[COMP_CWORD - 1]} != = ]] || return
+    COMPREPLY=($(compgen -W "$_quorumfs_settings" -- "$cur"))
+    compopt -o nospace
+    [ "$count" -gt 0 ] || compopt -o plusdirs
+    ;;
   partition/1) COMPREPLY=($(compgen -W heal -- "$cur")) ;;
   mount/0 | umount/0 | status/0 | top/0 | nodes/0 | gc/0 | scrub/0 | repair/0 | partition/0 | copy/[01])
     compopt -o filenames

@@ -67,6 +67,9 @@ function __quorumfs_arguments
             ls $arguments[1]/.quorumfs/nodes 2>/dev/null
         case nodes2
             printf '%s\n' up down crash evict
+        case 'config*'
+            quorumfs config --help | string replace -rf '^  ([a-z_]+)[=,].*' '$1='
+            set -q arguments[1]; or __fish_complete_directories $token
         case partition1
             echo heal
         case put0 get0 delete0 'undelete*' watch0

@@ -30,6 +30,11 @@ _quorumfs_mount_options() {
   _values -s , 'mount option' $values
 }
 
+_quorumfs_settings() {
+  local -a names=(${(f)"$(_call_program settings $program config --help | sed -n 's/^  \([a-z][a-z_]*\)[=,].*/\1/p')"})
+  compadd -S = -a names
+}
+
 # Completes the node numbers of the store that the first argument names. If that argument is
 # itself a node number, because the path was omitted, completes the states.
 _quorumfs_nodes() {
@@ -67,6 +72,7 @@ _quorumfs() {
   (( CURRENT-- ))
   case $command in
   nodes) specs+=('1:store:_directories' '2:node:_quorumfs_nodes' '3:state:(up down crash evict)') ;;
+  config) specs+=('1: : _alternative "stores:store:_directories" "settings:setting:_quorumfs_settings"' '*:setting:_quorumfs_settings') ;;
   partition) specs+=('1:store:_directories' '2:groups:(heal)') ;;
   put | get | delete | watch) specs+=('1:key:_files') ;;
   undelete) specs+=('*:key:_files') ;;

@@ -748,7 +748,7 @@ static void op_statfs(fuse_req_t req, fuse_ino_t ino) {
     sum_etcd(status->multihost, fs->engine->config.etcd.chunks != NULL, &st);
   else
     sum_disks(status, &st);
-  apply_limit(fs->engine->config.size_max, status->value_bytes, &st);
+  apply_limit(qfs_engine_setting(fs->engine, QFS_SETTING_SIZE), status->value_bytes, &st);
   qfs_engine_status_free(status);
   fuse_reply_statfs(req, &st);
 }

@@ -688,3 +688,8 @@ QfsReplica *qfs_sqlite_replica_open_reader(const char *dir, GError **error) {
   QfsReplica *tables = qfs_tables_open_reader(dir, error);
   return tables != NULL ? &buffer_new(dir, tables)->base : NULL;
 }
+
+void qfs_sqlite_replica_set_sync_always(QfsReplica *replica, gboolean sync_always) {
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
+  self->sync_always = qfs_connection(self->tables)->sync_always = sync_always;
+}

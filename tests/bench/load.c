@@ -96,8 +96,9 @@ int main(int argc, char **argv) {
   QfsEngineConfig config = {.store = argv[1],
                             .nodes = (guint)atoi(argv[2]),
                             .replicas = (guint)atoi(argv[3]),
-                            .timeout_ms = 600000,
-                            .tombstone_grace_s = 86400};
+                            .timeout_ms = 600000};
+  qfs_settings_set(&config.settings, QFS_SETTING_HISTORY, 0);
+  qfs_settings_set(&config.settings, QFS_SETTING_SCRUB_INTERVAL, 0);
   const guint64 keys = g_ascii_strtoull(argv[4], NULL, 10);
   const gsize size = argc > 5 ? (gsize)atol(argv[5]) : 40;
   const guint64 per_directory = argc > 6 ? MAX(g_ascii_strtoull(argv[6], NULL, 10), 1) : 1000;

@@ -66,8 +66,9 @@ static gboolean end(QfsRequest *request) {
 
 static gboolean engine_start(const char *where) {
   g_autofree char *store = g_strdup(where);
-  QfsEngineConfig config = {
-      .store = store, .nodes = 5, .replicas = 3, .timeout_ms = 10000, .tombstone_grace_s = 86400};
+  QfsEngineConfig config = {.store = store, .nodes = 5, .replicas = 3, .timeout_ms = 10000};
+  qfs_settings_set(&config.settings, QFS_SETTING_HISTORY, 0);
+  qfs_settings_set(&config.settings, QFS_SETTING_SCRUB_INTERVAL, 0);
   g_autoptr(GError) error = NULL;
   engine = qfs_engine_open_embedded(&config, NULL, NULL, &error);
   if (engine == NULL) {

@@ -48,6 +48,8 @@ int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
   g_assert_true(qfs_store_conf_write(dir, &conf, NULL));
   g_assert_true(qfs_store_conf_read(dir, &again, &found, NULL) && found);
   g_assert_cmpstr(again.uuid, ==, conf.uuid);
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
+    g_assert_cmpuint(qfs_settings_get(&again.settings, i), ==, qfs_settings_get(&conf.settings, i));
   for (guint i = 0; i < QFS_NODES_MAX; i++)
     g_assert_cmpstr(again.node_dirs[i], ==, conf.node_dirs[i]);
   qfs_store_conf_clear(&conf);

@@ -73,6 +73,7 @@ mount_tests = {
   'one_key': {'tier': 'full', 'soak': ['ROUNDS=3000', 'TIMED=1']},
   'one_node': {'tier': 'system'},
   'options': {'tier': 'full'},
+  'config': {'tier': 'full'},
   'overlay': {'tier': 'full'},
   'partition': {'tier': 'full', 'soak': ['PARTITIONS=8', 'TIMED=1']},
   'past': {'tier': 'default'},
@@ -139,7 +140,7 @@ not_over_etcd = {
   'size= is an option of the embedded engine': [
     'size'],
   'it mounts stores by their directories; etcd_mounting is its counterpart': [
-    'options', 'lifecycle', 'umount', 'with', 'remount', 'mount_sh', 'systemd', 'upgrade', 'log',
+    'options', 'config', 'lifecycle', 'umount', 'with', 'remount', 'mount_sh', 'systemd', 'upgrade', 'log',
     'earlier_store', 'default_mount'],
   'it expects figures of nodes; etcd_status is its counterpart': [
     'metrics', 'status', 'top'],

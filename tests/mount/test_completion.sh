@@ -51,6 +51,7 @@ for shell in bash zsh fish; do
   done
   # shellcheck disable=SC2086
   is "$(missing "$(offers_$shell quorumfs mount -o sync,)" ${mount_options/sync/})" "" "$shell completes every mount option"
+  has "$(offers_$shell quorumfs config "$mnt" hist)" history "$shell completes the names of settings"
   is "$(offers_$shell quorumfs nodes "$mnt" 1 u)" up "$shell completes node states"
   is "$(offers_$shell quorumfs nodes 1 u)" up "$shell completes the states of a node without a path"
 done

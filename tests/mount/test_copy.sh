@@ -75,7 +75,7 @@ up "$b" ro
 has "$(copy "$b" "$a")" " 0 failed" "a read-only mount can be the source of a copy"
 fails_with 1 "Read-only" "a read-only mount cannot be the target of a copy" "$QUORUMFS" copy "$a" "$b"
 down "$b"
-up "$b"
+up "$b" size=0
 for file in {"$a","$b"}/{sparse,head,hole,appended}; do
   echo more >>"$file"
   echo patch | dd of="$file" bs=6 seek=20000 conv=notrunc status=none

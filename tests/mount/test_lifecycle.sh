@@ -71,7 +71,7 @@ is "$(grep -cF " $mnt " /proc/self/mountinfo)" 1 "only one mount remains after a
 kill -KILL "$daemon"
 within 60 dead "$daemon"
 export XDG_DATA_HOME=$work/data
-mount_flags=noexec,sync${allow_other:+,allow_other}
+mount_flags=noexec,nodev${allow_other:+,allow_other}
 mount_background -o "$mount_flags" "$mnt"
 is "$? $(cat "$mnt/p")" "0 precious" "without store=, mount uses the store of the dead mount instead of the default"
 kill -KILL "$daemon"

@@ -113,7 +113,8 @@ try_without() { # WAY NODE NODE KIND: mounts the store after the loss of two nod
   cp -a "$work/$1" "$place/store"
   lose "$place/store" "$2" "$4"
   lose "$place/store" "$3" "$4"
-  "$QUORUMFS" mount -f -o "store=$place/store,timeout=$request_timeout_ms" "$place/mnt" >"$place/out" 2>"$place/log" 9>&- &
+  "$QUORUMFS" mount -f -o "store=$place/store,timeout=$request_timeout_ms,snapshot_interval=10s" \
+    "$place/mnt" >"$place/out" 2>"$place/log" 9>&- &
   pid=$!
   echo "$pid" >>"$work/pids"
   within 120 began "$place/out" "$pid"

@@ -6,8 +6,9 @@ request_timeout_ms=30000
 refused() { # VALUE PART
   fails_with 2 "$2" "mount rejects -o metrics=$1" "$QUORUMFS" mount -o "store=$store,metrics=$1" "$mnt"
 }
-for value in '' 65536 -1 web 127.0.0.1 127.0.0.1: :9400 localhost:9400 ::1:9400 '[::1' '[127.0.0.1]:9400'; do
-  refused "$value" "option metrics=$value: neither a port"
+refused '' "option metrics needs a value"
+for value in 65536 -1 web 127.0.0.1 127.0.0.1: :9400 localhost:9400 ::1:9400 '[::1' '[127.0.0.1]:9400'; do
+  refused "$value" "invalid option metrics=$value: expected a port"
 done
 mount_store nodes=3,metrics=0 || exit 1
 url=$(sed -n 's/^metrics  *//p' "$mnt/.quorumfs/status")

@@ -123,7 +123,7 @@ within 60 is_settled
 is "$(find "$mnt" -maxdepth 1 -name 'key?' | wc -l)" 0 "deleted keys do not reappear when the nodes return"
 fails_with 1 "No such file" "a deleted key cannot be opened after the nodes return" cat "$mnt/key5"
 unmount_store
-mount_store || exit 1
+mount_store history=1d || exit 1
 is "$(find "$mnt" -mindepth 1 | wc -l)" $((keys - 10)) "deleted keys do not reappear after a remount"
 
 for i in 1 2; do set_state "$i" down; done

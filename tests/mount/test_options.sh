@@ -14,12 +14,14 @@ refused replicas=0 "replicas=0"
 refused wibble "wibble"
 refused wibble=3 "wibble"
 refused timeout=5 "timeout=5"
-refused timeout=1s "timeout=1s"
+refused timeout=1h "timeout=1h: expected a duration from 100ms to 10m"
+refused histroy=7d "unknown option 'histroy'; did you mean 'history'?"
+refused sync=2 "sync=2: expected 'on' or 'off'"
 refused tombstone_grace=-1 "tombstone_grace=-1"
 refused node9=/tmp/x "node9"
 refused engine=etcd "does not apply to engine=etcd"
 refused engine=none "none"
-refused ephemeral "exclude"
+refused ephemeral "cannot be used together"
 fails_with 2 "store $store does not exist" "-o existing does not create a store" \
   "$QUORUMFS" mount -o "store=$store,existing" "$mnt/x"
 fails_with 2 "needs a value" "mount rejects -o store without a value" "$QUORUMFS" mount -o store "$mnt"
@@ -31,7 +33,7 @@ fails_with 2 "log file $work: Is a directory" "mount rejects a directory as the 
   "$QUORUMFS" mount -o "store=$store,log=$work" "$mnt"
 fails_with 2 "log file $mnt/log must not be inside the mount point" "mount rejects a log file inside the mount point" \
   "$QUORUMFS" mount -o "store=$store,log=$mnt/log" "$mnt"
-refused log= "a file is missing"
+refused log= "option log needs a value: log=FILE"
 refused log "option log needs a value"
 touch "$work/file"
 mkdir "$work/full" && touch "$work/full/x"
@@ -72,8 +74,8 @@ else
   refused context=system_u:object_r:tmp_t:s0 "requires SELinux"
 fi
 refused fsname= "option fsname needs a value"
-for flag in sync ro ephemeral allow_other; do
-  refused $flag=1 "option '$flag' takes no value"
+for flag in nosync ro ephemeral allow_other; do
+  refused $flag=1 "option $flag takes no value"
 done
 fails_with 2 "missing argument MOUNTPOINT" "mount requires a mount point" "$QUORUMFS" mount -o "store=$store"
 fails_with 2 "too many arguments; to select a store, use '-o store=DIR'" "mount rejects a store as a positional argument" \
@@ -126,7 +128,7 @@ passes "the rejected second mounts create no directory" test ! -e "$work/mnt2" -
 unmount_store
 fails_with 2 "option nodes=2: the store has 3 replicas of each key" "mount rejects fewer nodes than replicas" \
   "$QUORUMFS" mount -o "store=$store,nodes=2" "$mnt"
-mount_store existing,node2="$work/second" || exit 1
+mount_store existing,nosync,node2="$work/second" || exit 1
 is "$(status_number nodes) $(status_number replicas)" "3 3" "an existing store remembers its numbers of nodes and replicas"
 
 # ---- copies of a store that has one node in an external directory ----

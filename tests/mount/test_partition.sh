@@ -170,7 +170,7 @@ for ((lot = 0; lot < ${PARTITIONS:-1}; lot++)); do random_partition; done
 
 # Change the partition, and thus the view, repeatedly while writers are running.
 unmount_store
-mount_store faults,timeout=2000 || exit 1
+mount_store faults,timeout=2000,history=1d || exit 1
 stop=$work/stop
 writer() {
   local n=0

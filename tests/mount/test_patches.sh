@@ -58,7 +58,7 @@ rm "$mnt/sparse"
 
 update file 2000 4 "$daemon"
 kill_daemon
-mount_store $options || exit 1
+mount_store $options,history=1d || exit 1
 passes "every in-place write survives kill -9" is_right file
 is "$(uncompacted 'max(bytes)')" 8192 "a patch stores only the bytes of its write"
 passes "no chunk has more than 16 patches" test "$(uncompacted 'count(*)' 'group by idx order by 1 desc limit 1')" -le 16

@@ -9,23 +9,24 @@ mount_it() { # ARGUMENT...
 kill_it() { kill_daemon; within 60 dead "$daemon"; }
 
 rmdir "$mnt"
-mount_it -o "store=$store,sync,size=50M,timeout=9000"
+mount_it -o "store=$store,sync,size=50M,timeout=9000,noexec,inode_cache=500"
 kill_it
 mount_it -o existing
-is "$(status_number size_max_bytes)" $((50 << 20)) "after a kill, -o existing alone keeps the previous options"
+has "$(findmnt -n -o OPTIONS "$mnt")" noexec "after a kill, -o existing alone keeps the previous options"
+is "$(status_number size_max_bytes)" $((50 << 20)) "after a kill, the store still has its settings"
 has "$("$QUORUMFS" status -v "$mnt")" "sync       each write" "status reports that -o sync is in effect"
 has "$("$QUORUMFS" umount "$mnt" 2>&1)" "mount -o store=$store," "umount prints the command to mount again with the same options"
 passes "umount removes the mount point although the daemon that created it was killed" test ! -e "$mnt"
 fails_with 3 "run 'quorumfs mount MOUNTPOINT'" "status of an unmounted path suggests the mount command" "$QUORUMFS" status "$mnt"
 
 mount_it -o "store=$store,timeout=8000"
-is "$(grep ^without "$work/out")" "without these options of the last mount: sync,size=50M" \
+is "$(grep ^without "$work/out")" "without these options of the last mount: noexec,inode_cache=500" \
   "mount lists the options of the last mount that are now omitted"
 "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
-mount_it -o "store=$store,timeout=8000,sync"
+mount_it -o "store=$store,timeout=8000,noexec"
 "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
 mount_it -q -o "store=$store,timeout=8000"
-has "$(cat "$mnt/.quorumfs/log")" "without these options of the last mount: sync" \
+has "$(cat "$mnt/.quorumfs/log")" "without these options of the last mount: noexec" \
   "with -q, mount lists the omitted options in the log"
 fails_with 3 "specify its mount point" "status of the store's directory asks for the mount point" "$QUORUMFS" status "$store"
 fails_with 2 "expected a node number and a state" "the nodes command requires a node number before the state" \

@@ -3,8 +3,8 @@
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
 
-for value in '' K 10X 1.5G -1 10GB 5000000T; do
-  fails_with 2 "option size=$value: not a number of bytes" "mount refuses the invalid option size=$value" \
+for value in '' K 10X 1.5 -1 10GB 5000000T; do
+  fails_with 2 "invalid setting size=$value: expected a size" "mount refuses the invalid option size=$value" \
     "$QUORUMFS" mount -o "store=$store,size=$value" "$mnt"
 done
 mount_store size=4M || exit 1
@@ -93,6 +93,6 @@ set_state 2 up
 within 60 is_up 2
 passes "the count of used bytes is exact after the node has caught up" within 60 counts_right
 unmount_store
-mount_store || exit 1
-passes "a mount without size= has no limit" put second "$work/larger"
+mount_store size=0 || exit 1
+passes "size=0 removes the limit" put second "$work/larger"
 finish

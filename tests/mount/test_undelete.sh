@@ -128,7 +128,7 @@ step restored 70003
 patch_at "$mnt/long" 400000 last && patch_at "$work/long" 400000 last
 "$QUORUMFS" gc --history "$mnt" >/dev/null && "$QUORUMFS" gc "$mnt" >/dev/null
 unmount_store
-mount_store || exit 1
+mount_store snapshot_interval=10s || exit 1
 passes "a large file that was patched, restored and patched again has the right content" cmp "$mnt/long" "$work/long"
 for name in patched more restored; do
   passes "the large file has the right content in the snapshot '$name'" cmp "$snapshots/$name/long" "$work/long-$name"

@@ -19,7 +19,7 @@ is "$?" 7 "'quorumfs with' exits with the command's status"
 is "$?" 143 "'quorumfs with' exits with 128 plus the signal that killed the command"
 fails_with 127 "no-such-command: No such file" "'quorumfs with' exits with 127 if the command does not exist" \
   "$QUORUMFS" with no-such-command
-fails_with 125 "unknown option 'colour='" "'quorumfs with' exits with 125 if the store cannot be mounted" \
+fails_with 125 "unknown option 'colour'" "'quorumfs with' exits with 125 if the store cannot be mounted" \
   "$QUORUMFS" with -o colour=blue true
 is "$("$QUORUMFS" with -o nodes=3 ls -d / --color=never)" / "options after the command are passed to the command"
 "$QUORUMFS" with sh -c 'cd $QUORUMFS && (sleep 1000 <&- >&- 2>&- & echo $! >"$0")' "$work/sleeper"

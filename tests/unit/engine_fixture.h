@@ -33,11 +33,20 @@ static void close_engine(Fixture *f) {
   qfs_engine_close(g_steal_pointer(&f->engine), 5000);
 }
 
+/* Disables automatic snapshots and scrubs, which would add rows and messages, and lets tombstones be
+ * collected at any age. */
+static void disable_background_work(QfsEngineConfig *config) {
+  qfs_settings_set(&config->settings, QFS_SETTING_HISTORY, 0);
+  qfs_settings_set(&config->settings, QFS_SETTING_SCRUB_INTERVAL, 0);
+  qfs_settings_set(&config->settings, QFS_SETTING_TOMBSTONE_GRACE, 0);
+}
+
 /* Creates and opens the store. Fault injection is enabled if `faults` is not NULL. */
 static void set_up(Fixture *f, gconstpointer faults) {
   f->top = g_dir_make_tmp("qfs-engine-XXXXXX", NULL);
   f->config =
       (QfsEngineConfig){.nodes = 5, .replicas = 3, .timeout_ms = 10000, .faults = faults != NULL};
+  disable_background_work(&f->config);
   f->config.store = g_build_filename(f->top, "store", NULL);
   open_engine(f);
 }

@@ -6,7 +6,7 @@ unit_tests = [
   [cluster_dep, [
     'allowed', 'clock', 'degraded_start', 'effects', 'engine', 'engine_links', 'env_thread',
     'evict', 'linked', 'links', 'restarts', 'node', 'partial_starts', 'placement', 'plan',
-    'repair', 'starts', 'store', 'options']],
+    'repair', 'starts', 'store', 'options', 'units']],
   [fs_dep, [
     'busiest', 'errno_map', 'events', 'log', 'snapshots', 'verdict', 'xattrs',
     'control', 'mount_users', 'suggest', 'top_frame']],
@@ -16,7 +16,7 @@ further_sources = {
   'etcd_formats': files('../../cluster/etcd/coherence/lock_list.c', '../../cluster/etcd/protocol/codec.c',
     '../../cluster/etcd/protocol/schema.c', '../../cluster/etcd/values/chunk_map.c'),
   'mount_users': files('../../fs/daemon/mount_users.c'),
-  'options': options_src,
+  'options': options_src + files('../../fs/util/suggest.c'),
   'top_frame': files('../../fs/cli/top/frame.c', '../../fs/cli/wrap.c'),
 }
 # These tests draw random numbers or have checks that depend on the speed of the machine.

@@ -38,9 +38,9 @@ static void test_defaults(void) {
   g_assert_cmpuint(options->engine.nodes, ==, 5);
   g_assert_cmpuint(options->engine.replicas, ==, 3);
   g_assert_cmpuint(options->engine.timeout_ms, ==, 2000);
-  g_assert_cmpuint(options->engine.tombstone_grace_s, ==, 86400);
-  g_assert_cmpuint(options->engine.scrub_period_s, ==, 86400);
-  g_assert_false(options->engine.sync);
+  g_assert_cmpuint(qfs_settings_get(&options->settings, QFS_SETTING_TOMBSTONE_GRACE), ==, 86400);
+  g_assert_cmpuint(qfs_settings_get(&options->settings, QFS_SETTING_SCRUB_INTERVAL), ==, 86400);
+  g_assert_false(qfs_settings_get(&options->settings, QFS_SETTING_SYNC));
   g_autofree char *store = g_build_filename(g_get_user_data_dir(), "quorumfs", "default", NULL);
   g_assert_cmpstr(options->engine.store, ==, store);
 }
@@ -59,7 +59,7 @@ static void test_replicas_follow_nodes(void) {
 static void test_everything(void) {
   g_autoptr(QfsOptions) options =
       parse("store=/s,nodes=7,replicas=5,node2=/disk2/q,node7=/"
-            "disk7,sync,timeout=100,tombstone_grace=0,scrub_period=60,cached_names=7,"
+            "disk7,sync,timeout=100,tombstone_grace=0,scrub_interval=60,inode_cache=7,"
             "faults,engine=embedded");
   g_assert_true(qfs_options_resolve_counts(options, NULL));
   g_assert_cmpstr(options->engine.store, ==, "/s");
@@ -68,11 +68,11 @@ static void test_everything(void) {
   g_assert_null(options->engine.node_dirs[0]);
   g_assert_cmpstr(options->engine.node_dirs[1], ==, "/disk2/q");
   g_assert_cmpstr(options->engine.node_dirs[6], ==, "/disk7");
-  g_assert_true(options->engine.sync);
+  g_assert_true(qfs_settings_get(&options->settings, QFS_SETTING_SYNC));
   g_assert_true(options->engine.faults);
   g_assert_cmpuint(options->engine.timeout_ms, ==, 100);
-  g_assert_cmpuint(options->engine.tombstone_grace_s, ==, 0);
-  g_assert_cmpuint(options->engine.scrub_period_s, ==, 60);
+  g_assert_cmpuint(qfs_settings_get(&options->settings, QFS_SETTING_TOMBSTONE_GRACE), ==, 0);
+  g_assert_cmpuint(qfs_settings_get(&options->settings, QFS_SETTING_SCRUB_INTERVAL), ==, 60);
   g_assert_cmpuint(options->cached_names, ==, 7);
 }
 
@@ -90,10 +90,10 @@ static void test_size(void) {
   for (gsize i = 0; i < G_N_ELEMENTS(cases); i++) {
     g_autofree char *list = g_strconcat("size=", cases[i].value, NULL);
     g_autoptr(QfsOptions) options = parse(list);
-    g_assert_cmpuint(options->engine.size_max, ==, cases[i].bytes);
+    g_assert_cmpuint(qfs_settings_get(&options->settings, QFS_SETTING_SIZE), ==, cases[i].bytes);
   }
   assert_refused("size=4194305T", "size=4194305T");
-  assert_refused("size=G", "not a number of bytes");
+  assert_refused("size=G", "expected a size");
   assert_refused("size", "needs a value");
 }
 
@@ -130,7 +130,7 @@ static void test_last_wins(void) {
   g_assert_cmpuint(options->engine.nodes, ==, 7);
   g_assert_cmpstr(options->engine.store, ==, "/b");
   g_assert_cmpstr(options->engine.node_dirs[0], ==, "/y");
-  g_assert_false(options->engine.sync);
+  g_assert_false(qfs_settings_get(&options->settings, QFS_SETTING_SYNC));
   g_assert_true(qfs_options_add(options, "nodes=9", NULL));
   g_assert_cmpuint(options->engine.nodes, ==, 9);
 }
@@ -182,8 +182,8 @@ static void test_refused(void) {
       {"nodes=99999999999999999999", "nodes"},
       {"nodes", "needs a value"},
       {"store", "needs a value"},
-      {"store=", "directory"},
-      {"node1=", "directory"},
+      {"store=", "needs a value: store=DIR"},
+      {"node1=", "needs a value: node1=DIR"},
       {"node1", "needs a value"},
       {"replicas=0", "replicas=0"},
       {"nodes=3,replicas=4", "only 3 nodes"},
@@ -195,18 +195,26 @@ static void test_refused(void) {
       {"node1=/x,node3=/y/../x", "same directory"},
       {"timeout=99", "timeout=99"},
       {"timeout=600001", "timeout"},
-      {"timeout=1s", "1s"},
+      {"timeout=11m", "timeout=11m: expected a duration from 100ms to 10m"},
       {"tombstone_grace=-1", "-1"},
-      {"scrub_period=often", "often"},
-      {"engine=etcd", "needs the members"},
+      {"scrub_interval=often", "often"},
+      {"engine=etcd", "requires the URLs of the etcd members"},
       {"engine=zookeeper", "zookeeper"},
       {"wibble", "'wibble'"},
-      {"wibble=1", "'wibble="},
-      {"ephemeral,store=/x", "exclude"},
-      {"ephemeral,node1=/x", "exclude"},
+      {"wibble=1", "unknown option 'wibble'; see"},
+      {"histroy=7d", "unknown option 'histroy'; did you mean 'history'?"},
+      {"allow_others", "did you mean 'allow_other'?"},
+      {"replica=3", "did you mean 'replicas'?"},
+      {"history=1500ms", "in whole seconds"},
+      {"nosync=1", "takes no value"},
+      {"nohistory", "unknown"},
+      {"ro=1", "takes no value"},
+      {"fsname", "needs a value"},
+      {"ephemeral,store=/x", "cannot be used together"},
+      {"ephemeral,node1=/x", "cannot be used together"},
       {"remount", "remount"},
       {"max_write=4096", "max_write"},
-      {"sync=1", "sync="},
+      {"sync=2", "sync=2: expected 'on' or 'off'"},
       {"Nodes=3", "Nodes"},
   };
   for (gsize i = 0; i < G_N_ELEMENTS(cases); i++)
@@ -252,9 +260,9 @@ static void test_etcd_defaults(void) {
 
 static void test_etcd_remembered(void) {
   g_autoptr(QfsOptions) given =
-      parse(ETCD "prefix=/kv/,cacert=/a,cert=/b,key=c,user=d,password_file=/e,chunks=s3+https://f/"
-                 "g/h,chunks_region=i,chunks_cacert=/j,chunks_key_file=/"
-                 "k,read_leases,stale_reads=1,lease=2,garbage_delay=3,compact=4,relatime");
+      parse(ETCD "prefix=/kv/,cacert=/a,cert=/b,key=c,user=d,password_file=/e,s3=s3+https://f/"
+                 "g/h,s3_region=i,s3_cacert=/j,s3_key_file=/"
+                 "k,read_leases,stale_reads=1,lease=2,gc_delay=3,compact=4,relatime");
   g_autofree char *list = qfs_options_others(given), *key = g_canonicalize_filename("c", NULL);
   g_autoptr(QfsOptions) options = parse(list);
   const QfsEtcdConfig *etcd = &options->engine.etcd;
@@ -271,22 +279,23 @@ static void test_etcd_remembered(void) {
 
 static void test_etcd_refused(void) {
   static const char *const cases[][2] = {
-      {"endpoints=http://a", "needs engine=etcd"},
-      {"read_leases", "needs engine=etcd"},
-      {"nodes=3," ETCD, "option nodes is for the embedded engine"},
+      {"endpoints=http://a", "requires engine=etcd"},
+      {"read_leases", "requires engine=etcd"},
+      {"nodes=3," ETCD, "option nodes does not apply to engine=etcd"},
+      {ETCD "history=1d", "option history does not apply"},
       {ETCD "faults", "does not apply"},
       {ETCD "endpoints=a:2379", "expected URLs"},
       {ETCD "endpoints=http://a+", "expected URLs"},
       {ETCD "endpoints=http://a,http://b", "joined by '+'"},
-      {ETCD "endpoints=http://a+https://b", "or none"},
+      {ETCD "endpoints=http://a+https://b", "cannot mix"},
       {ETCD "endpoints=http://a,cacert=/c", "https://"},
-      {ETCD "cert=/c", "need each other"},
-      {ETCD "password_file=/p", "needs user="},
-      {ETCD "chunks_region=r", "need chunks="},
-      {ETCD "chunks=s3+https://host", "BUCKET"},
+      {ETCD "cert=/c", "must be given together"},
+      {ETCD "password_file=/p", "requires user="},
+      {ETCD "s3_region=r", "require s3="},
+      {ETCD "s3=s3+https://host", "BUCKET"},
       {ETCD "prefix=/", "a path"},
       {ETCD "lease=1", "from 2"},
-      {ETCD "garbage_delay=2", "from 3"},
+      {ETCD "gc_delay=2", "from 3"},
       {ETCD "lease", "needs a value"},
       {ETCD "read_leases=1", "takes no value"},
   };
@@ -300,9 +309,9 @@ static void test_secrets(void) {
                                       "endpoints=https://me:hunter2@a",
                                       "endpoints=https://me:hunter2,x@a",
                                       "endpoints=https://a,https://me:hunter2@b",
-                                      "chunks=s3+https://me:hunter2@a/b",
-                                      "chunks=s3+https://a/b?key=hunter2",
-                                      "chunks_key_file=me:hunter2",
+                                      "s3=s3+https://me:hunter2@a/b",
+                                      "s3=s3+https://a/b?key=hunter2",
+                                      "s3_key_file=me:hunter2",
                                       "secret_key=hunter2",
                                       "key=-----BEGIN hunter2"};
   for (gsize i = 0; i < G_N_ELEMENTS(lists); i++) {
@@ -311,6 +320,65 @@ static void test_secrets(void) {
     g_assert_false(qfs_options_add(options, lists[i], &error));
     g_assert_null(strstr(error->message, "hunter2"));
   }
+}
+
+static void assert_settings(const QfsSettings *settings, const char *expected) {
+  g_autofree char *list = qfs_settings_to_list(settings);
+  g_assert_cmpstr(list, ==, expected);
+}
+
+static void test_settings(void) {
+  static const char *const cases[][2] = {
+      {"nodes=3,timeout=1s", ""},
+      {"sync,size=1.5G,history=30d", "sync=on,size=1.5G,history=30d"},
+      {"sync,sync=off", "sync=off"},
+      {"nosync", "sync=off"},
+      {"history=3600,snapshot_interval=3600", "history=1h,snapshot_interval=3600ms"},
+      {"ro,history=0,size=1M,scrub_interval=0", "scrub_interval=0"},
+  };
+  for (gsize i = 0; i < G_N_ELEMENTS(cases); i++) {
+    g_autoptr(QfsOptions) options = parse(cases[i][0]);
+    assert_settings(&options->settings, cases[i][1]);
+  }
+}
+
+static void test_repeated_settings(void) {
+  g_autoptr(QfsOptions) embedded = parse("sync,timeout=1s,tombstone_grace=60,user=me");
+  g_autoptr(QfsOptions) etcd = parse("engine=etcd,endpoints=http://a,sync,tombstone_grace=60");
+  g_autofree char *of_embedded = qfs_options_others(embedded), *of_etcd = qfs_options_others(etcd);
+  g_assert_cmpstr(of_embedded, ==, "timeout=1s");
+  g_assert_cmpstr(of_etcd, ==, "engine=etcd,endpoints=http://a,sync=on,tombstone_grace=1m");
+  assert_settings(&etcd->engine.settings, "sync=on,tombstone_grace=1m");
+}
+
+static void test_assignments(void) {
+  static const char *const invalid[] = {"size=1G history=x", "size=1G sync", "size=1G nodes=3",
+                                        "size=1G wibble=1", "size=1G nosync=1"};
+  QfsSettings settings = {0};
+  g_assert_true(qfs_options_parse_settings(&settings, "sync=on,size=2G history=1w\n", NULL));
+  for (gsize i = 0; i < G_N_ELEMENTS(invalid); i++)
+    g_assert_false(qfs_options_parse_settings(&settings, invalid[i], NULL));
+  assert_settings(&settings, "sync=on,size=2G,history=7d");
+}
+
+static void test_former_names(void) {
+  g_autoptr(QfsOptions) embedded = parse("history_step=500,scrub_period=60,cached_names=7");
+  g_autoptr(QfsOptions) etcd =
+      parse("engine=etcd,endpoints=http://a,chunks=s3+https://f/g,"
+            "chunks_region=i,chunks_cacert=/j,chunks_key_file=/k,garbage_delay=3");
+  g_autofree char *of_embedded = qfs_options_others(embedded), *of_etcd = qfs_options_others(etcd);
+  assert_settings(&embedded->settings, "snapshot_interval=500ms,scrub_interval=1m");
+  g_assert_cmpstr(of_embedded, ==, "inode_cache=7");
+  g_assert_cmpstr(of_etcd, ==,
+                  "engine=etcd,endpoints=http://a,s3=s3+https://f/g,s3_region=i,s3_cacert=/j,"
+                  "s3_key_file=/k,gc_delay=3");
+}
+
+static void test_help_width(void) {
+  g_autofree char *help = qfs_options_help();
+  g_auto(GStrv) lines = g_strsplit(help, "\n", -1);
+  for (char **line = lines; *line != NULL; line++)
+    g_assert_cmpuint(strlen(*line), <=, 80);
 }
 
 int main(int argc, char **argv) {
@@ -332,5 +400,10 @@ int main(int argc, char **argv) {
   g_test_add_func("/fs/options/etcd-options-are-parsed-and-stored", test_etcd_remembered);
   g_test_add_func("/fs/options/invalid-etcd-options-are-refused", test_etcd_refused);
   g_test_add_func("/fs/options/secrets-are-refused-and-not-echoed", test_secrets);
+  g_test_add_func("/fs/options/only-given-settings-are-set", test_settings);
+  g_test_add_func("/fs/options/a-remount-repeats-settings-only-for-etcd", test_repeated_settings);
+  g_test_add_func("/fs/options/assignments-are-all-or-nothing", test_assignments);
+  g_test_add_func("/fs/options/former-names-are-accepted", test_former_names);
+  g_test_add_func("/fs/options/help-fits-in-80-columns", test_help_width);
   return g_test_run();
 }

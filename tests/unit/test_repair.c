@@ -448,7 +448,7 @@ static gboolean a_scrub_ran(Fixture *f, const QfsEngineStatus *status) {
 static void test_schedule(Fixture *f, gconstpointer data) {
   /* A periodic scrub repairs corruption without any command. */
   close_engine(f);
-  f->config.scrub_period_s = 1;
+  qfs_settings_set(&f->config.settings, QFS_SETTING_SCRUB_INTERVAL, 1);
   open_engine(f);
   put_keys(f);
   wait_until(f, is_durable);

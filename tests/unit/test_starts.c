@@ -45,6 +45,7 @@ static QfsNodeMeta meta_of(Fixture *f, guint node) {
 static void set_up_three(Fixture *f, gconstpointer data) {
   f->top = g_dir_make_tmp("qfs-starts-XXXXXX", NULL);
   f->config = (QfsEngineConfig){.nodes = 3, .replicas = 3, .timeout_ms = 10000};
+  disable_background_work(&f->config);
   f->config.store = g_build_filename(f->top, "store", NULL);
   open_engine(f);
 }

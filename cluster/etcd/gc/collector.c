@@ -156,7 +156,8 @@ static void end_command(EtcdCollector *collector) {
 }
 
 void etcd_collector_step(EtcdCollector *collector, gboolean low_on_space) {
-  const guint grace_s = collector->config->tombstone_grace_s;
+  const guint grace_s =
+      (guint)qfs_settings_get(&collector->config->settings, QFS_SETTING_TOMBSTONE_GRACE);
   const gboolean on_duty = is_on_duty(collector);
   collect_garbage(collector, on_duty);
   if (on_duty)

@@ -26,6 +26,10 @@ void qfs_history_init(QfsCoordinator *c);
 void qfs_history_clear(QfsCoordinator *c);
 /* Performs the snapshot work that is due: loading, creating, deleting and sweeping. */
 void qfs_history_consider(QfsCoordinator *c);
+/* Adapts to a change of the settings, whose old values are in `previous`. If the history is now
+ * disabled, all automatic snapshots are deleted. A shorter retention takes effect with the next
+ * automatic snapshot. */
+void qfs_history_reconfigure(QfsCoordinator *c, const QfsCoordinatorConfig *previous);
 /* Returns TRUE if no snapshot or sweep work is pending, or if none can be done at present. */
 gboolean qfs_history_is_quiet(const QfsCoordinator *c);
 /* Fills in the history fields of `out`. */

@@ -461,6 +461,22 @@ void qfs_history_consider(QfsCoordinator *c) {
     qfs_wake_at(c, now_us(c) + RETRY_US);
 }
 
+void qfs_history_reconfigure(QfsCoordinator *c, const QfsCoordinatorConfig *previous) {
+  if (c->config.history_s == 0) {
+    /* If the snapshots are still being loaded, end_loading deletes them. */
+    if (c->history.is_loaded)
+      end_oldest_automatic(c, G_MAXUINT, ON_REQUEST);
+    c->history.due_us = 0;
+  } else if (previous->history_s == 0) {
+    c->history.needs_first = TRUE;
+  } else if (c->history.due_us != 0) {
+    const gint64 longer_ms =
+        (gint64)c->config.snapshot_interval_ms - previous->snapshot_interval_ms;
+    c->history.due_us = MAX(c->history.due_us + longer_ms * 1000, now_us(c));
+  }
+  c->history.is_busy = c->config.has_history;
+}
+
 gboolean qfs_history_is_quiet(const QfsCoordinator *c) {
   if (!c->config.has_history || !qfs_history_may_work(c) || qfs_has_lost_keys(c) ||
       c->history.load_status != QFS_OK)

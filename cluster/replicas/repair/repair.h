@@ -113,6 +113,8 @@ typedef struct {
 } QfsScrubState;
 /* Starts or continues a scrub if one is due and possible. */
 void qfs_scrub_consider(QfsCoordinator *c);
+/* Schedules the next scrub again after the interval has changed. A running scrub continues. */
+void qfs_scrub_reschedule(QfsCoordinator *c);
 /* Suspends the running scrub, which later resumes from the same position. */
 void qfs_scrub_stop(QfsCoordinator *c);
 void qfs_scrub_clear(QfsCoordinator *c);

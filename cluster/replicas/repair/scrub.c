@@ -336,6 +336,12 @@ void qfs_scrub_consider(QfsCoordinator *c) {
   scrub_start(c, verify, state->forced);
 }
 
+void qfs_scrub_reschedule(QfsCoordinator *c) {
+  c->scrub_state.at_us = 0;
+  c->scrub_state.due = FALSE;
+  qfs_scrub_consider(c);
+}
+
 /* After a node has returned, compare the replicas to find differences that a catch-up by
  * sequence number cannot detect. */
 void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer) {

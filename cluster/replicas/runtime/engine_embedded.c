@@ -23,6 +23,9 @@ typedef struct {
   QfsEnvThread *threads;
   /* Requested number of nodes. engine.config.nodes also counts the nodes that are being removed. */
   guint nodes;
+  GMutex configure_lock; /* Serializes changes of the settings. It is held across disk writes. */
+  GMutex settings_lock;  /* A leaf lock that is never held across a disk write. */
+  QfsSettings settings;  /* The settings in effect. Guarded by settings_lock. */
 } Embedded;
 
 static void embedded_submit(QfsEngine *engine, QfsRequest *request) {
@@ -63,6 +66,33 @@ static gboolean embedded_forget_loss(QfsEngine *engine, GError **error) {
   return qfs_store_forget_loss(((Embedded *)engine)->store, error);
 }
 
+static QfsSettings embedded_settings(QfsEngine *engine) {
+  Embedded *self = (Embedded *)engine;
+  g_autoptr(GMutexLocker) locker G_GNUC_UNUSED = g_mutex_locker_new(&self->settings_lock);
+  return self->settings;
+}
+
+/* Returns the newly allocated text for the nodes' copies of store.conf, or NULL if they keep
+ * none. */
+static char *conf_for_nodes(Embedded *self) {
+  return self->engine.config.temporary ? NULL : qfs_store_describe(self->store);
+}
+
+static gboolean embedded_configure(QfsEngine *engine, const QfsSettings *changes, gboolean save,
+                                   GError **error) {
+  Embedded *self = (Embedded *)engine;
+  g_autoptr(GMutexLocker) locker G_GNUC_UNUSED = g_mutex_locker_new(&self->configure_lock);
+  if (save && !qfs_store_save_settings(self->store, changes, error))
+    return FALSE;
+  g_mutex_lock(&self->settings_lock);
+  qfs_settings_merge(&self->settings, changes);
+  const QfsSettings settings = self->settings;
+  g_mutex_unlock(&self->settings_lock);
+  g_autofree char *conf = conf_for_nodes(self);
+  qfs_env_thread_configure(self->threads, &settings, conf);
+  return TRUE;
+}
+
 static void embedded_read_links(QfsEngine *engine, QfsLinks *out) {
   qfs_env_thread_read_links(((Embedded *)engine)->threads, out);
 }
@@ -99,6 +129,8 @@ static guint64 embedded_number(QfsEngine *engine) {
 static void embedded_free(Embedded *self) {
   qfs_env_thread_free(self->threads);
   qfs_store_close(self->store);
+  g_mutex_clear(&self->configure_lock);
+  g_mutex_clear(&self->settings_lock);
   g_free(self->engine.config.store);
   for (guint i = 0; i < QFS_NODES_MAX; i++)
     g_free(self->engine.config.node_dirs[i]);
@@ -146,6 +178,8 @@ static const QfsEngineOps embedded_ops = {.submit = embedded_submit,
                                           .validity = embedded_validity,
                                           .number = embedded_number,
                                           .forget_loss = embedded_forget_loss,
+                                          .settings = embedded_settings,
+                                          .configure = embedded_configure,
                                           .close = embedded_close};
 
 static gboolean start_is_over(const QfsCoordinator *coordinator) {
@@ -237,13 +271,18 @@ QfsEngine *qfs_engine_open_embedded(const QfsEngineConfig *config, QfsEngineWatc
   self->engine.config = *config;
   self->engine.config.store = g_strdup(qfs_store_dir(store));
   self->nodes = config->nodes;
+  g_mutex_init(&self->configure_lock);
+  g_mutex_init(&self->settings_lock);
+  self->settings = qfs_store_settings(store);
+  qfs_settings_merge(&self->settings, &config->settings);
   self->engine.config.nodes = qfs_store_places(store);
   for (guint i = 0; i < QFS_NODES_MAX; i++)
     self->engine.config.node_dirs[i] =
         i < qfs_store_places(store) ? g_strdup(qfs_store_node_dir(store, i + 1)) : NULL;
 
-  self->threads = qfs_env_thread_new(qfs_store_places(store), self->engine.config.node_dirs,
-                                     config->sync, watch, watch_data);
+  const gboolean sync = qfs_settings_get(&self->settings, QFS_SETTING_SYNC) != 0;
+  self->threads = qfs_env_thread_new(qfs_store_places(store), self->engine.config.node_dirs, sync,
+                                     watch, watch_data);
   if (config->faults)
     qfs_env_thread_allow_faults(self->threads);
   const gboolean is_new = qfs_store_is_new(store);
@@ -251,15 +290,9 @@ QfsEngine *qfs_engine_open_embedded(const QfsEngineConfig *config, QfsEngineWatc
                                       .replicas = MIN(config->replicas, qfs_store_known(store)),
                                       .resized = resized,
                                       .resized_data = self,
-                                      .sync = config->sync,
                                       .timeout_ms = config->timeout_ms,
-                                      .size_max = config->size_max,
-                                      .tombstone_grace_s = config->tombstone_grace_s,
                                       .has_history = TRUE,
-                                      .history_s = config->history_s,
-                                      .snapshot_interval_ms = config->snapshot_interval_ms,
                                       .record_cache_bytes = RECORD_CACHE_BYTES,
-                                      .scrub_period_s = config->scrub_period_s,
                                       .tombstone_gc_period_s = TOMBSTONE_GC_PERIOD_S,
                                       .scrubbed_ms = qfs_store_scrubbed_ms(store),
                                       .scrubbed = config->temporary ? NULL : scrubbed,
@@ -267,8 +300,9 @@ QfsEngine *qfs_engine_open_embedded(const QfsEngineConfig *config, QfsEngineWatc
                                       .lost = lost,
                                       .lost_data = self,
                                       .create = is_new};
+  qfs_coordinator_config_set(&coordinator, &self->settings);
   g_strlcpy(coordinator.store, qfs_store_uuid(store), sizeof coordinator.store);
-  g_autofree char *conf = config->temporary ? NULL : qfs_store_describe(store);
+  g_autofree char *conf = conf_for_nodes(self);
   qfs_env_thread_run(self->threads, &coordinator, conf);
   if (!wait_for_start(self, error))
     return NULL;

@@ -22,6 +22,8 @@
 /* Maximum time that a thread waits for permission to inspect a replica. The wait is short,
  * because the thread also serves requests. */
 #define INSPECT_TIMEOUT_US (100 * 1000)
+/* Maximum time that a change of the settings waits for the nodes to update their copies. */
+#define CONFIGURE_TIMEOUT_US (2 * G_USEC_PER_SEC)
 
 struct QfsEnvThread {
   QfsEnv env; /* Must be the first member, so that a QfsEnv pointer can be cast to this struct. */
@@ -798,6 +800,21 @@ void qfs_env_thread_resize(QfsEnvThread *self, guint nodes, guint replicas) {
   if (coordinator != NULL)
     qfs_coordinator_resize(coordinator, nodes, replicas);
   leave(self);
+}
+
+void qfs_env_thread_configure(QfsEnvThread *self, const QfsSettings *settings,
+                              const char *store_conf) {
+  const gboolean sync = qfs_settings_get(settings, QFS_SETTING_SYNC) != 0;
+  for (guint i = 0; i < self->nodes; i++)
+    qfs_node_thread_configure(self->node[i], sync, store_conf);
+  QfsCoordinator *coordinator = enter(self);
+  if (coordinator != NULL)
+    qfs_coordinator_configure(coordinator, settings);
+  leave(self);
+  const gint64 until_us = g_get_monotonic_time() + CONFIGURE_TIMEOUT_US;
+  for (guint i = 0; i < self->nodes; i++)
+    while (!qfs_node_thread_is_configured(self->node[i]) && g_get_monotonic_time() < until_us)
+      g_usleep(500);
 }
 
 void qfs_env_thread_read_links(QfsEnvThread *self, QfsLinks *out) {

@@ -91,6 +91,12 @@ void qfs_env_thread_shutdown(QfsEnvThread *self);
  * qfs_env_thread_new. */
 void qfs_env_thread_resize(QfsEnvThread *self, guint nodes, guint replicas);
 
+/* Passes new settings to the coordinator and the nodes. store_conf is as for qfs_env_thread_run.
+ * Waits until the open nodes have written their copies of it, but at most a few seconds, because
+ * a disk may hang. */
+void qfs_env_thread_configure(QfsEnvThread *self, const QfsSettings *settings,
+                              const char *store_conf);
+
 /* Sets the callback that receives every acknowledged change (QfsEngineOps.watch). May be called
  * at any time. */
 void qfs_env_thread_watch(QfsEnvThread *self, QfsChangeFunc func, gpointer user_data);

@@ -32,7 +32,7 @@
 #define INLINE_SLOW_US 5000
 #define INLINE_PAUSE_US 200000
 
-typedef enum { ITEM_MESSAGE, ITEM_START, ITEM_STOP, ITEM_REMOVE } ItemKind;
+typedef enum { ITEM_MESSAGE, ITEM_CONFIGURE, ITEM_START, ITEM_STOP, ITEM_REMOVE } ItemKind;
 
 typedef struct {
   ItemKind kind;
@@ -49,9 +49,10 @@ struct QfsNodeThread {
   /* Directory that currently holds this node's replica. Take `lock` to change it or to read it
    * from another thread. */
   char *dir;
-  char *store; /* UUID of the store, or NULL to accept a replica of any store. */
-  char *conf;  /* Text of the store's store.conf, or NULL. */
-  gboolean sync;
+  char *store;             /* UUID of the store, or NULL to accept a replica of any store. */
+  char *conf;              /* Text of the store's store.conf, or NULL. Guarded by `lock`. */
+  gint sync;               /* Atomic flag that is TRUE if every commit is flushed to disk. */
+  gint pending_configures; /* Atomic count of the ITEM_CONFIGURE items not yet served. */
   QfsNodeHooks hooks;
   QfsReaderPool *readers;
   QfsReadThread *read_thread;
@@ -77,6 +78,7 @@ struct QfsNodeThread {
   GPtrArray *batch;
   GPtrArray *replies;
   QfsNode *node;       /* NULL while the node is closed. */
+  QfsReplica *replica; /* The replica that `node` owns. Valid only while the node is open. */
   guint64 incarnation; /* Incarnation given by the node's last start command. */
   /* Identity of the replica's file if it was moved while open. Kept until the file is found
    * again. */
@@ -130,6 +132,21 @@ gboolean qfs_node_thread_remove(QfsNodeThread *self, guint64 incarnation) {
 
 void qfs_node_thread_wake(QfsNodeThread *self) {
   pthread_cond_signal(&self->wake);
+}
+
+void qfs_node_thread_configure(QfsNodeThread *self, gboolean sync, const char *conf) {
+  g_atomic_int_set(&self->sync, sync);
+  g_atomic_int_inc(&self->pending_configures);
+  pthread_mutex_lock(&self->lock);
+  g_free(self->conf);
+  self->conf = g_strdup(conf);
+  pthread_mutex_unlock(&self->lock);
+  if (push(self, (Item){.kind = ITEM_CONFIGURE}))
+    qfs_node_thread_wake(self);
+}
+
+gboolean qfs_node_thread_is_configured(QfsNodeThread *self) {
+  return g_atomic_int_get(&self->pending_configures) == 0;
 }
 
 void qfs_node_thread_read(QfsNodeThread *self, QfsRead *read) {
@@ -195,7 +212,7 @@ static QfsNode *try_open(QfsNodeThread *self, guint64 incarnation, guint32 *out_
       self->moved.inode != 0 && file_in(self->dir).inode != 0 && !is_at(&self->moved, self->dir);
   guint32 owner = self->number;
   g_autoptr(QfsReplica) replica =
-      qfs_sqlite_replica_open(self->dir, self->number, TRUE, self->sync, error);
+      qfs_sqlite_replica_open(self->dir, self->number, TRUE, g_atomic_int_get(&self->sync), error);
   if (replica == NULL || !is_of_this_store(self, replica, &owner, error))
     return NULL;
   *out_owner = owner;
@@ -204,6 +221,7 @@ static QfsNode *try_open(QfsNodeThread *self, guint64 incarnation, guint32 *out_
                 "the database file was replaced by another file");
     return NULL;
   }
+  self->replica = replica;
   return qfs_node_new(&self->env, self->number, incarnation, g_steal_pointer(&replica), error);
 }
 
@@ -277,6 +295,14 @@ static gboolean needs_quarantine(const GError *error) {
          g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FOREIGN);
 }
 
+static void write_conf_copy(QfsNodeThread *self) {
+  pthread_mutex_lock(&self->lock);
+  g_autofree char *conf = g_strdup(self->conf);
+  pthread_mutex_unlock(&self->lock);
+  if (conf != NULL)
+    qfs_store_conf_write_copy(self->dir, conf);
+}
+
 /* Opens the node. On failure, reports the reason through the `gone` hook and returns FALSE. */
 static gboolean open_node(QfsNodeThread *self, guint64 incarnation, gboolean is_quarantine_new) {
   g_autoptr(GError) error = NULL;
@@ -296,8 +322,7 @@ static gboolean open_node(QfsNodeThread *self, guint64 incarnation, gboolean is_
                      error != NULL ? error->message : "cannot open the replica");
     return FALSE;
   }
-  if (self->conf != NULL)
-    qfs_store_conf_write_copy(self->dir, self->conf);
+  write_conf_copy(self);
   g_autofree char *quarantine = qfs_replica_quarantine_reason(self->dir);
   qfs_node_note_quarantine(self->node, quarantine, is_quarantine_new);
   self->moved.inode = 0;
@@ -373,6 +398,15 @@ static void accept_message(QfsNodeThread *self, QfsMessage *message) {
     serve_batch(self);
 }
 
+/* A closed node needs no update, because it reads the new values when it is opened. */
+static void serve_configure(QfsNodeThread *self) {
+  if (self->node != NULL) {
+    qfs_sqlite_replica_set_sync_always(self->replica, g_atomic_int_get(&self->sync));
+    write_conf_copy(self);
+  }
+  g_atomic_int_add(&self->pending_configures, -1);
+}
+
 static void serve_taken(QfsNodeThread *self) {
   guint live = 0; /* Messages and starts before this index are cancelled by a later stop. */
   for (guint i = 0; i < self->taken->len; i++)
@@ -386,6 +420,10 @@ static void serve_taken(QfsNodeThread *self) {
         qfs_message_free(item->message);
       else
         accept_message(self, item->message);
+      break;
+    case ITEM_CONFIGURE:
+      serve_batch(self);
+      serve_configure(self);
       break;
     case ITEM_START:
       serve_batch(self);

@@ -51,6 +51,12 @@ QfsNodeThread *qfs_node_thread_new(guint number, char *const *dirs, guint n_dirs
  * text of store.conf or NULL, and is copied into the directory of each replica that is opened.
  * Call before the first start. */
 void qfs_node_thread_set_store(QfsNodeThread *thread, const char *store, const char *conf);
+/* Replaces the `sync` flag and the text of store.conf, which may be NULL. The flag applies to all
+ * messages that are sent afterwards. Wakes the node's thread, which writes its copy of store.conf
+ * if the replica is open. Any thread may call this, and it does not block. */
+void qfs_node_thread_configure(QfsNodeThread *thread, gboolean sync, const char *conf);
+/* Returns TRUE if the node's thread has carried out all calls of qfs_node_thread_configure. */
+gboolean qfs_node_thread_is_configured(QfsNodeThread *thread);
 /* Frees the object after qfs_node_thread_join has succeeded. Accepts NULL. */
 void qfs_node_thread_free(QfsNodeThread *thread);
 

@@ -685,7 +685,8 @@ static gboolean write_conf(QfsStore *store, guint places, GError **error) {
 }
 
 /* The text describes the store as it will be once it is ready. */
-char *qfs_store_describe(const QfsStore *store) {
+char *qfs_store_describe(QfsStore *store) {
+  g_autoptr(GMutexLocker) locker G_GNUC_UNUSED = g_mutex_locker_new(&store->conf_lock);
   QfsStoreConf conf = store->conf;
   conf.creating = FALSE;
   conf.nodes = store->nodes;
@@ -722,6 +723,33 @@ gboolean qfs_store_resized(QfsStore *store, GError **error) {
     store->conf.node_dirs[i] = g_strdup(store->node_dirs[i]);
   }
   return write_conf(store, store->nodes, error);
+}
+
+QfsSettings qfs_store_settings(QfsStore *store) {
+  g_autoptr(GMutexLocker) locker G_GNUC_UNUSED = g_mutex_locker_new(&store->conf_lock);
+  return store->conf.settings;
+}
+
+gboolean qfs_store_save_settings(QfsStore *store, const QfsSettings *changes, GError **error) {
+  g_autoptr(GMutexLocker) locker G_GNUC_UNUSED = g_mutex_locker_new(&store->conf_lock);
+  g_assert(store->ready);
+  /* If the store has lost its directory, the store.conf there may belong to another store. */
+  g_autofree char *fault = qfs_store_fault(store);
+  if (fault != NULL) {
+    g_set_error_literal(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED, fault);
+    return FALSE;
+  }
+  const QfsSettings previous = store->conf.settings;
+  const guint64 revision = store->conf.settings_revision;
+  if (!qfs_settings_merge(&store->conf.settings, changes))
+    return TRUE;
+  /* The clock keeps revisions increasing even if store.conf was restored from an old copy. */
+  store->conf.settings_revision = MAX(revision + 1, (guint64)g_get_real_time() / 1000);
+  if (write_conf(store, store->conf.places, error))
+    return TRUE;
+  store->conf.settings = previous;
+  store->conf.settings_revision = revision;
+  return FALSE;
 }
 
 QfsNodeSet qfs_store_loss(const QfsStore *store, gint64 *out_ms) {

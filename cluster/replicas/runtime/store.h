@@ -52,8 +52,8 @@ const char *qfs_store_dir(const QfsStore *store);
 /* Returns the absolute path of a node's directory. Nodes are numbered from 1. */
 const char *qfs_store_node_dir(const QfsStore *store, guint node);
 /* Returns the text of store.conf as a newly allocated string, for the copies in the node
- * directories. */
-char *qfs_store_describe(const QfsStore *store);
+ * directories. Any thread may call this. */
+char *qfs_store_describe(QfsStore *store);
 /* Returns a newly allocated message that says why the missing store.conf or lock file cannot be
  * recreated, or NULL if both exist. Any thread may call this. */
 char *qfs_store_fault(const QfsStore *store);
@@ -65,6 +65,12 @@ gboolean qfs_store_ready(QfsStore *store, GError **error);
 /* Removes the surplus nodes from store.conf after a resize has deleted their replicas. Any
  * thread may call this, one at a time. */
 gboolean qfs_store_resized(QfsStore *store, GError **error);
+
+/* Returns the settings that are saved in store.conf. Any thread may call this. */
+QfsSettings qfs_store_settings(QfsStore *store);
+/* Durably saves the settings that are set in `changes`. On failure, the saved settings are
+ * unchanged. The store must be ready. Any thread may call this. */
+gboolean qfs_store_save_settings(QfsStore *store, const QfsSettings *changes, GError **error);
 
 /* Returns the wall-clock time in milliseconds at which the last scrub ended, as recorded in the
  * file `scrubbed`. Returns 0 if no scrub has ended or the time is unknown. */

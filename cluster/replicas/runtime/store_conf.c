@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 
 #define GROUP "store"
+#define SETTINGS_GROUP "settings"
 #define COPY "replica.conf"
 /* Size limit for store.conf, which is large enough for one path per node. */
 #define CONF_BYTES_MAX (1 << 20)
@@ -91,16 +92,42 @@ static void write_node_dir(GKeyFile *file, const char *name, const char *dir,
 
 static void set_damaged(const char *dir, const char *why, GError **error) {
   g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
-              "store %s: store.conf is damaged: %s; move it away and mount with '-o existing': the "
-              "nodes know what it said",
+              "store %s: store.conf is damaged: %s; to restore it from the copies on the nodes, "
+              "rename it and mount with '-o existing'",
               dir, why);
+}
+
+/* An invalid value is an error, because falling back to the default could delete history. */
+static gboolean read_settings(GKeyFile *file, const char *dir, QfsStoreConf *conf, GError **error) {
+  conf->settings_revision = g_key_file_get_uint64(file, SETTINGS_GROUP, "revision", NULL);
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
+    g_autoptr(GError) failure = NULL;
+    g_autofree char *text =
+        g_key_file_get_value(file, SETTINGS_GROUP, qfs_setting_table[i].name, NULL);
+    if (text != NULL && !qfs_settings_parse(&conf->settings, i, g_strstrip(text), &failure)) {
+      set_damaged(dir, failure->message, error);
+      return FALSE;
+    }
+  }
+  return TRUE;
+}
+
+static void write_settings(GKeyFile *file, const QfsStoreConf *conf) {
+  if (conf->settings_revision != 0)
+    g_key_file_set_uint64(file, SETTINGS_GROUP, "revision", conf->settings_revision);
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
+    if (conf->settings.is_set[i]) {
+      g_autofree char *text = qfs_settings_text(&conf->settings, i);
+      g_key_file_set_value(file, SETTINGS_GROUP, qfs_setting_table[i].name, text);
+    }
 }
 
 static gboolean parse(GKeyFile *file, const char *dir, QfsStoreConf *out, GError **error) {
   const guint64 format = g_key_file_get_uint64(file, GROUP, "format", NULL);
   if (format > QFS_STORE_FORMAT) {
     g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
-                "store %s has format %" G_GUINT64_FORMAT ", newer than this program reads (%d)",
+                "store %s has format version %" G_GUINT64_FORMAT
+                ", but this quorumfs supports only up to version %d; use a newer quorumfs",
                 dir, format, QFS_STORE_FORMAT);
     return FALSE;
   }
@@ -110,9 +137,11 @@ static gboolean parse(GKeyFile *file, const char *dir, QfsStoreConf *out, GError
   conf.nodes = read_number(file, "nodes", QFS_NODES_MAX);
   conf.replicas = read_number(file, "replicas", conf.nodes);
   if (format == 0 || uuid == NULL || !g_uuid_string_is_valid(uuid) || conf.replicas == 0) {
-    set_damaged(dir, "it does not tell what the store is", error);
+    set_damaged(dir, "its format, uuid, nodes or replicas entry is missing or invalid", error);
     return FALSE;
   }
+  if (!read_settings(file, dir, &conf, error))
+    return FALSE;
   g_strlcpy(conf.uuid, uuid, sizeof conf.uuid);
   conf.creating = g_strcmp0(state, "creating") == 0;
   conf.places = MAX(conf.nodes, read_number(file, "places", QFS_NODES_MAX));
@@ -148,7 +177,7 @@ gboolean qfs_store_conf_read(const char *dir, QfsStoreConf *out, gboolean *out_f
     return TRUE;
   }
   if (text == NULL) {
-    g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG, "%s: %s", path,
+    g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG, "cannot read %s: %s", path,
                 qfs_plain_strerror(code));
     return FALSE;
   }
@@ -181,6 +210,7 @@ char *qfs_store_conf_to_text(const char *dir, const QfsStoreConf *conf) {
     g_key_file_set_string(file, GROUP, "identity", identity);
   }
   free(real);
+  write_settings(file, conf);
   return g_key_file_to_data(file, NULL, NULL);
 }
 

@@ -1,6 +1,6 @@
 /* store_conf.h - the file `store.conf`, which describes a store before any replica is opened.
  *
- * The file is a GLib key file with one group:
+ * The file is a GLib key file with up to two groups:
  *
  *   [store]
  *   format=1                   version of this layout; a higher number is refused
@@ -11,11 +11,15 @@
  *   state=creating | ready     `creating`: no write was acknowledged, so it may be recreated
  *   directory=/srv/kv          real path of the store when this file was written
  *   identity=8:1 1234 17000.5  device, inode and creation time of that directory
- *   evicted_nodes=7                 evicted nodes (bit i-1 is node i) with which data may have
+ *   given_up=7                 evicted nodes (bit i-1 is node i) with which data may have
  *                              been lost; kept until the operator dismisses the warning
- *   evicted_ms=1766480000000  time of the first of these evictions
+ *   given_up_ms=1766480000000  time of the first of these evictions
  *   node2=/disk2/qfs           directory of a node, unless it is the default `node-I`;
  *                              written as ./NAME if it is inside the store
+ *
+ *   [settings]                 absent if no setting was ever given
+ *   revision=1766480000000     increases with each change, so that the newest copy can be found
+ *   history=30d                one line for each setting that was given (cluster/settings.h)
  *
  * In a path that is not valid UTF-8, each non-ASCII byte is written as \ooo.
  *
@@ -27,8 +31,8 @@
  * directory is synced.
  *
  * Each node's directory has a copy named `replica.conf`, which is updated whenever the replica
- * is opened. If the store's directory is lost, any one node therefore leads to the others
- * (store_recovery.h).
+ * is opened and whenever the settings change. If the store's directory is lost, any one node
+ * therefore leads to the others and restores the settings (store_recovery.h).
  *
  * Threading: the functions keep no state, and they block on file access. Errors:
  * QFS_ENGINE_ERROR, with a one-line message.
@@ -51,6 +55,8 @@ typedef struct {
   QfsNodeSet evicted_nodes;
   gint64 evicted_ms; /* Wall-clock time of the first eviction that may have lost data. */
   char *node_dirs[QFS_NODES_MAX]; /* Absolute directory of each node, or NULL for the default. */
+  QfsSettings settings;
+  guint64 settings_revision; /* 0 if the settings were never changed. */
   /* Directory of the store when the file was written, or NULL if an older version did not record
    * it. Set only by reading. */
   char *directory;

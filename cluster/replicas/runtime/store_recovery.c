@@ -135,6 +135,21 @@ static char *name_missing(const Places *places) {
   return g_string_free(out, FALSE);
 }
 
+/* Takes the settings from the newest copy of store.conf. A node that was down when they changed
+ * has an older one. */
+static void recover_settings(const Places *places, const char *dir, QfsStoreConf *conf) {
+  for (guint i = 0; i < conf->places; i++) {
+    g_autofree char *place = place_of(places, dir, i);
+    QfsStoreConf copy = {0};
+    if (qfs_store_conf_read_copy(dir, place, &copy) && strcmp(copy.uuid, conf->uuid) == 0 &&
+        copy.settings_revision >= conf->settings_revision) {
+      conf->settings = copy.settings;
+      conf->settings_revision = copy.settings_revision;
+    }
+    qfs_store_conf_clear(&copy);
+  }
+}
+
 gboolean qfs_store_recover_conf(const char *dir, char *const *named, QfsStoreConf *out,
                                 gboolean *out_found, GError **error) {
   g_auto(Places) places = {0};
@@ -164,6 +179,7 @@ gboolean qfs_store_recover_conf(const char *dir, char *const *named, QfsStoreCon
   *out = (QfsStoreConf){
       .nodes = view->nodes, .replicas = view->replicas, .places = MAX(view->nodes, survey.places)};
   g_strlcpy(out->uuid, view->store, sizeof out->uuid);
+  recover_settings(&places, dir, out);
   out->is_moved = places.moved_from != NULL;
   out->directory = g_steal_pointer(&places.moved_from);
   for (guint i = 0; i < out->places; i++)

@@ -89,7 +89,10 @@ static int prepare(CopyEndpoint *source, CopyEndpoint *target, char **arguments)
   }
   if (status == CLI_OK)
     status = copy_endpoint_mount(source);
-  return status == CLI_OK ? copy_endpoint_mount(target) : status;
+  if (status != CLI_OK)
+    return status;
+  copy_endpoint_inherit_settings(target, source);
+  return copy_endpoint_mount(target);
 }
 
 static int run(char **arguments, gboolean json, gboolean quiet) {

@@ -22,10 +22,10 @@ static int examine_options(CopyEndpoint *endpoint, const char *list) {
                              "be deleted after the copy");
     return CLI_USAGE;
   }
-  g_autofree char *limits =
-      options->engine.store != NULL ? qfs_remount_limits(options->engine.store) : g_strdup("");
+  g_autofree char *timeout =
+      options->engine.store != NULL ? qfs_remount_timeout(options->engine.store) : g_strdup("");
   endpoint->store = g_strdup(options->engine.store);
-  endpoint->options = g_strconcat(limits, ",", list, NULL);
+  endpoint->options = g_strconcat(timeout, ",", list, NULL);
   return CLI_OK;
 }
 
@@ -71,6 +71,18 @@ int copy_endpoint_examine(CopyEndpoint *endpoint, const char *argument) {
            endpoint->is_target ? "; to create a store there, specify " : "",
            endpoint->is_target ? store : "");
   return CLI_USAGE;
+}
+
+void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *source) {
+  guint nodes, replicas;
+  QfsSettings settings = {0};
+  if (target->store == NULL || qfs_store_probe(target->store, NULL, &nodes, &replicas) ||
+      !cli_read_settings(source->mountpoint, &settings, NULL))
+    return;
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
+    settings.is_set[i] &= settings.value[i] != qfs_setting_table[i].default_value;
+  g_autofree char *inherited = qfs_settings_to_list(&settings), *given = target->options;
+  target->options = g_strconcat(inherited, ",", given, NULL);
 }
 
 int copy_endpoint_mount(CopyEndpoint *endpoint) {

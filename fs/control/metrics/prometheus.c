@@ -237,8 +237,8 @@ static void replicas(GString *out, const QfsControl *control, const QfsEngineSta
          "freed when disk space runs low.");
   single(out, "snapshots_bytes", "gauge", status->snapshots_bytes,
          "Size of the old versions that named snapshots keep, counting one replica.");
-  single(out, "size_max_bytes", "gauge", control->engine->config.size_max,
-         "Limit on the total size of all files, from the size= option, or 0 if there is no limit.");
+  single(out, "size_max_bytes", "gauge", qfs_engine_setting(control->engine, QFS_SETTING_SIZE),
+         "Limit on the total size of all files, from the size setting, or 0 if there is no limit.");
   single(out, "lost_files", "gauge", status->lost_files,
          "Files that contain data with no intact replica.");
   single(out, "data_loss_timestamp_seconds", "gauge", (guint64)status->evicted_ms / 1000,
@@ -252,8 +252,9 @@ static void replicas(GString *out, const QfsControl *control, const QfsEngineSta
          "Unix time at which the last scrub finished, including scrubs of earlier mounts, or 0 if "
          "none has.");
   single(
-      out, "scrub_interval_seconds", "gauge", control->engine->config.scrub_period_s,
-      "Time between automatic scrubs, from the scrub_interval= option, or 0 if they are disabled.");
+      out, "scrub_interval_seconds", "gauge",
+      qfs_engine_setting(control->engine, QFS_SETTING_SCRUB_INTERVAL),
+      "Time between automatic scrubs, from the scrub_interval setting, or 0 if they are disabled.");
   messages(out, &status->count);
   nodes(out, status);
 }

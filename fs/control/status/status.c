@@ -246,7 +246,7 @@ static void append_embedded_summary(GString *out, const QfsEngineConfig *config,
                            status->resize_waits_for != NULL ? ", waiting for " : "",
                            status->resize_waits_for != NULL ? status->resize_waits_for : "");
   append_disks(out, status);
-  append_space(out, status, config->size_max);
+  append_space(out, status, status->size_max);
   g_string_append_printf(out, "\n%-4s  %-16s  %-7s  %5s  %9s  %10s  %10s\n", "node", "state",
                          "in-sync", "lag", "keys", "size", "disk free");
   for (guint number = 1; number <= status->nodes; number++)
@@ -296,7 +296,7 @@ char *control_status_text(const QfsControl *control, const QfsEngineStatus *stat
   if (*status->store != '\0')
     g_string_append_printf(out, "store ID   %s\n", status->store);
   g_string_append_printf(out, "daemon     quorumfs %s, process %d\n", QFS_VERSION, (int)getpid());
-  if (control->engine->config.sync)
+  if (qfs_engine_setting(control->engine, QFS_SETTING_SYNC) != 0)
     g_string_append(out, "sync       each write is on stable storage before it returns\n");
   append_transport(out, control);
   if (control->metrics_url != NULL)
@@ -484,7 +484,7 @@ static void add_replicas(JsonBuilder *json, const QfsControl *control,
                     (guint64)__builtin_popcountll(qfs_disks_shared(status)));
   status_add_number(json, "epoch", status->epoch);
   status_add_number(json, "value_bytes", status->value_bytes);
-  status_add_number(json, "size_max_bytes", control->engine->config.size_max);
+  status_add_number(json, "size_max_bytes", qfs_engine_setting(control->engine, QFS_SETTING_SIZE));
   control_add_history(json, status, with_names);
   status_add_number(json, "non_durable_versions", status->non_durable);
   status_add_number(json, "lost_files", status->lost_files);

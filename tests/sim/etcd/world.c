@@ -57,7 +57,7 @@ static Host *host_new(World *world, gboolean has_bucket) {
   host->latency_us = sim_random_spread(random, 100, 4 * MS);
   host->skew_ms = sim_random_range(random, -500, 500);
   host->config.timeout_ms = world->mix->timeout_ms;
-  host->config.tombstone_grace_s = 4;
+  qfs_settings_set(&host->config.settings, QFS_SETTING_TOMBSTONE_GRACE, 4);
   host->config.etcd = (QfsEtcdConfig){.host_name = g_strdup_printf("%u", world->hosts->len),
                                       .read_leases = sim_random_percent(random, 60),
                                       .lease_s = LEASE_S,

@@ -1,0 +1,104 @@
+/* settings.c - the table of a store's settings. See settings.h. */
+#include "cluster/settings.h"
+
+#include "cluster/request.h"
+#include "cluster/retention.h"
+
+#include <string.h>
+
+#define DAY_S 86400
+#define CENTURY_S (G_GUINT64_CONSTANT(36500) * DAY_S) /* Fits in a guint. */
+
+const QfsSettingInfo qfs_setting_table[QFS_N_SETTINGS] = {
+    [QFS_SETTING_SYNC] = {.name = "sync",
+                          .range = {QFS_UNIT_SWITCH, 0, 1},
+                          .is_for_etcd = TRUE,
+                          .help = "flush each write to disk before it returns"},
+    [QFS_SETTING_SIZE] = {.name = "size",
+                          .range = {QFS_UNIT_BYTES, 0, QFS_VALUE_MAX},
+                          .limits_history = TRUE,
+                          .help = "limit on the total size of files; 0: none"},
+    [QFS_SETTING_HISTORY] = {.name = "history",
+                             .range = {QFS_UNIT_SECONDS, 0, CENTURY_S},
+                             .default_value = QFS_HISTORY_S_DEFAULT,
+                             .limits_history = TRUE,
+                             .help = "how long automatic snapshots are kept"},
+    [QFS_SETTING_SNAPSHOT_INTERVAL] = {.name = "snapshot_interval",
+                                       .range = {QFS_UNIT_MILLISECONDS, 100, 3600000},
+                                       .default_value = (guint64)QFS_SNAPSHOT_INTERVAL_S * 1000,
+                                       .help = "time from a change to the next snapshot"},
+    [QFS_SETTING_TOMBSTONE_GRACE] = {.name = "tombstone_grace",
+                                     .range = {QFS_UNIT_SECONDS, 0, CENTURY_S},
+                                     .default_value = DAY_S,
+                                     .is_for_etcd = TRUE,
+                                     .help = "how long records of deleted keys are kept"},
+    [QFS_SETTING_SCRUB_INTERVAL] = {.name = "scrub_interval",
+                                    .range = {QFS_UNIT_SECONDS, 0, CENTURY_S},
+                                    .default_value = DAY_S,
+                                    .help = "how often all data is verified; 0: never"},
+};
+
+GQuark qfs_settings_error_quark(void) {
+  return g_quark_from_static_string("qfs-settings-error");
+}
+
+gboolean qfs_setting_find(const char *name, QfsSetting *out) {
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
+    if (strcmp(qfs_setting_table[i].name, name) == 0) {
+      *out = i;
+      return TRUE;
+    }
+  return FALSE;
+}
+
+guint64 qfs_settings_get(const QfsSettings *settings, QfsSetting setting) {
+  return settings->is_set[setting] ? settings->value[setting]
+                                   : qfs_setting_table[setting].default_value;
+}
+
+char *qfs_settings_text(const QfsSettings *settings, QfsSetting setting) {
+  return qfs_unit_format(qfs_setting_table[setting].range.unit,
+                         qfs_settings_get(settings, setting));
+}
+
+void qfs_settings_set(QfsSettings *settings, QfsSetting setting, guint64 value) {
+  const QfsRange *range = &qfs_setting_table[setting].range;
+  g_assert(value >= range->min && value <= range->max);
+  settings->is_set[setting] = TRUE;
+  settings->value[setting] = value;
+}
+
+gboolean qfs_settings_parse(QfsSettings *settings, QfsSetting setting, const char *text,
+                            GError **error) {
+  const QfsSettingInfo *info = &qfs_setting_table[setting];
+  guint64 value;
+  if (!qfs_range_parse(&info->range, text, &value)) {
+    g_autofree char *expected = qfs_range_describe(&info->range);
+    g_set_error(error, QFS_SETTINGS_ERROR, 0, "invalid setting %s=%s: expected %s", info->name,
+                text, expected);
+    return FALSE;
+  }
+  qfs_settings_set(settings, setting, value);
+  return TRUE;
+}
+
+gboolean qfs_settings_merge(QfsSettings *settings, const QfsSettings *changes) {
+  gboolean is_modified = FALSE;
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
+    if (changes->is_set[i]) {
+      is_modified |= !settings->is_set[i] || settings->value[i] != changes->value[i];
+      qfs_settings_set(settings, i, changes->value[i]);
+    }
+  return is_modified;
+}
+
+char *qfs_settings_to_list(const QfsSettings *settings) {
+  GString *list = g_string_new(NULL);
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
+    if (settings->is_set[i]) {
+      g_autofree char *text = qfs_settings_text(settings, i);
+      g_string_append_printf(list, "%s%s=%s", list->len > 0 ? "," : "", qfs_setting_table[i].name,
+                             text);
+    }
+  return g_string_free(list, FALSE);
+}

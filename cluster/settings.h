@@ -1,0 +1,68 @@
+/* settings.h - the settings of a store: their names, ranges, defaults and help texts.
+ *
+ * A setting describes the store, as opposed to one mount of it. The embedded engine saves the
+ * settings in store.conf, and all of them can be changed while the store is in use. The mount
+ * options, their help text, store.conf and `quorumfs config` are all derived from
+ * qfs_setting_table. The etcd engine saves no settings.
+ *
+ * Errors: one-line messages in the domain QFS_SETTINGS_ERROR. Outputs are unchanged on failure.
+ *
+ * Threading: the functions have no shared state and never block.
+ */
+#pragma once
+
+#include "cluster/units.h"
+
+G_BEGIN_DECLS
+
+typedef enum {
+  QFS_SETTING_SYNC,
+  QFS_SETTING_SIZE,
+  QFS_SETTING_HISTORY,
+  QFS_SETTING_SNAPSHOT_INTERVAL,
+  QFS_SETTING_TOMBSTONE_GRACE,
+  QFS_SETTING_SCRUB_INTERVAL,
+  QFS_N_SETTINGS
+} QfsSetting;
+
+typedef struct {
+  const char *name;
+  QfsRange range;
+  guint64 default_value;
+  gboolean is_for_etcd; /* The etcd engine accepts the setting too, as an option of one mount. */
+  /* A lower value may make the store remove automatic snapshots. */
+  gboolean limits_history;
+  const char *help;
+} QfsSettingInfo;
+
+extern const QfsSettingInfo qfs_setting_table[QFS_N_SETTINGS];
+
+/* Values for some or all of the settings. A zero-initialized struct has none set. */
+typedef struct {
+  gboolean is_set[QFS_N_SETTINGS];
+  guint64 value[QFS_N_SETTINGS]; /* In the unit of the setting's range. */
+} QfsSettings;
+
+#define QFS_SETTINGS_ERROR (qfs_settings_error_quark())
+GQuark qfs_settings_error_quark(void);
+
+/* Looks up a setting by name. Returns FALSE if there is none. */
+gboolean qfs_setting_find(const char *name, QfsSetting *out);
+
+/* Returns the value of `setting`, or its default if it is not set. */
+guint64 qfs_settings_get(const QfsSettings *settings, QfsSetting setting);
+/* Returns the result of qfs_settings_get as newly allocated text with a unit, such as "7d". */
+char *qfs_settings_text(const QfsSettings *settings, QfsSetting setting);
+/* Sets `setting` to `value`, which must be in its range. */
+void qfs_settings_set(QfsSettings *settings, QfsSetting setting, guint64 value);
+/* Sets `setting` from text such as "7d". Fails if the text is not a valid value. */
+gboolean qfs_settings_parse(QfsSettings *settings, QfsSetting setting, const char *text,
+                            GError **error);
+/* Copies the values that are set in `changes` to `settings`. Returns TRUE if that modified
+ * `settings`. */
+gboolean qfs_settings_merge(QfsSettings *settings, const QfsSettings *changes);
+/* Returns the values that are set as a newly allocated, possibly empty list such as
+ * "sync=on,history=7d". */
+char *qfs_settings_to_list(const QfsSettings *settings);
+
+G_END_DECLS

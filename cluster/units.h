@@ -1,0 +1,46 @@
+/* units.h - parses and formats the values of options: switches, counts, sizes and durations.
+ *
+ * A size or a duration is a decimal number with up to six decimal places and an optional unit,
+ * such as "1.5G" or "250ms". Signs, exponents and spaces are not accepted. The arithmetic uses
+ * only integers, and neither parsing nor formatting depends on the locale.
+ *
+ *   sizes       B, K, M, G, T or KiB, MiB, GiB, TiB, in powers of 1024 and in any case
+ *   durations   ms, s, m or min, h, d, w
+ *   switches    on, yes, true, 1 and off, no, false, 0
+ *
+ * Threading: the functions have no state, and any thread may call them.
+ */
+#pragma once
+
+#include <glib.h>
+
+G_BEGIN_DECLS
+
+/* The unit in which a value is held. It is also the unit of a number that is written without one. */
+typedef enum {
+  QFS_UNIT_SWITCH, /* 1 for on and 0 for off. */
+  QFS_UNIT_COUNT,
+  QFS_UNIT_BYTES,
+  QFS_UNIT_SECONDS,
+  QFS_UNIT_MILLISECONDS,
+} QfsUnit;
+
+/* The values that an option accepts. Both limits are inclusive. */
+typedef struct {
+  QfsUnit unit;
+  guint64 min, max;
+} QfsRange;
+
+/* Parses `text` into a value in the unit of `range`. A size is rounded up to whole bytes. Returns
+ * FALSE and leaves *out unchanged if the text is malformed, if the value is out of range, or if a
+ * duration is not a whole number of the range's unit. */
+gboolean qfs_range_parse(const QfsRange *range, const char *text, guint64 *out);
+/* Returns a newly allocated phrase that can follow "expected" in an error message, such as "a
+ * whole number from 1 to 64". */
+char *qfs_range_describe(const QfsRange *range);
+
+/* Returns `value` as newly allocated text with the largest unit that represents it exactly, so
+ * that qfs_range_parse returns the same value. */
+char *qfs_unit_format(QfsUnit unit, guint64 value);
+
+G_END_DECLS

@@ -1,0 +1,151 @@
+/* config.c - the `quorumfs config` command, which lists and changes the settings of a mounted
+ * store through .quorumfs/config. */
+#include "fs/cli/cli.h"
+#include "fs/daemon/options.h"
+
+#include <errno.h>
+#include <string.h>
+
+gboolean cli_read_settings(const char *root, QfsSettings *out, GError **error) {
+  g_autofree char *text = cli_read_control(root, "config", error);
+  return text != NULL && qfs_options_parse_settings(out, text, error);
+}
+
+static char *settings_table(const QfsSettings *settings, const QfsSettings *selected) {
+  static const char row[] = "%-17s  %-7s  %-7s  %s\n";
+  GString *out = g_string_new(NULL);
+  g_string_append_printf(out, row, "SETTING", "VALUE", "DEFAULT", "DESCRIPTION");
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
+    const QfsSettingInfo *info = &qfs_setting_table[i];
+    g_autofree char *value = qfs_settings_text(settings, i),
+                    *default_value = qfs_unit_format(info->range.unit, info->default_value);
+    if (selected->is_set[i])
+      g_string_append_printf(out, row, info->name, value, default_value, info->help);
+  }
+  return g_string_free(out, FALSE);
+}
+
+static void set_json_value(JsonObject *object, const char *name, QfsUnit unit, guint64 value) {
+  if (unit == QFS_UNIT_SWITCH)
+    json_object_set_boolean_member(object, name, value != 0);
+  else
+    json_object_set_int_member(object, name, (gint64)value);
+}
+
+static JsonObject *settings_json(const QfsSettings *settings) {
+  static const char *const unit_names[] = {[QFS_UNIT_BYTES] = "bytes",
+                                           [QFS_UNIT_SECONDS] = "seconds",
+                                           [QFS_UNIT_MILLISECONDS] = "milliseconds"};
+  JsonObject *all = json_object_new();
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
+    const QfsSettingInfo *info = &qfs_setting_table[i];
+    g_autofree char *text = qfs_settings_text(settings, i);
+    JsonObject *object = json_object_new();
+    json_object_set_string_member(object, "text", text);
+    set_json_value(object, "value", info->range.unit, qfs_settings_get(settings, i));
+    set_json_value(object, "default", info->range.unit, info->default_value);
+    if (unit_names[info->range.unit] != NULL)
+      json_object_set_string_member(object, "unit", unit_names[info->range.unit]);
+    json_object_set_object_member(all, info->name, object);
+  }
+  return all;
+}
+
+static const char *explain_write_error(int error) {
+  switch (error) {
+  case EACCES:
+    return "only root and the user who mounted the store may do that";
+  case EROFS:
+    return "the store is mounted read-only";
+  case EIO:
+    return "the daemon could not write store.conf; see .quorumfs/last-error in the mount";
+  default:
+    return g_strerror(error);
+  }
+}
+
+/* Applies `changes`, if there are any, and prints the settings. */
+static int run(const char *root, const QfsSettings *changes, gboolean json) {
+  g_autofree char *list = qfs_settings_to_list(changes);
+  g_autoptr(GError) error = NULL;
+  QfsSettings settings = {0};
+  if (cli_is_multihost(root)) {
+    cli_fail(CLI_CODE_UNSUPPORTED, "config: " QFS_NO_SETTINGS);
+    return CLI_FAILED;
+  }
+  const int code = *list != '\0' ? cli_write_control(root, "config", list) : 0;
+  if (code != 0 && code != ENOENT) {
+    cli_fail(cli_code(code), "config: cannot change the settings: %s", explain_write_error(code));
+    return CLI_FAILED;
+  }
+  if (!cli_read_settings(root, &settings, &error)) {
+    if (g_error_matches(error, G_FILE_ERROR, G_FILE_ERROR_NOENT))
+      cli_fail(CLI_CODE_UNSUPPORTED,
+               "config: the daemon that serves %s is too old for this command; unmount the store "
+               "and mount it again",
+               root);
+    else
+      cli_error("config: cannot read the settings: %s", error->message);
+    return CLI_FAILED;
+  }
+  if (json) {
+    g_autoptr(JsonObject) result = cli_json_result("config");
+    json_object_set_object_member(result, "settings", settings_json(&settings));
+    return cli_print_json(result) ? CLI_OK : CLI_FAILED;
+  }
+  g_autofree char *text = settings_table(&settings, *list != '\0' ? changes : &settings);
+  return cli_print(text) ? CLI_OK : CLI_FAILED;
+}
+
+/* Returns TRUE if the first argument is meant as PATH. A path such as "a=b" is written "./a=b". */
+static gboolean is_path(const char *argument) {
+  QfsSetting setting;
+  if (qfs_setting_find(argument, &setting) && !g_file_test(argument, G_FILE_TEST_EXISTS))
+    return FALSE;
+  return argument[strcspn(argument, "=/")] != '=';
+}
+
+int cli_config(int argc, char **argv) {
+  gboolean json = FALSE;
+  const GOptionEntry entries[] = {
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the settings and any error as JSON", NULL},
+      {NULL, 0, 0, 0, NULL, NULL, NULL},
+  };
+  g_autofree char *settings_help = qfs_options_settings_help();
+  g_autofree char *description = g_strconcat(
+      "Settings:\n", settings_help,
+      "\n" QFS_UNITS_HELP
+      "history=0 deletes all automatic snapshots. After any other reduction of history,\n"
+      "older snapshots expire when the next one is taken.\n"
+      "\n"
+      "Exit status: 0 success, 1 failure, 2 invalid arguments. After an error, no\n"
+      "setting has changed.",
+      NULL);
+  const CliUsage usage = {
+      .arguments = "[PATH] [NAME=VALUE...]",
+      .summary = "Lists or changes the settings of the mounted store that contains PATH. Changes\n"
+                 "take effect immediately and are saved in the store for all later mounts.\n"
+                 "Without PATH, the store is chosen as for 'quorumfs status'.",
+      .description = description,
+      .min = 0,
+      .max = G_MAXINT,
+  };
+  int status = CLI_USAGE;
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
+  if (arguments == NULL)
+    return status;
+  const gboolean has_path = arguments[0] != NULL && is_path(arguments[0]);
+  g_autofree char *assignments = g_strjoinv(" ", arguments + has_path), *root = NULL;
+  g_autoptr(GError) error = NULL;
+  QfsSettings changes = {0};
+  if (!qfs_options_parse_settings(&changes, assignments, &error)) {
+    cli_fail(CLI_CODE_USAGE, "config: %s", error->message);
+    return CLI_USAGE;
+  }
+  g_autofree char *path = cli_choose_mount("config", has_path ? arguments[0] : NULL,
+                                           *assignments != '\0' ? CLI_DISRUPTS : CLI_HARMLESS);
+  if (path == NULL || !cli_check_responsive("config", path) ||
+      !cli_find_mount(path, TRUE, &root, NULL))
+    return CLI_FAILED;
+  return run(root, &changes, json);
+}
