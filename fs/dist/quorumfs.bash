@@ -6,8 +6,8 @@ _quorumfs_settings='sync= size= history= snapshot_interval= tombstone_grace= scr
 _quorumfs_mount_options='store= existing nodes= replicas= node1= timeout= sync nosync '$_quorumfs_settings'
   inode_cache= nouring log= metrics= ephemeral
   faults engine=embedded engine=etcd allow_other allow_root auto_unmount ro rw noexec nosuid nodev noatime fsname=
-  endpoints= prefix= cacert= cert= key= user= password_file= chunks= chunks_region= chunks_cacert=
-  chunks_key_file= read_leases stale_reads= lease= garbage_delay= compact='
+  endpoints= prefix= cacert= cert= key= user= password_file= s3= s3_region= s3_cacert=
+  s3_key_file= read_leases stale_reads= lease= gc_delay= compact='
 
 # Completes the last item in a comma-separated list of mount options.
 _quorumfs_complete_mount_options() {

@@ -28,7 +28,7 @@ certs=$work/certs
 etcd_scheme=http etcd_flags=() etcdctl_flags=()
 etcd_endpoints= # "URL+URL+URL"
 etcd_login=     # ",cacert=...": the mount options for TLS and for authentication
-s3_options=     # ",chunks=..."
+s3_options=     # ",s3=..."
 declare -gA host_pid
 request_timeout_ms=${request_timeout_ms:-120000}
 
@@ -189,7 +189,7 @@ start_s3() {
     case $word in
     tls)
       make_certificate s3 || return
-      scheme=https trust=,chunks_cacert=$certs/ca.crt
+      scheme=https trust=,s3_cacert=$certs/ca.crt
       flags+=(--cert "$certs/s3.crt" --key "$certs/s3.key")
       ;;
     --*) flags+=("$word") ;;
@@ -208,7 +208,7 @@ start_s3() {
   fi
   (umask 077 && echo "$key_id:$s3_secret" >"$work/s3.key")
   s3_url=$scheme://$etcd_host:23799/bucket
-  s3_options=,chunks=s3+$s3_url,chunks_key_file=$work/s3.key$trust
+  s3_options=,s3=s3+$s3_url,s3_key_file=$work/s3.key$trust
   within 120 s3_listens_or_ended && listens 23799 2>/dev/null && return
   diag "the S3 server did not start (tests/run.sh installs what it needs): $(tail -5 "$etcd_dir/s3.log")"
   return 1

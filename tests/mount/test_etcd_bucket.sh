@@ -10,14 +10,14 @@ s3_options=
 etcd=$(etcd_options),timeout=$request_timeout_ms
 server=s3+${s3_url%/bucket}
 (umask 077 && echo lasting:wrong >"$work/wrong")
-chunks=chunks=$server/bucket/a/folder,chunks_cacert=$certs/ca.crt
-signed=$chunks,chunks_region=eu-test-1,chunks_key_file=$work/s3.key
+chunks=s3=$server/bucket/a/folder,s3_cacert=$certs/ca.crt
+signed=$chunks,s3_region=eu-test-1,s3_key_file=$work/s3.key
 
-mount_is_refused "$etcd,chunks=$server/bucket,chunks_key_file=$work/s3.key" s3_cacert= \
+mount_is_refused "$etcd,s3=$server/bucket,s3_key_file=$work/s3.key" s3_cacert= \
   "mount refuses an object store with an untrusted certificate"
 mount_is_refused "$etcd,$chunks" "s3_key_file=" "mount fails without S3 credentials"
-mount_is_refused "$etcd,$signed,chunks_key_file=$work/wrong" "credentials are wrong" "mount fails with a wrong S3 secret"
-mount_is_refused "$etcd,$signed,chunks=$server/absent" "does not exist" "mount fails if the bucket does not exist"
+mount_is_refused "$etcd,$signed,s3_key_file=$work/wrong" "credentials are wrong" "mount fails with a wrong S3 secret"
+mount_is_refused "$etcd,$signed,s3=$server/absent" "does not exist" "mount fails if the bucket does not exist"
 echo 1 403 AccessDenied >"$work/fault"
 mount_is_refused "$etcd,$signed" AccessDenied "mount refuses a read-only bucket"
 is "$(etcd_ctl get --prefix '' --keys-only)$(count_objects)" 0 "the refused mounts wrote nothing to etcd or the bucket"
@@ -25,13 +25,13 @@ is "$(etcd_ctl get --prefix '' --keys-only)$(count_objects)" 0 "the refused moun
 
 random_bytes 5M >"$work/long"
 mount_host a && cp "$work/long" "$work/a/early" && unmount_host a || exit 1
-mount_host a "$signed,garbage_delay=3" || exit 1
+mount_host a "$signed,gc_delay=3" || exit 1
 passes "a store keeps its values when a bucket is added" cmp "$work/long" "$work/a/early"
 mount_is_refused "$etcd" "in an S3 bucket" "a store that has a bucket cannot be mounted without it"
-mount_is_refused "$etcd,$signed,chunks=$server/bucket" "a different S3 bucket" "a store cannot be mounted with a different bucket"
+mount_is_refused "$etcd,$signed,s3=$server/bucket" "a different S3 bucket" "a store cannot be mounted with a different bucket"
 
 AWS_ACCESS_KEY_ID=temporary AWS_SECRET_ACCESS_KEY=secret/of+s3 AWS_SESSION_TOKEN=secret-token \
-  AWS_REGION=eu-test-1 mount_host b "$chunks,garbage_delay=3" || exit 1
+  AWS_REGION=eu-test-1 mount_host b "$chunks,gc_delay=3" || exit 1
 echo 3 503 SlowDown >"$work/fault"
 passes "a large value is written although the first uploads fail" cp "$work/long" "$work/a/long"
 is "$(grep -c ' 503$' "$etcd_dir/s3.log")" 3 "exactly three S3 requests failed with status 503"

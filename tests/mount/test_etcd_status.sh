@@ -100,11 +100,11 @@ fails_with 1 "long: File too large (files are limited to 8 MiB unless" "put repo
 random_bytes 9M >"$work/9"
 fails_with 1 "File too large" "write(2) beyond 8 MiB fails with EFBIG without an object store" \
   dd if="$work/9" of="$small/written" bs=1M status=none
-passes "last-error names the option that lifts the size limit" grep -q "'written'.*chunks=" "$small/.quorumfs/last-error"
+passes "last-error names the option that lifts the size limit" grep -q "'written'.*s3=" "$small/.quorumfs/last-error"
 mount_host large prefix=/small,compact=0 && cp "$work/long" "$work/large/late" || exit 1
 fails_with 1 "Input/output error" "a host without the object store cannot read a value that is stored there" \
   cp "$small/late" /dev/null
-expect_status 2 "mount with the chunks= of the other hosts" "$small"
+expect_status 2 "mount with the s3= of the other hosts" "$small"
 unmount_host large
 unmount_host small
 etcd_ctl del --prefix /small/ >/dev/null

@@ -4,9 +4,9 @@
 entries=${ENTRIES:-12000}
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-cached_names=$((entries < 2500 ? 1000 : entries < 50000 ? entries * 2 / 5 : 20000))
+inode_cache=$((entries < 2500 ? 1000 : entries < 50000 ? entries * 2 / 5 : 20000))
 load_store "$entries" || exit 1
-mount_store "cached_names=$cached_names" || exit 1
+mount_store "inode_cache=$inode_cache" || exit 1
 dir=$mnt/load/000
 resident_kib() { sed -n 's/^VmRSS:[^0-9]*\([0-9]*\) kB/\1/p' "/proc/$daemon/status"; }
 
@@ -78,6 +78,6 @@ passes "the large directory is gone after rm -rf" test ! -e "$dir"
 mkdir "$dir"
 is "$(ls -A "$dir")" "" "a new directory with the name of the removed one is empty"
 unmount_store
-mount_store "cached_names=$cached_names" || exit 1
+mount_store "inode_cache=$inode_cache" || exit 1
 is "$(ls -A "$dir")" "" "the new directory is still empty after a remount"
 finish

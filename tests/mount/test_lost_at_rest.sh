@@ -88,7 +88,7 @@ for way in unmounted terminated killed without_power; do
     python3 "$top/tests/lib/powerloss.py" begin "$live" "$disk"
     preload powerloss.so QFS_LIVE="$live" QFS_DISK="$disk"
   fi
-  mount_store history_step=3600000 || exit 1 # No automatic snapshot may become due while the store is idle.
+  mount_store snapshot_interval=3600000 || exit 1 # No automatic snapshot may become due while the store is idle.
   python3 "$work/keys.py" "$mnt" write newest
   is_timed || passes "$way: the writes become durable" within 60 is_settled
   "$way"

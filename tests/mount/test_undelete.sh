@@ -3,7 +3,7 @@
 # KEYS=100000 gives the size that should take less than 30 s. The time is reported but not checked.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-mount_store history_step=300 || exit 1
+mount_store snapshot_interval=300 || exit 1
 export at=$mnt/.quorumfs/at snapshots=$mnt/.quorumfs/snapshots
 undelete() { "$QUORUMFS" undelete "$@"; }
 describe() { (cd "$1" && find . -printf '%p %y %m %U %G %s %n %T@ %l\n' | sort && find . | sort | xargs getfattr -h -d -m - &&
@@ -42,7 +42,7 @@ is "$? $(ls -m "$mnt/two")" "1 x, y" "undelete continues with the remaining path
 rm -r "$mnt/two" && rmdir "$snapshots/two"
 mkdir "$mnt/here" && echo final >"$mnt/here/draft"
 unmount_store
-mount_store history_step=300 || exit 1
+mount_store snapshot_interval=300 || exit 1
 (cd "$mnt/here" && rm -r "$mnt/here" && undelete draft >/dev/null)
 is "$(cat "$mnt/here/draft")" final \
   "the first rm after mounting can be undone immediately, even from inside the deleted directory"
