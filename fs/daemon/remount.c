@@ -53,13 +53,14 @@ static char **read_items(const char *store) {
   return g_regex_split_simple("(?<!\\\\),", text != NULL ? text : "", G_REGEX_RAW, 0);
 }
 
-char *qfs_remount_timeout(const char *store) {
+char *qfs_remount_limits(const char *store) {
   g_auto(GStrv) items = read_items(store);
-  const char *last = "";
+  GString *limits = g_string_new(NULL);
   for (char **item = items; *item != NULL; item++)
-    if (g_regex_match_simple("^timeout=[\\w.]+$", *item, G_REGEX_RAW, 0))
-      last = *item;
-  return g_strdup(last);
+    if (g_regex_match_simple("^(size|history|timeout|tombstone_grace)=[\\w.]+$", *item, G_REGEX_RAW,
+                             0))
+      g_string_append_printf(limits, "%s%s", limits->len > 0 ? "," : "", *item);
+  return g_string_free(limits, FALSE);
 }
 
 /* Returns TRUE if the option `name` is in `options`, whose qfs_options_others is `others`. The

@@ -32,9 +32,10 @@ gboolean qfs_mount_is_etcd(const QfsMount *mount);
 /* Returns the PID of the daemon that serves or last served `mount`, or 0 if it is unknown. No
  * request is sent to the daemon. */
 int qfs_remount_daemon(const QfsMount *mount);
-/* Returns the timeout= option of the last mount of `store` as a newly allocated -o argument, which
- * is empty if that mount had none. */
-char *qfs_remount_timeout(const char *store);
+/* Returns the timeout= option of the last mount of `store` as a newly allocated, possibly empty -o
+ * argument. If that mount was made by a version that did not save settings, its size=, history=
+ * and tombstone_grace= are included, so that a temporary mount does not expire any history. */
+char *qfs_remount_limits(const char *store);
 
 /* Returns a newly allocated -o argument that recreates the dead mount `mount`. It names the
  * store, and includes the other saved options only if the caller made that mount. Returns NULL

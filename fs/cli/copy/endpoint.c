@@ -22,10 +22,10 @@ static int examine_options(CopyEndpoint *endpoint, const char *list) {
                              "be deleted after the copy");
     return CLI_USAGE;
   }
-  g_autofree char *timeout =
-      options->engine.store != NULL ? qfs_remount_timeout(options->engine.store) : g_strdup("");
+  g_autofree char *limits =
+      options->engine.store != NULL ? qfs_remount_limits(options->engine.store) : g_strdup("");
   endpoint->store = g_strdup(options->engine.store);
-  endpoint->options = g_strconcat(timeout, ",", list, NULL);
+  endpoint->options = g_strconcat(limits, ",", list, NULL);
   return CLI_OK;
 }
 
