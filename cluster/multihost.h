@@ -114,7 +114,7 @@ typedef struct {
   gboolean is_lost;
   /* This host found a missing or corrupt blob of file data in the last hour. */
   gboolean found_corruption;
-  /* This host needed data from an object store, but was mounted without the chunks= option. */
+  /* This host needed data from an object store, but was mounted without the s3= option. */
   gboolean lacks_bucket;
   /* The following counters start at zero when the store is mounted. */
   guint64 requests; /* Number of transactions and range reads sent to etcd. */

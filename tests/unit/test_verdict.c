@@ -340,10 +340,11 @@ static void test_all_full(void) {
                  "delete files from the store, or free up space on the disk of node 3");
 }
 
-/* When the store reaches the limit of the size= option, the remedy is to delete keys or raise
+/* When the store reaches the limit of the size setting, the remedy is to delete keys or raise
  * the limit, not to free disk space. */
 static void test_size(void) {
-  const char *remedy = "delete files, or remount with a size= limit above 4.0 MiB";
+  const char *remedy = "delete files, or raise the size limit of 4.0 MiB with: quorumfs config "
+                       "'/mnt/my kv' size=SIZE";
   QfsEngineStatus *status = healthy();
   status->size_max = 4 << 20;
   status->value_bytes = 3 << 20;

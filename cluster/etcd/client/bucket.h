@@ -21,7 +21,7 @@ Bucket *bucket_new(const QfsEngineConfig *config, Http *http, GError **error);
 /* Aborts all requests and frees the client. */
 void bucket_free(Bucket *bucket);
 /* Makes all later object names relative to `subfolder`. Initially they are relative to the
- * folder in the chunks= option. */
+ * folder in the s3= option. */
 void bucket_enter(Bucket *bucket, const char *subfolder);
 /* Resends the failed requests whose retry delay has passed. Call it periodically. */
 void bucket_tick(Bucket *bucket);

@@ -3,7 +3,7 @@
  * This module manages two etcd keys and one object in the bucket:
  * - The key "format" holds "quorumfs 1 UUID", which gives the format version and the store's
  *   identity.
- * - The key "bucket" holds an ID. The first mount with the chunks= option creates it.
+ * - The key "bucket" holds an ID. The first mount with the s3= option creates it.
  * - The object FOLDER/marker-ID identifies the store's bucket, whichever URL is used to reach
  *   it.
  *

@@ -235,7 +235,7 @@ static Space space_on_disks(const QfsEngineStatus *status) {
   return space;
 }
 
-/* Returns the store's free space level as limited by the size= option. */
+/* Returns the store's free space level as limited by the size setting. */
 static Space space_in_size(const QfsEngineStatus *status) {
   if (!status->quorum || status->size_max == 0)
     return SPACE_FOR_ALL;
@@ -502,7 +502,10 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
                __builtin_ctzll(rest) + 1, program, path, __builtin_ctzll(rest) + 1);
   if (space_in_size(status) != SPACE_FOR_ALL) {
     g_autofree char *size = g_format_size_full(status->size_max, G_FORMAT_SIZE_IEC_UNITS);
-    add_remedy(out, "delete files, or remount with a size= limit above %s", size);
+    add_remedy(out,
+               "delete files, or raise the size limit of %s" CONTROL_COMMAND_MARK
+               "%s config %s size=SIZE",
+               size, program, path);
   }
   const QfsNodeSet low_on_space = nodes_with(status, SPACE_FOR_SMALL_WRITES);
   if (low_on_space != 0) {

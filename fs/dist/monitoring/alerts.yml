@@ -33,7 +33,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the disk of node {{ $labels.node }} has {{ $value | humanizePercentage }} free space left"
-      - alert: QuorumfsNearlyFull # Applies only to a store that is mounted with -o size=.
+      - alert: QuorumfsNearlyFull # Applies only to a store that has a size limit.
         expr: quorumfs_value_bytes / (quorumfs_size_max_bytes > 0) > 0.9
         for: 10m
         labels: {severity: warning}
