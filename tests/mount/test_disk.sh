@@ -146,6 +146,7 @@ fails_with 1 "No space left" "exceeding the daemon's file size limit fails with 
 is "$(cat "$mnt/small")" small "reads succeed after the file size limit is reached"
 rm "$mnt/big"
 passes "writes succeed again after the oversized file is deleted" within 60 bash -c "echo x >'$mnt/other'"
-is "$("$QUORUMFS" status "$mnt" | head -1)" "HEALTHY: all 5 nodes are up; any 2 may fail (warning: all nodes share one disk)" "the file size limit makes no node fail"
+is "$("$QUORUMFS" status "$mnt" | head -1)" "HEALTHY: all 5 nodes are up; any 2 may fail (warning: all nodes share one disk)" \
+  "the file size limit makes no node fail"
 unmount_store
 finish

@@ -73,7 +73,7 @@ fails_with 1 "object store" "put of a large value fails while the object store i
   "$QUORUMFS" put "$work/hasty/long" - <"$work/long"
 fails_with 1 "Input/output error" "a large write(2) fails with EIO while the object store is down" \
   dd if="$work/long" of="$work/hasty/long" bs=1M status=none
-expect_status 2 "the object store fails" "$work/hasty"
+expect_status 2 "requests to the S3 object store, which holds the large files, are failing" "$work/hasty"
 plain=$(etcd_options),timeout=10000
 start_s3 tls || exit 1
 mount_is_refused "$plain" s3+https "mount fails with http:// to an object store that uses TLS"
@@ -106,7 +106,7 @@ passes "last-error names the option that lifts the size limit" grep -q "'written
 mount_host large prefix=/small,compact=0 && cp "$work/long" "$work/large/late" || exit 1
 fails_with 1 "Input/output error" "a host without the object store cannot read a value that is stored there" \
   cp "$small/late" /dev/null
-expect_status 2 "mount with the s3= of the other hosts" "$small"
+expect_status 2 "remount with the same s3= option as the other hosts" "$small"
 unmount_host large
 unmount_host small
 etcd_ctl del --prefix /small/ >/dev/null
