@@ -28,7 +28,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define DROPPED "without these options of the last mount: %s"
+#define DROPPED "options of the previous mount that are no longer in effect: %s"
 /* Maximum time that closing the store may spend on bringing all replicas up to date. The
  * remaining work is done at the next start. */
 #define CLOSE_SYNC_MS 1500

@@ -20,13 +20,13 @@ passes "umount removes the mount point although the daemon that created it was k
 fails_with 3 "run 'quorumfs mount MOUNTPOINT'" "status of an unmounted path suggests the mount command" "$QUORUMFS" status "$mnt"
 
 mount_it -o "store=$store,timeout=8000"
-is "$(grep ^without "$work/out")" "without these options of the last mount: noexec,inode_cache=500" \
+is "$(grep ^options "$work/out")" "options of the previous mount that are no longer in effect: noexec,inode_cache=500" \
   "mount lists the options of the last mount that are now omitted"
 "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
 mount_it -o "store=$store,timeout=8000,noexec"
 "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
 mount_it -q -o "store=$store,timeout=8000"
-has "$(cat "$mnt/.quorumfs/log")" "without these options of the last mount: noexec" \
+has "$(cat "$mnt/.quorumfs/log")" "options of the previous mount that are no longer in effect: noexec" \
   "with -q, mount lists the omitted options in the log"
 fails_with 3 "specify its mount point" "status of the store's directory asks for the mount point" "$QUORUMFS" status "$store"
 fails_with 2 "expected a node number and a state" "the nodes command requires a node number before the state" \

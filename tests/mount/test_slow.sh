@@ -148,7 +148,7 @@ unmount_store
 mount_store || exit 1
 fails_with 1 "Operation not permitted" "injecting a delay is refused without the option faults" \
   bash -c "echo 5 >'$control/nodes/3/delay'"
-has "$(cat "$control/last-error")" "option 'faults'" "last-error names the missing option faults"
+has "$(cat "$control/last-error")" "-o faults" "last-error names the missing option faults"
 fails_with 1 "Operation not permitted" "injecting message loss is refused without the option faults" \
   bash -c "echo 0.5 >'$control/nodes/3/drop'"
 finish
