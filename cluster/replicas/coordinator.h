@@ -77,9 +77,9 @@ typedef struct {
    * It must not call back into the coordinator. */
   void (*resized)(gpointer data);
   gpointer resized_data;
-  /* Optional callback, called when a scrub has ended. It must not call back into the
-   * coordinator. */
-  void (*scrubbed)(gpointer data);
+  /* Optional callback, called when a scrub has ended at the wall-clock time `at_ms`. It must not
+   * call back into the coordinator. */
+  void (*scrubbed)(gint64 at_ms, gpointer data);
   gpointer scrubbed_data;
   /* Optional callback, called when the eviction of `nodes` may have lost data permanently. It is
    * called before the eviction request is answered and must not call back into the coordinator. */

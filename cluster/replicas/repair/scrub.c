@@ -210,7 +210,7 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
   if (s->verify) {
     state->scrubbed_ms = state->last_ms;
     if (c->config.scrubbed != NULL)
-      c->config.scrubbed(c->config.scrubbed_data);
+      c->config.scrubbed(state->scrubbed_ms, c->config.scrubbed_data);
   }
   if (state->last_bad + state->last_repaired > 0)
     qfs_log(c, G_LOG_LEVEL_MESSAGE,

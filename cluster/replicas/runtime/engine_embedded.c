@@ -219,8 +219,8 @@ static void resized(gpointer data) {
     g_warning("%s", error->message);
 }
 
-static void scrubbed(gpointer data) {
-  qfs_store_note_scrub(((Embedded *)data)->store);
+static void scrubbed(gint64 at_ms, gpointer data) {
+  qfs_store_note_scrub(((Embedded *)data)->store, at_ms);
 }
 
 static void lost(QfsNodeSet nodes, gpointer data) {

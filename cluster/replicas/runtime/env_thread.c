@@ -35,7 +35,7 @@ struct QfsEnvThread {
   QfsChangeFeed *changes;
   void (*resized)(gpointer data);
   gpointer resized_data;
-  void (*scrubbed)(gpointer data);
+  void (*scrubbed)(gint64 at_ms, gpointer data);
   gpointer scrubbed_data;
   void (*lost)(QfsNodeSet nodes, gpointer data);
   gpointer lost_data;
@@ -97,8 +97,8 @@ typedef enum {
   EFFECT_CHANGED,
   EFFECT_LOG, /* `what` is the line to log. */
   EFFECT_RESIZED,
-  EFFECT_SCRUBBED,
-  EFFECT_LOST /* `what` points to the QfsNodeSet of evicted nodes. */
+  EFFECT_SCRUBBED, /* `what` points to the time at which the scrub ended. */
+  EFFECT_LOST      /* `what` points to the QfsNodeSet of evicted nodes. */
 } EffectKind;
 
 /* TRUE while the calling thread is running its queued effects. */
@@ -295,7 +295,8 @@ static void run_effect(const QfsEffect *effect) {
     self->resized(self->resized_data);
     break;
   case EFFECT_SCRUBBED:
-    self->scrubbed(self->scrubbed_data);
+    self->scrubbed(*(const gint64 *)effect->what, self->scrubbed_data);
+    g_free(effect->what);
     break;
   case EFFECT_LOST:
     self->lost(*(const QfsNodeSet *)effect->what, self->lost_data);
@@ -448,10 +449,10 @@ static void env_resized(gpointer data) {
     emit(self, EFFECT_RESIZED, NULL, 0);
 }
 
-static void env_scrubbed(gpointer data) {
+static void env_scrubbed(gint64 at_ms, gpointer data) {
   QfsEnvThread *self = data;
   if (self->scrubbed != NULL)
-    emit(self, EFFECT_SCRUBBED, NULL, 0);
+    emit(self, EFFECT_SCRUBBED, g_memdup2(&at_ms, sizeof at_ms), 0);
 }
 
 static void env_lost(QfsNodeSet nodes, gpointer data) {

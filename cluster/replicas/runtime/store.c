@@ -788,9 +788,9 @@ gint64 qfs_store_scrubbed_ms(const QfsStore *store) {
   return text != NULL ? MAX(g_ascii_strtoll(text, NULL, 10), 0) : 0;
 }
 
-void qfs_store_note_scrub(const QfsStore *store) {
+void qfs_store_note_scrub(const QfsStore *store, gint64 at_ms) {
   g_autofree char *path = g_build_filename(store->dir, "scrubbed", NULL);
-  g_autofree char *text = g_strdup_printf("%" G_GINT64_FORMAT "\n", g_get_real_time() / 1000);
+  g_autofree char *text = g_strdup_printf("%" G_GINT64_FORMAT "\n", at_ms);
   g_autoptr(GError) error = NULL;
   if (!g_file_set_contents_full(path, text, -1, G_FILE_SET_CONTENTS_CONSISTENT, 0600, &error))
     g_message("cannot record the time of the last scrub: %s", error->message);

@@ -75,8 +75,9 @@ gboolean qfs_store_save_settings(QfsStore *store, const QfsSettings *changes, GE
 /* Returns the wall-clock time in milliseconds at which the last scrub ended, as recorded in the
  * file `scrubbed`. Returns 0 if no scrub has ended or the time is unknown. */
 gint64 qfs_store_scrubbed_ms(const QfsStore *store);
-/* Records that a scrub has just ended. Any thread may call this, one at a time. */
-void qfs_store_note_scrub(const QfsStore *store);
+/* Records that a scrub has ended at the wall-clock time `at_ms`. Any thread may call this, one at
+ * a time. */
+void qfs_store_note_scrub(const QfsStore *store, gint64 at_ms);
 
 /* Records in store.conf that the eviction of `nodes` may have lost data permanently. The record
  * stays until the operator dismisses it. Any thread may call this. */
