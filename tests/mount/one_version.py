@@ -3,6 +3,7 @@
 Each value is written once, so values, timestamps and versions must correspond one to one. Only the empty value can have many
 versions. The truncation by `>` becomes a version of its own if a rename or an open with O_RDWR precedes the first write.
 """
+import errno
 import json
 import os
 import subprocess
@@ -32,9 +33,6 @@ def write(path, flags, value):
     fd = os.open(path, flags, 0o644)
     try:
         os.write(fd, value.encode())
-    except OSError as error:  # A write with O_RDWR can fail, without effect, if another file has taken the name.
-        if flags != os.O_RDWR:
-            raise error
     finally:
         os.close(fd)
 
@@ -59,11 +57,16 @@ def put(value):
 
 def keep_writing(kind, pause):
     while not enough.is_set() and threading.main_thread().is_alive():
-        kind(new_value())
+        try:
+            kind(new_value())
+        except OSError as error:  # A call fails without effect if other files keep taking the name while it runs.
+            if error.errno != errno.ESTALE:
+                raise
         time.sleep(pause)
 
 
 def main():
+    threading.excepthook = lambda failure: print(f"a writer failed: {failure.exc_value}")
     replace(new_value())
     kinds = [replace, rename, put]
     if SIZE <= 4096:  # In-place writes go through the page cache, so a value of several pages would become several versions.

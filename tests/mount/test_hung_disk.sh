@@ -125,7 +125,7 @@ is "$(counts)" "$before" "requests wait beyond the timeout while all five disks 
 answer 1 2 3 4 5
 makes_progress "requests resume when all five disks recover"
 no_errors "no call failed while all five disks hung"
-has "$(grep -c 'quorum lost' "$work/log") " "0 " "the log reports no loss of quorum"
+is "$(grep -c 'quorum lost' "$work/log")" 0 "the log reports no loss of quorum"
 wait_for_five
 
 touch "$work/stop"
