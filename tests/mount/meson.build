@@ -134,7 +134,7 @@ not_over_etcd = {
   'it counts the rows that replicas keep': [
     'gc', 'reclaim', 'patches', 'steps'],
   'a mount of etcd uses no io_uring': ['uring'],
-  'a store in etcd keeps no past; etcd_status tests that it says so': [
+  'the etcd engine has no history; etcd_status tests the error message': [
     'past', 'past_model', 'past_room', 'undelete', 'backup'],
   'it copies between stores of its own': ['copy'],
   'size= is an option of the embedded engine': [
