@@ -29,24 +29,24 @@ const char *qfs_failure_explain_multihost(int error) {
   }
 }
 
-char *qfs_failure_space_commands(const QfsMultihostStatus *shared) {
+char *qfs_failure_space_commands(const QfsMultihostStatus *multihost) {
   return g_strdup_printf("etcdctl compact --physical %" G_GUINT64_FORMAT
                          "; etcdctl defrag --cluster && etcdctl alarm disarm",
-                         shared->revision);
+                         multihost->revision);
 }
 
 /* Returns a newly allocated description of the likely cause of `status` in a multi-host store,
  * or NULL if the engine knows none. */
-static char *find_cause(const QfsMultihostStatus *shared, QfsStatus status) {
-  if (status == QFS_IO && shared->lost_locks > 0)
+static char *find_cause(const QfsMultihostStatus *multihost, QfsStatus status) {
+  if (status == QFS_IO && multihost->lost_locks > 0)
     return g_strdup(
         "this host lost a file lock and refuses writes until the program that held it releases it");
-  if (status == QFS_NO_SPACE && (shared->is_full || shared->bucket_fault == NULL)) {
-    g_autofree char *recipe = qfs_failure_space_commands(shared);
+  if (status == QFS_NO_SPACE && (multihost->is_full || multihost->bucket_fault == NULL)) {
+    g_autofree char *recipe = qfs_failure_space_commands(multihost);
     return g_strconcat("etcd has reached its quota; to free space, run: ", recipe, NULL);
   }
-  if ((status == QFS_IO || status == QFS_NO_SPACE) && shared->bucket_fault != NULL)
-    return g_strconcat("the object store returned an error: ", shared->bucket_fault, NULL);
+  if ((status == QFS_IO || status == QFS_NO_SPACE) && multihost->bucket_fault != NULL)
+    return g_strconcat("the object store returned an error: ", multihost->bucket_fault, NULL);
   return NULL;
 }
 

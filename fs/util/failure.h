@@ -15,6 +15,6 @@ const char *qfs_failure_explain_multihost(int error);
  * cause. The caller frees the result. */
 char *qfs_failure_describe(QfsEngine *engine, QfsStatus status);
 /* Returns a shell command line that reclaims space in etcd. The caller frees the result. */
-char *qfs_failure_space_commands(const QfsMultihostStatus *shared);
+char *qfs_failure_space_commands(const QfsMultihostStatus *multihost);
 
 G_END_DECLS

@@ -381,7 +381,7 @@ read_all() { # TEXT
 # Waits until recent writes are in the replicas' SQLite tables. A write stays in the write buffer (storage/log/write_buffer.h)
 # until it is durable.
 wait_for_tables() {
-  [ ! -e "$mnt/.quorumfs/status.json" ] || within 20 is_settled || true
+  [ ! -e "$mnt/.quorumfs/status.json" ] || within 20 is_durable || true
 }
 
 # sql NODE QUERY: runs a query on the node's database and prints one line per row.
@@ -418,8 +418,8 @@ load_store() {
 # dir_of PATH: prints the value that the SQL column `dir` has for the entries of this directory of the mount.
 dir_of() { [ -z "$1" ] || stat -c %i "$mnt/$1"; }
 
-# holders KEY KIND: prints how many replicas have a record of this kind for the key (0 is a tombstone, 1 is a value).
-holders() {
+# count_replicas KEY KIND: prints how many replicas have a record of this kind for the key (0 is a tombstone, 1 is a value).
+count_replicas() {
   local node count=0 dir=
   wait_for_tables
   case $1 in */*) dir=$(dir_of "${1%/*}") ;; esac
@@ -444,7 +444,7 @@ sees_failure() { seen=$(state "$1") && [[ $seen == failed:* ]]; }
 
 # status_number NAME: prints a top-level number from status.json.
 status_number() { sed -n "s/^  \"$1\" : \([0-9]*\),*$/\1/p" "$mnt/.quorumfs/status.json"; }
-is_settled() { is_over_etcd || [ "$(status_number non_durable_versions)" = 0 ]; }
+is_durable() { is_over_etcd || [ "$(status_number non_durable_versions)" = 0 ]; }
 
 # rows NODE: prints each file record of the node: its key, its timestamp and the other fields on which replicas must agree.
 rows() {
@@ -495,7 +495,7 @@ agreement() {
   if within 60 replicas_agree "$1"; then ok "$2"; else not_ok "$2" "$(cut -c1-300 "$work/disagree" | head -20)"; fi
 }
 
-# start_traffic MODE SEED: starts tests/lib/traffic.py, which runs several kinds of writers in $mnt. Afterwards, `tell COMMAND`
+# start_traffic MODE SEED: starts tests/lib/traffic.py, which runs several kinds of writers in $mnt. Afterwards, `traffic_command COMMAND`
 # sends it a command and sets $answer to the reply.
 start_traffic() {
   exec {traffic_err}>&1
@@ -504,14 +504,14 @@ start_traffic() {
   # shellcheck disable=SC2153
   traffic_pid=$TRAFFIC_PID
   diag "traffic: $1, seed $2"
-  tell prepare
+  traffic_command prepare
 }
 stop_traffic() {
   exec {traffic_in}>&-
   wait "$traffic_pid"
 }
 # shellcheck disable=SC2034
-tell() {
+traffic_command() {
   echo "$1" >&"$traffic_in"
   read -r answer <&"$traffic_out" || { not_ok "the traffic goes on after: $1"; exit 1; }
 }

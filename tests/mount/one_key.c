@@ -32,7 +32,7 @@
 #define SMALL 16
 #define SORTS 64
 #define LEN_MAX 1000000
-#define ROOM (LEN_MAX + 1000)
+#define BUFFER_SIZE (LEN_MAX + 1000)
 /* A slower read counts as paused. The mount tolerates pauses of up to one second. */
 #define PAUSE_US (G_USEC_PER_SEC / 2)
 
@@ -96,7 +96,7 @@ static void fill(guint8 *value, Head head) {
 
 /* Determines which write produced `value`. Returns FALSE if the bytes match no write. */
 static gboolean identify(const guint8 *value, gsize len, Head *out) {
-  static guint8 expected[ROOM + 8];
+  static guint8 expected[BUFFER_SIZE + 8];
   if (len < SMALL) {
     *out = (Head){.writer = value[0] / SORTS, .len = (guint32)len};
     if (out->writer >= WRITERS_MAX)
@@ -146,7 +146,7 @@ static void write_one(guint8 *value, Head head) {
 
 static void write_all(guint writer, guint64 seed, gint64 writes) {
   SimRandom random = {.state = seed};
-  guint8 *value = g_malloc(ROOM + 8);
+  guint8 *value = g_malloc(BUFFER_SIZE + 8);
   for (gint64 number = 1; number <= writes; number++) {
     const gint64 len = sim_random_spread(&random, 1, LEN_MAX);
     write_one(value, (Head){.writer = writer, .len = (guint32)MIN(len, LEN_MAX), .number = number});
@@ -163,7 +163,7 @@ static gssize read_value(guint8 *value, gsize piece) {
     return -1;
   gsize len = 0;
   gssize n = 1;
-  while (len < ROOM && (n = read(fd, value + len, MIN(piece, ROOM - len))) > 0)
+  while (len < BUFFER_SIZE && (n = read(fd, value + len, MIN(piece, BUFFER_SIZE - len))) > 0)
     len += (gsize)n;
   close(fd);
   return n < 0 ? -1 : (gssize)len;
@@ -200,7 +200,7 @@ static void judge(const guint8 *value, gsize len, gint64 not_before_us, gboolean
 static void read_all(guint64 seed) {
   static const gsize pieces[] = {131072, 1 << 20, 8192};
   SimRandom random = {.state = seed};
-  guint8 *value = g_malloc(ROOM);
+  guint8 *value = g_malloc(BUFFER_SIZE);
   while (!get(&shared->stop)) {
     const gint64 not_before_us = MAX(get(&shared->written_start_us), get(&shared->seen_start_us));
     const gint64 began_us = g_get_monotonic_time();
@@ -225,7 +225,7 @@ int main(int argc, char **argv) {
   shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   if (shared == MAP_FAILED)
     return 2;
-  guint8 *first = g_malloc(ROOM + 8);
+  guint8 *first = g_malloc(BUFFER_SIZE + 8);
   write_one(first, (Head){.writer = 0, .len = 100, .number = 0});
   g_free(first);
   pid_t children[WRITERS_MAX + READERS];

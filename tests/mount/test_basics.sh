@@ -10,8 +10,8 @@ is "$(cat "$mnt/colour")" blue "cat prints the value of a key"
 is "$(stat -c %s "$mnt/colour")" 5 "stat reports the size of the value"
 is "$(ls "$mnt")" colour "ls lists the key"
 if has_nodes "a value is stored on its replicas"; then
-  within 60 is_settled
-  is "$(holders colour 1)" 3 "a value is stored in exactly 3 of 5 SQLite files"
+  within 60 is_durable
+  is "$(count_replicas colour 1)" 3 "a value is stored in exactly 3 of 5 SQLite files"
   node=$(for i in 1 2 3 4 5; do [ -z "$(sql "$i" "select 1 from record where name = 'colour'")" ] || echo "$i"; done | head -1)
   is "$(sql "$node" "select cast(data as text) from record where dir = '' and name = 'colour'")" blue \
     "the sqlite3 shell can read the value from a replica"
@@ -20,9 +20,9 @@ rm "$mnt/colour"
 is "$?" 0 "rm deletes a key"
 fails_with 1 "No such file or directory" "cat of a deleted key fails" cat "$mnt/colour"
 if has_nodes "a deletion is stored on the key's replicas"; then
-  within 60 is_settled
-  is "$(holders colour 0)" 3 "a deletion is stored as a tombstone in exactly 3 of 5 SQLite files"
-  is "$(holders colour 1)" 0 "no SQLite file has the deleted value"
+  within 60 is_durable
+  is "$(count_replicas colour 0)" 3 "a deletion is stored as a tombstone in exactly 3 of 5 SQLite files"
+  is "$(count_replicas colour 1)" 0 "no SQLite file has the deleted value"
 fi
 
 : >"$mnt/empty"
@@ -57,8 +57,8 @@ is "$(cat "$mnt/b")" a "a rename replaces the content of the target"
 mkdir "$mnt/sub" && passes "mv moves a file into a directory" mv "$mnt/b" "$mnt/sub/"
 is "$(cat "$mnt/sub/b")" a "a file that was moved into a directory keeps its content"
 if has_nodes "a rename is stored on the replicas"; then
-  within 60 is_settled
-  is "$(holders sub/b 1) $(holders b 0)" "3 3" \
+  within 60 is_durable
+  is "$(count_replicas sub/b 1) $(count_replicas b 0)" "3 3" \
     "after a rename, 3 replicas have the new name and 3 have a tombstone for the old one"
 fi
 

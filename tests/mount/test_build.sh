@@ -44,6 +44,6 @@ is "$(ninja -C "$repo/build" -n "${targets[@]}" | grep -c 'Compiling C object')"
 step "ninja cleans the build directory" ninja -C "$repo/build" -t clean
 step "rm -rf of the clone succeeds" rm -rf "$repo"
 passes "the clone is gone after rm -rf" test ! -e "$repo"
-within 30 is_settled
+within 30 is_durable
 agreement 3 "all replicas have the same rows"
 finish

@@ -61,7 +61,7 @@ for stored in ${CATCHUP_STORES:-1000 40000}; do
   mkdir "$mnt/missed"
   missed=$(dir_of missed)
   sync "$mnt" # This stores the directory's times, which would otherwise be written a second later.
-  within 300 is_settled
+  within 300 is_durable
   set_state 3 down
   is "$(state 3)" down "$stored keys: node 3 is down"
   if write_keys 0 "$keys"; then
@@ -70,21 +70,21 @@ for stored in ${CATCHUP_STORES:-1000 40000}; do
     not_ok "$stored keys: $keys keys are written while node 3 is down"
   fi
   sync "$mnt/missed"
-  within 300 is_settled
+  within 300 is_durable
   catch_up "$stored" "$stored keys" || exit 1
   messages_of[$stored]=$messages
   # The node is a replica of three in five keys, and it can receive each key from all three nodes that have it.
   passes "$stored keys: catch-up copies little more than the node missed" \
     test "$copied" -ge $((keys / 2)) -a "$copied" -le $((keys * 2))
   passes "$stored keys: catch-up needs fewer messages ($messages) than there are missed keys" test "$messages" -lt "$keys"
-  within 300 is_settled
+  within 300 is_durable
   # The copies on the stand-ins are removed a little later.
   within 300 three_copies
   is "$copies" $((3 * keys)) "$stored keys: each missed key ends up with exactly three copies"
   # Comparing all rows of a large store takes longer than anything else here.
   [ "$stored" -gt 10000 ] || agreement 3 "$stored keys: all replicas have the same rows"
   set_state 3 down
-  within 300 is_settled
+  within 300 is_durable
   catch_up "$stored" "$stored keys, nothing missed" || exit 1
   is "$copied" 0 "$stored keys: nothing is copied to a node that missed nothing"
   unmount_store

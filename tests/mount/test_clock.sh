@@ -31,7 +31,7 @@ timestamps() {
   done | sort -u
 }
 check() { # NAME
-  within 60 is_settled
+  within 60 is_durable
   timestamps >"$work/timestamps"
   is "$(wc -l <"$work/timestamps")" "$n" "$1: each key has one timestamp, the same on all replicas"
   passes "$1: timestamps increase in the order of the writes" \
@@ -100,7 +100,7 @@ if has_nodes "a clock jump does not purge tombstones while a node is down"; then
   passes "keys are deleted while node 2 is down" bash -c "rm '$mnt'/k0001??"
   clock 8640000
   write_some 5 "clock 100 days ahead"
-  within 60 is_settled
+  within 60 is_durable
   has "$("$QUORUMFS" gc "$mnt" 2>&1)" "waiting for node 2" "gc still waits for node 2 with the clock 100 days ahead"
   set_state 2 up
   within 60 is_up 2
@@ -132,7 +132,7 @@ is "$(cat "$mnt/far") $(cat "$mnt/gone")" "y y" "writes that superseded future t
 for order in "a b c" "c b a" "b c a"; do
   for value in $order; do "$QUORUMFS" put "$mnt/tie-${order// /}" "$value" --timestamp 77 >/dev/null; done
 done
-within 60 is_settled
+within 60 is_durable
 is "$(cat "$mnt"/tie-* | sort -u | wc -l)" 1 "among equal timestamps, the same value wins in any order of arrival"
 has_nodes "all replicas choose the same value among equal timestamps" || finish
 for order in abc cba bca; do

@@ -125,7 +125,7 @@ wait "${pids[@]}"
 touch "$work/stop"
 wait "$checker"
 is "$(cat "$work/bad")" "" "readers see complete files while other files are renamed over the name"
-within 60 is_settled
+within 60 is_durable
 agreement 3 "all replicas have the same rows"
 cat >"$work/made.py" <<'END'
 """made.py DIRECTORY ROUNDS: counts the listings that miss a new file during its close or its first write."""

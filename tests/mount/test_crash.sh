@@ -71,13 +71,13 @@ done
 echo after >"$mnt/after"
 is "$(cat "$mnt/after")" after "the store accepts writes after the crashes"
 mkdir "$mnt/dir"
-within 60 is_settled
+within 60 is_durable
 touch "$mnt/dir/file"
 sync "$mnt/dir"
 changed=$(stat -c '%y %z' "$mnt/dir")
 kill_daemon
 mount_store || exit 1
 is "$(stat -c '%y %z' "$mnt/dir")" "$changed" "the times of a synced directory survive a crash"
-within 60 is_settled
+within 60 is_durable
 agreement 3 "all replicas have the same rows"
 finish

@@ -20,7 +20,7 @@ value() { # KEY ROUND: every 20th key has 300 KiB, and the others are small.
 }
 export -f value
 for ((i = 0; i < keys; i++)); do value $i 0 >"$mnt/k$i"; done
-within 60 is_settled || exit 1
+within 60 is_durable || exit 1
 remember_owners
 cp "$db-data" "$work/old.data"
 cp "$db" "$work/old.db" # Save an old copy, while the log is still short, to be restored later.
@@ -73,7 +73,7 @@ more_than() { [ "$(repaired)" -gt "$1" ]; }
 all_up() {
   local n
   for n in 1 2 3 4 5; do is_up $n || return 1; done
-  is_settled
+  is_durable
 }
 scrubs() { status_number scrub_runs; }
 scrubbed_since() { [ "$(scrubs)" -gt "$1" ]; }
@@ -174,14 +174,14 @@ within 60 all_up
 chunks() { sqlite3 -readonly -cmd '.timeout 60000' "$db" "select object_placement, object_unique, idx, version, checksum
   from chunk order by 1, 2, 3, 4" | md5sum; }
 "$QUORUMFS" gc "$mnt" >/dev/null # Remove the chunks that no value uses.
-before=$(chunks) mended=$(status_number repaired_chunks)
+before=$(chunks) repaired=$(status_number repaired_chunks)
 gone=$(sqlite3 -cmd '.timeout 60000' -cmd 'pragma wal_autocheckpoint = 0' "$db" "delete from chunk where rowid % 3 < 2; select changes()" | tail -n 1)
 output=$("$QUORUMFS" repair "$mnt" 2>&1)
 is $? 0 "repair exits 0 when one node lacks $gone chunk rows: $output"
 as_before() { [ "$(chunks)" = "$before" ]; }
 within 60 as_before
 is "$(chunks)" "$before" "repair restores every missing chunk row"
-passes "status counts the restored chunk rows" test $(($(status_number repaired_chunks) - mended)) -ge "$gone" -a "$gone" -gt 10
+passes "status counts the restored chunk rows" test $(($(status_number repaired_chunks) - repaired)) -ge "$gone" -a "$gone" -gt 10
 has "$("$QUORUMFS" scrub "$mnt" --json)" '"lost_rows":0' "scrub --json reports that no row is lost"
 has "$(cat "$control/scrub")" "last run" ".quorumfs/scrub reports the last run"
 fails_with 1 "Invalid argument" ".quorumfs/scrub accepts only the word 'now'" bash -c "echo later >'$control/scrub'"

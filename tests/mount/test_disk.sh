@@ -26,7 +26,7 @@ returns() { # NODE NAME
   else
     not_ok "$2: node $1 rejoins automatically" "$(state "$1")"
   fi
-  within 60 is_settled
+  within 60 is_durable
   agreement 3 "$2: all replicas have the same rows"
 }
 
@@ -54,7 +54,7 @@ if mount -t tmpfs -o size=8m none "$disk" 2>/dev/null; then
     within 60 failed_times "$attempt"
   done
   is "$attempt" 6 "the daemon keeps restarting the node, which fails while its disk is full"
-  becomes_durable() { if within 60 is_settled; then ok "$1"; else not_ok "$1" "$(cat "$mnt/.quorumfs/status")"; fi; }
+  becomes_durable() { if within 60 is_durable; then ok "$1"; else not_ok "$1" "$(cat "$mnt/.quorumfs/status")"; fi; }
   becomes_durable "writes become durable without the failed node"
   # Enlarge the disk, as an administrator would. The deletes alone free no space there, because the failed node never received
   # them.
@@ -107,7 +107,7 @@ faults -
 store=$work/store2
 mount_store || exit 1
 passes "keys are written" write_all first
-within 60 is_settled
+within 60 is_durable
 remember_owners
 
 disk_fails() { # NAME CALLS ERRNO NODE

@@ -98,17 +98,17 @@ is "$(cat "$b/big")" new "the next reader gets the new value"
 eventually "the blobs of the pinned version are removed after the reader closes it" has_objects "$empty"
 
 # ---- damage ----
-head -c 200000 "$work/8" | "$QUORUMFS" put "$a/rots" - >/dev/null
+head -c 200000 "$work/8" | "$QUORUMFS" put "$a/corrupt" - >/dev/null
 piece=$(find_objects -size +100k)
 printf rottenrotten | dd of="$piece" bs=1 seek=70000 conv=notrunc status=none
-fails_with 1 "Input/output error" "reading a corrupt blob fails with EIO" cp "$b/rots" /dev/null
+fails_with 1 "Input/output error" "reading a corrupt blob fails with EIO" cp "$b/corrupt" /dev/null
 has "$(cat "$b/.quorumfs/last-error")" "is corrupt" "last-error reports the corrupt blob"
 remove_object "$piece"
-fails_with 1 "Input/output error" "reading a missing blob fails with EIO" cp "$b/rots" /dev/null
+fails_with 1 "Input/output error" "reading a missing blob fails with EIO" cp "$b/corrupt" /dev/null
 has "$(cat "$b/.quorumfs/last-error")" "is missing" "last-error reports the missing blob"
 has "$("$QUORUMFS" status "$b")" "DEGRADED: parts of large files were found missing" "status reports the missing blob"
-echo fine >"$b/rots"
-is "$(cat "$a/rots")" fine "a value with a missing blob can be overwritten"
+echo fine >"$b/corrupt"
+is "$(cat "$a/corrupt")" fine "a value with a missing blob can be overwritten"
 unmount_host a
 unmount_host b
 finish

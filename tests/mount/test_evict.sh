@@ -25,7 +25,7 @@ count_reads() { # TEXT...
 export keys
 
 passes "all keys are written" write_all first
-within 60 is_settled
+within 60 is_durable
 remember_owners
 fails_with 1 "in use; take it down first" "evicting a node that is up is refused" "$QUORUMFS" nodes "$mnt" 2 evict
 fails_with 1 "Device or resource busy" "evicting a node that is up through its state file is refused" \
@@ -66,20 +66,20 @@ if within 60 is_up 1 && within 60 is_up 2; then
 else
   not_ok "both evicted nodes rejoin" "$(state 1) $(state 2)"
 fi
-within 60 is_settled
+within 60 is_durable
 agreement 3 "all replicas have the same rows"
 set_state 3 down && set_state 4 down
 count_reads third
 is "$good" "$keys" "after the rebuild, all keys can be read with two other nodes down"
 set_state 3 up && set_state 4 up
 within 60 is_up 3 && within 60 is_up 4
-within 60 is_settled
+within 60 is_durable
 
 # The collection of tombstones does not wait for an evicted node.
 set_state 5 down
 cp -a "$store/node-5" "$work/copy"
 passes "keys are deleted with a node down" bash -c "rm '$mnt'/key*"
-within 60 is_settled
+within 60 is_durable
 fails_with 1 "node 5" "gc waits for the node that is down" "$QUORUMFS" gc "$mnt"
 passes "the node that is down can be evicted" "$QUORUMFS" nodes "$mnt" 5 evict
 within 60 bash -c "[ \"\$(sed -n 's/^  \"gc_running\" : \\([a-z]*\\),*\$/\\1/p' '$mnt/.quorumfs/status.json')\" = false ]"
@@ -95,7 +95,7 @@ if within 60 is_up 5; then
 else
   not_ok "an evicted node with its old files rejoins at the next mount" "$(state 5)"
 fi
-within 60 is_settled
+within 60 is_durable
 is "$(find "$mnt" -mindepth 1 | wc -l)" 0 "the old files of the evicted node resurrect no deleted key"
 set_state 1 down && set_state 2 down
 is "$(find "$mnt" -mindepth 1 | wc -l)" 0 "no deleted key is listed when two other nodes are down"
@@ -115,7 +115,7 @@ big_all() {
   for ((i = 0; i < 30; i++)); do cp "$work/big" "$mnt/new$i" && mv "$mnt/new$i" "$mnt/big$i" || return 1; done
 }
 passes "large files are written" big_all
-within 60 is_settled
+within 60 is_durable
 unmount_store
 rm -rf "$store/node-1" "$store/node-2" "$store/node-3"
 mount_store || exit 1
@@ -129,7 +129,7 @@ for i in 1 2 3; do set_state "$i" up; done
 for i in 1 2 3; do
   if within 60 is_up "$i"; then ok "node $i returns empty"; else not_ok "node $i returns empty" "$(state "$i")"; fi
 done
-within 60 is_settled
+within 60 is_durable
 absent=0 wrong=0
 for ((i = 0; i < keys; i++)); do
   if value=$(limited 60 cat "$mnt/key$i" 2>"$work/err"); then
@@ -161,7 +161,7 @@ loss_is_reported() { [ "$(status_number lost_values)" -ge 1 ] && grep -q 'big[0-
 passes "values whose data is lost are removed, counted and named in the log" within 60 loss_is_reported
 passes "at least one file was lost with the three nodes" test $((absent + big)) -ge 1
 passes "all keys can be written after the loss" write_all fifth
-within 60 is_settled
+within 60 is_durable
 set_state 4 down && set_state 5 down
 count_reads fifth
 is "$good" "$keys" "all keys can be read from the three rebuilt nodes alone"

@@ -64,6 +64,6 @@ report mounts
 has_nodes "random operations match the model while nodes fail and return" || finish
 run faults --seed $((seed + 5000)) --seeds "$seeds" --faults "$mnt"
 report faults
-within 30 is_settled
+within 30 is_durable
 agreement 3 "all replicas have the same rows"
 finish

@@ -18,14 +18,14 @@ for ((i = 0; i < 200 && ${#theirs[@]} < 4; i++)); do
   if [ "$(owners "key$i")" = "1 2 3" ]; then theirs+=("key$i"); elif [ "${#others[@]}" -lt 8 ]; then others+=("key$i"); fi
 done
 passes "four keys have nodes 1, 2 and 3 as their replicas" test "${#theirs[@]}" -eq 4
-passes "the initial writes become durable" within 60 is_settled
+passes "the initial writes become durable" within 60 is_durable
 
 more() { cp "$work/long" "$mnt/more$EPOCHREALTIME"; }
 more_and_failed() { more && is_failed "$1"; } # NODE
 for node in 1 2; do
   fill $node
   passes "node $node fails when its disk is full" within 60 more_and_failed $node
-  passes "writes become durable without node $node" within 60 is_settled
+  passes "writes become durable without node $node" within 60 is_durable
 done
 fill 3
 is "$(grep -cE '^[345] +up +yes' "$mnt/.quorumfs/status")" 3 "nodes 3, 4 and 5 stay up because the quorum needs them"
@@ -56,7 +56,7 @@ passes "writes succeed when the third disk has space again" \
 passes "the new values can be read while two disks are still full" read_all_as "$work/long" "${theirs[@]}" "${others[@]}"
 rm "$work/disk1/ballast" "$work/disk2/ballast"
 for node in 1 2; do passes "node $node rejoins automatically when its disk has space" within 60 is_up $node; done
-passes "all writes become durable after the nodes rejoin" within 60 is_settled
+passes "all writes become durable after the nodes rejoin" within 60 is_durable
 passes "all files are intact after the nodes rejoin" read_all_as "$work/long" "${theirs[@]}" "${others[@]}"
 unmount_store
 
@@ -81,7 +81,7 @@ store=$work/store3
 mount_store "nodes=3,history=0,node1=$work/disk1/qfs/a,node2=$work/disk2/qfs/b,node3=$work/disk3/qfs/c" || exit 1
 random_bytes 1000000 >"$work/mega"
 for ((i = 0; i < 45; i++)); do cp "$work/mega" "$mnt/mega$i"; done
-within 60 is_settled
+within 60 is_durable
 for node in 1 3; do fallocate -l $(($(df -B1 --output=avail "$work/disk$node" | tail -1) - 14000000)) "$work/disk$node/ballast"; done
 reports_no_space() {
   cat /dev/zero >>"$work/disk2/ballast" 2>/dev/null

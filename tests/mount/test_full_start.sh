@@ -10,7 +10,7 @@ is_healthy() { grep -q ^HEALTHY "$mnt/.quorumfs/status"; }
 mount_store "$options" || exit 1
 for end in unmount_store kill_daemon; do
   cp "$work/long" "$mnt/long"
-  within 60 is_settled
+  within 60 is_durable
   echo "$end" >"$mnt/short"
   $end
   for disk in "${disks[@]}"; do cat /dev/zero >"$disk/ballast" 2>/dev/null; done

@@ -28,11 +28,11 @@ passes "the second attempt stores nearly as much as the first" test "$(stat -c %
 passes "the second partly written file can be deleted" limited 60 rm "$mnt/film"
 # A node that still had the deleted file had no space for the new one. The daemon restarts it within 30 s.
 passes "all nodes are up again" within 80 all_up
-passes "all writes become durable after the oversized file is deleted" within 60 is_settled
+passes "all writes become durable after the oversized file is deleted" within 60 is_durable
 
 # Freeing the space of deleted files must not itself require free disk space.
 for i in $(seq 30); do head -c 300000 "$work/film" >"$mnt/value$i"; done
-passes "30 new files become durable" within 60 is_settled
+passes "30 new files become durable" within 60 is_durable
 take_all() {
   local disk
   for disk in "${disks[@]}"; do cat /dev/zero >>"$disk/other" 2>/dev/null; done

@@ -15,7 +15,7 @@ rows() { # WHERE: counts the matching rows in all replicas.
 }
 tombstones() { rows "kind = 0"; }
 none_left() { [ "$(tombstones)" -eq 0 ]; }
-is_settled() { grep -qx 'unsynced   0 writes .*' "$mnt/.quorumfs/status"; }
+is_durable() { grep -qx 'unsynced   0 writes .*' "$mnt/.quorumfs/status"; }
 
 mkdir "$mnt/d"
 for ((i = 0; i < 300; i++)); do echo "$i" >"$mnt/d/$i"; done
@@ -33,7 +33,7 @@ is "$("$QUORUMFS" gc --json "$mnt")" '{"command":"gc","purged_tombstones":0,"rec
 mkdir "$mnt/e"
 for ((i = 0; i < 50; i++)); do echo "$i" >"$mnt/e/$i"; done
 rm "$mnt"/e/*
-within 60 is_settled
+within 60 is_durable
 unmount_store
 mount_store || exit 1
 echo x >"$mnt/k" && rm "$mnt/k"
@@ -50,7 +50,7 @@ is "$(cat "$mnt/k")" old "the key has the value of the older put"
 # An unavailable node may still have the deleted keys, so no tombstone is collected until the node returns.
 echo down >"$mnt/.quorumfs/nodes/2/state"
 for ((i = 200; i < 250; i++)); do rm "$mnt/d/$i"; done
-within 60 is_settled
+within 60 is_durable
 output=$("$QUORUMFS" gc "$mnt" 2>&1)
 is $? 1 "gc fails while a node is down"
 has "$output" "waiting for node 2" "gc names the node that it waits for"

@@ -132,7 +132,7 @@ touch "$work/stop"
 wait "${workers[@]}"
 no_errors "no call failed before the workers stopped"
 echo last >"$mnt/last"
-within 60 is_settled
+within 60 is_durable
 agreement 3 "all replicas have the same rows"
 
 # Unmount the store while a disk hangs.
@@ -153,7 +153,7 @@ answer 3
 wait "$former"
 wait_for_five
 is "$(state 3)" up "node 3 rejoins when its disk recovers"
-within 60 is_settled
+within 60 is_durable
 agreement 3 "all replicas have the same rows again"
 
 # A daemon that is killed while a disk hangs keeps all its locks until that disk responds.
@@ -185,7 +185,7 @@ answer 2
 wait "$former" 2>/dev/null
 wait_for_five
 is "$(state 2)" up "node 2 rejoins when its disk recovers"
-within 60 is_settled
+within 60 is_durable
 agreement 3 "all replicas have the same rows in the end"
 logged_all() { [ "$(tail -n "$(wc -l <"$mnt/.quorumfs/log")" "$log")" = "$(cat "$mnt/.quorumfs/log")" ]; }
 passes "the log file on the disk that hung has every message, in order" within 60 logged_all

@@ -31,7 +31,7 @@ over() { # NAME: checks that the store is healthy again and that its files are i
   passes "$1: the store is healthy again" within 60 is_healthy
   is "$(cat ~/kv/colour) $(cmp ~/long ~/kv/long && echo whole)" "blue whole" "$1: every file is intact"
   passes "$1: a file can be written" cp ~/long ~/kv/long
-  passes "$1: all writes become durable" within 60 is_settled
+  passes "$1: all writes become durable" within 60 is_durable
 }
 
 # shellcheck disable=SC2034 # The functions of tap.sh use it.

@@ -12,17 +12,17 @@ bad=0 operations=0
 for ((round = 1; round <= rounds; round++)); do
   # Some rounds kill the daemon within its first few operations, just after it has started.
   disturb_nodes
-  tell "round $daemon $((RANDOM % 4 == 0 ? RANDOM % 20 : 50 + RANDOM % 250))"
+  traffic_command "round $daemon $((RANDOM % 4 == 0 ? RANDOM % 20 : 50 + RANDOM % 250))"
   [ -z "$disturber" ] || wait "$disturber"
   operations=$((operations + ${answer#* }))
   kill_daemon
   : >"$work/log"
   mount_store $options || { not_ok "the store mounts again after kill $round"; break; }
-  tell verify
+  traffic_command verify
   [ "$answer" = "good 0" ] || { diag "kill $round: $answer; $(tail -30 "$work/log")"; bad=$((bad + 1)); }
   if [ $((round % 50)) -eq 0 ] || [ "$round" -eq "$rounds" ]; then
     is "$bad" 0 "every acknowledged change survives $round kills of the daemon ($operations operations)"
-    within 60 is_settled
+    within 60 is_durable
     agreement 3 "all replicas agree after the kills"
   fi
 done

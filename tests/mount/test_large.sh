@@ -24,7 +24,7 @@ peak_kib=$(awk '/^VmHWM/ { print $2 }' "/proc/$daemon/status")
 passes "the daemon's peak memory stays below 200 MiB ($((peak_kib / 1024)) MiB)" test "$peak_kib" -lt $((200 * 1024))
 
 # The cost of a small write in the middle of the file does not depend on the size of the file.
-within 600 is_settled # Wait until the copied data is on disk, so that it is not counted.
+within 600 is_durable # Wait until the copied data is on disk, so that it is not counted.
 offset=$((mib * 1048576 / 2 + 12345))
 written_before=$(awk '/^write_bytes/ { print $2 }' "/proc/$daemon/io")
 printf 'a patch across the middle' | dd of="$mnt/large" bs=1M seek=$offset oflag=seek_bytes conv=notrunc,fsync status=none

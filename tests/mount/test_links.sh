@@ -148,7 +148,7 @@ for round in $(seq "$(scaled "${ROUNDS:-4}")"); do
 done
 is "$wrong" "" "link counts and contents are consistent after kills during link operations"
 rm -rf "$mnt/k"
-is "$(python3 "$top/tests/mount/beside.py" names "$mnt/n" "$(scaled $((${ROUNDS:-4} * 500)))" 2>&1)" "" \
+is "$(python3 "$top/tests/mount/path_races.py" names "$mnt/n" "$(scaled $((${ROUNDS:-4} * 500)))" 2>&1)" "" \
   "a file that lost one of two hard links can be linked again during concurrent access"
 passes "rm -rf removes all trees with hard links" \
   rm -rf "$mnt/n" "$mnt/t" "$mnt/t.rsync" "$mnt/t.more" "$mnt/g" "$mnt/g2" "$mnt/beside"

@@ -11,7 +11,7 @@ random_bytes 3M >"$work/big"
 mkdir -p "$mnt/films/old"
 big=films/old/big
 cp "$work/big" "$mnt/$big"
-within 60 is_settled
+within 60 is_durable
 owners=$(getfattr --only-values --absolute-names -n user.quorumfs.replicas "$mnt/$big" | sed 's/=[^ ]*//g')
 read -r first second <<<"$owners"
 diag "$big is at nodes $owners"
@@ -34,7 +34,7 @@ fails_with 1 "Input/output error" "reading a file with no good copy fails with E
 fails_with 2 '{"code":"io-error",' "get --json reports io-error for the damaged file" "$QUORUMFS" get --json "$mnt/$big"
 passes "undamaged files are readable after the rebuild" read_all first
 passes "undamaged files are writable after the rebuild" write_all second
-within 60 is_settled
+within 60 is_durable
 
 is_loss_counted() { [ "$(status_number lost_files)" = 1 ]; }
 passes "status.json counts one lost file" within 60 is_loss_counted
@@ -66,7 +66,7 @@ films=30
 mkdir "$mnt/many"
 passes "$films more large files are written" \
   bash -c "for i in {1..$films}; do random_bytes 300000 >'$mnt/many/film'\$i || exit 1; done"
-within 60 is_settled
+within 60 is_durable
 for i in 1 2 3; do
   data=$store/node-$i/replica.db-data
   dd if=/dev/zero of="$data" bs=64K count=$(($(stat -c %s "$data") / 65536)) conv=notrunc status=none

@@ -19,11 +19,11 @@ stored() { # Ignores historical versions, because in a slow run an automatic sna
 }
 reached() { (cd "$mnt" && find . -name .quorumfs -prune -o -type f -printf '%i\n') | sort; }
 count_recreated() { status_number recreated_directories; }
-compared() { [ "$(status_number scrub_runs)" -ge 1 ] && is_settled; }
+compared() { [ "$(status_number scrub_runs)" -ge 1 ] && is_durable; }
 
 passes "directories and files are created" make_all
 passes "three directory trees are deleted" rm -r "$mnt/top0" "$mnt/top1" "$mnt/top2"
-within 60 is_settled
+within 60 is_durable
 unmount_store
 rm -rf "$store/node-1" "$store/node-2" "$store/node-3"
 mount_store || exit 1
@@ -52,7 +52,7 @@ is "$(ls -d "$mnt/top0" "$mnt/top1" "$mnt/top2" 2>/dev/null)" "" "deleted direct
 make_other() { mkdir "$mnt/other" && echo there >"$mnt/other/file"; }
 passes "a directory with one file is created" make_other
 ! is_root || chown 12:34 "$mnt/other/file"
-within 60 is_settled
+within 60 is_durable
 number=$(stat -c %i "$mnt/other")
 unmount_store
 for node in 1 2 3 4 5; do sqlite3 "$store/node-$node/replica.db" "delete from record where dir = '' and name = 'other'"; done
@@ -67,7 +67,7 @@ fi
 is "$(count_recreated)" 1 "status.json counts one re-created directory"
 
 passes "all files and directories are deleted" bash -c "rm -r '$mnt'/*"
-within 60 is_settled
+within 60 is_durable
 passes "repair succeeds on the emptied store" "$QUORUMFS" repair "$mnt"
 is "$(count_recreated) $(find "$mnt" -mindepth 1 -not -path '*/.quorumfs*')" "1 " "repair does not re-create deleted directories"
 finish

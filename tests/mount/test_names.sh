@@ -52,7 +52,7 @@ is "$(cd "$mnt" && for ((i = 0; i < 30; i++)); do mkdir "$long" && cd "$long" ||
 is "$(find "$mnt" -name file -printf '%d\n')" 31 "find reaches a file that is deeper than PATH_MAX"
 is "$(grep -c "put \($long/\)\{30\}file$" "$mnt/.quorumfs/events")" 1 "an event includes a full path that is longer than PATH_MAX"
 if has_nodes "deeply nested files in the nodes' keys directories"; then
-  within 60 is_settled # Two replicas acknowledge a write, and the third may receive it later.
+  within 60 is_durable # Two replicas acknowledge a write, and the third may receive it later.
   replicas=0
   for i in 1 2 3 4 5; do
     cd "$mnt/.quorumfs/nodes/$i/keys" || exit 1
@@ -73,14 +73,14 @@ disk_root=$work/$'donn\xe9es "gr\xc3\xbcn"'
 mkdir "$disk_root"
 mount_store "node1=$disk_root/1,node2=$disk_root/2,node3=$disk_root/3" || exit 1
 echo blue >"$mnt/colour"
-within 60 is_settled
+within 60 is_durable
 unmount_store
 finds_nodes() { # NAME
   mount_store || exit 1
   is "$(cat "$mnt/colour")" blue "$1: the nodes are found at the next mount"
   within 60 grep -q "all 5 nodes are up" "$mnt/.quorumfs/status" # A node may have to catch up first.
   has "$(cat "$mnt/.quorumfs/status")" "all 5 nodes are up" "$1: all five nodes are up"
-  within 60 is_settled
+  within 60 is_durable
   unmount_store
 }
 finds_nodes "directories whose names are not UTF-8"

@@ -12,7 +12,7 @@ passes "all keys are written with five nodes" write_all first
 is "$(state 1)" up "node 1 is up after the mount"
 # Store the directory's times now. Otherwise they are written a second later, and a node that is down by then misses them.
 touch "$mnt"
-within 60 is_settled
+within 60 is_durable
 remember_owners
 set_state 1 down
 is "$? $(state 1)" "0 down" "a node is taken down"
@@ -28,14 +28,14 @@ is_behind() { # NODE
   own=$(grep -cE "/6B6579[0-9A-F]* $1\$" "$work/owners")
   [ "$own" -gt 0 ] && grep -A1 "^$1 " "$mnt/.quorumfs/status" | grep -qx "      behind by $own keys"
 }
-within 60 is_settled
+within 60 is_durable
 for node in 1 3; do
   passes "status reports by how many keys node $node is behind" within 60 is_behind $node
 done
 passes "keys written with two nodes down have their new values" read_all second
 passes "files and directories can be created and removed with two nodes down" \
   bash -c "mkdir '$mnt/new' && echo x >'$mnt/new/k' && rm '$mnt/new/k' && rmdir '$mnt/new'"
-within 60 is_settled
+within 60 is_durable
 is "$(cd "$mnt" && "$QUORUMFS" status | head -1)" \
   "DEGRADED: nodes 1 and 3 are down; the store cannot tolerate another failure (warning: all nodes share one disk)" \
   "status without a path reports on the mount of the working directory"
@@ -46,7 +46,7 @@ fails_with 1 "Device or resource busy" "a node that the write quorum needs canno
 fails_with 1 "node 5 cannot be taken down: writes need 3 of 5 nodes, and only 2 would remain up (use 'crash' to force it)" \
   "the nodes command explains why the node must stay up" "$QUORUMFS" nodes "$mnt" 5 down
 passes "writes continue after the refused request to take a node down" write_all second
-within 60 is_settled
+within 60 is_durable
 exec 5>"$mnt/key2"
 set_state 5 crash
 is "$?" 0 "a node that the write quorum needs can be made to crash"
@@ -95,7 +95,7 @@ done
 is "$(cat "$mnt/key2")" "second 2" "a truncation that cannot be stored at close leaves the old value"
 passes "every key has its last acknowledged value" read_all second
 passes "writes succeed once the nodes are up again" write_all fourth
-within 60 is_settled
+within 60 is_durable
 agreement 3 "all replicas agree after the nodes return"
 
 set_state 2 crash
@@ -108,7 +108,7 @@ set_state 2 up
 set_state 4 up
 within 60 is_up 2 && within 60 is_up 4
 is "$(state 2) $(state 4)" "up up" "both crashed nodes catch up"
-within 60 is_settled
+within 60 is_durable
 agreement 3 "all replicas agree after the crashed nodes catch up"
 fails_with 1 "Invalid argument" "a node's state file rejects an unknown state" \
   bash -c "echo sideways >'$mnt/.quorumfs/nodes/1/state'"
@@ -119,7 +119,7 @@ set_state 1 down && set_state 2 down
 passes "deletes work with two nodes down" bash -c "rm '$mnt'/key?"
 set_state 1 up && set_state 2 up
 within 60 is_up 1 && within 60 is_up 2
-within 60 is_settled
+within 60 is_durable
 is "$(find "$mnt" -maxdepth 1 -name 'key?' | wc -l)" 0 "deleted keys do not reappear when the nodes return"
 fails_with 1 "No such file" "a deleted key cannot be opened after the nodes return" cat "$mnt/key5"
 unmount_store
@@ -140,7 +140,7 @@ mount_store || exit 1
 echo blue >"$mnt/colour"
 passes "keys are written to a new store" write_all first
 sync "$mnt" # This stores the directory's times, which would otherwise be written a second later.
-within 60 is_settled
+within 60 is_durable
 pause_daemon # A running node could create new files before rm removes its directory.
 passes "the directories of two nodes are deleted" rm -r "$store"/node-{1,2}
 kill -CONT "$daemon"

@@ -74,6 +74,6 @@ if gets_need_only_opens; then
 else
   not_ok "a read of the unchanged key still needs one FUSE request after the load" "$opens opens, $others others"
 fi
-within 60 is_settled
+within 60 is_durable
 agreement 3 "all replicas agree after the concurrent writes"
 finish

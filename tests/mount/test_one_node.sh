@@ -37,7 +37,7 @@ check_full_disk() {
   store=$work/store-$name
   mount_store "node2=$disk/qfs/node" || exit 1
   passes "$name: keys are written" write_all first
-  within 60 is_settled
+  within 60 is_durable
   fill "$disk"
   passes "$name, disk full: writes continue until the node fails" within 60 write_until_failed 2
   passes "$name, disk full: the daemon keeps running" alive "$daemon"
@@ -50,7 +50,7 @@ check_full_disk() {
     test $(($(now_ms) - before)) -lt "$request_timeout_ms"
   passes "$name, disk full: all keys are writable after the remount" write_all second
   passes "$name, disk full: all keys are readable after the remount" read_all second
-  passes "$name, disk full: writes become durable without the failed node" within 60 is_settled
+  passes "$name, disk full: writes become durable without the failed node" within 60 is_durable
   rm "$disk"/ballast*
   passes "$name, space freed: the node returns automatically" within 90 is_up 2
   passes "$name, space freed: all keys are readable" read_all second
@@ -70,7 +70,7 @@ store=$work/store
 mount_store || exit 1
 dir=$store/node-2
 passes "keys are written before node 2 is tampered with" write_all first
-within 60 is_settled
+within 60 is_durable
 rebuilt() { [ "$(status_number replicas_rebuilt)" -gt "$1" ] && is_up 2; }
 # TEXT BEFORE: writes first, because a node notices damage only when it is used.
 written_and_rebuilt() { write_all "$1" && rebuilt "$2"; }
@@ -89,7 +89,7 @@ for bytes in 0 4096; do
   while_running "the WAL is truncated to $bytes bytes" truncate -s "$bytes" "$dir/replica.db-wal"
 done
 for i in {1..20}; do cp "$work/value" "$mnt/long$i" && random_bytes 200000 >>"$mnt/long$i"; done
-within 60 is_settled
+within 60 is_durable
 while_running "the chunk data file is truncated" truncate -s 4096 "$dir/replica.db-data"
 endless='with recursive c(x) as (select 1 union all select x + 1 from c) select max(x) from c'
 while_running "a table is replaced with an endless view" \
@@ -98,14 +98,14 @@ passes "endless SQL triggers are planted in a replica" sqlite3 -cmd '.timeout 60
   "create table t (x); create trigger a after insert on record begin insert into t $endless; end;
    create trigger b after update on meta begin insert into t $endless; end"
 passes "writes succeed despite the endless triggers" write_all trigger
-within 60 is_settled
+within 60 is_durable
 passes "the node stays up despite the endless triggers" is_up 2
 before=$(now_ms)
 unmount_store
 passes "the daemon exits within 30 seconds despite the endless triggers" test $(($(now_ms) - before)) -lt 30000
 
 other=$work/other
-(store=$other && mkdir "$work/mnt2" && mnt=$work/mnt2 && mount_store && echo other >"$mnt/key0" && within 60 is_settled && unmount_store) ||
+(store=$other && mkdir "$work/mnt2" && mnt=$work/mnt2 && mount_store && echo other >"$mnt/key0" && within 60 is_durable && unmount_store) ||
   not_ok "a second store is created"
 while_stopped() { # NAME COMMAND...
   local name=$1
@@ -116,7 +116,7 @@ while_stopped() { # NAME COMMAND...
   passes "$name: all keys are readable" read_all trigger
   is "$(find "$dir" -name 'replica.damaged*' | wc -l | sed 's/^[1-9].*/some/')" some \
     "$name: the unusable replica is quarantined"
-  within 60 is_settled
+  within 60 is_durable
   unmount_store
 }
 while_stopped "node 2 has the replica of another store" cp "$other/node-2/replica.db" "$dir/replica.db"
@@ -129,7 +129,7 @@ copy_of_3
 set_state 2 up
 passes "a node is rebuilt if it gets another node's backup while the store is mounted" within 60 rebuilt 0
 passes "all keys are readable after the wrong backup was restored" read_all trigger
-within 60 is_settled
+within 60 is_durable
 unmount_store
 in_its_place() { rm -f "$dir/$1" && "${@:2}" "$dir/$1"; } # FILE COMMAND...
 while_stopped "the WAL is replaced with a directory" in_its_place replica.db-wal mkdir

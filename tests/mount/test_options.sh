@@ -133,7 +133,7 @@ is "$(status_number nodes) $(status_number replicas)" "3 3" "an existing store r
 
 # ---- copies of a store that has one node in an external directory ----
 echo original >"$mnt/k"
-within 60 is_settled
+within 60 is_durable
 unmount_store
 original=$store copy=$work/backup/store
 mkdir "$work/backup"
@@ -147,7 +147,7 @@ store=$copy
 mount_store node2="$work/backup/second" || exit 1
 is "$(cat "$mnt/k")" original "a copied store mounts with a copy of the external node"
 echo copy >"$mnt/k"
-within 60 is_settled
+within 60 is_durable
 unmount_store
 mount_store || exit 1
 is "$(cat "$mnt/k") $(state 2)" "copy up" "the copied store remembers the new directory of its node"

@@ -59,11 +59,11 @@ all_up() { local i; for i in 1 2 3 4 5; do is_up "$i" || return 1; done; }
 heal() { # NAME
   part heal
   # Wait for durability first, because a silent node can still be removed from the in-sync set just after the partition heals.
-  passes "$1: all writes become durable after healing" within 60 is_settled
+  passes "$1: all writes become durable after healing" within 60 is_durable
   if within 60 all_up; then ok "$1: all nodes return after healing"; else
     not_ok "$1: all nodes return after healing" "$(cat "$mnt/.quorumfs/status")"
   fi
-  passes "$1: all writes are durable after the nodes return" within 60 is_settled
+  passes "$1: all writes are durable after the nodes return" within 60 is_durable
   check_reads
   is "$answered $wrong" "$keys 0" "$1: every key has the right value after healing"
   agreement 3 "$1: all replicas agree after healing"
@@ -72,7 +72,7 @@ heal() { # NAME
 passes "all keys are written before any partition" write_all first
 for ((i = 0; i < keys; i++)); do expected[i]="first $i"; done
 sync "$mnt" # This stores the directory's times, which would otherwise be written a second later.
-within 60 is_settled
+within 60 is_durable
 remember_owners
 is "$(partition)" "1 2 3 4 5" "all nodes are in one group after the mount"
 
@@ -193,7 +193,7 @@ done
 touch "$stop"
 wait "${writers[@]}"
 within 60 all_up
-within 60 is_settled
+within 60 is_durable
 bad=0
 for w in 1 2 3; do
   read -r _ _ _ n <"$mnt/w$w"

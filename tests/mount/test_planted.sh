@@ -47,7 +47,7 @@ check() { # KIND WHAT NAME...
   prepare
   mount_store
   for i in {10..39}; do head -c 100000 /dev/zero >"$mnt/k$i"; done
-  within 60 is_settled
+  within 60 is_durable
   unmount_store
   plant "$1" "${@:3}"
   mount_store || not_ok "the store mounts with $what"

@@ -76,7 +76,7 @@ traffic_rounds() { # MODE OPTIONS
     kind=torn
     [ $((RANDOM % 3)) -ne 0 ] || kind=drop
     disturb_nodes
-    tell "round $daemon $((RANDOM % 4 == 0 ? RANDOM % 20 : 50 + RANDOM % 250))"
+    traffic_command "round $daemon $((RANDOM % 4 == 0 ? RANDOM % 20 : 50 + RANDOM % 250))"
     [ -z "$disturber" ] || wait "$disturber"
     operations=$((operations + ${answer#* }))
     power_fails "$kind"
@@ -86,11 +86,11 @@ traffic_rounds() { # MODE OPTIONS
     done
     : >"$work/log"
     mount_store "$options" || { not_ok "$1: the store starts after power failure $round"; break; }
-    tell verify
+    traffic_command verify
     [ "$answer" = "good 0" ] || { diag "failure $round ($kind): $answer; $(tail -30 "$work/log")"; bad=$((bad + 1)); }
   done
   is "$bad" 0 "$1: all synced data is intact after $((round - 1)) power failures ($operations operations)"
-  within 60 is_settled
+  within 60 is_durable
   agreement 3 "$1: all replicas agree after the power failures"
   stop_traffic
   unmount_store

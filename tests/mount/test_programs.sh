@@ -32,6 +32,6 @@ if [ "$(id -u)" -eq 0 ]; then
 else
   skip "the programs work for a second, ordinary user" "only root can become somebody else"
 fi
-within 60 is_settled
+within 60 is_durable
 agreement 3 "all replicas agree after the programs have run"
 finish

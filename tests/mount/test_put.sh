@@ -133,8 +133,8 @@ exec 7>&-
 { touch -d 2001-01-01 "$mnt/aimed-at/key"; } >"$mnt/aimed-at/key"
 passes "a deferred truncation sets the mtime when it is stored" test "$(stat -c %Y "$mnt/aimed-at/key")" -gt 1700000000
 
-is "$(python3 "$top/tests/mount/beside.py" replaced "$mnt" "$(scaled 2000)" "$QUORUMFS" 2>&1)" "" \
+is "$(python3 "$top/tests/mount/path_races.py" replaced "$mnt" "$(scaled 2000)" "$QUORUMFS" 2>&1)" "" \
   "system calls on a path never fail while put replaces the file"
-is "$(python3 "$top/tests/mount/beside.py" replaced "$mnt" "$(scaled 2000)" 2>&1)" "" \
+is "$(python3 "$top/tests/mount/path_races.py" replaced "$mnt" "$(scaled 2000)" 2>&1)" "" \
   "system calls on a path never fail while rename replaces the file"
 finish

@@ -34,15 +34,15 @@ round() {
   local node=$((1 + RANDOM % 5)) wrong=
   [ "$1" != older ] || cp --sparse=always "$(redo_of "$node")" "$work/older" 2>/dev/null || rm -f "$work/older"
   if [ "$2" = running ]; then
-    tell "round 0 60"
+    traffic_command "round 0 60"
     damage "$1" "$node"
   fi
-  tell "round $daemon $((40 + RANDOM % 160))"
+  traffic_command "round $daemon $((40 + RANDOM % 160))"
   kill_daemon
   [ "$2" = running ] || damage "$1" "$node"
   : >"$work/log"
   mount_store $options || { not_ok "the store mounts with a damaged redo log (damage: $1, daemon: $2)"; exit 1; }
-  tell verify
+  traffic_command verify
   [ "$answer" = "good 0" ] || wrong="$answer; $(tail -30 "$work/log")"
   is "$wrong" "" "no acknowledged write is lost with a damaged redo log (damage: $1, daemon: $2, node $node)"
   [ ! -d "$(redo_of "$node")" ] || rm -rf "$(redo_of "$node")"
@@ -50,7 +50,7 @@ round() {
 # The extension of the logs comes first, so that it stays in place during the later restarts and the other kinds of damage.
 for how in longer garbage flipped cut deleted another-nodes older a-directory; do round $how dead; done
 for how in flipped deleted; do round $how running; done
-within 60 is_settled
+within 60 is_durable
 agreement 3 "all replicas agree after the redo logs were damaged"
 stop_traffic
 finish

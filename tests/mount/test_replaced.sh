@@ -30,7 +30,7 @@ for node in 1 2 3; do
 done
 echo 1 >"$mnt/after"
 is "$(cat "$mnt/after")" 1 "writes succeed after three nodes were replaced"
-within 60 is_settled
+within 60 is_durable
 unmount_store
 
 files() { (cd "$store" && find . -type f ! -name lock -exec sha256sum {} + | sort); }
@@ -46,7 +46,7 @@ serves_all() { # NAME: checks that the mounted store is in sync and has all its 
   passes "$1: all keys are intact" all_intact
   is "$(quarantined) $(status_number replicas_rebuilt)" " 0" "$1: no replica is quarantined or rebuilt"
   passes "$1: writes succeed" bash -c "echo '$1' >'$mnt/after'"
-  within 60 is_settled
+  within 60 is_durable
 }
 rotate() { # NODE...: gives each node the directory of the next one.
   local node last=$1
@@ -81,7 +81,7 @@ mount_store || exit 1
 passes "all keys are intact with node 1's directory in place of the missing one of node 2" all_intact
 passes "the node whose directory is missing is rebuilt" within 60 all_in_sync
 is "$(status_number replicas_rebuilt) $(quarantined)" "1 " "only one node is rebuilt, and no replica is quarantined"
-within 60 is_settled
+within 60 is_durable
 unmount_store
 rotate 1 2
 if mount --bind "$store/node-3" "$store/node-4" 2>/dev/null; then
@@ -92,7 +92,7 @@ if mount --bind "$store/node-3" "$store/node-4" 2>/dev/null; then
   is "$(quarantined)" "" "no replica is quarantined while two nodes see the same directory"
   umount -l "$store/node-4"
   passes "the second node returns when it gets its own directory back" within 60 all_in_sync
-  within 60 is_settled
+  within 60 is_durable
   unmount_store
 else
   skip "two nodes that see the same directory" "needs root"
@@ -111,7 +111,7 @@ records() { sqlite3 "$1" "select count(*) from record where kind = 1"; }
 replace_4() { # DIRECTORY WHAT: replaces the replica of node 4 with another node's replica.
   rm "$store"/node-4/replica.db* && cp "$1"/replica.db* "$store/node-4" && mount_store || exit 1
   passes "node 4 with $2 is rebuilt" within 60 all_in_sync
-  within 60 is_settled
+  within 60 is_durable
   unmount_store
 }
 store=$work/empty mount_store || exit 1

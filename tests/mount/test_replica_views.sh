@@ -18,7 +18,7 @@ for i in $(seq 1500); do echo "$i" >"$mnt/d/n$i"; done
 touch -d '2001-02-03 04:05:06.789' "$mnt/colour"
 chmod 640 "$mnt/colour"
 echo gone >"$mnt/gone" && rm "$mnt/gone"
-within 60 is_settled
+within 60 is_durable
 
 # Each key appears in the views of exactly those nodes whose replica has its row.
 wrong=
@@ -51,21 +51,21 @@ done
 at=$(for i in 1 2 3 4 5; do [ ! -L "$(view "$i")/d/link" ] || echo "$i"; done | head -1)
 is "$(readlink "$(view "$at")/d/link")" ../colour "a node's view shows a symlink's target"
 ln -sfn elsewhere "$mnt/d/link"
-within 60 is_settled
+within 60 is_durable
 is "$(readlink "$(view "$at")/d/link")" elsewhere "a node's view shows the new target of a replaced symlink"
 
 # The views are never cached and are read-only.
 exec 7<"$(view "$holder")/colour"
 echo green >"$mnt/colour"
-within 60 is_settled
+within 60 is_durable
 is "$(cat "$(view "$holder")/colour")" green "a node's view shows a change immediately"
 is "$(cat <&7)" blue "an open file in a node's view keeps the version that was opened"
 exec 7<&-
 rm "$mnt/colour"
-within 60 is_settled
+within 60 is_durable
 fails_with 1 "No such file" "a deleted file disappears from a node's view immediately" cat "$(view "$holder")/colour"
 mkdir "$mnt/colour"
-within 60 is_settled
+within 60 is_durable
 is "$(stat -c %F "$(view "$holder")/colour")" directory "a node's view shows a directory that replaced a file"
 at=$(for i in 1 2 3 4 5; do [ ! -e "$(view "$i")/large" ] || echo "$i"; done | head -1)
 fails_with 1 "Read-only" "a node's view rejects writes" bash -c "echo x >'$(view "$at")/large'"
@@ -91,7 +91,7 @@ passes "a node's view is readable again when the node returns" cmp "$mnt/large" 
 
 # A rename moves a value's record to the replicas of the new key, but its chunks stay on their nodes.
 mv "$mnt/large" "$mnt/renamed"
-within 60 is_settled
+within 60 is_durable
 results=$(for i in 1 2 3 4 5; do
   [ -e "$(view "$i")/renamed" ] || continue
   if cmp "$mnt/renamed" "$(view "$i")/renamed" 2>/dev/null; then echo whole; else { cat "$(view "$i")/renamed" >/dev/null; } 2>&1 | grep -o 'No data available'; fi
@@ -107,7 +107,7 @@ ln -s a "$mnt/symlink"
 random_bytes 500000 >"$mnt/big"
 mv "$mnt/big" "$mnt/fs/moved"
 rm "$mnt/fs/serve.c"
-within 60 is_settled
+within 60 is_durable
 passes "with full replication, the views of two nodes are identical" diff -r --no-dereference "$(view 1)" "$(view 2)"
 passes "with full replication, a node's view is identical to the mount" diff -r --no-dereference -x .quorumfs "$mnt" "$(view 3)"
 set_state 2 down
@@ -120,7 +120,7 @@ is "$(ls -m "$mnt/.quorumfs/nodes/1")" "delay, drop, keys, state" \
 
 # A corrupt row causes a read error. Node 2 stays down, because the repair after its return could fix the row before the check.
 echo precious >"$mnt/precious"
-within 60 is_settled
+within 60 is_durable
 is "$(sqlite3 -cmd '.timeout 60000' "$store/node-1/replica.db" \
   "update record set data = cast('previous!' as blob) where name = 'precious'; select changes()")" 1 \
   "one row of node 1 is corrupted"

@@ -47,7 +47,7 @@ stays_deleted() { # DIRECTORY NODE
   if within 60 is_up "$2"; then ok "$1: the restored node rejoins"; else not_ok "$1: the restored node rejoins" "$(state "$2")"; fi
   is "$(find "$mnt/$1" -type f | wc -l)" 0 "$1: no deleted key is listed"
   is "$(count_readable "$1")" 0 "$1: no deleted key is found by name"
-  within 60 is_settled
+  within 60 is_durable
   is "$(in_all "dir = '$(dir_of "$1")' and kind = 1")" 0 "$1: no replica has a deleted key"
   is "$(find "$mnt/kept" -type f | wc -l)" "$keys" "$1: the keys that were not deleted still exist"
   agreement 3 "$1: all replicas agree after the restore"
@@ -55,7 +55,7 @@ stays_deleted() { # DIRECTORY NODE
 
 fill kept
 fill between
-within 60 is_settled
+within 60 is_durable
 copy_of 3
 passes "the backup of node 3 contains many of the keys" \
   test "$(sqlite3 "$work/copy/replica.db" "select count(*) from record where dir = '$(dir_of between)'")" -gt $((keys / 3))
@@ -67,7 +67,7 @@ stays_deleted between 3
 has "$(cat "$work/log")" "outdated copy" "the log explains why node 3 was rebuilt"
 
 fill running
-within 60 is_settled
+within 60 is_durable
 copy_of 4
 delete_and_collect running
 set_state 4 down

@@ -685,13 +685,13 @@ is "$(stat -c %i "$mnt/c")" "$inode" "a file has the same inode number after a r
 
 if has_nodes "a write becomes durable without fsync"; then
   echo settled >"$mnt/settled"
-  if within 60 is_settled; then ok "a write becomes durable without fsync"; else not_ok "a write becomes durable without fsync"; fi
+  if within 60 is_durable; then ok "a write becomes durable without fsync"; else not_ok "a write becomes durable without fsync"; fi
 fi
 
 # A listing is complete, or it fails.
 mkdir "$mnt/listed"
 for i in {1..200}; do echo "$i" >"$mnt/listed/$i"; done
-within 60 is_settled
+within 60 is_durable
 # An existing reader sees in-place writes, even from a writer that opened the file with O_TRUNC.
 cat >"$work/log.py" <<'END'
 import os, sys

@@ -80,14 +80,14 @@ is "$(space | cut -d' ' -f1,3)" "2097152 0" "df reports no free space when size=
 is "$(health)" "CANNOT WRITE: the store has reached its size limit; files can still be read and deleted (warning: all nodes share one disk)
 2" "status reports CANNOT WRITE when the store exceeds its limit"
 fails_with 1 "$full" "a new key is refused when the store exceeds its limit" "$QUORUMFS" put "$mnt/new" x
-counts_right() { is_settled && [ "$(used)" = "$(sum)" ]; }
+counts_right() { is_durable && [ "$(used)" = "$(sum)" ]; }
 within 60 counts_right # After a start, the last writes may still have to reach their third replica.
 is "$(used)" "$(sum)" "the count of used bytes is exact after kill -9"
 passes "a value can be replaced with a smaller one when the store exceeds its limit" bash -c 'echo x >"$1/large"' - "$mnt"
 set_state 2 crash
 rm "$mnt"/p1.*
 cat "$work/value" >"$mnt/while away"
-within 60 is_settled
+within 60 is_durable
 is "$(used)" "$(sum)" "the count of used bytes is exact while a node is down"
 set_state 2 up
 within 60 is_up 2

@@ -50,7 +50,7 @@ counter() { awk -v name="quorumfs_$1" '$1 == name { print $2 }' "$control/metric
 
 quick 1000 "puts succeed with healthy links" put_all healthy
 quick 1000 "gets succeed with healthy links" get_all healthy
-within 60 is_settled
+within 60 is_durable
 remember_owners
 
 is "$(cat "$control/nodes/4/delay") $(cat "$control/nodes/4/drop")" "0 0" \
@@ -72,7 +72,7 @@ has "$(state 4)" "failed: " "the slow node is reported as failed: $(state 4)"
 started=$(grep -c 'node 4' "$work/log")
 sleep 6
 is "$(grep -c 'node 4' "$work/log")" "$started" "the slow node does not flap between up and failed"
-within 60 is_settled && ok "writes become durable without the slow node" || not_ok "writes become durable without the slow node"
+within 60 is_durable && ok "writes become durable without the slow node" || not_ok "writes become durable without the slow node"
 
 echo 0 >"$control/nodes/4/delay"
 if within 60 is_up 4; then
@@ -80,7 +80,7 @@ if within 60 is_up 4; then
 else
   not_ok "the slow node rejoins when its delay is removed" "$(state 4)"
 fi
-within 60 is_settled
+within 60 is_durable
 agreement 3 "all replicas agree after the slow node has rejoined"
 
 # A node that is slow but answers within the timeout stays in sync.
@@ -100,13 +100,13 @@ quick 1000 "gets succeed while two nodes lose messages" get_all lossy
 passes "a large file is written and read back while two nodes lose messages" \
   bash -c "random_bytes 8M >'$work/data' && cp '$work/data' '$mnt/data' && cmp '$work/data' '$mnt/data'"
 passes "rename and delete succeed while two nodes lose messages" bash -c "mv '$mnt/data' '$mnt/moved' && rm '$mnt/moved'"
-passes "writes become durable while two nodes lose messages" within 60 is_settled
+passes "writes become durable while two nodes lose messages" within 60 is_durable
 echo 0 >"$control/nodes/1/drop"
 echo 0 >"$control/nodes/5/drop"
 within 60 is_up 1 && within 60 is_up 5
 is "$(state 1) $(state 5)" "up up" "both nodes are in sync after the message loss ends"
 passes "every key has its latest value after the message loss" get_all lossy
-within 60 is_settled
+within 60 is_durable
 agreement 3 "all replicas agree after the message loss"
 
 for value in '' -1 abc 600001 1e3 '5 5' 0x10; do

@@ -25,7 +25,7 @@ passes "creating a file in a directory from an earlier mount reads from the node
 # written PYTHON: runs the Python code, and prints how many KiB the daemon wrote meanwhile.
 written() {
   local before
-  within 60 is_settled
+  within 60 is_durable
   before=$(sed -n 's/^wchar: //p' "/proc/$daemon/io")
   (cd "$mnt" && python3 -c "import os; $1")
   echo $((($(sed -n 's/^wchar: //p' "/proc/$daemon/io") - before) / 1024))

@@ -15,7 +15,7 @@ shows() { [ "$(get "$1")" = "$2" ]; }
 overwrite() { { echo newer >"$mnt/settled"; } 2>/dev/null; }
 
 within 30 bash -c "echo old >'$mnt/left' && echo old >'$mnt/settled'" 2>/dev/null
-within 30 is_settled
+within 30 is_durable
 exec 3>>"$mnt/settled" 4>>"$mnt/left"
 began=$(now_ms)
 delay_all "$late_ms"
@@ -36,6 +36,6 @@ excused 0 1 "runs in which the machine paused"
 has "$(cat "$work/left")" "Connection timed out" "a write to slow nodes times out"
 within 60 shows left $'old\nlate'
 is "$seen, then $(get left)" $'old, then old\nlate' "a write that timed out can take effect after a read that did not show it"
-within 30 is_settled
+within 30 is_durable
 is "$(get settled)" newer "a newer write supersedes a write that timed out"
 finish

@@ -64,7 +64,7 @@ is $? 0 "a directory's new mtime is stored even if a chmod follows immediately"
 echo one >"$mnt/k"
 mtime=$(stat -c %.9Y "$mnt/k")
 before=$(stat -c '%.9Y %.9Z' "$mnt/k")
-within 60 is_settled
+within 60 is_durable
 version=$(timestamps k)
 cat "$mnt/k" >/dev/null
 first=$(atime_ns "$mnt/k")
@@ -79,7 +79,7 @@ else
   not_ok "the new atime is eventually stored" "$(stored_atime k)"
 fi
 is "$(timestamps k)" "$version" "an atime update does not change the version's timestamp"
-within 60 is_settled
+within 60 is_durable
 "$QUORUMFS" put "$mnt/stamped" new --timestamp 9 >/dev/null
 cat "$mnt/stamped" >/dev/null
 within 60 eval '[ "$(stored_atime stamped)" != "$(stored mtime_ns stamped)" ]'

@@ -30,7 +30,7 @@ is "$("$QUORUMFS" put "$mnt/no/such/key" x --timestamp 2)" "superseded by 3" \
 first=$("$QUORUMFS" put "$mnt/tie" aaa --timestamp 7)
 second=$("$QUORUMFS" put "$mnt/tie" bbb --timestamp 7)
 third=$("$QUORUMFS" put "$mnt/tie" aaa --timestamp 7)
-within 60 is_settled
+within 60 is_durable
 has "$first $second $third" applied "one of several puts with the same timestamp is applied"
 if has_nodes "every replica has the same winner of a tie"; then
   is "$(for i in 1 2 3 4 5; do sql "$i" "select hex(data) from record where name = 'tie'"; done | sort | uniq -c | awk '{ print $1 }')" \

@@ -11,7 +11,7 @@ get() { getfattr --only-values --absolute-names -n "user.quorumfs.$1" "$2"; }
 "$QUORUMFS" put "$k" blue --timestamp 42 >/dev/null
 is "$(get timestamp "$k")" 42 "user.quorumfs.timestamp is the timestamp of the put"
 if has_nodes "user.quorumfs.replicas lists three nodes with the current timestamp"; then
-  within 60 is_settled
+  within 60 is_durable
   is "$(get replicas "$k" | tr ' ' '\n' | sed 's/^[1-5]=//' | sort | uniq -c | tr -s ' ')" " 3 42" \
     "user.quorumfs.replicas lists three nodes with the current timestamp"
   for pair in $(get replicas "$k"); do

@@ -284,44 +284,44 @@ static void members(GString *out, GArray *all) {
   }
 }
 
-static void etcd(GString *out, const QfsMultihostStatus *shared) {
-  members(out, shared->members);
+static void etcd(GString *out, const QfsMultihostStatus *multihost) {
+  members(out, multihost->members);
   header(out, "etcd_request_seconds", "gauge", "Typical latency of a request to etcd.");
-  seconds(out, "etcd_request_seconds", "{kind=\"read\"}", shared->read_us);
-  seconds(out, "etcd_request_seconds", "{kind=\"write\"}", shared->write_us);
+  seconds(out, "etcd_request_seconds", "{kind=\"read\"}", multihost->read_us);
+  seconds(out, "etcd_request_seconds", "{kind=\"write\"}", multihost->write_us);
   header(out, "lease_left_seconds", "gauge",
          "Time until this host's etcd lease expires, or 0 if the host has no session.");
-  seconds(out, "lease_left_seconds", "", (guint64)MAX(shared->lease_left_ms, 0) * 1000);
-  single(out, "etcd_revision", "gauge", shared->revision,
+  seconds(out, "lease_left_seconds", "", (guint64)MAX(multihost->lease_left_ms, 0) * 1000);
+  single(out, "etcd_revision", "gauge", multihost->revision,
          "The latest etcd revision that this host has seen.");
-  single(out, "etcd_database_bytes", "gauge", shared->db_bytes,
+  single(out, "etcd_database_bytes", "gauge", multihost->db_bytes,
          "Size of etcd's database file, which counts towards its quota.");
-  single(out, "etcd_database_used_bytes", "gauge", shared->db_used_bytes,
+  single(out, "etcd_database_used_bytes", "gauge", multihost->db_used_bytes,
          "Size of etcd's database, excluding free pages.");
-  single(out, "etcd_quota_bytes", "gauge", shared->quota_bytes,
+  single(out, "etcd_quota_bytes", "gauge", multihost->quota_bytes,
          "Maximum size of etcd's database, or 0 if it is unknown.");
-  single(out, "etcd_full", "gauge", shared->is_full != FALSE,
+  single(out, "etcd_full", "gauge", multihost->is_full != FALSE,
          "1 if etcd has reached its quota and raised the NOSPACE alarm.");
-  single(out, "hosts", "gauge", shared->hosts->len,
+  single(out, "hosts", "gauge", multihost->hosts->len,
          "Number of mounts of the store, including this one.");
-  single(out, "lost_locks", "gauge", shared->lost_locks,
+  single(out, "lost_locks", "gauge", multihost->lost_locks,
          "Files whose locks this host has lost. The host cannot write until they are released.");
-  single(out, "bucket_failing", "gauge", shared->bucket_fault != NULL,
+  single(out, "bucket_failing", "gauge", multihost->bucket_fault != NULL,
          "1 if the last request to the S3 object store failed.");
-  single(out, "etcd_requests_total", "counter", shared->requests,
+  single(out, "etcd_requests_total", "counter", multihost->requests,
          "Transactions and range reads sent to etcd.");
-  single(out, "bucket_requests_total", "counter", shared->bucket_requests,
+  single(out, "bucket_requests_total", "counter", multihost->bucket_requests,
          "Requests sent to the S3 object store.");
-  single(out, "conflicts_total", "counter", shared->conflicts,
+  single(out, "conflicts_total", "counter", multihost->conflicts,
          "Transactions that were retried because they conflicted with another transaction.");
-  single(out, "failovers_total", "counter", shared->failovers,
+  single(out, "failovers_total", "counter", multihost->failovers,
          "Number of times that this host switched to another etcd member.");
-  single(out, "sessions_total", "counter", shared->sessions,
+  single(out, "sessions_total", "counter", multihost->sessions,
          "etcd sessions that this host has started. Each one after the first means that a lease "
          "was lost.");
-  single(out, "blobs_collected_total", "counter", shared->blobs_collected,
+  single(out, "blobs_collected_total", "counter", multihost->blobs_collected,
          "Unused blobs (parts of large files) that this host has deleted.");
-  single(out, "compactions_total", "counter", shared->compactions,
+  single(out, "compactions_total", "counter", multihost->compactions,
          "Compactions of etcd's revision history that this host has run.");
 }
 

@@ -10,13 +10,13 @@ static const char *state_of(const QfsMemberStatus *member) {
 /* ---- text ---- */
 
 static void append_session(GString *out, const QfsEtcdConfig *config,
-                           const QfsMultihostStatus *shared) {
-  if (shared->lease_left_ms > 0)
+                           const QfsMultihostStatus *multihost) {
+  if (multihost->lease_left_ms > 0)
     g_string_append_printf(out,
                            "lease      %.1f of %u s left; %" G_GUINT64_FORMAT
                            " session%s started since the mount\n",
-                           (double)shared->lease_left_ms / 1e3, config->lease_s, shared->sessions,
-                           shared->sessions == 1 ? "" : "s");
+                           (double)multihost->lease_left_ms / 1e3, config->lease_s,
+                           multihost->sessions, multihost->sessions == 1 ? "" : "s");
   else
     g_string_append(out, "lease      EXPIRED: this host has no etcd session\n");
   if (config->stale_reads_ms > 0)
@@ -28,11 +28,11 @@ static void append_session(GString *out, const QfsEtcdConfig *config,
 }
 
 static void append_space(GString *out, const QfsEtcdConfig *config,
-                         const QfsMultihostStatus *shared) {
-  g_autofree char *size = status_size_text(shared->db_bytes),
+                         const QfsMultihostStatus *multihost) {
+  g_autofree char *size = status_size_text(multihost->db_bytes),
                   *used = status_size_text(shared->db_used_bytes);
   g_autofree char *quota =
-      shared->quota_bytes > 0 ? status_size_text(shared->quota_bytes) : g_strdup("unknown");
+      multihost->quota_bytes > 0 ? status_size_text(multihost->quota_bytes) : g_strdup("unknown");
   g_string_append_printf(out, "space      etcd database %s (%s in use), quota %s\n", size, used,
                          quota);
   if (config->chunks != NULL)
@@ -40,23 +40,24 @@ static void append_space(GString *out, const QfsEtcdConfig *config,
   else
     g_string_append_printf(out, "S3         not configured, so files are limited to %d MiB\n",
                            QFS_ETCD_VALUE_MAX >> 20);
-  if (shared->bucket_fault != NULL)
-    g_string_append_printf(out, "           the last request failed: %s\n", shared->bucket_fault);
+  if (multihost->bucket_fault != NULL)
+    g_string_append_printf(out, "           the last request failed: %s\n",
+                           multihost->bucket_fault);
 }
 
 void control_etcd_append_details(GString *out, const QfsEtcdConfig *config,
-                                 const QfsMultihostStatus *shared) {
-  append_session(out, config, shared);
-  g_string_append_printf(out, "revision   %" G_GUINT64_FORMAT "\n", shared->revision);
+                                 const QfsMultihostStatus *multihost) {
+  append_session(out, config, multihost);
+  g_string_append_printf(out, "revision   %" G_GUINT64_FORMAT "\n", multihost->revision);
   g_string_append_printf(out, "latency    etcd reads take %.1f ms, writes %.1f ms\n",
-                         (double)shared->read_us / 1e3, (double)shared->write_us / 1e3);
+                         (double)multihost->read_us / 1e3, (double)multihost->write_us / 1e3);
   g_string_append_printf(
       out,
       "requests   %" G_GUINT64_FORMAT " to etcd, %" G_GUINT64_FORMAT " to S3; %" G_GUINT64_FORMAT
       " conflicts, %" G_GUINT64_FORMAT " failovers\n",
-      shared->requests, shared->bucket_requests, shared->conflicts, shared->failovers);
-  if (shared->last_fault != NULL)
-    g_string_append_printf(out, "last error %s\n", shared->last_fault);
+      multihost->requests, multihost->bucket_requests, multihost->conflicts, multihost->failovers);
+  if (multihost->last_fault != NULL)
+    g_string_append_printf(out, "last error %s\n", multihost->last_fault);
 }
 
 static void append_member(GString *out, const QfsMemberStatus *member) {
@@ -71,16 +72,16 @@ static void append_member(GString *out, const QfsMemberStatus *member) {
 }
 
 void control_etcd_append_summary(GString *out, const QfsEtcdConfig *config,
-                                 const QfsMultihostStatus *shared) {
-  if (shared->warning != NULL)
-    g_string_append_printf(out, "warning    %s\n", shared->warning);
-  append_space(out, config, shared);
+                                 const QfsMultihostStatus *multihost) {
+  if (multihost->warning != NULL)
+    g_string_append_printf(out, "warning    %s\n", multihost->warning);
+  append_space(out, config, multihost);
   g_string_append(out, "\nstate     version     latency  etcd member\n");
-  for (guint i = 0; i < shared->members->len; i++)
-    append_member(out, &g_array_index(shared->members, QfsMemberStatus, i));
+  for (guint i = 0; i < multihost->members->len; i++)
+    append_member(out, &g_array_index(multihost->members, QfsMemberStatus, i));
   g_string_append(out, "\nread leases  locked files  host\n");
-  for (guint i = 0; i < shared->hosts->len; i++) {
-    const QfsHostStatus *host = &g_array_index(shared->hosts, QfsHostStatus, i);
+  for (guint i = 0; i < multihost->hosts->len; i++) {
+    const QfsHostStatus *host = &g_array_index(multihost->hosts, QfsHostStatus, i);
     g_string_append_printf(out, "%11u  %12u  %s%s\n", host->read_leases, host->locked_files,
                            host->name,
                            host->is_this      ? " (this host)"
@@ -125,28 +126,28 @@ static void add_hosts(JsonBuilder *json, GArray *hosts) {
 }
 
 void control_etcd_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
-                           const QfsMultihostStatus *shared) {
+                           const QfsMultihostStatus *multihost) {
   status_add_text(json, "prefix", config->prefix);
   status_add_text(json, "s3", config->chunks);
-  status_add_text(json, "warning", shared->warning);
-  status_add_text(json, "last_error", shared->last_fault);
-  status_add_text(json, "bucket_error", shared->bucket_fault);
-  status_add_flag(json, "full", shared->is_full);
-  status_add_number(json, "lease_left_ms", (guint64)MAX(shared->lease_left_ms, 0));
-  status_add_number(json, "revision", shared->revision);
-  status_add_number(json, "db_bytes", shared->db_bytes);
-  status_add_number(json, "db_used_bytes", shared->db_used_bytes);
-  status_add_number(json, "quota_bytes", shared->quota_bytes);
-  status_add_number(json, "read_us", shared->read_us);
-  status_add_number(json, "write_us", shared->write_us);
-  status_add_number(json, "lost_locks", shared->lost_locks);
-  status_add_number(json, "requests", shared->requests);
-  status_add_number(json, "bucket_requests", shared->bucket_requests);
-  status_add_number(json, "conflicts", shared->conflicts);
-  status_add_number(json, "failovers", shared->failovers);
-  status_add_number(json, "sessions", shared->sessions);
-  status_add_number(json, "blobs_collected", shared->blobs_collected);
-  status_add_number(json, "compactions", shared->compactions);
-  add_members(json, shared->members);
-  add_hosts(json, shared->hosts);
+  status_add_text(json, "warning", multihost->warning);
+  status_add_text(json, "last_error", multihost->last_fault);
+  status_add_text(json, "bucket_error", multihost->bucket_fault);
+  status_add_flag(json, "full", multihost->is_full);
+  status_add_number(json, "lease_left_ms", (guint64)MAX(multihost->lease_left_ms, 0));
+  status_add_number(json, "revision", multihost->revision);
+  status_add_number(json, "db_bytes", multihost->db_bytes);
+  status_add_number(json, "db_used_bytes", multihost->db_used_bytes);
+  status_add_number(json, "quota_bytes", multihost->quota_bytes);
+  status_add_number(json, "read_us", multihost->read_us);
+  status_add_number(json, "write_us", multihost->write_us);
+  status_add_number(json, "lost_locks", multihost->lost_locks);
+  status_add_number(json, "requests", multihost->requests);
+  status_add_number(json, "bucket_requests", multihost->bucket_requests);
+  status_add_number(json, "conflicts", multihost->conflicts);
+  status_add_number(json, "failovers", multihost->failovers);
+  status_add_number(json, "sessions", multihost->sessions);
+  status_add_number(json, "blobs_collected", multihost->blobs_collected);
+  status_add_number(json, "compactions", multihost->compactions);
+  add_members(json, multihost->members);
+  add_hosts(json, multihost->hosts);
 }

@@ -12,14 +12,14 @@ G_BEGIN_DECLS
 
 /* Appends the use of space and the tables of etcd members and hosts to the status text. */
 void control_etcd_append_summary(GString *out, const QfsEtcdConfig *config,
-                                 const QfsMultihostStatus *shared);
+                                 const QfsMultihostStatus *multihost);
 /* Appends the lease, caching and request statistics to the status text, one "name value" line
  * each. */
 void control_etcd_append_details(GString *out, const QfsEtcdConfig *config,
-                                 const QfsMultihostStatus *shared);
+                                 const QfsMultihostStatus *multihost);
 /* Adds the etcd statistics, members and hosts to the JSON object that `json` is currently
  * building. */
 void control_etcd_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
-                           const QfsMultihostStatus *shared);
+                           const QfsMultihostStatus *multihost);
 
 G_END_DECLS

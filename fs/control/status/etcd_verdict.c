@@ -27,12 +27,12 @@ static void note(Findings *found, ControlHealth health, const char *remedy, cons
 }
 
 static void judge_members(Findings *found, const QfsEngineStatus *status) {
-  const QfsMultihostStatus *shared = status->multihost;
+  const QfsMultihostStatus *multihost = status->multihost;
   const char *denial = NULL;
   guint silent = 0;
   gboolean has_leader = FALSE;
-  for (guint i = 0; i < shared->members->len; i++) {
-    const QfsMemberStatus *member = &g_array_index(shared->members, QfsMemberStatus, i);
+  for (guint i = 0; i < multihost->members->len; i++) {
+    const QfsMemberStatus *member = &g_array_index(multihost->members, QfsMemberStatus, i);
     has_leader |= member->is_leader && member->fault == NULL;
     if (member->denies)
       denial = member->fault;
@@ -47,7 +47,7 @@ static void judge_members(Findings *found, const QfsEngineStatus *status) {
     silent++;
   }
   if (silent > 0)
-    note(found, silent < shared->members->len ? CONTROL_DEGRADED : CONTROL_CANNOT_WRITE, NULL,
+    note(found, silent < multihost->members->len ? CONTROL_DEGRADED : CONTROL_CANNOT_WRITE, NULL,
          "%u of %u etcd members %s unavailable", silent, shared->members->len,
          silent == 1 ? "is" : "are");
   if (denial != NULL)
@@ -55,19 +55,19 @@ static void judge_members(Findings *found, const QfsEngineStatus *status) {
          "grant this host's etcd user access to the store's prefix (see security.md); if the "
          "password has changed, remount",
          "etcd denies access to this host: %s", denial);
-  else if (!status->quorum && !shared->is_full && shared->lost_locks == 0)
+  else if (!status->quorum && !multihost->is_full && multihost->lost_locks == 0)
     note(found, CONTROL_CANNOT_WRITE, NULL,
          has_leader ? "this host has lost its etcd session and is starting a new one"
                     : "this host cannot reach the etcd leader");
 }
 
-static void judge_space(Findings *found, const QfsMultihostStatus *shared) {
+static void judge_space(Findings *found, const QfsMultihostStatus *multihost) {
   const guint percent =
-      shared->quota_bytes > 0 ? (guint)(shared->db_bytes * 100 / shared->quota_bytes) : 0;
-  g_autofree char *commands = qfs_failure_space_commands(shared);
+      multihost->quota_bytes > 0 ? (guint)(multihost->db_bytes * 100 / multihost->quota_bytes) : 0;
+  g_autofree char *commands = qfs_failure_space_commands(multihost);
   g_autofree char *recipe =
       g_strconcat("free up space in etcd" CONTROL_COMMAND_MARK, commands, NULL);
-  if (shared->is_full)
+  if (multihost->is_full)
     note(found, CONTROL_CANNOT_WRITE, recipe, "etcd has reached its quota");
   else if (percent >= NEARLY_FULL_PERCENT)
     note(found, CONTROL_DEGRADED, recipe, "etcd uses %u%% of its quota", percent);
@@ -80,15 +80,15 @@ static void judge_space(Findings *found, const QfsMultihostStatus *shared) {
                      "--quota-backend-bytes and repeat the commands");
 }
 
-static void judge_hosts(Findings *found, const QfsMultihostStatus *shared) {
-  if (shared->lost_locks > 0)
+static void judge_hosts(Findings *found, const QfsMultihostStatus *multihost) {
+  if (multihost->lost_locks > 0)
     note(found, CONTROL_CANNOT_WRITE,
          "stop or restart the programs that held the lost locks; .quorumfs/log lists those that "
          "have had an error",
          "this host lost its locks on %u file%s", shared->lost_locks,
-         shared->lost_locks == 1 ? "" : "s");
-  for (guint i = 0; i < shared->hosts->len; i++) {
-    const QfsHostStatus *host = &g_array_index(shared->hosts, QfsHostStatus, i);
+         multihost->lost_locks == 1 ? "" : "s");
+  for (guint i = 0; i < multihost->hosts->len; i++) {
+    const QfsHostStatus *host = &g_array_index(multihost->hosts, QfsHostStatus, i);
     if (host->is_awaited)
       note(found, CONTROL_DEGRADED, NULL,
            "writes are delayed until host %s responds or its lease expires", host->name);
@@ -96,32 +96,32 @@ static void judge_hosts(Findings *found, const QfsMultihostStatus *shared) {
 }
 
 ControlVerdict *control_etcd_verdict_new(const QfsEngineStatus *status) {
-  const QfsMultihostStatus *shared = status->multihost;
+  const QfsMultihostStatus *multihost = status->multihost;
   g_autoptr(GStrvBuilder) remedies = g_strv_builder_new();
   Findings found = {CONTROL_HEALTHY, g_string_new(NULL), remedies};
-  if (shared->is_lost)
+  if (multihost->is_lost)
     note(&found, CONTROL_CANNOT_WRITE, "unmount the store and mount it again",
          "etcd was wiped or restored from a backup while the store was mounted");
   else
     judge_members(&found, status);
-  judge_space(&found, shared);
-  judge_hosts(&found, shared);
-  if (shared->bucket_fault != NULL)
+  judge_space(&found, multihost);
+  judge_hosts(&found, multihost);
+  if (multihost->bucket_fault != NULL)
     note(&found, CONTROL_CANNOT_WRITE,
          "fix the S3 object store; this warning clears after the next successful request",
          "requests to the S3 object store, which holds the large files, are failing");
-  if (shared->found_corruption)
+  if (multihost->found_corruption)
     note(&found, CONTROL_DEGRADED,
          "check that all hosts use the same s3= option, and rewrite the files that .quorumfs/log "
          "lists",
          "parts of large files were found missing or corrupt in the last hour");
-  if (shared->lacks_bucket)
+  if (multihost->lacks_bucket)
     note(&found, CONTROL_CANNOT_WRITE, "remount with the same s3= option as the other hosts",
          "large files are kept in an S3 object store, but this mount has no s3= option");
   if (found.health == CONTROL_HEALTHY)
     note(&found, CONTROL_HEALTHY, NULL, "%u of %u etcd members are up; %u host%s the store mounted",
-         shared->members->len, shared->members->len, shared->hosts->len,
-         shared->hosts->len == 1 ? " has" : "s have");
+         multihost->members->len, multihost->members->len, multihost->hosts->len,
+         multihost->hosts->len == 1 ? " has" : "s have");
   ControlVerdict *verdict = g_new(ControlVerdict, 1);
   *verdict = (ControlVerdict){found.health, g_string_free(found.summary, FALSE),
                               g_strv_builder_end(remedies)};

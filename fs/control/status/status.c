@@ -122,7 +122,7 @@ static void append_node(GString *out, const QfsEngineStatus *status, guint numbe
   g_string_append_printf(out, "%-4u  %-16s  %-7s  %5s  %9s  %10s  %10s\n", number, state,
                          node->in_sync ? "yes" : "no", lag, keys, bytes, space);
   append_progress(out, node);
-  if (!node->in_sync && node->behind >= 0)
+  if (!node->in_sync && node->behind > 0)
     g_string_append_printf(out, "      behind by %s%" G_GINT64_FORMAT " key%s\n",
                            node->behind == QFS_BEHIND_MAX ? "at least " : "", node->behind,
                            node->behind == 1 ? "" : "s");

@@ -55,7 +55,6 @@ const char *control_plain_reason(const char *reason, const char *dir) {
       {"replaced by another file", "its files were replaced"},
       {"another program modified", "another program wrote to its files"},
       {"not responding", "it is not responding"},
-      {"too slowly", "it responds too slowly"},
       {"in use by another", "another process is using its files"},
       {"until the disk responds", "its disk has hung"},
       {"waiting for its disk", "its disk is too slow"},

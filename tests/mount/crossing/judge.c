@@ -272,11 +272,11 @@ void judge_bytes(Look *look, guint32 offset, const guint8 *bytes, gsize len, gbo
  * size, even to a reader that has already read the new bytes. */
 void judge_size(Look *look, gint64 size) {
   const gboolean between = promise_after_pauses(look) == 'b';
-  Look told = *look;
-  told.from = look->finished;
+  Look reported = *look;
+  reported.from = look->finished;
   gint64 least = G_MAXINT64, most = -1;
-  for (guint32 i = MIN(look->open_from, told.from); i <= look->to; i++) {
-    if (!may_show(&told, i, 'e'))
+  for (guint32 i = MIN(look->open_from, reported.from); i <= look->to; i++) {
+    if (!may_show(&reported, i, 'e'))
       continue;
     const gint64 good = version_at(look, i)->size;
     if (good == size)
@@ -285,7 +285,7 @@ void judge_size(Look *look, gint64 size) {
     most = MAX(most, good);
   }
   if (!between || size < least || size > most)
-    report(look, "a size of %" G_GINT64_FORMAT " is told", size);
+    report(look, "a size of %" G_GINT64_FORMAT " was reported", size);
   else if (promise_of(look) != 'b')
     count_excused(look);
 }

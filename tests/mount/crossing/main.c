@@ -106,7 +106,7 @@ static gboolean print_cells(const Crossing *crossing) {
       printf("%-12s%s\n", ways_to_write[w].name, row->str);
   }
   if (crossing->timed)
-    printf("# excused: %" G_GINT64_FORMAT " of %" G_GINT64_FORMAT " reads beside a pause\n",
+    printf("# excused: %" G_GINT64_FORMAT " of %" G_GINT64_FORMAT " reads during a pause\n",
            excused, reads);
   printf("%" G_GINT64_FORMAT " reads, %" G_GINT64_FORMAT " wrong, seed %" G_GUINT64_FORMAT "\n",
          reads, wrong, crossing->seed);

@@ -95,7 +95,7 @@ static void check_truncated(Writer *w, int fd) {
     fail("fstat");
   if ((end != 0 || st.st_size != 0) && count_wrong(w->crossing, w->way, n_ways_to_read))
     fprintf(stderr,
-            "WRONG: who opened with O_TRUNC is told a size of %" G_GINT64_FORMAT
+            "WRONG: a process that opened with O_TRUNC got a size of %" G_GINT64_FORMAT
             ", and the end at %" G_GINT64_FORMAT ", seed %" G_GUINT64_FORMAT "\n",
             (gint64)st.st_size, end, w->crossing->seed);
 }

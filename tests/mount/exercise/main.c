@@ -158,7 +158,7 @@ int main(int argc, char **argv) {
       {"operations", 0, 0, G_OPTION_ARG_INT64, &operations, "of each seed (1000)", "N"},
       {"size", 0, 0, G_OPTION_ARG_INT64, &size, "of files at most, in bytes (400000)", "BYTES"},
       {"remount", 0, 0, G_OPTION_ARG_STRING, &remount_command,
-       "mounts anew; run within and after each seed", "COMMAND"},
+       "Command that remounts the store; it runs within and after each seed", "COMMAND"},
       {"faults", 0, 0, G_OPTION_ARG_STRING, &faults,
        "nodes of this mount fail and return meanwhile", "MOUNT"},
       {"trace", 0, 0, G_OPTION_ARG_NONE, &trace, "print every operation", NULL},

@@ -1,4 +1,4 @@
-"""past_model.py MOUNT QUORUMFS COMMAND FILE: compares snapshots with a model, for test_past_model.sh.
+"""history_model.py MOUNT QUORUMFS COMMAND FILE: compares snapshots with a model, for test_history_model.sh.
 
 With the command `write`, four writers each change one directory and record its state after every step, while snapshots are
 taken. For each directory, a snapshot must show a state between the last step that ended before the snapshot's mkdir began and

@@ -64,13 +64,13 @@ mkdir "$mnt/photos" "$work/elsewhere"
 photos=$((with_history * 2 / 3))
 for ((i = 1; i <= photos; i++)); do cp "$work/value" "$mnt/photos/$i"; done
 within 60 cmp -s "$at/-0s/photos/$photos" "$work/value"
-moment=$(ls "$at" | tail -1)
-exec 5<"$at/$moment"
+snapshot=$(ls "$at" | tail -1)
+exec 5<"$at/$snapshot"
 rm -r "$mnt/photos"
-has "$("$QUORUMFS" undelete "$mnt/photos" --at "$moment" 2>&1)" "to another disk" \
+has "$("$QUORUMFS" undelete "$mnt/photos" --at "$snapshot" 2>&1)" "to another disk" \
   "undelete suggests another disk if the files do not fit"
 passes "an open automatic snapshot is not discarded to free space" \
-  "$QUORUMFS" undelete "$mnt/photos" --at "$moment" --into "$work/elsewhere"
+  "$QUORUMFS" undelete "$mnt/photos" --at "$snapshot" --into "$work/elsewhere"
 is "$(ls "$work/elsewhere/photos" | wc -l)" $photos "undelete restores all files from the open snapshot"
 exec 5<&-
 rm -r "$mnt/photos"
@@ -82,8 +82,8 @@ rm "$mnt"/second*
 for ((i = 0; i < with_history / 2; i++)); do cp "$work/value" "$mnt/kept$i"; done
 mkdir "$snapshots/large"
 rm "$mnt"/kept*
-beside=$(fill third)
-passes "a named snapshot keeps its disk space ($beside files fit)" test "$beside" -lt $((with_history * 3 / 4))
+with_snapshot=$(fill third)
+passes "a named snapshot keeps its disk space ($with_snapshot files fit)" test "$with_snapshot" -lt $((with_history * 3 / 4))
 is_named() { ! cp "$work/value" "$mnt/more$RANDOM" 2>/dev/null && grep -q "named snapshots use .*'large'" "$mnt/.quorumfs/last-error"; }
 passes "last-error names the snapshot that occupies the full disk" within 60 is_named
 has "$("$QUORUMFS" status "$mnt")" "named snapshots still hold deleted data" "status reports that snapshots keep deleted data"

@@ -35,9 +35,9 @@ count_snapshots() { find "$mnt/.quorumfs/at" -mindepth 1 -maxdepth 1 -type d | w
 for i in {600..899}; do
   rm "$mnt/k$i" || break
   [ $((i % 30)) -ne 0 ] || { sleep 0.25 && count_snapshots; }
-done >"$work/moments" 2>"$work/errors"
+done >"$work/snapshots" 2>"$work/errors"
 is "$(cat "$work/errors")" "" "deletes spread over several snapshot intervals succeed on a full disk"
-is "$(sort -u "$work/moments")" 0 "no automatic snapshot is taken on a full disk"
+is "$(sort -u "$work/snapshots")" 0 "no automatic snapshot is taken on a full disk"
 # Collecting a historical version leaves a tombstone. Wait for that first, because gc removes only existing tombstones.
 passes "history is collected on a full disk" within 60 grep -q '"history_gc_running" : false' "$mnt/.quorumfs/status.json"
 passes "gc succeeds on a full disk" "$QUORUMFS" gc "$mnt"

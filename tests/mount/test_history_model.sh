@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Goal: a snapshot taken under four concurrent writers matches a model of the store at that time (past_model.py). It stays
+# Goal: a snapshot taken under four concurrent writers matches a model of the store at that time (history_model.py). It stays
 # unchanged whatever happens to the store afterwards.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 export top
-model() { python3 "$top/tests/mount/past_model.py" "$mnt" "$QUORUMFS" "$1" "$work/saved"; }
+model() { python3 "$top/tests/mount/history_model.py" "$mnt" "$QUORUMFS" "$1" "$work/saved"; }
 is_healthy() { "$QUORUMFS" status "$mnt" | head -1 | grep -q ^HEALTHY && ! "$QUORUMFS" status "$mnt" | grep -q ^rebalance; }
 # The kernel caches what it has read from a snapshot, so each check uses a new mount.
 check_after_remount() { # NAME [OPTIONS]
@@ -45,13 +45,13 @@ within 120 is_healthy
 check_after_remount "snapshots are unchanged after the resize to 7 nodes and 4 replicas"
 has "$("$QUORUMFS" scrub --json "$mnt")" '"repaired_rows":0' "scrub finds that the replicas agree on the history"
 
-mended=$(status_number repaired_records) # Any read of a corrupt row repairs it, even before the scrub.
+repaired=$(status_number repaired_records) # Any read of a corrupt row repairs it, even before the scrub.
 set_state 1 down
 sqlite3 "$store/node-1/replica.db" "update record set data = 'rot' where dir like '/past/%' and kind = 1 and rowid % 3 = 0"
 set_state 1 up
 within 120 is_healthy
 "$QUORUMFS" scrub "$mnt" >/dev/null
-passes "corrupt historical versions are repaired" test "$(status_number repaired_records)" -gt "$mended"
+passes "corrupt historical versions are repaired" test "$(status_number repaired_records)" -gt "$repaired"
 check_after_remount "snapshots are unchanged after the repair"
 unmount_store
 finish

@@ -1,4 +1,4 @@
-"""beside.py names|replaced DIR ROUNDS [QUORUMFS] - makes calls by path while other processes use the same file.
+"""path_races.py names|replaced DIR ROUNDS [QUORUMFS] - makes calls by path while other processes use the same file.
 
 names     Adds and removes a hard link to a file while two processes stat the file.
 replaced  Makes all kinds of calls by path while another process replaces the file. That process uses `quorumfs put`

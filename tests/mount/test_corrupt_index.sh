@@ -23,7 +23,7 @@ begin() { # NAME: creates an unmounted store with one file, whose replicas are t
   mount_store || exit 1
   cp "$work/value" "$mnt/precious"
   read -r a b c <<<"$(getfattr --only-values -n user.quorumfs.replicas "$mnt/precious" 2>/dev/null | sed 's/=[^ ]*//g')"
-  within 60 is_settled
+  within 60 is_durable
   unmount_store
 }
 is_right_or_refused() {

@@ -58,13 +58,13 @@ END
 mount_store || exit 1
 python3 "$work/keys.py" "$mnt" write older
 for i in 1 2 3 4 5 6; do echo older >"$mnt/d/deleted$i"; done
-within 60 is_settled
+within 60 is_durable
 unmount_store
 cp -a "$store" "$work/older"
 mount_store || exit 1
 rm "$mnt"/d/deleted*
 sync "$mnt/d" # This stores the directory's times, which would otherwise be written a second later.
-within 60 is_settled
+within 60 is_durable
 unmount_store
 cp -a "$store" "$work/begun"
 
@@ -90,7 +90,7 @@ for way in unmounted terminated killed without_power; do
   fi
   mount_store snapshot_interval=3600000 || exit 1 # No automatic snapshot may become due while the store is idle.
   python3 "$work/keys.py" "$mnt" write newest
-  is_timed || passes "$way: the writes become durable" within 60 is_settled
+  is_timed || passes "$way: the writes become durable" within 60 is_durable
   "$way"
   mv "$store" "$work/$way"
   rm -rf "$live"
