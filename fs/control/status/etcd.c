@@ -30,7 +30,7 @@ static void append_session(GString *out, const QfsEtcdConfig *config,
 static void append_space(GString *out, const QfsEtcdConfig *config,
                          const QfsMultihostStatus *multihost) {
   g_autofree char *size = status_size_text(multihost->db_bytes),
-                  *used = status_size_text(shared->db_used_bytes);
+                  *used = status_size_text(multihost->db_used_bytes);
   g_autofree char *quota =
       multihost->quota_bytes > 0 ? status_size_text(multihost->quota_bytes) : g_strdup("unknown");
   g_string_append_printf(out, "space      etcd database %s (%s in use), quota %s\n", size, used,

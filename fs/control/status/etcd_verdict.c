@@ -48,7 +48,7 @@ static void judge_members(Findings *found, const QfsEngineStatus *status) {
   }
   if (silent > 0)
     note(found, silent < multihost->members->len ? CONTROL_DEGRADED : CONTROL_CANNOT_WRITE, NULL,
-         "%u of %u etcd members %s unavailable", silent, shared->members->len,
+         "%u of %u etcd members %s unavailable", silent, multihost->members->len,
          silent == 1 ? "is" : "are");
   if (denial != NULL)
     note(found, status->quorum ? CONTROL_DEGRADED : CONTROL_CANNOT_WRITE,
@@ -85,7 +85,7 @@ static void judge_hosts(Findings *found, const QfsMultihostStatus *multihost) {
     note(found, CONTROL_CANNOT_WRITE,
          "stop or restart the programs that held the lost locks; .quorumfs/log lists those that "
          "have had an error",
-         "this host lost its locks on %u file%s", shared->lost_locks,
+         "this host lost its locks on %u file%s", multihost->lost_locks,
          multihost->lost_locks == 1 ? "" : "s");
   for (guint i = 0; i < multihost->hosts->len; i++) {
     const QfsHostStatus *host = &g_array_index(multihost->hosts, QfsHostStatus, i);
