@@ -181,7 +181,7 @@ void qfs_view_update_blocked(QfsCoordinator *c) {
   if (c->blocked && !blocked)
     qfs_log(
         c, G_LOG_LEVEL_MESSAGE,
-        "all keys are available again: no recent write depends on an unavailable node any more");
+        "all keys are available again: the nodes that are up have the newest version of every key");
   else if (blocked && !c->blocked)
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "some keys are unavailable because their newest version may exist only on missing or "

@@ -112,8 +112,8 @@ ControlVerdict *control_etcd_verdict_new(const QfsEngineStatus *status) {
          "requests to the S3 object store, which holds the large files, are failing");
   if (multihost->found_corruption)
     note(&found, CONTROL_DEGRADED,
-         "check that all hosts use the same s3= option, and rewrite the files that .quorumfs/log "
-         "lists",
+         "check that all hosts use the same s3= option, and restore the files that "
+         ".quorumfs/log lists from a backup",
          "parts of large files were found missing or corrupt in the last hour");
   if (multihost->lacks_bucket)
     note(&found, CONTROL_CANNOT_WRITE, "remount with the same s3= option as the other hosts",
