@@ -1,4 +1,4 @@
-/* change_feed.c - a thread-safe queue that delivers changes to the watcher in order.
+/* change_feed.c - a thread-safe queue that delivers changes in order to a callback, the watcher.
  *
  * The mutex `order` is held while the watcher is called or replaced. The mutex `lock` protects
  * the queue. A thread that needs both takes `order` first.
@@ -16,9 +16,10 @@ typedef struct {
 
 struct QfsChangeFeed {
   pthread_mutex_t order;
-  QfsChangeFunc func; /* The watcher, or NULL. Protected by the mutex `order`. */
-  gpointer user_data; /* Argument for the watcher. Protected by the mutex `order`. */
-  gint watched;       /* TRUE while a watcher is set. Accessed atomically. */
+  /* The callback that receives changes, or NULL. Protected by the mutex `order`. */
+  QfsChangeFunc func;
+  gpointer user_data; /* Argument for the callback. Protected by the mutex `order`. */
+  gint watched;       /* TRUE while a callback is set. Accessed atomically. */
   pthread_mutex_t lock;
   GQueue queue; /* Undelivered changes (Entry). Protected by `lock`. */
 };

@@ -35,16 +35,17 @@ typedef enum {
 
 typedef struct {
   QfsChangeKind kind;
-  /* The new version. This is the tombstone for a delete, the record under its new key for a
-   * rename, and the new name for a link. For other changes to a file with hard links, it is the
-   * record at the file's own key (see record.h). */
+  /* The record that the change wrote. This is the tombstone for a delete, the record under its
+   * new key for a rename, and the link record for a new hard link. For other changes to a file
+   * with hard links, it is the file's record below QFS_LINK_DIR. */
   const QfsRecord *record;
-  /* For a rename, the old key. For a link, an existing name of the file or the file's own key.
-   * For other changes to a file with hard links, the name used in the request, if any. Otherwise
-   * NULL. */
+  /* For a rename, the old key. For a new hard link, an existing name of the file or the file's
+   * internal key. For other changes to a file with hard links, the name used in the request, if
+   * any. Otherwise NULL. */
   const char *old_key;
-  /* In a multi-host store, the records of the directories above both keys, as the writer saw
-   * them. For a very deep tree only the nearest directories are included. NULL in other stores. */
+  /* In a multi-host store, the ancestor directories of the record's key and of `old_key`, as the
+   * writing host saw them. For a very deep tree only the nearest ancestors are included. NULL in
+   * other stores. */
   GPtrArray *directories;
 } QfsChange;
 
@@ -61,8 +62,8 @@ typedef struct QfsChangeFeed QfsChangeFeed;
 QfsChangeFeed *qfs_change_feed_new(void);
 /* Frees the feed and drops any undelivered changes. Accepts NULL. */
 void qfs_change_feed_free(QfsChangeFeed *feed);
-/* Sets the watcher, or removes it if `func` is NULL. The watcher itself must not call this
- * function. */
+/* Sets the callback that receives changes, or removes it if `func` is NULL. The callback itself
+ * must not call this function. */
 void qfs_change_feed_watch(QfsChangeFeed *feed, QfsChangeFunc func, gpointer user_data);
 /* Queues a copy of `change` for delivery. Returns FALSE and queues nothing if there is no
  * watcher. Only one thread at a time may push. */

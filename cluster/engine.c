@@ -1,4 +1,4 @@
-/* engine.c - stateless helpers that both engines use: the error domain, and freeing a status. */
+/* engine.c - defines the engines' GError domain and frees QfsEngineStatus structures. */
 #include "cluster/engine.h"
 
 GQuark qfs_engine_error_quark(void) {

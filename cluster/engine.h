@@ -61,13 +61,14 @@ typedef enum {
 typedef struct {
   QfsNodeState state;
   guint progress; /* Progress of a catch-up or rebuild, in percent. */
-  /* Rows that a catch-up or rebuild has read from the other replicas, and rows that it has to
-   * read in total. Chunks are read first. Both are 0 unless copying is in progress. */
+  /* Number of rows that the node has copied from other replicas while catching up or rebuilding,
+   * and the total number to copy. Chunks are copied first. Both are 0 unless copying is in
+   * progress. */
   QfsRows read, to_read;
   gint64 left_s; /* Estimated seconds until the catch-up or rebuild finishes, or -1 if unknown. */
   char *reason;  /* Why the node has failed, or NULL if it has not. */
-  /* Why a damaged replica was quarantined next to the node's current one, or NULL if there is no
-   * quarantined replica. */
+  /* If the node's directory contains a damaged replica that was set aside, the reason why.
+   * Otherwise NULL. */
   char *quarantine;
   char *dir;
   gboolean in_sync;
@@ -88,30 +89,33 @@ typedef struct {
 typedef struct {
   guint64 puts, gets, deletes, renames;
   guint64 acknowledged; /* Puts, deletes and renames that were acknowledged. */
-  /* Puts, deletes, renames and syncs that timed out, and that were refused. */
+  /* Number of puts, deletes, renames and syncs that timed out, and number that were refused. */
   guint64 timed_out, refused;
   /* Message counts indexed by QfsMessageType, including retransmissions. */
   guint64 sent[QFS_MESSAGE_TYPES], received[QFS_MESSAGE_TYPES];
   guint64 tombstones_collected;
   guint64 chunks_reclaimed; /* Chunk rows that were removed because no record referred to them. */
-  guint64 node_reads;       /* Direct reads of replicas, which are not counted as messages. */
+  /* Reads that accessed a replica directly, without sending a message to its node. */
+  guint64 node_reads;
   guint64 hedged; /* Direct reads that were repeated on another node because the first was slow. */
   /* Versions that a read found on too few nodes and wrote back to a majority. */
   guint64 written_back;
-  guint64 bad_records, bad_chunks; /* Rows that did not match their checksum. */
+  guint64 bad_records, bad_chunks; /* Number of rows that did not match their checksum. */
   /* Bad rows that were replaced with a good copy or removed, including the rows of replicas that
    * were rebuilt because of corruption. */
   guint64 repaired_records, repaired_chunks;
   guint64 lost_rows;   /* Bad rows for which no good copy existed. */
   guint64 quarantined; /* Unusable replicas that were set aside under another name. */
   guint64 rebuilt;     /* Unusable replicas that were wiped so that they could be rebuilt. */
-  /* Values that were removed because their data existed only on evicted nodes. */
+  /* Values that were removed because their data existed only on nodes that an operator declared
+   * lost. */
   guint64 lost_values;
   /* Lost directories that were recreated because they still had entries. */
   guint64 recreated_directories;
   /* Rows copied to nodes that were catching up or taking over keys. */
   guint64 copied_records, copied_chunks;
-  guint64 strays_removed; /* Rows removed from nodes that are not replicas of their keys. */
+  /* Number of leftover rows removed from nodes that are not replicas of the rows' keys. */
+  guint64 strays_removed;
 } QfsEngineCounters;
 
 typedef struct {
@@ -119,15 +123,16 @@ typedef struct {
   guint64 epoch;
   gboolean quorum;     /* The store can accept writes. */
   gboolean recovering; /* Startup recovery has not finished. */
-  /* Nodes that must come back with their files, or be evicted, before the store can proceed. */
+  /* Nodes that must come back with their files, or be evicted (declared permanently lost),
+   * before the store can proceed. */
   QfsNodeSet waited_for;
   /* Names of the nodes that the store is waiting for, or NULL if there are none. */
   char *waits_for;
   /* Total size of all values, counting one replica of each and excluding holes. */
   guint64 value_bytes;
   guint64 size_max; /* Configured quota for the total size of all values. 0 means no quota. */
-  /* Number of bytes that a write tried to add when the quota refused it, if that write would
-   * still be refused. Otherwise 0. */
+  /* Size in bytes of a write that the quota refused, as long as the quota would still refuse it.
+   * Otherwise 0. */
   guint64 quota_refused_bytes;
   /* Number of versions that are not yet on stable storage on all their replicas. */
   guint64 non_durable;
@@ -135,17 +140,18 @@ typedef struct {
   /* Number of nodes in the current configuration (N). The field `nodes` also counts nodes that
    * are being added or removed. */
   guint nodes_in_force;
-  /* The nodes among which the keys are placed. Each key is stored on `replicas` of these nodes,
-   * except that nodes which are not in sync may lack it. */
+  /* The nodes over which the keys are distributed. Each key is stored on `replicas` of these
+   * nodes, although a node that is not in sync may lack some of its keys. */
   QfsNodeSet placed;
   gboolean resizing; /* The store is being resized to wanted_nodes and wanted_replicas. */
   guint wanted_nodes, wanted_replicas;
-  guint resize_progress;  /* Progress of the current resize step, in percent. */
-  char *resize_waits_for; /* What the resize is waiting for, or NULL if it is making progress. */
+  guint resize_progress; /* Progress of the current resize step, in percent. */
+  /* Description of what blocks the resize, or NULL if it is making progress. */
+  char *resize_waits_for;
   /* Tombstone collection is running or pending, or a command is reclaiming chunks. */
   gboolean tombstone_gc_running;
-  /* What tombstone collection is waiting for, or NULL if it is only waiting for its scheduled
-   * time. */
+  /* Description of what blocks the garbage collection of tombstones, or NULL if the collection
+   * is only waiting for its scheduled time. */
   char *tombstone_gc_waits_for;
   /* Wall-clock time at which the last tombstone collection finished, or 0 if none has. */
   gint64 tombstone_gc_last_ms;
@@ -172,15 +178,15 @@ typedef struct {
   /* Known paths of the files with lost data, or NULL if they are not reported. */
   char **lost_names;
   guint64 chunk_gc_last_removed; /* Number of chunk rows that the last chunk collection removed. */
-  /* Number of chunk collections since the engine was opened that scanned all chunk rows and
-   * whose removals are durable. */
+  /* Number of complete garbage collection passes over the chunks since the engine was opened. A
+   * pass counts once its deletions are on stable storage. */
   guint64 chunk_gc_runs;
   /* The readable snapshots (QfsSnapshot), or NULL if they are unknown or the engine keeps no
    * history. */
   GArray *snapshots;
   guint history_s;
-  /* Bytes used by historical versions, counting one replica of each. The first field counts the
-   * versions that named snapshots need, and the second counts all others. */
+  /* Bytes used by old versions, counting one replica of each. snapshots_bytes covers the
+   * versions that named snapshots need, and history_bytes covers all other old versions. */
   guint64 snapshots_bytes, history_bytes;
   /* Snapshots were removed, and their disk space has not been freed yet. */
   gboolean history_gc_running;
@@ -189,9 +195,9 @@ typedef struct {
   /* Nodes whose loss may have destroyed data permanently. The set is reported until an operator
    * acknowledges the loss. */
   QfsNodeSet evicted_nodes;
-  gint64 evicted_ms; /* Wall-clock time since which the possible data loss has been reported. */
-  /* Why the store's own files are missing from its directory and are not being rewritten, or
-   * NULL if they are present. */
+  gint64 evicted_ms; /* Wall-clock time at which the loss of `evicted_nodes` was first reported. */
+  /* If the store's own files have disappeared from its directory and are not being recreated, a
+   * description of the problem. Otherwise NULL. */
   char *store_fault;
   QfsNodeStatus node[QFS_NODES_MAX]; /* Status of each node. Node i is at index i - 1. */
   /* Status of a multi-host store, which has no nodes. NULL for other stores. */
@@ -203,22 +209,24 @@ typedef struct QfsEngine QfsEngine;
 typedef struct {
   /* Starts a request. The engine owns the request until it calls request->done. */
   void (*submit)(QfsEngine *engine, QfsRequest *request);
-  /* Lets the nodes process the requests that the calling thread submitted with QFS_INLINE_BATCH,
-   * usually in the calling thread. NULL if the engine does not batch requests. */
+  /* Starts processing the requests that the calling thread has submitted with QFS_INLINE_BATCH.
+   * The nodes' work usually runs in the calling thread. NULL if the engine does not batch
+   * requests. */
   void (*release)(QfsEngine *engine);
   /* Returns a copy of the engine's current status without accessing or waiting for any replica.
    * The caller frees it with qfs_engine_status_free. */
   QfsEngineStatus *(*status)(QfsEngine *engine);
-  /* Prevents the chunks of `object` from being deleted, even if their record is replaced or
-   * removed, until a matching `unpin`. Pins are counted, and a zero object is ignored. Pin an
-   * object between the GET that returned its record and the first READ. */
+  /* Prevents the chunks of the large value `object` from being deleted until a matching `unpin`,
+   * even if the value is replaced or removed. Calls may be nested, and an all-zero id is
+   * ignored. Call `pin` after the GET that returned the value's record and before the first
+   * READ. */
   void (*pin)(QfsEngine *engine, QfsObjectId object);
   void (*unpin)(QfsEngine *engine, QfsObjectId object);
-  /* Drops a staged object that will not be published. */
+  /* Drops chunks that were uploaded with QFS_WRITE_STAGE but will not become part of a file. */
   void (*discard)(QfsEngine *engine, QfsObjectId object);
-  /* These two operations read and edit the faults injected into the links to the nodes. Both are
-   * NULL if the engine has no fault injection. Editing requires that the engine was opened with
-   * `faults`. edit_links calls `edit` once before it returns. */
+  /* These two operations read and edit the faults that are injected into the communication with
+   * the nodes. Both are NULL if the engine has no fault injection. Editing requires that the
+   * engine was opened with `faults`. edit_links calls `edit` once before it returns. */
   void (*read_links)(QfsEngine *engine, QfsLinks *out);
   void (*edit_links)(QfsEngine *engine, QfsLinksEdit edit, gpointer user_data);
   /* Sets the watcher, or removes it if `func` is NULL. The watcher is called once for each
@@ -227,13 +235,13 @@ typedef struct {
    * operation is NULL if the engine does not support watching. */
   void (*watch)(QfsEngine *engine, QfsChangeFunc func, gpointer user_data);
   /* Calls `inspect` in the calling thread with a read connection to the replica of `node` (1 to
-   * config.nodes), regardless of the coordinator's view of that node and its links. Returns
+   * config.nodes). This works even if the node is out of sync or unreachable. Returns
    * QFS_NO_QUORUM if the node is closed, or QFS_IO with a newly allocated message in
    * *out_reason. This operation is NULL if the engine has no replicas of its own. */
   QfsStatus (*inspect)(QfsEngine *engine, guint node, QfsReaderFunc inspect, gpointer user_data,
                        char **out_reason);
-  /* Returns the nodes that are currently replicas of `key`, including temporary stand-ins. This
-   * operation is NULL if the engine has no replicas of its own. */
+  /* Returns the nodes that currently store `key`, including nodes that temporarily substitute
+   * for an unavailable replica. This operation is NULL if the engine has no replicas of its own. */
   QfsNodeSet (*replica_set)(QfsEngine *engine, const char *key);
   /* Returns a generation number for validating cached GET results, without blocking. A cached
    * result is still current if the number has not changed since the GET was submitted, and no
@@ -259,7 +267,8 @@ typedef struct {
    * unlocked without them, and the process should exit soon. */
   gboolean (*close)(QfsEngine *engine, guint timeout_ms);
 
-  /* Only the engine of a multi-host store has the following operations (multihost.h). */
+  /* The following operations exist only in the engine of a store that several hosts mount
+   * (multihost.h). */
 
   /* Sets the listener for changes made by other hosts, or removes it if `func` is NULL. The
    * previous listener is never called after this operation returns. */
@@ -267,10 +276,11 @@ typedef struct {
   /* Checks whether the caller's cached state of `key` is current enough for a system call that
    * began at `since_us` (see QfsRequest). A negative result means that the caller must submit a
    * GET. Otherwise the caller has been notified of all relevant changes, and the result is the
-   * number of microseconds for which the kernel may cache the key. Takes only a leaf lock. */
+   * number of microseconds for which the kernel may cache the key. The caller may hold its own
+   * locks, because this function takes only an innermost lock. */
   gint64 (*current_us)(QfsEngine *engine, const char *key, gint64 since_us);
-  /* Returns TRUE if this host has lost a file lock on the file with the given number. Takes only
-   * a leaf lock. */
+  /* Returns TRUE if this host has lost a file lock on the file with the given number. The caller
+   * may hold its own locks, because this function takes only an innermost lock. */
   gboolean (*has_lost_lock)(QfsEngine *engine, guint64 number);
 } QfsEngineOps;
 

@@ -27,12 +27,12 @@ typedef struct {
   guint id;
 } QfsClock;
 
-/* Initializes a clock that issues timestamps above `floor` and up to `ceiling`. The ceiling must
- * already be on stable storage. */
+/* Initializes a clock that issues timestamps greater than `floor` and at most `ceiling`. The
+ * caller must already have saved `ceiling` on stable storage. */
 void qfs_clock_init(QfsClock *clock, guint id, guint64 floor, guint64 ceiling);
-/* Returns the next timestamp, or 0 if it would exceed the ceiling. The caller must then raise
- * the ceiling and try again. */
+/* Returns the next timestamp, or 0 if that would exceed the clock's upper limit (`ceiling`). The
+ * caller must then raise the limit and try again. */
 guint64 qfs_clock_next(QfsClock *clock, gint64 wall_ms);
-/* Returns the ceiling that the caller should store so that the clock can run for another
- * `ahead_ms` milliseconds. */
+/* Returns the upper limit for timestamps that the caller should save so that the clock can run
+ * for another `ahead_ms` milliseconds. */
 guint64 qfs_clock_wanted_ceiling(const QfsClock *clock, gint64 wall_ms, guint ahead_ms);

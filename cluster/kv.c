@@ -1,4 +1,5 @@
-/* kv.c - stores a rule's decision (writes, events and answer) in a transaction. */
+/* kv.c - collects the outcome of a request (writes, change notifications and answer) in a
+ * transaction. */
 #include "cluster/kv.h"
 
 static QfsRecord *ref_or_null(const QfsRecord *record) {

@@ -55,8 +55,8 @@ G_BEGIN_DECLS
 
 /* A transaction reads at most two names and the two files that they link to. */
 #define QFS_TXN_KEYS_MAX 4
-/* A transaction writes at most two names, their two files, and the key that preserves an
- * unlinked file. */
+/* A transaction writes at most five keys: two names, the two files that they link to, and an
+ * internal key under which an unlinked file is preserved. */
 #define QFS_TXN_WRITES_MAX 5
 #define QFS_TXN_EVENTS_MAX 2
 
@@ -70,9 +70,10 @@ typedef enum {
   QFS_HOLD_PARENT, /* The directory is not moved to another parent. */
 } QfsHold;
 
-/* The queries that a rule can make of an engine. A query returns FALSE if the engine cannot
- * answer yet. Returned records are borrowed until the rule returns. The rule for GET uses only
- * `get`, with one key at a time, and `numbered`. No other rule uses `numbered`. */
+/* The queries that an engine offers to the rules, which are the functions that decide requests.
+ * A query returns FALSE if the engine cannot answer yet. Returned records are borrowed until the
+ * rule returns. The rule for GET uses only `get`, with one key at a time, and `numbered`. No
+ * other rule uses `numbered`. */
 typedef struct {
   /* Reads the newest versions of `n` keys (one or two) into `out`. A result may be a tombstone,
    * and is NULL if the key has no version. */
@@ -92,9 +93,9 @@ typedef struct {
   gboolean (*number)(QfsTxn *txn, guint64 *out);
   /* Returns the wall-clock time in nanoseconds since 1970. */
   gint64 (*wall_ns)(QfsTxn *txn);
-  /* Updates the `object` and `spans` of `record` so that the record also refers to the chunks in
-   * txn->plan. A record without an object gets a new one. If there is no plan, the record's
-   * object is a staged object. */
+  /* Makes `record` refer to the new chunks in txn->plan, by updating its `object` and `spans`
+   * fields. A record that has no object id yet gets a new one. If txn->plan is NULL, the
+   * record's chunks were uploaded earlier with QFS_WRITE_STAGE. */
   void (*name_chunks)(QfsTxn *txn, QfsRecord *record, const QfsRecord *base);
   gboolean has_history; /* TRUE if the engine keeps history and can read from snapshots. */
 } QfsTxnOps;
@@ -106,15 +107,16 @@ typedef struct {
 
 struct QfsTxn {
   const QfsTxnOps *ops;
-  const QfsRequest *request; /* The request being decided. Valid while the rule runs. */
+  /* The request being processed. Valid only while qfs_files_decide runs. */
+  const QfsRequest *request;
 
-  /* The following fields hold the rule's decision. The transaction owns their memory. */
+  /* The following fields hold the outcome of the request. The transaction owns their memory. */
   QfsStatus status; /* Result of the request. There are no writes unless it is QFS_OK. */
   guint n_writes, n_events;
   QfsTxnWrite writes[QFS_TXN_WRITES_MAX];
   QfsChange events[QFS_TXN_EVENTS_MAX];
-  /* The chunks to store for the transaction's single write, or NULL. If there is a plan, the
-   * engine computes the size of the record's holes. */
+  /* The chunks to store for the transaction's single write, or NULL. If this field is set, the
+   * engine computes the total size of the holes in the written file. */
   QfsPlan *plan;
   gboolean is_durable;  /* The engine must not answer until the writes are on stable storage. */
   gboolean is_promised; /* The write may use the reserved space of a full disk. */
@@ -128,7 +130,7 @@ struct QfsTxn {
   guint64 superseded_by, offset;
 };
 
-/* ---- Functions for rules ---- */
+/* ---- Functions for the code that decides requests (cluster/files/) ---- */
 
 /* Reads the newest version of one key. Returns FALSE if the engine cannot answer yet. */
 static inline gboolean qfs_txn_get(QfsTxn *txn, const char *key, const QfsRecord **out) {
@@ -138,15 +140,15 @@ static inline gboolean qfs_txn_get(QfsTxn *txn, const char *key, const QfsRecord
  * pointer. `base` is the version that `get` returned for the key, or NULL if the key is new and
  * no other transaction can know it. */
 QfsRecord *qfs_txn_put(QfsTxn *txn, const QfsRecord *base, QfsRecord *record);
-/* Adds an event for watchers to the transaction. The arguments are the fields of QfsChange, and
+/* Adds a change notification to the transaction. The arguments are the fields of QfsChange, and
  * the caller keeps ownership of them. */
 void qfs_txn_add_event(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record,
                        const char *old_key);
-/* Sets the records that the request returns. Either may be NULL. A rule calls this function at
- * most once. */
+/* Sets the records that the request returns. Either may be NULL. Call this function at most once
+ * for each attempt at a request. */
 void qfs_txn_answer(QfsTxn *txn, const QfsRecord *record, const QfsRecord *replaced);
-/* Makes the request complete with `status`. Always returns FALSE, so that the caller stops the
- * rule as it would for an unanswered query. */
+/* Makes the request complete with `status`. Always returns FALSE, so that the caller can return
+ * the result to stop processing the request. */
 static inline gboolean qfs_txn_refuse(QfsTxn *txn, QfsStatus status) {
   txn->status = status;
   return FALSE;
@@ -154,16 +156,17 @@ static inline gboolean qfs_txn_refuse(QfsTxn *txn, QfsStatus status) {
 
 /* ---- Functions for engines ---- */
 
-/* Discards the decision stored in the transaction. The engine calls this before each run of the
- * rule, and once more with a NULL `request` to free the last decision. */
+/* Discards the writes, events and answer stored in the transaction. The engine calls this before
+ * each attempt at a request, and once more with a NULL `request` to free the results of the last
+ * attempt. */
 void qfs_txn_reset(QfsTxn *txn, const QfsRequest *request);
 /* Copies the answer from the transaction to the outputs of `request`, except for the status. */
 void qfs_txn_fill_in(const QfsTxn *txn, QfsRequest *request);
-/* Returns the record written by this transaction that refers to `object`, or NULL if there is
- * none. */
+/* Returns the record written by this transaction that refers to the chunks of `object`, or NULL
+ * if there is none. */
 const QfsRecord *qfs_txn_owner_of(const QfsTxn *txn, QfsObjectId object);
 /* Returns TRUE if write `i` replaces a record that has chunks, and no record written by the
- * transaction refers to their object any more. The chunks are then garbage. */
+ * transaction refers to those chunks. The chunks are then garbage. */
 gboolean qfs_txn_drops_object(const QfsTxn *txn, guint i);
 
 G_END_DECLS

@@ -45,15 +45,15 @@ typedef enum {
 typedef struct {
   const char *key;
   const QfsRecord *before, *after;
-  /* TRUE if `before` includes its inline data (the tail). The data can be missing only if
-   * `after` is the same file with the same tail. */
+  /* TRUE if `before` includes its inline data. That data is omitted only if `after` is the same
+   * file with the same inline data. */
   gboolean is_whole;
   QfsForeignKind kind;
 } QfsForeignWrite;
 
-/* The listener, which receives the `n` changed keys of one transaction. The array is borrowed.
- * If `n` is 0, changes were missed and any key may have changed. No lock is held, so the
- * listener may call the engine. */
+/* The callback that reports another host's transaction, which changed `n` keys. The array is
+ * borrowed. If `n` is 0, changes were missed and any key may have changed. No lock is held, so
+ * the callback may call the engine. */
 typedef void (*QfsForeignFunc)(const QfsForeignWrite *writes, guint n, gpointer user_data);
 
 /* ---- File locks: flock(2) and fcntl(2) ---- */
@@ -74,11 +74,11 @@ typedef struct {
 
 typedef struct {
   char *endpoint;
-  char *version; /* The member's etcd version, or NULL if it has never responded. */
-  char *fault;   /* Why the member does not respond, or NULL if it does. */
+  char *version; /* Version of the etcd server, or NULL if it has never responded. */
+  char *fault;   /* Why the etcd server does not respond, or NULL if it does. */
   gboolean is_leader, is_in_use;
-  gboolean lacks_leader; /* The member is running but has no Raft leader. */
-  /* The member rejects this host's login, or the user has no permission for the key prefix. */
+  gboolean lacks_leader; /* The etcd server is running but has no Raft leader. */
+  /* The etcd server rejects this host's login, or the user has no permission for the key prefix. */
   gboolean denies;
   guint64 answer_us;
 } QfsMemberStatus;
@@ -86,7 +86,8 @@ typedef struct {
 typedef struct {
   char *name; /* Name of the mount, as "HOSTNAME:MOUNTPOINT". */
   gboolean is_this;
-  /* A change has waited for more than a second for this host to invalidate its cache. */
+  /* TRUE if a write has been waiting for more than a second for this host to invalidate its
+   * cache. */
   gboolean is_awaited;
   guint read_leases, locked_files;
 } QfsHostStatus;
@@ -98,7 +99,7 @@ typedef struct {
   gint64 lease_left_ms; /* Remaining time of this host's etcd lease, or 0 if it has no session. */
   /* Size of etcd's database file, its size without free pages, and its quota (0 if unknown). */
   guint64 db_bytes, db_used_bytes, quota_bytes;
-  gboolean is_full;          /* etcd has raised its NOSPACE alarm */
+  gboolean is_full;          /* TRUE if etcd has raised its NOSPACE alarm. */
   guint64 read_us, write_us; /* Typical latency of a read and of a write in etcd. */
   /* Number of files on which this host has lost a lock. The host refuses all changes until these
    * locks are released. */
@@ -106,7 +107,7 @@ typedef struct {
   /* Reason for the most recent request failure, with advice on how to fix it, or NULL if no
    * request has failed. */
   char *last_fault;
-  /* Why the last request to the object store failed, or NULL if it succeeded. */
+  /* Why the last request to the S3 object store failed, or NULL if it succeeded. */
   char *bucket_fault;
   char *warning;   /* A warning about the etcd version or the mount options, or NULL. */
   gboolean is_new; /* This mount created the store. */
@@ -132,7 +133,7 @@ void qfs_multihost_status_warn(QfsMultihostStatus *status, const char *format, .
 
 /* ---- Configuration of the etcd engine ---- */
 
-/* Maximum number of bytes in one value, excluding holes, when no object store is configured. */
+/* Maximum number of bytes in one value, excluding holes, when no S3 object store is configured. */
 #define QFS_ETCD_VALUE_MAX (8 << 20)
 
 typedef struct {

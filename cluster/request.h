@@ -29,10 +29,10 @@ typedef enum {
    * `data`, stopping at the end of the value. Fails with QFS_STALE if an in-place write has
    * since replaced parts of that version; the requester then has to repeat the GET. */
   QFS_REQUEST_READ,
-  /* Searches the version given in `record` for the first byte at or after `offset` that may be
-   * non-zero or, with QFS_SEEK_HOLE, that is certainly in a hole. Sets `offset` to that
-   * position, or to the size of the value if there is no such byte. Fails with QFS_STALE if the
-   * version has been overwritten. */
+  /* Searches the version given in `record`, starting at `offset`, for the next byte that may
+   * contain data. With QFS_SEEK_HOLE, searches instead for the next byte that is certainly in a
+   * hole. Sets `offset` to the byte's offset, or to the size of the value if there is no such
+   * byte. Fails with QFS_STALE if the version has been overwritten. */
   QFS_REQUEST_SEEK,
   /* Lists up to `limit` entries of the directory `key` (formatted by qfs_dir_text) in memcmp
    * order, starting after the name `after`, or at the first name if `after` is NULL. The outputs
@@ -75,9 +75,9 @@ typedef enum {
    */
   QFS_REQUEST_RENAME,
   /* Creates `key2` as a hard link to the file `key`. If the file has hard links already, `key`
-   * may also be the file's own key, which other requests return. Fails with QFS_EXISTS,
-   * QFS_IS_DIRECTORY or QFS_TOO_MANY_LINKS. The output `record` is the file, whose own key stays
-   * the same as long as it has a name.
+   * may also be the file's internal key below QFS_LINK_DIR, which other requests return. Fails
+   * with QFS_EXISTS, QFS_IS_DIRECTORY or QFS_TOO_MANY_LINKS. The output `record` is the file,
+   * whose internal key stays the same as long as the file has a name.
    *
    * Afterwards, GET, WRITE and SETATTR on any of the names act on the file. REMOVE, or a RENAME
    * that overwrites a name, removes one link. The file is deleted with its last link.
@@ -105,7 +105,7 @@ typedef enum {
    * with QFS_UNSUPPORTED if the engine keeps no history (kv.h). */
   QFS_REQUEST_SNAPSHOTS,
 
-  /* Only the engine of a multi-host store serves the following request types (multihost.h). */
+  /* The following request types exist only for a store that several hosts mount (multihost.h). */
 
   /* Preserves a file that this host has open after another host has removed its last name. The
    * input `record` is the file's last version, including its inline data, and `key` is
@@ -142,14 +142,14 @@ enum {
   QFS_WRITE_DURABLE = 1 << 6, /* Acknowledges the write only when it is on stable storage. */
   /* Preserves the set-id bits and file capabilities, which a write normally clears. */
   QFS_WRITE_KEEP_SETID = 1 << 7,
-  /* Takes the new value from `object`, whose `staged_size` bytes were uploaded with
-   * QFS_WRITE_STAGE. */
+  /* Uses as the new value the `staged_size` bytes that were uploaded earlier with
+   * QFS_WRITE_STAGE under the id `object`. */
   QFS_WRITE_STAGED = 1 << 8,
-  /* Stores `data` at `offset` in the unpublished object `object`, without changing any record.
-   * If `object` is zero, the engine creates a new object and returns its ID. The requester later
-   * publishes the object with a WRITE that has QFS_WRITE_REPLACE and QFS_WRITE_STAGED, or drops
-   * it with qfs_engine_discard. Offsets must be ascending multiples of QFS_CHUNK_SIZE. Only an
-   * import may leave gaps, which become holes. */
+  /* Uploads `data` at `offset` of a large value that no file refers to yet. `object` identifies
+   * the upload; if it is zero, the engine starts a new upload and returns its id. The requester
+   * later makes the upload a file's content with a WRITE that has QFS_WRITE_REPLACE and
+   * QFS_WRITE_STAGED, or drops it with qfs_engine_discard. Offsets must be ascending multiples
+   * of QFS_CHUNK_SIZE. Only an import may leave gaps, which become holes. */
   QFS_WRITE_STAGE = 1 << 9,
   /* Fails with QFS_DENIED if the file exists and its owner is not `attr.uid`. */
   QFS_WRITE_OWN = 1 << 10,
@@ -184,15 +184,16 @@ enum {
    * directory that has entries.
    */
   QFS_WRITE_IMPORT = 1 << 20,
-  /* Allows the engine to store part of a chunk as a patch, without rewriting the rest of the
-   * chunk. The output `is_patched` reports whether it did. Each patch slows down reads until the
-   * chunk is written without this flag or compacted with QFS_SETATTR_COMPACT. Only the embedded
-   * engine supports this flag. */
+  /* Allows the engine to store a small write as a patch, which is kept separately from its chunk
+   * so that the chunk need not be rewritten. The output `is_patched` reports whether the engine
+   * did so. Each patch slows down reads until the chunk is written without this flag or
+   * compacted with QFS_SETATTR_COMPACT. Only the embedded engine supports this flag. */
   QFS_WRITE_PATCH = 1 << 21,
 };
-/* Imports a hard link from another store. The file keeps its timestamp and times, and must have
- * the same number as `version`, or the request fails with QFS_STALE. The new name replaces a
- * file or tombstone that is older than `version`. Otherwise the request sets `superseded`. */
+/* Imports a hard link from another store. The target file must have the same file number as
+ * `version`, or the request fails with QFS_STALE. The file's timestamp and file times do not
+ * change. The link replaces an existing file or tombstone only if that is older than `version`.
+ * Otherwise the request sets `superseded`. */
 enum { QFS_LINK_IMPORT = 1 << 0 };
 
 enum {
@@ -204,9 +205,9 @@ enum {
   /* Applies the change only if the stored extended attributes equal `xattrs`. Otherwise the
    * request fails with QFS_STALE and returns the stored version in `record`. */
   QFS_SETATTR_IF_XATTRS = 1 << 2,
-  /* Compacts the chunks that cover `length` bytes (at most 1 MiB) at `offset`, by rewriting them
-   * with their patches applied. `mask` must be 0. The file's content, times and timestamp stay
-   * the same, and watchers are not notified. */
+  /* Rewrites the chunks that cover `length` bytes (at most 1 MiB) at `offset`, merging in the
+   * small writes (patches) that were stored separately. `mask` must be 0. The file's content,
+   * times and timestamp stay the same, and watchers are not notified. */
   QFS_SETATTR_COMPACT = 1 << 3,
   /* Clears the set-id bits and file capabilities, as a write does. */
   QFS_SETATTR_DROP_SETID = 1 << 4,
@@ -232,8 +233,9 @@ enum {
    * The requester can then delete a key inside a directory that does not exist yet, and that
    * deletion wins over later writes with older timestamps. */
   QFS_REMOVE_RESERVE = 1 << 6,
-  /* The requester has reserved the key's directory with QFS_REMOVE_RESERVE, which checked that it may
-   * create that directory. As long as the directory does not exist, `may` is not asked again. */
+  /* Indicates that the requester has reserved the key's parent directory with
+   * QFS_REMOVE_RESERVE, which already checked the requester's permission. The permission
+   * callback `may` is skipped as long as that directory does not exist. */
   QFS_REMOVE_IN_RESERVED = 1 << 7,
 };
 enum {
@@ -251,7 +253,8 @@ enum { QFS_SEEK_HOLE = 1 << 0 };
  * in a tombstone. */
 enum { QFS_LIST_TOMBSTONES = 1 << 0 };
 enum {
-  /* Recreates a lost directory. Fails with QFS_NOT_FOUND if no entry refers to that directory. */
+  /* Recreates a directory whose record was lost. Fails with QFS_NOT_FOUND if no files remain in
+   * that directory. */
   QFS_CREATE_NOT_EMPTY = 1 << 0,
 };
 enum { QFS_RENAME_NOREPLACE = 1 << 0, QFS_RENAME_EXCHANGE = 1 << 1, QFS_RENAME_WHITEOUT = 1 << 2 };
@@ -259,16 +262,17 @@ enum { QFS_SCRUB_VERIFY = 1 << 0 };
 
 typedef enum {
   QFS_SNAPSHOTS_LIST, /* Returns the readable snapshots in `snapshots`. */
-  /* Creates a snapshot with the name `key`, and returns its position in `snapshot` once it is on
-   * stable storage. Fails with QFS_EXISTS if the name is taken. */
+  /* Creates a snapshot with the name `key`. Once the snapshot is on stable storage, its id
+   * (QfsSnapshot.position) is returned in `snapshot`. Fails with QFS_EXISTS if the name is
+   * taken. */
   QFS_SNAPSHOTS_CREATE,
   /* Removes the snapshot with the name `key`, or fails with QFS_NOT_FOUND. Its disk space is
    * freed later. */
   QFS_SNAPSHOTS_REMOVE,
   /* Schedules the removal of all automatic snapshots. The request completes immediately. */
   QFS_SNAPSHOTS_REMOVE_AUTOMATIC,
-  /* Protects the snapshot at position `snapshot` from expiring, by age or for lack of disk space,
-   * until the matching release. Fails with QFS_STALE if the snapshot no longer exists. */
+  /* Protects the snapshot whose id is in `snapshot` from expiring, by age or for lack of disk
+   * space, until the matching release. Fails with QFS_STALE if the snapshot no longer exists. */
   QFS_SNAPSHOTS_HOLD,
   QFS_SNAPSHOTS_RELEASE,
 } QfsSnapshotAction;
@@ -294,15 +298,15 @@ typedef enum { QFS_NODE_UP, QFS_NODE_DOWN, QFS_NODE_CRASH, QFS_NODE_EVICT } QfsN
  * before it returns. Waking a node's thread costs more than such a task. */
 typedef enum {
   QFS_INLINE_NOTHING,
-  /* Runs only as many nodes inline as the answer needs. This suits a caller that is waiting for
-   * qfs_engine_submit to return. */
+  /* The calling thread does the work of only as many nodes as are needed to answer the request.
+   * This suits a caller that is waiting for qfs_engine_submit to return. */
   QFS_INLINE_FOR_ANSWER,
-  /* Also runs the remaining nodes inline after the request was answered. This suits a thread
-   * that would otherwise be idle. */
+  /* After answering the request, the calling thread also does the work of the remaining nodes.
+   * This suits a thread that would otherwise be idle. */
   QFS_INLINE_ALL,
-  /* Runs all nodes inline, but only when the thread calls qfs_engine_release, which it must do
-   * soon. Sleeping nodes are not woken until then. This suits a thread that submits several
-   * requests in a row. The submitting thread itself must set this mode. */
+  /* The calling thread does the work of all nodes, but only when it calls qfs_engine_release,
+   * which it must do soon. Sleeping nodes are not woken until then. This suits a thread that
+   * submits several requests in a row. The submitting thread itself must set this mode. */
   QFS_INLINE_BATCH,
 } QfsInline;
 
@@ -320,8 +324,8 @@ struct QfsRequest {
   QfsRequestType type;
   QfsRequestDone done;
   gpointer user_data;
-  /* Permission check for a WRITE (except staging) or REMOVE, evaluated atomically with the
-   * change. NULL allows the change. */
+  /* Permission check for a WRITE (without QFS_WRITE_STAGE) or REMOVE, evaluated atomically with
+   * the change. NULL allows the change. */
   QfsRequestMay may;
 
   /* The following fields are inputs. The request owns their memory. */
@@ -346,7 +350,7 @@ struct QfsRequest {
    * QFS_STALE if another file is at `key`. REMOVE and RENAME preserve the replaced file under
    * the key `keep` only if it is this file. */
   guint64 only_number;
-  guint64 offset; /* Byte offset in the value. Appends and SEEK also return a position here. */
+  guint64 offset; /* Byte offset in the value. Appends and SEEK also return an offset here. */
   guint64 length;
   GBytes *data; /* The bytes to write, or the output of a READ. */
   QfsKind kind;
@@ -354,18 +358,22 @@ struct QfsRequest {
   GBytes *xattrs; /* Extended attributes of a newly created file or whiteout. May be NULL. */
   guint64 timestamp;
   guint64 if_timestamp;
-  QfsObjectId object; /* The staged object. QFS_WRITE_STAGE returns the ID of a new object here. */
+  /* Id of the chunks uploaded with QFS_WRITE_STAGE. The first request of an upload returns the
+   * id here. */
+  QfsObjectId object;
   QfsRecord *version; /* The record from another store that is to be imported. */
   guint64 staged_size;
-  /* For staging and import, the number of hole bytes in the staged object so far. */
+  /* For an upload (QFS_WRITE_STAGE) or import, the total size in bytes of the holes in the data
+   * uploaded so far. */
   guint64 staged_holes;
-  guint64 staged_digest; /* Digest of the staged bytes. Equal values have equal digests. */
+  /* Digest of the data uploaded with QFS_WRITE_STAGE. Equal data has equal digests. */
+  guint64 staged_digest;
   /* Wall-clock time of the system call, which becomes the mtime and ctime of the changed file. */
   gint64 now_ns;
-  /* For GET by key, LIST, READ and SEEK, the position of the snapshot to read, or 0 for the
-   * current state. The request fails with QFS_STALE if the snapshot was removed, and with QFS_IO
-   * if data, or possibly a name, was lost. A GET is faster if `record` holds an earlier result
-   * for the same key and snapshot. */
+  /* For GET by key, LIST, READ and SEEK, the id (QfsSnapshot.position) of the snapshot to read,
+   * or 0 for the current state. The request fails with QFS_STALE if the snapshot was removed,
+   * and with QFS_IO if the snapshot has lost data or may have lost a name. A GET is faster if
+   * `record` holds an earlier result for the same key and snapshot. */
   guint64 snapshot;
   guint node;
   QfsNodeAction action;
@@ -382,7 +390,9 @@ struct QfsRequest {
   QfsRecord *record;
   QfsRecord *replaced;
   gboolean superseded;
-  gboolean is_patched; /* TRUE if a write with QFS_WRITE_PATCH stored at least one patch. */
+  /* TRUE if a write with QFS_WRITE_PATCH stored some of its data separately instead of rewriting
+   * the chunk. */
+  gboolean is_patched;
   guint64 superseded_by;
   GPtrArray *entries;
   gboolean more;
@@ -407,7 +417,8 @@ static inline gboolean qfs_is_atime_update(const QfsRequest *request) {
   return request->type == QFS_REQUEST_SETATTR && request->mask == QFS_ATTR_ATIME;
 }
 
-/* Returns TRUE if the request compacts the patches of a file. */
+/* Returns TRUE if the request merges a file's patches (separately stored small writes) into its
+ * chunks. */
 static inline gboolean qfs_is_compaction(const QfsRequest *request) {
   return request->type == QFS_REQUEST_SETATTR && (request->flags & QFS_SETATTR_COMPACT) != 0;
 }

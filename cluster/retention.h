@@ -18,7 +18,9 @@ G_BEGIN_DECLS
 #define QFS_HISTORY_S_DEFAULT (24 * 3600)
 
 typedef struct {
-  guint64 position; /* Position of the snapshot in the order of changes. Never 0. */
+  /* Id of the snapshot, which is its position in the engine's numbered sequence of changes.
+   * Never 0. */
+  guint64 position;
   /* Wall-clock time of the snapshot, in seconds since 1970. No two automatic snapshots have the
    * same time. */
   gint64 time_s;
@@ -26,13 +28,13 @@ typedef struct {
    * snapshot is measured with this clock, because it never jumps. */
   gint64 uptime_s;
   char *name; /* Name of the snapshot, or NULL for an automatic snapshot. */
-  /* Bytes of the snapshot's values that are no longer in the current store, counting one replica
-   * of each, as of the last count. */
+  /* Size in bytes of the values that are in the snapshot but no longer in the current store, as
+   * last measured. Only one replica of each value is counted. */
   guint64 space;
 } QfsSnapshot;
 
 /* Creates an empty array of QfsSnapshot that owns the names of its elements. Callers keep such
- * arrays sorted by position. */
+ * arrays sorted from the oldest snapshot to the newest. */
 GArray *qfs_snapshot_list_new(void);
 /* Appends a copy of a snapshot to the array. */
 void qfs_snapshot_list_add(GArray *snapshots, const QfsSnapshot *snapshot);

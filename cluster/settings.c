@@ -7,7 +7,8 @@
 #include <string.h>
 
 #define DAY_S 86400
-#define CENTURY_S (G_GUINT64_CONSTANT(36500) * DAY_S) /* Fits in a guint. */
+/* 100 years in seconds, which fits in a guint. */
+#define CENTURY_S (G_GUINT64_CONSTANT(36500) * DAY_S)
 
 const QfsSettingInfo qfs_setting_table[QFS_N_SETTINGS] = {
     [QFS_SETTING_SYNC] = {.name = "sync",

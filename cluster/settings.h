@@ -30,7 +30,7 @@ typedef struct {
   QfsRange range;
   guint64 default_value;
   gboolean is_for_etcd; /* The etcd engine accepts the setting too, as an option of one mount. */
-  /* A lower value may make the store remove automatic snapshots. */
+  /* TRUE if lowering this setting may make the store remove automatic snapshots. */
   gboolean limits_history;
   const char *help;
 } QfsSettingInfo;
@@ -40,7 +40,8 @@ extern const QfsSettingInfo qfs_setting_table[QFS_N_SETTINGS];
 /* Values for some or all of the settings. A zero-initialized struct has none set. */
 typedef struct {
   gboolean is_set[QFS_N_SETTINGS];
-  guint64 value[QFS_N_SETTINGS]; /* In the unit of the setting's range. */
+  /* Each value is in the unit that qfs_setting_table gives for its setting. */
+  guint64 value[QFS_N_SETTINGS];
 } QfsSettings;
 
 #define QFS_SETTINGS_ERROR (qfs_settings_error_quark())

@@ -3,7 +3,8 @@
 
 #include <string.h>
 
-/* With this limit, the decimal places times the largest factor (2^40) fit in 64 bits. */
+/* Maximum number of decimal places. With this limit, the digits after the point times the
+ * largest unit (2^40) fit in 64 bits. */
 #define DECIMALS_MAX 6
 #define DIGITS "0123456789"
 
@@ -13,8 +14,8 @@ typedef struct {
   gboolean is_input_only;
 } Suffix;
 
-/* Both lists are sorted by descending factor and end with an empty element. The factors are in
- * bytes and in milliseconds. */
+/* The unit suffixes for sizes and for durations. Both lists are sorted by descending factor and
+ * end with an empty element. The factors are in bytes and in milliseconds. */
 static const Suffix size_suffixes[] = {
     {"T", "TiB", .factor = G_GUINT64_CONSTANT(1) << 40},
     {"G", "GiB", .factor = 1 << 30},
@@ -111,7 +112,8 @@ char *qfs_range_describe(const QfsRange *range) {
                          max, range->unit == QFS_UNIT_SECONDS ? "seconds" : "milliseconds");
 }
 
-/* Uses up to two decimal places, so that a size that was given as "1.5G" is shown that way. */
+/* Formats a size with up to two decimal places, so that a size that was given as "1.5G" is shown
+ * that way. */
 static char *format_size(guint64 bytes) {
   for (const Suffix *s = size_suffixes;; s++) {
     const guint64 whole = bytes / s->factor, rest = bytes % s->factor;

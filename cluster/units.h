@@ -16,7 +16,8 @@
 
 G_BEGIN_DECLS
 
-/* The unit in which a value is held. It is also the unit of a number that is written without one. */
+/* The unit in which an option's value is stored. A number that the user writes without a suffix
+ * is taken to be in this unit. */
 typedef enum {
   QFS_UNIT_SWITCH, /* 1 for on and 0 for off. */
   QFS_UNIT_COUNT,

@@ -62,9 +62,9 @@ static void put_chunks(QfsPlan *plan, guint64 base_end, guint64 offset, GBytes *
   }
 }
 
-/* Marks the planned chunks whose old content must be read. A chunk needs its old content unless
- * a single new part covers all of it. `base_end` is 0 if nothing of the previous version is
- * kept. */
+/* Marks the chunks in the plan whose old content must be read, which are those that the write
+ * does not overwrite completely. `base_end` is the offset at which the previous version's chunks
+ * end, or 0 if none of them is kept. */
 static void find_needs(QfsPlan *plan, const QfsRecord *base, guint64 base_end) {
   if (base_end > 0) {
     const guint64 stored = qfs_record_stored(base), tail = g_bytes_get_size(base->tail);
@@ -133,8 +133,8 @@ QfsPlan *qfs_plan_write(const QfsRecord *base, gboolean replace, guint64 offset,
   guint64 tail_len =
       MAX((guint64)g_bytes_get_size(base_tail), len > 0 ? offset + len - base_end : 0);
   guint64 limit = fresh ? QFS_INLINE_MAX : QFS_TAIL_MAX;
-  /* Inline data that already exceeds the limit, because it came from a single write, may be
-   * overwritten in place. */
+  /* A value that was written in one piece may already have more inline data than the limit for
+   * partial writes. That data stays inline as long as the write does not extend it. */
   if (tail_len <= limit || tail_len <= g_bytes_get_size(base_tail)) {
     plan->tail = len > 0 ? patch_tail(base_tail, base_end, offset, rest) : g_bytes_ref(base_tail);
   } else {
@@ -155,8 +155,8 @@ QfsPlan *qfs_plan_stage(guint64 offset, GBytes *data, guint64 stored) {
   return plan;
 }
 
-/* Moves the inline data into chunks if a value was extended with a hole so far that its inline
- * area would exceed QFS_INLINE_MAX. */
+/* Moves a value's inline data into chunks if extending the value with a hole would make the
+ * inline part larger than QFS_INLINE_MAX. */
 static void extend_by_hole(QfsPlan *plan, const QfsRecord *base) {
   guint64 base_end = base->tail_offset;
   if (plan->size <= base->attr.size || plan->size - base_end <= QFS_INLINE_MAX)

@@ -22,7 +22,8 @@ G_BEGIN_DECLS
 typedef struct {
   guint64 index;
   gboolean need_base; /* The new chunk keeps some of its old bytes, so these must be read. */
-  /* The previous version may have a row for this chunk, which becomes garbage. */
+  /* TRUE if the previous version may have a row for this chunk. The change makes that row
+   * obsolete. */
   gboolean had_base;
   guint base_max; /* Length of the old chunk, assuming that it contains no hole. */
   guint cut; /* Offset from which the chunk's old bytes are dropped. QFS_CHUNK_SIZE drops none. */
@@ -43,8 +44,8 @@ typedef struct {
   gboolean drops_object; /* The new version uses none of the previous version's chunks. */
   /* The previous version has holes, so the length of a chunk is known only after reading it. */
   gboolean sparse;
-  /* The size of the holes is not exact (QFS_HOLES_UNCOUNTED). An engine sets this if it needed
-   * an old chunk's length and could not read the chunk. */
+  /* TRUE if the total size of the value's holes is not exact (QFS_HOLES_UNCOUNTED). An engine
+   * sets this if it needed an old chunk's length and could not read the chunk. */
   gboolean is_uncounted;
   /* Number of bytes stored in chunks. This starts as the count for the previous version, and
    * becomes the count for the new version once qfs_plan_count was called for every planned
@@ -57,12 +58,12 @@ typedef struct {
  * from an empty value and stays inline up to QFS_INLINE_MAX bytes. Otherwise the inline tail may
  * grow to QFS_TAIL_MAX bytes before it moves into chunks. */
 QfsPlan *qfs_plan_write(const QfsRecord *base, gboolean replace, guint64 offset, GBytes *data);
-/* Plans storing all of `data` as chunks of a staged object, which already has `stored` bytes
- * before `offset`. */
+/* Plans one step of an upload (QFS_WRITE_STAGE), which stores all of `data` as chunks at
+ * `offset`. `stored` is the number of bytes that were uploaded before this step. */
 QfsPlan *qfs_plan_stage(guint64 offset, GBytes *data, guint64 stored);
-/* Maximum number of chunks that one change may cut off or zero. Each such chunk costs a plan
- * entry and a row on every replica, even if it was a hole. Truncating to size 0 drops the whole
- * object and is not limited. */
+/* Maximum number of chunks that one change may truncate away or zero. Each such chunk costs
+ * memory and a row on every replica, even if it was a hole. Truncating to size 0 drops all
+ * chunks at once and is not limited. */
 #define QFS_PLAN_CUTS_MAX (1 << 18)
 /* Returns TRUE if the byte range from `from` to `to` covers few enough chunks of `base` to be
  * cut off in one change (see QFS_PLAN_CUTS_MAX). */
@@ -77,14 +78,15 @@ QfsPlan *qfs_plan_zero(const QfsRecord *base, guint64 offset, guint64 length, gb
 /* Plans a compaction, which rewrites the chunks that overlap `length` bytes at `offset` without
  * changing their content. */
 QfsPlan *qfs_plan_compaction(const QfsRecord *base, guint64 offset, guint64 length);
-/* Extends a plan so that it also copies the chunks of `base` that it left unchanged. The result
- * can then be stored as a new object. */
+/* Extends a plan so that it also copies the unchanged chunks of the previous version `base`. The
+ * new version then shares no chunks with the previous one. */
 void qfs_plan_relayout(QfsPlan *plan, const QfsRecord *base);
 /* Returns the content of a chunk after the planned change. `base` is the chunk's current
  * content, or NULL if it has no row. */
 GBytes *qfs_plan_chunk_data(const QfsPlanChunk *chunk, GBytes *base);
-/* Returns TRUE if the change to a chunk can be stored as a patch. This requires a single byte
- * range that lies within the `stored` bytes that the chunk has now. */
+/* Returns TRUE if the change to a chunk can be stored as a patch, without rewriting the chunk.
+ * The change must be a single byte range within the chunk's current length, which is given in
+ * `stored`. */
 gboolean qfs_plan_is_patch(const QfsPlanChunk *chunk, gsize stored);
 /* Returns TRUE if the chunk's current row must be read, for its content or only for its length. */
 gboolean qfs_plan_wants_row(const QfsPlan *plan, const QfsPlanChunk *chunk);
@@ -103,8 +105,8 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsPlan, qfs_plan_free)
  * order, with NULL for a hole. */
 GBytes *qfs_value_assemble(const QfsRecord *record, guint64 offset, guint64 length,
                            QfsChunk *const *chunks, guint n);
-/* Splits `data` into an array of staged chunks (QfsChunk with version 0). `offset` must be a
- * multiple of QFS_CHUNK_SIZE. */
+/* Splits uploaded `data` into an array of chunks (QfsChunk). The chunks have version 0, because
+ * no record refers to them yet. `offset` must be a multiple of QFS_CHUNK_SIZE. */
 GPtrArray *qfs_value_split(QfsObjectId object, guint64 offset, GBytes *data);
 
 G_END_DECLS

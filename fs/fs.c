@@ -63,8 +63,9 @@ static void submit_and_wait(QfsFs *fs, QfsRequest *request) {
 
 /* --- The root directory's record --- */
 
-/* Caches the root's record. On a multi-host store, generation 0 makes the record count as
- * outdated if another host has changed it since it was requested. */
+/* Caches the root directory's record. On a multi-host store, the record is given generation 0
+ * (the oldest), so that it counts as outdated if another host has changed the root since the
+ * record was requested. */
 static void learn_root_locked(QfsFs *fs, QfsRecord *record) {
   qfs_inode_learn_locked(fs, fs->root, record, QFS_KNOWN_ALL,
                          fs->is_multihost ? 0 : fs->generation);
@@ -287,7 +288,8 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   if (fs->is_multihost)
     listen_to_other_hosts(fs);
   load_root(fs);
-  if (!fs->is_multihost) /* The etcd engine itself removes the orphans of terminated hosts. */
+  /* The etcd engine itself removes the unlinked open files that terminated hosts left behind. */
+  if (!fs->is_multihost)
     remove_orphans(fs);
   const char *mount_on = config->mount_on != NULL ? config->mount_on : fs->mountpoint;
   if (fuse_session_mount(fs->se, mount_on) != 0) {
@@ -377,7 +379,8 @@ static gboolean drain(QfsFs *fs, gint64 limit_us) {
 static void disconnect(struct fuse_session *se) {
   int ends[2];
   if (pipe2(ends, O_CLOEXEC) != 0)
-    return; /* The device will be closed when the session is destroyed. */
+    /* If no pipe can be created, the FUSE device is closed later, when the session is destroyed. */
+    return;
   close(ends[0]);
   dup3(ends[1], fuse_session_fd(se), O_CLOEXEC);
   close(ends[1]);

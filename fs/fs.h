@@ -44,8 +44,10 @@ typedef struct {
   guint threads;  /* Number of threads that serve FUSE requests; 0 selects 3. */
   /* URL at which the metrics are served over HTTP, for display by `quorumfs status`, or NULL. */
   const char *metrics_url;
-  guint cached_names; /* Most files that the kernel may cache (fs/inode/eviction.h); 0: default. */
-  uid_t uid;          /* Owner of the root directory, used if the root has to be created. */
+  /* Maximum number of files that the kernel may cache (fs/inode/eviction.h); 0 selects the
+   * default. */
+  guint cached_names;
+  uid_t uid; /* Owner of the root directory, used if the root has to be created. */
   gid_t gid;
   /* NULL-terminated list of values for libfuse's -o option, such as "noexec". May be NULL. */
   const char *const *fuse_options;

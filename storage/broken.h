@@ -9,7 +9,8 @@
 
 #ifdef QFS_BREAKABLE
 #include <string.h>
-extern const char *qfs_broken_rule; /* Name of the active mutation, or NULL if none. */
+/* Name of the bug that the simulator injects on purpose, or NULL if none. */
+extern const char *qfs_broken_rule;
 #define BROKEN(name) (qfs_broken_rule != NULL && strcmp(qfs_broken_rule, #name) == 0)
 #else
 #define BROKEN(name) 0

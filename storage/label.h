@@ -19,8 +19,9 @@ typedef struct {
   guint64 records; /* Number of records, excluding tombstones. */
 } QfsReplicaLabel;
 
-/* Reads the label of the database file `name` in `dir`, as of the file's last WAL checkpoint.
- * Returns FALSE if the file is missing, corrupt or not a replica. */
+/* Reads the node number, store UUID and record count from the database file `name` in `dir`, as
+ * of the file's last WAL checkpoint. Returns FALSE if the file is missing, corrupt or not a
+ * replica. */
 gboolean qfs_replica_label(const char *dir, const char *name, QfsReplicaLabel *out_label);
 
 /* Returns the schema version of the replica in `dir`, even if its WAL was never checkpointed.

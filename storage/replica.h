@@ -58,39 +58,40 @@ typedef enum {
 #define QFS_NODES_MAX 64
 #define QFS_VIEW_SETS_MAX 64
 #define QFS_PARTIAL_STARTS_MAX 16
-/* Special values of QfsView.left_mark, which are not sequence numbers. This first value means
- * that the node's data must not be trusted. */
+/* Special values of QfsView.left_mark, which normally holds the sequence number up to which an
+ * out-of-sync node is complete. QFS_MARK_UNUSABLE means that the node's data must not be
+ * trusted. */
 #define QFS_MARK_UNUSABLE G_MAXUINT64
 /* The node's data must not be trusted, and the operator has accepted the loss of any data that
  * only this node held. */
 #define QFS_MARK_EVICTED (G_MAXUINT64 - 1)
-/* The node was emptied in `epoch` (see QfsNodeMeta.wiped). The data that it has received since
- * then is valid but incomplete. */
+/* The node was emptied in `epoch` (see QfsNodeMeta.wiped). The data that the node has received
+ * since then is valid but incomplete. */
 #define QFS_MARK_FILLING(epoch) (G_GUINT64_CONSTANT(1) << 63 | (epoch))
-/* Flag that is ORed into a left mark. N or K changed while the node was out of sync, so the node
- * may also lack keys that were written before the mark. */
+/* Flag in QfsView.left_mark. The number of nodes or replicas changed while the node was out of
+ * sync, so the node may also lack keys that were written before it fell out of sync. */
 #define QFS_MARK_INCOMPLETE (G_GUINT64_CONSTANT(1) << 62)
-/* Value of QfsView.no_strays_up_to which means that no node has rows of keys that do not belong
- * on it. */
+/* Value of QfsView.no_strays_up_to which means that every row is on a node that is a replica of
+ * the row's key. */
 #define QFS_NO_STRAYS G_MAXUINT64
 typedef guint64 QfsNodeSet; /* A set of nodes. Bit i-1 stands for node i. */
 
-/* An in-sync set and the replica count (K) that applied at the same time. Together they
- * determine which nodes stored a given key. */
+/* A set of in-sync nodes, and the number of replicas per key at the time when that set was in
+ * use. Together they determine which nodes stored a given key. */
 typedef struct {
   QfsNodeSet nodes; /* The in-sync nodes, or 0 if there were too many sets to record. */
   guint32 replicas;
 } QfsViewSet;
 
-/* Records a start of the store that proceeded without reaching all nodes. The entry applies to a
- * key if the nodes that were reached must have seen every version of the key that was
- * acknowledged under the first `n_sets` entries of QfsView.non_durable. For such a key, any other
- * write from before the start is discarded when it turns up later. */
+/* Records a startup of the store during which some nodes were unreachable. For some keys, the
+ * reachable nodes were certain to have every acknowledged version, given the first `n_sets` node
+ * sets of QfsView.non_durable. If an earlier write to such a key turns up later and those nodes
+ * did not have it, the write is discarded. */
 typedef struct {
-  guint64 below; /* Lowest sequence number that was issued by this start or later. */
+  guint64 below; /* Writes made after this startup have at least this sequence number. */
   guint64 n_sets;
-  QfsNodeSet seen; /* The nodes that the start reached. */
-  /* Evicted nodes. The operator accepted the loss of data that only they had. */
+  QfsNodeSet seen; /* The nodes that were reachable at this startup. */
+  /* Evicted nodes. The operator has accepted the loss of any data that only these nodes had. */
   QfsNodeSet evicted;
 } QfsPartialStart;
 
@@ -105,24 +106,25 @@ typedef struct {
   guint32 previous_nodes;
   guint64 epoch;
   QfsNodeSet in_sync; /* Nodes that have every acknowledged version that belongs on them. */
-  QfsNodeSet base;    /* The nodes among which all keys were last placed completely. */
-  /* For node i, element i-1 is the durable mark at the time when the node left the in-sync set,
-   * or one of the QFS_MARK_* values. */
+  QfsNodeSet base;    /* The set of nodes over which all keys were last fully distributed. */
+  /* For node i, element i-1 is the sequence number up to which all writes were durable when the
+   * node fell out of sync, or one of the QFS_MARK_* values. */
   guint64 left_mark[QFS_NODES_MAX];
-  /* For node i, element i-1 is the lowest generation that the node's database may have. A lower
-   * one indicates an outdated copy. */
+  /* For node i, element i-1 is the lowest acceptable value of QfsNodeMeta.generation, which
+   * grows as the node's database is reopened. A database with a lower value is an outdated copy. */
   guint64 generation[QFS_NODES_MAX];
-  /* Number of entries in `non_durable`, which lists the distinct in-sync sets of the epochs since
-   * the durable mark. */
+  /* Number of entries in `non_durable`. That array lists each set of in-sync nodes that may have
+   * received writes that are not yet durable. */
   guint32 n_non_durable_sets;
   QfsViewSet non_durable[QFS_VIEW_SETS_MAX];
-  /* Writes up to this sequence number have rows only on the nodes that own their keys. May be
-   * QFS_NO_STRAYS. */
+  /* Writes up to this sequence number are stored only on the replicas of their keys, with no
+   * leftover copies on other nodes. May be QFS_NO_STRAYS. */
   guint64 no_strays_up_to;
   /* A write with a sequence number below this one is valid only if the in-sync nodes have it. */
   guint64 discard_below;
-  /* Number of entries in `partial_starts`. That array lists, oldest first, the later starts that
-   * reached too few nodes to advance discard_below for all keys. */
+  /* Number of entries in `partial_starts`. That array lists, oldest first, the startups since
+   * discard_below was last advanced. Each of them reached too few nodes to advance it for all
+   * keys. */
   guint32 n_partial_starts;
   QfsPartialStart partial_starts[QFS_PARTIAL_STARTS_MAX];
 } QfsView;
@@ -130,7 +132,8 @@ typedef struct {
 /* The metadata that a node persists in addition to its records and chunks. */
 typedef struct {
   guint32 node; /* This node's number, starting at 1. */
-  /* The epoch of the latest opening of this replica that a majority of the nodes has recorded. */
+  /* The epoch (membership version) in which this replica was last opened, counting only openings
+   * that a majority of the nodes has recorded. */
   guint64 generation;
   guint64 promised_epoch; /* The node refuses operations of epochs older than this one. */
   guint64 mark; /* Every write for this node up to this sequence number is on its stable storage. */
@@ -140,11 +143,11 @@ typedef struct {
   guint64 ceiling; /* Upper bound of the timestamps that the store's clock has issued. */
   guint64 numbers; /* Upper bound of the file numbers that have been issued. */
   guint64 wiped;   /* Epoch in which the replica was last emptied, or 0 if never. */
-  /* The idle marker. All writes up to this sequence number are durable, and no later write was
-   * acknowledged, unless `wake_seq` is greater. */
+  /* The idle marker, a sequence number recorded when the store becomes idle. All writes up to it
+   * are durable. No later write has been acknowledged, unless `wake_seq` is greater. */
   guint64 idle_seq;
   /* Sequence number of the first write after an idle period, or 0 if none. A value above
-   * `idle_seq` cancels the idle marker. See cluster/replicas/replication/idle.c. */
+   * `idle_seq` means that the store is no longer idle. See cluster/replicas/replication/idle.c. */
   guint64 wake_seq;
   gboolean has_view;
   QfsView view;
@@ -155,13 +158,14 @@ typedef struct {
 typedef struct {
   QfsObjectId object;
   guint64 index; /* The chunk starts at byte index * QFS_CHUNK_SIZE of the value. */
-  /* Number of the write that created this row, or 0 for a staged chunk. */
+  /* Number of the write that created this row, or 0 for a chunk that was uploaded before its
+   * record was written. */
   guint64 version;
   guint64 seq;
   gboolean is_patch;
-  /* Set only by qfs_replica_chunk, when later patches have been applied to `data`. */
+  /* TRUE if qfs_replica_chunk has merged later partial writes (patches) into `data`. */
   gboolean has_patches;
-  guint32 offset; /* Byte offset of a patch within its chunk; 0 for a whole chunk. */
+  guint32 offset; /* Byte offset of `data` within the chunk; 0 if the row holds the whole chunk. */
   /* At most QFS_CHUNK_SIZE bytes, or NULL in listings. Missing bytes read as zeros. */
   GBytes *data;
 } QfsChunk;
@@ -171,37 +175,40 @@ guint64 qfs_chunk_checksum(const QfsChunk *chunk, GBytes *data);
 void qfs_chunk_free(QfsChunk *chunk); /* Accepts NULL. */
 /* Returns a newly allocated copy of the chunk that shares its data. */
 QfsChunk *qfs_chunk_copy(const QfsChunk *chunk);
-/* Compares two chunks by object, then index, then version. Returns <0, 0 or >0. */
+/* Compares two chunks by their `object`, `index` and `version` fields, in that order. Returns
+ * <0, 0 or >0. */
 int qfs_chunk_order(const QfsChunk *a, const QfsChunk *b);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsChunk, qfs_chunk_free)
 
-/* The stored decision of a transaction on several keys. Recovery rolls it forward. */
+/* An intent, which is the stored list of writes of a decided multi-key transaction. After a
+ * crash, recovery uses it to complete the transaction. */
 typedef struct {
   guint64 id;
   GPtrArray *records; /* The QfsRecord objects that the transaction writes. */
 } QfsIntent;
-/* Creates an intent that holds a new reference to `records`, which may be NULL. */
+/* Creates a QfsIntent that holds a new reference to `records`, which may be NULL. */
 QfsIntent *qfs_intent_new(guint64 id, GPtrArray *records);
 void qfs_intent_free(QfsIntent *intent); /* Accepts NULL. */
 
 typedef struct {
-  guint64 records; /* Number of records, excluding tombstones and history. */
+  /* Number of records, excluding tombstones and old versions kept for snapshots. */
+  guint64 records;
   guint64 tombstones;
   guint64 chunks;
   guint64 value_bytes; /* Sum of qfs_record_value_bytes over all records. */
   guint64 bytes;       /* Total size of the database, WAL, redo log and chunk file. */
   /* Free bytes inside the replica's files, which writes use before the files grow. */
   guint64 reusable;
-  guint64
-      pending_bytes; /* Bytes by which the database file will grow when the logs are checkpointed. */
+  guint64 pending_bytes; /* Bytes by which the next checkpoint will grow the database file. */
   guint64 disk; /* Device number of the file system. Replicas with equal numbers share a disk. */
   /* Size of the file system, and the space available to this user, in bytes. */
   guint64 disk_total, disk_free;
   guint64 disk_reserved; /* Free bytes that only root may use. */
   guint64 disk_files, disk_files_free;
-  gboolean is_quarantine_gone; /* TRUE if the directory contains no quarantined replica. */
-  /* A replica never sets this. The coordinator sets it in its copy when the node has caught up,
-   * because the counts and sizes then date from before the catch-up until the next report. */
+  /* TRUE if the directory holds no quarantined (corrupt and renamed) replica. */
+  gboolean is_quarantine_gone;
+  /* TRUE if these statistics predate the node's catch-up. Only the coordinator sets this flag,
+   * in its own copy, and the node's next report clears it. */
   gboolean is_outdated;
 } QfsReplicaStats;
 
@@ -248,14 +255,14 @@ typedef struct {
   gboolean (*record_scan)(QfsReplica *self, guint64 after_seq, const char *after_key, guint limit,
                           GPtrArray *out, gboolean *out_more, GError **error);
   /* Appends to `out` the children of directory `dir` whose names sort after `after` (all
-   * children if NULL), in memcmp order, including tombstones. Tails are left empty except for
-   * symlinks and links. With `whole`, all tails are read and the result is limited to about 1
-   * MiB. The root record is not a child of the root. */
+   * children if NULL), in memcmp order, including tombstones. Inline data is omitted except for
+   * symlinks and hard links. With `whole`, all inline data is read and the result is limited to
+   * about 1 MiB. The root directory is not listed as its own child. */
   gboolean (*record_list)(QfsReplica *self, const char *dir, const char *after, guint limit,
                           gboolean whole, GPtrArray *out, gboolean *out_more, GError **error);
-  /* Appends to `out` the current records that carry this file number, with empty tails. These
-   * are the file itself and its hard links. If this replica has not seen a rename of the file,
-   * the old name is included too. */
+  /* Appends to `out` the current records that carry this file number, without their inline data.
+   * These are the file itself and its hard links. If this replica has missed a rename of the
+   * file, the old name is included too. */
   gboolean (*numbered)(QfsReplica *self, guint64 number, GPtrArray *out, GError **error);
   /* Counts the records and chunks that record_scan and chunk_scan would return after after_seq.
    * If a count exceeds one million, the total number of stored rows may be returned instead. */
@@ -265,22 +272,24 @@ typedef struct {
   gboolean (*tombstone_scan)(QfsReplica *self, guint64 after_seq, const char *after_key,
                              guint limit, GPtrArray *out, gboolean *out_more, GError **error);
 
-  /* Stores a chunk row. A chunk without data is a lost chunk, meaning that no good copy of it is
-   * left. A lost chunk is stored only if no row with its id exists. It then reads as a corrupt
-   * row, except in chunk_scan, which returns it without data. */
+  /* Stores a chunk row. A chunk whose `data` is NULL is a placeholder for a lost chunk, of which
+   * no good copy is left. A placeholder never replaces an existing row. Reading it reports a
+   * corrupt row, except in chunk_scan, which returns it without data. */
   gboolean (*chunk_put)(QfsReplica *self, const QfsChunk *chunk, GError **error);
-  /* Reads the row of (object, index) with the greatest version <= max_version, or sets
-   * *out_chunk to NULL if there is none. In that case *out_newer (may be NULL) reports whether a
-   * row with a greater version exists. */
+  /* Reads the newest row, up to max_version, of chunk number `index` of the large value
+   * `object`. If there is none, sets *out_chunk to NULL, and *out_newer (may be NULL) reports
+   * whether a row with a greater version exists. */
   gboolean (*chunk_get)(QfsReplica *self, QfsObjectId object, guint64 index, guint64 max_version,
                         QfsChunk **out_chunk, gboolean *out_newer, GError **error);
-  /* Removes the rows of (object, index) whose version is at least `from` and less than `keep`. */
+  /* Removes the rows of one chunk, identified by `object` and `index`, whose version is at least
+   * `from` and less than `keep`. */
   gboolean (*chunk_trim)(QfsReplica *self, QfsObjectId object, guint64 index, guint64 from,
                          guint64 keep, GError **error);
   /* Removes the chunk row with exactly this object, index and version. */
   gboolean (*chunk_remove)(QfsReplica *self, QfsObjectId object, guint64 index, guint64 version,
                            GError **error);
-  /* Removes at most `limit` chunk rows of the object. Sets *out_more if rows remain. */
+  /* Removes at most `limit` chunk rows of the large value `object`. Sets *out_more if rows
+   * remain. */
   gboolean (*object_drop)(QfsReplica *self, QfsObjectId object, guint limit, gboolean *out_more,
                           GError **error);
   /* Appends to `out` the chunks that follow (after_seq, `after`) in (seq, object, index,
@@ -291,10 +300,10 @@ typedef struct {
                          GError **error);
 
   /* Reads the records after after_key, up to and including until_key, in the order of
-   * qfs_key_order. A NULL bound is open. Stops after `limit` rows or about 1 MiB. Without
-   * `whole`, tails are neither read nor verified. Corrupt rows are appended to `bad` (as
-   * QfsBadRow) instead of `out`. *out_end receives a newly allocated copy of the last key
-   * examined, or of until_key if the range is exhausted. */
+   * qfs_key_order. A NULL bound means no limit on that side. Stops after `limit` rows or about 1
+   * MiB. Without `whole`, inline data is neither read nor verified. Corrupt rows are appended to
+   * `bad` (as QfsBadRow) instead of `out`. *out_end receives a newly allocated copy of the last
+   * key examined, or of until_key if the range is exhausted. */
   gboolean (*record_walk)(QfsReplica *self, const char *after_key, const char *until_key,
                           gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
                           char **out_end, gboolean *out_more, GError **error);
@@ -306,9 +315,10 @@ typedef struct {
    * or not their checksum is valid. The fingerprint is 0 if there is no row. */
   gboolean (*record_fingerprint)(QfsReplica *self, const char *key, guint64 *out_fingerprint,
                                  GError **error);
-  /* Replaces the key's row with `record`, or removes the row if `record` is NULL, provided that
-   * the row still has the given fingerprint. Sets *out_done if it had. The fingerprint keeps a
-   * delayed request from overwriting a newer row, since the version of a corrupt row is unknown. */
+  /* Replaces the key's row with `record`, or removes the row if `record` is NULL. The row is
+   * changed only if it still has the given fingerprint (a hash of its stored columns), and
+   * *out_done reports whether it was. This check keeps a delayed repair from overwriting a newer
+   * row. Versions cannot be compared instead, because the version of a corrupt row is unknown. */
   gboolean (*record_repair)(QfsReplica *self, const char *key, guint64 fingerprint,
                             const QfsRecord *record, gboolean *out_done, GError **error);
 
@@ -319,9 +329,9 @@ typedef struct {
   /* Computes the fingerprint of a chunk row, as record_fingerprint does for a record. */
   gboolean (*chunk_fingerprint)(QfsReplica *self, const QfsChunk *id, guint64 *out_fingerprint,
                                 GError **error);
-  /* Replaces or removes a chunk row, as record_repair does for a record. A fingerprint of 0
-   * means that the row is missing, and `chunk` is then inserted. A lost chunk may also replace a
-   * corrupt row. */
+  /* Replaces or removes a chunk row, as record_repair does for a record. A `fingerprint` of 0
+   * means that the row is missing, and `chunk` is then inserted. A corrupt row may also be
+   * replaced by a chunk without data, which marks the chunk as lost. */
   gboolean (*chunk_repair)(QfsReplica *self, const QfsChunk *id, guint64 fingerprint,
                            const QfsChunk *chunk, gboolean *out_done, GError **error);
   /* Reads at most `limit` chunk rows after `after`, up to and including `until`, in (object,
@@ -334,29 +344,33 @@ typedef struct {
    * starts after `after`, or at the first chunk if that is NULL. */
   gboolean (*chunk_list)(QfsReplica *self, const QfsChunk *after, guint limit, GPtrArray *out,
                          gboolean *out_more, GError **error);
-  /* Appends to `out` the records that refer to the object, with empty tails. */
+  /* Appends to `out` the records that refer to the chunks of `object`, without their inline
+   * data. */
   gboolean (*object_records)(QfsReplica *self, QfsObjectId object, GPtrArray *out, GError **error);
 
-  /* Stores an intent, replacing any intent with the same id. `records` must not be empty. */
+  /* Stores an intent (the writes of a decided multi-key transaction), replacing any intent with
+   * the same id. `records` must not be empty. */
   gboolean (*intent_put)(QfsReplica *self, guint64 id, GPtrArray *records, GError **error);
-  /* Reads the records of an intent. Sets *out_records to NULL if there is no such intent. */
+  /* Reads the records that the stored multi-key transaction `id` writes. Sets *out_records to
+   * NULL if there is no such transaction. */
   gboolean (*intent_get)(QfsReplica *self, guint64 id, GPtrArray **out_records, GError **error);
   gboolean (*intent_remove)(QfsReplica *self, guint64 id, GError **error);
-  gboolean (*intent_list)(QfsReplica *self, GArray *out_ids /* guint64 */, GError **error);
+  gboolean (*intent_list)(QfsReplica *self, GArray *out_ids /* array of guint64 */, GError **error);
 
-  /* Deletes all records, chunks and intents as part of the open transaction. The metadata is
-   * kept. */
+  /* Deletes all of the replica's data as part of the open transaction. Only the node's metadata
+   * is kept. */
   gboolean (*wipe)(QfsReplica *self, GError **error);
 
-  /* Checkpoints the logs into the database file if they have grown large. With `everything`, or
-   * when disk space is low, checkpoints all that readers no longer need. The call is cheap when
-   * nothing is due. It must be made outside a transaction. */
+  /* Copies the redo log and the WAL into the database file if they have grown large. With
+   * `everything`, or when disk space is low, copies as much as active readers allow. The call is
+   * cheap when nothing is due. It must be made outside a transaction. */
   gboolean (*checkpoint)(QfsReplica *self, gboolean everything, GError **error);
   gboolean (*stats)(QfsReplica *self, QfsReplicaStats *out_stats, GError **error);
-  /* Returns the writer's watch on the database file (borrowed), or NULL if there is none. */
+  /* Returns the object (borrowed) that detects changes to the database file by other programs,
+   * or NULL if there is none. */
   QfsFileWatch *(*watch)(QfsReplica *self);
-  /* Deletes the quarantined replicas in this replica's directory to free disk space. Returns
-   * TRUE if there were any. */
+  /* Frees disk space by deleting the quarantined (corrupt and renamed) replicas in this
+   * replica's directory. Returns TRUE if there were any. */
   gboolean (*discard_quarantine)(QfsReplica *self);
 } QfsReplicaOps;
 
@@ -371,10 +385,11 @@ static inline void qfs_replica_close(QfsReplica *replica) {
 }
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsReplica, qfs_replica_close)
 
-/* Reads chunk `index` of `object` as seen by the version that has `spans`. The result is the
- * version's newest whole row with its later patches applied, or NULL if there is no whole row.
- * *out_newer (may be NULL) is set if a write newer than `spans` has a row, in which case rows of
- * the requested version may already have been removed. */
+/* Reads chunk `index` of the large value `object`, using only rows from the writes listed in
+ * `spans`. The result is the newest complete row of the chunk with all later partial writes
+ * (patches) applied, or NULL if there is no complete row. *out_newer (may be NULL) is set if a
+ * later write than those in `spans` has stored a row. In that case the requested rows may
+ * already have been removed. */
 gboolean qfs_replica_chunk(QfsReplica *replica, QfsObjectId object, guint64 index, GBytes *spans,
                            QfsChunk **out_chunk, gboolean *out_newer, GError **error);
 

@@ -1,11 +1,12 @@
-/* replica_chunk.c - implements qfs_replica_chunk, which assembles one chunk of a version from
- * its whole row and its patches. */
+/* replica_chunk.c - implements qfs_replica_chunk, which assembles a chunk from its last complete
+ * copy and the later partial writes (patches) to it. */
 #include "storage/broken.h"
 #include "storage/replica.h"
 
 #include <string.h>
 
-/* The newest row up to `wanted` that `spans` have. */
+/* Reads the chunk's newest row whose write number is at most `wanted` and is contained in the
+ * set `spans`. Sets *out_row to NULL if there is no such row. */
 static gboolean next_row(QfsReplica *replica, QfsObjectId object, guint64 index, GBytes *spans,
                          guint64 wanted, QfsChunk **out_row, gboolean *out_newer, GError **error) {
   for (*out_row = NULL;; out_newer = NULL) {
@@ -21,7 +22,9 @@ static gboolean next_row(QfsReplica *replica, QfsObjectId object, guint64 index,
   }
 }
 
-/* `patches`: the newest first. No store makes one that reaches beyond the chunk's bytes. */
+/* Applies partial writes (patches) to the chunk's data, oldest first. The array `patches` is
+ * sorted newest first. A valid patch never extends beyond the chunk's data, so any excess bytes
+ * are ignored. */
 static void apply_patches(QfsChunk *chunk, const GPtrArray *patches) {
   gsize size, len;
   guint8 *bytes = g_bytes_unref_to_data(chunk->data, &size);
@@ -51,7 +54,8 @@ gboolean qfs_replica_chunk(QfsReplica *replica, QfsObjectId object, guint64 inde
     if (version > 0 && !next_row(replica, object, index, spans, version - 1, &row, NULL, error))
       return FALSE;
   }
-  /* Several looks are no snapshot: a newer row may have come meanwhile, and older ones gone. */
+  /* The rows were not read in one transaction, so a concurrent write may have added a newer row
+   * and removed older ones in between. Check again for a newer row. */
   if (patches != NULL && !newer &&
       !replica->ops->chunk_get(replica, object, index, newest, &again, &newer, error))
     return FALSE;

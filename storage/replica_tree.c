@@ -61,7 +61,7 @@ static void put_bytes(guint8 *buffer, guint64 from, guint64 to, guint64 at, GByt
     memcpy(buffer + (first - from), data + (first - at), last - first);
 }
 
-/* Sets *out_has to whether the replica stores any chunk of the object. */
+/* Sets *out_has to whether the replica stores any chunk of the large value `object`. */
 static gboolean has_chunks(QfsReplica *replica, QfsObjectId object, gboolean *out_has,
                            GError **error) {
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_chunk_free);
@@ -74,8 +74,8 @@ static gboolean has_chunks(QfsReplica *replica, QfsObjectId object, gboolean *ou
   return TRUE;
 }
 
-/* Copies into `buffer` those bytes in the range [from, to) of the value for which the replica
- * has chunk rows. */
+/* Copies the bytes [from, to) of the value from its chunks into `buffer`. Chunks that this
+ * replica does not have are skipped. */
 static gboolean read_chunks(QfsReplica *replica, const QfsRecord *record, guint64 from, guint64 to,
                             guint8 *buffer, QfsTreeBytes *out_where, GError **error) {
   gboolean found = FALSE, newer = FALSE, has = TRUE;
@@ -91,8 +91,8 @@ static gboolean read_chunks(QfsReplica *replica, const QfsRecord *record, guint6
     if (chunk != NULL)
       put_bytes(buffer, from, to, index * QFS_CHUNK_SIZE, chunk->data, record->tail_offset);
   }
-  /* Chunks are placed with the key that they were written for, and a rename does not move them.
-   * So the chunks of a renamed value may be on other nodes. */
+  /* The nodes that store a value's chunks are chosen by the value's original key, and a rename
+   * does not move the chunks. The chunks of a renamed value may therefore be on other nodes. */
   if (!found && from < end && record->object.placement != qfs_key_hash(record->key) &&
       !has_chunks(replica, record->object, &has, error))
     return FALSE;

@@ -24,7 +24,7 @@ gboolean qfs_tree_lookup(QfsReplica *replica, const char *key, QfsRecord **out_r
                          GError **error);
 /* Appends to `out` at most `limit` (> 0) entries of `dir`, sorted by name and starting after
  * `after` (from the first if NULL). `dir` has the form that qfs_dir_text returns. The array owns
- * the records. Their tails are empty except for symlinks and links. */
+ * the records. Their inline data is omitted except for symlinks and hard links. */
 gboolean qfs_tree_list(QfsReplica *replica, const char *dir, const char *after, guint limit,
                        GPtrArray *out, gboolean *out_more, GError **error);
 /* Reads up to `length` bytes at `offset` of the value `record`, stopping at the end of the

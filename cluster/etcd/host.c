@@ -52,8 +52,8 @@ void etcd_host_tick(EtcdHost *host, gboolean low_on_space) {
   step(host);
 }
 
-/* Passes a commit that the mirror has applied to the other components. `events` is NULL if the
- * mirror has skipped commits. Returns TRUE if a request of this session made the commit. */
+/* Informs the host's components of a commit that the etcd watch has delivered. `events` is NULL
+ * if this host has missed commits. Returns TRUE if a request of this session made the commit. */
 static gboolean follow_commit(EtcdHost *host, GArray *events) {
   const EtcdHead head = etcd_head_read(&host->mirror);
   const EtcdCommit *own = events != NULL ? etcd_commits_match(&host->commits, &head, events) : NULL;
@@ -87,7 +87,8 @@ static void step_at_once(EtcdCall *call) {
   const QfsRequest *request = call->request;
   if (request->type == QFS_REQUEST_GC)
     etcd_collector_command(&call->host->collector);
-  /* Only unpin the orphaned file. Garbage collection deletes it when no host uses it. */
+  /* The file is already unlinked, so only release this host's pin on it. Garbage collection
+   * deletes the file when no host uses it. */
   if (request->type == QFS_REQUEST_REMOVE) {
     const guint64 number = g_ascii_strtoull(strrchr(request->key, '/') + 1, NULL, 10);
     etcd_pins_set(&call->host->pins, etcd_orphan_id(number), FALSE);

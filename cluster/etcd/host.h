@@ -32,7 +32,8 @@ gboolean etcd_host_is_ready(EtcdHost *host);
 void etcd_host_tick(EtcdHost *host, gboolean low_on_space);
 /* Starts a request. Its `done` callback may run before this function returns. */
 void etcd_host_submit(EtcdHost *host, QfsRequest *request);
-/* Releases a staged object that will not be published, so that it is garbage collected. */
+/* Releases a large value that was uploaded in advance but will not become the content of a file,
+ * so that its chunks are garbage collected. */
 void etcd_host_discard(EtcdHost *host, QfsObjectId object);
 /* Fills in the host's part of the status: `quorum`, the counters and the garbage collection
  * fields. In status->multihost, which must be allocated, it sets hosts, revision, lease_left_ms,

@@ -1,5 +1,5 @@
-/* create.c - the rule that creates directories, symlinks, special files and empty files, and the
- * initial attributes of a new file. */
+/* create.c - handles requests that create directories, symlinks, special files and empty files,
+ * and sets the initial attributes of a new file. */
 #include "cluster/files/rules.h"
 
 #include <sys/stat.h>
@@ -42,7 +42,8 @@ static gboolean read_free_name(QfsTxn *txn, QfsName *name) {
   return qfs_txn_refuse(txn, QFS_EXISTS);
 }
 
-/* Allows a lost directory to be recreated only if it still has entries. */
+/* Checks that the directory to be recreated still has entries. A directory whose record was lost
+ * is recreated only in that case. */
 static gboolean require_orphans(QfsTxn *txn) {
   gboolean is_empty;
   if (!txn->ops->is_empty(txn, txn->request->number, &is_empty))

@@ -33,9 +33,9 @@ gboolean qfs_has_entries(const QfsRecord *record) {
          (qfs_is_directory(record) || !qfs_record_exists(record));
 }
 
-/* If the record preserves no directory number, the tombstones of an earlier directory with this
- * name cannot be found. Everything below the name up to the record's own timestamp then counts
- * as deleted. */
+/* A directory's deleted keys are found through the directory's number. If the record holds no
+ * such number, the tombstones of an earlier directory with the same name cannot be found. Every
+ * key below that name then counts as deleted up to the record's own timestamp. */
 guint64 qfs_floor_of(const QfsRecord *record) {
   if (record == NULL)
     return 0;
@@ -70,8 +70,9 @@ gboolean qfs_require_permission(QfsTxn *txn, const QfsName *name) {
   if (request->may == NULL)
     return TRUE;
   g_autoptr(GPtrArray) above = g_ptr_array_new();
-  /* An existing entry prevents the removal of its directory. Without an entry the transaction
-   * must hold the directory, or another directory could take over its number. */
+  /* A directory cannot be removed while the key exists in it. If the key does not exist, the
+   * transaction must explicitly prevent the directory's removal. Otherwise a new directory could
+   * take over the same directory number. */
   QfsHold hold = qfs_record_exists(name->entry) ? QFS_HOLD_NOTHING : QFS_HOLD_EXISTS;
   const QfsRecord *directory = NULL;
   for (guint64 at = qfs_key_dir(name->key); at != 0; at = qfs_key_dir(directory->key)) {

@@ -1,4 +1,5 @@
-/* files.c - dispatches each request to its rule, and contains the rule for GET. */
+/* files.c - dispatches each request to its rule (the function that decides the request's
+ * outcome), and contains the rule for GET. */
 #include "cluster/files/rules.h"
 
 static void rule_get(QfsTxn *txn) {

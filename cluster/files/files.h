@@ -19,20 +19,20 @@
 
 G_BEGIN_DECLS
 
-/* Runs the rule for txn->request, which must be a GET, WRITE (except staging), CREATE, SETATTR,
- * REMOVE, RENAME, LINK or KEEP. On return `txn` holds the decision, unless the engine could not
- * answer one of the rule's queries yet. */
+/* Decides the outcome of txn->request, which must be a GET, WRITE (without QFS_WRITE_STAGE),
+ * CREATE, SETATTR, REMOVE, RENAME, LINK or KEEP. On return `txn` holds the records to write and
+ * the answer, unless the engine could not complete one of the necessary reads yet. */
 void qfs_files_decide(QfsTxn *txn);
 
 /* Returns TRUE if the record is a directory. Accepts NULL. */
 static inline gboolean qfs_is_directory(const QfsRecord *record) {
   return record != NULL && record->kind == QFS_KIND_DIRECTORY;
 }
-/* Returns TRUE if the record is a directory, or a tombstone that preserves a directory's number.
- * Accepts NULL. */
+/* Returns TRUE if the record is a directory, or a tombstone that still holds the number of a
+ * deleted directory. Accepts NULL. */
 gboolean qfs_has_entries(const QfsRecord *record);
-/* Returns the record's floor, which is the timestamp up to which everything below its name
- * counts as deleted. Returns 0 for NULL. */
+/* Returns the record's floor: all keys below the record's path count as deleted up to this
+ * timestamp. Returns 0 for NULL. */
 guint64 qfs_floor_of(const QfsRecord *record);
 
 /* Compares an imported version with the stored one (may be NULL), and returns a positive number

@@ -20,8 +20,9 @@ int qfs_import_order(const QfsRecord *version, const QfsRecord *stored) {
     return COMPARE(kind_rank(version), kind_rank(stored));
   if (version->digest != stored->digest)
     return COMPARE(version->digest, stored->digest);
-  /* Reserving a directory (QFS_REMOVE_RESERVE) gives a tombstone a number or a later ctime without
-   * changing its timestamp. Such a tombstone counts as newer. */
+  /* A tombstone can reserve a number for a future directory (QFS_REMOVE_RESERVE). Reserving sets
+   * the tombstone's number or advances its ctime, but leaves its timestamp unchanged. Such a
+   * tombstone counts as newer than one without the reservation. */
   return !qfs_record_exists(version) && version->number != 0 &&
          (stored->number == 0 || version->attr.ctime_ns > stored->attr.ctime_ns);
 }
@@ -31,8 +32,9 @@ gboolean qfs_is_same_file(const QfsRecord *a, const QfsRecord *b) {
          a->attr.btime_ns == b->attr.btime_ns;
 }
 
-/* Requires the imported version to be newer than the stored one. If the import would replace a
- * hard link to a different file, only timestamps are compared, and only a tombstone wins a tie. */
+/* Checks that the imported version is newer than the stored one. If the stored name is a hard
+ * link to a different file, only the timestamps are compared. At equal timestamps the imported
+ * version then wins only if it is a tombstone. */
 static gboolean require_newer(QfsTxn *txn, const QfsName *name, gboolean unlinks) {
   const QfsRecord *version = txn->request->version;
   const guint64 stored = qfs_name_timestamp(name);
@@ -53,8 +55,8 @@ static gboolean require_tree(QfsTxn *txn, const QfsName *name) {
 }
 
 /* Returns TRUE if the imported directory or tombstone inherits the number and the floor
- * (deletion timestamp) of the last directory with its name. This keeps the keys deleted in that
- * directory deleted. */
+ * (deletion timestamp) of the previous directory with the same name. Keys that were deleted in
+ * the previous directory then stay deleted. */
 static gboolean inherits(const QfsRecord *version, const QfsRecord *base) {
   return qfs_has_entries(base) && (qfs_is_directory(version) || !qfs_record_exists(version));
 }
@@ -78,7 +80,8 @@ static QfsRecord *imported(QfsTxn *txn, const QfsRecord *base, guint64 number) {
   record->attr = version->attr;
   record->attr.nlink = qfs_is_same_file(version, base) ? base->attr.nlink : 0;
   qfs_set_bytes(&record->xattrs, g_bytes_ref(version->xattrs));
-  if (!qfs_record_exists(version)) /* Restart the grace period of an imported tombstone. */
+  /* Garbage collection measures a tombstone's age from its ctime, so restart that age on import. */
+  if (!qfs_record_exists(version))
     record->attr.ctime_ns = MAX(version->attr.ctime_ns, txn->ops->wall_ns(txn));
   if (request->flags & QFS_WRITE_STAGED) {
     record->object = request->object;

@@ -99,7 +99,7 @@ gboolean qfs_name_drop_imported(QfsTxn *txn, const QfsName *name) {
   return TRUE;
 }
 
-/* ---- The rules for LINK ---- */
+/* ---- Creating hard links ---- */
 
 static gboolean read_linkable(QfsTxn *txn, QfsName *from, QfsName *to) {
   if (strcmp(txn->request->key, txn->request->key2) == 0)
@@ -121,8 +121,8 @@ static gboolean read_linkable(QfsTxn *txn, QfsName *from, QfsName *to) {
   return from->file->attr.nlink < QFS_LINKS_MAX || qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
 }
 
-/* Adds `to` as a hard link to the file of `from`. `file_timestamp` is the timestamp for the file's next
- * version, and `name_timestamp` is the timestamp for the new name. */
+/* Adds `to` as a hard link to the file of `from`. `file_timestamp` is the timestamp for the
+ * file's next version, and `name_timestamp` is the timestamp for the new name. */
 static void add_name(QfsTxn *txn, const QfsName *from, const QfsName *to, guint64 file_timestamp,
                      guint64 name_timestamp) {
   QfsRecord *file;
@@ -172,8 +172,9 @@ static gboolean read_importable(QfsTxn *txn, QfsName *from, QfsName *to) {
   return from->file->attr.nlink < QFS_LINKS_MAX || qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
 }
 
-/* The new records win over the old ones without a new timestamp. At equal timestamps a LINK
- * record wins over a file, and a higher link count wins over a lower one. */
+/* Imports a hard link from another store. The records written here supersede the stored ones
+ * without needing a new timestamp. At equal timestamps a LINK record wins over a file, and a
+ * higher link count wins over a lower one. */
 void qfs_rule_import_link(QfsTxn *txn) {
   QfsName from, to;
   if (read_importable(txn, &from, &to) && qfs_require_parent(txn, to.key) &&

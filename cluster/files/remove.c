@@ -1,5 +1,6 @@
-/* remove.c - the rule for REMOVE, which writes a tombstone for unlink(2), rmdir(2) and `quorumfs
- * delete`, and the rule for KEEP. */
+/* remove.c - handles REMOVE requests, which write a tombstone for unlink(2), rmdir(2) and
+ * `quorumfs delete`, and KEEP requests, which preserve an open file that another host has
+ * removed. */
 #include "cluster/files/rules.h"
 
 static gboolean require_removable(QfsTxn *txn, const QfsRecord *entry) {
@@ -47,8 +48,8 @@ static void remove_entry(QfsTxn *txn, const QfsName *name) {
     qfs_add_event(txn, QFS_CHANGE_DELETE, tombstone, NULL);
 }
 
-/* Removes a name whose file record must change too, because the name is a hard link or the file
- * is moved to request->keep. */
+/* Removes a name and also updates the record of the file that the name refers to. This is needed
+ * if the name is a hard link, or if the file must be preserved under the key request->keep. */
 static void remove_name_of_file(QfsTxn *txn, const QfsName *name) {
   const guint64 stored = qfs_name_timestamp(name);
   guint64 name_timestamp;
@@ -71,7 +72,9 @@ static void remove_name_of_file(QfsTxn *txn, const QfsName *name) {
   qfs_txn_answer(txn, left != NULL ? left : tombstone, name->file);
 }
 
-/* A reserved directory has no permissions until it is created; from then on they apply. */
+/* Checks the permission to remove a name. The check is skipped if the parent directory has only
+ * been reserved (QFS_REMOVE_RESERVE), because a directory has no permissions until it is
+ * created. */
 static gboolean require_permission_to_remove(QfsTxn *txn, const QfsName *name) {
   if ((txn->request->flags & QFS_REMOVE_IN_RESERVED) && !qfs_record_exists(name->entry)) {
     const QfsRecord *directory;
@@ -83,8 +86,8 @@ static gboolean require_permission_to_remove(QfsTxn *txn, const QfsName *name) {
   return qfs_require_permission(txn, name);
 }
 
-/* Reserves a directory number for an absent name (QFS_REMOVE_RESERVE). This needs the same
- * permission as deleting that name. */
+/* Reserves the number that a future directory with this name will get (QFS_REMOVE_RESERVE).
+ * Reserving needs the same permission as deleting the name. */
 static void reserve_directory(QfsTxn *txn, const QfsName *name) {
   const QfsRecord *entry = name->entry;
   guint64 number = entry != NULL ? entry->number : 0;
@@ -94,8 +97,9 @@ static void reserve_directory(QfsTxn *txn, const QfsName *name) {
   }
   if (!require_permission_to_remove(txn, name) || (number == 0 && !qfs_choose_number(txn, &number)))
     return;
-  /* This tombstone deletes nothing new. Its fresh ctime ensures that it is not garbage collected
-   * before the tombstones that are now written below it. */
+  /* This tombstone only records the reserved directory number and deletes nothing. It gets a
+   * fresh ctime so that garbage collection does not remove it before the tombstones that are
+   * about to be written inside the reserved directory. */
   QfsRecord *tombstone = tombstone_over(txn, entry, entry != NULL ? entry->timestamp : 1);
   tombstone->number = number;
   tombstone->digest = qfs_floor_of(entry);

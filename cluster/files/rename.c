@@ -48,9 +48,9 @@ static gboolean require_tree(QfsTxn *txn, const QfsName *from, const QfsName *to
   return qfs_require_no_loop(txn, from->entry, to->key);
 }
 
-/* Determines whether anything has ever existed at the target path of a directory. This is the
- * case if the target name has a record, or if one of its ancestors has a floor (deletion
- * timestamp). */
+/* When a directory is moved, determines whether anything has ever existed at the target path.
+ * That is the case if the target name has a record, or if one of the target's ancestors has a
+ * floor (deletion timestamp). */
 static gboolean read_is_used(QfsTxn *txn, const QfsName *from, const QfsName *to, gboolean *out) {
   guint64 floor = 0;
   if (to->entry == NULL && qfs_is_directory(from->entry) &&
@@ -60,10 +60,10 @@ static gboolean read_is_used(QfsTxn *txn, const QfsName *from, const QfsName *to
   return TRUE;
 }
 
-/* Writes the entry of `from` under the name `to`, and returns the next version of its file
- * (borrowed).
+/* Writes the directory entry of `from` under the name `to`, and returns the new version of the
+ * moved file (borrowed).
  *
- * A moved directory brings old versions to its new path. If that path was used before
+ * The files in a moved directory keep their old timestamps. If the new path was used before
  * (`is_used`), the directory gets a new floor (deletion timestamp), which marks everything
  * previously at that path as deleted. The directory's old floor applied to its old path and is
  * dropped.
@@ -82,8 +82,8 @@ static const QfsRecord *move(QfsTxn *txn, const QfsName *from, const QfsName *to
                      qfs_next_version(txn, from->file, from->file->key, timestamp));
 }
 
-/* Overwrites the source name of a rename with a whiteout that has the file number `whiteout`, or
- * with a tombstone if `whiteout` is 0. */
+/* Overwrites the source name of a rename with a tombstone. If `whiteout` is not 0, writes a
+ * whiteout (the special file of RENAME_WHITEOUT) with that file number instead. */
 static void vacate(QfsTxn *txn, const QfsName *from, guint64 whiteout, guint64 timestamp) {
   if (whiteout != 0) {
     QfsRecord *special = qfs_new_file(txn->request, QFS_KIND_SPECIAL, whiteout, timestamp);

@@ -1,8 +1,9 @@
-/* rules.h - the rule for each request type, and the steps that the rules share.
+/* rules.h - the rules, which are the functions that decide the outcome of each request type, and
+ * the steps that they share.
  *
  * This header is private to cluster/files/. A step that takes a transaction and returns gboolean
- * returns FALSE when the rule must stop, either because the engine has no answer yet or because
- * the step has decided the request. An error is stored in txn->status.
+ * returns FALSE when the rule must stop, either because the engine cannot complete a read yet or
+ * because the step has decided the request. An error is stored in txn->status.
  *
  * Threading: the functions have no shared state and never block.
  */
@@ -13,13 +14,13 @@
 
 G_BEGIN_DECLS
 
-void qfs_rule_write(QfsTxn *txn);   /* Decides a WRITE request (write.c). */
-void qfs_rule_setattr(QfsTxn *txn); /* Decides a SETATTR request (write.c). */
-void qfs_rule_create(QfsTxn *txn);  /* Decides a CREATE request (create.c). */
-void qfs_rule_remove(QfsTxn *txn);  /* Decides a REMOVE request (remove.c). */
-void qfs_rule_rename(QfsTxn *txn);  /* Decides a RENAME request (rename.c). */
-void qfs_rule_keep(QfsTxn *txn);    /* Decides a KEEP request (remove.c). */
-void qfs_rule_link(QfsTxn *txn);    /* Decides a LINK request (links.c). */
+void qfs_rule_write(QfsTxn *txn);   /* Handles a WRITE request (write.c). */
+void qfs_rule_setattr(QfsTxn *txn); /* Handles a SETATTR request (write.c). */
+void qfs_rule_create(QfsTxn *txn);  /* Handles a CREATE request (create.c). */
+void qfs_rule_remove(QfsTxn *txn);  /* Handles a REMOVE request (remove.c). */
+void qfs_rule_rename(QfsTxn *txn);  /* Handles a RENAME request (rename.c). */
+void qfs_rule_keep(QfsTxn *txn);    /* Handles a KEEP request (remove.c). */
+void qfs_rule_link(QfsTxn *txn);    /* Handles a LINK request (links.c). */
 
 void qfs_rule_import(QfsTxn *txn);      /* Imports a version from another store (import.c). */
 void qfs_rule_import_link(QfsTxn *txn); /* Imports a hard link from another store (links.c). */
@@ -42,7 +43,8 @@ gboolean qfs_names_read(QfsTxn *txn, QfsName *out_from, QfsName *out_to);
 /* For each of the two names that is a hard link, reads the file that it refers to. `b` may be
  * NULL. */
 gboolean qfs_names_follow(QfsTxn *txn, QfsName *a, QfsName *b);
-/* Returns TRUE if the name is a hard link whose file was lost when nodes were evicted. */
+/* Returns TRUE if the name is a hard link whose target file no longer exists. This happens when
+ * the nodes that stored the file were evicted (declared permanently lost). */
 gboolean qfs_name_dangles(const QfsName *name);
 /* Returns the greater of the timestamps of the directory entry and its file, or 0 if there is
  * neither. */
@@ -50,9 +52,9 @@ guint64 qfs_name_timestamp(const QfsName *name);
 /* Returns TRUE if the file survives the removal of this name, because it has other hard links or
  * will be moved to request->keep. */
 gboolean qfs_file_survives_unlink(const QfsTxn *txn, const QfsName *name);
-/* Updates, preserves or deletes a file that is losing this name. The caller writes the record
- * for the name itself. Returns the file's next version (borrowed), or NULL if the file is
- * deleted. */
+/* Updates the file that is losing this name: decrements its link count, moves it to
+ * request->keep, or deletes it. The caller writes the record for the name itself. Returns the
+ * file's new version (borrowed), or NULL if the file is deleted. */
 const QfsRecord *qfs_name_drop(QfsTxn *txn, const QfsName *name, guint64 timestamp);
 /* Like qfs_name_drop, but for an import. A surviving file's timestamp increases only by 1, so
  * that later versions from the other store still win. Fails with QFS_OVERFLOW if the timestamp
@@ -87,8 +89,8 @@ QfsRecord *qfs_new_file(const QfsRequest *request, QfsKind kind, guint64 number,
 
 /* ---- Versions (versions.c) ---- */
 
-/* Chooses a timestamp that is greater than `stored` and not less than the clock's. Fails with
- * QFS_OVERFLOW if `stored` is the maximum. */
+/* Chooses a timestamp for a new version. The result is greater than `stored` and not less than
+ * the clock's current timestamp. Fails with QFS_OVERFLOW if `stored` is the maximum. */
 gboolean qfs_choose_timestamp(QfsTxn *txn, guint64 stored, guint64 *out);
 /* Implements compare-and-swap: fails the request with QFS_STALE unless the timestamp of `stored`
  * equals request->if_timestamp. */
@@ -101,12 +103,13 @@ QfsRecord *qfs_next_version(const QfsTxn *txn, const QfsRecord *from, const char
  * garbage collection computes its age. */
 QfsRecord *qfs_tombstone(QfsTxn *txn, const char *key, guint64 timestamp);
 /* Writes `record` if it is newer than `stored` (last writer wins), and answers the request with
- * the winner. Takes ownership of `record`. Returns FALSE if `stored` remains. */
+ * the newer of the two. Takes ownership of `record`. Returns FALSE if nothing was written. */
 gboolean qfs_put_if_newer(QfsTxn *txn, const QfsRecord *stored, QfsRecord *record);
 /* Answers that the request was superseded by a version with the timestamp `by`. `stored` may be
  * NULL. Always returns FALSE. */
 gboolean qfs_superseded(QfsTxn *txn, const QfsRecord *stored, guint64 by);
-/* Adds an event for watchers, unless the request is for a file that has no name any more. */
+/* Adds a change notification to the transaction, unless the request is for a file that no longer
+ * has a name. */
 void qfs_add_event(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record, const char *old_key);
 
 /* Returns TRUE for an internal key that no name refers to, such as the key of a file that was

@@ -28,8 +28,9 @@ static gboolean finish_unchanged(QfsTxn *txn, const QfsRecord *file, QfsStatus s
 static void touch(QfsRecord *record, const QfsRequest *request, gboolean data_changed) {
   if (request->now_ns == 0)
     return;
-  /* A write that was already reported as successful arrives late. The file may have changed in
-   * the meantime, so its ctime must not move backwards. */
+  /* A write with QFS_WRITE_PROMISED is applied after its success was reported to the
+   * application. The file may have changed in the meantime, and its ctime must not move
+   * backwards. */
   const gboolean is_late = (request->flags & QFS_WRITE_PROMISED) != 0;
   record->attr.ctime_ns = is_late ? MAX(record->attr.ctime_ns, request->now_ns) : request->now_ns;
   if (data_changed)
@@ -58,7 +59,7 @@ static void put_file(QfsTxn *txn, const QfsName *name, QfsRecord *record, QfsCha
     qfs_add_event(txn, event, record, name->file != name->entry ? name->key : NULL);
 }
 
-/* ---- The rule for WRITE ---- */
+/* ---- WRITE requests ---- */
 
 static gboolean keeps_size(const QfsRequest *request) {
   return request->data != NULL && (request->flags & QFS_WRITE_KEEP_SIZE) && !BROKEN(size_not_kept);
@@ -109,9 +110,9 @@ static gboolean require_writable(QfsTxn *txn, const QfsRecord *base) {
   return TRUE;
 }
 
-/* Checks that a new file can be created at its path. The parent must exist, and an explicit
- * timestamp must be above the floors (deletion timestamps) of all ancestors. An older value
- * counts as already deleted. */
+/* Checks that a new file can be created at the request's key. The parent directory must exist.
+ * If the request has an explicit timestamp, it must exceed the floor (deletion timestamp) of
+ * every ancestor directory; otherwise the new file counts as already deleted. */
 static gboolean require_place(QfsTxn *txn) {
   const QfsRequest *request = txn->request;
   guint64 floor = 0;
@@ -123,8 +124,8 @@ static gboolean require_place(QfsTxn *txn) {
   return TRUE;
 }
 
-/* Clears the set-id bits and file capabilities. The rule does this itself, because the writer's
- * host may not know yet that another host has set them. */
+/* Clears the set-id bits and file capabilities. This is done inside the transaction, because the
+ * writing host may not know yet that another host has set them. */
 static void drop_privileges(QfsRecord *record) {
   GBytes *rest;
   gsize len;
@@ -134,8 +135,8 @@ static void drop_privileges(QfsRecord *record) {
     qfs_set_bytes(&record->xattrs, rest);
 }
 
-/* Returns the next version of the file, still with the content of `base`. Returns NULL if the
- * rule must stop. */
+/* Returns a new version of the file that still has the content of `base`. Returns NULL if the
+ * request is already decided or must wait for the engine. */
 static QfsRecord *begin_version(QfsTxn *txn, const QfsRecord *base) {
   const QfsRequest *request = txn->request;
   const gboolean is_new = !qfs_record_exists(base);
@@ -148,7 +149,8 @@ static QfsRecord *begin_version(QfsTxn *txn, const QfsRecord *base) {
   if (is_new) {
     QfsRecord *record = qfs_new_file(request, QFS_KIND_VALUE, number, timestamp);
     if (request->data != NULL && g_bytes_get_size(request->data) > 0)
-      /* The requested times date from the earlier open(2), so update them. */
+      /* The file times in the request were taken at open(2), so advance them to the time of this
+       * write. */
       touch(record, request, TRUE);
     return record;
   }
@@ -219,7 +221,7 @@ void qfs_rule_write(QfsTxn *txn) {
   put_file(txn, &name, record, QFS_CHANGE_PUT);
 }
 
-/* ---- The rule for SETATTR ---- */
+/* ---- SETATTR requests ---- */
 
 static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
   const QfsRequest *request = txn->request;
@@ -245,8 +247,9 @@ static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
   return TRUE;
 }
 
-/* Compacts patches by rewriting their chunks. The new version keeps its timestamp and differs
- * only in its spans (the writes whose chunks it uses), which make it sort after the old version. */
+/* Rewrites chunks with their patches (small writes stored separately from the chunk) merged in.
+ * The file's new version keeps the old timestamp. It still sorts after the old version, because
+ * its `spans` field, which lists the writes that supplied its chunks, includes this write. */
 static void compact_patches(QfsTxn *txn, const QfsName *name) {
   const QfsRecord *base = name->file;
   const QfsRequest *request = txn->request;
@@ -274,8 +277,9 @@ void qfs_rule_setattr(QfsTxn *txn) {
   const gboolean is_atime_update = qfs_is_atime_update(request);
   const gboolean is_implied = (request->flags & QFS_SETATTR_IMPLIED) != 0;
   const gboolean resizes = (request->mask & QFS_ATTR_SIZE) != 0;
-  /* An atime update can keep the version's timestamp, because the later atime breaks the tie.
-   * The exception is a stored atime before 1970, which sorts above later times. */
+  /* An atime update needs no new version timestamp, because at equal timestamps the version with
+   * the later atime wins. The exception is a stored atime before 1970, which is negative and
+   * would win that unsigned comparison. */
   const gboolean keeps_timestamp =
       is_atime_update && base->attr.atime_ns >= 0 && !BROKEN(atime_update_gets_new_timestamp);
   guint64 timestamp = base->timestamp;

@@ -26,8 +26,9 @@ void qfs_wake_at(QfsCoordinator *c, gint64 at_us) {
 }
 
 guint64 qfs_next_seq(QfsCoordinator *c) {
-  /* Sequence numbers use the epoch of the current view, which a majority has stored. A higher
-   * epoch that some node promised may belong to another coordinator. */
+  /* A sequence number uses the epoch of the current cluster view, which a majority of the nodes
+   * has stored. A higher epoch that some node has promised is not used, because it may belong to
+   * another coordinator. */
   c->last_seq = QFS_SEQ(c->view.epoch, ++c->counter);
   return c->last_seq;
 }
@@ -120,8 +121,8 @@ void qfs_after_event(QfsCoordinator *c) {
     qfs_resize_consider(c);
     qfs_rebalance_consider(c);
     qfs_strays_consider(c);
-    /* Re-examine the writes that waited for a lost node. During a view change, the next view
-     * does that. */
+    /* Re-examine the writes that waited for a node that has been lost. If the cluster view (the
+     * set of in-sync nodes) is changing, they are re-examined when the new view is installed. */
     if (c->joiner_lost && c->view_stable) {
       c->joiner_lost = FALSE;
       qfs_writes_dispatch(c);
@@ -276,8 +277,8 @@ void qfs_coordinator_shutdown(QfsCoordinator *c) {
 
 /* ---- Peers ---- */
 
-/* Returns TRUE if the node is no longer part of the view and cannot have any write that is not
- * yet durable, so that nothing in its replica is needed. */
+/* Returns TRUE if the node is no longer a member of the cluster and cannot have any write that
+ * is not yet durable, so that nothing in its replica is needed. */
 static gboolean is_removed_node(const QfsCoordinator *c, guint node) {
   QfsNodeSet sets = qfs_view_all(c) | c->view.in_sync;
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
@@ -297,7 +298,8 @@ void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsMessage
   peer->stats.is_quarantine_gone = FALSE;
   if (!reply->more)
     return;
-  /* The node has just quarantined its replica, and the new replica is empty. */
+  /* The node has just quarantined its damaged replica (renamed it for later examination) and
+   * started a new, empty one. */
   g_clear_pointer(&peer->quarantine_wanted, g_free);
   if (peer->quarantine_process != peer->process)
     c->stat.quarantined++;
@@ -354,7 +356,8 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   }
   peer->meta = *reply->meta;
   qfs_peer_note_quarantine(c, peer, reply);
-  if (!peer->meta.has_view) /* A replica without a view is new, so it has nothing to quarantine. */
+  /* A replica that has never stored a cluster view is new, so it has no data to quarantine. */
+  if (!peer->meta.has_view)
     g_clear_pointer(&peer->quarantine_wanted, g_free);
   peer->stats = reply->stats;
   if (peer->meta.has_view && c->config.store[0] != '\0' &&
@@ -403,7 +406,8 @@ void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state) {
   qfs_catchup_stop(c, peer);
   c->joiner_lost = c->joiner_lost || peer->state == PEER_JOINING;
   peer->state = state;
-  /* The view proposal was sent to an incarnation of the node that has ended. */
+  /* Any proposal for a new cluster view went to the node before it was lost, so the proposal no
+   * longer counts as sent to this node. */
   c->proposal.sent &= ~QFS_NODE_BIT(peer->index);
   if (state == PEER_SUSPECT) {
     guint doublings = MIN(MAX(peer->suspicions, 1) - 1, SUSPECT_DOUBLINGS_MAX);
@@ -451,8 +455,9 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
   switch (reply->status) {
   case QFS_OK:
     return TRUE;
-  /* The node has promised a newer epoch. Propose a still higher one, unless the coordinator's
-   * epoch has passed it in the meantime. */
+  /* The node refused the request because it has promised to follow a newer epoch of the cluster
+   * view. Propose a still higher epoch, unless the coordinator has already reached the node's
+   * epoch in the meantime. */
   case QFS_STALE:
     if (reply->epoch > (c->view_stable ? c->view.epoch : c->proposal.view.epoch)) {
       c->epoch_seen = MAX(c->epoch_seen, reply->epoch);
@@ -460,7 +465,8 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
       c->view_dirty = TRUE;
     }
     return FALSE;
-  case QFS_BUSY: /* A record reached the node before the patch that it refers to. */
+  /* A record reached the node before the patch (partial chunk write) that the record refers to. */
+  case QFS_BUSY:
     return FALSE;
   case QFS_NO_SPACE:
     if (!brings_data(reply->type)) {
@@ -488,8 +494,9 @@ void qfs_peers_fail_full(QfsCoordinator *c) {
   const QfsNodeSet full = c->full & qfs_peers_alive(c);
   c->full = 0;
   c->stays_full = qfs_peers_suffice(c, ~full) ? 0 : full;
-  /* Keep the full nodes if the others cannot do without them, as when all share one disk.
-   * Failing them would make their data unreadable too. */
+  /* Keep the nodes with full disks in service if the other nodes are too few without them, as
+   * when all nodes share one disk. Marking the full nodes as failed would make their data
+   * unreadable too. */
   if (full == 0 || c->stays_full != 0)
     return;
   for (QfsNodeSet rest = full; rest != 0; rest &= rest - 1)

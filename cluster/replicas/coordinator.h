@@ -37,7 +37,8 @@ G_BEGIN_DECLS
 typedef struct QfsCoordinator QfsCoordinator;
 
 typedef struct {
-  /* Number of nodes that may know the store. The coordinator opens all of them when it starts. */
+  /* Number of nodes that may hold data of the store. The coordinator opens all of them when it
+   * starts. */
   guint nodes;
   /* Number of replicas per key (K) of a new store. An existing store takes K from its nodes as
    * soon as enough of them have answered. */
@@ -51,8 +52,8 @@ typedef struct {
   /* Minimum age in seconds of a tombstone that a scheduled garbage collection removes. */
   guint tombstone_grace_s;
   guint tombstone_gc_period_s; /* Seconds between scheduled garbage collections of tombstones. */
-  /* Size in bytes of the cache of versions that later writes are likely to build on. 0 disables
-   * the cache. */
+  /* Size in bytes of the cache of recently used records, which saves a write from reading its
+   * key's previous version. 0 disables the cache. */
   gsize record_cache_bytes;
   /* TRUE if the coordinator loads and takes snapshots. Only the simulator sets this to FALSE. */
   gboolean has_history;
@@ -126,22 +127,23 @@ void qfs_coordinator_shutdown(QfsCoordinator *coordinator);
  * of its keys, stays unavailable until these nodes return with their files or are evicted. */
 QfsNodeSet qfs_coordinator_waits_for(const QfsCoordinator *coordinator);
 
-/* Keeps the chunks of `object` until the matching qfs_coordinator_unpin, even if its record is
- * replaced or removed. Pins are counted. */
+/* Protects the chunks of the large value `object` from deletion until the matching
+ * qfs_coordinator_unpin, even if the value is replaced or removed. Calls may be nested. */
 void qfs_coordinator_pin(QfsCoordinator *coordinator, QfsObjectId object);
-/* Releases one pin on the chunks of `object`. */
+/* Undoes one call of qfs_coordinator_pin, which protected the chunks of `object` from deletion. */
 void qfs_coordinator_unpin(QfsCoordinator *coordinator, QfsObjectId object);
-/* Drops the staged chunks of `object`, which no record will refer to. */
+/* Deletes the chunks that were uploaded in advance (staged) for the large value `object`,
+ * because no record will ever refer to them. */
 void qfs_coordinator_discard(QfsCoordinator *coordinator, QfsObjectId object);
 
 /* ---- Queries ---- */
 /* Returns TRUE once the store has finished starting. */
 gboolean qfs_coordinator_is_serving(const QfsCoordinator *coordinator);
-/* Returns FALSE while the store must refuse requests for lack of in-sync nodes and some node is
- * catching up, so that waiting would help. */
+/* Returns FALSE if the store has too few in-sync nodes to serve all requests but a node is
+ * catching up, so that waiting would help. Otherwise returns TRUE. */
 gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *coordinator);
-/* Returns TRUE if the start cannot continue without more nodes, because the nodes that opened
- * are not a majority or include no in-sync replica. */
+/* Returns TRUE if the store cannot finish starting without more nodes, because the nodes that
+ * opened are not a majority or include no in-sync replica. */
 gboolean qfs_coordinator_is_stuck(const QfsCoordinator *coordinator);
 /* Returns TRUE if no write is in flight, all writes are durable and no background work is
  * pending. */
@@ -149,10 +151,10 @@ gboolean qfs_coordinator_is_quiet(const QfsCoordinator *coordinator);
 /* Overwrites `out` with the status of the store and its nodes. The caller owns the strings in
  * it. */
 void qfs_coordinator_status(const QfsCoordinator *coordinator, QfsEngineStatus *out);
-/* Returns a token for validating cached records. The token changes whenever the last
- * acknowledged version of a key may have stopped being the right answer, for example when a node
- * joins or leaves or the view changes. Returns 0 during recovery, during a view change and while
- * keys are unavailable, when no cached record may be used. */
+/* Returns a token for validating cached records. The token changes whenever a cached record may
+ * have become invalid without a write, for example when a node joins or leaves. Returns 0 if no
+ * cached record may be used, which is the case during recovery, while the set of in-sync nodes
+ * is changing and while some keys are unavailable. */
 guint64 qfs_coordinator_validity(const QfsCoordinator *coordinator);
 /* Returns a file number that was never issued before, or 0 if none is available now. Unlike the
  * other queries, this call is an event and may send messages. */
@@ -165,9 +167,11 @@ QfsNodeSet qfs_coordinator_in_sync(const QfsCoordinator *coordinator);
 guint qfs_coordinator_nodes(const QfsCoordinator *coordinator);
 gboolean qfs_coordinator_is_recovering(const QfsCoordinator *coordinator);
 guint64 qfs_coordinator_scrubs(const QfsCoordinator *coordinator);
-/* Returns the nodes that must store `key` under the current view. Used by tests and xattrs. */
+/* Returns the nodes that must store `key`, given the current set of in-sync nodes. Used by tests
+ * and extended attributes. */
 QfsNodeSet qfs_coordinator_replica_set(const QfsCoordinator *coordinator, const char *key);
-/* Returns the nodes that must store the chunks of `object` under the current view. */
+/* Returns the nodes that must store the chunks of the large value `object`, given the current
+ * set of in-sync nodes. */
 QfsNodeSet qfs_coordinator_chunk_replica_set(const QfsCoordinator *coordinator, QfsObjectId object);
 /* Returns the K nodes that store `key` when all nodes are in sync. */
 QfsNodeSet qfs_coordinator_owners(const QfsCoordinator *coordinator, const char *key);

@@ -30,10 +30,11 @@ G_BEGIN_DECLS
 
 /* Formats one line and passes it to the environment's log. */
 void qfs_log(QfsCoordinator *c, GLogLevelFlags level, const char *format, ...) G_GNUC_PRINTF(3, 4);
-/* Asks the environment for a tick at `at_us` (monotonic), unless an earlier tick is already due. */
+/* Asks the environment to call qfs_coordinator_tick at the monotonic time `at_us`, unless an
+ * earlier call has already been requested. */
 void qfs_wake_at(QfsCoordinator *c, gint64 at_us);
-/* Runs the follow-up work that any event can make due, such as view changes and garbage
- * collection. */
+/* Runs the follow-up work that may be needed after any event, such as updating the set of
+ * in-sync nodes and collecting garbage. */
 void qfs_after_event(QfsCoordinator *c);
 
 struct QfsCoordinator {
@@ -41,44 +42,56 @@ struct QfsCoordinator {
   QfsCoordinatorConfig config;
   char *failure;
   gboolean serving, closing;
-  /* Time of the next tick requested from the environment, or 0 if none is requested. */
+  /* Time for which the next timer event has been requested from the environment, or 0 if none
+   * has been requested. */
   gint64 wake_us;
   QfsEngineCounters stat;
 
   /* ---- membership/ ---- */
 
-  /* Number of node slots in use. The view says how many nodes belong to the store. */
+  /* Number of entries in use in the array `peer`. The number of nodes that belong to the store
+   * is in `view` and may differ. */
   guint n_peers;
   QfsPeer peer[QFS_NODES_MAX + 1]; /* State of each node, indexed by node number from 1. */
   guint64 next_incarnation;
-  /* TRUE if a node that was receiving copies was lost, so that writes that waited only for that
-   * node may now be complete. */
+  /* TRUE if a node was lost while it was catching up. Writes that waited only for that node may
+   * now be complete. */
   gboolean joiner_lost;
-  /* Nodes that had no disk space even for metadata or a removal since the last sync round. */
+  /* Nodes that have, since the last sync round, lacked the disk space even to update their
+   * metadata or to remove a row. */
   QfsNodeSet full;
-  /* Nodes with full disks that are kept because the other nodes cannot do without them. */
+  /* Nodes that stay in service despite their full disks, because the other nodes would be too
+   * few without them. */
   QfsNodeSet stays_full;
   /* Evicted nodes that have already been reported to the config.lost callback. */
   QfsNodeSet losses_reported;
 
-  QfsView view; /* The current view, which a majority of the nodes has on stable storage. */
+  /* The current cluster view (membership and in-sync set), which a majority of the nodes has on
+   * stable storage. */
+  QfsView view;
   gboolean view_known;
-  /* TRUE if this coordinator saw a majority store the view. FALSE if the view was only chosen
-   * from those found at startup. */
+  /* TRUE if this coordinator saw a majority of the nodes store the current cluster view. FALSE
+   * if the view was only chosen from the views found on the nodes at startup. */
   gboolean view_proven;
-  gboolean view_stable; /* TRUE if no view proposal is in progress. */
-  /* TRUE if some nodes may have promised an epoch newer than the current view's. */
+  /* TRUE unless a change of the cluster view (membership and in-sync set) is in progress. */
+  gboolean view_stable;
+  /* TRUE if some nodes may have promised to follow a newer epoch than the current one, so that
+   * they would refuse this coordinator's requests. */
   gboolean view_stale;
-  /* TRUE if the state of a node has changed, so that qfs_after_event must re-evaluate the view. */
+  /* TRUE if the state of a node has changed, so that qfs_after_event must check whether the set
+   * of in-sync nodes has to change. */
   gboolean view_dirty;
-  /* TRUE if a majority of the nodes responds and enough nodes are in sync to form a valid view. */
+  /* TRUE if a majority of the nodes responds and enough nodes are in sync to form a valid
+   * cluster view. */
   gboolean quorum;
   gint64 view_changed_us; /* Time at which the in-sync set last changed. */
-  /* Epoch of the view that introduced the current base set, node count and replica count. */
+  /* Epoch in which the current node count, replica count and base set (the nodes among which all
+   * keys were last fully placed) took effect. */
   guint64 base_epoch;
-  /* Operations above this sequence number were sent under the current in-sync set. */
+  /* Operations with a sequence number above this value were sent while the current set of
+   * in-sync nodes was in effect. */
   guint64 set_after;
-  guint64 chosen_epoch; /* Epoch of the view that recovery found at startup. */
+  guint64 chosen_epoch; /* Epoch of the cluster view that recovery found on the nodes at startup. */
   guint64 first_epoch;  /* First epoch that this coordinator proposed. */
   guint64 epoch_seen;   /* Highest epoch that this coordinator has seen or proposed. */
 
@@ -86,27 +99,30 @@ struct QfsCoordinator {
     QfsView view;
     guint64 id, ceiling, numbers;
     QfsNodeSet sent, promised, acked;
-    /* Nodes whose replicas are usable and therefore take the proposed epoch as their generation
-     * number. */
+    /* Nodes whose replicas are usable. These nodes store the proposed epoch as the generation
+     * number of their replica. */
     QfsNodeSet usable;
   } proposal;
 
-  /* History of the in-sync sets since the in-sync set was last equal to the base set. */
+  /* The successive sets of in-sync nodes since the in-sync set last equalled the base set (the
+   * nodes among which all keys were last fully placed). */
   struct {
     gboolean is_known; /* TRUE if this history of in-sync sets is complete. */
-    /* Rows that recovery copied to the first in-sync set of this history have sequence numbers
-     * above this one. */
+    /* The rows that recovery copied to the nodes of sets[0] have sequence numbers above this
+     * value. */
     guint64 found_after;
     guint n_sets;
     struct {
       QfsViewSet set;
-      /* Operations above this sequence number were sent under this in-sync set or a later one. */
+      /* Operations with a sequence number above this value were sent while this set of in-sync
+       * nodes, or a later set, was in effect. */
       guint64 after;
     } sets[QFS_VIEW_SETS_MAX];
   } phase;
 
   struct {
-    GHashTable *by_cookie; /* Maps a cookie to its unanswered request (QfsRpc). */
+    /* Maps the identifier (cookie) of each unanswered request to its QfsRpc. */
+    GHashTable *by_cookie;
     guint64 next_cookie;
     gint64 ping_at_us, repeat_at_us;
   } rpc;
@@ -117,7 +133,8 @@ struct QfsCoordinator {
     gint64 looked_us;
     /* Callbacks that qfs_wait_for_pending_quorum has queued until writes are possible again. */
     GQueue quorum_waiters;
-    gint64 quorum_wait_until_us; /* Time at which the queued callbacks are resumed at the latest. */
+    /* Latest time at which the callbacks in quorum_waiters are resumed, even without a quorum. */
+    gint64 quorum_wait_until_us;
   } liveness;
 
   /* ---- replication/ ---- */
@@ -140,21 +157,28 @@ struct QfsCoordinator {
 
   struct {
     GQueue under_way; /* Writes in flight (QfsReplicatedWrite), ordered by sequence number. */
-    /* Writes that are complete but not yet durable. They are sent again if their replicas
-     * change. */
+    /* Writes that have reached all replicas but are not yet durable. They are kept so that they
+     * can be sent to nodes that become replicas later. */
     GQueue retained;
-    gsize bytes;        /* Total payload in bytes of the in-flight and the retained writes. */
-    GPtrArray *intents; /* The in-flight writes that store an intent or a historical version. */
-    /* Maps a key to a GPtrArray of the intent writes on that key that are not yet durable. */
+    /* Total payload in bytes of the writes that are in flight or are kept until they are
+     * durable. */
+    gsize bytes;
+    /* The in-flight writes that store an intent (the decision of a multi-key transaction) or a
+     * historical version of a key. */
+    GPtrArray *intents;
+    /* Maps a key to a GPtrArray of the writes that store an intent (the decision of a multi-key
+     * transaction) or a historical version for that key and are not yet durable. */
     GHashTable *intents_of;
     /* Time at which writes are retried on nodes with full disks, or 0 if no node is full. */
     gint64 full_retry_us;
     gboolean has_obsolete;
-    /* TRUE if some copies of records are held back until the writes that they depend on are
-     * stored. */
+    /* TRUE if the copying of some records to a node is postponed until that node has stored the
+     * writes that the records depend on. */
     gboolean has_deferred;
   } writes;
-  guint intents_leaving; /* Number of unanswered requests to remove an intent. */
+  /* Number of unanswered requests that ask a node to remove the intent (stored decision) of a
+   * finished transaction. */
+  guint intents_leaving;
 
   struct {
     GHashTable *by_key;
@@ -166,14 +190,17 @@ struct QfsCoordinator {
 
   struct {
     GHashTable *objects; /* Maps a QfsObjectId to its in-memory state (QfsObject). */
-    /* Maps a QfsObjectId to the number of an abandoned write to that object. */
+    /* Maps the ID of a large value (QfsObjectId) to the write number of a chunk write that was
+     * abandoned for lack of disk space. */
     GHashTable *abandoned;
-    /* Set of the objects (QfsObjectId) whose chunks are staged, with no record yet. */
+    /* IDs (QfsObjectId) of the large values whose chunks are being uploaded and that no record
+     * refers to yet. */
     GHashTable *staged;
     GQueue garbage;      /* Chunks that wait to be discarded, ordered by sequence number. */
     gint64 discarded_us; /* Time at which nodes were last asked to discard chunks, or 0 if never. */
     guint64 discarded_seq; /* Value of c->last_seq when any module last discarded chunk rows. */
-    /* A span of write numbers is extended by a new write only if it ends above this number. */
+    /* A version lists its chunk rows as ranges (spans) of write numbers. A new write may extend
+     * a range only if the range ends above this number. */
     guint64 extend_above;
     guint64 next_object;
     /* Number of writes that have sent chunks and whose record is not yet on all replicas. */
@@ -183,15 +210,18 @@ struct QfsCoordinator {
   struct {
     GQueue asks; /* Reads that wait for nodes (QfsAsk), ordered by id. */
     guint64 next_ask;
-    guint64 ticked; /* Value of stat.node_reads at the last tick. */
+    guint64 ticked; /* Value of stat.node_reads at the last timer event. */
   } reads;
 
   struct {
     gint64 at_us; /* Time of the next sync round, or 0 if none is scheduled. */
     /* Identifiers of the last sync round that started and of the last one that succeeded. */
     guint64 id, done;
-    guint64 sent_mark;   /* Highest durable mark that every in-sync node has received. */
-    guint64 at_proposal; /* The durable mark at the time when the current view was proposed. */
+    /* Highest durable mark (the sequence number up to which writes are durable) that every
+     * in-sync node has received. */
+    guint64 sent_mark;
+    /* Value of durable_mark at the time when the current cluster view was proposed. */
+    guint64 at_proposal;
     guint64 n_issued, n_durable; /* Number of writes issued, and number of them that are durable. */
     /* State of the sync round in progress. */
     gboolean is_running;
@@ -200,11 +230,13 @@ struct QfsCoordinator {
   } sync_round;
 
   struct {
-    gboolean awake; /* TRUE if an operation has started since the last idle marker. */
+    gboolean awake; /* TRUE if an operation has started since the store was last marked as idle. */
     /* Highest known sequence numbers at which the store left and entered the idle state
      * (replica.h). */
     guint64 wake_seq, idle_seq;
-    guint64 idle_seq_sent; /* Highest idle marker that every in-sync node has received. */
+    /* Highest value of idle_seq, which marks the store as idle, that every in-sync node has
+     * received. */
+    guint64 idle_seq_sent;
     QfsNodeSet wake_acked; /* Nodes that have recorded that writes have resumed. */
     /* Nodes that have recorded on stable storage that the store has left the idle state. */
     QfsNodeSet wake_synced;
@@ -223,7 +255,8 @@ struct QfsCoordinator {
     /* For each directory number, how many transactions are creating an entry in that directory,
      * and how many are removing the directory. */
     GHashTable *creating, *removing;
-    /* Claims of the one transaction that is moving a directory, or NULL. */
+    /* Directory locks (claims) of the one transaction that is moving a directory, or NULL if no
+     * directory is being moved. */
     const QfsClaims *moving;
   } directories;
 
@@ -231,24 +264,30 @@ struct QfsCoordinator {
 
   struct {
     QfsTombstoneGc *run;
-    gint64 at_us;   /* Time of the next scheduled collection of tombstones. */
-    gboolean again; /* TRUE if a collection is to start in the new epoch that it requested. */
-    /* TRUE while the new epoch that the collection requested has not begun. */
+    gint64 at_us; /* Time of the next scheduled collection of tombstones. */
+    /* TRUE if the tombstone collector has requested a new epoch and is to run again in that
+     * epoch. */
+    gboolean again;
+    /* TRUE while the tombstone collector waits for the new epoch that it has requested. */
     gboolean wants_epoch;
-    /* TRUE if an operator requested the collection, which then ignores the age of tombstones. */
+    /* TRUE if an operator requested the garbage collection, which then ignores the age of
+     * tombstones. */
     gboolean forced;
-    /* A collection requested by an operator waits until this sequence number is durable. */
+    /* A garbage collection requested by an operator waits until the writes up to this sequence
+     * number are durable. */
     guint64 forced_seq;
     guint64 removed; /* Number of tombstones removed since the last completed collection. */
     guint64 last_removed;
-    /* Wall-clock time at which the last collection ended, or 0 if none has ended. */
+    /* Wall-clock time at which the last garbage collection of tombstones ended, or 0 if none has
+     * ended. */
     gint64 last_ms;
   } tombstone_gc;
 
   struct {
     QfsChunkGc *run;
     gboolean wanted;
-    /* TRUE if an operator's command requested the collection and waits for it to end. */
+    /* TRUE if an operator's command requested the garbage collection of chunks and waits for it
+     * to end. */
     gboolean forced;
     guint64 seq;  /* The next collection of chunks waits until this sequence number is durable. */
     gint64 at_us; /* Earliest time at which the next collection of chunks may start. */
@@ -256,7 +295,9 @@ struct QfsCoordinator {
     guint64 last_removed;
     /* All chunk rows with write numbers below this one are known to belong to records. */
     guint64 proven;
-    gboolean proving; /* TRUE if a collection has ended and `proof` waits to replace `proven`. */
+    /* TRUE if a garbage collection of chunks has ended and its result, `proof`, has not yet been
+     * copied to `proven`. */
+    gboolean proving;
     /* The next value of `proven`. It takes effect when all nodes know that proof_seq is durable. */
     guint64 proof;
     guint64 proof_seq;
@@ -271,9 +312,15 @@ struct QfsCoordinator {
 
   struct {
     QfsStrayRemoval *run;
-    guint64 done_epoch;     /* Epoch in which a removal of stray rows last completed. */
-    guint64 removing_epoch; /* Epoch in which stray rows were last removed. */
-    gboolean are_expected;  /* TRUE if the next view must record that nodes may have stray rows. */
+    /* Epoch in which the removal of stray rows (rows on nodes that are no longer their replicas)
+     * last completed. */
+    guint64 done_epoch;
+    /* Epoch in which stray rows (rows on nodes that are no longer their replicas) were last
+     * removed. */
+    guint64 removing_epoch;
+    /* TRUE if the next cluster view must record that nodes may still hold rows of keys for which
+     * they are no longer replicas. */
+    gboolean are_expected;
   } strays;
 
   struct {
@@ -299,12 +346,14 @@ struct QfsCoordinator {
   /* ---- recovery/ ---- */
 
   QfsRecovery *recovery;
-  QfsNodeSet seen; /* Nodes whose operations above the durable mark have been recovered. */
+  /* Nodes from which recovery has already read the operations that were not yet known to be
+   * durable. */
+  QfsNodeSet seen;
   /* TRUE if some keys are unavailable because nodes that recovery has not read may have newer
    * versions of them. */
   gboolean blocked;
-  /* TRUE if an eviction has unblocked keys, so that recovery must run again to decide on the
-   * rows that were kept for them. */
+  /* TRUE if the eviction of a node has made unavailable keys available again. Recovery must then
+   * run again to decide what happens to the rows that were kept for those keys. */
   gboolean recover_again;
   QfsNodeSet waits_logged; /* Missing nodes that the log has already named as being waited for. */
   /* Numbers of records and chunks copied to nodes whose replicas were damaged. */

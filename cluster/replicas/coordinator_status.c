@@ -124,7 +124,8 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->non_durable = c->sync_round.n_issued - MIN(c->sync_round.n_durable, c->sync_round.n_issued);
   if (out->non_durable == 0 && c->sync_round.n_issued > 0 && !qfs_is_idle(c) &&
       qfs_may_become_idle(c))
-    /* Count the last write as not yet durable until the nodes have stored the idle marker. */
+    /* Report the last write as not yet durable until the nodes have recorded that the store is
+     * idle. */
     out->non_durable = 1;
   out->tombstone_gc_running = c->tombstone_gc.run != NULL || c->tombstone_gc.forced ||
                               c->tombstone_gc.again || c->chunk_gc.forced;

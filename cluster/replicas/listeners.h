@@ -17,21 +17,23 @@ typedef void (*QfsListeners[QFS_LISTENERS_MAX])(QfsCoordinator *c);
 typedef void (*QfsPeerListeners[QFS_LISTENERS_MAX])(QfsCoordinator *c, QfsPeer *peer);
 
 typedef struct {
-  /* ---- Events before a view is proposed ---- */
-  /* A rebalance has finished copying, and the next view will switch to its target. */
+  /* ---- Events before a new cluster view (membership and in-sync set) is proposed ---- */
+  /* A rebalance has finished copying keys, and the next cluster view will switch to the new set
+   * of nodes. */
   QfsListeners rebalance_accepted;
-  /* A view is about to be proposed. Listeners may add to it. */
+  /* A new cluster view (membership and in-sync set) is about to be proposed to the nodes.
+   * Listeners may add information to `view`. */
   void (*view_drafted[QFS_LISTENERS_MAX])(const QfsCoordinator *c, QfsView *view);
 
-  /* ---- Events while a view is installed, in this order ---- */
+  /* ---- Events while a new cluster view takes effect, in the order in which they occur ---- */
   /* Nodes are about to become replicas of keys that they never stored. */
   QfsListeners keys_reassigned;
   QfsListeners layout_ends; /* The number of nodes or of replicas is about to change. */
   QfsPeerListeners node_in_sync;
   QfsListeners view_installed;
   QfsListeners replica_sets_changed;
-  /* Waiting writes may proceed. Also announced when a majority knows that the store is no longer
-   * idle. */
+  /* Waiting writes may proceed. This event is also announced once a majority of the nodes knows
+   * that the store is no longer idle. */
   QfsListeners writes_may_go_on;
 
   /* A node has become unavailable. It may return with less data than it had. */
@@ -41,9 +43,11 @@ typedef struct {
   QfsListeners losses_accepted;
   QfsListeners durable_mark;  /* A sync round has succeeded. */
   QfsListeners before_change; /* A record written by a user is about to be sent to the nodes. */
-  QfsListeners out_of_space; /* A write found no disk space. It waits if listeners can free some. */
+  /* A write has run out of disk space. The write waits if a listener can free some space. */
+  QfsListeners out_of_space;
   QfsListeners chunks_orphaned; /* There may be chunks that no record will ever refer to. */
-  /* Chunks of writes that the coordinator does not know of may appear on the nodes. */
+  /* The nodes may have, or may still receive, chunks from writes that the coordinator does not
+   * know about. */
   QfsListeners chunks_uncertain;
 
   /* The last for_us microseconds do not count against request deadlines, because requests waited

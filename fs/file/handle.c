@@ -1,5 +1,5 @@
-/* handle.c - the lifetime of open file handles, their pinned versions, and the storing of
- * deferred creations and truncations. */
+/* handle.c - manages open file handles. It covers their lifetime, the file version that each
+ * reader keeps (pins), and the storing of creations and truncations that were deferred at open. */
 #include "fs/file/page_cache.h"
 #include "fs/file/readers_and_truncation.h"
 
@@ -144,11 +144,12 @@ void qfs_handle_close(QfsFs *fs, QfsHandle *handle, gboolean aborted) {
     finish_unlock(fs, handle, pins);
     return;
   }
-  g_assert(pins == NULL); /* Only readers pin versions. */
+  /* Only readers keep (pin) a version of the file, and this handle is a writer. */
+  g_assert(pins == NULL);
   start_publication_unlock(fs, handle->inode, handle, NULL);
 }
 
-/* --- Pinned versions --- */
+/* --- Pinning: keeping a version of a file readable for a handle --- */
 
 GSList *qfs_handle_unpin_locked(QfsHandle *handle, GSList *pins) {
   if (handle->pin != NULL)
@@ -175,7 +176,8 @@ GSList *qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, guint64 since, G
       continue; /* This reader is still reading the value that was replaced. */
     if (handle->pin != NULL && record != NULL &&
         qfs_object_equal(handle->pin->object, record->object)) {
-      /* Both versions have the same object, so the engine pin remains valid. */
+      /* Both versions use the same chunks, so the existing pin still protects them from garbage
+       * collection. */
       qfs_record_unref(handle->pin);
       handle->pin = qfs_record_ref(record);
     } else {
@@ -236,11 +238,12 @@ void qfs_inode_clear_publish_pending_locked(QfsFs *fs, QfsInode *inode) {
 typedef struct {
   QfsFs *fs;
   QfsInode *inode;
-  /* The handle whose RELEASE started this publication, or NULL. It stays in inode->handles until
-   * the publication ends, so that a write through another handle can still cancel its deferred
-   * truncation. */
+  /* The closed handle whose deferred creation or truncation is being stored, or NULL. The handle
+   * stays in inode->handles until storing ends, so that a write through another handle can still
+   * cancel the truncation. */
   QfsHandle *closing;
-  QfsCall *call; /* A reference to the call that waits for the publication, or NULL. */
+  /* A reference to the call that waits until the deferred change is stored, or NULL. */
+  QfsCall *call;
   guint64 generation;
   guint attempts;
 } Publication;
@@ -281,7 +284,8 @@ static void publication_done(QfsRequest *request, gpointer user_data) {
     return;
   }
   gboolean newer = status == QFS_STALE || (creation && status == QFS_EXISTS);
-  /* A version that another writer has stored since the open also cancels the deferred change. */
+  /* The deferred creation or truncation is finished if it was stored, and is cancelled if
+   * another writer has stored a version since the open. */
   if (status == QFS_OK || newer) {
     qfs_inode_clear_publish_pending_locked(fs, inode);
     qfs_inode_end_pending_locked(fs, inode);
@@ -320,8 +324,8 @@ void qfs_creation_describe_locked(const QfsFs *fs, const QfsInode *inode, QfsReq
 static void publication_submit_unlock(Publication *pub) {
   QfsFs *fs = pub->fs;
   QfsInode *inode = pub->inode;
-  /* There is nothing to store if the file was replaced by a rename or the deferred change was
-   * cancelled. */
+  /* There is nothing to store if the file was replaced by a rename, or if its deferred creation
+   * or truncation was cancelled. */
   if (inode->key == NULL || !qfs_inode_publish_pending_locked(inode)) {
     qfs_inode_clear_publish_pending_locked(fs, inode);
     publication_end_unlock(pub);
@@ -349,9 +353,9 @@ static void publication_submit_unlock(Publication *pub) {
   qfs_fs_submit_for(fs, inode, request);
 }
 
-/* Starts storing the inode's deferred creation or truncation, on behalf of the closed handle
- * `closing`, of a `call` that must wait for it, or of the timer if both are NULL. Releases
- * fs->lock. */
+/* Starts storing the inode's deferred creation or truncation, and releases fs->lock. `closing`
+ * is the handle whose close triggered this, and `call` is a request that must wait for the
+ * result. Both are NULL if a timer triggered it. */
 static void start_publication_unlock(QfsFs *fs, QfsInode *inode, QfsHandle *closing,
                                      QfsCall *call) {
   Publication *pub = g_slice_new0(Publication);
@@ -405,8 +409,8 @@ void qfs_creation_publish_later_locked(QfsFs *fs) {
   qfs_timer_add(fs->timer, g_get_monotonic_time() + QFS_CREATION_US / 4, creations_due, fs);
 }
 
-/* Starts the call, or parks it if a handle that was closed before the call arrived is still
- * storing its deferred change. Releases fs->lock. */
+/* Starts the call, unless a file that was closed before the call arrived still has a deferred
+ * creation or truncation to store. In that case the call waits. Releases fs->lock. */
 static void start_or_park_unlock(QfsCall *call) {
   const QfsHandle *oldest = g_queue_peek_head(&call->fs->closings);
   if (oldest != NULL && oldest->closing <= call->last_closing) {
@@ -425,7 +429,8 @@ static void run_after_closings(QfsCall *call) {
 }
 
 void qfs_call_start_change(QfsCall *call, QfsCallRun start) {
-  /* Usually no handle has a deferred change, and the call can start without taking the lock. */
+  /* Usually no handle has a deferred creation or truncation, and the call can start without
+   * taking the lock. */
   if (g_atomic_int_get(&call->fs->pending_publications) == 0) {
     start(call);
     return;

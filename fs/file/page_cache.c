@@ -24,13 +24,14 @@ typedef struct {
   guint64 mark;
   QfsNotifyThen then;
   gpointer data;
-  /* Another host's version, whose size the kernel gets after the drop, or NULL. */
+  /* A version written by another host, or NULL. The kernel receives this version's size after
+   * the cached pages have been dropped. */
   QfsRecord *version;
 } Drop;
 
-/* Raises the kernel's file size to that of `version` by storing the version's last byte in the
- * page cache. The store is counted as a fill beforehand, so that any later version causes
- * another drop after it. */
+/* Raises the kernel's file size to that of `version` by putting the version's last byte into the
+ * page cache. The page is first recorded as cached, so that any later version causes it to be
+ * dropped again. */
 static void grow(QfsFs *fs, QfsInode *inode, const QfsRecord *version) {
   gsize len;
   const guint8 *tail = g_bytes_get_data(version->tail, &len);
@@ -117,8 +118,8 @@ static gboolean is_over(QfsFs *fs, Shrink *shrink, pid_t asking) {
           g_get_monotonic_time() >= shrink->answered_us + QFS_RESUME_WAIT_MAX_US);
 }
 
-/* Discards the truncations that the kernel has finished processing. Returns a remaining
- * truncation that a page fill must wait for, or NULL. */
+/* Stops tracking the truncations that the kernel has finished processing. Returns an unfinished
+ * truncation for which a READ into the page cache must wait, or NULL. */
 static const Shrink *check_shrinks_locked(const QfsCall *call) {
   QfsInode *inode = call->inode;
   const Shrink *awaited = NULL;

@@ -63,8 +63,8 @@ G_BEGIN_DECLS
 /* Records that a READ or WRITE is putting pages of this inode into the page cache. */
 void qfs_pages_fill_locked(QfsInode *inode);
 /* These functions are called at an open with O_TRUNC and before that handle's first WRITE. The
- * kernel empties the page cache when it processes the reply to the open, so the WRITE needs no
- * drop unless pages were cached in between. */
+ * kernel empties the page cache when it processes the reply to the open. The WRITE therefore has
+ * to drop cached pages only if some were cached after the open. */
 void qfs_pages_truncating_open_locked(QfsHandle *handle);
 void qfs_pages_write_begins_locked(QfsHandle *handle);
 
@@ -78,13 +78,13 @@ void qfs_pages_drop_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, gpoin
 /* Drops the inode's cached pages after another host has written `version`, and then raises the
  * kernel's file size to match that version. */
 void qfs_pages_follow_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *version);
-/* Records that the call is about to set the file's size. If the file shrinks, page fills with
- * the new version wait until the kernel has applied the new size. */
+/* Records that the call is about to set the file's size. If the file shrinks, READs that would
+ * put the new version into the page cache wait until the kernel has applied the new size. */
 void qfs_pages_shrink_begins_locked(QfsCall *call, guint64 size);
 /* Records that a truncating call has sent its reply. Returns calls to pass to qfs_calls_run
  * after releasing fs->lock. */
 GSList *qfs_pages_shrink_ends_locked(QfsCall *call);
-/* Frees the truncation records of an inode that is about to be freed. */
+/* Frees the list of unfinished truncations of an inode that is about to be freed. */
 void qfs_pages_forget_shrinks(QfsInode *inode);
 /* These functions record the start and the end of a WRITE through the page cache. An inode has
  * at most one such WRITE at a time, because the kernel locks the inode during write(2). */

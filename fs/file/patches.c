@@ -1,4 +1,5 @@
-/* patches.c - counts the patches of each chunk and compacts them in the background. */
+/* patches.c - counts the patches (small writes stored separately from their chunk) of each
+ * chunk, and compacts them into whole chunks in the background. */
 #include "fs/file/patches.h"
 #include "fs/file/handle.h"
 
@@ -10,20 +11,23 @@
 #define COMPACT_CHUNKS_MAX 16
 
 typedef struct {
-  QfsInode *inode;   /* referenced */
-  GTree *counts;     /* index of a chunk -> how many patches it has; both as pointers */
-  gint64 patched_us; /* the last time */
+  QfsInode *inode; /* The file's inode, to which this struct holds a reference. */
+  /* Maps a chunk's index to its number of patches. Both integers are stored as pointers. */
+  GTree *counts;
+  gint64 patched_us; /* Monotonic time at which the file last received a patch. */
 } Patched;
 
-/* All but `fs`: fs->lock. */
+/* The patch counts of one mount. fs->lock protects all fields except `fs`. */
 struct QfsPatches {
   QfsFs *fs;
-  GHashTable *files;    /* QfsInode -> Patched */
-  guint total;          /* of all counts */
-  gboolean is_armed;    /* the timer runs */
-  QfsInode *compacting; /* referenced; NULL: no join is under way */
-  guint64 generation;   /* fs->generation when it began */
-  gint64 until_us;      /* of an unmount; 0: there is none */
+  GHashTable *files; /* Maps the QfsInode of each file that has patches to its Patched struct. */
+  guint total;       /* Total number of patches counted in all files. */
+  gboolean is_armed; /* TRUE while a timer is set to look for files to compact. */
+  /* A reference to the inode whose patches are being compacted, or NULL if there is none. */
+  QfsInode *compacting;
+  guint64 generation; /* Value of fs->generation when the current compaction request was created. */
+  /* Deadline for compacting patches during the unmount, or 0 before the unmount. */
+  gint64 until_us;
 };
 
 QfsPatches *qfs_patches_new(QfsFs *fs) {
@@ -33,7 +37,7 @@ QfsPatches *qfs_patches_new(QfsFs *fs) {
   return patches;
 }
 
-/* ---- counting ---- */
+/* --- Counting the patches of each chunk --- */
 
 static gint by_index(gconstpointer a, gconstpointer b) {
   return a < b ? -1 : a > b;
@@ -43,7 +47,7 @@ static guint count_of(const Patched *file, gsize index) {
   return GPOINTER_TO_UINT(g_tree_lookup(file->counts, GSIZE_TO_POINTER(index)));
 }
 
-/* FALSE: it had no patch. */
+/* Discards the patch count of one chunk. Returns FALSE if the chunk had no patches. */
 static gboolean forget_chunk(QfsPatches *patches, Patched *file, gsize index) {
   patches->total -= count_of(file, index);
   return g_tree_remove(file->counts, GSIZE_TO_POINTER(index));
@@ -66,7 +70,7 @@ void qfs_patches_free(QfsPatches *patches) {
   g_free(patches);
 }
 
-/* Behind the last chunk that the write touches. */
+/* Returns the index of the last chunk that the write touches, plus one. */
 static guint64 end_index(const QfsRequest *write) {
   return (write->offset + g_bytes_get_size(write->data) + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE;
 }
@@ -103,12 +107,13 @@ void qfs_patches_written_locked(QfsPatches *patches, QfsInode *inode, const QfsR
       patches->total++;
       file->patched_us = g_get_monotonic_time();
     } else if (MAX(write->offset, i * QFS_CHUNK_SIZE) < write->record->tail_offset) {
-      forget_chunk(patches, file, i); /* it was stored whole */
+      /* The write stored this chunk whole, so the chunk has no patches any more. */
+      forget_chunk(patches, file, i);
     }
   }
 }
 
-/* ---- joining ---- */
+/* --- Compacting patches into whole chunks --- */
 
 static void compact_next(QfsPatches *patches);
 
@@ -120,7 +125,8 @@ static void compacted(QfsRequest *request, gpointer user_data) {
   Patched *file = g_hash_table_lookup(patches->files, inode);
   qfs_inode_mutated_locked(fs, inode, request, patches->generation);
   if (file != NULL && request->status != QFS_OK && request->status != QFS_IO)
-    forget_file(patches, file); /* its other chunks would fare no better */
+    /* Stop compacting this file, because its other chunks would fail in the same way. */
+    forget_file(patches, file);
   char *orphan = qfs_inode_abandoned_locked(fs, inode);
   GSList *woken = qfs_inode_wake_locked(inode);
   qfs_inode_unref_locked(fs, inode);
@@ -131,7 +137,9 @@ static void compacted(QfsRequest *request, gpointer user_data) {
   qfs_fs_request_end(fs, request);
 }
 
-/* J3. NULL: no file now. */
+/* Returns the next file whose patches should be compacted, or NULL if no compaction may start
+ * now. A file qualifies if no change of it is in progress and it has received no patch for a
+ * second. The unmount does not wait for that second. */
 static Patched *next_file_locked(QfsPatches *patches) {
   const gint64 now_us = g_get_monotonic_time();
   const gboolean ends = patches->until_us != 0;
@@ -148,7 +156,8 @@ static Patched *next_file_locked(QfsPatches *patches) {
   return NULL;
 }
 
-/* For the first patched chunks in a row; NULL: the file needs none. */
+/* Returns a request that compacts the file's first run of consecutive chunks with patches. If
+ * the file needs no compaction, stops tracking it and returns NULL. */
 static QfsRequest *begin_compaction_locked(QfsPatches *patches, Patched *file) {
   GTreeNode *first = g_tree_node_first(file->counts);
   if (first == NULL || file->inode->key == NULL) {
@@ -183,7 +192,9 @@ static void compact_next(QfsPatches *patches) {
 
 static void due(gpointer data) {
   QfsPatches *patches = data;
-  qfs_fs_may_write(patches->fs); /* looks at the disks: a file may stay open for ever */
+  /* This call refreshes the cached free disk space. Otherwise only an open would refresh it, and
+   * a file may stay open indefinitely. */
+  qfs_fs_may_write(patches->fs);
   g_mutex_lock(&patches->fs->lock);
   patches->is_armed = FALSE;
   g_mutex_unlock(&patches->fs->lock);

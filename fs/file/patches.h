@@ -24,17 +24,20 @@
 
 G_BEGIN_DECLS
 
-/* Creates the patch tracker for a mount. */
+/* Creates a mount's tracker of patches (small writes stored separately from their chunk). */
 QfsPatches *qfs_patches_new(QfsFs *fs);
-/* Frees the tracker. Call this before the inodes are freed. */
+/* Frees the patch tracker. Call this before the inodes are freed. */
 void qfs_patches_free(QfsPatches *patches);
 
-/* Sets QFS_WRITE_PATCH in a WRITE request for `inode` if the write qualifies and the limits on
- * patches and free space allow it. */
+/* Allows a WRITE request for `inode` to be stored as a patch (only the written bytes instead of
+ * the whole chunk) by setting QFS_WRITE_PATCH. Does nothing if the write is unsuitable, there
+ * are too many patches, or disk space is low. */
 void qfs_patches_allow_locked(const QfsPatches *patches, const QfsInode *inode, QfsRequest *write);
-/* Updates the patch counts after a successful WRITE, whether or not it was stored as a patch. */
+/* Updates the number of patches of each affected chunk after a successful WRITE, whether that
+ * WRITE stored a patch or whole chunks. */
 void qfs_patches_written_locked(QfsPatches *patches, QfsInode *inode, const QfsRequest *write);
-/* Compacts as many patches as possible within one second. This is part of the unmount. */
+/* Starts merging the remaining patches (small writes stored separately) into their chunks during
+ * the unmount. No further compaction request starts after one second. */
 void qfs_patches_compact_all(QfsPatches *patches);
 
 G_END_DECLS

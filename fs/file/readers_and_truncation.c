@@ -4,10 +4,11 @@
 
 #include <fcntl.h>
 
-/* M2: how much processor time shows that a thread does something else. */
+/* A thread that has used this much CPU time without touching its open file is assumed to be busy
+ * with other work. */
 #define RAN_NS (10 * G_GUINT64_CONSTANT(1000000))
 
-/* --- what is half there --- */
+/* --- Keeping the previous version readable while a file is being rewritten --- */
 
 static gboolean is_partly_written(const QfsHandle *handle) {
   return handle->replace_timestamp != 0 && !handle->closed && !handle->long_lived;
@@ -77,7 +78,9 @@ static void expire_replaced_versions(gpointer data) {
   qfs_fs_drop_pins(fs, pins);
 }
 
-/* What another `>` has replaced, if that is at work still; else what this one has. */
+/* The version kept for readers is normally the one that this WRITE replaced. If another O_TRUNC
+ * writer is still writing the file, the version which that writer replaced is kept instead,
+ * because it is the last complete one. */
 void qfs_contention_replaced_locked(QfsCall *call, const QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsHandle *handle = call->handle;
@@ -89,7 +92,9 @@ void qfs_contention_replaced_locked(QfsCall *call, const QfsRequest *request) {
   if (whole == NULL || !qfs_record_exists(whole) || handle->replaced_version != NULL ||
       handle->closed)
     return;
-  if (!qfs_object_is_none(whole->object)) { /* its pin goes over */
+  /* The kept version's chunks must not be garbage-collected, so the handle takes over the call's
+   * pin on them. */
+  if (!qfs_object_is_none(whole->object)) {
     if (call->pin == NULL || !qfs_object_equal(whole->object, call->pin->object))
       return;
     qfs_record_unref(g_steal_pointer(&call->pin));
@@ -106,7 +111,7 @@ GSList *qfs_contention_changed_in_place_locked(QfsFs *fs, QfsInode *inode, GSLis
   return pins;
 }
 
-/* --- who waits for whom --- */
+/* --- Deciding which open handles a new open must wait for --- */
 
 gboolean qfs_inode_is_contended_locked(const QfsInode *inode) {
   if (g_get_monotonic_time() < inode->contended_until_us)
@@ -130,7 +135,8 @@ static gboolean is_writer(const QfsCall *call) {
   return (call->fi.flags & O_ACCMODE) == O_WRONLY;
 }
 
-/* M1 */
+/* Returns TRUE if a new open must wait for `handle`. An O_TRUNC writer waits for readers that
+ * use the page cache. A reader waits for writers that truncate or create the file. */
 static gboolean opposes(const QfsHandle *handle, gboolean writer) {
   if (handle->long_lived || handle->paused)
     return FALSE;
@@ -139,24 +145,28 @@ static gboolean opposes(const QfsHandle *handle, gboolean writer) {
   return handle->truncates || handle->publish_pending;
 }
 
-/* Returns TRUE if the handle has used the file since the call began to wait, or is about to. An
- * O_TRUNC writer whose only write has finished does not count, because its value may be
- * complete. */
+/* Returns TRUE if the handle has used the file, or is about to, since the open in `call` began
+ * to wait. An O_TRUNC writer that has made exactly one write does not count, because it may
+ * already have written the whole value. */
 static gboolean has_moved(const QfsHandle *handle, const QfsCall *call) {
   if (handle->replace_timestamp != 0 && handle->writes == 1)
     return FALSE;
   return handle->active_us > call->queued_us || handle->refs > 1;
 }
 
-/* M3: may the reader go on beside this handle, which it has waited for? */
+/* Returns TRUE if a reader whose wait for the writer `handle` has timed out may now open the
+ * file. A read-only open may proceed if the writer has not replaced the value yet or is still
+ * actively writing. */
 static gboolean is_no_obstacle(const QfsHandle *handle, const QfsCall *call) {
-  /* it sees the newest version, and that is to be one */
+  /* An O_RDWR open always sees the newest version, so it waits until the truncating writer has
+   * stored its first write. */
   if ((call->fi.flags & O_ACCMODE) != O_RDONLY)
     return handle->replace_timestamp != 0;
   return handle->replace_timestamp == 0 || has_moved(handle, call);
 }
 
-/* Nobody is to wait again for what this call has waited for: for ever, or until it writes. */
+/* Marks the handles for which this open has waited in vain, so that later opens skip them. A
+ * handle is skipped either permanently (`long_lived`) or until it next uses the file (`paused`). */
 static void pass_by_locked(QfsCall *call, gboolean writer) {
   for (GList *l = call->inode->handles.head; l != NULL; l = l->next) {
     QfsHandle *handle = l->data;
@@ -180,7 +190,9 @@ gboolean qfs_contention_must_wait_locked(QfsCall *call) {
   for (GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
     if (writer && handle->kind == QFS_HANDLE_READER && !handle->cached)
-      inode->contended_until_us = now_us + QFS_CONTENDED_US; /* they go on meeting */
+      /* Readers and O_TRUNC writers still overlap on this file, so new readers continue to
+       * bypass the page cache. */
+      inode->contended_until_us = now_us + QFS_CONTENDED_US;
     if (!opposes(handle, writer))
       continue;
     wait = TRUE;
@@ -193,7 +205,7 @@ gboolean qfs_contention_must_wait_locked(QfsCall *call) {
     return FALSE;
   }
   if (call->waited)
-    call->waited = call->timed = FALSE; /* once more */
+    call->waited = call->timed = FALSE; /* Allow the open another timed wait. */
   for (GList *l = inode->openers.head; l != NULL && l->data != call && !wait; l = l->next)
     wait = is_writer(l->data) != writer;
   if (!wait)
@@ -217,18 +229,21 @@ GSList *qfs_contention_leave_queue_locked(QfsCall *call) {
 }
 
 typedef struct {
-  const QfsHandle *handle; /* only compared: it may be gone */
+  /* This pointer is only compared, because the handle may have been freed. */
+  const QfsHandle *handle;
   pid_t thread;
   char state;
   guint64 ran_ns;
   gint64 at_us;
-  gboolean asks; /* it waits for an answer of this mount */
+  gboolean asks; /* TRUE if the thread is waiting for a reply from this mount. */
 } Look;
 
-/* Did it sleep, and not because it waits for this mount? Of a request that was not read yet nothing
- * is known. */
+/* Returns TRUE if the handle's thread is asleep for a reason other than a request to this mount.
+ * That is certain only once the daemon has read all requests that the kernel sent before the
+ * thread was seen asleep. */
 static gboolean sleeps_elsewhere_locked(QfsHandle *handle, const Look *look, const QfsCall *call) {
-  if (look->thread == call->thread) /* it waits for this open */
+  /* The handle's thread is the one that is waiting in this open, so it cannot use the handle. */
+  if (look->thread == call->thread)
     return TRUE;
   if (look->asks)
     handle->slept_us = 0;
@@ -237,7 +252,8 @@ static gboolean sleeps_elsewhere_locked(QfsHandle *handle, const Look *look, con
   return handle->slept_us != 0 && qfs_session_has_read(call->fs->session, handle->slept_us);
 }
 
-/* M2 */
+/* Returns TRUE if a waiting open may treat the handle as idle. The handle must have been unused
+ * for a while, and its thread must be neither waiting for a CPU nor waiting for this mount. */
 static gboolean is_idle_locked(QfsHandle *handle, const Look *look, const QfsCall *call) {
   const gboolean busy = look->state == 'R' || look->state == 'D';
   const gint64 idle_us = is_writer(call) || call->inode->pending ? QFS_ACTIVE_US : QFS_OPEN_WAIT_US;

@@ -11,17 +11,18 @@
  *       truncating writer waits for readers that use the page cache, because the truncation
  *       empties that cache.
  *   M2. After QFS_OPEN_WAIT_US, the waiting open examines each conflicting handle. The handle is
- *       considered long-lived (`long_lived`) if it has not used the file meanwhile and its thread has
- *       either consumed CPU time or is asleep without waiting for this mount. No open waits for
- *       such a handle again, and the data that it has written so far counts as the value. A
- *       thread that is only waiting for a CPU is waited for, up to QFS_OPEN_WAIT_MAX_US, so that
- *       system load does not affect the result.
+ *       marked `long_lived` if it has not used the file meanwhile and its thread has either
+ *       consumed CPU time or is asleep without waiting for this mount. No open waits for such a
+ *       handle again, and the data that it has written so far counts as the value. An open keeps
+ *       waiting, up to QFS_OPEN_WAIT_MAX_US, for a thread that only lacks a CPU, so that system
+ *       load does not affect the result.
  *   M3. A truncating writer counts as still active if it continues to write after its first
  *       write, is stopped, or gets no CPU during the whole wait. The reader then gets the
- *       replaced version, `before`. In all other cases the reader gets a version at least as new
- *       as the newest one at the start of its open.
- *   M4. `before` is released QFS_REPLACED_VERSION_US after it was replaced, or as soon as another handle
- *       changes the file in place. The writer's handle then counts as long-lived.
+ *       version that the writer replaced (`replaced_version`). In all other cases the reader
+ *       gets a version at least as new as the newest one at the start of its open.
+ *   M4. The replaced version is released QFS_REPLACED_VERSION_US after it was replaced, or as
+ *       soon as another handle changes the file in place. The writer's handle then counts as
+ *       long-lived.
  *
  * After readers and writers have conflicted on a file, new readers bypass the page cache for a
  * while, even when no writer is open. The kernel sets the size to 0 at every open with O_TRUNC,
@@ -54,9 +55,9 @@ gboolean qfs_inode_is_contended_locked(const QfsInode *inode);
  * NULL stands for an empty file. Returns FALSE if that version is only partly written and no
  * complete earlier version is known. */
 gboolean qfs_contention_complete_version_locked(const QfsInode *inode, QfsRecord **out_record);
-/* Pins the last complete version before the first WRITE of an O_TRUNC writer replaces it.
- * Returns TRUE if fs->lock was released and the call runs again, or FALSE if the lock is still
- * held and the caller may proceed. */
+/* Protects the file's last complete version from garbage collection before the first WRITE of an
+ * O_TRUNC writer replaces it. Returns TRUE if fs->lock was released and the call runs again, or
+ * FALSE if the lock is still held and the caller may proceed. */
 gboolean qfs_contention_pin_before_replace_unlock(QfsCall *call);
 /* Records that the first WRITE of an O_TRUNC writer has succeeded, and keeps the replaced
  * version for readers. */
@@ -67,9 +68,11 @@ void qfs_contention_note_activity_locked(QfsHandle *handle);
  * changed in place. Like the next two functions, this returns `pins` with the released versions
  * added; pass that list to qfs_fs_drop_pins after releasing fs->lock. */
 GSList *qfs_contention_changed_in_place_locked(QfsFs *fs, QfsInode *inode, GSList *pins);
-/* Marks the handle as long-lived and releases the replaced version that it keeps for readers. */
+/* Marks the handle as long-lived, so that opens no longer wait for it. If the handle has
+ * rewritten the file, releases the previous version, which was kept for readers. */
 GSList *qfs_contention_mark_long_lived_locked(QfsFs *fs, QfsHandle *handle, GSList *pins);
-/* Releases the replaced version that a closed handle kept for readers. */
+/* Releases the file's previous version, which was kept for readers while `handle` was rewriting
+ * the file. Call this when the handle is closed. */
 GSList *qfs_contention_closed_locked(QfsFs *fs, QfsHandle *handle, GSList *pins);
 
 G_END_DECLS

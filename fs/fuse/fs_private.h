@@ -44,8 +44,8 @@ typedef struct QfsMarks QfsMarks;
 typedef struct QfsWalks QfsWalks;
 
 #define QFS_CONTROL_NAME ".quorumfs"
-/* A value for `since_us` that accepts any state which includes the changes reported by other
- * hosts so far. */
+/* A value for a request's `since_us` that asks for no fresh check of the store. Cached data is
+ * acceptable if it includes all changes that other hosts have reported so far. */
 #define QFS_SINCE_ANY 1
 /* Timeout for the kernel's entry and attribute caches. It is long because every change
  * invalidates these caches explicitly. A multi-host store uses the shorter timeouts of
@@ -62,13 +62,14 @@ typedef struct QfsWalks QfsWalks;
 /* How long the version that an O_TRUNC writer replaced is kept for new readers while the writer
  * is still open. */
 #define QFS_REPLACED_VERSION_US (10 * G_USEC_PER_SEC)
-/* How long a reader that bypasses the page cache keeps its pinned version between two reads. */
+/* A reader that bypasses the page cache keeps seeing the same version of a file as long as it
+ * pauses for less than this time between reads. */
 #define QFS_PIN_US G_USEC_PER_SEC
 /* How long a newly created file may stay open without a write before it is stored as an empty
  * file. */
 #define QFS_CREATION_US G_USEC_PER_SEC
-/* After readers and O_TRUNC writers have conflicted on an inode, new readers bypass the page
- * cache and pin a version for this long. */
+/* After readers and O_TRUNC writers have conflicted on a file, new readers bypass the page cache
+ * for this long, and each reads one fixed version. */
 #define QFS_CONTENDED_US G_USEC_PER_SEC
 /* Maximum size of a WRITE request in bytes. It is also reported as st_blksize, which cp and cat
  * use as their buffer size. */
@@ -133,7 +134,8 @@ struct QfsFs {
   /* Under lock: TRUE while a timer is set to store the times of `dirty_dirs`. */
   gboolean flush_armed;
   gboolean root_stored; /* Under lock: TRUE once the root directory has a record in the store. */
-  QfsPatches *patches;  /* Tracks the chunks that have patches. The pointer is constant. */
+  /* Tracks small writes that are stored separately from their chunks. The pointer is constant. */
+  QfsPatches *patches;
   /* Under lock: the inodes whose atime is not stored yet (fs/inode/atime.h). The queue holds a
    * reference to each. */
   GQueue read_inodes;
@@ -143,10 +145,11 @@ struct QfsFs {
   /* Whether atime is maintained for files and for directories; constant. */
   gboolean atime_files, atime_dirs;
   GQueue dir_handles; /* Under lock: the handles of all open directories. */
-  /* Under lock: the O_TRUNC handles that keep the replaced version for readers, ordered by
-   * replaced_us (fs/file/readers_and_truncation.h). */
+  /* Under lock: the O_TRUNC handles that keep their file's previous version available to
+   * readers, oldest first (fs/file/readers_and_truncation.h). */
   GQueue replacing_handles;
-  /* Under lock: TRUE while a timer is set to release the replaced versions that `replacing_handles` keeps. */
+  /* Under lock: TRUE while a timer is set to release the previous file versions that the handles
+   * in `replacing_handles` keep for readers. */
   gboolean replacing_timer_armed;
   QfsInode *root; /* Inode of the root directory. The pointer is constant. */
 
@@ -185,8 +188,8 @@ struct QfsFs {
   /* Under calls_lock: until this time, qfs_fs_may_write assumes without checking that a quorum
    * is available. */
   gint64 quorum_until_us;
-  /* Under calls_lock: the second in which `warned` warnings were counted, for rate limiting of
-   * the log. */
+  /* Under calls_lock: `warned` counts the warnings during the second `warned_second`, to limit
+   * the rate of logging. */
   gint64 warned_second;
   guint warned;
 };
@@ -205,9 +208,9 @@ void qfs_fs_request_end(QfsFs *fs, QfsRequest *request);
 /* Like qfs_fs_submit, for a request that is addressed to the file of `inode` (which may be
  * NULL). On a multi-host store, the request is retried if that file has moved. */
 void qfs_fs_submit_for(QfsFs *fs, QfsInode *inode, QfsRequest *request);
-/* Returns TRUE if the result of a request that was submitted at `generation` may be cached. This
- * is always TRUE for a multi-host store, which tracks changes per key instead
- * (fs/multihost/validity.h). */
+/* Returns TRUE if an engine result may be cached. `generation` is the value of the change
+ * counter fs->generation when the request was submitted. The result is always TRUE for a
+ * multi-host store, which tracks changes per key instead (fs/multihost/validity.h). */
 static inline gboolean qfs_fs_may_cache_result_locked(const QfsFs *fs, guint64 generation) {
   return generation == fs->generation || fs->is_multihost;
 }
@@ -264,10 +267,10 @@ gboolean qfs_session_has_blocked_threads(QfsSession *session);
  * qfs_session_run, when every request has received its reply. */
 void qfs_session_hang_up(QfsSession *session);
 void qfs_session_free(QfsSession *session);
-/* Returns the inline execution mode for an engine request that the calling thread is about to
- * submit. The result is QFS_INLINE_ALL if the thread is serving a FUSE request and no other
- * requests are waiting, QFS_INLINE_BATCH if others are waiting, and QFS_INLINE_NOTHING on any
- * other thread. */
+/* Returns how the calling thread should do the storage nodes' work for an engine request that it
+ * is about to submit. A thread that is serving a FUSE request does the work at once
+ * (QFS_INLINE_ALL), or in a batch if other requests are waiting (QFS_INLINE_BATCH). Any other
+ * thread leaves the work to the nodes' threads (QFS_INLINE_NOTHING). */
 QfsInline qfs_session_runs_inline(void);
 /* Returns the monotonic arrival time of the FUSE request that the calling thread is serving, and
  * stores its opcode in *out_opcode unless that pointer is NULL. On any other thread, returns the

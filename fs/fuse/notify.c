@@ -219,7 +219,8 @@ void qfs_notify_poll(QfsNotify *notify, struct fuse_pollhandle *ph) {
   post(&notify->polls, JOB_POLL, 0, NULL, destroy_poll, ph);
 }
 
-/* --- A fence passes through the page queue and then through the name queue --- */
+/* --- Fences: waiting first for all queued page invalidations, then for all name invalidations
+ * --- */
 
 typedef struct {
   QfsNotify *notify;

@@ -46,16 +46,16 @@ void qfs_notify_attr(QfsNotify *notify, fuse_ino_t ino);
  * that is in transit still reaches its caller, but the kernel does not cache it. This function
  * does not wait for any request or file lock. */
 void qfs_notify_invalidate_attr_now(QfsNotify *notify, fuse_ino_t ino);
-/* Like qfs_notify_invalidate_attr_now, but invalidates only the size and the times. If the kernel supports
- * it, the attributes used for permission checks stay cached. */
+/* Like qfs_notify_invalidate_attr_now, but invalidates only the size and the times. If the
+ * kernel supports that, the attributes used for permission checks stay cached. */
 void qfs_notify_invalidate_size_now(QfsNotify *notify, fuse_ino_t ino);
 /* Stores one byte in the kernel's page cache, which extends the kernel's file size to include
  * that byte. This function waits for the page's lock, so it may be called only from a callback
  * of qfs_notify_pages. */
 void qfs_notify_store(QfsNotify *notify, fuse_ino_t ino, guint64 offset, guint8 byte);
 /* Asynchronously drops the kernel's directory entry for `name`, even a negative entry. If
- * `expire_only` is TRUE, the entry only expires: the kernel looks it up again, but a directory stays
- * attached. */
+ * `expire_only` is TRUE, the entry is only marked as expired, so the kernel looks the name up
+ * again without disconnecting a directory from its path. */
 void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gboolean expire_only);
 /* Returns TRUE if a qfs_notify_entry for this name is queued or in progress. */
 gboolean qfs_notify_is_dropping_entry(QfsNotify *notify, fuse_ino_t dir, const char *name);

@@ -1,5 +1,5 @@
 /* request.c - the lifetime of a FUSE request: interruption, replies, submission to the engine,
- * and parking. */
+ * and parking (waiting on an inode without occupying a thread). */
 #include "fs/file/handle.h"
 #include "fs/file/page_cache.h"
 #include "fs/file/readers_and_truncation.h"
@@ -360,9 +360,9 @@ void qfs_call_reply_status(QfsCall *call, const char *what, QfsStatus status) {
 
 /* --- Engine requests --- */
 
-/* Parks the call and returns TRUE if a GET has completed while its inode is blocked, for example
- * by a rename. The result might describe the file that is taking over the name, so the call
- * repeats the request afterwards. Takes fs->lock. */
+/* Makes the call wait, and returns TRUE, if its GET completed during an exclusive operation on
+ * the inode, such as a rename. The result might describe the file that is taking over the name,
+ * so the call repeats the GET afterwards. Takes fs->lock. */
 static gboolean name_is_changing(QfsCall *call, const QfsRequest *answer) {
   QfsFs *fs = call->fs;
   if (answer->type != QFS_REQUEST_GET || call->run == NULL)
@@ -395,7 +395,8 @@ static void submit(QfsCall *call, QfsInode *inode, QfsRequest *request, QfsCallD
 void qfs_call_submit(QfsCall *call, QfsRequest *request, QfsCallDone done) {
   g_mutex_lock(&call->fs->lock);
   call->generation = call->fs->generation;
-  /* A request for a detached inode is addressed to whichever file has the name now. */
+  /* If the inode has lost its name, the request is addressed to whichever file has that name
+   * now. */
   QfsInode *inode = call->inode != NULL && call->inode->key != NULL ? call->inode : NULL;
   g_mutex_unlock(&call->fs->lock);
   submit(call, inode, request, done);
@@ -416,7 +417,7 @@ void qfs_call_submit_mutation_unlock(QfsCall *call, QfsInode *inode, QfsRequest 
   submit(call, inode, request, done);
 }
 
-/* --- Parking --- */
+/* --- Parking: making a call wait on an inode without occupying a thread --- */
 
 static void limit_due(gpointer data) {
   QfsCall *call = data;

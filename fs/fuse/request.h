@@ -57,7 +57,7 @@ struct QfsCall {
   guint64 generation;  /* Value of fs->generation when the last engine request was submitted. */
   guint64 validity;    /* For OPEN: value of qfs_engine_validity before the record was requested. */
 
-  /* The following fields describe a parked call and are protected by fs->lock. */
+  /* The following fields describe a call that is waiting on an inode. fs->lock protects them. */
   QfsInode *parked_on;
   GList park_link;
   gboolean timed;   /* TRUE once a timer has been set to limit the wait. */
@@ -68,11 +68,11 @@ struct QfsCall {
   /* The error, if storing a deferred creation or truncation failed on behalf of this call. */
   QfsStatus failure;
 
-  /* State for making a change wait until the deferred writes of files closed before it are
-   * stored (fs/file/handle.h). */
+  /* State for making this call wait until the deferred creations and truncations of previously
+   * closed files are stored (fs/file/handle.h). */
   guint64 last_closing; /* Value of fs->last_closing when the call arrived. */
-  /* After the wait for closed files, `start` is called once and `run` is restored from
-   * `run_later`. */
+  /* Once the deferred changes of previously closed files are stored, `run` is restored from
+   * `run_later` and `start` is called. */
   QfsCallRun start, run_later;
 
   /* The arguments and progress of the operation. The call owns all of these fields. */
@@ -81,8 +81,10 @@ struct QfsCall {
    * call ends. */
   QfsHandle *handle;
   QfsDirHandle *dir_handle; /* The call holds a reference to the directory handle. */
-  guint64 page_first;       /* For READDIR: ordinal of the first entry of the requested page. */
-  /* For READDIR: the directory's change counter when the page was requested. */
+  /* For READDIR: index, within the directory listing, of the first entry requested from the
+   * engine. */
+  guint64 page_first;
+  /* For READDIR: the directory's change counter when the entries were requested from the engine. */
   guint64 page_changes;
   char *name, *name2;
   char *text;
@@ -97,7 +99,8 @@ struct QfsCall {
   GBytes *xattrs; /* Extended attributes of the file being created, or NULL. */
   /* TRUE if the caller that sets an ACL is root or belongs to the file's group. */
   gboolean caller_in_group;
-  /* For SETATTR: the extended attributes also change, so the call has blocked the inode. */
+  /* For SETATTR: TRUE if the call has exclusive use of the inode because it also changes the
+   * extended attributes. */
   gboolean blocks;
   gboolean drops_setid; /* For SETATTR: clear the file's set-user-ID and set-group-ID bits. */
   gboolean has_handle;  /* For GETATTR: the request names an open file, as it does for lseek(2). */
@@ -106,14 +109,18 @@ struct QfsCall {
   /* Private data of READDIR or of an operation on a snapshot. It is freed with no lock held. */
   gpointer extra;
   GDestroyNotify extra_free;
-  QfsRecord *pin; /* A version whose object the call has pinned in the engine, or NULL. */
+  QfsRecord *pin; /* A version whose chunks the call protects from garbage collection, or NULL. */
   gboolean got;
   GList opener_link; /* Link in inode->openers, protected by fs->lock. */
   gboolean queued;   /* TRUE while the call is in inode->openers; protected by fs->lock. */
-  gboolean follows;  /* For OPEN: redirected from a detached inode to the name's current file. */
+  /* For OPEN: TRUE if the inode had lost its name and the call was redirected to the file that
+   * has the name now. */
+  gboolean follows;
   /* For OPEN: the file has been truncated, and O_TRUNC has been removed from `fi`. */
   gboolean has_truncated;
-  gboolean pinned; /* For READ: the data comes from the handle's pinned version. */
+  /* For READ: TRUE if the data comes from the version in handle->pin rather than from the newest
+   * version. */
+  gboolean pinned;
   /* For WRITE: this is the handle's first write, which replaces the whole value. */
   gboolean replacing;
   /* For WRITE: the data came through the page cache, so its pages must be dropped if the write
@@ -185,8 +192,8 @@ void qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us);
  * the request that is submitted next must then decrement `blocked`.
  */
 gboolean qfs_call_hold_unlock(QfsCall *call, QfsInode *inode, QfsInode *target);
-/* Unblocks the inodes of a call that is still waiting in qfs_call_hold_unlock. Returns the calls
- * that were woken; pass them to qfs_calls_run after releasing fs->lock. */
+/* Gives up the exclusive use of inodes for a call that is still waiting in qfs_call_hold_unlock.
+ * Returns the calls that were woken; pass them to qfs_calls_run after releasing fs->lock. */
 GSList *qfs_call_release_hold_locked(QfsCall *call);
 
 /* Returns TRUE if `thread` is waiting for a reply from this mount. */

@@ -10,8 +10,9 @@ static gboolean has_pending_publications(QfsFs *fs) {
   return g_atomic_int_get(&fs->pending_publications) > 0;
 }
 
-/* Returns TRUE if the file is open for writing. A control file can refer to any file, so for it
- * the result is whether any handle has a deferred creation or truncation. */
+/* Returns TRUE if the file is open for writing. A file below .quorumfs can refer to any other
+ * file, so for such a file the result is TRUE if any handle has a deferred creation or
+ * truncation. */
 static gboolean is_written(QfsFs *fs, guint64 ino) {
   g_mutex_lock(&fs->lock);
   const QfsInode *inode = g_hash_table_lookup(fs->by_ino, (gpointer)(gsize)ino);

@@ -62,16 +62,18 @@
  * CPUs, sharing the work was measured to halve the throughput, with one client and with four. */
 #define BACKLOG 16
 #define BACKLOG_PROCESSORS_MIN 4
-/* If fewer than this many consecutive requests were already waiting, a thread does the nodes'
- * work for its request immediately. Otherwise it batches that work. */
+/* If fewer than this many consecutive requests were already waiting when they were read, the
+ * serving thread does the storage nodes' work for its request immediately. Otherwise it collects
+ * that work into a batch. */
 #define INLINE_BACKLOG 3
-/* After inline execution has delayed another process's request, threads batch the nodes' work
- * for this long. */
+/* If a thread has delayed another process's request by doing the storage nodes' work
+ * immediately, all threads collect such work into batches for this long. */
 #define INLINE_PAUSE_US 10000
-/* Maximum time for which a batch delays the nodes' work, apart from the time to finish one quick
- * request. */
+/* Maximum time for which a thread postpones the storage nodes' work to collect a batch, plus the
+ * time to finish one quick request. */
 #define BATCH_US 200
-/* A READ of more than this many bytes makes the listener hand its role to another thread. */
+/* Before serving a READ of more than this many bytes, a thread lets another thread take over
+ * reading from /dev/fuse. */
 #define HEAVY_READ 65536
 #define STOP_US 500000
 /* Maximum time that shutdown waits for threads that are blocked on a disk. */
@@ -88,12 +90,15 @@ typedef struct {
   gboolean taken; /* TRUE if a GBytes has taken ownership of the receive buffer. */
   pid_t pid;      /* The thread that sent the current request. */
   guint opcode;
-  gboolean is_uring_thread; /* TRUE for an io_uring queue thread, which is never the listener. */
+  /* TRUE for an io_uring queue thread, which never reads from /dev/fuse. */
+  gboolean is_uring_thread;
   gboolean may_run_inline;
-  gint64 now;        /* Arrival time of the current request. */
-  gint64 since_us;   /* Start time of the system call behind the current request. */
-  gint64 batched_us; /* Start time of the current batch of node work, or 0 if there is none. */
-  gboolean releases; /* TRUE if the batch ends after the current request. */
+  gint64 now;      /* Arrival time of the current request. */
+  gint64 since_us; /* Start time of the system call behind the current request. */
+  /* Time at which this thread began to collect a batch of work for the storage nodes, or 0. */
+  gint64 batched_us;
+  /* TRUE if the thread carries out its batch of storage work after the current request. */
+  gboolean releases;
 } Worker;
 
 struct QfsSession {
@@ -101,20 +106,25 @@ struct QfsSession {
   int stop_fd;
   GMutex lock;
   GCond wake;
-  gboolean listening; /* Under lock: TRUE while some thread is the listener. */
-  gboolean offered;   /* Under lock: TRUE if a sleeping thread was woken to become the listener. */
-  guint sleeping;     /* Under lock: number of threads that are waiting on `wake`. */
-  /* Under lock: number of sleeping threads that wait without a timeout, and so would not notice
-   * a stuck listener. It is 0 while requests keep arriving. */
+  /* Under lock: TRUE while some thread is the listener, which reads from /dev/fuse. */
+  gboolean listening;
+  /* Under lock: TRUE if a sleeping thread was woken to take over reading from /dev/fuse. */
+  gboolean offered;
+  guint sleeping; /* Under lock: number of threads that are waiting on `wake`. */
+  /* Under lock: number of threads that sleep without a timeout, and so would not notice that no
+   * thread is reading requests any more. It is 0 while requests keep arriving. */
   guint untimed_sleepers;
-  guint backlog_max; /* Backlog at which the listener hands over its role; constant. */
+  /* After this many consecutive requests were already waiting, another thread is woken to read
+   * from /dev/fuse; constant. */
+  guint backlog_max;
   /* Number of consecutive requests that were already waiting when they were read. Only the
    * listener uses this field. */
   guint backlog;
-  /* Atomic: the client thread that sent the last request, if that request was executed inline,
-   * or 0. */
+  /* Atomic: the client thread that sent the last request, if the serving thread did the storage
+   * nodes' work for that request itself. Otherwise 0. */
   gint inline_for;
-  /* Inline execution is disabled until this time. Only the listener uses this field. */
+  /* Until this time, threads collect the storage nodes' work into batches instead of doing it
+   * immediately. Only the listener thread uses this field. */
   gint64 inline_from_us;
   gboolean ended;  /* Under lock: set by the listener when no more requests will arrive. */
   guint running;   /* Under lock: number of session threads that have not exited. */
@@ -128,7 +138,8 @@ struct QfsSession {
   gint stopping;        /* Atomic: set by qfs_session_stop. */
   gint announced;       /* Atomic: set once the `ready` callback has been invoked. */
   gint listener_asleep; /* Atomic: set while the listener sleeps in poll(2). */
-  gint64 drained_us;    /* Atomic: the last time at which the listener found no request waiting. */
+  /* Atomic: the last time at which a read of /dev/fuse found no request waiting. */
+  gint64 drained_us;
 };
 
 static __thread Worker *current_worker;
@@ -203,8 +214,8 @@ gboolean qfs_session_has_read(QfsSession *session, gint64 until_us) {
   QfsUring *uring = qfs_transport_uring(session->fs);
   if (uring != NULL && qfs_uring_queues(uring) > 0)
     return qfs_uring_has_read(uring, until_us);
-  /* poll(2) does not report a request that the listener is currently reading, so an empty device
-   * is conclusive only while the listener sleeps. */
+  /* poll(2) does not report a request that the listener thread is currently reading. An empty
+   * /dev/fuse therefore proves that all requests were read only while that thread sleeps. */
   return __atomic_load_n(&session->drained_us, __ATOMIC_SEQ_CST) > until_us ||
          (poll(&device, 1, 0) == 0 && g_atomic_int_get(&session->listener_asleep));
 }
@@ -228,8 +239,8 @@ static gboolean is_background_request(const struct fuse_in_header *header) {
          header->opcode == FUSE_INTERRUPT;
 }
 
-/* Decides whether the thread that serves this request may also do the nodes' work for it. That
- * is allowed only while it does not make other processes' requests queue up. */
+/* Decides whether the thread that serves this request may immediately do the storage nodes' work
+ * for it. That is allowed only as long as other processes' requests do not queue up as a result. */
 static void decide_on_running_inline(Worker *worker, gboolean waited, gint64 now) {
   QfsSession *session = worker->session;
   const struct fuse_in_header *header = worker->buf.mem;
@@ -295,8 +306,9 @@ static gboolean should_spin(const QfsSession *session, gint64 now) {
 }
 
 /* Reads one request into worker->buf and returns its size. Sets *out_waited if no request was
- * waiting at first. Returns -EAGAIN instead of sleeping if the worker has a batch of node work
- * to finish. Any other result of 0 or less means that no more requests will arrive. */
+ * waiting at first. Returns -EAGAIN instead of sleeping if this thread still has a batch of work
+ * to do for the storage nodes. Any other result of 0 or less means that no more requests will
+ * arrive. */
 static int listen_once(Worker *worker, gboolean *out_waited) {
   QfsSession *session = worker->session;
   gint64 spin_until = 0;
@@ -325,10 +337,10 @@ static int listen_once(Worker *worker, gboolean *out_waited) {
   }
 }
 
-/* Waits until this thread can become the listener. A thread that has just finished a request
- * takes the role immediately if it is free. A thread that has slept takes it only if it was
- * offered, or if the previous listener appears to be stuck. The caller holds session->lock.
- * Returns FALSE if the session has ended. */
+/* Waits until this thread can become the listener, the one thread that reads from /dev/fuse. A
+ * thread that has just finished a request takes the role immediately if it is free. A thread
+ * that has slept takes the role only if it was offered, or if the previous listener appears to
+ * be stuck. The caller holds session->lock. Returns FALSE if the session has ended. */
 static gboolean become_listener_locked(QfsSession *session) {
   gboolean slept = FALSE;
   while (!session->ended) {
@@ -376,11 +388,13 @@ static gboolean is_quick(const struct fuse_buf *buf) {
   }
 }
 
-/* Waits until this thread is the listener. Returns FALSE if the session has ended. */
+/* Waits until it is this thread's turn to read from /dev/fuse. Returns FALSE if the session has
+ * ended. */
 static gboolean become_listener(Worker *worker) {
   QfsSession *session = worker->session;
   g_mutex_lock(&session->lock);
-  /* This thread is about to sleep or exit, so it must finish its batch of node work first. */
+  /* This thread is about to sleep or exit, so it must first do the work that it has collected
+   * for the storage nodes. */
   if ((session->listening || session->ended) && worker->batched_us != 0) {
     g_mutex_unlock(&session->lock);
     release_nodes(worker);
@@ -391,8 +405,8 @@ static gboolean become_listener(Worker *worker) {
   return listens;
 }
 
-/* Finishes the worker's batch of node work. The worker first leaves the listener role, so that
- * another thread can listen meanwhile. */
+/* Does the work that this thread has collected for the storage nodes. The thread first gives up
+ * the listener role, so that another thread can read requests meanwhile. */
 static void release_before_sleep(Worker *worker) {
   QfsSession *session = worker->session;
   g_mutex_lock(&session->lock);
@@ -432,8 +446,8 @@ static gboolean receive(Worker *worker) {
     g_cond_signal(&session->over);
   } else {
     session->offered = session->offered || (hand_over && session->sleeping > 0);
-    /* Wake all threads that sleep without a timeout, because each subsequent listener may also
-     * get stuck. */
+    /* Wake all threads that sleep without a timeout, because each thread that takes over reading
+     * requests may get stuck in turn. */
     if (session->untimed_sleepers > 0)
       g_cond_broadcast(&session->wake);
     else if (session->offered)
@@ -452,7 +466,8 @@ static void serve_from_queue(gpointer request, gpointer data) {
   const struct fuse_in_header *header = request;
   Worker worker = {.session = fs->session,
                    .buf = {.size = header->len, .mem = request},
-                   /* The buffer belongs to the io_uring entry and cannot be taken. */
+                   /* The buffer belongs to the io_uring queue, so a WRITE must copy its data
+                    * instead of keeping the buffer. */
                    .taken = TRUE,
                    .opcode = header->opcode,
                    .is_uring_thread = TRUE,

@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 /* Bits of the flags2 field of INIT. DIRECT_IO_ALLOW_MMAP is needed because a reader of a file
- * that is being replaced bypasses the page cache, and must still be able to map the file. Its
- * read(2) calls see one pinned version, whereas mapped pages get the newest version. */
+ * that is being replaced bypasses the page cache, and must still be able to map the file. That
+ * reader's read(2) calls see one fixed version, whereas its mapped pages get the newest version. */
 #define DIRECT_IO_ALLOW_MMAP (1u << (36 - 32))
 #define OVER_IO_URING (1u << (41 - 32))
 

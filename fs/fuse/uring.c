@@ -1,13 +1,13 @@
 /* uring.c - the queues and threads that serve FUSE requests over io_uring.
  *
- * An entry passes through these states. It is WAITING only if its reply is produced
- * asynchronously.
+ * An entry is a buffer through which the kernel delivers one request at a time. It passes
+ * through the following states, and is WAITING only if its reply is produced asynchronously.
  *   STARTING -> ARMED -> SERVING -> (WAITING ->) ARMED ... -> ENDED
  *
  * Each queue has its own lock. A supervisor thread, the "keeper", starts a new thread when all
  * threads of a queue are busy or when a finished reply is stuck behind a blocked thread. It also
- * triggers an extra request when a queue may hold requests that no entry has fetched. See
- * uring.h.
+ * triggers an extra request (a "prod") when a queue may hold requests that no entry has fetched.
+ * See uring.h.
  */
 #include "fs/fuse/uring.h"
 
@@ -24,23 +24,26 @@
 #define SPIN_US 75
 #define RESCUE_US 1000
 #define TAKE_OVER_US 20000
-/* The keeper looks each RESCUE_US for so long after a request. */
+/* For this long after a request, the supervisor thread checks the queues every RESCUE_US. */
 #define ACTIVE_US 10000
 #define EARLIER_US 100000
-/* Delay before an extra request is sent to unblock a queue. That request briefly blocks
- * umount(8), and usually a commit makes it unnecessary before the delay ends. */
+/* Delay before a dummy request is sent to make the kernel deliver requests that are stuck in a
+ * queue. The dummy request briefly blocks umount(8), and an ordinary reply usually makes it
+ * unnecessary before the delay ends. */
 #define PROD_AFTER_US 50000
-/* A prod that has not come after so long has not found the mount. */
+/* If the dummy request that should unblock a queue has not arrived after this time, it is
+ * assumed not to have reached this mount. */
 #define PROD_US G_USEC_PER_SEC
 #define HANG_UP_US G_USEC_PER_SEC
-/* Before the payload, for the headers. */
+/* Number of bytes reserved for a request's headers in front of the payload buffer. */
 #define HEADER_SPACE 4096
-/* Not DEFER_TASKRUN. A request for a killed thread would wait until its ring is closed, and the
- * unmount with it. A thread that a disk keeps leaves all rings open. */
+/* The rings do not use IORING_SETUP_DEFER_TASKRUN. With that flag, a request destined for a
+ * killed thread would wait until the thread's ring is closed, and would block the unmount. No
+ * ring is closed as long as any thread is blocked on a disk. */
 #define RING_FLAGS (IORING_SETUP_SQE128 | IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_COOP_TASKRUN)
 #define RING_SIZE 4
 
-/* ---- protocol 7.42, which the headers of Debian 12 lack ---- */
+/* --- Definitions from FUSE protocol 7.42, which the headers of Debian 12 lack --- */
 
 enum { COMMAND_REGISTER = 1, COMMAND_COMMIT_AND_FETCH = 2 };
 
@@ -61,7 +64,7 @@ typedef struct {
   guint16 queue;
 } Command;
 
-/* ---- state ---- */
+/* --- State of the queues and their entries --- */
 
 typedef enum { STARTING, ARMED, SERVING, WAITING, ENDED, N_STATES } State;
 typedef struct Queue Queue;
@@ -69,30 +72,43 @@ typedef struct Queue Queue;
 typedef struct {
   Queue *queue;
   Headers headers;
-  struct iovec buffers[2]; /* `headers`, and the payload */
-  int wake_fd;             /* makes its thread look at its ring */
-  gint answered_thread;    /* atomic: the caller, from its answer to the commit; else 0 */
-  /* All below: the queue's lock. */
+  /* The two buffers registered with the kernel: `headers` and the payload. */
+  struct iovec buffers[2];
+  int wake_fd; /* An eventfd that wakes the entry's thread so that it checks its ring. */
+  /* Atomic: ID of the client thread whose reply is ready but not yet passed to the kernel, or 0. */
+  gint answered_thread;
+  /* The queue's lock protects all remaining fields. */
   State state;
-  guint owner; /* counts its threads: U3 */
+  /* Incremented whenever a thread takes over this entry, so that the previous thread can tell
+   * that it no longer owns the entry. */
+  guint owner;
   guint64 unique;
   pid_t caller;
-  gint64 answered_us; /* 0: it is not answered, or committed */
-  gint64 emptied_us;  /* it had no request that was sent until then */
+  /* Time at which the reply became ready, or 0 if no reply is waiting to be sent. */
+  gint64 answered_us;
+  gint64 emptied_us; /* This entry holds no unread request that the kernel sent before this time. */
   GCond answered;
 } Entry;
 
 struct Queue {
   QfsUring *uring;
   guint index;
-  const Entry *first; /* constant: no request came before it */
+  /* The queue's first entry, which was registered before any request arrived; constant. */
+  const Entry *first;
   GMutex lock;
-  GPtrArray *entries;       /* lock */
-  guint in_state[N_STATES]; /* lock: of these */
-  gint64 registered_us;     /* lock: its latest entry but for the first; 0: none */
-  gboolean is_prodded;      /* lock: since then */
-  gint64 taken_us;          /* lock: when a request, or a new thread, last came */
-  gint64 emptied_us;        /* lock: no request waited in it that was sent until then */
+  GPtrArray *entries;       /* Under lock: all entries (request buffers) of this queue. */
+  guint in_state[N_STATES]; /* Under lock: number of the queue's entries in each state. */
+  /* Under lock: time at which an additional entry was last registered with the kernel, or 0 if
+   * the queue has only its first entry. */
+  gint64 registered_us;
+  /* Under lock: TRUE if a dummy request has been triggered since `registered_us` to unblock the
+   * queue. */
+  gboolean is_prodded;
+  /* Under lock: time at which the queue last received a request or a new thread. */
+  gint64 taken_us;
+  /* Under lock: all requests that the kernel put into this queue before this time have been
+   * fetched. */
+  gint64 emptied_us;
 };
 
 struct QfsUring {
@@ -101,16 +117,22 @@ struct QfsUring {
   QfsUringHooks hooks;
   guint n_queues;
   Queue *queues;
-  cpu_set_t allowed; /* the processors of this process */
+  cpu_set_t allowed; /* The CPUs on which this process may run. */
   GThread *keeper;
-  gint64 wanted_us; /* atomic: somebody asks about requests until then */
-  gint serving;     /* atomic: threads in hooks */
-  gint is_stopped, has_hung_up, is_refused, has_served, keeper_dozes; /* atomic */
+  /* Atomic: the latest time for which a caller has asked whether all earlier requests have been
+   * read. */
+  gint64 wanted_us;
+  gint serving; /* Atomic: number of threads that are currently serving a request. */
+  /* These flags are accessed atomically. */
+  gint is_stopped, has_hung_up, is_refused, has_served, keeper_dozes;
 
-  GMutex lock; /* before that of a queue */
+  /* A thread that needs both this lock and a queue's lock must take this lock first. */
+  GMutex lock;
   GCond changed, keeper_wake;
-  guint threads, ready; /* lock: that run; that have made their ring */
-  gboolean is_started;  /* lock */
+  /* Under lock: number of running queue threads, and number of threads that have created their
+   * ring. */
+  guint threads, ready;
+  gboolean is_started; /* Under lock: TRUE once qfs_uring_start has been called. */
 };
 
 static __thread Entry *served_entry;
@@ -137,18 +159,19 @@ static void arm_locked(Entry *entry) {
   entry->unique = 0;
 }
 
-/* ---- a thread's ring ---- */
+/* --- The io_uring instance of each thread --- */
 
 typedef struct {
   struct io_uring ring;
   Entry *entry;
   guint owner;
-  gint64 committed_us; /* the last time; 0: never */
+  /* Time at which this thread last sent a reply to the kernel, or 0 if it never has. */
+  gint64 committed_us;
 } Thread;
 
 static struct io_uring_sqe *next_sqe(Thread *thread) {
   struct io_uring_sqe *sqe = io_uring_get_sqe(&thread->ring);
-  g_assert(sqe != NULL); /* the ring has room for a command and a poll */
+  g_assert(sqe != NULL); /* The ring is large enough for one FUSE command and one poll request. */
   memset(sqe, 0, 2 * sizeof *sqe);
   return sqe;
 }
@@ -164,14 +187,18 @@ static void prepare_command(Thread *thread, guint32 operation) {
   io_uring_sqe_set_data(sqe, entry);
 }
 
-/* Does its empty entry show that the queue is empty? U4: after a new entry only a commit does. */
+/* Returns TRUE if the absence of a request in this thread's entry proves that the whole queue is
+ * empty. A newly registered entry does not receive requests that were already waiting. After a
+ * registration, the proof therefore normally requires a reply to have been sent, which fetches
+ * such requests. */
 static gboolean speaks_for_queue_locked(const Thread *thread, gint64 now_us) {
   const Queue *queue = thread->entry->queue;
   return thread->committed_us > queue->registered_us || queue->emptied_us >= queue->registered_us ||
          now_us - queue->registered_us > PROD_US;
 }
 
-/* Is it to look whether it is empty? */
+/* Returns TRUE if this thread should poll for a request instead of sleeping, in order to confirm
+ * that its entry or its queue holds no unread request. */
 static gboolean is_asked(const Thread *thread, gint64 now_us) {
   Queue *queue = thread->entry->queue;
   g_mutex_lock(&queue->lock);
@@ -199,7 +226,8 @@ static void watch_wake_fd(Thread *thread) {
   io_uring_prep_poll_add(next_sqe(thread), thread->entry->wake_fd, POLLIN);
 }
 
-/* What the entry's command ended with; -EAGAIN: it is still armed. */
+/* Consumes the ring's completions. Returns the result of the entry's FUSE command, or -EAGAIN if
+ * the entry is still waiting for a request. */
 static int reap(Thread *thread) {
   struct io_uring_cqe *cqe;
   int result = -EAGAIN;
@@ -213,9 +241,13 @@ static int reap(Thread *thread) {
   return result;
 }
 
-/* Submits the entry and waits for a request. A nonzero result means that no request will arrive.
- * The thread spins first, as in session.c. The kernel then finds no idle CPU for the caller,
- * which helps because waking a CPU takes longer than serving a request. */
+/* Passes the thread's entry (its request buffer) to the kernel and waits for a request. A
+ * nonzero result means that no request will arrive.
+ *
+ * The thread spins before it sleeps, as in session.c. Spinning also keeps the kernel from moving
+ * the client to an idle CPU, which helps because waking a CPU takes longer than serving a
+ * request.
+ */
 static int receive(Thread *thread) {
   Entry *entry = thread->entry;
   QfsUring *uring = entry->queue->uring;
@@ -234,7 +266,7 @@ static int receive(Thread *thread) {
     if (ends)
       return -ENOTCONN;
     if (entered < 0 && entered != -EINTR)
-      g_usleep(RESCUE_US); /* the kernel lacks memory */
+      g_usleep(RESCUE_US); /* The kernel is out of memory, so wait before retrying. */
     else if (entered >= 0 && looks)
       note_empty(thread, began_us);
     else if (spins)
@@ -242,9 +274,10 @@ static int receive(Thread *thread) {
   }
 }
 
-/* ---- a request ---- */
+/* --- Serving one request --- */
 
-/* Puts the headers right before the payload. */
+/* Copies the request's headers directly in front of its payload, which produces the layout that
+ * a read of /dev/fuse returns. Returns the start of the request. */
 static struct fuse_in_header *lay_out(Entry *entry) {
   const Headers *headers = &entry->headers;
   const gsize own = MIN(headers->in.len - sizeof headers->in - headers->payload_len,
@@ -310,7 +343,9 @@ static void serve(Entry *entry) {
 
 static void add_entry(Queue *queue);
 
-/* U2. FALSE: the entry is another thread's now, or no answer will come. */
+/* Waits until the reply to the thread's current request is ready. If no other thread is left to
+ * serve the queue meanwhile, starts one. Returns FALSE if another thread has taken over the
+ * entry, or if the connection is closing and no reply will come. */
 static gboolean await_answer(Thread *thread) {
   Entry *entry = thread->entry;
   Queue *queue = entry->queue;
@@ -334,7 +369,7 @@ static gboolean await_answer(Thread *thread) {
   return commits;
 }
 
-/* ---- threads ---- */
+/* --- Queue threads --- */
 
 static void move_to_processor(const Queue *queue) {
   cpu_set_t set = queue->uring->allowed;
@@ -342,7 +377,8 @@ static void move_to_processor(const Queue *queue) {
     CPU_ZERO(&set);
     CPU_SET(queue->index, &set);
   }
-  sched_setaffinity(0, sizeof set, &set); /* elsewhere it is only slower */
+  /* A failure is ignored, because running on another CPU is only slower. */
+  sched_setaffinity(0, sizeof set, &set);
 }
 
 static void wait_for_start(QfsUring *uring) {
@@ -354,7 +390,9 @@ static void wait_for_start(QfsUring *uring) {
   g_mutex_unlock(&uring->lock);
 }
 
-/* Of a new entry, or by U3. FALSE: its thread has come back meanwhile. */
+/* Prepares a new thread's first command, which either registers a new entry with the kernel or
+ * sends the finished reply of a blocked thread. Returns FALSE if the blocked thread has
+ * meanwhile resumed and sent the reply itself. */
 static gboolean arm_first(Thread *thread) {
   Entry *entry = thread->entry;
   g_mutex_lock(&entry->queue->lock);
@@ -412,7 +450,8 @@ static void end_thread(Thread *thread) {
 }
 
 static gpointer run(gpointer data) {
-  Thread thread = {.entry = data}; /* owner 0: of a new entry, and of no other */
+  /* thread.owner starts at 0, which matches only an entry that no thread has owned yet. */
+  Thread thread = {.entry = data};
   Queue *queue = thread.entry->queue;
   move_to_processor(queue);
   if (io_uring_queue_init(RING_SIZE, &thread.ring, RING_FLAGS) == 0) {
@@ -446,7 +485,8 @@ static void entry_free(gpointer data) {
   g_free(entry);
 }
 
-/* NULL: memory or descriptors are used up. */
+/* Allocates an entry (a request buffer) for the queue. Returns NULL if memory or file
+ * descriptors are exhausted. */
 static Entry *entry_new(Queue *queue) {
   const gsize len = queue->uring->payload_max;
   const int wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
@@ -467,7 +507,8 @@ static Entry *entry_new(Queue *queue) {
   return entry;
 }
 
-/* One that never had a thread, for none could be made. */
+/* Returns an entry that was never used because its thread could not be started, or NULL if there
+ * is none. */
 static Entry *unused_entry_locked(const Queue *queue) {
   for (guint i = 0; queue->in_state[ENDED] > 0 && i < queue->entries->len; i++) {
     Entry *entry = queue->entries->pdata[i];
@@ -477,7 +518,8 @@ static Entry *unused_entry_locked(const Queue *queue) {
   return NULL;
 }
 
-/* Where it fails the keeper tries again. */
+/* Adds an entry (a request buffer) and a thread for it to the queue. If this fails, the
+ * supervisor thread retries later. */
 static void add_entry(Queue *queue) {
   g_mutex_lock(&queue->lock);
   Entry *entry = unused_entry_locked(queue);
@@ -495,9 +537,11 @@ static void add_entry(Queue *queue) {
     add_thread(entry);
 }
 
-/* ---- the keeper ---- */
+/* --- The supervisor thread ("keeper") --- */
 
-/* U2. A queue that is never empty can't tell that it was read, either. */
+/* Returns TRUE if all threads of the queue are busy and it needs another one. That is the case
+ * if the queue has fetched no request for RESCUE_US. It is also the case if a caller has waited
+ * that long to learn whether the queue is empty, which only an idle thread can determine. */
 static gboolean needs_entry_locked(const Queue *queue, gint64 now_us) {
   const gint64 asked_us = wanted_us(queue->uring);
   return queue->in_state[ARMED] + queue->in_state[STARTING] == 0 &&
@@ -505,7 +549,8 @@ static gboolean needs_entry_locked(const Queue *queue, gint64 now_us) {
           (asked_us >= queue->emptied_us && now_us - asked_us >= RESCUE_US));
 }
 
-/* U3. */
+/* Returns an entry whose reply has been ready for TAKE_OVER_US while its thread is blocked, or
+ * NULL. The caller starts a new thread to send that reply. */
 static Entry *held_up_locked(const Queue *queue, gint64 now_us) {
   for (guint i = 0; queue->in_state[SERVING] > 0 && i < queue->entries->len; i++) {
     Entry *entry = queue->entries->pdata[i];
@@ -518,7 +563,9 @@ static Entry *held_up_locked(const Queue *queue, gint64 now_us) {
   return NULL;
 }
 
-/* U4. */
+/* Returns TRUE if the queue needs a dummy request. Requests that were already waiting when a new
+ * entry was registered stay in the kernel until the next reply is sent, and the dummy request
+ * causes such a reply. */
 static gboolean lacks_prod_locked(const Queue *queue) {
   return queue->registered_us > queue->emptied_us && !queue->is_prodded;
 }
@@ -582,9 +629,10 @@ static gpointer keep(gpointer data) {
   return NULL;
 }
 
-/* ---- answers ---- */
+/* --- Replies --- */
 
-/* The entry of a request that is not committed yet, with the lock of its queue; NULL: none. */
+/* Returns the entry that holds the request with ID `unique`, and leaves its queue locked.
+ * Returns NULL if no entry holds that request. */
 static Entry *find_and_lock(QfsUring *uring, guint64 unique) {
   const guint first = served_entry != NULL ? served_entry->queue->index : 0;
   for (guint i = 0; unique != 0 && i < uring->n_queues; i++) {
@@ -619,9 +667,11 @@ gboolean qfs_uring_holds_answer(QfsUring *uring, pid_t thread) {
   return holds;
 }
 
-/* ---- order ---- */
+/* --- Ordering requests across queues --- */
 
-/* An armed entry without a request shows that none waits in its queue. */
+/* Returns TRUE if all requests that the kernel put into this queue before `until_us` have been
+ * read. Only an idle thread can confirm that, so this function wakes the idle threads that have
+ * not checked since then. */
 static gboolean was_read(Queue *queue, gint64 until_us) {
   g_mutex_lock(&queue->lock);
   gboolean is_read = queue->emptied_us > until_us;
@@ -674,9 +724,10 @@ void qfs_uring_wait_for_earlier(QfsUring *uring, guint64 unique) {
         g_usleep(SPIN_US);
 }
 
-/* ---- life ---- */
+/* --- Starting and stopping the queues --- */
 
-/* As many as the kernel makes: it would wait for ever for one that is left out. 0: unknown. */
+/* Returns the number of request queues that the kernel creates (one per possible CPU), or 0 if
+ * it is unknown. The kernel would wait forever if the daemon left one queue unserved. */
 static guint count_queues(void) {
   g_autofree char *text = NULL;
   if (!g_file_get_contents("/sys/devices/system/cpu/possible", &text, NULL, NULL))
@@ -708,7 +759,9 @@ QfsUring *qfs_uring_new(int device, gsize payload_max, const QfsUringHooks *hook
   g_cond_init(&uring->changed);
   g_cond_init(&uring->keeper_wake);
   if (sched_getaffinity(0, sizeof uring->allowed, &uring->allowed) == 0 &&
-      CPU_COUNT(&uring->allowed) == sysconf(_SC_NPROCESSORS_ONLN)) /* U4 */
+      /* The process must be allowed on every CPU, because unblocking a queue requires sending a
+       * request from that queue's CPU. */
+      CPU_COUNT(&uring->allowed) == sysconf(_SC_NPROCESSORS_ONLN))
     uring->n_queues = count_queues();
   uring->queues = g_new0(Queue, uring->n_queues);
   for (guint i = 0; i < uring->n_queues; i++) {

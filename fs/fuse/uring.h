@@ -45,8 +45,9 @@ typedef struct {
   /* Serves the request and replies through qfs_uring_answer, immediately or later. The request's
    * buffer becomes invalid when the reply is sent. */
   void (*serve)(gpointer request, gpointer data);
-  /* Causes a FUSE request to be sent from the calling thread's CPU, without waiting for it. The
-   * resulting commit fetches any requests that are stuck in that CPU's queue. */
+  /* Causes a dummy FUSE request to be sent from the calling thread's CPU, without waiting for
+   * it. Replying to that request makes the kernel deliver any requests that are stuck in that
+   * CPU's queue. */
   void (*nudge)(gpointer data);
   gpointer data;
 } QfsUringHooks;
@@ -57,26 +58,27 @@ typedef struct {
 QfsUring *qfs_uring_new(int device, gsize payload_max, const QfsUringHooks *hooks,
                         const char **out_why);
 /* Starts the queues. Call this after replying to INIT with FUSE_OVER_IO_URING. The kernel holds
- * requests back until every queue has an entry. If the kernel rejects an entry, it falls back to
- * /dev/fuse. */
+ * requests back until a buffer is registered for every queue. If the kernel rejects a buffer, it
+ * falls back to /dev/fuse. */
 void qfs_uring_start(QfsUring *uring);
-/* Returns the number of queues, or 0 if the kernel rejected an entry before any request arrived. */
+/* Returns the number of io_uring queues, or 0 if the kernel rejected their registration before
+ * any request arrived. */
 guint qfs_uring_queues(QfsUring *uring);
 
 /* Sends a reply, given in the format that would be written to /dev/fuse. Returns FALSE if the
  * reply does not belong to a request from these queues. */
 gboolean qfs_uring_answer(QfsUring *uring, const struct iovec *parts, int n);
-/* Returns TRUE if a reply to `thread` is ready but not yet committed. Such a thread is still
- * asleep in the kernel. */
+/* Returns TRUE if a reply to the client thread `thread` is ready but has not been passed to the
+ * kernel yet. Such a thread is still asleep in the kernel. */
 gboolean qfs_uring_holds_answer(QfsUring *uring, pid_t thread);
 
 /* Returns TRUE if every request sent before the monotonic time `until_us` has been passed to the
  * `announce` hook. Otherwise asks the queue threads to check for requests and returns FALSE
  * without waiting. `until_us` must not be in the future. */
 gboolean qfs_uring_has_read(QfsUring *uring, gint64 until_us);
-/* Waits until every request with an ID below `unique` has been announced, and then until each
- * has been served or has received its reply. The second wait lasts at most 0.1 s, because a
- * request may be blocked on a disk. */
+/* Waits until every request with an ID below `unique` has been read from the kernel, and then
+ * until each has been served or has received its reply. The second wait lasts at most 0.1 s,
+ * because a request may be blocked on a disk. */
 void qfs_uring_wait_for_earlier(QfsUring *uring, guint64 unique);
 
 /* Makes all new requests fail with ENOTCONN, and waits at most `timeout_us` for the threads
@@ -84,8 +86,8 @@ void qfs_uring_wait_for_earlier(QfsUring *uring, guint64 unique);
 void qfs_uring_stop(QfsUring *uring, gint64 timeout_us);
 /* Returns TRUE if a thread is still in the `serve` hook. */
 gboolean qfs_uring_has_blocked_threads(QfsUring *uring);
-/* Commits all finished replies and terminates the threads that are not blocked. This is
- * necessary because armed entries would keep the FUSE connection open. */
+/* Sends all finished replies and terminates the threads that are not blocked. This is necessary
+ * because buffers that are still waiting for requests would keep the FUSE connection open. */
 void qfs_uring_hang_up(QfsUring *uring);
 /* Frees the queues. Must not be called while qfs_uring_has_blocked_threads returns TRUE. */
 void qfs_uring_free(QfsUring *uring);

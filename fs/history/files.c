@@ -35,7 +35,7 @@ static void looked_up(QfsCall *call, QfsRequest *request) {
 static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name) {
   gboolean is_too_long;
   HistoryFile dir;
-  /* "." and ".." are looked up only through file handles, as NFS does. */
+  /* The kernel looks up "." and ".." only when it resolves a file handle, as it does for NFS. */
   if (!qfs_name_is_valid(name, &is_too_long)) {
     fuse_reply_err(req, is_too_long ? ENAMETOOLONG : ESTALE);
   } else if (is_top(parent)) {

@@ -37,7 +37,8 @@ gboolean history_file_of(fuse_req_t req, fuse_ino_t ino, HistoryFile *out);
 void history_stat(const QfsFs *fs, guint64 snapshot, const QfsRecord *record, struct stat *out);
 /* Handles the FUSE getattr request for a snapshot inode. */
 void history_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
-/* Creates a call that is excluded from the operation statistics. */
+/* Creates the state for serving one FUSE request. The request is not counted in the operation
+ * statistics. */
 QfsCall *history_call_new(fuse_req_t req, QfsCallRun run);
 /* Logs the failure of `request` and replies to the call with the matching errno value. */
 void history_reply_failure(QfsCall *call, const QfsRequest *request);
@@ -46,8 +47,9 @@ void history_reply_failure(QfsCall *call, const QfsRequest *request);
 
 /* Handles the lookup of `name` directly in .quorumfs/at or .quorumfs/snapshots. */
 void history_lookup_snapshot(fuse_req_t req, fuse_ino_t parent, const char *name);
-/* Returns the newly allocated name under which a snapshot is listed in `dir`, which is HISTORY_AT_INO
- * or HISTORY_SNAPSHOTS_INO. Returns NULL if the snapshot is not listed in that directory. */
+/* Returns the newly allocated name under which a snapshot is listed in `dir`, which is
+ * HISTORY_AT_INO or HISTORY_SNAPSHOTS_INO. Returns NULL if the snapshot is not listed in that
+ * directory. */
 char *history_snapshot_name(fuse_ino_t dir, const QfsSnapshot *snapshot);
 /* Returns a new placeholder record for the root directory of a snapshot, for use when the real
  * record has not been read. */

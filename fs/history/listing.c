@@ -126,7 +126,8 @@ static gboolean add_entry(Reply *answer, const Listing *listing, const char *nam
       !qfs_record_is_link(record)) {
     history_enter(call->fs, listing->dir.snapshot, record, &entry);
     g_array_append_val(answer->entered, entry.ino);
-    /* A snapshot's placeholder root has its sequence number in `birth`. */
+    /* An entry that stands for a whole snapshot carries the snapshot's sequence number in the
+     * record's `birth` field. */
   } else if (record != NULL) {
     history_stat(call->fs, listing->dir.record != NULL ? listing->dir.snapshot : record->birth,
                  record, &entry.attr);

@@ -51,8 +51,8 @@ QfsStatus qfs_permits_put(const GPtrArray *above, const QfsRecord *file, const Q
     return status;
   if (file == NULL)
     return may_change(above, caller) ? QFS_OK : QFS_DENIED;
-  /* write(2) would remove a program's file capabilities. A put would not, so it is refused for
-   * such a file. */
+  /* write(2) would remove a program's file capabilities. `quorumfs put` would not, so it is
+   * refused for a file that has capabilities. */
   gsize len;
   if (qfs_xattrs_find(file->xattrs, QFS_XATTR_CAPABILITY, &len) != NULL)
     return QFS_DENIED;

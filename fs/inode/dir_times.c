@@ -30,23 +30,24 @@ static void dir_times_stored(QfsRequest *request, gpointer user_data) {
   qfs_fs_request_end(fs, request);
 }
 
-/* Returns TRUE if a later mtime in the store should win over this host's update, because another
- * host may have stored it meanwhile. The exception is a future mtime that this host already
- * knew: the local change came after it and must replace it (fs/multihost/invalidate.c). */
+/* Returns TRUE if this host's update of a directory's mtime should yield to a later mtime in the
+ * store, which another host may have written meanwhile. Returns FALSE if this host has already
+ * seen an mtime that lies in the future, because the local change happened afterwards and must
+ * replace it (fs/multihost/invalidate.c). */
 static gboolean may_be_overtaken(const QfsFs *fs, const QfsInode *dir) {
   return fs->is_multihost && (dir->record == NULL || dir->record->attr.mtime_ns <= dir->times_ns);
 }
 
-/* Each directory stays in the queue until it is processed, so that a concurrent caller can still
- * find it there. */
+/* Each directory stays in fs->dirty_dirs until it is processed, so that a concurrent call of
+ * this function can still find it there. */
 void qfs_fs_store_dir_times(QfsFs *fs) {
   g_mutex_lock(&fs->lock);
   fs->flush_armed = FALSE;
   for (guint n = fs->dirty_dirs.length; n > 0 && fs->dirty_dirs.length > 0; n--) {
     QfsInode *dir = g_queue_pop_head(&fs->dirty_dirs);
     dir->times_dirty = FALSE;
-    /* Postpone the update while another change is in progress, so that it cannot overwrite an
-     * explicitly set time. */
+    /* Postpone storing the directory's times while another change is in progress, so that they
+     * cannot overwrite an explicitly set time. */
     gboolean later = dir->mutations > 0 || dir->blocked > 0;
     if (later && !g_atomic_int_get(&fs->closing))
       qfs_inode_times_dirty_locked(fs, dir);

@@ -14,7 +14,8 @@
 #include <string.h>
 
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
-/* Maximum number of inline bytes that stay in memory for a file that is not open. */
+/* For a file that is not open, the data stored inline in its record stays in memory only up to
+ * this many bytes. */
 #define TAIL_KEEP_MAX 256
 /* How long an open may reuse a fetched record without asking the engine again. */
 #define TRUST_US G_USEC_PER_SEC
@@ -37,8 +38,8 @@ guint64 qfs_inode_number(const QfsRecord *record) {
                                 : control_number(record->key);
 }
 
-/* Returns a node ID for a new inode. This is the file's number, unless that ID still belongs to
- * the inode of a replaced version which the kernel has not forgotten. */
+/* Returns a FUSE node ID for a new inode. The ID is normally the file's number. A fresh ID is
+ * generated if the kernel still uses that number for the inode of a replaced version. */
 static fuse_ino_t free_ino_locked(QfsFs *fs, guint64 number) {
   return number != 0 && !g_hash_table_contains(fs->by_ino, number_key(number)) ? number
                                                                                : fs->next_ino++;
@@ -218,7 +219,8 @@ static QfsInode *inode_of_number_locked(QfsFs *fs, const QfsRecord *record, guin
   QfsInode *inode = qfs_moves_inode_locked(fs, number);
   QfsInode *there = g_hash_table_lookup(fs->by_key, record->key);
   if (inode == NULL && there != NULL && there->pending && record->kind == QFS_KIND_VALUE)
-    /* The first write to the pending file will find this stored file and adopt its number. */
+    /* This host has created a file of the same name but has not stored it yet. Its first write
+     * will find the stored file and adopt that file's number. */
     return qfs_inode_ref_locked(there);
   if (inode != NULL) {
     qfs_inode_ref_locked(inode);
@@ -241,8 +243,8 @@ QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown know
     return numbered;
   }
   QfsInode *inode = g_hash_table_lookup(fs->by_key, record->key);
-  /* The file was deleted and created again without the kernel's involvement, so detach the old
-   * inode. */
+  /* The file was deleted and created again without the kernel's involvement, so take the name
+   * away from the old inode. */
   if (inode != NULL && is_another(inode, record)) {
     qfs_inode_unname_locked(fs, inode, NULL);
     inode = NULL;
@@ -290,7 +292,7 @@ void qfs_inode_take_replica_locked(QfsInode *inode, QfsRecord *record) {
 QfsInode *qfs_inode_new_replica_locked(QfsFs *fs, const char *key, QfsRecord *record) {
   QfsInode *inode = g_hash_table_lookup(fs->by_key, key);
   if (inode != NULL && !qfs_inode_is_replica_of_locked(inode, record)) {
-    /* A control inode keeps its key after losing its name. */
+    /* An inode below .quorumfs keeps its key after losing its name. */
     g_hash_table_remove(fs->by_key, inode->key);
     inode->named = FALSE;
     inode = NULL;
@@ -328,15 +330,16 @@ QfsInode *qfs_inode_new_pending_locked(QfsFs *fs, QfsInode *parent, const char *
 void qfs_inode_invalidate_locked(QfsFs *fs, QfsInode *inode) {
   if (inode->key != NULL && fs->is_multihost)
     qfs_coherence_mark_locked(fs, inode->key);
-  /* A detached inode has no key and cannot change, so its record stays valid. */
+  /* An inode without a key has lost its name and cannot change, so its record stays valid. */
   else if (inode->key != NULL)
     inode->known = QFS_KNOWN_NOTHING;
   fs->generation++;
 }
 
 gboolean qfs_inode_is_trusted_locked(QfsFs *fs, const QfsInode *inode) {
-  /* On a multi-host store the record has already been validated for this call. It must still be
-   * fetched if no page is cached, because its bytes will be needed. */
+  /* On a multi-host store, the cached record has already been validated for this call. The
+   * record must still be fetched if the kernel has no pages of the file, because the file's data
+   * will be needed. */
   if (fs->is_multihost)
     return inode->fills != inode->clean_fills;
   return inode->known != QFS_KNOWN_NOTHING && inode->record != NULL && inode->validity != 0 &&
@@ -412,8 +415,9 @@ static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKn
   if (fs->is_multihost)
     return take_multihost_locked(fs, inode, record, known, generation);
   if (inode->key != NULL && strcmp(record->key, inode->key) != 0)
-    return FALSE;       /* This result predates a rename of the file. */
-  if (inode->pending) { /* A record now exists under the pending file's name. */
+    return FALSE; /* This result predates a rename of the file. */
+  /* The file existed only in memory, but the store now has a record under its name. */
+  if (inode->pending) {
     qfs_inode_end_pending_locked(fs, inode);
     inode->known = QFS_KNOWN_NOTHING;
   }
@@ -421,9 +425,9 @@ static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKn
   gboolean doubtful = inode->known == QFS_KNOWN_NOTHING;
   int order = compare(inode, record, known);
   if (order < 0 && !(certain && doubtful && inode->mutations == 0))
-    /* Ignore an older record. The exception is a reliable result for a doubtful inode: the file
-     * may have been deleted, garbage-collected, and created again with a lower explicit
-     * timestamp. */
+    /* Ignore a record that is older than the cached one, unless the cached record may be
+     * outdated and nothing has changed since the new one was requested. The file may have been
+     * deleted, garbage-collected, and created again with a lower explicit timestamp. */
     return FALSE;
   if (order == 0 && (!certain || known <= inode->known))
     return FALSE;
@@ -440,10 +444,11 @@ static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKn
 void qfs_inode_learn_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
                             guint64 generation) {
   if (inode->key == NULL)
-    return; /* A detached inode keeps the last version that it had under its name. */
-  /* The new version may come from one of this mount's own requests that has not completed yet.
-   * If that request went through the page cache, no page is stale. Pages dropped during such a
-   * WRITE could even be refilled with the old data and stay that way. */
+    /* An inode that has lost its name keeps the last version that it had under that name. */
+    return;
+  /* The new version may come from one of this mount's own WRITEs that has not completed yet. If
+   * that WRITE went through the page cache, no page is stale. Dropping pages during such a WRITE
+   * would even be harmful, because they could be refilled with the old data. */
   gboolean own = inode->mutations > inode->direct_writes;
   if (take_locked(fs, inode, record, known, generation) && !own)
     qfs_pages_outdated_locked(fs, inode, NULL, NULL);
@@ -726,8 +731,8 @@ double qfs_inode_attr_timeout_locked(const QfsFs *fs, QfsInode *inode) {
   return keep ? QFS_CACHE_SECONDS : 0;
 }
 
-/* The result is always FALSE for a directory, whose times change without a new record, and for a
- * hard link, whose name may be new to the kernel. */
+/* The result is always FALSE for a directory, because its times change without a new record. It
+ * is also FALSE for a hard link, because the kernel may not know that name yet. */
 gboolean qfs_inode_kernel_is_current_locked(const QfsInode *inode, const char *key) {
   return inode->nlookup > 0 && inode->reported != 0 && inode->known != QFS_KNOWN_NOTHING &&
          inode->record != NULL && inode->reported == inode->record->timestamp &&

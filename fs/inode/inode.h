@@ -38,12 +38,14 @@ G_BEGIN_DECLS
 
 typedef enum {
   QFS_KNOWN_NOTHING, /* The cached record may be outdated, so the engine must be asked. */
-  /* The attributes are current, but the record lacks its inline bytes, as after a listing. */
+  /* The cached attributes are current, but the record lacks the file data that is stored inline.
+   * Records from a directory listing are like this. */
   QFS_KNOWN_ATTRS,
   QFS_KNOWN_ALL,
 } QfsKnown;
 
-/* Returns how complete the record is that a GET with QFS_GET_ATTRS has returned. */
+/* Returns whether the record from a GET with QFS_GET_ATTRS is complete or has only the
+ * attributes. */
 static inline QfsKnown qfs_known_of(const QfsRequest *get) {
   return get->more ? QFS_KNOWN_ATTRS : QFS_KNOWN_ALL;
 }
@@ -57,27 +59,28 @@ typedef struct {
   /* For a directory: until this time, the kernel may not cache its entries. */
   gint64 no_entry_cache_until_us;
   gboolean was_locked;
-  /* For a detached inode: TRUE until the engine has returned `record` or a newer version to some
-   * request. Until then the record must not be shown. */
+  /* For an inode that has lost its name: TRUE until the engine has returned `record` or a newer
+   * version to some request. Until then the record must not be shown to applications. */
   gboolean is_unseen;
   /* State that tracks renames and removals by other hosts (fs/multihost/relocate.h). */
   guint64 seen; /* Timestamp of the newest version that was seen at the inode's key. */
-  /* The pinned last version of a removed file. NULL if the file was not removed, or is now
-   * stored under an orphan key. */
+  /* The last version of a removed file, which is protected from garbage collection. NULL if the
+   * file was not removed, or if it is still stored under a hidden key because it is open. */
   QfsRecord *last;
   gboolean is_kept_elsewhere;
   /* Timestamps of the last versions that another host wrote by replacing the whole value, and by
    * writing in place (fs/multihost/invalidate.h). */
   guint64 replaced, patched;
-  gid_t creator_gid; /* Group of the process that created a pending file; constant. */
+  /* Group of the process that created the file, used until the file is stored; constant. */
+  gid_t creator_gid;
 } QfsMultihostInode;
 
 struct QfsInode {
   fuse_ino_t ino;   /* The FUSE node ID; constant. */
   guint64 st_ino;   /* The file's number; constant once the inode has a record. */
   gboolean control; /* TRUE for .quorumfs and the files below it; constant. */
-  /* TRUE for a control inode below .quorumfs/nodes/I/keys; constant. Its record is the one last
-   * read from that node's replica. */
+  /* TRUE for an inode below .quorumfs/nodes/I/keys, which shows a file as node I stores it;
+   * constant. The inode's record is the one last read from that node. */
   gboolean replica;
 
   /* All remaining fields are protected by fs->lock. */
@@ -85,15 +88,15 @@ struct QfsInode {
    * positive. */
   guint refs;
   guint64 nlookup;
-  char *key;         /* The file's key, or NULL if the inode is detached. */
+  char *key;         /* The file's key, or NULL if the inode is detached (has lost its name). */
   GHashTable *links; /* Set of the known names of a hard-linked file (links.h), or NULL. */
   /* The member of `links` that was looked up last, or NULL if that name is gone. */
   const char *latest_link;
   gboolean named; /* TRUE while the inode is in fs->by_key. */
   QfsRecord *record;
   QfsKnown known;
-  /* A version whose object is pinned in the engine so that it stays readable after the inode is
-   * detached (unlinked.h), or NULL. */
+  /* A version whose chunks are protected from garbage collection, so that it stays readable
+   * after the inode loses its name (unlinked.h). May be NULL. */
   QfsRecord *kept;
   mode_t mode; /* The file type bits, which never change. */
   /* Timestamp of the record whose attributes were last sent to the kernel, or 0 if the kernel
@@ -105,10 +108,11 @@ struct QfsInode {
    * `validity` is unchanged. */
   gint64 trusted_until_us;
 
-  gboolean pending;   /* TRUE if the file was created but is not stored yet. */
-  QfsAttr attr;       /* Attributes of a pending file, or of a root directory that has no record. */
-  GBytes *xattrs;     /* Extended attributes of a pending file, or NULL. */
-  QfsInode *parent;   /* Referenced parent directory of a pending file. */
+  gboolean pending; /* TRUE if the file was created but is not stored yet. */
+  /* Attributes of a file that is not stored yet, or of a root directory that has no record. */
+  QfsAttr attr;
+  GBytes *xattrs;     /* Extended attributes of a file that is not stored yet, or NULL. */
+  QfsInode *parent;   /* For a file that is not stored yet: a reference to its parent directory. */
   GList pending_link; /* Link in fs->pending. */
 
   /* Link in fs->inode_lru (eviction.h). Its `data` is NULL while the inode is not in that queue. */
@@ -134,22 +138,25 @@ struct QfsInode {
   GQueue openers;
 
   guint64 fills; /* Number of READs and WRITEs that may have put pages into the page cache. */
-  /* The part of `fills` whose pages are known to have been dropped from the page cache. */
+  /* Number of the READs and WRITEs counted in `fills` whose pages are known to have been dropped
+   * from the page cache. */
   guint64 clean_fills;
   /* Number of kernel cache updates in progress that must finish before the inode's size and link
    * count may be reported (fs/file/page_cache.h, link_count.h). */
   guint dropping;
-  /* The thread whose removal of a name is counted in `dropping`, or 0. That thread need not wait
-   * for its own removal. */
+  /* The thread that has just removed one of the file's hard links, or 0. Other threads must wait
+   * before they get the new link count, but this thread need not. */
   pid_t unnamed_by;
   const QfsCall *cached_write; /* The WRITE through the page cache that is in progress, or NULL. */
   GSList *shrinks; /* Truncations that the kernel may not yet have applied to its cached size. */
 
   /* The following fields apply to directories. */
-  /* Incremented whenever a child changes, which makes listing pages fetched earlier outdated. */
+  /* Incremented whenever an entry of the directory changes, so that outdated listings can be
+   * detected. */
   guint64 changes;
   guint pending_children;
-  gint64 times_ns;      /* An mtime and ctime that is newer than the record's, or 0. */
+  /* A time that replaces the directory's mtime and ctime and is not stored yet, or 0. */
+  gint64 times_ns;
   gboolean times_dirty; /* TRUE while the inode is in fs->dirty_dirs. */
 
   QfsMultihostInode multihost;
@@ -175,7 +182,8 @@ void qfs_inode_forget(QfsFs *fs, fuse_ino_t ino, guint64 nlookup);
 QfsInode *qfs_inode_by_key_locked(QfsFs *fs, const char *key);
 /* Finds or creates the inode for an existing record, updates its cached record, and returns a
  * new reference. `generation` is the value of fs->generation when the record was requested. Pass
- * keep = TRUE if the file is about to be opened, so that its inline bytes stay in memory. */
+ * keep = TRUE if the file is about to be opened, so that the file data in the record stays in
+ * memory. */
 QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown known,
                                      guint64 generation, gboolean keep);
 /* Finds or creates the inode of a file below .quorumfs, and returns a new reference. */
@@ -183,10 +191,10 @@ QfsInode *qfs_inode_new_control_locked(QfsFs *fs, const char *key, mode_t mode);
 /* Returns a new reference to the inode that shows one replica's `record` under `key`, a key
  * below .quorumfs. An existing inode is reused if it is compatible with the record. */
 QfsInode *qfs_inode_new_replica_locked(QfsFs *fs, const char *key, QfsRecord *record);
-/* Returns TRUE if the replica inode can be reused for `record`. The kernel caches the file type
- * and the target of a symlink, so neither may change. */
+/* Returns TRUE if an inode that shows a file of one replica can be reused for `record`. The
+ * kernel caches the file type and the target of a symlink, so neither may change. */
 gboolean qfs_inode_is_replica_of_locked(const QfsInode *inode, const QfsRecord *record);
-/* Makes `record` the cached record of a replica inode. */
+/* Makes `record` the cached record of an inode that shows a file of one replica. */
 void qfs_inode_take_replica_locked(QfsInode *inode, QfsRecord *record);
 /* Creates the inode for a new regular file that is not stored yet, and returns a reference. */
 QfsInode *qfs_inode_new_pending_locked(QfsFs *fs, QfsInode *parent, const char *key, guint64 number,
@@ -197,16 +205,16 @@ QfsInode *qfs_inode_new_pending_locked(QfsFs *fs, QfsInode *parent, const char *
  * when the record was requested. */
 void qfs_inode_learn_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
                             guint64 generation);
-/* Returns TRUE if an open may assume that a GET would return inode->record. This requires that
- * no change of the record is unaccounted for, and that no node which might be needed for it has
- * joined or left since it was fetched. The trust expires after a second, so that corruption or
- * deletion in the replicas is noticed even if the value is always read from the page cache. */
+/* Returns TRUE if an open may use the cached record without asking the engine. The daemon must
+ * know of every change to the record, and no relevant node may have joined or left since the
+ * record was fetched. The record is trusted for only a second, so that corruption or deletion in
+ * the replicas is noticed even if the value is always read from the page cache. */
 gboolean qfs_inode_is_trusted_locked(QfsFs *fs, const QfsInode *inode);
 /* Marks the cached record as trusted for one second after an open has fetched it. `validity` is
  * the value of qfs_engine_validity before the fetch. */
 void qfs_inode_trust_locked(QfsInode *inode, guint64 validity);
-/* Drops the inline bytes of a file that is not open, so that memory use depends on the number of
- * open files rather than on the number of cached names. */
+/* Drops the file data from the cached record of a file that is not open, so that memory use
+ * depends on the number of open files rather than on the number of cached names. */
 void qfs_inode_trim_locked(QfsInode *inode);
 /* Returns a new SETATTR request for this file. The request fails with QFS_STALE if the key
  * belongs to another file by the time it runs. */
@@ -215,12 +223,12 @@ QfsRequest *qfs_inode_setattr_locked(const QfsInode *inode, QfsRequestDone done,
 /* Makes `request`, which replaces the inode's list of extended attributes, conditional on that
  * list being unchanged. Does nothing unless the store is a multi-host store. */
 void qfs_inode_guard_xattrs_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *request);
-/* Returns TRUE if a guarded request failed because another host changed the extended attributes
- * first. The inode then has the new list, and the caller can retry. */
+/* Returns TRUE if a conditional SETATTR failed because another host changed the extended
+ * attributes first. The inode then has the new attributes, and the caller can retry. */
 gboolean qfs_inode_xattrs_conflicted(const QfsRequest *request);
-/* Processes the completion of a request that changed `inode`. Decrements inode->mutations, and
- * caches the resulting record or marks the cached record as doubtful if the outcome is
- * uncertain. Cached listings of the parent directory become outdated. */
+/* Processes the completion of a request that changed `inode`. Decrements inode->mutations and
+ * caches the resulting record. If the outcome is uncertain, marks the cached record as possibly
+ * outdated instead. Cached listings of the parent directory become outdated. */
 void qfs_inode_mutated_locked(QfsFs *fs, QfsInode *inode, const QfsRequest *request,
                               guint64 generation);
 /* Marks the inode's cached record as possibly outdated. */
@@ -229,13 +237,14 @@ void qfs_inode_invalidate_locked(QfsFs *fs, QfsInode *inode);
 /* Removes all names of the inode and sets its key to `key`, which may be NULL. Takes ownership
  * of `key`. */
 void qfs_inode_unname_locked(QfsFs *fs, QfsInode *inode, char *key);
-/* Gives the inode the name `key`. Any other inode with that key is detached. */
+/* Gives the inode the name `key`. Any other inode with that key loses its name. */
 void qfs_inode_rename_locked(QfsFs *fs, QfsInode *inode, const char *key);
-/* Ends the pending state of a new file after it has been stored or abandoned. */
+/* Clears the `pending` (not yet stored) state of a new file after it has been stored or
+ * abandoned. */
 void qfs_inode_end_pending_locked(QfsFs *fs, QfsInode *inode);
 
-/* Removes all parked calls from the inode and returns them. Pass the list to qfs_calls_run after
- * releasing fs->lock. */
+/* Removes all calls that are waiting on the inode and returns them. Pass the list to
+ * qfs_calls_run after releasing fs->lock. */
 GSList *qfs_inode_wake_locked(QfsInode *inode);
 
 /* Records that an entry of `dir` changed at `now_ns`, which updates the directory's mtime and

@@ -4,15 +4,15 @@
 
 #include "fs/inode/links.h"
 
-/* Delay before the first check of the removing thread. The total wait doubles with each further
- * check. */
+/* Delay before the first check of whether the thread that removed a hard link has run again. The
+ * total wait doubles with each further check. */
 #define FIRST_CHECK_US 50
 
 struct QfsLinkCountWait {
   QfsFs *fs;
   QfsInode *inode;
   pid_t thread;
-  gint64 began_us; /* Time at which the reply to the removal was sent. */
+  gint64 began_us; /* Time at which the reply to the unlink or rename was sent. */
   guint64 ran_ns;  /* CPU time sample for qfs_thread_has_resumed. */
 };
 
@@ -26,8 +26,9 @@ QfsLinkCountWait *qfs_link_count_wait_begin_locked(const QfsCall *call, QfsInode
   return count;
 }
 
-/* Timer callback that wakes the waiting calls if the removing thread has run, and otherwise
- * schedules another check. */
+/* Timer callback that checks whether the thread that removed a hard link has run again. If so,
+ * it wakes the calls that are waiting to report the link count. Otherwise it schedules another
+ * check. */
 static void look(gpointer data) {
   QfsLinkCountWait *count = data;
   QfsFs *fs = count->fs;

@@ -6,8 +6,8 @@
  * then fails with ENOENT. Calls that report attributes therefore wait until the removing thread
  * has run, or until QFS_RESUME_WAIT_MAX_US has passed.
  *
- * Threading: qfs_link_count_wait_begin_locked requires fs->lock. The wait ends on the timer's thread.
- * Neither function can fail.
+ * Threading: qfs_link_count_wait_begin_locked requires fs->lock. The wait ends on the timer's
+ * thread. Neither function can fail.
  */
 #pragma once
 
@@ -17,12 +17,13 @@ G_BEGIN_DECLS
 
 typedef struct QfsLinkCountWait QfsLinkCountWait;
 
-/* Starts holding back the attributes of `inode` after `call` has removed one of its names.
- * Returns NULL if that is unnecessary because `inode` is NULL, is a directory, or has no name
- * left. */
+/* Starts delaying replies that report the attributes of `inode`, after `call` has removed one of
+ * its hard links. Returns NULL if no delay is needed because `inode` is NULL, is a directory, or
+ * has no name left. */
 QfsLinkCountWait *qfs_link_count_wait_begin_locked(const QfsCall *call, QfsInode *inode);
-/* Call this after replying to the removal. It releases the attributes once the removing thread
- * has run, and then frees `count`, which may be NULL. */
+/* Call this after replying to the unlink or rename that removed a hard link. Once the thread
+ * that made that system call has run again, the file's attributes may be reported and `count` is
+ * freed. `count` may be NULL. */
 void qfs_link_count_wait_end(QfsLinkCountWait *count);
 
 G_END_DECLS

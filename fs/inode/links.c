@@ -52,8 +52,8 @@ void qfs_names_offer_link_locked(QfsFs *fs, QfsInode *inode, const char *name, g
       (there != NULL && qfs_coherence_is_marked_locked(fs, name, generation)))
     return;
   if (there != NULL)
-    /* The displaced inode loses the name but keeps its key, so that requests can still find out
-     * where its file went. */
+    /* The inode that had this name loses it but keeps its key, so that requests can still find
+     * out where that inode's file was moved. */
     qfs_inode_unname_locked(fs, there, g_strdup(name));
   qfs_inode_add_link_locked(fs, inode, name);
 }

@@ -45,15 +45,16 @@ void qfs_inode_drop_links_locked(QfsFs *fs, QfsInode *inode);
  * hard-linked. */
 void qfs_inode_take_name_locked(QfsFs *fs, QfsInode *inode, const char *name);
 void qfs_inode_lose_name_locked(QfsFs *fs, QfsInode *inode, const char *name);
-/* Updates an inode after a successful link. Its key becomes `key`, which is below "/link". Both
- * its previous key and `name` become hard links to it. */
+/* Updates an inode after a successful link(2). The inode's key becomes `key`, which is below
+ * "/link". Its previous key and `name` both become hard links to the file. */
 void qfs_inode_become_linked_locked(QfsFs *fs, QfsInode *inode, const char *key, const char *name);
-/* Updates an inode after a request has removed `name`. `keep` is the orphan key that the request
- * specified, or NULL. `left` is the file's record after the removal, or NULL. */
+/* Updates an inode after a request has removed `name`. `keep` is the hidden key under which the
+ * request was to preserve the open file, or NULL. `left` is the file's record after the name was
+ * removed, or NULL. */
 void qfs_inode_name_taken_locked(QfsFs *fs, QfsInode *inode, const char *name, const char *keep,
                                  QfsRecord *left, guint64 generation);
-/* Returns TRUE if an inode that a request had blocked has nevertheless lost its name, for
- * example to `quorumfs put`. `inode` may be NULL. */
+/* Returns TRUE if the inode has lost its name, for example to `quorumfs put`, even though a
+ * request had reserved it for exclusive use. `inode` may be NULL. */
 static inline gboolean qfs_inode_has_lost_name_locked(const QfsFs *fs, const QfsInode *inode) {
   return inode != NULL && !inode->named && !fs->is_multihost;
 }

@@ -59,7 +59,8 @@ typedef struct {
   char *path;
   const char *rest; /* The part of `path` that is not resolved yet. */
   const QfsCaller *reserver;
-  gboolean in_reserved; /* TRUE if the current directory is only reserved and does not exist. */
+  /* TRUE if the directory being searched does not exist yet and only its number is reserved. */
+  gboolean in_reserved;
   gint64 since_us;
   QfsPathsFound found;
   gpointer user_data;

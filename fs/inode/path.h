@@ -43,13 +43,15 @@ QfsRecord *qfs_paths_record(guint64 number, gpointer fs);
  * resolved. */
 typedef void (*QfsPathsFound)(QfsStatus status, const char *key, const QfsRecord *dir,
                               gpointer user_data);
-/* Finds the key of `path`, which need not exist. `path` has no "//", "." or "..". If `reserver` is
- * NULL, the directories above the key must exist. Otherwise the missing ones are reserved
- * (QFS_REMOVE_RESERVE), provided that `reserver` may create them (QFS_DENIED if not); `reserver` must
- * stay valid until `found` is called. Any thread may call this, without holding a lock. */
+/* Finds the key of `path`, which need not exist and must not contain "//", "." or "..". If
+ * `reserver` is NULL, all ancestor directories must exist. Otherwise each missing ancestor gets
+ * a directory number reserved for it (QFS_REMOVE_RESERVE); the result is QFS_DENIED if the user
+ * `reserver` may not create that directory. `reserver` must stay valid until `found` is called.
+ * Any thread may call this function, without holding a lock. */
 void qfs_paths_find(QfsEngine *engine, const char *path, const QfsCaller *reserver,
                     QfsPathsFound found, gpointer user_data);
-/* Returns TRUE if `dir`, as passed to a QfsPathsFound, is only reserved and does not exist. */
+/* Returns TRUE if the directory `dir`, as passed to a QfsPathsFound, does not exist yet and only
+ * its number is reserved. */
 gboolean qfs_paths_is_reserved(const QfsRecord *dir);
 
 G_END_DECLS

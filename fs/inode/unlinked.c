@@ -1,5 +1,5 @@
-/* unlinked.c - preserves the last version of detached inodes, and redirects their writers to the
- * file that now has the name. */
+/* unlinked.c - preserves the last version of detached inodes (inodes that have lost their name),
+ * and redirects their writers to the file that now has the name. */
 #include "fs/inode/unlinked.h"
 #include "fs/file/readers_and_truncation.h"
 #include "fs/inode/access.h"
@@ -36,8 +36,8 @@ void qfs_detached_prepare_locked(QfsFs *fs, QfsInode *inode) {
   g_mutex_unlock(&fs->lock);
   qfs_engine_pin(fs->engine, kept->object);
   g_mutex_lock(&fs->lock);
-  /* Set `kept` only after the pin exists. Otherwise a concurrent FORGET could release the pin
-   * before it was taken. */
+  /* Set inode->kept only after the engine has pinned the chunks. Otherwise a concurrent FORGET
+   * could unpin them before they were pinned. */
   if (inode->kept == NULL) {
     inode->kept = kept;
     return;
@@ -48,8 +48,8 @@ void qfs_detached_prepare_locked(QfsFs *fs, QfsInode *inode) {
 }
 
 GSList *qfs_detached_begin_locked(QfsInode *inode, const QfsRecord *last) {
-  /* Release the pin now if the inode was not detached, or if no FORGET will arrive to release
-   * it. */
+  /* Stop preserving the old version now if the inode has kept its name, or if no FORGET will
+   * arrive to release that version. */
   if (inode->key != NULL || inode->nlookup == 0)
     return qfs_detached_end_locked(inode);
   if (!qfs_record_exists(last)) /* A tombstone is not a version of the file. */
@@ -68,8 +68,8 @@ GSList *qfs_detached_end_locked(QfsInode *inode) {
 GSList *qfs_detached_replace_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last) {
   GHashTableIter iter;
   gpointer name;
-  /* On a multi-host store, the version pinned earlier may since have been replaced by another
-   * host, so pin `last` instead. */
+  /* On a multi-host store, another host may have replaced the version that was preserved
+   * earlier, so preserve `last` instead. */
   GSList *pins = fs->is_multihost ? qfs_detached_end_locked(inode) : NULL;
   if (fs->is_multihost && inode->nlookup > 0) {
     inode->kept = qfs_record_ref(last);
@@ -111,8 +111,8 @@ gboolean qfs_detached_change_locked(QfsInode *inode, guint mask, const QfsAttr *
   return TRUE;
 }
 
-/* Moves a handle from its detached inode to `inode`. Returns FALSE if the handle has been closed
- * meanwhile. */
+/* Moves a handle from an inode that has lost its name to `inode`. Returns FALSE if the handle
+ * has been closed meanwhile. */
 static gboolean move_handle_locked(QfsFs *fs, QfsHandle *handle, QfsInode *inode, GSList **pins) {
   QfsInode *detached = handle->inode;
   if (handle->announced || g_queue_link_index(&detached->handles, &handle->link) < 0)
@@ -127,8 +127,9 @@ static gboolean move_handle_locked(QfsFs *fs, QfsHandle *handle, QfsInode *inode
   return TRUE;
 }
 
-/* Returns TRUE if the call may be redirected to the file `found`. The kernel has checked the
- * caller's permissions only on the detached inode, so a different file needs a check here. */
+/* Returns TRUE if the call may be redirected to `found`, the file that now has the name. The
+ * kernel has checked the caller's permissions only on the original inode, so a different file
+ * needs a check here. */
 static gboolean may_follow_locked(const QfsCall *call, const QfsRecord *found) {
   const QfsCaller caller = {.uid = call->uid, .gid = call->gid};
   return found->number == call->inode->record->number ||
@@ -170,7 +171,7 @@ gboolean qfs_detached_redirect_unlock(QfsCall *call) {
   if (inode->key != NULL || inode->record == NULL || call->attempts++ >= ATTEMPTS_MAX)
     return FALSE;
   if (qfs_key_is_in(inode->record->key, QFS_ORPHAN_DIR))
-    /* The record is that of an orphan which is being removed, so there is no file to redirect
+    /* The file was unlinked while open and is now being removed, so there is no file to redirect
      * the writer to. */
     return FALSE;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->record->key, NULL, NULL);

@@ -39,36 +39,41 @@
 G_BEGIN_DECLS
 
 /* Fetches the current record of `inode` (which may be NULL) if it is not known, so that the last
- * version can be preserved when the name is removed. Call this before blocking the inode.
- * Returns TRUE if fs->lock was released and the call will run again, or FALSE if the lock is
- * still held and the caller may proceed. */
+ * version can be preserved when the name is removed. Call this before taking exclusive use of
+ * the inode. Returns TRUE if fs->lock was released and the call will run again, or FALSE if the
+ * lock is still held and the caller may proceed. */
 gboolean qfs_detached_fetch_first_unlock(QfsCall *call, QfsInode *inode);
-/* Pins the inode's current version before its name is removed. The inode must be blocked and
- * have no change in progress. Temporarily releases fs->lock. */
+/* Protects the inode's current version from garbage collection before its name is removed. The
+ * caller must have exclusive use of the inode, with no change in progress. Temporarily releases
+ * fs->lock. */
 void qfs_detached_prepare_locked(QfsFs *fs, QfsInode *inode);
-/* Call this after an attempt to remove the inode's name, whether or not it succeeded. If the
- * inode is now detached, `last` becomes its record unless it is NULL or a tombstone. Returns pins
- * to pass to qfs_fs_drop_pins after releasing fs->lock. */
+/* Call this after an attempt to remove the inode's name, whether or not the attempt succeeded.
+ * If the inode has lost its name and `last` is neither NULL nor a tombstone, `last` becomes the
+ * inode's record. Returns a list of versions to release with qfs_fs_drop_pins after unlocking
+ * fs->lock. */
 GSList *qfs_detached_begin_locked(QfsInode *inode, const QfsRecord *last);
-/* Detaches the inode after `quorumfs put` on any host has replaced the version `last`. The inode
- * continues to show `last`, and its names will get a new inode. `last` may be NULL except on a
- * multi-host store. Returns pins to pass to qfs_fs_drop_pins after releasing fs->lock. */
+/* Takes the names away from an inode after `quorumfs put` on any host has replaced the version
+ * `last`. The inode continues to show `last`, and the names will get a new inode. `last` may be
+ * NULL except on a multi-host store. Returns a list of versions to release with qfs_fs_drop_pins
+ * after unlocking fs->lock. */
 GSList *qfs_detached_replace_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last);
-/* Releases the version preserved for an inode that the kernel has forgotten. Returns pins to
- * pass to qfs_fs_drop_pins after releasing fs->lock. */
+/* Stops preserving the last version of an inode that the kernel has forgotten. Returns a list of
+ * versions to release with qfs_fs_drop_pins after unlocking fs->lock. */
 GSList *qfs_detached_end_locked(QfsInode *inode);
 
-/* Records that an OPEN of the detached `inode` failed with ESTALE. Files removed from the same
- * directory are then preserved for a while, so that the kernel's single retry succeeds. */
+/* Records that an OPEN failed with ESTALE because `inode` had lost its name. Files removed from
+ * the same directory are then preserved for a while, so that the kernel's single retry succeeds. */
 void qfs_detached_open_failed_locked(QfsFs *fs, const QfsInode *inode);
-/* Changes the attributes of a detached inode in memory (see qfs_attr_change), and replaces its
- * extended attributes unless `xattrs` is NULL. Returns FALSE if the inode is not detached, if it
- * has no record, or if the request would change the size of an open file. */
+/* Changes, in memory only, the attributes of a detached inode (one that has lost its name). Also
+ * replaces its extended attributes unless `xattrs` is NULL. See qfs_attr_change for `mask` and
+ * `wish`. Returns FALSE if the inode is not detached, if it has no record, or if the request
+ * would change the size of an open file. */
 gboolean qfs_detached_change_locked(QfsInode *inode, guint mask, const QfsAttr *wish,
                                     GBytes *xattrs);
-/* Redirects a writer's call from a detached inode to the inode that now has the name. Returns
- * FALSE, with fs->lock still held, if there is nothing to redirect. Otherwise releases the lock
- * and returns TRUE; the call then runs again with the new inode or fails with ESTALE. */
+/* Redirects a writer's call from an inode that has lost its name to the inode that now has the
+ * name. Returns FALSE, with fs->lock still held, if there is nothing to redirect. Otherwise
+ * releases the lock and returns TRUE; the call then runs again with the new inode or fails with
+ * ESTALE. */
 gboolean qfs_detached_redirect_unlock(QfsCall *call);
 
 G_END_DECLS

@@ -9,8 +9,9 @@
 #include "fs/multihost/retry.h"
 #include "fs/multihost/validity.h"
 
-/* Maximum time after its open that the listener waits for a cached reader whose thread is still
- * runnable. */
+/* When another host replaces a file, this host briefly waits for processes that are reading it
+ * from the page cache. This is the longest wait for a reader whose thread is still runnable,
+ * counted from the reader's open(2). */
 #define READER_WAIT_MAX_US 500000
 #define READER_POLL_US 200
 
@@ -81,8 +82,9 @@ static gboolean has_reader_locked(const QfsInode *inode) {
 
 static void bytes_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrite *write) {
   inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
-  /* Update the kernel's size after a put even if the file has no reader. execve(2) may be about
-   * to open the file, and maps it without asking for its size. */
+  /* When `quorumfs put` replaces the file, update the file size in the kernel even if the file
+   * has no reader. execve(2) may be about to open the file, and maps it without asking for its
+   * size. */
   if (has_reader_locked(inode) || write->kind == QFS_FOREIGN_PUT)
     qfs_pages_follow_locked(fs, inode, write->after);
   else
@@ -108,21 +110,23 @@ static void file_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrit
     inode->times_ns = 0; /* The other host's mtime overrides the directory times held in memory. */
 }
 
-/* Returns TRUE if an open file should be detached and keep showing the version that another
- * host's put has replaced. This is not done while this host is changing the file, because the
- * result of that change must find the inode under its name. */
+/* Returns TRUE if an open file that another host has replaced with `quorumfs put` should be
+ * detached from its name, so that its readers keep seeing the old version. This is not done
+ * while this host is changing the file, because the result of that change must find the inode
+ * under its name. */
 static gboolean should_detach_locked(const QfsInode *inode, const QfsForeignWrite *write) {
   return write->kind == QFS_FOREIGN_PUT && write->is_whole && S_ISREG(inode->mode) &&
          has_reader_locked(inode) && inode->named && !inode->pending && inode->mutations == 0 &&
          inode->blocked == 0 && inode->multihost.seen <= write->before->timestamp;
 }
 
-/* Detaches an open file that another host's put has replaced, as a local put would
- * (fs/inode/unlinked.h). */
+/* Detaches an open file from its name after another host has replaced it with `quorumfs put`, so
+ * that its readers keep the old version. A local put does the same (fs/inode/unlinked.h). */
 static GSList *detach_replaced_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrite *write,
                                       GSList *stale_inos) {
   stale_inos = qfs_coherence_forget_entry_locked(fs, inode, write->key, FALSE, stale_inos);
-  /* A cached directory entry would keep the detached inode, and thus its old chunks, alive. */
+  /* Drop the kernel's directory entry, which would keep the replaced inode and its old chunks
+   * alive. */
   qfs_paths_drop_entry_locked(fs, write->key, FALSE);
   inode->multihost.is_unseen =
       inode->record == NULL || inode->record->timestamp != write->before->timestamp;
@@ -142,8 +146,8 @@ static void drop_moved_directory_locked(QfsFs *fs, const QfsRecord *before,
     qfs_paths_drop_entry_locked(fs, before->key, FALSE);
 }
 
-/* Handles a file that another host has removed from its key. The other writes of the same
- * transaction show whether the file was moved, and where. */
+/* Handles a file that is no longer stored under its key after a transaction of another host. The
+ * other writes of that transaction show whether the file was deleted or moved, and where to. */
 static void file_left_locked(QfsFs *fs, const QfsRecord *before, const QfsForeignWrite *writes,
                              guint n) {
   for (guint i = 0; i < n; i++) {
@@ -192,8 +196,9 @@ static GSList *forget_locked(QfsFs *fs, const QfsForeignWrite *write, GSList *st
   return qfs_coherence_forget_attr_locked(inode, stale_inos);
 }
 
-/* Records new hard links and preserves removed files that are still open. Call this after the
- * moves of the transaction have been applied. */
+/* Records the hard links that another host has created, and preserves files that it has removed
+ * while they are open here. Call this after the renames in the same transaction have been
+ * applied. */
 static void follow_locked(QfsFs *fs, const QfsForeignWrite *write) {
   const gboolean is_kept = write->after != NULL && qfs_key_is_in(write->key, QFS_ORPHAN_DIR);
   QfsInode *inode = inode_of_locked(fs, write->after);

@@ -19,9 +19,10 @@ G_BEGIN_DECLS
  * key may have changed. Takes fs->lock. */
 void qfs_foreign_changed(QfsFs *fs, const QfsForeignWrite *writes, guint n);
 
-/* Updates the handle's pinned version before a read(2) at `offset`. If another host replaces the
- * value, the reader finishes the version that it began, however slowly it reads. If another host
- * writes in place, the reader sees the change immediately. Returns pins to pass to
+/* Decides, before a read(2) at `offset`, whether the handle keeps reading the version of the
+ * file that it has pinned. If another host has replaced the value, the reader finishes the
+ * pinned version, however slowly it reads. If another host has written in place, the reader sees
+ * the change immediately. Returns a list of released pins, which the caller passes to
  * qfs_fs_drop_pins after releasing fs->lock. */
 GSList *qfs_foreign_check_pin_locked(QfsHandle *handle, guint64 offset);
 

@@ -10,11 +10,14 @@
 typedef struct {
   pid_t thread;
   gint64 since_us;
-  /* Node ID of the thread's last GETATTR, or 0 if an unrelated request has followed. */
+  /* FUSE inode number in the thread's last GETATTR request, or 0 if an unrelated request has
+   * followed. */
   fuse_ino_t checked;
-  gint64 checked_us;   /* Monotonic time of the thread's last GETATTR. */
-  fuse_ino_t reported; /* Node ID in the reply to the thread's last request, or 0. */
-  gint64 reported_us;  /* Monotonic time of the reply that returned `reported`. */
+  gint64 checked_us; /* Monotonic time of the thread's last GETATTR. */
+  /* FUSE inode number in the reply to the thread's last request, or 0 if there was none. */
+  fuse_ino_t reported;
+  /* Monotonic time at which the inode number `reported` was returned to the thread. */
+  gint64 reported_us;
 } Walk;
 
 struct QfsWalks {

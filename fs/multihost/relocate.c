@@ -64,7 +64,8 @@ void qfs_moves_seen_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *record,
     return;
   if (there != NULL && there->multihost.seen > record->timestamp &&
       qfs_coherence_is_marked_locked(fs, record->key, generation)) {
-    /* A newer file has this key, so the inode's file must have moved again since this record. */
+    /* The key in this record now belongs to a newer file, so the inode's own file must have
+     * moved again after the record was read. */
     qfs_inode_unname_locked(fs, inode, g_strdup(record->key));
     return;
   }
@@ -85,14 +86,16 @@ void qfs_moves_kept_locked(QfsFs *fs, QfsInode *inode, const char *key) {
   if (inode->multihost.last != NULL && inode->key != NULL)
     drop_entries_locked(fs, inode);
   qfs_inode_unname_locked(fs, inode, g_strdup(key));
-  /* Change marks on the previous key no longer apply to this inode, so mark the new key. */
+  /* Changes were tracked under the inode's previous key. Mark the new key as changed, so that
+   * the inode's record is fetched again. */
   qfs_coherence_mark_locked(fs, key);
   set_last_locked(fs, inode, NULL);
 }
 
 static void remove_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last) {
-  /* Ignore a removal that is older than the last version seen. A directory that is created again
-   * gets the same number, so an old removal could otherwise hit it. */
+  /* Ignore the removal of a file if this host has already seen a newer version of that file. A
+   * directory that is created again gets the same number, so an old removal could otherwise be
+   * applied to the new directory. */
   if (is_orphan(inode->key) || last->timestamp < inode->multihost.seen ||
       last == inode->multihost.last)
     return;

@@ -40,14 +40,15 @@ void qfs_moves_seen_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *record, 
 void qfs_moves_note_locked(QfsFs *fs, const QfsRecord *record, gboolean is_removed);
 /* Records the moves and removals that a successful request of this host has made. */
 void qfs_moves_note_answer_locked(QfsFs *fs, const QfsRequest *request);
-/* Records that this host now stores a removed file under the orphan key `key`. */
+/* Records that this host has preserved a removed but still open file under the hidden key `key`. */
 void qfs_moves_kept_locked(QfsFs *fs, QfsInode *inode, const char *key);
 /* Returns the key "/orphan/NUMBER" for the inode's file, which the caller frees. */
 char *qfs_moves_orphan_key(const QfsInode *inode);
 
-/* Applies the moves recorded after `generation` again, for inodes that were created since. */
+/* Applies the renames and removals recorded after `generation` again, so that they also reach
+ * inodes that were created in the meantime. */
 void qfs_moves_replay_locked(QfsFs *fs, guint64 generation);
-/* Discards the recorded moves up to and including `generation`. */
+/* Discards the renames and removals that were recorded up to and including `generation`. */
 void qfs_moves_forget_locked(QfsFs *fs, guint64 generation);
 
 G_END_DECLS

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Interval at which a GET is repeated while this host is changing the file's name. */
+/* Interval at which a GET for a file is retried while this host is changing that file's name. */
 #define RETRY_US 1000
 
 typedef struct {
@@ -17,9 +17,10 @@ typedef struct {
   QfsRequest *request;
   QfsRequestDone done; /* The requester's original completion callback. */
   gpointer user_data;
-  guint64 first, latest; /* Values of fs->generation at the first and the latest submission. */
-  gint64 until_us;       /* Deadline after which the request is not resubmitted. */
-  GList link;            /* Link in fs->tracked. */
+  /* Values of the change counter fs->generation when the request was first and last submitted. */
+  guint64 first, latest;
+  gint64 until_us; /* Deadline after which the request is not resubmitted. */
+  GList link;      /* Link in fs->tracked, the queue of outstanding requests. */
 } TrackedRequest;
 
 /* Delivers the final result to the requester and frees `tracked`. Releases fs->lock. */
@@ -76,9 +77,9 @@ static void resubmit_due(gpointer data) {
 
 /* --- Requests for a removed file --- */
 
-/* Returns TRUE if a removed file that is still open must be stored under an orphan key. That is
- * necessary if it has chunks, which garbage collection would eventually remove, or if another
- * host has preserved the file and may write to it. */
+/* Returns TRUE if a removed file that is still open must be preserved under the hidden key
+ * "/orphan/NUMBER". That is necessary if the file has chunks, which garbage collection would
+ * eventually remove, or if another host has preserved the file and may write to it. */
 static gboolean needs_keeping(const QfsInode *inode) {
   return inode->multihost.last != NULL && inode->handles.length > 0 &&
          (!qfs_object_is_none(inode->multihost.last->object) || inode->multihost.is_kept_elsewhere);
@@ -93,8 +94,8 @@ static void kept(QfsRequest *keep, gpointer user_data) {
     resubmit_unlock(tracked);
   } else if (tracked->request->type == QFS_REQUEST_GET && inode->multihost.last != NULL &&
              !inode->multihost.is_kept_elsewhere) {
-    /* Serve the last version from memory, so that the file stays readable when the store is
-     * full. */
+    /* The removed file could not be preserved in the store. Serve its last version from memory,
+     * so that it stays readable even when the store is full. */
     finish_as_unlock(tracked, QFS_OK, inode->multihost.last);
   } else {
     finish_as_unlock(tracked, keep->status, NULL);
@@ -119,8 +120,8 @@ static void follow_removed_unlock(TrackedRequest *tracked) {
 
 /* --- Requests for a file whose move this host has missed --- */
 
-/* Handles a file that no longer exists under any key. The inode keeps showing its cached version
- * if that version is complete, and is detached otherwise. */
+/* Handles a file that no longer exists under any key. If the inode has the file's complete last
+ * version cached, it keeps showing that version. Otherwise the inode is detached from its name. */
 static void lose_locked(QfsFs *fs, QfsInode *inode) {
   if (inode->multihost.last != NULL || inode->key == NULL)
     return;
@@ -168,7 +169,8 @@ static void follow_unlock(TrackedRequest *tracked) {
   request->more = FALSE;
   if (tracked->until_us == 0)
     tracked->until_us = now_us + (gint64)fs->engine->config.timeout_ms * 1000;
-  /* A detached inode, or a file that was never stored, has no new location to try. */
+  /* A retry is pointless if the inode has no key any more or its file was never stored, because
+   * there is no other key to try. */
   if (inode->key == NULL || inode->pending) {
     finish_as_unlock(tracked, request->type == QFS_REQUEST_GET ? QFS_NOT_FOUND : QFS_STALE, NULL);
   } else if (now_us > tracked->until_us) {
@@ -188,8 +190,8 @@ static void follow_unlock(TrackedRequest *tracked) {
   }
 }
 
-/* Updates the inode from the record that a request has returned. A pending inode adopts the
- * number of the file that its first write found or created. */
+/* Updates the inode from the record that a request has returned. An inode whose file was not
+ * stored yet takes the file number from the result of its first write. */
 static void found_locked(const TrackedRequest *tracked) {
   QfsFs *fs = tracked->fs;
   QfsInode *inode = tracked->inode;
@@ -219,8 +221,9 @@ static void answered(QfsRequest *request, gpointer user_data) {
 
 /* --- Submitting requests --- */
 
-/* Checks that the creator of a file may overwrite a file that another host has created under the
- * same name. The kernel believed that the file was new and checked no permissions on it. */
+/* Handles two hosts that create a file with the same name at the same time: checks that the
+ * local creator has permission to overwrite the other host's file. The kernel believed that the
+ * file was new and checked no permissions on it. */
 static QfsStatus creator_may(const GPtrArray *above, const QfsRecord *file,
                              const QfsRequest *request) {
   const TrackedRequest *tracked = request->user_data;

@@ -19,8 +19,9 @@ G_BEGIN_DECLS
 /* Submits a request that is addressed to the file of `inode`. If `inode` is NULL, the request
  * applies to whichever file has the request's key. */
 void qfs_retry_submit(QfsFs *fs, QfsInode *inode, QfsRequest *request);
-/* Asynchronously stores a removed file under an orphan key, if the file is open and its last
- * version in memory is not sufficient. */
+/* Preserves a file that was removed while it is open, by asynchronously storing it under the
+ * hidden key "/orphan/NUMBER". Does nothing if the last version in memory is enough to serve the
+ * open handles. */
 void qfs_retry_keep_removed_locked(QfsFs *fs, QfsInode *inode);
 
 G_END_DECLS

@@ -6,8 +6,9 @@
 
 #include <string.h>
 
-/* Number of change marks. Keys with the same hash share a mark. A collision only costs a GET,
- * which the engine can usually serve from its cache. */
+/* Number of slots in the hash table that records which keys have changed. A collision makes an
+ * unchanged key look changed. That only costs an extra GET, which the engine can usually serve
+ * from its cache. */
 #define MARKS 65536
 /* Safety margin for cache timeouts. The kernel starts a timeout only when the caller runs again,
  * which may be this much later than the reply. */
@@ -18,15 +19,16 @@
 /* After a stale entry had to be dropped from a directory, the kernel may not cache that
  * directory's entries for this long. */
 #define NO_ENTRY_CACHE_US (10 * G_USEC_PER_SEC)
-/* Maximum time to wait for the root's record. After that the cached attributes are used, so that
- * .quorumfs stays reachable when the store does not respond. */
+/* Maximum time to wait for the current record of the root directory. After that the cached
+ * attributes are used, so that .quorumfs stays reachable when the store does not respond. */
 #define ROOT_WAIT_US G_USEC_PER_SEC
 
-/* --- Change marks --- */
+/* --- Recording which keys have changed --- */
 
 struct QfsMarks {
-  /* Values of fs->generation after the last change of all keys, and of the keys in each hash
-   * slot. */
+  /* `of_all` is the value of the counter fs->generation when all keys were last marked as
+   * changed. `of_key` holds, for each hash slot, its value when a key in that slot was last
+   * marked. */
   guint64 of_all, of_key[MARKS];
 };
 
@@ -51,9 +53,9 @@ static gboolean is_stored(const QfsInode *inode) {
   return !inode->control && !inode->pending && inode->key != NULL;
 }
 
-/* Returns how many microseconds the cached record remains current, or a negative value if it is
- * not current. A change by this host invalidates the record as soon as it is submitted, because
- * other hosts may show the change before its result arrives here. */
+/* Returns how many microseconds the inode's cached record remains current, or a negative value
+ * if it is not current. A change by this host invalidates the record as soon as the change is
+ * submitted, because other hosts may show the change before its result arrives here. */
 static gint64 current_us_locked(QfsFs *fs, const QfsInode *inode, gint64 since_us) {
   if (!is_stored(inode) || inode->mutations > 0 || inode->blocked > 0 ||
       qfs_coherence_is_marked_locked(fs, inode->key, inode->multihost.asked))
@@ -75,8 +77,8 @@ typedef struct {
   QfsFs *fs;
   QfsInode *inode;
   guint64 generation;
-  /* TRUE for a detached inode. The GET then only waits until the key's current version may be
-   * shown. */
+  /* TRUE if the inode is detached (it no longer has a name). The GET then only waits until the
+   * current version of the inode's previous key may be shown to users. */
   gboolean for_detached;
   QfsCall *call; /* The waiting call, or NULL once it has been resumed; protected by fs->lock. */
 } Refresh;
@@ -201,10 +203,10 @@ void qfs_coherence_invalidate(QfsFs *fs, GSList *stale_inos) {
   g_slist_free(stale_inos);
 }
 
-/* A stale directory entry that path walks through `dir` must wait for. The wait ends when the
- * entry has been dropped or has expired. Expiry is needed because a waiting caller may hold the
- * directory lock that the drop requires. The struct is a g_atomic_rc_box, referenced by the
- * notification and by the timer. */
+/* A stale entry in the kernel's cache of the directory `dir`. Path walks through that directory
+ * wait until the entry has been dropped or has expired. Expiry is needed because a waiting
+ * caller may hold the directory lock that the drop requires. The struct is a g_atomic_rc_box,
+ * referenced by the notification and by the timer. */
 typedef struct {
   QfsFs *fs;
   QfsInode *dir; /* The entry's directory, or NULL once the entry is gone; protected by fs->lock. */

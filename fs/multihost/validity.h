@@ -33,7 +33,8 @@
 
 G_BEGIN_DECLS
 
-QfsMarks *qfs_marks_new(void); /* Creates the table of change marks; free it with g_free. */
+/* Creates the table that records which keys have changed. Free it with g_free. */
+QfsMarks *qfs_marks_new(void);
 /* Marks `key` as possibly changed, or every key if `key` is NULL. Increments fs->generation. */
 void qfs_coherence_mark_locked(QfsFs *fs, const char *key);
 /* Returns TRUE if `key` has been marked as changed since fs->generation had the value
@@ -54,14 +55,15 @@ double qfs_coherence_entry_timeout_locked(const QfsCall *call);
 /* Returns TRUE if a reader that opens the file now may use the page cache. */
 gboolean qfs_coherence_may_cache_locked(QfsFs *fs, const QfsInode *inode);
 
-/* These functions prepare to invalidate the kernel's cached attributes of `inode`, or its
- * directory entry `key` for that inode. `inode` may be NULL. For `expire_only`, see qfs_notify_entry.
- * Both return `stale_inos` with the affected node IDs added; pass that list to qfs_coherence_invalidate
- * after releasing fs->lock. */
+/* These functions prepare to invalidate the kernel's cached attributes of `inode`, or the
+ * kernel's directory entry `key` for that inode. `inode` may be NULL. For `expire_only`, see
+ * qfs_notify_entry. Both return the list `stale_inos` with the affected FUSE inode numbers
+ * added. Pass that list to qfs_coherence_invalidate after releasing fs->lock. */
 GSList *qfs_coherence_forget_attr_locked(const QfsInode *inode, GSList *stale_inos);
 GSList *qfs_coherence_forget_entry_locked(QfsFs *fs, const QfsInode *inode, const char *key,
                                           gboolean expire_only, GSList *stale_inos);
-/* Invalidates the kernel's cached attributes of each node ID in `stale_inos`, and frees the list. */
+/* Invalidates the kernel's cached attributes of each FUSE inode number in `stale_inos`, and
+ * frees the list. */
 void qfs_coherence_invalidate(QfsFs *fs, GSList *stale_inos);
 /* Invalidates the kernel's caches before a call changes call->inode and removes the names `key`
  * and `key2`, either of which may be NULL. This must happen first because other hosts may show

@@ -205,18 +205,18 @@ static void reply_attr(QfsCall *call, const struct stat *st, double timeout) {
   qfs_call_end(call);
 }
 
-/* Returns TRUE if `thread` has just opened this handle for reading with a pinned version, and
- * has not read from it yet. */
+/* Returns TRUE if `thread` has just opened this handle to read one fixed (pinned) version of the
+ * file, and has not read from it yet. */
 static gboolean begins_to_read(const QfsHandle *handle, pid_t thread) {
   return handle->kind == QFS_HANDLE_READER && handle->pinned && !handle->has_read &&
          handle->thread == thread && g_get_monotonic_time() < handle->pin_until_us;
 }
 
-/* Parks a GETATTR briefly while another process is rewriting the file with O_TRUNC, and returns
- * TRUE if it did. A process asks for a file's size before mapping it, but the kernel's own size
- * already reflects the truncation. The rewrite usually finishes quickly, after which the two
- * sizes agree again. A GETATTR from lseek(2), which names a handle, must not wait, because the
- * kernel holds the file's lock. */
+/* Delays a GETATTR briefly while another process is rewriting the file with O_TRUNC, and returns
+ * TRUE if it did. A process asks for a file's size before mapping it, and the reported size
+ * would disagree with the kernel's own size, which already reflects the truncation. The rewrite
+ * usually finishes quickly, after which the two sizes agree again. A GETATTR from lseek(2),
+ * which names a handle, must not wait, because the kernel holds the file's lock. */
 static gboolean waits_for_truncation_locked(QfsCall *call) {
   if (call->waited || call->has_handle)
     return FALSE;
@@ -430,10 +430,10 @@ static void setattr_got(QfsCall *call, QfsRequest *request) {
   run_setattr(call);
 }
 
-/* Adds a mode change that clears the set-id bits, which the kernel leaves to the daemon
- * (fs/fuse/transport.h). A SETATTR that sets nothing either precedes a write or comes from
- * chown(-1, -1). Any user may call the latter, so such a request clears the bits only if the
- * caller is root or the owner, or if the file is open for writing. */
+/* Adds a mode change that clears the set-user-ID and set-group-ID bits, a task that the kernel
+ * leaves to the daemon (fs/fuse/transport.h). The kernel sends a SETATTR without any attributes
+ * both before a write and for chown(-1, -1), which any user may call. Such a SETATTR therefore
+ * clears the bits only if the caller is root or the owner, or if the file is open for writing. */
 static void drop_setid_locked(QfsCall *call) {
   const QfsInode *inode = call->inode;
   if (!call->drops_setid || inode->record == NULL)
@@ -660,7 +660,8 @@ static void op_readlink(fuse_req_t req, fuse_ino_t ino) {
   qfs_atime_note_locked(fs, inode, 0);
   if (inode->record != NULL &&
       (inode->known != QFS_KNOWN_NOTHING || inode->key == NULL || inode->replica))
-    /* Even a symlink record from a listing includes the target. */
+    /* A symlink's record always includes the target, even if the record came from a directory
+     * listing. */
     record = qfs_record_ref(inode->record);
   else if (inode->key != NULL)
     request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
@@ -678,7 +679,7 @@ static void op_readlink(fuse_req_t req, fuse_ino_t ino) {
 
 #define ETCD_QUOTA_DEFAULT (G_GUINT64_CONSTANT(2) << 30)
 #define ETCD_FILE_BYTES 1024 /* Approximate space that a small file takes in etcd. */
-/* Capacity reported for an object store, which has no known size. */
+/* Capacity reported for an S3 object store, which has no known size. */
 #define BUCKET_BYTES (G_GUINT64_CONSTANT(1) << 50)
 
 /* Computes the capacity of a store with the embedded engine. A disk that several nodes share is

@@ -33,10 +33,12 @@ void qfs_keys_getattr(QfsCall *call);
 int qfs_keys_page(QfsFs *fs, const QfsInode *dir, const char *after, guint limit,
                   GPtrArray **out_entries, gboolean *out_more);
 
-/* Serves a read of the rpc file that executes a put or delete (rpc.c), using call->handle,
- * call->size and call->offset. Returns FALSE without replying if the read changes nothing. */
+/* Serves a read of .quorumfs/rpc that executes a put or delete (rpc.c), using call->handle,
+ * call->size and call->offset. Returns FALSE without replying if the read would not change the
+ * store. */
 gboolean qfs_rpc_read_call(QfsCall *call);
-/* Serves any read of a control file that changes `key`. Takes ownership of `key`. */
+/* Serves a read of a control file when that read executes a command that changes `key`. Takes
+ * ownership of `key`. */
 void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key);
 /* Updates the inodes and the kernel's caches after `request` (which may be NULL) has changed
  * `key`. The signature matches QfsControlChanged. */

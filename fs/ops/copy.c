@@ -12,9 +12,9 @@ static QfsInode *find_storing_locked(QfsFs *fs) {
   return NULL;
 }
 
-/* Stores all pending directory times before a copy begins. Those times stay in memory for up to
- * a second, and a copy sees only stored records. Two rounds are needed, because the first skips
- * any directory whose earlier times are still being stored. */
+/* Stores all modified directory times before `quorumfs copy` begins. Those times stay in memory
+ * for up to a second, and the copy sees only stored records. Two rounds are needed, because the
+ * first skips any directory whose earlier times are still being stored. */
 static void run_begin(QfsCall *call) {
   QfsFs *fs = call->fs;
   g_mutex_lock(&fs->lock);

@@ -147,7 +147,7 @@ static void piece_done(QfsCall *call, QfsRequest *request) {
   g_mutex_lock(&fs->lock);
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
   if (request->status == QFS_OK)
-    /* All readers see the change, even those with a pinned version. */
+    /* All readers see the change, even those that were reading a fixed (pinned) version. */
     pins = qfs_inode_renew_pins_locked(fs, inode, 0, NULL);
   GSList *woken = qfs_inode_wake_locked(inode);
   g_mutex_unlock(&fs->lock);
@@ -245,9 +245,9 @@ static void touched(QfsCall *call, QfsRequest *request) {
   qfs_call_reply_status(call, "fallocate", request->status);
 }
 
-/* Handles a pure reservation (FALLOC_FL_KEEP_SIZE alone). No space is reserved, so only the
- * mtime and ctime change. A file with a deferred creation or truncation keeps the time of its
- * open, and is not stored for this call. */
+/* Handles an fallocate that only asks to reserve space (FALLOC_FL_KEEP_SIZE alone). No space is
+ * actually reserved, so only the mtime and ctime change. If the file's creation or truncation is
+ * still deferred, the call changes nothing. */
 static void run_reserve(QfsCall *call) {
   QfsInode *inode = call->inode;
   g_mutex_lock(&call->fs->lock);

@@ -67,7 +67,9 @@ static gboolean is_to_publish(QfsCall *call) {
 static void run_publish(QfsCall *call) {
   g_mutex_lock(&call->fs->lock);
   if (call->failure != QFS_OK)
-    call->handle->failed = TRUE; /* close(2) reports the failure, so RELEASE must not retry. */
+    /* close(2) reports that the deferred creation or truncation failed, so RELEASE must not
+     * retry it. */
+    call->handle->failed = TRUE;
   if (publish_pending(call->handle) &&
       qfs_call_publish_first_unlock(call, call->inode, QFS_PUBLISH_ALL))
     return;

@@ -62,8 +62,8 @@ static void run_link(QfsCall *call) {
   if (error == 0 && (inode->control || qfs_inode_is_dir(inode)))
     error = EPERM;
   else if (error == 0 && !inode->named)
-    /* ESTALE makes the kernel look up a detached inode's name again, since another file may have
-     * it. An unlinked open file gets ENOENT. */
+    /* If the inode has lost its name, ESTALE makes the kernel look the name up again, since
+     * another file may have it now. An unlinked file that is still open gets ENOENT. */
     error = inode->key == NULL ? ESTALE : ENOENT;
   else if (there != NULL && there->pending)
     error = EEXIST;

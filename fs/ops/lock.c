@@ -52,7 +52,7 @@ static QfsRequest *forget_owner_locked(QfsFs *fs, GList *link) {
   return release_request(owner);
 }
 
-/* --- Releasing locks at close. A release takes effect eventually, even if its request fails.
+/* --- Releasing locks at close. The engine eventually frees a lock even if the request fails.
  * --- */
 
 static void flushed(QfsCall *call, QfsRequest *request) {

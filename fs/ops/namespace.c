@@ -124,10 +124,10 @@ static gboolean is_open_locked(const QfsInode *inode) {
   return FALSE;
 }
 
-/* Decides how to preserve a file that is about to lose a name in `dir`. Returns a newly
- * allocated orphan key if the file is open, or if a retried open may be imminent
- * (fs/inode/unlinked.h). Otherwise returns NULL, and the inode will be detached if this was its
- * last name. `inode` may be NULL. */
+/* Decides how to preserve a file that is about to lose a name in `dir`. If the file is open, or
+ * if the kernel may be about to retry an open of it (fs/inode/unlinked.h), returns a newly
+ * allocated hidden key under which to keep the file. Otherwise returns NULL, and after its last
+ * name is gone the file remains readable only through its inode. `inode` may be NULL. */
 static char *keep_locked(QfsFs *fs, const QfsInode *dir, QfsInode *inode) {
   if (inode == NULL)
     return NULL;
@@ -250,9 +250,9 @@ static void renamed_locked(QfsCall *call, const QfsRequest *request) {
   }
 }
 
-/* Repeats a queued invalidation of a directory entry under the entry's new name. The kernel
- * renames its cached entry even if that entry is stale. The queued invalidation waits for the
- * directory lock, and would then find nothing under the old name. */
+/* If an invalidation of the renamed directory entry is still queued, queues another one for the
+ * new name. The kernel renames its cached entry even if that entry is stale. The first
+ * invalidation waits for the directory lock, and would then find nothing under the old name. */
 static void follow_outdated_entries(const QfsCall *call) {
   QfsNotify *notify = call->fs->notify;
   const gboolean there = qfs_notify_is_dropping_entry(notify, call->dir->ino, call->name);
@@ -358,7 +358,8 @@ static void run_rename(QfsCall *call) {
   }
   if (prepare_names_unlock(call, source, target))
     return;
-  /* Another host has just changed the source name, so only the target can be blocked. */
+  /* The source has no inode because another host has just changed that name, so the call takes
+   * exclusive use of the target only. */
   if (source == NULL)
     source = target;
   if (source != NULL && qfs_call_hold_unlock(call, source, target != source ? target : NULL))

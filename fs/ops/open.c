@@ -51,8 +51,8 @@ static void reply_create(QfsCall *call, QfsHandle *handle, const struct fuse_ent
 static void answer_unlock(QfsCall *call, QfsHandle *handle) {
   QfsFs *fs = call->fs;
   handle->thread = call->thread;
-  /* A multi-host store needs FLUSH (flush.c), except for cached readers, which it would only
-   * slow down. */
+  /* On a multi-host store the kernel must send FLUSH at close (flush.c). Readers that use the
+   * page cache are exempt, because FLUSH would only slow them down. */
   if (fs->is_multihost)
     call->fi.noflush = handle->cached;
   struct fuse_entry_param entry;
@@ -109,8 +109,8 @@ static void open_record_done(QfsCall *call, QfsRequest *request) {
   }
 }
 
-/* Fetches the inode's record once per open, and again if the record has become doubtful since.
- * Returns TRUE if fs->lock was released and the call will run again. */
+/* Fetches the inode's record once per open, and again if the cached record may have become
+ * outdated since. Returns TRUE if fs->lock was released and the call will run again. */
 static gboolean get_first_unlock(QfsCall *call) {
   QfsInode *inode = call->inode;
   if (inode->pending || inode->key == NULL || (call->got && inode->known == QFS_KNOWN_ALL))
@@ -174,10 +174,11 @@ static gboolean is_empty_locked(const QfsInode *inode) {
 /* Opens a file for reading and releases fs->lock.
  *
  * The reader bypasses the page cache if it asked for O_DIRECT, or if a writer may change the
- * file without going through the cache. That includes a detached inode, whose writers were
- * redirected to another inode. Otherwise such a write could fall between a cached read(2)'s
- * access to the page and its check of the size (fs/file/page_cache.h). A reader that bypasses
- * the cache pins its version, so O_TRUNC writers need not wait for it.
+ * file without going through the cache. Such a write could otherwise occur after a cached
+ * read(2) has taken a page and before it checks the size (fs/file/page_cache.h). The reader also
+ * bypasses the cache if the inode has lost its name, because its writers were redirected to
+ * another inode. A reader that bypasses the cache keeps reading one fixed version, so O_TRUNC
+ * writers need not wait for it.
  */
 static void open_reader_unlock(QfsCall *call) {
   QfsInode *inode = call->inode;
@@ -189,7 +190,8 @@ static void open_reader_unlock(QfsCall *call) {
                     qfs_inode_has_direct_writer_locked(inode) || is_empty_locked(inode) ||
                     inode->key == NULL ||
                     (call->fs->is_multihost && !qfs_coherence_may_cache_locked(call->fs, inode));
-  /* A reader that pins a version needs the complete record, including its inline bytes. */
+  /* A reader that keeps one fixed version needs the complete record, including the file data
+   * stored inline. */
   if ((direct || !qfs_inode_is_trusted_locked(call->fs, inode)) && get_first_unlock(call))
     return;
   QfsRecord *whole;
@@ -206,9 +208,10 @@ static void open_reader_unlock(QfsCall *call) {
     handle->pin = g_steal_pointer(&call->pin);
     handle->pin_until_us = handle->active_us + QFS_PIN_US;
   }
-  /* The new atime needs no invalidation, because the kernel refreshes the attributes after a
-   * READ anyway. An invalidation could discard a size reply in transit, and a reader that needs
-   * this size during a concurrent truncation would see an empty file. */
+  /* The kernel's cached attributes are not invalidated for the new atime, because the kernel
+   * refreshes them after a READ anyway. An invalidation could make the kernel discard a size
+   * that it is about to receive, and during a concurrent truncation a reader would then see an
+   * empty file. */
   qfs_atime_note_locked(call->fs, inode, call->fi.flags);
   answer_unlock(call, handle);
 }
@@ -245,8 +248,8 @@ static void open_writer_unlock(QfsCall *call) {
   handle->follows = call->follows;
   if (truncates && inode->pending)
     inode->attr.mtime_ns = inode->attr.ctime_ns = qfs_fs_now_ns();
-  /* For a redirected open, the kernel empties the pages of the detached inode instead of this
-   * one. */
+  /* If the open was redirected from an inode that had lost its name, the kernel empties the
+   * cached pages of that inode instead of this one. */
   if (truncates && !call->follows)
     qfs_pages_truncating_open_locked(handle);
   call->fi.direct_io = 1;
@@ -298,8 +301,8 @@ static void run_open(QfsCall *call) {
     g_mutex_unlock(&fs->lock);
     return;
   }
-  /* The kernel will empty the pages of this detached inode, so wait for its readers before
-   * redirecting the open to the current file. */
+  /* This inode has lost its name, but O_TRUNC will still make the kernel empty its cached pages.
+   * Wait for its readers before redirecting the open to the file that has the name now. */
   if (access == O_WRONLY && truncates && inode->key == NULL &&
       qfs_contention_must_wait_locked(call)) {
     park_open_unlock(call);
@@ -307,7 +310,8 @@ static void run_open(QfsCall *call) {
   }
   if (access == O_WRONLY && qfs_detached_redirect_unlock(call))
     return;
-  /* A detached inode can be opened only for reading, and only if its data was preserved. */
+  /* An inode that has lost its name can be opened only for reading, and only if its data was
+   * preserved. */
   if (inode->key == NULL && (access != O_RDONLY || inode->known != QFS_KNOWN_ALL)) {
     qfs_detached_open_failed_locked(fs, inode);
     g_mutex_unlock(&fs->lock);
@@ -327,7 +331,8 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
   call->fi = *fi;
   /* On a multi-host store, qfs_coherence_run makes the record current before the open runs. */
   call->got = call->fs->is_multihost;
-  /* The metrics count a writer's WRITEs as puts, and do not count its open. */
+  /* The metrics do not count a write-only open, because each of its WRITEs is counted as a put
+   * operation. */
   if ((fi->flags & O_ACCMODE) == O_WRONLY)
     call->operation = QFS_OPERATION_NONE;
   if (call->inode == NULL)

@@ -38,10 +38,10 @@ static void reply_data(QfsCall *call, gconstpointer bytes, gsize len) {
   qfs_call_end(call);
 }
 
-/* Serves a read from the record alone if the range lies in the inline tail, in the zeros after
- * the tail, or beyond the end of the file. Returns FALSE if part of the range is stored in
- * chunks. *out_data is shorter than `size` only at the end of the file, and is NULL if it would
- * be empty. */
+/* Serves a read from the record alone. This works if the range lies in the file's tail (the last
+ * part, which is stored in the record), in the zeros after the tail, or beyond the end of the
+ * file. Returns FALSE if part of the range is stored in chunks. *out_data is shorter than `size`
+ * only at the end of the file, and is NULL if it would be empty. */
 static gboolean read_inline(const QfsRecord *record, guint64 offset, gsize size,
                             GBytes **out_data) {
   guint64 end = record != NULL ? record->attr.size : 0;
@@ -95,8 +95,9 @@ static QfsRecord *choose_locked(QfsHandle *handle, gboolean fill, guint64 offset
   *out_ask = FALSE;
   *out_pinned = FALSE;
   if (handle->pinned && !fill) {
-    /* A read at offset 0 uses the pinned version even if the pin has expired. A slow reader for
-     * which no newer version could be pinned thus still sees the complete version from its open. */
+    /* A read at offset 0 uses the version that the handle has kept (pinned), even after the
+     * pin's time limit. A slow reader that could not switch to a newer version thus still sees
+     * the complete version from the time of its open. */
     gboolean first = offset == 0 && handle->pin != NULL;
     if (offset == handle->next_offset && (first || g_get_monotonic_time() < handle->pin_until_us)) {
       *out_pinned = TRUE;
@@ -114,9 +115,9 @@ static QfsRecord *choose_locked(QfsHandle *handle, gboolean fill, guint64 offset
   return inode->record != NULL ? qfs_record_ref(inode->record) : NULL;
 }
 
-/* Advances the handle's sequential position after a read(2) has returned `got` bytes, and unpins
- * its version at the end of the file. Page fills do not affect the position. Returns pins to
- * pass to qfs_fs_drop_pins. */
+/* Advances the handle's file offset after a read(2) has returned `got` bytes. At the end of the
+ * file, the handle stops keeping the version that it has read. READs into the page cache do not
+ * affect the offset. Returns a list of versions to release with qfs_fs_drop_pins. */
 static GSList *advance_locked(const QfsCall *call, gsize got) {
   QfsHandle *handle = call->handle;
   if (is_cached(call))
@@ -126,8 +127,8 @@ static GSList *advance_locked(const QfsCall *call, gsize got) {
   if (!call->pinned || !handle->pinned)
     return NULL;
   handle->pin_until_us = g_get_monotonic_time() + QFS_PIN_US;
-  /* Unpin only after a read of zero bytes. After a short read, the reader asks once more and
-   * must not get bytes of the next version. */
+  /* Keep the reader on its version until a read returns zero bytes. After a short read, the
+   * reader asks once more and must not get bytes of the next version. */
   return got == 0 && call->size > 0 ? qfs_handle_unpin_locked(handle, NULL) : NULL;
 }
 
@@ -184,13 +185,13 @@ static gboolean pins_passes(const QfsHandle *handle) {
   return handle->kind == QFS_HANDLE_READER && !handle->cached;
 }
 
-/* Returns TRUE if a READ should pin the version in *out_record instead of the handle's current
- * one. There are two cases:
- * - On the handle's first read, it should get the version that a new open would get now. If that
- *   version is only partly written, the handle keeps its pin unless the pin is empty or has
- *   expired.
- * - A handle that starts or continues a sequential pass without a pin, for example after another
- *   process has appended, should get the newest version. */
+/* Returns TRUE if a READ should switch the handle to the version in *out_record and keep (pin)
+ * it for the following reads. There are two cases:
+ * - On its first read, a handle should get the version that a new open would get now. If that
+ *   version is only partly written, the handle stays with its pinned version, unless it has none
+ *   or the pin has expired.
+ * - A handle that starts or continues reading sequentially without a pinned version, for example
+ *   after another process has appended, should get the newest version. */
 static gboolean wants_newer_locked(const QfsCall *call, QfsRecord **out_record) {
   const QfsHandle *handle = call->handle;
   *out_record = handle->inode->record;
@@ -203,8 +204,8 @@ static gboolean wants_newer_locked(const QfsCall *call, QfsRecord **out_record) 
           handle->pin == NULL || g_get_monotonic_time() >= handle->pin_until_us);
 }
 
-/* Pins a newer version for a reader that bypasses the page cache, if wants_newer_locked calls
- * for one. The reader then sees that version in full. */
+/* Switches a reader that bypasses the page cache to a newer version, if wants_newer_locked calls
+ * for one. The version is protected from garbage collection, so the reader can read it in full. */
 static void renew_pin(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsHandle *handle = call->handle;
@@ -220,8 +221,8 @@ static void renew_pin(QfsCall *call) {
     g_mutex_unlock(&fs->lock);
     qfs_engine_pin(fs->engine, record->object);
     g_mutex_lock(&fs->lock);
-    /* Use the version only if it is still the wanted one. Otherwise its chunks may have been
-     * removed before the pin took effect. */
+    /* Use the version only if it is still the one that the reader should see. Otherwise its
+     * chunks may have been garbage-collected before qfs_engine_pin protected them. */
     if (wants_newer_locked(call, &still) && still == record) {
       pins = qfs_handle_unpin_locked(handle, pins);
       handle->pinned = TRUE;
@@ -235,8 +236,8 @@ static void renew_pin(QfsCall *call) {
   qfs_fs_drop_pins(fs, pins);
 }
 
-/* Fetches the newest record if the reader needs to pin it and it is not cached. Returns TRUE if
- * a request was submitted, after which the call runs again. */
+/* Fetches the file's newest record if the reader is about to switch to it and it is not cached.
+ * Returns TRUE if a request was submitted, after which the call runs again. */
 static gboolean get_newest_first(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
@@ -252,7 +253,8 @@ static gboolean get_newest_first(QfsCall *call) {
   return get;
 }
 
-/* Unpins the previous pass's version when a reader returns to offset 0. */
+/* When a reader returns to offset 0, releases the version that it was reading, so that it gets
+ * the newest version. */
 static void begin_pass(QfsCall *call) {
   QfsHandle *handle = call->handle;
   GSList *pins = NULL;
@@ -279,7 +281,7 @@ static void run_read(QfsCall *call) {
   g_mutex_lock(&fs->lock);
   if (fill && qfs_pages_fill_waits_unlock(call))
     return;
-  /* The data of this detached inode was not preserved (fs/inode/unlinked.h). */
+  /* This inode has lost its name, and its data was not preserved (fs/inode/unlinked.h). */
   if (call->inode->key == NULL && call->inode->known != QFS_KNOWN_ALL && !handle->pinned) {
     g_mutex_unlock(&fs->lock);
     qfs_call_reply_errno(call, ESTALE);
@@ -324,8 +326,9 @@ static void run_read(QfsCall *call) {
   qfs_call_submit(call, request, read_done);
 }
 
-/* Fast path for reading a current inline value that needs no pinning. Replies without a QfsCall
- * or an engine request, or returns FALSE if the fast path does not apply. */
+/* Fast path for reading a small value that is cached and current, through a handle that is not
+ * tied to one version. Replies without a QfsCall or an engine request, or returns FALSE if the
+ * fast path does not apply. */
 static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t offset,
                           gboolean fill) {
   QfsFs *fs = fuse_req_userdata(req);
@@ -371,9 +374,9 @@ static void run_multihost_read(QfsCall *call) {
     run_read(call);
 }
 
-/* Starts a READ on a multi-host store. A page fill need not be confirmed with the store, because
- * the change listener drops stale pages. The fill is counted first, so that the listener also
- * drops the pages that this READ fills. */
+/* Starts a READ on a multi-host store. A READ into the page cache need not be confirmed with the
+ * store, because the daemon drops stale pages when it learns of another host's change. The pages
+ * are recorded as cached beforehand, so that such a change also drops the pages of this READ. */
 static void read_multihost(QfsCall *call) {
   if (is_cached(call)) {
     g_mutex_lock(&call->fs->lock);
@@ -415,21 +418,22 @@ static void write_answer(gpointer data) {
   qfs_call_end(call);
 }
 
-/* Updates the patch counts, deferred changes and pinned versions after a successful WRITE. */
+/* Updates the daemon's state after a successful WRITE: the count of small writes awaiting
+ * compaction, any deferred creation or truncation, and the versions that readers see. */
 static void written_locked(QfsCall *call, const QfsRequest *request, GSList **pins) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   QfsHandle *handle = call->handle;
   qfs_patches_written_locked(fs->patches, inode, request);
   if (request->flags & QFS_WRITE_REPLACE)
-    /* This write includes all truncations deferred so far. */
+    /* This write has replaced the whole value, so all truncations deferred so far are complete. */
     qfs_inode_clear_publish_pending_locked(fs, inode);
   if (request->flags & QFS_WRITE_CREATE) {
     qfs_inode_clear_publish_pending_locked(fs, inode);
     qfs_inode_end_pending_locked(fs, inode);
   }
-  /* An in-place write becomes visible to pinned readers, except to those that are still reading
-   * the version which this handle replaced. */
+  /* An in-place write becomes visible even to readers that keep a fixed version, unless they are
+   * still reading the version which this handle replaced. */
   if (!handle->truncates || !call->replacing)
     *pins = qfs_inode_renew_pins_locked(fs, inode, handle->replace_timestamp, *pins);
   else
@@ -469,8 +473,9 @@ static void write_done(QfsCall *call, QfsRequest *request) {
   }
   char *orphan = qfs_inode_abandoned_locked(fs, inode);
   GSList *woken = qfs_inode_wake_locked(inode);
-  /* The kernel attributes a redirected write to the detached inode. Force a page drop on this
-   * inode, which also invalidates its cached size. */
+  /* If the handle was redirected to this inode, the kernel attributes the write to the handle's
+   * original inode. Force this inode's cached pages to be dropped, which also invalidates its
+   * cached size. */
   if (handle->follows)
     qfs_pages_fill_locked(inode);
   drop = request->status == QFS_OK && !is_cached(call) &&
@@ -523,7 +528,8 @@ static void run_write(QfsCall *call) {
   QfsInode *inode = call->inode;
   QfsHandle *handle = call->handle;
   g_mutex_lock(&fs->lock);
-  /* Wait for the handle's replacing write, because the next write depends on its outcome. */
+  /* Wait for the handle's first write, which replaces the whole value, because the next write
+   * depends on its outcome. */
   if (handle->first_write && inode->blocked == 0) {
     qfs_call_park_locked(call, inode, 0);
     g_mutex_unlock(&fs->lock);
@@ -540,7 +546,8 @@ static void run_write(QfsCall *call) {
   const gboolean follows_name = handle->kind == QFS_HANDLE_WRITER || (handle->flags & O_APPEND);
   if (follows_name && !call->fi.writepage && qfs_detached_redirect_unlock(call))
     return;
-  if (inode->key == NULL) { /* The inode is detached, and the write could not be redirected. */
+  /* The inode has lost its name, and the write could not be redirected to another file. */
+  if (inode->key == NULL) {
     g_mutex_unlock(&fs->lock);
     qfs_call_reply_errno(call, ESTALE);
     return;

@@ -28,29 +28,36 @@
 #include <string.h>
 
 #define PAGE_ENTRIES 512
-/* Page size on a multi-host store, where each page costs a network request. */
+/* Number of directory entries fetched at a time on a multi-host store, where each fetch costs a
+ * network request. */
 #define MULTIHOST_PAGE_ENTRIES 2048
 #define FIRST_COOKIE 2 /* Offset of the first real entry, which follows "." and "..". */
 
 typedef struct {
-  guint64 first; /* Ordinal of the first entry after this page boundary. */
-  char *after;   /* Last name before the boundary, or NULL at the start of the directory. */
+  /* Index, within the directory listing, of the first entry after this page boundary. */
+  guint64 first;
+  /* Last name on the previous page of the listing, or NULL at the start of the directory. */
+  char *after;
 } Mark;
 
 /* A page of a listing that is fetched before the kernel asks for it. */
 typedef struct {
-  QfsFs *fs;         /* This field is constant, as are all fields that do not name a lock. */
+  /* This field is constant, as is every field of this struct whose comment names no lock. */
+  QfsFs *fs;
   QfsDirHandle *dir; /* The directory handle, referenced until the engine responds. */
   guint64 first;
   char *key, *after;
-  /* The directory's change counter and fs->generation when the page was requested. */
+  /* The directory's change counter and fs->generation when this page of the listing was
+   * requested. */
   guint64 changes, generation;
-  gboolean dropped; /* Under dir->lock: TRUE if the page is no longer wanted. */
-  gboolean here;    /* Under dir->lock: TRUE once the engine has responded. */
-  /* Under dir->lock: the records, or NULL if the request failed or found none. */
+  /* Under dir->lock: TRUE if this prefetched page of the listing is no longer wanted. */
+  gboolean dropped;
+  gboolean here; /* Under dir->lock: TRUE once the engine has responded. */
+  /* Under dir->lock: the directory entries, or NULL if the request failed or found none. */
   GPtrArray *entries;
   gboolean more; /* Under dir->lock: TRUE if more entries follow this page. */
-  GSList *calls; /* Under dir->lock: the calls to run again when the page arrives. */
+  /* Under dir->lock: the calls to run again when this page of the listing arrives. */
+  GSList *calls;
 } Ahead;
 
 struct QfsDirHandle {
@@ -60,13 +67,17 @@ struct QfsDirHandle {
   guint refs;
   GList link; /* Under fs->lock: link in fs->dir_handles. */
   GMutex lock;
-  GArray *marks; /* Under lock: a Mark for each page boundary seen so far, ordered by ordinal. */
-  GPtrArray *entries; /* Under lock: the records of the current page, or NULL. */
-  guint64 first;      /* Under lock: ordinal of entries[0]. */
+  /* Under lock: the start of each page of the listing seen so far, as Mark structs in listing
+   * order. */
+  GArray *marks;
+  GPtrArray *entries; /* Under lock: the records in the current page of the listing, or NULL. */
+  guint64 first;      /* Under lock: index of entries[0] within the whole directory listing. */
   gboolean more;      /* Under lock: TRUE if more entries follow the current page. */
-  guint64 changes;    /* Under lock: value of inode->changes when the page was requested. */
-  guint64 generation; /* Under lock: value of fs->generation when the page was requested. */
-  Ahead *ahead;       /* Under lock: the page being read ahead, or NULL. */
+  /* Under lock: value of inode->changes when the current entries were requested. */
+  guint64 changes;
+  /* Under lock: value of fs->generation when the current entries were requested. */
+  guint64 generation;
+  Ahead *ahead; /* Under lock: the page of the listing that is being prefetched, or NULL. */
 };
 
 static QfsDirHandle *dir_of(const struct fuse_file_info *fi) {
@@ -88,7 +99,8 @@ static void ahead_free(Ahead *ahead) {
   g_slice_free(Ahead, ahead);
 }
 
-/* Discards the page being read ahead, if there is one. The caller holds dir->lock. */
+/* Discards the prefetched page of the directory listing, if there is one. The caller holds
+ * dir->lock. */
 static void drop_ahead_locked(QfsDirHandle *dir) {
   Ahead *ahead = g_steal_pointer(&dir->ahead);
   if (ahead != NULL && ahead->here)
@@ -177,8 +189,9 @@ static GPtrArray *find_pending_locked(const QfsFs *fs, const QfsInode *dir) {
   return pending;
 }
 
-/* Inserts into the page `entries` each record from `pending` (which may be NULL) whose name
- * falls within the page and is missing from it. */
+/* Adds files that are not stored yet to one page of a directory listing. Each record in
+ * `pending` (which may be NULL) is inserted into `entries` if its name falls within the page and
+ * is missing from it. */
 static void add_pending(GPtrArray *entries, const GPtrArray *pending, const char *after,
                         gboolean more) {
   const char *last = more && entries->len > 0 ? entry_name(entries->pdata[entries->len - 1]) : NULL;
@@ -215,8 +228,8 @@ static void take_page(QfsDirHandle *dir, GPtrArray *entries, guint64 first, gboo
   dir->entries = entries;
   dir->first = first;
   dir->more = more;
-  /* Discard the later page boundaries, because this page may have more or fewer entries than
-   * when it was last read. */
+  /* Forget where the later pages of the listing begin, because this page may have more or fewer
+   * entries than when it was last read. */
   while (dir->marks->len > 0 && g_array_index(dir->marks, Mark, dir->marks->len - 1).first > first)
     g_array_set_size(dir->marks, dir->marks->len - 1);
   if (more && entries->len > 0) {
@@ -225,8 +238,8 @@ static void take_page(QfsDirHandle *dir, GPtrArray *entries, guint64 first, gboo
   }
 }
 
-/* Returns TRUE if the page in memory contains entry `ordinal`, or shows that the directory ends
- * before it. The caller holds dir->lock. */
+/* Returns TRUE if the part of the listing that is in memory contains the entry with index
+ * `ordinal`, or shows that the directory ends before that entry. The caller holds dir->lock. */
 static gboolean has_page_locked(QfsDirHandle *dir, guint64 ordinal) {
   if (dir->entries == NULL || ordinal < dir->first)
     return FALSE;
@@ -236,10 +249,10 @@ static gboolean has_page_locked(QfsDirHandle *dir, guint64 ordinal) {
 
 /* --- Replies --- */
 
-/* Fills one entry of a listing. For READDIRPLUS (`link` is TRUE), it includes the node ID and
- * attributes if they are current, and a node ID of 0 otherwise. They are also omitted if the
- * kernel already has them: resending them would make the kernel discard the cached ACL, and `ls
- * -l` would then request the ACL of every file. */
+/* Fills one entry of a listing. For READDIRPLUS (`link` is TRUE), the entry includes the node ID
+ * and attributes if they are current, and a node ID of 0 otherwise. The attributes are also
+ * omitted if the kernel already has them. Resending them would make the kernel discard the
+ * cached ACL, and `ls -l` would then request the ACL of every file. */
 static void fill_entry(QfsFs *fs, QfsDirHandle *dir, QfsRecord *record, gboolean link,
                        struct fuse_entry_param *entry) {
   g_mutex_lock(&fs->lock);
@@ -373,9 +386,9 @@ static void answer(QfsCall *call, QfsDirHandle *dir) {
 
 /* --- Readahead --- */
 
-/* Prepares to read ahead the page that follows the one in memory. Returns NULL if no readahead
- * is needed, for example on the first or last page or if one has already begun. The caller holds
- * dir->lock. */
+/* Prepares to prefetch the next page of the directory listing. Returns NULL if that is
+ * unnecessary, for example on the first or last page, or if a prefetch has already begun. The
+ * caller holds dir->lock. */
 static Ahead *plan_ahead_locked(QfsFs *fs, QfsDirHandle *dir) {
   if (dir->ahead != NULL || dir->entries == NULL || !dir->more || dir->first == 0 ||
       dir->inode->control || g_atomic_int_get(&fs->closing))
@@ -399,8 +412,8 @@ static Ahead *plan_ahead_locked(QfsFs *fs, QfsDirHandle *dir) {
   return dir->ahead;
 }
 
-/* Resumes the calls that were waiting for a readahead page, or replies to them with the error if
- * the request failed. */
+/* Resumes the calls that were waiting for a prefetched page of the listing, or replies to them
+ * with the error if the prefetch failed. */
 static void run_waiting(GSList *calls, QfsStatus status) {
   if (status == QFS_OK || status == QFS_NOT_FOUND) {
     qfs_calls_run(calls);
@@ -439,14 +452,15 @@ static void ask_ahead(Ahead *ahead) {
   qfs_fs_submit(ahead->fs, request);
 }
 
-/* Returns TRUE if a page that was read ahead is still current. The caller holds fs->lock. */
+/* Returns TRUE if a prefetched page of the directory listing is still current. The caller holds
+ * fs->lock. */
 static gboolean readahead_is_current_locked(const QfsFs *fs, const Ahead *ahead) {
   const QfsInode *inode = ahead->dir->inode;
   return ahead->entries != NULL && inode->named && ahead->changes == inode->changes &&
          qfs_fs_may_cache_result_locked(fs, ahead->generation);
 }
 
-/* --- Fetching pages --- */
+/* --- Fetching pages of a directory listing --- */
 
 static void run_readdir(QfsCall *call);
 
@@ -472,10 +486,10 @@ static void list_done(QfsCall *call, QfsRequest *request) {
   run_readdir(call);
 }
 
-/* Uses the readahead page if it begins at call->page_first and is current. If the page has not
- * arrived yet, the call waits for it. Returns TRUE, with dir->lock released, if the call has
- * continued or is waiting. Returns FALSE, with dir->lock still held, if the page must be
- * fetched. */
+/* Uses the prefetched page of the listing if it begins at call->page_first and is current. If
+ * the page has not arrived yet, the call waits for it. Returns TRUE, with dir->lock released, if
+ * the call has continued or is waiting. Returns FALSE, with dir->lock still held, if the page
+ * must be fetched. */
 static gboolean take_ahead_unlock(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsDirHandle *dir = call->dir_handle;
@@ -485,7 +499,8 @@ static gboolean take_ahead_unlock(QfsCall *call) {
     return FALSE;
   }
   if (!ahead->here) {
-    call->attempts--; /* Waiting for the page does not count as an attempt. */
+    /* Waiting for a prefetched page does not count against the limit on fetch attempts. */
+    call->attempts--;
     ahead->calls = g_slist_prepend(ahead->calls, call);
     g_mutex_unlock(&dir->lock);
     return TRUE;
@@ -525,8 +540,8 @@ static void fetch_replica_unlock(QfsCall *call, const char *after) {
   run_readdir(call);
 }
 
-/* Fetches the page that starts at the last known page boundary at or before `ordinal`. Releases
- * dir->lock. */
+/* Fetches a page of the directory listing, starting at the last known page boundary at or before
+ * the entry with index `ordinal`. Releases dir->lock. */
 static void fetch_unlock(QfsCall *call, guint64 ordinal) {
   QfsFs *fs = call->fs;
   QfsDirHandle *dir = call->dir_handle;
@@ -584,11 +599,13 @@ static void run_readdir(QfsCall *call) {
     g_mutex_unlock(&dir->lock);
     answer(call, dir);
   } else if (call->attempts++ <= dir->marks->len + 1) {
-    /* Earlier pages may have shrunk, so several fetches may be needed to reach `ordinal`. Each
-     * of them adds a page boundary. */
+    /* Earlier pages of the listing may have shrunk, so several fetches may be needed to reach
+     * the requested entry. Each fetch adds a page boundary to dir->marks, which raises the limit
+     * on attempts. */
     fetch_unlock(call, ordinal);
   } else {
-    /* The fetches make no progress. An empty reply would mean the end of the directory. */
+    /* Repeated fetches have not reached the requested entry. Fail with EIO, because an empty
+     * reply would signal the end of the directory. */
     g_mutex_unlock(&dir->lock);
     qfs_call_reply_errno(call, EIO);
   }

@@ -1,5 +1,5 @@
-/* rpc.c - keeps the kernel's view consistent during `quorumfs put` and `quorumfs delete`
- * (fs/control/rpc.c).
+/* rpc.c - keeps the kernel's caches consistent with the store during `quorumfs put` and
+ * `quorumfs delete` (fs/control/rpc.c).
  *
  * After a put, the name gets a new inode, as if another file had been renamed over it. A process
  * that has the old value open, or is opening it, can therefore read that value to its end
@@ -14,7 +14,7 @@
 #include "fs/multihost/validity.h"
 #include "fs/ops/control.h"
 
-/* --- Before the change: block the inode and pin its data --- */
+/* --- Before a put or delete: take exclusive use of the inode and preserve its data --- */
 
 static void run_rpc(QfsCall *call);
 
@@ -41,8 +41,8 @@ static void carried_out(int error, GBytes *data, gpointer user_data) {
     qfs_notify_fence(fs->notify, answer, call);
 }
 
-/* Creates an inode for the file that is about to be replaced, so that it can be blocked. The
- * kernel might look the file up during the change. */
+/* Creates an inode for the file that is about to be replaced. The kernel might look the file up
+ * during the change, and such a lookup can be made to wait only if the inode exists. */
 static void file_found(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status == QFS_OK) {
@@ -54,8 +54,9 @@ static void file_found(QfsCall *call, QfsRequest *request) {
   run_rpc(call);
 }
 
-/* Blocks the inode of the file that is about to change and pins its version, fetching the record
- * first if necessary. Returns TRUE if fs->lock was released and the call will run again. */
+/* Takes exclusive use of the inode of the file that is about to change, and protects its current
+ * version from garbage collection. Fetches the record first if necessary. Returns TRUE if
+ * fs->lock was released and the call will run again. */
 static gboolean hold_file_unlock(QfsCall *call, QfsInode *inode) {
   if (inode == NULL && !call->got) {
     g_mutex_unlock(&call->fs->lock);
@@ -107,7 +108,7 @@ void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key) {
   run_rpc(call);
 }
 
-/* --- After the change: invalidate the name --- */
+/* --- After a put or delete: invalidate the kernel's cached entry for the name --- */
 
 /* Returns TRUE if `request` is a successful LINK, sent by `quorumfs copy`, that added a name to
  * this inode's file. */
@@ -116,17 +117,19 @@ static gboolean was_linked(const QfsInode *inode, const QfsRequest *request) {
          inode->record != NULL && inode->record->number == request->record->number;
 }
 
-/* Returns TRUE if `request` created the file that the inode represents. A lookup can find the new
- * file before the request's completion is processed, and its inode has not been replaced. */
+/* Returns TRUE if `request` created the file that the inode represents. This happens if a lookup
+ * finds the new file before the request's completion is processed. Such an inode must not be
+ * treated as replaced. */
 static gboolean was_created(const QfsInode *inode, const QfsRequest *request) {
   return request != NULL && request->status == QFS_OK && !qfs_record_exists(request->replaced) &&
          qfs_record_exists(request->record) && inode->record != NULL &&
          inode->record->number == request->record->number;
 }
 
-/* Updates the inodes of a multi-host store after an rpc change. The inode is found by file
- * number, because the inode at the key may belong to another file. A change with an unknown
- * outcome only marks the key, since the change listener will report it if it takes effect. */
+/* Updates the inodes of a multi-host store after a change through .quorumfs/rpc. The inode is
+ * found by file number, because the inode at the key may belong to another file. If the outcome
+ * of the change is unknown, the key is only recorded as possibly changed, since the engine will
+ * report the change if it takes effect. */
 static GSList *changed_multihost_locked(QfsFs *fs, const char *key, const QfsRequest *request) {
   qfs_coherence_mark_locked(fs, key);
   if (request == NULL || request->status != QFS_OK || request->superseded)
@@ -163,8 +166,9 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
   if (fs->is_multihost) {
     pins = changed_multihost_locked(fs, key, request);
   } else if (inode != NULL && inode->pending) {
-    /* A file that is not stored yet has no cached pages. Its inode now represents the value that
-     * was put, unless that value belongs to another user. */
+    /* `quorumfs put` has overtaken a new file that was not stored yet and so has no cached
+     * pages. The new file's inode now represents the value from the put, unless that value
+     * belongs to another user. */
     qfs_notify_attr(fs->notify, inode->ino);
     qfs_inode_clear_publish_pending_locked(fs, inode);
     qfs_inode_end_pending_locked(fs, inode);

@@ -34,7 +34,9 @@ static char *timestamp_of(const QfsRecord *record) {
 static char *version_of(const QfsRecord *record) {
   QfsRecord seen = *record;
   g_autoptr(GBytes) none = qfs_bytes_none();
-  /* Ignore the spans, because compacting patches changes them without changing the file. */
+  /* The version identifier leaves out the record's spans, which list the stored writes that make
+   * up the value. Background compaction changes that list even though the file's contents stay
+   * the same. */
   seen.spans = none;
   return g_strdup_printf("%" G_GUINT64_FORMAT "-%016" G_GINT64_MODIFIER "x", record->timestamp,
                          qfs_record_version_digest(&seen));
@@ -150,7 +152,7 @@ static void run_getxattr(QfsCall *call) {
   const Virtual *attribute = find(call->name);
   g_mutex_lock(&fs->lock);
   const QfsInode *inode = call->inode;
-  /* A detached inode reports the attributes of its last version. */
+  /* An inode that has lost its name reports the attributes of its last version. */
   const gboolean detached = inode->key == NULL && inode->record != NULL;
   g_autoptr(QfsRecord) last = detached ? qfs_record_ref(inode->record) : NULL;
   /* A file that is not stored yet has no version to describe. */

@@ -70,8 +70,9 @@ static gboolean is_supported(const char *name) {
 
 /* --- Getting and listing attributes --- */
 
-/* Returns TRUE for the name of the SELinux label. Without SELinux, the kernel forwards label
- * requests to the daemon. `ls -l` asks for the label of every file unless it gets EOPNOTSUPP. */
+/* Returns TRUE if `name` is the attribute that holds the SELinux label. Without SELinux, the
+ * kernel forwards label requests to the daemon. `ls -l` asks for the label of every file unless
+ * it gets EOPNOTSUPP. */
 static gboolean is_label(const char *name) {
   return name != NULL && strcmp(name, "security.selinux") == 0;
 }

@@ -27,12 +27,12 @@
 /* A chunk file up to this size is accepted without comparing it with the size of the disk. */
 #define SIZE_USUAL (G_GUINT64_CONSTANT(1) << 34)
 
-/* The chunk file never grows by more than this many blocks between two syncs. A location that is
- * further beyond its end is invalid. */
+/* The chunk file never grows by more than this many blocks between two syncs. A reference to a
+ * block further beyond the end of the file is therefore invalid. */
 #define LOST_BLOCKS_MAX 65536
 
-/* Free blocks are kept for REUSE_US after the last write, provided that they take less than
- * 1/REUSE_PART of the free disk space. */
+/* Free blocks are not returned to the file system until REUSE_US after the last write, provided
+ * that they take less than 1/REUSE_PART of the free disk space. */
 #define REUSE_US G_USEC_PER_SEC
 #define REUSE_PART 64
 
@@ -42,16 +42,20 @@
 #define SLOTS (QFS_CHUNK_SIZE / SLOT_BYTES)
 #define SLOT_SHIFT 48
 
-/* A block that is shared by several patches. */
+/* A block of the chunk file that is divided into slots, so that it can hold several patches
+ * (writes to part of a chunk). */
 typedef struct {
-  guint32 owners[SLOTS]; /* Owner of the patch that begins at each slot, or UNKNOWN if none does. */
+  /* For each slot, a hash that identifies the patch (partial chunk) that begins there, or
+   * UNKNOWN if none does. */
+  guint32 owners[SLOTS];
 } Shared;
 
 struct QfsBlocks {
   char *path;
   sqlite3_file *file; /* NULL while the file is closed. */
   gboolean is_writer;
-  /* Copies of chunk data from the redo log, as a map from location (guint64) to GBytes. */
+  /* Copies of chunk data that were found in the redo log, as a map from the data's location in
+   * the chunk file (guint64) to GBytes. */
   GHashTable *copies;
 
   /* The remaining fields are used only by a writer. */
@@ -65,12 +69,12 @@ struct QfsBlocks {
   /* Numbers (guint64) of the free blocks that still occupy disk space, and of those that are
    * holes. */
   GArray *free, *holes;
-  GArray *
-      pending_free; /* Numbers (guint64) of the blocks whose removal is not yet on stable storage. */
-  GArray *removed;  /* Locations (guint64) that the open transaction removes. */
-  GHashTable *shared;          /* Maps the number of each SHARED block to its Shared. */
-  guint64 filling;             /* The shared block that receives the next patch. */
-  guint slots_left;            /* Number of unused slots at the end of the block `filling`. */
+  GArray *pending_free; /* Numbers (guint64) of the blocks whose release is not yet durable. */
+  GArray *removed; /* File locations (guint64) of the chunks that the open transaction deletes. */
+  /* Maps the number of each block that is divided into slots to its struct Shared. */
+  GHashTable *shared;
+  guint64 filling;  /* Number of the block that receives the next patch (partial chunk). */
+  guint slots_left; /* Number of unused slots at the end of the block `filling`. */
   gboolean cannot_punch_holes; /* The file system cannot punch holes. */
   gint64 written_us;           /* Monotonic time of the last write. */
   gboolean removes_all;
@@ -82,7 +86,7 @@ struct QfsBlocks {
 enum {
   UNKNOWN,
   NOBODY /* The block is free or about to become free. */,
-  DISPUTED /* Several chunks claim the block, so it is kept until the next opening. */,
+  DISPUTED /* Several chunks claim the block, so it is not freed until the file is reopened. */,
   SHARED,
   FIRST_OWNER
 };
@@ -110,8 +114,9 @@ static sqlite3_int64 offset_of(guint64 location) {
                          slot_of(location) * SLOT_BYTES);
 }
 
-/* Returns a pointer to the owner of a location. Returns NULL if the block does not exist, or if
- * the location names a slot in a block that is not shared. */
+/* Returns a pointer to the entry that records which chunk owns a location in the chunk file.
+ * Returns NULL if the block does not exist, or if the location names a slot in a block that is
+ * not divided into slots. */
 static guint32 *owner_of_location(QfsBlocks *blocks, guint64 location) {
   const guint64 block = qfs_location_block(location);
   if (!is_in_slot(location))
@@ -218,9 +223,9 @@ void qfs_blocks_forget_copies(QfsBlocks *blocks) {
   g_hash_table_remove_all(blocks->copies);
 }
 
-/* Returns TRUE if the chunk file is implausibly large. Each block costs memory, whereas a huge
- * sparse file is free to create. Twice the disk's size is allowed, because the file may have
- * come from a larger disk. */
+/* Returns TRUE if the chunk file is implausibly large. Tracking each block costs memory, so a
+ * huge sparse file could exhaust it. Up to twice the disk's size is accepted, because the file
+ * may have come from a larger disk. */
 static gboolean is_beyond_disk(const QfsBlocks *blocks, guint64 size) {
   struct statvfs disk;
   return size > SIZE_USUAL && statvfs(blocks->path, &disk) == 0 && disk.f_blocks != 0 &&
@@ -298,8 +303,8 @@ gboolean qfs_blocks_rewrite_recovered(QfsBlocks *blocks, const QfsLocatedChunk *
   g_autoptr(GBytes) bytes = qfs_blocks_read_verified(blocks, located, NULL);
   if (bytes == NULL || block > (guint64)blocks->owners->len + LOST_BLOCKS_MAX || !open_file(blocks))
     return FALSE;
-  /* The end of the chunk file was lost. The search for unreferenced blocks reclaims the unused
-   * blocks in that range. */
+  /* The block lies beyond the end of the chunk file, so the end of the file was lost. Extend the
+   * block table, and let the search for unreferenced blocks reclaim the unused ones. */
   if (block >= blocks->owners->len && !BROKEN(storage_restored_blocks_reallocated)) {
     g_array_set_size(blocks->owners, (guint)block + 1);
     blocks->is_searching = TRUE;
@@ -342,9 +347,9 @@ gboolean qfs_blocks_sync(QfsBlocks *blocks) {
 
 /* ---- freeing blocks ---- */
 
-/* Returns TRUE if a shared block holds no more patches. During the search for unreferenced
- * blocks the result is FALSE, because a row that has not been scanned yet may refer to one of
- * the slots. */
+/* Returns TRUE if all slots of a block that holds patches (partial chunks) are unused. During
+ * the search for unreferenced blocks the result is FALSE, because a row that has not been
+ * scanned yet may refer to one of the slots. */
 static gboolean is_shared_block_empty(QfsBlocks *blocks, guint64 block) {
   static const Shared nobody;
   const Shared *shared = g_hash_table_lookup(blocks->shared, GUINT_TO_POINTER(block));
@@ -370,8 +375,8 @@ static void release_location(QfsBlocks *blocks, guint64 location) {
 
 void qfs_blocks_cancel_write(QfsBlocks *blocks, guint64 location) {
   const guint64 block = qfs_location_block(location);
-  /* The block cannot be reused at once, because the removal of its other patches may not be
-   * durable yet. */
+  /* A block that is divided into slots cannot be reused at once, because the deletion of the
+   * data in its other slots may not be on stable storage yet. */
   if (is_in_slot(location)) {
     release_location(blocks, location);
     return;
@@ -380,8 +385,8 @@ void qfs_blocks_cancel_write(QfsBlocks *blocks, guint64 location) {
   g_array_append_val(blocks->free, block);
 }
 
-/* A location whose owner is still unknown is left for the search for unreferenced blocks to
- * reclaim. */
+/* If it is not yet known which chunk owns the location, this function does not free it. The
+ * search for unreferenced blocks reclaims it later. */
 void qfs_blocks_remove(QfsBlocks *blocks, const QfsChunk *chunk, guint64 location) {
   const guint32 *owner = owner_of_location(blocks, location);
   if (owner != NULL && *owner == owner_of(chunk))

@@ -43,8 +43,8 @@
 
 G_BEGIN_DECLS
 
-/* A chunk with fewer bytes than this is stored in its SQLite row. Patches go to the chunk file
- * regardless of size, because they are soon removed again. */
+/* A chunk with fewer bytes than this is stored in its SQLite row. Patches (writes to part of a
+ * chunk) go to the chunk file regardless of size, because they are short-lived. */
 #define QFS_BLOCKS_MIN_BYTES 4096
 /* Number of free blocks (16 MiB) that may be kept for reuse without returning their space to the
  * file system. */
@@ -84,9 +84,9 @@ GBytes *qfs_blocks_read_verified(QfsBlocks *blocks, const QfsLocatedChunk *locat
 void qfs_blocks_keep_copy(QfsBlocks *blocks, guint64 location, GBytes *bytes);
 void qfs_blocks_forget_copies(QfsBlocks *blocks);
 
-/* Opens the chunk file for writing. Returns FALSE if an existing file cannot be opened. Sets
- * *out_damage to a static description if the file has fewer than `named` blocks or is impossibly
- * large, and to NULL otherwise. */
+/* Opens the chunk file for writing. `named` is the number of blocks that the database expects
+ * the file to have. Returns FALSE if an existing file cannot be opened. Sets *out_damage to a
+ * static description if the file is too short or impossibly large, and to NULL otherwise. */
 gboolean qfs_blocks_open(QfsBlocks *blocks, guint64 named, const char **out_damage);
 /* Checks whether the open chunk file was deleted, truncated or replaced. Returns a static
  * description of the problem, or NULL if there is none. Costs one fstat. */
@@ -99,25 +99,26 @@ guint64 qfs_blocks_write(QfsBlocks *blocks, const QfsChunk *chunk);
  * failed to sync, the data may exist only in the kernel's cache while appearing to be on disk.
  * After a power failure, it may exist only as a copy in the log. Returns FALSE on failure. */
 gboolean qfs_blocks_rewrite_recovered(QfsBlocks *blocks, const QfsLocatedChunk *located);
-/* Releases a location from qfs_blocks_write whose transaction was not committed. */
+/* Frees the space that qfs_blocks_write allocated for a transaction that was not committed. */
 void qfs_blocks_cancel_write(QfsBlocks *blocks, guint64 location);
 /* Puts all written data on stable storage. After a result of FALSE, the state of the data on
  * disk is unknown. */
 gboolean qfs_blocks_sync(QfsBlocks *blocks);
 
-/* Notes that the open SQLite transaction removes the reference of `chunk` to the given location.
- * The chunk's `data` is ignored. */
+/* Notes that the open SQLite transaction deletes or replaces the row of `chunk`, whose data is
+ * at `location` in the chunk file. The chunk's `data` field is ignored. */
 void qfs_blocks_remove(QfsBlocks *blocks, const QfsChunk *chunk, guint64 location);
 /* Notes that the open SQLite transaction removes all chunk rows. */
 void qfs_blocks_remove_all(QfsBlocks *blocks);
-/* One of these functions must be called when the SQLite transaction ends, to apply or cancel the
- * removals noted during it. */
+/* When a SQLite transaction ends, the caller must call one of these functions. They confirm or
+ * cancel the chunk deletions that were noted during the transaction. */
 void qfs_blocks_committed(QfsBlocks *blocks);
 void qfs_blocks_rolled_back(QfsBlocks *blocks);
-/* Returns the number of blocks that will become free once their removal is on stable storage. */
+/* Returns the number of blocks that will become free once the deletion of their chunks is on
+ * stable storage. */
 guint qfs_blocks_pending_free(const QfsBlocks *blocks);
-/* Notes that all committed transactions are on stable storage, which frees the blocks that they
- * removed. */
+/* Notes that all committed transactions are on stable storage, so that the blocks of the chunks
+ * that they deleted can be reused. */
 void qfs_blocks_removals_durable(QfsBlocks *blocks);
 
 /* These functions drive the search for unreferenced blocks. While qfs_blocks_is_searching
@@ -131,8 +132,8 @@ void qfs_blocks_end_search(QfsBlocks *blocks);
 /* Returns the space of free blocks to the file system by punching holes. Unless `all` is set,
  * does nothing while the free blocks are few or likely to be reused soon. */
 void qfs_blocks_release_space(QfsBlocks *blocks, gboolean all);
-/* Returns the bytes in free blocks that only chunks can use, because the file system cannot
- * punch holes. */
+/* Returns the size in bytes of the free blocks that cannot be returned to the file system
+ * because it cannot punch holes. Only new chunks can use that space. */
 guint64 qfs_blocks_spare(const QfsBlocks *blocks);
 /* Returns the number of bytes that the chunk file occupies on disk. */
 guint64 qfs_blocks_size(const QfsBlocks *blocks);

@@ -16,15 +16,15 @@
 G_BEGIN_DECLS
 
 /* Format of a thread name. The arguments are the thread's role, in up to five lowercase letters,
- * and the number of the node whose files it accesses. Node 0 means that the thread accesses only
- * files that do not matter to the next process. */
+ * and the number of the node whose files the thread accesses. The number is 0 if the thread
+ * accesses no file that a restarted daemon would need. */
 #define QFS_THREAD_NAME_FORMAT "qfs-%s-%u"
 
 /* Returns TRUE if the process has been killed, or has exited and is still a zombie. */
 gboolean qfs_process_is_exiting(int pid);
 /* Returns TRUE if the process is exiting and all its remaining threads are named by
- * QFS_THREAD_NAME_FORMAT. *out_nodes then receives the nodes that those threads access, with bit i-1 for
- * node i. */
+ * QFS_THREAD_NAME_FORMAT. *out_nodes then receives the nodes that those threads access, with bit
+ * i-1 for node i. */
 gboolean qfs_process_is_exiting_at(int pid, guint64 *out_nodes);
 
 /* Returns an identifier of this process's PID namespace, or 0 if it is unknown. A PID from

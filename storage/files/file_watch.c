@@ -109,8 +109,9 @@ void qfs_file_watch_end(QfsFileWatch *watch) {
   __atomic_add_fetch(&watch->turn, 1, __ATOMIC_SEQ_CST);
 }
 
-/* Compares the file state `found` with the last known state. Returns a description of the
- * interference, or NULL. The caller must have read `turn` before it obtained `found`. */
+/* Compares the file state `found` with the last known state. Returns a description of the change
+ * if another program made one, and otherwise NULL. The caller must have read the counter `turn`
+ * before it obtained `found`. */
 static const char *compare(QfsFileWatch *watch, guint turn, const Stamp *found) {
   pthread_mutex_lock(&watch->lock);
   const Stamp known = watch->stamp;

@@ -31,8 +31,8 @@ QfsFileWatch *qfs_file_watch_ref(QfsFileWatch *watch);
 void qfs_file_watch_unref(QfsFileWatch *watch); /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsFileWatch, qfs_file_watch_unref)
 
-/* The writer brackets its own changes to the database file with these two calls, so that they
- * are not reported as interference. */
+/* The replica's writer brackets its own changes to the database file with these two calls, so
+ * that the changes are not attributed to another program. */
 void qfs_file_watch_begin(QfsFileWatch *watch);
 void qfs_file_watch_end(QfsFileWatch *watch);
 
@@ -44,8 +44,8 @@ gboolean qfs_file_watch_is_index_truncated(QfsFileWatch *watch);
  * hole's zeros into the database. */
 gboolean qfs_file_watch_is_log_truncated(const QfsFileWatch *watch, gint64 bytes);
 
-/* Checks the database file and the WAL index, using two system calls. Returns a description of
- * the interference, or NULL if there was none. */
+/* Checks whether another program has changed the database file or the WAL index, using two
+ * system calls. Returns a description of the change, or NULL if there was none. */
 const char *qfs_file_watch_check(QfsFileWatch *watch);
 /* qfs_file_watch_quick_check is a cheaper form of qfs_file_watch_check for a caller that has read
  * through an already open connection. It resolves the path at most once in this many
@@ -53,10 +53,11 @@ const char *qfs_file_watch_check(QfsFileWatch *watch);
  * is detected later, and in that case the caller has read the right file anyway. */
 #define QFS_FILE_WATCH_PATH_US (10 * 1000)
 const char *qfs_file_watch_quick_check(QfsFileWatch *watch);
-/* Works like qfs_file_watch_quick_check, but checks the WAL index only if the writer has used the
- * tables since the last call. Most transactions touch only the redo log. */
+/* Works like qfs_file_watch_quick_check, but checks the WAL index only if the writer has
+ * accessed SQLite since the last call. Most transactions touch only the redo log. */
 const char *qfs_file_watch_quick_check_as_writer(QfsFileWatch *watch);
-/* Notes that the writer has used the tables, so that its next check includes the WAL index. */
+/* Notes that the writer has accessed SQLite, so that its next check of the files includes the
+ * WAL index. */
 void qfs_file_watch_note_read(QfsFileWatch *watch);
 
 typedef struct {

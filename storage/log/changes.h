@@ -10,19 +10,21 @@
 
 G_BEGIN_DECLS
 
-/* A list of changes. Within each array, a later element replaces an earlier one for the same
- * key, chunk or intent. */
+/* The changes of a transaction. Within each array, a later element replaces an earlier one with
+ * the same key or id. */
 typedef struct {
   GPtrArray *records; /* Array of QfsRecord. */
   GArray *chunks;     /* Array of QfsLocatedChunk. The data is already in the chunk file. */
-  GPtrArray *intents; /* Array of QfsIntent. An intent without records stands for a removal. */
+  /* Decided multi-key transactions (QfsIntent). An element without records deletes the intent
+   * with its id. */
+  GPtrArray *intents;
 } QfsChanges;
 
 QfsChanges *qfs_changes_new(void);
 void qfs_changes_free(QfsChanges *changes); /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsChanges, qfs_changes_free)
 void qfs_changes_clear(QfsChanges *changes);
-/* Returns the total number of records, chunks and intents. */
+/* Returns the total number of changes of all three kinds. */
 guint qfs_changes_count(const QfsChanges *changes);
 
 G_END_DECLS

@@ -6,18 +6,20 @@
 #include <string.h>
 
 struct QfsMemtable {
-  char *file; /* constant; NULL: in no table */
-  guint refs; /* tables_lock */
+  char *file; /* Identifies the database file, or NULL for a private memtable. Constant. */
+  guint refs; /* Reference count. Protected by tables_lock. */
   pthread_mutex_t lock;
-  GHashTable *records; /* lock: key -> QfsRecord, which owns the key */
-  GTree *chunks;       /* lock: QfsLocatedChunk -> itself, in the order of qfs_chunk_order */
-  GTree *intents;      /* lock: QfsIntent -> itself, by id */
-  gint size;           /* atomic: of all three */
-  gint has_writer;     /* atomic */
+  /* Maps each key to its QfsRecord, which owns the key string. Protected by `lock`. */
+  GHashTable *records;
+  GTree *chunks;   /* Set of QfsLocatedChunk, sorted by qfs_chunk_order. Protected by `lock`. */
+  GTree *intents;  /* Set of QfsIntent, sorted by id. Protected by `lock`. */
+  gint size;       /* Total number of entries in `records`, `chunks` and `intents`. Atomic. */
+  gint has_writer; /* TRUE while a writer has the replica open. Atomic. */
 };
 
 static pthread_mutex_t tables_lock = PTHREAD_MUTEX_INITIALIZER;
-static GHashTable *tables; /* tables_lock: file -> QfsMemtable; NULL: none */
+/* Maps each database file to its QfsMemtable. NULL until first use. Protected by tables_lock. */
+static GHashTable *tables;
 
 static gint order_chunks(gconstpointer a, gconstpointer b, gpointer data) {
   return qfs_chunk_order(&((const QfsLocatedChunk *)a)->chunk,
@@ -139,7 +141,8 @@ static gint order(gconstpointer a, gconstpointer b) {
   return qfs_key_order((*(QfsRecord *const *)a)->key, (*(QfsRecord *const *)b)->key);
 }
 
-/* Most keys differ in their first bytes. */
+/* Returns TRUE if the record is in directory `dir` and its name sorts after `after`. The prefix
+ * is compared first, because that rejects most keys cheaply. */
 static gboolean is_child(const QfsRecord *record, const char *dir, gsize dir_len,
                          const char *after) {
   gsize len;
@@ -150,7 +153,8 @@ static gboolean is_child(const QfsRecord *record, const char *dir, gsize dir_len
   return len == dir_len && strcmp(name, after) > 0;
 }
 
-/* dir NULL: of all. */
+/* Appends to `out` the records in directory `dir` whose names sort after `after`, and sorts the
+ * array by key. If `dir` is NULL, appends all records. */
 static void collect(QfsMemtable *table, const char *dir, const char *after, GPtrArray *out) {
   GHashTableIter iter;
   gpointer value;
@@ -218,7 +222,7 @@ GArray *qfs_memtable_chunks(QfsMemtable *table, const QfsChunk *after, guint lim
   return out;
 }
 
-/* ---- all ---- */
+/* ---- copying the whole memtable ---- */
 
 static void collect_intents(QfsMemtable *table, GPtrArray *out) {
   pthread_mutex_lock(&table->lock);

@@ -36,13 +36,14 @@ gboolean qfs_memtable_has_writer(QfsMemtable *table);
  * of QfsLocatedChunk). */
 void qfs_memtable_put(QfsMemtable *table, const QfsChanges *changes, GArray *replaced);
 void qfs_memtable_clear(QfsMemtable *table);
-/* Returns the total number of records, chunks and intents in the memtable. */
+/* Returns the total number of entries of all kinds in the memtable. */
 guint qfs_memtable_size(QfsMemtable *table);
 /* Returns a new reference to the record of `key`, or NULL if the memtable has none. */
 QfsRecord *qfs_memtable_find(QfsMemtable *table, const char *key);
 
-/* Finds the chunk of (object, index) with the greatest version <= max_version. Returns FALSE if
- * the memtable has none. Always sets *out_newer to whether the memtable has a greater version. */
+/* Finds the newest version, up to max_version, of chunk number `index` of the large value
+ * `object`. Returns FALSE if the memtable has none. Always sets *out_newer to whether the
+ * memtable has a version above max_version. */
 gboolean qfs_memtable_find_chunk(QfsMemtable *table, QfsObjectId object, guint64 index,
                                  guint64 max_version, QfsLocatedChunk *out, gboolean *out_newer);
 /* Returns at most `limit` chunks (QfsLocatedChunk) in the order of qfs_chunk_order, starting after

@@ -17,10 +17,10 @@
 #define FILE_MAX_BYTES (8u << 20)
 /* Number of zero bytes that a sync preallocates after the last entry. */
 #define AHEAD_BYTES (64u << 10)
-/* A logged record begins with WIDE 64-bit fields: timestamp, seq, rdev, size, four times, object
- * (two fields), tail_offset, digest, number and birth. NARROW 32-bit fields follow: kind, mode,
- * uid, gid, nlink, the lengths of key, tail, xattrs and spans, and the number of tail bytes
- * omitted because they repeat the previous record. */
+/* A logged record begins with 14 (WIDE) 64-bit fields: timestamp, seq, rdev, size, four file
+ * times, object (two fields), tail_offset, digest, number and birth. Then follow 10 (NARROW)
+ * 32-bit fields: kind, mode, uid, gid, nlink, the lengths of key, tail, xattrs and spans, and
+ * the number of tail bytes that are omitted because the previous record has the same bytes. */
 #define NARROW 10
 #define WIDE 14
 #define FIXED_BYTES (WIDE * 8 + NARROW * 4)
@@ -28,8 +28,9 @@
  * index, offset, checksum, two unused fields, object (two fields) and location. All other fields
  * are 0. */
 #define KIND_CHUNK 255
-/* An intent is logged as a record of this kind. Its fields are the id and the number of
- * following records that belong to the intent. A count of 0 means that the intent is removed. */
+/* An intent (a decided multi-key transaction) is logged as a record of this kind. Its fields are
+ * the intent's id and the number of following records that belong to it. A count of 0 means that
+ * the intent is deleted. */
 #define KIND_INTENT 254
 /* A copy of chunk data is logged as a record of this kind, followed by the data. Its only field
  * is the data's location in the chunk file. */
@@ -41,15 +42,17 @@
 
 struct QfsRedo {
   char *path;
-  sqlite3_file *file;      /* NULL while the file is closed. */
-  gboolean is_gone;        /* The file was deleted and has not been opened since. */
-  gsize at;                /* File offset of the next entry. */
-  gsize ahead;             /* The open file is known to have at least this many bytes. */
-  guint64 chain;           /* Seed for the checksum of the next entry. */
-  gboolean has_stale_tail; /* The file may have stale entries after `at` that could become valid. */
-  gboolean is_synced;      /* Every entry is on stable storage. */
-  GByteArray *entry;       /* Buffer for the entry that is being built. */
-  /* The last logged record, whose tail the next record may omit. NULL if there is none. */
+  sqlite3_file *file; /* NULL while the file is closed. */
+  gboolean is_gone;   /* The file was deleted and has not been opened since. */
+  gsize at;           /* File offset of the next entry. */
+  gsize ahead;        /* The open file is known to have at least this many bytes. */
+  guint64 chain;      /* Seed for the checksum of the next entry. */
+  /* Beyond offset `at`, the file may have old entries that a new append could make valid again. */
+  gboolean has_stale_tail;
+  gboolean is_synced; /* Every log entry is on stable storage. */
+  GByteArray *entry;  /* Buffer for the entry that is being built. */
+  /* The last logged record, or NULL. The next record may omit inline data that repeats this
+   * record's. */
   QfsRecord *last;
   GArray *unsynced;   /* The chunks (QfsLocatedChunk) logged since the last sync. */
   gsize copies_bytes; /* Total size of the entries that hold copies of chunk data. */
@@ -156,8 +159,9 @@ static void set_last(QfsRedo *redo, const QfsRecord *record) {
   redo->last = record != NULL ? qfs_record_ref(record) : NULL;
 }
 
-/* Returns the number of leading tail bytes that `record` can omit because they equal the whole
- * tail of the previous record `last`. */
+/* If the inline data of `record` begins with all the inline data of the previously logged record
+ * `last`, returns the length of that prefix, which need not be logged again. Otherwise returns
+ * 0. */
 static gsize repeated_bytes(const QfsRecord *last, const QfsRecord *record) {
   if (last == NULL || strcmp(last->key, record->key) != 0)
     return 0;
@@ -274,7 +278,8 @@ static void take_chunk(const guint8 **from, GArray *out) {
   *from += FIXED_BYTES;
 }
 
-/* Reconstructs a tail by appending `rest` to the tail of the previous record `last`. */
+/* Reconstructs a record's inline data by appending `rest` to the inline data of the previously
+ * logged record `last`. */
 static GBytes *whole_tail(const QfsRecord *last, GBytes *rest) {
   gsize len, rest_len;
   gconstpointer bytes = g_bytes_get_data(last->tail, &len);
@@ -474,9 +479,9 @@ static gboolean take_intent(QfsRedo *redo, const guint8 **from, const guint8 *en
   return TRUE;
 }
 
-/* The source of chunk data while the log is loaded. Missing data ends the log, because it means
- * that power failed before the data was written. A read error proves no such thing, so it sets
- * `failed` instead. */
+/* Supplies chunk data while the redo log is loaded. If a chunk's data is missing, power failed
+ * before it was written, and the log is taken to end there. A read error does not prove that the
+ * data is missing, so it sets `failed` instead. */
 typedef struct {
   QfsBlocks *blocks;
   gboolean failed;

@@ -53,21 +53,23 @@ QfsRedo *qfs_redo_new(const char *dir);
 void qfs_redo_free(QfsRedo *redo); /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsRedo, qfs_redo_free)
 
-/* Appends the log's valid entries for `salt` to `changes`, and positions the log after them.
- * Chunk data is verified against `blocks`. A missing file counts as an empty log. Returns FALSE
- * if the log or the data of a chunk cannot be read. */
+/* Reads the log entries that are valid for the checksum seed `salt`, appends their changes to
+ * `changes`, and positions the log after the last of them. Chunk data is verified against the
+ * chunk file `blocks`. A missing file counts as an empty log. Returns FALSE if the log or the
+ * data of a chunk cannot be read. */
 gboolean qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChanges *changes);
 /* Truncates the file after the last valid entry, so that stale entries cannot become valid
  * again. A writer calls this after qfs_redo_load. Appends fail until the truncation has
  * succeeded. */
 void qfs_redo_truncate(QfsRedo *redo);
-/* Starts an empty log. The caller has just committed `salt` to the database. */
+/* Starts an empty log whose checksums are seeded with `salt`. The caller must have committed
+ * that salt to the database. */
 void qfs_redo_restart(QfsRedo *redo, guint64 salt);
 /* Appends `changes` as one entry, creating the file if necessary. Does not sync. Returns FALSE
  * if the entry cannot be written. */
 gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes);
-/* Puts all entries and the data of their chunks on stable storage. After a result of FALSE, the
- * disk may hold less than reading the files shows. */
+/* Puts all log entries and the data of their chunks on stable storage. If this fails, data that
+ * can still be read from the files may be missing on disk. */
 gboolean qfs_redo_sync(QfsRedo *redo, QfsBlocks *blocks);
 /* Returns the bytes of all entries since the log was restarted. Copies of chunk data, which take
  * at most 4 MiB, are not counted. */

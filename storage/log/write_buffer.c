@@ -24,8 +24,8 @@
 /* Maximum size of the write buffer, in bytes of redo log and in number of entries. */
 #define BUFFER_MAX_BYTES (2048 * 1024)
 #define BUFFER_MAX_RECORDS 4096
-/* A transaction with more records or chunks than this becomes a SQLite transaction, because
- * staged changes are searched linearly. */
+/* A transaction with more records or chunks than this bypasses the write buffer and goes to
+ * SQLite, because its uncommitted changes would otherwise be searched linearly. */
 #define STAGED_MAX_RECORDS 512
 /* Size of the redo log at which the next checkpoint flushes the write buffer. The threshold
  * differs between nodes, so that a put does not have to wait for all of them to flush at once. */
@@ -35,13 +35,13 @@
 /* With less free disk space than this, the write buffer is not used. Up to 64 nodes may share
  * the disk, and buffered changes need space a second time when they are flushed. */
 #define BUFFER_MIN_FREE_BYTES (64u << 20)
-/* With at least AMPLE_SPACE_BYTES free, the disk cannot fill up within AMPLE_SPACE_RECHECK_MS, so free space is
- * not checked again during that time. */
+/* With at least AMPLE_SPACE_BYTES free, the disk cannot fill up within AMPLE_SPACE_RECHECK_MS,
+ * so free space is not checked again during that time. */
 #define AMPLE_SPACE_BYTES (1u << 30)
 #define AMPLE_SPACE_RECHECK_MS 20
-/* With less free disk space than this, every checkpoint empties and truncates SQLite's WAL.
- * Other nodes on the same disk may be refusing writes for lack of space (node.c requires up to
- * about 12 MiB), and this replica would not learn of that. */
+/* With less free disk space than this, every checkpoint empties and truncates SQLite's WAL. The
+ * freed space may be needed by other nodes on the same disk, which refuse writes below about 12
+ * MiB (see node.c) without notifying this replica. */
 #define LOW_SPACE_BYTES (16u << 20)
 /* Maximum bytes of buffered chunk data, which may still be unsynced. Beyond this, a commit
  * flushes the write buffer and waits for the data to be synced. */
@@ -49,9 +49,9 @@
 /* Bytes of buffered chunk data at which the next checkpoint flushes the write buffer. */
 #define DATA_DUE_BYTES (24u << 20)
 #define DATA_DUE_STAGGER (6u << 20)
-/* When disk space is low, chunk data is stored in the database as long as it has this many free
- * pages. Otherwise the data goes to the chunk file, because only that file returns space to the
- * file system after a deletion. */
+/* When disk space is low, chunk data is stored in the database as long as the database has this
+ * many free pages. Otherwise the data goes to the chunk file, because only that file returns
+ * space to the file system after a deletion. */
 #define FREE_PAGES_MIN 256
 
 /* ---- flushing the write buffer into the tables ---- */
@@ -89,8 +89,9 @@ static guint64 new_salt(void) {
   return salt;
 }
 
-/* Begins a SQLite transaction, unless one is open, and writes the buffered changes, the staged
- * changes and a new salt into it. */
+/* Begins a SQLite transaction, unless one is open. Writes into it the content of the write
+ * buffer, the uncommitted changes of the current transaction, and a new salt (checksum seed) for
+ * the redo log. */
 static gboolean begin_in_sqlite(QfsWriteBuffer *self, GError **error) {
   if (self->in_sqlite_transaction)
     return TRUE;
@@ -102,7 +103,8 @@ static gboolean begin_in_sqlite(QfsWriteBuffer *self, GError **error) {
     const QfsLocatedChunk *located = &g_array_index(self->replaced, QfsLocatedChunk, i);
     qfs_blocks_remove(qfs_buffer_blocks(self), &located->chunk, located->location);
   }
-  /* With a new salt, later redo log entries are valid only if this transaction survives. */
+  /* Choose a new salt (checksum seed) for the redo log, so that later log entries are valid only
+   * if this SQLite transaction survives a crash. */
   self->next_salt = BROKEN(storage_redo_not_invalidated) && self->salt != 0 && !self->in_doubt
                         ? self->salt
                     : BROKEN(storage_redo_for_older_tables) && self->salt != 0 && !self->in_doubt &&
@@ -157,7 +159,8 @@ static gboolean commit_in_sqlite(QfsWriteBuffer *self, gboolean durable, GError 
   check_disk_space(self);
   if (!self->has_buffer_space)
     qfs_redo_delete(self->redo);
-  /* A series of deletions leaves no idle time for a checkpoint, and its WAL would fill the disk. */
+  /* When disk space is low, checkpoint at once. A long series of deletions leaves no idle time
+   * for a checkpoint, and the growing WAL would fill the disk. */
   if (self->low_on_space)
     qfs_connection_checkpoint(qfs_connection(self->tables), FALSE, NULL);
   return TRUE;
@@ -172,8 +175,8 @@ static void drop(QfsWriteBuffer *self) {
   if (self->in_sqlite_transaction)
     qfs_buffer_ops(self)->rollback(self->tables);
   self->in_sqlite_transaction = self->is_broken = FALSE;
-  /* A failed commit may still have stored rows that refer to the staged chunks. Their blocks
-   * must stay allocated until another transaction has superseded that commit. */
+  /* A commit that reported failure may still have stored rows that refer to this transaction's
+   * chunks. The blocks of those chunks must stay allocated until a later commit has succeeded. */
   if (self->in_doubt)
     g_array_append_vals(self->replaced, self->staged->chunks->data, self->staged->chunks->len);
   for (guint i = 0; !self->in_doubt && i < self->staged->chunks->len; i++)
@@ -231,8 +234,9 @@ static gboolean fits_in_buffer(const QfsWriteBuffer *self) {
          self->data_bytes <= DATA_MAX_BYTES;
 }
 
-/* Returns TRUE if the durability requirement allows this transaction to commit to the write
- * buffer. A durable commit may do so only if the tables are already synced. */
+/* Returns TRUE if this transaction may commit to the write buffer instead of SQLite. A commit
+ * that must reach stable storage may do so only if all earlier SQLite commits are already
+ * synced. */
 static gboolean may_buffer(const QfsWriteBuffer *self, gboolean durable) {
   return !self->in_sqlite_transaction &&
          (!durable || self->are_tables_synced || BROKEN(storage_redo_before_its_tables));
@@ -328,8 +332,8 @@ static gboolean record_apply(QfsReplica *replica, const QfsRecord *record, gbool
                 qfs_buffer_ops(self)->record_apply(self->tables, record, force, out_result, error));
 }
 
-/* Forwards a writing operation to the tables, after moving all buffered and staged changes into
- * a SQLite transaction. */
+/* Forwards a writing operation to SQLite, after moving the write buffer and the current
+ * transaction's uncommitted changes into a SQLite transaction. */
 #define WRITE(name, ...)                                                                           \
   QfsWriteBuffer *self = qfs_buffer_of(replica);                                                   \
   g_assert(self->in_transaction);                                                                  \
@@ -358,8 +362,8 @@ static gboolean uses_chunk_file(const QfsWriteBuffer *self) {
           (!self->has_free_pages || qfs_blocks_spare(qfs_buffer_blocks(self)) > 0));
 }
 
-/* Writes the chunk's data to its final location in the chunk file and stages the chunk. Returns
- * FALSE if the chunk must be stored in the tables instead. */
+/* Writes the chunk's data to the chunk file and adds the chunk to the uncommitted changes of the
+ * open transaction. Returns FALSE if the chunk must be stored in SQLite instead. */
 static gboolean stage_chunk(QfsWriteBuffer *self, const QfsChunk *chunk) {
   if (self->in_sqlite_transaction || self->is_broken || !uses_chunk_file(self) ||
       self->staged->chunks->len >= STAGED_MAX_RECORDS || chunk->data == NULL ||
@@ -403,8 +407,9 @@ static gboolean chunk_repair(QfsReplica *replica, const QfsChunk *id, guint64 fi
                              const QfsChunk *chunk, gboolean *out_done, GError **error) {
   WRITE(chunk_repair, id, fingerprint, chunk, out_done, error);
 }
-/* Stages an intent, or its removal if `records` is NULL. Returns FALSE if the change must go to
- * the tables instead. */
+/* Adds an intent (a decided multi-key transaction) to the uncommitted changes. If `records` is
+ * NULL, the change deletes the intent. Returns FALSE if the change must go directly to SQLite
+ * instead. */
 static gboolean stage_intent(QfsWriteBuffer *self, guint64 id, GPtrArray *records) {
   if (self->in_sqlite_transaction || self->is_broken)
     return FALSE;
@@ -510,8 +515,8 @@ static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **er
   return FALSE;
 }
 
-/* Computes how the buffered changes affect the counters. This is needed in a reader and after
- * recovery, where the changes were not counted as they arrived. */
+/* Computes how the buffered changes affect the replica's row and byte counts. This is needed in
+ * a reader and after recovery, where the changes were not counted as they arrived. */
 static gboolean count_buffer(QfsWriteBuffer *self, QfsBufferChange *out_change, GError **error) {
   g_autoptr(QfsChanges) buffer = qfs_memtable_all(qfs_buffer_memtable(self));
   *out_change = (QfsBufferChange){.chunks = buffer->chunks->len};
@@ -553,8 +558,9 @@ static void close_buffer(QfsReplica *replica) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   if (qfs_buffer_is_writer(self)) {
     drop(self);
-    /* If the flush fails, the redo log is kept for the next opening. The log is also not deleted
-     * if the replica was moved, because its path may now lead to another replica's log. */
+    /* If the flush fails, the redo log is kept so that it is replayed when the replica is next
+     * opened. The log is also kept if the replica was moved, because the log's path may now
+     * belong to another replica. */
     if (flush(self, NULL) && self->salt != 0 && !qfs_file_watch_is_moved(watch(replica), NULL))
       qfs_redo_delete(self->redo);
     qfs_memtable_set_writer(self->buffer, FALSE);
@@ -678,7 +684,8 @@ QfsReplica *qfs_sqlite_replica_open(const char *dir, guint32 node, gboolean crea
   qfs_memtable_set_writer(self->buffer, TRUE);
   if (recover_redo_log(self, error))
     return &self->base;
-  qfs_memtable_clear(self->buffer); /* The changes stay in the redo log for the next opening. */
+  /* The changes stay in the redo log until the replica is next opened. */
+  qfs_memtable_clear(self->buffer);
   self->salt = 0;
   close_buffer(&self->base);
   return NULL;

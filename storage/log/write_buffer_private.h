@@ -12,8 +12,8 @@
 
 G_BEGIN_DECLS
 
-/* The amounts by which the replica's counters will change when buffered changes are flushed into
- * the tables. */
+/* The amounts by which the replica's row and byte counts will change when buffered changes are
+ * flushed into SQLite. */
 typedef struct {
   gint64 records, tombstones, chunks, value_bytes;
 } QfsBufferChange;
@@ -26,7 +26,7 @@ typedef struct {
 
   /* The following fields, up to staged_change, are used only by a writer. */
   QfsRedo *redo; /* The redo log, or NULL in a reader. */
-  guint64 salt;  /* The redo log's salt as stored in the tables, or 0 if there is none yet. */
+  guint64 salt;  /* The redo log's checksum seed as stored in SQLite, or 0 if there is none yet. */
   gsize due;     /* Size of the redo log, in bytes, at which a flush is due. */
   /* Bytes of buffered chunk data at which a flush is due, and the current amount. */
   gsize data_due, data_bytes;
@@ -36,23 +36,26 @@ typedef struct {
   /* The disk had at least AMPLE_SPACE_BYTES free at the last check. */
   gboolean has_ample_space;
   gint64 space_checked_ms; /* Monotonic time of the last check of free disk space. */
-  gboolean
-      has_free_pages; /* Disk space is low, but the database has at least FREE_PAGES_MIN free pages. */
+  gboolean has_free_pages; /* Disk space is low, but the database has FREE_PAGES_MIN free pages. */
   gboolean sync_always;
   gboolean in_transaction;
   gboolean in_sqlite_transaction; /* The open transaction has become a SQLite transaction. */
   gboolean is_broken; /* A call in this transaction failed, so it can only be rolled back. */
-  guint64 next_salt;  /* The salt that takes effect when the open SQLite transaction commits. */
-  /* The latest SQLite commit failed. It may still turn out to be committed, with its new salt,
-   * when the database is next opened. */
+  /* The redo log's next checksum seed, which takes effect when the open SQLite transaction
+   * commits. */
+  guint64 next_salt;
+  /* The latest SQLite commit reported failure. It may still turn out to have been committed when
+   * the database is next opened, which would invalidate the current redo log. */
   gboolean in_doubt;
-  /* All SQLite commits, including the current salt, are on stable storage. */
+  /* All SQLite commits are on stable storage, including the one that stored the redo log's
+   * current checksum seed. */
   gboolean are_tables_synced;
-  /* The redo log contains a durable commit, so the next flush must be durable too. */
+  /* The redo log contains a commit that was synced to disk, so the next flush into SQLite must
+   * be synced too. */
   gboolean log_has_durable_commit;
   QfsChanges *staged; /* The uncommitted changes of the open transaction. */
-  /* Chunks (QfsLocatedChunk) that only superseded redo log entries or a failed commit refer to. The
-   * next flush frees their blocks. */
+  /* Obsolete chunks (QfsLocatedChunk), which were overwritten in the write buffer or belong to a
+   * failed commit. The next flush frees their blocks in the chunk file. */
   GArray *replaced;
   QfsBufferChange buffer_change, staged_change;
 

@@ -12,7 +12,8 @@
 
 #include <string.h>
 
-/* Nobody writes: what the last writer left in the log when it died. */
+/* Loads the changes that a crashed writer left in the redo log into a private memtable, and
+ * returns that memtable. A reader calls this while the replica has no writer. */
 static QfsMemtable *load_recovered(QfsWriteBuffer *self) {
   g_autoptr(QfsRedo) redo = qfs_redo_new(self->dir);
   g_autoptr(QfsChanges) changes = qfs_changes_new();
@@ -32,7 +33,8 @@ QfsMemtable *qfs_buffer_memtable(QfsWriteBuffer *self) {
                                                                              : load_recovered(self);
 }
 
-/* Of this transaction, or in the write buffer; NULL: neither. */
+/* The open transaction is searched first, newest change first, because its changes are newer
+ * than those in the write buffer. */
 QfsRecord *qfs_buffer_find(QfsWriteBuffer *self, const char *key) {
   for (guint i = qfs_buffer_is_writer(self) ? self->staged->records->len : 0; i-- > 0;)
     if (strcmp(((QfsRecord *)self->staged->records->pdata[i])->key, key) == 0)
@@ -57,7 +59,8 @@ static const char *name_of(const QfsRecord *record) {
   return qfs_key_name(record->key);
 }
 
-/* As a listing shows it. */
+/* Returns the record in the form that a directory listing needs, as a new reference. Inline data
+ * is omitted, unless `whole` is set or the record is a symlink or hard link. */
 static QfsRecord *listed(const QfsRecord *record, gboolean whole) {
   if (whole || record->kind == QFS_KIND_SYMLINK || record->kind == QFS_KIND_LINK)
     return qfs_record_ref(record);
@@ -67,8 +70,8 @@ static QfsRecord *listed(const QfsRecord *record, gboolean whole) {
   return copy;
 }
 
-/* Two listings in the order of names become one; of equal names `buffer` counts. Takes what both
- * have. */
+/* Merges two directory listings that are sorted by name, and appends new references to `out`. If
+ * both contain a name, the record from `buffer` wins. */
 static void merge(GPtrArray *rows, GPtrArray *buffer, gboolean whole, GPtrArray *out) {
   guint i = 0, j = 0;
   while (i < rows->len || j < buffer->len) {
@@ -91,8 +94,9 @@ gboolean qfs_buffer_record_list(QfsReplica *replica, const char *dir, const char
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   if (!qfs_buffer_prepare_scan(self, error))
     return FALSE;
-  /* Before the rows are read: what is moved meanwhile is in one of both. The tables of a settled
-   * transaction have all. */
+  /* Read the write buffer before the SQLite rows, so that a record that is flushed concurrently
+   * appears in at least one of them. Inside a SQLite transaction, the tables already contain all
+   * buffered changes. */
   g_autoptr(GPtrArray) buffer =
       self->in_sqlite_transaction
           ? NULL
@@ -105,7 +109,8 @@ gboolean qfs_buffer_record_list(QfsReplica *replica, const char *dir, const char
   if (!qfs_buffer_ops(self)->record_list(self->tables, dir, after, limit, whole, rows, &more,
                                          error))
     return FALSE;
-  /* Beyond the page's last row there may be rows that come before what is in the write buffer. */
+  /* If SQLite has more rows than it returned, leave out the buffered records that sort after the
+   * last returned row. Rows that were not read yet may sort before those records. */
   const char *last = more && rows->len > 0 ? name_of(rows->pdata[rows->len - 1]) : NULL;
   while (last != NULL && buffer->len > 0 &&
          strcmp(name_of(buffer->pdata[buffer->len - 1]), last) > 0)
@@ -118,7 +123,8 @@ gboolean qfs_buffer_record_list(QfsReplica *replica, const char *dir, const char
   return TRUE;
 }
 
-/* Is the row of this key outdated by what is in the write buffer? */
+/* Returns TRUE if the write buffer has a record for `key`, which supersedes the key's SQLite
+ * row. */
 static gboolean is_in_buffer(const GPtrArray *buffer, const char *key) {
   for (guint i = 0; i < buffer->len; i++)
     if (strcmp(((const QfsRecord *)buffer->pdata[i])->key, key) == 0)
@@ -148,7 +154,8 @@ gboolean qfs_buffer_numbered(QfsReplica *replica, guint64 number, GPtrArray *out
 
 /* ---- chunks ---- */
 
-/* As qfs_memtable_find_chunk, of this transaction and in the write buffer. */
+/* Works like qfs_memtable_find_chunk, but searches the open transaction's uncommitted chunks as
+ * well as the write buffer. */
 static gboolean find_chunk(QfsWriteBuffer *self, QfsObjectId object, guint64 index,
                            guint64 max_version, QfsLocatedChunk *out, gboolean *out_newer) {
   gboolean found = qfs_memtable_find_chunk(qfs_buffer_memtable(self), object, index, max_version,
@@ -180,7 +187,7 @@ static gboolean get_chunk(QfsWriteBuffer *self, QfsObjectId object, guint64 inde
   if (!qfs_buffer_ops(self)->chunk_get(self->tables, object, index, max_version, &row, out_newer,
                                        &local) &&
       !(found && g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW) &&
-        /* it has been replaced */
+        /* A corrupt row is harmless if the buffered chunk supersedes it. */
         qfs_buffer_ops(self)->bad_row(self->tables)->chunk.version <= located.chunk.version)) {
     g_propagate_error(error, g_steal_pointer(&local));
     return FALSE;
@@ -196,8 +203,8 @@ static gboolean get_chunk(QfsWriteBuffer *self, QfsObjectId object, guint64 inde
   return TRUE;
 }
 
-/* A reader looks again: the row may have gone while it read, and its block may have been used since
- * (chunk_file.h B3). */
+/* A reader retries once after a checksum mismatch. The chunk's row may have been deleted during
+ * the read, and its block in the chunk file reused for other data. */
 gboolean qfs_buffer_chunk_get(QfsReplica *replica, QfsObjectId object, guint64 index,
                               guint64 max_version, QfsChunk **out_chunk, gboolean *out_newer,
                               GError **error) {
@@ -217,7 +224,8 @@ gboolean qfs_buffer_chunk_get(QfsReplica *replica, QfsObjectId object, guint64 i
   return ok;
 }
 
-/* Two pages in the order of chunks become one; of equal names `buffer` counts. */
+/* Merges two sorted lists of chunks, and appends copies of at most `limit` chunks to `out`. If
+ * both lists contain a chunk, the one from `buffer` wins. */
 static void merge_chunks(GPtrArray *rows, const GArray *buffer, guint limit, GPtrArray *out) {
   const guint end = limit < G_MAXUINT - out->len ? out->len + limit : G_MAXUINT;
   for (guint i = 0, j = 0; out->len < end && (i < rows->len || j < buffer->len);) {
@@ -250,9 +258,11 @@ gboolean qfs_buffer_chunk_list(QfsReplica *replica, const QfsChunk *after, guint
   return TRUE;
 }
 
-/* ---- intents ---- */
+/* ---- intents (decided multi-key transactions) ---- */
 
-/* That a reader finds in the write buffer; a writer has moved all into the tables. */
+/* Returns the buffered changes, which the caller searches for intents (decided multi-key
+ * transactions) and then frees. For a writer the result is empty, because a writer first flushes
+ * its changes into SQLite. Returns NULL on failure. */
 static QfsChanges *look_for_intents(QfsWriteBuffer *self, GError **error) {
   if (!qfs_buffer_prepare_scan(self, error))
     return NULL;

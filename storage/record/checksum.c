@@ -24,8 +24,8 @@
 #include <string.h>
 #include <xxhash.h>
 
-/* Size of the fixed-width fields of a record's head: kind, number, nlink, mode, uid, gid, rdev,
- * size, times, digest, length of xattrs, object, tail_offset and number of spans. */
+/* Size of the fixed-width fields in a record's encoded metadata: kind, number, nlink, mode, uid,
+ * gid, rdev, size, times, digest, length of xattrs, object, tail_offset and number of spans. */
 #define HEAD_FIXED_BYTES (1 + 8 + 4 * 4 + 2 * 8 + 4 * 8 + 8 + 4 + 2 * 8 + 8 + 4)
 /* Input up to this size is copied to the stack and hashed in one call, which is cheaper than
  * setting up a streaming hash state. */
@@ -100,7 +100,8 @@ static guint64 sum_of_two(guint8 *head, gsize head_len, gconstpointer rest, gsiz
   return sum;
 }
 
-/* Returns the XXH3 of `prefix`, the record's key, timestamp, seq, birth and head, and `rest`. */
+/* Returns the XXH3 hash of three parts in order: `prefix`, the record's metadata (key,
+ * timestamp, seq, birth and encoded head), and `rest`. */
 static guint64 record_sum(const QfsRecord *record, const guint8 *prefix, gsize prefix_len,
                           gconstpointer rest, gsize rest_len) {
   gsize key_bytes = strlen(record->key) + 1;
@@ -174,5 +175,6 @@ guint64 qfs_key_hash(const char *key) {
   if (original != NULL)
     key = original;
   guint64 hash = XXH3_64bits(key, strlen(key));
-  return hash != 0 ? hash : 1; /* A hash of 0 would mean "no object" in a QfsObjectId. */
+  /* A hash of 0 is reserved, because in a QfsObjectId it means that a value has no chunks. */
+  return hash != 0 ? hash : 1;
 }

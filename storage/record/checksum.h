@@ -12,14 +12,14 @@
 G_BEGIN_DECLS
 
 /* Returns the size in bytes of the record's head, which is its canonical encoding without the
- * tail. */
+ * inline data. */
 gsize qfs_record_head_size(const QfsRecord *record);
-/* Writes the record's head to `out`, which needs qfs_record_head_size bytes. Returns a pointer
- * just past the head. */
+/* Writes the record's head (its encoded metadata) to `out`, which needs qfs_record_head_size
+ * bytes. Returns a pointer just past the written bytes. */
 guint8 *qfs_record_encode_head(const QfsRecord *record, guint8 *out);
 
-/* Returns the XXH3 of `checksum` and the record's key, timestamp, seq, birth and head. The tail
- * is covered only indirectly, through `checksum` (from qfs_record_checksum). */
+/* Returns the XXH3 hash of the record's metadata and of `checksum`, which is the result of
+ * qfs_record_checksum. The record's inline data is covered only indirectly, through `checksum`. */
 guint64 qfs_record_head_checksum(const QfsRecord *record, guint64 checksum);
 /* Returns the XXH3 of `checksum` and all fields of a chunk row except its data. */
 guint64 qfs_chunk_head_checksum(const QfsChunk *chunk, guint64 checksum);

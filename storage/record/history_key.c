@@ -1,4 +1,5 @@
-/* history_key.c - builds and parses the keys of historical versions. */
+/* history_key.c - builds and parses the internal keys under which old versions are kept for
+ * snapshots. */
 #include "storage/record/history_key.h"
 
 #include "storage/record/record.h"

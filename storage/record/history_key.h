@@ -19,8 +19,8 @@
 G_BEGIN_DECLS
 
 #define QFS_HISTORY_PREFIX "/past/"
-/* A key that sorts directly after all history keys in qfs_key_order. It is the upper bound for a
- * walk over the history. */
+/* A key that sorts directly after all keys of historical versions in qfs_key_order. It is the
+ * upper bound for iterating over those keys. */
 #define QFS_AFTER_ALL_HISTORY "/past0/x"
 /* The internal directory that holds one record for each snapshot. */
 #define QFS_SNAPSHOTS_DIR "/past/moments"
@@ -30,12 +30,12 @@ static inline gboolean qfs_key_is_history(const char *key) {
   return key[0] == '/' && g_str_has_prefix(key, QFS_HISTORY_PREFIX);
 }
 
-/* Returns the history key for the version that `key` had up to snapshot `until`. The caller
- * frees the result. */
-char *qfs_history_key(const char *key, guint64 until);
-/* Returns the original key that a history key was derived from, and stores the snapshot in
- * *out_until (may be NULL). Returns NULL if `history_key` is not the key of a historical version.
+/* Returns the internal key that stores the version that `key` had up to the snapshot `until`.
  * The caller frees the result. */
+char *qfs_history_key(const char *key, guint64 until);
+/* Parses the internal key of a historical version. Returns the file's original key, and sets
+ * *out_until (may be NULL) to the newest snapshot that contains the version. Returns NULL if
+ * `history_key` is any other key. The caller frees the result. */
 char *qfs_history_key_original(const char *history_key, guint64 *out_until);
 
 G_END_DECLS

@@ -65,8 +65,8 @@ QfsRecord *qfs_record_new_in(const char *dir, const char *name) {
   return record;
 }
 
-/* Checks that the chunks and the tail of a value fit within its size. A tail that was not read
- * is empty and passes the check. */
+/* Checks that a value's chunks and inline data fit within the value's size. If the inline data
+ * was not loaded, it is empty and passes the check. */
 static gboolean is_value_valid(const QfsRecord *record) {
   return record->attr.size <= QFS_VALUE_MAX && record->tail_offset <= record->attr.size &&
          g_bytes_get_size(record->tail) <= record->attr.size - record->tail_offset;

@@ -43,15 +43,15 @@ G_BEGIN_DECLS
 /* A value that is written in one piece is stored inline up to this many bytes, and in chunks if
  * it is larger. */
 #define QFS_INLINE_MAX 65536
-/* When appends or partial writes grow a value's inline tail beyond this many bytes, the tail is
+/* When appends or partial writes grow a value's inline data beyond this many bytes, that data is
  * moved into chunks. */
 #define QFS_TAIL_MAX 16384
 /* Number of bytes that one chunk covers. SQLite blobs stop being efficient at 64 to 128 KiB. */
 #define QFS_CHUNK_SIZE 65536
 /* Maximum file size. With 2^62 bytes, a sum of offsets never overflows a signed 64-bit integer. */
 #define QFS_VALUE_MAX (G_GUINT64_CONSTANT(1) << 62)
-/* Flag in QfsAttr.holes which means that the count may be too low, because a chunk of unknown
- * length was replaced. The flag stays set as long as the value keeps its object. */
+/* Flag in QfsAttr.holes which means that the number of hole bytes may be too low, because a
+ * chunk of unknown length was replaced. The flag stays set until the value drops all its chunks. */
 #define QFS_HOLES_UNCOUNTED (G_GUINT64_CONSTANT(1) << 63)
 
 /* A sequence number identifies the operation that wrote a version. It consists of the
@@ -69,11 +69,11 @@ typedef enum {
   QFS_KIND_TOMBSTONE = 0,
   QFS_KIND_VALUE = 1, /* A regular file. */
   QFS_KIND_DIRECTORY = 2,
-  QFS_KIND_SYMLINK = 3, /* A symbolic link. The tail holds its target. */
+  QFS_KIND_SYMLINK = 3, /* A symbolic link. The `tail` field holds its target. */
   /* A FIFO, socket or device. `mode` holds the type and `rdev` the device number. */
   QFS_KIND_SPECIAL = 4,
-  /* A hard link. The tail holds the key of the file, which is below QFS_LINK_DIR. The link
-   * repeats the file's mode and birth time for use in listings. */
+  /* A hard link. The `tail` field holds the key of the target file, which is below QFS_LINK_DIR.
+   * The link repeats the file's mode and birth time for use in listings. */
   QFS_KIND_LINK = 5,
 } QfsKind;
 
@@ -98,10 +98,10 @@ typedef struct {
 /* Maximum number of hard links to one file. This is the limit of ext4. */
 #define QFS_LINKS_MAX 65000
 
-/* Identifies the chunk rows of a large value. `placement` selects the nodes that store them. It
- * is the hash of the key for which the object was created, so chunks start out on the same nodes
- * as their record, and a rename does not move them. `unique` is unique within the store. If both
- * fields are zero, there is no object. */
+/* Identifies an object, which is the set of chunks of one large value. `placement` selects the
+ * nodes that store the chunks. It is the hash of the value's original key, so the chunks start
+ * out on the same nodes as their record, and a rename does not move them. `unique` is unique
+ * within the store. If both fields are zero, the value has no chunks. */
 typedef struct {
   guint64 placement;
   guint64 unique;
@@ -113,9 +113,9 @@ typedef struct {
    * directory with that number, and "" for the root itself. Keys that begin with '/' are
    * internal and never visible to users. */
   char *key;
-  /* The file number, which a store issues only once and which a file keeps until it is deleted.
-   * A link record has the number of its file. A tombstone has the number of the directory that
-   * last had its name. Other records have 0. */
+  /* The file number, which is like an inode number but is never issued twice. A file keeps it
+   * until the file is deleted. A hard link has the number of its target file. A tombstone has
+   * the number of the last directory with the same name. Other records have 0. */
   guint64 number;
   guint64 timestamp;
   /* Sequence number of the write that stored this version. Version comparison ignores it. */
@@ -129,8 +129,8 @@ typedef struct {
   guint64 tail_offset;
   GBytes *tail;   /* The inline bytes from tail_offset on. May be empty, but is never NULL. */
   GBytes *xattrs; /* Extended attributes, encoded as in xattrs.h. Never NULL. */
-  /* The writes whose chunk rows belong to this version (spans.h). Never NULL, but empty if there
-   * is no object. */
+  /* The ranges of write numbers whose chunks belong to this version (spans.h). Never NULL, but
+   * empty if the value has no chunks. */
   GBytes *spans;
   /* For a file, this is the digest of its data: the XXH3 of the bytes if one write supplied them
    * all, otherwise a hash chained over the writes. For a directory or its tombstone, this is the
@@ -147,8 +147,7 @@ static inline void qfs_set_bytes(GBytes **field, GBytes *bytes) {
   *field = bytes;
 }
 
-/* Creates a tombstone record for `key` with all numbers zero and with empty tail, xattrs and
- * spans. */
+/* Creates a tombstone record for `key` in which all other fields are zero or empty. */
 QfsRecord *qfs_record_new(const char *key);
 /* Works like qfs_record_new for the key qfs_key_join(dir, name). The key is part of the record's
  * allocation and must not be replaced or freed. */
@@ -178,7 +177,7 @@ static inline gboolean qfs_record_exists(const QfsRecord *record) {
   return record != NULL && record->kind != QFS_KIND_TOMBSTONE;
 }
 
-/* Returns the number of bytes stored for a value in its chunks and tail, excluding holes. The
+/* Returns the number of bytes that a value occupies, which is its size minus its holes. The
  * result may be too high but is never too low. */
 static inline guint64 qfs_attr_stored(const QfsAttr *attr) {
   return attr->size - MIN(attr->size, attr->holes & ~QFS_HOLES_UNCOUNTED);
@@ -205,9 +204,11 @@ QfsRecord *qfs_record_new_link(const char *key, const QfsRecord *file, guint64 t
 /* Returns the key of the file that a hard link refers to. The caller frees the result. */
 char *qfs_record_link_target(const QfsRecord *link);
 
-/* Returns the greatest write number in the record's spans, or 0 if they are empty. */
+/* Returns the number of the newest write whose chunks belong to the record, or 0 if the record
+ * has no chunks. */
 guint64 qfs_record_newest_write(const QfsRecord *record);
-/* Returns TRUE if chunk rows with this write number belong to the record's version. */
+/* Returns TRUE if the chunks stored by the write with this number belong to this version of the
+ * value. */
 gboolean qfs_record_owns(const QfsRecord *record, guint64 number);
 
 /* Returns <0, 0 or >0 if version `a` is older than, the same as, or newer than version `b`. NULL
@@ -223,9 +224,9 @@ GBytes *qfs_record_canonical(const QfsRecord *record);
  * seq, birth and canonical encoding. */
 guint64 qfs_record_checksum(const QfsRecord *record);
 
-/* Returns a hash that identifies the version regardless of which write stored it. It is the XXH3
- * of the key, the timestamp and the canonical encoding without the tail, whose content is
- * represented by `digest`. */
+/* Returns a hash that identifies the version regardless of which write stored it. The hash
+ * covers the key, the timestamp and the metadata. It covers the data only through the `digest`
+ * field. */
 guint64 qfs_record_version_digest(const QfsRecord *record);
 
 /* Returns the XXH3 hash of `len` bytes. */
@@ -266,8 +267,8 @@ char *qfs_dir_text(guint64 dir);
  * long. */
 gboolean qfs_name_is_valid(const char *name, gboolean *out_too_long);
 
-/* Returns the placement hash of a key, which is the XXH3 of its bytes and never 0. A history key
- * has the hash of its original key. */
+/* Returns the hash that selects the nodes on which a key is stored. It is the XXH3 of the key's
+ * bytes and is never 0. The key of a historical version has the same hash as the original key. */
 guint64 qfs_key_hash(const char *key);
 
 /* Returns the setuid and setgid bits of `mode` that a write or a chown must clear. */

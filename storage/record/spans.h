@@ -32,14 +32,16 @@ gboolean qfs_spans_have(GBytes *spans, guint64 number);
 /* Finds the greatest write number in `spans` that is at most `number`. Returns FALSE if there is
  * none. */
 gboolean qfs_spans_floor(GBytes *spans, guint64 number, guint64 *out);
-/* Returns a copy of `spans` whose last range is extended to `number`. The number must exceed all
- * numbers in the set, and no number in between may label a row of an unrelated write. */
+/* Returns a copy of `spans` whose last range is extended to the write number `number`, which
+ * must exceed all numbers in the set. The caller must know that no unrelated write in the added
+ * range has stored chunks for this value. */
 GBytes *qfs_spans_extend(GBytes *spans, guint64 number);
 /* Returns a copy of `spans` with a new range that contains only `number`. The number must exceed
  * all numbers in the set. */
 GBytes *qfs_spans_append(GBytes *spans, guint64 number);
-/* Returns a copy of `spans` in which the gaps that end below `number` are closed. The caller
- * must know that those gaps no longer contain rows of unrelated writes. */
+/* Returns a copy of `spans` in which adjacent ranges are merged wherever the gap between them
+ * lies below `number`. The caller must know that no chunks of unrelated writes remain in those
+ * gaps. */
 GBytes *qfs_spans_merge(GBytes *spans, guint64 number);
 
 G_END_DECLS

@@ -77,8 +77,8 @@ void qfs_connection_hold_space(QfsConnection *connection) {
     qfs_file_watch_end(connection->watch);
 }
 
-/* Preallocates LOG_KEPT_BYTES for the WAL. If the file system cannot do that or is full, the WAL
- * has no reserve. */
+/* Preallocates LOG_KEPT_BYTES for the WAL. Failure is ignored, so no space is reserved if the
+ * file system is full or cannot preallocate. */
 static void keep_space(const QfsConnection *connection) {
   g_autofree char *path = g_build_filename(connection->dir, "replica.db-wal", NULL);
   const int fd = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);

@@ -65,7 +65,7 @@ int qfs_chunk_order(const QfsChunk *a, const QfsChunk *b) {
   return 0;
 }
 
-/* Binds the object to parameters ?1 and ?2, and the chunk index to ?3. */
+/* Binds the two halves of the object id to parameters ?1 and ?2, and the chunk index to ?3. */
 static void bind_object_index(sqlite3_stmt *statement, QfsObjectId object, guint64 index) {
   g_assert(index <= G_MAXINT64); /* SQL sorts the index as a signed integer. */
   qfs_bind_ordered(statement, 1, object.placement);
@@ -95,7 +95,8 @@ static gboolean check_index(QfsConnection *connection, const QfsChunk *id, GErro
   return cursor != NULL && (!differs || qfs_row_fail_bad_index(connection, "chunks", error));
 }
 
-/* Binds all columns of a chunk row. If the location is 0, the data is stored in the row itself. */
+/* Binds all columns of a chunk row. `location` says where the data is in the chunk file. If it
+ * is 0, the data is stored in the row itself. */
 static void bind_chunk(sqlite3_stmt *statement, const QfsChunk *chunk, guint64 checksum,
                        guint64 location) {
   bind_object_index(statement, chunk->object, chunk->index);
@@ -165,7 +166,8 @@ static gboolean put(QfsConnection *connection, const QfsChunk *chunk, guint64 ch
     return TRUE;
   }
   if (checksum == LOST_SUM && !BROKEN(lost_chunk_overwrites_good_copy))
-    return TRUE; /* A lost chunk must not replace an existing row, which may be a good copy. */
+    /* A placeholder for a lost chunk must not replace an existing row, which may be a good copy. */
+    return TRUE;
   return qfs_connection_wrote(connection, release_replaced_block(connection, chunk, error) &&
                                               run_with_chunk(connection, QFS_SQL_CHUNK_UPDATE,
                                                              chunk, checksum, location, error));
@@ -233,8 +235,8 @@ QfsChunk *qfs_chunk_store_read_located(QfsReplica *replica, const QfsLocatedChun
 }
 
 /* Reads and verifies the chunk in the current row. Returns NULL with QFS_REPLICA_ERROR_BAD_ROW
- * if it is corrupt. With lost_too, a lost chunk is returned without data instead of causing an
- * error. */
+ * if it is corrupt. With lost_too, a row that marks its chunk as lost is returned without data
+ * instead of causing an error. */
 static QfsChunk *read_chunk(QfsConnection *connection, sqlite3_stmt *row, gboolean with_data,
                             gboolean lost_too, GError **error) {
   g_autoptr(QfsChunk) chunk = g_new0(QfsChunk, 1);
@@ -277,7 +279,8 @@ gboolean qfs_chunk_store_get(QfsReplica *replica, QfsObjectId object, guint64 in
   g_autoptr(QfsCursor) cursor = statement;
   bind_object_index(cursor, object, index);
   qfs_bind_ordered(cursor, 4, max_version);
-  /* The statement returns at most two rows: the requested version and one that is too new. */
+  /* The statement returns at most two rows: the newest version up to max_version, and the next
+   * version above it. */
   while (found == NULL) {
     if (!qfs_connection_step(connection, cursor, &row, error))
       return FALSE;
@@ -344,7 +347,8 @@ gboolean qfs_chunk_store_drop(QfsReplica *replica, QfsObjectId object, guint lim
   QfsConnection *connection = qfs_connection(replica);
   gboolean row;
 
-  /* This statement uses the index parameter (?3) as its LIMIT. */
+  /* Pass `limit` in place of the chunk index, because this statement uses parameter ?3 as its
+   * LIMIT. */
   if (!delete_rows(connection, QFS_SQL_CHUNK_DROP, object, limit, 0, 0, error))
     return FALSE;
   sqlite3_stmt *statement = qfs_connection_statement(connection, QFS_SQL_CHUNK_ANY, error);
@@ -375,7 +379,7 @@ static void bind_after(sqlite3_stmt *statement, const QfsChunk *location) {
   qfs_bind_ordered(statement, 5, location->version);
 }
 
-/* Appends to `out` at most `limit` chunk rows that follow the given position. Resets the
+/* Appends to `out` at most `limit` chunk rows that sort after the chunk `location`. Resets the
  * statement. */
 static gboolean collect(QfsConnection *connection, sqlite3_stmt *statement,
                         const QfsChunk *location, gboolean by_seq, gboolean with_data, guint limit,
@@ -421,8 +425,8 @@ gboolean qfs_chunk_store_scan(QfsReplica *replica, guint64 after_seq, const QfsC
                               gboolean with_data, guint limit, GPtrArray *out, gboolean *out_more,
                               GError **error) {
   QfsConnection *connection = qfs_connection(replica);
-  /* The scan continues after this position. Without `after`, the position is above every row
-   * whose sequence number is after_seq. */
+  /* The scan returns the rows that sort after this chunk id. If `after` is NULL, the id sorts
+   * after every row whose sequence number is after_seq. */
   const QfsChunk location = {
       .seq = after_seq,
       .object = after != NULL ? after->object : (QfsObjectId){G_MAXUINT64, G_MAXUINT64},
@@ -520,8 +524,8 @@ gboolean qfs_chunk_store_repair(QfsReplica *replica, const QfsChunk *id, guint64
   *out_done = found == fingerprint && (found != 0 || chunk != NULL);
   if (!*out_done)
     return TRUE;
-  /* Storing a lost chunk never replaces an existing row, so the corrupt row must be removed
-   * first. */
+  /* A placeholder for a lost chunk never replaces an existing row, so the corrupt row must be
+   * removed before a placeholder is stored. */
   return (found == 0 || (chunk != NULL && chunk->data != NULL) ||
           qfs_chunk_store_remove(replica, id->object, id->index, id->version, error)) &&
          (chunk == NULL || qfs_chunk_store_put(replica, chunk, error));
@@ -555,7 +559,8 @@ gboolean qfs_chunk_store_walk(QfsReplica *replica, const QfsChunk *after, const 
                               gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
                               gboolean *out_more, GError **error) {
   QfsConnection *connection = qfs_connection(replica);
-  const QfsChunk first = {.seq = 0}; /* No object has id 0, so this sorts before every chunk. */
+  /* No real chunk has an all-zero id, so this id sorts before every chunk. */
+  const QfsChunk first = {.seq = 0};
   const QfsChunk *last = after != NULL ? after : &first;
   sqlite3_stmt *statement =
       qfs_connection_statement(connection, whole ? QFS_SQL_CHUNK_WALK : QFS_SQL_CHUNK_LIST, error);

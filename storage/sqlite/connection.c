@@ -98,9 +98,9 @@ sqlite3_file *qfs_connection_file(QfsConnection *connection) {
 }
 
 /* Marks the connection as failed if its WAL index is lost or can no longer be written (see
- * shm_guard.h and file_watch.h). With a lost index, the checkpoint on close is disabled too. A
- * reader can continue if an index page has merely become private to this process, since that
- * page is still complete. */
+ * shm_guard.h and file_watch.h). If the index is lost, SQLite's checkpoint on close is disabled
+ * too. A reader can continue if a page of the index was merely replaced by a private copy, since
+ * the copy is complete. */
 static void check_wal_index(QfsConnection *connection) {
   const QfsShmState state =
       connection->watch != NULL && qfs_file_watch_is_index_truncated(connection->watch)
@@ -381,12 +381,13 @@ void qfs_connection_close(QfsConnection *connection) {
   for (guint i = 0; i < QFS_SQL_COUNT; i++)
     sqlite3_finalize(connection->statements[i]);
   if (connection->watch != NULL && connection->shm_state == QFS_SHM_SHARED)
-    /* A reader may have hit a fault in the WAL index that this writer has not noticed yet. */
+    /* Check the WAL index once more, because a reader may have received a SIGBUS on it that this
+     * writer has not noticed yet. */
     check_wal_index(connection);
   int code = sqlite3_close(connection->db);
   g_assert(code == SQLITE_OK); /* Closing cannot fail, because all statements are finalized. */
-  /* The WAL index file outlives the connection only if another process also has it open. Its
-   * content is then stale and must be discarded. */
+  /* If this process stopped updating the shared WAL index, the index file is stale. It survives
+   * the close if another process has it open, so discard its content. */
   if (connection->is_writer && connection->shm_state != QFS_SHM_SHARED)
     discard_index(connection);
   if (connection->lock_fd >= 0)

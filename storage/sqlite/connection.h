@@ -108,7 +108,7 @@ typedef struct {
   gboolean is_writer;
   gboolean sync_always;
   int lock_fd; /* The lock file of a writer, or -1 in a reader. */
-  /* Disk space for the next start has been reserved in the lock file. */
+  /* The lock file has preallocated the disk space that is needed to open the replica again. */
   gboolean has_start_reserve;
   sqlite3_stmt *statements[QFS_SQL_COUNT];
 
@@ -125,8 +125,9 @@ typedef struct {
   QfsBlocks *blocks; /* The chunk file, for chunk data that is not stored in rows. */
   /* Rowid of the last chunk that the search for unreferenced blocks has examined. */
   guint64 searched;
-  QfsVersionCache *versions; /* Cache of stored timestamps; NULL in a reader. */
-  QfsReadCache *read_cache;  /* Cache of recently read records; NULL in a writer. */
+  /* Cache of the timestamps of recently written rows; NULL in a reader. */
+  QfsVersionCache *versions;
+  QfsReadCache *read_cache; /* Cache of recently read records; NULL in a writer. */
   /* SQLite's data version after the latest commit. A different value means that another
    * connection has written to the database. */
   guint data_version;
@@ -135,7 +136,8 @@ typedef struct {
   /* Encoding of the stored metadata as of the open transaction, or NULL if unknown. */
   GBytes *meta;
 
-  /* Watch on the database file. NULL in a reader, and in a writer that is still being opened. */
+  /* Detects changes to the database file by other programs. NULL in a reader, and in a writer
+   * that is still being opened. */
   QfsFileWatch *watch;
   guint log_frames;     /* Number of frames in the WAL after the latest commit. */
   guint checkpoint_due; /* Value of log_frames at which the next checkpoint is due. */

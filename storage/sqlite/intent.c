@@ -23,7 +23,8 @@ void qfs_intent_free(QfsIntent *intent) {
   g_free(intent);
 }
 
-/* After the columns of the record, in QFS_SQL_INTENT_GET. */
+/* Column positions in the result of QFS_SQL_INTENT_GET. These two columns follow those of the
+ * record. */
 enum { COLUMN_POS = QFS_ROW_COLUMNS, COLUMN_TOTAL };
 
 static gboolean run_with_id(QfsConnection *connection, QfsSql sql, guint64 id, GError **error) {
@@ -81,7 +82,9 @@ gboolean qfs_intent_store_get(QfsReplica *replica, guint64 id, GPtrArray **out_r
       break;
     QfsRecord *record = qfs_row_read(connection, cursor, QFS_ROW_WHOLE, error);
     if (record == NULL) {
-      if (error != NULL) /* peers have none to repair it by */
+      /* Report the whole replica as corrupt, because this row cannot be repaired from another
+       * node. */
+      if (error != NULL)
         (*error)->code = QFS_REPLICA_ERROR_CORRUPT;
       return FALSE;
     }

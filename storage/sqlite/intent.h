@@ -1,4 +1,5 @@
-/* intent.h - the intent operations of a SQLite replica. Private to storage/.
+/* intent.h - stores intents (decided multi-key transactions) in a SQLite replica. Private to
+ * storage/.
  *
  * The functions implement the corresponding members of QfsReplicaOps, which replica.h documents.
  *
@@ -15,7 +16,8 @@ gboolean qfs_intent_store_get(QfsReplica *replica, guint64 id, GPtrArray **out_r
                               GError **error);
 gboolean qfs_intent_store_remove(QfsReplica *replica, guint64 id, GError **error);
 gboolean qfs_intent_store_list(QfsReplica *replica, GArray *out_ids, GError **error);
-/* Deletes all intents as part of the open transaction. */
+/* Deletes all stored intents (decided multi-key transactions) as part of the open SQLite
+ * transaction. */
 gboolean qfs_intent_store_wipe(QfsConnection *connection, GError **error);
 
 G_END_DECLS

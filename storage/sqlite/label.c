@@ -1,6 +1,6 @@
-/* label.c - reads the label and the schema version of a database file (see storage/label.h). The
- * URI parameter "immutable" makes SQLite read only the database file, ignoring its WAL and its
- * locks. */
+/* label.c - reads the identity (node and store) and the schema version of a database file; see
+ * storage/label.h. The URI parameter "immutable" makes SQLite read only the database file,
+ * ignoring its WAL and its locks. */
 #include "storage/label.h"
 
 #include "storage/files/plain_file.h"
@@ -11,8 +11,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Maximum number of SQLite virtual machine instructions for reading a label. The limit is needed
- * because the file is untrusted. */
+/* Maximum number of SQLite virtual machine instructions for reading a database's identity. The
+ * limit is needed because the file is untrusted. */
 #define WORK_MAX 1000000
 
 static int abort_statement(void *data) {

@@ -46,7 +46,7 @@ static const struct {
 #define PARTIAL_STARTS_TEXT_MAX (QFS_PARTIAL_STARTS_MAX * 4 * 21)
 
 static guint8 *encode_view(guint8 *out, const QfsView *view) {
-  /* The rest of the field stays zero. */
+  /* The bytes after the end of the UUID string stay zero. */
   memcpy(out, view->store, strnlen(view->store, sizeof view->store));
   out = qfs_put_u32(out + sizeof view->store, view->nodes);
   out = qfs_put_u32(out, view->replicas);
@@ -75,8 +75,8 @@ static guint8 *encode_view(guint8 *out, const QfsView *view) {
   return out;
 }
 
-/* Returns the flat encoding of the scalar fields, the node number and the view, if there is one.
- * No field is longer than in memory, so sizeof *meta bytes suffice. */
+/* Serializes the node's metadata: the scalar fields, the node number and the cluster membership,
+ * if present. No field is longer than in memory, so sizeof *meta bytes suffice. */
 static GBytes *encode(const QfsNodeMeta *meta) {
   guint8 *bytes = g_malloc0(sizeof *meta), *out = bytes;
   for (guint i = 0; i < G_N_ELEMENTS(scalars); i++)
@@ -182,7 +182,7 @@ static gboolean store_view(QfsConnection *connection, const QfsView *view, GErro
   return TRUE;
 }
 
-/* Deletes all stored rows of the view. */
+/* Deletes all rows that store the cluster view (membership and in-sync set). */
 static gboolean forget_view(QfsConnection *connection, GError **error) {
   return qfs_connection_exec(connection, "DELETE FROM meta WHERE name LIKE 'view\\_%' ESCAPE '\\'",
                              error) &&
@@ -227,8 +227,8 @@ gboolean qfs_meta_store(QfsReplica *replica, const QfsNodeMeta *meta, GError **e
   return TRUE;
 }
 
-/* Parses the list of partial starts from the row "view_passed". Malformed text is detected later
- * by the checksum. */
+/* Parses the row "view_passed", which lists the startups at which some nodes were unreachable.
+ * Malformed text is detected later by the checksum. */
 static void parse_partial_starts(QfsView *view, const char *text) {
   if (text == NULL || text[0] == '\0')
     return;

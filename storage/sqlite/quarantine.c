@@ -156,8 +156,8 @@ char *qfs_replica_quarantine_reason(const char *dir) {
   return reason != NULL && *reason != '\0' ? g_utf8_make_valid(reason, -1) : g_strdup("damaged");
 }
 
-/* Returns the path of a file of the quarantined replica `number`. Number 1 is the newest, and
- * its file names contain no number. */
+/* Returns the path of one file of a quarantined replica. Quarantined replicas are numbered;
+ * number 1 is the newest, and its file names contain no number. */
 static char *numbered_path(const char *dir, guint number, const char *suffix) {
   g_autofree char *numbered = g_strdup_printf(".%u%s", number, suffix);
   return quarantine_path(dir, number > 1 ? numbered : suffix);
@@ -208,8 +208,8 @@ static gboolean keep_newest(const char *dir, GError **error) {
   return done;
 }
 
-/* Returns TRUE if the newest quarantined replica has more records than the current replica. It
- * may hold the last copy of its data, so an emptier replica must not overwrite it. */
+/* Returns TRUE if the newest quarantined replica has more records than the current replica. The
+ * quarantined replica may then hold the last copy of some data and must not be overwritten. */
 static gboolean newest_holds_more(const char *dir) {
   QfsReplicaLabel quarantine = {0}, live = {0};
   if (!qfs_replica_label(dir, "replica.damaged", &quarantine))
@@ -243,8 +243,9 @@ gboolean qfs_replica_quarantine(const char *dir, const char *reason, const QfsNo
     return FALSE;
   }
   if (g_file_test(live, G_FILE_TEST_EXISTS)) {
-    /* Quarantined logs without a database file belong to the current replica, whose quarantine
-     * was interrupted. They are therefore kept. */
+    /* Make way for the new quarantine only if a quarantined database file exists. Quarantined
+     * logs without a database file were left by an interrupted attempt to quarantine the current
+     * replica, and must be kept. */
     if (g_file_test(quarantine, G_FILE_TEST_EXISTS)) {
       if (!newest_holds_more(dir))
         discard(dir, 1);

@@ -22,12 +22,14 @@
 
 G_BEGIN_DECLS
 
-/* Quarantines the replica in `dir`. If `meta` is not NULL, a new, empty replica with that
- * metadata takes its place atomically, because the node's promises to the coordinator must
- * outlive its data. If `meta` is NULL, the directory is left without a replica. */
+/* Sets the corrupt replica in `dir` aside by renaming its files. If `meta` is not NULL, a new,
+ * empty replica with that metadata takes its place atomically, because the node must still
+ * remember which epochs it has promised to reject. If `meta` is NULL, the directory is left
+ * without a replica. */
 gboolean qfs_replica_quarantine(const char *dir, const char *reason, const QfsNodeMeta *meta,
                                 GError **error);
-/* Completes or undoes a quarantine that was interrupted. Called when a replica is opened. */
+/* Completes or undoes an interrupted attempt to replace a corrupt replica with an empty one.
+ * Called when a replica is opened. */
 void qfs_replica_end_quarantine(const char *dir);
 /* Fails with QFS_REPLICA_ERROR_FOREIGN if a directory, symbolic link, FIFO or device has the
  * name of one of the replica's files. Opening such an entry could have arbitrary effects. */

@@ -7,25 +7,31 @@
 #include <string.h>
 
 #define PLACES 256
-/* SQLite maps the index in pieces of this size. */
+/* SQLite maps the WAL index in regions of this size. */
 #define INDEX_BYTES 32768
-/* Longer ones take longer to hand over than to find. */
+/* Records larger than this are not cached, because returning their data costs more than looking
+ * them up. */
 #define RECORD_MAX_BYTES 5120
 
-/* The header of the log's index: another one after each commit, of whatever process. (WalIndexHdr
- * in SQLite's wal.c.) */
+/* The header of the WAL index (WalIndexHdr in SQLite's wal.c). It changes with every commit by
+ * any process. */
 typedef struct {
   guint32 words[12];
 } LogState;
 
 struct QfsReadCache {
   sqlite3_file *file;
-  const volatile LogState *states; /* the index begins with two copies; NULL: not known yet */
-  gboolean is_known;               /* `state` is, and the records are those of it */
+  /* The two copies of the header at the start of the WAL index, or NULL if not located yet. */
+  const volatile LogState *states;
+  /* TRUE if `state` is a valid WAL index header and the cached records were read while it was
+   * current. */
+  gboolean is_known;
   LogState state;
   QfsRecord *place[PLACES];
   gboolean has_gap;
-  QfsGap gap; /* the last one: new files mostly follow each other in one directory */
+  /* The key range that was last found to have no rows. One range is enough, because new files
+   * are mostly created in sequence in one directory. */
+  QfsGap gap;
 };
 
 void qfs_gap_clear(QfsGap *gap) {
@@ -58,8 +64,9 @@ void qfs_read_cache_free(QfsReadCache *read_cache) {
   g_free(read_cache);
 }
 
-/* Who writes it writes the second copy first, so that two that are equal are whole. FALSE: it can't
- * be told now. */
+/* Reads the header of the WAL index into *out. SQLite writes the header's two copies in the
+ * opposite order to this read, so the header is consistent if they are equal. Returns FALSE if
+ * no consistent header is available at the moment. */
 static gboolean log_state(const QfsReadCache *read_cache, LogState *out) {
   const volatile LogState *states = read_cache->states;
   guint32 differ = 0;
@@ -70,7 +77,8 @@ static gboolean log_state(const QfsReadCache *read_cache, LogState *out) {
   __atomic_thread_fence(__ATOMIC_SEQ_CST);
   for (guint i = 0; i < G_N_ELEMENTS(out->words); i++)
     differ |= out->words[i] ^ states[1].words[i];
-  return differ == 0 && out->words[0] != 0; /* the version; 0: there is none yet */
+  /* The first word is the format version, which is 0 until the WAL index is initialized. */
+  return differ == 0 && out->words[0] != 0;
 }
 
 static gboolean is_as_before(const QfsReadCache *read_cache, LogState *out_state) {
@@ -79,7 +87,8 @@ static gboolean is_as_before(const QfsReadCache *read_cache, LogState *out_state
           memcmp(out_state, &read_cache->state, sizeof *out_state) == 0);
 }
 
-/* SQLite mapped it when the schema was read, and keeps it while the connection is open. */
+/* Obtains the address of the WAL index. SQLite mapped the index when it read the schema, and
+ * keeps it mapped while the connection is open. */
 static void find_index(QfsReadCache *read_cache) {
   volatile void *region = NULL;
   if (read_cache->states == NULL && read_cache->file->pMethods->xShmMap(
@@ -103,7 +112,8 @@ gboolean qfs_read_cache_find(QfsReadCache *read_cache, const char *key, QfsRecor
   return TRUE;
 }
 
-/* Read between two looks at the same state, it is of that state. */
+/* A record is cached only if the WAL index header is the same as before the record was read,
+ * which proves that no commit happened in between. */
 void qfs_read_cache_note(QfsReadCache *read_cache, QfsRecord *record) {
   LogState state;
   if (!is_as_before(read_cache, &state) || qfs_redo_record_size(record) > RECORD_MAX_BYTES)

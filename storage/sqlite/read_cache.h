@@ -24,13 +24,13 @@ G_BEGIN_DECLS
 
 typedef struct QfsReadCache QfsReadCache;
 
-/* A range that contains no row, between two keys in the order of qfs_key_order. A NULL bound
- * means that there is no row at all on that side. */
+/* A range of keys that has no rows, bounded by two keys in the order of qfs_key_order. A NULL
+ * bound means that the range is unlimited on that side. */
 typedef struct {
   char *below, *above;
 } QfsGap;
 void qfs_gap_clear(QfsGap *gap);
-/* Returns TRUE if `key` lies strictly between the bounds of the gap. */
+/* Returns TRUE if `key` lies strictly between the bounds of the key range `gap`. */
 gboolean qfs_gap_has(const QfsGap *gap, const char *key);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(QfsGap, qfs_gap_clear)
 
@@ -40,9 +40,9 @@ void qfs_read_cache_free(QfsReadCache *read_cache); /* Accepts NULL. */
 /* Looks up `key` and returns FALSE on a cache miss. On a hit, *out_record is a new reference, or
  * NULL if the key is known to have no row. Must be called outside a transaction. */
 gboolean qfs_read_cache_find(QfsReadCache *read_cache, const char *key, QfsRecord **out_record);
-/* These functions cache the result of a read that followed the last qfs_read_cache_find. The
- * result is either a record or the gap around a key that has no row. The caller keeps ownership
- * of its argument. */
+/* These functions cache the result of the database read that followed a miss in
+ * qfs_read_cache_find. The result is either a record or, if the key has no row, the empty key
+ * range around it. The caller keeps ownership of the argument. */
 void qfs_read_cache_note(QfsReadCache *read_cache, QfsRecord *record);
 void qfs_read_cache_note_gap(QfsReadCache *read_cache, const QfsGap *gap);
 

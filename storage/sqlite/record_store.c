@@ -63,8 +63,8 @@ gboolean qfs_record_store_get(QfsReplica *replica, const char *key, QfsRecord **
   return TRUE;
 }
 
-/* Adds a row to the counters (change = +1) or subtracts it (change = -1). A counter that
- * corruption has made too low stops at 0. */
+/* Updates the replica's row and byte counts for a row that is added (change = +1) or removed
+ * (change = -1). A count never drops below 0, even if corruption has made it too low. */
 static void count_row(QfsConnection *connection, const char *key, QfsCounted row, int change) {
   if (row.kind != QFS_KIND_TOMBSTONE && qfs_key_is_history(key))
     return;
@@ -200,8 +200,8 @@ gboolean qfs_record_store_judge(QfsReplica *replica, const QfsRecord *record,
   if (!stored_head(connection, record->key, &timestamp, &stored, error))
     return FALSE;
   if (stored.kind >= 0 && timestamp == record->timestamp && connection->versions != NULL) {
-    /* An equal timestamp may be a repair of the cached version, so bypass the cache and read the
-     * row itself. */
+    /* A record with the same timestamp as the stored row may be a repair of that row, so bypass
+     * the cache and read the row itself. */
     qfs_version_cache_forget(connection->versions, record->key);
     if (!stored_head(connection, record->key, &timestamp, &stored, error))
       return FALSE;
@@ -293,9 +293,9 @@ typedef struct {
   const char *last;
 } Page;
 
-/* Advances the page's position to `record`, and returns FALSE if the record does not follow the
- * previous position. This detects a corrupt index, which could make the caller's paging loop
- * forever. */
+/* Remembers `record` as the last one returned by the scan or listing. Returns FALSE if it does
+ * not sort after the previous record. This detects a corrupt index, which could make the
+ * caller's paging loop forever. */
 static gboolean is_next(Page *page, const QfsRecord *record) {
   gsize dir_len;
   const char *name;

@@ -16,7 +16,7 @@ gboolean qfs_record_store_get(QfsReplica *replica, const char *key, QfsRecord **
 gboolean qfs_record_store_apply(QfsReplica *replica, const QfsRecord *record, gboolean force,
                                 QfsApplyResult *out_result, GError **error);
 
-/* The properties of a row that determine its contribution to the replica's counters. */
+/* The properties of a row that determine its contribution to the replica's row and byte counts. */
 typedef struct {
   int kind;            /* The row's QfsKind, or a negative value if there is no row. */
   guint64 value_bytes; /* Result of qfs_record_value_bytes for the row. */
@@ -26,7 +26,7 @@ typedef struct {
  * key. */
 typedef struct {
   QfsApplyResult result;
-  gboolean stores;   /* The new record must be written to the row. */
+  gboolean stores;   /* TRUE if the new record must be stored. */
   QfsCounted stored; /* Describes the row that is currently stored. */
 } QfsVerdict;
 /* Compares `record` with the stored row of its key, without changing the database. */

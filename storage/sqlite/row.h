@@ -11,10 +11,11 @@
 
 G_BEGIN_DECLS
 
-/* Says whether a result row includes the record's tail, which is stored in the column `data`. */
+/* Says whether a result row includes the record's inline data, which is stored in the column
+ * `data`. */
 typedef enum {
-  QFS_ROW_WHOLE,  /* The row includes the tail. */
-  QFS_ROW_LISTED, /* The row includes the tail only for symlinks and hard links. */
+  QFS_ROW_WHOLE,  /* The row includes the inline data. */
+  QFS_ROW_LISTED, /* The row includes the inline data only for symlinks and hard links. */
   QFS_ROW_HEAD,   /* The row has no `data` column. */
 } QfsRowShape;
 
@@ -38,8 +39,8 @@ sqlite3_stmt *qfs_row_find(QfsConnection *connection, QfsSql id, const char *key
 void qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record);
 
 /* Returns the record in the current row after verifying its checksums. Returns NULL with
- * QFS_REPLICA_ERROR_BAD_ROW if the row is corrupt. If the row does not include the tail, the
- * record's tail is empty. */
+ * QFS_REPLICA_ERROR_BAD_ROW if the row is corrupt. If the query did not select the inline data,
+ * the record's `tail` is empty. */
 QfsRecord *qfs_row_read(QfsConnection *connection, sqlite3_stmt *row, QfsRowShape shape,
                         GError **error);
 

@@ -85,7 +85,8 @@
 /* Garbage collection uses this index to find the oldest tombstones. */
 #define TOMBSTONE_INDEX                                                                            \
   "CREATE INDEX record_tombstone ON record (seq, " QFS_SCHEMA_KEY ") WHERE kind = 0;\n"
-/* Garbage collection uses this index to find the records that refer to an object. */
+/* Garbage collection uses this index to find the records that refer to the chunks of a given
+ * large value. */
 #define OBJECT_INDEX                                                                               \
   "CREATE INDEX record_object ON record (object_placement, object_unique)"                         \
   " WHERE object_unique <> 0;\n"
@@ -93,8 +94,9 @@
 /* This index finds the names of a file from its file number. */
 #define NUMBER_INDEX "CREATE INDEX record_number ON record (number) WHERE kind <> 0;\n"
 
-/* This table holds the newest version of every key, including tombstones, and the historical
- * versions (storage/record/history_key.h). Catch-up reads it in the order of sequence numbers. */
+/* This table holds the newest version of every key, including tombstones, and the old versions
+ * kept for snapshots (storage/record/history_key.h). When another node catches up on missed
+ * writes, the table is read in the order of sequence numbers. */
 #define RECORD_TABLE                                                                               \
   "CREATE TABLE record (\n" RECORD_COLUMNS                                                         \
   "  data BLOB NOT NULL,           -- the value from tail_offset on, or a link's target\n"         \
@@ -111,7 +113,7 @@
   "  data BLOB NOT NULL,\n"                                                                        \
   "  PRIMARY KEY (id, pos)\n"                                                                      \
   ");\n"
-/* This view shows the records with their paths, for users of the sqlite3 shell. A directory
+/* This SQL view shows the records with their paths, for users of the sqlite3 shell. A directory
  * whose record is on other nodes appears as its number. */
 #define KEYS_VIEW                                                                                  \
   "CREATE VIEW keys AS WITH RECURSIVE directory (dir, path) AS (\n"                                \
@@ -127,8 +129,8 @@
   "  -- value is NULL if the data is stored in chunks\n"                                           \
   "FROM record LEFT JOIN directory USING (dir) WHERE dir NOT LIKE '/past/%';\n"
 
-/* This view shows the table `chunk` in readable form. A chunk's data begins at offset 65536 *
- * block + 4096 * slot in replica.db-data. */
+/* This SQL view shows the table `chunk` in readable form. A chunk's data begins at offset 65536
+ * * block + 4096 * slot in replica.db-data. */
 /* clang-format off */
 #define CHUNKS_VIEW \
   "CREATE VIEW chunks AS SELECT\n" \
@@ -147,7 +149,8 @@
 static const char create_sql[] = RECORD_TABLE
 
     /* This table holds the chunks of large values. A chunk is replaced by adding a row with a
-     * higher version. A row belongs to the records whose `spans` contain its version. */
+     * higher `version`. Each record lists, in its column `spans`, the ranges of versions whose
+     * rows make up its value. */
     "CREATE TABLE chunk (\n"
     "  object_placement INTEGER NOT NULL, -- sign bit flipped; the view `chunks` undoes that\n"
     "  object_unique INTEGER NOT NULL, -- sign bit flipped\n"

@@ -35,8 +35,9 @@ typedef enum {
 /* Installs the SIGBUS handler. Call this once per process. A SIGBUS outside a WAL index still
  * terminates the process. */
 void qfs_shm_guard_install(void);
-/* Returns the number of pages replaced so far. Pass it later as `since` to qfs_shm_guard_state,
- * so that faults from before a database was opened are ignored. */
+/* Returns the number of WAL index pages that the SIGBUS handler has replaced so far. Pass it
+ * later as `since` to qfs_shm_guard_state, so that faults from before a database was opened are
+ * ignored. */
 guint qfs_shm_guard_hits(void);
 /* Returns the state of the WAL index of the open database `file`, considering only the faults
  * after `since`. The call is very cheap if there were none. */

@@ -114,10 +114,10 @@ static gboolean is_abandoned(int pid, gconstpointer node) {
   return qfs_process_is_exiting_at(pid, &nodes) && (nodes >> (*(const guint32 *)node - 1) & 1) == 0;
 }
 
-/* Starting a replica requires writes, even if other programs have filled the disk in the
- * meantime. The lock file therefore reserves this much space beyond its end, which is released
- * when the next start writes its PID. There is no reserve on file systems that cannot
- * preallocate. */
+/* Opening a replica requires writes, even if other programs have filled the disk. The lock file
+ * therefore preallocates this much space beyond its end. The space is released when the replica
+ * is next opened and the PID is written to the lock file. Nothing is reserved on file systems
+ * that cannot preallocate. */
 #define START_RESERVE_BYTES (1 << 20)
 
 static void reserve_for_next_start(QfsConnection *connection) {
@@ -207,8 +207,8 @@ static gboolean prepare_file(QfsConnection *connection, guint32 node, gboolean c
   return FALSE;
 }
 
-/* Closes the replica. If it proved too corrupt to be emptied, it is also quarantined, so that
- * the next opening creates a new one. */
+/* Closes the replica. If an attempt to empty the replica failed because of corruption, its files
+ * are also quarantined (renamed), so that a new replica is created at the next open. */
 static void close_replica(QfsReplica *replica) {
   QfsConnection *connection = qfs_connection(replica);
   g_autofree char *dir = connection->is_beyond_repair ? g_strdup(connection->dir) : NULL;
@@ -258,8 +258,8 @@ static gboolean check_integrity(QfsConnection *connection, GError **error) {
                                   verdict != NULL ? verdict : "no result");
 }
 
-/* Deletes all records, chunks and intents. If this fails because the database is corrupt, the
- * replica is quarantined when it is closed. */
+/* Deletes all of the replica's data except the node's metadata. If this fails because the
+ * database is corrupt, the files are quarantined (renamed) when the replica is closed. */
 static gboolean wipe(QfsReplica *replica, GError **error) {
   QfsConnection *connection = qfs_connection(replica);
 
@@ -318,7 +318,8 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
   if (connection->is_writer ? !qfs_connection_is_usable(connection, error)
                             : !qfs_meta_load_counters(connection, &counters, error))
     return FALSE;
-  /* Reserve space for the next start, as soon as the disk has enough. */
+  /* Reserve the disk space that is needed to open the replica again, as soon as the disk has
+   * enough. */
   reserve_for_next_start(connection);
   if (statvfs(connection->dir, &disk) != 0 || stat(connection->dir, &dir) != 0) {
     set_system_error(connection->dir, "cannot determine the free disk space", errno, error);
@@ -348,8 +349,8 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
   return TRUE;
 }
 
-/* Maximum number of rows that count_after counts one by one. Counting them is faster than
- * reading a thousandth of them. */
+/* Maximum number of rows that count_after counts exactly. Counting is cheap: it takes less than
+ * a thousandth of the time needed to read the rows. */
 #define COUNTED_MAX 1000000
 
 static gboolean count_after(QfsReplica *replica, guint64 after_seq, guint64 *out_records,

@@ -37,8 +37,8 @@ const QfsHead *qfs_version_cache_find(const QfsVersionCache *versions, const cha
 /* Caches the timestamp, kind and value size of the row that was just stored for `key`. */
 void qfs_version_cache_note(QfsVersionCache *versions, const char *key, guint64 timestamp, int kind,
                             guint64 value_bytes);
-/* Notes that a lookup found no row. Returns TRUE for one in eight such lookups, and the caller
- * should then query the gap around the key and cache it. */
+/* Notes that a lookup found no row. Returns TRUE for one in eight such lookups. The caller
+ * should then query the empty key range around the missing key and cache that range. */
 gboolean qfs_version_cache_wants_gap(QfsVersionCache *versions);
 /* Caches a range of keys that has no rows. Takes ownership of the strings in `gap`. */
 void qfs_version_cache_note_gap(QfsVersionCache *versions, QfsGap gap);

@@ -91,8 +91,9 @@ static void finish_txn(Call *call, const GrpcResult *result) {
       ranges->len != call->gets[reply.succeeded]) {
     fail(call, ETCD_UNKNOWN, ETCD_MALFORMED);
   } else if (reply.revision < call->revision) {
-    /* A lower revision means either a stale read or a restored etcd behind a proxy. Reconnect,
-     * because the check of a new connection distinguishes the two. */
+    /* The reply has a lower revision than this host has already seen. Either the read was stale,
+     * or etcd was restored from a backup behind a proxy. Reconnect, because the checks on a new
+     * connection distinguish the two cases. */
     grpc_channel_close(
         call->member->channel,
         "the member's revision number decreased, so it may have been restored from a backup");

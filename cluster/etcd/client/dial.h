@@ -11,8 +11,9 @@
 
 typedef struct Dialer Dialer;
 
-/* Validates `endpoint` and reads the certificates named in `config` (borrowed). They are read
- * again for each connection. Returns NULL and sets `error` on failure. */
+/* Creates a dialer for `endpoint`, after validating the endpoint and reading the certificates
+ * named in `config` (borrowed). The certificates are read again for each connection. Returns
+ * NULL and sets `error` on failure. */
 Dialer *dialer_new(const char *endpoint, const QfsEtcdConfig *config, GError **error);
 /* Frees the dialer. The caller must first cancel any connection attempt in progress. */
 void dialer_free(Dialer *dialer);

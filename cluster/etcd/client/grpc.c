@@ -340,8 +340,8 @@ GrpcChannel *grpc_channel_new(Dialer *dialer) {
   channel->fault = g_strdup("not connected");
   channel->calls = g_hash_table_new(NULL, NULL);
   channel->out = g_byte_array_new();
-  /* Without this flag, GLib removes the socket from its poll set during each dispatch, which
-   * causes a needless wakeup. */
+  /* Allow recursion, because GLib otherwise removes the socket from its poll set during each
+   * dispatch, which causes a needless wakeup. */
   g_source_set_can_recurse(&channel->source, TRUE);
   g_source_attach(&channel->source, g_main_context_get_thread_default());
   return channel;

@@ -68,7 +68,7 @@ static void on_token(const GrpcResult *result, gpointer data) {
     login->token = g_strdup(response != NULL ? response->token : "");
   const GrpcResult failure = {GRPC_NOT_SENT,
                               result->code == GRPC_OK ? ETCD_MALFORMED : result->reason, NULL};
-  /* A callback may begin another login. The remaining calls then wait for that one. */
+  /* A callback may begin another login. The remaining calls then wait for the new login. */
   while (login->authenticating == NULL && login->waiting.length > 0) {
     LoginCall *call = g_queue_pop_head(&login->waiting);
     if (login->token != NULL)

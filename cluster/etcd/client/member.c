@@ -17,7 +17,7 @@
 
 static void probe(Member *member);
 
-/* ---- Reading /metrics for values that the status lacks ---- */
+/* ---- Reading etcd's /metrics page for values that its status reply lacks ---- */
 
 static guint64 gauge(const char *text, const char *name) {
   g_autofree char *start = g_strconcat("\n", name, " ", NULL);
@@ -66,7 +66,7 @@ static void ask_metrics(Member *member) {
   member->metrics = http_start(member->shared->http, easy, NULL, on_metrics, member);
 }
 
-/* ---- Querying the cluster's size, and its alarms if the status is denied ---- */
+/* ---- Querying the number of etcd members, and the alarms if status requests are denied ---- */
 
 static void ask(Member *member, MemberQuery *question, const char *method, GrpcFunc func) {
   if (question->call != NULL || qfs_boottime_us() < question->due_us)
@@ -175,8 +175,8 @@ static const char *find_difference(const Member *member, const Pb__RangeResponse
     if (!g_bytes_equal(format, shared->format))
       return "the member no longer has this store's data";
   }
-  /* A restored cluster restarts its Raft terms. A term of 0 is ignored, because a member reports
-   * it until it has applied an entry. */
+  /* A lower Raft term suggests that the cluster was restored from a backup. A term of 0 is
+   * ignored, because a member reports 0 until it has applied its first log entry. */
   if (range->header->raft_term != 0 && range->header->raft_term < member->term)
     return "the member's Raft term decreased, so it may have been restored from a backup";
   return range->header->revision < member->probed_revision

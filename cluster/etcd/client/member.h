@@ -30,11 +30,12 @@ typedef struct {
 
 typedef enum {
   MEMBER_NEW,  /* The first probe of the member is in progress. */
-  MEMBER_UP,   /* The member responds and has a leader. */
-  MEMBER_DOWN, /* The member is unreachable or has no leader. */
+  MEMBER_UP,   /* The etcd member responds and knows of a Raft leader. */
+  MEMBER_DOWN, /* The etcd member is unreachable, or knows of no Raft leader. */
   /* The member rejects the login, or the user has no permission for the key prefix. */
   MEMBER_DENIES,
-  /* The member seems to have a different or older store, and will be checked again. */
+  /* The etcd member seems to hold a different store or an older state of this one, and will be
+   * checked again. */
   MEMBER_SUSPECT,
   MEMBER_WRONG_STORE, /* Two consecutive checks found a different or older store on the member. */
 } MemberState;
@@ -61,7 +62,8 @@ typedef struct {
   gboolean hides_status;
 
   LoginCall *probe;
-  /* The time at which the last probe was sent, and the highest revision seen by then. */
+  /* The time at which the last health probe was sent, and the highest etcd revision that this
+   * host had seen by then. */
   gint64 probed_us, probed_revision;
   guint64 received;
   /* Time for which a probe has been in flight without any byte arriving from the member. */
@@ -87,14 +89,14 @@ void member_free(Member *member);
 /* Runs the member's timers and sends a probe when one is due. `hurry` means that the cluster
  * seems unhealthy, so probes are sent more often. */
 void member_tick(Member *member, guint tick_ms, gboolean hurry);
-/* Records that the member denied permission for a request. The next probe checks whether the
- * store can still be read. */
+/* Records that the etcd member denied permission for a request. The next health probe checks
+ * whether the store can still be read. */
 void member_recheck_permissions(Member *member);
-/* Records whether a write found etcd full. If the member hides its status and this differs from
- * the known state, its alarms and metrics are fetched again. */
+/* Records whether a write found etcd full. If that contradicts what the client knows, and the
+ * member denies status requests, the client fetches the member's alarms and metrics again. */
 void member_note_space(Member *member, gboolean is_full);
-/* Records that another member has answered a probe, which counts against this member if its own
- * probe is still unanswered. */
+/* Records that another etcd member has answered a health probe. If this member's own probe is
+ * still unanswered, that counts as evidence that this member has failed. */
 void member_overtake(Member *member);
 /* Returns the reason why requests should not go to this member, or NULL if it is usable. */
 const char *member_fault(const Member *member);

@@ -5,8 +5,8 @@
 
 #define LATE_PROBE_MS 200
 #define LONG_OUTAGE_US (30 * G_USEC_PER_SEC)
-/* Minimum time without a response before the quorum is reported lost. It exceeds the interval
- * between probes. */
+/* Minimum time without a response from etcd before the quorum is reported lost. This time is
+ * longer than the interval between health probes. */
 #define QUORUM_MS_MIN 2000
 
 #define FOR_EACH_MEMBER(member, members)                                                           \
@@ -68,9 +68,9 @@ char *members_explain(const Members *members) {
   return g_string_free(text, FALSE);
 }
 
-/* Declares the store lost if the only remaining members have a different or older store. The
- * decision is final, because a restored cluster will reuse the revisions that this host knows
- * for different changes. */
+/* Declares the store lost if every reachable etcd member holds a different store or an older
+ * state of this one. The decision is final, because a restored cluster will assign revision
+ * numbers that this host has already seen to different changes. */
 static void look_for_loss(Members *members) {
   const Member *stranger = NULL;
   FOR_EACH_MEMBER(member, members) {

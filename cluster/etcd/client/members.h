@@ -12,7 +12,8 @@
 typedef struct {
   MemberShared shared;
   GPtrArray *all; /* One Member for each configured endpoint. */
-  /* The member chosen last, which may have become unusable, or NULL before the first choice. */
+  /* The etcd member that was last chosen to receive requests, or NULL before the first choice.
+   * It may have become unusable since. */
   Member *chosen;
   guint64 term;
   gint64 answered_us; /* Time of the last response from a member that has a leader. */
@@ -25,8 +26,8 @@ typedef struct {
 Members *members_new(const QfsEngineConfig *config, Http *http, GError **error);
 /* Closes all connections and frees the members. */
 void members_free(Members *members);
-/* Runs the timers of all members. `hurry` means that a reply is overdue, so probes are sent more
- * often. */
+/* Runs the timers of all etcd members. `hurry` means that a reply is overdue, so health probes
+ * are sent more often. */
 void members_tick(Members *members, guint tick_ms, gboolean hurry);
 
 /* Returns the member that should receive the next request, or NULL if none is usable. */

@@ -1,4 +1,4 @@
-/* watch.h - the etcd watch of env.h.
+/* watch.h - implements the `watch` operation of env.h, which streams changes of keys from etcd.
  *
  * A watch ends when the client fails over to another etcd member. The caller then starts a new
  * one.
@@ -27,5 +27,6 @@ void watch_start(Watch *watch, const char *key, const char *end, gint64 revision
                  EtcdWatchFunc func, gpointer user_data);
 /* Ends the watch without calling its callback. */
 void watch_stop(Watch *watch);
-/* Ends the watch if its member no longer receives the requests. Call it periodically. */
+/* Ends the watch if the client has failed over to another etcd member, or has no usable member.
+ * Call it periodically. */
 void watch_tick(Watch *watch);

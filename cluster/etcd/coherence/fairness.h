@@ -14,15 +14,19 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  guint64 hash; /* Hash of the contended key, or 0 if the write has not requested a turn. */
+  /* Hash of the key that several hosts are competing to write, or 0 if this write has not
+   * requested a turn. */
+  guint64 hash;
 } EtcdTurn;
 
 /* Returns TRUE if no other host is ahead of this one in the queue to write `key`. */
 gboolean etcd_turn_has_come(const EtcdSession *session, const char *key);
-/* Extends `txn` so that it ends this host's turn to write `key` if it succeeds, and requests a
- * turn if it fails. */
+/* Extends `txn`, a write of a key that several hosts compete for. If the transaction succeeds,
+ * it removes this host from the queue of writers of `key`. If it fails, it adds this host to
+ * that queue. */
 void etcd_turn_ask(EtcdTurn *turn, const EtcdSession *session, const char *key, EtcdTxn *txn);
-/* Withdraws the request for a turn, if any, when a write ends without success. */
+/* Removes this host from the queue of hosts that are waiting to write a key, if it is queued.
+ * Call this when a write ends without success. */
 void etcd_turn_withdraw(const EtcdTurn *turn, const EtcdSession *session);
 
 G_END_DECLS

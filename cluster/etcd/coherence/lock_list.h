@@ -13,8 +13,9 @@ G_BEGIN_DECLS
 
 /* Creates an empty list of locks, which the caller owns. */
 GArray *etcd_lock_list_new(void);
-/* Replaces the locks that the owner of `lock` holds in its range with `lock`, or removes them if
- * its mode is QFS_LOCK_NONE. Returns FALSE if the owner held no lock in that range. */
+/* Adds `lock` to the list, replacing any locks that the same owner holds in the same byte range.
+ * If the mode of `lock` is QFS_LOCK_NONE, only removes those locks. Returns FALSE if the owner
+ * held no lock in that range. */
 gboolean etcd_lock_list_set(GArray *list, const QfsLock *lock);
 /* Returns a lock in `list` that conflicts with `lock` (borrowed), or NULL if there is none.
  * `is_local` means that both come from the same host, in which case locks of the same owner do

@@ -80,7 +80,7 @@ gboolean etcd_locks_is_lost(EtcdLocks *locks, guint64 number) {
 }
 
 guint etcd_locks_count_lost(EtcdLocks *locks) {
-  /* No mutex is needed, because only this thread modifies the set. */
+  /* No mutex is needed, because only the calling thread modifies the set of lost locks. */
   return g_hash_table_size(locks->lost);
 }
 

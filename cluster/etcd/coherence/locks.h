@@ -35,14 +35,15 @@ typedef struct {
 /* These functions initialize an empty lock table, which borrows `commits`, and free its memory. */
 void etcd_locks_init(EtcdLocks *locks, EtcdCommits *commits);
 void etcd_locks_clear(EtcdLocks *locks);
-/* Checks whether this host has lost any locks after the mirror has applied `events`. `events` is
- * NULL if the mirror has skipped commits. */
+/* Checks whether the watch events in `events` show that this host has lost any file locks to
+ * another host. `events` is NULL if this host has missed commits. */
 void etcd_locks_follow(EtcdLocks *locks, const GArray *events);
-/* Publishes pending lock changes, and publishes all locks again after a new session has begun. */
+/* Writes pending changes of this host's file locks to etcd, and writes all its locks again after
+ * a new session has begun. */
 void etcd_locks_step(EtcdLocks *locks);
 
-/* Returns TRUE if a lock of this host, or another host's lock in the mirror, conflicts with
- * `wanted`. The conflicting lock is stored in *out. */
+/* Returns TRUE if a lock of this host, or a known lock of another host, conflicts with `wanted`.
+ * The conflicting lock is stored in *out. */
 gboolean etcd_locks_conflict(EtcdLocks *locks, guint64 number, const QfsLock *wanted, QfsLock *out);
 /* Returns TRUE if all of this host's lock releases on the file have been published in etcd. */
 gboolean etcd_locks_releases_are_published(EtcdLocks *locks, guint64 number);

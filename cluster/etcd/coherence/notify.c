@@ -1,8 +1,8 @@
-/* notify.c - encodes the note that describes a commit, and notifies the listener and the
- * watcher.
+/* notify.c - encodes the note with which a writer describes its commit to other hosts, and
+ * reports commits to the cache listener and to the change feed.
  *
- * A note contains the QfsForeignKind, the number of directories, and the key and record of each
- * directory. The rest of the note is the kind, key and previous key of each event.
+ * A note contains the QfsForeignKind, the number of ancestor directories, and the key and record
+ * of each directory. The rest of the note is the kind, key and previous key of each change.
  */
 #include "cluster/etcd/coherence/notify.h"
 #include "cluster/etcd/log/mirror.h"
@@ -33,7 +33,7 @@ GBytes *etcd_note_new(const QfsTxn *decision, const GPtrArray *directories) {
   return etcd_seal(out);
 }
 
-/* ---- Notifying the listener ---- */
+/* ---- Notifying the listener that invalidates caches ---- */
 
 /* Decodes the old and new records of the changed directory entry `entry` into `write`. Returns
  * FALSE if a record is corrupt. */
@@ -77,7 +77,7 @@ void etcd_notify_listener(const EtcdSubscribers *subscribers, const GArray *even
                           subscribers->user_data);
 }
 
-/* ---- Notifying the watcher ---- */
+/* ---- Notifying the watcher of the change feed ---- */
 
 static GPtrArray *read_directories(EtcdReader *in) {
   GPtrArray *directories = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);

@@ -20,15 +20,16 @@ typedef struct {
   gpointer user_data;
 } EtcdSubscribers;
 
-/* Encodes the note that describes a rule's decision to other hosts. `directories` holds the
- * QfsRecord of each ancestor directory. */
+/* Encodes the note that is attached to a commit and shows other hosts what kind of change
+ * `decision` makes. `directories` holds the QfsRecord of each ancestor directory. */
 GBytes *etcd_note_new(const QfsTxn *decision, const GPtrArray *directories);
 
-/* Reports the changed records in `events`, an array of EtcdRow, to the listener. If `events` is
- * NULL or a record is corrupt, reports that changes were missed. `note` may be NULL. */
+/* Reports the changed records in `events`, an array of EtcdRow, to the listener that invalidates
+ * caches. If `events` is NULL or a record is corrupt, reports that changes were missed. `note`
+ * is the writer's description of the commit, and may be NULL. */
 void etcd_notify_listener(const EtcdSubscribers *subscribers, const GArray *events, GBytes *note);
-/* Calls the watcher for each change listed in a commit's `note`, taking the records from
- * `events`. */
+/* Reports a commit to the change feed. The watcher callback is called for each change listed in
+ * `note`, the writer's description of the commit, with the records taken from `events`. */
 void etcd_notify_watcher(const EtcdSubscribers *subscribers, const GArray *events, GBytes *note);
 
 G_END_DECLS

@@ -1,15 +1,15 @@
-/* read_leases.c - acquires, uses and returns read leases, and acknowledges the commits of other
+/* read_leases.c - acquires, uses and releases read leases, and acknowledges the commits of other
  * hosts. */
 #include "cluster/etcd/coherence/read_leases.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "storage/broken.h"
 
-/* Maximum number of read leases per host. Reads in further directories are each confirmed with
- * etcd. */
+/* Maximum number of directories on which a host holds read leases. Each read in any other
+ * directory needs a round trip to etcd. */
 #define LEASES_MAX 4096
 #define PROMISE_US G_USEC_PER_SEC
 #define SWEEP_US (G_USEC_PER_SEC / 2)
-/* A read lease is returned after it has been unused for this long. The shorter limit applies if
+/* A read lease is released after it has been unused for this long. The shorter limit applies if
  * the lease delays another host's write. */
 #define UNUSED_US (60 * G_USEC_PER_SEC)
 #define UNUSED_IN_THE_WAY_US (2 * G_USEC_PER_SEC)
@@ -19,13 +19,14 @@
 
 typedef struct {
   guint64 directory;
-  gint64 revision; /* Revision of the lease's etcd key, or 0 if the mirror has no such key. */
+  /* Revision of the read lease's key in etcd, or 0 if this host does not see such a key. */
+  gint64 revision;
   gboolean is_ending;
   /* Time of the last read under the lease. The kernel may cache the result for PROMISE_US
    * longer. */
   gint64 used_us;
   gint64 first_us; /* Start time of the first system call that read in the directory. */
-  gint64 ask_us;   /* Earliest time for the next request to acquire or return the lease. */
+  gint64 ask_us;   /* Earliest time for the next request to acquire or release the lease. */
 } Lease;
 
 void etcd_read_leases_init(EtcdReadLeases *leases, EtcdSession *session) {
@@ -124,7 +125,7 @@ void etcd_read_leases_note_write(EtcdReadLeases *leases, const char *key, int de
   g_mutex_unlock(&leases->lock);
 }
 
-/* ---- Acquiring and returning leases ---- */
+/* ---- Acquiring and releasing leases ---- */
 
 static void ask(EtcdReadLeases *leases, guint64 directory) {
   EtcdTxn *txn = etcd_txn_new();
@@ -166,8 +167,8 @@ void etcd_read_leases_note_listing(EtcdReadLeases *leases, const char *key, guin
   etcd_read_leases_note_read(leases, key, 0);
 }
 
-/* Returns a read lease by deleting its key. The revision check prevents a delayed request from
- * deleting a newer lease. */
+/* Releases a read lease by deleting its etcd key. The revision check prevents a delayed request
+ * from deleting a newer lease. */
 static void return_lease(EtcdReadLeases *leases, const Lease *lease) {
   const EtcdKey key = key_of(leases, lease->directory);
   EtcdTxn *txn = etcd_txn_new();
@@ -184,8 +185,8 @@ static void look_up_locked(EtcdReadLeases *leases, Lease *lease) {
   lease->revision = revision;
 }
 
-/* Returns a read lease to etcd if it is no longer wanted. The result is TRUE if the lease's
- * entry should be removed from the hash table. */
+/* Releases a read lease if it is no longer wanted. Returns TRUE if the lease's entry should be
+ * removed from the hash table. */
 static gboolean sweep_locked(gpointer directory, gpointer value, gpointer data) {
   EtcdReadLeases *leases = data;
   Lease *lease = value;
@@ -196,7 +197,7 @@ static gboolean sweep_locked(gpointer directory, gpointer value, gpointer data) 
   if (lease->revision == 0)
     return is_unwanted;
   lease->is_ending |= is_unwanted;
-  /* Wait until the kernel's cache expires. */
+  /* Release the read lease only after everything that the kernel cached under it has expired. */
   if (lease->is_ending && now_us >= lease->used_us + PROMISE_US &&
       etcd_is_due(io_of(leases), &lease->ask_us, 5 * G_USEC_PER_SEC))
     return_lease(leases, lease);
@@ -216,9 +217,10 @@ static void schedule_ack(EtcdReadLeases *leases) {
   leases->pending_ack = leases->session->mirror->applied;
 }
 
-/* Refreshes this host's read leases from the mirror and, if there are any, schedules an
- * acknowledgement. This is needed after the mirror was reloaded, and when a host writes its
- * guard key, since that host may have missed commits in any directory. */
+/* Refreshes the table of this host's read leases and, if there are any, schedules an
+ * acknowledgement. This is needed after this host has reloaded its copy of the etcd keys. It is
+ * also needed when any host writes its fencing epoch, because that host may have missed commits
+ * in any directory. */
 static void schedule_ack_for_all_locked(EtcdReadLeases *leases) {
   ETCD_FOR_EACH (slot, leases->session->mirror, ETCD_READ_LEASES) {
     if (etcd_session_of(slot->key) != leases->session->id)
@@ -265,7 +267,8 @@ static void send_ack(EtcdReadLeases *leases) {
 static void acknowledge(EtcdReadLeases *leases) {
   const EtcdReply *reply = etcd_await(&leases->ack);
   if (reply != NULL && reply->outcome != ETCD_OK) {
-    /* End the session, so that other hosts need not wait for this one. */
+    /* The acknowledgement could not be written. End the session, so that other hosts stop
+     * waiting for this host. */
     etcd_session_end(leases->session);
   } else if (reply != NULL) {
     leases->pending_ack = leases->pending_ack > leases->sent ? leases->pending_ack : 0;

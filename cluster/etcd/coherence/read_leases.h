@@ -27,10 +27,13 @@ G_BEGIN_DECLS
 typedef struct {
   EtcdSession *session;
   guint64 session_id; /* The session under which the read leases were taken. */
-  guint reloads;      /* The mirror's reload count at the last step. */
+  /* Last seen value of mirror->reloads, used to detect that the host's copy of the keys was
+   * reloaded. */
+  guint reloads;
   gint64
       pending_ack; /* A revision that this host still has to acknowledge, or 0 if there is none. */
-  /* Time since which an acknowledgement has been pending without one reaching etcd. */
+  /* Time since which this host has had commits to acknowledge, and no acknowledgement has
+   * reached etcd. */
   gint64 pending_ack_us;
   gint64 sent; /* The revision in the acknowledgement that is in flight. */
   EtcdFuture *ack;
@@ -46,22 +49,23 @@ typedef struct {
  * memory. */
 void etcd_read_leases_init(EtcdReadLeases *leases, EtcdSession *session);
 void etcd_read_leases_clear(EtcdReadLeases *leases);
-/* Updates the read leases from `events`, and schedules an acknowledgement if one is needed. The
- * listener must already have been notified of the events. `is_own` means that a request of this
- * session caused them. */
+/* Updates the read leases from the watch events in `events`, and schedules an acknowledgement if
+ * one is needed. The host's caches must already have been invalidated for these events. `is_own`
+ * means that a request of this session caused them. */
 void etcd_read_leases_follow(EtcdReadLeases *leases, const GArray *events, gboolean is_own);
-/* Sends pending acknowledgements, and returns read leases that are no longer used. */
+/* Sends pending acknowledgements of other hosts' commits, and releases read leases that are no
+ * longer used. */
 void etcd_read_leases_step(EtcdReadLeases *leases);
 /* Returns TRUE if other hosts have waited a whole lease period for an acknowledgement from this
  * host. */
 gboolean etcd_read_leases_are_overdue(const EtcdReadLeases *leases);
 
-/* Records a read of `key` by a system call that began at `since_us`. The second system call that
- * reads in a directory requests a read lease on it. */
+/* Records a read of `key` by a system call that began at `since_us`. The host requests a read
+ * lease on a directory as soon as a second system call reads in that directory. */
 void etcd_read_leases_note_read(EtcdReadLeases *leases, const char *key, gint64 since_us);
 /* Records a directory listing that returned `names` entries, one of which is `key`. A long
  * listing is usually followed by a lookup of each name, so the host then takes read leases for a
- * while even if the mount option is off. */
+ * while even if the mount options disable them. */
 void etcd_read_leases_note_listing(EtcdReadLeases *leases, const char *key, guint names);
 /* Counts this host's in-flight writes of `key`, during which no read lease covers the key. Pass
  * a `delta` of 1 before sending a write, and -1 after reporting its outcome. */

@@ -6,8 +6,8 @@
 
 typedef struct {
   gint64 revision, since_us;
-  /* The commit's watch events, or NULL if this entry stands for all skipped commits up to
-   * `revision`. */
+  /* The commit's watch events, or NULL if this entry stands for all commits up to `revision`
+   * whose events this host has missed. */
   GArray *events;
   guint64 writer;
   GBytes *note;

@@ -28,7 +28,9 @@ G_BEGIN_DECLS
 typedef struct {
   EtcdSession *session;
   const EtcdSubscribers *subscribers;
-  GQueue hidden; /* Commits that are not visible yet, oldest first. */
+  /* Commits that must not be shown to users yet because other hosts have not acknowledged them,
+   * oldest first. */
+  GQueue hidden;
 } EtcdVisibility;
 
 /* Returns the session whose file system request made the commit, or 0 for other commits, such as
@@ -37,17 +39,19 @@ guint64 etcd_requester_of(const EtcdHead *head);
 
 /* Frees the queue of commits that are not visible yet. */
 void etcd_visibility_clear(EtcdVisibility *visibility);
-/* Queues a commit that the mirror has applied until it becomes visible. `events` are its watch
- * events and `head` is its value of ETCD_HEAD. `events` is NULL if the mirror has skipped
- * commits. */
+/* Queues a commit that the etcd watch has delivered, until the hosts with read leases have
+ * acknowledged it. `events` are its watch events and `head` is its value of ETCD_HEAD. `events`
+ * is NULL if this host has missed commits. */
 void etcd_visibility_add(EtcdVisibility *visibility, GArray *events, const EtcdHead *head);
-/* Notifies the watcher of commits that have become visible. */
+/* Reports queued commits to the change feed once all hosts with read leases have acknowledged
+ * them. */
 void etcd_visibility_step(EtcdVisibility *visibility);
-/* Returns TRUE if all commits up to `revision` are visible. The mirror must have applied that
+/* Returns TRUE if all commits up to `revision` may be shown to users, because the hosts with
+ * read leases have acknowledged them. This host's copy of the keys must have reached that
  * revision. */
 gboolean etcd_is_visible(const EtcdVisibility *visibility, gint64 revision);
-/* Returns the session whose acknowledgement a commit has awaited for more than a second, or 0 if
- * there is none. */
+/* Returns the ID of a session that is delaying a commit by not acknowledging it, if that commit
+ * has waited for more than a second. Returns 0 otherwise. */
 guint64 etcd_visibility_awaited(const EtcdVisibility *visibility);
 
 G_END_DECLS

@@ -7,8 +7,8 @@
 #define SECONDS(n) ((gint64)(n) * G_USEC_PER_SEC)
 #define ROUNDS_PER_DELAY 4
 #define DISPOSALS_AT_ONCE 8
-/* Garbage delay for a collection started by a command. It is several times as long as a host
- * needs to publish a pin. */
+/* Time for which data must have been unused before a manually started collection deletes it.
+ * This is several times as long as a host needs to announce in etcd that it still uses the data. */
 #define DELAY_BY_COMMAND_S 3
 #define LOW_SPACE_HISTORY_S 2
 
@@ -70,8 +70,9 @@ static void consider(EtcdCollector *collector, const EtcdRow *row) {
                             ? (Unused){before->revision, before->since_us, before->rounds + 1}
                             : (Unused){row->revision, now_us, 0};
   g_hash_table_insert(collector->unused, g_strdup(row->key), g_memdup2(&unused, sizeof unused));
-  /* Require several collection rounds as well as elapsed time. While the machine is paused, time
-   * passes but readers cannot publish their pins. */
+  /* Delete an item only if it has been unused both for long enough and in several collection
+   * rounds. Time alone is not enough, because readers cannot pin their data while the machine is
+   * paused. */
   if ((now_us >= unused.since_us + delay_us(collector) && unused.rounds >= ROUNDS_PER_DELAY - 1) ||
       BROKEN(etcd_gc_without_delay))
     g_ptr_array_add(collector->disposals, etcd_disposal_new(collector->commits, row->key,
@@ -138,7 +139,8 @@ static void compact(EtcdCollector *collector, gboolean low_on_space) {
 
 void etcd_collector_command(EtcdCollector *collector) {
   collector->command.is_running = TRUE;
-  /* The count includes a round in which released pins disappear. */
+  /* The number of collection rounds includes one that gives hosts time to delete their released
+   * pins from etcd. */
   collector->command.rounds_left = ROUNDS_PER_DELAY + 2;
   collector->command.blobs_before = collector->blobs;
   collector->command.tombstones_before = collector->tombstones.removed;

@@ -27,8 +27,9 @@ typedef struct {
   EtcdScan scan;
   gboolean is_in_round;
   gint64 round_us;
-  /* Map each garbage key to the time since which it has been unused, for the current round and
-   * for the previous round. */
+  /* These tables map each item of garbage to the time since which it has been unused. `unused`
+   * is filled by the current collection round, and `unused_before` comes from the previous
+   * round. */
   GHashTable *unused, *unused_before;
   GPtrArray *disposals;
   guint64 blobs;

@@ -1,5 +1,5 @@
-/* disposal.c - deletes one item of garbage: replaced blobs, an object, an unlinked file, or the
- * unused blobs of an ended session.
+/* disposal.c - deletes one item of garbage: replaced blobs, a whole large value, an unlinked
+ * file, or the unused blobs of an ended session.
  *
  * A failed request aborts the deletion, and the next collection round starts it again.
  */
@@ -27,7 +27,9 @@ struct EtcdDisposal {
   GPtrArray *to_delete; /* Names of the blobs that are queued for deletion. */
   EtcdFuture *deletes[DELETES_AT_ONCE];
 
-  char *last; /* The last region key or blob name listed, after which the next page starts. */
+  /* The last chunk map key or blob name that was listed. The next page of the listing starts
+   * after it. */
+  char *last;
   /* Listed blobs of an ended session that have not been checked for references yet. */
   GPtrArray *listed;
   gboolean in_bucket; /* The ended session stored its blobs in the object store. */
@@ -92,7 +94,7 @@ static void queue_replaced_blobs(EtcdDisposal *disposal, const EtcdReply *reply)
   disposal->next = remove_key;
 }
 
-/* ---- Deleting an object ---- */
+/* ---- Deleting a whole large value ---- */
 
 static void next_regions(EtcdDisposal *disposal, const EtcdReply *reply);
 
@@ -112,9 +114,9 @@ static void queue_region_blobs(EtcdDisposal *disposal, const EtcdReply *reply) {
   disposal->next = etcd_row(reply, 0, 0) != NULL ? next_regions : remove_key;
 }
 
-/* Deletes the regions processed so far and reads the next page of the object's regions. The
- * first call deletes the object's key in ETCD_OBJECTS, so that no host can start to use the
- * object again. */
+/* Deletes the regions of a large value's chunk map whose blobs are already gone, and reads the
+ * next page of regions. The first call deletes the value's key in ETCD_OBJECTS, so that no host
+ * can start to use the value again. */
 static void next_regions(EtcdDisposal *disposal, const EtcdReply *reply) {
   const QfsObjectId object = etcd_key_object(ETCD_GARBAGE_OBJECTS, disposal->key.text);
   const EtcdKey table = etcd_object_table(ETCD_REGIONS, object);
@@ -137,7 +139,7 @@ static EtcdKey orphan_key(const EtcdDisposal *disposal, const char *table) {
   return etcd_file_key(table, key);
 }
 
-/* Commits the deletion of an unlinked file, and lists its object as garbage. The outcome is not
+/* Commits the deletion of an unlinked file, and lists its chunks as garbage. The outcome is not
  * checked, because the next collection round retries if the commit failed. */
 static void remove_orphan(EtcdDisposal *disposal, const EtcdReply *reply) {
   if (!etcd_session_may_write(disposal->commits->session))

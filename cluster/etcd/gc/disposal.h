@@ -18,16 +18,18 @@ G_BEGIN_DECLS
 
 typedef struct EtcdDisposal EtcdDisposal;
 
-/* Returns TRUE if the mirror shows that the item with this garbage key is still in use, because
- * it is pinned or is a live session. */
+/* Returns TRUE if the item that the garbage list names under `key` is still in use, because a
+ * host has pinned it or because it is a live session. The answer comes from this host's copy of
+ * the etcd keys. */
 gboolean etcd_garbage_is_used(const EtcdMirror *mirror, const char *key);
 
-/* Starts deleting the item with the garbage key `key`, whose mod_revision is `revision`. *pieces
- * is incremented for each deleted blob. Free the result with etcd_disposal_free. */
+/* Starts deleting the item that the garbage list names under `key`. `revision` is the
+ * mod_revision of that key. *blobs is incremented for each deleted blob. Free the result with
+ * etcd_disposal_free. */
 EtcdDisposal *etcd_disposal_new(EtcdCommits *commits, const char *key, gint64 revision,
                                 guint64 *blobs);
-/* Advances the deletion. Returns TRUE when it has finished, or has been abandoned until a later
- * collection round. */
+/* Advances the deletion of one item of garbage. Returns TRUE when the deletion has finished, or
+ * has been abandoned until a later collection round. */
 gboolean etcd_disposal_step(EtcdDisposal *disposal);
 void etcd_disposal_free(gpointer disposal);
 

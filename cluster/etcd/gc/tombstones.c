@@ -2,7 +2,8 @@
 #include "cluster/etcd/gc/tombstones.h"
 #include "storage/broken.h"
 
-/* A commit adds one condition (the guard key) and one put (the head key) to each batch. */
+/* Maximum number of tombstones deleted in one transaction. It is one below etcd's limit, because
+ * every commit adds one condition and one put of its own. */
 #define BATCH_MAX (ETCD_OPS_MAX - 1)
 
 void etcd_tombstones_begin(EtcdTombstones *tombstones, gint64 before_ns) {
@@ -71,7 +72,8 @@ gboolean etcd_tombstones_step(EtcdTombstones *tombstones, EtcdCommits *commits) 
     tombstones->in_future = txn->then->len;
     tombstones->future = etcd_commit_detach(etcd_commit_send(commits, txn, NULL));
   } else if (tombstones->scan.table == NULL && tombstones->has_removed && tombstones->has_failed) {
-    /* Scan again, because directories whose deletion failed may be empty now. */
+    /* Scan again. A directory's tombstone cannot be deleted while there are tombstones inside
+     * the directory, and this scan may have removed those. */
     etcd_tombstones_begin(tombstones, tombstones->before_ns);
   }
   return tombstones->scan.table == NULL && tombstones->future == NULL;

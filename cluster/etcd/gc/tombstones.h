@@ -23,7 +23,8 @@ typedef struct {
   EtcdTxn *batch;
   EtcdFuture *future;
   guint in_future; /* Number of tombstones that the in-flight commit deletes. */
-  /* Whether any deletion has succeeded, and whether any has failed, in the current scan. */
+  /* `has_removed` is TRUE if the current scan has deleted any tombstone, and `has_failed` is
+   * TRUE if any of its deletions has failed. */
   gboolean has_removed, has_failed;
 } EtcdTombstones;
 

@@ -81,8 +81,9 @@ static gboolean is_fenced(const EtcdCommit *commit) {
   return commit->session->id != commit->name.placement || commit->session->epoch != commit->epoch;
 }
 
-/* Returns `status` for a commit that has not appeared in the mirror. Returns QFS_UNKNOWN instead
- * if the mirror has skipped commits in the meantime, because this commit may be among them. */
+/* Determines the result of a commit for which no watch event has arrived. Normally returns
+ * `status`. If this host has missed watch events since it sent the commit, returns QFS_UNKNOWN,
+ * because the commit may have succeeded unnoticed. */
 static QfsStatus unless_missed(const EtcdCommit *commit, QfsStatus status) {
   const gboolean has_missed = commit->gaps != commit->session->mirror->gaps;
   return has_missed && !BROKEN(etcd_retry_after_watch_gap) ? QFS_UNKNOWN : status;

@@ -25,16 +25,18 @@ typedef struct {
   GBytes *note; /* Description of the change for other hosts (coherence/notify.h). Never NULL. */
 } EtcdHead;
 
-/* Decodes the mirror's current value of ETCD_HEAD. The caller must unreference the `note` of the
- * result. Returns zeros and an empty note if the key is absent or corrupt. */
+/* Decodes this host's copy of the key ETCD_HEAD, which describes the last commit. The caller
+ * must unreference the `note` of the result. Returns zeros and an empty note if the key is
+ * absent or corrupt. */
 EtcdHead etcd_head_read(const EtcdMirror *mirror);
 
 typedef struct {
   gint64 revision; /* The revision of the commit, or 0 while it is not known to have succeeded. */
-  /* The commit's watch events once the mirror has applied them, and NULL until then. */
+  /* The commit's watch events once this host has received and applied them, and NULL until then. */
   GArray *events;
-  /* The commit's owner sets this while it intends to report the change in the answer to a
-   * request. The listener (cluster/multihost.h) is then not notified. */
+  /* TRUE while the answer to a request is expected to report this commit's change. The listener
+   * that invalidates caches (cluster/multihost.h) is then not notified separately. The commit's
+   * owner sets this field. */
   gboolean is_reported;
   gboolean conflicted; /* A condition of the transaction failed. */
 
@@ -55,20 +57,20 @@ typedef struct {
 /* These functions initialize and free the table of pending commits. `session` is borrowed. */
 void etcd_commits_init(EtcdCommits *commits, EtcdSession *session);
 void etcd_commits_clear(EtcdCommits *commits);
-/* Call this after the mirror has applied `events`, which wrote `head`. If they belong to a
- * pending commit of this host, marks that commit as successful and returns it. Otherwise returns
- * NULL. */
+/* If the watch events that were just applied belong to a pending commit of this host, marks that
+ * commit as successful and returns it. Otherwise returns NULL. `head` is the value that those
+ * events wrote to ETCD_HEAD. */
 EtcdCommit *etcd_commits_match(EtcdCommits *commits, const EtcdHead *head, GArray *events);
 
-/* Adds the session's fencing check and the write of ETCD_HEAD to `txn`, and sends it.
- * etcd_session_may_write must be TRUE. Takes ownership of `txn` and `note` (may be NULL). The
- * caller frees the result with etcd_commit_free. */
+/* Sends `txn` as a commit, after adding a check of the session's fencing epoch and a write of
+ * ETCD_HEAD. etcd_session_may_write must be TRUE. Takes ownership of `txn` and `note` (may be
+ * NULL). The caller frees the result with etcd_commit_free. */
 EtcdCommit *etcd_commit_send(EtcdCommits *commits, EtcdTxn *txn, GBytes *note);
 /* Polls a commit, and returns FALSE while its outcome is still open. Otherwise sets *out to one
  * of:
  * - QFS_OK: the commit was applied.
- * - QFS_STALE: the commit was not applied and may be retried. The mirror contains any
- *   conflicting change.
+ * - QFS_STALE: the commit was not applied and may be retried. The host's copy of the keys
+ *   already contains any conflicting change.
  * - QFS_NO_SPACE or QFS_TOO_BIG: etcd rejected the commit.
  * - QFS_UNKNOWN: the reply was lost, and so was the part of etcd's history that would show the
  *   outcome. */

@@ -27,7 +27,7 @@ void etcd_mirror_clear(EtcdMirror *mirror) {
   etcd_cache_clear(&mirror->cache);
 }
 
-/* ---- Looking up keys in the mirror ---- */
+/* ---- Looking up keys in the host's local copy ---- */
 
 const EtcdSlot *etcd_mirror_get(EtcdMirror *mirror, const char *key) {
   return etcd_cache_get(&mirror->cache, key);
@@ -176,9 +176,10 @@ gboolean etcd_mirror_confirm(EtcdMirror *mirror, gint64 since_us) {
   return FALSE;
 }
 
-/* A key that changed after the reply is already in the cache, unless the cache has evicted an
- * entry newer than the reply. So the reply may be cached only if no such eviction happened and
- * the key is not cached yet. */
+/* An old reply must not put an outdated value into the cache. If the key changed after the
+ * reply, the watch has already cached the new value, unless that entry was evicted again. The
+ * reply is therefore cached only if the key is not cached yet and no entry newer than the reply
+ * was evicted. */
 void etcd_mirror_learn(EtcdMirror *mirror, const EtcdReply *reply, const char *key,
                        const EtcdRow *row) {
   const gint64 head = etcd_head_of(reply);

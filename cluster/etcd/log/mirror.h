@@ -23,19 +23,23 @@
 
 G_BEGIN_DECLS
 
-/* Called after the mirror has applied `events`, an array of EtcdRow. `events` is NULL after the
- * initial load, and after a reload that skipped commits. */
+/* Called after the watch events in `events`, an array of EtcdRow, have been applied to the
+ * host's copy of the keys. `events` is NULL after the initial load, and after a reload that
+ * skipped commits. */
 typedef void (*EtcdAppliedFunc)(GArray *events, gpointer user_data);
 
 typedef struct {
   EtcdIo *io;
   EtcdAppliedFunc on_applied; /* Called with io->user_data after each applied revision. */
-  gint64 applied; /* The etcd revision that the mirror reflects, or 0 before the initial load. */
-  gint64 head;    /* The revision of the last commit in the mirror. */
+  /* The etcd revision that this copy of the keys reflects, or 0 before the initial load. */
+  gint64 applied;
+  gint64 head; /* The etcd revision of the last commit that this host has applied. */
   _Atomic gint64 confirmed_us;
-  /* Number of times that the mirror was loaded from scratch, which skips watch events. */
+  /* Number of times that this copy of the keys was loaded from scratch instead of being updated
+   * by watch events. */
   guint reloads;
-  guint gaps; /* Number of times that loading the mirror skipped at least one commit. */
+  /* Number of reloads that made this host miss the watch events of at least one commit. */
+  guint gaps;
 
   /* The remaining fields are private to mirror.c. */
   GTree *hosts; /* All keys under ETCD_HOSTS, each mapped to its EtcdSlot. */
@@ -47,15 +51,16 @@ typedef struct {
   guint stalls; /* Number of consecutive watches that were abandoned without delivering an event. */
 } EtcdMirror;
 
-/* These functions initialize an empty mirror, which borrows `io`, and free its memory. */
+/* These functions initialize an empty mirror of the etcd keys, which borrows `io`, and free its
+ * memory. */
 void etcd_mirror_init(EtcdMirror *mirror, EtcdIo *io, EtcdAppliedFunc on_applied);
 void etcd_mirror_clear(EtcdMirror *mirror);
-/* Loads the mirror and restarts its watch when needed, and completes a pending confirmation
- * read. */
+/* Loads the mirror of the etcd keys and restarts its watch when needed. Also handles the reply
+ * to a read that was sent to confirm that the mirror is current. */
 void etcd_mirror_step(EtcdMirror *mirror);
 
 /* Returns the cached entry for a key outside ETCD_HOSTS, or NULL if the key is not cached. The
- * entry is valid until the mirror next changes. */
+ * entry is valid until the cached keys next change. */
 const EtcdSlot *etcd_mirror_get(EtcdMirror *mirror, const char *key);
 /* Returns the entry for a key under ETCD_HOSTS, or NULL if the key does not exist. */
 const EtcdSlot *etcd_mirror_find(const EtcdMirror *mirror, const char *key);
@@ -65,25 +70,28 @@ const EtcdSlot *etcd_mirror_next(const EtcdMirror *mirror, const char *table, co
 #define ETCD_FOR_EACH(slot, mirror, table)                                                         \
   for (const EtcdSlot *slot = NULL; (slot = etcd_mirror_next(mirror, table, slot)) != NULL;)
 
-/* Returns TRUE if the mirror is known to contain all commits made before `since_us`. Otherwise
- * starts a read from etcd to confirm this, unless one is already in flight. */
+/* Returns TRUE if the host's copy of the keys is known to contain all commits made before the
+ * time `since_us`. Otherwise starts a read from etcd to confirm this, unless one is already in
+ * flight. */
 gboolean etcd_mirror_confirm(EtcdMirror *mirror, gint64 since_us);
-/* Returns TRUE if the mirror has applied `revision`. Otherwise arms a timer that restarts the
- * watch unless an event arrives. */
+/* Returns TRUE if the host's copy of the keys has reached `revision`. Otherwise arms a timer
+ * that restarts the etcd watch unless an event arrives. */
 gboolean etcd_mirror_reach(EtcdMirror *mirror, gint64 revision);
 
-/* Appends a read of ETCD_HEAD to `ops`. It must remain the last read in the transaction. */
+/* Appends a read of ETCD_HEAD, the key that every commit writes, to `ops`. This must remain the
+ * last read in the transaction. */
 void etcd_get_head(GArray *ops);
-/* Returns the revision of the last commit according to a reply whose final read is that of
- * ETCD_HEAD, or 0 if there was no commit yet. */
+/* Returns the revision of the store's last commit as seen by `reply`, or 0 if there was no
+ * commit yet. The last read in the reply must be that of ETCD_HEAD. */
 gint64 etcd_head_of(const EtcdReply *reply);
-/* Sends the reads in `txn` together with a read of ETCD_HEAD. Takes ownership of `txn`. */
+/* Sends the reads in `txn` together with a read of ETCD_HEAD, which reveals the revision of the
+ * last commit. Takes ownership of `txn`. */
 EtcdFuture *etcd_mirror_ask(EtcdMirror *mirror, EtcdTxn *txn);
-/* Like etcd_await_ok, but returns the reply only when the mirror contains all commits that the
- * reply reflects. */
+/* Like etcd_await_ok, but returns the reply only when the host's copy of the keys has caught up
+ * with all commits that the reply reflects. */
 const EtcdReply *etcd_mirror_await(EtcdMirror *mirror, EtcdFuture **future);
-/* Caches the `row` (NULL for an absent key) that a reply from etcd_mirror_await found at `key`,
- * unless the key may have changed since. */
+/* Caches the result of reading `key` from etcd, unless the key may have changed since that read.
+ * `reply` must come from etcd_mirror_await. `row` is NULL if the key was absent. */
 void etcd_mirror_learn(EtcdMirror *mirror, const EtcdReply *reply, const char *key,
                        const EtcdRow *row);
 

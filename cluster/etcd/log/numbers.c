@@ -1,5 +1,9 @@
-/* numbers.c - reserves blocks of file numbers. The block is derived from etcd's count of the
- * puts of one key, so hosts never conflict. */
+/* numbers.c - reserves blocks of file numbers.
+ *
+ * To reserve a block, a host writes the key ETCD_NUMBERS. etcd increments that key's version on
+ * every write, and the new version selects the block. Two hosts therefore never get the same
+ * block.
+ */
 #include "cluster/etcd/log/numbers.h"
 #include "cluster/etcd/protocol/schema.h"
 

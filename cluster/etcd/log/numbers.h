@@ -15,7 +15,8 @@ G_BEGIN_DECLS
 typedef struct {
   EtcdIo *io;
   EtcdFuture *future;
-  /* When a request for a block last failed because etcd was full, or 0 if none has. */
+  /* Time at which a request for a block of file numbers last failed because etcd was full, or 0
+   * if none has failed. */
   gint64 full_us;
   GMutex lock;
   guint64 next, end; /* The unused numbers [next, end) of the current block. Protected by `lock`. */

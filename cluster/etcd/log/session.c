@@ -70,9 +70,10 @@ static void extend(EtcdSession *session, const EtcdFuture *future) {
   session->renew_us = from_us + ttl_us / RENEWALS_PER_LEASE;
 }
 
-/* Returns TRUE once the mirror has caught up with the latest commit and with the guard keys of
- * all sessions. Guards are checked separately because writing one is not a commit, and its
- * writer may be waiting for this host's acknowledgement. */
+/* Returns TRUE once the host's copy of the etcd keys includes the latest commit and the latest
+ * write of every session's guard key (its fencing epoch). Guard keys are checked separately
+ * because such a write is not a commit, but its writer may still be waiting for this host's
+ * acknowledgement. */
 static gboolean mirror_keeps_up(EtcdSession *session) {
   if (session->all_guards_future == NULL) {
     EtcdTxn *txn = etcd_txn_new();
@@ -105,7 +106,8 @@ static void keep_lease(EtcdSession *session, gboolean may_renew) {
   if (session->is_ending && session->id == 0) {
     forget_lease(session);
   } else if (session->is_ending) {
-    /* Expect a watch event for the deletion of the guard key. */
+    /* Revoking the lease deletes the session's keys, so a watch event is due. Restart the watch
+     * if none arrives. */
     etcd_mirror_reach(session->mirror, G_MAXINT64);
   } else if (reply->outcome == ETCD_NOT_FOUND) {
     etcd_session_end(session);
@@ -132,7 +134,7 @@ void etcd_session_close(EtcdSession *session) {
   forget_lease(session);
 }
 
-/* ---- The guard key: joining and fencing ---- */
+/* ---- Joining the store and raising the fencing epoch ---- */
 
 /* Builds the transaction that establishes the session and reserves the lowest free clock ID.
  * Returns NULL if all clock IDs are taken. */
@@ -166,8 +168,8 @@ static EtcdTxn *fence_txn(const EtcdSession *session) {
   return txn;
 }
 
-/* Writes the session's guard key, to join the store or to raise the fencing epoch. The write
- * counts as complete only when the mirror shows it. */
+/* Writes the session's guard key, which holds its fencing epoch, in order to join the store or
+ * to raise that epoch. The write counts as complete only when the etcd watch has delivered it. */
 static void write_guard(EtcdSession *session) {
   if (session->guard_future == NULL) {
     EtcdTxn *txn = session->id == 0 ? join_txn(session) : fence_txn(session);

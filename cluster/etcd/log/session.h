@@ -27,11 +27,13 @@ G_BEGIN_DECLS
 typedef struct {
   EtcdMirror *mirror;
   const QfsEtcdConfig *config;
-  /* The ID of the etcd lease, or 0 until the mirror shows that the session is established. */
+  /* The session ID, which is the ID of its etcd lease. It is 0 until the etcd watch has shown
+   * that the session is established. */
   guint64 id;
   guint64 epoch;
   _Atomic gint64 valid_until_us;
-  /* When etcd last refused a lease because it was full, or 0 if it has granted one since. */
+  /* Time at which etcd last refused a lease for lack of space, or 0 if etcd has granted a lease
+   * since. */
   gint64 full_us;
   guint64 count; /* Number of sessions that this host has established. */
   /* Issues timestamps with the clock ID that the session has reserved in ETCD_SEATS. */
@@ -48,29 +50,31 @@ typedef struct {
 void etcd_session_init(EtcdSession *session, EtcdMirror *mirror, const QfsEtcdConfig *config);
 /* Sends a request to revoke the lease, and does not wait for the reply. */
 void etcd_session_close(EtcdSession *session);
-/* Updates the session's `id` and `epoch` from the mirror, and detects the end of the session.
- * Call it after every change of the mirror, before other code reads these fields. */
+/* Updates the session's `id` and `epoch` from the mirror (the host's copy of the etcd keys), and
+ * detects the end of the session. Call it after every change of the mirror, before other code
+ * reads these fields. */
 void etcd_session_follow(EtcdSession *session);
 /* Acquires a lease, joins the store and raises the fencing epoch as needed. Renews the lease
  * only if `may_renew` is TRUE. */
 void etcd_session_step(EtcdSession *session, gboolean may_renew);
 
-/* Returns TRUE if the session is established, is not ending and is not being fenced, so that
- * etcd should accept its commits. */
+/* Returns TRUE if etcd should accept the session's commits, which means that the session is
+ * established, is not ending, and is not in the middle of raising its fencing epoch. */
 gboolean etcd_session_may_write(const EtcdSession *session);
-/* Adds the condition that the session's guard key still holds the current epoch. The transaction
- * then fails if the session has ended or was fenced. */
+/* Adds a condition to `txn` that makes it fail if the session has ended or has raised its
+ * fencing epoch in the meantime. The condition compares the session's guard key with the current
+ * epoch. */
 void etcd_session_guard(const EtcdSession *session, EtcdTxn *txn);
-/* Schedules an increase of the session's epoch, which makes all of its in-flight commits fail.
- * The host cannot commit until the mirror shows the new epoch. */
+/* Schedules an increase of the session's fencing epoch, which makes all of its in-flight commits
+ * fail. The host cannot commit until the etcd watch has delivered the new epoch. */
 void etcd_session_fence(EtcdSession *session);
 /* Ends the session by revoking its lease. This works even when etcd is full. */
 void etcd_session_end(EtcdSession *session);
 
-/* Returns this session's key under the prefix `table`. */
+/* Returns the etcd key that consists of the prefix `table` followed by this session's ID. */
 EtcdKey etcd_session_key(const EtcdSession *session, const char *table);
-/* Appends a put of this session's key under `table`, attached to the session's lease. Takes
- * ownership of `value`. */
+/* Appends to `ops` a put of the key that consists of the prefix `table` and the session ID. etcd
+ * deletes that key when the session's lease ends. Takes ownership of `value`. */
 void etcd_session_put(const EtcdSession *session, GArray *ops, const char *table, GBytes *value);
 /* Returns the session ID at the end of a key made by etcd_session_key. */
 guint64 etcd_session_of(const char *key);

@@ -49,9 +49,9 @@ struct EtcdEnv {
   void (*compact)(EtcdEnv *env, gint64 revision, EtcdDone done, gpointer user_data);
 
   /* The following operations access the object store, and are all NULL if none is configured.
-   * Blob names consist of the characters [0-9a-f/-] and are copied. The content of a name never
-   * changes, so failed requests are retried until the store's timeout. Any number of requests
-   * may be in flight. */
+   * Blob names consist of the characters [0-9a-f/-] and are copied. Failed requests are retried
+   * until the store's timeout, which is safe because a blob's content never changes. Any number
+   * of requests may be in flight. */
   void (*blob_put)(EtcdEnv *env, const char *name, GBytes *data, EtcdDone done, gpointer user_data);
   /* Reads a byte range of a blob. The reply contains `data`, which is short if the blob ends
    * early, or is ETCD_NOT_FOUND. */

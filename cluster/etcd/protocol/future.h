@@ -24,7 +24,8 @@ G_BEGIN_DECLS
 
 typedef struct {
   EtcdEnv *env;
-  void (*wake)(gpointer user_data); /* Runs all step functions of the host. */
+  /* Lets every component of the host check for new replies and make progress. */
+  void (*wake)(gpointer user_data);
   gpointer user_data;
   gint64 revision; /* The newest etcd revision seen in any reply. */
   /* The following fields record failures for the status report (QfsMultihostStatus). */

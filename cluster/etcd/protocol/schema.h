@@ -26,10 +26,11 @@ G_BEGIN_DECLS
  * deleted when that session's lease ends. */
 #define ETCD_HOSTS "fs/h/"
 #define ETCD_HEAD "fs/h/head" /* The head key, which every commit writes (see log/commit.h). */
-/* Maps a SESSION to its guard, the fencing epoch that each of its commits checks. */
+/* Maps a SESSION to its fencing epoch. Every commit of the session checks this key, called the
+ * guard key, and fails if the key is gone or the epoch has changed. */
 #define ETCD_GUARDS "fs/h/guard/"
-/* Maps CLOCK-ID/SESSION to the host's name. This key, called a seat, reserves the clock ID for
- * the session. */
+/* Maps CLOCK-ID/SESSION to the host's name. This key, called a seat, reserves a clock ID for the
+ * session, so that no two hosts issue the same timestamp. */
 #define ETCD_SEATS "fs/h/seat/"
 /* A key DIRECTORY/SESSION gives the session a read lease on the directory. */
 #define ETCD_READ_LEASES "fs/h/read/"
@@ -37,29 +38,32 @@ G_BEGIN_DECLS
 #define ETCD_ACKS "fs/h/ack/"
 /* Maps NUMBER/SESSION to the session's locks on the file with that number. */
 #define ETCD_LOCKS "fs/h/lock/"
-/* A key HASH/SESSION shows that the session is waiting for its turn to write the key with that
- * hash. */
+/* A key HASH/SESSION shows that the session has had write conflicts on the file whose key has
+ * that hash, and is waiting for its turn to write (see coherence/fairness.h). */
 #define ETCD_TURNS "fs/h/turn/"
-/* A key OBJECT/SESSION shows that the session still uses the object, so it must not be garbage
- * collected. */
+/* A key OBJECT/SESSION shows that the session still uses that large value or unlinked file,
+ * which must therefore not be garbage collected. */
 #define ETCD_PINS "fs/h/pin/"
 
 /* No host watches the following keys. */
 #define ETCD_NUMBERS "data/numbers" /* Each write of this key allocates a block of file numbers. */
-/* Maps an OBJECT to the ID of the last write to it (the `spans` of its newest version). */
+/* Maps the OBJECT ID of a large value to the ID of the last write to that value. The value's
+ * newest record holds the same write ID in its `spans` field. */
 #define ETCD_OBJECTS "data/o/"
-/* Maps OBJECT/REGION to the locations of the chunks in that region (see values/chunk_map.h). */
+/* Maps OBJECT/REGION to the locations of the chunks in one 16 MiB region of a large value (see
+ * values/chunk_map.h). */
 #define ETCD_REGIONS "data/r/"
-/* Maps a blob's NAME to its content, in a store without an object store. */
+/* Maps a blob's NAME to its content. These keys are used only if no S3 bucket is configured. */
 #define ETCD_BLOBS "data/p/"
 #define ETCD_GARBAGE "data/g/"
-#define ETCD_GARBAGE_OBJECTS "data/g/object/" /* Lists each OBJECT that no record refers to. */
+/* Lists the OBJECT ID of each large value that no record refers to. */
+#define ETCD_GARBAGE_OBJECTS "data/g/object/"
 /* Lists the NUMBER of each file that has no name any more. */
 #define ETCD_GARBAGE_ORPHANS "data/g/orphan/"
 /* Maps OBJECT/WRITE to the list of blobs that the write replaced. */
 #define ETCD_GARBAGE_BLOBS "data/g/pieces/"
-/* Lists each SESSION whose unused blobs must be deleted after it ends. The value is 1 if its
- * blobs are in the object store. */
+/* Lists each SESSION whose unused blobs must be deleted after the session ends. The value is 1
+ * if the session's blobs are in the object store. */
 #define ETCD_GARBAGE_SESSIONS "data/g/session/"
 
 /* An etcd key that is passed by value, so that callers need not free it. `f(etcd_key(...).text)`
@@ -80,8 +84,8 @@ EtcdKey etcd_join(const char *table, const char *rest);
 EtcdKey etcd_end_of(const char *table);
 /* Returns the first key that sorts after `key`. */
 EtcdKey etcd_after(const char *key);
-/* Parses the number at index `i` among those that follow the prefix `table` in `key`. Returns 0
- * if the key has fewer numbers. */
+/* Parses the numbers that follow the prefix `table` in `key`, and returns the one at index `i`.
+ * Returns 0 if the key has too few numbers. */
 guint64 etcd_key_number(const char *table, const char *key, guint i);
 /* Parses the object ID that follows the prefix `table` in `key`. */
 QfsObjectId etcd_key_object(const char *table, const char *key);
@@ -92,8 +96,8 @@ EtcdKey etcd_file_key(const char *table, const char *key);
 /* Converts an etcd key made by etcd_file_key back to the record key. The result points into the
  * argument. */
 const char *etcd_key_file(const char *etcd_key);
-/* Returns the prefix in `table` of all entries of the directory `dir` (formatted by
- * qfs_dir_text). */
+/* Returns the common etcd key prefix of all entries that the directory `dir` has in `table`.
+ * `dir` must be formatted by qfs_dir_text. */
 EtcdKey etcd_directory_table(const char *table, const char *dir);
 
 /* Returns TRUE if the record's inline data is stored separately in ETCD_TAILS. Accepts NULL. */

@@ -44,7 +44,8 @@ typedef struct {
 
 typedef struct {
   GArray *compares; /* The conditions of the transaction (EtcdCompare). */
-  /* The operations (EtcdOp) to run if all conditions hold, and if any fails. */
+  /* `then` holds the operations (EtcdOp) that run if all conditions hold, and `otherwise` holds
+   * those that run if any condition fails. */
   GArray *then, *otherwise;
 } EtcdTxn;
 
@@ -84,7 +85,7 @@ typedef struct {
   GBytes *value;   /* The key's value. In a watch event, NULL means that the key was deleted. */
   GBytes *before;  /* In a watch event, the previous value, or NULL if the key was absent. */
   gint64 revision; /* The revision that last modified the key (mod_revision). */
-  gint64 version;  /* Number of puts since the key was created. */
+  gint64 version;  /* Number of times that the key has been written since it was created. */
 } EtcdRow;
 
 /* Creates an empty array of EtcdRow that owns the keys and values of its rows. */

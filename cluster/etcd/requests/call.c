@@ -52,8 +52,8 @@ void etcd_call_answer(EtcdCall *call, QfsStatus status) {
 static void time_out(EtcdCall *call) {
   EtcdCommit *commit = call->commit;
   if (commit != NULL && commit->is_reported) {
-    /* A timed-out request does not report its change, so the listener must be notified of it
-     * instead. */
+    /* The answer to a timed-out request does not report its change, so the listener that
+     * invalidates this host's caches must be notified of the change instead. */
     commit->is_reported = FALSE;
     if (commit->events != NULL)
       etcd_notify_listener(&call->host->subscribers, commit->events, NULL);
@@ -124,8 +124,8 @@ void etcd_call_leave_queue(EtcdCall *call) {
 gboolean etcd_call_may_commit(EtcdCall *call) {
   if (call->host->session.full_us >= call->since_us)
     etcd_call_answer(call, QFS_NO_SPACE);
-  /* Do not commit once the deadline has passed, because that would turn a definite refusal into
-   * an unknown outcome. */
+  /* Do not send a commit after the request's deadline. Without a commit the request has
+   * definitely failed, whereas with one its outcome would be unknown. */
   return call->request != NULL && call->host->stepped_us < call->deadline_us &&
          etcd_session_may_write(&call->host->session);
 }

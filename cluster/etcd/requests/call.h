@@ -41,7 +41,8 @@ struct EtcdHost {
   /* The state of the requests in progress. */
   GQueue calls;
   GHashTable *write_queues; /* Maps a key to the GQueue of calls that are waiting to write it. */
-  /* Maps QfsObjectId.unique to a QfsRecord that describes the data staged so far. */
+  /* The large values that are being uploaded and that no file refers to yet (stage.c). Maps
+   * QfsObjectId.unique to a QfsRecord that describes the chunks uploaded so far. */
   GHashTable *staged;
   QfsEngineCounters count;
   guint64 conflicts;
@@ -67,10 +68,11 @@ struct EtcdCall {
   EtcdCommit *commit;
   gint64 since_us; /* The answer must reflect all changes acknowledged before this time. */
   gint64 deadline_us;
-  /* The last step was waiting for the object store, so a timeout is reported as QFS_IO. */
+  /* TRUE if the call is waiting for the object store, in which case a timeout is reported as
+   * QFS_IO. */
   gboolean awaits_bucket;
   char *write_queue; /* The key in whose write queue the call is waiting, or NULL. */
-  GList link;        /* Link in host->calls. */
+  GList link;        /* Link in host->calls, the queue of requests in progress. */
 };
 
 extern const EtcdCallKind etcd_call_get;    /* Serves GET requests (get.c). */
@@ -78,7 +80,8 @@ extern const EtcdCallKind etcd_call_change; /* Serves requests that write record
 extern const EtcdCallKind etcd_call_list;   /* Serves LIST requests (list.c). */
 /* Serve READ and SEEK requests (read.c). */
 extern const EtcdCallKind etcd_call_read, etcd_call_seek;
-extern const EtcdCallKind etcd_call_stage; /* Serves writes that stage chunks (stage.c). */
+/* Serves requests that upload chunks before any file refers to them (stage.c). */
+extern const EtcdCallKind etcd_call_stage;
 /* Serve requests to acquire and to release file locks (lock.c). */
 extern const EtcdCallKind etcd_call_lock, etcd_call_unlock;
 
@@ -95,9 +98,9 @@ void etcd_call_answer(EtcdCall *call, QfsStatus status);
 /* Restarts the deadline of a call that has made progress, and of the calls queued to write the
  * same key. */
 void etcd_call_progress(EtcdCall *call);
-/* Returns TRUE if the answer may reveal the commits up to `revision`, because all hosts with
- * read leases have acknowledged them. As long as etcd responds, waiting for this does not time
- * out: an unresponsive host eventually loses its lease. */
+/* Returns TRUE if the answer to a request may reveal the commits up to `revision`, because all
+ * hosts with read leases have acknowledged those commits. As long as etcd responds, a request
+ * that waits for this does not time out, since an unresponsive host eventually loses its lease. */
 gboolean etcd_call_may_show(EtcdCall *call, gint64 revision);
 /* Adds the call to the queue of writers of request->key if needed, and returns TRUE if it is
  * first in that queue. */
@@ -108,11 +111,11 @@ void etcd_call_leave_queue(EtcdCall *call);
  * answers the request with QFS_NO_SPACE. */
 gboolean etcd_call_may_commit(EtcdCall *call);
 
-/* Returns the record that describes the data staged so far for `object` (borrowed), or NULL if
- * there is none. */
+/* Returns a borrowed record that describes the chunks uploaded so far for `object`, a large
+ * value that no file refers to yet. Returns NULL if this host has no such upload. */
 const QfsRecord *etcd_staged_find(const EtcdHost *host, QfsObjectId object);
-/* Forgets and unpins a staged object. It is then garbage collected unless a write has published
- * it. */
+/* Stops tracking and pinning `object`, a large value that was uploaded in advance. Its chunks
+ * are then garbage collected unless a write has made them the content of a file. */
 void etcd_staged_forget(EtcdHost *host, QfsObjectId object);
 
 G_END_DECLS

@@ -1,8 +1,9 @@
 /* change.c - serves every request that may write records.
  *
- * A change runs the rule, stores any blobs, commits, and answers. After a conflict it starts
- * again. A decision without writes has no commit to validate it, so it is accepted only after
- * the mirror (the host's copy of the keys) was confirmed to be current.
+ * Such a request decides what to write (transaction.h), stores any blobs, commits, and answers.
+ * After a conflict it starts again. If the decision is to write nothing, there is no commit that
+ * could detect outdated reads. Such a decision is therefore accepted only after etcd has
+ * confirmed that the host's copy of the keys is current.
  */
 #include "cluster/etcd/coherence/fairness.h"
 #include "cluster/etcd/requests/transaction.h"
@@ -16,17 +17,17 @@ typedef struct {
   EtcdCall call;
   enum { DECIDING, STORING, COMMITTING, SHOWING } phase;
   EtcdTransaction transaction;
-  guint64 session;    /* The session under which the rule made its decision. */
+  guint64 session;    /* ID of the host's session at the time when the writes were decided. */
   EtcdUpload *upload; /* Uploads the chunks of the write, or is NULL if there are none. */
-  /* Verifies that an object which the write takes off the garbage list still exists. This is a
-   * staged object or the data of an unlinked open file. */
+  /* Verifies that chunks which this write takes off the garbage list have not been collected
+   * yet. They were either uploaded in advance (stage.c) or belong to an unlinked open file. */
   EtcdDownload *adopted;
   QfsObjectId staged;
   EtcdTurn turn;
   guint conflicts, misses;
   gboolean needs_confirmation;
   gboolean is_writing;  /* The written keys are currently excluded from this host's read leases. */
-  gboolean may_be_done; /* A commit was sent and is not known to have failed. */
+  gboolean may_be_done; /* TRUE if a commit was sent and is not known to have failed. */
 } Change;
 
 static void set_writing(Change *change, gboolean is_writing) {
@@ -126,8 +127,8 @@ static void send_commit(Change *change) {
   change->phase = COMMITTING;
 }
 
-/* Restarts the request because the chunks of the version that the rule saw no longer exist.
- * Fails the request after MISSES_MAX attempts. */
+/* Restarts the request because it was based on a version of the file whose chunks no longer
+ * exist. Fails the request after MISSES_MAX attempts. */
 static gboolean decide_again(Change *change) {
   EtcdCall *call = &change->call;
   if (++change->misses == MISSES_MAX) {
@@ -190,7 +191,7 @@ static gboolean await_commit(Change *change) {
   return call->request != NULL;
 }
 
-/* Pins a file that this request has preserved without a name, so that it is not garbage
+/* If this request has preserved an unlinked open file, pins that file so that it is not garbage
  * collected until this host releases it. */
 static void pin_if_kept(EtcdCall *call, const QfsRecord *file) {
   const gboolean keeps = call->request->type == QFS_REQUEST_KEEP || call->request->keep != NULL;
@@ -205,8 +206,8 @@ static gboolean show(Change *change) {
   if (call->request != NULL) {
     if (!etcd_call_may_show(call, change->transaction.revision))
       return FALSE;
-    /* Keep the staged object. The importer either deletes the name and retries, or discards the
-     * object itself. */
+    /* An import has found that the name exists. Keep the chunks that it has uploaded, because
+     * the importer either deletes the name and retries, or discards the chunks itself. */
     if (decision->status == QFS_EXISTS && (call->request->flags & QFS_WRITE_IMPORT))
       change->staged = (QfsObjectId){0};
     pin_if_kept(call, decision->record);

@@ -1,5 +1,5 @@
-/* get.c - serves GET from the host's mirror of the keys, under a read lease or after confirming
- * that the mirror is current. */
+/* get.c - serves GET from the host's cached copy of the etcd keys, either under a read lease or
+ * after confirming with etcd that the copy is current. */
 #include "cluster/etcd/requests/transaction.h"
 
 static gboolean is_confirmed(EtcdCall *call) {

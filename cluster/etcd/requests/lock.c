@@ -12,9 +12,9 @@ typedef struct {
 
 /* ---- Acquiring a lock ---- */
 
-/* Polls the commit that publishes a lock, and returns TRUE if the request must try again. The
- * lock is granted only if the watch delivered the commit, because a commit that the mirror
- * skipped may belong to a session that has ended. */
+/* Polls the commit that writes a file lock to etcd, and returns TRUE if the request must try
+ * again. The lock is granted only if this host has received the commit's watch events. If the
+ * host missed them, the session that made the commit may have ended since. */
 static gboolean await_commit(Lock *lock) {
   EtcdCall *call = &lock->call;
   QfsStatus status;

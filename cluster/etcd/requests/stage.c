@@ -1,9 +1,9 @@
-/* stage.c - serves QFS_WRITE_STAGE, which uploads chunks of an object that no record refers to
- * yet.
+/* stage.c - serves QFS_WRITE_STAGE, which uploads chunks of a large value before any record
+ * refers to them.
  *
- * A staged object is listed as garbage from the start, and this host pins it. The write that
- * publishes the object removes it from the garbage list. If the host dies before that, the
- * object is collected.
+ * Such chunks form a staged object. A staged object is listed as garbage from the start, and
+ * this host pins it so that it is not collected. The write that makes it the content of a file
+ * removes it from the garbage list. If the host dies before that write, the object is collected.
  */
 #include "cluster/etcd/requests/call.h"
 #include "cluster/etcd/values/upload.h"
@@ -11,12 +11,14 @@
 typedef struct {
   EtcdCall call;
   guint64 session;
-  /* The state of the staged object before and after this request. Here `attr.size` counts the
-   * stored bytes. */
+  /* Records that describe the chunks uploaded so far, before (`base`) and after (`record`) this
+   * request. In these records `attr.size` is not a file size but the number of bytes in the
+   * chunks, excluding holes. */
   QfsRecord *base, *record;
   QfsPlan *plan;
   EtcdUpload *upload;
-  /* Verifies that the object was not garbage collected while this host was unavailable. */
+  /* Verifies that the chunks uploaded earlier were not garbage collected while this host was
+   * unavailable. */
   EtcdDownload *check;
   gboolean may_be_done;
 } Stage;

@@ -1,5 +1,5 @@
-/* transaction.c - answers a rule's queries from the mirror, fetches missing keys, and collects
- * the conditions for the commit. */
+/* transaction.c - serves the reads of a file operation from the mirror (the host's copy of the
+ * etcd keys), fetches missing keys, and collects the conditions for the commit. */
 #include "cluster/etcd/requests/transaction.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/values/upload.h"
@@ -15,7 +15,7 @@ static EtcdMirror *mirror_of(const EtcdTransaction *t) {
   return &t->call->host->mirror;
 }
 
-/* ---- Reading from the mirror ---- */
+/* ---- Reading from the host's copy of the etcd keys ---- */
 
 static void want(EtcdTransaction *t, const char *key) {
   if (etcd_mirror_get(mirror_of(t), key) == NULL)
@@ -23,8 +23,8 @@ static void want(EtcdTransaction *t, const char *key) {
   t->waits = TRUE;
 }
 
-/* Returns the mirror's entry for `key`, or NULL if it is not cached. If `holds` is set, the
- * commit will require the key to be unchanged. */
+/* Returns the cached entry for the etcd key `key`, or NULL if it is not cached. If `holds` is
+ * set, the commit will require the key to be unchanged. */
 static const EtcdSlot *look(EtcdTransaction *t, const char *key, gboolean holds) {
   const EtcdSlot *slot = etcd_mirror_get(mirror_of(t), key);
   if (slot == NULL)
@@ -104,8 +104,9 @@ static gboolean ask_numbered(QfsTxn *txn, guint64 number, const QfsRecord **out)
   return read_numbered((EtcdTransaction *)txn, number, FALSE, out);
 }
 
-/* Looks up a directory by number. A single condition on ETCD_MOVES ensures that no directory has
- * changed its parent, however many ancestors the rule reads. */
+/* Looks up a directory by its number. However many ancestor directories a request reads, one
+ * condition on the key ETCD_MOVES is enough to ensure that none of them has moved to another
+ * parent. */
 static gboolean ask_directory(QfsTxn *txn, guint64 number, QfsHold hold, const QfsRecord **out) {
   EtcdTransaction *t = (EtcdTransaction *)txn;
   if (hold == QFS_HOLD_PARENT && !t->holds_parents && !BROKEN(etcd_moves_not_compared))
@@ -126,8 +127,8 @@ static void probe(EtcdTransaction *t, guint64 number, const char *table) {
   t->waits = TRUE;
 }
 
-/* Checks whether a directory is empty. The mirror caches only some keys, so it can prove that an
- * entry exists, but emptiness needs a read from etcd. */
+/* Checks whether a directory is empty. The host caches only some keys, so its cache can prove
+ * that an entry exists, but only a read from etcd can prove that none does. */
 static gboolean ask_is_empty(QfsTxn *txn, guint64 number, gboolean *out) {
   EtcdTransaction *t = (EtcdTransaction *)txn;
   g_autofree char *dir = qfs_dir_text(number);
@@ -177,7 +178,7 @@ static void name_chunks(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
     etcd_name_write(&t->call->host->session, record);
 }
 
-/* ---- Running the rule ---- */
+/* ---- Deciding a request ---- */
 
 static gboolean add_directories_above(EtcdTransaction *t, const char *key) {
   gsize bytes = 0;

@@ -1,10 +1,11 @@
-/* transaction.h - implements kv.h for etcd by running a rule against the mirror and building an
- * etcd transaction from the result.
+/* transaction.h - implements the transactions of kv.h on top of etcd.
  *
- * A rule sees the store at one revision, that of the mirror (the host's copy of the keys). If
- * the rule needs a key that the mirror lacks, the key is fetched and the rule runs again. Each
- * read that must stay valid becomes a condition of the etcd transaction, so the commit fails if
- * the mirror was outdated. Source: optimistic concurrency control, Kung and Robinson, 1981.
+ * A rule is a pure function in cluster/files that decides what a request writes. This module
+ * runs the rule against the mirror (the host's copy of the etcd keys), so the rule sees the
+ * store at one revision. If the rule needs a key that the mirror lacks, the key is fetched and
+ * the rule runs again. Each read that must stay valid becomes a condition of the etcd
+ * transaction, so the commit fails if the mirror was outdated. Source: optimistic concurrency
+ * control, Kung and Robinson, 1981.
  *
  * Errors: corrupt data makes the decision fail with QFS_IO.
  *
@@ -18,23 +19,26 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  /* The rule's decision. This must be the first member, because the callbacks cast a QfsTxn
-   * pointer to this struct. */
+  /* The status and the writes that were decided for the request. This must be the first member,
+   * because the callbacks cast a QfsTxn pointer to this struct. */
   QfsTxn decision;
-  /* The etcd transaction with the conditions from the rule's last run, or NULL for a GET. */
+  /* The etcd transaction, whose conditions check that the keys read for the decision are
+   * unchanged. NULL for a GET. */
   EtcdTxn *txn;
-  gint64 revision;     /* Revision of the newest commit that the rule saw. */
-  gboolean is_leased;  /* Read leases cover all keys that the rule read. */
+  gint64 revision; /* Revision of the newest commit that the decision depends on. */
+  /* TRUE if this host's read leases cover all keys that were read for the decision. */
+  gboolean is_leased;
   gboolean lacks_tail; /* The record's inline data was not fetched, as QFS_GET_ATTRS allows. */
   gboolean names_chunks;
   GPtrArray *directories; /* Records of the ancestor directories of the changed keys. */
 
   /* The remaining fields are private to transaction.c. */
   EtcdCall *call;
-  GPtrArray *records; /* The records that the rule has borrowed. */
+  GPtrArray *records; /* Owns the records that were read for the current decision. */
   GPtrArray *wanted;  /* The keys that are being fetched from etcd. */
   EtcdFuture *fetch;
-  /* The number allocated for a new file, which is reused when the rule runs again. */
+  /* The file number allocated for a new file. It is reused if the request has to be decided
+   * again. */
   guint64 number;
   gboolean waits, holds_parents;
   struct {
@@ -45,15 +49,15 @@ typedef struct {
   } probe;
 } EtcdTransaction;
 
-/* Runs the rule for call->request. The transaction must be zeroed before its first use. Returns
- * FALSE if the rule is waiting for data from etcd, in which case the caller tries again at its
- * next step. */
+/* Decides what call->request writes, by running its rule from cluster/files. The transaction
+ * must be zeroed before its first use. Returns FALSE if data must first be fetched from etcd, in
+ * which case the caller tries again at its next step. */
 gboolean etcd_transaction_run(EtcdTransaction *transaction, EtcdCall *call);
 /* Frees the resources of the transaction, which can then be run again. */
 void etcd_transaction_clear(EtcdTransaction *transaction);
 
-/* Adds the puts and deletes for the records of a decision to `txn`. Changes of the chunk map are
- * added separately by etcd_upload_add_to. */
+/* Adds the etcd puts and deletes for the records that `decision` writes to `txn`. Changes of the
+ * chunk map are added separately by etcd_upload_add_to. */
 void etcd_add_writes(const QfsTxn *decision, EtcdTxn *txn);
 
 G_END_DECLS

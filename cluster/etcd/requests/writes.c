@@ -1,4 +1,4 @@
-/* writes.c - translates the records that a rule writes into etcd puts and deletes (see
+/* writes.c - translates the records that a file operation writes into etcd puts and deletes (see
  * schema.h). */
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/requests/transaction.h"
@@ -23,9 +23,9 @@ static void write_record(GArray *ops, const QfsRecord *base, const QfsRecord *re
     etcd_delete(ops, exists ? tombstone.text : entry.text, NULL);
 }
 
-/* Updates the separately stored inline data of a record. A write that replaces the value
- * rewrites the key even if the data is unchanged, because other hosts take the old data from
- * that key's watch event. */
+/* Updates the etcd key that holds a record's inline data separately from the record. A write
+ * that replaces the whole value rewrites this key even if the data is unchanged, because other
+ * hosts take the old data from the key's watch event. */
 static void write_tail(GArray *ops, const QfsRecord *base, const QfsRecord *record,
                        gboolean replaces) {
   const EtcdKey key = etcd_file_key(ETCD_TAILS, record->key);
@@ -45,8 +45,8 @@ static void write_place(GArray *ops, const QfsRecord *record) {
     etcd_put(ops, etcd_key(ETCD_GARBAGE_ORPHANS, record->number).text, qfs_bytes_none());
 }
 
-/* Returns the version of `file` that the decision writes under any key, or NULL if the file is
- * deleted. */
+/* Returns the new version of `file` that the transaction writes under any key, or NULL if the
+ * transaction deletes the file. */
 static const QfsRecord *next_of(const QfsTxn *decision, const QfsRecord *file) {
   for (guint i = 0; i < decision->n_writes; i++)
     if (is_same_file(decision->writes[i].record, file))

@@ -24,7 +24,8 @@ typedef struct {
   GThread *thread;
   GMainContext *context;
   GAsyncQueue *jobs;
-  /* Receives one item when opening has finished and `error` holds the result. */
+  /* A queue that receives one item when the attempt to open the store has finished. `error` then
+   * holds the result. */
   GAsyncQueue *opened;
   GError *error;
   gint is_lost; /* TRUE if etcd was wiped or restored from a backup. Accessed atomically. */
@@ -38,8 +39,8 @@ typedef struct {
   /* Time by which closing must finish, or 0 if the engine is not closing. */
   gint64 close_deadline_us;
 
-  /* Protects the listener and the watcher, and is held while either runs. It is taken before
-   * state_lock. */
+  /* Protects the `listener` and `watcher` callbacks, and is held while either runs. This lock is
+   * taken before state_lock. */
   GRecMutex callback_lock;
   QfsForeignFunc listener;
   QfsChangeFunc watcher;
@@ -276,8 +277,8 @@ static void op_listen(QfsEngine *engine, QfsForeignFunc func, gpointer user_data
   g_rec_mutex_unlock(&runtime->callback_lock);
 }
 
-/* Returns a constant generation number, because this engine invalidates caches through the
- * listener and `current_us` instead. */
+/* Returns a constant cache generation number. This engine does not need one, because it
+ * invalidates caches through the change listener and the `current_us` operation. */
 static guint64 op_validity(QfsEngine *engine) {
   return 1;
 }

@@ -175,8 +175,8 @@ static gboolean find_store(Opening *opening, const QfsEngineConfig *config, GErr
          REFUSE(error, "no store exists at the etcd prefix %s", opening->prefix);
 }
 
-/* Sets `key` to `value` if the range [first, end) is empty, and then rereads the store's keys.
- * If several mounts race, one wins and all read its value. */
+/* Sets `key` to `value` if the etcd key range [first, end) is empty, and then rereads the
+ * store's keys. If several mounts race, one of them wins, and all read the winner's value. */
 static gboolean claim(Opening *opening, const char *key, const char *value, const char *first,
                       const char *end, GError **error) {
   g_autoptr(EtcdTxn) txn = etcd_txn_new();
@@ -215,8 +215,8 @@ static gboolean await_bucket(Opening *opening, GError **error) {
   return REFUSE(error, "cannot use %s", opening->reason);
 }
 
-/* Associates the configured bucket with the store. The marker object is written first, so that
- * etcd stays unchanged if the bucket rejects writes. */
+/* Associates the configured S3 bucket with the store. The S3 object that identifies the bucket
+ * is written first, so that etcd stays unchanged if the bucket rejects writes. */
 static gboolean adopt_bucket(Opening *opening, GError **error) {
   Bucket *bucket = opening->network->bucket;
   g_autofree char *id = g_uuid_string_random();

@@ -17,8 +17,9 @@ G_BEGIN_DECLS
 #define ETCD_CHECKSUM_BYTES 8
 
 typedef struct {
-  /* ID of the blob that contains the chunk. The first half is the session that wrote it. The
-   * second half is twice a serial number, plus 1 if the blob is in the object store. */
+  /* ID of the blob that contains the chunk. The first half of the ID is the session that wrote
+   * the blob. The second half is twice a serial number, plus 1 if the blob is in the object
+   * store. */
   QfsObjectId blob;
   guint32 offset; /* Offset in the blob of the checksum that precedes the chunk. */
   guint32 length; /* Length of the chunk in bytes, or 0 for a hole. */
@@ -36,25 +37,27 @@ static inline gboolean etcd_is_in_bucket(QfsObjectId blob) {
 /* Returns TRUE if chunk `b` directly follows chunk `a` in the same blob. */
 gboolean etcd_place_is_next(const EtcdPlace *a, const EtcdPlace *b);
 
-/* Returns the etcd key of the region with the given number in an object. */
+/* Returns the etcd key that stores region `number` of the chunk map of the large value `object`. */
 EtcdKey etcd_region_key(QfsObjectId object, guint64 number);
-/* Encodes a region for etcd. Returns NULL if the region contains only holes. */
+/* Encodes a region of the chunk map as an etcd value. Returns NULL if the region contains only
+ * holes. */
 GBytes *etcd_region_encode(const EtcdRegion *region);
-/* Decodes a region into a newly allocated structure, or returns NULL if it is corrupt. A NULL
- * `value` yields a region that contains only holes. */
+/* Decodes a region of the chunk map into a newly allocated structure, or returns NULL if it is
+ * corrupt. A NULL `value` yields a region that contains only holes. */
 EtcdRegion *etcd_region_decode(guint64 number, GBytes *value);
-/* Returns TRUE if any chunk of the region is stored in the blob with the given name. */
+/* Returns TRUE if this region of the chunk map refers to the blob with the given name. */
 gboolean etcd_region_has_blob(const EtcdRegion *region, const char *name);
 
-/* Appends the blobs that `region` uses and `kept` (may be NULL) does not use to `list`. The list
- * is encoded as in codec.h, and covers one object. */
+/* Appends to `list` each blob that `region` refers to, except for blobs that the region `kept`
+ * (may be NULL) also refers to. The list is encoded as in codec.h, and all its blobs belong to
+ * one large value. */
 void etcd_blob_list_add(GByteArray *list, const EtcdRegion *region, const EtcdRegion *kept);
 /* Decodes a list of blobs of `object`, and appends their newly allocated names to `names`. */
 void etcd_blob_list_read(GBytes *list, QfsObjectId object, GPtrArray *names);
 
 /* Returns the name of a blob, which has the form "SESSION/SERIAL-OBJECT-REGION". */
 EtcdKey etcd_blob_name(QfsObjectId blob, QfsObjectId object, guint64 region);
-/* Returns the etcd key of the region to which the named blob belongs. */
+/* Returns the etcd key of the chunk map region to which the named blob belongs. */
 EtcdKey etcd_blob_region_key(const char *name);
 /* Returns TRUE if the named blob is in the object store, and FALSE if it is in etcd. */
 gboolean etcd_blob_is_in_bucket(const char *name);

@@ -42,7 +42,7 @@ static void fail(EtcdDownload *download, const char *what, const char *name, con
   download->status = QFS_IO;
 }
 
-/* ---- Caching regions and chunks ---- */
+/* ---- Caching chunks and regions of the chunk map ---- */
 
 static EtcdKey cached_region(const QfsRecord *record, guint64 number) {
   const QfsSpan write = qfs_spans_get(record->spans, 0);
@@ -125,7 +125,8 @@ static void load_replied(EtcdDownload *download, const EtcdReply *reply, guint64
                          guint limit) {
   const EtcdRow *row;
   download->end = end;
-  /* Cache the first region as empty. The loop overwrites this entry if the region exists. */
+  /* Cache the first requested region of the chunk map as empty. The loop below overwrites this
+   * cache entry if etcd has returned that region. */
   etcd_remember_region(download->cache, download->record, first, NULL);
   for (guint i = 0; (row = etcd_row(reply, 1, i)) != NULL; i++) {
     const guint64 number = etcd_key_number(ETCD_REGIONS, row->key, 2);

@@ -22,13 +22,14 @@ G_BEGIN_DECLS
 
 typedef struct {
   QfsStatus status;
-  guint64 end; /* Number of the first region after the loaded ones, or 0 if none were loaded. */
+  /* Number of the chunk map region that follows the last loaded one, or 0 if none was loaded. */
+  guint64 end;
 
   /* The remaining fields are private to download.c. */
   EtcdIo *io;
   EtcdCache *cache;
   QfsRecord *record;
-  GHashTable *regions; /* Maps a region number to the loaded EtcdRegion. */
+  GHashTable *regions; /* The loaded regions of the chunk map (EtcdRegion), by region number. */
   GHashTable *chunks;  /* Maps a chunk index to the chunk's data (GBytes). */
   GArray *reads;
   EtcdFuture *regions_future, *object_future;
@@ -44,18 +45,19 @@ void etcd_download_free(EtcdDownload *download);
 /* Loads the regions of the chunk map that cover the chunks `first` to `last`, and returns TRUE
  * when finished. If `limit` is not 0, it loads at most that many regions that contain data. */
 gboolean etcd_download_regions(EtcdDownload *download, guint64 first, guint64 last, guint limit);
-/* Returns a loaded region, or NULL if it was not loaded or is not stored. */
+/* Returns region `number` of the chunk map, or NULL if that region was not loaded or does not
+ * exist in etcd. */
 const EtcdRegion *etcd_download_region(const EtcdDownload *download, guint64 number);
-/* Returns the location of chunk `index`. A chunk outside the loaded regions is reported as a
- * hole. */
+/* Returns the location of chunk `index` within its blob. If the part of the chunk map that
+ * covers the chunk was not loaded, the chunk is reported as a hole. */
 const EtcdPlace *etcd_download_place(const EtcdDownload *download, guint64 index);
-/* Returns the first chunk at or after `index` that is a hole (if `to_hole` is set) or that
- * contains data (otherwise). If the loaded regions have no such chunk, returns the first index
- * after them. */
+/* Returns the index of the first chunk at or after `index` that is a hole (if `to_hole` is set)
+ * or that contains data (otherwise). If the loaded part of the chunk map has no such chunk,
+ * returns the first index after that part. */
 guint64 etcd_download_seek(const EtcdDownload *download, guint64 index, gboolean to_hole);
 
-/* Schedules a chunk of the loaded regions for reading. Chunks must be scheduled in ascending
- * order, and each only once. */
+/* Schedules chunk `index` for reading. The part of the chunk map that covers it must be loaded.
+ * Chunks must be scheduled in ascending order, and each only once. */
 void etcd_download_want(EtcdDownload *download, guint64 index);
 /* Reads the chunks scheduled with etcd_download_want, and returns TRUE when finished. */
 gboolean etcd_download_chunks(EtcdDownload *download);
@@ -64,12 +66,12 @@ gboolean etcd_download_awaits_bucket(const EtcdDownload *download);
 /* Returns the data of a downloaded chunk (borrowed), or NULL for a hole. */
 GBytes *etcd_download_chunk(const EtcdDownload *download, guint64 index);
 
-/* Checks that the object still exists and that this version is its newest one, and sets `status`
- * to QFS_STALE otherwise. Returns TRUE when the check is finished. */
+/* Checks that the large value still exists in etcd and that the version being downloaded is its
+ * newest one, and sets `status` to QFS_STALE otherwise. Returns TRUE when the check is finished. */
 gboolean etcd_download_verify(EtcdDownload *download);
 
-/* These functions add a region or a chunk to the cache. A writer uses them for data that the
- * next write is likely to need. */
+/* These functions add a region of the chunk map, or a chunk, to the cache. A writer uses them
+ * for data that the next write is likely to need. */
 void etcd_remember_region(EtcdCache *cache, const QfsRecord *record, guint64 number, GBytes *value);
 void etcd_remember_chunk(EtcdCache *cache, const EtcdPlace *place, GBytes *data);
 

@@ -1,4 +1,5 @@
-/* pins.c - counts this host's pins in memory, and publishes the long-lived ones in etcd. */
+/* pins.c - counts in memory the pins with which this host protects data from garbage collection,
+ * and publishes the long-lived ones in etcd. */
 #include "cluster/etcd/values/pins.h"
 #include "storage/broken.h"
 
@@ -6,7 +7,8 @@
 
 typedef struct {
   int count;
-  /* The pin already existed at the previous periodic sweep, so it should be published. */
+  /* TRUE if the pin already existed at the previous periodic check, so that it counts as
+   * long-lived and should be written to etcd. */
   gboolean lasts;
 } Pin;
 
@@ -44,9 +46,9 @@ void etcd_pins_set(EtcdPins *pins, QfsObjectId id, gboolean is_pinned) {
   change(pins, id, is_pinned ? 1 : -1, 1);
 }
 
-/* Sends *txn and starts a new transaction if it has at least `at_least` operations. Only the
- * last request of a sweep over the pins is awaited, because the next sweep repeats anything that
- * failed. */
+/* If *txn has at least `at_least` operations, sends it and replaces it with an empty
+ * transaction. Only the last request of a periodic pass over the pins is awaited, because the
+ * next pass repeats anything that failed. */
 static void flush(EtcdPins *pins, EtcdTxn **txn, guint at_least) {
   if ((*txn)->then->len < at_least)
     return;

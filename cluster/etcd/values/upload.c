@@ -4,8 +4,8 @@
 #include "cluster/etcd/protocol/codec.h"
 #include "storage/broken.h"
 
-/* Maximum size of a blob. It holds all chunks that a 1 MiB write(2) touches, and stays below
- * etcd's request size limit. */
+/* Maximum size of a blob. A blob of this size holds all chunks that a 1 MiB write(2) touches,
+ * and stays below etcd's request size limit. */
 #define BLOB_BYTES_MAX (20 * QFS_CHUNK_SIZE)
 
 typedef struct {
@@ -24,7 +24,7 @@ struct EtcdUpload {
   const QfsRecord *record;
   QfsPlan *plan;
   EtcdDownload *base;
-  guint64 base_chunks; /* Number of chunks in the previous version of the object. */
+  guint64 base_chunks; /* Number of chunks in the previous version of the value. */
   enum { LOADING, READING, STORING } phase;
   GPtrArray *regions; /* The changed regions of the chunk map (EtcdRegion), in ascending order. */
   GArray *blobs;
@@ -206,8 +206,9 @@ gboolean etcd_upload_awaits_bucket(const EtcdUpload *upload) {
 
 /* ---- Updating the chunk map in the commit ---- */
 
-/* Adds the deletion of a region to `ops`. Adjacent deletions are merged into one range, because
- * a truncation may empty more regions than etcd allows operations in a transaction. */
+/* Adds the deletion of one region of the chunk map to `ops`. Adjacent deletions are merged into
+ * one range, because a truncation could otherwise exceed etcd's limit on the operations in a
+ * transaction. */
 static void delete_region(GArray *ops, QfsObjectId object, guint64 number) {
   const EtcdKey key = etcd_region_key(object, number), end = etcd_region_key(object, number + 1);
   EtcdOp *last = &g_array_index(ops, EtcdOp, ops->len - 1);

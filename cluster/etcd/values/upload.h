@@ -23,8 +23,8 @@ G_BEGIN_DECLS
 
 typedef struct EtcdUpload EtcdUpload;
 
-/* Stores a new unique write ID in the `spans` of `record`, and gives the record an object if it
- * has none. */
+/* Assigns a new unique ID to a write, and stores that ID in the `spans` field of `record`. If
+ * the record has no object (set of chunks) yet, the same ID becomes its object ID. */
 void etcd_name_write(EtcdSession *session, QfsRecord *record);
 
 /* Creates an upload that applies the chunks of `plan` on top of those of `base` (may be NULL).
@@ -38,8 +38,8 @@ EtcdUpload *etcd_upload_new(EtcdSession *session, EtcdCache *cache, const QfsRec
 gboolean etcd_upload_step(EtcdUpload *upload, QfsStatus *out);
 /* Returns TRUE if the upload is waiting for the object store. */
 gboolean etcd_upload_awaits_bucket(const EtcdUpload *upload);
-/* Adds the changed regions of the chunk map, and the list of replaced blobs, to the commit
- * `txn`. The upload must have finished successfully. */
+/* Extends the etcd transaction `txn` so that it writes the changed regions of the chunk map and
+ * lists the replaced blobs as garbage. The upload must have finished successfully. */
 void etcd_upload_add_to(const EtcdUpload *upload, EtcdTxn *txn);
 /* Frees an upload. If `is_unused` is set, the caller is certain that no commit refers to the
  * uploaded blobs, and they are deleted. */

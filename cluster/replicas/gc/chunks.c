@@ -1,33 +1,37 @@
 /* chunks.c - collects orphaned chunk rows, which belong to no record.
  *
- * Orphans are left by unfinished writes, by values that were replaced just before the daemon
- * stopped or while a node was unavailable, and by stand-ins. They are harmless
- * (storage/record/spans.h) but use disk space.
+ * An object is the set of chunks of one large value. Orphaned rows are left by unfinished
+ * writes, by values that were replaced just before the daemon stopped or while a node was
+ * unavailable, and by stand-ins (nodes that took the writes of an unavailable replica). Orphans
+ * use disk space but are harmless, because a record reads only the rows whose write numbers lie
+ * in its own ranges, which are called spans (storage/record/spans.h).
  *
  * The collector uses mark and sweep under the same conditions as the tombstone collector
  * (tombstones.c): no data is being moved, and every node is in sync or evicted. (An evicted node
  * is wiped before it returns.) For each node, the collector reads pages of row names in object
  * order, asks all nodes for the records that refer to those objects, and discards the rows that
  * none of the records needs. These are rows of other writes, and rows replaced by a newer row of
- * the same or a later write. Strays are removed beforehand by remove_strays.c.
+ * the same or a later write. Rows on nodes that are not their replicas are removed beforehand by
+ * remove_strays.c.
  *
- * A row is protected by:
- * - a write that refers to its object and is in flight or began after the nodes were asked,
- *   since a renamed record may briefly be found under neither key;
- * - the staging of its object;
- * - a pin on its object, if some record of the object has owned the row.
+ * A row is kept in any of these cases:
+ * - A write that refers to the row's object is in flight or began after the nodes were asked. (A
+ *   renamed record may briefly be found under neither key.)
+ * - The object is staged, which means that a put has stored its chunks but not yet its record.
+ * - A reader has pinned the object, and some record of the object has owned the row.
  *
  * A row whose record has not arrived yet is therefore safe, because some write of its object is
- * in flight from the chunks until the record. The exception is a view change, which ends the
- * collection and makes nodes refuse its earlier requests. Nothing is discarded until a sync
- * round has made the nodes' replies durable, because a power failure must not restore an older
- * record without its chunks.
+ * in flight from the first chunk until the record is stored. The exception is a change of the
+ * cluster view, which ends the collection and makes nodes refuse its earlier requests. Nothing
+ * is discarded until a sync round has made the reported records durable, because a power failure
+ * must not restore an older record without its chunks.
  *
  * A collection that skipped nothing proves that all rows written in earlier epochs belong to
- * some record, since nodes refuse messages from those epochs. The gaps between spans can then be
- * closed (qfs_spans_merge), once a sync round has made the discards durable and an older copy of
- * a replica would be recognized as outdated. A record therefore has few spans apart from those
- * of the current epoch, unless the daemon never runs long enough to finish a collection.
+ * some record, since nodes refuse messages from those epochs. The gaps between a record's spans
+ * can then be closed (qfs_spans_merge), once a sync round has made the discards durable and an
+ * older copy of a replica would be recognized as outdated. A record therefore has few spans
+ * apart from those of the current epoch, unless the daemon never runs long enough to finish a
+ * collection.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/protocol/range_digest.h"
@@ -39,18 +43,25 @@
 
 struct QfsChunkGc {
   guint64 id;
-  guint64 epoch;    /* of the view that it is for */
-  gboolean whole;   /* nothing was passed over */
-  QfsNodeSet nodes; /* still to be swept */
-  guint node;       /* being swept */
-  QfsChunk at;      /* rows up to here are done; none while its object is none */
+  guint64 epoch;    /* Epoch of the cluster view in which this collection runs. */
+  gboolean whole;   /* TRUE while the collection has skipped no chunk row that may be an orphan. */
+  QfsNodeSet nodes; /* Nodes that still have to be searched for orphaned chunks. */
+  guint node;       /* The node that is being searched for orphaned chunks. */
+  /* The last chunk row examined on the current node. Its object ID is unset before the first
+   * page. */
+  QfsChunk at;
   guint limit;
   gboolean more;
-  GPtrArray *rows;    /* of this page, whole groups of (object, index) */
-  GPtrArray *records; /* that name their objects */
-  GHashTable *busy;   /* QfsObjectId, set: alive, whatever the nodes say */
+  /* The current page of chunk rows. The rows of one chunk are never split across pages. */
+  GPtrArray *rows;
+  /* The records that refer to the large values whose chunk rows are on the current page. */
+  GPtrArray *records;
+  /* Set of the large values (QfsObjectId) that are being written. Their chunks are kept even if
+   * no node reports a record for them. */
+  GHashTable *busy;
   guint waiting;
-  /* of this page, while a round of settling is awaited that began after this one: */
+  /* The unneeded chunk rows of the current page. They are discarded when a sync round later than
+   * `after_round` has completed. */
   GPtrArray *garbage;
   guint64 after_round;
   guint64 removed;
@@ -70,7 +81,7 @@ void qfs_chunk_gc_stop(QfsCoordinator *c) {
   g_free(r);
 }
 
-/* ---- when ---- */
+/* ---- Conditions for collecting orphaned chunks ---- */
 
 void qfs_chunk_gc_want(QfsCoordinator *c) {
   c->chunk_gc.wanted = TRUE;
@@ -85,7 +96,7 @@ gboolean qfs_chunk_gc_is_due(const QfsCoordinator *c) {
   return c->chunk_gc.run != NULL || (c->chunk_gc.wanted && qfs_tombstone_gc_may_run(c));
 }
 
-/* ---- requests ---- */
+/* ---- Requests to the nodes ---- */
 
 static QfsChunkGc *chunk_gc_of_ticket(QfsCoordinator *c, gpointer data) {
   const guint64 id = qfs_ticket_redeem(data);
@@ -97,7 +108,8 @@ static void interrupt(QfsCoordinator *c) {
   qfs_chunk_gc_want(c);
 }
 
-/* FALSE: the run has ended; a later one begins anew. */
+/* Returns TRUE if the node's reply is usable and the chunk collection is still running. After a
+ * failure the collection is aborted, and a later one starts from the beginning. */
 static gboolean chunk_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
   guint64 id = c->chunk_gc.run->id;
   gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
@@ -108,7 +120,7 @@ static gboolean chunk_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *r
   return ok;
 }
 
-/* ---- which rows stay ---- */
+/* ---- Deciding which chunk rows to keep ---- */
 
 static void note_busy(QfsChunkGc *r, QfsObjectId id) {
   if (!qfs_object_is_none(id) && !g_hash_table_contains(r->busy, &id))
@@ -136,17 +148,19 @@ static gboolean is_busy(QfsCoordinator *c, QfsChunkGc *r, QfsObjectId id) {
   return TRUE;
 }
 
-/* Marks the rows that `record` reads, of the `n` of one index. Behind the end, too: an empty row
- * there may be all that hides an older one at a node that has not been swept, should the value
- * grow. */
+/* Sets needed[i] for each of the `n` rows of one chunk that `record` reads. Rows beyond the end
+ * of the value count too. If the value grows, an empty row there may be all that hides older
+ * data on a node that the collector has not visited yet. */
 static void mark_needed(const QfsRecord *record, QfsChunk *const *rows, guint n, gboolean *needed) {
   gboolean is_covered = FALSE;
   for (guint i = n; i-- > 0;)
     needed[i] |= qfs_chunk_is_read_by(rows[i], record, &is_covered);
 }
 
-/* A loss of power may take a version and leave its past copy. Later versions then have a gap where
- * the rows of that copy lie, and the gap must stay open while these do. */
+/* Returns TRUE if a historical version owns the chunk row but a current version of the same
+ * value does not. This happens when a power failure loses a version but not its historical copy.
+ * Later versions then have a gap in their spans (the ranges of write numbers that they own), and
+ * the gap must not be closed while the row exists. */
 static gboolean is_in_gap(const QfsChunkGc *r, const QfsChunk *row) {
   gboolean history_owns = FALSE, current_lacks = FALSE;
   for (guint k = 0; k < r->records->len; k++) {
@@ -160,7 +174,8 @@ static gboolean is_in_gap(const QfsChunkGc *r, const QfsChunk *row) {
   return history_owns && current_lacks;
 }
 
-/* Adds those rows of a group (one object, one index, in the order of their numbers) that can go. */
+/* Adds the unneeded rows among r->rows[from] to r->rows[to - 1] to `garbage`. These rows all
+ * belong to one chunk and are sorted by write number. */
 static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
                         GPtrArray *garbage) {
   const QfsChunk *first = r->rows->pdata[from];
@@ -168,7 +183,9 @@ static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
     return;
   QfsObject *object = qfs_object_find(c, first->object);
   gboolean pinned = object != NULL && object->pins > 0;
-  guint n = to - from, named = 0; /* by living records, which own all that a reader may need */
+  /* `named` counts the current (not historical) records of the value. If there are any, they own
+   * every chunk row that a reader may need. */
+  guint n = to - from, named = 0;
   g_autofree gboolean *owned = g_new0(gboolean, n), *needed = g_new0(gboolean, n);
   for (guint k = 0; k < r->records->len; k++) {
     const QfsRecord *record = r->records->pdata[k];
@@ -193,7 +210,7 @@ static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
   }
 }
 
-/* ---- the steps of a page ---- */
+/* ---- Processing one page of chunk rows ---- */
 
 static void page_done(QfsCoordinator *c, QfsChunkGc *r) {
   r->at = *(const QfsChunk *)r->rows->pdata[r->rows->len - 1];
@@ -276,31 +293,32 @@ static void listed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
   QfsChunkGc *r = chunk_gc_of_ticket(c, data);
   if (r == NULL || !chunk_gc_accepts(c, peer, reply))
     return;
-  /* Which row of a group is read depends on the whole group: one that may go on is left for the
-   * next page. */
+  /* The rows of one chunk can only be judged together. If the last chunk may have further rows,
+   * leave that chunk for the next page. */
   guint n = reply->chunks != NULL ? qfs_chunks_whole_groups(reply->chunks, reply->more) : 0;
   r->more = reply->more;
   if (n == 0) {
-    r->limit *= 2; /* more rows of one index than a page takes */
+    r->limit *= 2; /* One chunk has more rows than fit on a page, so ask for a larger page. */
     chunk_gc_step(c);
     return;
   }
   r->limit = ROWS_LIMIT;
-  r->more = TRUE; /* the next page tells */
+  r->more = TRUE; /* The next page will show whether any rows remain. */
   r->rows = qfs_chunks_new();
   for (guint i = 0; i < n; i++)
     g_ptr_array_add(r->rows, g_memdup2(reply->chunks->pdata[i], sizeof(QfsChunk)));
   ask_for_records(c, r);
 }
 
-/* ---- a run ---- */
+/* ---- Starting and ending a collection ---- */
 
 static void chunk_gc_end(QfsCoordinator *c, QfsChunkGc *r) {
   if (r->removed > 0)
     qfs_log(c, G_LOG_LEVEL_MESSAGE,
             "garbage collection removed %" G_GUINT64_FORMAT " unused chunks", r->removed);
   c->chunk_gc.last_removed = r->removed;
-  if (!c->chunk_gc.wanted) /* not asked for again meanwhile */
+  /* The operator's request is complete unless another collection was requested meanwhile. */
+  if (!c->chunk_gc.wanted)
     c->chunk_gc.forced = FALSE;
   if (r->whole) {
     c->chunk_gc.proving = TRUE;
@@ -340,7 +358,7 @@ static void chunk_gc_step(QfsCoordinator *c) {
 }
 
 static void chunk_gc_start(QfsCoordinator *c) {
-  static guint64 ids; /* only compared for equality */
+  static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
   c->chunk_gc.wanted = FALSE;
   QfsChunkGc *r = g_new0(QfsChunkGc, 1);
   r->id = ++ids;
@@ -349,21 +367,25 @@ static void chunk_gc_start(QfsCoordinator *c) {
   r->nodes = c->view.in_sync;
   for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
     if (((const QfsReplicatedWrite *)link->data)->message->chunks != NULL)
-      /* it may bring rows of a write that was given up to nodes that were swept */
+      /* This write in flight may still deliver orphaned chunk rows to nodes that the collector
+       * has already visited. */
       r->whole = FALSE;
   r->busy = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL);
   c->chunk_gc.run = r;
   chunk_gc_step(c);
 }
 
-/* Each life adds a span to a value that is overwritten in it: with none that looks, a record would
- * grow for ever. */
+/* Requests a chunk collection if that would shorten a record's long list of spans (the ranges of
+ * write numbers that it owns). Each run of the daemon adds a span to every value that it
+ * modifies, so without collections the record would grow forever. */
 void qfs_chunk_gc_note_spans(QfsCoordinator *c, GBytes *spans) {
   if (qfs_spans_count(spans) <= SPANS_MANY || c->chunk_gc.run != NULL || c->chunk_gc.wanted ||
       c->chunk_gc.proving)
     return;
   g_autoptr(GBytes) fewer = qfs_spans_merge(spans, QFS_SEQ(c->view.epoch, 0));
-  if (qfs_spans_count(fewer) < qfs_spans_count(spans)) /* else they are all of this epoch */
+  /* A collection does not help if all of the record's write-number ranges are from the current
+   * epoch. */
+  if (qfs_spans_count(fewer) < qfs_spans_count(spans))
     qfs_chunk_gc_want(c);
 }
 

@@ -5,17 +5,17 @@
  * restore it. Evicted nodes do not matter, since they are wiped before they return.
  *
  * The collector considers only tombstones that are durable, and that all nodes know to be
- * durable (c->sync_round.sent_mark). A copy of a replica from before the deletion then has a lower mark,
- * and is rebuilt instead of merged.
+ * durable (c->sync_round.sent_mark). A copy of a replica from before the deletion is then
+ * recognized as outdated, and is rebuilt instead of merged.
  *
  * Each batch is processed in two steps on every node:
  * 1. Rows of these keys from earlier operations are removed durably. Such rows remain from times
- *    when the node was a stand-in.
+ *    when the node substituted for an unavailable replica.
  * 2. The tombstones are removed.
  *
  * It is harmless if step 2 does not reach every node: a leftover tombstone yields to any later
- * write (node.c), and the next collection finds it. Any view change ends the collection, and
- * nodes then refuse its requests because of their old epoch.
+ * write (node.c), and the next collection finds it. Any change of the cluster view ends the
+ * collection, and nodes then refuse its requests because of their old epoch.
  *
  * A delayed copy of a request that wrote an older version could also restore the key. A
  * tombstone is therefore collected only if it was durable before the current epoch was proposed.
@@ -30,14 +30,14 @@
 
 struct QfsTombstoneGc {
   guint64 id;
-  guint64 epoch; /* Epoch of the view in which this collection runs. */
+  guint64 epoch; /* Epoch of the cluster view in which this collection runs. */
   guint64 up_to; /* Only tombstones up to this sequence number are considered. */
   gint64 deleted_before_ns;
   gboolean forced;
   /* Some tombstones were skipped because they can be collected only in a new epoch. */
   gboolean met_younger;
   QfsNodeSet sources; /* Nodes that still have to be scanned. */
-  guint source;       /* The node being scanned, or 0 if the next one must be chosen. */
+  guint source; /* The node being scanned for tombstones, or 0 if the next node must be chosen. */
   guint64 at_seq;
   char *at_key;
   gboolean more;
@@ -89,9 +89,10 @@ static Wait waits_for(const QfsCoordinator *c) {
   if (c->view.base != c->view.in_sync || c->rebalance.run != NULL || qfs_resize_is_wanted(c) ||
       qfs_strays_are_due(c) || c->view.previous_nodes != 0 ||
       (c->n_peers > qfs_view_nodes(c) && !BROKEN(purge_before_departing_nodes_removed)))
-    return WAIT_MOVE; /* Nodes numbered above N keep their rows until they are removed. */
-  /* Wait for pending repairs. A collection would abort at the corrupt row, and no repair runs
-   * during a collection. */
+    /* After the store shrinks, the surplus nodes keep their rows until those nodes are deleted. */
+    return WAIT_MOVE;
+  /* Wait for pending repairs of corrupt rows. A tombstone collection would abort at such a row,
+   * and no repair runs during a collection. */
   if (qfs_repairs_have_records(c) && !BROKEN(purge_despite_bad_rows))
     return WAIT_REPAIRS;
   return intents_are_left(c) ? WAIT_RENAMES : WAIT_NOTHING;
@@ -201,8 +202,8 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
       continue;
     }
     /* Collect a tombstone only if it was found on one of the key's replicas, where it is the
-     * newest version; on another node it may be a stray. Skip keys that are in use, because they
-     * may be about to change. */
+     * newest version. On any other node it may be an outdated leftover. Skip keys that are in
+     * use, because they may be about to change. */
     if (qfs_set_has(qfs_replica_set(c, qfs_key_hash(tombstone->key)), peer->index) &&
         qfs_key_find(c, tombstone->key) == NULL)
       g_ptr_array_add(p->batch, qfs_record_ref(tombstone));
@@ -286,18 +287,20 @@ void qfs_tombstone_gc_consider(QfsCoordinator *c) {
     qfs_tombstone_gc_stop(c);
   if (c->closing ||
       (c->tombstone_gc.again && !c->tombstone_gc.wants_epoch && !qfs_tombstone_gc_may_run(c)))
-    /* Cancel the immediate retry; the next scheduled collection will do the work. */
+    /* Cancel the immediate retry of the tombstone collection. The next scheduled collection will
+     * do the work. */
     c->tombstone_gc.again = c->tombstone_gc.wants_epoch = FALSE;
   if (c->tombstone_gc.run != NULL || c->closing)
     return;
   gboolean due = c->tombstone_gc.at_us != 0 && now_us >= c->tombstone_gc.at_us;
   if (c->tombstone_gc.again && c->tombstone_gc.wants_epoch)
-    return; /* The new epoch has been requested but has not begun yet. */
+    return; /* The collection needs a new epoch, which has been requested but has not begun yet. */
   if (due || c->tombstone_gc.at_us == 0) {
     c->tombstone_gc.at_us = now_us + (gint64)c->config.tombstone_gc_period_s * G_USEC_PER_SEC;
     qfs_wake_at(c, c->tombstone_gc.at_us);
   }
-  /* A requested collection waits until all deletions before the request are known to be durable. */
+  /* A collection that the operator requested waits until all earlier deletions are known to be
+   * durable. */
   if (c->tombstone_gc.forced)
     due = c->sync_round.sent_mark >= c->tombstone_gc.forced_seq;
   due = due || c->tombstone_gc.again;

@@ -24,32 +24,35 @@ G_BEGIN_DECLS
 
 void qfs_history_init(QfsCoordinator *c);
 void qfs_history_clear(QfsCoordinator *c);
-/* Performs the snapshot work that is due: loading, creating, deleting and sweeping. */
+/* Performs the snapshot work that is due: loading, creating and deleting snapshots, and deleting
+ * the historical versions that no snapshot needs. */
 void qfs_history_consider(QfsCoordinator *c);
 /* Adapts to a change of the settings, whose old values are in `previous`. If the history is now
  * disabled, all automatic snapshots are deleted. A shorter retention takes effect with the next
  * automatic snapshot. */
 void qfs_history_reconfigure(QfsCoordinator *c, const QfsCoordinatorConfig *previous);
-/* Returns TRUE if no snapshot or sweep work is pending, or if none can be done at present. */
+/* Returns TRUE if no work on snapshots or historical versions is pending, or if none can be done
+ * at present. */
 gboolean qfs_history_is_quiet(const QfsCoordinator *c);
 /* Fills in the history fields of `out`. */
 void qfs_history_status(const QfsCoordinator *c, QfsEngineStatus *out);
 /* Serves a request to list, create, delete, hold or release snapshots. */
 void qfs_op_snapshots(QfsCoordinator *c, QfsRequest *request);
-/* Returns TRUE if the snapshot at `position` may be missing entries of `dir` because rows were
- * lost. */
+/* Returns TRUE if the snapshot taken at sequence number `position` may be missing entries of
+ * `dir` because rows were lost. */
 gboolean qfs_history_may_lack(const QfsCoordinator *c, guint64 position, const char *dir);
 /* Returns TRUE if enough nodes can be read and written to create or delete snapshots and to
- * sweep history. */
+ * delete unneeded historical versions. */
 gboolean qfs_history_may_work(const QfsCoordinator *c);
-/* Notes progress in freeing the disk space of history, and extends the deadlines of the writes
- * that wait for the space. */
+/* Notes that the deletion of old snapshots has made progress in freeing disk space, and extends
+ * the deadlines of the writes that wait for that space. */
 void qfs_history_note_progress(QfsCoordinator *c);
 
-/* Called before each change. Schedules the next automatic snapshot, and takes one at once before
- * the first change of a mount. */
+/* Called before each change to the store. Schedules the next automatic snapshot. Before the
+ * first change after mounting, also takes a snapshot immediately. */
 void qfs_history_before_change(QfsCoordinator *c);
-/* Called when a write lacks disk space. Deletes all automatic snapshots that are not held. */
+/* Called when a write lacks disk space. Deletes all automatic snapshots except those that a
+ * QFS_SNAPSHOTS_HOLD request protects. */
 void qfs_history_free_space(QfsCoordinator *c);
 /* Called when the record of `key` is lost. Notes that existing snapshots may be missing entries
  * of the key's directory. */
@@ -78,25 +81,27 @@ void qfs_op_list_history(QfsCoordinator *c, QfsRequest *request);
 
 /* ---- sweep.c ---- */
 
-/* Starts or continues a sweep of history if one is due. */
+/* Starts or continues a sweep, which deletes the historical versions that no snapshot needs, if
+ * one is due. */
 void qfs_sweep_consider(QfsCoordinator *c);
 void qfs_sweep_stop(QfsCoordinator *c);
-/* Requests a sweep because a snapshot has been deleted. `is_urgent` means that a request waits
- * for the disk space. */
+/* Requests a sweep for unneeded historical versions because a snapshot has been deleted.
+ * `is_urgent` means that a request waits for the disk space. */
 void qfs_sweep_want(QfsCoordinator *c, gboolean is_urgent);
-/* Adds `bytes` to the disk space that the running sweep counts for the snapshots between `birth`
- * and `until`. */
+/* Adds `bytes` to the disk usage of each snapshot taken between the sequence numbers `birth` and
+ * `until`. Does nothing unless a history sweep is running. */
 void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 bytes);
 
 /* ---- sweep_objects.c ---- */
 
-/* Starts discarding those chunks of `objects` (QfsObjectId) that no record needs, and takes
- * ownership of the array. If `counts` is set, the size of the remaining chunks is counted. Only
- * one such sweep may run at a time; it is c->history.sweep.of_objects. */
+/* Starts discarding the chunks that no record needs from the large values listed in `objects`
+ * (QfsObjectId), and takes ownership of the array. If `counts` is set, the size of the remaining
+ * chunks is counted. Only one such sweep may run at a time, and its state is
+ * c->history.sweep.of_objects. */
 void qfs_object_sweep_start(QfsCoordinator *c, GArray *objects, gboolean counts);
 void qfs_object_sweep_stop(QfsCoordinator *c);
-/* Called for each write, so that a running object sweep also sees the records that are sent
- * while it runs. */
+/* Called for each write, so that a running search for unneeded chunks also sees the records that
+ * are written during the search. */
 void qfs_object_sweep_note_write(QfsCoordinator *c, const QfsMessage *message);
 
 G_END_DECLS

@@ -1,13 +1,17 @@
 /* read.c - serves GET and LIST from a snapshot.
  *
+ * A snapshot's position is the sequence number at which it was taken. A version's `birth` is the
+ * sequence number at which it was written, and a historical version is valid up to the sequence
+ * number UNTIL, which is part of its key.
+ *
  * A snapshot contains a key's current version if that version's `birth` is at or before the
  * snapshot's position. Otherwise it contains the first historical version whose UNTIL is not
  * before the position, provided that this version's `birth` is not after the position. The
  * current version is read first, because a version is replaced only after its historical copy
  * has been stored.
  *
- * A result is valid only if the snapshot still exists when the read ends, because its versions
- * are collected after its deletion.
+ * A result is valid only if the snapshot still exists when the read ends, because the versions
+ * of a deleted snapshot are garbage-collected.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -21,7 +25,7 @@ static gboolean existed_at(const QfsRecord *record, guint64 snapshot) {
 }
 
 /* Returns a copy of a historical version under its original key. The copy's `seq` is set to the
- * UNTIL position of the history key, so that the historical version can be found again. */
+ * sequence number up to which the version was valid, from which its history key can be rebuilt. */
 static QfsRecord *under_original_key(const QfsRecord *history) {
   QfsRecord *record = qfs_record_copy(history);
   g_free(record->key);
@@ -51,7 +55,8 @@ static QfsStatus unless_ended(QfsCoordinator *c, const QfsOp *op, QfsStatus stat
 
 /* State of the search for the version that one key has in a snapshot. */
 typedef struct {
-  QfsOp *op; /* The waiting operation. The reference is held by `data`. */
+  /* The operation that waits for the search. `data` holds the reference to that operation. */
+  QfsOp *op;
   char *key;
   QfsFetchDone done;
   gpointer data;
@@ -157,8 +162,8 @@ void qfs_op_get_history(QfsCoordinator *c, QfsRequest *request) {
 
 typedef struct {
   char *after; /* The listing continues after this name, or starts at the first name if NULL. */
-  /* The entries are known to be complete only up to this name; NULL if they are complete to the
-   * end. */
+  /* The directory listing is known to be complete only up to this name. NULL if it is complete
+   * to the end of the directory. */
   char *cut;
   GTree *entries; /* The entries found so far, mapping each name to its QfsRecord. */
   guint limit;
@@ -193,7 +198,7 @@ static void end_page(QfsCoordinator *c, QfsOp *op) {
   for (; at != NULL && entries->len < list->limit && !is_behind_cut(list, g_tree_node_key(at));
        at = g_tree_node_next(at))
     g_ptr_array_add(entries, qfs_record_ref(g_tree_node_value(at)));
-  /* All names so far are newer than the snapshot, so read on. */
+  /* All entries read so far were created after the snapshot, so read the next page. */
   if (entries->len == 0 && list->cut != NULL) {
     g_free(list->after);
     list->after = g_steal_pointer(&list->cut);
@@ -206,8 +211,8 @@ static void end_page(QfsCoordinator *c, QfsOp *op) {
   qfs_op_finish(c, op, may_lack && request->entries->len == 0 ? QFS_IO : QFS_OK);
 }
 
-/* Adds the historical versions that belong to the snapshot to the listing. Returns TRUE if the
- * page is complete. */
+/* Extends the directory listing with those historical versions in `records` that belong to the
+ * snapshot. Returns TRUE if the page is complete. */
 static gboolean add_historical(List *list, const GPtrArray *records, guint64 snapshot,
                                guint *n_added) {
   for (guint i = 0; i < records->len; i++) {

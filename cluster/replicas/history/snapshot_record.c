@@ -1,10 +1,10 @@
 /* snapshot_record.c - stores a snapshot as an ordinary record, so that nodes replicate it like
  * any other.
  *
- * The key consists of QFS_SNAPSHOTS_DIR and the snapshot's position in hexadecimal. The record is
- * a symbolic link, because listings include link targets. The target is "automatic", "snapshot
- * NAME" or "lost DIRECTORY". The mtime holds the wall-clock time, and the atime holds the
- * store's uptime.
+ * The key consists of QFS_SNAPSHOTS_DIR and the snapshot's sequence number in hexadecimal. The
+ * record is a symbolic link, because listings include link targets. The target is "automatic",
+ * "snapshot NAME" or "lost DIRECTORY". The mtime holds the wall-clock time, and the atime holds
+ * the store's uptime.
  */
 #include "cluster/replicas/history/history.h"
 

@@ -1,18 +1,18 @@
 /* snapshots.c - creates, stores and deletes snapshots.
  *
- * A new snapshot is first given a position. Its record is stored when all operations before that
- * position are durable, and it becomes readable when the record is durable. A deleted snapshot
- * is forgotten when its tombstone is on stable storage.
+ * A new snapshot is first given a sequence number, which is called its position. Its record is
+ * stored when all earlier operations are durable, and the snapshot becomes readable when that
+ * record is durable. A deleted snapshot is forgotten when its tombstone is on stable storage.
  *
- * An automatic snapshot is taken QFS_SNAPSHOT_INTERVAL_S seconds after a change. One is also taken
- * before the first change of a mount, so that the last changes of the previous mount can be
- * restored, and likewise after history was deleted on request.
+ * An automatic snapshot is taken QFS_SNAPSHOT_INTERVAL_S seconds after a change. One is also
+ * taken before the first change of a mount, so that the last changes of the previous mount can
+ * be restored, and likewise after history was deleted on request.
  *
- * Automatic snapshots expire when a new one becomes readable (cluster/retention.h). They may use
- * as much of a disk as is still free on it; beyond that, the older half is deleted. When a write
- * waits for disk space, all of them are deleted. A snapshot that is held is deleted only on
- * request. No automatic snapshot is taken while a disk is nearly full, so that deleting a file
- * frees space.
+ * Old automatic snapshots expire when a new one becomes readable (cluster/retention.h).
+ * Automatic snapshots may use as much of a disk as is still free on it. Beyond that, the older
+ * half of them is deleted. When a write waits for disk space, all of them are deleted. A
+ * snapshot that is held (QFS_SNAPSHOTS_HOLD) is deleted only on request. No automatic snapshot
+ * is taken while a disk is nearly full, so that deleting a file frees space.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/node/node.h"
@@ -304,9 +304,9 @@ static void store(QfsCoordinator *c, QfsSnapshotEntry *kept) {
   kept->seq = qfs_history_write(c, records);
 }
 
-/* Returns TRUE once the snapshot's tombstone is on stable storage on all replicas. This counts
- * sync rounds instead of using the durable mark, which a write that waits for disk space holds
- * back. */
+/* Returns TRUE once the snapshot's tombstone is on stable storage on all replicas. The test
+ * counts sync rounds instead of using the durable mark (the sequence number up to which all
+ * writes are durable), because that mark cannot advance while a write waits for disk space. */
 static gboolean has_ended(QfsCoordinator *c, QfsSnapshotEntry *kept) {
   if (BROKEN(snapshot_released_before_delete_durable))
     return kept->seq != 0;
@@ -331,7 +331,7 @@ static gboolean advance(QfsCoordinator *c, QfsSnapshotEntry *kept) {
     answer(c, kept);
     if (is_automatic(kept))
       end_by_age(c, kept);
-    if (kept->is_urgent) /* Wake up any parked request that waits to list this snapshot. */
+    if (kept->is_urgent) /* Wake up any request that waits to list this snapshot. */
       qfs_wake_at(c, now_us(c));
   }
   if (kept->state == SNAPSHOT_DELETING && has_ended(c, kept)) {
@@ -378,7 +378,8 @@ static void end_loading(QfsCoordinator *c) {
    * when all mounts are short. */
   c->history.uptime_base_us -= (uptime_s + QFS_SNAPSHOT_INTERVAL_S) * G_USEC_PER_SEC;
   c->history.is_loaded = TRUE;
-  qfs_sweep_want(c, FALSE); /* The previous run may have stopped before it finished its sweep. */
+  /* The daemon may have stopped before it had deleted all unneeded historical versions. */
+  qfs_sweep_want(c, FALSE);
   if (c->config.history_s == 0)
     end_oldest_automatic(c, G_MAXUINT, ON_REQUEST);
 }

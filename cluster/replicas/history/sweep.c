@@ -2,9 +2,10 @@
  * the rest.
  *
  * A sweep walks the historical versions on each node without reading their data. Each key is
- * handled at its first replica. A version with no snapshot between its `birth` and its UNTIL
- * position gets a tombstone, and its object is swept (sweep_objects.c). The objects of the
- * remaining versions are then swept to count their chunks.
+ * handled at its first replica. If no snapshot was taken while a version was valid (from its
+ * `birth` to the sequence number in its history key), the version gets a tombstone and its
+ * chunks are passed to sweep_objects.c. That file then also counts the chunks of the remaining
+ * versions.
  *
  * Tombstones are ordinary writes, so a sweep can run while nodes are unavailable. Its cost is
  * proportional to the number of historical versions. Each sweep is therefore followed by a pause
@@ -15,21 +16,27 @@
 
 #define ROWS_LIMIT 256
 #define OBJECTS_LIMIT 256
-/* Between sweeps. */
+/* The pause between two history sweeps is PAUSE_FACTOR times the duration of the last sweep,
+ * within these limits. */
 #define PAUSE_US G_USEC_PER_SEC
 #define PAUSE_MAX_US (60 * G_USEC_PER_SEC)
 #define PAUSE_FACTOR 20
 
 struct QfsSweep {
   guint64 id;
-  guint64 epoch; /* of the view that it is for */
+  guint64 epoch; /* Epoch of the cluster view in which this sweep runs. */
   gint64 began_us;
-  gboolean is_outdated; /* a moment has gone meanwhile */
-  QfsNodeSet nodes;     /* still to be walked; the first one is being so */
-  char *at;             /* its keys up to here are done; NULL: none */
+  /* TRUE if a snapshot was deleted during this sweep, so that another sweep is needed. */
+  gboolean is_outdated;
+  /* Nodes that still have to be scanned. The one with the lowest number is being scanned now. */
+  QfsNodeSet nodes;
+  char *at; /* The last key handled on the current node, or NULL before the first page. */
   gboolean is_asking;
-  guint64 deleted_seq; /* the last tombstones: the next page waits for them */
-  GHashTable *objects; /* set of QfsObjectId: of versions that stay */
+  /* Sequence number of the last write of tombstones. The next page of keys is read only after
+   * that write has completed. */
+  guint64 deleted_seq;
+  /* Set of the large values (QfsObjectId) that belong to historical versions that are kept. */
+  GHashTable *objects;
   guint64 snapshots_bytes, history_bytes;
 };
 
@@ -48,7 +55,7 @@ static void begin_again(QfsCoordinator *c) {
   c->history.sweep.failed_until_us = c->env->now_us(c->env) + PAUSE_US / 4;
 }
 
-/* ---- which moments need a version ---- */
+/* ---- Counting the disk space of snapshots ---- */
 
 void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 bytes) {
   QfsSweep *sweep = c->history.sweep.run;
@@ -64,9 +71,10 @@ void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 by
     *(is_in_snapshot ? &sweep->snapshots_bytes : &sweep->history_bytes) += bytes;
 }
 
-/* ---- the walk ---- */
+/* ---- Scanning the historical versions ---- */
 
-/* Of its record: SQLite's row and index entries take about this much beside the tail. */
+/* Estimates the disk space of a record without its chunks: the bytes stored inline, plus about
+ * 256 bytes for SQLite's row and index entries. */
 static guint64 record_space(const QfsRecord *record) {
   return 256 + qfs_record_stored(record) - MIN(qfs_record_stored(record), record->tail_offset);
 }
@@ -131,7 +139,7 @@ static void walk_on(QfsCoordinator *c, QfsSweep *sweep) {
   qfs_rpc_send(c, peer, message, walked, qfs_ticket_new(sweep->id));
 }
 
-/* ---- objects ---- */
+/* ---- Sweeping the chunks of large values ---- */
 
 static gboolean has_ripe_object(QfsCoordinator *c) {
   const QfsSweepCandidate *first = g_queue_peek_head(&c->history.sweep.objects);
@@ -159,10 +167,10 @@ static void count_objects(QfsCoordinator *c, QfsSweep *sweep) {
   qfs_object_sweep_start(c, objects, TRUE);
 }
 
-/* ---- a sweep ---- */
+/* ---- Starting and ending a sweep ---- */
 
 static void sweep_start(QfsCoordinator *c) {
-  static guint64 ids; /* only compared for equality */
+  static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
   QfsSweep *sweep = c->history.sweep.run = g_new(QfsSweep, 1);
   *sweep = (QfsSweep){
       .id = ++ids,

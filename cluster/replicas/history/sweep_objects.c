@@ -1,14 +1,14 @@
-/* sweep_objects.c - discards the chunks of given objects that no current or historical version
- * needs.
+/* sweep_objects.c - discards the chunks that no current or historical version needs from a given
+ * list of objects. An object is the set of chunks of one large value.
  *
- * A write does not discard chunks that a historical version may refer to (requests/commit.c);
+ * A write does not discard chunks that a historical version may refer to (requests/commit.c), so
  * they are discarded here instead. A sweep asks all in-sync nodes for the records that refer to
- * its objects, and adds the records that are sent in the meantime. Every later version derives
- * from one of these records.
+ * its objects, and adds the records that are written in the meantime. Every later version
+ * derives from one of these records.
  *
  * An object without a record is garbage. For each other object, one replica lists the rows. A
- * row is garbage if every record that owns it also owns a newer whole row for the same index. As
- * usual, garbage is deleted after a sync round and when no reader pins the object
+ * row is garbage if every record that owns it also owns a newer row that covers the whole chunk.
+ * As usual, garbage is deleted after a sync round and when no reader is using the object
  * (replication/chunked_values.c).
  *
  * Unlike cluster/replicas/gc/chunks.c, this sweep runs while nodes are unavailable and while its
@@ -24,12 +24,15 @@
 
 struct QfsObjectSweep {
   guint64 id;
-  guint64 epoch; /* of the view that it is for */
+  guint64 epoch; /* Epoch of the cluster view in which this sweep runs. */
   gboolean counts;
-  GArray *objects;     /* QfsObjectId; the last one is being swept */
-  GHashTable *records; /* QfsObjectId -> GPtrArray of the records that name it */
-  guint waiting;       /* for the records of so many nodes */
-  QfsChunk at;         /* rows of the last object up to here are done */
+  /* The large values (QfsObjectId) that remain to be searched for unneeded chunks. The last one
+   * is being searched now. */
+  GArray *objects;
+  /* Maps the QfsObjectId of each large value to a GPtrArray of the records that refer to it. */
+  GHashTable *records;
+  guint waiting; /* Number of nodes that have not yet replied with their records. */
+  QfsChunk at;   /* The last chunk row examined in the current large value. */
   guint limit;
 };
 
@@ -48,7 +51,8 @@ static QfsObjectId current(const QfsObjectSweep *run) {
   return g_array_index(run->objects, QfsObjectId, run->objects->len - 1);
 }
 
-/* The run, if the answer is good for it. Else NULL; a run that has failed is over. */
+/* Returns the running sweep if the node's reply belongs to it and is usable, and NULL otherwise.
+ * An unusable reply also ends the sweep. Frees `ticket`. */
 static QfsObjectSweep *accepted(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
                                 gpointer ticket) {
   const guint64 id = qfs_ticket_redeem(ticket);
@@ -60,7 +64,9 @@ static QfsObjectSweep *accepted(QfsCoordinator *c, QfsPeer *peer, QfsMessage *re
     qfs_history_note_progress(c);
     return run;
   }
-  if (reply != NULL && reply->bad != NULL) /* it may never be mended, and would stop all others */
+  /* A corrupt row may never be repaired, and retrying it would block the sweep of all other
+   * values. Leave these values to the chunk garbage collector. */
+  if (reply != NULL && reply->bad != NULL)
     qfs_chunk_gc_want(c);
   else
     for (guint i = 0; i < run->objects->len; i++)
@@ -71,7 +77,7 @@ static QfsObjectSweep *accepted(QfsCoordinator *c, QfsPeer *peer, QfsMessage *re
   return NULL;
 }
 
-/* ---- the records ---- */
+/* ---- Finding the records that refer to the large values ---- */
 
 static void note_record(QfsObjectSweep *run, const QfsRecord *record) {
   GPtrArray *records = g_hash_table_lookup(run->records, &record->object);
@@ -99,19 +105,22 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     return;
   for (guint i = 0; i < reply->records->len; i++) {
     const QfsRecord *record = reply->records->pdata[i];
-    if (qfs_set_has(qfs_replica_set(c, qfs_key_hash(record->key)),
-                    peer->index)) /* else a leftover */
+    /* Ignore a record from a node that is not one of its key's replicas, because it may be an
+     * outdated leftover. */
+    if (qfs_set_has(qfs_replica_set(c, qfs_key_hash(record->key)), peer->index))
       note_record(run, record);
   }
   if (--run->waiting == 0)
     next_object(c, run);
 }
 
-/* ---- the rows of one object ---- */
+/* ---- Examining the chunk rows of one large value ---- */
 
 typedef struct {
   gboolean is_owned, is_current;
-  guint64 birth, until; /* of the past versions that read it; until is 0 if none does */
+  /* Range of sequence numbers in which the historical versions that read this chunk row were
+   * valid. `until` is 0 if no historical version reads the row. */
+  guint64 birth, until;
   guint64 bytes;
 } Need;
 
@@ -128,7 +137,9 @@ static void note_reader(Need *need, const QfsRecord *record, guint64 index) {
   need->bytes = MAX(need->bytes, MIN(record->tail_offset - start, QFS_CHUNK_SIZE));
 }
 
-/* `rows` are all of one index, in the order of their numbers. */
+/* Adds the unneeded rows among `rows` to `garbage` and, if requested, counts the size of the
+ * rows that only historical versions need. The `n` rows all belong to one chunk and are sorted
+ * by write number. */
 static void sweep_group(QfsCoordinator *c, const QfsObjectSweep *run, QfsChunk **rows, guint n,
                         GPtrArray *garbage) {
   const GPtrArray *records = g_hash_table_lookup(run->records, &rows[0]->object);
@@ -179,7 +190,8 @@ static void rows_listed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
     next_object(c, run);
     return;
   }
-  run->limit = n > 0 ? ROWS_LIMIT : run->limit * 2; /* more rows of one index than a page takes */
+  /* Ask for a larger page if one chunk has more rows than fit on a page. */
+  run->limit = n > 0 ? ROWS_LIMIT : run->limit * 2;
   if (n > 0)
     run->at = *rows[n - 1];
   list_rows(c, run);
@@ -215,7 +227,7 @@ static void next_object(QfsCoordinator *c, QfsObjectSweep *run) {
 }
 
 void qfs_object_sweep_start(QfsCoordinator *c, GArray *objects, gboolean counts) {
-  static guint64 ids; /* only compared for equality */
+  static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
   QfsObjectSweep *run = c->history.sweep.of_objects = g_new(QfsObjectSweep, 1);
   *run =
       (QfsObjectSweep){.id = ++ids,

@@ -80,8 +80,8 @@ static gboolean has_lost_writes(const QfsCoordinator *c) {
   return FALSE;
 }
 
-/* Reports the possible loss of data once per eviction, because the operator may have dismissed
- * an earlier report in the meantime. */
+/* Reports the possible loss of data. Each new eviction is reported again, because the operator
+ * may have dismissed the earlier report. */
 static void report_loss(QfsCoordinator *c) {
   const QfsNodeSet nodes = qfs_evicted(c);
   if (c->config.lost != NULL && (nodes & ~c->losses_reported) != 0)
@@ -96,7 +96,8 @@ void qfs_evict_out_of_sync(QfsCoordinator *c) {
   if (!qfs_has_lost_keys(c))
     return;
   QFS_ANNOUNCE(losses_accepted, c);
-  /* If no view was known when the node was evicted, the loss could not be reported then. */
+  /* Report the data loss now, in case the cluster membership was still unknown when the node was
+   * evicted. */
   report_loss(c);
   for (guint i = 1; i <= c->n_peers; i++)
     if (!qfs_set_has(c->view.in_sync, i) && !c->peer[i].evicted) {
@@ -111,7 +112,7 @@ void qfs_evict_out_of_sync(QfsCoordinator *c) {
 /* ---- The evict command ---- */
 
 /* Returns TRUE if the node has the store's data, as far as is known now. Until recovery ends no
- * node is in sync, so any node that has stored a view counts. */
+ * node is in sync, so any node that has stored a cluster view (the membership record) counts. */
 static gboolean has_data(const QfsCoordinator *c, const QfsPeer *peer) {
   if (peer->evicted || peer->rebuild)
     return FALSE;
@@ -179,9 +180,9 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer) {
   return QFS_OK;
 }
 
-/* Returns TRUE once the node is closed and a view records the eviction, or no view can be made
- * now. A node whose disk hangs cannot close until the disk responds, so its eviction does not
- * wait for that. */
+/* Returns TRUE once the evicted node is closed and the cluster view records the eviction, or if
+ * the node is closed and there is no quorum to store a new view. A node whose disk hangs cannot
+ * close until the disk responds, so such a node need not be closed. */
 gboolean qfs_evict_is_done(const QfsCoordinator *c, const QfsPeer *peer) {
   if ((peer->process != 0 && !peer->is_slow) || c->view_dirty || c->recovery != NULL)
     return FALSE;

@@ -22,7 +22,8 @@
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
-/* A slow node is suspected only if enough other nodes are faster by this factor. */
+/* A slow node is removed from the in-sync set only if enough other nodes are faster by this
+ * factor. */
 #define SLOW_FACTOR 4
 /* Half-life of a node's recent worst response time, by which the speeds of nodes are compared. */
 #define HALF_LIFE_US (2 * G_USEC_PER_SEC)
@@ -30,9 +31,10 @@
  * reply has been outstanding for this long. */
 #define BACKLOG_SLOW_US (250 * 1000)
 #define BACKLOG_POLL_US (50 * 1000)
-/* Interval at which work is retried while it waits for a view change or for a slow node. */
+/* Interval at which work is retried while it waits for a membership change or for a slow node. */
 #define QUORUM_WAIT_POLL_US (50 * 1000)
-/* A node's count of suspicions is reset after it has been in sync for this long. */
+/* The count of how often a node was suspected of failure is reset after the node has been in
+ * sync for this long. */
 #define SUSPICION_RESET_US (30 * G_USEC_PER_SEC)
 
 static gint64 suspect_after_us(const QfsCoordinator *c) {
@@ -58,7 +60,7 @@ static void note_alive(QfsPeer *peer, gint64 at_us) {
 }
 
 /* A reply to a heartbeat only proves that the node was alive when the heartbeat was sent,
- * because the link may be slow. The cookie holds that time. */
+ * because the link may be slow. The reply's cookie holds the time of sending. */
 void qfs_heartbeat_receive(QfsCoordinator *c, const QfsMessage *reply) {
   QfsPeer *peer = &c->peer[reply->node];
   if (reply->incarnation != peer->incarnation)
@@ -168,8 +170,8 @@ static void suspect(QfsCoordinator *c, QfsPeer *peer, const char *why, gint64 no
   qfs_peer_lost(c, peer, PEER_SUSPECT);
 }
 
-/* Suspects the nodes that have been silent for half the request timeout. An in-sync node is kept
- * if the other nodes cannot do without it. */
+/* Stops using the nodes that have not responded for half the request timeout, and marks them as
+ * suspected. An in-sync node is kept if the other nodes cannot do without it. */
 static void suspect_silent(QfsCoordinator *c, gint64 now_us) {
   const QfsNodeSet silent = silent_for(c, suspect_after_us(c), now_us) & qfs_peers_alive(c);
   if (silent == 0)
@@ -201,7 +203,8 @@ gboolean qfs_peer_is_too_slow(const QfsCoordinator *c, const QfsPeer *peer, gint
   return qfs_peers_suffice(c, quick);
 }
 
-/* Suspects each slow node if enough other nodes are several times faster. */
+/* Stops using a slow node, and marks it as suspected, if enough other nodes are several times
+ * faster. */
 static void suspect_slow(QfsCoordinator *c, gint64 now_us) {
   const gboolean backlogged =
       (c->writes.bytes >= QFS_WRITE_BYTES_MAX || c->writes.under_way.length >= QFS_WRITES_MAX) &&
@@ -220,7 +223,7 @@ static void suspect_slow(QfsCoordinator *c, gint64 now_us) {
   }
 }
 
-/* ---- Nodes that are present ---- */
+/* ---- Nodes that are reachable, even if slow ---- */
 
 /* Returns TRUE if the node has responded recently or has no overdue reply. */
 static gboolean is_present(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us) {
@@ -232,8 +235,9 @@ static gboolean is_present(const QfsCoordinator *c, const QfsPeer *peer, gint64 
          oldest_pending_us(c, peer, now_us) < usual_us(c);
 }
 
-/* Returns TRUE if these nodes suffice to write every key. A valid view is not enough, because a
- * view may have fewer members than a write quorum so that other nodes can catch up from them. */
+/* Returns TRUE if the nodes in `present` suffice to write every key. Being a valid in-sync set
+ * is not enough, because that set may be smaller than a write quorum while other nodes catch up
+ * from it. */
 static gboolean can_write_all_keys(const QfsCoordinator *c, QfsNodeSet present,
                                    QfsNodeSet with_data) {
   return qfs_view_has_majority(c, present) && qfs_view_allows(c, present & with_data) &&
@@ -243,9 +247,10 @@ static gboolean can_write_all_keys(const QfsCoordinator *c, QfsNodeSet present,
 
 typedef struct {
   QfsNodeSet present;
-  /* Present nodes that are out of the in-sync set because of their slow disks. */
+  /* Reachable nodes that are out of the in-sync set because of their slow disks. */
   QfsNodeSet outside;
-  QfsNodeSet waiting; /* Other present nodes that answer heartbeats but have overdue replies. */
+  /* Nodes that answer heartbeats but have overdue replies, apart from those in `outside`. */
+  QfsNodeSet waiting;
 } Presence;
 
 static Presence survey_presence(const QfsCoordinator *c, gint64 now_us) {
@@ -271,9 +276,9 @@ static Presence survey_presence(const QfsCoordinator *c, gint64 now_us) {
   return seen;
 }
 
-/* Returns TRUE if the store can proceed without the nodes that were suspected for slow disks.
- * These nodes do not count towards the majority for a new view either, because their disks may
- * hang again. */
+/* Returns TRUE if the store can proceed without the nodes that were removed from the in-sync set
+ * for slow disks. These nodes do not count towards the majority for a membership change either,
+ * because their disks may hang again. */
 static gboolean suffice_without_slow(const QfsCoordinator *c, const Presence *seen) {
   QfsNodeSet others = seen->present & qfs_peers_alive(c);
   for (guint i = 1; i <= c->n_peers; i++)
@@ -328,7 +333,7 @@ void qfs_quorum_waiters_poll(QfsCoordinator *c) {
     qfs_wake_at(c, c->liveness.quorum_wait_until_us);
 }
 
-/* Pauses request deadlines while enough nodes are present, because requests then wait only for
+/* Pauses request deadlines while enough nodes are reachable, because requests then wait only for
  * slow disks or for each other. */
 static void hold_deadlines(QfsCoordinator *c, gint64 now_us) {
   const gint64 since_us = MIN(now_us - c->liveness.looked_us, 2 * beat_us(c));

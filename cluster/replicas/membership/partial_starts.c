@@ -22,7 +22,9 @@
 
 static gboolean accounted_for(const QfsCoordinator *c, const QfsPartialStart *passed,
                               guint64 hash) {
-  g_assert(passed->n_sets <= c->view.n_non_durable_sets); /* P1 */
+  /* The view's list of in-sync sets does not shrink while partial starts are recorded (invariant
+   * P1). */
+  g_assert(passed->n_sets <= c->view.n_non_durable_sets);
   for (guint i = 0; i < passed->n_sets; i++)
     if (qfs_view_set_hides(c, i, &hash, passed->seen, passed->evicted) &&
         !BROKEN(partial_start_discards_blocked_key))
@@ -40,7 +42,8 @@ guint64 qfs_partial_start_discards(const QfsCoordinator *c, guint64 seq, guint64
   return 0;
 }
 
-/* Are all keys accounted for by `later` for which `earlier` does that? */
+/* Returns TRUE if the partial start `later` covers every key that `earlier` covers. A start
+ * covers a key if it read enough nodes to find all of the key's acknowledged writes. */
 static gboolean is_implied(const QfsCoordinator *c, const QfsPartialStart *earlier,
                            const QfsPartialStart *later) {
   if ((earlier->seen & ~later->seen) != 0 || (earlier->evicted & ~later->evicted) != 0)
@@ -63,7 +66,8 @@ void qfs_partial_start_note(const QfsCoordinator *c, QfsView *view) {
   if (n < QFS_PARTIAL_STARTS_MAX)
     view->partial_starts[n++] = now;
   else
-    qfs_view_add_all(view); /* P2 */
+    /* There are too many partial starts to record, so block all keys instead (invariant P2). */
+    qfs_view_add_all(view);
   view->n_partial_starts = n;
 }
 

@@ -44,11 +44,14 @@ typedef struct {
   gboolean evicted; /* TRUE from the node's eviction until it is in sync again. */
   /* Reason why an earlier replica of the node is in quarantine, or NULL if there is none. */
   char *quarantine;
-  /* Value of `process` when a quarantine was last counted, so that each is counted only once. */
+  /* Value of `process` when a corrupt replica of this node was last counted as quarantined, so
+   * that each quarantine is counted only once. */
   guint64 quarantine_process;
-  /* If not NULL, the rebuild quarantines the replica for this reason instead of emptying it. */
+  /* If not NULL, the node's rebuild sets the old replica aside (quarantines it) for this reason
+   * instead of emptying it. */
   char *quarantine_wanted;
-  /* Number of corrupt rows that could not be found under the identifier that they contain. */
+  /* Number of corrupt rows on the node that could not be looked up by the key or chunk ID that
+   * they contain. */
   guint unreachable_rows;
   guint bad_rows;       /* Number of corrupt rows found since the node was started. */
   gint64 catchup_at_us; /* Earliest time at which to retry a catch-up that hit a corrupt row. */
@@ -57,12 +60,13 @@ typedef struct {
   /* TRUE if the node was already wiped for its rebuild, and the data copied since then may be
    * kept. */
   gboolean rebuild_started;
-  /* TRUE if the replica is corrupt and must be wiped regardless of what the view says. */
+  /* TRUE if the replica is corrupt and must be wiped, even if the cluster view lists it as
+   * usable. */
   gboolean damaged;
   gboolean restored;  /* TRUE if the rebuild replaces a replica that existed but was unusable. */
   gboolean retired;   /* TRUE if the node has left the store and its replica is being deleted. */
   char *reason;       /* Reason why the node failed, or NULL if it has not failed. */
-  gint64 retry_at_us; /* Time at which a failed or suspected node is tried again. */
+  gint64 retry_at_us; /* Time at which a failed or unresponsive node is tried again. */
   guint retries;
   QfsNodeMeta meta; /* The node's metadata from its reply to HELLO. */
   QfsReplicaStats stats;
@@ -80,27 +84,29 @@ typedef struct {
   /* Time of the first direct read issued since the node last answered one, or 0 if there is
    * none. */
   gint64 unread_since_us;
-  /* Time at which a suspected node was sent another HELLO, or 0 if the node was freshly started. */
+  /* Time at which an unresponsive or slow node was sent another HELLO, or 0 if the node was
+   * freshly started. */
   gint64 hello_sent_us;
-  /* Number of consecutive times that the node was suspected. The pause before a retry grows with
-   * it. */
+  /* Number of consecutive times that the node was suspected of failure. The pause before a retry
+   * grows with this number. */
   guint suspicions;
   gint64 trusted_since_us; /* Time at which the node last became in sync, or 0 if it never was. */
   /* Set of the hashes of keys whose writes the node has missed (lag.c), or NULL. */
   GHashTable *missed;
-  /* TRUE if the node is reachable but was suspected because of its slow disk, and has not been
-   * in sync since. */
+  /* TRUE if the node is reachable but was removed from the in-sync set because of its slow disk,
+   * and has not been in sync since. */
   gboolean is_slow;
   QfsCatchup *catchup; /* State of the catch-up while the node is in PEER_JOINING. */
   gboolean stopping;   /* TRUE if the node was asked to stop and has not closed yet. */
 } QfsPeer;
 
-/* Marks the node for a rebuild if its replica is not usable under the current view. */
+/* Marks the node for a rebuild if the current cluster view shows that its replica is empty,
+ * outdated, incomplete or evicted. */
 void qfs_peer_check_replica(QfsCoordinator *c, QfsPeer *peer);
 /* Starts a closed node with a new incarnation and sends it a HELLO. */
 void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer);
-/* Sends a running node another HELLO with a new incarnation. Its unanswered requests end with
- * NULL replies. */
+/* Sends a running node another HELLO with a new incarnation number. The node's unanswered
+ * requests end with NULL replies. */
 void qfs_peer_send_hello(QfsCoordinator *c, QfsPeer *peer);
 /* Moves a node that has become unavailable to `state`, stops its catch-up and ends its
  * unanswered requests. */
@@ -117,14 +123,15 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
 /* Like qfs_peer_reply_ok, for a caller that needs this particular node and does not retry.
  * QFS_NO_SPACE therefore also fails the node. Returns FALSE if `reply` is NULL. */
 gboolean qfs_peer_require_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
-/* Fails the nodes that recently had no disk space even for metadata or a removal, provided that
- * the other nodes can do without them. */
+/* Marks as failed the nodes that recently had no disk space even for metadata or a deletion,
+ * provided that the other nodes can do without them. */
 void qfs_peers_fail_full(QfsCoordinator *c);
 
 /* ---- Requests to nodes (rpc.c) ---- */
 
-/* Receives the reply to a request, which is freed afterwards. `reply` is NULL if the node was
- * lost or got a new incarnation first. The outcome of the request is then unknown. */
+/* Callback that receives the reply to a request. The reply is freed after the callback returns.
+ * `reply` is NULL if the node was lost or got a new incarnation before it replied, and the
+ * outcome of the request is then unknown. */
 typedef void (*QfsRpcDone)(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
 
 typedef struct {
@@ -148,14 +155,14 @@ void qfs_rpc_send(QfsCoordinator *c, QfsPeer *peer, QfsMessage *message, QfsRpcD
 void qfs_rpc_receive(QfsCoordinator *c, QfsMessage *reply);
 /* Ends all unanswered requests to the node by calling their callbacks with NULL replies. */
 void qfs_rpc_drop_peer(QfsCoordinator *c, QfsPeer *peer);
-/* Prevents the node's unanswered requests with the callback `done` from being resent under a
- * later epoch. Call this when their replies are no longer needed. By a later epoch, the keys
- * that they write may have been deleted and their tombstones collected. */
+/* Prevents the node's unanswered requests that have the callback `done` from being resent under
+ * a later epoch. Call this when their replies are no longer needed. A late resend could
+ * otherwise restore a key that has since been deleted and whose tombstone has been collected. */
 void qfs_rpc_fence_to_epoch(const QfsPeer *peer, QfsRpcDone done);
 /* Sends a message without tracking a reply. Takes ownership of `message`. */
 void qfs_rpc_post(QfsCoordinator *c, QfsMessage *message);
-/* Pings idle nodes, resends unanswered requests on lossy links, and retries failed and suspected
- * nodes. */
+/* Pings idle nodes, resends unanswered requests on lossy links, and retries failed and
+ * unresponsive nodes. */
 void qfs_rpc_tick(QfsCoordinator *c, gint64 now_us);
 /* Returns the age in microseconds of the node's oldest unanswered request, or 0 if there is
  * none. */
@@ -163,8 +170,8 @@ gint64 qfs_rpc_oldest_us(const QfsPeer *peer, gint64 now_us);
 
 /* ---- Detection of silent and slow nodes (liveness.c) ---- */
 
-/* Sends heartbeats, suspects silent and slow nodes, and pauses request deadlines where
- * appropriate. */
+/* Sends heartbeats, stops using unresponsive and slow nodes, and pauses request deadlines while
+ * requests wait only for disks or for each other. */
 void qfs_liveness_tick(QfsCoordinator *c, gint64 now_us);
 /* Records a node's reply to a heartbeat. The caller keeps ownership of `reply`. */
 void qfs_heartbeat_receive(QfsCoordinator *c, const QfsMessage *reply);
@@ -181,25 +188,26 @@ QfsNodeSet qfs_peers_silent(const QfsCoordinator *c);
 /* Like qfs_peers_silent, but with a shorter time limit. Used for direct reads, which can go to
  * another replica. */
 QfsNodeSet qfs_peers_silent_for_reads(const QfsCoordinator *c);
-/* Returns TRUE if `nodes` include a responding majority and enough in-sync nodes for a valid
- * view. */
+/* Returns TRUE if `nodes` include a responding majority and enough in-sync nodes to form a valid
+ * in-sync set. */
 gboolean qfs_peers_suffice(const QfsCoordinator *c, QfsNodeSet nodes);
-/* Returns `silent`, the result of qfs_peers_silent, if the other nodes cannot do without these
- * nodes. Otherwise returns 0. Requests that need the returned nodes fail. */
+/* Returns the unresponsive nodes `silent` (from qfs_peers_silent) if the store cannot do without
+ * them, and 0 otherwise. Requests that need the returned nodes fail. */
 QfsNodeSet qfs_peers_missing(const QfsCoordinator *c, QfsNodeSet silent);
 /* Returns TRUE if nodes are missing and the remaining nodes are not a majority. */
 gboolean qfs_is_cut_off(const QfsCoordinator *c, QfsNodeSet missing);
 /* Returns TRUE if there is no quorum, but there would be one with the reachable nodes that were
- * suspected for slow disks. Requests that need a quorum then wait instead of failing. */
+ * removed from the in-sync set for slow disks. Requests that need a quorum then wait instead of
+ * failing. */
 gboolean qfs_waits_for_slow_nodes(const QfsCoordinator *c);
-/* Returns TRUE if requests that cannot proceed now should wait, because a recovery or view
+/* Returns TRUE if requests that cannot proceed now should wait, because a recovery or membership
  * change is in progress or slow nodes are expected to restore the quorum. */
 gboolean qfs_quorum_is_pending(const QfsCoordinator *c);
-/* If qfs_quorum_is_pending is TRUE, queues `again` and returns TRUE. The callback is called once, when
- * the condition ends or after a short interval. */
+/* If a quorum is expected soon (qfs_quorum_is_pending), queues the callback `again` and returns
+ * TRUE. The callback is called once, when the wait ends or after a short interval. */
 gboolean qfs_wait_for_pending_quorum(QfsCoordinator *c, QfsResume again, gpointer data);
-/* Resumes the callbacks of qfs_wait_for_pending_quorum if they are due. Called after each event while
- * any are queued. */
+/* Calls the callbacks that qfs_wait_for_pending_quorum has queued, if they are due. Called after
+ * each event while any callback is queued. */
 void qfs_quorum_waiters_poll(QfsCoordinator *c);
 
 /* Allocates a ticket that holds the id of a background job. A job may end before its replies
@@ -208,7 +216,7 @@ static inline gpointer qfs_ticket_new(guint64 id) {
   return g_memdup2(&id, sizeof id);
 }
 
-/* Frees the ticket, and returns its id. */
+/* Frees a ticket from qfs_ticket_new and returns the job ID that it held. */
 static inline guint64 qfs_ticket_redeem(gpointer ticket) {
   g_autofree guint64 *id = ticket;
   return *id;

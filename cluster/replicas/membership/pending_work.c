@@ -1,7 +1,8 @@
-/* pending_work.c - reports which work remains under the current view.
+/* pending_work.c - reports which background work remains under the current cluster view.
  *
- * The work consists of making writes durable, catching up nodes, resizing and removing stray
- * rows. Higher modules do it, and several other modules wait for it.
+ * The work consists of making writes durable, catching up nodes, resizing, and removing rows
+ * from nodes that are not their replicas. Higher modules do this work, and several other modules
+ * wait for it.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -13,7 +14,8 @@ gboolean qfs_all_writes_durable(const QfsCoordinator *c) {
 guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer) {
   guint64 from = 0;
   if (peer->rebuild_started)
-    /* The node received this durable mark at a time when it had no divergent rows. */
+    /* Resume the rebuild from the sequence number that the node has saved. The node had no
+     * unacknowledged rows when it received that number. */
     from = peer->meta.durable_mark;
   else if (!peer->rebuild)
     from = qfs_set_has(c->view.in_sync, peer->index) || BROKEN(catchup_skips_durable_writes)

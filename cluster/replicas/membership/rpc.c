@@ -42,8 +42,8 @@ void qfs_rpc_send(QfsCoordinator *c, QfsPeer *peer, QfsMessage *message, QfsRpcD
   message->node = peer->index;
   message->incarnation = peer->incarnation;
   message->may_use_reserve = message->may_use_reserve || peer->state != PEER_TRUSTED;
-  /* Use the newest epoch ever proposed, so that a node that has promised it does not refuse
-   * requests sent during the view change. */
+  /* Use the newest epoch ever proposed, so that a node that has already promised that epoch does
+   * not refuse requests sent during the membership change. */
   message->epoch = message->fenced ? c->view.epoch : c->epoch_seen;
   if (done != NULL) {
     QfsRpc *rpc = g_slice_new0(QfsRpc);

@@ -1,4 +1,5 @@
-/* view.c - changes the view, which takes effect only after a majority has stored it.
+/* view.c - changes the cluster view (the membership and the in-sync set). A new view takes
+ * effect only after a majority has stored it.
  *
  * A proposal carries a new epoch and a new in-sync set. It takes two rounds, as in Paxos
  * (Lamport, "Paxos Made Simple", 2001). First a majority promises the epoch durably, and only
@@ -10,9 +11,10 @@
  * one node, and the next coordinator, not seeing that node, could reuse the same epoch and
  * sequence numbers.
  *
- * The in-sync set never shrinks so far that it excludes all replicas that some key has in the
- * base set, unless all missing nodes were evicted. Instead the old view stays, writes are
- * refused, and the remaining in-sync nodes continue to serve reads.
+ * The base set consists of the nodes among which all keys were last placed completely. Every key
+ * must keep at least one of its replicas from the base set in the in-sync set, unless all
+ * missing nodes were evicted. If a new view would break this rule, the old view stays, writes
+ * are refused, and the remaining in-sync nodes continue to serve reads.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -38,8 +40,9 @@ gboolean qfs_view_is_majority(const QfsView *view, QfsNodeSet nodes) {
          (view->previous_nodes == 0 || is_majority_of(view->previous_nodes, nodes));
 }
 
-/* Once a view is known to be durable, a majority of the previous node count is no longer needed.
- * A start that finds an older view cannot reach a majority without a node that knows this one. */
+/* Once a cluster view that changed the number of nodes is known to be durable, a majority of the
+ * old nodes is no longer needed. Any majority that a later start contacts includes a node that
+ * knows the new view. */
 gboolean qfs_view_has_majority(const QfsCoordinator *c, QfsNodeSet nodes) {
   return c->view_proven ? is_majority_of(c->view.nodes, nodes)
                         : qfs_view_is_majority(&c->view, nodes);
@@ -107,8 +110,9 @@ const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta
     *out_is_damage = TRUE;
     return "it is an outdated copy (its generation number is too low)";
   }
-  /* A node must have the current durable mark only if its own stored view also lists it as in
-   * sync. A view that the node never received implies nothing about its mark. */
+  /* Expect the node to have all currently durable writes only if the cluster view stored on the
+   * node itself also lists it as in sync. A view that the node never received says nothing about
+   * its data. */
   gboolean member = qfs_set_has(view->in_sync & meta->view.in_sync, meta->node);
   gboolean named = qfs_set_has(view->in_sync, meta->node);
   if (!named && view->left_mark[i] == QFS_MARK_EVICTED)
@@ -217,8 +221,8 @@ static void note_phase(QfsCoordinator *c) {
   if (last != NULL && last->nodes == set.nodes && last->replicas == set.replicas)
     return;
   if (c->phase.n_sets == QFS_VIEW_SETS_MAX) {
-    /* There are too many in-sync sets to remember. The history stays unknown until the in-sync
-     * set equals the base set again. */
+    /* There are too many past in-sync sets to remember. Their list counts as unknown until the
+     * in-sync set again equals the base set (the nodes that last held all keys). */
     c->phase.is_known = FALSE;
     return;
   }
@@ -235,13 +239,14 @@ void qfs_view_begin_phase(QfsCoordinator *c, guint64 found_after) {
   c->phase.found_after = found_after;
 }
 
-/* ---- Proposals ---- */
+/* ---- Proposing a new cluster view ---- */
 
 static gboolean has_other_layout(const QfsView *a, const QfsView *b) {
   return a->nodes != b->nodes || a->replicas != b->replicas;
 }
 
-/* Marks the nodes that the new view adds for a rebuild, whatever their files contain. */
+/* Schedules a rebuild of each node that the new cluster view adds, whatever the node's files
+ * contain. */
 static void admit(QfsCoordinator *c, guint first) {
   for (guint i = first; i <= MIN(qfs_view_nodes(c), c->n_peers); i++) {
     c->peer[i].rebuild = TRUE;
@@ -261,7 +266,7 @@ static void proposal_done(QfsCoordinator *c) {
   c->view = c->proposal.view;
   c->view_known = c->view_proven = TRUE;
   c->view_stable = TRUE;
-  /* The durable mark has not moved since the view was proposed. */
+  /* No further write has been declared durable since the cluster view was proposed. */
   c->sync_round.at_proposal = c->durable_mark;
   c->tombstone_gc.wants_epoch = c->strays.are_expected = FALSE;
   c->clock.ceiling = MAX(c->clock.ceiling, c->proposal.ceiling);
@@ -271,14 +276,14 @@ static void proposal_done(QfsCoordinator *c) {
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "the store now has %u nodes and %u replicas of each key",
             qfs_view_nodes(c), qfs_replicas(c));
   }
-  /* Promote the nodes that have caught up. During a recovery, this happens when the recovery
-   * ends. */
+  /* Mark the nodes that have caught up as in sync. During a recovery, this is done at the end of
+   * the recovery instead. */
   for (guint i = 1; i <= c->n_peers; i++)
     if (c->recovery == NULL && qfs_set_has(c->view.in_sync, i) &&
         c->peer[i].state == PEER_JOINING) {
       c->peer[i].evicted = FALSE;
-      /* These flags are cleared only now, because a view without this node could have come
-       * first. */
+      /* The rebuild flags are cleared only now that the node is in sync, because a cluster view
+       * without this node could have been installed first. */
       c->peer[i].rebuild = c->peer[i].rebuild_started = FALSE;
       c->peer[i].state = PEER_TRUSTED;
       c->peer[i].stats.is_outdated = TRUE;
@@ -307,7 +312,7 @@ static void proposal_done(QfsCoordinator *c) {
   QFS_ANNOUNCE(writes_may_go_on, c);
 }
 
-/* Returns TRUE if `nodes` are a majority under both the current view and the proposed view. */
+/* Returns TRUE if `nodes` are a majority under both the current and the proposed cluster view. */
 static gboolean has_proposal_majority(const QfsCoordinator *c, QfsNodeSet nodes) {
   return qfs_view_has_majority(c, nodes) && qfs_view_is_majority(&c->proposal.view, nodes);
 }
@@ -323,7 +328,8 @@ static void proposal_check(QfsCoordinator *c) {
   proposal_done(c);
 }
 
-/* Returns TRUE if the reply reports success and belongs to the current proposal. Frees `data`. */
+/* Returns TRUE if the reply reports success and belongs to the cluster view that is currently
+ * being proposed. Frees `data`. */
 static gboolean is_current_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
                                  gpointer data) {
   g_autofree guint64 *id = data;
@@ -372,10 +378,10 @@ static gboolean is_promised(const QfsCoordinator *c) {
          (c->proposal.view.in_sync & ~c->proposal.promised) == 0;
 }
 
-/* Records in the proposed view, before it is sent, the new generation of each node that has
- * promised the epoch. A later start then recognizes a replica with a lower generation as an old
- * copy. Every replica that is opened joins through a new view, so any copy made before that is
- * detected. */
+/* Records the new generation (the last promised epoch) of each node that has promised, before
+ * the proposed cluster view is sent. A later start then recognizes a replica with a lower
+ * generation as an outdated copy. Every replica that is opened joins through a new view, so any
+ * copy of its files made before it was opened is detected. */
 static void record_generations(QfsCoordinator *c) {
   for (QfsNodeSet rest = c->proposal.promised & c->proposal.usable; rest != 0; rest &= rest - 1) {
     guint i = (guint)__builtin_ctzll(rest);
@@ -409,14 +415,16 @@ static void set_generations(QfsCoordinator *c, QfsView *view) {
     QfsPeer *peer = &c->peer[i];
     if (peer->evicted)
       view->left_mark[i - 1] = QFS_MARK_EVICTED;
-    /* Mark the node even while it is closed, so that a restart does not forget the damage. */
+    /* Record the pending rebuild even while the node is closed, so that a restart does not
+     * forget that its replica is damaged. */
     else if (peer->rebuild)
       view->left_mark[i - 1] = peer->rebuild_started && i <= view->nodes
                                    ? QFS_MARK_FILLING(peer->meta.wiped)
                                    : QFS_MARK_UNUSABLE;
     if (qfs_set_has(alive, i))
       view->generation[i - 1] = peer->meta.generation;
-    /* For an unavailable node, keep the last generation known from this run or an earlier one. */
+    /* For an unavailable node, keep the last generation (promised epoch) known from this or an
+     * earlier run of the daemon. */
     else
       view->generation[i - 1] = MAX(view->generation[i - 1], peer->meta.generation);
   }
@@ -432,10 +440,10 @@ static void set_left_marks(QfsCoordinator *c, QfsView *view) {
   gboolean moved = view->replicas != c->view.replicas || view->nodes < c->view.nodes;
   for (guint i = 1; i <= MAX(view->nodes, c->view.nodes); i++) {
     guint64 *mark = &view->left_mark[i - 1];
-    /* A node in the in-sync set has all its data, whatever an earlier view recorded. */
+    /* A node in the in-sync set has all its data, whatever an earlier cluster view recorded. */
     if (qfs_set_has(view->in_sync, i))
       *mark = c->durable_mark;
-    /* This view adds the node, so it has no usable data yet. */
+    /* The node is only now being added to the store, so it has no usable data yet. */
     else if (i > c->view.nodes && i <= view->nodes)
       *mark = QFS_MARK_UNUSABLE;
     else if (moved && (*mark & QFS_MARK_FILLING(0)) == 0)
@@ -459,9 +467,11 @@ static void mark_strays(QfsCoordinator *c, QfsView *view) {
   else if (qfs_strays_are_removed(c) && whole)
     view->no_strays_up_to = QFS_NO_STRAYS;
   else if (view->no_strays_up_to == QFS_NO_STRAYS && !whole)
-    view->no_strays_up_to = c->durable_mark; /* Writes above this mark may go to stand-in nodes. */
-  /* A joining node may have been restored from a copy made before its stray rows were removed.
-   * The view stored in that replica says which strays it can have. */
+    /* Later writes may go to substitute nodes, from which they must eventually be removed. */
+    view->no_strays_up_to = c->durable_mark;
+  /* A joining node may have been restored from a backup that still contains stray rows (rows of
+   * keys that belong on other nodes). The cluster view stored on that node says up to which
+   * sequence number it has none. */
   for (QfsNodeSet rest = view->in_sync & ~qfs_peers_in(c, PEER_TRUSTED); rest != 0;
        rest &= rest - 1) {
     const QfsNodeMeta *meta = &c->peer[__builtin_ctzll(rest) + 1].meta;
@@ -484,8 +494,8 @@ static void drop_sets(QfsCoordinator *c, QfsView *view) {
   qfs_partial_starts_clear(c, view);
 }
 
-/* Marks as unusable each node numbered above the new node count that can have no non-durable
- * write. Recovery never needs such a node again. */
+/* After the store has shrunk, marks each surplus node as unusable once the node can no longer
+ * have a write that is not durable. Recovery never needs such a node again. */
 static void dismiss(QfsCoordinator *c, QfsView *view) {
   QfsNodeSet sets = view->in_sync | view->base;
   for (guint i = 0; i < view->n_non_durable_sets; i++)
@@ -521,8 +531,8 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
 
   if (c->first_epoch == 0)
     c->first_epoch = view->epoch;
-  /* Abandon the sync round, because the durable mark must not move while the in-sync set
-   * changes. */
+  /* Abandon the sync round, because no further write may be declared durable while the in-sync
+   * set changes. */
   c->sync_round.is_running = FALSE;
   c->view_stable = FALSE;
   c->proposal.id = view->epoch;
@@ -537,8 +547,8 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_PROMISE, peer->index);
     message->id = view->epoch;
-    /* Do not raise the generation of a replica that must be rebuilt. If the proposal then
-     * failed, an old copy would look current. */
+    /* Do not raise the generation number of a replica that must be rebuilt. If the membership
+     * change then failed, the outdated replica would look current. */
     message->force = !peer->rebuild;
     if (message->force)
       c->proposal.usable |= QFS_NODE_BIT(peer->index);
@@ -555,7 +565,7 @@ static QfsNodeSet ready_nodes(QfsCoordinator *c) {
   return ready;
 }
 
-/* Returns TRUE if a new view is needed although the in-sync set is unchanged. */
+/* Returns TRUE if a new cluster view must be stored although the in-sync set is unchanged. */
 static gboolean needs_new_view(QfsCoordinator *c) {
   gboolean fold = (c->view.n_non_durable_sets > 1 || c->view.n_partial_starts > 0) && !c->blocked &&
                   (qfs_all_writes_durable(c) || c->durable_mark >= c->set_after);
@@ -572,8 +582,9 @@ static gboolean needs_new_view(QfsCoordinator *c) {
          qfs_resize_new_nodes_need_view(c);
 }
 
-/* Proposes a view that changes the number of nodes or replicas, or shrinks the base set to the
- * in-sync set, if such a view is due. Returns TRUE if it made a proposal. */
+/* Proposes a cluster view that changes the number of nodes or replicas, or that reassigns the
+ * keys of unavailable nodes to the in-sync nodes, if such a change is due. Returns TRUE if it
+ * made a proposal. */
 static gboolean propose_layout(QfsCoordinator *c) {
   QfsMoveTarget target;
   if (c->closing)
@@ -590,8 +601,8 @@ static gboolean propose_layout(QfsCoordinator *c) {
   return TRUE;
 }
 
-/* Proposes the view that recovery waits for again if the current proposal cannot succeed,
- * because its recipients are gone or have promised a newer epoch. */
+/* During a recovery, repeats the proposal of the new cluster view if the current attempt cannot
+ * succeed because its recipients are gone or have promised a newer epoch. */
 static void propose_for_recovery(QfsCoordinator *c) {
   QfsNodeSet alive = qfs_peers_alive(c), reachable = (c->proposal.sent & alive) | c->proposal.acked;
   if (c->view_stable || !has_proposal_majority(c, alive) ||
@@ -625,17 +636,17 @@ void qfs_view_evaluate(QfsCoordinator *c) {
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "quorum reached: the store accepts writes");
   if (!c->quorum) {
     if (!c->view_stable && !proposal_can_succeed(c, alive)) {
-      /* The proposal cannot succeed. Return to the last durable view, under which returning
-       * nodes can catch up and restore the quorum. Some nodes have promised the abandoned epoch,
-       * so a still newer one must be proposed later. */
+      /* The proposed cluster view cannot be stored. Return to the last durable view, under which
+       * returning nodes can catch up and restore the quorum. Some nodes have promised the
+       * abandoned epoch, so a still newer epoch must be proposed later. */
       c->proposal.id = 0;
       c->view_stable = TRUE;
       c->view_stale = TRUE;
     }
     return;
   }
-  /* A node that returned before it was removed from the in-sync set also needs a new view to be
-   * trusted again. */
+  /* Even a node that returned before it was removed from the in-sync set is trusted again only
+   * after a new cluster view has been stored. */
   if (c->view_stable && want == c->view.in_sync && !c->view_stale && ready == 0 &&
       qfs_evictions_are_recorded(c)) {
     if (propose_layout(c) || !needs_new_view(c))
@@ -644,7 +655,7 @@ void qfs_view_evaluate(QfsCoordinator *c) {
              (want == c->proposal.view.in_sync || (has_other_layout(&c->proposal.view, &c->view) &&
                                                    (c->proposal.view.in_sync & ~want) == 0)) &&
              proposal_can_succeed(c, alive)) {
-    return; /* A suitable proposal is already in progress. */
+    return; /* A suitable cluster view is already being proposed. */
   }
   c->view_stale = FALSE;
   qfs_view_propose(c, want, BROKEN(base_set_reset_on_view_change) ? want : c->view.base | want);

@@ -69,10 +69,10 @@ static gboolean serve_sync(QfsNode *node, const QfsMessage *request, QfsMessage 
                            GError **error) {
   node->durable |= !BROKEN(sync_round_answered_before_sync);
   raise_marks(node, request, reply);
-  /* Collect statistics only for a SYNC with a mark. One without a mark may serve a waiting
-   * fsync(2), which needs no statistics. They are also costly, because after a stat Linux
-   * records the exact time of the next write to the file, and the next sync must write that time
-   * to disk too. */
+  /* Collect statistics only if the SYNC request has its `mark` field set. Other SYNC requests
+   * may serve a waiting fsync(2), which needs no statistics. Statistics are also costly: after a
+   * stat call, Linux records the exact time of the next write to the file, and the next sync
+   * must write that time to disk too. */
   return request->mark == 0 || node->replica->ops->stats(node->replica, &reply->stats, error);
 }
 
@@ -165,9 +165,9 @@ static gboolean serve_intent(QfsNode *node, const QfsMessage *request, QfsMessag
 
 static gboolean serve_commit(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                              GError **error) {
-  /* The intent is kept until its records are durable everywhere. If a power failure loses them
-   * on some replicas, recovery rolls the transaction forward from the intent. A COMMIT without
-   * records removes the intent. */
+  /* A transaction's intent (its stored decision) is kept until its records are durable
+   * everywhere. If a power failure loses the records on some replicas, recovery rolls the
+   * transaction forward from the intent. A COMMIT without records removes the intent. */
   if (request->records != NULL && request->records->len > 0)
     return serve_apply(node, request, reply, error);
   note_ended(node, request->id);
@@ -299,9 +299,9 @@ static gboolean serve_repair(QfsNode *node, const QfsMessage *request, QfsMessag
                                            record, &reply->more, error);
 }
 
-/* Verifies a page of chunk rows and returns the position after which the next page starts. That
- * position is the last good row, because a corrupt row may be out of order. A corrupt row can
- * therefore be reported twice. It serves as the position only if the page has no good row. */
+/* Verifies a page of chunk rows and replies with the row after which the next page starts. This
+ * is the last good row, because a corrupt row may be out of order. A corrupt row can therefore
+ * be reported twice. The next page starts after a corrupt row only if this page has no good row. */
 static gboolean serve_verify(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                              GError **error) {
   g_autoptr(GPtrArray) rows = qfs_chunks_new();
@@ -406,8 +406,8 @@ static gboolean serve_object_records(QfsNode *node, const QfsMessage *request, Q
   return TRUE;
 }
 
-/* Removes the first rows of an object now and leaves the rest to qfs_node_idle, so that a large
- * object does not delay the batch. */
+/* Removes the first chunk rows of a large value now and leaves the rest to qfs_node_idle, so
+ * that a very large value does not delay the current batch of requests. */
 static gboolean discard_object(QfsNode *node, QfsObjectId object, GError **error) {
   gboolean more = FALSE;
   if (!node->replica->ops->object_drop(node->replica, object, DROP_STEP_ROWS, &more, error))

@@ -10,8 +10,8 @@
 
 /* Bytes of disk space that are reserved for deletions and metadata. */
 #define SPACE_RESERVE (4u << 20)
-/* Part of the reserve that must stay free even when the node stores data that other nodes
- * already have. */
+/* Part of the reserved disk space that must stay free even when the node stores data that other
+ * nodes already have. */
 #define COPY_RESERVE (SPACE_RESERVE / 8)
 /* Bytes of data that the node still tries to store on a full disk if other nodes already have
  * that data. This can succeed because the replica's files hold a little spare space
@@ -85,8 +85,9 @@ static gboolean is_stale(const QfsNode *node, const QfsMessage *request) {
   return epoch < node->next.promised_epoch && !BROKEN(stale_epoch_accepted);
 }
 
-/* Returns TRUE if the request permanently takes up disk space. Deletions, views, marks and
- * commits of intents do not count. They must work on a full disk, or space could never be freed. */
+/* Returns TRUE if the request permanently takes up disk space. Deletions, metadata updates and
+ * transaction commits do not count. They must work on a full disk, or space could never be
+ * freed. */
 static gboolean brings_data(const QfsMessage *request) {
   if (request->makes_space)
     return FALSE;
@@ -118,7 +119,8 @@ static guint replicas_of(const QfsNode *node) {
   return node->next.has_view ? node->next.view.replicas : 5;
 }
 
-/* Estimates the disk space for all K copies of the request, since all may be on this disk. */
+/* Estimates the disk space that the request needs on all replicas together, since all of them
+ * may share this disk. */
 static guint64 space_needed(const QfsNode *node, const QfsMessage *request) {
   return space_of_copy(qfs_message_size(request)) * replicas_of(node);
 }
@@ -160,14 +162,15 @@ static gboolean is_full(const QfsNode *node, const QfsMessage *request,
 /* Returns TRUE if the node has space for the request. Otherwise fails with
  * QFS_REPLICA_ERROR_NO_SPACE before anything is written.
  *
- * Nodes refuse while a reserve is still free, so nodes that share a disk usually all refuse the
- * same write. One node may still accept it, because it has free pages in its own file. The other
- * nodes must then store their copies (may_use_reserve), or they would drop out of sync and be unable
- * to catch up. Part of the reserve is kept free on the disk for such copies.
+ * Nodes refuse writes while a reserve is still free, so nodes that share a disk usually all
+ * refuse the same write. One node may still accept the write, because it has free pages in its
+ * own file. The other nodes must then store their copies (may_use_reserve), or they would drop
+ * out of sync and be unable to catch up. Part of the reserve is kept free on the disk for such
+ * copies.
  *
  * The free space is checked only every few writes. If another program uses up the reserve, one
- * node notices first and misses the writes that the others accept meanwhile. COPY_GRACE
- * allows for these writes.
+ * node notices first and misses the writes that the others accept meanwhile. COPY_GRACE allows
+ * for these writes.
  */
 static gboolean has_space(QfsNode *node, const QfsMessage *request, GError **error) {
   const guint64 needed = space_needed(node, request);
@@ -216,7 +219,8 @@ static gboolean serve_one(QfsNode *node, const QfsMessage *request, QfsMessage *
                           GError **error) {
   if (is_stale(node, request)) {
     reply->status = QFS_STALE;
-    /* The coordinator must propose an epoch above this one. */
+    /* Report the epoch that the node has promised, so that the coordinator can propose a higher
+     * one. */
     reply->epoch = node->next.promised_epoch;
     return TRUE;
   }
@@ -322,8 +326,9 @@ static gboolean refuse_bad_row(QfsNode *node, const QfsMessage *request, const G
   return TRUE;
 }
 
-/* Retries a request that failed for lack of space after a checkpoint. The checkpoint frees the
- * space of the log, and the space reserved for moving the log into the database. */
+/* If a request failed for lack of space, runs a checkpoint and retries the request. The
+ * checkpoint frees the space of the log, and the space reserved for moving the log into the
+ * database. */
 static gboolean retry_after_checkpoint(QfsNode *node, QfsMessage *request, GPtrArray *replies,
                                        GError **error) {
   if (node->failure != NULL || !is_no_space(*error) ||

@@ -35,9 +35,9 @@ QfsNode *qfs_node_new(QfsEnv *env, guint node, guint64 incarnation, QfsReplica *
                       GError **error);
 void qfs_node_free(QfsNode *node); /* Closes the replica and frees the node. Accepts NULL. */
 
-/* Records why an earlier replica of the node is in quarantine, for the reply to HELLO. `reason`
- * is NULL if there is none. is_new is TRUE if the quarantine happened since the node was asked
- * to start. */
+/* Records why an earlier, corrupt replica of the node was set aside (quarantined), for the reply
+ * to HELLO. `reason` is NULL if no replica is in quarantine. is_new is TRUE if the quarantine
+ * happened since the node was asked to start. */
 void qfs_node_note_quarantine(QfsNode *node, const char *reason, gboolean is_new);
 /* Returns the watch that detects outside changes to the replica's file, or NULL if there is
  * none. */

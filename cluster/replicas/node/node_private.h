@@ -9,9 +9,11 @@
 
 G_BEGIN_DECLS
 
-/* Number of rows of a garbage object that one step removes, which is about 4 MiB of pages. */
+/* Number of chunk rows of a deleted large value that one step removes, which is about 4 MiB of
+ * pages. */
 #define DROP_STEP_ROWS 64
-/* Numbers of requests refused for lack of space, and of removed intents, that a node remembers. */
+/* A node remembers this many requests that it refused for lack of space, and this many
+ * transaction intents that it removed. */
 #define REFUSED_MAX 1024
 #define ENDED_MAX 1024
 
@@ -27,32 +29,34 @@ struct QfsNode {
   QfsFileWatch *watch;
   /* Reason why an earlier replica of this node is in quarantine, or NULL if there is none. */
   char *quarantine;
-  /* TRUE if the quarantine happened since the node was asked to start. */
+  /* TRUE if a corrupt replica was set aside (quarantined) since the node was asked to start. */
   gboolean is_quarantine_new;
-  /* Estimate of the usable disk space in bytes. The node checks the disk again when this falls
-   * to the reserve. */
+  /* Estimate of the usable disk space in bytes. The node checks the disk again when the estimate
+   * falls to SPACE_RESERVE. */
   guint64 space;
   /* Sequence number of the last chunk row that was stored, or 0 if unknown. */
   guint64 last_chunk_seq;
-  /* Bytes accepted since the disk became full, because other nodes already had the data. */
+  /* Number of bytes that the node has accepted despite a full disk because other nodes already
+   * had the data. */
   guint64 grace_used;
   /* TRUE if the disk was full, so that the next checkpoint must also release the log's space. */
   gboolean low_on_space;
   gboolean corrupt; /* TRUE if the node failed because its stored data is corrupt. */
   /* Reason why the node has failed and refuses all requests, or NULL while it is usable. */
   char *failure;
-  /* Ring buffer of the cookies of requests refused for lack of space. A delayed duplicate of
-   * such a request must be refused too. */
+  /* Ring buffer of the IDs (cookies) of requests refused for lack of space. A delayed duplicate
+   * of such a request must be refused too. */
   guint64 refused[REFUSED_MAX];
   guint n_refused; /* Total number of requests ever refused for lack of space. */
-  /* Highest refused cookie. Cookies only grow, so a request with a higher one was never refused. */
+  /* Highest ID (cookie) of a refused request. IDs only grow, so a request with a higher ID was
+   * never refused. */
   guint64 refused_newest;
-  /* Ring buffer of the ids of removed intents. A delayed duplicate must not store such an intent
-   * again. */
+  /* Ring buffer of the IDs of transactions whose intent (stored decision) was removed. A delayed
+   * duplicate request must not store such an intent again. */
   guint64 ended[ENDED_MAX];
-  guint n_ended;        /* Total number of intents ever removed. */
-  guint64 ended_newest; /* Highest id of a removed intent. */
-  GArray *drops;        /* Garbage objects (QfsObjectId) that still have rows to be removed. */
+  guint n_ended;        /* Total number of transaction intents ever removed. */
+  guint64 ended_newest; /* Highest ID of a transaction whose intent was removed. */
+  GArray *drops; /* Deleted large values (QfsObjectId) that still have chunk rows to be removed. */
 
   /* ---- State of the batch in progress ---- */
   gboolean in_transaction;

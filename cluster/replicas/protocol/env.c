@@ -56,7 +56,8 @@ static gboolean read_chunks(QfsRead *read, QfsReplica *replica, GError **error) 
  * replica. */
 #define SEEK_ROWS 64
 
-/* Sets *out_length to the number of bytes that the version has in chunk read->index. */
+/* Sets *out_length to the length in bytes of chunk read->index in the version being read, or to
+ * 0 if the chunk is a hole. */
 static gboolean chunk_length(QfsRead *read, QfsReplica *replica, guint *out_length,
                              GError **error) {
   g_autoptr(QfsChunk) chunk = NULL;
@@ -68,13 +69,15 @@ static gboolean chunk_length(QfsRead *read, QfsReplica *replica, guint *out_leng
   return TRUE;
 }
 
-/* Advances read->index to the next chunk that has any row, or to read->end. */
+/* Advances read->index to the next chunk for which a row is stored, or to read->end if there is
+ * no such chunk. */
 static gboolean skip_absent(QfsRead *read, QfsReplica *replica, GError **error) {
   g_autoptr(GPtrArray) rows = qfs_chunks_new();
   gboolean more;
   QfsChunk before = {.object = read->object, .index = read->index - 1, .version = G_MAXUINT64};
   if (read->index == 0) {
-    before.object.unique--; /* This cannot underflow, because an object's `unique` is never 0. */
+    /* The decrement cannot underflow, because the `unique` field of an object ID is never 0. */
+    before.object.unique--;
     before.index = G_MAXINT64;
   }
   if (!replica->ops->chunk_list(replica, &before, 1, rows, &more, error))

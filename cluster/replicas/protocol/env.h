@@ -36,8 +36,8 @@ typedef enum {
 typedef struct {
   QfsReadKind kind;
   guint node;
-  /* For the coordinator's use: the id of the QfsAsk that this read serves, and its placement
-   * hash. */
+  /* For the coordinator's use: the ID of the QfsAsk that this read belongs to, and the hash that
+   * selects the replicas of the data. */
   guint64 ask, hash;
   /* For the coordinator's use: the node's incarnation when the read was issued. */
   guint64 incarnation;
@@ -45,11 +45,11 @@ typedef struct {
   /* The key of a RECORD read or the directory of a LIST read, otherwise NULL. Identical reads of
    * several nodes share the string. */
   GRefString *key;
-  char *after;    /* A LIST read returns the entries after this one. */
+  char *after;    /* A LIST read returns the directory entries whose names follow this name. */
   guint limit;    /* Maximum number of entries that a LIST read returns. */
   gboolean whole; /* TRUE if a LIST read returns the records with their data. */
-  /* The object whose chunks are read. For each index in [index, index + count), a CHUNKS read
-   * returns the newest row that belongs to `spans`. */
+  /* ID of the large value whose chunks are read. For each chunk in [index, index + count), a
+   * CHUNKS read returns the newest row whose write number lies within the ranges in `spans`. */
   QfsObjectId object;
   /* First chunk index of a CHUNKS or SEEK read, or the file number of a NUMBERED read. */
   guint64 index;
@@ -74,8 +74,8 @@ typedef struct {
    * have been examined. */
   gboolean found;
   guint length; /* Number of bytes in the chunk that a SEEK read found. */
-  /* TRUE if a CHUNKS or SEEK read met a chunk that has no row for this version but has a row
-   * from a newer write. */
+  /* TRUE if a CHUNKS or SEEK read found a chunk that has no row in the requested version but has
+   * a row from a newer write. */
   gboolean newer;
   gboolean is_overwritten; /* TRUE if any chunk of a CHUNKS read has a row from a newer write. */
 } QfsRead;

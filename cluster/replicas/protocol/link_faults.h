@@ -32,7 +32,7 @@ typedef struct {
   guint nodes;
   guint groups;                    /* Number of groups in the partition, at least 1. */
   QfsNodeSet group[QFS_NODES_MAX]; /* The groups of the partition. Each node is in exactly one. */
-  /* Element a-1 is the set of nodes b for which the one-way link a>b is cut. */
+  /* cut[a - 1] is the set of nodes that messages from node a cannot reach. */
   QfsNodeSet cut[QFS_NODES_MAX];
   /* Element i-1 is the round-trip delay of node i in milliseconds. */
   guint delay_ms[QFS_NODES_MAX];

@@ -17,29 +17,34 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  /* Opens a session with a node. The reply has the node's metadata in `meta`. If a replica is in
-   * quarantine, `quarantine` gives the reason and `more` is TRUE if that just happened. */
+  /* Opens a session with a node. The reply has the node's metadata in `meta`. If the node has
+   * set aside (quarantined) a damaged replica, `quarantine` gives the reason, and `more` is TRUE
+   * if the node did so just now. */
   QFS_MESSAGE_HELLO,
-  /* Makes the node promise durably to refuse epochs older than `id`. With `force`, which marks
-   * the replica's contents as usable, `id` also becomes the replica's generation number. */
+  /* Asks the node to store a durable promise that it will refuse epochs older than `id`. If
+   * `force` is set, the replica's contents count as usable, and `id` also becomes the replica's
+   * generation number. */
   QFS_MESSAGE_PROMISE,
-  /* Stores `view` durably before the node replies. Also raises the same metadata fields as SYNC. */
+  /* Stores the cluster view (membership and in-sync set) in `view` durably before the node
+   * replies. Also raises the same metadata fields as a SYNC message. */
   QFS_MESSAGE_VIEW,
   /* Stores `records`, where the newest version of a key wins. With `force`, each record replaces
    * any stored version. */
   QFS_MESSAGE_APPLY,
   QFS_MESSAGE_CHUNKS, /* Stores the rows in `chunks`. */
-  /* Stores the `records` of a multi-key transaction as the intent `id`, without making them
-   * visible. */
+  /* Stores the `records` of a multi-key transaction without making them visible. The stored set
+   * of records is called an intent and is identified by `id`. */
   QFS_MESSAGE_INTENT,
-  /* Applies `records`, which are this node's part of the intent `id`. Without records, removes
-   * the intent. */
+  /* Applies `records`, which are this node's part of the multi-key transaction stored as intent
+   * `id`. If `records` is empty, removes the stored intent instead. */
   QFS_MESSAGE_COMMIT,
-  /* Removes the garbage chunk rows that `chunks` identifies, as selected by `discard`. */
+  /* Removes chunk rows that are no longer needed. `chunks` identifies the chunks, and `discard`
+   * selects which of their rows are removed. */
   QFS_MESSAGE_DISCARD,
-  /* Makes all earlier requests durable. Raises the node's `mark`, `durable_mark`, `ceiling`,
-   * `numbers`, `idle_seq` and `wake_seq`, where 0 leaves a field unchanged. The reply has `wake_seq`,
-   * and also `stats` if the request had a mark. */
+  /* Makes all earlier requests durable. Also raises the node's metadata fields `mark`,
+   * `durable_mark`, `ceiling`, `numbers`, `idle_seq` and `wake_seq` to the values in the
+   * message, where 0 leaves a field unchanged. The reply has `wake_seq`, and also `stats` if the
+   * request set `mark`. */
   QFS_MESSAGE_SYNC,
   /* Reads the record of `key`. The reply has it in records[0], or has no records. */
   QFS_MESSAGE_READ,
@@ -53,31 +58,34 @@ typedef enum {
    * optional chunks[0]. with_data includes their bytes, and with_count fills in n_records and
    * n_chunks. The reply sets `more` if others follow. */
   QFS_MESSAGE_SCAN_CHUNKS,
-  QFS_MESSAGE_INTENTS, /* Returns all stored intents in `intents`. */
+  /* Returns, in `intents`, all intents (decisions of multi-key transactions) that the node has
+   * stored. */
+  QFS_MESSAGE_INTENTS,
   /* Removes the row of `key` if it is exactly the version in records[0], and stores the optional
    * records[1] in its place. Sent to nodes that are not in sync. */
   QFS_MESSAGE_REMOVE,
-  /* Removes everything but the metadata and resets the node's mark to 0, at most once per
+  /* Empties the replica except for its metadata, and resets to 0 the sequence number up to which
+   * the node has all its writes on stable storage (`mark`). A node does this at most once per
    * incarnation. The reply has the epoch of the wipe in `id`. If `quarantine` gives a reason,
-   * the replica is quarantined instead of being emptied. */
+   * the replica is set aside for examination instead of being emptied. */
   QFS_MESSAGE_WIPE,
   QFS_MESSAGE_SCAN_TOMBSTONES, /* Like SCAN_RECORDS, but returns only tombstones. */
   /* For each tombstone in `records`, removes an older version of its key whose sequence number
    * is at most after_seq. With `force`, also removes a version equal to the tombstone. */
   QFS_MESSAGE_PURGE,
-  /* Returns up to `limit` chunk rows without their data, in object order, starting after the
-   * optional chunks[0]. The reply sets `more` if others follow. */
+  /* Returns up to `limit` chunk rows without their data, sorted by object ID and starting after
+   * the optional chunks[0]. The reply sets `more` if further rows follow. */
   QFS_MESSAGE_LIST_CHUNKS,
-  /* Returns the records, without inline data, that refer to any of the objects named in
-   * `chunks`. */
+  /* Returns the records, without inline data, that refer to any of the large values whose object
+   * IDs appear in `chunks`. */
   QFS_MESSAGE_OBJECT_RECORDS,
   /* Checks that the node works. The reply has the replica's statistics in `stats`. */
   QFS_MESSAGE_PING,
   /* Reads the record of `key`, or the exact chunk row chunks[0] if one is given. If the row is
    * corrupt, the reply describes it in `bad` and has its fingerprint in `fingerprint`. */
   QFS_MESSAGE_INSPECT,
-  /* Replaces the corrupt row of `key` whose fingerprint is `fingerprint` with records[0], or removes
-   * it if no record is given. The reply sets `more` if the row was replaced.
+  /* Replaces the corrupt row of `key` whose fingerprint is `fingerprint` with records[0], or
+   * removes the row if no record is given. The reply sets `more` if the row was replaced.
    *
    * With chunks[0], repairs that chunk row instead. A chunk without data removes the row or,
    * with `force`, marks it as lost. Without a fingerprint, the chunk is stored if the row is
@@ -116,7 +124,7 @@ typedef enum {
 } QfsMessageType;
 
 typedef enum {
-  QFS_DISCARD_OBJECT, /* Discards all rows of the object. */
+  QFS_DISCARD_OBJECT, /* Discards all chunk rows of the large value. */
   /* Discards the rows of one chunk whose write numbers are at least the message's `id` and below
    * the chunk's `version`. */
   QFS_DISCARD_OLDER,
@@ -134,15 +142,15 @@ typedef struct {
   /* TRUE if the record of an APPLY replaces a larger value. Like a deletion, it is then stored
    * even on a full disk. */
   gboolean makes_space;
-  /* In an APPLY, the sequence number of an unanswered patch that was sent immediately before, or
-   * 0. If that patch is not the last chunk row that the node stored, the node does nothing and
-   * replies QFS_BUSY. */
+  /* In an APPLY, the sequence number of the patch (partial chunk write) that was sent just
+   * before this record and is not yet acknowledged, or 0. If that patch is not the last chunk
+   * row that the node stored, the node does nothing and replies QFS_BUSY. */
   guint64 patch_seq;
   /* TRUE if other nodes already have the data of this request, or its chunks are already stored.
    * The node may then use part of its reserved disk space. */
   gboolean may_use_reserve;
-  /* TRUE if the request is valid only under the current view. It is never resent with a later
-   * epoch. */
+  /* TRUE if the request is valid only in the current epoch of the cluster view, and so must
+   * never be resent with a later epoch. */
   gboolean fenced;
   guint64 cookie; /* Pairs a request with its reply. 0 means that no reply is wanted. */
   /* Result in a reply: QFS_OK, QFS_STALE (outdated epoch), QFS_BUSY, QFS_IO or QFS_NO_SPACE. */

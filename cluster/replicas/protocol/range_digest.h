@@ -37,9 +37,10 @@ void qfs_digests_compare(GPtrArray *const *sums, QfsNodeSet nodes, GArray *out);
 
 /* Returns TRUE if both rows belong to the same chunk, that is, to the same object and index. */
 gboolean qfs_chunk_same_group(const QfsChunk *a, const QfsChunk *b);
-/* Returns TRUE if `version` reads `row`. A version reads its newest whole row of a chunk and its
- * patches above that row. Call this for the rows of one chunk from newest to oldest, with
- * *is_covered initially FALSE. The whole row sets *is_covered to TRUE. */
+/* Returns TRUE if the chunk row `row` contributes to the contents of `version`. A chunk of a
+ * version consists of the version's newest full row, overlaid with its later patches (partial
+ * rows). Call this function for the rows of one chunk from newest to oldest, with *is_covered
+ * initially FALSE. It sets *is_covered to TRUE when it reaches the full row. */
 gboolean qfs_chunk_is_read_by(const QfsChunk *row, const QfsRecord *version, gboolean *is_covered);
 /* Returns how many of the sorted `rows` belong to chunks whose rows are all present. If `more`
  * says that further rows follow, the rows of the last chunk are not counted. */

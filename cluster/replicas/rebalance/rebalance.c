@@ -1,11 +1,11 @@
-/* rebalance.c - copies data to its future replicas before a new view relies on them.
+/* rebalance.c - copies data to its future replicas before a new cluster view relies on them.
  *
  * A rebalance has a target, which is a subset of the in-sync set and a number of replicas. The
  * current placement stays in effect while the data is copied. New writes go to both the current
  * and the future replicas, and are complete only when both have them (replicated_write.c).
- * Existing rows are copied page by page from the first of the in-sync nodes that are their
- * replicas in the base set. When the copies are durable, one view makes the target both the
- * in-sync set and the base set.
+ * Existing rows are copied page by page. The source of a row is the first in-sync node among its
+ * replicas in the base set (the nodes among which all keys were last placed completely). When
+ * the copies are durable, one new view makes the target both the in-sync set and the base set.
  *
  * There are two reasons for a rebalance:
  * - Takeover. The in-sync set has become smaller than the base set, and is itself the target.
@@ -16,8 +16,8 @@
  *
  * A change of the in-sync set restarts the rebalance. So does a restart of the daemon, but a
  * node does not rewrite rows that it already has. Rows that end up on the wrong nodes are
- * removed later (remove_strays.c), so the view must record that strays may exist before copying
- * begins. A rebalance costs one scan of every in-sync node, plus the copies.
+ * removed later (remove_strays.c), so before copying begins, the view must record that such rows
+ * may exist. A rebalance costs one scan of every in-sync node, plus the copies.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -53,7 +53,8 @@ void qfs_rebalance_stop(QfsCoordinator *c) {
   if (r == NULL)
     return;
   c->rebalance.run = NULL;
-  /* Re-examine the writes that were waiting for the future replicas of this rebalance. */
+  /* Re-examine the writes that were waiting for replies from the nodes to which this rebalance
+   * was copying. */
   c->joiner_lost = c->view_dirty = TRUE;
   g_free(r->at_key);
   qfs_chunk_free(r->at_chunk);
@@ -89,8 +90,9 @@ QfsNodeSet qfs_rebalance_replica_set(const QfsCoordinator *c, guint64 hash) {
   return r != NULL ? qfs_placement_replica_set(hash, r->target.set, r->target.replicas) : 0;
 }
 
-/* Stops the rebalance and retries it after a delay. The cause may be a corrupt row, which is
- * repaired only when all writes are durable, and a running rebalance would prevent that. */
+/* Stops the rebalance after a failure and retries it after a delay. The failure may be due to a
+ * corrupt row. Such a row is repaired only when all writes are durable, which a running
+ * rebalance would prevent. */
 static void begin_later(QfsCoordinator *c) {
   qfs_rebalance_stop(c);
   c->rebalance.at_us = c->env->now_us(c->env) + MOVE_DELAY_US;
@@ -131,7 +133,8 @@ static void lost_value_removed(QfsCoordinator *c, const QfsRequest *request, gpo
   }
   if (r == NULL || r->id != request->mark)
     return;
-  if (status != QFS_OK) { /* The removal failed, so the whole rebalance must be repeated. */
+  /* The key with the lost value could not be deleted, so the whole rebalance must be repeated. */
+  if (status != QFS_OK) {
     begin_later(c);
   } else if (--r->left == 0) {
     rebalance_step(c);
@@ -305,7 +308,8 @@ static void rebalance_step(QfsCoordinator *c) {
     send_deferred(c, r);
     return;
   }
-  /* Everything is copied. A sync round must make the copies durable before the view can switch. */
+  /* All rows are copied. A sync round must make the copies durable before the new placement of
+   * keys can take effect. */
   if (r->source == 0) {
     r->done = TRUE;
     r->round = c->sync_round.id + 1;
@@ -369,8 +373,8 @@ guint qfs_rebalance_progress(const QfsCoordinator *c) {
     return 0;
   if (r->done)
     return 99;
-  /* Estimate the progress from the number of nodes scanned and the scan position on the current
-   * node. */
+  /* Estimate the progress from the number of nodes scanned and the sequence number reached on
+   * the current node. */
   guint all = 2 * qfs_set_size(r->set);
   guint left = qfs_set_size(r->sources) + (r->records ? 0 : qfs_set_size(r->set)) + 1;
   gdouble page = c->last_seq > 0 ? (gdouble)r->at_seq / (gdouble)c->last_seq : 0;
@@ -381,14 +385,14 @@ static gboolean may_begin(QfsCoordinator *c) {
   if (!c->view_stable || c->recovery != NULL || c->blocked)
     return FALSE;
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED), known = qfs_peers_in(c, PEER_KNOWN);
-  /* If keys are lost, nodes that must be wiped wait for this rebalance (catchup.c), so it must
-   * not wait for them. */
+  /* If some keys have lost all their replicas, the nodes that must be wiped wait for this
+   * rebalance (catchup.c). The rebalance must therefore not wait for those nodes. */
   if (qfs_has_lost_keys(c))
     known &= c->view.base & ~qfs_evicted(c);
   if ((c->view.in_sync & ~trusted) != 0 || qfs_peers_in(c, PEER_JOINING) != 0 ||
       ((known & qfs_view_all(c)) != 0 && !qfs_has_lost_keys(c)))
     /* Wait for nodes that are about to join, because they will change the in-sync set. The
-     * exception is when keys are lost (catchup.c). */
+     * exception is when some keys have lost all their replicas (catchup.c). */
     return FALSE;
   gint64 now_us = c->env->now_us(c->env), timeout_us = (gint64)c->config.timeout_ms * 1000;
   for (guint i = 1; i <= qfs_view_nodes(c); i++)
@@ -401,9 +405,9 @@ static gboolean may_begin(QfsCoordinator *c) {
     qfs_wake_at(c, earliest_us);
     return FALSE;
   }
-  /* A new view is needed first. It records that stray rows may exist, so that they are not
-   * forgotten after a crash. Its new epoch also keeps a delayed request of an earlier stray
-   * removal from deleting the rows that are copied now. */
+  /* Before copying, store a new cluster view that records that rows may be left on the wrong
+   * nodes, so that their cleanup is not forgotten after a crash. The view's new epoch also keeps
+   * a delayed request from an earlier cleanup from deleting the new copies. */
   if (c->view.no_strays_up_to != 0 || c->strays.removing_epoch == c->view.epoch) {
     c->strays.are_expected = c->view_dirty = TRUE;
     return FALSE;
@@ -425,8 +429,9 @@ static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
   else
     qfs_log(c, G_LOG_LEVEL_MESSAGE,
             "copying the keys of the unavailable nodes to the remaining nodes");
-  qfs_writes_resend_to_new_replicas(
-      c); /* Send the writes that are not yet durable to the future replicas too. */
+  /* Also send the writes that are not yet durable to the nodes that will be their replicas after
+   * the rebalance. */
+  qfs_writes_resend_to_new_replicas(c);
   qfs_writes_dispatch(c);
   if (BROKEN(resize_applied_before_rebalance))
     r->done = TRUE;

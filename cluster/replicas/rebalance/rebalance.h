@@ -15,20 +15,22 @@
 
 G_BEGIN_DECLS
 
-/* The target of a rebalance. When it completes, `set` becomes the in-sync set and the base set,
- * with these numbers of nodes and replicas. */
+/* The target of a rebalance. When the rebalance completes, all keys are placed on the nodes in
+ * `set`, which becomes the in-sync set, and the store has these numbers of nodes and replicas. */
 typedef struct {
   QfsNodeSet set;
   guint nodes, replicas;
 } QfsMoveTarget;
 
-/* Starts, continues or stops a rebalance as the current view requires. */
+/* Starts, continues or stops a rebalance, depending on which nodes are in sync and on any
+ * requested resize. */
 void qfs_rebalance_consider(QfsCoordinator *c);
 /* Ends the rebalance in progress, if any. Rows that were already copied stay in place. */
 void qfs_rebalance_stop(QfsCoordinator *c);
 /* Returns TRUE if a rebalance should start or is in progress. */
 gboolean qfs_rebalance_is_due(const QfsCoordinator *c);
-/* Returns TRUE if all copies are durable, so that the view may switch to *out_target. */
+/* Returns TRUE if the rebalance has copied all rows durably, so that the store may switch to the
+ * placement that is returned in *out_target. */
 gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target);
 /* Returns the estimated progress of the rebalance in percent, from 0 to 99. */
 guint qfs_rebalance_progress(const QfsCoordinator *c);
@@ -40,14 +42,17 @@ QfsNodeSet qfs_rebalance_replica_set(const QfsCoordinator *c, guint64 hash);
 void qfs_resize_consider(QfsCoordinator *c);
 /* Returns TRUE if no resize was requested, or it is complete and the surplus nodes are removed. */
 gboolean qfs_resize_is_over(const QfsCoordinator *c);
-/* Returns TRUE if the next view may increase the number of nodes. */
+/* Returns TRUE if a resize that adds nodes is ready to take effect with the next membership
+ * change. */
 gboolean qfs_resize_grows(const QfsCoordinator *c);
-/* Returns TRUE if new nodes must first store a view before the number of nodes can increase. */
+/* Returns TRUE if new nodes must first store the current cluster view (the membership record)
+ * before the number of nodes can increase. */
 gboolean qfs_resize_new_nodes_need_view(const QfsCoordinator *c);
 /* Sets *out to the target of the rebalance that the resize needs. Returns FALSE if no data is to
  * be moved now. */
 gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out);
-/* Returns TRUE if a new view is needed to mark the leaving nodes as unusable. */
+/* Returns TRUE if a new cluster view is needed to mark the nodes that are leaving the store as
+ * unusable. */
 gboolean qfs_resize_marks_leavers(const QfsCoordinator *c);
 /* Returns the estimated progress of the resize's current step in percent. */
 guint qfs_resize_progress(const QfsCoordinator *c);
@@ -55,9 +60,10 @@ guint qfs_resize_progress(const QfsCoordinator *c);
  * waiting. */
 char *qfs_resize_reason(const QfsCoordinator *c);
 
-/* Starts a removal of stray rows if one is due, and stops one that the view no longer allows. */
+/* Starts the job that removes rows from nodes that are not their replicas, if it is due. Stops a
+ * running job if the membership has changed or a rebalance has begun. */
 void qfs_strays_consider(QfsCoordinator *c);
-/* Ends the removal of stray rows in progress, if any. */
+/* Stops the job that removes rows from nodes that are not their replicas, if it is running. */
 void qfs_strays_stop(QfsCoordinator *c);
 
 /* ---- Eviction (membership/evict.c) ---- */
@@ -73,10 +79,10 @@ gboolean qfs_all_evicted(const QfsCoordinator *c, QfsNodeSet missing);
 gboolean qfs_has_lost_keys(const QfsCoordinator *c);
 /* Returns TRUE if all replicas of the key with this hash are evicted. */
 gboolean qfs_is_lost(const QfsCoordinator *c, guint64 hash);
-/* If keys have lost all their replicas, treats every out-of-sync node as evicted. Call before
- * proposing the view in which the other nodes take over. */
+/* If keys have lost all their replicas, treats every out-of-sync node as evicted. Call this
+ * before proposing the cluster view in which the in-sync nodes take over those keys. */
 void qfs_evict_out_of_sync(QfsCoordinator *c);
-/* Returns TRUE if no eviction needs a new view to record it. */
+/* Returns TRUE if no eviction is still waiting to be recorded in the cluster view. */
 gboolean qfs_evictions_are_recorded(const QfsCoordinator *c);
 /* Evicts a node. After QFS_OK, the caller must close the node. Returns QFS_BUSY if the node is
  * in use, and QFS_INVALID if no other node with data is up. */

@@ -1,12 +1,12 @@
-/* remove_strays.c - removes rows from nodes that are not their replicas.
+/* remove_strays.c - removes stray rows, which are rows on nodes that are not their replicas.
  *
- * The owners of a key are its K replicas when all nodes of the view are in sync. Another node
- * may have stray rows of the key because it was a stand-in, or because N or K has changed. When
- * every node is in sync and no data is moving, the strays of writes that are durable on their
- * owners are removed.
+ * The owners of a key are its K replicas when all nodes are in sync. Another node may have stray
+ * rows of the key because it stood in for an unavailable owner, or because N or K has changed.
+ * When every node is in sync and no data is moving, the stray rows of writes that are durable on
+ * their owners are removed.
  *
- * The view records the sequence number up to which no strays can exist
- * (QfsView.no_strays_up_to). A removal therefore normally scans only the rows written since a
+ * The cluster view records the sequence number up to which no stray rows can exist
+ * (QfsView.no_strays_up_to). This job therefore normally scans only the rows written since a
  * node became unavailable. After a rebalance or a rebuild, it scans all rows.
  */
 #include "cluster/replicas/coordinator_private.h"
@@ -16,8 +16,8 @@
 
 struct QfsStrayRemoval {
   guint64 id;
-  guint64 epoch; /* Epoch of the view under which this removal is valid. */
-  guint64 up_to; /* Highest sequence number that this removal examines. */
+  guint64 epoch; /* Epoch of the cluster view in which this job runs. */
+  guint64 up_to; /* Rows with a higher sequence number than this are not examined. */
   guint node;    /* The node that is being scanned. */
   /* FALSE while the node's chunks are scanned, and TRUE afterwards for its records. */
   gboolean records;
@@ -45,8 +45,8 @@ static QfsStrayRemoval *removal_of_ticket(QfsCoordinator *c, gpointer data) {
   return c->strays.run != NULL && c->strays.run->id == id ? c->strays.run : NULL;
 }
 
-/* Returns TRUE if the removal may continue after this reply. Otherwise it has been stopped, and
- * a later one starts from the beginning. */
+/* Returns TRUE if the job that removes misplaced rows may continue after this reply. Otherwise
+ * the job has been stopped, and a later one starts from the beginning. */
 static gboolean removal_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
   guint64 id = c->strays.run->id;
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
@@ -133,7 +133,7 @@ static void strays_end(QfsCoordinator *c, QfsStrayRemoval *t) {
             t->removed);
   c->stat.strays_removed += t->removed;
   c->strays.done_epoch = t->epoch;
-  c->view_dirty = TRUE; /* The next view records that no stray rows remain. */
+  c->view_dirty = TRUE; /* The next cluster view records that no rows remain on the wrong nodes. */
   qfs_strays_stop(c);
 }
 
@@ -175,16 +175,17 @@ static void strays_step(QfsCoordinator *c) {
 }
 
 void qfs_strays_consider(QfsCoordinator *c) {
-  /* Removal identifiers are only compared for equality, so all stores can share one counter. */
+  /* Job identifiers are only compared for equality, so all stores can share one counter. */
   static guint64 ids;
-  /* Stop the removal if the view changes or a rebalance begins. Its earlier scan results could
-   * otherwise delete rows that the rebalance copies to their future replicas. */
+  /* Stop removing misplaced rows if the cluster view changes or a rebalance begins. A rebalance
+   * may make a node responsible for rows that an earlier scan found to be misplaced there, and
+   * those rows must not be deleted. */
   if (c->strays.run != NULL &&
       (c->strays.run->epoch != c->view.epoch || !c->view_stable ||
        (!qfs_strays_are_due(c) && !BROKEN(strays_removed_during_rebalance))))
     qfs_strays_stop(c);
-  /* Wait until the writes that went to stand-in nodes are durable, because only then are they
-   * certain to be on their usual replicas. */
+  /* Some writes went to substitute nodes while a replica was unavailable. Wait until those
+   * writes are durable, because only then are they certain to be on their usual replicas. */
   if (c->strays.run != NULL || !qfs_strays_are_due(c) || !c->view_stable ||
       c->strays.done_epoch == c->view.epoch ||
       (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0 ||

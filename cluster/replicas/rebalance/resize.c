@@ -21,8 +21,8 @@
 
 /* ---- The requested size ---- */
 
-/* Returns the highest node number that may still be needed, because the node is in the view, is
- * requested, or may have writes that are not yet durable. */
+/* Returns the highest node number that may still be needed. A node is needed if it is a current
+ * member, is part of the requested size, or may have writes that are not yet durable. */
 static guint needed_nodes(const QfsCoordinator *c) {
   QfsNodeSet sets = c->view.in_sync | c->view.base;
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
@@ -35,7 +35,8 @@ gboolean qfs_resize_is_over(const QfsCoordinator *c) {
   return c->resize.nodes == 0 || (!qfs_resize_is_wanted(c) && c->n_peers == qfs_view_nodes(c));
 }
 
-/* Returns TRUE if `nodes` would be enough to store a view with the larger number of nodes. */
+/* Returns TRUE if the store is waiting to grow and `nodes` are a majority at both the old and
+ * the new size. */
 static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
   if (!qfs_resize_is_wanted(c) || c->resize.nodes <= qfs_view_nodes(c) || c->closing || c->blocked)
     return FALSE;
@@ -47,7 +48,8 @@ static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
   return qfs_view_is_majority(&view, nodes);
 }
 
-/* Returns the responding nodes that have stored a view of this store. */
+/* Returns the responding nodes that have stored a cluster view (the membership record) of this
+ * store. */
 static QfsNodeSet nodes_with_view(const QfsCoordinator *c) {
   QfsNodeSet nodes = qfs_peers_alive(c);
   for (guint i = 1; i <= c->n_peers; i++)
@@ -60,8 +62,9 @@ gboolean qfs_resize_grows(const QfsCoordinator *c) {
   return may_grow(c, nodes_with_view(c));
 }
 
-/* Recovery counts only nodes that have stored a view, because a node without one may have lost
- * it. A new node must therefore store a view before the first view in whose majority it counts. */
+/* Recovery counts only nodes that have stored a cluster view (the membership record), because a
+ * node without one may have lost its data. A new node must therefore store the current view
+ * before it can count towards a majority. */
 gboolean qfs_resize_new_nodes_need_view(const QfsCoordinator *c) {
   return may_grow(c, qfs_peers_alive(c)) && !may_grow(c, nodes_with_view(c));
 }
@@ -112,9 +115,9 @@ static void add_peers(QfsCoordinator *c, guint n) {
   }
 }
 
-/* Stops and deletes the surplus nodes that the view marks as unusable. This waits until the
- * newest view no longer needs a majority of the previous nodes. Otherwise a restart could not
- * reach that majority. */
+/* Stops and deletes the surplus nodes that the cluster view marks as unusable. Nothing is
+ * deleted while the newest view still needs a majority of the nodes from before the resize,
+ * because a restart could then not reach that majority. */
 static void retire_peers(QfsCoordinator *c) {
   if (!c->view_stable || c->recovery != NULL || c->closing ||
       (c->view.previous_nodes != 0 && !BROKEN(departing_nodes_removed_early)))
@@ -122,7 +125,7 @@ static void retire_peers(QfsCoordinator *c) {
   for (guint i = c->n_peers; i > needed_nodes(c); i--) {
     QfsPeer *peer = &c->peer[i];
     if (c->view.left_mark[i - 1] != QFS_MARK_UNUSABLE)
-      return; /* Wait for the next view, which marks the node as unusable. */
+      return; /* Wait for the next cluster view, which marks the surplus node as unusable. */
     if (!peer->retired) {
       peer->retired = TRUE;
       peer->wanted = FALSE;

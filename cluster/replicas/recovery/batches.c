@@ -1,9 +1,10 @@
 /* batches.c - decides during recovery which atomic batches are rolled forward and which rows are
  * discarded.
  *
- * Intents are collected from all scanned nodes. A batch of which an in-sync node has a part has
- * been completed, or is completed now. For rows on other nodes, the intents decide whether the
- * rows count. See also recovery.c.
+ * A batch is a transaction on several keys, and its intent is the stored decision with all of
+ * the batch's records. Intents are collected from all scanned nodes. If an in-sync node has part
+ * of a batch, the batch has been completed or is completed now. For rows on other nodes, the
+ * intents decide whether the rows are kept. See also recovery.c.
  */
 #include "cluster/replicas/recovery/recovery.h"
 #include "storage/broken.h"
@@ -15,7 +16,9 @@ static gint by_id(gconstpointer a, gconstpointer b) {
   return x < y ? -1 : x > y;
 }
 
-/* Or carried from an earlier batch (atomic_batch.c), whose own intent says what became of that. */
+/* Returns TRUE if the record was written by this transaction itself. Other records in the
+ * transaction's intent were carried over from an earlier transaction (atomic_batch.c), whose own
+ * intent decides their fate. */
 static gboolean is_own(const QfsFoundIntent *found, const QfsRecord *record) {
   return record->seq == found->id;
 }
@@ -37,10 +40,11 @@ void qfs_recovery_init_batches(QfsRecovery *r) {
   r->intents = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, found_intent_free);
 }
 
-/* ---- what counts ---- */
+/* ---- Deciding which rows and transactions to keep ---- */
 
-/* What an earlier start did without may be undone in part at a node that was catching up; and
- * others may have built on what they saw without it. */
+/* If an earlier recovery discarded this row, returns the first sequence number issued after that
+ * recovery. Otherwise returns 0. A discarded write must not come back, because a catch-up may
+ * have undone part of it, and later writes may rely on its absence. */
 static guint64 row_discarded_since(const QfsCoordinator *c, guint node, const QfsRecord *record) {
   const QfsRecovery *r = c->recovery;
   if (r->is_degraded && (BROKEN(discarded_write_revived_by_degraded_start) ||
@@ -63,9 +67,10 @@ void qfs_recovery_note_non_member_row(QfsCoordinator *c, guint node, QfsRecord *
   g_ptr_array_add(rows, foreign);
 }
 
-/* An earlier life had seen what became of the batch when its operations began: the first one of
- * which that is known. It had not been acknowledged if one of its keys was accounted for without
- * it. */
+/* Returns the first sequence number of the earliest run of the daemon that is known to have
+ * decided this transaction's outcome, or 0 if there is no such run. If a run found all
+ * acknowledged writes of one of the transaction's keys without finding the transaction, then the
+ * transaction was never acknowledged. */
 static guint64 discarded_since(const QfsCoordinator *c, const QfsFoundIntent *found) {
   guint64 since = 0;
   if (found->id < c->recovery->discard_below)
@@ -94,14 +99,20 @@ static gboolean is_seen_without(QfsCoordinator *c, const QfsFoundIntent *found) 
   return TRUE;
 }
 
-/* Would enough holders of all keys have been seen also without the nodes that have the intent?
- * Then, if no in-sync node has it, an earlier recovery saw that it never reached its quorum and
- * took it for nothing; the keys have gone their own ways since, and rolling it forward now would
- * move only one of them. The view says of which intents that was seen for good, by the time that a
- * life serves what it found (mark, partial_starts.c); the numbers of rows do not say it, for a
- * start gives new ones also to rows of keys that are blocked. That holds for a member's, too, which
- * may be one for want of a better (degraded_start.c): a batch that was carried out is on stable
- * storage at all holders by then. */
+/* Returns TRUE if the transaction must not be rolled forward. There are two cases:
+ * - The cluster view records that an earlier run of the daemon decided the outcome before it
+ *   served requests (discard_below, partial_starts.c). If the transaction was carried out, it is
+ *   already on stable storage on all replicas. This applies even if an in-sync node has the
+ *   intent (the transaction's stored decision), because a degraded start may have made that node
+ *   a member for lack of a better one.
+ * - No in-sync node has the intent, and the scanned nodes without the intent include enough
+ *   replicas of all its keys. An earlier recovery then saw that the transaction never reached
+ *   its quorum, and ignored it. The keys may have changed independently since, so rolling
+ *   forward now could change only some of them.
+ *
+ * The sequence numbers of rows cannot show whether an earlier run decided the outcome, because a
+ * recovery also renumbers the rows of blocked keys.
+ */
 static gboolean is_abandoned(QfsCoordinator *c, const QfsFoundIntent *found) {
   QfsRecovery *r = c->recovery;
   if (found->discarded_since != 0 && !BROKEN(aborted_intent_applied) &&
@@ -112,9 +123,10 @@ static gboolean is_abandoned(QfsCoordinator *c, const QfsFoundIntent *found) {
   return found->seen_without;
 }
 
-/* What an abandoned batch did at a node that is no member is half of it: void, and so is what was
- * built on it there, of which nothing was acknowledged that others do not have. What members have
- * of it was completed. */
+/* Returns TRUE if a row on an out-of-sync node is `record` of the abandoned transaction `found`,
+ * or a later version built on that record. Such a row is discarded, because it is only part of a
+ * transaction. If a later version was acknowledged, other nodes have it too. A transaction that
+ * reached in-sync nodes has already been completed. */
 static gboolean is_of(const QfsNonMemberRow *foreign, const QfsFoundIntent *found,
                       const QfsRecord *record) {
   if (!is_own(found, record) || strcmp(foreign->record->key, record->key) != 0)
@@ -123,7 +135,8 @@ static gboolean is_of(const QfsNonMemberRow *foreign, const QfsFoundIntent *foun
   return order == 0 || (order > 0 && found->seen_without && qfs_set_has(found->at, foreign->node));
 }
 
-/* What a life numbered that had seen what became of the batch is not void with it. */
+/* Returns TRUE if the row must be discarded with one of the abandoned transactions. Rows written
+ * after the recovery that aborted a transaction are not discarded with it. */
 static gboolean is_of_abandoned(const QfsNonMemberRow *foreign, GPtrArray *abandoned) {
   for (guint i = 0; i < abandoned->len; i++) {
     const QfsFoundIntent *found = abandoned->pdata[i];
@@ -137,11 +150,14 @@ static gboolean is_of_abandoned(const QfsNonMemberRow *foreign, GPtrArray *aband
   return FALSE;
 }
 
-/* May the void ones among the rows of one key be all that is left of it? degraded_start.c, U3. */
+/* Returns TRUE if a discarded row among `rows`, which all have the same key, could be the key's
+ * last surviving copy. This can happen only in a recovery that uses out-of-sync nodes (rule U3
+ * in degraded_start.c). */
 static gboolean are_discarded_needed(const QfsRecovery *r, const GPtrArray *rows,
                                      GPtrArray *abandoned) {
   const QfsNonMemberRow *first = rows->pdata[0];
-  /* The lives that did without it have collected its versions: it would show them as absent. */
+  /* Never revive a discarded automatic snapshot. Its historical versions have been collected in
+   * the meantime, so its files would appear to be missing. */
   if (qfs_record_is_automatic_snapshot(first->record) && !BROKEN(discarded_snapshot_revived))
     return FALSE;
   const QfsRecord *at_members = g_hash_table_lookup(r->records, first->record->key);
@@ -162,7 +178,8 @@ static void take_non_member_rows(QfsRecovery *r, GPtrArray *abandoned) {
   GHashTableIter iter;
   gpointer value;
   g_hash_table_iter_init(&iter, r->non_member_rows);
-  while (g_hash_table_iter_next(&iter, NULL, &value)) { /* in any order: the newest wins */
+  /* The order does not matter, because the newest version of each key wins. */
+  while (g_hash_table_iter_next(&iter, NULL, &value)) {
     const GPtrArray *rows = value;
     const gboolean keep_discarded = are_discarded_needed(r, rows, abandoned);
     for (guint i = 0; i < rows->len; i++) {
@@ -174,12 +191,13 @@ static void take_non_member_rows(QfsRecovery *r, GPtrArray *abandoned) {
   }
 }
 
-/* An intent may be older than the settled mark: its batch was completed, and newer versions of its
- * keys may be settled, which the scans do not show. Rolled forward, it would give an old version a
- * new number. */
+/* State for comparing a record from a transaction's intent (its stored decision) with the key's
+ * stored version. The transaction may have completed long ago, and the key may have a newer
+ * durable version, which recovery's scans do not show. Rolling the record forward would then
+ * give an old version a new sequence number. */
 
 typedef struct {
-  QfsRecoveryStep step; /* first */
+  QfsRecoveryStep step; /* Identifies the recovery attempt. Must be the first field. */
   QfsRecord *record;
 } IntentCheck;
 
@@ -262,10 +280,10 @@ void qfs_recovery_scan_intents(QfsCoordinator *c, QfsPeer *peer) {
   qfs_rpc_send(c, peer, message, intents_reply, qfs_recovery_step(c->recovery, peer->index));
 }
 
-/* ---- intents: to all members before anything that they say is written ---- */
+/* ---- Copying transaction intents to all in-sync nodes before rolling them forward ---- */
 
 typedef struct {
-  QfsRecoveryStep step; /* first */
+  QfsRecoveryStep step; /* Identifies the recovery attempt. Must be the first field. */
   QfsFoundIntent *found;
   guint node;
 } Spread;
@@ -279,12 +297,14 @@ static void intent_spread(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     qfs_recovery_write_more(c);
 }
 
-/* A start that is cut off in the middle of rolling a batch forward may be followed by one that
- * meets other nodes: it must find the intent, or it would take half of the batch for the whole. */
+/* If this recovery is interrupted while it rolls a transaction forward, the next recovery may
+ * reach different nodes. Those nodes must have the transaction's intent (its stored decision),
+ * or half of the transaction would be mistaken for the whole. */
 void qfs_recovery_spread_intents(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
   g_autoptr(GList) ids = g_list_sort(g_hash_table_get_keys(r->intents), by_id);
-  r->left = 1; /* answers may come at once */
+  /* This extra count lasts until all requests are sent, because replies may arrive immediately. */
+  r->left = 1;
   for (GList *link = ids; link != NULL; link = link->next) {
     QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
     QfsNodeSet lack = found->abandoned || BROKEN(recovery_does_not_replicate_intent)
@@ -308,7 +328,7 @@ void qfs_recovery_spread_intents(QfsCoordinator *c) {
     qfs_recovery_write_more(c);
 }
 
-/* ---- the end of them ---- */
+/* ---- Removing the intents of recovered transactions ---- */
 
 static void intent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree QfsRecoveryStep *step = data;
@@ -316,9 +336,10 @@ static void intent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
     qfs_recovery_end(c);
 }
 
-/* What was taken for nothing stays at nodes that are no members until what was done of it there is
- * undone (catchup.c), or it is void by its number: without the intent the next start would take
- * that for a change like any other. */
+/* Returns the nodes from which a transaction's intent (its stored decision) is removed now. An
+ * abandoned transaction keeps its intent on out-of-sync nodes until a catch-up has undone its
+ * rows there (catchup.c), or until its sequence number is below discard_below. Without the
+ * intent, the next recovery would mistake those rows for ordinary writes. */
 static QfsNodeSet leaves_from(const QfsCoordinator *c, const QfsFoundIntent *found) {
   const QfsRecovery *r = c->recovery;
   QfsNodeSet nodes = r->scanned & qfs_peers_alive(c);
@@ -328,7 +349,8 @@ static QfsNodeSet leaves_from(const QfsCoordinator *c, const QfsFoundIntent *fou
              : nodes;
 }
 
-/* What the intents say is at all holders: they go, before anything newer is served. */
+/* All replicas now have the records of the recovered transactions, so their intents (stored
+ * decisions) are removed before any new request is served. */
 void qfs_recovery_remove_intents(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
   g_autoptr(GList) ids = g_list_sort(g_hash_table_get_keys(r->intents), by_id);

@@ -43,12 +43,14 @@ struct QfsCatchup {
   guint node;
   Stage stage;
   guint64 from, until; /* Range of sequence numbers to copy. */
-  /* The durable mark when the node began to join. All writes that it has received since have
-   * greater sequence numbers. */
+  /* The sequence number up to which all writes were durable when the node began to join. All
+   * writes that the node has received since then have greater sequence numbers. */
   guint64 durable_at_join;
-  /* All rows must be copied, because the node may lack rows from before its own mark. */
+  /* TRUE if all rows must be copied, because the node may also lack rows written before it fell
+   * out of sync. */
   gboolean everything;
-  /* The nodes that were trusted when this node joined. Each is scanned in every copying stage. */
+  /* The nodes that were in sync when this node joined. Each of them is scanned for chunks and
+   * then for records to copy. */
   QfsNodeSet all;
   QfsNodeSet sources; /* Source nodes that still have to be scanned in the current stage. */
   guint source;
@@ -56,18 +58,22 @@ struct QfsCatchup {
   char *at_key;
   QfsChunk *at_chunk;
   gboolean more;
-  /* The page of the returning node's records that is being checked for divergent rows. */
+  /* The page of the returning node's records that is being checked for divergent rows (versions
+   * that were never acknowledged). */
   GPtrArray *divergent_rows;
   guint next_divergent;
-  /* The check for divergent rows is paused, waiting for chunks or an intent in flight, or for a
-   * replica to respond. */
+  /* TRUE while the check for unacknowledged rows is paused. The check waits for chunks or a
+   * transaction intent in flight, or for a replica to respond. */
   gboolean pauses;
-  /* Records whose copying waits for their prerequisites (deferred_copies.c). */
+  /* Records that are copied only after the node has the writes that they depend on
+   * (deferred_copies.c). */
   GPtrArray *deferred;
   gboolean copying; /* Rows have been sent to the node, and its reply is outstanding. */
-  GArray *intents;  /* IDs of the node's leftover intents, which are to be removed. */
+  /* IDs of the finished transactions whose intents are still on the node and must be removed. */
+  GArray *intents;
   guint intents_left;
-  guint64 mark; /* The mark that the node was last asked to store durably. */
+  /* The sequence number up to which the node was last asked to record that its data is durable. */
+  guint64 mark;
   guint64 sent;
   QfsProgress progress; /* Progress of the copying stages. */
 };
@@ -126,8 +132,8 @@ void qfs_catchup_stop(QfsCoordinator *c, QfsPeer *peer) {
   g_free(u);
 }
 
-/* Aborts a catch-up that has lost something it depends on. The node returns to the state KNOWN,
- * from which a new catch-up starts. */
+/* Aborts a catch-up that cannot continue, for example because a source node was lost. The node
+ * returns to the state KNOWN, from which a new catch-up starts. */
 static void catchup_restart(QfsCoordinator *c, QfsCatchup *u) {
   QfsPeer *peer = &c->peer[u->node];
   qfs_catchup_stop(c, peer);
@@ -151,8 +157,8 @@ void qfs_catchup_restart_all(QfsCoordinator *c) {
   }
 }
 
-/* The node's own mark must have reached the durable mark, or its replica would look like an
- * outdated copy. */
+/* The node must have recorded that it has all durable writes. Otherwise its replica would look
+ * like an outdated copy at the next start. */
 gboolean qfs_catchup_ready(const QfsCoordinator *c, const QfsPeer *peer) {
   return peer->catchup != NULL && peer->catchup->stage == STAGE_READY &&
          peer->catchup->mark >= c->durable_mark;
@@ -194,7 +200,7 @@ static gboolean should_hold(QfsCoordinator *c, QfsCatchup *u, guint64 hash) {
   return qfs_set_has(qfs_placement_replica_set(hash, with, qfs_replicas(c)), u->node);
 }
 
-/* ---- Step 1: removing divergent rows ---- */
+/* ---- Step 1: removing divergent rows, which were never acknowledged ---- */
 
 static void divergent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
@@ -202,26 +208,28 @@ static void divergent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *repl
     check_next_divergent(c, u);
 }
 
-/* Returns TRUE if the node was a regular replica of the key before it left. Otherwise it has a
- * row only as a stand-in and must not be given an older version, which remove_strays.c would not
- * find there. The rows that belong on the node from now on are copied in any case. */
+/* Returns TRUE if the node was a regular replica of the key before it left. Otherwise the node
+ * has the row only as a substitute for another replica. It must then not be given an older
+ * version, because remove_strays.c would never find and remove that version. The rows that
+ * belong on the node from now on are copied in any case. */
 static gboolean held_before(const QfsCoordinator *c, const QfsCatchup *u, guint64 hash) {
   const QfsNodeSet with = c->view.base | QFS_NODE_BIT(u->node);
   return qfs_set_has(qfs_placement_replica_set(hash, with, qfs_replicas(c)), u->node) ||
          BROKEN(rollback_sent_to_stand_in);
 }
 
-/* Returns TRUE if a stand-in must receive the version that it missed in the same step that
- * removes its divergent row, instead of later during copying. This is necessary after a degraded
- * start, when fewer nodes than a write quorum may be in sync. */
+/* Returns TRUE if a node that substituted for a replica must receive the version that it missed
+ * in the same step that removes its unacknowledged row, instead of later during copying. This is
+ * necessary when fewer nodes than a write quorum are in sync, as can happen after a degraded
+ * start. */
 static gboolean is_needed_for_quorum(const QfsCoordinator *c, const QfsCatchup *u,
                                      const QfsRecord *record) {
   return qfs_set_size(c->view.in_sync) < qfs_write_quorum(qfs_replicas(c)) &&
          record->seq > u->from && !BROKEN(stand_in_leaves_quorum);
 }
 
-/* Returns TRUE if a trusted node has the key, even if that node is not responding now. Waiting
- * for it costs nothing, because the catch-up could not finish without its replies anyway. */
+/* Returns TRUE if an in-sync node has the key, even if that node is not responding now. Waiting
+ * for that node costs nothing, because the catch-up could not finish without its replies anyway. */
 static gboolean is_at_others(const QfsCoordinator *c, const char *key) {
   const guint64 hash = qfs_key_hash(key);
   return qfs_readable(c, hash) != 0 && !qfs_is_blocked(c, hash);
@@ -236,7 +244,8 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
   QfsKey *key = qfs_key_find(c, divergent->key);
   QfsRecord *newest = key != NULL && key->have_base ? key->newest : record;
   if (status != QFS_OK && (!c->view_stable || c->recovery != NULL || c->view_dirty)) {
-    /* The failure is due to a view change or recovery, so start again later. */
+    /* The key could not be read because of a membership change or a recovery, so restart the
+     * catch-up later. */
     catchup_restart(c, u);
     return;
   }
@@ -247,8 +256,8 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
     qfs_wake_at(c, c->env->now_us(c->env) + SILENT_PAUSE_US);
     return;
   }
-  /* Keep the node's row if it is not newer than the others' version, or if no other node can
-   * answer for the key. In the second case the row may be the only copy left. */
+  /* Keep the returning node's row if it is not newer than the version on the other nodes, or if
+   * no other node can answer for the key. In the second case the row may be the only copy left. */
   if (status != QFS_OK || qfs_record_compare(newest, divergent) >= 0) {
     check_next_divergent(c, u);
     return;
@@ -256,8 +265,9 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
   if (record != NULL && !held_before(c, u, qfs_key_hash(divergent->key)) &&
       !is_needed_for_quorum(c, u, record))
     record = NULL;
-  /* The replacement record must wait for its prerequisites (prerequisites.c). Keep the divergent
-   * row until then, so that the key is never missing from the node. */
+  /* The replacement record must wait until the node has the writes that it depends on
+   * (prerequisites.c). Keep the node's unacknowledged row until then, so that the key is never
+   * missing from the node. */
   if (record != NULL && qfs_set_has(qfs_prerequisites_missing(c, record), u->node) &&
       !BROKEN(rollback_record_before_chunks)) {
     u->next_divergent--;
@@ -273,8 +283,9 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
   qfs_rpc_send(c, &c->peer[u->node], message, divergent_removed, ticket_new(u));
 }
 
-/* Makes a node that is being rebuilt remember up to which mark its rows have been compared with
- * the other nodes. If the rebuild is interrupted, those rows need not be compared again. */
+/* Makes a node that is being rebuilt store the sequence number up to which its rows have been
+ * compared with the other nodes. If the rebuild is interrupted, those rows need not be compared
+ * again. */
 static void send_durable_mark(QfsCoordinator *c, const QfsCatchup *u) {
   if (!c->peer[u->node].rebuild_started)
     return;
@@ -442,14 +453,14 @@ static void synced(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
   QfsCatchup *u = ticket_use(c, data);
   if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
-  if (u->mark <
-      c->durable_mark) { /* The durable mark has advanced in the meantime, so flush again. */
+  /* If more writes have become durable in the meantime, ask the node to flush again. */
+  if (u->mark < c->durable_mark) {
     catchup_step(c, u);
     return;
   }
   u->stage = STAGE_READY;
-  /* The node may have orphaned chunks, from its divergent records and from values that the other
-   * nodes have since discarded. */
+  /* The node may have orphaned chunks, from its unacknowledged records that were removed and
+   * from values that the other nodes have since discarded. */
   qfs_chunk_gc_want(c);
   c->view_dirty = TRUE;
 }
@@ -466,7 +477,7 @@ static void copy_held(QfsCoordinator *c, QfsCatchup *u) {
 static void copy_step(QfsCoordinator *c, QfsCatchup *u) {
   if (u->source == 0) {
     if ((u->sources & ~qfs_peers_in(c, PEER_TRUSTED)) != 0) {
-      /* A source is no longer trusted, and rows that only it has would be missed. */
+      /* A source node is no longer in sync, and rows that only that node has would be missed. */
       catchup_restart(c, u);
       return;
     }
@@ -506,7 +517,7 @@ static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   peer->meta.durable_mark = 0;
   qfs_peer_note_quarantine(c, peer, reply);
   u->stage = STAGE_DIVERGENT;
-  c->view_dirty = TRUE; /* The next view records that the node has been wiped. */
+  c->view_dirty = TRUE; /* The next cluster view records that the node has been wiped. */
   catchup_step(c, u);
 }
 
@@ -516,11 +527,12 @@ static void wipe(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer) {
   qfs_rpc_send(c, peer, message, wiped, ticket_new(u));
 }
 
-/* Handles the removal of a leftover intent, whose batch ended while the node was unavailable.
- * Whether that batch was completed or abandoned, its records are compared like all others. The
- * intent must be removed, or a later recovery would roll it forward. It is removed only after
- * the divergent rows, because without the intent a row of an abandoned batch would look like an
- * ordinary write. */
+/* Handles the reply to the removal of a leftover intent, which is the stored decision of a
+ * transaction that ended while the node was unavailable. Whether the transaction was completed
+ * or abandoned, its records are compared like all others. The intent must be removed, or a later
+ * recovery would roll it forward. It is removed only after the node's unacknowledged rows,
+ * because without the intent a row of an abandoned transaction would look like an ordinary
+ * write. */
 
 static void intent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
@@ -544,9 +556,10 @@ static void remove_intents(QfsCoordinator *c, QfsCatchup *u) {
   }
 }
 
-/* Returns TRUE if an intent is still active, which it is until its removal has been sent to all
- * nodes. A commit that is being resent to a new replica may still be in flight after that, and
- * does not keep the intent active. */
+/* Returns TRUE if a transaction's intent (its stored decision) is still active. An intent is
+ * active until the request to remove it has been sent to all nodes. A commit that is being
+ * resent to a new replica may still be in flight after that, and does not keep the intent
+ * active. */
 static gboolean still_counts(const QfsCoordinator *c, guint64 intent) {
   for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
     const QfsReplicatedWrite *write = link->data;
@@ -593,10 +606,11 @@ static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet 
   return TRUE;
 }
 
-/* Returns TRUE if `node` can catch up even though the trusted nodes are too few for a view. The
- * node itself must have its data from before it left, and the trusted nodes must have the later
- * writes. This fails if the node was wiped, or if N, K or the base set has changed: the node
- * must then store keys that it never had, and that no trusted node may have. */
+/* Returns TRUE if `node` can catch up even though the trusted nodes are too few to form an
+ * in-sync set. The node itself must have its data from before it left, and the trusted nodes
+ * must have the later writes. This is not the case if the node was wiped or if keys have been
+ * reassigned (N, K or the base set has changed). The node would then need keys that it never had
+ * and that may be on no trusted node. */
 static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted) {
   return !c->peer[node].rebuild &&
          (qfs_set_has(c->view.base, node) || BROKEN(too_few_catchup_sources_after_resize)) &&
@@ -606,8 +620,8 @@ static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trus
          sources_suffice(c, node, trusted);
 }
 
-/* Returns the trusted nodes plus the nodes that can catch up from them even if the trusted nodes
- * are too few for a view. */
+/* Returns the nodes in `trusted`, plus the nodes that can catch up from them even if they are
+ * too few to form an in-sync set. */
 static QfsNodeSet nodes_able_to_catch_up(const QfsCoordinator *c, QfsNodeSet trusted) {
   QfsNodeSet set = trusted;
   for (guint i = 1; i <= MIN(c->n_peers, qfs_view_nodes(c)); i++) {
@@ -649,8 +663,8 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
       peer->state = PEER_JOINING;
       u->until = BROKEN(catchup_copies_only_durable_writes) ? c->durable_mark : c->last_seq;
       u->durable_at_join = c->durable_mark;
-      /* Choose the sources now: a node that became trusted after the catch-up began may have
-       * writes from that interval. */
+      /* Choose the nodes to copy from only now. A node that came into sync after this catch-up
+       * began may have writes made since then. */
       if (!BROKEN(catchup_ignores_new_sources))
         u->all = qfs_peers_in(c, PEER_TRUSTED);
       qfs_writes_join(c);
@@ -674,8 +688,8 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
   case STAGE_SYNC: {
     QfsMessage *message =
         qfs_message_new(BROKEN(catchup_not_synced) ? QFS_MESSAGE_WAKE : QFS_MESSAGE_SYNC, u->node);
-    /* Store a mark at least as high as the next view will require. That view may never reach
-     * this node, although other nodes act on it. */
+    /* Make the node record a durable sequence number at least as high as the next cluster view
+     * will expect of it. That view may never reach this node, although other nodes act on it. */
     u->mark = message->mark =
         BROKEN(joiner_mark_too_low)
             ? c->durable_mark
@@ -719,8 +733,8 @@ gboolean qfs_catchup_may_complete(const QfsCoordinator *c) {
   return trusted != 0 && qfs_view_allows(c, nodes_able_to_catch_up(c, trusted));
 }
 
-/* Returns TRUE if everything has been copied except the records that wait for their
- * prerequisites. */
+/* Returns TRUE if the catch-up has copied everything except the records that wait for writes
+ * that they depend on. */
 static gboolean is_waiting(const QfsCatchup *u) {
   return u->stage == STAGE_RECORDS && u->source == 0 && u->sources == 0 && u->deferred->len > 0 &&
          !u->copying;
@@ -754,7 +768,8 @@ void qfs_catchup_consider(QfsCoordinator *c) {
        * although its writes were never seen. */
       continue;
     if (qfs_has_lost_keys(c) && (peer->rebuild || !qfs_set_has(c->view.base, i)))
-      /* Wait until it is decided what remains of the keys that lost all their replicas. */
+      /* Delay the catch-up until the rebalance has decided what remains of the keys that lost
+       * all their replicas. */
       continue;
     if (may_catch_up(c, i))
       qfs_catchup_start(c, peer);

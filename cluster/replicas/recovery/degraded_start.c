@@ -74,7 +74,7 @@ guint64 qfs_degraded_start_durable_at(const QfsCoordinator *c, guint node) {
   return is_plain(mark) ? mark : 0;
 }
 
-/* Who may have been sent what is not settled. */
+/* Returns the nodes that may have been sent writes that are not yet durable. */
 static QfsNodeSet recent_members(const QfsCoordinator *c) {
   QfsNodeSet set = c->view.in_sync;
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
@@ -82,8 +82,8 @@ static QfsNodeSet recent_members(const QfsCoordinator *c) {
   return set;
 }
 
-/* Nodes that may have what nobody has who is there. Whoever was never in the in-sync set since the
- * base set was made has nothing of that. */
+/* Returns the unavailable or damaged nodes that may have data that no available node has. A node
+ * that has never been in sync since all keys were last placed cannot have such data. */
 static QfsNodeSet missing_nodes(const QfsCoordinator *c) {
   return qfs_view_all(c) & (c->view.base | recent_members(c)) & ~qfs_peers_intact(c);
 }
@@ -97,7 +97,10 @@ gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet memb
   const guint replicas = qfs_replicas(c), recent = qfs_set_size(missing & recent_members(c));
   const gboolean has_member =
       BROKEN(degraded_start_not_resumed) ? recent < qfs_set_size(c->view.in_sync) : members != 0;
-  return qfs_all_evicted(c, missing) || /* U4 */
+  /* A durable write is on all K replicas, so fewer than K nodes may be missing. Any other
+   * acknowledged write is on a write quorum of the recently in-sync nodes, so fewer than a write
+   * quorum of those may be missing (rule U4). */
+  return qfs_all_evicted(c, missing) ||
          (has_member && recent < qfs_write_quorum(replicas) && qfs_set_size(missing) < replicas);
 }
 
@@ -110,7 +113,7 @@ guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c) {
              : replicas - missing;
 }
 
-/* Who left last. */
+/* Returns a set that contains only the node of `nodes` that left the in-sync set last. */
 static QfsNodeSet latest(const QfsCoordinator *c, QfsNodeSet nodes) {
   guint best = 0;
   for (; nodes != 0; nodes &= nodes - 1) {
@@ -129,7 +132,7 @@ QfsNodeSet qfs_degraded_start_begin(QfsCoordinator *c, QfsNodeSet members) {
   return latest(c, stragglers(c));
 }
 
-/* ---- what is waited for ---- */
+/* ---- Reporting the nodes that the store is waiting for ---- */
 
 static gboolean somebody_opens(const QfsCoordinator *c) {
   gint64 since_us = c->env->now_us(c->env) - (gint64)c->config.timeout_ms * 1000;
@@ -139,7 +142,8 @@ static gboolean somebody_opens(const QfsCoordinator *c) {
   return FALSE;
 }
 
-/* Before a view is known a majority must tell of one. */
+/* Returns the nodes that have not reported a usable cluster view (membership record). Startup
+ * can choose a view only after a majority has reported one. */
 static QfsNodeSet silent_about_view(const QfsCoordinator *c) {
   QfsNodeSet set = qfs_set_all(c->n_peers) & ~qfs_peers_intact(c);
   for (guint i = 1; i <= c->n_peers; i++)

@@ -4,9 +4,10 @@
 /* Cost of reading a chunk relative to a record: a page of 16 chunks takes as long as a page of
  * 256 records. */
 #define CHUNK_WORK 16
-/* Interval between samples. The rate is measured over one to two of these intervals. */
+/* Interval between samples of a catch-up's progress. The copy rate is measured over one to two
+ * of these intervals. */
 #define MARK_US (5 * G_USEC_PER_SEC)
-/* Minimum measuring time for a meaningful rate. */
+/* Minimum time over which the copy rate must be measured to be meaningful. */
 #define RATE_MIN_US (2 * G_USEC_PER_SEC)
 /* A catch-up that has read no row for this long is considered stalled. */
 #define STILL_US (10 * G_USEC_PER_SEC)
@@ -15,8 +16,9 @@ static guint64 work_of(QfsRows rows) {
   return rows.records + CHUNK_WORK * rows.chunks;
 }
 
-/* Extrapolates a count from the sources that have reported to all sources. The result is at
- * least `read`, because rows are added during the catch-up. */
+/* Estimates the total over all source nodes from `counted`, the total over the source nodes that
+ * have reported so far. The result is at least `read`, because rows are added during the
+ * catch-up. */
 static guint64 in_all(const QfsProgress *progress, guint64 counted, guint64 read) {
   return progress->counted > 0 ? MAX(counted * progress->sources / progress->counted, read) : 0;
 }

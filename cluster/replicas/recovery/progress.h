@@ -20,14 +20,15 @@ typedef struct {
 typedef struct {
   /* Number of source nodes, and number of sources that have reported their row counts. */
   guint sources, counted;
-  QfsRows all, read; /* Total rows on the sources that have reported, and rows read so far. */
+  /* Total rows on the source nodes that have reported their counts, and rows read so far. */
+  QfsRows all, read;
   guint percent;
   gint64 read_us; /* Time at which rows were last read. */
+  /* Two samples of the work done. The copy rate is measured since the first sample, which is
+   * periodically replaced by the second. */
   struct {
     gint64 at_us;
     guint64 work;
-    /* Two samples of the work done. The rate is measured since the first sample, which is
-   * periodically replaced by the second. */
   } mark[2];
 } QfsProgress;
 

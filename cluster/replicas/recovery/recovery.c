@@ -50,7 +50,7 @@ void qfs_recovery_free(QfsCoordinator *c) {
   g_free(r);
 }
 
-/* ---- Choosing the view ---- */
+/* ---- Choosing the cluster view to start from ---- */
 
 static gboolean somebody_opens(QfsCoordinator *c) {
   gint64 now = c->env->now_us(c->env), patience = (gint64)c->config.timeout_ms * 1000;
@@ -76,8 +76,8 @@ static void adopt_view(QfsCoordinator *c, const QfsView *view) {
       continue;
     ceiling = MAX(ceiling, peer->meta.ceiling);
     numbers = MAX(numbers, peer->meta.numbers);
-    /* Take the durable mark only from in-sync nodes. Other nodes may have a mark from a period
-     * that this view's members never saw. */
+    /* Only in-sync nodes may say up to which sequence number writes are durable. Another node
+     * may report a number from a period that the in-sync nodes never saw. */
     if (qfs_set_has(view->in_sync, i) && !peer->evicted)
       c->durable_mark = MAX(c->durable_mark, peer->meta.durable_mark);
   }
@@ -112,9 +112,9 @@ static gboolean choose_new_store(QfsCoordinator *c) {
   return TRUE;
 }
 
-/* Removes nodes with an outdated copy of their replica from `remember`, unless all nodes have
- * replied. Such a node may have forgotten a newer view that only the missing nodes still know,
- * so it must not count towards a majority. */
+/* Returns the nodes in `remember` without those whose replica is an outdated copy, unless all
+ * nodes have replied. Such a node may have forgotten a newer cluster view that only the missing
+ * nodes still know, so it must not count towards a majority. */
 static QfsNodeSet without_older_copies(const QfsCoordinator *c, const QfsView *view,
                                        QfsNodeSet remember) {
   const guint nodes = MIN(MAX(view->nodes, view->previous_nodes), c->n_peers);
@@ -129,8 +129,8 @@ static QfsNodeSet without_older_copies(const QfsCoordinator *c, const QfsView *v
 static gboolean choose_view(QfsCoordinator *c) {
   if (c->config.create && choose_new_store(c))
     return TRUE;
-  /* Evicted nodes count as having replied, because any view that only they know is accepted as
-   * lost. */
+  /* Evicted nodes count as having replied, because any membership change that only they know
+   * about is accepted as lost. */
   QfsNodeSet remember = qfs_evicted(c);
   const QfsView *newest = NULL;
   for (guint i = 1; i <= c->n_peers; i++) {
@@ -147,8 +147,9 @@ static gboolean choose_view(QfsCoordinator *c) {
       (!qfs_view_is_majority(newest, remember) && !BROKEN(recovery_from_minority) &&
        !(BROKEN(straggler_fails_start) && newest->nodes > c->n_peers)))
     return FALSE;
-  /* Check the number of nodes only after a majority has confirmed the view. The first reply may
-   * come from a node that has been unavailable since the store had more nodes. */
+  /* Check the number of nodes only after a majority has confirmed the cluster view. The first
+   * reply may come from a node that was unavailable when the store shrank, and that still
+   * reports the old number. */
   if (newest->nodes > c->n_peers) {
     c->failure = g_strdup_printf("the store has %u nodes, but the directories of only %u are "
                                  "known; name the others with -o nodeI=DIR",
@@ -159,10 +160,11 @@ static gboolean choose_view(QfsCoordinator *c) {
   return TRUE;
 }
 
-/* The recovery may have chosen an old view because the nodes with newer views were unavailable
- * or evicted. The members of the old view lack the writes that became durable under a newer one,
- * so the view is chosen again. If the recovery has already built on the old view, it keeps that
- * view and its durable mark. */
+/* Recovery may have chosen an old cluster view because the nodes with newer views were
+ * unavailable or evicted. The members of the old view lack the writes that became durable under
+ * a newer one. If a late node reports a newer view, the choice is therefore made again. If
+ * recovery has already built on the old view, it keeps that view and its record of which writes
+ * are durable. */
 void qfs_recovery_meet_latecomer(QfsCoordinator *c, QfsPeer *peer) {
   if (!c->view_known || c->serving || !peer->meta.has_view)
     return;
@@ -174,8 +176,9 @@ void qfs_recovery_meet_latecomer(QfsCoordinator *c, QfsPeer *peer) {
   }
   if (!qfs_set_has(c->view.in_sync, peer->index))
     return;
-  /* A degraded start does not adopt the node's durable mark, which may be too high for the
-   * initial in-sync nodes (degraded_start.c). */
+  /* A recovery that relies on out-of-sync nodes ignores the sequence number that this node
+   * reports as durable, because its initial in-sync nodes may lack writes below that number
+   * (degraded_start.c). */
   if (!knows_more && !qfs_recovery_is_degraded(c))
     c->durable_mark = MAX(c->durable_mark, peer->meta.durable_mark);
   c->last_seq = MAX(c->last_seq, peer->meta.durable_mark);
@@ -209,8 +212,8 @@ void qfs_recovery_end(QfsCoordinator *c) {
   }
   r->seen_before = c->seen;
   if (r->is_degraded)
-    /* Earlier in-sync sets no longer matter, because the members now have every write that other
-     * nodes missed. */
+    /* Earlier in-sync sets no longer matter, because the current in-sync nodes now have every
+     * write that other nodes missed. */
     qfs_view_begin_phase(c, r->begun_after);
   qfs_recovery_free(c);
   c->serving = TRUE;
@@ -222,8 +225,9 @@ void qfs_recovery_end(QfsCoordinator *c) {
 
 /* ---- Discarding unrecovered writes ---- */
 
-/* Returns TRUE if writes of an earlier run could still appear later. They could come from a node
- * that was not scanned, or from an intent, whose removal is not immediately durable. */
+/* Returns TRUE if writes from an earlier run of the daemon could still appear later. They could
+ * come from a node that was not scanned, or from a stored transaction intent, whose removal is
+ * not immediately durable. */
 static gboolean may_return(const QfsCoordinator *c) {
   const QfsRecovery *r = c->recovery;
   return g_hash_table_size(r->intents) > 0 || (qfs_set_all(c->n_peers) & ~r->scanned) != 0;
@@ -247,10 +251,11 @@ static void made_durable(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
     qfs_view_propose(c, c->recovery->members, c->view.base);
 }
 
-/* For keys that are not blocked, every write acknowledged in an earlier run has been found and
- * is on all replicas; it is flushed here. Any other write of an earlier run that appears later
- * must be discarded, whether or not its key has been written again, because a catch-up may have
- * undone part of it (catchup.c). The view records this decision before any request is served. */
+/* Flushes the recovered writes. Except for keys blocked by missing nodes, every write
+ * acknowledged in an earlier run of the daemon is now on all replicas. Any other old write that
+ * appears later must be discarded, whether or not its key has been written again, because a
+ * catch-up may have undone part of it (catchup.c). The cluster view records this decision before
+ * any request is served. */
 void qfs_recovery_mark(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
   r->marks_all = !c->blocked;
@@ -325,7 +330,8 @@ static void recovery_start(QfsCoordinator *c, QfsNodeSet members, guint64 from) 
   qfs_recovery_init_batches(r);
   c->recovery = r;
   c->recover_again = FALSE;
-  /* The epoch proposed below is newer than any that the nodes have promised. */
+  /* The epoch that this recovery is about to propose is newer than any that the nodes have
+   * promised. */
   c->view_stale = FALSE;
   c->quorum = FALSE;
   qfs_writes_uncertain(c);

@@ -26,13 +26,14 @@ typedef struct {
   guint64 id;
   GPtrArray *records;
   QfsNodeSet at;
-  /* The intent is not rolled forward. This is decided once, from the results of the scans. */
+  /* TRUE if the transaction is not rolled forward. This is decided once, after all nodes have
+   * been scanned. */
   gboolean abandoned;
-  /* Operations from this sequence number on belong to runs that already knew the outcome of this
-   * intent; 0 if no earlier run knew it. */
+  /* First sequence number of the earliest run of the daemon that already knew this transaction's
+   * outcome, or 0 if no earlier run knew it. */
   guint64 discarded_since;
-  /* Every acknowledged write of the intent's keys is also on scanned nodes that do not have the
-   * intent. */
+  /* TRUE if every acknowledged write of the transaction's keys is also on scanned nodes that
+   * have no record of the transaction. */
   gboolean seen_without;
 } QfsFoundIntent;
 
@@ -46,23 +47,23 @@ typedef struct {
 } QfsNonMemberRow;
 
 struct QfsRecovery {
-  /* Identifies this attempt, so that callbacks of earlier attempts are ignored. */
+  /* Identifies this recovery attempt, so that callbacks of earlier attempts are ignored. */
   guint64 generation;
   gboolean removing_intents;
-  /* The view that declares unrecovered writes of earlier runs to be discarded is being
-   * installed. */
+  /* TRUE while the recovery installs the cluster view that discards all earlier writes that it
+   * did not find. */
   gboolean marking;
-  /* The discarding of unrecovered writes applies to all keys, and not only to keys that are not
-   * blocked. */
+  /* TRUE if writes that the recovery did not find are discarded for all keys. If FALSE, keys
+   * that are blocked by missing nodes are exempt. */
   gboolean marks_all;
-  /* The view's discard_below when this recovery began. Writes below it count only if in-sync nodes
-   * have them. */
+  /* Value of QfsView.discard_below when this recovery began. A write with a lower sequence
+   * number is kept only if in-sync nodes have it. */
   guint64 discard_below;
   /* The recovery also relies on nodes that have left the in-sync set (degraded_start.c). */
   gboolean is_degraded;
-  guint
-      discarded_needed; /* In a degraded start: the result of qfs_degraded_start_discarded_needed(). */
-  /* In a degraded start: the nodes that the recovery depends on. Losing any of them aborts it. */
+  guint discarded_needed; /* See qfs_degraded_start_discarded_needed(). */
+  /* In a recovery that uses out-of-sync nodes: the nodes that it depends on. Losing any of them
+   * aborts the recovery. */
   QfsNodeSet relied;
   guint64 from;        /* Operations above this sequence number are scanned. */
   guint64 begun_after; /* Recovered rows are given new sequence numbers above this one. */
@@ -75,10 +76,11 @@ struct QfsRecovery {
   /* Maps each key to a GPtrArray of the rows (QfsNonMemberRow) found on nodes outside the
    * in-sync set. The intents later decide which of these rows count. */
   GHashTable *non_member_rows;
-  /* Maps a QfsObjectId to the newest record in `records` that refers to the object. */
+  /* Maps the QfsObjectId of each large value to the newest recovered record that refers to it. */
   GHashTable *winners;
-  GHashTable *chunks;  /* Set of the chunk rows found (QfsFoundChunk). */
-  GHashTable *intents; /* Maps an intent's ID to its QfsFoundIntent. */
+  GHashTable *chunks; /* Set of the chunk rows found (QfsFoundChunk). */
+  /* Maps the ID of each transaction that the scans found to its QfsFoundIntent. */
+  GHashTable *intents;
   GPtrArray *todo_records, *todo_chunks;
   guint next_record, next_chunk, in_flight;
 };
@@ -98,22 +100,24 @@ gboolean qfs_recovery_is_current(QfsCoordinator *c, const QfsRecoveryStep *step)
 gboolean qfs_recovery_reply_ok(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
                                QfsRecoveryStep *step);
 /* Called when all recovered writes have reached their replicas. If necessary, flushes them and
- * installs a view that discards all other writes of earlier runs. Then removes the intents. */
+ * installs a cluster view that discards all other writes from earlier runs of the daemon. Then
+ * removes the stored transaction intents. */
 void qfs_recovery_mark(QfsCoordinator *c);
-/* Finishes the recovery: its members become trusted and the store starts serving. */
+/* Finishes the recovery. The nodes of its in-sync set become trusted, and the store starts
+ * serving requests. */
 void qfs_recovery_end(QfsCoordinator *c);
 
 /* ---- scan.c ---- */
 
 void qfs_recovery_init_rows(QfsRecovery *r);
-/* Scans a node's records from the position (`after_seq`, `after`) on, and then its chunk rows
- * and intents. */
+/* Scans a node's records that follow sequence number `after_seq` and key `after`, and then its
+ * chunk rows and transaction intents. */
 void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
                                const char *after);
 /* Keeps `record` as the version to recover for its key, unless a newer version has been found. */
 void qfs_recovery_take_record(QfsRecovery *r, QfsRecord *record);
-/* Called when all scans have finished. Builds the lists of rows to write and starts distributing
- * the intents. */
+/* Called when recovery has scanned all nodes. Builds the lists of rows to write, and starts
+ * copying the transaction intents to the in-sync nodes. */
 void qfs_recovery_everything_found(QfsCoordinator *c);
 /* Sends further recovered rows to their replicas, chunks before records. Calls
  * qfs_recovery_mark() when all have arrived. */
@@ -124,12 +128,15 @@ void qfs_recovery_write_more(QfsCoordinator *c);
 void qfs_recovery_init_batches(QfsRecovery *r);
 /* Notes a row found on `node`, which is not a member of the recovery's in-sync set. */
 void qfs_recovery_note_non_member_row(QfsCoordinator *c, guint node, QfsRecord *record);
-/* Asks a node for its intents. This is the last step in scanning a node. */
+/* Asks a node for its intents (the stored decisions of transactions). This is the last step in
+ * scanning a node. */
 void qfs_recovery_scan_intents(QfsCoordinator *c, QfsPeer *peer);
-/* Stores each intent that will be rolled forward durably on all in-sync nodes, and then starts
- * writing the recovered rows. */
+/* Stores the intent (the recorded decision) of each transaction that will be rolled forward. The
+ * intents are written durably to all in-sync nodes, and then the writing of the recovered rows
+ * starts. */
 void qfs_recovery_spread_intents(QfsCoordinator *c);
-/* Removes the recovered intents from the nodes, and then ends the recovery. */
+/* Removes the intents (stored decisions) of the recovered transactions from the nodes, and then
+ * ends the recovery. */
 void qfs_recovery_remove_intents(QfsCoordinator *c);
 
 G_END_DECLS

@@ -1,5 +1,5 @@
-/* scan.c - scans the nodes during recovery, and completes the writes found on all replicas. See
- * recovery.c. */
+/* scan.c - scans the nodes during recovery, and sends each write that it finds to all of that
+ * write's replicas. See recovery.c. */
 #include "cluster/replicas/recovery/recovery.h"
 #include "storage/broken.h"
 
@@ -37,8 +37,8 @@ void qfs_recovery_take_record(QfsRecovery *r, QfsRecord *record) {
     g_hash_table_replace(r->records, record->key, qfs_record_ref(record));
 }
 
-/* Remembers the newest recovered record for each object. Two keys may refer to the same object,
- * because the record under a renamed file's old name may have reappeared. */
+/* Remembers the newest recovered record for each large value. Two keys may refer to the same
+ * value, because the record under a renamed file's old name may have reappeared. */
 static void note_winner(QfsRecovery *r, QfsRecord *record) {
   if (qfs_object_is_none(record->object))
     return;
@@ -172,8 +172,9 @@ static void write_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpointe
 
 static void write_record(QfsCoordinator *c, const QfsRecord *record) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
-  /* If intents were found, write durably. The intents are removed next, and a power failure
-   * after that must not undo half of a batch. */
+  /* Write durably if any transaction is being recovered. The transactions' intents (stored
+   * decisions) are removed next, and a power failure after that must not undo half of a
+   * transaction. */
   message->durable = g_hash_table_size(c->recovery->intents) > 0;
   message->records = qfs_records_new();
   QfsRecord *copy = qfs_record_copy(record);
@@ -217,8 +218,9 @@ static void write_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
   QfsRecovery *r = c->recovery;
   const QfsRecord *winner = g_hash_table_lookup(r->winners, &found->id.object);
   QfsNodeSet at = found->at & qfs_peers_alive(c);
-  /* Send the chunk even if all replicas have it. The record that follows also goes to nodes that
-   * become replicas before it is durable, and they need the chunk first. */
+  /* Send the chunk even if all replicas have it. Other nodes may become replicas before the
+   * chunk's record is durable. Those nodes then receive the record too, and need the chunk
+   * first. */
   if (winner == NULL || !qfs_record_owns(winner, found->id.version) || at == 0)
     return;
   QfsPeer *peer = &c->peer[__builtin_ctzll(at) + 1];

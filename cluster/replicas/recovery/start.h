@@ -16,36 +16,40 @@ G_BEGIN_DECLS
 
 /* Starts a recovery if one is needed and enough nodes are available. */
 void qfs_recovery_consider(QfsCoordinator *c);
-/* Takes a node's stored metadata into account when it arrives after the recovery has chosen a
- * view. */
+/* Takes a node's stored metadata into account if the metadata arrives after recovery has chosen
+ * the cluster view to start from. */
 void qfs_recovery_meet_latecomer(QfsCoordinator *c, QfsPeer *peer);
 /* Aborts the running recovery if it depends on this node. */
 void qfs_recovery_peer_changed(QfsCoordinator *c, QfsPeer *peer);
-/* Continues the running recovery after a view has been installed. */
+/* Continues the running recovery after a new cluster view has taken effect. */
 void qfs_recovery_view_done(QfsCoordinator *c);
 void qfs_recovery_free(QfsCoordinator *c);
 gboolean qfs_recovery_is_degraded(const QfsCoordinator *c);
-/* Adds to a proposed view which writes of earlier runs are discarded, if the recovery has
- * reached that step. */
+/* Records in the proposed cluster view which writes from earlier runs of the daemon are
+ * discarded, if the recovery has reached that step. */
 void qfs_recovery_mark_view(const QfsCoordinator *c, QfsView *view);
-/* Returns TRUE if keys are blocked and an available node has not been scanned by a recovery yet.
- * That node may have the missing writes, so the recovery should run again. */
+/* Returns TRUE if some keys are unavailable because writes may be missing, and an available node
+ * has not been scanned by a recovery yet. That node may have the missing writes, so the recovery
+ * should run again. */
 gboolean qfs_recovery_has_unscanned_node(const QfsCoordinator *c);
 
-/* Returns the in-sync nodes that respond and whose replicas belong to the current view. */
+/* Returns the in-sync nodes that respond and do not need a rebuild. */
 QfsNodeSet qfs_members_present(const QfsCoordinator *c);
 /* Called when the available in-sync nodes, `members`, are too few for a normal recovery. Returns
  * TRUE if the available nodes, in sync or not, together have every acknowledged write. */
 gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet members);
-/* Returns the sequence number above which a degraded start must scan. */
+/* Returns the sequence number above which a degraded start (a recovery that uses out-of-sync
+ * nodes) must scan. */
 guint64 qfs_degraded_start_from(const QfsCoordinator *c);
-/* Returns the durable mark at the time when the node left the in-sync set. */
+/* Returns the sequence number up to which all writes were durable when the node left the in-sync
+ * set. */
 guint64 qfs_degraded_start_durable_at(const QfsCoordinator *c, guint node);
-/* Returns the number of nodes that must have discarded rows of a key before those rows could be
- * the key's last surviving copy. Returns 0 if discarded rows are never needed. */
+/* Returns how many nodes must hold a row of a key that an earlier recovery discarded before such
+ * a row could be the key's last surviving copy. Returns 0 if discarded rows are never needed. */
 guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c);
-/* Prepares a degraded start and returns its initial in-sync set. That is `members` or, if
- * `members` is empty, the available node that left the in-sync set last. */
+/* Prepares a degraded start (a recovery that uses out-of-sync nodes) and returns its initial
+ * in-sync set. That set is `members` or, if `members` is empty, the available node that left the
+ * in-sync set last. */
 QfsNodeSet qfs_degraded_start_begin(QfsCoordinator *c, QfsNodeSet members);
 /* Logs the nodes that the store is waiting for, unless the same set has already been logged. */
 void qfs_degraded_start_log_waiting(QfsCoordinator *c);
@@ -61,8 +65,8 @@ void qfs_catchup_stop(QfsCoordinator *c, QfsPeer *peer);
 void qfs_catchup_restart_all(QfsCoordinator *c);
 /* Starts the catch-ups that are now possible, and resumes those that have paused. */
 void qfs_catchup_consider(QfsCoordinator *c);
-/* Returns TRUE if the node's catch-up copies all of its data, and not only the writes that it
- * missed. */
+/* Returns TRUE if the node's catch-up copies all data that belongs on the node, and not only the
+ * writes that the node missed. */
 gboolean qfs_catchup_was_full(const QfsPeer *peer);
 /* Returns the nodes from which this node still has to copy. The catch-up needs every one of
  * them. */

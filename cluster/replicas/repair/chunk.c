@@ -118,7 +118,7 @@ static void owner_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
     if (repair->file != NULL && !qfs_key_is_history(repair->file))
       break;
     if (qfs_set_has(qfs_replica_set(c, qfs_key_hash(record->key)), peer->index) &&
-        /* A record on a node that is not a replica may be a stray. */
+        /* A record on a node that is not one of its key's replicas may be an outdated leftover. */
         qfs_record_owns(record, repair->chunk.version)) {
       g_free(repair->file);
       repair->file = g_strdup(record->key);

@@ -16,8 +16,8 @@
 #include "cluster/replicas/protocol/range_digest.h"
 #include "storage/broken.h"
 
-/* Row limit for the other nodes, which may have more rows in a range than the node that chose
- * its end. */
+/* Row limit for the nodes other than the one that chose the end of the compared range. These
+ * nodes may have more rows in that range. */
 #define OTHERS_LIMIT 8000
 
 typedef enum {
@@ -32,7 +32,7 @@ typedef enum {
 struct QfsScrubRange {
   guint64 id;
   QfsScrubPass pass; /* QFS_SCRUB_RECORDS or QFS_SCRUB_CHUNKS. */
-  gboolean verify;   /* The records' data is read and verified too. */
+  gboolean verify;   /* TRUE if the comparison also reads and verifies the data of each record. */
   /* Maps a directory number to one QfsRecord in that directory. NULL if this scrub does not
    * search for lost directories. */
   GHashTable *children;
@@ -41,14 +41,15 @@ struct QfsScrubRange {
    * last row. */
   QfsScrubPlace at, until;
   QfsNodeSet nodes;
-  guint first; /* The node that chooses the end of the range. */
+  guint first; /* The node that chooses where the compared range of rows ends. */
   guint waiting;
   QfsNodeSet short_of; /* Nodes that hit the row limit before the end of the range. */
   GPtrArray *sums[QFS_NODES_MAX + 1]; /* Each node's digests (QfsDigest). */
   GArray *differing;                  /* Replica sets (QfsNodeSet) whose digests differ. */
   QfsNodeSet listing;
-  GArray *rows;       /* The chunk rows (Row) that the nodes have listed, sorted by name. */
-  GPtrArray *records; /* Records that refer to the objects with missing chunk rows. */
+  GArray *rows; /* The chunk rows (Row) that the nodes have listed, sorted by name. */
+  /* Records of the large values whose chunk rows are missing from some replica. */
+  GPtrArray *records;
 };
 
 /* The name of a chunk row, and the nodes that have the row. */
@@ -114,7 +115,8 @@ static gboolean has_end(const QfsScrubRange *s) {
   return s->until.key != NULL || !qfs_object_is_none(s->until.chunk.object);
 }
 
-/* Shortens the range to the position that a node reached, unless the range already ends earlier. */
+/* Shortens the compared range so that it ends at the last row that a node's reply covers, unless
+ * the range already ends earlier. */
 static void shorten(QfsScrubRange *s, const QfsMessage *reply) {
   if (s->pass == QFS_SCRUB_RECORDS) {
     if (!has_end(s) || qfs_key_order(reply->until, s->until.key) < 0) {
@@ -171,9 +173,9 @@ static void set_range(const QfsScrubRange *s, QfsMessage *message) {
     g_ptr_array_add(message->chunks, qfs_chunk_copy(&s->until.chunk));
 }
 
-/* Returns the highest sequence number to compare. Later writes may still be in flight to some
- * replicas. Records of earlier runs are always compared, because recovery has sent all valid
- * ones to all replicas. */
+/* Returns the highest sequence number that the scrub compares. Later writes may still be in
+ * flight to some replicas. Records from earlier runs of the daemon are always compared, because
+ * recovery has sent all valid ones to all replicas. */
 static guint64 compared_up_to(const QfsCoordinator *c, const QfsScrubRange *s) {
   return s->pass == QFS_SCRUB_RECORDS && !BROKEN(compare_skips_earlier_runs)
              ? MAX(c->durable_mark, QFS_SEQ(c->first_epoch, 0))
@@ -265,9 +267,9 @@ static gboolean is_lacking(const QfsCoordinator *c, const QfsScrubRange *s, cons
   return (s->listing & s->nodes & ~row->at) != 0 && row->name.seq <= c->durable_mark;
 }
 
-/* Queues repairs for the needed rows of one chunk index that some replica lacks. Patches are
- * queued before the row that they overlay, because a node with only that row would return old
- * bytes. */
+/* Queues repairs for the needed rows of one chunk that some replica lacks. Patches (rows that
+ * overwrite part of the chunk) are queued before the row that they overlay, because a node with
+ * only that older row would return outdated bytes. */
 static void repair_group(QfsCoordinator *c, const QfsScrubRange *s, guint from, guint to) {
   const QfsObjectId object = g_array_index(s->rows, Row, from).name.object;
   for (guint k = 0; k < s->records->len; k++) {
@@ -303,8 +305,8 @@ static void repair_missing(QfsCoordinator *c, QfsScrubRange *s) {
   g_clear_pointer(&s->records, g_ptr_array_unref);
 }
 
-/* Returns TRUE for a historical version that no snapshot needs. Its chunks may already be being
- * discarded, and must not be restored. */
+/* Returns TRUE for a historical version that no snapshot needs. The deletion of its chunks may
+ * already have begun, so they must not be restored. */
 static gboolean is_garbage(const QfsCoordinator *c, const QfsRecord *record) {
   guint64 until;
   g_autofree char *original_key = qfs_history_key_original(record->key, &until);
@@ -318,7 +320,8 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     return;
   for (guint i = 0; reply->records != NULL && i < reply->records->len; i++) {
     QfsRecord *record = reply->records->pdata[i];
-    /* Use only records from the key's replicas; a record on another node may be a stray. */
+    /* Use only records from the key's replicas. A record on another node may be an outdated
+     * leftover. */
     if (qfs_set_has(qfs_replica_set(c, qfs_key_hash(record->key)), peer->index) &&
         !is_garbage(c, record))
       g_ptr_array_add(s->records, qfs_record_ref(record));
@@ -327,8 +330,8 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     step(c, s);
 }
 
-/* Asks all nodes for the records of the objects that have missing chunk rows. Returns FALSE if
- * no row is missing. */
+/* Asks all nodes for the records of the large values whose chunk rows are missing from some
+ * replica. Returns FALSE if no row is missing. */
 static gboolean ask_for_records(QfsCoordinator *c, QfsScrubRange *s) {
   g_autoptr(GPtrArray) objects = qfs_chunks_new();
   s->rows = merge_rows(s);
@@ -423,7 +426,8 @@ static void step(QfsCoordinator *c, QfsScrubRange *s) {
     /* fall through */
   case STAGE_OTHERS:
   case STAGE_ALL:
-    /* The range was shortened, so ask all nodes again. */
+    /* A node hit its row limit and the compared range was shortened, so ask all nodes for their
+     * digests again. */
     if (s->short_of != 0 && qfs_set_size(s->nodes) > 1) {
       s->stage = STAGE_ALL;
       ask(c, s, s->nodes, OTHERS_LIMIT);

@@ -38,14 +38,17 @@ static void over(QfsCoordinator *c, Work *work, QfsStatus status) {
     repair->reported &= ~work->asked;
     repair->subjects &= ~work->asked;
     if ((repair->subjects & qfs_peers_alive(c)) != 0)
-      /* these differ, or so it seemed: looked at when nothing is under way */
+      /* Other nodes appeared to have a different version of the key. Retry the repair later, so
+       * that those nodes are inspected when no write is in flight. */
       status = QFS_NO_QUORUM;
   }
   qfs_key_bump(c, work->key->hash);
   qfs_repair_end_attempt(c, repair, status);
   qfs_key_done(c, work->key);
   g_free(work);
-  qfs_writes_dispatch(c); /* what the bad row had refused, and what it may have been */
+  /* Resend the writes that the node refused because of the corrupt row, and those that may have
+   * been lost with that row. */
+  qfs_writes_dispatch(c);
 }
 
 static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -53,7 +56,7 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply) && reply->more)
     c->stat.repaired_records++;
   else
-    work->failed = TRUE; /* or the row is another one now: looked at again */
+    work->failed = TRUE; /* The request failed or the row has changed, so the repair is retried. */
   if (--work->left == 0)
     over(c, work, work->failed ? QFS_NO_QUORUM : QFS_OK);
 }
@@ -82,12 +85,14 @@ static void all_inspected(QfsCoordinator *c, Work *work) {
   }
   const QfsRecord *acked = work->key->acked;
   QfsNodeSet lack = acked != NULL ? qfs_prerequisites_missing(c, acked) : 0;
-  work->left = 1; /* until all are sent */
+  work->left = 1; /* This extra count keeps the repair alive until all requests are sent. */
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     const Found *found = &work->at[peer->index];
     if (found->bad && qfs_set_has(lack, peer->index))
-      work->failed = TRUE; /* they are on their way */
+      /* The writes that the record depends on have not reached this node yet, so the repair is
+       * retried. */
+      work->failed = TRUE;
     else if (found->bad)
       repair_at(c, work, peer->index);
     else if (found->absent)

@@ -28,7 +28,9 @@ typedef struct {
 typedef struct {
   Search *search;
   guint64 number;
-  QfsAttr attr; /* Attributes of one entry, whose owner the new directory gets. */
+  /* Attributes of one surviving entry of the lost directory. The recreated directory gets the
+   * same owner. */
+  QfsAttr attr;
 } Lost;
 
 static void answered(QfsCoordinator *c, Search *search) {

@@ -59,7 +59,8 @@ typedef struct {
   guint64 epoch;
   QfsNodeSet replica_set, asked, changed;
   guint left;
-  /* The row blocks other work, so nodes that do not serve reads were asked for copies too. */
+  /* TRUE if the corrupt row blocks other work, so that even nodes that do not serve reads were
+   * asked for copies. */
   gboolean needed;
   gboolean failed;
   Found at[QFS_NODES_MAX + 1];
@@ -93,7 +94,7 @@ static gboolean is_dispensable(const QfsCoordinator *c, const QfsPeer *peer) {
 }
 
 /* Returns the nodes that may have a copy of the key, including those that do not serve reads:
- * stand-ins, and replicas that are catching up. */
+ * substitutes for unavailable replicas, and replicas that are catching up. */
 static QfsNodeSet may_have_copies(const QfsCoordinator *c, guint64 hash) {
   const QfsNodeSet stand_ins = qfs_replica_set(c, hash) & qfs_peers_in(c, PEER_TRUSTED);
   const QfsNodeSet owners =
@@ -150,9 +151,9 @@ static gboolean decide(QfsCoordinator *c, const Work *work, QfsRecord **out_winn
   return readable;
 }
 
-/* Returns the newest copy (borrowed) on the nodes that do not serve reads, or NULL if there is
- * none. The last writes of a node that is catching up may never have been acknowledged, so they
- * are used only if no other copy exists. */
+/* Returns the newest copy of the record (borrowed) from the nodes that do not serve reads, or
+ * NULL if there is none. The last writes of a node that is catching up may never have been
+ * acknowledged, so they are used only if no other copy exists. */
 static QfsRecord *copy_of_others(const QfsCoordinator *c, const Work *work) {
   QfsRecord *certain = NULL, *doubtful = NULL;
   for (QfsNodeSet rest = work->asked & ~work->replica_set; rest != 0; rest &= rest - 1) {
@@ -251,7 +252,8 @@ static void fix(QfsCoordinator *c, QfsOp *op, QfsRecord *winner) {
       continue;
     if (message->records->len > 0 && message->records->pdata[message->records->len - 1] == winner &&
         qfs_set_has(lack, node)) {
-      work->failed = TRUE; /* The record's prerequisites have not reached this node yet. */
+      /* The writes that the record depends on have not reached this node yet. */
+      work->failed = TRUE;
       qfs_message_free(message);
       continue;
     }
@@ -380,8 +382,8 @@ static gboolean is_lost_file(const GQueue *repairs, const char *file) {
   return FALSE;
 }
 
-/* Moves a repair without a good copy to the list of lost rows. The row is checked again later,
- * because the file may be deleted or rewritten, or a good copy may return. */
+/* Moves a repair that found no good copy of its row to the list of lost rows. The row is checked
+ * again later, because the file may be deleted or rewritten, or a good copy may return. */
 static void keep_lost(QfsCoordinator *c, QfsRepair *repair) {
   char *what = repair->key != NULL ? "the file's record" : "part of the file's data";
   if (!repair->lost) {
@@ -498,9 +500,9 @@ static void repair_start(QfsCoordinator *c, QfsRepair *repair) {
   repair_step(c, op);
 }
 
-/* Aborts a repair that waits for a key's lock if the row can now be repaired from memory. The
- * lock's owner may itself be waiting for the row, which would deadlock. Returns TRUE if a repair
- * was aborted; it restarts without the lock. */
+/* Aborts a repair that waits for a key's lock if the corrupt row can now be repaired from
+ * memory. The lock's owner may itself be waiting for that repair, which would deadlock. Returns
+ * TRUE if a repair was aborted. The aborted repair restarts without the lock. */
 static gboolean abort_lock_wait(QfsCoordinator *c) {
   for (GList *link = c->repair.queue.head; link != NULL; link = link->next) {
     QfsRepair *repair = link->data;
@@ -566,8 +568,8 @@ static QfsRepair *find_or_add(QfsCoordinator *c, const QfsBadRow *row) {
   return repair;
 }
 
-/* Returns TRUE if a corrupt chunk of the same object on this node has already been logged. The
- * log names only one chunk per value and node. */
+/* Returns TRUE if a corrupt chunk of the same large value on this node has already been logged.
+ * The log names only one chunk per value and node. */
 static gboolean is_logged(const GQueue *repairs, const QfsBadRow *bad, QfsNodeSet node) {
   for (const GList *link = bad->is_chunk ? repairs->head : NULL; link != NULL; link = link->next) {
     const QfsRepair *repair = link->data;
@@ -582,7 +584,8 @@ void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad, 
                         const char *reason) {
   const QfsNodeSet bit = QFS_NODE_BIT(peer->index);
   /* If too few nodes are in sync, the store waits for catch-ups, which in turn wait for this
-   * row. A repair cannot run then, so rebuild the node and rely on the others. */
+   * corrupt row to be repaired. No repair can run in that state, so rebuild the node from the
+   * other nodes instead. */
   gboolean urgent = needed && !qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED));
   if (c->recovery != NULL || !c->serving || urgent ||
       (peer->bad_rows >= BAD_ROWS_MAX && is_dispensable(c, peer))) {

@@ -36,7 +36,8 @@ struct QfsRepair {
   guint64 hash;        /* Placement hash, which determines the row's replicas. */
   QfsNodeSet subjects; /* Nodes to inspect in addition to the row's replicas. */
   QfsNodeSet reported; /* Nodes that have reported the row as corrupt. */
-  /* Nodes that have ever reported the row. Unlike `reported`, this set is never cleared. */
+  /* Nodes that have ever reported the row as corrupt. Unlike `reported`, this set is never
+   * cleared. */
   QfsNodeSet ever_reported;
   QfsNodeSet needed; /* Nodes on which the corrupt row blocks other work, such as a catch-up. */
   gboolean missing;  /* The chunk row belongs to a record, and some replica appeared to lack it. */
@@ -67,8 +68,8 @@ void qfs_repair_known_start(QfsCoordinator *c, QfsRepair *repair);
 void qfs_repair_unreachable(QfsCoordinator *c, QfsPeer *peer);
 /* Starts queued repairs that are due, if the store can be written. */
 void qfs_repairs_consider(QfsCoordinator *c);
-/* Called when `key` has changed. Checks the key's lost rows again, because they may no longer be
- * needed. */
+/* Called when `key` has changed. Checks again those rows of the key that had no good copy,
+ * because they may no longer be needed. */
 void qfs_repairs_recheck_key(QfsCoordinator *c, const char *key);
 /* Returns the paths of all files that have data without a good copy, each path once. The caller
  * owns the array of strings. */
@@ -83,14 +84,16 @@ void qfs_repairs_clear(QfsCoordinator *c);
 typedef enum { QFS_SCRUB_RECORDS, QFS_SCRUB_CHUNKS, QFS_SCRUB_DATA, QFS_SCRUB_OVER } QfsScrubPass;
 typedef struct {
   QfsScrubPass pass;
-  char *key; /* In the record pass: the last key that has been compared, or NULL at the start. */
-  /* In the chunk passes: the last chunk row that has been handled. At the start it has no
-   * object. */
+  /* While the scrub compares records: the last key that has been compared, or NULL at the start. */
+  char *key;
+  /* While the scrub compares or verifies chunks: the last chunk row that has been handled. At
+   * the start, its object ID is unset. */
   QfsChunk chunk;
-  guint node; /* In the data pass: the node whose chunks are being verified. */
+  guint node; /* While the scrub verifies chunk data: the node whose chunks are being read. */
 } QfsScrubPlace;
 typedef struct {
-  /* An operator has requested a scrub; with forced_verify, one that also verifies all data. */
+  /* `forced` is set if an operator has requested a scrub, and `forced_verify` if that scrub must
+   * also verify all data. */
   gboolean forced, forced_verify;
   gboolean due;     /* A scheduled scrub is due. */
   gboolean compare; /* A comparison of the replicas is due because a node has returned. */
@@ -98,7 +101,7 @@ typedef struct {
   gboolean lost;
   guint64 recreated_logged; /* Number of recreated directories that have been logged. */
   gint64 at_us;             /* Time of the next scheduled scrub. */
-  /* `resumes` is set if a scrub was interrupted and will continue from the position `at`.
+  /* `resumes` is set if a scrub was interrupted and will continue from the row saved in `at`.
    * `verifying` is set if that scrub verifies all data. */
   gboolean resumes, verifying;
   QfsScrubPlace at;
@@ -115,7 +118,7 @@ typedef struct {
 void qfs_scrub_consider(QfsCoordinator *c);
 /* Schedules the next scrub again after the interval has changed. A running scrub continues. */
 void qfs_scrub_reschedule(QfsCoordinator *c);
-/* Suspends the running scrub, which later resumes from the same position. */
+/* Suspends the running scrub, which later resumes where it stopped. */
 void qfs_scrub_stop(QfsCoordinator *c);
 void qfs_scrub_clear(QfsCoordinator *c);
 /* Schedules a comparison of the replicas after a node is back in sync. */
@@ -137,12 +140,13 @@ void qfs_op_scrub(QfsCoordinator *c, QfsRequest *request);
 QfsScrubRange *qfs_scrub_range_new(QfsScrubPass pass, gboolean verify, gboolean orphans);
 /* Frees a range comparison. `range` may be NULL. */
 void qfs_scrub_range_free(QfsScrubRange *range);
-/* Compares about `rows` rows after the position `at`. The comparison ends with a call to
- * qfs_scrub_range_done() or qfs_scrub_interrupt(). qfs_scrub_stop() cancels it. */
+/* Compares about `rows` rows across the replicas, starting after the row `at`. The comparison
+ * ends with a call to qfs_scrub_range_done() or qfs_scrub_interrupt(). qfs_scrub_stop() cancels
+ * it. */
 void qfs_scrub_range_begin(QfsCoordinator *c, QfsScrubRange *range, const QfsScrubPlace *at,
                            guint rows);
-/* Advances the scrub after a range has been compared. `end` is the position reached, or NULL if
- * the pass is complete. */
+/* Advances the scrub after a range of rows has been compared. `end` is the last row of the
+ * range, or NULL if the current pass is complete. */
 void qfs_scrub_range_done(QfsCoordinator *c, const QfsScrubPlace *end);
 /* Returns TRUE if the scrub may continue. Otherwise interrupts the scrub and returns FALSE. */
 gboolean qfs_scrub_may_continue(QfsCoordinator *c);

@@ -55,7 +55,7 @@ void qfs_scrub_stop(QfsCoordinator *c) {
   g_clear_pointer(&c->scrub_range, qfs_scrub_range_free);
   if (s == NULL)
     return;
-  /* Save the position so that the scrub can resume from it. */
+  /* Save how far the scrub has got, so that it can resume there. */
   g_free(c->scrub_state.at.key);
   c->scrub_state.at = s->at;
   s->at.key = NULL;

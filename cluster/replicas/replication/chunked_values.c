@@ -1,14 +1,15 @@
-/* chunked_values.c - tracks which nodes have an object's chunks, who reads them, and which
- * chunks are garbage.
+/* chunked_values.c - tracks which nodes have the chunks of each large value (object), which
+ * values are being read, and which chunks are garbage.
  *
- * Each chunk row carries the number of the write that created it. A read of a version takes the
- * newest row whose number lies within the version's spans (storage/record/spans.h). An
- * overwritten chunk therefore stays readable for the old version until it is discarded.
+ * Each chunk row carries the number of the write that created it. Each version lists the ranges
+ * of write numbers that belong to it, called spans (storage/record/spans.h), and a read takes
+ * the newest row within those ranges. An overwritten chunk therefore stays readable for the old
+ * version until it is discarded.
  *
- * A chunk is discarded only when no reader pins the object and the replacing version is durable.
- * Otherwise a power failure could restore the old record without its chunks. Rows that no record
- * refers to are harmless; cluster/replicas/gc/chunks.c finds those that are not in the garbage
- * queue.
+ * A chunk is discarded only when no reader has pinned the object and the replacing version is
+ * durable. Otherwise a power failure could restore the old record without its chunks. Rows that
+ * no record refers to are harmless; cluster/replicas/gc/chunks.c finds those that are not in the
+ * garbage queue.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -18,7 +19,9 @@ typedef struct {
   /* The first sync round that began after operation `seq` had reached all replicas, or 0 if none
    * has begun yet. */
   guint64 round;
-  guint64 intent; /* ID of the intent to remove, or 0 if this entry discards chunks. */
+  /* ID of the transaction intent that this queue entry removes, or 0 if the entry discards
+   * chunks. */
+  guint64 intent;
   QfsDiscard discard;
   guint64 from; /* For QFS_DISCARD_OLDER: rows with a lower write number are kept. */
   QfsObjectId id;
@@ -194,10 +197,11 @@ gboolean qfs_garbage_has_intent(const QfsCoordinator *c, guint64 id) {
   return FALSE;
 }
 
-/* Handles a node's reply to the removal of an intent. If the node refused, the removal is queued
- * again: a later recovery would roll the leftover intent forward, even if its keys had been
- * deleted and their tombstones collected. A node that was lost instead is asked for its intents
- * when it returns. */
+/* Handles a node's reply to a request to remove an intent (the stored decision of a multi-key
+ * transaction). If the node refused, the removal is queued again. Otherwise a later recovery
+ * would apply the leftover intent, even if its keys had been deleted and their tombstones
+ * collected. If the node was lost instead of replying, it is asked for its intents when it
+ * returns. */
 static void intent_left(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree guint64 *id = data;
   c->intents_leaving--;
@@ -206,8 +210,8 @@ static void intent_left(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
 }
 
 static void intent_send(QfsCoordinator *c, guint64 id) {
-  /* Drop the retained write, or a node that later becomes a replica would receive the intent
-   * again. */
+  /* Forget the write that stored this transaction intent. Otherwise a node that later becomes a
+   * replica would receive the intent after its removal. */
   if (!BROKEN(intent_sent_again))
     qfs_write_forget(c, id);
   for (QfsNodeSet nodes = qfs_peers_alive(c); nodes != 0; nodes &= nodes - 1) {
@@ -244,9 +248,10 @@ static void garbage_send(QfsCoordinator *c, Garbage *garbage) {
   }
 }
 
-/* Returns TRUE if some replica, possibly a new one, still lacks the write that made this entry
- * garbage, and so may still need the chunks or the intent. The durable mark is not used here,
- * because one write that waits for disk space must not prevent all other space from being freed. */
+/* Returns TRUE if some replica, possibly a new one, still lacks the write that made the data in
+ * `garbage` obsolete, and so may still need that data. The test does not wait for all earlier
+ * writes to be durable, because then one write that waits for disk space would prevent all other
+ * space from being freed. */
 static gboolean is_still_needed(QfsCoordinator *c, const Garbage *garbage) {
   return (qfs_write_is_under_way(c, garbage->seq) &&
           !BROKEN(chunks_discarded_before_new_replica)) ||
@@ -294,8 +299,8 @@ void qfs_garbage_collect(QfsCoordinator *c) {
 /* ---- Write numbers, and chunk rows of unfinished writes ---- */
 
 guint64 qfs_next_write(QfsCoordinator *c) {
-  /* The view is durable on a majority, so the next run has a greater epoch and no write number
-   * is ever reused. */
+  /* A write number is never reused. It contains the current epoch, which a majority of the nodes
+   * has on stable storage, so the next run of the daemon has a greater epoch. */
   return QFS_SEQ(c->view.epoch, ++c->counter);
 }
 

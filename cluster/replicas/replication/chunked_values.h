@@ -22,47 +22,54 @@ typedef struct {
   GPtrArray *writes; /* Chunk writes that have not yet reached all replicas. */
 } QfsObject;
 
-/* Returns the in-memory state of an object (borrowed), or NULL if the coordinator has none. */
+/* Returns the in-memory state of the large value `id` (borrowed), or NULL if the coordinator has
+ * none. */
 QfsObject *qfs_object_find(QfsCoordinator *c, QfsObjectId id);
-/* Returns the in-memory state of an object (borrowed), and creates the state if necessary. */
+/* Returns the in-memory state of the large value `id` (borrowed), and creates the state if
+ * necessary. */
 QfsObject *qfs_object_use(QfsCoordinator *c, QfsObjectId id);
-/* Frees the in-memory state of an object if the object has no pins and no writes in flight. */
+/* Frees the in-memory state of a large value if no reader has pinned the value and none of its
+ * chunks is being written. */
 void qfs_object_release_if_idle(QfsCoordinator *c, QfsObject *object);
-/* Starts a replicated write of `chunks` and takes ownership of the array. The write stays
- * registered with its object until all replicas have the chunks. Either callback may be NULL.
- * Without `on_refused`, the write waits for disk space instead of failing. */
+/* Starts a replicated write of `chunks`, which belong to the large value `id`, and takes
+ * ownership of the array. The write stays registered with that value until all replicas have the
+ * chunks. Either callback may be NULL. Without `on_refused`, the write waits for disk space
+ * instead of failing. */
 QfsReplicatedWrite *qfs_object_send_chunks(QfsCoordinator *c, QfsObjectId id, GPtrArray *chunks,
                                            gboolean durable, gpointer data, QfsWriteDone on_quorum,
                                            QfsWriteDone on_refused);
-/* Registers an incomplete chunk write with its object, so that records and reads of the object
- * wait for the chunks. */
+/* Registers an incomplete chunk write with the large value that it belongs to. Reads of the
+ * value, and records that refer to it, then wait for the chunks. */
 void qfs_object_add_write(QfsCoordinator *c, QfsReplicatedWrite *write);
-/* Unregisters a chunk write from its object. Does nothing if the write is not registered. */
+/* Removes a chunk write from the incomplete writes of its large value. Does nothing if the write
+ * is not registered there. */
 void qfs_object_remove_write(QfsCoordinator *c, QfsReplicatedWrite *write);
-/* Returns the readable nodes that have every chunk of the object up to write number `version`. */
+/* Returns the nodes that may serve reads and have every chunk of the large value `id` up to
+ * write number `version`. */
 QfsNodeSet qfs_object_readable(QfsCoordinator *c, QfsObjectId id, guint64 version);
-/* Queues chunks for deletion. The chunks are discarded once operation `seq` is durable on all
- * replicas and no reader pins the object. Takes ownership of `chunks`, which may be NULL if the
- * whole object is discarded. */
+/* Queues chunks of the large value `id` for deletion. The chunks are deleted once operation
+ * `seq` is durable on all replicas and no reader has pinned the value. Takes ownership of
+ * `chunks`, which may be NULL if the whole value is deleted. */
 void qfs_garbage_add(QfsCoordinator *c, guint64 seq, QfsDiscard discard, QfsObjectId id,
                      GPtrArray *chunks);
 /* Like qfs_garbage_add(), but queues the older rows that `chunks` replace. Rows with a write
  * number below `from` are kept. */
 void qfs_garbage_add_older(QfsCoordinator *c, guint64 seq, guint64 from, GPtrArray *chunks);
-/* Queues the intent `id` for removal from all nodes. The intent is removed once operation `seq`,
- * the commit of its batch, is durable on all replicas. */
+/* Queues the intent `id` (the stored decision of a multi-key transaction) for removal from all
+ * nodes. The intent is removed once operation `seq`, which commits the transaction, is durable
+ * on all replicas. */
 void qfs_garbage_add_intent(QfsCoordinator *c, guint64 seq, guint64 id);
 /* Sends the deletion requests for all queued garbage that is now safe to delete. */
 void qfs_garbage_collect(QfsCoordinator *c);
 #define QFS_ANY_INTENT 0
-/* Returns TRUE if the removal of the intent `id` is queued and has not been sent yet.
- * QFS_ANY_INTENT matches every intent. */
+/* Returns TRUE if a request to remove the transaction intent `id` is queued and has not been
+ * sent to the nodes yet. QFS_ANY_INTENT matches every intent. */
 gboolean qfs_garbage_has_intent(const QfsCoordinator *c, guint64 id);
 /* Returns TRUE if some queued garbage needs another sync round before it can be deleted. Garbage
- * that only waits for a pin to be released does not count. */
+ * that only waits for a reader to finish does not count. */
 gboolean qfs_garbage_waits(const QfsCoordinator *c);
-/* Called when a sync round begins. Assigns the round to every garbage entry whose operation has
- * reached all replicas. */
+/* Called when a sync round begins. Each queued deletion whose triggering write has reached all
+ * replicas is marked as safe to carry out once this round has ended. */
 void qfs_garbage_round(QfsCoordinator *c);
 
 /* Hash and equality functions for a GHashTable whose keys point to a QfsObjectId. */
@@ -72,17 +79,19 @@ gboolean qfs_object_id_equal(gconstpointer a, gconstpointer b);
  * write numbers and is never reused, even after a restart. */
 guint64 qfs_next_write(QfsCoordinator *c);
 /* Notes that nodes may have chunk rows of earlier writes that belong to no known version. This
- * happens when the daemon starts, and when trusted nodes were lost so that only the rows found
- * on the remaining nodes count. Existing spans are not extended after this call. */
+ * happens when the daemon starts, and when in-sync nodes were lost so that only the rows on the
+ * remaining nodes count. After this call, new writes do not extend a version's existing ranges
+ * of write numbers (spans), so that no version includes such rows. */
 void qfs_writes_uncertain(QfsCoordinator *c);
 /* Notes that the chunk write `number` was abandoned for lack of disk space. No record will refer
  * to its chunks, but some nodes may have stored them. */
 void qfs_object_abandon_write(QfsCoordinator *c, QfsObjectId id, guint64 number);
-/* Returns TRUE if the object cannot have unknown chunk rows with a write number above `newest`.
- * A new write may then extend the object's last span instead of starting another one. */
+/* Returns TRUE if the large value `id` cannot have unknown chunk rows with a write number above
+ * `newest`. A new write may then extend the value's last range of write numbers (span) instead
+ * of starting another range. */
 gboolean qfs_object_may_extend(QfsCoordinator *c, QfsObjectId id, guint64 newest);
-/* Marks an object as staged, which protects its chunks from garbage collection. A staged object
- * is uploaded piece by piece before a record refers to it. The mark lasts until
+/* Marks the large value `id` as staged, which means that it is being uploaded piece by piece and
+ * no record refers to it yet. This protects its chunks from garbage collection until
  * qfs_object_unstage() is called or the daemon exits. */
 void qfs_object_stage(QfsCoordinator *c, QfsObjectId id);
 void qfs_object_unstage(QfsCoordinator *c, QfsObjectId id);
@@ -99,14 +108,16 @@ void qfs_chunk_gc_consider(QfsCoordinator *c);
 void qfs_chunk_gc_stop(QfsCoordinator *c);
 /* Returns TRUE if the chunk collector is running or could start immediately. */
 gboolean qfs_chunk_gc_is_due(const QfsCoordinator *c);
-/* Called when nodes may have unknown chunk rows, for example of an abandoned write. Withdraws
- * the chunk collector's proof that all older rows belong to records. */
+/* Called when nodes may have unknown chunk rows, for example from an abandoned write. Makes the
+ * chunk collector forget its finding that all rows below a certain write number belong to
+ * records. */
 void qfs_chunk_gc_unprove(QfsCoordinator *c);
-/* Requests a run of the chunk collector if a version has many spans. The run proves that the
- * gaps between the spans contain no rows, so that the spans can be merged. */
+/* Requests a run of the chunk collector if a version has many spans (ranges of write numbers).
+ * The run proves that the gaps between the ranges contain no chunk rows, so that the ranges can
+ * be merged. */
 void qfs_chunk_gc_note_spans(QfsCoordinator *c, GBytes *spans);
-/* Protects the objects that a write's records or chunks refer to from the current run of the
- * chunk collector. */
+/* Prevents the current run of the chunk collector from deleting the large values that the
+ * records or chunks in `message` refer to. */
 void qfs_chunk_gc_note_write(QfsCoordinator *c, const QfsMessage *message);
 
 G_END_DECLS

@@ -1,7 +1,7 @@
-/* deferred_copies.c - delays the copying of a record to a node until its prerequisites have
- * arrived.
+/* deferred_copies.c - delays the copying of a record to a node until the node has the data that
+ * the record depends on, such as its chunks.
  *
- * A replicated write waits until the node has the record's prerequisites (prerequisites.c,
+ * An ordinary write already waits until the node has these prerequisites (prerequisites.c,
  * replicated_write.c). This file applies the same rule to records that are copied from another
  * node, which already has both the record and its prerequisites.
  */

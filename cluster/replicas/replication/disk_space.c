@@ -103,7 +103,8 @@ gboolean qfs_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload
     return FALSE;
   }
   if (op->space.asked == 0 && now_us >= op->space.again_us) {
-    /* Announce the shortage only after fresh disk statistics have confirmed it. */
+    /* Report the lack of disk space to the listeners only after fresh disk statistics have
+     * confirmed it. */
     if (op->space.again_us != 0)
       QFS_ANNOUNCE(out_of_space, c);
     const gboolean history_may_free_space =

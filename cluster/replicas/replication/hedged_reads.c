@@ -29,7 +29,7 @@ struct QfsAsk {
   guint64 id;
   QfsRead what; /* Template of the read that is sent to each node; its node is 0. */
   guint64 hash;
-  guint64 epoch;        /* Epoch of the view in which the read was started. */
+  guint64 epoch;        /* Epoch of the cluster view at the time when the read was started. */
   guint need;           /* Number of replies still needed; 0 when the read is finished. */
   QfsNodeSet open;      /* Nodes that were asked and have not replied yet. */
   QfsNodeSet done_with; /* Nodes that have replied, failed or were excluded. */

@@ -47,13 +47,14 @@ void qfs_reads_extend_deadlines(QfsCoordinator *c, gint64 by_us, gboolean disks_
 gint64 qfs_read_estimate(const QfsPeer *peer, gint64 now_us);
 /* Returns the nodes that may serve directory listings. */
 QfsNodeSet qfs_listable(const QfsCoordinator *c);
-/* Returns the nodes that can each serve a read of `hash` on their own. These are the key's
- * trusted replicas in the base set; a stand-in does not qualify. */
+/* Returns the nodes that can each serve a read of the key with this hash on their own. These are
+ * the key's usual replicas that are in sync. A node that only substitutes for an unavailable
+ * replica does not qualify, because it lacks older writes. */
 QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash);
 /* Returns the node of `among` that comes first in the placement order of `hash`, or 0 if the set
  * is empty. */
 guint qfs_pick(QfsCoordinator *c, guint64 hash, QfsNodeSet among);
-/* Returns the set that contains the node of a read, or the empty set if the read has no node. */
+/* Returns a node set that contains only read->node, or the empty set if read->node is 0. */
 static inline QfsNodeSet qfs_read_bit(const QfsRead *read) {
   return read->node != 0 ? QFS_NODE_BIT(read->node) : 0;
 }
@@ -61,9 +62,9 @@ static inline QfsNodeSet qfs_read_bit(const QfsRead *read) {
  * row or marks the node as failed, and returns TRUE so that the caller asks another node. */
 gboolean qfs_read_failed(QfsCoordinator *c, guint64 hash, QfsRead *read);
 
-/* Reads `count` chunks of a version, starting at `index`, from one of `nodes`. The nodes in
- * `bad_at` are avoided if possible. If a chunk has no row, a second node is asked to confirm the
- * hole. `done` is called once, and not before this function returns. */
+/* Reads `count` chunks of the version `record`, starting at `index`, from one of `nodes`. The
+ * nodes in `bad_at` are avoided if possible. If a chunk has no row, a second node is asked to
+ * confirm that the chunk is a hole. `done` is called once, and not before this function returns. */
 void qfs_chunks_read(QfsCoordinator *c, QfsRecord *record, guint64 index, guint count,
                      QfsNodeSet nodes, QfsNodeSet bad_at, QfsReadDone done, gpointer data);
 

@@ -70,7 +70,8 @@ void qfs_history_preserve(QfsCoordinator *c, const QfsRecord *version) {
 }
 
 static void written(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
-  /* A new historical version needs a sweep, which counts its disk space. */
+  /* A new historical version requires a sweep (a pass over all historical versions), which
+   * counts the disk space that they use. */
   c->history.sweep.is_wanted |= write->precedes_versions;
   for (guint i = 0; i < write->message->records->len; i++)
     qfs_key_done(c, qfs_key_find(c, ((const QfsRecord *)write->message->records->pdata[i])->key));
@@ -84,9 +85,10 @@ guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records) {
     QfsKey *key = qfs_key_use(c, record->key);
     record->seq = seq;
     hashes[i] = key->hash;
-    /* Readers may see the record before it is acknowledged. A historical version is correct
-     * whether or not the replacing write happens, and any other record here belongs to a
-     * snapshot that cannot be read. */
+    /* It is safe for readers to see this record before it is acknowledged. If the record is a
+     * historical version, it is correct whether or not the write that replaces the version
+     * succeeds. Any other record written here belongs to a snapshot that cannot be read at this
+     * time. */
     qfs_key_set_base(key, NULL);
     if (qfs_record_compare(record, key->newest) > 0) {
       qfs_record_unref(key->acked);

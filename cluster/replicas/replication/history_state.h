@@ -31,48 +31,54 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  SNAPSHOT_TAKEN,    /* Waiting until all operations before the snapshot's position are durable. */
+  SNAPSHOT_TAKEN,    /* The snapshot waits until all operations that precede it are durable. */
   SNAPSHOT_STORED,   /* Waiting until the snapshot's own record is durable. */
   SNAPSHOT_READABLE, /* The snapshot can be read. */
-  SNAPSHOT_DELETING, /* Being deleted: waiting until the snapshot's tombstone is on stable storage. */
+  /* The snapshot is being deleted and waits until its tombstone is on stable storage. */
+  SNAPSHOT_DELETING,
 } QfsSnapshotState;
 
 typedef struct {
   QfsSnapshot snapshot;
   QfsSnapshotState state;
-  /* Sequence number of the write of the snapshot's record or tombstone, or 0 if that write has
-   * not been sent yet. */
+  /* Sequence number of the write that stores the snapshot's record or tombstone, or 0 if that
+   * write has not been sent yet. */
   guint64 seq;
   /* While the snapshot is being deleted: the first sync round that begins after all replicas
    * have the tombstone, or 0 if that round is not known yet. */
   guint64 round;
   /* A request waits for the snapshot to become readable, or for its disk space to be freed. */
   gboolean is_urgent;
-  /* One plus the state in which an immediate sync round was last requested for this snapshot, so
-   * that each state requests only one. */
+  /* The QfsSnapshotState, plus one, that this snapshot had when it last requested an immediate
+   * sync round. This limits the snapshot to one such request per state. */
   guint sync_requested_state;
   gint64 taken_us;
   gint64 read_us; /* Time of the last read of the snapshot, or 0 if never read. */
   guint holds;    /* Number of QFS_SNAPSHOTS_HOLD requests not yet released. */
   /* The operation that waits for this snapshot to be created or deleted (a reference), or NULL. */
   QfsOp *op;
-  /* Disk space of the snapshot, in bytes, as counted so far by the running history sweep. */
+  /* Disk space of the snapshot, in bytes, as counted so far by the running pass over the
+   * historical versions. */
   guint64 counted;
-  /* NULL for a real snapshot. Otherwise this entry is a loss marker: rows of the named directory
-   * were lost, so earlier snapshots may be missing them. The name "*" stands for any directory. */
+  /* NULL for a real snapshot. Otherwise this entry only records that rows of the named directory
+   * were lost, so that earlier snapshots may lack those rows. The name "*" stands for any
+   * directory. */
   char *lost_in;
 } QfsSnapshotEntry;
 
 typedef struct {
-  QfsObjectId object; /* An object that may have chunks that no record needs. */
-  guint64 seq;        /* The object is swept after this operation has reached all replicas. */
+  QfsObjectId object; /* ID of a large value that may have chunks that no record needs. */
+  /* The search for unneeded chunks starts after the operation with this sequence number has
+   * reached all replicas. */
+  guint64 seq;
 } QfsSweepCandidate;
 
 typedef struct QfsSweep QfsSweep;
 typedef struct QfsObjectSweep QfsObjectSweep;
 
 typedef struct {
-  GPtrArray *snapshots; /* All snapshots (QfsSnapshotEntry), sorted by position. */
+  /* All snapshots (QfsSnapshotEntry), sorted by the sequence number at which they were taken. */
+  GPtrArray *snapshots;
   gboolean is_loading, is_loaded;
   QfsStatus load_status; /* Result of the last attempt to load the snapshots. */
   gint64 load_at_us;
@@ -98,25 +104,33 @@ typedef struct {
   struct {
     QfsSweep *run;
     gboolean is_wanted;
-    gboolean has_garbage;   /* Snapshots have been deleted since the last complete sweep. */
-    gboolean is_urgent;     /* A request waits for the disk space that the sweep will free. */
-    gint64 at_us;           /* Earliest start of the next sweep, unless the sweep is urgent. */
-    gint64 failed_until_us; /* After a failure, no sweep starts before this time. */
-    GQueue objects;         /* Objects waiting to be swept (QfsSweepCandidate). */
+    /* Snapshots have been deleted since unneeded historical versions were last collected in
+     * full. */
+    gboolean has_garbage;
+    /* A request waits for the disk space that the collection of historical versions will free. */
+    gboolean is_urgent;
+    /* Earliest time at which historical versions are collected again, unless a request waits for
+     * the space. */
+    gint64 at_us;
+    /* After a failure, historical versions are not collected again before this time. */
+    gint64 failed_until_us;
+    /* Large values that are waiting to be searched for unneeded chunks (QfsSweepCandidate). */
+    GQueue objects;
     QfsObjectSweep *of_objects;
   } sweep;
 } QfsHistoryState;
 
-/* Returns the position of the newest snapshot for which replaced versions must be preserved, or
- * 0 if there is none. Until the snapshots are loaded, the start of this coordinator counts as
- * one. */
+/* Returns the sequence number of the newest snapshot for which replaced versions must be
+ * preserved, or 0 if there is none. Until the snapshots are loaded, the start of this
+ * coordinator counts as a snapshot. */
 guint64 qfs_history_newest_snapshot(const QfsCoordinator *c);
-/* Returns TRUE if some objects are being swept for unneeded chunks, or are queued for that. */
+/* Returns TRUE if some large values are being searched for unneeded chunks, or are queued for
+ * that search. */
 gboolean qfs_history_has_sweep_candidates(const QfsCoordinator *c);
 /* Returns TRUE if deleting history might free disk space for a write. */
 gboolean qfs_history_can_free_space(const QfsCoordinator *c);
-/* Notes that the snapshot at `position` is being read. Returns FALSE if there is no readable
- * snapshot at that position. */
+/* Notes that the snapshot taken at sequence number `position` is being read. Returns FALSE if no
+ * such snapshot is readable. */
 gboolean qfs_history_use_snapshot(QfsCoordinator *c, guint64 position);
 
 /* Returns TRUE if a snapshot needs `version`, so that it must be stored as a historical version
@@ -131,12 +145,13 @@ gboolean qfs_history_contains(const QfsCoordinator *c, guint64 birth, guint64 un
 /* Stores a copy of `version` as a historical version. May be called only while the store accepts
  * writes. */
 void qfs_history_preserve(QfsCoordinator *c, const QfsRecord *version);
-/* Writes records under history keys and returns the sequence number of the write. No key lock is
- * needed, because each such key gets only one record and later its tombstone. Takes ownership of
- * `records`. May be called only while the store accepts writes. */
+/* Writes records under the internal keys that hold snapshots and historical versions, and
+ * returns the sequence number of the write. No key lock is needed, because each such key gets
+ * only one record and later its tombstone. Takes ownership of `records`. May be called only
+ * while the store accepts writes. */
 guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records);
-/* Queues an object for a sweep, because after operation `seq` the object may have chunks that no
- * record needs. */
+/* Queues the large value `object` to be searched for chunks that no record needs any more after
+ * operation `seq`. */
 void qfs_history_sweep_object(QfsCoordinator *c, guint64 seq, QfsObjectId object);
 
 G_END_DECLS

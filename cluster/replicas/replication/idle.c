@@ -42,8 +42,8 @@ static gboolean is_a_disk_full(const QfsCoordinator *c) {
   return any;
 }
 
-/* While a disk is full, the idle marker is set only if a majority could still record the next
- * write after one more disk has filled up. */
+/* While a disk is full, the store is marked as idle only if a majority of the nodes could still
+ * record the end of the idle state after one more disk has filled up. */
 gboolean qfs_may_become_idle(const QfsCoordinator *c) {
   const QfsNodeSet nodes_with_space = qfs_peers_alive(c) & ~c->stays_full;
   return !is_a_disk_full(c) || qfs_view_has_majority(c, nodes_with_space & (nodes_with_space - 1));
@@ -113,7 +113,8 @@ gboolean qfs_idle_begin(QfsCoordinator *c) {
       !qfs_may_become_idle(c))
     return FALSE;
   c->idle.awake = FALSE;
-  /* Using the current epoch puts the idle marker above every `wake_seq` number of earlier runs. */
+  /* Using the current epoch makes `idle_seq` greater than every `wake_seq` from earlier runs of
+   * the daemon. */
   c->idle.idle_seq = MAX(c->last_seq, QFS_SEQ(c->view.epoch, 0));
   return TRUE;
 }
@@ -126,7 +127,7 @@ void qfs_idle_merge_meta(QfsCoordinator *c, const QfsNodeMeta *meta) {
 }
 
 /* Returns TRUE if the store was idle when it stopped: a majority of the nodes is present, and
- * none of them knows of an operation after the newest idle marker. */
+ * none of them knows of an operation after the store was last marked as idle. */
 static gboolean was_idle(const QfsCoordinator *c) {
   const QfsNodeSet present = qfs_peers_intact(c);
   guint64 wake_seq = 0, idle_seq = 0;
@@ -143,6 +144,6 @@ void qfs_idle_consider_start(QfsCoordinator *c) {
   if (c->serving || !was_idle(c) || BROKEN(idle_marker_ignored))
     return;
   c->view.n_non_durable_sets = 0;
-  /* The view that is proposed next delivers the idle marker to the nodes. */
+  /* The nodes will receive `idle_seq` as part of the next cluster view that is proposed. */
   c->idle.idle_seq_sent = c->idle.idle_seq;
 }

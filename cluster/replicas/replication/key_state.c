@@ -95,7 +95,7 @@ void qfs_key_acked(QfsCoordinator *c, QfsKey *key, QfsRecord *record) {
 }
 
 /* Earlier writes of the key may still be in flight. Only single-record writes need to be
- * checked, because a batch keeps its keys locked until it is acknowledged. */
+ * checked, because a multi-key transaction keeps its keys locked until it is acknowledged. */
 void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsReplicatedWrite *refused) {
   QfsRecord *newest = key->acked;
   for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {

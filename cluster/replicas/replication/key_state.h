@@ -46,11 +46,11 @@ gboolean qfs_key_wait_acked(QfsKey *key, QfsOp *op);
 /* Notes that `record` has been acknowledged, and resumes the operations that wait for an
  * acknowledgement of this key. */
 void qfs_key_acked(QfsCoordinator *c, QfsKey *key, QfsRecord *record);
-/* Rolls back the key's newest version after the write `refused` was stored on no node. The
- * newest version sent before that write becomes the newest again. */
+/* Rolls back key->newest after all nodes have refused the write `refused`. The newest version
+ * that was sent before that write becomes key->newest again. */
 void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsReplicatedWrite *refused);
-/* Sets the stored version of the key, unless it is already known. `record` is NULL if the key
- * has no row. */
+/* Initializes the key's in-memory state with `record`, the version stored on the nodes, unless
+ * that version is already known. `record` is NULL if the key has no row. */
 void qfs_key_set_base(QfsKey *key, QfsRecord *record);
 /* Releases the key's lock. The next waiting operation gets the lock and runs before this
  * function returns. */

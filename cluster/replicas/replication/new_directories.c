@@ -10,8 +10,8 @@
 #include "storage/broken.h"
 
 #define BITS (1u << 20)
-/* When more bits than this are set, the Bloom filter is cleared and all directories are
- * forgotten. */
+/* When more bits than this are set, the Bloom filter is cleared, and the directories created so
+ * far no longer count as new. */
 #define SET_MAX (BITS / 8)
 
 /* Returns the key's bit in the Bloom filter. The high half of the hash is used because the low

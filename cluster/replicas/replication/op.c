@@ -197,8 +197,9 @@ static gboolean keys_have_quorum(QfsCoordinator *c, const QfsOp *op, QfsNodeSet 
   return TRUE;
 }
 
-/* Returns TRUE for a removal, which is exempt from the limit on bytes in flight. A removal adds
- * almost no data, and the writes in flight may be waiting for the disk space that it frees. */
+/* Returns TRUE if the operation deletes a key. A deletion is exempt from the limit on bytes in
+ * flight, because it adds almost no data, and the writes in flight may be waiting for the disk
+ * space that it frees. */
 static gboolean removes(const QfsOp *op) {
   return op->request != NULL && op->request->type == QFS_REQUEST_REMOVE &&
          !BROKEN(delete_waits_for_disk_space);

@@ -32,13 +32,15 @@ struct QfsOp {
   gint64 began_us, deadline_us;
   GList link; /* Link in c->ops, which is sorted by deadline. */
   guint refs;
-  /* Function that resumes the operation; NULL if the operation never parks or takes locks. */
+  /* Function that resumes the operation after a wait, or NULL if the operation never waits for a
+   * retry or a lock. */
   QfsOpStep step;
   QfsOpStep on_release; /* Releases the operation's resources other than key locks. May be NULL. */
   gboolean sent; /* A message was sent to a node, so the outcome after a timeout is unknown. */
   /* The request was answered before anything was sent, and the operation must not continue. */
   gboolean dead;
-  gboolean stalled; /* The operation is parked in c->stalled. */
+  /* The operation waits in the queue c->stalled and is retried after the next event. */
+  gboolean stalled;
   /* The operation waits for other requests of this mount, not for nodes. */
   gboolean waits_for_requests;
   QfsKey *keys[QFS_TXN_KEYS_MAX]; /* Keys that the operation uses, in locking order. */
@@ -46,7 +48,8 @@ struct QfsOp {
   struct {
     guint asked;     /* Number of nodes whose disk statistics are still awaited. */
     gint64 again_us; /* Earliest time to ask the nodes for disk statistics again. */
-    /* The write fails if the statistics that were last requested still show too little space. */
+    /* TRUE if the pending request for disk statistics is the last one. If the statistics still
+     * show too little space, the write fails. */
     gboolean is_last;
   } space;          /* State of the wait for disk space; see disk_space.c. */
   guint64 reserved; /* Bytes reserved against the store's size limit; see quota.h. */
@@ -63,11 +66,12 @@ struct QfsOp {
 QfsOp *qfs_op_new(QfsCoordinator *c, QfsRequest *request, QfsOpStep step);
 QfsOp *qfs_op_ref(QfsOp *op);
 void qfs_op_unref(QfsCoordinator *c, QfsOp *op);
-/* Answers the request with `status`, unless it has been answered already. An operation that has
- * sent nothing is also marked dead and releases its locks. */
+/* Answers the request with `status`, unless it has been answered already. If the operation has
+ * sent nothing to the nodes, it is also cancelled (op->dead) and releases its locks. */
 void qfs_op_finish(QfsCoordinator *c, QfsOp *op, QfsStatus status);
-/* Returns TRUE if the operation is dead. Every step function calls this first, because a dead
- * operation must release a lock that it has just been granted. */
+/* Returns TRUE, and releases the operation's locks, if the operation was cancelled because its
+ * request has already been answered. Every step function calls this first, because a cancelled
+ * operation may just have been granted a lock. */
 gboolean qfs_op_is_dead(QfsCoordinator *c, QfsOp *op);
 /* Returns the statistics counter for this kind of change, or NULL if the request does not count
  * as a change. */
@@ -85,29 +89,31 @@ void qfs_op_unlock_keys(QfsCoordinator *c, QfsOp *op);
 /* Releases the operation's key locks and all other resources that other operations may wait for. */
 void qfs_op_release(QfsCoordinator *c, QfsOp *op);
 /* Returns TRUE if the operation's keys can be written now. Otherwise the operation has been
- * parked or has failed with QFS_NO_QUORUM. */
+ * queued for a retry or has failed with QFS_NO_QUORUM. */
 gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op);
-/* Returns TRUE if the key is not blocked and a write quorum of its replicas is trusted and not
- * in `silent`. */
+/* Returns TRUE if a write quorum of the key's replicas is in sync and not in `silent`, and the
+ * key is not blocked while recovery waits for missing nodes. */
 gboolean qfs_key_has_quorum(QfsCoordinator *c, const QfsKey *key, QfsNodeSet silent);
 
 /* ---- Waiting ---- */
 
-/* Parks the operation. Its step function is called again after the next coordinator event. */
+/* Suspends (parks) the operation. Its step function is called again after the next coordinator
+ * event. */
 void qfs_op_park(QfsCoordinator *c, QfsOp *op);
-/* Parks an operation that waits for other requests. The waiting time does not count towards the
- * operation's deadline. */
+/* Suspends an operation that waits for other requests. The waiting time does not count towards
+ * the operation's deadline. */
 void qfs_op_park_behind_others(QfsCoordinator *c, QfsOp *op);
 /* Calls the step function of a waiting operation. */
 void qfs_op_resume(QfsCoordinator *c, QfsOp *op);
-void qfs_ops_resume(QfsCoordinator *c); /* Resumes all parked operations. */
+void qfs_ops_resume(QfsCoordinator *c); /* Resumes all operations that qfs_op_park has suspended. */
 
 /* ---- Deadlines ---- */
 
 /* Restarts the timeout of a multi-step operation that has made progress. */
 void qfs_op_note_progress(QfsCoordinator *c, QfsOp *op);
-/* Extends deadlines by `by_us`: of all operations if `all` is set, and otherwise only of those
- * that wait for other requests. Requests to start or stop a node are never extended. */
+/* Extends deadlines by `by_us`. If `all` is set, this applies to all operations, and otherwise
+ * only to operations that wait for other requests. Requests to start or stop a node always keep
+ * their deadline. */
 void qfs_ops_extend_deadlines(QfsCoordinator *c, gint64 by_us, gboolean all);
 /* Fails all operations whose deadline has passed. */
 void qfs_ops_tick(QfsCoordinator *c, gint64 now_us);

@@ -3,13 +3,13 @@
  * After a power failure, one node's record may be the only surviving copy. The node must
  * therefore first receive:
  * - the record's chunks, or recovery would spread a value with holes;
- * - the intents of earlier batches that changed the key, or the record (or a later version)
- *   could survive without the other parts of the batch being rolled forward;
+ * - the intents (stored decisions) of earlier multi-key transactions that changed the key, or
+ *   the record could survive while the other parts of such a transaction are lost;
  * - the historical versions of the key, or a snapshot would lack the key.
  *
- * This applies only to prerequisites that are not yet durable. A prerequisite that has reached
- * all of its targets is retained until it is durable, and is sent again if the targets change
- * (replicated_write.c).
+ * This applies only to prerequisites that are not yet durable. The coordinator keeps each
+ * prerequisite until it is durable, and sends it to any node that becomes a replica in the
+ * meantime (replicated_write.c).
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -53,8 +53,9 @@ static gboolean is_part_of(const QfsReplicatedWrite *write, const QfsReplicatedW
   return write->message->type == QFS_MESSAGE_COMMIT && write->message->id == intent->seq;
 }
 
-/* Later versions of what is obsolete: a node that has these takes no record any more whose chunks
- * it will not get. */
+/* Returns the nodes that still lack a later write to one of the keys of `write`, whose chunks
+ * are being discarded. A node that has the later versions ignores the obsolete record, and so
+ * never stores a record whose chunks it will not receive. */
 static QfsNodeSet lack_newer(QfsCoordinator *c, const QfsReplicatedWrite *write) {
   QfsNodeSet lack = 0;
   for (GList *link = c->writes.under_way.tail; link != NULL; link = link->prev) {
@@ -75,8 +76,11 @@ QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicate
   QfsNodeSet lack =
       write->obsolete && !BROKEN(obsolete_record_sent_first) ? lack_newer(c, write) : 0;
   if (write->message->type == QFS_MESSAGE_INTENT)
-    return 0; /* it is no change yet */
-  /* Whether it has the record's own patch, the node checks. */
+    /* An intent only stores a transaction's decision and changes no key yet, so it has no
+     * prerequisites. */
+    return 0;
+  /* The record need not wait for the patch (partial chunk write) that was sent with it, because
+   * the node itself checks that it has that patch. */
   const guint64 before = write->message->patch_seq != 0 ? write->message->patch_seq : write->seq;
   for (guint i = 0; records != NULL && i < records->len; i++)
     lack |= BROKEN(record_before_chunks)
@@ -85,7 +89,9 @@ QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicate
                                                   before);
   for (guint i = 0; records != NULL && i < c->writes.intents->len; i++) {
     const QfsReplicatedWrite *intent = c->writes.intents->pdata[i];
-    if (is_part_of(write, intent)) /* it goes to the same nodes */
+    /* A transaction's commit waits for its own intent (stored decision), which goes to the same
+     * nodes. */
+    if (is_part_of(write, intent))
       lack |= BROKEN(part_before_intent) ? 0 : ~intent->acked;
     else if (intent->seq < write->seq && !BROKEN(write_before_intent))
       for (guint k = 0; k < write->n_hashes; k++)

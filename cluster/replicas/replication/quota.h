@@ -24,8 +24,8 @@ typedef struct {
   gboolean is_known;
   guint64 used;     /* Bytes used by current values; valid only if is_known is set. */
   guint64 reserved; /* Bytes reserved by writes that are not yet acknowledged. */
-  /* Size in bytes of the smallest refused write since a write of that size last had space, or 0
-   * if no write was refused. */
+  /* Size in bytes of the smallest write that the size limit has refused, or 0 if none was
+   * refused. The value is superseded once a write of that size would fit again. */
   guint64 refused;
 } QfsQuota;
 

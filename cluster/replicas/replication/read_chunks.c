@@ -1,15 +1,15 @@
-/* read_chunks.c - reads the chunks of a version from one replica and confirms holes with a
- * second.
+/* read_chunks.c - reads the chunks of a large value from one replica, and confirms holes with a
+ * second replica.
  *
  * A chunk index without a row is a hole and reads as zeros. However, a row may also have been
  * lost, or be hidden by a damaged page. A hole is therefore confirmed by a second replica if one
  * is available, just like the absence of a record.
  *
  * If only the second replica has the row, that row is used. It is also copied to the first
- * replica (cluster/replicas/repair/chunk.c) if the version is still the newest of its key,
- * because a version's rows are not replaced before a later version is acknowledged. A row with
- * patches is left to the scrub: the first replica may lack the patches too, and would return old
- * bytes if it had only the row.
+ * replica (cluster/replicas/repair/chunk.c) if the version being read is still the newest of its
+ * key, because a version's rows are not replaced before a later version is acknowledged. A row
+ * that is overlaid by patches (later partial writes) is left for the scrub to repair. The first
+ * replica may lack the patches too, and would return old bytes if it had only the row.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"

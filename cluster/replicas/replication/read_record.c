@@ -6,9 +6,9 @@
  * point during the call. The absence of a row is confirmed by a second replica, because a
  * damaged page can hide a row.
  *
- * If no available node is certain to have the key, a majority read is used. It needs replies
- * from a majority of the key's replicas under each in-sync set since the in-sync set last
- * equalled the base set.
+ * If no available node is certain to have the key, a majority read is used. The key's replicas
+ * depend on the set of in-sync nodes, so this read needs replies from a majority of the replicas
+ * for each in-sync set that has been in effect since all keys were last fully placed.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -41,9 +41,9 @@ static void fetch_end(QfsCoordinator *c, Fetch *fetch, QfsStatus status, QfsReco
   g_slice_free(Fetch, fetch);
 }
 
-/* Handles a fetch that no node can answer with certainty now: waits if that may change soon, and
- * otherwise fails with QFS_NO_QUORUM. A catch-up, the only caller that sets `any`, never waits,
- * because its own node may be the one that the store is waiting for. */
+/* Handles a fetch that no node can answer with certainty now. The fetch waits if that may change
+ * soon, and otherwise fails with QFS_NO_QUORUM. A fetch for a node that is catching up (the only
+ * kind that sets `any`) never waits, because the store may be waiting for that very node. */
 static void fetch_unknown(QfsCoordinator *c, Fetch *fetch) {
   if ((fetch->any && !BROKEN(catchup_waits_for_itself)) ||
       !qfs_wait_for_pending_quorum(c, fetch_again, fetch))
@@ -123,13 +123,16 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
 
 /* ---- Majority read ---- */
 
-/* Returns TRUE if the best record of a majority read is certainly the newest version of its key.
+/* Returns TRUE if the newest record found by a majority read is certainly the newest version of
+ * its key.
  *
- * For the in-sync set under which the record was written and for each later one, the nodes that
- * replied must intersect every write quorum. Writes under earlier sets are older versions,
- * because versions of a key are sent in order. A row from before the sets in c->phase proves
- * nothing, since it may be left over from a time when the node was a stand-in. The exception is
- * a row written by the recovery that began the phase, which is at least as new as any version
+ * c->phase lists the recent sets of in-sync nodes. For the set under which the record was
+ * written, and for each later set, the nodes that replied must intersect every write quorum.
+ * Writes under earlier sets are older versions, because the versions of a key are sent in order.
+ *
+ * A row that is older than all listed sets proves nothing, since it may be left over from a time
+ * when its node substituted for an unavailable replica. The exception is a row written by the
+ * recovery that established the first listed set, which is at least as new as any version
  * acknowledged before.
  */
 static gboolean majority_is_enough(QfsCoordinator *c, Fetch *fetch) {
@@ -155,12 +158,12 @@ static void written_back(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer 
 
 static void majority_decide(QfsCoordinator *c, Fetch *fetch) {
   const QfsKey *key = qfs_key_find(c, fetch->key);
-  /* Key state without a stored version means only that another operation is also fetching the
-   * key. */
+  /* If the key has in-memory state but its stored version is not known yet, then another
+   * operation is merely fetching the key too, and has not changed it. */
   const gboolean is_changing = key != NULL && (key->have_base || !fetch->any);
   if (is_changing || !majority_is_enough(c, fetch)) {
-    /* If an unresponsive replica that is certain to have the key has replied after all, read
-     * from it directly. */
+    /* If a replica that is certain to have the key was considered unresponsive but has now
+     * replied, read from that replica directly. */
     const QfsNodeSet back = qfs_readable(c, fetch->hash) & fetch->answered &
                             ~qfs_peers_silent_for_reads(c) & ~fetch->failed & ~fetch->absent_at;
     if (back != 0 && !BROKEN(get_ignores_recovered_replica))

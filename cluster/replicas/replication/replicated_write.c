@@ -42,8 +42,8 @@ static gboolean is_prerequisite(const QfsReplicatedWrite *write) {
   return write->message->chunks != NULL || write->precedes_versions;
 }
 
-/* Returns the key whose later versions must wait for this record of an intent or historical
- * version. The caller frees the string. */
+/* Returns the key whose later versions must not reach a node before `record` does. `record` is a
+ * historical version or part of a transaction intent. The caller frees the string. */
 static char *dependent_key(const QfsRecord *record) {
   char *original_key = qfs_history_key_original(record->key, NULL);
   return original_key != NULL ? original_key : g_strdup(record->key);
@@ -57,8 +57,8 @@ static gboolean precedes_versions(const QfsMessage *message) {
          !qfs_key_is_in(record->key, QFS_SNAPSHOTS_DIR);
 }
 
-/* Registers an intent or historical version under each of its keys. The entries stay until the
- * write is durable. */
+/* Registers a write that stores a transaction intent or a historical version under each key that
+ * it affects. The entries stay until the write is durable. */
 static void note_intent(QfsCoordinator *c, QfsReplicatedWrite *write) {
   for (guint i = 0; i < write->message->records->len; i++) {
     g_autofree char *key = dependent_key(write->message->records->pdata[i]);
@@ -90,8 +90,8 @@ static void write_free(QfsCoordinator *c, QfsReplicatedWrite *write) {
   g_slice_free(QfsReplicatedWrite, write);
 }
 
-/* Builds the message for one node. For a split write, the message contains only the records of
- * which the node is a replica. */
+/* Builds the message for one node. If write->split is set, the message contains only the records
+ * of which the node is a replica. */
 static QfsMessage *message_for(QfsCoordinator *c, QfsReplicatedWrite *write, guint node) {
   QfsMessage *message = qfs_message_copy(write->message, node);
   QfsNodeSet bit = QFS_NODE_BIT(node);
@@ -116,7 +116,8 @@ static QfsNodeSet complete_nodes(const QfsCoordinator *c) {
   QfsNodeSet nodes = qfs_peers_in(c, PEER_TRUSTED);
   for (QfsNodeSet rest = qfs_peers_in(c, PEER_JOINING); rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
-    /* A joining node without a catch-up is taking part in the recovery. */
+    /* A node in the joining state that has no catch-up running is taking part in the store's
+     * recovery, so its acknowledgements count. */
     if (c->peer[node].catchup == NULL)
       nodes |= QFS_NODE_BIT(node);
   }
@@ -145,8 +146,8 @@ static gboolean is_stopped_by_full(const QfsCoordinator *c, const QfsReplicatedW
   return qfs_set_size(qfs_replica_set(c, hash) & ~write->full) < qfs_write_quorum(qfs_replicas(c));
 }
 
-/* Returns TRUE if the write must fail for lack of disk space. For a record, every target must
- * have refused the write and no node may have applied it. */
+/* Returns TRUE if the write must fail for lack of disk space. A write of a record fails only if
+ * every destination node has refused it and no node can have applied it. */
 static gboolean write_is_refused(QfsCoordinator *c, QfsReplicatedWrite *write) {
   if (write->on_refused == NULL || qfs_space_may_come(c, write->full_since_us))
     return FALSE;
@@ -178,8 +179,8 @@ static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {
       write->on_complete(c, write, write->data);
     write->on_complete = NULL;
     qfs_missed_note(c, write);
-    /* Any nodes still marked as full are no longer replicas. If they become replicas again, the
-     * write is sent to them again. */
+    /* Any nodes that refused this write for lack of disk space are no longer its replicas. If
+     * they become replicas again, the write is sent to them again. */
     write->full = 0;
     if (write->message->chunks != NULL)
       qfs_object_remove_write(c, write);
@@ -190,7 +191,8 @@ static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {
     write->on_refused(c, write, write->data);
     qfs_deferred_wake(c);
     if (g_ptr_array_remove(c->writes.intents, write))
-      /* Triggers the dispatch of the writes that waited for the refused one. */
+      /* Setting these flags makes the coordinator send the writes that waited for the refused
+       * write. */
       c->joiner_lost = c->view_dirty = TRUE;
     g_queue_unlink(&c->writes.under_way, &write->link);
     write_free(c, write);
@@ -219,7 +221,8 @@ typedef struct {
   guint round;
 } Sent;
 
-/* Finds a write that is complete but not yet durable. Returns NULL if there is none. */
+/* Finds a write that has reached all replicas but is not yet durable. Returns NULL if there is
+ * none. */
 static QfsReplicatedWrite *retained_find(QfsCoordinator *c, guint64 seq) {
   for (GList *link = c->writes.retained.head; link != NULL; link = link->next)
     if (((QfsReplicatedWrite *)link->data)->seq == seq)
@@ -240,7 +243,8 @@ static void note_late(QfsCoordinator *c, const Sent *sent, QfsNodeSet bit,
 
 static void write_send(QfsCoordinator *c, QfsReplicatedWrite *write);
 
-/* Sends the writes that were waiting for the chunks, intent or historical version in `first`. */
+/* Sends the writes that had to wait until a node had stored their prerequisite `first`, which is
+ * a write of chunks, a transaction intent or a historical version. */
 static void send_deferred(QfsCoordinator *c, const QfsReplicatedWrite *first) {
   qfs_deferred_wake(c);
   if (!c->view_stable)
@@ -250,8 +254,9 @@ static void send_deferred(QfsCoordinator *c, const QfsReplicatedWrite *first) {
       write_send(c, link->data);
 }
 
-/* Sends the obsolete writes that are older than write `seq`. An obsolete write refers to a
- * discarded object and is held back until the node has the newer versions of its keys. */
+/* Sends the obsolete writes that are older than write `seq`. A write is obsolete if it refers to
+ * a large value whose chunks have been discarded. It is held back until the node has the newer
+ * versions of its keys. */
 static void send_obsolete(QfsCoordinator *c, guint64 seq) {
   if (!c->writes.has_obsolete || !c->view_stable)
     return;
@@ -270,8 +275,9 @@ static void send_obsolete(QfsCoordinator *c, guint64 seq) {
 static void make_obsolete(QfsCoordinator *c, GQueue *writes, QfsObjectId id) {
   for (GList *link = writes->head; link != NULL; link = link->next) {
     QfsReplicatedWrite *write = link->data;
-    /* A historical version is never marked obsolete. Later versions wait for it, so making it
-     * wait for them would deadlock. */
+    /* The write of a historical version is never marked as obsolete. An obsolete write waits for
+     * the later versions of its key, but those wait for the historical version, which would be a
+     * deadlock. */
     write->obsolete |= qfs_write_names(write, id) &&
                        !(write->precedes_versions && write->message->type == QFS_MESSAGE_APPLY);
     c->writes.has_obsolete |= write->obsolete;
@@ -313,8 +319,8 @@ static void write_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
   }
   write->outstanding &= ~QFS_NODE_BIT(peer->index);
   if (!qfs_peer_reply_ok(c, peer, reply)) {
-    /* Send the write again if the node refused a copy from an older epoch, or received the
-     * record before its patch. */
+    /* Send the write again if the node refused it because it carried an outdated epoch, or
+     * because the record arrived before the patch (partial chunk write) that it refers to. */
     if (c->view_stable && (reply->status == QFS_BUSY ||
                            (reply->status == QFS_STALE && reply->epoch <= c->epoch_seen)))
       write_send(c, write);
@@ -366,7 +372,8 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
   QfsReplicatedWrite *write = g_slice_new0(QfsReplicatedWrite);
   write->seq = c->last_seq;
   write->message = message;
-  /* Only an intent may carry records with sequence numbers below that of the write. */
+  /* Only a transaction intent, which may repeat records of earlier transactions, may contain
+   * records with a lower sequence number than the write itself. */
   for (guint i = 0; message->records != NULL && i < message->records->len; i++)
     g_assert(((QfsRecord *)message->records->pdata[i])->seq >= write->seq ||
              message->type == QFS_MESSAGE_INTENT || BROKEN(recovery_keeps_old_sequence_numbers));
@@ -390,7 +397,8 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
   QFS_ANNOUNCE(write_sent, c, message);
   qfs_sync_round_schedule(c);
   write_send(c, write);
-  /* Any node that is sent the record later has already acknowledged the patch. */
+  /* Later transmissions of the record need no check for its patch (partial chunk write), because
+   * they go only to nodes that have acknowledged the patch. */
   message->patch_seq = 0;
   qfs_idle_end(c, message->durable);
   return write;
@@ -398,8 +406,8 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
 
 /* Marks a node as failed if it has had no disk space for an acknowledged write for longer than
  * the timeout, provided that the store can do without the node. Until then the write is retried.
- * During a recovery, which all requests wait for, the node is marked at once. Returns TRUE if a
- * node was marked as failed. */
+ * During a recovery the node is marked as failed at once, because all requests wait for the
+ * recovery. Returns TRUE if a node was marked as failed. */
 static gboolean fail_full_node(QfsCoordinator *c, const QfsReplicatedWrite *write, gint64 now_us) {
   const gboolean is_late =
       write->quorum && now_us - MAX(write->full_since_us, c->history.freed_space_us) >
@@ -432,8 +440,8 @@ void qfs_writes_tick(QfsCoordinator *c, gint64 now_us) {
     qfs_wake_at(c, c->writes.full_retry_us);
     return;
   }
-  /* Nothing can be sent during a view change. Keep the timer running, because only this tick
-   * retries the full nodes. */
+  /* Nothing can be sent while the set of in-sync nodes is changing. Keep the timer running,
+   * because only this function retries writes on nodes with full disks. */
   if (!c->view_stable) {
     c->writes.full_retry_us = now_us + FULL_RETRY_US;
     qfs_wake_at(c, c->writes.full_retry_us);
@@ -467,7 +475,8 @@ void qfs_writes_dispatch(QfsCoordinator *c) {
   }
 }
 
-/* Moves a retained write back into the queue of incomplete writes, in sequence order. */
+/* Moves a write that had already reached all replicas back into the queue of incomplete writes,
+ * in sequence-number order. */
 static void write_revive(QfsCoordinator *c, QfsReplicatedWrite *write) {
   g_queue_unlink(&c->writes.retained, &write->link);
   GList *after = c->writes.under_way.head;
@@ -481,12 +490,14 @@ static void write_revive(QfsCoordinator *c, QfsReplicatedWrite *write) {
     /* Records that refer to these chunks must wait for them again. */
     qfs_object_add_write(c, write);
   if (write->precedes_versions)
-    /* The commit of this intent, and later versions of its keys, must wait for it again. */
+    /* The commit of this transaction intent, and later versions of its keys, must again wait
+     * until the nodes have the intent. */
     g_ptr_array_add(c->writes.intents, write);
 }
 
-/* Resets the acknowledgements of all split writes. The in-sync set determines which records each
- * node must have, so acknowledgements under the previous set no longer count. */
+/* Resets the acknowledgements of all writes whose records are divided among the nodes
+ * (write->split). The set of in-sync nodes determines which records each node must have, so
+ * acknowledgements under the previous set no longer count. */
 static void new_round(GQueue *writes) {
   for (GList *link = writes->head; link != NULL; link = link->next) {
     QfsReplicatedWrite *write = link->data;
@@ -498,9 +509,10 @@ static void new_round(GQueue *writes) {
   }
 }
 
-/* Chunks and intents that are complete but not yet durable are also sent to a newly joining
- * node, before any record that depends on them (prerequisites.c). After a power failure, that
- * node may be the only one that still has the record. */
+/* A node that starts to catch up also receives the chunks and transaction intents that are on
+ * all replicas but not yet durable. It receives them before any record that depends on them
+ * (prerequisites.c), because after a power failure it may be the only node that still has that
+ * record. */
 void qfs_writes_join(QfsCoordinator *c) {
   for (GList *link = c->writes.retained.head; link != NULL;) {
     GList *next = link->next;
@@ -516,7 +528,7 @@ void qfs_writes_join(QfsCoordinator *c) {
 
 /* Prevents pending writes to nodes that are no longer replicas from being retransmitted in later
  * epochs. A retransmission could restore rows that remove_strays.c has deleted from such a node.
- * The requests end when the node refuses them as stale. */
+ * The pending requests end when the node refuses them because of their outdated epoch. */
 static void leave_in_their_epoch(QfsCoordinator *c) {
   for (guint i = 1; c->env->lossy && i <= c->n_peers; i++)
     for (const GList *link = c->peer[i].rpcs.head; link != NULL; link = link->next) {
@@ -576,12 +588,12 @@ void qfs_writes_end_chunks(QfsCoordinator *c, QfsObjectId id) {
   make_obsolete(c, &c->writes.retained, id);
   for (guint i = 0; object != NULL && i < object->writes->len; i++) {
     QfsReplicatedWrite *write = object->writes->pdata[i];
-    /* Skip chunk writes that may still be refused. A patch whose record has been sent cannot be
-     * refused, so it is ended here. */
+    /* Skip chunk writes that may still fail for lack of disk space. A patch (partial chunk
+     * write) whose record has already been sent cannot fail in that way, so it is not skipped. */
     if (!write->quorum && (write->on_refused != NULL || BROKEN(patch_after_discard)))
       continue;
-    /* Treat the chunks as delivered to the current targets only. A node that becomes a replica
-     * later still receives the chunks before the record. */
+    /* Treat the chunks as delivered, but only to the nodes that currently need them. A node that
+     * becomes a replica later still receives the chunks before the record. */
     write->acked |= qfs_write_targets(c, write);
     write->full = 0;
     g_array_append_val(seqs, write->seq);

@@ -1,4 +1,5 @@
-/* sync.c - advances the durable mark by sync rounds.
+/* sync.c - runs sync rounds, which advance the durable mark, the sequence number up to which all
+ * writes are durable.
  *
  * A sync round takes the sequence number m up to which every write has reached all replicas. It
  * asks all in-sync nodes to flush everything to stable storage and to store m as their own mark.
@@ -11,8 +12,8 @@
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
-/* An urgent round that cannot start is tried again after this delay. Without a delay, the
- * coordinator would spin until the view is stable. */
+/* An urgent sync round that cannot start is tried again after this delay. Without a delay, the
+ * coordinator would spin while the set of in-sync nodes is changing. */
 #define RETRY_US 1000
 
 void qfs_sync_round_schedule_now(QfsCoordinator *c) {
@@ -59,7 +60,8 @@ static void sync_round_finish(QfsCoordinator *c) {
   qfs_garbage_collect(c);
   if (progress || c->rebalance.run != NULL || c->strays.run != NULL || qfs_rebalance_is_due(c) ||
       qfs_strays_are_due(c) || c->view.n_non_durable_sets > 1 || c->view.n_partial_starts > 0)
-    /* The view may now drop old in-sync sets whose writes have become durable. */
+    /* The cluster view lists earlier sets of in-sync nodes until their writes are durable. Some
+     * of these sets may now be dropped. */
     c->view_dirty = TRUE;
   gboolean again = !qfs_all_writes_durable(c) || c->sync_round.sent_mark < c->durable_mark ||
                    (!qfs_is_idle(c) && qfs_may_become_idle(c)) || qfs_garbage_waits(c);
@@ -72,8 +74,8 @@ static void sync_round_finish(QfsCoordinator *c) {
 
 static void sync_round_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree guint64 *id = data;
-  /* A node that had no disk space to store its mark has not missed any write. It stays in sync
-   * if the other nodes need it, and the next round asks it again. */
+  /* A node that had no disk space to record the result of this sync round has not missed any
+   * write. It stays in sync if the other nodes need it, and the next round asks it again. */
   if (reply != NULL && !qfs_peer_reply_ok(c, peer, reply))
     reply = NULL;
   else if (reply != NULL)
@@ -83,7 +85,7 @@ static void sync_round_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply
     return;
   }
   if ((reply == NULL || c->view_stale) && !BROKEN(sync_round_counts_failed_node)) {
-    /* Abort the sync round, and retry after the view has been updated. */
+    /* Abort the sync round, and retry after the set of in-sync nodes has been updated. */
     c->sync_round.is_running = FALSE;
     qfs_sync_round_schedule(c);
     return;
@@ -106,10 +108,11 @@ void qfs_sync_round_start(QfsCoordinator *c) {
     return;
   if (!BROKEN(full_node_blocks_durable_mark))
     qfs_peers_fail_full(c);
-  /* All in-sync nodes must take part in a sync round, so wait until the view has dropped the
-   * unavailable ones. Also wait while the view is stale: nodes may remember an abandoned
-   * proposal that listed them as in sync, and the next recovery may use that proposal. If the
-   * durable mark advanced without those nodes, their replicas would look like outdated copies. */
+  /* All in-sync nodes must take part in a sync round, so wait until unavailable nodes have been
+   * removed from the in-sync set. Also wait while nodes may have promised a newer epoch. Such
+   * nodes may remember an abandoned proposal for a cluster view that listed them as in sync, and
+   * the next recovery may use that proposal. If writes were declared durable without those
+   * nodes, their replicas would look like outdated copies. */
   QfsNodeSet members = c->view.in_sync;
   if (c->sync_round.is_running || !c->view_stable || c->view_stale || c->recovery != NULL ||
       c->blocked || (members & ~qfs_peers_in(c, PEER_TRUSTED)) != 0) {

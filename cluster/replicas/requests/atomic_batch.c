@@ -1,20 +1,23 @@
-/* atomic_batch.c - changes several keys atomically by means of an intent.
+/* atomic_batch.c - changes several keys atomically by first storing the whole transaction as an
+ * intent.
  *
  * The intent, which contains all new records, is first stored on a write quorum of every key.
  * The commit then goes to a write quorum of every key, and each replica applies its own part.
  *
- * The intent is the commit point. Recovery rolls forward the intents that it finds, so after a
- * crash either all parts exist or none does. Only records move; chunks stay on the nodes that
- * their object ID determines.
+ * The intent is the commit point. Recovery applies the intents that it finds, so after a crash
+ * either all parts exist or none does. Only records move to other nodes; the chunks of a large
+ * value stay on the nodes that its object ID determines.
  */
 #include "cluster/replicas/requests/transaction.h"
 #include "storage/broken.h"
 
-/* Of a file that is linked again and again each intent carries all links that are not settled: with
- * more than this it is time to settle them. */
+/* A transaction's intent repeats records of earlier transactions that are not yet durable, and
+ * these accumulate when one file is hard-linked many times. If an intent repeats more records
+ * than this, a sync round is started at once to make them durable. */
 #define CARRIED_MAX 32
 
-/* Also the keys that the rule has not read are in memory while the batch is under way. */
+/* Keeps every key that the transaction writes in memory until the commit has reached all
+ * replicas, including the keys that the transaction did not read. */
 static void use_keys(const QfsTransaction *t) {
   for (guint i = 0; i < t->txn.n_writes; i++)
     qfs_key_set_base(qfs_key_use(t->c, t->txn.writes[i].record->key), t->txn.writes[i].base);
@@ -43,10 +46,13 @@ static void intended(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_COMMIT, 0);
   message->durable = write->message->durable;
   message->id = write->message->id;
-  /* The rows carry the number of the write that brings them: catch-up goes by it. */
+  /* The committed records get the sequence number of the write that delivers them, because a
+   * returning node finds the rows that it missed by sequence number. */
   guint64 seq = qfs_next_seq(c);
   message->records = qfs_records_new();
-  for (guint i = 0; i < write->n_hashes; i++) { /* without what the intent carries beside */
+  /* Commit only this transaction's own records, and not the records that its intent repeats from
+   * earlier transactions. */
+  for (guint i = 0; i < write->n_hashes; i++) {
     QfsRecord *copy = qfs_record_copy(write->message->records->pdata[i]);
     copy->seq = seq;
     g_ptr_array_add(message->records, copy);
@@ -58,7 +64,8 @@ static void intended(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data
 static void refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsOp *op = data;
   const QfsTransaction *t = op->extra;
-  for (guint i = 0; i < t->txn.n_writes; i++) /* nobody built on these versions */
+  /* The new versions can be rolled back, because no later write has built on them. */
+  for (guint i = 0; i < t->txn.n_writes; i++)
     qfs_key_take_back(c, qfs_transaction_key(t, i), write);
   release_keys(t);
   qfs_op_finish(c, op, QFS_NO_SPACE);
@@ -66,14 +73,17 @@ static void refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data)
   qfs_op_unref(c, op);
 }
 
-/* ---- what an intent carries beside its own records ---- */
+/* ---- Records of earlier transactions that a new intent repeats ---- */
 
 typedef struct {
   GPtrArray *records;
-  guint n_own;    /* the first of them */
-  GHashTable *at; /* key -> its place in `records`, from 1 */
+  /* Number of leading elements of `records` that belong to the new transaction itself. */
+  guint n_own;
+  GHashTable *at; /* Maps a key to the index of its record in `records`, counting from 1. */
   QfsNodeSet targets;
-  GHashTable *found; /* the earlier intents that are carried, or in `to_carry` */
+  /* Set of the earlier transaction intents whose records have been added to `records` or that
+   * wait in `to_carry`. */
+  GHashTable *found;
   GQueue to_carry;
 } Carrier;
 
@@ -101,7 +111,9 @@ static void carry_records(Carrier *carrier, const GPtrArray *earlier) {
     } else if (qfs_record_compare(record, carrier->records->pdata[place - 1]) > 0) {
       QfsRecord *older = carrier->records->pdata[place - 1];
       carrier->records->pdata[place - 1] = qfs_record_ref(record);
-      carrier_note(carrier, place); /* before the older one goes: the table's key is its */
+      /* Update the hash table before releasing the older record, which owns the string that the
+       * table uses as its key. */
+      carrier_note(carrier, place);
       qfs_record_unref(older);
     }
   }
@@ -115,8 +127,9 @@ static gboolean is_to_be_carried(const QfsCoordinator *c, const QfsReplicatedWri
   return (targets & ~intent->acked) != 0;
 }
 
-/* Finds the intents before `seq` that changed one of the first `n` of `records`, and that one of
- * the carrier's targets lacks. */
+/* Adds to carrier->to_carry each earlier transaction intent that has a sequence number below
+ * `seq`, changed the key of one of the first `n` elements of `records`, and is missing on a node
+ * in carrier->targets. */
 static void find_earlier(const QfsCoordinator *c, Carrier *carrier, const GPtrArray *records,
                          guint n, guint64 seq) {
   for (guint i = 0; i < n; i++) {
@@ -134,10 +147,18 @@ static void find_earlier(const QfsCoordinator *c, Carrier *carrier, const GPtrAr
   }
 }
 
-/* A power failure may take an earlier batch from all who have it, and leave this one, which wrote
- * over a part of it, at a node that was not told of the earlier: rolled forward there, it would
- * bring that part back and not the others. So this intent says them too, by their own numbers. The
- * same goes for the batches before the earlier one: it carried only what its own targets lacked. */
+/* Adds records of earlier transactions that are not yet durable to a new intent (the stored
+ * decision of a multi-key transaction).
+ *
+ * Suppose that the new transaction overwrites one key of an earlier one. A power failure may
+ * erase the earlier transaction from all of its nodes, while the new intent survives on a node
+ * that never received the earlier one. Recovery would then restore that one key but not the
+ * earlier transaction's other keys. The new intent therefore repeats the earlier records, with
+ * their original sequence numbers.
+ *
+ * The search continues with the predecessors of each earlier intent, because that intent
+ * repeated only the records that its own nodes lacked.
+ */
 static void carry_earlier(QfsCoordinator *c, QfsMessage *message, QfsNodeSet targets) {
   Carrier carrier = {
       .records = message->records, .n_own = message->records->len, .targets = targets};

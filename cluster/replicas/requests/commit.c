@@ -55,9 +55,10 @@ QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
   return message;
 }
 
-/* Disposes of the object of `base`, which no current record refers to any more. If the object is
- * at least as old as a snapshot, historical versions may still use it, so it is swept instead of
- * discarded. */
+/* Disposes of the chunks of the replaced version `base`, which no current record refers to any
+ * more. If some of the chunks were written before a snapshot, historical versions may still use
+ * them. The value is then queued for a search for unneeded chunks instead of being deleted as a
+ * whole. */
 static void drop_object(const QfsTransaction *t, guint64 seq, const QfsRecord *base) {
   if (t->snapshot != 0 && qfs_spans_get(base->spans, 0).lo <= t->snapshot &&
       !BROKEN(history_object_discarded))
@@ -123,9 +124,9 @@ static void record_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpoint
   qfs_op_unref(c, t->op);
 }
 
-/* Handles a record that every target refused because its disk is full. If a later write has
- * built on the record, its change may still become visible, so the result is QFS_UNKNOWN instead
- * of QFS_NO_SPACE. */
+/* Handles a record that every destination node refused because of a full disk. If a later write
+ * has built on the record, the record's change may still become visible, so the result is
+ * QFS_UNKNOWN instead of QFS_NO_SPACE. */
 static void record_refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsOp *op = data;
   const QfsTransaction *t = op->extra;

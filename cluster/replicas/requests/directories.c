@@ -1,5 +1,5 @@
-/* directories.c - lookup of directories by number, directory claims, and paths for messages. See
- * directories.h. */
+/* directories.c - finds directories by number, locks directories for transactions, and builds
+ * paths for messages. See directories.h. */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
@@ -140,7 +140,7 @@ void qfs_numbered_fetch(QfsCoordinator *c, guint64 number, QfsFetchDone done, gp
   go_to_place(c, search);
 }
 
-/* ---- Claims ---- */
+/* ---- Claims, which are the locks that transactions take on directories ---- */
 
 static void count(GHashTable *table, guint64 number, int change) {
   const guint n = GPOINTER_TO_UINT(g_hash_table_lookup(table, by_number(number))) + (guint)change;

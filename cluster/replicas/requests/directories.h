@@ -42,10 +42,12 @@ typedef void (*QfsPathDone)(QfsCoordinator *c, const char *path, gpointer data);
  * possibly before this function returns. */
 void qfs_key_find_path(QfsCoordinator *c, const char *key, QfsPathDone done, gpointer data);
 
-/* The directory claims that one transaction holds until qfs_claims_end(). A zeroed structure
- * holds no claims. */
+/* The directory locks (claims) that one transaction holds until qfs_claims_end(). A zeroed
+ * structure holds no locks. */
 typedef struct {
-  guint64 creating_in, removing; /* Directory numbers, or 0 for no claim. */
+  /* Numbers of the directory in which the transaction creates an entry and of the directory that
+   * it removes. 0 means none. */
+  guint64 creating_in, removing;
 } QfsClaims;
 
 /* These functions claim the right to create an entry in a directory, to remove a directory, and
@@ -54,7 +56,7 @@ typedef struct {
 gboolean qfs_claim_creating(QfsCoordinator *c, QfsClaims *claims, guint64 number);
 gboolean qfs_claim_removing(QfsCoordinator *c, QfsClaims *claims, guint64 number);
 gboolean qfs_claim_moving(QfsCoordinator *c, QfsClaims *claims);
-/* Releases all directory claims of a transaction. */
+/* Releases all directory locks (claims) of a transaction. */
 void qfs_claims_end(QfsCoordinator *c, QfsClaims *claims);
 
 G_END_DECLS

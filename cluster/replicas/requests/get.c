@@ -1,14 +1,15 @@
 /* get.c - serves GET as a transaction (kv.h) that takes no locks and sees only acknowledged
  * versions.
  *
- * The rule reads a name and, if the name is a hard link, the file that it refers to. If the name
- * has changed between the two reads, both are repeated.
+ * The function that decides the request, called its rule, reads the record of a name. If the
+ * name is a hard link, the rule also reads the file that the link refers to. If the name has
+ * changed between the two reads, both are repeated.
  */
 #include "cluster/files/files.h"
 #include "cluster/replicas/coordinator_private.h"
 
 typedef struct {
-  /* Must be the first member, because the QfsTxn pointer that the rule passes back is cast to
+  /* Must be the first member, because callbacks cast the QfsTxn pointer that they receive to
    * this structure. */
   QfsTxn txn;
   QfsCoordinator *c;
@@ -17,9 +18,11 @@ typedef struct {
       fetch_at_snapshot; /* Finds a version in a snapshot; NULL when the current state is read. */
   QfsRecord *answers[2];
   guint n_answers;
-  guint n_asked; /* Number of records that the current run of the rule has asked for. */
+  guint n_asked; /* Number of records that the current run of qfs_files_decide has asked for. */
   gboolean is_deciding;
-  guint64 counter; /* The name's change counter at the time when the linked file was requested. */
+  /* Change counter of the hard link's name at the time when the file that it refers to was
+   * requested. */
+  guint64 counter;
 } Get;
 
 static void run(Get *get) {

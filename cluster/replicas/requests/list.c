@@ -1,6 +1,7 @@
 /* list.c - lists one page of a directory by merging the listings of enough in-sync nodes.
  *
- * Any N-K+1 nodes of the base set include a replica of every key. For a key with a write in
+ * Each key is stored on K of the N nodes among which the keys were last fully placed (the base
+ * set), so any N-K+1 of these nodes include a replica of every key. For a key with a write in
  * flight, the acknowledged version in memory overrides the nodes' rows; memory is consulted both
  * before and after the nodes are read.
  *
@@ -18,8 +19,8 @@
 
 typedef struct {
   char *dir, *after;
-  /* Number of the file to search for, in which case the names in this structure are whole keys;
-   * or 0 to list `dir`. */
+  /* File number to search for, or 0 to list the directory `dir`. In a search by file number, the
+   * names in this structure are whole keys. */
   guint64 number;
   guint limit;
   /* Number of rows to read from each node at once. It grows while the nodes return only
@@ -27,7 +28,8 @@ typedef struct {
   guint reach;
   QfsNodeSet failed;
   guint left, tries;
-  /* Epoch of the base set from which the number of required replies was computed. */
+  /* Value of c->base_epoch when the number of required replies was computed. If it changes, keys
+   * have moved between nodes and the listing restarts. */
   guint64 base_epoch;
   QfsStatus status;
   gboolean repairing; /* A node reported a corrupt row, which is being repaired. */
@@ -37,8 +39,8 @@ typedef struct {
   /* In a search by file number: too few nodes are available to prove that the file does not
    * exist. */
   gboolean partial;
-  /* The smallest last name among the nodes that have more rows. The listing is incomplete beyond
-   * this name. */
+  /* Name beyond which the merged listing may be incomplete. Each node that has more rows stopped
+   * at some name, and this is the smallest of those names. */
   char *cut;
   gsize name_at; /* Offset of the file name within a key of this directory. */
   /* The newest record found for each name (QfsRecord), sorted by name. NULL until the nodes are
@@ -168,8 +170,8 @@ static gboolean fill(Page *page, const GPtrArray *keys, GPtrArray *entries) {
       continue;
     if (record != NULL && entries->len == page->limit)
       return TRUE;
-    /* A tombstone can show that the page has a continuation, but is returned only if the caller
-     * asked for tombstones. */
+    /* A tombstone can show that more entries follow this page, but it is returned only if the
+     * caller asked for tombstones. */
     if (record != NULL && (page->with_tombstones || qfs_record_exists(record)))
       g_ptr_array_add(entries, qfs_record_ref(record));
   }
@@ -337,7 +339,9 @@ static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *entries, gboo
 
 void qfs_op_list(QfsCoordinator *c, QfsRequest *request) {
   QfsOp *op = qfs_op_new(c, request, NULL);
-  op->sent = TRUE; /* A listing holds nothing that a timeout would have to release. */
+  /* Setting `sent` skips the cleanup after a timeout, which a listing does not need because it
+   * holds no locks. */
+  op->sent = TRUE;
   qfs_wake_at(c, op->deadline_us);
   list_page(c, op, request->key, request->after, request->limit != 0 ? request->limit : 512,
             request->flags & QFS_LIST_TOMBSTONES ? LIST_WITH_TOMBSTONES : LIST_NAMES, listed,

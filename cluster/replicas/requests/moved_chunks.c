@@ -1,6 +1,6 @@
 /* moved_chunks.c - flushes the chunks of a value before the value moves to another key.
  *
- * Chunks are stored on the replicas of the key for which their object was created, called the
+ * Chunks are stored on the replicas of the key under which their value was created, called the
  * home key. A record is stored on the replicas of its own key. Under the home key, a node that
  * has a record also has all of the record's chunk rows that are not yet durable
  * (replicated_write.c). Under another key, the record's replicas may have none of the chunks, so
@@ -8,11 +8,13 @@
  *
  * The chunks of a record outside its home key must therefore be on stable storage on a write
  * quorum before any node receives the record. This file flushes them before a record leaves its
- * home key, and before chunks that were staged for a hard link are published under the linked
- * file's key. Later writes request a flush themselves (write_chunks.c, recovery/scan.c).
+ * home key, and before chunks that were uploaded in advance under the name of a hard link are
+ * published under the linked file's key. Later writes request a flush themselves
+ * (write_chunks.c, recovery/scan.c).
  *
- * An intent goes to the replicas of all of its keys. Every record in an intent therefore counts
- * as leaving its home key, even a record whose key does not change.
+ * The intent (stored decision) of a multi-key transaction goes to the replicas of all of its
+ * keys. Every record in an intent therefore counts as leaving its home key, even a record whose
+ * key does not change.
  */
 #include "cluster/replicas/requests/transaction.h"
 #include "storage/broken.h"
@@ -26,7 +28,8 @@ static void synced(QfsCoordinator *c, const QfsRequest *request, gpointer data) 
   if (request->status == QFS_OK)
     qfs_transaction_run(c, data);
   else
-    qfs_op_finish(c, data, QFS_NO_QUORUM); /* nothing was sent */
+    /* The transaction has sent no record yet, so it has certainly not taken effect. */
+    qfs_op_finish(c, data, QFS_NO_QUORUM);
   qfs_op_unref(c, data);
 }
 
@@ -61,7 +64,9 @@ gboolean qfs_chunks_may_move(QfsTransaction *t) {
     const QfsRecord *base = txn->writes[i].base;
     if (!leaves_home_unsynced(t, base))
       continue;
-    if (!qfs_key_wait_acked(qfs_transaction_key(t, i), t->op)) /* SYNC takes what is acknowledged */
+    /* Wait until the key's newest version is acknowledged, because a SYNC request flushes only
+     * acknowledged writes. */
+    if (!qfs_key_wait_acked(qfs_transaction_key(t, i), t->op))
       return FALSE;
     only = newest == 0 ? base->key : NULL;
     newest = MAX(newest, base->seq);

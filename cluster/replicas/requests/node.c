@@ -164,7 +164,9 @@ static gboolean node_step(QfsCoordinator *c, QfsOp *op) {
 
 void qfs_op_node(QfsCoordinator *c, QfsRequest *request) {
   QfsOp *op = qfs_op_new(c, request, NULL);
-  op->sent = TRUE; /* The operation holds nothing that a timeout would have to release. */
+  /* Setting `sent` skips the cleanup after a timeout, which this operation does not need because
+   * it holds no locks. */
+  op->sent = TRUE;
   if (request->node < 1 || request->node > c->n_peers) {
     qfs_op_finish(c, op, QFS_INVALID);
     return;
@@ -195,9 +197,11 @@ typedef struct {
   guint n_hashes;
   guint64 hashes[2];
   gboolean everywhere;
-  GArray *lagging; /* Incomplete acknowledged writes that the sync must cover (Lagging). */
+  /* Acknowledged writes that have not reached all replicas and that this sync must also make
+   * durable (Lagging). */
+  GArray *lagging;
   QfsNodeSet synced, waiting;
-  guint64 epoch; /* Epoch whose replicas were sent the SYNC messages. */
+  guint64 epoch; /* Epoch of the cluster view at the time when the SYNC messages were sent. */
 } Sync;
 
 static void sync_step(QfsCoordinator *c, QfsOp *op);
@@ -212,8 +216,8 @@ static gboolean sync_enough(QfsCoordinator *c, const Sync *sync) {
       return FALSE;
   }
   if (sync->everywhere) {
-    /* Every possible replica set within the in-sync set must have a write quorum of flushed
-     * nodes. */
+    /* However a key's replicas are chosen from the in-sync nodes, a write quorum of them must
+     * have flushed. */
     guint replica_set = MIN(qfs_replicas(c), qfs_set_size(c->view.in_sync));
     guint missing = qfs_set_size(c->view.in_sync & ~sync->synced);
     return missing + quorum <= replica_set;

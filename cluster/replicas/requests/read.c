@@ -19,9 +19,10 @@ gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object,
 
 static void read_step(QfsCoordinator *c, QfsOp *op);
 
-/* Decides whether a read is still valid after it met a chunk row of a newer write. If that write
- * never finished, the apparent hole is real. If the value has since been changed in place, the
- * version's own row may have been discarded, and the read fails with QFS_STALE. */
+/* Decides whether a read is still valid after it found a chunk row of a newer write, which may
+ * have replaced a row of the version being read. If that write never finished, no row was
+ * replaced, and a chunk without a row really is a hole. If the value has since been changed in
+ * place, the version's own row may have been discarded, and the read fails with QFS_STALE. */
 static void hole_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest, gpointer data) {
   QfsOp *op = data;
   QfsRequest *request = op->request;
@@ -55,8 +56,9 @@ static void end_reading(QfsCoordinator *c, QfsOp *op, gboolean met_newer) {
   qfs_op_finish(c, op, is_kept ? QFS_OK : QFS_STALE);
 }
 
-/* Returns TRUE if the read may have returned rows that are too old. A discard removes an
- * overwritten version's rows, but leaves older rows that a snapshot needs. */
+/* Returns TRUE if the read may have returned chunk rows that are older than the requested
+ * version. This can happen because garbage collection removes the rows of an overwritten
+ * version, but leaves still older rows that a snapshot needs. */
 static gboolean may_have_read_older(QfsCoordinator *c, const QfsRead *read,
                                     const QfsRecord *record) {
   const QfsObject *object = qfs_object_find(c, record->object);
@@ -83,8 +85,8 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   qfs_op_unref(c, op);
 }
 
-/* Returns the nodes that can serve the version's chunks now. If there are none, the operation
- * has been parked or has failed with QFS_NO_QUORUM. */
+/* Returns the nodes that can serve the chunks of `record` now. If there are none, the operation
+ * has been queued for a retry or has failed with QFS_NO_QUORUM. */
 static QfsNodeSet nodes_with_chunks(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
   QfsNodeSet mute = qfs_peers_silent_for_reads(c);
   QfsNodeSet nodes =
@@ -114,7 +116,9 @@ static void read_step(QfsCoordinator *c, QfsOp *op) {
 void qfs_op_read(QfsCoordinator *c, QfsRequest *request) {
   QfsOp *op = qfs_op_new(c, request, read_step);
   QfsRecord *record = request->record;
-  op->sent = TRUE; /* A read holds nothing that a timeout would have to release. */
+  /* Setting `sent` skips the cleanup after a timeout, which a read does not need because it
+   * holds no locks. */
+  op->sent = TRUE;
   guint64 size = record->attr.size;
   request->offset = MIN(request->offset, size);
   request->length = MIN(request->length, size - request->offset);
@@ -137,8 +141,8 @@ typedef struct {
   guint64 index;
   guint answers;
   QfsNodeSet not_at; /* Nodes that have already been asked. */
-  /* TRUE if chunk `at`, whose row has `length` bytes, is a match. Otherwise all chunks before
-   * `at` have been searched without a match. */
+  /* TRUE if the search found the requested data or hole in chunk `at`, whose row has `length`
+   * bytes. Otherwise all chunks before `at` have been searched without success. */
   gboolean found;
   guint64 at;
   guint length;
@@ -155,8 +159,8 @@ static guint64 round_up(guint64 at) {
   return (at + SEEK_GRAIN - 1) / SEEK_GRAIN * SEEK_GRAIN;
 }
 
-/* Returns the offset of the next hole or data in the record's inline tail. Called when the
- * chunks contain no match. */
+/* Returns the offset of the next hole or data in the last part of the value, which is stored in
+ * the record itself. Called when the search of the value's chunks has found nothing. */
 static guint64 seek_in_tail(const QfsRecord *record, guint64 offset, gboolean hole) {
   gsize len = g_bytes_get_size(record->tail);
   guint64 end = len > 0 ? round_up(record->tail_offset + len) : record->tail_offset;
@@ -164,8 +168,8 @@ static guint64 seek_in_tail(const QfsRecord *record, guint64 offset, gboolean ho
   return hole || at < end ? MIN(at, record->attr.size) : record->attr.size;
 }
 
-/* Computes the offset of the data or hole within a chunk that was found to have data, or not to
- * be full. Returns FALSE if the chunk has no match at or after the requested offset. */
+/* Computes the offset of the requested data or hole within the chunk at which the search
+ * stopped. Returns FALSE if the chunk has no such data or hole at or after the requested offset. */
 static gboolean seek_in_chunk(const QfsRequest *request, const QfsSeek *seek, guint64 *out) {
   guint64 start = seek->at * QFS_CHUNK_SIZE,
           end = start + MIN(round_up(seek->length), QFS_CHUNK_SIZE);
@@ -267,7 +271,9 @@ void qfs_op_seek(QfsCoordinator *c, QfsRequest *request) {
   QfsOp *op = qfs_op_new(c, request, seek_step);
   op->extra = g_new0(QfsSeek, 1);
   op->extra_free = g_free;
-  op->sent = TRUE; /* A seek holds nothing that a timeout would have to release. */
+  /* Setting `sent` skips the cleanup after a timeout, which a seek does not need because it
+   * holds no locks. */
+  op->sent = TRUE;
   request->offset = MIN(request->offset, request->record->attr.size);
   qfs_wake_at(c, op->deadline_us);
   qfs_op_ref(op);

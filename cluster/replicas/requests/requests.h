@@ -18,7 +18,8 @@ void qfs_op_get(QfsCoordinator *c, QfsRequest *request);
  * passes that version to `done`. */
 typedef void (*QfsFetchAtSnapshot)(QfsCoordinator *c, QfsOp *op, const char *key, QfsFetchDone done,
                                    gpointer data);
-/* Serves a GET request from the snapshot request->snapshot, and uses `fetch` to find each version. */
+/* Serves a GET request from the snapshot request->snapshot, and uses `fetch` to find each
+ * version in that snapshot. */
 void qfs_op_get_at_snapshot(QfsCoordinator *c, QfsRequest *request, QfsFetchAtSnapshot fetch);
 /* Serves a READ request, which returns a range of bytes from one version of a value. */
 void qfs_op_read(QfsCoordinator *c, QfsRequest *request);
@@ -26,7 +27,8 @@ void qfs_op_read(QfsCoordinator *c, QfsRequest *request);
 void qfs_op_seek(QfsCoordinator *c, QfsRequest *request);
 /* Serves a LIST request, which returns one page of a directory. */
 void qfs_op_list(QfsCoordinator *c, QfsRequest *request);
-/* Stores staged chunks, which no record refers to yet. */
+/* Serves a request that uploads (stages) chunks of a large value before any record refers to
+ * them. */
 void qfs_op_stage(QfsCoordinator *c, QfsRequest *request);
 /* Serves an operator's request to start, stop, crash or evict a node. */
 void qfs_op_node(QfsCoordinator *c, QfsRequest *request);

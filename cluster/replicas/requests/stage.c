@@ -1,10 +1,11 @@
-/* stage.c - serves QFS_WRITE_STAGE, which stores chunks of an object that no record refers to
- * yet. */
+/* stage.c - serves QFS_WRITE_STAGE, which uploads chunks of a large value before any record
+ * refers to them. */
 #include "cluster/replicas/coordinator_private.h"
 
 typedef struct {
   QfsObjectId object;
-  /* This request creates the object, so the requester learns its ID only from the answer. */
+  /* This request uploads the first chunks of a new large value, so the requester learns the
+   * value's ID only from the answer. */
   gboolean is_new;
 } Stage;
 

@@ -1,5 +1,5 @@
-/* transaction.c - supplies the data that a rule (kv.h) asks for, and carries out the rule's
- * decision.
+/* transaction.c - runs a rule, which is the pure function that decides a request (kv.h). This
+ * file supplies the data that the rule asks for and carries out the rule's decision.
  *
  * The data that a rule has read stays valid because it is locked: keys by the locks in
  * key_state.h, and directories by the claims in directories.h. A rule that has to wait for data
@@ -17,7 +17,8 @@ static gboolean stop(QfsTransaction *t) {
   return FALSE;
 }
 
-/* Finishes a read that the rule asked for, and runs the rule again unless it is still executing. */
+/* Finishes a read that the transaction's decision function (rule) asked for, and runs that
+ * function again unless it is still executing. */
 static void read_ended(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
   const QfsTransaction *t = op->extra;
   if (status != QFS_OK)
@@ -73,8 +74,8 @@ QfsKey *qfs_transaction_key(const QfsTransaction *t, guint i) {
 
 /* ---- Directories ---- */
 
-/* The query whether a directory is empty. The other kinds of directory query are the values of
- * QfsHold. */
+/* Identifies the query that asks whether a directory is empty. The other kinds of directory
+ * query are identified by the values of QfsHold. */
 enum { IS_EMPTY = -1 };
 
 typedef struct {
@@ -90,8 +91,9 @@ static void answer_free(gpointer data) {
   g_free(data);
 }
 
-/* Returns the result that an earlier run of the rule received at this point, if that run made
- * the same query. Otherwise returns a new, empty result. */
+/* Returns the cached result of a directory query if the previous run of the transaction's
+ * decision function made the same query at the same point. Otherwise returns a new, empty
+ * result. */
 static Answer *next_answer(QfsTransaction *t, int question, guint64 number) {
   if (t->answers == NULL)
     t->answers = g_ptr_array_new_with_free_func(answer_free);
@@ -179,7 +181,9 @@ static gboolean ask_timestamp(QfsTxn *txn, guint64 *out) {
 
 static gboolean ask_number(QfsTxn *txn, guint64 *out) {
   QfsTransaction *t = (QfsTransaction *)txn;
-  if (t->number == 0) /* All runs of the rule share one file number, to keep numbers small. */
+  /* Allocate the file number only once, even if the transaction is retried, to keep file numbers
+   * small. */
+  if (t->number == 0)
     t->number = qfs_next_number(t->c);
   *out = t->number;
   return *out != 0 || wait_for_ceiling(t);
@@ -192,9 +196,10 @@ static gint64 ask_wall_ns(QfsTxn *txn) {
 
 /* ---- Carrying out the decision ---- */
 
-/* Returns TRUE if all versions that the rule has read are acknowledged; otherwise the operation
- * waits for that. A rule may be shown a version that is still in flight, and a decision without
- * change events is valid only once that version is acknowledged. */
+/* Returns TRUE if all versions that the transaction has read are acknowledged. Otherwise the
+ * operation waits for their acknowledgement. A transaction may read a version that is still in
+ * flight, and an outcome that changes nothing may be reported only once that version is
+ * acknowledged. */
 static gboolean has_read_acknowledged(const QfsTransaction *t) {
   if (t->txn.confirms ? BROKEN(superseded_before_acknowledged)
                       : t->txn.n_writes == 0 && BROKEN(refusal_based_on_pending_write))

@@ -17,38 +17,45 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  /* Must be the first member, because the QfsTxn pointer that the rule passes back is cast to
+  /* Must be the first member, because callbacks cast the QfsTxn pointer that they receive to
    * this structure. */
   QfsTxn txn;
   QfsCoordinator *c;
   QfsOp *op; /* The operation that owns this transaction through op->extra. */
 
   /* The following fields belong to transaction.c. */
-  gboolean is_deciding; /* The rule is currently executing. */
-  /* The rule asked for something that is not available yet, and must be run again. */
+  /* The transaction's rule, the function that decides the request, is currently executing. */
+  gboolean is_deciding;
+  /* The transaction's decision function (rule) asked for data that is not available yet, and
+   * must be run again. */
   gboolean is_stopped;
   gboolean is_atime_update; /* The transaction only updates a file's atime. */
-  /* Results of the rule's directory queries, in the order in which it asked; may be NULL. */
+  /* Results of the transaction's directory queries, in the order in which they were made. May be
+   * NULL. */
   GPtrArray *answers;
-  guint n_asked;    /* Number of directory queries in the current run of the rule. */
+  /* Number of directory queries in the current run of the transaction's decision function
+   * (rule). */
+  guint n_asked;
   QfsKey *fetching; /* The key whose stored version is being fetched. */
-  /* Number allocated for the file being created, or 0 if the rule has not asked for one. */
+  /* Number allocated for the file being created, or 0 if the transaction has not asked for one. */
   guint64 number;
   QfsClaims claims;
 
   struct {
     guint64 number; /* Write number of the new chunk rows. */
-    /* The chunks (QfsChunk) built so far. After sending, only their names remain, without data. */
+    /* The chunks (QfsChunk) built so far. Once they have been sent, only their identifiers are
+     * kept, without the data. */
     GPtrArray *rows;
     /* Number of chunk messages that have neither reached a quorum nor been refused. */
     guint unanswered;
-    /* Sequence number of a single patch that the record follows without waiting for a quorum;
-     * otherwise 0. */
+    /* If the write consists of one patch (partial chunk write) and the record is sent right
+     * after it without waiting for a quorum, this is the patch's sequence number. Otherwise 0. */
     guint64 patch_seq;
     gboolean may_patch, is_refused;
   } chunks;
 
-  /* Position of the newest snapshot at the time the records were sent, or 0 if there was none. */
+  /* Sequence number of the newest snapshot at the time the records were sent, or 0 if there was
+   * no snapshot. */
   guint64 snapshot;
 
   /* The chunks of records up to this sequence number have been flushed to stable storage, or are
@@ -58,20 +65,20 @@ typedef struct {
 
 /* ---- transaction.c ---- */
 
-/* Runs the transaction's rule and carries out its decision. This is the first step of the
- * operation. */
+/* Runs the function (rule) that decides the transaction's request, and carries out the decision.
+ * This is the first step of the operation. */
 void qfs_transaction_run(QfsCoordinator *c, QfsOp *op);
 /* Returns the in-memory state of the key that the transaction's write `i` changes. */
 QfsKey *qfs_transaction_key(const QfsTransaction *t, guint i);
 
 /* ---- commit.c ---- */
 
-/* Answers the request with the result that the rule has decided on. */
+/* Answers the request with the result that the transaction has decided on. */
 void qfs_commit_answer(QfsTransaction *t);
 /* Answers the request once txn.record, a version that is already stored, is on a write quorum. */
 void qfs_commit_confirm(QfsTransaction *t);
 /* Returns TRUE if the transaction's single write fits within the size limit and on the disks.
- * Otherwise the operation has been parked or has failed with QFS_NO_SPACE. */
+ * Otherwise the operation has been queued for a retry or has failed with QFS_NO_SPACE. */
 gboolean qfs_commit_has_space(QfsTransaction *t);
 /* Sends the transaction's single record to its replicas and releases the key locks. */
 void qfs_commit_record(QfsTransaction *t);
@@ -90,7 +97,8 @@ void qfs_commit_batch(QfsTransaction *t);
 
 /* ---- write_chunks.c ---- */
 
-/* Allocates a write number and sets the record's object and spans for the new chunks. Implements
+/* Allocates a write number for the new chunks, and updates the record's object ID and ranges of
+ * write numbers (spans) so that the record refers to those chunks. Implements
  * QfsTxnOps.name_chunks. */
 void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base);
 /* Builds and sends the chunks in the transaction's plan, and then commits the record. */

@@ -2,9 +2,9 @@
  *
  * A write reads the chunks that it overwrites in part, sends all new chunks, and commits the
  * record once the chunks are on a write quorum. The record is the commit point: a chunk belongs
- * to no version until a record's spans include its write number. If the request allows it, a
- * partly changed chunk is neither read nor sent in full; a patch with only the changed bytes is
- * sent instead (see record.h).
+ * to no version until a record lists the chunk's write number in its ranges of write numbers
+ * (spans). If the request allows it, a partly changed chunk is neither read nor sent in full.
+ * Only the changed bytes are sent, as a row called a patch (see record.h).
  *
  * For a write with a single patch, the record is sent right after the patch without waiting for
  * a quorum, so that a node can apply both in one batch. No node accepts the record without the
@@ -21,19 +21,25 @@ void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
   const guint64 number = t->chunks.number = qfs_next_write(c);
   g_autoptr(GBytes) previous = g_steal_pointer(&record->spans);
   const guint64 newest = qfs_spans_newest(previous);
-  if (txn->plan == NULL) { /* Staged chunks have write number 0, so the span starts there. */
+  /* Chunks that were uploaded in advance have write number 0, so the record's range of write
+   * numbers starts at 0. */
+  if (txn->plan == NULL) {
     record->spans = qfs_spans_new(0, number);
   } else if (qfs_object_is_none(record->object) || newest >= number) {
-    /* The store never issues such a write number, so the nodes' files were modified externally. */
+    /* An existing chunk can have a write number as high as the new one only if the nodes' files
+     * were modified externally. The value is then rewritten under a new object ID. */
     if (newest >= number)
       qfs_plan_relayout(txn->plan, base);
     record->object = (QfsObjectId){qfs_key_hash(record->key), ++c->chunks.next_object};
     record->spans = qfs_spans_new(number, number);
   } else {
-    /* An unfinished write may have left rows between the previous version's newest rows and the
-     * new rows. The spans must not include those. */
+    /* An unfinished write may have left chunk rows with write numbers between the previous
+     * version's and the new one. The record's ranges of write numbers (spans) must not include
+     * those rows. */
     const guint64 proven = BROKEN(spans_merged_unproven) ? G_MAXUINT64 : c->chunk_gc.proven;
-    g_autoptr(GBytes) merged = /* Merging spans would make a compaction's record rank as older. */
+    /* A compaction, which rewrites chunks without changing the value, must not merge the ranges
+     * of write numbers. Its record would then compare as older than the record that it replaces. */
+    g_autoptr(GBytes) merged =
         qfs_spans_merge(previous, qfs_is_compaction(txn->request) ? 0 : proven);
     const gboolean has_no_gap =
         BROKEN(span_extended_over_gap) || qfs_object_may_extend(c, record->object, newest);
@@ -120,8 +126,8 @@ static void message_refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpoint
   message_ended(c, data);
 }
 
-/* Replaces the sent rows by copies without data. The message owns the original rows, and later
- * steps need only their names. */
+/* Replaces the chunk rows that have been sent with copies that have no data. The message owns
+ * the original rows, and later steps need only their identifiers. */
 static void keep_names(GPtrArray *rows, guint from, guint end) {
   for (guint i = from; i < end; i++) {
     rows->pdata[i] = g_memdup2(rows->pdata[i], sizeof(QfsChunk));
@@ -129,8 +135,8 @@ static void keep_names(GPtrArray *rows, guint from, guint end) {
   }
 }
 
-/* Sends a single patch immediately followed by its record. Neither can be refused for lack of
- * disk space; both wait until there is space. */
+/* Sends a single patch (partial chunk write), immediately followed by the record that refers to
+ * it. Neither write fails for lack of disk space; both wait until there is space. */
 static void send_patch_and_record(QfsTransaction *t, gboolean durable) {
   GPtrArray *patch = qfs_chunks_new();
   g_ptr_array_add(patch, t->chunks.rows->pdata[0]);
@@ -166,7 +172,7 @@ static void send_chunks(QfsTransaction *t) {
 }
 
 /* Returns TRUE if the chunks fit within the size limit and on the disks. Otherwise the operation
- * has been parked or has failed with QFS_NO_SPACE. */
+ * has been queued for a retry or has failed with QFS_NO_SPACE. */
 static gboolean has_space(QfsTransaction *t) {
   const GPtrArray *rows = t->chunks.rows;
   gsize payload = 0;
@@ -184,8 +190,9 @@ static const QfsPlanChunk *next_planned(const QfsTransaction *t) {
   return &g_array_index(t->txn.plan->chunks, QfsPlanChunk, t->chunks.rows->len);
 }
 
-/* Returns TRUE if the next chunk, whose stored row has `stored` bytes, may be written as a
- * patch. A new object has no rows to patch. */
+/* Returns TRUE if the next chunk, whose existing row has `stored` bytes, may be written as a
+ * patch that contains only the changed bytes. A value with a new object ID has no existing rows
+ * to patch. */
 static gboolean may_patch(const QfsTransaction *t, gsize stored) {
   const QfsTxnWrite *write = &t->txn.writes[0];
   return t->chunks.may_patch && qfs_plan_is_patch(next_planned(t), stored) &&
@@ -214,9 +221,10 @@ static void add_chunk(QfsTransaction *t, GBytes *base) {
   g_ptr_array_add(t->chunks.rows, chunk);
 }
 
-/* Adds the next chunk without having read its old row. If that row was needed to count the
- * holes, the count is marked as unknown. A value must never wrongly appear to have no holes, or
- * a later patch could be stored where no row exists. */
+/* Adds the next chunk to the write without having read the row that it replaces. If that row was
+ * needed to count the value's holes, the count is marked as unknown. A value must never wrongly
+ * appear to have no holes, or a later partial write (patch) could be stored for a chunk that has
+ * no row to overlay. */
 static void add_chunk_unread(QfsTransaction *t) {
   if (qfs_plan_wants_row(t->txn.plan, next_planned(t)) && !BROKEN(uncounted_holes_recorded_as_none))
     t->txn.plan->is_uncounted = TRUE;
@@ -229,7 +237,8 @@ static void base_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   if (read->status == QFS_OK) {
     qfs_op_note_progress(c, op);
     add_chunk(t, read->chunks[0] != NULL ? read->chunks[0]->data : NULL);
-    /* Only the old row's length was needed, so the write can go on. */
+    /* The read of the old chunk row failed, but only its length was wanted, so the write can go
+     * on without it. */
   } else if (!next_planned(t)->need_base) {
     add_chunk_unread(t);
   } else if (!op->dead) {
@@ -247,8 +256,8 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
     return;
   if (base != qfs_transaction_key(t, 0)->newest && !BROKEN(write_builds_on_refused_version) &&
       !BROKEN(append_at_old_end)) {
-    /* The version that this write builds on has been refused for lack of disk space. Run the
-     * rule again. */
+    /* The version that this write builds on has been refused for lack of disk space, so run the
+     * transaction again from the start. */
     qfs_chunks_close(t);
     qfs_transaction_run(c, op);
     return;

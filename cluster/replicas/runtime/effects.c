@@ -1,5 +1,7 @@
-/* effects.c - implements the per-thread queues of effects, and the watcher thread that takes
- * over the work of threads blocked on a disk. Each shared field names the lock that guards it. */
+/* effects.c - implements the per-thread queues of effects, which are the actions that the
+ * coordinator requests and that run after its lock is released. It also implements the watcher
+ * thread that takes over the work of threads blocked on a disk. Each shared field names the lock
+ * that guards it. */
 #include "cluster/replicas/runtime/effects.h"
 
 #include "storage/files/exiting_process.h"
@@ -19,16 +21,16 @@ struct QfsEffects {
   gpointer owner; /* The environment to which the nodes to be woken belong. Guarded by `lock`. */
   /* The watcher responsible for this thread's latest disk access. Accessed atomically. */
   QfsEffectsWatch *watch;
-  /* Atomic counter that is incremented when a disk access starts and when it ends, so it is odd
-   * during one. */
+  /* Atomic counter that is incremented when a disk access starts and again when it ends. It is
+   * therefore odd while an access is in progress. */
   guint visits;
   guint seen; /* Value of `visits` at the watcher's last check. Only the watcher thread uses it. */
   /* The node whose disk the thread is accessing. Atomic, and constant during one access. */
   guint node;
   pthread_t thread;
   char name[16]; /* The thread's original name, saved while is_named is set. Guarded by `lock`. */
-  /* TRUE while the thread is renamed after the node whose disk blocks it. Atomic, and written
-   * under `lock`. */
+  /* TRUE while the thread's name is changed to show which node's disk is blocking it. Atomic,
+   * and written under `lock`. */
   gint is_named;
 };
 
@@ -138,9 +140,10 @@ static void restore_name(QfsEffects *effects) {
   g_atomic_int_set(&effects->is_named, FALSE);
 }
 
-/* Renames a blocked thread after the node whose disk it waits for. The thread may return
- * concurrently. It increments `visits` before it reads is_named, and this function reads
- * `visits` last, so one of the two restores the name. */
+/* Changes the name of a blocked thread to show which node's disk it waits for. The thread may
+ * finish its disk access at the same time. It increments `visits` before it reads is_named, and
+ * this function reads `visits` after it sets is_named, so at least one of the two restores the
+ * original name. */
 static void name_for_disk(QfsEffects *effects, guint visits) {
   char name[sizeof effects->name];
   if (g_atomic_int_get(&effects->is_named))

@@ -14,7 +14,8 @@
  * served. If they take longer, `quorumfs status` shows that. */
 #define CATCH_UP_TIMEOUT_MS 10000
 #define TOMBSTONE_GC_PERIOD_S 60
-/* Size of the cache of versions that later writes are likely to build on. */
+/* Size of the cache of recently used records, which saves a write from reading its key's
+ * previous version. */
 #define RECORD_CACHE_BYTES (8u << 20)
 
 typedef struct {
@@ -24,8 +25,10 @@ typedef struct {
   /* Requested number of nodes. engine.config.nodes also counts the nodes that are being removed. */
   guint nodes;
   GMutex configure_lock; /* Serializes changes of the settings. It is held across disk writes. */
-  GMutex settings_lock;  /* A leaf lock that is never held across a disk write. */
-  QfsSettings settings;  /* The settings in effect. Guarded by settings_lock. */
+  /* Guards `settings`. A thread that holds this lock never writes to a disk or takes another
+   * lock. */
+  GMutex settings_lock;
+  QfsSettings settings; /* The settings in effect. Guarded by settings_lock. */
 } Embedded;
 
 static void embedded_submit(QfsEngine *engine, QfsRequest *request) {
@@ -138,8 +141,8 @@ static void embedded_free(Embedded *self) {
 }
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(Embedded, embedded_free)
 
-/* Returns TRUE if shutdown has nothing more to wait for. A store that is stuck in its start
- * cannot make any write durable. */
+/* Returns TRUE if shutdown has nothing more to wait for. This includes a store that could not
+ * finish starting, because such a store cannot make any write durable. */
 static gboolean nothing_is_left(const QfsCoordinator *coordinator) {
   return qfs_coordinator_is_quiet(coordinator) || qfs_coordinator_is_stuck(coordinator);
 }
@@ -215,7 +218,7 @@ static void resized(gpointer data) {
   Embedded *self = data;
   g_autoptr(GError) error = NULL;
   if (!qfs_store_resized(self->store, &error))
-    /* The next start then looks for the removed nodes once more. */
+    /* store.conf still lists the removed nodes, so the next start will look for them once more. */
     g_warning("%s", error->message);
 }
 

@@ -22,7 +22,8 @@
 /* Maximum time that a thread waits for permission to inspect a replica. The wait is short,
  * because the thread also serves requests. */
 #define INSPECT_TIMEOUT_US (100 * 1000)
-/* Maximum time that a change of the settings waits for the nodes to update their copies. */
+/* Maximum time that a change of the settings waits for the nodes to update their copies of
+ * store.conf. */
 #define CONFIGURE_TIMEOUT_US (2 * G_USEC_PER_SEC)
 
 struct QfsEnvThread {
@@ -46,7 +47,8 @@ struct QfsEnvThread {
   gboolean entered;            /* TRUE during an event of the coordinator. Guarded by `monitor`. */
   GRand *rand;                 /* Guarded by `monitor`. */
   QfsNodeSet wakes;            /* Nodes to wake after the current event. Guarded by `monitor`. */
-  /* Number of sleeping nodes that the current event has given inline work. Guarded by `monitor`. */
+  /* Number of sleeping nodes that got work in the current event while the calling thread was
+   * allowed to do that work itself. Guarded by `monitor`. */
   guint n_inline;
   pthread_cond_t timer_wake;
   /* TRUE if the timer thread must be woken because a tick is now due earlier. Guarded by
@@ -73,10 +75,11 @@ struct QfsEnvThread {
    * transit. */
   gint faulty;
   QfsDelayLine *late;
-  /* Takes over the effects of request threads that are blocked on a node's disk. */
+  /* Watcher thread that takes over the pending work of request threads that are blocked on a
+   * node's disk. */
   QfsEffectsWatch *visits;
-  /* Nodes whose threads were still blocked on their disks at shutdown. Only the owner uses this
-   * field. */
+  /* Nodes whose threads were still blocked on their disks at shutdown. Only the thread that owns
+   * the environment uses this field. */
   QfsNodeSet blocked_nodes;
   pthread_mutex_t links_lock;
   QfsLinks links; /* The injected link faults. Guarded by links_lock. */
@@ -86,19 +89,20 @@ struct QfsEnvThread {
   gint64 last_us[2][QFS_NODES_MAX];
 };
 
-/* ---- Effects, which run in the thread that caused them ---- */
+/* ---- Effects: actions that the coordinator requests, run after its lock is released ---- */
 
 typedef enum {
-  EFFECT_RUN_INLINE, /* `what` is the QfsNodeThread whose work is to run inline. */
-  EFFECT_READ,       /* `what` is the QfsRead to execute. */
-  EFFECT_COMPLETE,   /* `what` is the QfsRequest to complete. */
-  EFFECT_REPLY,      /* `what` is the QfsMessage that answers a heartbeat. */
-  EFFECT_WATCH,      /* `what` is the key that changed. */
+  EFFECT_RUN_INLINE, /* Does a node's work in the calling thread. `what` is the QfsNodeThread. */
+  EFFECT_READ,       /* Executes a direct read. `what` is the QfsRead. */
+  EFFECT_COMPLETE,   /* Returns a finished request to its submitter. `what` is the QfsRequest. */
+  EFFECT_REPLY,      /* Delivers the reply to a heartbeat. `what` is the QfsMessage. */
+  EFFECT_WATCH,      /* Reports a key that changed without a request. `what` is the key. */
   EFFECT_CHANGED,
-  EFFECT_LOG, /* `what` is the line to log. */
+  EFFECT_LOG, /* Writes to the log. `what` is the line. */
   EFFECT_RESIZED,
-  EFFECT_SCRUBBED, /* `what` points to the time at which the scrub ended. */
-  EFFECT_LOST      /* `what` points to the QfsNodeSet of evicted nodes. */
+  EFFECT_SCRUBBED, /* Reports the end of a scrub. `what` points to the time at which it ended. */
+  /* Reports a possible data loss. `what` points to the QfsNodeSet of the evicted nodes. */
+  EFFECT_LOST
 } EffectKind;
 
 /* TRUE while the calling thread is running its queued effects. */
@@ -122,7 +126,7 @@ static void lock_coordinator(QfsEnvThread *self) {
 }
 
 /* Releases the coordinator's lock and only then wakes other threads, so that they do not
- * immediately block on it. */
+ * immediately block on that lock. */
 static void unlock_and_wake(QfsEnvThread *self) {
   QfsNodeSet wakes = self->wakes;
   const gboolean timer_early = self->timer_early;
@@ -195,8 +199,8 @@ static void take_detour(QfsEnvThread *self, const Hop *hop, gboolean *out_taken)
   *out_taken = lost || late;
 }
 
-/* Applies the injected link faults to a message or read. Returns TRUE, and takes ownership of
- * `what`, if it is lost or delayed. */
+/* Applies the injected link faults to `what`, which is a message or a read. If `what` is lost or
+ * delayed, takes ownership of it and returns TRUE. */
 static gboolean detour(QfsEnvThread *self, HopKind kind, guint node, gpointer what) {
   if (G_LIKELY(!__atomic_load_n(&self->faulty, __ATOMIC_RELAXED)))
     return FALSE;
@@ -263,7 +267,8 @@ static void run_effect(const QfsEffect *effect) {
   QfsEnvThread *self = effect->owner;
   switch ((EffectKind)effect->kind) {
   case EFFECT_RUN_INLINE:
-    /* The watcher thread has taken this effect over and must not access the disk. */
+    /* The watcher thread has taken over this work from a blocked thread. The watcher must not
+     * access a disk itself, so it wakes the node's thread. */
     if (runs_inline == QFS_INLINE_NOTHING)
       qfs_node_thread_wake(effect->what);
     else
@@ -340,8 +345,9 @@ static QfsCoordinator *enter(QfsEnvThread *self) {
   return self->coordinator;
 }
 
-/* Ends an event and runs its effects. The final decrement must be the last access to `self`,
- * which may be freed as soon as the count reaches zero. */
+/* Ends a coordinator event and runs the actions (effects) that the event requested. Decrementing
+ * `inside` must be the last access to `self`, which may be freed as soon as that count reaches
+ * zero. */
 static void leave(QfsEnvThread *self) {
   unlock_and_wake(self);
   drain(self);
@@ -369,9 +375,10 @@ static guint64 env_random(QfsEnv *env) {
   return (guint64)g_rand_int(self->rand) << 32 | g_rand_int(self->rand);
 }
 
-/* Arranges for a sleeping node to process its queue. An inline thread serves the first
- * INLINE_NODES_MAX nodes itself, and attends to the others after it has answered the request. A
- * batching thread defers all nodes until it releases its batch. */
+/* Arranges for a sleeping node to process its queue. A request thread that may do the nodes'
+ * work itself serves the first INLINE_NODES_MAX nodes, and attends to the others after it has
+ * answered the request. A thread that is collecting a batch of requests postpones all nodes
+ * until it releases the batch. */
 static void note_wake(QfsEnvThread *self, guint node, gboolean sleeps) {
   if (!sleeps)
     return;
@@ -705,9 +712,9 @@ gboolean qfs_env_thread_stop(QfsEnvThread *self, QfsNodeSet *out_blocked_nodes) 
   for (guint i = 0; i < self->nodes; i++)
     if (!qfs_node_thread_join(self->node[i], until_us))
       self->blocked_nodes |= QFS_NODE_BIT(i + 1);
-  /* A thread may still be leaving an event whose request another thread has completed. Poll for
-   * that, because decrementing the counter is the thread's last access, after which it cannot
-   * signal. */
+  /* Another thread may still be finishing a coordinator event although its request has been
+   * completed. Poll until all such threads are done. They cannot signal a condition, because
+   * decrementing `inside` must be their last access to `self`. */
   while (g_atomic_int_get(&self->inside) > 0 && self->blocked_nodes == 0)
     g_usleep(50);
   enter(self);

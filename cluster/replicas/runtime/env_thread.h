@@ -113,14 +113,16 @@ QfsStatus qfs_env_thread_inspect(QfsEnvThread *self, guint node, QfsReaderFunc i
 guint64 qfs_env_thread_validity(QfsEnvThread *self);
 /* Returns a file number that was never issued before, or 0 if none is available now. */
 guint64 qfs_env_thread_number(QfsEnvThread *self);
-/* Returns the usual replicas of `key` together with the nodes that currently stand in for them. */
+/* Returns the usual replicas of `key`, together with the nodes that currently substitute for
+ * unavailable replicas. */
 QfsNodeSet qfs_env_thread_replica_set(QfsEnvThread *self, const char *key);
 /* Fills in `out` with qfs_coordinator_status. Leaves it unchanged if the coordinator is not
  * running. */
 void qfs_env_thread_status(QfsEnvThread *self, QfsEngineStatus *out);
 /* Returns the directory of the node's replica as a newly allocated string. */
 char *qfs_env_thread_node_dir(QfsEnvThread *self, guint node);
-/* Returns the reason why the start failed as a newly allocated string, or NULL. */
+/* Returns the reason why the store failed to start as a newly allocated string, or NULL if it
+ * has not failed. */
 char *qfs_env_thread_failure(QfsEnvThread *self);
 typedef gboolean (*QfsCoordinatorTest)(const QfsCoordinator *coordinator);
 /* Blocks until `test` returns TRUE or timeout_ms has passed, and returns the last result of

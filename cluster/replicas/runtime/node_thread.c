@@ -2,8 +2,8 @@
  * replica.
  *
  * The queue is thread-safe. All other state belongs to the thread that currently serves the
- * node. That is the node's own thread while it is awake, and otherwise at most one inline
- * thread.
+ * node. That is the node's own thread while it is awake, and otherwise at most one request
+ * thread that does the node's work itself ("inline").
  */
 #include "cluster/replicas/runtime/node_thread.h"
 
@@ -24,9 +24,9 @@
  * the queue is never empty, and that work would otherwise starve. */
 #define BATCHES_PER_IDLE 64
 #define BYTES_PER_IDLE (256 * 1024)
-/* Limits for a request thread that does a node's work inline: the queued bytes that it accepts
- * and the batches that it serves. After a batch slower than INLINE_SLOW_US, only the node's own
- * thread serves for INLINE_PAUSE_US. */
+/* Limits for a request thread that does a node's work itself: the number of queued bytes that it
+ * accepts and the number of batches that it serves. After a batch that took longer than
+ * INLINE_SLOW_US, only the node's own thread serves the queue for the next INLINE_PAUSE_US. */
 #define INLINE_BYTES_MAX 32768
 #define INLINE_BATCHES_MAX 4
 #define INLINE_SLOW_US 5000
@@ -41,8 +41,8 @@ typedef struct {
 } Item;
 
 struct QfsNodeThread {
-  /* The node's environment, which implements only `reply`. Must be the first member, so that it
-   * can be cast to this struct. */
+  /* The node's environment, which implements only `reply`. Must be the first member, so that a
+   * QfsEnv pointer can be cast to this struct. */
   QfsEnv env;
   guint number;
   char **dirs; /* The directories of all nodes, NULL-terminated. Constant. */
@@ -67,11 +67,15 @@ struct QfsNodeThread {
   gboolean sleeping;
   gboolean awake;     /* TRUE while the node's own thread serves the queue. Guarded by `lock`. */
   gboolean is_inline; /* TRUE while a request thread serves the queue inline. Guarded by `lock`. */
-  /* TRUE if the queue contains work that is too slow to run inline. Guarded by `lock`. */
+  /* TRUE if the queue contains work that is too slow for a request thread and must be left to
+   * the node's own thread. Guarded by `lock`. */
   gboolean heavy;
-  gsize queued;              /* Bytes of queued messages that may run inline. Guarded by `lock`. */
-  gint64 no_inline_until_us; /* No work runs inline before this time. Guarded by `lock`. */
-  gboolean quit;             /* Guarded by `lock`. */
+  /* Bytes of the queued messages that a request thread may process in place of the node's
+   * thread. Guarded by `lock`. */
+  gsize queued;
+  /* Until this time, only the node's own thread serves the queue. Guarded by `lock`. */
+  gint64 no_inline_until_us;
+  gboolean quit; /* Guarded by `lock`. */
 
   /* The remaining fields belong to the thread that currently serves the queue. */
   GArray *taken;
@@ -83,7 +87,7 @@ struct QfsNodeThread {
   /* Identity of the replica's file if it was moved while open. Kept until the file is found
    * again. */
   QfsFileId moved;
-  /* Incarnation in which a WIPE request last quarantined the replica. */
+  /* Incarnation of the node in which a WIPE request last set the replica aside as damaged. */
   guint64 quarantine_incarnation;
   guint batches; /* Number of batches served since background work last ran. */
   gsize served;  /* Bytes served since background work last ran. */
@@ -91,7 +95,8 @@ struct QfsNodeThread {
 
 /* ---- The queue, which any thread may use ---- */
 
-/* Returns TRUE if the item may run inline, because it is quick unless the disk hangs. */
+/* Returns TRUE if a request thread may process the item in place of the node's thread, because
+ * the item is quick unless the disk hangs. */
 static gboolean is_light(const Item *item) {
   if (item->kind != ITEM_MESSAGE || item->message->durable)
     return FALSE;
@@ -203,9 +208,9 @@ static QfsFileId file_in(const char *dir) {
                                 : (QfsFileId){0};
 }
 
-/* Opens the replica in the node's directory. A missing replica is created empty, and the
- * coordinator then detects its low generation and rebuilds it. If the replica belongs to another
- * node, fails and stores that node's number in *out_owner. */
+/* Opens the replica in the node's directory. A missing replica is created empty. The coordinator
+ * then sees from its generation number that it is new, and rebuilds it. If the replica belongs
+ * to another node, fails and stores that node's number in *out_owner. */
 static QfsNode *try_open(QfsNodeThread *self, guint64 incarnation, guint32 *out_owner,
                          GError **error) {
   const gboolean is_other_file =
@@ -261,8 +266,9 @@ static void follow_moved(QfsNodeThread *self) {
 }
 
 /* Searches the other node directories for this node's replica, after its own directory turned
- * out to hold the replica of node `owner`. *error is left unchanged, which leads to quarantine,
- * only if the replica found here is a mere copy and this node's replica is nowhere. */
+ * out to hold the replica of node `owner`. If this node's replica is nowhere and node `owner`
+ * has another replica elsewhere, the replica in this directory is a mere copy. Only in that case
+ * is *error left unchanged, which makes the caller quarantine the copy. */
 static void look_elsewhere(QfsNodeThread *self, guint64 incarnation, guint32 owner,
                            GError **error) {
   const char *own = find_replica(self, self->number);
@@ -371,8 +377,9 @@ static void serve_batch(QfsNodeThread *self) {
     self->hooks.receive(self->hooks.owner, self->replies);
 }
 
-/* Serves a WIPE request that asks for quarantine, by replacing the replica with a new one. This
- * happens once per incarnation, so that a duplicate request cannot remove newer data. */
+/* Serves a WIPE request that asks for the replica to be set aside (quarantined) and replaced
+ * with an empty one. This happens at most once per incarnation of the node, so that a duplicate
+ * request cannot remove newer data. */
 static void quarantine_on_request(QfsNodeThread *self, const QfsMessage *wipe) {
   const QfsNodeMeta *meta = qfs_node_meta(self->node);
   if (meta == NULL || self->quarantine_incarnation == wipe->incarnation)
@@ -398,7 +405,8 @@ static void accept_message(QfsNodeThread *self, QfsMessage *message) {
     serve_batch(self);
 }
 
-/* A closed node needs no update, because it reads the new values when it is opened. */
+/* Applies changed settings to the node. A closed node needs no update, because it reads the
+ * settings when it is opened. */
 static void serve_configure(QfsNodeThread *self) {
   if (self->node != NULL) {
     qfs_sqlite_replica_set_sync_always(self->replica, g_atomic_int_get(&self->sync));
@@ -408,7 +416,8 @@ static void serve_configure(QfsNodeThread *self) {
 }
 
 static void serve_taken(QfsNodeThread *self) {
-  guint live = 0; /* Messages and starts before this index are cancelled by a later stop. */
+  /* Queued messages and start commands before this index are cancelled by a later stop command. */
+  guint live = 0;
   for (guint i = 0; i < self->taken->len; i++)
     if (g_array_index(self->taken, Item, i).kind >= ITEM_STOP)
       live = i + 1;
@@ -493,8 +502,8 @@ static gboolean may_run_inline_locked(const QfsNodeThread *self, gint64 now_us) 
          !idle_is_due(self) && now_us >= self->no_inline_until_us;
 }
 
-/* Claims the node for inline execution. Returns FALSE if the node's own thread must be woken
- * instead. */
+/* Reserves the node so that the calling thread can serve its queue. Returns FALSE if the node's
+ * own thread must be woken instead. */
 static gboolean begin_inline(QfsNodeThread *self) {
   pthread_mutex_lock(&self->lock);
   const gboolean free = !self->awake && !self->is_inline;
@@ -504,8 +513,8 @@ static gboolean begin_inline(QfsNodeThread *self) {
   return good;
 }
 
-/* Returns TRUE if the inline thread should serve another batch. Otherwise releases the node, and
- * wakes its thread if work remains. */
+/* Returns TRUE if the request thread that is serving the node's queue should serve another
+ * batch. Otherwise releases the node, and wakes the node's own thread if work remains. */
 static gboolean continue_inline(QfsNodeThread *self, guint n, gint64 took_us) {
   pthread_mutex_lock(&self->lock);
   const gint64 now_us = g_get_monotonic_time();
@@ -613,7 +622,8 @@ QfsNodeThread *qfs_node_thread_new(guint number, char *const *dirs, guint n_dirs
 void qfs_node_thread_quit(QfsNodeThread *self) {
   pthread_mutex_lock(&self->lock);
   self->quit = TRUE;
-  /* If an inline thread is serving, it wakes the node's thread when it finishes. */
+  /* If a request thread is serving the queue, that thread wakes the node's thread when it
+   * finishes. */
   self->sleeping = FALSE;
   pthread_mutex_unlock(&self->lock);
   qfs_node_thread_wake(self);

@@ -11,18 +11,18 @@
  *   reason, after all files of the node are closed. A start that is still queued before a stop
  *   is skipped.
  * - T3. The serving thread calls the hooks with no lock of this module held.
- * - T4. One thread serves the queue at a time: the node's own thread or, while that sleeps, an
- *   inline thread. An inline thread does only short work, and after a slow batch the node's own
- *   thread takes over for a while. A hanging disk blocks an inline thread too, so it must be a
- *   thread that the daemon can do without (effects.h).
- * - T5. A node uses its own replica in whichever node directory that is, because a user may have
- *   swapped directories or mounted disks in the wrong places. Another node's replica is
+ * - T4. One thread serves the queue at a time: the node's own thread or, while that sleeps, a
+ *   request thread (called an inline thread). An inline thread does only short work, and after a
+ *   slow batch the node's own thread takes over for a while. A hanging disk blocks an inline
+ *   thread too, so it must be a thread that the daemon can do without (effects.h).
+ * - T5. A node uses its own replica in whichever node directory holds it, because a user may
+ *   have swapped directories or mounted disks in the wrong places. Another node's replica is
  *   quarantined only if it is a copy.
  *
  * Threading: any thread may call send, start, stop and remove, even with the coordinator's lock
  * held, because they take only the queue's lock, briefly. They return TRUE if the node's thread
- * is asleep. The caller must then call qfs_node_thread_wake or qfs_node_thread_run_inline, preferably
- * after releasing its own lock.
+ * is asleep. The caller must then call qfs_node_thread_wake or qfs_node_thread_run_inline,
+ * preferably after releasing its own lock.
  */
 #pragma once
 
@@ -94,9 +94,9 @@ QfsStatus qfs_node_thread_inspect(QfsNodeThread *thread, QfsReaderFunc inspect, 
 /* Asks the thread to finish its current batch, drop its queue, close the files and exit. Does
  * not block, and the `gone` hook is not called. */
 void qfs_node_thread_quit(QfsNodeThread *thread);
-/* Waits for the node's threads to exit. Returns FALSE if one is still blocked on the disk at the
- * monotonic time until_us. Nothing that it uses may then be freed, because it resumes when the
- * disk responds. */
+/* Waits for the node's threads to exit. Returns FALSE if a thread is still blocked on the disk
+ * at the monotonic time until_us. The memory that this thread uses must then not be freed,
+ * because the thread resumes when the disk responds. */
 gboolean qfs_node_thread_join(QfsNodeThread *thread, gint64 until_us);
 
 G_END_DECLS

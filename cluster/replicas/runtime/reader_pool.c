@@ -17,7 +17,8 @@ struct QfsReaderPool {
   QfsFileWatch *watch;
   guint n_in_use;
   guint n_idle;
-  QfsReplica *idle[QFS_READERS_IDLE_MAX]; /* A stack, so the warmest connection is reused first. */
+  /* The idle connections, kept as a stack so that the most recently used one is reused first. */
+  QfsReplica *idle[QFS_READERS_IDLE_MAX];
 };
 
 QfsReaderPool *qfs_reader_pool_new(void) {
@@ -96,7 +97,8 @@ void qfs_reader_pool_run(QfsReaderPool *pool, QfsRead *read) {
     return;
   }
   gboolean usable = FALSE;
-  /* A new connection opens the file by path, so the path is checked below too. */
+  /* A new connection opens the database by its path, so the check below must also verify that
+   * the path still leads to the same file. */
   const gboolean is_new = reader == NULL;
   g_autoptr(GError) error = NULL;
   if (is_new)

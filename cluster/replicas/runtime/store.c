@@ -28,18 +28,19 @@ struct QfsStore {
   GMutex conf_lock;
   /* Contents of store.conf. Its node_dirs has only the directories that were named explicitly. */
   QfsStoreConf conf;
-  /* Evicted nodes with which data may have been lost, to be recorded in store.conf. This field
-   * and evicted_ms are atomic. */
+  /* Nodes whose eviction may have lost data, to be recorded in store.conf. This field and
+   * evicted_ms are atomic. */
   QfsNodeSet evicted_nodes;
   gint64 evicted_ms;
   guint nodes, replicas; /* Numbers of nodes and replicas that this mount requests. */
-  /* The store.conf of an interrupted creation. Its `nodes` is 0 if there is none. */
+  /* Contents of the store.conf left by an interrupted attempt to create the store. Its `nodes`
+   * is 0 if there was no such attempt. */
   QfsStoreConf unfinished;
   /* Restores store.conf and the lock file if they vanish. NULL before the store is ready and for
    * a temporary store. */
   QfsStoreGuard *guard;
   char *node_dirs[QFS_NODES_MAX];
-  /* For each node, the directory from which this open moved its replica, or NULL. */
+  /* For each node, the directory from which qfs_store_open moved the node's replica, or NULL. */
   char *previous_dirs[QFS_NODES_MAX];
   gboolean is_new;
   /* TRUE if replicas were found in each other's directories, so that node_dirs differs from
@@ -48,7 +49,7 @@ struct QfsStore {
   gboolean ready;
   int lock_fd;
   gboolean made_lock;
-  GPtrArray *made_dirs; /* Paths of the directories that this open created, parents first. */
+  GPtrArray *made_dirs; /* Paths of the directories that qfs_store_open created, parents first. */
 };
 
 static void set_errno_error(GError **error, const char *what, const char *path, int err) {
@@ -249,15 +250,15 @@ static gboolean lies_in_store(const QfsStore *store, const char *node_dir) {
   return lies;
 }
 
-/* Returns TRUE if node_dir may belong to another store, because this store may be a copy and the
- * directory lies outside it. */
+/* Returns TRUE if this store may be a copy of another store and node_dir lies outside the
+ * store's directory. node_dir may then belong to the original store. */
 static gboolean may_be_of_original(const QfsStore *store, const QfsStoreConf *conf,
                                    const char *node_dir) {
   return conf->is_moved && !lies_in_store(store, node_dir);
 }
 
-/* Deletes the replicas that an interrupted creation left in the directories named by its
- * store.conf. */
+/* Deletes the replicas left by an interrupted attempt to create the store, in the directories
+ * that the attempt's store.conf names. */
 static void remove_unfinished(const QfsStore *store) {
   for (guint i = 0; i < store->unfinished.places; i++) {
     g_autofree char *fallback = qfs_default_node_dir(store->dir, i + 1);
@@ -403,7 +404,7 @@ static gboolean move_replica(QfsStore *store, guint node, const char *from, GErr
   gboolean source_failed = FALSE, ok = TRUE;
   if (!parent_is_there(store, node, error) || !make_dirs(store, to, error))
     return FALSE;
-  /* From here on, a failed open must undo the copy. */
+  /* From here on, the copy of the replica must be deleted again if opening the store fails. */
   store->previous_dirs[node - 1] = g_strdup(from);
   remove_side_files(to, side_files);
   for (guint i = 0; side_files[i] != NULL; i++)
@@ -475,9 +476,9 @@ static void exchange(char **dirs, guint i, guint j) {
   dirs[j] = dir;
 }
 
-/* Assigns each node the directory that holds its replica, according to the replicas' labels.
- * Each swap gives one replica to its node. A replica that remains in another node's directory is
- * a duplicate. */
+/* Assigns each node the directory that holds its replica, according to the node number recorded
+ * in each replica. Each swap of two directories gives one replica to its node. A replica that
+ * remains in another node's directory is a duplicate. */
 static void find_replicas(QfsStore *store) {
   const guint n = store->conf.places;
   g_autofree QfsReplicaLabel *label = g_new0(QfsReplicaLabel, n);
@@ -498,9 +499,9 @@ static void find_replicas(QfsStore *store) {
     }
 }
 
-/* Fails if some directories hold the wrong replicas and no majority of the nodes has its own. A
- * node can quarantine a foreign replica and be rebuilt only if such a majority exists. Without
- * one, disks are missing or store.conf belongs to another store. */
+/* Fails if some node directories hold the wrong replicas and no majority of the nodes has the
+ * right ones. A node can set a foreign replica aside and be rebuilt only if such a majority
+ * exists. Without a majority, disks are missing or store.conf belongs to another store. */
 static gboolean check_owners(const QfsStore *store, GError **error) {
   g_autoptr(GString) wrong = g_string_new(NULL);
   gboolean is_other_store = FALSE;
@@ -556,8 +557,9 @@ static gboolean check_schemas(const QfsStore *store, GError **error) {
   return FALSE;
 }
 
-/* Refuses to open a possible copy of a store if store.conf names node directories outside it
- * that the mount options do not confirm. These may belong to the original. */
+/* Refuses to open a store that may be a copy if its store.conf names node directories outside
+ * the store and the mount options do not confirm them. Those directories may belong to the
+ * original store. */
 static gboolean check_copy(const QfsStore *store, const QfsEngineConfig *config, GError **error) {
   g_autoptr(GString) outside = g_string_new(NULL);
   for (guint i = 0; i < store->conf.places; i++)
@@ -684,7 +686,8 @@ static gboolean write_conf(QfsStore *store, guint places, GError **error) {
   return TRUE;
 }
 
-/* The text describes the store as it will be once it is ready. */
+/* The returned text of store.conf describes the store as it will be once it has finished
+ * opening. */
 char *qfs_store_describe(QfsStore *store) {
   g_autoptr(GMutexLocker) locker G_GNUC_UNUSED = g_mutex_locker_new(&store->conf_lock);
   QfsStoreConf conf = store->conf;
@@ -733,7 +736,8 @@ QfsSettings qfs_store_settings(QfsStore *store) {
 gboolean qfs_store_save_settings(QfsStore *store, const QfsSettings *changes, GError **error) {
   g_autoptr(GMutexLocker) locker G_GNUC_UNUSED = g_mutex_locker_new(&store->conf_lock);
   g_assert(store->ready);
-  /* If the store has lost its directory, the store.conf there may belong to another store. */
+  /* If the store's directory has been deleted or replaced, a store.conf at that path may belong
+   * to another store and must not be overwritten. */
   g_autofree char *fault = qfs_store_fault(store);
   if (fault != NULL) {
     g_set_error_literal(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED, fault);
@@ -743,7 +747,8 @@ gboolean qfs_store_save_settings(QfsStore *store, const QfsSettings *changes, GE
   const guint64 revision = store->conf.settings_revision;
   if (!qfs_settings_merge(&store->conf.settings, changes))
     return TRUE;
-  /* The clock keeps revisions increasing even if store.conf was restored from an old copy. */
+  /* Basing the revision number on the clock keeps it increasing even if store.conf was restored
+   * from an old copy. */
   store->conf.settings_revision = MAX(revision + 1, (guint64)g_get_real_time() / 1000);
   if (write_conf(store, store->conf.places, error))
     return TRUE;
@@ -796,7 +801,7 @@ void qfs_store_note_scrub(const QfsStore *store, gint64 at_ms) {
     g_message("cannot record the time of the last scrub: %s", error->message);
 }
 
-/* If the store never became ready, removes everything that the open created. */
+/* If the store never became ready, removes everything that qfs_store_open created. */
 static void undo_open(QfsStore *store) {
   g_autofree char *conf = g_build_filename(store->dir, "store.conf", NULL);
   g_autofree char *lock = g_build_filename(store->dir, "lock", NULL);

@@ -84,8 +84,8 @@ void qfs_store_note_scrub(const QfsStore *store, gint64 at_ms);
 void qfs_store_note_loss(QfsStore *store, QfsNodeSet nodes);
 /* Removes the record of a possible data loss from store.conf. Any thread may call this. */
 gboolean qfs_store_forget_loss(QfsStore *store, GError **error);
-/* Returns the evicted nodes with which data may have been lost, or 0. Sets *out_ms to the
- * wall-clock time of the first such eviction. Any thread may call this, and it never blocks. */
+/* Returns the nodes whose eviction may have lost data, or 0. Sets *out_ms to the wall-clock time
+ * of the first such eviction. Any thread may call this, and it never blocks. */
 QfsNodeSet qfs_store_loss(const QfsStore *store, gint64 *out_ms);
 
 /* Releases the lock and frees the store. A new store that never became ready is deleted. All

@@ -58,7 +58,8 @@ static void write_path(GKeyFile *file, const char *name, const char *path) {
     g_key_file_set_value(file, GROUP, name, escaped);
 }
 
-/* Returns TRUE if `dir` may be a copy of the store that store.conf locates in `noted`. */
+/* Returns TRUE if the store in `dir` may be a copy of another store. `noted` is the directory
+ * that store.conf records as the store's location. */
 static gboolean find_moved(GKeyFile *file, const char *dir, const char *noted) {
   char *real = realpath(dir, NULL);
   /* Older versions of quorumfs did not record the directory. */
@@ -68,14 +69,14 @@ static gboolean find_moved(GKeyFile *file, const char *dir, const char *noted) {
     return FALSE;
   g_autofree char *noted_identity = g_key_file_get_string(file, GROUP, "identity", NULL);
   g_autofree char *identity = identify(dir);
-  /* The original may have been moved here, with a copy taking its old place. */
+  /* The original store may have been moved to `dir`, and a copy may have taken its old place. */
   g_autofree char *identity_there = identify(noted);
   return g_strcmp0(identity, noted_identity) != 0 ||
          (identity_there != NULL && g_strcmp0(identity_there, identity) != 0);
 }
 
-/* Reads a node's directory. One inside the store is stored as a relative path, so that it stays
- * correct when the whole store is moved or copied. */
+/* Reads a node's directory from store.conf. A directory inside the store is stored as a relative
+ * path, so that it stays correct when the whole store is moved or copied. */
 static char *read_node_dir(GKeyFile *file, const char *name, const char *dir) {
   g_autofree char *path = read_path(file, name);
   return path != NULL && g_str_has_prefix(path, "./") ? g_build_filename(dir, path + 2, NULL)
@@ -97,7 +98,8 @@ static void set_damaged(const char *dir, const char *why, GError **error) {
               dir, why);
 }
 
-/* An invalid value is an error, because falling back to the default could delete history. */
+/* Reads the settings from store.conf. An invalid value is an error, because falling back to the
+ * default could delete snapshots. */
 static gboolean read_settings(GKeyFile *file, const char *dir, QfsStoreConf *conf, GError **error) {
   conf->settings_revision = g_key_file_get_uint64(file, SETTINGS_GROUP, "revision", NULL);
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {

@@ -50,18 +50,19 @@ typedef struct {
   guint nodes, replicas;
   guint places; /* Number of nodes that may hold data. Never less than `nodes`. */
   gboolean creating;
-  /* Evicted nodes with which data may have been lost, or 0 if there are none or the operator has
+  /* Nodes whose eviction may have lost data, or 0 if there are none or the operator has
    * dismissed the warning. */
   QfsNodeSet evicted_nodes;
   gint64 evicted_ms; /* Wall-clock time of the first eviction that may have lost data. */
   char *node_dirs[QFS_NODES_MAX]; /* Absolute directory of each node, or NULL for the default. */
   QfsSettings settings;
   guint64 settings_revision; /* 0 if the settings were never changed. */
-  /* Directory of the store when the file was written, or NULL if an older version did not record
-   * it. Set only by reading. */
+  /* Directory of the store at the time when store.conf was written, or NULL if an older quorumfs
+   * did not record it. This field is filled in when the file is read and ignored when it is
+   * written. */
   char *directory;
-  /* TRUE if the store was moved, or may be a copy of the store in `directory`. Set only by
-   * reading. */
+  /* TRUE if the store was moved, or may be a copy of the store in `directory`. This field is
+   * computed when store.conf is read and ignored when it is written. */
   gboolean is_moved;
 } QfsStoreConf;
 

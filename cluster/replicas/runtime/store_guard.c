@@ -23,7 +23,8 @@ struct QfsStoreGuard {
   char *fault;   /* Reason why the missing files cannot be recreated, or NULL. Guarded by `lock`. */
   /* Descriptor of the lock file that replaced a lost one, or -1. Guarded by `lock`. */
   int own_lock;
-  /* Device and inode of the lock file that the store holds. Only the guard's thread uses them. */
+  /* Device and inode of the lock file that the store holds. Only the thread that checks the
+   * files uses these fields. */
   dev_t device;
   ino_t inode;
 };

@@ -20,16 +20,16 @@ G_BEGIN_DECLS
 
 typedef struct QfsStoreGuard QfsStoreGuard;
 
-/* Starts guarding the store in `dir`. lock_fd is the store's open lock file, which the caller
- * continues to own. */
+/* Starts a thread that recreates the lock file and store.conf in `dir` if they disappear.
+ * lock_fd is the store's open lock file, which the caller continues to own. */
 QfsStoreGuard *qfs_store_guard_new(const char *dir, int lock_fd, const QfsStoreConf *conf);
 /* Sets the contents with which a missing store.conf is recreated. */
 void qfs_store_guard_set_conf(QfsStoreGuard *guard, const QfsStoreConf *conf);
 /* Returns a newly allocated message that says why the missing files cannot be recreated, or NULL
  * if none is missing. */
 char *qfs_store_guard_fault(QfsStoreGuard *guard);
-/* Stops and frees the guard. If its thread is blocked on the disk for two seconds, the thread is
- * abandoned. Accepts NULL. */
+/* Stops the thread that checks the store's files, and frees `guard`. If the thread stays blocked
+ * on the disk for two seconds, it is abandoned. Accepts NULL. */
 void qfs_store_guard_free(QfsStoreGuard *guard);
 
 G_END_DECLS

@@ -91,7 +91,8 @@ static void find_places(Places *places, const char *dir, char *const *named) {
       continue;
     take_copy(places, dir, &copy);
     qfs_store_conf_clear(&copy);
-    /* Restart the loop, because this copy may have located nodes that were already skipped. */
+    /* Restart the loop, because this copy of store.conf may name the directories of nodes that
+     * were already skipped. */
     i = G_MAXUINT;
   }
 }
@@ -100,7 +101,9 @@ static void find_places(Places *places, const char *dir, char *const *named) {
 
 typedef struct {
   guint found, agreeing, places;
-  QfsView *view; /* The view with the highest epoch, or NULL if no replica has a view. */
+  /* The newest cluster view (membership and in-sync set) stored in any replica, or NULL if no
+   * replica has one. */
+  QfsView *view;
 } Survey;
 
 static void survey_one(Survey *survey, const char *node_dir, guint node) {
@@ -135,8 +138,8 @@ static char *name_missing(const Places *places) {
   return g_string_free(out, FALSE);
 }
 
-/* Takes the settings from the newest copy of store.conf. A node that was down when they changed
- * has an older one. */
+/* Takes the settings from the newest copy of store.conf. A node that was down when the settings
+ * changed has an older copy. */
 static void recover_settings(const Places *places, const char *dir, QfsStoreConf *conf) {
   for (guint i = 0; i < conf->places; i++) {
     g_autofree char *place = place_of(places, dir, i);
@@ -163,8 +166,8 @@ gboolean qfs_store_recover_conf(const char *dir, char *const *named, QfsStoreCon
   *out_found = survey.found > 0;
   if (survey.found == 0)
     return TRUE;
-  /* A copy of store.conf is as good as the original, so with one, a minority of the nodes is
-   * enough. */
+  /* A node's copy of store.conf is as good as the original. If a copy was found, a minority of
+   * the nodes is therefore enough to recover the store's configuration. */
   const gboolean is_known = places.nodes != 0 && places.moved_from == NULL;
   if (view == NULL || (!is_known && survey.agreeing < view->nodes / 2 + 1)) {
     g_autofree char *missing = name_missing(&places);
@@ -216,8 +219,8 @@ char *qfs_store_foreign_advice(const char *dir, const char *node_dir) {
     return g_strdup(
         "use store=DIR to select that store, or choose an empty directory for the node");
   }
-  /* If the other store was in this same directory, the present store was created after that
-   * directory had been lost. */
+  /* The replica belongs to another store. If that store was in the same directory as the present
+   * one, then the directory was lost and the present store was created in its place. */
   g_autofree char *there = g_steal_pointer(&copy.directory);
   const gboolean is_here = !copy.is_moved;
   qfs_store_conf_clear(&copy);
