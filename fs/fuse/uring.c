@@ -600,15 +600,15 @@ static void keep_queue(Queue *queue) {
 
 static gboolean is_at_rest(QfsUring *uring) {
   const gint64 since_us = g_get_monotonic_time() - ACTIVE_US;
-  gboolean listener_asleep = TRUE;
-  for (guint i = 0; listener_asleep && i < uring->n_queues; i++) {
+  gboolean is_idle = TRUE;
+  for (guint i = 0; is_idle && i < uring->n_queues; i++) {
     Queue *queue = &uring->queues[i];
     g_mutex_lock(&queue->lock);
-    listener_asleep = queue->in_state[ARMED] > 0 && queue->in_state[SERVING] == 0 &&
-                      queue->taken_us < since_us && !lacks_prod_locked(queue);
+    is_idle = queue->in_state[ARMED] > 0 && queue->in_state[SERVING] == 0 &&
+              queue->taken_us < since_us && !lacks_prod_locked(queue);
     g_mutex_unlock(&queue->lock);
   }
-  return listener_asleep;
+  return is_idle;
 }
 
 static gpointer keep(gpointer data) {

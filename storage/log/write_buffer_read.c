@@ -247,7 +247,7 @@ gboolean qfs_buffer_chunk_list(QfsReplica *replica, const QfsChunk *after, guint
     return FALSE;
   g_autoptr(GArray) buffer = qfs_buffer_is_writer(self)
                                  ? NULL
-                                 : qfs_memtable_chunks(qfs_buffer_memtable(self), after, limit);
+                                 : qfs_memtable_chunks(qfs_buffer_memtable(self), after, limit + 1);
   if (buffer == NULL || buffer->len == 0)
     return qfs_buffer_ops(self)->chunk_list(self->tables, after, limit, out, out_more, error);
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_chunk_free);

@@ -153,6 +153,7 @@ static void buffered_and_flushed_versions_are_merged(Fixture *fixture, gconstpoi
   put_filled(fixture->replica, 0, 4, 'd');
   put_filled(fixture->replica, 0, 6, 'F'); /* Overwrite a version that is already in the tables. */
   put_filled(fixture->replica, 5, 1, 'x');
+  put_filled(fixture->replica, 6, 1, 'y'); /* The listing must not end where the tables do. */
   static const char expected[] = {0, 0, 'b', 'b', 'd', 'd', 'F', 'F'};
   for (guint64 version = 1; version < G_N_ELEMENTS(expected); version++) {
     QfsChunk *chunk = NULL;
@@ -173,7 +174,7 @@ static void buffered_and_flushed_versions_are_merged(Fixture *fixture, gconstpoi
     after = qfs_chunk_copy(rows->pdata[0]);
     g_string_append_printf(listed, "%u@%u ", (guint)after->index, (guint)after->version);
   }
-  g_assert_cmpstr(listed->str, ==, "0@2 0@4 0@6 5@1 ");
+  g_assert_cmpstr(listed->str, ==, "0@2 0@4 0@6 5@1 6@1 ");
   g_string_free(listed, TRUE);
   /* Only the writer sees its uncommitted chunk, and a rollback removes the chunk. */
   begin(fixture->replica);
