@@ -102,6 +102,8 @@ kill "$tail"
 if has_nodes "another user cannot change a node's state"; then
   fails_with 1 "Permission denied" "another user cannot change a node's state" \
     "${as_user[@]}" bash -c "echo down > '$mnt/.quorumfs/nodes/1/state'"
+  fails_with 1 "only root and the user who mounted the store" "another user cannot change a setting" \
+    "${as_user[@]}" "$QUORUMFS" config "$mnt" history=0
 fi
 is "$("${as_user[@]}" "$QUORUMFS" get "$mnt/shared")" shared "another user can run get"
 passes "another user can run status" "${as_user[@]}" "$QUORUMFS" status "$mnt"
