@@ -141,10 +141,22 @@ is "$(setting history)" 30d "the settings survive the loss of the store's direct
 unmount_store
 
 # ---- other versions of store.conf ----
+mount_store history=0 || exit 1
+cp "$store/store.conf" "$work/store.conf"
+change history=30d snapshot_interval=100ms
+echo kept >"$mnt/k"
+within 60 has_automatic
+unmount_store
+cp "$work/store.conf" "$store/store.conf"
+mount_store || exit 1
+is "$(setting history)" 30d "the newer settings of the nodes override an outdated store.conf"
+passes "an outdated store.conf with history=0 removes no snapshot" has_automatic
+has "$(cat "$work/log")" "store.conf is outdated" "the log reports the outdated store.conf"
+unmount_store
 sed -i 's/^history=.*/history=long/' "$store/store.conf"
 fails_with 2 "store.conf is damaged: invalid setting history=long" "a damaged setting is not replaced by its default" \
   "$QUORUMFS" mount -o "store=$store" "$mnt"
-sed -i '/^\[settings\]/,$d' "$store/store.conf"
+sed -i '/^\[settings\]/,$d' "$store/store.conf" "$work"/disks/*/replica.conf
 mount_store || exit 1
 is "$(settings)" "$defaults" "a store of an earlier version has the default settings"
 finish

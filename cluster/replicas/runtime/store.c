@@ -577,6 +577,19 @@ static gboolean check_copy(const QfsStore *store, const QfsEngineConfig *config,
   return FALSE;
 }
 
+/* Takes the settings with the highest revision among store.conf and the nodes' copies. Otherwise
+ * a store.conf that was restored from a backup could shorten the history and delete snapshots. */
+static void adopt_newest_settings(QfsStore *store) {
+  gboolean is_outdated = FALSE;
+  for (guint i = 0; i < store->conf.places; i++)
+    is_outdated |= qfs_store_adopt_newer_settings(store->dir, store->node_dirs[i], &store->conf);
+  if (!is_outdated)
+    return;
+  g_autofree char *list = qfs_settings_to_list(&store->conf.settings);
+  g_message("store %s: store.conf is outdated; using the newer settings from the nodes: %s",
+            store->dir, list);
+}
+
 /* Checks an existing store and moves replicas whose directories have changed. Reads store.conf
  * again to get the node directories from before the mount options were applied. */
 static gboolean open_existing(QfsStore *store, const QfsEngineConfig *config, GError **error) {
@@ -591,6 +604,8 @@ static gboolean open_existing(QfsStore *store, const QfsEngineConfig *config, GE
     find_replicas(store);
     ok = check_owners(store, error);
   }
+  if (ok)
+    adopt_newest_settings(store);
   qfs_store_conf_clear(&previous);
   return ok;
 }

@@ -32,7 +32,8 @@
  *
  * Each node's directory has a copy named `replica.conf`, which is updated whenever the replica
  * is opened and whenever the settings change. If the store's directory is lost, any one node
- * therefore leads to the others and restores the settings (store_recovery.h).
+ * therefore leads to the others and restores the settings (store_recovery.h). When the store is
+ * opened, the settings with the highest revision apply, and store.conf wins a tie.
  *
  * Threading: the functions keep no state, and they block on file access. Errors:
  * QFS_ENGINE_ERROR, with a one-line message.

@@ -138,18 +138,25 @@ static char *name_missing(const Places *places) {
   return g_string_free(out, FALSE);
 }
 
-/* Takes the settings from the newest copy of store.conf. A node that was down when the settings
- * changed has an older copy. */
+gboolean qfs_store_adopt_newer_settings(const char *dir, const char *node_dir, QfsStoreConf *conf) {
+  QfsStoreConf copy = {0};
+  const gboolean is_newer = qfs_store_conf_read_copy(dir, node_dir, &copy) &&
+                            strcmp(copy.uuid, conf->uuid) == 0 &&
+                            copy.settings_revision > conf->settings_revision;
+  if (is_newer) {
+    conf->settings = copy.settings;
+    conf->settings_revision = copy.settings_revision;
+  }
+  qfs_store_conf_clear(&copy);
+  return is_newer;
+}
+
+/* Takes the settings from the newest copy of store.conf. A node that was down when they changed
+ * has an older one. */
 static void recover_settings(const Places *places, const char *dir, QfsStoreConf *conf) {
   for (guint i = 0; i < conf->places; i++) {
     g_autofree char *place = place_of(places, dir, i);
-    QfsStoreConf copy = {0};
-    if (qfs_store_conf_read_copy(dir, place, &copy) && strcmp(copy.uuid, conf->uuid) == 0 &&
-        copy.settings_revision >= conf->settings_revision) {
-      conf->settings = copy.settings;
-      conf->settings_revision = copy.settings_revision;
-    }
-    qfs_store_conf_clear(&copy);
+    qfs_store_adopt_newer_settings(dir, place, conf);
   }
 }
 

@@ -20,6 +20,10 @@ G_BEGIN_DECLS
 gboolean qfs_store_recover_conf(const char *dir, char *const *named, QfsStoreConf *out,
                                 gboolean *out_found, GError **error);
 
+/* Replaces the settings in `conf` with those in the copy of store.conf in node_dir, if that copy
+ * belongs to the same store and has a higher revision. Returns TRUE if it did. */
+gboolean qfs_store_adopt_newer_settings(const char *dir, const char *node_dir, QfsStoreConf *conf);
+
 /* Returns advice on how to mount the other store to which the replica in node_dir belongs. The
  * newly allocated text is for the end of an error message about the store in `dir`. */
 char *qfs_store_foreign_advice(const char *dir, const char *node_dir);
