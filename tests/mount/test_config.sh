@@ -124,7 +124,14 @@ passes "the daemon restores the settings with a deleted store.conf" within 60 gr
 "$QUORUMFS" copy -q "$mnt" "store=$work/copy,nodes=1,size=1G,timeout=$request_timeout_ms"
 change history=92d
 "$QUORUMFS" copy -q "$mnt" "$work/copy"
+change size=1M
+fails_with 1 "inherits the limit of the source" "copy explains why a new target is full" \
+  "$QUORUMFS" copy "$mnt" "store=$work/limited,nodes=1,timeout=$request_timeout_ms"
 unmount_store
+before=$(saved_files)
+fails_with 2 "history=0 would change the source" "copy refuses settings for the source" "$QUORUMFS" copy "store=$store,history=0" "$work/copy"
+fails_with 2 "would resize the source" "copy refuses to resize the source" "$QUORUMFS" copy "store=$store,nodes=5" "$work/copy"
+is "$(saved_files)" "$before" "a refused copy leaves the settings of the source unchanged"
 store=$work/copy
 mount_store || exit 1
 is "$(settings)" "${given/size=0/size=1G}" "copy gives the source's settings only to a new target, whose options take precedence"

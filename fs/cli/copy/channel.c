@@ -31,6 +31,9 @@ static const char *explain(int code) {
     return "the store's daemon is no longer running";
   case EHOSTDOWN:
     return "no quorum: too few nodes or etcd members are available";
+  case ENOSPC:
+    return "No space left on device (the disk is full, or the store has reached its size limit; a "
+           "new target inherits the limit of the source, and the setting size=0 lifts it)";
   case EFBIG:
     return "File too large (an etcd store limits files to 8 MiB unless it is mounted with -o "
            "s3=URL)";

@@ -10,10 +10,37 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+/* Refuses options that would permanently change the source store, which are its settings and a
+ * different number of nodes or replicas. Call this before the defaults are filled in. */
+static gboolean check_source_options(const QfsOptions *options) {
+  const QfsEngineConfig *given = &options->engine;
+  g_autofree char *settings = qfs_settings_to_list(&options->settings);
+  guint nodes, replicas;
+  if (options->is_etcd)
+    return TRUE;
+  if (*settings != '\0') {
+    cli_fail(CLI_CODE_USAGE,
+             "copy: %s would change the source store; give settings only for the target", settings);
+    return FALSE;
+  }
+  if (given->store != NULL && qfs_store_probe(given->store, given->node_dirs, &nodes, &replicas) &&
+      ((given->nodes != 0 && given->nodes != nodes) ||
+       (given->replicas != 0 && given->replicas != replicas))) {
+    cli_fail(
+        CLI_CODE_USAGE,
+        "copy: nodes= or replicas= would resize the source store; give them only for the target");
+    return FALSE;
+  }
+  return TRUE;
+}
+
 static int examine_options(CopyEndpoint *endpoint, const char *list) {
   g_autoptr(QfsOptions) options = qfs_options_new();
   g_autoptr(GError) error = NULL;
-  if (!qfs_options_add(options, list, &error) || !qfs_options_finish(options, &error)) {
+  const gboolean is_parsed = qfs_options_add(options, list, &error);
+  if (is_parsed && !endpoint->is_target && !check_source_options(options))
+    return CLI_USAGE;
+  if (!is_parsed || !qfs_options_finish(options, &error)) {
     cli_fail(CLI_CODE_USAGE, "copy: %s", error->message);
     return CLI_USAGE;
   }
