@@ -2,6 +2,8 @@
  * mountpoint.h. */
 #include "fs/daemon/mountpoint.h"
 
+#include "storage/files/plain_file.h"
+
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -184,6 +186,19 @@ char *qfs_mountpoint_resolve(const char *path) {
   return result;
 }
 
+/* A directory that this process created. */
+typedef struct {
+  char *path;
+  char *identity;
+} MadeDirectory;
+
+static void made_directory_free(gpointer data) {
+  MadeDirectory *made = data;
+  g_free(made->path);
+  g_free(made->identity);
+  g_free(made);
+}
+
 void qfs_mountpoint_free(QfsMountpoint *point) {
   if (point == NULL)
     return;
@@ -267,15 +282,28 @@ static gboolean examine(QfsMountpoint *point, gboolean create, GError **error) {
 
 QfsMountpoint *qfs_mountpoint_examine(const char *path, gboolean create, GError **error) {
   g_autoptr(QfsMountpoint) point = g_new0(QfsMountpoint, 1);
-  point->made = g_ptr_array_new_with_free_func(g_free);
+  point->made = g_ptr_array_new_with_free_func(made_directory_free);
   point->path = qfs_mountpoint_resolve(path);
   point->create = create;
   return examine(point, create, error) ? g_steal_pointer(&point) : NULL;
 }
 
 /* Extended attribute that marks a directory for removal at unmount, by whichever process
- * performs the unmount. */
+ * performs the unmount. Its value is the directory's identity, so a copy of the mark is invalid. */
 #define REMOVE_XATTR "user.quorumfs.remove-at-unmount"
+#define IDENTITY_BYTES_MAX 128
+
+/* Sends no request to a FUSE daemon that may be mounted at `path`, because it could hang. */
+static char *identify(const char *path) {
+  return qfs_file_identity(path, AT_SYMLINK_NOFOLLOW | AT_STATX_DONT_SYNC);
+}
+
+/* Removes the directory `path` if it is empty and has the given identity. */
+static void remove_if_same(const char *path, const char *identity) {
+  g_autofree char *current = identify(path);
+  if (g_strcmp0(current, identity) == 0)
+    rmdir(path);
+}
 
 static gboolean make_directory(QfsMountpoint *point, const char *path, GError **error) {
   struct stat st;
@@ -286,9 +314,11 @@ static gboolean make_directory(QfsMountpoint *point, const char *path, GError **
     return FALSE;
   if (mkdir(path, 0777) != 0)
     return errno == EEXIST || fail(error, path, g_strerror(errno));
-  g_ptr_array_add(point->made, g_strdup(path));
+  const MadeDirectory made = {.identity = identify(path), .path = g_strdup(path)};
+  g_ptr_array_add(point->made, g_memdup2(&made, sizeof made));
   /* If setting the mark fails, only this process knows that the directory must be removed. */
-  lsetxattr(path, REMOVE_XATTR, "", 0, 0);
+  if (made.identity != NULL)
+    lsetxattr(path, REMOVE_XATTR, made.identity, strlen(made.identity), 0);
   return TRUE;
 }
 
@@ -340,15 +370,23 @@ gboolean qfs_mountpoint_prepare(QfsMountpoint *point, GError **error) {
 }
 
 void qfs_mountpoint_remove_created(QfsMountpoint *point) {
-  for (guint i = point->made->len; i-- > 0;)
-    rmdir(g_ptr_array_index(point->made, i));
+  for (guint i = point->made->len; i-- > 0;) {
+    const MadeDirectory *made = g_ptr_array_index(point->made, i);
+    remove_if_same(made->path, made->identity);
+  }
   g_ptr_array_set_size(point->made, 0);
 }
 
 void qfs_mountpoint_remove_marked(const char *path) {
   g_autoptr(QfsMount) mount = qfs_mounts_find(path);
   g_autofree char *parent = g_path_get_dirname(path);
-  if (mount == NULL && lgetxattr(path, REMOVE_XATTR, NULL, 0) == 0 && rmdir(path) == 0)
+  char mark[IDENTITY_BYTES_MAX] = "";
+  if (mount != NULL)
+    return;
+  if (lgetxattr(path, REMOVE_XATTR, mark, sizeof mark - 1) > 0)
+    remove_if_same(path, mark);
+  /* The parent may have been created for another mount, which could not remove it. */
+  if (access(path, F_OK) != 0 && errno == ENOENT)
     qfs_mountpoint_remove_marked(parent);
 }
 

@@ -68,7 +68,7 @@ typedef struct {
    * removes that mount, or leaves it for qfs_mountpoint_replace_dead to replace. */
   gboolean stale;
   gboolean mounted; /* A live quorumfs mount is already there, so the directory cannot be used. */
-  GPtrArray *made;  /* Paths of the directories that were created, outermost first. */
+  GPtrArray *made;  /* The directories that were created, outermost first. Private. */
 } QfsMountpoint;
 
 /* Frees `point` without touching the directory. Accepts NULL. */
@@ -89,7 +89,7 @@ gboolean qfs_mountpoint_prepare(QfsMountpoint *point, GError **error);
 gboolean qfs_mountpoint_replace_dead(QfsMountpoint *point, const char *from, GError **error);
 /* Removes the directories that qfs_mountpoint_prepare created. Call this when nothing is mounted
  * there any more. A process that keeps writing to the path then gets an error instead of writing
- * to the underlying directory. */
+ * to the underlying directory. A different directory that now has the same path is kept. */
 void qfs_mountpoint_remove_created(QfsMountpoint *point);
 /* After an unmount, removes `path` and its ancestors if they are empty and marked for removal.
  * This cleans up after a daemon that created them but was killed before it could remove them. */

@@ -32,3 +32,12 @@ const char *qfs_plain_strerror(int code) {
   return code == ELOOP || code == EINVAL ? "not a regular file (symbolic links are not followed)"
                                          : g_strerror(code);
 }
+
+char *qfs_file_identity(const char *path, int flags) {
+  struct statx st;
+  if (statx(AT_FDCWD, path, flags, STATX_INO | STATX_BTIME, &st) != 0)
+    return NULL;
+  return g_strdup_printf("%u:%u %" G_GUINT64_FORMAT " %" G_GINT64_FORMAT ".%u", st.stx_dev_major,
+                         st.stx_dev_minor, (guint64)st.stx_ino, (gint64)st.stx_btime.tv_sec,
+                         st.stx_btime.tv_nsec);
+}

@@ -20,4 +20,9 @@ char *qfs_plain_read(const char *path, gsize bytes_max);
  * is not regular. */
 const char *qfs_plain_strerror(int code);
 
+/* Returns a newly allocated string with the device, inode and creation time of `path`, or NULL if
+ * it does not exist. `flags` are those of statx(2). A copy or a replacement may get the same inode
+ * number, but is very unlikely to get the same creation time. */
+char *qfs_file_identity(const char *path, int flags);
+
 G_END_DECLS

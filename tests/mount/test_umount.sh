@@ -181,4 +181,19 @@ is "$(grep -o 'process [0-9]* ([a-z]*' <<<"$said" | sed 's/ [0-9]*//')" "process
   "umount run inside the mount names the calling shell, but not itself"
 passes "umount succeeds if it is itself the only process that uses the mount" \
   bash -c 'cd "$1/dir" && exec "$2" umount "$1" <k' bash "$mnt" "$QUORUMFS"
+# ---- only directories that mount created are removed ----
+mount_new() { "$QUORUMFS" mount -q -o "store=$work/store-${1##*/},nodes=1" "$1"; } # MOUNTPOINT
+mount_new "$work/moved"
+exec 7>"$work/moved/file"
+"$QUORUMFS" umount -l "$work/moved" >/dev/null 2>&1 7>&-
+mv "$work/moved" "$work/original" && mkdir "$work/moved"
+exec 7>&-
+within 60 flock -n "$work/store-moved/lock" true
+passes "the daemon keeps a directory that has replaced its mount point" test -d "$work/moved"
+cp -a "$work/original" "$work/copied"
+mount_new "$work/copied" && "$QUORUMFS" umount "$work/copied" >/dev/null
+passes "umount keeps a copy of a mount point that mount created" test -d "$work/copied"
+mount_new "$work/parent/a" && mount_new "$work/parent/b"
+"$QUORUMFS" umount "$work/parent/a" >/dev/null && "$QUORUMFS" umount "$work/parent/b" >/dev/null
+passes "the last umount removes a parent directory that an earlier mount created" test ! -e "$work/parent"
 finish

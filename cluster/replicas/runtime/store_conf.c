@@ -4,10 +4,8 @@
 #include "storage/replica.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #define GROUP "store"
 #define SETTINGS_GROUP "settings"
@@ -23,18 +21,6 @@ void qfs_store_conf_clear(QfsStoreConf *conf) {
   for (guint i = 0; i < QFS_NODES_MAX; i++)
     g_clear_pointer(&conf->node_dirs[i], g_free);
   g_clear_pointer(&conf->directory, g_free);
-}
-
-/* Returns a string with the device, inode and creation time of `dir`, or NULL if it does not
- * exist. A copy on another disk may get the same inode number, but is very unlikely to get the
- * same creation time. */
-static char *identify(const char *dir) {
-  struct statx st;
-  if (statx(AT_FDCWD, dir, 0, STATX_INO | STATX_BTIME, &st) != 0)
-    return NULL;
-  return g_strdup_printf("%u:%u %" G_GUINT64_FORMAT " %" G_GINT64_FORMAT ".%u", st.stx_dev_major,
-                         st.stx_dev_minor, (guint64)st.stx_ino, (gint64)st.stx_btime.tv_sec,
-                         st.stx_btime.tv_nsec);
 }
 
 /* Returns the number stored under `name` if it is between 1 and `max`, and otherwise 0. */
@@ -68,9 +54,9 @@ static gboolean find_moved(GKeyFile *file, const char *dir, const char *noted) {
   if (is_there)
     return FALSE;
   g_autofree char *noted_identity = g_key_file_get_string(file, GROUP, "identity", NULL);
-  g_autofree char *identity = identify(dir);
+  g_autofree char *identity = qfs_file_identity(dir, 0);
   /* The original store may have been moved to `dir`, and a copy may have taken its old place. */
-  g_autofree char *identity_there = identify(noted);
+  g_autofree char *identity_there = qfs_file_identity(noted, 0);
   return g_strcmp0(identity, noted_identity) != 0 ||
          (identity_there != NULL && g_strcmp0(identity_there, identity) != 0);
 }
@@ -206,7 +192,7 @@ char *qfs_store_conf_to_text(const char *dir, const QfsStoreConf *conf) {
       write_node_dir(file, name, dir, conf->node_dirs[i]);
   }
   char *real = realpath(dir, NULL);
-  g_autofree char *identity = identify(dir);
+  g_autofree char *identity = qfs_file_identity(dir, 0);
   if (real != NULL && identity != NULL) {
     write_path(file, "directory", real);
     g_key_file_set_string(file, GROUP, "identity", identity);
