@@ -328,6 +328,7 @@ GQuark qfs_engine_error_quark(void);
 typedef enum {
   QFS_ENGINE_ERROR_CONFIG,
   QFS_ENGINE_ERROR_LOCKED,
+  QFS_ENGINE_ERROR_NO_SPACE,
   QFS_ENGINE_ERROR_FAILED
 } QfsEngineError;
 

@@ -44,7 +44,7 @@ int control_config_write(QfsControl *control, GBytes *data) {
     return 0;
   if (!engine->ops->configure(engine, &changes, TRUE, &error)) {
     g_warning("cannot save the settings %s: %s", list, error->message);
-    return EIO;
+    return g_error_matches(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_NO_SPACE) ? ENOSPC : EIO;
   }
   g_message("settings changed: %s", list);
   return 0;

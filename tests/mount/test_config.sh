@@ -166,4 +166,29 @@ fails_with 2 "store.conf is damaged: invalid setting history=long" "a damaged se
 sed -i '/^\[settings\]/,$d' "$store/store.conf" "$work"/disks/*/replica.conf
 mount_store || exit 1
 is "$(settings)" "$defaults" "a store of an earlier version has the default settings"
+unmount_store
+
+# ---- full disks ----
+mount_shared_disk 30m
+fill_disk() { cat /dev/zero >"$disk/filler" 2>/dev/null; }
+is_on_node() { grep -qx "$1" "$disk/node/replica.conf"; } # NAME=VALUE
+write_and_check() { echo x >"$mnt/k" && is_on_node "$1"; }
+mount_store nodes=1 || exit 1
+fill_disk
+fails_with 1 "is full; free some space" "config reports a full disk with a remedy" config history=0
+rm "$disk/filler"
+unmount_store
+store=$work/full-node
+mount_store "nodes=1,node1=$disk/node" || exit 1
+fill_disk
+change history=40d
+passes "a node with a full disk cannot save a change" not is_on_node history=40d
+rm "$disk/filler"
+passes "the node saves the change once its disk has space" within 60 write_and_check history=40d
+fill_disk
+change history=41d
+rm "$disk/filler"
+unmount_store
+passes "a node saves a pending change at unmount" is_on_node history=41d
+umount "$disk"
 finish

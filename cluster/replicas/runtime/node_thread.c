@@ -31,6 +31,8 @@
 #define INLINE_BATCHES_MAX 4
 #define INLINE_SLOW_US 5000
 #define INLINE_PAUSE_US 200000
+/* Minimum time between attempts to update an outdated copy of store.conf. */
+#define CONF_RETRY_US G_USEC_PER_SEC
 
 typedef enum { ITEM_MESSAGE, ITEM_CONFIGURE, ITEM_START, ITEM_STOP, ITEM_REMOVE } ItemKind;
 
@@ -53,6 +55,9 @@ struct QfsNodeThread {
   char *conf;              /* Text of the store's store.conf, or NULL. Guarded by `lock`. */
   gint sync;               /* Atomic flag that is TRUE if every commit is flushed to disk. */
   gint pending_configures; /* Atomic count of the ITEM_CONFIGURE items not yet served. */
+  /* Monotonic time of the last attempt to write the copy of store.conf if it failed, or else 0.
+   * Only the thread that serves the node uses it. */
+  gint64 conf_failed_us;
   QfsNodeHooks hooks;
   QfsReaderPool *readers;
   QfsReadThread *read_thread;
@@ -305,8 +310,19 @@ static void write_conf_copy(QfsNodeThread *self) {
   pthread_mutex_lock(&self->lock);
   g_autofree char *conf = g_strdup(self->conf);
   pthread_mutex_unlock(&self->lock);
-  if (conf != NULL)
-    qfs_store_conf_write_copy(self->dir, conf);
+  g_autoptr(GError) error = NULL;
+  const gboolean ok = conf == NULL || qfs_store_conf_write_copy(self->dir, conf, &error);
+  if (!ok && self->conf_failed_us == 0)
+    g_message("node %u: cannot update its copy of store.conf, and will try again: %s", self->number,
+              error->message);
+  self->conf_failed_us = ok ? 0 : g_get_monotonic_time();
+}
+
+/* Writes the copy of store.conf again if the last attempt failed at least min_age_us ago. */
+static void retry_conf_copy(QfsNodeThread *self, gint64 min_age_us) {
+  if (self->node != NULL && self->conf_failed_us != 0 &&
+      g_get_monotonic_time() - self->conf_failed_us >= min_age_us)
+    write_conf_copy(self);
 }
 
 /* Opens the node. On failure, reports the reason through the `gone` hook and returns FALSE. */
@@ -557,6 +573,7 @@ void qfs_node_thread_run_inline(QfsNodeThread *self) {
 static gboolean idle_step(QfsNodeThread *self) {
   self->batches = 0;
   self->served = 0;
+  retry_conf_copy(self, CONF_RETRY_US);
   return self->node != NULL && qfs_node_idle(self->node);
 }
 
@@ -572,6 +589,7 @@ static gpointer run(gpointer data) {
     }
   }
   drop_taken(self);
+  retry_conf_copy(self, 0);
   close_node(self);
   qfs_thread_exit_signal(&self->ended);
   return NULL;

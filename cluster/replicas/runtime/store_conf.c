@@ -218,7 +218,10 @@ gboolean qfs_store_conf_write(const char *dir, const QfsStoreConf *conf, GError 
   g_autoptr(GError) failure = NULL;
   if (write_file(path, text, &failure))
     return TRUE;
-  g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED, "%s", failure->message);
+  const gboolean is_full = g_error_matches(failure, G_FILE_ERROR, G_FILE_ERROR_NOSPC);
+  g_set_error_literal(error, QFS_ENGINE_ERROR,
+                      is_full ? QFS_ENGINE_ERROR_NO_SPACE : QFS_ENGINE_ERROR_FAILED,
+                      failure->message);
   return FALSE;
 }
 
@@ -228,7 +231,7 @@ gboolean qfs_store_conf_read_copy(const char *dir, const char *node_dir, QfsStor
   return text != NULL && qfs_store_conf_from_text(dir, text, out, NULL);
 }
 
-void qfs_store_conf_write_copy(const char *node_dir, const char *text) {
+gboolean qfs_store_conf_write_copy(const char *node_dir, const char *text, GError **error) {
   g_autofree char *path = g_build_filename(node_dir, COPY, NULL);
-  write_file(path, text, NULL);
+  return write_file(path, text, error);
 }

@@ -88,8 +88,8 @@ gboolean qfs_store_conf_from_text(const char *dir, const char *text, QfsStoreCon
 /* Reads the copy of store.conf in node_dir, for the store in `dir`. Returns FALSE if there is no
  * readable copy. */
 gboolean qfs_store_conf_read_copy(const char *dir, const char *node_dir, QfsStoreConf *out);
-/* Writes `text` as the copy of store.conf in node_dir. Errors are ignored and leave an older
- * copy or none. */
-void qfs_store_conf_write_copy(const char *node_dir, const char *text);
+/* Writes `text` as the copy of store.conf in node_dir. A failure is reported as G_FILE_ERROR and
+ * leaves an older copy or none. */
+gboolean qfs_store_conf_write_copy(const char *node_dir, const char *text, GError **error);
 
 G_END_DECLS
