@@ -78,7 +78,8 @@ int cli_run_job(const char *path, const CliJob *run, gpointer data) {
   const int error = cli_write_control(root, run->command, run->word != NULL ? run->word : "now");
   if (error != 0) {
     cli_fail(cli_code(error), "%s: %s", run->command,
-             error == EOPNOTSUPP && run->word != NULL ? QFS_NO_HISTORY : g_strerror(error));
+             error == EOPNOTSUPP && run->word != NULL ? QFS_NO_HISTORY
+                                                      : cli_control_strerror(error));
     return CLI_FAILED;
   }
   int status = CLI_FAILED;

@@ -398,6 +398,17 @@ int cli_write_control(const char *root, const char *name, const char *text) {
   return error;
 }
 
+const char *cli_control_strerror(int error) {
+  switch (error) {
+  case EACCES:
+    return "Permission denied; only root and the user who mounted the store may do that";
+  case EROFS:
+    return "the store is mounted read-only; unmount it and mount it again without '-o ro'";
+  default:
+    return g_strerror(error);
+  }
+}
+
 JsonObject *cli_read_status(const char *root, JsonParser *parser, GError **error) {
   g_autofree char *text = cli_read_control(root, "status.json", error);
   return text != NULL ? cli_parse_status(text, parser, error) : NULL;

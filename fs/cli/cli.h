@@ -209,6 +209,8 @@ typedef enum {
 char *cli_choose_mount(const char *command, const char *path, CliAccess access);
 /* Writes `text` and a newline to ROOT/.quorumfs/NAME. Returns 0 or an errno value. */
 int cli_write_control(const char *root, const char *name, const char *text);
+/* Returns a static explanation of an errno value from cli_write_control. */
+const char *cli_control_strerror(int error);
 /* Reads the settings of the mount at `root` into *out. Fails for a store in etcd. */
 gboolean cli_read_settings(const char *root, QfsSettings *out, GError **error);
 /* Reads and parses status.json of the mount at `root`. Returns its top-level object, which

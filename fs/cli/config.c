@@ -53,17 +53,13 @@ static JsonObject *settings_json(const QfsSettings *settings) {
 
 static const char *explain_write_error(int error) {
   switch (error) {
-  case EACCES:
-    return "only root and the user who mounted the store may do that";
-  case EROFS:
-    return "the store is mounted read-only";
   case ENOSPC:
     return "the disk that holds store.conf is full; free some space, for example by deleting the "
            "automatic snapshots with 'quorumfs gc --history', and try again";
   case EIO:
     return "the daemon could not write store.conf; see .quorumfs/last-error in the mount";
   default:
-    return g_strerror(error);
+    return cli_control_strerror(error);
   }
 }
 

@@ -97,7 +97,7 @@ static int set_state(const char *root, const char *node, const char *state, gboo
   const char *explanation = warning != NULL   ? warning + 2
                             : failure != NULL ? failure
                                               : qfs_control_explain(error);
-  cli_fail(cli_code(error), "nodes: node %s: %s%s%s%s", node, g_strerror(error),
+  cli_fail(cli_code(error), "nodes: node %s: %s%s%s%s", node, cli_control_strerror(error),
            explanation != NULL ? " (" : "", explanation != NULL ? explanation : "",
            explanation != NULL ? ")" : "");
   return CLI_FAILED;

@@ -60,7 +60,7 @@ static int set_groups(const char *root, const char *groups) {
     cli_fail(CLI_CODE_DENIED,
              "partition: fault injection is disabled; mount the store with '-o faults'");
   else if (error != 0)
-    cli_fail(cli_code(error), "partition: %s", g_strerror(error));
+    cli_fail(cli_code(error), "partition: %s", cli_control_strerror(error));
   return error == 0 ? CLI_OK : CLI_FAILED;
 }
 

@@ -283,8 +283,11 @@ gboolean qfs_options_finish(QfsOptions *options, GError **error) {
     return qfs_option_fail(error, "option %s requires engine=etcd", options->etcd_option);
   /* A read-only mount must not remove snapshots. */
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
-    if (qfs_setting_table[i].limits_history && qfs_options_has_fuse(options, "ro"))
+    if (options->settings.is_set[i] && qfs_setting_table[i].limits_history &&
+        qfs_options_has_fuse(options, "ro")) {
+      qfs_settings_set(&options->ignored_settings, i, options->settings.value[i]);
       options->settings.is_set[i] = FALSE;
+    }
   if (options->ephemeral) {
     if (options->engine.existing)
       return qfs_option_fail(error, "options ephemeral and existing cannot be used together");

@@ -45,6 +45,7 @@ typedef struct {
   /* The settings that were given. The embedded engine receives them only after the mount has
    * succeeded. */
   QfsSettings settings;
+  QfsSettings ignored_settings; /* Given settings that a read-only mount does not apply. */
   /* Set for engine=etcd. The store then has no nodes, and `engine.store` is NULL. */
   gboolean is_etcd;
   /* For each engine, the name of the first given option that is specific to that engine, or NULL

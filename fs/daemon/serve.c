@@ -138,6 +138,11 @@ static char *describe_store(const Serve *serve) {
     g_string_append_printf(out, "warning: %s\n", status->multihost->warning);
   if (serve->dropped != NULL)
     g_string_append_printf(out, DROPPED "\n", serve->dropped);
+  g_autofree char *ignored = qfs_settings_to_list(&serve->options->ignored_settings);
+  if (*ignored != '\0')
+    g_string_append_printf(
+        out, "warning: a read-only mount ignores settings that could delete snapshots: %s\n",
+        ignored);
   if (serve->unsaved != NULL)
     g_string_append_printf(
         out, "warning: these settings could not be saved and apply to this mount only: %s\n",
