@@ -253,7 +253,7 @@ static void report_not_mounted(const char *path, const char *absolute) {
   g_autofree char *conf = g_build_filename(absolute, "store.conf", NULL);
   cli_fail(CLI_CODE_NOT_MOUNTED, "%s: not in a mounted quorumfs store; %s", path,
            access(conf, F_OK) == 0
-               ? "this is a store's data directory, so specify its mount point instead"
+               ? "this is a store's directory, so specify its mount point instead"
                : "to mount one, run 'quorumfs mount MOUNTPOINT'");
 }
 

@@ -125,10 +125,11 @@ static gboolean check_new(QfsOptions *options) {
     return FALSE;
   }
   if (options->is_new && options->engine.existing) {
-    cli_error("store %s does not exist, and the option 'existing' forbids creating it; check that "
-              "its disk is mounted, or, if only this directory was lost, give a surviving node "
-              "with -o node1=DIR",
-              store);
+    cli_error(
+        "store %s %s, and the option 'existing' forbids creating a store; check that its disk "
+        "is mounted, or, if the nodes are in other directories, give one of them with "
+        "-o node1=DIR",
+        store, g_file_test(store, G_FILE_TEST_IS_DIR) ? "has no store.conf" : "does not exist");
     return FALSE;
   }
   g_autoptr(GDir) dir = is_there ? NULL : g_dir_open(store, 0, NULL);
@@ -163,8 +164,8 @@ static gboolean check_directories(const char *mountpoint, const QfsEngineConfig 
       return FALSE;
     g_autofree char *real = qfs_mountpoint_resolve(dir);
     if (inside(real, mountpoint) || inside(mountpoint, real)) {
-      cli_error("mount point %s and data directory %s overlap; neither may be inside the other",
-                mountpoint, dir);
+      cli_error("mount point %s and the %s directory %s overlap; neither may be inside the other",
+                mountpoint, i > 0 ? "node's" : "store's", dir);
       return FALSE;
     }
   }

@@ -758,10 +758,11 @@ QfsUring *qfs_uring_new(int device, gsize payload_max, const QfsUringHooks *hook
   g_mutex_init(&uring->lock);
   g_cond_init(&uring->changed);
   g_cond_init(&uring->keeper_wake);
-  if (sched_getaffinity(0, sizeof uring->allowed, &uring->allowed) == 0 &&
-      /* The process must be allowed on every CPU, because unblocking a queue requires sending a
-       * request from that queue's CPU. */
-      CPU_COUNT(&uring->allowed) == sysconf(_SC_NPROCESSORS_ONLN))
+  /* The process must be allowed on every CPU, because unblocking a queue requires sending a request
+   * from that queue's CPU. */
+  const gboolean has_all_cpus = sched_getaffinity(0, sizeof uring->allowed, &uring->allowed) == 0 &&
+                                CPU_COUNT(&uring->allowed) == sysconf(_SC_NPROCESSORS_ONLN);
+  if (has_all_cpus)
     uring->n_queues = count_queues();
   uring->queues = g_new0(Queue, uring->n_queues);
   for (guint i = 0; i < uring->n_queues; i++) {
@@ -771,8 +772,11 @@ QfsUring *qfs_uring_new(int device, gsize payload_max, const QfsUringHooks *hook
   }
   if (uring->n_queues > 0 && are_all_ready(uring))
     return uring;
-  *out_why = uring->n_queues > 0 ? "this process is not permitted to use io_uring"
-                                 : "cannot determine the number of CPUs, which io_uring requires";
+  *out_why =
+      uring->n_queues > 0 ? "this process is not permitted to use io_uring"
+      : has_all_cpus
+          ? "cannot determine the number of CPUs, which io_uring requires"
+          : "the CPU affinity of this process does not include every CPU, which io_uring requires";
   qfs_uring_hang_up(uring);
   qfs_uring_free(uring);
   return NULL;

@@ -104,7 +104,7 @@ const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta
   guint i = meta->node - 1;
   *out_is_damage = FALSE;
   if (!meta->has_view && !BROKEN(empty_replica_trusted))
-    return "it is new and empty";
+    return "it has no data (the node is new, or its files were lost)";
   if (meta->generation < view->generation[i] && !BROKEN(empty_replica_trusted) &&
       !BROKEN(generation_ignored)) {
     *out_is_damage = TRUE;

@@ -274,7 +274,8 @@ static gboolean parent_is_there(const QfsStore *store, guint node, GError **erro
   if (g_file_test(parent, G_FILE_TEST_IS_DIR))
     return TRUE;
   g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
-              "node%u=%s: directory %s is missing", node, store->node_dirs[node - 1], parent);
+              "node%u=%s: directory %s is missing; mount its disk or create the directory", node,
+              store->node_dirs[node - 1], parent);
   return FALSE;
 }
 

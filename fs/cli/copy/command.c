@@ -49,11 +49,11 @@ static char *summary_text(const QfsCopyCounts *counts) {
   const guint64 *n = counts->of;
   g_autofree char *size = size_text(counts);
   return g_strdup_printf(
-      "%" G_GUINT64_FORMAT " copied (%s), %" G_GUINT64_FORMAT " deletions copied, "
+      "%" G_GUINT64_FORMAT " copied (%s), %" G_GUINT64_FORMAT " deletion%s copied, "
       "%" G_GUINT64_FORMAT " unchanged, %" G_GUINT64_FORMAT " newer in the target, "
       "%" G_GUINT64_FORMAT " failed\n",
-      n[QFS_COPY_COPIED], size, n[QFS_COPY_TOMBSTONES], n[QFS_COPY_UNCHANGED],
-      n[QFS_COPY_SUPERSEDED], n[QFS_COPY_FAILED]);
+      n[QFS_COPY_COPIED], size, n[QFS_COPY_TOMBSTONES], n[QFS_COPY_TOMBSTONES] == 1 ? "" : "s",
+      n[QFS_COPY_UNCHANGED], n[QFS_COPY_SUPERSEDED], n[QFS_COPY_FAILED]);
 }
 
 static gboolean is_same(const char *a, const char *b) {

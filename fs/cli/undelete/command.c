@@ -248,7 +248,8 @@ static int choose_snapshot(Undelete *u) {
              "undelete: %s: cannot restore it, because the store has no snapshots%s", u->path,
              json_object_get_int_member(status, "history_s") == 0
                  ? " (automatic snapshots are disabled by history=0)"
-                 : "");
+                 : " yet (the setting snapshot_interval determines how soon after a change one is "
+                   "taken)");
   return CLI_FAILED;
 }
 

@@ -189,6 +189,10 @@ static void append_space(GString *out, const QfsEngineStatus *status, guint64 si
   g_string_append_printf(out, ", %s in snapshots\n", kept);
 }
 
+static const char *plural(guint64 count) {
+  return count == 1 ? "" : "s";
+}
+
 static void append_maintenance(GString *out, const QfsEngineStatus *status) {
   guint64 tombstones = 0;
   for (guint i = 0; i < status->nodes; i++)
@@ -196,12 +200,13 @@ static void append_maintenance(GString *out, const QfsEngineStatus *status) {
   g_string_append_printf(
       out, "unsynced   %" G_GUINT64_FORMAT " writes are not yet durable on all their replicas\n",
       status->non_durable);
-  g_string_append_printf(
-      out, "tombstones %" G_GUINT64_FORMAT " stored; %s%s\n", tombstones,
-      status->tombstone_gc_waits_for != NULL ? "purging is waiting for "
-      : status->tombstone_gc_running         ? "purging now"
-                                             : "each is purged when its grace period ends",
-      status->tombstone_gc_waits_for != NULL ? status->tombstone_gc_waits_for : "");
+  const char *waits_for = tombstones > 0 ? status->tombstone_gc_waits_for : NULL;
+  g_string_append_printf(out, "tombstones %" G_GUINT64_FORMAT " stored; %s%s\n", tombstones,
+                         waits_for != NULL ? "purging is waiting for "
+                         : status->tombstone_gc_running
+                             ? "purging now"
+                             : "each is purged when its grace period ends",
+                         waits_for != NULL ? waits_for : "");
   g_string_append_printf(out, "reclaimed  %" G_GUINT64_FORMAT " unused chunks since the mount\n",
                          status->count.chunks_reclaimed);
   g_string_append(out, "integrity  ");
@@ -216,13 +221,14 @@ static void append_traffic(GString *out, const QfsEngineStatus *status) {
   g_string_append_printf(out, "reads      %" G_GUINT64_FORMAT " since the mount\n",
                          status->count.gets);
   g_string_append_printf(out,
-                         "writes     %" G_GUINT64_FORMAT " puts, %" G_GUINT64_FORMAT
-                         " deletes, %" G_GUINT64_FORMAT " renames since the mount\n"
+                         "writes     %" G_GUINT64_FORMAT " put%s, %" G_GUINT64_FORMAT
+                         " delete%s, %" G_GUINT64_FORMAT " rename%s since the mount\n"
                          "           %" G_GUINT64_FORMAT " acknowledged, %" G_GUINT64_FORMAT
                          " timed out, %" G_GUINT64_FORMAT " refused\n",
-                         status->count.puts, status->count.deletes, status->count.renames,
-                         status->count.acknowledged, status->count.timed_out,
-                         status->count.refused);
+                         status->count.puts, plural(status->count.puts), status->count.deletes,
+                         plural(status->count.deletes), status->count.renames,
+                         plural(status->count.renames), status->count.acknowledged,
+                         status->count.timed_out, status->count.refused);
 }
 
 static void append_disks(GString *out, const QfsEngineStatus *status) {

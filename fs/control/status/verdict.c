@@ -343,6 +343,8 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
     g_string_append(out, "files are being copied to more nodes");
   else if (members(status) == 1)
     g_string_append(out, "the only node is up");
+  else if (members(status) == 2)
+    g_string_append(out, "both nodes are up");
   else
     g_string_append_printf(out, "all %u nodes are up", members(status));
   append_state(out, leaving_nodes(status), "being removed");
