@@ -175,6 +175,7 @@ unmount_store
 
 # ---- full disks ----
 mount_shared_disk 30m
+export disk
 fill_disk() { cat /dev/zero >"$disk/filler" 2>/dev/null; }
 is_on_node() { grep -qx "$1" "$disk/node/replica.conf"; } # NAME=VALUE
 write_and_check() { echo x >"$mnt/k" && is_on_node "$1"; }
@@ -187,7 +188,7 @@ store=$work/full-node
 mount_store "nodes=1,node1=$disk/node" || exit 1
 fill_disk
 change history=40d
-passes "a node with a full disk cannot save a change" not is_on_node history=40d
+is "$(grep -c ^history= "$disk/node/replica.conf")" 0 "a node with a full disk cannot save a change"
 rm "$disk/filler"
 passes "the node saves the change once its disk has space" within 60 write_and_check history=40d
 fill_disk
