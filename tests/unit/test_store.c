@@ -371,7 +371,7 @@ static char *lose_directory(Fixture *f, char *disks[3]) {
   g_autofree char *conf = qfs_store_describe(store);
   for (guint i = 0; i < 3; i++) {
     make_replica(disks[i], i + 1, &view);
-    qfs_store_conf_write_copy(disks[i], conf);
+    g_assert_true(qfs_store_conf_write_copy(disks[i], conf, NULL));
     name_node(f, i + 1, NULL);
   }
   g_assert_true(qfs_store_ready(store, NULL));
