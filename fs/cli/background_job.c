@@ -69,11 +69,11 @@ static gboolean poll_job(const char *root, const CliJob *run, gint64 began_us, g
 }
 
 int cli_run_job(const char *path, const CliJob *run, gpointer data) {
-  g_autofree char *chosen = cli_choose_mount(run->command, path, run->access), *root = NULL;
+  g_autofree char *chosen = cli_choose_mount(run->command, path, run->access);
   if (chosen == NULL)
     return CLI_USAGE;
-  if (!cli_find_mount(chosen, TRUE, &root, NULL) ||
-      (run->needs_replicas && cli_lacks_replicas(run->command, root)))
+  g_autofree char *root = cli_find_store(run->command, chosen, run->access, run->keywords);
+  if (root == NULL || (run->needs_replicas && cli_lacks_replicas(run->command, root)))
     return CLI_FAILED;
   const int error = cli_write_control(root, run->command, run->word != NULL ? run->word : "now");
   if (error != 0) {

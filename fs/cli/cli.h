@@ -202,11 +202,24 @@ typedef enum {
  * - the mount that contains the working directory;
  * - the caller's only mount, even if its daemon is dead (for root, the only mount of any user).
  *
- * With CLI_DISRUPTS, the choice is announced with cli_announce_mount, and it is stricter: a
- * $QUORUMFS that names no mount is an error, and the last rule accepts neither another user's
- * mount nor the temporary mount of another command.
+ * It is an error if $QUORUMFS is set but names no mount. With CLI_DISRUPTS, the choice is announced
+ * with cli_announce_mount, and the last rule accepts neither another user's mount nor the temporary
+ * mount of another command. After an error, the command exits with its status for invalid usage.
  */
 char *cli_choose_mount(const char *command, const char *path, CliAccess access);
+
+/* The words that a user may have meant when a command's PATH does not exist. */
+typedef struct {
+  const char *const *words;    /* NULL-terminated. */
+  const char *prefix, *suffix; /* The text around a word in its correct usage, or "". */
+} CliKeywords;
+/* Returns the newly allocated mount point of the store that contains `path`, for a command that
+ * acts on a whole store, or NULL after printing an error. Unlike with cli_find_mount, the path must
+ * exist, because any mistyped word would otherwise select the store of the working directory. If
+ * the store cannot look the path up, for example without a quorum, only CLI_HARMLESS accepts it.
+ * The mount point itself is always accepted. `keywords` may be NULL. */
+char *cli_find_store(const char *command, const char *path, CliAccess access,
+                     const CliKeywords *keywords);
 /* Writes `text` and a newline to ROOT/.quorumfs/NAME. Returns 0 or an errno value. */
 int cli_write_control(const char *root, const char *name, const char *text);
 /* Returns a static explanation of an errno value from cli_write_control. */
@@ -232,6 +245,7 @@ struct CliJob {
   const char *running, *waits_for, *percent;
   gboolean needs_replicas;
   CliAccess access;
+  const CliKeywords *keywords; /* Passed to cli_find_store; may be NULL. */
   /* Called when the job has finished. Prints the result and returns the exit status. */
   int (*on_finished)(const CliJob *run, JsonObject *status, gpointer data);
 };

@@ -134,17 +134,25 @@ int cli_config(int argc, char **argv) {
   if (arguments == NULL)
     return status;
   const gboolean has_path = arguments[0] != NULL && is_path(arguments[0]);
-  g_autofree char *assignments = g_strjoinv(" ", arguments + has_path), *root = NULL;
+  g_autofree char *assignments = g_strjoinv(" ", arguments + has_path);
   g_autoptr(GError) error = NULL;
   QfsSettings changes = {0};
   if (!qfs_options_parse_settings(&changes, assignments, &error)) {
     cli_fail(CLI_CODE_USAGE, "config: %s", error->message);
     return CLI_USAGE;
   }
-  g_autofree char *path = cli_choose_mount("config", has_path ? arguments[0] : NULL,
-                                           *assignments != '\0' ? CLI_DISRUPTS : CLI_HARMLESS);
-  if (path == NULL || !cli_check_responsive("config", path) ||
-      !cli_find_mount(path, TRUE, &root, NULL))
+  const CliAccess access = *assignments != '\0' ? CLI_DISRUPTS : CLI_HARMLESS;
+  g_autofree char *path = cli_choose_mount("config", has_path ? arguments[0] : NULL, access);
+  if (path == NULL)
+    return CLI_USAGE;
+  if (!cli_check_responsive("config", path))
+    return CLI_FAILED;
+  const char *names[QFS_N_SETTINGS + 1] = {NULL};
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
+    names[i] = qfs_setting_table[i].name;
+  g_autofree char *root =
+      cli_find_store("config", path, access, &(CliKeywords){names, "", "=VALUE"});
+  if (root == NULL)
     return CLI_FAILED;
   return run(root, &changes, json);
 }

@@ -69,10 +69,13 @@ int cli_gc(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
+  static const char *const options[] = {"history", NULL};
+  static const CliKeywords keywords = {options, "--", ""};
   static const CliJob run = {.command = "gc",
                              .running = "gc_running",
                              .waits_for = "gc_waits_for",
                              .access = CLI_DISRUPTS,
+                             .keywords = &keywords,
                              .on_finished = print_result};
   static const CliJob history_job = {.command = "gc",
                                      .word = "history",

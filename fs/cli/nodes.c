@@ -8,6 +8,8 @@
 #include <json-glib/json-glib.h>
 #include <string.h>
 
+static const char *const states[] = {"up", "down", "crash", "evict", NULL};
+
 /* Extracts the array of nodes from the text of status.json and returns it as newly allocated
  * JSON. On failure, returns NULL and sets *error. */
 static char *nodes_json(const char *text, GError **error) {
@@ -71,7 +73,6 @@ static int set_state(const char *root, const char *node, const char *state, gboo
     cli_fail(CLI_CODE_USAGE, "nodes: '%s' is not a valid node number", node);
     return CLI_USAGE;
   }
-  static const char *const states[] = {"up", "down", "crash", "evict", NULL};
   if (!g_strv_contains(states, state)) {
     cli_fail(CLI_CODE_USAGE, "nodes: unknown action '%s'; use up, down, crash or evict", state);
     return CLI_USAGE;
@@ -136,13 +137,14 @@ int cli_nodes(int argc, char **argv) {
              "nodes: expected a node number and a state; see 'quorumfs nodes --help'");
     return CLI_USAGE;
   }
-  g_autofree char *path = cli_choose_mount("nodes", count == 2 ? NULL : arguments[0],
-                                           change != NULL ? CLI_DISRUPTS : CLI_HARMLESS);
-  g_autofree char *root = NULL;
+  const CliAccess access = change != NULL ? CLI_DISRUPTS : CLI_HARMLESS;
+  g_autofree char *path = cli_choose_mount("nodes", count == 2 ? NULL : arguments[0], access);
   if (path == NULL)
     return CLI_USAGE;
-  if (!cli_check_responsive("nodes", path) || !cli_find_mount(path, TRUE, &root, NULL) ||
-      cli_lacks_replicas("nodes", root))
+  if (!cli_check_responsive("nodes", path))
+    return CLI_FAILED;
+  g_autofree char *root = cli_find_store("nodes", path, access, &(CliKeywords){states, "N ", ""});
+  if (root == NULL || cli_lacks_replicas("nodes", root))
     return CLI_FAILED;
   return change != NULL ? set_state(root, change[0], change[1], json) : print_nodes(root, json);
 }

@@ -82,12 +82,13 @@ int cli_partition(int argc, char **argv) {
     return status;
   const char *given = arguments[0] != NULL && !is_partition(arguments[0]) ? arguments[0] : NULL;
   char **words = given != NULL ? arguments + 1 : arguments;
-  g_autofree char *path =
-      cli_choose_mount("partition", given, *words != NULL ? CLI_DISRUPTS : CLI_HARMLESS);
+  const CliAccess access = *words != NULL ? CLI_DISRUPTS : CLI_HARMLESS;
+  g_autofree char *path = cli_choose_mount("partition", given, access);
   if (path == NULL)
     return CLI_USAGE;
-  g_autofree char *root = NULL;
-  if (!cli_find_mount(path, TRUE, &root, NULL) || cli_lacks_replicas("partition", root))
+  static const char *const heal[] = {"heal", NULL};
+  g_autofree char *root = cli_find_store("partition", path, access, &(CliKeywords){heal, "", ""});
+  if (root == NULL || cli_lacks_replicas("partition", root))
     return CLI_FAILED;
   if (*words == NULL)
     return print_groups(root, json);

@@ -88,9 +88,10 @@ int cli_status(int argc, char **argv) {
   if (arguments == NULL)
     return status == CLI_OK ? CLI_OK : HEALTH_UNKNOWN;
   g_autofree char *path = cli_choose_mount("status", arguments[0], CLI_HARMLESS);
-  g_autofree char *root = NULL;
-  if (path == NULL || !cli_check_responsive("status", path) ||
-      !cli_find_mount(path, TRUE, &root, NULL))
+  if (path == NULL || !cli_check_responsive("status", path))
+    return HEALTH_UNKNOWN;
+  g_autofree char *root = cli_find_store("status", path, CLI_HARMLESS, NULL);
+  if (root == NULL)
     return HEALTH_UNKNOWN;
   g_autoptr(GError) error = NULL;
   g_autofree char *text = cli_read_control(root, json ? "status.json" : "status", &error);

@@ -1,9 +1,12 @@
-/* store_choice.c - chooses the mount for a command that acts on a whole store and was given no
- * path. See cli_choose_mount in cli.h for the rules. */
+/* store_choice.c - finds the mount for a command that acts on a whole store. See cli_choose_mount
+ * and cli_find_store in cli.h for the rules. */
 #include "fs/cli/cli.h"
 #include "fs/daemon/ephemeral.h"
+#include "fs/util/suggest.h"
 
+#include <errno.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 static const QfsMount *mount_at(GPtrArray *mounts, guint i) {
@@ -87,15 +90,16 @@ static char *find_default_mount(const char *command, CliAccess access) {
   const char *variable = g_getenv("QUORUMFS");
   if (variable != NULL && *variable != '\0') {
     char *named = as_mountpoint(variable);
-    if (named != NULL)
-      return named;
-    if (access == CLI_DISRUPTS) {
+    if (named == NULL) { /* Resolving links can block on a hung daemon, so it comes second. */
+      g_autofree char *real = qfs_mountpoint_resolve(variable);
+      named = as_mountpoint(real);
+    }
+    if (named == NULL)
       cli_fail(CLI_CODE_NOT_MOUNTED,
                "%s: $QUORUMFS is set to %s, but no store is mounted there; specify a path or unset "
                "the variable",
                command, variable);
-      return NULL;
-    }
+    return named;
   }
   g_autoptr(QfsMount) around = cli_mount_of(".");
   return around != NULL ? g_strdup(around->path) : find_only_mount(command, access);
@@ -108,4 +112,36 @@ char *cli_choose_mount(const char *command, const char *path, CliAccess access) 
   if (chosen != NULL && access == CLI_DISRUPTS)
     cli_announce_mount(command, chosen);
   return chosen;
+}
+
+static void report_missing(const char *command, const char *path, const CliKeywords *keywords) {
+  const char *similar = keywords != NULL ? qfs_suggest(path, keywords->words) : NULL;
+  g_autofree char *advice =
+      similar != NULL
+          ? g_strdup_printf("did you mean '%s%s%s'?", keywords->prefix, similar, keywords->suffix)
+          : g_strdup_printf(
+                "specify the mount point of a mounted store, or see 'quorumfs %s --help'", command);
+  cli_fail(CLI_CODE_NOT_MOUNTED, "%s: the path '%s' does not exist; %s", command, path, advice);
+}
+
+char *cli_find_store(const char *command, const char *path, CliAccess access,
+                     const CliKeywords *keywords) {
+  if (cli_is_stopped(path))
+    return NULL;
+  g_autofree char *mountpoint = as_mountpoint(path), *root = NULL, *key = NULL;
+  struct stat st;
+  const int error = mountpoint != NULL || lstat(path, &st) == 0 ? 0 : errno;
+  if (error == ENOENT || error == ENOTDIR) {
+    report_missing(command, path, keywords);
+    return NULL;
+  }
+  if (!cli_find_mount(path, TRUE, &root, &key))
+    return NULL;
+  if (error != 0 && *key != '\0' && access == CLI_DISRUPTS) {
+    cli_fail(cli_code(error),
+             "%s: cannot check that the path '%s' exists: %s; specify the mount point instead",
+             command, path, g_strerror(error));
+    return NULL;
+  }
+  return g_steal_pointer(&root);
 }

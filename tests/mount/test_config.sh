@@ -59,7 +59,7 @@ is "$(saved_files)" "$before" "a read-only mount saves nothing"
 mount_store || exit 1
 is "$(config | awk '$1 == "history" { print $2, $3 }')" "30d 1d" "config lists the value and the default"
 is "$(config | awk 'length > 80')" "" "the list fits in 80 columns"
-is "$(cd "$mnt" && "$QUORUMFS" config)" "$(config)" "config finds the mount without a path"
+is "$(cd "$mnt" && env -u QUORUMFS "$QUORUMFS" config)" "$(config)" "config finds the mount without a path"
 is "$(config --json | python3 -c 'import json, sys; s = json.load(sys.stdin)["settings"]; print(s["sync"]["value"], *s["history"].values())')" \
   "False 30d 2592000 86400 seconds" "config --json has the text, the number, the default and the unit"
 
@@ -84,7 +84,7 @@ is "$(stat -c %a "$mnt/.quorumfs/config")" 644 "only the owner of the mount may 
 
 # ---- changes take effect immediately ----
 put_2m() { head -c 2M /dev/urandom | "$QUORUMFS" put -q "$mnt/large" -; }
-is "$(cd "$mnt" && "$QUORUMFS" config size=1M 2>/dev/null | awk 'NR > 1 { print $1, $2 }')" "size 1M" "config prints the settings that it changed"
+is "$(cd "$mnt" && env -u QUORUMFS "$QUORUMFS" config size=1M 2>/dev/null | awk 'NR > 1 { print $1, $2 }')" "size 1M" "config prints the settings that it changed"
 fails_with 1 "No space" "a new size limit applies immediately" put_2m
 is "$(df -B1 --output=size "$mnt" | tail -1 | tr -d ' ')" 1048576 "df shows the new size limit"
 change size=0

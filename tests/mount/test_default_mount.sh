@@ -61,19 +61,39 @@ check_family "with \$QUORUMFS, inside another store" "${by_variable[@]}"
 is "$("$program" gc --past "$mnt" 2>&1)" "deleted all automatic snapshots; kept 0 named snapshots" \
   "with a path, gc announces no store, and it still accepts --past"
 
-disruptive=(gc "gc --history" "nodes 2 crash" "partition heal" umount)
-for command in "${disruptive[@]}" scrub repair watch nodes partition top status; do
-  case $command in status) expected=3 ;; top) expected=1 ;; *) expected=2 ;; esac
+for command in gc "gc --history" "nodes 2 crash" "partition heal" "config history=0" umount \
+  config scrub repair watch nodes partition top status; do
+  case $command in status) expected=3 ;; *) expected=2 ;; esac
   # shellcheck disable=SC2086
   said=$(limited 60 "${outside[@]}" $command 2>&1)
   is "$? $(grep -F "several stores are mounted" <<<"$said" | grep -F "$mnt" | grep -cF "$other")" "$expected 1" \
     "with two stores, $command lists both and fails"
-done
-for command in "${disruptive[@]}"; do
   # shellcheck disable=SC2086
-  fails_with 2 "\$QUORUMFS is set to $work/none, but no store is mounted there" "$command does not fall back from a stale \$QUORUMFS" \
-    env -C "$other" QUORUMFS="$work/none" "$program" $command
+  fails_with $expected "\$QUORUMFS is set to $work/none, but no store is mounted there" \
+    "$command does not fall back from a stale \$QUORUMFS" env -C "$other" QUORUMFS="$work/none" "$program" $command
 done
+ln -s "$mnt" "$work/link"
+is "$(QUORUMFS=$work/link "$program" status --json | jq -r .store)" "$store" "\$QUORUMFS may be a symbolic link to the mount point"
+
+for command in "gc --history typo" "config typo history=0" "nodes typo 2 down" "partition typo heal" \
+  "scrub typo" "repair typo" "top -n 1 typo" "status typo"; do
+  case $command in status*) expected=3 ;; *) expected=1 ;; esac
+  # shellcheck disable=SC2086
+  fails_with $expected "the path 'typo' does not exist" "inside a mount, '$command' refuses the missing path" "${in_store[@]}" $command
+done
+fails_with 1 "did you mean '--history'?" "'gc history' suggests the option" "${in_store[@]}" gc history
+fails_with 1 "did you mean 'N down'?" "'nodes down' suggests a node number" "${in_store[@]}" nodes down
+fails_with 1 "did you mean 'history=VALUE'?" "'config histroy' suggests the setting" "${in_store[@]}" config histroy
+fails_with 1 "did you mean 'heal'?" "outside a mount, 'partition hael' suggests heal" "${outside[@]}" partition hael
+passes "an existing path below the mount point selects the store" "${outside[@]}" gc "$mnt/dir"
+
+for node in 1 2 3 4 5; do "$program" nodes "$mnt" $node crash; done
+fails_with 2 "CANNOT WRITE" "without a quorum, status accepts a path that cannot be looked up" \
+  sh -c '"$@" >&2' sh "${outside[@]}" status "$mnt/unknown"
+fails_with 1 "cannot check that the path" "without a quorum, config refuses a change through a path that cannot be looked up" \
+  "${outside[@]}" config "$mnt/unknown" history=0
+for node in 1 2 3 4 5; do "$program" nodes "$mnt" $node up; done
+within 60 is_healthy
 is "$(state_of "$mnt") $(state_of "$other")" "up up" "the refused commands change no store"
 
 has "$(env -u QUORUMFS -C "$other" "$program" umount 2>&1)" "umount: using the store mounted at $other" "umount names the store"

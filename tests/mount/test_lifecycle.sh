@@ -62,7 +62,7 @@ fails_with 1 "$gone" "put on a dead mount explains how to mount again" "$QUORUMF
 fails_with 2 "$gone" "get on a dead mount explains how to mount again" "$QUORUMFS" get "$mnt/p"
 fails_with 1 "$gone" "delete on a dead mount explains how to mount again" "$QUORUMFS" delete "$mnt/p"
 fails_with 3 "$gone" "status on a dead mount exits 3 and explains how to mount again" "$QUORUMFS" status "$mnt"
-said=$(cd / && limited 60 "$QUORUMFS" status 2>&1)
+said=$(cd / && limited 60 env -u QUORUMFS "$QUORUMFS" status 2>&1)
 is "$(grep -cF "$mnt" <<<"$said")" 1 "status without a path reports the dead mount"
 mount_background -o "store=$store" "$mnt"
 is "$?" 0 "mount replaces a dead mount"

@@ -36,7 +36,7 @@ passes "keys written with two nodes down have their new values" read_all second
 passes "files and directories can be created and removed with two nodes down" \
   bash -c "mkdir '$mnt/new' && echo x >'$mnt/new/k' && rm '$mnt/new/k' && rmdir '$mnt/new'"
 within 60 is_durable
-is "$(cd "$mnt" && "$QUORUMFS" status | head -1)" \
+is "$(cd "$mnt" && env -u QUORUMFS "$QUORUMFS" status | head -1)" \
   "DEGRADED: nodes 1 and 3 are down; the store cannot tolerate another failure (warning: all nodes share one disk)" \
   "status without a path reports on the mount of the working directory"
 passes "the status file reports a quorum with two nodes down" grep -q '^quorum *yes' "$mnt/.quorumfs/status"

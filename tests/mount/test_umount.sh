@@ -45,7 +45,8 @@ if [ "$(id -u)" -eq 0 ]; then
   fails_with 1 "$silent" "umount reports a hung daemon" "$QUORUMFS" umount "$work/hung"
   fails_with 2 "$silent" "mount on the same mount point reports a hung daemon" \
     "$QUORUMFS" mount -o "store=$work/other" "$work/hung"
-  fails_with 3 "$work/hung (daemon not responding)" "status without a path reports a hung daemon" "$QUORUMFS" status
+  fails_with 3 "$work/hung (daemon not responding)" "status without a path reports a hung daemon" \
+    env -u QUORUMFS "$QUORUMFS" status
   kill -9 "$hung"
   wait "$hung" 2>/dev/null
   passes "umount succeeds after the hung daemon is killed" "$QUORUMFS" umount "$work/hung"

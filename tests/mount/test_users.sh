@@ -161,7 +161,7 @@ within 60 ended
 mount_store allow_other || exit 1
 fails_with 3 "the daemon that served $kv is no longer running" \
   "after a crash, status without a path reports the user's dead mount, not another user's store" \
-  "${as_user[@]}" "$QUORUMFS" status
+  env -u QUORUMFS "${as_user[@]}" "$QUORUMFS" status
 unmount_store
 passes "an ordinary user can mount over the dead mount after a crash" "${as_user[@]}" "$QUORUMFS" mount "$kv"
 user_pid >>"$work/pids"

@@ -255,9 +255,12 @@ int cli_top(int argc, char **argv) {
     return CLI_USAGE;
   }
   g_autofree char *path = cli_choose_mount("top", arguments[0], CLI_HARMLESS);
-  g_autofree char *root = NULL;
-  if (path == NULL || !cli_check_responsive("top", path) ||
-      !cli_find_mount(path, TRUE, &root, NULL))
+  if (path == NULL)
+    return CLI_USAGE;
+  if (!cli_check_responsive("top", path))
+    return CLI_FAILED;
+  g_autofree char *root = cli_find_store("top", path, CLI_HARMLESS, NULL);
+  if (root == NULL)
     return CLI_FAILED;
   return top_of(root, seconds, frames, count != NULL);
 }
