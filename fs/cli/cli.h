@@ -97,10 +97,7 @@ void cli_errors_as_json(gboolean json);
 
 /* Returns a new JSON object whose first member, "command", names the command that it describes. */
 JsonObject *cli_json_result(const char *command);
-/* Returns a new JSON string with `text`, in which bytes that are not valid UTF-8 are replaced. */
-JsonNode *cli_json_text(const char *text);
-/* Returns `object` as one newly allocated line of JSON that ends in a newline and contains no
- * other control characters. All strings in the object must be valid UTF-8. */
+/* Returns `object` as one newly allocated line, as qfs_json_text formats it. */
 char *cli_json_line(JsonObject *object);
 /* Prints cli_json_line(object) as cli_print does. */
 gboolean cli_print_json(JsonObject *object);

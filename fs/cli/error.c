@@ -75,7 +75,7 @@ CliCode cli_code(int error) {
 static void report_json(CliCode code, const char *timestamp, const char *message) {
   g_autoptr(JsonObject) object = json_object_new();
   json_object_set_string_member(object, "code", words[code]);
-  json_object_set_member(object, "message", cli_json_text(message));
+  json_object_set_string_member(object, "message", message);
   if (timestamp != NULL)
     json_object_set_string_member(object, "timestamp", timestamp);
   g_autofree char *line = cli_json_line(object);

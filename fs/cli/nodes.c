@@ -2,6 +2,7 @@
  * node. */
 #include "fs/cli/cli.h"
 #include "fs/control/control.h"
+#include "fs/util/json_text.h"
 #include "fs/util/shell.h"
 
 #include <errno.h>
@@ -20,8 +21,7 @@ static char *nodes_json(const char *text, GError **error) {
   JsonNode *nodes = root != NULL && JSON_NODE_HOLDS_OBJECT(root)
                         ? json_object_get_member(json_node_get_object(root), "node")
                         : NULL;
-  g_autofree char *json = nodes != NULL ? json_to_string(nodes, TRUE) : g_strdup("[]");
-  return g_strconcat(json, "\n", NULL);
+  return nodes != NULL ? qfs_json_text(nodes, TRUE) : g_strdup("[]\n");
 }
 
 /* Returns the start of the node table within the status text, and truncates `text` after the

@@ -69,7 +69,7 @@ static gboolean concerns(const Watch *watch, const Line *line) {
  * sequences are replaced, and the exact key is then added percent-encoded as the member
  * NAME_uri. */
 static void add_key(JsonObject *object, const char *name, const char *key) {
-  json_object_set_member(object, name, cli_json_text(key));
+  json_object_set_string_member(object, name, key);
   if (g_utf8_validate(key, -1, NULL))
     return;
   g_autofree char *member = g_strconcat(name, "_uri", NULL);

@@ -4,6 +4,7 @@ fs_sources += files(
   'copy_message.c',
   'errno_map.c',
   'failure.c',
+  'json_text.c',
   'log.c',
   'log_file.c',
   'printable.c',

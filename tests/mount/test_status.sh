@@ -35,4 +35,13 @@ mkdir "$work/nodes"
 mount_store "$(for i in 1 2 3 4 5; do echo "node$i=$work/nodes/$i"; done | paste -sd ,)" || exit 1
 is "$(verdict)" "$one_disk"$'\n0' "with explicit directories on one disk, the verdict and the exit status are the same"
 has "$("$QUORUMFS" status "$mnt")" "directory: $work/nodes/3" "status shows a directory that is outside the store's directory"
+
+odd=$work/$'u\xff\x1f'
+"$QUORUMFS" mount -q -o "store=$work/odd-store,timeout=$request_timeout_ms" "$odd" || exit 1
+"$QUORUMFS" nodes "$odd" 2 down
+"$QUORUMFS" status --json "$odd" >"$work/odd.json"
+is "$?" 1 "status --json exits with 1 for a degraded store whose mount point is not valid UTF-8"
+passes "status --json is valid JSON if a remedy names a mount point with invalid UTF-8 and a control character" \
+  python3 -c 'import json, sys; assert "u\ufffd" in json.load(open(sys.argv[1], encoding="utf-8"))["remedies"][0]' "$work/odd.json"
+"$QUORUMFS" umount "$odd" >/dev/null
 finish

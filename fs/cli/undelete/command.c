@@ -143,7 +143,7 @@ static void append_object(JsonArray *list, JsonArray *snapshots, guint i, guint6
   JsonObject *object = json_object_new();
   json_object_set_string_member(object, "time", time_of(snapshots, i));
   json_object_set_int_member(object, "entries", (gint64)entries);
-  json_object_set_member(object, "at", cli_json_text(when_of(snapshots, i)));
+  json_object_set_string_member(object, "at", when_of(snapshots, i));
   json_array_add_object_element(list, object);
 }
 
@@ -259,7 +259,7 @@ static void report_skipped(const char *path, gpointer data) {
   Undelete *u = data;
   g_autofree char *whole = g_build_filename(u->target, path, NULL);
   if (u->json) {
-    json_array_add_element(u->skipped, cli_json_text(whole));
+    json_array_add_string_element(u->skipped, whole);
     return;
   }
   g_autofree char *quoted = qfs_shell_word(whole);
@@ -277,7 +277,7 @@ static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
   const int outcome = counts->failed == 0 ? CLI_OK : CLI_FAILED;
   if (u->json) {
     g_autoptr(JsonObject) object = cli_json_result("undelete");
-    json_object_set_member(object, "at", cli_json_text(u->at));
+    json_object_set_string_member(object, "at", u->at);
     json_object_set_int_member(object, "restored", (gint64)counts->restored);
     json_object_set_int_member(object, "failed", (gint64)counts->failed);
     json_object_set_array_member(object, "skipped", json_array_ref(u->skipped));

@@ -19,10 +19,8 @@ void status_add_flag(JsonBuilder *json, const char *name, gboolean value) {
 
 void status_add_text(JsonBuilder *json, const char *name, const char *text) {
   json_builder_set_member_name(json, name);
-  if (text == NULL) {
+  if (text == NULL)
     json_builder_add_null_value(json);
-    return;
-  }
-  g_autofree char *valid = g_utf8_make_valid(text, -1); /* File names are not always valid UTF-8. */
-  json_builder_add_string_value(json, valid);
+  else
+    json_builder_add_string_value(json, text);
 }

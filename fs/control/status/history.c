@@ -59,11 +59,10 @@ void control_add_history(JsonBuilder *json, const QfsEngineStatus *status, gbool
   json_builder_begin_array(json);
   for (guint i = 0; with_names && status->snapshots != NULL && i < status->snapshots->len; i++) {
     const QfsSnapshot *snapshot = &g_array_index(status->snapshots, QfsSnapshot, i);
-    g_autofree char *time = qfs_snapshot_time_text(snapshot->time_s),
-                    *name = snapshot->name != NULL ? g_utf8_make_valid(snapshot->name, -1) : NULL;
+    g_autofree char *time = qfs_snapshot_time_text(snapshot->time_s);
     json_builder_begin_object(json);
     status_add_text(json, "time", time);
-    status_add_text(json, "name", name);
+    status_add_text(json, "name", snapshot->name);
     status_add_number(json, "bytes", snapshot->space);
     json_builder_end_object(json);
   }

@@ -8,6 +8,7 @@
 #include "fs/control/status/verdict.h"
 #include "fs/daemon/options.h"
 #include "fs/util/build_id.h"
+#include "fs/util/json_text.h"
 #include "fs/util/log.h"
 #include "fs/version.h"
 #include "storage/files/exiting_process.h"
@@ -445,7 +446,7 @@ static void add_verdict(JsonBuilder *json, const ControlVerdict *verdict) {
 }
 
 /* Returns the JSON text with each latency histogram collapsed onto one line, because its
- * hundreds of numbers would clutter the output. Also appends a final newline. */
+ * hundreds of numbers would clutter the output. */
 static char *fold_times(const char *text) {
   static const char name[] = "\"latency_us\" : [";
   GString *out = g_string_new(NULL);
@@ -459,17 +460,14 @@ static char *fold_times(const char *text) {
     }
   }
   g_string_append(out, text);
-  g_string_append_c(out, '\n');
   return g_string_free(out, FALSE);
 }
 
 static void add_lost_names(JsonBuilder *json, const QfsEngineStatus *status) {
   json_builder_set_member_name(json, "lost_names");
   json_builder_begin_array(json);
-  for (guint i = 0; status->lost_names != NULL && status->lost_names[i] != NULL; i++) {
-    g_autofree char *name = g_utf8_make_valid(status->lost_names[i], -1);
-    json_builder_add_string_value(json, name);
-  }
+  for (guint i = 0; status->lost_names != NULL && status->lost_names[i] != NULL; i++)
+    json_builder_add_string_value(json, status->lost_names[i]);
   json_builder_end_array(json);
 }
 
@@ -551,6 +549,6 @@ char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gb
     add_hot_keys(json, control);
   json_builder_end_object(json);
   g_autoptr(JsonNode) root = json_builder_get_root(json);
-  g_autofree char *text = json_to_string(root, TRUE);
+  g_autofree char *text = qfs_json_text(root, TRUE);
   return fold_times(text);
 }

@@ -1,0 +1,17 @@
+/* json_text.c - serializes JSON. See json_text.h. */
+#include "fs/util/json_text.h"
+
+char *qfs_json_text(JsonNode *node, gboolean pretty) {
+  g_autofree char *raw = json_to_string(node, pretty), *json = g_utf8_make_valid(raw, -1);
+  /* json-glib does not escape U+001F, which JSON requires, or the C1 controls, which a terminal
+   * would interpret. The only control character outside strings is the newline. */
+  GString *text = g_string_new(NULL);
+  for (const char *at = json; *at != '\0'; at = g_utf8_next_char(at)) {
+    const gunichar c = g_utf8_get_char(at);
+    if (c != '\n' && g_unichar_iscntrl(c))
+      g_string_append_printf(text, "\\u%04x", c);
+    else
+      g_string_append_len(text, at, g_utf8_next_char(at) - at);
+  }
+  return g_string_free(g_string_append_c(text, '\n'), FALSE);
+}
