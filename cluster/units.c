@@ -59,7 +59,8 @@ static gboolean parse_switch(const char *text, guint64 *out) {
   return *out == 1 || g_strv_contains(off, text);
 }
 
-static gboolean parse_with_suffix(QfsUnit unit, const char *text, guint64 *out) {
+/* Parses one number with an optional suffix into bytes or milliseconds. */
+static gboolean parse_term(QfsUnit unit, const char *text, guint64 *out) {
   g_autofree char *digits = g_strndup(text, strspn(text, DIGITS));
   const char *rest = text + strlen(digits);
   guint64 whole, numerator = 0, denominator = 1;
@@ -77,11 +78,31 @@ static gboolean parse_with_suffix(QfsUnit unit, const char *text, guint64 *out) 
   guint64 total;
   if (factor == 0 || (!is_exact && (unit != QFS_UNIT_BYTES || factor == 1)) ||
       !g_uint64_checked_mul(&total, whole, factor) ||
-      !g_uint64_checked_add(&total, total, fraction / denominator + !is_exact) ||
-      total % factor_of_unit(unit) != 0)
+      !g_uint64_checked_add(&total, total, fraction / denominator + !is_exact))
     return FALSE;
-  *out = total / factor_of_unit(unit);
+  *out = total;
   return TRUE;
+}
+
+gboolean qfs_text_has_unit(const char *text) {
+  return *text != '\0' && g_ascii_isalpha(text[strlen(text) - 1]);
+}
+
+/* Parses the sum of one or more terms, as in "1d12h". Only a single term may omit its unit. */
+static gboolean parse_duration(QfsUnit unit, const char *text, guint64 *out) {
+  guint64 total_ms = 0;
+  const char *rest = text;
+  do {
+    const gsize number = strspn(rest, DIGITS "."), suffix = strcspn(rest + number, DIGITS);
+    g_autofree char *term = g_strndup(rest, number + suffix);
+    guint64 term_ms;
+    if ((suffix == 0 && rest != text) || !parse_term(unit, term, &term_ms) ||
+        !g_uint64_checked_add(&total_ms, total_ms, term_ms))
+      return FALSE;
+    rest += number + suffix;
+  } while (*rest != '\0');
+  *out = total_ms / factor_of_unit(unit);
+  return total_ms % factor_of_unit(unit) == 0;
 }
 
 gboolean qfs_range_parse(const QfsRange *range, const char *text, guint64 *out) {
@@ -91,8 +112,10 @@ gboolean qfs_range_parse(const QfsRange *range, const char *text, guint64 *out) 
     ok = parse_switch(text, &value);
   else if (range->unit == QFS_UNIT_COUNT)
     ok = g_ascii_string_to_unsigned(text, 10, 0, G_MAXUINT64, &value, NULL);
+  else if (range->unit == QFS_UNIT_BYTES)
+    ok = parse_term(range->unit, text, &value);
   else
-    ok = parse_with_suffix(range->unit, text, &value);
+    ok = parse_duration(range->unit, text, &value);
   if (!ok || value < range->min || value > range->max)
     return FALSE;
   *out = value;

@@ -1,8 +1,9 @@
 /* units.h - parses and formats the values of options: switches, counts, sizes and durations.
  *
  * A size or a duration is a decimal number with up to six decimal places and an optional unit,
- * such as "1.5G" or "250ms". Signs, exponents and spaces are not accepted. The arithmetic uses
- * only integers, and neither parsing nor formatting depends on the locale.
+ * such as "1.5G" or "250ms". A duration may also be a sum of numbers that all have a unit, such as
+ * "1d12h". Signs, exponents and spaces are not accepted. The arithmetic uses only integers, and
+ * neither parsing nor formatting depends on the locale.
  *
  *   sizes       B, K, M, G, T or KiB, MiB, GiB, TiB, in powers of 1024 and in any case
  *   durations   ms, s, m or min, h, d, w
@@ -36,6 +37,8 @@ typedef struct {
  * FALSE and leaves *out unchanged if the text is malformed, if the value is out of range, or if a
  * duration is not a whole number of the range's unit. */
 gboolean qfs_range_parse(const QfsRange *range, const char *text, guint64 *out);
+/* Returns TRUE if `text`, a size or a duration, is written with a unit. */
+gboolean qfs_text_has_unit(const char *text);
 /* Returns a newly allocated phrase that can follow "expected" in an error message, such as "a
  * whole number from 1 to 64". */
 char *qfs_range_describe(const QfsRange *range);

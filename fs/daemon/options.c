@@ -139,7 +139,15 @@ static gboolean parse_assignment(QfsSettings *settings, const char *item, GError
   if (value_of(item) == NULL || strcmp(name, qfs_setting_table[setting].name) != 0)
     return qfs_option_fail(error, "expected %s=VALUE instead of '%s'",
                            qfs_setting_table[setting].name, item);
-  return set_setting(settings, setting, value_of(item), error);
+  if (!set_setting(settings, setting, value_of(item), error))
+    return FALSE;
+  /* "history=7" is far more likely to mean days than seconds, and would delete the snapshots. */
+  const QfsUnit unit = qfs_setting_table[setting].range.unit;
+  if ((unit == QFS_UNIT_SECONDS || unit == QFS_UNIT_MILLISECONDS) &&
+      qfs_settings_get(settings, setting) != 0 && !qfs_text_has_unit(value_of(item)))
+    return qfs_option_fail(
+        error, "invalid setting %s: the duration needs a unit (ms, s, m, h, d or w)", item);
+  return TRUE;
 }
 
 gboolean qfs_options_parse_settings(QfsSettings *settings, const char *text, GError **error) {

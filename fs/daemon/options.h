@@ -31,7 +31,7 @@ G_BEGIN_DECLS
 #define QFS_ETCD_SOURCE "etcd"
 
 #define QFS_UNITS_HELP                                                                             \
-  "A DURATION is written like 250ms, 5s, 10m, 12h or 7d, and a SIZE like 1.5G.\n"
+  "A DURATION is written like 250ms, 5s, 10m, 7d or 1d12h, and a SIZE like 1.5G.\n"
 #define QFS_NO_SETTINGS                                                                            \
   "a store in etcd has no saved settings; each host gives its options when it mounts the store"
 
@@ -85,7 +85,8 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsOptions, qfs_options_free)
 gboolean qfs_options_add(QfsOptions *options, const char *list, GError **error);
 
 /* Parses assignments such as "history=7d", separated by commas or white space, into `settings`.
- * On failure, `settings` is unchanged. */
+ * Unlike in mount options, a duration other than 0 needs a unit. On failure, `settings` is
+ * unchanged. */
 gboolean qfs_options_parse_settings(QfsSettings *settings, const char *text, GError **error);
 
 /* Returns the newly allocated name of an option that is written as NAME or NAME=VALUE. A former

@@ -1,29 +1,14 @@
 /* snapshot_name.c - formats and parses the times that name automatic snapshots. */
 #include "fs/util/snapshot_name.h"
 
-#include <string.h>
+#include "cluster/units.h"
 
-#define DIGITS_MAX 9
+#include <string.h>
 
 char *qfs_snapshot_time_text(gint64 time_s) {
   g_autoptr(GDateTime) time = g_date_time_new_from_unix_utc(time_s);
   return time != NULL ? g_date_time_format(time, "%Y-%m-%dT%H:%M:%SZ")
                       : g_strdup_printf("%" G_GINT64_FORMAT, time_s);
-}
-
-static gboolean parse_ago(const char *text, gint64 *out_s) {
-  static const char units[] = "smhdw";
-  static const gint64 seconds[] = {1, 60, 3600, 24 * 3600, 7 * 24 * 3600};
-  *out_s = 0;
-  do {
-    const gsize digits = strspn(text, "0123456789");
-    const char *unit = text[digits] != '\0' ? strchr(units, text[digits]) : NULL;
-    if (digits == 0 || digits > DIGITS_MAX || unit == NULL)
-      return FALSE;
-    *out_s += g_ascii_strtoll(text, NULL, 10) * seconds[unit - units];
-    text += digits + 1;
-  } while (*text != '\0');
-  return TRUE;
 }
 
 /* Completes an abbreviated ISO 8601 time by adding today's date, midnight or zero seconds. The
@@ -43,9 +28,10 @@ static char *completed(const char *text, gint64 now_s) {
 }
 
 gboolean qfs_snapshot_time_parse(const char *text, gint64 now_s, gint64 *out_s) {
-  gint64 ago_s;
-  if (text[0] == '-' && parse_ago(text + 1, &ago_s)) {
-    *out_s = now_s - ago_s;
+  static const QfsRange ago = {QFS_UNIT_SECONDS, 0, G_MAXUINT32};
+  guint64 ago_s;
+  if (text[0] == '-' && qfs_text_has_unit(text) && qfs_range_parse(&ago, text + 1, &ago_s)) {
+    *out_s = now_s - (gint64)ago_s;
     return TRUE;
   }
   if (!g_str_is_ascii(text))

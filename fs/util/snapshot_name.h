@@ -18,7 +18,7 @@ char *qfs_snapshot_time_text(gint64 time_s);
  * accepted:
  * - An ISO 8601 date and time, which is local time unless it names a zone. Omitted seconds are
  *   0, an omitted time is midnight, and an omitted date is that of `now_s`.
- * - An interval before `now_s`, such as "-90s", "-5m", "-1h30m", "-2d" or "-1w". */
+ * - A duration with a unit (units.h) before `now_s`, such as "-90s", "-1.5h" or "-1d12h". */
 gboolean qfs_snapshot_time_parse(const char *text, gint64 now_s, gint64 *out_s);
 
 G_END_DECLS

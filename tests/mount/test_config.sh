@@ -66,6 +66,7 @@ is "$(config --json | python3 -c 'import json, sys; s = json.load(sys.stdin)["se
 # ---- invalid changes ----
 fails_with 2 "invalid setting history=-1d: expected a duration" "config rejects a negative duration" config size=1M history=-1d
 fails_with 2 "did you mean 'history'?" "config suggests a similar setting" config size=1M histroy=1d
+fails_with 2 "history=7: the duration needs a unit" "config rejects a duration without a unit" config size=1M history=7
 fails_with 2 "nodes is a mount option" "config rejects a mount option" config nodes=7
 fails_with 2 "expected history=VALUE" "config rejects a setting without a value" config history
 fails_with 2 '"code":"usage"' "config --json reports an error as JSON" config --json size=nan

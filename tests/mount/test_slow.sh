@@ -112,7 +112,7 @@ agreement 3 "all replicas agree after the message loss"
 for value in '' -1 abc 600001 1e3 '5 5' 0x10; do
   fails_with 1 "Invalid argument" "a delay of '$value' is refused" bash -c "echo '$value' >'$control/nodes/3/delay'"
 done
-has "$(cat "$control/last-error")" "nodes/3/delay: the delay must be a number" "last-error explains why the delay was refused"
+has "$(cat "$control/last-error")" "nodes/3/delay: the delay must be a duration" "last-error explains why the delay was refused"
 for value in '' -0.1 1.1 nan inf 1e-1 0x1 half '0.1 0.2'; do
   fails_with 1 "Invalid argument" "a loss rate of '$value' is refused" bash -c "echo '$value' >'$control/nodes/3/drop'"
 done

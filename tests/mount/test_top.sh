@@ -35,7 +35,7 @@ passes "top has a table of the busiest keys" grep -Eq -A1 '^ +ops/s  hot keys' "
 has "$(grep -A1 'hot keys$' "$work/frames" | tail -1)" "in/hot key" "top lists the busiest key first"
 is "$(grep -c "$esc" "$work/frames") $(grep -cE '.{81}' "$work/frames")" "0 0" \
   "the plain text has no escape sequences and fits in 80 columns"
-COLUMNS=200 "$QUORUMFS" top -n 1 -d 0.5 "$mnt" >"$work/wide"
+COLUMNS=200 "$QUORUMFS" top -n 1 -d 500ms "$mnt" >"$work/wide"
 passes "with 200 columns, top shows the keys next to the operations" grep -Eq '^operation .* hot keys$' "$work/wide"
 if [ "$(id -u)" -eq 0 ]; then
   other=$(setpriv --reuid 1234 --regid 1234 --clear-groups "$QUORUMFS" top -n 1 -d 0.2 "$mnt")

@@ -352,8 +352,9 @@ static void test_repeated_settings(void) {
 }
 
 static void test_assignments(void) {
-  static const char *const invalid[] = {"size=1G history=x", "size=1G sync", "size=1G nodes=3",
-                                        "size=1G wibble=1", "size=1G nosync=1"};
+  static const char *const invalid[] = {"size=1G history=x", "size=1G sync",
+                                        "size=1G nodes=3",   "size=1G wibble=1",
+                                        "size=1G nosync=1",  "size=1G history=7"};
   QfsSettings settings = {0};
   g_assert_true(qfs_options_parse_settings(&settings, "sync=on,size=2G history=1w\n", NULL));
   for (gsize i = 0; i < G_N_ELEMENTS(invalid); i++)

@@ -29,6 +29,8 @@ static const Case valid[] = {
     {QFS_UNIT_SECONDS, "1.5h", 5400, "90m"},
     {QFS_UNIT_SECONDS, "10min", 600, "10m"},
     {QFS_UNIT_SECONDS, "2w", 1209600, "14d"},
+    {QFS_UNIT_SECONDS, "1d12h", 129600, "36h"},
+    {QFS_UNIT_SECONDS, "1min0.5s500ms", 61, "61s"},
     {QFS_UNIT_MILLISECONDS, "90", 90, "90ms"},
     {QFS_UNIT_MILLISECONDS, "0.25s", 250, "250ms"},
     {QFS_UNIT_MILLISECONDS, "1h", 3600000, "1h"},
@@ -56,14 +58,17 @@ static void test_valid(void) {
 }
 
 static void test_malformed(void) {
-  static const char *const texts[] = {"",    "-1",  "+1",  " 1",  "1 ",   "1 s", "nan",
-                                      "inf", "1e3", "0x1", "1,5", ".5",   "1.",  "1.5",
-                                      "s",   "K",   "1x",  "1GB", "1h5m", "1ss", "1.1234567"};
+  static const char *const texts[] = {"",    "-1",  "+1",  " 1",  "1 ",  "1 s", "nan",
+                                      "inf", "1e3", "0x1", "1,5", ".5",  "1.",  "1.5",
+                                      "s",   "K",   "1x",  "1GB", "1h5", "1ss", "1.1234567"};
   for (QfsUnit unit = QFS_UNIT_SWITCH; unit <= QFS_UNIT_MILLISECONDS; unit++)
     for (gsize i = 0; i < G_N_ELEMENTS(texts); i++)
       assert_rejected(unit, texts[i]);
   assert_rejected(QFS_UNIT_COUNT, "1K");
   assert_rejected(QFS_UNIT_BYTES, "1d");
+  assert_rejected(QFS_UNIT_BYTES, "1G5M");
+  assert_rejected(QFS_UNIT_SECONDS, "1h.5m");
+  assert_rejected(QFS_UNIT_SECONDS, "1h-5m");
   assert_rejected(QFS_UNIT_SECONDS, "1M");
   assert_rejected(QFS_UNIT_SECONDS, "250ms");
   assert_rejected(QFS_UNIT_MILLISECONDS, "0.5ms");
@@ -75,6 +80,7 @@ static void test_overflow(void) {
   assert_rejected(QFS_UNIT_BYTES, "16777216T");
   assert_rejected(QFS_UNIT_SECONDS, "18446744073709552");
   assert_rejected(QFS_UNIT_MILLISECONDS, "18446744073709551.999s");
+  assert_rejected(QFS_UNIT_MILLISECONDS, "18446744073709551615ms1ms");
 }
 
 static void test_limits(void) {

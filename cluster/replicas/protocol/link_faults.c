@@ -3,6 +3,7 @@
 #include "cluster/replicas/protocol/link_faults.h"
 
 #include "cluster/replicas/protocol/placement.h"
+#include "cluster/units.h"
 
 #include <string.h>
 
@@ -193,9 +194,11 @@ gboolean qfs_links_parse_delay(QfsLinks *links, guint node, const char *text, ch
   g_assert(node >= 1 && node <= links->nodes);
   g_autofree char *word = stripped(text);
   guint64 ms = 0;
-  if (!g_ascii_string_to_unsigned(word, 10, 0, QFS_LINKS_DELAY_MAX_MS, &ms, NULL))
-    return complain(out_why, "the delay must be a number of milliseconds from 0 to %d",
-                    QFS_LINKS_DELAY_MAX_MS);
+  static const QfsRange range = {QFS_UNIT_MILLISECONDS, 0, QFS_LINKS_DELAY_MAX_MS};
+  if (!qfs_range_parse(&range, word, &ms)) {
+    g_autofree char *expected = qfs_range_describe(&range);
+    return complain(out_why, "the delay must be %s", expected);
+  }
   links->delay_ms[node - 1] = (guint)ms;
   return TRUE;
 }

@@ -15,8 +15,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#define SECONDS_MIN 0.1
-#define SECONDS_MAX 86400.0
+#define DELAY_MIN_MS 100
+#define DELAY_MAX_MS 86400000
 /* The daemon is reported as unresponsive when a reading is overdue by this much. */
 #define LATE_US (2 * G_USEC_PER_SEC)
 
@@ -183,11 +183,11 @@ static gboolean run(Top *top, int fd, GError **error) {
   return TRUE;
 }
 
-static int top_of(const char *root, double seconds, guint64 count, gboolean counted) {
+static int top_of(const char *root, guint64 delay_ms, guint64 count, gboolean counted) {
   Top top = {
       .view = {.mountpoint = root},
       .live = !counted && top_screen_is_available(),
-      .delay_us = (gint64)(seconds * G_USEC_PER_SEC),
+      .delay_us = (gint64)delay_ms * G_TIME_SPAN_MILLISECOND,
       .left = count,
   };
   const int fd = start_reader(root, top.delay_us);
@@ -210,21 +210,23 @@ static int top_of(const char *root, double seconds, guint64 count, gboolean coun
   return done ? CLI_OK : CLI_FAILED;
 }
 
-static gboolean parse_seconds(const char *text, double *out) {
-  char *end = NULL;
-  *out = text != NULL ? g_ascii_strtod(text, &end) : 1;
-  if (text == NULL || ((g_ascii_isdigit(*text) || *text == '.') && *end == '\0' &&
-                       *out >= SECONDS_MIN && *out <= SECONDS_MAX))
+/* A number without a unit means seconds and may be written as in top(1), such as ".5". */
+static gboolean parse_delay(const char *text, guint64 *out_ms) {
+  static const QfsRange range = {QFS_UNIT_MILLISECONDS, DELAY_MIN_MS, DELAY_MAX_MS};
+  g_autofree char *duration =
+      g_strconcat(*text == '.' ? "0" : "", text, qfs_text_has_unit(text) ? "" : "s", NULL);
+  if (qfs_range_parse(&range, duration, out_ms))
     return TRUE;
-  cli_error("top: --delay %s: expected a number of seconds from 0.1 to 86400", text);
+  g_autofree char *expected = qfs_range_describe(&range);
+  cli_error("top: --delay %s: expected %s", text, expected);
   return FALSE;
 }
 
 int cli_top(int argc, char **argv) {
   g_autofree char *delay = NULL, *count = NULL;
   const GOptionEntry entries[] = {
-      {"delay", 'd', 0, G_OPTION_ARG_FILENAME, &delay, "seconds between refreshes (default: 1)",
-       "SECONDS"},
+      {"delay", 'd', 0, G_OPTION_ARG_FILENAME, &delay, "time between refreshes (default: 1s)",
+       "DURATION"},
       {"count", 'n', 0, G_OPTION_ARG_FILENAME, &count, "print N refreshes as plain text and exit",
        "N"},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
@@ -246,9 +248,9 @@ int cli_top(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
-  double seconds;
+  guint64 delay_ms;
   guint64 frames = G_MAXUINT64;
-  if (!parse_seconds(delay, &seconds))
+  if (!parse_delay(delay != NULL ? delay : "1s", &delay_ms))
     return CLI_USAGE;
   if (count != NULL && !g_ascii_string_to_unsigned(count, 10, 1, G_MAXUINT64, &frames, NULL)) {
     cli_error("top: --count %s: expected a positive integer", count);
@@ -262,5 +264,5 @@ int cli_top(int argc, char **argv) {
   g_autofree char *root = cli_find_store("top", path, CLI_HARMLESS, NULL);
   if (root == NULL)
     return CLI_FAILED;
-  return top_of(root, seconds, frames, count != NULL);
+  return top_of(root, delay_ms, frames, count != NULL);
 }
