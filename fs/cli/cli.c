@@ -243,9 +243,9 @@ static void report_access_denied(const char *path, const char *absolute) {
   g_autofree char *command =
       g_str_has_suffix(g_get_prgname(), " copy")
           ? g_strdup("; unmount it and specify the store's directory instead")
-          : g_strdup_printf("; run the command as that user: 'sudo -u %s %s %s'", user->pw_name,
+          : g_strdup_printf("; run the command as that user: sudo -u %s %s %s", user->pw_name,
                             g_get_prgname(), word);
-  cli_fail(CLI_CODE_DENIED, "%s: %s (user %s mounted it without allow_other%s)", path,
+  cli_fail(CLI_CODE_DENIED, "%s: %s (user %s mounted it without allow_other)%s", path,
            g_strerror(EACCES), user->pw_name, geteuid() == 0 ? command : "");
 }
 
@@ -268,14 +268,12 @@ static void report_not_found(const char *path, const char *absolute) {
     report_not_mounted(path, absolute);
     return;
   }
-  g_autofree char *program = qfs_shell_program();
-  g_autofree char *point = qfs_shell_word(dead->path);
   g_autofree char *command = qfs_remount_command(dead);
-  cli_fail(CLI_CODE_NOT_MOUNTED,
-           "%s: the daemon that served %s is no longer running; mount again with '%s', or unmount "
-           "with '%s "
-           "umount %s'",
-           path, dead->path, command, program, point);
+  cli_fail(
+      CLI_CODE_NOT_MOUNTED,
+      "%s: the daemon that served %s is no longer running; run 'quorumfs umount' on that mount "
+      "point, or mount again with: %s",
+      path, dead->path, command);
 }
 
 static gboolean is_hidden(const char *root, const char *key) {

@@ -335,7 +335,7 @@ static gboolean adopt_dead_mount(QfsOptions *options, const char *path, gboolean
   g_autofree char *command = qfs_remount_command(mount);
   g_set_error(error, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_UNUSABLE,
               "mount point %s has a dead mount whose store cannot be selected automatically; "
-              "specify the store, as in '%s'",
+              "specify the store, as in: %s",
               real, command);
   return FALSE;
 }

@@ -31,7 +31,7 @@ void cli_warn_outdated_daemon(const char *root) {
               "in operations.md",
               both);
   else
-    cli_error(
-        "%s; to upgrade the daemon, unmount with '%s%s %s' and mount again with the same options",
-        both, is_named ? command : program, is_named ? "" : " umount", path);
+    cli_error("%s; to upgrade the daemon, mount the store again with the same options after "
+              "unmounting it with: %s%s %s",
+              both, is_named ? command : program, is_named ? "" : " umount", path);
 }

@@ -89,7 +89,7 @@ static void report_users(const QfsMount *mount) {
   g_autofree char *users = qfs_mount_users(mount->minor);
   g_autofree char *path = qfs_shell_word(mount->path);
   g_autofree char *program = qfs_shell_program();
-  cli_error("cannot unmount %s: it is in use by %s; to detach it anyway, run '%s umount --lazy %s'",
+  cli_error("cannot unmount %s: it is in use by %s; to detach it anyway, run: %s umount --lazy %s",
             mount->path, users != NULL ? users : "a process that you are not permitted to inspect",
             program, path);
 }
@@ -110,9 +110,9 @@ static gboolean report_other_namespace(const QfsMount *mount, int pidfd, int dae
   if ((pid = qfs_mount_elsewhere(mount->minor, mount->source, &there)) == 0)
     return FALSE;
   g_autofree char *path = qfs_shell_word(there);
-  cli_error("%s: unmounted here, but still mounted in the mount namespace of process %d; unmount "
-            "it there with 'nsenter -t %d -m umount %s', or stop the daemon with 'kill %d'",
-            mount->path, pid, pid, path, daemon_pid);
+  cli_error("%s: unmounted here, but still mounted in the mount namespace of process %d; stop the "
+            "daemon with 'kill %d', or unmount it there with: nsenter -t %d -m umount %s",
+            mount->path, pid, daemon_pid, pid, path);
   return TRUE;
 }
 

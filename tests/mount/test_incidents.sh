@@ -50,7 +50,7 @@ passes "status reports which nodes share a disk" says "^disks +nodes 1, 3, 4 and
 
 pid >>"$work/pids"
 kill -9 "$(pid)"
-incident "The daemon was killed" "is no longer running; mount again"
+incident "The daemon was killed" "is no longer running; run 'quorumfs umount' on that mount point, or mount again"
 over "after the daemon was killed"
 
 kill -STOP "$(pid)"

@@ -57,7 +57,8 @@ kill -KILL "$daemon"
 within 60 dead "$daemon"
 limited 60 cat "$mnt/p" >/dev/null 2>&1
 fails_with 1 "Transport endpoint is not connected" "kill -9 leaves a dead mount" cat "$mnt/p"
-gone="the daemon that served $mnt is no longer running; mount again with '$(readlink -f "$QUORUMFS") mount -o store=$store $mnt'"
+gone="the daemon that served $mnt is no longer running; run 'quorumfs umount' on that mount point, \
+or mount again with: $(readlink -f "$QUORUMFS") mount -o store=$store $mnt"
 fails_with 1 "$gone" "put on a dead mount explains how to mount again" "$QUORUMFS" put "$mnt/p" v
 fails_with 2 "$gone" "get on a dead mount explains how to mount again" "$QUORUMFS" get "$mnt/p"
 fails_with 1 "$gone" "delete on a dead mount explains how to mount again" "$QUORUMFS" delete "$mnt/p"

@@ -44,4 +44,12 @@ is "$?" 1 "status --json exits with 1 for a degraded store whose mount point is 
 passes "status --json is valid JSON if a remedy names a mount point with invalid UTF-8 and a control character" \
   python3 -c 'import json, sys; assert "u\ufffd" in json.load(open(sys.argv[1], encoding="utf-8"))["remedies"][0]' "$work/odd.json"
 "$QUORUMFS" umount "$odd" >/dev/null
+
+spaced="$work/a b"
+"$QUORUMFS" mount -q -o "store=$work/odd-store,timeout=$request_timeout_ms" "$spaced" || exit 1
+killed=$("$QUORUMFS" status --json "$spaced" | jq .pid)
+kill -9 "$killed" && within 60 dead "$killed"
+said=$("$QUORUMFS" status "$spaced" 2>&1)
+passes "the command that status suggests for a dead mount can be pasted, even if the path contains a space" sh -c "${said##* with: }"
+"$QUORUMFS" umount "$spaced" >/dev/null
 finish

@@ -83,7 +83,8 @@ if [ "$(id -u)" -eq 0 ] && unshare -m true 2>/dev/null; then
   worker=$!
   has_own_namespace() { [ "$(cat "/proc/$worker/comm")" = sleep ]; }
   within 60 has_own_namespace
-  fails_with 1 "in the mount namespace of process $worker; unmount it there with 'nsenter -t $worker -m umount $mnt'" \
+  fails_with 1 "in the mount namespace of process $worker; stop the daemon with 'kill $daemon', \
+or unmount it there with: nsenter -t $worker -m umount $mnt" \
     "umount names another mount namespace that has the mount" "$QUORUMFS" umount "$mnt"
   fails_with 2 "(process $daemon); run 'kill $daemon' to unmount it and stop its daemon" \
     "mount explains how to stop the daemon that still uses the store" "$QUORUMFS" mount -o "store=$store" "$mnt"

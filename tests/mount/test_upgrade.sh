@@ -24,7 +24,7 @@ unmount_store
 
 QUORUMFS=$work/older/quorumfs mount_store
 said="quorumfs: the daemon runs quorumfs ${version//[1-9]/0} (build 010203040506), but this program is $version (build $own); \
-to upgrade the daemon, unmount with '$program umount $mnt' and mount again with the same options"
+to upgrade the daemon, mount the store again with the same options after unmounting it with: $program umount $mnt"
 is "$("$new" status "$mnt" 2>&1 >/dev/null)" "$said" "status reports that the daemon runs an older version"
 "$new" status "$mnt" >/dev/null 2>&1
 is "$?" 0 "status still exits with 0 when the daemon is older"

@@ -144,7 +144,7 @@ user_pid >>"$work/pids"
 passes "an ordinary user can write a file in the user's own mount" "${as_user[@]}" bash -c "echo mine > '$kv/k'"
 is "$("${as_user[@]}" cat "$kv/k")" mine "an ordinary user can read the file back"
 is "$("${as_user[@]}" "$QUORUMFS" put "$kv/p" v)" applied "an ordinary user can run put in the user's own mount"
-fails_with 3 "$kv: Permission denied (user nobody mounted it without allow_other; run the command as that user: 'sudo -u nobody quorumfs status $kv')" \
+fails_with 3 "$kv: Permission denied (user nobody mounted it without allow_other); run the command as that user: sudo -u nobody quorumfs status $kv" \
   "status explains to root how to query a user's private mount" "$QUORUMFS" status "$kv"
 passes "an ordinary user can change a node's state in the user's own mount" \
   "${as_user[@]}" bash -c "echo down > '$kv/.quorumfs/nodes/1/state' && echo up > '$kv/.quorumfs/nodes/1/state'"
