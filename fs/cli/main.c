@@ -130,8 +130,19 @@ static void open_standard_files(void) {
     close(fd);
 }
 
+/* Words that other tools use for our commands, and that similar spelling would not find. */
+static const struct {
+  const char *word, *meant;
+} synonyms[] = {
+    {"set", "put"}, {"rm", "delete"}, {"restore", "undelete"}, {"version", "--version"}};
+
 /* Prints the error for a first argument that is neither a command nor an option of the program. */
 static void report_unknown(const char *word) {
+  for (gsize i = 0; i < G_N_ELEMENTS(synonyms); i++)
+    if (strcmp(word, synonyms[i].word) == 0) {
+      cli_fail(CLI_CODE_USAGE, "unknown command '%s'; did you mean '%s'?", word, synonyms[i].meant);
+      return;
+    }
   static const char *const options[] = {"help", "version", NULL};
   const char *names[G_N_ELEMENTS(commands) + 2] = {"help"};
   for (gsize i = 0; i < G_N_ELEMENTS(commands); i++)

@@ -104,6 +104,14 @@ gboolean qfs_options_find_setting(const char *name, QfsSetting *out) {
 /* Fails with a message that suggests a similar setting or, with `any_option`, a similar option. */
 static gboolean fail_unknown(const char *name, gboolean any_option, GError **error) {
   g_autoptr(GPtrArray) names = g_ptr_array_new();
+  /* The options nodeI= are not in the table, so offer the one with the number in `name`. */
+  const char *number = strpbrk(name, "123456789");
+  g_autofree char *node =
+      any_option && number != NULL
+          ? g_strdup_printf("node%.*s", (int)strspn(number, "0123456789"), number)
+          : NULL;
+  if (node != NULL && strcmp(node, name) != 0)
+    g_ptr_array_add(names, node);
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
     g_ptr_array_add(names, (gpointer)qfs_setting_table[i].name);
   if (any_option)
@@ -111,7 +119,10 @@ static gboolean fail_unknown(const char *name, gboolean any_option, GError **err
   for (gsize i = 0; any_option && i < G_N_ELEMENTS(fuse_names); i++)
     g_ptr_array_add(names, (gpointer)fuse_names[i]);
   g_ptr_array_add(names, NULL);
-  const char *similar = qfs_suggest(name, (const char *const *)names->pdata);
+  static const char *const read_only[] = {"readonly", NULL};
+  const char *similar = any_option && qfs_suggest(name, read_only) != NULL
+                            ? "ro"
+                            : qfs_suggest(name, (const char *const *)names->pdata);
   const char *what = any_option ? "option" : "setting";
   if (similar != NULL)
     return qfs_option_fail(error, "unknown %s '%s'; did you mean '%s'?", what, name, similar);

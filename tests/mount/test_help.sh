@@ -12,6 +12,7 @@ for command in $commands; do
   fails_with 2 "unknown command '${command}x'; did you mean '$command'?" "a mistyped $command gets a suggestion" "$QUORUMFS" "${command}x"
 done
 
+fails_with 2 "did you mean 'put'?" "the command 'set' gets the suggestion put, not get" "$QUORUMFS" set
 fails_with 2 "unknown option '--hepl'; did you mean '--help'?" "a mistyped option before the command gets a suggestion" "$QUORUMFS" --hepl
 fails_with 2 "unknown option '--timestmap=5'; did you mean '--timestamp'?" "a mistyped option with a value gets a suggestion" \
   "$QUORUMFS" put "$mnt/k" v --timestmap=5

@@ -204,6 +204,8 @@ static void test_refused(void) {
       {"wibble=1", "unknown option 'wibble'; see"},
       {"histroy=7d", "unknown option 'histroy'; did you mean 'history'?"},
       {"allow_others", "did you mean 'allow_other'?"},
+      {"nodes1=/disk", "did you mean 'node1'?"},
+      {"readonly", "did you mean 'ro'?"},
       {"replica=3", "did you mean 'replicas'?"},
       {"history=1500ms", "in whole seconds"},
       {"nosync=1", "takes no value"},
