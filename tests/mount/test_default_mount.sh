@@ -88,8 +88,8 @@ fails_with 1 "did you mean 'heal'?" "outside a mount, 'partition hael' suggests 
 passes "an existing path below the mount point selects the store" "${outside[@]}" gc "$mnt/dir"
 
 for node in 1 2 3 4 5; do "$program" nodes "$mnt" $node crash; done
-fails_with 2 "CANNOT WRITE" "without a quorum, status accepts a path that cannot be looked up" \
-  sh -c '"$@" >&2' sh "${outside[@]}" status "$mnt/unknown"
+said=$("${outside[@]}" status "$mnt/unknown")
+is "$? ${said%%:*}" "2 CANNOT WRITE" "without a quorum, status accepts a path that cannot be looked up"
 fails_with 1 "cannot check that the path" "without a quorum, config refuses a change through a path that cannot be looked up" \
   "${outside[@]}" config "$mnt/unknown" history=0
 for node in 1 2 3 4 5; do "$program" nodes "$mnt" $node up; done
