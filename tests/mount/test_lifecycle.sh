@@ -77,7 +77,7 @@ mount_background -o "$mount_flags" "$mnt"
 is "$? $(cat "$mnt/p")" "0 precious" "without store=, mount uses the store of the dead mount instead of the default"
 kill -KILL "$daemon"
 within 60 dead "$daemon"
-fails_with 2 " mount -o store=$store,$mount_flags $mnt'" "the suggested mount command includes all options" \
+fails_with 2 " mount -o store=$store,$mount_flags $mnt" "the suggested mount command includes all options" \
   "$QUORUMFS" get "$mnt/p"
 mount_background "$mnt"
 is "$? $(cat "$mnt/p") $(findmnt -n -o OPTIONS "$mnt" | grep -o noexec)" "0 precious noexec" \

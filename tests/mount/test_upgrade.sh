@@ -31,7 +31,7 @@ is "$?" 0 "status still exits with 0 when the daemon is older"
 is "$("$new" status --json "$mnt" 2>&1 >/dev/null)" "" "status --json prints no upgrade notice"
 is "$("$new" mount --reuse -o "store=$store" "$mnt" 2>&1 >/dev/null)" "$said" \
   "mount --reuse reports that the daemon runs an older version"
-has "$(QUORUMFS_UNMOUNT='./mount.sh -u' "$new" mount --reuse -o "store=$store" "$mnt" 2>&1)" "with './mount.sh -u $mnt'" \
+has "$(QUORUMFS_UNMOUNT='./mount.sh -u' "$new" mount --reuse -o "store=$store" "$mnt" 2>&1)" "unmounting it with: ./mount.sh -u $mnt" \
   "the upgrade notice suggests the unmount command in QUORUMFS_UNMOUNT"
 passes "the suggested umount command succeeds" "$program" umount "$mnt"
 wait "$daemon"
