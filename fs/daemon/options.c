@@ -202,6 +202,10 @@ static gboolean add_fuse_option(QfsOptions *options, const char *item, const cha
     return qfs_option_fail(error, "option %s needs a value: %s=VALUE", name, name);
   options->allow_other |= strcmp(name, "allow_other") == 0 || strcmp(name, "allow_root") == 0;
   options->fsname_given |= strcmp(name, "fsname") == 0;
+  /* The last of ro and rw counts, as in libfuse. */
+  for (guint i; strcmp(name, "rw") == 0 &&
+                g_ptr_array_find_with_equal_func(options->fuse, "ro", g_str_equal, &i);)
+    g_ptr_array_remove_index(options->fuse, i);
   g_ptr_array_add(options->fuse, g_strdup(item));
   g_ptr_array_add(options->others, g_strdup(item));
   return TRUE;

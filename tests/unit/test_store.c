@@ -290,7 +290,8 @@ static void test_foreign_conf(Fixture *f, gconstpointer data) {
   /* A store.conf with a newer format and a corrupt one are refused with different messages. */
   g_autofree char *uuid = make_ready(f);
   set_conf(f, "[store]\nformat=2\nfuture=yes\n");
-  assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "has format version 2, but this quorumfs supports only up to version 1");
+  assert_refused(f, QFS_ENGINE_ERROR_CONFIG,
+                 "has format version 2, but this quorumfs supports only up to version 1");
   set_conf(f, "");
   assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "store.conf is damaged: ");
   set_conf(f, "[store]\nformat=1\nuuid=nonsense\nnodes=3\nreplicas=2\n");
