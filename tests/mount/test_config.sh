@@ -55,8 +55,12 @@ fails_with 1 "without '-o ro'" "nodes explains that it needs a writable mount" "
 unmount_store
 is "$(saved_files)" "$before" "a read-only mount saves nothing"
 
+mount_store ro,rw,history=29d || exit 1
+passes "a mount with ro,rw is writable and saves its settings" grep -qx history=29d "$store/store.conf"
+unmount_store
+
 # ---- listing ----
-mount_store || exit 1
+mount_store history=30d || exit 1
 is "$(config | awk '$1 == "history" { print $2, $3 }')" "30d 1d" "config lists the value and the default"
 is "$(config | awk 'length > 80')" "" "the list fits in 80 columns"
 is "$(cd "$mnt" && env -u QUORUMFS "$QUORUMFS" config)" "$(config)" "config finds the mount without a path"
