@@ -116,12 +116,14 @@ char *cli_choose_mount(const char *command, const char *path, CliAccess access) 
 
 static void report_missing(const char *command, const char *path, const CliKeywords *keywords) {
   const char *similar = keywords != NULL ? qfs_suggest(path, keywords->words) : NULL;
-  g_autofree char *advice =
-      similar != NULL
-          ? g_strdup_printf("did you mean '%s%s%s'?", keywords->prefix, similar, keywords->suffix)
-          : g_strdup_printf(
-                "specify the mount point of a mounted store, or see 'quorumfs %s --help'", command);
-  cli_fail(CLI_CODE_NOT_MOUNTED, "%s: the path '%s' does not exist; %s", command, path, advice);
+  if (similar != NULL)
+    cli_fail(CLI_CODE_NOT_MOUNTED, "%s: the path '%s' does not exist; did you mean '%s%s%s'?",
+             command, path, keywords->prefix, similar, keywords->suffix);
+  else
+    cli_fail(CLI_CODE_NOT_MOUNTED,
+             "%s: the path '%s' does not exist; specify the mount point of a store, or run "
+             "'quorumfs mount MOUNTPOINT' to mount one",
+             command, path);
 }
 
 char *cli_find_store(const char *command, const char *path, CliAccess access,
