@@ -29,7 +29,9 @@ typedef struct {
   const char *name;
   QfsRange range;
   guint64 default_value;
-  gboolean is_for_etcd; /* The etcd engine accepts the setting too, as an option of one mount. */
+  /* TRUE if the etcd engine accepts the setting too. There it applies to one mount and is not
+   * saved. */
+  gboolean is_for_etcd;
   /* TRUE if lowering this setting may make the store remove automatic snapshots. */
   gboolean limits_history;
   const char *help;

@@ -88,7 +88,8 @@ gboolean qfs_text_has_unit(const char *text) {
   return *text != '\0' && g_ascii_isalpha(text[strlen(text) - 1]);
 }
 
-/* Parses the sum of one or more terms, as in "1d12h". Only a single term may omit its unit. */
+/* Parses a duration, which is a sum of one or more terms, as in "1d12h". The unit may be omitted
+ * only if there is just one term. */
 static gboolean parse_duration(QfsUnit unit, const char *text, guint64 *out) {
   guint64 total_ms = 0;
   const char *rest = text;

@@ -33,9 +33,10 @@ typedef struct {
   guint64 min, max;
 } QfsRange;
 
-/* Parses `text` into a value in the unit of `range`. A size is rounded up to whole bytes. Returns
- * FALSE and leaves *out unchanged if the text is malformed, if the value is out of range, or if a
- * duration is not a whole number of the range's unit. */
+/* Parses `text` into a value in the unit of `range`. A size such as "1.1K" is rounded up to
+ * whole bytes. Returns FALSE and leaves *out unchanged if the text is malformed, if the value is
+ * out of range, if it is a fractional number of plain bytes, or if a duration is not a whole
+ * number of the range's unit. */
 gboolean qfs_range_parse(const QfsRange *range, const char *text, guint64 *out);
 /* Returns TRUE if `text`, a size or a duration, is written with a unit. */
 gboolean qfs_text_has_unit(const char *text);

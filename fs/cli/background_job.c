@@ -7,9 +7,10 @@
 #include <unistd.h>
 
 #define POLL_US (50 * 1000)
-/* Number of polls for which a job may be blocked before the command fails. Brief delays, such as
- * from a node that has just returned or a rename that has just finished, should not cause a
- * failure. Polls are counted instead of time, because the whole machine may pause. */
+/* Number of consecutive status polls for which a job may be blocked before the command fails. A
+ * job can be blocked briefly, for example just after a node has returned or a rename has
+ * finished, and that should not fail the command. Polls are counted instead of time, because the
+ * whole machine may pause. */
 #define BLOCKED_POLLS_MAX (5 * G_USEC_PER_SEC / POLL_US)
 #define BAR_WIDTH 40
 

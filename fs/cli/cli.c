@@ -39,8 +39,8 @@ static int print_help(GOptionContext *context) {
   return cli_print(text->str) ? CLI_OK : CLI_FAILED;
 }
 
-/* Returns TRUE if the command supports --json and argv contains it. This scan is separate from
- * parsing, so that errors in the arguments are printed as JSON too. */
+/* Returns TRUE if the command supports --json and argv contains that option. This scan is
+ * separate from option parsing, so that errors in the arguments are printed as JSON too. */
 static gboolean asks_for_json(const GOptionEntry *entries, char **argv) {
   gboolean takes_json = FALSE, asks = FALSE;
   for (const GOptionEntry *entry = entries; entry != NULL && entry->long_name != NULL; entry++)
@@ -79,7 +79,8 @@ static gboolean is_long_with_value(const GOptionEntry *entries, const char *word
  * second form. If `is_posix` is set, options end at the first non-option argument. */
 static GPtrArray *split_values(char **argv, const GOptionEntry *entries, gboolean is_posix) {
   GPtrArray *words = g_ptr_array_new_with_free_func(g_free);
-  /* Treat argv[0] like a value, so that the command's name is not parsed as an option. */
+  /* `is_value` starts as TRUE so that argv[0], the command's name, is skipped like the value of
+   * an option. */
   gboolean is_value = TRUE, is_over = FALSE;
   for (char **word = argv; *word != NULL; word++) {
     const char *value_option = is_value || is_over ? NULL : find_short_with_value(entries, *word);
@@ -96,15 +97,15 @@ static GPtrArray *split_values(char **argv, const GOptionEntry *entries, gboolea
   return words;
 }
 
-/* Returns the word that GLib has rejected as an unknown option, or NULL if `error` has another
- * cause. GLib identifies the word only by ending its message with it. */
+/* Returns the argument that GLib has rejected as an unknown option, or NULL if `error` has
+ * another cause. GLib provides the rejected argument only as the last part of its error message. */
 static const char *find_unknown_option(const GError *error) {
   return g_error_matches(error, G_OPTION_ERROR, G_OPTION_ERROR_UNKNOWN_OPTION)
              ? strchr(error->message, '-')
              : NULL;
 }
 
-/* Adds the long names of the options that the help shows to `names`. */
+/* Appends to `names` the long name of each option in `entries` that is not hidden from the help. */
 static void add_option_names(GPtrArray *names, const GOptionEntry *entries) {
   for (const GOptionEntry *entry = entries; entry != NULL && entry->long_name != NULL; entry++)
     if (*entry->long_name != '\0' && (entry->flags & G_OPTION_FLAG_HIDDEN) == 0)
@@ -180,7 +181,7 @@ char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntr
              usage->too_many != NULL ? usage->too_many : "", program);
     return NULL;
   }
-  /* The first argument is always a path. Reject an empty one, which would mean the working
+  /* The first argument is usually a path. Reject an empty one, which would mean the working
    * directory. */
   if (count > 0 && *arguments[0] == '\0') {
     cli_fail(CLI_CODE_USAGE, "%s: the path is empty; see '%s --help'", command, program);
@@ -214,8 +215,8 @@ static gboolean is_mount_root(const char *dir) {
          fs.f_type == FUSE_SUPER_MAGIC;
 }
 
-/* Returns the dead mount, left by a crashed daemon, that contains the path `absolute`, or NULL
- * if there is none. */
+/* Returns the mount that contains the path `absolute` if the daemon of that mount has crashed,
+ * and otherwise NULL. */
 static QfsMount *find_dead_mount(const char *absolute) {
   g_autofree char *real = qfs_mountpoint_resolve(absolute);
   g_autoptr(GPtrArray) mounts = qfs_mounts_list();
@@ -230,7 +231,8 @@ static QfsMount *find_dead_mount(const char *absolute) {
 }
 
 /* Prints a "permission denied" error. If another user mounted the store without allow_other, the
- * message says so, because the kernel then denies access to everyone else, including root. */
+ * message names that cause, because the kernel then denies access to everyone else, including
+ * root. */
 static void report_access_denied(const char *path, const char *absolute) {
   g_autoptr(QfsMount) mount = cli_mount_of(absolute);
   const struct passwd *user =
@@ -284,7 +286,7 @@ static gboolean is_hidden(const char *root, const char *key) {
   return hidden;
 }
 
-#define LINKS_MAX 40 /* Same limit on symbolic links as in the kernel. */
+#define LINKS_MAX 40 /* Maximum number of symbolic links to follow, as in the kernel. */
 
 /* Resolves the symbolic links in the directories of `given`, and in its last component if
  * `follow_last` is set. Returns a newly allocated absolute path. */

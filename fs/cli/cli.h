@@ -80,28 +80,37 @@ void cli_fail(CliCode code, const char *format, ...) G_GNUC_PRINTF(2, 3);
 /* Like cli_fail, for a failed --if-timestamp condition. The JSON object also contains
  * `timestamp`, which is the stored timestamp, or "0" if the key does not exist. */
 void cli_fail_conflict(const char *timestamp, const char *format, ...) G_GNUC_PRINTF(2, 3);
-/* Prints the usage error for an unknown `word`. It suggests the most similar of the NULL-terminated
- * `candidates`, or, if none is close, gives `hint` (which may be NULL) and refers to the help. `kind` says what the word should have
- * been, such as "option". `command` is NULL for the arguments of the program itself. Options are
- * listed in `candidates` by their long names, without dashes. */
+/* Prints the usage error for an unknown `word`. The message suggests the most similar of the
+ * NULL-terminated `candidates`. If no candidate is close, the message gives `hint` (which may be
+ * NULL) and refers to the help.
+ *
+ * `kind` says what the word should have been, such as "option". `command` is NULL for the
+ * arguments of the program itself. Options are listed in `candidates` by their long names,
+ * without dashes.
+ */
 void cli_fail_unknown(const char *command, const char *kind, const char *word,
                       const char *const *candidates, const char *hint);
-/* Like cli_fail with the generic category CLI_CODE_FAILED. Intended for commands that have no
- * --json option. */
+/* Prints an error as cli_fail does, with the generic category CLI_CODE_FAILED. Use it in
+ * commands that have no --json option, and for errors that fit no other category. */
 void cli_error(const char *format, ...) G_GNUC_PRINTF(1, 2);
-/* Reports that `command` has chosen the store at `mountpoint`. This prints a line to standard
- * error or, with --json, adds the member "mountpoint" to the result and to errors. */
+/* Reports that `command` has automatically chosen the store at `mountpoint`. This prints a line
+ * to standard error or, with --json, adds the member "mountpoint" to all later JSON results and
+ * errors. */
 void cli_announce_mount(const char *command, const char *mountpoint);
 /* Selects whether later errors are printed as JSON objects or as plain text. */
 void cli_errors_as_json(gboolean json);
 
-/* Returns a new JSON object whose first member, "command", names the command that it describes. */
+/* Returns a new JSON object for a command's result. Its first member, "command", is set to
+ * `command`. */
 JsonObject *cli_json_result(const char *command);
-/* Returns `object` as one newly allocated line, as qfs_json_text formats it. */
+/* Serializes `object` as one newly allocated line of JSON, using qfs_json_text. If
+ * cli_json_name_mount was called, the member "mountpoint" is added to `object` first. */
 char *cli_json_line(JsonObject *object);
-/* Prints cli_json_line(object) as cli_print does. */
+/* Prints `object` to standard output as one line of JSON. On failure, prints an error and
+ * returns FALSE. */
 gboolean cli_print_json(JsonObject *object);
-/* Makes cli_json_line add `path` to every later object, as the member "mountpoint". */
+/* Makes cli_json_line add `path`, as the member "mountpoint", to every JSON object that it
+ * serializes from now on. */
 void cli_json_name_mount(const char *path);
 
 /* The help text and the argument rules of one subcommand. */
@@ -110,13 +119,15 @@ typedef struct {
   const char *summary;     /* Help text shown before the list of options. */
   const char *description; /* Help text shown after the list of options; may be NULL. */
   int min, max;            /* Minimum and maximum number of non-option arguments. */
-  /* The arguments are a command to run, so option parsing stops at the first one. */
+  /* Set if the arguments form another command to run. Option parsing then stops at the first
+   * non-option argument. */
   gboolean runs_command;
   gboolean takes_value; /* An argument may be arbitrary text, even text that starts with '-'. */
   const char *too_many; /* Hint appended to the error "too many arguments"; may be NULL. */
 } CliUsage;
 
-/* The paragraph of a help text that summarizes the rules of cli_choose_mount. */
+/* A paragraph for help texts that explains which store a command uses when PATH is omitted. It
+ * summarizes the rules of cli_choose_mount. */
 #define CLI_HELP_PATH                                                                              \
   "PATH is any path in the mounted store. The default is the store at $QUORUMFS,\n"                \
   "or else the one that contains the working directory, or else your only mount.\n"
@@ -135,11 +146,13 @@ int cli_print_version(void);
 
 /* Finds the mount that contains `path`. The path is made absolute, with "." and ".." resolved
  * lexically. The search walks up from the parent of the path (from the path itself if
- * `include_self` is set) until it finds a .quorumfs control directory.
+ * `include_self` is set) until it finds a .quorumfs control directory. If there is none, the
+ * search is repeated with symbolic links resolved.
  *
- * *out_root receives the mount point, and *out_key the path relative to it; both are newly
- * allocated, and `out_key` may be NULL. On failure, prints an error and returns FALSE. Without
- * `include_self`, it is also a failure if another file system is mounted over the path.
+ * *out_root receives the mount point, and *out_key the path relative to the mount point. Both
+ * are newly allocated, and `out_key` may be NULL. On failure, prints an error and returns FALSE.
+ * The function also fails if the daemon is suspended or, without `include_self`, if another file
+ * system is mounted over the path.
  */
 gboolean cli_find_mount(const char *path, gboolean include_self, char **out_root, char **out_key);
 /* Like cli_find_mount, but first follows the symbolic links in the directories of `path`. If
@@ -166,9 +179,9 @@ CliProbeResult cli_probe(const char *path);
 QfsMount *cli_mount_of(const char *path);
 /* Returns TRUE if process `pid` is stopped, for example by job control or a debugger. */
 gboolean cli_process_is_stopped(int pid);
-/* Prints an error and returns TRUE if the daemon that serves `path` is stopped and stays stopped
- * for 2.5 s. No request is sent to the daemon, so a daemon that is merely slow passes this
- * check. */
+/* Prints an error and returns TRUE if the daemon that serves `path` is suspended (by SIGSTOP,
+ * for example) and stays suspended for 2.5 s. No request is sent to the daemon, so a daemon that
+ * is merely slow passes this check. */
 gboolean cli_is_stopped(const char *path);
 /* Returns TRUE unless the daemon that serves `path` fails to respond within 2.5 s. In that case,
  * prints an error that names the daemon's process and explains how to kill it. */
@@ -188,33 +201,41 @@ void cli_warn_outdated_daemon(const char *root);
 
 /* The effect that a command has on the store. */
 typedef enum {
-  CLI_HARMLESS, /* It reads, verifies or repairs. */
-  CLI_DISRUPTS, /* It discards data or history, or it makes the store or a node unavailable. */
+  CLI_HARMLESS, /* The command only reads, verifies or repairs data. */
+  /* The command discards data or history, or makes the store or a node unavailable. */
+  CLI_DISRUPTS,
 } CliAccess;
 
-/* Returns a newly allocated path in the store that `command` is to act on, or NULL after printing
- * an error. This is `path` itself unless that is NULL. Otherwise it is the first of these mount
- * points that exists:
+/* Chooses the store that `command` acts on. Returns a newly allocated path in that store, or
+ * NULL after printing an error. If `path` is not NULL, the result is a copy of it. Otherwise the
+ * result is the first of these mount points that exists:
  * - the mount at $QUORUMFS;
  * - the mount that contains the working directory;
- * - the caller's only mount, even if its daemon is dead (for root, the only mount of any user).
+ * - the user's only mount, even if its daemon is dead (for root, the only mount of any user).
  *
- * It is an error if $QUORUMFS is set but names no mount. With CLI_DISRUPTS, the choice is announced
- * with cli_announce_mount, and the last rule accepts neither another user's mount nor the temporary
- * mount of another command. After an error, the command exits with its status for invalid usage.
+ * It is an error if $QUORUMFS is set but names no mount. With CLI_DISRUPTS, an automatic choice
+ * is announced with cli_announce_mount, and the last rule accepts neither another user's mount
+ * nor the temporary mount of another command. After an error, the caller should exit with its
+ * status for invalid usage.
  */
 char *cli_choose_mount(const char *command, const char *path, CliAccess access);
 
-/* The words that a user may have meant when a command's PATH does not exist. */
+/* A command's keywords, such as "heal". If the PATH argument does not exist, the error message
+ * suggests the keyword that the user may have mistyped. */
 typedef struct {
-  const char *const *words;    /* NULL-terminated. */
-  const char *prefix, *suffix; /* The text around a word in its correct usage, or "". */
+  const char *const *words; /* NULL-terminated list of the keywords. */
+  /* Text to print before and after a suggested keyword, such as "--", or "". */
+  const char *prefix, *suffix;
 } CliKeywords;
-/* Returns the newly allocated mount point of the store that contains `path`, for a command that
- * acts on a whole store, or NULL after printing an error. Unlike with cli_find_mount, the path must
- * exist, because any mistyped word would otherwise select the store of the working directory. If
- * the store cannot look the path up, for example without a quorum, only CLI_HARMLESS accepts it.
- * The mount point itself is always accepted. `keywords` may be NULL. */
+/* Returns the newly allocated mount point of the store that contains `path`, or NULL after
+ * printing an error. This is meant for commands that act on a whole store. `keywords` may be
+ * NULL.
+ *
+ * Unlike cli_find_mount, this function requires the path to exist, because any mistyped word
+ * would otherwise select the store of the working directory. If the existence of the path cannot
+ * be checked, for example without a quorum, the path is accepted only for CLI_HARMLESS access.
+ * The mount point itself is always accepted.
+ */
 char *cli_find_store(const char *command, const char *path, CliAccess access,
                      const CliKeywords *keywords);
 /* Writes `text` and a newline to ROOT/.quorumfs/NAME. Returns 0 or an errno value. */
@@ -231,28 +252,30 @@ JsonObject *cli_parse_status(const char *text, JsonParser *parser, GError **erro
 /* Returns the integer member `name` of `status`, or 0 if there is no such member. */
 gint64 cli_number(JsonObject *status, const char *name);
 
-/* Describes a background job of the daemon (gc, scrub or repair), which is started by writing
- * "now" to .quorumfs/COMMAND. See background_job.c. */
+/* Describes a background job of the daemon (gc, scrub or repair). A job is started by writing a
+ * word, normally "now", to .quorumfs/COMMAND. See background_job.c. */
 typedef struct CliJob CliJob;
 struct CliJob {
   const char *command;
-  const char *word; /* Word to write instead of "now", or NULL. */
+  /* Word that starts the job when written to its control file; NULL means "now". */
+  const char *word;
   /* Names of the status.json members that report whether the job is running, what blocks it, and
    * its progress. `percent` may be NULL. */
   const char *running, *waits_for, *percent;
   gboolean needs_replicas;
   CliAccess access;
-  const CliKeywords *keywords; /* Passed to cli_find_store; may be NULL. */
+  const CliKeywords *keywords; /* Words to suggest if the path does not exist; may be NULL. */
   /* Called when the job has finished. Prints the result and returns the exit status. */
   int (*on_finished)(const CliJob *run, JsonObject *status, gpointer data);
 };
 /* Starts the background job `run` and waits until it has finished or has been blocked for
- * several seconds. `path` is passed to cli_choose_mount and may be NULL. Returns the exit status. */
+ * several seconds. `path` is passed to cli_choose_mount and may be NULL. Returns the exit
+ * status. */
 int cli_run_job(const char *path, const CliJob *run, gpointer data);
 /* Returns TRUE if `path` is in a mount of a multi-host store (etcd engine). */
 gboolean cli_is_multihost(const char *path);
-/* Prints an error and returns TRUE if the store at `root` uses the etcd engine and therefore has
- * no replicas of its own. */
+/* Prints an error and returns TRUE if the store at `root` uses the etcd engine. Such a store has
+ * no replicas of its own, so commands that act on replicas do not apply to it. */
 gboolean cli_lacks_replicas(const char *command, const char *root);
 /* Returns a static string that explains what the errno value `error` means for the store that
  * contains `path`, or NULL if the standard error text is sufficient. */

@@ -63,7 +63,8 @@ static const char *explain_write_error(int error) {
   }
 }
 
-/* Applies `changes`, if there are any, and prints the settings. */
+/* Applies the setting changes in `changes`, if there are any, and prints the resulting settings.
+ * Returns the exit status. */
 static int run(const char *root, const QfsSettings *changes, gboolean json) {
   g_autofree char *list = qfs_settings_to_list(changes);
   g_autoptr(GError) error = NULL;
@@ -96,7 +97,8 @@ static int run(const char *root, const QfsSettings *changes, gboolean json) {
   return cli_print(text) ? CLI_OK : CLI_FAILED;
 }
 
-/* Returns TRUE if the first argument is meant as PATH. A path such as "a=b" is written "./a=b". */
+/* Returns TRUE if `argument`, the command's first argument, is a path and not a setting. A path
+ * that looks like an assignment, such as "a=b", must be written as "./a=b". */
 static gboolean is_path(const char *argument) {
   QfsSetting setting;
   if (qfs_setting_find(argument, &setting) && !g_file_test(argument, G_FILE_TEST_EXISTS))

@@ -20,7 +20,8 @@ enum { GET_NONE = 1, GET_ERROR = 2 };
 
 static int failed(const char *path, int error) {
   const char *explanation = cli_explain(path, error);
-  /* EINVAL means a pipe or a device, and ENXIO a socket. */
+  /* Opening the value fails with EINVAL if the path is a pipe or a device, and with ENXIO if it
+   * is a socket. */
   if (error == EINVAL || error == ENXIO) {
     cli_fail(CLI_CODE_NOT_A_KEY, "%s: not a regular file", path);
     return GET_ERROR;
@@ -148,7 +149,7 @@ static int print_version(const char *path) {
   g_autofree char *timestamp = g_strdup_printf("%" G_GUINT64_FORMAT, version.timestamp);
   g_autoptr(JsonObject) object = json_object_new();
   json_object_set_string_member(object, is_text ? "value" : "value_base64", text);
-  /* The value can be as large as JSON_BYTES_MAX, so release the copies that are no longer needed. */
+  /* The value can be as large as JSON_BYTES_MAX, so free its intermediate copies early. */
   g_clear_pointer(&text, g_free);
   g_clear_pointer(&value, g_byte_array_unref);
   json_object_set_string_member(object, "timestamp", timestamp);

@@ -2,7 +2,9 @@
 #include "fs/cli/cli.h"
 #include "fs/util/json_text.h"
 
-static char *mountpoint; /* Added to every object; NULL unless cli_json_name_mount was called. */
+/* Mount point that is added to every JSON object printed; NULL unless cli_json_name_mount was
+ * called. */
+static char *mountpoint;
 
 void cli_json_name_mount(const char *path) {
   g_free(mountpoint);

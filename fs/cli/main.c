@@ -10,7 +10,8 @@
 typedef struct {
   const char *name;
   int (*run)(int argc, char **argv);
-  const char *summary; /* Shown in the help and by the shell completions; at most 67 characters. */
+  /* One-line description for the help and the shell completions; at most 67 characters. */
+  const char *summary;
 } Command;
 
 static const Command commands[] = {
@@ -130,7 +131,8 @@ static void open_standard_files(void) {
     close(fd);
 }
 
-/* Words that other tools use for our commands, and that similar spelling would not find. */
+/* Command names from other tools, each with its quorumfs equivalent. The "did you mean" search
+ * by similar spelling would not find these. */
 static const struct {
   const char *word, *meant;
 } synonyms[] = {

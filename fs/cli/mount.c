@@ -243,8 +243,8 @@ static gboolean is_continued(const char *piece) {
   return (len - end) % 2 == 1;
 }
 
-/* Returns TRUE if the -o lists contain any option other than store=, nodes=, replicas= and
- * `existing`. */
+/* Returns TRUE if the arguments of -o contain any mount option other than store=, nodes=,
+ * replicas= and `existing`. */
 static gboolean has_other_options(char **lists) {
   for (char **list = lists; list != NULL && *list != NULL; list++) {
     g_auto(GStrv) pieces = g_strsplit(*list, ",", -1);
@@ -263,9 +263,9 @@ static gboolean wants_other_size(const QfsEngineConfig *engine) {
          (nodes != engine->nodes || replicas != engine->replicas);
 }
 
-/* Prepares a notice for the user if the options change the number of nodes or replicas. An
- * option that was meant for another store would otherwise silently rebalance all data of this
- * one. */
+/* Prepares a notice for the user if the mount options change the number of nodes or replicas.
+ * Without the notice, an option that was meant for another store would silently rebalance all
+ * data of this store. */
 static void note_other_size(QfsOptions *options) {
   const QfsEngineConfig *engine = &options->engine;
   guint nodes, replicas;
@@ -311,10 +311,11 @@ static int already_mounted(const Flags *flags, const QfsOptions *options,
   return CLI_USAGE;
 }
 
-/* If no store is named and `path` holds the dead mount of a killed daemon, selects the store of
- * that mount. Mounting the default store there would look like data loss. If no other options
- * were given, the dead mount's options are reused too. Fails if the dead mount's store is
- * unknown, is missing, or was mounted by another user. */
+/* Selects the store to mount if the options name none and `path` holds a dead mount (one whose
+ * daemon was killed). The dead mount's store is selected, because mounting the default store
+ * there would look like data loss. If no other options were given, the dead mount's options are
+ * reused too. Fails if the dead mount's store is unknown, is missing, or was mounted by another
+ * user. */
 static gboolean adopt_dead_mount(QfsOptions *options, const char *path, gboolean has_options,
                                  GError **error) {
   guint nodes, replicas;
@@ -407,7 +408,8 @@ static int parse_and_mount(int argc, char **argv, gboolean create) {
        "OPTIONS"},
       {"foreground", 'f', 0, G_OPTION_ARG_NONE, &flags.foreground,
        "stay in the foreground and log to standard error", NULL},
-      /* These two flags select what is now the default. Existing scripts still pass them. */
+      /* --create and --remove have no effect, because their behavior is now the default. They
+       * are accepted because existing scripts still pass them. */
       {"create", 'c', G_OPTION_FLAG_HIDDEN, G_OPTION_ARG_NONE, &ignored, NULL, NULL},
       {"remove", 0, G_OPTION_FLAG_HIDDEN, G_OPTION_ARG_NONE, &ignored, NULL, NULL},
       {"reuse", 0, 0, G_OPTION_ARG_NONE, &flags.reuse,

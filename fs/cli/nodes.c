@@ -129,7 +129,8 @@ int cli_nodes(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
-  /* The change, "N STATE", is the last two arguments, whether or not a path precedes it. */
+  /* If the command changes a node's state, the last two arguments are the node number and the
+   * new state, whether or not a path precedes them. */
   const guint count = g_strv_length(arguments);
   char **change = count >= 2 ? arguments + count - 2 : NULL;
   if (count == 2 && (!g_ascii_isdigit(*change[0]) || g_ascii_isdigit(*change[1]))) {

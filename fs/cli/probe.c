@@ -81,7 +81,8 @@ CliProbeResult cli_probe(const char *path) {
     _exit(stat(path, &st) == 0 && statfs(path, &fs) == 0 ? 0 : 1);
   }
   if (child < 0)
-    return CLI_PROBE_OK; /* Without a probe, let the command try the mount directly. */
+    /* fork failed, so skip the check and let the command access the mount directly. */
+    return CLI_PROBE_OK;
   const int pidfd = (int)syscall(SYS_pidfd_open, child, 0);
   struct pollfd poll_fd = {.fd = pidfd, .events = POLLIN};
   gboolean is_late = pidfd >= 0;

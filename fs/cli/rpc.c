@@ -85,8 +85,8 @@ static int print_outcome(const char *outcome, const char *timestamp, const CliCh
   return cli_print(line) ? CLI_OK : CLI_FAILED;
 }
 
-/* Reports a failed --if-timestamp condition. With --quiet only the exit status reports it,
- * because losing a race to another writer is not an error. */
+/* Reports a failed --if-timestamp condition. With --quiet, the failure shows only in the exit
+ * status, because losing a race to another writer is not an error. */
 static int report_conflict(const CliChange *change, const char *stored) {
   const char *path = change->path;
   if (change->quiet)
@@ -157,8 +157,9 @@ static char *make_header(const CliChange *change, const char *key) {
 }
 
 /* Looks up the key's parent directories, and creates them if `makes` is set. This is done
- * through the mount, so that new directories get the attributes that mkdir(1) would give them
- * and the kernel knows them, as the event filter in watchers.h requires. */
+ * through the mount for two reasons. New directories get the attributes that mkdir(1) would give
+ * them. The directories also enter the kernel's cache, which the daemon relies on to check which
+ * users may see the change in .quorumfs/events (watchers.h). */
 static gboolean look_up_parents(const char *root, const char *key, gboolean makes) {
   g_autofree char *path = g_build_filename(root, key, NULL), *parent = g_path_get_dirname(path);
   return access(parent, F_OK) == 0 || !makes || g_mkdir_with_parents(parent, 0777) == 0;

@@ -1,4 +1,4 @@
-/* status.c - the `quorumfs status` command. */
+/* status.c - the `quorumfs status` command, which prints the health and state of a store. */
 #include "fs/cli/cli.h"
 #include "fs/cli/wrap.h"
 #include "fs/control/status/format.h"
@@ -25,8 +25,9 @@ static int exit_status(const char *text, gboolean json) {
   return HEALTH_UNKNOWN;
 }
 
-/* Returns `text` with its lines wrapped to `width` columns. A continuation line is aligned with
- * the values of the status, or indented a little further than a remedy. */
+/* Returns a copy of the status report `text` with its lines wrapped to `width` columns. The
+ * continuation of the first line, which states the store's health, is indented by two spaces.
+ * Other continuation lines are aligned with the report's column of values. */
 static char *wrap_lines(const char *text, guint width) {
   g_auto(GStrv) lines = g_strsplit(text, "\n", -1);
   for (char **line = lines; *line != NULL; line++) {
@@ -37,8 +38,9 @@ static char *wrap_lines(const char *text, guint width) {
   return g_strjoinv("\n", lines);
 }
 
-/* Prints the status text. On a terminal, long lines are wrapped, and the verdict is repeated at the
- * end if it would otherwise scroll out of view. Other output keeps one line per item, for scripts. */
+/* Prints the status report. On a terminal, long lines are wrapped, and the opening paragraph,
+ * which states the store's health, is repeated at the end if it would otherwise scroll off the
+ * screen. Output to a pipe or file keeps one line per item, for scripts. */
 static gboolean print_text(const char *text) {
   struct winsize size;
   if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_col == 0)
@@ -55,7 +57,7 @@ static gboolean print_text(const char *text) {
 /* Returns the summary at the start of the status text, and a hint on how to see the rest. */
 static char *summary_of(const char *text) {
   const char *details = strstr(text, STATUS_DETAILS_HEADING);
-  if (details == NULL) /* An older daemon does not separate the details. */
+  if (details == NULL) /* The report of an older daemon has no separate section for details. */
     return g_strdup(text);
   return g_strdup_printf("%.*s\nAdd -v to see more details and where to find the log.\n",
                          (int)(details - text), text);

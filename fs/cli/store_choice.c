@@ -21,8 +21,9 @@ static char *as_mountpoint(const char *path) {
   return mount != NULL && strcmp(mount->path, absolute) == 0 ? g_steal_pointer(&absolute) : NULL;
 }
 
-/* Removes the mounts that are hidden by a later mount on the same path and, unless the caller is
- * root, those of other users. Dead mounts are kept, because the user needs to hear about them. */
+/* Removes from the list `mounts` each mount that is hidden by a later mount on the same path.
+ * Unless this process runs as root, other users' mounts are removed too. Mounts whose daemon has
+ * died stay in the list, so that they are reported to the user. */
 static void keep_accessible(GPtrArray *mounts) {
   g_autoptr(GHashTable) seen = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
   for (guint i = mounts->len; i-- > 0;) {
@@ -33,7 +34,8 @@ static void keep_accessible(GPtrArray *mounts) {
   }
 }
 
-/* Removes the temporary mounts that belong to other commands, unless they are the only mounts. */
+/* Removes from the list `mounts` the temporary mounts of other quorumfs commands, unless the
+ * list contains nothing else. */
 static void drop_temporary(GPtrArray *mounts) {
   guint lasting = 0;
   for (guint i = 0; i < mounts->len; i++)
@@ -58,7 +60,8 @@ static void report_several(const char *command, GPtrArray *mounts) {
            paths->str);
 }
 
-/* Returns the caller's only mount, or NULL after printing an error. */
+/* Returns the mount point of the user's only mount, newly allocated, or NULL after printing an
+ * error. */
 static char *find_only_mount(const char *command, CliAccess access) {
   g_autoptr(GPtrArray) mounts = qfs_mounts_list();
   const gboolean is_any_mounted = mounts->len > 0;
@@ -90,7 +93,8 @@ static char *find_default_mount(const char *command, CliAccess access) {
   const char *variable = g_getenv("QUORUMFS");
   if (variable != NULL && *variable != '\0') {
     char *named = as_mountpoint(variable);
-    if (named == NULL) { /* Resolving links can block on a hung daemon, so it comes second. */
+    /* Resolve symbolic links only as a fallback, because doing so can block on a hung daemon. */
+    if (named == NULL) {
       g_autofree char *real = qfs_mountpoint_resolve(variable);
       named = as_mountpoint(real);
     }

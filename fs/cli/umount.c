@@ -31,8 +31,9 @@ static int watch_process(int pid) {
   return (int)syscall(SYS_pidfd_open, pid, 0);
 }
 
-/* Waits for the daemon to exit. If it is still closing the store after EXIT_WAIT_MS, prints an
- * error and returns FALSE. */
+/* Waits for the daemon to exit. If the daemon is still closing the store after EXIT_WAIT_MS,
+ * prints an error and returns FALSE. If only an unresponsive disk keeps the exiting daemon
+ * alive, prints a warning and returns TRUE. */
 static gboolean wait_for_end(int pidfd, const char *path, int pid) {
   struct pollfd poll_fd = {.fd = pidfd, .events = POLLIN};
   const gint64 until_us = g_get_monotonic_time() + (gint64)EXIT_WAIT_MS * 1000;
@@ -94,17 +95,22 @@ static void report_users(const QfsMount *mount) {
             program, path);
 }
 
-/* Prints an error and returns TRUE if another mount namespace still has the mount, which keeps
- * the daemon running. All etcd mounts have the same source, so a match may be a new mount that
- * reused the device number. That case is recognized by the daemon exiting. */
+/* Prints an error and returns TRUE if the store is still mounted in another mount namespace,
+ * which keeps the daemon running.
+ *
+ * Mounts are matched by device number and source. All etcd mounts have the same source, so an
+ * unrelated new mount that reused the device number can match too. For an etcd mount, the match
+ * is therefore ignored if the daemon exits within ETCD_ENDS_MS.
+ */
 static gboolean report_other_namespace(const QfsMount *mount, int pidfd, int daemon_pid) {
   g_autofree char *there = NULL;
   int pid = qfs_mount_elsewhere(mount->minor, mount->source, &there);
   struct pollfd daemon = {.fd = pidfd, .events = POLLIN};
   if (pid == 0 || (qfs_mount_is_etcd(mount) && poll(&daemon, 1, ETCD_ENDS_MS) > 0))
     return FALSE;
-  /* Remove the mount point if it is marked for removal, so that nothing is written to the
-   * underlying directory. Removing it also detaches the mounts on it in other namespaces. */
+  /* Remove the mount point if quorumfs created it and marked it for removal, so that nothing is
+   * written to the underlying directory. Removing the directory also detaches the mounts on it
+   * in other namespaces. */
   qfs_mountpoint_remove_marked(mount->path);
   g_clear_pointer(&there, g_free);
   if ((pid = qfs_mount_elsewhere(mount->minor, mount->source, &there)) == 0)
@@ -116,9 +122,9 @@ static gboolean report_other_namespace(const QfsMount *mount, int pidfd, int dae
   return TRUE;
 }
 
-/* Returns TRUE if mounting this store again requires naming it, because a plain mount would
- * select the default store. Ephemeral stores are excluded; what a killed daemon left of one is
- * removed when the next is created. */
+/* Returns TRUE if the user must name this store to mount it again, because a mount without
+ * options would select the default store. Returns FALSE for a temporary store, which is not
+ * meant to be mounted again. */
 static gboolean must_be_named(const QfsMount *mount) {
   if (qfs_mount_is_etcd(mount))
     return !qfs_temporary_has(mount->path);
@@ -142,8 +148,8 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
   if (!answers && !lazy)
     return CLI_FAILED;
   const gboolean stale = answers && qfs_mountpoint_is_dead(path);
-  /* Refuse to unmount below an overlay. The kernel would detach the mount, but the overlay would
-   * keep the daemon running. */
+  /* Refuse to unmount a store that holds a layer of an overlay file system. The kernel would
+   * detach the mount, but the overlay would keep the daemon running. */
   g_autoptr(QfsMount) overlay = lazy || stale ? NULL : qfs_mounts_find_overlay(mount);
   if (overlay != NULL) {
     cli_error("cannot unmount %s: it contains a layer of the overlay filesystem at %s; unmount the "
@@ -151,7 +157,7 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
               path, overlay->path);
     return CLI_FAILED;
   }
-  /* Read the saved options now, because those of an etcd mount are deleted at unmount. */
+  /* Read the saved mount options now, because unmounting an etcd store deletes them. */
   g_autofree char *options = qfs_remount_options(mount);
   int pid = 0;
   if (answers && !stale)
@@ -181,7 +187,7 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
 }
 
 /* Moves the working directory and standard input away from the mount. If this command was
- * started inside the mount, they alone would keep it busy. */
+ * started inside the mount, either of them would keep the mount busy. */
 static void leave_mount(void) {
   const int nothing = open("/dev/null", O_RDONLY | O_CLOEXEC);
   if (chdir("/") != 0 || nothing < 0)

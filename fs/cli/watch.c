@@ -107,7 +107,9 @@ static gboolean take_lines(Watch *watch, GString *text) {
   char *from = text->str, *end;
   while ((end = strchr(from, '\n')) != NULL) {
     *end = '\0';
-    if (*from != '\0') /* An empty line only terminates a line that was lost. */
+    /* Skip an empty line, which the daemon sends only to end an event line whose remainder was
+     * lost. */
+    if (*from != '\0')
       take_line(watch, from);
     from = end + 1;
   }
@@ -118,7 +120,7 @@ static gboolean take_lines(Watch *watch, GString *text) {
 }
 
 /* Set when `quorumfs umount` signals this process to exit. The signal is unblocked only while
- * there is nothing to print. */
+ * the process is waiting for events, so that all earlier events are printed first. */
 static volatile sig_atomic_t is_unmounting;
 
 static void note_unmount(int number) {
@@ -135,7 +137,7 @@ static void handle_unmount_signal(void) {
 }
 
 /* Blocks until there are new events or the store is about to be unmounted. Returns FALSE if the
- * reader of standard output has gone. */
+ * process that reads standard output has closed it. */
 static gboolean wait_for_changes(int fd) {
   struct pollfd fds[2] = {{.fd = fd, .events = POLLIN}, {.fd = STDOUT_FILENO}};
   sigset_t none;

@@ -7,8 +7,8 @@
 
 #define CONTINUATION " \\"
 
-/* Returns the end of the word that follows any spaces at `text`. In a command, a quoted space does
- * not end the word. */
+/* Skips any spaces at the start of `text` and returns a pointer to the end of the next word. If
+ * the text is a shell command (`is_command`), a quoted space does not end the word. */
 static const char *end_of_word(const char *text, gboolean is_command) {
   gboolean is_quoted = FALSE;
   for (text += strspn(text, " "); *text != '\0' && (*text != ' ' || is_quoted); text++) {
@@ -22,7 +22,8 @@ static const char *end_of_word(const char *text, gboolean is_command) {
 
 char **cli_wrap(const char *text, guint width, guint indent) {
   const char *mark = strstr(text, CONTROL_COMMAND_MARK);
-  /* The position of the space before the command. */
+  /* Points to the space before the shell command in `text`; NULL if the text contains no
+   * command. */
   const char *command = mark != NULL ? mark + strlen(CONTROL_COMMAND_MARK) - 1 : NULL;
   g_autoptr(GStrvBuilder) lines = g_strv_builder_new();
   g_autoptr(GString) line = g_string_new(NULL);

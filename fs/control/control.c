@@ -53,7 +53,8 @@ struct QfsControlFile {
   ControlRpc *rpc;         /* Set for ENTRY_RPC only. */
   ControlCopy *copy;       /* Set for ENTRY_COPY only. */
   QfsEventsReader *events; /* Set for ENTRY_EVENTS only. */
-  /* Set if an unprivileged user opened the events file. The watcher then owns `events`. */
+  /* The permission filter for an unprivileged user who opened the events file, or NULL. If set,
+   * it owns `events`. */
   QfsWatcher *watcher;
   QfsRecord *record; /* Set for ENTRY_KEY only. */
 };
@@ -84,7 +85,8 @@ typedef struct {
   QfsControl *control;
   /* Directories that came with the change; NULL except in a multi-host store. */
   const GPtrArray *supplied;
-  GPtrArray *known; /* Holds references to the directory records whose keys are still in use. */
+  /* References that keep directory records alive while a path is built from their keys. */
+  GPtrArray *known;
 } Above;
 
 static QfsRecord *find_above(guint64 number, gpointer data) {
@@ -107,7 +109,8 @@ static const char *key_above(guint64 number, gconstpointer data) {
 static char *path_below(Above above, const char *key) {
   if (above.supplied == NULL || key == NULL)
     return control_path_of(above.control, key);
-  /* Prefer the path that the request gave, because its directories may not exist. */
+  /* Prefer the path that came with the `rpc` or `copy` request, because the key's parent
+   * directories may not exist. */
   char *given = control_rpc_path(above.control, key);
   if (given != NULL)
     return given;
@@ -324,8 +327,8 @@ mode_t qfs_control_mode(QfsControl *control, const char *path) {
   case ENTRY_KEY:
     return 0;
   case ENTRY_HISTORY:
-  /* Private to the owner, because the directories that protect a file may be stored on other
-   * nodes. */
+  /* Only the mounting user may read nodes/I/keys, because the directories whose permissions
+   * protect a file may be stored on other nodes. */
   case ENTRY_KEYS:
     return S_IFDIR | 0500;
   case ENTRY_ROOT:
@@ -386,8 +389,9 @@ char **qfs_control_list(QfsControl *control, const char *path) {
   }
 }
 
-/* Removes file names from a status that an unprivileged user will see. Directory permissions may
- * hide the names of corrupt files, and the reason for a node's failure may contain a key. */
+/* Removes file names from an engine status that an unprivileged user will see. The status names
+ * corrupt files, which the user may lack permission to list, and the reason for a node's failure
+ * may contain a key. */
 static void hide_names(QfsEngineStatus *status) {
   g_clear_pointer(&status->lost_names, g_strfreev);
   if (status->multihost != NULL)

@@ -7,13 +7,23 @@
  *
  * Paths are relative to .quorumfs and have no leading '/'. Examples are "" (the directory
  * itself), "status", "nodes", "nodes/1" and "nodes/1/state". The tree works even when no node is
- * up, and it reads no replica. The exception is nodes/I/keys, a read-only view of the files as
- * node I alone stores them. Every access to that view fails with EHOSTDOWN while node I is
- * closed. Its modes and names come from qfs_control_key_lookup and qfs_control_key_list.
+ * up, and it reads no replica. The exception is nodes/I/keys, a read-only directory that shows
+ * the files as node I alone stores them. Every access to that directory fails with EHOSTDOWN
+ * while the replica of node I is not open. Its modes and names come from qfs_control_key_lookup
+ * and qfs_control_key_list.
  *
- * The `rpc` file is meant for quorumfs's own commands. Every user may open it, and the
- * permission rules of fs/inode/access.h apply. Each open handle carries one request, whose first
- * line is one of:
+ * These files accept commands:
+ *
+ *     config                  assignments of settings, such as "history=7d"
+ *     gc                      "now" collects garbage; "history" removes automatic snapshots
+ *     scrub, repair           "now" starts the job
+ *     status                  "seen" clears the warning about possible data loss
+ *     nodes/I/state           "up", "down", "crash" or "evict"
+ *     nodes/I/delay, nodes/I/drop, partition     injected faults; they need the option `faults`
+ *
+ * The `rpc` file is meant for quorumfs's own commands. Every user may open it, with O_RDWR, and
+ * the permission rules of fs/inode/access.h apply. Each open handle carries one request, whose
+ * first line is one of:
  *
  *     put TIMESTAMP|- UMASK KEY
  *     put-if STORED TIMESTAMP|- UMASK KEY
@@ -21,23 +31,25 @@
  *     delete-if STORED TIMESTAMP|- KEY
  *
  * A timestamp of `-` selects the store's clock. The -if forms apply only if the stored timestamp
- * equals STORED, where 0 means that the key is absent. UMASK is octal, and KEY is escaped by
- * g_uri_escape_bytes. All further bytes written are the value; a large value is streamed into a
- * staged object.
+ * equals STORED, where 0 means that the key is absent. UMASK is octal. KEY is the file's path
+ * relative to the mount point, escaped by g_uri_escape_bytes. All further bytes written are the
+ * value. A large value is staged, which means that its chunks are stored as they arrive but stay
+ * invisible until the request is executed.
  *
  * The first read executes the request and returns one line: "applied TIMESTAMP", "superseded
- * TIMESTAMP", "conflict TIMESTAMP" or "error ERRNO MESSAGE". A conflict reports the stored
- * timestamp, or 0 if the key is absent. Closing the handle without a read discards the request.
- * A newly created key gets the owner, mode and ACLs that open(2) would give it.
+ * TIMESTAMP", "conflict TIMESTAMP" or "error ERRNO MESSAGE". A request is superseded if the
+ * stored version wins over it. A conflict reports the stored timestamp, or 0 if the key is
+ * absent. Closing the handle without a read discards the request. A newly created key gets the
+ * owner, mode and ACLs that open(2) would give it.
  *
  * The `copy` file serves `quorumfs copy`; see copy.h.
  *
  * The `events` file reports acknowledged changes; see events.h. Root and the user who mounted
  * the store see all changes, and other users see only those that their permissions allow
  * (watchers.h). Everything else that can reveal file names is restricted to root and the
- * mounting user: `log`, `last-error`, the hot keys, and the detailed reason for a node's
- * failure. The generated text contains no control characters except newlines and tabs
- * (printable.h).
+ * mounting user: `log`, `last-error`, the list of the most requested keys, and the detailed
+ * reason for a node's failure. The generated text contains no control characters except newlines
+ * and tabs (printable.h).
  *
  * Errors: failures are reported as errno values.
  *
@@ -63,27 +75,32 @@ typedef struct QfsControlFile QfsControlFile;
 /* Callback invoked when `request`, sent through the `rpc` or `copy` file, has changed `key` or
  * may have changed it. */
 typedef void (*QfsControlChanged)(const char *key, const QfsRequest *request, gpointer user_data);
-/* Creates the control tree of `engine`. `mountpoint` is copied and appears in the commands that
- * `status` recommends. `changed` must invalidate the key in the kernel's caches. It is called on
+/* Creates the tree of virtual files below .quorumfs for `engine`. `mountpoint` is copied and
+ * appears in the commands that `status` recommends. `user_data` is passed to `changed` and to
+ * every callback that is set with a qfs_control_on_* function.
+ *
+ * The callback `changed` must invalidate the changed key in the kernel's caches. It is called on
  * any thread, with no locks held, after a change was acknowledged or ended with an unknown
- * outcome, and before the client gets the response. */
+ * outcome, and before the client gets the response.
+ */
 QfsControl *qfs_control_new(QfsEngine *engine, const char *mountpoint, QfsControlChanged changed,
                             gpointer user_data);
 /* Frees the control tree. All control files must have been closed. Accepts NULL. */
 void qfs_control_free(QfsControl *control);
-/* Sets the callback that returns the tokens passed to qfs_control_poll; see QfsEventsWake. Call
- * this before the first poll. */
+/* Sets the callback through which the tokens given to qfs_control_poll are handed back, for
+ * example when a polled file becomes readable; see QfsEventsWake. Call this before the first
+ * poll. */
 void qfs_control_on_wake(QfsControl *control,
                          void (*wake)(gpointer token, gboolean readable, gpointer user_data));
 
 /* Sets the callback that lists the known names of a hard-linked file. The callback receives the
- * file's internal key and returns at most `max` names in a newly allocated, NULL-terminated
- * array. Call this before the first change. */
+ * file's internal key and returns the keys of at most `max` of its names in a newly allocated,
+ * NULL-terminated array. Call this before the store's first change. */
 void qfs_control_on_names(QfsControl *control,
                           char **(*names)(const char *key, guint max, gpointer user_data));
-/* Sets two lookup callbacks. `path` returns the newly allocated path of a key. `directory`
- * returns a new reference to the record of the directory with the given number, or NULL if it is
- * unknown. Call this before the first change. */
+/* Sets two lookup callbacks. `path` returns the newly allocated user-visible path of an internal
+ * key. `directory` returns a new reference to the record of the directory with the given number,
+ * or NULL if that directory is unknown. Call this before the store's first change. */
 void qfs_control_on_paths(QfsControl *control, char *(*path)(const char *key, gpointer user_data),
                           QfsRecord *(*directory)(guint64 number, gpointer user_data));
 
@@ -102,29 +119,31 @@ char *qfs_control_metrics(QfsControl *control);
 /* Counts one kernel request with the given FUSE opcode in the metrics. Any thread may call this. */
 void qfs_control_count_request(QfsControl *control, guint opcode);
 
-/* These two functions return the operation statistics and the hot key tracker, both borrowed.
- * The code that replies to a request updates them, and `status.json` and `metrics` report them.
- * Any thread may call these functions. */
+/* These two functions return the statistics of file operations and the tracker of the most
+ * requested keys, both borrowed. The code that replies to a request updates these objects.
+ * `status.json` reports both, and `metrics` reports the statistics. Any thread may call these
+ * functions. */
 QfsOperations *qfs_control_operations(QfsControl *control);
 QfsHotKeys *qfs_control_hot_keys(QfsControl *control);
 
-/* Returns a short static explanation of what the errno value `error` means for a request on a
- * value, or NULL if the standard error text is sufficient. */
+/* Returns a short static explanation of what the errno value `error` means when a read or write
+ * of a key fails with it, or NULL if the standard error text is sufficient. */
 const char *qfs_control_explain(int error);
 
-/* Returns the mode of a control path, including the file type, or 0 if the path does not exist. */
+/* Returns the mode of a path below .quorumfs, including the file type. Returns 0 if the path
+ * does not exist or lies below nodes/I/keys, where qfs_control_key_lookup applies instead. */
 mode_t qfs_control_mode(QfsControl *control, const char *path);
 /* Returns the size that stat(2) reports for the control file at `path`. This is 0 for every file
  * except `events`. */
 guint64 qfs_control_size(QfsControl *control, const char *path);
-/* Returns TRUE if `path` is nodes/I/keys or lies below it. *out_node receives I, and *out_below
- * points to the remainder of `path`, which is "" for the root of the node's tree. */
+/* Returns TRUE if `path` is nodes/I/keys or lies below that directory. *out_node receives the
+ * node number I. *out_below points to the rest of `path`, which is "" for nodes/I/keys itself. */
 gboolean qfs_control_parse_key(QfsControl *control, const char *path, guint *out_node,
                                const char **out_below);
-/* Looks up the path `below` in the replica of node `node` alone (see replica_tree.h). A
- * directory is visible if any node has it. Blocks while reading the replica, and stores a new
- * reference in *out_record. Returns 0, EHOSTDOWN if the node is closed, ENOENT, ENOTDIR,
- * ENAMETOOLONG, EIO or EOPNOTSUPP. */
+/* Looks up the path `below`, which is relative to nodes/I/keys, in the replica of node `node`
+ * alone (see replica_tree.h). A directory is also found if only another node has it. Blocks
+ * while reading the replica, and stores a new reference in *out_record. Returns 0, EHOSTDOWN if
+ * the node's replica is not open, ENOENT, ENOTDIR, ENAMETOOLONG, EIO or EOPNOTSUPP. */
 int qfs_control_key_lookup(QfsControl *control, guint node, const char *below,
                            QfsRecord **out_record);
 /* Lists one page of the directory `below` in the replica of node `node`, starting after the name
@@ -139,7 +158,8 @@ char **qfs_control_list(QfsControl *control, const char *path);
 /* Opens a control file with the open(2) flags `flags`. The contents of a plain text file are
  * generated here, once per open, so that all reads of one handle are consistent. `caller` is
  * copied; its groups are needed only if qfs_control_needs_groups returns TRUE for the path. On
- * failure, returns NULL and sets *out_errno. */
+ * failure, returns NULL and sets *out_errno, which is EBUSY if unprivileged users already have
+ * too many handles of `rpc` or `events` open. */
 QfsControlFile *qfs_control_open(QfsControl *control, const char *path, int flags,
                                  const QfsCaller *caller, int *out_errno);
 /* Closes and frees a control file. Accepts NULL. */
@@ -157,13 +177,15 @@ void qfs_control_read(QfsControlFile *file, off_t offset, gsize size, QfsControl
 /* Returns the newly allocated key that the next read of this `rpc` handle will change, or NULL
  * if there is none. *out_deletes is set if the change is a delete. */
 char *qfs_control_rpc_key(QfsControlFile *file, gboolean *out_deletes);
-/* Returns TRUE if a read would return data immediately, which is always the case except for
- * `events`. Takes ownership of `token`, which may be NULL, until the wake callback returns it. */
+/* Returns TRUE if a read would return data immediately, which is always the case except for the
+ * `events` file. `token` is an opaque handle for notifying the polling process, or NULL. The
+ * token is kept until it is handed back through the callback set with qfs_control_on_wake. */
 gboolean qfs_control_poll(QfsControlFile *file, gpointer token);
 /* Completion callback of a write. `error` is 0 or an errno value. */
 typedef void (*QfsControlWriteDone)(int error, gsize written, gpointer user_data);
-/* Writes to a control file and takes ownership of `data`. For a command written below nodes/,
- * `done` is called when the command has been executed. */
+/* Writes to a control file and takes ownership of `data`. `offset` is ignored. For a command
+ * written below nodes/, `done` is called when the command has been executed. A write to `config`
+ * or `status` blocks on the disks. */
 void qfs_control_write(QfsControlFile *file, off_t offset, GBytes *data, QfsControlWriteDone done,
                        gpointer user_data);
 

@@ -32,8 +32,9 @@ struct QfsControl {
   char *(*path)(const char *key, gpointer user_data);
   QfsWatchersFind directory;
   GMutex sent_lock;
-  /* The ControlSent entries of command-line requests that the engine is executing. They supply
-   * the paths of keys whose directories the kernel may not know. Protected by sent_lock. */
+  /* One ControlSent entry for each request from the `rpc` or `copy` file that the engine is
+   * executing. An entry supplies the path of a key whose directories the kernel may not know.
+   * Protected by sent_lock. */
   GQueue sent;
 };
 
@@ -45,9 +46,9 @@ char *control_path_of(QfsControl *control, const char *key);
 
 /* Returns the newly allocated contents of the `metrics` file. `status` is borrowed. */
 char *control_metrics_text(QfsControl *control, const QfsEngineStatus *status);
-/* Returns the newly allocated contents of the `status` file: a summary, STATUS_DETAILS_HEADING and
- * the details. Set `with_log` for a reader who may see the log; the text then names the snapshots
- * and ends with the command that shows the log. */
+/* Returns the newly allocated contents of the `status` file: a summary, STATUS_DETAILS_HEADING
+ * and the details. Set `with_log` for a privileged reader. The text then lists the named
+ * snapshots and ends with the command that shows the log. */
 char *control_status_text(const QfsControl *control, const QfsEngineStatus *status,
                           gboolean with_log);
 /* Appends the summary of history and snapshots to the `status` text. Individual snapshots are
@@ -62,7 +63,7 @@ char *control_gc_text(const QfsEngineStatus *status);
  * because a repair is a scrub that skips the checksums, and only one of them runs at a time. */
 char *control_scrub_text(const QfsEngineStatus *status);
 /* Returns the newly allocated contents of status.json. Set `with_keys` for a reader who may see
- * file names; the hot keys and the snapshots are then included. */
+ * file names; the most requested keys and the snapshots are then included. */
 char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gboolean with_keys);
 /* Returns the static name of a node state, such as "catching-up". */
 const char *control_state_name(QfsNodeState state);
@@ -72,16 +73,17 @@ gboolean control_node_reports(const QfsNodeStatus *node);
 /* Returns the node's state as newly allocated text without a newline, such as "catching-up 41%". */
 char *control_node_state_text(const QfsNodeStatus *node);
 
-/* Reads bytes of the value `record` from the replica of node `node` alone. Returns 0, an error
- * of qfs_control_key_lookup, ENODATA if the bytes are stored on other nodes, or ESTALE if the
- * value has been replaced. */
+/* Reads bytes of the value `record` from the replica of node `node` alone, and blocks while
+ * doing so. Returns 0, an error of qfs_control_key_lookup, ENODATA if the bytes are stored on
+ * other nodes, or ESTALE if the value has been replaced. */
 int control_key_read(QfsControl *control, guint node, const QfsRecord *record, guint64 offset,
                      gsize size, GBytes **out_data);
 
 /* Returns the newly allocated contents of the `config` file: one line NAME=VALUE per setting. */
 char *control_config_text(QfsControl *control);
-/* Saves and applies all the assignments in `data`, which is borrowed. Blocks on the disks. Returns
- * 0, or logs the reason, changes nothing and returns an errno value. */
+/* Handles a write to the `config` file by saving and applying all the NAME=VALUE assignments in
+ * `data`, which is borrowed. Blocks on the disks. Returns 0 on success. On failure, logs the
+ * reason, changes no setting and returns an errno value. */
 int control_config_write(QfsControl *control, GBytes *data);
 
 /* The kinds of network faults that can be injected through control files (faults.c). */
@@ -112,26 +114,29 @@ void control_sent_end(QfsControl *control, ControlSent *sent);
 /* One put or delete request of the command line (rpc.c). Only one call runs on a request at a
  * time; an overlapping read or write fails with EBUSY. */
 typedef struct ControlRpc ControlRpc;
-/* Open requests use memory, so their number is limited for users other than root and the
- * mounting user. The first limit applies to each such user, and the second to all of them
+/* Limits on the number of open `rpc` handles, which use memory, for users other than root and
+ * the mounting user. The first limit applies to each such user, and the second to all such users
  * together. */
 #define CONTROL_RPC_USER_MAX 256
 #define CONTROL_RPC_OTHERS_MAX 1024
 /* The highest timestamp that users other than root and the mounting user may set. A file with
  * the maximum timestamp could never be overwritten, and its directory could not be renamed. */
 #define CONTROL_TIMESTAMP_OTHERS_MAX (G_MAXUINT64 - ((guint64)1 << 32))
-/* Creates a request for `caller`, which is copied. Returns NULL if too many requests are open. */
+/* Creates the state of one open `rpc` handle for `caller`, which is copied. Returns NULL if the
+ * caller is unprivileged and too many such handles are open. */
 ControlRpc *control_rpc_new(QfsControl *control, const QfsCaller *caller);
-/* Frees the request and discards any chunks that were staged but not published. */
+/* Frees the request. If its put was never applied, the chunks already stored for the value are
+ * discarded. */
 void control_rpc_free(ControlRpc *rpc);
 /* Accepts the next bytes of the request; `data` is borrowed. `done` is called exactly once, on
  * any thread, possibly before this function returns. */
 void control_rpc_write(ControlRpc *rpc, GBytes *data, QfsControlWriteDone done, gpointer user_data);
-/* Returns the newly allocated path that a request in progress gave for `key`, or NULL if there
- * is no such request. */
+/* Returns the newly allocated path that control_sent_begin has registered for `key`, or NULL if
+ * no path is registered. */
 char *control_rpc_path(QfsControl *control, const char *key);
-/* Returns the newly allocated key that the first read will change. Returns NULL if the request
- * was already executed or is going to fail. */
+/* Returns the newly allocated key that the request will change when the first read executes it,
+ * and sets *out_deletes if the request is a delete. Returns NULL if the request was already
+ * executed or is going to fail. */
 char *control_rpc_key(ControlRpc *rpc, gboolean *out_deletes);
 /* Reads the response to the request. The first read executes the request, and later reads return
  * the same response. */

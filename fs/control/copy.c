@@ -23,7 +23,9 @@ struct ControlCopy {
   GByteArray *written;     /* Bytes of the next request received so far, or NULL. */
   QfsCopyMessage *message; /* The decoded request, or NULL. */
   GBytes *answer;
-  QfsRecord *pinned; /* Record returned by the last QFS_COPY_GET; its chunks are pinned. */
+  /* Record returned by the last QFS_COPY_GET. Its chunks are protected from garbage collection
+   * so that the client can read them. */
+  QfsRecord *pinned;
   Staged staged;
   ControlSent sent;
 
@@ -196,7 +198,8 @@ static void changed(QfsRequest *request, gpointer user_data) {
       (request->status == QFS_OK && !request->superseded) || request->status == QFS_UNKNOWN;
   control_sent_end(copy->control, &copy->sent);
   if (perhaps_applied && !qfs_object_is_none(request->object))
-    copy->staged = (Staged){0}; /* The engine now owns the staged object. */
+    /* The engine is now responsible for the uploaded chunks, so they must not be discarded. */
+    copy->staged = (Staged){0};
   if (perhaps_applied && copy->control->changed != NULL)
     notify_changed(copy->control, request);
   answer(request, copy);

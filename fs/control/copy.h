@@ -22,10 +22,11 @@ typedef struct ControlCopy ControlCopy;
 /* Returns the borrowed copy handle of `file`, or NULL if `file` is not .quorumfs/copy. */
 ControlCopy *qfs_control_copy_of(QfsControlFile *file);
 
-/* Creates a handle. Without `may_write`, requests that modify the store fail with EBADF. */
+/* Creates the state of one open handle of .quorumfs/copy. Without `may_write`, requests that
+ * modify the store fail with EBADF. */
 ControlCopy *control_copy_new(QfsControl *control, gboolean may_write);
-/* Releases the handle. Chunks that were staged but not imported are discarded as soon as no
- * request is executing. */
+/* Releases the handle. Chunks that the client uploaded for a value that it never imported are
+ * discarded as soon as no request is executing. */
 void control_copy_free(ControlCopy *copy);
 /* Appends bytes to the next request. Returns 0, EBUSY, or EMSGSIZE if the request becomes too
  * large. */

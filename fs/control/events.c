@@ -24,11 +24,15 @@ struct QfsEvents {
 
 struct QfsEventsReader {
   QfsEvents *events;
-  guint64 shift;   /* Added to the reader's offset (modulo 2^64) to get the position in the file. */
-  guint64 end;     /* Position in the file at which the last read ended. */
+  /* Value that is added, modulo 2^64, to the offset of a read to get the offset in the event
+   * log. The two offsets differ once the reader has skipped discarded lines. */
+  guint64 shift;
+  guint64 end;     /* Offset in the event log at which the reader's last read ended. */
   guint64 seen;    /* Number of newlines before `end`. */
   gboolean within; /* Set if the last read ended in the middle of a line. */
-  char *gap;       /* The "lost" line that the reader gets at offset `gap_at`, or NULL. */
+  /* The line "TIME 0 lost N" that reports missed events, or NULL. The reader gets this line at
+   * offset `gap_at`. */
+  char *gap;
   guint64 gap_at;
   gpointer token;
   GList link; /* Link in events->waiting while the reader has a token. */
@@ -71,8 +75,8 @@ char *qfs_events_unescape(const char *text, gsize len) {
   return g_string_free(out, FALSE);
 }
 
-/* Appends the field that starts every line. The time cannot be derived from a version's timestamp,
- * because users may choose timestamps freely. */
+/* Appends the current wall-clock time, which starts every event line. The time cannot be derived
+ * from a version's timestamp, because users may choose timestamps freely. */
 static GString *append_time(GString *line) {
   g_autofree char *time = qfs_snapshot_time_text(g_get_real_time() / G_USEC_PER_SEC);
   return g_string_append_c(g_string_append(line, time), ' ');
@@ -149,7 +153,8 @@ static gpointer take_token_locked(QfsEventsReader *reader) {
   return g_steal_pointer(&reader->token);
 }
 
-/* Takes the token of the first polling reader. Returns NULL if no reader is polling. */
+/* Removes the first polling reader from the queue and returns its poll token. Returns NULL if no
+ * reader is polling. */
 static gpointer take_waiting_locked(QfsEvents *events) {
   GList *first = events->waiting.head;
   return first != NULL ? take_token_locked(first->data) : NULL;
@@ -222,8 +227,8 @@ void qfs_events_close(QfsEventsReader *reader) {
   g_free(reader);
 }
 
-/* Handles a sequential reader whose data at `offset` has been discarded. Prepares the "0 lost N"
- * line and moves the reader to the oldest retained line. */
+/* Handles a sequential reader whose data at `offset` has been discarded. Prepares the line "TIME
+ * 0 lost N", which reports the missed events, and moves the reader to the oldest retained line. */
 static void make_gap_locked(QfsEventsReader *reader, guint64 offset) {
   const QfsEvents *events = reader->events;
   g_free(reader->gap);
@@ -236,8 +241,8 @@ static void make_gap_locked(QfsEventsReader *reader, guint64 offset) {
   reader->within = FALSE;
 }
 
-/* Returns the part of the "0 lost N" line that starts at `offset`, or NULL if `offset` is
- * outside that line. */
+/* If `offset` lies within the reader's "TIME 0 lost N" line, returns up to `size` bytes of that
+ * line from there. Otherwise returns NULL. */
 static GBytes *read_gap(const QfsEventsReader *reader, guint64 offset, gsize size) {
   gsize len = reader->gap != NULL ? strlen(reader->gap) : 0;
   if (offset < reader->gap_at || offset - reader->gap_at >= len)

@@ -7,17 +7,20 @@
  *     TIME TIMESTAMP rename|link KEY<TAB>NEW-KEY
  *
  * TIME is the wall-clock time in UTC at which the line was added, such as 2026-12-18T10:00:00Z.
- * Keys are escaped by qfs_events_escape so that they contain no newline. The root is written as
- * ".".
+ * TIMESTAMP is the timestamp of the version that the change created. Keys are escaped by
+ * qfs_events_escape so that they contain no newline. The root is written as ".".
  *
  * The file only grows: offset N is byte N of all lines since the mount. Only the latest complete
  * lines, up to `bytes_max` bytes, are retained. A reader that starts at offset 0 gets the
  * retained lines, beginning with the oldest.
  *
  * A sequential reader whose next bytes are no longer retained has fallen behind. It gets the
- * line "TIME 0 lost N" in place of the N lines that it missed, preceded by a newline if it was in the
- * middle of a line, and then continues at the oldest retained line. Any other read of discarded
- * data fails with ENODATA.
+ * line "TIME 0 lost N" in place of the N lines that it missed, preceded by a newline if it was
+ * in the middle of a line, and then continues at the oldest retained line. Any other read of
+ * discarded data fails with ENODATA.
+ *
+ * A reader that waits for new lines leaves a poll token, which is an opaque pointer that this
+ * module hands back through the `wake` callback.
  *
  * Threading: any thread may call these functions, but only one thread at a time may use a given
  * reader. The module has one lock and takes no other lock while holding it. The `wake` callback
@@ -34,9 +37,9 @@ G_BEGIN_DECLS
 typedef struct QfsEvents QfsEvents;
 typedef struct QfsEventsReader QfsEventsReader;
 
-/* Callback that returns a token passed to qfs_events_poll. Each token is returned exactly once.
- * If `readable` is set, the token's reader has data to read; otherwise the callback should only
- * free the token. */
+/* Callback that hands a token given to qfs_events_poll back to its owner. Each token is handed
+ * back exactly once. If `readable` is set, the reader that polled with the token has data to
+ * read; otherwise the callback should only free the token. */
 typedef void (*QfsEventsWake)(gpointer token, gboolean readable, gpointer user_data);
 
 /* Creates an empty event log that retains at most `bytes_max` bytes. */
@@ -58,15 +61,16 @@ guint64 qfs_events_size(QfsEvents *events);
 
 /* Creates a reader, which the caller frees with qfs_events_close. */
 QfsEventsReader *qfs_events_open(QfsEvents *events);
-/* Frees a reader and returns its poll token through the wake callback. Accepts NULL. */
+/* Frees a reader. If the reader is polling, its token is handed back through the wake callback.
+ * Accepts NULL. */
 void qfs_events_close(QfsEventsReader *reader);
 /* Reads up to `size` bytes at `offset` without blocking. Returns 0 and stores the bytes in
  * *out_data, which is empty at the end of the file. Returns ENODATA if the bytes are no longer
  * retained. */
 int qfs_events_read(QfsEventsReader *reader, guint64 offset, gsize size, GBytes **out_data);
-/* Returns TRUE if there is data after the end of the reader's last read. If there is none,
- * `token` (which may be NULL) is kept until data arrives. A token from an earlier poll is
- * returned through the wake callback. */
+/* Returns TRUE if there is data after the end of the reader's last read. In that case `token`,
+ * which may be NULL, is handed back through the wake callback at once; otherwise it is kept
+ * until data arrives. A token left by the reader's previous poll is always handed back. */
 gboolean qfs_events_poll(QfsEventsReader *reader, gpointer token);
 
 /* Appends `key` to `out`, escaping backslashes and control characters in the notation of the

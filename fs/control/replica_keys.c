@@ -78,8 +78,8 @@ static int look_up(QfsControl *control, guint node, const char *key, QfsRecord *
   return error;
 }
 
-/* Looks up `key` on `node`. If that node lacks the key but another node has a directory under
- * it, returns that directory. *out_record is NULL if neither exists. */
+/* Looks up `key` on `node`. If that node lacks the key but another node stores a directory with
+ * that key, returns that directory. *out_record is NULL if neither exists. */
 static int find(QfsControl *control, guint node, const char *key, QfsRecord **out_record) {
   const int error = look_up(control, node, key, out_record);
   for (guint other = 1; error == 0 && *out_record == NULL && other <= control->engine->config.nodes;
@@ -142,9 +142,10 @@ static void sort_and_trim(GPtrArray *entries, const char *end) {
   }
 }
 
-/* Lists one page of the node's entries, merged with the directories that the other nodes have.
- * If any node has more entries, the page stops at the lowest key at which such a node's own page
- * ended. *out_end receives that key, newly allocated, or NULL if the listing is complete. */
+/* Lists one page of a directory as `node` stores it, merged with the subdirectories that the
+ * other nodes store. Each node supplies up to `limit` entries. If some nodes have more, the
+ * merged page ends at the lowest of the last keys that those nodes supplied. *out_end receives
+ * that key, newly allocated, or NULL if the listing is complete. */
 static int list(QfsControl *control, guint node, const char *dir, const char *after, guint limit,
                 GPtrArray *entries, char **out_end) {
   g_autofree char *end = NULL;
@@ -181,8 +182,8 @@ int qfs_control_key_list(QfsControl *control, guint node, const char *below, con
   g_autofree char *dir = qfs_dir_text(record != NULL ? record->number : QFS_ROOT_NUMBER);
   g_autofree char *end = NULL;
   g_autoptr(GPtrArray) entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
-  /* A page can be empty if it covers only files that other nodes have, so continue with the next
-   * page. */
+  /* A page of the listing can be empty if it covers only files that are stored on other nodes.
+   * In that case, continue with the next page. */
   do {
     g_autofree char *from = g_strdup(end != NULL ? qfs_key_name(end) : after);
     g_clear_pointer(&end, g_free);

@@ -1,9 +1,10 @@
 /* rpc.c - the daemon's side of .quorumfs/rpc, where each open handle carries one put or delete.
  * control.h describes the protocol.
  *
- * Written bytes are buffered and staged whenever the buffer is full, so a value of any size
- * needs only bounded memory. The first read publishes the value. A step that waits for the
- * engine continues on the thread that completes the engine's request.
+ * Written bytes are buffered. Whenever the buffer is full they are staged, which means stored as
+ * chunks that no record refers to yet, so a value of any size needs only bounded memory. The
+ * first read publishes the value by writing its record. A step that waits for the engine
+ * continues on the thread that completes the engine's request.
  *
  * Threading: the call that sets `busy` has exclusive access to all other fields. A concurrent
  * call fails with EBUSY, and a concurrent free is deferred until the busy call ends.
@@ -32,11 +33,11 @@ struct ControlRpc {
   QfsControl *control;
   QfsCaller caller; /* The caller's credentials, with a private copy of the group list. */
   /* Set when the caller is known to be allowed to change the key. Permission is checked before
-   * any data is staged, and again when the value is published. */
+   * the first chunk of the value is stored, and again when the put is executed. */
   gboolean may_stage;
   mode_t umask;
-  /* Buffered input: the header until it is complete, and then the value bytes that are not yet
-   * staged. */
+  /* Buffered input. It holds the request header until that is complete, and then the bytes of
+   * the value that have not yet been sent to the engine. */
   GByteArray *pending;
   char *path;              /* Path from the header; NULL until the header is complete. */
   char *key;               /* Key of the path; NULL until it is resolved, or if that failed. */
@@ -47,7 +48,8 @@ struct ControlRpc {
   QfsObjectId object;
   guint64 staged_size, staged_digest;
   ControlSent sent;
-  /* Set while the engine owns `object`. Cleared again if the put definitely had no effect. */
+  /* Set once the put has been submitted, which makes the engine responsible for the uploaded
+   * chunks (`object`). Cleared again if the put definitely had no effect. */
   gboolean publishing;
   int error; /* First errno value of this handle, which all later calls return too. */
   GBytes *answer;
@@ -296,8 +298,8 @@ static guint64 add_to_digest(guint64 digest, const guint8 *bytes, gsize len) {
   return digest;
 }
 
-/* Appends the first `len` buffered bytes to the staged object, after checking the caller's
- * permission if that has not been done yet. */
+/* Sends the first `len` buffered bytes to the engine, which stores them as further chunks of the
+ * not yet visible value. Checks the caller's permission first if that has not been done yet. */
 static void stage(ControlRpc *rpc, gsize len) {
   if (!rpc->may_stage) {
     QfsRequest *question = qfs_request_new(QFS_REQUEST_WRITE, rpc->key, asked, rpc);
@@ -318,9 +320,9 @@ static void stage(ControlRpc *rpc, gsize len) {
   qfs_engine_submit(rpc->control->engine, request);
 }
 
-/* Processes newly written bytes. They are staged if enough have accumulated, and otherwise stay
- * in the buffer. If the path could not be resolved, the write fails only when staging is due;
- * for a smaller value, the response reports the error. */
+/* Processes newly written bytes of the value. They stay in the buffer until STAGE_BYTES have
+ * accumulated, and are then stored as chunks. If the key's path could not be resolved, the write
+ * that fills the buffer fails; for a smaller value, the response reports the error. */
 static void take_bytes(ControlRpc *rpc) {
   if (rpc->is_delete && rpc->pending->len > 0)
     leave(rpc, EINVAL);
@@ -343,7 +345,8 @@ static void path_found(QfsStatus status, const char *key, const QfsRecord *dir,
   ControlRpc *rpc = user_data;
   rpc->key = g_strdup(key);
   rpc->dir = dir != NULL ? qfs_record_ref(dir) : NULL;
-  /* A lookup timeout is a definite failure, because the change itself has not been sent. */
+  /* A timeout of the path lookup is a definite failure, because the put or delete itself has not
+   * been sent yet. */
   rpc->lookup_status = status == QFS_UNKNOWN ? QFS_NO_QUORUM : status;
   take_bytes(rpc);
 }

@@ -87,9 +87,10 @@ static GPtrArray *find_above(const char *key, QfsWatchersFind find, gpointer use
   return above->len > 0 ? g_steal_pointer(&above) : NULL;
 }
 
-/* Returns TRUE if the watcher may search all directories in `above` and read the first. Read and
- * search permission are checked separately, as they are for ls(1), because an ACL may grant them
- * through two different groups of the caller. */
+/* Returns TRUE if the watcher has search permission on all the ancestor directories in `above`
+ * and read permission on the first, which is the parent. The two permissions are checked
+ * separately, as they are for ls(1), because an ACL may grant them through two different groups
+ * of the caller. */
 static gboolean may_see(const QfsWatcher *watcher, const GPtrArray *above) {
   for (guint i = 0; above != NULL && i < above->len; i++)
     if (!qfs_permits(above->pdata[i], &watcher->caller, X_OK))
@@ -106,8 +107,8 @@ void qfs_watchers_notify(QfsWatchers *watchers, const QfsChange *change, const Q
   g_autoptr(GPtrArray) old_above = is_pair ? find_above(from->key, find, user_data) : NULL;
   QfsChange appeared = *change, left = *change;
   appeared.kind = qfs_change_kind_for_create(change->record->kind);
-  /* Seen from the source name alone, a rename is a deletion, and a link is a change of the link
-   * count. */
+  /* To a watcher who may see only the source name, a rename appears as a deletion, and a new
+   * hard link appears as a change of attributes (the link count). */
   left.kind = change->kind == QFS_CHANGE_RENAME ? QFS_CHANGE_DELETE : QFS_CHANGE_ATTR;
   g_mutex_lock(&watchers->lock);
   for (GList *link = watchers->all.head; link != NULL; link = link->next) {

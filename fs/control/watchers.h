@@ -7,16 +7,17 @@
  * As with inotify(7), a watcher sees only changes made after it opened the file. It sees a name
  * only if it may list the directory, which requires read permission on that directory and search
  * permission on the directory and all its ancestors. The permissions at the time of the change
- * apply. If a watcher may see only one side of a rename or link, that side is reported as a
- * separate event, such as a creation or a deletion.
+ * apply. If a watcher may see only one of the two names in a rename or link, it gets an event
+ * for that name alone, such as a creation or a deletion.
  *
  * The permission check needs the records of the ancestor directories. The kernel knows the
  * ancestors of everything that is changed through it, and `quorumfs put` and `quorumfs delete`
  * look them up before they contact the daemon. In a multi-host store, each change carries its
  * directories. A change in an unknown directory is not reported to watchers.
  *
- * Threading: any thread may call these functions. The module has one lock, and only the locks of
- * events.h are taken while it is held. The `find` callback is called without the lock.
+ * Threading: any thread may call these functions. The module has one lock. While holding it, the
+ * module takes the locks of events.h and may call the `wake` callback. The `find` callback is
+ * called without the lock.
  */
 #pragma once
 
@@ -42,7 +43,8 @@ typedef struct {
   const char *key, *path;
 } QfsWatchersPlace;
 
-/* Creates an empty set of watchers. `wake` receives the poll tokens of their readers. */
+/* Creates an empty set of watchers. The callback `wake` notifies a watcher that is polling for
+ * events; see QfsEventsWake. */
 QfsWatchers *qfs_watchers_new(QfsEventsWake wake, gpointer user_data);
 void qfs_watchers_free(QfsWatchers *watchers); /* Frees the set of watchers, which must be empty. */
 
@@ -55,7 +57,8 @@ void qfs_watchers_leave(QfsWatcher *watcher);
 QfsEventsReader *qfs_watcher_reader(QfsWatcher *watcher);
 
 /* Reports `change` to every watcher that may see it. `to` is the name that changed, and `from`
- * is the source name of a rename or link. */
+ * is the source name of a rename or link. For other changes the members of `from` are NULL, but
+ * `from` itself must not be. `find` looks up the ancestor directories for the permission check. */
 void qfs_watchers_notify(QfsWatchers *watchers, const QfsChange *change, const QfsWatchersPlace *to,
                          const QfsWatchersPlace *from, QfsWatchersFind find, gpointer user_data);
 /* Notifies all watchers that this host has missed changes; see qfs_events_add_missed. */

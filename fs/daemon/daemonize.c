@@ -16,8 +16,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Reads and prints the daemon's startup report, and returns the exit status. The report is one
- * byte with the exit status, followed by text up to the end of the pipe's data. */
+/* Reads the daemon's startup report from the pipe `fd`, prints it, and returns the exit status.
+ * The report is one byte with the exit status, followed by text that ends when the pipe is
+ * closed. */
 static int wait_for_report(pid_t child, int fd) {
   g_autoptr(GString) report = g_string_new(NULL);
   char buffer[4096];

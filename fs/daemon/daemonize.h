@@ -23,8 +23,8 @@ typedef struct {
 } QfsDaemon;
 
 /* Forks the daemon unless `foreground` is set. Returns TRUE in the process that must serve the
- * mount. In the parent, blocks until the daemon has reported, then returns FALSE with the exit
- * status in *out_status. A failed fork also returns FALSE. */
+ * mount. In the parent, blocks until the daemon has reported the outcome of its startup, then
+ * returns FALSE with the exit status in *out_status. A failed fork also returns FALSE. */
 gboolean qfs_daemon_start(QfsDaemon *daemon, gboolean foreground, int *out_status);
 
 /* Makes the calling child process receive SIGTERM when `parent` exits. If the parent has already

@@ -81,7 +81,8 @@ static void remove_abandoned(void) {
       unmount_below(path);
       qfs_temporary_remove(path);
     } else {
-      /* The directory may be new and not yet locked. Its creator then retries with another one. */
+      /* A directory without a store may be so new that its creator has not locked it yet.
+       * Removing it is safe, because the creator then retries with another directory. */
       qfs_temporary_remove_mountpoint(path);
     }
     close(fd);

@@ -1,4 +1,5 @@
-/* ephemeral.h - the temporary directory of an ephemeral store.
+/* ephemeral.h - the temporary directory of an ephemeral store, which is a store that is deleted
+ * at unmount.
  *
  * The directory is locked for as long as a process that uses it is alive. Whenever a new one is
  * created, unlocked directories left by killed processes are removed, together with the dead
@@ -26,8 +27,9 @@ gboolean qfs_temporary_has(const char *path);
 void qfs_temporary_remove(const char *dir);
 
 #define QFS_TEMPORARY_MOUNTPOINT "kv"
-/* Removes a temporary directory that contains no store, but at most the mount point
- * QFS_TEMPORARY_MOUNTPOINT. The daemon of that mount must have exited. */
+/* Removes the temporary directory `dir`, which must contain nothing except possibly the mount
+ * point QFS_TEMPORARY_MOUNTPOINT. The daemon of that mount must have exited. A dead mount that
+ * it left behind is unmounted first. */
 void qfs_temporary_remove_mountpoint(const char *dir);
 
 G_END_DECLS

@@ -19,9 +19,9 @@ G_BEGIN_DECLS
  * visible. */
 char *qfs_mount_users(guint minor);
 
-/* Sends QFS_WATCH_END to every `quorumfs watch` process that uses the mount, provided that no
- * other process uses it. Returns FALSE if another process uses the mount, if there is no watch
- * process, or if one could not be signaled. */
+/* Sends the signal QFS_WATCH_END to every `quorumfs watch` process that uses the mount with the
+ * device number 0:`minor`, provided that no other process uses that mount. Returns FALSE if
+ * another process uses the mount, if there is no watch process, or if one could not be signaled. */
 gboolean qfs_mount_end_watchers(guint minor);
 #define QFS_WATCH_END SIGUSR1
 
@@ -30,7 +30,7 @@ gboolean qfs_mount_end_watchers(guint minor);
  * connection number. */
 char *qfs_mount_users_of(int pid);
 
-/* Finds a process whose mount namespace still contains a mount that was removed from this
+/* Finds a process in another mount namespace that still has a mount which was unmounted in this
  * namespace. Returns the PID and stores the newly allocated mount point in *out_path, or returns
  * 0 if no such process is visible. The mount is matched by both `minor` and `source`, because
  * the kernel reuses the device number of a mount that is gone. */

@@ -18,7 +18,8 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-/* Added in Linux 6.5. Older headers lack it and older kernels reject it. */
+/* MOVE_MOUNT_BENEATH was added in Linux 6.5. Older headers lack the flag, and older kernels
+ * reject it. */
 #ifndef MOVE_MOUNT_BENEATH
 #define MOVE_MOUNT_BENEATH 0x200
 #endif
@@ -288,17 +289,21 @@ QfsMountpoint *qfs_mountpoint_examine(const char *path, gboolean create, GError 
   return examine(point, create, error) ? g_steal_pointer(&point) : NULL;
 }
 
-/* Extended attribute that marks a directory for removal at unmount, by whichever process
- * performs the unmount. Its value is the directory's identity, so a copy of the mark is invalid. */
+/* Extended attribute that marks a directory for removal by whichever process performs the
+ * unmount. Its value is the directory's device, inode number and creation time, so the attribute
+ * has no effect on a copy of the directory. */
 #define REMOVE_XATTR "user.quorumfs.remove-at-unmount"
 #define IDENTITY_BYTES_MAX 128
 
-/* Sends no request to a FUSE daemon that may be mounted at `path`, because it could hang. */
+/* Returns the identity of the directory `path` (device, inode number and creation time), newly
+ * allocated. No request is sent to a FUSE daemon that may be mounted there, because the request
+ * could hang. */
 static char *identify(const char *path) {
   return qfs_file_identity(path, AT_SYMLINK_NOFOLLOW | AT_STATX_DONT_SYNC);
 }
 
-/* Removes the directory `path` if it is empty and has the given identity. */
+/* Removes the directory `path` if it is empty and is still the directory that `identity`
+ * (device, inode number and creation time) describes. */
 static void remove_if_same(const char *path, const char *identity) {
   g_autofree char *current = identify(path);
   if (g_strcmp0(current, identity) == 0)
@@ -316,7 +321,8 @@ static gboolean make_directory(QfsMountpoint *point, const char *path, GError **
     return errno == EEXIST || fail(error, path, g_strerror(errno));
   const MadeDirectory made = {.identity = identify(path), .path = g_strdup(path)};
   g_ptr_array_add(point->made, g_memdup2(&made, sizeof made));
-  /* If setting the mark fails, only this process knows that the directory must be removed. */
+  /* If the extended attribute cannot be set, only this process knows that the directory must be
+   * removed at unmount. */
   if (made.identity != NULL)
     lsetxattr(path, REMOVE_XATTR, made.identity, strlen(made.identity), 0);
   return TRUE;
@@ -344,7 +350,8 @@ gboolean qfs_mountpoint_replace_dead(QfsMountpoint *point, const char *from, GEr
   return ok;
 }
 
-/* Unmounts all stacked dead mounts except the lowest, which the new mount will replace. */
+/* Unmounts the dead mounts that are stacked on the mount point, except the bottommost one, which
+ * the new mount will replace. */
 static gboolean remove_upper_layers(QfsMountpoint *point, GError **error) {
   guint layers = 0;
   g_autoptr(GPtrArray) mounts = qfs_mounts_list();
@@ -385,7 +392,8 @@ void qfs_mountpoint_remove_marked(const char *path) {
     return;
   if (lgetxattr(path, REMOVE_XATTR, mark, sizeof mark - 1) > 0)
     remove_if_same(path, mark);
-  /* The parent may have been created for another mount, which could not remove it. */
+  /* The parent directory may have been created for another mount, whose daemon could not remove
+   * it while it still contained `path`. */
   if (access(path, F_OK) != 0 && errno == ENOENT)
     qfs_mountpoint_remove_marked(parent);
 }

@@ -1,9 +1,12 @@
 /* mountpoint.h - the kernel's mount table and the directory on which a store is mounted.
  *
- * This module validates and creates the mount point, cleans up dead mounts left by a crashed
- * daemon, and unmounts. qfs_mountpoint_examine changes nothing. qfs_mountpoint_prepare makes the
- * changes that were found necessary, and qfs_mountpoint_remove_created removes the directories that it
- * created.
+ * This module validates and creates the mount point, cleans up dead mounts, and unmounts. A
+ * mount is dead if its daemon has gone, for example after a crash. A mount is detached if it was
+ * unmounted lazily (umount -l) and is kept alive only by open files.
+ *
+ * qfs_mountpoint_examine changes nothing. qfs_mountpoint_prepare makes the changes that were
+ * found necessary, and qfs_mountpoint_remove_created removes the directories that
+ * qfs_mountpoint_prepare created.
  *
  * Ownership: the caller frees every QfsMount and QfsMountpoint that is returned.
  *
@@ -47,8 +50,8 @@ QfsMount *qfs_mounts_find(const char *path);
 /* Returns the most recent mount of any type on a directory inside `outer`, or NULL if there is
  * none. */
 QfsMount *qfs_mounts_find_in(const QfsMount *outer);
-/* Returns the most recent overlayfs mount whose options name a layer inside `below`, or NULL if
- * there is none. */
+/* Returns the most recent overlayfs mount that uses a directory inside the mount `below` as one
+ * of its layers, or NULL if there is none. */
 QfsMount *qfs_mounts_find_overlay(const QfsMount *below);
 /* Returns the mount that contains the open file `fd`, or NULL if that mount is detached. No
  * request is sent to the mount's daemon. */
@@ -79,8 +82,9 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsMountpoint, qfs_mountpoint_free)
  * non-empty directory, a broken mount of another file system, and a missing directory unless
  * `create` is set. */
 QfsMountpoint *qfs_mountpoint_examine(const char *path, gboolean create, GError **error);
-/* Unmounts dead mounts at the mount point, and creates missing directories if point->create is
- * set. For root, the lowest dead mount is kept so that qfs_mountpoint_replace_dead can replace it. */
+/* Unmounts the mounts that crashed daemons left at the mount point, and creates missing
+ * directories if point->create is set. When the caller is root, the bottommost dead mount is
+ * kept so that qfs_mountpoint_replace_dead can replace it. */
 gboolean qfs_mountpoint_prepare(QfsMountpoint *point, GError **error);
 /* Replaces the dead mount at `point` with the mount that is currently at the directory `from`.
  * Requires root. On Linux 6.5 and later the underlying directory is never exposed, so no process
@@ -91,8 +95,9 @@ gboolean qfs_mountpoint_replace_dead(QfsMountpoint *point, const char *from, GEr
  * there any more. A process that keeps writing to the path then gets an error instead of writing
  * to the underlying directory. A different directory that now has the same path is kept. */
 void qfs_mountpoint_remove_created(QfsMountpoint *point);
-/* After an unmount, removes `path` and its ancestors if they are empty and marked for removal.
- * This cleans up after a daemon that created them but was killed before it could remove them. */
+/* After an unmount, removes `path` and its ancestors if they are empty and have the extended
+ * attribute that qfs_mountpoint_prepare sets on the directories it creates. This cleans up after
+ * a daemon that was killed before it could remove those directories. */
 void qfs_mountpoint_remove_marked(const char *path);
 
 /* Unmounts `path`, with umount2(2) for root and with fusermount3 for other users. If `lazy` is

@@ -11,21 +11,23 @@
 #define SERVER "https?://([\\w.-]+|\\[[[:xdigit:]:.]+\\])(:[0-9]{1,5})?"
 #define MONTH_S (30 * G_GUINT64_CONSTANT(86400))
 
-/* The help text has 80 columns, and the descriptions start in this one. */
+/* Width of the help text in columns, and the column at which the descriptions of the options
+ * start. */
 #define HELP_WIDTH 80
 #define HELP_INDENT 24
 
-/* The kinds of options. The comments give the type of the member of QfsOptions. */
+/* The kinds of options. The comment on each kind describes the member of QfsOptions in which
+ * such an option is stored. */
 typedef enum {
-  FLAG,           /* gboolean, which is set. */
-  NEGATED_FLAG,   /* gboolean, which is cleared. */
-  NUMBER,         /* guint, in the unit of the option's range. */
-  PATH,           /* char *, made absolute. */
-  NODE_DIRECTORY, /* Array of char *, indexed by the number in the option's name. */
-  TEXT,           /* char *. */
-  LIST,           /* char **, from a value whose elements are separated by '+'. */
-  ENGINE,         /* gboolean, which is set for etcd. */
-  ADDRESS,        /* The members `metrics` and `metrics_len`. */
+  FLAG,           /* An option without a value that sets a gboolean to TRUE. */
+  NEGATED_FLAG,   /* An option without a value that sets a gboolean to FALSE. */
+  NUMBER,         /* A number, stored as a guint in the unit of the option's range. */
+  PATH,           /* A path, made absolute and stored as a char *. */
+  NODE_DIRECTORY, /* The path in an option nodeI=, stored in an array of char * at index I - 1. */
+  TEXT,           /* A string, stored as a char * without a trailing slash. */
+  LIST,           /* A list of strings separated by '+', stored as a char **. */
+  ENGINE,         /* The name of an engine, stored as a gboolean that is TRUE for etcd. */
+  ADDRESS,        /* A socket address, stored in the members `metrics` and `metrics_len`. */
 } Kind;
 
 struct QfsOption {
@@ -34,10 +36,12 @@ struct QfsOption {
   Kind kind;
   gsize offset;
   QfsOptionScope scope;
-  /* The option selects the store or its layout, so it is not added to options->others. */
+  /* TRUE if the option selects the store or its layout. Such an option is not added to
+   * options->others, the list that is saved for remounting. */
   gboolean describes_store;
-  QfsRange range;            /* Valid values of a NUMBER. */
-  const char *default_value; /* NULL if the member starts as zero. */
+  QfsRange range; /* Valid values of a NUMBER. */
+  /* The option's default in the syntax of -o, or NULL if the default is zero. */
+  const char *default_value;
   /* A regular expression that valid values match, and its description for error messages. */
   const char *form, *expected;
   /* A value that matches the regular expression `secret` contains a credential and is rejected
@@ -214,7 +218,8 @@ static gboolean set_number(guint *number, const QfsOption *option, const char *v
   return TRUE;
 }
 
-/* Expands a leading "~", because the shell does that only at the start of a word. */
+/* Stores `value` in *path as an absolute path. A leading "~" is expanded here, because the shell
+ * expands it only at the start of a word and not inside an option. */
 static void set_path(char **path, const char *value) {
   const gboolean is_in_home = strcmp(value, "~") == 0 || g_str_has_prefix(value, "~/");
   g_autofree char *expanded =
@@ -343,7 +348,8 @@ static void append_entry(GString *out, const char *term, const char *help,
   g_autofree char *text = default_value != NULL
                               ? g_strdup_printf("%s (default: %s)", help, default_value)
                               : g_strdup(help);
-  /* "(default:" stays on the same line as the next word. */
+  /* Split the text into words for wrapping, but keep "(default:" together with the word after
+   * it. */
   g_auto(GStrv) words = g_regex_split_simple("(?<!default:) ", text, 0, 0);
   g_string_append_printf(out, "  %-*s", HELP_INDENT - 3, term);
   gsize column = strlen(term) + 4 > HELP_INDENT ? HELP_WIDTH : HELP_INDENT - 1;
@@ -367,7 +373,9 @@ static void append_options(GString *out, gboolean describes_store, gboolean is_f
     }
 }
 
-/* Returns the newly allocated syntax of a setting as a mount option, or else for `quorumfs config`. */
+/* Returns the newly allocated syntax of a setting for the help text, such as "size=SIZE". The
+ * syntax is that of a mount option if `as_mount_option` is set, and that of `quorumfs config`
+ * otherwise. */
 static char *setting_term(const QfsSettingInfo *info, gboolean as_mount_option) {
   if (info->range.unit != QFS_UNIT_SWITCH)
     return g_strconcat(info->name, info->range.unit == QFS_UNIT_BYTES ? "=SIZE" : "=DURATION",

@@ -26,14 +26,16 @@ QfsOptionScope qfs_option_scope(const QfsOption *option);
 /* Appends the names of all options to `names`. The strings are static. */
 void qfs_option_list_names(GPtrArray *names);
 
-/* Sets `option`, which was given as `name`. `value` is NULL if the option had no '='. If a
- * repeated mount needs the option, it is appended to options->others. */
+/* Parses `value` and stores it in the member of `options` that belongs to `option`. `name` is
+ * the option's name, such as "node3", and `value` is NULL if the option had no '='. Unless the
+ * option selects the store or its layout, it is also appended to options->others, which is saved
+ * for remounting after a crash. */
 gboolean qfs_option_set(QfsOptions *options, const QfsOption *option, const char *name,
                         const char *value, GError **error);
 
 /* Sets all options that have a default to that value. */
 void qfs_option_set_defaults(QfsOptions *options);
-/* Frees the values of all options. */
+/* Frees the strings in `options` that hold the values of the options in the table. */
 void qfs_option_clear_all(QfsOptions *options);
 
 /* If the unknown option `name` looks like a secret or a URL, returns a static error message that

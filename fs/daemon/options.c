@@ -34,7 +34,7 @@ static const char *const ignored_names[] = {
     "comment=",
 };
 
-/* Former and alternative names of options, with their current names. */
+/* Obsolete and alternative names of options, each paired with the option's current name. */
 static const char *const aliases[][2] = {
     {"history_step", "snapshot_interval"},
     {"scrub_period", "scrub_interval"},
@@ -101,10 +101,12 @@ gboolean qfs_options_find_setting(const char *name, QfsSetting *out) {
           qfs_setting_table[*out].range.unit == QFS_UNIT_SWITCH);
 }
 
-/* Fails with a message that suggests a similar setting or, with `any_option`, a similar option. */
+/* Sets *error for the unknown name `name` and returns FALSE. The message suggests a setting with
+ * a similar name or, if `any_option` is set, any mount option with a similar name. */
 static gboolean fail_unknown(const char *name, gboolean any_option, GError **error) {
   g_autoptr(GPtrArray) names = g_ptr_array_new();
-  /* The options nodeI= are not in the table, so offer the one with the number in `name`. */
+  /* The option table does not list node2, node3 and so on. If `name` contains a number, add
+   * "node" with that number to the names that may be suggested. */
   const char *number = strpbrk(name, "123456789");
   g_autofree char *node =
       any_option && number != NULL
@@ -152,7 +154,8 @@ static gboolean parse_assignment(QfsSettings *settings, const char *item, GError
                            qfs_setting_table[setting].name, item);
   if (!set_setting(settings, setting, value_of(item), error))
     return FALSE;
-  /* "history=7" is far more likely to mean days than seconds, and would delete the snapshots. */
+  /* Require a unit on a duration. A user who writes "history=7" probably means days, and taking
+   * the value as seconds would delete the snapshots. */
   const QfsUnit unit = qfs_setting_table[setting].range.unit;
   if ((unit == QFS_UNIT_SECONDS || unit == QFS_UNIT_MILLISECONDS) &&
       qfs_settings_get(settings, setting) != 0 && !qfs_text_has_unit(value_of(item)))
@@ -173,7 +176,8 @@ gboolean qfs_options_parse_settings(QfsSettings *settings, const char *text, GEr
 
 /* ---- Parsing a list of mount options ---- */
 
-/* Remembers the first option that is specific to each engine, for qfs_options_finish. */
+/* Remembers the first given option that applies to only one engine, so that qfs_options_finish
+ * can reject it if the other engine is chosen. */
 static void note_scope(QfsOptions *options, const char *name, QfsOptionScope scope) {
   char **first = scope == QFS_FOR_ETCD ? &options->etcd_option : &options->embedded_option;
   if (scope != QFS_FOR_ANY_ENGINE && *first == NULL)
@@ -202,7 +206,7 @@ static gboolean add_fuse_option(QfsOptions *options, const char *item, const cha
     return qfs_option_fail(error, "option %s needs a value: %s=VALUE", name, name);
   options->allow_other |= strcmp(name, "allow_other") == 0 || strcmp(name, "allow_root") == 0;
   options->fsname_given |= strcmp(name, "fsname") == 0;
-  /* The last of ro and rw counts, as in libfuse. */
+  /* If both ro and rw are given, the later one wins, as in libfuse. */
   for (guint i; strcmp(name, "rw") == 0 &&
                 g_ptr_array_find_with_equal_func(options->fuse, "ro", g_str_equal, &i);)
     g_ptr_array_remove_index(options->fuse, i);

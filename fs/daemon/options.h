@@ -2,13 +2,15 @@
  * disk.
  *
  * An option is either a setting of the store (cluster/settings.h), an option of quorumfs for one
- * mount (option_table.c), or a standard option that is passed on to libfuse or ignored. Whether the store and the mount point are usable is checked in
- * fs/cli/mount.c and mountpoint.c.
+ * mount (option_table.c), or a standard option that is passed on to libfuse or ignored. Whether
+ * the store and the mount point are usable is checked in fs/cli/mount.c and mountpoint.c. The
+ * layout of a store consists of its numbers of nodes and replicas and the directories of its
+ * nodes.
  *
  * Call the functions in this order: qfs_options_new, qfs_options_add for each -o,
- * qfs_options_finish, optionally qfs_options_adopt_store, and qfs_options_resolve_counts. After that,
- * the `engine` field is complete. If an option is given twice, the last value wins. A comma or a
- * backslash in a value is written as `\,` or `\\`.
+ * qfs_options_finish, optionally qfs_options_adopt_store, and qfs_options_resolve_counts. After
+ * that, the `engine` field is complete. If an option is given twice, the last value wins. A
+ * comma or a backslash in a value is written as `\,` or `\\`.
  *
  * Errors: errors are one-line messages in the domain QFS_OPTIONS_ERROR, suitable for standard
  * error.
@@ -25,7 +27,8 @@ G_BEGIN_DECLS
 
 #define QFS_OPTIONS_NODES_DEFAULT 5
 #define QFS_OPTIONS_TIMEOUT_MS_DEFAULT 2000
-#define QFS_OPTIONS_TIMEOUT_MS_ETCD 5000 /* An etcd leader election takes about 2 s. */
+/* The default timeout is longer for etcd, because a leader election takes about 2 s. */
+#define QFS_OPTIONS_TIMEOUT_MS_ETCD 5000
 /* The mount source of a store in etcd. It takes the place of the store's directory in the mount
  * table and in fstab. */
 #define QFS_ETCD_SOURCE "etcd"
@@ -42,15 +45,18 @@ typedef struct {
   /* The engine's configuration, which owns its path strings. `nodes` and `replicas` are 0 until
    * they are given or their defaults are filled in. */
   QfsEngineConfig engine;
-  /* The settings that were given. The embedded engine receives them only after the mount has
-   * succeeded. */
+  /* The store settings that were given as mount options. The embedded engine receives them only
+   * after the mount has succeeded. */
   QfsSettings settings;
-  QfsSettings ignored_settings; /* Given settings that a read-only mount does not apply. */
+  /* Settings that were given but are ignored, because the mount is read-only and they could
+   * delete snapshots. */
+  QfsSettings ignored_settings;
   /* Set for engine=etcd. The store then has no nodes, and `engine.store` is NULL. */
   gboolean is_etcd;
   /* For each engine, the name of the first given option that is specific to that engine, or NULL
    * if there was none. */
   char *embedded_option, *etcd_option;
+  /* Set if atime, relatime or strictatime was given. Otherwise the etcd engine uses noatime. */
   gboolean wants_atime;
   gboolean uring, nodiratime;
   guint cached_names; /* Value of inode_cache=; 0 selects the default. */
@@ -71,7 +77,8 @@ typedef struct {
   socklen_t metrics_len;
   gboolean allow_other; /* Set if `fuse` contains allow_other or allow_root. */
   gboolean fsname_given;
-  /* The given options as unescaped strings, except the settings and the layout of the store. */
+  /* The given options that are saved for remounting, as unescaped strings. The list omits
+   * ignored options, the settings, and the options that select the store or its layout. */
   GPtrArray *others;
   GPtrArray *fuse; /* The options for libfuse, as unescaped strings. */
 } QfsOptions;
@@ -89,8 +96,8 @@ gboolean qfs_options_add(QfsOptions *options, const char *list, GError **error);
  * unchanged. */
 gboolean qfs_options_parse_settings(QfsSettings *settings, const char *text, GError **error);
 
-/* Returns the newly allocated name of an option that is written as NAME or NAME=VALUE. A former
- * name is replaced by the current one. */
+/* Returns the newly allocated name of an option that is written as NAME or NAME=VALUE. An
+ * obsolete or alternative name is translated to the option's current name. */
 char *qfs_options_name_of(const char *item);
 /* Looks up the setting that the mount option `name` changes. Returns FALSE if there is none. */
 gboolean qfs_options_find_setting(const char *name, QfsSetting *out);
@@ -110,7 +117,8 @@ char *qfs_options_store_name(const QfsEngineConfig *engine);
 gboolean qfs_options_finish(QfsOptions *options, GError **error);
 
 /* Uses the node and replica counts of an existing store for whichever of nodes= and replicas=
- * was not given. For a store that is being resized, the arguments are its future counts. */
+ * was not given. For a store that is being resized, pass the counts that it will have
+ * afterwards. */
 void qfs_options_adopt_store(QfsOptions *options, guint nodes, guint replicas);
 
 /* Fills in the default numbers of nodes and replicas, and checks them against each other and
@@ -120,14 +128,16 @@ gboolean qfs_options_resolve_counts(QfsOptions *options, GError **error);
 /* Returns the options for libfuse as one escaped, newly allocated -o argument. Unless fsname=
  * was given, the store's directory is used as the fsname. */
 char *qfs_options_fuse_string(const QfsOptions *options);
-/* Returns the given options as a newly allocated -o argument. It omits the store's directory,
- * the layout and the settings that the store saves itself, and the options that only mount(8)
- * uses. */
+/* Returns the options that are needed to repeat this mount, as a newly allocated -o argument.
+ * The result omits the store's directory, the layout and settings that the store saves itself,
+ * and the options that only mount(8) uses. A store in etcd saves no settings, so they are
+ * included. */
 char *qfs_options_others(const QfsOptions *options);
 /* Returns `name` (such as "store=") followed by `value`, escaped for use with -o. The result is
  * newly allocated. */
 char *qfs_options_escape(const char *name, const char *value);
-/* Returns TRUE if `name` is one of the options that are passed to libfuse. */
+/* Returns TRUE if the option `name`, such as "ro", is among the options that this mount passes
+ * to libfuse. */
 gboolean qfs_options_has_fuse(const QfsOptions *options, const char *name);
 
 G_END_DECLS

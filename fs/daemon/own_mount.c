@@ -46,8 +46,8 @@ int qfs_own_mount_open(const QfsOwnMount *own, const char *path) {
   return -1;
 }
 
-/* Root unmounts by descriptor, which cannot affect another mount that takes over the path
- * concurrently. Other users need fusermount3, which accepts only a path. */
+/* The root user unmounts by descriptor, which cannot affect another mount that takes over the
+ * path concurrently. Other users need fusermount3, which accepts only a path. */
 gboolean qfs_own_mount_detach(int root, const char *path, GError **error) {
   g_autofree char *itself = g_strdup_printf("/proc/self/fd/%d", root);
   gboolean ok = TRUE;

@@ -21,8 +21,8 @@ typedef struct {
   int device;  /* Borrowed descriptor of /dev/fuse, which may have been closed since. */
 } QfsOwnMount;
 
-/* Returns the identity of the mount that this process has just made at `path`. The path must be
- * absolute, with symbolic links resolved. */
+/* Returns the identity of the mount that this process has just made at `path`. `device` is the
+ * mount's descriptor of /dev/fuse. The path must be absolute, with symbolic links resolved. */
 QfsOwnMount qfs_own_mount_at(const char *path, int device);
 
 /* Returns TRUE if `path`, a link in /proc, points into the mount with the device number
@@ -33,8 +33,8 @@ gboolean qfs_is_on_device(const char *path, guint minor);
  * holds a different mount or none. No request is sent to the daemon. */
 int qfs_own_mount_open(const QfsOwnMount *own, const char *path);
 
-/* Detaches the mount whose `root` was returned by qfs_own_mount_open, even if it is in use, and
- * closes `root`. The FUSE connection may already have ended. */
+/* Lazily unmounts this process's mount at `path`, even if it is in use, and closes `root`, the
+ * descriptor that qfs_own_mount_open returned. The FUSE connection may already have ended. */
 gboolean qfs_own_mount_detach(int root, const char *path, GError **error);
 
 G_END_DECLS

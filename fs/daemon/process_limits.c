@@ -11,7 +11,7 @@
 #define FILES_OF_NODE 32
 #define THREADS 16
 #define THREADS_OF_NODE 3
-/* Address space, most of which is never touched. */
+/* Virtual address space that the daemon and each node require. Most of it is never touched. */
 #define MEMORY_BYTES (G_GUINT64_CONSTANT(1) << 30)
 #define MEMORY_BYTES_OF_NODE (100u << 20)
 

@@ -63,8 +63,9 @@ char *qfs_remount_limits(const char *store) {
   return g_string_free(limits, FALSE);
 }
 
-/* Returns TRUE if the option `name` is in `options`, whose qfs_options_others is `others`. The
- * options of a mount by an earlier version include settings. */
+/* Returns TRUE if the option `name` was given in `options`. `others` is the result of
+ * qfs_options_others for `options`. `name` may also be a setting, because older versions of
+ * quorumfs saved the settings with the mount options. */
 static gboolean is_given(const QfsOptions *options, const char *others, const char *name) {
   QfsSetting setting;
   if (qfs_options_find_setting(name, &setting))

@@ -36,8 +36,8 @@
  * has to close the store, which can take a long time on a busy machine. */
 #define LOCK_TIMEOUT_US (20 * G_USEC_PER_SEC)
 #define SHORT_WAIT_US (2 * G_USEC_PER_SEC)
-/* A requested shutdown that takes longer than this is aborted. The store is designed to survive
- * that. */
+/* If a shutdown that a signal requested takes longer than this, the daemon exits without
+ * finishing it. The store is designed to survive such an exit. */
 #define SHUTDOWN_TIMEOUT_S 30
 
 typedef struct {
@@ -213,9 +213,10 @@ static gboolean prepare_mountpoint(Serve *serve, GError **error) {
   return prepared;
 }
 
-/* Returns a new temporary directory to mount on if the mount point holds a dead mount, and
- * otherwise NULL. The new mount then replaces the dead one atomically, so a process that keeps
- * writing never sees the underlying directory. Only root can do this. */
+/* If the mount point holds the dead mount of a crashed daemon and the caller is root, returns a
+ * new temporary directory on which to mount first. Otherwise returns NULL. The new mount is
+ * later moved from there to replace the dead one atomically, so a process that keeps writing
+ * never sees the underlying directory. */
 static char *make_staging_dir(const Serve *serve, GError **error) {
   return serve->point->stale && geteuid() == 0 ? g_dir_make_tmp("quorumfs-mount-XXXXXX", error)
                                                : NULL;
@@ -352,7 +353,8 @@ static void explain_lock(const char *store, GError *error) {
   else if (users != NULL)
     error->message =
         g_strdup_printf("%s, which was unmounted lazily but is still in use by %s", output, users);
-  /* The store is mounted in another mount namespace. */
+  /* The lock holder is alive but its mount is not visible here, so the store is mounted in
+   * another mount namespace. */
   else if (holder > 0 && !qfs_process_is_exiting(holder))
     error->message =
         g_strdup_printf("%s; run 'kill %d' to unmount it and stop its daemon", output, holder);
@@ -397,7 +399,8 @@ static QfsEngine *open_etcd(Serve *serve, GError **error) {
 
 static QfsEngine *open_embedded(Serve *serve, GError **error) {
   QfsEngineConfig *config = &serve->options->engine;
-  /* Until apply_settings, neither the old nor the new retention may expire a snapshot. */
+  /* If history= was given, keep snapshots for the maximum time until apply_settings runs, so
+   * that neither the saved nor the new value expires a snapshot before the mount has succeeded. */
   if (serve->options->settings.is_set[QFS_SETTING_HISTORY])
     qfs_settings_set(&config->settings, QFS_SETTING_HISTORY,
                      qfs_setting_table[QFS_SETTING_HISTORY].range.max);
@@ -406,8 +409,8 @@ static QfsEngine *open_embedded(Serve *serve, GError **error) {
   for (;;) {
     GError *failure = NULL;
     QfsEngine *engine = qfs_engine_open_embedded(config, key_changed, serve, &failure);
-    /* Stop waiting early if the previous daemon is stopped or its detached mount still has open
-     * files, because either can last indefinitely. */
+    /* Stop waiting for the store's lock early if the previous daemon is suspended, or if it was
+     * unmounted lazily and still has open files. Either state can last indefinitely. */
     if (engine == NULL && g_get_monotonic_time() > check_at_us) {
       const int holder = lock_holder_of(config->store);
       g_autofree char *users = qfs_mount_users_of(holder);

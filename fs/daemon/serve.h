@@ -26,9 +26,9 @@ int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboo
  * started. */
 int qfs_serve_in_child(QfsOptions *options, QfsMountpoint *point, pid_t *out_child);
 
-/* Returns the newly allocated message that the user sees after mounting. It consists of `what`
- * and the mount point, the store's directory and whether the store is new, and the command to
- * unmount. */
+/* Returns the newly allocated message that the user sees after mounting. Its first line is
+ * `what`, such as "mounted", followed by the mount point. The second line names the store and
+ * says whether it is new, and the third gives the command to unmount. */
 char *qfs_serve_describe(const char *what, const char *mountpoint, const char *store,
                          gboolean is_new);
 

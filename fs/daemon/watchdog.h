@@ -22,6 +22,7 @@
  * keeps no other files open. */
 typedef struct {
   pid_t process; /* PID of the watchdog; 0 or negative if there is none. */
+  /* Socket over which the daemon sends descriptors to the watchdog, or -1. */
   int channel;
 } QfsWatchdog;
 
@@ -30,9 +31,10 @@ typedef struct {
  * a node's disk busy. */
 QfsWatchdog qfs_watchdog_start(void);
 
-/* Passes the watchdog the mount to guard, identified by its minor device number, and the
- * daemon's listening socket, or -1 if there is none. Returns FALSE if that is impossible,
- * typically for lack of permission to open the abort file. The watchdog has then exited. */
+/* Tells the watchdog which FUSE connection to abort and which socket to shut down when the
+ * daemon exits. `minor` is the mount's minor device number, and `listens_at` is the listening
+ * socket of the metrics server, or -1. Returns FALSE on failure, typically for lack of
+ * permission to open the connection's abort file. The watchdog has then exited. */
 gboolean qfs_watchdog_watch(QfsWatchdog *watchdog, guint minor, int listens_at);
 
 /* Aborts the connection of every quorumfs mount whose daemon is dying, in case the watchdog was

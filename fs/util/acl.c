@@ -124,7 +124,8 @@ GBytes *qfs_acl_chmod(GBytes *xattrs, mode_t mode) {
   if (group != NULL)
     set_perm(group, mode >> 3);
   GBytes *list = NULL;
-  /* This cannot exceed the size limit, because the ACL keeps its length. */
+  /* This change cannot exceed the size limit for extended attributes, because the ACL keeps its
+   * length. */
   qfs_xattrs_change(xattrs, QFS_ACL_ACCESS, acl, len, QFS_XATTR_SET, &list);
   return list;
 }

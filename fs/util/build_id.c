@@ -25,7 +25,8 @@ static char *find_in(const guint8 *note, const guint8 *end) {
   return NULL;
 }
 
-/* Callback for dl_iterate_phdr. It stops after the first object, which is the program itself. */
+/* Callback for dl_iterate_phdr that searches for the build id. It stops the iteration after the
+ * first ELF object, which is the program itself. */
 static int look_at(struct dl_phdr_info *object, size_t size, void *data) {
   char **out = data;
   for (guint i = 0; i < object->dlpi_phnum && *out == NULL; i++) {

@@ -38,8 +38,8 @@ GBytes *qfs_copy_message_encode(const QfsCopyMessage *message) {
   return g_variant_get_data_as_bytes(variant);
 }
 
-/* Copies the bytes of `variant` into *field. Sharing them would let one record keep the whole
- * message in memory. */
+/* Copies the bytes of `variant` into *field. Referencing the bytes instead would let one record
+ * keep the whole message in memory. */
 static void decode_bytes(GVariant *variant, GBytes **field) {
   if (g_variant_get_size(variant) == 0)
     return;

@@ -31,8 +31,8 @@ typedef struct {
 /* The types of request. Each comment names the fields of QfsCopyMessage that the request and its
  * reply use. */
 typedef enum {
-  /* Makes the mount store the times of its directories. The reply has the root directory in
-   * `records`. */
+  /* Makes the daemon store the directory times that so far exist only in its memory. The reply
+   * has the root directory in `records`. */
   QFS_COPY_BEGIN,
   /* Lists the directory `key` (see qfs_dir_text), starting after the name `key2`, which may be
    * "". The reply has the entries in `records`, including tombstones, and sets `flag` if more
@@ -41,23 +41,27 @@ typedef enum {
   /* Returns the file `key` in `records`, and selects that version for later READ and SEEK
    * requests. */
   QFS_COPY_GET,
-  QFS_COPY_LOOK, /* Works like GET, but does not change the version that READ and SEEK use. */
-  /* Reads `length` bytes at `offset` of the selected version. The reply has them in `data`. */
+  /* Returns the file `key` as QFS_COPY_GET does, but does not change the version that READ and
+   * SEEK requests use. */
+  QFS_COPY_LOOK,
+  /* Reads `length` bytes at `offset` of the file version that the last GET request selected. The
+   * reply has the bytes in `data`. */
   QFS_COPY_READ,
-  /* Finds the next data from `offset` on, or the next hole if `flag` is set. The reply has the
-   * position in `offset`. */
+  /* Finds the next data at or after `offset` in the file that the last GET request selected, or
+   * the next hole if `flag` is set. The reply has the resulting file offset in `offset`. */
   QFS_COPY_SEEK,
   /* The remaining requests need a handle that is open for writing. */
-  /* Stages `data` at `offset` of a new value for `key`. `flag` marks the first piece of the
-   * value. */
+  /* Stores `data` at `offset` of a new value for `key`. The value stays invisible until an
+   * IMPORT request refers to it. `flag` is set for the first piece of the value. */
   QFS_COPY_STAGE,
-  /* Imports the version in `records` at `key` and `path` (QFS_WRITE_IMPORT). `flag` means that
-   * its data was staged. The reply has the current version in `records`, and sets `flag` if that
-   * version was already there. */
+  /* Stores the version in `records` under `key`, whose path is `path` (see QFS_WRITE_IMPORT).
+   * `flag` means that the version's data was sent earlier with STAGE requests. The reply has the
+   * key's current version in `records`, and sets `flag` if the store kept the version that it
+   * already had. */
   QFS_COPY_IMPORT,
-  /* Imports a hard link at `key` and `path` to the existing name `key2` (QFS_LINK_IMPORT).
-   * `records` holds the file, with the timestamp of the new name. The reply is the same as for
-   * IMPORT. */
+  /* Creates `key`, whose path is `path`, as a hard link to the existing name `key2` (see
+   * QFS_LINK_IMPORT). `records` holds the file's record, with the timestamp of the new name. The
+   * reply is the same as for IMPORT. */
   QFS_COPY_LINK,
   /* Waits until the imported data is durable. */
   QFS_COPY_SYNC,
@@ -69,10 +73,11 @@ typedef struct {
   guint32 verb;  /* A QfsCopyVerb. */
   guint32 error; /* In a reply, 0 for success or an errno value. */
   char *key, *key2;
-  char *path; /* The path that is reported to watchers for `key`, or "" if unknown. */
+  char *path; /* The path to report in .quorumfs/events for a change of `key`, or "" if unknown. */
   guint64 offset, length;
   gboolean flag;
-  /* Array of QfsRecord. The fields object, spans, seq, birth and nlink are not transmitted. */
+  /* Array of QfsRecord. The record fields `object`, `spans`, `seq`, `birth` and `nlink` are not
+   * transmitted. */
   GPtrArray *records;
   GBytes *data;
 } QfsCopyMessage;

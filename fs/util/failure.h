@@ -8,8 +8,8 @@ G_BEGIN_DECLS
 
 #define QFS_NO_REPLICAS "not supported by the etcd engine, because etcd manages replication itself"
 
-/* Returns a static explanation of the errno value `error` in a multi-host store, or NULL if the
- * error needs no explanation. */
+/* Returns a static string that explains what the errno value `error` means in a multi-host store
+ * (etcd engine), or NULL if the error needs no explanation. */
 const char *qfs_failure_explain_multihost(int error);
 /* Returns a description of `status` for the log, including what the engine knows about the
  * cause. The caller frees the result. */

@@ -3,8 +3,9 @@
 
 char *qfs_json_text(JsonNode *node, gboolean pretty) {
   g_autofree char *raw = json_to_string(node, pretty), *json = g_utf8_make_valid(raw, -1);
-  /* json-glib does not escape U+001F, which JSON requires, or the C1 controls, which a terminal
-   * would interpret. The only control character outside strings is the newline. */
+  /* Escape the control characters that json-glib leaves unescaped. These are U+001F, which is
+   * invalid in a JSON string, and U+0080 to U+009F, which a terminal would interpret. Newlines
+   * are left alone, because they are the only control characters that occur outside strings. */
   GString *text = g_string_new(NULL);
   for (const char *at = json; *at != '\0'; at = g_utf8_next_char(at)) {
     const gunichar c = g_utf8_get_char(at);

@@ -22,8 +22,8 @@
 G_BEGIN_DECLS
 
 #define QFS_LOG_KEPT 100
-/* The g_log level for a refused command. The message appears in last-error, but does not count
- * as a warning about the store. */
+/* The g_log level for a command that the daemon refuses. The message appears in
+ * .quorumfs/last-error, but does not count as a warning about the store. */
 #define QFS_LOG_REFUSAL (1 << G_LOG_LEVEL_USER_SHIFT)
 
 /* Directs the log to the file at the absolute `path`, or to no file if `path` is NULL. Call this
@@ -47,9 +47,9 @@ void qfs_log_flush(void);
 /* Returns the recent log lines, oldest first and each ending in a newline. The caller frees the
  * result. */
 char *qfs_log_recent(void);
-/* Returns a newly allocated copy of the latest warning, error or refusal, or NULL if there was
- * none. *out_at_us receives the wall-clock time of the latest warning or error, or 0 if there
- * was none. */
+/* Returns a newly allocated copy of the latest log line that reports a warning, an error or a
+ * refused command, or NULL if there was none. *out_at_us receives the wall-clock time of the
+ * latest warning or error, or 0 if there was none. */
 char *qfs_log_last_fault(gint64 *out_at_us);
 /* Returns a shell command that shows the log. `control_file` is the path from which the recent
  * lines can be read. The caller frees the result. */

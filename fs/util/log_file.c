@@ -18,10 +18,10 @@ struct QfsLogFile {
   /* Queued lines that the writing thread has not taken yet. Protected by `lock`. */
   GString *waiting;
   guint n_waiting; /* Number of log lines in `waiting`. Protected by `lock`. */
-  /* Number of dropped lines for which no note has been queued yet. Protected by `lock`. */
+  /* Number of dropped log lines that no "messages were dropped" note reports yet. Protected by
+   * `lock`. */
   guint missed;
-  guint
-      noted; /* Number of dropped lines that the notes in `waiting` report. Protected by `lock`. */
+  guint noted;      /* Number of dropped lines that `waiting` reports. Protected by `lock`. */
   gboolean writing; /* The thread is currently writing lines. Protected by `lock`. */
 };
 
@@ -83,16 +83,16 @@ static gboolean write_all(int fd, const char *text, gsize len) {
   return TRUE;
 }
 
-/* Inserts a note that `missed` lines were dropped into the queue at the given byte position (-1
- * for the end). The caller holds the lock. */
+/* Inserts a note into the queued log text, at byte offset `place` (-1 for the end), which says
+ * that `missed` lines were dropped. The caller holds the lock. */
 static void note_gap(QfsLogFile *file, gssize place, guint missed) {
   g_autofree char *gap = g_strdup_printf("(%u log messages were dropped here)\n", missed);
   g_string_insert(file->waiting, place, gap);
   file->noted += missed;
 }
 
-/* Appends a note to the queue if lines were dropped since the last note. The caller holds the
- * lock. */
+/* If log lines were dropped and not yet reported, appends a note with their number to the queue.
+ * The caller holds the lock. */
 static void note_missed(QfsLogFile *file) {
   if (file->missed > 0)
     note_gap(file, -1, file->missed);
@@ -122,7 +122,8 @@ static gpointer write_lines(gpointer data) {
     else if (file->waiting->len > 0)
       note_gap(file, 0, count);
     else
-      /* The disk is refusing writes, so report the loss with the next line. */
+      /* The write failed and nothing else is queued, so report the dropped lines when the next
+       * line is logged. */
       file->missed += count;
     file->writing = FALSE;
     g_cond_broadcast(&file->changed);

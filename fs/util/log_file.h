@@ -26,6 +26,7 @@ typedef struct QfsLogFile QfsLogFile;
  * owner, because the log may contain key names. The file stays open until the process exits. On
  * failure returns NULL and sets a one-line error. */
 QfsLogFile *qfs_log_file_open(const char *path, GError **error);
+/* Returns the path of the log file. The string belongs to `file`. */
 const char *qfs_log_file_path(const QfsLogFile *file);
 /* Starts the thread that writes the file. Call this once, in the process that will log, before
  * the first line is added. */

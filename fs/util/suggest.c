@@ -36,7 +36,8 @@ const char *qfs_suggest(const char *word, const char *const *candidates) {
   const char *nearest = NULL, *completion = NULL;
   for (; *candidates != NULL; candidates++) {
     const gsize distance = edit_distance(word, *candidates);
-    /* A candidate that shares nothing with a very short word is not a correction of it. */
+    /* Require fewer edits than the word has characters. Otherwise a very short word would match
+     * a candidate that has nothing in common with it. */
     if (distance < limit && distance < length) {
       limit = distance;
       nearest = *candidates;

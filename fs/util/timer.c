@@ -11,8 +11,8 @@ typedef struct {
 struct QfsTimer {
   GMutex lock;
   GCond wake;
-  /* Pending entries, sorted by time. Nearly all have the same delay, so a new one usually goes
-   * at the end. Protected by `lock`. */
+  /* Scheduled calls, sorted by due time. Nearly all calls are scheduled with the same delay, so
+   * a new one usually goes at the end. Protected by `lock`. */
   GQueue entries;
   gboolean stop; /* The timer is shutting down. Protected by `lock`. */
   GThread *thread;

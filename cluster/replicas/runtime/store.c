@@ -36,8 +36,8 @@ struct QfsStore {
   /* Contents of the store.conf left by an interrupted attempt to create the store. Its `nodes`
    * is 0 if there was no such attempt. */
   QfsStoreConf unfinished;
-  /* Restores store.conf and the lock file if they vanish. NULL before the store is ready and for
-   * a temporary store. */
+  /* Background check that recreates store.conf and the lock file if they vanish. NULL before the
+   * store is ready and for a temporary store. */
   QfsStoreGuard *guard;
   char *node_dirs[QFS_NODES_MAX];
   /* For each node, the directory from which qfs_store_open moved the node's replica, or NULL. */
@@ -154,8 +154,9 @@ static gboolean is_on_disk_of(const QfsStore *store, guint node) {
 }
 
 /* Returns TRUE if the store's lock may be taken over from process `pid`. That process must have
- * been killed and be blocked on the disks of fewer than half of the nodes, none of which holds
- * the store's own directory. */
+ * been killed and be unable to exit because the disks of some nodes hang. These nodes must be
+ * fewer than half of all nodes, and none of them may be on the same disk as the store's
+ * directory. */
 static gboolean may_take_over_lock(int pid, gconstpointer data) {
   const QfsStore *store = data;
   guint64 nodes = 0;
@@ -332,8 +333,8 @@ static gboolean write_all(int fd, const char *bytes, gsize len) {
   return TRUE;
 }
 
-/* Copies up to offset `end` or to the end of the file. Sets *out_source_failed if reading
- * failed, as opposed to writing. */
+/* Copies bytes from the current offset of `from` to `to`, up to offset `end` or the end of the
+ * file. Sets *out_source_failed if reading failed, as opposed to writing. */
 static gboolean copy_bytes(int from, int to, off_t end, gboolean *out_source_failed) {
   g_autofree char *buffer = g_malloc(1 << 20);
   for (off_t at = lseek(from, 0, SEEK_CUR); at < end;) {
@@ -478,8 +479,9 @@ static void exchange(char **dirs, guint i, guint j) {
 }
 
 /* Assigns each node the directory that holds its replica, according to the node number recorded
- * in each replica. Each swap of two directories gives one replica to its node. A replica that
- * remains in another node's directory is a duplicate. */
+ * in each replica. The function swaps pairs of entries in node_dirs, and each swap matches at
+ * least one node with its replica. A replica that is left unmatched is a duplicate of another
+ * one. */
 static void find_replicas(QfsStore *store) {
   const guint n = store->conf.places;
   g_autofree QfsReplicaLabel *label = g_new0(QfsReplicaLabel, n);
@@ -501,7 +503,7 @@ static void find_replicas(QfsStore *store) {
 }
 
 /* Fails if some node directories hold the wrong replicas and no majority of the nodes has the
- * right ones. A node can set a foreign replica aside and be rebuilt only if such a majority
+ * right ones. A node can quarantine a wrong replica and be rebuilt only if such a majority
  * exists. Without a majority, disks are missing or store.conf belongs to another store. */
 static gboolean check_owners(const QfsStore *store, GError **error) {
   g_autoptr(GString) wrong = g_string_new(NULL);
@@ -735,8 +737,9 @@ gboolean qfs_store_ready(QfsStore *store, GError **error) {
 gboolean qfs_store_resized(QfsStore *store, GError **error) {
   g_autoptr(GMutexLocker) locker G_GNUC_UNUSED = g_mutex_locker_new(&store->conf_lock);
   g_assert(store->ready);
-  /* Record the swapped directories explicitly. Otherwise a remaining node's directory could be
-   * forgotten together with the removed nodes. */
+  /* If replicas were found in each other's directories, record the actual directory of each
+   * remaining node. Otherwise that directory could be dropped from store.conf together with the
+   * entry of a removed node. */
   for (guint i = 0; store->is_exchanged && i < store->nodes; i++) {
     g_free(store->conf.node_dirs[i]);
     store->conf.node_dirs[i] = g_strdup(store->node_dirs[i]);
@@ -763,8 +766,8 @@ gboolean qfs_store_save_settings(QfsStore *store, const QfsSettings *changes, GE
   const guint64 revision = store->conf.settings_revision;
   if (!qfs_settings_merge(&store->conf.settings, changes))
     return TRUE;
-  /* Basing the revision number on the clock keeps it increasing even if store.conf was restored
-   * from an old copy. */
+  /* The revision number of the settings is based on the clock, so that it keeps increasing even
+   * if store.conf was restored from an old copy. */
   store->conf.settings_revision = MAX(revision + 1, (guint64)g_get_real_time() / 1000);
   if (write_conf(store, store->conf.places, error))
     return TRUE;

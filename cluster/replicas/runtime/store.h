@@ -5,8 +5,12 @@
  * `store.conf` (store_conf.h), and it creates and removes the directories. The contents of a
  * node's directory belong to the node.
  *
+ * A caller opens the store with qfs_store_open, starts the nodes, and then calls
+ * qfs_store_ready. Closing the store before qfs_store_ready undoes the open.
+ *
  * Invariants:
- * - D1. At most one process holds a store, and replicas are accessed only while it is held.
+ * - D1. At most one process holds a store's lock, and replicas are accessed only while the lock
+ *   is held.
  * - D2. A failed open leaves the file system as it was.
  * - D3. While store.conf says `creating`, no write has been acknowledged, and the next open
  *   deletes the replicas and starts again. store.conf says `ready` before the first request is
@@ -14,16 +18,19 @@
  * - D4. A copy of a store's directory never touches the original's nodes. Node directories
  *   outside the store are used only if the store is still where store.conf was written, or if
  *   the user names them again.
- * - D5. A killed process that is blocked on the disks of fewer than half of the nodes keeps
- *   those nodes locked, but not the store.
+ * - D5. If a killed daemon cannot exit because the disks of fewer than half of the nodes hang,
+ *   those nodes stay locked, but another process may take over the store's lock.
  * - D6. If `lock` or `store.conf` disappears while the store is in use, it is recreated as soon
  *   as the store's directory exists (store_guard.h).
- * - D7. Each replica is found by its label in any of the node directories, so a user who swapped
- *   directories or mounted disks in another order need not correct that.
+ * - D7. Each replica records its node number and is recognized by that number in any of the node
+ *   directories, so a user who swapped directories or mounted disks in another order need not
+ *   correct that.
  *
- * Threading: one thread, unless a function says otherwise. Functions that access files block.
+ * Threading: only one thread may use a store, unless a function says otherwise. Functions that
+ * access files block.
  *
- * Errors: QFS_ENGINE_ERROR, with a one-line message suitable for standard error.
+ * Errors: errors are in the domain QFS_ENGINE_ERROR, with a one-line message suitable for
+ * standard error.
  */
 #pragma once
 
@@ -39,13 +46,16 @@ QfsStore *qfs_store_open(const QfsEngineConfig *config, GError **error);
 
 /* Returns TRUE if qfs_store_open created the store. */
 gboolean qfs_store_is_new(const QfsStore *store);
-/* Returns TRUE if this mount requests a different number of nodes or replicas than the last one. */
+/* Returns TRUE if this mount requests a different number of nodes or replicas than the previous
+ * mount did. The result is FALSE once qfs_store_ready has saved the new numbers. */
 gboolean qfs_store_is_resized(const QfsStore *store);
-/* Returns the number of nodes that may hold data. The coordinator opens these when it starts. */
+/* Returns the number of nodes that may already hold data according to store.conf. The
+ * coordinator opens these nodes when it starts. */
 guint qfs_store_known(const QfsStore *store);
-/* Returns the number of node directories, which covers both the existing and the requested
- * nodes. */
+/* Returns the number of node directories, which is the larger of qfs_store_known and the number
+ * of nodes that this mount requests. */
 guint qfs_store_places(const QfsStore *store);
+/* Returns the UUID that identifies the store. The string is borrowed. */
 const char *qfs_store_uuid(const QfsStore *store);
 /* Returns the absolute path of the store's directory. */
 const char *qfs_store_dir(const QfsStore *store);
@@ -54,13 +64,13 @@ const char *qfs_store_node_dir(const QfsStore *store, guint node);
 /* Returns the text of store.conf as a newly allocated string, for the copies in the node
  * directories. Any thread may call this. */
 char *qfs_store_describe(QfsStore *store);
-/* Returns a newly allocated message that says why the missing store.conf or lock file cannot be
- * recreated, or NULL if both exist. Any thread may call this. */
+/* If store.conf or the lock file has disappeared and cannot be recreated, returns a newly
+ * allocated message with the reason. Otherwise returns NULL. Any thread may call this. */
 char *qfs_store_fault(const QfsStore *store);
 
 /* Durably marks the store as ready in store.conf, with the current node directories and the
- * requested numbers of nodes and replicas. Then deletes moved replicas from their old
- * directories. */
+ * requested numbers of nodes and replicas. If qfs_store_open copied replicas to new directories,
+ * this function then deletes the originals. */
 gboolean qfs_store_ready(QfsStore *store, GError **error);
 /* Removes the surplus nodes from store.conf after a resize has deleted their replicas. Any
  * thread may call this, one at a time. */
@@ -79,8 +89,9 @@ gint64 qfs_store_scrubbed_ms(const QfsStore *store);
  * a time. */
 void qfs_store_note_scrub(const QfsStore *store, gint64 at_ms);
 
-/* Records in store.conf that the eviction of `nodes` may have lost data permanently. The record
- * stays until the operator dismisses it. Any thread may call this. */
+/* Records in store.conf that the eviction of `nodes` may have lost data permanently. The entry
+ * stays until the operator dismisses it. A failure to write store.conf is only logged. Any
+ * thread may call this. */
 void qfs_store_note_loss(QfsStore *store, QfsNodeSet nodes);
 /* Removes the record of a possible data loss from store.conf. Any thread may call this. */
 gboolean qfs_store_forget_loss(QfsStore *store, GError **error);

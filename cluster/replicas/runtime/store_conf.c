@@ -29,8 +29,9 @@ static guint read_number(GKeyFile *file, const char *name, guint max) {
   return number <= max ? (guint)number : 0;
 }
 
-/* Reads a path, which may contain any bytes although a key file is UTF-8. The paths here begin
- * with / or ./ and never with a space, so the key file's escapes are the same as C's. */
+/* Reads a path from store.conf. A key file must be UTF-8, but a path may contain any bytes, so C
+ * escapes are decoded here. This also decodes the key file's own escapes, which differ from C's
+ * only for a leading space, and these paths begin with / or ./ instead. */
 static char *read_path(GKeyFile *file, const char *name) {
   g_autofree char *escaped = g_key_file_get_value(file, GROUP, name, NULL);
   return escaped != NULL ? g_strcompress(escaped) : NULL;

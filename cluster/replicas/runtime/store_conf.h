@@ -70,8 +70,8 @@ typedef struct {
 /* Frees the strings in `conf`. */
 void qfs_store_conf_clear(QfsStoreConf *conf);
 
-/* Reads the store.conf in `dir`. If the file does not exist, returns TRUE with *out_found set to
- * FALSE and leaves *out unchanged. */
+/* Reads the store.conf in `dir` into *out, which the caller clears with qfs_store_conf_clear. If
+ * the file does not exist, returns TRUE with *out_found set to FALSE and leaves *out unchanged. */
 gboolean qfs_store_conf_read(const char *dir, QfsStoreConf *out, gboolean *out_found,
                              GError **error);
 /* Writes the store.conf in `dir` and records `dir` as the store's location. The file is durable
@@ -80,8 +80,8 @@ gboolean qfs_store_conf_write(const char *dir, const QfsStoreConf *conf, GError 
 
 /* Returns the text of store.conf for the store in `dir`, newly allocated. */
 char *qfs_store_conf_to_text(const char *dir, const QfsStoreConf *conf);
-/* Parses the text of a store.conf. Returns FALSE and sets `error` if it is damaged or has a
- * newer format. */
+/* Parses `text` as the store.conf of the store in `dir`, against which relative node directories
+ * are resolved. Returns FALSE and sets `error` if the text is damaged or has a newer format. */
 gboolean qfs_store_conf_from_text(const char *dir, const char *text, QfsStoreConf *out,
                                   GError **error);
 

@@ -151,8 +151,8 @@ gboolean qfs_store_adopt_newer_settings(const char *dir, const char *node_dir, Q
   return is_newer;
 }
 
-/* Takes the settings from the newest copy of store.conf. A node that was down when they changed
- * has an older one. */
+/* Takes the settings from the newest of the nodes' copies of store.conf. The copies can differ,
+ * because a node that was down when the settings changed still has the old ones. */
 static void recover_settings(const Places *places, const char *dir, QfsStoreConf *conf) {
   for (guint i = 0; i < conf->places; i++) {
     g_autofree char *place = place_of(places, dir, i);

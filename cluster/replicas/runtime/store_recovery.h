@@ -1,11 +1,13 @@
 /* store_recovery.h - recovers a store's configuration from its nodes when store.conf, or the
  * whole store directory, is lost.
  *
- * Each node's copy of store.conf names the other nodes, so one node leads to all. Without such a
- * copy, a majority of the replicas is needed to identify the store.
+ * Each node's copy of store.conf names the directories of the other nodes, so finding one node
+ * is enough to find them all. Without such a copy, a majority of the replicas is needed to
+ * identify the store.
  *
- * The caller must hold the store's lock and have no replica open. Only qfs_store_probe needs no
- * lock. The functions block on file access and report errors as QFS_ENGINE_ERROR.
+ * The caller must hold the store's lock and have no replica open. Only qfs_store_probe, which is
+ * implemented in this module but declared in cluster/engine.h, needs no lock. The functions
+ * block on file access and report errors as QFS_ENGINE_ERROR.
  */
 #pragma once
 
@@ -13,10 +15,11 @@
 
 G_BEGIN_DECLS
 
-/* Reconstructs the configuration of the store in `dir`. Looks for nodes in the directories in
- * `named` (NULL where none is given), in the default directories, and wherever the copies of
- * store.conf point. Sets *out_found to FALSE if no replica exists. If there are too few, returns
- * FALSE with an error that names the missing nodes. */
+/* Reconstructs the configuration of the store in `dir`. Looks for nodes in the directories that
+ * the user gave, in the default directories, and wherever the copies of store.conf point.
+ * `named[i]` is the directory given for node i + 1, or NULL. Sets *out_found to FALSE if no
+ * replica exists. If too few replicas exist, returns FALSE with an error that names the missing
+ * nodes. */
 gboolean qfs_store_recover_conf(const char *dir, char *const *named, QfsStoreConf *out,
                                 gboolean *out_found, GError **error);
 
@@ -24,8 +27,9 @@ gboolean qfs_store_recover_conf(const char *dir, char *const *named, QfsStoreCon
  * belongs to the same store and has a higher revision. Returns TRUE if it did. */
 gboolean qfs_store_adopt_newer_settings(const char *dir, const char *node_dir, QfsStoreConf *conf);
 
-/* Returns advice on how to mount the other store to which the replica in node_dir belongs. The
- * newly allocated text is for the end of an error message about the store in `dir`. */
+/* Returns newly allocated advice for an error message, for the case that node_dir holds a
+ * replica that does not belong to the store in `dir`. The advice explains how to mount the store
+ * to which the replica belongs. */
 char *qfs_store_foreign_advice(const char *dir, const char *node_dir);
 
 /* Returns the default directory of `node` in the store `dir`, newly allocated. */

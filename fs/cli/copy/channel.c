@@ -6,8 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Size of the first read of a response. Most responses fit, and it is kept small because the
- * kernel pins every page of the read buffer. */
+/* Number of bytes requested by the first read of a response. Most responses fit in this size. It
+ * is kept small because the kernel pins every page of the read buffer in memory. */
 #define FIRST_READ 8192
 
 G_DEFINE_QUARK(qfs_copy_error, qfs_copy_error)
@@ -27,7 +27,7 @@ static const char *explain(int code) {
     return "the file kept changing while it was being copied; run the copy again";
   case ENOTCONN:
   case ECONNABORTED:
-  case ECANCELED: /* With io_uring, the end of the connection is reported as ECANCELED. */
+  case ECANCELED: /* With io_uring, a lost FUSE connection is reported as ECANCELED. */
     return "the store's daemon is no longer running";
   case EHOSTDOWN:
     return "no quorum: too few nodes or etcd members are available";

@@ -25,8 +25,9 @@ CopyChannel *copy_channel_open(const char *mountpoint, gboolean is_target, GErro
 void copy_channel_close(CopyChannel *channel); /* Closes and frees a channel. Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(CopyChannel, copy_channel_close)
 
-/* Sends `request` and returns the response, which the caller frees. The response is checked to
- * contain the fields that the request's verb requires. On failure, returns NULL and sets *error. */
+/* Sends `request` to the daemon and returns the response, which the caller frees. Checks that
+ * the response contains the fields required for this type of request. On failure, returns NULL
+ * and sets *error. */
 QfsCopyMessage *copy_channel_call(CopyChannel *channel, QfsCopyMessage request, GError **error);
 /* Fetches the record of `key` with `verb`, which is QFS_COPY_GET or QFS_COPY_LOOK. *out receives
  * a new reference, or NULL if the file does not exist. */

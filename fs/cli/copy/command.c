@@ -8,7 +8,8 @@
 
 static char *size_text(const QfsCopyCounts *counts) {
   g_autofree char *size = g_format_size_full(counts->of[QFS_COPY_BYTES], G_FORMAT_SIZE_IEC_UNITS);
-  return g_str_to_ascii(size, "C"); /* GLib's text contains a no-break space. */
+  /* GLib's formatted size contains a no-break space, so convert it to ASCII. */
+  return g_str_to_ascii(size, "C");
 }
 
 static void draw_progress(const QfsCopyCounts *counts) {

@@ -5,7 +5,8 @@ static gint deepest_first(gconstpointer a, gconstpointer b) {
   return (gint)(*(CopyEntry *const *)b)->depth - (gint)(*(CopyEntry *const *)a)->depth;
 }
 
-/* Runs `task` on the deferred entries one tree level at a time, starting with the deepest level. */
+/* Runs `task` on each entry that was postponed for the kind of work `deferred`. The entries are
+ * processed one directory level at a time, starting with the deepest level. */
 static void run_bottom_up(Copy *copy, CopyDeferred deferred, CopyTask task) {
   GPtrArray *entries = copy->deferred[deferred];
   g_ptr_array_sort(entries, deepest_first);
@@ -40,8 +41,10 @@ gboolean qfs_copy(const QfsCopyConfig *config, QfsCopyCounts *out_counts) {
   copy_push_links(copy, copy->deferred[COPY_DEFERRED_LINK]);
   copy_wait(copy);
   run_once(copy, sync_target);
-  /* A raised floor makes later runs assume that everything below it is done. Floors are
-   * therefore raised only if nothing failed, and only after the target was synced. */
+  /* A directory's floor is the timestamp up to which everything below the directory counts as
+   * deleted. Once the target has the source's floor, later copies assume that those deletions
+   * have been applied. Floors are therefore raised only if nothing failed, and only after the
+   * target was synced. */
   if (copy->counts.of[QFS_COPY_FAILED] == 0) {
     run_bottom_up(copy, COPY_DEFERRED_FLOOR, copy_raise_floor);
     run_once(copy, sync_target);

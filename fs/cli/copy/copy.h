@@ -23,12 +23,13 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  QFS_COPY_COPIED,     /* Names copied, of any file type. */
-  QFS_COPY_TOMBSTONES, /* Tombstones copied. */
-  QFS_COPY_UNCHANGED,  /* Names and tombstones that the target already had. */
-  QFS_COPY_SUPERSEDED, /* Names and tombstones for which the target has a newer version. */
+  QFS_COPY_COPIED,     /* Number of names copied, of any file type. */
+  QFS_COPY_TOMBSTONES, /* Number of tombstones (deletions) copied. */
+  QFS_COPY_UNCHANGED,  /* Number of names and tombstones that the target already had. */
+  /* Number of names and tombstones skipped because the target has a newer version. */
+  QFS_COPY_SUPERSEDED,
   QFS_COPY_FAILED,
-  QFS_COPY_BYTES, /* Bytes of values sent, not counting holes. */
+  QFS_COPY_BYTES, /* Number of bytes of file data sent, not counting holes. */
   QFS_COPY_COUNTS
 } QfsCopyCount;
 

@@ -13,27 +13,30 @@
 
 G_BEGIN_DECLS
 
-/* ---- entry.c ---- */
+/* ---- Functions defined in entry.c ---- */
 
-/* One name in the tree, with the versions that the source and the target have of it. Only one
- * task at a time modifies an entry. While the children of a directory are being processed, only
- * the directory's `is_deleted` and `after` fields change. */
+/* One name in the directory tree being copied, with its version in the source store and its
+ * version in the target store. Only one task at a time modifies an entry. While the children of
+ * a directory are being processed, only the directory's `is_deleted` and `after` fields change. */
 typedef struct CopyEntry CopyEntry;
 struct CopyEntry {
   gatomicrefcount refs;
   CopyEntry *parent; /* Parent directory; NULL for the root. */
   guint depth;
-  char *key;            /* Key of this name in the target store. */
-  QfsRecord *source;    /* The source's version, as the listing returned it. */
-  QfsRecord *target;    /* The target's version when last seen; NULL if it has none. */
+  char *key;         /* Key of this name in the target store. */
+  QfsRecord *source; /* The source store's version, as the directory listing returned it. */
+  QfsRecord *target; /* The last version seen in the target store; NULL if the target has none. */
   CopyEntry *next_link; /* Next hard link to the same source file; borrowed. */
 
   /* The remaining fields are used for directories only. */
-  /* In each store, the highest floor on the path to this directory before the copy. */
+  /* For each store, the highest floor of this directory and its ancestors before the copy. A
+   * floor is the timestamp up to which everything below a directory counts as deleted. */
   guint64 source_floor, target_floor;
-  gboolean is_new; /* The target had no entries under this name. */
+  /* Before the copy, the target had neither a directory nor a directory's tombstone with this
+   * name. */
+  gboolean is_new;
   gint is_deleted; /* Atomic. Set while the target has only a tombstone of this directory. */
-  char *after;     /* The next page of the listing starts after this name. */
+  char *after;     /* The next page of this directory's listing starts after this name. */
 };
 
 /* Creates an entry for the name of `source` in the directory `parent`. The caller keeps its
@@ -47,23 +50,25 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(CopyEntry, copy_entry_unref)
 void copy_entry_set_target(CopyEntry *entry, const QfsRecord *target);
 /* Returns the entry's path relative to the mount point ("" for the root), newly allocated. */
 char *copy_entry_path(const CopyEntry *entry);
-/* Returns TRUE if the target's version `target`, which is in directory `dir`, counts as deleted.
- * That is the case if the source has the higher floor on this path and the version is older than
- * that floor. */
+/* Returns TRUE if `target`, a version in the target store's directory `dir`, counts as deleted.
+ * That is the case if the source has the higher floor (the timestamp up to which everything
+ * below a directory counts as deleted) and `target` is older than that floor. */
 gboolean copy_is_outdated(const CopyEntry *dir, const QfsRecord *target);
-/* Decides by timestamps and floors whether the source's version `source` replaces the target's
- * version. If so, returns a private copy of `source` in the form in which the target must store
- * it. Returns NULL if the target's version is kept. */
+/* Decides whether the source store's version `source` replaces the target store's version of
+ * `entry`. The decision uses the timestamps of both versions and the floors (deletion
+ * timestamps) of their directories. If `source` wins, returns a new copy of it, adjusted for
+ * storing in the target. Otherwise returns NULL. */
 QfsRecord *copy_entry_winner(const CopyEntry *entry, const QfsRecord *source);
 /* Returns the reason why `source` is not copied: QFS_COPY_UNCHANGED if the target already has
  * this version, and otherwise QFS_COPY_SUPERSEDED. */
 QfsCopyCount copy_entry_skip_reason(const CopyEntry *entry, const QfsRecord *source);
 
-/* ---- workers.c ---- */
+/* ---- Functions defined in workers.c ---- */
 
 #define COPY_WORKERS 16
 
-/* Kinds of work that are deferred until the tree walk has finished. They run in this order. */
+/* Kinds of work that are deferred until the tree walk has finished, in the order in which they
+ * run. */
 typedef enum {
   COPY_DEFERRED_REMOVE,
   COPY_DEFERRED_LINK,
@@ -83,7 +88,9 @@ struct Copy {
   CopyWorker workers[COPY_WORKERS];
   GMutex lock; /* Protects all following fields. */
   GCond has_tasks, is_idle;
-  GQueue tasks; /* Pending tasks. The newest runs first, which keeps few listing pages in memory. */
+  /* Pending tasks. The newest task runs first, so that only a few pages of directory listings
+   * are in memory at a time. */
+  GQueue tasks;
   guint unfinished; /* Number of queued or running tasks. */
   gboolean is_stopped, is_over;
   gint64 progress_due_us;
@@ -102,7 +109,8 @@ Copy *copy_new(const QfsCopyConfig *config, GError **error);
 void copy_free(Copy *copy);
 /* Queues `task` for a worker thread and takes a reference to `entry`, which may be NULL. */
 void copy_push(Copy *copy, CopyTask task, CopyEntry *entry);
-/* Adds a reference to `entry` to the list of deferred work of the kind `deferred`. */
+/* Appends `entry` to the list of deferred work of the kind `deferred`. The list takes its own
+ * reference. */
 void copy_postpone(Copy *copy, CopyDeferred deferred, CopyEntry *entry);
 /* Blocks until all tasks have finished, reporting progress periodically. Afterwards the caller
  * may access `copy` without the lock. */
@@ -113,40 +121,42 @@ void copy_count(Copy *copy, QfsCopyCount count, guint64 n);
  * Call this after each file, with the outcome in `count`. */
 void copy_report_if_skipped(Copy *copy, const CopyEntry *entry, QfsCopyCount count);
 
-/* ---- transfer.c (these functions keep entry->target up to date) ---- */
+/* ---- Functions defined in transfer.c, all of which keep entry->target up to date ---- */
 
-/* Imports a version that has no chunks into the target store. *out_count receives the statistic
- * that the outcome belongs to; `out_count` may be NULL. */
+/* Imports `version`, which has no data chunks, into the target store. *out_count receives the
+ * statistic (such as copied or unchanged) under which the result is to be counted. `out_count`
+ * may be NULL. */
 gboolean copy_import(CopyWorker *worker, CopyEntry *entry, QfsRecord *version,
                      QfsCopyCount *out_count, GError **error);
-/* Imports `source`, which must not be a directory, if it wins over the target's version. If
- * `source` is a regular file, it must be the record that the worker's most recent QFS_COPY_GET
- * at the source returned. */
+/* Copies the version `source` and its data to the target store, unless the target's version
+ * takes precedence. `source` must not be a directory. If it is a regular file, it must be the
+ * record that this worker most recently fetched from the source store with QFS_COPY_GET. */
 gboolean copy_transfer(CopyWorker *worker, CopyEntry *entry, const QfsRecord *source,
                        QfsCopyCount *out_count, GError **error);
 /* Deletes the target's version of the entry if it is older than `version`. The timestamp of
  * `version` must be greater than 0. */
 gboolean copy_delete_older(CopyWorker *worker, CopyEntry *entry, const QfsRecord *version,
                            GError **error);
-/* Makes `entry` a hard link to the target's file at `first`, provided that `source` wins over
- * the target's version of `entry`. */
+/* Makes `entry` a hard link to the file that `first` names in the target store. Does nothing if
+ * the target's version of `entry` takes precedence over the source's version, `source`. */
 gboolean copy_link(CopyWorker *worker, CopyEntry *entry, const CopyEntry *first,
                    const QfsRecord *source, QfsCopyCount *out_count, GError **error);
 /* If entry->target is a hard link, replaces it with the record of the file that the link refers
  * to. */
 gboolean copy_follow_target(CopyWorker *worker, CopyEntry *entry, GError **error);
 
-/* ---- tasks: tree.c, links.c ---- */
+/* ---- Worker tasks, defined in tree.c and links.c ---- */
 
 /* Copies the attributes of the root directory and starts the tree walk. */
 gboolean copy_root(CopyWorker *worker, CopyEntry *unused, GError **error);
 /* Removes a target directory that the source has deleted or replaced with a file, and copies
  * that file. */
 gboolean copy_remove_directory(CopyWorker *worker, CopyEntry *entry, GError **error);
-/* Raises the floor of a target directory to the floor that the source has for it. */
+/* Raises a target directory's floor (the timestamp up to which everything below it counts as
+ * deleted) to the floor of the same directory in the source. */
 gboolean copy_raise_floor(CopyWorker *worker, CopyEntry *entry, GError **error);
-/* For a name that is a hard link in the source, deletes the target's hard link of that name if
- * it is older and refers to a different file. */
+/* Deletes `entry` from the target if the name is a hard link in both stores, and the target's
+ * link is older and refers to a different file. */
 gboolean copy_unlink_stale_name(CopyWorker *worker, CopyEntry *entry, GError **error);
 /* Groups the hard links in `entries` by the file that they refer to, and queues one copy task
  * for each file. */

@@ -10,8 +10,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Refuses options that would permanently change the source store, which are its settings and a
- * different number of nodes or replicas. Call this before the defaults are filled in. */
+/* Rejects mount options that would permanently change the source store, namely any setting and
+ * any change in the number of nodes or replicas. Call this before the defaults are filled into
+ * `options`. */
 static gboolean check_source_options(const QfsOptions *options) {
   const QfsEngineConfig *given = &options->engine;
   g_autofree char *settings = qfs_settings_to_list(&options->settings);
@@ -91,8 +92,8 @@ int copy_endpoint_examine(CopyEndpoint *endpoint, const char *argument) {
     return examine_mount(endpoint, real);
   if (qfs_store_probe(real, NULL, &nodes, &replicas))
     return examine_options(endpoint, store);
-  /* The path may be a mount point on which nothing is mounted at present, so a store is created
-   * there only on explicit request. */
+  /* The path may be a mount point on which nothing is mounted at present. A store is therefore
+   * created there only if the user asks for that with store=DIR. */
   cli_fail(CLI_CODE_NOT_MOUNTED,
            "copy: %s: not a quorumfs mount point or a readable store directory%s%s", argument,
            endpoint->is_target ? "; to create a store there, specify " : "",

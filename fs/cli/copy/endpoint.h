@@ -28,8 +28,9 @@ int copy_endpoint_examine(CopyEndpoint *endpoint, const char *argument);
 /* Mounts the store unless the argument named an existing mount. The store is unmounted by
  * copy_endpoint_clear, or when this process dies. */
 int copy_endpoint_mount(CopyEndpoint *endpoint);
-/* If the copy is going to create `target` as an embedded store, gives it the settings of the
- * mounted `source`, except those that its own options name. Call this before mounting `target`. */
+/* If the copy is going to create `target` as a new embedded store, makes the target inherit the
+ * settings of the mounted `source`. Settings in the target's own mount options take precedence.
+ * Call this before mounting `target`. */
 void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *source);
 /* Stops the daemon that copy_endpoint_mount started, waits for it to exit, and frees the fields of
  * `endpoint`. */

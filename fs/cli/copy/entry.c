@@ -19,8 +19,8 @@ CopyEntry *copy_entry_ref(CopyEntry *entry) {
   return entry;
 }
 
-/* Parents are released in a loop instead of recursively, because the tree can be arbitrarily
- * deep. */
+/* References to parent entries are released in a loop instead of recursively, because the
+ * directory tree can be arbitrarily deep. */
 void copy_entry_unref(CopyEntry *entry) {
   while (entry != NULL && g_atomic_ref_count_dec(&entry->refs)) {
     CopyEntry *parent = entry->parent;
@@ -33,8 +33,8 @@ void copy_entry_unref(CopyEntry *entry) {
   }
 }
 
-/* The record's inline data is dropped to save memory, because the entries of all hard links are
- * kept until the copy ends. */
+/* The entry keeps a copy of `target` without the inline file data. This saves memory, because
+ * the entries of all hard links are kept until the copy ends. */
 void copy_entry_set_target(CopyEntry *entry, const QfsRecord *target) {
   g_clear_pointer(&entry->target, qfs_record_unref);
   if (target == NULL)
@@ -71,8 +71,9 @@ QfsRecord *copy_entry_winner(const CopyEntry *entry, const QfsRecord *source) {
   if (!is_newer && !copy_is_outdated(dir, entry->target))
     return NULL;
   QfsRecord *version = qfs_record_copy(source);
-  /* The version arrived here when its directory was moved. A key's timestamp cannot decrease, so
-   * use the floor as its timestamp. */
+  /* The source's version is older than the target's, but it wins because its directory was later
+   * moved to this path. A key's timestamp cannot decrease, so the version is stored with the
+   * source directory's floor (the timestamp of that move) as its timestamp. */
   if (!is_newer)
     version->timestamp = dir->source_floor;
   return version;

@@ -1,9 +1,9 @@
 /* links.c - copies hard-linked files. Each file is copied under one of its names, and the other
  * names are then linked to it.
  *
- * A hard link counts as being as new as its file. A file is therefore updated in the target only
- * after the links that the source has removed are removed from the target too. In the opposite
- * order, those links would look newer than their deletions.
+ * In timestamp comparisons, a hard link has the timestamp of its file. Links that were deleted
+ * in the source must therefore be deleted from the target before the file is updated there.
+ * Otherwise the update would make those links look newer than their deletions.
  */
 #include "fs/cli/copy/copy_private.h"
 
@@ -20,8 +20,9 @@ gboolean copy_unlink_stale_name(CopyWorker *worker, CopyEntry *entry, GError **e
          copy_delete_older(worker, entry, version, error);
 }
 
-/* Fetches the source file that the hard links in `names` refer to. *out is NULL if one of the
- * links has been removed since the listing; the file is then left to the next run. */
+/* Fetches the source file that the hard links in `names` refer to. Sets *out to NULL if one of
+ * the links has been removed since its directory was listed. The file is then skipped until the
+ * next `quorumfs copy`. */
 static gboolean get_file(CopyWorker *worker, const CopyEntry *names, QfsRecord **out,
                          GError **error) {
   g_autofree char *key = qfs_record_link_target(names->source);
@@ -37,8 +38,8 @@ static gboolean get_file(CopyWorker *worker, const CopyEntry *names, QfsRecord *
   return TRUE;
 }
 
-/* Finds a name under which an earlier run already copied the file to the target. *out is NULL if
- * there is none. */
+/* Finds one of the hard links in `names` under which an earlier `quorumfs copy` already stored
+ * `file` in the target. Sets *out to NULL if there is none. */
 static gboolean find_copied(CopyWorker *worker, CopyEntry *names, const QfsRecord *file,
                             CopyEntry **out, GError **error) {
   *out = NULL;

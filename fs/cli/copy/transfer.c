@@ -1,12 +1,15 @@
-/* transfer.c - transfers one version to the target store. Its data is staged first, invisibly,
- * and its record is imported last. */
+/* transfer.c - transfers one version of a file to the target store. The data is first staged,
+ * which means stored without being visible. The record that makes the data visible is imported
+ * last. */
 #include "fs/cli/copy/copy_private.h"
 
 #include <string.h>
 
-#define HOLE_MIN 4096 /* Shorter runs of zeros are not worth an extra request. */
+/* Minimum number of consecutive zero bytes to treat as a hole. Skipping fewer is not worth an
+ * extra request. */
+#define HOLE_MIN 4096
 
-/* ---- records ---- */
+/* ---- Sending records to the target ---- */
 
 static QfsCopyMessage *send_record(CopyWorker *worker, const CopyEntry *entry,
                                    QfsCopyMessage request, QfsRecord *version, GError **error) {
@@ -19,9 +22,10 @@ static QfsCopyMessage *send_record(CopyWorker *worker, const CopyEntry *entry,
   return copy_channel_call(worker->target, request, error);
 }
 
-/* Recreates the deleted ancestor directories of `entry` in the target. A winning version needs
- * them even if the target's deletion is newer than the source's directories. Several workers may
- * do this concurrently, which is safe because they send identical records. */
+/* Recreates the ancestor directories of `entry` that are deleted in the target. A file that is
+ * copied needs its ancestors, even if the target deleted them after their last change in the
+ * source. Several workers may do this concurrently, which is safe because they send identical
+ * records. */
 static gboolean revive_parents(CopyWorker *worker, const CopyEntry *entry, GError **error) {
   g_autoptr(GSList) deleted = NULL;
   for (CopyEntry *dir = entry->parent; dir != NULL && g_atomic_int_get(&dir->is_deleted);
@@ -89,7 +93,7 @@ gboolean copy_follow_target(CopyWorker *worker, CopyEntry *entry, GError **error
   return TRUE;
 }
 
-/* ---- bytes ---- */
+/* ---- Sending file data to the target ---- */
 
 typedef struct {
   CopyWorker *worker;
@@ -133,9 +137,9 @@ static gsize trailing_zeros(const guint8 *bytes, gsize len) {
   return n;
 }
 
-/* Reads a range from the source and stages it at the target. QFS_COPY_SEEK may not report a hole
- * at the end of a chunk, so in a sparse file the trailing zeros of a chunk are treated as a
- * hole. */
+/* Reads a byte range of a file from the source and sends it to the target, where it stays
+ * invisible until the file's record is imported. QFS_COPY_SEEK can miss a hole at the end of a
+ * chunk, so in a sparse file the trailing zeros of a chunk are treated as a hole. */
 static gboolean stage_piece(Stream *stream, guint64 offset, gsize len, GError **error) {
   g_autoptr(QfsCopyMessage) read = copy_channel_call(
       stream->worker->source,
@@ -157,7 +161,7 @@ static gboolean stage_piece(Stream *stream, guint64 offset, gsize len, GError **
   return TRUE;
 }
 
-/* Stages every chunk of the value that contains data, skipping holes. */
+/* Sends the data of a file to the target, skipping the chunks that consist only of holes. */
 static gboolean stage_value(Stream *stream, GError **error) {
   const guint64 size = stream->value->attr.size;
   for (guint64 end = 0; end < size;) {
@@ -190,7 +194,8 @@ static gboolean import_value(CopyWorker *worker, CopyEntry *entry, QfsRecord *ve
     return TRUE;
   if ((*error)->code != EEXIST)
     return FALSE;
-  g_clear_error(error); /* The name is a hard link to an older file, which must be deleted first. */
+  /* In the target, the name is a hard link to an older file. That link must be deleted first. */
+  g_clear_error(error);
   return copy_delete_older(worker, entry, version, error) &&
          change(worker, entry, request, version, out_count, error);
 }

@@ -1,12 +1,12 @@
-/* tree.c - walks the source and target trees in parallel, one listing page at a time, including
- * the entries below deleted directories. */
+/* tree.c - walks the source and target trees side by side, one page of a directory listing at a
+ * time. The walk also visits the entries below deleted directories. */
 #include "fs/cli/copy/copy_private.h"
 
 #include <string.h>
 
 static gboolean copy_page(CopyWorker *worker, CopyEntry *dir, GError **error);
 
-/* ---- names ---- */
+/* ---- Copying one directory entry ---- */
 
 static gboolean source_wins(const CopyEntry *entry) {
   g_autoptr(QfsRecord) version = copy_entry_winner(entry, entry->source);
@@ -20,11 +20,12 @@ static gboolean copy_file(CopyWorker *worker, CopyEntry *entry, GError **error) 
     copy_postpone(worker->copy, COPY_DEFERRED_LINK, entry);
     return TRUE;
   }
-  /* Listings omit file data, so fetch the complete record. */
+  /* Directory listings omit file data, so fetch the complete record. */
   if (entry->source->kind == QFS_KIND_VALUE && source_wins(entry)) {
     if (!copy_channel_get(worker->source, QFS_COPY_GET, entry->source->key, &whole, error))
       return FALSE;
-    if (whole == NULL || qfs_is_directory(whole)) /* The file was removed after the listing. */
+    /* Skip a file that was removed after its directory was listed. */
+    if (whole == NULL || qfs_is_directory(whole))
       return TRUE;
   }
   if (!copy_transfer(worker, entry, whole != NULL ? whole : entry->source, &count, error))
@@ -34,8 +35,9 @@ static gboolean copy_file(CopyWorker *worker, CopyEntry *entry, GError **error) 
   return TRUE;
 }
 
-/* Keeps the name deleted in the target, but gives its tombstone a directory number, because the
- * source has entries below the name that need a parent. */
+/* Stores a tombstone with a directory number for `entry` in the target. The name stays deleted
+ * there, but the number is needed to form the keys of the entries that the source has below this
+ * name. */
 static gboolean number_tombstone(CopyWorker *worker, CopyEntry *entry, guint64 floor,
                                  GError **error) {
   const QfsRecord *target = entry->target;
@@ -58,10 +60,13 @@ static void enter(CopyWorker *worker, CopyEntry *dir, guint64 source_floor, guin
   copy_push(worker->copy, copy_page, dir);
 }
 
-/* Copies a name for which the source has a directory or the tombstone of a directory. If the
- * target already has entries there, its floor is raised to the source's floor only at the end of
- * the copy, because the difference between the floors shows a resumed copy which deletions
- * remain. */
+/* Copies a name for which the source has a directory or the tombstone of a directory.
+ *
+ * A directory's floor is the timestamp up to which everything below it counts as deleted. If the
+ * directory already exists in the target, its floor is raised to the source's floor only at the
+ * end of the copy. A resumed copy needs the difference between the two floors to find the
+ * deletions that are still to be applied.
+ */
 static gboolean copy_directory(CopyWorker *worker, CopyEntry *entry, GError **error) {
   entry->is_new = !qfs_has_entries(entry->target);
   const gboolean has_file = entry->is_new && qfs_record_exists(entry->target);
@@ -94,7 +99,8 @@ static gboolean copy_name(CopyWorker *worker, CopyEntry *entry, GError **error) 
                                         : copy_file(worker, entry, error);
 }
 
-/* The target directory is kept if it still contains newer entries. */
+/* The directory is not removed from the target if it still contains entries that are newer than
+ * the source's deletion. */
 gboolean copy_remove_directory(CopyWorker *worker, CopyEntry *entry, GError **error) {
   g_autoptr(QfsRecord) version = copy_entry_winner(entry, entry->source);
   QfsCopyCount count = QFS_COPY_SUPERSEDED;
@@ -123,10 +129,10 @@ gboolean copy_raise_floor(CopyWorker *worker, CopyEntry *entry, GError **error) 
   return copy_import(worker, entry, version, NULL, error);
 }
 
-/* ---- pages ---- */
+/* ---- Reading and merging pages of directory listings ---- */
 
 typedef struct {
-  /* The listing response; NULL if this store has no entries in the directory. */
+  /* The reply to the LIST request; NULL if the directory has no entries in this store. */
   QfsCopyMessage *answer;
   guint at;
 } Page;
@@ -154,8 +160,9 @@ static gboolean page_needs_more(const Page *page) {
   return page_next(page) == NULL && page->answer != NULL && page->answer->flag;
 }
 
-/* Merges a source page and a target page, and adds the names in the range that both cover to
- * `entries`. Returns TRUE if more names follow after dir->after. */
+/* Merges one page of a directory's listing from the source with one from the target. Each name
+ * that needs processing is added to `entries`. The merge stops as soon as either store's next
+ * page is needed. Returns TRUE if more names follow after dir->after. */
 static gboolean merge_pages(CopyEntry *dir, Page *sources, Page *targets, GPtrArray *entries) {
   while (!page_needs_more(sources) && !page_needs_more(targets)) {
     const QfsRecord *source = page_next(sources), *target = page_next(targets);
@@ -166,8 +173,8 @@ static gboolean merge_pages(CopyEntry *dir, Page *sources, Page *targets, GPtrAr
                           ? -1
                           : strcmp(qfs_key_name(source->key), qfs_key_name(target->key));
     if (order <= 0) {
-      /* Ignore a live name below a tombstone. It means that the directory was recreated after
-       * its parent was listed. */
+      /* Ignore a file that exists inside a directory that the source listed as deleted. Such a
+       * file means that the directory was recreated after its parent was listed. */
       if (qfs_is_directory(dir->source) || !qfs_record_exists(source))
         g_ptr_array_add(entries, copy_entry_new(dir, source, order == 0 ? target : NULL));
     } else if (qfs_record_exists(target) && copy_is_outdated(dir, target)) {
@@ -196,14 +203,14 @@ static gboolean copy_page(CopyWorker *worker, CopyEntry *dir, GError **error) {
   return TRUE;
 }
 
-/* ---- the root ---- */
+/* ---- Copying the root directory ---- */
 
 static gboolean is_untouched(const QfsRecord *root) {
   return root->attr.ctime_ns == root->attr.btime_ns;
 }
 
-/* Creating a store does not count as a change of its root directory, so a root that was never
- * modified loses regardless of its timestamp. */
+/* Creating a store does not count as a change of its root directory. A root directory that was
+ * never modified therefore never overrides the other store's root, regardless of its timestamp. */
 gboolean copy_root(CopyWorker *worker, CopyEntry *unused, GError **error) {
   const QfsCopyMessage begin = {.verb = QFS_COPY_BEGIN};
   g_autoptr(QfsCopyMessage) source = copy_channel_call(worker->source, begin, error);

@@ -17,7 +17,8 @@
 
 #define DELAY_MIN_MS 100
 #define DELAY_MAX_MS 86400000
-/* The daemon is reported as unresponsive when a reading is overdue by this much. */
+/* The daemon is reported as unresponsive when the next read of status.json is overdue by this
+ * many microseconds. */
 #define LATE_US (2 * G_USEC_PER_SEC)
 
 /* One reading of status.json. The reader thread transfers ownership to the main thread by
@@ -64,7 +65,7 @@ static gpointer reader_thread(gpointer data) {
     const gint64 now_us = reading->at_us = g_get_monotonic_time();
     if (write(reader->fd, &reading, sizeof reading) != sizeof reading)
       return NULL;
-    /* After a slow response, do not try to make up for the missed readings. */
+    /* After a slow response from the daemon, do not try to make up for the missed refreshes. */
     next_us = MAX(next_us + reader->delay_us, now_us);
     while (g_get_monotonic_time() < next_us)
       g_usleep((gulong)(next_us - g_get_monotonic_time()));
@@ -72,8 +73,8 @@ static gpointer reader_thread(gpointer data) {
   return NULL;
 }
 
-/* Starts the reader thread, which runs until the process exits, and returns the pipe that
- * delivers its readings. On failure, returns -1 and sets errno. */
+/* Starts the thread that periodically reads status.json until the process exits. Returns the
+ * read end of the pipe that delivers the results. On failure, returns -1 and sets errno. */
 static int start_reader(const char *root, gint64 delay_us) {
   static Reader reader;
   int fds[2];
@@ -96,7 +97,8 @@ typedef struct {
   guint64 left; /* Number of frames still to print. */
 } Top;
 
-/* Receives the next reading from the pipe `fd`. Returns TRUE if there was one. */
+/* Receives the next result of reading status.json from the pipe `fd`. Returns TRUE if there was
+ * one. */
 static gboolean take_reading(Top *top, int fd) {
   Reading *reading = NULL;
   if (read(fd, &reading, sizeof reading) != sizeof reading)
@@ -175,7 +177,9 @@ static gboolean run(Top *top, int fd, GError **error) {
       return FALSE;
     }
     if (top->now == NULL || (!top->live && (!fresh || top->previous == NULL)))
-      continue; /* A plain text frame needs two readings and is printed once per new reading. */
+      /* Plain text output is printed once for each new status, and only after status.json has
+       * been read twice, because rates need two samples. */
+      continue;
     if (!show(top))
       return FALSE;
     top->left -= top->live ? 0 : 1;
@@ -210,7 +214,8 @@ static int top_of(const char *root, guint64 delay_ms, guint64 count, gboolean co
   return done ? CLI_OK : CLI_FAILED;
 }
 
-/* A number without a unit means seconds and may be written as in top(1), such as ".5". */
+/* Parses the argument of --delay into milliseconds. A number without a unit means seconds and
+ * may be written as in top(1), such as ".5". On failure, prints an error and returns FALSE. */
 static gboolean parse_delay(const char *text, guint64 *out_ms) {
   static const QfsRange range = {QFS_UNIT_MILLISECONDS, DELAY_MIN_MS, DELAY_MAX_MS};
   g_autofree char *duration =

@@ -8,12 +8,12 @@
 
 #include <string.h>
 
-/* Minimum terminal width at which the hot keys are shown to the right of the tables instead of
- * below them. */
+/* Minimum terminal width at which the list of hot (most active) keys is shown to the right of
+ * the other tables instead of below them. */
 #define TWO_COLUMN_WIDTH 130
 #define LEFT_WIDTH 80
 
-/* ---- lines ---- */
+/* ---- Building lines of text ---- */
 
 static void line_free(gpointer data) {
   TopLine *line = data;
@@ -83,7 +83,7 @@ static JsonObject *object_of(JsonObject *object, const char *name) {
   return node != NULL && JSON_NODE_HOLDS_OBJECT(node) ? json_node_get_object(node) : NULL;
 }
 
-/* ---- the header ---- */
+/* ---- The header of the display ---- */
 
 static void add_head(GPtrArray *lines, const TopView *view) {
   g_autoptr(GDateTime) now = g_date_time_new_now_local();
@@ -157,7 +157,7 @@ static void add_work(GPtrArray *lines, const TopView *view) {
   add(lines, view->width, TOP_PLAIN, "background tasks: %s", out->len > 0 ? out->str : "none");
 }
 
-/* ---- operations ---- */
+/* ---- The table of operation rates and latencies ---- */
 
 /* Returns the count of the histogram bucket whose upper limit is `us`, or 0 if there is no such
  * bucket. */
@@ -170,8 +170,8 @@ static guint counted_at(JsonArray *times, gint64 us) {
   return 0;
 }
 
-/* Returns the given latency percentile, in microseconds, of the operations between two readings.
- * Returns -1 if no operation was timed. */
+/* Returns the given latency percentile, in microseconds, of the operations that ran between two
+ * samples of the latency histogram, `previous` and `now`. Returns -1 if no operation was timed. */
 static gint64 percentile(JsonArray *previous, JsonArray *now, guint percent) {
   const guint length = now != NULL ? json_array_get_length(now) : 0;
   g_autofree guint *count = g_new0(guint, length + 1);
@@ -224,7 +224,7 @@ static void add_operations(GPtrArray *lines, const TopView *view) {
   }
 }
 
-/* ---- nodes ---- */
+/* ---- The table of nodes ---- */
 
 static gint compare_nodes(gconstpointer a, gconstpointer b, gpointer data) {
   static const char *const members[TOP_SORTS] = {"node", "lag", "keys", "bytes"};
@@ -278,7 +278,7 @@ static void add_nodes(GPtrArray *lines, const TopView *view) {
   }
 }
 
-/* ---- a store in etcd ---- */
+/* ---- The tables for a store that uses the etcd engine ---- */
 
 static void add_etcd(GPtrArray *lines, const TopView *view) {
   JsonObject *status = view->now;
@@ -311,11 +311,12 @@ static void add_members_and_hosts(GPtrArray *lines, const TopView *view) {
   }
 }
 
-/* ---- keys ---- */
+/* ---- The list of the most active keys ---- */
 
 static void add_keys(GPtrArray *lines, const TopView *view, guint width, guint space) {
   JsonArray *keys = array(view->now, "hot_keys");
-  if (keys == NULL) { /* The daemon omits the hot keys for unprivileged users. */
+  /* The daemon omits the list of the most active keys for unprivileged users. */
+  if (keys == NULL) {
     add(lines, width, TOP_PLAIN,
         "only root and the user who mounted the store can see the hot keys");
     return;
@@ -343,7 +344,7 @@ static void add_right_column(GPtrArray *lines, guint first, GPtrArray *right) {
   }
 }
 
-/* ---- the complete frame ---- */
+/* ---- Assembling the complete display ---- */
 
 static void add_help(GPtrArray *lines, guint width) {
   static const char *const help[] = {
@@ -378,7 +379,7 @@ GPtrArray *top_frame_new(const TopView *view) {
     add(lines, view->width, TOP_PLAIN, "%s", "");
     (is_multihost ? add_members_and_hosts : add_nodes)(lines, view);
     const gboolean right_column = view->width >= TWO_COLUMN_WIDTH;
-    /* Number of screen lines that are not available for the list of hot keys. */
+    /* Number of screen lines that are not available for the list of the most active keys. */
     const guint above = right_column ? first + 1 : lines->len + 2;
     const guint space = view->height == 0      ? TOP_KEYS_PLAIN
                         : view->height > above ? view->height - above

@@ -23,17 +23,20 @@ typedef struct {
 typedef enum { TOP_BY_NUMBER, TOP_BY_LAG, TOP_BY_KEYS, TOP_BY_SIZE, TOP_SORTS } TopSort;
 
 typedef struct {
-  /* The previous and the latest reading. If `previous` is NULL, no rates are shown. */
+  /* The previous and the latest contents of status.json. If `previous` is NULL, no rates are
+   * shown. */
   JsonObject *previous, *now;
-  double seconds; /* Time between the two readings. */
+  double seconds; /* Time between the reads of `previous` and `now`. */
   const char *mountpoint;
-  const char *notice; /* Message shown instead of the possibly outdated health verdict, or NULL. */
+  /* Message shown in place of the store's health when the status may be outdated, or NULL. */
+  const char *notice;
   TopSort sort;
   gboolean help;
   guint width, height; /* Size in columns and lines. A height of 0 means unlimited. */
 } TopView;
 
-#define TOP_KEYS_PLAIN 10 /* Number of hot keys listed when the height is unlimited. */
+/* Number of most active keys to list when the display height is unlimited. */
+#define TOP_KEYS_PLAIN 10
 
 /* Builds one frame of the display. Returns a new array of TopLine, which the caller unrefs. */
 GPtrArray *top_frame_new(const TopView *view);

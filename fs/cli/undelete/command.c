@@ -50,7 +50,7 @@ static int fail(const Undelete *u, const char *what, int error) {
   return CLI_FAILED;
 }
 
-/* ---- snapshots ---- */
+/* ---- Choosing a snapshot ---- */
 
 /* Opens the root directory of the snapshot `when`, which is a snapshot name or a time. On
  * failure, returns -1 and sets errno. */
@@ -63,8 +63,8 @@ static int open_snapshot(const Undelete *u, const char *when) {
 }
 
 /* Opens the parent directory of `key` in a snapshot without following symbolic links. Takes
- * ownership of `snapshot_fd`, the descriptor of the snapshot's root. On failure, returns -1 and sets
- * errno. */
+ * ownership of `snapshot_fd`, the descriptor of the snapshot's root. On failure, returns -1 and
+ * sets errno. */
 static int open_parent(int snapshot_fd, const char *key) {
   g_auto(GStrv) way = g_strsplit(key, "/", -1);
   int fd = snapshot_fd;
@@ -194,9 +194,9 @@ static gboolean has_bytes_of(const Undelete *u, const char *path, const char *wh
   return len == 0;
 }
 
-/* With --into, returns TRUE if the version in the snapshot `when` equals the live file, because
- * the user then wants an older version. Equal size and mtime are not proof, since anyone can set
- * mtime. Unless the ctime matches too, the contents are compared. */
+/* Returns TRUE if --into was given and the file in the snapshot `when` equals the current file.
+ * The caller then looks for an older version. Equal size and mtime do not prove equality, since
+ * anyone can set the mtime, so the contents are compared unless the ctime matches too. */
 static gboolean equals_live_file(const Undelete *u, const char *when, const struct stat *then) {
   g_autofree char *path = g_build_filename(u->root, u->key, NULL);
   struct stat now;
@@ -207,9 +207,9 @@ static gboolean equals_live_file(const Undelete *u, const char *when, const stru
          !S_ISREG(then->st_mode) || has_bytes_of(u, path, when);
 }
 
-/* Sets u->at to the newest snapshot that contains the key, preferring with --into one in which
- * the file differs from the live version. If the key is a directory, lists the snapshots instead
- * and fails. Returns an exit status. */
+/* Sets u->at to the newest snapshot that contains the key. With --into, a snapshot in which the
+ * file differs from the current version is preferred. If the key is a directory, the function
+ * instead lists the snapshots that contain it, and fails. Returns an exit status. */
 static int choose_snapshot(Undelete *u) {
   g_autoptr(JsonParser) parser = json_parser_new();
   g_autoptr(GError) error = NULL;
@@ -253,7 +253,7 @@ static int choose_snapshot(Undelete *u) {
   return CLI_FAILED;
 }
 
-/* ---- restoring ---- */
+/* ---- Restoring from the snapshot ---- */
 
 static void report_skipped(const char *path, gpointer data) {
   Undelete *u = data;
@@ -296,8 +296,8 @@ static void note_signal(int number) {
   stopped_by = number;
 }
 
-/* Makes termination signals stop the restore gracefully, so that completed work is renamed into
- * place and no temporary names remain. */
+/* Installs signal handlers that stop the restore gracefully, so that completed files are renamed
+ * into place and no temporary names remain. */
 static void stop_at_signals(void) {
   static const int numbers[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGPIPE};
   const struct sigaction action = {.sa_handler = note_signal, .sa_flags = SA_RESTART};
@@ -308,8 +308,9 @@ static void stop_at_signals(void) {
   }
 }
 
-/* Prints an error and returns TRUE if the --into directory already has an entry with the file's
- * name. Skipping the file would be wrong, because the user wants this particular version there. */
+/* Prints an error and returns TRUE if the --into directory already has an entry with the name of
+ * the file to be restored. Merely skipping the file would be wrong, because the user has asked
+ * for a particular version in that directory. */
 static gboolean is_name_taken(const Undelete *u, const QfsRestore *what) {
   struct stat st;
   if (fstatat(what->from, what->path, &st, AT_SYMLINK_NOFOLLOW) != 0 || S_ISDIR(st.st_mode) ||
@@ -403,8 +404,8 @@ static int resolve_snapshot(Undelete *u) {
   gint64 time_s;
   if (target == NULL)
     return CLI_OK;
-  /* A time such as "23:59" that was meant for yesterday refers to today, and so lies in the
-   * future. */
+  /* A time without a date, such as "23:59", refers to today. If the user meant yesterday, the
+   * parsed time can lie in the future. */
   if (qfs_snapshot_time_parse(u->at, now_s, &time_s) && time_s > now_s) {
     cli_fail(CLI_CODE_USAGE,
              "undelete: --at %s is in the future; include the date if you meant an earlier day",
@@ -431,8 +432,9 @@ static int check_access(const Undelete *u) {
   return error == 0 ? CLI_OK : error == EACCES ? CLI_FAILED : fail(u, path, error);
 }
 
-/* Resolves `path` against $PWD if the working directory no longer exists. The working directory
- * may be the very thing that was deleted, and the shell still knows its path. */
+/* Returns a newly allocated copy of `path`, resolved against $PWD if the working directory no
+ * longer exists. The user may want to restore the working directory itself, and the shell still
+ * knows its path. */
 static char *resolve_in_deleted_cwd(const char *path) {
   g_autofree char *now = getcwd(NULL, 0);
   const char *previous = g_getenv("PWD");

@@ -20,7 +20,7 @@ static int unless_not_permitted(int error) {
   return error == EPERM && geteuid() != 0 ? 0 : error;
 }
 
-/* ---- attributes ---- */
+/* ---- Copying attributes ---- */
 
 /* Copies all extended attributes, by descriptor if `from_path` is NULL and otherwise by path.
  * Paths are needed for symbolic links and special files, which cannot be opened. A symbolic link
@@ -60,7 +60,7 @@ int qfs_copy_attributes(int from, const struct stat *st, int to, gboolean has_mo
   return error != 0 ? error : error_of(futimens(to, times));
 }
 
-/* ---- bytes ---- */
+/* ---- Copying file data ---- */
 
 static int copy_range(int from, int to, off_t at, off_t end) {
   g_autofree char *bytes = g_malloc((gsize)MIN(end - at, PIECE_BYTES));
@@ -92,7 +92,7 @@ static int copy_bytes(int from, int to, const struct stat *st) {
   return error_of(ftruncate(to, st->st_size));
 }
 
-/* ---- kinds of files ---- */
+/* ---- Creating each type of file ---- */
 
 static int fill(const QfsFileCopy *spec, int to, gboolean has_mode) {
   const int from = openat(spec->from, spec->name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
@@ -109,8 +109,8 @@ static int make_value(const QfsFileCopy *spec, const char *name) {
   const struct stat *st = &spec->st;
   const gboolean has_mode = spec->inherits_nothing && st->st_uid == geteuid() &&
                             st->st_gid == getegid() && (st->st_mode & (07000 | S_IWUSR)) == S_IWUSR;
-  /* Avoid O_EXCL where that is safe, because it costs quorumfs an extra put. Without it, the
-   * first write creates the file. */
+  /* Avoid O_EXCL where that is safe, because it makes quorumfs store the empty file in a
+   * separate write. Without O_EXCL, the file is stored together with its first data. */
   const int to = openat(spec->to, name,
                         O_WRONLY | O_CREAT | O_CLOEXEC | (spec->is_private ? O_NOFOLLOW : O_EXCL),
                         has_mode ? st->st_mode & 0777 : 0600);
@@ -167,7 +167,7 @@ static int make_other(const QfsFileCopy *spec, const char *name) {
   return error;
 }
 
-/* ---- names ---- */
+/* ---- Temporary and final file names ---- */
 
 char *qfs_draft_name(void) {
   return g_strdup_printf(".undelete-%08x%08x", g_random_int(), g_random_int());

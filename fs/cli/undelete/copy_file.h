@@ -24,7 +24,8 @@ typedef struct {
   /* Set if the destination is, or is inside, a directory that still has a temporary name. The
    * file then needs no temporary name of its own. */
   gboolean is_in_draft;
-  /* Set if `is_in_draft` is set and no other user can create entries in the destination. */
+  /* Set if the destination is in a tree that still has a temporary name (`is_in_draft`) and no
+   * other user can create entries in the destination. */
   gboolean is_private;
 } QfsFileCopy;
 

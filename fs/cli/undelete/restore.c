@@ -47,8 +47,8 @@ struct Directory {
    * existed. */
   char *draft_path;
   gboolean inherits_nothing, is_private; /* See the fields of the same names in QfsFileCopy. */
-  /* Set if the directory already existed with the same mtime as in the source. That mtime is
-   * restored at the end. */
+  /* Set if the directory already existed with the same mtime as in the source. Adding entries
+   * changes the mtime, so it is set back when the directory is complete. */
   gboolean has_old_time;
   struct stat st;
 };
@@ -61,7 +61,7 @@ typedef struct {
 
 typedef struct {
   Directory *dir;
-  QfsFileCopy spec; /* The file to copy. The job owns like.name. */
+  QfsFileCopy spec; /* The file to copy. The job owns spec.name. */
 } Job;
 
 static char *path_in(const Directory *dir, const char *name) {
@@ -88,7 +88,7 @@ static gboolean has_time_of(const struct stat *now, const struct stat *then) {
          now->st_mtim.tv_nsec == then->st_mtim.tv_nsec;
 }
 
-/* ---- directories ---- */
+/* ---- Restoring directories ---- */
 
 static void directory_unref(Directory *dir);
 
@@ -135,7 +135,8 @@ static Directory *directory_new(Run *run, int from, int to, char *path) {
 }
 
 /* Creates a directory in `parent` and returns its descriptor. The directory gets a temporary
- * name unless it is already inside a directory with one. On failure, returns -1 and sets errno. */
+ * name unless one of its ancestors already has a temporary name. On failure, returns -1 and sets
+ * errno. */
 static int make_draft(const Directory *parent, const char *name, char **out_draft_path) {
   g_autofree char *draft = parent->draft_path != NULL ? g_strdup(name) : qfs_draft_name();
   *out_draft_path = parent->draft_path != NULL ? g_build_filename(parent->draft_path, draft, NULL)
@@ -144,8 +145,9 @@ static int make_draft(const Directory *parent, const char *name, char **out_draf
       mkdirat(parent->to, draft, 0700) == 0 ? openat(parent->to, draft, OPEN_DIRECTORY) : -1;
   if (fd < 0 || parent->draft_path != NULL)
     return fd;
-  /* Verify that the opened directory is empty. The owner of the parent could have swapped in
-   * another directory in order to gain ownership of it. */
+  /* Verify that the opened directory is empty. The owner of the parent could have replaced the
+   * new directory with another one, to trick this process into changing the owner of that other
+   * directory. */
   g_autofree char *link = g_strdup_printf("/proc/self/fd/%d", fd);
   g_autoptr(GDir) entries = g_dir_open(link, 0, NULL);
   if (entries != NULL && g_dir_read_name(entries) == NULL)
@@ -155,8 +157,8 @@ static int make_draft(const Directory *parent, const char *name, char **out_draf
   return -1;
 }
 
-/* Opens the subdirectory `name` on both sides, creating it in the destination if it is missing.
- * On failure, records the error in the counts and returns NULL. */
+/* Opens the subdirectory `name` in the source and in the destination, creating it in the
+ * destination if it is missing. On failure, counts and reports the error and returns NULL. */
 static Directory *enter(Directory *parent, const char *name, const struct stat *st) {
   g_autofree char *path = path_in(parent, name), *draft_path = NULL;
   const int from = openat(parent->from, name, OPEN_DIRECTORY);
@@ -165,8 +167,8 @@ static Directory *enter(Directory *parent, const char *name, const struct stat *
     to = make_draft(parent, name, &draft_path);
   if (to < 0) {
     const int error = errno == ELOOP ? ENOTDIR : errno;
-    /* A non-directory has this name. Count it as skipped, and also as failed because the entries
-     * below it remain missing. */
+    /* In the destination, a file that is not a directory has this name. Count the directory as
+     * skipped, and also as failed because the entries below it remain missing. */
     if (error == ENOTDIR)
       count(parent->run, path, EEXIST);
     count(parent->run, path, error);
@@ -186,7 +188,7 @@ static Directory *enter(Directory *parent, const char *name, const struct stat *
   return dir;
 }
 
-/* ---- other files ---- */
+/* ---- Restoring files other than directories ---- */
 
 static void do_job(gpointer data, gpointer user_data) {
   Job *job = data;
@@ -224,7 +226,7 @@ static void first_free(gpointer data) {
 }
 
 /* Reopens a destination directory by its path. Symbolic links are refused, because another
- * process may have inserted one into the path since. */
+ * process may have inserted one into the path since the directory was first opened. */
 static int open_again(const Run *run, const char *path) {
   struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS};
   return (int)syscall(SYS_openat2, run->what->to, path[0] != '\0' ? path : ".", &how, sizeof how);
@@ -264,7 +266,7 @@ static void make_linked(Directory *dir, const QfsFileCopy *spec) {
   g_hash_table_insert(run->linked, g_memdup2(&ino, sizeof ino), first);
 }
 
-/* ---- the walk ---- */
+/* ---- Walking the source tree ---- */
 
 static void restore_all(Directory *dir);
 

@@ -27,7 +27,8 @@ typedef struct {
   void (*skipped)(const char *path, gpointer data);
   void (*failed)(const char *path, int error, gpointer data);
   gpointer data;
-  /* When this flag becomes nonzero, no further file is started. */
+  /* When this flag becomes nonzero, the restore finishes the files in progress and starts no new
+   * ones. */
   const volatile sig_atomic_t *stop;
 } QfsRestore;
 

@@ -5,15 +5,16 @@
 #include <math.h>
 #include <string.h>
 
-/* The weight of a new request grows exponentially with time. When it exceeds 2^GROWTH_MAX, all
- * counts are scaled down. */
+/* Instead of decaying old counts, the tracker gives new requests a weight that grows
+ * exponentially with time. When that weight exceeds 2^GROWTH_MAX, all counts are scaled down. */
 #define GROWTH_MAX 100
 #define IDLE_PER_SECOND 0.05
 
 typedef struct {
   char *key; /* NULL if the slot is unused. */
   guint hash;
-  /* `error` is the part of `count` that the key inherited when it took the slot. */
+  /* `count` is the key's weighted number of requests. `error` is the part of `count` that the
+   * key inherited from the slot's previous key. */
   double count, error;
 } Slot;
 

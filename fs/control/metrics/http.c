@@ -99,7 +99,8 @@ static enum MHD_Result answer(void *user_data, struct MHD_Connection *connection
   if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
     return reply(connection, MHD_HTTP_METHOD_NOT_ALLOWED, plain,
                  g_strdup("method not allowed; use GET or HEAD\n"));
-  /* Respond on the second callback. Responding on the first would prevent connection reuse. */
+  /* libmicrohttpd calls this handler at least twice for each request. Respond on the second
+   * call, because responding on the first would prevent reuse of the connection. */
   if (*state == NULL) {
     *state = connection;
     return MHD_YES;

@@ -41,9 +41,10 @@ typedef struct {
 /* Returns the static name of an operation, such as "get". */
 const char *qfs_operation_name(QfsOperation operation);
 
-/* Records the completion of an operation that arrived at the monotonic time `arrived_us`. Returns
- * the number of operations that this latency sample represents, or 0 if the operation was not
- * sampled. */
+/* Records the completion of an operation that arrived at the monotonic time `arrived_us`. The
+ * operation is always counted, but under load its latency is measured only for a random sample.
+ * Returns the number of operations that this measurement represents, or 0 if the latency was not
+ * measured. */
 guint qfs_operations_record(QfsOperations *operations, QfsOperation operation, gint64 arrived_us);
 /* Returns the count in one bucket of the latency histogram of `operation`. */
 guint qfs_operations_bucket_count(QfsOperations *operations, QfsOperation operation, guint bucket);

@@ -12,8 +12,9 @@ static gint period_of(QfsSampler *sampler) {
   return MAX(g_atomic_int_get(&sampler->period), 1);
 }
 
-/* Returns the number of windows from `previous` to `now`. A request that completes late can have
- * an earlier window number; it counts toward the current window, so the result is 0. */
+/* Returns how many time windows have passed between the window numbers `previous` and `now`. A
+ * slow request may have arrived in a window before `previous`. Such a request counts toward the
+ * current window, so the result is 0. */
 static guint windows_since(gint previous, gint now) {
   const gint passed = (gint)((guint)now - (guint)previous); /* Window numbers wrap around. */
   return passed > 0 ? (guint)passed : passed < -WINDOWS_LATE ? G_MAXUINT : 0;

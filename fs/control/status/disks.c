@@ -10,8 +10,8 @@ typedef struct {
   QfsNodeSet nodes[QFS_NODES_MAX]; /* For each disk, the set of nodes on it. */
 } Disks;
 
-/* Groups the first `nodes` nodes by disk. If `only_up` is FALSE, a node that is not up counts
- * for the disk that it last reported. */
+/* Groups the first `nodes` nodes by disk. A node that is not up is skipped if `only_up` is set,
+ * and is otherwise assigned to the disk that it last reported. */
 static Disks find_disks(const QfsEngineStatus *status, guint nodes, gboolean only_up) {
   guint64 number[QFS_NODES_MAX];
   Disks disks = {0};

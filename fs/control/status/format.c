@@ -1,7 +1,7 @@
 /* format.c - formats sizes and JSON members for the status files. See format.h. */
 #include "fs/control/status/format.h"
 
-/* The text is normalized to ASCII, because printf measures column widths in bytes. */
+/* The formatted size is normalized to ASCII, because printf measures column widths in bytes. */
 char *status_size_text(guint64 bytes) {
   g_autofree char *text = g_format_size_full(bytes, G_FORMAT_SIZE_IEC_UNITS);
   return g_utf8_normalize(text, -1, G_NORMALIZE_ALL);

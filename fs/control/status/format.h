@@ -17,7 +17,7 @@ G_BEGIN_DECLS
 char *status_size_text(guint64 bytes);
 
 /* Each of these functions adds one member to the JSON object that `json` is currently building.
- * A NULL `text` is written as JSON null. */
+ * A `number` above G_MAXINT64 is written as G_MAXINT64, and a NULL `text` as JSON null. */
 void status_add_number(JsonBuilder *json, const char *name, guint64 number);
 void status_add_flag(JsonBuilder *json, const char *name, gboolean value);
 void status_add_text(JsonBuilder *json, const char *name, const char *text);

@@ -85,8 +85,9 @@ static void append_scrub(GString *out, const QfsEngineStatus *status) {
     g_string_append(out, "idle\n");
 }
 
-/* Returns TRUE if a node's directory `dir` is outside the store's directory. Only then is it worth
- * showing. Either argument is NULL in an engine that has no directories. */
+/* Returns TRUE if a node's directory `dir` is outside the store's directory. `status` shows a
+ * node's directory only in that case. Either argument is NULL in an engine that has no
+ * directories. */
 static gboolean is_outside(const char *dir, const char *store) {
   return dir != NULL && store != NULL &&
          !(g_str_has_prefix(dir, store) && dir[strlen(store)] == '/');
@@ -106,7 +107,8 @@ static void append_progress(GString *out, const QfsNodeStatus *node) {
                            left != NULL ? ", " : "", left != NULL ? left : "");
 }
 
-/* Appends the row of node `number` (counted from 1) to the node table, followed by indented notes. */
+/* Appends the row of node `number` (counted from 1) to the table of nodes in `status`, followed
+ * by indented notes on that node. */
 static void append_node(GString *out, const QfsEngineStatus *status, guint number,
                         const char *store) {
   const QfsNodeStatus *node = &status->node[number - 1];

@@ -179,7 +179,8 @@ static guint margin_of(guint nodes, guint up, guint replicas) {
   return up > majority && replicas > 1 ? MIN(up - majority, replicas - 1) : 0;
 }
 
-/* Only complete replicas count toward the result; replicas that are still being copied do not. */
+/* A replica that is still being copied does not increase the number of nodes that may fail. Only
+ * complete replicas count. */
 guint control_may_fail(const QfsEngineStatus *status) {
   const QfsNodeSet up = nodes_in(status, QFS_NODE_STATE_UP);
   const guint lacking = (guint)__builtin_popcountll(status->placed & ~up);
@@ -213,7 +214,8 @@ static void append_margin(GString *out, guint margin, gboolean more, gboolean is
 
 typedef enum { SPACE_FOR_ALL, SPACE_FOR_SMALL_WRITES, NO_SPACE } Space;
 
-/* Returns the nodes that are up and whose free disk space is at the level `space` or worse. */
+/* Returns the nodes that are up and are at least as short of disk space as `space` says. Returns
+ * no nodes if the store has no quorum. */
 static QfsNodeSet nodes_with(const QfsEngineStatus *status, Space space) {
   QfsNodeSet nodes = 0;
   for (QfsNodeSet rest = nodes_in(status, QFS_NODE_STATE_UP); rest != 0; rest &= rest - 1) {
@@ -224,8 +226,9 @@ static QfsNodeSet nodes_with(const QfsEngineStatus *status, Space space) {
   return status->quorum ? nodes : 0;
 }
 
-/* Returns the store's free space level as limited by its disks. The store tolerates as many full
- * nodes as it tolerates failed nodes. If more nodes are full, writes fail. */
+/* Returns which writes the free disk space allows: all, only small ones, or none. The store
+ * tolerates as many full nodes as it tolerates failed nodes. If more nodes are full, writes
+ * fail. */
 static Space space_on_disks(const QfsEngineStatus *status) {
   Space space = NO_SPACE;
   while (space != SPACE_FOR_ALL &&
@@ -234,7 +237,7 @@ static Space space_on_disks(const QfsEngineStatus *status) {
   return space;
 }
 
-/* Returns the store's free space level as limited by the size setting. */
+/* Returns which writes the store's size limit allows: all, only small ones, or none. */
 static Space space_in_size(const QfsEngineStatus *status) {
   if (!status->quorum || status->size_max == 0)
     return SPACE_FOR_ALL;
@@ -248,8 +251,9 @@ static Space space_of(const QfsEngineStatus *status) {
   return MAX(space_on_disks(status), space_in_size(status));
 }
 
-/* Returns the full nodes (at the level `space`) that the store could do without if the other
- * disks had space for their data. These nodes stay in use, and writes to their keys fail. */
+/* Returns the nodes that are at least as short of disk space as `space` says, and whose data
+ * does not fit on the other disks. Such nodes stay in use, and writes to their keys fail.
+ * Returns no nodes if the store as a whole is short of space. */
 static QfsNodeSet irreplaceable_full_nodes(const QfsEngineStatus *status, Space space) {
   QfsNodeSet nodes = space_of(status) == SPACE_FOR_ALL ? nodes_with(status, space) : 0;
   for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
@@ -278,8 +282,8 @@ static void append_store_fault(GString *out, const QfsEngineStatus *status) {
     g_string_append_printf(out, "; store.conf is missing and cannot be recreated: %s", reason);
 }
 
-/* Returns TRUE if every node has returned empty, in which case eviction is refused. While any
- * node is down, the result is FALSE, because that node may still have the data. */
+/* Returns TRUE if every node has come back without its data. The store then refuses to evict
+ * nodes. While any node is down, the result is FALSE, because that node may still have the data. */
 static gboolean is_all_lost(const QfsEngineStatus *status) {
   return members(status) > 0 && came_back_empty(status) == G_MAXUINT64 >> (64 - members(status));
 }

@@ -14,8 +14,8 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  /* Every node is in sync. The placement of the nodes on disks never affects the health; it only
-   * adds a warning to the summary. */
+  /* Every node is in sync and nothing needs attention. Nodes that share a disk do not lower the
+   * health level; they only add a warning to the summary. */
   CONTROL_HEALTHY,
   /* All files except corrupt ones are available, but something needs attention: for example, the
    * store tolerates fewer node failures than usual, or disk space is running out. */
@@ -25,7 +25,8 @@ typedef enum {
   CONTROL_CANNOT_WRITE,
 } ControlHealth;
 
-/* In a recommendation, this text introduces a shell command that extends to the end of the line. */
+/* In a recommended action that `status` prints, this text introduces a shell command that
+ * extends to the end of the line. */
 #define CONTROL_COMMAND_MARK " with: "
 /* The label that precedes the first recommendation in `status` and `top`. */
 #define CONTROL_REMEDY_LABEL "To fix: "
@@ -62,7 +63,7 @@ guint control_wanted_margin(const QfsEngineStatus *status);
 /* Returns a static, user-friendly explanation of why a node failed. `reason` is the logged
  * error, which may contain paths, keys and SQLite messages; it may also be NULL, or an earlier
  * result of this function, which is returned unchanged. `dir` is the node's directory or NULL.
- * Its name is ignored when `reason` is classified. */
+ * Words inside that path, such as "full", are not taken as signs of the cause. */
 const char *control_plain_reason(const char *reason, const char *dir);
 
 /* Returns an estimate of the remaining time as newly allocated text, such as "about 3 minutes
