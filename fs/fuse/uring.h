@@ -39,8 +39,8 @@ typedef struct QfsUring QfsUring;
 /* Callbacks from the queue threads. Each request has the layout that a read of /dev/fuse
  * returns. */
 typedef struct {
-  /* Called first for each request, which counts as read when this hook returns. The hook must
-   * not wait for a disk. */
+  /* Called first for each request. When this hook returns, the request counts as received from
+   * the kernel. The hook must not wait for a disk. */
   void (*announce)(gconstpointer request, gpointer data);
   /* Serves the request and replies through qfs_uring_answer, immediately or later. The request's
    * buffer becomes invalid when the reply is sent. */

@@ -45,8 +45,8 @@ void qfs_inode_drop_links_locked(QfsFs *fs, QfsInode *inode);
  * hard-linked. */
 void qfs_inode_take_name_locked(QfsFs *fs, QfsInode *inode, const char *name);
 void qfs_inode_lose_name_locked(QfsFs *fs, QfsInode *inode, const char *name);
-/* Updates an inode after a successful link(2). The inode's key becomes `key`, which is below
- * "/link". Its previous key and `name` both become hard links to the file. */
+/* Updates an inode after a successful link(2). The file has moved to `key` in the internal
+ * directory "/link". Its original name and the new name `name` now both refer to that key. */
 void qfs_inode_become_linked_locked(QfsFs *fs, QfsInode *inode, const char *key, const char *name);
 /* Updates an inode after a request has removed `name`. `keep` is the hidden key under which the
  * request was to preserve the open file, or NULL. `left` is the file's record after the name was

@@ -273,6 +273,17 @@ pause_daemon() {
   within 60 not grep -qs '^State:.[^TZ]' "/proc/$daemon"/task/*/status
 }
 
+# block_store_conf puts a directory in place of store.conf, so that the daemon cannot write the file, and unblock_store_conf
+# undoes that. The daemon is paused during the exchange, because it would recreate a missing store.conf.
+block_store_conf() {
+  pause_daemon && mv "$store/store.conf" "$work/store.conf" && mkdir "$store/store.conf"
+  kill -CONT "$daemon"
+}
+unblock_store_conf() {
+  pause_daemon && rmdir "$store/store.conf" && mv "$work/store.conf" "$store/store.conf"
+  kill -CONT "$daemon"
+}
+
 # own_processes prints the PIDs in $work/pids that still belong to this test. The PID of a process that has exited can be reused
 # by an unrelated process.
 export STARTED_BY_TEST=$work

@@ -76,14 +76,9 @@ fails_with 2 "expected history=VALUE" "config rejects a setting without a value"
 fails_with 2 '"code":"usage"' "config --json reports an error as JSON" config --json size=nan
 fails_with 1 "Invalid argument" "the daemon rejects an invalid write to .quorumfs/config" \
   bash -c 'env echo size=1M history=x >"$0"' "$mnt/.quorumfs/config"
-# The daemon recreates a missing store.conf, so it is paused while the file and a directory change places.
-pause_daemon
-mv "$store/store.conf" "$work/store.conf" && mkdir "$store/store.conf"
-kill -CONT "$daemon"
+block_store_conf
 fails_with 1 "could not write store.conf" "config fails if the settings cannot be saved" config size=1M
-pause_daemon
-rmdir "$store/store.conf" && mv "$work/store.conf" "$store/store.conf"
-kill -CONT "$daemon"
+unblock_store_conf
 is "$(settings)" "$given" "a rejected change leaves every setting as it was"
 is "$(stat -c %a "$mnt/.quorumfs/config")" 644 "only the owner of the mount may write .quorumfs/config"
 

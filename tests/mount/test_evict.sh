@@ -56,6 +56,11 @@ count_reads first second
 is "$good $refused $wrong" "$keys 0 0" "every key can be read after both lost nodes are evicted"
 passes "every key can be written after both lost nodes are evicted" write_all third
 has "$("$QUORUMFS" status "$mnt")" "because nodes 1 and 2 were evicted" "status warns that the evictions may have lost data"
+block_store_conf
+fails_with 1 "Input/output error" "the warning cannot be acknowledged while store.conf cannot be written" \
+  bash -c "env echo seen >'$mnt/.quorumfs/status'"
+passes "the data loss warning stays after a failed acknowledgement" grep -q "may be missing" "$mnt/.quorumfs/status"
+unblock_store_conf
 passes "writing 'seen' to the status file acknowledges the data loss warning" bash -c "echo seen >'$mnt/.quorumfs/status'"
 passes "the data loss warning is gone after it is acknowledged" not grep -q "may be missing" "$mnt/.quorumfs/status"
 has "$("$QUORUMFS" nodes "$mnt")" evicted "quorumfs nodes shows the evicted state"

@@ -645,8 +645,8 @@ void qfs_view_evaluate(QfsCoordinator *c) {
     }
     return;
   }
-  /* Even a node that returned before it was removed from the in-sync set is trusted again only
-   * after a new cluster view has been stored. */
+  /* A node that comes back is trusted again only after a new cluster view has been stored, even
+   * if it was gone too briefly to be removed from the in-sync set. */
   if (c->view_stable && want == c->view.in_sync && !c->view_stale && ready == 0 &&
       qfs_evictions_are_recorded(c)) {
     if (propose_layout(c) || !needs_new_view(c))

@@ -801,7 +801,12 @@ void qfs_store_note_loss(QfsStore *store, QfsNodeSet nodes) {
 
 gboolean qfs_store_forget_loss(QfsStore *store, GError **error) {
   g_autoptr(GMutexLocker) locker G_GNUC_UNUSED = g_mutex_locker_new(&store->conf_lock);
-  return set_loss(store, 0, 0, error);
+  gint64 at_ms;
+  const QfsNodeSet noted = qfs_store_loss(store, &at_ms);
+  if (set_loss(store, 0, 0, error))
+    return TRUE;
+  set_loss(store, noted, at_ms, NULL); /* The warning stays if its dismissal cannot be saved. */
+  return FALSE;
 }
 
 /* The time of the last scrub is kept outside store.conf, because losing it only costs one extra
