@@ -49,7 +49,7 @@ void qfs_transport_open(QfsFs *fs) {
   if (result == 0)
     return;
   g_warning("cannot install custom I/O handlers in libfuse, so mmap with MAP_SHARED will fail on "
-            "files that are being replaced: %s",
+            "files that another process is overwriting: %s",
             g_strerror(-result));
   fs->without_uring = "libfuse does not support the custom I/O handlers that io_uring needs";
 }
