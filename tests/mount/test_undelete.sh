@@ -3,7 +3,7 @@
 # KEYS=100000 gives the size that should take less than 30 s. The time is reported but not checked.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-mount_store snapshot_interval=300 || exit 1
+mount_store snapshot_interval=1h || exit 1
 export at=$mnt/.quorumfs/at snapshots=$mnt/.quorumfs/snapshots
 undelete() { "$QUORUMFS" undelete "$@"; }
 describe() { (cd "$1" && find . -printf '%p %y %m %U %G %s %n %T@ %l\n' | sort && find . | sort | xargs getfattr -h -d -m - &&
@@ -12,6 +12,7 @@ patch_at() { printf %s "$3" | dd of="$1" bs=100 seek="$2" oflag=seek_bytes conv=
 
 # --- one file ---
 fails_with 1 "the store has no snapshots" "undelete fails for a file that no snapshot contains" undelete "$mnt/colour"
+"$QUORUMFS" config "$mnt" snapshot_interval=300ms >/dev/null
 for value in blue green; do
   echo $value >"$mnt/colour"
   within 60 grep -qs $value "$at/-0s/colour"
