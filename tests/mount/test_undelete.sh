@@ -29,6 +29,8 @@ undelete "$mnt/colour" --into "$work" >/dev/null
 is "$(cat "$work/colour")" green "--into restores the version before the current one"
 fails_with 1 "already contains 'colour'" "--into fails if the name already exists in the target directory" \
   undelete "$mnt/colour" --into "$work"
+# An automatic snapshot between echo and touch would be a version in its own right.
+"$QUORUMFS" config "$mnt" snapshot_interval=1h >/dev/null
 for value in v1 v2; do
   echo $value >"$mnt/dated" && touch -d 2020-01-01 "$mnt/dated" && mkdir "$snapshots/$value"
 done
@@ -36,6 +38,7 @@ chmod 600 "$mnt/dated"
 undelete "$mnt/dated" --into "$work" >/dev/null
 is "$(cat "$work/dated")" v1 "--into finds a previous version with the same size and mtime as the current one"
 rm "$mnt/dated" && rmdir "$snapshots"/v[12]
+"$QUORUMFS" config "$mnt" snapshot_interval=300ms >/dev/null
 fails_with 2 "is in the future" "--at refuses a time in the future" undelete "$mnt/colour" --at 2999-01-01
 mkdir "$mnt/two" && touch "$mnt"/two/{x,y} && mkdir "$snapshots/two" && rm "$mnt"/two/{x,y}
 undelete "$mnt"/two/{x,never,y} >/dev/null 2>&1

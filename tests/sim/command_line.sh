@@ -20,9 +20,11 @@ check() {
 output=$("$sim" --scenario /nonexistent 2>&1 >/dev/null)
 check "an unknown scenario is an error" "$?: ${output%%;*}" "2: sim: no scenario matches '/nonexistent'"
 
-scenarios=$("$sim" --directed --list | grep '^/' | sort)
+# Newer versions of GLib print the list as TAP comments.
+list() { "$sim" "$@" --list | sed -nE 's|^(# )?/|/|p' | sort; }
+scenarios=$(list --directed)
 check "a path selects exactly the scenarios below it" \
-  "$("$sim" --scenario /listing --list | grep '^/' | sort)" "$(grep '^/listing/' <<<"$scenarios")"
+  "$(list --scenario /listing)" "$(grep '^/listing/' <<<"$scenarios")"
 check "every scenario that mutations.txt names exists" \
   "$(sed -n 's|.*\[\(/.*\)\]$|\1|p' "$(dirname "$0")/mutations.txt" | sort -u | comm -23 - <(echo "$scenarios"))" ""
 

@@ -123,7 +123,8 @@ catch() {
     try "$name" $((first + 1)) $((n - first)) --unlimited "${storage[@]}"
 }
 
-mapfile -t scenarios < <("$sim" --directed --list | grep '^/')
+# Newer versions of GLib print the list as TAP comments.
+mapfile -t scenarios < <("$sim" --directed --list | sed -nE 's|^(# )?/|/|p')
 [ -z "$tap" ] || echo "1..${#only[@]}"
 caught=0 reported=0
 # Reports the results that are available so far, in the order of mutations.txt.
