@@ -154,8 +154,13 @@ void qfs_handle_close(QfsFs *fs, QfsHandle *handle, gboolean aborted) {
 GSList *qfs_handle_unpin_locked(QfsHandle *handle, GSList *pins) {
   if (handle->pin != NULL)
     pins = g_slist_prepend(pins, g_steal_pointer(&handle->pin));
-  handle->pinned = FALSE;
+  handle->pinned = handle->pin_is_behind = FALSE;
   return pins;
+}
+
+gboolean qfs_handle_pins_current_value_locked(const QfsHandle *handle) {
+  return handle->pinned &&
+         (handle->pin != NULL ? handle->pin->timestamp : 0) >= handle->inode->value_timestamp;
 }
 
 /* Makes handles whose truncation is already stored write in place from now on, so that they do
@@ -168,23 +173,22 @@ static void end_replacing_locked(QfsInode *inode) {
   }
 }
 
-GSList *qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, guint64 since, GSList *pins) {
+GSList *qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, gboolean continues, GSList *pins) {
   QfsRecord *record = inode->known == QFS_KNOWN_ALL ? inode->record : NULL;
   for (GList *l = inode->handles.head; l != NULL; l = l->next) {
     QfsHandle *handle = l->data;
-    if (handle->pinned && (handle->pin != NULL ? handle->pin->timestamp : 0) < since)
-      continue; /* This reader is still reading the value that was replaced. */
-    if (handle->pin != NULL && record != NULL &&
-        qfs_object_equal(handle->pin->object, record->object)) {
-      /* Both versions use the same chunks, so the existing pin still protects them from garbage
-       * collection. */
+    if (!qfs_handle_pins_current_value_locked(handle))
+      continue;
+    /* The existing pin protects the new version from garbage collection only if both use the
+     * same chunks. Other chunks cannot be pinned under fs->lock, so the next read does that. */
+    handle->pin_is_behind = handle->pin == NULL || record == NULL ||
+                            !qfs_object_equal(handle->pin->object, record->object);
+    if (!handle->pin_is_behind) {
       qfs_record_unref(handle->pin);
       handle->pin = qfs_record_ref(record);
-    } else {
-      pins = qfs_handle_unpin_locked(handle, pins);
     }
   }
-  if (since != 0)
+  if (continues)
     return pins;
   end_replacing_locked(inode);
   return qfs_contention_changed_in_place_locked(fs, inode, pins);

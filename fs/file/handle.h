@@ -25,7 +25,8 @@
  *       version is never deliberately put into the page cache. The handle's first read(2) pins
  *       the version that a new open would get at that time, and each later pass from offset 0
  *       pins the newest version. The pin ends when the sequential pass reaches the end of the
- *       file, reads at another offset, or pauses for QFS_PIN_US.
+ *       file, reads at another offset, or pauses for QFS_PIN_US. Until then, the pin follows
+ *       in-place changes of its own value, and never moves to a value that has replaced it.
  *   H4. The kernel sends RELEASE after close(2) has returned. Any change that arrives after
  *       that RELEASE, to any file, waits until the closed handle's deferred change has been
  *       published.
@@ -124,6 +125,9 @@ struct QfsHandle {
   /* The version of the file that this handle keeps reading even if the file is replaced. If
    * `pinned` is set, NULL stands for an empty file. */
   QfsRecord *pin;
+  /* TRUE if the value was changed in place after `pin`. The next read(2) then pins the newest
+   * version, unless the value has been replaced by then. */
+  gboolean pin_is_behind;
   gint64 pin_until_us;
   guint64 next_offset; /* Offset at which a sequential read continues. */
   gboolean has_read;   /* TRUE once a read(2) on this handle has completed. */
@@ -170,11 +174,14 @@ void qfs_inode_clear_publish_pending_locked(QfsFs *fs, QfsInode *inode);
 /* Ends the handle's pin, which kept one version of the file readable, and adds that version to
  * `pins`. Pass the returned list to qfs_fs_drop_pins after releasing fs->lock. */
 GSList *qfs_handle_unpin_locked(QfsHandle *handle, GSList *pins);
-/* Makes an in-place change visible to readers that are tied (pinned) to an earlier version. Only
- * pinned versions with a timestamp of at least `since` are affected; 0 selects all. Each such
- * reader is pinned to the current version, or is unpinned if the current version uses different
- * chunks. Returns `pins` with the released versions added. */
-GSList *qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, guint64 since, GSList *pins);
+/* Returns TRUE if the handle is pinned to a version of the file's current value, which means
+ * that the value has at most been changed in place since that version. */
+gboolean qfs_handle_pins_current_value_locked(const QfsHandle *handle);
+/* Makes an in-place change visible to the readers that are pinned to the current value. Readers
+ * of a replaced value are not affected. `continues` is TRUE if the change is a further write of
+ * a handle that has replaced the value; any other change makes a partly written value visible to
+ * new readers. Returns `pins` with the released versions added. */
+GSList *qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, gboolean continues, GSList *pins);
 /* Pins `record` (which may be NULL) for the call, so that its chunks are not garbage-collected,
  * and releases the call's previous pin. Returns FALSE, with fs->lock still held, if the engine's
  * pins need no update. Otherwise releases the lock, updates the engine's pins, runs the call

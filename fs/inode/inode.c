@@ -478,9 +478,12 @@ void qfs_inode_mutated_locked(QfsFs *fs, QfsInode *inode, const QfsRequest *requ
   g_assert(inode->mutations > 0);
   switch (request->status) {
   case QFS_OK:
-    if (qfs_record_exists(request->record))
-      /* The sender of the request is responsible for dropping stale pages. */
-      take_locked(fs, inode, request->record, QFS_KNOWN_ALL, generation);
+    if (!qfs_record_exists(request->record))
+      break;
+    /* The sender of the request is responsible for dropping stale pages. */
+    take_locked(fs, inode, request->record, QFS_KNOWN_ALL, generation);
+    if (request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_REPLACE))
+      inode->value_timestamp = MAX(inode->value_timestamp, request->record->timestamp);
     break;
   case QFS_UNKNOWN:
   case QFS_IO:

@@ -95,6 +95,9 @@ struct QfsInode {
   gboolean named; /* TRUE while the inode is in fs->by_key. */
   QfsRecord *record;
   QfsKnown known;
+  /* Timestamp of the last version that is known to have replaced the whole value, or 0. Older
+   * versions belong to a previous value. */
+  guint64 value_timestamp;
   /* A version whose chunks are protected from garbage collection, so that it stays readable
    * after the inode loses its name (unlinked.h). May be NULL. */
   QfsRecord *kept;

@@ -94,6 +94,7 @@ static void bytes_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWri
     return;
   }
   inode->multihost.replaced = write->after->timestamp;
+  inode->value_timestamp = MAX(inode->value_timestamp, write->after->timestamp);
   if (!inode->pending)
     /* The other host's newer version cancels any deferred truncation on this host. */
     qfs_inode_clear_publish_pending_locked(fs, inode);

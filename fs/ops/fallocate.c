@@ -147,8 +147,7 @@ static void piece_done(QfsCall *call, QfsRequest *request) {
   g_mutex_lock(&fs->lock);
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
   if (request->status == QFS_OK)
-    /* All readers see the change, even those that were reading a fixed (pinned) version. */
-    pins = qfs_inode_renew_pins_locked(fs, inode, 0, NULL);
+    pins = qfs_inode_renew_pins_locked(fs, inode, FALSE, NULL);
   GSList *woken = qfs_inode_wake_locked(inode);
   g_mutex_unlock(&fs->lock);
   qfs_fs_drop_pins(fs, pins);

@@ -130,7 +130,7 @@ static void truncated(QfsCall *call, QfsRequest *request) {
   QfsInode *inode = call->inode;
   g_mutex_lock(&fs->lock);
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
-  GSList *pins = qfs_inode_renew_pins_locked(fs, inode, 0, NULL);
+  GSList *pins = qfs_inode_renew_pins_locked(fs, inode, FALSE, NULL);
   GSList *woken = qfs_inode_wake_locked(inode);
   g_mutex_unlock(&fs->lock);
   qfs_fs_drop_pins(fs, pins);

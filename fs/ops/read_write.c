@@ -169,9 +169,15 @@ static void read_done(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "read", request->status);
     return;
   }
-  /* The file was changed in place during the read, so retry with the newest version. */
+  /* The file was changed in place during the read, so retry with the newest version. The pin
+   * may have moved to that version already. */
   g_mutex_lock(&fs->lock);
-  pins = qfs_handle_unpin_locked(handle, NULL);
+  if (handle->pin != NULL && handle->pin->timestamp == request->record->timestamp) {
+    if (qfs_handle_pins_current_value_locked(handle) && !handle->pin_is_behind)
+      handle->pin_is_behind = TRUE;
+    else /* The pinned version is unreadable, and no later version of its value is available. */
+      pins = qfs_handle_unpin_locked(handle, NULL);
+  }
   if (call->inode->record != NULL && call->inode->record->timestamp == request->record->timestamp)
     call->inode->known = QFS_KNOWN_NOTHING;
   g_mutex_unlock(&fs->lock);
@@ -185,19 +191,30 @@ static gboolean pins_passes(const QfsHandle *handle) {
   return handle->kind == QFS_HANDLE_READER && !handle->cached;
 }
 
+/* Returns TRUE if the handle's pin must catch up with an in-place change. It must not while a
+ * WRITE is replacing the value, because the inode's record may be the new value already. */
+static gboolean must_catch_up_locked(const QfsHandle *handle) {
+  if (!handle->pin_is_behind || !qfs_handle_pins_current_value_locked(handle))
+    return FALSE;
+  for (const GList *l = handle->inode->handles.head; l != NULL; l = l->next)
+    if (((const QfsHandle *)l->data)->first_write)
+      return FALSE;
+  return TRUE;
+}
+
 /* Returns TRUE if a READ should switch the handle to the version in *out_record and keep (pin)
  * it for the following reads. There are two cases:
  * - On its first read, a handle should get the version that a new open would get now. If that
  *   version is only partly written, the handle stays with its pinned version, unless it has none
  *   or the pin has expired.
- * - A handle that starts or continues reading sequentially without a pinned version, for example
- *   after another process has appended, should get the newest version. */
+ * - A handle that starts or continues reading sequentially should get the newest version if it
+ *   has no pinned version, or if its pinned value was changed in place. */
 static gboolean wants_newer_locked(const QfsCall *call, QfsRecord **out_record) {
   const QfsHandle *handle = call->handle;
   *out_record = handle->inode->record;
   if (is_cached(call) || !pins_passes(handle))
     return FALSE;
-  if (!handle->pinned)
+  if (!handle->pinned || must_catch_up_locked(handle))
     return call->offset == 0 || call->offset == handle->next_offset;
   return !handle->has_read && call->offset == 0 &&
          (qfs_contention_complete_version_locked(handle->inode, out_record) ||
@@ -232,6 +249,9 @@ static void renew_pin(QfsCall *call) {
       pins = g_slist_prepend(pins, record);
     }
   }
+  /* If the newest version could not be pinned, the read must still see the in-place change. */
+  if (!is_cached(call) && must_catch_up_locked(handle))
+    pins = qfs_handle_unpin_locked(handle, pins);
   g_mutex_unlock(&fs->lock);
   qfs_fs_drop_pins(fs, pins);
 }
@@ -432,10 +452,8 @@ static void written_locked(QfsCall *call, const QfsRequest *request, GSList **pi
     qfs_inode_clear_publish_pending_locked(fs, inode);
     qfs_inode_end_pending_locked(fs, inode);
   }
-  /* An in-place write becomes visible even to readers that keep a fixed version, unless they are
-   * still reading the version which this handle replaced. */
   if (!handle->truncates || !call->replacing)
-    *pins = qfs_inode_renew_pins_locked(fs, inode, handle->replace_timestamp, *pins);
+    *pins = qfs_inode_renew_pins_locked(fs, inode, handle->replace_timestamp != 0, *pins);
   else
     qfs_contention_replaced_locked(call, request);
   if (!handle->truncates && !is_cached(call))

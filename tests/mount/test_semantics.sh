@@ -336,6 +336,42 @@ def pass_once(stopwatch, size, between):
     return got == b"o" * size and past_the_end == b""
 
 
+def interrupted_pass(stopwatch, size, changes):
+    """Returns all that a protected reader reads if `changes` happen after its first read."""
+    write("pass", b"o" * size)
+    reader = os.open("pass", os.O_RDONLY | os.O_DIRECT)
+    with stopwatch:
+        got = os.read(reader, 10)
+        for change in changes:
+            change()
+        while piece := os.read(reader, 1 << 20):
+            got += piece
+    os.close(reader)
+    return got
+
+
+def changes_during_a_pass():
+    more = b"a" * 70000  # Appending this moves a small value into chunks.
+    steps = {">": lambda: write("pass", b"n" * 50),
+             ": >": lambda: write("pass", b""),
+             "O_RDWR with O_TRUNC": lambda: write("pass", b"n" * 50, os.O_RDWR | os.O_TRUNC),
+             ">>": lambda: write("pass", more, os.O_WRONLY | os.O_APPEND),
+             "pwrite": lambda: write("pass", b"p" * 30, os.O_WRONLY),
+             "truncate": lambda: os.truncate("pass", 20)}
+    for size in 100, 100000:
+        old = b"o" * size
+
+        def check(names, allowed, claim):
+            timed_point(lambda stopwatch: interrupted_pass(stopwatch, size, [steps[name] for name in names]), 0.5,
+                        lambda got: got in allowed, f"{claim} ({size} bytes; {', then '.join(names)})")
+
+        for names in (">", ">>"), (">", "pwrite"), (">", "truncate"), (": >", ">>"), ("O_RDWR with O_TRUNC", ">>"):
+            check(names, [old], "a protected reader never mixes two values")
+        check((">>", ">"), [old, old + more], "a protected reader never mixes two values")
+        for name, expected in (">>", old + more), ("pwrite", old[:10] + b"p" * 20 + old[30:]), ("truncate", old[:20]):
+            check([name], [expected], "a protected reader sees an in-place change of its value")
+
+
 def later_passes():
     def look_at_mapping(fd):
         with mmap.mmap(fd, 0, mmap.MAP_PRIVATE, mmap.PROT_READ) as view:
@@ -672,7 +708,7 @@ def watched():
 
 
 for part in (puts, attributes, names, not_in_the_store, numbers, readers, reread_during_overwrite,
-             later_passes, two_writers, replaced_before_the_first_read, values_of_several_writes,
+             changes_during_a_pass, later_passes, two_writers, replaced_before_the_first_read, values_of_several_writes,
              changed_before_the_first_write, concurrent_with_writers, truncating_opens, emptied, refused, watched):
     os.chdir(top)
     part()
