@@ -105,6 +105,9 @@ struct QfsFs {
   GMutex lock;
   GHashTable *by_ino; /* Under lock: maps a fuse_ino_t to its QfsInode. */
   GHashTable *by_key; /* Under lock: maps a key to the QfsInode that currently has that name. */
+  /* Under lock: the set of client threads whose last OPEN failed with ESTALE, and whose next OPEN
+   * is therefore the kernel's only retry (fs/inode/unlinked.h). */
+  GHashTable *retrying_threads;
   GHashTable
       *by_link; /* Under lock: maps the name of a hard link to its QfsInode (fs/inode/links.h). */
   /* Under lock: maps a directory's number to its QfsInode (fs/inode/path.h). */

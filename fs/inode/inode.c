@@ -88,6 +88,7 @@ void qfs_inode_table_init(QfsFs *fs) {
   fs->by_number = g_hash_table_new(g_direct_hash, g_direct_equal);
   fs->by_key = g_hash_table_new(g_str_hash, g_str_equal);
   fs->by_file = g_hash_table_new(g_direct_hash, g_direct_equal);
+  fs->retrying_threads = g_hash_table_new(g_direct_hash, g_direct_equal);
   qfs_names_init(fs);
   g_queue_init(&fs->dirty_dirs);
   g_queue_init(&fs->inode_lru);
@@ -136,6 +137,7 @@ void qfs_inode_table_free(QfsFs *fs) {
   g_hash_table_unref(fs->by_number);
   g_hash_table_unref(fs->by_key);
   g_hash_table_unref(fs->by_file);
+  g_hash_table_unref(fs->retrying_threads);
   qfs_names_free(fs);
 }
 

@@ -6,6 +6,8 @@
 #include "fs/inode/links.h"
 #include "fs/inode/path.h"
 
+#include <fcntl.h>
+
 #define ATTEMPTS_MAX 8
 
 static void last_found(QfsCall *call, QfsRequest *request) {
@@ -85,7 +87,24 @@ GSList *qfs_detached_replace_locked(QfsFs *fs, QfsInode *inode, const QfsRecord 
   return g_slist_concat(pins, qfs_detached_begin_locked(inode, last));
 }
 
-void qfs_detached_open_failed_locked(QfsFs *fs, const QfsInode *inode) {
+gboolean qfs_detached_may_open_locked(const QfsCall *call) {
+  if (call->inode->known != QFS_KNOWN_ALL)
+    return FALSE;
+  return (call->fi.flags & O_ACCMODE) == O_RDONLY ||
+         ((call->fi.flags & (O_ACCMODE | O_TRUNC)) == O_RDWR &&
+          g_hash_table_contains(call->fs->retrying_threads, GINT_TO_POINTER(call->thread)));
+}
+
+void qfs_detached_open_succeeded_locked(const QfsCall *call) {
+  g_hash_table_remove(call->fs->retrying_threads, GINT_TO_POINTER(call->thread));
+}
+
+void qfs_detached_open_failed_locked(const QfsCall *call) {
+  QfsFs *fs = call->fs;
+  const QfsInode *inode = call->inode;
+  /* If the thread was retrying already, its open(2) ends with this failure. */
+  if (!g_hash_table_remove(fs->retrying_threads, GINT_TO_POINTER(call->thread)))
+    g_hash_table_add(fs->retrying_threads, GINT_TO_POINTER(call->thread));
   if (inode->record == NULL)
     return;
   QfsInode *dir = qfs_paths_parent_locked(fs, inode->record->key);

@@ -24,7 +24,10 @@
  *
  *   O3. The kernel retries an open(2) only once after ESTALE. For a short time after such a
  *       failure, files that are removed from the same directory are therefore preserved as if
- *       they were open.
+ *       they were open. If the retry still finds a detached inode, as it does after a second
+ *       `quorumfs put`, an O_RDWR open succeeds as if it had come just before the name was lost.
+ *       Such a handle reads the last version, and its writes fail with ESTALE. The first attempt
+ *       is refused because the retry usually finds a file that can be written.
  *
  *   O4. chmod, utime, truncate, setxattr and getxattr on a path also identify the file by node
  *       ID. If the caller resolved the name in time, the operation applies to the detached
@@ -61,9 +64,15 @@ GSList *qfs_detached_replace_locked(QfsFs *fs, QfsInode *inode, const QfsRecord 
  * versions to release with qfs_fs_drop_pins after unlocking fs->lock. */
 GSList *qfs_detached_end_locked(QfsInode *inode);
 
-/* Records that an OPEN failed with ESTALE because `inode` had lost its name. Files removed from
- * the same directory are then preserved for a while, so that the kernel's single retry succeeds. */
-void qfs_detached_open_failed_locked(QfsFs *fs, const QfsInode *inode);
+/* Returns TRUE if the OPEN or CREATE in `call` may open its detached inode. The inode's data must
+ * be available. An open that allows writing must also be the kernel's retry, and must be an
+ * O_RDWR open without O_TRUNC. */
+gboolean qfs_detached_may_open_locked(const QfsCall *call);
+/* Records that an OPEN is about to fail with ESTALE because its inode has lost its name, and
+ * prepares for the kernel's single retry (O3). */
+void qfs_detached_open_failed_locked(const QfsCall *call);
+/* Records that an OPEN or CREATE has succeeded, so that the thread's next one is not a retry. */
+void qfs_detached_open_succeeded_locked(const QfsCall *call);
 /* Changes, in memory only, the attributes of a detached inode (one that has lost its name). Also
  * replaces its extended attributes unless `xattrs` is NULL. See qfs_attr_change for `mask` and
  * `wish`. Returns FALSE if the inode is not detached, if it has no record, or if the request

@@ -51,6 +51,7 @@ static void reply_create(QfsCall *call, QfsHandle *handle, const struct fuse_ent
 static void answer_unlock(QfsCall *call, QfsHandle *handle) {
   QfsFs *fs = call->fs;
   handle->thread = call->thread;
+  qfs_detached_open_succeeded_locked(call);
   /* On a multi-host store the kernel must send FLUSH at close (flush.c). Readers that use the
    * page cache are exempt, because FLUSH would only slow them down. */
   if (fs->is_multihost)
@@ -218,9 +219,10 @@ static void open_reader_unlock(QfsCall *call) {
 
 /* Returns TRUE if a handle must bypass the page cache. An appending writer must, because the
  * kernel may put the data at a different offset than the store does. On a multi-host store, all
- * handles that can write bypass the cache. */
+ * handles that can write bypass the cache. So does a new handle of an inode that has lost its
+ * name, because redirected writers change the size that the kernel has for that inode. */
 static gboolean bypasses_cache(const QfsCall *call) {
-  return call->fs->is_multihost ||
+  return call->fs->is_multihost || call->inode->key == NULL ||
          ((call->fi.flags & O_APPEND) != 0 && (call->fi.flags & O_ACCMODE) != O_RDONLY);
 }
 
@@ -310,10 +312,8 @@ static void run_open(QfsCall *call) {
   }
   if (access == O_WRONLY && qfs_detached_redirect_unlock(call))
     return;
-  /* An inode that has lost its name can be opened only for reading, and only if its data was
-   * preserved. */
-  if (inode->key == NULL && (access != O_RDONLY || inode->known != QFS_KNOWN_ALL)) {
-    qfs_detached_open_failed_locked(fs, inode);
+  if (inode->key == NULL && !qfs_detached_may_open_locked(call)) {
+    qfs_detached_open_failed_locked(call);
     g_mutex_unlock(&fs->lock);
     qfs_call_reply_errno(call, ESTALE);
   } else if (access == O_WRONLY) {

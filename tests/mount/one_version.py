@@ -33,6 +33,9 @@ def write(path, flags, value):
     fd = os.open(path, flags, 0o644)
     try:
         os.write(fd, value.encode())
+    except OSError as error:  # A write may fail without effect if `quorumfs put` has replaced the open file (S44).
+        if error.errno != errno.ESTALE or path != KEY:
+            raise
     finally:
         os.close(fd)
 
@@ -57,11 +60,7 @@ def put(value):
 
 def keep_writing(kind, pause):
     while not enough.is_set() and threading.main_thread().is_alive():
-        try:
-            kind(new_value())
-        except OSError as error:  # A call fails without effect if other files keep taking the name while it runs.
-            if error.errno != errno.ESTALE:
-                raise
+        kind(new_value())
         time.sleep(pause)
 
 

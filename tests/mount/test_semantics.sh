@@ -579,6 +579,20 @@ def concurrent_with_writers():
           (len(got), len(again), len(others)))
     point(read("put") == new + b"more", "a descriptor opened before `quorumfs put` appends to the new value")
 
+    def reopen_for_update(path):
+        with open("/proc/self/fd/%d" % path, "r+b", buffering=0) as file:
+            return file.read() == b"o" * length, error_of(file.write, b"lost"), read("put")
+
+    for length in 900, 300000:
+        write("put", b"o" * length)
+        path = os.open("put", os.O_PATH)  # Through this descriptor, the kernel's retry finds the replaced file again.
+        subprocess.run([quorumfs, "put", "put", "new"], stdout=subprocess.DEVNULL, check=True)
+        got = error_of(reopen_for_update, path)
+        got = reopen_for_update(path) if got == "none" else got
+        os.close(path)
+        point(got == (True, "ESTALE", b"new"),
+              f"an O_RDWR open succeeds although its retry also finds a replaced file ({length} bytes)", got)
+
 
 def whole(name, data, flags):
     fd = os.open(name, os.O_RDWR | os.O_CREAT | flags, 0o644)
