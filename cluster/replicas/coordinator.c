@@ -511,7 +511,7 @@ gboolean qfs_coordinator_is_serving(const QfsCoordinator *c) {
 }
 
 gboolean qfs_coordinator_is_stuck(const QfsCoordinator *c) {
-  return !c->serving && c->recovery == NULL && qfs_peers_in(c, PEER_OPENING) == 0;
+  return (!c->serving || c->blocked) && c->recovery == NULL && qfs_peers_in(c, PEER_OPENING) == 0;
 }
 
 gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *c) {

@@ -143,7 +143,8 @@ gboolean qfs_coordinator_is_serving(const QfsCoordinator *coordinator);
  * catching up, so that waiting would help. Otherwise returns TRUE. */
 gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *coordinator);
 /* Returns TRUE if the store cannot finish starting without more nodes, because the nodes that
- * opened are not a majority or include no in-sync replica. */
+ * opened are not a majority, include no in-sync replica, or leave some keys blocked. Such a store
+ * cannot make any write durable. */
 gboolean qfs_coordinator_is_stuck(const QfsCoordinator *coordinator);
 /* Returns TRUE if no write is in flight, all writes are durable and no background work is
  * pending. */

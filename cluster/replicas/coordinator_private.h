@@ -350,7 +350,7 @@ struct QfsCoordinator {
    * durable. */
   QfsNodeSet seen;
   /* TRUE if some keys are unavailable because nodes that recovery has not read may have newer
-   * versions of them. */
+   * versions of them. The other keys can be read, but no key can be written. */
   gboolean blocked;
   /* TRUE if the eviction of a node has made unavailable keys available again. Recovery must then
    * run again to decide what happens to the rows that were kept for those keys. */

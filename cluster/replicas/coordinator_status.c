@@ -112,8 +112,8 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->resize_progress = out->resizing ? qfs_resize_progress(c) : 0;
   out->resize_waits_for = qfs_resize_reason(c);
   QfsNodeSet answer = qfs_peers_alive(c) & ~qfs_peers_silent(c);
-  out->quorum =
-      (c->serving && c->quorum && qfs_view_has_majority(c, answer)) || qfs_waits_for_slow_nodes(c);
+  out->quorum = (c->serving && c->quorum && !c->blocked && qfs_view_has_majority(c, answer)) ||
+                qfs_waits_for_slow_nodes(c);
   out->recovering = qfs_coordinator_is_recovering(c);
   out->waited_for = qfs_coordinator_waits_for(c);
   out->waits_for = qfs_waits_for_text(c);

@@ -89,9 +89,20 @@ static char *describe_no_space(QfsEngine *engine) {
                      NULL);
 }
 
+static char *describe_no_quorum(QfsEngine *engine) {
+  QfsEngineStatus *now = qfs_engine_status(engine);
+  char *text = g_strconcat(qfs_status_name(QFS_NO_QUORUM),
+                           now->waits_for != NULL ? "; the store is waiting for " : NULL,
+                           now->waits_for, "; see 'quorumfs status'", NULL);
+  qfs_engine_status_free(now);
+  return text;
+}
+
 char *qfs_failure_describe(QfsEngine *engine, QfsStatus status) {
   if (status == QFS_NO_SPACE && !qfs_engine_is_multihost(engine))
     return describe_no_space(engine);
+  if (status == QFS_NO_QUORUM && !qfs_engine_is_multihost(engine))
+    return describe_no_quorum(engine);
   const char *meaning = qfs_failure_explain_multihost(qfs_status_to_errno(status));
   const gboolean is_other_limit = status == QFS_TOO_BIG && engine->config.etcd.chunks != NULL;
   if (!qfs_engine_is_multihost(engine) || meaning == NULL || is_other_limit)

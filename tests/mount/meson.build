@@ -12,6 +12,7 @@ mount_tests = {
   'backup': {'tier': 'full'},
   'basics': {'tier': 'default'},
   'bench': {'tier': 'system'},
+  'blocked_start': {'tier': 'full'},
   'build': {'tier': 'system'},
   'catchup': {'tier': 'full', 'soak': ['CATCHUP_KEYS=10000', 'CATCHUP_STORES=1000 100000']},
   'clock': {'tier': 'full'},
@@ -127,7 +128,7 @@ not_over_etcd = {
   'it is about nodes, their links or their replicas': [
     'nodes', 'partition', 'slow', 'resize', 'catchup', 'evict', 'replaced', 'restored',
     'replica_views', 'lost_offline', 'lost_data', 'lost_directories', 'incidents', 'journal',
-    'terminal', 'close_order', 'timed_out'],
+    'terminal', 'close_order', 'timed_out', 'blocked_start'],
   'it damages, fills or stops the disks of nodes': [
     'planted', 'hung_disk', 'powerloss', 'redo', 'full', 'full_disks', 'full_start',
     'full_history', 'full_value', 'corrupt_index', 'damage', 'disk', 'one_node'],

@@ -43,7 +43,7 @@ passes "reads fail for keys whose newest version may be lost ($refused)" test "$
 is "$wrong $((good + refused))" "0 $keys" "all other keys have their newest value"
 output=$("$QUORUMFS" status "$mnt")
 is $? 2 "status exits with 2 while some keys are unavailable"
-has "$output" "CANNOT WRITE: some files cannot be read or written until nodes 1 and 2 return with their data" \
+has "$output" "CANNOT WRITE: writes fail and some files cannot be read until nodes 1 and 2 return with their data" \
   "status names the nodes that the unavailable keys need"
 has "$(cat "$mnt/.quorumfs/metrics")" "quorumfs_health 2" "the health metric is 2 while some keys are unavailable"
 before=$refused

@@ -1,6 +1,6 @@
-/* directed_partial_start.c - tests partial starts, which serve the keys that are not blocked by missing
- * nodes. An unacknowledged write to such a key must be discarded if it turns up later on a
- * returning node (partial_starts.c). */
+/* directed_partial_start.c - tests partial starts, which refuse writes and serve reads of the keys
+ * that are not blocked by missing nodes. An unacknowledged write to such a key must be discarded if
+ * it turns up later on a returning node (partial_starts.c). */
 #include "harness.h"
 
 /* Starts the store without the nodes `unavailable`, which include nodes 1 and 4. Checks that a key is
@@ -37,23 +37,21 @@ static void return_of_4(Harness *harness, Return how) {
 static void check_removed_directory(Return how) {
   Harness *harness = harness_new(5, 3);
   g_autofree char *dir = harness_key(harness, "dir", NODES(2, 3, 4));
-  g_autofree char *first = child_of(harness, dir, "first"),
-                  *second = child_of(harness, dir, "second");
+  g_autofree char *child = child_of(harness, dir, "child");
   g_assert_cmpint(harness_wait(harness, harness_mkdir_request(dir)), ==, QFS_OK);
   harness_wait_idle(harness, qfs_set_all(5));
   harness_write_only_to(harness, NODES(4), harness_rmdir_request(dir));
   g_assert_cmpint(harness_row(harness, 4, dir)->kind, ==, QFS_KIND_TOMBSTONE);
   start_without(harness, NODES(1, 4));
-  g_assert_cmpint(harness_put(harness, first, "value"), ==, QFS_OK);
+  g_assert_cmpuint(harness_number_at(harness, dir), ==, harness_number(dir));
   return_of_4(harness, how);
-  harness_assert_value(harness, first, "value");
-  g_assert_cmpint(harness_put(harness, second, "value"), ==, QFS_OK);
+  g_assert_cmpint(harness_put(harness, child, "value"), ==, QFS_OK);
   g_assert_cmpint(harness_row(harness, 4, dir)->kind, ==, QFS_KIND_DIRECTORY);
   harness_free(harness);
 }
 
-/* Only node 4 has the unacknowledged removal of a directory. A start without that node creates a
- * file in the directory. The directory and the file must survive the return of node 4. */
+/* Only node 4 has the unacknowledged removal of a directory. A start without that node shows the
+ * directory, which must survive the return of node 4. */
 static void test_unseen_rmdir_is_discarded_in_the_next_run(void) {
   check_removed_directory(NEXT_RUN);
 }
@@ -66,8 +64,8 @@ static void test_unseen_rmdir_is_discarded_two_runs_later(void) {
 
 static void test_unseen_compare_and_swap_is_discarded(void) {
   /* Only node 4 has an unacknowledged compare-and-swap with a far-future timestamp. A start
-   * without that node acknowledges a competing compare-and-swap, which must still be in effect
-   * after node 4 returns. */
+   * without that node shows the old value, so a competing compare-and-swap must succeed after
+   * node 4 returns. */
   Harness *harness = harness_new(5, 3);
   g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4));
   QfsRequest *first = harness_put_request(key, "old"), *hidden = harness_put_request(key, "hidden"),
@@ -82,16 +80,16 @@ static void test_unseen_compare_and_swap_is_discarded(void) {
   harness_wait_idle(harness, qfs_set_all(5));
   harness_write_only_to(harness, NODES(4), hidden);
   start_without(harness, NODES(1, 4));
-  g_assert_cmpint(harness_wait(harness, swap), ==, QFS_OK);
+  harness_assert_value(harness, key, "old");
   return_of_4(harness, NEXT_RUN);
+  g_assert_cmpint(harness_wait(harness, swap), ==, QFS_OK);
   harness_assert_value(harness, key, "new");
   harness_free(harness);
 }
 
 static void test_unseen_exclusive_create_is_discarded(void) {
   /* Only node 4 has an unacknowledged exclusive creation over a tombstone. A start without that
-   * node acknowledges another exclusive creation of the key, which must still be in effect after
-   * node 4 returns. */
+   * node shows no such key, so another exclusive creation must succeed after node 4 returns. */
   Harness *harness = harness_new(5, 3);
   g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4));
   QfsRequest *hidden = harness_put_request(key, "hidden"),
@@ -104,8 +102,9 @@ static void test_unseen_exclusive_create_is_discarded(void) {
   harness_wait_idle(harness, qfs_set_all(5));
   harness_write_only_to(harness, NODES(4), hidden);
   start_without(harness, NODES(1, 4));
-  g_assert_cmpint(harness_wait(harness, other), ==, QFS_OK);
+  harness_assert_value(harness, key, NULL);
   return_of_4(harness, NEXT_RUN);
+  g_assert_cmpint(harness_wait(harness, other), ==, QFS_OK);
   harness_assert_value(harness, key, "other");
   harness_free(harness);
 }
@@ -184,21 +183,19 @@ static void test_rmdir_stays_discarded_after_degraded_start(void) {
   harness_free(harness);
 }
 
-/* In a store with seven nodes and four replicas, a start without nodes 1, 3 and 4 creates a file
- * in `dir`. The next start has those three nodes but lacks the two nodes in `missing`. The file
- * must survive. */
+/* In a store with seven nodes and four replicas, a start without nodes 1, 3 and 4 shows the
+ * directory `dir`. The next start has those three nodes but lacks the two nodes in `missing`. The
+ * directory must survive. */
 static void degraded_start_without(Harness *harness, const char *dir, QfsNodeSet missing) {
-  g_autofree char *prefix = harness_child_key(dir, "child");
-  g_autofree char *child = harness_key(harness, prefix, NODES(2, 5, 6, 7));
   harness->unavailable = NODES(1, 3, 4);
   g_assert_true(harness_start(harness));
-  g_assert_cmpint(harness_put(harness, child, "value"), ==, QFS_OK);
+  g_assert_cmpuint(harness_number_at(harness, dir), ==, harness_number(dir));
   harness_kill(harness);
   harness->unavailable = missing;
   g_assert_true(harness_start(harness));
   harness->unavailable = 0;
   harness_wait_idle(harness, qfs_set_all(7));
-  harness_assert_value(harness, child, "value");
+  g_assert_cmpuint(harness_number_at(harness, dir), ==, harness_number(dir));
 }
 
 static void check_directory_of_four(gboolean make_durable, QfsNodeSet removed_at,
@@ -419,7 +416,71 @@ static void test_write_returns_in_removed_directory(void) {
   harness_free(harness);
 }
 
+/* Submits every kind of change to keys that are not blocked, and a sync. Each request must be
+ * answered with `expected` in much less time than the timeout. */
+static void change_in_every_way(Harness *harness, QfsStatus expected) {
+  g_autofree char *file = harness_key(harness, "file", NODES(2, 3, 5)),
+                  *other = harness_key(harness, "other", NODES(2, 3, 5)),
+                  *link = harness_key(harness, "link", NODES(2, 3, 5)),
+                  *dir = harness_key(harness, "dir", NODES(2, 3, 5)),
+                  *chunk = g_strnfill(QFS_CHUNK_SIZE, 'x'),
+                  *large = g_strnfill(3 * QFS_CHUNK_SIZE, 'x');
+  QfsRequest *stage = harness_put_request(file, chunk),
+             *chmod = qfs_request_new(QFS_REQUEST_SETATTR, file, NULL, NULL),
+             *snapshot = qfs_request_new(QFS_REQUEST_SNAPSHOTS, "name", NULL, NULL);
+  stage->flags = QFS_WRITE_STAGE;
+  chmod->mask = QFS_ATTR_MODE;
+  snapshot->flags = QFS_SNAPSHOTS_CREATE;
+  QfsRequest *requests[] = {harness_put_request(file, "new"),
+                            harness_append_request(file, "more"),
+                            harness_put_request(file, large),
+                            stage,
+                            chmod,
+                            qfs_request_new(QFS_REQUEST_SYNC, file, NULL, NULL),
+                            qfs_request_new(QFS_REQUEST_SYNC, NULL, NULL, NULL),
+                            harness_two_keys(QFS_REQUEST_RENAME, file, other),
+                            harness_two_keys(QFS_REQUEST_LINK, other, link),
+                            qfs_request_new(QFS_REQUEST_REMOVE, other, NULL, NULL),
+                            harness_mkdir_request(dir),
+                            harness_rmdir_request(dir),
+                            snapshot};
+  for (guint i = 0; i < G_N_ELEMENTS(requests); i++) {
+    const gint64 began_us = harness->now_us;
+    g_assert_cmpint(harness_wait(harness, requests[i]), ==, expected);
+    g_assert_cmpint(harness->now_us - began_us, <, harness->config.timeout_ms * 1000 / 2);
+  }
+}
+
+typedef enum { ONE_RETURNS, BOTH_ARE_EVICTED } Ending;
+
+static void test_writes_are_refused_at_once(gconstpointer ending) {
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *file = harness_key(harness, "file", NODES(2, 3, 5));
+  harness->config.has_history = TRUE;
+  g_assert_cmpint(harness_put(harness, file, "old"), ==, QFS_OK);
+  harness_kill(harness);
+  start_without(harness, NODES(1, 4));
+  change_in_every_way(harness, QFS_NO_QUORUM);
+  harness_assert_value(harness, file, "old");
+  /* A shutdown has nothing to wait for. */
+  g_assert_true(qfs_coordinator_is_stuck(harness->coordinator));
+  if (GPOINTER_TO_INT(ending) == BOTH_ARE_EVICTED) {
+    harness_replace(harness, NODES(1, 4));
+    harness_wait_idle(harness, qfs_set_all(5));
+  } else {
+    harness->unavailable = NODES(1);
+    harness_wait_idle(harness, NODES(2, 3, 4, 5));
+  }
+  harness_assert_value(harness, file, "old");
+  change_in_every_way(harness, QFS_OK);
+  harness_free(harness);
+}
+
 void directed_partial_start_add(void) {
+  harness_add_with_data("/partial-start/writes-are-refused-until-a-node-returns",
+                        GINT_TO_POINTER(ONE_RETURNS), test_writes_are_refused_at_once);
+  harness_add_with_data("/partial-start/writes-are-refused-until-the-nodes-are-evicted",
+                        GINT_TO_POINTER(BOTH_ARE_EVICTED), test_writes_are_refused_at_once);
   harness_add_known_failure("/known/write-returns-in-removed-directory",
                             test_write_returns_in_removed_directory);
   harness_add("/partial-start/rmdir-stays-discarded-after-degraded-start",

@@ -468,9 +468,11 @@ static void test_waits(void) {
   status->node[3].state = QFS_NODE_STATE_FAILED;
   status->waited_for = (QfsNodeSet)1 << 3;
   status->waits_for = g_strdup("node 4");
+  status->quorum = FALSE;
   assert_verdict(
       status, CONTROL_CANNOT_WRITE,
-      "some files cannot be read or written until node 4 returns with its data; node 4 failed: "
+      "writes fail and some files cannot be read until node 4 returns with its data; node 4 "
+      "failed: "
       "storage error (see the log), node 1 is down",
       "start node 1 with: quorumfs nodes '/mnt/my kv' 1 up|check that the disk that holds "
       "/disk4/qfs is mounted and writable; node 4 then restarts automatically|only if the data of "

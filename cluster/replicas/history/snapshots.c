@@ -585,7 +585,7 @@ static void snapshots_step(QfsCoordinator *c, QfsOp *op) {
   } else if (!is_possible) {
     if (!c->history.is_loaded && c->history.load_status != QFS_OK && !qfs_quorum_is_pending(c))
       qfs_op_finish(c, op, c->history.load_status);
-    else if (!c->quorum && !c->history.is_loading && !qfs_quorum_is_pending(c))
+    else if ((!c->quorum || c->blocked) && !c->history.is_loading && !qfs_quorum_is_pending(c))
       qfs_op_finish(c, op, QFS_NO_QUORUM);
     else
       qfs_op_park(c, op);

@@ -1,12 +1,12 @@
 /* partial_starts.c - records the starts that went ahead although some nodes were missing.
  *
- * After such a start, some keys are blocked and the others are served. New writes then build on
- * the versions that recovery found. For example, a missing node may have the only copy of an
- * unacknowledged tombstone of a directory. The directory still exists, and users create files in
- * it. When that node returns, in this run of the daemon or a later one, the tombstone must not
- * win despite its higher timestamp. Before any request is served, the view therefore records
- * which nodes recovery has read. For a key that was not blocked, any other version from before
- * that start is discarded.
+ * After such a start, some keys are blocked, the others can be read, and all writes are refused.
+ * The start nevertheless acts on what recovery found. For example, a missing node may have the
+ * only copy of the intent of an unacknowledged rename, and a catch-up may undo the half of that
+ * rename which another node has applied. When the missing node returns, in this run of the daemon
+ * or a later one, the rename must not be completed. Before any request is served, the view
+ * therefore records which nodes recovery has read. For a key that was not blocked, any other
+ * version from before that start is discarded.
  *
  * Invariants:
  * - P1. While keys are blocked, the view's list of in-sync sets with non-durable writes keeps
@@ -14,7 +14,7 @@
  *   The list is cleared only when all writes are durable, and discard_below then replaces the
  *   records of partial starts.
  * - P2. A record is dropped when a later one covers all the keys that it covered. If there are
- *   still too many records, all keys are blocked instead, so that no write can build on what
+ *   still too many records, all keys are blocked instead, so that nothing can rely on what
  *   recovery found.
  */
 #include "cluster/replicas/coordinator_private.h"

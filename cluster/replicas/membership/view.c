@@ -188,8 +188,9 @@ void qfs_view_update_blocked(QfsCoordinator *c) {
         "all keys are available again: the nodes that are up have the newest version of every key");
   else if (blocked && !c->blocked)
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "some keys are unavailable because their newest version may exist only on missing or "
-            "corrupt nodes; bring those nodes back or evict them");
+            "some keys are unavailable and all writes will fail, because the newest version of "
+            "those keys may exist only on missing or corrupt nodes; bring those nodes back or "
+            "evict them");
   c->blocked = blocked;
 }
 
@@ -632,7 +633,7 @@ void qfs_view_evaluate(QfsCoordinator *c) {
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "quorum lost: %u of %u nodes are responding and %u are in sync; writes will fail",
             qfs_set_size(alive), qfs_view_nodes(c), qfs_set_size(want));
-  else if (!had && c->quorum)
+  else if (!had && c->quorum && !c->blocked)
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "quorum reached: the store accepts writes");
   if (!c->quorum) {
     if (!c->view_stable && !proposal_can_succeed(c, alive)) {

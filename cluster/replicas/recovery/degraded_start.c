@@ -154,11 +154,11 @@ static QfsNodeSet silent_about_view(const QfsCoordinator *c) {
 
 QfsNodeSet qfs_coordinator_waits_for(const QfsCoordinator *c) {
   QfsNodeSet wanted = 0;
-  if (c->closing || c->failure != NULL || c->recovery != NULL || somebody_opens(c))
+  if (c->closing || c->failure != NULL || c->recovery != NULL)
     return 0;
   if (c->view_known && c->blocked)
     wanted = qfs_view_blocking_nodes(c) & ~qfs_peers_intact(c) & ~qfs_evicted(c);
-  if (wanted != 0)
+  if (wanted != 0 || somebody_opens(c))
     return wanted;
   if (!c->view_known)
     wanted = silent_about_view(c);

@@ -185,9 +185,7 @@ void qfs_ops_resume(QfsCoordinator *c) {
 
 gboolean qfs_key_has_quorum(QfsCoordinator *c, const QfsKey *key, QfsNodeSet silent) {
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED) & ~silent;
-  return qfs_set_size(qfs_replica_set(c, key->hash) & trusted) >=
-             qfs_write_quorum(qfs_replicas(c)) &&
-         !qfs_is_blocked(c, key->hash);
+  return qfs_set_size(qfs_replica_set(c, key->hash) & trusted) >= qfs_write_quorum(qfs_replicas(c));
 }
 
 static gboolean keys_have_quorum(QfsCoordinator *c, const QfsOp *op, QfsNodeSet silent) {
@@ -207,7 +205,9 @@ static gboolean removes(const QfsOp *op) {
 
 gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
   QfsNodeSet silent = qfs_peers_silent(c), missing = qfs_peers_missing(c, silent);
-  if (!qfs_is_cut_off(c, missing) && qfs_can_write(c) && !c->view_dirty) {
+  /* While any key is blocked, no sync round runs (sync.c), so no write could become durable. */
+  if (!qfs_is_cut_off(c, missing) && qfs_can_write(c) && !c->view_dirty &&
+      (!c->blocked || BROKEN(blocked_store_accepts_writes))) {
     if (keys_have_quorum(c, op, silent)) {
       if ((c->writes.bytes < QFS_WRITE_BYTES_MAX || removes(op)) &&
           c->writes.under_way.length < QFS_WRITES_MAX)

@@ -88,11 +88,11 @@ gboolean qfs_op_lock_keys(QfsOp *op);
 void qfs_op_unlock_keys(QfsCoordinator *c, QfsOp *op);
 /* Releases the operation's key locks and all other resources that other operations may wait for. */
 void qfs_op_release(QfsCoordinator *c, QfsOp *op);
-/* Returns TRUE if the operation's keys can be written now. Otherwise the operation has been
- * queued for a retry or has failed with QFS_NO_QUORUM. */
+/* Returns TRUE if the operation's keys can be written now, which is never the case while any key
+ * of the store is blocked. Otherwise the operation has been queued for a retry or has failed with
+ * QFS_NO_QUORUM. */
 gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op);
-/* Returns TRUE if a write quorum of the key's replicas is in sync and not in `silent`, and the
- * key is not blocked while recovery waits for missing nodes. */
+/* Returns TRUE if a write quorum of the key's replicas is in sync and not in `silent`. */
 gboolean qfs_key_has_quorum(QfsCoordinator *c, const QfsKey *key, QfsNodeSet silent);
 
 /* ---- Waiting ---- */

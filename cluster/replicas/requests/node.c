@@ -319,11 +319,7 @@ static void sync_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record,
 static void sync_step(QfsCoordinator *c, QfsOp *op) {
   if (op->request == NULL || !qfs_op_may_write(c, op))
     return;
-  const char *key = op->request->key;
-  if (c->blocked && (key == NULL || qfs_is_blocked(c, qfs_key_hash(key))))
-    /* Acknowledged writes may exist only on unavailable nodes. */
-    qfs_op_finish(c, op, QFS_NO_QUORUM);
-  else if (key == NULL)
+  if (op->request->key == NULL)
     sync_send(c, op, NULL);
   else
     qfs_fetch(c, op->request->key, sync_fetched, qfs_op_ref(op));

@@ -288,10 +288,11 @@ static gboolean is_all_lost(const QfsEngineStatus *status) {
   return members(status) > 0 && came_back_empty(status) == G_MAXUINT64 >> (64 - members(status));
 }
 
-/* Returns TRUE if the store has a quorum but cannot serve some keys, because their newest
- * version may exist only on nodes that it is waiting for. */
+/* Returns TRUE if enough nodes are up, but the store cannot serve some keys and cannot write,
+ * because the newest version of those keys may exist only on nodes that it is waiting for. */
 static gboolean has_unavailable_keys(const QfsEngineStatus *status) {
-  return status->quorum && status->waited_for != 0;
+  const guint up = (guint)__builtin_popcountll(nodes_in(status, QFS_NODE_STATE_UP));
+  return status->waited_for != 0 && (status->quorum || up > status->nodes_in_force / 2);
 }
 
 static void append_unserved(GString *out, const QfsEngineStatus *status) {
@@ -299,7 +300,7 @@ static void append_unserved(GString *out, const QfsEngineStatus *status) {
     return;
   const gboolean is_one = (status->waited_for & (status->waited_for - 1)) == 0;
   g_autofree char *names = control_name_nodes(status->waited_for);
-  g_string_append_printf(out, "some files cannot be read or written until %s %s; ", names,
+  g_string_append_printf(out, "writes fail and some files cannot be read until %s %s; ", names,
                          is_one ? "returns with its data" : "return with their data");
 }
 
@@ -331,7 +332,7 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
                            by_size ? "the store has reached its size limit" : "the disks are full");
   if (is_all_lost(status))
     return g_strdup("all nodes have lost their data");
-  if (came_back_empty(status) != 0) {
+  if (came_back_empty(status) != 0 && !has_unavailable_keys(status)) {
     g_autofree char *names = control_name_nodes(status->waited_for);
     return g_strdup_printf("waiting for data that may exist only on %s", names);
   }
@@ -355,7 +356,7 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
   if (health == CONTROL_CANNOT_WRITE && up <= status->nodes_in_force / 2)
     g_string_append_printf(out, "; writes need %u of %u nodes", status->nodes_in_force / 2 + 1,
                            status->nodes_in_force);
-  else if (!status->quorum)
+  else if (!status->quorum && !has_unavailable_keys(status))
     g_string_append(out, "; the store is starting");
   else if (space_of(status) == SPACE_FOR_SMALL_WRITES)
     g_string_append_printf(out, "; %s, so large writes may fail",
