@@ -316,8 +316,8 @@ QfsEngine *qfs_engine_open_embedded(const QfsEngineConfig *config, QfsEngineWatc
 QfsEngine *qfs_engine_open_etcd(const QfsEngineConfig *config, GError **error);
 
 /* Reads the numbers of nodes and replicas of the store in `dir`, so that defaults can match an
- * existing store. The numbers come from store.conf. If that file is missing they come from the
- * nodes, which are looked for in their default directories or in `node_dirs` (may be NULL).
+ * existing store. The numbers come from store.conf. If that file is missing or damaged they come
+ * from the nodes, which are sought in their default directories or in `node_dirs` (may be NULL).
  * Returns FALSE and leaves the outputs untouched if there is no store or its store.conf is
  * unreadable. Takes no lock and changes nothing. */
 gboolean qfs_store_probe(const char *dir, char *const *node_dirs, guint *out_nodes,

@@ -2,16 +2,29 @@
 #include "fs/daemon/remount.h"
 
 #include "fs/util/shell.h"
+#include "storage/files/checked_file.h"
 #include "storage/files/plain_file.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#define OPTIONS_BYTES_MAX (64 << 10)
-
 static char *file_in(const char *store) {
   return g_build_filename(store, "options", NULL);
+}
+
+/* Returns the owner for the checksum of the options in `dir`, newly allocated. It is the real path
+ * of the directory, so that options that were copied from another store are not used. */
+static char *owner_of(const char *dir) {
+  char *real = realpath(dir, NULL), *owner = g_strdup(real != NULL ? real : dir);
+  free(real);
+  return owner;
+}
+
+/* Returns the options saved in `dir`, newly allocated, or NULL if they are missing or damaged. */
+static char *read_options(const char *dir) {
+  g_autofree char *path = file_in(dir), *owner = owner_of(dir);
+  return qfs_checked_read(path, owner);
 }
 
 /* Returns the directory that holds the saved options of an etcd mount. Its name includes the
@@ -49,7 +62,7 @@ int qfs_remount_daemon(const QfsMount *mount) {
 /* Returns the saved options of a store, one per array element. The array is empty if none were
  * saved. */
 static char **read_items(const char *store) {
-  g_autofree char *path = file_in(store), *text = qfs_plain_read(path, OPTIONS_BYTES_MAX);
+  g_autofree char *text = read_options(store);
   return g_regex_split_simple("(?<!\\\\),", text != NULL ? text : "", G_REGEX_RAW, 0);
 }
 
@@ -89,25 +102,26 @@ char *qfs_remount_dropped(const QfsOptions *options) {
   return dropped->len > 0 ? g_strdup(dropped->str + 1) : NULL;
 }
 
-static void write_in(const char *dir, const char *name, const char *text) {
-  g_autofree char *path = g_build_filename(dir, name, NULL);
-  g_autoptr(GError) error = NULL;
-  if (!g_file_set_contents_full(path, text, -1, G_FILE_SET_CONTENTS_CONSISTENT, 0600, &error))
-    g_info("cannot save the mount options for remounting after a crash: %s", error->message);
+static gboolean write_pid(const char *dir, GError **error) {
+  g_autofree char *path = g_build_filename(dir, "lock", NULL),
+                  *pid = g_strdup_printf("%d\n", (int)getpid());
+  g_mkdir_with_parents(dir, 0700);
+  return g_file_set_contents_full(path, pid, -1, G_FILE_SET_CONTENTS_CONSISTENT, 0600, error);
+}
+
+static gboolean write_options(const char *dir, const QfsOptions *options, GError **error) {
+  g_autofree char *path = file_in(dir), *owner = owner_of(dir), *text = qfs_options_others(options);
+  return qfs_checked_write(path, owner, text, G_FILE_SET_CONTENTS_CONSISTENT, error);
 }
 
 void qfs_remount_save(const QfsOptions *options, const char *mountpoint) {
   if (options->is_for_one_command)
     return;
-  g_autofree char *text = qfs_options_others(options);
-  if (!options->is_etcd) {
-    write_in(options->engine.store, "options", text);
-    return;
-  }
-  g_autofree char *dir = runtime_dir(mountpoint), *pid = g_strdup_printf("%d\n", (int)getpid());
-  g_mkdir_with_parents(dir, 0700);
-  write_in(dir, "lock", pid);
-  write_in(dir, "options", text);
+  g_autofree char *dir =
+      options->is_etcd ? runtime_dir(mountpoint) : g_strdup(options->engine.store);
+  g_autoptr(GError) error = NULL;
+  if ((options->is_etcd && !write_pid(dir, &error)) || !write_options(dir, options, &error))
+    g_info("cannot save the mount options for remounting after a crash: %s", error->message);
 }
 
 void qfs_remount_forget(const char *mountpoint, int daemon) {
@@ -124,11 +138,10 @@ char *qfs_remount_options(const QfsMount *mount) {
   g_autofree char *dir = dir_of(mount);
   if (dir == NULL)
     return NULL;
-  g_autofree char *path = file_in(dir), *store = qfs_options_escape("store=", mount->source);
+  g_autofree char *store = qfs_options_escape("store=", mount->source);
   /* Any user can create a mount with any source directory, so options saved by another user are
    * untrusted and are not suggested. */
-  g_autofree char *others =
-      mount->uid == geteuid() ? qfs_plain_read(path, OPTIONS_BYTES_MAX) : NULL;
+  g_autofree char *others = mount->uid == geteuid() ? read_options(dir) : NULL;
   if (qfs_mount_is_etcd(mount))
     return g_steal_pointer(&others);
   return g_strconcat(store, others != NULL && *others != '\0' ? "," : "", others, NULL);

@@ -7,7 +7,8 @@
  * `options` file omits the settings that the store saves itself, because repeating them in a
  * remount would undo later changes by `quorumfs config`.
  *
- * Errors: no function reports an error. An unreadable file is treated as missing information.
+ * Errors: no function reports an error. An unreadable file is treated as missing information, and
+ * so is an `options` file that does not match its checksum (storage/files/checked_file.h).
  *
  * Threading: only one thread at a time may call these functions.
  */

@@ -1,4 +1,5 @@
 storage_sources += files(
+  'checked_file.c',
   'chunk_file.c',
   'exiting_process.c',
   'file_watch.c',

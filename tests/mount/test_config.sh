@@ -165,12 +165,30 @@ is "$(setting history)" 30d "the newer settings of the nodes override an outdate
 passes "an outdated store.conf with history=0 removes no snapshot" has_automatic
 has "$(cat "$work/log")" "store.conf is outdated" "the log reports the outdated store.conf"
 unmount_store
-sed -i 's/^history=.*/history=long/' "$store/store.conf"
+sed -i 's/^history=.*/history=10d/' "$store/store.conf"
+mount_store || exit 1
+is "$(setting history)" 30d "a store.conf that does not match its checksum is replaced by a node's copy"
+has "$(cat "$work/log")" "store.conf is damaged: it does not match its checksum" "the log reports the damaged store.conf"
+copies=("$work"/disks/*/replica.conf)
+intact=$(md5sum "$store/store.conf" "${copies[@]}")
+sed -i 's/^history=.*/history=10d/' "$store/store.conf" "${copies[@]}"
+are_repaired() { [ "$(md5sum "$store/store.conf" "${copies[@]}")" = "$intact" ]; }
+"$QUORUMFS" scrub "$mnt" >/dev/null
+within 60 are_repaired
+is $? 0 "a scrub repairs store.conf and its copies"
+passes "the log reports a repaired copy" within 60 grep -q "repaired ${copies[0]}" "$work/log"
+unmount_store
+sed -i '1d; s/^history=.*/history=10d/' "$store/store.conf"
+mount_store || exit 1
+is "$(setting history)" 10d "store.conf can be edited by hand if its checksum line is deleted"
+unmount_store
+sed -i '1d; s/^history=.*/history=long/' "$store/store.conf" "${copies[@]}"
 fails_with 2 "store.conf is damaged: invalid setting history=long" "a damaged setting is not replaced by its default" \
   "$QUORUMFS" mount -o "store=$store" "$mnt"
-sed -i '/^\[settings\]/,$d' "$store/store.conf" "$work"/disks/*/replica.conf
+sed -i '/^\[settings\]/,$d' "$store/store.conf" "${copies[@]}"
 mount_store || exit 1
 is "$(settings)" "$defaults" "a store of an earlier version has the default settings"
+is "$(head -qn1 "$store/store.conf" "${copies[@]}" | grep -vc '^# checksum')" 0 "the files of an earlier version get checksums"
 unmount_store
 
 # ---- full disks ----

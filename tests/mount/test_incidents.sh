@@ -171,7 +171,9 @@ passes "the command that the error suggests succeeds" bash -e "$work/commands"
 passes "mount finds all old nodes from the directory of one" bash -c "$find_again"
 over "after the old nodes were found again"
 quorumfs umount ~/kv
-echo "no key file" >"$stores/default/store.conf"
+for copy in "$stores/default/store.conf" "$stores"/default/node-*/replica.conf /disk*/kv/*/replica.conf; do
+  [ ! -e "$copy" ] || sed -i 's/^# checksum ./# checksum x/' "$copy"
+done
 play_section $page "store.conf is damaged"
 over "after store.conf was damaged"
 quorumfs umount ~/kv

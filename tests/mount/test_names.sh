@@ -85,7 +85,7 @@ finds_nodes() { # NAME
 }
 finds_nodes "directories whose names are not UTF-8"
 passes "store.conf is valid UTF-8 although the node directories' names are not" iconv -f UTF-8 -t UTF-8 "$store/store.conf"
-disk_root=$disk_root perl -pi -e 's/^(node(\d)=).*/$1$ENV{disk_root}\/$2/' "$store/store.conf"
+disk_root=$disk_root perl -pi -e 's/^# checksum.*\n//; s/^(node(\d)=).*/$1$ENV{disk_root}\/$2/' "$store/store.conf"
 fails_with 1 "" "store.conf in the format of older versions is not valid UTF-8" iconv -f UTF-8 -t UTF-8 "$store/store.conf"
 finds_nodes "the store.conf of an older version"
 finish

@@ -28,6 +28,12 @@ mount_it -o "store=$store,timeout=8000,noexec"
 mount_it -q -o "store=$store,timeout=8000"
 has "$(cat "$mnt/.quorumfs/log")" "options of the previous mount that are no longer in effect: noexec" \
   "with -q, mount lists the omitted options in the log"
+"$QUORUMFS" umount "$mnt" >/dev/null 2>&1
+mount_it -o "store=$store,timeout=8000,noexec"
+kill_it
+sed -i s/noexec/noexeb/ "$store/options"
+mount_it -o existing
+passes "saved options that do not match their checksum are not used" not grep -q noexe "$work/out" "$store/options"
 fails_with 3 "specify its mount point" "status of the store's directory asks for the mount point" "$QUORUMFS" status "$store"
 fails_with 2 "expected a node number and a state" "the nodes command requires a node number before the state" \
   "$QUORUMFS" nodes "$mnt" down

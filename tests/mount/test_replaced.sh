@@ -99,7 +99,7 @@ else
 fi
 
 cp "$store/store.conf" "$work/store.conf"
-sed -i 's/^uuid=.*/uuid=01234567-89ab-4def-8123-456789abcdef/' "$store/store.conf"
+sed -i '1d; s/^uuid=.*/uuid=01234567-89ab-4def-8123-456789abcdef/' "$store/store.conf"
 is_refused "$store/node-1 holds a replica of another store" "with the store.conf of another store"
 cp "$work/store.conf" "$store/store.conf"
 mount_store || exit 1

@@ -3,6 +3,7 @@
 #include "cluster/replicas/runtime/store.h"
 
 #include "cluster/replicas/runtime/store_conf.h"
+#include "storage/files/checked_file.h"
 
 #include <fcntl.h>
 #include <glib/gstdio.h>
@@ -581,6 +582,164 @@ static void test_moved_store(Fixture *f, gconstpointer data) {
   qfs_store_close(store);
 }
 
+/* ---- Damaged files ---- */
+
+typedef struct {
+  char *uuid, *conf_path, *conf;
+  char *disks[3], *copy_paths[3];
+} Intact;
+
+static void intact_clear(Intact *intact) {
+  g_free(intact->uuid);
+  g_free(intact->conf_path);
+  g_free(intact->conf);
+  for (guint i = 0; i < 3; i++) {
+    g_free(intact->disks[i]);
+    g_free(intact->copy_paths[i]);
+  }
+}
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Intact, intact_clear)
+
+static char *contents_of(const char *path) {
+  char *text = NULL;
+  g_assert_true(g_file_get_contents(path, &text, NULL, NULL));
+  return text;
+}
+
+static void overwrite(const char *path, const char *bytes, gsize len) {
+  g_assert_true(
+      g_file_set_contents_full(path, bytes, (gssize)len, G_FILE_SET_CONTENTS_NONE, 0600, NULL));
+}
+
+static void write_flipped(const char *path, const char *text, gsize bit) {
+  g_autofree char *bytes = g_strdup(text);
+  bytes[bit / 8] = (char)(bytes[bit / 8] ^ 1 << bit % 8);
+  overwrite(path, bytes, strlen(text));
+}
+
+/* Creates a store with a setting, a warning about data loss, and replicas with copies of
+ * store.conf. With `is_outside`, only store.conf says where the nodes are. */
+static Intact make_intact(Fixture *f, gboolean is_outside) {
+  Intact intact = {.conf_path = g_build_filename(f->config.store, "store.conf", NULL)};
+  for (guint i = 0; i < 3; i++) {
+    intact.disks[i] = is_outside ? g_strdup_printf("%s/disk%u", f->top, i + 1) : node_dir(f, i + 1);
+    intact.copy_paths[i] = g_build_filename(intact.disks[i], "replica.conf", NULL);
+    name_node(f, i + 1, is_outside ? intact.disks[i] : NULL);
+  }
+  g_autoptr(QfsStore) store = open_ok(f);
+  QfsSettings settings = {0};
+  g_assert_true(qfs_store_ready(store, NULL));
+  g_assert_true(qfs_settings_parse(&settings, QFS_SETTING_HISTORY, "30d", NULL));
+  g_assert_true(qfs_store_save_settings(store, &settings, NULL));
+  qfs_store_note_loss(store, 2);
+  intact.uuid = g_strdup(qfs_store_uuid(store));
+  QfsView view = {.nodes = 3, .replicas = 2, .epoch = 4};
+  g_strlcpy(view.store, intact.uuid, sizeof view.store);
+  g_autofree char *text = qfs_store_describe(store);
+  for (guint i = 0; i < 3; i++) {
+    make_replica(intact.disks[i], i + 1, &view);
+    g_assert_true(qfs_store_conf_write_copy(intact.disks[i], text, NULL));
+    name_node(f, i + 1, NULL);
+  }
+  intact.conf = contents_of(intact.conf_path);
+  return intact;
+}
+
+/* Asserts that the store opens with its original configuration, and writes that to store.conf. */
+static void assert_repaired(const Fixture *f, const Intact *intact) {
+  guint nodes = 0, replicas = 0;
+  g_assert_true(qfs_store_probe(f->config.store, NULL, &nodes, &replicas));
+  g_assert_cmpuint(nodes * 10 + replicas, ==, 32);
+  g_autoptr(QfsStore) store = open_ok(f);
+  g_assert_true(qfs_store_ready(store, NULL));
+  g_autofree char *conf = contents_of(intact->conf_path);
+  g_assert_cmpstr(conf, ==, intact->conf);
+}
+
+static void test_every_bit(Fixture *f, gconstpointer data) {
+  /* No flipped bit, truncation or run of zeros in store.conf or in a copy goes unnoticed. This
+   * includes damage that makes the checksum line unrecognizable. */
+  g_auto(Intact) intact = make_intact(f, TRUE);
+  const gsize len = strlen(intact.conf);
+  QfsStoreConf conf = {0};
+  gboolean found = FALSE;
+  for (gsize bit = 0; bit < len * 8; bit++) {
+    g_autoptr(GError) error = NULL;
+    write_flipped(intact.conf_path, intact.conf, bit);
+    g_assert_false(qfs_store_conf_read(f->config.store, &conf, &found, &error));
+    g_assert_cmpstr(error->message, ==, "it does not match its checksum");
+    write_flipped(intact.copy_paths[0], intact.conf, bit);
+    g_assert_false(qfs_store_conf_read_copy(f->config.store, intact.disks[0], &conf));
+  }
+  for (gsize at = 0; at < len; at++) {
+    overwrite(intact.conf_path, intact.conf, at);
+    g_assert_false(qfs_store_conf_read(f->config.store, &conf, &found, NULL));
+    g_autofree char *zeroed = g_strdup(intact.conf);
+    memset(zeroed + at, 0, MIN(len - at, 128));
+    overwrite(intact.conf_path, zeroed, len);
+    g_assert_false(qfs_store_conf_read(f->config.store, &conf, &found, NULL));
+  }
+}
+
+static void test_damaged_conf(Fixture *f, gconstpointer data) {
+  /* Whichever line of store.conf is damaged, the one intact copy is found and restores it. */
+  g_auto(Intact) intact = make_intact(f, TRUE);
+  write_flipped(intact.copy_paths[0], intact.conf, 8 * 100);
+  overwrite(intact.copy_paths[2], "", 0);
+  for (const char *end = intact.conf; (end = strchr(end + 1, '\n')) != NULL;) {
+    /* The path of the node with the intact copy is the only trace of that node. */
+    if (strncmp(end - 5, "disk2", 5) == 0)
+      overwrite(intact.copy_paths[2], intact.conf, strlen(intact.conf));
+    write_flipped(intact.conf_path, intact.conf, (gsize)(end - 1 - intact.conf) * 8 + 1);
+    assert_repaired(f, &intact);
+  }
+}
+
+static void test_no_intact_copy(Fixture *f, gconstpointer data) {
+  /* Without an intact copy the store is refused, until the user vouches for store.conf by deleting
+   * its checksum. Such a file is also what earlier versions wrote, and it gets a checksum. */
+  g_auto(Intact) intact = make_intact(f, FALSE);
+  write_flipped(intact.conf_path, intact.conf, 8 * 100);
+  for (guint i = 0; i < 3; i++)
+    write_flipped(intact.copy_paths[i], intact.conf, 8 * 100);
+  assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "no node with an intact copy was found; give the");
+  set_conf(f, strchr(intact.conf, '\n') + 1);
+  assert_repaired(f, &intact);
+}
+
+static void test_conf_of_other_store(Fixture *f, gconstpointer data) {
+  /* The intact store.conf of another store is used neither as store.conf nor as a node's copy. */
+  g_auto(Intact) intact = make_intact(f, FALSE);
+  QfsStoreConf other = {.uuid = "0a1b2c3d-0000-4000-8000-000000000001",
+                        .nodes = 7,
+                        .replicas = 5,
+                        .settings_revision = G_MAXINT64};
+  g_autofree char *text = qfs_store_conf_to_text(f->top, &other);
+  g_assert_true(qfs_checked_write(intact.conf_path, "", text, G_FILE_SET_CONTENTS_NONE, NULL));
+  assert_repaired(f, &intact);
+  g_assert_true(qfs_store_conf_write_copy(intact.disks[2], text, NULL));
+  assert_repaired(f, &intact);
+  set_conf(f, "");
+  assert_repaired(f, &intact);
+}
+
+static void test_time_of_scrub(Fixture *f, gconstpointer data) {
+  /* A damaged or foreign time of the last scrub counts as unknown and cannot postpone a scrub. */
+  g_autofree char *path = g_build_filename(f->config.store, "scrubbed", NULL);
+  g_autoptr(QfsStore) store = open_ok(f);
+  qfs_store_note_scrub(store, 1234);
+  g_assert_cmpint(qfs_store_scrubbed_ms(store), ==, 1234);
+  g_autofree char *text = contents_of(path);
+  for (gsize bit = 0; bit < strlen(text) * 8; bit++) {
+    write_flipped(path, text, bit);
+    g_assert_cmpint(qfs_store_scrubbed_ms(store), ==, 0);
+  }
+  g_assert_true(qfs_checked_write(path, "other", "1234\n", G_FILE_SET_CONTENTS_NONE, NULL));
+  g_assert_cmpint(qfs_store_scrubbed_ms(store), ==, 0);
+  overwrite(path, "1234\n", 5); /* Earlier versions wrote no checksum. */
+  g_assert_cmpint(qfs_store_scrubbed_ms(store), ==, 1234);
+}
+
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
 #define ADD(path, test) g_test_add("/cluster/store/" path, Fixture, NULL, set_up, test, tear_down)
@@ -601,6 +760,11 @@ int main(int argc, char **argv) {
   ADD("copy-does-not-use-the-nodes-of-the-original", test_copied);
   ADD("copy-of-an-unfinished-store-removes-nothing", test_copy_of_unfinished);
   ADD("moved-store-finds-its-nodes", test_moved_store);
+  ADD("every-flipped-bit-is-detected", test_every_bit);
+  ADD("damaged-store-conf-is-restored-from-a-node", test_damaged_conf);
+  ADD("damaged-store-conf-without-a-copy-is-refused", test_no_intact_copy);
+  ADD("store-conf-of-another-store-is-not-used", test_conf_of_other_store);
+  ADD("damaged-time-of-the-last-scrub-is-ignored", test_time_of_scrub);
 #undef ADD
   return g_test_run();
 }

@@ -300,6 +300,8 @@ static void run_effect(const QfsEffect *effect) {
     self->resized(self->resized_data);
     break;
   case EFFECT_SCRUBBED:
+    for (guint i = 0; i < self->nodes; i++)
+      qfs_node_thread_verify_conf(self->node[i]);
     self->scrubbed(*(const gint64 *)effect->what, self->scrubbed_data);
     g_free(effect->what);
     break;

@@ -146,11 +146,15 @@ void qfs_node_thread_wake(QfsNodeThread *self) {
 
 void qfs_node_thread_configure(QfsNodeThread *self, gboolean sync, const char *conf) {
   g_atomic_int_set(&self->sync, sync);
-  g_atomic_int_inc(&self->pending_configures);
   pthread_mutex_lock(&self->lock);
   g_free(self->conf);
   self->conf = g_strdup(conf);
   pthread_mutex_unlock(&self->lock);
+  qfs_node_thread_verify_conf(self);
+}
+
+void qfs_node_thread_verify_conf(QfsNodeThread *self) {
+  g_atomic_int_inc(&self->pending_configures);
   if (push(self, (Item){.kind = ITEM_CONFIGURE}))
     qfs_node_thread_wake(self);
 }

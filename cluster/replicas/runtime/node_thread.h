@@ -55,7 +55,10 @@ void qfs_node_thread_set_store(QfsNodeThread *thread, const char *store, const c
  * messages that are sent afterwards. Wakes the node's thread, which writes its copy of store.conf
  * if the replica is open. Any thread may call this, and it does not block. */
 void qfs_node_thread_configure(QfsNodeThread *thread, gboolean sync, const char *conf);
-/* Returns TRUE if the node's thread has carried out all calls of qfs_node_thread_configure. */
+/* Makes the node's thread read its copy of store.conf from the disk and rewrite it if it is wrong,
+ * provided that the replica is open. Any thread may call this, and it does not block. */
+void qfs_node_thread_verify_conf(QfsNodeThread *thread);
+/* Returns TRUE if the node's thread has carried out all calls of the two functions above. */
 gboolean qfs_node_thread_is_configured(QfsNodeThread *thread);
 /* Frees the object after qfs_node_thread_join has succeeded. Accepts NULL. */
 void qfs_node_thread_free(QfsNodeThread *thread);

@@ -7,6 +7,7 @@
 
 #include "cluster/replicas/runtime/store_guard.h"
 #include "cluster/replicas/runtime/store_recovery.h"
+#include "storage/files/checked_file.h"
 #include "storage/files/exiting_process.h"
 #include "storage/files/lock_file.h"
 #include "storage/files/plain_file.h"
@@ -28,6 +29,7 @@ struct QfsStore {
   GMutex conf_lock;
   /* Contents of store.conf. Its node_dirs has only the directories that were named explicitly. */
   QfsStoreConf conf;
+  char *damage; /* Why the store.conf that the open found is unusable, or NULL. */
   /* Nodes whose eviction may have lost data, to be recorded in store.conf. This field and
    * evicted_ms are atomic. */
   QfsNodeSet evicted_nodes;
@@ -204,11 +206,17 @@ static void remove_replica(const char *node_dir) {
 static gboolean recover_conf(QfsStore *store, const QfsEngineConfig *config, gboolean *out_found,
                              GError **error) {
   QfsStoreConf conf = {0};
-  if (!qfs_store_recover_conf(store->dir, config->node_dirs, &conf, out_found, error))
+  if (!qfs_store_recover_conf(store->dir, config->node_dirs, store->damage, &conf, out_found,
+                              error))
     return FALSE;
   if (!*out_found)
     return TRUE;
-  g_message("store %s: store.conf was missing and has been recovered from the nodes", store->dir);
+  if (store->damage != NULL)
+    g_message("store %s: store.conf is damaged: %s; using the copy on the nodes instead (to edit "
+              "the file by hand, delete its checksum line)",
+              store->dir, store->damage);
+  else
+    g_message("store %s: store.conf was missing and has been recovered from the nodes", store->dir);
   qfs_store_conf_clear(&store->conf);
   store->conf = conf;
   return place_nodes(store, config, error);
@@ -221,7 +229,8 @@ static gboolean read_conf(QfsStore *store, const QfsEngineConfig *config, gboole
   qfs_store_conf_clear(&store->conf);
   qfs_store_conf_clear(&store->unfinished);
   store->conf = store->unfinished = (QfsStoreConf){0};
-  if (!qfs_store_conf_read(store->dir, &store->conf, out_found, error))
+  g_clear_pointer(&store->damage, g_free);
+  if (!qfs_store_load_conf(store->dir, &store->conf, out_found, &store->damage, error))
     return FALSE;
   if (*out_found && store->conf.creating) {
     store->unfinished = store->conf;
@@ -581,12 +590,13 @@ static gboolean check_copy(const QfsStore *store, const QfsEngineConfig *config,
 }
 
 /* Takes the settings with the highest revision among store.conf and the nodes' copies. Otherwise
- * a store.conf that was restored from a backup could shorten the history and delete snapshots. */
-static void adopt_newest_settings(QfsStore *store) {
+ * a store.conf that was restored from a backup could shorten the history and delete snapshots.
+ * A configuration that was recovered from the nodes gets its settings here too. */
+static void adopt_newest_settings(QfsStore *store, gboolean is_recovered) {
   gboolean is_outdated = FALSE;
   for (guint i = 0; i < store->conf.places; i++)
     is_outdated |= qfs_store_adopt_newer_settings(store->dir, store->node_dirs[i], &store->conf);
-  if (!is_outdated)
+  if (!is_outdated || is_recovered)
     return;
   g_autofree char *list = qfs_settings_to_list(&store->conf.settings);
   g_message("store %s: store.conf is outdated; using the newer settings from the nodes: %s",
@@ -598,7 +608,8 @@ static void adopt_newest_settings(QfsStore *store) {
 static gboolean open_existing(QfsStore *store, const QfsEngineConfig *config, GError **error) {
   QfsStoreConf previous = {0};
   gboolean found = FALSE;
-  if (!qfs_store_conf_read(store->dir, &previous, &found, error))
+  g_autofree char *damage = NULL;
+  if (!qfs_store_load_conf(store->dir, &previous, &found, &damage, error))
     return FALSE;
   gboolean ok = check_schemas(store, error) && check_copy(store, config, error) &&
                 check_resize(store, previous.node_dirs, error) &&
@@ -608,7 +619,7 @@ static gboolean open_existing(QfsStore *store, const QfsEngineConfig *config, GE
     ok = check_owners(store, error);
   }
   if (ok)
-    adopt_newest_settings(store);
+    adopt_newest_settings(store, !found);
   qfs_store_conf_clear(&previous);
   return ok;
 }
@@ -810,19 +821,27 @@ gboolean qfs_store_forget_loss(QfsStore *store, GError **error) {
 }
 
 /* The time of the last scrub is kept outside store.conf, because losing it only costs one extra
- * scrub. */
+ * scrub. A damaged file counts as lost. */
 gint64 qfs_store_scrubbed_ms(const QfsStore *store) {
   g_autofree char *path = g_build_filename(store->dir, "scrubbed", NULL),
-                  *text = qfs_plain_read(path, 64);
+                  *text = qfs_checked_read(path, store->conf.uuid);
   return text != NULL ? MAX(g_ascii_strtoll(text, NULL, 10), 0) : 0;
 }
 
-void qfs_store_note_scrub(const QfsStore *store, gint64 at_ms) {
+void qfs_store_note_scrub(QfsStore *store, gint64 at_ms) {
+  g_autoptr(GMutexLocker) locker G_GNUC_UNUSED = g_mutex_locker_new(&store->conf_lock);
+  /* After a fault, the directory is missing or may belong to another store. */
+  g_autofree char *fault = qfs_store_fault(store);
+  if (fault != NULL)
+    return;
   g_autofree char *path = g_build_filename(store->dir, "scrubbed", NULL);
   g_autofree char *text = g_strdup_printf("%" G_GINT64_FORMAT "\n", at_ms);
   g_autoptr(GError) error = NULL;
-  if (!g_file_set_contents_full(path, text, -1, G_FILE_SET_CONTENTS_CONSISTENT, 0600, &error))
+  if (!qfs_checked_write(path, store->conf.uuid, text, G_FILE_SET_CONTENTS_CONSISTENT, &error))
     g_message("cannot record the time of the last scrub: %s", error->message);
+  g_clear_error(&error);
+  if (store->ready && !write_conf(store, store->conf.places, &error))
+    g_warning("cannot repair store.conf: %s", error->message);
 }
 
 /* If the store never became ready, removes everything that qfs_store_open created. */
@@ -858,6 +877,7 @@ void qfs_store_close(QfsStore *store) {
   for (guint i = 0; i < QFS_NODES_MAX; i++)
     g_free(store->previous_dirs[i]);
   g_ptr_array_unref(store->made_dirs);
+  g_free(store->damage);
   g_free(store->dir);
   g_free(store);
 }

@@ -25,6 +25,8 @@
  * - D7. Each replica records its node number and is recognized by that number in any of the node
  *   directories, so a user who swapped directories or mounted disks in another order need not
  *   correct that.
+ * - D8. A store.conf that is damaged or belongs to another store is never used. The open takes a
+ *   node's copy instead, or fails if there is none (store_recovery.h).
  *
  * Threading: only one thread may use a store, unless a function says otherwise. Functions that
  * access files block.
@@ -85,9 +87,9 @@ gboolean qfs_store_save_settings(QfsStore *store, const QfsSettings *changes, GE
 /* Returns the wall-clock time in milliseconds at which the last scrub ended, as recorded in the
  * file `scrubbed`. Returns 0 if no scrub has ended or the time is unknown. */
 gint64 qfs_store_scrubbed_ms(const QfsStore *store);
-/* Records that a scrub has ended at the wall-clock time `at_ms`. Any thread may call this, one at
- * a time. */
-void qfs_store_note_scrub(const QfsStore *store, gint64 at_ms);
+/* Records that a scrub has ended at the wall-clock time `at_ms`. Also verifies store.conf on the
+ * disk, and rewrites it if it is wrong. Failures are only logged. Any thread may call this. */
+void qfs_store_note_scrub(QfsStore *store, gint64 at_ms);
 
 /* Records in store.conf that the eviction of `nodes` may have lost data permanently. The entry
  * stays until the operator dismisses it. A failure to write store.conf is only logged. Any

@@ -1,5 +1,6 @@
 /* store_conf.c - reads and writes store.conf and its copies in the node directories. */
 #include "cluster/replicas/runtime/store_conf.h"
+#include "storage/files/checked_file.h"
 #include "storage/files/plain_file.h"
 #include "storage/replica.h"
 
@@ -10,8 +11,9 @@
 #define GROUP "store"
 #define SETTINGS_GROUP "settings"
 #define COPY "replica.conf"
-/* Size limit for store.conf, which is large enough for one path per node. */
-#define CONF_BYTES_MAX (1 << 20)
+/* The checksum does not depend on the store, because the file has to be read to learn its UUID. */
+#define ANY_OWNER ""
+#define GUESS_BYTES_MAX (1 << 20)
 
 static char *conf_path(const char *dir) {
   return g_build_filename(dir, "store.conf", NULL);
@@ -78,23 +80,20 @@ static void write_node_dir(GKeyFile *file, const char *name, const char *dir,
   write_path(file, name, path);
 }
 
-static void set_damaged(const char *dir, const char *why, GError **error) {
-  g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
-              "store %s: store.conf is damaged: %s; to restore it from the copies on the nodes, "
-              "rename it and mount with '-o existing'",
-              dir, why);
+static void set_damaged(const char *why, GError **error) {
+  g_set_error_literal(error, G_KEY_FILE_ERROR, G_KEY_FILE_ERROR_PARSE, why);
 }
 
 /* Reads the settings from store.conf. An invalid value is an error, because falling back to the
  * default could delete snapshots. */
-static gboolean read_settings(GKeyFile *file, const char *dir, QfsStoreConf *conf, GError **error) {
+static gboolean read_settings(GKeyFile *file, QfsStoreConf *conf, GError **error) {
   conf->settings_revision = g_key_file_get_uint64(file, SETTINGS_GROUP, "revision", NULL);
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
     g_autoptr(GError) failure = NULL;
     g_autofree char *text =
         g_key_file_get_value(file, SETTINGS_GROUP, qfs_setting_table[i].name, NULL);
     if (text != NULL && !qfs_settings_parse(&conf->settings, i, g_strstrip(text), &failure)) {
-      set_damaged(dir, failure->message, error);
+      set_damaged(failure->message, error);
       return FALSE;
     }
   }
@@ -126,10 +125,10 @@ static gboolean parse(GKeyFile *file, const char *dir, QfsStoreConf *out, GError
   conf.nodes = read_number(file, "nodes", QFS_NODES_MAX);
   conf.replicas = read_number(file, "replicas", conf.nodes);
   if (format == 0 || uuid == NULL || !g_uuid_string_is_valid(uuid) || conf.replicas == 0) {
-    set_damaged(dir, "its format, uuid, nodes or replicas entry is missing or invalid", error);
+    set_damaged("its format, uuid, nodes or replicas entry is missing or invalid", error);
     return FALSE;
   }
-  if (!read_settings(file, dir, &conf, error))
+  if (!read_settings(file, &conf, error))
     return FALSE;
   g_strlcpy(conf.uuid, uuid, sizeof conf.uuid);
   conf.creating = g_strcmp0(state, "creating") == 0;
@@ -148,22 +147,28 @@ static gboolean parse(GKeyFile *file, const char *dir, QfsStoreConf *out, GError
 
 gboolean qfs_store_conf_from_text(const char *dir, const char *text, QfsStoreConf *out,
                                   GError **error) {
-  g_autoptr(GError) failure = NULL;
   g_autoptr(GKeyFile) file = g_key_file_new();
-  if (g_key_file_load_from_data(file, text, strlen(text), G_KEY_FILE_NONE, &failure))
-    return parse(file, dir, out, error);
-  set_damaged(dir, failure->message, error);
-  return FALSE;
+  return g_key_file_load_from_data(file, text, strlen(text), G_KEY_FILE_NONE, error) &&
+         parse(file, dir, out, error);
+}
+
+/* Returns TRUE if `code`, the errno of qfs_checked_read, means that the file's content is lost. */
+static gboolean is_damage(int code) {
+  return code == EBADMSG || code == EIO;
 }
 
 gboolean qfs_store_conf_read(const char *dir, QfsStoreConf *out, gboolean *out_found,
                              GError **error) {
   g_autofree char *path = conf_path(dir);
-  g_autofree char *text = qfs_plain_read(path, CONF_BYTES_MAX);
+  g_autofree char *text = qfs_checked_read(path, ANY_OWNER);
   const int code = errno;
   if (text == NULL && (code == ENOENT || code == ENOTDIR)) {
     *out_found = FALSE;
     return TRUE;
+  }
+  if (text == NULL && is_damage(code)) {
+    set_damaged(code == EIO ? g_strerror(code) : "it does not match its checksum", error);
+    return FALSE;
   }
   if (text == NULL) {
     g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG, "cannot read %s: %s", path,
@@ -172,6 +177,21 @@ gboolean qfs_store_conf_read(const char *dir, QfsStoreConf *out, gboolean *out_f
   }
   *out_found = qfs_store_conf_from_text(dir, text, out, error);
   return *out_found;
+}
+
+char **qfs_store_conf_guess_node_dirs(const char *dir) {
+  g_autofree char *path = conf_path(dir), *text = qfs_plain_read(path, GUESS_BYTES_MAX);
+  g_auto(GStrv) lines = g_strsplit(text != NULL ? text : "", "\n", -1);
+  GPtrArray *dirs = g_ptr_array_new();
+  for (char **line = lines; *line != NULL; line++) {
+    const char *value = g_str_has_prefix(*line, "node") ? strchr(*line, '=') : NULL;
+    if (value == NULL || g_str_has_suffix(value, "\\"))
+      continue;
+    g_autofree char *node_dir = g_strcompress(value + 1);
+    g_ptr_array_add(dirs, g_canonicalize_filename(node_dir, dir));
+  }
+  g_ptr_array_add(dirs, NULL);
+  return (char **)g_ptr_array_free(dirs, FALSE);
 }
 
 char *qfs_store_conf_to_text(const char *dir, const QfsStoreConf *conf) {
@@ -203,15 +223,25 @@ char *qfs_store_conf_to_text(const char *dir, const QfsStoreConf *conf) {
   return g_key_file_to_data(file, NULL, NULL);
 }
 
-/* Replaces the file with `text`, unless it already has exactly that content. */
+static gboolean have_same_uuid(const char *text, const char *other) {
+  const char *line = strstr(text, "\nuuid=");
+  g_autofree char *entry = g_strndup(line, strcspn(line + 1, "\n") + 1);
+  return strstr(other, entry) != NULL;
+}
+
+/* Replaces the file with `text`, which qfs_store_conf_to_text made, and logs any repair. */
 static gboolean write_file(const char *path, const char *text, GError **error) {
-  g_autofree char *stored = qfs_plain_read(path, CONF_BYTES_MAX);
-  return g_strcmp0(stored, text) == 0 ||
-         g_file_set_contents_full(path, text, -1,
-                                  qfs_sqlite_replica_syncs()
-                                      ? G_FILE_SET_CONTENTS_CONSISTENT | G_FILE_SET_CONTENTS_DURABLE
-                                      : G_FILE_SET_CONTENTS_NONE,
-                                  0600, error);
+  g_autofree char *stored = qfs_checked_read(path, ANY_OWNER);
+  const gboolean is_repair = stored != NULL ? !have_same_uuid(text, stored) : is_damage(errno);
+  if (!qfs_checked_write(path, ANY_OWNER, text,
+                         qfs_sqlite_replica_syncs()
+                             ? G_FILE_SET_CONTENTS_CONSISTENT | G_FILE_SET_CONTENTS_DURABLE
+                             : G_FILE_SET_CONTENTS_NONE,
+                         error))
+    return FALSE;
+  if (is_repair)
+    g_message("repaired %s, which was damaged or belonged to another store", path);
+  return TRUE;
 }
 
 gboolean qfs_store_conf_write(const char *dir, const QfsStoreConf *conf, GError **error) {
@@ -228,7 +258,7 @@ gboolean qfs_store_conf_write(const char *dir, const QfsStoreConf *conf, GError 
 
 gboolean qfs_store_conf_read_copy(const char *dir, const char *node_dir, QfsStoreConf *out) {
   g_autofree char *path = g_build_filename(node_dir, COPY, NULL),
-                  *text = qfs_plain_read(path, CONF_BYTES_MAX);
+                  *text = qfs_checked_read(path, ANY_OWNER);
   return text != NULL && qfs_store_conf_from_text(dir, text, out, NULL);
 }
 

@@ -1,6 +1,7 @@
 /* store_conf.h - the file `store.conf`, which describes a store before any replica is opened.
  *
- * The file is a GLib key file with up to two groups:
+ * The file begins with its checksum (storage/files/checked_file.h). It is a GLib key file with up
+ * to two groups:
  *
  *   [store]
  *   format=1                   version of this layout; a higher number is refused
@@ -31,12 +32,13 @@
  * directory is synced.
  *
  * Each node's directory has a copy named `replica.conf`, which is updated whenever the replica
- * is opened and whenever the settings change. If the store's directory is lost, any one node
- * therefore leads to the others and restores the settings (store_recovery.h). When the store is
- * opened, the settings with the highest revision apply, and store.conf wins a tie.
+ * is opened, whenever the settings change, and after each scrub. If store.conf is lost or damaged,
+ * any one node therefore leads to the others and restores the settings (store_recovery.h). When
+ * the store is opened, the settings with the highest revision apply, and store.conf wins a tie.
  *
- * Threading: the functions keep no state, and they block on file access. Errors:
- * QFS_ENGINE_ERROR, with a one-line message.
+ * Threading: the functions keep no state, and they block on file access. Errors: damage is
+ * reported as G_KEY_FILE_ERROR with only the reason as its message, and other failures as
+ * QFS_ENGINE_ERROR with a one-line message.
  */
 #pragma once
 
@@ -75,10 +77,15 @@ void qfs_store_conf_clear(QfsStoreConf *conf);
 gboolean qfs_store_conf_read(const char *dir, QfsStoreConf *out, gboolean *out_found,
                              GError **error);
 /* Writes the store.conf in `dir` and records `dir` as the store's location. The file is durable
- * when this returns TRUE. An unchanged file is not rewritten. */
+ * when this returns TRUE. An unchanged file is not rewritten. If the file was damaged or belonged
+ * to another store, that is logged. */
 gboolean qfs_store_conf_write(const char *dir, const QfsStoreConf *conf, GError **error);
 
-/* Returns the text of store.conf for the store in `dir`, newly allocated. */
+/* Returns the node directories that a damaged store.conf in `dir` appears to name, as a newly
+ * allocated array that ends with NULL. They are only places to look for an intact copy. */
+char **qfs_store_conf_guess_node_dirs(const char *dir);
+
+/* Returns the text of store.conf for the store in `dir`, without a checksum, newly allocated. */
 char *qfs_store_conf_to_text(const char *dir, const QfsStoreConf *conf);
 /* Parses `text` as the store.conf of the store in `dir`, against which relative node directories
  * are resolved. Returns FALSE and sets `error` if the text is damaged or has a newer format. */
@@ -86,10 +93,10 @@ gboolean qfs_store_conf_from_text(const char *dir, const char *text, QfsStoreCon
                                   GError **error);
 
 /* Reads the copy of store.conf in node_dir, for the store in `dir`. Returns FALSE if there is no
- * readable copy. */
+ * intact copy. */
 gboolean qfs_store_conf_read_copy(const char *dir, const char *node_dir, QfsStoreConf *out);
-/* Writes `text` as the copy of store.conf in node_dir. A failure is reported as G_FILE_ERROR and
- * leaves an older copy or none. */
+/* Writes `text` as the copy of store.conf in node_dir, in the same way as qfs_store_conf_write. A
+ * failure is reported as G_FILE_ERROR and leaves an older copy or none. */
 gboolean qfs_store_conf_write_copy(const char *node_dir, const char *text, GError **error);
 
 G_END_DECLS

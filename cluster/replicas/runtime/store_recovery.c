@@ -1,4 +1,4 @@
-/* store_recovery.c - reconstructs a lost store.conf from the replicas and the copies of
+/* store_recovery.c - reconstructs a lost or damaged store.conf from the replicas and the copies of
  * store.conf next to them. */
 #include "cluster/replicas/runtime/store_recovery.h"
 
@@ -17,6 +17,56 @@ gboolean qfs_holds_replica(const char *node_dir) {
   return g_file_test(path, G_FILE_TEST_EXISTS);
 }
 
+/* Reads the copy of store.conf in node_dir. Returns FALSE if there is no intact copy, or if the
+ * replica next to it belongs to another store than the copy does. */
+static gboolean read_own_copy(const char *dir, const char *node_dir, QfsStoreConf *out) {
+  QfsReplicaLabel label;
+  if (!qfs_holds_replica(node_dir) || !qfs_store_conf_read_copy(dir, node_dir, out))
+    return FALSE;
+  if (!qfs_replica_label(node_dir, "replica.db", &label) || *label.store == '\0' ||
+      strcmp(label.store, out->uuid) == 0)
+    return TRUE;
+  qfs_store_conf_clear(out);
+  return FALSE;
+}
+
+/* Returns TRUE if `conf` was written for another directory, while the nodes inside `dir` belong to
+ * another store that is at home in `dir`. */
+static gboolean is_of_other_store(const char *dir, const QfsStoreConf *conf) {
+  gboolean is_other_at_home = FALSE, has_own_node = FALSE;
+  for (guint i = 1; conf->is_moved && i <= QFS_NODES_MAX; i++) {
+    g_autofree char *node_dir = qfs_default_node_dir(dir, i);
+    QfsStoreConf copy = {0};
+    if (!qfs_store_conf_read_copy(dir, node_dir, &copy))
+      continue;
+    const gboolean is_own = strcmp(copy.uuid, conf->uuid) == 0;
+    has_own_node |= is_own;
+    is_other_at_home |= !is_own && !copy.is_moved;
+    qfs_store_conf_clear(&copy);
+  }
+  return is_other_at_home && !has_own_node;
+}
+
+gboolean qfs_store_load_conf(const char *dir, QfsStoreConf *out, gboolean *out_found,
+                             char **out_damage, GError **error) {
+  g_autoptr(GError) failure = NULL;
+  QfsStoreConf conf = {0};
+  *out_damage = NULL;
+  *out_found = FALSE;
+  if (qfs_store_conf_read(dir, &conf, out_found, &failure) && !is_of_other_store(dir, &conf)) {
+    *out = conf;
+    return TRUE;
+  }
+  if (failure != NULL && failure->domain != G_KEY_FILE_ERROR) {
+    g_propagate_error(error, g_steal_pointer(&failure));
+    return FALSE;
+  }
+  qfs_store_conf_clear(&conf);
+  *out_found = FALSE;
+  *out_damage = g_strdup(failure != NULL ? failure->message : "it belongs to another store");
+  return TRUE;
+}
+
 /* ---- Locating the nodes ---- */
 
 typedef struct {
@@ -28,6 +78,9 @@ typedef struct {
   /* Numbers of nodes and replicas from the last copy of store.conf that was read, or 0 if none
    * was. */
   guint nodes, replicas;
+  /* The warning about possible data loss, as in QfsStoreConf, from all copies together. */
+  QfsNodeSet evicted_nodes;
+  gint64 evicted_ms;
   /* Previous directory of the store, or NULL if it has not been moved or copied. */
   char *moved_from;
 } Places;
@@ -62,6 +115,8 @@ static gboolean is_below(const char *path, const char *dir) {
 static void take_copy(Places *places, const char *dir, const QfsStoreConf *copy) {
   places->nodes = copy->nodes;
   places->replicas = copy->replicas;
+  places->evicted_nodes |= copy->evicted_nodes;
+  places->evicted_ms = MAX(places->evicted_ms, copy->evicted_ms);
   if (copy->is_moved && places->moved_from == NULL)
     places->moved_from = g_strdup(copy->directory);
   for (guint i = 0; i < copy->places; i++) {
@@ -78,16 +133,29 @@ static void take_copy(Places *places, const char *dir, const QfsStoreConf *copy)
   }
 }
 
+/* Takes the intact copies to which a damaged store.conf leads. A damaged path could lead to the
+ * node of another store, so a copy counts only if it was written for `dir`. */
+static void follow_damaged_conf(Places *places, const char *dir) {
+  g_auto(GStrv) guesses = qfs_store_conf_guess_node_dirs(dir);
+  for (char **guess = guesses; *guess != NULL; guess++) {
+    QfsStoreConf copy = {0};
+    if (read_own_copy(dir, *guess, &copy) && !copy.is_moved)
+      take_copy(places, dir, &copy);
+    qfs_store_conf_clear(&copy);
+  }
+}
+
 static void find_places(Places *places, const char *dir, char *const *named) {
   for (guint i = 0; named != NULL && i < QFS_NODES_MAX; i++)
     places->at[i] = named[i] != NULL ? g_canonicalize_filename(named[i], NULL) : NULL;
+  follow_damaged_conf(places, dir);
   for (guint i = 0; i < QFS_NODES_MAX; i++) {
     g_autofree char *place = place_of(places, dir, i);
     QfsStoreConf copy = {0};
     if (places->read[i] || !qfs_holds_replica(place))
       continue;
     places->read[i] = TRUE;
-    if (!qfs_store_conf_read_copy(dir, place, &copy))
+    if (!read_own_copy(dir, place, &copy))
       continue;
     take_copy(places, dir, &copy);
     qfs_store_conf_clear(&copy);
@@ -151,27 +219,26 @@ gboolean qfs_store_adopt_newer_settings(const char *dir, const char *node_dir, Q
   return is_newer;
 }
 
-/* Takes the settings from the newest of the nodes' copies of store.conf. The copies can differ,
- * because a node that was down when the settings changed still has the old ones. */
-static void recover_settings(const Places *places, const char *dir, QfsStoreConf *conf) {
-  for (guint i = 0; i < conf->places; i++) {
-    g_autofree char *place = place_of(places, dir, i);
-    qfs_store_adopt_newer_settings(dir, place, conf);
-  }
-}
-
-gboolean qfs_store_recover_conf(const char *dir, char *const *named, QfsStoreConf *out,
-                                gboolean *out_found, GError **error) {
+gboolean qfs_store_recover_conf(const char *dir, char *const *named, const char *damage,
+                                QfsStoreConf *out, gboolean *out_found, GError **error) {
   g_auto(Places) places = {0};
   Survey survey = {0};
   find_places(&places, dir, named);
+  if (damage != NULL && places.nodes == 0) {
+    g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
+                "store %s: store.conf is damaged: %s, and no node with an intact copy was found; "
+                "give the directory of a node with '-o node1=DIR', restore the file from a backup, "
+                "or correct it and delete its checksum line",
+                dir, damage);
+    return FALSE;
+  }
   for (guint i = 0; i < QFS_NODES_MAX; i++) {
     g_autofree char *place = place_of(&places, dir, i);
     survey_one(&survey, place, i + 1);
   }
   g_autofree QfsView *view = survey.view;
   *out_found = survey.found > 0;
-  if (survey.found == 0)
+  if (survey.found == 0 && damage == NULL)
     return TRUE;
   /* A node's copy of store.conf is as good as the original. If a copy was found, a minority of
    * the nodes is therefore enough to recover the store's configuration. */
@@ -180,7 +247,8 @@ gboolean qfs_store_recover_conf(const char *dir, char *const *named, QfsStoreCon
     g_autofree char *missing = name_missing(&places);
     g_set_error(
         error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED,
-        "store %s has no store.conf, and only %u of its %u nodes %s found, which is too few to "
+        "store %s has no usable store.conf, and only %u of its %u nodes %s found, which is too few "
+        "to "
         "recover it; mount the disks of the other nodes, or give their directories, as in '-o %s'",
         dir, survey.agreeing, view != NULL ? view->nodes : MAX(places.nodes, survey.places),
         survey.agreeing == 1 ? "is" : "are", missing);
@@ -189,7 +257,8 @@ gboolean qfs_store_recover_conf(const char *dir, char *const *named, QfsStoreCon
   *out = (QfsStoreConf){
       .nodes = view->nodes, .replicas = view->replicas, .places = MAX(view->nodes, survey.places)};
   g_strlcpy(out->uuid, view->store, sizeof out->uuid);
-  recover_settings(&places, dir, out);
+  out->evicted_nodes = places.evicted_nodes;
+  out->evicted_ms = places.evicted_ms;
   out->is_moved = places.moved_from != NULL;
   out->directory = g_steal_pointer(&places.moved_from);
   for (guint i = 0; i < out->places; i++)
@@ -201,7 +270,8 @@ gboolean qfs_store_probe(const char *dir, char *const *node_dirs, guint *out_nod
                          guint *out_replicas) {
   QfsStoreConf conf = {0};
   gboolean found = FALSE;
-  if (!qfs_store_conf_read(dir, &conf, &found, NULL))
+  g_autofree char *damage = NULL;
+  if (!qfs_store_load_conf(dir, &conf, &found, &damage, NULL))
     return FALSE;
   if (!found) {
     g_auto(Places) places = {0};

@@ -1,12 +1,14 @@
-/* store_recovery.h - recovers a store's configuration from its nodes when store.conf, or the
- * whole store directory, is lost.
+/* store_recovery.h - recovers a store's configuration from its nodes when store.conf is damaged
+ * or lost, or the whole store directory is lost.
  *
  * Each node's copy of store.conf names the directories of the other nodes, so finding one node
- * is enough to find them all. Without such a copy, a majority of the replicas is needed to
- * identify the store.
+ * is enough to find them all. A copy counts only if it is intact and belongs to the same store as
+ * the replica next to it. Without such a copy, a majority of the replicas can stand in for a lost
+ * store.conf. It cannot for a damaged one, because the settings would be dropped without the
+ * user's consent.
  *
- * The caller must hold the store's lock and have no replica open. Only qfs_store_probe, which is
- * implemented in this module but declared in cluster/engine.h, needs no lock. The functions
+ * The caller must hold the store's lock and have no replica open. Only qfs_store_load_conf and
+ * qfs_store_probe, which is declared in cluster/engine.h, need no lock. The functions
  * block on file access and report errors as QFS_ENGINE_ERROR.
  */
 #pragma once
@@ -15,13 +17,20 @@
 
 G_BEGIN_DECLS
 
+/* Works like qfs_store_conf_read, but treats a store.conf that is damaged, or was copied here from
+ * another store, as missing. In that case sets *out_damage to the newly allocated reason, and
+ * otherwise to NULL. */
+gboolean qfs_store_load_conf(const char *dir, QfsStoreConf *out, gboolean *out_found,
+                             char **out_damage, GError **error);
+
 /* Reconstructs the configuration of the store in `dir`. Looks for nodes in the directories that
  * the user gave, in the default directories, and wherever the copies of store.conf point.
  * `named[i]` is the directory given for node i + 1, or NULL. Sets *out_found to FALSE if no
  * replica exists. If too few replicas exist, returns FALSE with an error that names the missing
- * nodes. */
-gboolean qfs_store_recover_conf(const char *dir, char *const *named, QfsStoreConf *out,
-                                gboolean *out_found, GError **error);
+ * nodes. `damage` is the result of qfs_store_load_conf; if it is not NULL, finding no copy is an
+ * error too. The settings are left to qfs_store_adopt_newer_settings. */
+gboolean qfs_store_recover_conf(const char *dir, char *const *named, const char *damage,
+                                QfsStoreConf *out, gboolean *out_found, GError **error);
 
 /* Replaces the settings in `conf` with those in the copy of store.conf in node_dir, if that copy
  * belongs to the same store and has a higher revision. Returns TRUE if it did. */
