@@ -27,7 +27,8 @@ typedef enum {
   QFS_REQUEST_GET,
   /* Reads the bytes [offset, offset + length) of the version given in `record` (not NULL) into
    * `data`, stopping at the end of the value. Fails with QFS_STALE if an in-place write has
-   * since replaced parts of that version; the requester then has to repeat the GET. */
+   * since replaced parts of that version, or if the version was not pinned and its chunks have
+   * been discarded; the requester then has to repeat the GET. */
   QFS_REQUEST_READ,
   /* Searches the version given in `record`, starting at `offset`, for the next byte that may
    * contain data. With QFS_SEEK_HOLE, searches instead for the next byte that is certainly in a

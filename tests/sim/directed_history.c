@@ -616,6 +616,24 @@ static void test_stale_reader_gets_no_snapshot_bytes(void) {
   harness_free(harness);
 }
 
+static void test_stale_reader_gets_no_zeros(void) {
+  /* A reader that holds no pin requests a version after the whole value has been replaced and
+   * its chunks have been discarded. The read must not take the missing rows for holes. */
+  Harness *harness = harness_with_history(0);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  put(harness, "key", value);
+  QfsRequest *get = ask(harness, qfs_request_new(QFS_REQUEST_GET, "key", NULL, NULL));
+  put(harness, "key", "new");
+  harness_run(harness, 60 * HARNESS_SECOND);
+  g_assert_cmpuint(count_chunks(harness), ==, 0);
+  QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, "key", NULL, NULL);
+  read->record = qfs_record_ref(get->record);
+  read->length = 1;
+  g_assert_cmpint(harness_wait(harness, read), ==, QFS_STALE);
+  qfs_request_free(get);
+  harness_free(harness);
+}
+
 static gboolean has_sent_more_to_4(Harness *harness, gconstpointer applies) {
   return harness->sent[4][QFS_MESSAGE_APPLY] > GPOINTER_TO_UINT(applies);
 }
@@ -734,6 +752,7 @@ void directed_history_add(void) {
   harness_add("/history/gc-keeps-the-chunk-below-a-patch", test_gc_keeps_the_chunk_below_a_patch);
   harness_add("/history/stale-reader-gets-no-snapshot-bytes",
               test_stale_reader_gets_no_snapshot_bytes);
+  harness_add("/history/stale-reader-gets-no-zeros", test_stale_reader_gets_no_zeros);
   harness_add("/history/snapshots-are-deleted-when-space-is-low",
               test_snapshots_are_deleted_when_space_is_low);
   harness_add("/history/reading-a-lost-file-returns-an-error",

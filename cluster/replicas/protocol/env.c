@@ -39,6 +39,13 @@ void qfs_read_fail(QfsRead *read, QfsStatus status, const char *reason) {
   read->reason = g_strdup(reason);
 }
 
+gboolean qfs_read_has_holes(const QfsRead *read) {
+  for (guint i = 0; i < read->count; i++)
+    if (read->chunks[i] == NULL)
+      return TRUE;
+  return FALSE;
+}
+
 static gboolean read_chunks(QfsRead *read, QfsReplica *replica, GError **error) {
   read->chunks = g_new0(QfsChunk *, MAX(read->count, 1));
   for (guint i = 0; i < read->count; i++) {

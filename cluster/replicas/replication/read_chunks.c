@@ -32,13 +32,6 @@ static void chunk_read_free(ChunkRead *cr) {
   g_free(cr);
 }
 
-static gboolean has_holes(const QfsRead *read) {
-  for (guint i = 0; i < read->count; i++)
-    if (read->chunks[i] == NULL)
-      return TRUE;
-  return FALSE;
-}
-
 /* ---- Reporting rows that a replica lacks ---- */
 
 typedef struct {
@@ -119,14 +112,14 @@ static void answered(QfsCoordinator *c, QfsRead *read, gpointer data) {
     qfs_read_failed(c, id.placement, read);
   QfsNodeSet nodes = qfs_object_readable(c, id, qfs_record_newest_write(cr->record)) &
                      ~qfs_peers_silent_for_reads(c);
-  if (cr->answers < (BROKEN(hole_not_confirmed) ? 1 : 2) && has_holes(cr->first) &&
+  if (cr->answers < (BROKEN(hole_not_confirmed) ? 1 : 2) && qfs_read_has_holes(cr->first) &&
       (nodes & ~cr->not_at) != 0) {
     const QfsRead what = question(cr, cr->first->index, cr->first->count);
     qfs_ask(c, &what, id.placement, nodes, cr->not_at, 1, answered, cr);
     return;
   }
   report_missing(c, cr);
-  cr->first->newer = cr->first->newer && has_holes(cr->first);
+  cr->first->newer = cr->first->newer && qfs_read_has_holes(cr->first);
   over(c, cr, cr->first);
 }
 

@@ -56,14 +56,46 @@ static void end_reading(QfsCoordinator *c, QfsOp *op, gboolean met_newer) {
   qfs_op_finish(c, op, is_kept ? QFS_OK : QFS_STALE);
 }
 
+/* Returns TRUE if garbage collection may have discarded chunk rows of this version. */
+static gboolean may_be_discarded(QfsCoordinator *c, const QfsRecord *record) {
+  const QfsObject *object = qfs_object_find(c, record->object);
+  return qfs_record_newest_write(record) < c->chunks.discarded_seq &&
+         (object == NULL || object->pins == 0);
+}
+
 /* Returns TRUE if the read may have returned chunk rows that are older than the requested
  * version. This can happen because garbage collection removes the rows of an overwritten
  * version, but leaves still older rows that a snapshot needs. */
 static gboolean may_have_read_older(QfsCoordinator *c, const QfsRead *read,
                                     const QfsRecord *record) {
-  const QfsObject *object = qfs_object_find(c, record->object);
-  return read->is_overwritten && qfs_record_newest_write(record) < c->chunks.discarded_seq &&
-         (object == NULL || object->pins == 0) && !BROKEN(read_returns_history_chunks);
+  return read->is_overwritten && may_be_discarded(c, record) &&
+         !BROKEN(read_returns_history_chunks);
+}
+
+/* Returns TRUE if the read found a chunk without a row, and that row may have been discarded.
+ * Replacing, removing or truncating a value leaves no newer row that would show this. */
+static gboolean may_have_missed_rows(QfsCoordinator *c, const QfsRead *read,
+                                     const QfsRequest *request) {
+  return request->snapshot == 0 && qfs_read_has_holes(read) &&
+         may_be_discarded(c, request->record) && !BROKEN(discarded_chunks_read_as_holes);
+}
+
+/* Accepts chunks without a row as holes only if the newest version still covers the same chunks.
+ * Other changes of that version do not matter, so writes elsewhere cannot starve the read. */
+static void absence_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest,
+                             gpointer data) {
+  QfsOp *op = data;
+  QfsRequest *request = op->request;
+  if (request != NULL) {
+    const QfsRecord *record = request->record;
+    if (status == QFS_OK && (newest == NULL || !qfs_object_equal(newest->object, record->object) ||
+                             newest->tail_offset < record->tail_offset))
+      status = QFS_STALE;
+    if (status != QFS_OK)
+      g_clear_pointer(&request->data, g_bytes_unref);
+    qfs_op_finish(c, op, status);
+  }
+  qfs_op_unref(c, op);
 }
 
 static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
@@ -80,7 +112,11 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   } else {
     request->data =
         qfs_value_assemble(record, request->offset, request->length, read->chunks, read->count);
-    end_reading(c, op, read->newer || may_have_read_older(c, read, record));
+    const gboolean met_newer = read->newer || may_have_read_older(c, read, record);
+    if (!met_newer && may_have_missed_rows(c, read, request))
+      qfs_fetch(c, record->key, absence_compared, qfs_op_ref(op));
+    else
+      end_reading(c, op, met_newer);
   }
   qfs_op_unref(c, op);
 }
