@@ -35,6 +35,9 @@
 /* A copy of chunk data is logged as a record of this kind, followed by the data. Its only field
  * is the data's location in the chunk file. */
 #define KIND_COPY 253
+/* A sync marker is an entry with one empty copy, which earlier versions of quorumfs skip. Its
+ * fields are the location 0, the number of synced bytes, and a hash of that number and the salt. */
+#define MARKER_BYTES (HEAD_BYTES + FIXED_BYTES)
 /* Maximum bytes of chunk data that are copied into the log by one sync, and by all syncs since
  * the log was restarted. */
 #define SYNC_COPIES_MAX_BYTES (128u << 10)
@@ -46,7 +49,8 @@ struct QfsRedo {
   gboolean is_gone;   /* The file was deleted and has not been opened since. */
   gsize at;           /* File offset of the next entry. */
   gsize ahead;        /* The open file is known to have at least this many bytes. */
-  guint64 chain;      /* Seed for the checksum of the next entry. */
+  guint64 salt;
+  guint64 chain; /* Seed for the checksum of the next entry. */
   /* Beyond offset `at`, the file may have old entries that a new append could make valid again. */
   gboolean has_stale_tail;
   gboolean is_synced; /* Every log entry is on stable storage. */
@@ -55,7 +59,7 @@ struct QfsRedo {
    * record's. */
   QfsRecord *last;
   GArray *unsynced;   /* The chunks (QfsLocatedChunk) logged since the last sync. */
-  gsize copies_bytes; /* Total size of the entries that hold copies of chunk data. */
+  gsize copies_bytes; /* Total size of the entries that hold copies of chunk data or markers. */
 };
 
 QfsRedo *qfs_redo_new(const char *dir) {
@@ -99,7 +103,7 @@ void qfs_redo_restart(QfsRedo *redo, guint64 salt) {
   g_array_set_size(redo->unsynced, 0);
   if (!BROKEN(storage_redo_refers_to_previous_log))
     g_clear_pointer(&redo->last, qfs_record_unref);
-  redo->chain = salt;
+  redo->chain = redo->salt = salt;
   redo->has_stale_tail = FALSE;
   redo->is_synced = TRUE;
 }
@@ -426,6 +430,35 @@ static void grow_ahead(QfsRedo *redo) {
     redo->ahead = redo->at + AHEAD_BYTES;
 }
 
+static guint64 marker_hash(guint64 synced, guint64 salt) {
+  guint8 bytes[8];
+  qfs_put_u64(bytes, synced);
+  return XXH3_64bits_withSeed(bytes, sizeof bytes, salt);
+}
+
+/* Records that all entries so far are on stable storage. The marker itself need not get there, and
+ * a failure to write it loses no transaction. */
+static void append_marker(QfsRedo *redo) {
+  const guint64 wide[WIDE] = {0, redo->at, marker_hash(redo->at, redo->salt)};
+  guint8 *out = begin_entry(redo, MARKER_BYTES);
+  if (out != NULL && write_entry(redo, put_fixed(out, wide, KIND_COPY)))
+    redo->copies_bytes += MARKER_BYTES;
+}
+
+/* Returns TRUE if a marker shows that the log was synced beyond the entries that were loaded. The
+ * lengths of entries cannot be trusted after an invalid one, so every offset is tried. */
+static gboolean was_synced_further(const QfsRedo *redo, const guint8 *data, gsize size) {
+  for (gsize at = redo->at; at + MARKER_BYTES <= size; at++) {
+    if (get_u32(data + at) != FIXED_BYTES)
+      continue;
+    const guint64 synced = get_u64(data + at + HEAD_BYTES + 8);
+    if (synced > redo->at &&
+        get_u64(data + at + HEAD_BYTES + 16) == marker_hash(synced, redo->salt))
+      return TRUE;
+  }
+  return FALSE;
+}
+
 /* SQLite's VFS also syncs the directory on the first sync of a file that was opened for
  * creation, so the log's name becomes durable too. */
 gboolean qfs_redo_sync(QfsRedo *redo, QfsBlocks *blocks) {
@@ -437,7 +470,10 @@ gboolean qfs_redo_sync(QfsRedo *redo, QfsBlocks *blocks) {
   if (redo->is_synced || redo->file == NULL)
     return redo->is_synced;
   grow_ahead(redo);
-  return redo->is_synced = redo->file->pMethods->xSync(redo->file, flags) == SQLITE_OK;
+  if (redo->file->pMethods->xSync(redo->file, flags) != SQLITE_OK)
+    return FALSE;
+  append_marker(redo);
+  return redo->is_synced = TRUE;
 }
 
 /* Reads the log file up to its maximum valid size. Returns FALSE on a read error. */
@@ -567,13 +603,13 @@ static gboolean next_entry(QfsRedo *redo, const guint8 *data, gsize size, ChunkS
   return TRUE;
 }
 
-gboolean qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChanges *changes) {
+QfsRedoState qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChanges *changes) {
   g_autoptr(GBytes) bytes = NULL;
   qfs_redo_restart(redo, salt);
   if (!qfs_side_file_exists(redo->path))
-    return TRUE;
+    return QFS_REDO_LOADED;
   if (!read_file(redo, &bytes))
-    return FALSE;
+    return QFS_REDO_UNREADABLE;
   gsize size = 0;
   const guint8 *data = g_bytes_get_data(bytes, &size);
   find_copies(data, size, salt, blocks);
@@ -582,5 +618,7 @@ gboolean qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChange
   }
   g_array_append_vals(redo->unsynced, changes->chunks->data, changes->chunks->len);
   set_last(redo, NULL); /* The last decoded record may belong to an invalid entry. */
-  return !source.failed || BROKEN(storage_redo_ends_at_read_error);
+  if (source.failed && !BROKEN(storage_redo_ends_at_read_error))
+    return QFS_REDO_UNREADABLE;
+  return was_synced_further(redo, data, size) ? QFS_REDO_CORRUPT : QFS_REDO_LOADED;
 }

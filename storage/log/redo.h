@@ -9,7 +9,8 @@
  * contains records, then chunks, then intents, each of which is followed by its own records.
  * Chunks and intents are encoded like records of special kinds (see redo.c). A chunk has only
  * the location of its data in the chunk file (chunk_file.h). A separate type of entry holds
- * copies of chunk data, each preceded by its location.
+ * copies of chunk data, each preceded by its location. A third type is the sync marker (R7). The
+ * file has no header, and every byte of an entry is covered by its checksum.
  *
  * The checksum is the XXH3 of the payload, seeded with the payload's length and the previous
  * entry's checksum. The first entry is seeded with a random number, the salt.
@@ -34,11 +35,16 @@
  *  R6. If little chunk data was written since the last sync, a sync flushes the disk only once.
  *      It copies the data into the log and leaves the chunk file unsynced. Loading the log
  *      passes these copies to the chunk file.
+ *  R7. After each successful sync, a sync marker is appended. It states how much of the log is on
+ *      stable storage, and it can be verified with the salt alone. A power failure cannot damage
+ *      that part, so a log whose valid entries end before the offset in any marker is corrupt, and
+ *      durable transactions are lost. Damage that also destroys all later markers, such as the
+ *      truncation of the file, cannot be told from a power failure before the sync.
  *
  * The log is accessed through SQLite's default VFS, like the database.
  *
  * Threading: one thread at a time may use an object. Calls block on disk I/O.
- * Errors: functions return FALSE on failure and give no further detail.
+ * Errors: except for qfs_redo_load, functions return FALSE on failure and give no further detail.
  */
 #pragma once
 
@@ -48,6 +54,12 @@ G_BEGIN_DECLS
 
 typedef struct QfsRedo QfsRedo;
 
+typedef enum {
+  QFS_REDO_LOADED,
+  QFS_REDO_UNREADABLE, /* Reading the log or the data of a chunk failed. */
+  QFS_REDO_CORRUPT,    /* A synced entry is invalid (R7). Only the entries before it were loaded. */
+} QfsRedoState;
+
 /* Creates the object for the redo log of the replica in `dir`, without accessing any file. */
 QfsRedo *qfs_redo_new(const char *dir);
 void qfs_redo_free(QfsRedo *redo); /* Accepts NULL. */
@@ -55,9 +67,8 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsRedo, qfs_redo_free)
 
 /* Reads the log entries that are valid for the checksum seed `salt`, appends their changes to
  * `changes`, and positions the log after the last of them. Chunk data is verified against the
- * chunk file `blocks`. A missing file counts as an empty log. Returns FALSE if the log or the
- * data of a chunk cannot be read. */
-gboolean qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChanges *changes);
+ * chunk file `blocks`. A missing file counts as an empty log. Never changes the file. */
+QfsRedoState qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChanges *changes);
 /* Truncates the file after the last valid entry, so that stale entries cannot become valid
  * again. A writer calls this after qfs_redo_load. Appends fail until the truncation has
  * succeeded. */
@@ -71,8 +82,8 @@ gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes);
 /* Puts all log entries and the data of their chunks on stable storage. If this fails, data that
  * can still be read from the files may be missing on disk. */
 gboolean qfs_redo_sync(QfsRedo *redo, QfsBlocks *blocks);
-/* Returns the bytes of all entries since the log was restarted. Copies of chunk data, which take
- * at most 4 MiB, are not counted. */
+/* Returns the bytes of all entries since the log was restarted. Sync markers and copies of chunk
+ * data, which take at most 4 MiB, are not counted. */
 gsize qfs_redo_size(const QfsRedo *redo);
 /* Deletes the log file, which must not contain valid entries. */
 void qfs_redo_delete(QfsRedo *redo);

@@ -196,7 +196,9 @@ static gboolean flush(QfsWriteBuffer *self, GError **error) {
 }
 
 gboolean qfs_buffer_prepare_scan(QfsWriteBuffer *self, GError **error) {
-  if (!qfs_buffer_is_writer(self) || self->in_sqlite_transaction)
+  if (!qfs_buffer_is_writer(self))
+    return qfs_buffer_prepare_read(self, error);
+  if (self->in_sqlite_transaction)
     return TRUE;
   if (!self->in_transaction)
     return flush(self, error);
@@ -518,6 +520,8 @@ static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **er
 /* Computes how the buffered changes affect the replica's row and byte counts. This is needed in
  * a reader and after recovery, where the changes were not counted as they arrived. */
 static gboolean count_buffer(QfsWriteBuffer *self, QfsBufferChange *out_change, GError **error) {
+  if (!qfs_buffer_prepare_read(self, error))
+    return FALSE;
   g_autoptr(QfsChanges) buffer = qfs_memtable_all(qfs_buffer_memtable(self));
   *out_change = (QfsBufferChange){.chunks = buffer->chunks->len};
   for (guint i = 0; i < buffer->records->len; i++) {
@@ -643,12 +647,10 @@ static QfsWriteBuffer *buffer_new(const char *dir, QfsReplica *tables) {
 static gboolean recover_redo_log(QfsWriteBuffer *self, GError **error) {
   g_autoptr(QfsChanges) left = qfs_changes_new();
   g_autoptr(GError) local = NULL;
-  if (!qfs_meta_load_salt(qfs_connection(self->tables), &self->salt, error))
+  if (!qfs_meta_load_salt(qfs_connection(self->tables), &self->salt, error) ||
+      (!BROKEN(storage_redo_not_replayed) &&
+       !qfs_buffer_load_log(self, self->redo, self->salt, left, error)))
     return FALSE;
-  if (self->salt != 0 && !BROKEN(storage_redo_not_replayed) &&
-      !qfs_redo_load(self->redo, self->salt, qfs_buffer_blocks(self), left))
-    return qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_IO, error,
-                                    "cannot read the redo log");
   qfs_redo_truncate(self->redo);
   for (guint i = 0; i < left->chunks->len; i++)
     if (!qfs_blocks_rewrite_recovered(qfs_buffer_blocks(self),

@@ -76,12 +76,20 @@ static inline QfsBlocks *qfs_buffer_blocks(const QfsWriteBuffer *self) {
   return qfs_connection(self->tables)->blocks;
 }
 
+/* Appends the changes in the redo log to `changes`, unless `salt` is 0. Fails with
+ * QFS_REPLICA_ERROR_CORRUPT if the log has lost durable transactions, and with
+ * QFS_REPLICA_ERROR_IO if it cannot be read. */
+gboolean qfs_buffer_load_log(QfsWriteBuffer *self, QfsRedo *redo, guint64 salt, QfsChanges *changes,
+                             GError **error);
+/* Prepares for a read. If the replica has no writer, loads the redo log that a crashed writer left
+ * behind, and fails as qfs_buffer_load_log does. */
+gboolean qfs_buffer_prepare_read(QfsWriteBuffer *self, GError **error);
 /* Prepares for a read that covers more than one record. A writer flushes its buffered changes
- * into the tables, and a reader does nothing. */
+ * into the tables, and a reader calls qfs_buffer_prepare_read. */
 gboolean qfs_buffer_prepare_scan(QfsWriteBuffer *self, GError **error);
 
-/* Returns the memtable with the buffered changes (borrowed). If the replica has no writer, the
- * changes are loaded from the redo log that a crashed writer left behind. */
+/* Returns the memtable with the buffered changes (borrowed). A reader must have prepared the
+ * read with one of the two functions above. */
 QfsMemtable *qfs_buffer_memtable(QfsWriteBuffer *self);
 /* Returns a new reference to the record of `key` from the open transaction or the write buffer,
  * or NULL if neither has one. */

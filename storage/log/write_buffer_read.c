@@ -12,25 +12,38 @@
 
 #include <string.h>
 
-/* Loads the changes that a crashed writer left in the redo log into a private memtable, and
- * returns that memtable. A reader calls this while the replica has no writer. */
-static QfsMemtable *load_recovered(QfsWriteBuffer *self) {
+gboolean qfs_buffer_load_log(QfsWriteBuffer *self, QfsRedo *redo, guint64 salt, QfsChanges *changes,
+                             GError **error) {
+  const QfsRedoState state =
+      salt != 0 ? qfs_redo_load(redo, salt, qfs_buffer_blocks(self), changes) : QFS_REDO_LOADED;
+  if (state == QFS_REDO_CORRUPT)
+    return qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_CORRUPT, error,
+                                    "the redo log is malformed: it has lost durable writes");
+  return state == QFS_REDO_LOADED ||
+         qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_IO, error,
+                                  "cannot read the redo log");
+}
+
+gboolean qfs_buffer_prepare_read(QfsWriteBuffer *self, GError **error) {
+  if (qfs_buffer_is_writer(self))
+    return TRUE;
+  g_clear_pointer(&self->left, qfs_memtable_release);
+  if (qfs_memtable_has_writer(self->buffer))
+    return TRUE;
   g_autoptr(QfsRedo) redo = qfs_redo_new(self->dir);
   g_autoptr(QfsChanges) changes = qfs_changes_new();
   g_autoptr(GArray) replaced = g_array_new(FALSE, FALSE, sizeof(QfsLocatedChunk));
   guint64 salt = 0;
-  if (self->left == NULL)
-    self->left = qfs_memtable_get(NULL);
-  qfs_memtable_clear(self->left);
-  if (qfs_meta_load_salt(qfs_connection(self->tables), &salt, NULL) && salt != 0)
-    qfs_redo_load(redo, salt, qfs_buffer_blocks(self), changes);
+  if (!qfs_meta_load_salt(qfs_connection(self->tables), &salt, error) ||
+      !qfs_buffer_load_log(self, redo, salt, changes, error))
+    return FALSE;
+  self->left = qfs_memtable_get(NULL);
   qfs_memtable_put(self->left, changes, replaced);
-  return self->left;
+  return TRUE;
 }
 
 QfsMemtable *qfs_buffer_memtable(QfsWriteBuffer *self) {
-  return qfs_buffer_is_writer(self) || qfs_memtable_has_writer(self->buffer) ? self->buffer
-                                                                             : load_recovered(self);
+  return self->left != NULL ? self->left : self->buffer;
 }
 
 /* The open transaction is searched first, newest change first, because its changes are newer
@@ -45,6 +58,8 @@ QfsRecord *qfs_buffer_find(QfsWriteBuffer *self, const char *key) {
 gboolean qfs_buffer_record_get(QfsReplica *replica, const char *key, QfsRecord **out_record,
                                GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
+  if (!qfs_buffer_prepare_read(self, error))
+    return FALSE;
   QfsRecord *record = self->in_sqlite_transaction ||
                               (BROKEN(storage_write_buffer_not_read) && !qfs_buffer_is_writer(self))
                           ? NULL
@@ -180,6 +195,8 @@ static gboolean get_chunk(QfsWriteBuffer *self, QfsObjectId object, guint64 inde
   QfsLocatedChunk located;
   gboolean is_newer_in_buffer = FALSE;
   g_autoptr(QfsChunk) row = NULL;
+  if (!qfs_buffer_prepare_read(self, error))
+    return FALSE;
   const gboolean found =
       !self->in_sqlite_transaction &&
       find_chunk(self, object, index, max_version, &located, &is_newer_in_buffer);

@@ -209,7 +209,7 @@ static void try_log(FuzzInput *input) {
   g_autoptr(QfsRedo) redo = qfs_redo_new(dir);
   g_autoptr(QfsBlocks) blocks = qfs_blocks_new(dir);
   g_autoptr(QfsChanges) changes = qfs_changes_new();
-  g_assert_true(qfs_redo_load(redo, 7, blocks, changes));
+  g_assert_cmpint(qfs_redo_load(redo, 7, blocks, changes), !=, QFS_REDO_UNREADABLE);
   use_records(changes->records);
   /* Move the loaded changes into the tables, as the store would. */
   g_assert_true(tables->ops->begin(tables, NULL));

@@ -53,4 +53,32 @@ for how in flipped deleted; do round $how running; done
 within 60 is_durable
 agreement 3 "all replicas agree after the redo logs were damaged"
 stop_traffic
+
+# A node whose log has lost a durable write must not vouch for an older version while the only other copy is unavailable. With
+# three nodes, node 3 misses the write, node 2 has a damaged log, and node 1 is away.
+unmount_store
+store=$work/three
+mkdir "$work/disk1"
+# A sync round may move the last write from the log into the database just before the kill. The attempt is then repeated.
+for ((n = 0; n < 20; n++)); do
+  mount_store "timeout=600000,faults,sync,nodes=3,replicas=3,history=0,node1=$work/disk1/node" || exit 1
+  within 60 is_up 3
+  echo old >"$mnt/k"
+  within 60 is_durable
+  echo 600000 >"$mnt/.quorumfs/nodes/3/delay"
+  echo "first write after an idle period" >"$mnt/other"
+  echo "value-$n." >"$mnt/k"
+  kill_daemon
+  [ "$(sql 2 ".dump" | grep -ci "$(printf %s "value-$n." | od -An -tx1 | tr -d ' ')")" -gt 0 ] || break
+done
+perl -0777 -pi -e "s/value-$n\\./walue-$n./" "$(redo_of 2)"
+mv "$work/disk1" "$work/away"
+mount_store $options || exit 1
+fails_with 1 "Host is down" "no older version is served if a log has lost a durable write" cat "$mnt/k"
+has "$(cat "$work/log")" "it has lost durable writes" "the damaged redo log is reported"
+mv "$work/away" "$work/disk1"
+has_newest() { [ "$(cat "$mnt/k")" = "value-$n." ]; }
+within 60 has_newest
+is $? 0 "the durable write is served when the other copy returns"
+passes "the node with the damaged log is repaired" within 60 is_up 2
 finish

@@ -550,6 +550,20 @@ static void checkpoint_frees_space_on_a_full_disk(Fixture *fixture, gconstpointe
   g_assert_cmpstr(k, ==, "x");
 }
 
+/* Asserts that a reader of a replica without a writer reports `code` instead of older data. */
+static void assert_reader_fails(Fixture *left, QfsReplicaError code) {
+  g_autoptr(QfsReplica) reader = fixture_reader(left);
+  g_autoptr(GPtrArray) rows = new_records();
+  g_autoptr(GError) error = NULL;
+  QfsRecord *record = NULL;
+  QfsChunk *chunk = NULL;
+  gboolean more;
+  g_assert_false(reader->ops->record_get(reader, "k", &record, &error));
+  g_assert_error(error, QFS_REPLICA_ERROR, (gint)code);
+  g_assert_false(reader->ops->record_list(reader, "", NULL, 10, FALSE, rows, &more, NULL));
+  g_assert_false(reader->ops->chunk_get(reader, (QfsObjectId){1, 1}, 0, 1, &chunk, NULL, NULL));
+}
+
 /* A redo log that exists but cannot be read is an I/O error. It must not be treated as empty. */
 static void unreadable_log_is_an_io_error(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "x");
@@ -558,6 +572,7 @@ static void unreadable_log_is_an_io_error(Fixture *fixture, gconstpointer data) 
   g_autoptr(GError) error = NULL;
   g_assert_null(qfs_sqlite_replica_open(left.dir, 3, TRUE, FALSE, &error));
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO);
+  assert_reader_fails(&left, QFS_REPLICA_ERROR_IO);
   fault_vfs_reset();
   fixture_open(&left);
   assert_text(left.replica, "k", "x");
@@ -664,6 +679,101 @@ static void log_is_preallocated(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsRecord) found = get(left.replica, "k");
   g_assert_cmpuint(found->timestamp, ==, 999);
   end_left(&left);
+}
+
+#define PAGE_BYTES 4096
+#define SECTOR_BYTES 512
+
+/* Makes `n` commits that take about 1 KiB each in the log. Their timestamps begin with `first`. */
+static void fill_log(Fixture *fixture, guint first, guint n, gboolean durable) {
+  for (guint i = first; i < first + n; i++) {
+    g_autofree char *text = g_strnfill(800, (char)('a' + i % 2));
+    put_as(fixture, "k", i, text, durable);
+  }
+}
+
+static GBytes *log_of(const Fixture *fixture) {
+  g_autofree char *path = g_build_filename(fixture->dir, "replica.db-redo", NULL);
+  char *bytes = NULL;
+  gsize len;
+  g_assert_true(g_file_get_contents(path, &bytes, &len, NULL));
+  return g_bytes_new_take(bytes, len);
+}
+
+/* Replaces the log with `log`, in which the `len` bytes at offset `at` are taken from `bytes`. */
+static void set_log(const Fixture *fixture, GBytes *log, gsize at, const void *bytes, gsize len) {
+  g_autofree char *path = g_build_filename(fixture->dir, "replica.db-redo", NULL),
+                  *all = g_memdup2(g_bytes_get_data(log, NULL), g_bytes_get_size(log));
+  memcpy(all + at, bytes, len);
+  g_assert_true(g_file_set_contents_full(path, all, (gssize)g_bytes_get_size(log),
+                                         G_FILE_SET_CONTENTS_NONE, 0600, NULL));
+}
+
+static void assert_is_corrupt(const Fixture *left) {
+  g_autoptr(GError) error = NULL;
+  g_assert_null(qfs_sqlite_replica_open(left->dir, 3, TRUE, FALSE, &error));
+  g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+}
+
+/* Damage to synced entries does not pass for the end of the log. The replica refuses to open, at
+ * every attempt, because it would lack durable commits. */
+static void damage_to_synced_entries_is_corruption(Fixture *fixture, gconstpointer data) {
+  static const char zeros[SECTOR_BYTES];
+  Fixture other = {0};
+  set_up(&other, NULL);
+  Fixture *const both[] = {fixture, &other};
+  for (guint i = 0; i < G_N_ELEMENTS(both); i++) {
+    put_as(both[i], "first", 2, "2", TRUE); /* The first durable commit syncs the tables. */
+    fill_log(both[i], 10, 15, FALSE);
+    fill_log(both[i], 25, 1, TRUE);
+  }
+  g_autoptr(GBytes) log = log_of(fixture), foreign = log_of(&other);
+  const char *bytes = g_bytes_get_data(log, NULL), *foreign_bytes = g_bytes_get_data(foreign, NULL);
+  tear_down(&other, NULL);
+  Fixture left = after_crash(fixture, -1);
+  /* Flip a bit in each byte of the first entry's head, and then all over the log. */
+  for (gsize at = 0; at < 15 * 1000; at += at < 12 ? 1 : 499) {
+    set_log(&left, log, at, &(char){(char)(bytes[at] ^ 1 << at % 8)}, 1);
+    assert_is_corrupt(&left);
+  }
+  for (gsize at = 0; at < 3 * PAGE_BYTES; at += PAGE_BYTES) {
+    set_log(&left, log, at, zeros, SECTOR_BYTES);
+    assert_is_corrupt(&left);
+    set_log(&left, log, at, foreign_bytes + at, PAGE_BYTES);
+    assert_is_corrupt(&left);
+    /* Swap the page with the last one, which has the only sync marker. */
+    set_log(&left, log, at, bytes + 3 * PAGE_BYTES, PAGE_BYTES);
+    g_autoptr(GBytes) half = log_of(&left);
+    set_log(&left, half, 3 * PAGE_BYTES, bytes + at, PAGE_BYTES);
+    assert_is_corrupt(&left);
+  }
+  assert_reader_fails(&left, QFS_REPLICA_ERROR_CORRUPT);
+  set_log(&left, log, 0, bytes, 1);
+  fixture_open(&left);
+  g_autoptr(QfsRecord) found = get(left.replica, "k");
+  g_assert_cmpuint(found->timestamp, ==, 25);
+  end_left(&left);
+}
+
+/* A power failure may lose any sector that was written after the last sync and keep later ones.
+ * That is no corruption, and neither are the markers of an earlier log. */
+static void damage_after_the_last_sync_ends_the_log(Fixture *fixture, gconstpointer data) {
+  static const char zeros[SECTOR_BYTES];
+  put_as(fixture, "first", 2, "2", TRUE);
+  fill_log(fixture, 10, 30, TRUE);
+  flush_to_tables(fixture->replica);
+  fill_log(fixture, 40, 1, TRUE);
+  fill_log(fixture, 41, 10, FALSE);
+  g_autoptr(GBytes) log = log_of(fixture);
+  for (gsize at = 2 * SECTOR_BYTES; at < 2 * PAGE_BYTES; at += 3 * SECTOR_BYTES) {
+    Fixture left = after_crash(fixture, -1);
+    set_log(&left, log, at, zeros, SECTOR_BYTES);
+    fixture_open(&left);
+    g_autoptr(QfsRecord) found = get(left.replica, "k");
+    g_assert_cmpuint(found->timestamp, >=, 40);
+    g_assert_cmpuint(found->timestamp, <, 50);
+    end_left(&left);
+  }
 }
 
 /* Returns a copy of the replica as a power failure may leave it. Each file whose bit is set in
@@ -886,6 +996,8 @@ int main(int argc, char **argv) {
   FRONT("log-size-is-bounded", log_size_is_bounded);
   FRONT("durable-commit-is-buffered", durable_commit_is_buffered);
   FRONT("log-is-preallocated", log_is_preallocated);
+  FRONT("damage-to-synced-entries-is-corruption", damage_to_synced_entries_is_corruption);
+  FRONT("damage-after-the-last-sync-ends-the-log", damage_after_the_last_sync_ends_the_log);
   FRONT("log-is-discarded-with-lost-table-commits", log_is_discarded_with_lost_table_commits);
   FRONT("durable-commits-survive-power-failures", durable_commits_survive_power_failures);
   FRONT("flush-does-not-change-query-results", flush_does_not_change_query_results);
