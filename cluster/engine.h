@@ -101,6 +101,7 @@ typedef struct {
   /* Versions that a read found on too few nodes and wrote back to a majority. */
   guint64 written_back;
   guint64 bad_records, bad_chunks; /* Number of rows that did not match their checksum. */
+  guint64 bad_pages; /* Number of corrupt database pages. A page is counted when it is repaired. */
   /* Bad rows that were replaced with a good copy or removed, including the rows of replicas that
    * were rebuilt because of corruption. */
   guint64 repaired_records, repaired_chunks;

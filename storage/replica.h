@@ -18,7 +18,11 @@
  *  S3. A durable commit returns TRUE only when it and every earlier commit are on stable
  *      storage.
  *  S4. Every record and chunk that is returned has passed its checksum. A corrupt row yields
- *      QFS_REPLICA_ERROR_BAD_ROW, and bad_row identifies the row.
+ *      QFS_REPLICA_ERROR_BAD_ROW, and bad_row identifies the row. A stored placeholder (record.h)
+ *      is a corrupt row. Its file number and object are unknown, so `numbered` and object_records
+ *      fail while the replica has any placeholder of a record.
+ *  S5. A corrupt page yields QFS_REPLICA_ERROR_CORRUPT. It never makes a row look absent or older.
+ *      sqlite/salvage.h turns such a page into corrupt rows.
  *
  * Threading: any thread may use an object, but only one at a time. Calls block on disk I/O. A
  * writer object is used by its node's thread. Reader objects see only committed data and are
@@ -212,12 +216,13 @@ typedef struct {
   gboolean is_outdated;
 } QfsReplicaStats;
 
-/* Identifies a row that does not match its checksum. The key or chunk id is reported as stored,
- * so it may itself be corrupt unless the row was looked up by it. */
+/* Identifies a row that does not match its checksum. The row's page has passed its own checksum,
+ * so the key, chunk id and sequence number are right. */
 typedef struct {
   gboolean is_chunk;
-  char *key;      /* Key of the row, if the row is a record. */
-  QfsChunk chunk; /* Id of the row, if the row is a chunk. Its `data` is NULL. */
+  char *key;              /* Key of the row, if the row is a record. */
+  QfsChunk chunk;         /* Id of the row, if the row is a chunk. Its `data` is NULL. */
+  QfsRecord *placeholder; /* What is still known of the row, if the row is a record. */
 } QfsBadRow;
 QfsBadRow *qfs_bad_row_copy(const QfsBadRow *bad); /* Returns a new copy. Accepts NULL. */
 void qfs_bad_row_free(QfsBadRow *bad);             /* Accepts NULL. */
@@ -242,8 +247,9 @@ typedef struct {
   /* Reads the record of `key`, which may be a tombstone. If the key has no row, sets *out_record
    * to NULL and returns TRUE. */
   gboolean (*record_get)(QfsReplica *self, const char *key, QfsRecord **out_record, GError **error);
-  /* Stores `record` unless the same or a newer version is already stored. With `force`, replaces
-   * the stored row unconditionally. */
+  /* Stores `record` unless the same or a newer version is already stored. If the stored row is
+   * corrupt or `record` is a placeholder, qfs_record_displaces decides instead, and a record that
+   * is not stored counts as QFS_APPLY_SAME. With `force`, replaces the stored row unconditionally. */
   gboolean (*record_apply)(QfsReplica *self, const QfsRecord *record, gboolean force,
                            QfsApplyResult *out_result, GError **error);
   /* Deletes the row of `key`, if there is one, without leaving a tombstone. */
@@ -336,7 +342,7 @@ typedef struct {
                            const QfsChunk *chunk, gboolean *out_done, GError **error);
   /* Reads at most `limit` chunk rows after `after`, up to and including `until`, in (object,
    * index, version) order. A NULL bound is open. Corrupt rows are appended to `bad`. Without
-   * `whole`, the data is neither read nor verified. */
+   * `whole`, the data is neither read nor verified, but a placeholder still counts as corrupt. */
   gboolean (*chunk_walk)(QfsReplica *self, const QfsChunk *after, const QfsChunk *until,
                          gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
                          gboolean *out_more, GError **error);
@@ -347,6 +353,10 @@ typedef struct {
   /* Appends to `out` the records that refer to the chunks of `object`, without their inline
    * data. */
   gboolean (*object_records)(QfsReplica *self, QfsObjectId object, GPtrArray *out, GError **error);
+
+  /* Appends to `bad` (as QfsBadRow) at most `limit` of the rows that are known to lack their data.
+   * These are the placeholders of records and chunks, and the current records of lost files. */
+  gboolean (*known_damage)(QfsReplica *self, guint limit, GPtrArray *bad, GError **error);
 
   /* Stores an intent (the writes of a decided multi-key transaction), replacing any intent with
    * the same id. `records` must not be empty. */
@@ -365,6 +375,10 @@ typedef struct {
    * `everything`, or when disk space is low, copies as much as active readers allow. The call is
    * cheap when nothing is due. It must be made outside a transaction. */
   gboolean (*checkpoint)(QfsReplica *self, gboolean everything, GError **error);
+  /* Starts or continues a check of the database as it is on the disk (sqlite/verify.h), and sets
+   * *out_done if the check has passed. The next call then starts a new check. Fails with
+   * QFS_REPLICA_ERROR_CORRUPT if the check finds damage. Must be called outside a transaction. */
+  gboolean (*verify)(QfsReplica *self, gboolean *out_done, GError **error);
   gboolean (*stats)(QfsReplica *self, QfsReplicaStats *out_stats, GError **error);
   /* Returns the object (borrowed) that detects changes to the database file by other programs,
    * or NULL if there is none. */
@@ -372,6 +386,9 @@ typedef struct {
   /* Frees disk space by deleting the quarantined (corrupt and renamed) replicas in this
    * replica's directory. Returns TRUE if there were any. */
   gboolean (*discard_quarantine)(QfsReplica *self);
+  /* Opens the newest quarantined replica in this replica's directory for reading. Returns NULL if
+   * there is none or it cannot be opened. Its rows may be outdated. */
+  QfsReplica *(*open_quarantine)(QfsReplica *self);
 } QfsReplicaOps;
 
 struct QfsReplica {
@@ -405,8 +422,11 @@ void qfs_sqlite_replica_set_sync_always(QfsReplica *replica, gboolean sync_alway
  * details. */
 QfsReplica *qfs_sqlite_replica_open_reader(const char *dir, GError **error);
 
-/* Returns the schema version of new databases. A database with any other version is refused. */
+/* Returns the schema version of new databases. */
 guint qfs_sqlite_replica_schema(void);
+/* Returns TRUE if a database with this schema version can be opened. One with an earlier version is
+ * converted when it is opened. */
+gboolean qfs_sqlite_replica_supports_schema(guint schema);
 
 /* Disables all syncs to disk in this process. This is meant for a process whose only store is
  * deleted when it exits. Must be called before any replica is opened. */

@@ -105,6 +105,8 @@ static gboolean require_writable(QfsTxn *txn, const QfsRecord *base) {
       ((request->flags & QFS_WRITE_IF_TIMESTAMP) && !qfs_require_timestamp(txn, base)) ||
       !require_limits(txn, base))
     return FALSE;
+  if (qfs_record_is_lost(base) && !(request->flags & QFS_WRITE_REPLACE))
+    return qfs_txn_refuse(txn, QFS_IO);
   if (keeps_size(request) && request->offset >= base->attr.size)
     return finish_unchanged(txn, base, QFS_OK);
   return TRUE;
@@ -242,6 +244,8 @@ static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
     return TRUE;
   if (!require_value(txn, base))
     return FALSE;
+  if (size > 0 && qfs_record_is_lost(base))
+    return qfs_txn_refuse(txn, QFS_IO);
   if (size > QFS_VALUE_MAX || (size > 0 && !qfs_plan_may_cut(base, size, G_MAXUINT64)))
     return qfs_txn_refuse(txn, QFS_TOO_BIG);
   return TRUE;

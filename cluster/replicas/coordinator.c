@@ -339,10 +339,12 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   if (reply == NULL)
     return;
   if (reply->status != QFS_OK || reply->meta == NULL) {
-    qfs_peer_fail(c, peer, reply->reason ? reply->reason : "its replica could not be opened",
-                  FALSE);
+    qfs_peer_storage_failed(c, peer, reply->reason, reply->corrupt);
     return;
   }
+  c->stat.bad_pages += reply->salvaged_pages;
+  if (peer->salvage == SALVAGE_WANTED)
+    peer->salvage = SALVAGE_DONE;
   gint64 took_us = peer->hello_sent_us != 0 ? c->env->now_us(c->env) - peer->hello_sent_us : 0;
   const gboolean others_count = c->serving && c->recovery == NULL && !c->blocked;
   if (others_count && took_us > (gint64)c->config.timeout_ms * 375 &&
@@ -374,7 +376,15 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   qfs_recovery_meet_latecomer(c, peer);
   if (c->view_known)
     qfs_peer_check_replica(c, peer);
+  if (!peer->rebuild)
+    qfs_repair_known_damage(c, peer, reply);
   c->view_dirty = TRUE;
+}
+
+static void send_hello(QfsCoordinator *c, QfsPeer *peer) {
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_HELLO, peer->index);
+  message->salvage = peer->salvage == SALVAGE_WANTED;
+  qfs_rpc_send(c, peer, message, hello_done, NULL);
 }
 
 void qfs_peer_send_hello(QfsCoordinator *c, QfsPeer *peer) {
@@ -383,22 +393,20 @@ void qfs_peer_send_hello(QfsCoordinator *c, QfsPeer *peer) {
   qfs_rpc_drop_peer(c, peer);
   peer->incarnation = ++c->next_incarnation;
   peer->hello_sent_us = c->env->now_us(c->env);
-  qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_HELLO, peer->index), hello_done, NULL);
+  send_hello(c, peer);
 }
 
 void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer) {
   g_assert(peer->state == PEER_CLOSED && !peer->stopping);
   peer->state = PEER_OPENING;
   peer->crashed = FALSE;
-  peer->bad_rows = peer->unreachable_rows = 0;
-  peer->catchup_at_us = 0;
   peer->hello_sent_us = 0;
   peer->is_slow = FALSE;
   qfs_rpc_drop_peer(c, peer); /* Fail the requests that were sent while the node was closed. */
   peer->incarnation = peer->process = ++c->next_incarnation;
   peer->opening_since_us = c->env->now_us(c->env);
   c->env->node_start(c->env, peer->index, peer->incarnation);
-  qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_HELLO, peer->index), hello_done, NULL);
+  send_hello(c, peer);
   qfs_wake_at(c, peer->opening_since_us + (gint64)c->config.timeout_ms * 1000);
 }
 
@@ -406,6 +414,8 @@ void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state) {
   qfs_catchup_stop(c, peer);
   c->joiner_lost = c->joiner_lost || peer->state == PEER_JOINING;
   peer->state = state;
+  if (peer->salvage == SALVAGE_DONE)
+    peer->salvage = SALVAGE_NONE;
   /* Any proposal for a new cluster view went to the node before it was lost, so the proposal no
    * longer counts as sent to this node. */
   c->proposal.sent &= ~QFS_NODE_BIT(peer->index);
@@ -443,6 +453,32 @@ void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolea
   }
 }
 
+/* A node that is being salvaged is treated like one with a slow disk. The store continues without
+ * it if it can, requests wait for it otherwise, and it catches up afterwards. */
+void qfs_peer_storage_failed(QfsCoordinator *c, QfsPeer *peer, const char *reason,
+                             gboolean is_corrupt) {
+  reason = reason != NULL ? reason : "storage failure";
+  if (!is_corrupt || BROKEN(corrupt_node_rebuilt)) {
+    qfs_peer_fail(c, peer, reason, is_corrupt);
+    return;
+  }
+  if (peer->state == PEER_CLOSED || peer->state == PEER_SUSPECT)
+    return;
+  qfs_log(c, G_LOG_LEVEL_WARNING, "node %u is rewriting its corrupt database: %s", peer->index,
+          reason);
+  /* A node that fails again before it is back in sync must wait, as a slow one does. */
+  const gboolean starts_at_once = peer->state == PEER_TRUSTED || peer->salvage == SALVAGE_NONE;
+  peer->suspicions += !starts_at_once;
+  peer->salvage = SALVAGE_WANTED;
+  peer->is_slow = TRUE;
+  peer->alive_us = c->env->now_us(c->env);
+  qfs_peer_lost(c, peer, PEER_SUSPECT);
+  if (starts_at_once) {
+    peer->retry_at_us = peer->alive_us;
+    qfs_wake_at(c, peer->retry_at_us);
+  }
+}
+
 /* Returns TRUE for message types that add data. A node that is short of disk space refuses these
  * while it still accepts all others. Refused writes wait (replicated_write.c), and refused
  * repairs are retried. */
@@ -476,9 +512,9 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
     return FALSE;
   default:
     if (reply->bad != NULL)
-      qfs_repair_bad_row(c, peer, reply->bad, TRUE, reply->reason);
+      qfs_repair_bad_row(c, peer, reply->bad, reply->reason);
     else
-      qfs_peer_fail(c, peer, reply->reason ? reply->reason : "storage failure", reply->corrupt);
+      qfs_peer_storage_failed(c, peer, reply->reason, reply->corrupt);
     return FALSE;
   }
 }

@@ -7,6 +7,8 @@
 /* ---- Status of the nodes ---- */
 
 static const char *silence_reason(const QfsPeer *peer) {
+  if (peer->salvage == SALVAGE_WANTED)
+    return "rewriting its corrupt database";
   return peer->is_slow ? "waiting for its disk" : "not responding";
 }
 

@@ -54,10 +54,9 @@ typedef struct {
    * for slow disks or for each other and not for missing nodes. */
   void (*deadlines_held[QFS_LISTENERS_MAX])(QfsCoordinator *c, gint64 for_us,
                                             gboolean disks_are_slow);
-  /* A read found a row that does not match its checksum. `needed` is TRUE if the node cannot
-   * continue without that row. */
+  /* A read found a row that does not match its checksum. */
   void (*bad_row[QFS_LISTENERS_MAX])(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad,
-                                     gboolean needed, const char *reason);
+                                     const char *reason);
   void (*chunk_missing[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsChunk *row);
   void (*write_sent[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsMessage *message);
   void (*spans_grew[QFS_LISTENERS_MAX])(QfsCoordinator *c, GBytes *spans);

@@ -135,9 +135,9 @@ static void set_owner(QfsBlocks *blocks, guint64 block, guint32 owner) {
   *owner_at(blocks, block) = owner;
 }
 
-QfsBlocks *qfs_blocks_new(const char *dir) {
+QfsBlocks *qfs_blocks_new(const char *db_path) {
   QfsBlocks *blocks = g_new0(QfsBlocks, 1);
-  blocks->path = g_build_filename(dir, "replica.db-data", NULL);
+  blocks->path = g_strconcat(db_path, "-data", NULL);
   blocks->is_synced = TRUE;
   blocks->fd = -1;
   blocks->copies =
@@ -343,6 +343,11 @@ gboolean qfs_blocks_sync(QfsBlocks *blocks) {
   if (!blocks->is_synced)
     blocks->is_synced = blocks->file->pMethods->xSync(blocks->file, flags) == SQLITE_OK;
   return blocks->is_synced;
+}
+
+void qfs_blocks_evict_from_cache(QfsBlocks *blocks) {
+  if (blocks->fd >= 0)
+    posix_fadvise(blocks->fd, 0, 0, POSIX_FADV_DONTNEED);
 }
 
 /* ---- freeing blocks ---- */

@@ -66,8 +66,8 @@ static inline guint64 qfs_location_length(guint64 location) {
 
 typedef struct QfsBlocks QfsBlocks;
 
-/* Creates the object for the chunk file of the replica in `dir`, without accessing any file. */
-QfsBlocks *qfs_blocks_new(const char *dir);
+/* Creates the object for the chunk file of the database at `db_path`, without accessing any file. */
+QfsBlocks *qfs_blocks_new(const char *db_path);
 void qfs_blocks_free(QfsBlocks *blocks); /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsBlocks, qfs_blocks_free)
 
@@ -104,6 +104,9 @@ void qfs_blocks_cancel_write(QfsBlocks *blocks, guint64 location);
 /* Puts all written data on stable storage. After a result of FALSE, the state of the data on
  * disk is unknown. */
 gboolean qfs_blocks_sync(QfsBlocks *blocks);
+
+/* Evicts the synced data from the kernel's cache, so that later reads come from the disk. */
+void qfs_blocks_evict_from_cache(QfsBlocks *blocks);
 
 /* Notes that the open SQLite transaction deletes or replaces the row of `chunk`, whose data is
  * at `location` in the chunk file. The chunk's `data` field is ignored. */

@@ -309,7 +309,7 @@ static gboolean stage(QfsWriteBuffer *self, const QfsRecord *record, QfsApplyRes
   QfsVerdict verdict;
   if (known != NULL)
     verdict = BROKEN(storage_timestamp_order_ignored)
-                  ? (QfsVerdict){QFS_APPLY_APPLIED, TRUE, qfs_record_counted(known)}
+                  ? (QfsVerdict){QFS_APPLY_APPLIED, TRUE, qfs_record_counted(known), FALSE}
                   : qfs_record_store_compare(record, known);
   else if (!qfs_record_store_judge(self->tables, record, &verdict, error))
     return FALSE;
@@ -318,14 +318,15 @@ static gboolean stage(QfsWriteBuffer *self, const QfsRecord *record, QfsApplyRes
     count(&self->staged_change, verdict.stored, record);
   }
   *out_result = verdict.result;
-  return TRUE;
+  /* Readers would still stumble over a corrupt row that is replaced only in the memtable. */
+  return !verdict.is_stored_corrupt || begin_in_sqlite(self, error);
 }
 
 static gboolean record_apply(QfsReplica *replica, const QfsRecord *record, gboolean force,
                              QfsApplyResult *out_result, GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_assert(self->in_transaction);
-  if (!force && !self->in_sqlite_transaction && !self->is_broken &&
+  if (!force && !record->is_placeholder && !self->in_sqlite_transaction && !self->is_broken &&
       self->staged->records->len < STAGED_MAX_RECORDS &&
       qfs_redo_record_size(record) <= RECORD_MAX_BYTES)
     return wrote(self, stage(self, record, out_result, error));
@@ -485,6 +486,12 @@ static gboolean chunk_walk(QfsReplica *replica, const QfsChunk *after, const Qfs
                            gboolean *out_more, GError **error) {
   READ_THROUGH(chunk_walk, after, until, whole, limit, out, bad, out_more, error);
 }
+static gboolean known_damage(QfsReplica *replica, guint limit, GPtrArray *bad, GError **error) {
+  PASS(known_damage, limit, bad, error);
+}
+static QfsReplica *open_quarantine(QfsReplica *replica) {
+  return qfs_buffer_ops(qfs_buffer_of(replica))->open_quarantine(qfs_buffer_of(replica)->tables);
+}
 static const QfsBadRow *bad_row(QfsReplica *replica) {
   return qfs_buffer_ops(qfs_buffer_of(replica))->bad_row(qfs_buffer_of(replica)->tables);
 }
@@ -515,6 +522,19 @@ static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **er
            qfs_buffer_ops(self)->checkpoint(self->tables, TRUE, error);
   g_propagate_error(error, g_steal_pointer(&local));
   return FALSE;
+}
+
+/* A check begins by moving both logs into the database, so that their copies on the disk no longer
+ * matter. On a full disk the check goes ahead without that. */
+static gboolean verify(QfsReplica *replica, gboolean *out_done, GError **error) {
+  g_autoptr(GError) local = NULL;
+  if (qfs_connection(qfs_buffer_of(replica)->tables)->verify == NULL &&
+      !checkpoint(replica, TRUE, &local) &&
+      !g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE)) {
+    g_propagate_error(error, g_steal_pointer(&local));
+    return FALSE;
+  }
+  PASS(verify, out_done, error);
 }
 
 /* Computes how the buffered changes affect the replica's row and byte counts. This is needed in
@@ -619,6 +639,9 @@ static const QfsReplicaOps buffer_ops = {
     .stats = stats,
     .watch = watch,
     .discard_quarantine = discard_quarantine,
+    .open_quarantine = open_quarantine,
+    .known_damage = known_damage,
+    .verify = verify,
 };
 
 /* Returns a string that identifies the database file by device and inode. The path would not do,

@@ -127,7 +127,8 @@ static guint64 record_sum(const QfsRecord *record, const guint8 *prefix, gsize p
 guint64 qfs_record_checksum(const QfsRecord *record) {
   gsize tail_len;
   gconstpointer tail = g_bytes_get_data(record->tail, &tail_len);
-  return record_sum(record, NULL, 0, tail, tail_len);
+  return record->is_placeholder ? QFS_PLACEHOLDER_CHECKSUM
+                                : record_sum(record, NULL, 0, tail, tail_len);
 }
 
 guint64 qfs_record_version_digest(const QfsRecord *record) {
@@ -158,6 +159,17 @@ guint64 qfs_chunk_checksum(const QfsChunk *chunk, GBytes *data) {
   gsize data_len = 0;
   gconstpointer bytes = data != NULL ? g_bytes_get_data(data, &data_len) : NULL;
   return sum_of_two(head, (gsize)(end - head), bytes, data_len);
+}
+
+guint64 qfs_record_row_digest(const char *key, guint64 seq) {
+  return XXH3_64bits_withSeed(key, strlen(key), seq);
+}
+
+guint64 qfs_chunk_row_digest(const QfsChunk *id) {
+  guint8 bytes[4 * 8];
+  guint8 *end = qfs_put_u64(qfs_put_u64(bytes, id->object.placement), id->object.unique);
+  qfs_put_u64(qfs_put_u64(end, id->index), id->version);
+  return XXH3_64bits(bytes, sizeof bytes);
 }
 
 guint64 qfs_chunk_head_checksum(const QfsChunk *chunk, guint64 checksum) {

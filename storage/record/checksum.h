@@ -24,6 +24,20 @@ guint64 qfs_record_head_checksum(const QfsRecord *record, guint64 checksum);
 /* Returns the XXH3 of `checksum` and all fields of a chunk row except its data. */
 guint64 qfs_chunk_head_checksum(const QfsChunk *chunk, guint64 checksum);
 
+/* The number of rows in a table, and the sum of their digests modulo 2^64. */
+typedef struct {
+  guint64 rows, digest;
+} QfsRowSum;
+/* Adds a row to the sum (change = +1) or removes it (change = -1). */
+static inline void qfs_row_sum_add(QfsRowSum *sum, guint64 row_digest, int change) {
+  sum->rows += (guint64)change;
+  sum->digest += (guint64)change * row_digest;
+}
+/* These two functions return the digest of a row for QfsRowSum. It covers only the columns that an
+ * index has too: the key and sequence number of a record, or the id of a chunk. */
+guint64 qfs_record_row_digest(const char *key, guint64 seq);
+guint64 qfs_chunk_row_digest(const QfsChunk *id);
+
 /* These two functions write a big-endian integer and return a pointer just past it. */
 static inline guint8 *qfs_put_u32(guint8 *out, guint32 value) {
   out[0] = (guint8)(value >> 24);

@@ -67,6 +67,36 @@ QfsRecord *qfs_record_new_in(const char *dir, const char *name) {
 
 /* Checks that a value's chunks and inline data fit within the value's size. If the inline data
  * was not loaded, it is empty and passes the check. */
+QfsRecord *qfs_record_new_placeholder(const char *key, guint64 seq, const QfsRecord *head) {
+  QfsRecord *record = qfs_record_new(key);
+  record->is_placeholder = TRUE;
+  record->seq = record->birth = seq & G_MAXINT64;
+  record->kind = head != NULL && head->kind == QFS_KIND_TOMBSTONE ? head->kind : QFS_KIND_VALUE;
+  if (head != NULL) {
+    record->timestamp = head->timestamp;
+    record->birth = head->birth;
+  }
+  if (head != NULL && head->kind == QFS_KIND_VALUE) {
+    record->number = head->number;
+    record->attr = head->attr;
+    record->attr.holes = 0;
+    qfs_set_bytes(&record->xattrs, g_bytes_ref(head->xattrs));
+  }
+  /* An empty file could be read without an error. */
+  record->attr.size = record->tail_offset = MAX(record->attr.size, 1);
+  record->object = QFS_LOST_OBJECT;
+  qfs_set_bytes(&record->spans, qfs_spans_new(1, 1));
+  return record;
+}
+
+gboolean qfs_record_displaces(const QfsRecord *record, const QfsRecord *stored) {
+  if (!record->is_placeholder)
+    return record->seq >= stored->seq || BROKEN(older_version_replaces_placeholder);
+  return BROKEN(placeholder_replaces_good_copy) ||
+         (record->seq > stored->seq &&
+          (stored->is_placeholder || record->timestamp != stored->timestamp));
+}
+
 static gboolean is_value_valid(const QfsRecord *record) {
   return record->attr.size <= QFS_VALUE_MAX && record->tail_offset <= record->attr.size &&
          g_bytes_get_size(record->tail) <= record->attr.size - record->tail_offset;

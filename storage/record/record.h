@@ -107,8 +107,16 @@ typedef struct {
   guint64 unique;
 } QfsObjectId;
 
+/* The object of a lost file, which is a file whose record had no intact copy left. No chunk of this
+ * object can be read, and the file can only be deleted or replaced as a whole. */
+#define QFS_LOST_OBJECT ((QfsObjectId){G_MAXUINT64, G_MAXUINT64})
+/* The name of a lost file that stands for lost files whose own names are unknown. */
+#define QFS_LOST_FILES_NAME "quorumfs-lost-files"
+
 typedef struct {
   gatomicrefcount refs;
+  /* TRUE if this record only takes the place of a corrupt row (qfs_record_new_placeholder). */
+  gboolean is_placeholder;
   /* The key is "NAME" for an entry of the root directory, "NUMBER/NAME" for an entry of the
    * directory with that number, and "" for the root itself. Keys that begin with '/' are
    * internal and never visible to users. */
@@ -166,11 +174,21 @@ gboolean qfs_record_is_valid(const QfsRecord *record);
 /* Creates a tombstone for `key` with the given timestamp. All other fields are zero or empty. */
 QfsRecord *qfs_record_new_tombstone(const char *key, guint64 timestamp);
 
+/* Creates a placeholder for the corrupt row of `key` that write `seq` stored; 0 means an unknown
+ * write. A replica that stores a placeholder reports a corrupt row for the key, so the key never
+ * looks absent or older. Apart from its flag, the placeholder is the record of a lost file. It takes
+ * its attributes from `head`, which is the row without its data, or NULL if that is corrupt too. */
+QfsRecord *qfs_record_new_placeholder(const char *key, guint64 seq, const QfsRecord *head);
+
 static inline gboolean qfs_object_is_none(QfsObjectId id) {
   return id.placement == 0 && id.unique == 0;
 }
 static inline gboolean qfs_object_equal(QfsObjectId a, QfsObjectId b) {
   return a.placement == b.placement && a.unique == b.unique;
+}
+/* Returns TRUE if `record` is the record of a lost file (QFS_LOST_OBJECT). Accepts NULL. */
+static inline gboolean qfs_record_is_lost(const QfsRecord *record) {
+  return record != NULL && qfs_object_equal(record->object, QFS_LOST_OBJECT);
 }
 /* Returns TRUE if `record` is neither NULL nor a tombstone. */
 static inline gboolean qfs_record_exists(const QfsRecord *record) {
@@ -215,13 +233,19 @@ gboolean qfs_record_owns(const QfsRecord *record, guint64 number);
  * stands for an absent version, which is older than any other. Sequence numbers are ignored. */
 int qfs_record_compare(const QfsRecord *a, const QfsRecord *b);
 
+/* Returns TRUE if `record` must replace `stored` when either of them is a placeholder. The version
+ * of a corrupt row is unknown, so the later write wins. An intact copy of the same write, or of the
+ * same timestamp, wins over a placeholder. */
+gboolean qfs_record_displaces(const QfsRecord *record, const QfsRecord *stored);
+
 /* Returns the canonical encoding of the record, which is used for checksums and to order
  * versions with equal timestamps. It contains everything except the key, timestamp, seq and
  * birth. checksum.c describes the layout. */
 GBytes *qfs_record_canonical(const QfsRecord *record);
 
 /* Returns the checksum that a replica stores and verifies. It is the XXH3 of the key, timestamp,
- * seq, birth and canonical encoding. */
+ * seq, birth and canonical encoding, or QFS_PLACEHOLDER_CHECKSUM for a placeholder. */
+#define QFS_PLACEHOLDER_CHECKSUM 0
 guint64 qfs_record_checksum(const QfsRecord *record);
 
 /* Returns a hash that identifies the version regardless of which write stored it. The hash

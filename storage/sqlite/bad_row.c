@@ -9,6 +9,7 @@
  */
 #include "storage/sqlite/bad_row.h"
 
+#include "storage/sqlite/chunk.h"
 #include "storage/sqlite/record_store.h"
 #include "storage/sqlite/row.h"
 
@@ -18,6 +19,8 @@ QfsBadRow *qfs_bad_row_copy(const QfsBadRow *bad) {
   QfsBadRow *copy = g_memdup2(bad, sizeof *bad);
   copy->key = g_strdup(bad->key);
   copy->chunk.data = NULL;
+  if (copy->placeholder != NULL)
+    qfs_record_ref(copy->placeholder);
   return copy;
 }
 
@@ -25,6 +28,7 @@ void qfs_bad_row_free(QfsBadRow *bad) {
   if (bad == NULL)
     return;
   g_free(bad->key);
+  qfs_record_unref(bad->placeholder);
   g_free(bad);
 }
 
@@ -33,10 +37,10 @@ static QfsBadRow *note(QfsConnection *connection) {
   return connection->bad_row = g_new0(QfsBadRow, 1);
 }
 
-void qfs_bad_row_note_record(QfsConnection *connection, const char *key) {
-  /* Copy the key first, because it may belong to the entry that note() frees. */
-  char *copy = g_strdup(key);
-  note(connection)->key = copy;
+void qfs_bad_row_note_record(QfsConnection *connection, QfsRecord *placeholder) {
+  QfsBadRow *bad = note(connection);
+  bad->key = g_strdup(placeholder->key);
+  bad->placeholder = placeholder;
 }
 
 void qfs_bad_row_note_chunk(QfsConnection *connection, const QfsChunk *chunk) {
@@ -121,6 +125,22 @@ static char *key_in(sqlite3_stmt *row) {
   const char *dir = (const char *)sqlite3_column_text(row, 0);
   const char *name = (const char *)sqlite3_column_text(row, 1);
   return qfs_key_join(dir != NULL ? dir : "", name != NULL ? name : "");
+}
+
+gboolean qfs_bad_row_known_damage(QfsReplica *replica, guint limit, GPtrArray *bad,
+                                  GError **error) {
+  QfsConnection *connection = qfs_connection(replica);
+  g_autoptr(QfsCursor) cursor = qfs_connection_statement(connection, QFS_SQL_RECORD_LOST, error);
+  for (gboolean row; cursor != NULL && qfs_connection_step(connection, cursor, &row, error);) {
+    if (!row || bad->len >= limit)
+      return qfs_chunk_store_placeholders(connection, limit, bad, error);
+    g_autoptr(QfsRecord) lost = qfs_row_read(connection, cursor, QFS_ROW_HEAD, NULL);
+    if (lost == NULL)
+      g_ptr_array_add(bad, qfs_bad_row_copy(connection->bad_row));
+    else if (!qfs_key_is_history(lost->key))
+      g_ptr_array_add(bad, qfs_bad_row_copy(&(QfsBadRow){.key = lost->key}));
+  }
+  return FALSE;
 }
 
 gboolean qfs_bad_row_record_walk(QfsReplica *replica, const char *after_key, const char *until_key,

@@ -12,17 +12,18 @@
 
 G_BEGIN_DECLS
 
-/* These functions remember a record or chunk as the connection's latest corrupt row. They copy
- * their argument. */
-void qfs_bad_row_note_record(QfsConnection *connection, const char *key);
+/* These functions remember a record or chunk as the connection's latest corrupt row. The first
+ * takes ownership of `placeholder`, and the second copies its argument. */
+void qfs_bad_row_note_record(QfsConnection *connection, QfsRecord *placeholder);
 void qfs_bad_row_note_chunk(QfsConnection *connection, const QfsChunk *chunk);
 
 /* Returns the fingerprint of the statement's current row, which is a digest of its columns as
  * stored. The result is never 0. */
 guint64 qfs_bad_row_fingerprint(sqlite3_stmt *row);
 
-/* These functions implement bad_row, record_fingerprint, record_repair and record_walk of
- * QfsReplicaOps. */
+/* These functions implement bad_row, known_damage, record_fingerprint, record_repair and
+ * record_walk of QfsReplicaOps. */
+gboolean qfs_bad_row_known_damage(QfsReplica *replica, guint limit, GPtrArray *bad, GError **error);
 const QfsBadRow *qfs_bad_row(QfsReplica *replica);
 gboolean qfs_bad_row_record_fingerprint(QfsReplica *replica, const char *key,
                                         guint64 *out_fingerprint, GError **error);

@@ -8,9 +8,8 @@
  * The column `data` holds either the chunk's bytes or their location in the chunk file
  * (chunk_file.h).
  *
- * A lost chunk is one of which no good copy is left. Its row has no data and the checksum
- * LOST_SUM, which is assumed to match no real data, so a read reports a corrupt row. Only a scan
- * returns it as a lost chunk.
+ * A placeholder stands for a chunk whose data this node has lost. Its row has no data and the
+ * checksum QFS_PLACEHOLDER_CHECKSUM, so a read reports a corrupt row. Only a scan returns it.
  *
  * Only one thread at a time may use a connection.
  */
@@ -23,8 +22,6 @@
 
 /* Approximate maximum size of the data that one call of chunk_walk returns. */
 #define WALK_BYTES (1024 * 1024)
-
-#define LOST_SUM 0
 
 enum {
   COLUMN_OBJECT_PLACEMENT,
@@ -162,10 +159,10 @@ static gboolean put(QfsConnection *connection, const QfsChunk *chunk, guint64 ch
   if (!run_with_chunk(connection, QFS_SQL_CHUNK_INSERT, chunk, checksum, location, error))
     return qfs_connection_wrote(connection, FALSE);
   if (sqlite3_changes64(connection->db) > 0) {
-    connection->counters.chunks++;
+    qfs_row_sum_add(&connection->counters.chunk_sum, qfs_chunk_row_digest(chunk), +1);
     return TRUE;
   }
-  if (checksum == LOST_SUM && !BROKEN(lost_chunk_overwrites_good_copy))
+  if (checksum == QFS_PLACEHOLDER_CHECKSUM && !BROKEN(lost_chunk_overwrites_good_copy))
     /* A placeholder for a lost chunk must not replace an existing row, which may be a good copy. */
     return TRUE;
   return qfs_connection_wrote(connection, release_replaced_block(connection, chunk, error) &&
@@ -175,7 +172,8 @@ static gboolean put(QfsConnection *connection, const QfsChunk *chunk, guint64 ch
 
 gboolean qfs_chunk_store_put(QfsReplica *replica, const QfsChunk *chunk, GError **error) {
   g_assert(chunk->data == NULL || g_bytes_get_size(chunk->data) <= QFS_CHUNK_SIZE);
-  const guint64 checksum = chunk->data != NULL ? qfs_chunk_checksum(chunk, chunk->data) : LOST_SUM;
+  const guint64 checksum =
+      chunk->data != NULL ? qfs_chunk_checksum(chunk, chunk->data) : QFS_PLACEHOLDER_CHECKSUM;
   return put(qfs_connection(replica), chunk, checksum, 0, error);
 }
 
@@ -234,6 +232,17 @@ QfsChunk *qfs_chunk_store_read_located(QfsReplica *replica, const QfsLocatedChun
   return NULL;
 }
 
+/* Reads all columns of the current row except the data. Returns TRUE if they match their checksum. */
+static gboolean read_head(sqlite3_stmt *row, QfsChunk *chunk) {
+  *chunk = row_id(row);
+  chunk->seq = qfs_column_u64(row, COLUMN_SEQ);
+  chunk->is_patch = sqlite3_column_type(row, COLUMN_PATCH_OFFSET) != SQLITE_NULL;
+  chunk->offset = (guint32)qfs_column_u64(row, COLUMN_PATCH_OFFSET);
+  return chunk->index <= G_MAXINT64 && chunk->seq <= G_MAXINT64 &&
+         qfs_column_u64(row, COLUMN_HEAD_CHECKSUM) ==
+             qfs_chunk_head_checksum(chunk, qfs_column_u64(row, COLUMN_CHECKSUM));
+}
+
 /* Reads and verifies the chunk in the current row. Returns NULL with QFS_REPLICA_ERROR_BAD_ROW
  * if it is corrupt. With lost_too, a row that marks its chunk as lost is returned without data
  * instead of causing an error. */
@@ -243,10 +252,7 @@ static QfsChunk *read_chunk(QfsConnection *connection, sqlite3_stmt *row, gboole
   g_autoptr(GError) local = NULL;
   guint64 checksum = qfs_column_u64(row, COLUMN_CHECKSUM);
 
-  *chunk = row_id(row);
-  chunk->seq = qfs_column_u64(row, COLUMN_SEQ);
-  chunk->is_patch = sqlite3_column_type(row, COLUMN_PATCH_OFFSET) != SQLITE_NULL;
-  chunk->offset = (guint32)qfs_column_u64(row, COLUMN_PATCH_OFFSET);
+  const gboolean has_head = read_head(row, chunk);
   if (with_data)
     chunk->data = sqlite3_column_type(row, COLUMN_DATA) == SQLITE_INTEGER
                       ? read_location(connection, qfs_column_u64(row, COLUMN_DATA), &local)
@@ -255,11 +261,11 @@ static QfsChunk *read_chunk(QfsConnection *connection, sqlite3_stmt *row, gboole
     g_propagate_error(error, g_steal_pointer(&local));
     return NULL;
   }
-  if (lost_too && checksum == LOST_SUM)
+  if (lost_too && checksum == QFS_PLACEHOLDER_CHECKSUM)
     g_clear_pointer(&chunk->data, g_bytes_unref);
   const gboolean is_intact =
-      qfs_column_u64(row, COLUMN_HEAD_CHECKSUM) == qfs_chunk_head_checksum(chunk, checksum) &&
-      (!with_data || (lost_too && checksum == LOST_SUM) || is_sum(chunk, checksum));
+      has_head &&
+      (checksum == QFS_PLACEHOLDER_CHECKSUM ? lost_too : !with_data || is_sum(chunk, checksum));
   if (is_intact)
     return g_steal_pointer(&chunk);
   fail_bad(connection, chunk, error);
@@ -323,11 +329,12 @@ static gboolean delete_rows(QfsConnection *connection, QfsSql id, QfsObjectId ob
   do {
     if (!qfs_connection_step(connection, statement, &row, error))
       return qfs_connection_wrote(connection, FALSE);
-    if (row)
+    if (row) {
+      const QfsChunk removed = row_id(statement);
+      qfs_row_sum_add(&connection->counters.chunk_sum, qfs_chunk_row_digest(&removed), -1);
       release_row_block(connection, statement);
+    }
   } while (row);
-  guint64 changes = (guint64)sqlite3_changes64(connection->db);
-  connection->counters.chunks -= MIN(changes, connection->counters.chunks);
   return TRUE;
 }
 
@@ -450,7 +457,7 @@ gboolean qfs_chunk_store_wipe(QfsConnection *connection, GError **error) {
 
   if (statement == NULL || !qfs_connection_run(connection, statement, error))
     return FALSE;
-  connection->counters.chunks = 0;
+  connection->counters.chunk_sum = (QfsRowSum){0};
   qfs_blocks_remove_all(connection->blocks);
   return TRUE;
 }
@@ -485,6 +492,34 @@ gboolean qfs_chunk_store_search(QfsConnection *connection, gboolean to_the_end, 
 }
 
 /* ---- corrupt rows ---- */
+
+gboolean qfs_chunk_row_salvage(sqlite3_stmt *row, QfsLocatedChunk *out) {
+  *out = (QfsLocatedChunk){.checksum = qfs_column_u64(row, COLUMN_CHECKSUM)};
+  if (!read_head(row, &out->chunk))
+    return FALSE;
+  if (sqlite3_column_type(row, COLUMN_DATA) == SQLITE_INTEGER) {
+    out->location = qfs_column_u64(row, COLUMN_DATA);
+    return TRUE;
+  }
+  out->chunk.data = qfs_column_bytes(row, COLUMN_DATA);
+  if (g_bytes_get_size(out->chunk.data) > QFS_CHUNK_SIZE || !is_sum(&out->chunk, out->checksum))
+    g_clear_pointer(&out->chunk.data, g_bytes_unref);
+  return TRUE;
+}
+
+gboolean qfs_chunk_store_placeholders(QfsConnection *connection, guint limit, GPtrArray *bad,
+                                      GError **error) {
+  g_autoptr(QfsCursor) cursor =
+      qfs_connection_statement(connection, QFS_SQL_CHUNK_PLACEHOLDERS, error);
+  for (gboolean row; cursor != NULL && qfs_connection_step(connection, cursor, &row, error);) {
+    if (!row || bad->len >= limit)
+      return TRUE;
+    QfsBadRow placeholder = {.is_chunk = TRUE};
+    read_head(cursor, &placeholder.chunk);
+    g_ptr_array_add(bad, qfs_bad_row_copy(&placeholder));
+  }
+  return FALSE;
+}
 
 gboolean qfs_chunk_store_exact(QfsReplica *replica, const QfsChunk *id, QfsChunk **out_chunk,
                                GError **error) {

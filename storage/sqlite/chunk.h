@@ -39,6 +39,13 @@ gboolean qfs_chunk_store_search(QfsConnection *connection, gboolean to_the_end, 
 /* Deletes all chunk rows as part of the open transaction. */
 gboolean qfs_chunk_store_wipe(QfsConnection *connection, GError **error);
 
+/* Reads the chunk in the current row into *out, whose data the caller must release. Returns FALSE if
+ * the head is corrupt. The chunk has neither data nor a location if its inline data is corrupt. */
+gboolean qfs_chunk_row_salvage(sqlite3_stmt *row, QfsLocatedChunk *out);
+/* Appends the placeholders to `bad` (as QfsBadRow) until that has `limit` elements. */
+gboolean qfs_chunk_store_placeholders(QfsConnection *connection, guint limit, GPtrArray *bad,
+                                      GError **error);
+
 /* These functions implement chunk_exact, chunk_fingerprint, chunk_repair and chunk_walk, which find
  * and repair corrupt rows. */
 gboolean qfs_chunk_store_exact(QfsReplica *replica, const QfsChunk *id, QfsChunk **out_chunk,

@@ -12,8 +12,10 @@
 #include "storage/broken.h"
 #include "storage/files/plain_file.h"
 #include "storage/sqlite/meta.h"
+#include "storage/sqlite/page_checksum.h"
 #include "storage/sqlite/schema.h"
 #include "storage/sqlite/shm_guard.h"
+#include "storage/sqlite/verify.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -59,6 +61,9 @@ gboolean qfs_connection_fail(QfsConnection *connection, const char *what, GError
   int system_errno = sqlite3_system_errno(connection->db);
   gboolean by_system = (code & 0xff) == SQLITE_IOERR || (code & 0xff) == SQLITE_CANTOPEN;
 
+  if (code == SQLITE_IOERR_DATA)
+    return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
+                                    "a page does not match its checksum");
   /* SQLite itself syncs during checkpoints and when it starts a new WAL. Any failed sync makes
    * the connection unusable. */
   if (code == SQLITE_IOERR_FSYNC || code == SQLITE_IOERR_DIR_FSYNC)
@@ -209,6 +214,29 @@ gboolean qfs_connection_number(QfsConnection *connection, const char *sql, gint6
   return ok;
 }
 
+gboolean qfs_connection_check_integrity(QfsConnection *connection, GError **error) {
+  sqlite3_stmt *statement = NULL;
+  connection->work = 0;
+  if (sqlite3_prepare_v2(connection->db, "PRAGMA integrity_check(1)", -1, &statement, NULL) !=
+          SQLITE_OK ||
+      sqlite3_step(statement) != SQLITE_ROW) {
+    qfs_connection_fail(connection, "cannot run the integrity check", error);
+    sqlite3_finalize(statement);
+    return FALSE;
+  }
+  g_autofree char *verdict = g_strdup((const char *)sqlite3_column_text(statement, 0));
+  sqlite3_finalize(statement);
+  if (g_strcmp0(verdict, "ok") == 0)
+    return TRUE;
+  /* The last line of SQLite's verdict names the problem. */
+  const char *line = verdict != NULL ? strrchr(verdict, '\n') : NULL;
+  return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
+                                  "the integrity check failed: %s",
+                                  line != NULL      ? line + 1
+                                  : verdict != NULL ? verdict
+                                                    : "no result");
+}
+
 /* Progress handler that limits the work of one statement. A nonzero result makes SQLite abort
  * with SQLITE_INTERRUPT. */
 static int on_work(void *data) {
@@ -297,22 +325,23 @@ static void harden(QfsConnection *connection) {
   sqlite3_progress_handler(connection->db, WORK_STEP, on_work, connection);
 }
 
-QfsConnection *qfs_connection_open(const char *dir, gboolean is_writer, gboolean create,
-                                   GError **error) {
+QfsConnection *qfs_connection_open(const char *dir, const char *name, gboolean is_writer,
+                                   gboolean create, GError **error) {
   g_autoptr(QfsConnection) connection = g_new0(QfsConnection, 1);
   int flags = SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_PRIVATECACHE | SQLITE_OPEN_EXRESCODE |
               (is_writer ? SQLITE_OPEN_READWRITE : SQLITE_OPEN_READONLY) |
               (create ? SQLITE_OPEN_CREATE : 0);
 
   qfs_connection_configure();
-  connection->lock_fd = -1;
+  connection->lock_fd = connection->cache_fd = -1;
   connection->is_writer = is_writer;
   connection->versions = is_writer ? qfs_version_cache_new() : NULL;
-  connection->blocks = qfs_blocks_new(dir);
   connection->dir = g_strdup(dir);
-  connection->path = g_build_filename(dir, "replica.db", NULL);
+  connection->path = g_build_filename(dir, name, NULL);
+  connection->blocks = qfs_blocks_new(connection->path);
   connection->shm_hits = qfs_shm_guard_hits();
-  if (sqlite3_open_v2(connection->path, &connection->db, flags, NULL) != SQLITE_OK) {
+  if (sqlite3_open_v2(connection->path, &connection->db, flags, qfs_page_checksum_vfs()) !=
+      SQLITE_OK) {
     const int most = sqlite3_vfs_find(NULL)->mxPathname - PATH_MORE_BYTES;
     if (strlen(connection->path) > (gsize)most)
       qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error,
@@ -376,6 +405,7 @@ static void discard_index(const QfsConnection *connection) {
 void qfs_connection_close(QfsConnection *connection) {
   if (connection == NULL)
     return;
+  qfs_verify_free(connection->verify);
   if (connection->db != NULL)
     qfs_connection_rollback(connection);
   for (guint i = 0; i < QFS_SQL_COUNT; i++)
@@ -390,6 +420,8 @@ void qfs_connection_close(QfsConnection *connection) {
    * the close if another process has it open, so discard its content. */
   if (connection->is_writer && connection->shm_state != QFS_SHM_SHARED)
     discard_index(connection);
+  if (connection->cache_fd >= 0)
+    close(connection->cache_fd);
   if (connection->lock_fd >= 0)
     close(connection->lock_fd); /* Releases the lock. */
   g_clear_pointer(&connection->meta, g_bytes_unref);

@@ -23,6 +23,7 @@
 #pragma once
 
 #include "storage/files/chunk_file.h"
+#include "storage/record/checksum.h"
 #include "storage/replica.h"
 #include "storage/sqlite/read_cache.h"
 #include "storage/sqlite/shm_guard.h"
@@ -37,6 +38,8 @@ typedef enum {
   QFS_SQL_BEGIN_READ,
   QFS_SQL_BEGIN_WRITE,
   QFS_SQL_COMMIT,
+  QFS_SQL_ROOTS,
+  QFS_SQL_ECHO, /* Returns its parameters as a row, with as many columns as a record has. */
   QFS_SQL_META_SET,
   QFS_SQL_META_ALL,
   QFS_SQL_META_COUNTS,
@@ -67,6 +70,7 @@ typedef enum {
   QFS_SQL_RECORD_WALK,
   QFS_SQL_RECORD_WALK_HEADS,
   QFS_SQL_RECORD_OF_OBJECT,
+  QFS_SQL_RECORD_LOST,
   QFS_SQL_RECORD_CLEAR,
   QFS_SQL_CHUNK_INSERT,
   QFS_SQL_CHUNK_UPDATE,
@@ -82,6 +86,7 @@ typedef enum {
   QFS_SQL_CHUNK_SCAN_DATA,
   QFS_SQL_CHUNK_COUNT_ABOVE,
   QFS_SQL_CHUNK_LIST,
+  QFS_SQL_CHUNK_PLACEHOLDERS,
   QFS_SQL_CHUNK_CLEAR,
   QFS_SQL_CHUNK_LOCATION,
   QFS_SQL_CHUNK_LOCATIONS,
@@ -96,9 +101,12 @@ typedef enum {
 extern const char *const qfs_sql_text[QFS_SQL_COUNT];
 
 typedef struct {
-  guint64 records, tombstones, chunks, value_bytes; /* See QfsReplicaStats for these counters. */
-  guint64 blocks; /* Minimum number of blocks that the chunk file must have. */
+  guint64 records, tombstones, value_bytes; /* See QfsReplicaStats for these counters. */
+  QfsRowSum record_sum, chunk_sum; /* These cover all rows of the two tables (salvage.h). */
+  guint64 blocks;                  /* Minimum number of blocks that the chunk file must have. */
 } QfsCounters;
+
+typedef struct QfsVerify QfsVerify;
 
 typedef struct {
   QfsReplica base; /* Must be the first member, because operations cast it to QfsConnection. */
@@ -139,6 +147,10 @@ typedef struct {
   /* Detects changes to the database file by other programs. NULL in a reader, and in a writer
    * that is still being opened. */
   QfsFileWatch *watch;
+  QfsVerify *verify; /* The running check of the database (verify.h), or NULL. */
+  /* A descriptor of the database for posix_fadvise, or -1. It stays open as long as the database,
+   * because closing it releases SQLite's locks. */
+  int cache_fd;
   guint log_frames;     /* Number of frames in the WAL after the latest commit. */
   guint checkpoint_due; /* Value of log_frames at which the next checkpoint is due. */
   /* Number of pages for which the database file has disk space, or 0 if unknown. */
@@ -152,10 +164,10 @@ typedef struct {
  * first. It is thread-safe and acts only once. */
 void qfs_connection_configure(void);
 
-/* Opens and configures a connection to the database in `dir`, without reading any table. Creates
- * the file if `create` is set. Returns NULL on failure. */
-QfsConnection *qfs_connection_open(const char *dir, gboolean is_writer, gboolean create,
-                                   GError **error);
+/* Opens and configures a connection to the database `name` in `dir`, without reading any table.
+ * Creates the file if `create` is set. Returns NULL on failure. */
+QfsConnection *qfs_connection_open(const char *dir, const char *name, gboolean is_writer,
+                                   gboolean create, GError **error);
 /* Switches the database to WAL mode. A writer calls this once it knows that the database is a
  * replica with the current schema, or is empty. */
 gboolean qfs_connection_start_log(QfsConnection *connection, GError **error);
@@ -199,6 +211,9 @@ gboolean qfs_connection_exec(QfsConnection *connection, const char *sql, GError 
 /* Executes `sql` and returns the integer in the first column of its first row. */
 gboolean qfs_connection_number(QfsConnection *connection, const char *sql, gint64 *out_number,
                                GError **error);
+
+/* Runs SQLite's integrity check, and fails with QFS_REPLICA_ERROR_CORRUPT if that finds a problem. */
+gboolean qfs_connection_check_integrity(QfsConnection *connection, GError **error);
 
 /* These two functions bracket a read transaction, so that several statements see the same state.
  * Inside an existing transaction both do nothing. Pass the value of *out_opened to

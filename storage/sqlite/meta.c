@@ -7,8 +7,8 @@
  *   "view_former_nodes", "view_tidy", "view_void_below" and "view_passed" (four numbers for each
  *   partial start).
  * - The "checksum" of the state and the view.
- * - Values that the checksum does not cover: "count_records", "count_tombstones",
- *   "count_chunks", "count_value_bytes", "count_blocks" and "redo_salt".
+ * - Values that only the page's checksum covers: the counters, whose names begin with "count_", and
+ *   "redo_salt".
  *
  * The table view_node has a row for each node that is in the view or has nonzero state. The
  * table view_unsettled lists, in order, the in-sync sets of the epochs whose writes are not all
@@ -28,20 +28,32 @@
 
 /* The 64-bit fields of QfsNodeMeta and the names of their rows, which are part of the format. */
 #define SCALAR(row, field) {row, offsetof(QfsNodeMeta, field)}
-static const struct {
+typedef struct {
   const char *name;
   gsize offset;
-} scalars[] = {SCALAR("generation", generation),
-               SCALAR("promised_epoch", promised_epoch),
-               SCALAR("mark", mark),
-               SCALAR("settled", durable_mark),
-               SCALAR("ceiling", ceiling),
-               SCALAR("numbers", numbers),
-               SCALAR("wiped", wiped),
-               SCALAR("rested", idle_seq),
-               SCALAR("woken", wake_seq)};
+} Field;
+static const Field scalars[] = {SCALAR("generation", generation),
+                                SCALAR("promised_epoch", promised_epoch),
+                                SCALAR("mark", mark),
+                                SCALAR("settled", durable_mark),
+                                SCALAR("ceiling", ceiling),
+                                SCALAR("numbers", numbers),
+                                SCALAR("wiped", wiped),
+                                SCALAR("rested", idle_seq),
+                                SCALAR("woken", wake_seq)};
 #define SCALAR_OF(meta, i) G_STRUCT_MEMBER(guint64, meta, scalars[i].offset)
 #define SCALAR_BYTES (G_N_ELEMENTS(scalars) * 8)
+/* The fields of QfsCounters and the names of their rows. */
+#define COUNTER(row, field) {"count_" row, offsetof(QfsCounters, field)}
+static const Field counters[] = {COUNTER("records", records),
+                                 COUNTER("tombstones", tombstones),
+                                 COUNTER("value_bytes", value_bytes),
+                                 COUNTER("record_rows", record_sum.rows),
+                                 COUNTER("record_digest", record_sum.digest),
+                                 COUNTER("chunks", chunk_sum.rows),
+                                 COUNTER("chunk_digest", chunk_sum.digest),
+                                 COUNTER("blocks", blocks)};
+#define COUNTER_OF(all, i) G_STRUCT_MEMBER(guint64, all, counters[i].offset)
 /* Maximum length of the row "view_passed". Each number has at most 20 digits and a separator. */
 #define PARTIAL_STARTS_TEXT_MAX (QFS_PARTIAL_STARTS_MAX * 4 * 21)
 
@@ -367,7 +379,7 @@ gboolean qfs_meta_load(QfsReplica *replica, QfsNodeMeta *out_meta, GError **erro
 
 gboolean qfs_meta_load_counters(QfsConnection *connection, QfsCounters *out_counters,
                                 GError **error) {
-  QfsCounters counters = {0};
+  QfsCounters loaded = {0};
   sqlite3_stmt *statement = qfs_connection_statement(connection, QFS_SQL_META_COUNTS, error);
   gboolean row;
 
@@ -379,36 +391,22 @@ gboolean qfs_meta_load_counters(QfsConnection *connection, QfsCounters *out_coun
       return FALSE;
     if (!row)
       break;
-    const char *name = (const char *)sqlite3_column_text(cursor, 0);
-    guint64 number = qfs_column_u64(cursor, 1);
-    if (g_strcmp0(name, "count_records") == 0)
-      counters.records = number;
-    else if (g_strcmp0(name, "count_tombstones") == 0)
-      counters.tombstones = number;
-    else if (g_strcmp0(name, "count_chunks") == 0)
-      counters.chunks = number;
-    else if (g_strcmp0(name, "count_value_bytes") == 0)
-      counters.value_bytes = number;
-    else if (g_strcmp0(name, "count_blocks") == 0)
-      counters.blocks = number;
+    for (guint i = 0; i < G_N_ELEMENTS(counters); i++)
+      if (g_strcmp0((const char *)sqlite3_column_text(cursor, 0), counters[i].name) == 0)
+        COUNTER_OF(&loaded, i) = qfs_column_u64(cursor, 1);
   }
-  *out_counters = counters;
+  *out_counters = loaded;
   return TRUE;
 }
 
 gboolean qfs_meta_store_counters(QfsConnection *connection, GError **error) {
-  const QfsCounters *now = &connection->counters;
-  const QfsCounters *old = &connection->committed_counters;
-
-  return (now->records == old->records ||
-          set_number(connection, "count_records", now->records, error)) &&
-         (now->tombstones == old->tombstones ||
-          set_number(connection, "count_tombstones", now->tombstones, error)) &&
-         (now->chunks == old->chunks ||
-          set_number(connection, "count_chunks", now->chunks, error)) &&
-         (now->value_bytes == old->value_bytes ||
-          set_number(connection, "count_value_bytes", now->value_bytes, error)) &&
-         (now->blocks == old->blocks || set_number(connection, "count_blocks", now->blocks, error));
+  for (guint i = 0; i < G_N_ELEMENTS(counters); i++) {
+    const guint64 value = COUNTER_OF(&connection->counters, i);
+    if (value != COUNTER_OF(&connection->committed_counters, i) &&
+        !set_number(connection, counters[i].name, value, error))
+      return FALSE;
+  }
+  return TRUE;
 }
 
 gboolean qfs_meta_load_salt(QfsConnection *connection, guint64 *out_salt, GError **error) {

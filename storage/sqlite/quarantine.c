@@ -96,13 +96,17 @@ gboolean qfs_replica_clear_place(const char *dir, const char *name, GError **err
   return FALSE;
 }
 
+char *qfs_replica_begin_replacement(const char *dir, GError **error) {
+  qfs_replica_end_replacement(dir);
+  /* The directory still exists if another program put files into it. */
+  return qfs_replica_clear_place(dir, "replica.new", error) ? new_dir(dir) : NULL;
+}
+
 static gboolean make_new(const char *dir, const QfsNodeMeta *meta, GError **error) {
-  g_autofree char *fresh = new_dir(dir);
+  g_autofree char *fresh = qfs_replica_begin_replacement(dir, error);
   QfsNodeMeta empty = *meta;
   empty.mark = empty.durable_mark = 0;
-  remove_new(dir);
-  /* The directory still exists if another program put files into it. */
-  if (!qfs_replica_clear_place(dir, "replica.new", error))
+  if (fresh == NULL)
     return FALSE;
   g_autoptr(QfsReplica) replica = qfs_sqlite_replica_open(fresh, meta->node, TRUE, FALSE, error);
   if (replica == NULL)
@@ -112,17 +116,41 @@ static gboolean make_new(const char *dir, const QfsNodeMeta *meta, GError **erro
          ops->commit(replica, TRUE, error) && ops->checkpoint(replica, TRUE, error);
 }
 
+static gboolean sync_directory(const char *dir) {
+  const int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  const gboolean ok = fd >= 0 && (!qfs_sqlite_replica_syncs() || fsync(fd) == 0);
+  if (fd >= 0)
+    close(fd);
+  return ok;
+}
+
+/* Deletes one file of the replica, and makes the deletion durable. */
+static gboolean remove_live(const char *dir, const char *suffix) {
+  g_autofree char *path = live_path(dir, suffix);
+  return g_unlink(path) == 0 ? sync_directory(dir) : errno == ENOENT;
+}
+
+/* Moves the new database into place, once the old one is gone. The old WAL must not be applied to
+ * it. */
 static gboolean put_new_in_place(const char *dir) {
   g_autofree char *fresh = new_dir(dir);
   g_autofree char *from = g_build_filename(fresh, "replica.db", NULL);
   g_autofree char *to = live_path(dir, "");
-  if (g_rename(from, to) != 0)
+  if (!remove_live(dir, "-wal") || !remove_live(dir, "-shm") || g_rename(from, to) != 0)
     return FALSE;
   remove_new(dir);
-  return TRUE;
+  return sync_directory(dir);
 }
 
-void qfs_replica_end_quarantine(const char *dir) {
+gboolean qfs_replica_replace_database(const char *dir, GError **error) {
+  if (remove_live(dir, "") && put_new_in_place(dir))
+    return TRUE;
+  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
+              "cannot replace %s/replica.db with its rewritten copy: %s", dir, g_strerror(errno));
+  return FALSE;
+}
+
+void qfs_replica_end_replacement(const char *dir) {
   g_autofree char *fresh = new_dir(dir);
   g_autofree char *live = live_path(dir, "");
   if (!g_file_test(fresh, G_FILE_TEST_EXISTS) && !g_file_test(fresh, G_FILE_TEST_IS_SYMLINK))

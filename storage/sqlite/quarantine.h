@@ -28,9 +28,15 @@ G_BEGIN_DECLS
  * without a replica. */
 gboolean qfs_replica_quarantine(const char *dir, const char *reason, const QfsNodeMeta *meta,
                                 GError **error);
-/* Completes or undoes an interrupted attempt to replace a corrupt replica with an empty one.
+/* Returns the directory, newly allocated and not yet created, in which the replacement for the
+ * database in `dir` is built. Returns NULL on failure. */
+char *qfs_replica_begin_replacement(const char *dir, GError **error);
+/* Deletes the database in `dir` and moves its replacement into place. The replacement must be
+ * closed and on stable storage. The redo log and the chunk file stay. */
+gboolean qfs_replica_replace_database(const char *dir, GError **error);
+/* Completes an interrupted replacement if the old database is gone, and otherwise undoes it.
  * Called when a replica is opened. */
-void qfs_replica_end_quarantine(const char *dir);
+void qfs_replica_end_replacement(const char *dir);
 /* Fails with QFS_REPLICA_ERROR_FOREIGN if a directory, symbolic link, FIFO or device has the
  * name of one of the replica's files. Opening such an entry could have arbitrary effects. */
 gboolean qfs_replica_has_plain_files(const char *dir, GError **error);

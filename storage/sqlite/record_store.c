@@ -66,6 +66,7 @@ gboolean qfs_record_store_get(QfsReplica *replica, const char *key, QfsRecord **
 /* Updates the replica's row and byte counts for a row that is added (change = +1) or removed
  * (change = -1). A count never drops below 0, even if corruption has made it too low. */
 static void count_row(QfsConnection *connection, const char *key, QfsCounted row, int change) {
+  qfs_row_sum_add(&connection->counters.record_sum, qfs_record_row_digest(key, row.seq), change);
   if (row.kind != QFS_KIND_TOMBSTONE && qfs_key_is_history(key))
     return;
   QfsCounters *counters = &connection->counters;
@@ -119,8 +120,7 @@ static gboolean put_row(QfsConnection *connection, const QfsRecord *record, QfsC
   if (old.kind >= 0)
     count_row(connection, record->key, old, -1);
   count_row(connection, record->key, now, +1);
-  qfs_version_cache_note(connection->versions, record->key, record->timestamp, now.kind,
-                         now.value_bytes);
+  qfs_version_cache_note(connection->versions, record);
   return TRUE;
 }
 
@@ -131,7 +131,7 @@ static gboolean stored_count(QfsConnection *connection, const char *key, QfsCoun
   gboolean row;
 
   if (known != NULL) {
-    *out_stored = (QfsCounted){known->kind, known->value_bytes};
+    *out_stored = (QfsCounted){known->kind, known->value_bytes, known->seq};
     return TRUE;
   }
   g_autoptr(QfsCursor) cursor = qfs_row_find(connection, QFS_SQL_RECORD_KIND, key, &row, error);
@@ -145,10 +145,11 @@ static gboolean stored_count(QfsConnection *connection, const char *key, QfsCoun
     if (g_strcmp0(found, key) != 0)
       return qfs_row_fail_bad_index(connection, "keys", error);
   }
-  *out_stored = (QfsCounted){-1, 0};
+  *out_stored = (QfsCounted){.kind = -1};
   if (!row)
     return TRUE;
   const QfsAttr attr = {.size = qfs_column_u64(cursor, 3), .holes = qfs_column_u64(cursor, 4)};
+  out_stored->seq = qfs_column_u64(cursor, 5);
   out_stored->kind = (int)QFS_ROW_KIND(MAX(sqlite3_column_int(cursor, 2), 0));
   out_stored->value_bytes = out_stored->kind == QFS_KIND_VALUE ? qfs_attr_stored(&attr) : 0;
   return TRUE;
@@ -174,7 +175,7 @@ static gboolean stored_head(QfsConnection *connection, const char *key, guint64 
   const QfsHead *known = qfs_version_cache_find(connection->versions, key);
   if (known != NULL) {
     *out_timestamp = known->timestamp;
-    *out_stored = (QfsCounted){known->kind, known->value_bytes};
+    *out_stored = (QfsCounted){known->kind, known->value_bytes, known->seq};
     return TRUE;
   }
   g_autoptr(QfsRecord) head = NULL;
@@ -187,29 +188,32 @@ static gboolean stored_head(QfsConnection *connection, const char *key, guint64 
     qfs_version_cache_note_gap(connection->versions, gap);
   }
   *out_timestamp = head != NULL ? head->timestamp : 0;
-  *out_stored = head != NULL ? qfs_record_counted(head) : (QfsCounted){-1, 0};
+  *out_stored = head != NULL ? qfs_record_counted(head) : (QfsCounted){.kind = -1};
   return TRUE;
 }
 
-gboolean qfs_record_store_judge(QfsReplica *replica, const QfsRecord *record,
-                                QfsVerdict *out_verdict, GError **error) {
-  QfsConnection *connection = qfs_connection(replica);
+/* Compares `record` with the stored row. Fails with QFS_REPLICA_ERROR_BAD_ROW if that is corrupt. */
+static gboolean judge_by_version(QfsConnection *connection, const QfsRecord *record,
+                                 QfsVerdict *out_verdict, GError **error) {
   guint64 timestamp;
   QfsCounted stored;
 
   if (!stored_head(connection, record->key, &timestamp, &stored, error))
     return FALSE;
-  if (stored.kind >= 0 && timestamp == record->timestamp && connection->versions != NULL) {
+  const gboolean needs_row =
+      stored.kind >= 0 && (timestamp == record->timestamp || record->is_placeholder);
+  if (needs_row && connection->versions != NULL) {
     /* A record with the same timestamp as the stored row may be a repair of that row, so bypass
      * the cache and read the row itself. */
     qfs_version_cache_forget(connection->versions, record->key);
     if (!stored_head(connection, record->key, &timestamp, &stored, error))
       return FALSE;
   }
-  if (stored.kind < 0 || timestamp != record->timestamp) {
+  if (stored.kind < 0 || (timestamp != record->timestamp && !record->is_placeholder)) {
     const gboolean newer =
         stored.kind < 0 || record->timestamp > timestamp || BROKEN(storage_timestamp_order_ignored);
-    *out_verdict = (QfsVerdict){newer ? QFS_APPLY_APPLIED : QFS_APPLY_SUPERSEDED, newer, stored};
+    *out_verdict =
+        (QfsVerdict){newer ? QFS_APPLY_APPLIED : QFS_APPLY_SUPERSEDED, newer, stored, FALSE};
     return TRUE;
   }
   g_autoptr(QfsRecord) whole = NULL;
@@ -221,14 +225,33 @@ gboolean qfs_record_store_judge(QfsReplica *replica, const QfsRecord *record,
   return TRUE;
 }
 
+gboolean qfs_record_store_judge(QfsReplica *replica, const QfsRecord *record,
+                                QfsVerdict *out_verdict, GError **error) {
+  QfsConnection *connection = qfs_connection(replica);
+  g_autoptr(GError) local = NULL;
+  if (judge_by_version(connection, record, out_verdict, &local))
+    return TRUE;
+  if (!g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW)) {
+    g_propagate_error(error, g_steal_pointer(&local));
+    return FALSE;
+  }
+  *out_verdict = qfs_record_store_compare(record, connection->bad_row->placeholder);
+  return stored_count(connection, record->key, &out_verdict->stored, error);
+}
+
 /* A version that is already stored is written again only to raise its sequence number. */
 QfsVerdict qfs_record_store_compare(const QfsRecord *record, const QfsRecord *stored) {
+  if (record->is_placeholder || stored->is_placeholder) {
+    const gboolean stores = qfs_record_displaces(record, stored);
+    return (QfsVerdict){stores ? QFS_APPLY_APPLIED : QFS_APPLY_SAME, stores,
+                        qfs_record_counted(stored), stored->is_placeholder};
+  }
   const int order = qfs_record_compare(record, stored);
   return (QfsVerdict){order > 0    ? QFS_APPLY_APPLIED
                       : order == 0 ? QFS_APPLY_SAME
                                    : QFS_APPLY_SUPERSEDED,
                       order > 0 || (order == 0 && record->seq > stored->seq),
-                      qfs_record_counted(stored)};
+                      qfs_record_counted(stored), FALSE};
 }
 
 static gboolean apply_by_rule(QfsConnection *connection, const QfsRecord *record,
@@ -452,9 +475,20 @@ static gboolean collect_heads(QfsConnection *connection, sqlite3_stmt *statement
   }
 }
 
+/* Fails with QFS_REPLICA_ERROR_BAD_ROW if the table has a placeholder, which could stand for any
+ * file number or object. */
+static gboolean require_no_placeholder(QfsConnection *connection, GError **error) {
+  g_autoptr(GPtrArray) lost = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  sqlite3_stmt *statement = qfs_connection_statement(connection, QFS_SQL_RECORD_LOST, error);
+  return statement != NULL &&
+         (BROKEN(placeholder_hides_object) || collect_heads(connection, statement, lost, error));
+}
+
 gboolean qfs_record_store_numbered(QfsReplica *replica, guint64 number, GPtrArray *out,
                                    GError **error) {
   QfsConnection *connection = qfs_connection(replica);
+  if (!require_no_placeholder(connection, error))
+    return FALSE;
   sqlite3_stmt *statement = qfs_connection_statement(connection, QFS_SQL_RECORD_NUMBERED, error);
   const guint start = out->len;
 
@@ -472,6 +506,8 @@ gboolean qfs_record_store_numbered(QfsReplica *replica, guint64 number, GPtrArra
 gboolean qfs_record_store_object_records(QfsReplica *replica, QfsObjectId object, GPtrArray *out,
                                          GError **error) {
   QfsConnection *connection = qfs_connection(replica);
+  if (!require_no_placeholder(connection, error))
+    return FALSE;
   sqlite3_stmt *statement = qfs_connection_statement(connection, QFS_SQL_RECORD_OF_OBJECT, error);
   const guint start = out->len;
 
@@ -494,6 +530,7 @@ gboolean qfs_record_store_wipe(QfsConnection *connection, GError **error) {
     return FALSE;
   connection->counters.records = connection->counters.tombstones =
       connection->counters.value_bytes = 0;
+  connection->counters.record_sum = (QfsRowSum){0};
   qfs_version_cache_forget_all(connection->versions);
   return TRUE;
 }

@@ -20,6 +20,7 @@ gboolean qfs_record_store_apply(QfsReplica *replica, const QfsRecord *record, gb
 typedef struct {
   int kind;            /* The row's QfsKind, or a negative value if there is no row. */
   guint64 value_bytes; /* Result of qfs_record_value_bytes for the row. */
+  guint64 seq;
 } QfsCounted;
 
 /* The outcome of the last-writer-wins comparison between a new record and the stored row of its
@@ -28,6 +29,7 @@ typedef struct {
   QfsApplyResult result;
   gboolean stores;   /* TRUE if the new record must be stored. */
   QfsCounted stored; /* Describes the row that is currently stored. */
+  gboolean is_stored_corrupt;
 } QfsVerdict;
 /* Compares `record` with the stored row of its key, without changing the database. */
 gboolean qfs_record_store_judge(QfsReplica *replica, const QfsRecord *record,
@@ -38,7 +40,7 @@ QfsVerdict qfs_record_store_compare(const QfsRecord *record, const QfsRecord *st
 gboolean qfs_record_store_counted(QfsReplica *replica, const char *key, QfsCounted *out_stored,
                                   GError **error);
 static inline QfsCounted qfs_record_counted(const QfsRecord *record) {
-  return (QfsCounted){(int)record->kind, qfs_record_value_bytes(record)};
+  return (QfsCounted){(int)record->kind, qfs_record_value_bytes(record), record->seq};
 }
 
 gboolean qfs_record_store_remove(QfsReplica *replica, const char *key, GError **error);

@@ -139,27 +139,48 @@ static QfsRecord *read_columns(sqlite3_stmt *row, gboolean with_tail) {
   return record;
 }
 
+static gboolean has_intact_head(sqlite3_stmt *row, const QfsRecord *record) {
+  return qfs_record_is_valid(record) &&
+         qfs_column_u64(row, COLUMN_HEAD_CHECKSUM) ==
+             qfs_record_head_checksum(record, qfs_column_u64(row, COLUMN_CHECKSUM));
+}
+
+static gboolean has_intact_data(sqlite3_stmt *row, const QfsRecord *record, gboolean with_tail) {
+  const guint64 checksum = qfs_column_u64(row, COLUMN_CHECKSUM);
+  return checksum != QFS_PLACEHOLDER_CHECKSUM &&
+         (!with_tail || checksum == qfs_record_checksum(record));
+}
+
 QfsRecord *qfs_row_read(QfsConnection *connection, sqlite3_stmt *row, QfsRowShape shape,
                         GError **error) {
   QfsKind kind = QFS_ROW_KIND(sqlite3_column_int64(row, COLUMN_KIND));
   gboolean with_tail =
       shape == QFS_ROW_WHOLE ||
       (shape == QFS_ROW_LISTED && (kind == QFS_KIND_SYMLINK || kind == QFS_KIND_LINK));
-  guint64 checksum = qfs_column_u64(row, COLUMN_CHECKSUM);
   g_autoptr(QfsRecord) record = read_columns(row, with_tail);
 
-  gboolean is_intact =
-      qfs_record_is_valid(record) &&
-      qfs_column_u64(row, COLUMN_HEAD_CHECKSUM) == qfs_record_head_checksum(record, checksum) &&
-      (!with_tail || checksum == qfs_record_checksum(record));
-  if (!is_intact && !BROKEN(storage_record_unchecked)) {
-    g_autofree char *key = g_strescape(record->key, NULL);
-    qfs_bad_row_note_record(connection, record->key);
-    qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_BAD_ROW, error,
-                             "the record of key \"%s\" does not match its checksum", key);
+  const gboolean has_head = has_intact_head(row, record);
+  if ((has_head && has_intact_data(row, record, with_tail)) || BROKEN(storage_record_unchecked))
+    return g_steal_pointer(&record);
+  g_autofree char *key = g_strescape(record->key, NULL);
+  qfs_bad_row_note_record(
+      connection, qfs_record_new_placeholder(record->key, record->seq, has_head ? record : NULL));
+  qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_BAD_ROW, error,
+                           "the record of key \"%s\" does not match its checksum", key);
+  return NULL;
+}
+
+QfsRecord *qfs_row_salvage(sqlite3_stmt *row) {
+  g_autoptr(QfsRecord) record = read_columns(row, TRUE);
+  /* Corrupt data may have another length, which must not invalidate the head. */
+  g_autoptr(GBytes) tail = g_steal_pointer(&record->tail);
+  record->tail = qfs_bytes_none();
+  if (!has_intact_head(row, record))
     return NULL;
-  }
-  return g_steal_pointer(&record);
+  qfs_set_bytes(&record->tail, g_steal_pointer(&tail));
+  return qfs_record_is_valid(record) && has_intact_data(row, record, TRUE)
+             ? g_steal_pointer(&record)
+             : qfs_record_new_placeholder(record->key, record->seq, record);
 }
 
 gboolean qfs_row_fail_bad_index(QfsConnection *connection, const char *what, GError **error) {

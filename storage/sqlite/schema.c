@@ -3,7 +3,8 @@
  * A replica is one SQLite database, replica.db, with its WAL (replica.db-wal) and WAL index
  * (replica.db-shm). The data of large values is in replica.db-data (chunk_file.h). The database
  * header holds QFS_SCHEMA_APPLICATION_ID, and the schema version as user_version. A file with
- * another id or version is refused and left unchanged.
+ * another id or an unsupported version is refused and left unchanged. Every page ends with a
+ * checksum (page_checksum.h), so the shell must not be used to change a replica.
  *
  *   sqlite3 replica.db "select dir, name, data from record where name = 'colour'"
  *   sqlite3 replica.db "select * from keys"
@@ -25,12 +26,12 @@
  *
  * The tables that hold data are rowid tables with a separate index on the key. In a WITHOUT
  * ROWID table, every comparison with an overflowing row would read the whole row, and each
- * search makes several comparisons. The drawback is that a corrupt index can lead to a different
+ * search makes several comparisons. The drawback is that an index page that missed a write can lead to a different
  * row that has a valid checksum. Every read through an index therefore checks that it got the
  * requested rows, in the right order.
  *
- * An index entry with a corrupt key hides its row and misdirects searches for other keys. Such a
- * search ends next to the corrupt entry. A result of "no row" is therefore trusted only if the
+ * An index entry with a wrong key hides its row and misdirects searches for other keys. Such a
+ * search ends next to the wrong entry. A result of "no row" is therefore trusted only if the
  * index entries on both sides have the same keys as their rows. The same check precedes the
  * repair of a corrupt row by its key.
  *
@@ -40,6 +41,8 @@
  * SQL comments inside the statements are stored in the database, where `.schema` shows them.
  */
 #include "storage/sqlite/schema.h"
+
+#include "storage/sqlite/page_checksum.h"
 
 #include <string.h>
 
@@ -166,6 +169,7 @@ static const char create_sql[] = RECORD_TABLE
     "  PRIMARY KEY (object_placement, object_unique, idx, version)\n"
     ");\n"
     "CREATE INDEX chunk_seq ON chunk (seq, object_placement, object_unique, idx, version);\n"
+    "CREATE INDEX chunk_placeholder ON chunk (checksum) WHERE checksum = 0;\n"
 
     INTENT_TABLE
 
@@ -190,6 +194,11 @@ static const char create_sql[] = RECORD_TABLE
     "                                -- durable; bit i-1 stands for node i\n"
     "  replicas INTEGER NOT NULL     -- number of replicas of each key when the set was in use\n"
     ");\n"
+    /* No other node can supply the last three tables. Each therefore has an index on all of its
+     * columns, which is a second copy in another page (salvage.h). */
+    "CREATE INDEX meta_copy ON meta (value);\n"
+    "CREATE INDEX view_node_copy ON view_node (in_sync, base, left_mark, generation);\n"
+    "CREATE INDEX view_unsettled_copy ON view_unsettled (nodes, replicas);\n"
 
     KEYS_VIEW CHUNKS_VIEW;
 
@@ -260,6 +269,20 @@ gboolean qfs_schema_check(QfsConnection *connection, GError **error) {
   return drop->len == 0 || qfs_connection_exec(connection, drop->str, error);
 }
 
+gboolean qfs_schema_is_supported(gint64 version, GError **error) {
+  if (version >= QFS_SCHEMA_OLDEST && version <= QFS_SCHEMA_VERSION)
+    return TRUE;
+  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FORMAT,
+              "the replica has schema version %" G_GINT64_FORMAT
+              ", but this program supports only versions %d to %d; %s",
+              version, QFS_SCHEMA_OLDEST, QFS_SCHEMA_VERSION,
+              version > QFS_SCHEMA_VERSION
+                  ? "use a newer quorumfs"
+                  : "mount the store with the quorumfs version that created it, and copy its files "
+                    "to a new store");
+  return FALSE;
+}
+
 gboolean qfs_schema_inspect(QfsConnection *connection, QfsSchemaState *out_state, GError **error) {
   gint64 application_id, version, tables;
 
@@ -275,20 +298,15 @@ gboolean qfs_schema_inspect(QfsConnection *connection, QfsSchemaState *out_state
     return qfs_connection_fail_with(
         connection, QFS_REPLICA_ERROR_FOREIGN, error,
         "the database belongs to another program and is not a quorumfs replica");
-  if (version > QFS_SCHEMA_VERSION)
-    return qfs_connection_fail_with(
-        connection, QFS_REPLICA_ERROR_FORMAT, error,
-        "the replica has schema version %" G_GINT64_FORMAT
-        ", but this program supports only version %d; use a newer quorumfs",
-        version, QFS_SCHEMA_VERSION);
-  if (version < QFS_SCHEMA_VERSION)
-    return qfs_connection_fail_with(
-        connection, QFS_REPLICA_ERROR_FORMAT, error,
-        "the replica has schema version %" G_GINT64_FORMAT
-        ", but this program supports only version %d; mount the store with the quorumfs version "
-        "that created it, and copy its files to a new store",
-        version, QFS_SCHEMA_VERSION);
-  *out_state = QFS_SCHEMA_CURRENT;
+  if (!qfs_schema_is_supported(version, error)) {
+    g_prefix_error(error, "%s: ", connection->path);
+    return FALSE;
+  }
+  if (version == QFS_SCHEMA_VERSION &&
+      !qfs_page_checksums_are_used(qfs_connection_file(connection)))
+    return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
+                                    "the pages of the database have no checksums");
+  *out_state = version == QFS_SCHEMA_VERSION ? QFS_SCHEMA_CURRENT : QFS_SCHEMA_EARLIER;
   return TRUE;
 }
 

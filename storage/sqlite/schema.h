@@ -1,7 +1,7 @@
 /* schema.h - creates and checks the tables of a replica's database. Private to storage/.
  *
- * schema.c describes the format. A database with any other schema version is refused and left
- * unchanged.
+ * schema.c describes the format. A database with an unsupported schema version is refused and
+ * left unchanged.
  *
  * Threading and errors: as in connection.h.
  */
@@ -11,7 +11,9 @@
 
 G_BEGIN_DECLS
 
-#define QFS_SCHEMA_VERSION 15
+#define QFS_SCHEMA_VERSION 16
+/* The oldest version that can be converted (salvage.h). It has no page checksums. */
+#define QFS_SCHEMA_OLDEST 15
 /* The bytes "QFSr" in the database header, by which file(1) and this program recognise a
  * replica. */
 #define QFS_SCHEMA_APPLICATION_ID 0x51465372
@@ -24,10 +26,15 @@ typedef enum {
   /* The database has no tables, because it is new or its creation never committed. */
   QFS_SCHEMA_EMPTY,
   QFS_SCHEMA_CURRENT, /* The database has the current schema version. */
+  QFS_SCHEMA_EARLIER, /* The database must be converted before it is used. */
 } QfsSchemaState;
 
+/* Fails with QFS_REPLICA_ERROR_FORMAT if a database of this version can be neither used nor
+ * converted. */
+gboolean qfs_schema_is_supported(gint64 version, GError **error);
+
 /* Determines the state of the database without changing it. Fails if the file is unreadable, is
- * not a replica (QFS_REPLICA_ERROR_FOREIGN), or has another schema version
+ * not a replica (QFS_REPLICA_ERROR_FOREIGN), or has an unsupported schema version
  * (QFS_REPLICA_ERROR_FORMAT). */
 gboolean qfs_schema_inspect(QfsConnection *connection, QfsSchemaState *out_state, GError **error);
 /* Verifies that the tables of a database of the current version are defined as this program

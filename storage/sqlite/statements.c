@@ -59,6 +59,8 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
     [QFS_SQL_BEGIN_READ] = "BEGIN DEFERRED",
     [QFS_SQL_BEGIN_WRITE] = "BEGIN IMMEDIATE",
     [QFS_SQL_COMMIT] = "COMMIT",
+    [QFS_SQL_ROOTS] = "SELECT name, rootpage FROM sqlite_schema WHERE rootpage > 0",
+    [QFS_SQL_ECHO] = "SELECT " BODY_PARAMETERS,
 
     [QFS_SQL_META_SET] = "INSERT INTO meta (name, value) VALUES (?1, ?2)"
                          " ON CONFLICT (name) DO UPDATE SET value = excluded.value",
@@ -80,7 +82,7 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
         "SELECT " NEIGHBOURS("record", RECORD_KEY, "?1, ?2", QFS_SCHEMA_KEY),
     [QFS_SQL_RECORD_HEAD] = "SELECT " HEAD " FROM record WHERE dir = ?1 AND name = ?2",
     [QFS_SQL_RECORD_KIND] =
-        "SELECT dir, name, kind, size, rdev FROM record WHERE dir = ?1 AND name = ?2",
+        "SELECT dir, name, kind, size, rdev, seq FROM record WHERE dir = ?1 AND name = ?2",
     /* With an upsert, an existing row keeps its rowid and its entry in the primary key index. */
     [QFS_SQL_RECORD_PUT] = "INSERT INTO record (" BODY ") VALUES (" BODY_PARAMETERS ")"
                            " ON CONFLICT (dir, name) DO UPDATE SET kind = excluded.kind, number = "
@@ -114,6 +116,9 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
     [QFS_SQL_RECORD_OF_OBJECT] =
         "SELECT " HEAD " FROM record WHERE object_unique <> 0 AND object_placement = ?1"
         " AND object_unique = ?2",
+    /* These are the rows with QFS_LOST_OBJECT. */
+    [QFS_SQL_RECORD_LOST] = "SELECT " HEAD " FROM record WHERE object_unique <> 0"
+                            " AND object_placement = -1 AND object_unique = -1",
     [QFS_SQL_RECORD_CLEAR] = "DELETE FROM record",
 
     [QFS_SQL_CHUNK_INSERT] = "INSERT OR IGNORE INTO chunk (" CHUNK_HEAD ", data)"
@@ -153,6 +158,7 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
         "SELECT " CHUNK_HEAD " FROM chunk"
         " WHERE (object_placement, object_unique, idx, version) > (?2, ?3, ?4, ?5)"
         " ORDER BY object_placement, object_unique, idx, version",
+    [QFS_SQL_CHUNK_PLACEHOLDERS] = "SELECT " CHUNK_HEAD " FROM chunk WHERE checksum = 0",
     [QFS_SQL_CHUNK_CLEAR] = "DELETE FROM chunk",
     [QFS_SQL_CHUNK_LOCATION] = "SELECT " CHUNK_LOCATION " FROM chunk"
                                " WHERE " CHUNK_IS " AND idx = ?3 AND version = ?4",

@@ -30,9 +30,12 @@
 #include "storage/sqlite/connection.h"
 #include "storage/sqlite/intent.h"
 #include "storage/sqlite/meta.h"
+#include "storage/sqlite/page_checksum.h"
 #include "storage/sqlite/quarantine.h"
 #include "storage/sqlite/record_store.h"
+#include "storage/sqlite/salvage.h"
 #include "storage/sqlite/schema.h"
+#include "storage/sqlite/verify.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -130,9 +133,7 @@ static void reserve_for_next_start(QfsConnection *connection) {
   connection->has_start_reserve = TRUE;
 }
 
-/* Acquires the replica's lock file and returns its descriptor. On failure returns -1 and sets
- * `error`. */
-static int take_lock(const char *dir, guint32 node, GError **error) {
+int qfs_tables_lock(const char *dir, guint32 node, GError **error) {
   g_autofree char *path = g_build_filename(dir, "replica.lock", NULL);
   QfsLockFile file;
   if (!qfs_replica_clear_place(dir, "replica.lock", error))
@@ -162,10 +163,13 @@ static void set_absent_error(const char *dir, GError **error) {
 /* Creates the schema and the initial metadata of an empty database in one transaction. */
 static gboolean fill_new_file(QfsConnection *connection, guint32 node, GError **error) {
   QfsNodeMeta meta = {.node = node};
+  int trailer_bytes = QFS_PAGE_TRAILER_BYTES;
 
-  /* These pragmas take effect only before the first page is written. */
-  if (!qfs_connection_exec(connection, "PRAGMA page_size = 4096; PRAGMA auto_vacuum = NONE",
-                           error) ||
+  /* These settings take effect only before the first page is written. */
+  if (!qfs_connection_exec(connection, "PRAGMA page_size = " G_STRINGIFY(QFS_PAGE_BYTES), error))
+    return FALSE;
+  sqlite3_file_control(connection->db, "main", SQLITE_FCNTL_RESERVE_BYTES, &trailer_bytes);
+  if (!qfs_connection_exec(connection, "PRAGMA auto_vacuum = INCREMENTAL", error) ||
       !qfs_connection_start_log(connection, error) || !qfs_connection_begin(connection, error))
     return FALSE;
   if (!qfs_schema_create(connection, error) || !qfs_meta_store(&connection->base, &meta, error) ||
@@ -176,13 +180,11 @@ static gboolean fill_new_file(QfsConnection *connection, guint32 node, GError **
   return sync_directory(connection->dir, error);
 }
 
-static gboolean prepare_file(QfsConnection *connection, guint32 node, gboolean create,
-                             GError **error) {
-  QfsSchemaState state;
-
-  if (!qfs_schema_inspect(connection, &state, error))
-    return FALSE;
+static gboolean prepare_file(QfsConnection *connection, QfsSchemaState state, guint32 node,
+                             gboolean create, GError **error) {
   switch (state) {
+  case QFS_SCHEMA_EARLIER:
+    g_assert_not_reached();
   case QFS_SCHEMA_EMPTY:
     if (!create) {
       set_absent_error(connection->dir, error);
@@ -238,26 +240,6 @@ static void rollback(QfsReplica *replica) {
   qfs_connection_rollback(qfs_connection(replica));
 }
 
-/* Checks the integrity of the database after it was emptied. The check is fast, because only a
- * few tables and the list of free pages remain. */
-static gboolean check_integrity(QfsConnection *connection, GError **error) {
-  sqlite3_stmt *statement = NULL;
-
-  if (sqlite3_prepare_v2(connection->db, "PRAGMA quick_check(1)", -1, &statement, NULL) !=
-          SQLITE_OK ||
-      sqlite3_step(statement) != SQLITE_ROW) {
-    qfs_connection_fail(connection, "cannot run the integrity check", error);
-    sqlite3_finalize(statement);
-    return FALSE;
-  }
-  g_autofree char *verdict = g_strdup((const char *)sqlite3_column_text(statement, 0));
-  sqlite3_finalize(statement);
-  return g_strcmp0(verdict, "ok") == 0 ||
-         qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
-                                  "the integrity check failed: %s",
-                                  verdict != NULL ? verdict : "no result");
-}
-
 /* Deletes all of the replica's data except the node's metadata. If this fails because the
  * database is corrupt, the files are quarantined (renamed) when the replica is closed. */
 static gboolean wipe(QfsReplica *replica, GError **error) {
@@ -268,7 +250,8 @@ static gboolean wipe(QfsReplica *replica, GError **error) {
   g_autoptr(GError) local = NULL;
   gboolean ok = qfs_record_store_wipe(connection, &local) &&
                 qfs_chunk_store_wipe(connection, &local) &&
-                qfs_intent_store_wipe(connection, &local) && check_integrity(connection, &local);
+                qfs_intent_store_wipe(connection, &local) &&
+                qfs_connection_check_integrity(connection, &local);
   if (g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT))
     connection->is_beyond_repair = TRUE;
   if (!ok)
@@ -329,7 +312,7 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
   *out_stats = (QfsReplicaStats){
       .records = counters.records,
       .tombstones = counters.tombstones,
-      .chunks = counters.chunks,
+      .chunks = counters.chunk_sum.rows,
       .value_bytes = counters.value_bytes,
       .bytes = qfs_connection_file_size(connection, "replica.db") +
                qfs_connection_file_size(connection, "replica.db-wal") +
@@ -358,7 +341,7 @@ static gboolean count_after(QfsReplica *replica, guint64 after_seq, guint64 *out
   QfsConnection *connection = qfs_connection(replica);
   const QfsCounters *all = &connection->counters;
   guint64 *const counts[] = {out_records, out_chunks};
-  const guint64 totals[] = {all->records + all->tombstones, all->chunks};
+  const guint64 totals[] = {all->records + all->tombstones, all->chunk_sum.rows};
   const QfsSql sql[] = {QFS_SQL_RECORD_COUNT_ABOVE, QFS_SQL_CHUNK_COUNT_ABOVE};
   for (gsize i = 0; i < G_N_ELEMENTS(counts); i++) {
     *counts[i] = after_seq > G_MAXINT64 ? 0 : totals[i];
@@ -384,6 +367,17 @@ static QfsFileWatch *watch(QfsReplica *replica) {
 
 static gboolean discard_quarantine(QfsReplica *replica) {
   return qfs_replica_discard_quarantine(qfs_connection(replica)->dir);
+}
+
+static QfsReplica *open_quarantine(QfsReplica *replica) {
+  const char *dir = qfs_connection(replica)->dir;
+  QfsConnection *reader = qfs_replica_has_quarantine(dir)
+                              ? qfs_connection_open(dir, "replica.damaged", FALSE, FALSE, NULL)
+                              : NULL;
+  if (reader == NULL)
+    return NULL;
+  reader->base.ops = replica->ops;
+  return &reader->base;
 }
 
 static const QfsReplicaOps sqlite_ops = {
@@ -426,6 +420,9 @@ static const QfsReplicaOps sqlite_ops = {
     .stats = stats,
     .watch = watch,
     .discard_quarantine = discard_quarantine,
+    .open_quarantine = open_quarantine,
+    .known_damage = qfs_bad_row_known_damage,
+    .verify = qfs_verify_step,
 };
 
 QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create, gboolean sync_always,
@@ -436,10 +433,10 @@ QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create, gboo
   }
   if (create && !make_directory(dir, error))
     return NULL;
-  int lock_fd = take_lock(dir, node, error);
+  int lock_fd = qfs_tables_lock(dir, node, error);
   if (lock_fd < 0)
     return NULL;
-  qfs_replica_end_quarantine(dir);
+  qfs_replica_end_replacement(dir);
   if (!qfs_replica_has_plain_files(dir, error)) {
     close(lock_fd);
     return NULL;
@@ -447,7 +444,7 @@ QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create, gboo
   if (create && !file_exists(dir))
     remove_files(dir);
 
-  g_autoptr(QfsConnection) connection = qfs_connection_open(dir, TRUE, create, error);
+  g_autoptr(QfsConnection) connection = qfs_connection_open(dir, "replica.db", TRUE, create, error);
   if (connection == NULL) {
     close(lock_fd);
     return NULL;
@@ -455,7 +452,16 @@ QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create, gboo
   connection->base.ops = &sqlite_ops;
   connection->lock_fd = lock_fd;
   connection->sync_always = sync_always;
-  if (!prepare_file(connection, node, create, error) ||
+  QfsSchemaState state;
+  if (!qfs_schema_inspect(connection, &state, error))
+    return NULL;
+  if (state == QFS_SCHEMA_EARLIER) {
+    g_clear_pointer(&connection, qfs_connection_close);
+    return qfs_replica_salvage(dir, node, NULL, NULL, error)
+               ? qfs_tables_open(dir, node, FALSE, sync_always, error)
+               : NULL;
+  }
+  if (!prepare_file(connection, state, node, create, error) ||
       !qfs_meta_load_counters(connection, &connection->counters, error))
     return NULL;
   connection->committed_counters = connection->counters;
@@ -480,7 +486,7 @@ QfsReplica *qfs_tables_open_reader(const char *dir, GError **error) {
     set_absent_error(dir, error);
     return NULL;
   }
-  g_autoptr(QfsConnection) connection = qfs_connection_open(dir, FALSE, FALSE, error);
+  g_autoptr(QfsConnection) connection = qfs_connection_open(dir, "replica.db", FALSE, FALSE, error);
   if (connection == NULL || !qfs_schema_inspect(connection, &state, error))
     return NULL;
   if (state == QFS_SCHEMA_EMPTY) {
@@ -489,6 +495,10 @@ QfsReplica *qfs_tables_open_reader(const char *dir, GError **error) {
   }
   connection->base.ops = &sqlite_ops;
   return &g_steal_pointer(&connection)->base;
+}
+
+gboolean qfs_sqlite_replica_supports_schema(guint schema) {
+  return qfs_schema_is_supported(schema, NULL);
 }
 
 guint qfs_sqlite_replica_schema(void) {

@@ -51,8 +51,8 @@ void qfs_version_cache_note_gap(QfsVersionCache *versions, QfsGap gap) {
   versions->has_gap = TRUE;
 }
 
-void qfs_version_cache_note(QfsVersionCache *versions, const char *key, guint64 timestamp, int kind,
-                            guint64 value_bytes) {
+void qfs_version_cache_note(QfsVersionCache *versions, const QfsRecord *record) {
+  const char *key = record->key;
   QfsHead *head = &versions->place[place_of(key)];
   if (head->key == NULL || strcmp(head->key, key) != 0) {
     g_free(head->key);
@@ -63,9 +63,12 @@ void qfs_version_cache_note(QfsVersionCache *versions, const char *key, guint64 
     g_free(versions->gap.below);
     versions->gap.below = g_strdup(key);
   }
-  head->timestamp = timestamp;
-  head->kind = kind;
-  head->value_bytes = value_bytes;
+  head->timestamp = record->timestamp;
+  head->seq = record->seq;
+  head->kind = (int)record->kind;
+  head->value_bytes = qfs_record_value_bytes(record);
+  if (record->is_placeholder) /* Its timestamp must not be compared. */
+    qfs_version_cache_forget(versions, key);
 }
 
 void qfs_version_cache_forget(QfsVersionCache *versions, const char *key) {

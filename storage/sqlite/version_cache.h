@@ -22,7 +22,7 @@ G_BEGIN_DECLS
 
 typedef struct {
   char *key; /* NULL if the slot is empty. */
-  guint64 timestamp;
+  guint64 timestamp, seq;
   int kind;            /* The row's QfsKind, or -1 if the key has no row. */
   guint64 value_bytes; /* Result of qfs_record_value_bytes for the row. */
 } QfsHead;
@@ -34,9 +34,8 @@ void qfs_version_cache_free(QfsVersionCache *versions); /* Accepts NULL. */
 /* Returns the cached entry for `key` (borrowed), or NULL on a cache miss. `versions` may be
  * NULL. */
 const QfsHead *qfs_version_cache_find(const QfsVersionCache *versions, const char *key);
-/* Caches the timestamp, kind and value size of the row that was just stored for `key`. */
-void qfs_version_cache_note(QfsVersionCache *versions, const char *key, guint64 timestamp, int kind,
-                            guint64 value_bytes);
+/* Caches the head of a record that was just stored. */
+void qfs_version_cache_note(QfsVersionCache *versions, const QfsRecord *record);
 /* Notes that a lookup found no row. Returns TRUE for one in eight such lookups. The caller
  * should then query the empty key range around the missing key and cache that range. */
 gboolean qfs_version_cache_wants_gap(QfsVersionCache *versions);

@@ -207,7 +207,8 @@ static void try_log(FuzzInput *input) {
   g_assert_true(g_file_set_contents_full(path, (const char *)entry, (gssize)whole,
                                          G_FILE_SET_CONTENTS_NONE, 0600, NULL));
   g_autoptr(QfsRedo) redo = qfs_redo_new(dir);
-  g_autoptr(QfsBlocks) blocks = qfs_blocks_new(dir);
+  g_autofree char *database = g_build_filename(dir, "replica.db", NULL);
+  g_autoptr(QfsBlocks) blocks = qfs_blocks_new(database);
   g_autoptr(QfsChanges) changes = qfs_changes_new();
   g_assert_cmpint(qfs_redo_load(redo, 7, blocks, changes), !=, QFS_REDO_UNREADABLE);
   use_records(changes->records);

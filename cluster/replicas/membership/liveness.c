@@ -308,9 +308,21 @@ gboolean qfs_is_cut_off(const QfsCoordinator *c, QfsNodeSet missing) {
   return missing != 0 && !qfs_view_has_majority(c, qfs_peers_alive(c) & ~missing);
 }
 
+QfsNodeSet qfs_peers_salvaging(const QfsCoordinator *c) {
+  QfsNodeSet set = 0;
+  for (guint i = 1; i <= c->n_peers; i++) {
+    const QfsPeer *peer = &c->peer[i];
+    const gboolean is_away = peer->state == PEER_CLOSED || peer->state == PEER_TRUSTED;
+    if (peer->salvage != SALVAGE_NONE && !is_away && !peer->rebuild)
+      set |= QFS_NODE_BIT(i);
+  }
+  return set;
+}
+
 gboolean qfs_quorum_is_pending(const QfsCoordinator *c) {
-  const gboolean passing =
-      c->serving && !c->closing && (c->recovery != NULL || !c->view_stable || c->view_dirty);
+  const gboolean passing = c->serving && !c->closing &&
+                           (c->recovery != NULL || !c->view_stable || c->view_dirty ||
+                            (qfs_peers_salvaging(c) != 0 && !BROKEN(reads_ignore_salvage)));
   return (passing && !qfs_is_cut_off(c, qfs_peers_missing(c, qfs_peers_silent(c)))) ||
          qfs_waits_for_slow_nodes(c);
 }

@@ -31,6 +31,13 @@ typedef enum {
   PEER_SUSPECT, /* The node was silent or slow for too long. It may still be running. */
 } QfsPeerState;
 
+/* The progress of a node whose database was found to be corrupt (storage/sqlite/salvage.h). */
+typedef enum {
+  SALVAGE_NONE,
+  SALVAGE_WANTED, /* The next HELLO asks the node to rewrite its database. */
+  SALVAGE_DONE,   /* The node has rewritten its database, and is not back in sync yet. */
+} QfsSalvageState;
+
 typedef struct {
   guint index;
   QfsPeerState state;
@@ -50,11 +57,7 @@ typedef struct {
   /* If not NULL, the node's rebuild sets the old replica aside (quarantines it) for this reason
    * instead of emptying it. */
   char *quarantine_wanted;
-  /* Number of corrupt rows on the node that could not be looked up by the key or chunk ID that
-   * they contain. */
-  guint unreachable_rows;
-  guint bad_rows;       /* Number of corrupt rows found since the node was started. */
-  gint64 catchup_at_us; /* Earliest time at which to retry a catch-up that hit a corrupt row. */
+  QfsSalvageState salvage;
   /* TRUE if the node's data cannot be trusted, so that it must be wiped before it joins. */
   gboolean rebuild;
   /* TRUE if the node was already wiped for its rebuild, and the data copied since then may be
@@ -114,10 +117,14 @@ void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state);
 /* Closes a node that has failed for `reason` and schedules a restart with exponential backoff.
  * If `rebuild` is TRUE, its replica is quarantined and rebuilt. */
 void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolean rebuild);
+/* Handles a failure of the node's storage that is not confined to one row. A corrupt database is
+ * salvaged, and any other failure closes the node. `reason` may be NULL. */
+void qfs_peer_storage_failed(QfsCoordinator *c, QfsPeer *peer, const char *reason,
+                             gboolean is_corrupt);
 /* Records what a reply says about a quarantined replica of the node. */
 void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
-/* Returns TRUE if the reply reports success, and otherwise handles its error. QFS_IO fails the
- * node, or starts a repair if only one row is corrupt. After QFS_NO_SPACE the node stays up, and
+/* Returns TRUE if the reply reports success, and otherwise handles its error. QFS_IO starts a
+ * repair if only one row is corrupt, and is otherwise passed to qfs_peer_storage_failed. After QFS_NO_SPACE the node stays up, and
  * the caller must retry or do without it. */
 gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
 /* Like qfs_peer_reply_ok, for a caller that needs this particular node and does not retry.
@@ -200,8 +207,10 @@ gboolean qfs_is_cut_off(const QfsCoordinator *c, QfsNodeSet missing);
  * removed from the in-sync set for slow disks. Requests that need a quorum then wait instead of
  * failing. */
 gboolean qfs_waits_for_slow_nodes(const QfsCoordinator *c);
-/* Returns TRUE if requests that cannot proceed now should wait, because a recovery or membership
- * change is in progress or slow nodes are expected to restore the quorum. */
+/* Returns the nodes that are rewriting a corrupt database or catching up afterwards. */
+QfsNodeSet qfs_peers_salvaging(const QfsCoordinator *c);
+/* Returns TRUE if requests that cannot proceed now should wait, because a recovery, a membership
+ * change or a salvage is in progress, or slow nodes are expected to restore the quorum. */
 gboolean qfs_quorum_is_pending(const QfsCoordinator *c);
 /* If a quorum is expected soon (qfs_quorum_is_pending), queues the callback `again` and returns
  * TRUE. The callback is called once, when the wait ends or after a short interval. */

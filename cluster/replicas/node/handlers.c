@@ -6,6 +6,8 @@
 #include "cluster/replicas/protocol/range_digest.h"
 #include "storage/broken.h"
 
+#include <string.h>
+
 #define SCAN_LIMIT_DEFAULT 256
 
 typedef gboolean (*Serve)(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
@@ -34,7 +36,12 @@ static gboolean serve_hello(QfsNode *node, const QfsMessage *request, QfsMessage
                             GError **error) {
   reply->meta = g_memdup2(&node->next, sizeof node->next);
   report_quarantine(node, reply);
-  return node->replica->ops->stats(node->replica, &reply->stats, error);
+  reply->salvaged_pages = node->salvaged_pages;
+  node->salvaged_pages = 0;
+  reply->bad_rows = qfs_bad_rows_new();
+  return node->replica->ops->known_damage(node->replica, QFS_KNOWN_DAMAGE_MAX, reply->bad_rows,
+                                          error) &&
+         node->replica->ops->stats(node->replica, &reply->stats, error);
 }
 
 static gboolean serve_ping(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
@@ -123,8 +130,12 @@ static gboolean apply_one(QfsNode *node, const QfsRecord *record, const QfsMessa
   if (result != QFS_APPLY_SUPERSEDED)
     return TRUE;
   g_autoptr(QfsRecord) stored = NULL;
-  if (!replica->ops->record_get(replica, record->key, &stored, error))
+  g_autoptr(GError) local = NULL;
+  /* A row whose data is corrupt is no tombstone, so it stays. */
+  if (!replica->ops->record_get(replica, record->key, &stored, &local) && !qfs_is_bad_row(local)) {
+    g_propagate_error(error, g_steal_pointer(&local));
     return FALSE;
+  }
   if (stored != NULL && replaces_tombstone(stored, record, request))
     return replica->ops->record_apply(replica, record, TRUE, &result, error);
   return TRUE;
@@ -201,12 +212,64 @@ static gboolean serve_read(QfsNode *node, const QfsMessage *request, QfsMessage 
   return TRUE;
 }
 
+static QfsChunk *first_chunk(GPtrArray *chunks) {
+  return chunks != NULL && chunks->len > 0 ? g_ptr_array_index(chunks, 0) : NULL;
+}
+
+static gboolean scan_once(QfsReplica *replica, const QfsMessage *request, guint limit,
+                          QfsMessage *reply, GError **error) {
+  if (request->type == QFS_MESSAGE_SCAN_RECORDS)
+    return replica->ops->record_scan(replica, request->after_seq, request->key, limit,
+                                     reply->records, &reply->more, error);
+  return replica->ops->chunk_scan(replica, request->after_seq, first_chunk(request->chunks),
+                                  request->with_data, limit, reply->chunks, &reply->more, error);
+}
+
+/* Replies to a scan with the placeholder of the corrupt row that comes next. */
+static gboolean reply_with_placeholder(const QfsBadRow *bad, const QfsMessage *request,
+                                       QfsMessage *reply, GError **error) {
+  const QfsChunk *last = first_chunk(request->chunks);
+  const guint64 seq = bad->is_chunk ? bad->chunk.seq : bad->placeholder->seq;
+  const gboolean follows = bad->is_chunk
+                               ? last != NULL && qfs_chunk_order(&bad->chunk, last) > 0
+                               : request->key != NULL && strcmp(bad->key, request->key) > 0;
+  /* The scan would never end if a row claimed a place that the scan has passed. */
+  if (seq > G_MAXINT64 || seq < request->after_seq || (seq == request->after_seq && !follows)) {
+    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT,
+                "a corrupt row does not match its index entry");
+    return FALSE;
+  }
+  if (bad->is_chunk)
+    g_ptr_array_add(reply->chunks, qfs_chunk_copy(&bad->chunk));
+  else
+    g_ptr_array_add(reply->records, qfs_record_ref(bad->placeholder));
+  reply->bad_rows = qfs_bad_rows_new();
+  g_ptr_array_add(reply->bad_rows, qfs_bad_row_copy(bad));
+  reply->more = TRUE;
+  return TRUE;
+}
+
+/* Serves a scan of records or chunks. A scan that meets a corrupt row returns nothing, so it is
+ * repeated with half the limit until it ends before that row, or that row is the only one. */
+static gboolean scan(QfsReplica *replica, const QfsMessage *request, QfsMessage *reply,
+                     GError **error) {
+  for (guint limit = request->limit != 0 ? request->limit : SCAN_LIMIT_DEFAULT;; limit /= 2) {
+    g_autoptr(GError) local = NULL;
+    if (scan_once(replica, request, limit, reply, &local))
+      return TRUE;
+    if (!request->with_placeholders || !qfs_is_bad_row(local)) {
+      g_propagate_error(error, g_steal_pointer(&local));
+      return FALSE;
+    }
+    if (limit == 1)
+      return reply_with_placeholder(replica->ops->bad_row(replica), request, reply, error);
+  }
+}
+
 static gboolean serve_scan_records(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                                    GError **error) {
   reply->records = qfs_records_new();
-  return node->replica->ops->record_scan(node->replica, request->after_seq, request->key,
-                                         request->limit != 0 ? request->limit : SCAN_LIMIT_DEFAULT,
-                                         reply->records, &reply->more, error);
+  return scan(node->replica, request, reply, error);
 }
 
 static gboolean serve_scan_tombstones(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
@@ -253,18 +316,19 @@ static gboolean serve_remove(QfsNode *node, const QfsMessage *request, QfsMessag
 
 /* ---- Corrupt rows ---- */
 
-static QfsChunk *first_chunk(GPtrArray *chunks) {
-  return chunks != NULL && chunks->len > 0 ? g_ptr_array_index(chunks, 0) : NULL;
-}
-
-static gboolean inspect_chunk(QfsReplica *replica, const QfsChunk *id, QfsMessage *reply,
-                              GError **error) {
+/* Reads the record or the exact chunk row that an INSPECT request names into the reply. */
+static gboolean read_inspected(QfsReplica *replica, const QfsMessage *request, QfsMessage *reply,
+                               GError **error) {
+  const QfsChunk *id = first_chunk(request->chunks);
   QfsChunk *chunk = NULL;
-  if (!replica->ops->chunk_exact(replica, id, &chunk, error))
+  QfsRecord *record = NULL;
+  if (id != NULL ? !replica->ops->chunk_exact(replica, id, &chunk, error)
+                 : !replica->ops->record_get(replica, request->key, &record, error))
     return FALSE;
-  reply->chunks = qfs_chunks_new();
   if (chunk != NULL)
     g_ptr_array_add(reply->chunks, chunk);
+  if (record != NULL)
+    g_ptr_array_add(reply->records, record);
   return TRUE;
 }
 
@@ -273,17 +337,23 @@ static gboolean serve_inspect(QfsNode *node, const QfsMessage *request, QfsMessa
   QfsReplica *replica = node->replica;
   const QfsChunk *id = first_chunk(request->chunks);
   g_autoptr(GError) local = NULL;
-  if (id != NULL ? inspect_chunk(replica, id, reply, &local)
-                 : serve_read(node, request, reply, &local))
+  reply->records = qfs_records_new();
+  reply->chunks = qfs_chunks_new();
+  if (read_inspected(replica, request, reply, &local))
     return TRUE;
-  if (qfs_is_bad_row(local)) {
-    reply->bad = qfs_bad_row_copy(replica->ops->bad_row(replica));
-    return id != NULL ? replica->ops->chunk_fingerprint(replica, id, &reply->fingerprint, error)
-                      : replica->ops->record_fingerprint(replica, request->key, &reply->fingerprint,
-                                                         error);
+  if (!qfs_is_bad_row(local)) {
+    g_propagate_error(error, g_steal_pointer(&local));
+    return FALSE;
   }
-  g_propagate_error(error, g_steal_pointer(&local));
-  return FALSE;
+  reply->bad = qfs_bad_row_copy(replica->ops->bad_row(replica));
+  /* A rebuilt node has received a placeholder if the other replicas are corrupt. Its own earlier
+   * replica may then have the last good copy. */
+  g_autoptr(QfsReplica) quarantined = replica->ops->open_quarantine(replica);
+  if (quarantined != NULL && !BROKEN(quarantine_is_no_source))
+    read_inspected(quarantined, request, reply, NULL);
+  return id != NULL
+             ? replica->ops->chunk_fingerprint(replica, id, &reply->fingerprint, error)
+             : replica->ops->record_fingerprint(replica, request->key, &reply->fingerprint, error);
 }
 
 static gboolean serve_repair(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
@@ -305,7 +375,7 @@ static gboolean serve_repair(QfsNode *node, const QfsMessage *request, QfsMessag
 static gboolean serve_verify(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                              GError **error) {
   g_autoptr(GPtrArray) rows = qfs_chunks_new();
-  reply->bad_rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_bad_row_free);
+  reply->bad_rows = qfs_bad_rows_new();
   if (!node->replica->ops->chunk_walk(node->replica, first_chunk(request->chunks), NULL, TRUE,
                                       request->limit, rows, reply->bad_rows, &reply->more, error))
     return FALSE;
@@ -323,6 +393,13 @@ static gboolean serve_verify(QfsNode *node, const QfsMessage *request, QfsMessag
   return TRUE;
 }
 
+static gboolean serve_verify_pages(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
+                                   GError **error) {
+  qfs_raise_to(&node->verify_wanted, request->id);
+  reply->more = node->verify_passed < request->id;
+  return TRUE;
+}
+
 static gboolean serve_digest(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                              GError **error) {
   return qfs_digest_records(node->replica, node->number, request, reply, error);
@@ -335,7 +412,7 @@ static gboolean serve_digest_chunks(QfsNode *node, const QfsMessage *request, Qf
 
 static gboolean serve_walk(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                            GError **error) {
-  g_autoptr(GPtrArray) bad = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_bad_row_free);
+  g_autoptr(GPtrArray) bad = qfs_bad_rows_new();
   reply->records = qfs_records_new();
   return node->replica->ops->record_walk(node->replica, request->key, request->until, FALSE,
                                          request->limit, reply->records, bad, &reply->until,
@@ -372,17 +449,12 @@ static gboolean serve_chunk_get(QfsNode *node, const QfsMessage *request, QfsMes
 
 static gboolean serve_scan_chunks(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                                   GError **error) {
-  const gboolean from_chunk = request->chunks != NULL && request->chunks->len > 0;
-  const QfsChunk *after = from_chunk ? g_ptr_array_index(request->chunks, 0) : NULL;
   reply->chunks = qfs_chunks_new();
   if (request->with_count &&
       !node->replica->ops->count_after(node->replica, request->after_seq, &reply->n_records,
                                        &reply->n_chunks, error))
     return FALSE;
-  return node->replica->ops->chunk_scan(node->replica, request->after_seq, after,
-                                        request->with_data,
-                                        request->limit != 0 ? request->limit : SCAN_LIMIT_DEFAULT,
-                                        reply->chunks, &reply->more, error);
+  return scan(node->replica, request, reply, error);
 }
 
 static gboolean serve_list_chunks(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
@@ -473,6 +545,7 @@ static const struct {
     [QFS_MESSAGE_DIGEST_CHUNKS] = {serve_digest_chunks, FALSE},
     [QFS_MESSAGE_WAKE] = {serve_wake, TRUE},
     [QFS_MESSAGE_WALK] = {serve_walk, FALSE},
+    [QFS_MESSAGE_VERIFY_PAGES] = {serve_verify_pages, FALSE},
 };
 
 gboolean qfs_node_serve(QfsNode *node, const QfsMessage *request, QfsMessage *reply,

@@ -63,6 +63,10 @@ void qfs_node_note_quarantine(QfsNode *node, const char *reason, gboolean is_new
   node->is_quarantine_new = is_new;
 }
 
+void qfs_node_note_salvage(QfsNode *node, guint pages) {
+  node->salvaged_pages += pages;
+}
+
 QfsFileWatch *qfs_node_watch(const QfsNode *node) {
   return node->watch;
 }
@@ -445,6 +449,19 @@ static gboolean drop_step(QfsNode *node, QfsObjectId object, gboolean *out_more,
   return FALSE;
 }
 
+static gboolean verify_step(QfsNode *node, GError **error) {
+  gboolean done = FALSE;
+  if (node->verify_running == 0)
+    node->verify_running = node->verify_wanted;
+  if (!node->replica->ops->verify(node->replica, &done, error))
+    return FALSE;
+  if (done) {
+    node->verify_passed = node->verify_running;
+    node->verify_running = 0;
+  }
+  return TRUE;
+}
+
 gboolean qfs_node_idle(QfsNode *node) {
   if (node->failure != NULL)
     return FALSE;
@@ -453,6 +470,8 @@ gboolean qfs_node_idle(QfsNode *node) {
   gboolean ok = node->replica->ops->checkpoint(node->replica, node->low_on_space, &error);
   if (ok)
     node->low_on_space = FALSE;
+  if (ok && node->verify_wanted > node->verify_passed)
+    ok = verify_step(node, &error);
   if (ok && node->drops->len > 0) {
     const guint last = node->drops->len - 1;
     ok = drop_step(node, g_array_index(node->drops, QfsObjectId, last), &more, &error);

@@ -39,6 +39,8 @@ void qfs_node_free(QfsNode *node); /* Closes the replica and frees the node. Acc
  * to HELLO. `reason` is NULL if no replica is in quarantine. is_new is TRUE if the quarantine
  * happened since the node was asked to start. */
 void qfs_node_note_quarantine(QfsNode *node, const char *reason, gboolean is_new);
+/* Records that a salvage has just met this many corrupt pages, for the next reply to HELLO. */
+void qfs_node_note_salvage(QfsNode *node, guint pages);
 /* Returns the watch that detects outside changes to the replica's file, or NULL if there is
  * none. */
 QfsFileWatch *qfs_node_watch(const QfsNode *node);
@@ -60,8 +62,8 @@ gboolean qfs_node_stats_are_nearly_full(const QfsReplicaStats *stats, guint file
  * to hold `replicas` copies of them and may be shared by `files` replica databases. */
 gboolean qfs_node_stats_have_space(const QfsReplicaStats *stats, gsize payload, guint replicas,
                                    guint files);
-/* Does one step of background work: checkpoints the log and removes a bounded number of garbage
- * chunk rows. Returns TRUE if more work remains. */
+/* Does one step of background work: checkpoints the log, continues a requested check of the
+ * database, and removes a bounded number of garbage chunk rows. Returns TRUE if more work remains. */
 gboolean qfs_node_idle(QfsNode *node);
 
 G_END_DECLS

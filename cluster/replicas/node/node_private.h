@@ -31,6 +31,10 @@ struct QfsNode {
   char *quarantine;
   /* TRUE if a corrupt replica was set aside (quarantined) since the node was asked to start. */
   gboolean is_quarantine_new;
+  guint salvaged_pages; /* Corrupt pages that no reply to HELLO has reported yet. */
+  /* The ids of the checks of the database (QFS_MESSAGE_VERIFY_PAGES) that were last requested, that
+   * is running, and that last passed. 0 means none. */
+  guint64 verify_wanted, verify_running, verify_passed;
   /* Estimate of the usable disk space in bytes. The node checks the disk again when the estimate
    * falls to SPACE_RESERVE. */
   guint64 space;

@@ -6,7 +6,7 @@ static const char *const type_names[] = {
     "commit",      "discard",        "sync",   "read",    "chunk-get",       "scan-records",
     "scan-chunks", "intents",        "remove", "wipe",    "scan-tombstones", "purge",
     "list-chunks", "object-records", "ping",   "inspect", "repair",          "verify",
-    "digest",      "digest-chunks",  "wake",   "walk",    "heartbeat",
+    "digest",      "digest-chunks",  "wake",   "walk",    "verify-pages",    "heartbeat",
 };
 
 const char *qfs_message_type_name(QfsMessageType type) {
@@ -86,6 +86,10 @@ gsize qfs_message_size(const QfsMessage *message) {
 
 GPtrArray *qfs_records_new(void) {
   return g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+}
+
+GPtrArray *qfs_bad_rows_new(void) {
+  return g_ptr_array_new_with_free_func((GDestroyNotify)qfs_bad_row_free);
 }
 
 GPtrArray *qfs_chunks_new(void) {

@@ -19,7 +19,9 @@ G_BEGIN_DECLS
 typedef enum {
   /* Opens a session with a node. The reply has the node's metadata in `meta`. If the node has
    * set aside (quarantined) a damaged replica, `quarantine` gives the reason, and `more` is TRUE
-   * if the node did so just now. */
+   * if the node did so just now. bad_rows lists up to QFS_KNOWN_DAMAGE_MAX rows that are known to
+   * lack their data. With `salvage`, the node first rewrites its database (salvage.h), at most once
+   * per incarnation. */
   QFS_MESSAGE_HELLO,
   /* Asks the node to store a durable promise that it will refuse epochs older than `id`. If
    * `force` is set, the replica's contents count as usable, and `id` also becomes the replica's
@@ -52,11 +54,12 @@ typedef enum {
    * it in chunks[0], or has no chunks. */
   QFS_MESSAGE_CHUNK_GET,
   /* Returns up to `limit` records in sequence-number order, starting after (after_seq, `key`).
-   * The reply sets `more` if others follow. */
+   * The reply sets `more` if others follow. A corrupt row fails the request, unless the request
+   * sets with_placeholders. The reply then has a placeholder for the row, and lists it in bad_rows. */
   QFS_MESSAGE_SCAN_RECORDS,
   /* Returns up to `limit` chunk rows in sequence-number order, starting after after_seq and the
    * optional chunks[0]. with_data includes their bytes, and with_count fills in n_records and
-   * n_chunks. The reply sets `more` if others follow. */
+   * n_chunks. The reply sets `more` if others follow. Corrupt rows are handled as in SCAN_RECORDS. */
   QFS_MESSAGE_SCAN_CHUNKS,
   /* Returns, in `intents`, all intents (decisions of multi-key transactions) that the node has
    * stored. */
@@ -82,7 +85,8 @@ typedef enum {
   /* Checks that the node works. The reply has the replica's statistics in `stats`. */
   QFS_MESSAGE_PING,
   /* Reads the record of `key`, or the exact chunk row chunks[0] if one is given. If the row is
-   * corrupt, the reply describes it in `bad` and has its fingerprint in `fingerprint`. */
+   * corrupt, the reply describes it in `bad` and has its fingerprint in `fingerprint`. The
+   * reply then also has the quarantined replica's copy of the row, if that is readable. */
   QFS_MESSAGE_INSPECT,
   /* Replaces the corrupt row of `key` whose fingerprint is `fingerprint` with records[0], or
    * removes the row if no record is given. The reply sets `more` if the row was replaced.
@@ -117,11 +121,16 @@ typedef enum {
   /* Returns up to `limit` records after `key` and up to `until`, without inline data and
    * skipping corrupt rows. If the reply sets `more`, the node stopped at the reply's `until`. */
   QFS_MESSAGE_WALK,
+  /* Asks the node to check its database as it is on the disk, once for each `id`. The node does so
+   * in the background, and the reply sets `more` until the check has passed. */
+  QFS_MESSAGE_VERIFY_PAGES,
   /* Checks that the node is reachable. The transport answers at once without involving the node,
    * so a slow disk does not delay the reply. */
   QFS_MESSAGE_HEARTBEAT,
   QFS_MESSAGE_TYPES,
 } QfsMessageType;
+
+#define QFS_KNOWN_DAMAGE_MAX 1000
 
 typedef enum {
   QFS_DISCARD_OBJECT, /* Discards all chunk rows of the large value. */
@@ -184,7 +193,9 @@ typedef struct {
   guint64 first_seq;
   guint limit;
   gboolean more;
-  gboolean force, durable, with_data;
+  gboolean force, durable, with_data, with_placeholders, salvage;
+  /* In a reply to HELLO, the number of corrupt pages that were salvaged since the last such reply. */
+  guint salvaged_pages;
   /* TRUE if a SCAN_CHUNKS request also asks for the numbers of remaining rows. */
   gboolean with_count;
   /* In a SCAN_CHUNKS reply, the approximate numbers of records and chunk rows with sequence
@@ -213,7 +224,8 @@ gsize qfs_message_size(const QfsMessage *message);
 const char *qfs_message_type_name(QfsMessageType type);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsMessage, qfs_message_free)
 
-GPtrArray *qfs_records_new(void); /* Returns an empty array that unrefs its QfsRecord elements. */
-GPtrArray *qfs_chunks_new(void);  /* Returns an empty array that frees its QfsChunk elements. */
+GPtrArray *qfs_records_new(void);  /* Returns an empty array that unrefs its QfsRecord elements. */
+GPtrArray *qfs_bad_rows_new(void); /* Returns an empty array that frees its QfsBadRow elements. */
+GPtrArray *qfs_chunks_new(void);   /* Returns an empty array that frees its QfsChunk elements. */
 
 G_END_DECLS

@@ -42,3 +42,10 @@ QfsNodeSet qfs_placement_replica_set(guint64 hash, QfsNodeSet among, guint repli
     replica_set |= QFS_NODE_BIT(order[i]);
   return replica_set;
 }
+
+gboolean qfs_placement_is_replica(const QfsNodeMeta *meta, guint64 hash) {
+  const QfsView *view = &meta->view;
+  return qfs_set_has(qfs_placement_replica_set(hash, view->base, view->replicas) |
+                         qfs_placement_replica_set(hash, view->in_sync, view->replicas),
+                     meta->node);
+}

@@ -33,3 +33,7 @@ QfsNodeSet qfs_placement_replica_set(guint64 hash, QfsNodeSet among, guint repli
 /* Writes the nodes of `among` to `out` in rendezvous order and returns their number. `out` must
  * have space for QFS_NODES_MAX elements. */
 guint qfs_placement_order(guint64 hash, QfsNodeSet among, guint *out);
+
+/* Returns TRUE if the node with this metadata, which must include a view, is a replica of the rows
+ * with this hash, either in the view's base set or as a stand-in. */
+gboolean qfs_placement_is_replica(const QfsNodeMeta *meta, guint64 hash);

@@ -99,7 +99,7 @@ static void add_row(QfsMessage *reply, const QfsMessage *request, guint number, 
 }
 
 static void begin_reply(QfsMessage *reply) {
-  reply->bad_rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_bad_row_free);
+  reply->bad_rows = qfs_bad_rows_new();
   reply->digests = qfs_digests_new();
 }
 
@@ -139,6 +139,8 @@ gboolean qfs_digest_records(QfsReplica *replica, guint number, const QfsMessage 
     add_children(reply, records);
   for (guint i = 0; i < records->len; i++) {
     const QfsRecord *record = g_ptr_array_index(records, i);
+    if (qfs_record_is_lost(record) && !qfs_key_is_history(record->key))
+      g_ptr_array_add(reply->bad_rows, qfs_bad_row_copy(&(QfsBadRow){.key = record->key}));
     if (record->seq > request->after_seq ||
         (BROKEN(scrub_ignores_tombstones) && record->kind == QFS_KIND_TOMBSTONE))
       continue;

@@ -8,7 +8,8 @@
  *    ran again with this node while keys were blocked. Writes of the current run are completed
  *    on other nodes anyway. The chunks of removed rows become orphans
  *    (cluster/replicas/gc/chunks.c).
- * 2. The chunks and records that belong on the node are copied from the trusted nodes.
+ * 2. The chunks and records that belong on the node are copied from the trusted nodes. A corrupt
+ *    row is copied as a placeholder, which a good copy from another node replaces.
  * 3. The node flushes everything to stable storage, and a view that includes it in the in-sync
  *    set is proposed.
  *
@@ -21,9 +22,6 @@
 
 #define RECORDS_LIMIT 256
 #define CHUNKS_LIMIT 16
-/* Delay before a catch-up restarts after meeting a corrupt row, which is repaired in the
- * meantime. */
-#define BAD_ROW_PAUSE_US (20 * 1000)
 /* Delay before a key is fetched again after its replicas did not respond. */
 #define SILENT_PAUSE_US (50 * 1000)
 
@@ -105,10 +103,10 @@ static void catchup_restart(QfsCoordinator *c, QfsCatchup *u);
 static gboolean catchup_accepts(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer,
                                 QfsMessage *reply) {
   guint node = u->node;
-  if (qfs_peer_require_reply_ok(c, peer, reply))
+  if (qfs_peer_require_reply_ok(c, peer, reply)) {
+    qfs_repair_bad_rows(c, peer, reply);
     return c->peer[node].catchup == u;
-  if (reply != NULL && reply->bad != NULL)
-    c->peer[node].catchup_at_us = c->env->now_us(c->env) + BAD_ROW_PAUSE_US;
+  }
   if (c->peer[node].catchup == u)
     catchup_restart(c, u);
   return FALSE;
@@ -295,6 +293,10 @@ static void send_durable_mark(QfsCoordinator *c, const QfsCatchup *u) {
 }
 
 static void check_next_divergent(QfsCoordinator *c, QfsCatchup *u) {
+  /* A placeholder is never served, and its repair decides which version the key has. */
+  while (u->next_divergent < u->divergent_rows->len &&
+         ((const QfsRecord *)u->divergent_rows->pdata[u->next_divergent])->is_placeholder)
+    u->next_divergent++;
   if (u->next_divergent < u->divergent_rows->len && !BROKEN(catchup_keeps_divergent_rows) &&
       !(BROKEN(rebuilt_without_wipe) && c->peer[u->node].rebuild)) {
     QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent++];
@@ -431,7 +433,7 @@ static void ask_source(QfsCoordinator *c, QfsCatchup *u) {
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_CHUNKS, peer->index);
     message->after_seq = u->at_seq;
     message->limit = CHUNKS_LIMIT;
-    message->with_data = TRUE;
+    message->with_data = message->with_placeholders = TRUE;
     message->with_count = u->at_chunk == NULL;
     if (u->at_chunk != NULL) {
       message->chunks = qfs_chunks_new();
@@ -443,6 +445,7 @@ static void ask_source(QfsCoordinator *c, QfsCatchup *u) {
     message->after_seq = u->at_seq;
     message->key = g_strdup(u->at_key);
     message->limit = RECORDS_LIMIT;
+    message->with_placeholders = TRUE;
     qfs_rpc_send(c, peer, message, source_records, ticket_new(u));
   }
 }
@@ -675,6 +678,7 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
     message->after_seq = u->at_seq;
     message->key = g_strdup(u->at_key);
     message->limit = RECORDS_LIMIT;
+    message->with_placeholders = TRUE;
     qfs_rpc_send(c, peer, message, divergent_rows_found, ticket_new(u));
     break;
   }
@@ -759,10 +763,6 @@ void qfs_catchup_consider(QfsCoordinator *c) {
     }
     if (peer->state != PEER_KNOWN || peer->catchup != NULL || trusted == 0)
       continue;
-    if (peer->catchup_at_us > c->env->now_us(c->env)) {
-      qfs_wake_at(c, peer->catchup_at_us);
-      continue;
-    }
     if (c->blocked && !qfs_set_has(c->seen, i))
       /* A recovery must scan this node first. After a wipe, the node would count as scanned
        * although its writes were never seen. */

@@ -89,6 +89,7 @@ struct QfsRecovery {
 typedef struct {
   guint64 generation;
   guint node;
+  QfsFoundChunk *chunk; /* The chunk that the request reads, or NULL. The recovery owns it. */
 } QfsRecoveryStep;
 
 /* Returns new callback data for this recovery attempt. The callback frees it with g_free(). */

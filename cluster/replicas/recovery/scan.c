@@ -96,6 +96,7 @@ static void scan_chunks(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_CHUNKS, peer->index);
   message->after_seq = after_seq;
   message->limit = SCAN_LIMIT;
+  message->with_placeholders = TRUE;
   if (after != NULL) {
     message->chunks = qfs_chunks_new();
     QfsChunk *position = g_memdup2(after, sizeof *after);
@@ -111,7 +112,15 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     return;
   for (guint i = 0; reply->records != NULL && i < reply->records->len; i++) {
     QfsRecord *record = reply->records->pdata[i];
-    if (qfs_set_has(c->recovery->members, peer->index))
+    /* Other replicas have the corrupt write if it was acknowledged. If some of them are missing at
+     * startup, this node must count as missing too, or the write would be discarded. */
+    if (record->is_placeholder && !c->serving && (c->view.base & ~c->recovery->scanned) != 0) {
+      qfs_peer_fail(c, peer, "a recent write is corrupt, and other nodes are missing", TRUE);
+      return;
+    }
+    if (record->is_placeholder)
+      qfs_repair_bad_rows(c, peer, reply);
+    else if (qfs_set_has(c->recovery->members, peer->index))
       qfs_recovery_take_record(c->recovery, record);
     else
       qfs_recovery_note_non_member_row(c, peer->index, record);
@@ -130,6 +139,7 @@ void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_s
   message->after_seq = after_seq;
   message->key = g_strdup(after);
   message->limit = SCAN_LIMIT;
+  message->with_placeholders = TRUE;
   qfs_rpc_send(c, peer, message, records_reply, qfs_recovery_step(c->recovery, peer->index));
 }
 
@@ -192,19 +202,11 @@ static void write_record(QfsCoordinator *c, const QfsRecord *record) {
       ->recovery = TRUE;
 }
 
-static void chunk_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  g_autofree QfsRecoveryStep *step = data;
-  if (!qfs_recovery_reply_ok(c, peer, reply, step))
-    return;
-  if (reply->chunks == NULL || reply->chunks->len == 0) {
-    recovery_one_done(c);
-    return;
-  }
-  QfsChunk *chunk = reply->chunks->pdata[0];
+/* Sends a chunk to its replicas. A chunk without data is sent as a placeholder. */
+static void send_chunk(QfsCoordinator *c, const QfsChunk *chunk) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_CHUNKS, 0);
   message->chunks = qfs_chunks_new();
-  QfsChunk *copy = g_memdup2(chunk, sizeof *chunk);
-  g_bytes_ref(copy->data);
+  QfsChunk *copy = qfs_chunk_copy(chunk);
   copy->seq = qfs_next_seq(c);
   const QfsRecord *winner = g_hash_table_lookup(c->recovery->winners, &copy->object);
   message->durable = qfs_record_is_moved(winner);
@@ -214,20 +216,45 @@ static void chunk_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
       ->recovery = TRUE;
 }
 
+static void chunk_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
+
+/* Asks one of the nodes that have the chunk for its data. */
+static void fetch_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
+  QfsPeer *peer = &c->peer[__builtin_ctzll(found->at) + 1];
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_CHUNK_GET, peer->index);
+  QfsRecoveryStep *step = qfs_recovery_step(c->recovery, peer->index);
+  message->chunks = chunk_name(&found->id);
+  step->chunk = found;
+  qfs_rpc_send(c, peer, message, chunk_found, step);
+}
+
+static void chunk_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  g_autofree QfsRecoveryStep *step = data;
+  if (qfs_recovery_reply_ok(c, peer, reply, step)) {
+    if (reply->chunks != NULL && reply->chunks->len > 0)
+      send_chunk(c, reply->chunks->pdata[0]);
+    else
+      recovery_one_done(c);
+  } else if (reply != NULL && reply->bad != NULL && qfs_recovery_is_current(c, step)) {
+    step->chunk->at &= ~QFS_NODE_BIT(peer->index);
+    if (step->chunk->at != 0)
+      fetch_chunk(c, step->chunk);
+    else
+      send_chunk(c, &step->chunk->id);
+  }
+}
+
 static void write_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
   QfsRecovery *r = c->recovery;
   const QfsRecord *winner = g_hash_table_lookup(r->winners, &found->id.object);
-  QfsNodeSet at = found->at & qfs_peers_alive(c);
+  found->at &= qfs_peers_alive(c);
   /* Send the chunk even if all replicas have it. Other nodes may become replicas before the
    * chunk's record is durable. Those nodes then receive the record too, and need the chunk
    * first. */
-  if (winner == NULL || !qfs_record_owns(winner, found->id.version) || at == 0)
+  if (winner == NULL || !qfs_record_owns(winner, found->id.version) || found->at == 0)
     return;
-  QfsPeer *peer = &c->peer[__builtin_ctzll(at) + 1];
-  QfsMessage *message = qfs_message_new(QFS_MESSAGE_CHUNK_GET, peer->index);
-  message->chunks = chunk_name(&found->id);
   r->in_flight++;
-  qfs_rpc_send(c, peer, message, chunk_found, qfs_recovery_step(r, peer->index));
+  fetch_chunk(c, found);
 }
 
 void qfs_recovery_write_more(QfsCoordinator *c) {

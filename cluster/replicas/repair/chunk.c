@@ -5,9 +5,8 @@
  * row that no other replica has is removed if no write is in flight, because it was never
  * acknowledged. The exception is a row that is known to belong to a record.
  *
- * If no good copy exists, the row stays and its readers get an error. A task that reads all
- * rows, such as a catch-up, must continue. For such a task the row is marked as lost (replica.h)
- * and is copied in that form. A good copy that returns later replaces it.
+ * If no good copy exists, the row becomes a placeholder (replica.h) and its readers get an error.
+ * A good copy that returns later replaces it.
  *
  * A missing row may be restored after a newer row has replaced it. The restored row is then
  * hidden by the newer one and is garbage (cluster/replicas/gc/chunks.c). No other version can
@@ -93,10 +92,13 @@ static void fix(QfsCoordinator *c, Work *work) {
     over(c, work, QFS_OK);
 }
 
-/* Marks a row without a good copy as lost on the nodes, so that tasks that read all rows can
- * continue. The row's sequence number is capped, because a corrupt row may report any value. */
+/* Replaces a row without a good copy by a placeholder, once no unavailable replica can bring a copy.
+ * The nodes then remember the loss, and a rebalance can copy the row. The row's sequence number is
+ * capped, because a corrupt row may report any value. */
 static void mark_lost(QfsCoordinator *c, Work *work) {
-  if ((work->repair->needed == 0 && !work->repair->missing) || BROKEN(lost_chunk_blocks_catchup)) {
+  const gboolean is_final =
+      work->repair->reported != 0 && qfs_repair_hope(c, work->repair->hash) == QFS_HOPE_NONE;
+  if ((!is_final && !work->repair->missing) || BROKEN(lost_chunk_not_marked)) {
     over(c, work, QFS_IO);
     return;
   }
@@ -147,14 +149,6 @@ static void find_owner(QfsCoordinator *c, Work *work) {
   }
 }
 
-static void check_subjects(QfsCoordinator *c, const Work *work) {
-  for (QfsNodeSet rest = work->repair->reported & work->asked; rest != 0; rest &= rest - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
-    if (work->at[peer->index].lacks)
-      qfs_repair_unreachable(c, peer);
-  }
-}
-
 static void all_inspected(QfsCoordinator *c, Work *work) {
   guint n_lack = 0, n_bad = 0;
   if (work->failed || work->epoch != c->view.epoch || !may_repair(c)) {
@@ -166,12 +160,12 @@ static void all_inspected(QfsCoordinator *c, Work *work) {
     n_bad += work->at[node].bad;
     n_lack += work->at[node].lacks && qfs_set_has(work->replica_set, node);
   }
-  if (n_bad == 0)
-    check_subjects(c, work);
   if (work->copy != NULL) {
     fix(c, work);
   } else if (n_bad == 0) {
     over(c, work, QFS_OK);
+  } else if (qfs_repair_hope(c, work->repair->hash) == QFS_HOPE_SOON) {
+    over(c, work, QFS_NO_QUORUM);
   } else if (n_lack == 0 || work->repair->missing) {
     find_owner(c, work);
   } else if (is_idle(c, work)) {
@@ -204,11 +198,7 @@ void qfs_repair_chunk_start(QfsCoordinator *c, QfsRepair *repair) {
   work->repair = repair;
   work->epoch = c->view.epoch;
   work->replica_set = qfs_readable(c, repair->chunk.object.placement);
-  work->asked = work->replica_set | (repair->subjects & qfs_peers_alive(c));
-  /* Before a row is declared lost, ask all nodes: a node that is catching up may have the only
-   * good copy. */
-  if (repair->needed != 0 && !BROKEN(chunk_declared_lost_early))
-    work->asked |= qfs_peers_alive(c);
+  work->asked = qfs_repair_nodes(c, repair);
   work->left = qfs_set_size(work->asked);
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;

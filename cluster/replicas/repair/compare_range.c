@@ -143,13 +143,10 @@ static void summed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
   QfsScrubRange *s = comparison_of_ticket(c, data);
   if (s == NULL || !comparison_accepts(c, peer, reply))
     return;
-  guint64 id = s->id;
   g_clear_pointer(&s->sums[peer->index], g_ptr_array_unref);
   s->sums[peer->index] = g_ptr_array_ref(reply->digests);
   note_children(s, reply);
-  qfs_scrub_take_bad_rows(c, peer, reply);
-  if (c->scrub_range == NULL || c->scrub_range->id != id)
-    return; /* The node failed because of too many corrupt rows, which ended the comparison. */
+  qfs_repair_bad_rows(c, peer, reply);
   if (s->stage != STAGE_LIST)
     c->scrub_state.rows += reply->limit;
   if (reply->more) {

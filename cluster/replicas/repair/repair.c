@@ -17,41 +17,35 @@
  * merge rule, and a row that more than half of the replicas lack is removed. Each change is
  * written durably, because the durable mark already covers it.
  *
- * A reader that meets a corrupt row tries another node or starts again. A row without a good
- * copy stays in place and its readers get an error, because its content is not known to be
- * superseded.
- *
- * A catch-up, or any other task that reads all rows, must nevertheless continue. The repair then
- * waits until every replica has replied, or has been evicted or marked for a rebuild. It uses
- * the newest copy on a node that does not serve reads: a stand-in, or a replica that is catching
- * up, possibly the very node that waits for the row. If no such copy exists, the record is
- * removed. For chunks, see chunk.c.
- *
- * A node with too many corrupt rows is rebuilt completely, provided that the other nodes have
- * all of its data.
+ * A reader that meets a corrupt row tries another node. If no replica has a good copy, a copy of
+ * the same write is taken from a stand-in or from a quarantined replica. Failing that, the row stays
+ * in place while an unavailable replica may still bring one. When no such hope is left, the record
+ * is replaced by that of a lost file (QFS_LOST_OBJECT). The name thus stays visible, reading the
+ * file fails, and the user can delete or overwrite it. For chunks, see chunk.c.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/requests/directories.h"
 #include "storage/broken.h"
 
 #include <string.h>
+#include <sys/stat.h>
 
 /* Maximum number of concurrent repairs. */
 #define RUNNING_MAX 4
-/* A node is rebuilt if it has reported more corrupt rows than this since it was opened. */
-#define BAD_ROWS_MAX 1000
+/* Corrupt rows that are met while this many repairs are queued are left to the next scrub. */
+#define QUEUE_MAX 8192
 #define RETRY_FIRST_US (20 * 1000)
 #define RETRY_MAX_US (1000 * 1000)
-/* Interval at which rows without a good copy are checked again. Catch-ups also pause this long
- * for a record that an unavailable node may still have. */
+/* Interval at which rows without a good copy are checked again. */
 #define LOST_PAUSE_US (1000 * 1000)
 /* Maximum number of lost rows that are remembered. */
 #define LOST_MAX 1000
 
 typedef struct {
-  gboolean bad;
+  QfsRecord *record;      /* The node's row, or NULL if it has none or the row is corrupt. */
+  QfsRecord *placeholder; /* What is known of the row if it is corrupt, and otherwise NULL. */
+  QfsRecord *quarantined; /* The quarantined replica's copy of a corrupt row, or NULL. */
   guint64 fingerprint;
-  QfsRecord *record; /* The node's row, or NULL if it has none. */
 } Found;
 
 typedef struct {
@@ -59,17 +53,17 @@ typedef struct {
   guint64 epoch;
   QfsNodeSet replica_set, asked, changed;
   guint left;
-  /* TRUE if the corrupt row blocks other work, so that even nodes that do not serve reads were
-   * asked for copies. */
-  gboolean needed;
-  gboolean failed;
+  QfsStatus status; /* The result of the attempt so far (qfs_repair_end_attempt). */
   Found at[QFS_NODES_MAX + 1];
 } Work;
 
 static void work_free(gpointer data) {
   Work *work = data;
-  for (guint i = 0; i <= QFS_NODES_MAX; i++)
+  for (guint i = 0; i <= QFS_NODES_MAX; i++) {
     qfs_record_unref(work->at[i].record);
+    qfs_record_unref(work->at[i].placeholder);
+    qfs_record_unref(work->at[i].quarantined);
+  }
   g_free(work);
 }
 
@@ -86,32 +80,19 @@ void qfs_repairs_clear(QfsCoordinator *c) {
     repair_free(g_queue_pop_head(&c->repair.lost));
 }
 
-/* Returns TRUE if the other nodes have all of this node's data. Otherwise the node must not be
- * rebuilt merely because of some corrupt rows. */
-static gboolean is_dispensable(const QfsCoordinator *c, const QfsPeer *peer) {
-  return BROKEN(last_replica_quarantined) ||
-         qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED) & ~QFS_NODE_BIT(peer->index));
+QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash) {
+  const QfsNodeSet unread = qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) &
+                            ~qfs_readable(c, hash) & ~qfs_evicted(c);
+  if (unread == 0 || BROKEN(record_declared_lost_early))
+    return QFS_HOPE_NONE;
+  return (unread & (qfs_peers_alive(c) | qfs_peers_salvaging(c))) != 0 ? QFS_HOPE_SOON
+                                                                       : QFS_HOPE_LATER;
 }
 
-/* Returns the nodes that may have a copy of the key, including those that do not serve reads:
- * substitutes for unavailable replicas, and replicas that are catching up. */
-static QfsNodeSet may_have_copies(const QfsCoordinator *c, guint64 hash) {
-  const QfsNodeSet stand_ins = qfs_replica_set(c, hash) & qfs_peers_in(c, PEER_TRUSTED);
-  const QfsNodeSet owners =
-      qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & qfs_peers_alive(c);
-  return BROKEN(repair_asks_only_readable_nodes) ? 0 : stand_ins | owners;
-}
-
-/* Returns TRUE if a replica that was not asked may still return with a good copy. */
-static gboolean may_return(const QfsCoordinator *c, guint64 hash, QfsNodeSet asked) {
-  const QfsNodeSet unavailable =
-      qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & ~asked;
-  for (QfsNodeSet rest = unavailable; rest != 0; rest &= rest - 1) {
-    const QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
-    if (!peer->rebuild && !peer->evicted && !BROKEN(record_declared_lost_early))
-      return TRUE;
-  }
-  return FALSE;
+QfsNodeSet qfs_repair_nodes(const QfsCoordinator *c, const QfsRepair *repair) {
+  const QfsNodeSet stand_ins =
+      BROKEN(repair_asks_only_readable_nodes) ? 0 : qfs_replica_set(c, repair->hash);
+  return qfs_readable(c, repair->hash) | ((stand_ins | repair->subjects) & qfs_peers_alive(c));
 }
 
 /* ---- Choosing the correct version ---- */
@@ -122,21 +103,19 @@ static guint lacking(const Work *work, const QfsRecord *version) {
     const Found *found = &work->at[__builtin_ctzll(rest) + 1];
     const gboolean was_replaced =
         found->record != NULL && found->record->seq < version->seq && !BROKEN(lost_writes_outvote);
-    n += !found->bad && !was_replaced && qfs_record_compare(found->record, version) < 0;
+    n += found->placeholder == NULL && !was_replaced &&
+         qfs_record_compare(found->record, version) < 0;
   }
   return n;
 }
 
-/* Chooses the correct version from the replicas' rows. Sets *out_winner to that version
- * (borrowed), or to NULL if the key should have no row. Returns FALSE if the row is unreadable
- * on every replica. */
-static gboolean decide(QfsCoordinator *c, const Work *work, QfsRecord **out_winner) {
+/* Returns the correct version (borrowed) among the replicas' intact rows, or NULL if they show that
+ * the key should have no row. */
+static QfsRecord *decide(QfsCoordinator *c, const Work *work) {
   const guint n = qfs_set_size(work->replica_set);
-  gboolean readable = FALSE;
   QfsRecord *winner = NULL;
   for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
     const Found *found = &work->at[__builtin_ctzll(rest) + 1];
-    readable = readable || !found->bad;
     if (found->record == NULL)
       continue;
     int order = qfs_record_compare(found->record, winner);
@@ -147,28 +126,46 @@ static gboolean decide(QfsCoordinator *c, const Work *work, QfsRecord **out_winn
          (order == 0 && found->record->seq > winner->seq)))
       winner = found->record;
   }
-  *out_winner = winner;
-  return readable;
+  return winner;
 }
 
-/* Returns the newest copy of the record (borrowed) from the nodes that do not serve reads, or
- * NULL if there is none. The last writes of a node that is catching up may never have been
- * acknowledged, so they are used only if no other copy exists. */
-static QfsRecord *copy_of_others(const QfsCoordinator *c, const Work *work) {
-  QfsRecord *certain = NULL, *doubtful = NULL;
-  for (QfsNodeSet rest = work->asked & ~work->replica_set; rest != 0; rest &= rest - 1) {
-    const QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
-    QfsRecord *record = work->at[peer->index].record;
-    if (record == NULL)
-      continue;
-    const gboolean is_certain = peer->state == PEER_TRUSTED ||
-                                record->seq <= qfs_catchup_from(c, peer) ||
-                                BROKEN(repair_uses_unacknowledged_version);
-    QfsRecord **newest = is_certain ? &certain : &doubtful;
-    if (qfs_record_compare(record, *newest) > 0)
-      *newest = record;
+/* Returns TRUE if the key's current version is corrupt on every replica that has it. That is the
+ * case if no replica is readable, or if a write quorum has lost a later write than `winner`. */
+static gboolean lacks_good_copy(const QfsCoordinator *c, const Work *work,
+                                const QfsRecord *winner) {
+  guint corrupt = 0, later = 0;
+  for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
+    const QfsRecord *placeholder = work->at[__builtin_ctzll(rest) + 1].placeholder;
+    corrupt += placeholder != NULL;
+    later += placeholder != NULL && placeholder->seq > (winner != NULL ? winner->seq : 0);
   }
-  return certain != NULL || BROKEN(repair_drops_unconfirmed_copy) ? certain : doubtful;
+  return corrupt == qfs_set_size(work->replica_set) ||
+         (later >= qfs_write_quorum(qfs_replicas(c)) && !BROKEN(older_version_hides_loss));
+}
+
+/* Returns the placeholder (borrowed) that knows most about the latest corrupt write, or NULL if no
+ * row is corrupt. */
+static const QfsRecord *best_placeholder(const Work *work) {
+  const QfsRecord *best = NULL;
+  for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
+    const QfsRecord *other = work->at[__builtin_ctzll(rest) + 1].placeholder;
+    if (other != NULL && (best == NULL || other->seq > best->seq ||
+                          (other->seq == best->seq && other->timestamp > best->timestamp)))
+      best = other;
+  }
+  return best;
+}
+
+/* Returns a copy (borrowed) of the write `seq` from any inspected node or its quarantined replica,
+ * or NULL. These may have outdated or unacknowledged versions, so no other write will do. */
+static QfsRecord *find_write(const Work *work, guint64 seq) {
+  for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
+    const Found *found = &work->at[__builtin_ctzll(rest) + 1];
+    QfsRecord *copy = found->record != NULL ? found->record : found->quarantined;
+    if (copy != NULL && (copy->seq == seq || BROKEN(repair_uses_unacknowledged_version)))
+      return copy;
+  }
+  return NULL;
 }
 
 /* ---- Writing the correct version to the replicas ---- */
@@ -182,7 +179,7 @@ static void work_over(QfsCoordinator *c, QfsOp *op) {
   Work *work = op->extra;
   if (work->changed != 0)
     qfs_key_bump(c, op->keys[0]->hash);
-  qfs_op_finish(c, op, work->failed ? QFS_NO_QUORUM : QFS_OK);
+  qfs_op_finish(c, op, work->status);
   qfs_op_release(c, op);
 }
 
@@ -194,7 +191,7 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     work->changed |= QFS_NODE_BIT(peer->index);
     c->stat.repaired_records++;
   } else {
-    work->failed = TRUE; /* The request failed or the row has changed, so the repair is retried. */
+    work->status = QFS_NO_QUORUM; /* The request failed or the row has changed. */
   }
   if (--work->left == 0)
     work_over(c, op);
@@ -209,9 +206,10 @@ static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRe
       (qfs_placement_replica_set(op->keys[0]->hash, c->view.in_sync | bit, qfs_replicas(c)) &
        bit) != 0;
   const int order = qfs_record_compare(found->record, winner);
-  if (!found->bad && ((work->replica_set & bit) == 0 || order == 0))
+  const gboolean is_corrupt = found->placeholder != NULL;
+  if (!is_corrupt && ((work->replica_set & bit) == 0 || order == 0))
     return NULL;
-  QfsMessage *message = qfs_message_new(found->bad  ? QFS_MESSAGE_REPAIR
+  QfsMessage *message = qfs_message_new(is_corrupt  ? QFS_MESSAGE_REPAIR
                                         : order < 0 ? QFS_MESSAGE_APPLY
                                                     : QFS_MESSAGE_REMOVE,
                                         node);
@@ -221,30 +219,16 @@ static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRe
   message->records = qfs_records_new();
   if (message->type == QFS_MESSAGE_REMOVE)
     g_ptr_array_add(message->records, qfs_record_ref(found->record));
-  if (winner != NULL && holds && !(BROKEN(repair_removes_repairable_row) && found->bad))
+  if (winner != NULL && holds && !(BROKEN(repair_removes_repairable_row) && is_corrupt))
     g_ptr_array_add(message->records, qfs_record_ref(winner));
   return message;
-}
-
-void qfs_repair_unreachable(QfsCoordinator *c, QfsPeer *peer) {
-  if (++peer->unreachable_rows >= QFS_UNREACHABLE_ROWS_MAX)
-    qfs_peer_fail(c, peer, "corrupt rows cannot be found by their keys, so they cannot be repaired",
-                  TRUE);
-}
-
-static void check_reported(QfsCoordinator *c, const Work *work) {
-  for (QfsNodeSet rest = work->repair->reported & work->asked; rest != 0; rest &= rest - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
-    const Found *found = &work->at[peer->index];
-    if (!found->bad && found->record == NULL)
-      qfs_repair_unreachable(c, peer);
-  }
 }
 
 static void fix(QfsCoordinator *c, QfsOp *op, QfsRecord *winner) {
   Work *work = op->extra;
   const QfsNodeSet lack = winner != NULL ? qfs_prerequisites_missing(c, winner) : 0;
-  check_reported(c, work);
+  if (qfs_record_is_lost(winner) && !qfs_key_is_history(winner->key))
+    work->status = QFS_IO;
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
     QfsMessage *message = fix_for(c, op, node, winner);
@@ -253,7 +237,7 @@ static void fix(QfsCoordinator *c, QfsOp *op, QfsRecord *winner) {
     if (message->records->len > 0 && message->records->pdata[message->records->len - 1] == winner &&
         qfs_set_has(lack, node)) {
       /* The writes that the record depends on have not reached this node yet. */
-      work->failed = TRUE;
+      work->status = QFS_NO_QUORUM;
       qfs_message_free(message);
       continue;
     }
@@ -262,49 +246,132 @@ static void fix(QfsCoordinator *c, QfsOp *op, QfsRecord *winner) {
     qfs_rpc_send(c, &c->peer[node], message, fixed, qfs_op_ref(op));
   }
   if (work->left == 0)
-    qfs_op_finish(c, op, work->failed ? QFS_NO_QUORUM : QFS_OK);
+    qfs_op_finish(c, op, work->status);
+}
+
+/* ---- Giving up a record ---- */
+
+static void lost_file_written(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
+  QfsOp *op = data;
+  if (c->config.watch != NULL)
+    c->config.watch(op->keys[0]->key, c->config.watch_data);
+  work_over(c, op);
+  qfs_op_unref(c, op);
+}
+
+/* Returns the record that finally replaces `placeholder`, with the sequence number still to be set.
+ * It is newer than `older`, which may be NULL. Returns NULL if no file number is available yet. */
+static QfsRecord *new_lost_file(QfsCoordinator *c, const QfsRecord *placeholder,
+                                const QfsRecord *older) {
+  /* A row without a known timestamp must win over any outdated copy that turns up later. */
+  guint64 timestamp = placeholder->timestamp != 0 ? placeholder->timestamp : c->clock.last;
+  if (older != NULL && older->timestamp >= timestamp)
+    timestamp = older->timestamp + (older->timestamp < G_MAXUINT64);
+  g_autoptr(QfsRecord) record = placeholder->kind == QFS_KIND_TOMBSTONE
+                                    ? qfs_record_new(placeholder->key)
+                                    : qfs_record_copy(placeholder);
+  const gint64 now_ns = c->env->wall_ms(c->env) * 1000000;
+  record->is_placeholder = FALSE;
+  record->timestamp = timestamp;
+  record->birth = placeholder->birth;
+  record->attr.ctime_ns = now_ns;
+  if (record->kind == QFS_KIND_TOMBSTONE || record->number != 0)
+    return g_steal_pointer(&record);
+  const gboolean is_linked = qfs_key_is_in(record->key, QFS_LINK_DIR);
+  record->number =
+      is_linked ? g_ascii_strtoull(qfs_key_name(record->key), NULL, 10) : qfs_next_number(c);
+  record->attr.nlink = is_linked ? 1 : 0;
+  record->attr.mode = S_IFREG | 0666; /* The owner is unknown, and there is nothing to protect. */
+  record->attr.atime_ns = record->attr.mtime_ns = record->attr.btime_ns = now_ns;
+  return record->number != 0 ? g_steal_pointer(&record) : NULL;
+}
+
+/* Replaces the key's corrupt rows by the record of a lost file, with an ordinary write. The next
+ * attempt of the repair finds that record and reports the loss. */
+static void write_lost_file(QfsCoordinator *c, QfsOp *op, const QfsRecord *placeholder,
+                            const QfsRecord *older) {
+  Work *work = op->extra;
+  QfsRecord *record = new_lost_file(c, placeholder, older);
+  if (record == NULL) {
+    qfs_op_finish(c, op, QFS_NO_QUORUM);
+    return;
+  }
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
+  record->seq = qfs_next_seq(c);
+  if (record->birth == 0)
+    record->birth = record->seq;
+  message->makes_space = TRUE;
+  message->records = qfs_records_new();
+  g_ptr_array_add(message->records, record);
+  work->changed = work->replica_set;
+  work->status = QFS_NO_QUORUM;
+  op->sent = TRUE;
+  qfs_write_start(c, message, &op->keys[0]->hash, 1, FALSE, qfs_op_ref(op), lost_file_written, NULL,
+                  lost_file_written);
 }
 
 static void log_removed(QfsCoordinator *c, const char *path, gpointer data) {
   (void)data;
-  qfs_log(c, G_LOG_LEVEL_WARNING,
-          "%s: removed the file because no intact copy of its record remains", path);
+  qfs_log(c, G_LOG_LEVEL_WARNING, "%s: removed an internal record of which no intact copy remains",
+          path);
+}
+
+/* Handles a record of which no good copy will ever be found. */
+static void give_up(QfsCoordinator *c, QfsOp *op, const QfsRecord *placeholder,
+                    const QfsRecord *older) {
+  const char *key = placeholder->key;
+  const gboolean is_file = qfs_key_dir(key) != 0 || qfs_key_is_in(key, QFS_LINK_DIR);
+  /* The record may have been a directory's, and snapshots may have contained it. */
+  if (placeholder->timestamp == 0 || !is_file) {
+    c->scrub_state.lost = c->scrub_state.compare = TRUE;
+    QFS_ANNOUNCE(record_lost, c, key);
+  }
+  if (is_file && !BROKEN(lost_file_vanishes)) {
+    write_lost_file(c, op, placeholder, older);
+  } else {
+    qfs_key_find_path(c, key, log_removed, NULL);
+    fix(c, op, NULL);
+  }
 }
 
 static void all_inspected(QfsCoordinator *c, QfsOp *op) {
   Work *work = op->extra;
   QfsKey *key = op->keys[0];
-  QfsRecord *winner = NULL;
   if (op->request == NULL)
     return;
-  if (work->failed || work->epoch != c->view.epoch || !may_repair(c, op) ||
+  if (work->status != QFS_OK || work->epoch != c->view.epoch || !may_repair(c, op) ||
       key->newest != key->acked) {
     qfs_op_finish(c, op, QFS_NO_QUORUM);
     return;
   }
-  gboolean readable = decide(c, work, &winner);
+  QfsRecord *winner = decide(c, work);
+  const QfsRecord *placeholder = best_placeholder(work);
+  const gboolean lacks_copy = placeholder != NULL && lacks_good_copy(c, work, winner);
   /* Writers build on the acknowledged version in memory, so the repair must agree with it. If
    * that version is not yet durable, the replicas may still lack it, and it wins unless they
    * have a newer one. If it is durable, it must equal the version on the replicas. */
-  if (key->have_base && key->acked != NULL && key->acked->seq > c->durable_mark &&
-      qfs_record_compare(key->acked, winner) >= 0)
-    winner = key->acked;
-  else if (!readable && work->needed && !may_return(c, key->hash, work->asked)) {
-    winner = copy_of_others(c, work);
-    if (winner == NULL) {
-      qfs_key_find_path(c, key->key, log_removed, NULL);
-      QFS_ANNOUNCE(record_lost, c, key->key);
-    }
-  } else if (!readable)
-    work->failed = TRUE;
-  else if (key->have_base && qfs_record_compare(key->acked, winner) != 0) {
+  const gboolean is_in_flight = key->acked != NULL && key->acked->seq > c->durable_mark &&
+                                qfs_record_compare(key->acked, winner) >= 0;
+  if (key->have_base && (is_in_flight || lacks_copy)) {
+    fix(c, op, key->acked);
+  } else if (key->have_base && qfs_record_compare(key->acked, winner) != 0) {
     qfs_op_finish(c, op, QFS_NO_QUORUM);
-    return;
-  }
-  if (work->failed)
-    qfs_op_finish(c, op, QFS_IO);
-  else
+  } else if (placeholder != NULL && placeholder->seq == 0 && !qfs_record_exists(winner) &&
+             strcmp(qfs_key_name(key->key), QFS_LOST_FILES_NAME) == 0) {
+    /* A salvage has stored this placeholder to report files whose names are lost (salvage.h). */
+    if (key->have_base)
+      qfs_op_finish(c, op, QFS_NO_QUORUM);
+    else
+      give_up(c, op, placeholder, winner);
+  } else if (!lacks_copy) {
     fix(c, op, winner);
+  } else if (find_write(work, placeholder->seq) != NULL) {
+    fix(c, op, find_write(work, placeholder->seq));
+  } else if (qfs_repair_hope(c, key->hash) == QFS_HOPE_NONE) {
+    give_up(c, op, placeholder, winner);
+  } else {
+    qfs_op_finish(c, op, qfs_repair_hope(c, key->hash) == QFS_HOPE_SOON ? QFS_NO_QUORUM : QFS_IO);
+  }
 }
 
 /* ---- Inspecting the replicas ---- */
@@ -314,12 +381,14 @@ static void inspected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoin
   Work *work = op->extra;
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply)) {
     Found *found = &work->at[peer->index];
-    found->bad = reply->bad != NULL;
+    if (reply->bad != NULL)
+      found->placeholder = qfs_record_ref(reply->bad->placeholder);
     found->fingerprint = reply->fingerprint;
     if (reply->records != NULL && reply->records->len > 0)
-      found->record = qfs_record_ref(reply->records->pdata[0]);
+      *(reply->bad != NULL ? &found->quarantined : &found->record) =
+          qfs_record_ref(reply->records->pdata[0]);
   } else {
-    work->failed = TRUE;
+    work->status = QFS_NO_QUORUM;
   }
   if (--work->left == 0)
     all_inspected(c, op);
@@ -330,19 +399,15 @@ static void repair_step(QfsCoordinator *c, QfsOp *op) {
   if (qfs_op_is_dead(c, op) || op->request == NULL)
     return;
   Work *work = op->extra;
-  if (!may_repair(c, op) || qfs_repair_is_known(c, work->repair)) {
+  if (!may_repair(c, op) || qfs_readable(c, op->keys[0]->hash) == 0) {
     qfs_op_finish(c, op, QFS_NO_QUORUM);
     return;
   }
-  work->repair->op = op;
   if (!qfs_op_lock_keys(op) || !qfs_key_wait_acked(op->keys[0], op))
     return;
-  work->repair->op = NULL;
   work->epoch = c->view.epoch;
   work->replica_set = qfs_readable(c, op->keys[0]->hash);
-  work->needed = work->repair->needed != 0;
-  work->asked = work->replica_set | (work->repair->subjects & qfs_peers_alive(c)) |
-                (work->needed ? may_have_copies(c, op->keys[0]->hash) : 0);
+  work->asked = qfs_repair_nodes(c, work->repair);
   work->left = qfs_set_size(work->asked);
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
@@ -353,19 +418,6 @@ static void repair_step(QfsCoordinator *c, QfsOp *op) {
 }
 
 /* ---- The repair queue ---- */
-
-/* Handles a lost record that blocks other work. Each node with the corrupt row is rebuilt if the
- * other nodes have all of its data, and catch-ups are paused. */
-static void handle_blocking_loss(QfsCoordinator *c, QfsRepair *repair, const char *reason) {
-  for (QfsNodeSet rest = repair->key != NULL ? repair->needed & qfs_peers_alive(c) : 0; rest != 0;
-       rest &= rest - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
-    if (is_dispensable(c, peer))
-      qfs_peer_fail(c, peer, reason, TRUE);
-    for (guint i = 1; i <= c->n_peers; i++)
-      c->peer[i].catchup_at_us = c->env->now_us(c->env) + LOST_PAUSE_US;
-  }
-}
 
 static void log_lost(QfsCoordinator *c, const char *path, gpointer what) {
   qfs_log(c, G_LOG_LEVEL_WARNING, "%s: no intact copy of %s remains", path, (const char *)what);
@@ -393,9 +445,8 @@ static void keep_lost(QfsCoordinator *c, QfsRepair *repair) {
         !is_lost_file(&c->repair.queue, file_of(repair)))
       qfs_key_find_path(c, file_of(repair), log_lost, what);
   }
-  handle_blocking_loss(c, repair, "a record is corrupt, and no intact copy remains");
   repair->lost = TRUE;
-  repair->subjects = repair->reported = repair->needed = 0;
+  repair->subjects = repair->reported = 0;
   repair->missing = FALSE;
   repair->tries = 0;
   repair->at_us = 0;
@@ -428,13 +479,23 @@ void qfs_repairs_recheck_key(QfsCoordinator *c, const char *key) {
   }
 }
 
+/* Historical versions do not count as lost, because a user can neither restore nor delete them. */
+static gboolean is_lost_and_current(const QfsRepair *repair) {
+  return repair->lost && file_of(repair) != NULL && !qfs_key_is_history(file_of(repair));
+}
+
+guint qfs_repairs_lost_rows(const QfsCoordinator *c) {
+  guint n = 0;
+  for (const GList *link = c->repair.lost.head; link != NULL; link = link->next)
+    n += is_lost_and_current(link->data) ? 1 : 0;
+  return n;
+}
+
 static void add_lost(const QfsCoordinator *c, GHashTable *seen, GPtrArray *files,
                      const GQueue *repairs) {
   for (const GList *link = repairs->head; link != NULL; link = link->next) {
     const QfsRepair *repair = link->data;
-    /* Leave out historical versions, which a user can neither restore nor delete. */
-    if (repair->lost && file_of(repair) != NULL && !qfs_key_is_history(file_of(repair)) &&
-        g_hash_table_add(seen, (gpointer)file_of(repair)))
+    if (is_lost_and_current(repair) && g_hash_table_add(seen, (gpointer)file_of(repair)))
       g_ptr_array_add(files, qfs_key_path(c, file_of(repair)));
   }
 }
@@ -448,7 +509,6 @@ GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c) {
 }
 
 void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus status) {
-  const gboolean waited_for = repair->needed != 0 && (status == QFS_OK || status == QFS_IO);
   const gboolean is_lost = status == QFS_IO && (repair->lost || c->repair.lost.length < LOST_MAX);
   repair->running = FALSE;
   c->repair.running--;
@@ -467,14 +527,9 @@ void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus stat
     qfs_wake_at(c, repair->at_us);
   }
   qfs_waiters_resume(c, &c->repair.waiters);
-  /* Resend the writes that the corrupt row blocked. Do so even if the row was found to be good,
-   * because it may have been repaired before the node's refusal arrived. */
-  if (waited_for)
-    qfs_writes_dispatch(c);
 }
 
 static void repair_over(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
-  ((QfsRepair *)data)->op = NULL;
   qfs_repair_end_attempt(c, data, request->status);
 }
 
@@ -483,10 +538,6 @@ static void repair_start(QfsCoordinator *c, QfsRepair *repair) {
   c->repair.running++;
   if (repair->key == NULL) {
     qfs_repair_chunk_start(c, repair);
-    return;
-  }
-  if (qfs_repair_is_known(c, repair)) {
-    qfs_repair_known_start(c, repair);
     return;
   }
   QfsOp *op = qfs_op_new(c, qfs_request_new(QFS_REQUEST_GET, repair->key, NULL, NULL), repair_step);
@@ -500,21 +551,6 @@ static void repair_start(QfsCoordinator *c, QfsRepair *repair) {
   repair_step(c, op);
 }
 
-/* Aborts a repair that waits for a key's lock if the corrupt row can now be repaired from
- * memory. The lock's owner may itself be waiting for that repair, which would deadlock. Returns
- * TRUE if a repair was aborted. The aborted repair restarts without the lock. */
-static gboolean abort_lock_wait(QfsCoordinator *c) {
-  for (GList *link = c->repair.queue.head; link != NULL; link = link->next) {
-    QfsRepair *repair = link->data;
-    if (repair->op == NULL || !qfs_repair_is_known(c, repair))
-      continue;
-    qfs_op_finish(c, repair->op, QFS_NO_QUORUM);
-    qfs_wake_at(c, c->env->now_us(c->env));
-    return TRUE;
-  }
-  return FALSE;
-}
-
 gboolean qfs_repairs_have_records(const QfsCoordinator *c) {
   for (const GList *link = c->repair.queue.head; link != NULL; link = link->next)
     if (((const QfsRepair *)link->data)->key != NULL)
@@ -524,8 +560,8 @@ gboolean qfs_repairs_have_records(const QfsCoordinator *c) {
 
 void qfs_repairs_consider(QfsCoordinator *c) {
   look_at_lost(c);
-  if (g_queue_is_empty(&c->repair.queue) || abort_lock_wait(c) || !qfs_can_write(c) ||
-      c->view_dirty || c->closing || c->tombstone_gc.run != NULL)
+  if (g_queue_is_empty(&c->repair.queue) || !qfs_can_write(c) || c->view_dirty || c->closing ||
+      c->tombstone_gc.run != NULL)
     return;
   gint64 now_us = c->env->now_us(c->env);
   for (GList *link = c->repair.queue.head; link != NULL && c->repair.running < RUNNING_MAX;) {
@@ -580,35 +616,53 @@ static gboolean is_logged(const GQueue *repairs, const QfsBadRow *bad, QfsNodeSe
   return FALSE;
 }
 
-void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad, gboolean needed,
+void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad,
                         const char *reason) {
   const QfsNodeSet bit = QFS_NODE_BIT(peer->index);
-  /* If too few nodes are in sync, the store waits for catch-ups, which in turn wait for this
-   * corrupt row to be repaired. No repair can run in that state, so rebuild the node from the
-   * other nodes instead. */
-  gboolean urgent = needed && !qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED));
-  if (c->recovery != NULL || !c->serving || urgent ||
-      (peer->bad_rows >= BAD_ROWS_MAX && is_dispensable(c, peer))) {
-    qfs_peer_fail(c, peer, reason, TRUE);
+  if (c->repair.queue.length >= QUEUE_MAX) {
+    c->scrub_state.due = TRUE;
     return;
   }
   QfsRepair *repair = find_or_add(c, bad);
   if ((repair->reported & bit) == 0) {
-    peer->bad_rows += !repair->lost;
     if (bad->is_chunk)
       c->stat.bad_chunks++;
     else
       c->stat.bad_records++;
-    if (!repair->lost && !is_logged(&c->repair.queue, bad, bit) &&
+    if (reason != NULL && !repair->lost && !is_logged(&c->repair.queue, bad, bit) &&
         !is_logged(&c->repair.lost, bad, bit))
       qfs_log(c, G_LOG_LEVEL_WARNING, "node %u: %s", peer->index, reason);
     repair->ever_reported |= bit;
   }
   repair->subjects |= bit;
   repair->reported |= bit;
-  if (needed)
-    repair->needed |= bit;
   qfs_wake_at(c, c->env->now_us(c->env));
+}
+
+void qfs_repair_bad_rows(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
+  for (guint i = 0; reply->bad_rows != NULL && i < reply->bad_rows->len; i++) {
+    const QfsBadRow *bad = g_ptr_array_index(reply->bad_rows, i);
+    g_autofree char *reason =
+        bad->is_chunk
+            ? g_strdup("a chunk does not match its checksum")
+            : g_strdup_printf("the record of key \"%s\" does not match its checksum", bad->key);
+    qfs_repair_bad_row(c, peer, bad, reason);
+  }
+}
+
+void qfs_repair_known_damage(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
+  for (guint i = 0; i < reply->bad_rows->len && !BROKEN(known_damage_ignored); i++)
+    qfs_repair_bad_row(c, peer, g_ptr_array_index(reply->bad_rows, i), NULL);
+  if (reply->bad_rows->len == QFS_KNOWN_DAMAGE_MAX)
+    c->scrub_state.compare = TRUE; /* The comparison of the replicas finds the remaining rows. */
+}
+
+void qfs_repair_note_write(QfsCoordinator *c, const QfsMessage *message) {
+  for (guint i = 0; message->records != NULL && i < message->records->len; i++) {
+    const QfsRecord *record = message->records->pdata[i];
+    if (qfs_record_is_lost(record) && !qfs_key_is_history(record->key))
+      qfs_repair_key(c, record->key);
+  }
 }
 
 void qfs_repair_missing(QfsCoordinator *c, const QfsChunk *row) {

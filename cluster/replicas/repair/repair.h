@@ -2,7 +2,6 @@
  *
  *   repair.c            keeps the queue of repairs, and repairs records
  *   chunk.c             repairs chunk rows
- *   from_memory.c       repairs the record of a key that is being written
  *   scrub.c             schedules and runs scrubs
  *   compare_range.c     compares one range of rows across the replicas
  *   lost_directories.c  recreates lost directories in lost+found
@@ -19,12 +18,15 @@
 
 G_BEGIN_DECLS
 
-/* Reports that a row on `peer` does not match its checksum. Queues a repair, or marks the node
- * for a rebuild if the row cannot be repaired on its own. `needed` means that the row was met by
- * something other than a direct read, such as a catch-up, which must continue even if no good
- * copy exists. */
-void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad, gboolean needed,
-                        const char *reason);
+/* Queues the repair of a row on `peer` that does not match its checksum, and logs `reason` unless
+ * that is NULL. */
+void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad, const char *reason);
+/* Queues and logs the repair of each corrupt row that a node lists in its reply. */
+void qfs_repair_bad_rows(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
+/* Queues the repair of the placeholders and lost files that a node lists in its reply to HELLO. */
+void qfs_repair_known_damage(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
+/* Called for each write that is sent. Keeps track of a lost file that is renamed or linked. */
+void qfs_repair_note_write(QfsCoordinator *c, const QfsMessage *message);
 /* Queues a repair of `key`, whose replicas appeared to differ when they were compared without
  * the key's lock. */
 void qfs_repair_key(QfsCoordinator *c, const char *key);
@@ -39,33 +41,29 @@ struct QfsRepair {
   /* Nodes that have ever reported the row as corrupt. Unlike `reported`, this set is never
    * cleared. */
   QfsNodeSet ever_reported;
-  QfsNodeSet needed; /* Nodes on which the corrupt row blocks other work, such as a catch-up. */
-  gboolean missing;  /* The chunk row belongs to a record, and some replica appeared to lack it. */
+  gboolean missing; /* The chunk row belongs to a record, and some replica appeared to lack it. */
   /* For a chunk row: the key of the file that owns it, or NULL if no owner has been found. */
   char *file;
   gboolean lost; /* The last inspection found no good copy of the row. */
   gboolean running;
-  QfsOp *op; /* The repair's operation while it waits for the key's lock; otherwise NULL. */
   gint64 at_us;
   guint tries;
 };
-/* A node is rebuilt when this many of its corrupt rows cannot be found under the names that they
- * report. */
-#define QFS_UNREACHABLE_ROWS_MAX 3
+/* The chance that a replica which cannot be read now still supplies a good copy of a row. */
+typedef enum {
+  QFS_HOPE_NONE,  /* Every replica can be read or has been evicted. */
+  QFS_HOPE_LATER, /* Some replica is unavailable. */
+  QFS_HOPE_SOON,  /* Some replica is being salvaged or is catching up. */
+} QfsHope;
+QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash);
+/* Returns the nodes that a repair inspects: the replicas that can be read, their stand-ins, and the
+ * nodes that reported the row. */
+QfsNodeSet qfs_repair_nodes(const QfsCoordinator *c, const QfsRepair *repair);
 /* Ends one attempt at a repair, and may free `repair`. QFS_OK means that the repair is done,
  * QFS_IO that no good copy exists, and any other status that the attempt should be repeated. */
 void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus status);
 /* Starts the repair of a chunk row, which ends with qfs_repair_end_attempt(). */
 void qfs_repair_chunk_start(QfsCoordinator *c, QfsRepair *repair);
-/* Returns TRUE if the correct version of a corrupt record is in memory, so that the record can
- * be repaired without the key's lock. */
-gboolean qfs_repair_is_known(QfsCoordinator *c, const QfsRepair *repair);
-/* Starts the repair of a corrupt record from the version in memory. The repair ends with
- * qfs_repair_end_attempt(). */
-void qfs_repair_known_start(QfsCoordinator *c, QfsRepair *repair);
-/* Notes that a node reported a corrupt row but has no row of that name. The name itself must be
- * damaged, so the row cannot be repaired. A node with several such rows is rebuilt. */
-void qfs_repair_unreachable(QfsCoordinator *c, QfsPeer *peer);
 /* Starts queued repairs that are due, if the store can be written. */
 void qfs_repairs_consider(QfsCoordinator *c);
 /* Called when `key` has changed. Checks again those rows of the key that had no good copy,
@@ -74,14 +72,22 @@ void qfs_repairs_recheck_key(QfsCoordinator *c, const char *key);
 /* Returns the paths of all files that have data without a good copy, each path once. The caller
  * owns the array of strings. */
 GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c);
+/* Returns the number of rows of current files that have no good copy. */
+guint qfs_repairs_lost_rows(const QfsCoordinator *c);
 /* Returns TRUE if the repair of some record is queued or running. */
 gboolean qfs_repairs_have_records(const QfsCoordinator *c);
 void qfs_repairs_clear(QfsCoordinator *c);
 /* ---- Searching for damage and differences: scrub.c, compare_range.c ---- */
 
-/* The passes of a scrub. It compares the records, then compares the names of the chunk rows, and
- * finally verifies the chunk data on each node. */
-typedef enum { QFS_SCRUB_RECORDS, QFS_SCRUB_CHUNKS, QFS_SCRUB_DATA, QFS_SCRUB_OVER } QfsScrubPass;
+/* The passes of a scrub. It verifies the pages of each node's database, compares the records,
+ * compares the names of the chunk rows, and finally verifies the chunk data on each node. */
+typedef enum {
+  QFS_SCRUB_PAGES,
+  QFS_SCRUB_RECORDS,
+  QFS_SCRUB_CHUNKS,
+  QFS_SCRUB_DATA,
+  QFS_SCRUB_OVER
+} QfsScrubPass;
 typedef struct {
   QfsScrubPass pass;
   /* While the scrub compares records: the last key that has been compared, or NULL at the start. */
@@ -89,7 +95,7 @@ typedef struct {
   /* While the scrub compares or verifies chunks: the last chunk row that has been handled. At
    * the start, its object ID is unset. */
   QfsChunk chunk;
-  guint node; /* While the scrub verifies chunk data: the node whose chunks are being read. */
+  guint node; /* While the scrub verifies pages or chunk data: the node that is being read. */
 } QfsScrubPlace;
 typedef struct {
   /* `forced` is set if an operator has requested a scrub, and `forced_verify` if that scrub must
@@ -152,8 +158,6 @@ void qfs_scrub_range_done(QfsCoordinator *c, const QfsScrubPlace *end);
 gboolean qfs_scrub_may_continue(QfsCoordinator *c);
 /* Suspends the running scrub and schedules an attempt to resume it. */
 void qfs_scrub_interrupt(QfsCoordinator *c);
-/* Queues a repair for each corrupt row that a node lists in its reply. */
-void qfs_scrub_take_bad_rows(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
 
 /* ---- Lost directories: lost_directories.c ---- */
 

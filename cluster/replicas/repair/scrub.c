@@ -2,8 +2,9 @@
  *
  * A scrub walks through the rows in steps, in the nodes' storage order. It compares the records
  * range by range, and then the names of the chunk rows (compare_range.c). Along with their
- * digests, nodes report the rows that do not match their checksum. A verifying scrub finally has
- * each node read all of its chunks. There are two commands:
+ * digests, nodes report the rows that do not match their checksum. A verifying scrub first has
+ * each node check its database as it is on the disk (storage/sqlite/verify.h), and finally read all
+ * of its chunks. There are two commands:
  *
  *   repair  compares all records and the names of all chunk rows, without reading their data
  *   scrub   does the same, and also reads and verifies every byte
@@ -29,6 +30,8 @@
 #define PAUSE_US (20 * 1000)
 #define PAUSE_BUSY_US (200 * 1000)
 #define LOOK_US (20 * 1000)
+/* Interval at which a node is asked whether the check of its database has ended. */
+#define VERIFY_POLL_US (5 * 1000)
 /* The scrub pauses while more repairs than this are queued. */
 #define REPAIRS_MAX 64
 
@@ -99,19 +102,6 @@ guint qfs_scrub_progress(const QfsCoordinator *c) {
   return (guint)MIN(c->scrub_state.rows * 100 / MAX(total, 1), 99);
 }
 
-/* ---- Corrupt rows reported by nodes ---- */
-
-void qfs_scrub_take_bad_rows(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
-  for (guint i = 0; reply->bad_rows != NULL && i < reply->bad_rows->len; i++) {
-    const QfsBadRow *bad = g_ptr_array_index(reply->bad_rows, i);
-    g_autofree char *reason =
-        bad->is_chunk
-            ? g_strdup("a chunk does not match its checksum")
-            : g_strdup_printf("the record of key \"%s\" does not match its checksum", bad->key);
-    qfs_repair_bad_row(c, peer, bad, FALSE, reason);
-  }
-}
-
 /* ---- The state machine ---- */
 
 static void take_pause(QfsCoordinator *c, QfsScrub *s) {
@@ -124,12 +114,13 @@ static void take_pause(QfsCoordinator *c, QfsScrub *s) {
   qfs_wake_at(c, s->next_us);
 }
 
+/* Advances a pass that visits each node in turn, and begins the next pass after the last node. */
 static void next_node(QfsCoordinator *c, QfsScrubPlace *at) {
   at->chunk = (QfsChunk){.seq = 0};
   for (at->node++; at->node <= QFS_NODES_MAX && !qfs_set_has(c->view.in_sync, at->node);)
     at->node++;
   if (at->node > QFS_NODES_MAX)
-    at->pass = QFS_SCRUB_OVER;
+    *at = (QfsScrubPlace){.pass = at->pass + 1};
 }
 
 static void next_pass(QfsCoordinator *c, QfsScrub *s) {
@@ -161,24 +152,44 @@ void qfs_scrub_range_done(QfsCoordinator *c, const QfsScrubPlace *end) {
   take_pause(c, s);
 }
 
-static void verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  g_autofree guint64 *id = data;
-  QfsScrub *s = c->scrub;
-  if (s == NULL || s->id != *id)
-    return;
-  const gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
-  if (ok)
-    qfs_scrub_take_bad_rows(c, peer, reply);
-  else
+/* Returns the running scrub if `reply` belongs to it and reports success. Frees the ticket. */
+static QfsScrub *scrub_of_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
+                                gpointer ticket) {
+  const guint64 id = qfs_ticket_redeem(ticket);
+  if (c->scrub == NULL || c->scrub->id != id)
+    return NULL;
+  if (reply == NULL || !qfs_peer_reply_ok(c, peer, reply))
     qfs_scrub_interrupt(c);
-  if (!ok || c->scrub == NULL || c->scrub->id != *id)
-    return; /* The scrub was interrupted, possibly because the node had too many corrupt rows. */
+  return c->scrub;
+}
+
+static void pages_verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsScrub *s = scrub_of_reply(c, peer, reply, data);
+  if (s == NULL)
+    return;
+  if (!reply->more)
+    next_node(c, &s->at);
+  take_pause(c, s);
+  if (reply->more)
+    s->next_us = MAX(s->next_us, c->env->now_us(c->env) + VERIFY_POLL_US);
+}
+
+static void verify_pages(QfsCoordinator *c, QfsScrub *s) {
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_VERIFY_PAGES, s->at.node);
+  message->id = s->id;
+  qfs_rpc_send(c, &c->peer[s->at.node], message, pages_verified, qfs_ticket_new(s->id));
+}
+
+static void verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsScrub *s = scrub_of_reply(c, peer, reply, data);
+  if (s == NULL)
+    return;
+  qfs_repair_bad_rows(c, peer, reply);
   c->scrub_state.rows += reply->limit;
   const QfsChunk *last =
       reply->chunks != NULL && reply->chunks->len > 0 ? reply->chunks->pdata[0] : NULL;
   if (reply->more && last != NULL && qfs_chunk_order(last, &s->at.chunk) <= 0) {
-    qfs_peer_fail(c, peer, "corrupt rows cannot be found by their keys, so they cannot be repaired",
-                  TRUE);
+    qfs_peer_storage_failed(c, peer, "a corrupt chunk does not match its index entry", TRUE);
     return;
   }
   if (reply->more && last != NULL)
@@ -195,17 +206,24 @@ static void verify_chunks(QfsCoordinator *c, QfsScrub *s) {
     message->chunks = qfs_chunks_new();
     g_ptr_array_add(message->chunks, qfs_chunk_copy(&s->at.chunk));
   }
-  qfs_rpc_send(c, &c->peer[s->at.node], message, verified, g_memdup2(&s->id, sizeof s->id));
+  qfs_rpc_send(c, &c->peer[s->at.node], message, verified, qfs_ticket_new(s->id));
+}
+
+static guint64 total_found(const QfsCoordinator *c) {
+  return c->stat.bad_pages + c->stat.bad_records + c->stat.bad_chunks;
+}
+
+static guint64 total_repaired(const QfsCoordinator *c) {
+  return c->stat.bad_pages + c->stat.repaired_records + c->stat.repaired_chunks;
 }
 
 static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
   QfsScrubState *state = &c->scrub_state;
   state->last_ms = c->env->wall_ms(c->env);
   state->last_verified = s->verify;
-  state->last_bad = c->stat.bad_records + c->stat.bad_chunks - state->bad_before;
-  state->last_repaired =
-      c->stat.repaired_records + c->stat.repaired_chunks - state->repaired_before;
-  state->last_lost = c->repair.lost.length;
+  state->last_bad = total_found(c) - state->bad_before;
+  state->last_repaired = total_repaired(c) - state->repaired_before;
+  state->last_lost = qfs_repairs_lost_rows(c);
   state->runs++;
   if (s->verify) {
     state->scrubbed_ms = state->last_ms;
@@ -214,8 +232,8 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
   }
   if (state->last_bad + state->last_repaired > 0)
     qfs_log(c, G_LOG_LEVEL_MESSAGE,
-            "%s finished: found %" G_GUINT64_FORMAT " corrupt rows, repaired %" G_GUINT64_FORMAT
-            " rows",
+            "%s finished: found %" G_GUINT64_FORMAT
+            " corrupt pages and rows, repaired %" G_GUINT64_FORMAT,
             s->verify ? "scrub" : "repair", state->last_bad, state->last_repaired);
   if (c->stat.recreated_directories > state->recreated_logged)
     qfs_log(c, G_LOG_LEVEL_WARNING,
@@ -234,6 +252,9 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
 static void next_page(QfsCoordinator *c, QfsScrub *s) {
   s->stage = STAGE_WAITING;
   switch (s->at.pass) {
+  case QFS_SCRUB_PAGES:
+    verify_pages(c, s);
+    break;
   case QFS_SCRUB_RECORDS:
   case QFS_SCRUB_CHUNKS:
     if (c->scrub_range == NULL)
@@ -278,13 +299,17 @@ static void scrub_start(QfsCoordinator *c, gboolean verify, gboolean fast) {
   if (state->resumes && state->verifying == verify) {
     s->at = state->at;
     state->at.key = NULL;
-    if (s->at.pass == QFS_SCRUB_DATA && !qfs_set_has(c->view.in_sync, s->at.node))
+    if (s->at.node != 0 && !qfs_set_has(c->view.in_sync, s->at.node))
       next_node(c, &s->at);
   } else {
+    if (verify && !BROKEN(scrub_ignores_pages))
+      next_node(c, &s->at);
+    else
+      s->at.pass = QFS_SCRUB_RECORDS;
     g_clear_pointer(&state->at.key, g_free);
     state->rows = 0;
-    state->bad_before = c->stat.bad_records + c->stat.bad_chunks;
-    state->repaired_before = c->stat.repaired_records + c->stat.repaired_chunks;
+    state->bad_before = total_found(c);
+    state->repaired_before = total_repaired(c);
   }
   state->verifying = verify;
   state->resumes = FALSE;

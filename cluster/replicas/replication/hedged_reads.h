@@ -58,8 +58,11 @@ guint qfs_pick(QfsCoordinator *c, guint64 hash, QfsNodeSet among);
 static inline QfsNodeSet qfs_read_bit(const QfsRead *read) {
   return read->node != 0 ? QFS_NODE_BIT(read->node) : 0;
 }
-/* Handles a read that failed at its node. If other nodes can serve the read, reports the corrupt
- * row or marks the node as failed, and returns TRUE so that the caller asks another node. */
+/* Starts the repair of the corrupt row or database that made a read fail. After any other storage
+ * failure the node is closed, unless it `is_needed` because no other node can take its place. */
+void qfs_read_report(QfsCoordinator *c, const QfsRead *read, gboolean is_needed);
+/* Reports a failed read of the rows with this hash (qfs_read_report). Returns TRUE if the caller
+ * should try again, because another node can serve the read or will be able to after a salvage. */
 gboolean qfs_read_failed(QfsCoordinator *c, guint64 hash, QfsRead *read);
 
 /* Reads `count` chunks of the version `record`, starting at `index`, from one of `nodes`. The

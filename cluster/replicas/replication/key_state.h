@@ -61,11 +61,6 @@ guint64 qfs_key_counter(QfsCoordinator *c, guint64 hash);
 /* Increments the key's change counter, which invalidates cached records and reads in progress. */
 void qfs_key_bump(QfsCoordinator *c, guint64 hash);
 
-/* Notes that the node's row of the key is being reset to the acknowledged version, so that the
- * unacknowledged writes of the key must be sent to that node again. Nothing is sent before the
- * next qfs_writes_dispatch(). */
-void qfs_writes_lost_row(QfsCoordinator *c, const QfsKey *key, guint node);
-
 /* ---- Proving that a name is absent from a new directory: new_directories.c ---- */
 
 typedef struct {

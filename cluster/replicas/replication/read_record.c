@@ -20,8 +20,9 @@ typedef struct {
   QfsNodeSet absent_at; /* Nodes that reported that the key has no row. */
   QfsNodeSet failed;    /* Nodes whose read failed and that are not asked again. */
   guint tries;
-  gboolean base; /* The fetch may be answered from the record cache. */
-  gboolean any;  /* The fetch may return a version that was never acknowledged. */
+  gboolean is_corrupt; /* Some node has a corrupt row for the key. */
+  gboolean base;       /* The fetch may be answered from the record cache. */
+  gboolean any;        /* The fetch may return a version that was never acknowledged. */
   QfsFetchDone done;
   gpointer data;
   /* State of a majority read. */
@@ -42,12 +43,12 @@ static void fetch_end(QfsCoordinator *c, Fetch *fetch, QfsStatus status, QfsReco
 }
 
 /* Handles a fetch that no node can answer with certainty now. The fetch waits if that may change
- * soon, and otherwise fails with QFS_NO_QUORUM. A fetch for a node that is catching up (the only
+ * soon, and otherwise fails. A fetch for a node that is catching up (the only
  * kind that sets `any`) never waits, because the store may be waiting for that very node. */
 static void fetch_unknown(QfsCoordinator *c, Fetch *fetch) {
   if ((fetch->any && !BROKEN(catchup_waits_for_itself)) ||
       !qfs_wait_for_pending_quorum(c, fetch_again, fetch))
-    fetch_end(c, fetch, QFS_NO_QUORUM, NULL);
+    fetch_end(c, fetch, fetch->is_corrupt ? QFS_IO : QFS_NO_QUORUM, NULL);
 }
 
 QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash) {
@@ -69,18 +70,21 @@ guint qfs_pick(QfsCoordinator *c, guint64 hash, QfsNodeSet among) {
   return qfs_placement_order(hash, among, order) > 0 ? order[0] : 0;
 }
 
+void qfs_read_report(QfsCoordinator *c, const QfsRead *read, gboolean is_needed) {
+  QfsPeer *peer = &c->peer[read->node];
+  if (read->status != QFS_IO || peer->state != PEER_TRUSTED ||
+      peer->incarnation != read->incarnation)
+    return;
+  if (read->bad != NULL)
+    QFS_ANNOUNCE(bad_row, c, peer, read->bad, read->reason);
+  else if (read->corrupt || !is_needed)
+    qfs_peer_storage_failed(c, peer, read->reason, read->corrupt);
+}
+
 gboolean qfs_read_failed(QfsCoordinator *c, guint64 hash, QfsRead *read) {
-  QfsNodeSet others = qfs_readable(c, hash) & ~qfs_read_bit(read);
-  if (others == 0)
-    return FALSE;
-  if (read->bad != NULL) {
-    QFS_ANNOUNCE(bad_row, c, &c->peer[read->node], read->bad, FALSE, read->reason);
-    return TRUE;
-  }
-  if (read->status == QFS_IO && c->peer[read->node].state == PEER_TRUSTED)
-    qfs_peer_fail(c, &c->peer[read->node], read->reason ? read->reason : "read failed",
-                  read->corrupt);
-  return TRUE;
+  const gboolean has_others = (qfs_readable(c, hash) & ~qfs_read_bit(read)) != 0;
+  qfs_read_report(c, read, !has_others);
+  return has_others || read->corrupt || (read->bad != NULL && qfs_peers_salvaging(c) != 0);
 }
 
 static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
@@ -94,6 +98,7 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
       fetch_end(c, fetch, QFS_IO, NULL);
       return;
     }
+    fetch->is_corrupt |= read->bad != NULL;
     fetch_step(c, fetch);
     return;
   }

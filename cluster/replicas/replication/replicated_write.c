@@ -619,27 +619,6 @@ static void forget(GQueue *writes, QfsNodeSet bit) {
   }
 }
 
-static gboolean carries(const QfsReplicatedWrite *write, guint64 hash) {
-  const QfsMessageType type = write->message->type;
-  gboolean found = FALSE;
-  for (guint i = 0; i < write->n_hashes; i++)
-    found = found || write->hashes[i] == hash;
-  return found && (type == QFS_MESSAGE_APPLY || type == QFS_MESSAGE_COMMIT);
-}
-
-void qfs_writes_lost_row(QfsCoordinator *c, const QfsKey *key, guint node) {
-  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
-    QfsReplicatedWrite *write = link->data;
-    if (write->quorum || !carries(write, key->hash))
-      continue;
-    write->tainted |= (write->acked | write->outstanding) != 0;
-    write->acked &= ~QFS_NODE_BIT(node);
-    /* Pending replies may date from before the row was reset, so ignore them. */
-    write->outstanding = 0;
-    write->round++;
-  }
-}
-
 void qfs_writes_forget_peer(QfsCoordinator *c, QfsPeer *peer) {
   forget(&c->writes.under_way, QFS_NODE_BIT(peer->index));
   forget(&c->writes.retained, QFS_NODE_BIT(peer->index));

@@ -215,14 +215,9 @@ static void node_listed(QfsCoordinator *c, QfsRead *read, gpointer data) {
   if (read->status != QFS_OK) {
     page->failed |= qfs_read_bit(read);
     page->status = read->status;
-    if (read->bad != NULL && c->peer[read->node].state == PEER_TRUSTED &&
-        c->peer[read->node].incarnation == read->incarnation) {
-      QFS_ANNOUNCE(bad_row, c, &c->peer[read->node], read->bad, FALSE, read->reason);
-      page->repairing = TRUE;
-    } else if (read->status == QFS_IO && c->peer[read->node].state == PEER_TRUSTED &&
-               qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED) & ~QFS_NODE_BIT(read->node)))
-      qfs_peer_fail(c, &c->peer[read->node], read->reason ? read->reason : "read failed",
-                    read->corrupt);
+    page->repairing |= read->bad != NULL;
+    qfs_read_report(c, read,
+                    !qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED) & ~qfs_read_bit(read)));
   } else {
     if (page->number != 0)
       g_ptr_array_sort(read->list, by_key);
@@ -248,7 +243,8 @@ static void page_start(QfsCoordinator *c, Page *page) {
   QfsNodeSet trusted = qfs_listable(c) & ~page->failed & ~qfs_peers_silent_for_reads(c);
   guint base = qfs_set_size(c->view.base),
         need = base - MIN(base, qfs_replicas(c)) + !BROKEN(list_asks_too_few_nodes);
-  if (qfs_set_size(trusted) < need && page->repairing && !g_queue_is_empty(&c->repair.queue)) {
+  if (qfs_set_size(trusted) < need && page->repairing && qfs_repairs_are_hopeful(c) &&
+      (page->op == NULL || !page->op->dead)) {
     page->repairing = FALSE;
     page->failed = 0;
     /* The other nodes are too few for a listing, so wait until the corrupt row is repaired. */

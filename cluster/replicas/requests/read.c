@@ -7,13 +7,32 @@
 
 /* ---- READ ---- */
 
+gboolean qfs_repairs_are_hopeful(const QfsCoordinator *c) {
+  for (const GList *link = c->repair.queue.head; link != NULL; link = link->next)
+    if (!((const QfsRepair *)link->data)->lost)
+      return TRUE;
+  return FALSE;
+}
+
+static void read_after_repair(QfsCoordinator *c, gpointer data) {
+  QfsOp *op = data;
+  op->bad_at = op->tries = 0;
+  qfs_op_resume(c, op);
+  qfs_op_unref(c, op);
+}
+
 gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object, QfsRead *read) {
   const gboolean has_others = qfs_read_failed(c, object.placement, read);
   if (read->bad != NULL)
     op->bad_at |= qfs_read_bit(read);
   if (++op->tries <= c->n_peers && (has_others || read->status != QFS_IO))
     return TRUE;
-  qfs_op_finish(c, op, read->status);
+  /* Every node may have another corrupt chunk in the range, and still each chunk has a good copy. */
+  if (op->bad_at != 0 && qfs_repairs_are_hopeful(c) &&
+      (qfs_can_write(c) || qfs_quorum_is_pending(c)) && !BROKEN(read_does_not_wait_for_repair))
+    qfs_waiters_add(&c->repair.waiters, read_after_repair, qfs_op_ref(op));
+  else
+    qfs_op_finish(c, op, read->status);
   return FALSE;
 }
 
@@ -158,6 +177,10 @@ void qfs_op_read(QfsCoordinator *c, QfsRequest *request) {
   guint64 size = record->attr.size;
   request->offset = MIN(request->offset, size);
   request->length = MIN(request->length, size - request->offset);
+  if (qfs_record_is_lost(record)) {
+    qfs_op_finish(c, op, QFS_IO);
+    return;
+  }
   if (request->offset >= record->tail_offset || request->length == 0) {
     request->data = qfs_value_assemble(record, request->offset, request->length, NULL, 0);
     end_reading(c, op, FALSE);
@@ -310,6 +333,10 @@ void qfs_op_seek(QfsCoordinator *c, QfsRequest *request) {
   /* Setting `sent` skips the cleanup after a timeout, which a seek does not need because it
    * holds no locks. */
   op->sent = TRUE;
+  if (qfs_record_is_lost(request->record)) {
+    qfs_op_finish(c, op, QFS_IO);
+    return;
+  }
   request->offset = MIN(request->offset, request->record->attr.size);
   qfs_wake_at(c, op->deadline_us);
   qfs_op_ref(op);

@@ -43,8 +43,11 @@ void qfs_op_change(QfsCoordinator *c, QfsRequest *request, QfsInternalDone done,
  * is NULL, to stable storage on a write quorum. `done` is NULL for a user's request. */
 void qfs_op_sync(QfsCoordinator *c, QfsRequest *request, QfsInternalDone done, gpointer data);
 
-/* Handles a failed read of chunks. Returns TRUE if the caller may try another node, or FALSE if
- * the operation has been answered with the error. */
+/* Returns TRUE if some repair is queued that has not failed to find a good copy yet. A read that met
+ * corrupt rows on all nodes should then wait in c->repair.waiters. */
+gboolean qfs_repairs_are_hopeful(const QfsCoordinator *c);
+/* Handles a failed read of chunks. Returns TRUE if the caller may try another node. Otherwise the
+ * operation has been answered with the error, or will be resumed after a repair. */
 gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object, QfsRead *read);
 /* Returns TRUE if the record's key differs from the key for which its chunks were created, as
  * after a rename. The record and its chunks may then be on different nodes. */

@@ -241,8 +241,10 @@ static void base_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
      * on without it. */
   } else if (!next_planned(t)->need_base) {
     add_chunk_unread(t);
-  } else if (!op->dead) {
-    qfs_op_may_read_again(c, op, t->txn.writes[0].base->object, read);
+  } else if (!op->dead && !qfs_op_may_read_again(c, op, t->txn.writes[0].base->object, read) &&
+             op->request != NULL) {
+    qfs_op_unref(c, op); /* The operation is resumed after a repair. */
+    return;
   }
   make_chunks(c, op);
   qfs_op_unref(c, op);

@@ -7,11 +7,13 @@
  */
 #include "cluster/replicas/runtime/node_thread.h"
 
+#include "cluster/replicas/protocol/placement.h"
 #include "cluster/replicas/runtime/read_thread.h"
 #include "cluster/replicas/runtime/store_conf.h"
 #include "cluster/replicas/runtime/thread_exit.h"
 #include "storage/files/exiting_process.h"
 #include "storage/sqlite/quarantine.h"
+#include "storage/sqlite/salvage.h"
 
 #include <glib/gstdio.h>
 #include <pthread.h>
@@ -94,8 +96,9 @@ struct QfsNodeThread {
   QfsFileId moved;
   /* Incarnation of the node in which a WIPE request last set the replica aside as damaged. */
   guint64 quarantine_incarnation;
-  guint batches; /* Number of batches served since background work last ran. */
-  gsize served;  /* Bytes served since background work last ran. */
+  guint64 salvage_incarnation; /* Incarnation of the last HELLO that asked for a salvage. */
+  guint batches;               /* Number of batches served since background work last ran. */
+  gsize served;                /* Bytes served since background work last ran. */
 };
 
 /* ---- The queue, which any thread may use ---- */
@@ -305,9 +308,12 @@ static gboolean quarantine(QfsNodeThread *self, const char *reason, const QfsNod
   return ok;
 }
 
+static gboolean is_corrupt(const GError *error) {
+  return g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+}
+
 static gboolean needs_quarantine(const GError *error) {
-  return g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT) ||
-         g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FOREIGN);
+  return is_corrupt(error) || g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FOREIGN);
 }
 
 static void write_conf_copy(QfsNodeThread *self) {
@@ -329,13 +335,41 @@ static void retry_conf_copy(QfsNodeThread *self, gint64 min_age_us) {
     write_conf_copy(self);
 }
 
-/* Opens the node. On failure, reports the reason through the `gone` hook and returns FALSE. */
-static gboolean open_node(QfsNodeThread *self, guint64 incarnation, gboolean is_quarantine_new) {
+/* Rewrites the node's damaged database and opens the result. */
+static QfsNode *salvage_and_open(QfsNodeThread *self, guint64 incarnation, guint32 *out_owner,
+                                 GError **error) {
+  const QfsSalvagePeers peers = {self->dirs, qfs_placement_is_replica};
+  guint pages = 0;
+  if (!qfs_replica_salvage(self->dir, self->number, &peers, &pages, error))
+    return NULL;
+  QfsNode *node = try_open(self, incarnation, out_owner, error);
+  if (node != NULL) {
+    g_message("node %u: rewrote its database, in which %u corrupt page%s found", self->number,
+              pages, pages == 1 ? " was" : "s were");
+    /* Some damage, such as a lost write or a corrupt free list, shows in no page that was read. */
+    qfs_node_note_salvage(node, MAX(pages, 1));
+  }
+  return node;
+}
+
+typedef enum { OPEN_NORMALLY, OPEN_AFTER_QUARANTINE, OPEN_DAMAGED } OpenMode;
+
+/* Opens the node. A damaged replica is salvaged, or quarantined if that is impossible. On failure,
+ * reports the reason through the `gone` hook and returns FALSE. */
+static gboolean open_node(QfsNodeThread *self, guint64 incarnation, OpenMode mode) {
   g_autoptr(GError) error = NULL;
   guint32 owner = self->number;
+  gboolean is_quarantine_new = mode == OPEN_AFTER_QUARANTINE;
   follow_moved(self);
-  if (parent_is_there(self->dir, &error))
+  const gboolean is_damaged = mode == OPEN_DAMAGED && file_in(self->dir).inode != 0;
+  if (!is_damaged && parent_is_there(self->dir, &error))
     self->node = try_open(self, incarnation, &owner, &error);
+  if (is_corrupt(error))
+    g_warning("node %u: %s", self->number, error->message);
+  if (is_damaged || is_corrupt(error)) {
+    g_clear_error(&error);
+    self->node = salvage_and_open(self, incarnation, &owner, &error);
+  }
   if (self->node == NULL && owner != self->number)
     look_elsewhere(self, incarnation, owner, &error);
   if (needs_quarantine(error) && quarantine(self, error->message, NULL)) {
@@ -344,7 +378,7 @@ static gboolean open_node(QfsNodeThread *self, guint64 incarnation, gboolean is_
     self->node = try_open(self, incarnation, &owner, &error);
   }
   if (self->node == NULL) {
-    self->hooks.gone(self->hooks.owner, self->number, incarnation,
+    self->hooks.gone(self->hooks.owner, self->number, self->incarnation,
                      error != NULL ? error->message : "cannot open the replica");
     return FALSE;
   }
@@ -408,13 +442,26 @@ static void quarantine_on_request(QfsNodeThread *self, const QfsMessage *wipe) {
   self->quarantine_incarnation = wipe->incarnation;
   close_node(self);
   const gboolean done = quarantine(self, wipe->quarantine, kept);
-  open_node(self, wipe->incarnation, done);
+  open_node(self, wipe->incarnation, done ? OPEN_AFTER_QUARANTINE : OPEN_NORMALLY);
+}
+
+/* Salvages the replica before a HELLO that asks for it. A duplicate request has no effect. */
+static void salvage_on_request(QfsNodeThread *self, const QfsMessage *hello) {
+  if (hello->incarnation <= self->salvage_incarnation || hello->incarnation < self->incarnation)
+    return;
+  self->salvage_incarnation = hello->incarnation;
+  close_node(self);
+  open_node(self, hello->incarnation, OPEN_DAMAGED);
 }
 
 static void accept_message(QfsNodeThread *self, QfsMessage *message) {
   if (self->node != NULL && message->type == QFS_MESSAGE_WIPE && message->quarantine != NULL) {
     serve_batch(self);
     quarantine_on_request(self, message);
+  }
+  if (self->node != NULL && message->type == QFS_MESSAGE_HELLO && message->salvage) {
+    serve_batch(self);
+    salvage_on_request(self, message);
   }
   if (self->node == NULL) {
     qfs_message_free(message);
@@ -459,7 +506,7 @@ static void serve_taken(QfsNodeThread *self) {
       close_node(self);
       self->incarnation = item->incarnation;
       if (i >= live)
-        open_node(self, item->incarnation, FALSE);
+        open_node(self, item->incarnation, OPEN_NORMALLY);
       break;
     case ITEM_STOP:
       close_node(self);

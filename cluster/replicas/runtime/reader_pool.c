@@ -103,10 +103,12 @@ void qfs_reader_pool_run(QfsReaderPool *pool, QfsRead *read) {
   g_autoptr(GError) error = NULL;
   if (is_new)
     reader = qfs_sqlite_replica_open_reader(pool->dir, &error);
-  if (reader == NULL)
+  if (reader == NULL) {
     qfs_read_fail(read, QFS_IO, error != NULL ? error->message : "cannot open a read connection");
-  else
+    read->corrupt = g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+  } else {
     usable = qfs_read_run(read, reader);
+  }
   /* Check the file after the read. If it is unchanged now, the data that was read is valid. */
   const char *file_problem = pool->watch == NULL ? NULL
                              : is_new            ? qfs_file_watch_check(pool->watch)

@@ -552,7 +552,7 @@ static gboolean check_schemas(const QfsStore *store, GError **error) {
   guint other = 0;
   for (guint i = 0; i < store->conf.places; i++) {
     const guint schema = qfs_replica_schema(store->node_dirs[i]);
-    if (schema == known)
+    if (qfs_sqlite_replica_supports_schema(schema))
       return TRUE;
     other = MAX(other, schema);
   }

@@ -19,6 +19,8 @@ const ControlCounter control_counters[] = {
      "Reads sent to the replicas of individual nodes."},
     {OF(hedged), NULL, NULL, "hedged_reads_total", "",
      "Reads that were also sent to a second node because the first one was slow."},
+    {OF(bad_pages), "corrupt_pages", "corrupt pages found", "corrupt_pages_total", "",
+     "Database pages that failed their checksum and were rewritten."},
     {OF(bad_records), "corrupt_records", "corrupt records found", "corrupt_rows_total",
      "{kind=\"record\"}", "Database rows that failed their checksum."},
     {OF(bad_chunks), "corrupt_chunks", "corrupt chunks found", "corrupt_rows_total",

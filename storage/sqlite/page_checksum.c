@@ -1,0 +1,354 @@
+/* page_checksum.c - the page trailer, and the SQLite VFS that writes and verifies it.
+ *
+ * The VFS wraps each file of the default VFS. A file belongs to one connection, so it needs no lock.
+ */
+#include "storage/sqlite/page_checksum.h"
+
+#include "storage/broken.h"
+#include "storage/record/checksum.h"
+
+#include <string.h>
+
+#define FILE_ID_AT (QFS_PAGE_BYTES - QFS_PAGE_TRAILER_BYTES)
+#define NUMBER_AT (FILE_ID_AT + 4)
+#define CHECKSUM_AT (NUMBER_AT + 4)
+/* SQLite's smallest page size. Shorter reads of a database concern only its header. */
+#define SMALLEST_PAGE_BYTES 512
+/* The file id is taken from the first valid page among this many. */
+#define IDENTIFYING_PAGES 8
+
+/* In a frame header, the offsets of the database size, which is nonzero only in the last frame of
+ * a transaction, and of the checksum. The checksum is also the last field of the WAL header. */
+#define FRAME_COMMIT_AT 4
+#define FRAME_CHECKSUM_AT 16
+#define WAL_CHECKSUM_BYTES 8
+
+/* ---- the format ---- */
+
+void qfs_page_seal(guint8 *page, guint32 file_id, guint32 number) {
+  qfs_put_u32(qfs_put_u32(page + FILE_ID_AT, file_id), number);
+  qfs_put_u64(page + CHECKSUM_AT, qfs_digest(page, CHECKSUM_AT));
+}
+
+gboolean qfs_page_is_sealed(const guint8 *page) {
+  guint8 checksum[8];
+  qfs_put_u64(checksum, qfs_digest(page, CHECKSUM_AT));
+  return memcmp(checksum, page + CHECKSUM_AT, sizeof checksum) == 0;
+}
+
+guint32 qfs_page_file_id(const guint8 *page) {
+  return qfs_get_u32(page + FILE_ID_AT);
+}
+
+guint32 qfs_page_number(const guint8 *page) {
+  return qfs_get_u32(page + NUMBER_AT);
+}
+
+static inline void add_to_sum(guint32 *sum, const guint8 *bytes, gsize len, gboolean swapped) {
+  guint32 a = sum[0], b = sum[1];
+  for (gsize at = 0; at < len; at += 8) {
+    guint32 words[2];
+    memcpy(words, bytes + at, sizeof words);
+    a += (swapped ? GUINT32_SWAP_LE_BE(words[0]) : words[0]) + b;
+    b += (swapped ? GUINT32_SWAP_LE_BE(words[1]) : words[1]) + a;
+  }
+  sum[0] = a;
+  sum[1] = b;
+}
+
+static inline gboolean has_sum(const guint8 *frame, const guint8 *previous, gboolean swapped) {
+  guint32 sum[] = {qfs_get_u32(previous), qfs_get_u32(previous + 4)};
+  add_to_sum(sum, frame, 8, swapped);
+  add_to_sum(sum, frame + QFS_FRAME_HEADER_BYTES, QFS_PAGE_BYTES, swapped);
+  return sum[0] == qfs_get_u32(frame + FRAME_CHECKSUM_AT) &&
+         sum[1] == qfs_get_u32(frame + FRAME_CHECKSUM_AT + 4);
+}
+
+/* The checksum uses the byte order of the machine that started the WAL. A zeroed region has a valid
+ * checksum, but no frame has page number 0. */
+gboolean qfs_frame_is_valid(const guint8 *frame, const guint8 *previous) {
+  return qfs_get_u32(frame) != 0 &&
+         (has_sum(frame, previous, FALSE) || has_sum(frame, previous, TRUE));
+}
+
+/* ---- reading and writing ---- */
+
+typedef enum {
+  FILE_OTHER,        /* The file is passed through. */
+  FILE_UNIDENTIFIED, /* A database that has been empty so far, or has not been examined yet. */
+  FILE_DATABASE,     /* A database whose pages have trailers. */
+  FILE_WAL,
+} FileKind;
+
+typedef struct File {
+  sqlite3_file base; /* Must be the first member. */
+  sqlite3_file *inner;
+  FileKind kind;
+
+  /* These fields are used for a database. */
+  guint32 id;
+  gboolean in_checkpoint;
+  gboolean next_write_is_corrupt; /* The checkpoint has just read a corrupt frame. */
+
+  /* These fields are used for a WAL. */
+  struct File *database;
+  /* Offset of the first frame of this connection's open transaction, or G_MAXINT64. SQLite may
+   * postpone the checksums of those frames until the commit. */
+  sqlite3_int64 uncommitted_from;
+} File;
+
+/* Calls a method of the file that `file` wraps. */
+#define INNER(file, method, ...)                                                                   \
+  ((File *)(file))->inner->pMethods->method(((File *)(file))->inner, ##__VA_ARGS__)
+
+/* Determines whether a database has trailers, and which file id they must contain. */
+static int identify(File *file) {
+  guint8 page[QFS_PAGE_BYTES];
+  FileKind kind = FILE_UNIDENTIFIED;
+  for (guint32 number = 1; file->kind == FILE_UNIDENTIFIED && number <= IDENTIFYING_PAGES;
+       number++) {
+    const int code = INNER(file, xRead, page, sizeof page, (number - 1) * sizeof page);
+    if (code == SQLITE_IOERR_SHORT_READ)
+      break;
+    if (code != SQLITE_OK)
+      return code;
+    if (qfs_page_is_sealed(page)) {
+      file->kind = FILE_DATABASE;
+      file->id = qfs_page_file_id(page);
+    } else if (number == 1) {
+      kind = page[QFS_PAGE_TRAILER_SIZE_AT] == QFS_PAGE_TRAILER_BYTES ? FILE_DATABASE : FILE_OTHER;
+      file->id = qfs_page_file_id(page);
+    }
+  }
+  if (file->kind == FILE_UNIDENTIFIED)
+    file->kind = kind;
+  return SQLITE_OK;
+}
+
+static guint32 page_at(sqlite3_int64 offset) {
+  return (guint32)(offset / QFS_PAGE_BYTES + 1);
+}
+
+static int read_database(File *file, guint8 *page, int len, sqlite3_int64 offset) {
+  int code = identify(file);
+  if (code == SQLITE_OK)
+    code = INNER(file, xRead, page, len, offset);
+  /* While SQLite creates a table, it reads a new page beyond the end of the file. If the file was
+   * truncated instead, SQLite rejects the zeros that it gets. */
+  if (file->kind != FILE_DATABASE || code != SQLITE_OK || BROKEN(storage_page_unchecked))
+    return code;
+  const gboolean is_intact = len == QFS_PAGE_BYTES && qfs_page_is_sealed(page) &&
+                             qfs_page_file_id(page) == file->id &&
+                             qfs_page_number(page) == page_at(offset);
+  return is_intact ? SQLITE_OK : SQLITE_IOERR_DATA;
+}
+
+static int write_database(File *file, const guint8 *bytes, sqlite3_int64 offset) {
+  guint8 page[QFS_PAGE_BYTES];
+  const int code = identify(file);
+  if (code != SQLITE_OK)
+    return code;
+  if (file->kind == FILE_UNIDENTIFIED && offset == 0 &&
+      bytes[QFS_PAGE_TRAILER_SIZE_AT] == QFS_PAGE_TRAILER_BYTES) {
+    file->kind = FILE_DATABASE;
+    sqlite3_randomness(sizeof file->id, &file->id);
+  }
+  memcpy(page, bytes, sizeof page);
+  if (file->kind == FILE_DATABASE) {
+    qfs_page_seal(page, file->id, page_at(offset));
+    page[CHECKSUM_AT] ^= (guint8)file->next_write_is_corrupt;
+  }
+  file->next_write_is_corrupt = FALSE;
+  return INNER(file, xWrite, page, sizeof page, offset);
+}
+
+static gboolean is_frame_start(sqlite3_int64 offset) {
+  return offset >= QFS_WAL_HEADER_BYTES && (offset - QFS_WAL_HEADER_BYTES) % QFS_FRAME_BYTES == 0;
+}
+
+/* Reads and verifies the page of the frame at `frame_at`. A single read also fetches the frame's
+ * header and the preceding checksum. */
+static int read_frame(File *file, guint8 *page, sqlite3_int64 frame_at) {
+  guint8 bytes[2 * QFS_FRAME_BYTES];
+  const int before = WAL_CHECKSUM_BYTES + (frame_at > QFS_WAL_HEADER_BYTES ? QFS_PAGE_BYTES : 0);
+  const int code = INNER(file, xRead, bytes, before + QFS_FRAME_BYTES, frame_at - before);
+  if (code != SQLITE_OK && code != SQLITE_IOERR_SHORT_READ)
+    return code;
+  memcpy(page, bytes + before + QFS_FRAME_HEADER_BYTES, QFS_PAGE_BYTES);
+  if (qfs_frame_is_valid(bytes + before, bytes) || BROKEN(storage_frame_unchecked))
+    return code;
+  file->database->next_write_is_corrupt = file->database->in_checkpoint;
+  return file->database->in_checkpoint ? SQLITE_OK : SQLITE_IOERR_DATA;
+}
+
+static int file_read(sqlite3_file *base, void *bytes, int len, sqlite3_int64 offset) {
+  File *file = (File *)base;
+  const sqlite3_int64 frame_at = offset - QFS_FRAME_HEADER_BYTES;
+  if (file->kind == FILE_WAL && len == QFS_PAGE_BYTES && is_frame_start(frame_at) &&
+      (frame_at < file->uncommitted_from || file->database->in_checkpoint))
+    return read_frame(file, bytes, frame_at);
+  if (file->kind != FILE_WAL && len >= SMALLEST_PAGE_BYTES)
+    return read_database(file, bytes, len, offset);
+  return INNER(file, xRead, bytes, len, offset);
+}
+
+static int file_write(sqlite3_file *base, const void *bytes, int len, sqlite3_int64 offset) {
+  File *file = (File *)base;
+  if (file->kind == FILE_WAL && len == QFS_FRAME_HEADER_BYTES && is_frame_start(offset))
+    file->uncommitted_from = qfs_get_u32((const guint8 *)bytes + FRAME_COMMIT_AT) != 0
+                                 ? G_MAXINT64
+                                 : MIN(file->uncommitted_from, offset);
+  if (file->kind != FILE_WAL && len == QFS_PAGE_BYTES)
+    return write_database(file, bytes, offset);
+  return INNER(file, xWrite, bytes, len, offset);
+}
+
+static int file_control(sqlite3_file *base, int operation, void *argument) {
+  File *file = (File *)base;
+  if (operation == SQLITE_FCNTL_CKPT_START || operation == SQLITE_FCNTL_CKPT_DONE) {
+    file->in_checkpoint = operation == SQLITE_FCNTL_CKPT_START;
+    file->next_write_is_corrupt = FALSE;
+  }
+  return INNER(file, xFileControl, operation, argument);
+}
+
+static int file_close(sqlite3_file *file) {
+  const int code = INNER(file, xClose);
+  g_free(((File *)file)->inner);
+  return code;
+}
+
+gboolean qfs_page_checksums_are_used(sqlite3_file *database) {
+  File *file = (File *)database;
+  return identify(file) != SQLITE_OK || file->kind == FILE_DATABASE;
+}
+
+/* ---- methods that are only forwarded ---- */
+
+static int file_truncate(sqlite3_file *file, sqlite3_int64 size) {
+  return INNER(file, xTruncate, size);
+}
+static int file_sync(sqlite3_file *file, int flags) {
+  return INNER(file, xSync, flags);
+}
+static int file_size(sqlite3_file *file, sqlite3_int64 *out_size) {
+  return INNER(file, xFileSize, out_size);
+}
+static int file_lock(sqlite3_file *file, int level) {
+  return INNER(file, xLock, level);
+}
+static int file_unlock(sqlite3_file *file, int level) {
+  return INNER(file, xUnlock, level);
+}
+static int file_is_reserved(sqlite3_file *file, int *out_reserved) {
+  return INNER(file, xCheckReservedLock, out_reserved);
+}
+static int file_sector_size(sqlite3_file *file) {
+  return INNER(file, xSectorSize);
+}
+/* SQLite 3.47 and later read parts of overflow pages directly if the VFS allows it, and such reads
+ * could not be verified. */
+static int file_characteristics(sqlite3_file *file) {
+  const int subpage_read = 0x8000; /* The value of SQLITE_IOCAP_SUBPAGE_READ. */
+  return INNER(file, xDeviceCharacteristics) & ~subpage_read;
+}
+static int shm_map(sqlite3_file *file, int region, int size, int extend, volatile void **out) {
+  return INNER(file, xShmMap, region, size, extend, out);
+}
+static int shm_lock(sqlite3_file *file, int offset, int n, int flags) {
+  return INNER(file, xShmLock, offset, n, flags);
+}
+static void shm_barrier(sqlite3_file *file) {
+  INNER(file, xShmBarrier);
+}
+static int shm_unmap(sqlite3_file *file, int deletes) {
+  return INNER(file, xShmUnmap, deletes);
+}
+
+/* Version 2 has no memory-mapped reads, which would bypass the verification. */
+static const sqlite3_io_methods file_methods = {
+    .iVersion = 2,
+    .xClose = file_close,
+    .xRead = file_read,
+    .xWrite = file_write,
+    .xTruncate = file_truncate,
+    .xSync = file_sync,
+    .xFileSize = file_size,
+    .xLock = file_lock,
+    .xUnlock = file_unlock,
+    .xCheckReservedLock = file_is_reserved,
+    .xFileControl = file_control,
+    .xSectorSize = file_sector_size,
+    .xDeviceCharacteristics = file_characteristics,
+    .xShmMap = shm_map,
+    .xShmLock = shm_lock,
+    .xShmBarrier = shm_barrier,
+    .xShmUnmap = shm_unmap,
+};
+
+/* ---- the VFS ---- */
+
+/* Calls a method of the default VFS. It is looked up at each call, because tests replace it. */
+#define DEFAULT_VFS(method, ...) sqlite3_vfs_find(NULL)->method(sqlite3_vfs_find(NULL), __VA_ARGS__)
+
+static int vfs_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *base, int flags,
+                    int *out_flags) {
+  File *file = (File *)base;
+  *file = (File){.inner = g_malloc0((gsize)sqlite3_vfs_find(NULL)->szOsFile),
+                 .kind = flags & SQLITE_OPEN_MAIN_DB ? FILE_UNIDENTIFIED
+                         : flags & SQLITE_OPEN_WAL   ? FILE_WAL
+                                                     : FILE_OTHER,
+                 .uncommitted_from = G_MAXINT64};
+  if (file->kind == FILE_WAL)
+    file->database = (File *)sqlite3_database_file_object(name);
+  const int code = DEFAULT_VFS(xOpen, name, file->inner, flags, out_flags);
+  if (file->inner->pMethods != NULL)
+    base->pMethods = &file_methods; /* SQLite now closes the file, even after a failure. */
+  else
+    g_free(file->inner);
+  return code;
+}
+
+static int vfs_delete(sqlite3_vfs *vfs, const char *name, int syncs_directory) {
+  return DEFAULT_VFS(xDelete, name, syncs_directory);
+}
+static int vfs_access(sqlite3_vfs *vfs, const char *name, int flags, int *out_result) {
+  return DEFAULT_VFS(xAccess, name, flags, out_result);
+}
+static int vfs_full_path(sqlite3_vfs *vfs, const char *name, int len, char *out_path) {
+  return DEFAULT_VFS(xFullPathname, name, len, out_path);
+}
+static int vfs_randomness(sqlite3_vfs *vfs, int len, char *out_bytes) {
+  return DEFAULT_VFS(xRandomness, len, out_bytes);
+}
+static int vfs_sleep(sqlite3_vfs *vfs, int microseconds) {
+  return DEFAULT_VFS(xSleep, microseconds);
+}
+static int vfs_time(sqlite3_vfs *vfs, double *out_days) {
+  return DEFAULT_VFS(xCurrentTime, out_days);
+}
+static int vfs_last_error(sqlite3_vfs *vfs, int len, char *out_message) {
+  sqlite3_vfs *inner = sqlite3_vfs_find(NULL);
+  return inner->xGetLastError != NULL ? inner->xGetLastError(inner, len, out_message) : 0;
+}
+
+const char *qfs_page_checksum_vfs(void) {
+  static sqlite3_vfs vfs = {.iVersion = 1,
+                            .szOsFile = sizeof(File),
+                            .zName = "quorumfs-checksums",
+                            .xOpen = vfs_open,
+                            .xDelete = vfs_delete,
+                            .xAccess = vfs_access,
+                            .xFullPathname = vfs_full_path,
+                            .xRandomness = vfs_randomness,
+                            .xSleep = vfs_sleep,
+                            .xCurrentTime = vfs_time,
+                            .xGetLastError = vfs_last_error};
+  static gsize is_registered = 0;
+  if (g_once_init_enter(&is_registered)) {
+    vfs.mxPathname = sqlite3_vfs_find(NULL)->mxPathname;
+    sqlite3_vfs_register(&vfs, FALSE);
+    g_once_init_leave(&is_registered, 1);
+  }
+  return vfs.zName;
+}

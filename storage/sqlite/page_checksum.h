@@ -1,0 +1,68 @@
+/* page_checksum.h - a checksum on every page of a replica's database. Private to storage/.
+ *
+ * Row checksums cannot reveal a row that a corrupt B-tree page hides. Every page therefore ends
+ * with a trailer, in the space that SQLite reserves for extensions. This is the method of SQLite's
+ * cksumvfs (sqlite.org/cksumvfs.html). The sqlite3 shell ignores the trailer, so it can read a
+ * replica, but every page that it writes is corrupt afterwards.
+ *
+ *   bytes 4080 to 4083   file id, a random number that is chosen when the database is created
+ *   bytes 4084 to 4087   page number, from 1
+ *   bytes 4088 to 4095   XXH3 of bytes 0 to 4087
+ *
+ * All numbers are big-endian. The file id and the page number reveal a misdirected write. A lost
+ * write leaves a valid old page, which only a scrub can find.
+ *
+ * A page in the WAL has no valid trailer, because SQLite computes the checksum of a WAL frame
+ * before the VFS sees the page. SQLite checks that checksum only when it recovers the WAL. The VFS
+ * of this module checks it at every read.
+ *
+ * Invariants
+ *  P1. Reading a corrupt page through the VFS fails with SQLITE_IOERR_DATA.
+ *  P2. A checkpoint copies a corrupt frame to the database with an invalid checksum. The
+ *      checkpoint thus completes, and the page stays recognizable as corrupt.
+ *  P3. A database without trailers, such as one of an earlier version, is passed through unchanged.
+ *
+ * Threading: any thread may call these functions.
+ */
+#pragma once
+
+#include <glib.h>
+#include <sqlite3.h>
+
+G_BEGIN_DECLS
+
+#define QFS_PAGE_BYTES 4096
+#define QFS_PAGE_TRAILER_BYTES 16
+/* Offset of the byte in SQLite's database header that gives the size of the trailer. */
+#define QFS_PAGE_TRAILER_SIZE_AT 20
+
+/* The WAL is a header followed by frames. A frame is a header followed by a page. */
+#define QFS_WAL_HEADER_BYTES 32
+#define QFS_FRAME_HEADER_BYTES 24
+#define QFS_FRAME_BYTES (QFS_FRAME_HEADER_BYTES + QFS_PAGE_BYTES)
+
+/* Writes the trailer of `page`, which has QFS_PAGE_BYTES bytes. */
+void qfs_page_seal(guint8 *page, guint32 file_id, guint32 number);
+/* Returns TRUE if `page` matches the checksum in its trailer. */
+gboolean qfs_page_is_sealed(const guint8 *page);
+/* These two functions return a field of the trailer, without verifying it. */
+guint32 qfs_page_file_id(const guint8 *page);
+guint32 qfs_page_number(const guint8 *page);
+
+/* Returns TRUE if `frame`, which has QFS_FRAME_BYTES bytes, matches its checksum. `previous` points
+ * to the 8 bytes of the preceding checksum, in the preceding frame's header or in the WAL header.
+ * The algorithm is in sqlite.org/fileformat2.html, section 4.2. */
+gboolean qfs_frame_is_valid(const guint8 *frame, const guint8 *previous);
+
+/* Returns the name of the VFS that writes and verifies the checksums, and registers it at the first
+ * call. The VFS stores its files through the default VFS. SQLite must be configured already. */
+const char *qfs_page_checksum_vfs(void);
+/* Returns TRUE if the pages of `database`, a file of that VFS, have trailers. */
+gboolean qfs_page_checksums_are_used(sqlite3_file *database);
+
+/* Returns the big-endian number at `bytes`. */
+static inline guint32 qfs_get_u32(const guint8 *bytes) {
+  return (guint32)bytes[0] << 24 | (guint32)bytes[1] << 16 | (guint32)bytes[2] << 8 | bytes[3];
+}
+
+G_END_DECLS

@@ -1,0 +1,388 @@
+/* raw_reader.c - decodes SQLite's WAL, B-tree pages, pointer map and records. The section numbers
+ * refer to sqlite.org/fileformat2.html. Every length and page number from the file is untrusted. */
+#include "storage/sqlite/raw_reader.h"
+
+#include "storage/files/side_file.h"
+#include "storage/sqlite/schema.h"
+
+#include <string.h>
+
+#define DATABASE_HEADER_BYTES 100
+#define USER_VERSION_AT 60
+#define APPLICATION_ID_AT 68
+/* The file id is the most frequent one among this many pages. */
+#define VOTING_PAGES 64
+/* No row of a replica is larger, and no B-tree of SQLite is deeper. */
+#define ROW_BYTES_MAX (4u << 20)
+#define DEPTH_MAX 20
+
+/* The types of B-tree pages (section 1.6). */
+enum { INDEX_INTERIOR = 2, TABLE_INTERIOR = 5, INDEX_LEAF = 10, TABLE_LEAF = 13 };
+/* An entry of the pointer map is a type and a parent page (section 1.8). */
+#define MAP_ENTRY_BYTES 5
+#define MAP_BTREE_CHILD 5
+/* SQLite never uses the page at offset 1 GiB (section 1.4). */
+#define LOCK_BYTE_PAGE ((1u << 30) / QFS_PAGE_BYTES + 1)
+
+typedef enum {
+  PAGE_INTACT,
+  PAGE_ALTERED, /* The page fails its checksum, but parts of it may be right. */
+  PAGE_MISSING, /* The page is unreadable, or another page has taken its place. */
+} PageState;
+
+struct QfsRawReader {
+  char *path, *wal_path;
+  sqlite3_filename name; /* The path in the form that SQLite's VFS needs for a database. */
+  sqlite3_file *file, *wal;
+  GHashTable *frames; /* Maps a page number to the index of its newest committed frame, plus 1. */
+  guint32 n_pages;
+  gboolean has_trailers;
+  guint32 file_id;
+  guint usable;        /* Bytes of a page without the trailer. */
+  GHashTable *corrupt; /* Set of the numbers of the corrupt pages met so far. */
+  gboolean has_failed;
+};
+
+/* ---- pages ---- */
+
+/* Reads `len` bytes. A failed read is repeated once, because the page would count as lost. */
+static gboolean read_at(QfsRawReader *reader, sqlite3_file *file, guint8 *bytes, int len,
+                        gint64 offset) {
+  int code = file->pMethods->xRead(file, bytes, len, offset);
+  if (code != SQLITE_OK && code != SQLITE_IOERR_SHORT_READ)
+    code = file->pMethods->xRead(file, bytes, len, offset);
+  reader->has_failed |= code != SQLITE_OK && code != SQLITE_IOERR_SHORT_READ;
+  return code == SQLITE_OK;
+}
+
+static gint64 frame_offset(guint index) {
+  return QFS_WAL_HEADER_BYTES + (gint64)index * QFS_FRAME_BYTES;
+}
+
+static gboolean read_from_database(QfsRawReader *reader, guint32 number, guint8 *page) {
+  return read_at(reader, reader->file, page, QFS_PAGE_BYTES, (gint64)(number - 1) * QFS_PAGE_BYTES);
+}
+
+static PageState fetch_page(QfsRawReader *reader, guint32 number, guint8 *page) {
+  const guint frame =
+      GPOINTER_TO_UINT(g_hash_table_lookup(reader->frames, GUINT_TO_POINTER(number)));
+  if (frame != 0)
+    return read_at(reader, reader->wal, page, QFS_PAGE_BYTES,
+                   frame_offset(frame - 1) + QFS_FRAME_HEADER_BYTES)
+               ? PAGE_INTACT
+               : PAGE_MISSING;
+  if (number == 0 || !read_from_database(reader, number, page))
+    return PAGE_MISSING;
+  if (!reader->has_trailers)
+    return PAGE_INTACT;
+  if (!qfs_page_is_sealed(page))
+    return PAGE_ALTERED;
+  return qfs_page_file_id(page) == reader->file_id && qfs_page_number(page) == number
+             ? PAGE_INTACT
+             : PAGE_MISSING;
+}
+
+/* Reads a page and counts it if it is corrupt. A missing page reads as zeros. */
+static PageState read_page(QfsRawReader *reader, guint32 number, guint8 *page) {
+  const PageState state = fetch_page(reader, number, page);
+  if (state == PAGE_MISSING)
+    memset(page, 0, QFS_PAGE_BYTES);
+  if (state != PAGE_INTACT && number <= reader->n_pages)
+    g_hash_table_add(reader->corrupt, GUINT_TO_POINTER(number));
+  return state;
+}
+
+/* Finds the committed frames, which end at the first invalid one as in SQLite (section 4.4). */
+static void read_wal(QfsRawReader *reader) {
+  guint8 header[QFS_WAL_HEADER_BYTES], frame[QFS_FRAME_BYTES], previous[8];
+  g_autoptr(GArray) pages = g_array_new(FALSE, FALSE, sizeof(guint32));
+  guint committed = 0;
+  if (!read_at(reader, reader->wal, header, sizeof header, 0))
+    return;
+  memcpy(previous, header + 24, sizeof previous);
+  while (read_at(reader, reader->wal, frame, sizeof frame, frame_offset(pages->len)) &&
+         memcmp(frame + 8, header + 16, 8) == 0 && qfs_frame_is_valid(frame, previous)) {
+    const guint32 number = qfs_get_u32(frame);
+    g_array_append_val(pages, number);
+    memcpy(previous, frame + 16, sizeof previous);
+    if (qfs_get_u32(frame + 4) != 0)
+      committed = pages->len;
+  }
+  for (guint i = 0; i < committed; i++)
+    g_hash_table_insert(reader->frames, GUINT_TO_POINTER(g_array_index(pages, guint32, i)),
+                        GUINT_TO_POINTER(i + 1));
+}
+
+/* Determines whether the pages have trailers, and with which file id. Any single page may have come
+ * from another file, so the pages vote. */
+static void identify(QfsRawReader *reader) {
+  guint8 page[QFS_PAGE_BYTES];
+  guint32 ids[VOTING_PAGES];
+  guint n = 0, most_votes = 0;
+  for (guint32 number = 1; number <= VOTING_PAGES; number++) {
+    if (!read_from_database(reader, number, page))
+      continue;
+    reader->has_trailers |= number == 1 && page[QFS_PAGE_TRAILER_SIZE_AT] != 0;
+    if (qfs_page_is_sealed(page))
+      ids[n++] = qfs_page_file_id(page);
+  }
+  for (guint i = 0; i < n; i++) {
+    guint votes = 0;
+    for (guint k = 0; k < n; k++)
+      votes += ids[k] == ids[i];
+    if (votes > most_votes) {
+      most_votes = votes;
+      reader->file_id = ids[i];
+    }
+  }
+  reader->has_trailers |= n > 0;
+  reader->usable = QFS_PAGE_BYTES - (reader->has_trailers ? QFS_PAGE_TRAILER_BYTES : 0);
+}
+
+/* The database is opened through SQLite's VFS and as a database. The VFS then delays the close
+ * while other connections of this process hold locks on the file. */
+QfsRawReader *qfs_raw_reader_open(const char *dir) {
+  sqlite3_vfs *vfs = sqlite3_vfs_find(NULL);
+  g_autoptr(QfsRawReader) reader = g_new0(QfsRawReader, 1);
+  int flags = SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_READONLY;
+  sqlite3_int64 size = 0;
+  reader->path = g_build_filename(dir, "replica.db", NULL);
+  reader->wal_path = g_strconcat(reader->path, "-wal", NULL);
+  reader->name = sqlite3_create_filename(reader->path, "", "", 0, NULL);
+  reader->frames = g_hash_table_new(NULL, NULL);
+  reader->corrupt = g_hash_table_new(NULL, NULL);
+  reader->file = g_malloc0((gsize)vfs->szOsFile);
+  if (reader->name == NULL ||
+      vfs->xOpen(vfs, reader->name, reader->file, flags, &flags) != SQLITE_OK ||
+      reader->file->pMethods->xFileSize(reader->file, &size) != SQLITE_OK)
+    return NULL;
+  if (qfs_side_file_exists(reader->wal_path)) {
+    reader->wal = qfs_side_file_open(reader->wal_path, FALSE);
+    if (reader->wal == NULL)
+      return NULL;
+    read_wal(reader);
+  }
+  if (reader->has_failed) /* Without all of the WAL, the database would appear outdated. */
+    return NULL;
+  reader->n_pages =
+      (guint32)MIN(size / QFS_PAGE_BYTES + g_hash_table_size(reader->frames), G_MAXINT32);
+  identify(reader);
+  return g_steal_pointer(&reader);
+}
+
+void qfs_raw_reader_close(QfsRawReader *reader) {
+  if (reader == NULL)
+    return;
+  qfs_side_file_close(reader->file);
+  qfs_side_file_close(reader->wal);
+  sqlite3_free_filename(reader->name);
+  g_hash_table_unref(reader->frames);
+  g_hash_table_unref(reader->corrupt);
+  g_free(reader->path);
+  g_free(reader->wal_path);
+  g_free(reader);
+}
+
+guint qfs_raw_reader_schema(QfsRawReader *reader) {
+  guint8 page[QFS_PAGE_BYTES];
+  return read_page(reader, 1, page) == PAGE_INTACT &&
+                 qfs_get_u32(page + APPLICATION_ID_AT) == QFS_SCHEMA_APPLICATION_ID
+             ? qfs_get_u32(page + USER_VERSION_AT)
+             : 0;
+}
+
+guint qfs_raw_reader_corrupt_pages(const QfsRawReader *reader) {
+  return g_hash_table_size(reader->corrupt);
+}
+
+gboolean qfs_raw_reader_has_failed(const QfsRawReader *reader) {
+  return reader->has_failed;
+}
+
+/* ---- records (section 2.1) ---- */
+
+/* A range of bytes that is consumed from its start. */
+typedef struct {
+  const guint8 *at, *end;
+} Input;
+
+static gboolean take_varint(Input *input, guint64 *out) {
+  guint64 value = 0;
+  for (guint i = 0; input->at < input->end; i++) {
+    const guint8 byte = *input->at++;
+    value = i == 8 ? value << 8 | byte : value << 7 | (byte & 0x7f);
+    if (i == 8 || byte < 0x80) {
+      *out = value;
+      return TRUE;
+    }
+  }
+  return FALSE;
+}
+
+static gboolean take_value(Input *body, guint64 serial_type, QfsRawValue *out) {
+  static const guint8 number_bytes[12] = {0, 1, 2, 3, 4, 6, 8, 8};
+  const guint64 len = serial_type < 12 ? number_bytes[serial_type] : (serial_type - 12) / 2;
+  if (len > (guint64)(body->end - body->at))
+    return FALSE;
+  *out = (QfsRawValue){.type = SQLITE_NULL};
+  if (serial_type >= 12) {
+    *out = (QfsRawValue){serial_type % 2 ? SQLITE_TEXT : SQLITE_BLOB, 0, body->at, len};
+  } else if (serial_type == 8 || serial_type == 9) {
+    *out = (QfsRawValue){.type = SQLITE_INTEGER, .number = (gint64)serial_type - 8};
+  } else if (serial_type >= 1 && serial_type <= 6) {
+    guint64 number = body->at[0] & 0x80 ? G_MAXUINT64 : 0;
+    for (guint i = 0; i < len; i++)
+      number = number << 8 | body->at[i];
+    *out = (QfsRawValue){.type = SQLITE_INTEGER, .number = (gint64)number};
+  }
+  body->at += len;
+  return TRUE;
+}
+
+static gboolean decode_record(const guint8 *payload, gsize len, QfsRawRow *row) {
+  Input header = {payload, payload + len};
+  guint64 header_bytes, serial_type;
+  if (!take_varint(&header, &header_bytes) || header_bytes > len)
+    return FALSE;
+  Input body = {payload + header_bytes, payload + len};
+  for (header.end = body.at; header.at < header.end; row->n_columns++)
+    if (row->n_columns == QFS_RAW_COLUMNS_MAX || !take_varint(&header, &serial_type) ||
+        !take_value(&body, serial_type, &row->columns[row->n_columns]))
+      return FALSE;
+  return TRUE;
+}
+
+/* ---- B-trees (section 1.6) ---- */
+
+typedef struct {
+  QfsRawReader *reader;
+  QfsRawVisit visit, gap;
+  gpointer data;
+  GHashTable *visited; /* Set of page numbers. It keeps a cycle of pages from being followed. */
+  /* Maps a page number to a GArray of the numbers of its children. NULL until it is needed. */
+  GHashTable *children;
+  gboolean is_intact;
+} Walk;
+
+/* Returns how many bytes of a payload are stored in its cell. The rest is in overflow pages. */
+static guint local_bytes(guint usable, gboolean is_table, guint payload) {
+  const guint most = is_table ? usable - 35 : (usable - 12) * 64 / 255 - 23;
+  const guint least = (usable - 12) * 32 / 255 - 23;
+  if (payload <= most)
+    return payload;
+  const guint fitted = least + (payload - least) % (usable - 4);
+  return fitted <= most ? fitted : least;
+}
+
+/* Copies the overflow chain that starts at page `number` into `out`. Returns TRUE if all of its
+ * pages are intact. */
+static gboolean read_overflow(QfsRawReader *reader, guint32 number, guint8 *out, gsize len) {
+  guint8 page[QFS_PAGE_BYTES];
+  gboolean is_intact = TRUE;
+  for (gsize done = 0; done < len; done += reader->usable - 4) {
+    if (number == 0)
+      return FALSE;
+    is_intact &= read_page(reader, number, page) == PAGE_INTACT;
+    memcpy(out + done, page + 4, MIN(len - done, reader->usable - 4));
+    number = qfs_get_u32(page);
+  }
+  return is_intact;
+}
+
+static void visit_cell(Walk *walk, Input cell, gboolean is_table, gboolean is_page_intact) {
+  guint64 len, rowid = 0;
+  if (!take_varint(&cell, &len) || len == 0 || len > ROW_BYTES_MAX ||
+      (is_table && !take_varint(&cell, &rowid)))
+    return;
+  const guint local = local_bytes(walk->reader->usable, is_table, (guint)len);
+  if (local + (local < len ? 4 : 0) > cell.end - cell.at)
+    return;
+  g_autofree guint8 *payload = g_malloc0(len);
+  QfsRawRow row = {.rowid = (gint64)rowid, .is_intact = is_page_intact};
+  memcpy(payload, cell.at, local);
+  if (local < len)
+    row.is_intact &=
+        read_overflow(walk->reader, qfs_get_u32(cell.at + local), payload + local, len - local);
+  walk->is_intact &= row.is_intact;
+  if (decode_record(payload, len, &row))
+    walk->visit(&row, walk->data);
+}
+
+/* Inverts the pointer map. A map page describes the pages that follow it, up to the next one. */
+static GHashTable *read_pointer_map(QfsRawReader *reader) {
+  GHashTable *children = g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)g_array_unref);
+  const guint32 step = reader->usable / MAP_ENTRY_BYTES + 1;
+  guint8 page[QFS_PAGE_BYTES];
+  for (guint32 place = 2; place < reader->n_pages; place += step) {
+    const guint32 map = place + (place == LOCK_BYTE_PAGE);
+    if (fetch_page(reader, map, page) == PAGE_MISSING)
+      continue;
+    for (guint32 child = map + 1; child < place + step; child++) {
+      const guint8 *entry = page + (gsize)(child - map - 1) * MAP_ENTRY_BYTES;
+      gpointer parent = GUINT_TO_POINTER(qfs_get_u32(entry + 1));
+      if (entry[0] != MAP_BTREE_CHILD)
+        continue;
+      if (!g_hash_table_contains(children, parent))
+        g_hash_table_insert(children, parent, g_array_new(FALSE, FALSE, sizeof(guint32)));
+      g_array_append_val(g_hash_table_lookup(children, parent), child);
+    }
+  }
+  return children;
+}
+
+static void walk_page(Walk *walk, guint32 number, guint depth);
+
+/* Visits the children that the pointer map gives for a corrupt page. Returns FALSE if it has none. */
+static gboolean walk_mapped_children(Walk *walk, guint32 number, guint depth) {
+  if (walk->children == NULL)
+    walk->children = read_pointer_map(walk->reader);
+  const GArray *children = g_hash_table_lookup(walk->children, GUINT_TO_POINTER(number));
+  for (guint i = 0; children != NULL && i < children->len; i++)
+    walk_page(walk, g_array_index(children, guint32, i), depth + 1);
+  return children != NULL;
+}
+
+static void note_gap(Walk *walk) {
+  walk->is_intact = FALSE;
+  if (walk->gap != NULL)
+    walk->gap(NULL, walk->data);
+}
+
+static void walk_page(Walk *walk, guint32 number, guint depth) {
+  guint8 page[QFS_PAGE_BYTES];
+  if (depth > DEPTH_MAX || !g_hash_table_add(walk->visited, GUINT_TO_POINTER(number)))
+    return;
+  const gboolean is_intact = read_page(walk->reader, number, page) == PAGE_INTACT;
+  if (!is_intact)
+    note_gap(walk);
+  const gboolean follows_pointers = is_intact || !walk_mapped_children(walk, number, depth);
+
+  const guint8 *header = page + (number == 1 ? DATABASE_HEADER_BYTES : 0);
+  const guint8 *end = page + walk->reader->usable;
+  const gboolean is_interior = header[0] == INDEX_INTERIOR || header[0] == TABLE_INTERIOR;
+  if (!is_interior && header[0] != INDEX_LEAF && header[0] != TABLE_LEAF)
+    return;
+  const guint8 *pointer = header + (is_interior ? 12 : 8);
+  for (guint left = (guint)header[3] << 8 | header[4]; left > 0 && pointer + 2 <= end;
+       left--, pointer += 2) {
+    const guint offset = (guint)pointer[0] << 8 | pointer[1];
+    if (offset + 4 > walk->reader->usable)
+      continue;
+    if (is_interior && follows_pointers)
+      walk_page(walk, qfs_get_u32(page + offset), depth + 1);
+    if (header[0] != TABLE_INTERIOR)
+      visit_cell(walk, (Input){page + offset + (is_interior ? 4 : 0), end}, header[0] == TABLE_LEAF,
+                 is_intact);
+  }
+  if (is_interior && follows_pointers)
+    walk_page(walk, qfs_get_u32(header + 8), depth + 1);
+}
+
+gboolean qfs_raw_reader_walk(QfsRawReader *reader, guint32 root, QfsRawVisit visit, QfsRawVisit gap,
+                             gpointer data) {
+  Walk walk = {reader, visit, gap, data, g_hash_table_new(NULL, NULL), NULL, TRUE};
+  walk_page(&walk, root, 0);
+  g_hash_table_unref(walk.visited);
+  g_clear_pointer(&walk.children, g_hash_table_unref);
+  return walk.is_intact;
+}

@@ -1,0 +1,64 @@
+/* raw_reader.h - reads the rows of a damaged database without SQLite. Private to storage/.
+ *
+ * SQLite gives up at the first corrupt page. This reader continues, and reports every row that it
+ * can still decode, including the rows on corrupt pages. The caller must therefore verify each row.
+ * The format is described in sqlite.org/fileformat2.html.
+ *
+ * The reader sees the committed transactions in the WAL. If an interior page of a B-tree is
+ * corrupt, the reader finds the page's children in the pointer map that auto-vacuum maintains.
+ *
+ * The reader takes no locks and changes nothing. It accepts any file content, and it may be used
+ * on a file that is being written, in which case it may miss rows or report outdated ones.
+ *
+ * Threading: one thread at a time may use an object. Calls block on disk I/O.
+ */
+#pragma once
+
+#include "storage/sqlite/page_checksum.h"
+
+G_BEGIN_DECLS
+
+#define QFS_RAW_COLUMNS_MAX 32
+
+typedef struct {
+  int type;            /* SQLITE_NULL, SQLITE_INTEGER, SQLITE_TEXT or SQLITE_BLOB. */
+  gint64 number;       /* The value of an integer, otherwise 0. */
+  const guint8 *bytes; /* The bytes of a text or blob, without a terminator. */
+  gsize len;
+} QfsRawValue;
+
+/* A row of a table, or an entry of an index. The last column of an entry identifies its row. */
+typedef struct {
+  gint64 rowid;       /* The rowid of a table row, otherwise 0. */
+  gboolean is_intact; /* All pages that hold the row match their checksums. */
+  guint n_columns;
+  QfsRawValue columns[QFS_RAW_COLUMNS_MAX];
+} QfsRawRow;
+
+/* Receives a row, which is valid only during the call. */
+typedef void (*QfsRawVisit)(const QfsRawRow *row, gpointer data);
+
+typedef struct QfsRawReader QfsRawReader;
+
+/* Opens `dir`/replica.db. Returns NULL if the file cannot be opened. */
+QfsRawReader *qfs_raw_reader_open(const char *dir);
+void qfs_raw_reader_close(QfsRawReader *reader); /* Accepts NULL. */
+G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsRawReader, qfs_raw_reader_close)
+
+/* Returns the schema version in the database header, or 0 if the header is corrupt or does not
+ * belong to a replica. */
+guint qfs_raw_reader_schema(QfsRawReader *reader);
+
+/* Calls `visit` for each row of the B-tree whose root is the page `root`, in the order of the tree
+ * as far as its interior pages are intact. Calls `gap`, which may be NULL, with a NULL row at each
+ * corrupt page. Returns TRUE if no page of the tree was corrupt. */
+gboolean qfs_raw_reader_walk(QfsRawReader *reader, guint32 root, QfsRawVisit visit, QfsRawVisit gap,
+                             gpointer data);
+
+/* Returns the number of distinct corrupt pages that the reader has met so far. */
+guint qfs_raw_reader_corrupt_pages(const QfsRawReader *reader);
+/* Returns TRUE if the operating system has failed to read some page. Such a page counts as
+ * corrupt. */
+gboolean qfs_raw_reader_has_failed(const QfsRawReader *reader);
+
+G_END_DECLS

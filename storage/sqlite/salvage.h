@@ -1,0 +1,48 @@
+/* salvage.h - rewrites a damaged database, turning corrupt pages into corrupt rows.
+ *
+ * A corrupt page can hide rows, so a replica with such a page cannot be used. A corrupt row is
+ * harmless: its readers turn to another replica, and a repair replaces it. The salvage copies every
+ * intact row into a new database, and stores a placeholder (record.h, replica.h) for each row that
+ * is not intact. The node is then complete again, and still the source of all that it could read.
+ *
+ * This needs the names of the unreadable rows. Each name is stored three times, in the table and in
+ * two indexes, and the node's metadata has a digest of all names and versions. The digest proves
+ * that a list of names is complete and current, whichever pages it came from. If a name is
+ * unreadable in all three places, it is taken from the databases of the other nodes. If they do not
+ * have it either, each directory that may have lost a file gets a placeholder named
+ * QFS_LOST_FILES_NAME, which makes the loss visible.
+ *
+ * No other node can supply the node's metadata, so it is stored twice (schema.c).
+ *
+ * The salvage also converts a database of schema QFS_SCHEMA_OLDEST. It needs disk space for a second
+ * copy of the database, and about 100 bytes of memory for each row. The redo log and the chunk file
+ * stay as they are. A crash leaves either the old or the new database.
+ *
+ * Threading: this process must not have a connection to the replica open. The call blocks until
+ * the database is rewritten, and only one salvage runs at a time in a process.
+ */
+#pragma once
+
+#include "storage/replica.h"
+
+G_BEGIN_DECLS
+
+/* The other nodes of the store, whose databases are read if names are missing. */
+typedef struct {
+  /* The directories of all nodes, NULL-terminated. Element i-1 is that of node i. */
+  char *const *dirs;
+  /* Returns TRUE if the node with this metadata is a replica of the rows with this hash. */
+  gboolean (*is_replica)(const QfsNodeMeta *meta, guint64 hash);
+} QfsSalvagePeers;
+
+/* Rewrites the database in `dir`. `peers` may be NULL. Sets *out_pages, which may be NULL, to the
+ * number of corrupt pages that were met. On failure the replica is unchanged, and the error is:
+ *
+ * - QFS_REPLICA_ERROR_CORRUPT if the replica must be rebuilt from the other nodes, because its
+ *   metadata is lost, its rows are outdated, or the names of some chunks are unknown;
+ * - QFS_REPLICA_ERROR_FORMAT if it has an unsupported schema version;
+ * - QFS_REPLICA_ERROR_NO_SPACE or QFS_REPLICA_ERROR_IO if a later attempt may succeed. */
+gboolean qfs_replica_salvage(const char *dir, guint32 node, const QfsSalvagePeers *peers,
+                             guint *out_pages, GError **error);
+
+G_END_DECLS

@@ -1,0 +1,85 @@
+/* verify.c - runs SQLite's integrity check on the disk's copy of a database; see verify.h. */
+#include "storage/sqlite/verify.h"
+
+#include "storage/broken.h"
+#include "storage/files/plain_file.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+/* A database of up to this many pages (8 MiB) is checked without a thread, because that takes no
+ * longer than a checkpoint. */
+#define INLINE_PAGES_MAX 2048
+/* The check looks for a cancellation after this many instructions of SQLite's virtual machine. */
+#define CANCEL_STEP 10000
+
+struct QfsVerify {
+  QfsConnection *reader;
+  GThread *thread;            /* NULL if the check runs on the writer's thread. */
+  GError *error;              /* The result, which is valid once is_done is set. */
+  gint is_done, is_cancelled; /* Atomic. */
+};
+
+static int is_cancelled(void *data) {
+  return g_atomic_int_get(&((QfsVerify *)data)->is_cancelled);
+}
+
+static gpointer run(gpointer data) {
+  QfsVerify *verify = data;
+  sqlite3_progress_handler(verify->reader->db, CANCEL_STEP, is_cancelled, verify);
+  qfs_connection_check_integrity(verify->reader, &verify->error);
+  g_atomic_int_set(&verify->is_done, TRUE);
+  return NULL;
+}
+
+void qfs_verify_free(QfsVerify *verify) {
+  if (verify == NULL)
+    return;
+  g_atomic_int_set(&verify->is_cancelled, TRUE);
+  if (verify->thread != NULL)
+    g_thread_join(verify->thread);
+  qfs_connection_close(verify->reader);
+  g_clear_error(&verify->error);
+  g_free(verify);
+}
+
+/* Evicts the database and the chunk file from the kernel's cache. The kernel keeps dirty pages, but
+ * a checkpoint has just synced both files. */
+static void evict_from_cache(QfsConnection *connection) {
+  if (connection->cache_fd < 0)
+    connection->cache_fd = qfs_plain_open(connection->path, O_RDONLY);
+  if (connection->cache_fd >= 0)
+    posix_fadvise(connection->cache_fd, 0, 0, POSIX_FADV_DONTNEED);
+  qfs_blocks_evict_from_cache(connection->blocks);
+}
+
+static gboolean start(QfsConnection *connection, GError **error) {
+  gint64 pages;
+  if (!qfs_connection_number(connection, "PRAGMA page_count", &pages, error))
+    return FALSE;
+  evict_from_cache(connection);
+  QfsConnection *reader = qfs_connection_open(connection->dir, "replica.db", FALSE, FALSE, error);
+  if (reader == NULL)
+    return FALSE;
+  connection->verify = g_new0(QfsVerify, 1);
+  connection->verify->reader = reader;
+  if (pages > INLINE_PAGES_MAX)
+    connection->verify->thread = g_thread_new("qfs-verify", run, connection->verify);
+  else
+    run(connection->verify);
+  return TRUE;
+}
+
+gboolean qfs_verify_step(QfsReplica *replica, gboolean *out_done, GError **error) {
+  QfsConnection *connection = qfs_connection(replica);
+  if (connection->verify == NULL && !start(connection, error))
+    return FALSE;
+  *out_done = g_atomic_int_get(&connection->verify->is_done);
+  if (!*out_done)
+    return TRUE;
+  GError *result = g_steal_pointer(&connection->verify->error);
+  g_clear_pointer(&connection->verify, qfs_verify_free);
+  if (result != NULL)
+    g_propagate_error(error, result);
+  return result == NULL;
+}

@@ -1,0 +1,25 @@
+/* verify.h - checks a replica's database as it is on the disk. Private to storage/.
+ *
+ * The check moves the logs into the database, evicts the database and the chunk file from the
+ * kernel's page cache, and runs SQLite's `PRAGMA integrity_check` on a new connection. That reads
+ * every page in use from the disk and verifies its checksum (page_checksum.h). It also compares
+ * each index with its table, which reveals a lost write. The data of chunks is verified later, by
+ * chunk_walk, whose reads then come from the disk too.
+ *
+ * SQLite cannot pause its check, so a large database is checked by a separate thread. The WAL
+ * cannot restart while that thread runs.
+ *
+ * Threading and errors: as in connection.h.
+ */
+#pragma once
+
+#include "storage/sqlite/connection.h"
+
+G_BEGIN_DECLS
+
+/* Implements verify of QfsReplicaOps. */
+gboolean qfs_verify_step(QfsReplica *replica, gboolean *out_done, GError **error);
+/* Cancels the check, waits for its thread and frees it. Accepts NULL. */
+void qfs_verify_free(QfsVerify *verify);
+
+G_END_DECLS
