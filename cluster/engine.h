@@ -19,6 +19,7 @@
 #include "cluster/replicas/recovery/progress.h"
 #include "cluster/replicas/runtime/reader_pool.h"
 #include "cluster/request.h"
+#include "cluster/retention.h"
 #include "cluster/settings.h"
 
 G_BEGIN_DECLS
@@ -40,6 +41,8 @@ typedef struct {
   /* The store is deleted when the process exits, so nothing is synced to disk. The process must
    * not have another store open. */
   gboolean temporary;
+  /* The caller will not change the store, so no snapshots are deleted to keep their budget. */
+  gboolean is_read_only;
   /* Options of the etcd engine, which also uses timeout_ms and `settings`. */
   QfsEtcdConfig etcd;
 } QfsEngineConfig;
@@ -118,6 +121,16 @@ typedef struct {
   guint64 strays_removed;
 } QfsEngineCounters;
 
+/* The disk space of all nodes' files, in bytes. `total` is measured as du(1) does, and the other
+ * fields add up to it. */
+typedef struct {
+  guint64 total;
+  guint64 live;      /* The current files, with their names, attributes and indexes. */
+  guint64 history;   /* Old versions that only automatic snapshots keep. */
+  guint64 snapshots; /* Old versions that named snapshots keep. */
+  guint64 other;     /* Logs, free pages and blocks, tombstones and quarantined replicas. */
+} QfsDiskUse;
+
 typedef struct {
   guint nodes, replicas, write_quorum;
   guint64 epoch;
@@ -188,6 +201,9 @@ typedef struct {
   /* Bytes used by old versions, counting one replica of each. snapshots_bytes covers the
    * versions that named snapshots need, and history_bytes covers all other old versions. */
   guint64 snapshots_bytes, history_bytes;
+  QfsBudget history_budget;
+  QfsShortened history_shortened;
+  QfsDiskUse disk_use;
   /* Snapshots were removed, and their disk space has not been freed yet. */
   gboolean history_gc_running;
   char store[37];

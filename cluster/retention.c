@@ -1,6 +1,23 @@
 /* retention.c - the retention policy for automatic snapshots, and lookups in lists of snapshots. */
 #include "cluster/retention.h"
 
+static const struct {
+  const char *name, *purpose;
+} limits[] = {
+    [QFS_HISTORY_LIMIT_HISTORY_SIZE] = {"history_size", "to stay within the setting history_size"},
+    [QFS_HISTORY_LIMIT_SIZE] = {"size", "to stay within the setting size"},
+    [QFS_HISTORY_LIMIT_DISK] = {"disk", "to leave a tenth of the disk free"},
+    [QFS_HISTORY_LIMIT_WRITE] = {"write", "to make space for a write"},
+};
+
+const char *qfs_history_limit_name(QfsHistoryLimit limit) {
+  return limits[limit].name;
+}
+
+const char *qfs_history_limit_purpose(QfsHistoryLimit limit) {
+  return limits[limit].purpose;
+}
+
 static void snapshot_clear(gpointer snapshot) {
   g_free(((QfsSnapshot *)snapshot)->name);
 }

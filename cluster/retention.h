@@ -16,6 +16,34 @@ G_BEGIN_DECLS
 /* The interval between automatic snapshots, and the default time for which they are kept. */
 #define QFS_SNAPSHOT_INTERVAL_S 10
 #define QFS_HISTORY_S_DEFAULT (24 * 3600)
+/* The default limit for the disk space of automatic snapshots, in bytes for all replicas. */
+#define QFS_HISTORY_SIZE_DEFAULT (G_GUINT64_CONSTANT(2) << 30)
+
+/* The limits on the disk space of automatic snapshots. The smallest one is their budget. */
+typedef enum {
+  QFS_HISTORY_LIMIT_HISTORY_SIZE, /* The setting history_size. */
+  QFS_HISTORY_LIMIT_SIZE,         /* The part of the setting size that the current files leave. */
+  QFS_HISTORY_LIMIT_DISK,         /* The free space that each disk must keep. */
+  QFS_HISTORY_LIMIT_WRITE,        /* The space that a waiting write needs. */
+} QfsHistoryLimit;
+
+/* The disk space of automatic snapshots, in bytes for all replicas together. */
+typedef struct {
+  guint64 used, bytes;   /* The space that they use as last measured, and that they may use. */
+  QfsHistoryLimit limit; /* The limit that determines `bytes`. */
+} QfsBudget;
+
+/* The automatic snapshots that were deleted to keep the budget since the store was opened. */
+typedef struct {
+  guint64 snapshots;
+  gint64 at_ms; /* Wall-clock time of the last deletion. Valid only if `snapshots` is not 0. */
+  QfsHistoryLimit limit; /* The limit that caused the last deletion. */
+} QfsShortened;
+
+/* Returns a static word that identifies the limit in output for programs. */
+const char *qfs_history_limit_name(QfsHistoryLimit limit);
+/* Returns a static phrase such as "to leave a tenth of the disk free". */
+const char *qfs_history_limit_purpose(QfsHistoryLimit limit);
 
 typedef struct {
   /* Id of the snapshot, which is its position in the engine's numbered sequence of changes.
@@ -28,7 +56,7 @@ typedef struct {
    * snapshot is measured with this clock, because it never jumps. */
   gint64 uptime_s;
   char *name; /* Name of the snapshot, or NULL for an automatic snapshot. */
-  /* Size in bytes of the values that are in the snapshot but no longer in the current store, as
+  /* Disk space in bytes of the values that are in the snapshot but no longer in the current store, as
    * last measured. Only one replica of each value is counted. */
   guint64 space;
 } QfsSnapshot;

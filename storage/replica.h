@@ -166,6 +166,7 @@ typedef struct {
   /* TRUE if qfs_replica_chunk has merged later partial writes (patches) into `data`. */
   gboolean has_patches;
   guint32 offset; /* Byte offset of `data` within the chunk; 0 if the row holds the whole chunk. */
+  guint32 listed_bytes; /* Size of the row's data. Only chunk_list sets this field. */
   /* At most QFS_CHUNK_SIZE bytes, or NULL in listings. Missing bytes read as zeros. */
   GBytes *data;
 } QfsChunk;
@@ -196,7 +197,10 @@ typedef struct {
   guint64 tombstones;
   guint64 chunks;
   guint64 value_bytes; /* Sum of qfs_record_value_bytes over all records. */
-  guint64 bytes;       /* Total size of the database, WAL, redo log and chunk file. */
+  guint64 bytes;       /* Disk space of all the replica's files, as du(1) counts it. */
+  /* Bytes of the database pages and chunk file blocks that hold data. This excludes the logs, free
+   * pages and free blocks. */
+  guint64 data_bytes;
   /* Free bytes inside the replica's files, which writes use before the files grow. */
   guint64 reusable;
   guint64 pending_bytes; /* Bytes by which the next checkpoint will grow the database file. */
@@ -211,6 +215,13 @@ typedef struct {
    * in its own copy, and the node's next report clears it. */
   gboolean is_outdated;
 } QfsReplicaStats;
+
+/* These estimate the bytes of disk space that a row takes in one replica, with its index entries.
+ * A record's chunks are not included, and its inline data need not have been read. A chunk must
+ * come from chunk_list. */
+guint64 qfs_record_disk_bytes(const QfsRecord *record);
+guint64 qfs_chunk_disk_bytes(const QfsChunk *chunk);
+#define QFS_TOMBSTONE_DISK_BYTES 160
 
 /* Identifies a row that does not match its checksum. The key or chunk id is reported as stored,
  * so it may itself be corrupt unless the row was looked up by it. */

@@ -233,6 +233,7 @@ void qfs_coordinator_config_set(QfsCoordinatorConfig *config, const QfsSettings 
   config->sync = qfs_settings_get(settings, QFS_SETTING_SYNC) != 0;
   config->size_max = qfs_settings_get(settings, QFS_SETTING_SIZE);
   config->history_s = (guint)qfs_settings_get(settings, QFS_SETTING_HISTORY);
+  config->history_size = qfs_settings_get(settings, QFS_SETTING_HISTORY_SIZE);
   config->snapshot_interval_ms = (guint)qfs_settings_get(settings, QFS_SETTING_SNAPSHOT_INTERVAL);
   config->tombstone_grace_s = (guint)qfs_settings_get(settings, QFS_SETTING_TOMBSTONE_GRACE);
   config->scrub_period_s = (guint)qfs_settings_get(settings, QFS_SETTING_SCRUB_INTERVAL);

@@ -60,6 +60,9 @@ typedef struct {
   /* Retention of automatic snapshots in seconds (0 disables them), and the interval between them
    * in milliseconds. */
   guint history_s, snapshot_interval_ms;
+  /* Limit on the disk space of automatic snapshots, in bytes for all replicas. 0 means no limit. */
+  guint64 history_size;
+  gboolean is_read_only; /* See QfsEngineConfig. */
   /* Seconds between scheduled scrubs. With 0, a scrub runs only on command. */
   guint scrub_period_s;
   /* Wall-clock time at which the last scrub ended, or 0 if no scrub has ended. */

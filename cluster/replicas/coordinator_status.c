@@ -90,6 +90,32 @@ guint64 qfs_coordinator_scrubs(const QfsCoordinator *c) {
   return c->scrub_state.runs;
 }
 
+/* Divides the disk space of the nodes by purpose. The nodes measure their files and the part that
+ * holds data. History and snapshots are estimated row by row, and the rest of that part is live
+ * data. A node that is unavailable counts with its last report. */
+static QfsDiskUse disk_use(const QfsEngineStatus *status) {
+  QfsDiskUse use = {0};
+  guint64 data = 0, values = 0;
+  for (guint i = 0; i < status->nodes; i++) {
+    const QfsNodeStatus *node = &status->node[i];
+    const QfsReplicaStats *stats = &node->replica;
+    if (node->state == QFS_NODE_STATE_EVICTED ||
+        (i >= status->nodes_in_force && node->state == QFS_NODE_STATE_DOWN))
+      continue;
+    use.total += stats->bytes;
+    data +=
+        stats->data_bytes - MIN(stats->data_bytes, stats->tombstones * QFS_TOMBSTONE_DISK_BYTES);
+    values += stats->value_bytes;
+  }
+  use.snapshots = MIN(status->snapshots_bytes * status->replicas, use.total);
+  use.history = MIN(status->history_bytes * status->replicas, use.total - use.snapshots);
+  const guint64 old = use.snapshots + use.history;
+  /* The newest values may still be in the redo logs only, which `data` does not include. */
+  use.live = MIN(MAX(data - MIN(data, old), values), use.total - old);
+  use.other = use.total - old - use.live;
+  return use;
+}
+
 static void report_lost_files(const QfsCoordinator *c, QfsEngineStatus *out) {
   g_autoptr(GPtrArray) files = qfs_repairs_lost_files(c);
   out->lost_files = files->len;
@@ -154,4 +180,5 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   g_strlcpy(out->store, c->view.store, sizeof out->store);
   for (guint i = 1; i <= c->n_peers; i++)
     node_status(c, &c->peer[i], &out->node[i - 1]);
+  out->disk_use = disk_use(out);
 }

@@ -117,7 +117,9 @@ int cli_config(int argc, char **argv) {
       "Settings:\n", settings_help,
       "\n" QFS_UNITS_HELP
       "history=0 deletes all automatic snapshots. After any other reduction of history,\n"
-      "older snapshots expire when the next one is taken.\n"
+      "older snapshots expire when the next one is taken. The oldest ones are also\n"
+      "deleted to stay within history_size, which counts all replicas, and to leave a\n"
+      "tenth of each disk free. Named snapshots are never deleted automatically.\n"
       "\n"
       "Exit status: 0 success, 1 failure, 2 invalid arguments. After an error, no\n"
       "setting has changed.",

@@ -309,9 +309,10 @@ gboolean qfs_options_finish(QfsOptions *options, GError **error) {
   if (options->etcd_option != NULL)
     return qfs_option_fail(error, "option %s requires engine=etcd", options->etcd_option);
   /* A read-only mount must not remove snapshots. */
+  engine->is_read_only = qfs_options_has_fuse(options, "ro");
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
     if (options->settings.is_set[i] && qfs_setting_table[i].limits_history &&
-        qfs_options_has_fuse(options, "ro")) {
+        engine->is_read_only) {
       qfs_settings_set(&options->ignored_settings, i, options->settings.value[i]);
       options->settings.is_set[i] = FALSE;
     }

@@ -399,11 +399,11 @@ static QfsEngine *open_etcd(Serve *serve, GError **error) {
 
 static QfsEngine *open_embedded(Serve *serve, GError **error) {
   QfsEngineConfig *config = &serve->options->engine;
-  /* If history= was given, keep snapshots for the maximum time until apply_settings runs, so
-   * that neither the saved nor the new value expires a snapshot before the mount has succeeded. */
-  if (serve->options->settings.is_set[QFS_SETTING_HISTORY])
-    qfs_settings_set(&config->settings, QFS_SETTING_HISTORY,
-                     qfs_setting_table[QFS_SETTING_HISTORY].range.max);
+  /* If a limit on history was given, use its maximum until apply_settings runs, so that neither the
+   * saved nor the new value removes a snapshot before the mount has succeeded. */
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
+    if (serve->options->settings.is_set[i] && qfs_setting_table[i].limits_history)
+      qfs_settings_set(&config->settings, i, qfs_setting_table[i].range.max);
   gint64 until_us = g_get_monotonic_time() + LOCK_TIMEOUT_US,
          check_at_us = until_us - LOCK_TIMEOUT_US + SHORT_WAIT_US;
   for (;;) {

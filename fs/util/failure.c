@@ -67,7 +67,7 @@ static char *name_snapshots(const QfsEngineStatus *status) {
   if (largest->len == 0)
     return NULL;
   g_array_sort(largest, by_space);
-  g_autofree char *size = g_format_size_full(status->snapshots_bytes, G_FORMAT_SIZE_IEC_UNITS),
+  g_autofree char *size = g_format_size_full(status->disk_use.snapshots, G_FORMAT_SIZE_IEC_UNITS),
                   *plain = g_str_to_ascii(size, "C");
   GString *text = g_string_new(NULL);
   g_string_printf(

@@ -499,7 +499,9 @@ guint64 qfs_blocks_spare(const QfsBlocks *blocks) {
   return blocks->cannot_punch_holes ? (guint64)blocks->free->len * QFS_CHUNK_SIZE : 0;
 }
 
-guint64 qfs_blocks_size(const QfsBlocks *blocks) {
+guint64 qfs_blocks_used(const QfsBlocks *blocks) {
   struct stat st;
-  return stat(blocks->path, &st) == 0 ? (guint64)st.st_blocks * 512 : 0;
+  const guint64 all = stat(blocks->path, &st) == 0 ? (guint64)st.st_blocks * 512 : 0;
+  const guint64 unused = ((guint64)blocks->free->len + blocks->pending_free->len) * QFS_CHUNK_SIZE;
+  return all - MIN(all, unused);
 }

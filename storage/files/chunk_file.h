@@ -135,7 +135,7 @@ void qfs_blocks_release_space(QfsBlocks *blocks, gboolean all);
 /* Returns the size in bytes of the free blocks that cannot be returned to the file system
  * because it cannot punch holes. Only new chunks can use that space. */
 guint64 qfs_blocks_spare(const QfsBlocks *blocks);
-/* Returns the number of bytes that the chunk file occupies on disk. */
-guint64 qfs_blocks_size(const QfsBlocks *blocks);
+/* Returns the number of bytes that the chunk file occupies on disk, without its free blocks. */
+guint64 qfs_blocks_used(const QfsBlocks *blocks);
 
 G_END_DECLS

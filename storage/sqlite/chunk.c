@@ -251,6 +251,8 @@ static QfsChunk *read_chunk(QfsConnection *connection, sqlite3_stmt *row, gboole
     chunk->data = sqlite3_column_type(row, COLUMN_DATA) == SQLITE_INTEGER
                       ? read_location(connection, qfs_column_u64(row, COLUMN_DATA), &local)
                       : qfs_column_bytes(row, COLUMN_DATA);
+  else if (sqlite3_column_count(row) > COLUMN_DATA) /* A listing selects the size instead. */
+    chunk->listed_bytes = (guint32)MIN(qfs_column_u64(row, COLUMN_DATA), QFS_CHUNK_SIZE);
   if (local != NULL) {
     g_propagate_error(error, g_steal_pointer(&local));
     return NULL;

@@ -3,6 +3,7 @@ storage_sources += files(
   'checkpoint.c',
   'chunk.c',
   'connection.c',
+  'disk_use.c',
   'intent.c',
   'label.c',
   'meta.c',

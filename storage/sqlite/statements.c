@@ -28,6 +28,9 @@
 
 #define CHUNK_HEAD                                                                                 \
   "object_placement, object_unique, idx, version, seq, checksum, head_checksum, patch_offset"
+/* The size of a chunk's data, which SQLite finds without reading it. An integer is a location in
+ * the chunk file, whose low 17 bits are the size (chunk_file.h). */
+#define CHUNK_LENGTH "CASE typeof(data) WHEN 'integer' THEN data & 131071 ELSE length(data) END"
 /* Selects a chunk's id and its location in the chunk file, or NULL if the data is in the row.
  * SQLite evaluates typeof() without reading the data. */
 #define CHUNK_LOCATION                                                                             \
@@ -150,7 +153,7 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
     [QFS_SQL_CHUNK_COUNT_ABOVE] =
         "SELECT count(*) FROM (SELECT 1 FROM chunk WHERE seq > ?1 LIMIT ?2)",
     [QFS_SQL_CHUNK_LIST] =
-        "SELECT " CHUNK_HEAD " FROM chunk"
+        "SELECT " CHUNK_HEAD ", " CHUNK_LENGTH " FROM chunk"
         " WHERE (object_placement, object_unique, idx, version) > (?2, ?3, ?4, ?5)"
         " ORDER BY object_placement, object_unique, idx, version",
     [QFS_SQL_CHUNK_CLEAR] = "DELETE FROM chunk",

@@ -28,6 +28,7 @@
 #include "storage/sqlite/bad_row.h"
 #include "storage/sqlite/chunk.h"
 #include "storage/sqlite/connection.h"
+#include "storage/sqlite/disk_use.h"
 #include "storage/sqlite/intent.h"
 #include "storage/sqlite/meta.h"
 #include "storage/sqlite/quarantine.h"
@@ -301,10 +302,9 @@ static guint64 pragma_number(QfsConnection *connection, const char *sql) {
   return number;
 }
 
-/* Returns the bytes by which the next checkpoint will grow the database file. Pages beyond the
- * end of the file exist only in the WAL. */
-static guint64 pending_bytes(QfsConnection *connection, guint64 page_size) {
-  const guint64 whole = pragma_number(connection, "PRAGMA page_count") * page_size;
+/* Returns the bytes by which the next checkpoint will grow the database file to `whole` bytes.
+ * Pages beyond the end of the file exist only in the WAL. */
+static guint64 pending_bytes(QfsConnection *connection, guint64 whole) {
   const guint64 size = qfs_connection_file_size(connection, "replica.db");
   return whole > size ? whole - size : 0;
 }
@@ -326,18 +326,17 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
     return FALSE;
   }
   const guint64 page_size = pragma_number(connection, "PRAGMA page_size");
+  const guint64 all_pages = pragma_number(connection, "PRAGMA page_count") * page_size;
+  const guint64 free_pages = pragma_number(connection, "PRAGMA freelist_count") * page_size;
   *out_stats = (QfsReplicaStats){
       .records = counters.records,
       .tombstones = counters.tombstones,
       .chunks = counters.chunks,
       .value_bytes = counters.value_bytes,
-      .bytes = qfs_connection_file_size(connection, "replica.db") +
-               qfs_connection_file_size(connection, "replica.db-wal") +
-               qfs_connection_file_size(connection, "replica.db-redo") +
-               qfs_blocks_size(connection->blocks),
-      .reusable = pragma_number(connection, "PRAGMA freelist_count") * page_size +
-                  qfs_blocks_spare(connection->blocks),
-      .pending_bytes = pending_bytes(connection, page_size),
+      .bytes = qfs_replica_disk_bytes(connection->dir),
+      .data_bytes = all_pages - MIN(all_pages, free_pages) + qfs_blocks_used(connection->blocks),
+      .reusable = free_pages + qfs_blocks_spare(connection->blocks),
+      .pending_bytes = pending_bytes(connection, all_pages),
       .is_quarantine_gone = !qfs_replica_has_quarantine(connection->dir),
       .disk = dir.st_dev,
       .disk_total = (guint64)disk.f_blocks * disk.f_frsize,

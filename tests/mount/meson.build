@@ -78,6 +78,7 @@ mount_tests = {
   'overlay': {'tier': 'full'},
   'partition': {'tier': 'full', 'soak': ['PARTITIONS=8', 'TIMED=1']},
   'history': {'tier': 'default'},
+  'history_budget': {'tier': 'full'},
   'history_model': {'tier': 'full', 'soak': ['TIMED=1']},
   'history_space': {'tier': 'full'},
   'patches': {'tier': 'full'},
@@ -136,7 +137,7 @@ not_over_etcd = {
     'gc', 'reclaim', 'patches', 'steps'],
   'a mount of etcd uses no io_uring': ['uring'],
   'the etcd engine has no history; etcd_status tests the error message': [
-    'history', 'history_model', 'history_space', 'undelete', 'backup'],
+    'history', 'history_budget', 'history_model', 'history_space', 'undelete', 'backup'],
   'it copies between stores of its own': ['copy'],
   'size= is an option of the embedded engine': [
     'size'],

@@ -22,7 +22,7 @@ passes "the write that failed with ENOSPC leaves no file" test ! -e "$mnt/v42"
 is "$(space)" "4194304 $((41 * 100000 / 4096 * 4096 + 4096)) $(((4194304 - 4100000) / 4096 * 4096))" \
   "df reports the used and the remaining space"
 passes "the status file reports the used space and the limit" \
-  grep -qx 'space  *3\.9 MiB in files (limit 4\.0 MiB), .* in snapshots' "$mnt/.quorumfs/status"
+  grep -qx 'space  *3\.9 MiB in files (limit 4\.0 MiB)' "$mnt/.quorumfs/status"
 health() { "$QUORUMFS" status "$mnt" | head -1; echo "${PIPESTATUS[0]}"; }
 is "$(health)" "DEGRADED: all 5 nodes are up; the store is close to its size limit, so large writes may fail (warning: all nodes share one disk)
 1" "status reports DEGRADED when the store is nearly full"

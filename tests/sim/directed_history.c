@@ -544,6 +544,128 @@ static void test_snapshots_are_deleted_when_space_is_low(void) {
   harness_free(harness);
 }
 
+/* ---- The budget of disk space ---- */
+
+#define MIB (1u << 20)
+
+/* Writes a value of 1 MiB, waits for an automatic snapshot and deletes the value. This adds 3 MiB
+ * to the history. */
+static void add_history(Harness *harness, const char *key) {
+  g_autofree char *value = g_strnfill(MIB, 'v');
+  put(harness, key, value);
+  harness_run(harness, 2 * STEP_US);
+  g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
+  harness_run(harness, 2 * STEP_US);
+}
+
+static QfsEngineStatus *status_of(Harness *harness) {
+  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
+  qfs_coordinator_status(harness->coordinator, status);
+  return status;
+}
+
+static void assert_history(Harness *harness, guint mib, QfsHistoryLimit shortened_by) {
+  QfsEngineStatus *status = status_of(harness);
+  g_assert_cmpuint(status->history_budget.used / MIB, ==, mib);
+  g_assert_cmpuint(status->history_shortened.snapshots, >, 0);
+  g_assert_cmpint(status->history_shortened.limit, ==, shortened_by);
+  qfs_engine_status_free(status);
+}
+
+static Harness *harness_with_history_size(guint64 bytes) {
+  Harness *harness = harness_with_history(3600);
+  harness_kill(harness);
+  harness->config.history_size = bytes;
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, ALL);
+  return harness;
+}
+
+static void set_free_bytes(Harness *harness, guint64 bytes) {
+  for (guint node = 1; node <= harness->nodes; node++)
+    harness->node[node].disk->free_bytes = bytes;
+}
+
+static void test_oldest_snapshots_go_beyond_history_size(void) {
+  Harness *harness = harness_with_history_size(8 * MIB);
+  g_autofree char *value = g_strnfill(MIB, 'v');
+  put(harness, "named", value);
+  const guint64 snapshot = take_snapshot(harness, "s");
+  g_assert_cmpint(harness_remove(harness, "named"), ==, QFS_OK);
+  add_history(harness, "first");
+  add_history(harness, "second");
+  add_history(harness, "third");
+  assert_history(harness, 6, QFS_HISTORY_LIMIT_HISTORY_SIZE);
+  g_assert_false(has_snapshot_with(harness, "first", value));
+  g_assert_true(has_snapshot_with(harness, "second", value));
+  g_assert_true(has_snapshot_with(harness, "third", value));
+  assert_was(harness, snapshot, "named", value);
+  harness_free(harness);
+}
+
+static void test_held_snapshot_costs_no_newer_ones(void) {
+  Harness *harness = harness_with_history_size(8 * MIB);
+  g_autofree char *value = g_strnfill(MIB, 'v');
+  add_history(harness, "first");
+  g_autoptr(GArray) snapshots = snapshots_of(harness);
+  const guint64 held = g_array_index(snapshots, QfsSnapshot, snapshots->len - 2).position;
+  QfsRequest *hold = snapshots_request(QFS_SNAPSHOTS_HOLD, NULL),
+             *release = snapshots_request(QFS_SNAPSHOTS_RELEASE, NULL);
+  hold->snapshot = release->snapshot = held;
+  g_assert_cmpint(harness_wait(harness, hold), ==, QFS_OK);
+  add_history(harness, "second");
+  add_history(harness, "third");
+  assert_was(harness, held, "first", value);
+  g_assert_true(has_snapshot_with(harness, "second", value));
+  g_assert_cmpint(harness_wait(harness, release), ==, QFS_OK);
+  harness_run(harness, 70 * HARNESS_SECOND);
+  assert_history(harness, 6, QFS_HISTORY_LIMIT_HISTORY_SIZE);
+  harness_free(harness);
+}
+
+static void test_chunks_of_an_updated_file_count_as_history(void) {
+  /* Only the first update after the snapshot stores a historical version. The deletion stores
+   * none, but leaves all chunks to that version. */
+  Harness *harness = harness_with_history_size(2 * MIB);
+  g_autofree char *value = g_strnfill(MIB, 'v');
+  put(harness, "key", value);
+  harness_run(harness, 2 * STEP_US);
+  patch(harness, "key", 0, "x");
+  harness_run(harness, STEP_US / 2);
+  g_assert_cmpint(harness_remove(harness, "key"), ==, QFS_OK);
+  harness_run(harness, 2 * STEP_US);
+  assert_history(harness, 0, QFS_HISTORY_LIMIT_HISTORY_SIZE);
+  harness_free(harness);
+}
+
+static void test_a_tenth_of_the_disk_stays_free(void) {
+  const guint64 tenth = (1u << 30) / 10;
+  Harness *harness = harness_with_history(3600);
+  g_autofree char *value = g_strnfill(MIB, 'v');
+  add_history(harness, "first");
+  add_history(harness, "second");
+  add_history(harness, "third");
+  /* Another program takes slightly too much, and the nodes return the space of the oldest snapshot
+   * only a little after its chunks were deleted. One snapshot must suffice nevertheless. */
+  const guint chunks = count_chunks(harness);
+  set_free_bytes(harness, tenth - MIB / 4);
+  for (guint ms = 0; ms < 60000 && count_chunks(harness) == chunks; ms++)
+    harness_run(harness, 1000);
+  harness_run(harness, HARNESS_SECOND / 2);
+  set_free_bytes(harness, tenth + MIB / 4);
+  harness_run(harness, 2 * STEP_US);
+  assert_history(harness, 6, QFS_HISTORY_LIMIT_DISK);
+
+  set_free_bytes(harness, tenth / 2);
+  add_history(harness, "fourth");
+  g_assert_cmpuint(count_snapshots(harness), ==, 0);
+  g_assert_cmpuint(count_chunks(harness), ==, 0);
+  set_free_bytes(harness, 2 * tenth);
+  add_history(harness, "fifth");
+  g_assert_true(has_snapshot_with(harness, "fifth", value));
+  harness_free(harness);
+}
+
 /* ---- Data loss ---- */
 
 static void test_reading_a_lost_file_returns_an_error(void) {
@@ -755,6 +877,12 @@ void directed_history_add(void) {
   harness_add("/history/stale-reader-gets-no-zeros", test_stale_reader_gets_no_zeros);
   harness_add("/history/snapshots-are-deleted-when-space-is-low",
               test_snapshots_are_deleted_when_space_is_low);
+  harness_add("/history/oldest-snapshots-go-beyond-history-size",
+              test_oldest_snapshots_go_beyond_history_size);
+  harness_add("/history/held-snapshot-costs-no-newer-ones", test_held_snapshot_costs_no_newer_ones);
+  harness_add("/history/chunks-of-an-updated-file-count-as-history",
+              test_chunks_of_an_updated_file_count_as_history);
+  harness_add("/history/a-tenth-of-the-disk-stays-free", test_a_tenth_of_the_disk_stays_free);
   harness_add("/history/reading-a-lost-file-returns-an-error",
               test_reading_a_lost_file_returns_an_error);
 }

@@ -279,6 +279,7 @@ static QfsChunk *chunk_dup(const QfsChunk *chunk, gboolean with_data) {
   QfsChunk *copy = g_new(QfsChunk, 1);
   *copy = *chunk;
   copy->data = with_data ? g_bytes_ref(chunk->data) : NULL;
+  copy->listed_bytes = chunk->data != NULL ? (guint32)g_bytes_get_size(chunk->data) : 0;
   return copy;
 }
 

@@ -57,6 +57,8 @@ SimSnapshots *sim_snapshots_new(Sim *sim) {
   sim->config.history_s =
       sim_random_percent(&sim->random, 15) ? 0 : 1 + sim_random_below(&sim->random, 30);
   sim->config.snapshot_interval_ms = (guint)sim_random_spread(&sim->random, 20, 2000);
+  if (sim->config.snapshot_interval_ms % 4 == 0) /* Some runs have a budget that they exceed. */
+    sim->config.history_size = (guint64)sim->config.snapshot_interval_ms * 1024;
   return reader;
 }
 

@@ -284,6 +284,7 @@ static void test_etcd_refused(void) {
       {"endpoints=http://a", "requires engine=etcd"},
       {"read_leases", "requires engine=etcd"},
       {"nodes=3," ETCD, "option nodes does not apply to engine=etcd"},
+      {ETCD "history_size=1G", "option history_size does not apply"},
       {ETCD "history=1d", "option history does not apply"},
       {ETCD "faults", "does not apply"},
       {ETCD "endpoints=a:2379", "expected URLs"},
@@ -336,7 +337,7 @@ static void test_settings(void) {
       {"sync,sync=off", "sync=off"},
       {"nosync", "sync=off"},
       {"history=3600,snapshot_interval=3600", "history=1h,snapshot_interval=3600ms"},
-      {"ro,history=0,size=1M,scrub_interval=0", "scrub_interval=0"},
+      {"ro,history=0,history_size=1M,size=1M,scrub_interval=0", "scrub_interval=0"},
   };
   for (gsize i = 0; i < G_N_ELEMENTS(cases); i++) {
     g_autoptr(QfsOptions) options = parse(cases[i][0]);

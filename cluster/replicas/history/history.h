@@ -1,7 +1,8 @@
 /* history.h - creating, reading and deleting snapshots, and collecting the versions that they no
  * longer need.
  *
- *   snapshots.c        creates and deletes snapshots, also to free space on a full disk
+ *   snapshots.c        creates and deletes snapshots
+ *   budget.c           decides which automatic snapshots to delete to save disk space
  *   snapshot_record.c  converts between a snapshot and the record that stores it
  *   read.c             serves GET and LIST from a snapshot
  *   sweep.c            deletes unneeded historical versions and counts the size of the rest
@@ -44,22 +45,35 @@ gboolean qfs_history_may_lack(const QfsCoordinator *c, guint64 position, const c
 /* Returns TRUE if enough nodes can be read and written to create or delete snapshots and to
  * delete unneeded historical versions. */
 gboolean qfs_history_may_work(const QfsCoordinator *c);
-/* Notes that the deletion of old snapshots has made progress in freeing disk space, and extends
- * the deadlines of the writes that wait for that space. */
-void qfs_history_note_progress(QfsCoordinator *c);
+/* Starts deleting a snapshot. `is_urgent` means that its disk space is needed soon. */
+void qfs_snapshot_delete(QfsCoordinator *c, QfsSnapshotEntry *kept, gboolean is_urgent);
+/* Returns TRUE while snapshots are being deleted, or their versions are urgently collected. */
+gboolean qfs_history_is_collecting(const QfsCoordinator *c);
 
 /* Called before each change to the store. Schedules the next automatic snapshot. Before the
  * first change after mounting, also takes a snapshot immediately. */
 void qfs_history_before_change(QfsCoordinator *c);
-/* Called when a write lacks disk space. Deletes all automatic snapshots except those that a
- * QFS_SNAPSHOTS_HOLD request protects. */
-void qfs_history_free_space(QfsCoordinator *c);
 /* Called when the record of `key` is lost. Notes that existing snapshots may be missing entries
  * of the key's directory. */
 void qfs_history_record_lost(QfsCoordinator *c, const char *key);
 /* Called when data was lost with evicted nodes. Notes that existing snapshots may be missing
  * entries of any directory. */
 void qfs_history_keys_lost(QfsCoordinator *c);
+
+/* ---- budget.c ---- */
+
+/* Returns the disk space that automatic snapshots use and may use. */
+QfsBudget qfs_budget(const QfsCoordinator *c);
+/* Takes the next step in shortening the history, if it exceeds its budget. */
+void qfs_budget_consider(QfsCoordinator *c);
+/* Called each time that a write lacks disk space. If history can free any, this lowers the budget
+ * and makes the write wait. */
+void qfs_budget_out_of_space(QfsCoordinator *c);
+/* Notes that the deletion of old snapshots has made progress in freeing disk space, and extends
+ * the deadlines of the writes that wait for that space. */
+void qfs_history_note_progress(QfsCoordinator *c);
+/* Returns TRUE if the snapshot is held (QFS_SNAPSHOTS_HOLD) or was read in the last minute. */
+gboolean qfs_snapshot_is_in_use(const QfsCoordinator *c, const QfsSnapshotEntry *kept);
 
 /* ---- snapshot_record.c ---- */
 

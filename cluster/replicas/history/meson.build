@@ -1,4 +1,5 @@
 cluster_sources += files(
+  'budget.c',
   'read.c',
   'snapshot_record.c',
   'snapshots.c',

@@ -9,21 +9,15 @@
  * be restored, and likewise after history was deleted on request.
  *
  * Old automatic snapshots expire when a new one becomes readable (cluster/retention.h).
- * Automatic snapshots may use as much of a disk as is still free on it. Beyond that, the older
- * half of them is deleted. When a write waits for disk space, all of them are deleted. A
- * snapshot that is held (QFS_SNAPSHOTS_HOLD) is deleted only on request. No automatic snapshot
- * is taken while a disk is nearly full, so that deleting a file frees space.
+ * They are deleted earlier if they exceed their budget of disk space (budget.c). A snapshot that is
+ * held (QFS_SNAPSHOTS_HOLD) is deleted only on request.
  */
 #include "cluster/replicas/coordinator_private.h"
-#include "cluster/replicas/node/node.h"
 #include "storage/broken.h"
 
 #include <string.h>
 
 #define RETRY_US (500 * 1000)
-/* A snapshot that was read within this time is deleted automatically only if a write needs the
- * space, because a user may be copying from it. */
-#define IN_USE_US (60 * G_USEC_PER_SEC)
 /* A request to list the snapshots waits for an unfinished snapshot that was taken within this
  * time. */
 #define AWAITED_US (2 * G_USEC_PER_SEC)
@@ -44,25 +38,6 @@ static void snapshot_free(gpointer data) {
   g_free(kept);
 }
 
-static gboolean is_automatic(const QfsSnapshotEntry *kept) {
-  return kept->snapshot.name == NULL && kept->lost_in == NULL && kept->state != SNAPSHOT_DELETING;
-}
-
-typedef enum { TO_SAVE_SPACE, FOR_A_WRITE, ON_REQUEST } DeleteReason;
-
-static gboolean may_end(const QfsCoordinator *c, const QfsSnapshotEntry *kept, DeleteReason why) {
-  const gboolean is_in_use = kept->read_us != 0 && now_us(c) - kept->read_us < IN_USE_US;
-  return is_automatic(kept) && (why == ON_REQUEST || kept->holds == 0) &&
-         (why != TO_SAVE_SPACE || !is_in_use);
-}
-
-static guint count_that_may_end(const QfsCoordinator *c, DeleteReason why) {
-  guint n = 0;
-  for (guint i = 0; i < c->history.snapshots->len; i++)
-    n += may_end(c, snapshot_at(c, i), why);
-  return n;
-}
-
 gboolean qfs_history_may_work(const QfsCoordinator *c) {
   return qfs_can_write(c) && !c->view_dirty && !c->blocked &&
          (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) == 0 &&
@@ -81,19 +56,17 @@ static QfsSnapshotEntry *take(QfsCoordinator *c) {
   return kept;
 }
 
-static void end(QfsCoordinator *c, QfsSnapshotEntry *kept, gboolean is_urgent) {
+void qfs_snapshot_delete(QfsCoordinator *c, QfsSnapshotEntry *kept, gboolean is_urgent) {
   kept->state = SNAPSHOT_DELETING;
   kept->is_urgent = is_urgent;
   kept->seq = kept->round = 0;
   c->history.is_busy = TRUE;
 }
 
-static void end_oldest_automatic(QfsCoordinator *c, guint n, DeleteReason why) {
-  for (guint i = 0; i < c->history.snapshots->len && n > 0; i++)
-    if (may_end(c, snapshot_at(c, i), why)) {
-      end(c, snapshot_at(c, i), TRUE);
-      n--;
-    }
+static void end_all_automatic(QfsCoordinator *c) {
+  for (guint i = 0; i < c->history.snapshots->len; i++)
+    if (qfs_snapshot_is_automatic(snapshot_at(c, i)))
+      qfs_snapshot_delete(c, snapshot_at(c, i), TRUE);
 }
 
 static void end_by_age(QfsCoordinator *c, const QfsSnapshotEntry *newest) {
@@ -101,85 +74,22 @@ static void end_by_age(QfsCoordinator *c, const QfsSnapshotEntry *newest) {
   for (guint i = c->history.snapshots->len; i-- > 0;) {
     QfsSnapshotEntry *kept = snapshot_at(c, i);
     if (kept->snapshot.position >= newest->snapshot.position || kept->state != SNAPSHOT_READABLE ||
-        !is_automatic(kept))
+        !qfs_snapshot_is_automatic(kept))
       continue;
-    if (!may_end(c, kept, TO_SAVE_SPACE) ||
+    if (qfs_snapshot_is_in_use(c, kept) ||
         qfs_snapshot_should_keep(kept->snapshot.uptime_s, next_s, newest->snapshot.uptime_s,
                                  c->config.history_s))
       next_s = kept->snapshot.uptime_s;
     else
-      end(c, kept, FALSE);
+      qfs_snapshot_delete(c, kept, FALSE);
   }
 }
 
-/* ---- Disk space ---- */
-
-static gboolean is_a_disk_nearly_full(const QfsCoordinator *c) {
-  const guint replicas = qfs_replicas(c), files = MAX(qfs_coordinator_nodes(c), replicas);
-  for (QfsNodeSet rest = qfs_peers_in(c, PEER_TRUSTED); rest != 0; rest &= rest - 1)
-    if (qfs_node_stats_are_nearly_full(&c->peer[__builtin_ctzll(rest) + 1].stats, files, replicas))
-      return TRUE;
-  return FALSE;
-}
-
-static gboolean is_low_on_space(const QfsCoordinator *c) {
-  const guint replicas = qfs_replicas(c);
-  const QfsNodeSet nodes = qfs_peers_in(c, PEER_TRUSTED);
-  if (c->config.size_max != 0 && qfs_quota_used(c) + c->history.history_bytes > c->config.size_max)
-    return TRUE;
-  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1) {
-    const QfsReplicaStats *stats = &c->peer[__builtin_ctzll(rest) + 1].stats;
-    guint sharers = 0;
-    for (guint i = 1; i <= c->n_peers; i++)
-      sharers += qfs_set_has(nodes, i) && c->peer[i].stats.disk == stats->disk;
-    const guint64 taken = c->history.history_bytes * replicas * sharers / qfs_set_size(nodes);
-    if (stats->disk_total != 0 && taken > stats->disk_free + stats->reusable * sharers)
-      return TRUE;
-  }
-  return is_a_disk_nearly_full(c);
-}
-
-static gboolean is_freeing_space(const QfsCoordinator *c) {
+gboolean qfs_history_is_collecting(const QfsCoordinator *c) {
   for (guint i = 0; i < c->history.snapshots->len; i++)
     if (snapshot_at(c, i)->state == SNAPSHOT_DELETING)
       return TRUE;
   return c->history.sweep.is_urgent || qfs_history_has_sweep_candidates(c);
-}
-
-void qfs_history_free_space(QfsCoordinator *c) {
-  const guint n = BROKEN(history_stays_on_full_disk) ? 0 : count_that_may_end(c, FOR_A_WRITE);
-  if (n > 0)
-    qfs_log(c, G_LOG_LEVEL_MESSAGE, "a write needs more space: deleting all automatic snapshots");
-  end_oldest_automatic(c, n, FOR_A_WRITE);
-  if (c->history.sweep.has_garbage && !c->history.sweep.is_urgent)
-    qfs_sweep_want(c, TRUE);
-  if (c->history.freeing_since_us == 0 && is_freeing_space(c))
-    c->history.freeing_since_us = c->history.freed_space_us = now_us(c);
-}
-
-void qfs_history_note_progress(QfsCoordinator *c) {
-  if (c->history.freeing_since_us == 0)
-    return;
-  qfs_ops_extend_deadlines(c, now_us(c) - c->history.freed_space_us, TRUE);
-  c->history.freed_space_us = now_us(c);
-}
-
-static void enforce_space_limit(QfsCoordinator *c) {
-  if (is_freeing_space(c))
-    return;
-  if (c->history.freeing_since_us != 0 && qfs_garbage_waits(c))
-    qfs_sync_round_schedule_now(c);
-  c->history.freeing_since_us = 0;
-  const guint n = count_that_may_end(c, TO_SAVE_SPACE);
-  if (n == 0 || c->history.history_bytes == 0 || !is_low_on_space(c))
-    return;
-  if (c->history.sweep.has_garbage) {
-    qfs_sweep_want(c, TRUE);
-    return;
-  }
-  qfs_log(c, G_LOG_LEVEL_MESSAGE, "space is low: deleting %u of %u automatic snapshots",
-          (n + 1) / 2, n);
-  end_oldest_automatic(c, (n + 1) / 2, TO_SAVE_SPACE);
 }
 
 /* ---- Automatic snapshots ---- */
@@ -193,7 +103,7 @@ static gboolean has_rows(const QfsCoordinator *c) {
 
 static gboolean may_take_automatic(const QfsCoordinator *c) {
   return !c->blocked && !qfs_has_lost_keys(c) && c->history.freeing_since_us == 0 &&
-         !is_a_disk_nearly_full(c);
+         qfs_budget(c).bytes > 0;
 }
 
 void qfs_history_before_change(QfsCoordinator *c) {
@@ -209,7 +119,7 @@ void qfs_history_before_change(QfsCoordinator *c) {
 static gboolean is_automatic_in_progress(const QfsCoordinator *c) {
   const guint n = c->history.snapshots->len;
   return n > 0 && snapshot_at(c, n - 1)->state < SNAPSHOT_READABLE &&
-         is_automatic(snapshot_at(c, n - 1));
+         qfs_snapshot_is_automatic(snapshot_at(c, n - 1));
 }
 
 static void take_automatic_if_due(QfsCoordinator *c) {
@@ -269,7 +179,7 @@ void qfs_history_keys_lost(QfsCoordinator *c) {
 static void delete_unneeded_loss_markers(QfsCoordinator *c) {
   for (guint i = 0; i < c->history.snapshots->len && snapshot_at(c, i)->lost_in != NULL; i++)
     if (snapshot_at(c, i)->state == SNAPSHOT_READABLE)
-      end(c, snapshot_at(c, i), FALSE);
+      qfs_snapshot_delete(c, snapshot_at(c, i), FALSE);
 }
 
 /* ---- State transitions ---- */
@@ -286,7 +196,7 @@ static void answer(QfsCoordinator *c, QfsSnapshotEntry *kept) {
 
 static gboolean is_time_taken(const QfsCoordinator *c, const QfsSnapshotEntry *kept) {
   for (guint i = 0; snapshot_at(c, i) != kept; i++)
-    if (is_automatic(snapshot_at(c, i)) &&
+    if (qfs_snapshot_is_automatic(snapshot_at(c, i)) &&
         snapshot_at(c, i)->snapshot.time_s == kept->snapshot.time_s)
       return TRUE;
   return FALSE;
@@ -296,7 +206,7 @@ static void store(QfsCoordinator *c, QfsSnapshotEntry *kept) {
   if (kept->state == SNAPSHOT_TAKEN) {
     kept->state = SNAPSHOT_STORED;
     kept->snapshot.uptime_s = MAX(kept->taken_us - c->history.uptime_base_us, 0) / G_USEC_PER_SEC;
-    while (is_automatic(kept) && is_time_taken(c, kept))
+    while (qfs_snapshot_is_automatic(kept) && is_time_taken(c, kept))
       kept->snapshot.time_s++;
   }
   GPtrArray *records = qfs_records_new();
@@ -329,7 +239,7 @@ static gboolean advance(QfsCoordinator *c, QfsSnapshotEntry *kept) {
       (c->durable_mark >= kept->seq || BROKEN(snapshot_acked_before_durable))) {
     kept->state = SNAPSHOT_READABLE;
     answer(c, kept);
-    if (is_automatic(kept))
+    if (qfs_snapshot_is_automatic(kept))
       end_by_age(c, kept);
     if (kept->is_urgent) /* Wake up any request that waits to list this snapshot. */
       qfs_wake_at(c, now_us(c));
@@ -381,7 +291,7 @@ static void end_loading(QfsCoordinator *c) {
   /* The daemon may have stopped before it had deleted all unneeded historical versions. */
   qfs_sweep_want(c, FALSE);
   if (c->config.history_s == 0)
-    end_oldest_automatic(c, G_MAXUINT, ON_REQUEST);
+    end_all_automatic(c);
 }
 
 static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboolean more,
@@ -457,7 +367,7 @@ void qfs_history_consider(QfsCoordinator *c) {
     return;
   delete_unneeded_loss_markers(c);
   qfs_sweep_consider(c);
-  enforce_space_limit(c);
+  qfs_budget_consider(c);
   if (c->history.is_busy)
     qfs_wake_at(c, now_us(c) + RETRY_US);
 }
@@ -466,7 +376,7 @@ void qfs_history_reconfigure(QfsCoordinator *c, const QfsCoordinatorConfig *prev
   if (c->config.history_s == 0) {
     /* If the snapshots are still being loaded, end_loading deletes them. */
     if (c->history.is_loaded)
-      end_oldest_automatic(c, G_MAXUINT, ON_REQUEST);
+      end_all_automatic(c);
     c->history.due_us = 0;
   } else if (previous->history_s == 0) {
     c->history.needs_first = TRUE;
@@ -505,7 +415,9 @@ void qfs_history_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->history_s = c->config.history_s;
   out->history_bytes = c->history.history_bytes;
   out->snapshots_bytes = c->history.snapshots_bytes;
-  out->history_gc_running = is_freeing_space(c);
+  out->history_gc_running = qfs_history_is_collecting(c);
+  out->history_budget = qfs_budget(c);
+  out->history_shortened = c->history.shortened;
 }
 
 static QfsSnapshotEntry *snapshot_named(const QfsCoordinator *c, const char *name) {
@@ -537,12 +449,12 @@ static void end_snapshot(QfsCoordinator *c, QfsOp *op) {
     qfs_op_finish(c, op, QFS_NOT_FOUND);
     return;
   }
-  end(c, kept, TRUE);
+  qfs_snapshot_delete(c, kept, TRUE);
   await(kept, op);
 }
 
 static void end_history(QfsCoordinator *c, QfsOp *op) {
-  end_oldest_automatic(c, G_MAXUINT, ON_REQUEST);
+  end_all_automatic(c);
   c->history.due_us = 0;
   c->history.needs_first = TRUE;
   qfs_sweep_want(c, TRUE);

@@ -60,24 +60,23 @@ static void begin_again(QfsCoordinator *c) {
 void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 bytes) {
   QfsSweep *sweep = c->history.sweep.run;
   gboolean is_in_snapshot = FALSE;
+  QfsSnapshotEntry *newest_automatic = NULL;
   for (guint i = 0; sweep != NULL && i < c->history.snapshots->len; i++) {
     QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
     if (qfs_snapshot_contains(kept, birth, until)) {
       kept->counted += bytes;
       is_in_snapshot |= kept->snapshot.name != NULL;
+      if (qfs_snapshot_is_automatic(kept))
+        newest_automatic = kept;
     }
   }
+  if (newest_automatic != NULL && !is_in_snapshot)
+    newest_automatic->counted_freed += bytes;
   if (sweep != NULL)
     *(is_in_snapshot ? &sweep->snapshots_bytes : &sweep->history_bytes) += bytes;
 }
 
 /* ---- Scanning the historical versions ---- */
-
-/* Estimates the disk space of a record without its chunks: the bytes stored inline, plus about
- * 256 bytes for SQLite's row and index entries. */
-static guint64 record_space(const QfsRecord *record) {
-  return 256 + qfs_record_stored(record) - MIN(qfs_record_stored(record), record->tail_offset);
-}
 
 static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, guint node, const GPtrArray *records) {
   g_autoptr(GPtrArray) tombstones = qfs_records_new();
@@ -93,7 +92,7 @@ static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, guint node, const GPt
       continue;
     const gboolean has_object = !qfs_object_is_none(record->object);
     if (qfs_history_contains(c, record->birth, until)) {
-      qfs_sweep_count(c, record->birth, until, record_space(record));
+      qfs_sweep_count(c, record->birth, until, qfs_record_disk_bytes(record));
       if (has_object)
         g_hash_table_add(sweep->objects, g_memdup2(&record->object, sizeof record->object));
       continue;
@@ -179,8 +178,10 @@ static void sweep_start(QfsCoordinator *c) {
       .nodes = qfs_listable(c),
       .objects = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL)};
   c->history.sweep.is_wanted = FALSE;
-  for (guint i = 0; i < c->history.snapshots->len; i++)
-    ((QfsSnapshotEntry *)c->history.snapshots->pdata[i])->counted = 0;
+  for (guint i = 0; i < c->history.snapshots->len; i++) {
+    QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+    kept->counted = kept->counted_freed = 0;
+  }
 }
 
 static void sweep_end(QfsCoordinator *c, const QfsSweep *sweep) {
@@ -188,6 +189,7 @@ static void sweep_end(QfsCoordinator *c, const QfsSweep *sweep) {
   for (guint i = 0; i < c->history.snapshots->len; i++) {
     QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
     kept->snapshot.space = kept->counted;
+    kept->freed_bytes = kept->counted_freed;
   }
   c->history.snapshots_bytes = sweep->snapshots_bytes;
   c->history.history_bytes = sweep->history_bytes;

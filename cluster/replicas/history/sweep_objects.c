@@ -121,20 +121,17 @@ typedef struct {
   /* Range of sequence numbers in which the historical versions that read this chunk row were
    * valid. `until` is 0 if no historical version reads the row. */
   guint64 birth, until;
-  guint64 bytes;
 } Need;
 
-static void note_reader(Need *need, const QfsRecord *record, guint64 index) {
+static void note_reader(Need *need, const QfsRecord *record) {
   guint64 until;
   g_autofree char *key = qfs_history_key_original(record->key, &until);
   if (key == NULL) {
     need->is_current = TRUE;
     return;
   }
-  const guint64 start = MIN(index * QFS_CHUNK_SIZE, record->tail_offset);
   need->birth = need->until == 0 ? record->birth : MIN(need->birth, record->birth);
   need->until = MAX(need->until, until);
-  need->bytes = MAX(need->bytes, MIN(record->tail_offset - start, QFS_CHUNK_SIZE));
 }
 
 /* Adds the unneeded rows among `rows` to `garbage` and, if requested, counts the size of the
@@ -151,7 +148,7 @@ static void sweep_group(QfsCoordinator *c, const QfsObjectSweep *run, QfsChunk *
     for (guint i = n; i-- > 0;) {
       needs[i].is_owned |= qfs_record_owns(records->pdata[k], rows[i]->version);
       if (qfs_chunk_is_read_by(rows[i], records->pdata[k], &is_covered))
-        note_reader(&needs[i], records->pdata[k], rows[i]->index);
+        note_reader(&needs[i], records->pdata[k]);
     }
   }
   for (guint i = 0; i < n; i++) {
@@ -160,7 +157,7 @@ static void sweep_group(QfsCoordinator *c, const QfsObjectSweep *run, QfsChunk *
     if (needs[i].until == 0 || BROKEN(object_sweep_ignores_history))
       g_ptr_array_add(garbage, qfs_chunk_copy(rows[i]));
     else if (run->counts)
-      qfs_sweep_count(c, needs[i].birth, needs[i].until, needs[i].bytes);
+      qfs_sweep_count(c, needs[i].birth, needs[i].until, qfs_chunk_disk_bytes(rows[i]));
   }
 }
 

@@ -138,9 +138,13 @@ gboolean qfs_node_stats_are_full(const QfsReplicaStats *stats, guint files) {
                                     stats->disk_free < SPACE_RESERVE / 4);
 }
 
+guint64 qfs_node_stats_headroom(const QfsReplicaStats *stats, guint files, guint replicas) {
+  return stats->pending_bytes * files + SPACE_RESERVE + 2 * space_of_copy(LARGEST_WRITE) * replicas;
+}
+
 gboolean qfs_node_stats_are_nearly_full(const QfsReplicaStats *stats, guint files, guint replicas) {
   return stats->disk_total != 0 &&
-         space_left(stats, files) < SPACE_RESERVE + 2 * space_of_copy(LARGEST_WRITE) * replicas;
+         stats->disk_free + stats->reusable < qfs_node_stats_headroom(stats, files, replicas);
 }
 
 gboolean qfs_node_stats_have_space(const QfsReplicaStats *stats, gsize payload, guint replicas,

@@ -53,6 +53,8 @@ void qfs_node_handle(QfsNode *node, GPtrArray *batch);
 /* Returns TRUE if a node with these statistics refuses even values of a few KiB. `files` is the
  * number of replica databases that may share its disk. */
 gboolean qfs_node_stats_are_full(const QfsReplicaStats *stats, guint files);
+/* Returns the free bytes that a node with these statistics needs in order not to be nearly full. */
+guint64 qfs_node_stats_headroom(const QfsReplicaStats *stats, guint files, guint replicas);
 /* Returns TRUE if a node with these statistics refuses the largest writes, or will after one
  * more such write. */
 gboolean qfs_node_stats_are_nearly_full(const QfsReplicaStats *stats, guint files, guint replicas);

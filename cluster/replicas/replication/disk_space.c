@@ -10,7 +10,7 @@
  *     their share of the node's data.
  * R3. A write fails with QFS_NO_SPACE only on the basis of fresh disk statistics. While garbage
  *     is being collected, the write waits for up to half of its timeout. Automatic snapshots are
- *     deleted first, and each step in freeing their space restarts that wait.
+ *     deleted first (history/budget.c), and each step in freeing their space restarts that wait.
  * R4. A garbage collector deletes only as many rows at once as the nodes' logs have space for.
  */
 #include "cluster/replicas/coordinator_private.h"

@@ -47,6 +47,10 @@ gboolean qfs_history_needs(const QfsCoordinator *c, const QfsRecord *version) {
   return version->key[0] != '/' || qfs_key_is_in(version->key, QFS_LINK_DIR);
 }
 
+gboolean qfs_snapshot_is_automatic(const QfsSnapshotEntry *kept) {
+  return kept->snapshot.name == NULL && kept->lost_in == NULL && kept->state != SNAPSHOT_DELETING;
+}
+
 gboolean qfs_snapshot_contains(const QfsSnapshotEntry *kept, guint64 birth, guint64 until) {
   return kept->lost_in == NULL && birth <= kept->snapshot.position &&
          kept->snapshot.position <= until;
@@ -104,6 +108,14 @@ guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records) {
   message->makes_space = TRUE;
   qfs_write_start(c, message, hashes, records->len, records->len > 1, NULL, NULL, written, NULL);
   return seq;
+}
+
+/* A version that is newer than every snapshot may still share chunks with a historical version.
+ * Replacing it then enlarges the history, which must be measured again. */
+void qfs_history_note_replaced(QfsCoordinator *c, const QfsRecord *version, guint64 snapshot) {
+  if (snapshot != 0 && version != NULL && !qfs_object_is_none(version->object) &&
+      qfs_spans_get(version->spans, 0).lo <= snapshot && !BROKEN(shared_chunks_not_measured))
+    c->history.sweep.is_wanted = TRUE;
 }
 
 void qfs_history_sweep_object(QfsCoordinator *c, guint64 seq, QfsObjectId object) {

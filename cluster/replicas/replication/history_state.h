@@ -57,9 +57,11 @@ typedef struct {
   guint holds;    /* Number of QFS_SNAPSHOTS_HOLD requests not yet released. */
   /* The operation that waits for this snapshot to be created or deleted (a reference), or NULL. */
   QfsOp *op;
-  /* Disk space of the snapshot, in bytes, as counted so far by the running pass over the
-   * historical versions. */
-  guint64 counted;
+  /* For an automatic snapshot: the disk space that is freed by deleting it, once all older
+   * automatic snapshots are deleted. In bytes for one replica, as last measured. */
+  guint64 freed_bytes;
+  /* snapshot.space and freed_bytes, as counted so far by the running sweep. */
+  guint64 counted, counted_freed;
   /* NULL for a real snapshot. Otherwise this entry only records that rows of the named directory
    * were lost, so that earlier snapshots may lack those rows. The name "*" stands for any
    * directory. */
@@ -72,6 +74,24 @@ typedef struct {
    * reached all replicas. */
   guint64 seq;
 } QfsSweepCandidate;
+
+/* The steps in shortening the history (history/budget.c). They follow each other in this order.
+ * BUDGET_MEASURING is skipped if the last measurement is current, and it returns to BUDGET_IDLE if
+ * history turns out to be within its budget. */
+typedef enum {
+  BUDGET_IDLE,
+  BUDGET_MEASURING, /* History seems to exceed its budget, and a sweep measures it again. */
+  BUDGET_DELETING,  /* The oldest snapshots and their versions are being deleted. */
+  BUDGET_RETURNING, /* The nodes are returning the freed space to their disks. */
+} QfsBudgetState;
+
+typedef struct {
+  QfsBudgetState state;
+  /* In BUDGET_RETURNING: the next sync round to wait for, the smallest total size in bytes that the
+   * nodes have reported, and the number of rounds since that report. */
+  guint64 round, least_bytes;
+  guint steady_rounds;
+} QfsBudgetProgress;
 
 typedef struct QfsSweep QfsSweep;
 typedef struct QfsObjectSweep QfsObjectSweep;
@@ -91,8 +111,9 @@ typedef struct {
   /* Time at which the next automatic snapshot is due, or 0 if nothing has changed since the last
    * one. */
   gint64 due_us;
-  /* Time at which history began to be deleted to free disk space for a write, or 0 if no write
-   * is waiting for that. */
+  QfsBudgetProgress budget;
+  QfsShortened shortened;
+  /* Time since which a write has waited for history to free disk space, or 0 if none is waiting. */
   gint64 freeing_since_us;
   gint64 freed_space_us; /* Time of the last progress in freeing disk space for a waiting write. */
 
@@ -136,6 +157,8 @@ gboolean qfs_history_use_snapshot(QfsCoordinator *c, guint64 position);
 /* Returns TRUE if a snapshot needs `version`, so that it must be stored as a historical version
  * before it is replaced. `version` may be NULL. */
 gboolean qfs_history_needs(const QfsCoordinator *c, const QfsRecord *version);
+/* Returns TRUE if the entry is an automatic snapshot that is not being deleted. */
+gboolean qfs_snapshot_is_automatic(const QfsSnapshotEntry *kept);
 /* Returns TRUE if the snapshot contains a version that was current from sequence number `birth`
  * up to `until`. */
 gboolean qfs_snapshot_contains(const QfsSnapshotEntry *kept, guint64 birth, guint64 until);
@@ -150,6 +173,9 @@ void qfs_history_preserve(QfsCoordinator *c, const QfsRecord *version);
  * only one record and later its tombstone. Takes ownership of `records`. May be called only
  * while the store accepts writes. */
 guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records);
+/* Notes that an acknowledged write has replaced `version`, which may be NULL. `snapshot` was the
+ * newest snapshot when the write was sent. */
+void qfs_history_note_replaced(QfsCoordinator *c, const QfsRecord *version, guint64 snapshot);
 /* Queues the large value `object` to be searched for chunks that no record needs any more after
  * operation `seq`. */
 void qfs_history_sweep_object(QfsCoordinator *c, guint64 seq, QfsObjectId object);

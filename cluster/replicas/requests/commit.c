@@ -82,6 +82,7 @@ void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq) {
   if (!BROKEN(notify_before_quorum))
     notify_watchers(t);
   for (guint i = 0; i < txn->n_writes; i++) {
+    qfs_history_note_replaced(c, txn->writes[i].base, t->snapshot);
     qfs_directory_note(c, txn->writes[i].record);
     qfs_key_acked(c, qfs_transaction_key(t, i), txn->writes[i].record);
     QFS_ANNOUNCE(key_changed, c, txn->writes[i].record->key);

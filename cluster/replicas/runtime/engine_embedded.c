@@ -295,6 +295,7 @@ QfsEngine *qfs_engine_open_embedded(const QfsEngineConfig *config, QfsEngineWatc
                                       .resized_data = self,
                                       .timeout_ms = config->timeout_ms,
                                       .has_history = TRUE,
+                                      .is_read_only = config->is_read_only,
                                       .record_cache_bytes = RECORD_CACHE_BYTES,
                                       .tombstone_gc_period_s = TOMBSTONE_GC_PERIOD_S,
                                       .scrubbed_ms = qfs_store_scrubbed_ms(store),

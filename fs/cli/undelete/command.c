@@ -239,15 +239,22 @@ static int choose_snapshot(Undelete *u) {
   }
   if (u->at != NULL)
     return CLI_OK;
+  static const char shortened[] =
+      " (history was shortened to save disk space; see 'quorumfs status')";
+  const gboolean is_shortened =
+      json_object_get_int_member_with_default(status, "history_shortened_snapshots", 0) > 0 ||
+      json_object_get_int_member_with_default(status, "history_budget_bytes", 1) == 0;
   if (json_array_get_length(snapshots) > 0)
     cli_fail(CLI_CODE_NOT_FOUND,
-             "undelete: %s: not found in any snapshot; the oldest snapshot is from %s", u->path,
-             time_of(snapshots, 0));
+             "undelete: %s: not found in any snapshot; the oldest snapshot is from %s%s", u->path,
+             time_of(snapshots, 0), is_shortened ? shortened : "");
   else
     cli_fail(CLI_CODE_NOT_FOUND,
              "undelete: %s: cannot restore it, because the store has no snapshots%s", u->path,
              json_object_get_int_member(status, "history_s") == 0
                  ? " (automatic snapshots are disabled by history=0)"
+             : is_shortened
+                 ? shortened
                  : " yet (the setting snapshot_interval determines how soon after a change one is "
                    "taken)");
   return CLI_FAILED;

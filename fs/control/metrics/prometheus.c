@@ -218,6 +218,15 @@ static void nodes(GString *out, const QfsEngineStatus *status) {
   }
 }
 
+static void disk_use(GString *out, const QfsDiskUse *use) {
+  header(out, "disk_bytes", "gauge",
+         "Disk space of all replicas, by purpose. The kind other covers logs and free pages.");
+  sample(out, "disk_bytes", "{kind=\"live\"}", use->live);
+  sample(out, "disk_bytes", "{kind=\"history\"}", use->history);
+  sample(out, "disk_bytes", "{kind=\"snapshots\"}", use->snapshots);
+  sample(out, "disk_bytes", "{kind=\"other\"}", use->other);
+}
+
 static void replicas(GString *out, const QfsControl *control, const QfsEngineStatus *status) {
   single(out, "nodes", "gauge", status->nodes, "Number of nodes in the store.");
   single(out, "replicas", "gauge", status->replicas, "Number of replicas of each key.");
@@ -237,6 +246,11 @@ static void replicas(GString *out, const QfsControl *control, const QfsEngineSta
          "freed when disk space runs low.");
   single(out, "snapshots_bytes", "gauge", status->snapshots_bytes,
          "Size of the old versions that named snapshots keep, counting one replica.");
+  disk_use(out, &status->disk_use);
+  single(out, "history_budget_bytes", "gauge", status->history_budget.bytes,
+         "Disk space that automatic snapshots may use in all replicas. At 0, none are taken.");
+  single(out, "history_shortened_snapshots_total", "counter", status->history_shortened.snapshots,
+         "Automatic snapshots that were deleted early because history exceeded its budget.");
   single(out, "size_max_bytes", "gauge", qfs_engine_setting(control->engine, QFS_SETTING_SIZE),
          "Limit on the total size of all files, from the size setting, or 0 if there is no limit.");
   single(out, "lost_files", "gauge", status->lost_files,

@@ -20,9 +20,21 @@ static void append_history(GString *out, const QfsEngineStatus *status) {
     return;
   }
   g_autofree char *since = qfs_snapshot_time_text(oldest->time_s),
-                  *space = status_size_text(status->history_bytes);
+                  *space = status_size_text(status->disk_use.history);
   g_string_append_printf(out, "history    %u automatic snapshot%s since %s, using %s\n", n,
                          n == 1 ? "" : "s", since, space);
+}
+
+static void append_budget(GString *out, const QfsEngineStatus *status) {
+  const guint64 deleted = status->history_shortened.snapshots;
+  g_autofree char *budget = status_size_text(status->history_budget.bytes);
+  g_string_append_printf(out, "           it may use %s %s\n", budget,
+                         qfs_history_limit_purpose(status->history_budget.limit));
+  if (deleted > 0)
+    g_string_append_printf(out,
+                           "           %" G_GUINT64_FORMAT
+                           " snapshot%s deleted early to save space since the mount\n",
+                           deleted, deleted == 1 ? "" : "s");
 }
 
 void control_append_history(GString *out, const QfsEngineStatus *status, gboolean with_names) {
@@ -31,6 +43,8 @@ void control_append_history(GString *out, const QfsEngineStatus *status, gboolea
     return;
   }
   append_history(out, status);
+  if (status->history_s != 0)
+    append_budget(out, status);
   g_autoptr(GString) lines = g_string_new(NULL);
   guint n = 0;
   for (guint i = 0; i < status->snapshots->len; i++) {
@@ -39,20 +53,28 @@ void control_append_history(GString *out, const QfsEngineStatus *status, gboolea
     if (snapshot->name == NULL || !with_names)
       continue;
     g_autofree char *time = qfs_snapshot_time_text(snapshot->time_s),
-                    *space = status_size_text(snapshot->space), *name = g_strdup(snapshot->name);
+                    *space = status_size_text(snapshot->space * status->replicas),
+                    *name = g_strdup(snapshot->name);
     g_string_append_printf(lines, "           %s  %9s  %s\n", time, space,
                            g_strdelimit(qfs_printable(name), "\n\t", '?'));
   }
-  g_autofree char *space = status_size_text(status->snapshots_bytes);
+  g_autofree char *space = status_size_text(status->disk_use.snapshots);
   if (n > 0)
-    g_string_append_printf(out, "snapshots  %u named, keeping %s of replaced or deleted data\n%s",
-                           n, space, lines->str);
+    g_string_append_printf(out, "snapshots  %u named, using %s for replaced or deleted data\n%s", n,
+                           space, lines->str);
 }
 
 void control_add_history(JsonBuilder *json, const QfsEngineStatus *status, gboolean with_names) {
   status_add_number(json, "history_s", status->history_s);
   status_add_number(json, "history_bytes", status->history_bytes);
   status_add_number(json, "snapshots_bytes", status->snapshots_bytes);
+  const QfsShortened *shortened = &status->history_shortened;
+  status_add_number(json, "history_budget_bytes", status->history_budget.bytes);
+  status_add_text(json, "history_limited_by", qfs_history_limit_name(status->history_budget.limit));
+  status_add_number(json, "history_shortened_snapshots", shortened->snapshots);
+  status_add_number(json, "history_shortened_ms", (guint64)MAX(shortened->at_ms, 0));
+  status_add_text(json, "history_shortened_by",
+                  shortened->snapshots > 0 ? qfs_history_limit_name(shortened->limit) : NULL);
   status_add_flag(json, "history_gc_running", status->history_gc_running);
   status_add_text(json, "history_gc_waits_for", status->quorum ? NULL : "a quorum");
   json_builder_set_member_name(json, "snapshots");

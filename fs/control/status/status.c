@@ -178,18 +178,43 @@ static void append_log(GString *out, const QfsControl *control) {
                          strlen(command) > 80 - STATUS_LABEL_WIDTH ? "" : "           ", command);
 }
 
+static void append_disk_use(GString *out, const QfsDiskUse *use) {
+  g_autofree char *total = status_size_text(use->total), *live = status_size_text(use->live),
+                  *history = status_size_text(use->history),
+                  *snapshots = status_size_text(use->snapshots),
+                  *other = status_size_text(use->other);
+  g_string_append_printf(out,
+                         "disk use   %s in all replicas: %s live data, %s history,\n"
+                         "           %s named snapshots, %s logs and free pages\n",
+                         total, live, history, snapshots, other);
+}
+
+/* Appends a line if the budget of disk space has cost the user any history. */
+static void append_budget(GString *out, const QfsEngineStatus *status) {
+  const QfsShortened *shortened = &status->history_shortened;
+  if (status->history_s != 0 && status->history_budget.bytes == 0) {
+    g_string_append_printf(out, "history    suspended %s; rm cannot be undone\n",
+                           qfs_history_limit_purpose(status->history_budget.limit));
+  } else if (shortened->snapshots > 0) {
+    g_autofree char *when = ago(shortened->at_ms * 1000);
+    g_string_append_printf(out, "history    shortened %s %s\n", when,
+                           qfs_history_limit_purpose(shortened->limit));
+  }
+}
+
 static void append_space(GString *out, const QfsEngineStatus *status, guint64 size_max) {
   if (status->recovering) {
     g_string_append(out, "space      not known until the store has started\n");
     return;
   }
   g_autofree char *used = status_size_text(status->value_bytes),
-                  *limit = status_size_text(size_max),
-                  *kept = status_size_text(status->history_bytes + status->snapshots_bytes);
+                  *limit = status_size_text(size_max);
   g_string_append_printf(out, "space      %s in files", used);
   if (size_max != 0)
     g_string_append_printf(out, " (limit %s)", limit);
-  g_string_append_printf(out, ", %s in snapshots\n", kept);
+  g_string_append_c(out, '\n');
+  append_disk_use(out, &status->disk_use);
+  append_budget(out, status);
 }
 
 static const char *plural(guint64 count) {
@@ -491,6 +516,11 @@ static void add_replicas(JsonBuilder *json, const QfsControl *control,
   status_add_number(json, "epoch", status->epoch);
   status_add_number(json, "value_bytes", status->value_bytes);
   status_add_number(json, "size_max_bytes", qfs_engine_setting(control->engine, QFS_SETTING_SIZE));
+  status_add_number(json, "disk_bytes", status->disk_use.total);
+  status_add_number(json, "disk_live_bytes", status->disk_use.live);
+  status_add_number(json, "disk_history_bytes", status->disk_use.history);
+  status_add_number(json, "disk_snapshots_bytes", status->disk_use.snapshots);
+  status_add_number(json, "disk_other_bytes", status->disk_use.other);
   control_add_history(json, status, with_names);
   status_add_number(json, "non_durable_versions", status->non_durable);
   status_add_number(json, "lost_files", status->lost_files);

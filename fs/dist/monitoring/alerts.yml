@@ -27,8 +27,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: node {{ $labels.node }} has been out of sync for 15 minutes"
           description: "Run 'quorumfs status' to see the cause and how to fix it."
+      # Automatic snapshots may fill a disk until a tenth is free, so the threshold is below that.
       - alert: QuorumfsDiskNearlyFull
-        expr: quorumfs_node_disk_free_bytes / (quorumfs_node_disk_total_bytes > 0) < 0.1
+        expr: quorumfs_node_disk_free_bytes / (quorumfs_node_disk_total_bytes > 0) < 0.08
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -1,0 +1,58 @@
+/* disk_use.c - measures the disk space of a replica's files, and estimates that of single rows.
+ *
+ * The estimates follow SQLite's file format (sqlite.org/fileformat2.html, 1.6) and the tables in
+ * schema.c.
+ */
+#include "storage/sqlite/disk_use.h"
+
+#include "storage/files/chunk_file.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define PAGE_BYTES 4096
+/* Typical sizes of a row's fixed columns, and of its entries in all indexes apart from the key. */
+#define RECORD_ROW_BYTES 130
+#define RECORD_INDEX_BYTES 50
+#define CHUNK_ROW_BYTES 70
+#define CHUNK_INDEX_BYTES 90
+/* A record's key is stored in its row and in two indexes. */
+#define KEY_INDEXES 2
+
+/* Returns the share of the table's pages that a row of `bytes` takes. Overflow pages are full. The
+ * rest of the row shares a page with as many rows of its size as fit. */
+static guint64 row_disk_bytes(guint64 bytes) {
+  const guint64 rest = bytes % PAGE_BYTES;
+  return bytes - rest + (rest != 0 ? PAGE_BYTES / (PAGE_BYTES / rest) : 0);
+}
+
+guint64 qfs_record_disk_bytes(const QfsRecord *record) {
+  const guint64 key = strlen(record->key);
+  const guint64 tail = record->attr.size - MIN(record->attr.size, record->tail_offset);
+  return RECORD_INDEX_BYTES + KEY_INDEXES * key +
+         row_disk_bytes(RECORD_ROW_BYTES + key + g_bytes_get_size(record->xattrs) +
+                        g_bytes_get_size(record->spans) + MIN(tail, qfs_record_stored(record)));
+}
+
+guint64 qfs_chunk_disk_bytes(const QfsChunk *chunk) {
+  const guint64 bytes = chunk->listed_bytes;
+  if (!chunk->is_patch && bytes < QFS_BLOCKS_MIN_BYTES)
+    return CHUNK_INDEX_BYTES + row_disk_bytes(CHUNK_ROW_BYTES + bytes);
+  return CHUNK_INDEX_BYTES + CHUNK_ROW_BYTES + (bytes + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
+}
+
+guint64 qfs_replica_disk_bytes(const char *dir) {
+  DIR *entries = opendir(dir);
+  guint64 bytes = 0;
+  struct stat st;
+  if (entries == NULL)
+    return 0;
+  for (const struct dirent *entry; (entry = readdir(entries)) != NULL;)
+    if ((g_str_has_prefix(entry->d_name, "replica.") || strcmp(entry->d_name, ".") == 0) &&
+        fstatat(dirfd(entries), entry->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0)
+      bytes += (guint64)st.st_blocks * 512;
+  closedir(entries);
+  return bytes;
+}

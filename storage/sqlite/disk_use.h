@@ -1,0 +1,16 @@
+/* disk_use.h - measures the disk space of a replica's files. replica.h declares the estimates for
+ * single rows.
+ *
+ * Threading: the function has no state, and any thread may call it.
+ */
+#pragma once
+
+#include "storage/replica.h"
+
+G_BEGIN_DECLS
+
+/* Returns the bytes on disk of the directory `dir` and of all the replica's files in it, including
+ * quarantined ones, as du(1) counts it. Files that cannot be examined count as 0. Blocks. */
+guint64 qfs_replica_disk_bytes(const char *dir);
+
+G_END_DECLS
