@@ -174,6 +174,15 @@ gboolean qfs_replica_has_quarantine(const char *dir) {
   return g_file_test(file, G_FILE_TEST_EXISTS);
 }
 
+void qfs_replica_keep_database(const char *dir, const char *reason) {
+  g_autofree char *database = live_path(dir, ""), *kept_database = quarantine_path(dir, "");
+  g_autofree char *wal = live_path(dir, "-wal"), *kept_wal = quarantine_path(dir, "-wal");
+  if (link(database, kept_database) != 0)
+    return;
+  (void)!link(wal, kept_wal);
+  write_reason(dir, reason);
+}
+
 char *qfs_replica_quarantine_reason(const char *dir) {
   g_autofree char *path = quarantine_path(dir, ".txt");
   if (!qfs_replica_has_quarantine(dir))

@@ -34,6 +34,10 @@ char *qfs_replica_begin_replacement(const char *dir, GError **error);
 /* Deletes the database in `dir` and moves its replacement into place. The replacement must be
  * closed and on stable storage. The redo log and the chunk file stay. */
 gboolean qfs_replica_replace_database(const char *dir, GError **error);
+/* Gives the database in `dir` and its WAL a second name as a quarantined replica, so that they
+ * survive their replacement. Does nothing if a replica is already in quarantine or the file system
+ * has no hard links. */
+void qfs_replica_keep_database(const char *dir, const char *reason);
 /* Completes an interrupted replacement if the old database is gone, and otherwise undoes it.
  * Called when a replica is opened. */
 void qfs_replica_end_replacement(const char *dir);

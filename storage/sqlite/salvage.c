@@ -696,6 +696,9 @@ static gboolean salvage_locked(const char *dir, guint32 node, const QfsSalvagePe
   }
   if (s->error == NULL && out_pages != NULL)
     *out_pages = qfs_raw_reader_corrupt_pages(s->source.reader);
+  /* Pages that the disk could not read may be readable later, and a repair may then need them. */
+  if (s->error == NULL && qfs_raw_reader_has_failed(s->source.reader))
+    qfs_replica_keep_database(dir, "the disk could not read some pages of the database");
   close_source(&s->source);
   if (s->error == NULL)
     return qfs_replica_replace_database(dir, error);
