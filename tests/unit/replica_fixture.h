@@ -7,6 +7,7 @@
 #pragma once
 
 #include "storage/replica.h"
+#include "storage/sqlite/page_checksum.h"
 #include "tests/unit/remove_tree.h"
 
 #include <glib/gstdio.h>
@@ -77,14 +78,16 @@ static inline void flush_to_tables(QfsReplica *replica) {
   g_assert_true(replica->ops->record_scan(replica, 0, NULL, 1, rows, &more, NULL));
 }
 
-/* Flushes the write buffer and then runs `sql` on a separate connection, as a user of the
- * sqlite3 shell would. */
+/* Flushes the write buffer and then runs `sql` on a separate connection. The changed pages get
+ * valid checksums, so only the checks of rows can notice the change. */
 static inline void raw_sql(Fixture *fixture, const char *sql) {
   if (fixture->replica != NULL)
     flush_to_tables(fixture->replica);
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db", NULL);
   sqlite3 *db = NULL;
-  g_assert_cmpint(sqlite3_open(path, &db), ==, SQLITE_OK);
+  g_assert_cmpint(sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE,
+                                  qfs_page_checksum_vfs()),
+                  ==, SQLITE_OK);
   sqlite3_exec(db, sql, NULL, NULL, NULL);
   g_assert_cmpstr(sqlite3_errmsg(db), ==, "not an error");
   g_assert_cmpint(sqlite3_close(db), ==, SQLITE_OK);
@@ -98,7 +101,8 @@ static inline char *raw_text(Fixture *fixture, const char *sql) {
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db", NULL);
   sqlite3 *db = NULL;
   sqlite3_stmt *statement = NULL;
-  g_assert_cmpint(sqlite3_open(path, &db), ==, SQLITE_OK);
+  g_assert_cmpint(sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE, qfs_page_checksum_vfs()), ==,
+                  SQLITE_OK);
   g_assert_cmpint(sqlite3_prepare_v2(db, sql, -1, &statement, NULL), ==, SQLITE_OK);
   char *text = sqlite3_step(statement) == SQLITE_ROW
                    ? g_strdup((const char *)sqlite3_column_text(statement, 0))

@@ -95,7 +95,7 @@ static void put_big_endian(guint8 *to, guint n, guint value) {
  * table appears to have 400^5 rows. Reading it must fail with a corruption error instead of
  * hanging. */
 static void endless_table_ends(Fixture *fixture, gconstpointer data) {
-  enum { PAGE = 4096, LEVELS = 5, CELLS = 400 };
+  enum { PAGE = QFS_PAGE_BYTES, USABLE = PAGE - QFS_PAGE_TRAILER_BYTES, LEVELS = 5, CELLS = 400 };
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db", NULL), *bytes = NULL;
   gsize len = 0;
   QfsNodeMeta meta = {.node = 3, .has_view = TRUE};
@@ -114,20 +114,23 @@ static void endless_table_ends(Fixture *fixture, gconstpointer data) {
     memset(page, 0, PAGE);
     page[0] = 5; /* SQLite's page type for an interior page of a table B-tree. */
     put_big_endian(page + 3, 2, CELLS);
-    put_big_endian(page + 5, 2, PAGE - 5 * CELLS);
+    put_big_endian(page + 5, 2, USABLE - 5 * CELLS);
     put_big_endian(page + 8, 4, old + level + 1);
     for (guint i = 0; i < CELLS; i++) {
-      put_big_endian(page + 12 + 2 * i, 2, PAGE - 5 * (i + 1));
-      put_big_endian(page + PAGE - 5 * (i + 1), 4, old + level + 1);
-      page[PAGE - 5 * i - 1] = 1;
+      put_big_endian(page + 12 + 2 * i, 2, USABLE - 5 * (i + 1));
+      put_big_endian(page + USABLE - 5 * (i + 1), 4, old + level + 1);
+      page[USABLE - 5 * i - 1] = 1;
     }
   }
   put_big_endian(file + 28, 4, old + LEVELS);
+  for (guint i = 0; i < old + LEVELS; i++)
+    qfs_page_seal(file + (gsize)i * PAGE, qfs_page_file_id((const guint8 *)bytes), i + 1);
   g_assert_true(g_file_set_contents(path, (const char *)file, (gssize)(len + LEVELS * PAGE), NULL));
   fixture_open(fixture);
   g_autoptr(GError) error = NULL;
   g_assert_false(fixture->replica->ops->meta_load(fixture->replica, &meta, &error));
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+  g_assert_null(strstr(error->message, "a page does not match"));
   fixture_close(fixture);
   assert_starts_empty(fixture);
 }

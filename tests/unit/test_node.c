@@ -2,6 +2,7 @@
  * node and the replica. */
 #include "cluster/replicas/node/node.h"
 #include "cluster/replicas/protocol/placement.h"
+#include "storage/sqlite/page_checksum.h"
 
 #include <glib/gstdio.h>
 #include <sqlite3.h>
@@ -786,33 +787,31 @@ static void test_corrupt_read(Fixture *f, gconstpointer data) {
 }
 
 static void test_bad_row(Fixture *f, gconstpointer data) {
-  /* A record that does not match its checksum fails only the requests that need that record. */
+  /* A record that does not match its checksum fails only the requests that read that record. */
   add_put(f, "a", 10, 1, "1");
   add_put(f, "b", 10, 2, "2");
   add(f, QFS_MESSAGE_SYNC)->durable = TRUE; /* Flush the records into the SQLite tables. */
   run(f);
   g_autofree char *path = g_build_filename(f->dir, "replica.db", NULL);
   sqlite3 *db = NULL;
-  g_assert_cmpint(sqlite3_open(path, &db), ==, SQLITE_OK);
+  g_assert_cmpint(sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE, qfs_page_checksum_vfs()), ==,
+                  SQLITE_OK);
   g_assert_cmpint(sqlite3_exec(db, "UPDATE record SET mode = 1 WHERE name = 'a'", NULL, NULL, NULL),
                   ==, SQLITE_OK);
   sqlite3_close(db);
   reopen_node(f); /* Reopening clears the node's cache of the rows that it wrote. */
   add_put(f, "b", 11, 3, "3");
-  add_put(f, "a", 11, 4, "4");
   add(f, QFS_MESSAGE_READ)->key = g_strdup("a");
   add(f, QFS_MESSAGE_READ)->key = g_strdup("b");
   add(f, QFS_MESSAGE_INSPECT)->key = g_strdup("a");
   run(f);
-  for (guint i = 1; i <= 2; i++) {
-    g_assert_cmpint(reply(f, i)->status, ==, QFS_IO);
-    g_assert_cmpstr(reply(f, i)->bad->key, ==, "a");
-    g_assert_false(reply(f, i)->corrupt);
-  }
+  g_assert_cmpint(reply(f, 1)->status, ==, QFS_IO);
+  g_assert_cmpstr(reply(f, 1)->bad->key, ==, "a");
+  g_assert_false(reply(f, 1)->corrupt);
   g_assert_cmpint(reply(f, 0)->status, ==, QFS_OK);
+  g_assert_cmpint(reply(f, 2)->status, ==, QFS_OK);
   g_assert_cmpint(reply(f, 3)->status, ==, QFS_OK);
-  g_assert_cmpint(reply(f, 4)->status, ==, QFS_OK);
-  const guint64 fingerprint = reply(f, 4)->fingerprint;
+  const guint64 fingerprint = reply(f, 3)->fingerprint;
   g_assert_cmpuint(held(f, "b"), ==, 11);
   g_assert_cmpuint(fingerprint, !=, 0);
   for (guint i = 0; i < 2; i++) { /* The second REPAIR finds that the row is already repaired. */

@@ -1,6 +1,7 @@
 /* Tests the corruption of replicas in a running store. Requests must be answered from a good
  * copy, and the corrupt data must be repaired. */
 #include "engine_fixture.h"
+#include "storage/sqlite/page_checksum.h"
 
 #include <sqlite3.h>
 
@@ -9,7 +10,8 @@
 static sqlite3 *open_replica(Fixture *f, guint node) {
   g_autofree char *path = g_strdup_printf("%s/node-%u/replica.db", f->config.store, node);
   sqlite3 *db = NULL;
-  g_assert_cmpint(sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE, NULL), ==, SQLITE_OK);
+  g_assert_cmpint(sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE, qfs_page_checksum_vfs()), ==,
+                  SQLITE_OK);
   sqlite3_busy_timeout(db, 5000);
   /* Disable checkpoints, because the node would treat a checkpoint by this connection as
    * corruption of its file. */
@@ -17,8 +19,8 @@ static sqlite3 *open_replica(Fixture *f, guint node) {
   return db;
 }
 
-/* Runs `sql` on a node's replica, as a user of the sqlite3 shell would. Returns the number of
- * changed rows. */
+/* Runs `sql` on a node's replica and returns the number of changed rows. The changed pages get
+ * valid checksums, so only the checks of rows can notice the change. */
 static int run_sql(Fixture *f, guint node, const char *sql) {
   sqlite3 *db = open_replica(f, node);
   g_assert_cmpint(sqlite3_exec(db, sql, NULL, NULL, NULL), ==, SQLITE_OK);

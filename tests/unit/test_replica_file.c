@@ -105,11 +105,11 @@ static void foreign_files_are_refused(Fixture *fixture, gconstpointer data) {
   fixture_close(fixture);
   raw_sql(fixture, "PRAGMA user_version = 11");
   assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FORMAT,
-                 "has schema version 11, but this program supports only version 15");
-  raw_sql(fixture, "PRAGMA user_version = 16");
-  assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FORMAT, "has schema version 16");
+                 "has schema version 11, but this program supports only versions 15 to 16");
+  raw_sql(fixture, "PRAGMA user_version = 17");
+  assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FORMAT, "has schema version 17");
   g_autofree char *version = raw_text(fixture, "PRAGMA user_version");
-  g_assert_cmpstr(version, ==, "16");
+  g_assert_cmpstr(version, ==, "17");
 
   raw_sql(fixture, "PRAGMA user_version = 1; PRAGMA application_id = 77");
   assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FOREIGN, "another program");
@@ -156,7 +156,6 @@ static void assert_record_damage(Fixture *fixture, const char *sql, gboolean is_
   g_autoptr(GPtrArray) out = new_records();
   g_autoptr(QfsRecord) good = value_of("d/k", 5, 5, "some text");
   QfsRecord *found = (QfsRecord *)0x1;
-  QfsApplyResult result;
   gboolean more;
 
   begin(replica);
@@ -173,15 +172,10 @@ static void assert_record_damage(Fixture *fixture, const char *sql, gboolean is_
                    "d/k");
   g_assert_cmpuint(out->len, ==, 1);
 
-  /* Applying a version fails if it would have to be compared with the corrupt row. */
-  begin(replica);
-  ASSERT_BAD_ROW(replica->ops->record_apply(replica, good, FALSE, &result, &error), "d/k");
-  g_assert_false(replica->ops->commit(replica, FALSE, NULL));
-  replica->ops->rollback(replica);
-  /* A forced apply, which repair uses, overwrites the corrupt row. */
-  begin(replica);
-  g_assert_cmpint(apply(replica, good, TRUE), ==, QFS_APPLY_APPLIED);
-  commit(replica);
+  /* An earlier write leaves the corrupt row in place, and a later one replaces it. */
+  g_assert_cmpint(put_text(replica, "d/k", 5, 4, "earlier"), ==, QFS_APPLY_SAME);
+  ASSERT_BAD_ROW(reader->ops->record_get(reader, "d/k", &found, &error), "d/k");
+  g_assert_cmpint(put_text(replica, "d/k", 5, 6, "some text"), ==, QFS_APPLY_APPLIED);
   assert_text(reader, "d/k", "some text");
 }
 
@@ -218,12 +212,9 @@ static void corrupt_schema_is_detected(Fixture *fixture, gconstpointer data) {
   g_assert_nonnull(strstr(error->message, "the definition of table record has been altered"));
 }
 
-/* A corrupt timestamp is reported as a bad row instead of making a newer version look
- * superseded. */
+/* A corrupt timestamp does not make a newer version look superseded. */
 static void corrupt_timestamp_is_detected_by_apply(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
-  g_autoptr(QfsRecord) newer = value_of("k", 6, 6, "new");
-  QfsApplyResult result;
 
   put_text(replica, "k", 5, 5, "old");
   raw_sql(fixture, "UPDATE record SET timestamp = 4611686018427387909");
@@ -231,9 +222,8 @@ static void corrupt_timestamp_is_detected_by_apply(Fixture *fixture, gconstpoint
   fixture_close(fixture);
   fixture_open(fixture);
   replica = fixture->replica;
-  begin(replica);
-  ASSERT_BAD_ROW(replica->ops->record_apply(replica, newer, FALSE, &result, &error), "\"k\"");
-  replica->ops->rollback(replica);
+  g_assert_cmpint(put_text(replica, "k", 6, 6, "new"), ==, QFS_APPLY_APPLIED);
+  assert_text(replica, "k", "new");
 }
 
 static guint64 print_of(QfsReplica *replica, const char *key) {
@@ -354,8 +344,8 @@ static void corrupt_intent_and_metadata_are_detected(Fixture *fixture, gconstpoi
   }
 }
 
-/* After random bit flips in the database file, a read returns the stored value, no record or an
- * error, but never wrong data. */
+/* After random bit flips in the database file, a read returns the stored value or an error. It
+ * never returns wrong data, and never reports the record as absent. */
 static void corrupt_pages_never_return_wrong_data(Fixture *fixture, gconstpointer data) {
   g_autoptr(GRand) rand = g_rand_new_with_seed(11);
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db", NULL);
@@ -370,7 +360,7 @@ static void corrupt_pages_never_return_wrong_data(Fixture *fixture, gconstpointe
   g_assert_true(g_file_get_contents(path, &bytes, &len, NULL));
   for (guint round = 0; round < 150; round++) {
     g_autofree char *damaged = g_memdup2(bytes, len);
-    for (guint i = 0; i < 20; i++)
+    for (guint i = 0; i <= round % 20; i++)
       damaged[g_rand_int_range(rand, 100, (gint32)len)] ^=
           (char)(1 << g_rand_int_range(rand, 0, 8));
     write_file(fixture, "replica.db", damaged, len);
@@ -378,9 +368,8 @@ static void corrupt_pages_never_return_wrong_data(Fixture *fixture, gconstpointe
     for (guint i = 0; reader != NULL && i < 200; i++) {
       g_autofree char *key = g_strdup_printf("dir/key%u", i);
       g_autoptr(QfsRecord) record = NULL;
-      if (reader->ops->record_get(reader, key, &record, NULL) && record != NULL)
-        g_assert_cmpmem(g_bytes_get_data(record->tail, NULL), g_bytes_get_size(record->tail), key,
-                        strlen(key));
+      if (reader->ops->record_get(reader, key, &record, NULL))
+        assert_text(reader, key, key);
     }
     g_autoptr(GPtrArray) out = new_records();
     gboolean more;
