@@ -46,32 +46,62 @@ static void end_node(Sim *sim, SimNode *node, const char *reason) {
   sim_after_in_run(sim, sim_random_range(&sim->random, 10, 5 * SIM_MS), on_gone, gone, gone_free);
 }
 
-static QfsNode *try_open(Sim *sim, SimNode *node, GError **error) {
+static QfsNode *try_open(Sim *sim, SimNode *node, guint64 incarnation, GError **error) {
   QfsReplica *replica = sim_disk_open(&sim->disk[node->number], TRUE, error);
   if (replica == NULL)
     return NULL;
-  return qfs_node_new(&sim->env, node->number, node->process, replica, error);
+  return qfs_node_new(&sim->env, node->number, incarnation, replica, error);
 }
 
-static void on_node_opens(Sim *sim, gpointer data) {
-  guint number = GPOINTER_TO_UINT(data);
-  SimNode *node = &sim->node[number];
-  if (!node->started || node->node != NULL)
-    return; /* The node was stopped or opened in the meantime. */
+static gboolean is_corrupt(const GError *error) {
+  return g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+}
+
+/* Opens the node as cluster/replicas/runtime/node_thread.c does. A damaged replica is salvaged, or
+ * quarantined if that is impossible. */
+static void open_node(Sim *sim, SimNode *node, guint64 incarnation, gboolean is_damaged) {
+  SimDisk *disk = &sim->disk[node->number];
   g_autoptr(GError) error = NULL;
-  node->node = try_open(sim, node, &error);
-  if (g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT) ||
-      g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FOREIGN)) {
-    sim_disk_quarantine(&sim->disk[number]);
+  guint pages = 0;
+  /* A node whose database was deleted in the meantime has nothing to salvage. */
+  is_damaged = is_damaged && (disk->volume == NULL || sim_volume_has_database(disk->volume));
+  if (!is_damaged)
+    node->node = try_open(sim, node, incarnation, &error);
+  if (is_damaged || is_corrupt(error)) {
+    SIM_TRACE(sim, "node %u is corrupt: %s", node->number, error != NULL ? error->message : "hello");
     g_clear_error(&error);
-    node->node = try_open(sim, node, &error);
+    if (sim_disk_salvage(disk, &pages, &error))
+      node->node = try_open(sim, node, incarnation, &error);
+    if (node->node != NULL)
+      qfs_node_note_salvage(node->node, MAX(pages, 1));
   }
-  SIM_TRACE(sim, "node %u.%" G_GUINT64_FORMAT " opens: %s", number, node->process,
+  if (is_corrupt(error) || g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FOREIGN)) {
+    SIM_TRACE(sim, "node %u is unusable: %s", node->number, error->message);
+    sim_disk_quarantine(disk);
+    g_clear_error(&error);
+    node->node = try_open(sim, node, incarnation, &error);
+  }
+  SIM_TRACE(sim, "node %u.%" G_GUINT64_FORMAT " opens: %s", node->number, incarnation,
             node->node != NULL ? "ok" : error->message);
   if (node->node == NULL)
     end_node(sim, node, error->message);
-  else
-    sim_env_poke(sim, node);
+}
+
+static void on_node_opens(Sim *sim, gpointer data) {
+  SimNode *node = &sim->node[GPOINTER_TO_UINT(data)];
+  if (!node->started || node->node != NULL)
+    return; /* The node was stopped or opened in the meantime. */
+  open_node(sim, node, node->process, FALSE);
+  sim_env_poke(sim, node);
+}
+
+void sim_node_salvage(Sim *sim, SimNode *node, const QfsMessage *hello) {
+  if (hello->incarnation <= node->salvage_incarnation || hello->incarnation < node->process)
+    return;
+  node->salvage_incarnation = hello->incarnation;
+  g_clear_pointer(&node->reader, qfs_replica_close);
+  g_clear_pointer(&node->node, qfs_node_free);
+  open_node(sim, node, hello->incarnation, TRUE);
 }
 
 void sim_node_quarantine(Sim *sim, SimNode *node, const QfsMessage *wipe) {
@@ -107,7 +137,7 @@ void sim_node_start(Sim *sim, guint number, guint64 incarnation) {
   SIM_CHECK(sim, !node->started, "node %u was started although it was already running", number);
   node->started = TRUE;
   node->process = incarnation;
-  node->quarantine_incarnation = 0;
+  node->quarantine_incarnation = node->salvage_incarnation = 0;
   sim_after_in_run(sim, sim_random_spread(&sim->random, 100, 20 * SIM_MS), on_node_opens,
                    GUINT_TO_POINTER(number), NULL);
 }

@@ -1,7 +1,9 @@
 /* disk.c - creates, opens and damages a node's simulated disk, and reads it for the checks. */
 #include "disk_private.h"
 
+#include "cluster/replicas/protocol/placement.h"
 #include "sim.h"
+#include "storage/sqlite/salvage.h"
 
 /* ---- Creating, opening and damaging a disk ---- */
 
@@ -93,10 +95,12 @@ void sim_disk_lose_power(SimDisk *disk) {
 static gboolean damage_in_memory(SimDisk *disk, SimDamage damage) {
   if (damage == SIM_DAMAGE_OLD_COPY)
     return mem_disk_restore_copy(disk->mem);
-  if (damage == SIM_DAMAGE_FLIP)
+  if (damage == SIM_DAMAGE_FLIP) {
     disk->corrupt_in = (guint)sim_random_spread(&disk->sim->random, 1, 100);
-  else
+    disk->mem->is_unsalvageable = disk->corrupt_in % 2 == 0;
+  } else {
     mem_disk_erase(disk->mem);
+  }
   return TRUE;
 }
 
@@ -113,6 +117,7 @@ gboolean sim_disk_damage(SimDisk *disk, SimDamage damage) {
     return FALSE;
   SIM_TRACE(disk->sim, "disk %u: damage %d", disk->node, damage);
   disk->lost = disk->ever_lost = disk->rolled_back = TRUE;
+  disk->was_damaged |= damage != SIM_DAMAGE_DELETE;
   if (damage == SIM_DAMAGE_DELETE || damage == SIM_DAMAGE_NO_FILE)
     disk->corrupt = FALSE;
   else if (damage != SIM_DAMAGE_OLD_COPY)
@@ -129,6 +134,43 @@ void sim_disk_keep_copy(SimDisk *disk) {
   else if (!mem_disk_keep_copy(disk->mem))
     return;
   disk->copy_generation = meta->generation;
+}
+
+static gboolean salvage_in_memory(SimDisk *disk, guint *out_pages, GError **error) {
+  *out_pages = mem_disk_corrupt_pages(disk->mem);
+  if (mem_disk_salvage(disk->mem))
+    return TRUE;
+  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT, "injected: cannot salvage");
+  return FALSE;
+}
+
+static gboolean salvage_files(SimDisk *disk, guint *out_pages, GError **error) {
+  char *dirs[QFS_NODES_MAX + 1] = {NULL};
+  for (guint i = 1; i <= disk->sim->config.nodes; i++)
+    dirs[i - 1] = disk->sim->disk[i].dir;
+  const QfsSalvagePeers peers = {dirs, qfs_placement_is_replica};
+  sim_disk_close_peeks(disk);
+  if (!qfs_replica_salvage(disk->dir, disk->node, &peers, out_pages, error))
+    return FALSE;
+  g_autoptr(GPtrArray) bad = qfs_bad_rows_new();
+  disk->corrupt = FALSE;
+  sim_vfs_set_quiet(TRUE);
+  QfsReplica *peek = sim_disk_peek(disk);
+  if (peek != NULL)
+    peek->ops->known_damage(peek, G_MAXUINT, bad, NULL);
+  sim_vfs_set_quiet(FALSE);
+  for (guint i = 0; i < bad->len; i++)
+    sim_disk_note_bad_row(disk, bad->pdata[i]);
+  return TRUE;
+}
+
+gboolean sim_disk_salvage(SimDisk *disk, guint *out_pages, GError **error) {
+  SIM_TRACE(disk->sim, "disk %u: salvaging", disk->node);
+  SIM_CHECK(disk->sim, disk->was_damaged,
+            "the replica of node %u was reported as corrupt although no fault has damaged it",
+            disk->node);
+  return disk->mem != NULL ? salvage_in_memory(disk, out_pages, error)
+                           : salvage_files(disk, out_pages, error);
 }
 
 void sim_disk_quarantine(SimDisk *disk) {
@@ -198,7 +240,7 @@ static QfsRecord *look(SimDisk *disk, QfsReplica *replica, const char *key) {
 QfsRecord *sim_disk_record(SimDisk *disk, const char *key) {
   if (disk->mem != NULL) {
     const MemRow *row = mem_disk_row(disk->mem, key);
-    return row != NULL ? qfs_record_ref(row->record) : NULL;
+    return row != NULL && !row->record->is_placeholder ? qfs_record_ref(row->record) : NULL;
   }
   sim_vfs_set_quiet(TRUE);
   QfsRecord *record = look(disk, sim_disk_peek(disk), key);
@@ -214,7 +256,7 @@ QfsRecord *sim_disk_durable_record(SimDisk *disk, const char *key) {
     return stable;
   }
   const QfsRecord *record = mem_disk_durable_record(disk->mem, key);
-  return record != NULL ? qfs_record_ref(record) : NULL;
+  return record != NULL && !record->is_placeholder ? qfs_record_ref(record) : NULL;
 }
 
 guint sim_disk_intents(SimDisk *disk) {

@@ -12,6 +12,8 @@
  *  D3. A replica is never wiped unless it has lost data or was evicted.
  *  D4. After a failed step, the node works again only after its replica has been reopened.
  *  D5. A node's stored epoch, view, generation and clock ceiling never decrease.
+ *  D6. A replica is reported as corrupt only if a fault has damaged it. A crash or a power failure
+ *      is no such fault.
  */
 #pragma once
 
@@ -52,6 +54,7 @@ typedef struct {
   gboolean failed;
   gboolean crashed;
   gboolean rolled_back; /* TRUE if the disk may ever have lost committed data. */
+  gboolean was_damaged; /* TRUE if a fault may ever have changed data that was synced. */
   gboolean dying;       /* TRUE while the node is being killed, so that closing writes nothing. */
   /* TRUE if a fault has destroyed data. The checks count that data as present until the node is
    * in sync again. */
@@ -59,13 +62,13 @@ typedef struct {
   gboolean ever_lost; /* Set together with `lost`, but not reset when the node is in sync again. */
   gboolean evicted;   /* TRUE if the node was evicted in this daemon run and not wiped since. */
   gboolean fresh;     /* TRUE if the node has not been in sync since it was added to the store. */
-  /* TRUE if the SQLite files were corrupted and have not been replaced or wiped since. */
+  /* TRUE if the SQLite files were corrupted and have not been replaced, salvaged or wiped since. */
   gboolean corrupt;
-  GPtrArray
-      *bad_chunks; /* Chunk rows corrupted by sim_disk_corrupt_chunk, as QfsChunk without data. */
+  GPtrArray *bad_chunks;  /* Chunk rows that were ever corrupt, as QfsChunk without data. */
   GHashTable *planted;    /* Keys whose rows sim_disk_plant has changed. */
   GPtrArray *lost_chunks; /* Chunk rows removed by sim_disk_lose_chunk, as QfsChunk without data. */
-  /* Maps each key that sim_disk_corrupt_row has corrupted to the QfsRecord that the row had before. */
+  /* Maps each key whose row was ever corrupt to the QfsRecord that it had before, or to NULL if that
+   * is unknown. */
   GHashTable *bad_rows;
 
   guint64 copy_generation;   /* The node's generation in the saved copy of its files. */
@@ -112,7 +115,9 @@ void sim_disk_keep_copy(SimDisk *disk);
 /* Returns TRUE if the saved copy has the node's current generation. If its durable mark is the
  * same too, the store cannot distinguish the restored copy from the current files. */
 gboolean sim_disk_copy_is_recent(SimDisk *disk);
-/* Quarantines a replica that cannot be opened, as cluster/replicas/runtime/node_thread.c does. */
+/* Rewrites the corrupt database of a closed node, like qfs_replica_salvage. */
+gboolean sim_disk_salvage(SimDisk *disk, guint *out_pages, GError **error);
+/* Quarantines a replica that cannot be salvaged, as cluster/replicas/runtime/node_thread.c does. */
 void sim_disk_quarantine(SimDisk *disk);
 void sim_disk_heal(SimDisk *disk); /* Cancels all requested faults. */
 

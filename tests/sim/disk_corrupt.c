@@ -3,8 +3,23 @@
 #include "disk_private.h"
 
 #include "sim.h"
+#include "storage/sqlite/page_checksum.h"
 
 #include <sqlite3.h>
+
+/* Opens a separate connection whose changes leave the checksums of the pages valid. */
+static gboolean open_file(SimDisk *disk, sqlite3 **out_db) {
+  g_autofree char *path = g_build_filename(disk->dir, "replica.db", NULL);
+  return sqlite3_open_v2(path, out_db, SQLITE_OPEN_READWRITE, qfs_page_checksum_vfs()) == SQLITE_OK;
+}
+
+void sim_disk_note_bad_row(SimDisk *disk, const QfsBadRow *bad) {
+  if (bad->is_chunk)
+    g_ptr_array_add(disk->bad_chunks, qfs_chunk_copy(&bad->chunk));
+  else if (!g_hash_table_contains(disk->bad_rows, bad->key))
+    g_hash_table_insert(disk->bad_rows, g_strdup(bad->key), NULL);
+  disk->lost = disk->ever_lost = TRUE;
+}
 
 /* Runs `sql` on the row of `key` through a separate SQLite connection. The node must not be in a
  * transaction. The connection never syncs, so it makes none of the node's writes durable. */
@@ -13,10 +28,9 @@ static gboolean change_in_file(SimDisk *disk, const char *key, const char *sql) 
   const char *name;
   sqlite3 *db = NULL;
   sqlite3_stmt *statement = NULL;
-  g_autofree char *path = g_build_filename(disk->dir, "replica.db", NULL);
   qfs_key_split(key, &dir_len, &name);
   sim_vfs_set_quiet(TRUE);
-  gboolean ok = sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE, NULL) == SQLITE_OK &&
+  gboolean ok = open_file(disk, &db) &&
                 sqlite3_exec(db, "PRAGMA synchronous = OFF; PRAGMA wal_autocheckpoint = 0", NULL,
                              NULL, NULL) == SQLITE_OK &&
                 sqlite3_prepare_v2(db, sql, -1, &statement, NULL) == SQLITE_OK &&
@@ -81,14 +95,13 @@ static QfsReplica *looker(SimDisk *disk, QfsReplica **out_own) {
 static gboolean change_chunk_in_file(SimDisk *disk, const QfsChunk *id, const char *change) {
   const guint64 sign = G_GUINT64_CONSTANT(1) << 63;
   sqlite3 *db = NULL;
-  g_autofree char *path = g_build_filename(disk->dir, "replica.db", NULL);
   g_autofree char *sql = g_strdup_printf(
       "PRAGMA synchronous = OFF; PRAGMA wal_autocheckpoint = 0; %s"
       " WHERE object_placement = %" G_GINT64_FORMAT " AND object_unique = %" G_GINT64_FORMAT
       " AND idx = %" G_GUINT64_FORMAT " AND version = %" G_GINT64_FORMAT,
       change, (gint64)(id->object.placement ^ sign), (gint64)(id->object.unique ^ sign), id->index,
       (gint64)(id->version ^ sign));
-  gboolean ok = sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE, NULL) == SQLITE_OK &&
+  gboolean ok = open_file(disk, &db) &&
                 sqlite3_exec(db, sql, NULL, NULL, NULL) == SQLITE_OK && sqlite3_changes(db) == 1;
   sqlite3_close(db);
   return ok;
@@ -164,14 +177,15 @@ static gboolean is_bad_chunk(SimDisk *disk, const QfsChunk *id) {
   if (from != NULL)
     from->ops->chunk_exact(from, id, &chunk, &error);
   sim_vfs_set_quiet(FALSE);
-  return g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW);
+  return g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW) ||
+         (disk->mem != NULL && error != NULL);
 }
 
 static gboolean is_bad(SimDisk *disk, const char *key) {
   g_autoptr(GError) error = NULL;
   QfsRecord *record = NULL;
   if (disk->mem != NULL)
-    return mem_disk_row(disk->mem, key) != NULL && mem_disk_row(disk->mem, key)->bad;
+    return mem_disk_row(disk->mem, key) != NULL && mem_disk_row(disk->mem, key)->placeholder != NULL;
   sim_vfs_set_quiet(TRUE);
   QfsReplica *from = sim_disk_peek(disk);
   if (from != NULL)
@@ -188,8 +202,8 @@ gboolean sim_disk_has_bad_rows(SimDisk *disk) {
   while (g_hash_table_iter_next(&iter, &key, NULL))
     if (is_bad(disk, key))
       return TRUE;
-  /* A chunk that was corrupted on another node may have been copied to this node as a
-   * placeholder for a lost chunk. */
+  /* The repair of a chunk that was corrupted on another node may have given this node a
+   * placeholder. */
   for (guint node = 1; node <= disk->sim->nodes_all; node++) {
     const GPtrArray *corrupted = disk->sim->disk[node].bad_chunks;
     for (guint i = 0; i < corrupted->len; i++)

@@ -15,5 +15,8 @@ QfsReplica *sim_fault_replica_new(SimDisk *disk, QfsReplica *real, gboolean read
 /* Returns the SQLite reader that the checks use, or NULL if the replica is unreadable. The disk
  * owns the reader. */
 QfsReplica *sim_disk_peek(SimDisk *disk);
+/* Notes that the disk has a corrupt row or a placeholder, which sim_disk_has_bad_rows then looks
+ * for. The node counts as having lost data. */
+void sim_disk_note_bad_row(SimDisk *disk, const QfsBadRow *bad);
 /* Closes the SQLite readers that the checks use. */
 void sim_disk_close_peeks(SimDisk *disk);

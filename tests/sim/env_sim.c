@@ -254,6 +254,8 @@ static void on_node_works(Sim *sim, gpointer data) {
         sim->disk[node->number].wipe_incarnation = message->incarnation;
       if (message->type == QFS_MESSAGE_WIPE && message->quarantine != NULL && node->node != NULL)
         sim_node_quarantine(sim, node, message);
+      if (message->type == QFS_MESSAGE_HELLO && message->salvage && node->node != NULL)
+        sim_node_salvage(sim, node, message);
     }
     if (node->node == NULL)
       return;
@@ -324,10 +326,12 @@ static void on_read_runs(Sim *sim, gpointer data) {
   } else {
     if (node->reader == NULL)
       node->reader = sim_disk_open_reader(&sim->disk[read->node], &error);
-    if (node->reader == NULL)
+    if (node->reader == NULL) {
       qfs_read_fail(read, QFS_IO, error->message);
-    else if (!qfs_read_run(read, node->reader))
+      read->corrupt = g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+    } else if (!qfs_read_run(read, node->reader)) {
       g_clear_pointer(&node->reader, qfs_replica_close);
+    }
   }
   read_goes(sim, &node->from, on_read_answered, read);
 }

@@ -156,26 +156,29 @@ static void watch(QfsReplica *self, const char *key) {
 }
 
 /* Reads a row before it is changed, for the checks. Failure to read a corrupt row is ignored,
- * because the row may still be overwritten. */
+ * because the row may still be overwritten. Such a row yields its placeholder. */
 static gboolean get_old(SimDisk *disk, QfsReplica *real, const char *key, QfsRecord **out_old,
                         GError **error) {
   g_autoptr(GError) local = NULL;
-  if (real->ops->record_get(real, key, out_old, &local) || disk->corrupt ||
-      g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW))
+  if (real->ops->record_get(real, key, out_old, &local))
+    return TRUE;
+  if (g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW))
+    *out_old = qfs_record_ref(real->ops->bad_row(real)->placeholder);
+  if (*out_old != NULL || disk->corrupt)
     return TRUE;
   g_propagate_error(error, g_steal_pointer(&local));
   return FALSE;
 }
 
-/* Returns the record that the row of `key` had before it was corrupted, or NULL if the row is
- * not corrupt. */
-static const QfsRecord *before_corruption(SimDisk *disk, QfsReplica *real, const char *key) {
-  g_autoptr(GError) error = NULL;
-  g_autoptr(QfsRecord) record = NULL;
-  real->ops->record_get(real, key, &record, &error);
-  return g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW)
-             ? g_hash_table_lookup(disk->bad_rows, key)
-             : NULL;
+/* Checks a write in which the new or the stored row is corrupt, so that their versions cannot be
+ * compared. An earlier write must not replace a later one, nor a placeholder its own good copy. */
+static void check_displaced(SimDisk *disk, const QfsRecord *old, const QfsRecord *new) {
+  const gboolean is_newer = old->timestamp != 0 && new->timestamp > old->timestamp;
+  SIM_CHECK(disk->sim,
+            new->is_placeholder ? new->seq > old->seq : new->seq >= old->seq || is_newer,
+            "node %u replaced the %s of %s by the %s of a write that is not later", disk->node,
+            old->is_placeholder ? "corrupt row" : "record", old->key,
+            new->is_placeholder ? "placeholder" : "record");
 }
 
 static gboolean fault_record_apply(QfsReplica *self, const QfsRecord *record, gboolean force,
@@ -188,13 +191,15 @@ static gboolean fault_record_apply(QfsReplica *self, const QfsRecord *record, gb
     return FALSE;
   if (*out_result == QFS_APPLY_APPLIED)
     sim_check_has_chunks(disk->sim, disk->node, record);
-  /* A row with a corrupt value still rejects older versions, because its header has a separate
-   * checksum. */
-  const QfsRecord *met = old == NULL && *out_result == QFS_APPLY_SUPERSEDED
-                             ? before_corruption(disk, real, record->key)
-                             : old;
+  if (*out_result == QFS_APPLY_APPLIED && record->is_placeholder)
+    sim_disk_note_bad_row(disk, &(QfsBadRow){.key = record->key});
+  if (record->is_placeholder || (old != NULL && old->is_placeholder)) {
+    if (old != NULL && !force && *out_result == QFS_APPLY_APPLIED)
+      check_displaced(disk, old, record);
+    return TRUE;
+  }
   if (!force && !disk->corrupt)
-    sim_check_merge(disk->sim, disk->node, met, record, *out_result);
+    sim_check_merge(disk->sim, disk->node, old, record, *out_result);
   if (*out_result != QFS_APPLY_SUPERSEDED && sim_record_order(record, old) < 0 &&
       !g_hash_table_contains(disk->planted, record->key)) {
     sim_check_regress(disk->sim, disk->node, old, record, force);
@@ -209,7 +214,7 @@ static gboolean fault_record_remove(QfsReplica *self, const char *key, GError **
   g_autoptr(QfsRecord) old = NULL;
   if (!step(self, "record_remove", error) || !get_old(disk, real, key, &old, error))
     return FALSE;
-  if (old != NULL && !g_hash_table_contains(disk->planted, key)) {
+  if (old != NULL && !old->is_placeholder && !g_hash_table_contains(disk->planted, key)) {
     sim_check_regress(disk->sim, disk->node, old, NULL, TRUE);
     watch(self, key);
   }
@@ -220,7 +225,8 @@ static gboolean fault_record_remove(QfsReplica *self, const char *key, GError **
  * owns the record. */
 static const QfsRecord *truth_of(const SimDisk *disk, const char *key) {
   const MemRow *row = disk->mem != NULL ? mem_disk_row(disk->mem, key) : NULL;
-  return row != NULL ? row->record : g_hash_table_lookup(disk->bad_rows, key);
+  const QfsRecord *record = row != NULL ? row->record : g_hash_table_lookup(disk->bad_rows, key);
+  return record != NULL && !record->is_placeholder ? record : NULL;
 }
 
 static gboolean fault_record_repair(QfsReplica *self, const char *key, guint64 fingerprint,
@@ -341,6 +347,8 @@ static gboolean fault_numbered(QfsReplica *self, guint64 number, GPtrArray *out,
   PASS(step, numbered, number, out);
 }
 static gboolean fault_chunk_put(QfsReplica *self, const QfsChunk *chunk, GError **error) {
+  if (chunk->data == NULL)
+    sim_disk_note_bad_row(fault(self)->disk, &(QfsBadRow){.is_chunk = TRUE, .chunk = *chunk});
   PASS(space, chunk_put, chunk);
 }
 static gboolean fault_chunk_get(QfsReplica *self, QfsObjectId object, guint64 index,
@@ -388,6 +396,12 @@ static gboolean fault_intent_list(QfsReplica *self, GArray *out, GError **error)
 static gboolean fault_checkpoint(QfsReplica *self, gboolean everything, GError **error) {
   PASS(step, checkpoint, everything);
 }
+static gboolean fault_known_damage(QfsReplica *self, guint limit, GPtrArray *bad, GError **error) {
+  PASS(step, known_damage, limit, bad);
+}
+static gboolean fault_verify(QfsReplica *self, gboolean *done, GError **error) {
+  PASS(step, verify, done);
+}
 static gboolean fault_stats(QfsReplica *self, QfsReplicaStats *out, GError **error) {
   PASS(step, stats, out);
 }
@@ -397,6 +411,9 @@ static QfsFileWatch *fault_watch(QfsReplica *self) {
 }
 static gboolean fault_discard_quarantine(QfsReplica *self) {
   return inner(self)->ops->discard_quarantine(inner(self));
+}
+static QfsReplica *fault_open_quarantine(QfsReplica *self) {
+  return inner(self)->ops->open_quarantine(inner(self));
 }
 
 static const QfsReplicaOps fault_ops = {
@@ -439,6 +456,9 @@ static const QfsReplicaOps fault_ops = {
     .stats = fault_stats,
     .watch = fault_watch,
     .discard_quarantine = fault_discard_quarantine,
+    .open_quarantine = fault_open_quarantine,
+    .known_damage = fault_known_damage,
+    .verify = fault_verify,
 };
 
 QfsReplica *sim_fault_replica_new(SimDisk *disk, QfsReplica *real, gboolean reader) {

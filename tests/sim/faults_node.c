@@ -118,6 +118,7 @@ static void fail_files(Sim *sim, guint number) {
   volume->lossless_sync_failure = !sim_faults_may_lose(sim, number);
   if (!volume->lossless_sync_failure)
     sim->disk[number].lost = sim->disk[number].ever_lost = sim->disk[number].rolled_back = TRUE;
+  sim->disk[number].was_damaged |= !volume->lossless_sync_failure;
   volume->stay = sim_random_percent(rng(sim), 50);
   volume->fail_in = (guint)sim_random_spread(rng(sim), 1, 400);
 }

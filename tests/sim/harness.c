@@ -182,6 +182,27 @@ static gboolean takes_space(const Harness *harness, const QfsMessage *message) {
           message->type == QFS_MESSAGE_INTENT);
 }
 
+/* Salvages the replica, or quarantines it if that fails, as cluster/replicas/runtime/node_thread.c
+ * does before a HELLO or a WIPE that asks for it. */
+static void replace_replica(Harness *harness, const QfsMessage *message) {
+  HarnessNode *node = &harness->node[message->node];
+  const guint64 process = node->process;
+  const QfsNodeMeta meta = node->disk->meta;
+  const guint pages = mem_disk_corrupt_pages(node->disk);
+  close_node(node);
+  const gboolean is_salvaged = message->salvage && mem_disk_salvage(node->disk);
+  if (!is_salvaged)
+    mem_disk_quarantine(node->disk, message->salvage ? NULL : &meta);
+  node->process = process;
+  node->node = qfs_node_new(&harness->env, message->node, message->incarnation,
+                            mem_replica_open(node->disk), NULL);
+  node->salvages += is_salvaged;
+  if (is_salvaged)
+    qfs_node_note_salvage(node->node, pages);
+  else
+    qfs_node_note_quarantine(node->node, "injected: damage", TRUE);
+}
+
 static void on_request(Harness *harness, Event *event) {
   HarnessNode *node = &harness->node[event->node];
   QfsMessage *message = event->object;
@@ -197,9 +218,14 @@ static void on_request(Harness *harness, Event *event) {
     env_reply(&harness->env, reply);
     return;
   }
+  if (message->salvage || (message->type == QFS_MESSAGE_WIPE && message->quarantine != NULL))
+    replace_replica(harness, message);
+  const gboolean starts_check = message->type == QFS_MESSAGE_VERIFY_PAGES;
   g_autoptr(GPtrArray) batch = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_message_free);
   g_ptr_array_add(batch, g_steal_pointer(&event->object));
   qfs_node_handle(node->node, batch);
+  if (starts_check)
+    qfs_node_idle(node->node);
 }
 
 static void on_read(Harness *harness, Event *event) {
@@ -210,7 +236,7 @@ static void on_read(Harness *harness, Event *event) {
   } else {
     if (node->reader == NULL)
       node->reader = mem_replica_open_reader(node->disk);
-    g_assert_true(qfs_read_run(read, node->reader));
+    g_assert_true(qfs_read_run(read, node->reader) || read->corrupt);
   }
   after(harness, LATENCY_US, EVENT_READ_DONE, read, event->node, 0);
 }

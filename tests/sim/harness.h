@@ -27,6 +27,7 @@ typedef struct {
   /* Bit mask of the request types that are delayed by `late_us`. Heartbeats are never delayed. */
   guint late;
   gint64 late_us;
+  guint salvages;  /* Number of times that the node has rewritten its database. */
   gint64 still_us; /* Requests other than heartbeats do not arrive before this time. */
 } HarnessNode;
 

@@ -22,6 +22,7 @@ static void row_free(MemRow *row) {
   if (row == NULL)
     return;
   qfs_record_unref(row->record);
+  qfs_record_unref(row->placeholder);
   g_free(row);
 }
 
@@ -107,6 +108,7 @@ void mem_disk_free(MemDisk *disk) {
   g_clear_pointer(&disk->undo, g_ptr_array_unref);
   g_ptr_array_unref(disk->commits);
   g_clear_pointer(&disk->older, g_ptr_array_unref);
+  mem_disk_free(disk->quarantined);
   g_free(disk);
 }
 
@@ -182,7 +184,8 @@ void mem_disk_set_row(MemDisk *disk, const char *key, const QfsRecord *record) {
   MemRow *row = NULL;
   if (record != NULL) {
     row = g_new0(MemRow, 1);
-    *row = (MemRow){.record = qfs_record_ref(record)};
+    *row = (MemRow){.record = qfs_record_ref(record),
+                    .placeholder = record->is_placeholder ? qfs_record_ref(record) : NULL};
   }
   Undo *undo = undo_new(disk, UNDO_ROW);
   undo->key = g_strdup(key);
@@ -313,20 +316,52 @@ gboolean mem_disk_restore_copy(MemDisk *disk) {
   return TRUE;
 }
 
-void mem_disk_erase(MemDisk *disk) {
+/* Empties the disk and returns a new disk with its former contents. */
+static MemDisk *take_contents(MemDisk *disk) {
   g_assert(!disk->open && disk->undo == NULL);
-  MemDisk *fresh = mem_disk_new(disk->meta.node), old = *disk;
-  *disk = *fresh;
-  *fresh = old;
-  mem_disk_free(fresh);
+  MemDisk *other = mem_disk_new(disk->meta.node), old = *disk;
+  *disk = *other;
+  *other = old;
+  return other;
+}
+
+void mem_disk_erase(MemDisk *disk) {
+  mem_disk_free(take_contents(disk));
+}
+
+void mem_disk_quarantine(MemDisk *disk, const QfsNodeMeta *meta) {
+  g_clear_pointer(&disk->quarantined, mem_disk_free);
+  MemDisk *contents = take_contents(disk);
+  disk->quarantined = contents;
+  if (meta != NULL) {
+    disk->meta = *meta;
+    disk->meta.mark = disk->meta.durable_mark = 0;
+  }
 }
 
 guint mem_disk_volatile_commits(const MemDisk *disk) {
   return disk->commits->len;
 }
 
+/* ---- corruption ---- */
+
+/* `head` is NULL if only the name and the sequence number of the row are still known. */
+static void set_placeholder(MemRow *row, const QfsRecord *head) {
+  qfs_record_unref(row->placeholder);
+  row->placeholder = qfs_record_new_placeholder(row->record->key, row->record->seq, head);
+}
+
 void mem_disk_corrupt_row(MemDisk *disk, const char *key) {
-  find_row(disk, key)->bad = TRUE;
+  MemRow *row = find_row(disk, key);
+  set_placeholder(row, row->record);
+}
+
+void mem_disk_corrupt_page(MemDisk *disk, const char *key) {
+  MemRow *row = find_row(disk, key);
+  set_placeholder(row, NULL);
+  if (row->record->kind == QFS_KIND_TOMBSTONE) /* An index lists the tombstones. */
+    row->placeholder->kind = QFS_KIND_TOMBSTONE;
+  row->is_on_corrupt_page = TRUE;
 }
 
 /* Returns the static marker that replaces the data of a corrupted chunk. It is recognised by its
@@ -338,10 +373,22 @@ static GBytes *corrupt(void) {
   return bytes;
 }
 
+/* Returns the marker for the data of a chunk on a corrupt page. */
+static GBytes *unreadable(void) {
+  static GBytes *bytes;
+  if (bytes == NULL)
+    bytes = g_bytes_new_static("unreadable", 10);
+  return bytes;
+}
+
 void mem_disk_corrupt_chunk(MemDisk *disk, const QfsChunk *id) {
   QfsChunk *chunk = g_tree_lookup(disk->chunks, id);
-  g_bytes_unref(chunk->data);
-  chunk->data = g_bytes_ref(corrupt());
+  qfs_set_bytes(&chunk->data, g_bytes_ref(corrupt()));
+}
+
+void mem_disk_corrupt_chunk_page(MemDisk *disk, const QfsChunk *id) {
+  QfsChunk *chunk = g_tree_lookup(disk->chunks, id);
+  qfs_set_bytes(&chunk->data, g_bytes_ref(unreadable()));
 }
 
 /* Like the marker for corrupt data, the marker for a lost chunk is recognised by its address. */
@@ -353,7 +400,39 @@ GBytes *mem_chunk_lost(void) {
 }
 
 gboolean mem_chunk_is_bad(const QfsChunk *chunk) {
-  return chunk->data == corrupt() || chunk->data == mem_chunk_lost();
+  return chunk->data == corrupt() || chunk->data == mem_chunk_lost() || chunk->data == unreadable();
+}
+
+gboolean mem_chunk_is_on_corrupt_page(const QfsChunk *chunk) {
+  return chunk->data == unreadable();
+}
+
+guint mem_disk_corrupt_pages(const MemDisk *disk) {
+  guint pages = 0;
+  for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n))
+    pages += ((const MemRow *)g_tree_node_value(n))->is_on_corrupt_page;
+  for (GTreeNode *n = g_tree_node_first(disk->chunks); n != NULL; n = g_tree_node_next(n))
+    pages += mem_chunk_is_on_corrupt_page(g_tree_node_value(n));
+  return pages;
+}
+
+gboolean mem_disk_salvage(MemDisk *disk) {
+  g_assert(!disk->open && disk->undo == NULL);
+  if (disk->is_unsalvageable)
+    return FALSE;
+  for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n))
+    ((MemRow *)g_tree_node_value(n))->is_on_corrupt_page = FALSE;
+  for (GTreeNode *n = g_tree_node_first(disk->chunks); n != NULL; n = g_tree_node_next(n)) {
+    QfsChunk *chunk = g_tree_node_value(n);
+    if (!mem_chunk_is_on_corrupt_page(chunk))
+      continue;
+    /* The salvage cannot tell whether the row was a patch, and assumes that it was. */
+    qfs_set_bytes(&chunk->data, g_bytes_ref(mem_chunk_lost()));
+    chunk->is_patch = TRUE;
+    chunk->offset = 0;
+  }
+  make_stable(disk);
+  return TRUE;
 }
 
 /* ---- lookups ---- */

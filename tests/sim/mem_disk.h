@@ -17,8 +17,10 @@
 #include "storage/replica.h"
 
 typedef struct {
-  QfsRecord *record;
-  gboolean bad; /* TRUE if the row is corrupt and cannot be read. */
+  QfsRecord *record; /* The record as it was stored, which the checks see despite corruption. */
+  /* If the row is corrupt, what the replica still knows of it. Otherwise NULL. */
+  QfsRecord *placeholder;
+  gboolean is_on_corrupt_page; /* TRUE if every access to the row fails until a salvage. */
 } MemRow;
 
 typedef struct {
@@ -26,7 +28,8 @@ typedef struct {
   GPtrArray *records;
 } MemIntent;
 
-typedef struct {
+typedef struct MemDisk MemDisk;
+struct MemDisk {
   QfsNodeMeta meta;
   GHashTable *row_of; /* Maps keys to MemRow. Never iterated, to keep runs deterministic. */
   GTree *rows;        /* All MemRow values, sorted by directory and name. */
@@ -42,7 +45,9 @@ typedef struct {
   GPtrArray *older;
   guint64 free_bytes; /* Free space that the disk reports. Storing data does not change it. */
   gboolean open;      /* TRUE while a writer has the disk open. */
-} MemDisk;
+  gboolean is_unsalvageable; /* TRUE if a salvage fails, so that the replica must be rebuilt. */
+  MemDisk *quarantined;      /* The contents before the latest mem_disk_quarantine, or NULL. */
+};
 
 MemDisk *mem_disk_new(guint32 node);
 void mem_disk_free(MemDisk *disk);
@@ -67,13 +72,27 @@ gboolean mem_disk_restore_copy(MemDisk *disk);
 /* Erases all contents, as if the disk had been replaced. */
 void mem_disk_erase(MemDisk *disk);
 
+/* Moves all contents to disk->quarantined. If `meta` is not NULL, the empty disk keeps the
+ * node's promises from it. */
+void mem_disk_quarantine(MemDisk *disk, const QfsNodeMeta *meta);
+
 /* Marks the existing row of `key` as corrupt, so that reading it fails. */
 void mem_disk_corrupt_row(MemDisk *disk, const char *key);
+/* These two functions corrupt the page of an existing row, which then counts as the only row on that
+ * page. Reading or overwriting the row fails with QFS_REPLICA_ERROR_CORRUPT. */
+void mem_disk_corrupt_page(MemDisk *disk, const char *key);
+void mem_disk_corrupt_chunk_page(MemDisk *disk, const QfsChunk *id);
+/* Returns the number of corrupt pages. */
+guint mem_disk_corrupt_pages(const MemDisk *disk);
+/* Models qfs_replica_salvage. The row on each corrupt page becomes a placeholder, and all commits
+ * become durable. Returns FALSE if the disk is unsalvageable. The disk must be closed. */
+gboolean mem_disk_salvage(MemDisk *disk);
 
 /* Corrupts an existing chunk row, so that its data no longer matches its checksum. */
 void mem_disk_corrupt_chunk(MemDisk *disk, const QfsChunk *id);
 /* Returns TRUE if the chunk row is corrupt or is a placeholder for a lost chunk. */
 gboolean mem_chunk_is_bad(const QfsChunk *chunk);
+gboolean mem_chunk_is_on_corrupt_page(const QfsChunk *chunk);
 /* Returns the static marker that stands in for the data of a lost chunk. */
 GBytes *mem_chunk_lost(void);
 

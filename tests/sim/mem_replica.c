@@ -23,14 +23,31 @@ static MemDisk *writable(QfsReplica *self) {
   return disk;
 }
 
-/* Returns FALSE, sets `error` and remembers the row's key if the row is corrupt. */
+static gboolean fail_at_page(GError **error) {
+  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT,
+              "a page does not match its checksum");
+  return FALSE;
+}
+
+/* These two functions fail if the row, which may be NULL, is on a corrupt page. */
+static gboolean is_reachable(const MemRow *row, GError **error) {
+  return row == NULL || !row->is_on_corrupt_page || fail_at_page(error);
+}
+
+static gboolean is_chunk_reachable(const QfsChunk *chunk, GError **error) {
+  return chunk == NULL || !mem_chunk_is_on_corrupt_page(chunk) || fail_at_page(error);
+}
+
+/* Fails if the row or its page is corrupt, and remembers a corrupt row for bad_row. */
 static gboolean is_readable(QfsReplica *self, const MemRow *row, GError **error) {
   MemReplica *replica = (MemReplica *)self;
-  if (row == NULL || !row->bad)
+  if (row == NULL || row->placeholder == NULL)
     return TRUE;
+  if (!is_reachable(row, error))
+    return FALSE;
   qfs_bad_row_free(replica->bad);
-  replica->bad = g_new0(QfsBadRow, 1);
-  replica->bad->key = g_strdup(row->record->key);
+  replica->bad =
+      qfs_bad_row_copy(&(QfsBadRow){.key = row->record->key, .placeholder = row->placeholder});
   g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW, "%s is corrupt",
               row->record->key);
   return FALSE;
@@ -88,8 +105,16 @@ static gboolean mem_record_apply(QfsReplica *self, const QfsRecord *record, gboo
                                  QfsApplyResult *out_result, GError **error) {
   MemDisk *disk = writable(self);
   const MemRow *row = mem_disk_row(disk, record->key);
-  if (!force && !is_readable(self, row, error))
+  if (!is_reachable(row, error))
     return FALSE;
+  if (!force && row != NULL && (row->placeholder != NULL || record->is_placeholder)) {
+    const gboolean stores =
+        qfs_record_displaces(record, row->placeholder != NULL ? row->placeholder : row->record);
+    if (stores)
+      mem_disk_set_row(disk, record->key, record);
+    *out_result = stores ? QFS_APPLY_APPLIED : QFS_APPLY_SAME;
+    return TRUE;
+  }
   int order = row != NULL ? qfs_record_compare(record, row->record) : 1;
   if (order < 0 && !force) {
     *out_result = QFS_APPLY_SUPERSEDED;
@@ -109,6 +134,8 @@ static gboolean mem_record_apply(QfsReplica *self, const QfsRecord *record, gboo
 
 static gboolean mem_record_remove(QfsReplica *self, const char *key, GError **error) {
   MemDisk *disk = writable(self);
+  if (!is_reachable(mem_disk_row(disk, key), error))
+    return FALSE;
   if (mem_disk_row(disk, key) != NULL)
     mem_disk_set_row(disk, key, NULL);
   return TRUE;
@@ -209,12 +236,29 @@ static gboolean mem_record_list(QfsReplica *self, const char *dir, const char *a
   return TRUE;
 }
 
+/* Returns TRUE if the row's file number and object are unknown. That is not the case for a row of
+ * which only the data is corrupt. */
+static gboolean is_placeholder(const MemRow *row) {
+  return row->record->is_placeholder ||
+         (row->placeholder != NULL && row->placeholder->timestamp == 0);
+}
+
+static gboolean has_no_placeholder(QfsReplica *self, GError **error) {
+  for (GTreeNode *at = g_tree_node_first(disk_of(self)->rows); at != NULL;
+       at = g_tree_node_next(at))
+    if (is_placeholder(g_tree_node_value(at)))
+      return is_readable(self, g_tree_node_value(at), error);
+  return TRUE;
+}
+
 static gboolean mem_numbered(QfsReplica *self, guint64 number, GPtrArray *out, GError **error) {
   const guint start = out->len;
+  if (!has_no_placeholder(self, error))
+    return FALSE;
   for (GTreeNode *at = g_tree_node_first(disk_of(self)->rows); at != NULL;
        at = g_tree_node_next(at)) {
     const MemRow *row = g_tree_node_value(at);
-    if (!qfs_record_exists(row->record) || row->record->number != number ||
+    if (is_placeholder(row) || !qfs_record_exists(row->record) || row->record->number != number ||
         qfs_key_is_history(row->record->key))
       continue;
     if (!is_readable(self, row, error))
@@ -242,6 +286,8 @@ static gboolean mem_record_walk(QfsReplica *self, const char *after_key, const c
       return TRUE;
     }
     last = row->record->key;
+    if (!is_reachable(row, error))
+      return FALSE;
     if (is_readable(self, row, NULL))
       g_ptr_array_add(out, qfs_record_ref(row->record));
     else
@@ -259,14 +305,17 @@ static const QfsBadRow *mem_bad_row(QfsReplica *self) {
 static gboolean mem_record_print(QfsReplica *self, const char *key, guint64 *out_fingerprint,
                                  GError **error) {
   const MemRow *row = mem_disk_row(disk_of(self), key);
-  *out_fingerprint = row != NULL ? qfs_record_checksum(row->record) + row->bad : 0;
-  return TRUE;
+  *out_fingerprint =
+      row != NULL ? qfs_record_checksum(row->record) + row->record->seq + (row->placeholder != NULL)
+                  : 0;
+  return is_reachable(row, error);
 }
 
 static gboolean mem_record_repair(QfsReplica *self, const char *key, guint64 fingerprint,
                                   const QfsRecord *record, gboolean *out_done, GError **error) {
   guint64 found = 0;
-  mem_record_print(self, key, &found, NULL);
+  if (!mem_record_print(self, key, &found, error))
+    return FALSE;
   *out_done = found != 0 && found == fingerprint;
   if (*out_done)
     mem_disk_set_row(writable(self), key, record);
@@ -287,6 +336,8 @@ static gboolean is_chunk_readable(QfsReplica *self, const QfsChunk *chunk, GErro
   MemReplica *replica = (MemReplica *)self;
   if (chunk == NULL || !mem_chunk_is_bad(chunk))
     return TRUE;
+  if (!is_chunk_reachable(chunk, error))
+    return FALSE;
   qfs_bad_row_free(replica->bad);
   replica->bad = g_new0(QfsBadRow, 1);
   replica->bad->is_chunk = TRUE;
@@ -309,7 +360,7 @@ static gboolean mem_chunk_print(QfsReplica *self, const QfsChunk *id, guint64 *o
                                 GError **error) {
   const QfsChunk *found = g_tree_lookup(disk_of(self)->chunks, id);
   *out_fingerprint = found != NULL ? qfs_chunk_checksum(found, found->data) : 0;
-  return TRUE;
+  return is_chunk_reachable(found, error);
 }
 
 static void set_chunk(QfsReplica *self, const QfsChunk *chunk) {
@@ -322,7 +373,8 @@ static void set_chunk(QfsReplica *self, const QfsChunk *chunk) {
 static gboolean mem_chunk_repair(QfsReplica *self, const QfsChunk *id, guint64 fingerprint,
                                  const QfsChunk *chunk, gboolean *out_done, GError **error) {
   guint64 found = 0;
-  mem_chunk_print(self, id, &found, NULL);
+  if (!mem_chunk_print(self, id, &found, error))
+    return FALSE;
   *out_done = found == fingerprint && (found != 0 || chunk != NULL);
   if (*out_done && chunk != NULL)
     set_chunk(self, chunk);
@@ -342,7 +394,9 @@ static gboolean mem_chunk_walk(QfsReplica *self, const QfsChunk *after, const Qf
       *out_more = FALSE;
       return TRUE;
     }
-    if (!whole || is_chunk_readable(self, chunk, NULL))
+    if (!is_chunk_reachable(chunk, error))
+      return FALSE;
+    if ((!whole && chunk->data != mem_chunk_lost()) || is_chunk_readable(self, chunk, NULL))
       g_ptr_array_add(out, chunk_dup(chunk, whole));
     else
       g_ptr_array_add(bad, qfs_bad_row_copy(((MemReplica *)self)->bad));
@@ -353,7 +407,10 @@ static gboolean mem_chunk_walk(QfsReplica *self, const QfsChunk *after, const Qf
 
 static gboolean mem_chunk_put(QfsReplica *self, const QfsChunk *chunk, GError **error) {
   g_assert(chunk->data == NULL || g_bytes_get_size(chunk->data) <= QFS_CHUNK_SIZE);
-  if (chunk->data != NULL || g_tree_lookup(disk_of(self)->chunks, chunk) == NULL)
+  const QfsChunk *stored = g_tree_lookup(disk_of(self)->chunks, chunk);
+  if (!is_chunk_reachable(stored, error))
+    return FALSE;
+  if (chunk->data != NULL || stored == NULL)
     set_chunk(self, chunk);
   return TRUE;
 }
@@ -438,7 +495,7 @@ static gboolean mem_chunk_scan(QfsReplica *self, guint64 after_seq, const QfsChu
   for (; at != NULL && n < limit && bytes < SCAN_BYTES; at = g_tree_node_next(at), n++) {
     const QfsChunk *chunk = g_tree_node_value(at);
     const gboolean include_data = with_data && chunk->data != mem_chunk_lost();
-    if (include_data && !is_chunk_readable(self, chunk, error))
+    if (include_data ? !is_chunk_readable(self, chunk, error) : !is_chunk_reachable(chunk, error))
       return cut_back(out, start);
     bytes += include_data ? g_bytes_get_size(chunk->data) : 0;
     g_ptr_array_add(out, chunk_dup(chunk, include_data));
@@ -452,19 +509,41 @@ static gboolean mem_chunk_list(QfsReplica *self, const QfsChunk *after, guint li
   const QfsChunk first = {.index = 0};
   guint n = 0;
   GTreeNode *at = g_tree_upper_bound(disk_of(self)->chunks, after != NULL ? after : &first);
-  for (; at != NULL && n < limit; at = g_tree_node_next(at), n++)
+  for (; at != NULL && n < limit; at = g_tree_node_next(at), n++) {
+    if (!is_chunk_reachable(g_tree_node_value(at), error))
+      return cut_back(out, out->len - n);
     g_ptr_array_add(out, chunk_dup(g_tree_node_value(at), FALSE));
+  }
   *out_more = at != NULL;
   return TRUE;
 }
 
 static gboolean mem_object_records(QfsReplica *self, QfsObjectId object, GPtrArray *out,
                                    GError **error) {
-  GTreeNode *n = g_tree_node_first(disk_of(self)->rows);
-  for (; n != NULL; n = g_tree_node_next(n)) {
-    const QfsRecord *record = ((const MemRow *)g_tree_node_value(n))->record;
-    if (qfs_object_equal(record->object, object))
-      g_ptr_array_add(out, listed(record));
+  if (!has_no_placeholder(self, error))
+    return FALSE;
+  for (GTreeNode *n = g_tree_node_first(disk_of(self)->rows); n != NULL; n = g_tree_node_next(n)) {
+    const MemRow *row = g_tree_node_value(n);
+    if (!is_placeholder(row) && qfs_object_equal(row->record->object, object))
+      g_ptr_array_add(out, listed(row->record));
+  }
+  return TRUE;
+}
+
+/* This reads only indexes, so it does not notice a corrupt page. */
+static gboolean mem_known_damage(QfsReplica *self, guint limit, GPtrArray *bad, GError **error) {
+  const MemDisk *disk = disk_of(self);
+  for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n)) {
+    const MemRow *row = g_tree_node_value(n);
+    const gboolean is_lost = qfs_record_is_lost(row->record) && !qfs_key_is_history(row->record->key);
+    if (bad->len < limit && !row->is_on_corrupt_page && (is_placeholder(row) || is_lost))
+      g_ptr_array_add(bad, qfs_bad_row_copy(&(QfsBadRow){.key = row->record->key,
+                                                         .placeholder = row->placeholder}));
+  }
+  for (GTreeNode *n = g_tree_node_first(disk->chunks); n != NULL; n = g_tree_node_next(n)) {
+    const QfsChunk *chunk = g_tree_node_value(n);
+    if (bad->len < limit && chunk->data == mem_chunk_lost())
+      g_ptr_array_add(bad, qfs_bad_row_copy(&(QfsBadRow){.is_chunk = TRUE, .chunk = *chunk}));
   }
   return TRUE;
 }
@@ -513,6 +592,11 @@ static gboolean mem_checkpoint(QfsReplica *self, gboolean everything, GError **e
   return TRUE;
 }
 
+static gboolean mem_verify(QfsReplica *self, gboolean *out_done, GError **error) {
+  *out_done = TRUE;
+  return mem_disk_corrupt_pages(disk_of(self)) == 0 || fail_at_page(error);
+}
+
 static gboolean mem_stats(QfsReplica *self, QfsReplicaStats *out_stats, GError **error) {
   const MemDisk *disk = disk_of(self);
   const guint rows = g_hash_table_size(disk->row_of);
@@ -532,6 +616,11 @@ static QfsFileWatch *mem_watch(QfsReplica *self) {
 
 static gboolean mem_discard_quarantine(QfsReplica *self) {
   return FALSE;
+}
+
+static QfsReplica *mem_open_quarantine(QfsReplica *self) {
+  MemDisk *quarantined = disk_of(self)->quarantined;
+  return quarantined != NULL ? mem_replica_open_reader(quarantined) : NULL;
 }
 
 static const QfsReplicaOps mem_ops = {
@@ -574,6 +663,9 @@ static const QfsReplicaOps mem_ops = {
     .stats = mem_stats,
     .watch = mem_watch,
     .discard_quarantine = mem_discard_quarantine,
+    .open_quarantine = mem_open_quarantine,
+    .known_damage = mem_known_damage,
+    .verify = mem_verify,
 };
 
 static QfsReplica *open_as(MemDisk *disk, gboolean reader) {

@@ -84,6 +84,7 @@ typedef struct {
   gboolean started;
   guint64 process;                /* The incarnation with which the process was started. */
   guint64 quarantine_incarnation; /* Incarnation in which a WIPE request quarantined the replica. */
+  guint64 salvage_incarnation;    /* Incarnation of the last HELLO that asked for a salvage. */
   QfsNode *node;                  /* The node, or NULL if it is not open. */
   QfsReplica *reader;             /* Replica for direct reads, opened on first use. */
   GPtrArray *inbox; /* Messages (QfsMessage) that have arrived but are not yet handled. */
@@ -229,6 +230,8 @@ void sim_node_remove(Sim *sim, guint number, guint64 incarnation);
 /* Quarantines the node's replica in response to a WIPE request, as
  * cluster/replicas/runtime/node_thread.c does. */
 void sim_node_quarantine(Sim *sim, SimNode *node, const QfsMessage *wipe);
+/* Salvages the node's replica in response to a HELLO request, in the same way. */
+void sim_node_salvage(Sim *sim, SimNode *node, const QfsMessage *hello);
 /* Ends the node's process immediately. The coordinator is notified after a short delay. */
 void sim_node_crash(Sim *sim, guint number, const char *reason);
 

@@ -667,12 +667,13 @@ static void delete_file(File *file) {
 /* Returns the write-ahead log if `log` is TRUE, and otherwise the database file. Returns NULL if
  * that file is missing or empty. */
 static File *some_file(SimVolume *volume, gboolean log) {
-  for (guint i = 0; i < volume->files->len; i++) {
-    File *file = volume->files->pdata[i];
-    if (file->present && file->now->len > 0 && g_str_has_suffix(file->path, "-wal") == log)
-      return file;
-  }
-  return NULL;
+  g_autofree char *path = g_strconcat(volume->dir, "/replica.db", log ? "-wal" : "", NULL);
+  File *file = find(volume, path, FALSE);
+  return file != NULL && file->present && file->now->len > 0 ? file : NULL;
+}
+
+gboolean sim_volume_has_database(SimVolume *volume) {
+  return some_file(volume, FALSE) != NULL;
 }
 
 static void flip_bits(SimVolume *volume, File *file) {
@@ -743,3 +744,68 @@ gboolean sim_volume_damage(SimVolume *volume, SimDamage damage) {
   }
   g_assert_not_reached();
 }
+
+/* ---- Calls that bypass SQLite's VFS ---- */
+
+/* NOLINTBEGIN(bugprone-reserved-identifier): the linker's option --wrap prescribes these names. */
+int __real_rename(const char *from, const char *to), __wrap_rename(const char *from, const char *to);
+int __real_remove(const char *path), __wrap_remove(const char *path);
+int __real_g_unlink(const char *path), __wrap_g_unlink(const char *path);
+gboolean __real_g_file_test(const char *path, GFileTest test),
+    __wrap_g_file_test(const char *path, GFileTest test);
+
+static File *existing_file(const char *path) {
+  SimVolume *volume = vfs.volumes != NULL ? volume_of(path) : NULL;
+  File *file = volume != NULL ? find(volume, path, FALSE) : NULL;
+  return file != NULL && file->present ? file : NULL;
+}
+
+/* Deletes the simulated file `path`, or all files in the directory `path`. Returns FALSE if there is
+ * none. */
+static gboolean delete_below(const char *path) {
+  SimVolume *volume = vfs.volumes != NULL ? volume_of(path) : NULL;
+  const gsize len = strlen(path);
+  gboolean any = FALSE;
+  for (guint i = 0; volume != NULL && !volume->dead && i < volume->files->len; i++) {
+    File *file = volume->files->pdata[i];
+    if (strncmp(file->path, path, len) != 0 || (file->path[len] != '/' && file->path[len] != '\0'))
+      continue;
+    any |= file->present;
+    volume->n_orphans += file->open > 0;
+    volume->syncs++;
+    forget_now(file);
+    file->stable_present = FALSE;
+    resize(file->stable, 0);
+  }
+  return any;
+}
+
+int __wrap_rename(const char *from, const char *to) {
+  File *source = existing_file(from);
+  if (source == NULL || volume_of(from)->dead)
+    return __real_rename(from, to);
+  delete_below(to);
+  File *target = find(volume_of(from), to, TRUE);
+  set_bytes(target->now, source->now);
+  set_bytes(target->stable, source->stable);
+  g_ptr_array_extend_and_steal(target->changes, source->changes);
+  source->changes = g_ptr_array_new_with_free_func(change_free);
+  target->present = target->stable_present = TRUE;
+  delete_below(from);
+  return 0;
+}
+
+int __wrap_remove(const char *path) {
+  const gboolean was_simulated = delete_below(path);
+  return __real_remove(path) == 0 || was_simulated ? 0 : -1;
+}
+
+int __wrap_g_unlink(const char *path) {
+  return delete_below(path) ? 0 : __real_g_unlink(path);
+}
+
+gboolean __wrap_g_file_test(const char *path, GFileTest test) {
+  return existing_file(path) != NULL ? (test & (G_FILE_TEST_EXISTS | G_FILE_TEST_IS_REGULAR)) != 0
+                                     : __real_g_file_test(path, test);
+}
+/* NOLINTEND(bugprone-reserved-identifier) */

@@ -14,6 +14,10 @@
  *      have written a prefix of its data.
  *  V3. While `dead` is set because the process was killed, no file can be changed.
  *
+ * SQLite's VFS cannot rename a file, so storage/sqlite/quarantine.c calls the operating system
+ * directly. The simulator is linked with wrappers for those calls (meson.build), which also apply
+ * them to the simulated files. Their effect is stable at once, and they never fail.
+ *
  * Injected faults reach SQLite as its ordinary error codes. The VFS is used on one thread.
  */
 #pragma once
@@ -68,6 +72,9 @@ SimVolume *sim_volume_new_view(const SimVolume *volume, const char *dir);
  * volume has changed. Open files stay open. Returns FALSE if files were created or deleted, in
  * which case the caller must create a new view. */
 gboolean sim_volume_renew_view(SimVolume *view);
+
+/* Returns TRUE if the volume has a database file. */
+gboolean sim_volume_has_database(SimVolume *volume);
 
 /* Simulates a power failure. No file of the volume may be open. */
 void sim_volume_lose_power(SimVolume *volume);
