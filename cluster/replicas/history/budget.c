@@ -127,8 +127,8 @@ static char *size_text(guint64 bytes) {
 static void shorten(QfsCoordinator *c, const QfsBudget *budget, const GPtrArray *excess) {
   g_autofree char *used = size_text(budget->used), *allowed = size_text(budget->bytes);
   qfs_log(c, G_LOG_LEVEL_MESSAGE,
-          "history shortened %s: deleting %u automatic snapshot%s, oldest first, because history "
-          "uses %s and its budget is %s",
+          "history shortened %s: deleting %u automatic snapshot%s, oldest first; history "
+          "uses %s, and its budget is %s",
           qfs_history_limit_purpose(budget->limit), excess->len, excess->len == 1 ? "" : "s", used,
           allowed);
   for (guint i = 0; i < excess->len; i++)
