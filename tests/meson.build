@@ -10,6 +10,7 @@ hang_seconds = 1800
 subdir('lib')
 subdir('bench')
 subdir('unit')
+subdir('corruption')
 subdir('fuzz')
 subdir('sim')
 subdir('mount')
