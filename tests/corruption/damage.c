@@ -215,7 +215,7 @@ Damage damage_store(const DamageTarget *target, GRand *rand) {
   }
   for (guint i = 0; i < n_nodes; i++) {
     const guint node = (damage.node - 1 + i) % target->nodes + 1;
-    Fault fault;
+    Fault fault = FAULTS;
     if (choose_fault(&plan, node, i > 0 && are_similar ? &damage : NULL, &fault, edits[i]) == 1)
       edits[i][1].part = NULL;
     if (i == 0)
