@@ -367,9 +367,12 @@ static guint64 chunk_digest(const char *name, guint64 seq) {
 }
 
 static gboolean take_chunk(Salvage *s, const QfsRawRow *row, gboolean stores, guint64 *out_seq) {
-  sqlite3_stmt *cursor = row->n_columns == CHUNK_COLUMNS
-                             ? run_with(s, QFS_SQL_ECHO, row->columns, CHUNK_COLUMNS)
-                             : NULL;
+  /* The statements select patch_offset after the checksums, but the table stores it before them. */
+  const QfsRawValue *c = row->columns;
+  const QfsRawValue selected[CHUNK_COLUMNS] = {c[0], c[1], c[2], c[3], c[4],
+                                               c[6], c[7], c[5], c[8]};
+  sqlite3_stmt *cursor =
+      row->n_columns == CHUNK_COLUMNS ? run_with(s, QFS_SQL_ECHO, selected, CHUNK_COLUMNS) : NULL;
   QfsLocatedChunk located;
   const gboolean has_head = cursor != NULL && qfs_chunk_row_salvage(cursor, &located);
   qfs_cursor_reset(cursor);
