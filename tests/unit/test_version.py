@@ -1,5 +1,5 @@
-"""Goal: the newest release in fs/doc/CHANGELOG.md is the version in meson.build, and it names the schema that the program
-writes. A change of the schema must therefore be recorded in the changelog.
+"""Goal: the newest release in fs/doc/CHANGELOG.md is the version in meson.build, and the newest schema in the changelog is
+the one that the program writes. A change of the schema must therefore be recorded there, under "Unreleased" until the next release.
 
 Usage: test_version.py ROOT VERSION PROGRAM. The output is TAP.
 """
@@ -30,17 +30,22 @@ def numbers(version):
     return [int(part) for part in version.split(".")]
 
 
+def schemas_in(text):
+    return [int(schema) for schema in re.findall(r"^- Store schema (?:\d+ to )?(\d+)\b", text, re.M)]
+
+
 def main():
-    entries = re.findall(r"^## ([0-9.]+) \(\d{4}-\d\d-\d\d\)\n(.*?)(?=^## |\Z)", read("fs/doc/CHANGELOG.md"), re.M | re.S)
+    changelog = read("fs/doc/CHANGELOG.md")
+    entries = re.findall(r"^## ([0-9.]+) \(\d{4}-\d\d-\d\d\)\n(.*?)(?=^## |\Z)", changelog, re.M | re.S)
     versions = [version for version, _ in entries]
-    schemas = [int((re.findall(r"^- Store schema (?:\d+ to )?(\d+)\b", text, re.M) or [0])[0]) for _, text in entries]
+    schemas = schemas_in(changelog)
     said = subprocess.run([PROGRAM, "--version"], capture_output=True, text=True, check=True).stdout
     schema = int(re.search(r"^#define QFS_SCHEMA_VERSION (\d+)$", read("storage/sqlite/schema.h"), re.M).group(1))
     check("--version prints the version and the store schema", said, f"quorumfs {VERSION}\nstore schema {schema}\n")
     check("the newest release in the changelog is this version", versions[0], VERSION)
-    check("the newest release names the current schema", schemas[0], schema)
+    check("the newest schema in the changelog is the current one", schemas[0], schema)
     check("the changelog lists versions from newest to oldest", versions, sorted(set(versions), key=numbers, reverse=True))
-    check("every release names its schema", 0 in schemas, False)
+    check("every release names its schema", [version for version, text in entries if not schemas_in(text)], [])
     check("schema numbers never decrease between releases", schemas, sorted(schemas, reverse=True))
     check("the man page has the current version", re.search(r'"quorumfs ([0-9.]+)"', read("fs/doc/quorumfs.1")).group(1), VERSION)
     print(f"1..{points}")
