@@ -189,6 +189,8 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
   if (ok && (reply->type != QFS_MESSAGE_REPAIR || reply->more)) {
     work->changed |= QFS_NODE_BIT(peer->index);
+    if (op->request != NULL) /* After a timeout, the repair may have been freed. */
+      work->repair->repaired |= QFS_NODE_BIT(peer->index);
     c->stat.repaired_records++;
   } else {
     work->status = QFS_NO_QUORUM; /* The request failed or the row has changed. */
@@ -232,8 +234,13 @@ static void fix(QfsCoordinator *c, QfsOp *op, QfsRecord *winner) {
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
     QfsMessage *message = fix_for(c, op, node, winner);
-    if (message == NULL)
+    if (message == NULL) {
+      /* A write has replaced the corrupt row since it was reported, which repaired it too. */
+      c->stat.repaired_records +=
+          qfs_set_has(work->repair->reported & ~work->repair->repaired, node);
+      work->repair->repaired |= work->repair->reported & QFS_NODE_BIT(node);
       continue;
+    }
     if (message->records->len > 0 && message->records->pdata[message->records->len - 1] == winner &&
         qfs_set_has(lack, node)) {
       /* The writes that the record depends on have not reached this node yet. */

@@ -41,6 +41,7 @@ struct QfsRepair {
   /* Nodes that have ever reported the row as corrupt. Unlike `reported`, this set is never
    * cleared. */
   QfsNodeSet ever_reported;
+  QfsNodeSet repaired; /* Nodes whose record has been counted as repaired. */
   gboolean missing; /* The chunk row belongs to a record, and some replica appeared to lack it. */
   /* For a chunk row: the key of the file that owns it, or NULL if no owner has been found. */
   char *file;
