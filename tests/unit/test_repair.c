@@ -465,6 +465,10 @@ static void test_schedule(Fixture *f, gconstpointer data) {
 /* Tests in which another program changes a replica's file. */
 
 static gboolean node_two_is_back(Fixture *f, const QfsEngineStatus *status) {
+  return status->count.rebuilt + status->count.bad_pages > 0 && is_durable(f, status);
+}
+
+static gboolean node_two_is_rebuilt(Fixture *f, const QfsEngineStatus *status) {
   return status->count.rebuilt > 0 && is_durable(f, status);
 }
 
@@ -474,7 +478,7 @@ static char *replica_path(Fixture *f, const char *name) {
 
 static void assert_rebuilt(Fixture *f, const char *before, gboolean is_aside) {
   g_autofree char *quarantine = replica_path(f, "replica.damaged");
-  wait_until(f, node_two_is_back);
+  wait_until(f, node_two_is_rebuilt);
   assert_keys(f);
   g_autofree char *after = query(f, 2, DUMP);
   g_assert_cmpstr(after, ==, before);
@@ -508,7 +512,8 @@ static void damage_file(Fixture *f, const char *how, const char *path, const cha
 
 static void test_file(Fixture *f, gconstpointer how) {
   /* Damage to the file of an open replica is detected without a write or a restart. No get is
-   * answered from that file, and the node is rebuilt. */
+   * answered from that file. The node is salvaged if its WAL has all that the file has lost, and
+   * is otherwise rebuilt. */
   g_autofree char *path = replica_path(f, "replica.db");
   g_autofree char *old = NULL;
   gsize old_len = 0;
@@ -522,7 +527,17 @@ static void test_file(Fixture *f, gconstpointer how) {
   g_autofree char *before = query(f, 2, DUMP);
   damage_file(f, how, path, old, old_len);
   assert_keys(f);
-  assert_rebuilt(f, before, strcmp(how, "deleted") != 0);
+  wait_until(f, node_two_is_back);
+  QfsEngineStatus *status = qfs_engine_status(f->engine);
+  if (status->count.rebuilt > 0 || strcmp(how, "deleted") == 0) {
+    assert_rebuilt(f, before, strcmp(how, "deleted") != 0);
+  } else {
+    g_autofree char *after = query(f, 2, DUMP);
+    g_assert_cmpstr(after, ==, before);
+    g_assert_cmpuint(status->count.quarantined, ==, 0);
+    assert_keys(f);
+  }
+  qfs_engine_status_free(status);
 }
 
 static void test_file_at_start(Fixture *f, gconstpointer how) {
