@@ -3,3 +3,5 @@ preloads = []
 foreach name : ['powerloss', 'clockjump', 'diskfault', 'slowfuse']
   preloads += shared_module(name, name + '.c', name_prefix: '', dependencies: cc.find_library('dl', required: false))
 endforeach
+
+reseal_exe = executable('reseal', 'reseal.c', dependencies: storage_dep)

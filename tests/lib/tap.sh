@@ -401,6 +401,18 @@ sql() {
   sqlite3 -readonly -cmd '.timeout 60000' "$store/node-$1/replica.db" "$2"
 }
 
+# reseal NODE: gives every page of a stopped node's database a valid checksum, so that an edit of the file is not taken for a
+# corrupt page.
+reseal() { "${QUORUMFS%/*}/tests/lib/reseal" "$store/node-$1/replica.db"; }
+
+# edit_replica NODE SQL: changes the rows of a node without corrupting a page, as a lost write or a fault in memory would. If the
+# node is running, the change stays in the WAL, and the node seals the pages at its next checkpoint.
+edit_replica() {
+  sqlite3 -cmd '.timeout 60000' -cmd '.output /dev/null' -cmd 'pragma wal_autocheckpoint = 0' -cmd '.output' \
+    "$store/node-$1/replica.db" "$2" || return
+  [ -e "$store/node-$1/replica.db-wal" ] || reseal "$1"
+}
+
 # stored timestamp|mtime_ns|atime_ns NAME: prints the field as it is stored, bypassing the daemon's memory. Over etcd the field
 # is read through a second host, so call mount_witness first.
 stored() {

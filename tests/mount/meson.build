@@ -188,7 +188,7 @@ one_key_exe = executable('one_key', 'one_key.c', dependencies: glib_dep, include
 # The FUSE front end alone, over an engine in memory.
 fs_memory_exe = executable('fs_memory', 'fs_memory_main.c', '../lib/engine_memory.c', '../lib/kv_table.c',
   dependencies: fs_dep)
-mount_programs = [quorumfs_exe, load_exe, exercise_exe, one_key_exe, crossing_exe, fs_memory_exe] + preloads
+mount_programs = [quorumfs_exe, load_exe, exercise_exe, one_key_exe, crossing_exe, fs_memory_exe, reseal_exe] + preloads
 
 foreach name, entry : mount_tests
   # The runs of this script. Each has a name, a tier and further variables.

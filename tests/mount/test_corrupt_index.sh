@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Goal: a corrupt key in a replica's index, which hides its row, is never mistaken for a missing file or a hole. No repair
 # removes the last good copy. The test corrupts records and chunks, both on two replicas and on the only replica that is up.
+# The page gets a valid checksum, as if the key had been corrupted in memory before the page was written.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
 random_bytes 300000 >"$work/value"
@@ -17,6 +18,7 @@ at = data.index(b"precious", page) + 3 if table == "record" else cell + 1 + data
 data[at] = (data[at] + int(step)) % 256
 open(path, "wb").write(data)
 END
+  reseal "$2"
 }
 begin() { # NAME: creates an unmounted store with one file, whose replicas are the nodes $a, $b and $c.
   store=$work/$1

@@ -67,8 +67,8 @@ unload() { # NAME
   wait "${readers[@]}"
   is "$(cat "$work"/wrong-*)" "" "$1: no reader got an error or a wrong byte"
 }
-# Prints the number of repaired rows plus the number of rebuilt replicas, as `status` reports them.
-repaired() { echo $(($(status_number repaired_records) + $(status_number repaired_chunks) + $(status_number replicas_rebuilt))); }
+# Prints the number of repaired pages and rows plus the number of rebuilt replicas, as `status` reports them.
+repaired() { echo $(($(status_number corrupt_pages) + $(repaired_rows) + $(status_number replicas_rebuilt))); }
 more_than() { [ "$(repaired)" -gt "$1" ]; }
 all_up() {
   local n
@@ -117,7 +117,7 @@ has "$(cat "$control/status")" "quarantined as replica.damaged" "status reports 
 
 # Corrupts one byte in each matching row. It uses SQL, because the position of a row in the file is unknown.
 flip() { # TABLE WHERE
-  sqlite3 -cmd '.timeout 60000' -cmd 'pragma wal_autocheckpoint = 0' "$db" "update $1 set data = cast(substr(data, 1, length(data) / 2) as blob) ||
+  edit_replica 2 "update $1 set data = cast(substr(data, 1, length(data) / 2) as blob) ||
     x'a5' || substr(data, length(data) / 2 + 2) where $2"
 }
 before=$(status_number repaired_records)
@@ -163,7 +163,7 @@ while_stopped "database overwritten by an older copy while unmounted" bash -c "r
 # `quorumfs repair` restores missing records.
 within 60 all_up
 before=$(status_number repaired_records)
-sqlite3 -cmd '.timeout 60000' -cmd 'pragma wal_autocheckpoint = 0' "$db" "delete from record where kind = 1 and rowid % 2 = 0"
+edit_replica 2 "delete from record where kind = 1 and rowid % 2 = 0"
 output=$("$QUORUMFS" repair "$mnt" 2>&1)
 is $? 0 "repair exits 0: $output"
 passes "repair restores the missing records" test "$(status_number repaired_records)" -gt "$before"
@@ -175,7 +175,7 @@ chunks() { sqlite3 -readonly -cmd '.timeout 60000' "$db" "select object_placemen
   from chunk order by 1, 2, 3, 4" | md5sum; }
 "$QUORUMFS" gc "$mnt" >/dev/null # Remove the chunks that no value uses.
 before=$(chunks) repaired=$(status_number repaired_chunks)
-gone=$(sqlite3 -cmd '.timeout 60000' -cmd 'pragma wal_autocheckpoint = 0' "$db" "delete from chunk where rowid % 3 < 2; select changes()" | tail -n 1)
+gone=$(edit_replica 2 "delete from chunk where rowid % 3 < 2; select changes()")
 output=$("$QUORUMFS" repair "$mnt" 2>&1)
 is $? 0 "repair exits 0 when one node lacks $gone chunk rows: $output"
 as_before() { [ "$(chunks)" = "$before" ]; }

@@ -47,7 +47,7 @@ has "$("$QUORUMFS" scrub --json "$mnt")" '"repaired_rows":0' "scrub finds that t
 
 repaired=$(status_number repaired_records) # Any read of a corrupt row repairs it, even before the scrub.
 set_state 1 down
-sqlite3 "$store/node-1/replica.db" "update record set data = 'rot' where dir like '/past/%' and kind = 1 and rowid % 3 = 0"
+edit_replica 1 "update record set data = 'rot' where dir like '/past/%' and kind = 1 and rowid % 3 = 0"
 set_state 1 up
 within 120 is_healthy
 "$QUORUMFS" scrub "$mnt" >/dev/null

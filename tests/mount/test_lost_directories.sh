@@ -55,7 +55,7 @@ passes "a directory with one file is created" make_other
 within 60 is_durable
 number=$(stat -c %i "$mnt/other")
 unmount_store
-for node in 1 2 3 4 5; do sqlite3 "$store/node-$node/replica.db" "delete from record where dir = '' and name = 'other'"; done
+for node in 1 2 3 4 5; do edit_replica "$node" "delete from record where dir = '' and name = 'other'"; done
 mount_store || exit 1
 fails_with 1 "No such file" "a file is unreachable after its directory's record is lost" cat "$mnt/other/file"
 passes "repair succeeds after a directory's record is lost" "$QUORUMFS" repair "$mnt"

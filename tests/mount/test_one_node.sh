@@ -93,8 +93,8 @@ within 60 is_durable
 while_running "the chunk data file is truncated" truncate -s 4096 "$dir/replica.db-data"
 endless='with recursive c(x) as (select 1 union all select x + 1 from c) select max(x) from c'
 while_running "a table is replaced with an endless view" \
-  sqlite3 -cmd '.timeout 60000' "$dir/replica.db" "drop table record; create view record as $endless"
-passes "endless SQL triggers are planted in a replica" sqlite3 -cmd '.timeout 60000' "$dir/replica.db" \
+  edit_replica 2 "drop table record; create view record as $endless"
+passes "endless SQL triggers are planted in a replica" edit_replica 2 \
   "create table t (x); create trigger a after insert on record begin insert into t $endless; end;
    create trigger b after update on meta begin insert into t $endless; end"
 passes "writes succeed despite the endless triggers" write_all trigger

@@ -121,8 +121,7 @@ is "$(ls -m "$mnt/.quorumfs/nodes/1")" "delay, drop, keys, state" \
 # A corrupt row causes a read error. Node 2 stays down, because the repair after its return could fix the row before the check.
 echo precious >"$mnt/precious"
 within 60 is_durable
-is "$(sqlite3 -cmd '.timeout 60000' "$store/node-1/replica.db" \
-  "update record set data = cast('previous!' as blob) where name = 'precious'; select changes()")" 1 \
+is "$(edit_replica 1 "update record set data = cast('previous!' as blob) where name = 'precious'; select changes()")" 1 \
   "one row of node 1 is corrupted"
 fails_with 1 "Input/output error" "reading a corrupt row in a node's view fails with EIO" cat "$(view 1)/precious"
 is "$(cat "$(view 3)/precious")" precious "another node's view of the corrupt key is intact"

@@ -42,7 +42,7 @@ unmount_store
 
 set_schema() { # SCHEMA NODE...
   local node
-  for node in "${@:2}"; do sqlite3 "$store/node-$node/replica.db" "PRAGMA user_version = $1"; done
+  for node in "${@:2}"; do edit_replica "$node" "PRAGMA user_version = $1"; done
 }
 refused() { # SCHEMA TEXT NAME
   set_schema "$1" 1
@@ -51,7 +51,7 @@ refused() { # SCHEMA TEXT NAME
   is "$(cd "$store" && md5sum node-*/* store.conf)" "$sums" "the refused mount leaves the store's files unchanged"
 }
 schema=$("$new" --version | awk '/^store schema/ { print $3 }')
-refused $((schema - 1)) "was written by an older version of quorumfs (schema $((schema - 1)); this version uses $schema); to copy its files" \
+refused 14 "was written by an older version of quorumfs (schema 14; this version uses $schema); to copy its files" \
   "mount refuses a store of an earlier schema"
 refused $((schema + 1)) "was written by a newer version of quorumfs" "mount refuses a store with a newer schema"
 set_schema "$schema" 1
