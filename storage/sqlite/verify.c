@@ -36,6 +36,9 @@ void qfs_verify_free(QfsVerify *verify) {
   if (verify == NULL)
     return;
   g_atomic_int_set(&verify->is_cancelled, TRUE);
+  /* Before version 3.41, SQLite does not call the progress handler while it checks the pages. An
+   * interrupt alone would be lost if the statement has not started yet. */
+  sqlite3_interrupt(verify->reader->db);
   if (verify->thread != NULL)
     g_thread_join(verify->thread);
   qfs_connection_close(verify->reader);
