@@ -43,6 +43,8 @@ static QfsReplicaError error_code(int sqlite_code, int system_errno) {
     return QFS_REPLICA_ERROR_NO_SPACE;
   case SQLITE_CORRUPT:
   case SQLITE_NOTADB:
+  case SQLITE_CONSTRAINT: /* Only a corrupt row or index can violate the schema. */
+  case SQLITE_MISMATCH:
   case SQLITE_INTERRUPT: /* The statement exceeded WORK_MAX. */
     return QFS_REPLICA_ERROR_CORRUPT;
   case SQLITE_IOERR:

@@ -102,8 +102,9 @@ extern const char *const qfs_sql_text[QFS_SQL_COUNT];
 
 typedef struct {
   guint64 records, tombstones, value_bytes; /* See QfsReplicaStats for these counters. */
-  QfsRowSum record_sum, chunk_sum; /* These cover all rows of the two tables (salvage.h). */
-  guint64 blocks;                  /* Minimum number of blocks that the chunk file must have. */
+  /* These cover all rows of the three tables (salvage.h). The digest of an intent's row is its id. */
+  QfsRowSum record_sum, chunk_sum, intent_sum;
+  guint64 blocks; /* Minimum number of blocks that the chunk file must have. */
 } QfsCounters;
 
 typedef struct QfsVerify QfsVerify;

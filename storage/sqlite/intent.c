@@ -27,18 +27,21 @@ void qfs_intent_free(QfsIntent *intent) {
  * record. */
 enum { COLUMN_POS = QFS_ROW_COLUMNS, COLUMN_TOTAL };
 
-static gboolean run_with_id(QfsConnection *connection, QfsSql sql, guint64 id, GError **error) {
-  sqlite3_stmt *statement = qfs_connection_statement(connection, sql, error);
+static gboolean remove_rows(QfsConnection *connection, guint64 id, GError **error) {
+  sqlite3_stmt *statement = qfs_connection_statement(connection, QFS_SQL_INTENT_REMOVE, error);
 
   if (statement == NULL)
     return FALSE;
   qfs_bind_u64(statement, 1, id);
-  return qfs_connection_run(connection, statement, error);
+  if (!qfs_connection_run(connection, statement, error))
+    return FALSE;
+  qfs_row_sum_add(&connection->counters.intent_sum, id, -sqlite3_changes(connection->db));
+  return TRUE;
 }
 
 static gboolean put_rows(QfsConnection *connection, guint64 id, GPtrArray *records,
                          GError **error) {
-  if (!run_with_id(connection, QFS_SQL_INTENT_REMOVE, id, error))
+  if (!remove_rows(connection, id, error))
     return FALSE;
   for (guint i = 0; i < records->len; i++) {
     sqlite3_stmt *statement = qfs_connection_statement(connection, QFS_SQL_INTENT_PUT, error);
@@ -50,6 +53,7 @@ static gboolean put_rows(QfsConnection *connection, guint64 id, GPtrArray *recor
     qfs_row_bind(statement, 4, g_ptr_array_index(records, i));
     if (!qfs_connection_run(connection, statement, error))
       return FALSE;
+    qfs_row_sum_add(&connection->counters.intent_sum, id, +1);
   }
   return TRUE;
 }
@@ -105,8 +109,7 @@ gboolean qfs_intent_store_remove(QfsReplica *replica, guint64 id, GError **error
 
   if (!qfs_connection_may_write(connection, error))
     return FALSE;
-  return qfs_connection_wrote(connection,
-                              run_with_id(connection, QFS_SQL_INTENT_REMOVE, id, error));
+  return qfs_connection_wrote(connection, remove_rows(connection, id, error));
 }
 
 static int compare_ids(gconstpointer a, gconstpointer b) {
@@ -139,5 +142,6 @@ gboolean qfs_intent_store_list(QfsReplica *replica, GArray *out_ids, GError **er
 
 gboolean qfs_intent_store_wipe(QfsConnection *connection, GError **error) {
   sqlite3_stmt *statement = qfs_connection_statement(connection, QFS_SQL_INTENT_CLEAR, error);
+  connection->counters.intent_sum = (QfsRowSum){0};
   return statement != NULL && qfs_connection_run(connection, statement, error);
 }

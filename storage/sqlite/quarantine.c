@@ -40,7 +40,7 @@ static char *new_dir(const char *dir) {
 
 /* Removes the directory replica.new and its files. The files are unlinked through a descriptor,
  * because a symbolic link in place of the directory could lead to another node's files. */
-static void remove_new(const char *dir) {
+void qfs_replica_cancel_replacement(const char *dir) {
   g_autofree char *fresh = new_dir(dir);
   const int fd = open(fresh, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   for (guint i = 0; fd >= 0 && i < G_N_ELEMENTS(suffixes); i++) {
@@ -138,7 +138,7 @@ static gboolean put_new_in_place(const char *dir) {
   g_autofree char *to = live_path(dir, "");
   if (!remove_live(dir, "-wal") || !remove_live(dir, "-shm") || g_rename(from, to) != 0)
     return FALSE;
-  remove_new(dir);
+  qfs_replica_cancel_replacement(dir);
   return sync_directory(dir);
 }
 
@@ -157,7 +157,8 @@ void qfs_replica_end_replacement(const char *dir) {
     return;
   if (g_file_test(live, G_FILE_TEST_EXISTS) || !g_file_test(fresh, G_FILE_TEST_IS_DIR) ||
       g_file_test(fresh, G_FILE_TEST_IS_SYMLINK))
-    remove_new(dir); /* The old replica was not renamed yet, or the new one is invalid. */
+    qfs_replica_cancel_replacement(
+        dir); /* The old replica was not renamed yet, or the new one is invalid. */
   else
     put_new_in_place(dir);
 }
@@ -276,7 +277,7 @@ gboolean qfs_replica_quarantine(const char *dir, const char *reason, const QfsNo
                                 GError **error) {
   g_autofree char *live = live_path(dir, ""), *quarantine = quarantine_path(dir, "");
   if (meta != NULL && !make_new(dir, meta, error)) {
-    remove_new(dir);
+    qfs_replica_cancel_replacement(dir);
     return FALSE;
   }
   if (g_file_test(live, G_FILE_TEST_EXISTS)) {

@@ -31,6 +31,8 @@ gboolean qfs_replica_quarantine(const char *dir, const char *reason, const QfsNo
 /* Returns the directory, newly allocated and not yet created, in which the replacement for the
  * database in `dir` is built. Returns NULL on failure. */
 char *qfs_replica_begin_replacement(const char *dir, GError **error);
+/* Deletes an unfinished replacement. */
+void qfs_replica_cancel_replacement(const char *dir);
 /* Deletes the database in `dir` and moves its replacement into place. The replacement must be
  * closed and on stable storage. The redo log and the chunk file stay. */
 gboolean qfs_replica_replace_database(const char *dir, GError **error);

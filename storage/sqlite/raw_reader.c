@@ -6,6 +6,7 @@
 #include "storage/sqlite/schema.h"
 
 #include <string.h>
+#include <sys/stat.h>
 
 #define DATABASE_HEADER_BYTES 100
 #define USER_VERSION_AT 60
@@ -15,6 +16,11 @@
 /* No row of a replica is larger, and no B-tree of SQLite is deeper. */
 #define ROW_BYTES_MAX (4u << 20)
 #define DEPTH_MAX 20
+/* Corrupt cells may overlap and share overflow pages. A walk stops decoding them when it has used
+ * the bytes of a page, or the pages of the file, this many times over. */
+#define REUSE_MAX 8
+/* A file that is this many times larger than its disk space is sparse, and not just compressed. */
+#define SPARSE_RATIO 64
 
 /* The types of B-tree pages (section 1.6). */
 enum { INDEX_INTERIOR = 2, TABLE_INTERIOR = 5, INDEX_LEAF = 10, TABLE_LEAF = 13 };
@@ -35,11 +41,14 @@ struct QfsRawReader {
   sqlite3_filename name; /* The path in the form that SQLite's VFS needs for a database. */
   sqlite3_file *file, *wal;
   GHashTable *frames; /* Maps a page number to the index of its newest committed frame, plus 1. */
-  guint32 n_pages;
+  guint32 n_pages;    /* Limits the searches through the whole file. */
   gboolean has_trailers;
   guint32 file_id;
   guint usable;        /* Bytes of a page without the trailer. */
   GHashTable *corrupt; /* Set of the numbers of the corrupt pages met so far. */
+  GHashTable *walked;  /* Set of the numbers of the pages that any tree has led to so far. */
+  /* Maps a page number to a GArray of the numbers of its children. NULL until it is needed. */
+  GHashTable *children;
   gboolean has_failed;
 };
 
@@ -151,6 +160,7 @@ QfsRawReader *qfs_raw_reader_open(const char *dir) {
   reader->name = sqlite3_create_filename(reader->path, "", "", 0, NULL);
   reader->frames = g_hash_table_new(NULL, NULL);
   reader->corrupt = g_hash_table_new(NULL, NULL);
+  reader->walked = g_hash_table_new(NULL, NULL);
   reader->file = g_malloc0((gsize)vfs->szOsFile);
   if (reader->name == NULL ||
       vfs->xOpen(vfs, reader->name, reader->file, flags, &flags) != SQLITE_OK ||
@@ -164,6 +174,9 @@ QfsRawReader *qfs_raw_reader_open(const char *dir) {
   }
   if (reader->has_failed) /* Without all of the WAL, the database would appear outdated. */
     return NULL;
+  struct stat st;
+  if (stat(reader->path, &st) == 0) /* Delayed allocation may hide the space of a small file. */
+    size = MIN(size, ((gint64)st.st_blocks * 512 + (1 << 20)) * SPARSE_RATIO);
   reader->n_pages =
       (guint32)MIN(size / QFS_PAGE_BYTES + g_hash_table_size(reader->frames), G_MAXINT32);
   identify(reader);
@@ -178,6 +191,8 @@ void qfs_raw_reader_close(QfsRawReader *reader) {
   sqlite3_free_filename(reader->name);
   g_hash_table_unref(reader->frames);
   g_hash_table_unref(reader->corrupt);
+  g_hash_table_unref(reader->walked);
+  g_clear_pointer(&reader->children, g_hash_table_unref);
   g_free(reader->path);
   g_free(reader->wal_path);
   g_free(reader);
@@ -259,8 +274,7 @@ typedef struct {
   QfsRawVisit visit, gap;
   gpointer data;
   GHashTable *visited; /* Set of page numbers. It keeps a cycle of pages from being followed. */
-  /* Maps a page number to a GArray of the numbers of its children. NULL until it is needed. */
-  GHashTable *children;
+  guint64 overflow_reads;
   gboolean is_intact;
 } Walk;
 
@@ -276,11 +290,12 @@ static guint local_bytes(guint usable, gboolean is_table, guint payload) {
 
 /* Copies the overflow chain that starts at page `number` into `out`. Returns TRUE if all of its
  * pages are intact. */
-static gboolean read_overflow(QfsRawReader *reader, guint32 number, guint8 *out, gsize len) {
+static gboolean read_overflow(Walk *walk, guint32 number, guint8 *out, gsize len) {
+  QfsRawReader *reader = walk->reader;
   guint8 page[QFS_PAGE_BYTES];
   gboolean is_intact = TRUE;
   for (gsize done = 0; done < len; done += reader->usable - 4) {
-    if (number == 0)
+    if (number == 0 || ++walk->overflow_reads > (guint64)reader->n_pages * REUSE_MAX)
       return FALSE;
     is_intact &= read_page(reader, number, page) == PAGE_INTACT;
     memcpy(out + done, page + 4, MIN(len - done, reader->usable - 4));
@@ -289,23 +304,25 @@ static gboolean read_overflow(QfsRawReader *reader, guint32 number, guint8 *out,
   return is_intact;
 }
 
-static void visit_cell(Walk *walk, Input cell, gboolean is_table, gboolean is_page_intact) {
+/* Returns the number of bytes of the payload that are in the cell. */
+static guint visit_cell(Walk *walk, Input cell, gboolean is_table, gboolean is_page_intact) {
   guint64 len, rowid = 0;
   if (!take_varint(&cell, &len) || len == 0 || len > ROW_BYTES_MAX ||
       (is_table && !take_varint(&cell, &rowid)))
-    return;
+    return 0;
   const guint local = local_bytes(walk->reader->usable, is_table, (guint)len);
   if (local + (local < len ? 4 : 0) > cell.end - cell.at)
-    return;
+    return 0;
   g_autofree guint8 *payload = g_malloc0(len);
   QfsRawRow row = {.rowid = (gint64)rowid, .is_intact = is_page_intact};
   memcpy(payload, cell.at, local);
   if (local < len)
     row.is_intact &=
-        read_overflow(walk->reader, qfs_get_u32(cell.at + local), payload + local, len - local);
+        read_overflow(walk, qfs_get_u32(cell.at + local), payload + local, len - local);
   walk->is_intact &= row.is_intact;
   if (decode_record(payload, len, &row))
     walk->visit(&row, walk->data);
+  return local;
 }
 
 /* Inverts the pointer map. A map page describes the pages that follow it, up to the next one. */
@@ -334,9 +351,10 @@ static void walk_page(Walk *walk, guint32 number, guint depth);
 
 /* Visits the children that the pointer map gives for a corrupt page. Returns FALSE if it has none. */
 static gboolean walk_mapped_children(Walk *walk, guint32 number, guint depth) {
-  if (walk->children == NULL)
-    walk->children = read_pointer_map(walk->reader);
-  const GArray *children = g_hash_table_lookup(walk->children, GUINT_TO_POINTER(number));
+  QfsRawReader *reader = walk->reader;
+  if (reader->children == NULL)
+    reader->children = read_pointer_map(reader);
+  const GArray *children = g_hash_table_lookup(reader->children, GUINT_TO_POINTER(number));
   for (guint i = 0; children != NULL && i < children->len; i++)
     walk_page(walk, g_array_index(children, guint32, i), depth + 1);
   return children != NULL;
@@ -360,8 +378,12 @@ static void walk_page(Walk *walk, guint32 number, guint depth) {
   const guint8 *header = page + (number == 1 ? DATABASE_HEADER_BYTES : 0);
   const guint8 *end = page + walk->reader->usable;
   const gboolean is_interior = header[0] == INDEX_INTERIOR || header[0] == TABLE_INTERIOR;
-  if (!is_interior && header[0] != INDEX_LEAF && header[0] != TABLE_LEAF)
+  if (!is_interior && header[0] != INDEX_LEAF && header[0] != TABLE_LEAF) {
+    if (is_intact && !walk->reader->has_trailers) /* No checksum has reported this page. */
+      note_gap(walk);
     return;
+  }
+  guint used = 0;
   const guint8 *pointer = header + (is_interior ? 12 : 8);
   for (guint left = (guint)header[3] << 8 | header[4]; left > 0 && pointer + 2 <= end;
        left--, pointer += 2) {
@@ -370,9 +392,9 @@ static void walk_page(Walk *walk, guint32 number, guint depth) {
       continue;
     if (is_interior && follows_pointers)
       walk_page(walk, qfs_get_u32(page + offset), depth + 1);
-    if (header[0] != TABLE_INTERIOR)
-      visit_cell(walk, (Input){page + offset + (is_interior ? 4 : 0), end}, header[0] == TABLE_LEAF,
-                 is_intact);
+    if (header[0] != TABLE_INTERIOR && used < REUSE_MAX * QFS_PAGE_BYTES)
+      used += visit_cell(walk, (Input){page + offset + (is_interior ? 4 : 0), end},
+                         header[0] == TABLE_LEAF, is_intact);
   }
   if (is_interior && follows_pointers)
     walk_page(walk, qfs_get_u32(header + 8), depth + 1);
@@ -380,9 +402,22 @@ static void walk_page(Walk *walk, guint32 number, guint depth) {
 
 gboolean qfs_raw_reader_walk(QfsRawReader *reader, guint32 root, QfsRawVisit visit, QfsRawVisit gap,
                              gpointer data) {
-  Walk walk = {reader, visit, gap, data, g_hash_table_new(NULL, NULL), NULL, TRUE};
+  Walk walk = {reader, visit, gap, data, g_hash_table_new(NULL, NULL), 0, TRUE};
+  GHashTableIter iter;
+  gpointer number;
   walk_page(&walk, root, 0);
+  for (g_hash_table_iter_init(&iter, walk.visited); g_hash_table_iter_next(&iter, &number, NULL);)
+    g_hash_table_add(reader->walked, number);
   g_hash_table_unref(walk.visited);
-  g_clear_pointer(&walk.children, g_hash_table_unref);
   return walk.is_intact;
+}
+
+void qfs_raw_reader_walk_stray_leaves(QfsRawReader *reader, QfsRawVisit visit, gpointer data) {
+  Walk walk = {reader, visit, NULL, data, g_hash_table_new(NULL, NULL), 0, TRUE};
+  guint8 page[QFS_PAGE_BYTES];
+  for (guint32 number = 2; number <= reader->n_pages; number++)
+    if (!g_hash_table_contains(reader->walked, GUINT_TO_POINTER(number)) &&
+        fetch_page(reader, number, page) == PAGE_INTACT && page[0] == TABLE_LEAF)
+      walk_page(&walk, number, 0);
+  g_hash_table_unref(walk.visited);
 }

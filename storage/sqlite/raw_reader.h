@@ -8,7 +8,8 @@
  * corrupt, the reader finds the page's children in the pointer map that auto-vacuum maintains.
  *
  * The reader takes no locks and changes nothing. It accepts any file content, and it may be used
- * on a file that is being written, in which case it may miss rows or report outdated ones.
+ * on a file that is being written, in which case it may miss rows or report outdated ones. Its time
+ * and memory are proportional to the disk space of the file.
  *
  * Threading: one thread at a time may use an object. Calls block on disk I/O.
  */
@@ -54,6 +55,11 @@ guint qfs_raw_reader_schema(QfsRawReader *reader);
  * corrupt page. Returns TRUE if no page of the tree was corrupt. */
 gboolean qfs_raw_reader_walk(QfsRawReader *reader, guint32 root, QfsRawVisit visit, QfsRawVisit gap,
                              gpointer data);
+
+/* Calls `visit` for each row on the intact table leaves that no walk of a tree has reached so far.
+ * These are the pages below a lost interior page, those of other tables, and free pages, whose rows
+ * may be outdated. */
+void qfs_raw_reader_walk_stray_leaves(QfsRawReader *reader, QfsRawVisit visit, gpointer data);
 
 /* Returns the number of distinct corrupt pages that the reader has met so far. */
 guint qfs_raw_reader_corrupt_pages(const QfsRawReader *reader);

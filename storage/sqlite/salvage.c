@@ -13,6 +13,7 @@
 #include "storage/broken.h"
 #include "storage/log/write_buffer.h"
 #include "storage/sqlite/chunk.h"
+#include "storage/sqlite/intent.h"
 #include "storage/sqlite/meta.h"
 #include "storage/sqlite/quarantine.h"
 #include "storage/sqlite/raw_reader.h"
@@ -98,6 +99,10 @@ static void give_up(Salvage *s, const char *reason) {
                         reason);
 }
 
+static gboolean is_same_sum(QfsRowSum a, QfsRowSum b) {
+  return a.rows == b.rows && a.digest == b.digest;
+}
+
 /* ---- finding the B-trees ---- */
 
 static void note_root(const QfsRawRow *row, gpointer roots) {
@@ -181,15 +186,16 @@ static void take_meta_row(const QfsRawRow *row, gpointer data) {
     run_with(copy->salvage, copy->insert, columns, n);
 }
 
-/* Copies a table of metadata from a copy that is intact, or else if both copies agree. */
+/* Copies a table of metadata from the only intact copy, or else if both copies agree. Two intact
+ * copies differ if one has missed a write, and nothing tells which. */
 static void copy_meta_table(Salvage *s, const char *table, QfsSql insert, guint n_columns) {
   g_autofree char *index = g_strconcat(table, "_copy", NULL);
   MetaCopy first = {.insert = insert, .n_columns = n_columns}, second = first;
   second.is_index = TRUE;
   const gboolean is_first_intact = walk(&s->source, table, take_meta_row, NULL, &first);
   const gboolean is_second_intact = walk(&s->source, index, take_meta_row, NULL, &second);
-  if (!is_first_intact && !is_second_intact && first.digest != second.digest)
-    give_up(s, "both copies of the node's metadata are corrupt");
+  if (is_first_intact == is_second_intact && first.digest != second.digest)
+    give_up(s, "the two copies of the node's metadata differ");
   MetaCopy *chosen = is_first_intact || !is_second_intact ? &first : &second;
   chosen->salvage = s;
   walk(&s->source, chosen->is_index ? index : table, take_meta_row, NULL, chosen);
@@ -213,34 +219,31 @@ static void copy_metadata(Salvage *s) {
 
 /* ---- intents ---- */
 
-typedef struct {
-  Salvage *salvage;
-  guint copied, listed;
-} IntentCounts;
-
 static void copy_intent_row(const QfsRawRow *row, gpointer data) {
-  IntentCounts *counts = data;
-  Salvage *s = counts->salvage;
-  if (row->n_columns != INTENT_COLUMNS)
-    return;
-  g_autoptr(QfsCursor) cursor = run_with(s, QFS_SQL_ECHO, row->columns + 3, QFS_ROW_COLUMNS);
-  g_autoptr(QfsRecord) record =
-      cursor != NULL ? qfs_row_read(s->target, cursor, QFS_ROW_WHOLE, NULL) : NULL;
-  if (record != NULL && run_with(s, QFS_SQL_INTENT_PUT, row->columns, INTENT_COLUMNS) != NULL)
-    counts->copied++;
+  Salvage *s = data;
+  if (row->n_columns == INTENT_COLUMNS &&
+      run_with(s, QFS_SQL_INTENT_PUT, row->columns, INTENT_COLUMNS) != NULL)
+    qfs_row_sum_add(&s->target->counters.intent_sum, (guint64)row->columns[0].number, +1);
 }
 
-static void count_intent_entry(const QfsRawRow *row, gpointer data) {
-  ((IntentCounts *)data)->listed++;
+/* Returns TRUE if every intent in the new database can be read. */
+static gboolean are_intents_readable(Salvage *s) {
+  g_autoptr(GArray) ids = g_array_new(FALSE, FALSE, sizeof(guint64));
+  gboolean ok = s->error == NULL && qfs_intent_store_list(&s->target->base, ids, &s->error);
+  for (guint i = 0; ok && i < ids->len; i++) {
+    g_autoptr(GPtrArray) rows = NULL;
+    ok = qfs_intent_store_get(&s->target->base, g_array_index(ids, guint64, i), &rows, NULL);
+  }
+  return ok;
 }
 
 /* An intent has no placeholder. Intents are removed as soon as their transaction is durable, so the
  * table is nearly always empty. */
 static void copy_intents(Salvage *s) {
-  IntentCounts counts = {.salvage = s};
-  const gboolean is_intact = walk(&s->source, "intent", copy_intent_row, NULL, &counts);
-  walk(&s->source, "sqlite_autoindex_intent_1", count_intent_entry, NULL, &counts);
-  if (!is_intact && counts.copied != counts.listed)
+  const gboolean is_intact = walk(&s->source, "intent", copy_intent_row, NULL, s);
+  if (!(s->has_digests ? is_same_sum(s->target->counters.intent_sum, s->expected.intent_sum)
+                       : is_intact) ||
+      !are_intents_readable(s))
     give_up(s, "an unfinished multi-key transaction is corrupt");
 }
 
@@ -536,9 +539,8 @@ static QfsRowSum sum_of(const Census *census, guint places) {
 
 /* Believes `places` if the rows that they mention match the stored digest. */
 static gboolean try_places(Census *census, guint places, QfsRowSum expected) {
-  const QfsRowSum sum = sum_of(census, places);
   census->believed = places;
-  return sum.rows == expected.rows && sum.digest == expected.digest;
+  return is_same_sum(sum_of(census, places), expected);
 }
 
 /* Adds the rows of another node that belong on this one too. A version that this node was never
@@ -618,7 +620,9 @@ static void store_rows(Census *census) {
   Salvage *s = census->salvage;
   GHashTableIter iter;
   gpointer name, value;
-  walk(&s->source, census->table->table, copy_row, NULL, census);
+  /* Pages that the table no longer leads to may have outdated rows, but the census rejects those. */
+  if (!walk(&s->source, census->table->table, copy_row, NULL, census))
+    qfs_raw_reader_walk_stray_leaves(s->source.reader, copy_row, census);
   for (g_hash_table_iter_init(&iter, census->rows); g_hash_table_iter_next(&iter, &name, &value);) {
     const Mentions *row = value;
     if ((row->places & census->believed) != 0 && !row->is_stored &&
@@ -705,7 +709,7 @@ static gboolean salvage_locked(const char *dir, guint32 node, const QfsSalvagePe
   close_source(&s->source);
   if (s->error == NULL)
     return qfs_replica_replace_database(dir, error);
-  qfs_replica_end_replacement(dir);
+  qfs_replica_cancel_replacement(dir);
   g_propagate_prefixed_error(error, s->error, "cannot salvage %s/replica.db: ", dir);
   return FALSE;
 }
