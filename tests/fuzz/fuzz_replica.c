@@ -3,7 +3,7 @@
  * read back is then used as the store would use it.
  *
  * An input describes raw table rows column by column, or records with arbitrary content, or one
- * entry of the redo log.
+ * entry of the redo log, or changes to the bytes of a database that is then salvaged.
  */
 #include "cluster/value_layout.h"
 #include "fuzz.h"
@@ -13,7 +13,9 @@
 #include "storage/record/spans.h"
 #include "storage/record/xattrs.h"
 #include "storage/sqlite/connection.h"
+#include "storage/sqlite/page_checksum.h"
 #include "storage/sqlite/row.h"
+#include "storage/sqlite/salvage.h"
 #include "tests/unit/remove_tree.h"
 
 #include <stdlib.h>
@@ -29,6 +31,7 @@ static void end(void) {
 
 static void begin(void) {
   fuzz_silence();
+  qfs_sqlite_replica_sync_nothing();
   dir = g_dir_make_tmp("qfs-fuzz-XXXXXX", NULL);
   tables = qfs_tables_open(dir, 3, TRUE, FALSE, NULL);
   g_assert_nonnull(tables);
@@ -225,12 +228,86 @@ static void try_log(FuzzInput *input) {
   tables->ops->rollback(tables);
 }
 
+/* Returns the file of a small database in which every table has rows (borrowed). */
+static GBytes *sample_database(void) {
+  static GBytes *sample;
+  if (sample != NULL)
+    return sample;
+  g_autofree char *place = g_build_filename(dir, "sample", NULL);
+  g_autofree char *path = g_build_filename(place, "replica.db", NULL);
+  g_autoptr(GPtrArray) intent = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  QfsNodeMeta meta = {.node = 3, .has_view = TRUE};
+  meta.view = (QfsView){.nodes = 3, .replicas = 3, .in_sync = 7, .n_non_durable_sets = 1};
+  QfsReplica *replica = qfs_tables_open(place, 3, TRUE, FALSE, NULL);
+  const QfsReplicaOps *ops = replica->ops;
+  g_assert_true(ops->begin(replica, NULL) && ops->meta_store(replica, &meta, NULL));
+  for (guint i = 1; i <= 12; i++) {
+    g_autofree char *key = g_strdup_printf("7/%u", i);
+    g_autoptr(QfsRecord) record = qfs_record_new(key);
+    QfsApplyResult result;
+    record->kind = QFS_KIND_VALUE;
+    record->timestamp = record->seq = i;
+    record->attr.size = 50 * i * i;
+    qfs_set_bytes(&record->tail, g_bytes_new_take(g_malloc0(record->attr.size), record->attr.size));
+    const QfsChunk chunk = {.object = {1, 1}, .index = i, .seq = i, .data = record->tail};
+    g_assert_true(ops->record_apply(replica, record, FALSE, &result, NULL) &&
+                  ops->chunk_put(replica, &chunk, NULL));
+    if (i <= 2)
+      g_ptr_array_add(intent, qfs_record_ref(record));
+  }
+  g_assert_true(ops->intent_put(replica, 5, intent, NULL) && ops->commit(replica, FALSE, NULL));
+  qfs_replica_close(replica);
+  char *bytes;
+  g_assert_true(g_file_get_contents(path, &bytes, NULL, NULL));
+  const gsize pages = qfs_get_u32((const guint8 *)bytes + 28); /* The page count in the header. */
+  return sample = g_bytes_new_take(bytes, pages * QFS_PAGE_BYTES);
+}
+
+/* Overwrites parts of a database with the input, and salvages it. Each change has a page, an offset,
+ * a flag that gives the page a valid checksum, and the bytes. The salvage must either refuse the
+ * database for good or produce a sound one. */
+static void try_salvage(FuzzInput *input) {
+  gsize len;
+  g_autofree guint8 *file = g_bytes_unref_to_data(g_bytes_ref(sample_database()), &len);
+  const guint32 id = qfs_page_file_id(file);
+  while (input->at < input->end) {
+    const guint32 index = (guint32)(fuzz_number(input, 1) % (len / QFS_PAGE_BYTES));
+    const gsize offset = fuzz_number(input, 2) % QFS_PAGE_BYTES;
+    const gboolean is_sealed = fuzz_number(input, 1) % 2;
+    const gsize wanted = fuzz_number(input, 1);
+    g_autoptr(GBytes) bytes = fuzz_bytes(input, MIN(wanted, QFS_PAGE_BYTES - offset));
+    guint8 *page = file + (gsize)index * QFS_PAGE_BYTES;
+    if (g_bytes_get_size(bytes) > 0)
+      memcpy(page + offset, g_bytes_get_data(bytes, NULL), g_bytes_get_size(bytes));
+    if (is_sealed)
+      qfs_page_seal(page, id, index + 1);
+  }
+  g_autofree char *place = g_build_filename(dir, "salvaged", NULL);
+  g_autofree char *path = g_build_filename(place, "replica.db", NULL);
+  g_autoptr(GError) error = NULL;
+  g_assert_cmpint(g_mkdir(place, 0700), ==, 0);
+  g_assert_true(g_file_set_contents_full(path, (const char *)file, (gssize)len,
+                                         G_FILE_SET_CONTENTS_NONE, 0600, NULL));
+  if (qfs_replica_salvage(place, 3, NULL, NULL, &error)) {
+    g_autoptr(QfsReplica) replica = qfs_tables_open_reader(place, &error);
+    g_assert_no_error(error);
+    qfs_connection_check_integrity((QfsConnection *)replica, &error);
+    g_assert_no_error(error);
+    read_all(replica);
+  } else if (error->code != QFS_REPLICA_ERROR_FORMAT) {
+    g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+  }
+  remove_tree(place);
+}
+
 int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
   FuzzInput input = {data, data + size};
   if (tables == NULL)
     begin();
-  const guint64 kind = fuzz_number(&input, 1) % 3;
-  if (kind == 2)
+  const guint64 kind = fuzz_number(&input, 1) % 4;
+  if (kind == 3)
+    try_salvage(&input);
+  else if (kind == 2)
     try_log(&input);
   else
     try_rows(&input, kind == 1);
