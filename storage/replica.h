@@ -234,6 +234,9 @@ QfsBadRow *qfs_bad_row_copy(const QfsBadRow *bad); /* Returns a new copy. Accept
 void qfs_bad_row_free(QfsBadRow *bad);             /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsBadRow, qfs_bad_row_free)
 
+/* A waiting time that never ends. */
+#define QFS_WAIT_FOREVER G_MAXINT64
+
 typedef struct QfsReplica QfsReplica;
 
 typedef struct {
@@ -376,6 +379,12 @@ typedef struct {
    * `everything`, or when disk space is low, copies as much as active readers allow. The call is
    * cheap when nothing is due. It must be made outside a transaction. */
   gboolean (*checkpoint)(QfsReplica *self, gboolean everything, GError **error);
+  /* Does one bounded step of returning unused space to the file system, if any is due. This also
+   * works on a full disk, which is never an error. *out_wait_us receives the microseconds after
+   * which checkpoint and shrink must be called again, even if nothing is written: 0 if there is
+   * more to do now, and QFS_WAIT_FOREVER if nothing is left. The call is cheap when nothing is due.
+   * It must be made on a writer, outside a transaction, and directly after checkpoint. */
+  gboolean (*shrink)(QfsReplica *self, gint64 *out_wait_us, GError **error);
   gboolean (*stats)(QfsReplica *self, QfsReplicaStats *out_stats, GError **error);
   /* Returns the object (borrowed) that detects changes to the database file by other programs,
    * or NULL if there is none. */

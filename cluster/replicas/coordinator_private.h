@@ -276,6 +276,8 @@ struct QfsCoordinator {
     /* A garbage collection requested by an operator waits until the writes up to this sequence
      * number are durable. */
     guint64 forced_seq;
+    /* The last completed collection has examined the tombstones up to this sequence number. */
+    guint64 examined_up_to;
     guint64 removed; /* Number of tombstones removed since the last completed collection. */
     guint64 last_removed;
     /* Wall-clock time at which the last garbage collection of tombstones ended, or 0 if none has

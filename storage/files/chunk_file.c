@@ -17,6 +17,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -30,11 +31,6 @@
 /* The chunk file never grows by more than this many blocks between two syncs. A reference to a
  * block further beyond the end of the file is therefore invalid. */
 #define LOST_BLOCKS_MAX 65536
-
-/* Free blocks are not returned to the file system until REUSE_US after the last write, provided
- * that they take less than 1/REUSE_PART of the free disk space. */
-#define REUSE_US G_USEC_PER_SEC
-#define REUSE_PART 64
 
 #define FILE_TRUNCATED "the chunk data file was truncated"
 
@@ -76,7 +72,7 @@ struct QfsBlocks {
   guint64 filling;  /* Number of the block that receives the next patch (partial chunk). */
   guint slots_left; /* Number of unused slots at the end of the block `filling`. */
   gboolean cannot_punch_holes; /* The file system cannot punch holes. */
-  gint64 written_us;           /* Monotonic time of the last write. */
+  guint64 taken;               /* Number of blocks allocated since the file was opened. */
   gboolean removes_all;
   gboolean is_searching;
 };
@@ -263,6 +259,7 @@ const char *qfs_blocks_check_file(QfsBlocks *blocks) {
 
 static guint64 take_block(QfsBlocks *blocks) {
   GArray *from = blocks->free->len > 0 ? blocks->free : blocks->holes;
+  blocks->taken++;
   if (from->len == 0) {
     g_array_set_size(blocks->owners, blocks->owners->len + 1);
     return blocks->owners->len - 1;
@@ -289,7 +286,6 @@ static gboolean write_at(QfsBlocks *blocks, guint64 location, GBytes *bytes) {
   gconstpointer data = g_bytes_get_data(bytes, &len);
   g_assert(blocks->is_writer && len > 0 && len <= QFS_CHUNK_SIZE);
   blocks->is_synced = FALSE;
-  blocks->written_us = g_get_monotonic_time();
   if (blocks->file->pMethods->xWrite(blocks->file, data, (int)len, offset_of(location)) !=
       SQLITE_OK)
     return FALSE;
@@ -469,24 +465,26 @@ static gboolean make_hole(QfsBlocks *blocks, guint64 first, guint64 n) {
   return FALSE;
 }
 
-static gboolean are_free_ones_kept(const QfsBlocks *blocks) {
-  struct statvfs disk;
-  return blocks->free->len <= QFS_BLOCKS_KEPT ||
-         (g_get_monotonic_time() - blocks->written_us < REUSE_US &&
-          statvfs(blocks->path, &disk) == 0 &&
-          (guint64)blocks->free->len * QFS_CHUNK_SIZE <
-              (guint64)disk.f_bavail * disk.f_frsize / REUSE_PART);
+static gboolean can_punch_holes(const QfsBlocks *blocks) {
+  return blocks->fd >= 0 && !blocks->cannot_punch_holes;
 }
 
-void qfs_blocks_release_space(QfsBlocks *blocks, gboolean all) {
-  if (blocks->fd < 0 || blocks->cannot_punch_holes || (!all && are_free_ones_kept(blocks)))
+QfsSpace qfs_blocks_space(const QfsBlocks *blocks) {
+  const guint64 n = can_punch_holes(blocks) ? blocks->free->len + blocks->pending_free->len : 0;
+  return (QfsSpace){.spare = n * QFS_CHUNK_SIZE, .consumed = blocks->taken * QFS_CHUNK_SIZE};
+}
+
+void qfs_blocks_release_space(QfsBlocks *blocks, guint limit) {
+  if (!can_punch_holes(blocks) || blocks->free->len == 0)
     return;
-  g_array_sort(blocks->free, compare_descending);
-  while (blocks->free->len > 0) { /* Each pass punches the lowest run of consecutive free blocks. */
+  const guint kept = blocks->free->len - MIN(blocks->free->len, limit);
+  qsort(&g_array_index(blocks->free, guint64, kept), blocks->free->len - kept, sizeof(guint64),
+        compare_descending);
+  while (blocks->free->len > kept) { /* Each pass punches the lowest run of consecutive blocks. */
     const guint64 *block = (const guint64 *)(gpointer)blocks->free->data;
     const guint end = blocks->free->len;
     guint from = end - 1;
-    while (from > 0 && block[from - 1] == block[from] + 1)
+    while (from > kept && block[from - 1] == block[from] + 1)
       from--;
     if (!make_hole(blocks, block[end - 1], end - from))
       return;

@@ -21,11 +21,9 @@
  *      the row again reveals this.
  *  B4. A crash can leave blocks that nothing refers to. They are found by a scan of all rows,
  *      which proceeds in steps during idle time. The file grows until the scan has finished.
- *  B5. Free blocks in excess of QFS_BLOCKS_KEPT are returned to the file system, because small
- *      records may need the space. If the file system cannot punch holes, free blocks remain
- *      available for chunks, however full the disk is. While chunks keep arriving, free blocks
- *      are kept up to 1/64 of the disk's free space, because punching and refilling a hole costs
- *      more than the write.
+ *  B5. Free blocks are returned to the file system by punching holes (storage/log/shrink.c decides
+ *      when). If the file system cannot punch holes, free blocks remain available for chunks,
+ *      however full the disk is.
  *  B6. A corrupt or restored row may refer to another chunk's block. A block is therefore freed
  *      only when the chunk that it was written for is removed, as far as that chunk is known.
  *  B7. Patches fill shared blocks sequentially, so that the disk can write them contiguously. A
@@ -46,9 +44,15 @@ G_BEGIN_DECLS
 /* A chunk with fewer bytes than this is stored in its SQLite row. Patches (writes to part of a
  * chunk) go to the chunk file regardless of size, because they are short-lived. */
 #define QFS_BLOCKS_MIN_BYTES 4096
-/* Number of free blocks (16 MiB) that may be kept for reuse without returning their space to the
- * file system. */
-#define QFS_BLOCKS_KEPT 256
+/* When more blocks than this (16 MiB) wait for the removal of their chunks to reach stable storage,
+ * a checkpoint syncs so that they can be reused. */
+#define QFS_BLOCKS_PENDING_MAX 256
+
+/* Describes space in a replica's files that can be reused or returned to the file system. */
+typedef struct {
+  guint64 spare;    /* Bytes that could be returned. */
+  guint64 consumed; /* Bytes of this kind that writes have taken since the replica was opened. */
+} QfsSpace;
 
 /* A chunk whose data is in the chunk file, together with the location of that data. */
 typedef struct {
@@ -129,9 +133,12 @@ gboolean qfs_blocks_is_searching(const QfsBlocks *blocks);
 void qfs_blocks_found(QfsBlocks *blocks, const QfsChunk *chunk, guint64 location);
 void qfs_blocks_end_search(QfsBlocks *blocks);
 
-/* Returns the space of free blocks to the file system by punching holes. Unless `all` is set,
- * does nothing while the free blocks are few or likely to be reused soon. */
-void qfs_blocks_release_space(QfsBlocks *blocks, gboolean all);
+/* Measures the free blocks that can be returned to the file system, including those that are free
+ * only after the next sync. */
+QfsSpace qfs_blocks_space(const QfsBlocks *blocks);
+/* Returns the space of at most `limit` free blocks to the file system by punching holes. A block
+ * stays free if that fails. */
+void qfs_blocks_release_space(QfsBlocks *blocks, guint limit);
 /* Returns the size in bytes of the free blocks that cannot be returned to the file system
  * because it cannot punch holes. Only new chunks can use that space. */
 guint64 qfs_blocks_spare(const QfsBlocks *blocks);

@@ -49,6 +49,7 @@ struct QfsRedo {
   gboolean is_gone;   /* The file was deleted and has not been opened since. */
   gsize at;           /* File offset of the next entry. */
   gsize ahead;        /* The open file is known to have at least this many bytes. */
+  gsize longest;      /* Size that the file had reached before the log was last restarted. */
   guint64 salt;
   guint64 chain; /* Seed for the checksum of the next entry. */
   /* Beyond offset `at`, the file may have old entries that a new append could make valid again. */
@@ -99,6 +100,7 @@ static gboolean open_file(QfsRedo *redo, gboolean writes) {
  * that was deleted or replaced would be written to indefinitely. */
 void qfs_redo_restart(QfsRedo *redo, guint64 salt) {
   close_file(redo);
+  redo->longest = qfs_redo_file_size(redo);
   redo->at = redo->copies_bytes = 0;
   g_array_set_size(redo->unsynced, 0);
   if (!BROKEN(storage_redo_refers_to_previous_log))
@@ -120,12 +122,17 @@ gsize qfs_redo_size(const QfsRedo *redo) {
   return redo->at - redo->copies_bytes;
 }
 
+gsize qfs_redo_file_size(const QfsRedo *redo) {
+  return MAX(redo->longest, redo->at);
+}
+
 void qfs_redo_delete(QfsRedo *redo) {
   sqlite3_vfs *vfs = sqlite3_vfs_find(NULL);
   close_file(redo);
   if (!redo->is_gone)
     vfs->xDelete(vfs, redo->path, 0);
   redo->is_gone = TRUE;
+  redo->longest = 0;
 }
 
 /* ---- encoding and decoding records ---- */
@@ -612,6 +619,7 @@ QfsRedoState qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsCh
     return QFS_REDO_UNREADABLE;
   gsize size = 0;
   const guint8 *data = g_bytes_get_data(bytes, &size);
+  redo->longest = size;
   find_copies(data, size, salt, blocks);
   ChunkSource source = {blocks, FALSE};
   while (next_entry(redo, data, size, &source, changes)) {

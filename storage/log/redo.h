@@ -85,6 +85,9 @@ gboolean qfs_redo_sync(QfsRedo *redo, QfsBlocks *blocks);
 /* Returns the bytes of all entries since the log was restarted. Sync markers and copies of chunk
  * data, which take at most 4 MiB, are not counted. */
 gsize qfs_redo_size(const QfsRedo *redo);
+/* Returns the approximate size of the log file in bytes, without a system call. The file does not
+ * shrink when the log restarts. */
+gsize qfs_redo_file_size(const QfsRedo *redo);
 /* Deletes the log file, which must not contain valid entries. */
 void qfs_redo_delete(QfsRedo *redo);
 

@@ -49,10 +49,6 @@
 /* Bytes of buffered chunk data at which the next checkpoint flushes the write buffer. */
 #define DATA_DUE_BYTES (24u << 20)
 #define DATA_DUE_STAGGER (6u << 20)
-/* When disk space is low, chunk data is stored in the database as long as the database has this
- * many free pages. Otherwise the data goes to the chunk file, because only that file returns
- * space to the file system after a deletion. */
-#define FREE_PAGES_MIN 256
 
 /* ---- flushing the write buffer into the tables ---- */
 
@@ -129,15 +125,11 @@ static void check_disk_space(QfsWriteBuffer *self) {
   self->space_checked_ms = now_ms;
   const gboolean is_known = statvfs(self->dir, &disk) == 0;
   const guint64 left = is_known ? (guint64)disk.f_bavail * disk.f_frsize : 0;
+  self->disk_free = left;
   self->has_buffer_space = left >= BUFFER_MIN_FREE_BYTES;
   self->has_ample_space = left >= AMPLE_SPACE_BYTES;
   self->low_on_space = is_known && left < LOW_SPACE_BYTES;
   qfs_connection_set_low_on_space(qfs_connection(self->tables), self->low_on_space);
-  gint64 pages = 0;
-  self->has_free_pages =
-      !self->has_buffer_space &&
-      qfs_connection_number(qfs_connection(self->tables), "PRAGMA freelist_count", &pages, NULL) &&
-      pages >= FREE_PAGES_MIN;
 }
 
 static gboolean commit_in_sqlite(QfsWriteBuffer *self, gboolean durable, GError **error) {
@@ -356,12 +348,9 @@ static gboolean meta_store(QfsReplica *replica, const QfsNodeMeta *meta, GError 
 static gboolean record_remove(QfsReplica *replica, const char *key, GError **error) {
   WRITE(record_remove, key, error);
 }
-/* Returns TRUE if new chunk data should go to the chunk file instead of the database. Even on a
- * nearly full disk, the chunk file may have free blocks that nothing else can use. */
+/* Returns TRUE if new chunk data should go to the chunk file instead of the database. */
 static gboolean uses_chunk_file(const QfsWriteBuffer *self) {
-  return is_buffer_open(self) ||
-         (!self->has_buffer_space && !self->in_doubt &&
-          (!self->has_free_pages || qfs_blocks_spare(qfs_buffer_blocks(self)) > 0));
+  return is_buffer_open(self) || (!self->has_buffer_space && !self->in_doubt);
 }
 
 /* Writes the chunk's data to the chunk file and adds the chunk to the uncommitted changes of the
@@ -616,6 +605,7 @@ static const QfsReplicaOps buffer_ops = {
     .intent_list = qfs_buffer_intent_list,
     .wipe = wipe,
     .checkpoint = checkpoint,
+    .shrink = qfs_buffer_shrink,
     .stats = stats,
     .watch = watch,
     .discard_quarantine = discard_quarantine,

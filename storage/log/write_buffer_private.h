@@ -1,5 +1,5 @@
 /* write_buffer_private.h - the state and functions that write_buffer.c and write_buffer_read.c
- * share.
+ * share with shrink.c.
  *
  * write_buffer.h states the invariants. Threading and errors are as in replica.h.
  */
@@ -17,6 +17,14 @@ G_BEGIN_DECLS
 typedef struct {
   gint64 records, tombstones, chunks, value_bytes;
 } QfsBufferChange;
+
+/* The recent demand for one kind of spare space (shrink.c). Times are monotonic. */
+#define QFS_SPARE_KINDS 3
+typedef struct {
+  guint64 consumed; /* Value of QfsSpace.consumed when it was last measured. */
+  gint64 until_us;  /* The space is kept for reuse until this time. */
+  gint64 retry_us;  /* After a step without progress, no step is tried until this time. */
+} QfsDemand;
 
 typedef struct {
   QfsReplica base; /* Must be the first member. */
@@ -36,7 +44,8 @@ typedef struct {
   /* The disk had at least AMPLE_SPACE_BYTES free at the last check. */
   gboolean has_ample_space;
   gint64 space_checked_ms; /* Monotonic time of the last check of free disk space. */
-  gboolean has_free_pages; /* Disk space is low, but the database has FREE_PAGES_MIN free pages. */
+  guint64 disk_free;       /* Free bytes on the disk at the last check, or 0 if unknown. */
+  QfsDemand demand[QFS_SPARE_KINDS];
   gboolean sync_always;
   gboolean in_transaction;
   gboolean in_sqlite_transaction; /* The open transaction has become a SQLite transaction. */
@@ -88,8 +97,11 @@ gboolean qfs_buffer_prepare_read(QfsWriteBuffer *self, GError **error);
  * into the tables, and a reader calls qfs_buffer_prepare_read. */
 gboolean qfs_buffer_prepare_scan(QfsWriteBuffer *self, GError **error);
 
+/* Implements `shrink` of QfsReplicaOps. */
+gboolean qfs_buffer_shrink(QfsReplica *replica, gint64 *out_wait_us, GError **error);
+
 /* Returns the memtable with the buffered changes (borrowed). A reader must have prepared the
- * read with one of the two functions above. */
+ * read with qfs_buffer_prepare_read or qfs_buffer_prepare_scan. */
 QfsMemtable *qfs_buffer_memtable(QfsWriteBuffer *self);
 /* Returns a new reference to the record of `key` from the open transaction or the write buffer,
  * or NULL if neither has one. */

@@ -12,7 +12,7 @@
  *   waits briefly until each reader has left the WAL and new readers use the database file.
  *
  * Deletions must still work, and free some space, after another program has filled the disk. An
- * emptied WAL therefore keeps LOG_KEPT_BYTES allocated, and the database file has space for the
+ * emptied WAL therefore keeps log_reserve() allocated, and the database file has space for the
  * WAL's content plus FILE_SPARE_PAGES. So the WAL can always be emptied. When disk space is low,
  * a checkpoint does not release either reserve even briefly, because another program could take
  * the space.
@@ -31,9 +31,11 @@
 
 #define LOG_SMALL_FRAMES 1024 /* This is 4 MiB with pages of 4 KiB. */
 #define LOG_LOW_SPACE_FRAMES 32
-#define PAGE_BYTES 4096
-#define FRAME_BYTES (PAGE_BYTES + 24) /* A WAL frame is a page plus a 24-byte header. */
-#define LOG_KEPT_BYTES (48 * FRAME_BYTES)
+#define FRAME_BYTES (QFS_PAGE_BYTES + 24) /* A WAL frame is a page plus a 24-byte header. */
+#define LOG_RESERVE_FRAMES 48
+/* One pointer map page (vacuum.c) covers about this many pages. */
+#define PAGES_PER_MAP 800
+#define CHILDREN_MAX 512 /* Upper bound of the number of children of a B-tree page. */
 #define LOG_HEADER_BYTES 32
 #define FILE_SPARE_PAGES 64
 #define FILE_STEP_BYTES (256 * 1024)
@@ -47,12 +49,23 @@ static guint small_frames(const QfsConnection *connection) {
   return connection->low_on_space ? LOG_LOW_SPACE_FRAMES : LOG_SMALL_FRAMES;
 }
 
+/* Returns the bytes that an empty WAL keeps allocated. Moving or rebalancing an interior page may
+ * change a different pointer map page for each child, so a larger database needs more. */
+static off_t log_reserve(const QfsConnection *connection) {
+  const gint64 maps = MIN(connection->pages.all / PAGES_PER_MAP, CHILDREN_MAX);
+  return (LOG_RESERVE_FRAMES + maps) * FRAME_BYTES;
+}
+
 static int on_commit(void *data, sqlite3 *db, const char *schema, int frames) {
   QfsConnection *connection = data;
 
-  if ((guint)frames < connection->log_frames)
-    connection->checkpoint_due = small_frames(connection); /* SQLite has restarted the WAL. */
+  if ((guint)frames < connection->log_frames) { /* SQLite has restarted the WAL. */
+    connection->checkpoint_due = small_frames(connection);
+    connection->log_frames = 0;
+  }
+  connection->frames_written += (guint)frames - connection->log_frames;
   connection->log_frames = (guint)frames;
+  connection->log_frames_max = MAX(connection->log_frames_max, connection->log_frames);
   return SQLITE_OK;
 }
 
@@ -68,7 +81,7 @@ void qfs_connection_hold_space(QfsConnection *connection) {
   if (!qfs_connection_number(connection, "PRAGMA page_count", &pages, NULL) ||
       pages + FILE_SPARE_PAGES / 2 <= connection->pages_held)
     return;
-  sqlite3_int64 bytes = (pages + FILE_SPARE_PAGES) * PAGE_BYTES;
+  sqlite3_int64 bytes = (pages + FILE_SPARE_PAGES) * QFS_PAGE_BYTES;
   if (connection->watch != NULL)
     qfs_file_watch_begin(connection->watch);
   if (sqlite3_file_control(connection->db, "main", SQLITE_FCNTL_SIZE_HINT, &bytes) == SQLITE_OK)
@@ -77,19 +90,20 @@ void qfs_connection_hold_space(QfsConnection *connection) {
     qfs_file_watch_end(connection->watch);
 }
 
-/* Preallocates LOG_KEPT_BYTES for the WAL. Failure is ignored, so no space is reserved if the
+/* Preallocates the reserve of the WAL. Failure is ignored, so no space is reserved if the
  * file system is full or cannot preallocate. */
 static void keep_space(const QfsConnection *connection) {
   g_autofree char *path = g_build_filename(connection->dir, "replica.db-wal", NULL);
   const int fd = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
   if (fd < 0)
     return;
-  (void)!fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOG_KEPT_BYTES);
+  (void)!fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, log_reserve(connection));
   close(fd);
 }
 
-/* TRUE while this thread runs a checkpoint on a disk that is low on space. */
-static _Thread_local gboolean keeps_space;
+/* The reserve of the WAL in bytes while this thread runs a checkpoint on a disk that is low on
+ * space, and otherwise 0. */
+static _Thread_local off_t log_kept;
 
 /* A checkpoint truncates the database to its page count and the WAL to zero bytes. When disk
  * space is low, this function keeps the reserved space instead. Keeping the whole WAL is
@@ -99,18 +113,34 @@ static _Thread_local gboolean keeps_space;
 int qfs_connection_ftruncate(int fd, off_t length) {
   static const char no_header[LOG_HEADER_BYTES];
   struct stat st;
-  if (!keeps_space)
+  if (log_kept == 0)
     return ftruncate(fd, length);
-  if (length > 0 || (fstat(fd, &st) == 0 && st.st_size <= LOG_KEPT_BYTES))
+  const gboolean is_log = length == 0;
+  const off_t kept = is_log ? log_kept : length + (off_t)FILE_SPARE_PAGES * QFS_PAGE_BYTES;
+  if (fstat(fd, &st) != 0)
+    return -1;
+  if (st.st_size <= kept)
     return 0;
+  if (!is_log)
+    return ftruncate(fd, kept);
   const gboolean is_invalidated =
       pwrite(fd, no_header, sizeof no_header, 0) == sizeof no_header && fdatasync(fd) == 0;
-  return ftruncate(fd, is_invalidated ? LOG_KEPT_BYTES : 0);
+  return ftruncate(fd, is_invalidated ? kept : 0);
 }
 
 gboolean qfs_connection_has_log(const QfsConnection *connection) {
   return connection->log_frames > 0 ||
-         qfs_connection_file_size(connection, "replica.db-wal") > LOG_KEPT_BYTES;
+         qfs_connection_file_size(connection, "replica.db-wal") > (guint64)log_reserve(connection);
+}
+
+gboolean qfs_connection_is_log_long(const QfsConnection *connection) {
+  return connection->log_frames >= LOG_LARGE_FRAMES;
+}
+
+QfsSpace qfs_connection_log_space(const QfsConnection *connection) {
+  return (QfsSpace){.spare = (guint64)connection->log_frames_max * FRAME_BYTES +
+                             (guint64)connection->pages.cut_off * QFS_PAGE_BYTES,
+                    .consumed = connection->frames_written * FRAME_BYTES};
 }
 
 gboolean qfs_connection_check_log(QfsConnection *connection, GError **error) {
@@ -134,7 +164,7 @@ gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everythin
     mode = SQLITE_CHECKPOINT_TRUNCATE;
   else if (connection->log_frames < connection->checkpoint_due)
     return TRUE;
-  else if (connection->log_frames >= LOG_LARGE_FRAMES)
+  else if (qfs_connection_is_log_long(connection))
     mode = SQLITE_CHECKPOINT_RESTART;
 
   const char *problem = connection->watch != NULL ? qfs_file_watch_check(connection->watch) : NULL;
@@ -144,15 +174,20 @@ gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everythin
                                         ? QFS_REPLICA_ERROR_IO
                                         : QFS_REPLICA_ERROR_CORRUPT,
                                     error, "%s", problem);
+  qfs_connection_count_pages(connection);
   if (connection->watch != NULL)
     qfs_file_watch_begin(connection->watch);
   sqlite3_busy_timeout(connection->db, READERS_WAIT_MS);
-  keeps_space = connection->low_on_space;
+  log_kept = connection->low_on_space ? log_reserve(connection) : 0;
   int code = sqlite3_wal_checkpoint_v2(connection->db, "main", mode, &frames, &copied);
-  keeps_space = FALSE;
+  log_kept = 0;
   sqlite3_busy_timeout(connection->db, WRITER_BUSY_MS);
-  if (code == SQLITE_OK && everything)
+  if (code == SQLITE_OK && everything) {
     keep_space(connection);
+    connection->log_frames_max = 0;
+  }
+  if (code == SQLITE_OK && copied == frames)
+    connection->pages.cut_off = 0;
   connection->pages_held = 0; /* SQLite may have truncated the database file to the pages in use. */
   if (connection->watch != NULL)
     qfs_file_watch_end(connection->watch);

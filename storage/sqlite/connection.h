@@ -53,7 +53,7 @@ typedef enum {
   QFS_SQL_RECORD_KIND,
   QFS_SQL_RECORD_PUT,
   /* Like QFS_SQL_RECORD_PUT, but leaves an existing row unchanged unless its kind and file
-   * number stay the same. */
+   * number stay the same and it keeps about half of its size or more. */
   QFS_SQL_RECORD_PUT_SAME_KIND,
   QFS_SQL_RECORD_REMOVE,
   QFS_SQL_RECORD_SCAN_EQUAL,
@@ -100,6 +100,16 @@ typedef struct {
   guint64 blocks; /* Minimum number of blocks that the chunk file must have. */
 } QfsCounters;
 
+#define QFS_PAGE_BYTES 4096
+
+/* Numbers of database pages, as vacuum.c last counted them. */
+typedef struct {
+  gint64 all, free;   /* Both are 0 before the first count. */
+  gint64 consumed;    /* Sum of all increases in the number of used pages. */
+  gint64 cut_off;     /* Pages that a vacuum has removed but that the file still contains. */
+  guint data_version; /* Value of QfsConnection.data_version at the time of the count. */
+} QfsPageCounts;
+
 typedef struct {
   QfsReplica base; /* Must be the first member, because operations cast it to QfsConnection. */
   sqlite3 *db;
@@ -139,7 +149,10 @@ typedef struct {
   /* Detects changes to the database file by other programs. NULL in a reader, and in a writer
    * that is still being opened. */
   QfsFileWatch *watch;
-  guint log_frames;     /* Number of frames in the WAL after the latest commit. */
+  guint log_frames;       /* Number of frames in the WAL after the latest commit. */
+  guint log_frames_max;   /* Greatest value of log_frames since the WAL was last truncated. */
+  guint64 frames_written; /* Number of frames that this connection has committed. */
+  QfsPageCounts pages;
   guint checkpoint_due; /* Value of log_frames at which the next checkpoint is due. */
   /* Number of pages for which the database file has disk space, or 0 if unknown. */
   gint64 pages_held;
@@ -222,6 +235,19 @@ gboolean qfs_connection_wrote(QfsConnection *connection, gboolean ok);
 gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everything, GError **error);
 /* Returns TRUE if a full checkpoint would copy frames or free disk space. */
 gboolean qfs_connection_has_log(const QfsConnection *connection);
+/* Returns TRUE if the WAL is so long that optional transactions should wait for a checkpoint. */
+gboolean qfs_connection_is_log_long(const QfsConnection *connection);
+/* Estimates the disk space that a full checkpoint would free, without a system call. */
+QfsSpace qfs_connection_log_space(const QfsConnection *connection);
+/* Updates connection->pages if there has been a commit. After a read error the old figures remain,
+ * and the next transaction reports the error. */
+void qfs_connection_count_pages(QfsConnection *connection);
+/* Measures the free pages of the database. Must be called outside a transaction. */
+QfsSpace qfs_connection_page_space(QfsConnection *connection);
+/* Removes a bounded number of free pages from the database, in a transaction of its own that fits
+ * on a disk with `disk_free` free bytes. Does nothing while the WAL is long. The file shrinks at
+ * the next complete checkpoint. */
+gboolean qfs_connection_vacuum(QfsConnection *connection, guint64 disk_free, GError **error);
 /* Fails with QFS_REPLICA_ERROR_CORRUPT if another program has truncated the WAL. Costs one
  * system call. */
 gboolean qfs_connection_check_log(QfsConnection *connection, GError **error);

@@ -15,5 +15,6 @@ storage_sources += files(
   'shm_guard.c',
   'statements.c',
   'tables.c',
+  'vacuum.c',
   'version_cache.c',
 )

@@ -99,21 +99,19 @@ static gboolean write_row(QfsConnection *connection, QfsSql sql, const QfsRecord
 }
 
 /* Stores `record` unconditionally in place of the row that `old` describes. SQLite frees a page
- * when rows are removed from it, but not when they shrink. A tombstone therefore does not
- * overwrite the value in place. The old row is deleted, and the tombstone is inserted among
- * other new rows. */
+ * when rows are removed from it, but not when they shrink. A row is therefore overwritten in place
+ * only by a version of the same file that is not much smaller. Otherwise the old row is deleted,
+ * and the record is inserted among other new rows. */
 static gboolean put_row(QfsConnection *connection, const QfsRecord *record, QfsCounted old,
                         GError **error) {
-  if (record->kind == QFS_KIND_TOMBSTONE && old.kind > QFS_KIND_TOMBSTONE &&
-      !delete_row(connection, record->key, error))
-    return FALSE;
   gboolean is_renewed = FALSE;
-  if (old.kind == (int)record->kind && record->kind != QFS_KIND_TOMBSTONE) {
+  if (old.kind == (int)record->kind) {
     if (!write_row(connection, QFS_SQL_RECORD_PUT_SAME_KIND, record, error))
       return FALSE;
     is_renewed = sqlite3_changes(connection->db) > 0;
   }
-  if (!is_renewed && !write_row(connection, QFS_SQL_RECORD_PUT, record, error))
+  if (!is_renewed && ((old.kind >= 0 && !delete_row(connection, record->key, error)) ||
+                      !write_row(connection, QFS_SQL_RECORD_PUT, record, error)))
     return FALSE;
   const QfsCounted now = qfs_record_counted(record);
   if (old.kind >= 0)

@@ -92,7 +92,9 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
      * an assigned column even if the value is unchanged. */
     [QFS_SQL_RECORD_PUT_SAME_KIND] = "INSERT INTO record (" BODY ") VALUES (" BODY_PARAMETERS ")"
                                      " ON CONFLICT (dir, name) DO UPDATE SET " BODY_EXCLUDED
-                                     " WHERE kind = excluded.kind AND number = excluded.number",
+                                     " WHERE kind = excluded.kind AND number = excluded.number"
+                                     " AND length(data) + length(xattrs) <="
+                                     " 2 * (length(excluded.data) + length(excluded.xattrs)) + 128",
     [QFS_SQL_RECORD_REMOVE] = "DELETE FROM record WHERE dir = ?1 AND name = ?2",
     [QFS_SQL_RECORD_SCAN_EQUAL] = "SELECT " BODY " FROM record WHERE seq = ?1"
                                   " AND " QFS_SCHEMA_KEY " > ?2 ORDER BY " QFS_SCHEMA_KEY,

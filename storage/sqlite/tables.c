@@ -165,7 +165,7 @@ static gboolean fill_new_file(QfsConnection *connection, guint32 node, GError **
   QfsNodeMeta meta = {.node = node};
 
   /* These pragmas take effect only before the first page is written. */
-  if (!qfs_connection_exec(connection, "PRAGMA page_size = 4096; PRAGMA auto_vacuum = NONE",
+  if (!qfs_connection_exec(connection, "PRAGMA page_size = 4096; PRAGMA auto_vacuum = INCREMENTAL",
                            error) ||
       !qfs_connection_start_log(connection, error) || !qfs_connection_begin(connection, error))
     return FALSE;
@@ -219,7 +219,7 @@ static void close_replica(QfsReplica *replica) {
   if (connection->watch != NULL && qfs_blocks_pending_free(connection->blocks) > 0 &&
       qfs_connection_is_usable(connection, NULL))
     qfs_connection_sync_log(connection, NULL);
-  qfs_blocks_release_space(connection->blocks, TRUE);
+  qfs_blocks_release_space(connection->blocks, G_MAXUINT);
   qfs_connection_close(connection);
   if (dir != NULL)
     qfs_replica_quarantine(dir, "the replica is too corrupt to be wiped in place", NULL, NULL);
@@ -285,10 +285,11 @@ static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **er
   if (!qfs_connection_checkpoint(connection, everything, error) ||
       !qfs_chunk_store_search(connection, everything, error))
     return FALSE;
-  if (qfs_blocks_pending_free(connection->blocks) > (everything ? 0 : QFS_BLOCKS_KEPT) &&
+  if (qfs_blocks_pending_free(connection->blocks) > (everything ? 0 : QFS_BLOCKS_PENDING_MAX) &&
       !qfs_connection_sync_log(connection, error))
     return FALSE;
-  qfs_blocks_release_space(connection->blocks, everything);
+  if (everything)
+    qfs_blocks_release_space(connection->blocks, G_MAXUINT);
   return TRUE;
 }
 
@@ -385,6 +386,7 @@ static gboolean discard_quarantine(QfsReplica *replica) {
   return qfs_replica_discard_quarantine(qfs_connection(replica)->dir);
 }
 
+/* `shrink` is left out, because the write buffer implements it for all files (log/shrink.c). */
 static const QfsReplicaOps sqlite_ops = {
     .close = close_replica,
     .begin = begin,

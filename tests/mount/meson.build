@@ -101,6 +101,8 @@ mount_tests = {
   'corrupt_index': {'tier': 'full'},
   'semantics': {'tier': 'full', 'soak': ['TIMED=1']},
   'setid': {'tier': 'full'},
+  'shrink': {'tier': 'full'},
+  'shrink_full': {'tier': 'system'},
   'size': {'tier': 'full'},
   'slow': {'tier': 'full', 'soak': ['TIMED=1']},
   'space': {'tier': 'full'},
@@ -132,9 +134,9 @@ not_over_etcd = {
     'terminal', 'close_order', 'timed_out', 'blocked_start'],
   'it damages, fills or stops the disks of nodes': [
     'planted', 'hung_disk', 'powerloss', 'redo', 'full', 'full_disks', 'full_start',
-    'full_history', 'full_value', 'corrupt_index', 'damage', 'disk', 'one_node'],
+    'full_history', 'full_value', 'corrupt_index', 'damage', 'disk', 'one_node', 'shrink_full'],
   'it counts the rows that replicas keep': [
-    'gc', 'reclaim', 'patches', 'steps'],
+    'gc', 'reclaim', 'patches', 'steps', 'shrink'],
   'a mount of etcd uses no io_uring': ['uring'],
   'the etcd engine has no history; etcd_status tests the error message': [
     'history', 'history_budget', 'history_model', 'history_space', 'undelete', 'backup'],

@@ -544,6 +544,29 @@ static void test_snapshots_are_deleted_when_space_is_low(void) {
   harness_free(harness);
 }
 
+static void test_expired_versions_leave_no_tombstones(void) {
+  /* The tombstone of a deleted file stays for its grace period. It must not hold up the later
+   * tombstones of historical versions, neither in the first collection nor in the next ones. */
+  Harness *harness = harness_new(3, 3);
+  harness_kill(harness);
+  harness->config.has_history = TRUE;
+  harness->config.tombstone_gc_period_s = 10;
+  g_assert_true(harness_start(harness));
+  for (guint round = 1; round <= 2; round++) {
+    g_autofree char *key = g_strdup_printf("deleted%u", round);
+    put(harness, key, "value");
+    take_snapshot(harness, "s");
+    g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
+    end_snapshot(harness, "s");
+    harness_run(harness, 30 * HARNESS_SECOND);
+    for (guint node = 1; node <= 3; node++) {
+      g_assert_cmpint(harness_row(harness, node, key)->kind, ==, QFS_KIND_TOMBSTONE);
+      g_assert_cmpuint(harness->node[node].disk->tombstones, ==, round);
+    }
+  }
+  harness_free(harness);
+}
+
 /* ---- The budget of disk space ---- */
 
 #define MIB (1u << 20)
@@ -883,6 +906,8 @@ void directed_history_add(void) {
   harness_add("/history/chunks-of-an-updated-file-count-as-history",
               test_chunks_of_an_updated_file_count_as_history);
   harness_add("/history/a-tenth-of-the-disk-stays-free", test_a_tenth_of_the_disk_stays_free);
+  harness_add("/history/expired-versions-leave-no-tombstones",
+              test_expired_versions_leave_no_tombstones);
   harness_add("/history/reading-a-lost-file-returns-an-error",
               test_reading_a_lost_file_returns_an_error);
 }

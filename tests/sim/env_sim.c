@@ -232,7 +232,7 @@ static void on_node_works(Sim *sim, gpointer data) {
   if (node->node == NULL)
     return;
   if (node->inbox->len == 0) {
-    if (qfs_node_idle(node->node))
+    if (qfs_node_idle(node->node) == 0)
       sim_env_poke(sim, node);
   } else {
     /* The node usually handles its whole inbox, but sometimes only the first few messages. */

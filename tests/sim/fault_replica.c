@@ -388,6 +388,12 @@ static gboolean fault_intent_list(QfsReplica *self, GArray *out, GError **error)
 static gboolean fault_checkpoint(QfsReplica *self, gboolean everything, GError **error) {
   PASS(step, checkpoint, everything);
 }
+/* The call is not forwarded, because the SQLite replica decides by the real clock, and a run could
+ * not be replayed. tests/unit/test_shrink.c injects faults into each step instead. */
+static gboolean fault_shrink(QfsReplica *self, gint64 *out_wait_us, GError **error) {
+  *out_wait_us = QFS_WAIT_FOREVER;
+  return TRUE;
+}
 static gboolean fault_stats(QfsReplica *self, QfsReplicaStats *out, GError **error) {
   PASS(step, stats, out);
 }
@@ -436,6 +442,7 @@ static const QfsReplicaOps fault_ops = {
     .intent_list = fault_intent_list,
     .wipe = fault_wipe,
     .checkpoint = fault_checkpoint,
+    .shrink = fault_shrink,
     .stats = fault_stats,
     .watch = fault_watch,
     .discard_quarantine = fault_discard_quarantine,

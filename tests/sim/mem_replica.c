@@ -513,6 +513,11 @@ static gboolean mem_checkpoint(QfsReplica *self, gboolean everything, GError **e
   return TRUE;
 }
 
+static gboolean mem_shrink(QfsReplica *self, gint64 *out_wait_us, GError **error) {
+  *out_wait_us = QFS_WAIT_FOREVER;
+  return TRUE;
+}
+
 static gboolean mem_stats(QfsReplica *self, QfsReplicaStats *out_stats, GError **error) {
   const MemDisk *disk = disk_of(self);
   const guint rows = g_hash_table_size(disk->row_of);
@@ -571,6 +576,7 @@ static const QfsReplicaOps mem_ops = {
     .intent_list = mem_intent_list,
     .wipe = mem_wipe,
     .checkpoint = mem_checkpoint,
+    .shrink = mem_shrink,
     .stats = mem_stats,
     .watch = mem_watch,
     .discard_quarantine = mem_discard_quarantine,

@@ -2,7 +2,7 @@
 unit_tests = [
   [storage_dep, [
     'blocks', 'file_watch', 'hostile', 'record', 'replica', 'replica_fault', 'replica_file',
-    'replica_parts', 'shm', 'spans', 'tree', 'write_buffer', 'etcd_formats']],
+    'replica_parts', 'shm', 'shrink', 'spans', 'tree', 'write_buffer', 'etcd_formats']],
   [cluster_dep, [
     'allowed', 'clock', 'degraded_start', 'effects', 'engine', 'engine_links', 'env_thread',
     'evict', 'linked', 'links', 'restarts', 'node', 'partial_starts', 'placement', 'plan',

@@ -205,6 +205,16 @@ static inline QfsReplicaStats stats_of(QfsReplica *replica) {
   return stats;
 }
 
+/* Does one step of a node's background work, and returns the microseconds until the next one. */
+static inline gint64 idle_step(QfsReplica *replica) {
+  g_autoptr(GError) error = NULL;
+  gint64 wait_us = -1;
+  if (replica->ops->checkpoint(replica, FALSE, &error))
+    replica->ops->shrink(replica, &wait_us, &error);
+  g_assert_no_error(error);
+  return wait_us;
+}
+
 static inline GPtrArray *new_records(void) {
   return g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
 }

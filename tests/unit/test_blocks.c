@@ -325,7 +325,7 @@ static void removing_chunks_frees_disk_space(Fixture *fixture, gconstpointer dat
 
 /* Holes are punched for free blocks only after writing has stopped, or when disk space is low. */
 static void holes_are_punched_when_idle(Fixture *fixture, gconstpointer data) {
-  enum { N = QFS_BLOCKS_KEPT + 44 };
+  enum { N = QFS_BLOCKS_PENDING_MAX + 44 };
   for (guint round = 1; round <= 2; round++) {
     gboolean more;
     set_left(G_GUINT64_CONSTANT(100) << 30);
@@ -334,13 +334,13 @@ static void holes_are_punched_when_idle(Fixture *fixture, gconstpointer data) {
     begin(fixture->replica);
     g_assert_true(fixture->replica->ops->object_drop(fixture->replica, OBJECT, N, &more, NULL));
     commit(fixture->replica);
-    g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, FALSE, NULL));
+    idle_step(fixture->replica);
     g_assert_cmpuint(file_size(fixture, "replica.db-data", TRUE), >=, N * SIZE);
     if (round == 1)
-      now_us += 2 * G_USEC_PER_SEC;
+      now_us += 3 * G_USEC_PER_SEC;
     else
-      set_left(500u << 20);
-    g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, FALSE, NULL));
+      set_left(250u << 20);
+    idle_step(fixture->replica);
     g_assert_cmpuint(file_size(fixture, "replica.db-data", TRUE), <, 3 * SIZE);
   }
 }
@@ -375,7 +375,7 @@ static void interrupted_quarantine_keeps_chunk_file(Fixture *fixture, gconstpoin
 }
 
 /* On a small disk, removing chunks returns their space to the filesystem. The data must not go
- * into the SQLite file, which would never shrink. */
+ * into the SQLite file, where it would need space in the WAL too. */
 static void space_is_freed_on_a_small_disk(Fixture *fixture, gconstpointer data) {
   gboolean more;
   set_left(32u << 20);
@@ -387,13 +387,6 @@ static void space_is_freed_on_a_small_disk(Fixture *fixture, gconstpointer data)
   commit(fixture->replica);
   g_assert_true(checkpoint(fixture->replica, NULL));
   g_assert_cmpuint(file_size(fixture, "replica.db", TRUE), <, 6 * SIZE);
-  /* If the SQLite file already has free pages, a new chunk uses those before the chunk file. */
-  raw_sql(fixture, "PRAGMA wal_autocheckpoint = 0; CREATE TABLE t (b); INSERT INTO t VALUES "
-                   "(zeroblob(4000000)); DROP TABLE t");
-  g_assert_true(checkpoint(fixture->replica, NULL));
-  put_filled(fixture->replica, 0, 2, 'b');
-  g_autofree char *blocks = raw_text(fixture, "select count(block) from chunks");
-  g_assert_cmpstr(blocks, ==, "0");
 }
 
 /* If the filesystem cannot punch holes, new chunks on a nearly full disk reuse the blocks of
@@ -422,7 +415,7 @@ static void blocks_are_reused_without_hole_punching(Fixture *fixture, gconstpoin
 /* A commit that reports failure may still be visible after the replica is reopened. The blocks
  * that it refers to must therefore not be freed yet. */
 static void failed_commit_keeps_its_blocks(Fixture *fixture, gconstpointer data) {
-  enum { N = QFS_BLOCKS_KEPT + 44 };
+  enum { N = QFS_BLOCKS_PENDING_MAX + 44 };
   g_autofree char *text = g_strnfill(SIZE, 'a');
   g_autoptr(GBytes) bytes = g_bytes_new(text, SIZE);
   g_autoptr(GError) error = NULL;

@@ -501,10 +501,10 @@ static void test_drop_object(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(first, >, 3);
   fault_code = QFS_REPLICA_ERROR_NO_SPACE;
   countdown = 3; /* The calls are checkpoint, begin and object_drop, so object_drop fails. */
-  g_assert_false(qfs_node_idle(f->node));
+  g_assert_cmpint(qfs_node_idle(f->node), >, 0);
   g_assert_cmpuint(chunks_held(f, 0), ==, first);
   guint steps = 1;
-  while (qfs_node_idle(f->node))
+  while (qfs_node_idle(f->node) == 0)
     steps++;
   g_assert_cmpuint(steps, >, 1);
   g_assert_cmpuint(chunks_held(f, 0), ==, 3);
@@ -780,7 +780,7 @@ static void test_corrupt_read(Fixture *f, gconstpointer data) {
   add(f, QFS_MESSAGE_PING);
   run(f);
   g_assert_cmpint(reply(f, 0)->status, ==, QFS_IO);
-  g_assert_false(qfs_node_idle(f->node));
+  g_assert_cmpint(qfs_node_idle(f->node), >, 0);
   reopen_node(f);
   g_assert_cmpuint(held(f, "a"), ==, 10);
 }

@@ -310,6 +310,13 @@ static void test_all_full(void) {
                  "the disks are full; files can still be read and deleted",
                  "delete files from the store, or free up space on the disks of the nodes");
   status = healthy();
+  status->node[2].is_full = TRUE;
+  status->node[2].replica.tombstones = 100000;
+  assert_verdict(status, CONTROL_DEGRADED, "all 5 nodes are up; disk space is low on node 3",
+                 "delete files from the store, or free up space on the disk of node 3|the "
+                 "tombstones of deleted files use space; purge them early with: quorumfs gc "
+                 "'/mnt/my kv'");
+  status = healthy();
   for (guint i = 0; i < 3; i++)
     status->node[i].is_nearly_full = TRUE;
   assert_verdict(status, CONTROL_DEGRADED,

@@ -22,6 +22,10 @@
  * No older write was unanswered at that time, so none has been retransmitted in this epoch, and
  * nodes refuse messages from earlier epochs. A collection that meets newer tombstones requests a
  * new epoch and starts again.
+ *
+ * None of this depends on the age of a tombstone. The grace period exists for users, who may still
+ * put a version with an older timestamp or copy the deletion to another store. The tombstones of
+ * history keys are invisible to users, so they have no grace period.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -176,6 +180,11 @@ static void older_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   to_all(c, p, message, removed);
 }
 
+static gboolean is_in_grace(const QfsTombstoneGc *p, const QfsRecord *tombstone) {
+  return tombstone->attr.ctime_ns > p->deleted_before_ns && !BROKEN(purge_in_grace) &&
+         (!qfs_key_is_history(tombstone->key) || BROKEN(purge_keeps_history_tombstones));
+}
+
 static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsTombstoneGc *p = tombstone_gc_of_ticket(c, data);
   if (p == NULL || !tombstone_gc_accepts(c, peer, reply))
@@ -185,16 +194,23 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   p->more = reply->more && n > 0;
   for (guint i = 0; i < n; i++) {
     QfsRecord *tombstone = reply->records->pdata[i];
-    /* Stop at the first tombstone that is too recent. The following ones were created later,
-     * unless the clock jumped, in which case they also wait for the next collection. */
-    if (tombstone->seq > p->up_to ||
-        (tombstone->attr.ctime_ns > p->deleted_before_ns && !BROKEN(purge_in_grace))) {
+    if (tombstone->seq > p->up_to) {
       p->more = FALSE;
       break;
     }
+    const gboolean waits = is_in_grace(p, tombstone);
+    g_clear_pointer(&p->at_key, g_free);
+    /* The following tombstones were created later, so only those without a grace period can be
+     * collected. Skip the range in which an earlier collection has already looked for them. */
+    if (waits && tombstone->seq <= c->tombstone_gc.examined_up_to) {
+      p->at_seq = c->tombstone_gc.examined_up_to;
+      p->more = p->at_seq < p->up_to;
+      break;
+    }
     p->at_seq = tombstone->seq;
-    g_free(p->at_key);
     p->at_key = g_strdup(tombstone->key);
+    if (waits)
+      continue;
     if (BROKEN(purge_before_durable) || BROKEN(purge_in_same_epoch) ? FALSE
         : BROKEN(purge_despite_retried_requests) ? QFS_SEQ_EPOCH(tombstone->seq) >= p->epoch
                                                  : tombstone->seq > c->sync_round.at_proposal) {
@@ -234,6 +250,7 @@ static void tombstone_gc_end(QfsCoordinator *c, QfsTombstoneGc *p) {
   if (c->tombstone_gc.removed > 0)
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "garbage collection purged %" G_GUINT64_FORMAT " tombstones",
             c->tombstone_gc.removed);
+  c->tombstone_gc.examined_up_to = p->up_to;
   c->tombstone_gc.last_ms = c->env->wall_ms(c->env);
   c->tombstone_gc.last_removed = c->tombstone_gc.removed;
   c->tombstone_gc.removed = 0;

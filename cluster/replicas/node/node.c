@@ -23,6 +23,8 @@
  * 1/SPACE_PART of the free space, whichever is larger. */
 #define SPACE_STEP (1u << 20)
 #define SPACE_PART 1024
+/* Background work that has failed for lack of disk space is tried again after this time. */
+#define FULL_RETRY_US G_USEC_PER_SEC
 
 QfsNode *qfs_node_new(QfsEnv *env, guint number, guint64 incarnation, QfsReplica *replica,
                       GError **error) {
@@ -449,25 +451,26 @@ static gboolean drop_step(QfsNode *node, QfsObjectId object, gboolean *out_more,
   return FALSE;
 }
 
-gboolean qfs_node_idle(QfsNode *node) {
+gint64 qfs_node_idle(QfsNode *node) {
   if (node->failure != NULL)
-    return FALSE;
+    return QFS_WAIT_FOREVER;
+  gint64 wait_us = QFS_WAIT_FOREVER;
   g_autoptr(GError) error = NULL;
   gboolean more = FALSE;
   gboolean ok = node->replica->ops->checkpoint(node->replica, node->low_on_space, &error);
   if (ok)
     node->low_on_space = FALSE;
+  ok = ok && node->replica->ops->shrink(node->replica, &wait_us, &error);
   if (ok && node->drops->len > 0) {
     const guint last = node->drops->len - 1;
     ok = drop_step(node, g_array_index(node->drops, QfsObjectId, last), &more, &error);
     if (ok && !more)
       g_array_set_size(node->drops, last);
   }
-  if (!ok) {
-    /* If the disk is full, retry when the node is next idle instead of spinning. */
-    if (!is_no_space(error))
-      fail(node, error);
-    return FALSE;
-  }
-  return node->drops->len > 0;
+  if (ok)
+    return node->drops->len > 0 ? 0 : wait_us;
+  if (is_no_space(error))
+    return wait_us == 0 ? 0 : FULL_RETRY_US;
+  fail(node, error);
+  return QFS_WAIT_FOREVER;
 }

@@ -62,8 +62,9 @@ gboolean qfs_node_stats_are_nearly_full(const QfsReplicaStats *stats, guint file
  * to hold `replicas` copies of them and may be shared by `files` replica databases. */
 gboolean qfs_node_stats_have_space(const QfsReplicaStats *stats, gsize payload, guint replicas,
                                    guint files);
-/* Does one step of background work: checkpoints the log and removes a bounded number of garbage
- * chunk rows. Returns TRUE if more work remains. */
-gboolean qfs_node_idle(QfsNode *node);
+/* Does one bounded step of background work: checkpoints the log, returns unused space to the file
+ * system and removes garbage chunk rows. Returns the microseconds after which the next step is due
+ * even if no request arrives. That is 0 if more work remains now, or QFS_WAIT_FOREVER. */
+gint64 qfs_node_idle(QfsNode *node);
 
 G_END_DECLS

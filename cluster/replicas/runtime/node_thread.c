@@ -499,13 +499,32 @@ static gboolean take(QfsNodeThread *self) {
 
 /* ---- Waiting for work, on the node's thread ---- */
 
-static void sleep_until_work(QfsNodeThread *self) {
+/* Waits for a signal, but not beyond the monotonic time `until_us`. */
+static void wait_locked(QfsNodeThread *self, gint64 until_us) {
+  const struct timespec until = {.tv_sec = until_us / G_USEC_PER_SEC,
+                                 .tv_nsec = until_us % G_USEC_PER_SEC * 1000};
+  if (until_us == QFS_WAIT_FOREVER)
+    pthread_cond_wait(&self->wake, &self->lock);
+  else
+    pthread_cond_timedwait(&self->wake, &self->lock, &until);
+}
+
+/* Sleeps until there are requests to serve, or until background work is due after `wait_us`. */
+static void sleep_until_work(QfsNodeThread *self, gint64 wait_us) {
+  gint64 until_us = wait_us == QFS_WAIT_FOREVER ? wait_us : g_get_monotonic_time() + wait_us;
   pthread_mutex_lock(&self->lock);
   if (self->queue->len == 0 && !self->quit) {
     self->sleeping = TRUE;
     self->awake = FALSE;
-    while (self->sleeping || self->is_inline)
-      pthread_cond_wait(&self->wake, &self->lock);
+    while (self->sleeping || self->is_inline) {
+      const gint64 now_us = g_get_monotonic_time();
+      if (now_us < until_us)
+        wait_locked(self, until_us);
+      else if (self->is_inline) /* A request thread need not signal when it has finished. */
+        until_us = now_us + INLINE_SLOW_US;
+      else
+        self->sleeping = FALSE;
+    }
     self->awake = TRUE;
   }
   pthread_mutex_unlock(&self->lock);
@@ -574,11 +593,12 @@ void qfs_node_thread_run_inline(QfsNodeThread *self) {
     qfs_node_thread_wake(self);
 }
 
-static gboolean idle_step(QfsNodeThread *self) {
+/* Returns the microseconds until the next step is due, as qfs_node_idle does. */
+static gint64 idle_step(QfsNodeThread *self) {
   self->batches = 0;
   self->served = 0;
   retry_conf_copy(self, CONF_RETRY_US);
-  return self->node != NULL && qfs_node_idle(self->node);
+  return self->node != NULL ? qfs_node_idle(self->node) : QFS_WAIT_FOREVER;
 }
 
 static gpointer run(gpointer data) {
@@ -588,8 +608,10 @@ static gpointer run(gpointer data) {
       serve_taken(self);
       if (idle_is_due(self))
         idle_step(self);
-    } else if (!idle_step(self)) {
-      sleep_until_work(self);
+    } else {
+      const gint64 wait_us = idle_step(self);
+      if (wait_us > 0)
+        sleep_until_work(self, wait_us);
     }
   }
   drop_taken(self);
@@ -630,7 +652,11 @@ QfsNodeThread *qfs_node_thread_new(guint number, char *const *dirs, guint n_dirs
   self->read_thread = qfs_read_thread_new(number, self->readers, hooks->read_done, hooks->owner);
   qfs_thread_exit_init(&self->ended);
   pthread_mutex_init(&self->lock, NULL);
-  pthread_cond_init(&self->wake, NULL);
+  pthread_condattr_t attr;
+  pthread_condattr_init(&attr);
+  pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
+  pthread_cond_init(&self->wake, &attr);
+  pthread_condattr_destroy(&attr);
   self->queue = g_array_new(FALSE, FALSE, sizeof(Item));
   self->taken = g_array_new(FALSE, FALSE, sizeof(Item));
   self->awake = TRUE;

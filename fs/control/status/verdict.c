@@ -20,6 +20,9 @@ const char *control_health_code(ControlHealth health) {
   return codes[health];
 }
 
+/* This many tombstones occupy about 1 MiB on a node. */
+#define MANY_TOMBSTONES 5000
+
 #define MISSING "its directory is missing"
 #define OTHERS "its files belong to another node"
 #define NO_MORE "the daemon has run out of "
@@ -524,6 +527,11 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
                  "named snapshots still hold deleted data; remove one" CONTROL_COMMAND_MARK
                  "rmdir %s/.quorumfs/snapshots/NAME",
                  path);
+    if (status->node[__builtin_ctzll(low_on_space)].replica.tombstones >= MANY_TOMBSTONES)
+      add_remedy(out,
+                 "the tombstones of deleted files use space; purge them early" CONTROL_COMMAND_MARK
+                 "%s gc %s",
+                 program, path);
   }
   add_lost_remedy(out, status, program, path);
   if (status->evicted_nodes != 0)
