@@ -165,7 +165,7 @@ static void space_is_returned_on_a_full_disk(Fixture *fixture, gconstpointer dat
   do
     fault.space = 0;
   while (idle_step(fixture->replica) == 0);
-  g_assert_cmpuint(stats_of(fixture->replica).bytes, <, 4 * MIB);
+  g_assert_cmpuint(size_of(fixture, "replica.db") + size_of(fixture, "replica.db-wal"), <, 4 * MIB);
   fault_vfs_reset();
   assert_keys(fixture, 350, 400, 15000);
 }
