@@ -25,6 +25,7 @@
 #include "storage/files/chunk_file.h"
 #include "storage/record/checksum.h"
 #include "storage/replica.h"
+#include "storage/sqlite/page_checksum.h"
 #include "storage/sqlite/read_cache.h"
 #include "storage/sqlite/shm_guard.h"
 #include "storage/sqlite/version_cache.h"
@@ -56,7 +57,7 @@ typedef enum {
   QFS_SQL_RECORD_KIND,
   QFS_SQL_RECORD_PUT,
   /* Like QFS_SQL_RECORD_PUT, but leaves an existing row unchanged unless its kind and file
-   * number stay the same. */
+   * number stay the same and it keeps about half of its size or more. */
   QFS_SQL_RECORD_PUT_SAME_KIND,
   QFS_SQL_RECORD_REMOVE,
   QFS_SQL_RECORD_SCAN_EQUAL,
@@ -109,6 +110,14 @@ typedef struct {
 
 typedef struct QfsVerify QfsVerify;
 
+/* Numbers of database pages, as vacuum.c last counted them. */
+typedef struct {
+  gint64 all, free;   /* Both are 0 before the first count. */
+  gint64 consumed;    /* Sum of all increases in the number of used pages. */
+  gint64 cut_off;     /* Pages that a vacuum has removed but that the file still contains. */
+  guint data_version; /* Value of QfsConnection.data_version at the time of the count. */
+} QfsPageCounts;
+
 typedef struct {
   QfsReplica base; /* Must be the first member, because operations cast it to QfsConnection. */
   sqlite3 *db;
@@ -152,7 +161,10 @@ typedef struct {
   /* A descriptor of the database for posix_fadvise, or -1. It stays open as long as the database,
    * because closing it releases SQLite's locks. */
   int cache_fd;
-  guint log_frames;     /* Number of frames in the WAL after the latest commit. */
+  guint log_frames;       /* Number of frames in the WAL after the latest commit. */
+  guint log_frames_max;   /* Greatest value of log_frames since the WAL was last truncated. */
+  guint64 frames_written; /* Number of frames that this connection has committed. */
+  QfsPageCounts pages;
   guint checkpoint_due; /* Value of log_frames at which the next checkpoint is due. */
   /* Number of pages for which the database file has disk space, or 0 if unknown. */
   gint64 pages_held;
@@ -238,6 +250,19 @@ gboolean qfs_connection_wrote(QfsConnection *connection, gboolean ok);
 gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everything, GError **error);
 /* Returns TRUE if a full checkpoint would copy frames or free disk space. */
 gboolean qfs_connection_has_log(const QfsConnection *connection);
+/* Returns TRUE if the WAL is so long that optional transactions should wait for a checkpoint. */
+gboolean qfs_connection_is_log_long(const QfsConnection *connection);
+/* Estimates the disk space that a full checkpoint would free, without a system call. */
+QfsSpace qfs_connection_log_space(const QfsConnection *connection);
+/* Updates connection->pages if there has been a commit. After a read error the old figures remain,
+ * and the next transaction reports the error. */
+void qfs_connection_count_pages(QfsConnection *connection);
+/* Measures the free pages of the database. Must be called outside a transaction. */
+QfsSpace qfs_connection_page_space(QfsConnection *connection);
+/* Removes a bounded number of free pages from the database, in a transaction of its own that fits
+ * on a disk with `disk_free` free bytes. Does nothing while the WAL is long. The file shrinks at
+ * the next complete checkpoint. */
+gboolean qfs_connection_vacuum(QfsConnection *connection, guint64 disk_free, GError **error);
 /* Fails with QFS_REPLICA_ERROR_CORRUPT if another program has truncated the WAL. Costs one
  * system call. */
 gboolean qfs_connection_check_log(QfsConnection *connection, GError **error);

@@ -6,13 +6,13 @@
 #include "storage/sqlite/disk_use.h"
 
 #include "storage/files/chunk_file.h"
+#include "storage/sqlite/page_checksum.h"
 
 #include <dirent.h>
 #include <fcntl.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#define PAGE_BYTES 4096
 /* Typical sizes of a row's fixed columns, and of its entries in all indexes apart from the key. */
 #define RECORD_ROW_BYTES 130
 #define RECORD_INDEX_BYTES 50
@@ -24,8 +24,8 @@
 /* Returns the share of the table's pages that a row of `bytes` takes. Overflow pages are full. The
  * rest of the row shares a page with as many rows of its size as fit. */
 static guint64 row_disk_bytes(guint64 bytes) {
-  const guint64 rest = bytes % PAGE_BYTES;
-  return bytes - rest + (rest != 0 ? PAGE_BYTES / (PAGE_BYTES / rest) : 0);
+  const guint64 rest = bytes % QFS_PAGE_BYTES;
+  return bytes - rest + (rest != 0 ? QFS_PAGE_BYTES / (QFS_PAGE_BYTES / rest) : 0);
 }
 
 guint64 qfs_record_disk_bytes(const QfsRecord *record) {
@@ -40,7 +40,8 @@ guint64 qfs_chunk_disk_bytes(const QfsChunk *chunk) {
   const guint64 bytes = chunk->listed_bytes;
   if (!chunk->is_patch && bytes < QFS_BLOCKS_MIN_BYTES)
     return CHUNK_INDEX_BYTES + row_disk_bytes(CHUNK_ROW_BYTES + bytes);
-  return CHUNK_INDEX_BYTES + CHUNK_ROW_BYTES + (bytes + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
+  return CHUNK_INDEX_BYTES + CHUNK_ROW_BYTES +
+         (bytes + QFS_PAGE_BYTES - 1) / QFS_PAGE_BYTES * QFS_PAGE_BYTES;
 }
 
 guint64 qfs_replica_disk_bytes(const char *dir) {

@@ -18,6 +18,7 @@ storage_sources += files(
   'shm_guard.c',
   'statements.c',
   'tables.c',
+  'vacuum.c',
   'verify.c',
   'version_cache.c',
 )
