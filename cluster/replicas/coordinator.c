@@ -548,7 +548,10 @@ gboolean qfs_coordinator_is_serving(const QfsCoordinator *c) {
 }
 
 gboolean qfs_coordinator_is_stuck(const QfsCoordinator *c) {
-  return (!c->serving || c->blocked) && c->recovery == NULL && qfs_peers_in(c, PEER_OPENING) == 0;
+  /* A node that has just been found corrupt is about to be opened again. */
+  const QfsNodeSet opening =
+      qfs_peers_in(c, PEER_OPENING) | (qfs_peers_in(c, PEER_SUSPECT) & qfs_peers_salvaging(c));
+  return (!c->serving || c->blocked) && c->recovery == NULL && opening == 0;
 }
 
 gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *c) {
