@@ -22,7 +22,7 @@
 
 #define RECORDS_LIMIT 256
 #define CHUNKS_LIMIT 16
-/* Delay before a key is fetched again after its replicas did not respond. */
+/* Delay before a key is fetched again after its replicas did not respond or were corrupt. */
 #define SILENT_PAUSE_US (50 * 1000)
 
 typedef enum {
@@ -247,8 +247,11 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
     catchup_restart(c, u);
     return;
   }
-  if (status == QFS_NO_QUORUM && is_at_others(c, divergent->key) &&
-      !BROKEN(catchup_treats_silent_replica_as_lost)) {
+  const gboolean may_be_answered =
+      status == QFS_IO
+          ? qfs_repair_is_imminent(c, divergent->key) && !BROKEN(catchup_does_not_wait_for_repair)
+          : status == QFS_NO_QUORUM && !BROKEN(catchup_treats_silent_replica_as_lost);
+  if (may_be_answered && is_at_others(c, divergent->key)) {
     u->next_divergent--;
     u->pauses = TRUE;
     qfs_wake_at(c, c->env->now_us(c->env) + SILENT_PAUSE_US);

@@ -90,9 +90,11 @@ QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash) {
 }
 
 QfsNodeSet qfs_repair_nodes(const QfsCoordinator *c, const QfsRepair *repair) {
-  const QfsNodeSet stand_ins =
-      BROKEN(repair_asks_only_readable_nodes) ? 0 : qfs_replica_set(c, repair->hash);
-  return qfs_readable(c, repair->hash) | ((stand_ins | repair->subjects) & qfs_peers_alive(c));
+  const QfsNodeSet holders = qfs_replica_set(c, repair->hash) |
+                             qfs_placement_replica_set(repair->hash, c->view.base, qfs_replicas(c));
+  const QfsNodeSet others =
+      repair->subjects | (BROKEN(repair_asks_only_readable_nodes) ? 0 : holders);
+  return qfs_readable(c, repair->hash) | (others & qfs_peers_alive(c));
 }
 
 /* ---- Choosing the correct version ---- */
@@ -377,6 +379,7 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
   } else if (qfs_repair_hope(c, key->hash) == QFS_HOPE_NONE) {
     give_up(c, op, placeholder, winner);
   } else {
+    work->repair->awaits_node = TRUE;
     qfs_op_finish(c, op, qfs_repair_hope(c, key->hash) == QFS_HOPE_SOON ? QFS_NO_QUORUM : QFS_IO);
   }
 }
@@ -562,6 +565,15 @@ gboolean qfs_repairs_have_records(const QfsCoordinator *c) {
   for (const GList *link = c->repair.queue.head; link != NULL; link = link->next)
     if (((const QfsRepair *)link->data)->key != NULL)
       return TRUE;
+  return FALSE;
+}
+
+gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key) {
+  for (const GList *link = c->repair.queue.head; link != NULL; link = link->next) {
+    const QfsRepair *repair = link->data;
+    if (g_strcmp0(repair->key, key) == 0)
+      return !repair->awaits_node && qfs_can_write(c);
+  }
   return FALSE;
 }
 

@@ -45,7 +45,8 @@ struct QfsRepair {
   gboolean missing; /* The chunk row belongs to a record, and some replica appeared to lack it. */
   /* For a chunk row: the key of the file that owns it, or NULL if no owner has been found. */
   char *file;
-  gboolean lost; /* The last inspection found no good copy of the row. */
+  gboolean lost;        /* The last inspection found no good copy of the row. */
+  gboolean awaits_node; /* Only a node that is not in sync could still have the record. */
   gboolean running;
   gint64 at_us;
   guint tries;
@@ -57,8 +58,8 @@ typedef enum {
   QFS_HOPE_SOON,  /* Some replica is being salvaged or is catching up. */
 } QfsHope;
 QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash);
-/* Returns the nodes that a repair inspects: the replicas that can be read, their stand-ins, and the
- * nodes that reported the row. */
+/* Returns the nodes that a repair inspects: the replicas, even if they are catching up, their
+ * stand-ins, and the nodes that reported the row. */
 QfsNodeSet qfs_repair_nodes(const QfsCoordinator *c, const QfsRepair *repair);
 /* Ends one attempt at a repair, and may free `repair`. QFS_OK means that the repair is done,
  * QFS_IO that no good copy exists, and any other status that the attempt should be repeated. */
@@ -77,6 +78,8 @@ GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c);
 guint qfs_repairs_lost_rows(const QfsCoordinator *c);
 /* Returns TRUE if the repair of some record is queued or running. */
 gboolean qfs_repairs_have_records(const QfsCoordinator *c);
+/* Returns TRUE if the record of `key` is being repaired, and that may succeed without another node. */
+gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key);
 void qfs_repairs_clear(QfsCoordinator *c);
 /* ---- Searching for damage and differences: scrub.c, compare_range.c ---- */
 
