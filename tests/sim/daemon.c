@@ -68,7 +68,8 @@ static void open_node(Sim *sim, SimNode *node, guint64 incarnation, gboolean is_
   if (!is_damaged)
     node->node = try_open(sim, node, incarnation, &error);
   if (is_damaged || is_corrupt(error)) {
-    SIM_TRACE(sim, "node %u is corrupt: %s", node->number, error != NULL ? error->message : "hello");
+    SIM_TRACE(sim, "node %u is corrupt: %s", node->number,
+              error != NULL ? error->message : "hello");
     g_clear_error(&error);
     if (sim_disk_salvage(disk, &pages, &error))
       node->node = try_open(sim, node, incarnation, &error);

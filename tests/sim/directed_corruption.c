@@ -49,9 +49,8 @@ static void test_get_finds_row_missing_on_one_replica(void) {
   harness_free(harness);
 }
 
-static void test_write_waits_for_repair_of_corrupt_row(void) {
-  /* A write needs the node with a corrupt row for its quorum. The row must be repaired while the
-   * write waits. */
+static void test_write_replaces_corrupt_row(void) {
+  /* A write needs the node with a corrupt row for its quorum, and must replace that row. */
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
   harness_wait_idle(harness, qfs_set_all(3));
@@ -87,21 +86,6 @@ static void lose_disk(Harness *harness, guint node) {
   harness->unavailable = 0;
 }
 
-static gboolean is_answered(Harness *harness, gconstpointer request) {
-  return harness_is_answered(request);
-}
-
-static QfsStatus read_status(Harness *harness, const char *key) {
-  QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
-  harness_submit(harness, get);
-  harness_run_until(harness, is_answered, get);
-  QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, key, NULL, NULL);
-  read->record = qfs_record_ref(get->record);
-  read->length = SIZE;
-  qfs_request_free(get);
-  return harness_wait(harness, read);
-}
-
 static void test_read_of_unrepairable_chunk_fails(void) {
   /* A chunk is corrupted on node 1, and the other replica loses its disk. All other values must
    * be copied to the new disk. The chunk must be marked as lost there, so that a read fails and
@@ -119,7 +103,7 @@ static void test_read_of_unrepairable_chunk_fails(void) {
   harness_assert_value(harness, other, "value");
   g_assert_cmpuint(bad_chunks(harness, 1), ==, 1);
   g_assert_cmpuint(bad_chunks(harness, 2), ==, 1);
-  g_assert_cmpint(read_status(harness, key), ==, QFS_IO);
+  g_assert_cmpint(harness_read(harness, key), ==, QFS_IO);
   g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
   harness_free(harness);
 }
@@ -137,8 +121,9 @@ static void test_unrepairable_record_affects_only_its_key(void) {
   lose_disk(harness, 2);
   harness_wait_idle(harness, qfs_set_all(3));
   harness_assert_value(harness, other, "value");
-  harness_assert_value(harness, key, NULL);
+  g_assert_cmpint(harness_read(harness, key), ==, QFS_IO);
   g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
+  harness_assert_value(harness, key, "new");
   harness_free(harness);
 }
 
@@ -263,7 +248,7 @@ static void test_repair_uses_unconfirmed_last_copy(void) {
 }
 
 static void test_only_node_keeps_serving_with_corrupt_rows(void) {
-  /* The only node has so many corrupt rows that it would normally be rebuilt. It must stay in
+  /* The only node has more corrupt rows than the list of lost rows can hold. It must stay in
    * service, so that its intact rows remain readable. */
   Harness *harness = harness_new(1, 1);
   for (guint i = 0; i < 1100; i++) {
@@ -355,8 +340,7 @@ void directed_corruption_add(void) {
               test_unrepairable_record_affects_only_its_key);
   harness_add("/corruption/get-finds-row-missing-on-one-replica",
               test_get_finds_row_missing_on_one_replica);
-  harness_add("/corruption/write-waits-for-repair-of-corrupt-row",
-              test_write_waits_for_repair_of_corrupt_row);
+  harness_add("/corruption/write-replaces-corrupt-row", test_write_replaces_corrupt_row);
   harness_add("/corruption/corrupt-tombstone-is-repaired-and-purged",
               test_corrupt_tombstone_is_repaired_and_purged);
 }

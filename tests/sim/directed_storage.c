@@ -1,9 +1,12 @@
-/* directed_storage.c - tests a single SQLite replica on simulated files with I/O errors and
- * power failures (sim_vfs.h). */
+/* directed_storage.c - tests a single SQLite replica on simulated files with I/O errors, power
+ * failures and damaged pages (sim_vfs.h). */
 #include "harness.h"
 #include "sim_vfs.h"
+#include "storage/sqlite/page_checksum.h"
+#include "storage/sqlite/salvage.h"
 
 #include <glib/gstdio.h>
+#include <string.h>
 
 /* Number of seeds per scenario. Each seed makes the failing disk lose different data. */
 #define DRAWS 80
@@ -395,7 +398,159 @@ static void test_read_error_during_replay_loses_no_write(void) {
   g_assert_cmpuint(n_refused, >, 0);
 }
 
+/* ---- Damaged pages ---- */
+
+/* This many records fill several pages of the table and of each index. */
+#define MANY_KEYS 600
+
+/* Opens a replica of node 1 that is in sync with node 2, and stores the first `n` of the keys
+ * "key0", "key1" and so on in its database. */
+static void disk_begin_with_keys(Disk *disk, guint n) {
+  g_autofree QfsNodeMeta *meta = g_new0(QfsNodeMeta, 1);
+  disk_begin(disk, 1);
+  const QfsReplicaOps *ops = disk->replica->ops;
+  *meta = (QfsNodeMeta){.node = 1, .has_view = TRUE, .mark = n};
+  meta->view = (QfsView){.nodes = 2, .replicas = 2, .in_sync = NODES(1, 2), .base = NODES(1, 2)};
+  g_assert_true(ops->begin(disk->replica, NULL) && ops->meta_store(disk->replica, meta, NULL) &&
+                ops->commit(disk->replica, FALSE, NULL));
+  for (guint i = 0; i < n; i++) {
+    g_autofree char *key = g_strdup_printf("key%u", i);
+    g_assert_true(put(disk, key, i + 1, FALSE));
+  }
+  g_assert_true(ops->checkpoint(disk->replica, TRUE, NULL));
+}
+
+static gboolean page_has(const guint8 *page, const char *text) {
+  return memmem(page, QFS_PAGE_BYTES, text, strlen(text)) != NULL;
+}
+
+typedef enum { TABLE_LEAF = 13, INDEX_LEAF = 10 } PageType;
+
+/* Closes the replica, and makes each page of this type that mentions `key` look empty. */
+static void hide_rows(Disk *disk, PageType type, const char *key) {
+  g_clear_pointer(&disk->replica, qfs_replica_close);
+  GByteArray *bytes = sim_volume_bytes(disk->volume, FALSE);
+  for (guint8 *page = bytes->data; page < bytes->data + bytes->len; page += QFS_PAGE_BYTES)
+    if (page[0] == type && page_has(page, key))
+      memset(page + 1, 0, QFS_PAGE_BYTES - 1);
+}
+
+static void assert_get_fails(QfsReplica *replica, const char *key, QfsReplicaError code) {
+  g_autoptr(GError) error = NULL;
+  g_autoptr(QfsRecord) record = NULL;
+  replica->ops->record_get(replica, key, &record, &error);
+  g_assert_error(error, QFS_REPLICA_ERROR, (int)code);
+}
+
+static void test_corrupt_page_is_reported(void) {
+  /* The page of an index loses its last entry, but remains a valid page for SQLite. */
+  Disk disk;
+  disk_begin_with_keys(&disk, 3);
+  g_clear_pointer(&disk.replica, qfs_replica_close);
+  GByteArray *bytes = sim_volume_bytes(disk.volume, FALSE);
+  for (guint8 *page = bytes->data; page < bytes->data + bytes->len; page += QFS_PAGE_BYTES)
+    if (page[0] == INDEX_LEAF && page_has(page, "key2"))
+      page[4]--; /* This is the low byte of the number of cells. */
+  QfsReplica *reader = qfs_sqlite_replica_open_reader(disk.dir, NULL);
+  assert_get_fails(reader, "key2", QFS_REPLICA_ERROR_CORRUPT);
+  qfs_replica_close(reader);
+  disk_end(&disk);
+}
+
+static void test_corrupt_frame_is_reported(void) {
+  /* The same happens to a page in the WAL, whose frames SQLite verifies only after a crash. */
+  Disk disk;
+  disk_begin_with_keys(&disk, 2);
+  g_assert_true(put(&disk, "key2", 3, TRUE));
+  move_into_tables(&disk);
+  GByteArray *bytes = sim_volume_bytes(disk.volume, TRUE);
+  for (gsize at = QFS_WAL_HEADER_BYTES; at + QFS_FRAME_BYTES <= bytes->len; at += QFS_FRAME_BYTES) {
+    guint8 *page = bytes->data + at + QFS_FRAME_HEADER_BYTES;
+    if (page[0] == INDEX_LEAF && page_has(page, "key2"))
+      page[4]--;
+  }
+  QfsReplica *reader = qfs_sqlite_replica_open_reader(disk.dir, NULL);
+  assert_get_fails(reader, "key2", QFS_REPLICA_ERROR_CORRUPT);
+  qfs_replica_close(reader);
+  disk_end(&disk);
+}
+
+/* Salvages the replica, and checks that `key` and some other keys are corrupt rows afterwards, and
+ * that all remaining keys are intact. */
+static void assert_salvage_leaves_placeholder(Disk *disk, const QfsSalvagePeers *peers,
+                                              const char *key) {
+  g_autoptr(GError) error = NULL;
+  guint intact = 0;
+  qfs_replica_salvage(disk->dir, 1, peers, NULL, &error);
+  g_assert_no_error(error);
+  disk_open(disk);
+  assert_get_fails(disk->replica, key, QFS_REPLICA_ERROR_BAD_ROW);
+  for (guint i = 0; i < MANY_KEYS; i++) {
+    g_autofree char *other = g_strdup_printf("key%u", i);
+    g_autoptr(QfsRecord) record = NULL;
+    if (disk->replica->ops->record_get(disk->replica, other, &record, NULL))
+      g_assert_true(record != NULL && record->timestamp == i + 1);
+    intact += record != NULL;
+  }
+  g_assert_cmpuint(intact, >, MANY_KEYS / 2);
+}
+
+static void test_salvage_leaves_placeholders(void) {
+  /* A page of the table is lost. Its rows might have had any file number or object, so searches by
+   * those must fail. Otherwise garbage collection would remove the chunks of such a row. */
+  g_autoptr(GPtrArray) found = qfs_records_new();
+  Disk disk;
+  disk_begin_with_keys(&disk, MANY_KEYS);
+  hide_rows(&disk, TABLE_LEAF, "key300");
+  assert_salvage_leaves_placeholder(&disk, NULL, "key300");
+  g_assert_false(disk.replica->ops->numbered(disk.replica, 7, found, NULL));
+  g_assert_false(disk.replica->ops->object_records(disk.replica, (QfsObjectId){1, 1}, found, NULL));
+  disk_end(&disk);
+}
+
+static gboolean is_replica(const QfsNodeMeta *meta, guint64 hash) {
+  return TRUE;
+}
+
+static void test_salvage_takes_lost_names_from_other_nodes(void) {
+  /* A name is lost in the table and in both indexes. */
+  Disk disk, other;
+  disk_begin_with_keys(&disk, MANY_KEYS);
+  disk_begin_with_keys(&other, MANY_KEYS);
+  hide_rows(&disk, TABLE_LEAF, "key300");
+  hide_rows(&disk, INDEX_LEAF, "key300");
+  char *const dirs[] = {disk.dir, other.dir, NULL};
+  assert_salvage_leaves_placeholder(&disk, &(QfsSalvagePeers){dirs, is_replica}, "key300");
+  disk_end(&disk);
+  disk_end(&other);
+}
+
+static void test_salvage_refuses_outdated_rows(void) {
+  /* The disk loses a write to the table and to its indexes, so that they agree on an old version. */
+  g_autoptr(GError) error = NULL;
+  Disk disk;
+  disk_begin_with_keys(&disk, 1);
+  GByteArray *bytes = sim_volume_bytes(disk.volume, FALSE);
+  const gsize len = bytes->len;
+  g_autofree guint8 *old = g_memdup2(bytes->data, len);
+  g_assert_true(put(&disk, "key0", 2, TRUE));
+  g_assert_true(disk.replica->ops->checkpoint(disk.replica, TRUE, NULL));
+  g_clear_pointer(&disk.replica, qfs_replica_close);
+  for (gsize at = 0; at < len; at += QFS_PAGE_BYTES)
+    if (page_has(old + at, "key0"))
+      memcpy(bytes->data + at, old + at, QFS_PAGE_BYTES);
+  qfs_replica_salvage(disk.dir, 1, NULL, NULL, &error);
+  g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+  disk_end(&disk);
+}
+
 void directed_storage_add(void) {
+  harness_add("/storage/corrupt-page-is-reported", test_corrupt_page_is_reported);
+  harness_add("/storage/corrupt-frame-is-reported", test_corrupt_frame_is_reported);
+  harness_add("/storage/salvage-leaves-placeholders", test_salvage_leaves_placeholders);
+  harness_add("/storage/salvage-takes-lost-names-from-other-nodes",
+              test_salvage_takes_lost_names_from_other_nodes);
+  harness_add("/storage/salvage-refuses-outdated-rows", test_salvage_refuses_outdated_rows);
   harness_add("/storage/block-with-live-patches-is-not-reused",
               test_block_with_live_patches_is_not_reused);
   harness_add("/storage/read-error-during-replay-loses-no-write",

@@ -101,6 +101,10 @@ gboolean sim_disk_damage(SimDisk *disk, SimDamage damage);
 gboolean sim_disk_corrupt_row(SimDisk *disk, const char *key);
 /* Corrupts a random chunk row on an open node. Returns FALSE if no row was corrupted. */
 gboolean sim_disk_corrupt_chunk(SimDisk *disk);
+/* Corrupts the page of an existing row in in-memory storage. */
+void sim_disk_corrupt_page_of(SimDisk *disk, const QfsBadRow *row);
+/* Damages a random page of a SQLite database. Returns FALSE if no page was damaged. */
+gboolean sim_disk_damage_page(SimDisk *disk, SimPageDamage damage);
 /* Silently replaces the row of `key` with `record`, or removes the row if `record` is NULL. The
  * result is indistinguishable from a write by the node. Returns FALSE if the change is not
  * possible. */

@@ -84,6 +84,30 @@ gboolean sim_disk_corrupt_row(SimDisk *disk, const char *key) {
   return TRUE;
 }
 
+void sim_disk_corrupt_page_of(SimDisk *disk, const QfsBadRow *row) {
+  SIM_TRACE(disk->sim, "disk %u: the page of %s is corrupted", disk->node,
+            row->is_chunk ? "a chunk" : row->key);
+  if (row->is_chunk)
+    mem_disk_corrupt_chunk_page(disk->mem, &row->chunk);
+  else
+    mem_disk_corrupt_page(disk->mem, row->key);
+  sim_disk_note_bad_row(disk, row);
+  disk->mem->is_unsalvageable = FALSE;
+  disk->was_damaged = TRUE;
+}
+
+gboolean sim_disk_damage_page(SimDisk *disk, SimPageDamage damage) {
+  const guint page = sim_volume_damage_page(disk->volume, damage);
+  if (page == 0)
+    return FALSE;
+  SIM_TRACE(disk->sim, "disk %u: page %u gets damage %d", disk->node, page, damage);
+  sim_disk_close_peeks(disk);
+  disk->corrupt = disk->was_damaged = disk->lost = disk->ever_lost = TRUE;
+  /* One corrupt page never justifies a rebuild, but an outdated one may. */
+  disk->rolled_back |= damage == SIM_PAGE_OUTDATED;
+  return TRUE;
+}
+
 /* Returns a reader that bypasses fault injection, or NULL if the replica is unreadable. The
  * caller closes *out_own if it is not NULL. */
 static QfsReplica *looker(SimDisk *disk, QfsReplica **out_own) {
@@ -101,8 +125,8 @@ static gboolean change_chunk_in_file(SimDisk *disk, const QfsChunk *id, const ch
       " AND idx = %" G_GUINT64_FORMAT " AND version = %" G_GINT64_FORMAT,
       change, (gint64)(id->object.placement ^ sign), (gint64)(id->object.unique ^ sign), id->index,
       (gint64)(id->version ^ sign));
-  gboolean ok = open_file(disk, &db) &&
-                sqlite3_exec(db, sql, NULL, NULL, NULL) == SQLITE_OK && sqlite3_changes(db) == 1;
+  gboolean ok = open_file(disk, &db) && sqlite3_exec(db, sql, NULL, NULL, NULL) == SQLITE_OK &&
+                sqlite3_changes(db) == 1;
   sqlite3_close(db);
   return ok;
 }
@@ -185,7 +209,8 @@ static gboolean is_bad(SimDisk *disk, const char *key) {
   g_autoptr(GError) error = NULL;
   QfsRecord *record = NULL;
   if (disk->mem != NULL)
-    return mem_disk_row(disk->mem, key) != NULL && mem_disk_row(disk->mem, key)->placeholder != NULL;
+    return mem_disk_row(disk->mem, key) != NULL &&
+           mem_disk_row(disk->mem, key)->placeholder != NULL;
   sim_vfs_set_quiet(TRUE);
   QfsReplica *from = sim_disk_peek(disk);
   if (from != NULL)

@@ -174,8 +174,7 @@ static gboolean get_old(SimDisk *disk, QfsReplica *real, const char *key, QfsRec
  * compared. An earlier write must not replace a later one, nor a placeholder its own good copy. */
 static void check_displaced(SimDisk *disk, const QfsRecord *old, const QfsRecord *new) {
   const gboolean is_newer = old->timestamp != 0 && new->timestamp > old->timestamp;
-  SIM_CHECK(disk->sim,
-            new->is_placeholder ? new->seq > old->seq : new->seq >= old->seq || is_newer,
+  SIM_CHECK(disk->sim, new->is_placeholder ? new->seq > old->seq : new->seq >= old->seq || is_newer,
             "node %u replaced the %s of %s by the %s of a write that is not later", disk->node,
             old->is_placeholder ? "corrupt row" : "record", old->key,
             new->is_placeholder ? "placeholder" : "record");

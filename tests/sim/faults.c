@@ -40,6 +40,8 @@ static const char *const kind_names[FAULT_KINDS] = {
     [FAULT_BUSY] = "busy machine",
     [FAULT_LOST_WHILE_IDLE] = "nodes lost while the daemon is stopped",
     [FAULT_HANG] = "hanging disks",
+    [FAULT_PAGES] = "corrupt pages",
+    [FAULT_LOST_WRITE] = "lost write",
 };
 
 const char *sim_fault_name(guint kind) {

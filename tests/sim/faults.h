@@ -30,6 +30,12 @@ void sim_faults_lose_chunks(Sim *sim);
 /* Silently removes rows, reverts rows or resurrects deleted rows on one random node. No client
  * may be running. */
 void sim_faults_plant(Sim *sim);
+/* Corrupts pages on one node or on all nodes, and leaves a good copy of each row on one of its
+ * replicas. Neither a node's data nor unsynced writes may be lost before the next scrub. */
+void sim_faults_corrupt_pages(Sim *sim);
+/* Crashes a random node that runs on SQLite, and reverts one page of its database to earlier
+ * contents. No client may run before the next scrub. */
+void sim_faults_lose_write(Sim *sim);
 /* Returns TRUE if some node has a corrupted row that has not been repaired. */
 gboolean sim_faults_rows_are_bad(Sim *sim);
 

@@ -627,6 +627,18 @@ char *harness_get(Harness *harness, const char *key) {
   return value;
 }
 
+QfsStatus harness_read(Harness *harness, const char *key) {
+  QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
+  finish(harness, get);
+  if (get->status != QFS_OK)
+    return harness_wait(harness, get);
+  QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, key, NULL, NULL);
+  read->record = qfs_record_ref(get->record);
+  read->length = get->record->attr.size;
+  qfs_request_free(get);
+  return harness_wait(harness, read);
+}
+
 guint harness_links(Harness *harness, const char *key) {
   g_autoptr(QfsRecord) record = get_record(harness, key);
   return record != NULL ? MAX(record->attr.nlink, 1) : 0;

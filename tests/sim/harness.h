@@ -153,6 +153,8 @@ void harness_replace(Harness *harness, QfsNodeSet nodes);
 /* Reads the complete value of `key` into a newly allocated string. Returns NULL if the key does
  * not exist. */
 char *harness_get(Harness *harness, const char *key);
+/* Reads the complete value of `key`, and returns the status of the first request that fails. */
+QfsStatus harness_read(Harness *harness, const char *key);
 /* Returns the link count of the file at `key`, or 0 if there is no such file. */
 guint harness_links(Harness *harness, const char *key);
 
@@ -195,6 +197,7 @@ void directed_recovery_add(void);
 void directed_resize_add(void);
 void directed_directories_add(void);
 void directed_corruption_add(void);
+void directed_salvage_add(void);
 void directed_purge_add(void);
 void directed_partial_start_add(void);
 void directed_catchup_add(void);

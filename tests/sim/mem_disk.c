@@ -408,7 +408,7 @@ gboolean mem_chunk_is_on_corrupt_page(const QfsChunk *chunk) {
 }
 
 guint mem_disk_corrupt_pages(const MemDisk *disk) {
-  guint pages = 0;
+  guint pages = disk->has_corrupt_index ? 1 : 0;
   for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n))
     pages += ((const MemRow *)g_tree_node_value(n))->is_on_corrupt_page;
   for (GTreeNode *n = g_tree_node_first(disk->chunks); n != NULL; n = g_tree_node_next(n))
@@ -431,6 +431,7 @@ gboolean mem_disk_salvage(MemDisk *disk) {
     chunk->is_patch = TRUE;
     chunk->offset = 0;
   }
+  disk->has_corrupt_index = FALSE;
   make_stable(disk);
   return TRUE;
 }

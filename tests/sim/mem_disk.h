@@ -45,8 +45,9 @@ struct MemDisk {
   GPtrArray *older;
   guint64 free_bytes; /* Free space that the disk reports. Storing data does not change it. */
   gboolean open;      /* TRUE while a writer has the disk open. */
-  gboolean is_unsalvageable; /* TRUE if a salvage fails, so that the replica must be rebuilt. */
-  MemDisk *quarantined;      /* The contents before the latest mem_disk_quarantine, or NULL. */
+  gboolean has_corrupt_index; /* TRUE if a page is corrupt that only the op `verify` reads. */
+  gboolean is_unsalvageable;  /* TRUE if a salvage fails, so that the replica must be rebuilt. */
+  MemDisk *quarantined;       /* The contents before the latest mem_disk_quarantine, or NULL. */
 };
 
 MemDisk *mem_disk_new(guint32 node);

@@ -4,13 +4,13 @@ breakable = static_library('breakable', storage_sources, cluster_sources, etcd_h
 sim = executable('sim',
   'main.c', 'jobs.c', 'trace_summary.c', 'scenario.c', 'queue.c', 'trace.c', 'env_sim.c', 'daemon.c', 'disk.c', 'disk_corrupt.c',
   'fault_replica.c', 'sim_vfs.c', 'mem_disk.c', 'mem_replica.c', 'content.c', 'history.c', 'client.c', 'workload.c',
-  'faults.c', 'faults_store.c', 'faults_node.c', 'faults_heal.c', 'faults_idle.c', 'faults_silent.c', 'faults_busy.c', 'faults_hang.c', 'triggers.c', 'walk.c', 'check.c',
+  'faults.c', 'faults_store.c', 'faults_node.c', 'faults_heal.c', 'faults_idle.c', 'faults_silent.c', 'faults_busy.c', 'faults_hang.c', 'faults_pages.c', 'triggers.c', 'walk.c', 'check.c',
   'check_changes.c', 'check_cache.c', 'check_chunks.c', 'check_content.c', 'check_list.c', 'check_final.c', 'linear.c',
   'snapshots.c', 'directed_history.c', 'linked.c', 'linked_model.c', 'linked_check.c', 'sync_request.c', 'harness.c', 'directed.c', 'directed_transactions.c',
   'directed_recovery.c', 'directed_corruption.c', 'directed_purge.c', 'directed_partial_start.c', 'directed_idle.c', 'directed_disk_space.c', 'directed_orphans.c',
   'directed_catchup.c', 'directed_chunks.c',
   'directed_listing.c', 'directed_slow.c', 'directed_one_node.c', 'directed_resize.c', 'directed_directories.c',
-  'directed_storage.c', 'hosts.c', 'hosts_model.c', '../lib/kv_table.c',
+  'directed_storage.c', 'directed_salvage.c', 'hosts.c', 'hosts_model.c', '../lib/kv_table.c',
   'etcd/world.c', 'etcd/server.c', 'etcd/network.c', 'etcd/clients.c', 'etcd/check_hosts.c',
   link_args: '-Wl,--wrap=rename,--wrap=remove,--wrap=g_unlink,--wrap=g_file_test', # See sim_vfs.h.
   link_with: breakable, dependencies: [glib_dep, sqlite_dep, xxhash_dep, thread_dep], include_directories: root_inc)

@@ -3,7 +3,7 @@
  * A run has these phases. After each phase with faults, the store must become idle and the
  * replicas of each key must agree.
  *  1. The store is created, and clients run while random faults are injected.
- *  2. In some runs, rows are changed silently and a scrub must repair them.
+ *  2. In some runs, pages are damaged or rows are changed silently, and a scrub must repair them.
  *  3. As many nodes fail as the store tolerates, at once or in turn. All keys must remain
  *     readable and writable.
  *  4. Every key is changed, and the daemon is restarted. In some runs it is restarted again
@@ -400,6 +400,76 @@ static void change_everything(Sim *sim, const char *when) {
   }
 }
 
+/* Runs until a scrub has examined everything. The daemon must keep running. */
+static void scrub(Sim *sim) {
+  guint64 runs = sim_daemon_scrubs(sim);
+  if (sim->config.scrub_period_s == 0)
+    sim_daemon_scrub(sim);
+  gint64 deadline_us = sim->now_us + QUIET_TIMEOUT_US;
+  /* Wait for two scrubs, because a running scrub may already have passed the changed rows. */
+  while (sim_daemon_scrubs(sim) < runs + 2) {
+    SIM_CHECK(sim, sim->now_us < deadline_us, "no scrub finished in time");
+    sim_run_for(sim, 20 * SIM_MS);
+    if (sim->config.scrub_period_s == 0 && sim_daemon_scrubs(sim) == runs + 1)
+      break;
+  }
+}
+
+static gboolean has_desired_size(Sim *sim) {
+  return sim_daemon_is_up(sim) && sim->asked_in == sim->run;
+}
+
+/* Corrupts pages while the store is idle, or at a random moment of writes that are combined with a
+ * catch-up, a rebalance or a recovery. */
+static void corrupt_pages_at_some_moment(Sim *sim) {
+  enum {
+    IDLE,
+    WRITES,
+    CATCHUP,
+    REBALANCE,
+    MOMENTS
+  } moment = sim_random_below(&sim->random, MOMENTS);
+  if (moment != IDLE)
+    sim_clients_start(sim, 20);
+  if (moment == CATCHUP) {
+    sim_node_crash(sim, 1 + sim_random_below(&sim->random, sim->nodes_n), "injected: crash");
+  } else if (moment == REBALANCE) {
+    const guint nodes = 3 + sim_random_below(&sim->random, 3);
+    sim_daemon_resize(sim, nodes, 2 + sim_random_below(&sim->random, 2));
+    sim_faults_restart(sim, FALSE);
+    sim_run_until(sim, has_desired_size, QUIET_TIMEOUT_US);
+  }
+  sim_run_for(sim, sim_random_spread(&sim->random, 100, 300 * SIM_MS));
+  sim_faults_corrupt_pages(sim);
+  if (sim_random_percent(&sim->random, 50)) {
+    if (sim_random_percent(&sim->random, 50)) /* Otherwise the next start is the first to notice. */
+      sim_run_for(sim, sim_random_spread(&sim->random, 100, 300 * SIM_MS));
+    sim_faults_restart(sim, FALSE);
+  }
+  SIM_CHECK(sim,
+            sim_run_until(sim, sim_clients_are_idle, QUIET_TIMEOUT_US) &&
+                sim_run_until(sim, has_desired_size, QUIET_TIMEOUT_US),
+            "the store does not serve requests after pages were corrupted");
+}
+
+/* Checks that the store repairs corrupt pages on any number of nodes, and a lost write. */
+static void damage_pages(Sim *sim) {
+  if (sim->replicas_k < 2 || !sim_random_percent(&sim->random, sim->sqlite ? 60 : 20))
+    return;
+  if (sim->sqlite)
+    scrub(sim); /* This moves all rows from the logs into the databases. */
+  if (sim->sqlite && sim_random_percent(&sim->random, 30))
+    sim_faults_lose_write(sim);
+  else
+    corrupt_pages_at_some_moment(sim);
+  scrub(sim);
+  /* A page that the scrub has not found was unused, or has been overwritten. */
+  for (guint i = 1; i <= sim->nodes_all; i++)
+    sim->disk[i].corrupt = FALSE;
+  wait_until_idle(sim, "pages were damaged");
+  read_everything(sim, "after pages were damaged");
+}
+
 /* Changes rows silently, and checks that a scrub finds and repairs them by comparing the
  * replicas. A lost chunk row must not affect readers or writers even before the scrub. */
 static void plant_and_scrub(Sim *sim) {
@@ -415,17 +485,7 @@ static void plant_and_scrub(Sim *sim) {
   } else {
     sim_faults_plant(sim);
   }
-  guint64 runs = sim_daemon_scrubs(sim);
-  if (sim->config.scrub_period_s == 0)
-    sim_daemon_scrub(sim);
-  gint64 deadline_us = sim->now_us + QUIET_TIMEOUT_US;
-  /* Wait for two scrubs, because a running scrub may already have passed the changed rows. */
-  while (sim_daemon_scrubs(sim) < runs + 2) {
-    SIM_CHECK(sim, sim->now_us < deadline_us, "no scrub finished in time");
-    sim_run_for(sim, 20 * SIM_MS);
-    if (sim->config.scrub_period_s == 0 && sim_daemon_scrubs(sim) == runs + 1)
-      break;
-  }
+  scrub(sim);
   for (guint i = 1; i <= sim->nodes_n; i++)
     /* From now on, the checks treat the planted rows as repaired. */
     g_hash_table_remove_all(sim->disk[i].planted);
@@ -554,6 +614,7 @@ void sim_run_seed(const SimOptions *options, const SimTrace *trace, SimResult *r
   sim_walk_check(sim, "faults");
   sim_linked_check(sim, "faults");
   sim_snapshots_check(sim, "faults");
+  damage_pages(sim);
   plant_and_scrub(sim);
   if (sim_random_percent(&sim->random, 65))
     fail_at_once(sim);

@@ -745,10 +745,55 @@ gboolean sim_volume_damage(SimVolume *volume, SimDamage damage) {
   g_assert_not_reached();
 }
 
+GByteArray *sim_volume_bytes(SimVolume *volume, gboolean log) {
+  return some_file(volume, log)->now;
+}
+
+/* Returns the saved contents of the page at offset `at` of `file`, or NULL if they are the same. */
+static const guint8 *earlier_page(const SimVolume *volume, const File *file, gsize at) {
+  for (guint i = 0; volume->copy != NULL && i < volume->copy->len; i++) {
+    const File *copy = volume->copy->pdata[i];
+    if (strcmp(copy->path, file->path) == 0 && at + PAGE <= copy->now->len &&
+        memcmp(copy->now->data + at, file->now->data + at, PAGE) != 0)
+      return copy->now->data + at;
+  }
+  return NULL;
+}
+
+guint sim_volume_damage_page(SimVolume *volume, SimPageDamage damage) {
+  SimRandom *random = &volume->random;
+  File *file = some_file(volume, FALSE);
+  const guint pages = file != NULL ? file->now->len / PAGE : 0;
+  if (pages == 0)
+    return 0;
+  gsize at = (gsize)sim_random_below(random, pages) * PAGE;
+  guint8 *const bytes = file->now->data;
+  if (damage == SIM_PAGE_OUTDATED) {
+    for (guint left = pages; earlier_page(volume, file, at) == NULL;
+         at = (at + PAGE) % file->now->len)
+      if (--left == 0)
+        return 0;
+    memcpy(bytes + at, earlier_page(volume, file, at), PAGE);
+  } else if (damage == SIM_PAGE_WRONG_CHECKSUM) {
+    bytes[at + PAGE - 1] ^= 1;
+  } else if (sim_random_percent(random, 40)) {
+    memset(bytes + at, 0, PAGE);
+  } else if (sim_random_percent(random, 40)) {
+    memmove(bytes + at, bytes + (gsize)sim_random_below(random, pages) * PAGE, PAGE);
+  } else {
+    bytes[at + sim_random_below(random, PAGE)] ^= 1;
+  }
+  if (at + PAGE <= file->stable->len)
+    memcpy(file->stable->data + at, bytes + at, PAGE);
+  volume->syncs++;
+  return (guint)(at / PAGE) + 1;
+}
+
 /* ---- Calls that bypass SQLite's VFS ---- */
 
 /* NOLINTBEGIN(bugprone-reserved-identifier): the linker's option --wrap prescribes these names. */
-int __real_rename(const char *from, const char *to), __wrap_rename(const char *from, const char *to);
+int __real_rename(const char *from, const char *to),
+    __wrap_rename(const char *from, const char *to);
 int __real_remove(const char *path), __wrap_remove(const char *path);
 int __real_g_unlink(const char *path), __wrap_g_unlink(const char *path);
 gboolean __real_g_file_test(const char *path, GFileTest test),

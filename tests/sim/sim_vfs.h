@@ -56,6 +56,12 @@ typedef enum {
   SIM_DAMAGE_FLIP,     /* Flips bits in the database or its log, sometimes within one page. */
 } SimDamage;
 
+typedef enum {
+  SIM_PAGE_WRONG_CHECKSUM, /* Only the checksum changes, so all rows of the page survive. */
+  SIM_PAGE_DESTROYED,      /* The page is zeroed, replaced by another page, or has a bit flipped. */
+  SIM_PAGE_OUTDATED,       /* The page reverts to what sim_volume_keep_copy has saved. */
+} SimPageDamage;
+
 /* Registers the simulated VFS as SQLite's default. May be called repeatedly. */
 void sim_vfs_init(void);
 /* Suspends fault injection while `quiet` is TRUE, so that the checks can read the files. */
@@ -81,5 +87,10 @@ void sim_volume_lose_power(SimVolume *volume);
 /* Damages the volume, none of whose files may be open. Returns FALSE if the required file or
  * saved copy does not exist. */
 gboolean sim_volume_damage(SimVolume *volume, SimDamage damage);
+/* Damages a random page of the database, which may be open. Returns the page's number, or 0 if no
+ * page is suitable. */
+guint sim_volume_damage_page(SimVolume *volume, SimPageDamage damage);
+/* Returns the contents of the database or its write-ahead log, which a test may change in place. */
+GByteArray *sim_volume_bytes(SimVolume *volume, gboolean log);
 /* Saves a copy of all files, which SIM_DAMAGE_OLD_COPY restores. */
 void sim_volume_keep_copy(SimVolume *volume);
