@@ -118,7 +118,9 @@ quorumfs mount -q ~/kv
 failure "A disk is missing or has failed" "its directory is missing"
 over "after a missing disk was replaced"
 
+quorumfs nodes ~/kv 3 down # A running node has its metadata in the WAL too, and could salvage its database.
 random_bytes 400K | dd of="$stores/default/node-3/replica.db" bs=4096 conv=notrunc status=none
+quorumfs nodes ~/kv 3 up
 passes "a corrupt replica is detected when it is used" within 60 use "quarantined as replica.damaged"
 within 60 is_healthy
 incident "A replica is corrupt" "quarantined as replica.damaged"

@@ -183,7 +183,8 @@ status.pop("operations")  # Its members are named after the operations.
 page = open(sys.argv[2] + "/fs/doc/scripting.md").read().split("## The members of `status --json`")[1].split("\n## ")[0]
 program = "".join(open(f"{sys.argv[2]}/fs/control/{name}.c").read() for name in ("status/status", "status/verdict", "status/history", "metrics/counters"))
 known = set(re.findall(r"`([a-z_-]+)`", page))
-words = {"status", "top", "gc", "scrub", "repair"}  # These are commands, not members.
+words = {"status", "top", "gc", "scrub", "repair", "du"}  # These are commands, not members.
+words |= {"history_size", "disk", "write"}  # These are values of history_limited_by.
 print(sorted(names(status) - known), sorted(word for word in known - words if f'"{word}"' not in program))
 END
 )" "[] []" "fs/doc/scripting.md documents exactly the members of status --json"

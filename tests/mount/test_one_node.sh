@@ -72,14 +72,16 @@ dir=$store/node-2
 passes "keys are written before node 2 is tampered with" write_all first
 within 60 is_durable
 rebuilt() { [ "$(status_number replicas_rebuilt)" -gt "$1" ] && is_up 2; }
+# A damaged database is salvaged if it has lost no durable write, and otherwise its node is rebuilt.
+repairs() { echo $(($(status_number corrupt_pages) + $(status_number replicas_rebuilt))); }
 # TEXT BEFORE: writes first, because a node notices damage only when it is used.
-written_and_rebuilt() { write_all "$1" && rebuilt "$2"; }
+written_and_repaired() { write_all "$1" && [ "$(repairs)" -gt "$2" ] && is_up 2; }
 while_running() { # NAME COMMAND...
   local name=$1 before
   shift
-  before=$(status_number replicas_rebuilt)
+  before=$(repairs)
   passes "$name: the tampering command succeeds" "$@"
-  passes "$name: the node is rebuilt" within 60 written_and_rebuilt "$name" "$before"
+  passes "$name: the node is salvaged or rebuilt" within 60 written_and_repaired "$name" "$before"
   passes "$name: all keys are readable" read_all "$name"
 }
 while_running "the WAL index is truncated" truncate -s 0 "$dir/replica.db-shm"
