@@ -252,6 +252,8 @@ struct QfsCoordinator {
   struct {
     /* Maps a directory's number to its key, for the directories that are known. */
     GHashTable *places;
+    /* Maps the key of a file with hard links to the key of one of those links, for messages. */
+    GHashTable *link_names;
     /* For each directory number, how many transactions are creating an entry in that directory,
      * and how many are removing the directory. */
     GHashTable *creating, *removing;

@@ -448,13 +448,11 @@ static gboolean is_lost_file(const GQueue *repairs, const char *file) {
  * again later, because the file may be deleted or rewritten, or a good copy may return. */
 static void keep_lost(QfsCoordinator *c, QfsRepair *repair) {
   char *what = repair->key != NULL ? "the file's record" : "part of the file's data";
-  if (!repair->lost) {
-    c->stat.lost_rows++;
-    /* Log only one line per file. */
-    if (!is_lost_file(&c->repair.lost, file_of(repair)) &&
-        !is_lost_file(&c->repair.queue, file_of(repair)))
-      qfs_key_find_path(c, file_of(repair), log_lost, what);
-  }
+  /* Log only one line per file. The path is looked up each time, because it may have changed. */
+  const gboolean is_new_file = !is_lost_file(&c->repair.lost, file_of(repair)) &&
+                               !is_lost_file(&c->repair.queue, file_of(repair));
+  c->stat.lost_rows += !repair->lost;
+  qfs_key_find_path(c, file_of(repair), is_new_file ? log_lost : NULL, what);
   repair->lost = TRUE;
   repair->subjects = repair->reported = 0;
   repair->missing = FALSE;

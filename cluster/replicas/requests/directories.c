@@ -14,21 +14,29 @@ static gpointer by_number(guint64 number) {
 
 void qfs_directories_init(QfsCoordinator *c) {
   c->directories.places = g_hash_table_new_full(NULL, NULL, NULL, g_free);
+  c->directories.link_names = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
   c->directories.creating = g_hash_table_new(NULL, NULL);
   c->directories.removing = g_hash_table_new(NULL, NULL);
 }
 
 void qfs_directories_clear(QfsCoordinator *c) {
   g_hash_table_unref(c->directories.places);
+  g_hash_table_unref(c->directories.link_names);
   g_hash_table_unref(c->directories.creating);
   g_hash_table_unref(c->directories.removing);
 }
 
 /* ---- Finding a directory by its number ---- */
 
+typedef enum {
+  WANTS_DIRECTORY,
+  WANTS_FILE, /* The record of a file of any kind. */
+  WANTS_LINK, /* One of the hard links to the file. */
+} Wanted;
+
 typedef struct {
   guint64 number;
-  gboolean is_any; /* The search accepts any kind of file, not only a directory. */
+  Wanted wanted;
   /* The cached key that is being tried, or NULL if none is known or the cached key was wrong. */
   char *place;
   /* Keys under which some node has the file, tried from last to first. NULL until the nodes have
@@ -69,8 +77,8 @@ static gboolean is_wanted(const Search *search, const QfsRecord *record) {
   if (search->number == QFS_ROOT_NUMBER)
     return TRUE;
   return qfs_record_exists(record) && record->number == search->number &&
-         !qfs_record_is_link(record) &&
-         ((search->is_any && !BROKEN(inode_lookup_finds_only_directories)) ||
+         qfs_record_is_link(record) == (search->wanted == WANTS_LINK) &&
+         ((search->wanted != WANTS_DIRECTORY && !BROKEN(inode_lookup_finds_only_directories)) ||
           record->kind == QFS_KIND_DIRECTORY);
 }
 
@@ -136,7 +144,7 @@ void qfs_directory_fetch(QfsCoordinator *c, guint64 number, QfsFetchDone done, g
 
 void qfs_numbered_fetch(QfsCoordinator *c, guint64 number, QfsFetchDone done, gpointer data) {
   Search *search = g_new(Search, 1);
-  *search = (Search){.number = number, .is_any = TRUE, .done = done, .data = data};
+  *search = (Search){.number = number, .wanted = WANTS_FILE, .done = done, .data = data};
   go_to_place(c, search);
 }
 
@@ -193,8 +201,10 @@ static const char *place_of(guint64 number, gconstpointer places) {
 char *qfs_key_path(const QfsCoordinator *c, const char *key) {
   g_autofree char *original_key =
       qfs_key_is_history(key) ? qfs_history_key_original(key, NULL) : NULL;
-  g_autofree char *path =
-      qfs_key_to_path(original_key != NULL ? original_key : key, place_of, c->directories.places);
+  const char *name = g_hash_table_lookup(c->directories.link_names, key);
+  if (name == NULL)
+    name = original_key != NULL ? original_key : key;
+  g_autofree char *path = qfs_key_to_path(name, place_of, c->directories.places);
   return g_strconcat(original_key != NULL ? "a historical version of " : "", path, NULL);
 }
 
@@ -219,14 +229,34 @@ static void look_above(QfsCoordinator *c, PathSearch *search) {
     return;
   }
   g_autofree char *path = qfs_key_path(c, search->key);
-  search->done(c, path, search->data);
+  if (search->done != NULL)
+    search->done(c, path, search->data);
   g_free(search->key);
   g_free(search);
+}
+
+static void link_found(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
+  PathSearch *search = data;
+  if (status == QFS_OK && record != NULL) {
+    if (g_hash_table_size(c->directories.link_names) >= PLACES_MAX)
+      g_hash_table_remove_all(c->directories.link_names);
+    g_hash_table_insert(c->directories.link_names, g_strdup(search->key), g_strdup(record->key));
+  }
+  directory_found(c, status, record, search);
 }
 
 void qfs_key_find_path(QfsCoordinator *c, const char *key, QfsPathDone done, gpointer data) {
   PathSearch *search = g_new(PathSearch, 1);
   *search =
       (PathSearch){.key = g_strdup(key), .number = qfs_key_dir(key), .done = done, .data = data};
-  look_above(c, search);
+  if (!qfs_key_is_in(key, QFS_LINK_DIR)) {
+    look_above(c, search);
+    return;
+  }
+  Search *link = g_new(Search, 1);
+  *link = (Search){.number = g_ascii_strtoull(qfs_key_name(key), NULL, 10),
+                   .wanted = WANTS_LINK,
+                   .done = link_found,
+                   .data = search};
+  next_key(c, link);
 }
