@@ -11,6 +11,7 @@ void qfs_engine_status_free(QfsEngineStatus *status) {
   for (guint i = 0; i < QFS_NODES_MAX; i++) {
     g_free(status->node[i].reason);
     g_free(status->node[i].quarantine);
+    g_free(status->node[i].eviction_loss);
     g_free(status->node[i].dir);
   }
   g_strfreev(status->lost_names);

@@ -73,6 +73,9 @@ typedef struct {
   /* If the node's directory contains a damaged replica that was set aside, the reason why.
    * Otherwise NULL. */
   char *quarantine;
+  /* Describes the data that an eviction of the node may discard, or is NULL if there is none. */
+  char *eviction_loss;
+  gboolean is_salvaging; /* The node is opening because it is rewriting a corrupt database. */
   char *dir;
   gboolean in_sync;
   gboolean is_full;        /* At the node's last report, its disk had no space for new values. */
@@ -187,8 +190,10 @@ typedef struct {
   gboolean scrub_last_verified;
   /* Number of bad rows that the last scrub found, and number of rows repaired while it ran. */
   guint64 scrub_last_bad, scrub_last_repaired;
-  guint64 scrub_last_lost; /* Number of rows for which the last scrub found no good copy. */
-  guint lost_files;        /* Number of files that contain data with no good copy left. */
+  /* Number of rows for which the last scrub found no good copy, in current files and in old
+   * versions that only snapshots contain. */
+  guint64 scrub_last_lost, scrub_last_lost_history;
+  guint lost_files; /* Number of files that contain data with no good copy left. */
   /* Known paths of the files with lost data, or NULL if they are not reported. */
   char **lost_names;
   guint64 chunk_gc_last_removed; /* Number of chunk rows that the last chunk collection removed. */

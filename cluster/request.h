@@ -93,7 +93,8 @@ typedef enum {
    *   node, the request waits for nodes that are catching up. It fails with QFS_BUSY if there
    *   are none or if they take too long.
    * - QFS_NODE_EVICT (see evict.c) fails with QFS_BUSY if the node is in use, and with
-   *   QFS_INVALID if no other node with data is up. */
+   *   QFS_INVALID if no other node with data is up. With the flag QFS_EVICT_ONLY_REDUNDANT, it
+   *   also fails with QFS_BUSY if the node may have the last copy of some data. */
   QFS_REQUEST_NODE,
   /* Schedules garbage collection of all tombstones, regardless of age, for as soon as possible.
    * The request completes immediately, and the engine's status reports the progress. */
@@ -260,6 +261,7 @@ enum {
 };
 enum { QFS_RENAME_NOREPLACE = 1 << 0, QFS_RENAME_EXCHANGE = 1 << 1, QFS_RENAME_WHITEOUT = 1 << 2 };
 enum { QFS_SCRUB_VERIFY = 1 << 0 };
+enum { QFS_EVICT_ONLY_REDUNDANT = 1 << 0 };
 
 typedef enum {
   QFS_SNAPSHOTS_LIST, /* Returns the readable snapshots in `snapshots`. */

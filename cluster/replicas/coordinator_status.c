@@ -7,8 +7,6 @@
 /* ---- Status of the nodes ---- */
 
 static const char *silence_reason(const QfsPeer *peer) {
-  if (peer->salvage == SALVAGE_WANTED)
-    return "rewriting its corrupt database";
   return peer->is_slow ? "waiting for its disk" : "not responding";
 }
 
@@ -22,7 +20,14 @@ static QfsNodeState closed_state(const QfsPeer *peer) {
   return peer->wanted ? QFS_NODE_STATE_OPENING : QFS_NODE_STATE_DOWN;
 }
 
+static gboolean is_salvaging(const QfsPeer *peer) {
+  return peer->salvage == SALVAGE_WANTED &&
+         (peer->state == PEER_SUSPECT || peer->state == PEER_OPENING);
+}
+
 static QfsNodeState state_of(const QfsCoordinator *c, const QfsPeer *peer) {
+  if (is_salvaging(peer))
+    return QFS_NODE_STATE_OPENING;
   switch (peer->state) {
   case PEER_TRUSTED:
     return qfs_set_has(qfs_peers_silent(c), peer->index) ? QFS_NODE_STATE_FAILED
@@ -65,6 +70,8 @@ static void node_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeSta
   out->reason = g_strdup(unresponsive ? silence_reason(peer) : peer->reason);
   /* The operator may have deleted the quarantined replica after examining it. */
   out->quarantine = peer->stats.is_quarantine_gone ? NULL : g_strdup(peer->quarantine);
+  out->eviction_loss = qfs_eviction_loss(c, peer);
+  out->is_salvaging = is_salvaging(peer);
   out->left_s = -1;
   if (peer->state == PEER_JOINING)
     qfs_catchup_status(c, peer, out);
@@ -166,6 +173,7 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->scrub_running = c->scrub != NULL || scrub->forced || scrub->resumes;
   out->scrub_wanted = scrub->forced;
   out->scrub_last_lost = scrub->last_lost;
+  out->scrub_last_lost_history = scrub->last_lost_history;
   out->scrub_verifies = c->scrub != NULL ? scrub->verifying : scrub->forced_verify;
   out->scrub_waits_for = qfs_scrub_reason(c);
   out->scrub_progress = qfs_scrub_progress(c);

@@ -76,6 +76,8 @@ int cli_run_job(const char *path, const CliJob *run, gpointer data) {
   g_autofree char *root = cli_find_store(run->command, chosen, run->access, run->keywords);
   if (root == NULL || (run->needs_replicas && cli_lacks_replicas(run->command, root)))
     return CLI_FAILED;
+  if (run->on_start != NULL)
+    run->on_start(root, data);
   const int error = cli_write_control(root, run->command, run->word != NULL ? run->word : "now");
   if (error != 0) {
     cli_fail(cli_code(error), "%s: %s", run->command,

@@ -252,6 +252,10 @@ JsonObject *cli_parse_status(const char *text, JsonParser *parser, GError **erro
 /* Returns the integer member `name` of `status`, or 0 if there is no such member. */
 gint64 cli_number(JsonObject *status, const char *name);
 
+/* Says on standard error how much data `command` is about to discard by removing the automatic
+ * snapshots that are more than keep_s seconds old. Says nothing if they hold no old versions. */
+void cli_announce_history_loss(const char *command, const char *root, guint64 keep_s);
+
 /* Describes a background job of the daemon (gc, scrub or repair). A job is started by writing a
  * word, normally "now", to .quorumfs/COMMAND. See background_job.c. */
 typedef struct CliJob CliJob;
@@ -265,6 +269,8 @@ struct CliJob {
   gboolean needs_replicas;
   CliAccess access;
   const CliKeywords *keywords; /* Words to suggest if the path does not exist; may be NULL. */
+  /* Called before the job is started, or NULL. `root` is the mount point. */
+  void (*on_start)(const char *root, gpointer data);
   /* Called when the job has finished. Prints the result and returns the exit status. */
   int (*on_finished)(const CliJob *run, JsonObject *status, gpointer data);
 };

@@ -73,6 +73,8 @@ static int run(const char *root, const QfsSettings *changes, gboolean json) {
     cli_fail(CLI_CODE_UNSUPPORTED, "config: " QFS_NO_SETTINGS);
     return CLI_FAILED;
   }
+  if (changes->is_set[QFS_SETTING_HISTORY] && !json)
+    cli_announce_history_loss("config", root, qfs_settings_get(changes, QFS_SETTING_HISTORY));
   const int code = *list != '\0' ? cli_write_control(root, "config", list) : 0;
   if (code != 0 && code != ENOENT) {
     cli_fail(cli_code(code), "config: cannot change the settings: %s", explain_write_error(code));

@@ -1,6 +1,7 @@
 /* gc.c - the `quorumfs gc` command, which immediately collects tombstones and reclaims unused
  * chunks, or deletes all automatic snapshots. */
 #include "fs/cli/cli.h"
+#include "fs/util/snapshot_name.h"
 
 static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
   const gint64 chunks = cli_number(status, "gc_last_chunks"),
@@ -17,6 +18,35 @@ static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
   g_autofree char *more = g_strdup_printf(
       "freed %" G_GINT64_FORMAT " unused chunk%s of large files\n", chunks, chunks == 1 ? "" : "s");
   return cli_print(line) && (chunks == 0 || cli_print(more)) ? CLI_OK : CLI_FAILED;
+}
+
+void cli_announce_history_loss(const char *command, const char *root, guint64 keep_s) {
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_read_status(root, parser, NULL);
+  if (status == NULL || cli_number(status, "history_bytes") == 0)
+    return;
+  JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
+  const gint64 now_s = g_get_real_time() / G_USEC_PER_SEC;
+  guint automatic = 0, removed = 0;
+  for (guint i = 0; i < json_array_get_length(snapshots); i++) {
+    JsonObject *snapshot = json_array_get_object_element(snapshots, i);
+    gint64 time_s = now_s;
+    if (!json_object_get_null_member(snapshot, "name"))
+      continue;
+    qfs_snapshot_time_parse(json_object_get_string_member(snapshot, "time"), now_s, &time_s);
+    automatic++;
+    removed += keep_s == 0 || now_s - time_s > (gint64)keep_s;
+  }
+  g_autofree char *size =
+      g_format_size_full((guint64)cli_number(status, "history_bytes"), G_FORMAT_SIZE_IEC_UNITS);
+  if (removed > 0)
+    cli_error("%s: discarding %u automatic snapshot%s with %s %s of old file versions", command,
+              removed, removed == 1 ? "" : "s", removed < automatic ? "up to" : "about", size);
+}
+
+static void announce_history_loss(const char *root, gpointer json) {
+  if (!*(const gboolean *)json)
+    cli_announce_history_loss("gc", root, 0);
 }
 
 static int print_history_result(const CliJob *run, JsonObject *status, gpointer data) {
@@ -55,8 +85,8 @@ int cli_gc(int argc, char **argv) {
       .description = CLI_HELP_PATH
       "\n"
       "With --history, the command deletes all automatic snapshots and the old file\n"
-      "versions that only they contain. This cannot be undone. Named snapshots are\n"
-      "kept.\n"
+      "versions that only they contain, after saying how much that is. This cannot be\n"
+      "undone. Named snapshots are kept.\n"
       "\n"
       "Exit status:\n"
       "  0  the collection finished\n"
@@ -82,6 +112,7 @@ int cli_gc(int argc, char **argv) {
                                      .running = "history_gc_running",
                                      .waits_for = "history_gc_waits_for",
                                      .access = CLI_DISRUPTS,
+                                     .on_start = announce_history_loss,
                                      .on_finished = print_history_result};
   return cli_run_job(arguments[0], history ? &history_job : &run, &json);
 }

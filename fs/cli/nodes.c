@@ -67,7 +67,21 @@ static int print_state(const char *root, const char *name, guint64 number) {
   return cli_print_json(object) ? CLI_OK : CLI_FAILED;
 }
 
-static int set_state(const char *root, const char *node, const char *state, gboolean json) {
+/* Says on standard error what the eviction of node `number` may discard, if anything. */
+static void announce_loss(const char *root, guint64 number) {
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_read_status(root, parser, NULL);
+  JsonArray *nodes = status != NULL ? json_object_get_array_member(status, "node") : NULL;
+  if (nodes == NULL || number > json_array_get_length(nodes))
+    return;
+  const char *loss = json_object_get_string_member_with_default(
+      json_array_get_object_element(nodes, (guint)number - 1), "eviction_loss", NULL);
+  if (loss != NULL)
+    cli_error("nodes: evicting node %u, which may discard %s", (guint)number, loss);
+}
+
+static int set_state(const char *root, const char *node, const char *state, gboolean force,
+                     gboolean json) {
   guint64 number = 0;
   if (!g_ascii_string_to_unsigned(node, 10, 1, 64, &number, NULL)) {
     cli_fail(CLI_CODE_USAGE, "nodes: '%s' is not a valid node number", node);
@@ -78,7 +92,9 @@ static int set_state(const char *root, const char *node, const char *state, gboo
     return CLI_USAGE;
   }
   g_autofree char *name = g_strdup_printf("nodes/%" G_GUINT64_FORMAT "/state", number);
-  int error = cli_write_control(root, name, state);
+  if (force && !json)
+    announce_loss(root, number);
+  int error = cli_write_control(root, name, force ? "evict --force" : state);
   if (error == ENOENT) {
     cli_fail(CLI_CODE_USAGE, "nodes: the store has no node %s", node);
     return CLI_USAGE;
@@ -105,8 +121,9 @@ static int set_state(const char *root, const char *node, const char *state, gboo
 }
 
 int cli_nodes(int argc, char **argv) {
-  gboolean json = FALSE;
+  gboolean json = FALSE, force = FALSE;
   const GOptionEntry entries[] = {
+      {"force", 0, 0, G_OPTION_ARG_NONE, &force, "evict the node even if that may lose data", NULL},
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
@@ -119,7 +136,9 @@ int cli_nodes(int argc, char **argv) {
           "         node, wait for other nodes that are catching up, or fail if none is.\n"
           "  crash  Stop the node immediately, even if the store then cannot write.\n"
           "  evict  Declare the data of a stopped or failed node permanently lost. A later\n"
-          "         'up' wipes the node and rebuilds it from the other nodes.\n"
+          "         'up' wipes the node and rebuilds it from the other nodes. If the node\n"
+          "         may have the last copy of some data, the command only says how much,\n"
+          "         and fails unless you add --force.\n"
           "\n"
           "Exit status: 0 on success, 1 on failure, 2 for invalid usage.",
       .min = 0,
@@ -138,6 +157,10 @@ int cli_nodes(int argc, char **argv) {
              "nodes: expected a node number and a state; see 'quorumfs nodes --help'");
     return CLI_USAGE;
   }
+  if (force && (change == NULL || strcmp(change[1], "evict") != 0)) {
+    cli_fail(CLI_CODE_USAGE, "nodes: --force applies only to 'evict'");
+    return CLI_USAGE;
+  }
   const CliAccess access = change != NULL ? CLI_DISRUPTS : CLI_HARMLESS;
   g_autofree char *path = cli_choose_mount("nodes", count == 2 ? NULL : arguments[0], access);
   if (path == NULL)
@@ -147,5 +170,6 @@ int cli_nodes(int argc, char **argv) {
   g_autofree char *root = cli_find_store("nodes", path, access, &(CliKeywords){states, "N ", ""});
   if (root == NULL || cli_lacks_replicas("nodes", root))
     return CLI_FAILED;
-  return change != NULL ? set_state(root, change[0], change[1], json) : print_nodes(root, json);
+  return change != NULL ? set_state(root, change[0], change[1], force, json)
+                        : print_nodes(root, json);
 }

@@ -8,8 +8,6 @@
 /* Describes the files that have no intact copy, for example as "in big, a/b, c and 2 more". */
 static char *lost_text(JsonObject *status) {
   const gint64 all = cli_number(status, "lost_files");
-  if (all == 0 && cli_number(status, "scrub_last_lost") > 0)
-    return g_strdup("in old file versions that exist only in snapshots");
   JsonArray *names = json_object_has_member(status, "lost_names")
                          ? json_object_get_array_member(status, "lost_names")
                          : NULL;
@@ -39,10 +37,14 @@ static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
   }
   g_autofree char *names = lost_text(status);
   g_autofree char *line = g_strdup_printf(
-      "%" G_GINT64_FORMAT " corrupt copies of files or chunks found, %" G_GINT64_FORMAT
+      "%" G_GINT64_FORMAT " corrupt pages, records or chunks found, %" G_GINT64_FORMAT
       " repaired, %" G_GINT64_FORMAT " unrecoverable%s%s\n",
       bad, repaired, lost, lost > 0 ? " " : "", names);
-  return cli_print(line) ? outcome : CLI_FAILED;
+  const gint64 old = cli_number(status, "scrub_last_lost_history");
+  g_autofree char *more = g_strdup_printf(
+      "%" G_GINT64_FORMAT " unrecoverable in old file versions that exist only in snapshots\n",
+      old);
+  return cli_print(line) && (old == 0 || cli_print(more)) ? outcome : CLI_FAILED;
 }
 
 static int run(int argc, char **argv, const char *command, const char *summary) {
@@ -58,8 +60,8 @@ static int run(int argc, char **argv, const char *command, const char *summary) 
       "\n"
       "Exit status:\n"
       "  0  the run finished, and every problem that it found was repaired\n"
-      "  1  some data has no intact copy, or the run failed, or it is blocked and\n"
-      "     will resume in the background\n"
+      "  1  a current file has no intact copy, or the run failed, or it is blocked\n"
+      "     and will resume in the background\n"
       "  2  usage error, or no store could be chosen",
       .min = 0,
       .max = 1,

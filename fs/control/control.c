@@ -633,17 +633,18 @@ static char *parse_word(GBytes *data) {
   return g_strstrip(word);
 }
 
-static gboolean parse_action(GBytes *data, QfsNodeAction *out_action) {
+static gboolean parse_action(GBytes *data, QfsNodeAction *out_action, guint *out_flags) {
   g_autofree char *word = parse_word(data);
   if (word == NULL)
     return FALSE;
+  *out_flags = strcmp(word, "evict") == 0 ? QFS_EVICT_ONLY_REDUNDANT : 0;
   if (strcmp(word, "up") == 0)
     *out_action = QFS_NODE_UP;
   else if (strcmp(word, "down") == 0)
     *out_action = QFS_NODE_DOWN;
   else if (strcmp(word, "crash") == 0)
     *out_action = QFS_NODE_CRASH;
-  else if (strcmp(word, "evict") == 0)
+  else if (strcmp(word, "evict") == 0 || strcmp(word, "evict --force") == 0)
     *out_action = QFS_NODE_EVICT;
   else
     return FALSE;
@@ -715,6 +716,7 @@ void qfs_control_write(QfsControlFile *file, off_t offset, GBytes *data, QfsCont
     return;
   }
   QfsNodeAction action;
+  guint flags;
   if (!file->writer) {
     done(EBADF, 0, user_data);
     return;
@@ -735,7 +737,7 @@ void qfs_control_write(QfsControlFile *file, off_t offset, GBytes *data, QfsCont
     run_now(file, data, done, user_data);
     return;
   }
-  if (!parse_action(data, &action)) {
+  if (!parse_action(data, &action, &flags)) {
     done(EINVAL, 0, user_data);
     return;
   }
@@ -746,5 +748,6 @@ void qfs_control_write(QfsControlFile *file, off_t offset, GBytes *data, QfsCont
   QfsRequest *request = qfs_request_new(QFS_REQUEST_NODE, NULL, state_written, write);
   request->node = file->node;
   request->action = action;
+  request->flags = flags;
   qfs_engine_submit(file->control->engine, request);
 }

@@ -18,7 +18,7 @@
  *     gc                      "now" collects garbage; "history" removes automatic snapshots
  *     scrub, repair           "now" starts the job
  *     status                  "seen" clears the warning about possible data loss
- *     nodes/I/state           "up", "down", "crash" or "evict"
+ *     nodes/I/state           "up", "down", "crash", "evict" or "evict --force"
  *     nodes/I/delay, nodes/I/drop, partition     injected faults; they need the option `faults`
  *
  * The `rpc` file is meant for quorumfs's own commands. Every user may open it, with O_RDWR, and

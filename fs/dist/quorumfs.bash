@@ -37,7 +37,8 @@ _quorumfs_options() {
   undelete) echo '--at --into -j --json' ;;
   gc) echo '--history -j --json' ;;
   status) echo '-j --json -v --verbose' ;;
-  config | nodes | scrub | repair | partition) echo '-j --json' ;;
+  nodes) echo '--force -j --json' ;;
+  config | scrub | repair | partition) echo '-j --json' ;;
   with) echo '-o --options=' ;;
   watch) echo '-j --json -n --count=' ;;
   top) echo '-d --delay= -n --count=' ;;

@@ -37,6 +37,8 @@
 #define PATH_MORE_BYTES 8
 #define WORK_MAX 500
 
+#define BAD_PAGE "a page does not match its checksum"
+
 static QfsReplicaError error_code(int sqlite_code, int system_errno) {
   switch (sqlite_code & 0xff) {
   case SQLITE_FULL:
@@ -64,8 +66,7 @@ gboolean qfs_connection_fail(QfsConnection *connection, const char *what, GError
   gboolean by_system = (code & 0xff) == SQLITE_IOERR || (code & 0xff) == SQLITE_CANTOPEN;
 
   if (code == SQLITE_IOERR_DATA)
-    return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
-                                    "a page does not match its checksum");
+    return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error, BAD_PAGE);
   /* SQLite itself syncs during checkpoints and when it starts a new WAL. Any failed sync makes
    * the connection unusable. */
   if (code == SQLITE_IOERR_FSYNC || code == SQLITE_IOERR_DIR_FSYNC)
@@ -230,6 +231,10 @@ gboolean qfs_connection_check_integrity(QfsConnection *connection, GError **erro
   sqlite3_finalize(statement);
   if (g_strcmp0(verdict, "ok") == 0)
     return TRUE;
+  /* SQLite reports the error of a read as text, with the number of the error. */
+  g_autofree char *bad_checksum = g_strdup_printf("error code=%d", SQLITE_IOERR_DATA);
+  if (verdict != NULL && strstr(verdict, bad_checksum) != NULL)
+    return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error, BAD_PAGE);
   /* The last line of SQLite's verdict names the problem. */
   const char *line = verdict != NULL ? strrchr(verdict, '\n') : NULL;
   return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,

@@ -36,7 +36,8 @@ check_family() {
 
   is "$("$@" gc 2>&1 | sed -E '2s/[1-9][0-9]* tombstones?$/some/; 2q')" "quorumfs: gc: using the store mounted at $mnt
 purged some" "$how: gc names the store and collects in it"
-  is "$("$@" gc --history 2>&1 >/dev/null)" "quorumfs: gc: using the store mounted at $mnt" "$how: gc --history names the store"
+  is "$("$@" gc --history 2>&1 >/dev/null | grep -v discarding)" "quorumfs: gc: using the store mounted at $mnt" \
+    "$how: gc --history names the store"
   is "$("$@" gc --json 2>&1 | jq -r .mountpoint)" "$mnt" "$how: gc --json names the store in its result"
 
   is "$("$@" nodes 2 crash 2>&1) $(state_of "$mnt")" "quorumfs: nodes: using the store mounted at $mnt crashed" \
@@ -58,7 +59,7 @@ is_healthy() { "$program" status "$mnt" >/dev/null; }
 
 check_family "inside the mount" "${in_store[@]}"
 check_family "with \$QUORUMFS, inside another store" "${by_variable[@]}"
-is "$("$program" gc --past "$mnt" 2>&1)" "deleted all automatic snapshots; kept 0 named snapshots" \
+is "$("$program" gc --past "$mnt" 2>&1 | grep -v discarding)" "deleted all automatic snapshots; kept 0 named snapshots" \
   "with a path, gc announces no store, and it still accepts --past"
 
 for command in gc "gc --history" "nodes 2 crash" "partition heal" "config history=0" umount \

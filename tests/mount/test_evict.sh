@@ -47,11 +47,14 @@ has "$output" "CANNOT WRITE: writes fail and some files cannot be read until nod
   "status names the nodes that the unavailable keys need"
 has "$(cat "$mnt/.quorumfs/metrics")" "quorumfs_health 2" "the health metric is 2 while some keys are unavailable"
 before=$refused
-passes "the first lost node can be evicted" "$QUORUMFS" nodes "$mnt" 1 evict
+at_stake="may discard the last seconds of writes, which may exist only on nodes 1 and 2"
+has "$output" "evict it, which $at_stake, with:" "status says that an eviction may discard recent writes"
+fails_with 1 "$at_stake" "an eviction that may discard recent writes is refused without --force" "$QUORUMFS" nodes "$mnt" 1 evict
+passes "the first lost node can be evicted" "$QUORUMFS" nodes "$mnt" 1 evict --force
 is "$(state 1)" evicted "the state of the node is 'evicted'"
 count_reads second
 is "$refused" "$before" "the keys stay unavailable while the second lost node may still return"
-passes "the second lost node can be evicted" "$QUORUMFS" nodes "$mnt" 2 evict
+passes "the second lost node can be evicted" bash -c "echo evict --force >'$mnt/.quorumfs/nodes/2/state'"
 count_reads first second
 is "$good $refused $wrong" "$keys 0 0" "every key can be read after both lost nodes are evicted"
 passes "every key can be written after both lost nodes are evicted" write_all third
@@ -128,7 +131,21 @@ fails_with 1 "Host is down" "reads fail when three of five node directories are 
 has "$(cat "$mnt/.quorumfs/status")" "each key is stored on 3 of 5 nodes; a write needs 2 of them" \
   "status shows the replica count and write quorum with three nodes lost"
 day_before=$(date +%F)
-for i in 1 2 3; do passes "node $i is evicted" "$QUORUMFS" nodes "$mnt" "$i" evict; done
+refusal=$("$QUORUMFS" nodes "$mnt" 1 evict 2>&1)
+is $? 1 "an eviction that destroys the last copy of some files is refused without --force"
+at_stake=$(grep -o 'may discard about [0-9]* files ([^)]*) stored only on nodes 1, 2 and 3' <<<"$refusal")
+# One file in ten has all its replicas on three given nodes. The store has 90 files with 9 MB.
+read -r files size < <(sed -E 's/.*about ([0-9]+) files \(([0-9.]+).*([KM]iB)\).*/\1 \2\3/; s/iB//' <<<"$at_stake")
+size=$(numfmt --from=iec "${size:-0}")
+passes "the refusal estimates the loss: $at_stake" test "$files" -ge 6 -a "$files" -le 14 -a "$size" -ge 400000 -a "$size" -le 2000000
+fails_with 1 "Device or resource busy" "the state file refuses that eviction too" bash -c "echo evict >'$mnt/.quorumfs/nodes/1/state'"
+passes "a refused eviction changes nothing" not grep -q evicted "$mnt/.quorumfs/nodes/1/state"
+has "$("$QUORUMFS" status "$mnt")" "evict it, which $at_stake, with:" "status gives the estimate when it suggests the eviction"
+fails_with 2 "applies only to 'evict'" "--force is refused with another action" "$QUORUMFS" nodes "$mnt" 1 down --force
+for i in 1 2 3; do
+  fails_with 0 "evicting node $i, which $at_stake" "node $i is evicted with --force, after the estimate is shown" \
+    "$QUORUMFS" nodes "$mnt" "$i" evict --force
+done
 fails_with 1 "Host is down" "writes fail with only two of five nodes up" bash -c "echo x >'$mnt/key1'"
 for i in 1 2 3; do set_state "$i" up; done
 for i in 1 2 3; do

@@ -112,8 +112,12 @@ fails_with 1 "Stale file handle" "reading an open file of a removed snapshot fai
 fails_with 1 "" "a cached file of a removed snapshot cannot be opened again" cat /dev/fd/6/short
 exec 5<&- 6<&-
 is "$(ls "$snapshots")" second "a removed snapshot is not listed"
-is "$("$QUORUMFS" gc --history "$mnt")" "deleted all automatic snapshots; kept 1 named snapshot" \
+has_old_versions() { [ "$(status_number history_bytes)" -gt 0 ]; }
+within 60 has_old_versions
+is "$("$QUORUMFS" gc --history "$mnt" 2>"$work/said")" "deleted all automatic snapshots; kept 1 named snapshot" \
   "gc reports that it removed the history"
+passes "gc first says how much history it discards" \
+  grep -qE '^quorumfs: gc: discarding [1-9][0-9]* automatic snapshots? with about [1-9].* of old file versions$' "$work/said"
 is "$(count_automatic) $(cat "$snapshots/second/short")" "0 two" \
   "removing the history deletes all automatic snapshots and keeps named ones"
 echo again >"$mnt/clock"

@@ -475,6 +475,7 @@ static void test_waits(void) {
   status->node[3].state = QFS_NODE_STATE_FAILED;
   status->waited_for = (QfsNodeSet)1 << 3;
   status->waits_for = g_strdup("node 4");
+  status->node[3].eviction_loss = g_strdup("about 7 files");
   status->quorum = FALSE;
   assert_verdict(
       status, CONTROL_CANNOT_WRITE,
@@ -483,7 +484,26 @@ static void test_waits(void) {
       "storage error (see the log), node 1 is down",
       "start node 1 with: quorumfs nodes '/mnt/my kv' 1 up|check that the disk that holds "
       "/disk4/qfs is mounted and writable; node 4 then restarts automatically|only if the data of "
-      "node 4 is permanently lost, evict it with: quorumfs nodes '/mnt/my kv' 4 evict");
+      "node 4 is permanently lost, evict it, which may discard about 7 files, with: quorumfs nodes "
+      "'/mnt/my kv' 4 evict --force");
+}
+
+/* A node that rewrites its corrupt database has not failed, and the user need not act. */
+static void test_salvage(void) {
+  QfsEngineStatus *status = healthy();
+  status->node[1].state = QFS_NODE_STATE_OPENING;
+  status->node[1].is_salvaging = TRUE;
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "node 2 is recovering from corruption; the store can tolerate 1 more failure", "");
+  status = healthy();
+  status->node[1].state = QFS_NODE_STATE_OPENING;
+  status->node[1].is_salvaging = TRUE;
+  status->waited_for = (QfsNodeSet)1 << 1;
+  status->quorum = FALSE;
+  assert_verdict(status, CONTROL_CANNOT_WRITE,
+                 "writes fail and some files cannot be read until node 2 returns with its data; "
+                 "node 2 is recovering from corruption",
+                 "");
 }
 
 static void test_time_left(void) {
@@ -570,6 +590,7 @@ int main(int argc, char **argv) {
   g_test_add_func("/verdict/tolerance-uses-the-current-replica-count", test_moving);
   g_test_add_func("/verdict/unavailable-node-reduces-redundancy", test_taking_over);
   g_test_add_func("/verdict/reports-that-writes-fail-without-a-majority", test_no_majority);
+  g_test_add_func("/verdict/salvage-needs-no-action", test_salvage);
   g_test_add_func("/verdict/evicting-is-the-last-resort", test_waits);
   g_test_add_func("/verdict/remaining-time-is-human-readable", test_time_left);
   g_test_add_func("/fs/verdict/etcd-store", test_etcd_store);

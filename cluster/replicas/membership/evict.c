@@ -7,6 +7,9 @@
  * is wiped before it rejoins, whatever it contains by then. Without a majority, the eviction
  * takes effect at once in memory and is stored with the next view.
  *
+ * An eviction that may destroy the last copy of some data must be forced. The refusal estimates how
+ * much data that is.
+ *
  * If K or more nodes are evicted, some keys have lost all their replicas. The surviving nodes
  * then take over (rebalance.c) before any node may rejoin. Such a key keeps the newest version
  * that the survivors happen to have, or disappears. A value that has lost all replicas of its
@@ -147,7 +150,59 @@ static gboolean is_in_use(const QfsPeer *peer) {
   g_assert_not_reached();
 }
 
-QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer) {
+/* Describes the files whose replicas are all among the nodes `away`, which are part of `placed`.
+ * Keys are spread evenly, so the statistics of the other nodes give an estimate. */
+static char *describe_files_on(const QfsCoordinator *c, QfsNodeSet away, QfsNodeSet placed,
+                               guint replicas) {
+  const guint nodes = qfs_set_size(placed), others = qfs_set_size(placed & ~away);
+  if (others == 0)
+    return g_strdup("all files");
+  double files = 0, bytes = 0, share = (double)nodes / others / replicas;
+  for (QfsNodeSet rest = placed & ~away; rest != 0; rest &= rest - 1) {
+    files += (double)c->peer[__builtin_ctzll(rest) + 1].stats.records;
+    bytes += (double)c->peer[__builtin_ctzll(rest) + 1].stats.value_bytes;
+  }
+  for (guint i = 0; i < replicas; i++)
+    share *= (double)(qfs_set_size(away) - i) / (nodes - i);
+  const guint64 count = MAX((guint64)(files * share + 0.5), 1);
+  g_autofree char *size = g_format_size_full((guint64)(bytes * share), G_FORMAT_SIZE_IEC_UNITS);
+  return g_strdup_printf("about %" G_GUINT64_FORMAT " file%s (%s)", count, count == 1 ? "" : "s",
+                         size);
+}
+
+char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
+  if (peer->evicted || has_data(c, peer))
+    return NULL;
+  const QfsNodeSet placed = c->view_known ? c->view.base : qfs_set_all(c->n_peers);
+  const guint replicas = c->view_known ? qfs_replicas(c) : c->config.replicas,
+              copies = MIN(replicas, qfs_set_size(placed));
+  QfsNodeSet away = 0;
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (!has_data(c, &c->peer[i]))
+      away |= QFS_NODE_BIT(i);
+  const char *plural = qfs_set_size(away) > 1 ? "s" : "";
+  g_autoptr(GString) names = g_string_new(NULL);
+  for (QfsNodeSet rest = away; rest != 0; rest &= rest - 1)
+    g_string_append_printf(names, "%s%d",
+                           rest == away               ? ""
+                           : (rest & (rest - 1)) == 0 ? " and "
+                                                      : ", ",
+                           __builtin_ctzll(rest) + 1);
+  if (qfs_set_has(placed, peer->index) && qfs_set_size(away & placed) >= copies) {
+    g_autofree char *files = describe_files_on(c, away & placed, placed, copies);
+    return g_strdup_printf("%s stored only on node%s %s", files, plural, names->str);
+  }
+  /* Until the store accepts writes again, it has not found all the acknowledged ones. */
+  if ((!c->serving || !c->quorum || c->blocked) && qfs_set_size(away) >= qfs_write_quorum(replicas))
+    return g_strdup_printf("the last seconds of writes, which may exist only on node%s %s", plural,
+                           names->str);
+  const guint corrupt = qfs_repairs_lost_files_on(c, peer->index);
+  return corrupt == 0 ? NULL
+                      : g_strdup_printf("the last intact copy of %u damaged file%s", corrupt,
+                                        corrupt == 1 ? "" : "s");
+}
+
+QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant) {
   guint node = peer->index;
   if (peer->evicted && !peer->wanted)
     return QFS_OK;
@@ -160,6 +215,14 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer) {
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "node %u cannot be evicted because no other node with data is up", node);
     return QFS_INVALID;
+  }
+  g_autofree char *loss = only_redundant ? qfs_eviction_loss(c, peer) : NULL;
+  if (loss != NULL) {
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "node %u was not evicted, because that may discard %s; bring the node back, or accept "
+            "the loss with 'evict --force'",
+            node, loss);
+    return QFS_BUSY;
   }
   peer->evicted = peer->rebuild = TRUE;
   c->losses_reported &= ~QFS_NODE_BIT(node);

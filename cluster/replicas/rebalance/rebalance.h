@@ -85,8 +85,13 @@ void qfs_evict_out_of_sync(QfsCoordinator *c);
 /* Returns TRUE if no eviction is still waiting to be recorded in the cluster view. */
 gboolean qfs_evictions_are_recorded(const QfsCoordinator *c);
 /* Evicts a node. After QFS_OK, the caller must close the node. Returns QFS_BUSY if the node is
- * in use, and QFS_INVALID if no other node with data is up. */
-QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer);
+ * in use, or if `only_redundant` is set and the eviction may lose data. Returns QFS_INVALID if no
+ * other node with data is up. */
+QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant);
+/* Describes the data of which `peer` may have the last copy, as newly allocated text such as "about
+ * 100 files (1.2 MiB) stored only on nodes 3, 4 and 5". Returns NULL if there is no such data,
+ * or if the node is evicted already or is serving its data. */
+char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer);
 /* Returns TRUE once the eviction of the node has taken effect, so that the command can be
  * answered. */
 gboolean qfs_evict_is_done(const QfsCoordinator *c, const QfsPeer *peer);

@@ -516,6 +516,19 @@ GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c) {
   return files;
 }
 
+guint qfs_repairs_lost_files_on(const QfsCoordinator *c, guint node) {
+  g_autoptr(GHashTable) files = g_hash_table_new(g_str_hash, g_str_equal);
+  const GQueue *const lists[] = {&c->repair.lost, &c->repair.queue};
+  for (guint i = 0; i < G_N_ELEMENTS(lists); i++)
+    for (const GList *link = lists[i]->head; link != NULL; link = link->next) {
+      const QfsRepair *repair = link->data;
+      if (is_lost_and_current(repair) &&
+          qfs_set_has(qfs_placement_replica_set(repair->hash, c->view.base, qfs_replicas(c)), node))
+        g_hash_table_add(files, (gpointer)file_of(repair));
+    }
+  return g_hash_table_size(files);
+}
+
 void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus status) {
   const gboolean is_lost = status == QFS_IO && (repair->lost || c->repair.lost.length < LOST_MAX);
   repair->running = FALSE;

@@ -74,6 +74,8 @@ void qfs_repairs_recheck_key(QfsCoordinator *c, const char *key);
 /* Returns the paths of all files that have data without a good copy, each path once. The caller
  * owns the array of strings. */
 GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c);
+/* Returns how many of those files have a replica of the affected data on `node`. */
+guint qfs_repairs_lost_files_on(const QfsCoordinator *c, guint node);
 /* Returns the number of rows of current files that have no good copy. */
 guint qfs_repairs_lost_rows(const QfsCoordinator *c);
 /* Returns TRUE if the repair of some record is queued or running. */
@@ -122,7 +124,7 @@ typedef struct {
   /* Wall-clock time at which the last scrub that verified all data ended, even before a restart. */
   gint64 scrubbed_ms;
   gboolean last_verified;
-  guint64 last_bad, last_repaired, last_lost;
+  guint64 last_bad, last_repaired, last_lost, last_lost_history;
 } QfsScrubState;
 /* Starts or continues a scrub if one is due and possible. */
 void qfs_scrub_consider(QfsCoordinator *c);

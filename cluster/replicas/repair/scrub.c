@@ -224,6 +224,7 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
   state->last_bad = total_found(c) - state->bad_before;
   state->last_repaired = total_repaired(c) - state->repaired_before;
   state->last_lost = qfs_repairs_lost_rows(c);
+  state->last_lost_history = c->repair.lost.length - state->last_lost;
   state->runs++;
   if (s->verify) {
     state->scrubbed_ms = state->last_ms;

@@ -125,6 +125,8 @@ static void append_node(GString *out, const QfsEngineStatus *status, guint numbe
   g_string_append_printf(out, "%-4u  %-16s  %-7s  %5s  %9s  %10s  %10s\n", number, state,
                          node->in_sync ? "yes" : "no", lag, keys, bytes, space);
   append_progress(out, node);
+  if (node->is_salvaging)
+    g_string_append(out, "      rewriting its corrupt database from the rows that are intact\n");
   if (!node->in_sync && node->behind > 0)
     g_string_append_printf(out, "      behind by %s%" G_GINT64_FORMAT " key%s\n",
                            node->behind == QFS_BEHIND_MAX ? "at least " : "", node->behind,
@@ -397,6 +399,7 @@ static void add_node(JsonBuilder *json, guint number, const QfsNodeStatus *node)
   if (node->state == QFS_NODE_STATE_FAILED)
     status_add_text(json, "reason", node->reason);
   status_add_text(json, "quarantine_reason", node->quarantine);
+  status_add_text(json, "eviction_loss", node->eviction_loss);
   status_add_flag(json, "in_sync", node->in_sync);
   status_add_number(json, "lag", node->lag);
   if (node->behind >= 0)
@@ -537,6 +540,7 @@ static void add_replicas(JsonBuilder *json, const QfsControl *control,
   status_add_number(json, "scrub_last_corrupt", status->scrub_last_bad);
   status_add_number(json, "scrub_last_repaired", status->scrub_last_repaired);
   status_add_number(json, "scrub_last_lost", status->scrub_last_lost);
+  status_add_number(json, "scrub_last_lost_history", status->scrub_last_lost_history);
   json_builder_set_member_name(json, "node");
   json_builder_begin_array(json);
   for (guint i = 0; i < status->nodes; i++)

@@ -67,6 +67,9 @@ const char *control_plain_reason(const char *reason, const char *dir) {
       {"holds the replica of node", OTHERS},
       {"I/O error", "its disk returns I/O errors"},
       {"Input/output error", "its disk returns I/O errors"},
+      {"does not match its checksum", "its files are corrupt"},
+      {"integrity check failed", "its files are corrupt"},
+      {"cannot salvage", "its files are corrupt"},
       {"malformed", "its files are corrupt"},
       {"not a database", "its files are corrupt"},
   };
@@ -162,6 +165,14 @@ static void append_failures(GString *out, const QfsEngineStatus *status) {
   }
 }
 
+static QfsNodeSet salvaging_nodes(const QfsEngineStatus *status) {
+  QfsNodeSet nodes = 0;
+  for (guint i = 0; i < members(status); i++)
+    if (status->node[i].is_salvaging)
+      nodes |= (QfsNodeSet)1 << i;
+  return nodes;
+}
+
 static char *describe_nodes(const QfsEngineStatus *status) {
   GString *out = g_string_new(NULL);
   append_failures(out, status);
@@ -169,7 +180,9 @@ static char *describe_nodes(const QfsEngineStatus *status) {
                nodes_in(status, QFS_NODE_STATE_DOWN) | nodes_in(status, QFS_NODE_STATE_CRASHED),
                "down");
   append_state(out, nodes_in(status, QFS_NODE_STATE_EVICTED), "evicted");
-  append_state(out, nodes_in(status, QFS_NODE_STATE_OPENING), "starting");
+  append_state(out, nodes_in(status, QFS_NODE_STATE_OPENING) & ~salvaging_nodes(status),
+               "starting");
+  append_state(out, salvaging_nodes(status), "recovering from corruption");
   append_state(out, nodes_in(status, QFS_NODE_STATE_CATCHING_UP), "catching up");
   append_state(out, nodes_in(status, QFS_NODE_STATE_REBUILDING), "being rebuilt");
   return g_string_free(out, FALSE);
@@ -446,6 +459,24 @@ static void add_backup_remedy(GPtrArray *out, const QfsEngineStatus *status, con
       program, path, store, store, program, word, path);
 }
 
+static void add_eviction_remedy(GPtrArray *out, const QfsEngineStatus *status, int i,
+                                const char *program, const char *path) {
+  const char *loss = status->node[i].eviction_loss;
+  g_autofree char *cost = loss != NULL ? g_strdup_printf(", which may discard %s,", loss) : NULL;
+  add_remedy(out,
+             "only if the data of node %d is permanently lost, evict it%s" CONTROL_COMMAND_MARK
+             "%s nodes %s %d evict%s",
+             i + 1, loss != NULL ? cost : "", program, path, i + 1, loss != NULL ? " --force" : "");
+}
+
+/* Returns TRUE if one of the lost files stands for files whose names are lost. */
+static gboolean has_lost_names(const QfsEngineStatus *status) {
+  for (char **path = status->lost_names; path != NULL && *path != NULL; path++)
+    if (strcmp(*path, QFS_LOST_FILES_NAME) == 0 || g_str_has_suffix(*path, "/" QFS_LOST_FILES_NAME))
+      return TRUE;
+  return FALSE;
+}
+
 #define LOST_NAMES_SHOWN 3
 
 static void add_lost_remedy(GPtrArray *out, const QfsEngineStatus *status, const char *program,
@@ -465,6 +496,10 @@ static void add_lost_remedy(GPtrArray *out, const QfsEngineStatus *status, const
         program, path);
   if (status->lost_files > 0)
     add_remedy(out, "restore the damaged files from a backup, or delete them: %s", names->str);
+  if (has_lost_names(status))
+    add_remedy(out, QFS_LOST_FILES_NAME
+               " marks a directory that may have lost files together with their names; "
+               "compare the directory with a snapshot or a backup, and then delete the marker");
 }
 
 /* Returns the nodes that failed only because a newer quorumfs wrote their files. Their data is
@@ -503,12 +538,9 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
                     "and mount it again");
   if (is_all_lost(status))
     add_backup_remedy(out, status, program, path);
-  for (QfsNodeSet rest = is_all_lost(status) ? 0 : status->waited_for & ~newer; rest != 0;
-       rest &= rest - 1)
-    add_remedy(out,
-               "only if the data of node %d is permanently lost, evict it" CONTROL_COMMAND_MARK
-               "%s nodes %s %d evict",
-               __builtin_ctzll(rest) + 1, program, path, __builtin_ctzll(rest) + 1);
+  const QfsNodeSet maybe_lost = status->waited_for & ~newer & ~salvaging_nodes(status);
+  for (QfsNodeSet rest = is_all_lost(status) ? 0 : maybe_lost; rest != 0; rest &= rest - 1)
+    add_eviction_remedy(out, status, __builtin_ctzll(rest), program, path);
   if (space_in_size(status) != SPACE_FOR_ALL) {
     g_autofree char *size = g_format_size_full(status->size_max, G_FORMAT_SIZE_IEC_UNITS);
     add_remedy(out,

@@ -46,7 +46,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: some files have no intact replica, or an eviction may have lost data"
       - alert: QuorumfsCorruption
-        expr: sum by (instance) (increase(quorumfs_corrupt_rows_total[1h])) > 0
+        expr: sum by (instance) (increase(quorumfs_corrupt_rows_total[1h])) > 0 or sum by (instance) (increase(quorumfs_corrupt_pages_total[1h])) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: corrupt data was found in the last hour; check the disks"
