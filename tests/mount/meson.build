@@ -67,6 +67,7 @@ mount_tests = {
   'lost_offline': {'tier': 'default', 'soak': ['LOSSES=all', 'TIMED=1']},
   'lost_data': {'tier': 'full'},
   'lost_directories': {'tier': 'full'},
+  'lost_files': {'tier': 'full'},
   'metrics': {'tier': 'full'},
   'mount_sh': {'tier': 'full'},
   'names': {'tier': 'default'},
@@ -99,6 +100,7 @@ mount_tests = {
   'resize': {'tier': 'full', 'soak': ['QFS_RESIZE_KEYS=3000']},
   'restored': {'tier': 'full'},
   'corrupt_index': {'tier': 'full'},
+  'scrub_disk': {'tier': 'system'},
   'semantics': {'tier': 'full', 'soak': ['TIMED=1']},
   'setid': {'tier': 'full'},
   'shrink': {'tier': 'full'},
@@ -134,7 +136,8 @@ not_over_etcd = {
     'terminal', 'close_order', 'timed_out', 'blocked_start'],
   'it damages, fills or stops the disks of nodes': [
     'planted', 'hung_disk', 'powerloss', 'redo', 'full', 'full_disks', 'full_start',
-    'full_history', 'full_value', 'corrupt_index', 'damage', 'disk', 'one_node', 'shrink_full'],
+    'full_history', 'full_value', 'corrupt_index', 'damage', 'disk', 'one_node', 'lost_files',
+    'scrub_disk', 'shrink_full'],
   'it counts the rows that replicas keep': [
     'gc', 'reclaim', 'patches', 'steps', 'shrink'],
   'a mount of etcd uses no io_uring': ['uring'],
