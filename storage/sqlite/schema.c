@@ -149,7 +149,9 @@
   "FROM chunk;\n"
 /* clang-format on */
 
-static const char create_sql[] = RECORD_TABLE
+/* The views come first. If the last object is a view, SQLite 3.40 mistakes `PRAGMA integrity_check`
+ * for the check of a single table, and skips the free list and the search for unused pages. */
+static const char create_sql[] = KEYS_VIEW CHUNKS_VIEW RECORD_TABLE
 
     /* This table holds the chunks of large values. A chunk is replaced by adding a row with a
      * higher `version`. Each record lists, in its column `spans`, the ranges of versions whose
@@ -198,9 +200,7 @@ static const char create_sql[] = RECORD_TABLE
      * columns, which is a second copy in another page (salvage.h). */
     "CREATE INDEX meta_copy ON meta (value);\n"
     "CREATE INDEX view_node_copy ON view_node (in_sync, base, left_mark, generation);\n"
-    "CREATE INDEX view_unsettled_copy ON view_unsettled (nodes, replicas);\n"
-
-    KEYS_VIEW CHUNKS_VIEW;
+    "CREATE INDEX view_unsettled_copy ON view_unsettled (nodes, replicas);\n";
 
 /* ---- checking the schema ---- */
 
