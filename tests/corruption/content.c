@@ -307,12 +307,12 @@ static void create_files(QfsEngine *engine) {
 /* Some tombstones are collected, so that nothing but a majority shows those files to be deleted. */
 static void change_files(QfsEngine *engine) {
   for (guint i = 0; i < SMALL_FILES; i += 12)
-    delete(engine, small(i));
+    delete (engine, small(i));
   request_simply(engine, QFS_REQUEST_SYNC, 0);
   request_simply(engine, QFS_REQUEST_GC, 0);
   wait_until(engine, is_collected, "the tombstones are collected");
   put(engine, "doomed", 30000, 0);
-  delete(engine, "doomed");
+  delete (engine, "doomed");
   take_snapshot(engine, 0);
   for (guint i = 1; i < SMALL_FILES; i += 6)
     put(engine, small(i), file_at(small(i))->size, 0);
@@ -325,7 +325,7 @@ static void change_files(QfsEngine *engine) {
 static void change_files_again(QfsEngine *engine) {
   take_snapshot(engine, 1);
   for (guint i = 2; i < SMALL_FILES; i += 4)
-    delete(engine, small(i));
+    delete (engine, small(i));
   for (guint i = 3; i < SMALL_FILES; i += 8)
     put(engine, small(i), file_at(small(i))->size, 0);
   append(engine, "second/link", 20);
@@ -335,7 +335,7 @@ static void change_files_again(QfsEngine *engine) {
     write_at(engine, "sparse", (guint64)(2 * i + 1) * QFS_CHUNK_SIZE, 16, 0);
   put(engine, "fleeting", 40000, 0);
   request_simply(engine, QFS_REQUEST_SYNC, 0);
-  delete(engine, "fleeting");
+  delete (engine, "fleeting");
 }
 
 void content_write_step(QfsEngine *engine, guint step) {
@@ -346,7 +346,7 @@ void content_write_step(QfsEngine *engine, guint step) {
 
 void content_write_recent(QfsEngine *engine) {
   put(engine, small(5), 70, 0);
-  delete(engine, small(9));
+  delete (engine, small(9));
   add_name(engine, QFS_REQUEST_RENAME, small(17), "second/renamed");
   request_simply(engine, QFS_REQUEST_SYNC, 0);
   put(engine, "recent-1", 600, QFS_WRITE_DURABLE);
@@ -354,7 +354,7 @@ void content_write_recent(QfsEngine *engine) {
   write_at(engine, "large", 512, 1024, QFS_WRITE_PATCH | QFS_WRITE_DURABLE);
   write_at(engine, "patched", 4096, 1024, QFS_WRITE_PATCH);
   put(engine, small(5), 700, QFS_WRITE_DURABLE);
-  delete(engine, "recent-1");
+  delete (engine, "recent-1");
   put(engine, "recent-3", 300, 0);
 }
 
@@ -378,7 +378,7 @@ static void change_randomly(QfsEngine *engine, GRand *rand, const char *path, gu
     set_mode(engine, path, 0600);
     break;
   case 4:
-    delete(engine, path);
+    delete (engine, path);
     break;
   case 5:
     add_name(engine, QFS_REQUEST_RENAME, path, new_path);

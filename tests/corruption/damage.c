@@ -79,7 +79,8 @@ static const Part *choose_part(Plan *plan, guint node, PartKind kind) {
     if (part->kind != kind || (plan->target->is_open && g_str_has_suffix(part->file, "-shm")))
       continue;
     const guint32 tree[] = {salt, by_tree ? part->tree : 0}, place[] = {salt, i};
-    const guint64 rank = qfs_digest(tree, sizeof tree) << 32 | qfs_digest(place, sizeof place) >> 32;
+    const guint64 rank =
+        qfs_digest(tree, sizeof tree) << 32 | qfs_digest(place, sizeof place) >> 32;
     if (best == NULL || rank > best_rank) {
       best = part;
       best_rank = rank;
@@ -95,6 +96,13 @@ static gsize choose_byte(Plan *plan, const Part *part) {
   return part->offset + (where < 2   ? below(plan, MIN(part->len, where == 0 ? 12 : 128))
                          : where < 3 ? part->len - 1 - below(plan, MIN(part->len, 32))
                                      : below(plan, part->len));
+}
+
+/* Two versions of a leaf without cells differ only in unused bytes. */
+static gboolean is_empty_leaf(const Part *part, GBytes *page) {
+  const guint8 *header = g_bytes_get_data(page, NULL);
+  return (part->kind == PART_TABLE_LEAF || part->kind == PART_INDEX_LEAF) && header[0] != 0 &&
+         header[3] == 0 && header[4] == 0;
 }
 
 /* Describes the fault in `edits`. Returns their number, or 0 if the fault would change nothing. */
@@ -131,6 +139,8 @@ static guint plan_edits(Plan *plan, guint node, const Part *part, Fault fault, E
   }
   g_autoptr(GBytes) old = read_range(target->store, node, part->file, edits[0].offset,
                                      g_bytes_get_size(edits[0].bytes));
+  if (fault == FAULT_LOST_WRITE && is_empty_leaf(part, old) && is_empty_leaf(part, edits[0].bytes))
+    return 0;
   return g_bytes_equal(old, edits[0].bytes) ? 0 : fault == FAULT_SWAP ? 2 : 1;
 }
 
@@ -183,7 +193,8 @@ static guint choose_fault(Plan *plan, guint node, const Damage *first, Fault *ou
     if (tries % SIMILAR_TRIES == 0) {
       const gboolean is_similar = first != NULL && tries == 0;
       /* Lost writes on several nodes can outvote the newest copy, so they are not combined. */
-      *out_fault = is_similar ? first->fault : below(plan, on_all_nodes ? FAULT_LOST_WRITE : FAULTS);
+      *out_fault =
+          is_similar ? first->fault : below(plan, on_all_nodes ? FAULT_LOST_WRITE : FAULTS);
       /* The leaves of tables and indexes are the most numerous and most varied pages. */
       const guint draw = below(plan, PART_KINDS + 5);
       kind = is_similar              ? first->part.kind

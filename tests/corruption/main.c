@@ -204,9 +204,8 @@ static void run_case(Case *c, const char *store, GRand *rand) {
       built_store(c->layout, c->moment == AFTER_KILL ? CONTENT_STEPS : CONTENT_STEPS - 1);
   g_autofree char *earlier = built_store(c->layout, g_rand_boolean(rand) ? 0 : 1);
   const Layout layout = layouts[c->layout];
-  const DamageTarget target = {store,           earlier,
-                               layout.nodes,    layout.replicas,
-                               c->moment == WHILE_OPEN, c->on_all_nodes};
+  const DamageTarget target = {
+      store, earlier, layout.nodes, layout.replicas, c->moment == WHILE_OPEN, c->on_all_nodes};
   copy_tree(built, store);
   QfsEngine *engine = c->moment == WHILE_OPEN ? open_store(store, c->layout) : NULL;
   if (c->moment == AFTER_KILL)
@@ -215,7 +214,8 @@ static void run_case(Case *c, const char *store, GRand *rand) {
     write_recent(engine);
 
   const Damage damage = damage_store(&target, rand);
-  const gboolean is_lost_write = damage.fault == FAULT_LOST_WRITE && damage.part.kind < PART_FREE_LEAF;
+  const gboolean is_lost_write =
+      damage.fault == FAULT_LOST_WRITE && damage.part.kind < PART_FREE_LEAF;
   c->fault = damage.fault;
   c->kind = damage.part.kind;
   c->is_damaged = TRUE;
@@ -279,7 +279,8 @@ static void start_case(Case *c, guint number) {
 
 static void print_log(const char *path) {
   g_autofree char *text = NULL;
-  g_auto(GStrv) lines = g_strsplit(g_file_get_contents(path, &text, NULL, NULL) ? text : "", "\n", 0);
+  g_auto(GStrv) lines =
+      g_strsplit(g_file_get_contents(path, &text, NULL, NULL) ? text : "", "\n", 0);
   for (guint i = 0, shown = 0; lines[i] != NULL && (is_verbose || shown < LOG_LINES_SHOWN); i++)
     if (lines[i][0] != '\0' && ++shown > 0)
       printf("#   %s\n", lines[i]);
