@@ -49,6 +49,23 @@ static void test_get_finds_row_missing_on_one_replica(void) {
   harness_free(harness);
 }
 
+static void test_append_ignores_row_outdated_on_one_replica(void) {
+  /* One disk has lost a write and keeps the previous version. An append must not build on that
+   * version, whichever node is asked first. */
+  for (guint node = 1; node <= 3; node++) {
+    Harness *harness = harness_new(3, 3);
+    g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_set_all(3));
+    g_autoptr(QfsRecord) old = qfs_record_ref(harness_row(harness, node, "key"));
+    g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_set_all(3));
+    set_row(harness, node, "key", old);
+    g_assert_cmpint(harness_wait(harness, harness_append_request("key", "er")), ==, QFS_OK);
+    harness_assert_value(harness, "key", "newer");
+    harness_free(harness);
+  }
+}
+
 static void test_write_replaces_corrupt_row(void) {
   /* A write needs the node with a corrupt row for its quorum, and must replace that row. */
   Harness *harness = harness_new(3, 3);
@@ -338,6 +355,8 @@ void directed_corruption_add(void) {
               test_read_of_unrepairable_chunk_fails);
   harness_add("/corruption/unrepairable-record-affects-only-its-key",
               test_unrepairable_record_affects_only_its_key);
+  harness_add("/corruption/append-ignores-row-outdated-on-one-replica",
+              test_append_ignores_row_outdated_on_one_replica);
   harness_add("/corruption/get-finds-row-missing-on-one-replica",
               test_get_finds_row_missing_on_one_replica);
   harness_add("/corruption/write-replaces-corrupt-row", test_write_replaces_corrupt_row);

@@ -111,8 +111,8 @@ typedef void (*QfsFetchDone)(QfsCoordinator *c, QfsStatus status, QfsRecord *rec
 /* Fetches the newest acknowledged version of a key. Fails with QFS_NO_QUORUM if too few replicas
  * are available, or with QFS_IO if the only readable replica cannot read the row. */
 void qfs_fetch(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data);
-/* Like qfs_fetch(), but may answer from the record cache. Used to get the version that a write
- * builds on. */
+/* Like qfs_fetch(), but answers from the record cache or from two replicas. Used to get the version
+ * that a write builds on. */
 void qfs_fetch_base(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data);
 /* Like qfs_fetch(), but also returns a version that was recovered and perhaps never
  * acknowledged. The result must not be shown to users. */

@@ -3,8 +3,11 @@
  * The record comes from memory if a change of the key is in flight, and otherwise from one
  * in-sync node. The key's change counter is compared before and after the read. If it has
  * changed, the read is repeated, so that the result was the newest acknowledged version at some
- * point during the call. The absence of a row is confirmed by a second replica, because a
- * damaged page can hide a row.
+ * point during the call.
+ *
+ * A write that a disk has lost leaves a valid old page, which hides a row or shows an older one. A
+ * second replica is therefore asked if the key has no row, and also if a write will build on the
+ * row, because that write would replace the newer copies. The newer answer wins.
  *
  * If no available node is certain to have the key, a majority read is used. The key's replicas
  * depend on the set of in-sync nodes, so this read needs replies from a majority of the replicas
@@ -17,8 +20,9 @@ typedef struct {
   GRefString *key;
   guint64 hash;
   guint64 counter;
-  QfsNodeSet absent_at; /* Nodes that reported that the key has no row. */
-  QfsNodeSet failed;    /* Nodes whose read failed and that are not asked again. */
+  QfsNodeSet read_at; /* Nodes that have reported the key's row or its absence. */
+  QfsRecord *newest;  /* The newest of those rows, or NULL. */
+  QfsNodeSet failed;  /* Nodes whose read failed and that are not asked again. */
   guint tries;
   gboolean is_corrupt; /* Some node has a corrupt row for the key. */
   gboolean base;       /* The fetch may be answered from the record cache. */
@@ -38,6 +42,7 @@ static void fetch_again(QfsCoordinator *c, gpointer data);
 static void fetch_end(QfsCoordinator *c, Fetch *fetch, QfsStatus status, QfsRecord *record) {
   fetch->done(c, status, record, fetch->data);
   qfs_record_unref(fetch->best);
+  qfs_record_unref(fetch->newest);
   g_ref_string_release(fetch->key);
   g_slice_free(Fetch, fetch);
 }
@@ -87,8 +92,17 @@ gboolean qfs_read_failed(QfsCoordinator *c, guint64 hash, QfsRead *read) {
   return has_others || read->corrupt || (read->bad != NULL && qfs_peers_salvaging(c) != 0);
 }
 
+static void forget_answers(Fetch *fetch) {
+  fetch->read_at = 0;
+  g_clear_pointer(&fetch->newest, qfs_record_unref);
+}
+
 static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   Fetch *fetch = data;
+  const gboolean has_changed =
+      fetch->counter != qfs_key_counter(c, fetch->hash) && !BROKEN(read_counter_not_checked);
+  if (has_changed)
+    forget_answers(fetch);
   if (read->status != QFS_OK) {
     fetch->failed |= qfs_read_bit(read);
     if (!qfs_read_failed(c, fetch->hash, read) && read->status == QFS_IO) {
@@ -102,8 +116,7 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
     fetch_step(c, fetch);
     return;
   }
-  if (fetch->counter != qfs_key_counter(c, fetch->hash) && !BROKEN(read_counter_not_checked)) {
-    fetch->absent_at = 0;
+  if (has_changed) {
     fetch_step(c, fetch);
     return;
   }
@@ -116,13 +129,15 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
       return;
     }
   }
-  if (read->record != NULL) {
-    if (fetch->base)
-      qfs_record_cache_note(c, read->record, fetch->hash);
+  if (read->record != NULL && !fetch->base) {
     fetch_end(c, fetch, QFS_OK, read->record);
     return;
   }
-  fetch->absent_at |= QFS_NODE_BIT(read->node);
+  if (qfs_record_compare(read->record, fetch->newest) > 0) {
+    qfs_record_unref(fetch->newest);
+    fetch->newest = qfs_record_ref(read->record);
+  }
+  fetch->read_at |= QFS_NODE_BIT(read->node);
   fetch_step(c, fetch);
 }
 
@@ -170,7 +185,7 @@ static void majority_decide(QfsCoordinator *c, Fetch *fetch) {
     /* If a replica that is certain to have the key was considered unresponsive but has now
      * replied, read from that replica directly. */
     const QfsNodeSet back = qfs_readable(c, fetch->hash) & fetch->answered &
-                            ~qfs_peers_silent_for_reads(c) & ~fetch->failed & ~fetch->absent_at;
+                            ~qfs_peers_silent_for_reads(c) & ~fetch->failed & ~fetch->read_at;
     if (back != 0 && !BROKEN(get_ignores_recovered_replica))
       fetch_step(c, fetch);
     else
@@ -237,13 +252,16 @@ static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
   }
   QfsNodeSet readable = qfs_readable(c, fetch->hash);
   QfsNodeSet answer = readable & ~qfs_peers_silent_for_reads(c);
-  QfsNodeSet left = answer & ~fetch->failed & ~fetch->absent_at;
-  if (fetch->absent_at != 0 &&
-      (left == 0 ||
-       qfs_set_size(fetch->absent_at) >= (BROKEN(absence_on_one_replica_trusted) ? 1 : 2))) {
-    if (qfs_set_size(fetch->absent_at) >= 2)
+  QfsNodeSet left = answer & ~fetch->failed & ~fetch->read_at;
+  const gboolean is_confirmed = qfs_set_size(fetch->read_at) >= 2;
+  const gboolean trusts_one = fetch->newest != NULL ? BROKEN(write_builds_on_one_replica)
+                                                    : BROKEN(absence_on_one_replica_trusted);
+  if (fetch->read_at != 0 && (left == 0 || is_confirmed || trusts_one)) {
+    if (fetch->newest != NULL)
+      qfs_record_cache_note(c, fetch->newest, fetch->hash);
+    else if (is_confirmed)
       qfs_record_cache_note_absent(c, fetch->key, fetch->hash, fetch->counter);
-    fetch_end(c, fetch, QFS_OK, NULL);
+    fetch_end(c, fetch, QFS_OK, fetch->newest);
     return;
   }
   if (left == 0) {
@@ -259,12 +277,13 @@ static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
   }
   fetch->counter = qfs_key_counter(c, fetch->hash);
   const QfsRead what = {.kind = QFS_READ_RECORD, .key = g_ref_string_acquire(fetch->key)};
-  qfs_ask(c, &what, fetch->hash, answer, fetch->failed | fetch->absent_at, 1, fetch_read, fetch);
+  qfs_ask(c, &what, fetch->hash, answer, fetch->failed | fetch->read_at, 1, fetch_read, fetch);
 }
 
 static void fetch_again(QfsCoordinator *c, gpointer data) {
   Fetch *fetch = data;
-  fetch->absent_at = fetch->failed = fetch->asked = fetch->answered = 0;
+  forget_answers(fetch);
+  fetch->failed = fetch->asked = fetch->answered = 0;
   fetch->tries = 0;
   g_clear_pointer(&fetch->best, qfs_record_unref);
   fetch_step(c, fetch);
