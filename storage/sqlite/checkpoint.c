@@ -31,12 +31,10 @@
 
 #define LOG_SMALL_FRAMES 1024 /* This is 4 MiB with pages of 4 KiB. */
 #define LOG_LOW_SPACE_FRAMES 32
-#define FRAME_BYTES (QFS_PAGE_BYTES + 24) /* A WAL frame is a page plus a 24-byte header. */
 #define LOG_RESERVE_FRAMES 48
 /* One pointer map page (vacuum.c) covers about this many pages. */
 #define PAGES_PER_MAP 800
 #define CHILDREN_MAX 512 /* Upper bound of the number of children of a B-tree page. */
-#define LOG_HEADER_BYTES 32
 #define FILE_SPARE_PAGES 64
 #define FILE_STEP_BYTES (256 * 1024)
 #define LOG_LARGE_FRAMES 2048
@@ -53,7 +51,7 @@ static guint small_frames(const QfsConnection *connection) {
  * change a different pointer map page for each child, so a larger database needs more. */
 static off_t log_reserve(const QfsConnection *connection) {
   const gint64 maps = MIN(connection->pages.all / PAGES_PER_MAP, CHILDREN_MAX);
-  return (LOG_RESERVE_FRAMES + maps) * FRAME_BYTES;
+  return (LOG_RESERVE_FRAMES + maps) * QFS_FRAME_BYTES;
 }
 
 static int on_commit(void *data, sqlite3 *db, const char *schema, int frames) {
@@ -111,7 +109,7 @@ static _Thread_local off_t log_kept;
  * commits, so the WAL header is zeroed before the WAL is shortened (sqlite.org/fileformat2.html,
  * 4.1). */
 int qfs_connection_ftruncate(int fd, off_t length) {
-  static const char no_header[LOG_HEADER_BYTES];
+  static const char no_header[QFS_WAL_HEADER_BYTES];
   struct stat st;
   if (log_kept == 0)
     return ftruncate(fd, length);
@@ -138,13 +136,13 @@ gboolean qfs_connection_is_log_long(const QfsConnection *connection) {
 }
 
 QfsSpace qfs_connection_log_space(const QfsConnection *connection) {
-  return (QfsSpace){.spare = (guint64)connection->log_frames_max * FRAME_BYTES +
+  return (QfsSpace){.spare = (guint64)connection->log_frames_max * QFS_FRAME_BYTES +
                              (guint64)connection->pages.cut_off * QFS_PAGE_BYTES,
-                    .consumed = connection->frames_written * FRAME_BYTES};
+                    .consumed = connection->frames_written * QFS_FRAME_BYTES};
 }
 
 gboolean qfs_connection_check_log(QfsConnection *connection, GError **error) {
-  const gint64 bytes = LOG_HEADER_BYTES + (gint64)connection->log_frames * FRAME_BYTES;
+  const gint64 bytes = QFS_WAL_HEADER_BYTES + (gint64)connection->log_frames * QFS_FRAME_BYTES;
   if (connection->watch == NULL || connection->log_frames == 0 ||
       !qfs_file_watch_is_log_truncated(connection->watch, bytes))
     return TRUE;
