@@ -39,7 +39,7 @@
  *      stable storage, and it can be verified with the salt alone. A power failure cannot damage
  *      that part, so a log whose valid entries end before the offset in any marker is corrupt, and
  *      durable transactions are lost. Damage that also destroys all later markers, such as the
- *      truncation of the file, cannot be told from a power failure before the sync.
+ *      truncation of the file, looks the same as a power failure before the sync.
  *
  * The log is accessed through SQLite's default VFS, like the database.
  *

@@ -81,7 +81,7 @@ G_STATIC_ASSERT(G_N_ELEMENTS(kinds) == QFS_SPARE_KINDS);
 
 /* Extends the time for which the spare space is kept. Consuming a fraction of that space earns the
  * same fraction of REUSE_US. The earned time counts from up to a second ago, so that a trickle of
- * writes cannot postpone each step anew. */
+ * writes cannot postpone every step in turn. */
 static void note_demand(QfsDemand *demand, QfsSpace space, guint64 allowance, gint64 now_us) {
   const double fraction =
       (double)(space.consumed - demand->consumed) / (double)MAX(space.spare, allowance);

@@ -1,6 +1,6 @@
 /* raw_reader.h - reads the rows of a damaged database without SQLite. Private to storage/.
  *
- * SQLite gives up at the first corrupt page. This reader continues, and reports every row that it
+ * SQLite stops at the first corrupt page. This reader continues, and reports every row that it
  * can still decode, including the rows on corrupt pages. The caller must therefore verify each row.
  * The format is described in sqlite.org/fileformat2.html.
  *

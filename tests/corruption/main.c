@@ -43,8 +43,8 @@ typedef struct {
 static const Layout layouts[] = {{5, 3}, {3, 2}, {3, 3}};
 #define LAYOUTS G_N_ELEMENTS(layouts)
 
-typedef enum { WHILE_OPEN, WHILE_CLOSED, AFTER_KILL, MOMENTS } Moment;
-static const char *const moment_names[MOMENTS] = {"open", "closed", "killed"};
+typedef enum { WHILE_OPEN, WHILE_CLOSED, AFTER_KILL, STORE_STATES } StoreState;
+static const char *const state_names[STORE_STATES] = {"open", "closed", "killed"};
 
 typedef enum { READ_FIRST, WRITE_FIRST, SCRUB_FIRST, ORDERS } Order;
 static const char *const order_names[ORDERS] = {"read", "write", "scrub"};
@@ -55,7 +55,7 @@ typedef struct {
   pid_t pid; /* 0 if no case is running in this slot. */
   guint layout;
   gboolean on_all_nodes;
-  Moment moment;
+  StoreState state;
   Order order;
   gboolean is_damaged; /* The next two fields are set. */
   Fault fault;
@@ -201,16 +201,16 @@ static void expect_page_replaced(const char *store, const Damage *damage) {
 
 static void run_case(Case *c, const char *store, GRand *rand) {
   g_autofree char *built =
-      built_store(c->layout, c->moment == AFTER_KILL ? CONTENT_STEPS : CONTENT_STEPS - 1);
+      built_store(c->layout, c->state == AFTER_KILL ? CONTENT_STEPS : CONTENT_STEPS - 1);
   g_autofree char *earlier = built_store(c->layout, g_rand_boolean(rand) ? 0 : 1);
   const Layout layout = layouts[c->layout];
   const DamageTarget target = {
-      store, earlier, layout.nodes, layout.replicas, c->moment == WHILE_OPEN, c->on_all_nodes};
+      store, earlier, layout.nodes, layout.replicas, c->state == WHILE_OPEN, c->on_all_nodes};
   copy_tree(built, store);
-  QfsEngine *engine = c->moment == WHILE_OPEN ? open_store(store, c->layout) : NULL;
-  if (c->moment == AFTER_KILL)
+  QfsEngine *engine = c->state == WHILE_OPEN ? open_store(store, c->layout) : NULL;
+  if (c->state == AFTER_KILL)
     content_write_recent(NULL);
-  if (c->moment == WHILE_OPEN)
+  if (c->state == WHILE_OPEN)
     write_recent(engine);
 
   const Damage damage = damage_store(&target, rand);
@@ -230,7 +230,7 @@ static void run_case(Case *c, const char *store, GRand *rand) {
   }
   const guint64 found = scrub(engine);
   /* In other cases a cache or a log may still have the page, or it may be freed without a read. */
-  if (found == 0 && c->moment == WHILE_CLOSED && c->kind < PART_OVERFLOW && !is_lost_write)
+  if (found == 0 && c->state == WHILE_CLOSED && c->kind < PART_OVERFLOW && !is_lost_write)
     fail("the damage is not counted");
   if (scrub(engine) != found)
     fail("the second scrub finds more damage");
@@ -266,10 +266,10 @@ static gboolean enter_process(Case *c) {
  * damage one node. */
 static void start_case(Case *c, guint number) {
   *c = (Case){.number = number,
-              .moment = number % MOMENTS,
-              .on_all_nodes = number / MOMENTS % 3 == 2,
-              .layout = number / MOMENTS / 3 % LAYOUTS,
-              .order = number / MOMENTS / 3 / LAYOUTS % ORDERS};
+              .state = number % STORE_STATES,
+              .on_all_nodes = number / STORE_STATES % 3 == 2,
+              .layout = number / STORE_STATES / 3 % LAYOUTS,
+              .order = number / STORE_STATES / 3 / LAYOUTS % ORDERS};
   if (!enter_process(c))
     return;
   g_autofree char *store = case_path(c, "");
@@ -301,7 +301,7 @@ static Case *finish_process(Case *slots) {
   if (status != 0 || is_verbose) {
     printf("# case %u (%u/%u, %s, %s, %s first, %s, %s): %s\n", c->number, layouts[c->layout].nodes,
            layouts[c->layout].replicas, c->on_all_nodes ? "all nodes" : "one node",
-           moment_names[c->moment], order_names[c->order],
+           state_names[c->state], order_names[c->order],
            c->is_damaged ? fault_names[c->fault] : "no fault",
            c->is_damaged ? part_names[c->kind] : "no part", status != 0 ? c->failure : "passed");
     print_log(log);
@@ -330,14 +330,14 @@ static gboolean build_all_stores(Case *slots) {
 }
 
 typedef struct {
-  guint by_kind[PART_KINDS][FAULTS], by_moment[PART_KINDS][MOMENTS];
+  guint by_kind[PART_KINDS][FAULTS], by_state[PART_KINDS][STORE_STATES];
   guint run[2][LAYOUTS], failed[2][LAYOUTS]; /* The first index is Case.on_all_nodes. */
   guint stale;
 } Totals;
 
 static void count_case(Totals *totals, const Case *c) {
   totals->by_kind[c->kind][c->fault] += c->is_damaged;
-  totals->by_moment[c->kind][c->moment] += c->is_damaged;
+  totals->by_state[c->kind][c->state] += c->is_damaged;
   totals->run[c->on_all_nodes][c->layout]++;
   totals->failed[c->on_all_nodes][c->layout] += c->failure[0] != '\0';
   totals->stale += c->was_stale;
@@ -345,12 +345,12 @@ static void count_case(Totals *totals, const Case *c) {
 
 static void print_table(const Totals *totals) {
   printf("# %-18s", "first fault in");
-  for (guint i = 0; i < FAULTS + MOMENTS; i++)
-    printf("%8s", i < FAULTS ? fault_names[i] : moment_names[i - FAULTS]);
+  for (guint i = 0; i < FAULTS + STORE_STATES; i++)
+    printf("%8s", i < FAULTS ? fault_names[i] : state_names[i - FAULTS]);
   for (guint kind = 0; kind < PART_KINDS; kind++) {
     printf("\n# %-18s", part_names[kind]);
-    for (guint i = 0; i < FAULTS + MOMENTS; i++)
-      printf("%8u", i < FAULTS ? totals->by_kind[kind][i] : totals->by_moment[kind][i - FAULTS]);
+    for (guint i = 0; i < FAULTS + STORE_STATES; i++)
+      printf("%8u", i < FAULTS ? totals->by_kind[kind][i] : totals->by_state[kind][i - FAULTS]);
   }
   struct rusage usage;
   getrusage(RUSAGE_CHILDREN, &usage);

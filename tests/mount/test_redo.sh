@@ -55,7 +55,7 @@ agreement 3 "all replicas agree after the redo logs were damaged"
 stop_traffic
 
 # A node whose log has lost a durable write must not vouch for an older version while the only other copy is unavailable. With
-# three nodes, node 3 misses the write, node 2 has a damaged log, and node 1 is away.
+# three nodes, node 3 misses the write, node 2 has a damaged log, and node 1 is down.
 unmount_store
 store=$work/three
 mkdir "$work/disk1"

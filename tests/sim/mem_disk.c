@@ -316,7 +316,7 @@ gboolean mem_disk_restore_copy(MemDisk *disk) {
   return TRUE;
 }
 
-/* Empties the disk and returns a new disk with its former contents. */
+/* Empties the disk and returns a new disk with its previous contents. */
 static MemDisk *take_contents(MemDisk *disk) {
   g_assert(!disk->open && disk->undo == NULL);
   MemDisk *other = mem_disk_new(disk->meta.node), old = *disk;

@@ -90,10 +90,11 @@ QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash) {
 }
 
 QfsNodeSet qfs_repair_nodes(const QfsCoordinator *c, const QfsRepair *repair) {
-  const QfsNodeSet holders = qfs_replica_set(c, repair->hash) |
-                             qfs_placement_replica_set(repair->hash, c->view.base, qfs_replicas(c));
+  const QfsNodeSet replicas =
+      qfs_replica_set(c, repair->hash) |
+      qfs_placement_replica_set(repair->hash, c->view.base, qfs_replicas(c));
   const QfsNodeSet others =
-      repair->subjects | (BROKEN(repair_asks_only_readable_nodes) ? 0 : holders);
+      repair->subjects | (BROKEN(repair_asks_only_readable_nodes) ? 0 : replicas);
   return qfs_readable(c, repair->hash) | (others & qfs_peers_alive(c));
 }
 
