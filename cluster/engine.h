@@ -41,7 +41,8 @@ typedef struct {
   /* The store is deleted when the process exits, so nothing is synced to disk. The process must
    * not have another store open. */
   gboolean temporary;
-  /* The caller will not change the store, so no snapshots are deleted to keep their budget. */
+  /* The caller will not change the store. Automatic snapshots are then kept even if they exceed
+   * their limit on disk space (QfsBudget), unless an internal write lacks space. */
   gboolean is_read_only;
   /* Options of the etcd engine, which also uses timeout_ms and `settings`. */
   QfsEtcdConfig etcd;
@@ -75,7 +76,8 @@ typedef struct {
   char *quarantine;
   /* Describes the data that an eviction of the node may discard, or is NULL if there is none. */
   char *eviction_loss;
-  gboolean is_salvaging; /* The node is opening because it is rewriting a corrupt database. */
+  /* TRUE while the node rewrites its corrupt database. Its state is then QFS_NODE_STATE_OPENING. */
+  gboolean is_salvaging;
   char *dir;
   gboolean in_sync;
   gboolean is_full;        /* At the node's last report, its disk had no space for new values. */
@@ -190,8 +192,8 @@ typedef struct {
   gboolean scrub_last_verified;
   /* Number of bad rows that the last scrub found, and number of rows repaired while it ran. */
   guint64 scrub_last_bad, scrub_last_repaired;
-  /* Number of rows for which the last scrub found no good copy, in current files and in old
-   * versions that only snapshots contain. */
+  /* Number of rows for which the last scrub found no good copy. The first field counts rows of
+   * current files, and the second counts rows of old versions that only snapshots contain. */
   guint64 scrub_last_lost, scrub_last_lost_history;
   guint lost_files; /* Number of files that contain data with no good copy left. */
   /* Known paths of the files with lost data, or NULL if they are not reported. */

@@ -261,6 +261,7 @@ enum {
 };
 enum { QFS_RENAME_NOREPLACE = 1 << 0, QFS_RENAME_EXCHANGE = 1 << 1, QFS_RENAME_WHITEOUT = 1 << 2 };
 enum { QFS_SCRUB_VERIFY = 1 << 0 };
+/* Flag of QFS_NODE_EVICT that refuses an eviction that may lose data. */
 enum { QFS_EVICT_ONLY_REDUNDANT = 1 << 0 };
 
 typedef enum {

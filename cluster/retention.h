@@ -21,19 +21,21 @@ G_BEGIN_DECLS
 
 /* The limits on the disk space of automatic snapshots. The smallest one is their budget. */
 typedef enum {
-  QFS_HISTORY_LIMIT_HISTORY_SIZE, /* The setting history_size. */
-  QFS_HISTORY_LIMIT_SIZE,         /* The part of the setting size that the current files leave. */
+  QFS_HISTORY_LIMIT_HISTORY_SIZE, /* The setting `history_size`. */
+  QFS_HISTORY_LIMIT_SIZE,         /* The setting `size` minus the size of the current files. */
   QFS_HISTORY_LIMIT_DISK,         /* The free space that each disk must keep. */
   QFS_HISTORY_LIMIT_WRITE,        /* The space that a waiting write needs. */
 } QfsHistoryLimit;
 
 /* The disk space of automatic snapshots, in bytes for all replicas together. */
 typedef struct {
-  guint64 used, bytes;   /* The space that they use as last measured, and that they may use. */
+  /* `used` is the space that they use, as last measured. `bytes` is the space that they may use. */
+  guint64 used, bytes;
   QfsHistoryLimit limit; /* The limit that determines `bytes`. */
 } QfsBudget;
 
-/* The automatic snapshots that were deleted to keep the budget since the store was opened. */
+/* Counts the automatic snapshots that were deleted, since the store was opened, because they
+ * exceeded their budget. */
 typedef struct {
   guint64 snapshots;
   gint64 at_ms; /* Wall-clock time of the last deletion. Valid only if `snapshots` is not 0. */
@@ -56,8 +58,8 @@ typedef struct {
    * snapshot is measured with this clock, because it never jumps. */
   gint64 uptime_s;
   char *name; /* Name of the snapshot, or NULL for an automatic snapshot. */
-  /* Disk space in bytes of the values that are in the snapshot but no longer in the current store, as
-   * last measured. Only one replica of each value is counted. */
+  /* Disk space in bytes of the values that are in the snapshot but no longer in the current store,
+   * as last measured. Only one replica of each value is counted. */
   guint64 space;
 } QfsSnapshot;
 

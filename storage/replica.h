@@ -225,15 +225,18 @@ typedef struct {
  * come from chunk_list. */
 guint64 qfs_record_disk_bytes(const QfsRecord *record);
 guint64 qfs_chunk_disk_bytes(const QfsChunk *chunk);
+/* Estimated bytes of disk space that a tombstone takes in one replica. */
 #define QFS_TOMBSTONE_DISK_BYTES 160
 
 /* Identifies a row that does not match its checksum. The row's page has passed its own checksum,
  * so the key, chunk id and sequence number are right. */
 typedef struct {
   gboolean is_chunk;
-  char *key;              /* Key of the row, if the row is a record. */
-  QfsChunk chunk;         /* Id of the row, if the row is a chunk. Its `data` is NULL. */
-  QfsRecord *placeholder; /* What is still known of the row, if the row is a record. */
+  char *key;      /* Key of the row, if the row is a record. */
+  QfsChunk chunk; /* Id of the row, if the row is a chunk. Its `data` is NULL. */
+  /* For a corrupt record, a placeholder with the metadata that is still readable
+   * (qfs_record_new_placeholder). NULL for a chunk, and for a lost file that known_damage lists. */
+  QfsRecord *placeholder;
 } QfsBadRow;
 QfsBadRow *qfs_bad_row_copy(const QfsBadRow *bad); /* Returns a new copy. Accepts NULL. */
 void qfs_bad_row_free(QfsBadRow *bad);             /* Accepts NULL. */
@@ -263,7 +266,8 @@ typedef struct {
   gboolean (*record_get)(QfsReplica *self, const char *key, QfsRecord **out_record, GError **error);
   /* Stores `record` unless the same or a newer version is already stored. If the stored row is
    * corrupt or `record` is a placeholder, qfs_record_displaces decides instead, and a record that
-   * is not stored counts as QFS_APPLY_SAME. With `force`, replaces the stored row unconditionally. */
+   * is not stored counts as QFS_APPLY_SAME. With `force`, replaces the stored row
+   * unconditionally. */
   gboolean (*record_apply)(QfsReplica *self, const QfsRecord *record, gboolean force,
                            QfsApplyResult *out_result, GError **error);
   /* Deletes the row of `key`, if there is one, without leaving a tombstone. */
@@ -368,8 +372,9 @@ typedef struct {
    * data. */
   gboolean (*object_records)(QfsReplica *self, QfsObjectId object, GPtrArray *out, GError **error);
 
-  /* Appends to `bad` (as QfsBadRow) at most `limit` of the rows that are known to lack their data.
-   * These are the placeholders of records and chunks, and the current records of lost files. */
+  /* Lists the damage that the replica has already recorded, without searching for more: the
+   * placeholders of records and chunks, and the current records of lost files (record.h). Appends a
+   * new QfsBadRow for each to `bad`, until that array has `limit` elements. */
   gboolean (*known_damage)(QfsReplica *self, guint limit, GPtrArray *bad, GError **error);
 
   /* Stores an intent (the writes of a decided multi-key transaction), replacing any intent with
@@ -406,8 +411,9 @@ typedef struct {
   /* Frees disk space by deleting the quarantined (corrupt and renamed) replicas in this
    * replica's directory. Returns TRUE if there were any. */
   gboolean (*discard_quarantine)(QfsReplica *self);
-  /* Opens the newest quarantined replica in this replica's directory for reading. Returns NULL if
-   * there is none or it cannot be opened. Its rows may be outdated. */
+  /* Opens the newest quarantined replica in this replica's directory for reading. Its rows may be
+   * outdated. The caller must close the result. Returns NULL if there is no such replica or it
+   * cannot be opened. */
   QfsReplica *(*open_quarantine)(QfsReplica *self);
 } QfsReplicaOps;
 

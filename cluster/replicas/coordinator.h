@@ -145,9 +145,9 @@ gboolean qfs_coordinator_is_serving(const QfsCoordinator *coordinator);
 /* Returns FALSE if the store has too few in-sync nodes to serve all requests but a node is
  * catching up, so that waiting would help. Otherwise returns TRUE. */
 gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *coordinator);
-/* Returns TRUE if the store cannot finish starting without more nodes, because the nodes that
- * opened are not a majority, include no in-sync replica, or leave some keys blocked. Such a store
- * cannot make any write durable. */
+/* Returns TRUE if the store cannot finish starting without more nodes. Either the nodes that opened
+ * are not a majority, or they include no in-sync replica, or some keys are unavailable because a
+ * missing node may have newer versions of them. Such a store cannot make any write durable. */
 gboolean qfs_coordinator_is_stuck(const QfsCoordinator *coordinator);
 /* Returns TRUE if no write is in flight, all writes are durable and no background work is
  * pending. */

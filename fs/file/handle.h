@@ -25,8 +25,9 @@
  *       version is never deliberately put into the page cache. The handle's first read(2) pins
  *       the version that a new open would get at that time, and each later pass from offset 0
  *       pins the newest version. The pin ends when the sequential pass reaches the end of the
- *       file, reads at another offset, or pauses for QFS_PIN_US. Until then, the pin follows
- *       in-place changes of its own value, and never moves to a value that has replaced it.
+ *       file, reads at another offset, or pauses for QFS_PIN_US. Until then, the reader sees
+ *       in-place changes (such as an append) to the value that it has pinned. If the whole value is
+ *       replaced, the reader keeps the old value.
  *   H4. The kernel sends RELEASE after close(2) has returned. Any change that arrives after
  *       that RELEASE, to any file, waits until the closed handle's deferred change has been
  *       published.
@@ -177,10 +178,12 @@ GSList *qfs_handle_unpin_locked(QfsHandle *handle, GSList *pins);
 /* Returns TRUE if the handle is pinned to a version of the file's current value, which means
  * that the value has at most been changed in place since that version. */
 gboolean qfs_handle_pins_current_value_locked(const QfsHandle *handle);
-/* Makes an in-place change visible to the readers that are pinned to the current value. Readers
- * of a replaced value are not affected. `continues` is TRUE if the change is a further write of
- * a handle that has replaced the value; any other change makes a partly written value visible to
- * new readers. Returns `pins` with the released versions added. */
+/* Called after an in-place change. Makes the change visible to the readers that are pinned to the
+ * file's current value. Readers that are pinned to a replaced value are not affected. `continues`
+ * is TRUE if the change is a further write by a handle that has replaced the whole value and is
+ * still writing the new one. If it is FALSE, new readers are no longer given the previous value,
+ * even if the new one is only partly written. Returns `pins` with the released versions added; pass
+ * the list to qfs_fs_drop_pins after releasing fs->lock. */
 GSList *qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, gboolean continues, GSList *pins);
 /* Pins `record` (which may be NULL) for the call, so that its chunks are not garbage-collected,
  * and releases the call's previous pin. Returns FALSE, with fs->lock still held, if the engine's

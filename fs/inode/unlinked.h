@@ -24,10 +24,10 @@
  *
  *   O3. The kernel retries an open(2) only once after ESTALE. For a short time after such a
  *       failure, files that are removed from the same directory are therefore preserved as if
- *       they were open. If the retry still finds a detached inode, as it does after a second
- *       `quorumfs put`, an O_RDWR open succeeds as if it had come just before the name was lost.
- *       Such a handle reads the last version, and its writes fail with ESTALE. The first attempt
- *       is refused because the retry usually finds a file that can be written.
+ *       they were open. An O_RDWR open of a detached inode first fails with ESTALE, because the
+ *       retry usually finds the file that now has the name. If that file has also been replaced, as
+ *       by a second `quorumfs put`, the retry succeeds as if it had come just before the name was
+ *       lost. The resulting handle reads the last version, and its writes fail with ESTALE.
  *
  *   O4. chmod, utime, truncate, setxattr and getxattr on a path also identify the file by node
  *       ID. If the caller resolved the name in time, the operation applies to the detached

@@ -4,13 +4,18 @@
  *
  *   # checksum 0123456789abcdef (delete this line if you edit the file)
  *
- * The number is the XXH3 of the rest of the file, seeded with the name of the file's owner. A
- * file of another owner therefore counts as damaged.
+ * The number is the XXH3 of the rest of the file, seeded with the XXH3 of `owner`. The owner is a
+ * string that the caller chooses, such as the store's UUID. A file that was written with a
+ * different owner, for example one copied from another store, therefore counts as damaged.
  *
- * A file without that line is accepted unverified, because an earlier version of quorumfs wrote
- * it or a user edited it. Damage does not pass for such a file. The line comes first, so
- * truncation cannot remove it and leave any content. No file may contain a zero byte. A first line
- * that still has either the beginning or the end of the comment must be right in full.
+ * A file without that line is accepted unverified, because an earlier version of quorumfs wrote it
+ * or a user edited it. Three rules keep a damaged file from being mistaken for such a file:
+ *
+ * - The checksum comes first, so truncation can remove it only by emptying the file. An empty file
+ *   is accepted.
+ * - A file that contains a zero byte counts as damaged.
+ * - A first line that begins with '#' or contains the remark in parentheses must be a correct
+ *   checksum line.
  *
  * Threading: the functions keep no state, and they block on file access.
  */
@@ -26,7 +31,8 @@ G_BEGIN_DECLS
  * EBADMSG if the file is damaged or longer than 1 MiB. */
 char *qfs_checked_read(const char *path, const char *owner);
 /* Replaces `path` with `text` and its checksum, unless the file already has exactly that content.
- * A new file gets mode 0600. Errors are in the domain G_FILE_ERROR. */
+ * `flags` is passed to g_file_set_contents_full, and decides whether the write is atomic and
+ * durable. A new file gets mode 0600. Errors are in the domain G_FILE_ERROR. */
 gboolean qfs_checked_write(const char *path, const char *owner, const char *text,
                            GFileSetContentsFlags flags, GError **error);
 

@@ -48,10 +48,11 @@ G_BEGIN_DECLS
  * a checkpoint syncs so that they can be reused. */
 #define QFS_BLOCKS_PENDING_MAX 256
 
-/* Describes space in a replica's files that can be reused or returned to the file system. */
+/* Describes one kind of space in a replica's files that can be reused or returned to the file
+ * system: free blocks of the chunk file, free pages of the database, or the logs. */
 typedef struct {
   guint64 spare;    /* Bytes that could be returned. */
-  guint64 consumed; /* Bytes of this kind that writes have taken since the replica was opened. */
+  guint64 consumed; /* Total bytes that writes have used since the replica was opened. */
 } QfsSpace;
 
 /* A chunk whose data is in the chunk file, together with the location of that data. */
@@ -70,7 +71,7 @@ static inline guint64 qfs_location_length(guint64 location) {
 
 typedef struct QfsBlocks QfsBlocks;
 
-/* Creates the object for the chunk file of the database at `db_path`, without accessing any file. */
+/* Creates the object for the chunk file of the database at `db_path`. Accesses no file. */
 QfsBlocks *qfs_blocks_new(const char *db_path);
 void qfs_blocks_free(QfsBlocks *blocks); /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsBlocks, qfs_blocks_free)

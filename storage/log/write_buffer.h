@@ -44,8 +44,9 @@ G_BEGIN_DECLS
 QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create, gboolean sync_always,
                             GError **error);
 QfsReplica *qfs_tables_open_reader(const char *dir, GError **error);
-/* Acquires the lock file of the replica in `dir` and returns its descriptor, whose closing releases
- * the lock. On failure returns -1 and sets `error`. */
+/* Locks the lock file of the replica in `dir` and returns its descriptor. The caller closes the
+ * descriptor to release the lock. On failure returns -1 and sets `error`, which is
+ * QFS_REPLICA_ERROR_IO if another process holds the lock. */
 int qfs_tables_lock(const char *dir, guint32 node, GError **error);
 
 G_END_DECLS

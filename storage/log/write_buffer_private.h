@@ -18,8 +18,11 @@ typedef struct {
   gint64 records, tombstones, chunks, value_bytes;
 } QfsBufferChange;
 
-/* The recent demand for one kind of spare space (shrink.c). Times are monotonic. */
+/* Number of kinds of unused space: free blocks of the chunk file, free pages and the logs. */
 #define QFS_SPARE_KINDS 3
+
+/* Tracks how quickly writes reuse one kind of unused space, so that shrink.c can decide when to
+ * return that space to the file system. Times are from g_get_monotonic_time. */
 typedef struct {
   guint64 consumed; /* Value of QfsSpace.consumed when it was last measured. */
   gint64 until_us;  /* The space is kept for reuse until this time. */

@@ -110,7 +110,8 @@ typedef struct {
 /* The object of a lost file, which is a file whose record had no intact copy left. No chunk of this
  * object can be read, and the file can only be deleted or replaced as a whole. */
 #define QFS_LOST_OBJECT ((QfsObjectId){G_MAXUINT64, G_MAXUINT64})
-/* The name of a lost file that stands for lost files whose own names are unknown. */
+/* If corruption has destroyed even the names of some files, a lost file with this name is created
+ * in the affected directories to make the loss visible (storage/sqlite/salvage.h). */
 #define QFS_LOST_FILES_NAME "quorumfs-lost-files"
 
 typedef struct {
@@ -174,10 +175,12 @@ gboolean qfs_record_is_valid(const QfsRecord *record);
 /* Creates a tombstone for `key` with the given timestamp. All other fields are zero or empty. */
 QfsRecord *qfs_record_new_tombstone(const char *key, guint64 timestamp);
 
-/* Creates a placeholder for the corrupt row of `key` that write `seq` stored; 0 means an unknown
- * write. A replica that stores a placeholder reports a corrupt row for the key, so the key never
- * looks absent or older. Apart from its flag, the placeholder is the record of a lost file. It takes
- * its attributes from `head`, which is the row without its data, or NULL if that is corrupt too. */
+/* Creates a placeholder, which is a record that is stored in place of a corrupt row. A replica
+ * reports a stored placeholder as a corrupt row, so the key never looks absent or older. `seq` is
+ * the sequence number of the write that stored the corrupt row, or 0 if it is unknown. `head` is
+ * the row's metadata, from which the timestamp and attributes are copied, or NULL if the metadata
+ * is corrupt too. The result has is_placeholder set and the object QFS_LOST_OBJECT. The caller owns
+ * the reference. */
 QfsRecord *qfs_record_new_placeholder(const char *key, guint64 seq, const QfsRecord *head);
 
 static inline gboolean qfs_object_is_none(QfsObjectId id) {
@@ -233,9 +236,10 @@ gboolean qfs_record_owns(const QfsRecord *record, guint64 number);
  * stands for an absent version, which is older than any other. Sequence numbers are ignored. */
 int qfs_record_compare(const QfsRecord *a, const QfsRecord *b);
 
-/* Returns TRUE if `record` must replace `stored` when either of them is a placeholder. The version
- * of a corrupt row is unknown, so the later write wins. An intact copy of the same write, or of the
- * same timestamp, wins over a placeholder. */
+/* Returns TRUE if `record` must replace `stored`, where at least one of them is a placeholder. The
+ * version of a corrupt row is unknown, so sequence numbers decide. An intact record replaces a
+ * placeholder with the same or a lower sequence number. A placeholder replaces only a row with a
+ * lower sequence number, and never an intact row with the same timestamp. */
 gboolean qfs_record_displaces(const QfsRecord *record, const QfsRecord *stored);
 
 /* Returns the canonical encoding of the record, which is used for checksums and to order

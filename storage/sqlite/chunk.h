@@ -39,8 +39,10 @@ gboolean qfs_chunk_store_search(QfsConnection *connection, gboolean to_the_end, 
 /* Deletes all chunk rows as part of the open transaction. */
 gboolean qfs_chunk_store_wipe(QfsConnection *connection, GError **error);
 
-/* Reads the chunk in the current row into *out, whose data the caller must release. Returns FALSE if
- * the head is corrupt. The chunk has neither data nor a location if its inline data is corrupt. */
+/* Reads the chunk in the statement's current row into *out. The caller must unref out->chunk.data
+ * if it is not NULL. Returns FALSE if the row's metadata (its head) is corrupt. If only the inline
+ * data is corrupt, returns TRUE with neither data nor a location. Data in the chunk file is not
+ * read or verified. */
 gboolean qfs_chunk_row_salvage(sqlite3_stmt *row, QfsLocatedChunk *out);
 /* Appends the placeholders to `bad` (as QfsBadRow) until that has `limit` elements. */
 gboolean qfs_chunk_store_placeholders(QfsConnection *connection, guint limit, GPtrArray *bad,

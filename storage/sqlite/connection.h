@@ -39,8 +39,8 @@ typedef enum {
   QFS_SQL_BEGIN_READ,
   QFS_SQL_BEGIN_WRITE,
   QFS_SQL_COMMIT,
-  QFS_SQL_ROOTS,
-  QFS_SQL_ECHO, /* Returns its parameters as a row, with as many columns as a record has. */
+  QFS_SQL_ROOTS, /* Returns the name and root page of each table and index. */
+  QFS_SQL_ECHO,  /* Returns its parameters as a row, with as many columns as a record has. */
   QFS_SQL_META_SET,
   QFS_SQL_META_ALL,
   QFS_SQL_META_COUNTS,
@@ -56,8 +56,8 @@ typedef enum {
   QFS_SQL_RECORD_HEAD,
   QFS_SQL_RECORD_KIND,
   QFS_SQL_RECORD_PUT,
-  /* Like QFS_SQL_RECORD_PUT, but leaves an existing row unchanged unless its kind and file
-   * number stay the same and it keeps about half of its size or more. */
+  /* Like QFS_SQL_RECORD_PUT, but updates an existing row only if the kind and file number stay the
+   * same, and the new data and extended attributes are at least about half as large as the old. */
   QFS_SQL_RECORD_PUT_SAME_KIND,
   QFS_SQL_RECORD_REMOVE,
   QFS_SQL_RECORD_SCAN_EQUAL,
@@ -103,7 +103,8 @@ extern const char *const qfs_sql_text[QFS_SQL_COUNT];
 
 typedef struct {
   guint64 records, tombstones, value_bytes; /* See QfsReplicaStats for these counters. */
-  /* These cover all rows of the three tables (salvage.h). The digest of an intent's row is its id. */
+  /* Row counts and digests of the tables of records, chunks and intents. A salvage uses them to
+   * verify that it has found every row (salvage.h). The digest of an intent's row is its id. */
   QfsRowSum record_sum, chunk_sum, intent_sum;
   guint64 blocks; /* Minimum number of blocks that the chunk file must have. */
 } QfsCounters;
@@ -225,7 +226,7 @@ gboolean qfs_connection_exec(QfsConnection *connection, const char *sql, GError 
 gboolean qfs_connection_number(QfsConnection *connection, const char *sql, gint64 *out_number,
                                GError **error);
 
-/* Runs SQLite's integrity check, and fails with QFS_REPLICA_ERROR_CORRUPT if that finds a problem. */
+/* Runs SQLite's integrity check. Fails with QFS_REPLICA_ERROR_CORRUPT if it finds a problem. */
 gboolean qfs_connection_check_integrity(QfsConnection *connection, GError **error);
 
 /* These two functions bracket a read transaction, so that several statements see the same state.

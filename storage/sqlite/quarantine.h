@@ -34,11 +34,14 @@ char *qfs_replica_begin_replacement(const char *dir, GError **error);
 /* Deletes an unfinished replacement. */
 void qfs_replica_cancel_replacement(const char *dir);
 /* Deletes the database in `dir` and moves its replacement into place. The replacement must be
- * closed and on stable storage. The redo log and the chunk file stay. */
+ * closed and on stable storage. The redo log and the chunk file stay. Fails with
+ * QFS_REPLICA_ERROR_IO. The old database may then be gone already, in which case
+ * qfs_replica_end_replacement tries again to finish the move. */
 gboolean qfs_replica_replace_database(const char *dir, GError **error);
-/* Gives the database in `dir` and its WAL a second name as a quarantined replica, so that they
- * survive their replacement. Does nothing if a replica is already in quarantine or the file system
- * has no hard links. */
+/* Creates hard links to the database in `dir` and its WAL under the file names of a quarantined
+ * replica, so that both survive qfs_replica_replace_database. `reason` is recorded as the reason
+ * for the quarantine. Does nothing if a replica is already in quarantine or the file system has no
+ * hard links. */
 void qfs_replica_keep_database(const char *dir, const char *reason);
 /* Completes an interrupted replacement if the old database is gone, and otherwise undoes it.
  * Called when a replica is opened. */

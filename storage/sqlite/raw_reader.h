@@ -19,6 +19,7 @@
 
 G_BEGIN_DECLS
 
+/* A row with more columns than this cannot be decoded and is not reported. */
 #define QFS_RAW_COLUMNS_MAX 32
 
 typedef struct {
@@ -56,9 +57,10 @@ guint qfs_raw_reader_schema(QfsRawReader *reader);
 gboolean qfs_raw_reader_walk(QfsRawReader *reader, guint32 root, QfsRawVisit visit, QfsRawVisit gap,
                              gpointer data);
 
-/* Calls `visit` for each row on the intact table leaves that no walk of a tree has reached so far.
- * These are the pages below a lost interior page, those of other tables, and free pages, whose rows
- * may be outdated. */
+/* Calls `visit` for each row on every intact leaf page of a table that no earlier call of
+ * qfs_raw_reader_walk has reached. This finds the rows below a lost interior page. It also reports
+ * rows of tables that were not walked, and outdated rows on free pages, which the caller must
+ * filter out. */
 void qfs_raw_reader_walk_stray_leaves(QfsRawReader *reader, QfsRawVisit visit, gpointer data);
 
 /* Returns the number of distinct corrupt pages that the reader has met so far. */

@@ -29,6 +29,7 @@ typedef struct {
   QfsApplyResult result;
   gboolean stores;   /* TRUE if the new record must be stored. */
   QfsCounted stored; /* Describes the row that is currently stored. */
+  /* TRUE if the stored row is corrupt or is a placeholder. */
   gboolean is_stored_corrupt;
 } QfsVerdict;
 /* Compares `record` with the stored row of its key, without changing the database. */

@@ -44,8 +44,9 @@ void qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record);
 QfsRecord *qfs_row_read(QfsConnection *connection, sqlite3_stmt *row, QfsRowShape shape,
                         GError **error);
 
-/* Returns the whole record in the current row, or its placeholder if only its data is corrupt.
- * Returns NULL if the head is corrupt, so that not even the key can be trusted. */
+/* Returns a new record from the statement's current row, or a new placeholder if only the row's
+ * inline data is corrupt. Returns NULL if the row's metadata (its head) is corrupt, so that not
+ * even the key can be trusted. */
 QfsRecord *qfs_row_salvage(sqlite3_stmt *row);
 
 /* Sets QFS_REPLICA_ERROR_CORRUPT because an index led to an intact row other than the requested

@@ -3,20 +3,23 @@
  * A corrupt page can hide rows, so a replica with such a page cannot be used. A corrupt row is
  * harmless: its readers turn to another replica, and a repair replaces it. The salvage copies every
  * intact row into a new database, and stores a placeholder (record.h, replica.h) for each row that
- * is not intact. The node is then complete again, and still the source of all that it could read.
+ * is not intact. Afterwards no row is hidden, and the node can again serve its intact rows, which
+ * may be the last good copies.
  *
- * This needs the names of the unreadable rows. Each name is stored three times, in the table and in
- * two indexes, and the node's metadata has a digest of all names and versions. The digest proves
- * that a list of names is complete and current, whichever pages it came from. If a name is
- * unreadable in all three places, it is taken from the databases of the other nodes. If they do not
- * have it either, each directory that may have lost a file gets a placeholder named
- * QFS_LOST_FILES_NAME, which makes the loss visible.
+ * To store a placeholder, the salvage needs the row's name, which is the key of a record or the id
+ * of a chunk. Each name is stored three times, in the table and in two indexes, and the node's
+ * metadata has a digest of all names and of the records' sequence numbers. The digest proves that a
+ * list of names is complete and current, whichever pages it came from. If a name is unreadable in
+ * all three places, it is taken from the databases of the other nodes. If they do not have a
+ * record's key either, each directory that may have lost a file gets a placeholder named
+ * QFS_LOST_FILES_NAME, which makes the loss visible. If there are many such directories, only the
+ * root gets one.
  *
  * No other node can supply the node's metadata, so it is stored twice (schema.c).
  *
- * The salvage also converts a database of schema QFS_SCHEMA_OLDEST. It needs disk space for a second
- * copy of the database, and about 100 bytes of memory for each row. The redo log and the chunk file
- * stay as they are. A crash leaves either the old or the new database.
+ * The salvage also converts a database of schema QFS_SCHEMA_OLDEST. It needs disk space for a
+ * second copy of the database, and about 100 bytes of memory for each row. The redo log and the
+ * chunk file stay as they are. A crash leaves either the old or the new database.
  *
  * Threading: this process must not have a connection to the replica open. The call blocks until
  * the database is rewritten, and only one salvage runs at a time in a process.

@@ -34,7 +34,8 @@ void qfs_version_cache_free(QfsVersionCache *versions); /* Accepts NULL. */
 /* Returns the cached entry for `key` (borrowed), or NULL on a cache miss. `versions` may be
  * NULL. */
 const QfsHead *qfs_version_cache_find(const QfsVersionCache *versions, const char *key);
-/* Caches the head of a record that was just stored. */
+/* Caches the timestamp, sequence number, kind and value size of a record that was just stored. If
+ * the record is a placeholder, removes the key's entry instead. */
 void qfs_version_cache_note(QfsVersionCache *versions, const QfsRecord *record);
 /* Notes that a lookup found no row. Returns TRUE for one in eight such lookups. The caller
  * should then query the empty key range around the missing key and cache that range. */

@@ -45,9 +45,12 @@ gboolean qfs_history_may_lack(const QfsCoordinator *c, guint64 position, const c
 /* Returns TRUE if enough nodes can be read and written to create or delete snapshots and to
  * delete unneeded historical versions. */
 gboolean qfs_history_may_work(const QfsCoordinator *c);
-/* Starts deleting a snapshot. `is_urgent` means that its disk space is needed soon. */
+/* Marks the snapshot for deletion, which then proceeds in the background. With `is_urgent`, the
+ * deletion and the sweep that frees its disk space are started without the usual delays. */
 void qfs_snapshot_delete(QfsCoordinator *c, QfsSnapshotEntry *kept, gboolean is_urgent);
-/* Returns TRUE while snapshots are being deleted, or their versions are urgently collected. */
+/* Returns TRUE while disk space is being freed: a snapshot is being deleted, an urgent sweep
+ * (qfs_sweep_want) has not finished, or large values are queued to be searched for unneeded
+ * chunks. */
 gboolean qfs_history_is_collecting(const QfsCoordinator *c);
 
 /* Called before each change to the store. Schedules the next automatic snapshot. Before the
@@ -62,12 +65,15 @@ void qfs_history_keys_lost(QfsCoordinator *c);
 
 /* ---- budget.c ---- */
 
-/* Returns the disk space that automatic snapshots use and may use. */
+/* Returns the disk space that automatic snapshots use, and their budget, which is the space that
+ * they may use. The budget is G_MAXUINT64 if no limit applies. */
 QfsBudget qfs_budget(const QfsCoordinator *c);
-/* Takes the next step in shortening the history, if it exceeds its budget. */
+/* If the automatic snapshots exceed their budget, takes the next step towards deleting the oldest
+ * of them. QfsBudgetState lists the steps. */
 void qfs_budget_consider(QfsCoordinator *c);
-/* Called each time that a write lacks disk space. If history can free any, this lowers the budget
- * and makes the write wait. */
+/* Called each time that a write lacks disk space. If deleting automatic snapshots or old versions
+ * may free some space, notes that a write is waiting for it. While a write waits, the budget is
+ * computed as if the disks had no free space. */
 void qfs_budget_out_of_space(QfsCoordinator *c);
 /* Notes that the deletion of old snapshots has made progress in freeing disk space, and extends
  * the deadlines of the writes that wait for that space. */

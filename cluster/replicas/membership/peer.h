@@ -124,8 +124,8 @@ void qfs_peer_storage_failed(QfsCoordinator *c, QfsPeer *peer, const char *reaso
 /* Records what a reply says about a quarantined replica of the node. */
 void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
 /* Returns TRUE if the reply reports success, and otherwise handles its error. QFS_IO starts a
- * repair if only one row is corrupt, and is otherwise passed to qfs_peer_storage_failed. After QFS_NO_SPACE the node stays up, and
- * the caller must retry or do without it. */
+ * repair if only one row is corrupt, and is otherwise passed to qfs_peer_storage_failed. After
+ * QFS_NO_SPACE the node stays up, and the caller must retry or do without it. */
 gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
 /* Like qfs_peer_reply_ok, for a caller that needs this particular node and does not retry.
  * QFS_NO_SPACE therefore also fails the node. Returns FALSE if `reply` is NULL. */

@@ -39,7 +39,8 @@ void qfs_node_free(QfsNode *node); /* Closes the replica and frees the node. Acc
  * to HELLO. `reason` is NULL if no replica is in quarantine. is_new is TRUE if the quarantine
  * happened since the node was asked to start. */
 void qfs_node_note_quarantine(QfsNode *node, const char *reason, gboolean is_new);
-/* Records that a salvage has just met this many corrupt pages, for the next reply to HELLO. */
+/* Records the number of corrupt pages that were found while the node's database was rewritten
+ * (storage/sqlite/salvage.h). The next reply to HELLO reports them in salvaged_pages. */
 void qfs_node_note_salvage(QfsNode *node, guint pages);
 /* Returns the watch that detects outside changes to the replica's file, or NULL if there is
  * none. */
@@ -55,7 +56,9 @@ void qfs_node_handle(QfsNode *node, GPtrArray *batch);
 /* Returns TRUE if a node with these statistics refuses even values of a few KiB. `files` is the
  * number of replica databases that may share its disk. */
 gboolean qfs_node_stats_are_full(const QfsReplicaStats *stats, guint files);
-/* Returns the free bytes that a node with these statistics needs in order not to be nearly full. */
+/* Returns the number of free bytes below which a node with these statistics counts as nearly full.
+ * The node's disk may have to hold `replicas` copies of each write and may be shared by `files`
+ * replica databases. */
 guint64 qfs_node_stats_headroom(const QfsReplicaStats *stats, guint files, guint replicas);
 /* Returns TRUE if a node with these statistics refuses the largest writes, or will after one
  * more such write. */
@@ -66,8 +69,9 @@ gboolean qfs_node_stats_have_space(const QfsReplicaStats *stats, gsize payload, 
                                    guint files);
 /* Does one bounded step of background work: checkpoints the log, returns unused space to the file
  * system, continues a requested check of the database and removes garbage chunk rows. Returns the
- * microseconds after which the next step is due even if no request arrives. That is 0 if more work
- * remains now, or QFS_WAIT_FOREVER. */
+ * delay in microseconds after which to call this again even if no request arrives. The delay is 0
+ * if the next step is due now, and QFS_WAIT_FOREVER if none is due before the next request. An
+ * unfinished check of the database does not shorten the delay. */
 gint64 qfs_node_idle(QfsNode *node);
 
 G_END_DECLS

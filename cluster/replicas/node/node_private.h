@@ -32,8 +32,9 @@ struct QfsNode {
   /* TRUE if a corrupt replica was set aside (quarantined) since the node was asked to start. */
   gboolean is_quarantine_new;
   guint salvaged_pages; /* Corrupt pages that no reply to HELLO has reported yet. */
-  /* The ids of the checks of the database (QFS_MESSAGE_VERIFY_PAGES) that were last requested, that
-   * is running, and that last passed. 0 means none. */
+  /* Each request to check the database (QFS_MESSAGE_VERIFY_PAGES) has an id. These are the highest
+   * id requested, the id of the running check, and the id of the last check that passed. 0 means
+   * none. */
   guint64 verify_wanted, verify_running, verify_passed;
   /* Estimate of the usable disk space in bytes. The node checks the disk again when the estimate
    * falls to SPACE_RESERVE. */

@@ -83,7 +83,8 @@ typedef struct {
 QfsRead *qfs_read_new(QfsReadKind kind, guint node);
 void qfs_read_free(QfsRead *read);  /* Frees the read and its contents. Accepts NULL. */
 void qfs_read_clear(QfsRead *read); /* Frees the contents of the read but not the struct itself. */
-/* Returns TRUE if the result of a successful CHUNKS read includes a chunk that has no row. */
+/* Returns TRUE if the node had no row for at least one of the requested chunks. `read` must be a
+ * CHUNKS read that succeeded. */
 gboolean qfs_read_has_holes(const QfsRead *read);
 /* Executes `read` on the read connection `replica` and fills in the result. Blocks on the disk.
  * Returns FALSE if the read failed with QFS_IO for a reason other than a single corrupt row. The

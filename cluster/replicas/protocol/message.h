@@ -17,11 +17,11 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  /* Opens a session with a node. The reply has the node's metadata in `meta`. If the node has
-   * set aside (quarantined) a damaged replica, `quarantine` gives the reason, and `more` is TRUE
-   * if the node did so just now. bad_rows lists up to QFS_KNOWN_DAMAGE_MAX rows that are known to
-   * lack their data. With `salvage`, the node first rewrites its database (salvage.h), at most once
-   * per incarnation. */
+  /* Opens a session with a node. The reply has the node's metadata in `meta`. If the node has set
+   * aside (quarantined) a damaged replica, `quarantine` gives the reason, and `more` is TRUE if the
+   * node did so just now. The reply's bad_rows lists the node's placeholders and lost files (see
+   * known_damage in storage/replica.h). If the request sets `salvage`, the node first rewrites its
+   * database (storage/sqlite/salvage.h), at most once per incarnation. */
   QFS_MESSAGE_HELLO,
   /* Asks the node to store a durable promise that it will refuse epochs older than `id`. If
    * `force` is set, the replica's contents count as usable, and `id` also becomes the replica's
@@ -53,13 +53,14 @@ typedef enum {
   /* Reads the chunk row with exactly the object, index and version of chunks[0]. The reply has
    * it in chunks[0], or has no chunks. */
   QFS_MESSAGE_CHUNK_GET,
-  /* Returns up to `limit` records in sequence-number order, starting after (after_seq, `key`).
-   * The reply sets `more` if others follow. A corrupt row fails the request, unless the request
-   * sets with_placeholders. The reply then has a placeholder for the row, and lists it in bad_rows. */
+  /* Returns up to `limit` records in sequence-number order, starting after (after_seq, `key`). The
+   * reply sets `more` if others follow. A corrupt row fails the request, unless the request sets
+   * with_placeholders. The reply then has a placeholder for the row, and lists it in bad_rows. */
   QFS_MESSAGE_SCAN_RECORDS,
   /* Returns up to `limit` chunk rows in sequence-number order, starting after after_seq and the
    * optional chunks[0]. with_data includes their bytes, and with_count fills in n_records and
-   * n_chunks. The reply sets `more` if others follow. Corrupt rows are handled as in SCAN_RECORDS. */
+   * n_chunks. The reply sets `more` if others follow. Corrupt rows are handled as in
+   * SCAN_RECORDS. */
   QFS_MESSAGE_SCAN_CHUNKS,
   /* Returns, in `intents`, all intents (decisions of multi-key transactions) that the node has
    * stored. */
@@ -85,8 +86,8 @@ typedef enum {
   /* Checks that the node works. The reply has the replica's statistics in `stats`. */
   QFS_MESSAGE_PING,
   /* Reads the record of `key`, or the exact chunk row chunks[0] if one is given. If the row is
-   * corrupt, the reply describes it in `bad` and has its fingerprint in `fingerprint`. The
-   * reply then also has the quarantined replica's copy of the row, if that is readable. */
+   * corrupt, the reply describes it in `bad` and has its fingerprint in `fingerprint`. Any row in
+   * such a reply is the copy from the node's quarantined replica, and may be outdated. */
   QFS_MESSAGE_INSPECT,
   /* Replaces the corrupt row of `key` whose fingerprint is `fingerprint` with records[0], or
    * removes the row if no record is given. The reply sets `more` if the row was replaced.
@@ -121,8 +122,9 @@ typedef enum {
   /* Returns up to `limit` records after `key` and up to `until`, without inline data and
    * skipping corrupt rows. If the reply sets `more`, the node stopped at the reply's `until`. */
   QFS_MESSAGE_WALK,
-  /* Asks the node to check its database as it is on the disk, once for each `id`. The node does so
-   * in the background, and the reply sets `more` until the check has passed. */
+  /* Asks the node to check its database as it is on the disk (storage/sqlite/verify.h). The check
+   * runs in the background, and the reply sets `more` if it has not passed yet. The sender polls by
+   * repeating the request with the same `id`. Only a higher `id` starts a new check. */
   QFS_MESSAGE_VERIFY_PAGES,
   /* Checks that the node is reachable. The transport answers at once without involving the node,
    * so a slow disk does not delay the reply. */
@@ -130,6 +132,7 @@ typedef enum {
   QFS_MESSAGE_TYPES,
 } QfsMessageType;
 
+/* Maximum number of bad_rows in a reply to HELLO. */
 #define QFS_KNOWN_DAMAGE_MAX 1000
 
 typedef enum {
@@ -194,7 +197,7 @@ typedef struct {
   guint limit;
   gboolean more;
   gboolean force, durable, with_data, with_placeholders, salvage;
-  /* In a reply to HELLO, the number of corrupt pages that were salvaged since the last such reply. */
+  /* In a reply to HELLO, the number of corrupt pages salvaged since the previous such reply. */
   guint salvaged_pages;
   /* TRUE if a SCAN_CHUNKS request also asks for the numbers of remaining rows. */
   gboolean with_count;

@@ -18,14 +18,17 @@
 
 G_BEGIN_DECLS
 
-/* Queues the repair of a row on `peer` that does not match its checksum, and logs `reason` unless
- * that is NULL. */
+/* Queues the repair of a row on `peer` that does not match its checksum. If the queue is full,
+ * schedules a scrub instead. `reason`, which may be NULL, is logged unless the damage is known
+ * already. The arguments are borrowed. */
 void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad, const char *reason);
 /* Queues and logs the repair of each corrupt row that a node lists in its reply. */
 void qfs_repair_bad_rows(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
 /* Queues the repair of the placeholders and lost files that a node lists in its reply to HELLO. */
 void qfs_repair_known_damage(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
-/* Called for each write that is sent. Keeps track of a lost file that is renamed or linked. */
+/* Called for each write that is sent. If the write stores the record of a lost file
+ * (QFS_LOST_OBJECT), as a rename or link of such a file does, queues a repair of that key. The
+ * repair then reports the loss under the file's new name. */
 void qfs_repair_note_write(QfsCoordinator *c, const QfsMessage *message);
 /* Queues a repair of `key`, whose replicas appeared to differ when they were compared without
  * the key's lock. */
@@ -41,22 +44,27 @@ struct QfsRepair {
   /* Nodes that have ever reported the row as corrupt. Unlike `reported`, this set is never
    * cleared. */
   QfsNodeSet ever_reported;
-  QfsNodeSet repaired; /* Nodes whose record has been counted as repaired. */
+  /* Nodes whose copy of the record is already included in the statistic repaired_records. */
+  QfsNodeSet repaired;
   gboolean missing; /* The chunk row belongs to a record, and some replica appeared to lack it. */
   /* For a chunk row: the key of the file that owns it, or NULL if no owner has been found. */
   char *file;
-  gboolean lost;        /* The last inspection found no good copy of the row. */
-  gboolean awaits_node; /* Only a node that is not in sync could still have the record. */
+  gboolean lost; /* The last inspection found no good copy of the row. */
+  /* TRUE if some attempt has found no good copy of the record while a replica that may have one
+   * could not be read. The flag is never cleared. */
+  gboolean awaits_node;
   gboolean running;
   gint64 at_us;
   guint tries;
 };
-/* The chance that a replica which cannot be read now still supplies a good copy of a row. */
+/* Tells whether a repair that found no good copy of a row can expect one from a replica that cannot
+ * be read at the moment. */
 typedef enum {
   QFS_HOPE_NONE,  /* Every replica can be read or has been evicted. */
   QFS_HOPE_LATER, /* Some replica is unavailable. */
   QFS_HOPE_SOON,  /* Some replica is being salvaged or is catching up. */
 } QfsHope;
+/* Returns the QfsHope for the rows with this placement hash. */
 QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash);
 /* Returns the nodes that a repair inspects: the replicas, even if they are catching up, their
  * stand-ins, and the nodes that reported the row. */
@@ -74,13 +82,15 @@ void qfs_repairs_recheck_key(QfsCoordinator *c, const char *key);
 /* Returns the paths of all files that have data without a good copy, each path once. The caller
  * owns the array of strings. */
 GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c);
-/* Returns how many of those files have a replica of the affected data on `node`. */
+/* Returns the number of files in qfs_repairs_lost_files() for which `node` is a replica of the lost
+ * data. */
 guint qfs_repairs_lost_files_on(const QfsCoordinator *c, guint node);
 /* Returns the number of rows of current files that have no good copy. */
 guint qfs_repairs_lost_rows(const QfsCoordinator *c);
 /* Returns TRUE if the repair of some record is queued or running. */
 gboolean qfs_repairs_have_records(const QfsCoordinator *c);
-/* Returns TRUE if the record of `key` is being repaired, and that may succeed without another node. */
+/* Returns TRUE if a repair of the record of `key` is queued or running and is worth waiting for,
+ * because the store can be written and the repair has not had to wait for an unreadable replica. */
 gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key);
 void qfs_repairs_clear(QfsCoordinator *c);
 /* ---- Searching for damage and differences: scrub.c, compare_range.c ---- */

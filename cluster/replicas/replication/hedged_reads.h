@@ -58,8 +58,10 @@ guint qfs_pick(QfsCoordinator *c, guint64 hash, QfsNodeSet among);
 static inline QfsNodeSet qfs_read_bit(const QfsRead *read) {
   return read->node != 0 ? QFS_NODE_BIT(read->node) : 0;
 }
-/* Starts the repair of the corrupt row or database that made a read fail. After any other storage
- * failure the node is closed, unless it `is_needed` because no other node can take its place. */
+/* Handles a read that failed with QFS_IO. A corrupt row is queued for repair, and a corrupt
+ * database is salvaged. Any other storage failure closes the node, unless `is_needed` says that no
+ * other node can take its place. Does nothing for any other status, or if the node is no longer in
+ * sync or has restarted since the read. */
 void qfs_read_report(QfsCoordinator *c, const QfsRead *read, gboolean is_needed);
 /* Reports a failed read of the rows with this hash (qfs_read_report). Returns TRUE if the caller
  * should try again, because another node can serve the read or will be able to after a salvage. */

@@ -75,9 +75,9 @@ typedef struct {
   guint64 seq;
 } QfsSweepCandidate;
 
-/* The steps in shortening the history (history/budget.c). They follow each other in this order.
- * BUDGET_MEASURING is skipped if the last measurement is current, and it returns to BUDGET_IDLE if
- * history turns out to be within its budget. */
+/* The steps in deleting automatic snapshots that exceed their budget (history/budget.c). The steps
+ * follow each other in this order. BUDGET_MEASURING is skipped if the last measurement is current,
+ * and it returns to BUDGET_IDLE if the snapshots turn out to be within their budget. */
 typedef enum {
   BUDGET_IDLE,
   BUDGET_MEASURING, /* History seems to exceed its budget, and a sweep measures it again. */
@@ -87,8 +87,9 @@ typedef enum {
 
 typedef struct {
   QfsBudgetState state;
-  /* In BUDGET_RETURNING: the next sync round to wait for, the smallest total size in bytes that the
-   * nodes have reported, and the number of rounds since that report. */
+  /* BUDGET_RETURNING ends when the nodes' files have stopped shrinking. The nodes report their
+   * sizes in each sync round. `round` is the next round to wait for, least_bytes is the smallest
+   * total size so far, and steady_rounds counts the rounds since least_bytes last decreased. */
   guint64 round, least_bytes;
   guint steady_rounds;
 } QfsBudgetProgress;
@@ -173,8 +174,10 @@ void qfs_history_preserve(QfsCoordinator *c, const QfsRecord *version);
  * only one record and later its tombstone. Takes ownership of `records`. May be called only
  * while the store accepts writes. */
 guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records);
-/* Notes that an acknowledged write has replaced `version`, which may be NULL. `snapshot` was the
- * newest snapshot when the write was sent. */
+/* Called when an acknowledged write has replaced `version`, which may be NULL. If that version may
+ * share chunks with a snapshot, requests a sweep to measure the snapshots' disk space again.
+ * `snapshot` is the position of the newest snapshot when the write was sent, or 0 if there was
+ * none. */
 void qfs_history_note_replaced(QfsCoordinator *c, const QfsRecord *version, guint64 snapshot);
 /* Queues the large value `object` to be searched for chunks that no record needs any more after
  * operation `seq`. */

@@ -38,9 +38,9 @@ void qfs_directory_note(QfsCoordinator *c, const QfsRecord *record);
 char *qfs_key_path(const QfsCoordinator *c, const char *key);
 /* Receives the path from qfs_key_find_path(). `path` is borrowed. */
 typedef void (*QfsPathDone)(QfsCoordinator *c, const char *path, gpointer data);
-/* Like qfs_key_path(), but first fetches the key's ancestor directories, and one of the names of a
- * file with hard links. `done` is called once, possibly before this function returns. If it is NULL,
- * the call only prepares later calls of qfs_key_path(). */
+/* Like qfs_key_path(), but first fetches the key's ancestor directories and, for a file with hard
+ * links, one of its names. `done` is called once, possibly before this function returns. If `done`
+ * is NULL, the call only caches what it fetches, for later calls of qfs_key_path(). */
 void qfs_key_find_path(QfsCoordinator *c, const char *key, QfsPathDone done, gpointer data);
 
 /* The directory locks (claims) that one transaction holds until qfs_claims_end(). A zeroed

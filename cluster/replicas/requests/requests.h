@@ -43,8 +43,9 @@ void qfs_op_change(QfsCoordinator *c, QfsRequest *request, QfsInternalDone done,
  * is NULL, to stable storage on a write quorum. `done` is NULL for a user's request. */
 void qfs_op_sync(QfsCoordinator *c, QfsRequest *request, QfsInternalDone done, gpointer data);
 
-/* Returns TRUE if some repair is queued that has not failed to find a good copy yet. A read that met
- * corrupt rows on all nodes should then wait in c->repair.waiters. */
+/* Returns TRUE if a queued or running repair, of any row, may still succeed. Repeated checks of
+ * rows that are already known to be lost do not count. If this returns TRUE, a read that met
+ * corrupt rows on all nodes should wait in c->repair.waiters instead of failing. */
 gboolean qfs_repairs_are_hopeful(const QfsCoordinator *c);
 /* Handles a failed read of chunks. Returns TRUE if the caller may try another node. Otherwise the
  * operation has been answered with the error, or will be resumed after a repair. */

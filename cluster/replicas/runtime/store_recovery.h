@@ -1,10 +1,11 @@
 /* store_recovery.h - recovers a store's configuration from its nodes when store.conf is damaged
  * or lost, or the whole store directory is lost.
  *
- * Each node's copy of store.conf names the directories of the other nodes, so finding one node
- * is enough to find them all. A copy counts only if it is intact and belongs to the same store as
- * the replica next to it. Without such a copy, a majority of the replicas can stand in for a lost
- * store.conf. It cannot for a damaged one, because the settings would be dropped without the
+ * Each node's copy of store.conf names the directories of the other nodes, so finding one node is
+ * enough to find them all. A copy counts only if it is intact and belongs to the same store as the
+ * replica next to it. If there is no such copy and store.conf is missing, the configuration is
+ * reconstructed from a majority of the replicas. If there is no such copy and store.conf is
+ * damaged, the recovery fails, because it would discard the settings in that file without the
  * user's consent.
  *
  * The caller must hold the store's lock and have no replica open. Only qfs_store_load_conf and
@@ -23,12 +24,13 @@ G_BEGIN_DECLS
 gboolean qfs_store_load_conf(const char *dir, QfsStoreConf *out, gboolean *out_found,
                              char **out_damage, GError **error);
 
-/* Reconstructs the configuration of the store in `dir`. Looks for nodes in the directories that
- * the user gave, in the default directories, and wherever the copies of store.conf point.
- * `named[i]` is the directory given for node i + 1, or NULL. Sets *out_found to FALSE if no
- * replica exists. If too few replicas exist, returns FALSE with an error that names the missing
- * nodes. `damage` is the result of qfs_store_load_conf; if it is not NULL, finding no copy is an
- * error too. The settings are left to qfs_store_adopt_newer_settings. */
+/* Reconstructs the configuration of the store in `dir`. Looks for nodes in the directories that the
+ * user gave, in the default directories, and wherever the copies of store.conf point. `named[i]` is
+ * the directory given for node i + 1, or NULL. Sets *out_found to FALSE if no replica exists. If
+ * too few replicas exist, returns FALSE with an error that names the missing nodes. `damage` is
+ * *out_damage of qfs_store_load_conf. If it is not NULL, the function also fails if no node has an
+ * intact copy of store.conf. *out receives no settings; the caller gets them with
+ * qfs_store_adopt_newer_settings. */
 gboolean qfs_store_recover_conf(const char *dir, char *const *named, const char *damage,
                                 QfsStoreConf *out, gboolean *out_found, GError **error);
 
