@@ -23,6 +23,7 @@ typedef struct {
   QfsNodeSet read_at; /* Nodes that have reported the key's row or its absence. */
   QfsRecord *newest;  /* The newest of those rows, or NULL. */
   QfsNodeSet failed;  /* Nodes whose read failed and that are not asked again. */
+  guint awaited;      /* Number of replies that the current read still needs. */
   guint tries;
   gboolean is_corrupt; /* Some node has a corrupt row for the key. */
   gboolean base;       /* The fetch may be answered from the record cache. */
@@ -97,13 +98,26 @@ static void forget_answers(Fetch *fetch) {
   g_clear_pointer(&fetch->newest, qfs_record_unref);
 }
 
+/* Returns TRUE if the newest row may have been recovered without ever being acknowledged. Such a
+ * version must not be shown while too few replicas are left to form a write quorum. */
+static gboolean may_be_unacknowledged(QfsCoordinator *c, const Fetch *fetch) {
+  if (fetch->newest == NULL || fetch->newest->seq <= c->durable_mark || fetch->any)
+    return FALSE;
+  const QfsNodeSet replica_set = qfs_replica_set(c, fetch->hash) & qfs_peers_in(c, PEER_TRUSTED);
+  return qfs_set_size(replica_set) < qfs_write_quorum(qfs_replicas(c));
+}
+
 static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   Fetch *fetch = data;
-  const gboolean has_changed =
-      fetch->counter != qfs_key_counter(c, fetch->hash) && !BROKEN(read_counter_not_checked);
-  if (has_changed)
-    forget_answers(fetch);
-  if (read->status != QFS_OK) {
+  if (read->status == QFS_OK) {
+    if (qfs_record_compare(read->record, fetch->newest) > 0) {
+      qfs_record_unref(fetch->newest);
+      fetch->newest = qfs_record_ref(read->record);
+    }
+    fetch->read_at |= QFS_NODE_BIT(read->node);
+    if (--fetch->awaited > 0)
+      return;
+  } else {
     fetch->failed |= qfs_read_bit(read);
     if (!qfs_read_failed(c, fetch->hash, read) && read->status == QFS_IO) {
       g_autofree char *path = qfs_key_path(c, fetch->key);
@@ -113,32 +127,15 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
       return;
     }
     fetch->is_corrupt |= read->bad != NULL;
+  }
+  if (fetch->counter != qfs_key_counter(c, fetch->hash) && !BROKEN(read_counter_not_checked))
+    forget_answers(fetch);
+  if (may_be_unacknowledged(c, fetch))
+    fetch_unknown(c, fetch);
+  else if (fetch->newest != NULL && !fetch->base)
+    fetch_end(c, fetch, QFS_OK, fetch->newest);
+  else
     fetch_step(c, fetch);
-    return;
-  }
-  if (has_changed) {
-    fetch_step(c, fetch);
-    return;
-  }
-  if (read->record != NULL && read->record->seq > c->durable_mark && !fetch->any) {
-    /* This version may have been recovered without ever being acknowledged. It must not be shown
-     * while too few replicas are left to form a write quorum. */
-    QfsNodeSet replica_set = qfs_replica_set(c, fetch->hash) & qfs_peers_in(c, PEER_TRUSTED);
-    if (qfs_set_size(replica_set) < qfs_write_quorum(qfs_replicas(c))) {
-      fetch_unknown(c, fetch);
-      return;
-    }
-  }
-  if (read->record != NULL && !fetch->base) {
-    fetch_end(c, fetch, QFS_OK, read->record);
-    return;
-  }
-  if (qfs_record_compare(read->record, fetch->newest) > 0) {
-    qfs_record_unref(fetch->newest);
-    fetch->newest = qfs_record_ref(read->record);
-  }
-  fetch->read_at |= QFS_NODE_BIT(read->node);
-  fetch_step(c, fetch);
 }
 
 /* ---- Majority read ---- */
@@ -277,7 +274,11 @@ static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
   }
   fetch->counter = qfs_key_counter(c, fetch->hash);
   const QfsRead what = {.kind = QFS_READ_RECORD, .key = g_ref_string_acquire(fetch->key)};
-  qfs_ask(c, &what, fetch->hash, answer, fetch->failed | fetch->read_at, 1, fetch_read, fetch);
+  const gboolean needs_two =
+      fetch->base && fetch->read_at == 0 && !BROKEN(write_builds_on_one_replica);
+  fetch->awaited = MIN(needs_two ? 2 : 1, qfs_set_size(left));
+  qfs_ask(c, &what, fetch->hash, answer, fetch->failed | fetch->read_at, fetch->awaited, fetch_read,
+          fetch);
 }
 
 static void fetch_again(QfsCoordinator *c, gpointer data) {
