@@ -186,28 +186,14 @@ gboolean qfs_chunk_store_put_located(QfsReplica *replica, const QfsLocatedChunk 
   return put(connection, &located->chunk, located->checksum, located->location, error);
 }
 
-static void fail_unreadable(QfsConnection *connection, GError **error) {
-  qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error,
-                           "cannot read the chunk data file");
-}
-
-/* Reads chunk data from the chunk file. Returns NULL if the data is unavailable, and sets
- * `error` only if the cause was an I/O error. */
-static GBytes *read_location(QfsConnection *connection, guint64 location, GError **error) {
-  gboolean failed = FALSE;
-  GBytes *data = qfs_blocks_read(connection->blocks, location, &failed);
-  if (failed)
-    fail_unreadable(connection, error);
-  return data;
-}
-
 static gboolean is_sum(const QfsChunk *chunk, guint64 checksum) {
   return chunk->data != NULL &&
          (BROKEN(storage_chunk_unchecked) || checksum == qfs_chunk_checksum(chunk, chunk->data));
 }
 
 /* Records `chunk` as the latest corrupt row and sets QFS_REPLICA_ERROR_BAD_ROW. Always returns
- * FALSE. */
+ * FALSE. Data that the disk cannot read counts as corrupt too, so that a bad sector costs one chunk
+ * and not the whole node. */
 static gboolean fail_bad(QfsConnection *connection, const QfsChunk *chunk, GError **error) {
   qfs_bad_row_note_chunk(connection, chunk);
   return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_BAD_ROW, error,
@@ -220,15 +206,11 @@ QfsChunk *qfs_chunk_store_read_located(QfsReplica *replica, const QfsLocatedChun
                                        GError **error) {
   QfsConnection *connection = qfs_connection(replica);
   g_autoptr(QfsChunk) chunk = qfs_chunk_copy(&located->chunk);
-  gboolean failed = FALSE;
 
-  chunk->data = qfs_blocks_read_verified(connection->blocks, located, &failed);
+  chunk->data = qfs_blocks_read_verified(connection->blocks, located, NULL);
   if (chunk->data != NULL)
     return g_steal_pointer(&chunk);
-  if (failed)
-    fail_unreadable(connection, error);
-  else
-    fail_bad(connection, chunk, error);
+  fail_bad(connection, chunk, error);
   return NULL;
 }
 
@@ -249,20 +231,15 @@ static gboolean read_head(sqlite3_stmt *row, QfsChunk *chunk) {
 static QfsChunk *read_chunk(QfsConnection *connection, sqlite3_stmt *row, gboolean with_data,
                             gboolean lost_too, GError **error) {
   g_autoptr(QfsChunk) chunk = g_new0(QfsChunk, 1);
-  g_autoptr(GError) local = NULL;
   guint64 checksum = qfs_column_u64(row, COLUMN_CHECKSUM);
 
   const gboolean has_head = read_head(row, chunk);
   if (with_data)
     chunk->data = sqlite3_column_type(row, COLUMN_DATA) == SQLITE_INTEGER
-                      ? read_location(connection, qfs_column_u64(row, COLUMN_DATA), &local)
+                      ? qfs_blocks_read(connection->blocks, qfs_column_u64(row, COLUMN_DATA), NULL)
                       : qfs_column_bytes(row, COLUMN_DATA);
   else if (sqlite3_column_count(row) > COLUMN_DATA) /* A listing selects the size instead. */
     chunk->listed_bytes = (guint32)MIN(qfs_column_u64(row, COLUMN_DATA), QFS_CHUNK_SIZE);
-  if (local != NULL) {
-    g_propagate_error(error, g_steal_pointer(&local));
-    return NULL;
-  }
   if (lost_too && checksum == QFS_PLACEHOLDER_CHECKSUM)
     g_clear_pointer(&chunk->data, g_bytes_unref);
   const gboolean is_intact =

@@ -223,6 +223,24 @@ static void read_error_does_not_truncate_the_log(Fixture *fixture, gconstpointer
   end_left(&left);
 }
 
+/* A bad sector makes one chunk corrupt, in the redo log or in the tables. It can be replaced. */
+static void unreadable_data_is_a_corrupt_row(Fixture *fixture, gconstpointer data) {
+  QfsReplica *replica = fixture->replica;
+  put_filled(replica, 0, 1, 'a');
+  flush_to_tables(replica);
+  put_filled(replica, 1, 1, 'b');
+  for (guint64 index = 0; index < 2; index++) {
+    g_autoptr(GError) error = NULL;
+    QfsChunk *chunk = NULL;
+    fault.unreadable = "-data";
+    g_assert_false(replica->ops->chunk_get(replica, OBJECT, index, 1, &chunk, NULL, &error));
+    g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW);
+    fault_vfs_reset();
+    put_filled(replica, index, 1, 'c');
+    assert_filled(replica, index, 1, 'c');
+  }
+}
+
 /* A power failure may leave a redo log entry without the chunk data that it refers to. That
  * entry and all later ones are then discarded. */
 static void redo_entry_without_data_is_discarded(Fixture *fixture, gconstpointer data) {
@@ -617,6 +635,7 @@ int main(int argc, char **argv) {
   ADD_BLOCKS("buffered-and-flushed-versions-are-merged", buffered_and_flushed_versions_are_merged);
   ADD_BLOCKS("commits-survive-process-crashes", commits_survive_process_crashes);
   ADD_BLOCKS("redo-entry-without-data-is-discarded", redo_entry_without_data_is_discarded);
+  ADD_BLOCKS("unreadable-data-is-a-corrupt-row", unreadable_data_is_a_corrupt_row);
   ADD_BLOCKS("read-error-does-not-truncate-the-log", read_error_does_not_truncate_the_log);
   ADD_BLOCKS("data-is-synced-before-its-location", data_is_synced_before_its_location);
   ADD_BLOCKS("block-is-reused-only-after-durable-removal",
