@@ -17,10 +17,13 @@ typedef struct {
   guint32 node;    /* Node number, starting at 1. */
   char store[37];  /* UUID of the store as text; empty if not known yet. */
   guint64 records; /* Number of records, excluding tombstones. */
+  /* FALSE if the label was read from a corrupt page, which may even be a page of another replica.
+   * Such a label is only a hint, and must not be taken to contradict anything. */
+  gboolean is_intact;
 } QfsReplicaLabel;
 
 /* Reads the node number, store UUID and record count from the database file `name` in `dir`, as
- * of the file's last WAL checkpoint. Returns FALSE if the file is missing, corrupt or not a
+ * of the file's last WAL checkpoint. Returns FALSE if the file is missing, unreadable or not a
  * replica. */
 gboolean qfs_replica_label(const char *dir, const char *name, QfsReplicaLabel *out_label);
 

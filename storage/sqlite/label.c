@@ -5,6 +5,7 @@
 
 #include "storage/files/plain_file.h"
 #include "storage/sqlite/connection.h"
+#include "storage/sqlite/page_checksum.h"
 #include "storage/sqlite/schema.h"
 
 #include <fcntl.h>
@@ -30,19 +31,21 @@ static void take_row(QfsReplicaLabel *label, sqlite3_stmt *row) {
     g_strlcpy(label->store, (const char *)sqlite3_column_text(row, 1), sizeof label->store);
 }
 
-gboolean qfs_replica_label(const char *dir, const char *name, QfsReplicaLabel *out_label) {
+/* Reads the label through the VFS that verifies pages, or through the default VFS. */
+static gboolean read_label(const char *dir, const char *name, gboolean verifies,
+                           QfsReplicaLabel *out_label) {
   static const char sql[] =
       "SELECT name, value FROM meta WHERE name IN ('node', 'count_records', 'view_store')";
   g_autofree char *path = g_build_filename(dir, name, NULL),
                   *file = g_filename_to_uri(path, NULL, NULL);
   g_autofree char *uri = g_strconcat(file != NULL ? file : "", "?immutable=1", NULL);
-  QfsReplicaLabel label = {0};
+  QfsReplicaLabel label = {.is_intact = verifies};
   sqlite3 *db = NULL;
   sqlite3_stmt *rows = NULL;
   int code = SQLITE_ERROR;
   qfs_connection_configure();
-  if (file != NULL &&
-      sqlite3_open_v2(uri, &db, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI, NULL) == SQLITE_OK) {
+  if (file != NULL && sqlite3_open_v2(uri, &db, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI,
+                                      verifies ? qfs_page_checksum_vfs() : NULL) == SQLITE_OK) {
     sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_VIEW, 0, NULL);
     sqlite3_progress_handler(db, WORK_MAX, abort_statement, NULL);
     if (sqlite3_prepare_v2(db, sql, -1, &rows, NULL) == SQLITE_OK)
@@ -55,6 +58,10 @@ gboolean qfs_replica_label(const char *dir, const char *name, QfsReplicaLabel *o
     return FALSE;
   *out_label = label;
   return TRUE;
+}
+
+gboolean qfs_replica_label(const char *dir, const char *name, QfsReplicaLabel *out_label) {
+  return read_label(dir, name, TRUE, out_label) || read_label(dir, name, FALSE, out_label);
 }
 
 /* ---- reading the schema version from the raw file (sqlite.org/fileformat2.html) ---- */

@@ -269,6 +269,26 @@ static void test_moved_node(Fixture *f, gconstpointer data) {
   qfs_store_close(store);
 }
 
+/* A misdirected write has put the pages with node 3's metadata into the database of node 1, and the
+ * header of node 3 is corrupt. */
+static void test_misdirected_label(Fixture *f, gconstpointer data) {
+  g_autofree char *uuid = make_ready(f), *first = node_dir(f, 1), *third = node_dir(f, 3);
+  g_autofree char *to = g_build_filename(first, "replica.db", NULL), *to_bytes = NULL;
+  g_autofree char *from = g_build_filename(third, "replica.db", NULL), *from_bytes = NULL;
+  gsize len;
+  make_replica(first, 1, NULL);
+  make_replica(third, 3, NULL);
+  g_assert_true(g_file_get_contents(to, &to_bytes, NULL, NULL));
+  g_assert_true(g_file_get_contents(from, &from_bytes, &len, NULL));
+  memcpy(from_bytes, to_bytes, 4096);
+  g_assert_true(g_file_set_contents(to, from_bytes, (gssize)len, NULL));
+  from_bytes[11] ^= 1;
+  g_assert_true(g_file_set_contents(from, from_bytes, (gssize)len, NULL));
+  g_autoptr(QfsStore) store = open_ok(f);
+  g_assert_cmpstr(qfs_store_node_dir(store, 1), ==, first);
+  g_assert_cmpstr(qfs_store_node_dir(store, 3), ==, third);
+}
+
 static void test_locked(Fixture *f, gconstpointer data) {
   /* Opening a store that is in use fails with a message that names the process. It succeeds
    * after the store is closed. */
@@ -749,6 +769,7 @@ int main(int argc, char **argv) {
   ADD("regular-file-in-the-path-is-refused", test_not_a_directory);
   ADD("resize-needs-a-majority", test_other_size);
   ADD("replica-moves-to-a-new-node-directory", test_moved_node);
+  ADD("page-of-another-replica-does-not-exchange-directories", test_misdirected_label);
   ADD("second-mount-error-names-the-process", test_locked);
   ADD("newer-or-corrupt-store-conf-is-refused", test_foreign_conf);
   ADD("interrupted-creation-starts-over", test_interrupted);

@@ -495,7 +495,7 @@ static void find_replicas(QfsStore *store) {
   const guint n = store->conf.places;
   g_autofree QfsReplicaLabel *label = g_new0(QfsReplicaLabel, n);
   for (guint i = 0; i < n; i++)
-    if (!qfs_replica_label(store->node_dirs[i], "replica.db", &label[i]) ||
+    if (!qfs_replica_label(store->node_dirs[i], "replica.db", &label[i]) || !label[i].is_intact ||
         (label[i].store[0] != '\0' && strcmp(label[i].store, store->conf.uuid) != 0))
       label[i].node = 0;
   for (guint i = 0; i < n; i++)
@@ -521,7 +521,7 @@ static gboolean check_owners(const QfsStore *store, GError **error) {
   for (guint i = 0; i < store->conf.places; i++) {
     const char *dir = store->node_dirs[i], *comma = wrong->len > 0 ? ", " : "";
     QfsReplicaLabel label;
-    if (!qfs_replica_label(dir, "replica.db", &label))
+    if (!qfs_replica_label(dir, "replica.db", &label) || !label.is_intact)
       continue;
     const gboolean is_foreign = *label.store != '\0' && strcmp(label.store, store->conf.uuid) != 0;
     if (is_foreign)

@@ -23,8 +23,8 @@ static gboolean read_own_copy(const char *dir, const char *node_dir, QfsStoreCon
   QfsReplicaLabel label;
   if (!qfs_holds_replica(node_dir) || !qfs_store_conf_read_copy(dir, node_dir, out))
     return FALSE;
-  if (!qfs_replica_label(node_dir, "replica.db", &label) || *label.store == '\0' ||
-      strcmp(label.store, out->uuid) == 0)
+  if (!qfs_replica_label(node_dir, "replica.db", &label) || !label.is_intact ||
+      *label.store == '\0' || strcmp(label.store, out->uuid) == 0)
     return TRUE;
   qfs_store_conf_clear(out);
   return FALSE;
