@@ -652,6 +652,23 @@ static void test_purge(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(held(f, "stayed"), ==, 15);
 }
 
+static gboolean fail_for_space(QfsReplica *self, gboolean everything, GError **error) {
+  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE, "disk full");
+  return FALSE;
+}
+
+static void test_check_on_full_disk(Fixture *f, gconstpointer data) {
+  f->faulty.checkpoint = fail_for_space;
+  add(f, QFS_MESSAGE_VERIFY_PAGES)->id = 1;
+  run(f);
+  g_assert_true(reply(f, 0)->more);
+  qfs_node_idle(f->node);
+  add(f, QFS_MESSAGE_VERIFY_PAGES)->id = 1;
+  run(f);
+  g_assert_cmpint(reply(f, 0)->status, ==, QFS_OK);
+  g_assert_false(reply(f, 0)->more);
+}
+
 static void test_no_space(Fixture *f, gconstpointer data) {
   /* On a full disk, only the requests that do not fit fail, and the node stays usable. */
   fault_key = "big";
@@ -883,6 +900,7 @@ int main(int argc, char **argv) {
   ADD("duplicate-wipe-keeps-newer-data", test_wipe_repeated);
   ADD("scans-are-limited", test_scans);
   ADD("purge-removes-older-versions-before-the-tombstone", test_purge);
+  ADD("full-disk-does-not-stall-the-check-of-pages", test_check_on_full_disk);
   ADD("full-disk-fails-only-what-does-not-fit", test_no_space);
   ADD("disk-reserve-is-only-for-data-that-other-nodes-have", test_disk_reserve);
   ADD("ample-free-space-is-checked-only-once", test_plenty);

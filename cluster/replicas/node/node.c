@@ -478,8 +478,15 @@ gint64 qfs_node_idle(QfsNode *node) {
   if (ok)
     node->low_on_space = FALSE;
   ok = ok && node->replica->ops->shrink(node->replica, &wait_us, &error);
-  if (ok && node->verify_wanted > node->verify_passed)
-    ok = verify_step(node, &error);
+  /* The check only reads, so a full disk must not keep a scrub waiting for it. */
+  if ((ok || is_no_space(error)) && node->verify_wanted > node->verify_passed) {
+    GError *failure = NULL;
+    if (!verify_step(node, &failure)) {
+      g_clear_error(&error);
+      error = failure;
+      ok = FALSE;
+    }
+  }
   if (ok && node->drops->len > 0) {
     const guint last = node->drops->len - 1;
     ok = drop_step(node, g_array_index(node->drops, QfsObjectId, last), &more, &error);

@@ -71,7 +71,8 @@ gboolean qfs_node_stats_have_space(const QfsReplicaStats *stats, gsize payload, 
  * system, continues a requested check of the database and removes garbage chunk rows. Returns the
  * delay in microseconds after which to call this again even if no request arrives. The delay is 0
  * if the next step is due now, and QFS_WAIT_FOREVER if none is due before the next request. An
- * unfinished check of the database does not shorten the delay. */
+ * unfinished check of the database does not shorten the delay, because the scrub polls for the
+ * result, and each of those requests is followed by another step. */
 gint64 qfs_node_idle(QfsNode *node);
 
 G_END_DECLS
