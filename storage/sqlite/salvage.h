@@ -39,7 +39,9 @@ typedef struct {
 } QfsSalvagePeers;
 
 /* Rewrites the database in `dir`. `peers` may be NULL. Sets *out_pages, which may be NULL, to the
- * number of corrupt pages that were met. On failure the replica is unchanged, and the error is:
+ * number of corrupt pages that were met. A failure loses nothing. Either the replica is unchanged,
+ * or only the last step has failed, which moves the complete new database into the place of the
+ * deleted one; the next opening or salvage then finishes that step. The error is:
  *
  * - QFS_REPLICA_ERROR_CORRUPT if the replica must be rebuilt from the other nodes, because its
  *   metadata is lost, its rows are outdated, or the names of some chunks are unknown;
