@@ -8,7 +8,6 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#define WAIT_MAX_US (60 * G_USEC_PER_SEC)
 #define SMALL_FILES 84
 /* The sparse file has a few bytes in this many chunks, so that the indexes of chunks need several
  * pages. */
@@ -118,6 +117,7 @@ static QfsStatus run(QfsEngine *engine, QfsRequest *request) {
   return request->status;
 }
 
+gint patience_s = 60;
 static gboolean changes_may_fail;
 
 /* Runs a request that changes something. Returns FALSE if it was refused and that is allowed. */
@@ -142,7 +142,7 @@ void wait_until(QfsEngine *engine, gboolean (*condition)(const QfsEngineStatus *
     const gint64 waited_us = g_get_monotonic_time() - start_us;
     QfsEngineStatus *status = qfs_engine_status(engine);
     holds = condition(status);
-    if (!holds && waited_us > WAIT_MAX_US)
+    if (!holds && waited_us > (gint64)patience_s * G_USEC_PER_SEC)
       fail("waited in vain until %s: the store waits for %s, and the scrub for %s", what,
            status->waits_for != NULL ? status->waits_for : "nothing",
            status->scrub_waits_for != NULL ? status->scrub_waits_for : "nothing");

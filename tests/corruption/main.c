@@ -65,7 +65,7 @@ typedef struct {
 } Case;
 
 static gint seed = 1, first_case = 0, n_cases = 100, n_jobs = 4;
-static gboolean is_verbose;
+static gboolean is_verbose, only_one_node, only_all_nodes;
 static char *top; /* The directory of all stores. */
 static Case *this_case;
 
@@ -262,12 +262,12 @@ static gboolean enter_process(Case *c) {
   return TRUE;
 }
 
-/* Consecutive cases go through all combinations of the first four choices. Two thirds of the cases
- * damage one node. */
+/* Consecutive cases go through all combinations of the first four choices. By default, two thirds of
+ * the cases damage one node. */
 static void start_case(Case *c, guint number) {
   *c = (Case){.number = number,
               .state = number % STORE_STATES,
-              .on_all_nodes = number / STORE_STATES % 3 == 2,
+              .on_all_nodes = only_all_nodes || (!only_one_node && number / STORE_STATES % 3 == 2),
               .layout = number / STORE_STATES / 3 % LAYOUTS,
               .order = number / STORE_STATES / 3 / LAYOUTS % ORDERS};
   if (!enter_process(c))
@@ -372,7 +372,10 @@ static gboolean report(const Totals *totals, const char *program) {
              totals->run[all][i]);
     }
   if (failed > 0)
-    printf("# To repeat a case, run: %s --seed %d --cases 1 --start NUMBER\n", program, seed);
+    printf("# To repeat a case, run: %s --seed %d%s --cases 1 --start NUMBER\n", program, seed,
+           only_all_nodes  ? " --all-nodes"
+           : only_one_node ? " --one-node"
+                           : "");
   printf("1..%u\n", n);
   return failed == 0;
 }
@@ -402,6 +405,9 @@ int main(int argc, char **argv) {
       {"start", 0, 0, G_OPTION_ARG_INT, &first_case, "Number of the first case (default: 0)", "N"},
       {"cases", 0, 0, G_OPTION_ARG_INT, &n_cases, "Number of cases (default: 100)", "N"},
       {"jobs", 0, 0, G_OPTION_ARG_INT, &n_jobs, "Cases that run at once (default: 4)", "N"},
+      {"one-node", 0, 0, G_OPTION_ARG_NONE, &only_one_node, "Always damage one node", NULL},
+      {"all-nodes", 0, 0, G_OPTION_ARG_NONE, &only_all_nodes, "Always damage all nodes", NULL},
+      {"patience", 0, 0, G_OPTION_ARG_INT, &patience_s, "Longest wait (default: 60)", "SECONDS"},
       {"keep", 0, 0, G_OPTION_ARG_FILENAME, &kept, "Build the stores in DIR, or reuse them", "DIR"},
       {"verbose", 'v', 0, G_OPTION_ARG_NONE, &is_verbose, "Print the log of every case", NULL},
       {NULL}};
