@@ -52,7 +52,11 @@ changes=(
 for change in "${changes[@]}"; do
   fails_with 1 "Host is down" "refused: ${change//$mnt\//}" bash -c "$change"
 done
-has "$(cat "$mnt/.quorumfs/last-error")" "waiting for nodes 1 2; see 'quorumfs status'" "last-error explains the refusal"
+# Each attempt to open a missing node also sets last-error, so the refusal is repeated until it is the latest error.
+explains_refusal() {
+  ! touch "$file" 2>/dev/null && grep -qF "waiting for nodes 1 2; see 'quorumfs status'" "$mnt/.quorumfs/last-error"
+}
+passes "last-error explains the refusal" within 60 explains_refusal
 is "$(cat "$file" "$other")" "$before" "the refused changes have no effect"
 output=$("$QUORUMFS" status "$mnt")
 is $? 2 "status exits with 2"
