@@ -201,6 +201,22 @@ static void during_rebalance(Harness *harness, QfsNodeSet nodes) {
   harness_run_until(harness, has_replicas, NULL);
 }
 
+static gboolean has_nodes(Harness *harness, gconstpointer unused) {
+  return harness_meta(harness, 1).view.nodes == harness->nodes;
+}
+
+/* New nodes take over rows, so the last good copy of some rows is on a previous replica. */
+static void during_growth(Harness *harness, QfsNodeSet nodes) {
+  while_mounted(harness, nodes);
+  for (guint added = 0; added < 2; added++) {
+    const guint node = harness->config.nodes = ++harness->nodes;
+    harness->node[node].disk = mem_disk_new(node);
+  }
+  qfs_coordinator_resize(harness->coordinator, harness->nodes, harness->replicas);
+  harness_run_until(harness, has_nodes, NULL);
+  wait_for_all(harness);
+}
+
 /* The writes are not durable yet, so recovery must read them. */
 static void during_recovery(Harness *harness, QfsNodeSet nodes) {
   for (guint node = 1; node <= harness->nodes; node++)
@@ -240,6 +256,30 @@ static void test_pages_are_corrupt(gconstpointer moment) {
     run_with_corrupt_pages(sizes[i][0], sizes[i][1], *(const Moment *)moment, NODES(1));
     run_with_corrupt_pages(sizes[i][0], sizes[i][1], *(const Moment *)moment,
                            qfs_set_all(sizes[i][0]));
+  }
+}
+
+static void test_recovery_completes_rename_of_corrupt_row(void) {
+  /* A rename still has its intent when the daemon is killed. Its new row is corrupt on one node or
+   * on two. */
+  for (QfsNodeSet corrupt = 1; corrupt < qfs_set_all(3); corrupt++) {
+    Harness *harness = harness_new(3, 3);
+    put(harness, "from", "value");
+    wait_for_all(harness);
+    for (guint node = 1; node <= 3; node++)
+      harness_drop_requests(harness, node, HARNESS_TYPE(SYNC));
+    g_assert_cmpint(harness_rename(harness, "from", "to"), ==, QFS_OK);
+    harness_run(harness, HARNESS_SECOND / 100);
+    g_assert_cmpuint(harness_intents(harness, 1), ==, 1);
+    harness_kill(harness);
+    for (guint node = 1; node <= 3; node++) {
+      harness_drop_requests(harness, node, 0);
+      if (qfs_set_has(corrupt, node))
+        mem_disk_corrupt_page(disk_of(harness, node), "to");
+    }
+    g_assert_true(harness_start(harness));
+    harness_assert_value(harness, "to", "value");
+    harness_free(harness);
   }
 }
 
@@ -419,9 +459,12 @@ void directed_salvage_add(void) {
                  {"/salvage/pages-are-corrupt/during-writes", during_writes},
                  {"/salvage/pages-are-corrupt/during-catchup", during_catchup},
                  {"/salvage/pages-are-corrupt/during-rebalance", during_rebalance},
+                 {"/salvage/pages-are-corrupt/during-growth", during_growth},
                  {"/salvage/pages-are-corrupt/during-recovery", during_recovery}};
   for (guint i = 0; i < G_N_ELEMENTS(moments); i++)
     harness_add_with_data(moments[i].path, &moments[i].moment, test_pages_are_corrupt);
+  harness_add("/salvage/recovery-completes-rename-of-corrupt-row",
+              test_recovery_completes_rename_of_corrupt_row);
   harness_add("/salvage/placeholders-are-repaired-without-a-scrub",
               test_placeholders_are_repaired_without_a_scrub);
   harness_add("/salvage/scrub-finds-page-that-nothing-reads",

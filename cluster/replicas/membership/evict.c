@@ -150,6 +150,20 @@ static gboolean is_in_use(const QfsPeer *peer) {
   g_assert_not_reached();
 }
 
+/* Returns how many files without a good copy have a replica of the affected data on `node`. */
+static guint count_lost_files_on(const QfsCoordinator *c, guint node) {
+  g_autoptr(GHashTable) files = g_hash_table_new(g_str_hash, g_str_equal);
+  const GQueue *const lists[] = {&c->repair.lost, &c->repair.queue};
+  for (guint i = 0; i < G_N_ELEMENTS(lists); i++)
+    for (const GList *link = lists[i]->head; link != NULL; link = link->next) {
+      const QfsRepair *repair = link->data;
+      if (qfs_repair_is_lost(repair) &&
+          qfs_set_has(qfs_placement_replica_set(repair->hash, c->view.base, qfs_replicas(c)), node))
+        g_hash_table_add(files, (gpointer)qfs_repair_file(repair));
+    }
+  return g_hash_table_size(files);
+}
+
 /* Describes the files whose replicas are all among the nodes `away`, which are part of `placed`.
  * Keys are spread evenly, so the statistics of the other nodes give an estimate. */
 static char *describe_files_on(const QfsCoordinator *c, QfsNodeSet away, QfsNodeSet placed,
@@ -196,7 +210,7 @@ char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
   if ((!c->serving || !c->quorum || c->blocked) && qfs_set_size(away) >= qfs_write_quorum(replicas))
     return g_strdup_printf("the last seconds of writes, which may exist only on node%s %s", plural,
                            names->str);
-  const guint corrupt = qfs_repairs_lost_files_on(c, peer->index);
+  const guint corrupt = count_lost_files_on(c, peer->index);
   return corrupt == 0 ? NULL
                       : g_strdup_printf("the last intact copy of %u damaged file%s", corrupt,
                                         corrupt == 1 ? "" : "s");

@@ -199,37 +199,53 @@ static void take_non_member_rows(QfsRecovery *r, GPtrArray *abandoned) {
 typedef struct {
   QfsRecoveryStep step; /* Identifies the recovery attempt. Must be the first field. */
   QfsRecord *record;
+  QfsNodeSet others; /* The nodes to ask if this node's row is corrupt. */
 } IntentCheck;
+
+static void compare_at(QfsCoordinator *c, QfsRecord *record, QfsNodeSet nodes);
 
 static void intent_compared(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree IntentCheck *check = data;
   g_autoptr(QfsRecord) record = check->record;
-  if (!qfs_recovery_reply_ok(c, peer, reply, &check->step))
+  if (qfs_recovery_reply_ok(c, peer, reply, &check->step)) {
+    QfsRecord *stored =
+        reply->records != NULL && reply->records->len > 0 ? reply->records->pdata[0] : NULL;
+    if (qfs_record_compare(record, stored) > 0)
+      qfs_recovery_take_record(c->recovery, record);
+  } else if (reply == NULL || reply->bad == NULL || !qfs_recovery_is_current(c, &check->step) ||
+             BROKEN(corrupt_row_stops_recovery)) {
     return;
-  QfsRecord *stored =
-      reply->records != NULL && reply->records->len > 0 ? reply->records->pdata[0] : NULL;
-  if (qfs_record_compare(record, stored) > 0)
+  } else if (check->others != 0) {
+    compare_at(c, record, check->others);
+  } else if (reply->bad->placeholder != NULL && reply->bad->placeholder->seq <= record->seq) {
+    /* Every row is corrupt, but this one is older than the transaction. A later row is left to the
+     * repair, because it may be a newer version. */
     qfs_recovery_take_record(c->recovery, record);
+  }
   if (--c->recovery->left == 0)
     qfs_recovery_everything_found(c);
 }
 
-static void compare_intent(QfsCoordinator *c, QfsRecord *record) {
-  QfsRecovery *r = c->recovery;
-  guint64 hash = qfs_key_hash(record->key);
-  QfsNodeSet whole = qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & r->members;
-  guint node = BROKEN(recovery_applies_superseded_intents) ? whole == 0 : qfs_pick(c, hash, whole);
-  if (node == 0) {
-    qfs_recovery_take_record(r, record);
-    return;
-  }
+static void compare_at(QfsCoordinator *c, QfsRecord *record, QfsNodeSet nodes) {
+  const guint node = qfs_pick(c, qfs_key_hash(record->key), nodes);
   IntentCheck *check = g_new0(IntentCheck, 1);
-  check->step.generation = r->generation;
+  check->step.generation = c->recovery->generation;
   check->record = qfs_record_ref(record);
+  check->others = nodes & ~QFS_NODE_BIT(node);
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_READ, node);
   message->key = g_strdup(record->key);
-  r->left++;
+  c->recovery->left++;
   qfs_rpc_send(c, &c->peer[node], message, intent_compared, check);
+}
+
+static void compare_intent(QfsCoordinator *c, QfsRecord *record) {
+  const QfsNodeSet replicas =
+      qfs_placement_replica_set(qfs_key_hash(record->key), c->view.base, qfs_replicas(c)) &
+      c->recovery->members;
+  if (replicas == 0 || BROKEN(recovery_applies_superseded_intents))
+    qfs_recovery_take_record(c->recovery, record);
+  else
+    compare_at(c, record, replicas);
 }
 
 static void scan_finished(QfsCoordinator *c) {

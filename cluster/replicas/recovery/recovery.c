@@ -286,11 +286,7 @@ void qfs_recovery_view_done(QfsCoordinator *c) {
   for (guint i = 1; i <= c->n_peers; i++)
     if (qfs_set_has(r->members, i))
       c->peer[i].state = PEER_JOINING;
-  for (guint i = 1; i <= c->n_peers; i++) {
-    gboolean known = c->peer[i].state == PEER_KNOWN && !c->peer[i].rebuild;
-    if (qfs_set_has(r->members, i) || (known && !BROKEN(recovery_scans_only_in_sync_nodes)))
-      r->scanned |= QFS_NODE_BIT(i);
-  }
+  r->scanned |= r->members | (BROKEN(recovery_scans_only_in_sync_nodes) ? 0 : qfs_peers_intact(c));
   g_assert((r->relied & ~r->scanned) == 0);
   r->begun_after = c->last_seq;
   r->left = qfs_set_size(r->scanned);

@@ -80,7 +80,16 @@ void qfs_repairs_clear(QfsCoordinator *c) {
     repair_free(g_queue_pop_head(&c->repair.lost));
 }
 
+/* Returns the nodes that may have a copy of a row without being one of its replicas, because they
+ * stood in for a replica or were replicas before a resize (remove_strays.c). */
+static QfsNodeSet nodes_with_strays(const QfsCoordinator *c) {
+  const gboolean are_none = c->view.no_strays_up_to == QFS_NO_STRAYS;
+  return are_none || BROKEN(repair_ignores_stray_rows) ? 0 : qfs_set_all(c->n_peers);
+}
+
 QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash) {
+  if ((nodes_with_strays(c) & qfs_peers_salvaging(c) & ~qfs_peers_alive(c)) != 0)
+    return QFS_HOPE_SOON;
   const QfsNodeSet unread = qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) &
                             ~qfs_readable(c, hash) & ~qfs_evicted(c);
   if (unread == 0 || BROKEN(record_declared_lost_early))
@@ -91,7 +100,7 @@ QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash) {
 
 QfsNodeSet qfs_repair_nodes(const QfsCoordinator *c, const QfsRepair *repair) {
   const QfsNodeSet replicas =
-      qfs_replica_set(c, repair->hash) |
+      qfs_replica_set(c, repair->hash) | nodes_with_strays(c) |
       qfs_placement_replica_set(repair->hash, c->view.base, qfs_replicas(c));
   const QfsNodeSet others =
       repair->subjects | (BROKEN(repair_asks_only_readable_nodes) ? 0 : replicas);
@@ -434,13 +443,9 @@ static void log_lost(QfsCoordinator *c, const char *path, gpointer what) {
   qfs_log(c, G_LOG_LEVEL_WARNING, "%s: no intact copy of %s remains", path, (const char *)what);
 }
 
-static const char *file_of(const QfsRepair *repair) {
-  return repair->key != NULL ? repair->key : repair->file;
-}
-
 static gboolean is_lost_file(const GQueue *repairs, const char *file) {
   for (const GList *link = repairs->head; link != NULL; link = link->next)
-    if (((const QfsRepair *)link->data)->lost && g_strcmp0(file_of(link->data), file) == 0)
+    if (((const QfsRepair *)link->data)->lost && g_strcmp0(qfs_repair_file(link->data), file) == 0)
       return TRUE;
   return FALSE;
 }
@@ -450,10 +455,10 @@ static gboolean is_lost_file(const GQueue *repairs, const char *file) {
 static void keep_lost(QfsCoordinator *c, QfsRepair *repair) {
   char *what = repair->key != NULL ? "the file's record" : "part of the file's data";
   /* Log only one line per file. The path is looked up each time, because it may have changed. */
-  const gboolean is_new_file = !is_lost_file(&c->repair.lost, file_of(repair)) &&
-                               !is_lost_file(&c->repair.queue, file_of(repair));
+  const gboolean is_new_file = !is_lost_file(&c->repair.lost, qfs_repair_file(repair)) &&
+                               !is_lost_file(&c->repair.queue, qfs_repair_file(repair));
   c->stat.lost_rows += !repair->lost;
-  qfs_key_find_path(c, file_of(repair), is_new_file ? log_lost : NULL, what);
+  qfs_key_find_path(c, qfs_repair_file(repair), is_new_file ? log_lost : NULL, what);
   repair->lost = TRUE;
   repair->subjects = repair->reported = 0;
   repair->missing = FALSE;
@@ -479,7 +484,7 @@ static void look_at_lost(QfsCoordinator *c) {
 void qfs_repairs_recheck_key(QfsCoordinator *c, const char *key) {
   for (GList *link = c->repair.lost.head; link != NULL;) {
     GList *next = link->next;
-    if (g_strcmp0(file_of(link->data), key) == 0) {
+    if (g_strcmp0(qfs_repair_file(link->data), key) == 0) {
       g_queue_unlink(&c->repair.lost, link);
       g_queue_push_tail_link(&c->repair.queue, link);
       qfs_wake_at(c, c->env->now_us(c->env));
@@ -488,15 +493,10 @@ void qfs_repairs_recheck_key(QfsCoordinator *c, const char *key) {
   }
 }
 
-/* Historical versions do not count as lost, because a user can neither restore nor delete them. */
-static gboolean is_lost_and_current(const QfsRepair *repair) {
-  return repair->lost && file_of(repair) != NULL && !qfs_key_is_history(file_of(repair));
-}
-
 guint qfs_repairs_lost_rows(const QfsCoordinator *c) {
   guint n = 0;
   for (const GList *link = c->repair.lost.head; link != NULL; link = link->next)
-    n += is_lost_and_current(link->data) ? 1 : 0;
+    n += qfs_repair_is_lost(link->data) ? 1 : 0;
   return n;
 }
 
@@ -504,8 +504,8 @@ static void add_lost(const QfsCoordinator *c, GHashTable *seen, GPtrArray *files
                      const GQueue *repairs) {
   for (const GList *link = repairs->head; link != NULL; link = link->next) {
     const QfsRepair *repair = link->data;
-    if (is_lost_and_current(repair) && g_hash_table_add(seen, (gpointer)file_of(repair)))
-      g_ptr_array_add(files, qfs_key_path(c, file_of(repair)));
+    if (qfs_repair_is_lost(repair) && g_hash_table_add(seen, (gpointer)qfs_repair_file(repair)))
+      g_ptr_array_add(files, qfs_key_path(c, qfs_repair_file(repair)));
   }
 }
 
@@ -515,19 +515,6 @@ GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c) {
   add_lost(c, seen, files, &c->repair.lost);
   add_lost(c, seen, files, &c->repair.queue);
   return files;
-}
-
-guint qfs_repairs_lost_files_on(const QfsCoordinator *c, guint node) {
-  g_autoptr(GHashTable) files = g_hash_table_new(g_str_hash, g_str_equal);
-  const GQueue *const lists[] = {&c->repair.lost, &c->repair.queue};
-  for (guint i = 0; i < G_N_ELEMENTS(lists); i++)
-    for (const GList *link = lists[i]->head; link != NULL; link = link->next) {
-      const QfsRepair *repair = link->data;
-      if (is_lost_and_current(repair) &&
-          qfs_set_has(qfs_placement_replica_set(repair->hash, c->view.base, qfs_replicas(c)), node))
-        g_hash_table_add(files, (gpointer)file_of(repair));
-    }
-  return g_hash_table_size(files);
 }
 
 void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus status) {

@@ -57,6 +57,16 @@ struct QfsRepair {
   gint64 at_us;
   guint tries;
 };
+/* Returns the key of the file that the row belongs to, or NULL if it is not known. */
+static inline const char *qfs_repair_file(const QfsRepair *repair) {
+  return repair->key != NULL ? repair->key : repair->file;
+}
+/* Returns TRUE if the row belongs to a current file and has no good copy. Historical versions do
+ * not count as lost, because a user can neither restore nor delete them. */
+static inline gboolean qfs_repair_is_lost(const QfsRepair *repair) {
+  const char *file = qfs_repair_file(repair);
+  return repair->lost && file != NULL && !qfs_key_is_history(file);
+}
 /* Tells whether a repair that found no good copy of a row can expect one from a replica that cannot
  * be read at the moment. */
 typedef enum {
@@ -66,8 +76,8 @@ typedef enum {
 } QfsHope;
 /* Returns the QfsHope for the rows with this placement hash. */
 QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash);
-/* Returns the nodes that a repair inspects: the replicas, even if they are catching up, their
- * stand-ins, and the nodes that reported the row. */
+/* Returns the nodes that a repair inspects: the replicas, even if they are catching up, the nodes
+ * that may have a stray copy of the row, and the nodes that reported the row. */
 QfsNodeSet qfs_repair_nodes(const QfsCoordinator *c, const QfsRepair *repair);
 /* Ends one attempt at a repair, and may free `repair`. QFS_OK means that the repair is done,
  * QFS_IO that no good copy exists, and any other status that the attempt should be repeated. */
@@ -82,9 +92,6 @@ void qfs_repairs_recheck_key(QfsCoordinator *c, const char *key);
 /* Returns the paths of all files that have data without a good copy, each path once. The caller
  * owns the array of strings. */
 GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c);
-/* Returns the number of files in qfs_repairs_lost_files() for which `node` is a replica of the lost
- * data. */
-guint qfs_repairs_lost_files_on(const QfsCoordinator *c, guint node);
 /* Returns the number of rows of current files that have no good copy. */
 guint qfs_repairs_lost_rows(const QfsCoordinator *c);
 /* Returns TRUE if the repair of some record is queued or running. */
