@@ -220,9 +220,10 @@ static void assert_meta(QfsReplica *replica, const QfsNodeMeta *expected) {
   g_assert_cmpmem(a->left_mark, sizeof a->left_mark, b->left_mark, sizeof b->left_mark);
   g_assert_cmpmem(a->generation, sizeof a->generation, b->generation, sizeof b->generation);
   g_assert_cmpuint(a->n_non_durable_sets, ==, b->n_non_durable_sets);
-  for (guint i = 0; i < b->n_non_durable_sets; i++)
-    g_assert_cmpmem(&a->non_durable[i], sizeof a->non_durable[i], &b->non_durable[i],
-                    sizeof b->non_durable[i]);
+  for (guint i = 0; i < b->n_non_durable_sets; i++) {
+    g_assert_cmpuint(a->non_durable[i].nodes, ==, b->non_durable[i].nodes);
+    g_assert_cmpuint(a->non_durable[i].replicas, ==, b->non_durable[i].replicas);
+  }
   g_assert_cmpuint(a->previous_nodes, ==, b->previous_nodes);
   g_assert_cmpuint(a->no_strays_up_to, ==, b->no_strays_up_to);
   g_assert_cmpuint(a->discard_below, ==, b->discard_below);
