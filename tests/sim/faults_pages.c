@@ -2,6 +2,8 @@
  * The store must not lose anything as long as each row has one good copy. */
 #include "faults_private.h"
 
+#include "cluster/replicas/protocol/placement.h"
+
 /* Returns TRUE if one of `nodes` has an intact copy of the same write as `row`. */
 static gboolean has_good_record(Sim *sim, QfsNodeSet nodes, const MemRow *row) {
   for (; nodes != 0; nodes &= nodes - 1) {
@@ -21,20 +23,33 @@ static gboolean has_good_chunk(Sim *sim, QfsNodeSet nodes, const QfsChunk *chunk
   return FALSE;
 }
 
+/* Returns those of `owners` whose copy of a row counts as the good one if the copy on `disk` is
+ * corrupted. A resize soon deletes the copies on previous replicas, and no read need find the damage
+ * before that. A future replica may therefore lose its copy only if another one has the row. */
+static QfsNodeSet good_copy_nodes(const Sim *sim, const SimDisk *disk, guint64 hash,
+                                  QfsNodeSet owners) {
+  const QfsNodeSet future =
+      qfs_placement_replica_set(hash, qfs_set_all(sim->nodes_n), sim->replicas_k);
+  return owners & ~QFS_NODE_BIT(disk->node) & (qfs_set_has(future, disk->node) ? future : owners);
+}
+
 /* Corrupts the pages of about `percent` percent of those rows that another replica has too. */
 static void corrupt_in_memory(Sim *sim, SimDisk *disk, guint percent) {
-  const QfsNodeSet others = ~QFS_NODE_BIT(disk->node);
   for (GTreeNode *at = g_tree_node_first(disk->mem->rows); at != NULL; at = g_tree_node_next(at)) {
     const MemRow *row = g_tree_node_value(at);
-    const QfsNodeSet owners = qfs_coordinator_owners(sim->coordinator, row->record->key);
-    if (sim_random_percent(rng(sim), percent) && has_good_record(sim, owners & others, row))
+    const QfsNodeSet others =
+        good_copy_nodes(sim, disk, qfs_key_hash(row->record->key),
+                        qfs_coordinator_owners(sim->coordinator, row->record->key));
+    if (sim_random_percent(rng(sim), percent) && has_good_record(sim, others, row))
       sim_disk_corrupt_page_of(disk, &(QfsBadRow){.key = row->record->key});
   }
   for (GTreeNode *at = g_tree_node_first(disk->mem->chunks); at != NULL;
        at = g_tree_node_next(at)) {
     const QfsChunk *chunk = g_tree_node_value(at);
-    const QfsNodeSet owners = qfs_coordinator_chunk_replica_set(sim->coordinator, chunk->object);
-    if (sim_random_percent(rng(sim), percent) && has_good_chunk(sim, owners & others, chunk))
+    const QfsNodeSet others =
+        good_copy_nodes(sim, disk, chunk->object.placement,
+                        qfs_coordinator_chunk_replica_set(sim->coordinator, chunk->object));
+    if (sim_random_percent(rng(sim), percent) && has_good_chunk(sim, others, chunk))
       sim_disk_corrupt_page_of(disk, &(QfsBadRow){.is_chunk = TRUE, .chunk = *chunk});
   }
 }

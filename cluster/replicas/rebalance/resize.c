@@ -122,6 +122,9 @@ static void retire_peers(QfsCoordinator *c) {
   if (!c->view_stable || c->recovery != NULL || c->closing ||
       (c->view.previous_nodes != 0 && !BROKEN(departing_nodes_removed_early)))
     return;
+  /* A departing node may have the last good copy of a row that is being repaired. */
+  if (!g_queue_is_empty(&c->repair.queue))
+    return;
   for (guint i = c->n_peers; i > needed_nodes(c); i--) {
     QfsPeer *peer = &c->peer[i];
     if (c->view.left_mark[i - 1] != QFS_MARK_UNUSABLE)
