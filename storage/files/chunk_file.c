@@ -248,6 +248,10 @@ gboolean qfs_blocks_open(QfsBlocks *blocks, guint64 named, const char **out_dama
   return TRUE;
 }
 
+guint64 qfs_blocks_count(const QfsBlocks *blocks) {
+  return blocks->owners->len;
+}
+
 const char *qfs_blocks_check_file(QfsBlocks *blocks) {
   struct stat st;
   if (blocks->fd < 0 || fstat(blocks->fd, &st) != 0)

@@ -93,6 +93,8 @@ void qfs_blocks_forget_copies(QfsBlocks *blocks);
  * the file to have. Returns FALSE if an existing file cannot be opened. Sets *out_damage to a
  * static description if the file is too short or impossibly large, and to NULL otherwise. */
 gboolean qfs_blocks_open(QfsBlocks *blocks, guint64 named, const char **out_damage);
+/* Returns the number of blocks of a chunk file that was opened for writing. */
+guint64 qfs_blocks_count(const QfsBlocks *blocks);
 /* Checks whether the open chunk file was deleted, truncated or replaced. Returns a static
  * description of the problem, or NULL if there is none. Costs one fstat. */
 const char *qfs_blocks_check_file(QfsBlocks *blocks);

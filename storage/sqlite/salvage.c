@@ -214,6 +214,16 @@ static void copy_metadata(Salvage *s) {
   /* The new database counts its rows as they are stored. */
   else if (qfs_meta_load_counters(s->target, &s->expected, &s->error))
     qfs_connection_exec(s->target, "DELETE FROM meta WHERE name GLOB 'count_*'", &s->error);
+}
+
+/* Forgets the blocks that a truncated or deleted chunk file has lost. The rows that refer to them
+ * become placeholders, like the rows of a corrupt page. */
+static void measure_chunk_file(Salvage *s, const char *dir) {
+  g_autofree char *path = g_build_filename(dir, "replica.db", NULL);
+  g_autoptr(QfsBlocks) blocks = qfs_blocks_new(path);
+  const char *damage = NULL;
+  if (qfs_blocks_open(blocks, 0, &damage) && damage == NULL)
+    s->expected.blocks = MIN(s->expected.blocks, qfs_blocks_count(blocks));
   s->target->counters.blocks = s->expected.blocks;
 }
 
@@ -679,6 +689,7 @@ static void copy_database(Salvage *s, const char *dir) {
     return;
   s->has_digests = schema != QFS_SCHEMA_OLDEST;
   copy_metadata(s);
+  measure_chunk_file(s, dir);
   if (s->error == NULL)
     copy_intents(s);
   if (s->error == NULL)

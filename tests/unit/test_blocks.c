@@ -6,6 +6,7 @@
 
 #include "storage/files/chunk_file.h"
 #include "storage/sqlite/quarantine.h"
+#include "storage/sqlite/salvage.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -561,7 +562,8 @@ static void cut_file(const char *path) {
   g_assert_cmpint(truncate(path, 5000), ==, 0);
 }
 
-/* A replica whose chunk file is missing or truncated reports corruption when it is opened.
+/* A replica whose chunk file is missing or truncated reports corruption when it is opened. A
+ * salvage then turns the lost chunks into corrupt rows, and keeps everything else.
  * Deleting the file of an open replica is detected by the next checkpoint. */
 static void missing_chunk_file_is_detected(Fixture *fixture, gconstpointer data) {
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db-data", NULL);
@@ -577,6 +579,20 @@ static void missing_chunk_file_is_detected(Fixture *fixture, gconstpointer data)
     harm[i](copy);
     g_assert_null(qfs_sqlite_replica_open(left.dir, 3, TRUE, FALSE, &error));
     g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+    g_assert_true(qfs_replica_salvage(left.dir, 3, NULL, NULL, NULL));
+    fixture_open(&left);
+    assert_text(left.replica, "first", "1");
+    put_filled(left.replica, 3, 1, 'b'); /* This may reuse the place of a lost block. */
+    for (guint64 index = 0; index < 3; index++) {
+      QfsChunk *chunk = NULL;
+      g_clear_error(&error);
+      g_assert_false(
+          left.replica->ops->chunk_get(left.replica, OBJECT, index, 1, &chunk, NULL, &error));
+      g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW);
+      put_filled(left.replica, index, 1, 'a');
+    }
+    assert_filled(left.replica, 2, 1, 'a');
+    assert_filled(left.replica, 3, 1, 'b');
     end_left(&left);
   }
   g_autoptr(GError) error = NULL;
