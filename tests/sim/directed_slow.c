@@ -88,6 +88,23 @@ static void test_writes_succeed_with_two_hanging_replicas(void) {
   harness_free(harness);
 }
 
+static void test_write_notices_unreachable_replicas_while_it_reads(void) {
+  /* Two of a key's three replicas become unreachable, at any time between two periodic pings. A
+   * write must first read the key from two replicas, and must still succeed. */
+  for (gint64 idle_us = 0; idle_us < 2 * HARNESS_SECOND; idle_us += 250 * MS) {
+    g_autofree char *key = NULL;
+    Harness *harness = harness_with_value(&key);
+    harness_kill(harness);
+    g_assert_true(harness_start(harness));
+    harness_wait_idle(harness, qfs_set_all(5));
+    harness_run(harness, 5 * HARNESS_SECOND + idle_us);
+    lose_all(harness, 4, 5);
+    harness->drops_reads = QFS_NODE_BIT(4) | QFS_NODE_BIT(5);
+    g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
+    harness_free(harness);
+  }
+}
+
 static void test_reads_wait_for_a_non_durable_version(void) {
   /* The newest version is known to be on only one responsive node. While the two hanging
    * replicas are being replaced, reads must wait for the stand-ins and return that version. */
@@ -363,6 +380,8 @@ void directed_slow_add(void) {
               test_node_is_suspected_only_if_it_blocks_writes);
   harness_add("/slow/writes-succeed-with-two-hanging-replicas",
               test_writes_succeed_with_two_hanging_replicas);
+  harness_add("/slow/write-notices-unreachable-replicas-while-it-reads",
+              test_write_notices_unreachable_replicas_while_it_reads);
   harness_add("/slow/reads-wait-for-a-non-durable-version",
               test_reads_wait_for_a_non_durable_version);
   harness_add("/slow/requests-wait-when-all-disks-hang", test_requests_wait_when_all_disks_hang);

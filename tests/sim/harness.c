@@ -104,7 +104,11 @@ static void env_reply(QfsEnv *env, QfsMessage *message) {
 }
 
 static void env_read(QfsEnv *env, QfsRead *read) {
-  after(harness_of(env), LATENCY_US + harness_of(env)->read_us, EVENT_READ, read, read->node, 0);
+  Harness *harness = harness_of(env);
+  if (qfs_set_has(harness->drops_reads, read->node))
+    qfs_read_free(read);
+  else
+    after(harness, LATENCY_US + harness->read_us, EVENT_READ, read, read->node, 0);
 }
 
 static void env_complete(QfsEnv *env, QfsRequest *request) {

@@ -49,8 +49,9 @@ typedef struct {
   guint full_types;
   /* Status with which the `full` nodes refuse requests. QFS_OK selects QFS_NO_SPACE. */
   QfsStatus refusal;
-  gint64 read_us;   /* Additional delay of each direct read. */
-  gint64 remove_us; /* Additional delay of the removal of a node's replica. */
+  gint64 read_us;         /* Additional delay of each direct read. */
+  QfsNodeSet drops_reads; /* Direct reads of these nodes are lost. */
+  gint64 remove_us;       /* Additional delay of the removal of a node's replica. */
   /* Requests of this type to this node are copied for later redelivery. */
   guint kept_type, kept_node;
   GPtrArray *kept;

@@ -163,8 +163,15 @@ gint64 qfs_rpc_oldest_us(const QfsPeer *peer, gint64 now_us) {
   return rpc != NULL ? now_us - rpc->first_us : 0;
 }
 
-/* Pings the nodes that have no outstanding requests. The failure of an idle node must be noticed
- * before another node fails too. */
+void qfs_rpc_ping(QfsCoordinator *c, QfsNodeSet nodes) {
+  for (QfsNodeSet rest = nodes & qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
+    QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+    if (peer->outstanding == 0)
+      qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_PING, peer->index), pong, NULL);
+  }
+}
+
+/* The failure of an idle node must be noticed before another node fails too. */
 static void ping_idle(QfsCoordinator *c, gint64 now_us) {
   if (now_us < c->rpc.ping_at_us) {
     qfs_wake_at(c, c->rpc.ping_at_us);
@@ -172,11 +179,7 @@ static void ping_idle(QfsCoordinator *c, gint64 now_us) {
   }
   c->rpc.ping_at_us = now_us + (gint64)c->config.timeout_ms * 1000;
   qfs_wake_at(c, c->rpc.ping_at_us);
-  for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
-    if (peer->outstanding == 0)
-      qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_PING, peer->index), pong, NULL);
-  }
+  qfs_rpc_ping(c, qfs_peers_alive(c));
 }
 
 void qfs_rpc_tick(QfsCoordinator *c, gint64 now_us) {

@@ -306,6 +306,9 @@ static void ask_more(QfsCoordinator *c, QfsAsk *ask, gint64 now_us) {
     return;
   }
   c->stat.hedged += MIN(sent, open);
+  /* The read now depends on the late nodes, but only an unanswered request shows that one is gone. */
+  if (sent == 0 && !BROKEN(late_reader_not_pinged))
+    qfs_rpc_ping(c, ask->open);
   if (sent > 0)
     ask->more_at_us = now_us + ask->late_us;
   else if (c->env->lossy)
