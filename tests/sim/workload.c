@@ -316,7 +316,9 @@ static void think(SimClient *client) {
 
 static void on_think_over(Sim *sim, gpointer data) {
   SimClient *client = data;
-  if (sim->clients->left == 0)
+  /* A timer from an earlier call of sim_clients_start may find its client busy or unused. */
+  if (sim->clients->left == 0 || client->op != NULL ||
+      client >= &sim->clients->client[sim->clients->n])
     return;
   if (!sim_daemon_is_up(sim)) {
     sim_after(sim, 5 * SIM_MS, on_think_over, client);
