@@ -2,6 +2,7 @@
  * failures and damaged pages (sim_vfs.h). */
 #include "harness.h"
 #include "sim_vfs.h"
+#include "storage/files/side_file.h"
 #include "storage/sqlite/page_checksum.h"
 #include "storage/sqlite/salvage.h"
 
@@ -457,6 +458,38 @@ static void test_corrupt_page_is_reported(void) {
   disk_end(&disk);
 }
 
+static void test_corrupt_record_in_valid_page_is_reported(void) {
+  /* A record was damaged in memory, before its page got its checksum. */
+  Disk disk;
+  disk_begin_with_keys(&disk, 1);
+  g_clear_pointer(&disk.replica, qfs_replica_close);
+  GByteArray *bytes = sim_volume_bytes(disk.volume, FALSE);
+  for (guint8 *page = bytes->data; page < bytes->data + bytes->len; page += QFS_PAGE_BYTES)
+    if (page[0] == TABLE_LEAF && page_has(page, "key0")) {
+      page[QFS_PAGE_BYTES - QFS_PAGE_TRAILER_BYTES - 1] ^= 1; /* The only row ends here. */
+      qfs_page_seal(page, qfs_page_file_id(page), qfs_page_number(page));
+    }
+  disk_open(&disk);
+  assert_get_fails(disk.replica, "key0", QFS_REPLICA_ERROR_BAD_ROW);
+  disk_end(&disk);
+}
+
+static void test_corrupt_chunk_data_is_reported(void) {
+  g_autoptr(GError) error = NULL;
+  g_autoptr(QfsChunk) chunk = NULL;
+  Disk disk;
+  disk_begin(&disk, 1);
+  const QfsReplicaOps *ops = disk.replica->ops;
+  g_assert_true(put_with_chunk(&disk, 1, TRUE) && ops->checkpoint(disk.replica, TRUE, NULL));
+  g_autofree char *path = g_build_filename(disk.dir, "replica.db-data", NULL);
+  sqlite3_file *file = qfs_side_file_open(path, TRUE);
+  g_assert_cmpint(file->pMethods->xWrite(file, "x", 1, 100), ==, SQLITE_OK);
+  qfs_side_file_close(file);
+  ops->chunk_get(disk.replica, (QfsObjectId){1, 1}, 0, 1, &chunk, NULL, &error);
+  g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW);
+  disk_end(&disk);
+}
+
 static void test_corrupt_frame_is_reported(void) {
   /* The same happens to a page in the WAL, whose frames SQLite verifies only after a crash. */
   Disk disk;
@@ -546,6 +579,9 @@ static void test_salvage_refuses_outdated_rows(void) {
 
 void directed_storage_add(void) {
   harness_add("/storage/corrupt-page-is-reported", test_corrupt_page_is_reported);
+  harness_add("/storage/corrupt-record-in-valid-page-is-reported",
+              test_corrupt_record_in_valid_page_is_reported);
+  harness_add("/storage/corrupt-chunk-data-is-reported", test_corrupt_chunk_data_is_reported);
   harness_add("/storage/corrupt-frame-is-reported", test_corrupt_frame_is_reported);
   harness_add("/storage/salvage-leaves-placeholders", test_salvage_leaves_placeholders);
   harness_add("/storage/salvage-takes-lost-names-from-other-nodes",
