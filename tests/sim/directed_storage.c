@@ -478,14 +478,15 @@ static void test_corrupt_chunk_data_is_reported(void) {
   g_autoptr(GError) error = NULL;
   g_autoptr(QfsChunk) chunk = NULL;
   Disk disk;
-  disk_begin(&disk, 1);
-  const QfsReplicaOps *ops = disk.replica->ops;
-  g_assert_true(put_with_chunk(&disk, 1, TRUE) && ops->checkpoint(disk.replica, TRUE, NULL));
+  disk_begin_with_keys(&disk, 1);
+  g_assert_true(put_with_chunk(&disk, 2, FALSE));
+  g_clear_pointer(&disk.replica, qfs_replica_close);
   g_autofree char *path = g_build_filename(disk.dir, "replica.db-data", NULL);
   sqlite3_file *file = qfs_side_file_open(path, TRUE);
   g_assert_cmpint(file->pMethods->xWrite(file, "x", 1, 100), ==, SQLITE_OK);
   qfs_side_file_close(file);
-  ops->chunk_get(disk.replica, (QfsObjectId){1, 1}, 0, 1, &chunk, NULL, &error);
+  disk_open(&disk);
+  disk.replica->ops->chunk_get(disk.replica, (QfsObjectId){1, 1}, 0, 2, &chunk, NULL, &error);
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW);
   disk_end(&disk);
 }
