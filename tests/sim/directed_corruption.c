@@ -149,6 +149,88 @@ static gboolean has_joined(Harness *harness, gconstpointer node) {
                      GPOINTER_TO_UINT(node));
 }
 
+static gboolean is_answered(Harness *harness, gconstpointer request) {
+  return harness_is_answered(request);
+}
+
+/* Writes `length` bytes at `offset` of the existing "key". */
+static void write_at(Harness *harness, guint64 offset, gsize length, guint flags) {
+  g_autofree char *bytes = g_strnfill(length, 'w');
+  QfsRequest *request = harness_put_request("key", bytes);
+  request->flags = flags;
+  request->offset = offset;
+  g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
+}
+
+/* Returns a store of three nodes in which "key" has data, then a hole of one chunk, and more data. */
+static Harness *harness_with_sparse_value(void) {
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", ""), ==, QFS_OK);
+  write_at(harness, 0, QFS_CHUNK_SIZE, 0);
+  write_at(harness, 2 * QFS_CHUNK_SIZE, 2 * QFS_CHUNK_SIZE, 0);
+  harness_wait_idle(harness, qfs_set_all(3));
+  return harness;
+}
+
+/* Silently removes all rows of the first chunk from a node. */
+static void lose_first_chunk(Harness *harness, guint node) {
+  MemDisk *disk = harness->node[node].disk;
+  mem_disk_begin(disk);
+  for (GTreeNode *at; (at = g_tree_node_first(disk->chunks)) != NULL;) {
+    const QfsChunk id = *(const QfsChunk *)g_tree_node_value(at);
+    if (id.index != 0)
+      break;
+    mem_disk_unset_chunk(disk, &id);
+  }
+  mem_disk_commit(disk, TRUE);
+}
+
+static void test_seek_finds_chunk_missing_on_one_replica(void) {
+  for (guint node = 1; node <= 3; node++) {
+    Harness *harness = harness_with_sparse_value();
+    lose_first_chunk(harness, node);
+    QfsRequest *seek = qfs_request_new(QFS_REQUEST_SEEK, "key", NULL, NULL);
+    seek->record = qfs_record_copy(harness_row(harness, node, "key"));
+    harness_submit(harness, seek);
+    harness_run_until(harness, is_answered, seek);
+    g_assert_cmpuint(seek->offset, ==, 0);
+    g_assert_cmpint(harness_wait(harness, seek), ==, QFS_OK);
+    harness_free(harness);
+  }
+}
+
+static void test_read_repair_keeps_patches(void) {
+  /* One node has lost a chunk and the patch on top of it. Whatever the first read restores there,
+   * later reads must return the patched value. */
+  for (guint node = 1; node <= 3; node++) {
+    Harness *harness = harness_new(3, 3);
+    g_autofree char *value = g_strnfill(3 * QFS_CHUNK_SIZE, 'v');
+    g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
+    write_at(harness, 10, 5, QFS_WRITE_PATCH);
+    memset(value + 10, 'w', 5);
+    harness_run(harness, HARNESS_SECOND / 10);
+    lose_first_chunk(harness, node);
+    for (guint i = 0; i < 3; i++) {
+      harness_assert_value(harness, "key", value);
+      harness_run(harness, HARNESS_SECOND / 10);
+    }
+    harness_free(harness);
+  }
+}
+
+static void test_overwriting_a_lost_chunk_keeps_the_holes(void) {
+  /* The write cannot read the chunk that it replaces, so it cannot count the value's holes. */
+  Harness *harness = harness_with_sparse_value();
+  for (guint node = 1; node <= 3; node++) {
+    MemDisk *disk = harness->node[node].disk;
+    mem_disk_corrupt_chunk(disk, g_tree_node_value(g_tree_node_first(disk->chunks)));
+  }
+  write_at(harness, 0, QFS_CHUNK_SIZE, 0);
+  harness_run(harness, HARNESS_SECOND / 10);
+  g_assert_cmpuint(harness_row(harness, 1, "key")->attr.holes, !=, 0);
+  harness_free(harness);
+}
+
 static void test_record_is_repaired_from_returning_node(void) {
   /* A record is corrupted on one replica, the second replica loses its disk, and the third is
    * temporarily unavailable. The key must be restored from the third replica when it returns. */
@@ -359,6 +441,11 @@ void directed_corruption_add(void) {
               test_append_ignores_row_outdated_on_one_replica);
   harness_add("/corruption/get-finds-row-missing-on-one-replica",
               test_get_finds_row_missing_on_one_replica);
+  harness_add("/corruption/seek-finds-chunk-missing-on-one-replica",
+              test_seek_finds_chunk_missing_on_one_replica);
+  harness_add("/corruption/read-repair-keeps-patches", test_read_repair_keeps_patches);
+  harness_add("/corruption/overwriting-a-lost-chunk-keeps-the-holes",
+              test_overwriting_a_lost_chunk_keeps_the_holes);
   harness_add("/corruption/write-replaces-corrupt-row", test_write_replaces_corrupt_row);
   harness_add("/corruption/corrupt-tombstone-is-repaired-and-purged",
               test_corrupt_tombstone_is_repaired_and_purged);

@@ -105,6 +105,40 @@ static void test_write_notices_unreachable_replicas_while_it_reads(void) {
   }
 }
 
+static void test_get_uses_replicas_that_respond_again(void) {
+  /* All replicas count as silent when a get begins, but they answer it. The key is older than this
+   * run of the daemon, so only a direct read can prove that their version is the newest. */
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_run(harness, 5 * HARNESS_SECOND);
+  harness_kill(harness);
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, qfs_set_all(3));
+  lose_all(harness, 1, 3);
+  QfsRequest *put = harness_put_request("other", "value");
+  harness_submit(harness, put);
+  harness_run(harness, 1100 * MS);
+  for (guint node = 1; node <= 3; node++)
+    harness_drop_requests(harness, node, 0);
+  harness_assert_value(harness, "key", "value");
+  g_assert_cmpint(harness_wait(harness, put), ==, QFS_OK);
+  harness_free(harness);
+}
+
+static void test_view_change_survives_a_power_failure(void) {
+  /* Writes rely on a view without node 3 as soon as the other nodes have acknowledged it. */
+  Harness *harness = harness_new(3, 3);
+  for (guint node = 1; node <= 3; node++)
+    harness_drop_requests(harness, node, HARNESS_TYPE(SYNC));
+  harness_make_unavailable(harness, 3);
+  harness_run(harness, 10 * MS);
+  harness_lose_power(harness, 0);
+  for (guint node = 1; node <= 2; node++)
+    g_assert_cmpuint(harness_meta(harness, node).view.in_sync, ==, NODES(1, 2));
+  harness_free(harness);
+}
+
 static void test_reads_wait_for_a_non_durable_version(void) {
   /* The newest version is known to be on only one responsive node. While the two hanging
    * replicas are being replaced, reads must wait for the stand-ins and return that version. */
@@ -382,6 +416,10 @@ void directed_slow_add(void) {
               test_writes_succeed_with_two_hanging_replicas);
   harness_add("/slow/write-notices-unreachable-replicas-while-it-reads",
               test_write_notices_unreachable_replicas_while_it_reads);
+  harness_add("/slow/get-uses-replicas-that-respond-again",
+              test_get_uses_replicas_that_respond_again);
+  harness_add("/slow/view-change-survives-a-power-failure",
+              test_view_change_survives_a_power_failure);
   harness_add("/slow/reads-wait-for-a-non-durable-version",
               test_reads_wait_for_a_non_durable_version);
   harness_add("/slow/requests-wait-when-all-disks-hang", test_requests_wait_when_all_disks_hang);

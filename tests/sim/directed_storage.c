@@ -474,6 +474,22 @@ static void test_corrupt_record_in_valid_page_is_reported(void) {
   disk_end(&disk);
 }
 
+static void test_buffered_intent_reaches_the_tables(void) {
+  g_autoptr(GPtrArray) records = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  g_autoptr(GPtrArray) stored = NULL;
+  Disk disk;
+  disk_begin_with_keys(&disk, 1);
+  const QfsReplicaOps *ops = disk.replica->ops;
+  g_ptr_array_add(records, qfs_record_new_tombstone("key0", 2));
+  g_assert_true(ops->begin(disk.replica, NULL) && ops->intent_put(disk.replica, 2, records, NULL) &&
+                ops->commit(disk.replica, FALSE, NULL) &&
+                ops->checkpoint(disk.replica, TRUE, NULL));
+  disk_lose_power(&disk);
+  g_assert_true(ops->intent_get(disk.replica, 2, &stored, NULL));
+  g_assert_nonnull(stored);
+  disk_end(&disk);
+}
+
 static void test_corrupt_chunk_data_is_reported(void) {
   g_autoptr(GError) error = NULL;
   g_autoptr(QfsChunk) chunk = NULL;
@@ -583,6 +599,8 @@ void directed_storage_add(void) {
   harness_add("/storage/corrupt-record-in-valid-page-is-reported",
               test_corrupt_record_in_valid_page_is_reported);
   harness_add("/storage/corrupt-chunk-data-is-reported", test_corrupt_chunk_data_is_reported);
+  harness_add("/storage/buffered-intent-reaches-the-tables",
+              test_buffered_intent_reaches_the_tables);
   harness_add("/storage/corrupt-frame-is-reported", test_corrupt_frame_is_reported);
   harness_add("/storage/salvage-leaves-placeholders", test_salvage_leaves_placeholders);
   harness_add("/storage/salvage-takes-lost-names-from-other-nodes",
