@@ -124,7 +124,21 @@ typedef enum {
    * lock is released, new locks on that file and all changes by this host fail with QFS_IO.
    */
   QFS_REQUEST_LOCK,
+  /* Applies the QfsProgramAction in `flags` to the file with the given `number`. While a host runs
+   * a file, the other hosts' requests to change its content fail with QFS_PROGRAM_RUNS, after
+   * waiting up to a second for the program to end. A WRITE with QFS_WRITE_PUT is exempt.
+   *
+   * The engine never completes this request inside qfs_engine_submit. */
+  QFS_REQUEST_PROGRAM,
 } QfsRequestType;
+
+typedef enum {
+  /* Counts one more program that runs the file on this host, and completes when the other hosts
+   * can no longer change the file. The program is counted even if the request fails. */
+  QFS_PROGRAM_START,
+  QFS_PROGRAM_END,  /* Undoes one QFS_PROGRAM_START. The other hosts learn of it soon afterwards. */
+  QFS_PROGRAM_TEST, /* Fails with QFS_PROGRAM_RUNS if a write by this host would. */
+} QfsProgramAction;
 
 enum {
   /* Starts from an empty value instead of the current content. The file keeps its attributes. */
@@ -344,7 +358,7 @@ struct QfsRequest {
   guint mask;
   guint limit;
   /* A file number, whose meaning depends on the request:
-   * - For GET without a key and for LOCK, it identifies the file.
+   * - For GET without a key, LOCK and PROGRAM, it identifies the file.
    * - For a request that creates a file, it is the number to use (from qfs_engine_number), or 0
    *   to allocate one.
    * - For SETATTR, it is the expected file, or 0 for any. The request fails with QFS_STALE if

@@ -43,6 +43,8 @@ const char *qfs_status_name(QfsStatus status) {
     return "denied";
   case QFS_UNSUPPORTED:
     return "unsupported";
+  case QFS_PROGRAM_RUNS:
+    return "program-runs";
   }
   return "?";
 }

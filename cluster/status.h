@@ -31,6 +31,7 @@ typedef enum {
   QFS_TOO_MANY_LINKS, /* The file has the maximum number of hard links. */
   QFS_DENIED,         /* The permission check refused the request. Nothing was applied. */
   QFS_UNSUPPORTED,    /* The request needs snapshots, and the engine keeps no history. */
+  QFS_PROGRAM_RUNS,   /* Another host runs the file as a program. Nothing was applied. */
 } QfsStatus;
 
 /* Returns the name of a status, such as "no-quorum", as a static string. */

@@ -10,6 +10,7 @@
 #include "fs/inode/path.h"
 #include "fs/multihost/invalidate.h"
 #include "fs/multihost/path_walk.h"
+#include "fs/multihost/rename_race.h"
 #include "fs/multihost/validity.h"
 #include "fs/ops/control.h"
 #include "fs/ops/lock.h"
@@ -235,6 +236,7 @@ static void foreign_changed(const QfsForeignWrite *writes, guint n, gpointer use
 static void listen_to_other_hosts(QfsFs *fs) {
   fs->marks = qfs_marks_new();
   fs->walks = qfs_walks_new();
+  fs->rename_races = qfs_rename_races_new();
   fs->engine->ops->listen(fs->engine, foreign_changed, fs);
 }
 
@@ -440,6 +442,7 @@ void qfs_fs_free(QfsFs *fs) {
   g_queue_clear_full(&fs->lock_owners, g_free);
   g_free(fs->marks);
   g_free(fs->walks);
+  qfs_rename_races_free(fs->rename_races);
   g_mutex_clear(&fs->lock);
   g_mutex_clear(&fs->calls_lock);
   free(fs->mountpoint);

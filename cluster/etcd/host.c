@@ -28,6 +28,7 @@ static void step_parts(EtcdHost *host) {
   etcd_read_leases_step(&host->read_leases);
   etcd_visibility_step(&host->visibility);
   etcd_locks_step(&host->locks);
+  etcd_programs_step(&host->programs);
   etcd_numbers_step(&host->numbers);
   etcd_pins_step(&host->pins);
   etcd_collector_step(&host->collector, host->low_on_space);
@@ -116,6 +117,8 @@ static const EtcdCallKind *kind_of(const QfsRequest *request) {
     return &etcd_call_list;
   case QFS_REQUEST_LOCK:
     return request->lock.mode == QFS_LOCK_NONE ? &etcd_call_unlock : &etcd_call_lock;
+  case QFS_REQUEST_PROGRAM:
+    return &etcd_call_program;
   case QFS_REQUEST_WRITE:
     return request->flags & QFS_WRITE_STAGE ? &etcd_call_stage : &etcd_call_change;
   case QFS_REQUEST_REMOVE:
@@ -138,6 +141,11 @@ static const EtcdCallKind *kind_of(const QfsRequest *request) {
 
 void etcd_host_submit(EtcdHost *host, QfsRequest *request) {
   look_at_clock(host);
+  /* A program is counted here, because its request may fail before it has taken a step. */
+  if (request->type == QFS_REQUEST_PROGRAM && request->flags != QFS_PROGRAM_TEST &&
+      !host->is_closed)
+    etcd_programs_count(&host->programs, request->number,
+                        request->flags == QFS_PROGRAM_START ? 1 : -1);
   EtcdCall *call = etcd_call_new(host, kind_of(request), request);
   if (host->is_closed)
     etcd_call_abort(call);
@@ -188,6 +196,7 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignF
   etcd_numbers_init(&host->numbers, &host->io);
   etcd_read_leases_init(&host->read_leases, &host->session);
   etcd_locks_init(&host->locks, &host->commits);
+  etcd_programs_init(&host->programs, &host->commits);
   etcd_cache_init(&host->chunks, env->cache_bytes);
   etcd_pins_init(&host->pins, &host->session);
   etcd_collector_init(&host->collector, &host->commits, config);
@@ -209,6 +218,7 @@ void etcd_host_free(EtcdHost *host) {
   etcd_collector_clear(&host->collector);
   etcd_pins_clear(&host->pins);
   etcd_cache_clear(&host->chunks);
+  etcd_programs_clear(&host->programs);
   etcd_locks_clear(&host->locks);
   etcd_read_leases_clear(&host->read_leases);
   etcd_visibility_clear(&host->visibility);

@@ -194,6 +194,7 @@ void qfs_coordinator_submit(QfsCoordinator *c, QfsRequest *request) {
     break;
   case QFS_REQUEST_KEEP:
   case QFS_REQUEST_LOCK:
+  case QFS_REQUEST_PROGRAM:
     g_assert_not_reached(); /* Only the etcd engine receives these requests. */
   }
   qfs_after_event(c);

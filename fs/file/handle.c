@@ -2,6 +2,7 @@
  * reader keeps (pins), and the storing of creations and truncations that were deferred at open. */
 #include "fs/file/page_cache.h"
 #include "fs/file/readers_and_truncation.h"
+#include "fs/multihost/programs.h"
 
 #include <fcntl.h>
 
@@ -116,6 +117,7 @@ char *qfs_inode_abandoned_locked(QfsFs *fs, QfsInode *inode) {
 static void finish_unlock(QfsFs *fs, QfsHandle *handle, GSList *pins) {
   QfsInode *inode = handle->inode;
   pins = qfs_contention_closed_locked(fs, handle, pins);
+  qfs_program_end(fs, &handle->program);
   g_queue_unlink(&inode->handles, &handle->link);
   if (handle->announced)
     g_queue_unlink(&fs->closings, &handle->closing_link);

@@ -97,6 +97,9 @@ struct QfsHandle {
   GList closing_link; /* Link in fs->closings. */
   /* On a multi-host store: number of close(2) calls on the descriptor and its duplicates. */
   guint flushes;
+  /* Number of the file that is announced to other hosts as a running program for this handle, or
+   * 0 (fs/multihost/programs.h). */
+  guint64 program;
   gint64 opened_us; /* Monotonic time of the open; constant. */
 
   /* State that decides whether other opens wait for this handle (readers_and_truncation.h). */

@@ -42,6 +42,7 @@ typedef struct QfsSession QfsSession;
 typedef struct QfsPatches QfsPatches;
 typedef struct QfsMarks QfsMarks;
 typedef struct QfsWalks QfsWalks;
+typedef struct QfsRenameRaces QfsRenameRaces;
 
 #define QFS_CONTROL_NAME ".quorumfs"
 /* A value for a request's `since_us` that asks for no fresh check of the store. Cached data is
@@ -162,6 +163,8 @@ struct QfsFs {
   QfsMarks *marks; /* Under lock: records when each key last changed (fs/multihost/validity.h). */
   /* Under lock: the current system call of each client thread (fs/multihost/path_walk.h). */
   QfsWalks *walks;
+  /* Under lock: the names that each client thread has looked up (fs/multihost/rename_race.h). */
+  QfsRenameRaces *rename_races;
   /* Under lock: maps a file's number to its QfsInode (fs/multihost/relocate.h). */
   GHashTable *by_file;
   /* Under lock: recent renames and removals, oldest first (fs/multihost/relocate.h). */

@@ -4,6 +4,7 @@
 #include "fs/file/page_cache.h"
 #include "fs/file/readers_and_truncation.h"
 #include "fs/fuse/transport.h"
+#include "fs/multihost/programs.h"
 #include "fs/multihost/validity.h"
 
 #include <linux/fuse.h>
@@ -279,6 +280,7 @@ void qfs_call_end(QfsCall *call) {
     call->extra_free(g_steal_pointer(&call->extra));
   if (call->pin != NULL)
     qfs_fs_drop_pins(fs, g_slist_prepend(NULL, g_steal_pointer(&call->pin)));
+  qfs_program_end(fs, &call->program);
   qfs_dir_handle_unref(fs, call->dir_handle);
   if (call->inode != NULL || call->dir != NULL || call->handle != NULL) {
     g_mutex_lock(&fs->lock);

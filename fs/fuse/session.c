@@ -42,6 +42,7 @@
 #include "fs/fuse/request_order.h"
 #include "fs/fuse/transport.h"
 #include "fs/multihost/path_walk.h"
+#include "fs/multihost/rename_race.h"
 
 #include <fcntl.h>
 #include <linux/fuse.h>
@@ -521,8 +522,10 @@ static gpointer serve(gpointer data) {
     worker->opcode = ((const struct fuse_in_header *)worker->buf.mem)->opcode;
     prepare_for_queues(fs, worker->buf.mem);
     const gint64 batched_us = worker->batched_us;
-    if (fs->is_multihost)
+    if (fs->is_multihost) {
       worker->since_us = qfs_walks_note_request(fs, &worker->buf);
+      qfs_rename_race_note_request(fs, &worker->buf);
+    }
     fuse_session_process_buf(fs->se, &worker->buf);
     if (batched_us != 0 && worker->releases)
       release_nodes(worker);

@@ -5,6 +5,7 @@
 #include "fs/inode/access.h"
 #include "fs/inode/links.h"
 #include "fs/inode/path.h"
+#include "fs/multihost/programs.h"
 
 #include <fcntl.h>
 
@@ -82,6 +83,9 @@ GSList *qfs_detached_replace_locked(QfsFs *fs, QfsInode *inode, const QfsRecord 
     while (g_hash_table_iter_next(&iter, &name, NULL))
       qfs_paths_forget_name_locked(fs, name, FALSE);
   }
+  /* Programs keep running the old version, so the new one may be changed. */
+  for (GList *l = inode->handles.head; l != NULL; l = l->next)
+    qfs_program_end(fs, &((QfsHandle *)l->data)->program);
   qfs_inode_clear_publish_pending_locked(fs, inode);
   qfs_inode_unname_locked(fs, inode, NULL);
   return g_slist_concat(pins, qfs_detached_begin_locked(inode, last));

@@ -6,6 +6,7 @@
 #include "fs/inode/path.h"
 #include "fs/inode/unlinked.h"
 #include "fs/multihost/relocate.h"
+#include "fs/multihost/rename_race.h"
 #include "fs/multihost/retry.h"
 #include "fs/multihost/validity.h"
 
@@ -82,10 +83,10 @@ static gboolean has_reader_locked(const QfsInode *inode) {
 
 static void bytes_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrite *write) {
   inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
-  /* When `quorumfs put` replaces the file, update the file size in the kernel even if the file
-   * has no reader. execve(2) may be about to open the file, and maps it without asking for its
-   * size. */
-  if (has_reader_locked(inode) || write->kind == QFS_FOREIGN_PUT)
+  /* Update the size of a program in the kernel even if the file has no reader. execve(2) may be
+   * about to open the file, and maps it without asking for its size. */
+  if (has_reader_locked(inode) || write->kind == QFS_FOREIGN_PUT ||
+      (write->after->attr.mode & (S_IXUSR | S_IXGRP | S_IXOTH)) != 0)
     qfs_pages_follow_locked(fs, inode, write->after);
   else
     qfs_pages_outdated_locked(fs, inode, NULL, NULL);
@@ -171,6 +172,7 @@ static GSList *name_changed_locked(QfsFs *fs, const QfsForeignWrite *write, GSLi
   QfsInode *dir = qfs_paths_parent_locked(fs, write->key);
   if (dir != NULL)
     dir->times_ns = MAX(dir->times_ns, qfs_fs_now_ns());
+  qfs_rename_race_note_lost_name_locked(fs, inode_of_locked(fs, write->before), write->key);
   if (qfs_record_is_link(write->before) && g_hash_table_contains(fs->by_link, write->key))
     /* A cached directory entry would keep the inode of a removed file alive. */
     qfs_paths_drop_entry_locked(fs, write->key, FALSE);
@@ -231,6 +233,8 @@ static GSList *forget_all_locked(QfsFs *fs) {
     if (!inode->times_dirty)
       inode->times_ns = 0;
     qfs_pages_outdated_locked(fs, inode, NULL, NULL);
+    if (inode->key != NULL)
+      qfs_rename_race_note_lost_name_locked(fs, inode, inode->key);
     stale_inos = qfs_coherence_forget_attr_locked(inode, stale_inos);
     stale_inos = qfs_coherence_forget_entry_locked(fs, inode, inode->key, TRUE, stale_inos);
   }

@@ -13,6 +13,7 @@
 #include "fs/inode/links.h"
 #include "fs/inode/unlinked.h"
 #include "fs/multihost/path_walk.h"
+#include "fs/multihost/rename_race.h"
 #include "fs/multihost/validity.h"
 #include "fs/ops/control.h"
 #include "fs/util/acl.h"
@@ -42,20 +43,35 @@ static void reply_absent(QfsCall *call) {
   qfs_reply_entry(call, &entry);
 }
 
+/* Fills *out_entry with call->inode, and returns FALSE if no attributes are known. */
+static gboolean describe_found_locked(QfsCall *call, struct fuse_entry_param *out_entry) {
+  if (!qfs_inode_entry_locked(call->fs, call->inode, out_entry))
+    return FALSE;
+  if (call->fs->is_multihost && call->dir != NULL)
+    out_entry->entry_timeout = qfs_rename_race_note_entry_locked(call, call->inode);
+  if (call->fs->is_multihost)
+    qfs_walks_note_answer_locked(call);
+  return TRUE;
+}
+
 static void run_found(QfsCall *call) {
   QfsFs *fs = call->fs;
   struct fuse_entry_param entry;
+  QfsLookupReply reply = QFS_LOOKUP_INODE;
   g_mutex_lock(&fs->lock);
-  gboolean waits = qfs_pages_call_waits_locked(call, call->inode);
-  gboolean found = !waits && qfs_inode_entry_locked(fs, call->inode, &entry);
-  if (found && fs->is_multihost) {
-    entry.entry_timeout = qfs_coherence_entry_timeout_locked(call);
-    qfs_walks_note_answer_locked(call);
-  }
+  if (qfs_pages_call_waits_locked(call, call->inode))
+    reply = QFS_LOOKUP_PARKED;
+  else if (fs->is_multihost && call->dir != NULL)
+    reply = qfs_rename_race_check_locked(call);
+  const gboolean found =
+      (reply == QFS_LOOKUP_INODE && describe_found_locked(call, &entry)) ||
+      (reply == QFS_LOOKUP_STAND_IN && qfs_rename_race_stand_in_locked(fs, call->inode, &entry));
   g_mutex_unlock(&fs->lock);
+  if (reply == QFS_LOOKUP_RESTART)
+    qfs_notify_invalidate_attr_now(fs->notify, call->dir->ino);
   if (found)
     qfs_reply_entry(call, &entry);
-  else if (!waits)
+  else if (reply != QFS_LOOKUP_PARKED)
     qfs_call_reply_errno(call, ESTALE);
 }
 
@@ -110,7 +126,10 @@ static void run_lookup(QfsCall *call) {
     return;
   }
   struct fuse_entry_param entry;
+  call->generation = fs->generation;
   if (inode != NULL && inode->pending && qfs_inode_entry_locked(fs, inode, &entry)) {
+    if (fs->is_multihost)
+      entry.entry_timeout = qfs_rename_race_note_entry_locked(call, inode);
     g_mutex_unlock(&fs->lock);
     g_free(key);
     qfs_reply_entry(call, &entry);
@@ -274,8 +293,10 @@ static void reply_shown_unlock(QfsCall *call, int otherwise) {
   const gboolean ok = qfs_inode_attr_locked(fs, call->inode, &st);
   const double timeout = fs->is_multihost ? qfs_coherence_attr_timeout_locked(fs, call->inode)
                                           : qfs_inode_attr_timeout_locked(fs, call->inode);
-  if (fs->is_multihost)
+  if (fs->is_multihost) {
     qfs_walks_note_answer_locked(call);
+    qfs_rename_race_note_getattr_locked(fs, call->thread);
+  }
   const gboolean other = ok && shows_other_locked(call->inode, call->thread, &st);
   g_mutex_unlock(&fs->lock);
   if (other)

@@ -228,6 +228,8 @@ static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name) {
 static void renamed_locked(QfsCall *call, const QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *source = call->inode, *target = call->target;
+  if (fs->is_multihost && request->record == NULL)
+    return; /* Both names are links to the same file, so nothing has changed. */
   qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
   qfs_inode_touch_dir_locked(fs, call->dir2, request->now_ns);
   if (fs->is_multihost)
@@ -351,7 +353,8 @@ static void run_rename(QfsCall *call) {
   QfsInode *source = NULL, *target = NULL;
   g_mutex_lock(&fs->lock);
   int error = rename_inodes_locked(call, &key, &key2, &source, &target);
-  if (error != 0 || (source != NULL && source == target)) {
+  /* On a multi-host store, only the engine knows whether both names are still the same file. */
+  if (error != 0 || (source == target && !fs->is_multihost)) {
     g_mutex_unlock(&fs->lock);
     qfs_call_reply_errno(call, error);
     return;

@@ -6,6 +6,7 @@
 #include "fs/inode/atime.h"
 #include "fs/inode/links.h"
 #include "fs/inode/unlinked.h"
+#include "fs/multihost/programs.h"
 #include "fs/multihost/validity.h"
 #include "fs/ops/control.h"
 #include "fs/ops/lock.h"
@@ -51,6 +52,8 @@ static void reply_create(QfsCall *call, QfsHandle *handle, const struct fuse_ent
 static void answer_unlock(QfsCall *call, QfsHandle *handle) {
   QfsFs *fs = call->fs;
   handle->thread = call->thread;
+  handle->program = call->program;
+  call->program = 0;
   qfs_detached_open_succeeded_locked(call);
   /* On a multi-host store the kernel must send FLUSH at close (flush.c). Readers that use the
    * page cache are exempt, because FLUSH would only slow them down. */
@@ -289,6 +292,8 @@ static void run_open(QfsCall *call) {
     qfs_contention_check_idle_handles(call);
     g_mutex_lock(&fs->lock);
   }
+  if (fs->is_multihost && qfs_program_prepare_open_unlock(call))
+    return;
   /* An O_RDWR open waits for O_TRUNC writers, so that it sees a value instead of an empty file. */
   if (access == O_RDWR && !truncates && !call->shrinks && qfs_contention_must_wait_locked(call)) {
     park_open_unlock(call);

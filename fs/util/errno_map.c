@@ -45,6 +45,8 @@ int qfs_status_to_errno(QfsStatus status) {
     return EACCES;
   case QFS_UNSUPPORTED:
     return EOPNOTSUPP;
+  case QFS_PROGRAM_RUNS:
+    return ETXTBSY;
   }
   return EIO;
 }

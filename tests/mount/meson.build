@@ -29,6 +29,7 @@ mount_tests = {
   'documents': {'tier': 'full'},
   'earlier_store': {'tier': 'system'},
   'etcd_bucket': {'tier': 'full'},
+  'etcd_claims': {'tier': 'full', 'soak': ['JOBS=300', 'KILLS=100']},
   'etcd_failover': {'tier': 'full'},
   'etcd_guide': {'tier': 'system'},
   'etcd_histories': {'tier': 'system', 'soak': ['OPERATIONS=20000', 'TIMED=1']},

@@ -13,6 +13,7 @@ import mmap
 import os
 import pathlib
 import random
+import shutil
 import signal
 import sqlite3
 import struct
@@ -481,6 +482,18 @@ def creators(a, b):
 
 
 @case
+def linked_names(a, b):
+    """a rename between two links to one file changes nothing, unless the other host has removed one of them"""
+    (a / "x").write_bytes(b"v")
+    os.link(a / "x", a / "y")
+    (b / "x").rename(b / "y")
+    same(sorted(os.listdir(a)), ["x", "y"])
+    (a / "y").unlink()
+    (b / "x").rename(b / "y")
+    same(os.listdir(a), ["y"])
+
+
+@case
 def rotation(a, b):
     """no line is lost while both hosts append to a log and rename it"""
     def write(top, name):
@@ -542,6 +555,45 @@ def scramble(a, b):
     (a / "d").mkdir()
     together((work, a, 0), (work, b, 1), (work, a, 2), (work, b, 3))
     same(state(a), state(b))
+
+# ---- programs ----
+
+
+@contextlib.contextmanager
+def running(program):
+    """Runs a copy of cat, and checks afterwards that it still works."""
+    with subprocess.Popen(["cat"], executable=program, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        yield
+        same((process.communicate(b"alive")[0], process.returncode), (b"alive", 0))
+
+
+@case
+def running_programs(a, b):
+    """a program that runs on the other host cannot be overwritten until it has ended"""
+    shutil.copy("/bin/cat", a / "p")
+    os.link(a / "p", a / "link")
+    content = (a / "p").read_bytes()
+    with raw(a / "p", "r+b") as earlier, running(b / "p"):
+        with running(b / "p"):
+            pass
+        same(together((outcome, raw, a / "p", "wb"), (outcome, raw, a / "link", "r+b")), ["ETXTBSY"] * 2)
+        same([outcome(os.truncate, a / "p", 1), outcome(earlier.write, b"x")], ["ETXTBSY"] * 2)
+        (a / "p").chmod(0o700)
+        same((a / "p").read_bytes(), content)
+    wait_until(lambda: outcome((a / "p").write_bytes, b"#!/bin/sh\necho new\n") != "ETXTBSY")
+    same(subprocess.check_output(b / "p"), b"new\n")
+
+
+@case
+def replaced_programs(a, b):
+    """rename and put replace a program that runs on the other host, and the new file can be written"""
+    for replace in rename_over, put:
+        program = a / replace.__name__
+        shutil.copy("/bin/cat", program)
+        with running(b / program.name):
+            replace(program, b"new")
+            wait_until(lambda: outcome(append, program, b"er") != "ETXTBSY")
+            same((b / program.name).read_bytes(), b"newer")
 
 # ---- locks ----
 

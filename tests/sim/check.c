@@ -435,6 +435,7 @@ void sim_check_refused(Sim *sim, SimOp *op) {
   case QFS_TOO_MANY_LINKS:
   case QFS_DENIED:
   case QFS_UNSUPPORTED:
+  case QFS_PROGRAM_RUNS:
     break;
   }
 }

@@ -235,6 +235,7 @@ static SimOutcome outcome_of(const QfsRequest *request) {
   case QFS_TOO_MANY_LINKS:
   case QFS_DENIED:
   case QFS_UNSUPPORTED:
+  case QFS_PROGRAM_RUNS:
     return SIM_REFUSED;
   case QFS_UNKNOWN:
   case QFS_IO:

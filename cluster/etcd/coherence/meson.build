@@ -3,6 +3,7 @@ etcd_host_sources += files(
   'lock_list.c',
   'locks.c',
   'notify.c',
+  'programs.c',
   'read_leases.c',
   'visibility.c',
 )

@@ -38,6 +38,8 @@ G_BEGIN_DECLS
 #define ETCD_ACKS "fs/h/ack/"
 /* Maps NUMBER/SESSION to the session's locks on the file with that number. */
 #define ETCD_LOCKS "fs/h/lock/"
+/* A key NUMBER/SESSION shows that the session runs the file with that number as a program. */
+#define ETCD_PROGRAMS "fs/h/run/"
 /* A key HASH/SESSION shows that the session has had write conflicts on the file whose key has
  * that hash, and is waiting for its turn to write (see coherence/fairness.h). */
 #define ETCD_TURNS "fs/h/turn/"

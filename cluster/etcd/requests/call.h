@@ -11,6 +11,7 @@
 #pragma once
 
 #include "cluster/etcd/coherence/locks.h"
+#include "cluster/etcd/coherence/programs.h"
 #include "cluster/etcd/coherence/read_leases.h"
 #include "cluster/etcd/coherence/visibility.h"
 #include "cluster/etcd/gc/collector.h"
@@ -34,6 +35,7 @@ struct EtcdHost {
   EtcdVisibility visibility;
   EtcdReadLeases read_leases;
   EtcdLocks locks;
+  EtcdPrograms programs;
   /* The components in values/ and gc/, which cache and collect the data of large values. */
   EtcdCache chunks;
   EtcdPins pins;
@@ -84,6 +86,7 @@ extern const EtcdCallKind etcd_call_read, etcd_call_seek;
 extern const EtcdCallKind etcd_call_stage;
 /* Serve requests to acquire and to release file locks (lock.c). */
 extern const EtcdCallKind etcd_call_lock, etcd_call_unlock;
+extern const EtcdCallKind etcd_call_program; /* Serves PROGRAM requests (program.c). */
 
 /* Creates a call for `request`, starts its deadline and appends it to the host's calls. */
 EtcdCall *etcd_call_new(EtcdHost *host, const EtcdCallKind *kind, QfsRequest *request);
@@ -102,6 +105,10 @@ void etcd_call_progress(EtcdCall *call);
  * hosts with read leases have acknowledged those commits. As long as etcd responds, a request
  * that waits for this does not time out, since an unresponsive host eventually loses its lease. */
 gboolean etcd_call_may_show(EtcdCall *call, gint64 revision);
+/* Returns TRUE if no other host is known to run the file with the given number as a program.
+ * Otherwise the call must wait, and is answered with QFS_PROGRAM_RUNS if the program still runs a
+ * second after the start of the call. */
+gboolean etcd_call_may_overwrite(EtcdCall *call, guint64 number);
 /* Adds the call to the queue of writers of request->key if needed, and returns TRUE if it is
  * first in that queue. */
 gboolean etcd_call_is_first(EtcdCall *call);

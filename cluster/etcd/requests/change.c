@@ -62,6 +62,21 @@ static gboolean may_commit(EtcdCall *call) {
          (etcd_locks_are_published(locks) || BROKEN(etcd_write_before_locks));
 }
 
+/* Returns TRUE if the decided writes cannot disturb a program on another host, and makes the
+ * commit depend on that. */
+static gboolean spares_programs(Change *change) {
+  const QfsRequest *request = change->call.request;
+  const QfsRecord *file = change->transaction.decision.writes[0].base;
+  const gboolean overwrites =
+      request->type == QFS_REQUEST_WRITE
+          ? !(request->flags & QFS_WRITE_PUT)
+          : request->type == QFS_REQUEST_SETATTR && (request->mask & QFS_ATTR_SIZE);
+  if (!overwrites || !qfs_record_exists(file) || BROKEN(etcd_running_program_overwritten))
+    return TRUE;
+  etcd_programs_guard(&change->call.host->programs, file->number, change->transaction.txn);
+  return etcd_call_may_overwrite(&change->call, file->number);
+}
+
 /* ---- The phases of a change. Each returns FALSE if the call must wait or was answered. ---- */
 
 static void begin_storing(Change *change) {
@@ -90,7 +105,8 @@ static gboolean decide(Change *change) {
       !etcd_transaction_run(&change->transaction, call))
     return FALSE;
   if (decision->status == QFS_OK && decision->n_writes > 0) {
-    if (!etcd_turn_has_come(&host->session, decision->writes[0].record->key))
+    if (!spares_programs(change) ||
+        !etcd_turn_has_come(&host->session, decision->writes[0].record->key))
       return FALSE;
     begin_storing(change);
     return TRUE;

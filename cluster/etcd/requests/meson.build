@@ -4,6 +4,7 @@ etcd_host_sources += files(
   'get.c',
   'list.c',
   'lock.c',
+  'program.c',
   'read.c',
   'stage.c',
   'transaction.c',

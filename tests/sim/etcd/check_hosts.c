@@ -15,6 +15,8 @@
  *  J6. All watchers receive events in the same order, and a writer receives its own events
  *      before its answer.
  *  J7. At the end of a run, no garbage remains and no blob is missing.
+ *  J8. A program starts only when its host has announced it, and no other host then changes the
+ *      file's content.
  */
 #include "world.h"
 
@@ -231,6 +233,26 @@ static void judge_lock(const World *world, Client *client, gint64 revision) {
   }
 }
 
+/* Returns the number of announcements of the program `number` at `revision`: those of `host` if
+ * `are_own` is TRUE, and otherwise those of the other hosts. */
+static guint count_announcements(const Host *host, guint64 number, gboolean are_own,
+                                 gint64 revision) {
+  g_autoptr(GArray) rows =
+      server_rows(host->world->server, etcd_table(ETCD_PROGRAMS, number).text, revision);
+  guint count = 0;
+  for (guint i = 0; i < rows->len; i++)
+    count += is_of(host->world, host, g_array_index(rows, EtcdRow, i).key, revision) == are_own;
+  return count;
+}
+
+/* Checks that some program ran while a request was refused because of one. */
+static void judge_spared(World *world, const Op *op) {
+  g_assert_cmpint(op->committed, ==, 0);
+  for (gint64 revision = op->floor; count_rows(world, ETCD_PROGRAMS, revision) == 0; revision++)
+    g_assert_cmpint(revision, <, world->server->revision);
+  world->tally->programs_spared++;
+}
+
 static QfsRecord *result_of(const World *world, const Op *op, gint64 revision) {
   const char *key = op->request->key2 != NULL ? op->request->key2 : op->request->key;
   g_autoptr(QfsRecord) record = judge_record(world, key, revision);
@@ -251,6 +273,9 @@ static void judge_commit(World *world, Op *op, gint64 revision) {
     g_assert_true(
         is_same(stored, expected->key[0] == '/' && !qfs_record_exists(expected) ? NULL : expected));
   }
+  const QfsRecord *base = op->expected.writes[0].base;
+  if (world->mix->weight[RUN] > 0 && qfs_record_exists(base))
+    g_assert_cmpuint(count_announcements(op->client->host, base->number, FALSE, revision), ==, 0);
   if (op->expected.plan != NULL)
     follow_content(world, op->request, &op->expected.writes[0]);
   g_clear_pointer(&op->expected.plan, qfs_plan_free);
@@ -369,7 +394,12 @@ void judge_answer(Op *op) {
   gint64 revision = op->floor;
   if (judge_failure(world, op))
     return;
-  if (op->committed != 0) {
+  if (request->status == QFS_PROGRAM_RUNS) {
+    judge_spared(world, op);
+  } else if (request->type == QFS_REQUEST_PROGRAM) {
+    g_assert_true(request->flags != QFS_PROGRAM_START ||
+                  count_announcements(host, request->number, TRUE, world->server->revision) > 0);
+  } else if (op->committed != 0) {
     g_assert_true(request->status == QFS_OK && is_same(request->record, op->expected.record));
     g_assert_cmpuint(request->offset, ==, op->expected.offset);
     /* The writer must receive its own change events before its answer. */

@@ -189,6 +189,7 @@ static QfsRequest *draw_request(Client *client, Action action) {
       [LOCK] = {QFS_REQUEST_LOCK, QFS_LOCK_WAIT},
       [KEEP] = {QFS_REQUEST_KEEP, 0},
       [GC] = {QFS_REQUEST_GC, 0},
+      [RUN] = {QFS_REQUEST_PROGRAM, QFS_PROGRAM_START},
   };
   World *world = client->host->world;
   QfsRequest *request = qfs_request_new(shapes[action].type, NULL, NULL, NULL);
@@ -263,6 +264,17 @@ static gboolean fit_lock(Client *client, QfsRequest *request) {
   return TRUE;
 }
 
+/* Starts a file as a program, or ends the client's program. */
+static gboolean fit_run(Client *client, QfsRequest *request) {
+  const World *world = client->host->world;
+  g_autoptr(QfsRecord) file = judge_record(world, request->key, world->server->revision);
+  const gboolean starts = client->running == 0;
+  request->flags = starts ? QFS_PROGRAM_START : QFS_PROGRAM_END;
+  request->number = starts && qfs_record_exists(file) ? file->number : client->running;
+  client->running = starts ? request->number : 0;
+  return request->number != 0;
+}
+
 /* Runs the next step of a client that keeps a removed file open, appends to it and finally
  * closes it. */
 static gboolean fit_keep(Client *client, QfsRequest *request) {
@@ -302,17 +314,16 @@ static Action next_action(Client *client) {
     return draw_action(client->host->world);
   etcd_host_discard(client->host->product, client->object);
   return client->locked != 0      ? LOCK
+         : client->running != 0   ? RUN
          : client->kept != NULL   ? KEEP
          : client->opened != NULL ? READ
                                   : ACTIONS;
 }
 
 static void take_turn(Sim *sim, gpointer data) {
-  static gboolean (*const fit[ACTIONS])(Client *, QfsRequest *) = {[OPEN] = fit_open,
-                                                                   [READ] = fit_read,
-                                                                   [STAGE] = fit_stage,
-                                                                   [LOCK] = fit_lock,
-                                                                   [KEEP] = fit_keep};
+  static gboolean (*const fit[ACTIONS])(Client *, QfsRequest *) = {
+      [OPEN] = fit_open, [READ] = fit_read, [STAGE] = fit_stage,
+      [LOCK] = fit_lock, [KEEP] = fit_keep, [RUN] = fit_run};
   Client *client = data;
   if (!client->host->is_dead && host_defers(client->host, take_turn, client))
     return;

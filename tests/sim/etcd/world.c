@@ -26,6 +26,8 @@ static const Mix mixes[] = {
      {[GET] = 10, [OPEN] = 10, [LIST] = 3, [CREATE] = 3, [UNLINK] = 8, [DELETE] = 2, [MKDIR] = 6,
       [RMDIR] = 10, [RENAME] = 35, [EXCHANGE] = 10, [LINK] = 3, [GC] = 1}},
     {"/etcd/locks", 100, FALSE, 2, 0, 10000, 1000, 1500, {[LOCK] = 30, [PUT] = 60, [GET] = 10}},
+    {"/etcd/programs", 40, FALSE, 1, 0, 10000, 500, 1500,
+     {[RUN] = 30, [PUT] = 10, [APPEND] = 10, [TRUNCATE] = 5, [GET] = 10}},
     {"/etcd/large-values", 40, FALSE, 2, 50, 8000, 1500, 1500,
      {[GET] = 20, [READ] = 20, [PUT] = 8, [APPEND] = 3, [PATCH] = 10, [PUNCH] = 4, [TRUNCATE] = 4,
       [STAGE] = 12, [UNLINK] = 6, [RENAME] = 2, [LINK] = 2, [KEEP] = 8}},
@@ -255,6 +257,7 @@ static void test_mix(gconstpointer data) {
                  "lost locks); %u cached reads; %u lost sessions, %u watch gaps",
                  seeds, done, tally.failed, tally.done_unknown, tally.locks_lost, tally.from_memory,
                  tally.sessions_lost, tally.gaps);
+  g_assert_true(seeds < mix->seeds || mix->weight[RUN] == 0 || tally.programs_spared > 0);
   /* Verify that the runs exercised unknown outcomes, lost sessions and gaps in watches. */
   g_assert_true(seeds < mix->seeds || mix->is_calm ||
                 (tally.done_unknown > 0 && tally.sessions_lost > 0 && tally.gaps > 0));

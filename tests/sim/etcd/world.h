@@ -24,7 +24,7 @@
 // clang-format off
 typedef enum {
   GET, OPEN, LIST, READ, PUT, PUT_AT, CREATE, SWAP, APPEND, PATCH, PUNCH, TRUNCATE, STAGE, UNLINK,
-  DELETE, MKDIR, RMDIR, RENAME, EXCHANGE, LINK, LOCK, KEEP, GC, ACTIONS
+  DELETE, MKDIR, RMDIR, RENAME, EXCHANGE, LINK, LOCK, KEEP, GC, RUN, ACTIONS
 } Action;
 // clang-format on
 
@@ -40,6 +40,7 @@ typedef struct {
 
 typedef struct {
   guint done[ACTIONS];
+  guint programs_spared;
   guint failed, done_unknown, from_memory, gaps, sessions_lost, locks_lost;
 } Tally;
 
@@ -57,6 +58,7 @@ typedef struct {
   guint64 locked;   /* Number of the file that the client has or may have locked, or 0. */
   gint64 locked_at; /* Revision at which the lock was granted, or 0 if it was not. */
   char *kept;       /* Key of an unlinked file that the client keeps open. */
+  guint64 running;  /* Number of the file that the client runs as a program, or 0. */
 } Client;
 
 /* One mount of the store on a simulated machine. A restart creates a new Host. */

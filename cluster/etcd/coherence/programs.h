@@ -1,0 +1,43 @@
+/* programs.h - protects files that run as programs on one host from the writes of other hosts.
+ *
+ * A host counts its running programs in memory, and announces each file with one etcd key that is
+ * attached to its session. The kernel of that host refuses local writers itself.
+ *
+ * Invariants:
+ * - R1. A program starts only once it is announced.
+ * - R2. A commit that changes a file's content in place checks that no other host has announced
+ *   the file. A new name, new attributes and `quorumfs put` do not disturb a running program.
+ * - R3. A new session announces the programs again. They are unprotected in between.
+ *
+ * Threading: only the environment's thread (env.h) may call these functions. None of them blocks.
+ */
+#pragma once
+
+#include "cluster/etcd/log/commit.h"
+
+G_BEGIN_DECLS
+
+typedef struct {
+  EtcdCommits *commits;
+  GHashTable *files; /* Maps a file number to the state of its announcement. */
+  gint64 full_us;    /* Time at which etcd last refused an announcement for lack of space. */
+} EtcdPrograms;
+
+/* These functions initialize an empty table, which borrows `commits`, and free its memory. */
+void etcd_programs_init(EtcdPrograms *programs, EtcdCommits *commits);
+void etcd_programs_clear(EtcdPrograms *programs);
+/* Writes and deletes announcements until etcd agrees with the counts. */
+void etcd_programs_step(EtcdPrograms *programs);
+
+/* Adds `delta` (1 or -1) to the number of programs that run the file on this host. */
+void etcd_programs_count(EtcdPrograms *programs, guint64 number, int delta);
+/* Returns TRUE if a session of this host that is certainly alive has announced the file. */
+gboolean etcd_programs_is_announced(const EtcdPrograms *programs, guint64 number);
+
+/* Returns TRUE if the mirror (the host's copy of the keys) shows that another host runs the
+ * file. */
+gboolean etcd_programs_runs_elsewhere(const EtcdPrograms *programs, guint64 number);
+/* Makes `txn` fail if a host has announced the file after the mirror's revision. */
+void etcd_programs_guard(const EtcdPrograms *programs, guint64 number, EtcdTxn *txn);
+
+G_END_DECLS

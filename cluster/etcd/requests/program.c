@@ -1,0 +1,42 @@
+/* program.c - serves PROGRAM requests, and refuses writes to a program that runs on another host
+ * (coherence/programs.h). */
+#include "cluster/etcd/requests/call.h"
+
+/* A host withdraws its announcement only after the program has exited, so a writer that has seen
+ * the exit waits this long before it believes the announcement. */
+#define EXIT_WAIT_US G_USEC_PER_SEC
+
+gboolean etcd_call_may_overwrite(EtcdCall *call, guint64 number) {
+  EtcdHost *host = call->host;
+  const gint64 wait_until_us = call->since_us + EXIT_WAIT_US;
+  if (!etcd_programs_runs_elsewhere(&host->programs, number))
+    return TRUE;
+  if (etcd_now_us(&host->io) < wait_until_us)
+    etcd_call_progress(call);
+  else if (etcd_mirror_confirm(&host->mirror, wait_until_us))
+    etcd_call_answer(call, QFS_PROGRAM_RUNS);
+  return FALSE;
+}
+
+static void step(EtcdCall *call) {
+  EtcdHost *host = call->host;
+  const guint64 number = call->request->number;
+  switch ((QfsProgramAction)call->request->flags) {
+  case QFS_PROGRAM_START:
+    if (etcd_programs_is_announced(&host->programs, number) ||
+        BROKEN(etcd_program_starts_unannounced))
+      etcd_call_answer(call, QFS_OK);
+    else if (MAX(host->programs.full_us, host->session.full_us) >= call->since_us)
+      etcd_call_answer(call, QFS_NO_SPACE);
+    break;
+  case QFS_PROGRAM_END:
+    etcd_call_answer(call, QFS_OK);
+    break;
+  case QFS_PROGRAM_TEST:
+    if (etcd_mirror_confirm(&host->mirror, call->since_us) && etcd_call_may_overwrite(call, number))
+      etcd_call_answer(call, QFS_OK);
+    break;
+  }
+}
+
+const EtcdCallKind etcd_call_program = {sizeof(EtcdCall), step, NULL};

@@ -1,0 +1,72 @@
+/* programs.c - announces running programs to the engine, and checks opens for writing. */
+#include "fs/multihost/programs.h"
+#include "fs/file/page_cache.h"
+#include "fs/multihost/validity.h"
+
+#include <fcntl.h>
+
+/* The kernel's __FMODE_EXEC, which marks the open of execve(2). */
+#define OPEN_FOR_EXEC 0x20
+
+static QfsRequest *request_new(guint64 number, QfsProgramAction action) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_PROGRAM, NULL, NULL, NULL);
+  request->number = number;
+  request->flags = action;
+  return request;
+}
+
+static void answered(QfsCall *call, QfsRequest *request) {
+  /* A full etcd accepts no announcement, but it accepts no write to the program either. The
+   * engine makes the announcement as soon as it can. */
+  if (request->status == QFS_OK || request->status == QFS_NO_SPACE)
+    qfs_coherence_run(call); /* The file may have changed before the announcement. */
+  else
+    qfs_call_reply_status(call, "open", request->status);
+}
+
+/* Returns TRUE if the open should fail early for a running program. The engine checks every write
+ * anyway, so a file that cannot be executed is not worth a request. */
+static gboolean may_write_program_locked(const QfsCall *call) {
+  const QfsRecord *record = call->inode->record;
+  return ((call->fi.flags & O_ACCMODE) != O_RDONLY || (call->fi.flags & O_TRUNC) != 0) &&
+         record != NULL && (record->attr.mode & (S_IXUSR | S_IXGRP | S_IXOTH)) != 0;
+}
+
+gboolean qfs_program_prepare_open_unlock(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  QfsInode *inode = call->inode;
+  const gboolean executes = (call->fi.flags & OPEN_FOR_EXEC) != 0;
+  if (inode->key == NULL) {
+    /* `quorumfs put` has replaced the file, so this version can no longer change. */
+    qfs_program_end(fs, &call->program);
+    return FALSE;
+  }
+  if (!call->is_program_checked && (executes || may_write_program_locked(call))) {
+    QfsRequest *request =
+        request_new(inode->st_ino, executes ? QFS_PROGRAM_START : QFS_PROGRAM_TEST);
+    call->is_program_checked = TRUE;
+    call->program = executes ? inode->st_ino : 0;
+    g_mutex_unlock(&fs->lock);
+    qfs_call_submit(call, request, answered);
+    return TRUE;
+  }
+  /* The kernel maps a program without asking for its size, so its caches must be up to date. */
+  if (!executes || !qfs_pages_call_waits_locked(call, inode))
+    return FALSE;
+  g_mutex_unlock(&fs->lock);
+  return TRUE;
+}
+
+static void ended(QfsRequest *request, gpointer data) {
+  qfs_request_free(request);
+}
+
+void qfs_program_end(QfsFs *fs, guint64 *number) {
+  if (*number == 0)
+    return;
+  QfsRequest *request = request_new(*number, QFS_PROGRAM_END);
+  request->done = ended;
+  *number = 0;
+  /* qfs_fs_submit would take fs->lock, and this request does not depend on the file's key. */
+  qfs_engine_submit(fs->engine, request);
+}

@@ -1,0 +1,28 @@
+/* programs.h - makes a file that runs as a program on one host unwritable on the others.
+ *
+ * The kernel refuses to open a running program for writing, but knows only its own processes.
+ * execve(2) opens the file with a special flag and closes it when the last process that runs it
+ * has ended. The mount reports both events to the engine (QFS_REQUEST_PROGRAM), which refuses the
+ * writes of other hosts in between.
+ *
+ * Threading: functions whose names end in _unlock are called with fs->lock held.
+ * qfs_program_end may be called with or without it.
+ */
+#pragma once
+
+#include "fs/fuse/request.h"
+
+G_BEGIN_DECLS
+
+/* Prepares an OPEN or CREATE of call->inode on a multi-host store. For execve(2), announces the
+ * program to the other hosts and sets call->program. For an open that allows writing, checks that
+ * no other host runs the file.
+ *
+ * Returns FALSE, with fs->lock still held, if the open may proceed. Returns TRUE, with the lock
+ * released, if the call will run again or has failed, for example with ETXTBSY. */
+gboolean qfs_program_prepare_open_unlock(QfsCall *call);
+/* Withdraws the announcement of the program with the file number *number, and sets *number to 0.
+ * Does nothing if it is 0 already. Does not block and cannot fail. */
+void qfs_program_end(QfsFs *fs, guint64 *number);
+
+G_END_DECLS

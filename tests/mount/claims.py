@@ -1,0 +1,185 @@
+"""claims.py: checks that exactly one host wins when several try to claim the same job.
+
+    claims.py race JOBS MOUNT...           one worker in each mount tries to claim every job, by each idiom
+    claims.py overtake NAME A B RELAY_PID  host A renames a file between the two lookups of the same rename on host B
+
+The program prints "ok - TEXT" or "not ok - TEXT" for each check. Random choices derive from $SEED.
+"""
+import concurrent.futures
+import ctypes
+import errno
+import json
+import os
+import pathlib
+import random
+import signal
+import sys
+import threading
+import time
+
+AT_FDCWD, RENAME_NOREPLACE, RENAME_EXCHANGE = -100, 1, 2
+libc = ctypes.CDLL(None, use_errno=True)
+
+
+def renameat2(source, target, flags):
+    if libc.renameat2(AT_FDCWD, bytes(source), AT_FDCWD, bytes(target), flags) != 0:
+        raise OSError(ctypes.get_errno(), "renameat2")
+
+
+def outcome(call, *args):
+    try:
+        call(*args)
+        return "done"
+    except OSError as error:
+        return errno.errorcode[error.errno]
+
+
+def when_available(call, *args):
+    """Repeats a call that was refused during an election. EHOSTDOWN guarantees that nothing has changed."""
+    while (result := outcome(call, *args)) == "EHOSTDOWN":
+        time.sleep(0.05)
+    return result
+
+
+def wait_until(condition):
+    deadline = time.monotonic() + 120
+    while not condition():
+        assert time.monotonic() < deadline, "the condition did not come true"
+        time.sleep(0.01)
+
+
+def report(text, problems):
+    print("not ok -" if problems else "ok -", text, flush=True)
+    for problem in problems[:10]:
+        print("#", problem, flush=True)
+
+
+def create(path):
+    os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY))
+
+# ---- races ----
+
+
+def from_maildir(top, job, _):
+    if job not in os.listdir(top / "new"):
+        raise FileNotFoundError(errno.ENOENT, job)
+    os.rename(top / "new" / job, top / "cur" / f"{job}:2,S")
+
+
+def by_link_count(top, job, worker):
+    """Takes a lock as on NFS: the link count of a private file decides, and not the result of link(2)."""
+    private = top / "new" / f"{job}.{worker}"
+    private.touch()
+    when_available(os.link, private, top / "cur" / job)
+    if private.stat().st_nlink != 2:
+        raise FileExistsError(errno.EEXIST, job)
+
+
+# Each idiom has a name, a function that creates the job in "new", a function that claims it, and the errors of a loser.
+IDIOMS = [
+    ("rename to another directory", create,
+     lambda top, job, _: os.rename(top / "new" / job, top / "cur" / job), {"ENOENT"}),
+    ("rename within a directory", create,
+     lambda top, job, _: os.rename(top / "new" / job, top / "new" / f"{job}.taken"), {"ENOENT"}),
+    ("rename to a private name", create,
+     lambda top, job, worker: os.rename(top / "new" / job, top / "cur" / f"{job}.{worker}"), {"ENOENT"}),
+    ("rename with RENAME_NOREPLACE", create,
+     lambda top, job, _: renameat2(top / "new" / job, top / "cur" / job, RENAME_NOREPLACE), {"ENOENT", "EEXIST"}),
+    ("rename of a directory", os.mkdir,
+     lambda top, job, _: os.rename(top / "new" / job, top / "cur" / job), {"ENOENT"}),
+    ("a listing and a rename, as in a maildir", create, from_maildir, {"ENOENT"}),
+    ("unlink", create, lambda top, job, _: os.unlink(top / "new" / job), {"ENOENT"}),
+    ("rmdir", os.mkdir, lambda top, job, _: os.rmdir(top / "new" / job), {"ENOENT"}),
+    ("mkdir", None, lambda top, job, _: os.mkdir(top / "cur" / job), {"EEXIST"}),
+    ("O_EXCL", None, lambda top, job, _: create(top / "cur" / job), {"EEXIST"}),
+    ("symlink", None, lambda top, job, worker: os.symlink(str(worker), top / "cur" / job), {"EEXIST"}),
+    ("link", create, lambda top, job, _: os.link(top / "new" / job, top / "cur" / job), {"EEXIST"}),
+    ("the link count of a private file", None, by_link_count, {"EEXIST"}),
+]
+
+
+def race(jobs, tops, make, claim, losses):
+    """Returns a description of each job that did not have exactly one winner."""
+    for directory in tops[0], tops[0] / "new", tops[0] / "cur":
+        assert when_available(os.mkdir, directory) == "done"
+    barrier = threading.Barrier(len(tops))
+
+    def work(worker):
+        draw, results, took = random.Random(f"{os.environ['SEED']} {worker}"), [], 0
+        for job in range(jobs):
+            if make is not None and job % len(tops) == worker:
+                when_available(make, tops[worker] / "new" / str(job))
+            barrier.wait()
+            time.sleep(draw.random() * took)  # Spread the attempts over the time that a claim takes.
+            began = time.monotonic()
+            results.append(when_available(claim, tops[worker], str(job), worker))
+            if results[-1] == "done":
+                took = min(0.05, time.monotonic() - began)
+        return results
+    with concurrent.futures.ThreadPoolExecutor(len(tops)) as pool:
+        by_job = zip(*pool.map(work, range(len(tops))))
+    return [f"job {job}: {results}" for job, results in enumerate(by_job)
+            if results.count("done") != 1 or set(results) - losses != {"done"}]
+
+
+def run_races(jobs, *mounts):
+    for number, (name, *idiom) in enumerate(IDIOMS):
+        tops = [pathlib.Path(mount, f"race-{number}") for mount in mounts]
+        report(f"every job is claimed exactly once by {name}", race(int(jobs), tops, *idiom))
+
+# ---- a rename that another host overtakes ----
+
+
+def overtake(a, b, relay, source, target, rename):
+    """Returns the result of a rename on host B that host A makes first, between B's two lookups.
+
+    B has stale_reads, so it needs etcd only for the target, which it has never looked up. The stopped relay holds
+    that request back until A has finished.
+    """
+    def count_gets():
+        return json.loads((b.parent / ".quorumfs/status.json").read_text())["gets"]
+
+    def warm():
+        (b / target).parent.stat()
+        return (b / source).is_dir() or (b / source).read_bytes()
+    wait_until(lambda: outcome(warm) == "done")
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        warm()
+        before = count_gets()
+        os.kill(relay, signal.SIGSTOP)
+        try:
+            loser = pool.submit(outcome, rename, b / source, b / target)
+            wait_until(lambda: count_gets() > before)
+            os.rename(a / source, a / target)
+        finally:
+            os.kill(relay, signal.SIGCONT)
+        return loser.result()
+
+
+def make_linked(path):
+    path.write_bytes(b"job")
+    os.link(path, path.with_name("other"))
+
+
+def run_overtaken(name, mount_a, mount_b, relay):
+    # The kernel caches the entries of directories and of files whose pages it has, and then looks up only the target.
+    kinds = [("an empty file", create), ("a cached file", lambda path: path.write_bytes(b"job")),
+             ("a hard link", make_linked), ("a directory", os.mkdir)]
+    cases = [(f"{kind} {where}", make, target, os.rename) for kind, make in kinds
+             for where, target in (("to another directory", "cur/job"), ("within a directory", "new/taken"))]
+    cases.append(("an empty file with RENAME_EXCHANGE", create, "cur/job",
+                  lambda source, target: renameat2(source, target, RENAME_EXCHANGE)))
+    for number, (text, make, target, rename) in enumerate(cases):
+        a, b = (pathlib.Path(mount, f"{name} {number}") for mount in (mount_a, mount_b))
+        for directory in a, a / "new", a / "cur":
+            directory.mkdir()
+        make(a / "new/job")
+        result = overtake(a, b, int(relay), "new/job", target, rename)
+        wait_until((b / target).exists)
+        state = result, (b / target).stat().st_ino, (b / "new/job").exists()
+        expected = "ENOENT", (a / target).stat().st_ino, False
+        report(f"{name}: the loser of a rename of {text} gets ENOENT",
+               [] if state == expected else [f"got {state}, expected {expected}"])
+
+
+{"race": run_races, "overtake": run_overtaken}[sys.argv[1]](*sys.argv[2:])
