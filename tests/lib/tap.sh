@@ -163,13 +163,14 @@ relay_points() {
   is $? 0 "all was run"
 }
 
-# limited SECONDS COMMAND...: runs the command with a time limit. The command may be a shell function of the test.
+# limited SECONDS COMMAND...: runs the command with a time limit. The command may be a shell function of the test. Such a function sees
+# only exported variables, and fails if it uses any other.
 limited() {
   local seconds=$1
   shift
   if [ "$(type -t "$1")" = function ]; then
     export mnt store work QUORUMFS
-    timeout -k 5 "$seconds" bash -c "$(declare -f)"$'\n"$@"' bash "$@"
+    timeout -k 5 "$seconds" bash -uc "$(declare -f)"$'\n"$@"' bash "$@"
   else
     timeout -k 5 "$seconds" "$@"
   fi

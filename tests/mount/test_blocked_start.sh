@@ -25,7 +25,8 @@ for ((i = 0; i < keys; i++)); do
   [ "$(cat "$mnt/key$i" 2>/dev/null)" != "first $i" ] || readable+=("$mnt/key$i")
 done
 passes "the files that the missing nodes cannot have changed are readable" test "${#readable[@]}" -ge 2
-file=${readable[0]} other=${readable[1]}
+export file=${readable[0]}
+other=${readable[1]}
 before=$(cat "$file" "$other")
 # The name of a new file must not be blocked either, or the lookup would fail before anything is written.
 for ((i = 0; i < 100; i++)); do

@@ -90,16 +90,25 @@ garbage() { # FILE: overwrites the middle third of the file with random bytes.
   random_bytes $(((blocks / 3) * 4))K | dd of="$1" bs=4096 seek=$((blocks / 3)) conv=notrunc status=none
 }
 repaired_rows() { echo $(($(status_number repaired_records) + $(status_number repaired_chunks))); }
+more_rows_than() { [ "$(repaired_rows)" -gt "$1" ]; }
+# A repair stores chunks in the database, so the data file may be unused after one. New versions of the large values fill it again.
+fill_data_file() {
+  local i
+  for ((i = 0; i < keys; i += 20)); do value $i 0 >"$mnt/k$i"; done
+  within 60 all_up
+}
 while_running() { # NAME COMMAND...
   local name=$1 before rows
   shift
+  fill_data_file
   before=$(repaired) rows=$(repaired_rows)
   load
   drop_mount_caches "$mnt"
   "$@"
   drop_mount_caches "$mnt"
   recovers "$name" "$before"
-  passes "$name: status counts the repaired rows ($(($(repaired_rows) - rows)))" test "$(repaired_rows)" -gt "$rows"
+  within 60 more_rows_than "$rows"
+  is $? 0 "$name: status counts the repaired rows"
 }
 while_running "database partly overwritten with random bytes" garbage "$db"
 while_running "database truncated" truncate -s 20000 "$db"
@@ -146,7 +155,7 @@ agreement 3 "corrupt chunks: all replicas have the same rows"
 while_stopped() { # NAME COMMAND...
   local name=$1
   shift
-  within 60 all_up
+  fill_data_file
   unmount_store
   "$@"
   mount_store "$options" || exit 1

@@ -88,9 +88,12 @@ static gboolean is_durable(Fixture *f, const QfsEngineStatus *status) {
   "SELECT dir || '/' || name || ' ' || timestamp || ' ' || digest || ' ' || checksum"              \
   " FROM record WHERE name <> 'pushes' ORDER BY dir, name"
 
+static gboolean no_repair_is_pending(Fixture *f, const QfsEngineStatus *status) {
+  return status->count.repaired_records == status->count.bad_records;
+}
+
 static gboolean all_repaired(Fixture *f, const QfsEngineStatus *status) {
-  return status->count.bad_records > 0 &&
-         status->count.repaired_records == status->count.bad_records;
+  return status->count.bad_records > 0 && no_repair_is_pending(f, status);
 }
 
 static gboolean all_read_rows_repaired(Fixture *f, const QfsEngineStatus *status) {
@@ -135,7 +138,8 @@ static void test_put(Fixture *f, gconstpointer data) {
   open_engine(f);
   put_keys(f);
   assert_keys(f);
-  wait_until(f, all_repaired);
+  /* Reads avoid a node that has answered late, so the puts may replace every row unread. */
+  wait_until(f, no_repair_is_pending);
   wait_until(f, is_durable);
   g_autofree char *left =
       query(f, 3, "SELECT count(*) FROM record WHERE kind = 1 AND mode <> 33188");
