@@ -49,6 +49,21 @@ static void test_get_finds_row_missing_on_one_replica(void) {
   harness_free(harness);
 }
 
+static void test_rmdir_finds_entry_missing_on_one_replica(void) {
+  /* One disk has lost the write of a directory's only entry. The directory must not count as empty,
+   * whichever node is asked first. */
+  for (guint node = 1; node <= 3; node++) {
+    Harness *harness = harness_new(3, 3);
+    g_autofree char *key = harness_child_key("dir", "file");
+    g_assert_cmpint(harness_mkdir(harness, "dir"), ==, QFS_OK);
+    g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_set_all(3));
+    set_row(harness, node, key, NULL);
+    g_assert_cmpint(harness_rmdir(harness, "dir"), ==, QFS_NOT_EMPTY);
+    harness_free(harness);
+  }
+}
+
 static void test_append_ignores_row_outdated_on_one_replica(void) {
   /* One disk has lost a write and keeps the previous version. An append must not build on that
    * version, whichever node is asked first. */
@@ -441,6 +456,8 @@ void directed_corruption_add(void) {
               test_append_ignores_row_outdated_on_one_replica);
   harness_add("/corruption/get-finds-row-missing-on-one-replica",
               test_get_finds_row_missing_on_one_replica);
+  harness_add("/corruption/rmdir-finds-entry-missing-on-one-replica",
+              test_rmdir_finds_entry_missing_on_one_replica);
   harness_add("/corruption/seek-finds-chunk-missing-on-one-replica",
               test_seek_finds_chunk_missing_on_one_replica);
   harness_add("/corruption/read-repair-keeps-patches", test_read_repair_keeps_patches);

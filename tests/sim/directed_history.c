@@ -864,7 +864,66 @@ static void test_write_returns_in_snapshot(void) {
   harness_free(harness);
 }
 
+static void test_snapshot_survives_a_lost_write(void) {
+  /* One disk has lost the write of a snapshot's record. The next mount must still load the snapshot,
+   * or it would delete the snapshot's versions. */
+  for (guint node = 1; node <= 5; node++) {
+    Harness *harness = harness_with_replicas_and_history(5, 0);
+    g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
+    const guint64 snapshot = take_snapshot(harness, "kept");
+    g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
+    harness_wait_idle(harness, ALL);
+    harness_kill(harness);
+    g_autofree char *key =
+        g_strdup_printf(QFS_SNAPSHOTS_DIR "/%016" G_GINT64_MODIFIER "x", snapshot);
+    MemDisk *disk = harness->node[node].disk;
+    g_assert_nonnull(mem_disk_row(disk, key));
+    mem_disk_begin(disk);
+    mem_disk_set_row(disk, key, NULL);
+    mem_disk_commit(disk, TRUE);
+    g_assert_true(harness_start(harness));
+    harness_wait_idle(harness, ALL);
+    g_assert_cmpuint(count_snapshots(harness), ==, 1);
+    assert_was(harness, snapshot, "key", "old");
+    harness_free(harness);
+  }
+}
+
+static gboolean is_scanned(Harness *harness, gconstpointer before) {
+  return harness->sent[1][QFS_MESSAGE_SCAN_RECORDS] > *(const guint *)before;
+}
+
+/* Returns a store with one snapshot whose start was blocked by two missing nodes, so that the
+ * snapshots could not be loaded. The nodes have just returned, and a slow recovery is scanning them. */
+static Harness *harness_after_blocked_start(void) {
+  Harness *harness = harness_with_history(0);
+  take_snapshot(harness, "kept");
+  harness_wait_idle(harness, ALL);
+  harness_drop_requests(harness, 5, HARNESS_TYPE(SYNC));
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  harness_kill(harness);
+  harness_drop_requests(harness, 5, 0);
+  harness->unavailable = NODES(1, 2);
+  g_assert_true(harness_start(harness));
+  g_assert_cmpint(harness_wait(harness, snapshots_request(QFS_SNAPSHOTS_LIST, NULL)), ==,
+                  QFS_NO_QUORUM);
+  const guint scans = harness->sent[1][QFS_MESSAGE_SCAN_RECORDS];
+  harness_slow_down(harness, 1, HARNESS_TYPE(SCAN_RECORDS), HARNESS_SECOND / 20);
+  harness->unavailable = 0;
+  harness_run_until(harness, is_scanned, &scans);
+  return harness;
+}
+
+static void test_snapshots_are_listed_as_soon_as_nodes_return(void) {
+  Harness *harness = harness_after_blocked_start();
+  g_assert_cmpuint(count_snapshots(harness), ==, 1);
+  harness_free(harness);
+}
+
 void directed_history_add(void) {
+  harness_add("/history/snapshot-survives-a-lost-write", test_snapshot_survives_a_lost_write);
+  harness_add("/history/snapshots-are-listed-as-soon-as-nodes-return",
+              test_snapshots_are_listed_as_soon_as_nodes_return);
   harness_add_known_failure("/known/write-returns-in-snapshot", test_write_returns_in_snapshot);
   harness_add("/history/discarded-snapshot-does-not-reappear",
               test_discarded_snapshot_does_not_reappear);

@@ -320,6 +320,26 @@ static void test_read_waits_for_repair_of_chunks(void) {
   harness_free(harness);
 }
 
+static void test_get_uses_node_that_rejoins(void) {
+  /* Nodes 1 and 2 have a corrupt row, and node 3, which has the good copy, is being salvaged. Node 3
+   * rejoins while the get still waits for a slow majority read. */
+  Harness *harness = harness_new(3, 3);
+  put(harness, "key", "value");
+  put(harness, "other", "value");
+  wait_for_all(harness);
+  for (guint node = 1; node <= 2; node++) {
+    mem_disk_corrupt_row(disk_of(harness, node), "key");
+    harness_slow_down(harness, node, HARNESS_TYPE(READ), HARNESS_SECOND / 5);
+  }
+  mem_disk_corrupt_page(disk_of(harness, 3), "other");
+  QfsRequest *write = harness_put_request("other", "new");
+  harness_submit(harness, write);
+  harness_run_until(harness, harness_is_out_of_sync, GUINT_TO_POINTER(3));
+  harness_assert_value(harness, "key", "value");
+  g_assert_cmpint(harness_wait(harness, write), ==, QFS_OK);
+  harness_free(harness);
+}
+
 static void test_placeholder_does_not_replace_good_copy(void) {
   /* A rebuilt node first copies a good row, and then a placeholder for the same write. It must keep
    * the good row, because the node that it came from fails before any repair. */
@@ -470,6 +490,7 @@ void directed_salvage_add(void) {
   harness_add("/salvage/scrub-finds-page-that-nothing-reads",
               test_scrub_finds_page_that_nothing_reads);
   harness_add("/salvage/read-waits-for-repair-of-chunks", test_read_waits_for_repair_of_chunks);
+  harness_add("/salvage/get-uses-node-that-rejoins", test_get_uses_node_that_rejoins);
   harness_add("/salvage/placeholder-does-not-replace-good-copy",
               test_placeholder_does_not_replace_good_copy);
   harness_add("/salvage/quarantined-replica-is-the-last-source",

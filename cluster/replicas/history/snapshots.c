@@ -518,6 +518,11 @@ static void snapshots_step(QfsCoordinator *c, QfsOp *op) {
 void qfs_op_snapshots(QfsCoordinator *c, QfsRequest *request) {
   QfsOp *op = qfs_op_new(c, request, snapshots_step);
   qfs_wake_at(c, op->deadline_us);
+  /* The cause of an earlier failure may be gone, so each request gets a new attempt to load. */
+  if (!c->history.is_loaded && !BROKEN(snapshots_report_old_failure)) {
+    c->history.load_status = QFS_OK;
+    c->history.load_at_us = 0;
+  }
   if (c->config.has_history)
     snapshots_step(c, op);
   else

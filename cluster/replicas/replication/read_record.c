@@ -20,6 +20,7 @@ typedef struct {
   GRefString *key;
   guint64 hash;
   guint64 counter;
+  guint64 epoch;      /* Epoch of the cluster view under which the fetch began. */
   QfsNodeSet read_at; /* Nodes that have reported the key's row or its absence. */
   QfsRecord *newest;  /* The newest of those rows, or NULL. */
   QfsNodeSet failed;  /* Nodes whose read failed and that are not asked again. */
@@ -48,12 +49,14 @@ static void fetch_end(QfsCoordinator *c, Fetch *fetch, QfsStatus status, QfsReco
   g_slice_free(Fetch, fetch);
 }
 
-/* Handles a fetch that no node can answer with certainty now. The fetch waits if that may change
- * soon, and otherwise fails. A fetch for a node that is catching up (the only
+/* Handles a fetch that no node can answer with certainty now. The fetch starts again if the
+ * cluster view has changed meanwhile, waits if it may change soon, and otherwise fails. A fetch for a node that is catching up (the only
  * kind that sets `any`) never waits, because the store may be waiting for that very node. */
 static void fetch_unknown(QfsCoordinator *c, Fetch *fetch) {
-  if ((fetch->any && !BROKEN(catchup_waits_for_itself)) ||
-      !qfs_wait_for_pending_quorum(c, fetch_again, fetch))
+  if (fetch->epoch != c->view.epoch && !BROKEN(get_fails_under_old_view))
+    fetch_again(c, fetch);
+  else if ((fetch->any && !BROKEN(catchup_waits_for_itself)) ||
+           !qfs_wait_for_pending_quorum(c, fetch_again, fetch))
     fetch_end(c, fetch, fetch->is_corrupt ? QFS_IO : QFS_NO_QUORUM, NULL);
 }
 
@@ -286,6 +289,7 @@ static void fetch_again(QfsCoordinator *c, gpointer data) {
   forget_answers(fetch);
   fetch->failed = fetch->asked = fetch->answered = 0;
   fetch->tries = 0;
+  fetch->epoch = c->view.epoch;
   g_clear_pointer(&fetch->best, qfs_record_unref);
   fetch_step(c, fetch);
 }
@@ -295,6 +299,7 @@ static void fetch_start(QfsCoordinator *c, const char *key, gboolean any, gboole
   Fetch *fetch = g_slice_new0(Fetch);
   fetch->key = g_ref_string_new(key);
   fetch->hash = qfs_key_hash(key);
+  fetch->epoch = c->view.epoch;
   fetch->any = any;
   fetch->base = base;
   fetch->done = done;

@@ -5,6 +5,9 @@
  * flight, the acknowledged version in memory overrides the nodes' rows; memory is consulted both
  * before and after the nodes are read.
  *
+ * A write that a disk has lost can hide a row on one node. The coordinator's own listings decide
+ * what it deletes, so they ask one more node if there is one, and thus see two replicas of each key.
+ *
  * Nodes also return tombstones, and a directory may have a million of them. The request's
  * deadline is therefore extended for as long as the nodes keep replying. All lists, including
  * the merged result, are sorted by name.
@@ -35,6 +38,7 @@ typedef struct {
   gboolean repairing; /* A node reported a corrupt row, which is being repaired. */
   gboolean whole;     /* The records are read with their inline data. */
   gboolean with_tombstones;
+  guint copies; /* Number of replicas of each key that the listing should include. */
   gboolean more;
   /* In a search by file number: too few nodes are available to prove that the file does not
    * exist. */
@@ -267,6 +271,8 @@ static void page_start(QfsCoordinator *c, Page *page) {
     page_free(page);
     return;
   }
+  if (!BROKEN(deletion_trusts_listing_of_one_replica))
+    need = MIN(need + page->copies - 1, qfs_set_size(trusted));
   page->status = QFS_OK;
   page->base_epoch = c->base_epoch;
   find_in_memory(c, page);
@@ -290,8 +296,9 @@ static guint first_reach(const QfsCoordinator *c, guint limit) {
 typedef enum { LIST_NAMES, LIST_WITH_TOMBSTONES, LIST_WHOLE } Listing;
 
 static void list_page(QfsCoordinator *c, QfsOp *op, const char *dir, const char *after, guint limit,
-                      Listing what, QfsListDone done, gpointer data) {
+                      Listing what, guint copies, QfsListDone done, gpointer data) {
   Page *page = g_slice_new0(Page);
+  page->copies = copies;
   page->op = op;
   page->dir = g_strdup(dir);
   g_autofree char *first = qfs_key_join(dir, "");
@@ -309,6 +316,7 @@ static void list_page(QfsCoordinator *c, QfsOp *op, const char *dir, const char 
 void qfs_list_numbered(QfsCoordinator *c, guint64 number, QfsListDone done, gpointer data) {
   Page *page = g_slice_new0(Page);
   page->number = number;
+  page->copies = 1;
   page->dir = g_strdup("");
   page->limit = page->reach = WHOLE_LIMIT;
   page->done = done;
@@ -340,16 +348,16 @@ void qfs_op_list(QfsCoordinator *c, QfsRequest *request) {
   op->sent = TRUE;
   qfs_wake_at(c, op->deadline_us);
   list_page(c, op, request->key, request->after, request->limit != 0 ? request->limit : 512,
-            request->flags & QFS_LIST_TOMBSTONES ? LIST_WITH_TOMBSTONES : LIST_NAMES, listed,
+            request->flags & QFS_LIST_TOMBSTONES ? LIST_WITH_TOMBSTONES : LIST_NAMES, 1, listed,
             qfs_op_ref(op));
 }
 
 void qfs_list_names(QfsCoordinator *c, QfsOp *op, const char *dir, const char *after, guint limit,
                     QfsListDone done, gpointer data) {
-  list_page(c, op, dir, after, limit, LIST_NAMES, done, data);
+  list_page(c, op, dir, after, limit, LIST_NAMES, 2, done, data);
 }
 
 void qfs_list_whole(QfsCoordinator *c, const char *dir, const char *after, QfsListDone done,
                     gpointer data) {
-  list_page(c, NULL, dir, after, WHOLE_LIMIT, LIST_WHOLE, done, data);
+  list_page(c, NULL, dir, after, WHOLE_LIMIT, LIST_WHOLE, 2, done, data);
 }

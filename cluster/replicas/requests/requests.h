@@ -58,12 +58,13 @@ gboolean qfs_record_is_moved(const QfsRecord *record);
  * the status is QFS_OK. */
 typedef void (*QfsListDone)(QfsCoordinator *c, QfsStatus status, GPtrArray *entries, gboolean more,
                             gpointer data);
-/* Lists up to `limit` entries of `dir` that follow the name `after`, as QFS_REQUEST_LIST does.
- * `op` is the operation that waits for the result. */
+/* Lists up to `limit` entries of `dir` that follow the name `after`, as QFS_REQUEST_LIST does, but
+ * from two replicas of each key if they are available. `op` is the operation that waits for the
+ * result. */
 void qfs_list_names(QfsCoordinator *c, QfsOp *op, const char *dir, const char *after, guint limit,
                     QfsListDone done, gpointer data);
-/* Lists one page of `dir`, including the records' inline data and the tombstones of deleted
- * keys. The page starts after the name `after`, or at the first name if that is NULL. */
+/* Lists one page of `dir` like qfs_list_names, including the records' inline data and the
+ * tombstones of deleted keys. The page starts after the name `after`, or at the first name if that is NULL. */
 void qfs_list_whole(QfsCoordinator *c, const char *dir, const char *after, QfsListDone done,
                     gpointer data);
 /* Lists the records of the file with this number, without inline data: the file's own record and
