@@ -419,6 +419,7 @@ typedef struct {
 
 struct QfsReplica {
   const QfsReplicaOps *ops;
+  guint repaired_pages; /* Corrupt pages of a log that were repaired when the replica was opened. */
 };
 
 /* Closes and frees the replica, rolling back any open transaction. Accepts NULL. */

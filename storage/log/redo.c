@@ -44,12 +44,13 @@
 #define COPIES_MAX_BYTES (4u << 20)
 
 struct QfsRedo {
-  char *path;
-  sqlite3_file *file; /* NULL while the file is closed. */
-  gboolean is_gone;   /* The file was deleted and has not been opened since. */
-  gsize at;           /* File offset of the next entry. */
-  gsize ahead;        /* The open file is known to have at least this many bytes. */
-  gsize longest;      /* Size that the file had reached before the log was last restarted. */
+  char *path, *mirror_path;
+  sqlite3_file *file, *mirror; /* Each is NULL while the file is closed. */
+  gsize mirrored;              /* The mirror has the entries up to this offset. */
+  gboolean is_gone;            /* The file was deleted and has not been opened since. */
+  gsize at;                    /* File offset of the next entry. */
+  gsize ahead;                 /* The open file is known to have at least this many bytes. */
+  gsize longest; /* Size that the file had reached before the log was last restarted. */
   guint64 salt;
   guint64 chain; /* Seed for the checksum of the next entry. */
   /* Beyond offset `at`, the file may have old entries that a new append could make valid again. */
@@ -66,14 +67,15 @@ struct QfsRedo {
 QfsRedo *qfs_redo_new(const char *dir) {
   QfsRedo *redo = g_new0(QfsRedo, 1);
   redo->path = g_build_filename(dir, "replica.db-redo", NULL);
+  redo->mirror_path = g_build_filename(dir, "replica.db-mirror", NULL);
   redo->entry = g_byte_array_new();
   redo->unsynced = g_array_new(FALSE, FALSE, sizeof(QfsLocatedChunk));
   return redo;
 }
 
 static void close_file(QfsRedo *redo) {
-  qfs_side_file_close(redo->file);
-  redo->file = NULL;
+  g_clear_pointer(&redo->file, qfs_side_file_close);
+  g_clear_pointer(&redo->mirror, qfs_side_file_close);
 }
 
 void qfs_redo_free(QfsRedo *redo) {
@@ -84,6 +86,7 @@ void qfs_redo_free(QfsRedo *redo) {
   g_array_unref(redo->unsynced);
   qfs_record_unref(redo->last);
   g_free(redo->path);
+  g_free(redo->mirror_path);
   g_free(redo);
 }
 
@@ -101,7 +104,7 @@ static gboolean open_file(QfsRedo *redo, gboolean writes) {
 void qfs_redo_restart(QfsRedo *redo, guint64 salt) {
   close_file(redo);
   redo->longest = qfs_redo_file_size(redo);
-  redo->at = redo->copies_bytes = 0;
+  redo->at = redo->copies_bytes = redo->mirrored = 0;
   g_array_set_size(redo->unsynced, 0);
   if (!BROKEN(storage_redo_refers_to_previous_log))
     g_clear_pointer(&redo->last, qfs_record_unref);
@@ -129,8 +132,10 @@ gsize qfs_redo_file_size(const QfsRedo *redo) {
 void qfs_redo_delete(QfsRedo *redo) {
   sqlite3_vfs *vfs = sqlite3_vfs_find(NULL);
   close_file(redo);
-  if (!redo->is_gone)
+  if (!redo->is_gone) {
+    vfs->xDelete(vfs, redo->mirror_path, 0);
     vfs->xDelete(vfs, redo->path, 0);
+  }
   redo->is_gone = TRUE;
   redo->longest = 0;
 }
@@ -466,6 +471,19 @@ static gboolean was_synced_further(const QfsRedo *redo, const guint8 *data, gsiz
   return FALSE;
 }
 
+/* Copies the newly synced entries to the mirror. After a failure, the next sync tries again. */
+static void update_mirror(QfsRedo *redo) {
+  const int len = (int)(redo->at - redo->mirrored);
+  const sqlite3_int64 offset = (sqlite3_int64)redo->mirrored;
+  if (redo->mirror == NULL)
+    redo->mirror = qfs_side_file_open(redo->mirror_path, TRUE);
+  g_autofree guint8 *bytes = g_malloc((gsize)len);
+  if (redo->mirror != NULL &&
+      redo->file->pMethods->xRead(redo->file, bytes, len, offset) == SQLITE_OK &&
+      redo->mirror->pMethods->xWrite(redo->mirror, bytes, len, offset) == SQLITE_OK)
+    redo->mirrored = redo->at;
+}
+
 /* SQLite's VFS also syncs the directory on the first sync of a file that was opened for
  * creation, so the log's name becomes durable too. */
 gboolean qfs_redo_sync(QfsRedo *redo, QfsBlocks *blocks) {
@@ -479,24 +497,24 @@ gboolean qfs_redo_sync(QfsRedo *redo, QfsBlocks *blocks) {
   grow_ahead(redo);
   if (redo->file->pMethods->xSync(redo->file, flags) != SQLITE_OK)
     return FALSE;
+  update_mirror(redo);
   append_marker(redo);
   return redo->is_synced = TRUE;
 }
 
-/* Reads the log file up to its maximum valid size. Returns FALSE on a read error. */
-static gboolean read_file(QfsRedo *redo, GBytes **out_bytes) {
+/* Reads a log or its mirror up to the maximum valid size. A missing file is empty. Returns NULL on a
+ * read error. */
+static GBytes *read_file(const char *path) {
+  if (!qfs_side_file_exists(path))
+    return g_bytes_new(NULL, 0);
+  sqlite3_file *file = qfs_side_file_open(path, FALSE);
   sqlite3_int64 size = 0;
-  if (!open_file(redo, FALSE))
-    return FALSE;
-  gboolean ok = redo->file->pMethods->xFileSize(redo->file, &size) == SQLITE_OK;
+  gboolean ok = file != NULL && file->pMethods->xFileSize(file, &size) == SQLITE_OK;
   const gsize len = (gsize)CLAMP(size, 0, FILE_MAX_BYTES);
   g_autofree guint8 *data = g_malloc(len + 1);
-  ok = ok && (len == 0 || redo->file->pMethods->xRead(redo->file, data, (int)len, 0) == SQLITE_OK);
-  close_file(redo); /* The file was opened read-only, so an append must reopen it. */
-  redo->has_stale_tail = !ok || size > 0;
-  if (ok)
-    *out_bytes = g_bytes_new_take(g_steal_pointer(&data), len);
-  return ok;
+  ok = ok && (len == 0 || file->pMethods->xRead(file, data, (int)len, 0) == SQLITE_OK);
+  qfs_side_file_close(file);
+  return ok ? g_bytes_new_take(g_steal_pointer(&data), len) : NULL;
 }
 
 /* Decodes the next record and appends it to `out`. Returns FALSE if the record is missing or
@@ -574,6 +592,15 @@ static gsize entry_length(const guint8 *data, gsize size, gsize at, guint64 chai
              : 0;
 }
 
+/* Returns the number of bytes that the entries with valid checksums take at the start of `log`. */
+static gsize valid_bytes(GBytes *log, guint64 chain) {
+  gsize size = 0, at = 0;
+  const guint8 *data = log != NULL ? g_bytes_get_data(log, &size) : NULL;
+  for (gsize len; (len = entry_length(data, size, at, chain)) > 0; at += len)
+    chain = get_u64(data + at + 4);
+  return at;
+}
+
 /* Passes all copies of chunk data in the log to `blocks`. This needs a separate first pass,
  * because a copy is logged after the entry that refers to the data. */
 static void find_copies(const guint8 *data, gsize size, guint64 chain, QfsBlocks *blocks) {
@@ -611,11 +638,10 @@ static gboolean next_entry(QfsRedo *redo, const guint8 *data, gsize size, ChunkS
 }
 
 QfsRedoState qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChanges *changes) {
-  g_autoptr(GBytes) bytes = NULL;
   qfs_redo_restart(redo, salt);
-  if (!qfs_side_file_exists(redo->path))
-    return QFS_REDO_LOADED;
-  if (!read_file(redo, &bytes))
+  g_autoptr(GBytes) bytes = read_file(redo->path);
+  redo->has_stale_tail = bytes == NULL || g_bytes_get_size(bytes) > 0;
+  if (bytes == NULL)
     return QFS_REDO_UNREADABLE;
   gsize size = 0;
   const guint8 *data = g_bytes_get_data(bytes, &size);
@@ -628,5 +654,22 @@ QfsRedoState qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsCh
   set_last(redo, NULL); /* The last decoded record may belong to an invalid entry. */
   if (source.failed && !BROKEN(storage_redo_ends_at_read_error))
     return QFS_REDO_UNREADABLE;
-  return was_synced_further(redo, data, size) ? QFS_REDO_CORRUPT : QFS_REDO_LOADED;
+  g_autoptr(GBytes) mirror = read_file(redo->mirror_path);
+  return was_synced_further(redo, data, size) || valid_bytes(mirror, salt) > redo->at
+             ? QFS_REDO_CORRUPT
+             : QFS_REDO_LOADED;
+}
+
+gboolean qfs_redo_repair(QfsRedo *redo, guint64 salt) {
+  g_autoptr(GBytes) mirror = read_file(redo->mirror_path);
+  const gsize to = valid_bytes(mirror, salt);
+  g_autoptr(GBytes) log = to > 0 ? read_file(redo->path) : NULL;
+  const gsize from = valid_bytes(log, salt);
+  if (to <= from)
+    return FALSE;
+  const guint8 *entries = (const guint8 *)g_bytes_get_data(mirror, NULL) + from;
+  return open_file(redo, TRUE) &&
+         redo->file->pMethods->xWrite(redo->file, entries, (int)(to - from), (sqlite3_int64)from) ==
+             SQLITE_OK &&
+         redo->file->pMethods->xSync(redo->file, SQLITE_SYNC_NORMAL) == SQLITE_OK;
 }

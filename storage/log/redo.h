@@ -38,8 +38,11 @@
  *  R7. After each successful sync, a sync marker is appended. It states how much of the log is on
  *      stable storage, and it can be verified with the salt alone. A power failure cannot damage
  *      that part, so a log whose valid entries end before the offset in any marker is corrupt, and
- *      durable transactions are lost. Damage that also destroys all later markers, such as the
- *      truncation of the file, looks the same as a power failure before the sync.
+ *      durable transactions are lost.
+ *  R8. After each successful sync, the synced entries are also copied to the same offsets of the
+ *      mirror, replica.db-mirror, which is never synced. A log with fewer valid entries than its
+ *      mirror is corrupt too, and is repaired from the mirror. Without this, a node with one
+ *      corrupt entry would have to be rebuilt, and two such nodes could stop the store.
  *
  * The log is accessed through SQLite's default VFS, like the database.
  *
@@ -57,7 +60,7 @@ typedef struct QfsRedo QfsRedo;
 typedef enum {
   QFS_REDO_LOADED,
   QFS_REDO_UNREADABLE, /* Reading the log or the data of a chunk failed. */
-  QFS_REDO_CORRUPT,    /* A synced entry is invalid (R7). Only the entries before it were loaded. */
+  QFS_REDO_CORRUPT, /* A synced entry is invalid (R7, R8). Only the entries before it were loaded. */
 } QfsRedoState;
 
 /* Creates the object for the redo log of the replica in `dir`, without accessing any file. */
@@ -69,6 +72,10 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsRedo, qfs_redo_free)
  * `changes`, and positions the log after the last of them. Chunk data is verified against the
  * chunk file `blocks`. A missing file counts as an empty log. Never changes the file. */
 QfsRedoState qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChanges *changes);
+/* Restores the entries that the log has lost from its mirror, as far as that has them, and syncs the
+ * log. A writer calls this before qfs_redo_load, with the same `salt`. Returns TRUE if any entry was
+ * restored. */
+gboolean qfs_redo_repair(QfsRedo *redo, guint64 salt);
 /* Truncates the file after the last valid entry, so that stale entries cannot become valid
  * again. A writer calls this after qfs_redo_load. Appends fail until the truncation has
  * succeeded. */
@@ -88,7 +95,7 @@ gsize qfs_redo_size(const QfsRedo *redo);
 /* Returns the approximate size of the log file in bytes, without a system call. The file does not
  * shrink when the log restarts. */
 gsize qfs_redo_file_size(const QfsRedo *redo);
-/* Deletes the log file, which must not contain valid entries. */
+/* Deletes the log file, which must not contain valid entries, and its mirror. */
 void qfs_redo_delete(QfsRedo *redo);
 
 /* These functions return the maximum number of bytes that a record, or an entry with `changes`,

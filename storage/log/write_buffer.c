@@ -660,9 +660,11 @@ static QfsWriteBuffer *buffer_new(const char *dir, QfsReplica *tables) {
 static gboolean recover_redo_log(QfsWriteBuffer *self, GError **error) {
   g_autoptr(QfsChanges) left = qfs_changes_new();
   g_autoptr(GError) local = NULL;
-  if (!qfs_meta_load_salt(qfs_connection(self->tables), &self->salt, error) ||
-      (!BROKEN(storage_redo_not_replayed) &&
-       !qfs_buffer_load_log(self, self->redo, self->salt, left, error)))
+  if (!qfs_meta_load_salt(qfs_connection(self->tables), &self->salt, error))
+    return FALSE;
+  self->base.repaired_pages = qfs_redo_repair(self->redo, self->salt) ? 1 : 0;
+  if (!BROKEN(storage_redo_not_replayed) &&
+      !qfs_buffer_load_log(self, self->redo, self->salt, left, error))
     return FALSE;
   qfs_redo_truncate(self->redo);
   for (guint i = 0; i < left->chunks->len; i++)

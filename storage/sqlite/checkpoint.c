@@ -26,6 +26,7 @@
 #include "storage/sqlite/connection.h"
 
 #include <fcntl.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -54,9 +55,33 @@ static off_t log_reserve(const QfsConnection *connection) {
   return (LOG_RESERVE_FRAMES + maps) * QFS_FRAME_BYTES;
 }
 
+static sqlite3_file *log_file(const QfsConnection *connection) {
+  sqlite3_file *log = NULL;
+  const int code = sqlite3_file_control(connection->db, "main", SQLITE_FCNTL_JOURNAL_POINTER, &log);
+  g_assert(code == SQLITE_OK && log != NULL && log->pMethods != NULL);
+  return log;
+}
+
+/* Stores the sync point of the WAL, given that its first `frames` frames are on stable storage. */
+static void note_sync(QfsConnection *connection, guint32 frames) {
+  QfsWalPosition position = connection->committed;
+  position.frames = MIN(position.frames, frames);
+  const gboolean is_restarted =
+      memcmp(position.salt, connection->synced.salt, sizeof position.salt) != 0;
+  if (position.frames <= (is_restarted ? 0 : connection->synced.frames) ||
+      !qfs_sqlite_replica_syncs())
+    return;
+  connection->synced = position;
+  qfs_wal_sync_store(connection->path, &connection->synced_file, position);
+}
+
 static int on_commit(void *data, sqlite3 *db, const char *schema, int frames) {
   QfsConnection *connection = data;
+  sqlite3_file *log = log_file(connection);
 
+  const int code =
+      log->pMethods->xRead(log, connection->committed.salt, QFS_WAL_SALT_BYTES, QFS_WAL_SALT_AT);
+  connection->committed.frames = code == SQLITE_OK ? (guint32)frames : 0;
   if ((guint)frames < connection->log_frames) { /* SQLite has restarted the WAL. */
     connection->checkpoint_due = small_frames(connection);
     connection->log_frames = 0;
@@ -106,10 +131,10 @@ static _Thread_local off_t log_kept;
 /* A checkpoint truncates the database to its page count and the WAL to zero bytes. When disk
  * space is low, this function keeps the reserved space instead. Keeping the whole WAL is
  * harmless, because the database already has its content. Keeping only a prefix would undo later
- * commits, so the WAL header is zeroed before the WAL is shortened (sqlite.org/fileformat2.html,
+ * commits, so the WAL header is overwritten before the WAL is shortened (sqlite.org/fileformat2.html,
  * 4.1). */
 int qfs_connection_ftruncate(int fd, off_t length) {
-  static const char no_header[QFS_WAL_HEADER_BYTES];
+  static const char no_header[] = QFS_WAL_EMPTIED;
   struct stat st;
   if (log_kept == 0)
     return ftruncate(fd, length);
@@ -194,6 +219,8 @@ gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everythin
   if (code != SQLITE_OK && (code & 0xff) != SQLITE_BUSY)
     return qfs_connection_fail(connection, "cannot checkpoint the write-ahead log", error);
 
+  if (copied > 0) /* SQLite syncs frames before it copies them. */
+    note_sync(connection, (guint32)copied);
   if (frames >= 0)
     connection->log_frames = (guint)frames;
   const guint small = small_frames(connection);
@@ -210,13 +237,10 @@ void qfs_connection_set_low_on_space(QfsConnection *connection, gboolean low_on_
 }
 
 static gboolean sync_log(QfsConnection *connection, GError **error) {
-  sqlite3_file *log = NULL;
-
-  int code = sqlite3_file_control(connection->db, "main", SQLITE_FCNTL_JOURNAL_POINTER, &log);
-  g_assert(code == SQLITE_OK && log != NULL && log->pMethods != NULL);
-  code = BROKEN(storage_log_not_synced)
-             ? SQLITE_OK
-             : log->pMethods->xSync(log, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY);
+  sqlite3_file *log = log_file(connection);
+  const int code = BROKEN(storage_log_not_synced)
+                       ? SQLITE_OK
+                       : log->pMethods->xSync(log, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY);
   if (code == SQLITE_OK)
     return TRUE;
   g_autofree char *what =
@@ -227,6 +251,7 @@ static gboolean sync_log(QfsConnection *connection, GError **error) {
 gboolean qfs_connection_sync_log(QfsConnection *connection, GError **error) {
   if (qfs_sqlite_replica_syncs() && !sync_log(connection, error))
     return FALSE;
+  note_sync(connection, connection->committed.frames);
   qfs_blocks_removals_durable(connection->blocks);
   return TRUE;
 }

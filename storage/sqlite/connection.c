@@ -11,6 +11,7 @@
 #include "storage/sqlite/connection.h"
 #include "storage/broken.h"
 #include "storage/files/plain_file.h"
+#include "storage/files/side_file.h"
 #include "storage/sqlite/meta.h"
 #include "storage/sqlite/page_checksum.h"
 #include "storage/sqlite/schema.h"
@@ -427,6 +428,7 @@ void qfs_connection_close(QfsConnection *connection) {
    * the close if another process has it open, so discard its content. */
   if (connection->is_writer && connection->shm_state != QFS_SHM_SHARED)
     discard_index(connection);
+  qfs_side_file_close(connection->synced_file);
   if (connection->cache_fd >= 0)
     close(connection->cache_fd);
   if (connection->lock_fd >= 0)

@@ -29,6 +29,7 @@
 #include "storage/sqlite/read_cache.h"
 #include "storage/sqlite/shm_guard.h"
 #include "storage/sqlite/version_cache.h"
+#include "storage/sqlite/wal_sync.h"
 
 #include <sqlite3.h>
 
@@ -165,6 +166,9 @@ typedef struct {
   guint log_frames;       /* Number of frames in the WAL after the latest commit. */
   guint log_frames_max;   /* Greatest value of log_frames since the WAL was last truncated. */
   guint64 frames_written; /* Number of frames that this connection has committed. */
+  /* The end of the latest commit in the WAL, and the stored sync point (wal_sync.h) with its file. */
+  QfsWalPosition committed, synced;
+  sqlite3_file *synced_file;
   QfsPageCounts pages;
   guint checkpoint_due; /* Value of log_frames at which the next checkpoint is due. */
   /* Number of pages for which the database file has disk space, or 0 if unknown. */

@@ -21,4 +21,5 @@ storage_sources += files(
   'vacuum.c',
   'verify.c',
   'version_cache.c',
+  'wal_sync.c',
 )

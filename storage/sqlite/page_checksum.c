@@ -14,14 +14,8 @@
 #define CHECKSUM_AT (NUMBER_AT + 4)
 /* SQLite's smallest page size. Shorter reads of a database concern only its header. */
 #define SMALLEST_PAGE_BYTES 512
-/* The file id is taken from the first valid page among this many. */
+/* The file id is taken from this many pages at the start of a database. */
 #define IDENTIFYING_PAGES 8
-
-/* In a frame header, the offsets of the database size, which is nonzero only in the last frame of
- * a transaction, and of the checksum. The checksum is also the last field of the WAL header. */
-#define FRAME_COMMIT_AT 4
-#define FRAME_CHECKSUM_AT 16
-#define WAL_CHECKSUM_BYTES 8
 
 /* ---- the format ---- */
 
@@ -60,8 +54,8 @@ static inline gboolean has_sum(const guint8 *frame, const guint8 *previous, gboo
   guint32 sum[] = {qfs_get_u32(previous), qfs_get_u32(previous + 4)};
   add_to_sum(sum, frame, 8, swapped);
   add_to_sum(sum, frame + QFS_FRAME_HEADER_BYTES, QFS_PAGE_BYTES, swapped);
-  return sum[0] == qfs_get_u32(frame + FRAME_CHECKSUM_AT) &&
-         sum[1] == qfs_get_u32(frame + FRAME_CHECKSUM_AT + 4);
+  return sum[0] == qfs_get_u32(frame + QFS_FRAME_CHECKSUM_AT) &&
+         sum[1] == qfs_get_u32(frame + QFS_FRAME_CHECKSUM_AT + 4);
 }
 
 /* The checksum uses the byte order of the machine that started the WAL. A zeroed region has a valid
@@ -69,6 +63,15 @@ static inline gboolean has_sum(const guint8 *frame, const guint8 *previous, gboo
 gboolean qfs_frame_is_valid(const guint8 *frame, const guint8 *previous) {
   return qfs_get_u32(frame) != 0 &&
          (has_sum(frame, previous, FALSE) || has_sum(frame, previous, TRUE));
+}
+
+gboolean qfs_wal_header_is_valid(const guint8 *header) {
+  const gsize len = QFS_WAL_HEADER_BYTES - QFS_WAL_CHECKSUM_BYTES;
+  const guint32 magic = qfs_get_u32(header); /* Its lowest bit is set for big-endian checksums. */
+  guint32 sum[] = {0, 0};
+  add_to_sum(sum, header, len, (magic & 1) != (G_BYTE_ORDER == G_BIG_ENDIAN));
+  return magic != 0 && sum[0] == qfs_get_u32(header + len) &&
+         sum[1] == qfs_get_u32(header + len + 4);
 }
 
 /* ---- reading and writing ---- */
@@ -101,27 +104,37 @@ typedef struct File {
 #define INNER(file, method, ...)                                                                   \
   ((File *)(file))->inner->pMethods->method(((File *)(file))->inner, ##__VA_ARGS__)
 
-/* Determines whether a database has trailers, and which file id they must contain. */
+/* Determines whether a database has trailers, and which file id they must contain. Any single page
+ * may have come from another file, so the first id that occurs on two valid pages is used. If there
+ * is none, the first valid page decides. */
 static int identify(File *file) {
   guint8 page[QFS_PAGE_BYTES];
+  guint32 ids[IDENTIFYING_PAGES];
+  guint n_ids = 0;
+  gboolean is_confirmed = FALSE;
   FileKind kind = FILE_UNIDENTIFIED;
-  for (guint32 number = 1; file->kind == FILE_UNIDENTIFIED && number <= IDENTIFYING_PAGES;
-       number++) {
+  if (file->kind != FILE_UNIDENTIFIED)
+    return SQLITE_OK;
+  for (guint32 number = 1; !is_confirmed && number <= IDENTIFYING_PAGES; number++) {
     const int code = INNER(file, xRead, page, sizeof page, (number - 1) * sizeof page);
     if (code == SQLITE_IOERR_SHORT_READ)
       break;
     if (code != SQLITE_OK)
       return code;
+    const guint32 id = qfs_page_file_id(page);
     if (qfs_page_is_sealed(page)) {
-      file->kind = FILE_DATABASE;
-      file->id = qfs_page_file_id(page);
+      kind = FILE_DATABASE;
+      for (guint i = 0; i < n_ids; i++)
+        is_confirmed |= ids[i] == id;
+      if (n_ids == 0 || is_confirmed)
+        file->id = id;
+      ids[n_ids++] = id;
     } else if (number == 1) {
       kind = page[QFS_PAGE_TRAILER_SIZE_AT] == QFS_PAGE_TRAILER_BYTES ? FILE_DATABASE : FILE_OTHER;
-      file->id = qfs_page_file_id(page);
+      file->id = id;
     }
   }
-  if (file->kind == FILE_UNIDENTIFIED)
-    file->kind = kind;
+  file->kind = kind;
   return SQLITE_OK;
 }
 
@@ -170,7 +183,8 @@ static gboolean is_frame_start(sqlite3_int64 offset) {
  * header and the preceding checksum. */
 static int read_frame(File *file, guint8 *page, sqlite3_int64 frame_at) {
   guint8 bytes[2 * QFS_FRAME_BYTES];
-  const int before = WAL_CHECKSUM_BYTES + (frame_at > QFS_WAL_HEADER_BYTES ? QFS_PAGE_BYTES : 0);
+  const int before =
+      QFS_WAL_CHECKSUM_BYTES + (frame_at > QFS_WAL_HEADER_BYTES ? QFS_PAGE_BYTES : 0);
   const int code = INNER(file, xRead, bytes, before + QFS_FRAME_BYTES, frame_at - before);
   if (code != SQLITE_OK && code != SQLITE_IOERR_SHORT_READ)
     return code;
@@ -195,7 +209,7 @@ static int file_read(sqlite3_file *base, void *bytes, int len, sqlite3_int64 off
 static int file_write(sqlite3_file *base, const void *bytes, int len, sqlite3_int64 offset) {
   File *file = (File *)base;
   if (file->kind == FILE_WAL && len == QFS_FRAME_HEADER_BYTES && is_frame_start(offset))
-    file->uncommitted_from = qfs_get_u32((const guint8 *)bytes + FRAME_COMMIT_AT) != 0
+    file->uncommitted_from = qfs_get_u32((const guint8 *)bytes + QFS_FRAME_COMMIT_AT) != 0
                                  ? G_MAXINT64
                                  : MIN(file->uncommitted_from, offset);
   if (file->kind != FILE_WAL && len == QFS_PAGE_BYTES)

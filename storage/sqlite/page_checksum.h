@@ -40,6 +40,19 @@ G_BEGIN_DECLS
 #define QFS_WAL_HEADER_BYTES 32
 #define QFS_FRAME_HEADER_BYTES 24
 #define QFS_FRAME_BYTES (QFS_FRAME_HEADER_BYTES + QFS_PAGE_BYTES)
+/* Both headers end with a salt and a checksum. A frame header begins with the page number and the
+ * size of the database, which is nonzero only in the last frame of a transaction. */
+#define QFS_WAL_SALT_AT 16
+#define QFS_WAL_SALT_BYTES 8
+#define QFS_WAL_CHECKSUM_BYTES 8
+#define QFS_FRAME_COMMIT_AT 4
+#define QFS_FRAME_SALT_AT 8
+#define QFS_FRAME_CHECKSUM_AT 16
+
+/* Returns the offset in the WAL of the frame with this index, which counts from 0. */
+static inline gint64 qfs_frame_offset(guint32 index) {
+  return QFS_WAL_HEADER_BYTES + (gint64)index * QFS_FRAME_BYTES;
+}
 
 /* Writes the trailer of `page`, which has QFS_PAGE_BYTES bytes. */
 void qfs_page_seal(guint8 *page, guint32 file_id, guint32 number);
@@ -53,6 +66,8 @@ guint32 qfs_page_number(const guint8 *page);
  * to the 8 bytes of the preceding checksum, in the preceding frame's header or in the WAL header.
  * The algorithm is in sqlite.org/fileformat2.html, section 4.2. */
 gboolean qfs_frame_is_valid(const guint8 *frame, const guint8 *previous);
+/* Returns TRUE if `header`, which has QFS_WAL_HEADER_BYTES bytes, matches its checksum. */
+gboolean qfs_wal_header_is_valid(const guint8 *header);
 
 /* Returns the name of the VFS that writes and verifies the checksums, and registers it at the first
  * call. The VFS stores its files through the default VFS. SQLite must be configured already. */

@@ -20,7 +20,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static const char *const suffixes[] = {"-wal", "-shm", "-journal", "-redo", "-data", ""};
+static const char *const suffixes[] = {"-wal",  "-shm",    "-synced", "-journal",
+                                       "-redo", "-mirror", "-data",   ""};
 /* Maximum number of alternative names to try when a name is occupied by something that cannot be
  * replaced, such as a non-empty directory. */
 #define NAMES_MAX 100

@@ -4,6 +4,7 @@
 
 #include "storage/files/side_file.h"
 #include "storage/sqlite/schema.h"
+#include "storage/sqlite/wal_sync.h"
 
 #include <string.h>
 #include <sys/stat.h>
@@ -41,7 +42,8 @@ struct QfsRawReader {
   sqlite3_filename name; /* The path in the form that SQLite's VFS needs for a database. */
   sqlite3_file *file, *wal;
   GHashTable *frames; /* Maps a page number to the index of its newest committed frame, plus 1. */
-  guint32 n_pages;    /* Limits the searches through the whole file. */
+  GHashTable *corrupt_frames; /* Set of the indexes, plus 1, of the corrupt frames. */
+  guint32 n_pages;            /* Limits the searches through the whole file. */
   gboolean has_trailers;
   guint32 file_id;
   guint usable;        /* Bytes of a page without the trailer. */
@@ -64,10 +66,6 @@ static gboolean read_at(QfsRawReader *reader, sqlite3_file *file, guint8 *bytes,
   return code == SQLITE_OK;
 }
 
-static gint64 frame_offset(guint index) {
-  return QFS_WAL_HEADER_BYTES + (gint64)index * QFS_FRAME_BYTES;
-}
-
 static gboolean read_from_database(QfsRawReader *reader, guint32 number, guint8 *page) {
   return read_at(reader, reader->file, page, QFS_PAGE_BYTES, (gint64)(number - 1) * QFS_PAGE_BYTES);
 }
@@ -75,11 +73,13 @@ static gboolean read_from_database(QfsRawReader *reader, guint32 number, guint8 
 static PageState fetch_page(QfsRawReader *reader, guint32 number, guint8 *page) {
   const guint frame =
       GPOINTER_TO_UINT(g_hash_table_lookup(reader->frames, GUINT_TO_POINTER(number)));
-  if (frame != 0)
-    return read_at(reader, reader->wal, page, QFS_PAGE_BYTES,
-                   frame_offset(frame - 1) + QFS_FRAME_HEADER_BYTES)
-               ? PAGE_INTACT
-               : PAGE_MISSING;
+  if (frame != 0) {
+    if (!read_at(reader, reader->wal, page, QFS_PAGE_BYTES,
+                 qfs_frame_offset(frame - 1) + QFS_FRAME_HEADER_BYTES))
+      return PAGE_MISSING;
+    return g_hash_table_contains(reader->corrupt_frames, GUINT_TO_POINTER(frame)) ? PAGE_ALTERED
+                                                                                  : PAGE_INTACT;
+  }
   if (number == 0 || !read_from_database(reader, number, page))
     return PAGE_MISSING;
   if (!reader->has_trailers)
@@ -101,25 +101,35 @@ static PageState read_page(QfsRawReader *reader, guint32 number, guint8 *page) {
   return state;
 }
 
-/* Finds the committed frames, which end at the first invalid one as in SQLite (section 4.4). */
+/* Finds the committed frames. Beyond the sync point they end at the first invalid one, as in SQLite
+ * (section 4.4). An earlier invalid frame is corrupt. If its header is destroyed, its page is unknown
+ * and keeps an older version, like a page whose write was lost. */
 static void read_wal(QfsRawReader *reader) {
-  guint8 header[QFS_WAL_HEADER_BYTES], frame[QFS_FRAME_BYTES], previous[8];
+  guint8 header[QFS_WAL_HEADER_BYTES], frame[QFS_FRAME_BYTES], previous[QFS_WAL_CHECKSUM_BYTES];
   g_autoptr(GArray) pages = g_array_new(FALSE, FALSE, sizeof(guint32));
   guint committed = 0;
   if (!read_at(reader, reader->wal, header, sizeof header, 0))
     return;
-  memcpy(previous, header + 24, sizeof previous);
-  while (read_at(reader, reader->wal, frame, sizeof frame, frame_offset(pages->len)) &&
-         memcmp(frame + 8, header + 16, 8) == 0 && qfs_frame_is_valid(frame, previous)) {
-    const guint32 number = qfs_get_u32(frame);
+  const QfsWalPosition synced = qfs_wal_sync_load(reader->path, reader->wal);
+  const guint8 *salt = synced.frames > 0 ? synced.salt : header + QFS_WAL_SALT_AT;
+  memcpy(previous, header + sizeof header - sizeof previous, sizeof previous);
+  while (read_at(reader, reader->wal, frame, sizeof frame, qfs_frame_offset(pages->len))) {
+    const gboolean has_salt = memcmp(frame + QFS_FRAME_SALT_AT, salt, QFS_WAL_SALT_BYTES) == 0;
+    const gboolean is_valid = qfs_frame_is_valid(frame, previous);
+    if (pages->len >= synced.frames && !(has_salt && is_valid))
+      break;
+    const guint32 number = has_salt || is_valid ? qfs_get_u32(frame) : 0;
     g_array_append_val(pages, number);
-    memcpy(previous, frame + 16, sizeof previous);
-    if (qfs_get_u32(frame + 4) != 0)
+    memcpy(previous, frame + QFS_FRAME_CHECKSUM_AT, sizeof previous);
+    if (!is_valid)
+      g_hash_table_add(reader->corrupt_frames, GUINT_TO_POINTER(pages->len));
+    if (pages->len == synced.frames || (is_valid && qfs_get_u32(frame + QFS_FRAME_COMMIT_AT) != 0))
       committed = pages->len;
   }
   for (guint i = 0; i < committed; i++)
-    g_hash_table_insert(reader->frames, GUINT_TO_POINTER(g_array_index(pages, guint32, i)),
-                        GUINT_TO_POINTER(i + 1));
+    if (g_array_index(pages, guint32, i) != 0)
+      g_hash_table_insert(reader->frames, GUINT_TO_POINTER(g_array_index(pages, guint32, i)),
+                          GUINT_TO_POINTER(i + 1));
 }
 
 /* Determines whether the pages have trailers, and with which file id. Any single page may have come
@@ -159,6 +169,7 @@ QfsRawReader *qfs_raw_reader_open(const char *dir) {
   reader->wal_path = g_strconcat(reader->path, "-wal", NULL);
   reader->name = sqlite3_create_filename(reader->path, "", "", 0, NULL);
   reader->frames = g_hash_table_new(NULL, NULL);
+  reader->corrupt_frames = g_hash_table_new(NULL, NULL);
   reader->corrupt = g_hash_table_new(NULL, NULL);
   reader->walked = g_hash_table_new(NULL, NULL);
   reader->file = g_malloc0((gsize)vfs->szOsFile);
@@ -190,6 +201,7 @@ void qfs_raw_reader_close(QfsRawReader *reader) {
   qfs_side_file_close(reader->wal);
   sqlite3_free_filename(reader->name);
   g_hash_table_unref(reader->frames);
+  g_hash_table_unref(reader->corrupt_frames);
   g_hash_table_unref(reader->corrupt);
   g_hash_table_unref(reader->walked);
   g_clear_pointer(&reader->children, g_hash_table_unref);

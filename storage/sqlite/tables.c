@@ -4,7 +4,9 @@
  * A replica's directory contains these files:
  *
  *   replica.db, -wal, -shm  the database, its WAL and the WAL index (schema.c)
+ *   replica.db-synced       how much of the WAL is on stable storage (wal_sync.h)
  *   replica.db-redo         changes that are not yet in the database (write_buffer.h, redo.h)
+ *   replica.db-mirror       a second copy of the synced part of the redo log (redo.h)
  *   replica.db-data         the data of chunks (chunk_file.h)
  *   replica.lock            locked by the writer while it is open (lock_file.h)
  *   replica.damaged*        quarantined replicas (quarantine.h)
@@ -426,6 +428,16 @@ static const QfsReplicaOps sqlite_ops = {
     .verify = qfs_verify_step,
 };
 
+/* Fails if SQLite's recovery would discard synced frames of the WAL. */
+static gboolean check_wal(const char *dir, GError **error) {
+  g_autofree char *path = g_build_filename(dir, "replica.db", NULL);
+  if (!qfs_wal_has_lost_frames(path))
+    return TRUE;
+  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT,
+              "%s: the write-ahead log is malformed: it has lost durable writes", path);
+  return FALSE;
+}
+
 QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create, gboolean sync_always,
                             GError **error) {
   if (!create && !file_exists(dir)) {
@@ -444,6 +456,10 @@ QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create, gboo
   }
   if (create && !file_exists(dir))
     remove_files(dir);
+  if (!check_wal(dir, error)) {
+    close(lock_fd);
+    return NULL;
+  }
 
   g_autoptr(QfsConnection) connection = qfs_connection_open(dir, "replica.db", TRUE, create, error);
   if (connection == NULL) {

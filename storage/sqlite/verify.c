@@ -46,9 +46,11 @@ void qfs_verify_free(QfsVerify *verify) {
   g_free(verify);
 }
 
-/* Evicts the database and the chunk file from the kernel's cache. The kernel keeps dirty pages, but
- * a checkpoint has just synced both files. */
+/* Evicts the database and the chunk file from the writer's caches and from the kernel's. The kernel
+ * keeps dirty pages, but a checkpoint has just synced both files. */
 static void evict_from_cache(QfsConnection *connection) {
+  sqlite3_db_release_memory(connection->db);
+  qfs_version_cache_forget_all(connection->versions);
   if (connection->cache_fd < 0)
     connection->cache_fd = qfs_plain_open(connection->path, O_RDONLY);
   if (connection->cache_fd >= 0)

@@ -55,7 +55,7 @@ agreement 3 "all replicas agree after the redo logs were damaged"
 stop_traffic
 
 # A node whose log has lost a durable write must not vouch for an older version while the only other copy is unavailable. With
-# three nodes, node 3 misses the write, node 2 has a damaged log, and node 1 is down.
+# three nodes, node 3 misses the write, node 2 has a damaged log and has lost the log's mirror, and node 1 is down.
 unmount_store
 store=$work/three
 mkdir "$work/disk1"
@@ -72,6 +72,7 @@ for ((n = 0; n < 20; n++)); do
   [ "$(sql 2 ".dump" | grep -ci "$(printf %s "value-$n." | od -An -tx1 | tr -d ' ')")" -gt 0 ] || break
 done
 perl -0777 -pi -e "s/value-$n\\./walue-$n./" "$(redo_of 2)"
+rm -f "$store/node-2/replica.db-mirror"
 mv "$work/disk1" "$work/away"
 mount_store $options || exit 1
 fails_with 1 "Host is down" "no older version is served if a log has lost a durable write" cat "$mnt/k"

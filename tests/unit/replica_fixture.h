@@ -50,7 +50,7 @@ static inline Fixture fixture_after_death(const Fixture *fixture) {
   /* A child process copies the files, because closing a descriptor in this process would release
    * SQLite's locks. */
   g_autofree char *command =
-      g_strdup_printf("for name in db db-wal db-redo db-data; do"
+      g_strdup_printf("for name in db db-wal db-synced db-redo db-mirror db-data; do"
                       " [ ! -f '%s'/replica.$name ] || cp '%s'/replica.$name '%s' || exit 1; done",
                       fixture->dir, fixture->dir, left.dir);
   g_assert_cmpint(system(command), ==, 0);

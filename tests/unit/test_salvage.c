@@ -714,6 +714,73 @@ static void logs_are_salvaged_too(Fixture *f, gconstpointer data) {
   end_left(&left);
 }
 
+static gsize file_size(const Fixture *f, const char *name) {
+  g_autofree char *path = path_of(f, name);
+  GStatBuf st;
+  g_assert_no_errno(g_stat(path, &st));
+  return (gsize)st.st_size;
+}
+
+/* Zeroes one sector of a file of the fixture, or flips one of its bits. */
+static void damage_file(Fixture *f, const char *name, gsize offset, gboolean zeroes) {
+  gsize len;
+  g_autofree guint8 *bytes = g_bytes_unref_to_data(read_file(f, name), &len);
+  const gsize sector = offset - offset % 512;
+  if (zeroes)
+    memset(bytes + sector, 0, MIN(512, len - sector));
+  else
+    bytes[offset] ^= 1;
+  write_file(f, name, bytes, len);
+}
+
+/* SQLite would silently drop the synced transactions after a corrupt frame. A flipped bit in a page
+ * must cost only the rows on that page. A destroyed header may also require a rebuild. */
+static void synced_frames_are_never_dropped(Fixture *f, gconstpointer in_header) {
+  store_first_writes(f);
+  g_assert_true(f->replica->ops->checkpoint(f->replica, TRUE, NULL));
+  store_last_writes(f);
+  begin(f->replica);
+  g_assert_true(f->replica->ops->commit(f->replica, TRUE, NULL));
+  const guint frames = (guint)(file_size(f, "replica.db-wal") / QFS_FRAME_BYTES);
+  g_assert_cmpuint(frames, >, 10);
+  for (guint i = 0; i < frames; i++) {
+    g_autoptr(GError) error = NULL;
+    Fixture left = fixture_after_death(f);
+    damage_file(&left, "replica.db-wal", (gsize)qfs_frame_offset(i) + (in_header ? 0 : PAGE - 100),
+                in_header != NULL);
+    g_assert_null(qfs_sqlite_replica_open(left.dir, 3, FALSE, FALSE, &error));
+    g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+    g_clear_error(&error);
+    if (try_salvage(&left, NULL, NULL, &error))
+      open_sample(&left);
+    else /* An intent has no second copy on its node. */
+      g_assert_true(in_header || strstr(error->message, "multi-key transaction") != NULL);
+    end_left(&left);
+  }
+}
+
+static void redo_log_is_repaired_from_its_mirror(Fixture *f, gconstpointer data) {
+  store_first_writes(f);
+  for (guint i = 0; i < 3; i++) {
+    g_autoptr(QfsRecord) record = value_of("synced", 400 + i, 400 + i, i < 2 ? "old" : "new");
+    begin(f->replica);
+    apply(f->replica, record, FALSE);
+    g_assert_true(f->replica->ops->commit(f->replica, TRUE, NULL));
+  }
+  put_text(f->replica, "unsynced", 500, 500, "x");
+  const gsize synced = file_size(f, "replica.db-mirror");
+  g_assert_cmpuint(synced, >, 0);
+  for (gsize offset = 0; offset < synced; offset += 61) {
+    Fixture left = fixture_after_death(f);
+    damage_file(&left, "replica.db-redo", offset, FALSE);
+    fixture_open(&left);
+    g_assert_cmpuint(left.replica->repaired_pages, ==, 1);
+    assert_text(left.replica, "synced", "new");
+    assert_text(left.replica, "unsynced", "x");
+    end_left(&left);
+  }
+}
+
 #define LARGE_VALUE_BYTES 60000
 
 /* Stores `n` large records within the open transaction, directly in the tables. */
@@ -959,17 +1026,68 @@ static void large_database_is_verified_by_a_thread(Fixture *f, gconstpointer dat
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
 }
 
+/* Page 1 of another database must not make a checkpoint seal this one's pages with the wrong id. */
+static void foreign_first_page_spoils_no_other(Fixture *f, gconstpointer data) {
+  store_first_writes(f);
+  g_assert_true(f->replica->ops->checkpoint(f->replica, TRUE, NULL));
+  store_last_writes(f);
+  flush_to_tables(f->replica);
+  Fixture left = fixture_after_death(f);
+  const Image image = read_image(&left);
+  damage_page(image.bytes, 1, FOREIGN);
+  write_file(&left, "replica.db", image.bytes, (gsize)image.pages * PAGE);
+  g_free(image.bytes);
+  g_assert_cmpuint(open_sample(&left), ==, 0); /* The WAL has a newer version of page 1. */
+  end_left(&left);
+}
+
+static guint count_rows(QfsReplica *replica) {
+  g_autoptr(GPtrArray) rows = new_records();
+  gboolean more;
+  g_assert_true(replica->ops->record_scan(replica, 0, NULL, 10, rows, &more, NULL));
+  return rows->len;
+}
+
+/* A scrub compares the rows that the writer reads, so these must come from the disk after a check. */
+static void verification_reveals_lost_write(Fixture *f, gconstpointer data) {
+  QfsNodeMeta meta = sample.meta;
+  store_meta(f->replica, &meta);
+  g_assert_true(f->replica->ops->checkpoint(f->replica, TRUE, NULL));
+  Fixture earlier = fixture_after_death(f);
+  put_text(f->replica, "key", 5, 5, "value");
+  g_assert_true(f->replica->ops->checkpoint(f->replica, TRUE, NULL));
+  g_assert_cmpuint(count_rows(f->replica), ==, 1);
+  /* The modification time is preserved, as it is by a disk that loses writes. */
+  g_autofree char *command =
+      g_strdup_printf("cd '%s' && touch -r replica.db time && cat '%s'/replica.db 1<>replica.db && "
+                      "touch -r time replica.db",
+                      f->dir, earlier.dir);
+  g_assert_cmpint(system(command), ==, 0);
+  g_assert_true(!verify(f->replica, NULL) || count_rows(f->replica) == 0);
+  end_left(&earlier);
+}
+
+static void set_up_without_syncs(Fixture *f, gconstpointer data) {
+  qfs_sqlite_replica_sync_nothing();
+  fixture_set_up(f, data);
+}
+
 static void add(const char *name, guint data, void (*test)(Fixture *, gconstpointer)) {
   g_autofree char *path = g_strconcat("/storage/salvage/", name, NULL);
-  g_test_add(path, Fixture, GUINT_TO_POINTER(data), fixture_set_up, test, fixture_tear_down);
+  g_test_add(path, Fixture, GUINT_TO_POINTER(data), set_up_without_syncs, test, fixture_tear_down);
 }
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   qfs_connection_configure();
-  qfs_sqlite_replica_sync_nothing();
   fault_vfs_install();
   make_sample();
+  /* The tests that need syncs come first, because syncs cannot be enabled again. */
+  ADD("/storage/salvage/corrupt-page-in-a-synced-frame", synced_frames_are_never_dropped);
+  g_test_add("/storage/salvage/destroyed-header-of-a-synced-frame", Fixture, "", fixture_set_up,
+             synced_frames_are_never_dropped, fixture_tear_down);
+  ADD("/storage/salvage/redo-log-is-repaired-from-its-mirror",
+      redo_log_is_repaired_from_its_mirror);
   add("each-page-with-a-flipped-header-bit", FLIP_HEADER, each_page_is_salvaged);
   add("each-page-with-a-flipped-content-bit", FLIP_CONTENT, each_page_is_salvaged);
   add("each-page-zeroed", ZERO, each_page_is_salvaged);
@@ -990,6 +1108,8 @@ int main(int argc, char **argv) {
   add("corrupt-frame-is-found-when-it-is-read", TRUE, corrupt_frame_is_found);
   add("corrupt-frame-stays-corrupt-in-a-checkpoint", FALSE, corrupt_frame_is_found);
   add("logs-are-salvaged-too", 0, logs_are_salvaged_too);
+  add("foreign-first-page-spoils-no-other", 0, foreign_first_page_spoils_no_other);
+  add("verification-reveals-lost-write", 0, verification_reveals_lost_write);
   add("spilled-transaction-is-not-taken-for-corrupt", 0,
       spilled_transaction_is_not_taken_for_corrupt);
   add("schema-15-is-converted", 0, schema_15_is_converted);

@@ -715,8 +715,8 @@ static void assert_is_corrupt(const Fixture *left) {
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
 }
 
-/* Damage to synced entries does not pass for the end of the log. The replica refuses to open, at
- * every attempt, because it would lack durable commits. */
+/* Damage to synced entries does not pass for the end of the log. If the mirror is lost too, the
+ * replica refuses to open, at every attempt, because it would lack durable commits. */
 static void damage_to_synced_entries_is_corruption(Fixture *fixture, gconstpointer data) {
   static const char zeros[SECTOR_BYTES];
   Fixture other = {0};
@@ -731,6 +731,8 @@ static void damage_to_synced_entries_is_corruption(Fixture *fixture, gconstpoint
   const char *bytes = g_bytes_get_data(log, NULL), *foreign_bytes = g_bytes_get_data(foreign, NULL);
   tear_down(&other, NULL);
   Fixture left = after_crash(fixture, -1);
+  g_autofree char *mirror = g_build_filename(left.dir, "replica.db-mirror", NULL);
+  g_assert_no_errno(g_unlink(mirror));
   /* Flip a bit in each byte of the first entry's head, and then all over the log. */
   for (gsize at = 0; at < 15 * 1000; at += at < 12 ? 1 : 499) {
     set_log(&left, log, at, &(char){(char)(bytes[at] ^ 1 << at % 8)}, 1);

@@ -44,6 +44,7 @@ QfsNode *qfs_node_new(QfsEnv *env, guint number, guint64 incarnation, QfsReplica
   node->incarnation = incarnation;
   node->replica = g_steal_pointer(&owned);
   node->meta = node->next = *meta;
+  node->salvaged_pages = replica->repaired_pages;
   node->drops = g_array_new(FALSE, FALSE, sizeof(QfsObjectId));
   node->watch = node->replica->ops->watch(node->replica);
   return node;
