@@ -1,4 +1,4 @@
-/* read_write.c - the FUSE operations read, write, fsync and poll.
+/* read_write.c - the FUSE operations read, write, copy_file_range, fsync and poll.
  *
  * The embedded engine needs no FLUSH handler, because each WRITE stores its data before
  * replying. libfuse replies ENOSYS to the first FLUSH, and the kernel then stops sending it. A
@@ -591,19 +591,95 @@ static void run_write(QfsCall *call) {
   qfs_call_submit_mutation_unlock(call, inode, request, write_done);
 }
 
-static void op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t size, off_t offset,
-                     struct fuse_file_info *fi) {
+/* Starts a WRITE of `data`, and takes ownership of it. */
+static void start_write(fuse_req_t req, const struct fuse_file_info *fi, guint64 offset,
+                        GBytes *data) {
   QfsCall *call = qfs_call_new_on_handle(req, run_write, fi);
-  call->size = size;
-  call->offset = (guint64)offset;
-  call->data = qfs_session_take_bytes(buf, size);
+  call->size = g_bytes_get_size(data);
+  call->offset = offset;
+  call->data = data;
   call->from_pages = is_cached(call);
   if (call->handle->kind == QFS_HANDLE_CONTROL)
     qfs_call_start_change(call, qfs_control_write_call);
-  else if (call->offset + size > QFS_VALUE_MAX)
+  else if (call->offset + call->size > QFS_VALUE_MAX)
     qfs_call_reply_errno(call, EFBIG);
   else
     qfs_call_start_change(call, run_write);
+}
+
+static void op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t size, off_t offset,
+                     struct fuse_file_info *fi) {
+  start_write(req, fi, (guint64)offset, qfs_session_take_bytes(buf, size));
+}
+
+/* --- COPY_FILE_RANGE ---
+ *
+ * The kernel's own copy moves 128 KiB or less at a time, and on a multi-host store each piece
+ * costs a commit and requests to the object store. For the chunks of a large value, the daemon
+ * therefore reads up to QFS_MAX_WRITE bytes and serves the rest of the request as a WRITE. In all
+ * other cases it replies EOPNOTSUPP, which makes the kernel do the copy.
+ */
+
+typedef struct {
+  struct fuse_file_info fi;
+  guint64 offset;
+} CopyTarget;
+
+static void copy_read_done(QfsCall *call, QfsRequest *request) {
+  const CopyTarget *target = call->extra;
+  if (request->status == QFS_STALE) {
+    qfs_call_reply_errno(call, EOPNOTSUPP); /* The kernel's READs will use the newer version. */
+  } else if (request->status != QFS_OK) {
+    qfs_call_reply_status(call, "read", request->status);
+  } else {
+    /* The call for the WRITE takes over the duty to reply. */
+    if (qfs_call_claim(call))
+      start_write(call->req, &target->fi, target->offset, g_steal_pointer(&request->data));
+    qfs_call_end(call);
+  }
+}
+
+static void run_copy(QfsCall *call) {
+  const QfsInode *source = call->inode;
+  QfsRequest *request = NULL;
+  g_mutex_lock(&call->fs->lock);
+  /* A file with locks is left to READ, which checks whether a lock was lost. */
+  if (source->known == QFS_KNOWN_ALL && source->record != NULL && !source->multihost.was_locked &&
+      call->offset < source->record->tail_offset) {
+    request = qfs_request_new(QFS_REQUEST_READ, source->record->key, NULL, NULL);
+    request->record = qfs_record_ref(source->record);
+    request->offset = call->offset;
+    request->length = call->size;
+    qfs_contention_note_activity_locked(call->handle);
+  }
+  g_mutex_unlock(&call->fs->lock);
+  if (request != NULL)
+    qfs_call_submit(call, request, copy_read_done);
+  else
+    qfs_call_reply_errno(call, EOPNOTSUPP);
+}
+
+static void op_copy_file_range(fuse_req_t req, fuse_ino_t ino, off_t offset,
+                               struct fuse_file_info *fi, fuse_ino_t target_ino,
+                               off_t target_offset, struct fuse_file_info *target_fi, size_t size,
+                               int flags) {
+  if (!((const QfsFs *)fuse_req_userdata(req))->is_multihost) {
+    fuse_reply_err(req, ENOSYS); /* The kernel does not ask again. */
+    return;
+  }
+  QfsCall *call = qfs_call_new_on_handle(req, run_copy, fi);
+  CopyTarget *target = g_new(CopyTarget, 1);
+  /* A lock owner marks a WRITE that bypasses the page cache. */
+  *target = (CopyTarget){{.fh = target_fi->fh, .lock_owner = 1}, (guint64)target_offset};
+  call->extra = target;
+  call->extra_free = g_free;
+  call->offset = (guint64)offset;
+  call->size = MIN(size, QFS_MAX_WRITE);
+  if (call->handle->kind == QFS_HANDLE_CONTROL ||
+      qfs_handle_of(target_fi)->kind == QFS_HANDLE_CONTROL)
+    qfs_call_reply_errno(call, EOPNOTSUPP);
+  else
+    qfs_coherence_run(call);
 }
 
 /* --- FSYNC --- */
@@ -644,6 +720,7 @@ void qfs_ops_file_init(struct fuse_lowlevel_ops *ops) {
   qfs_ops_open_init(ops);
   ops->read = op_read;
   ops->write = op_write;
+  ops->copy_file_range = op_copy_file_range;
   ops->fsync = op_fsync;
   ops->poll = op_poll;
 }

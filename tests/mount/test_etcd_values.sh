@@ -62,6 +62,18 @@ rm "$a/borders" "$work/model"
 eventually "the blobs of deleted values are removed from the bucket" has_objects "$empty"
 eventually "the blobs of deleted values are removed from etcd" has_no_keys data/p
 
+# ---- cp inside the mount ----
+head -c $((4 * MIB + 1000)) "$work/8" >"$work/4" && dd if="$work/4" of="$a/source" bs=1M status=none
+echo old >"$b/copy"
+before=$(host_status b .bucket_requests)
+cp "$b/source" "$b/copy"
+cost=$(($(host_status b .bucket_requests) - before))
+passes "cp inside the mount copies a large value" cmp "$work/4" "$a/copy"
+# Four reads and four writes are needed, and the garbage collector may add a few requests.
+passes "cp of 4 MiB inside the mount takes at most 32 requests to the bucket" test "$cost" -le 32
+rm "$a/source" "$a/copy"
+eventually "the blobs of the copy are removed from the bucket" has_objects "$empty"
+
 # ---- a writer dies ----
 echo old >"$a/big"
 half=$((${KILLED_MIB:-16} / 2))
