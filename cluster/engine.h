@@ -42,7 +42,8 @@ typedef struct {
    * not have another store open. */
   gboolean temporary;
   /* The caller will not change the store. Automatic snapshots are then kept even if they exceed
-   * their limit on disk space (QfsBudget), unless an internal write lacks space. */
+   * their limit on disk space (QfsBudget), unless an internal write lacks space. The etcd
+   * engine creates no store, collects no garbage, and changes nothing in the bucket. */
   gboolean is_read_only;
   /* Options of the etcd engine, which also uses timeout_ms and `settings`. */
   QfsEtcdConfig etcd;

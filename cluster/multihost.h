@@ -92,6 +92,14 @@ typedef struct {
   guint read_leases, locked_files;
 } QfsHostStatus;
 
+/* Whether the etcd cluster of this mount is the one that the store and its bucket belong to. */
+typedef enum {
+  QFS_OWNERSHIP_OWNER,
+  QFS_OWNERSHIP_COPY,     /* etcd was restored from a backup, and has not taken over the store. */
+  QFS_OWNERSHIP_DISPUTED, /* Two copies of etcd have used the bucket, so neither deletes from it. */
+  QFS_OWNERSHIP_SUPERSEDED, /* Another etcd cluster has taken over the bucket. */
+} QfsOwnership;
+
 typedef struct {
   GArray *members; /* The etcd members, as an array of QfsMemberStatus. */
   GArray *hosts;   /* The hosts that have mounted the store, as an array of QfsHostStatus. */
@@ -111,8 +119,9 @@ typedef struct {
   char *bucket_fault;
   char *warning;   /* A warning about the etcd version or the mount options, or NULL. */
   gboolean is_new; /* This mount created the store. */
-  /* etcd was wiped or restored from a backup, so this mount no longer serves requests. */
+  /* etcd was wiped, restored from a backup or superseded, so this mount no longer serves requests. */
   gboolean is_lost;
+  QfsOwnership ownership;
   /* This host found a missing or corrupt blob of file data in the last hour. */
   gboolean found_corruption;
   /* This host needed data from an object store, but was mounted without the s3= option. */
@@ -162,6 +171,8 @@ typedef struct {
   guint garbage_delay_s;
   /* How long etcd's revision history is kept. If 0, the mounts do not compact it. */
   guint compact_s;
+  /* Opening the engine makes this etcd cluster the owner of the store (`quorumfs takeover`). */
+  gboolean takes_over;
 } QfsEtcdConfig;
 
 G_END_DECLS

@@ -23,6 +23,11 @@ static void look_at_clock(EtcdHost *host) {
     ((EtcdCall *)link->data)->deadline_us += slept_us;
 }
 
+/* Returns TRUE once the host has a session and file numbers, or has found etcd too full for that. */
+static gboolean has_joined(const EtcdHost *host) {
+  return host->numbers.has_reserved || host->numbers.full_us != 0 || host->session.full_us != 0;
+}
+
 static void step_parts(EtcdHost *host) {
   etcd_session_step(&host->session, !etcd_read_leases_are_overdue(&host->read_leases));
   etcd_read_leases_step(&host->read_leases);
@@ -31,11 +36,24 @@ static void step_parts(EtcdHost *host) {
   etcd_programs_step(&host->programs);
   etcd_numbers_step(&host->numbers);
   etcd_pins_step(&host->pins);
-  etcd_collector_step(&host->collector, host->low_on_space);
+  if (has_joined(host))
+    etcd_ownership_step(&host->ownership);
+  if (!host->config->is_read_only || BROKEN(etcd_read_only_host_collects))
+    etcd_collector_step(&host->collector, host->low_on_space);
+}
+
+static void stop_if_lost(EtcdHost *host) {
+  if (host->io.loss == NULL || host->is_closed)
+    return;
+  g_atomic_int_set(&host->is_stopped, TRUE);
+  g_message("%s", host->io.loss);
+  etcd_notify_listener(&host->subscribers, NULL, NULL);
+  etcd_host_close(host);
 }
 
 static void step(gpointer data) {
   EtcdHost *host = data;
+  stop_if_lost(host);
   if (host->is_closed)
     return;
   look_at_clock(host);
@@ -46,6 +64,7 @@ static void step(gpointer data) {
     next = link->next;
     etcd_call_step(link->data);
   }
+  stop_if_lost(host);
 }
 
 void etcd_host_tick(EtcdHost *host, gboolean low_on_space) {
@@ -58,6 +77,7 @@ void etcd_host_tick(EtcdHost *host, gboolean low_on_space) {
 static gboolean follow_commit(EtcdHost *host, GArray *events) {
   const EtcdHead head = etcd_head_read(&host->mirror);
   const EtcdCommit *own = events != NULL ? etcd_commits_match(&host->commits, &head, events) : NULL;
+  host->mirror.witness = head.witness;
   if (head.clock < CLOCK_FOLLOWED_MAX)
     host->session.clock.last = MAX(host->session.clock.last, head.clock);
   if (own == NULL || !(own->is_reported || BROKEN(etcd_late_commit_not_reported)))
@@ -141,6 +161,7 @@ static const EtcdCallKind *kind_of(const QfsRequest *request) {
 
 void etcd_host_submit(EtcdHost *host, QfsRequest *request) {
   look_at_clock(host);
+  stop_if_lost(host);
   /* A program is counted here, because its request may fail before it has taken a step. */
   if (request->type == QFS_REQUEST_PROGRAM && request->flags != QFS_PROGRAM_TEST &&
       !host->is_closed)
@@ -170,6 +191,8 @@ guint64 etcd_host_number(EtcdHost *host) {
 }
 
 gint64 etcd_host_current_us(EtcdHost *host, const char *key, gint64 since_us) {
+  if (g_atomic_int_get(&host->is_stopped))
+    return -1;
   return etcd_read_leases_current_us(&host->read_leases, key, since_us);
 }
 
@@ -192,29 +215,46 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignF
       g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, (GDestroyNotify)qfs_record_unref);
   etcd_mirror_init(&host->mirror, &host->io, follow);
   etcd_session_init(&host->session, &host->mirror, &config->etcd);
+  host->session.is_read_only = config->is_read_only;
   etcd_commits_init(&host->commits, &host->session);
-  etcd_numbers_init(&host->numbers, &host->io);
+  etcd_numbers_init(&host->numbers, &host->commits);
   etcd_read_leases_init(&host->read_leases, &host->session);
   etcd_locks_init(&host->locks, &host->commits);
   etcd_programs_init(&host->programs, &host->commits);
   etcd_cache_init(&host->chunks, env->cache_bytes);
   etcd_pins_init(&host->pins, &host->session);
   etcd_collector_init(&host->collector, &host->commits, config);
+  etcd_ownership_init(&host->ownership, &host->mirror, config);
   return host;
 }
 
 gboolean etcd_host_is_ready(EtcdHost *host) {
-  return host->session.id != 0 || host->session.full_us != 0;
+  return has_joined(host) && etcd_ownership_is_known(&host->ownership);
+}
+
+void etcd_host_stop(EtcdHost *host, const char *reason) {
+  etcd_note_loss(&host->io, reason);
+  stop_if_lost(host);
+}
+
+void etcd_host_note_copy(EtcdHost *host, gint64 owner_revision) {
+  host->ownership.copy_revision = owner_revision;
+}
+
+gboolean etcd_host_owns_bucket(const EtcdHost *host) {
+  return etcd_now_us(&host->io) < host->io.may_delete_until_us;
 }
 
 void etcd_host_close(EtcdHost *host) {
   host->is_closed = TRUE;
+  etcd_ownership_close(&host->ownership);
   etcd_session_close(&host->session);
   while (host->calls.head != NULL)
     etcd_call_abort(host->calls.head->data);
 }
 
 void etcd_host_free(EtcdHost *host) {
+  etcd_ownership_clear(&host->ownership);
   etcd_collector_clear(&host->collector);
   etcd_pins_clear(&host->pins);
   etcd_cache_clear(&host->chunks);
@@ -228,5 +268,6 @@ void etcd_host_free(EtcdHost *host) {
   g_hash_table_unref(host->staged);
   g_hash_table_unref(host->write_queues);
   g_free(host->io.last_fault);
+  g_free(host->io.loss);
   g_free(host);
 }

@@ -24,9 +24,19 @@ typedef struct EtcdHost EtcdHost;
  * borrowed. */
 EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignFunc listener,
                         QfsChangeFunc watcher, gpointer user_data);
-/* Returns TRUE once the host has a session, or has found etcd too full to grant one. In the
- * second case the host can only read. */
+/* Returns TRUE once the host has joined the store and has checked who owns the bucket. A host that
+ * has found etcd too full to join is ready too, but can only read. */
 gboolean etcd_host_is_ready(EtcdHost *host);
+/* Stops the host for good, because etcd no longer has the store that the host has served. The
+ * listener is told that any key may have changed, and all requests fail from now on. `reason` is
+ * copied. The host also stops by itself if it notices a restore or a takeover. */
+void etcd_host_stop(EtcdHost *host, const char *reason);
+/* Records that etcd is a restored copy. The status reports that for as long as the key ETCD_OWNER
+ * has the mod_revision `owner_revision`, which means until a takeover. */
+void etcd_host_note_copy(EtcdHost *host, gint64 owner_revision);
+/* Returns TRUE if the bucket records that this host's etcd owns it, so that the host may delete
+ * objects. */
+gboolean etcd_host_owns_bucket(const EtcdHost *host);
 /* Runs the host's timers and step functions. `low_on_space` means that etcd uses more than half of
  * its quota, so its history should be compacted early. */
 void etcd_host_tick(EtcdHost *host, gboolean low_on_space);
@@ -37,7 +47,7 @@ void etcd_host_submit(EtcdHost *host, QfsRequest *request);
 void etcd_host_discard(EtcdHost *host, QfsObjectId object);
 /* Fills in the host's part of the status: `quorum`, the counters and the garbage collection
  * fields. In status->multihost, which must be allocated, it sets hosts, revision, lease_left_ms,
- * lost_locks, last_fault, lacks_bucket, found_corruption, conflicts, sessions, blobs_collected
+ * lost_locks, last_fault, lacks_bucket, found_corruption, is_lost, ownership, conflicts, sessions, blobs_collected
  * and compactions. */
 void etcd_host_status(EtcdHost *host, QfsEngineStatus *status);
 

@@ -46,14 +46,16 @@ static gboolean is_in_touch(const EtcdHost *host) {
 void etcd_host_status(EtcdHost *host, QfsEngineStatus *status) {
   QfsMultihostStatus *multihost = status->multihost;
   const gint64 left_us = host->session.valid_until_us - etcd_now_us(&host->io);
-  status->quorum = is_in_touch(host);
+  multihost->is_lost = host->io.loss != NULL;
+  status->quorum = !multihost->is_lost && is_in_touch(host);
   status->count = host->count;
   multihost->revision = (guint64)MAX(host->io.revision, host->mirror.applied);
   multihost->lease_left_ms = host->session.id != 0 ? MAX(left_us, 0) / 1000 : 0;
   multihost->lost_locks = etcd_locks_count_lost(&host->locks);
-  multihost->last_fault = g_strdup(host->io.last_fault);
+  multihost->last_fault = g_strdup(multihost->is_lost ? host->io.loss : host->io.last_fault);
   multihost->lacks_bucket = host->io.lacks_bucket;
   multihost->found_corruption = etcd_now_us(&host->io) < host->io.report_corruption_until_us;
+  multihost->ownership = etcd_ownership_state(&host->ownership);
   multihost->conflicts = host->conflicts;
   multihost->sessions = host->session.count;
   list_hosts(host, multihost->hosts);

@@ -40,6 +40,7 @@ int cli_top(int argc, char **argv);
 int cli_with(int argc, char **argv);
 int cli_copy(int argc, char **argv);
 int cli_undelete(int argc, char **argv);
+int cli_takeover(int argc, char **argv);
 
 /* Like cli_mount, but refuses a missing mount point instead of creating it. mount(8) expects that
  * of a helper, and a mistyped path in fstab would otherwise go unnoticed. */

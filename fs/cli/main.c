@@ -30,6 +30,7 @@ static const Command commands[] = {
     {"scrub", cli_scrub, "Verify all checksums and repair corrupt data"},
     {"repair", cli_repair, "Compare the replicas and repair differences (faster than scrub)"},
     {"copy", cli_copy, "Copy a whole store into another"},
+    {"takeover", cli_takeover, "Make a restored etcd cluster the owner of its store"},
     {"with", cli_with, "Run a command with a temporary store, for testing"},
     {"partition", cli_partition, "Simulate a network partition between nodes, for testing"},
 };

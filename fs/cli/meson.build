@@ -18,6 +18,7 @@ program_sources += files(
   'scrub.c',
   'status.c',
   'store_choice.c',
+  'takeover.c',
   'umount.c',
   'watch.c',
   'with.c',

@@ -304,12 +304,12 @@ gboolean qfs_options_finish(QfsOptions *options, GError **error) {
   if (engine->timeout_ms == 0)
     engine->timeout_ms =
         options->is_etcd ? QFS_OPTIONS_TIMEOUT_MS_ETCD : QFS_OPTIONS_TIMEOUT_MS_DEFAULT;
+  engine->is_read_only = qfs_options_has_fuse(options, "ro");
   if (options->is_etcd)
     return finish_etcd(options, error);
   if (options->etcd_option != NULL)
     return qfs_option_fail(error, "option %s requires engine=etcd", options->etcd_option);
   /* A read-only mount must not remove snapshots. */
-  engine->is_read_only = qfs_options_has_fuse(options, "ro");
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
     if (options->settings.is_set[i] && qfs_setting_table[i].limits_history &&
         engine->is_read_only) {

@@ -39,7 +39,7 @@ _quorumfs_options() {
   status) echo '-j --json -v --verbose' ;;
   nodes) echo '--force -j --json' ;;
   config | scrub | repair | partition) echo '-j --json' ;;
-  with) echo '-o --options=' ;;
+  with | takeover) echo '-o --options=' ;;
   watch) echo '-j --json -n --count=' ;;
   top) echo '-d --delay= -n --count=' ;;
   esac
@@ -72,7 +72,7 @@ _quorumfs() {
   COMPREPLY=()
   if [ "$COMP_CWORD" -eq 1 ]; then
     COMPREPLY=($(compgen -W 'mount umount put get delete undelete status config nodes top watch with gc scrub repair partition copy
-      --help --version' -- "$cur"))
+      takeover --help --version' -- "$cur"))
     return
   fi
   # Bash splits words at '=', so "--options=a" arrives as three words.
@@ -82,7 +82,7 @@ _quorumfs() {
     previous=${COMP_WORDS[COMP_CWORD - 2]}
   fi
   case $command/$previous in
-  mount/-o | mount/--options | with/-o | with/--options)
+  mount/-o | mount/--options | with/-o | with/--options | takeover/-o | takeover/--options)
     _quorumfs_complete_mount_options
     return
     ;;

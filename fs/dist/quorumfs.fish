@@ -45,7 +45,7 @@ function __quorumfs_arguments
     set -l words (commandline -opc)
     set -l token (commandline -ct)
     switch "$words[2] $words[-1]"
-        case 'mount -o' 'mount --options' 'with -o' 'with --options'
+        case 'mount -o' 'mount --options' 'with -o' 'with --options' 'takeover -o' 'takeover --options'
             __quorumfs_mount_options $token
             return
         case 'put -t' 'put -i' 'delete -t' 'delete -i' 'watch -n' 'top -n' 'top -d' '* --timestamp' '* --if-timestamp' '* --count' '* --delay'
@@ -74,6 +74,7 @@ function __quorumfs_arguments
             echo heal
         case put0 get0 delete0 'undelete*' watch0
             __fish_complete_path $token
+        case 'takeover*'
         case 'with*'
             __fish_complete_subcommand --fcs-skip=2
         case '*0' copy1

@@ -77,6 +77,7 @@ _quorumfs() {
   put | get | delete | watch) specs+=('1:key:_files') ;;
   undelete) specs+=('*:key:_files') ;;
   copy) specs+=('1:source:_directories' '2:target:_directories') ;;
+  takeover) ;;
   with) specs+=('(-)1:command:_command_names -e' '*::argument:_normal') ;;
   *) specs+=('1:store:_directories') ;;
   esac

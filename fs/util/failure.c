@@ -38,6 +38,8 @@ char *qfs_failure_space_commands(const QfsMultihostStatus *multihost) {
 /* Returns a newly allocated description of the likely cause of `status` in a multi-host store,
  * or NULL if the engine knows none. */
 static char *find_cause(const QfsMultihostStatus *multihost, QfsStatus status) {
+  if (status == QFS_NO_QUORUM && multihost->is_lost)
+    return g_strdup(multihost->last_fault);
   if (status == QFS_IO && multihost->lost_locks > 0)
     return g_strdup(
         "this host lost a file lock and refuses writes until the program that held it releases it");

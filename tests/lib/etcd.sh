@@ -216,11 +216,12 @@ start_s3() {
 s3_listens_or_ended() { listens 23799 || has_ended "$(server_pid s3)"; }
 kill_s3() { kill_server s3; }
 
-# find_objects [TEST-OF-FIND]...: prints the files that hold the data of the bucket's objects.
+# find_objects [TEST-OF-FIND]...: prints the files that hold the data of the bucket's objects, except for the claims
+# of ownership, which the hosts replace all the time.
 find_objects() {
   local pattern='*'
   ! uses_s3rver || pattern='*._S3rver_object'
-  find "$work/s3/bucket" -ignore_readdir_race -type f -name "$pattern" "$@"
+  find "$work/s3/bucket" -ignore_readdir_race -type f -name "$pattern" -not -path '*/owner/*' "$@"
 }
 count_objects() { find_objects -print | wc -l; }
 # remove_object FILE: takes a file that find_objects printed. s3rver keeps metadata next to it.

@@ -37,6 +37,7 @@ mount_tests = {
   'etcd_login': {'tier': 'full'},
   'etcd_mounting': {'tier': 'full'},
   'etcd_open': {'tier': 'full'},
+  'etcd_restore': {'tier': 'full', 'soak': ['DRILLS=all']},
   'etcd_status': {'tier': 'system'},
   'etcd_values': {'tier': 'full', 'soak': []},
   'events': {'tier': 'full'},

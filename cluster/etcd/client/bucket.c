@@ -23,6 +23,9 @@ struct Bucket {
   gint64 succeeded_us;
   guint64 requests;
   char *fault;
+  /* `fault` is the refusal of an upload, so only a successful upload clears it. A full bucket, for
+   * example, can still be listed. */
+  gboolean refuses_uploads;
 };
 
 typedef struct {
@@ -69,7 +72,8 @@ static void finish(Job *job, const EtcdReply *reply) {
 
 static void succeed(Job *job, const EtcdReply *reply) {
   job->bucket->succeeded_us = qfs_boottime_us();
-  g_clear_pointer(&job->bucket->fault, g_free);
+  if (!job->bucket->refuses_uploads || job->request.verb == S3_PUT)
+    g_clear_pointer(&job->bucket->fault, g_free);
   finish(job, reply);
 }
 
@@ -79,6 +83,7 @@ static void fail(Job *job, EtcdOutcome outcome, const char *fault) {
   Bucket *bucket = job->bucket;
   g_free(bucket->fault);
   bucket->fault = g_strdup_printf("S3 bucket %s: %s", bucket->account->url, fault);
+  bucket->refuses_uploads = outcome != ETCD_UNKNOWN && job->request.verb == S3_PUT;
   job->next_try_us = qfs_boottime_us() + job->pause_us;
   job->pause_us = MIN(2 * job->pause_us, G_USEC_PER_SEC);
   if (outcome != ETCD_UNKNOWN || job->next_try_us >= job->deadline_us)
@@ -276,6 +281,10 @@ void bucket_free(Bucket *bucket) {
 void bucket_enter(Bucket *bucket, const char *subfolder) {
   g_free(bucket->folder);
   bucket->folder = g_strconcat(bucket->account->folder, subfolder, "/", NULL);
+}
+
+gboolean bucket_is_uploading(const Bucket *bucket) {
+  return bucket->fault == NULL && bucket->lanes[S3_PUT].running.length > 0;
 }
 
 void bucket_status(const Bucket *bucket, QfsMultihostStatus *status) {

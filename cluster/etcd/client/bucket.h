@@ -25,6 +25,8 @@ void bucket_free(Bucket *bucket);
 void bucket_enter(Bucket *bucket, const char *subfolder);
 /* Resends the failed requests whose retry delay has passed. Call it periodically. */
 void bucket_tick(Bucket *bucket);
+/* Returns TRUE if an upload is in progress and the object store is not known to be failing. */
+gboolean bucket_is_uploading(const Bucket *bucket);
 /* Sets the fields bucket_requests and bucket_fault of `status`. */
 void bucket_status(const Bucket *bucket, QfsMultihostStatus *status);
 

@@ -81,8 +81,16 @@ static void on_member_list(const GrpcResult *result, gpointer data) {
   RPC_AUTO Pb__MemberListResponse *list = rpc_unpack(&pb__member_list_response__descriptor, result);
   member->listing.call = NULL;
   member->voters = 0;
-  for (gsize i = 0; list != NULL && i < list->n_members; i++)
+  if (list == NULL)
+    return;
+  g_autoptr(GStrvBuilder) urls = g_strv_builder_new();
+  for (gsize i = 0; i < list->n_members; i++) {
     member->voters += !list->members[i]->is_learner;
+    for (gsize j = 0; j < list->members[i]->n_client_urls; j++)
+      g_strv_builder_add(urls, list->members[i]->client_urls[j]);
+  }
+  g_strfreev(member->client_urls);
+  member->client_urls = g_strv_builder_end(urls);
 }
 
 static void on_alarms(const GrpcResult *result, gpointer data) {
@@ -134,6 +142,17 @@ static void conclude_failure(Member *member, const GrpcResult *result) {
   }
 }
 
+static void conclude_difference(Member *member, const char *difference) {
+  member->is_verified = FALSE;
+  conclude(member, member->state >= MEMBER_SUSPECT ? MEMBER_WRONG_STORE : MEMBER_SUSPECT,
+           difference);
+}
+
+gboolean log_was_restarted(LogPosition then, LogPosition now) {
+  return now.index != 0 && then.revision != 0 && now.revision > then.revision &&
+         now.index < then.index + (guint64)(now.revision - then.revision);
+}
+
 static void on_status(const GrpcResult *result, gpointer data) {
   Member *member = data;
   RPC_AUTO Pb__StatusResponse *status = rpc_unpack(&pb__status_response__descriptor, result);
@@ -145,6 +164,12 @@ static void on_status(const GrpcResult *result, gpointer data) {
   }
   if (status == NULL || status->header == NULL) {
     conclude_failure(member, result);
+    return;
+  }
+  member->position =
+      (LogPosition){MAX(status->raft_index, status->raft_applied_index), status->header->revision};
+  if (log_was_restarted(member->shared->opened, member->position)) {
+    conclude_difference(member, "the member's Raft log is too short for its revision number");
     return;
   }
   set_version(member, status->version);
@@ -196,8 +221,7 @@ static void on_format(const GrpcResult *result, gpointer data) {
   const char *difference = find_difference(member, range);
   member->is_verified = difference == NULL;
   if (difference != NULL) {
-    conclude(member, member->state >= MEMBER_SUSPECT ? MEMBER_WRONG_STORE : MEMBER_SUSPECT,
-             difference);
+    conclude_difference(member, difference);
   } else if (!member->hides_status) {
     probe(member);
   } else {
@@ -304,5 +328,6 @@ void member_free(Member *member) {
   dialer_free(member->dialer);
   g_free(member->fault);
   g_free(member->version);
+  g_strfreev(member->client_urls);
   g_free(member);
 }

@@ -15,6 +15,18 @@
 
 #define ETCD_FORMAT_KEY "format"
 
+/* A position in the Raft log of an etcd cluster. */
+typedef struct {
+  guint64 index; /* Index of an entry in the log, or 0 if it is unknown. */
+  gint64 revision;
+} LogPosition;
+
+/* Returns TRUE if a cluster that is at the position `now` was restored from a snapshot after it
+ * had been at `then`. Every revision needs at least one entry in the log, whereas a restore keeps
+ * or raises the revision and starts a new log. For the result to be reliable, then.index must have
+ * been read before then.revision, and now.index after now.revision. */
+gboolean log_was_restarted(LogPosition then, LogPosition now);
+
 /* The state that the connections to all etcd members share. */
 typedef struct {
   const QfsEngineConfig *config;
@@ -24,6 +36,7 @@ typedef struct {
   guint64 cluster_id; /* ID of the etcd cluster, or 0 if no member has responded yet. */
   GBytes *format;     /* Value of the store's "format" key, or NULL until the store is open. */
   gint64 revision;    /* The highest etcd revision that this host has seen. */
+  LogPosition opened; /* The cluster's position when the store was opened, or zeros until then. */
   void (*on_probed)(gboolean is_up, gpointer user_data);
   gpointer user_data;
 } MemberShared;
@@ -75,6 +88,9 @@ typedef struct {
   MemberQuery listing, alarms;
 
   guint64 term, answer_us;
+  LogPosition position; /* From the member's last status reply. */
+  /* The client URLs that the members of the cluster advertise, or NULL if they are unknown. */
+  char **client_urls;
   gboolean is_leader, is_full;
   char *version;
   guint voters; /* Number of voting members in the cluster, or 0 if unknown. */

@@ -153,13 +153,14 @@ void members_status(const Members *members, QfsEngineStatus *status) {
                               "the etcd cluster has %u members, but endpoints= lists only %u; list "
                               "all of them so that the mount can fail over",
                               members->chosen->voters, members->all->len);
-  multihost->is_lost = members->loss != NULL;
+  multihost->is_lost |= members->loss != NULL;
   multihost->failovers = members->failovers;
   /* If a member is usable although the last response is old, this process was paused and the
    * cluster is not at fault. */
   const gint64 unanswered_ms = (qfs_boottime_us() - members->answered_us) / 1000;
   if (members->loss != NULL ||
-      (!has_usable && unanswered_ms > MAX(members->shared.config->timeout_ms, QUORUM_MS_MIN))) {
+      (!multihost->is_lost && !has_usable &&
+       unanswered_ms > MAX(members->shared.config->timeout_ms, QUORUM_MS_MIN))) {
     status->quorum = FALSE;
     g_free(multihost->last_fault);
     multihost->last_fault = members_explain(members);

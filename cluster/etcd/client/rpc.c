@@ -63,9 +63,12 @@ static Pb__Compare *build_compare(Builder *builder, const EtcdCompare *compare) 
   out->range_end = build_end(builder, compare->end);
   if (compare->test == ETCD_REVISION_BELOW || compare->test == ETCD_VALUE_BELOW)
     out->result = PB__COMPARE__RESULT__LESS;
+  else if (compare->test == ETCD_REVISION_ABOVE)
+    out->result = PB__COMPARE__RESULT__GREATER;
   switch (compare->test) {
   case ETCD_REVISION_IS:
   case ETCD_REVISION_BELOW:
+  case ETCD_REVISION_ABOVE:
     out->target = PB__COMPARE__TARGET__MOD;
     out->with_case = PB__COMPARE__WITH_MOD_REVISION;
     out->mod_revision = compare->revision;

@@ -1,6 +1,7 @@
 etcd_host_sources += files(
   'collector.c',
   'disposal.c',
+  'ownership.c',
   'scan.c',
   'tombstones.c',
 )

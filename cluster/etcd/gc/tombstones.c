@@ -2,10 +2,6 @@
 #include "cluster/etcd/gc/tombstones.h"
 #include "storage/broken.h"
 
-/* Maximum number of tombstones deleted in one transaction. It is one below etcd's limit, because
- * every commit adds one condition and one put of its own. */
-#define BATCH_MAX (ETCD_OPS_MAX - 1)
-
 void etcd_tombstones_begin(EtcdTombstones *tombstones, gint64 before_ns) {
   tombstones->before_ns = before_ns;
   tombstones->has_removed = tombstones->has_failed = FALSE;
@@ -46,7 +42,7 @@ static EtcdTxn *next_removal(EtcdTombstones *tombstones, EtcdIo *io) {
     if (tombstone->number != 0)
       return removal_of_directory(row, tombstone->number);
     tombstones->batch = add_removal(tombstones->batch, row);
-    if (tombstones->batch->then->len == BATCH_MAX)
+    if (tombstones->batch->then->len == ETCD_COMMIT_OPS_MAX)
       break;
   }
   return g_steal_pointer(&tombstones->batch);

@@ -9,6 +9,7 @@ static GBytes *head_encode(const EtcdHead *head) {
   etcd_write_number(out, head->commit.unique);
   etcd_write_number(out, head->clock);
   etcd_write_bytes(out, head->note);
+  etcd_write_number(out, head->witness);
   return etcd_seal(out);
 }
 
@@ -20,6 +21,7 @@ EtcdHead etcd_head_read(const EtcdMirror *mirror) {
   head.commit.unique = etcd_read_number(&in);
   head.clock = etcd_read_number(&in);
   head.note = etcd_read_bytes(&in);
+  head.witness = etcd_read_number(&in);
   return head;
 }
 
@@ -40,6 +42,14 @@ EtcdCommit *etcd_commits_match(EtcdCommits *commits, const EtcdHead *head, GArra
   return commit;
 }
 
+/* Chooses the witness for the session's commits. The choice depends on the epoch, because a host
+ * that has lost the reply to a commit raises its epoch, and may then continue in a restored
+ * cluster that lacks this commit. */
+static guint64 choose_witness(const EtcdSession *session) {
+  const guint64 writer[] = {session->id, session->epoch};
+  return 1 + qfs_digest(writer, sizeof writer) % ETCD_WITNESSES_MAX;
+}
+
 EtcdCommit *etcd_commit_send(EtcdCommits *commits, EtcdTxn *txn, GBytes *note) {
   EtcdSession *session = commits->session;
   EtcdCommit *commit = g_new(EtcdCommit, 1);
@@ -48,9 +58,12 @@ EtcdCommit *etcd_commit_send(EtcdCommits *commits, EtcdTxn *txn, GBytes *note) {
                          .name = etcd_session_unique(session),
                          .epoch = session->epoch,
                          .gaps = session->mirror->gaps};
-  const EtcdHead head = {commit->name, session->clock.last, note != NULL ? note : qfs_bytes_none()};
+  const EtcdHead head = {commit->name, session->clock.last, note != NULL ? note : qfs_bytes_none(),
+                         choose_witness(session)};
   etcd_session_guard(session, txn);
+  etcd_mirror_guard(session->mirror, txn);
   etcd_put(txn->then, ETCD_HEAD, head_encode(&head));
+  etcd_put(txn->then, etcd_key(ETCD_WITNESSES, head.witness).text, qfs_bytes_none());
   etcd_get_head(txn->otherwise);
   g_bytes_unref(head.note);
   g_hash_table_insert(commits->by_serial, &commit->name.unique, commit);

@@ -22,7 +22,8 @@ G_BEGIN_DECLS
 typedef struct {
   QfsObjectId commit; /* Unique ID of the commit, from etcd_session_unique. */
   guint64 clock;      /* The last timestamp of the writer's clock. */
-  GBytes *note; /* Description of the change for other hosts (coherence/notify.h). Never NULL. */
+  GBytes *note;    /* Description of the change for other hosts (coherence/notify.h). Never NULL. */
+  guint64 witness; /* Number of the commit's witness (mirror.h), or 0 in a store of format 1. */
 } EtcdHead;
 
 /* Decodes this host's copy of the key ETCD_HEAD, which describes the last commit. The caller
@@ -62,8 +63,11 @@ void etcd_commits_clear(EtcdCommits *commits);
  * events wrote to ETCD_HEAD. */
 EtcdCommit *etcd_commits_match(EtcdCommits *commits, const EtcdHead *head, GArray *events);
 
-/* Sends `txn` as a commit, after adding a check of the session's fencing epoch and a write of
- * ETCD_HEAD. etcd_session_may_write must be TRUE. Takes ownership of `txn` and `note` (may be
+/* The number of conditions, and of operations, that a caller may put into a commit. */
+#define ETCD_COMMIT_OPS_MAX (ETCD_OPS_MAX - 2)
+
+/* Sends `txn` as a commit. It adds checks of the session's fencing epoch and of the previous
+ * commit's witness, and writes of ETCD_HEAD and of a new witness. etcd_session_may_write must be TRUE. Takes ownership of `txn` and `note` (may be
  * NULL). The caller frees the result with etcd_commit_free. */
 EtcdCommit *etcd_commit_send(EtcdCommits *commits, EtcdTxn *txn, GBytes *note);
 /* Polls a commit, and returns FALSE while its outcome is still open. Otherwise sets *out to one

@@ -51,6 +51,36 @@ const EtcdRow *etcd_event_of(const GArray *events, const char *key) {
   return NULL;
 }
 
+/* ---- Noticing that etcd was restored ---- */
+
+static void note_restore(EtcdMirror *mirror) {
+  etcd_note_loss(mirror->io, "etcd was wiped or restored from a snapshot (it lacks changes that "
+                             "this host has seen); unmount the store and mount it again");
+}
+
+/* Returns TRUE if `value` is the mirror's value of ETCD_HEAD. NULL stands for an absent key. */
+static gboolean is_known_head(const EtcdMirror *mirror, GBytes *value) {
+  const EtcdSlot *head = etcd_mirror_find(mirror, ETCD_HEAD);
+  return head != NULL && value != NULL ? g_bytes_equal(head->value, value)
+                                       : head == NULL && value == NULL;
+}
+
+/* Returns TRUE if the head that a read has returned can belong to the mirror's history. The
+ * mirror must have reached the revision of that head. */
+static gboolean is_in_history(const EtcdMirror *mirror, const EtcdFuture *future) {
+  const EtcdRow *head = etcd_row(&future->reply, future->reply.ranges->len - 1, 0);
+  const gint64 revision = head != NULL ? head->revision : 0;
+  if (revision < mirror->head)
+    return revision >= future->sent_head;
+  return is_known_head(mirror, head != NULL ? head->value : NULL);
+}
+
+void etcd_mirror_guard(const EtcdMirror *mirror, EtcdTxn *txn) {
+  if (mirror->witness != 0 && !BROKEN(etcd_restore_accepts_commit))
+    etcd_if_revision(txn, ETCD_REVISION_ABOVE, etcd_key(ETCD_WITNESSES, mirror->witness).text, NULL,
+                     mirror->head - 1);
+}
+
 /* ---- Following the watch ---- */
 
 static void apply(EtcdMirror *mirror, const EtcdRow *row) {
@@ -63,7 +93,7 @@ static void apply(EtcdMirror *mirror, const EtcdRow *row) {
     slot->seen_us = etcd_now_us(mirror->io);
     g_tree_replace(mirror->hosts, slot->key, slot);
     if (strcmp(row->key, ETCD_HEAD) == 0)
-      mirror->head = row->revision;
+      mirror->head = mirror->io->head = row->revision;
   }
 }
 
@@ -75,8 +105,15 @@ static void on_events(EtcdOutcome outcome, const GArray *events, gpointer data) 
     return;
   }
   const gint64 revision = g_array_index(events, EtcdRow, 0).revision;
-  if (revision <= mirror->applied)
+  if (revision <= mirror->applied || mirror->io->loss != NULL)
     return;
+  const EtcdRow *head = etcd_event_of(events, ETCD_HEAD);
+  if (head != NULL && !is_known_head(mirror, head->before) &&
+      !BROKEN(etcd_restore_unnoticed_by_watch)) {
+    note_restore(mirror);
+    mirror->io->wake(mirror->io->user_data);
+    return;
+  }
   for (guint i = 0; i < events->len; i++)
     apply(mirror, &g_array_index(events, EtcdRow, i));
   mirror->applied = revision;
@@ -90,11 +127,17 @@ static void reload_mirror(EtcdMirror *mirror) {
   if (mirror->reload == NULL) {
     EtcdTxn *txn = etcd_txn_new();
     etcd_get(txn->then, ETCD_HOSTS, etcd_end_of(ETCD_HOSTS).text);
+    if (!BROKEN(etcd_restore_unnoticed_by_reload))
+      etcd_mirror_guard(mirror, txn);
     mirror->reload = etcd_send(mirror->io, txn);
   }
   const EtcdReply *reply = etcd_await_ok(&mirror->reload);
   if (reply == NULL)
     return;
+  if (!reply->succeeded) {
+    note_restore(mirror);
+    return;
+  }
   const gint64 previous_head = mirror->applied != 0 ? mirror->head : -1;
   g_tree_remove_all(mirror->hosts);
   const EtcdRow *row;
@@ -128,6 +171,9 @@ void etcd_mirror_step(EtcdMirror *mirror) {
      * not needed right after a reload, which has just read the current state. */
     const gint64 from = mirror->applied + is_fresh;
     env->watch(env, ETCD_WATCHED, etcd_end_of(ETCD_WATCHED).text, from, on_events, mirror);
+    /* The previous watch may have ended with a restore, after which no event needs to arrive. */
+    if (!is_fresh)
+      etcd_mirror_confirm(mirror, etcd_now_us(mirror->io));
   }
   if (etcd_mirror_await(mirror, &mirror->confirmation) != NULL)
     etcd_drop(&mirror->confirmation);
@@ -144,7 +190,7 @@ gboolean etcd_mirror_reach(EtcdMirror *mirror, gint64 revision) {
 /* ---- Reading from etcd ---- */
 
 void etcd_get_head(GArray *ops) {
-  etcd_get(ops, ETCD_HEAD, NULL)->keys_only = TRUE;
+  etcd_get(ops, ETCD_HEAD, NULL);
 }
 
 gint64 etcd_head_of(const EtcdReply *reply) {
@@ -161,6 +207,11 @@ const EtcdReply *etcd_mirror_await(EtcdMirror *mirror, EtcdFuture **future) {
   const EtcdReply *reply = etcd_await_ok(future);
   if (reply == NULL ||
       !etcd_mirror_reach(mirror, BROKEN(etcd_watch_not_awaited) ? 0 : etcd_head_of(reply)))
+    return NULL;
+  if (!is_in_history(mirror, *future) && !BROKEN(etcd_restore_unnoticed_by_read) &&
+      !BROKEN(etcd_watch_not_awaited))
+    note_restore(mirror);
+  if (mirror->io->loss != NULL)
     return NULL;
   const gint64 at_us = BROKEN(etcd_confirmed_at_reply) ? (*future)->done_us : (*future)->sent_us;
   if (at_us > mirror->confirmed_us)

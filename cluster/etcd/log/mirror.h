@@ -8,9 +8,20 @@
  *   revision R, the mirror contains all earlier commits once `applied` reaches R. Source: Raft's
  *   ReadIndex (Ongaro, "Consensus: bridging theory and practice", 2014, section 6.4).
  * - M3. The mirror contains all commits that were made before the time `confirmed_us`.
+ * - M4. The mirror follows one history of commits. If etcd no longer has the last commit that the
+ *   mirror applied, etcd was restored from a backup, and the host stops. Revision numbers cannot
+ *   show this, because a restored cluster uses them again or skips them. The mirror therefore
+ *   checks that each event of ETCD_HEAD replaces the value that it knows, that no read returns an
+ *   older or different head, and, when it reloads, that the commit's witness holds.
+ *
+ * The witness of a commit is a key in ETCD_WITNESSES that the commit writes in addition to the
+ * head. It holds if the key's mod_revision is at least the revision of the commit. Unlike the
+ * head, the key is chosen by the writer's session, so the commits that other sessions make after
+ * a restore do not write it, except for 1 in ETCD_WITNESSES_MAX sessions that chooses the same
+ * key. Witnesses are never deleted, so a host can check one after any time.
  *
  * Errors: the mirror restarts a failed watch by itself. If etcd has compacted events that the
- * mirror still needs, the mirror reloads its state.
+ * mirror still needs, the mirror reloads its state. A restore is reported with etcd_note_loss.
  *
  * Threading: only the environment's thread (env.h) may call these functions, and none of them
  * blocks. Any thread may read `confirmed_us`.
@@ -34,6 +45,8 @@ typedef struct {
   /* The etcd revision that this copy of the keys reflects, or 0 before the initial load. */
   gint64 applied;
   gint64 head; /* The etcd revision of the last commit that this host has applied. */
+  /* The number of that commit's witness, or 0 if it has none. `on_applied` sets this field. */
+  guint64 witness;
   _Atomic gint64 confirmed_us;
   /* Number of times that this copy of the keys was loaded from scratch instead of being updated
    * by watch events. */
@@ -84,6 +97,9 @@ void etcd_get_head(GArray *ops);
 /* Returns the revision of the store's last commit as seen by `reply`, or 0 if there was no
  * commit yet. The last read in the reply must be that of ETCD_HEAD. */
 gint64 etcd_head_of(const EtcdReply *reply);
+/* Adds a condition to `txn` that makes it fail if etcd has lost the last commit that this host
+ * has applied. */
+void etcd_mirror_guard(const EtcdMirror *mirror, EtcdTxn *txn);
 /* Sends the reads in `txn` together with a read of ETCD_HEAD, which reveals the revision of the
  * last commit. Takes ownership of `txn`. */
 EtcdFuture *etcd_mirror_ask(EtcdMirror *mirror, EtcdTxn *txn);

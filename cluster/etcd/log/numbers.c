@@ -2,15 +2,17 @@
  *
  * To reserve a block, a host writes the key ETCD_NUMBERS. etcd increments that key's version on
  * every write, and the new version selects the block. Two hosts therefore never get the same
- * block.
+ * block. The write is a commit, and the block is used only when the mirror has applied it, so that
+ * the host notices a restore of etcd that would hand out the block again.
  */
 #include "cluster/etcd/log/numbers.h"
 #include "cluster/etcd/protocol/schema.h"
+#include "storage/broken.h"
 
 #define BLOCK 1024
 
-void etcd_numbers_init(EtcdNumbers *numbers, EtcdIo *io) {
-  *numbers = (EtcdNumbers){.io = io};
+void etcd_numbers_init(EtcdNumbers *numbers, EtcdCommits *commits) {
+  *numbers = (EtcdNumbers){.commits = commits};
   g_mutex_init(&numbers->lock);
 }
 
@@ -25,17 +27,31 @@ void etcd_numbers_step(EtcdNumbers *numbers) {
   g_mutex_unlock(&numbers->lock);
   if (!is_short)
     return;
+  EtcdSession *session = numbers->commits->session;
   if (numbers->future == NULL) {
+    if (!etcd_session_may_write(session))
+      return;
     EtcdTxn *txn = etcd_txn_new();
     etcd_put(txn->then, ETCD_NUMBERS, qfs_bytes_none());
     etcd_get(txn->then, ETCD_NUMBERS, NULL);
-    numbers->future = etcd_send(numbers->io, txn);
+    numbers->future = BROKEN(etcd_numbers_not_witnessed)
+                          ? etcd_send(session->mirror->io, txn)
+                          : etcd_commit_detach(etcd_commit_send(numbers->commits, txn, NULL));
   }
   if (numbers->future->reply.outcome == ETCD_NO_SPACE)
     numbers->full_us = numbers->future->sent_us;
   const EtcdReply *reply = etcd_await_ok(&numbers->future);
   if (reply == NULL)
     return;
+  if (!reply->succeeded) {
+    if (etcd_mirror_await(session->mirror, &numbers->future) != NULL &&
+        etcd_may_repeat(numbers->future))
+      etcd_drop(&numbers->future);
+    return;
+  }
+  if (!BROKEN(etcd_numbers_not_witnessed) && !etcd_mirror_reach(session->mirror, reply->revision))
+    return;
+  numbers->has_reserved = TRUE;
   g_mutex_lock(&numbers->lock);
   numbers->spare = QFS_ROOT_NUMBER + 1 + (guint64)(etcd_row(reply, 0, 0)->version - 1) * BLOCK;
   g_mutex_unlock(&numbers->lock);

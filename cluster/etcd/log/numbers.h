@@ -8,24 +8,25 @@
  */
 #pragma once
 
-#include "cluster/etcd/protocol/future.h"
+#include "cluster/etcd/log/commit.h"
 
 G_BEGIN_DECLS
 
 typedef struct {
-  EtcdIo *io;
+  EtcdCommits *commits;
   EtcdFuture *future;
   /* Time at which a request for a block of file numbers last failed because etcd was full, or 0
    * if none has failed. */
   gint64 full_us;
+  gboolean has_reserved; /* This host has reserved its first block. */
   GMutex lock;
   guint64 next, end; /* The unused numbers [next, end) of the current block. Protected by `lock`. */
   /* First number of the prefetched block, or 0 if there is none. Protected by `lock`. */
   guint64 spare;
 } EtcdNumbers;
 
-/* These functions initialize an allocator, which borrows `io`, and free its resources. */
-void etcd_numbers_init(EtcdNumbers *numbers, EtcdIo *io);
+/* These functions initialize an allocator, which borrows `commits`, and free its resources. */
+void etcd_numbers_init(EtcdNumbers *numbers, EtcdCommits *commits);
 void etcd_numbers_clear(EtcdNumbers *numbers);
 /* Prefetches the next block of numbers when less than half of the current block is left. */
 void etcd_numbers_step(EtcdNumbers *numbers);

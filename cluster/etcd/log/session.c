@@ -136,13 +136,13 @@ void etcd_session_close(EtcdSession *session) {
 
 /* ---- Joining the store and raising the fencing epoch ---- */
 
-/* Builds the transaction that establishes the session and reserves the lowest free clock ID.
+/* Builds the transaction that establishes the session and reserves a free clock ID.
  * Returns NULL if all clock IDs are taken. */
 static EtcdTxn *join_txn(EtcdSession *session) {
   EtcdIo *io = session->mirror->io;
-  guint seat = 0;
+  guint seat = session->is_read_only ? SEATS - 1 : 0;
   while (etcd_mirror_next(session->mirror, etcd_table(ETCD_SEATS, seat).text, NULL) != NULL)
-    seat++;
+    seat = session->is_read_only ? seat - 1 : seat + 1;
   if (seat >= SEATS) {
     etcd_note_fault(io, "the store already has %u mounts, which is the maximum", SEATS);
     return NULL;

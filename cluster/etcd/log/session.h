@@ -35,6 +35,9 @@ typedef struct {
   /* Time at which etcd last refused a lease for lack of space, or 0 if etcd has granted a lease
    * since. */
   gint64 full_us;
+  /* The host is mounted read-only. It then takes the highest free clock ID instead of the lowest,
+   * because the host with the lowest one collects garbage. The session's owner sets this field. */
+  gboolean is_read_only;
   guint64 count; /* Number of sessions that this host has established. */
   /* Issues timestamps with the clock ID that the session has reserved in ETCD_SEATS. */
   QfsClock clock;

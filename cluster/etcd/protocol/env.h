@@ -49,7 +49,7 @@ struct EtcdEnv {
   void (*compact)(EtcdEnv *env, gint64 revision, EtcdDone done, gpointer user_data);
 
   /* The following operations access the object store, and are all NULL if none is configured.
-   * Blob names consist of the characters [0-9a-f/-] and are copied. Failed requests are retried
+   * Object names consist of the characters [0-9a-z/-] and are copied. Failed requests are retried
    * until the store's timeout, which is safe because a blob's content never changes. Any number
    * of requests may be in flight. */
   void (*blob_put)(EtcdEnv *env, const char *name, GBytes *data, EtcdDone done, gpointer user_data);

@@ -13,6 +13,12 @@ void etcd_note_fault(EtcdIo *io, const char *format, ...) {
   va_end(args);
 }
 
+void etcd_note_loss(EtcdIo *io, const char *reason) {
+  if (io->loss == NULL)
+    io->loss = g_strdup(reason);
+  io->may_delete_until_us = 0;
+}
+
 gboolean etcd_is_due(const EtcdIo *io, gint64 *at_us, gint64 period_us) {
   const gint64 now_us = etcd_now_us(io);
   if (now_us < *at_us)
@@ -25,6 +31,7 @@ EtcdFuture *etcd_future_new(EtcdIo *io) {
   EtcdFuture *future = g_new0(EtcdFuture, 1);
   future->io = io;
   future->sent_us = etcd_now_us(io);
+  future->sent_head = io->head;
   return future;
 }
 

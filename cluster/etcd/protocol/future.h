@@ -28,6 +28,12 @@ typedef struct {
   void (*wake)(gpointer user_data);
   gpointer user_data;
   gint64 revision; /* The newest etcd revision seen in any reply. */
+  gint64 head;     /* The revision of the newest commit that the etcd watch has delivered. */
+  /* Why this host must stop serving the store, or NULL. The host stops at its next step. */
+  char *loss;
+  /* Objects may be deleted from the bucket only before this time (gc/ownership.h). */
+  gint64 may_delete_until_us;
+  gint64 uploaded_us; /* Time at which this host last sent a blob to the bucket. */
   /* The following fields record failures for the status report (QfsMultihostStatus). */
   char *last_fault;
   gboolean lacks_bucket;
@@ -38,6 +44,7 @@ typedef struct {
   EtcdIo *io;
   gboolean is_done, is_dropped;
   gint64 sent_us, done_us;
+  gint64 sent_head; /* The value of io->head when the request was sent. */
   EtcdReply reply;
 } EtcdFuture;
 
@@ -47,6 +54,9 @@ static inline gint64 etcd_now_us(const EtcdIo *io) {
 }
 /* Records a formatted message as the most recent failure, for the status report. */
 void etcd_note_fault(EtcdIo *io, const char *format, ...) G_GNUC_PRINTF(2, 3);
+/* Records that this host must stop serving the store. `reason` is copied, and says what happened
+ * and what to do. Only the first reason is kept. */
+void etcd_note_loss(EtcdIo *io, const char *reason);
 /* Returns TRUE if the time *at_us has been reached, and in that case sets *at_us to `period_us`
  * from now. */
 gboolean etcd_is_due(const EtcdIo *io, gint64 *at_us, gint64 period_us);

@@ -1,6 +1,7 @@
 etcd_host_sources += files(
   'codec.c',
   'future.c',
+  'owner.c',
   'schema.c',
   'txn.c',
 )

@@ -26,6 +26,8 @@ G_BEGIN_DECLS
  * deleted when that session's lease ends. */
 #define ETCD_HOSTS "fs/h/"
 #define ETCD_HEAD "fs/h/head" /* The head key, which every commit writes (see log/commit.h). */
+/* Identifies the etcd cluster that the store belongs to (see protocol/owner.h). */
+#define ETCD_OWNER "fs/h/owner"
 /* Maps a SESSION to its fencing epoch. Every commit of the session checks this key, called the
  * guard key, and fails if the key is gone or the epoch has changed. */
 #define ETCD_GUARDS "fs/h/guard/"
@@ -49,6 +51,10 @@ G_BEGIN_DECLS
 
 /* No host watches the following keys. */
 #define ETCD_NUMBERS "data/numbers" /* Each write of this key allocates a block of file numbers. */
+/* Every commit writes one key NUMBER of this table, its witness. The key's mod_revision later
+ * proves that etcd still has the commit (see log/mirror.h). NUMBER is 1 to ETCD_WITNESSES_MAX. */
+#define ETCD_WITNESSES "data/w/"
+#define ETCD_WITNESSES_MAX 4096
 /* Maps the OBJECT ID of a large value to the ID of the last write to that value. The value's
  * newest record holds the same write ID in its `spans` field. */
 #define ETCD_OBJECTS "data/o/"

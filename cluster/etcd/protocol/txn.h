@@ -21,7 +21,8 @@ typedef enum {
   ETCD_REVISION_IS,
   /* The mod_revision of the key, or of every key in the range, is less than the given revision. */
   ETCD_REVISION_BELOW,
-  ETCD_VALUE_IS,    /* The key exists and has the given value. */
+  ETCD_REVISION_ABOVE, /* The key's mod_revision is greater than the given revision. */
+  ETCD_VALUE_IS,       /* The key exists and has the given value. */
   ETCD_VALUE_BELOW, /* The key exists and its value is less than the given value in memcmp order. */
 } EtcdTest;
 

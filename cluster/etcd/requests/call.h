@@ -15,6 +15,7 @@
 #include "cluster/etcd/coherence/read_leases.h"
 #include "cluster/etcd/coherence/visibility.h"
 #include "cluster/etcd/gc/collector.h"
+#include "cluster/etcd/gc/ownership.h"
 #include "cluster/etcd/host.h"
 #include "cluster/etcd/log/numbers.h"
 #include "cluster/etcd/values/pins.h"
@@ -40,6 +41,7 @@ struct EtcdHost {
   EtcdCache chunks;
   EtcdPins pins;
   EtcdCollector collector;
+  EtcdOwnership ownership;
   /* The state of the requests in progress. */
   GQueue calls;
   GHashTable *write_queues; /* Maps a key to the GQueue of calls that are waiting to write it. */
@@ -51,6 +53,7 @@ struct EtcdHost {
   /* The state that host.c maintains. */
   gint64 stepped_us, awake_since_us;
   gboolean low_on_space, is_closed;
+  gint is_stopped; /* The host was closed because of io.loss. Accessed atomically. */
 };
 
 typedef struct EtcdCall EtcdCall;

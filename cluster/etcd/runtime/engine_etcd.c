@@ -28,13 +28,11 @@ typedef struct {
    * holds the result. */
   GAsyncQueue *opened;
   GError *error;
-  gint is_lost; /* TRUE if etcd was wiped or restored from a backup. Accessed atomically. */
 
   GMutex state_lock;
   Network *network;
   EtcdHost *host;
-  char *uuid;
-  gboolean is_new;
+  EtcdOpened store;
   GHashTable *dones; /* Maps each request in progress to its original `done` callback. */
   /* Time by which closing must finish, or 0 if the engine is not closing. */
   gint64 close_deadline_us;
@@ -91,7 +89,7 @@ static gboolean is_closing(const Runtime *runtime) {
 static void submit_to_host(Runtime *runtime, QfsRequest *request) {
   g_hash_table_insert(runtime->dones, request, (gpointer)request->done);
   request->done = on_done;
-  if (is_closing(runtime) || runtime->is_lost) {
+  if (is_closing(runtime)) {
     request->status = QFS_NO_QUORUM;
     on_done(request, request->user_data);
   } else {
@@ -129,13 +127,11 @@ static gboolean on_tick(gpointer data) {
     return G_SOURCE_CONTINUE;
   const Members *members = runtime->network->members;
   network_tick(runtime->network);
-  if (members->loss != NULL && !runtime->is_lost) {
-    g_atomic_int_set(&runtime->is_lost, TRUE);
-    g_message("%s", members->loss);
-    on_foreign(NULL, 0, runtime);
-  }
-  if (runtime->host != NULL && !is_closing(runtime))
-    etcd_host_tick(runtime->host, members_are_low_on_space(members));
+  if (runtime->host == NULL || is_closing(runtime))
+    return G_SOURCE_CONTINUE;
+  if (members->loss != NULL)
+    etcd_host_stop(runtime->host, members->loss);
+  etcd_host_tick(runtime->host, members_are_low_on_space(members));
   return G_SOURCE_CONTINUE;
 }
 
@@ -161,29 +157,43 @@ static void set_up_loop(Runtime *runtime) {
 static QfsEngineStatus *status_locked(Runtime *runtime) {
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
   status->multihost = qfs_multihost_status_new();
-  g_strlcpy(status->store, runtime->uuid, sizeof status->store);
-  status->multihost->is_new = runtime->is_new;
+  g_strlcpy(status->store, runtime->store.uuid, sizeof status->store);
+  status->multihost->is_new = runtime->store.is_new;
   etcd_host_status(runtime->host, status);
   network_status(runtime->network, status);
   return status;
 }
 
+/* Returns TRUE if the mount may begin. A takeover is complete only when the bucket records it. */
+static gboolean has_joined(const Runtime *runtime) {
+  const gboolean must_own =
+      runtime->engine.config.etcd.takes_over && runtime->network->bucket != NULL;
+  return etcd_host_is_ready(runtime->host) && (!must_own || etcd_host_owns_bucket(runtime->host));
+}
+
 static gboolean join_store(Runtime *runtime, GError **error) {
   const QfsEngineConfig *config = &runtime->engine.config;
   runtime->host = etcd_host_new(&runtime->network->env, config, on_foreign, on_change, runtime);
+  if (runtime->store.is_copy)
+    etcd_host_note_copy(runtime->host, runtime->store.owner_revision);
   on_tick(runtime);
   const gint64 deadline_us = qfs_boottime_us() + 2 * etcd_open_timeout_us(config);
-  while (!etcd_host_is_ready(runtime->host) && network_turn(deadline_us))
+  while (!has_joined(runtime) && network_turn(deadline_us))
     continue;
-  if (etcd_host_is_ready(runtime->host))
-    return TRUE;
   QfsEngineStatus *status = status_locked(runtime);
   const char *fault = status->multihost->last_fault;
-  g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED,
-              "cannot register this host with the store: %s",
-              fault != NULL ? fault : "etcd did not respond in time");
+  gboolean may_serve = FALSE;
+  if (!has_joined(runtime))
+    g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED,
+                "cannot register this host with the store: %s",
+                fault != NULL ? fault : "etcd did not respond in time");
+  else if (status->multihost->ownership != QFS_OWNERSHIP_OWNER &&
+           runtime->network->bucket != NULL && !config->is_read_only)
+    etcd_refuse_copy(error, "the S3 bucket records changes that it lacks");
+  else
+    may_serve = TRUE;
   qfs_engine_status_free(status);
-  return FALSE;
+  return may_serve;
 }
 
 static gboolean start(Runtime *runtime, GError **error) {
@@ -193,14 +203,18 @@ static gboolean start(Runtime *runtime, GError **error) {
     g_set_error_literal(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG, failure->message);
     return FALSE;
   }
-  runtime->uuid = etcd_open_store(runtime->network, &runtime->is_new, error);
-  return runtime->uuid != NULL && join_store(runtime, error);
+  return etcd_open_store(runtime->network, &runtime->store, error) && join_store(runtime, error);
+}
+
+static gboolean is_sending(const Network *network) {
+  return network->calls.under_way.length > 0 ||
+         (network->bucket != NULL && bucket_is_uploading(network->bucket));
 }
 
 static void leave_store(Runtime *runtime) {
   watch_stop(&runtime->network->watch);
   etcd_host_close(runtime->host);
-  while (runtime->network->calls.under_way.length > 0 && network_turn(runtime->close_deadline_us))
+  while (is_sending(runtime->network) && network_turn(runtime->close_deadline_us))
     continue;
   network_abort(runtime->network);
   while (has_jobs(NULL))
@@ -288,10 +302,7 @@ static guint64 op_number(QfsEngine *engine) {
 }
 
 static gint64 op_current_us(QfsEngine *engine, const char *key, gint64 since_us) {
-  Runtime *runtime = runtime_of(engine);
-  if (g_atomic_int_get(&runtime->is_lost))
-    return -1;
-  return etcd_host_current_us(runtime->host, key, since_us);
+  return etcd_host_current_us(runtime_of(engine)->host, key, since_us);
 }
 
 static gboolean op_has_lost_lock(QfsEngine *engine, guint64 number) {
@@ -311,7 +322,6 @@ static gboolean op_close(QfsEngine *engine, guint timeout_ms) {
   g_rec_mutex_clear(&runtime->callback_lock);
   g_strfreev(engine->config.etcd.endpoints);
   g_ptr_array_unref(runtime->strings);
-  g_free(runtime->uuid);
   g_free(runtime);
   return TRUE;
 }

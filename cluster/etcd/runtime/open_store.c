@@ -2,7 +2,12 @@
  * creates the store if needed. */
 #include "cluster/etcd/runtime/open_store.h"
 
-#define FORMAT_HEAD "quorumfs 1 "
+#include "cluster/etcd/protocol/codec.h"
+#include "cluster/etcd/protocol/future.h"
+#include "cluster/etcd/protocol/owner.h"
+
+#define FORMAT_HEAD "quorumfs 2 "
+#define OLD_FORMAT_HEAD "quorumfs 1 "
 #define BUCKET_KEY "bucket"
 #define PATIENCE_MS_MIN 5000
 
@@ -13,14 +18,25 @@ typedef struct {
   Network *network;
   const char *prefix;
   gint64 patience_us;
-  gboolean is_new; /* No store existed under the prefix. */
+  const QfsEngineConfig *config;
+  EtcdOpened result;
+  /* The member that answered first, and its position in the Raft log before the store was read. */
+  const Member *member;
+  LogPosition position;
+  const char *copy_evidence; /* Why etcd is known to be a restored copy, or NULL if it is not. */
   /* The following fields describe the most recent reply. */
   gboolean has_reply;
   EtcdOutcome outcome;
   char *reason;
+  gboolean succeeded;
+  gint64 revision;
+  GPtrArray *names;
   /* The values of the "format" and "bucket" keys, and the first key under the prefix, as last
    * read. Each is NULL if it does not exist. */
   char *format, *bucket_id, *first_key;
+  /* The value of ETCD_OWNER as last read, and its mod_revision, which is 0 if it does not exist. */
+  EtcdOwner owner;
+  gint64 owner_revision;
 } Opening;
 
 gint64 etcd_open_timeout_us(const QfsEngineConfig *config) {
@@ -66,6 +82,8 @@ static gboolean reach_cluster(Opening *opening, GError **error) {
     return REFUSE(error, "the endpoints belong to different etcd clusters: %s", faults);
   if (members->chosen == NULL && members_choose(members) == NULL)
     return REFUSE(error, "cannot use %s", faults);
+  opening->member = members->chosen;
+  opening->position = members->chosen->position;
   return TRUE;
 }
 
@@ -90,6 +108,7 @@ static void add_reads(GArray *ops) {
   EtcdOp *any = etcd_get(ops, "", "");
   any->limit = 1;
   any->keys_only = TRUE;
+  etcd_get(ops, ETCD_OWNER, NULL);
 }
 
 static void on_reply(const EtcdReply *reply, gpointer data) {
@@ -97,8 +116,16 @@ static void on_reply(const EtcdReply *reply, gpointer data) {
   opening->has_reply = TRUE;
   opening->outcome = reply->outcome;
   set_text(&opening->reason, g_strdup(reply->reason));
+  opening->succeeded = reply->succeeded;
+  opening->revision = reply->revision;
+  g_clear_pointer(&opening->names, g_ptr_array_unref);
+  opening->names = reply->names != NULL ? g_ptr_array_ref(reply->names) : NULL;
   if (reply->ranges == NULL || reply->ranges->len == 0)
     return;
+  const EtcdRow *owner = etcd_row(reply, 3, 0);
+  etcd_owner_clear(&opening->owner);
+  opening->owner = etcd_owner_decode(owner != NULL ? owner->value : NULL);
+  opening->owner_revision = owner != NULL ? owner->revision : 0;
   const GArray *any = reply->ranges->pdata[2];
   set_text(&opening->format, first_value(reply->ranges->pdata[0]));
   set_text(&opening->bucket_id, first_value(reply->ranges->pdata[1]));
@@ -130,6 +157,57 @@ static gboolean run(Opening *opening, const EtcdTxn *txn, GError **error) {
   return FALSE;
 }
 
+/* ---- Recognizing a restored copy of etcd ---- */
+
+gboolean etcd_refuse_copy(GError **error, const char *evidence) {
+  return REFUSE(error,
+                "this etcd seems to be a restored copy, because %s; mount it with -o ro to look at "
+                "it, or run 'quorumfs takeover' if it is to replace the original",
+                evidence);
+}
+
+/* Returns the owner record that describes the cluster as this host sees it now. */
+static EtcdOwner describe_cluster(const Opening *opening, guint64 generation) {
+  g_autoptr(GStrvBuilder) addresses = g_strv_builder_new();
+  if (opening->member->client_urls != NULL) {
+    g_strv_builder_addv(addresses, (const char **)opening->member->client_urls);
+    g_strv_builder_addv(addresses, (const char **)opening->config->etcd.endpoints);
+  }
+  return (EtcdOwner){generation, opening->network->members->shared.cluster_id,
+                     opening->position.index, g_strv_builder_end(addresses)};
+}
+
+/* Returns the number of URLs in the NULL-terminated array `urls` that the owner record lists. */
+static guint count_recorded(const Opening *opening, char **urls) {
+  guint count = 0;
+  for (; urls != NULL && *urls != NULL; urls++)
+    count += g_strv_contains((const char *const *)opening->owner.addresses, *urls);
+  return count;
+}
+
+static const char restarted[] = "its Raft log was restarted from a snapshot";
+
+static const char *find_copy_evidence(const Opening *opening) {
+  const EtcdOwner *owner = &opening->owner;
+  char **client_urls = opening->member->client_urls;
+  /* A store of format 1 has no owner record, but every cluster begins at revision 1. */
+  if (opening->owner_revision == 0)
+    return log_was_restarted((LogPosition){0, 1}, opening->position) ? restarted : NULL;
+  if (owner->cluster_id == 0)
+    return restarted;
+  if (owner->cluster_id != opening->network->members->shared.cluster_id)
+    return "it has a different cluster ID than the store's etcd";
+  if (log_was_restarted((LogPosition){owner->log_index, opening->owner_revision},
+                        opening->position))
+    return restarted;
+  if (client_urls != NULL && owner->addresses[0] != NULL &&
+      count_recorded(opening, client_urls) +
+              count_recorded(opening, opening->config->etcd.endpoints) ==
+          0)
+    return "it has none of the addresses of the store's etcd";
+  return NULL;
+}
+
 /* ---- Finding or creating the store ---- */
 
 /* Checks write permission without writing. etcd checks the permissions for both branches of a
@@ -152,11 +230,11 @@ static gboolean check_format(const Opening *opening, GError **error) {
                   "the etcd prefix %s contains keys that do not belong to a quorumfs store, such "
                   "as %s%.80s; choose another prefix=",
                   opening->prefix, opening->prefix, opening->first_key);
-  if (!g_str_has_prefix(format, FORMAT_HEAD) ||
+  if (!(g_str_has_prefix(format, FORMAT_HEAD) || g_str_has_prefix(format, OLD_FORMAT_HEAD)) ||
       !g_uuid_string_is_valid(format + strlen(FORMAT_HEAD)))
     return REFUSE(error,
                   "the store at the etcd prefix %s has an unsupported format; this version of "
-                  "quorumfs reads only format 1",
+                  "quorumfs reads only formats 1 and 2",
                   opening->prefix);
   return TRUE;
 }
@@ -167,21 +245,27 @@ static gboolean read_store(Opening *opening, GError **error) {
   return run(opening, txn, error) && check_format(opening, error);
 }
 
-static gboolean find_store(Opening *opening, const QfsEngineConfig *config, GError **error) {
+static gboolean find_store(Opening *opening, GError **error) {
+  const QfsEngineConfig *config = opening->config;
   if (!read_store(opening, error))
     return FALSE;
-  opening->is_new = opening->format == NULL;
-  return !opening->is_new || !config->existing ||
-         REFUSE(error, "no store exists at the etcd prefix %s", opening->prefix);
+  opening->result.is_new = opening->format == NULL;
+  if (opening->result.is_new)
+    return !(config->existing || config->is_read_only || config->etcd.takes_over) ||
+           REFUSE(error, "no store exists at the etcd prefix %s", opening->prefix);
+  opening->copy_evidence = config->etcd.takes_over ? NULL : find_copy_evidence(opening);
+  /* A copy of a store without a bucket shares nothing with the original, so it may be changed. */
+  return opening->copy_evidence == NULL || opening->network->bucket == NULL ||
+         config->is_read_only || etcd_refuse_copy(error, opening->copy_evidence);
 }
 
-/* Sets `key` to `value` if the etcd key range [first, end) is empty, and then rereads the
- * store's keys. If several mounts race, one of them wins, and all read the winner's value. */
-static gboolean claim(Opening *opening, const char *key, const char *value, const char *first,
-                      const char *end, GError **error) {
-  g_autoptr(EtcdTxn) txn = etcd_txn_new();
-  etcd_if_revision(txn, ETCD_REVISION_IS, first, end, 0);
+static void put_text(EtcdTxn *txn, const char *key, const char *value) {
   etcd_put(txn->then, key, g_bytes_new(value, strlen(value)));
+}
+
+/* Runs a conditional write, and then rereads the store's keys. If several mounts race, one of them
+ * wins, and all read the winner's values. */
+static gboolean write_and_read(Opening *opening, const EtcdTxn *txn, GError **error) {
   if (!run(opening, txn, error) || !read_store(opening, error))
     return FALSE;
   return opening->format != NULL ||
@@ -194,7 +278,12 @@ static gboolean ensure_store(Opening *opening, GError **error) {
     return TRUE;
   g_autofree char *uuid = g_uuid_string_random();
   g_autofree char *format = g_strconcat(FORMAT_HEAD, uuid, NULL);
-  return claim(opening, ETCD_FORMAT_KEY, format, "", "", error);
+  g_auto(EtcdOwner) owner = describe_cluster(opening, ETCD_FIRST_GENERATION);
+  g_autoptr(EtcdTxn) txn = etcd_txn_new();
+  etcd_if_revision(txn, ETCD_REVISION_IS, "", "", 0);
+  put_text(txn, ETCD_FORMAT_KEY, format);
+  etcd_put(txn->then, ETCD_OWNER, etcd_owner_encode(&owner));
+  return write_and_read(opening, txn, error);
 }
 
 /* ---- Checking the bucket ---- */
@@ -222,9 +311,12 @@ static gboolean adopt_bucket(Opening *opening, GError **error) {
   g_autofree char *id = g_uuid_string_random();
   g_autofree char *marker = marker_name(id);
   g_autoptr(GBytes) content = g_bytes_new(opening->prefix, strlen(opening->prefix));
+  g_autoptr(EtcdTxn) txn = etcd_txn_new();
+  etcd_if_revision(txn, ETCD_REVISION_IS, BUCKET_KEY, NULL, 0);
+  put_text(txn, BUCKET_KEY, id);
   bucket_put(bucket, marker, content, on_reply, opening);
   if (!await_bucket(opening, error) || !ensure_store(opening, error) ||
-      !claim(opening, BUCKET_KEY, id, BUCKET_KEY, NULL, error))
+      !write_and_read(opening, txn, error))
     return FALSE;
   if (g_strcmp0(opening->bucket_id, id) != 0) {
     bucket_delete(bucket, marker, on_reply, opening);
@@ -237,8 +329,11 @@ static gboolean open_with_bucket(Opening *opening, GError **error) {
   Bucket *bucket = opening->network->bucket;
   g_autofree char *any_marker = marker_name("");
   bucket_list(bucket, any_marker, NULL, on_reply, opening);
-  if (!await_bucket(opening, error) ||
-      (opening->bucket_id == NULL && !adopt_bucket(opening, error)))
+  if (!await_bucket(opening, error))
+    return FALSE;
+  if (opening->bucket_id == NULL && opening->config->is_read_only)
+    return TRUE;
+  if (opening->bucket_id == NULL && !adopt_bucket(opening, error))
     return FALSE;
   g_autofree char *marker = marker_name(opening->bucket_id);
   bucket_get(bucket, marker, 0, 1, on_reply, opening);
@@ -256,24 +351,152 @@ static gboolean open_without_bucket(Opening *opening, GError **error) {
   return TRUE;
 }
 
-char *etcd_open_store(Network *network, gboolean *out_is_new, GError **error) {
-  MemberShared *shared = &network->members->shared;
+/* ---- Recording the owner ---- */
+
+static gboolean needs_conversion(const Opening *opening) {
+  return g_str_has_prefix(opening->format, OLD_FORMAT_HEAD) && !opening->config->is_read_only;
+}
+
+/* Replaces the owner record unless another mount has just done so, and converts a store of format
+ * 1. Hosts of earlier versions write no witnesses and delete objects without a proof of ownership,
+ * so none of them may be mounted. */
+static gboolean write_owner(Opening *opening, const EtcdOwner *owner, GError **error) {
+  g_autoptr(EtcdTxn) txn = etcd_txn_new();
+  etcd_if_revision(txn, ETCD_REVISION_IS, ETCD_OWNER, NULL, opening->owner_revision);
+  etcd_put(txn->then, ETCD_OWNER, etcd_owner_encode(owner));
+  if (needs_conversion(opening)) {
+    g_autofree char *format = g_strconcat(FORMAT_HEAD, opening->result.uuid, NULL);
+    etcd_if_revision(txn, ETCD_REVISION_IS, ETCD_SEATS, etcd_end_of(ETCD_SEATS).text, 0);
+    put_text(txn, ETCD_FORMAT_KEY, format);
+  }
+  return write_and_read(opening, txn, error) &&
+         (!needs_conversion(opening) ||
+          REFUSE(error,
+                 "the store at the etcd prefix %s must be converted to format 2, but other hosts "
+                 "have it mounted; unmount them or wait until their leases expire, or mount with "
+                 "-o ro",
+                 opening->prefix));
+}
+
+/* Updates the owner record if the store needs conversion or the cluster has a new member. It also
+ * records a restarted Raft log, because that evidence disappears when the log has grown. */
+static gboolean update_owner(Opening *opening, GError **error) {
+  char **client_urls = opening->member->client_urls;
+  g_auto(EtcdOwner) owner =
+      describe_cluster(opening, MAX(opening->owner.generation, ETCD_FIRST_GENERATION));
+  gboolean has_changed = !opening->config->is_read_only && client_urls != NULL &&
+                         count_recorded(opening, client_urls) < g_strv_length(client_urls);
+  if (opening->copy_evidence != NULL) {
+    has_changed = opening->copy_evidence == restarted &&
+                  (opening->owner_revision == 0 || opening->owner.cluster_id != 0);
+    owner.cluster_id = 0;
+  }
+  if (!(has_changed || needs_conversion(opening)) || write_owner(opening, &owner, error))
+    return TRUE;
+  /* A full etcd must remain mountable. */
+  if (opening->outcome != ETCD_NO_SPACE || needs_conversion(opening))
+    return FALSE;
+  g_clear_error(error);
+  return TRUE;
+}
+
+/* ---- Taking over the store ---- */
+
+/* Lists one page of the store's objects into opening->names. */
+static gboolean list_objects(Opening *opening, const char *prefix, const char *after,
+                             GError **error) {
+  bucket_list(opening->network->bucket, prefix, after, on_reply, opening);
+  return await_bucket(opening, error);
+}
+
+/* Raises *generation to the highest one that the bucket records. */
+static gboolean find_last_generation(Opening *opening, guint64 *generation, GError **error) {
+  g_autofree char *last = NULL;
+  while (list_objects(opening, ETCD_CLAIMS, last, error)) {
+    if (opening->names->len == 0)
+      return TRUE;
+    set_text(&last, g_strdup(opening->names->pdata[opening->names->len - 1]));
+    for (guint i = 0; i < opening->names->len; i++)
+      *generation = MAX(*generation, etcd_claim_parse(opening->names->pdata[i]).generation);
+  }
+  return FALSE;
+}
+
+/* Lists every session that has blobs in the bucket as garbage. A restored etcd does not know the
+ * sessions that began after its snapshot, so it would never delete their blobs otherwise. The
+ * collector keeps the blobs that a file refers to, and those of live sessions. */
+static gboolean adopt_sessions(Opening *opening, GError **error) {
+  g_autofree char *after = NULL;
+  while (list_objects(opening, "", after, error)) {
+    if (opening->names->len == 0)
+      return TRUE;
+    const char *name = opening->names->pdata[0];
+    const guint64 session = etcd_key_number("", name, 0);
+    const EtcdKey folder = etcd_table("", session);
+    const gboolean is_blob = g_str_has_prefix(name, folder.text);
+    /* The names of blobs consist of hexadecimal digits and hyphens, which sort before "z". */
+    set_text(&after, is_blob && strcmp(name + strlen(folder.text), "z") < 0
+                         ? g_strconcat(folder.text, "z", NULL)
+                         : g_strdup(name));
+    g_autoptr(EtcdTxn) txn = etcd_txn_new();
+    etcd_put(txn->then, etcd_key(ETCD_GARBAGE_SESSIONS, session).text, etcd_counter_new(TRUE));
+    if (is_blob && !run(opening, txn, error))
+      return FALSE;
+  }
+  return FALSE;
+}
+
+/* Begins a new generation. The host then records it in the bucket (gc/ownership.h). */
+static gboolean take_over(Opening *opening, GError **error) {
+  const gboolean has_bucket = opening->network->bucket != NULL;
+  guint64 last = opening->owner.generation;
+  if (has_bucket && !find_last_generation(opening, &last, error))
+    return FALSE;
+  g_auto(EtcdOwner) owner = describe_cluster(opening, etcd_next_generation(last, g_random_int()));
+  if (!write_owner(opening, &owner, error))
+    return FALSE;
+  if (opening->owner.generation != owner.generation)
+    return REFUSE(error, "another mount has just changed the store's owner; repeat the command");
+  return !has_bucket || adopt_sessions(opening, error);
+}
+
+/* ---- Opening the store ---- */
+
+static gboolean open_store(Opening *opening, GError **error) {
+  Bucket *bucket = opening->network->bucket;
+  MemberShared *shared = &opening->network->members->shared;
+  if (!reach_cluster(opening, error) || !find_store(opening, error))
+    return FALSE;
+  shared->opened = (LogPosition){opening->position.index, opening->revision};
+  if (!check_right_to_write(opening, error) ||
+      !(bucket != NULL ? open_with_bucket : open_without_bucket)(opening, error))
+    return FALSE;
+  g_strlcpy(opening->result.uuid, opening->format + strlen(FORMAT_HEAD),
+            sizeof opening->result.uuid);
+  if (bucket != NULL)
+    bucket_enter(bucket, opening->result.uuid);
+  if (!(opening->config->etcd.takes_over ? take_over : update_owner)(opening, error))
+    return FALSE;
+  opening->result.is_copy = opening->copy_evidence != NULL;
+  opening->result.owner_revision = opening->owner_revision;
+  shared->format = g_bytes_new(opening->format, strlen(opening->format));
+  return TRUE;
+}
+
+gboolean etcd_open_store(Network *network, EtcdOpened *out, GError **error) {
+  const MemberShared *shared = &network->members->shared;
   Opening opening = {.network = network,
                      .prefix = shared->prefix,
+                     .config = shared->config,
                      .patience_us = etcd_open_timeout_us(shared->config)};
-  char *uuid = NULL;
-  if (reach_cluster(&opening, error) && find_store(&opening, shared->config, error) &&
-      check_right_to_write(&opening, error) &&
-      (network->bucket != NULL ? open_with_bucket : open_without_bucket)(&opening, error)) {
-    uuid = g_strdup(opening.format + strlen(FORMAT_HEAD));
-    *out_is_new = opening.is_new;
-    shared->format = g_bytes_new(opening.format, strlen(opening.format));
-    if (network->bucket != NULL)
-      bucket_enter(network->bucket, uuid);
-  }
+  const gboolean is_open = open_store(&opening, error);
+  if (is_open)
+    *out = opening.result;
   g_free(opening.reason);
+  g_clear_pointer(&opening.names, g_ptr_array_unref);
   g_free(opening.format);
   g_free(opening.bucket_id);
   g_free(opening.first_key);
-  return uuid;
+  etcd_owner_clear(&opening.owner);
+  return is_open;
 }

@@ -1,8 +1,10 @@
 /* open_store.h - finds or creates the store under the configured etcd prefix.
  *
- * This module manages two etcd keys and one object in the bucket:
- * - The key "format" holds "quorumfs 1 UUID", which gives the format version and the store's
- *   identity.
+ * This module manages three etcd keys and one object in the bucket:
+ * - The key "format" holds "quorumfs 2 UUID", which gives the format version and the store's
+ *   identity. Format 1 lacks the witnesses (log/mirror.h) and the owner. The first writable mount
+ *   converts it, provided that no other host is mounted.
+ * - The key ETCD_OWNER identifies the etcd cluster that the store belongs to (protocol/owner.h).
  * - The key "bucket" holds an ID. The first mount with the s3= option creates it.
  * - The object FOLDER/marker-ID identifies the store's bucket, whichever URL is used to reach
  *   it.
@@ -19,8 +21,19 @@
  * election in etcd. */
 gint64 etcd_open_timeout_us(const QfsEngineConfig *config);
 
-/* Opens or creates the store, and returns its newly allocated UUID, or NULL with a one-line
- * error. The endpoints, login, permissions and bucket are checked before anything is written to
- * etcd. While it waits, this function runs the main loop, which must call network_tick
+typedef struct {
+  char uuid[37];
+  gboolean is_new;       /* No store existed under the prefix. */
+  gboolean is_copy;      /* etcd is not the cluster that ETCD_OWNER describes. */
+  gint64 owner_revision; /* The mod_revision of ETCD_OWNER, or 0 if the key does not exist. */
+} EtcdOpened;
+
+/* Sets the error that refuses a writable mount of a restored etcd. `evidence` completes the
+ * sentence "this etcd is a copy, because". Returns FALSE. */
+gboolean etcd_refuse_copy(GError **error, const char *evidence);
+
+/* Opens, creates or takes over the store, and fills in *out. Returns FALSE with a one-line error
+ * on failure. The endpoints, login, permissions and bucket are checked before anything is written
+ * to etcd. While it waits, this function runs the main loop, which must call network_tick
  * periodically. */
-char *etcd_open_store(Network *network, gboolean *out_is_new, GError **error);
+gboolean etcd_open_store(Network *network, EtcdOpened *out, GError **error);

@@ -1,9 +1,16 @@
 /* blobs.c - routes each request for a blob to etcd or to the object store. */
 #include "cluster/etcd/values/blobs.h"
+#include "storage/broken.h"
 
 #include <string.h>
 
 #define LIST_LIMIT 1000
+
+static void refuse(EtcdFuture *future) {
+  future->is_done = TRUE;
+  future->done_us = future->sent_us;
+  future->reply.outcome = ETCD_REFUSED;
+}
 
 /* Creates the future for a request to the object store in *out. If this host has no object
  * store, fails that future and returns FALSE. */
@@ -14,9 +21,8 @@ static gboolean for_bucket(EtcdIo *io, EtcdFuture **out) {
   etcd_note_fault(
       io,
       "another host has stored large values in an S3 bucket; mount with the same s3= as that host");
-  io->lacks_bucket = future->is_done = TRUE;
-  future->done_us = future->sent_us;
-  future->reply.outcome = ETCD_REFUSED;
+  io->lacks_bucket = TRUE;
+  refuse(future);
   return FALSE;
 }
 
@@ -27,12 +33,13 @@ EtcdFuture *etcd_blob_put(EtcdIo *io, const char *name, GBytes *data) {
     etcd_put(txn->then, etcd_join(ETCD_BLOBS, name).text, g_bytes_ref(data));
     return etcd_send(io, txn);
   }
+  io->uploaded_us = etcd_now_us(io);
   if (for_bucket(io, &future))
     io->env->blob_put(io->env, name, data, etcd_future_done, future);
   return future;
 }
 
-EtcdFuture *etcd_blob_delete(EtcdIo *io, const char *name) {
+EtcdFuture *etcd_blob_withdraw(EtcdIo *io, const char *name) {
   EtcdFuture *future;
   if (!etcd_blob_is_in_bucket(name)) {
     EtcdTxn *txn = etcd_txn_new();
@@ -41,6 +48,15 @@ EtcdFuture *etcd_blob_delete(EtcdIo *io, const char *name) {
   }
   if (for_bucket(io, &future))
     io->env->blob_delete(io->env, name, etcd_future_done, future);
+  return future;
+}
+
+EtcdFuture *etcd_blob_delete(EtcdIo *io, const char *name) {
+  if (!etcd_blob_is_in_bucket(name) || !etcd_has_bucket(io) ||
+      etcd_now_us(io) < io->may_delete_until_us || BROKEN(etcd_delete_without_ownership))
+    return etcd_blob_withdraw(io, name);
+  EtcdFuture *future = etcd_future_new(io);
+  refuse(future);
   return future;
 }
 

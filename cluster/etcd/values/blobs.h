@@ -25,8 +25,13 @@ static inline gboolean etcd_has_bucket(const EtcdIo *io) {
 
 /* Starts storing a blob. The caller keeps its reference to `data`. */
 EtcdFuture *etcd_blob_put(EtcdIo *io, const char *name, GBytes *data);
-/* Starts deleting a blob. It is not an error if the blob does not exist. */
+/* Starts deleting a blob. It is not an error if the blob does not exist. A deletion from the
+ * object store fails with ETCD_REFUSED unless this host has recently proved that its etcd owns the
+ * bucket (gc/ownership.h). */
 EtcdFuture *etcd_blob_delete(EtcdIo *io, const char *name);
+/* Starts deleting a blob that this host has uploaded and that no commit refers to. No copy of etcd
+ * can need such a blob, so this needs no recent proof of ownership. */
+EtcdFuture *etcd_blob_withdraw(EtcdIo *io, const char *name);
 
 /* Starts reading `length` bytes at `offset` of a blob. Extract them from the reply with
  * etcd_blob_bytes. */

@@ -59,7 +59,7 @@ void etcd_upload_free(EtcdUpload *upload, gboolean is_unused) {
     etcd_drop(&blob->future);
     /* If the deletion fails, the blob is garbage collected after the session ends. */
     if (is_unused && blob->data != NULL)
-      blob->future = etcd_blob_delete(upload->io, name_of(upload, blob).text);
+      blob->future = etcd_blob_withdraw(upload->io, name_of(upload, blob).text);
     etcd_drop(&blob->future);
     g_clear_pointer(&blob->filling, g_byte_array_unref);
     g_bytes_unref(blob->data);

@@ -127,7 +127,12 @@ static void add_hosts(JsonBuilder *json, GArray *hosts) {
 
 void control_etcd_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
                            const QfsMultihostStatus *multihost) {
+  static const char *const ownerships[] = {[QFS_OWNERSHIP_OWNER] = "owner",
+                                           [QFS_OWNERSHIP_COPY] = "copy",
+                                           [QFS_OWNERSHIP_DISPUTED] = "disputed",
+                                           [QFS_OWNERSHIP_SUPERSEDED] = "superseded"};
   status_add_text(json, "prefix", config->prefix);
+  status_add_text(json, "ownership", ownerships[multihost->ownership]);
   status_add_text(json, "s3", config->chunks);
   status_add_text(json, "warning", multihost->warning);
   status_add_text(json, "last_error", multihost->last_fault);

@@ -95,15 +95,35 @@ static void judge_hosts(Findings *found, const QfsMultihostStatus *multihost) {
   }
 }
 
+static void judge_ownership(Findings *found, const QfsMultihostStatus *multihost) {
+  if (multihost->ownership == QFS_OWNERSHIP_COPY)
+    note(found, CONTROL_DEGRADED,
+         "if this etcd is to replace the original, run 'quorumfs takeover' with the options of "
+         "this mount (see etcd.md)",
+         "etcd is a restored copy, which may lack the latest changes");
+  else if (multihost->ownership == QFS_OWNERSHIP_DISPUTED)
+    note(
+        found, CONTROL_DEGRADED,
+        "unmount the hosts of the copy, and run 'quorumfs takeover' for the etcd that is to remain "
+        "(see etcd.md)",
+        "two copies of etcd have used the S3 bucket, so no objects are deleted from it");
+}
+
 ControlVerdict *control_etcd_verdict_new(const QfsEngineStatus *status) {
   const QfsMultihostStatus *multihost = status->multihost;
   g_autoptr(GStrvBuilder) remedies = g_strv_builder_new();
   Findings found = {CONTROL_HEALTHY, g_string_new(NULL), remedies};
-  if (multihost->is_lost)
+  if (multihost->is_lost && multihost->ownership == QFS_OWNERSHIP_SUPERSEDED)
+    note(&found, CONTROL_CANNOT_WRITE,
+         "unmount the store and mount it with the endpoints of the new etcd cluster",
+         "another etcd cluster has taken over the store");
+  else if (multihost->is_lost)
     note(&found, CONTROL_CANNOT_WRITE, "unmount the store and mount it again",
          "etcd was wiped or restored from a backup while the store was mounted");
   else
     judge_members(&found, status);
+  if (!multihost->is_lost)
+    judge_ownership(&found, multihost);
   judge_space(&found, multihost);
   judge_hosts(&found, multihost);
   if (multihost->bucket_fault != NULL)

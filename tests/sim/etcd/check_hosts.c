@@ -468,7 +468,11 @@ void judge_garbage(World *world) {
   }
   g_assert_cmpuint(count_rows(world, ETCD_PLACES, now), ==, files);
   g_assert_cmpuint(count_rows(world, ETCD_OBJECTS, now), ==, objects);
-  g_assert_cmpuint(count_rows(world, ETCD_BLOBS, now) + g_tree_nnodes(world->bucket), ==, blobs);
+  guint stored = count_rows(world, ETCD_BLOBS, now), claims = 0;
+  for (GTreeNode *node = g_tree_node_first(world->bucket); node; node = g_tree_node_next(node))
+    ++*(g_str_has_prefix(g_tree_node_key(node), ETCD_CLAIMS) ? &claims : &stored);
+  g_assert_cmpuint(stored, ==, blobs);
+  g_assert_cmpuint(claims, <=, world->n_machines + 1);
   g_assert_cmpuint(count_rows(world, ETCD_GARBAGE, now), ==, count_rows(world, ETCD_GUARDS, now));
   g_assert_cmpuint(count_rows(world, ETCD_PINS, now) + count_rows(world, ETCD_LOCKS, now), ==, 0);
 }

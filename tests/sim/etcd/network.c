@@ -95,6 +95,8 @@ static void watch(EtcdEnv *env, const char *key, const char *end, gint64 revisio
 void network_spread(World *world) {
   if (world->judged == world->server->revision)
     return;
+  if (world->is_operated)
+    world->judged = world->server->revision;
   while (world->judged < world->server->revision)
     judge_revision(world, ++world->judged);
   for (guint i = 0; i < world->n_machines; i++)
@@ -238,7 +240,8 @@ static void compact(EtcdEnv *env, gint64 revision, EtcdDone done, gpointer data)
 }
 
 static void blob_put(EtcdEnv *env, const char *name, GBytes *bytes, EtcdDone done, gpointer data) {
-  judge_blob(((Host *)env)->world, name);
+  if (!g_str_has_prefix(name, ETCD_CLAIMS))
+    judge_blob(((Host *)env)->world, name);
   send_message(env,
                (Message){BLOB_PUT, done, data, .name = g_strdup(name), .data = g_bytes_ref(bytes)});
 }

@@ -117,6 +117,31 @@ static EtcdReply failure(EtcdOutcome outcome) {
   return (EtcdReply){.outcome = outcome, .reason = "refused"};
 }
 
+/* ---- snapshots ---- */
+
+/* The number of leases that the original may grant after a snapshot. A restored server skips their
+ * IDs, because etcd never reuses one. */
+#define LATER_LEASES_MAX 100
+
+Server *server_restore(const Server *server, guint bump) {
+  Server *copy = server_new();
+  while (copy->revision < server->revision + bump) {
+    const gint64 revision = copy->revision + 1;
+    const GArray *events = server->history->pdata[MIN(revision, server->revision + 1)];
+    for (guint i = 0; i < events->len; i++) {
+      const EtcdRow *event = &g_array_index(events, EtcdRow, i);
+      const Version *version = version_at(g_tree_lookup(server->keys, event->key), revision);
+      write_key(copy, event->key, event->value, version != NULL ? version->lease : 0);
+    }
+    copy->revision++;
+    g_ptr_array_add(copy->history, etcd_rows_new());
+  }
+  copy->compacted = bump != 0 ? copy->revision : server->compacted;
+  g_array_append_vals(copy->leases, server->leases->data, server->leases->len);
+  g_array_set_size(copy->leases, copy->leases->len + LATER_LEASES_MAX);
+  return copy;
+}
+
 /* ---- leases ---- */
 
 static Lease *lease_of(const Server *server, gint64 id) {
@@ -162,6 +187,8 @@ static gboolean holds_of(const EtcdCompare *compare, const EtcdRow *row) {
     return row->revision == compare->revision;
   case ETCD_REVISION_BELOW:
     return row->revision < compare->revision;
+  case ETCD_REVISION_ABOVE:
+    return row->revision > compare->revision;
   case ETCD_VALUE_IS:
     return row->value != NULL && g_bytes_equal(row->value, compare->value);
   default:

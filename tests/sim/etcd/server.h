@@ -20,6 +20,9 @@ typedef struct {
 } Server;
 
 Server *server_new(void);
+/* Returns a new server with the keys and leases of `server`, as a restored snapshot has. If `bump`
+ * is not 0, the revision is raised by that number and the history is compacted. */
+Server *server_restore(const Server *server, guint bump);
 void server_free(Server *server);
 
 /* Executes a transaction. The caller releases the `ranges` array of the reply. */

@@ -77,6 +77,9 @@ static Host *host_new(World *world, gboolean has_bucket) {
 
 static void host_end(Host *host, gboolean is_killed) {
   host->world->tally->sessions_lost += host->product->session.count > 1;
+  /* No fault of these runs may look like a restore or like a second cluster. */
+  g_assert_null(host->product->io.loss);
+  g_assert_cmpint(etcd_ownership_state(&host->product->ownership), ==, QFS_OWNERSHIP_OWNER);
   host->is_dead = is_killed;
   etcd_host_close(host->product);
   host->is_dead = TRUE;
@@ -266,4 +269,5 @@ static void test_mix(gconstpointer data) {
 void directed_etcd_add(void) {
   for (guint i = 0; i < G_N_ELEMENTS(mixes); i++)
     harness_add_with_data(mixes[i].path, &mixes[i], test_mix);
+  restores_add();
 }

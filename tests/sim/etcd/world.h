@@ -3,6 +3,8 @@
  *   world.c     workloads, faults and the final checks of a run
  *   clients.c   the programs on the hosts, with their requests and caches
  *   network.c   the engine's env.h, with delays, lost messages and watches
+ *   operator.c  worlds without random clients, for scenarios that drive the hosts step by step
+ *   restores.c  scenarios with restored copies of etcd
  *   check_hosts.c     the invariants
  *
  * The simulation has one thread, and the seed determines every event. A failed check aborts the
@@ -105,6 +107,7 @@ struct World {
   SimQueue queue;
   gint64 now_us;
   gboolean has_faults, has_clients;
+  gboolean is_operated; /* A scenario submits the requests and checks the results (operator.h). */
   Server *server;
   GTree *bucket;          /* The simulated S3 bucket, which maps object names to GBytes. */
   gint64 corrupt_read_us; /* Time at which a read from the bucket last returned corrupt data. */
@@ -137,6 +140,9 @@ void network_connect(Host *host, gboolean has_bucket);
 void network_spread(World *world);
 /* Ends the host's watch and reports `outcome` to its callback. */
 void network_end_watch(Host *host, EtcdOutcome outcome);
+
+/* Registers the scenarios of restores.c. */
+void restores_add(void);
 
 /* ---- Functions of clients.c ---- */
 void clients_start(Host *host);

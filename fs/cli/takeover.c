@@ -1,0 +1,68 @@
+/* takeover.c - the `quorumfs takeover` command, which makes a restored etcd cluster the owner of
+ * its store and of the store's bucket. */
+#include "fs/cli/cli.h"
+#include "fs/daemon/options.h"
+
+static gboolean parse_options(QfsOptions *options, char **lists) {
+  g_autoptr(GError) error = NULL;
+  for (char **list = lists; error == NULL && list != NULL && *list != NULL; list++)
+    qfs_options_add(options, *list, &error);
+  if (error != NULL || !qfs_options_finish(options, &error))
+    cli_error("takeover: %s", error->message);
+  else if (!options->is_etcd)
+    cli_error("takeover: only a store in etcd can be taken over; give its mount options with -o "
+              "engine=etcd,endpoints=...");
+  else if (options->engine.is_read_only)
+    cli_error("takeover: the option ro is not allowed, because a takeover changes the store");
+  else
+    return TRUE;
+  return FALSE;
+}
+
+static int take_over(QfsEngineConfig *config) {
+  g_autoptr(GError) error = NULL;
+  config->etcd.takes_over = TRUE;
+  config->etcd.host_name = g_strdup_printf("%s:takeover", g_get_host_name());
+  QfsEngine *engine = qfs_engine_open_etcd(config, &error);
+  if (engine == NULL) {
+    cli_error("takeover: %s", error->message);
+    return g_error_matches(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG) ? CLI_USAGE
+                                                                             : CLI_FAILED;
+  }
+  qfs_engine_close(engine, config->timeout_ms);
+  g_autofree char *name = qfs_options_store_name(config);
+  g_autofree char *line = g_strdup_printf("took over the store in %s\n", name);
+  return cli_print(line) ? CLI_OK : CLI_FAILED;
+}
+
+int cli_takeover(int argc, char **argv) {
+  g_auto(GStrv) lists = NULL;
+  const GOptionEntry entries[] = {
+      {"options", 'o', 0, G_OPTION_ARG_FILENAME_ARRAY, &lists,
+       "mount options; see 'quorumfs mount --help'", "OPTIONS"},
+      {NULL, 0, 0, 0, NULL, NULL, NULL},
+  };
+  static const CliUsage usage = {
+      .arguments = "-o OPTIONS",
+      .summary = "Make an etcd cluster that was restored from a backup the owner of its store and\n"
+                 "of the store's S3 bucket, so that it can be mounted for writing. OPTIONS are\n"
+                 "the mount options for the restored cluster.",
+      .description =
+          "Hosts that still use another cluster with this bucket stop, and the objects of\n"
+          "files that the backup lacks are deleted. This cannot be undone. To look at a\n"
+          "backup without affecting the store, mount it with '-o ro' instead.\n"
+          "\n"
+          "Exit status:\n"
+          "  0  the cluster owns the store\n"
+          "  1  the takeover failed; it is safe to repeat the command\n"
+          "  2  usage error, or etcd or the object store cannot be used",
+      .min = 0,
+      .max = 0,
+  };
+  int status = CLI_USAGE;
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
+  if (arguments == NULL)
+    return status;
+  g_autoptr(QfsOptions) options = qfs_options_new();
+  return parse_options(options, lists) ? take_over(&options->engine) : CLI_USAGE;
+}

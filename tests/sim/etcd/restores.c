@@ -1,0 +1,236 @@
+/* restores.c - scenarios in which etcd is restored from a snapshot, either in place or as a second
+ * cluster that shares the bucket. The simulated clusters have no cluster IDs and no Raft log, so
+ * only the witnesses and the claims distinguish them. */
+#include "operator.h"
+
+#include "tests/sim/harness.h"
+
+#define BUMP 1000
+#define SLEEP_MS 20000
+
+#define ASSERT_OK(status) g_assert_cmpint(status, ==, QFS_OK)
+
+static QfsOwnership ownership_of(const Host *host) {
+  return etcd_ownership_state(&host->product->ownership);
+}
+
+static void assert_objects(const Site *site, gboolean with_claims, const char *expected) {
+  g_autofree char *objects = site_objects(site, with_claims);
+  g_assert_cmpstr(objects, ==, expected);
+}
+
+static void assert_stopped(Site *site, Host *host) {
+  g_assert_nonnull(host->product->io.loss);
+  g_assert_cmpint(etcd_host_current_us(host->product, "saved", 0), <, 0);
+  g_assert_cmpint(site_get(site, host, "saved"), ==, QFS_NO_QUORUM);
+  g_assert_cmpint(site_put(site, host, "saved", 1), ==, QFS_NO_QUORUM);
+}
+
+/* ---- A restore in place ---- */
+
+/* Returns a host that has seen another host's commit, and has then slept through a restore that
+ * undid it. A new host has made `commits` commits since. The host's session has survived. */
+static Host *sleep_through_restore(Site *site, guint bump, guint commits) {
+  Host *sleeper = site_mount(site, &site->live, MOUNT_NO_BUCKET | MOUNT_LONG_LEASE);
+  Host *writer = site_mount(site, &site->live, MOUNT_NO_BUCKET);
+  ASSERT_OK(site_put(site, writer, "saved", 1));
+  Server *snapshot = server_restore(site->live.server, bump);
+  ASSERT_OK(site_put(site, writer, "later", 1));
+  ASSERT_OK(site_get(site, sleeper, "later"));
+  g_assert_cmpint(site_get(site, sleeper, "new"), ==, QFS_NOT_FOUND);
+  site_unmount(site, writer);
+  sleeper->asleep_until_us = site->live.now_us + SLEEP_MS * MS;
+  site_restore(site, snapshot);
+  Host *newcomer = commits > 0 ? site_mount(site, &site->live, MOUNT_NO_BUCKET) : NULL;
+  for (guint i = 0; i < commits; i++)
+    ASSERT_OK(site_put(site, newcomer, "other", 1 + i));
+  return sleeper;
+}
+
+static void test_sleeper_stops(void) {
+  for (guint bump = 0; bump <= BUMP; bump += BUMP)
+    for (guint commits = 0; commits <= 8; commits++) {
+      g_autoptr(Site) site = site_new();
+      Host *sleeper = sleep_through_restore(site, bump, commits);
+      site_run(site, SLEEP_MS + 1000);
+      assert_stopped(site, sleeper);
+    }
+}
+
+static void test_sleeper_cannot_commit(void) {
+  for (guint bump = 0; bump <= BUMP; bump += BUMP) {
+    g_autoptr(Site) site = site_new();
+    Host *sleeper = sleep_through_restore(site, bump, 8);
+    /* The request leaves before the host has received anything from the restored cluster. */
+    g_assert_cmpint(site_put(site, sleeper, "new", 1), !=, QFS_OK);
+    g_assert_null(judge_record(&site->live, "new", site->live.server->revision));
+    assert_stopped(site, sleeper);
+  }
+}
+
+static void test_compaction_is_no_restore(void) {
+  g_autoptr(Site) site = site_new();
+  Host *sleeper = site_mount(site, &site->live, 0);
+  ASSERT_OK(site_put(site, sleeper, "saved", 1));
+  sleeper->asleep_until_us = site->live.now_us + SLEEP_MS * MS;
+  for (guint i = 0; i < 20; i++) {
+    Host *other = site_mount(site, &site->live, 0);
+    ASSERT_OK(site_put(site, other, "other", 1 + i));
+    site_unmount(site, other);
+  }
+  site->live.server->compacted = site->live.server->revision;
+  site_run(site, SLEEP_MS);
+  ASSERT_OK(site_put(site, sleeper, "saved", 2));
+}
+
+/* A host that has missed commits waits for the acknowledgements of all hosts with read leases. It
+ * asks for them without a commit, so a host whose watch has silently died must notice that by other
+ * means than the head. */
+static void test_return_after_compaction_is_acknowledged(void) {
+  g_autoptr(Site) site = site_new();
+  Host *sleeper = site_mount(site, &site->live, MOUNT_LONG_LEASE);
+  Host *holder = site_mount(site, &site->live, MOUNT_READ_LEASES);
+  for (guint i = 0; i < 10; i++)
+    g_assert_cmpint(site_get(site, holder, "later"), ==, QFS_NOT_FOUND);
+  sleeper->asleep_until_us = site->live.now_us + 500 * MS;
+  ASSERT_OK(site_put(site, holder, "later", 1));
+  site_run(site, 100);
+  holder->watch.func = NULL;
+  site->live.server->compacted = site->live.server->revision;
+  site_run(site, 500);
+  const gint64 begun_us = site->live.now_us;
+  ASSERT_OK(site_get(site, sleeper, "later"));
+  g_assert_cmpint(site->live.now_us - begun_us, <, 5000 * MS);
+}
+
+static void test_lost_reservation_stops_the_host(void) {
+  g_autoptr(Site) site = site_new();
+  Host *first = site_mount(site, &site->live, MOUNT_NO_BUCKET);
+  ASSERT_OK(site_put(site, first, "saved", 1));
+  site_unmount(site, first);
+  Server *snapshot = server_restore(site->live.server, BUMP);
+  /* This host changes no file, but it has reserved file numbers. */
+  Host *idle = site_mount(site, &site->live, MOUNT_NO_BUCKET);
+  site_restore(site, snapshot);
+  site_run(site, 1000);
+  assert_stopped(site, idle);
+}
+
+/* ---- A second cluster with the same bucket ---- */
+
+/* Starts a copy of the live cluster that has the large file "saved" and lacks the large file
+ * "later". Returns the live host that has written both. */
+static Host *start_older_copy(Site *site, guint bump) {
+  Host *live = site_mount(site, &site->live, 0);
+  ASSERT_OK(site_put(site, live, "saved", SITE_LARGE_BYTES));
+  site_start_copy(site, server_restore(site->live.server, bump));
+  ASSERT_OK(site_put(site, live, "later", SITE_LARGE_BYTES));
+  return live;
+}
+
+static void test_copy_changes_no_object(void) {
+  for (guint bump = 0; bump <= BUMP; bump += BUMP)
+    for (MountFlags flags = 0; flags <= MOUNT_READ_ONLY; flags++) {
+      g_autoptr(Site) site = site_new();
+      Host *live = start_older_copy(site, bump);
+      site_run(site, 1500);
+      live->asleep_until_us = site->live.now_us + (SITE_COLLECTED_MS + 5000) * MS;
+      site_run(site, 100);
+      g_autofree char *objects = site_objects(site, TRUE);
+      Host *copy = site_mount(site, &site->copy, flags);
+      if (flags != MOUNT_READ_ONLY)
+        ASSERT_OK(site_remove(site, copy, "saved"));
+      site_run(site, SITE_COLLECTED_MS);
+      g_assert_cmpint(ownership_of(copy), ==, QFS_OWNERSHIP_COPY);
+      site_unmount(site, copy);
+      assert_objects(site, TRUE, objects);
+      site_run(site, 10000);
+      g_assert_true(ownership_of(live) == QFS_OWNERSHIP_OWNER &&
+                    etcd_host_owns_bucket(live->product));
+    }
+}
+
+static void test_unmount_claims_the_last_commit(void) {
+  g_autoptr(Site) site = site_new();
+  site_unmount(site, start_older_copy(site, 0));
+  g_assert_cmpint(ownership_of(site_mount(site, &site->copy, 0)), ==, QFS_OWNERSHIP_COPY);
+}
+
+/* Begins a new generation in a cluster, as `quorumfs takeover` does. */
+static void take_over(World *world) {
+  g_autoptr(EtcdTxn) txn = etcd_txn_new();
+  const EtcdOwner owner = {etcd_next_generation(ETCD_FIRST_GENERATION, 0), 1, 0, NULL};
+  etcd_put(txn->then, ETCD_OWNER, etcd_owner_encode(&owner));
+  g_ptr_array_unref(server_txn(world->server, txn).ranges);
+  network_spread(world);
+}
+
+static void test_exact_copy_is_disputed(void) {
+  g_autoptr(Site) site = site_new();
+  Host *live = site_mount(site, &site->live, 0);
+  ASSERT_OK(site_put(site, live, "saved", SITE_LARGE_BYTES));
+  site_run(site, SITE_COLLECTED_MS);
+  g_autofree char *objects = site_objects(site, FALSE);
+  site_start_copy(site, server_restore(site->live.server, 0));
+  Host *copy = site_mount(site, &site->copy, 0);
+  ASSERT_OK(site_remove(site, copy, "saved"));
+  site_run(site, SITE_COLLECTED_MS);
+  assert_objects(site, FALSE, objects);
+  g_assert_cmpint(ownership_of(live), ==, QFS_OWNERSHIP_DISPUTED);
+  g_assert_cmpint(ownership_of(copy), ==, QFS_OWNERSHIP_DISPUTED);
+
+  take_over(&site->live);
+  site_run(site, SITE_COLLECTED_MS);
+  assert_stopped(site, copy);
+  assert_objects(site, FALSE, objects);
+  ASSERT_OK(site_remove(site, live, "saved"));
+  site_run(site, SITE_COLLECTED_MS);
+  assert_objects(site, FALSE, "");
+}
+
+static void test_takeover_stops_the_old_cluster(void) {
+  g_autoptr(Site) site = site_new();
+  Host *old = start_older_copy(site, 0);
+  take_over(&site->copy);
+  Host *successor = site_mount(site, &site->copy, 0);
+  site_run(site, SITE_GARBAGE_DELAY_S * 1000 / 2);
+  assert_stopped(site, old);
+  g_assert_cmpint(ownership_of(old), ==, QFS_OWNERSHIP_SUPERSEDED);
+  ASSERT_OK(site_remove(site, successor, "saved"));
+  site_run(site, SITE_COLLECTED_MS);
+  assert_objects(site, FALSE, "");
+}
+
+static void test_read_only_host_changes_nothing(void) {
+  g_autoptr(Site) site = site_new();
+  Host *writer = site_mount(site, &site->live, 0);
+  ASSERT_OK(site_put(site, writer, "garbage", SITE_LARGE_BYTES));
+  ASSERT_OK(site_remove(site, writer, "garbage"));
+  site_unmount(site, writer);
+  g_autofree char *objects = site_objects(site, TRUE);
+  site_mount(site, &site->live, MOUNT_READ_ONLY);
+  site_run(site, SITE_COLLECTED_MS);
+  assert_objects(site, TRUE, objects);
+  g_autoptr(GArray) values = server_rows(site->live.server, ETCD_OBJECTS, G_MAXINT64);
+  g_assert_cmpuint(values->len, ==, 1);
+
+  /* The read-only host was there first, but it does not keep a writable host from collecting. */
+  site_mount(site, &site->live, 0);
+  site_run(site, SITE_COLLECTED_MS);
+  assert_objects(site, FALSE, "");
+}
+
+void restores_add(void) {
+  harness_add("/etcd/restores/sleeper-stops", test_sleeper_stops);
+  harness_add("/etcd/restores/sleeper-cannot-commit", test_sleeper_cannot_commit);
+  harness_add("/etcd/restores/compaction-is-no-restore", test_compaction_is_no_restore);
+  harness_add("/etcd/restores/return-after-compaction-is-acknowledged",
+              test_return_after_compaction_is_acknowledged);
+  harness_add("/etcd/restores/lost-reservation-stops-the-host",
+              test_lost_reservation_stops_the_host);
+  harness_add("/etcd/restores/copy-changes-no-object", test_copy_changes_no_object);
+  harness_add("/etcd/restores/unmount-claims-the-last-commit", test_unmount_claims_the_last_commit);
+  harness_add("/etcd/restores/exact-copy-is-disputed", test_exact_copy_is_disputed);
+  harness_add("/etcd/restores/takeover-stops-the-old-cluster", test_takeover_stops_the_old_cluster);
+  harness_add("/etcd/restores/read-only-host-changes-nothing", test_read_only_host_changes_nothing);
+}
