@@ -158,7 +158,7 @@ passes "the old host serves no file" not cat "$work/live/kept"
 unmount_host live
 mount_is_refused "$(options_at "$live_etcd")" "restored copy" "the old cluster cannot be mounted for writing"
 etcd_endpoints=$scratch_etcd mount_host new "$mount_options" || exit 1
-is "$(ls "$work/new" | xargs)" "deleted kept" "the restored store has the files of the backup"
+is "$(cd "$work/new" && echo *)" "deleted kept" "the restored store has the files of the backup"
 has "$(verdict new)" HEALTHY "the restored store is healthy"
 passes "exactly the objects that the backup does not need are deleted" within 120 has_blobs "$folder" "$blobs"
 passes "the file that was deleted after the backup is intact" cmp "$work/value" "$work/new/deleted"

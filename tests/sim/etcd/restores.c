@@ -89,18 +89,47 @@ static void test_compaction_is_no_restore(void) {
 static void test_return_after_compaction_is_acknowledged(void) {
   g_autoptr(Site) site = site_new();
   Host *sleeper = site_mount(site, &site->live, MOUNT_LONG_LEASE);
-  Host *holder = site_mount(site, &site->live, MOUNT_READ_LEASES);
+  Host *reader = site_mount(site, &site->live, MOUNT_READ_LEASES);
   for (guint i = 0; i < 10; i++)
-    g_assert_cmpint(site_get(site, holder, "later"), ==, QFS_NOT_FOUND);
+    g_assert_cmpint(site_get(site, reader, "later"), ==, QFS_NOT_FOUND);
   sleeper->asleep_until_us = site->live.now_us + 500 * MS;
-  ASSERT_OK(site_put(site, holder, "later", 1));
+  ASSERT_OK(site_put(site, reader, "later", 1));
   site_run(site, 100);
-  holder->watch.func = NULL;
+  reader->watch.func = NULL;
   site->live.server->compacted = site->live.server->revision;
   site_run(site, 500);
   const gint64 begun_us = site->live.now_us;
   ASSERT_OK(site_get(site, sleeper, "later"));
   g_assert_cmpint(site->live.now_us - begun_us, <, 5000 * MS);
+}
+
+/* The environment's original `txn` operation, while lose_next_write replaces it. */
+static void (*deliver_txn)(EtcdEnv *env, EtcdTxn *txn, EtcdDone done, gpointer user_data);
+
+static void lose_reply(const EtcdReply *reply, gpointer data) {
+  const EtcdFuture *future = data;
+  Server *server = ((Host *)future->io->env)->world->server;
+  server->compacted = server->revision;
+  etcd_future_done(&(EtcdReply){.outcome = ETCD_UNKNOWN, .reason = "no reply"}, data);
+}
+
+static void lose_next_write(EtcdEnv *env, EtcdTxn *txn, EtcdDone done, gpointer user_data) {
+  const gboolean writes = etcd_txn_writes(txn);
+  if (writes)
+    env->txn = deliver_txn;
+  deliver_txn(env, txn, writes ? lose_reply : done, user_data);
+}
+
+/* A commit whose reply and whose event are both lost is neither repeated nor taken for a restore. */
+static void test_compacted_commit_is_not_repeated(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = site_mount(site, &site->live, MOUNT_LONG_LEASE);
+  ASSERT_OK(site_put(site, host, "saved", 1));
+  host->watch.func = NULL;
+  deliver_txn = host->env.txn;
+  host->env.txn = lose_next_write;
+  g_assert_cmpint(site_put(site, host, "saved", 2), ==, QFS_UNKNOWN);
+  ASSERT_OK(site_put(site, host, "saved", 3));
 }
 
 static void test_lost_reservation_stops_the_host(void) {
@@ -226,6 +255,8 @@ void restores_add(void) {
   harness_add("/etcd/restores/compaction-is-no-restore", test_compaction_is_no_restore);
   harness_add("/etcd/restores/return-after-compaction-is-acknowledged",
               test_return_after_compaction_is_acknowledged);
+  harness_add("/etcd/restores/compacted-commit-is-not-repeated",
+              test_compacted_commit_is_not_repeated);
   harness_add("/etcd/restores/lost-reservation-stops-the-host",
               test_lost_reservation_stops_the_host);
   harness_add("/etcd/restores/copy-changes-no-object", test_copy_changes_no_object);
