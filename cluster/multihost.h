@@ -107,7 +107,10 @@ typedef struct {
   gint64 lease_left_ms; /* Remaining time of this host's etcd lease, or 0 if it has no session. */
   /* Size of etcd's database file, its size without free pages, and its quota (0 if unknown). */
   guint64 db_bytes, db_used_bytes, quota_bytes;
-  gboolean is_full;          /* TRUE if etcd has raised its NOSPACE alarm. */
+  gboolean is_full; /* TRUE if etcd has raised its NOSPACE alarm. */
+  /* TRUE if etcd uses QFS_ETCD_REFUSE_PERCENT of its quota, so that this host accepts only
+   * changes that free space. */
+  gboolean is_nearly_full;
   guint64 read_us, write_us; /* Typical latency of a read and of a write in etcd. */
   /* Number of files on which this host has lost a lock. The host refuses all changes until these
    * locks are released. */
@@ -144,6 +147,10 @@ void qfs_multihost_status_warn(QfsMultihostStatus *status, const char *format, .
 
 /* Maximum number of bytes in one value, excluding holes, when no S3 object store is configured. */
 #define QFS_ETCD_VALUE_MAX (8 << 20)
+/* The quota that is assumed if neither etcd nor the configuration names one. */
+#define QFS_ETCD_QUOTA_DEFAULT (G_GUINT64_CONSTANT(2) << 30)
+/* Changes that need space fail with QFS_NO_SPACE while etcd uses this share of its quota. */
+#define QFS_ETCD_REFUSE_PERCENT 80
 
 typedef struct {
   /* URLs of the etcd members, such as "https://a:2379". NULL selects the embedded engine. */
@@ -173,6 +180,8 @@ typedef struct {
   guint compact_s;
   /* Opening the engine makes this etcd cluster the owner of the store (`quorumfs takeover`). */
   gboolean takes_over;
+  /* etcd's quota in bytes, or 0. It applies if etcd reports no quota or a higher one. */
+  guint64 quota_bytes;
 } QfsEtcdConfig;
 
 G_END_DECLS

@@ -256,9 +256,12 @@ enum {
 };
 enum {
   QFS_LOCK_TEST = 1 << 0, /* Only checks for a conflicting lock, without taking the lock. */
-  /* Waits up to 200 ms for a conflicting lock to be released before failing with QFS_BUSY. The
-   * requester may then retry. */
+  /* Waits without a time limit until the conflicting locks are released. Waiting requests of all
+   * hosts are served in order. The request fails with QFS_BUSY only if it is interrupted. */
   QFS_LOCK_WAIT = 1 << 1,
+  /* Changes no lock, but announces that a release on this file may follow within a moment. After
+   * the answer, conflicting requests of all hosts wait for that moment instead of failing. */
+  QFS_LOCK_CLOSING = 1 << 2,
 };
 /* Requests only the attributes of a file. The engine may omit the value's inline data, and sets
  * `more` if it does. */
@@ -397,6 +400,8 @@ struct QfsRequest {
   QfsNodeAction action;
   /* The lock to set or release. On QFS_BUSY, the conflicting lock is returned here. */
   QfsLock lock;
+  /* For QFS_LOCK_WAIT, a borrowed atomic flag that any thread sets to end the wait. May be NULL. */
+  const gint *is_interrupted;
   /* In a multi-host store, the time (qfs_boottime_us) at which the system call began, or any
    * later time; 0 means now. The answer need not reflect what other hosts did after this time,
    * which saves round trips. */

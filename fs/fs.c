@@ -166,7 +166,9 @@ static void op_init(void *userdata, struct fuse_conn_info *conn) {
   }
   ((QfsFs *)userdata)->protocol_minor = conn->proto_minor;
   conn->max_write = QFS_MAX_WRITE;
-  conn->max_background = 64;
+  /* RELEASE counts as a background request. On a multi-host store it frees file locks, so it must
+   * not wait in the kernel behind slow asynchronous writes. */
+  conn->max_background = ((const QfsFs *)userdata)->is_multihost ? G_MAXUINT16 : 64;
   conn->congestion_threshold = 48;
   conn->time_gran = 1;
 }

@@ -34,6 +34,7 @@ static void step_parts(EtcdHost *host) {
   etcd_visibility_step(&host->visibility);
   etcd_locks_step(&host->locks);
   etcd_programs_step(&host->programs);
+  etcd_lock_queue_step(&host->lock_queue);
   etcd_numbers_step(&host->numbers);
   etcd_pins_step(&host->pins);
   if (has_joined(host))
@@ -82,7 +83,6 @@ static gboolean follow_commit(EtcdHost *host, GArray *events) {
     host->session.clock.last = MAX(host->session.clock.last, head.clock);
   if (own == NULL || !(own->is_reported || BROKEN(etcd_late_commit_not_reported)))
     etcd_notify_listener(&host->subscribers, events, head.note);
-  etcd_locks_follow(&host->locks, events);
   etcd_visibility_add(&host->visibility, events, &head);
   const gboolean is_own = etcd_requester_of(&head) == host->session.id;
   g_bytes_unref(head.note);
@@ -221,6 +221,8 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignF
   etcd_read_leases_init(&host->read_leases, &host->session);
   etcd_locks_init(&host->locks, &host->commits);
   etcd_programs_init(&host->programs, &host->commits);
+  etcd_lock_queue_init(&host->lock_queue, &host->locks,
+                       MAX((gint64)config->timeout_ms * 500, G_USEC_PER_SEC));
   etcd_cache_init(&host->chunks, env->cache_bytes);
   etcd_pins_init(&host->pins, &host->session);
   etcd_collector_init(&host->collector, &host->commits, config);
@@ -259,6 +261,7 @@ void etcd_host_free(EtcdHost *host) {
   etcd_pins_clear(&host->pins);
   etcd_cache_clear(&host->chunks);
   etcd_programs_clear(&host->programs);
+  etcd_lock_queue_clear(&host->lock_queue);
   etcd_locks_clear(&host->locks);
   etcd_read_leases_clear(&host->read_leases);
   etcd_visibility_clear(&host->visibility);

@@ -2,12 +2,17 @@
  * store. */
 #include "cluster/etcd/requests/call.h"
 
+static guint64 session_in_key(const EtcdSlot *slot) {
+  return etcd_session_of(slot->key);
+}
+
 /* Counts the keys that each session has under the prefix `table`. Each count is added to the
  * field at byte `offset` in that session's QfsHostStatus. */
-static void count_keys(const EtcdMirror *mirror, const char *table, const GArray *sessions,
+static void count_keys(const EtcdMirror *mirror, const char *table,
+                       guint64 (*session_of)(const EtcdSlot *), const GArray *sessions,
                        GArray *hosts, glong offset) {
   ETCD_FOR_EACH (slot, mirror, table) {
-    const guint64 session = etcd_session_of(slot->key);
+    const guint64 session = session_of(slot);
     for (guint i = 0; i < sessions->len; i++)
       if (g_array_index(sessions, guint64, i) == session)
         G_STRUCT_MEMBER(guint, &g_array_index(hosts, QfsHostStatus, i), offset)++;
@@ -27,9 +32,9 @@ static void list_hosts(const EtcdHost *host, GArray *hosts) {
     g_array_append_val(hosts, other);
     g_array_append_val(sessions, session);
   }
-  count_keys(&host->mirror, ETCD_READ_LEASES, sessions, hosts,
+  count_keys(&host->mirror, ETCD_READ_LEASES, session_in_key, sessions, hosts,
              G_STRUCT_OFFSET(QfsHostStatus, read_leases));
-  count_keys(&host->mirror, ETCD_LOCKS, sessions, hosts,
+  count_keys(&host->mirror, ETCD_LOCKS, etcd_locks_session_of, sessions, hosts,
              G_STRUCT_OFFSET(QfsHostStatus, locked_files));
 }
 

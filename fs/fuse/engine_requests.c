@@ -31,7 +31,8 @@ void qfs_fs_submit_for(QfsFs *fs, QfsInode *inode, QfsRequest *request) {
   if (request->now_ns == 0)
     request->now_ns = qfs_fs_now_ns();
   g_atomic_int_inc(&fs->in_flight);
-  if (fs->is_multihost) {
+  /* A lock request names no key that could move, and it may wait for days. */
+  if (fs->is_multihost && request->type != QFS_REQUEST_LOCK) {
     qfs_retry_submit(fs, inode, request);
     return;
   }

@@ -508,6 +508,7 @@ void qfs_calls_abort_all(QfsFs *fs) {
     QfsCall *call = alive->pdata[i];
     if (claim(call))
       fuse_reply_err(call->req, ENOTCONN);
+    g_atomic_int_set(&call->is_interrupted, 1);
     g_mutex_lock(&fs->lock);
     gboolean parked = call->parked_on != NULL;
     if (parked) {

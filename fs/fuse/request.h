@@ -53,7 +53,7 @@ struct QfsCall {
   /* TRUE if the call sets a file lock. Such a call never gets an early EINTR reply, because it
    * could still acquire the lock afterwards. */
   gboolean sets_lock;
-  gint is_interrupted; /* Atomic: set when any signal interrupts a call that sets a file lock. */
+  gint is_interrupted; /* Atomic: set when a signal or the unmount ends the wait for a lock. */
   guint64 generation;  /* Value of fs->generation when the last engine request was submitted. */
   guint64 validity;    /* For OPEN: value of qfs_engine_validity before the record was requested. */
 

@@ -2,7 +2,9 @@
 #include "fs/ops/lock.h"
 #include "fs/file/page_cache.h"
 
+#include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <sys/file.h>
 
 #define LAST_BYTE ((guint64)G_MAXINT64)
@@ -15,6 +17,8 @@ typedef struct {
   /* The handle through which the owner last set a lock. The pointer is only compared, never
    * dereferenced. */
   const QfsHandle *handle;
+  /* The thread that set the lock, or 0 if its process has closed a descriptor of the handle. */
+  pid_t thread;
 } Owner;
 
 /* --- Lock owners --- */
@@ -32,7 +36,8 @@ static GList *find_owner_locked(const QfsCall *call) {
 static void remember_owner_locked(const QfsCall *call) {
   const GList *known = find_owner_locked(call);
   Owner *owner = known != NULL ? known->data : g_new(Owner, 1);
-  *owner = (Owner){call->inode->st_ino, call->fi.lock_owner, call->lock.is_flock, call->handle};
+  *owner = (Owner){call->inode->st_ino, call->fi.lock_owner, call->lock.is_flock, call->handle,
+                   call->thread};
   if (known == NULL)
     g_queue_push_head(&call->fs->lock_owners, owner);
   call->inode->multihost.was_locked = TRUE;
@@ -55,8 +60,45 @@ static QfsRequest *forget_owner_locked(QfsFs *fs, GList *link) {
 /* --- Releasing locks at close. The engine eventually frees a lock even if the request fails.
  * --- */
 
-static void flushed(QfsCall *call, QfsRequest *request) {
+/* Returns TRUE if the process that set the owner's lock still has its descriptor after `closer`, a
+ * thread, has closed one. This spares the children of a lock holder a commit at each exit. */
+static gboolean is_still_open(const Owner *owner, pid_t closer) {
+  return owner->thread != 0 && closer != 0 && !qfs_thread_in_same_process(closer, owner->thread) &&
+         (kill(owner->thread, 0) == 0 || errno == EPERM);
+}
+
+/* Returns TRUE if this FLUSH may be followed by a RELEASE that frees flock(2) or OFD locks. */
+static gboolean may_precede_release_locked(const QfsCall *call) {
+  gboolean may = FALSE;
+  for (GList *l = call->fs->lock_owners.head; l != NULL; l = l->next) {
+    Owner *owner = l->data;
+    if (owner->handle == call->handle && !is_still_open(owner, call->thread)) {
+      owner->thread = 0;
+      may = TRUE;
+    }
+  }
+  return may;
+}
+
+static void announced(QfsCall *call, QfsRequest *request) {
   qfs_call_reply_status(call, "close", call->failure);
+}
+
+/* The kernel sends RELEASE only after close(2) has returned, and FLUSH does not say whether it
+ * closes the last descriptor. Contenders are therefore told to wait for a possible release. */
+static void flushed(QfsCall *call, QfsRequest *released) {
+  g_mutex_lock(&call->fs->lock);
+  const gboolean announces = may_precede_release_locked(call);
+  const guint64 number = call->inode->st_ino;
+  g_mutex_unlock(&call->fs->lock);
+  if (!announces) {
+    announced(call, NULL);
+    return;
+  }
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
+  request->number = number;
+  request->flags = QFS_LOCK_CLOSING;
+  qfs_call_submit(call, request, announced);
 }
 
 void qfs_locks_flush(QfsCall *call) {
@@ -121,15 +163,6 @@ static void run_granted(QfsCall *call) {
     qfs_call_reply_errno(call, 0);
 }
 
-static void wait_on(QfsCall *call) {
-  if (!(call->flags & QFS_LOCK_WAIT))
-    qfs_call_reply_errno(call, EAGAIN);
-  else if (g_atomic_int_get(&call->is_interrupted) || g_atomic_int_get(&call->answered))
-    qfs_call_reply_errno(call, EINTR);
-  else
-    qfs_call_run(call);
-}
-
 static void locked(QfsCall *call, QfsRequest *request) {
   g_mutex_lock(&call->fs->lock);
   if (request->status != QFS_BUSY && call->lock.mode != QFS_LOCK_NONE)
@@ -142,7 +175,7 @@ static void locked(QfsCall *call, QfsRequest *request) {
   } else if (request->status != QFS_BUSY) {
     qfs_call_reply_status(call, "lock", request->status);
   } else {
-    wait_on(call);
+    qfs_call_reply_errno(call, call->flags & QFS_LOCK_WAIT ? EINTR : EAGAIN);
   }
 }
 
@@ -156,9 +189,8 @@ static void run_lock(QfsCall *call) {
   request->number = call->inode->st_ino;
   g_mutex_unlock(&call->fs->lock);
   request->lock = call->lock;
-  /* Even a flock(2) with LOCK_NB waits briefly, because the previous holder's close(2) returns
-   * before its RELEASE frees the lock. */
-  request->flags = call->flags | (call->lock.is_flock ? QFS_LOCK_WAIT : 0);
+  request->flags = call->flags;
+  request->is_interrupted = call->flags & QFS_LOCK_WAIT ? &call->is_interrupted : NULL;
   qfs_call_submit(call, request, call->flags & QFS_LOCK_TEST ? tested : locked);
 }
 
@@ -200,6 +232,8 @@ static void op_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, 
                         .is_flock = TRUE,
                         .last = LAST_BYTE,
                         .pid = (guint32)fuse_req_ctx(req)->pid};
+  /* The kernel's ID of the owner can be reused before the RELEASE of its file has arrived. */
+  fi->lock_owner = fi->fh;
   start(req, fi, lock, operation & LOCK_NB ? 0 : QFS_LOCK_WAIT);
 }
 

@@ -17,8 +17,9 @@ G_BEGIN_DECLS
 
 /* Adds the lock handlers to the FUSE operation table. */
 void qfs_ops_lock_init(struct fuse_lowlevel_ops *ops);
-/* Completes a FLUSH. Releases the closing process's fcntl(2) locks on the file, then replies
- * with the status in call->failure. */
+/* Completes a FLUSH. Releases the closing process's fcntl(2) locks on the file, announces that
+ * the handle's other locks may be about to be released, and replies with the status in
+ * call->failure. */
 void qfs_locks_flush(QfsCall *call);
 /* Asynchronously releases all remaining locks that were set through `handle`. Called for
  * RELEASE. */

@@ -55,10 +55,10 @@ static void answer_unlock(QfsCall *call, QfsHandle *handle) {
   handle->program = call->program;
   call->program = 0;
   qfs_detached_open_succeeded_locked(call);
-  /* On a multi-host store the kernel must send FLUSH at close (flush.c). Readers that use the
-   * page cache are exempt, because FLUSH would only slow them down. */
+  /* On a multi-host store the kernel must send FLUSH at every close (flush.c), because closing any
+   * descriptor of a file releases the process's fcntl(2) locks on it. */
   if (fs->is_multihost)
-    call->fi.noflush = handle->cached;
+    call->fi.noflush = 0;
   struct fuse_entry_param entry;
   gboolean create = call->dir != NULL;
   gboolean ok = !create || qfs_inode_entry_locked(fs, call->inode, &entry);

@@ -34,6 +34,7 @@ mount_tests = {
   'etcd_guide': {'tier': 'system'},
   'etcd_histories': {'tier': 'system', 'soak': ['OPERATIONS=20000', 'TIMED=1']},
   'etcd_hosts': {'tier': 'full', 'soak': ['SCRAMBLE_STEPS=400', 'TIMED=1']},
+  'etcd_locks': {'tier': 'full'},
   'etcd_login': {'tier': 'full'},
   'etcd_mounting': {'tier': 'full'},
   'etcd_open': {'tier': 'full'},

@@ -94,7 +94,7 @@ static void test_nonsense(void) {
     g_assert_true(record == NULL || qfs_record_is_valid(record));
     for (guint i = 0; region != NULL && i < ETCD_REGION_CHUNKS; i++)
       g_assert_cmpuint(region->place[i].length, <=, QFS_CHUNK_SIZE);
-    g_array_unref(etcd_lock_list_decode(value));
+    g_array_unref(etcd_lock_list_decode(value, NULL));
   }
 }
 
@@ -126,12 +126,18 @@ static void test_locks(void) {
   g_autoptr(GArray) list = etcd_lock_list_new();
   for (guint round = 0; round < 5000; round++) {
     QfsLock set = draw_lock(QFS_LOCK_NONE), asked = draw_lock(QFS_LOCK_SHARED);
-    etcd_lock_list_set(list, &set);
+    const gboolean downgrades = set.mode == QFS_LOCK_SHARED && g_random_boolean();
+    if (downgrades)
+      etcd_lock_list_downgrade(list, &set);
+    else
+      etcd_lock_list_set(list, &set);
     for (guint64 at = set.first; at <= set.last; at++)
-      model[set.owner][at] = set.mode;
+      model[set.owner][at] = downgrades ? MIN(model[set.owner][at], set.mode) : set.mode;
     g_assert_cmpuint(list->len, ==, count_ranges(model[0]) + count_ranges(model[1]));
-    g_autoptr(GBytes) value = etcd_lock_list_encode(list);
-    g_autoptr(GArray) elsewhere = etcd_lock_list_decode(value);
+    g_autoptr(GBytes) value = etcd_lock_list_encode(list, (EtcdLockHeader){round, round % 2});
+    EtcdLockHeader header;
+    g_autoptr(GArray) elsewhere = etcd_lock_list_decode(value, &header);
+    g_assert_true(header.session == round && header.is_closing == (gboolean)(round % 2));
     g_assert_cmpint(etcd_lock_list_conflict(list, &asked, TRUE) != NULL, ==,
                     conflicts(model[!asked.owner], &asked));
     g_assert_cmpint(etcd_lock_list_conflict(elsewhere, &asked, FALSE) != NULL, ==,

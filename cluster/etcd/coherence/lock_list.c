@@ -60,6 +60,19 @@ gboolean etcd_lock_list_set(GArray *list, const QfsLock *lock) {
   return had_some;
 }
 
+void etcd_lock_list_downgrade(GArray *list, const QfsLock *range) {
+  g_autoptr(GArray) before = g_array_copy(list);
+  for (guint i = 0; i < before->len; i++) {
+    QfsLock part = g_array_index(before, QfsLock, i);
+    if (!has_same_owner(&part, range) || !overlaps(&part, range))
+      continue;
+    part.mode = QFS_LOCK_SHARED;
+    part.first = MAX(part.first, range->first);
+    part.last = MIN(part.last, range->last);
+    etcd_lock_list_set(list, &part);
+  }
+}
+
 const QfsLock *etcd_lock_list_conflict(const GArray *list, const QfsLock *lock, gboolean is_local) {
   for (guint i = 0; i < list->len; i++) {
     const QfsLock *other = &g_array_index(list, QfsLock, i);
@@ -71,8 +84,10 @@ const QfsLock *etcd_lock_list_conflict(const GArray *list, const QfsLock *lock, 
   return NULL;
 }
 
-GBytes *etcd_lock_list_encode(const GArray *list) {
+GBytes *etcd_lock_list_encode(const GArray *list, EtcdLockHeader header) {
   GByteArray *out = g_byte_array_new();
+  etcd_write_number(out, header.session);
+  etcd_write_number(out, header.is_closing != 0);
   for (guint i = 0; i < list->len; i++) {
     const QfsLock *lock = &g_array_index(list, QfsLock, i);
     etcd_write_number(out, lock->mode == QFS_LOCK_EXCLUSIVE);
@@ -83,9 +98,11 @@ GBytes *etcd_lock_list_encode(const GArray *list) {
   return etcd_seal(out);
 }
 
-GArray *etcd_lock_list_decode(GBytes *value) {
+GArray *etcd_lock_list_decode(GBytes *value, EtcdLockHeader *out_header) {
   GArray *list = etcd_lock_list_new();
   EtcdReader in = etcd_reader(value);
+  EtcdLockHeader header = {.session = etcd_read_number(&in)};
+  header.is_closing = etcd_read_number(&in) != 0;
   while (etcd_has_more(&in)) {
     QfsLock lock = {.mode = etcd_read_number(&in) != 0 ? QFS_LOCK_EXCLUSIVE : QFS_LOCK_SHARED};
     lock.is_flock = etcd_read_number(&in) != 0;
@@ -96,5 +113,7 @@ GArray *etcd_lock_list_decode(GBytes *value) {
   /* A corrupt list could have held any lock, so treat the whole file as locked. */
   for (int is_flock = 0; in.is_damaged && is_flock <= 1; is_flock++)
     add_part(list, (QfsLock){.mode = QFS_LOCK_EXCLUSIVE, .is_flock = is_flock}, 0, G_MAXINT64);
+  if (out_header != NULL)
+    *out_header = in.is_damaged ? (EtcdLockHeader){0} : header;
   return list;
 }

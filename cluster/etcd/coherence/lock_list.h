@@ -17,15 +17,24 @@ GArray *etcd_lock_list_new(void);
  * If the mode of `lock` is QFS_LOCK_NONE, only removes those locks. Returns FALSE if the owner
  * held no lock in that range. */
 gboolean etcd_lock_list_set(GArray *list, const QfsLock *lock);
+/* Makes the locks that the owner of `range` holds in that range shared locks. */
+void etcd_lock_list_downgrade(GArray *list, const QfsLock *range);
 /* Returns a lock in `list` that conflicts with `lock` (borrowed), or NULL if there is none.
  * `is_local` means that both come from the same host, in which case locks of the same owner do
  * not conflict. */
 const QfsLock *etcd_lock_list_conflict(const GArray *list, const QfsLock *lock, gboolean is_local);
 
+/* The information that is stored in etcd together with a list of locks. */
+typedef struct {
+  guint64 session;     /* The session that holds the locks, or 0 if the value is corrupt. */
+  gboolean is_closing; /* Some of the locks may be about to be released (QFS_LOCK_CLOSING). */
+} EtcdLockHeader;
+
 /* Encodes a lock list for etcd. Owners and process IDs are omitted, because they mean nothing to
  * other hosts. */
-GBytes *etcd_lock_list_encode(const GArray *list);
-/* Decodes a lock list. A corrupt value yields exclusive locks on the whole file. */
-GArray *etcd_lock_list_decode(GBytes *value);
+GBytes *etcd_lock_list_encode(const GArray *list, EtcdLockHeader header);
+/* Decodes a lock list, and its header into *out_header (optional). A corrupt value yields
+ * exclusive locks on the whole file. */
+GArray *etcd_lock_list_decode(GBytes *value, EtcdLockHeader *out_header);
 
 G_END_DECLS

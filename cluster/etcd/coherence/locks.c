@@ -3,11 +3,17 @@
 #include "cluster/etcd/coherence/lock_list.h"
 #include "storage/broken.h"
 
+/* The time that the kernel is given to report the last close of a file. */
+#define CLOSING_US 200000
+#define RETRY_WHILE_FULL_US 200000
+
 typedef struct {
   guint64 number;
-  GArray *held;       /* This host's locks on the file (lock_list.h). */
-  gboolean is_taking; /* A request has a commit in flight that acquires a lock on the file. */
-  EtcdCommit *commit; /* The in-flight commit that publishes the held locks, or NULL. */
+  GArray *held;            /* This host's locks on the file (lock_list.h). */
+  gboolean is_taking;      /* A request has a commit in flight that acquires a lock on the file. */
+  EtcdCommit *commit;      /* The in-flight commit that publishes the held locks, or NULL. */
+  gint64 closing_until_us; /* When the mark ETCD_LOCK_CLOSING ends, or 0 if there is none. */
+  gint64 full_us;          /* When etcd refused the pending change for lack of space, or 0. */
   /* Link in the queue of files with unpublished lock changes. Its data is NULL while the file is
    * not queued. */
   GList link;
@@ -37,39 +43,72 @@ static File *file_of(const EtcdLocks *locks, guint64 number) {
   return g_hash_table_lookup(locks->files, &number);
 }
 
+static EtcdMirror *mirror_of(const EtcdLocks *locks) {
+  return locks->commits->session->mirror;
+}
+
+static EtcdKey key_of(const EtcdLocks *locks, const File *file) {
+  return etcd_key(etcd_table(ETCD_LOCKS, file->number).text, locks->host_id);
+}
+
 static const EtcdSlot *published(const EtcdLocks *locks, const File *file) {
-  const EtcdSession *session = locks->commits->session;
-  const EtcdKey table = etcd_table(ETCD_LOCKS, file->number);
-  return etcd_mirror_find(session->mirror, etcd_session_key(session, table.text).text);
+  return etcd_mirror_find(mirror_of(locks), key_of(locks, file).text);
+}
+
+static gboolean is_closing(const File *file) {
+  return file->closing_until_us != 0;
 }
 
 /* ---- Conflicts and lost locks ---- */
 
-static gboolean find_conflict(const GArray *list, const QfsLock *wanted, gboolean is_local,
-                              QfsLock *out) {
-  const QfsLock *found = etcd_lock_list_conflict(list, wanted, is_local);
+static gboolean is_alive(const EtcdMirror *mirror, guint64 session) {
+  return etcd_mirror_find(mirror, etcd_key(ETCD_GUARDS, session).text) != NULL;
+}
+
+guint64 etcd_locks_session_of(const EtcdSlot *slot) {
+  EtcdLockHeader header;
+  g_array_unref(etcd_lock_list_decode(slot->value, &header));
+  return header.session;
+}
+
+gboolean etcd_locks_have_session(const EtcdMirror *mirror, const EtcdSlot *slot) {
+  return is_alive(mirror, etcd_locks_session_of(slot));
+}
+
+/* Returns TRUE if `slot` holds locks of another host that conflict with `wanted`, and then fills
+ * in the outputs. */
+static gboolean conflicts_with(const EtcdLocks *locks, const EtcdSlot *slot, const QfsLock *wanted,
+                               QfsLock *out, EtcdLockHeader *out_header) {
+  if (etcd_key_number(ETCD_LOCKS, slot->key, 1) == locks->host_id)
+    return FALSE;
+  g_autoptr(GArray) list = etcd_lock_list_decode(slot->value, out_header);
+  const QfsLock *found = etcd_lock_list_conflict(list, wanted, FALSE);
   if (found != NULL)
     *out = *found;
   return found != NULL;
 }
 
-static gboolean find_foreign_conflict(const EtcdLocks *locks, guint64 number, const QfsLock *wanted,
-                                      QfsLock *out) {
-  const EtcdSession *session = locks->commits->session;
-  const EtcdKey table = etcd_table(ETCD_LOCKS, number);
-  ETCD_FOR_EACH (slot, session->mirror, table.text) {
-    g_autoptr(GArray) list = etcd_lock_list_decode(slot->value);
-    if (etcd_session_of(slot->key) != session->id && find_conflict(list, wanted, FALSE, out))
-      return TRUE;
-  }
-  return FALSE;
-}
-
-gboolean etcd_locks_conflict(EtcdLocks *locks, guint64 number, const QfsLock *wanted,
-                             QfsLock *out) {
+EtcdLockState etcd_locks_conflict(EtcdLocks *locks, guint64 number, const QfsLock *wanted,
+                                  gboolean is_local, QfsLock *out) {
   const File *file = file_of(locks, number);
-  return (file != NULL && find_conflict(file->held, wanted, TRUE, out)) ||
-         find_foreign_conflict(locks, number, wanted, out);
+  const QfsLock *own = file != NULL ? etcd_lock_list_conflict(file->held, wanted, is_local) : NULL;
+  EtcdLockState state = ETCD_LOCK_FREE;
+  if (own != NULL) {
+    *out = *own;
+    state = is_closing(file) ? ETCD_LOCK_CLOSING : ETCD_LOCK_HELD;
+  }
+  const EtcdKey table = etcd_table(ETCD_LOCKS, number);
+  ETCD_FOR_EACH (slot, mirror_of(locks), table.text) {
+    EtcdLockHeader header;
+    QfsLock other;
+    /* A corrupt value names no session, so its holder may be alive. */
+    if (state != ETCD_LOCK_HELD && conflicts_with(locks, slot, wanted, &other, &header) &&
+        (header.session == 0 || is_alive(mirror_of(locks), header.session))) {
+      *out = other;
+      state = header.is_closing ? ETCD_LOCK_CLOSING : ETCD_LOCK_HELD;
+    }
+  }
+  return state;
 }
 
 gboolean etcd_locks_is_lost(EtcdLocks *locks, guint64 number) {
@@ -94,45 +133,38 @@ static void lose(EtcdLocks *locks, File *file) {
               g_array_index(file->held, QfsLock, 0).pid, file->number);
 }
 
-static void lose_if_taken(EtcdLocks *locks, File *file) {
-  QfsLock other;
-  for (guint i = 0; file != NULL && i < file->held->len && !BROKEN(etcd_lost_lock_kept); i++)
-    if (find_foreign_conflict(locks, file->number, &g_array_index(file->held, QfsLock, i), &other))
-      lose(locks, file);
-}
-
-static void lose_if_unpublished(gpointer number, gpointer value, gpointer locks) {
-  File *file = value;
-  if (file->held->len > 0 && published(locks, file) == NULL && !BROKEN(etcd_lock_kept_over_gap))
-    lose(locks, file);
-  lose_if_taken(locks, file);
-}
-
-void etcd_locks_follow(EtcdLocks *locks, const GArray *events) {
-  if (events == NULL)
-    g_hash_table_foreach(locks->files, lose_if_unpublished, locks);
-  for (guint i = 0; events != NULL && i < events->len; i++) {
-    const char *key = g_array_index(events, EtcdRow, i).key;
-    if (g_str_has_prefix(key, ETCD_LOCKS))
-      lose_if_taken(locks, file_of(locks, etcd_key_number(ETCD_LOCKS, key, 0)));
-  }
-}
-
 /* ---- Publishing locks in etcd ---- */
 
-/* Commits `value` as this host's encoded locks on a file, and takes ownership of it. A NULL
- * value deletes the published locks. */
-static EtcdCommit *publish(EtcdLocks *locks, guint64 number, GBytes *value) {
-  const EtcdSession *session = locks->commits->session;
-  const EtcdKey table = etcd_table(ETCD_LOCKS, number);
-  EtcdTxn *txn = etcd_txn_new();
-  if (value != NULL && !BROKEN(etcd_lock_not_compared))
-    etcd_if_revision(txn, ETCD_REVISION_BELOW, table.text, etcd_end_of(table.text).text,
-                     session->mirror->applied + 1);
+static GBytes *encode(const EtcdLocks *locks, const File *file, const GArray *list) {
+  return etcd_lock_list_encode(list,
+                               (EtcdLockHeader){locks->commits->session->id, is_closing(file)});
+}
+
+/* Returns the value that this host's key for the file should have, or NULL if the key should not
+ * exist. */
+static GBytes *value_of(EtcdLocks *locks, const File *file) {
+  const gboolean has_locks = file->held->len > 0 && !etcd_locks_is_lost(locks, file->number);
+  return has_locks ? encode(locks, file, file->held) : NULL;
+}
+
+static gboolean is_published(EtcdLocks *locks, const File *file) {
+  g_autoptr(GBytes) value = value_of(locks, file);
+  const EtcdSlot *slot = published(locks, file);
+  return !file->is_taking && file->commit == NULL &&
+         (value != NULL ? slot != NULL && g_bytes_equal(slot->value, value) : slot == NULL);
+}
+
+/* Extends `txn` to store `value` as this host's encoded locks on a file, and commits it. Takes
+ * ownership of both. A NULL value deletes the published locks. */
+static EtcdCommit *publish(EtcdLocks *locks, const File *file, GBytes *value, EtcdTxn *txn) {
+  const EtcdKey key = key_of(locks, file);
+  const EtcdSlot *slot = published(locks, file);
+  if (!BROKEN(etcd_lost_lock_restored))
+    etcd_if_revision(txn, ETCD_REVISION_IS, key.text, NULL, slot != NULL ? slot->revision : 0);
   if (value != NULL)
-    etcd_session_put(session, txn->then, table.text, value);
+    etcd_put(txn->then, key.text, value);
   else
-    etcd_delete(txn->then, etcd_session_key(session, table.text).text, NULL);
+    etcd_delete(txn->then, key.text, NULL);
   return etcd_commit_send(locks->commits, txn, NULL);
 }
 
@@ -144,32 +176,61 @@ static void mark_unpublished(gpointer number, gpointer value, gpointer locks) {
   g_queue_push_tail_link(&((EtcdLocks *)locks)->unpublished, &file->link);
 }
 
-static void publish_changes(EtcdLocks *locks, File *file) {
-  EtcdSession *session = locks->commits->session;
-  QfsStatus status = QFS_OK;
-  if (file->is_taking || (file->commit != NULL && !etcd_commit_await(file->commit, &status)))
-    return;
+/* Returns TRUE if no commit for the file is in flight any more. */
+static gboolean await_commit(EtcdLocks *locks, File *file) {
+  QfsStatus status;
+  if (file->commit == NULL || !etcd_commit_await(file->commit, &status))
+    return file->commit == NULL && !file->is_taking;
+  /* Another host deletes abandoned locks without a commit, so the mirror may still lack the cause
+   * of a conflict. */
+  if (file->commit->conflicted)
+    etcd_mirror_reach(mirror_of(locks), G_MAXINT64);
   g_clear_pointer(&file->commit, etcd_commit_free);
-  if (status == QFS_NO_SPACE)
-    /* When etcd is full, ending the session is the only way to release a lock. */
-    etcd_session_end(session);
-  const gboolean has_locks = file->held->len > 0 && !etcd_locks_is_lost(locks, file->number);
-  g_autoptr(GBytes) value = has_locks ? etcd_lock_list_encode(file->held) : NULL;
-  const EtcdSlot *slot = published(locks, file);
-  if (has_locks ? slot != NULL && g_bytes_equal(slot->value, value) : slot == NULL) {
-    g_queue_unlink(&locks->unpublished, &file->link);
-    file->link.data = NULL;
-    if (file->held->len == 0)
-      g_hash_table_remove(locks->files, &file->number);
-  } else if (etcd_session_may_write(session)) {
-    file->commit = publish(locks, file->number, g_steal_pointer(&value));
+  file->full_us = status == QFS_NO_SPACE ? etcd_now_us(mirror_of(locks)->io) : 0;
+  if (status == QFS_NO_SPACE && BROKEN(etcd_full_unlock_ends_session))
+    etcd_session_end(locks->commits->session);
+  return TRUE;
+}
+
+static void send_changes(EtcdLocks *locks, File *file) {
+  EtcdSession *session = locks->commits->session;
+  const gboolean is_full = file->full_us != 0 || session->full_us != 0;
+  g_autoptr(GBytes) value = value_of(locks, file);
+  if (is_full && value == NULL && !BROKEN(etcd_full_unlock_postponed))
+    /* A full etcd refuses every commit, but it accepts a plain deletion. */
+    etcd_mirror_remove(session->mirror, published(locks, file));
+  else if (etcd_session_may_write(session) &&
+           etcd_now_us(session->mirror->io) >= file->full_us + RETRY_WHILE_FULL_US)
+    file->commit = publish(locks, file, g_steal_pointer(&value), etcd_txn_new());
+}
+
+static void publish_changes(EtcdLocks *locks, File *file) {
+  if (file->held->len > 0 && published(locks, file) == NULL && !BROKEN(etcd_lost_lock_kept))
+    lose(locks, file);
+  if (etcd_now_us(mirror_of(locks)->io) >= file->closing_until_us)
+    file->closing_until_us = 0;
+  if (!await_commit(locks, file))
+    return;
+  if (!is_published(locks, file)) {
+    send_changes(locks, file);
+    return;
   }
+  file->full_us = 0;
+  /* A file that is marked as closing stays in the queue, so that the mark is removed later. */
+  if (file->held->len > 0 && is_closing(file))
+    return;
+  g_queue_unlink(&locks->unpublished, &file->link);
+  file->link.data = NULL;
+  if (file->held->len == 0)
+    g_hash_table_remove(locks->files, &file->number);
 }
 
 void etcd_locks_step(EtcdLocks *locks) {
   if (locks->session_id != locks->commits->session->id)
     g_hash_table_foreach(locks->files, mark_unpublished, locks);
   locks->session_id = locks->commits->session->id;
+  if (locks->host_id == 0)
+    locks->host_id = locks->session_id;
   for (GList *link = locks->unpublished.head, *next; link != NULL; link = next) {
     next = link->next;
     publish_changes(locks, link->data);
@@ -179,42 +240,64 @@ void etcd_locks_step(EtcdLocks *locks) {
 gboolean etcd_locks_are_published(const EtcdLocks *locks) {
   for (const GList *link = locks->unpublished.head; link != NULL; link = link->next) {
     const File *file = link->data;
-    if (file->held->len > 0 && published(locks, file) == NULL)
+    const EtcdSlot *slot = published(locks, file);
+    if (file->held->len > 0 && (slot == NULL || etcd_locks_session_of(slot) != locks->session_id))
       return FALSE;
   }
   return TRUE;
 }
 
+gboolean etcd_locks_are_flushed(EtcdLocks *locks, guint64 number) {
+  const File *file = file_of(locks, number);
+  if (file == NULL || file->link.data == NULL || is_published(locks, file))
+    return TRUE;
+  return (file->full_us != 0 || locks->commits->session->full_us != 0) && file->held->len > 0;
+}
+
 /* ---- Acquiring and releasing locks ---- */
 
-gboolean etcd_locks_releases_are_published(EtcdLocks *locks, guint64 number) {
+gboolean etcd_locks_prepare_taking(EtcdLocks *locks, guint64 number, const QfsLock *wanted) {
   const File *file = file_of(locks, number);
-  return file == NULL || file->link.data == NULL;
+  const EtcdKey table = etcd_table(ETCD_LOCKS, number);
+  gboolean is_ready = file == NULL || (!file->is_taking && file->commit == NULL);
+  ETCD_FOR_EACH (slot, mirror_of(locks), table.text) {
+    QfsLock other;
+    if (!conflicts_with(locks, slot, wanted, &other, NULL) || BROKEN(etcd_abandoned_lock_left))
+      continue;
+    etcd_mirror_remove(mirror_of(locks), slot);
+    is_ready = FALSE;
+  }
+  return is_ready;
 }
 
-gboolean etcd_locks_may_take(EtcdLocks *locks, guint64 number) {
-  const File *file = file_of(locks, number);
-  return file == NULL || (file->link.data == NULL && !file->is_taking);
-}
-
-EtcdCommit *etcd_locks_begin_taking(EtcdLocks *locks, guint64 number, const QfsLock *wanted) {
+EtcdCommit *etcd_locks_begin_taking(EtcdLocks *locks, guint64 number, const QfsLock *wanted,
+                                    EtcdTxn *txn) {
   File *file = file_of(locks, number);
   if (file == NULL) {
     file = g_new(File, 1);
     *file = (File){.number = number, .held = etcd_lock_list_new()};
     g_hash_table_insert(locks->files, &file->number, file);
   }
+  const EtcdKey table = etcd_table(ETCD_LOCKS, number);
+  if (!BROKEN(etcd_lock_not_compared))
+    etcd_if_revision(txn, ETCD_REVISION_BELOW, table.text, etcd_end_of(table.text).text,
+                     mirror_of(locks)->applied + 1);
   g_autoptr(GArray) list = g_array_copy(file->held);
   etcd_lock_list_set(list, wanted);
   file->is_taking = TRUE;
-  return publish(locks, number, etcd_lock_list_encode(list));
+  return publish(locks, file, encode(locks, file, list), txn);
 }
 
-void etcd_locks_end_taking(EtcdLocks *locks, guint64 number, const QfsLock *granted) {
+void etcd_locks_end_taking(EtcdLocks *locks, guint64 number, const QfsLock *wanted,
+                           EtcdTakingResult result) {
   File *file = file_of(locks, number);
   file->is_taking = FALSE;
-  if (granted != NULL)
-    etcd_lock_list_set(file->held, granted);
+  if (result == ETCD_TAKING_GRANTED)
+    etcd_lock_list_set(file->held, wanted);
+  else if (result == ETCD_TAKING_UNCERTAIN && wanted->mode == QFS_LOCK_SHARED &&
+           !BROKEN(etcd_uncertain_downgrade_undone))
+    /* The commit may have replaced exclusive locks, and other hosts may rely on that already. */
+    etcd_lock_list_downgrade(file->held, wanted);
   mark_unpublished(NULL, file, locks);
   publish_changes(locks, file);
 }
@@ -225,11 +308,22 @@ gboolean etcd_locks_release(EtcdLocks *locks, guint64 number, const QfsLock *ran
   none.mode = QFS_LOCK_NONE;
   if (file == NULL || !etcd_lock_list_set(file->held, &none))
     return FALSE;
-  g_mutex_lock(&locks->lock);
-  if (file->held->len == 0)
+  if (file->held->len == 0) {
+    file->closing_until_us = 0;
+    g_mutex_lock(&locks->lock);
     g_hash_table_remove(locks->lost, &number);
-  g_mutex_unlock(&locks->lock);
+    g_mutex_unlock(&locks->lock);
+  }
   mark_unpublished(NULL, file, locks);
   publish_changes(locks, file);
   return TRUE;
+}
+
+void etcd_locks_mark_closing(EtcdLocks *locks, guint64 number) {
+  File *file = file_of(locks, number);
+  if (file == NULL || BROKEN(etcd_closing_not_announced))
+    return;
+  file->closing_until_us = etcd_now_us(mirror_of(locks)->io) + CLOSING_US;
+  mark_unpublished(NULL, file, locks);
+  publish_changes(locks, file);
 }

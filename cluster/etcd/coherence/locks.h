@@ -1,18 +1,22 @@
 /* locks.h - flock(2) and fcntl(2) locks that work across hosts.
  *
  * A host keeps the locks of its processes in memory. It publishes the locks on each file as one
- * etcd key that is attached to its session.
+ * etcd key, whose value names the host's session. When that session ends, the locks are
+ * "abandoned": they block nobody, but the key stays until another host needs a conflicting lock.
+ * A returning host can thus tell from the key alone whether its locks are intact, even if etcd has
+ * compacted the history of its absence.
  *
  * Invariants:
  * - X1. A lock is granted only once it is published. The publishing commit checks that no host
  *   has published locks on the file since the mirror (the host's copy of the keys) showed no
- *   conflict.
- * - X2. A new session publishes the locks again, and the host changes no file until then. Every
- *   commit also checks that its session is alive, so each change happens while the host holds
- *   all its locks.
- * - X3. A lock is lost if another host took a conflicting lock between two sessions of this
- *   host, or if the mirror skipped commits from that period. The lock stays lost until it is
- *   released.
+ *   conflicting lock, not even an abandoned one.
+ * - X2. A new session publishes the locks again if their key still exists, and the host changes
+ *   no file until then. Every commit also checks that its session is alive, so each change happens
+ *   while the host holds all its locks.
+ * - X3. The locks on a file are lost if another host has deleted their key, which it does only
+ *   while they are abandoned. They stay lost until they are released.
+ * - X4. The published locks always include those that the host's processes hold. While etcd is
+ *   full, a release that needs a put is therefore postponed. No host can take a lock then anyway.
  *
  * Threading: any thread may call etcd_locks_is_lost. Only the environment's thread (env.h) may
  * call the other functions. None of them blocks.
@@ -26,8 +30,9 @@ G_BEGIN_DECLS
 typedef struct {
   EtcdCommits *commits;
   guint64 session_id; /* The session ID at the last step, used to detect a new session. */
+  guint64 host_id;    /* The ID of the first session, which ends each of this host's lock keys. */
   GHashTable *files;  /* Maps a file number to this host's locks on that file. */
-  GQueue unpublished; /* Files whose locks in etcd may differ from the locks in memory. */
+  GQueue unpublished; /* Files whose key in etcd may have to be written. */
   GMutex lock;
   GHashTable *lost; /* Numbers of the files on which a lock was lost. Protected by `lock`. */
 } EtcdLocks;
@@ -35,31 +40,53 @@ typedef struct {
 /* These functions initialize an empty lock table, which borrows `commits`, and free its memory. */
 void etcd_locks_init(EtcdLocks *locks, EtcdCommits *commits);
 void etcd_locks_clear(EtcdLocks *locks);
-/* Checks whether the watch events in `events` show that this host has lost any file locks to
- * another host. `events` is NULL if this host has missed commits. */
-void etcd_locks_follow(EtcdLocks *locks, const GArray *events);
-/* Writes pending changes of this host's file locks to etcd, and writes all its locks again after
- * a new session has begun. */
+/* Writes pending changes of this host's file locks to etcd, writes all its locks again after a new
+ * session has begun, and detects lost locks. */
 void etcd_locks_step(EtcdLocks *locks);
 
-/* Returns TRUE if a lock of this host, or a known lock of another host, conflicts with `wanted`.
- * The conflicting lock is stored in *out. */
-gboolean etcd_locks_conflict(EtcdLocks *locks, guint64 number, const QfsLock *wanted, QfsLock *out);
-/* Returns TRUE if all of this host's lock releases on the file have been published in etcd. */
-gboolean etcd_locks_releases_are_published(EtcdLocks *locks, guint64 number);
-/* Returns TRUE if all lock releases on the file are published and no other request is acquiring
- * a lock on it. */
-gboolean etcd_locks_may_take(EtcdLocks *locks, guint64 number);
-/* Sends the commit that publishes the lock `wanted`. There must be no conflicting lock, and
- * etcd_locks_may_take and etcd_session_may_write must be TRUE. The caller awaits and frees the
- * commit, and then calls etcd_locks_end_taking. */
-EtcdCommit *etcd_locks_begin_taking(EtcdLocks *locks, guint64 number, const QfsLock *wanted);
-/* Finishes an attempt to acquire a lock. `granted` is the lock that was acquired, or NULL if the
- * attempt failed. */
-void etcd_locks_end_taking(EtcdLocks *locks, guint64 number, const QfsLock *granted);
+/* Returns the session that is named by `slot`, a key under ETCD_LOCKS, or 0 if it is corrupt. */
+guint64 etcd_locks_session_of(const EtcdSlot *slot);
+/* Returns FALSE if the session named by `slot`, a key under ETCD_LOCKS, has ended or is unknown. */
+gboolean etcd_locks_have_session(const EtcdMirror *mirror, const EtcdSlot *slot);
+
+typedef enum {
+  ETCD_LOCK_FREE,
+  ETCD_LOCK_CLOSING, /* All conflicting locks may be about to be released. */
+  ETCD_LOCK_HELD,
+} EtcdLockState;
+
+/* Checks whether a lock of this host, or a known lock of another host, conflicts with `wanted`,
+ * and if so stores it in *out. Abandoned locks are ignored. `is_local` means that wanted->owner is
+ * an owner on this host, whose own locks do not conflict. */
+EtcdLockState etcd_locks_conflict(EtcdLocks *locks, guint64 number, const QfsLock *wanted,
+                                  gboolean is_local, QfsLock *out);
+/* Returns TRUE if a commit that acquires `wanted` may be sent now. Otherwise starts to delete the
+ * abandoned locks that conflict with it, or waits for this host's previous commit on the file.
+ * etcd_locks_conflict must have found no conflict. */
+gboolean etcd_locks_prepare_taking(EtcdLocks *locks, guint64 number, const QfsLock *wanted);
+/* Sends `txn`, of which it takes ownership, as the commit that publishes the lock `wanted`.
+ * etcd_locks_prepare_taking and etcd_session_may_write must be TRUE. The caller awaits and frees
+ * the commit, and then calls etcd_locks_end_taking. */
+EtcdCommit *etcd_locks_begin_taking(EtcdLocks *locks, guint64 number, const QfsLock *wanted,
+                                    EtcdTxn *txn);
+
+typedef enum {
+  ETCD_TAKING_FAILED,    /* The commit was not applied. */
+  ETCD_TAKING_UNCERTAIN, /* The commit may have been applied, but the lock is not granted. */
+  ETCD_TAKING_GRANTED,
+} EtcdTakingResult;
+
+/* Finishes the attempt to acquire `wanted`. */
+void etcd_locks_end_taking(EtcdLocks *locks, guint64 number, const QfsLock *wanted,
+                           EtcdTakingResult result);
 /* Releases the locks that the owner of `range` holds in that range. Returns FALSE if it held
  * none. */
 gboolean etcd_locks_release(EtcdLocks *locks, guint64 number, const QfsLock *range);
+/* Marks this host's locks on the file as ETCD_LOCK_CLOSING for the next 200 ms. */
+void etcd_locks_mark_closing(EtcdLocks *locks, guint64 number);
+/* Returns TRUE if this host's releases and marks on the file are published, or if they are
+ * postponed because etcd is full. */
+gboolean etcd_locks_are_flushed(EtcdLocks *locks, guint64 number);
 
 /* Returns TRUE if the current session has published locks for every file that this host has
  * locked. The host must not change any file until then. */

@@ -264,9 +264,21 @@ static void send_ack(EtcdReadLeases *leases) {
   leases->ack = etcd_send(io_of(leases), txn);
 }
 
+static void mark_ending(gpointer directory, gpointer lease, gpointer unused) {
+  ((Lease *)lease)->is_ending = TRUE;
+}
+
 static void acknowledge(EtcdReadLeases *leases) {
   const EtcdReply *reply = etcd_await(&leases->ack);
-  if (reply != NULL && reply->outcome != ETCD_OK) {
+  if (reply != NULL && reply->outcome == ETCD_NO_SPACE && !BROKEN(etcd_full_ack_ends_session)) {
+    /* A full etcd still accepts deletions. Release all read leases, so that other hosts stop
+     * waiting for this host. */
+    g_mutex_lock(&leases->lock);
+    g_hash_table_foreach(leases->leases, mark_ending, NULL);
+    g_mutex_unlock(&leases->lock);
+    leases->pending_ack_us = etcd_now_us(io_of(leases));
+    etcd_await_ok(&leases->ack);
+  } else if (reply != NULL && reply->outcome != ETCD_OK) {
     /* The acknowledgement could not be written. End the session, so that other hosts stop
      * waiting for this host. */
     etcd_session_end(leases->session);

@@ -1,6 +1,7 @@
 /* collector.c - schedules the removal of garbage and tombstones, and the compaction of etcd's
  * history. */
 #include "cluster/etcd/gc/collector.h"
+#include "cluster/etcd/coherence/locks.h"
 #include "cluster/etcd/gc/disposal.h"
 #include "storage/broken.h"
 
@@ -11,6 +12,8 @@
  * This is several times as long as a host needs to announce in etcd that it still uses the data. */
 #define DELAY_BY_COMMAND_S 3
 #define LOW_SPACE_HISTORY_S 2
+/* A host that returns within this time finds the locks that no other host has taken. */
+#define ABANDONED_LOCKS_S (24 * 3600)
 
 typedef struct {
   gint64 revision, since_us;
@@ -33,6 +36,7 @@ void etcd_collector_init(EtcdCollector *collector, EtcdCommits *commits,
                          const QfsEngineConfig *config) {
   *collector = (EtcdCollector){commits, config, .unused = unused_new()};
   collector->unused_before = unused_new();
+  collector->abandoned_locks = unused_new();
   collector->disposals = g_ptr_array_new_with_free_func(etcd_disposal_free);
 }
 
@@ -40,6 +44,7 @@ void etcd_collector_clear(EtcdCollector *collector) {
   etcd_scan_end(&collector->scan);
   g_hash_table_unref(collector->unused);
   g_hash_table_unref(collector->unused_before);
+  g_hash_table_unref(collector->abandoned_locks);
   g_ptr_array_unref(collector->disposals);
   etcd_tombstones_clear(&collector->tombstones);
   etcd_drop(&collector->compaction);
@@ -79,7 +84,30 @@ static void consider(EtcdCollector *collector, const EtcdRow *row) {
                                                             row->revision, &collector->blobs));
 }
 
+/* Deletes the file locks of hosts that have been without a session for a long time, or for any time
+ * if a command has started the collection. */
+static void collect_abandoned_locks(EtcdCollector *collector) {
+  EtcdMirror *mirror = collector->commits->session->mirror;
+  const gint64 now_us = etcd_now_us(mirror->io);
+  g_autoptr(GHashTable) known = collector->abandoned_locks;
+  collector->abandoned_locks = unused_new();
+  ETCD_FOR_EACH (slot, mirror, ETCD_LOCKS) {
+    if (etcd_locks_have_session(mirror, slot))
+      continue;
+    const Unused *before = g_hash_table_lookup(known, slot->key);
+    const Unused unused = before != NULL && before->revision == slot->revision
+                              ? *before
+                              : (Unused){slot->revision, now_us, 0};
+    g_hash_table_insert(collector->abandoned_locks, g_strdup(slot->key),
+                        g_memdup2(&unused, sizeof unused));
+    if (collector->command.is_running || now_us >= unused.since_us + SECONDS(ABANDONED_LOCKS_S) ||
+        BROKEN(etcd_abandoned_lock_collected_early))
+      etcd_mirror_remove(mirror, slot);
+  }
+}
+
 static void end_round(EtcdCollector *collector) {
+  collect_abandoned_locks(collector);
   g_hash_table_unref(collector->unused_before);
   collector->unused_before = collector->unused;
   collector->unused = unused_new();

@@ -31,6 +31,7 @@ typedef struct {
    * is filled by the current collection round, and `unused_before` comes from the previous
    * round. */
   GHashTable *unused, *unused_before;
+  GHashTable *abandoned_locks; /* Like `unused`, for the file locks of ended sessions. */
   GPtrArray *disposals;
   guint64 blobs;
 
@@ -59,8 +60,8 @@ void etcd_collector_clear(EtcdCollector *collector);
 /* Advances garbage collection. `low_on_space` means that etcd uses more than half of its quota, so
  * its history should be compacted early. */
 void etcd_collector_step(EtcdCollector *collector, gboolean low_on_space);
-/* Starts a collection for QFS_REQUEST_GC. It removes tombstones of any age, and other garbage
- * after a delay of at most a few seconds. */
+/* Starts a collection for QFS_REQUEST_GC. It removes tombstones and abandoned file locks of any
+ * age, and other garbage after a delay of at most a few seconds. */
 void etcd_collector_command(EtcdCollector *collector);
 /* Fills in the garbage collection and compaction fields of `status`. */
 void etcd_collector_status(const EtcdCollector *collector, QfsEngineStatus *status);

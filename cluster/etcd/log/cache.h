@@ -15,7 +15,8 @@ typedef struct {
   /* The mod_revision of the value or, for an absent key, a revision since which it has been
    * absent. */
   gint64 revision;
-  gint64 seen_us; /* When this host received the value. Set only for keys under ETCD_HOSTS. */
+  gint64 seen_us;   /* When this host received the value. Set only for keys under ETCD_HOSTS. */
+  gint64 remove_us; /* Earliest time at which etcd_mirror_remove sends another request. */
   GList link;
   char key[];
 } EtcdSlot;

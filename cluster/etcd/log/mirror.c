@@ -9,6 +9,7 @@
  * doubles after each stall, because etcd sends a backlog as one message, which may take long. */
 #define STALL_US ((gint64)2 * G_USEC_PER_SEC)
 #define STALLS_MAX 5
+#define REMOVE_AGAIN_US (G_USEC_PER_SEC / 2)
 
 static int compare_keys(gconstpointer a, gconstpointer b, gpointer data) {
   return strcmp(a, b);
@@ -185,6 +186,16 @@ gboolean etcd_mirror_reach(EtcdMirror *mirror, gint64 revision) {
   if (mirror->restart_watch_us == G_MAXINT64 && !BROKEN(etcd_stalled_watch_kept))
     mirror->restart_watch_us = etcd_now_us(mirror->io) + (STALL_US << mirror->stalls);
   return FALSE;
+}
+
+void etcd_mirror_remove(EtcdMirror *mirror, const EtcdSlot *slot) {
+  if (!etcd_is_due(mirror->io, &((EtcdSlot *)slot)->remove_us, REMOVE_AGAIN_US))
+    return;
+  EtcdTxn *txn = etcd_txn_new();
+  etcd_if_revision(txn, ETCD_REVISION_IS, slot->key, NULL, slot->revision);
+  etcd_delete(txn->then, slot->key, NULL);
+  etcd_post(mirror->io, txn);
+  etcd_mirror_reach(mirror, G_MAXINT64);
 }
 
 /* ---- Reading from etcd ---- */

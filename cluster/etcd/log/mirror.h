@@ -82,6 +82,10 @@ const EtcdSlot *etcd_mirror_find(const EtcdMirror *mirror, const char *key);
 const EtcdSlot *etcd_mirror_next(const EtcdMirror *mirror, const char *table, const EtcdSlot *slot);
 #define ETCD_FOR_EACH(slot, mirror, table)                                                         \
   for (const EtcdSlot *slot = NULL; (slot = etcd_mirror_next(mirror, table, slot)) != NULL;)
+/* Asks etcd to delete the key of `slot`, which is under ETCD_HOSTS, unless it has been written
+ * since. This works even when etcd is full. The request may be lost, so call this function at each
+ * step until the key is gone; it limits the rate of requests. */
+void etcd_mirror_remove(EtcdMirror *mirror, const EtcdSlot *slot);
 
 /* Returns TRUE if the host's copy of the keys is known to contain all commits made before the
  * time `since_us`. Otherwise starts a read from etcd to confirm this, unless one is already in

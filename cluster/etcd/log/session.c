@@ -179,10 +179,15 @@ static void write_guard(EtcdSession *session) {
   if (reply == NULL)
     return;
   etcd_mirror_reach(session->mirror, G_MAXINT64);
-  if (reply->outcome != ETCD_OK)
+  if (reply->outcome == ETCD_NO_SPACE && session->id != 0 &&
+      !BROKEN(etcd_full_fence_ends_session)) {
+    session->full_us = session->guard_future->sent_us;
+    etcd_await_ok(&session->guard_future);
+  } else if (reply->outcome != ETCD_OK) {
     etcd_session_end(session);
-  else if (!reply->succeeded && etcd_may_repeat(session->guard_future))
+  } else if (!reply->succeeded && etcd_may_repeat(session->guard_future)) {
     etcd_drop(&session->guard_future);
+  }
 }
 
 static void joined(EtcdSession *session) {
@@ -203,6 +208,7 @@ void etcd_session_follow(EtcdSession *session) {
     if (session->id == 0)
       joined(session);
     session->epoch = etcd_counter_read(guard->value);
+    session->full_us = 0;
     etcd_drop(&session->guard_future);
   }
 }

@@ -12,6 +12,8 @@
  *   guard is gone. The host then starts a new session.
  * - L5. A host renews its lease only while its mirror keeps up with etcd, because other hosts
  *   may be waiting for its acknowledgements.
+ * - L6. A host never ends an established session because etcd is full, since that would release
+ *   its file locks.
  *
  * Threading: only the environment's thread (env.h) may call these functions, and none of them
  * blocks. Any thread may read `valid_until_us`.
@@ -32,8 +34,8 @@ typedef struct {
   guint64 id;
   guint64 epoch;
   _Atomic gint64 valid_until_us;
-  /* Time at which etcd last refused a lease for lack of space, or 0 if etcd has granted a lease
-   * since. */
+  /* Time at which etcd last refused a lease or a new epoch for lack of space, or 0 if the session
+   * has made progress since. */
   gint64 full_us;
   /* The host is mounted read-only. It then takes the highest free clock ID instead of the lowest,
    * because the host with the lowest one collects garbage. The session's owner sets this field. */

@@ -38,10 +38,14 @@ G_BEGIN_DECLS
 #define ETCD_READ_LEASES "fs/h/read/"
 /* Maps a SESSION to the revision up to which it has acknowledged commits. */
 #define ETCD_ACKS "fs/h/ack/"
-/* Maps NUMBER/SESSION to the session's locks on the file with that number. */
+/* Maps NUMBER/HOST to the host's locks on the file with that number. HOST is the ID of the host's
+ * first session. The key outlives the session that its value names (see coherence/locks.h). */
 #define ETCD_LOCKS "fs/h/lock/"
 /* A key NUMBER/SESSION shows that the session runs the file with that number as a program. */
 #define ETCD_PROGRAMS "fs/h/run/"
+/* Maps NUMBER/SERIAL/SESSION to a lock that a request is waiting for (see
+ * coherence/lock_queue.h). */
+#define ETCD_LOCK_WAITERS "fs/h/wait/"
 /* A key HASH/SESSION shows that the session has had write conflicts on the file whose key has
  * that hash, and is waiting for its turn to write (see coherence/fairness.h). */
 #define ETCD_TURNS "fs/h/turn/"

@@ -93,12 +93,16 @@ void etcd_call_progress(EtcdCall *call) {
   extend(call, &now_us);
 }
 
-gboolean etcd_call_may_show(EtcdCall *call, gint64 revision) {
+void etcd_call_progress_while_in_touch(EtcdCall *call) {
   EtcdHost *host = call->host;
-  if (etcd_is_visible(&host->visibility, revision))
-    return TRUE;
   if (etcd_mirror_confirm(&host->mirror, host->stepped_us - timeout_us(call) / 4))
     etcd_call_progress(call);
+}
+
+gboolean etcd_call_may_show(EtcdCall *call, gint64 revision) {
+  if (etcd_is_visible(&call->host->visibility, revision))
+    return TRUE;
+  etcd_call_progress_while_in_touch(call);
   return FALSE;
 }
 

@@ -2,15 +2,15 @@
  * calls share.
  *
  * The host runs the step function of each call, in order of arrival, after every reply, watch
- * event and timer tick. Every request is answered by its deadline. A call that has sent a commit
- * continues after that until the outcome is known.
+ * event and timer tick. Every request is answered by its deadline, which progress extends. A call
+ * that has sent a commit continues after that until the outcome is known.
  *
  * Threading: only the environment's thread (env.h) may call these functions. None of them
  * blocks.
  */
 #pragma once
 
-#include "cluster/etcd/coherence/locks.h"
+#include "cluster/etcd/coherence/lock_queue.h"
 #include "cluster/etcd/coherence/programs.h"
 #include "cluster/etcd/coherence/read_leases.h"
 #include "cluster/etcd/coherence/visibility.h"
@@ -37,6 +37,7 @@ struct EtcdHost {
   EtcdReadLeases read_leases;
   EtcdLocks locks;
   EtcdPrograms programs;
+  EtcdLockQueue lock_queue;
   /* The components in values/ and gc/, which cache and collect the data of large values. */
   EtcdCache chunks;
   EtcdPins pins;
@@ -104,6 +105,9 @@ void etcd_call_answer(EtcdCall *call, QfsStatus status);
 /* Restarts the deadline of a call that has made progress, and of the calls queued to write the
  * same key. */
 void etcd_call_progress(EtcdCall *call);
+/* Like etcd_call_progress, but only as long as etcd responds. This is for a call that waits for
+ * something other than etcd. */
+void etcd_call_progress_while_in_touch(EtcdCall *call);
 /* Returns TRUE if the answer to a request may reveal the commits up to `revision`, because all
  * hosts with read leases have acknowledged those commits. As long as etcd responds, a request
  * that waits for this does not time out, since an unresponsive host eventually loses its lease. */
@@ -117,8 +121,8 @@ gboolean etcd_call_may_overwrite(EtcdCall *call, guint64 number);
 gboolean etcd_call_is_first(EtcdCall *call);
 /* Removes the call from its key's queue of writers, if it is queued. */
 void etcd_call_leave_queue(EtcdCall *call);
-/* Returns TRUE if the call may send a commit now. If etcd is too full to grant a session,
- * answers the request with QFS_NO_SPACE. */
+/* Returns TRUE if the call may send a commit now. If etcd is too full to grant or fence a
+ * session, answers the request with QFS_NO_SPACE. */
 gboolean etcd_call_may_commit(EtcdCall *call);
 
 /* Returns a borrowed record that describes the chunks uploaded so far for `object`, a large

@@ -1,16 +1,17 @@
 /* lock.c - serves LOCK requests, which acquire, test and release file locks (coherence/locks.h). */
 #include "cluster/etcd/requests/call.h"
 
-#define WAIT_US 200000
+/* A request that does not wait for held locks still waits this long for a lock that is marked as
+ * closing. The limit matters if the holder keeps closing descriptors, or has died. */
+#define CLOSING_WAIT_US (2 * G_USEC_PER_SEC)
+
+/* ---- Acquiring a lock ---- */
 
 typedef struct {
   EtcdCall call;
-  guint64 number;
-  gint64 wait_until_us;
-  gboolean has_begun;
+  EtcdLockWaiter waiter;
+  gint64 closing_until_us; /* When the wait for a closing lock ends, or 0 before it has begun. */
 } Lock;
-
-/* ---- Acquiring a lock ---- */
 
 /* Polls the commit that writes a file lock to etcd, and returns TRUE if the request must try
  * again. The lock is granted only if this host has received the commit's watch events. If the
@@ -21,28 +22,74 @@ static gboolean await_commit(Lock *lock) {
   if (!etcd_commit_await(call->commit, &status))
     return FALSE;
   const gboolean grants = call->commit->events != NULL && call->request != NULL;
+  const gboolean is_uncertain = status == QFS_OK || status == QFS_UNKNOWN;
   call->host->conflicts += call->commit->conflicted;
+  /* Without a place in the queue, a distant host could lose every race for a free lock. */
+  if (call->commit->conflicted && call->request != NULL)
+    etcd_lock_queue_join(&call->host->lock_queue, &lock->waiter);
   g_clear_pointer(&call->commit, etcd_commit_free);
-  etcd_locks_end_taking(&call->host->locks, lock->number, grants ? &call->request->lock : NULL);
+  etcd_locks_end_taking(&call->host->locks, lock->waiter.number, &lock->waiter.wanted,
+                        grants         ? ETCD_TAKING_GRANTED
+                        : is_uncertain ? ETCD_TAKING_UNCERTAIN
+                                       : ETCD_TAKING_FAILED);
   if (grants || status == QFS_NO_SPACE || status == QFS_TOO_BIG)
     etcd_call_answer(call, status);
   return call->request != NULL;
 }
 
-static void refuse(Lock *lock, const QfsLock *other) {
+static gboolean is_interrupted(const QfsRequest *request) {
+  return request->is_interrupted != NULL && g_atomic_int_get(request->is_interrupted);
+}
+
+/* Returns TRUE if a request without QFS_LOCK_WAIT has waited long enough for a closing lock. */
+static gboolean has_awaited_closing(Lock *lock) {
+  EtcdHost *host = lock->call.host;
+  const gint64 now_us = etcd_now_us(&host->io);
+  if (lock->closing_until_us == 0)
+    lock->closing_until_us = now_us + CLOSING_WAIT_US;
+  if (now_us < lock->closing_until_us)
+    etcd_call_progress(&lock->call);
+  return now_us >= lock->closing_until_us &&
+         etcd_mirror_confirm(&host->mirror, lock->closing_until_us);
+}
+
+static void wait_or_refuse(Lock *lock, EtcdLockState state, const QfsLock *other) {
   EtcdCall *call = &lock->call;
   QfsRequest *request = call->request;
+  const gboolean waits = (request->flags & QFS_LOCK_WAIT) != 0;
   /* Release the owner's existing lock first, as flock(2) does. Otherwise two processes that
    * upgrade their shared locks would deadlock. */
   if (request->lock.is_flock && !(request->flags & QFS_LOCK_TEST))
-    etcd_locks_release(&call->host->locks, lock->number, &request->lock);
+    etcd_locks_release(&call->host->locks, request->number, &request->lock);
+  if (waits)
+    etcd_lock_queue_join(&call->host->lock_queue, &lock->waiter);
   if (!etcd_mirror_confirm(&call->host->mirror, call->since_us))
     return;
-  etcd_call_progress(call);
-  if (etcd_now_us(&call->host->io) < lock->wait_until_us)
+  if (waits) {
+    etcd_call_progress(call);
+  } else if (state == ETCD_LOCK_HELD || has_awaited_closing(lock)) {
+    request->lock = *other;
+    etcd_call_answer(call, QFS_BUSY);
+  }
+}
+
+static void take_in_turn(Lock *lock) {
+  EtcdCall *call = &lock->call;
+  EtcdHost *host = call->host;
+  EtcdLockWaiter *waiter = &lock->waiter;
+  if (!etcd_call_may_commit(call))
     return;
-  request->lock = *other;
-  etcd_call_answer(call, QFS_BUSY);
+  const gboolean is_first = etcd_lock_queue_is_first(&host->lock_queue, waiter);
+  if (!is_first && is_interrupted(call->request)) {
+    etcd_call_answer(call, QFS_BUSY);
+  } else if (!is_first) {
+    etcd_lock_queue_join(&host->lock_queue, waiter);
+    etcd_call_progress_while_in_touch(call);
+  } else if (etcd_locks_prepare_taking(&host->locks, waiter->number, &waiter->wanted)) {
+    EtcdTxn *txn = etcd_txn_new();
+    etcd_lock_queue_add_to(&host->lock_queue, waiter, txn);
+    call->commit = etcd_locks_begin_taking(&host->locks, waiter->number, &waiter->wanted, txn);
+  }
 }
 
 static void step_lock(EtcdCall *call) {
@@ -51,34 +98,52 @@ static void step_lock(EtcdCall *call) {
   if (call->commit != NULL && !await_commit(lock))
     return;
   const QfsRequest *request = call->request;
-  if (!lock->has_begun && (request->flags & QFS_LOCK_WAIT))
-    lock->wait_until_us = etcd_now_us(&call->host->io) + WAIT_US;
-  lock->has_begun = TRUE;
-  lock->number = request->number;
+  lock->waiter.number = request->number;
+  lock->waiter.wanted = request->lock;
   QfsLock other;
-  if (etcd_locks_is_lost(locks, lock->number)) {
+  const EtcdLockState state =
+      etcd_locks_conflict(locks, request->number, &request->lock, TRUE, &other);
+  if (etcd_locks_is_lost(locks, request->number))
     etcd_call_answer(call, QFS_IO);
-  } else if (etcd_locks_conflict(locks, lock->number, &request->lock, &other)) {
-    refuse(lock, &other);
-  } else if (request->flags & QFS_LOCK_TEST) {
-    if (etcd_mirror_confirm(&call->host->mirror, call->since_us))
-      etcd_call_answer(call, QFS_OK);
-  } else if (etcd_call_may_commit(call) && etcd_locks_may_take(locks, lock->number)) {
-    call->commit = etcd_locks_begin_taking(locks, lock->number, &request->lock);
-  }
-}
-
-const EtcdCallKind etcd_call_lock = {sizeof(Lock), step_lock, NULL};
-
-/* ---- Releasing a lock ---- */
-
-static void step_unlock(EtcdCall *call) {
-  Lock *lock = (Lock *)call;
-  EtcdLocks *locks = &call->host->locks;
-  const QfsRequest *request = call->request;
-  lock->has_begun = lock->has_begun || etcd_locks_release(locks, request->number, &request->lock);
-  if (!lock->has_begun || etcd_locks_releases_are_published(locks, request->number))
+  else if (state != ETCD_LOCK_FREE && is_interrupted(request))
+    etcd_call_answer(call, QFS_BUSY);
+  else if (state != ETCD_LOCK_FREE)
+    wait_or_refuse(lock, state, &other);
+  else if (!(request->flags & QFS_LOCK_TEST))
+    take_in_turn(lock);
+  else if (etcd_mirror_confirm(&call->host->mirror, call->since_us))
     etcd_call_answer(call, QFS_OK);
 }
 
-const EtcdCallKind etcd_call_unlock = {sizeof(Lock), step_unlock, NULL};
+static void clear_lock(EtcdCall *call) {
+  etcd_lock_queue_leave(&call->host->lock_queue, &((Lock *)call)->waiter);
+}
+
+const EtcdCallKind etcd_call_lock = {sizeof(Lock), step_lock, clear_lock};
+
+/* ---- Releasing a lock, or announcing that a release may follow ---- */
+
+typedef struct {
+  EtcdCall call;
+  gboolean has_released;
+} Unlock;
+
+static void step_unlock(EtcdCall *call) {
+  Unlock *unlock = (Unlock *)call;
+  EtcdHost *host = call->host;
+  const QfsRequest *request = call->request;
+  gboolean has_news;
+  if (request->flags & QFS_LOCK_CLOSING) {
+    /* The mark is renewed at each step, so that its time counts from the answer. A host that is
+     * out of touch with etcd does not delay every close(2). */
+    etcd_locks_mark_closing(&host->locks, request->number);
+    has_news = host->stepped_us < host->session.valid_until_us;
+  } else {
+    has_news = unlock->has_released =
+        unlock->has_released || etcd_locks_release(&host->locks, request->number, &request->lock);
+  }
+  if (!has_news || etcd_locks_are_flushed(&host->locks, request->number))
+    etcd_call_answer(call, QFS_OK);
+}
+
+const EtcdCallKind etcd_call_unlock = {sizeof(Unlock), step_unlock, NULL};

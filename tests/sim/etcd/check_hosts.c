@@ -20,6 +20,7 @@
  */
 #include "world.h"
 
+#include "cluster/etcd/coherence/lock_list.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/values/chunk_map.h"
 #include "cluster/files/files.h"
@@ -223,14 +224,27 @@ static gboolean is_of(const World *world, const Host *host, const char *key, gin
   return FALSE;
 }
 
-static void judge_lock(const World *world, Client *client, gint64 revision) {
-  const EtcdKey table = etcd_table(ETCD_LOCKS, client->locked);
-  g_assert_cmpuint(count_rows(world, table.text, revision), ==, 1);
-  for (; client->locked_at < revision; client->locked_at++) {
-    g_autoptr(GArray) rows = server_rows(world->server, table.text, client->locked_at);
-    g_assert_true(rows->len == 0 || is_of(world, client->host, g_array_index(rows, EtcdRow, 0).key,
-                                          client->locked_at));
+/* Returns the number of sessions that hold locks on the file `number` at `revision`. If `stranger_to`
+ * is not NULL, the sessions of that host are not counted. */
+static guint count_holders(const World *world, guint64 number, gint64 revision,
+                           const Host *stranger_to) {
+  g_autoptr(GArray) rows =
+      server_rows(world->server, etcd_table(ETCD_LOCKS, number).text, revision);
+  guint count = 0;
+  for (guint i = 0; i < rows->len; i++) {
+    EtcdLockHeader header;
+    g_array_unref(etcd_lock_list_decode(g_array_index(rows, EtcdRow, i).value, &header));
+    const EtcdKey guard = etcd_key(ETCD_GUARDS, header.session);
+    count += server_value(world->server, guard.text, revision) != NULL &&
+             (stranger_to == NULL || !is_of(world, stranger_to, guard.text, revision));
   }
+  return count;
+}
+
+static void judge_lock(const World *world, Client *client, gint64 revision) {
+  g_assert_cmpuint(count_holders(world, client->locked, revision, NULL), ==, 1);
+  for (; client->locked_at <= revision; client->locked_at++)
+    g_assert_cmpuint(count_holders(world, client->locked, client->locked_at, client->host), ==, 0);
 }
 
 /* Returns the number of announcements of the program `number` at `revision`: those of `host` if
@@ -312,7 +326,7 @@ void judge_revision(World *world, gint64 revision) {
   for (guint i = 0; op == NULL && i < events->len; i++)
     judge_collected(world, &g_array_index(events, EtcdRow, i));
   for (guint file = 1; op == NULL && head != NULL && file <= LOCKED_FILES; file++)
-    g_assert_cmpuint(count_rows(world, etcd_table(ETCD_LOCKS, file).text, revision), <=, 1);
+    g_assert_cmpuint(count_holders(world, file, revision, NULL), <=, 1);
 }
 
 /* ---- answers ---- */

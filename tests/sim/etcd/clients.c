@@ -186,7 +186,7 @@ static QfsRequest *draw_request(Client *client, Action action) {
       [RENAME] = {QFS_REQUEST_RENAME, 0},
       [EXCHANGE] = {QFS_REQUEST_RENAME, QFS_RENAME_EXCHANGE},
       [LINK] = {QFS_REQUEST_LINK, 0},
-      [LOCK] = {QFS_REQUEST_LOCK, QFS_LOCK_WAIT},
+      [LOCK] = {QFS_REQUEST_LOCK, 0},
       [KEEP] = {QFS_REQUEST_KEEP, 0},
       [GC] = {QFS_REQUEST_GC, 0},
       [RUN] = {QFS_REQUEST_PROGRAM, QFS_PROGRAM_START},
@@ -259,6 +259,7 @@ static gboolean fit_lock(Client *client, QfsRequest *request) {
   request->number = takes ? 1 + sim_random_below(random_of(client), LOCKED_FILES) : client->locked;
   request->lock = (QfsLock){takes ? QFS_LOCK_EXCLUSIVE : QFS_LOCK_NONE,
                             .owner = (guint64)(client - client->host->clients)};
+  request->flags = takes && sim_random_percent(random_of(client), 30) ? QFS_LOCK_WAIT : 0;
   client->locked = takes ? request->number : 0;
   client->locked_at = 0;
   return TRUE;

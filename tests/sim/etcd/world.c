@@ -269,5 +269,6 @@ static void test_mix(gconstpointer data) {
 void directed_etcd_add(void) {
   for (guint i = 0; i < G_N_ELEMENTS(mixes); i++)
     harness_add_with_data(mixes[i].path, &mixes[i], test_mix);
+  locks_add();
   restores_add();
 }

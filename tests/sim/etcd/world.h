@@ -4,6 +4,7 @@
  *   clients.c   the programs on the hosts, with their requests and caches
  *   network.c   the engine's env.h, with delays, lost messages and watches
  *   operator.c  worlds without random clients, for scenarios that drive the hosts step by step
+ *   locks.c     scenarios for file locks
  *   restores.c  scenarios with restored copies of etcd
  *   check_hosts.c     the invariants
  *
@@ -141,7 +142,8 @@ void network_spread(World *world);
 /* Ends the host's watch and reports `outcome` to its callback. */
 void network_end_watch(Host *host, EtcdOutcome outcome);
 
-/* Registers the scenarios of restores.c. */
+/* These functions register the scenarios of the files with the same names. */
+void locks_add(void);
 void restores_add(void);
 
 /* ---- Functions of clients.c ---- */

@@ -1,0 +1,114 @@
+#!/usr/bin/env python3
+"""File locks across two hosts: etcd_locks.py CASE DIRECTORY OTHER_DIRECTORY [ARGUMENT...].
+
+Both directories are the same directory of one store, seen through two mounts. The exit status is 0 if the case passes.
+"""
+import fcntl
+import json
+import os
+import struct
+import subprocess
+import sys
+import threading
+import time
+
+PATIENCE_S = 120
+
+
+def wait_until(condition):
+    deadline = time.monotonic() + PATIENCE_S
+    while not condition():
+        assert time.monotonic() < deadline, "the condition was not reached"
+        time.sleep(0.01)
+
+
+def try_flock(fd):
+    fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+
+def try_ofd(fd):
+    fcntl.fcntl(fd, fcntl.F_OFD_SETLK, struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, 0, 0, 0))
+
+
+def closes(here, there, count):
+    """A lock that ends with close(2) is free for the next contender, on either host, as soon as close has returned."""
+    refused = 0
+    for lock in (try_flock, try_ofd):
+        paths = [f"{top}/closed-{lock.__name__}" for top in (here, there, there, here)]
+        open(paths[0], "w").close()
+        holder = os.open(paths[0], os.O_RDWR)
+        lock(holder)
+        for turn in range(int(count) // 2):
+            contender = os.open(paths[(turn + 1) % len(paths)], os.O_RDWR)
+            os.close(holder)
+            holder = contender
+            try:
+                lock(contender)
+            except BlockingIOError:
+                refused += 1
+        os.close(holder)
+    assert refused == 0, f"{refused} of {count} contenders were refused"
+
+
+def duplicate(here, there):
+    """Closing a duplicate of the descriptor does not release an flock or OFD lock."""
+    for lock in (try_flock, try_ofd):
+        with open(f"{here}/duplicated", "w") as holder, open(f"{there}/duplicated", "w") as contender:
+            lock(holder)
+            os.close(os.dup(holder.fileno()))
+            try:
+                lock(contender)
+            except BlockingIOError:
+                continue
+            raise AssertionError(f"{lock.__name__} got a lock that is still held")
+
+
+def cached(here, there):
+    """A POSIX lock that was set through a descriptor with cached pages ends with its process. `here` has read_leases."""
+    def holds_lease():
+        with open(f"{here}/cached") as file:
+            file.read()
+        with open(f"{here}/.quorumfs/status.json") as status:
+            return any(host["this"] and host["read_leases"] > 0 for host in json.load(status)["hosts"])
+
+    with open(f"{there}/cached", "w") as file:
+        file.write("short")
+    wait_until(holds_lease)
+    ended, running = os.pipe()
+    if os.fork() == 0:
+        fcntl.lockf(os.open(f"{here}/cached", os.O_RDONLY), fcntl.LOCK_SH)
+        if os.fork() == 0:  # This process inherits the descriptor but not the lock.
+            os.close(running)
+            os.read(ended, 1)
+        os._exit(0)
+    assert os.wait()[1] == 0
+    with open(f"{there}/cached", "r+") as file:
+        fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+
+def order(here, there, *list_waiters):
+    """Waiters get the lock in the order of their arrival. The command `list_waiters` prints a word for each waiter."""
+    def has_waiters(count):
+        return len(subprocess.check_output(list_waiters).split()) == count
+
+    def wait(top, number):
+        with open(f"{top}/queue", "w") as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            served.append(number)
+
+    served, threads = [], []
+    with open(f"{here}/queue", "w") as holder:
+        fcntl.flock(holder, fcntl.LOCK_EX)
+        for number, top in enumerate((there, here, there, there, here, there)):
+            threads.append(threading.Thread(target=wait, args=(top, number), daemon=True))
+            threads[-1].start()
+            wait_until(lambda: has_waiters(len(threads)))
+        fcntl.flock(holder, fcntl.LOCK_UN)
+        fcntl.flock(holder, fcntl.LOCK_EX)
+        assert served == list(range(len(threads))), f"the order was {served}"
+    for thread in threads:
+        thread.join()
+
+
+if __name__ == "__main__":
+    {case.__name__: case for case in (closes, duplicate, cached, order)}[sys.argv[1]](*sys.argv[2:])
