@@ -174,7 +174,7 @@ typedef struct {
   guint stale_reads_ms;
   /* Time to live of the etcd lease. A host that is silent for this long loses its session. */
   guint lease_s;
-  /* Minimum time for which unreferenced file data is kept before it is deleted. */
+  /* Time for which unreferenced file data is kept, unless etcd needs the space. */
   guint garbage_delay_s;
   /* How long etcd's revision history is kept. If 0, the mounts do not compact it. */
   guint compact_s;

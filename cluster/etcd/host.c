@@ -40,7 +40,7 @@ static void step_parts(EtcdHost *host) {
   if (has_joined(host))
     etcd_ownership_step(&host->ownership);
   if (!host->config->is_read_only || BROKEN(etcd_read_only_host_collects))
-    etcd_collector_step(&host->collector, host->low_on_space);
+    etcd_collector_step(&host->collector, &host->space);
 }
 
 static void stop_if_lost(EtcdHost *host) {
@@ -68,8 +68,9 @@ static void step(gpointer data) {
   stop_if_lost(host);
 }
 
-void etcd_host_tick(EtcdHost *host, gboolean low_on_space) {
-  host->low_on_space = low_on_space;
+void etcd_host_tick(EtcdHost *host) {
+  if (!host->is_closed)
+    etcd_space_step(&host->space);
   step(host);
 }
 
@@ -225,6 +226,7 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignF
                        MAX((gint64)config->timeout_ms * 500, G_USEC_PER_SEC));
   etcd_cache_init(&host->chunks, env->cache_bytes);
   etcd_pins_init(&host->pins, &host->session);
+  etcd_space_init(&host->space, &host->mirror);
   etcd_collector_init(&host->collector, &host->commits, config);
   etcd_ownership_init(&host->ownership, &host->mirror, config);
   return host;

@@ -37,9 +37,8 @@ void etcd_host_note_copy(EtcdHost *host, gint64 owner_revision);
 /* Returns TRUE if the bucket records that this host's etcd owns it, so that the host may delete
  * objects. */
 gboolean etcd_host_owns_bucket(const EtcdHost *host);
-/* Runs the host's timers and step functions. `low_on_space` means that etcd uses more than half of
- * its quota, so its history should be compacted early. */
-void etcd_host_tick(EtcdHost *host, gboolean low_on_space);
+/* Runs the host's timers and step functions. */
+void etcd_host_tick(EtcdHost *host);
 /* Starts a request. Its `done` callback may run before this function returns. */
 void etcd_host_submit(EtcdHost *host, QfsRequest *request);
 /* Releases a large value that was uploaded in advance but will not become the content of a file,
@@ -47,8 +46,8 @@ void etcd_host_submit(EtcdHost *host, QfsRequest *request);
 void etcd_host_discard(EtcdHost *host, QfsObjectId object);
 /* Fills in the host's part of the status: `quorum`, the counters and the garbage collection
  * fields. In status->multihost, which must be allocated, it sets hosts, revision, lease_left_ms,
- * lost_locks, last_fault, lacks_bucket, found_corruption, is_lost, ownership, conflicts, sessions, blobs_collected
- * and compactions. */
+ * lost_locks, last_fault, lacks_bucket, found_corruption, is_lost, ownership, is_nearly_full,
+ * conflicts, sessions, blobs_collected and compactions. */
 void etcd_host_status(EtcdHost *host, QfsEngineStatus *status);
 
 /* Any thread may call the following five functions. They implement the operations of the same

@@ -22,6 +22,7 @@ typedef enum {
   FLAG,           /* An option without a value that sets a gboolean to TRUE. */
   NEGATED_FLAG,   /* An option without a value that sets a gboolean to FALSE. */
   NUMBER,         /* A number, stored as a guint in the unit of the option's range. */
+  SIZE,           /* A number of bytes, stored as a guint64. */
   PATH,           /* A path, made absolute and stored as a char *. */
   NODE_DIRECTORY, /* The path in an option nodeI=, stored in an array of char * at index I - 1. */
   TEXT,           /* A string, stored as a char * without a trailing slash. */
@@ -39,7 +40,7 @@ struct QfsOption {
   /* TRUE if the option selects the store or its layout. Such an option is not added to
    * options->others, the list that is saved for remounting. */
   gboolean describes_store;
-  QfsRange range; /* Valid values of a NUMBER. */
+  QfsRange range; /* Valid values of a NUMBER or a SIZE. */
   /* The option's default in the syntax of -o, or NULL if the default is zero. */
   const char *default_value;
   /* A regular expression that valid values match, and its description for error messages. */
@@ -134,6 +135,9 @@ static const QfsOption table[] = {
      .default_value = "1m", .help = "time before unused chunks of large files are deleted"},
     {"compact", "DURATION", NUMBER, ETCD(compact_s), .range = {QFS_UNIT_SECONDS, 0, MONTH_S},
      .default_value = "5m", .help = "compact etcd revisions older than this; 0: never"},
+    {"etcd_quota", "SIZE", SIZE, ETCD(quota_bytes),
+     .range = {QFS_UNIT_BYTES, 1 << 20, G_GUINT64_CONSTANT(1) << 40},
+     .help = "etcd's quota, if etcd does not report it or reports a higher one"},
 };
 
 GQuark qfs_options_error_quark(void) {
@@ -206,7 +210,7 @@ static gboolean check_value(const QfsOption *option, const char *name, const cha
   return TRUE;
 }
 
-static gboolean set_number(guint *number, const QfsOption *option, const char *value,
+static gboolean set_number(gpointer member, const QfsOption *option, const char *value,
                            GError **error) {
   guint64 parsed;
   if (!qfs_range_parse(&option->range, value, &parsed)) {
@@ -214,7 +218,10 @@ static gboolean set_number(guint *number, const QfsOption *option, const char *v
     return qfs_option_fail(error, "invalid option %s=%s: expected %s", option->name, value,
                            expected);
   }
-  *number = (guint)parsed;
+  if (option->kind == SIZE)
+    *(guint64 *)member = parsed;
+  else
+    *(guint *)member = (guint)parsed;
   return TRUE;
 }
 
@@ -290,6 +297,7 @@ static gboolean set_member(QfsOptions *options, const QfsOption *option, const c
     *(gboolean *)member = option->kind == FLAG;
     break;
   case NUMBER:
+  case SIZE:
     return set_number(member, option, value, error);
   case PATH:
     set_path(member, value);

@@ -7,7 +7,7 @@ _quorumfs_mount_options='store= existing nodes= replicas= node1= timeout= sync n
   inode_cache= nouring log= metrics= ephemeral
   faults engine=embedded engine=etcd allow_other allow_root auto_unmount ro rw noexec nosuid nodev noatime fsname=
   endpoints= prefix= cacert= cert= key= user= password_file= s3= s3_region= s3_cacert=
-  s3_key_file= read_leases stale_reads= lease= gc_delay= compact='
+  s3_key_file= read_leases stale_reads= lease= gc_delay= compact= etcd_quota='
 
 # Completes the last item in a comma-separated list of mount options.
 _quorumfs_complete_mount_options() {

@@ -63,9 +63,10 @@ gboolean qfs_fs_may_write(QfsFs *fs) {
       has_ample_space = has_ample_space && node->replica.disk_free >= AMPLE_SPACE_BYTES;
   }
   g_atomic_int_set(&fs->has_ample_space, has_ample_space);
-  g_atomic_int_set(&fs->low_on_space, status->multihost != NULL
-                                          ? status->multihost->is_full
-                                          : full > status->replicas - status->write_quorum);
+  g_atomic_int_set(&fs->low_on_space,
+                   status->multihost != NULL
+                       ? status->multihost->is_full || status->multihost->is_nearly_full
+                       : full > status->replicas - status->write_quorum);
   qfs_engine_status_free(status);
   if (quorum) {
     g_mutex_lock(&fs->calls_lock);

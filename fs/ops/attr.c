@@ -698,7 +698,6 @@ static void op_readlink(fuse_req_t req, fuse_ino_t ino) {
 
 /* --- STATFS --- */
 
-#define ETCD_QUOTA_DEFAULT (G_GUINT64_CONSTANT(2) << 30)
 #define ETCD_FILE_BYTES 1024 /* Approximate space that a small file takes in etcd. */
 /* Capacity reported for an S3 object store, which has no known size. */
 #define BUCKET_BYTES (G_GUINT64_CONSTANT(1) << 50)
@@ -738,9 +737,10 @@ static void sum_disks(const QfsEngineStatus *status, struct statvfs *st) {
 /* Computes the capacity of a multi-host store. The etcd quota limits the number of files, and
  * also their total size if there is no object store. */
 static void sum_etcd(const QfsMultihostStatus *status, gboolean has_bucket, struct statvfs *st) {
-  const guint64 quota = status->quota_bytes != 0 ? status->quota_bytes : ETCD_QUOTA_DEFAULT;
-  const guint64 left = status->is_full ? 0 : quota - MIN(quota, status->db_used_bytes);
-  const guint64 bucket = has_bucket && !status->is_full ? BUCKET_BYTES : 0;
+  const guint64 quota = status->quota_bytes != 0 ? status->quota_bytes : QFS_ETCD_QUOTA_DEFAULT;
+  const guint64 usable = quota / 100 * QFS_ETCD_REFUSE_PERCENT;
+  const guint64 left = status->is_full ? 0 : usable - MIN(usable, status->db_used_bytes);
+  const guint64 bucket = has_bucket && left > 0 ? BUCKET_BYTES : 0;
   st->f_bsize = st->f_frsize = 4096;
   st->f_blocks = (quota + bucket) / st->f_frsize;
   st->f_bfree = st->f_bavail = (left + bucket) / st->f_frsize;

@@ -18,7 +18,7 @@ const char *qfs_failure_explain_multihost(int error) {
   case EIO:
     return "etcd or the object store failed, or this host lost a lock; see 'quorumfs status'";
   case ENOSPC:
-    return "etcd has reached its quota, or the object store is full; see 'quorumfs status'";
+    return "etcd is at or near its quota, or the object store is full; see 'quorumfs status'";
   case EFBIG:
     return "files are limited to 8 MiB unless the store is mounted with an object store (-o "
            "s3=URL)";
@@ -43,6 +43,9 @@ static char *find_cause(const QfsMultihostStatus *multihost, QfsStatus status) {
   if (status == QFS_IO && multihost->lost_locks > 0)
     return g_strdup(
         "this host lost a file lock and refuses writes until the program that held it releases it");
+  if (status == QFS_NO_SPACE && multihost->is_nearly_full && !multihost->is_full)
+    return g_strdup("etcd is nearly full, and the rest of its quota is reserved; delete files, and "
+                    "writes resume when their space has been collected");
   if (status == QFS_NO_SPACE && (multihost->is_full || multihost->bucket_fault == NULL)) {
     g_autofree char *recipe = qfs_failure_space_commands(multihost);
     return g_strconcat("etcd has reached its quota; to free space, run: ", recipe, NULL);

@@ -39,6 +39,7 @@ mount_tests = {
   'etcd_mounting': {'tier': 'full'},
   'etcd_open': {'tier': 'full'},
   'etcd_restore': {'tier': 'full', 'soak': ['DRILLS=all']},
+  'etcd_quota': {'tier': 'full'},
   'etcd_status': {'tier': 'system'},
   'etcd_values': {'tier': 'full', 'soak': []},
   'events': {'tier': 'full'},

@@ -264,7 +264,8 @@ static void test_etcd_remembered(void) {
   g_autoptr(QfsOptions) given =
       parse(ETCD "prefix=/kv/,cacert=/a,cert=/b,key=c,user=d,password_file=/e,s3=s3+https://f/"
                  "g/h,s3_region=i,s3_cacert=/j,s3_key_file=/"
-                 "k,read_leases,stale_reads=1,lease=2,gc_delay=3,compact=4,relatime");
+                 "k,read_leases,stale_reads=1,lease=2,gc_delay=3,compact=4,relatime,"
+                 "etcd_quota=8G");
   g_autofree char *list = qfs_options_others(given), *key = g_canonicalize_filename("c", NULL);
   g_autoptr(QfsOptions) options = parse(list);
   const QfsEtcdConfig *etcd = &options->engine.etcd;
@@ -275,6 +276,7 @@ static void test_etcd_remembered(void) {
       etcd->garbage_delay_s, etcd->compact_s);
   g_assert_cmpstr(all, ==, "/kv /a /b d /e s3+https://f/g/h i /j /k 1 1 2 3 4");
   g_assert_cmpstr(etcd->key, ==, key);
+  g_assert_cmpuint(etcd->quota_bytes, ==, G_GUINT64_CONSTANT(8) << 30);
   g_assert_null(strstr(list, "key=c"));
   g_assert_false(qfs_options_has_fuse(options, "noatime"));
 }

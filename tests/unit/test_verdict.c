@@ -556,10 +556,16 @@ static void test_etcd_store(void) {
                  "stop or restart the programs that held the lost locks; .quorumfs/log lists those "
                  "that have had an error");
   status = shared();
-  status->multihost->db_bytes = 85;
+  status->multihost->is_nearly_full = TRUE;
+  assert_verdict(status, CONTROL_CANNOT_WRITE,
+                 "etcd uses more than 80% of its quota, so only deletions are accepted",
+                 "delete files and run 'quorumfs gc', or restart the etcd members with a higher "
+                 "--quota-backend-bytes");
+  status = shared();
+  status->multihost->db_bytes = 96;
   status->multihost->quota_bytes = 100;
   status->multihost->revision = 7;
-  assert_verdict(status, CONTROL_DEGRADED, "etcd uses 85% of its quota",
+  assert_verdict(status, CONTROL_DEGRADED, "etcd uses 96% of its quota",
                  "free up space in etcd with: etcdctl compact --physical 7; etcdctl defrag "
                  "--cluster && etcdctl alarm disarm|if etcd has authentication enabled, run those "
                  "commands as its root user|if that frees too little space, restart the etcd "

@@ -34,6 +34,8 @@ static void set_version(Member *member, const char *text) {
 static void on_metrics(const HttpResult *result, gpointer data) {
   Member *member = data;
   member->metrics = NULL;
+  if (member->hides_status)
+    member->measured_us = 0;
   if (result->status != 200)
     return;
   const char *text = g_bytes_get_data(result->body, NULL);
@@ -45,6 +47,7 @@ static void on_metrics(const HttpResult *result, gpointer data) {
   }
   member->db_bytes = gauge(text, "etcd_mvcc_db_total_size_in_bytes");
   member->db_used_bytes = gauge(text, "etcd_mvcc_db_total_size_in_use_in_bytes");
+  member->measured_us = member->db_used_bytes != 0 ? qfs_boottime_us() : 0;
   member->is_leader = gauge(text, "etcd_server_is_leader") != 0;
   const char *version = strstr(text, "{server_version=\"");
   if (version != NULL)
@@ -62,7 +65,8 @@ static void ask_metrics(Member *member) {
   curl_easy_setopt(easy, CURLOPT_SSLKEY, config->key);
   curl_easy_setopt(easy, CURLOPT_PROXY, "");
   curl_easy_setopt(easy, CURLOPT_FORBID_REUSE, 1L);
-  member->metrics_due_us = qfs_boottime_us() + METRICS_US;
+  member->metrics_asked_us = qfs_boottime_us();
+  member->metrics_due_us = member->metrics_asked_us + METRICS_US;
   member->metrics = http_start(member->shared->http, easy, NULL, on_metrics, member);
 }
 
@@ -177,6 +181,7 @@ static void on_status(const GrpcResult *result, gpointer data) {
   member->is_leader = status->leader == status->header->member_id;
   member->db_bytes = status->db_size;
   member->db_used_bytes = status->db_size_in_use;
+  member->measured_us = qfs_boottime_us();
   member->is_full = FALSE;
   for (gsize i = 0; i < status->n_errors; i++)
     member->is_full |= strstr(status->errors[i], "NOSPACE") != NULL;
@@ -279,6 +284,18 @@ void member_tick(Member *member, guint tick_ms, gboolean hurry) {
       grpc_channel_close(member->channel, NO_ANSWER);
   }
   member->received = received;
+}
+
+void member_measure(Member *member, gint64 age_max_us) {
+  const gint64 now_us = qfs_boottime_us();
+  if (member->state != MEMBER_UP)
+    return;
+  if (!member->hides_status && member->probe == NULL && now_us - member->probed_us >= age_max_us) {
+    probe(member);
+  } else if (member->hides_status && now_us - member->metrics_asked_us >= age_max_us) {
+    member->metrics_due_us = 0;
+    ask_metrics(member);
+  }
 }
 
 void member_recheck_permissions(Member *member) {

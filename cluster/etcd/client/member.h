@@ -84,7 +84,7 @@ typedef struct {
   /* Number of probes that other members have answered while this member was silent. */
   guint overtaken;
   HttpTransfer *metrics;
-  gint64 metrics_due_us;
+  gint64 metrics_asked_us, metrics_due_us;
   MemberQuery listing, alarms;
 
   guint64 term, answer_us;
@@ -95,6 +95,7 @@ typedef struct {
   char *version;
   guint voters; /* Number of voting members in the cluster, or 0 if unknown. */
   guint64 db_bytes, db_used_bytes, quota_bytes;
+  gint64 measured_us; /* When the member last reported its size, or 0 if it does not. */
 } Member;
 
 /* Creates a member and starts connecting to it. `shared` and `endpoint` are borrowed. Returns
@@ -105,6 +106,8 @@ void member_free(Member *member);
 /* Runs the member's timers and sends a probe when one is due. `hurry` means that the cluster
  * seems unhealthy, so probes are sent more often. */
 void member_tick(Member *member, guint tick_ms, gboolean hurry);
+/* Asks a member that is up for its size, unless it has been asked within `age_max_us`. */
+void member_measure(Member *member, gint64 age_max_us);
 /* Records that the etcd member denied permission for a request. The next health probe checks
  * whether the store can still be read. */
 void member_recheck_permissions(Member *member);

@@ -8,6 +8,7 @@
 #pragma once
 
 #include "cluster/etcd/client/member.h"
+#include "cluster/etcd/protocol/env.h"
 
 typedef struct {
   MemberShared shared;
@@ -36,8 +37,8 @@ Member *members_choose(Members *members);
 guint members_count(const Members *members, MemberState state);
 /* Returns a newly allocated line of text that lists the error of each failing member. */
 char *members_explain(const Members *members);
-/* Returns TRUE if etcd uses more than half of its storage quota. */
-gboolean members_are_low_on_space(const Members *members);
+/* Implements `usage` of env.h with the figures of the chosen member and the configured quota. */
+EtcdUsage members_usage(Members *members, gint64 age_max_us);
 /* Fills in the member list, the database sizes, `failovers` and `warning` in the status. Clears
  * `quorum` if the cluster is unavailable or the store is lost. */
 void members_status(const Members *members, QfsEngineStatus *status);

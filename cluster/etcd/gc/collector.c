@@ -3,14 +3,15 @@
 #include "cluster/etcd/gc/collector.h"
 #include "cluster/etcd/coherence/locks.h"
 #include "cluster/etcd/gc/disposal.h"
+#include "cluster/etcd/values/blobs.h"
 #include "storage/broken.h"
 
 #define SECONDS(n) ((gint64)(n) * G_USEC_PER_SEC)
 #define ROUNDS_PER_DELAY 4
 #define DISPOSALS_AT_ONCE 8
-/* Time for which data must have been unused before a manually started collection deletes it.
- * This is several times as long as a host needs to announce in etcd that it still uses the data. */
-#define DELAY_BY_COMMAND_S 3
+/* Time for which data must have been unused before a collection that hurries deletes it. This is
+ * several times as long as a host needs to announce in etcd that it still uses the data. */
+#define HURRIED_DELAY_S 3
 #define LOW_SPACE_HISTORY_S 2
 /* A host that returns within this time finds the locks that no other host has taken. */
 #define ABANDONED_LOCKS_S (24 * 3600)
@@ -63,7 +64,8 @@ static gboolean is_on_duty(const EtcdCollector *collector) {
 
 static gint64 delay_us(const EtcdCollector *collector) {
   const guint delay_s = collector->config->etcd.garbage_delay_s;
-  return SECONDS(collector->command.is_running ? MIN(delay_s, DELAY_BY_COMMAND_S) : delay_s);
+  const gboolean hurries = collector->command.is_running || collector->needs_blob_space;
+  return SECONDS(hurries ? MIN(delay_s, HURRIED_DELAY_S) : delay_s);
 }
 
 static void consider(EtcdCollector *collector, const EtcdRow *row) {
@@ -112,7 +114,13 @@ static void end_round(EtcdCollector *collector) {
   collector->unused_before = collector->unused;
   collector->unused = unused_new();
   collector->is_in_round = FALSE;
-  collector->round_us = etcd_now_us(io_of(collector)) + delay_us(collector) / ROUNDS_PER_DELAY;
+  collector->round_ended_us = etcd_now_us(io_of(collector));
+}
+
+static gboolean is_round_due(const EtcdCollector *collector) {
+  return collector->round_ended_us == 0 ||
+         etcd_now_us(io_of(collector)) >=
+             collector->round_ended_us + delay_us(collector) / ROUNDS_PER_DELAY;
 }
 
 static void begin_round(EtcdCollector *collector) {
@@ -125,7 +133,7 @@ static void collect_garbage(EtcdCollector *collector, gboolean on_duty) {
   if (!collector->is_in_round && !on_duty)
     /* Forget which items were unused, since they may be used while this host is not collecting. */
     g_hash_table_remove_all(collector->unused_before);
-  else if (!collector->is_in_round && etcd_now_us(io_of(collector)) >= collector->round_us)
+  else if (!collector->is_in_round && is_round_due(collector))
     begin_round(collector);
   if (!collector->is_in_round)
     return;
@@ -163,6 +171,17 @@ static void compact(EtcdCollector *collector, gboolean low_on_space) {
   collector->marked_us = etcd_now_us(io);
 }
 
+/* etcd counts the pages that a compaction has freed only after later writes. While no change is
+ * admitted there might be none, so this function makes some. */
+static void touch_database(EtcdCollector *collector) {
+  if (!etcd_is_due(io_of(collector), &collector->touch_us, G_USEC_PER_SEC) ||
+      BROKEN(etcd_freed_space_not_counted))
+    return;
+  EtcdTxn *txn = etcd_txn_new();
+  etcd_put(txn->then, ETCD_TOUCHED, qfs_bytes_none());
+  etcd_post(io_of(collector), txn);
+}
+
 /* ---- Commands, scheduling and status ---- */
 
 void etcd_collector_command(EtcdCollector *collector) {
@@ -172,7 +191,7 @@ void etcd_collector_command(EtcdCollector *collector) {
   collector->command.rounds_left = ROUNDS_PER_DELAY + 2;
   collector->command.blobs_before = collector->blobs;
   collector->command.tombstones_before = collector->tombstones.removed;
-  collector->round_us = 0;
+  collector->round_ended_us = 0;
   etcd_tombstones_begin(&collector->tombstones, G_MAXINT64);
 }
 
@@ -185,13 +204,17 @@ static void end_command(EtcdCollector *collector) {
       collector->tombstones.removed - collector->command.tombstones_before;
 }
 
-void etcd_collector_step(EtcdCollector *collector, gboolean low_on_space) {
+void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space) {
   const guint grace_s =
       (guint)qfs_settings_get(&collector->config->settings, QFS_SETTING_TOMBSTONE_GRACE);
   const gboolean on_duty = is_on_duty(collector);
+  collector->needs_blob_space = etcd_space_is_low(space) && !etcd_has_bucket(io_of(collector)) &&
+                                !BROKEN(etcd_garbage_kept_when_low);
   collect_garbage(collector, on_duty);
   if (on_duty)
-    compact(collector, low_on_space);
+    compact(collector, etcd_space_is_low(space));
+  if (on_duty && etcd_space_is_at_limit(space))
+    touch_database(collector);
   if (!etcd_tombstones_step(&collector->tombstones, collector->commits) || !on_duty)
     return;
   if (collector->command.is_running && collector->command.rounds_left == 0 &&

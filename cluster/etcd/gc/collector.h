@@ -7,7 +7,8 @@
  * Invariant:
  * - G1. Garbage is deleted only after this host has seen it unused for `garbage_delay_s`,
  *   measured by its own clock. Readers on other hosts thus have time to finish or to pin the
- *   data (values/pins.h).
+ *   data (values/pins.h). The delay is cut to a few seconds by a command, and while etcd is low on
+ *   space and holds the blobs itself.
  *
  * Threading: only the environment's thread (env.h) may call these functions. None of them
  * blocks.
@@ -15,6 +16,7 @@
 #pragma once
 
 #include "cluster/engine.h"
+#include "cluster/etcd/gc/space.h"
 #include "cluster/etcd/gc/tombstones.h"
 
 G_BEGIN_DECLS
@@ -26,7 +28,8 @@ typedef struct {
   /* State of the periodic rounds that scan the list of garbage. */
   EtcdScan scan;
   gboolean is_in_round;
-  gint64 round_us;
+  gboolean needs_blob_space; /* etcd is low on space, and there is no object store. */
+  gint64 round_ended_us;
   /* These tables map each item of garbage to the time since which it has been unused. `unused`
    * is filled by the current collection round, and `unused_before` comes from the previous
    * round. */
@@ -39,7 +42,7 @@ typedef struct {
   gint64 tombstones_us;
 
   /* State of the compaction of etcd's history. */
-  gint64 marked_revision, marked_us;
+  gint64 marked_revision, marked_us, touch_us;
   EtcdFuture *compaction;
   guint64 compactions;
 
@@ -57,9 +60,8 @@ typedef struct {
 void etcd_collector_init(EtcdCollector *collector, EtcdCommits *commits,
                          const QfsEngineConfig *config);
 void etcd_collector_clear(EtcdCollector *collector);
-/* Advances garbage collection. `low_on_space` means that etcd uses more than half of its quota, so
- * its history should be compacted early. */
-void etcd_collector_step(EtcdCollector *collector, gboolean low_on_space);
+/* Advances garbage collection, which hurries if `space` is low. */
+void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space);
 /* Starts a collection for QFS_REQUEST_GC. It removes tombstones and abandoned file locks of any
  * age, and other garbage after a delay of at most a few seconds. */
 void etcd_collector_command(EtcdCollector *collector);

@@ -3,5 +3,6 @@ etcd_host_sources += files(
   'disposal.c',
   'ownership.c',
   'scan.c',
+  'space.c',
   'tombstones.c',
 )

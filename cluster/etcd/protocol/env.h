@@ -25,6 +25,13 @@ G_BEGIN_DECLS
  * means that events or their previous values were lost to compaction. */
 typedef void (*EtcdWatchFunc)(EtcdOutcome outcome, const GArray *events, gpointer user_data);
 
+/* A measurement of etcd's database, which all clients of the cluster share. */
+typedef struct {
+  guint64 used_bytes;  /* The size without free pages. It includes the uncompacted history. */
+  guint64 quota_bytes; /* The limit on the size, or 0 if it is unknown. */
+  gint64 measured_us;  /* The time of the measurement, or 0 if etcd does not reveal its size. */
+} EtcdUsage;
+
 typedef struct EtcdEnv EtcdEnv;
 struct EtcdEnv {
   /* Size limit for each of the host's two caches (keys and chunks). 0 selects the default. */
@@ -47,6 +54,9 @@ struct EtcdEnv {
   void (*renew)(EtcdEnv *env, gint64 lease, EtcdDone done, gpointer user_data);
   void (*revoke)(EtcdEnv *env, gint64 lease, EtcdDone done, gpointer user_data);
   void (*compact)(EtcdEnv *env, gint64 revision, EtcdDone done, gpointer user_data);
+  /* Returns the newest measurement of etcd's database. If that is older than `age_max_us`, starts
+   * another one, which a later call returns. */
+  EtcdUsage (*usage)(EtcdEnv *env, gint64 age_max_us);
 
   /* The following operations access the object store, and are all NULL if none is configured.
    * Object names consist of the characters [0-9a-z/-] and are copied. Failed requests are retried

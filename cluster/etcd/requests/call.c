@@ -1,5 +1,10 @@
 /* call.c - the life cycle of a request in the host: deadlines, per-key write queues and answers. */
 #include "cluster/etcd/requests/call.h"
+#include "cluster/etcd/values/blobs.h"
+
+/* Estimates of what a commit adds to etcd besides its data, and of a region of a chunk map. */
+#define COMMIT_BYTES 1024
+#define REGION_BYTES 4096
 
 static gint64 timeout_us(const EtcdCall *call) {
   return (gint64)call->host->config->timeout_ms * 1000;
@@ -132,4 +137,25 @@ gboolean etcd_call_may_commit(EtcdCall *call) {
    * definitely failed, whereas with one its outcome would be unknown. */
   return call->request != NULL && call->host->stepped_us < call->deadline_us &&
          etcd_session_may_write(&call->host->session);
+}
+
+/* ---- Keeping etcd below its quota ---- */
+
+gboolean etcd_call_may_grow(EtcdCall *call) {
+  const EtcdSpace *space = &call->host->space;
+  if (etcd_space_is_exhausted(space))
+    etcd_call_answer(call, QFS_NO_SPACE);
+  else if (!etcd_space_has_credit(space))
+    etcd_call_progress_while_in_touch(call);
+  return call->request != NULL && etcd_space_has_credit(space);
+}
+
+void etcd_call_charge(EtcdCall *call, gsize record_bytes, const QfsPlan *plan) {
+  gsize bytes = COMMIT_BYTES + record_bytes + (plan != NULL ? REGION_BYTES : 0);
+  if (plan != NULL && !etcd_has_bucket(&call->host->io)) {
+    /* Besides the new data, a write stores the rest of its first and last chunk again. */
+    const gsize data = call->request->data != NULL ? g_bytes_get_size(call->request->data) : 0;
+    bytes += MIN((gsize)plan->chunks->len * QFS_CHUNK_SIZE, data + 2 * QFS_CHUNK_SIZE);
+  }
+  etcd_space_charge(&call->host->space, bytes);
 }

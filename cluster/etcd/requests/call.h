@@ -19,6 +19,7 @@
 #include "cluster/etcd/host.h"
 #include "cluster/etcd/log/numbers.h"
 #include "cluster/etcd/values/pins.h"
+#include "cluster/value_layout.h"
 #include "storage/broken.h"
 
 G_BEGIN_DECLS
@@ -41,6 +42,7 @@ struct EtcdHost {
   /* The components in values/ and gc/, which cache and collect the data of large values. */
   EtcdCache chunks;
   EtcdPins pins;
+  EtcdSpace space;
   EtcdCollector collector;
   EtcdOwnership ownership;
   /* The state of the requests in progress. */
@@ -53,7 +55,7 @@ struct EtcdHost {
   guint64 conflicts;
   /* The state that host.c maintains. */
   gint64 stepped_us, awake_since_us;
-  gboolean low_on_space, is_closed;
+  gboolean is_closed;
   gint is_stopped; /* The host was closed because of io.loss. Accessed atomically. */
 };
 
@@ -124,6 +126,12 @@ void etcd_call_leave_queue(EtcdCall *call);
 /* Returns TRUE if the call may send a commit now. If etcd is too full to grant or fence a
  * session, answers the request with QFS_NO_SPACE. */
 gboolean etcd_call_may_commit(EtcdCall *call);
+/* Returns TRUE if the call may add data to etcd now (gc/space.h). Otherwise it must wait, or it has
+ * been answered with QFS_NO_SPACE. */
+gboolean etcd_call_may_grow(EtcdCall *call);
+/* Charges the host's credit for a commit with `record_bytes` bytes of records and with the chunks
+ * of `plan` (may be NULL). */
+void etcd_call_charge(EtcdCall *call, gsize record_bytes, const QfsPlan *plan);
 
 /* Returns a borrowed record that describes the chunks uploaded so far for `object`, a large
  * value that no file refers to yet. Returns NULL if this host has no such upload. */

@@ -26,6 +26,7 @@ typedef struct {
   EtcdTurn turn;
   guint conflicts, misses;
   gboolean needs_confirmation;
+  gboolean awaits_credit; /* The last decision needed space in etcd, and had to wait for it. */
   gboolean is_writing;  /* The written keys are currently excluded from this host's read leases. */
   gboolean may_be_done; /* TRUE if a commit was sent and is not known to have failed. */
 } Change;
@@ -77,6 +78,39 @@ static gboolean spares_programs(Change *change) {
   return etcd_call_may_overwrite(&change->call, file->number);
 }
 
+/* Returns TRUE if the decision removes a name or shortens a file, or preserves an open file whose
+ * name was removed. Such a change is always admitted, because it is the way out of a full store. */
+static gboolean frees_space(const QfsTxn *decision) {
+  const QfsRequest *request = decision->request;
+  const QfsRecord *base = decision->writes[0].base, *record = decision->writes[0].record;
+  if (request->type == QFS_REQUEST_KEEP)
+    return TRUE;
+  if (!qfs_record_exists(base) || BROKEN(etcd_deletion_needs_space))
+    return FALSE;
+  if (request->type == QFS_REQUEST_REMOVE)
+    return TRUE;
+  const gboolean has_data = request->data != NULL && g_bytes_get_size(request->data) > 0;
+  return (request->type == QFS_REQUEST_SETATTR || request->type == QFS_REQUEST_WRITE) &&
+         !has_data && record->attr.size < base->attr.size;
+}
+
+/* Returns TRUE if etcd has space for the decision now, and then charges the host's credit. */
+static gboolean admit(Change *change) {
+  const QfsTxn *decision = &change->transaction.decision;
+  if (frees_space(decision))
+    return TRUE;
+  change->awaits_credit = !etcd_call_may_grow(&change->call);
+  if (change->awaits_credit)
+    return FALSE;
+  gsize bytes = 0;
+  for (guint i = 0; i < decision->n_writes; i++) {
+    const QfsRecord *record = decision->writes[i].record;
+    bytes += g_bytes_get_size(record->tail) + g_bytes_get_size(record->xattrs);
+  }
+  etcd_call_charge(&change->call, bytes, change->transaction.names_chunks ? decision->plan : NULL);
+  return TRUE;
+}
+
 /* ---- The phases of a change. Each returns FALSE if the call must wait or was answered. ---- */
 
 static void begin_storing(Change *change) {
@@ -101,12 +135,13 @@ static gboolean decide(Change *change) {
   if (call->request->type == QFS_REQUEST_WRITE && (call->request->flags & QFS_WRITE_STAGED))
     change->staged = call->request->object;
   if (!etcd_call_is_first(call) || !may_commit(call) ||
+      (change->awaits_credit && !etcd_call_may_grow(call)) ||
       (change->needs_confirmation && !etcd_mirror_confirm(&host->mirror, call->since_us)) ||
       !etcd_transaction_run(&change->transaction, call))
     return FALSE;
   if (decision->status == QFS_OK && decision->n_writes > 0) {
     if (!spares_programs(change) ||
-        !etcd_turn_has_come(&host->session, decision->writes[0].record->key))
+        !etcd_turn_has_come(&host->session, decision->writes[0].record->key) || !admit(change))
       return FALSE;
     begin_storing(change);
     return TRUE;

@@ -53,6 +53,7 @@ static void begin(Stage *stage, const QfsRecord *base) {
   etcd_name_write(&host->session, record);
   stage->session = host->session.id;
   stage->plan = qfs_plan_stage(request->offset, request->data, record->attr.size);
+  etcd_call_charge(&stage->call, 0, stage->plan);
   stage->upload = etcd_upload_new(&host->session, &host->chunks, base, record, stage->plan);
   if (base != NULL) {
     stage->base = qfs_record_ref(base);
@@ -88,6 +89,8 @@ static void store(Stage *stage) {
   /* Start again if the session has changed, because the blobs of an ended session are garbage. */
   if (stage->session != call->host->session.id)
     clear(call);
+  if (stage->upload == NULL && !etcd_call_may_grow(call))
+    return;
   if (stage->upload == NULL)
     begin(stage, base);
   QfsStatus status;

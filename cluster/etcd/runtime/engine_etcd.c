@@ -131,7 +131,7 @@ static gboolean on_tick(gpointer data) {
     return G_SOURCE_CONTINUE;
   if (members->loss != NULL)
     etcd_host_stop(runtime->host, members->loss);
-  etcd_host_tick(runtime->host, members_are_low_on_space(members));
+  etcd_host_tick(runtime->host);
   return G_SOURCE_CONTINUE;
 }
 

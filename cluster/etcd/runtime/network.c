@@ -45,6 +45,10 @@ static void env_compact(EtcdEnv *env, gint64 revision, EtcdDone done, gpointer u
   calls_compact(&network_of(env)->calls, revision, done, user_data);
 }
 
+static EtcdUsage env_usage(EtcdEnv *env, gint64 age_max_us) {
+  return members_usage(network_of(env)->members, age_max_us);
+}
+
 static void env_blob_put(EtcdEnv *env, const char *name, GBytes *data, EtcdDone done,
                          gpointer user_data) {
   bucket_put(network_of(env)->bucket, name, data, done, user_data);
@@ -82,7 +86,8 @@ Network *network_new(const QfsEngineConfig *config, GError **error) {
                            .grant = env_grant,
                            .renew = env_renew,
                            .revoke = env_revoke,
-                           .compact = env_compact};
+                           .compact = env_compact,
+                           .usage = env_usage};
   network->http = http_new(config->timeout_ms);
   if (config->etcd.chunks == NULL || add_bucket(network, config, error))
     network->members = members_new(config, network->http, error);

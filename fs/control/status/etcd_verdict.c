@@ -3,7 +3,9 @@
 
 #include "fs/util/failure.h"
 
-#define NEARLY_FULL_PERCENT 80
+/* The share of the quota at which the size of etcd's file is a danger. The file never shrinks by
+ * itself, and it stays somewhat above QFS_ETCD_REFUSE_PERCENT once the store has been full. */
+#define LARGE_FILE_PERCENT 95
 
 typedef struct {
   ControlHealth health;
@@ -62,6 +64,14 @@ static void judge_members(Findings *found, const QfsEngineStatus *status) {
 }
 
 static void judge_space(Findings *found, const QfsMultihostStatus *multihost) {
+  if (multihost->is_nearly_full && !multihost->is_full) {
+    note(found, CONTROL_CANNOT_WRITE,
+         "delete files and run 'quorumfs gc', or restart the etcd members with a higher "
+         "--quota-backend-bytes",
+         "etcd uses more than %u%% of its quota, so only deletions are accepted",
+         QFS_ETCD_REFUSE_PERCENT);
+    return;
+  }
   const guint percent =
       multihost->quota_bytes > 0 ? (guint)(multihost->db_bytes * 100 / multihost->quota_bytes) : 0;
   g_autofree char *commands = qfs_failure_space_commands(multihost);
@@ -69,7 +79,7 @@ static void judge_space(Findings *found, const QfsMultihostStatus *multihost) {
       g_strconcat("free up space in etcd" CONTROL_COMMAND_MARK, commands, NULL);
   if (multihost->is_full)
     note(found, CONTROL_CANNOT_WRITE, recipe, "etcd has reached its quota");
-  else if (percent >= NEARLY_FULL_PERCENT)
+  else if (percent >= LARGE_FILE_PERCENT)
     note(found, CONTROL_DEGRADED, recipe, "etcd uses %u%% of its quota", percent);
   else
     return;

@@ -79,7 +79,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the etcd member at {{ $labels.endpoint }} is unavailable"
       - alert: QuorumfsEtcdNearlyFull
-        expr: quorumfs_etcd_database_bytes / (quorumfs_etcd_quota_bytes > 0) > 0.8
+        expr: quorumfs_etcd_database_used_bytes / (quorumfs_etcd_quota_bytes > 0) > 0.7
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -145,7 +145,7 @@ static EtcdReply serve(World *world, const Message *message) {
   case BLOB_LIST:
     return list_blobs(world->bucket, message->name, message->after);
   case COMPACT:
-    world->server->compacted = MAX(world->server->compacted, message->number);
+    server_compact(world->server, message->number);
     break;
   case BLOB_PUT:
     g_tree_replace(world->bucket, g_strdup(message->name), g_bytes_ref(message->data));
@@ -239,6 +239,16 @@ static void compact(EtcdEnv *env, gint64 revision, EtcdDone done, gpointer data)
   send_message(env, (Message){COMPACT, done, data, .number = revision});
 }
 
+/* A measurement arrives at the next call, so that it is always somewhat out of date. */
+static EtcdUsage usage(EtcdEnv *env, gint64 age_max_us) {
+  Host *host = (Host *)env;
+  const Server *server = host->world->server;
+  host->usage = host->next_usage;
+  if (server->quota_bytes != 0 && now_us(env) - host->usage.measured_us >= age_max_us)
+    host->next_usage = (EtcdUsage){server_used_bytes(server), server->quota_bytes, now_us(env)};
+  return host->usage;
+}
+
 static void blob_put(EtcdEnv *env, const char *name, GBytes *bytes, EtcdDone done, gpointer data) {
   if (!g_str_has_prefix(name, ETCD_CLAIMS))
     judge_blob(((Host *)env)->world, name);
@@ -270,7 +280,8 @@ void network_connect(Host *host, gboolean has_bucket) {
                         .grant = grant,
                         .renew = renew,
                         .revoke = revoke_lease,
-                        .compact = compact};
+                        .compact = compact,
+                        .usage = usage};
   if (!has_bucket)
     return;
   host->env.blob_put = blob_put;

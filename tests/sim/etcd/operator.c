@@ -91,7 +91,7 @@ static void tick(Sim *sim, gpointer data) {
   Host *host = data;
   if (host->is_dead || host_defers(host, tick, host))
     return;
-  etcd_host_tick(host->product, FALSE);
+  etcd_host_tick(host->product);
   world_at(host->world, ETCD_TICK_MS * MS, tick, host);
 }
 

@@ -92,6 +92,34 @@ GArray *server_events(const Server *server, const char *table, gint64 revision) 
   return events;
 }
 
+guint64 server_used_bytes(const Server *server) {
+  guint64 bytes = 0;
+  for (GTreeNode *node = g_tree_node_first(server->keys); node; node = g_tree_node_next(node)) {
+    const GArray *versions = g_tree_node_value(node);
+    const Version *oldest = version_at(versions, server->freed);
+    for (guint i = 0; i < versions->len; i++) {
+      const Version *version = &g_array_index(versions, Version, i);
+      if (version->row.value != NULL &&
+          (version == oldest || version->row.revision > server->freed))
+        bytes += strlen(version->row.key) + g_bytes_get_size(version->row.value);
+    }
+  }
+  return bytes;
+}
+
+void server_compact(Server *server, gint64 revision) {
+  if (server->quota_bytes != 0) {
+    guint64 bytes = server_used_bytes(server);
+    for (GTreeNode *node = g_tree_node_first(server->keys); node; node = g_tree_node_next(node)) {
+      const Version *version = version_at(g_tree_node_value(node), revision);
+      if (version != NULL && version->row.revision > server->compacted)
+        bytes += g_bytes_get_size(version->row.value);
+    }
+    server->peak_bytes = MAX(server->peak_bytes, bytes);
+  }
+  server->compacted = MAX(server->compacted, revision);
+}
+
 /* ---- writing ---- */
 
 static void write_key(Server *server, const char *key, GBytes *value, gint64 lease) {
@@ -108,6 +136,7 @@ static void write_key(Server *server, const char *key, GBytes *value, gint64 lea
 static EtcdReply end_revision(Server *server) {
   if (((GArray *)server->history->pdata[server->revision + 1])->len > 0) {
     server->revision++;
+    server->freed = server->compacted;
     g_ptr_array_add(server->history, etcd_rows_new());
   }
   return (EtcdReply){.revision = server->revision};

@@ -10,6 +10,9 @@
 
 typedef struct {
   gint64 revision, compacted;
+  gint64 freed;        /* The value of `compacted` at the last write. */
+  guint64 quota_bytes; /* The quota that hosts are told, or 0 if they cannot measure the size. */
+  guint64 peak_bytes;  /* The largest size during a compaction. Requires `quota_bytes`. */
   gboolean is_full;
   /* If TRUE, the next put is applied but answered with ETCD_NO_SPACE, and the server becomes
    * full. */
@@ -36,6 +39,13 @@ EtcdReply server_renew(Server *server, gint64 lease, gint64 now_us);
 EtcdReply server_revoke(Server *server, gint64 lease);
 /* Revokes all leases that have expired by `now_us`. */
 void server_expire(Server *server, gint64 now_us);
+
+/* Compacts the history up to `revision`. As in etcd, the values that remain from the compacted
+ * revisions exist twice for a moment. */
+void server_compact(Server *server, gint64 revision);
+/* Returns the size of all keys and of their history. As in etcd, the space that a compaction has
+ * freed is counted only after the next write. */
+guint64 server_used_bytes(const Server *server);
 
 /* Returns the value of `key` at `revision`, or NULL if the key was absent. The server owns the
  * value. */

@@ -47,7 +47,7 @@ static void tick(Sim *sim, gpointer data) {
   Host *host = data;
   if (host->is_dead || host_defers(host, tick, host))
     return;
-  etcd_host_tick(host->product, FALSE);
+  etcd_host_tick(host->product);
   judge_note_commits(host);
   world_at(host->world, ETCD_TICK_MS * MS, tick, host);
 }
@@ -270,5 +270,6 @@ void directed_etcd_add(void) {
   for (guint i = 0; i < G_N_ELEMENTS(mixes); i++)
     harness_add_with_data(mixes[i].path, &mixes[i], test_mix);
   locks_add();
+  quota_add();
   restores_add();
 }

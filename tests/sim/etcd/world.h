@@ -5,6 +5,7 @@
  *   network.c   the engine's env.h, with delays, lost messages and watches
  *   operator.c  worlds without random clients, for scenarios that drive the hosts step by step
  *   locks.c     scenarios for file locks
+ *   quota.c     scenarios that fill etcd
  *   restores.c  scenarios with restored copies of etcd
  *   check_hosts.c     the invariants
  *
@@ -79,6 +80,7 @@ struct Host {
     gint64 next;
     gboolean is_scheduled;
   } watch;
+  EtcdUsage usage, next_usage; /* The last measurement of etcd, and the one that is under way. */
 
   Client clients[CLIENTS];
   GHashTable *memory; /* Maps keys to their last GET results, like the inode cache in fs/. */
@@ -144,6 +146,7 @@ void network_end_watch(Host *host, EtcdOutcome outcome);
 
 /* These functions register the scenarios of the files with the same names. */
 void locks_add(void);
+void quota_add(void);
 void restores_add(void);
 
 /* ---- Functions of clients.c ---- */
