@@ -3,8 +3,8 @@
  * A host keeps the locks of its processes in memory. It publishes the locks on each file as one
  * etcd key, whose value names the host's session. When that session ends, the locks are
  * "abandoned": they block nobody, but the key stays until another host needs a conflicting lock.
- * A returning host can thus determine from the key alone whether its locks are intact, even if etcd has
- * compacted the history of its absence.
+ * A returning host can thus determine from the key alone whether its locks are intact, even if
+ * etcd has compacted the history of its absence.
  *
  * Invariants:
  * - X1. A lock is granted only once it is published. The publishing commit checks that no host

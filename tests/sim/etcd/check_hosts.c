@@ -224,8 +224,8 @@ static gboolean is_of(const World *world, const Host *host, const char *key, gin
   return FALSE;
 }
 
-/* Returns the number of sessions that hold locks on the file `number` at `revision`. If `stranger_to`
- * is not NULL, the sessions of that host are not counted. */
+/* Returns the number of sessions that hold locks on the file `number` at `revision`. If
+ * `stranger_to` is not NULL, the sessions of that host are not counted. */
 static guint count_holders(const World *world, guint64 number, gint64 revision,
                            const Host *stranger_to) {
   g_autoptr(GArray) rows =
