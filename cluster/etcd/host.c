@@ -37,6 +37,7 @@ static void step_parts(EtcdHost *host) {
   etcd_lock_queue_step(&host->lock_queue);
   etcd_numbers_step(&host->numbers);
   etcd_pins_step(&host->pins);
+  etcd_scrub_step(&host->scrub);
   if (has_joined(host))
     etcd_ownership_step(&host->ownership);
   if (!host->config->is_read_only || BROKEN(etcd_read_only_host_collects))
@@ -109,6 +110,9 @@ static void step_at_once(EtcdCall *call) {
   const QfsRequest *request = call->request;
   if (request->type == QFS_REQUEST_GC)
     etcd_collector_command(&call->host->collector);
+  const gboolean scrubs = request->type == QFS_REQUEST_SCRUB && (request->flags & QFS_SCRUB_VERIFY);
+  if (scrubs)
+    etcd_scrub_begin(&call->host->scrub, call->host->mirror.applied);
   /* The file is already unlinked, so only release this host's pin on it. Garbage collection
    * deletes the file when no host uses it. */
   if (request->type == QFS_REQUEST_REMOVE) {
@@ -119,7 +123,8 @@ static void step_at_once(EtcdCall *call) {
     etcd_call_answer(call, QFS_UNSUPPORTED);
     return;
   }
-  const gboolean applies = request->type != QFS_REQUEST_NODE && request->type != QFS_REQUEST_SCRUB;
+  const gboolean applies =
+      scrubs || (request->type != QFS_REQUEST_NODE && request->type != QFS_REQUEST_SCRUB);
   etcd_call_answer(call, applies ? QFS_OK : QFS_INVALID);
 }
 
@@ -228,6 +233,7 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignF
   etcd_pins_init(&host->pins, &host->session);
   etcd_space_init(&host->space, &host->mirror);
   etcd_collector_init(&host->collector, &host->commits, config);
+  etcd_scrub_init(&host->scrub, &host->io);
   etcd_ownership_init(&host->ownership, &host->mirror, config);
   return host;
 }
@@ -258,6 +264,7 @@ void etcd_host_close(EtcdHost *host) {
 }
 
 void etcd_host_free(EtcdHost *host) {
+  etcd_scrub_clear(&host->scrub);
   etcd_ownership_clear(&host->ownership);
   etcd_collector_clear(&host->collector);
   etcd_pins_clear(&host->pins);

@@ -28,7 +28,7 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignF
  * has found etcd too full to join is ready too, but can only read. */
 gboolean etcd_host_is_ready(EtcdHost *host);
 /* Stops the host for good, because etcd no longer has the store that the host has served. The
- * listener is told that any key may have changed, and all requests fail from now on. `reason` is
+ * listener is notified that any key may have changed, and all requests fail from now on. `reason` is
  * copied. The host also stops by itself if it notices a restore or a takeover. */
 void etcd_host_stop(EtcdHost *host, const char *reason);
 /* Records that etcd is a restored copy. The status reports that for as long as the key ETCD_OWNER
@@ -44,10 +44,10 @@ void etcd_host_submit(EtcdHost *host, QfsRequest *request);
 /* Releases a large value that was uploaded in advance but will not become the content of a file,
  * so that its chunks are garbage collected. */
 void etcd_host_discard(EtcdHost *host, QfsObjectId object);
-/* Fills in the host's part of the status: `quorum`, the counters and the garbage collection
- * fields. In status->multihost, which must be allocated, it sets hosts, revision, lease_left_ms,
- * lost_locks, last_fault, lacks_bucket, found_corruption, is_lost, ownership, is_nearly_full,
- * conflicts, sessions, blobs_collected and compactions. */
+/* Fills in the host's part of the status: `quorum`, the counters, and the fields of garbage
+ * collection and of the scrub. In status->multihost, which must be allocated, it sets hosts,
+ * revision, lease_left_ms, lost_locks, last_fault, lacks_bucket, found_corruption, is_lost,
+ * ownership, is_nearly_full, conflicts, sessions, blobs_collected and compactions. */
 void etcd_host_status(EtcdHost *host, QfsEngineStatus *status);
 
 /* Any thread may call the following five functions. They implement the operations of the same

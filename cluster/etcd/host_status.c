@@ -1,6 +1,7 @@
 /* host_status.c - reports the status of this host and of the other hosts that have mounted the
  * store. */
 #include "cluster/etcd/requests/call.h"
+#include "cluster/etcd/values/blobs.h"
 
 static guint64 session_in_key(const EtcdSlot *slot) {
   return etcd_session_of(slot->key);
@@ -48,6 +49,19 @@ static gboolean is_in_touch(const EtcdHost *host) {
          host->stepped_us < heard_us + patience_ms * 1000;
 }
 
+/* Says what blocks a collection or a scrub that a command has started. */
+static void explain_jobs(const EtcdHost *host, QfsEngineStatus *status) {
+  const char *etcd = status->multihost->is_lost ? "a new mount of the store" : "etcd";
+  const char *bucket = status->multihost->ownership == QFS_OWNERSHIP_OWNER ? ETCD_WAITS_FOR_BUCKET
+                                                                           : "'quorumfs takeover'";
+  if (status->scrub_running && !status->quorum)
+    status->scrub_waits_for = etcd;
+  if (status->tombstone_gc_running)
+    status->tombstone_gc_waits_for = g_strdup(!status->quorum              ? etcd
+                                              : host->collector.is_blocked ? bucket
+                                                                           : NULL);
+}
+
 void etcd_host_status(EtcdHost *host, QfsEngineStatus *status) {
   QfsMultihostStatus *multihost = status->multihost;
   const gint64 left_us = host->session.valid_until_us - etcd_now_us(&host->io);
@@ -66,4 +80,6 @@ void etcd_host_status(EtcdHost *host, QfsEngineStatus *status) {
   multihost->sessions = host->session.count;
   list_hosts(host, multihost->hosts);
   etcd_collector_status(&host->collector, status);
+  etcd_scrub_status(&host->scrub, status);
+  explain_jobs(host, status);
 }

@@ -425,7 +425,9 @@ JsonObject *cli_parse_status(const char *text, JsonParser *parser, GError **erro
   return NULL;
 }
 
-gboolean cli_is_multihost(const char *path) {
+/* Returns the status of the store that contains `path` if it is a multi-host store, and otherwise
+ * NULL. The result belongs to `parser`. */
+static JsonObject *read_multihost_status(const char *path, JsonParser *parser) {
   g_autoptr(QfsMount) mount = cli_mount_of(path);
   /* Resolve symbolic links only as a fallback, because doing so can block on an unresponsive
    * store. */
@@ -433,9 +435,13 @@ gboolean cli_is_multihost(const char *path) {
     g_autofree char *real = qfs_mountpoint_resolve(path);
     mount = cli_mount_of(real);
   }
-  g_autoptr(JsonParser) parser = json_parser_new();
   JsonObject *status = mount != NULL ? cli_read_status(mount->path, parser, NULL) : NULL;
-  return status != NULL && json_object_has_member(status, "members");
+  return status != NULL && json_object_has_member(status, "members") ? status : NULL;
+}
+
+gboolean cli_is_multihost(const char *path) {
+  g_autoptr(JsonParser) parser = json_parser_new();
+  return read_multihost_status(path, parser) != NULL;
 }
 
 gboolean cli_lacks_replicas(const char *command, const char *root) {
@@ -447,8 +453,14 @@ gboolean cli_lacks_replicas(const char *command, const char *root) {
 }
 
 const char *cli_explain(const char *path, int error) {
-  const char *shared = qfs_failure_explain_multihost(error);
-  return shared != NULL && cli_is_multihost(path) ? shared : qfs_control_explain(error);
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = qfs_failure_explain_multihost(error, FALSE) != NULL
+                           ? read_multihost_status(path, parser)
+                           : NULL;
+  if (status == NULL)
+    return qfs_control_explain(error);
+  return qfs_failure_explain_multihost(
+      error, json_object_get_string_member_with_default(status, "bucket_error", NULL) != NULL);
 }
 
 gboolean cli_read_nodes(const char *root, guint *out_nodes) {

@@ -3,6 +3,8 @@
 #include "fs/cli/cli.h"
 #include "fs/util/shell.h"
 
+#include <string.h>
+
 #define NAMES_SHOWN 3
 
 /* Describes the files that have no intact copy, for example as "in big, a/b, c and 2 more". */
@@ -74,7 +76,7 @@ static int run(int argc, char **argv, const char *command, const char *summary) 
                         .running = "scrub_requested",
                         .waits_for = "scrub_waits_for",
                         .percent = "scrub_progress_percent",
-                        .needs_replicas = TRUE,
+                        .needs_replicas = strcmp(command, "repair") == 0,
                         .access = CLI_HARMLESS,
                         .on_finished = print_result};
   return cli_run_job(arguments[0], &scrub, &json);
@@ -83,7 +85,8 @@ static int run(int argc, char **argv, const char *command, const char *summary) 
 int cli_scrub(int argc, char **argv) {
   return run(argc, argv, "scrub",
              "Read all stored data, verify every checksum, compare the replicas, and repair\n"
-             "any copy that is corrupt or out of date. The store stays available meanwhile.");
+             "any copy that is corrupt or out of date. The store stays available meanwhile.\n"
+             "For a store in etcd, verify the tree and every object, and report any damage.");
 }
 
 int cli_repair(int argc, char **argv) {

@@ -409,7 +409,7 @@ static void hide_names(QfsEngineStatus *status) {
  * nodes/ need no check, because such a store has no nodes. */
 static gboolean applies(QfsControl *control, Entry entry) {
   return !qfs_engine_is_multihost(control->engine) ||
-         (entry != ENTRY_SCRUB && entry != ENTRY_REPAIR && entry != ENTRY_PARTITION);
+         (entry != ENTRY_REPAIR && entry != ENTRY_PARTITION);
 }
 
 static int refuse_on_multihost(const char *path) {

@@ -237,13 +237,22 @@ static gint64 wall_time_ns(void) {
   return g_get_real_time() * 1000;
 }
 
+static gboolean bucket_fails(QfsEngine *engine) {
+  QfsEngineStatus *status = qfs_engine_status(engine);
+  const gboolean fails = status->multihost->bucket_fault != NULL;
+  qfs_engine_status_free(status);
+  return fails;
+}
+
 /* Logs a failed request and returns an explanation of the error. An error that needs no
  * explanation is not logged, and the result is NULL. */
 static const char *log_failure(const ControlRpc *rpc, QfsStatus status) {
   QfsEngine *engine = rpc->control->engine;
   const int error = qfs_status_to_errno(status);
-  const char *explanation = qfs_engine_is_multihost(engine) ? qfs_failure_explain_multihost(error)
-                                                            : qfs_control_explain(error);
+  const char *explanation =
+      qfs_engine_is_multihost(engine)
+          ? qfs_failure_explain_multihost(error, error == EIO && bucket_fails(engine))
+          : qfs_control_explain(error);
   if (explanation != NULL) {
     g_autofree char *why = qfs_failure_describe(engine, status);
     qfs_log_key(rpc->path, "%s of '%s' failed: %s", rpc->is_delete ? "delete" : "put", rpc->path,

@@ -9,14 +9,17 @@
 
 G_STATIC_ASSERT(QFS_ETCD_VALUE_MAX == 8 << 20);
 
-const char *qfs_failure_explain_multihost(int error) {
+const char *qfs_failure_explain_multihost(int error, gboolean bucket_fails) {
+  if (error == EIO && bucket_fails)
+    return "requests to the S3 object store are failing; see 'quorumfs status'";
   switch (error) {
   case EHOSTDOWN:
     return "etcd is not responding; nothing was changed";
   case ETIMEDOUT:
     return "the outcome is unknown: it may or may not have been applied";
   case EIO:
-    return "etcd or the object store failed, or this host lost a lock; see 'quorumfs status'";
+    return "the S3 object store did not respond, data is damaged, or this host lost a lock; see "
+           "'quorumfs status'";
   case ENOSPC:
     return "etcd is at or near its quota, or the object store is full; see 'quorumfs status'";
   case EFBIG:
@@ -51,7 +54,7 @@ static char *find_cause(const QfsMultihostStatus *multihost, QfsStatus status) {
     return g_strconcat("etcd has reached its quota; to free space, run: ", recipe, NULL);
   }
   if ((status == QFS_IO || status == QFS_NO_SPACE) && multihost->bucket_fault != NULL)
-    return g_strconcat("the object store returned an error: ", multihost->bucket_fault, NULL);
+    return g_strconcat("a request to the object store failed: ", multihost->bucket_fault, NULL);
   return NULL;
 }
 
@@ -108,7 +111,7 @@ char *qfs_failure_describe(QfsEngine *engine, QfsStatus status) {
     return describe_no_space(engine);
   if (status == QFS_NO_QUORUM && !qfs_engine_is_multihost(engine))
     return describe_no_quorum(engine);
-  const char *meaning = qfs_failure_explain_multihost(qfs_status_to_errno(status));
+  const char *meaning = qfs_failure_explain_multihost(qfs_status_to_errno(status), FALSE);
   const gboolean is_other_limit = status == QFS_TOO_BIG && engine->config.etcd.chunks != NULL;
   if (!qfs_engine_is_multihost(engine) || meaning == NULL || is_other_limit)
     return g_strdup(qfs_status_name(status));

@@ -9,8 +9,9 @@ G_BEGIN_DECLS
 #define QFS_NO_REPLICAS "not supported by the etcd engine, because etcd manages replication itself"
 
 /* Returns a static string that explains what the errno value `error` means in a multi-host store
- * (etcd engine), or NULL if the error needs no explanation. */
-const char *qfs_failure_explain_multihost(int error);
+ * (etcd engine), or NULL if the error needs no explanation. `bucket_fails` says whether the last
+ * request to the object store has failed. */
+const char *qfs_failure_explain_multihost(int error, gboolean bucket_fails);
 /* Returns a description of `status` for the log, including what the engine knows about the
  * cause. The caller frees the result. */
 char *qfs_failure_describe(QfsEngine *engine, QfsStatus status);

@@ -12,7 +12,7 @@ sim = executable('sim',
   'directed_listing.c', 'directed_slow.c', 'directed_one_node.c', 'directed_resize.c', 'directed_directories.c',
   'directed_storage.c', 'directed_salvage.c', 'hosts.c', 'hosts_model.c', '../lib/kv_table.c',
   'etcd/world.c', 'etcd/server.c', 'etcd/network.c', 'etcd/clients.c', 'etcd/check_hosts.c',
-  'etcd/operator.c', 'etcd/locks.c', 'etcd/quota.c', 'etcd/restores.c',
+  'etcd/operator.c', 'etcd/locks.c', 'etcd/quota.c', 'etcd/restores.c', 'etcd/scrubs.c',
   link_args: '-Wl,--wrap=rename,--wrap=remove,--wrap=g_unlink,--wrap=g_file_test', # See sim_vfs.h.
   link_with: breakable, dependencies: [glib_dep, sqlite_dep, xxhash_dep, thread_dep], include_directories: root_inc)
 

@@ -38,7 +38,7 @@ static gpointer new_message(Builder *builder, const ProtobufCMessageDescriptor *
 }
 
 static ProtobufCBinaryData build_key(Builder *builder, const char *key) {
-  char *whole = keep(builder, g_strconcat(builder->prefix, key, NULL));
+  char *whole = keep(builder, g_strconcat(*key == '/' ? "" : builder->prefix, key, NULL));
   return (ProtobufCBinaryData){strlen(whole), (uint8_t *)whole};
 }
 

@@ -60,6 +60,13 @@ static gboolean is_on_duty(const EtcdCollector *collector) {
          (first != NULL ? etcd_session_of(first->key) == session->id : session->full_us != 0);
 }
 
+/* Returns TRUE during the rounds that a command has asked for. A command that the object store
+ * blocks lasts longer, and must not go on removing history and locks early all that time. */
+static gboolean is_forced(const EtcdCollector *collector) {
+  return collector->command.is_running &&
+         (collector->command.rounds_left > 0 || !collector->is_blocked);
+}
+
 /* ---- Collecting garbage ---- */
 
 static gint64 delay_us(const EtcdCollector *collector) {
@@ -102,7 +109,7 @@ static void collect_abandoned_locks(EtcdCollector *collector) {
                               : (Unused){slot->revision, now_us, 0};
     g_hash_table_insert(collector->abandoned_locks, g_strdup(slot->key),
                         g_memdup2(&unused, sizeof unused));
-    if (collector->command.is_running || now_us >= unused.since_us + SECONDS(ABANDONED_LOCKS_S) ||
+    if (is_forced(collector) || now_us >= unused.since_us + SECONDS(ABANDONED_LOCKS_S) ||
         BROKEN(etcd_abandoned_lock_collected_early))
       etcd_mirror_remove(mirror, slot);
   }
@@ -114,6 +121,8 @@ static void end_round(EtcdCollector *collector) {
   collector->unused_before = collector->unused;
   collector->unused = unused_new();
   collector->is_in_round = FALSE;
+  collector->is_blocked = collector->round_fails;
+  collector->round_fails = FALSE;
   collector->round_ended_us = etcd_now_us(io_of(collector));
 }
 
@@ -137,9 +146,14 @@ static void collect_garbage(EtcdCollector *collector, gboolean on_duty) {
     begin_round(collector);
   if (!collector->is_in_round)
     return;
-  for (guint i = collector->disposals->len; i-- > 0;)
-    if (etcd_disposal_step(collector->disposals->pdata[i]))
-      g_ptr_array_remove_index_fast(collector->disposals, i);
+  for (guint i = collector->disposals->len; i-- > 0;) {
+    if (!etcd_disposal_step(collector->disposals->pdata[i]))
+      continue;
+    if (etcd_disposal_bucket_failed(collector->disposals->pdata[i]) &&
+        !BROKEN(etcd_gc_ignores_bucket_failure))
+      collector->round_fails = collector->is_blocked = TRUE;
+    g_ptr_array_remove_index_fast(collector->disposals, i);
+  }
   const EtcdRow *row;
   while (collector->disposals->len < DISPOSALS_AT_ONCE &&
          (row = etcd_scan_next(&collector->scan, io_of(collector))) != NULL)
@@ -154,7 +168,7 @@ static void collect_garbage(EtcdCollector *collector, gboolean on_duty) {
 static void compact(EtcdCollector *collector, gboolean low_on_space) {
   EtcdIo *io = io_of(collector);
   const guint period_s = collector->config->etcd.compact_s;
-  const gboolean hurries = low_on_space || collector->command.is_running;
+  const gboolean hurries = low_on_space || is_forced(collector);
   if (collector->compaction != NULL && collector->compaction->is_done) {
     collector->compactions += collector->compaction->reply.outcome == ETCD_OK;
     etcd_drop(&collector->compaction);
@@ -218,7 +232,7 @@ void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space) {
   if (!etcd_tombstones_step(&collector->tombstones, collector->commits) || !on_duty)
     return;
   if (collector->command.is_running && collector->command.rounds_left == 0 &&
-      !collector->is_in_round)
+      !collector->is_in_round && !collector->is_blocked)
     end_command(collector);
   if (etcd_is_due(io_of(collector), &collector->tombstones_us,
                   SECONDS(CLAMP(grace_s / 4, 1, 3600))))

@@ -37,6 +37,8 @@ typedef struct {
   GHashTable *abandoned_locks; /* Like `unused`, for the file locks of ended sessions. */
   GPtrArray *disposals;
   guint64 blobs;
+  gboolean round_fails; /* The object store has kept this round from deleting some garbage. */
+  gboolean is_blocked;  /* That has happened in this round or in the previous one. */
 
   EtcdTombstones tombstones;
   gint64 tombstones_us;

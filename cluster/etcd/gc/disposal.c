@@ -33,6 +33,7 @@ struct EtcdDisposal {
   /* Listed blobs of an ended session that have not been checked for references yet. */
   GPtrArray *listed;
   gboolean in_bucket; /* The ended session stored its blobs in the object store. */
+  gboolean uses_bucket[DELETES_AT_ONCE], bucket_failed;
 };
 
 static void ask(EtcdDisposal *disposal, EtcdTxn *txn, Next next) {
@@ -249,6 +250,7 @@ static gboolean delete_queued_blobs(EtcdDisposal *disposal) {
     EtcdFuture **delete = &disposal->deletes[i];
     if (*delete != NULL && (*delete)->is_done && (*delete)->reply.outcome != ETCD_OK) {
       disposal->next = NULL;
+      disposal->bucket_failed |= disposal->uses_bucket[i];
     } else if (*delete != NULL && (*delete)->is_done) {
       ++*disposal->blobs;
       etcd_drop(delete);
@@ -256,10 +258,15 @@ static gboolean delete_queued_blobs(EtcdDisposal *disposal) {
     if (*delete == NULL && disposal->to_delete->len > 0) {
       g_autofree char *name = g_ptr_array_steal_index_fast(disposal->to_delete, 0);
       *delete = etcd_blob_delete(disposal->io, name);
+      disposal->uses_bucket[i] = etcd_blob_is_in_bucket(name);
     }
     are_gone = are_gone && *delete == NULL;
   }
   return are_gone;
+}
+
+gboolean etcd_disposal_bucket_failed(const EtcdDisposal *disposal) {
+  return disposal->bucket_failed;
 }
 
 gboolean etcd_disposal_step(EtcdDisposal *disposal) {
@@ -271,6 +278,8 @@ gboolean etcd_disposal_step(EtcdDisposal *disposal) {
     disposal->next = NULL;
     if (reply == NULL || (reply->outcome == ETCD_OK && (reply->succeeded || reply->names != NULL)))
       next(disposal, reply);
+    else
+      disposal->bucket_failed |= next == take_listed && disposal->in_bucket;
     etcd_drop(&future);
   }
   return disposal->next == NULL;

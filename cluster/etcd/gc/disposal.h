@@ -31,6 +31,9 @@ EtcdDisposal *etcd_disposal_new(EtcdCommits *commits, const char *key, gint64 re
 /* Advances the deletion of one item of garbage. Returns TRUE when the deletion has finished, or
  * has been abandoned until a later collection round. */
 gboolean etcd_disposal_step(EtcdDisposal *disposal);
+/* Returns TRUE if the deletion was abandoned because a request to the object store failed or was
+ * not permitted. */
+gboolean etcd_disposal_bucket_failed(const EtcdDisposal *disposal);
 void etcd_disposal_free(gpointer disposal);
 
 G_END_DECLS

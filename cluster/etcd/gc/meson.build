@@ -3,6 +3,7 @@ etcd_host_sources += files(
   'disposal.c',
   'ownership.c',
   'scan.c',
+  'scrub.c',
   'space.c',
   'tombstones.c',
 )

@@ -1,6 +1,7 @@
 /* txn.h - an etcd transaction and its reply, as plain data structures.
  *
- * Keys are strings without the store's prefix. A range is [key, end), or the single key `key` if
+ * Keys are strings without the store's prefix. Only a condition can name a key outside the store,
+ * which it gives in full, beginning with "/". A range is [key, end), or the single key `key` if
  * `end` is NULL. Source: KV.Txn in etcd's API v3.
  *
  * Threading: only one thread at a time may use an object. These functions do no I/O.

@@ -69,7 +69,9 @@ static void time_out(EtcdCall *call) {
 }
 
 void etcd_call_step(EtcdCall *call) {
-  call->awaits_bucket = FALSE;
+  /* A call starts nothing at its deadline, so what it awaited before is the cause of a timeout. */
+  if (call->host->stepped_us < call->deadline_us || BROKEN(etcd_bucket_timeout_blames_etcd))
+    call->awaits_bucket = FALSE;
   if (call->host->mirror.applied != 0)
     call->kind->step(call);
   if (call->request != NULL && call->host->stepped_us >= call->deadline_us)
@@ -120,7 +122,9 @@ gboolean etcd_call_is_first(EtcdCall *call) {
     call->write_queue = g_strdup(call->request->key);
     g_queue_push_tail(write_queue, call);
   }
-  return g_queue_peek_head(write_queue) == call;
+  const EtcdCall *first = g_queue_peek_head(write_queue);
+  call->awaits_bucket |= first->awaits_bucket;
+  return first == call;
 }
 
 void etcd_call_leave_queue(EtcdCall *call) {

@@ -16,6 +16,7 @@
 #include "cluster/etcd/coherence/visibility.h"
 #include "cluster/etcd/gc/collector.h"
 #include "cluster/etcd/gc/ownership.h"
+#include "cluster/etcd/gc/scrub.h"
 #include "cluster/etcd/host.h"
 #include "cluster/etcd/log/numbers.h"
 #include "cluster/etcd/values/pins.h"
@@ -45,6 +46,7 @@ struct EtcdHost {
   EtcdSpace space;
   EtcdCollector collector;
   EtcdOwnership ownership;
+  EtcdScrub scrub;
   /* The state of the requests in progress. */
   GQueue calls;
   GHashTable *write_queues; /* Maps a key to the GQueue of calls that are waiting to write it. */
@@ -76,8 +78,8 @@ struct EtcdCall {
   EtcdCommit *commit;
   gint64 since_us; /* The answer must reflect all changes acknowledged before this time. */
   gint64 deadline_us;
-  /* TRUE if the call is waiting for the object store, in which case a timeout is reported as
-   * QFS_IO. */
+  /* TRUE if the call is waiting for the object store, or for another call that is. A timeout is
+   * then reported as QFS_IO. */
   gboolean awaits_bucket;
   char *write_queue; /* The key in whose write queue the call is waiting, or NULL. */
   GList link;        /* Link in host->calls, the queue of requests in progress. */

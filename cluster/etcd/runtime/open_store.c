@@ -139,6 +139,10 @@ static gboolean await_reply(Opening *opening) {
   return opening->outcome == ETCD_OK;
 }
 
+static gboolean is_denied(const Opening *opening) {
+  return strstr(opening->reason, "permission denied") != NULL;
+}
+
 /* Runs a transaction and waits for its reply, retrying temporary failures until the time limit.
  * `txn` must be safe to repeat. */
 static gboolean run(Opening *opening, const EtcdTxn *txn, GError **error) {
@@ -147,7 +151,7 @@ static gboolean run(Opening *opening, const EtcdTxn *txn, GError **error) {
     calls_txn(&opening->network->calls, txn, on_reply, opening);
     if (await_reply(opening))
       return TRUE;
-    if (strstr(opening->reason, "permission denied") != NULL)
+    if (is_denied(opening))
       return REFUSE(error,
                     "permission denied: the etcd user needs read and write access to the prefix %s",
                     opening->prefix);
@@ -227,7 +231,7 @@ static gboolean check_format(const Opening *opening, GError **error) {
     return TRUE;
   if (format == NULL || !g_str_has_prefix(format, "quorumfs "))
     return REFUSE(error,
-                  "the etcd prefix %s contains keys that do not belong to a quorumfs store, such "
+                  "the etcd prefix %s contains keys of another program or of another store, such "
                   "as %s%.80s; choose another prefix=",
                   opening->prefix, opening->prefix, opening->first_key);
   if (!(g_str_has_prefix(format, FORMAT_HEAD) || g_str_has_prefix(format, OLD_FORMAT_HEAD)) ||
@@ -263,14 +267,41 @@ static void put_text(EtcdTxn *txn, const char *key, const char *value) {
   etcd_put(txn->then, key, g_bytes_new(value, strlen(value)));
 }
 
-/* Runs a conditional write, and then rereads the store's keys. If several mounts race, one of them
- * wins, and all read the winner's values. */
-static gboolean write_and_read(Opening *opening, const EtcdTxn *txn, GError **error) {
-  if (!run(opening, txn, error) || !read_store(opening, error))
+/* Reads the store's keys after a conditional write. If several mounts race, one of them wins, and
+ * all read the winner's values. */
+static gboolean reread_store(Opening *opening, GError **error) {
+  if (!read_store(opening, error))
     return FALSE;
   return opening->format != NULL ||
          REFUSE(error, "the store at the etcd prefix %s was deleted while it was being opened",
                 opening->prefix);
+}
+
+/* Refuses a prefix that lies inside the prefix of another store, and adds that condition to
+ * `creation`. The reverse case needs no check, because a new store's prefix must be empty. A prefix
+ * that the etcd user may not read is skipped. */
+static gboolean check_not_nested(Opening *opening, EtcdTxn *creation, GError **error) {
+  const char *prefix = opening->prefix;
+  for (const char *slash = strchr(prefix + 1, '/'); slash[1] != '\0';
+       slash = strchr(slash + 1, '/')) {
+    g_autofree char *outer = g_strndup(prefix, slash + 1 - prefix);
+    g_autofree char *key = g_strconcat(outer, ETCD_FORMAT_KEY, NULL);
+    g_autoptr(EtcdTxn) txn = etcd_txn_new();
+    etcd_if_revision(txn, ETCD_REVISION_IS, key, NULL, 0);
+    if (!run(opening, txn, error)) {
+      if (!is_denied(opening))
+        return FALSE;
+      g_clear_error(error);
+    } else if (!opening->succeeded) {
+      return REFUSE(
+          error,
+          "the etcd prefix %s is inside the prefix %s of another store; choose another prefix=",
+          prefix, outer);
+    } else if (creation != NULL) {
+      etcd_if_revision(creation, ETCD_REVISION_IS, key, NULL, 0);
+    }
+  }
+  return TRUE;
 }
 
 static gboolean ensure_store(Opening *opening, GError **error) {
@@ -283,7 +314,10 @@ static gboolean ensure_store(Opening *opening, GError **error) {
   etcd_if_revision(txn, ETCD_REVISION_IS, "", "", 0);
   put_text(txn, ETCD_FORMAT_KEY, format);
   etcd_put(txn->then, ETCD_OWNER, etcd_owner_encode(&owner));
-  return write_and_read(opening, txn, error);
+  /* If a store is created around this one meanwhile, the second check reports it. */
+  return check_not_nested(opening, txn, error) && run(opening, txn, error) &&
+         (opening->succeeded || check_not_nested(opening, NULL, error)) &&
+         reread_store(opening, error);
 }
 
 /* ---- Checking the bucket ---- */
@@ -315,14 +349,16 @@ static gboolean adopt_bucket(Opening *opening, GError **error) {
   etcd_if_revision(txn, ETCD_REVISION_IS, BUCKET_KEY, NULL, 0);
   put_text(txn, BUCKET_KEY, id);
   bucket_put(bucket, marker, content, on_reply, opening);
-  if (!await_bucket(opening, error) || !ensure_store(opening, error) ||
-      !write_and_read(opening, txn, error))
+  if (!await_bucket(opening, error))
+    return FALSE;
+  const gboolean has_store = ensure_store(opening, error);
+  if (has_store && !(run(opening, txn, error) && reread_store(opening, error)))
     return FALSE;
   if (g_strcmp0(opening->bucket_id, id) != 0) {
     bucket_delete(bucket, marker, on_reply, opening);
     await_reply(opening);
   }
-  return TRUE;
+  return has_store;
 }
 
 static gboolean open_with_bucket(Opening *opening, GError **error) {
@@ -369,7 +405,7 @@ static gboolean write_owner(Opening *opening, const EtcdOwner *owner, GError **e
     etcd_if_revision(txn, ETCD_REVISION_IS, ETCD_SEATS, etcd_end_of(ETCD_SEATS).text, 0);
     put_text(txn, ETCD_FORMAT_KEY, format);
   }
-  return write_and_read(opening, txn, error) &&
+  return run(opening, txn, error) && reread_store(opening, error) &&
          (!needs_conversion(opening) ||
           REFUSE(error,
                  "the store at the etcd prefix %s must be converted to format 2, but other hosts "

@@ -18,6 +18,9 @@
 
 G_BEGIN_DECLS
 
+/* What the status says that a job is waiting for while its requests to the object store fail. */
+#define ETCD_WAITS_FOR_BUCKET "the S3 object store"
+
 /* Returns TRUE if this host was mounted with an object store. */
 static inline gboolean etcd_has_bucket(const EtcdIo *io) {
   return io->env->blob_put != NULL;

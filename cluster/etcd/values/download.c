@@ -42,6 +42,13 @@ static void fail(EtcdDownload *download, const char *what, const char *name, con
   download->status = QFS_IO;
 }
 
+static void fail_blob(EtcdDownload *download, const char *name, const char *how) {
+  if (etcd_blob_is_in_bucket(name))
+    fail(download, "S3 object", name, how);
+  else
+    fail(download, "etcd key", etcd_join(ETCD_BLOBS, name).text, how);
+}
+
 /* ---- Caching chunks and regions of the chunk map ---- */
 
 static EtcdKey cached_region(const QfsRecord *record, guint64 number) {
@@ -252,7 +259,7 @@ static gboolean step_read(EtcdDownload *download, Read *read) {
   if (bytes == NULL && download->missing == NULL)
     download->missing = g_strdup(name.text);
   if (bytes != NULL && !take_chunks(download, read, bytes))
-    fail(download, "S3 object", name.text, "corrupt");
+    fail_blob(download, name.text, "corrupt");
   return TRUE;
 }
 
@@ -267,7 +274,7 @@ gboolean etcd_download_chunks(EtcdDownload *download) {
   if (!etcd_download_verify(download))
     return FALSE;
   if (download->status == QFS_OK)
-    fail(download, "S3 object", download->missing, "missing");
+    fail_blob(download, download->missing, "missing");
   return TRUE;
 }
 

@@ -145,6 +145,11 @@ ControlVerdict *control_etcd_verdict_new(const QfsEngineStatus *status) {
          "check that all hosts use the same s3= option, and restore the files that "
          ".quorumfs/log lists from a backup",
          "parts of large files were found missing or corrupt in the last hour");
+  if (status->lost_files > 0)
+    note(&found, CONTROL_DEGRADED,
+         "restore or delete the files that .quorumfs/log lists, and run 'quorumfs scrub' again",
+         "the last scrub found %u damaged file%s", status->lost_files,
+         status->lost_files == 1 ? "" : "s");
   if (multihost->lacks_bucket)
     note(&found, CONTROL_CANNOT_WRITE, "remount with the same s3= option as the other hosts",
          "large files are kept in an S3 object store, but this mount has no s3= option");

@@ -501,6 +501,23 @@ static void add_lost_names(JsonBuilder *json, const QfsEngineStatus *status) {
   json_builder_end_array(json);
 }
 
+static void add_scrub(JsonBuilder *json, const QfsEngineStatus *status) {
+  status_add_number(json, "lost_files", status->lost_files);
+  add_lost_names(json, status);
+  status_add_flag(json, "scrub_running", status->scrub_running);
+  status_add_flag(json, "scrub_requested", status->scrub_wanted);
+  status_add_text(json, "scrub_waits_for", status->scrub_waits_for);
+  status_add_number(json, "scrub_progress_percent", status->scrub_progress);
+  status_add_number(json, "scrub_runs", status->scrub_runs);
+  status_add_number(json, "scrub_last_ms", (guint64)MAX(status->scrub_last_ms, 0));
+  status_add_number(json, "scrubbed_ms", (guint64)MAX(status->scrubbed_ms, 0));
+  status_add_flag(json, "scrub_last_verified", status->scrub_last_verified);
+  status_add_number(json, "scrub_last_corrupt", status->scrub_last_bad);
+  status_add_number(json, "scrub_last_repaired", status->scrub_last_repaired);
+  status_add_number(json, "scrub_last_lost", status->scrub_last_lost);
+  status_add_number(json, "scrub_last_lost_history", status->scrub_last_lost_history);
+}
+
 static void add_replicas(JsonBuilder *json, const QfsControl *control,
                          const QfsEngineStatus *status, gboolean with_names) {
   status_add_number(json, "nodes", status->nodes);
@@ -526,21 +543,7 @@ static void add_replicas(JsonBuilder *json, const QfsControl *control,
   status_add_number(json, "disk_other_bytes", status->disk_use.other);
   control_add_history(json, status, with_names);
   status_add_number(json, "non_durable_versions", status->non_durable);
-  status_add_number(json, "lost_files", status->lost_files);
-  add_lost_names(json, status);
   status_add_number(json, "data_loss_since_ms", (guint64)status->evicted_ms);
-  status_add_flag(json, "scrub_running", status->scrub_running);
-  status_add_flag(json, "scrub_requested", status->scrub_wanted);
-  status_add_text(json, "scrub_waits_for", status->scrub_waits_for);
-  status_add_number(json, "scrub_progress_percent", status->scrub_progress);
-  status_add_number(json, "scrub_runs", status->scrub_runs);
-  status_add_number(json, "scrub_last_ms", (guint64)MAX(status->scrub_last_ms, 0));
-  status_add_number(json, "scrubbed_ms", (guint64)MAX(status->scrubbed_ms, 0));
-  status_add_flag(json, "scrub_last_verified", status->scrub_last_verified);
-  status_add_number(json, "scrub_last_corrupt", status->scrub_last_bad);
-  status_add_number(json, "scrub_last_repaired", status->scrub_last_repaired);
-  status_add_number(json, "scrub_last_lost", status->scrub_last_lost);
-  status_add_number(json, "scrub_last_lost_history", status->scrub_last_lost_history);
   json_builder_set_member_name(json, "node");
   json_builder_begin_array(json);
   for (guint i = 0; i < status->nodes; i++)
@@ -576,6 +579,7 @@ char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gb
     if (control_counters[i].member != NULL)
       status_add_number(json, control_counters[i].member,
                         control_counter_value(&control_counters[i], &status->count));
+  add_scrub(json, status);
   if (status->multihost != NULL)
     control_etcd_add_json(json, &control->engine->config.etcd, status->multihost);
   else

@@ -12,6 +12,7 @@
 
 #define LEASE_S 2
 #define GARBAGE_DELAY_S 3
+#define SCRUB_PAUSE_MS 200
 
 // clang-format off
 static const Mix mixes[] = {
@@ -43,12 +44,26 @@ static const Mix mixes[] = {
 
 /* ---- hosts ---- */
 
+/* In the calm runs, the first host scrubs all the time and must never find damage. The other runs
+ * corrupt reads from the bucket. */
+static void keep_scrubbing(Host *host) {
+  EtcdScrub *scrub = &host->product->scrub;
+  if (!host->world->mix->is_calm || host != host->world->machines[0] ||
+      host->product->mirror.applied == 0 || scrub->pass != ETCD_SCRUB_IDLE)
+    return;
+  g_assert_cmpuint(scrub->last.problems, ==, 0);
+  if (host->world->has_clients &&
+      host->world->now_us / MS >= scrub->ended_ms - host->skew_ms + SCRUB_PAUSE_MS)
+    etcd_scrub_begin(scrub, host->product->mirror.applied);
+}
+
 static void tick(Sim *sim, gpointer data) {
   Host *host = data;
   if (host->is_dead || host_defers(host, tick, host))
     return;
   etcd_host_tick(host->product);
   judge_note_commits(host);
+  keep_scrubbing(host);
   world_at(host->world, ETCD_TICK_MS * MS, tick, host);
 }
 
@@ -272,4 +287,5 @@ void directed_etcd_add(void) {
   locks_add();
   quota_add();
   restores_add();
+  scrubs_add();
 }

@@ -7,6 +7,7 @@
  *   locks.c     scenarios for file locks
  *   quota.c     scenarios that fill etcd
  *   restores.c  scenarios with restored copies of etcd
+ *   scrubs.c    scenarios for the scrub, and for failures of the object store
  *   check_hosts.c     the invariants
  *
  * The simulation has one thread, and the seed determines every event. A failed check aborts the
@@ -148,6 +149,8 @@ void network_end_watch(Host *host, EtcdOutcome outcome);
 void locks_add(void);
 void quota_add(void);
 void restores_add(void);
+/* Registers the scenarios of scrubs.c. */
+void scrubs_add(void);
 
 /* ---- Functions of clients.c ---- */
 void clients_start(Host *host);
