@@ -141,8 +141,12 @@ QfsStatus site_submit(Site *site, Host *host, QfsRequest *request) {
   request->done = note_answer;
   request->user_data = &is_answered;
   etcd_host_submit(host->product, request);
-  for (guint i = 0; !is_answered; i++, site_run(site, 1))
-    g_assert_cmpuint(i, <, PATIENCE_MS);
+  guint waited_ms = 0;
+  while (!is_answered) {
+    g_assert_cmpuint(waited_ms, <, PATIENCE_MS);
+    site_run(site, 1);
+    waited_ms++;
+  }
   return request->status;
 }
 

@@ -35,8 +35,7 @@ static void begin_scrub(Site *site, Host *host) {
 }
 
 static gboolean is_scrubbing(Host *host) {
-  g_autoptr(QfsEngineStatus) status = status_of(host);
-  return status->scrub_running;
+  return host->product->scrub.pass != ETCD_SCRUB_IDLE;
 }
 
 /* Waits for the end of a scrub, and returns the names of the damaged files, separated by spaces. */
