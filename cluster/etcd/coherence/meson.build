@@ -1,4 +1,5 @@
 etcd_host_sources += files(
+  'brief_lease.c',
   'fairness.c',
   'lock_list.c',
   'lock_queue.c',

@@ -30,7 +30,7 @@ typedef struct {
 } Lease;
 
 void etcd_read_leases_init(EtcdReadLeases *leases, EtcdSession *session) {
-  *leases = (EtcdReadLeases){.session = session};
+  *leases = (EtcdReadLeases){.session = session, .brief.session = session};
   leases->wanted_until_us = session->config->read_leases ? G_MAXINT64 : 0;
   g_mutex_init(&leases->lock);
   leases->leases = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, g_free);
@@ -93,10 +93,21 @@ static gboolean is_writing_locked(EtcdReadLeases *leases, const char *key) {
   return g_hash_table_contains(leases->writing, key) && !BROKEN(etcd_cache_served_during_own_write);
 }
 
-gboolean etcd_read_leases_cover(EtcdReadLeases *leases, const char *key) {
+/* Returns TRUE if the brief lease covers a read that would otherwise need a request to etcd. A
+ * host whose mount options already avoid those requests never asks for the lease. Neither does
+ * a read-only host, which may share a store of format 1 with writers that ignore the lease. */
+static gboolean use_brief_lease(EtcdReadLeases *leases, gint64 since_us) {
+  const QfsEtcdConfig *config = leases->session->config;
+  if (!config->read_leases && config->stale_reads_ms == 0 && !leases->session->is_read_only)
+    etcd_brief_lease_note_read(&leases->brief, since_us);
+  return etcd_brief_lease_is_valid(&leases->brief);
+}
+
+gboolean etcd_read_leases_cover(EtcdReadLeases *leases, const char *key, gint64 since_us) {
   g_mutex_lock(&leases->lock);
   const gboolean covers =
-      !is_writing_locked(leases, key) && use_locked(leases, key, etcd_now_us(io_of(leases))) > 0;
+      !is_writing_locked(leases, key) && (use_locked(leases, key, etcd_now_us(io_of(leases))) > 0 ||
+                                          use_brief_lease(leases, since_us));
   g_mutex_unlock(&leases->lock);
   return covers;
 }
@@ -110,7 +121,8 @@ gint64 etcd_read_leases_current_us(EtcdReadLeases *leases, const char *key, gint
   const gboolean is_writing = is_writing_locked(leases, key);
   const gint64 leased_us = use_locked(leases, key, now_us);
   g_mutex_unlock(&leases->lock);
-  if (is_writing || (leased_us <= 0 && fresh_until_us < (since_us != 0 ? since_us : now_us)))
+  if (is_writing || (leased_us <= 0 && fresh_until_us < (since_us != 0 ? since_us : now_us) &&
+                     !use_brief_lease(leases, since_us)))
     return -1;
   return MAX(MAX(leased_us, fresh_until_us - now_us), 0);
 }
@@ -234,6 +246,8 @@ static void follow_locked(EtcdReadLeases *leases, const EtcdRow *event, gboolean
   guint64 directory;
   if (etcd_event_directory(event, &directory)) {
     Lease *lease = g_hash_table_lookup(leases->leases, &directory);
+    if (!is_own)
+      etcd_brief_lease_note_foreign_change(&leases->brief);
     if (is_own || lease == NULL || lease->revision == 0)
       return;
     schedule_ack(leases);
@@ -312,4 +326,5 @@ void etcd_read_leases_step(EtcdReadLeases *leases) {
     g_hash_table_foreach_remove(leases->leases, sweep_locked, leases);
   g_mutex_unlock(&leases->lock);
   acknowledge(leases);
+  etcd_brief_lease_step(&leases->brief);
 }

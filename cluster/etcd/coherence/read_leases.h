@@ -3,7 +3,8 @@
  *
  * In return, the host must acknowledge each commit by another host in a leased directory.
  * visibility.h describes how the other hosts wait for that. Source: Gray and Cheriton, "Leases",
- * 1989, and the caches of Chubby.
+ * 1989, and the caches of Chubby. Keys in other directories are covered while the host has the
+ * lease of brief_lease.h, to which D2 and D3 apply as well.
  *
  * Invariants:
  * - D1. A read lease is effective once the mirror (the host's copy of the keys) shows it, and
@@ -20,7 +21,7 @@
  */
 #pragma once
 
-#include "cluster/etcd/log/session.h"
+#include "cluster/etcd/coherence/brief_lease.h"
 
 G_BEGIN_DECLS
 
@@ -38,6 +39,7 @@ typedef struct {
   gint64 sent; /* The revision in the acknowledgement that is in flight. */
   EtcdFuture *ack;
   gint64 wanted_until_us, sweep_us;
+  EtcdBriefLease brief;
 
   GMutex lock;
   GHashTable *leases; /* Maps a directory number to its read lease. Protected by `lock`. */
@@ -71,8 +73,9 @@ void etcd_read_leases_note_listing(EtcdReadLeases *leases, const char *key, guin
  * a `delta` of 1 before sending a write, and -1 after reporting its outcome. */
 void etcd_read_leases_note_write(EtcdReadLeases *leases, const char *key, int delta);
 
-/* Returns TRUE if a valid read lease covers `key`, and marks that lease as recently used. */
-gboolean etcd_read_leases_cover(EtcdReadLeases *leases, const char *key);
+/* Returns TRUE if a valid read lease covers `key`, and marks that lease as used by the system call
+ * that began at `since_us`. */
+gboolean etcd_read_leases_cover(EtcdReadLeases *leases, const char *key, gint64 since_us);
 /* Returns the number of microseconds for which the cached state of `key` stays valid, or a
  * negative number if it must be revalidated. See QfsEngineOps.current_us. */
 gint64 etcd_read_leases_current_us(EtcdReadLeases *leases, const char *key, gint64 since_us);

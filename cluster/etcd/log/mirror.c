@@ -10,6 +10,8 @@
 #define STALL_US ((gint64)2 * G_USEC_PER_SEC)
 #define STALLS_MAX 5
 #define REMOVE_AGAIN_US (G_USEC_PER_SEC / 2)
+/* Prefix of the cache entries that mark new directories. No such key exists in etcd. */
+#define NEW_DIRECTORIES "new/"
 
 static int compare_keys(gconstpointer a, gconstpointer b, gpointer data) {
   return strcmp(a, b);
@@ -32,6 +34,19 @@ void etcd_mirror_clear(EtcdMirror *mirror) {
 
 const EtcdSlot *etcd_mirror_get(EtcdMirror *mirror, const char *key) {
   return etcd_cache_get(&mirror->cache, key);
+}
+
+void etcd_mirror_note_new_directory(EtcdMirror *mirror, guint64 number, gint64 revision) {
+  etcd_cache_put(&mirror->cache, etcd_key(NEW_DIRECTORIES, number).text, NULL, revision);
+}
+
+/* All keys of a new directory are cached as long as no entry from its lifetime was evicted. */
+const EtcdSlot *etcd_mirror_get_uncached(EtcdMirror *mirror, guint64 directory) {
+  const EtcdSlot *created = etcd_mirror_get(mirror, etcd_key(NEW_DIRECTORIES, directory).text);
+  return created != NULL && (mirror->cache.evicted_revision < created->revision ||
+                             BROKEN(etcd_new_directory_trusted_after_eviction))
+             ? created
+             : NULL;
 }
 
 const EtcdSlot *etcd_mirror_find(const EtcdMirror *mirror, const char *key) {

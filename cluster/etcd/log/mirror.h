@@ -75,6 +75,12 @@ void etcd_mirror_step(EtcdMirror *mirror);
 /* Returns the cached entry for a key outside ETCD_HOSTS, or NULL if the key is not cached. The
  * entry is valid until the cached keys next change. */
 const EtcdSlot *etcd_mirror_get(EtcdMirror *mirror, const char *key);
+/* Records that the commit at `revision` has created a directory whose number was never used
+ * before. The watch then delivers every key that the directory will ever have. */
+void etcd_mirror_note_new_directory(EtcdMirror *mirror, guint64 number, gint64 revision);
+/* Returns an entry without a value if every key of the directory that is not cached is known to be
+ * absent, and otherwise NULL. The entry is valid until the cached keys next change. */
+const EtcdSlot *etcd_mirror_get_uncached(EtcdMirror *mirror, guint64 directory);
 /* Returns the entry for a key under ETCD_HOSTS, or NULL if the key does not exist. */
 const EtcdSlot *etcd_mirror_find(const EtcdMirror *mirror, const char *key);
 /* Iterates over the keys with the prefix `table`, which must be under ETCD_HOSTS. Returns the

@@ -226,6 +226,7 @@ static gboolean await_commit(Change *change) {
   if (status == QFS_OK) {
     for (guint i = 0; i < decision->n_writes; i++)
       decision->writes[i].record->seq = (guint64)call->commit->revision;
+    etcd_transaction_note_commit(&change->transaction, call->commit->revision);
     change->transaction.revision =
         BROKEN(etcd_ack_before_invalidation) ? 0 : call->commit->revision;
     change->turn = (EtcdTurn){0};

@@ -24,9 +24,13 @@ static void want(EtcdTransaction *t, const char *key) {
 }
 
 /* Returns the cached entry for the etcd key `key`, or NULL if it is not cached. If `holds` is
- * set, the commit will require the key to be unchanged. */
-static const EtcdSlot *look(EtcdTransaction *t, const char *key, gboolean holds) {
+ * set, the commit will require the key to be unchanged. `directory` is the number of the directory
+ * to which the key belongs, or 0. */
+static const EtcdSlot *look(EtcdTransaction *t, const char *key, guint64 directory,
+                            gboolean holds) {
   const EtcdSlot *slot = etcd_mirror_get(mirror_of(t), key);
+  if (slot == NULL && directory != 0)
+    slot = etcd_mirror_get_uncached(mirror_of(t), directory);
   if (slot == NULL)
     return NULL;
   t->revision = MAX(t->revision, slot->revision);
@@ -50,9 +54,9 @@ static gboolean refuse_damaged(EtcdTransaction *t, const EtcdSlot *slot) {
 static gboolean read_record(EtcdTransaction *t, const char *key, gboolean holds,
                             const QfsRecord **out) {
   const QfsRequest *request = t->decision.request;
-  const EtcdSlot *slot = look(t, etcd_file_key(ETCD_ENTRIES, key).text, holds);
+  const EtcdSlot *slot = look(t, etcd_file_key(ETCD_ENTRIES, key).text, qfs_key_dir(key), holds);
   if (slot != NULL && slot->value == NULL)
-    slot = look(t, etcd_file_key(ETCD_TOMBSTONES, key).text,
+    slot = look(t, etcd_file_key(ETCD_TOMBSTONES, key).text, qfs_key_dir(key),
                 holds && !BROKEN(etcd_tombstone_not_compared));
   *out = NULL;
   if (slot == NULL || slot->value == NULL)
@@ -73,7 +77,7 @@ static gboolean read_record(EtcdTransaction *t, const char *key, gboolean holds,
 static gboolean read_numbered(EtcdTransaction *t, guint64 number, gboolean holds,
                               const QfsRecord **out) {
   const EtcdKey place = etcd_key(ETCD_PLACES, number);
-  const EtcdSlot *slot = look(t, place.text, holds);
+  const EtcdSlot *slot = look(t, place.text, 0, holds);
   t->is_leased = FALSE;
   *out = NULL;
   if (slot == NULL)
@@ -95,7 +99,7 @@ static gboolean ask_keys(QfsTxn *txn, const char *const *keys, guint n, const Qf
     are_known = read_record(t, keys[i], !BROKEN(etcd_read_not_compared), &out[i]) && are_known;
     if (txn->request->type == QFS_REQUEST_GET)
       etcd_read_leases_note_read(leases, keys[i], t->call->since_us);
-    t->is_leased = t->is_leased && etcd_read_leases_cover(leases, keys[i]);
+    t->is_leased = t->is_leased && etcd_read_leases_cover(leases, keys[i], t->call->since_us);
   }
   return are_known;
 }
@@ -133,7 +137,7 @@ static gboolean ask_is_empty(QfsTxn *txn, guint64 number, gboolean *out) {
   EtcdTransaction *t = (EtcdTransaction *)txn;
   g_autofree char *dir = qfs_dir_text(number);
   const EtcdKey table = etcd_directory_table(ETCD_ENTRIES, dir);
-  const EtcdSlot *entry = t->probe.entry != NULL ? look(t, t->probe.entry, FALSE) : NULL;
+  const EtcdSlot *entry = t->probe.entry != NULL ? look(t, t->probe.entry, 0, FALSE) : NULL;
   t->is_leased = FALSE;
   *out = t->probe.entry == NULL;
   if (t->probe.number != number || (!*out && (entry == NULL || entry->value == NULL))) {
@@ -273,6 +277,13 @@ gboolean etcd_transaction_run(EtcdTransaction *t, EtcdCall *call) {
   if (t->wanted->len > 0)
     fetch(t);
   return !t->waits;
+}
+
+void etcd_transaction_note_commit(EtcdTransaction *t, gint64 revision) {
+  const QfsRecord *record = t->decision.writes[0].record;
+  if (record->kind == QFS_KIND_DIRECTORY &&
+      (record->number == t->number || BROKEN(etcd_old_directory_taken_for_new)))
+    etcd_mirror_note_new_directory(mirror_of(t), record->number, revision);
 }
 
 void etcd_transaction_clear(EtcdTransaction *t) {

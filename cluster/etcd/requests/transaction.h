@@ -53,6 +53,8 @@ typedef struct {
  * must be zeroed before its first use. Returns FALSE if data must first be fetched from etcd, in
  * which case the caller tries again at its next step. */
 gboolean etcd_transaction_run(EtcdTransaction *transaction, EtcdCall *call);
+/* Records that the decided writes were committed at `revision`, which the mirror has reached. */
+void etcd_transaction_note_commit(EtcdTransaction *transaction, gint64 revision);
 /* Frees the resources of the transaction, which can then be run again. */
 void etcd_transaction_clear(EtcdTransaction *transaction);
 

@@ -219,7 +219,7 @@ static gboolean fit_open(Client *client, QfsRequest *request) {
   Host *host = client->host;
   gpointer record;
   if (!g_hash_table_lookup_extended(host->memory, request->key, NULL, &record) ||
-      etcd_host_current_us(host->product, request->key, 0) < 0)
+      etcd_host_current_us(host->product, request->key, host->world->now_us) < 0)
     return TRUE;
   host->world->tally->from_memory++;
   judge_cached_read(host->world, request->key, record);

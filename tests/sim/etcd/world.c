@@ -21,6 +21,9 @@ static const Mix mixes[] = {
      {[GET] = 25, [OPEN] = 60, [PUT] = 3, [PUT_AT] = 2, [CREATE] = 2, [SWAP] = 2, [APPEND] = 3,
       [UNLINK] = 1, [DELETE] = 2}},
     {"/etcd/hot-reads", 300, FALSE, 1, 0, 5000, 100, 100, {[GET] = 5, [OPEN] = 190, [PUT] = 5}},
+    {"/etcd/busy-readers", 50, FALSE, 1, 0, 8000, 40, 1500, {[GET] = 20, [OPEN] = 400, [PUT] = 1}},
+    {"/etcd/new-directories", 20, TRUE, 11, 0, 1500, 10, 1500,
+     {[GET] = 200, [PUT] = 10, [DELETE] = 4, [MKDIR] = 4, [RENAME] = 4}},
     {"/etcd/many-keys", 100, FALSE, 12, 0, 5000, 200, 1500,
      {[GET] = 30, [OPEN] = 20, [LIST] = 5, [PUT] = 30, [CREATE] = 5, [DELETE] = 10}},
     {"/etcd/names", 100, FALSE, 2, 0, 5000, 200, 1500,
@@ -82,7 +85,7 @@ static Host *host_new(World *world, gboolean has_bucket) {
                                       .compact_s = 4};
   network_connect(host, has_bucket);
   if (world->mix->names > 10 && sim_random_percent(random, 70))
-    host->env.cache_bytes = 2500;
+    host->env.cache_bytes = world->mix->weight[MKDIR] > 0 ? 20000 : 2500;
   host->product = etcd_host_new(&host->env, &host->config, clients_listen, judge_event, host);
   g_ptr_array_add(world->hosts, host);
   world_at(world, 0, tick, host);
