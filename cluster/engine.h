@@ -317,9 +317,9 @@ struct QfsEngine {
 /* Frees a status and everything that it owns. Accepts NULL. */
 void qfs_engine_status_free(QfsEngineStatus *status);
 
-/* Reports that `key` has changed without a submitted request, as happens during recovery, so
- * that caches must invalidate the key. The engine calls this function from any thread, with no
- * lock held. */
+/* Reports that `key` may read differently although no request has changed it, as after a repair, so
+ * that caches must invalidate the key. NULL stands for all keys. The key may be that of a historical
+ * version. The engine calls this function from any thread, with no lock held. */
 typedef void (*QfsEngineWatch)(const char *key, gpointer user_data);
 
 /* Opens or creates an embedded store, and blocks until it serves requests. A store that lacks a

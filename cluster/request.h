@@ -266,6 +266,9 @@ enum {
 /* Requests only the attributes of a file. The engine may omit the value's inline data, and sets
  * `more` if it does. */
 enum { QFS_GET_ATTRS = 1 << 0 };
+/* The caller suspects that an earlier GET has returned an outdated version. An engine with replicas
+ * then asks two of them, because one may have lost a write. */
+enum { QFS_GET_CONFIRMED = 1 << 1 };
 enum { QFS_SEEK_HOLE = 1 << 0 };
 /* Includes tombstones in the listing. They are sorted by name with the other entries and count
  * towards `limit`. The directory need not exist: `key` may be a directory number that is stored
@@ -296,6 +299,9 @@ typedef enum {
    * space, until the matching release. Fails with QFS_STALE if the snapshot no longer exists. */
   QFS_SNAPSHOTS_HOLD,
   QFS_SNAPSHOTS_RELEASE,
+  /* Has the disk space of the snapshots measured without the usual delay, if the last measurement
+   * is outdated. The request completes immediately, and history_gc_running reports the work. */
+  QFS_SNAPSHOTS_MEASURE,
 } QfsSnapshotAction;
 
 enum {

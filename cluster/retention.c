@@ -34,6 +34,10 @@ void qfs_snapshot_list_add(GArray *snapshots, const QfsSnapshot *snapshot) {
   g_array_append_val(snapshots, copy);
 }
 
+char *qfs_snapshot_damaged_name(guint64 position) {
+  return g_strdup_printf("damaged-%" G_GUINT64_FORMAT, position);
+}
+
 /* The age of a snapshot counts from the time of the next snapshot. Otherwise the last state
  * before a quiet weekend would expire with the first change on Monday, which may be the mistake
  * that the user wants to undo. */
@@ -49,7 +53,8 @@ gboolean qfs_snapshot_should_keep(gint64 from_s, gint64 until_s, gint64 now_s, g
 
 const QfsSnapshot *qfs_snapshot_list_find_by_time(const GArray *snapshots, gint64 time_s) {
   for (guint i = snapshots->len; i-- > 0;)
-    if (g_array_index(snapshots, QfsSnapshot, i).time_s <= time_s)
+    if (g_array_index(snapshots, QfsSnapshot, i).time_s <= time_s &&
+        !g_array_index(snapshots, QfsSnapshot, i).is_damaged)
       return &g_array_index(snapshots, QfsSnapshot, i);
   return NULL;
 }

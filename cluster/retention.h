@@ -58,6 +58,11 @@ typedef struct {
    * snapshot is measured with this clock, because it never jumps. */
   gint64 uptime_s;
   char *name; /* Name of the snapshot, or NULL for an automatic snapshot. */
+  /* TRUE if the snapshot's own record has no good copy. Its name is then made up
+   * (qfs_snapshot_damaged_name), and time_s is the time at which the loss was found. The snapshot
+   * cannot be read, because it is unknown whether it had been deleted, but its versions are kept
+   * until a user removes it. */
+  gboolean is_damaged;
   /* Disk space in bytes of the values that are in the snapshot but no longer in the current store,
    * as last measured. Only one replica of each value is counted. */
   guint64 space;
@@ -69,6 +74,10 @@ GArray *qfs_snapshot_list_new(void);
 /* Appends a copy of a snapshot to the array. */
 void qfs_snapshot_list_add(GArray *snapshots, const QfsSnapshot *snapshot);
 
+/* Returns the name under which the snapshot at `position` is listed if it is damaged. The caller
+ * frees the result. */
+char *qfs_snapshot_damaged_name(guint64 position);
+
 /* Returns TRUE if an automatic snapshot should still be kept. The snapshot covers the period
  * from `from_s` to the next snapshot at `until_s`; all times are uptimes of the store. Every
  * snapshot of the last ten minutes is kept. Up to an age of one hour, a snapshot is kept if its
@@ -77,7 +86,7 @@ void qfs_snapshot_list_add(GArray *snapshots, const QfsSnapshot *snapshot);
 gboolean qfs_snapshot_should_keep(gint64 from_s, gint64 until_s, gint64 now_s, guint history_s);
 
 /* Returns the newest snapshot taken at or before the wall-clock time `time_s`, or NULL if there
- * is none. The result is borrowed. */
+ * is none. Damaged snapshots are skipped. The result is borrowed. */
 const QfsSnapshot *qfs_snapshot_list_find_by_time(const GArray *snapshots, gint64 time_s);
 /* Returns the snapshot with the given name, or NULL if there is none. The result is borrowed. */
 const QfsSnapshot *qfs_snapshot_list_find_by_name(const GArray *snapshots, const char *name);

@@ -1,5 +1,6 @@
 /* fs.c - mounts and unmounts the filesystem, and negotiates the FUSE capabilities. */
 #include "fs/file/handle.h"
+#include "fs/file/page_cache.h"
 #include "fs/file/patches.h"
 #include "fs/fuse/notify.h"
 #include "fs/fuse/transport.h"
@@ -449,4 +450,45 @@ void qfs_fs_free(QfsFs *fs) {
   g_mutex_clear(&fs->calls_lock);
   free(fs->mountpoint);
   g_free(fs);
+}
+
+/* --- Changes that no request has caused --- */
+
+static void invalidate_inode_locked(QfsFs *fs, QfsInode *inode) {
+  if (inode->control || inode->pending)
+    return;
+  qfs_inode_invalidate_locked(fs, inode);
+  inode->changes++;
+  qfs_pages_outdated_locked(fs, inode, NULL, NULL);
+  qfs_notify_invalidate_attr_now(fs->notify, inode->ino);
+}
+
+/* Before Linux 6.2 an entry cannot be expired, only dropped. The entries of directories are then
+ * kept, because dropping them would disconnect the working directory of every process. */
+static void invalidate_all_locked(QfsFs *fs) {
+  GHashTableIter iter;
+  gpointer key, value;
+  for (g_hash_table_iter_init(&iter, fs->by_key); g_hash_table_iter_next(&iter, &key, &value);) {
+    QfsInode *inode = value;
+    invalidate_inode_locked(fs, inode);
+    if (!inode->control && (!qfs_inode_is_dir(inode) || fs->protocol_minor >= 38))
+      qfs_paths_drop_entry_locked(fs, key, TRUE);
+  }
+  for (g_hash_table_iter_init(&iter, fs->by_link); g_hash_table_iter_next(&iter, &key, NULL);)
+    qfs_paths_drop_entry_locked(fs, key, TRUE);
+}
+
+void qfs_fs_invalidate(QfsFs *fs, const char *key) {
+  g_autofree char *original = key != NULL ? qfs_history_key_original(key, NULL) : NULL;
+  qfs_history_invalidate(fs, original != NULL ? original : key);
+  g_mutex_lock(&fs->lock);
+  fs->generation++;
+  QfsInode *inode = key != NULL ? qfs_inode_by_key_locked(fs, key) : NULL;
+  if (inode != NULL)
+    invalidate_inode_locked(fs, inode);
+  if (key == NULL)
+    invalidate_all_locked(fs);
+  else if (qfs_key_dir(key) != 0)
+    qfs_paths_forget_name_locked(fs, key, inode != NULL);
+  g_mutex_unlock(&fs->lock);
 }

@@ -9,7 +9,7 @@
  * engine requests.
  *
  * Threading: one thread calls qfs_fs_mount, qfs_fs_run and qfs_fs_free. qfs_fs_stop may be
- * called from any thread or from a signal handler. qfs_fs_key_changed may be called from any
+ * called from any thread or from a signal handler. qfs_fs_invalidate may be called from any
  * thread that holds no lock. A daemon must fork before qfs_fs_mount, which starts threads.
  *
  * Errors: qfs_fs_mount reports failure in a GError. Later failures are logged or returned to the
@@ -90,11 +90,14 @@ char *qfs_fs_metrics(QfsFs *fs);
 void qfs_fs_free(QfsFs *fs);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsFs, qfs_fs_free)
 
-/* Reports that `key` was changed by something other than a request of this mount. The
- * notification threads asynchronously drop the key's directory entry, attributes and data from
- * the kernel's caches. The signature matches QfsEngineWatch. Does nothing if `fs` is NULL, as it
- * is before the mount exists. */
+/* Reports that `key` was changed by something other than a request of this mount, and that the name
+ * may belong to another file now. The notification threads asynchronously drop the key's directory
+ * entry, attributes and data from the kernel's caches. Any thread may call this function. */
 void qfs_fs_key_changed(const char *key, gpointer fs);
+/* Makes the daemon and the kernel forget what they have cached of `key`, in the current state and in
+ * snapshots, or of all keys if it is NULL (QfsEngineWatch). Open files stay usable. The kernel's
+ * directory entries and pages are dropped asynchronously. */
+void qfs_fs_invalidate(QfsFs *fs, const char *key);
 
 #define QFS_FS_ERROR (qfs_fs_error_quark())
 GQuark qfs_fs_error_quark(void);

@@ -167,8 +167,8 @@ typedef struct {
   guint64 version;
   guint64 seq;
   gboolean is_patch;
-  /* TRUE if qfs_replica_chunk has merged later partial writes (patches) into `data`. */
-  gboolean has_patches;
+  /* Number of later partial writes (patches) that qfs_replica_chunk has merged into `data`. */
+  guint n_patches;
   guint32 offset; /* Byte offset of `data` within the chunk; 0 if the row holds the whole chunk. */
   guint32 listed_bytes; /* Size of the row's data. Only chunk_list sets this field. */
   /* At most QFS_CHUNK_SIZE bytes, or NULL in listings. Missing bytes read as zeros. */
@@ -373,7 +373,7 @@ typedef struct {
   gboolean (*object_records)(QfsReplica *self, QfsObjectId object, GPtrArray *out, GError **error);
 
   /* Lists the damage that the replica has already recorded, without searching for more: the
-   * placeholders of records and chunks, and the current records of lost files (record.h). Appends a
+   * placeholders of records and chunks, and the records of lost files (record.h) other than historical versions. Appends a
    * new QfsBadRow for each to `bad`, until that array has `limit` elements. */
   gboolean (*known_damage)(QfsReplica *self, guint limit, GPtrArray *bad, GError **error);
 

@@ -35,7 +35,7 @@ static void apply_patches(QfsChunk *chunk, const GPtrArray *patches) {
       memcpy(bytes + patch->offset, data, MIN(len, size - patch->offset));
   }
   chunk->data = g_bytes_new_take(bytes, size);
-  chunk->has_patches = TRUE;
+  chunk->n_patches = patches->len;
 }
 
 gboolean qfs_replica_chunk(QfsReplica *replica, QfsObjectId object, guint64 index, GBytes *spans,

@@ -345,6 +345,9 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
     return;
   }
   c->stat.bad_pages += reply->salvaged_pages;
+  /* The damage may have been a lost write, and it is unknown which rows that affected. */
+  if (peer->salvage == SALVAGE_WANTED || reply->salvaged_pages > 0)
+    qfs_invalidate_caches(c, NULL);
   if (peer->salvage == SALVAGE_WANTED)
     peer->salvage = SALVAGE_DONE;
   gint64 took_us = peer->hello_sent_us != 0 ? c->env->now_us(c->env) - peer->hello_sent_us : 0;

@@ -57,12 +57,14 @@ typedef struct {
   /* A read found a row that does not match its checksum. */
   void (*bad_row[QFS_LISTENERS_MAX])(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad,
                                      const char *reason);
-  void (*chunk_missing[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsChunk *row);
+  /* A replica lacks a chunk row that belongs to the record of `key`. */
+  void (*chunk_missing[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsChunk *row, const char *key);
   void (*write_sent[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsMessage *message);
   void (*spans_grew[QFS_LISTENERS_MAX])(QfsCoordinator *c, GBytes *spans);
   void (*key_changed[QFS_LISTENERS_MAX])(QfsCoordinator *c, const char *key);
-  /* The record of `key` is lost permanently. */
-  void (*record_lost[QFS_LISTENERS_MAX])(QfsCoordinator *c, const char *key);
+  /* A record is lost permanently, and `lost` is about to replace it. This is announced for the
+   * record of a snapshot, and for any record whose metadata is lost too. */
+  void (*record_lost[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsRecord *lost);
 } QfsListenerTable;
 
 extern const QfsListenerTable qfs_listeners;

@@ -253,9 +253,10 @@ JsonObject *cli_parse_status(const char *text, JsonParser *parser, GError **erro
 /* Returns the integer member `name` of `status`, or 0 if there is no such member. */
 gint64 cli_number(JsonObject *status, const char *name);
 
-/* Says on standard error how much data `command` is about to discard by removing the automatic
- * snapshots that are more than keep_s seconds old. Says nothing if they hold no old versions. */
-void cli_announce_history_loss(const char *command, const char *root, guint64 keep_s);
+/* Says on standard error how much data `command` is about to discard by applying `changes` to the
+ * settings history, history_size and size. Says nothing if no old versions are affected. Blocks
+ * for up to ten seconds while the daemon measures the history. */
+void cli_announce_history_loss(const char *command, const char *root, const QfsSettings *changes);
 
 /* Describes a background job of the daemon (gc, scrub or repair). A job is started by writing a
  * word, normally "now", to .quorumfs/COMMAND. See background_job.c. */

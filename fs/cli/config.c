@@ -73,8 +73,8 @@ static int run(const char *root, const QfsSettings *changes, gboolean json) {
     cli_fail(CLI_CODE_UNSUPPORTED, "config: " QFS_NO_SETTINGS);
     return CLI_FAILED;
   }
-  if (changes->is_set[QFS_SETTING_HISTORY] && !json)
-    cli_announce_history_loss("config", root, qfs_settings_get(changes, QFS_SETTING_HISTORY));
+  if (!json)
+    cli_announce_history_loss("config", root, changes);
   const int code = *list != '\0' ? cli_write_control(root, "config", list) : 0;
   if (code != 0 && code != ENOENT) {
     cli_fail(cli_code(code), "config: cannot change the settings: %s", explain_write_error(code));
@@ -122,6 +122,7 @@ int cli_config(int argc, char **argv) {
       "older snapshots expire when the next one is taken. The oldest ones are also\n"
       "deleted to stay within history_size, which counts all replicas, and to leave a\n"
       "tenth of each disk free. Named snapshots are never deleted automatically.\n"
+      "Without --json, the command first says how much history a change discards.\n"
       "\n"
       "Exit status: 0 success, 1 failure, 2 invalid arguments. After an error, no\n"
       "setting has changed.",

@@ -667,9 +667,10 @@ static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done
   /* Version 0.6.0 used the word "past" for "history". */
   const gboolean is_history =
       file->entry == ENTRY_GC && (g_strcmp0(word, "history") == 0 || g_strcmp0(word, "past") == 0);
-  if (g_strcmp0(word, "now") != 0 && !is_history) {
+  const gboolean measures = file->entry == ENTRY_GC && g_strcmp0(word, "measure") == 0;
+  if (g_strcmp0(word, "now") != 0 && !is_history && !measures) {
     g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, ".quorumfs/%s: invalid command; write 'now'%s", name,
-          file->entry == ENTRY_GC ? " or 'history'" : "");
+          file->entry == ENTRY_GC ? ", 'history' or 'measure'" : "");
     done(EINVAL, 0, user_data);
     return;
   }
@@ -678,9 +679,9 @@ static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done
   QfsRequest *request = qfs_request_new(
       file->entry == ENTRY_GC ? QFS_REQUEST_GC : QFS_REQUEST_SCRUB, NULL, state_written, write);
   request->flags = file->entry == ENTRY_SCRUB ? QFS_SCRUB_VERIFY : 0;
-  if (is_history) {
+  if (is_history || measures) {
     request->type = QFS_REQUEST_SNAPSHOTS;
-    request->flags = QFS_SNAPSHOTS_REMOVE_AUTOMATIC;
+    request->flags = measures ? QFS_SNAPSHOTS_MEASURE : QFS_SNAPSHOTS_REMOVE_AUTOMATIC;
     request->done = history_ended;
   }
   qfs_engine_submit(file->control->engine, request);

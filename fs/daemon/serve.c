@@ -109,7 +109,7 @@ static void key_changed(const char *key, gpointer user_data) {
   Serve *serve = user_data;
   g_rw_lock_reader_lock(&serve->lock);
   if (serve->fs != NULL)
-    qfs_fs_key_changed(key, serve->fs);
+    qfs_fs_invalidate(serve->fs, key);
   g_rw_lock_reader_unlock(&serve->lock);
 }
 

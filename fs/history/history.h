@@ -25,6 +25,11 @@ QfsHistoryInodes *qfs_history_inodes_new(void);
 /* Frees the table and all inodes in it. */
 void qfs_history_inodes_free(QfsHistoryInodes *nodes);
 
+/* Drops from the kernel's caches the versions that `key` has in snapshots, or those of all keys if
+ * it is NULL, because they may have come from an outdated row. Takes time in proportion to the
+ * number of snapshot inodes. The caches are dropped asynchronously. */
+void qfs_history_invalidate(QfsFs *fs, const char *key);
+
 /* Saves `ops`, the FUSE operations for live files, in fs->live_ops. Then replaces them in
  * `ops` with wrappers that dispatch each request by its inode number. */
 void qfs_history_route(QfsFs *fs, struct fuse_lowlevel_ops *ops);

@@ -10,6 +10,7 @@
  *   its version (`birth`). It stays the same across snapshots while the file is unchanged, so
  *   backup programs read the file only once.
  */
+#include "fs/fuse/notify.h"
 #include "fs/history/history_private.h"
 #include "fs/util/errno_map.h"
 #include "fs/util/log.h"
@@ -151,6 +152,9 @@ void history_enter(QfsFs *fs, guint64 snapshot, const QfsRecord *record,
     node = g_new(Node, 1);
     *node = (Node){.ino = out->ino, .file = {snapshot, without_tail(record)}};
     g_hash_table_add(fs->history->by_ino, node);
+  } else if (node->file.record->birth != record->birth) { /* A repair has corrected the version. */
+    qfs_record_unref(node->file.record);
+    node->file.record = without_tail(record);
   }
   node->nlookup++;
   g_mutex_unlock(&fs->history->lock);
@@ -161,6 +165,23 @@ void history_forget(QfsFs *fs, fuse_ino_t ino, guint64 n) {
   Node *node = g_hash_table_lookup(fs->history->by_ino, &ino);
   if (node != NULL && (node->nlookup -= MIN(n, node->nlookup)) == 0)
     g_hash_table_remove(fs->history->by_ino, node);
+  g_mutex_unlock(&fs->history->lock);
+}
+
+void qfs_history_invalidate(QfsFs *fs, const char *key) {
+  GHashTableIter iter;
+  gpointer value;
+  g_mutex_lock(&fs->history->lock);
+  g_hash_table_iter_init(&iter, fs->history->by_ino);
+  while (g_hash_table_iter_next(&iter, &value, NULL)) {
+    const Node *node = value;
+    const QfsRecord *record = node->file.record;
+    if (key != NULL ? strcmp(key, record->key) != 0 : record->kind == QFS_KIND_DIRECTORY)
+      continue;
+    qfs_notify_pages(fs->notify, node->ino, NULL, NULL);
+    qfs_notify_entry(fs->notify, number_of(node->file.snapshot, qfs_key_dir(record->key)),
+                     qfs_key_name(record->key), TRUE);
+  }
   g_mutex_unlock(&fs->history->lock);
 }
 

@@ -98,13 +98,19 @@ static void found_in_at(QfsCall *call, QfsRequest *request) {
 }
 
 static void found_in_snapshots(QfsCall *call, QfsRequest *request) {
-  const QfsSnapshot *snapshot;
-  if (request->status != QFS_OK)
+  if (request->status != QFS_OK) {
     history_reply_failure(call, request);
-  else if ((snapshot = qfs_snapshot_list_find_by_name(request->snapshots, call->name)) != NULL)
-    reply_root(call, snapshot->position);
-  else
+    return;
+  }
+  const QfsSnapshot *snapshot = qfs_snapshot_list_find_by_name(request->snapshots, call->name);
+  if (snapshot == NULL) {
     qfs_call_reply_errno(call, ENOENT);
+  } else if (snapshot->is_damaged) { /* The lookup must succeed, so that rmdir can follow. */
+    g_autoptr(QfsRecord) bare = history_placeholder_root(call->fs, "");
+    history_reply_entry(call, snapshot->position, bare, FALSE);
+  } else {
+    reply_root(call, snapshot->position);
+  }
 }
 
 void history_lookup_snapshot(fuse_req_t req, fuse_ino_t parent, const char *name) {

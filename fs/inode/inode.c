@@ -452,8 +452,15 @@ void qfs_inode_learn_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKn
    * that WRITE went through the page cache, no page is stale. Dropping pages during such a WRITE
    * would even be harmful, because they could be refilled with the old data. */
   gboolean own = inode->mutations > inode->direct_writes;
-  if (take_locked(fs, inode, record, known, generation) && !own)
-    qfs_pages_outdated_locked(fs, inode, NULL, NULL);
+  const gboolean has_other_size =
+      inode->record != NULL && inode->record->attr.size != record->attr.size;
+  if (!take_locked(fs, inode, record, known, generation) || own)
+    return;
+  qfs_pages_outdated_locked(fs, inode, NULL, NULL);
+  /* If the previous record came from a replica that had lost a write, the kernel still has its
+   * size, and would cut the new version off there. */
+  if (has_other_size && inode->reported != 0 && inode->mutations == 0 && !fs->is_multihost)
+    qfs_notify_invalidate_attr_now(fs->notify, inode->ino);
 }
 
 QfsRequest *qfs_inode_setattr_locked(const QfsInode *inode, QfsRequestDone done,

@@ -124,6 +124,7 @@ static gboolean get_first_unlock(QfsCall *call) {
   call->got = TRUE;
   call->validity = qfs_engine_validity(call->fs->engine);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
+  request->flags = call->attempts > 0 ? QFS_GET_CONFIRMED : 0;
   g_mutex_unlock(&call->fs->lock);
   qfs_call_submit(call, request, open_record_done);
   return TRUE;

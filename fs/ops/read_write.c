@@ -38,6 +38,13 @@ static void reply_data(QfsCall *call, gconstpointer bytes, gsize len) {
   qfs_call_end(call);
 }
 
+/* Returns TRUE if `record`, which may be NULL, has only the attributes of a file whose last bytes are
+ * stored inline (QFS_KNOWN_ATTRS). Those bytes would read as zeros. */
+static gboolean lacks_inline_data(const QfsRecord *record) {
+  return record != NULL && qfs_record_is_dense(record) && g_bytes_get_size(record->tail) == 0 &&
+         record->tail_offset < record->attr.size;
+}
+
 /* Serves a read from the record alone. This works if the range lies in the file's tail (the last
  * part, which is stored in the record), in the zeros after the tail, or beyond the end of the
  * file. Returns FALSE if part of the range is stored in chunks. *out_data is shorter than `size`
@@ -323,7 +330,13 @@ static void run_read(QfsCall *call) {
   g_mutex_unlock(&fs->lock);
   qfs_fs_drop_pins(fs, pins);
   if (ask) {
+    request->flags = call->attempts > 0 ? QFS_GET_CONFIRMED : 0;
     qfs_call_submit(call, request, read_record_done);
+    return;
+  }
+  if (lacks_inline_data(record)) { /* The file has vanished before its data was fetched. */
+    qfs_record_unref(record);
+    qfs_call_reply_errno(call, ESTALE);
     return;
   }
   GBytes *data = NULL;

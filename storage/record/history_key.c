@@ -39,3 +39,11 @@ char *qfs_history_key_original(const char *history_key, guint64 *out_until) {
     *out_until = g_ascii_strtoull(end + strlen(END_OF_NAME), NULL, 16);
   return g_string_free(key, FALSE);
 }
+
+guint64 qfs_snapshot_key_position(const char *key) {
+  guint64 position = 0;
+  if (g_str_has_prefix(key, QFS_SNAPSHOTS_DIR "/"))
+    g_ascii_string_to_unsigned(key + strlen(QFS_SNAPSHOTS_DIR "/"), 16, 1, G_MAXINT64, &position,
+                               NULL);
+  return position;
+}

@@ -30,6 +30,14 @@ static inline gboolean qfs_key_is_history(const char *key) {
   return key[0] == '/' && g_str_has_prefix(key, QFS_HISTORY_PREFIX);
 }
 
+/* Returns the position of the snapshot whose record has this key, or 0 for any other key. */
+guint64 qfs_snapshot_key_position(const char *key);
+
+/* Returns TRUE if `key` belongs to a historical version, and not to the record of a snapshot. */
+static inline gboolean qfs_key_is_old_version(const char *key) {
+  return qfs_key_is_history(key) && qfs_snapshot_key_position(key) == 0;
+}
+
 /* Returns the internal key that stores the version that `key` had up to the snapshot `until`.
  * The caller frees the result. */
 char *qfs_history_key(const char *key, guint64 until);

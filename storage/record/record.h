@@ -208,6 +208,12 @@ static inline guint64 qfs_record_stored(const QfsRecord *record) {
   return qfs_attr_stored(&record->attr);
 }
 
+/* Returns TRUE if the value certainly has no holes. Each of its chunks then has a row, and a chunk
+ * without one has been discarded or lost. */
+static inline gboolean qfs_record_is_dense(const QfsRecord *record) {
+  return record->attr.holes == 0;
+}
+
 /* Returns the number of bytes that the record adds to the size of the store (QfsReplicaStats).
  * Only current versions of regular files count. Accepts NULL. */
 static inline guint64 qfs_record_value_bytes(const QfsRecord *record) {

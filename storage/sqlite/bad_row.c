@@ -137,7 +137,7 @@ gboolean qfs_bad_row_known_damage(QfsReplica *replica, guint limit, GPtrArray *b
     g_autoptr(QfsRecord) lost = qfs_row_read(connection, cursor, QFS_ROW_HEAD, NULL);
     if (lost == NULL)
       g_ptr_array_add(bad, qfs_bad_row_copy(connection->bad_row));
-    else if (!qfs_key_is_history(lost->key))
+    else if (!qfs_key_is_old_version(lost->key))
       g_ptr_array_add(bad, qfs_bad_row_copy(&(QfsBadRow){.key = lost->key}));
   }
   return FALSE;

@@ -431,6 +431,7 @@ static QfsStatus serve_snapshots(KvTable *table, QfsRequest *request) {
   case QFS_SNAPSHOTS_REMOVE_AUTOMATIC: /* This table takes no automatic snapshots. */
   case QFS_SNAPSHOTS_HOLD:
   case QFS_SNAPSHOTS_RELEASE:
+  case QFS_SNAPSHOTS_MEASURE:
     break;
   }
   return QFS_OK;

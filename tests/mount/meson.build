@@ -74,6 +74,7 @@ mount_tests = {
   'lost_data': {'tier': 'full'},
   'lost_directories': {'tier': 'full'},
   'lost_files': {'tier': 'full'},
+  'lost_write': {'tier': 'full'},
   'metrics': {'tier': 'full'},
   'mount_sh': {'tier': 'full'},
   'names': {'tier': 'default'},
@@ -143,7 +144,7 @@ not_over_etcd = {
   'it damages, fills or stops the disks of nodes': [
     'planted', 'hung_disk', 'powerloss', 'redo', 'full', 'full_disks', 'full_start',
     'full_history', 'full_value', 'corrupt_index', 'damage', 'disk', 'one_node', 'lost_files',
-    'scrub_disk', 'shrink_full'],
+    'lost_write', 'scrub_disk', 'shrink_full'],
   'it counts the rows that replicas keep': [
     'gc', 'reclaim', 'patches', 'steps', 'shrink'],
   'a mount of etcd uses no io_uring': ['uring'],

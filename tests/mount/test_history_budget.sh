@@ -52,7 +52,11 @@ passes "status counts all replicas of the live data" within 60 is_mib disk_live_
 is "$(mib disk_snapshots_bytes)" 24 "status counts all replicas of the named snapshot's data"
 has "$(cat "$mnt/.quorumfs/metrics")" "quorumfs_disk_bytes{kind=\"history\"} $(status_number disk_history_bytes)" "the metrics report the disk use"
 
-"$QUORUMFS" config "$mnt" history_size=20M >/dev/null
+said_by_config() { "$QUORUMFS" config "$mnt" "$@" 2>&1 >/dev/null | sed 's/\.[0-9].MiB/ MiB/g'; }
+is "$(said_by_config history_size=29M history=2d)" "" "config announces nothing if the history fits the new settings"
+is "$(said_by_config history_size=20M)" \
+  "quorumfs: config: discarding the oldest automatic snapshots, with at least 4 MiB of the 24 MiB of old file versions" \
+  "config says how much a lower history_size discards"
 passes "a lower history_size applies without a write" within 60 is_mib disk_history_bytes 12
 
 # An open snapshot and a crash leave the store with more history than its limit allows, as an earlier version may have done.
@@ -75,6 +79,12 @@ head -c $((2100 * 400)) "$work/value" | split -b 2100 - "$mnt/small/"
 await_snapshot >/dev/null
 rm -r "$mnt/small"
 passes "history counts the whole page that a file of 2,100 bytes occupies" within 60 is_mib disk_history_bytes 4
+add_history recent >/dev/null
+has "$(said_by_config size=5M)" "at least 13 MiB of the 16 MiB" "config says how much a size limit discards, including the latest deletion"
+"$QUORUMFS" config "$mnt" size=0 >/dev/null
+"$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
+add_history recent >/dev/null
+has "$(said_by_config history=0)" "with about 12 MiB of old file versions" "config says how much history=0 discards"
 unmount_store
 
 # ---- a tenth of the disk ----

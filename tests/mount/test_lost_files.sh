@@ -35,7 +35,7 @@ reports() { # PATHS NAME: checks that status, and then scrub, report exactly the
   output=$("$QUORUMFS" status "$mnt")
   is $? $expected "$2: status exits with $expected"
   output=$("$QUORUMFS" scrub "$mnt" 2>&1)
-  is $? $expected "$2: scrub exits with $expected: $output"
+  is $? $expected "$2: scrub exits with $expected: ${output%%$'\n'*}"
 }
 is_unreadable() { fails_with 1 "Input/output error" "$2 fails with EIO" cat "$1"; } # PATH WHAT
 
@@ -66,8 +66,8 @@ is "$(cat "$dir/changed" "$snapshot/small")" $'a newer version\nan older version
 is "$(cat "$dir"/neighbour?)" "$(printf 'neighbour %s\n' {1..9})" "the files next to the lost ones are intact"
 is "$(ls "$dir")" "$names" "the lost files are still listed"
 passes "ls -l works in a directory with lost files" ls -l "$dir"
-is "$(ls "$snapshot" 2>/dev/null)" $'directory\nsmall' "a snapshot with a lost version lists its intact files"
-fails_with 1 "Input/output error" "that listing ends with EIO, because it is incomplete" find "$snapshot" -maxdepth 1
+is "$(ls "$snapshot" 2>/dev/null)" $'changed\ndirectory\nsmall' "a lost version is still listed in its snapshot"
+fails_with 1 "Input/output error" "that listing ends with EIO, because a file of unknown age is lost" find "$snapshot" -maxdepth 1
 
 passes "one name of the lost file with two names is removed" rm "$dir/linked-too"
 lost=$(echo a/b/{directory,large,linked,removed,small,symlink})
@@ -82,6 +82,7 @@ is_unreadable "$dir/small" "reading the file after these attempts"
 remount_after true
 reports "$lost" "after a remount"
 is_unreadable "$snapshot/changed" "reading the lost version in the snapshot after a remount"
+has "$("$QUORUMFS" scrub "$mnt")" "1 unrecoverable in old file versions" "scrub counts the lost version"
 passes "lost files can be renamed" mv "$dir/small" "$dir/large" "$mnt/a"
 passes "the directory above lost files can be renamed" mv "$mnt/a" "$mnt/z"
 dir=$mnt/z/b
@@ -110,6 +111,38 @@ is "$(cd "$mnt" && find . -name quorumfs-lost-files)" ./z/many/quorumfs-lost-fil
 has "$("$QUORUMFS" status "$mnt")" "quorumfs-lost-files marks a directory that may have lost files" "status explains the marker"
 passes "the marker can be deleted" rm "$mnt/z/many/quorumfs-lost-files"
 reports "" "after the marker is deleted"
+
+# The record of one named snapshot, and some versions in another, are corrupt wherever they are stored.
+snapshots=$mnt/.quorumfs/snapshots
+random_bytes 1000000 >"$mnt/kept"
+mkdir "$snapshots/FORGOTTEN"
+rm "$mnt/kept"
+mkdir -p "$mnt/old/directory"
+echo FORGOTTEN >"$mnt/old/file"
+ln -s FORGOTTEN "$mnt/old/symlink"
+setfattr -n user.note -v FORGOTTEN "$mnt/old/directory"
+echo FORGOTTEN >"$mnt/old/linked" && ln "$mnt/old/linked" "$mnt/old/linked-too"
+echo intact >"$mnt/old/intact"
+names=$(ls "$mnt/old")
+mkdir "$snapshots/later"
+rm -r "$mnt/old"
+remount_after rot FORGOTTEN 1 2 3 4 5
+is "$(ls "$snapshots" | sed 's/[0-9]\+$/N/')" $'before\ndamaged-N\nlater' "a snapshot without a good record is listed as damaged"
+damaged=$(cd "$snapshots" && echo damaged-*)
+fails_with 2 "Input/output error" "listing the damaged snapshot fails with EIO" ls "$snapshots/$damaged"
+is_unreadable "$snapshots/$damaged/kept" "reading a file in the damaged snapshot"
+is "$(cat "$snapshots/later/old/intact")" intact "the other snapshots can be read"
+for name in file symlink directory linked; do is_unreadable "$snapshots/later/old/$name" "reading a lost version ($name)"; done
+is "$(ls "$snapshots/later/old" 2>&1)" "$names" "lost versions of all kinds are listed without an error"
+passes "ls -l works in a snapshot with lost versions" ls -l "$snapshots/later/old"
+reports ".quorumfs/snapshots/$damaged" "with a damaged snapshot"
+remount_after true
+reports ".quorumfs/snapshots/$damaged" "with a damaged snapshot after a remount"
+keeps_data() { [ "$(status_number snapshots_bytes)" -ge 1000000 ]; }
+passes "the damaged snapshot keeps its versions" within 60 keeps_data
+passes "the damaged snapshot can be deleted" rmdir "$snapshots/$damaged"
+reports "" "after the damaged snapshot is deleted"
+passes "its versions are deleted then" within 60 not keeps_data
 
 # The only good copy of a chunk is on a node that is down.
 { random_bytes 100000 && echo PRECIOUS && random_bytes 100000; } >"$work/last"

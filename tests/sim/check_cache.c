@@ -44,7 +44,8 @@ void sim_get_cache_store(SimKey *key, const SimCachedGet *asked, QfsRecord *reco
 
 void sim_get_cache_invalidate(const char *name, gpointer data) {
   Sim *sim = data;
-  SimKey *key = sim_history_find_key(sim->history, name);
+  /* NULL stands for all keys. Ignoring it only makes the check stricter. */
+  SimKey *key = name != NULL ? sim_history_find_key(sim->history, name) : NULL;
   if (key != NULL)
     key->notifications++;
 }

@@ -214,9 +214,77 @@ static void test_seek_finds_chunk_missing_on_one_replica(void) {
   }
 }
 
+/* Silently removes the newest row of the first chunk from a node. */
+static void lose_newest_row(Harness *harness, guint node) {
+  MemDisk *disk = harness->node[node].disk;
+  QfsChunk id = {.seq = 0};
+  for (GTreeNode *at = g_tree_node_first(disk->chunks); at != NULL; at = g_tree_node_next(at))
+    if (((const QfsChunk *)g_tree_node_value(at))->index == 0)
+      id = *(const QfsChunk *)g_tree_node_value(at);
+  mem_disk_begin(disk);
+  mem_disk_unset_chunk(disk, &id);
+  mem_disk_commit(disk, TRUE);
+}
+
+static void test_read_finds_rows_lost_by_one_replica(void) {
+  /* One write changes two chunks, and a node loses one, two or all three rows of the first chunk.
+   * Neither a read nor a later write may use what remains there. */
+  for (guint i = 0; i < 3 * 3 * 2; i++) {
+    const guint node = 1 + i % 3, rows = 1 + i / 3 % 3;
+    Harness *harness = harness_new(3, 3);
+    g_autofree char *value = g_strnfill(3 * QFS_CHUNK_SIZE, 'v');
+    g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
+    write_at(harness, 10, 5, QFS_WRITE_PATCH);
+    write_at(harness, QFS_CHUNK_SIZE - 5, 10, QFS_WRITE_PATCH);
+    memset(value + 10, 'w', 5);
+    memset(value + QFS_CHUNK_SIZE - 5, 'w', 10);
+    harness_wait_idle(harness, qfs_set_all(3));
+    for (guint row = 0; row < rows; row++)
+      lose_newest_row(harness, node);
+    if (i >= 3 * 3) {
+      write_at(harness, 100, 5, 0);
+      memset(value + 100, 'w', 5);
+    }
+    g_autofree char *found = harness_get(harness, "key");
+    g_assert_true(strcmp(found, value) == 0);
+    harness_free(harness);
+  }
+}
+
+static void test_missing_chunk_is_not_a_hole(void) {
+  Harness *harness = harness_new(3, 3);
+  g_autofree char *value = g_strnfill(3 * QFS_CHUNK_SIZE, 'v');
+  g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  for (guint node = 1; node <= 3; node++)
+    lose_first_chunk(harness, node);
+  g_assert_cmpint(harness_read(harness, "key"), ==, QFS_IO);
+  QfsRequest *write = harness_put_request("key", "w");
+  write->flags = 0;
+  g_assert_cmpint(harness_wait(harness, write), ==, QFS_IO);
+  write_at(harness, 0, QFS_CHUNK_SIZE, 0);
+  g_assert_cmpint(harness_read(harness, "key"), ==, QFS_OK);
+  harness_free(harness);
+}
+
+static void test_get_ignores_large_value_outdated_on_one_replica(void) {
+  for (guint node = 1; node <= 3; node++) {
+    Harness *harness = harness_new(3, 3);
+    g_autofree char *value = g_strnfill(SIZE, 'v');
+    g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_set_all(3));
+    g_autoptr(QfsRecord) old = qfs_record_ref(harness_row(harness, node, "key"));
+    g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
+    harness_run_until(harness, harness_has_no_chunks, GUINT_TO_POINTER(node));
+    set_row(harness, node, "key", old);
+    harness_assert_value(harness, "key", "new");
+    harness_free(harness);
+  }
+}
+
 static void test_read_repair_keeps_patches(void) {
-  /* One node has lost a chunk and the patch on top of it. Whatever the first read restores there,
-   * later reads must return the patched value. */
+  /* One node has lost a chunk and the patch on top of it. A read must not restore only the chunk,
+   * because the node would return its old bytes if no other replica were available. */
   for (guint node = 1; node <= 3; node++) {
     Harness *harness = harness_new(3, 3);
     g_autofree char *value = g_strnfill(3 * QFS_CHUNK_SIZE, 'v');
@@ -229,6 +297,7 @@ static void test_read_repair_keeps_patches(void) {
       harness_assert_value(harness, "key", value);
       harness_run(harness, HARNESS_SECOND / 10);
     }
+    g_assert_cmpint(g_tree_nnodes(harness->node[node].disk->chunks), !=, 3);
     harness_free(harness);
   }
 }
@@ -429,7 +498,93 @@ static void test_scrub_restores_write_lost_by_two_replicas(void) {
   harness_free(harness);
 }
 
+static void scrub(Harness *harness) {
+  const guint64 runs = qfs_coordinator_scrubs(harness->coordinator);
+  g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL)), ==,
+                  QFS_OK);
+  harness_run_until(harness, has_scrubbed_since, &runs);
+}
+
+static void test_scrub_restores_newest_chunk_row(void) {
+  Harness *harness = harness_new(3, 3);
+  g_autofree char *value = g_strnfill(3 * QFS_CHUNK_SIZE, 'v');
+  g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
+  write_at(harness, 10, 5, QFS_WRITE_PATCH);
+  harness_wait_idle(harness, qfs_set_all(3));
+  lose_newest_row(harness, 1);
+  scrub(harness);
+  g_assert_cmpint(g_tree_nnodes(harness->node[1].disk->chunks), ==, 4);
+  harness_free(harness);
+}
+
+static void test_scrub_removes_resurrected_row(void) {
+  /* One disk has lost the deletion of a key, and the other nodes have collected the tombstone. */
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  g_autoptr(QfsRecord) old = qfs_record_ref(harness_row(harness, 1, "key"));
+  g_assert_cmpint(harness_remove(harness, "key"), ==, QFS_OK);
+  g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL)), ==,
+                  QFS_OK);
+  harness_run_until(harness, is_purged, "key");
+  harness_wait_idle(harness, qfs_set_all(3));
+  set_row(harness, 1, "key", old);
+  scrub(harness);
+  g_assert_true(is_purged(harness, "key"));
+  harness_free(harness);
+}
+
+static void test_read_avoids_nodes_that_await_chunks(void) {
+  /* Two of five replicas have not received a write yet. They must not confirm each other. */
+  for (guint a = 1; a <= 5; a++)
+    for (guint b = a + 1; b <= 5; b++) {
+      Harness *harness = harness_new(5, 5);
+      g_autofree char *value = g_strnfill(3 * QFS_CHUNK_SIZE, 'v');
+      g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
+      harness_wait_idle(harness, qfs_set_all(5));
+      harness_drop_requests(harness, a, HARNESS_TYPE(CHUNKS));
+      harness_drop_requests(harness, b, HARNESS_TYPE(CHUNKS));
+      write_at(harness, 0, QFS_CHUNK_SIZE, 0);
+      memset(value, 'w', QFS_CHUNK_SIZE);
+      g_autofree char *found = harness_get(harness, "key");
+      g_assert_true(strcmp(found, value) == 0);
+      harness_free(harness);
+    }
+}
+
+static void count_invalidation(const char *key, gpointer count) {
+  *(guint *)count += g_strcmp0(key, "key") == 0;
+}
+
+static void test_repair_invalidates_caches(void) {
+  Harness *harness = harness_new(3, 3);
+  guint invalidations = 0;
+  harness_kill(harness);
+  harness->config.watch = count_invalidation;
+  harness->config.watch_data = &invalidations;
+  g_assert_true(harness_start(harness));
+  g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  g_autoptr(QfsRecord) old = qfs_record_ref(harness_row(harness, 1, "key"));
+  g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  set_row(harness, 1, "key", old);
+  scrub(harness);
+  g_assert_cmpuint(invalidations, ==, 1);
+  harness_free(harness);
+}
+
 void directed_corruption_add(void) {
+  harness_add("/corruption/scrub-restores-newest-chunk-row", test_scrub_restores_newest_chunk_row);
+  harness_add("/corruption/scrub-removes-resurrected-row", test_scrub_removes_resurrected_row);
+  harness_add("/corruption/read-avoids-nodes-that-await-chunks",
+              test_read_avoids_nodes_that_await_chunks);
+  harness_add("/corruption/repair-invalidates-caches", test_repair_invalidates_caches);
+  harness_add("/corruption/read-finds-rows-lost-by-one-replica",
+              test_read_finds_rows_lost_by_one_replica);
+  harness_add("/corruption/missing-chunk-is-not-a-hole", test_missing_chunk_is_not_a_hole);
+  harness_add("/corruption/get-ignores-large-value-outdated-on-one-replica",
+              test_get_ignores_large_value_outdated_on_one_replica);
   harness_add("/corruption/scrub-restores-write-lost-by-two-replicas",
               test_scrub_restores_write_lost_by_two_replicas);
   harness_add("/corruption/overdue-scrub-starts-after-a-restart",

@@ -719,6 +719,109 @@ static void test_reading_a_lost_file_returns_an_error(void) {
   harness_free(harness);
 }
 
+/* Corrupts all copies of a row. If its page is corrupted, the row's metadata is lost too. */
+static void corrupt_everywhere(Harness *harness, const char *key, gboolean whole_page) {
+  for (guint node = 1; node <= harness->nodes; node++)
+    if (harness_row(harness, node, key) != NULL)
+      (whole_page ? mem_disk_corrupt_page : mem_disk_corrupt_row)(harness->node[node].disk, key);
+}
+
+static void restart(Harness *harness) {
+  harness_kill(harness);
+  g_assert_true(harness_start(harness));
+  harness_run(harness, 10 * HARNESS_SECOND);
+}
+
+static void scrub(Harness *harness) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
+  request->flags = QFS_SCRUB_VERIFY;
+  g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
+  harness_run(harness, 30 * HARNESS_SECOND);
+}
+
+static char *snapshot_key(guint64 position) {
+  return g_strdup_printf(QFS_SNAPSHOTS_DIR "/%016" G_GINT64_MODIFIER "x", position);
+}
+
+static void test_snapshot_without_good_record_is_damaged(void) {
+  for (guint whole_page = 0; whole_page <= 1; whole_page++) {
+    Harness *harness = harness_with_history(0);
+    g_autofree char *value = g_strnfill(SIZE, 'v');
+    put(harness, "key", value);
+    const guint64 position = take_snapshot(harness, "first");
+    put(harness, "key", "new");
+    const guint64 second = take_snapshot(harness, "second");
+    harness_wait_idle(harness, ALL);
+    g_autofree char *key = snapshot_key(position), *name = qfs_snapshot_damaged_name(position);
+    corrupt_everywhere(harness, key, whole_page);
+    for (guint daemon_run = 0; daemon_run < 2; daemon_run++) {
+      restart(harness);
+      g_autoptr(GArray) snapshots = snapshots_of(harness);
+      g_assert_cmpuint(snapshots->len, ==, 2);
+      g_assert_cmpstr(g_array_index(snapshots, QfsSnapshot, 0).name, ==, name);
+      assert_fails(harness, position, "key", QFS_IO);
+      assert_was(harness, second, "key", "new");
+      g_assert_cmpuint(count_chunks(harness), >, 0);
+    }
+    end_snapshot(harness, name);
+    restart(harness);
+    g_assert_cmpuint(count_snapshots(harness), ==, 1);
+    g_assert_cmpuint(count_chunks(harness), ==, 0);
+    harness_free(harness);
+  }
+}
+
+static void test_lost_snapshot_records_are_restored_from_memory(void) {
+  /* The record of one snapshot and the tombstone of another are lost while the daemon runs. */
+  for (guint whole_page = 0; whole_page <= 1; whole_page++) {
+    Harness *harness = harness_with_history(0);
+    put(harness, "key", "old");
+    const guint64 position = take_snapshot(harness, "kept");
+    put(harness, "key", "new");
+    g_autofree char *key = snapshot_key(position),
+                    *deleted = snapshot_key(take_snapshot(harness, "deleted"));
+    end_snapshot(harness, "deleted");
+    corrupt_everywhere(harness, key, whole_page);
+    corrupt_everywhere(harness, deleted, whole_page);
+    scrub(harness);
+    restart(harness);
+    g_assert_cmpuint(count_snapshots(harness), ==, 1);
+    assert_was(harness, position, "key", "old");
+    end_snapshot(harness, "kept");
+    restart(harness);
+    g_assert_cmpuint(count_snapshots(harness), ==, 0);
+    harness_free(harness);
+  }
+}
+
+static void test_version_without_good_copy_stays_listed(void) {
+  for (guint whole_page = 0; whole_page <= 1; whole_page++) {
+    Harness *harness = harness_with_history(0);
+    put(harness, "key", "old");
+    put(harness, "other", "old");
+    const guint64 position = take_snapshot(harness, "before");
+    put(harness, "key", "new");
+    put(harness, "other", "new");
+    harness_wait_idle(harness, ALL);
+    g_autofree char *key = qfs_history_key("key", position);
+    corrupt_everywhere(harness, key, whole_page);
+    scrub(harness);
+    QfsRequest *list = qfs_request_new(QFS_REQUEST_LIST, "", NULL, NULL);
+    list->snapshot = position;
+    g_assert_cmpint(ask(harness, list)->status, ==, QFS_OK);
+    g_assert_cmpuint(list->entries->len, ==, 2);
+    g_assert_false(list->more);
+    qfs_request_free(list);
+    assert_fails(harness, position, "key", QFS_IO);
+    assert_was(harness, position, "other", "old");
+    end_snapshot(harness, "before");
+    harness_run(harness, 60 * HARNESS_SECOND);
+    for (guint node = 1; node <= harness->nodes; node++)
+      g_assert_false(qfs_record_exists(harness_row(harness, node, key)));
+    harness_free(harness);
+  }
+}
+
 static void test_gc_keeps_the_chunk_below_a_patch(void) {
   /* A snapshot is deleted, and garbage collection examines a value that has a patch on top of a
    * chunk. The chunk below the patch must be kept. */
@@ -763,20 +866,25 @@ static void test_stale_reader_gets_no_snapshot_bytes(void) {
 
 static void test_stale_reader_gets_no_zeros(void) {
   /* A reader that holds no pin requests a version after the whole value has been replaced and
-   * its chunks have been discarded. The read must not take the missing rows for holes. */
-  Harness *harness = harness_with_history(0);
-  g_autofree char *value = g_strnfill(SIZE, 'v');
-  put(harness, "key", value);
-  QfsRequest *get = ask(harness, qfs_request_new(QFS_REQUEST_GET, "key", NULL, NULL));
-  put(harness, "key", "new");
-  harness_run(harness, 60 * HARNESS_SECOND);
-  g_assert_cmpuint(count_chunks(harness), ==, 0);
-  QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, "key", NULL, NULL);
-  read->record = qfs_record_ref(get->record);
-  read->length = 1;
-  g_assert_cmpint(harness_wait(harness, read), ==, QFS_STALE);
-  qfs_request_free(get);
-  harness_free(harness);
+   * its chunks have been discarded. The read must not take the missing rows for holes, even if the
+   * value had holes elsewhere. */
+  for (guint is_sparse = 0; is_sparse <= 1; is_sparse++) {
+    Harness *harness = harness_with_history(0);
+    g_autofree char *value = g_strnfill(SIZE, 'v');
+    put(harness, "key", value);
+    if (is_sparse)
+      patch(harness, "key", 2 * SIZE, "end");
+    QfsRequest *get = ask(harness, qfs_request_new(QFS_REQUEST_GET, "key", NULL, NULL));
+    put(harness, "key", "new");
+    harness_run(harness, 60 * HARNESS_SECOND);
+    g_assert_cmpuint(count_chunks(harness), ==, 0);
+    QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, "key", NULL, NULL);
+    read->record = qfs_record_ref(get->record);
+    read->length = 1;
+    g_assert_cmpint(harness_wait(harness, read), ==, QFS_STALE);
+    qfs_request_free(get);
+    harness_free(harness);
+  }
 }
 
 static gboolean has_sent_more_to_4(Harness *harness, gconstpointer applies) {
@@ -969,4 +1077,10 @@ void directed_history_add(void) {
               test_expired_versions_leave_no_tombstones);
   harness_add("/history/reading-a-lost-file-returns-an-error",
               test_reading_a_lost_file_returns_an_error);
+  harness_add("/history/snapshot-without-good-record-is-damaged",
+              test_snapshot_without_good_record_is_damaged);
+  harness_add("/history/lost-snapshot-records-are-restored-from-memory",
+              test_lost_snapshot_records_are_restored_from_memory);
+  harness_add("/history/version-without-good-copy-stays-listed",
+              test_version_without_good_copy_stays_listed);
 }

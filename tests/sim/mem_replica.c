@@ -536,7 +536,7 @@ static gboolean mem_known_damage(QfsReplica *self, guint limit, GPtrArray *bad, 
   for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n)) {
     const MemRow *row = g_tree_node_value(n);
     const gboolean is_lost =
-        qfs_record_is_lost(row->record) && !qfs_key_is_history(row->record->key);
+        qfs_record_is_lost(row->record) && !qfs_key_is_old_version(row->record->key);
     if (bad->len < limit && !row->is_on_corrupt_page && (is_placeholder(row) || is_lost))
       g_ptr_array_add(bad, qfs_bad_row_copy(&(QfsBadRow){.key = row->record->key,
                                                          .placeholder = row->placeholder}));

@@ -56,9 +56,10 @@ gboolean qfs_history_is_collecting(const QfsCoordinator *c);
 /* Called before each change to the store. Schedules the next automatic snapshot. Before the
  * first change after mounting, also takes a snapshot immediately. */
 void qfs_history_before_change(QfsCoordinator *c);
-/* Called when the record of `key` is lost. Notes that existing snapshots may be missing entries
- * of the key's directory. */
-void qfs_history_record_lost(QfsCoordinator *c, const char *key);
+/* Called with the record that replaces a lost one (listeners.h). If it is that of a current file,
+ * notes that existing snapshots may be missing entries of the file's directory. If it is that of a
+ * snapshot, stores the snapshot again from memory. */
+void qfs_history_record_lost(QfsCoordinator *c, const QfsRecord *lost);
 /* Called when data was lost with evicted nodes. Notes that existing snapshots may be missing
  * entries of any directory. */
 void qfs_history_keys_lost(QfsCoordinator *c);

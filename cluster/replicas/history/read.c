@@ -48,7 +48,8 @@ static void list_historical(QfsCoordinator *c, QfsOp *op, const char *key, guint
 static QfsStatus unless_ended(QfsCoordinator *c, const QfsOp *op, QfsStatus status) {
   if (op->request == NULL || !c->history.is_loaded)
     return QFS_NO_QUORUM;
-  return qfs_history_use_snapshot(c, op->request->snapshot) ? status : QFS_STALE;
+  const QfsStatus usable = qfs_history_use_snapshot(c, op->request->snapshot);
+  return usable == QFS_OK ? status : usable;
 }
 
 /* ---- GET ---- */

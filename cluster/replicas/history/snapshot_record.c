@@ -5,6 +5,9 @@
  * record is a symbolic link, because listings include link targets. The target is "automatic",
  * "snapshot NAME" or "lost DIRECTORY". The mtime holds the wall-clock time, and the atime holds
  * the store's uptime.
+ *
+ * If no good copy of the record is left, a repair replaces it with the record of a lost file. That
+ * record stands for a damaged snapshot (QfsSnapshot.is_damaged).
  */
 #include "cluster/replicas/history/history.h"
 
@@ -20,9 +23,17 @@ QfsRecord *qfs_snapshot_to_record(const QfsSnapshotEntry *kept, gint64 now_ns) {
   const QfsSnapshot *snapshot = &kept->snapshot;
   g_autofree char *key =
       g_strdup_printf(QFS_SNAPSHOTS_DIR "/%016" G_GINT64_MODIFIER "x", snapshot->position);
-  QfsRecord *record = qfs_record_new_tombstone(key, 1);
+  QfsRecord *record = qfs_record_new_tombstone(key, kept->timestamp);
   if (kept->state == SNAPSHOT_DELETING) {
     record->attr.ctime_ns = now_ns;
+    return record;
+  }
+  if (snapshot->is_damaged) {
+    qfs_record_unref(record);
+    record = qfs_record_new_placeholder(key, 0, NULL);
+    record->is_placeholder = FALSE;
+    record->timestamp = kept->timestamp;
+    record->attr.ctime_ns = snapshot->time_s * NS_PER_S;
     return record;
   }
   char *target = kept->lost_in != NULL    ? g_strconcat(LOST, kept->lost_in, NULL)
@@ -39,22 +50,27 @@ QfsRecord *qfs_snapshot_to_record(const QfsSnapshotEntry *kept, gint64 now_ns) {
 }
 
 QfsSnapshotEntry *qfs_snapshot_from_record(const QfsRecord *record) {
-  guint64 position;
-  if (!g_ascii_string_to_unsigned(record->key + strlen(QFS_SNAPSHOTS_DIR "/"), 16, 1, G_MAXINT64,
-                                  &position, NULL))
+  const guint64 position = qfs_snapshot_key_position(record->key);
+  if (position == 0)
     return NULL;
   g_autofree char *target =
       g_bytes_get_size(record->tail) > 0 ? qfs_record_link_target(record) : g_strdup("");
   QfsSnapshotEntry *kept = g_new0(QfsSnapshotEntry, 1);
   kept->state = qfs_record_exists(record) ? SNAPSHOT_READABLE : SNAPSHOT_DELETING;
   kept->seq = record->seq;
+  kept->timestamp = record->timestamp;
   kept->snapshot = (QfsSnapshot){.position = position,
                                  .time_s = record->attr.mtime_ns / NS_PER_S,
                                  .uptime_s = record->attr.atime_ns / NS_PER_S};
-  if (g_str_has_prefix(target, SNAPSHOT))
+  if (qfs_record_is_lost(record)) {
+    kept->snapshot.is_damaged = TRUE;
+    kept->snapshot.name = qfs_snapshot_damaged_name(position);
+    kept->snapshot.time_s = record->attr.ctime_ns / NS_PER_S;
+  } else if (g_str_has_prefix(target, SNAPSHOT)) {
     kept->snapshot.name = g_strdup(target + strlen(SNAPSHOT));
-  else if (g_str_has_prefix(target, LOST))
+  } else if (g_str_has_prefix(target, LOST)) {
     kept->lost_in = g_strdup(target + strlen(LOST));
+  }
   return kept;
 }
 

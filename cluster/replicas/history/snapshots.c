@@ -31,6 +31,12 @@ static QfsSnapshotEntry *snapshot_at(const QfsCoordinator *c, guint i) {
   return c->history.snapshots->pdata[i];
 }
 
+static gint by_position(gconstpointer a, gconstpointer b) {
+  const guint64 x = (*(QfsSnapshotEntry *const *)a)->snapshot.position,
+                y = (*(QfsSnapshotEntry *const *)b)->snapshot.position;
+  return (x > y) - (x < y);
+}
+
 static void snapshot_free(gpointer data) {
   QfsSnapshotEntry *kept = data;
   g_free(kept->snapshot.name);
@@ -50,6 +56,7 @@ static QfsSnapshotEntry *take(QfsCoordinator *c) {
   QfsSnapshotEntry *kept = g_new0(QfsSnapshotEntry, 1);
   kept->snapshot.position = qfs_sync_barrier_seq(c);
   kept->snapshot.time_s = c->env->wall_ms(c->env) / 1000;
+  kept->timestamp = 1;
   kept->taken_us = now_us(c);
   g_ptr_array_add(c->history.snapshots, kept);
   c->history.is_busy = TRUE;
@@ -158,15 +165,38 @@ static void note_loss(QfsCoordinator *c, const char *dir) {
     take(c)->lost_in = g_strdup(dir);
 }
 
-void qfs_history_record_lost(QfsCoordinator *c, const char *key) {
-  g_autofree char *original_key = qfs_history_key_original(key, NULL);
+/* Replaces the lost record of a snapshot with what is known in memory. Before the snapshots are
+ * loaded nothing may be known, and the snapshot is then loaded as a damaged one. */
+static void restore_record(QfsCoordinator *c, guint64 position, const QfsRecord *lost) {
+  QfsSnapshotEntry *kept = NULL;
+  for (guint i = 0; i < c->history.snapshots->len; i++)
+    if (snapshot_at(c, i)->snapshot.position == position)
+      kept = snapshot_at(c, i);
+  if (kept == NULL && c->history.is_loaded) { /* The record was that of a deleted snapshot. */
+    kept = qfs_snapshot_from_record(lost);
+    kept->state = SNAPSHOT_DELETING;
+    g_ptr_array_add(c->history.snapshots, kept);
+    g_ptr_array_sort(c->history.snapshots, by_position);
+  }
+  if (kept == NULL)
+    return;
+  kept->timestamp = lost->timestamp + 1;
+  kept->seq = kept->round = 0;
+  c->history.is_busy = TRUE;
+}
+
+void qfs_history_record_lost(QfsCoordinator *c, const QfsRecord *lost) {
+  const guint64 position = qfs_snapshot_key_position(lost->key);
   gsize dir_len;
   const char *name;
-  qfs_key_split(original_key != NULL ? original_key : key, &dir_len, &name);
-  g_autofree char *dir = g_strndup(original_key != NULL ? original_key : key, dir_len);
-  note_loss(c, dir);
-  for (guint i = 0; strcmp(dir, QFS_SNAPSHOTS_DIR) == 0 && i < c->history.snapshots->len; i++)
-    snapshot_at(c, i)->seq = 0;
+  qfs_key_split(lost->key, &dir_len, &name);
+  g_autofree char *dir = g_strndup(lost->key, dir_len);
+  if (position != 0)
+    restore_record(c, position, lost);
+  else if (strcmp(lost->key, QFS_LOST_FILES_NAME) == 0)
+    note_loss(c, ANY_DIRECTORY); /* This marker also stands for the names of historical versions. */
+  else if (!qfs_key_is_history(lost->key))
+    note_loss(c, dir);
 }
 
 void qfs_history_keys_lost(QfsCoordinator *c) {
@@ -266,12 +296,6 @@ static gboolean advance(QfsCoordinator *c, QfsSnapshotEntry *kept) {
 }
 
 /* ---- Loading snapshots at startup ---- */
-
-static gint by_position(gconstpointer a, gconstpointer b) {
-  const guint64 x = (*(QfsSnapshotEntry *const *)a)->snapshot.position,
-                y = (*(QfsSnapshotEntry *const *)b)->snapshot.position;
-  return (x > y) - (x < y);
-}
 
 static gboolean is_known(const QfsCoordinator *c, guint64 position) {
   for (guint i = 0; i < c->history.snapshots->len; i++)
@@ -494,6 +518,10 @@ static void snapshots_step(QfsCoordinator *c, QfsOp *op) {
       (action == QFS_SNAPSHOTS_LIST || (qfs_history_may_work(c) && !qfs_has_lost_keys(c)));
   if (action == QFS_SNAPSHOTS_HOLD || action == QFS_SNAPSHOTS_RELEASE) {
     qfs_op_finish(c, op, hold(c, op->request->snapshot, action == QFS_SNAPSHOTS_HOLD));
+  } else if (action == QFS_SNAPSHOTS_MEASURE) {
+    if (!c->history.is_loaded || c->history.sweep.is_wanted || c->history.sweep.run != NULL)
+      qfs_sweep_want(c, TRUE);
+    qfs_op_finish(c, op, QFS_OK);
   } else if (!is_possible) {
     if (!c->history.is_loaded && c->history.load_status != QFS_OK && !qfs_quorum_is_pending(c))
       qfs_op_finish(c, op, c->history.load_status);

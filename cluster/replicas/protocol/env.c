@@ -24,6 +24,7 @@ void qfs_read_clear(QfsRead *read) {
   g_clear_pointer(&read->key, g_ref_string_release);
   g_free(read->after);
   g_clear_pointer(&read->spans, g_bytes_unref);
+  g_clear_pointer(&read->known, g_bytes_unref);
 }
 
 void qfs_read_free(QfsRead *read) {
@@ -46,10 +47,49 @@ gboolean qfs_read_has_holes(const QfsRead *read) {
   return FALSE;
 }
 
+/* Number of rows that count_later_rows lists beyond one for each chunk. */
+#define SPARE_ROWS 2
+
+/* Compares the replica's rows with read->known, without reading any data. Counts in n_later[i] the
+ * rows of the version that follow the known whole row of chunk i. A whole row counts as more than
+ * all known patches, because it replaces them. */
+static gboolean count_later_rows(const QfsRead *read, QfsReplica *replica, guint *n_later,
+                                 GError **error) {
+  const QfsChunkRows *known = g_bytes_get_data(read->known, NULL);
+  QfsChunk after = {.object = read->object, .index = read->index};
+  for (gboolean more = TRUE; more;) {
+    g_autoptr(GPtrArray) rows = qfs_chunks_new();
+    const guint at = (guint)(after.index - read->index);
+    after.version = MAX(after.version, known[at].version);
+    const guint limit = read->count - at + known[at].n_patches + SPARE_ROWS;
+    if (!replica->ops->chunk_list(replica, &after, limit, rows, &more, error))
+      return FALSE;
+    for (guint r = 0; r < rows->len; r++) {
+      const QfsChunk *row = rows->pdata[r];
+      const guint64 i = row->index - read->index;
+      guint64 floor;
+      if (!qfs_object_equal(row->object, read->object) || i >= read->count)
+        return TRUE;
+      if (row->version > known[i].version && qfs_spans_floor(read->spans, row->version, &floor) &&
+          floor == row->version)
+        n_later[i] += row->is_patch ? 1 : known[i].n_patches + 1;
+      after.index = row->index;
+      after.version = row->version;
+    }
+  }
+  return TRUE;
+}
+
 static gboolean read_chunks(QfsRead *read, QfsReplica *replica, GError **error) {
+  const QfsChunkRows *known = read->known != NULL ? g_bytes_get_data(read->known, NULL) : NULL;
+  g_autofree guint *n_later = known != NULL ? g_new0(guint, read->count) : NULL;
+  if (known != NULL && !count_later_rows(read, replica, n_later, error))
+    return FALSE;
   read->chunks = g_new0(QfsChunk *, MAX(read->count, 1));
   for (guint i = 0; i < read->count; i++) {
     gboolean newer = FALSE;
+    if (known != NULL && known[i].exists && n_later[i] <= known[i].n_patches)
+      continue;
     if (!qfs_replica_chunk(replica, read->object, read->index + i, read->spans, &read->chunks[i],
                            &newer, error))
       return FALSE;

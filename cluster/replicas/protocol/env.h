@@ -29,6 +29,13 @@ typedef enum {
   QFS_READ_NUMBERED
 } QfsReadKind;
 
+/* Says which rows a replica has used to assemble a chunk (qfs_replica_chunk). */
+typedef struct {
+  gboolean exists; /* FALSE if the replica has no row for the chunk. The other fields are then 0. */
+  guint n_patches;
+  guint64 version; /* Write number of the whole row below the patches. */
+} QfsChunkRows;
+
 /* A direct read of one node's committed state, which bypasses the node's message queue. This is
  * the fast path of gets. The coordinator fills in the request, and the environment returns the
  * same object through qfs_coordinator_read_done. If the link to the node loses the read, the
@@ -59,6 +66,10 @@ typedef struct {
   gboolean hole;
   guint count;
   GBytes *spans;
+  /* In a CHUNKS read that checks the answer of another node, an array of `count` QfsChunkRows that
+   * describes that answer. The node then reads only the chunks for which it has further rows, and
+   * returns NULL for the others. NULL in any other read. */
+  GBytes *known;
   /* ---- Result of the read ---- */
   /* QFS_OK, QFS_IO if the read failed (see `reason`), or QFS_NO_QUORUM if the node is closed. */
   QfsStatus status;

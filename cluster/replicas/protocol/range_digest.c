@@ -139,7 +139,7 @@ gboolean qfs_digest_records(QfsReplica *replica, guint number, const QfsMessage 
     add_children(reply, records);
   for (guint i = 0; i < records->len; i++) {
     const QfsRecord *record = g_ptr_array_index(records, i);
-    if (qfs_record_is_lost(record) && !qfs_key_is_history(record->key))
+    if (qfs_record_is_lost(record))
       g_ptr_array_add(reply->bad_rows, qfs_bad_row_copy(&(QfsBadRow){.key = record->key}));
     if (record->seq > request->after_seq ||
         (BROKEN(scrub_ignores_tombstones) && record->kind == QFS_KIND_TOMBSTONE))

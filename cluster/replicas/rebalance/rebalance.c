@@ -128,8 +128,7 @@ static void lost_value_removed(QfsCoordinator *c, const QfsRequest *request, gpo
     g_autofree char *path = qfs_key_path(c, key);
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "%s: removed the file because its data existed only on evicted nodes", path);
-    if (c->config.watch != NULL)
-      c->config.watch(key, c->config.watch_data);
+    qfs_invalidate_caches(c, key);
   }
   if (r == NULL || r->id != request->mark)
     return;

@@ -522,6 +522,7 @@ static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   peer->meta.wiped = reply->id;
   peer->meta.durable_mark = 0;
   qfs_peer_note_quarantine(c, peer, reply);
+  qfs_invalidate_caches(c, NULL); /* The node may have served outdated rows. */
   u->stage = STAGE_DIVERGENT;
   c->view_dirty = TRUE; /* The next cluster view records that the node has been wiped. */
   catchup_step(c, u);

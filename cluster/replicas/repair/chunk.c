@@ -60,6 +60,9 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     c->stat.repaired_chunks += reply->more && !work->lost;
   else
     work->failed = TRUE;
+  /* If the node was the only one available, a reader may have got older bytes from it. */
+  if (work->at[peer->index].lacks && work->repair->file != NULL)
+    qfs_invalidate_caches(c, work->repair->file);
   if (--work->left > 0)
     return;
   over(c, work, work->failed ? QFS_NO_QUORUM : work->lost ? QFS_IO : QFS_OK);

@@ -56,7 +56,7 @@ struct QfsScrubRange {
 typedef struct {
   QfsChunk name;
   QfsNodeSet at;
-  gboolean is_read; /* Some record needs this row. */
+  const char *reader; /* Key (borrowed) of a record that needs this row, or NULL. */
 } Row;
 
 static void step(QfsCoordinator *c, QfsScrubRange *s);
@@ -280,13 +280,15 @@ static void repair_group(QfsCoordinator *c, const QfsScrubRange *s, guint from, 
         i++;
     for (gboolean is_covered = FALSE; i > from; i--) {
       Row *row = &g_array_index(s->rows, Row, i - 1);
-      row->is_read |= qfs_chunk_is_read_by(&row->name, record, &is_covered);
+      if (qfs_chunk_is_read_by(&row->name, record, &is_covered) &&
+          (row->reader == NULL || qfs_key_is_history(row->reader)))
+        row->reader = record->key;
     }
   }
   for (guint i = to; i > from; i--) {
     const Row *row = &g_array_index(s->rows, Row, i - 1);
-    if (row->is_read && is_lacking(c, s, row))
-      qfs_repair_missing(c, &row->name);
+    if (row->reader != NULL && is_lacking(c, s, row))
+      qfs_repair_missing(c, &row->name, row->reader);
   }
 }
 

@@ -75,8 +75,7 @@ static void directory_made(QfsCoordinator *c, const QfsRequest *request, gpointe
             "a directory was lost; its surviving contents are now in " LOST_AND_FOUND
             "/%" G_GUINT64_FORMAT,
             lost->number);
-    if (c->config.watch != NULL)
-      c->config.watch(request->key, c->config.watch_data);
+    qfs_invalidate_caches(c, request->key);
   }
   over(c, lost, status);
 }
@@ -89,8 +88,8 @@ static void place_made(QfsCoordinator *c, const QfsRequest *request, gpointer da
     over(c, lost, status);
     return;
   }
-  if (status == QFS_OK && c->config.watch != NULL)
-    c->config.watch(request->key, c->config.watch_data);
+  if (status == QFS_OK)
+    qfs_invalidate_caches(c, request->key);
   g_autofree char *name = g_strdup_printf("%" G_GUINT64_FORMAT, lost->number);
   make(c, lost, qfs_key_in(place->number, name), lost->number, QFS_CREATE_NOT_EMPTY,
        directory_made);

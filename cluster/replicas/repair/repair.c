@@ -21,7 +21,8 @@
  * the same write is taken from a stand-in or from a quarantined replica. Failing that, the row stays
  * in place while an unavailable replica may still bring one. When no such hope is left, the record
  * is replaced by that of a lost file (QFS_LOST_OBJECT). The name thus stays visible, reading the
- * file fails, and the user can delete or overwrite it. For chunks, see chunk.c.
+ * file fails, and the user can delete or overwrite it. The same applies to a historical version and
+ * to the record of a snapshot. For chunks, see chunk.c.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/requests/directories.h"
@@ -199,6 +200,10 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   QfsOp *op = data;
   Work *work = op->extra;
   gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
+  /* Readers never got a corrupt row, but they may have got an outdated one. A request without a
+   * reply may have replaced that row too. */
+  if (work->at[peer->index].placeholder == NULL && !BROKEN(repair_leaves_caches_outdated))
+    qfs_invalidate_caches(c, op->keys[0]->key);
   if (ok && (reply->type != QFS_MESSAGE_REPAIR || reply->more)) {
     work->changed |= QFS_NODE_BIT(peer->index);
     if (op->request != NULL) /* After a timeout, the repair may have been freed. */
@@ -241,7 +246,7 @@ static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRe
 static void fix(QfsCoordinator *c, QfsOp *op, QfsRecord *winner) {
   Work *work = op->extra;
   const QfsNodeSet lack = winner != NULL ? qfs_prerequisites_missing(c, winner) : 0;
-  if (qfs_record_is_lost(winner) && !qfs_key_is_history(winner->key))
+  if (qfs_record_is_lost(winner))
     work->status = QFS_IO;
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
@@ -272,8 +277,7 @@ static void fix(QfsCoordinator *c, QfsOp *op, QfsRecord *winner) {
 
 static void lost_file_written(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsOp *op = data;
-  if (c->config.watch != NULL)
-    c->config.watch(op->keys[0]->key, c->config.watch_data);
+  qfs_invalidate_caches(c, op->keys[0]->key);
   work_over(c, op);
   qfs_op_unref(c, op);
 }
@@ -294,11 +298,16 @@ static QfsRecord *new_lost_file(QfsCoordinator *c, const QfsRecord *placeholder,
   record->timestamp = timestamp;
   record->birth = placeholder->birth;
   record->attr.ctime_ns = now_ns;
+  g_autofree char *original = qfs_history_key_original(record->key, NULL);
+  /* A historical version of unknown age may belong to any snapshot up to the one in its key. */
+  if (original != NULL && placeholder->timestamp == 0 &&
+      !BROKEN(lost_version_of_unknown_age_hidden))
+    record->birth = 1;
   if (record->kind == QFS_KIND_TOMBSTONE || record->number != 0)
     return g_steal_pointer(&record);
-  const gboolean is_linked = qfs_key_is_in(record->key, QFS_LINK_DIR);
-  record->number =
-      is_linked ? g_ascii_strtoull(qfs_key_name(record->key), NULL, 10) : qfs_next_number(c);
+  const char *file = original != NULL ? original : record->key;
+  const gboolean is_linked = qfs_key_is_in(file, QFS_LINK_DIR);
+  record->number = is_linked ? g_ascii_strtoull(qfs_key_name(file), NULL, 10) : qfs_next_number(c);
   record->attr.nlink = is_linked ? 1 : 0;
   record->attr.mode = S_IFREG | 0666; /* The owner is unknown, and there is nothing to protect. */
   record->attr.atime_ns = record->attr.mtime_ns = record->attr.btime_ns = now_ns;
@@ -315,6 +324,11 @@ static void write_lost_file(QfsCoordinator *c, QfsOp *op, const QfsRecord *place
     qfs_op_finish(c, op, QFS_NO_QUORUM);
     return;
   }
+  /* The record may have been a directory's, and snapshots may have contained it. */
+  if (placeholder->timestamp == 0)
+    c->scrub_state.lost = c->scrub_state.compare = TRUE;
+  if (placeholder->timestamp == 0 || qfs_snapshot_key_position(record->key) != 0)
+    QFS_ANNOUNCE(record_lost, c, record);
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
   record->seq = qfs_next_seq(c);
   if (record->birth == 0)
@@ -335,17 +349,20 @@ static void log_removed(QfsCoordinator *c, const char *path, gpointer data) {
           path);
 }
 
+/* Returns TRUE if a user can see the record of `key`, as a file, as a version of a file or as a
+ * snapshot. The root directory needs no record. */
+static gboolean is_visible(const char *key) {
+  g_autofree char *original = qfs_history_key_original(key, NULL);
+  const char *file = original != NULL && !BROKEN(lost_version_vanishes) ? original : key;
+  return qfs_key_dir(file) != 0 || qfs_key_is_in(file, QFS_LINK_DIR) ||
+         (qfs_snapshot_key_position(key) != 0 && !BROKEN(lost_snapshot_vanishes));
+}
+
 /* Handles a record of which no good copy will ever be found. */
 static void give_up(QfsCoordinator *c, QfsOp *op, const QfsRecord *placeholder,
                     const QfsRecord *older) {
   const char *key = placeholder->key;
-  const gboolean is_file = qfs_key_dir(key) != 0 || qfs_key_is_in(key, QFS_LINK_DIR);
-  /* The record may have been a directory's, and snapshots may have contained it. */
-  if (placeholder->timestamp == 0 || !is_file) {
-    c->scrub_state.lost = c->scrub_state.compare = TRUE;
-    QFS_ANNOUNCE(record_lost, c, key);
-  }
-  if (is_file && !BROKEN(lost_file_vanishes)) {
+  if (is_visible(key) && !BROKEN(lost_file_vanishes)) {
     write_lost_file(c, op, placeholder, older);
   } else {
     qfs_key_find_path(c, key, log_removed, NULL);
@@ -518,7 +535,10 @@ GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c) {
 }
 
 void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus status) {
-  const gboolean is_lost = status == QFS_IO && (repair->lost || c->repair.lost.length < LOST_MAX);
+  /* Historical versions must leave space in the list for the files that a user has to be told of. */
+  const char *file = qfs_repair_file(repair);
+  const guint limit = file != NULL && qfs_key_is_old_version(file) ? LOST_MAX / 2 : LOST_MAX;
+  const gboolean is_lost = status == QFS_IO && (repair->lost || c->repair.lost.length < limit);
   repair->running = FALSE;
   c->repair.running--;
   /* A repair whose nodes are all unavailable is dropped. The damage is found again when a node
@@ -678,16 +698,18 @@ void qfs_repair_known_damage(QfsCoordinator *c, QfsPeer *peer, const QfsMessage 
 void qfs_repair_note_write(QfsCoordinator *c, const QfsMessage *message) {
   for (guint i = 0; message->records != NULL && i < message->records->len; i++) {
     const QfsRecord *record = message->records->pdata[i];
-    if (qfs_record_is_lost(record) && !qfs_key_is_history(record->key))
+    if (qfs_record_is_lost(record))
       qfs_repair_key(c, record->key);
   }
 }
 
-void qfs_repair_missing(QfsCoordinator *c, const QfsChunk *row) {
+void qfs_repair_missing(QfsCoordinator *c, const QfsChunk *row, const char *key) {
   const QfsBadRow name = {.is_chunk = TRUE, .chunk = *row};
   QfsRepair *repair = find_or_add(c, &name);
   repair->subjects |= qfs_readable(c, repair->hash);
   repair->missing = TRUE;
+  if (repair->file == NULL && !repair->running)
+    repair->file = g_strdup(key);
   qfs_wake_at(c, c->env->now_us(c->env));
 }
 

@@ -33,8 +33,9 @@ void qfs_repair_note_write(QfsCoordinator *c, const QfsMessage *message);
 /* Queues a repair of `key`, whose replicas appeared to differ when they were compared without
  * the key's lock. */
 void qfs_repair_key(QfsCoordinator *c, const char *key);
-/* Queues a repair of a chunk row that belongs to a record but is missing from some replica. */
-void qfs_repair_missing(QfsCoordinator *c, const QfsChunk *row);
+/* Queues a repair of a chunk row that belongs to the record of `key` but is missing from some
+ * replica. */
+void qfs_repair_missing(QfsCoordinator *c, const QfsChunk *row, const char *key);
 struct QfsRepair {
   char *key;           /* The key to repair, or NULL for the repair of a chunk row. */
   QfsChunk chunk;      /* Name of the chunk row to repair, without data. */
@@ -61,11 +62,12 @@ struct QfsRepair {
 static inline const char *qfs_repair_file(const QfsRepair *repair) {
   return repair->key != NULL ? repair->key : repair->file;
 }
-/* Returns TRUE if the row belongs to a current file and has no good copy. Historical versions do
- * not count as lost, because a user can neither restore nor delete them. */
+/* Returns TRUE if the row has no good copy, and belongs to a current file or is the record of a
+ * snapshot. Historical versions do not count as lost, because a user can neither restore nor delete
+ * them. */
 static inline gboolean qfs_repair_is_lost(const QfsRepair *repair) {
   const char *file = qfs_repair_file(repair);
-  return repair->lost && file != NULL && !qfs_key_is_history(file);
+  return repair->lost && file != NULL && !qfs_key_is_old_version(file);
 }
 /* Tells whether a repair that found no good copy of a row can expect one from a replica that cannot
  * be read at the moment. */

@@ -128,6 +128,7 @@ static void send_read(QfsCoordinator *c, QfsAsk *ask, guint node, gint64 now_us)
   read->hole = what->hole;
   read->count = what->count;
   read->spans = what->spans != NULL ? g_bytes_ref(what->spans) : NULL;
+  read->known = what->known != NULL ? g_bytes_ref(what->known) : NULL;
   if (c->peer[node].unread_since_us == 0)
     c->peer[node].unread_since_us = now_us;
   ask->open |= QFS_NODE_BIT(node);

@@ -68,8 +68,9 @@ void qfs_read_report(QfsCoordinator *c, const QfsRead *read, gboolean is_needed)
 gboolean qfs_read_failed(QfsCoordinator *c, guint64 hash, QfsRead *read);
 
 /* Reads `count` chunks of the version `record`, starting at `index`, from one of `nodes`. The
- * nodes in `bad_at` are avoided if possible. If a chunk has no row, a second node is asked to
- * confirm that the chunk is a hole. `done` is called once, and not before this function returns. */
+ * nodes in `bad_at` are avoided if possible. Another node confirms the answer if one is available.
+ * A chunk for which no node has a row is NULL in the result, and is not a hole if the value is dense
+ * (qfs_record_is_dense). `done` is called once, and not before this function returns. */
 void qfs_chunks_read(QfsCoordinator *c, QfsRecord *record, guint64 index, guint count,
                      QfsNodeSet nodes, QfsNodeSet bad_at, QfsReadDone done, gpointer data);
 

@@ -25,16 +25,16 @@ gboolean qfs_history_can_free_space(const QfsCoordinator *c) {
          qfs_history_has_sweep_candidates(c);
 }
 
-gboolean qfs_history_use_snapshot(QfsCoordinator *c, guint64 position) {
+QfsStatus qfs_history_use_snapshot(QfsCoordinator *c, guint64 position) {
   for (guint i = c->history.snapshots->len; i-- > 0;) {
     QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
     if (kept->snapshot.position == position && kept->state == SNAPSHOT_READABLE &&
         kept->lost_in == NULL) {
       kept->read_us = c->env->now_us(c->env);
-      return TRUE;
+      return kept->snapshot.is_damaged ? QFS_IO : QFS_OK;
     }
   }
-  return BROKEN(deleted_snapshot_readable);
+  return BROKEN(deleted_snapshot_readable) ? QFS_OK : QFS_STALE;
 }
 
 gboolean qfs_history_needs(const QfsCoordinator *c, const QfsRecord *version) {
@@ -77,8 +77,11 @@ static void written(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data)
   /* A new historical version requires a sweep (a pass over all historical versions), which
    * counts the disk space that they use. */
   c->history.sweep.is_wanted |= write->precedes_versions;
-  for (guint i = 0; i < write->message->records->len; i++)
-    qfs_key_done(c, qfs_key_find(c, ((const QfsRecord *)write->message->records->pdata[i])->key));
+  for (guint i = 0; i < write->message->records->len; i++) {
+    const QfsRecord *record = write->message->records->pdata[i];
+    qfs_key_done(c, qfs_key_find(c, record->key));
+    QFS_ANNOUNCE(key_changed, c, record->key);
+  }
 }
 
 guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records) {

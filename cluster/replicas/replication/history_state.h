@@ -44,6 +44,8 @@ typedef struct {
   /* Sequence number of the write that stores the snapshot's record or tombstone, or 0 if that
    * write has not been sent yet. */
   guint64 seq;
+  /* Timestamp of the snapshot's record and tombstone. It is 1 unless a record was lost. */
+  guint64 timestamp;
   /* While the snapshot is being deleted: the first sync round that begins after all replicas
    * have the tombstone, or 0 if that round is not known yet. */
   guint64 round;
@@ -151,9 +153,9 @@ guint64 qfs_history_newest_snapshot(const QfsCoordinator *c);
 gboolean qfs_history_has_sweep_candidates(const QfsCoordinator *c);
 /* Returns TRUE if deleting history might free disk space for a write. */
 gboolean qfs_history_can_free_space(const QfsCoordinator *c);
-/* Notes that the snapshot taken at sequence number `position` is being read. Returns FALSE if no
- * such snapshot is readable. */
-gboolean qfs_history_use_snapshot(QfsCoordinator *c, guint64 position);
+/* Notes that the snapshot taken at sequence number `position` is being read. Returns QFS_OK,
+ * QFS_IO if the snapshot is damaged, or QFS_STALE if no such snapshot is readable. */
+QfsStatus qfs_history_use_snapshot(QfsCoordinator *c, guint64 position);
 
 /* Returns TRUE if a snapshot needs `version`, so that it must be stored as a historical version
  * before it is replaced. `version` may be NULL. */

@@ -6,8 +6,9 @@
  * point during the call.
  *
  * A write that a disk has lost leaves a valid old page, which hides a row or shows an older one. A
- * second replica is therefore asked if the key has no row, and also if a write will build on the
- * row, because that write would replace the newer copies. The newer answer wins.
+ * second replica is therefore asked if the key seems not to exist, if the row is that of a large
+ * value, whose older chunks may be gone, and if a write will build on the row, because that write
+ * would replace the newer copies. The newer answer wins.
  *
  * If no available node is certain to have the key, a majority read is used. The key's replicas
  * depend on the set of in-sync nodes, so this read needs replies from a majority of the replicas
@@ -110,6 +111,16 @@ static gboolean may_be_unacknowledged(QfsCoordinator *c, const Fetch *fetch) {
   return qfs_set_size(replica_set) < qfs_write_quorum(qfs_replicas(c));
 }
 
+/* Returns TRUE if the fetch needs no second replica. At worst, it then returns a complete older
+ * version. */
+static gboolean is_one_answer_enough(const Fetch *fetch) {
+  const QfsRecord *found = fetch->newest;
+  if (found == NULL || fetch->base)
+    return FALSE;
+  return fetch->any || (qfs_record_exists(found) && qfs_object_is_none(found->object)) ||
+         BROKEN(get_trusts_outdated_row);
+}
+
 static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   Fetch *fetch = data;
   if (read->status == QFS_OK) {
@@ -135,7 +146,7 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
     forget_answers(fetch);
   if (may_be_unacknowledged(c, fetch))
     fetch_unknown(c, fetch);
-  else if (fetch->newest != NULL && !fetch->base)
+  else if (is_one_answer_enough(fetch))
     fetch_end(c, fetch, QFS_OK, fetch->newest);
   else
     fetch_step(c, fetch);

@@ -199,6 +199,11 @@ static const char *place_of(guint64 number, gconstpointer places) {
 }
 
 char *qfs_key_path(const QfsCoordinator *c, const char *key) {
+  /* Messages name the record of a snapshot only if it is corrupt. */
+  if (qfs_snapshot_key_position(key) != 0) {
+    g_autofree char *name = qfs_snapshot_damaged_name(qfs_snapshot_key_position(key));
+    return g_strconcat(".quorumfs/snapshots/", name, NULL);
+  }
   g_autofree char *original_key =
       qfs_key_is_history(key) ? qfs_history_key_original(key, NULL) : NULL;
   const char *name = g_hash_table_lookup(c->directories.link_names, key);

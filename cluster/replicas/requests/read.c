@@ -69,10 +69,11 @@ static void end_reading(QfsCoordinator *c, QfsOp *op, gboolean met_newer) {
     qfs_fetch(c, request->record->key, hole_compared, qfs_op_ref(op));
     return;
   }
-  const gboolean is_kept = request->snapshot == 0 || qfs_history_use_snapshot(c, request->snapshot);
-  if (!is_kept)
+  const QfsStatus status =
+      request->snapshot != 0 ? qfs_history_use_snapshot(c, request->snapshot) : QFS_OK;
+  if (status != QFS_OK)
     g_clear_pointer(&request->data, g_bytes_unref);
-  qfs_op_finish(c, op, is_kept ? QFS_OK : QFS_STALE);
+  qfs_op_finish(c, op, status);
 }
 
 /* Returns TRUE if garbage collection may have discarded chunk rows of this version. */
@@ -117,6 +118,16 @@ static void absence_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *new
   qfs_op_unref(c, op);
 }
 
+/* Fails a read of a dense value for which no available replica has some chunk. The chunk was
+ * discarded if the version has been replaced, and is lost otherwise. */
+static void loss_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest, gpointer data) {
+  QfsOp *op = data;
+  if (op->request != NULL && status == QFS_OK)
+    status = qfs_record_compare(newest, op->request->record) == 0 ? QFS_IO : QFS_STALE;
+  qfs_op_finish(c, op, status);
+  qfs_op_unref(c, op);
+}
+
 static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   QfsOp *op = data;
   QfsRequest *request = op->request;
@@ -128,6 +139,13 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   if (read->status != QFS_OK) {
     if (qfs_op_may_read_again(c, op, record->object, read))
       read_step(c, op);
+  } else if (qfs_read_has_holes(read) && qfs_record_is_dense(record) &&
+             !BROKEN(missing_chunk_read_as_zeros)) {
+    if (request->snapshot == 0)
+      qfs_fetch(c, record->key, loss_compared, qfs_op_ref(op));
+    else
+      qfs_op_finish(
+          c, op, qfs_history_use_snapshot(c, request->snapshot) == QFS_STALE ? QFS_STALE : QFS_IO);
   } else {
     request->data =
         qfs_value_assemble(record, request->offset, request->length, read->chunks, read->count);
@@ -338,6 +356,10 @@ void qfs_op_seek(QfsCoordinator *c, QfsRequest *request) {
     return;
   }
   request->offset = MIN(request->offset, request->record->attr.size);
+  if (qfs_record_is_dense(request->record)) {
+    seek_done(c, op, request->flags & QFS_SEEK_HOLE ? request->record->attr.size : request->offset);
+    return;
+  }
   qfs_wake_at(c, op->deadline_us);
   qfs_op_ref(op);
   seek_from(c, op, request->offset / QFS_CHUNK_SIZE);

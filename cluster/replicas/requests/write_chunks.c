@@ -234,7 +234,10 @@ static void add_chunk_unread(QfsTransaction *t) {
 static void base_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   QfsOp *op = data;
   QfsTransaction *t = op->extra;
-  if (read->status == QFS_OK) {
+  if (read->status == QFS_OK && read->chunks[0] == NULL &&
+      qfs_record_is_dense(t->txn.writes[0].base) && !BROKEN(write_builds_on_missing_chunk)) {
+    qfs_op_finish(c, op, QFS_IO); /* The chunk is lost, and must not be replaced by zeros. */
+  } else if (read->status == QFS_OK) {
     qfs_op_note_progress(c, op);
     add_chunk(t, read->chunks[0] != NULL ? read->chunks[0]->data : NULL);
     /* The read of the old chunk row failed, but only its length was wanted, so the write can go

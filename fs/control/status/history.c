@@ -86,6 +86,7 @@ void control_add_history(JsonBuilder *json, const QfsEngineStatus *status, gbool
     status_add_text(json, "time", time);
     status_add_text(json, "name", snapshot->name);
     status_add_number(json, "bytes", snapshot->space);
+    status_add_flag(json, "damaged", snapshot->is_damaged);
     json_builder_end_object(json);
   }
   json_builder_end_array(json);
