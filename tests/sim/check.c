@@ -525,6 +525,15 @@ static gboolean anything_older(Sim *sim, const SimKey *key, const QfsRecord *tom
   return FALSE;
 }
 
+/* Returns TRUE if some row of the key was corrupted. A repair replaces a tombstone without a good
+ * copy by one with a new timestamp, which then belongs to no delete. */
+static gboolean was_corrupted(Sim *sim, const SimKey *key) {
+  for (guint i = 1; i <= sim->nodes_all; i++)
+    if (g_hash_table_contains(sim->disk[i].bad_rows, key->name))
+      return TRUE;
+  return FALSE;
+}
+
 /* Checks that no node has an older version that could resurrect the key when this tombstone is
  * collected. Evicted nodes are exempt, because they are wiped before they return. */
 static void check_purge(Sim *sim, guint node, SimKey *key, const QfsRecord *tombstone) {
@@ -549,7 +558,7 @@ static void check_purge(Sim *sim, guint node, SimKey *key, const QfsRecord *tomb
                 node, key->name, tombstone->timestamp, i, j == 0 ? "" : "a durable copy of ",
                 left[j]->timestamp);
   }
-  SIM_CHECK(sim, remover_of(key, tombstone) != NULL,
+  SIM_CHECK(sim, remover_of(key, tombstone) != NULL || was_corrupted(sim, key),
             "the purged tombstone %s@%" G_GUINT64_FORMAT " does not come from any delete",
             key->name, tombstone->timestamp);
   sim_history_purged(sim, key, tombstone);
