@@ -506,7 +506,7 @@ gboolean qfs_redo_sync(QfsRedo *redo, QfsBlocks *blocks) {
  * read error. */
 static GBytes *read_file(const char *path) {
   if (!qfs_side_file_exists(path))
-    return g_bytes_new(NULL, 0);
+    return g_bytes_new_static("", 0);
   sqlite3_file *file = qfs_side_file_open(path, FALSE);
   sqlite3_int64 size = 0;
   gboolean ok = file != NULL && file->pMethods->xFileSize(file, &size) == SQLITE_OK;

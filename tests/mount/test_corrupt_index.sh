@@ -20,6 +20,7 @@ open(path, "wb").write(data)
 END
   reseal "$2"
 }
+export a b c
 begin() { # NAME: creates an unmounted store with one file, whose replicas are the nodes $a, $b and $c.
   store=$work/$1
   mount_store || exit 1

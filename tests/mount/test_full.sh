@@ -8,7 +8,7 @@ mount_store || exit 1
 random_bytes 500000 >"$work/value"
 for i in 1 2 3 4 5; do echo "kept $i" >"$mnt/kept$i"; done
 
-written=0
+export written=0
 while [ "$written" -lt 400 ] && cp "$work/value" "$mnt/big$((written + 1))" 2>"$work/error"; do written=$((written + 1)); done
 has "$(cat "$work/error")" "No space left on device" "the write that does not fit fails with ENOSPC"
 passes "several files were written before the disk filled up" test "$written" -gt 5

@@ -4,7 +4,7 @@
 # is quarantined or copied. The mount is refused if a majority of the directories holds foreign data.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-keys=30
+export keys=30
 mount_store || exit 1
 for ((i = 0; i < keys; i++)); do echo "value $i" >"$mnt/k$i"; done
 
