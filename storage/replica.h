@@ -419,7 +419,8 @@ typedef struct {
 
 struct QfsReplica {
   const QfsReplicaOps *ops;
-  guint repaired_pages; /* Corrupt pages of a log that were repaired when the replica was opened. */
+  /* 1 if opening the replica repaired its redo log, which counts as one page, and otherwise 0. */
+  guint repaired_pages;
 };
 
 /* Closes and frees the replica, rolling back any open transaction. Accepts NULL. */
@@ -436,6 +437,10 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsReplica, qfs_replica_close)
  * already have been removed. */
 gboolean qfs_replica_chunk(QfsReplica *replica, QfsObjectId object, guint64 index, GBytes *spans,
                            QfsChunk **out_chunk, gboolean *out_newer, GError **error);
+
+/* The files of a replica are replica.db and its side files, whose names have these suffixes after
+ * "replica.db". Any side file may be absent. */
+#define QFS_REPLICA_SIDE_SUFFIXES "-wal", "-shm", "-synced", "-journal", "-redo", "-mirror", "-data"
 
 /* Opens the SQLite replica `dir`/replica.db as its only writer; a lock file enforces this. With
  * `create`, a missing directory and database are created, and a new database gets `node` as its

@@ -90,12 +90,12 @@ void qfs_redo_free(QfsRedo *redo) {
   g_free(redo);
 }
 
-static gboolean open_file(QfsRedo *redo, gboolean writes) {
+static gboolean open_file(QfsRedo *redo) {
   if (redo->file != NULL)
     return TRUE;
   redo->is_gone = FALSE;
   redo->ahead = 0;
-  redo->file = qfs_side_file_open(redo->path, writes);
+  redo->file = qfs_side_file_open(redo->path, TRUE);
   return redo->file != NULL;
 }
 
@@ -114,7 +114,7 @@ void qfs_redo_restart(QfsRedo *redo, guint64 salt) {
 }
 
 void qfs_redo_truncate(QfsRedo *redo) {
-  if (redo->has_stale_tail && open_file(redo, TRUE) &&
+  if (redo->has_stale_tail && open_file(redo) &&
       redo->file->pMethods->xTruncate(redo->file, (sqlite3_int64)redo->at) == SQLITE_OK) {
     redo->has_stale_tail = FALSE;
     redo->ahead = 0;
@@ -364,7 +364,7 @@ static guint64 sum_of(const guint8 *entry, gsize len, guint64 chain) {
  * if the entry cannot be appended. */
 static guint8 *begin_entry(QfsRedo *redo, gsize len) {
   if (redo->has_stale_tail || len > ENTRY_MAX_BYTES || redo->at + len > FILE_MAX_BYTES ||
-      !open_file(redo, TRUE))
+      !open_file(redo))
     return NULL;
   g_byte_array_set_size(redo->entry, (guint)len);
   return redo->entry->data + HEAD_BYTES;
@@ -668,7 +668,7 @@ gboolean qfs_redo_repair(QfsRedo *redo, guint64 salt) {
   if (to <= from)
     return FALSE;
   const guint8 *entries = (const guint8 *)g_bytes_get_data(mirror, NULL) + from;
-  return open_file(redo, TRUE) &&
+  return open_file(redo) &&
          redo->file->pMethods->xWrite(redo->file, entries, (int)(to - from), (sqlite3_int64)from) ==
              SQLITE_OK &&
          redo->file->pMethods->xSync(redo->file, SQLITE_SYNC_NORMAL) == SQLITE_OK;

@@ -72,7 +72,7 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsRedo, qfs_redo_free)
  * `changes`, and positions the log after the last of them. Chunk data is verified against the
  * chunk file `blocks`. A missing file counts as an empty log. Never changes the file. */
 QfsRedoState qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChanges *changes);
-/* Restores the entries that the log has lost from its mirror, as far as that has them, and syncs the
+/* Copies the entries that are missing or corrupt in the log from the mirror, and syncs the
  * log. A writer calls this before qfs_redo_load, with the same `salt`. Returns TRUE if any entry was
  * restored. */
 gboolean qfs_redo_repair(QfsRedo *redo, guint64 salt);

@@ -163,12 +163,12 @@ typedef struct {
   /* A descriptor of the database for posix_fadvise, or -1. It stays open as long as the database,
    * because closing it releases SQLite's locks. */
   int cache_fd;
-  guint log_frames;       /* Number of frames in the WAL after the latest commit. */
-  guint log_frames_max;   /* Greatest value of log_frames since the WAL was last truncated. */
-  guint64 frames_written; /* Number of frames that this connection has committed. */
-  /* The end of the latest commit in the WAL, and the stored sync point (wal_sync.h) with its file. */
-  QfsWalPosition committed, synced;
-  sqlite3_file *synced_file;
+  guint log_frames;          /* Number of frames in the WAL after the latest commit. */
+  guint log_frames_max;      /* Greatest value of log_frames since the WAL was last truncated. */
+  guint64 frames_written;    /* Number of frames that this connection has committed. */
+  QfsWalPosition committed;  /* End of the latest commit in the WAL. */
+  QfsWalPosition synced;     /* The sync point that was last stored (wal_sync.h). */
+  sqlite3_file *synced_file; /* The open file replica.db-synced, or NULL. */
   QfsPageCounts pages;
   guint checkpoint_due; /* Value of log_frames at which the next checkpoint is due. */
   /* Number of pages for which the database file has disk space, or 0 if unknown. */

@@ -12,8 +12,8 @@
 #define FILE_ID_AT (QFS_PAGE_BYTES - QFS_PAGE_TRAILER_BYTES)
 #define NUMBER_AT (FILE_ID_AT + 4)
 #define CHECKSUM_AT (NUMBER_AT + 4)
-/* SQLite's smallest page size. Shorter reads of a database concern only its header. */
-#define SMALLEST_PAGE_BYTES 512
+/* SQLite reads this header without the rest of the first page, and later reads that whole page. */
+#define DATABASE_HEADER_BYTES 100
 /* The file id is taken from this many pages at the start of a database. */
 #define IDENTIFYING_PAGES 8
 
@@ -142,18 +142,34 @@ static guint32 page_at(sqlite3_int64 offset) {
   return (guint32)(offset / QFS_PAGE_BYTES + 1);
 }
 
-static int read_database(File *file, guint8 *page, int len, sqlite3_int64 offset) {
-  int code = identify(file);
-  if (code == SQLITE_OK)
-    code = INNER(file, xRead, page, len, offset);
+static int read_page(File *file, guint8 *page, sqlite3_int64 offset) {
+  const int code = INNER(file, xRead, page, QFS_PAGE_BYTES, offset);
   /* While SQLite creates a table, it reads a new page beyond the end of the file. If the file was
    * truncated instead, SQLite rejects the zeros that it gets. */
-  if (file->kind != FILE_DATABASE || code != SQLITE_OK || BROKEN(storage_page_unchecked))
+  if (code != SQLITE_OK || BROKEN(storage_page_unchecked))
     return code;
-  const gboolean is_intact = len == QFS_PAGE_BYTES && qfs_page_is_sealed(page) &&
-                             qfs_page_file_id(page) == file->id &&
+  const gboolean is_intact = qfs_page_is_sealed(page) && qfs_page_file_id(page) == file->id &&
                              qfs_page_number(page) == page_at(offset);
   return is_intact ? SQLITE_OK : SQLITE_IOERR_DATA;
+}
+
+/* Since version 3.45, SQLite also reads parts of overflow pages. The whole page is then read, so
+ * that it can be verified. A read of more than one page results from a corrupt page size. */
+static int read_database(File *file, guint8 *bytes, int len, sqlite3_int64 offset) {
+  guint8 page[QFS_PAGE_BYTES];
+  const int start = (int)(offset % QFS_PAGE_BYTES);
+  int code = identify(file);
+  if (code != SQLITE_OK)
+    return code;
+  if (file->kind != FILE_DATABASE)
+    return INNER(file, xRead, bytes, len, offset);
+  if (start + len > QFS_PAGE_BYTES)
+    return SQLITE_IOERR_DATA;
+  if (len == QFS_PAGE_BYTES)
+    return read_page(file, bytes, offset);
+  code = read_page(file, page, offset - start);
+  memcpy(bytes, page + start, (gsize)len);
+  return code;
 }
 
 static int write_database(File *file, const guint8 *bytes, sqlite3_int64 offset) {
@@ -201,7 +217,7 @@ static int file_read(sqlite3_file *base, void *bytes, int len, sqlite3_int64 off
   if (file->kind == FILE_WAL && len == QFS_PAGE_BYTES && is_frame_start(frame_at) &&
       (frame_at < file->uncommitted_from || file->database->in_checkpoint))
     return read_frame(file, bytes, frame_at);
-  if (file->kind != FILE_WAL && len >= SMALLEST_PAGE_BYTES)
+  if (file->kind != FILE_WAL && offset + len > DATABASE_HEADER_BYTES)
     return read_database(file, bytes, len, offset);
   return INNER(file, xRead, bytes, len, offset);
 }
@@ -260,11 +276,8 @@ static int file_is_reserved(sqlite3_file *file, int *out_reserved) {
 static int file_sector_size(sqlite3_file *file) {
   return INNER(file, xSectorSize);
 }
-/* SQLite 3.47 and later read parts of overflow pages directly if the VFS allows it, and such reads
- * could not be verified. */
 static int file_characteristics(sqlite3_file *file) {
-  const int subpage_read = 0x8000; /* The value of SQLITE_IOCAP_SUBPAGE_READ. */
-  return INNER(file, xDeviceCharacteristics) & ~subpage_read;
+  return INNER(file, xDeviceCharacteristics);
 }
 static int shm_map(sqlite3_file *file, int region, int size, int extend, volatile void **out) {
   return INNER(file, xShmMap, region, size, extend, out);

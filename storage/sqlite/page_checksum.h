@@ -17,7 +17,7 @@
  * of this module checks it at every read.
  *
  * Invariants
- *  P1. Reading a corrupt page through the VFS fails with SQLITE_IOERR_DATA.
+ *  P1. Reading a corrupt page or any part of it through the VFS fails with SQLITE_IOERR_DATA.
  *  P2. A checkpoint copies a corrupt frame to the database with an invalid checksum. The
  *      checkpoint thus completes, and the page stays recognizable as corrupt.
  *  P3. A database without trailers, such as one of an earlier version, is passed through unchanged.

@@ -20,8 +20,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static const char *const suffixes[] = {"-wal",  "-shm",    "-synced", "-journal",
-                                       "-redo", "-mirror", "-data",   ""};
+static const char *const suffixes[] = {QFS_REPLICA_SIDE_SUFFIXES, ""};
 /* Maximum number of alternative names to try when a name is occupied by something that cannot be
  * replaced, such as a non-empty directory. */
 #define NAMES_MAX 100

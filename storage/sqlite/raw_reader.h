@@ -4,8 +4,9 @@
  * can still decode, including the rows on corrupt pages. The caller must therefore verify each row.
  * The format is described in sqlite.org/fileformat2.html.
  *
- * The reader sees the committed transactions in the WAL, also after a corrupt frame (wal_sync.h). If an interior page of a B-tree is
- * corrupt, the reader finds the page's children in the pointer map that auto-vacuum maintains.
+ * The reader sees the committed transactions in the WAL. Unlike SQLite, it continues past a corrupt
+ * frame that precedes the sync point (wal_sync.h). If an interior page of a B-tree is corrupt, the
+ * reader finds the page's children in the pointer map that auto-vacuum maintains.
  *
  * The reader takes no locks and changes nothing. It accepts any file content, and it may be used
  * on a file that is being written, in which case it may miss rows or report outdated ones. Its time

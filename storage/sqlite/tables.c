@@ -96,11 +96,10 @@ static gboolean file_exists(const char *dir) {
 /* Deletes the database file and its auxiliary files. Logs left behind by a deleted database must
  * not be applied to a new one. */
 static void remove_files(const char *dir) {
-  static const char *const names[] = {"replica.db",         "replica.db-wal",  "replica.db-shm",
-                                      "replica.db-journal", "replica.db-redo", "replica.db-data"};
+  static const char *const suffixes[] = {"", QFS_REPLICA_SIDE_SUFFIXES};
   sqlite3_vfs *vfs = file_layer();
-  for (guint i = 0; i < G_N_ELEMENTS(names); i++) {
-    g_autofree char *path = g_build_filename(dir, names[i], NULL);
+  for (guint i = 0; i < G_N_ELEMENTS(suffixes); i++) {
+    g_autofree char *path = g_strdup_printf("%s/replica.db%s", dir, suffixes[i]);
     vfs->xDelete(vfs, path, 0);
   }
 }

@@ -2,10 +2,12 @@
  *
  * When SQLite recovers a WAL, it assumes that the first invalid frame was torn by a power failure,
  * and drops that frame and all later ones. If the frame was synced and has decayed since, this loses
- * durable transactions. It also puts older pages over those that a checkpoint has already copied.
+ * durable transactions. The remaining frames can also hide newer pages that a checkpoint has
+ * already copied to the database.
  *
- * After each sync of the WAL, the writer therefore stores the sync point in the file
- * replica.db-synced. An invalid frame before that point is corruption, and the replica is salvaged.
+ * After each sync of the WAL, the writer therefore stores the number of synced frames, called the
+ * sync point, in replica.db-synced. An invalid frame before that point is corruption, and the
+ * replica is salvaged.
  *
  *   bytes 0 to 7     the salt of the WAL, as in its header
  *   bytes 8 to 11    the number of synced frames, big-endian; the last of them ends a transaction

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Goal: with four writers and four readers of one key, no read is empty, mixed or stale. Each value has 1 to 1,000,000 bytes and
 # is written with one write(2). With or without that load, a get of a cached, unchanged key takes a single FUSE request.
+# Over etcd, each close adds one FLUSH, because the kernel has no other way to say that it ends the process's POSIX locks.
 # Each writer writes ROUNDS values (default 600). The writers use rename, or `>` with TIMED=1.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
@@ -27,6 +28,7 @@ for i in range(1000):
 END
   look
   opens=$((opens - before_opens)) others=$((others - before_others)) asked=$((asked - before_asked))
+  ! is_over_etcd || others=$((others - 1000))
 }
 
 echo quiet >"$mnt/quiet"
@@ -34,7 +36,7 @@ cat "$mnt/quiet" >/dev/null
 sleep 1.1 # If that read raced with the `>`, the file is not cached for a second.
 cat "$mnt/quiet" >/dev/null
 # Reading the metrics and starting Python cause a few additional requests.
-gets_need_only_opens() { counted && [ "$opens" -ge 1000 ] && [ "$opens" -le 1005 ] && [ "$others" -le 40 ]; }
+gets_need_only_opens() { counted && [ "$opens" -ge 1000 ] && [ "$opens" -le 1005 ] && [ "$others" -ge 0 ] && [ "$others" -le 40 ]; }
 if gets_need_only_opens; then
   ok "1,000 reads of an unchanged key need only 1,000 FUSE open requests"
 else

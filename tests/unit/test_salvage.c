@@ -374,6 +374,35 @@ static void each_page_is_salvaged(Fixture *f, gconstpointer data) {
   }
 }
 
+/* Some versions of SQLite read parts of pages. This test does so with any version. */
+static void parts_of_pages_are_verified(Fixture *f, gconstpointer data) {
+  static const struct {
+    int start, len;
+  } parts[] = {{0, 8}, {0, 600}, {0, PAGE - QFS_PAGE_TRAILER_BYTES}, {1000, 4}, {0, PAGE}};
+  const guint intact = 3, corrupt = 4;
+  g_autofree guint8 *bytes = copy_sample();
+  page_of(bytes, corrupt)[2000] ^= 1;
+  install(f, bytes);
+
+  g_autofree char *path = path_of(f, "replica.db");
+  sqlite3 *db = NULL;
+  sqlite3_file *file = NULL;
+  g_assert_cmpint(sqlite3_open_v2(path, &db, SQLITE_OPEN_READONLY, qfs_page_checksum_vfs()), ==,
+                  SQLITE_OK);
+  g_assert_cmpint(sqlite3_file_control(db, "main", SQLITE_FCNTL_FILE_POINTER, &file), ==,
+                  SQLITE_OK);
+  for (guint i = 0; i < G_N_ELEMENTS(parts); i++) {
+    const int start = parts[i].start, len = parts[i].len;
+    guint8 part[PAGE];
+    g_assert_cmpint(file->pMethods->xRead(file, part, len, (intact - 1) * PAGE + start), ==,
+                    SQLITE_OK);
+    g_assert_cmpmem(part, len, page_of(bytes, intact) + start, len);
+    g_assert_cmpint(file->pMethods->xRead(file, part, len, (corrupt - 1) * PAGE + start), ==,
+                    SQLITE_IOERR_DATA);
+  }
+  g_assert_cmpint(sqlite3_close(db), ==, SQLITE_OK);
+}
+
 /* A page that missed its last write has a valid checksum. The salvage must restore the exact state
  * or refuse. A row that is only outdated may become a placeholder. */
 static void lost_write_never_yields_old_rows(Fixture *f, gconstpointer data) {
@@ -1093,6 +1122,7 @@ int main(int argc, char **argv) {
   add("each-page-zeroed", ZERO, each_page_is_salvaged);
   add("each-page-swapped-with-the-next", SWAP, each_page_is_salvaged);
   add("each-page-taken-from-another-replica", FOREIGN, each_page_is_salvaged);
+  add("parts-of-pages-are-verified", 0, parts_of_pages_are_verified);
   add("lost-write-never-yields-old-rows", 0, lost_write_never_yields_old_rows);
   add("outdated-table-and-index-are-refused", 0, outdated_table_and_index_are_refused);
   add("interior-pages-cost-no-row", 0, interior_pages_cost_no_row);

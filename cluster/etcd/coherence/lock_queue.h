@@ -50,7 +50,7 @@ void etcd_lock_queue_join(EtcdLockQueue *queue, EtcdLockWaiter *waiter);
 /* Returns TRUE if the waiter need not yield to another one. A waiter without a place counts as the
  * last. */
 gboolean etcd_lock_queue_is_first(EtcdLockQueue *queue, EtcdLockWaiter *waiter);
-/* Extends `txn`, which acquires the waiter's lock, so that it also gives up the waiter's place. */
+/* Extends `txn`, which acquires the waiter's lock, so that it also dequeues the waiter. */
 void etcd_lock_queue_add_to(const EtcdLockQueue *queue, const EtcdLockWaiter *waiter, EtcdTxn *txn);
 /* Removes the waiter from the queue, if it has joined. */
 void etcd_lock_queue_leave(EtcdLockQueue *queue, EtcdLockWaiter *waiter);

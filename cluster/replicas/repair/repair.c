@@ -535,7 +535,7 @@ GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c) {
 }
 
 void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus status) {
-  /* Historical versions must leave space in the list for the files that a user has to be told of. */
+  /* Historical versions must leave space in the list for the files that must be reported. */
   const char *file = qfs_repair_file(repair);
   const guint limit = file != NULL && qfs_key_is_old_version(file) ? LOST_MAX / 2 : LOST_MAX;
   const gboolean is_lost = status == QFS_IO && (repair->lost || c->repair.lost.length < limit);

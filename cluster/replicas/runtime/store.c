@@ -372,15 +372,16 @@ static gboolean copy_with_holes(int from, int to, gboolean *out_source_failed) {
   return errno == ENXIO && ftruncate(to, lseek(from, 0, SEEK_END)) == 0 && fsync(to) == 0;
 }
 
-static gboolean copy_file(const char *from_dir, const char *to_dir, const char *name,
+/* Copies the file whose name is "replica.db" followed by `suffix`. */
+static gboolean copy_file(const char *from_dir, const char *to_dir, const char *suffix,
                           gboolean *out_source_failed) {
-  g_autofree char *from = g_build_filename(from_dir, name, NULL);
-  g_autofree char *to = g_build_filename(to_dir, name, NULL);
+  g_autofree char *from = g_strdup_printf("%s/replica.db%s", from_dir, suffix);
+  g_autofree char *to = g_strdup_printf("%s/replica.db%s", to_dir, suffix);
   g_autofree char *part = g_strconcat(to, ".part", NULL);
   const int source = qfs_plain_open(from, O_RDONLY);
   if (source < 0) {
-    /* The log files are optional, but the database must exist. */
-    const gboolean is_needed = errno != ENOENT || g_str_has_suffix(name, ".db");
+    /* The side files are optional, but the database must exist. */
+    const gboolean is_needed = errno != ENOENT || *suffix == '\0';
     *out_source_failed |= is_needed;
     return !is_needed;
   }
@@ -396,32 +397,24 @@ static gboolean copy_file(const char *from_dir, const char *to_dir, const char *
   return ok;
 }
 
-/* Deletes the named files that an interrupted move left in `dir`, so that an old log is not
- * mistaken for the log of the new replica.db. */
-static void remove_side_files(const char *dir, const char *const *names) {
-  for (; *names != NULL; names++) {
-    g_autofree char *path = g_build_filename(dir, *names, NULL);
-    g_unlink(path);
-  }
-}
-
 /* Copies a node's replica from `from` to its new directory. replica.db is copied last, after the
  * other files are durable, so its presence implies a complete replica even after a power
  * failure. The store is locked, so the files are not in use. */
 static gboolean move_replica(QfsStore *store, guint node, const char *from, GError **error) {
-  static const char *const side_files[] = {"replica.db-wal", "replica.db-redo", "replica.db-data",
-                                           NULL};
+  static const char *const suffixes[] = {QFS_REPLICA_SIDE_SUFFIXES};
   const char *to = store->node_dirs[node - 1];
   gboolean source_failed = FALSE, ok = TRUE;
   if (!parent_is_there(store, node, error) || !make_dirs(store, to, error))
     return FALSE;
   /* From here on, the copy of the replica must be deleted again if opening the store fails. */
   store->previous_dirs[node - 1] = g_strdup(from);
-  remove_side_files(to, side_files);
-  for (guint i = 0; side_files[i] != NULL; i++)
-    ok = ok && copy_file(from, to, side_files[i], &source_failed);
-  if (ok && sync_dir(to, NULL) && copy_file(from, to, "replica.db", &source_failed) &&
-      sync_dir(to, NULL)) {
+  for (guint i = 0; ok && i < G_N_ELEMENTS(suffixes); i++) {
+    /* A log that an interrupted move has left must not be mistaken for the log of this replica. */
+    g_autofree char *left = g_strdup_printf("%s/replica.db%s", to, suffixes[i]);
+    g_unlink(left);
+    ok = copy_file(from, to, suffixes[i], &source_failed);
+  }
+  if (ok && sync_dir(to, NULL) && copy_file(from, to, "", &source_failed) && sync_dir(to, NULL)) {
     g_message("node %u: moved its replica from %s to %s", node, from, to);
     return TRUE;
   }
