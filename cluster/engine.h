@@ -213,7 +213,8 @@ typedef struct {
   QfsBudget history_budget;
   QfsShortened history_shortened;
   QfsDiskUse disk_use;
-  /* Snapshots were removed, and their disk space has not been freed yet. */
+  /* Snapshots were removed and their disk space has not been freed yet, or a measurement for
+   * QFS_SNAPSHOTS_MEASURE is in progress. */
   gboolean history_gc_running;
   char store[37];
   char *store_dir; /* Directory of the store, or NULL if the engine has none. */
@@ -317,8 +318,8 @@ struct QfsEngine {
 /* Frees a status and everything that it owns. Accepts NULL. */
 void qfs_engine_status_free(QfsEngineStatus *status);
 
-/* Reports that `key` may read differently although no request has changed it, as after a repair, so
- * that caches must invalidate the key. NULL stands for all keys. The key may be that of a historical
+/* Reports that caches must invalidate `key`, because its value may have changed without a request,
+ * for example through a repair. NULL stands for all keys. The key may be that of a historical
  * version. The engine calls this function from any thread, with no lock held. */
 typedef void (*QfsEngineWatch)(const char *key, gpointer user_data);
 

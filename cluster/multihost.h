@@ -108,8 +108,8 @@ typedef struct {
   /* Size of etcd's database file, its size without free pages, and its quota (0 if unknown). */
   guint64 db_bytes, db_used_bytes, quota_bytes;
   gboolean is_full; /* TRUE if etcd has raised its NOSPACE alarm. */
-  /* TRUE if etcd uses QFS_ETCD_REFUSE_PERCENT of its quota, so that this host accepts only
-   * changes that free space. */
+  /* TRUE if etcd has used at least QFS_ETCD_REFUSE_PERCENT of its quota for several seconds, so
+   * that this host refuses changes that need space. */
   gboolean is_nearly_full;
   guint64 read_us, write_us; /* Typical latency of a read and of a write in etcd. */
   /* Number of files on which this host has lost a lock. The host refuses all changes until these
@@ -122,7 +122,8 @@ typedef struct {
   char *bucket_fault;
   char *warning;   /* A warning about the etcd version or the mount options, or NULL. */
   gboolean is_new; /* This mount created the store. */
-  /* etcd was wiped, restored from a backup or superseded, so this mount no longer serves requests. */
+  /* etcd was wiped or restored from a backup, or another cluster has taken over the store, so this
+   * mount no longer serves requests. */
   gboolean is_lost;
   QfsOwnership ownership;
   /* This host found a missing or corrupt blob of file data in the last hour. */
@@ -149,7 +150,9 @@ void qfs_multihost_status_warn(QfsMultihostStatus *status, const char *format, .
 #define QFS_ETCD_VALUE_MAX (8 << 20)
 /* The quota that is assumed if neither etcd nor the configuration names one. */
 #define QFS_ETCD_QUOTA_DEFAULT (G_GUINT64_CONSTANT(2) << 30)
-/* Changes that need space fail with QFS_NO_SPACE while etcd uses this share of its quota. */
+/* While etcd uses at least this percentage of its quota, changes that need space wait for garbage
+ * collection. Once that has lasted for several seconds, they fail with QFS_NO_SPACE. The usage
+ * excludes free pages. See cluster/etcd/gc/space.h. */
 #define QFS_ETCD_REFUSE_PERCENT 80
 
 typedef struct {
@@ -174,13 +177,16 @@ typedef struct {
   guint stale_reads_ms;
   /* Time to live of the etcd lease. A host that is silent for this long loses its session. */
   guint lease_s;
-  /* Time for which unreferenced file data is kept, unless etcd needs the space. */
+  /* Time for which unreferenced file data is kept. It is reduced to a few seconds during
+   * `quorumfs gc`, and while a store without an object store is low on space in etcd. */
   guint garbage_delay_s;
   /* How long etcd's revision history is kept. If 0, the mounts do not compact it. */
   guint compact_s;
-  /* Opening the engine makes this etcd cluster the owner of the store (`quorumfs takeover`). */
+  /* If TRUE, opening the engine makes this etcd cluster the owner of the store
+   * (`quorumfs takeover`). */
   gboolean takes_over;
-  /* etcd's quota in bytes, or 0. It applies if etcd reports no quota or a higher one. */
+  /* The quota of etcd in bytes, or 0 if it is not configured. If etcd also reports a quota, the
+   * lower one applies. */
   guint64 quota_bytes;
 } QfsEtcdConfig;
 

@@ -133,11 +133,14 @@ typedef enum {
 } QfsRequestType;
 
 typedef enum {
-  /* Counts one more program that runs the file on this host, and completes when the other hosts
-   * can no longer change the file. The program is counted even if the request fails. */
+  /* Registers one execution of the file on this host. The request succeeds once the other hosts can
+   * no longer change the file's content. The execution stays registered even if the request fails,
+   * so every QFS_PROGRAM_START needs a matching QFS_PROGRAM_END. */
   QFS_PROGRAM_START,
-  QFS_PROGRAM_END,  /* Undoes one QFS_PROGRAM_START. The other hosts learn of it soon afterwards. */
-  QFS_PROGRAM_TEST, /* Fails with QFS_PROGRAM_RUNS if a write by this host would. */
+  QFS_PROGRAM_END, /* Undoes one QFS_PROGRAM_START. The other hosts learn of it soon afterwards. */
+  /* Fails with QFS_PROGRAM_RUNS if another host runs the file, as a write would. Changes
+   * nothing. */
+  QFS_PROGRAM_TEST,
 } QfsProgramAction;
 
 enum {
@@ -259,8 +262,11 @@ enum {
   /* Waits without a time limit until the conflicting locks are released. Waiting requests of all
    * hosts are served in order. The request fails with QFS_BUSY only if it is interrupted. */
   QFS_LOCK_WAIT = 1 << 1,
-  /* Changes no lock, but announces that a release on this file may follow within a moment. After
-   * the answer, conflicting requests of all hosts wait for that moment instead of failing. */
+  /* Announces that this host may be about to release its locks on the file, because a descriptor is
+   * being closed. No lock changes, and `lock.mode` must be QFS_LOCK_NONE. For about 200 ms after
+   * this request completes, a conflicting request without QFS_LOCK_WAIT on any host waits for the
+   * release instead of failing with QFS_BUSY at once. If the announcement is repeated or this host
+   * dies, such a request waits for at most 2 seconds. */
   QFS_LOCK_CLOSING = 1 << 2,
 };
 /* Requests only the attributes of a file. The engine may omit the value's inline data, and sets
@@ -299,8 +305,9 @@ typedef enum {
    * space, until the matching release. Fails with QFS_STALE if the snapshot no longer exists. */
   QFS_SNAPSHOTS_HOLD,
   QFS_SNAPSHOTS_RELEASE,
-  /* Has the disk space of the snapshots measured without the usual delay, if the last measurement
-   * is outdated. The request completes immediately, and history_gc_running reports the work. */
+  /* Starts measuring the disk space of the snapshots now, if a measurement is pending, instead of
+   * after the usual delay. The request does not wait for the result. The status field
+   * history_gc_running is TRUE until the measurement has finished. */
   QFS_SNAPSHOTS_MEASURE,
 } QfsSnapshotAction;
 

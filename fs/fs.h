@@ -94,9 +94,10 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsFs, qfs_fs_free)
  * may belong to another file now. The notification threads asynchronously drop the key's directory
  * entry, attributes and data from the kernel's caches. Any thread may call this function. */
 void qfs_fs_key_changed(const char *key, gpointer fs);
-/* Makes the daemon and the kernel forget what they have cached of `key`, in the current state and in
- * snapshots, or of all keys if it is NULL (QfsEngineWatch). Open files stay usable. The kernel's
- * directory entries and pages are dropped asynchronously. */
+/* Invalidates everything that the daemon and the kernel have cached for `key`, including its
+ * versions in snapshots. NULL stands for all keys. Call this function when the engine reports a
+ * change through QfsEngineWatch. Open files stay usable. The kernel's directory entries and pages
+ * are dropped asynchronously. */
 void qfs_fs_invalidate(QfsFs *fs, const char *key);
 
 #define QFS_FS_ERROR (qfs_fs_error_quark())

@@ -373,8 +373,9 @@ typedef struct {
   gboolean (*object_records)(QfsReplica *self, QfsObjectId object, GPtrArray *out, GError **error);
 
   /* Lists the damage that the replica has already recorded, without searching for more: the
-   * placeholders of records and chunks, and the records of lost files (record.h) other than historical versions. Appends a
-   * new QfsBadRow for each to `bad`, until that array has `limit` elements. */
+   * placeholders of records and chunks, and the records of lost files (record.h) other than
+   * historical versions. Appends a new QfsBadRow for each to `bad`, until that array has `limit`
+   * elements. */
   gboolean (*known_damage)(QfsReplica *self, guint limit, GPtrArray *bad, GError **error);
 
   /* Stores an intent (the writes of a decided multi-key transaction), replacing any intent with

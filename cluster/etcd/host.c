@@ -23,7 +23,8 @@ static void look_at_clock(EtcdHost *host) {
     ((EtcdCall *)link->data)->deadline_us += slept_us;
 }
 
-/* Returns TRUE once the host has a session and file numbers, or has found etcd too full for that. */
+/* Returns TRUE once the host has a session and file numbers, or has found that etcd is too full to
+ * provide them. */
 static gboolean has_joined(const EtcdHost *host) {
   return host->numbers.has_reserved || host->numbers.full_us != 0 || host->session.full_us != 0;
 }

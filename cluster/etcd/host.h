@@ -27,15 +27,15 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignF
 /* Returns TRUE once the host has joined the store and has checked who owns the bucket. A host that
  * has found etcd too full to join is ready too, but can only read. */
 gboolean etcd_host_is_ready(EtcdHost *host);
-/* Stops the host for good, because etcd no longer has the store that the host has served. The
- * listener is notified that any key may have changed, and all requests fail from now on. `reason` is
- * copied. The host also stops by itself if it notices a restore or a takeover. */
+/* Stops the host permanently, because the store in etcd is no longer the one that the host opened.
+ * The listener is notified that any key may have changed, and all requests fail from now on.
+ * `reason` is copied. The host also stops by itself if it notices a restore or a takeover. */
 void etcd_host_stop(EtcdHost *host, const char *reason);
-/* Records that etcd is a restored copy. The status reports that for as long as the key ETCD_OWNER
- * has the mod_revision `owner_revision`, which means until a takeover. */
+/* Records that etcd is a restored copy. `owner_revision` is the current mod_revision of the key
+ * ETCD_OWNER. The status reports QFS_OWNERSHIP_COPY until a takeover rewrites that key. */
 void etcd_host_note_copy(EtcdHost *host, gint64 owner_revision);
-/* Returns TRUE if the bucket records that this host's etcd owns it, so that the host may delete
- * objects. */
+/* Returns TRUE if a recent check (gc/ownership.h) has shown that this host's etcd owns the bucket,
+ * so that the host may delete objects. */
 gboolean etcd_host_owns_bucket(const EtcdHost *host);
 /* Runs the host's timers and step functions. */
 void etcd_host_tick(EtcdHost *host);

@@ -364,8 +364,8 @@ struct QfsCoordinator {
   guint64 restored_records, restored_chunks;
 };
 
-/* Notifies the caches above the engine that `key` may read differently although no request has changed
- * it (QfsEngineWatch). NULL stands for all keys. */
+/* Notifies the caches above the engine that the value of `key` may have changed without a request
+ * (QfsEngineWatch). NULL stands for all keys. */
 static inline void qfs_invalidate_caches(QfsCoordinator *c, const char *key) {
   if (c->config.watch != NULL)
     c->config.watch(key, c->config.watch_data);

@@ -62,8 +62,9 @@ typedef struct {
   void (*write_sent[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsMessage *message);
   void (*spans_grew[QFS_LISTENERS_MAX])(QfsCoordinator *c, GBytes *spans);
   void (*key_changed[QFS_LISTENERS_MAX])(QfsCoordinator *c, const char *key);
-  /* A record is lost permanently, and `lost` is about to replace it. This is announced for the
-   * record of a snapshot, and for any record whose metadata is lost too. */
+  /* No replica has a good copy of a record, and the repair is about to write `lost`, a tombstone or
+   * the record of a lost file, in its place. The event is announced only if the key is that of a
+   * snapshot, or if even the timestamp of the original record is unknown. */
   void (*record_lost[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsRecord *lost);
 } QfsListenerTable;
 

@@ -118,8 +118,9 @@ struct QfsCall {
   gboolean follows;
   /* For OPEN: the file has been truncated, and O_TRUNC has been removed from `fi`. */
   gboolean has_truncated;
-  /* For OPEN: the engine has been asked about programs that run the file, and the number of the
-   * file that the call has announced as a program, or 0 (fs/multihost/programs.h). */
+  /* For OPEN: `is_program_checked` is TRUE once the call has submitted its QFS_REQUEST_PROGRAM.
+   * `program` is the number of the file that it has announced as a running program, or 0
+   * (fs/multihost/programs.h). */
   gboolean is_program_checked;
   guint64 program;
   /* For READ: TRUE if the data comes from the version in handle->pin rather than from the newest

@@ -25,9 +25,10 @@ QfsHistoryInodes *qfs_history_inodes_new(void);
 /* Frees the table and all inodes in it. */
 void qfs_history_inodes_free(QfsHistoryInodes *nodes);
 
-/* Drops from the kernel's caches the versions that `key` has in snapshots, or those of all keys if
- * it is NULL, because they may have come from an outdated row. Takes time in proportion to the
- * number of snapshot inodes. The caches are dropped asynchronously. */
+/* Drops the snapshot versions of `key` from the kernel's caches, for example after a repair has
+ * replaced the row from which they were read. If `key` is NULL, does so for all files except
+ * directories. Takes time in proportion to the number of snapshot inodes. The caches are dropped
+ * asynchronously. */
 void qfs_history_invalidate(QfsFs *fs, const char *key);
 
 /* Saves `ops`, the FUSE operations for live files, in fs->live_ops. Then replaces them in

@@ -50,15 +50,17 @@ static inline QfsKnown qfs_known_of(const QfsRequest *get) {
   return get->more ? QFS_KNOWN_ATTRS : QFS_KNOWN_ALL;
 }
 
-/* Describes whether a rename(2) in the kernel may still hold an inode under a name that another
- * host has taken away (fs/multihost/rename_race.h). All times are monotonic. */
+/* The state that shows whether a rename(2) in progress may have looked up an inode by a name that
+ * another host has since renamed or removed (fs/multihost/rename_race.h). All times are
+ * monotonic. */
 typedef struct {
   /* Time until which the kernel could use a cached entry of the inode, or 0 if it never could. */
   gint64 cached_until_us;
   gboolean had_anonymous_caller; /* A caller without a thread ID has looked the inode up. */
-  guint64 key_hash;              /* Hash of the name that was lost last. */
-  gint64 doubt_until_us;         /* Until this time, a rename may hold that name. */
-  gint64 restarted_us; /* Time of the first restart of a caller without a thread ID, or 0. */
+  guint64 key_hash;              /* Hash of the key that the inode lost most recently. */
+  gint64 doubt_until_us;         /* Until this time, a rename may still be using that key. */
+  /* When a caller without a thread ID first got QFS_LOOKUP_RESTART after that loss, or 0. */
+  gint64 restarted_us;
 } QfsLostName;
 
 /* Additional inode state for a multi-host store. All times are monotonic. */
@@ -147,7 +149,8 @@ struct QfsInode {
   GQueue handles; /* The QfsHandle of each open of this file. Directory handles are not included. */
   /* For a file: until this time, new readers bypass the page cache. For a directory: until this
    * time, files removed from it are preserved as if they were open (unlinked.h). On a multi-host
-   * store, the kernel may not cache the attributes of either until then. */
+   * store, the kernel is also not allowed to cache the attributes of the file or directory until
+   * then. */
   gint64 contended_until_us;
   /* The open calls that are waiting for conflicting handles or for each other, in order of
    * arrival (fs/file/readers_and_truncation.h). */

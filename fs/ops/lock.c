@@ -85,7 +85,8 @@ static void announced(QfsCall *call, QfsRequest *request) {
 }
 
 /* The kernel sends RELEASE only after close(2) has returned, and FLUSH does not say whether it
- * closes the last descriptor. Contenders are therefore told to wait for a possible release. */
+ * closes the last descriptor. This function therefore announces a possible release, so that
+ * conflicting lock requests wait for it. */
 static void flushed(QfsCall *call, QfsRequest *released) {
   g_mutex_lock(&call->fs->lock);
   const gboolean announces = may_precede_release_locked(call);

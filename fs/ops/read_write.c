@@ -38,8 +38,8 @@ static void reply_data(QfsCall *call, gconstpointer bytes, gsize len) {
   qfs_call_end(call);
 }
 
-/* Returns TRUE if `record`, which may be NULL, has only the attributes of a file whose last bytes are
- * stored inline (QFS_KNOWN_ATTRS). Those bytes would read as zeros. */
+/* Returns TRUE if `record`, which may be NULL, has only the attributes of a file whose last bytes
+ * are stored inline (QFS_KNOWN_ATTRS). Those bytes would read as zeros. */
 static gboolean lacks_inline_data(const QfsRecord *record) {
   return record != NULL && qfs_record_is_dense(record) && g_bytes_get_size(record->tail) == 0 &&
          record->tail_offset < record->attr.size;

@@ -502,8 +502,8 @@ gboolean qfs_redo_sync(QfsRedo *redo, QfsBlocks *blocks) {
   return redo->is_synced = TRUE;
 }
 
-/* Reads a log or its mirror up to the maximum valid size. A missing file is empty. Returns NULL on a
- * read error. */
+/* Reads a log or its mirror up to the maximum valid size. A missing file is empty. Returns NULL on
+ * a read error. */
 static GBytes *read_file(const char *path) {
   if (!qfs_side_file_exists(path))
     return g_bytes_new_static("", 0);

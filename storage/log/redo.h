@@ -60,7 +60,8 @@ typedef struct QfsRedo QfsRedo;
 typedef enum {
   QFS_REDO_LOADED,
   QFS_REDO_UNREADABLE, /* Reading the log or the data of a chunk failed. */
-  QFS_REDO_CORRUPT, /* A synced entry is invalid (R7, R8). Only the entries before it were loaded. */
+  /* A synced entry is invalid (R7, R8). Only the entries before it were loaded. */
+  QFS_REDO_CORRUPT,
 } QfsRedoState;
 
 /* Creates the object for the redo log of the replica in `dir`, without accessing any file. */
@@ -72,8 +73,8 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsRedo, qfs_redo_free)
  * `changes`, and positions the log after the last of them. Chunk data is verified against the
  * chunk file `blocks`. A missing file counts as an empty log. Never changes the file. */
 QfsRedoState qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChanges *changes);
-/* Copies the entries that are missing or corrupt in the log from the mirror, and syncs the
- * log. A writer calls this before qfs_redo_load, with the same `salt`. Returns TRUE if any entry was
+/* Copies the entries that are missing or corrupt in the log from the mirror, and syncs the log. A
+ * writer calls this before qfs_redo_load, with the same `salt`. Returns TRUE if any entry was
  * restored. */
 gboolean qfs_redo_repair(QfsRedo *redo, guint64 salt);
 /* Truncates the file after the last valid entry, so that stale entries cannot become valid

@@ -22,8 +22,8 @@
  *  F4. If the redo log cannot be written, or disk space is low, transactions go directly to
  *      SQLite.
  *  F5. If the redo log is found to have lost a durable commit that its mirror cannot restore, the
- *      replica fails to open with QFS_REPLICA_ERROR_CORRUPT and keeps its log. The tables still hold
- *      a consistent older state.
+ *      replica fails to open with QFS_REPLICA_ERROR_CORRUPT and keeps its log. The tables still
+ *      hold a consistent older state.
  *
  * A reader sees buffered changes in record_get, record_list, numbered, chunk_get, chunk_list,
  * intent_get and intent_list. Its scans (record_scan, tombstone_scan, record_walk,

@@ -128,11 +128,10 @@ static void keep_space(const QfsConnection *connection) {
  * space, and otherwise 0. */
 static _Thread_local off_t log_kept;
 
-/* A checkpoint truncates the database to its page count and the WAL to zero bytes. When disk
- * space is low, this function keeps the reserved space instead. Keeping the whole WAL is
- * harmless, because the database already has its content. Keeping only a prefix would undo later
- * commits, so the WAL header is overwritten before the WAL is shortened (sqlite.org/fileformat2.html,
- * 4.1). */
+/* A checkpoint truncates the database to its page count and the WAL to zero bytes. When disk space
+ * is low, this function keeps the reserved space instead. Keeping the whole WAL is harmless,
+ * because the database already has its content. Keeping only a prefix would undo later commits, so
+ * the WAL header is overwritten before the WAL is shortened (sqlite.org/fileformat2.html, 4.1). */
 int qfs_connection_ftruncate(int fd, off_t length) {
   static const char no_header[] = QFS_WAL_EMPTIED;
   struct stat st;

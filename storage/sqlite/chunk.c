@@ -214,7 +214,8 @@ QfsChunk *qfs_chunk_store_read_located(QfsReplica *replica, const QfsLocatedChun
   return NULL;
 }
 
-/* Reads all columns of the current row except the data. Returns TRUE if they match their checksum. */
+/* Reads all columns of the current row except the data. Returns TRUE if they match their
+ * checksum. */
 static gboolean read_head(sqlite3_stmt *row, QfsChunk *chunk) {
   *chunk = row_id(row);
   chunk->seq = qfs_column_u64(row, COLUMN_SEQ);

@@ -1,6 +1,7 @@
 /* page_checksum.c - the page trailer, and the SQLite VFS that writes and verifies it.
  *
- * The VFS wraps each file of the default VFS. A file belongs to one connection, so it needs no lock.
+ * The VFS wraps each file of the default VFS. A file belongs to one connection, so it needs no
+ * lock.
  */
 #include "storage/sqlite/page_checksum.h"
 

@@ -102,8 +102,8 @@ static PageState read_page(QfsRawReader *reader, guint32 number, guint8 *page) {
 }
 
 /* Finds the committed frames. Beyond the sync point they end at the first invalid one, as in SQLite
- * (section 4.4). An earlier invalid frame is corrupt. If its header is destroyed, its page is unknown
- * and keeps an older version, like a page whose write was lost. */
+ * (section 4.4). An earlier invalid frame is corrupt. If its header is destroyed, its page is
+ * unknown and keeps an older version, like a page whose write was lost. */
 static void read_wal(QfsRawReader *reader) {
   guint8 header[QFS_WAL_HEADER_BYTES], frame[QFS_FRAME_BYTES], previous[QFS_WAL_CHECKSUM_BYTES];
   g_autoptr(GArray) pages = g_array_new(FALSE, FALSE, sizeof(guint32));
@@ -361,7 +361,8 @@ static GHashTable *read_pointer_map(QfsRawReader *reader) {
 
 static void walk_page(Walk *walk, guint32 number, guint depth);
 
-/* Visits the children that the pointer map gives for a corrupt page. Returns FALSE if it has none. */
+/* Visits the children that the pointer map gives for a corrupt page. Returns FALSE if it has
+ * none. */
 static gboolean walk_mapped_children(Walk *walk, guint32 number, guint depth) {
   QfsRawReader *reader = walk->reader;
   if (reader->children == NULL)

@@ -190,7 +190,8 @@ static gboolean stored_head(QfsConnection *connection, const char *key, guint64 
   return TRUE;
 }
 
-/* Compares `record` with the stored row. Fails with QFS_REPLICA_ERROR_BAD_ROW if that is corrupt. */
+/* Compares `record` with the stored row. Fails with QFS_REPLICA_ERROR_BAD_ROW if that is
+ * corrupt. */
 static gboolean judge_by_version(QfsConnection *connection, const QfsRecord *record,
                                  QfsVerdict *out_verdict, GError **error) {
   guint64 timestamp;

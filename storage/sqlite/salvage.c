@@ -187,7 +187,7 @@ static void take_meta_row(const QfsRawRow *row, gpointer data) {
 }
 
 /* Copies a table of metadata from the only intact copy, or else if both copies agree. Two intact
- * copies differ if one has missed a write, and nothing tells which. */
+ * copies differ if one has missed a write, and there is no way to determine which one. */
 static void copy_meta_table(Salvage *s, const char *table, QfsSql insert, guint n_columns) {
   g_autofree char *index = g_strconcat(table, "_copy", NULL);
   MetaCopy first = {.insert = insert, .n_columns = n_columns}, second = first;
@@ -630,7 +630,8 @@ static void store_rows(Census *census) {
   Salvage *s = census->salvage;
   GHashTableIter iter;
   gpointer name, value;
-  /* Pages that the table no longer leads to may have outdated rows, but the census rejects those. */
+  /* Pages that are no longer reachable from the table's root may have outdated rows, but the census
+   * rejects those. */
   if (!walk(&s->source, census->table->table, copy_row, NULL, census))
     qfs_raw_reader_walk_stray_leaves(s->source.reader, copy_row, census);
   for (g_hash_table_iter_init(&iter, census->rows); g_hash_table_iter_next(&iter, &name, &value);) {
@@ -641,9 +642,9 @@ static void store_rows(Census *census) {
   }
 }
 
-/* Stores a placeholder named QFS_LOST_FILES_NAME in each directory that may have lost a file. A lost
- * name was on a corrupt page of the primary key, so it is in the directory of a name next to that
- * page or on it, or in a directory between those. */
+/* Stores a placeholder named QFS_LOST_FILES_NAME in each directory that may have lost a file. A
+ * lost name was on a corrupt page of the primary key, so it is in the directory of a name next to
+ * that page or on it, or in a directory between those. */
 static void report_lost_names(Census *census) {
   GHashTableIter iter;
   gpointer key, row;

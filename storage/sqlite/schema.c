@@ -24,11 +24,11 @@
  * the record with its data, and `head_checksum` covers every column before `data`, including
  * `checksum` (see checksum.c).
  *
- * The tables that hold data are rowid tables with a separate index on the key. In a WITHOUT
- * ROWID table, every comparison with an overflowing row would read the whole row, and each
- * search makes several comparisons. The drawback is that an index page that missed a write can lead to a different
- * row that has a valid checksum. Every read through an index therefore checks that it got the
- * requested rows, in the right order.
+ * The tables that hold data are rowid tables with a separate index on the key. In a WITHOUT ROWID
+ * table, every comparison with an overflowing row would read the whole row, and each search makes
+ * several comparisons. The drawback is that an index page that missed a write can lead to a
+ * different row that has a valid checksum. Every read through an index therefore checks that it got
+ * the requested rows, in the right order.
  *
  * An index entry with a wrong key hides its row and misdirects searches for other keys. Such a
  * search ends next to the wrong entry. A result of "no row" is therefore trusted only if the

@@ -1,8 +1,8 @@
 /* wal_sync.h - records how much of the WAL is on stable storage. Private to storage/.
  *
  * When SQLite recovers a WAL, it assumes that the first invalid frame was torn by a power failure,
- * and drops that frame and all later ones. If the frame was synced and has decayed since, this loses
- * durable transactions. The remaining frames can also hide newer pages that a checkpoint has
+ * and drops that frame and all later ones. If the frame was synced and has decayed since, this
+ * loses durable transactions. The remaining frames can also hide newer pages that a checkpoint has
  * already copied to the database.
  *
  * After each sync of the WAL, the writer therefore stores the number of synced frames, called the
@@ -13,8 +13,8 @@
  *   bytes 8 to 11    the number of synced frames, big-endian; the last of them ends a transaction
  *   bytes 12 to 19   XXH3 of bytes 0 to 11, big-endian
  *
- * The file itself is never synced. If it is missing, outdated or corrupt, fewer frames or none count
- * as synced.
+ * The file itself is never synced. If it is missing, outdated or corrupt, fewer frames or none
+ * count as synced.
  *
  * Threading: the functions keep no state, and they block on disk I/O.
  */
@@ -24,7 +24,8 @@
 
 G_BEGIN_DECLS
 
-/* The writer puts this in place of the header of a WAL that it has emptied without truncating it. */
+/* The writer puts this in place of the header of a WAL that it has emptied without truncating
+ * it. */
 #define QFS_WAL_EMPTIED "this write-ahead log is emptied"
 
 /* A position in one generation of the WAL. Each restart of the WAL changes its salt. */

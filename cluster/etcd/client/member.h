@@ -21,10 +21,11 @@ typedef struct {
   gint64 revision;
 } LogPosition;
 
-/* Returns TRUE if a cluster that is at the position `now` was restored from a snapshot after it
- * had been at `then`. Every revision needs at least one entry in the log, whereas a restore keeps
- * or raises the revision and starts a new log. For the result to be reliable, then.index must have
- * been read before then.revision, and now.index after now.revision. */
+/* Returns TRUE if the cluster was restored from a snapshot between the positions `then` and `now`.
+ * Every revision needs at least one log entry, so the index normally grows at least as much as the
+ * revision. A restore breaks this rule, because it starts a new log but keeps or raises the
+ * revision. A result of FALSE does not rule out a restore. For the result to be reliable,
+ * then.index must have been read before then.revision, and now.index after now.revision. */
 gboolean log_was_restarted(LogPosition then, LogPosition now);
 
 /* The state that the connections to all etcd members share. */
@@ -95,7 +96,8 @@ typedef struct {
   char *version;
   guint voters; /* Number of voting members in the cluster, or 0 if unknown. */
   guint64 db_bytes, db_used_bytes, quota_bytes;
-  gint64 measured_us; /* When the member last reported its size, or 0 if it does not. */
+  /* When the member last reported the size of its database, or 0 if the size is unknown. */
+  gint64 measured_us;
 } Member;
 
 /* Creates a member and starts connecting to it. `shared` and `endpoint` are borrowed. Returns
@@ -106,7 +108,8 @@ void member_free(Member *member);
 /* Runs the member's timers and sends a probe when one is due. `hurry` means that the cluster
  * seems unhealthy, so probes are sent more often. */
 void member_tick(Member *member, guint tick_ms, gboolean hurry);
-/* Asks a member that is up for its size, unless it has been asked within `age_max_us`. */
+/* Requests the size of the member's database. Does nothing if the member is not up, or if the last
+ * request is less than `age_max_us` old. */
 void member_measure(Member *member, gint64 age_max_us);
 /* Records that the etcd member denied permission for a request. The next health probe checks
  * whether the store can still be read. */

@@ -13,9 +13,10 @@
  * Invariants:
  * - B1. The holder uses the lease only once its mirror shows the key, and only until
  *   ETCD_BRIEF_LEASE_US after it asked.
- * - B2. Another host's commit is visible (visibility.h) only when the key is gone, or records the
- *   commit's revision, or has not been rewritten for ETCD_BRIEF_LEASE_US. Each host measures that
- *   time from when it saw the key, so only the rates of the clocks must agree.
+ * - B2. Another host's commit becomes visible (visibility.h) only when the key has been deleted,
+ *   when the revision in its value is at least that of the commit, or when the key has not been
+ *   rewritten for ETCD_BRIEF_LEASE_US. Each host measures that time from when it saw the key, so
+ *   only the rates of the clocks must agree.
  * - B3. The holder stops using the lease before it deletes the key. It does both as soon as it
  *   sees a change by another host.
  *
@@ -30,21 +31,22 @@ G_BEGIN_DECLS
 
 #define ETCD_BRIEF_LEASE_US (G_USEC_PER_SEC / 2)
 
-/* Initialize `session`, which is borrowed, and set all other fields to zero. */
+/* The caller sets `session`, which is borrowed, and initializes all other fields to zero. */
 typedef struct {
   EtcdSession *session;
   _Atomic gint64 valid_until_us;
-  /* Number of system calls that have needed the lease since `counted_from_us`, and the start time
-   * of the last one. */
+  /* Number of system calls since `counted_from_us` that read a key which no directory lease covers,
+   * and the start time of the last such call. */
   _Atomic guint calls;
   _Atomic gint64 last_call_us;
   gint64 counted_from_us;
   gint64 asked_us;     /* Time of the last request for the lease. */
   gint64 disturbed_us; /* Time at which a change by another host last ended the lease. */
-  gint64 returned;     /* Revision of the key whose deletion was last requested. */
+  /* The mod_revision that the lease's key had when this host last asked etcd to delete it. */
+  gint64 returned;
 } EtcdBriefLease;
 
-/* Asks for the lease, renews it or returns it, depending on how busy this host is. */
+/* Requests, renews or releases the lease, depending on how busy this host is. */
 void etcd_brief_lease_step(EtcdBriefLease *lease);
 /* Records that another host has changed a file. This host's caches must already have been
  * invalidated for the change. */

@@ -2,9 +2,9 @@
  *
  * A request that cannot take its lock at once creates a key under ETCD_LOCK_WAITERS. The revision
  * of that key is its place in the file's queue. A request yields to every earlier waiter whose lock
- * is available. It does not yield to a waiter that is itself blocked, because that could create
- * deadlocks that do not exist on a local file system. As on Linux, overlapping shared locks can
- * therefore delay an exclusive one indefinitely.
+ * could be granted now. It does not yield to a waiter that is itself blocked, because that could
+ * create deadlocks that do not exist on a local file system. As on Linux, overlapping shared locks
+ * can therefore delay an exclusive one indefinitely.
  *
  * The queue is advisory, and mutual exclusion does not depend on it (see locks.h).
  *
@@ -24,8 +24,8 @@ typedef struct {
   GHashTable *serials; /* The serial numbers of this host's waiters. */
 } EtcdLockQueue;
 
-/* One request for a lock. The owner zeroes it, sets `number` and `wanted`, and keeps it at the same
- * address until etcd_lock_queue_leave. */
+/* One request for a lock. The caller zeroes it, sets `number` and `wanted`, and keeps it at the
+ * same address until etcd_lock_queue_leave. */
 typedef struct {
   guint64 number; /* The number of the file. */
   QfsLock wanted;
@@ -33,7 +33,8 @@ typedef struct {
   /* The remaining fields are private to lock_queue.c. */
   guint64 serial; /* Identifies the waiter on this host, or is 0 if it has not joined the queue. */
   gint64 join_us; /* Earliest time for the next attempt to create the waiter's key. */
-  /* The place of the waiter to which this one is yielding, or 0, and since when it yields. */
+  /* The place (key revision) of the waiter to which this one last yielded, or 0, and the time at
+   * which it first yielded to that waiter. */
   gint64 ahead, ahead_since_us;
 } EtcdLockWaiter;
 
@@ -45,10 +46,10 @@ void etcd_lock_queue_clear(EtcdLockQueue *queue);
 void etcd_lock_queue_step(EtcdLockQueue *queue);
 
 /* Gives the waiter a place in the queue unless it has one. Call it at each step while the request
- * waits, because a place ends with the host's session. */
+ * waits, because the waiter's key is deleted when the host's session ends. */
 void etcd_lock_queue_join(EtcdLockQueue *queue, EtcdLockWaiter *waiter);
-/* Returns TRUE if the waiter need not yield to another one. A waiter without a place counts as the
- * last. */
+/* Returns TRUE if no earlier waiter could take its lock now. A waiter without a key in etcd comes
+ * after all others. Also deletes the key of an earlier waiter that has exceeded `patience_us`. */
 gboolean etcd_lock_queue_is_first(EtcdLockQueue *queue, EtcdLockWaiter *waiter);
 /* Extends `txn`, which acquires the waiter's lock, so that it also dequeues the waiter. */
 void etcd_lock_queue_add_to(const EtcdLockQueue *queue, const EtcdLockWaiter *waiter, EtcdTxn *txn);

@@ -2,9 +2,9 @@
  *
  * A host keeps the locks of its processes in memory. It publishes the locks on each file as one
  * etcd key, whose value names the host's session. When that session ends, the locks are
- * "abandoned": they block nobody, but the key stays until another host needs a conflicting lock.
- * A returning host can thus determine from the key alone whether its locks are intact, even if
- * etcd has compacted the history of its absence.
+ * "abandoned": they block nobody, but the key stays until another host needs a conflicting lock. A
+ * host that reconnects therefore knows that its locks are intact if the key still exists, even if
+ * etcd has compacted the events that the host missed.
  *
  * Invariants:
  * - X1. A lock is granted only once it is published. The publishing commit checks that no host
@@ -15,8 +15,9 @@
  *   while the host holds all its locks.
  * - X3. The locks on a file are lost if another host has deleted their key, which it does only
  *   while they are abandoned. They stay lost until they are released.
- * - X4. The published locks always include those that the host's processes hold. While etcd is
- *   full, a release that needs a put is therefore postponed. No host can take a lock then anyway.
+ * - X4. The locks in a host's key always include those that its processes hold, but may include
+ *   more. While etcd is full, it accepts deletions but no writes, so a release that leaves other
+ *   locks on the file is published later. No host can take a lock during that time anyway.
  *
  * Threading: any thread may call etcd_locks_is_lost. Only the environment's thread (env.h) may
  * call the other functions. None of them blocks.
@@ -30,7 +31,9 @@ G_BEGIN_DECLS
 typedef struct {
   EtcdCommits *commits;
   guint64 session_id; /* The session ID at the last step, used to detect a new session. */
-  guint64 host_id;    /* The ID of the first session, which ends each of this host's lock keys. */
+  /* The ID of this host's first session. It is the last component of each of the host's lock
+   * keys. */
+  guint64 host_id;
   GHashTable *files;  /* Maps a file number to this host's locks on that file. */
   GQueue unpublished; /* Files whose key in etcd may have to be written. */
   GMutex lock;
@@ -44,9 +47,11 @@ void etcd_locks_clear(EtcdLocks *locks);
  * session has begun, and detects lost locks. */
 void etcd_locks_step(EtcdLocks *locks);
 
-/* Returns the session that is named by `slot`, a key under ETCD_LOCKS, or 0 if it is corrupt. */
+/* Returns the session ID in the value of `slot`, a key under ETCD_LOCKS, or 0 if the value is
+ * corrupt. */
 guint64 etcd_locks_session_of(const EtcdSlot *slot);
-/* Returns FALSE if the session named by `slot`, a key under ETCD_LOCKS, has ended or is unknown. */
+/* Returns TRUE if the session that holds the locks in `slot`, a key under ETCD_LOCKS, is alive.
+ * Returns FALSE if the locks are abandoned or the value is corrupt. */
 gboolean etcd_locks_have_session(const EtcdMirror *mirror, const EtcdSlot *slot);
 
 typedef enum {
@@ -60,8 +65,9 @@ typedef enum {
  * an owner on this host, whose own locks do not conflict. */
 EtcdLockState etcd_locks_conflict(EtcdLocks *locks, guint64 number, const QfsLock *wanted,
                                   gboolean is_local, QfsLock *out);
-/* Returns TRUE if a commit that acquires `wanted` may be sent now. Otherwise starts to delete the
- * abandoned locks that conflict with it, or waits for this host's previous commit on the file.
+/* Returns TRUE if a commit that acquires `wanted` may be sent now. Returns FALSE while this host
+ * has another commit for the file in flight, or while abandoned locks conflict with `wanted`, in
+ * which case it asks etcd to delete them. The caller then tries again at its next step.
  * etcd_locks_conflict must have found no conflict. */
 gboolean etcd_locks_prepare_taking(EtcdLocks *locks, guint64 number, const QfsLock *wanted);
 /* Sends `txn`, of which it takes ownership, as the commit that publishes the lock `wanted`.
@@ -84,8 +90,8 @@ void etcd_locks_end_taking(EtcdLocks *locks, guint64 number, const QfsLock *want
 gboolean etcd_locks_release(EtcdLocks *locks, guint64 number, const QfsLock *range);
 /* Marks this host's locks on the file as ETCD_LOCK_CLOSING for the next 200 ms. */
 void etcd_locks_mark_closing(EtcdLocks *locks, guint64 number);
-/* Returns TRUE if this host's releases and marks on the file are published, or if they are
- * postponed because etcd is full. */
+/* Returns TRUE if etcd reflects all calls of etcd_locks_release and etcd_locks_mark_closing for the
+ * file, or if the update is postponed because etcd is full (X4). */
 gboolean etcd_locks_are_flushed(EtcdLocks *locks, guint64 number);
 
 /* Returns TRUE if the current session has published locks for every file that this host has

@@ -5,9 +5,11 @@
  *
  * Invariants:
  * - R1. A program starts only once it is announced.
- * - R2. A commit that changes a file's content in place checks that no other host has announced
- *   the file. A new name, new attributes and `quorumfs put` do not disturb a running program.
- * - R3. A new session announces the programs again. They are unprotected in between.
+ * - R2. A commit that changes a file's content in place checks that no other host has announced the
+ *   file. Renames, attribute changes and `quorumfs put` need no check, because they do not alter
+ *   the data that a running program reads.
+ * - R3. A new session announces the programs again. Other hosts can write to the files between the
+ *   end of the old session and the new announcement.
  *
  * Threading: only the environment's thread (env.h) may call these functions. None of them blocks.
  */
@@ -26,12 +28,14 @@ typedef struct {
 /* These functions initialize an empty table, which borrows `commits`, and free its memory. */
 void etcd_programs_init(EtcdPrograms *programs, EtcdCommits *commits);
 void etcd_programs_clear(EtcdPrograms *programs);
-/* Writes and deletes announcements until etcd agrees with the counts. */
+/* Announces the files that this host runs, and deletes the announcements of files that it no longer
+ * runs. */
 void etcd_programs_step(EtcdPrograms *programs);
 
 /* Adds `delta` (1 or -1) to the number of programs that run the file on this host. */
 void etcd_programs_count(EtcdPrograms *programs, guint64 number, int delta);
-/* Returns TRUE if a session of this host that is certainly alive has announced the file. */
+/* Returns TRUE if this host's current session has announced the file, and its etcd lease cannot
+ * have expired yet. */
 gboolean etcd_programs_is_announced(const EtcdPrograms *programs, guint64 number);
 
 /* Returns TRUE if the mirror (the host's copy of the keys) shows that another host runs the

@@ -3,8 +3,8 @@
  *
  * In return, the host must acknowledge each commit by another host in a leased directory.
  * visibility.h describes how the other hosts wait for that. Source: Gray and Cheriton, "Leases",
- * 1989, and the caches of Chubby. Keys in other directories are covered while the host has the
- * lease of brief_lease.h, to which D2 and D3 apply as well.
+ * 1989, and the caches of Chubby. While the host holds a brief lease (brief_lease.h), the keys of
+ * all other directories are covered too. D2 and D3 also apply to that lease.
  *
  * Invariants:
  * - D1. A read lease is effective once the mirror (the host's copy of the keys) shows it, and

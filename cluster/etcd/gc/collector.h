@@ -5,10 +5,10 @@
  * retried in a later round.
  *
  * Invariant:
- * - G1. Garbage is deleted only after this host has seen it unused for `garbage_delay_s`,
- *   measured by its own clock. Readers on other hosts thus have time to finish or to pin the
- *   data (values/pins.h). The delay is cut to a few seconds by a command, and while etcd is low on
- *   space and holds the blobs itself.
+ * - G1. Garbage is deleted only after this host has seen it unused for `garbage_delay_s`, measured
+ *   by its own clock. Readers on other hosts thus have time to finish or to pin the data
+ *   (values/pins.h). The delay is reduced to a few seconds during QFS_REQUEST_GC, and while a store
+ *   without an object store is low on space in etcd.
  *
  * Threading: only the environment's thread (env.h) may call these functions. None of them
  * blocks.
@@ -37,8 +37,9 @@ typedef struct {
   GHashTable *abandoned_locks; /* Like `unused`, for the file locks of ended sessions. */
   GPtrArray *disposals;
   guint64 blobs;
-  gboolean round_fails; /* The object store has kept this round from deleting some garbage. */
-  gboolean is_blocked;  /* That has happened in this round or in the previous one. */
+  /* A deletion from the object store failed or was not permitted in the current round. */
+  gboolean round_fails;
+  gboolean is_blocked; /* `round_fails` was set in the current or the previous round. */
 
   EtcdTombstones tombstones;
   gint64 tombstones_us;
@@ -62,7 +63,8 @@ typedef struct {
 void etcd_collector_init(EtcdCollector *collector, EtcdCommits *commits,
                          const QfsEngineConfig *config);
 void etcd_collector_clear(EtcdCollector *collector);
-/* Advances garbage collection, which hurries if `space` is low. */
+/* Advances garbage collection. If `space` is low, compacts etcd's history early and, unless there
+ * is an object store, also deletes garbage early. */
 void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space);
 /* Starts a collection for QFS_REQUEST_GC. It removes tombstones and abandoned file locks of any
  * age, and other garbage after a delay of at most a few seconds. */

@@ -1,23 +1,29 @@
 /* ownership.h - proves that this host's etcd owns the bucket, which a host must do before it
  * deletes any object.
  *
- * Each host repeats this check four times per `garbage_delay_s`, and every second while it uploads:
- * 1. It lists the claims in the bucket (protocol/owner.h).
- * 2. It reads the generation and the claims' witnesses from etcd. The cluster is the owner unless a
- *    claim has a later generation, or has the same generation and names a commit that etcd lacks.
+ * A claim is an object in the bucket whose name identifies a commit of the owning cluster
+ * (protocol/owner.h). Each host runs the following check four times per `garbage_delay_s`, at least
+ * every 15 seconds, and every second while it uploads data:
+ * 1. It lists the claims in the bucket.
+ * 2. It reads from etcd the store's generation and the witnesses (log/mirror.h) of the claimed
+ *    commits. The cluster is the owner unless a claim has a later generation, or has the same
+ *    generation and names a commit that etcd lacks.
  * 3. If its cluster is the owner, it adds a claim for the newest commit and deletes the older ones.
  *
  * Invariants:
- * - O1. A host collects objects only while a recent check has succeeded, and only if the bucket has
- *   a claim of the host's generation. It publishes that time in io->may_delete_until_us.
+ * - O1. A host deletes garbage from the bucket only for a limited time after a successful check,
+ *   and only if the bucket has a claim of the host's generation. That time ends at
+ *   io->may_delete_until_us.
  * - O2. A read-only host never writes to the bucket, and neither does a host whose cluster has
  *   never passed its check.
- * - O3. A claim is deleted only after a later claim of the same history, or of a later generation,
- *   was stored. Claims are never overwritten, so the bucket needs no conditional writes.
- * - O4. An exact copy of an idle etcd passes the check, because it has every commit. When a host of
- *   the original then finds the copy's claim, it records a dispute, which stops the deletions of
- *   both clusters until one of them takes over. That needs two checks, whereas garbage is kept for
- *   the time of four.
+ * - O3. A claim is deleted only after the bucket has a claim that supersedes it: one for a later
+ *   commit of the same cluster, or one of a later generation. Claims are never overwritten, so the
+ *   bucket needs no conditional writes.
+ * - O4. An exact copy of an idle etcd passes the check, because it has every commit. Once the two
+ *   clusters diverge, a host of one finds a claim for a commit that only the other has. The host
+ *   then records a dispute, which stops both clusters from deleting objects until one of them takes
+ *   over. Detection takes two check periods, whereas `garbage_delay_s` lasts at least four.
+ *   QFS_REQUEST_GC does not wait that long (collector.h).
  *
  * Errors: a check that fails is repeated later. If another cluster has taken over, a writable host
  * stops (etcd_note_loss).
@@ -35,7 +41,8 @@ G_BEGIN_DECLS
 typedef struct {
   EtcdMirror *mirror;
   const QfsEngineConfig *config;
-  /* The mod_revision of ETCD_OWNER at which the mount recognized etcd as a copy, or -1. */
+  /* If the mount found that etcd is a restored copy, the mod_revision that ETCD_OWNER had then.
+   * Otherwise -1. */
   gint64 copy_revision;
 
   /* The remaining fields are private to ownership.c. */
@@ -63,7 +70,8 @@ void etcd_ownership_step(EtcdOwnership *ownership);
 void etcd_ownership_close(EtcdOwnership *ownership);
 /* Returns TRUE if a check has completed, or if the host has no bucket. */
 gboolean etcd_ownership_is_known(const EtcdOwnership *ownership);
-/* Returns what the mount and the last check have found out about this host's cluster. */
+/* Returns QFS_OWNERSHIP_COPY if the mount found that etcd is a restored copy and ETCD_OWNER has not
+ * changed since. Otherwise returns the result of the last complete check. */
 QfsOwnership etcd_ownership_state(const EtcdOwnership *ownership);
 
 G_END_DECLS

@@ -1,13 +1,13 @@
 /* scrub.h - verifies the tree of a store and all data that its files refer to.
  *
  * A scrub makes two passes. The first reads every entry, and checks that its directory exists and
- * that its file is known by its number. The second visits the files by number, so that a rename
- * cannot hide one. It checks each file's record, inline data, link count and chunk map, reads every
- * chunk from its blob, and checks that each directory is reachable from the root.
+ * that its file can be looked up by number (ETCD_PLACES). The second visits the files by number, so
+ * that a rename cannot hide one. It checks each file's record, inline data, link count and chunk
+ * map, reads every chunk from its blob, and checks that each directory is reachable from the root.
  *
- * Other hosts may write and collect garbage meanwhile. Each finding therefore rests on keys that a
- * single transaction has read. A blob is reported only if its file still refers to it after the
- * failed read. A scrub bypasses the host's caches, and changes nothing.
+ * Other hosts may write and collect garbage meanwhile. A problem is therefore reported only if the
+ * keys that show it were read in a single transaction. A blob is reported only if its file still
+ * refers to it after the failed read. A scrub bypasses the host's caches, and changes nothing.
  *
  * Errors: a failed request is repeated until it succeeds. Damage is logged and counted.
  *
@@ -42,7 +42,8 @@ typedef struct {
 /* These functions initialize an idle scrub, which borrows `io`, and free its memory. */
 void etcd_scrub_init(EtcdScrub *scrub, EtcdIo *io);
 void etcd_scrub_clear(EtcdScrub *scrub);
-/* Starts a scrub. A scrub that is running starts again. etcd must already have `revision`. */
+/* Starts a scrub, or restarts the one that is running. `revision` is a recent revision that etcd
+ * has already reached. The link counts of files that have changed after it are not checked. */
 void etcd_scrub_begin(EtcdScrub *scrub, gint64 revision);
 /* Advances the scrub, if one is running. */
 void etcd_scrub_step(EtcdScrub *scrub);

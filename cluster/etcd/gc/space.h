@@ -1,8 +1,9 @@
 /* space.h - admits changes at a rate that keeps etcd below its quota.
  *
- * When etcd reaches its quota, it refuses the writes of all its clients until an operator helps.
- * Overwritten data occupies etcd until it has been collected and compacted, so a fast writer can
- * get there with a single small file. The share of the quota that is in use therefore decides:
+ * When etcd reaches its quota, it refuses the writes of all its clients until an operator
+ * intervenes. Overwritten data occupies etcd until it has been collected and compacted, so a fast
+ * writer can reach the quota with a single small file. Hosts therefore react to the percentage of
+ * the quota that is in use:
  *
  * - From 50 %, garbage is collected and history is compacted within seconds (collector.h).
  * - From 60 %, all hosts together write at most 1 % of the quota per second. It then takes 20
@@ -11,12 +12,13 @@
  *   seconds, they are refused. The rest of the quota is left for deletions, locks, sessions and
  *   other clients of etcd.
  *
- * A compaction copies the pages around each revision that it deletes, so for a moment it can double
- * the data that was written since the previous compaction. For the first two limits, such recent
- * growth therefore counts twice.
+ * A compaction copies the pages around each revision that it deletes, so it can briefly double the
+ * space used by the data that was written since the previous compaction. For the first two limits,
+ * such recent growth therefore counts twice.
  *
- * The use is only measured from time to time. Each measurement gives the host a credit of bytes,
- * which is so small that all hosts together cannot overshoot a limit by much (a token bucket).
+ * The size of the database is measured only periodically. Each measurement gives the host a credit,
+ * which is the number of bytes that it may write (a token bucket). The credit is small enough that
+ * all hosts together cannot exceed a limit by much before the next measurement.
  *
  * Threading: only the environment's thread (env.h) may call these functions. None of them
  * blocks.
@@ -32,12 +34,15 @@ typedef struct {
 
   /* The remaining fields are private to space.c. */
   EtcdUsage usage;
-  /* The part of the used bytes that is assumed to have been through a compaction, the value that it
-   * takes next, and the time of that step. The time is 0 while compaction does not hurry. */
+  /* `compacted_bytes` estimates how many of the used bytes have already been through a compaction;
+   * the rest is recent growth. The estimate advances to `next_compacted_bytes` at the time
+   * `next_compacted_us`, which is 0 unless space is low. */
   gint64 compacted_bytes, next_compacted_bytes, next_compacted_us;
-  gint64 at_limit_us; /* Since when all measurements have reached the last limit, or 0. */
-  /* The bytes that this host may still write, which are negative after a large change, and their
-   * upper limit. */
+  /* Time since which the usage has been at or above QFS_ETCD_REFUSE_PERCENT, or 0 if it is
+   * below. */
+  gint64 at_limit_us;
+  /* The number of bytes that this host may still write, and the maximum of that number. A large
+   * change can make `credit` negative. */
   gint64 credit, credit_max;
 } EtcdSpace;
 
@@ -51,11 +56,13 @@ void etcd_space_step(EtcdSpace *space);
 gboolean etcd_space_is_low(const EtcdSpace *space);
 /* Returns TRUE if etcd has reached the limit at which no change that needs space may begin. */
 gboolean etcd_space_is_at_limit(const EtcdSpace *space);
-/* Returns TRUE if changes that need space must be refused. */
+/* Returns TRUE if etcd has stayed at that limit for several seconds, so that changes that need
+ * space must fail instead of waiting. */
 gboolean etcd_space_is_exhausted(const EtcdSpace *space);
 /* Returns TRUE if a change that needs space may begin now, and FALSE if it must wait. */
 gboolean etcd_space_has_credit(const EtcdSpace *space);
-/* Records that a change begins which adds about `bytes` bytes to etcd. */
+/* Deducts `bytes`, the estimated size in etcd of a change that is about to begin, from the
+ * credit. */
 void etcd_space_charge(EtcdSpace *space, gsize bytes);
 
 G_END_DECLS

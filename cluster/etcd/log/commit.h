@@ -63,12 +63,14 @@ void etcd_commits_clear(EtcdCommits *commits);
  * events wrote to ETCD_HEAD. */
 EtcdCommit *etcd_commits_match(EtcdCommits *commits, const EtcdHead *head, GArray *events);
 
-/* The number of conditions, and of operations, that a caller may put into a commit. */
+/* The maximum number of conditions, and also of operations, that a caller may put into a commit.
+ * etcd_commit_send adds up to two of each. */
 #define ETCD_COMMIT_OPS_MAX (ETCD_OPS_MAX - 2)
 
-/* Sends `txn` as a commit. It adds checks of the session's fencing epoch and of the previous
- * commit's witness, and writes of ETCD_HEAD and of a new witness. etcd_session_may_write must be TRUE. Takes ownership of `txn` and `note` (may be
- * NULL). The caller frees the result with etcd_commit_free. */
+/* Sends `txn` as a commit. This function adds conditions on the session's fencing epoch and on the
+ * witness (mirror.h) of the last applied commit, and adds writes of ETCD_HEAD and of the new
+ * commit's witness. etcd_session_may_write must be TRUE. Takes ownership of `txn` and `note` (may
+ * be NULL). The caller frees the result with etcd_commit_free. */
 EtcdCommit *etcd_commit_send(EtcdCommits *commits, EtcdTxn *txn, GBytes *note);
 /* Polls a commit, and returns FALSE while its outcome is still open. Otherwise sets *out to one
  * of:

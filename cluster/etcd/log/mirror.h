@@ -12,13 +12,15 @@
  *   mirror applied, etcd was restored from a backup, and the host stops. Revision numbers cannot
  *   show this, because a restored cluster uses them again or skips them. The mirror therefore
  *   checks that each event of ETCD_HEAD replaces the value that it knows, that no read returns an
- *   older or different head, and, when it reloads, that the commit's witness holds.
+ *   older or different head, and, when it reloads, that the witness of its last commit (see below)
+ *   is valid.
  *
  * The witness of a commit is a key in ETCD_WITNESSES that the commit writes in addition to the
- * head. It holds if the key's mod_revision is at least the revision of the commit. Unlike the
- * head, the key is chosen by the writer's session, so the commits that other sessions make after
- * a restore do not write it, except for 1 in ETCD_WITNESSES_MAX sessions that chooses the same
- * key. Witnesses are never deleted, so a host can check one after any time.
+ * head. The witness is valid if the key's mod_revision is at least the revision of the commit. The
+ * head cannot serve this purpose, because any commit after a restore rewrites it. In contrast, each
+ * session chooses one of ETCD_WITNESSES_MAX keys as its witness, so another session is unlikely to
+ * write the same one. Witnesses are never deleted, so a host can check one however long it has been
+ * disconnected.
  *
  * Errors: the mirror restarts a failed watch by itself. If etcd has compacted events that the
  * mirror still needs, the mirror reloads its state. A restore is reported with etcd_note_loss.
@@ -78,8 +80,10 @@ const EtcdSlot *etcd_mirror_get(EtcdMirror *mirror, const char *key);
 /* Records that the commit at `revision` has created a directory whose number was never used
  * before. The watch then delivers every key that the directory will ever have. */
 void etcd_mirror_note_new_directory(EtcdMirror *mirror, guint64 number, gint64 revision);
-/* Returns an entry without a value if every key of the directory that is not cached is known to be
- * absent, and otherwise NULL. The entry is valid until the cached keys next change. */
+/* Looks up a key of `directory` that etcd_mirror_get did not find. If the directory is new
+ * (etcd_mirror_note_new_directory) and none of its keys can have been evicted from the cache, the
+ * key does not exist, and this function returns an entry without a value. Otherwise it returns
+ * NULL. The entry is valid until the cached keys next change. */
 const EtcdSlot *etcd_mirror_get_uncached(EtcdMirror *mirror, guint64 directory);
 /* Returns the entry for a key under ETCD_HOSTS, or NULL if the key does not exist. */
 const EtcdSlot *etcd_mirror_find(const EtcdMirror *mirror, const char *key);

@@ -27,9 +27,12 @@ G_BEGIN_DECLS
 /* The value of the key ETCD_OWNER. */
 typedef struct {
   guint64 generation;
-  guint64 cluster_id; /* etcd's cluster ID, or 0 if a mount has found its Raft log restarted. */
-  guint64 log_index;  /* An index that the Raft log had before the key was written, or 0. */
-  char **addresses;   /* The URLs at which the cluster was known, terminated by NULL. */
+  /* etcd's cluster ID. A mount that finds that the Raft log was restarted sets it to 0, which marks
+   * the cluster as a copy until a takeover. */
+  guint64 cluster_id;
+  /* The index of the Raft log shortly before this key was written, or 0 if it was unknown. */
+  guint64 log_index;
+  char **addresses; /* The URLs at which the cluster was known, terminated by NULL. */
 } EtcdOwner;
 
 /* Encodes the record as an etcd value. The caller owns the reference. */
@@ -50,8 +53,8 @@ typedef struct {
   guint64 revision, witness;
 } EtcdClaim;
 
-/* The revision of a claim that no cluster can satisfy. It records that two clusters have used the
- * bucket in one generation. */
+/* A claim with this revision records a dispute: two clusters have used the bucket in the same
+ * generation. No cluster has such a commit, so the ownership check fails for both. */
 #define ETCD_DISPUTE_REVISION G_MAXUINT64
 
 /* Returns the name of a claim's object. Names sort by generation and then by revision. */

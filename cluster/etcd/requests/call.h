@@ -1,9 +1,9 @@
 /* call.h - the state of a request while the host serves it (a call), and the host structure that
  * calls share.
  *
- * The host runs the step function of each call, in order of arrival, after every reply, watch
- * event and timer tick. Every request is answered by its deadline, which progress extends. A call
- * that has sent a commit continues after that until the outcome is known.
+ * The host runs the step function of each call, in order of arrival, after every reply, watch event
+ * and timer tick. Every request is answered by its deadline, which restarts whenever the call makes
+ * progress. A call that has sent a commit continues after the answer until the outcome is known.
  *
  * Threading: only the environment's thread (env.h) may call these functions. None of them
  * blocks.
@@ -58,7 +58,8 @@ struct EtcdHost {
   /* The state that host.c maintains. */
   gint64 stepped_us, awake_since_us;
   gboolean is_closed;
-  gint is_stopped; /* The host was closed because of io.loss. Accessed atomically. */
+  /* The host has stopped permanently, for the reason in io.loss. Accessed atomically. */
+  gint is_stopped;
 };
 
 typedef struct EtcdCall EtcdCall;
@@ -109,8 +110,9 @@ void etcd_call_answer(EtcdCall *call, QfsStatus status);
 /* Restarts the deadline of a call that has made progress, and of the calls queued to write the
  * same key. */
 void etcd_call_progress(EtcdCall *call);
-/* Like etcd_call_progress, but only as long as etcd responds. This is for a call that waits for
- * something other than etcd. */
+/* Restarts the deadline like etcd_call_progress, but only if etcd has responded recently. A call
+ * that waits for another host or for space uses this function, so that it times out only if etcd is
+ * unreachable. */
 void etcd_call_progress_while_in_touch(EtcdCall *call);
 /* Returns TRUE if the answer to a request may reveal the commits up to `revision`, because all
  * hosts with read leases have acknowledged those commits. As long as etcd responds, a request
@@ -125,14 +127,14 @@ gboolean etcd_call_may_overwrite(EtcdCall *call, guint64 number);
 gboolean etcd_call_is_first(EtcdCall *call);
 /* Removes the call from its key's queue of writers, if it is queued. */
 void etcd_call_leave_queue(EtcdCall *call);
-/* Returns TRUE if the call may send a commit now. If etcd is too full to grant or fence a
- * session, answers the request with QFS_NO_SPACE. */
+/* Returns TRUE if the call may send a commit now. If etcd is too full to grant a session or to
+ * store a new fencing epoch, answers the request with QFS_NO_SPACE. */
 gboolean etcd_call_may_commit(EtcdCall *call);
 /* Returns TRUE if the call may add data to etcd now (gc/space.h). Otherwise it must wait, or it has
  * been answered with QFS_NO_SPACE. */
 gboolean etcd_call_may_grow(EtcdCall *call);
-/* Charges the host's credit for a commit with `record_bytes` bytes of records and with the chunks
- * of `plan` (may be NULL). */
+/* Deducts from the host's credit (gc/space.h) the estimated size of a commit with `record_bytes`
+ * bytes of records and with the chunks of `plan` (may be NULL). */
 void etcd_call_charge(EtcdCall *call, gsize record_bytes, const QfsPlan *plan);
 
 /* Returns a borrowed record that describes the chunks uploaded so far for `object`, a large

@@ -18,7 +18,8 @@
 
 G_BEGIN_DECLS
 
-/* What the status says that a job is waiting for while its requests to the object store fail. */
+/* The text that the status shows as the reason for a job's delay (for example in scrub_waits_for)
+ * while its requests to the object store fail. */
 #define ETCD_WAITS_FOR_BUCKET "the S3 object store"
 
 /* Returns TRUE if this host was mounted with an object store. */

@@ -56,9 +56,12 @@ gboolean qfs_history_is_collecting(const QfsCoordinator *c);
 /* Called before each change to the store. Schedules the next automatic snapshot. Before the
  * first change after mounting, also takes a snapshot immediately. */
 void qfs_history_before_change(QfsCoordinator *c);
-/* Called with the record that replaces a lost one (listeners.h). If it is that of a current file,
- * notes that existing snapshots may be missing entries of the file's directory. If it is that of a
- * snapshot, stores the snapshot again from memory. */
+/* Handles the `record_lost` event (listeners.h). `lost` is the record that will replace the
+ * unrecoverable one. If the key is that of a current file, this function notes that existing
+ * snapshots may lack entries of the file's directory, or of any directory if the key is
+ * QFS_LOST_FILES_NAME in the root. If the key is that of a snapshot, it schedules a rewrite of the
+ * snapshot's record from memory. A snapshot that has not been loaded yet cannot be rewritten, and
+ * becomes damaged (QfsSnapshot.is_damaged). */
 void qfs_history_record_lost(QfsCoordinator *c, const QfsRecord *lost);
 /* Called when data was lost with evicted nodes. Notes that existing snapshots may be missing
  * entries of any directory. */

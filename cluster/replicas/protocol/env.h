@@ -29,11 +29,13 @@ typedef enum {
   QFS_READ_NUMBERED
 } QfsReadKind;
 
-/* Says which rows a replica has used to assemble a chunk (qfs_replica_chunk). */
+/* Identifies the rows from which a replica assembled one chunk (qfs_replica_chunk): a row with the
+ * whole chunk, and the patches (later partial writes) that were applied to it. Another replica can
+ * determine from this whether it has newer data. */
 typedef struct {
   gboolean exists; /* FALSE if the replica has no row for the chunk. The other fields are then 0. */
   guint n_patches;
-  guint64 version; /* Write number of the whole row below the patches. */
+  guint64 version; /* Write number of the row with the whole chunk. */
 } QfsChunkRows;
 
 /* A direct read of one node's committed state, which bypasses the node's message queue. This is
@@ -66,9 +68,10 @@ typedef struct {
   gboolean hole;
   guint count;
   GBytes *spans;
-  /* In a CHUNKS read that checks the answer of another node, an array of `count` QfsChunkRows that
-   * describes that answer. The node then reads only the chunks for which it has further rows, and
-   * returns NULL for the others. NULL in any other read. */
+  /* NULL unless this is a CHUNKS read that double-checks the answers of other nodes. It is then an
+   * array of `count` QfsChunkRows, one for each chunk, that describes the newest data found so far.
+   * The node returns a chunk only if it has a row that is not described there, and NULL
+   * otherwise. */
   GBytes *known;
   /* ---- Result of the read ---- */
   /* QFS_OK, QFS_IO if the read failed (see `reason`), or QFS_NO_QUORUM if the node is closed. */

@@ -95,9 +95,9 @@ static void fix(QfsCoordinator *c, Work *work) {
     over(c, work, QFS_OK);
 }
 
-/* Replaces a row without a good copy by a placeholder, once no unavailable replica can bring a copy.
- * The nodes then remember the loss, and a rebalance can copy the row. The row's sequence number is
- * capped, because a corrupt row may report any value. */
+/* Replaces a row without a good copy by a placeholder, unless an unavailable replica may still have
+ * one. The nodes then remember the loss, and a rebalance can copy the row. The row's sequence
+ * number is capped, because a corrupt row may report any value. */
 static void mark_lost(QfsCoordinator *c, Work *work) {
   const gboolean is_final =
       work->repair->reported != 0 && qfs_repair_hope(c, work->repair->hash) == QFS_HOPE_NONE;

@@ -18,11 +18,11 @@
  * written durably, because the durable mark already covers it.
  *
  * A reader that meets a corrupt row tries another node. If no replica has a good copy, a copy of
- * the same write is taken from a stand-in or from a quarantined replica. Failing that, the row stays
- * in place while an unavailable replica may still bring one. When no such hope is left, the record
- * is replaced by that of a lost file (QFS_LOST_OBJECT). The name thus stays visible, reading the
- * file fails, and the user can delete or overwrite it. The same applies to a historical version and
- * to the record of a snapshot. For chunks, see chunk.c.
+ * the same write is taken from a stand-in or from a quarantined replica. Failing that, the row
+ * stays in place while an unavailable replica may still have one. Once that is ruled out, the
+ * record is replaced by that of a lost file (QFS_LOST_OBJECT). The name thus stays visible, reading
+ * the file fails, and the user can delete or overwrite it. The same applies to a historical version
+ * and to the record of a snapshot. For chunks, see chunk.c.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/requests/directories.h"

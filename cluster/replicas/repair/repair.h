@@ -69,8 +69,8 @@ static inline gboolean qfs_repair_is_lost(const QfsRepair *repair) {
   const char *file = qfs_repair_file(repair);
   return repair->lost && file != NULL && !qfs_key_is_old_version(file);
 }
-/* Tells whether a repair that found no good copy of a row can expect one from a replica that cannot
- * be read at the moment. */
+/* Indicates whether a repair that found no good copy of a row may still get one from a replica that
+ * is currently unreadable. */
 typedef enum {
   QFS_HOPE_NONE,  /* Every replica can be read or has been evicted. */
   QFS_HOPE_LATER, /* Some replica is unavailable. */

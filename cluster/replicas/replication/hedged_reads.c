@@ -307,7 +307,8 @@ static void ask_more(QfsCoordinator *c, QfsAsk *ask, gint64 now_us) {
     return;
   }
   c->stat.hedged += MIN(sent, open);
-  /* The read now depends on the late nodes, but only an unanswered request shows that one is gone. */
+  /* If no other node could be asked, the read depends on the late nodes. Ping them, because a node
+   * is recognized as down only when it fails to answer a request. */
   if (sent == 0 && !BROKEN(late_reader_not_pinged))
     qfs_rpc_ping(c, ask->open);
   if (sent > 0)

@@ -67,10 +67,13 @@ void qfs_read_report(QfsCoordinator *c, const QfsRead *read, gboolean is_needed)
  * should try again, because another node can serve the read or will be able to after a salvage. */
 gboolean qfs_read_failed(QfsCoordinator *c, guint64 hash, QfsRead *read);
 
-/* Reads `count` chunks of the version `record`, starting at `index`, from one of `nodes`. The
- * nodes in `bad_at` are avoided if possible. Another node confirms the answer if one is available.
- * A chunk for which no node has a row is NULL in the result, and is not a hole if the value is dense
- * (qfs_record_is_dense). `done` is called once, and not before this function returns. */
+/* Reads `count` chunks of the version `record`, starting at `index`, from one of `nodes`. The nodes
+ * in `bad_at` are avoided if possible. A lost disk write can hide rows on one node, so a second
+ * node, if available, is asked for newer rows unless every chunk comes from the version's last
+ * write. The result has the newest copy of each chunk, or NULL if none of the nodes that answered
+ * has one. NULL normally means a hole. If the value has no holes (qfs_record_is_dense), all
+ * available nodes are asked, and NULL means that the chunk was discarded or lost. `done` is called
+ * once, and not before this function returns. */
 void qfs_chunks_read(QfsCoordinator *c, QfsRecord *record, guint64 index, guint count,
                      QfsNodeSet nodes, QfsNodeSet bad_at, QfsReadDone done, gpointer data);
 

@@ -153,8 +153,10 @@ guint64 qfs_history_newest_snapshot(const QfsCoordinator *c);
 gboolean qfs_history_has_sweep_candidates(const QfsCoordinator *c);
 /* Returns TRUE if deleting history might free disk space for a write. */
 gboolean qfs_history_can_free_space(const QfsCoordinator *c);
-/* Notes that the snapshot taken at sequence number `position` is being read. Returns QFS_OK,
- * QFS_IO if the snapshot is damaged, or QFS_STALE if no such snapshot is readable. */
+/* Checks whether the snapshot taken at sequence number `position` can be read, and records the time
+ * of the access, so that the snapshot counts as in use for a while. Returns QFS_OK if it can be
+ * read, QFS_IO if it is damaged (QfsSnapshot.is_damaged), and QFS_STALE if it does not exist, is
+ * not readable yet or is being deleted. */
 QfsStatus qfs_history_use_snapshot(QfsCoordinator *c, guint64 position);
 
 /* Returns TRUE if a snapshot needs `version`, so that it must be stored as a historical version

@@ -50,9 +50,10 @@ static void fetch_end(QfsCoordinator *c, Fetch *fetch, QfsStatus status, QfsReco
   g_slice_free(Fetch, fetch);
 }
 
-/* Handles a fetch that no node can answer with certainty now. The fetch starts again if the
- * cluster view has changed meanwhile, waits if it may change soon, and otherwise fails. A fetch for a node that is catching up (the only
- * kind that sets `any`) never waits, because the store may be waiting for that very node. */
+/* Handles a fetch that no node can answer with certainty now. The fetch starts again if the cluster
+ * view has changed meanwhile, waits if it may change soon, and otherwise fails. A fetch for a node
+ * that is catching up (the only kind that sets `any`) never waits, because the store may be waiting
+ * for that very node. */
 static void fetch_unknown(QfsCoordinator *c, Fetch *fetch) {
   if (fetch->epoch != c->view.epoch && !BROKEN(get_fails_under_old_view))
     fetch_again(c, fetch);

@@ -6,7 +6,8 @@
  * before and after the nodes are read.
  *
  * A write that a disk has lost can hide a row on one node. The coordinator's own listings decide
- * what it deletes, so they ask one more node if there is one, and thus see two replicas of each key.
+ * what it deletes, so they ask one more node if there is one, and thus see two replicas of each
+ * key.
  *
  * Nodes also return tombstones, and a directory may have a million of them. The request's
  * deadline is therefore extended for as long as the nodes keep replying. All lists, including

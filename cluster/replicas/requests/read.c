@@ -27,7 +27,8 @@ gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object,
     op->bad_at |= qfs_read_bit(read);
   if (++op->tries <= c->n_peers && (has_others || read->status != QFS_IO))
     return TRUE;
-  /* Every node may have another corrupt chunk in the range, and still each chunk has a good copy. */
+  /* The read can fail on every node although each chunk has a good copy, because the nodes may have
+   * different corrupt chunks in the range. */
   if (op->bad_at != 0 && qfs_repairs_are_hopeful(c) &&
       (qfs_can_write(c) || qfs_quorum_is_pending(c)) && !BROKEN(read_does_not_wait_for_repair))
     qfs_waiters_add(&c->repair.waiters, read_after_repair, qfs_op_ref(op));

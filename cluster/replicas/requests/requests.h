@@ -64,7 +64,8 @@ typedef void (*QfsListDone)(QfsCoordinator *c, QfsStatus status, GPtrArray *entr
 void qfs_list_names(QfsCoordinator *c, QfsOp *op, const char *dir, const char *after, guint limit,
                     QfsListDone done, gpointer data);
 /* Lists one page of `dir` like qfs_list_names, including the records' inline data and the
- * tombstones of deleted keys. The page starts after the name `after`, or at the first name if that is NULL. */
+ * tombstones of deleted keys. The page starts after the name `after`, or at the first name if that
+ * is NULL. */
 void qfs_list_whole(QfsCoordinator *c, const char *dir, const char *after, QfsListDone done,
                     gpointer data);
 /* Lists the records of the file with this number, without inline data: the file's own record and
