@@ -2,8 +2,8 @@
 #include "fs/file/handle.h"
 #include "fs/file/page_cache.h"
 #include "fs/file/patches.h"
+#include "fs/fuse/init_flags.h"
 #include "fs/fuse/notify.h"
-#include "fs/fuse/transport.h"
 #include "fs/history/history.h"
 #include "fs/inode/atime.h"
 #include "fs/inode/eviction.h"
@@ -148,7 +148,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn) {
       /* The daemon applies the umask, which a default ACL overrides. */
       FUSE_CAP_DONT_MASK | FUSE_CAP_EXPORT_SUPPORT;
   /* These capabilities are disabled on purpose:
-   * - HANDLE_KILLPRIV, because fs/fuse/transport.h requests its successor.
+   * - HANDLE_KILLPRIV, because fs/fuse/init_flags.h requests its successor.
    * - AUTO_INVAL_DATA, which would drop a database's cached pages after each write.
    * - EXPLICIT_INVAL_DATA, because it is harmless that the kernel drops all pages when the
    *   reported size changes.
@@ -249,9 +249,6 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   fs->is_multihost = qfs_engine_is_multihost(fs->engine);
   fs->threads = config->threads > 0 ? config->threads : 3;
   fs->cached_names = config->cached_names > 0 ? config->cached_names : QFS_CACHED_NAMES_DEFAULT;
-  fs->wants_uring = config->uring && !fs->is_multihost;
-  if (!config->uring && !fs->is_multihost)
-    fs->without_uring = "disabled by the mount option nouring";
   fs->uid = config->uid;
   fs->gid = config->gid;
   fs->ready = config->ready;
@@ -288,7 +285,6 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   qfs_control_on_wake(fs->control, poll_wake);
   qfs_control_on_names(fs->control, qfs_names_known);
   qfs_control_on_paths(fs->control, qfs_paths_of_key, qfs_paths_record);
-  qfs_control_on_transport(fs->control, qfs_transport_queues);
   qfs_control_set_metrics_url(fs->control, config->metrics_url);
   if (fs->is_multihost)
     listen_to_other_hosts(fs);
@@ -303,7 +299,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
     return NULL;
   }
   fs->own = qfs_own_mount_at(mount_on, fuse_session_fd(fs->se));
-  qfs_transport_open(fs);
+  qfs_init_flags_install(fs);
   return fs;
 }
 
@@ -410,7 +406,6 @@ void qfs_fs_free(QfsFs *fs) {
     drain(fs, G_USEC_PER_SEC / 4);
     qfs_notify_quiesce(fs->notify);
     qfs_calls_abort_all(fs);
-    qfs_session_hang_up(fs->session);
     unmount(fs);
     if (fs->is_multihost)
       fs->engine->ops->listen(fs->engine, NULL, NULL);

@@ -38,8 +38,6 @@ typedef struct {
   gboolean read_only;   /* Mount the filesystem read-only. */
   /* These flags disable atime updates for all files, or for directories only (fs/inode/atime.h). */
   gboolean noatime, nodiratime;
-  /* Use FUSE over io_uring if the kernel offers it. Ignored for a multi-host store. */
-  gboolean uring;
   gboolean debug; /* Make libfuse print every request. */
   guint threads;  /* Number of threads that serve FUSE requests; 0 selects 3. */
   /* URL at which the metrics are served over HTTP, for display by `quorumfs status`, or NULL. */

@@ -19,7 +19,7 @@ configure_file(output: 'version.h', configuration: version_conf)
 # libfuse 3.16.1 removed an argument from fuse_lowlevel_notify_expire_entry.
 fuse_args = fuse_dep.version().version_compare('< 3.16.1') ? ['-DQFS_FUSE_EXPIRE_HAS_FLAGS'] : []
 
-fs_libraries = [cluster_dep, fuse_dep, mount_dep, uring_dep, json_dep, math_dep]
+fs_libraries = [cluster_dep, fuse_dep, mount_dep, json_dep, math_dep]
 fs_lib = static_library('fs', fs_sources,
   c_args: fuse_args, dependencies: fs_libraries, include_directories: root_inc)
 fs_dep = declare_dependency(link_with: fs_lib, include_directories: root_inc,

@@ -46,7 +46,6 @@ CliCode cli_code(int error) {
     return CLI_CODE_TIMEOUT;
   case ENOTCONN:
   case ECONNABORTED:
-  case ECANCELED: /* With io_uring, a lost FUSE connection is reported as ECANCELED. */
     return CLI_CODE_NOT_MOUNTED;
   case EACCES:
   case EPERM:

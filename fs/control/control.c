@@ -219,10 +219,6 @@ void qfs_control_on_wake(QfsControl *control,
   control->wake = wake;
 }
 
-void qfs_control_on_transport(QfsControl *control, QfsControlTransport transport) {
-  control->transport = transport;
-}
-
 void qfs_control_set_metrics_url(QfsControl *control, const char *url) {
   control->metrics_url = g_strdup(url);
 }

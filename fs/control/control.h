@@ -107,12 +107,6 @@ void qfs_control_on_paths(QfsControl *control, char *(*path)(const char *key, gp
 /* Sets the HTTP URL of the metrics that `status` and `status.json` show. The string is copied;
  * NULL means that metrics are not served over HTTP. Call this before the first request. */
 void qfs_control_set_metrics_url(QfsControl *control, const char *url);
-/* Callback that returns the number of io_uring queues that deliver the kernel's requests. It
- * returns 0 if /dev/fuse is used instead, and may then set *out_why to a static string with the
- * reason. */
-typedef guint (*QfsControlTransport)(gpointer user_data, const char **out_why);
-/* Sets the callback from which `status` learns how the kernel's requests are delivered. */
-void qfs_control_on_transport(QfsControl *control, QfsControlTransport transport);
 /* Returns the contents of the `metrics` file, newly allocated. */
 char *qfs_control_metrics(QfsControl *control);
 

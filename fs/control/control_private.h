@@ -21,8 +21,7 @@ struct QfsControl {
   QfsHotKeys *hot_keys;
   QfsEngine *engine;
   char *mountpoint;
-  QfsControlTransport transport; /* NULL if no transport callback was set. */
-  char *metrics_url;             /* NULL if metrics are not served over HTTP. */
+  char *metrics_url; /* NULL if metrics are not served over HTTP. */
   QfsControlChanged changed;
   gpointer user_data;
   QfsEvents *events;

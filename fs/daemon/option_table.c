@@ -20,7 +20,6 @@
  * such an option is stored. */
 typedef enum {
   FLAG,           /* An option without a value that sets a gboolean to TRUE. */
-  NEGATED_FLAG,   /* An option without a value that sets a gboolean to FALSE. */
   NUMBER,         /* A number, stored as a guint in the unit of the option's range. */
   SIZE,           /* A number of bytes, stored as a guint64. */
   PATH,           /* A path, made absolute and stored as a char *. */
@@ -82,9 +81,6 @@ static const QfsOption table[] = {
              "another address, and port 0 any free port"},
     {"inode_cache", "N", NUMBER, AT(cached_names), .range = {QFS_UNIT_COUNT, 1, G_MAXINT32},
      .help = "maximum number of files that the kernel keeps cached (default: 131072)"},
-    {"uring", NULL, FLAG, EMBEDDED(uring)},
-    {"nouring", NULL, NEGATED_FLAG, AT(uring),
-     .help = "use /dev/fuse even if the kernel supports io_uring"},
     {"nodiratime", NULL, FLAG, AT(nodiratime)},
     {"faults", NULL, FLAG, EMBEDDED(engine.faults), .help = "allow fault injection, for tests"},
     {"engine", "NAME", ENGINE, AT(is_etcd),
@@ -293,8 +289,7 @@ static gboolean set_member(QfsOptions *options, const QfsOption *option, const c
   gpointer member = G_STRUCT_MEMBER_P(options, option->offset);
   switch (option->kind) {
   case FLAG:
-  case NEGATED_FLAG:
-    *(gboolean *)member = option->kind == FLAG;
+    *(gboolean *)member = TRUE;
     break;
   case NUMBER:
   case SIZE:

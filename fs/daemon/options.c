@@ -34,6 +34,10 @@ static const char *const ignored_names[] = {
     "comment=",
 };
 
+/* Options that no longer have an effect. They are accepted because an fstab line, or the options
+ * that an earlier version saved in the store, may still contain them. */
+static const char *const retired_names[] = {"uring", "nouring"};
+
 /* Obsolete and alternative names of options, each paired with the option's current name. */
 static const char *const aliases[][2] = {
     {"history_step", "snapshot_interval"},
@@ -59,7 +63,6 @@ static gboolean in_table(const char *item, const char *const *names, gsize n_nam
 QfsOptions *qfs_options_new(void) {
   QfsOptions *options = g_new0(QfsOptions, 1);
   qfs_option_set_defaults(options);
-  options->uring = TRUE;
   options->fuse = g_ptr_array_new_with_free_func(g_free);
   options->others = g_ptr_array_new_with_free_func(g_free);
   return options;
@@ -240,7 +243,8 @@ static gboolean add_item(QfsOptions *options, const char *item, GError **error) 
   static const char *const atimes[] = {"atime", "relatime", "strictatime"};
   options->wants_atime |= in_table(item, atimes, G_N_ELEMENTS(atimes));
   if (*item == '\0' || g_str_has_prefix(item, "x-") || g_str_has_prefix(item, "X-") ||
-      in_table(item, ignored_names, G_N_ELEMENTS(ignored_names)))
+      in_table(item, ignored_names, G_N_ELEMENTS(ignored_names)) ||
+      in_table(item, retired_names, G_N_ELEMENTS(retired_names)))
     return TRUE;
   g_autofree char *name = qfs_options_name_of(item);
   const QfsOption *option = qfs_option_find(name);

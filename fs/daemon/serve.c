@@ -251,7 +251,6 @@ static gboolean mount_store(Serve *serve, GError **error) {
       .uid = geteuid(),
       .gid = getegid(),
       .fuse_options = fuse_options,
-      .uring = serve->options->uring,
       .cached_names = serve->options->cached_names,
       .metrics_url = serve->metrics != NULL ? qfs_metrics_http_url(serve->metrics) : NULL,
       .noatime = qfs_options_has_fuse(serve->options, "noatime") ||

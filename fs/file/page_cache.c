@@ -112,9 +112,9 @@ void qfs_pages_forget_shrinks(QfsInode *inode) {
   g_slist_free_full(g_steal_pointer(&inode->shrinks), shrink_free);
 }
 
-static gboolean is_over(QfsFs *fs, Shrink *shrink, pid_t asking) {
+static gboolean is_over(Shrink *shrink, pid_t asking) {
   return shrink->call == NULL &&
-         (shrink->by == asking || qfs_thread_has_resumed(fs, shrink->by, &shrink->ran_ns) ||
+         (shrink->by == asking || qfs_thread_has_resumed(shrink->by, &shrink->ran_ns) ||
           g_get_monotonic_time() >= shrink->answered_us + QFS_RESUME_WAIT_MAX_US);
 }
 
@@ -126,7 +126,7 @@ static const Shrink *check_shrinks_locked(const QfsCall *call) {
   for (GSList *l = inode->shrinks, *next; l != NULL; l = next) {
     Shrink *shrink = l->data;
     next = l->next;
-    if (is_over(call->fs, shrink, call->thread)) {
+    if (is_over(shrink, call->thread)) {
       shrink_free(shrink);
       inode->shrinks = g_slist_delete_link(inode->shrinks, l);
     } else if (inode->record != NULL && inode->record->timestamp != shrink->version) {

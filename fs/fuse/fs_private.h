@@ -177,12 +177,7 @@ struct QfsFs {
   GQueue calls; /* Under calls_lock: every QfsCall that has not ended. */
 
   guint protocol_minor; /* Minor version of the kernel's FUSE protocol; constant after INIT. */
-  /* State of the FUSE transport (transport.h). These fields are constant after the reply to
-   * INIT. */
-  gint init_answered; /* Atomic: set when the reply to INIT is sent. */
-  gboolean wants_uring;
-  struct QfsUring *uring;    /* Atomic: the io_uring queues, or NULL if only /dev/fuse is used. */
-  const char *without_uring; /* The reason why io_uring is not used, or NULL. */
+  gint init_answered;   /* Atomic: set when the reply to INIT is sent (init_flags.h). */
   /* Atomic, written under `lock`: number of handles with a deferred creation or truncation
    * (fs/file/handle.h). */
   gint pending_publications;
@@ -269,9 +264,6 @@ void qfs_session_stop(QfsSession *session); /* Makes qfs_session_run return; asy
 /* Returns TRUE if, after qfs_session_run, a session thread is still blocked on a disk. Such a
  * thread will use the QfsFs later, so the QfsFs must not be freed. */
 gboolean qfs_session_has_blocked_threads(QfsSession *session);
-/* Releases everything in the session that would keep the FUSE connection open. Call this after
- * qfs_session_run, when every request has received its reply. */
-void qfs_session_hang_up(QfsSession *session);
 void qfs_session_free(QfsSession *session);
 /* Returns how the calling thread should do the storage nodes' work for an engine request that it
  * is about to submit. A thread that is serving a FUSE request does the work at once

@@ -1,9 +1,7 @@
 fs_sources += files(
   'engine_requests.c',
+  'init_flags.c',
   'notify.c',
   'request.c',
-  'request_order.c',
   'session.c',
-  'transport.c',
-  'uring.c',
 )

@@ -3,7 +3,6 @@
 #include "fs/file/handle.h"
 #include "fs/file/page_cache.h"
 #include "fs/file/readers_and_truncation.h"
-#include "fs/fuse/transport.h"
 #include "fs/multihost/programs.h"
 #include "fs/multihost/validity.h"
 
@@ -64,14 +63,8 @@ char qfs_thread_state(pid_t thread, guint64 *out_ran_ns) {
   return name_end != NULL && name_end[1] == ' ' ? name_end[2] : 0;
 }
 
-static gboolean has_uncommitted_reply(QfsFs *fs, pid_t thread) {
-  return qfs_transport_uring(fs) != NULL && qfs_uring_holds_answer(qfs_transport_uring(fs), thread);
-}
-
-gboolean qfs_thread_has_resumed(QfsFs *fs, pid_t thread, guint64 *ran_ns) {
+gboolean qfs_thread_has_resumed(pid_t thread, guint64 *ran_ns) {
   guint64 now_ns;
-  if (has_uncommitted_reply(fs, thread))
-    return FALSE;
   if (qfs_thread_state(thread, &now_ns) != 'R')
     return TRUE;
   if (*ran_ns == 0)
@@ -492,7 +485,7 @@ gboolean qfs_calls_pending_for_thread(QfsFs *fs, pid_t thread) {
     found = ((const QfsCall *)l->data)->thread == thread &&
             g_atomic_int_get(&((QfsCall *)l->data)->answered) == 0;
   g_mutex_unlock(&fs->calls_lock);
-  return found || has_uncommitted_reply(fs, thread);
+  return found;
 }
 
 void qfs_calls_abort_all(QfsFs *fs) {

@@ -141,7 +141,7 @@ char qfs_thread_state(pid_t thread, guint64 *out_ran_ns);
  * finished processing that reply. A thread that is still waiting for a CPU has not run. Call
  * this repeatedly, with *ran_ns set to 0 before the first call. Callers stop waiting after
  * QFS_RESUME_WAIT_MAX_US. */
-gboolean qfs_thread_has_resumed(QfsFs *fs, pid_t thread, guint64 *ran_ns);
+gboolean qfs_thread_has_resumed(pid_t thread, guint64 *ran_ns);
 #define QFS_RESUME_WAIT_MAX_US (2 * G_USEC_PER_SEC)
 /* Returns TRUE if the two threads are the same thread or belong to the same process. */
 gboolean qfs_thread_in_same_process(pid_t thread, pid_t other);

@@ -26,10 +26,6 @@
  * work while it is the listener or holds a request that it has not submitted, and shutdown does
  * not wait indefinitely for such a thread.
  *
- * With io_uring (uring.h), this loop receives only INIT, FORGET and INTERRUPT. The queue threads
- * serve all other requests and always do the nodes' work inline. Those requests wait for earlier
- * ones only where necessary (request_order.h).
- *
  * To stop the session, an eventfd wakes the listener, even if files are open. A notification in
  * progress may be waiting for a page whose READ only this loop can serve, so the loop continues
  * until the notifications finish, for at most STOP_US.
@@ -39,8 +35,6 @@
  */
 #include "fs/file/handle.h"
 #include "fs/fuse/notify.h"
-#include "fs/fuse/request_order.h"
-#include "fs/fuse/transport.h"
 #include "fs/multihost/path_walk.h"
 #include "fs/multihost/rename_race.h"
 
@@ -91,8 +85,6 @@ typedef struct {
   gboolean taken; /* TRUE if a GBytes has taken ownership of the receive buffer. */
   pid_t pid;      /* The thread that sent the current request. */
   guint opcode;
-  /* TRUE for an io_uring queue thread, which never reads from /dev/fuse. */
-  gboolean is_uring_thread;
   gboolean may_run_inline;
   gint64 now;      /* Arrival time of the current request. */
   gint64 since_us; /* Start time of the system call behind the current request. */
@@ -181,8 +173,7 @@ QfsInline qfs_session_runs_inline(void) {
   if (worker == NULL)
     return QFS_INLINE_NOTHING;
   if (worker->may_run_inline) {
-    if (!worker->is_uring_thread)
-      g_atomic_int_set(&worker->session->inline_for, worker->pid);
+    g_atomic_int_set(&worker->session->inline_for, worker->pid);
     return QFS_INLINE_ALL;
   }
   if (worker->batched_us == 0)
@@ -212,9 +203,6 @@ static void release_nodes(Worker *worker) {
 
 gboolean qfs_session_has_read(QfsSession *session, gint64 until_us) {
   struct pollfd device = {.fd = fuse_session_fd(session->fs->se), .events = POLLIN};
-  QfsUring *uring = qfs_transport_uring(session->fs);
-  if (uring != NULL && qfs_uring_queues(uring) > 0)
-    return qfs_uring_has_read(uring, until_us);
   /* poll(2) does not report a request that the listener thread is currently reading. An empty
    * /dev/fuse therefore proves that all requests were read only while that thread sleeps. */
   return __atomic_load_n(&session->drained_us, __ATOMIC_SEQ_CST) > until_us ||
@@ -223,7 +211,7 @@ gboolean qfs_session_has_read(QfsSession *session, gint64 until_us) {
 
 void qfs_session_hand_over(void) {
   QfsSession *session = current_worker != NULL ? current_worker->session : NULL;
-  if (session == NULL || current_worker->is_uring_thread)
+  if (session == NULL)
     return;
   g_mutex_lock(&session->lock);
   if (!session->listening && session->sleeping > 0) {
@@ -256,9 +244,7 @@ static void decide_on_running_inline(Worker *worker, gboolean waited, gint64 now
 
 /* --- Receiving requests --- */
 
-static void announce(gconstpointer request, gpointer data) {
-  QfsFs *fs = data;
-  const struct fuse_in_header *header = request;
+static void announce(QfsFs *fs, const struct fuse_in_header *header) {
   qfs_control_count_request(fs->control, header->opcode);
   if (qfs_is_history_ino(header->nodeid))
     return;
@@ -299,11 +285,10 @@ static void wait_for_request(QfsSession *session) {
   g_atomic_int_set(&session->listener_asleep, 0);
 }
 
-/* Returns TRUE if the listener should spin: requests are arriving through /dev/fuse, and no
+/* Returns TRUE if the listener should spin: requests are arriving, and no
  * outstanding engine request needs the CPU. */
 static gboolean should_spin(const QfsSession *session, gint64 now) {
-  return now - session->last_us < ACTIVE_US && g_atomic_int_get(&session->fs->in_flight) == 0 &&
-         qfs_transport_uring(session->fs) == NULL;
+  return now - session->last_us < ACTIVE_US && g_atomic_int_get(&session->fs->in_flight) == 0;
 }
 
 /* Reads one request into worker->buf and returns its size. Sets *out_waited if no request was
@@ -430,7 +415,7 @@ static gboolean receive(Worker *worker) {
   }
   gint64 now = g_get_monotonic_time();
   if (res > 0)
-    announce(worker->buf.mem, session->fs);
+    announce(session->fs, worker->buf.mem);
 
   g_mutex_lock(&session->lock);
   session->backlog = waited ? 0 : session->backlog + 1;
@@ -460,52 +445,6 @@ static gboolean receive(Worker *worker) {
   return res > 0;
 }
 
-/* --- Requests over io_uring --- */
-
-static void serve_from_queue(gpointer request, gpointer data) {
-  QfsFs *fs = data;
-  const struct fuse_in_header *header = request;
-  Worker worker = {.session = fs->session,
-                   .buf = {.size = header->len, .mem = request},
-                   /* The buffer belongs to the io_uring queue, so a WRITE must copy its data
-                    * instead of keeping the buffer. */
-                   .taken = TRUE,
-                   .opcode = header->opcode,
-                   .is_uring_thread = TRUE,
-                   .may_run_inline = TRUE,
-                   .now = g_get_monotonic_time()};
-  if (qfs_request_needs_order(fs, header))
-    qfs_uring_wait_for_earlier(qfs_transport_uring(fs), header->unique);
-  current_worker = &worker;
-  fuse_session_process_buf(fs->se, &worker.buf);
-  current_worker = NULL;
-}
-
-/* Causes a STATFS request on this mount by running stat(1). A separate process is used because a
- * daemon thread that waits for its own mount could not be killed. */
-static void nudge(gpointer data) {
-  const QfsFs *fs = data;
-  char *argv[] = {(char *)"/usr/bin/stat", (char *)"-f", fs->mountpoint, NULL},
-       *no_variables = NULL;
-  g_autoptr(GError) error = NULL;
-  if (!g_spawn_async("/", argv, &no_variables,
-                     G_SPAWN_STDOUT_TO_DEV_NULL | G_SPAWN_STDERR_TO_DEV_NULL, NULL, NULL, NULL,
-                     &error))
-    g_warning("cannot run stat(1) to wake up the FUSE connection, so a request may be delayed "
-              "until the next one arrives: %s",
-              error->message);
-}
-
-/* Handles the io_uring side of requests that always arrive through /dev/fuse. INIT selects the
- * transport, and INTERRUPT waits until its target request has been received. */
-static void prepare_for_queues(QfsFs *fs, const struct fuse_in_header *header) {
-  const struct fuse_interrupt_in *interrupt = (const void *)(header + 1);
-  if (header->opcode == FUSE_INIT)
-    qfs_transport_choose(fs, header, &(QfsUringHooks){announce, serve_from_queue, nudge, fs});
-  else if (header->opcode == FUSE_INTERRUPT && qfs_transport_uring(fs) != NULL)
-    qfs_uring_wait_for_earlier(qfs_transport_uring(fs), interrupt->unique + 1);
-}
-
 /* --- Serving requests --- */
 
 static gpointer serve(gpointer data) {
@@ -520,7 +459,6 @@ static gpointer serve(gpointer data) {
       break;
     worker->taken = FALSE;
     worker->opcode = ((const struct fuse_in_header *)worker->buf.mem)->opcode;
-    prepare_for_queues(fs, worker->buf.mem);
     const gint64 batched_us = worker->batched_us;
     if (fs->is_multihost) {
       worker->since_us = qfs_walks_note_request(fs, &worker->buf);
@@ -598,8 +536,6 @@ int qfs_session_run(QfsSession *session) {
     threads[i] = g_thread_new("qfs-session", serve, &workers[i]);
   pthread_sigmask(SIG_SETMASK, &before, NULL);
   const gboolean have_ended = wait_for_threads(session);
-  if (qfs_transport_uring(fs) != NULL)
-    qfs_uring_stop(qfs_transport_uring(fs), BLOCKED_THREAD_WAIT_US);
   /* Do not free the workers: blocked threads will use them when their disks respond. */
   if (!have_ended)
     return session->failed ? -1 : 0;
@@ -624,19 +560,12 @@ gboolean qfs_session_has_blocked_threads(QfsSession *session) {
   g_mutex_lock(&session->lock);
   const gboolean held_up = session->running > 0;
   g_mutex_unlock(&session->lock);
-  QfsUring *uring = qfs_transport_uring(session->fs);
-  return held_up || (uring != NULL && qfs_uring_has_blocked_threads(uring));
-}
-
-void qfs_session_hang_up(QfsSession *session) {
-  if (qfs_transport_uring(session->fs) != NULL)
-    qfs_uring_hang_up(qfs_transport_uring(session->fs));
+  return held_up;
 }
 
 void qfs_session_free(QfsSession *session) {
   if (session == NULL)
     return;
-  g_clear_pointer(&session->fs->uring, qfs_uring_free);
   close(session->stop_fd);
   g_mutex_clear(&session->lock);
   g_cond_clear(&session->wake);

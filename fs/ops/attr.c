@@ -452,7 +452,7 @@ static void setattr_got(QfsCall *call, QfsRequest *request) {
 }
 
 /* Adds a mode change that clears the set-user-ID and set-group-ID bits, a task that the kernel
- * leaves to the daemon (fs/fuse/transport.h). The kernel sends a SETATTR without any attributes
+ * leaves to the daemon (fs/fuse/init_flags.h). The kernel sends a SETATTR without any attributes
  * both before a write and for chown(-1, -1), which any user may call. Such a SETATTR therefore
  * clears the bits only if the caller is root or the owner, or if the file is open for writing. */
 static void drop_setid_locked(QfsCall *call) {

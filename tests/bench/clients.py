@@ -5,7 +5,6 @@ held. The busiest pthread mutex is taken to be the coordinator's lock, and the b
 """
 import argparse
 import contextlib
-import json
 import os
 import resource
 import statistics
@@ -56,37 +55,25 @@ def one_round(build, plain, timed, case):
     return [result["per_second"], *spent, *(max(us for mutex, us in held.items() if mutex & 1 == kind) for kind in (0, 1))]
 
 
-def uses_uring(peer):
-    with open(os.path.join(peer.mount, ".quorumfs/status.json")) as file:
-        return json.load(file)["transport"] == "io_uring"
-
-
 def run(given, stack):
     work = stack.enter_context(tempfile.TemporaryDirectory(prefix="quorumfs-clients-", dir=given.dir))
-    ways = {}
-    for way, options in ("/dev/fuse", ",nouring"), ("io_uring", ",uring"):
-        pair = [kind(os.path.join(work, options[1:]), given.build, options) for kind in (peers.Quorumfs, Timed)]
-        for peer in pair:
-            stack.callback(peer.stop)
-            peer.start()
-        if way == "/dev/fuse" or uses_uring(pair[0]):
-            ways[way] = pair
+    pair = [kind(work, given.build) for kind in (peers.Quorumfs, Timed)]
+    for peer in pair:
+        stack.callback(peer.stop)
+        peer.start()
     rows, bounds = [], []
     for operation, size in ("get", 1024), ("put", 1024), ("put", 1000000):
         for clients in CLIENTS:
             case = types.SimpleNamespace(id=operation, operation=operation, size=size, clients=clients, keys=160 if size < 9999 else 16,
                                          seconds=given.seconds, random=False)
-            rounds = {way: [] for way in ways}
-            for peer in sum(ways.values(), []) if operation == "get" else []:
+            for peer in pair if operation == "get" else []:
                 measure(given.build, peer, case, "fill")
-            for way in list(ways) * given.rounds:
-                rounds[way].append(one_round(given.build, *ways[way], case))
-            for way in ways:
-                rate, daemon, client, *locks = map(statistics.median, zip(*rounds[way]))
-                title = f"{operation} of {size:,} B, {way}"
-                rows.append([f"{title}, {clients} clients", *map(report.number, (rate, daemon, client, *locks))])
-                if clients == CLIENTS[-1]:
-                    bounds.append([title, *map(report.number, (1e6 * PROCESSORS / (daemon + client), 1e6 / max(locks)))])
+            rounds = [one_round(given.build, *pair, case) for _ in range(given.rounds)]
+            rate, daemon, client, *locks = map(statistics.median, zip(*rounds))
+            title = f"{operation} of {size:,} B"
+            rows.append([f"{title}, {clients} clients", *map(report.number, (rate, daemon, client, *locks))])
+            if clients == CLIENTS[-1]:
+                bounds.append([title, *map(report.number, (1e6 * PROCESSORS / (daemon + client), 1e6 / max(locks)))])
     report.print_table(rows, ["", "a second", "daemon, µs", "client, µs", "coordinator's lock, µs", "front end's lock, µs"])
     print(f"\nMeasured on {os.cpu_count()} processors. With {PROCESSORS}, no more could be done a second than the lesser of these:\n")
     report.print_table(bounds, ["", "by processor time", "by the busiest lock"])

@@ -190,7 +190,7 @@ def print_figures(tasks, others, times, costs):
 
 
 def start_peers(given, work, stack):
-    wanted = [kind(work, given.build, ",allow_other" + ",nouring" * given.nouring) if kind is peers.Quorumfs else kind(work, given.build)
+    wanted = [kind(work, given.build, ",allow_other") if kind is peers.Quorumfs else kind(work, given.build)
               for kind in PEERS if kind is peers.Quorumfs or not given.peer or kind.name in given.peer]
     if given.before:
         wanted.append(peers.Before(work, given.before, ",allow_other"))
@@ -247,7 +247,6 @@ def main():
                         help="of the tree (2000). All tasks grow with it: 1,000 small files, 500 commits, a file of 62.5 MiB")
     parser.add_argument("--only", action="append", choices=[task.id for task in TASKS], help="this task; may be repeated")
     parser.add_argument("--peer", action="append", choices=[kind.name for kind in PEERS[1:]], help="this peer; may be repeated")
-    parser.add_argument("--nouring", action="store_true", help="mount quorumfs with the option nouring")
     parser.add_argument("--before", metavar="DIR", help="the directory of another build of quorumfs, as one more peer")
     parser.add_argument("--dir", default="/var/tmp", help="where the stores lie meanwhile (/var/tmp)")
     parser.add_argument("--build", required=True, help=argparse.SUPPRESS)

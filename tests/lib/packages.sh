@@ -31,7 +31,6 @@ build        libjson-glib-dev     has_library json-glib-1.0 1.6
 build        libsqlite3-dev       has_library sqlite3 3.40
 build        libxxhash-dev        has_library libxxhash 0.8
 build        libmount-dev         has_library mount 2.38
-build        liburing-dev         has_library liburing 2.3
 build        libmicrohttpd-dev    has_library libmicrohttpd 0.9.75
 build        libcurl4-openssl-dev has_library libcurl 7.88
 build        libnghttp2-dev       has_library libnghttp2 1.52

@@ -162,10 +162,8 @@ class Writer(threading.Thread):
                 self.step()
             except OSError as error:
                 # In a healthy store, an operation fails only because the daemon is gone. If the daemon is killed while it
-                # receives a request from the kernel, that request fails with EIO. Over io_uring it fails with the error that
-                # interrupted the kernel's copy.
-                if error.errno not in (errno.ENOTCONN, errno.ECONNABORTED) and not (
-                        traffic.killed and error.errno in (errno.EIO, errno.ECANCELED, errno.EINTR, errno.EFAULT, errno.EAGAIN)):
+                # receives a request from the kernel, that request fails with EIO.
+                if error.errno not in (errno.ENOTCONN, errno.ECONNABORTED) and not (traffic.killed and error.errno == errno.EIO):
                     traffic.problems.append(f"{self.dir}: {error}")
                 return
             traffic.count()

@@ -128,7 +128,6 @@ mount_tests = {
   'umount': {'tier': 'full'},
   'undelete': {'tier': 'full', 'soak': ['KEYS=3000']},
   'upgrade': {'tier': 'full'},
-  'uring': {'tier': 'full'},
   'users': {'tier': 'full'},
   'with': {'tier': 'full'},
   'xattrs': {'tier': 'full'},
@@ -147,7 +146,6 @@ not_over_etcd = {
     'lost_write', 'scrub_disk', 'shrink_full'],
   'it counts the rows that replicas keep': [
     'gc', 'reclaim', 'patches', 'steps', 'shrink'],
-  'a mount of etcd uses no io_uring': ['uring'],
   'the etcd engine has no history; etcd_status tests the error message': [
     'history', 'history_budget', 'history_model', 'history_space', 'undelete', 'backup'],
   'it copies between stores of its own': ['copy'],

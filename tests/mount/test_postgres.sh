@@ -52,6 +52,6 @@ wait "$writer" 2>/dev/null
 control -m fast stop
 errors=$(grep -cE 'PANIC|could not (write|fsync|read|open)|Host is down|timed out' "$work/socket/log")
 is "$errors" 0 "PostgreSQL logs no I/O error"
-diag "$(grep -E '^(transport|replicas) ' "$mnt/.quorumfs/status")"
+diag "$(grep '^replicas ' "$mnt/.quorumfs/status")"
 diag "$(grep -E 'continuing without|quorum lost' "$work/log" | sort | uniq -c)"
 finish

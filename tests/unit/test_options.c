@@ -368,10 +368,11 @@ static void test_assignments(void) {
 }
 
 static void test_former_names(void) {
-  g_autoptr(QfsOptions) embedded = parse("history_step=500,scrub_period=60,cached_names=7");
+  g_autoptr(QfsOptions) embedded =
+      parse("history_step=500,scrub_period=60,cached_names=7,uring,nouring");
   g_autoptr(QfsOptions) etcd =
       parse("engine=etcd,endpoints=http://a,chunks=s3+https://f/g,"
-            "chunks_region=i,chunks_cacert=/j,chunks_key_file=/k,garbage_delay=3");
+            "chunks_region=i,chunks_cacert=/j,chunks_key_file=/k,garbage_delay=3,nouring");
   g_autofree char *of_embedded = qfs_options_others(embedded), *of_etcd = qfs_options_others(etcd);
   assert_settings(&embedded->settings, "snapshot_interval=500ms,scrub_interval=1m");
   g_assert_cmpstr(of_embedded, ==, "inode_cache=7");

@@ -27,7 +27,6 @@ static const char *explain(int code) {
     return "the file kept changing while it was being copied; run the copy again";
   case ENOTCONN:
   case ECONNABORTED:
-  case ECANCELED: /* With io_uring, a lost FUSE connection is reported as ECANCELED. */
     return "the store's daemon is no longer running";
   case EHOSTDOWN:
     return "no quorum: too few nodes or etcd members are available";

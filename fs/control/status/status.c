@@ -301,21 +301,6 @@ static void append_embedded_details(GString *out, const QfsEngineStatus *status,
   append_maintenance(out, status);
 }
 
-static guint count_queues(const QfsControl *control, const char **out_why) {
-  *out_why = NULL;
-  return control->transport != NULL ? control->transport(control->user_data, out_why) : 0;
-}
-
-static void append_transport(GString *out, const QfsControl *control) {
-  const char *why;
-  const guint queues = count_queues(control, &why);
-  if (queues > 0)
-    g_string_append_printf(out, "transport  io_uring, with one queue for each of %u CPUs\n",
-                           queues);
-  else if (why != NULL)
-    g_string_append_printf(out, "transport  /dev/fuse: %s\n", why);
-}
-
 char *control_status_text(const QfsControl *control, const QfsEngineStatus *status,
                           gboolean with_log) {
   const QfsEngineConfig *config = &control->engine->config;
@@ -334,7 +319,6 @@ char *control_status_text(const QfsControl *control, const QfsEngineStatus *stat
   g_string_append_printf(out, "daemon     quorumfs %s, process %d\n", QFS_VERSION, (int)getpid());
   if (qfs_engine_setting(control->engine, QFS_SETTING_SYNC) != 0)
     g_string_append(out, "sync       each write is on stable storage before it returns\n");
-  append_transport(out, control);
   if (control->metrics_url != NULL)
     g_string_append_printf(out, "metrics    %s\n", control->metrics_url);
   if (status->multihost != NULL)
@@ -567,8 +551,6 @@ char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gb
   status_add_text(json, "store", store);
   status_add_text(json, "store_id", status->store);
   status_add_text(json, "metrics_url", control->metrics_url);
-  const char *why;
-  status_add_text(json, "transport", count_queues(control, &why) > 0 ? "io_uring" : "/dev/fuse");
   status_add_flag(json, "quorum", status->quorum);
   status_add_flag(json, "gc_running", status->tombstone_gc_running);
   status_add_text(json, "gc_waits_for", status->tombstone_gc_waits_for);
