@@ -160,7 +160,7 @@ relay_points() {
     esac
   done < <(limited "$HANG_SECONDS" "$@" 2>&1)
   wait $!
-  is $? 0 "all was run"
+  is $? 0 "the program ran to its end"
 }
 
 # limited SECONDS COMMAND...: runs the command with a time limit. The command may be a shell function of the test. Such a function sees

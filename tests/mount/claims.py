@@ -12,6 +12,7 @@ import json
 import os
 import pathlib
 import random
+import re
 import signal
 import sys
 import threading
@@ -124,6 +125,8 @@ def race(jobs, tops, make, claim, losses):
 
 def run_races(jobs, *mounts):
     for number, (name, *idiom) in enumerate(IDIOMS):
+        if not re.search(os.environ.get("IDIOMS", ""), name):
+            continue
         tops = [pathlib.Path(mount, f"race-{number}") for mount in mounts]
         report(f"every job is claimed exactly once by {name}", race(int(jobs), tops, *idiom))
 

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Goal: when several hosts try to claim a job by rename, link, mkdir or a similar call, exactly one succeeds, also while etcd
 # members are killed. JOBS is the number of jobs for each idiom, and KILLS is the most members that are killed meanwhile.
+# IDIOMS is a regular expression that selects idioms by their names in claims.py.
 #
 #   JOBS=10000 KILLS=10000 WATCHDOG_SECONDS=14400 bash tests/mount/test_etcd_claims.sh
 # shellcheck source-path=SCRIPTDIR
@@ -46,7 +47,7 @@ for ((kills = 0; kills < ${KILLS:-2}; kills++)); do
   ! has_ended $racers || break
 done
 wait $racers
-is $? 0 "all races have run"
+is $? 0 "all races have run, and $kills members were restarted meanwhile"
 relay_points cat "$work/races"
 
 for host in a b c; do unmount_host $host; done

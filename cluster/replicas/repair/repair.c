@@ -53,6 +53,8 @@ typedef struct {
   QfsRepair *repair; /* The repair that this attempt belongs to. */
   guint64 epoch;
   QfsNodeSet replica_set, asked, changed;
+  /* The replicas that only lack a write that is still in flight. Sending it to them is no repair. */
+  QfsNodeSet lagging;
   guint left;
   QfsStatus status; /* The result of the attempt so far (qfs_repair_end_attempt). */
   Found at[QFS_NODES_MAX + 1];
@@ -208,7 +210,7 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     work->changed |= QFS_NODE_BIT(peer->index);
     if (op->request != NULL) /* After a timeout, the repair may have been freed. */
       work->repair->repaired |= QFS_NODE_BIT(peer->index);
-    c->stat.repaired_records++;
+    c->stat.repaired_records += !qfs_set_has(work->lagging, peer->index);
   } else {
     work->status = QFS_NO_QUORUM; /* The request failed or the row has changed. */
   }
@@ -265,6 +267,9 @@ static void fix(QfsCoordinator *c, QfsOp *op, QfsRecord *winner) {
       qfs_message_free(message);
       continue;
     }
+    if (message->type == QFS_MESSAGE_APPLY && winner->seq > c->durable_mark &&
+        !qfs_set_has(work->repair->reported & ~work->repair->repaired, node))
+      work->lagging |= QFS_NODE_BIT(node);
     op->sent = TRUE; /* Keep the key's lock until the node has replied, even after a timeout. */
     work->left++;
     qfs_rpc_send(c, &c->peer[node], message, fixed, qfs_op_ref(op));
