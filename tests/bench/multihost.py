@@ -36,10 +36,12 @@ class Host(peers.Quorumfs):
         super().__init__(work, build)
         self.options = options
 
-    def requests(self):
+    def counts(self):
+        """Returns the number of requests that this host has sent to etcd, and the number of etcd's commits."""
         time.sleep(1.5)  # Wait until the daemon has refreshed its cached status.
         with open(os.path.join(self.mount, ".quorumfs/status.json")) as file:
-            return json.load(file)["requests"]
+            status = json.load(file)
+        return status["requests"], status["revision"]
 
 
 def started(stack, peer):
@@ -63,6 +65,18 @@ def make_archive(path, files):
             archive.addfile(info, io.BytesIO(os.urandom(info.size)))
 
 
+def measure_tree(figures, title, peer, tree, command):
+    """Times a command that creates the directory `tree`. Over etcd, also counts requests and commits per entry."""
+    before = peer.counts() if isinstance(peer, Host) else None
+    figures[title].setdefault(peer.name, []).append(seconds(*command))
+    if before is not None:
+        after = peer.counts()
+        entries = sum(len(directories + files) for _, directories, files in os.walk(tree))
+        for what, old, new in zip(("requests", "commits"), before, after):
+            row = figures.setdefault(f"{title.rpartition(',')[0]}, {what} per entry", {})
+            row.setdefault(peer.name, []).append((new - old) / entries)
+
+
 def measure_all(given, work, mounts, client):
     """Runs all measurements. Returns {title: {peer name: [result of each round]}}."""
     figures = {title: {} for title in (GET.title, PUT.title, CLONE, TAR)}
@@ -77,10 +91,9 @@ def measure_all(given, work, mounts, client):
         figures[case.title].setdefault(peer.name, []).append(measure(given.build, peer, case)["median_us"])
         progress.step(f"{case.id}: {peer.name}")
     for peer in mounts * given.rounds:
-        place = tempfile.mkdtemp(dir=peer.mount)
-        for title, command in ((CLONE, ["git", "clone", "file://" + repository, place + "/clone"]),
-                               (TAR, ["tar", "-C", place, "-xf", archive])):
-            figures[title].setdefault(peer.name, []).append(seconds(*command))
+        clone, unpacked = tempfile.mkdtemp(dir=peer.mount), tempfile.mkdtemp(dir=peer.mount)
+        measure_tree(figures, CLONE, peer, clone, ["git", "clone", "file://" + repository, clone])
+        measure_tree(figures, TAR, peer, unpacked, ["tar", "-C", unpacked, "-xf", archive])
         progress.step(f"git and tar: {peer.name}")
     progress.end()
     return figures
@@ -127,9 +140,9 @@ def run(given, stack):
     print_figures(measure_all(given, work, mounts, types.SimpleNamespace(name=GRPC, target="grpc:" + url)))
     fill_directory(os.path.join(mounts[1].mount, "listed"), given.names)
     lister = host("lister", "prefix=/leases")
-    before = lister.requests()
+    before = lister.counts()[0]
     took = seconds("ls", "-l", os.path.join(lister.mount, "listed"))
-    print(f"ls -l of {given.names:,} names by a new host: {lister.requests() - before} requests "
+    print(f"ls -l of {given.names:,} names by a new host: {lister.counts()[0] - before} requests "
           f"(target: 25 for 10,000), {report.number(took)} s")
     print(f"load at the end: {os.getloadavg()[0]:.1f} on {os.cpu_count()} processors")
 

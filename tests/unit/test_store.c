@@ -231,6 +231,11 @@ static void test_moved_node(Fixture *f, gconstpointer data) {
   g_autofree char *after = g_build_filename(elsewhere, "replica.db", NULL);
   make_replica(usual, 2, &view);
   make_data(usual);
+  const char *const logs[] = {"replica.db-redo", "replica.db-mirror", "replica.db-synced"};
+  for (guint i = 0; i < G_N_ELEMENTS(logs); i++) {
+    g_autofree char *path = g_build_filename(usual, logs[i], NULL);
+    g_assert_true(g_file_set_contents(path, "", 0, NULL));
+  }
   f->config.node_dirs[1] = g_strdup(elsewhere);
   qfs_store_close(open_ok(f)); /* The store is closed before it becomes ready. */
   g_assert_true(g_file_test(before, G_FILE_TEST_EXISTS));
@@ -238,6 +243,10 @@ static void test_moved_node(Fixture *f, gconstpointer data) {
   QfsStore *store = open_ok(f);
   g_assert_true(g_file_test(after, G_FILE_TEST_EXISTS));
   assert_data(elsewhere);
+  for (guint i = 0; i < G_N_ELEMENTS(logs); i++) {
+    g_autofree char *path = g_build_filename(elsewhere, logs[i], NULL);
+    g_assert_true(g_file_test(path, G_FILE_TEST_EXISTS));
+  }
   g_assert_true(qfs_store_ready(store, NULL));
   g_assert_false(g_file_test(before, G_FILE_TEST_EXISTS));
   qfs_store_close(store);
