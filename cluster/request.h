@@ -230,6 +230,8 @@ enum {
   QFS_SETATTR_COMPACT = 1 << 3,
   /* Clears the set-id bits and file capabilities, as a write does. */
   QFS_SETATTR_DROP_SETID = 1 << 4,
+  /* Clears the set-group-ID bit even if the group may not execute the file. */
+  QFS_SETATTR_DROP_SETGID = 1 << 5,
 };
 
 enum {

@@ -309,5 +309,7 @@ void qfs_rule_setattr(QfsTxn *txn) {
     qfs_set_bytes(&record->xattrs, g_bytes_ref(request->data));
   if (request->flags & QFS_SETATTR_DROP_SETID)
     drop_privileges(record);
+  if (request->flags & QFS_SETATTR_DROP_SETGID)
+    record->attr.mode &= ~(guint32)S_ISGID;
   put_file(txn, &name, record, event);
 }

@@ -97,8 +97,6 @@ struct QfsCall {
   QfsAttr attr;
   QfsLock lock;
   GBytes *xattrs; /* Extended attributes of the file being created, or NULL. */
-  /* TRUE if the caller that sets an ACL is root or belongs to the file's group. */
-  gboolean caller_in_group;
   /* For SETATTR: TRUE if the call has exclusive use of the inode because it also changes the
    * extended attributes. */
   gboolean blocks;

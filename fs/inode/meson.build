@@ -7,5 +7,6 @@ fs_sources += files(
   'link_count.c',
   'links.c',
   'path.c',
+  'setid.c',
   'unlinked.c',
 )

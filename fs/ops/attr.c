@@ -11,6 +11,7 @@
 #include "fs/fuse/notify.h"
 #include "fs/inode/atime.h"
 #include "fs/inode/links.h"
+#include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
 #include "fs/multihost/path_walk.h"
 #include "fs/multihost/rename_race.h"
@@ -451,21 +452,34 @@ static void setattr_got(QfsCall *call, QfsRequest *request) {
   run_setattr(call);
 }
 
+/* Returns TRUE if this SETATTR is allowed to clear set-ID bits. The kernel sends a SETATTR without
+ * any attributes both before a write and for chown(-1, -1), which any user may call. Such a SETATTR
+ * therefore clears the bits only if the caller is root or the owner, or if the file is open for
+ * writing. The inode must have a record. */
+static gboolean may_drop_setid_locked(const QfsCall *call) {
+  return (call->mask & ~(guint)QFS_ATTR_MODE) != QFS_ATTR_CTIME || call->uid == 0 ||
+         call->uid == call->inode->record->attr.uid || qfs_inode_has_writer_locked(call->inode);
+}
+
+/* Returns TRUE if this SETATTR clears the set-group-ID bit because the caller is not in the file's
+ * group (fs/inode/setid.h). The kernel leaves this case to the daemon with either engine. */
+static gboolean drops_setgid_locked(const QfsCall *call) {
+  return (call->mask == QFS_ATTR_CTIME ||
+          (call->mask & (QFS_ATTR_UID | QFS_ATTR_GID | QFS_ATTR_SIZE)) != 0 || call->drops_setid) &&
+         !qfs_inode_is_dir(call->inode) && call->inode->record != NULL &&
+         may_drop_setid_locked(call) && qfs_setid_is_outside_group_locked(call);
+}
+
 /* Adds a mode change that clears the set-user-ID and set-group-ID bits, a task that the kernel
- * leaves to the daemon (fs/fuse/init_flags.h). The kernel sends a SETATTR without any attributes
- * both before a write and for chown(-1, -1), which any user may call. Such a SETATTR therefore
- * clears the bits only if the caller is root or the owner, or if the file is open for writing. */
+ * leaves to the daemon (fs/fuse/init_flags.h). */
 static void drop_setid_locked(QfsCall *call) {
   const QfsInode *inode = call->inode;
   if (!call->drops_setid || inode->record == NULL)
     return;
   const QfsAttr *attr = &inode->record->attr;
   const guint32 bits = qfs_setid_bits(attr->mode);
-  const gboolean is_entitled = (call->mask & ~(guint)QFS_ATTR_MODE) != QFS_ATTR_CTIME ||
-                               call->uid == 0 || call->uid == attr->uid ||
-                               qfs_inode_has_writer_locked(inode);
-  call->mask =
-      bits != 0 && is_entitled ? call->mask | QFS_ATTR_MODE : call->mask & ~(guint)QFS_ATTR_MODE;
+  call->mask = bits != 0 && may_drop_setid_locked(call) ? call->mask | QFS_ATTR_MODE
+                                                        : call->mask & ~(guint)QFS_ATTR_MODE;
   call->attr.mode = attr->mode & 07777 & ~bits;
 }
 
@@ -546,7 +560,8 @@ static void run_setattr(QfsCall *call) {
     g_mutex_unlock(&fs->lock);
     return;
   }
-  if (changes_nothing_locked(call)) {
+  const gboolean drops_setgid = drops_setgid_locked(call);
+  if (!drops_setgid && changes_nothing_locked(call)) {
     reply_known_unlock(call, ESTALE);
     return;
   }
@@ -559,6 +574,8 @@ static void run_setattr(QfsCall *call) {
   if ((call->mask & QFS_ATTR_SIZE) && fs->is_multihost && call->uid != 0)
     /* The kernel may not know about set-id bits that another host has set. */
     request->flags |= QFS_SETATTR_DROP_SETID;
+  if (drops_setgid)
+    request->flags |= QFS_SETATTR_DROP_SETGID;
   if (call->mask & QFS_ATTR_MODE)
     qfs_inode_guard_xattrs_locked(fs, inode, request);
   call->blocks = request->data != NULL;

@@ -6,6 +6,7 @@
  */
 #include "fs/file/handle.h"
 #include "fs/file/page_cache.h"
+#include "fs/inode/setid.h"
 #include "fs/multihost/validity.h"
 #include "fs/ops/control.h"
 
@@ -208,7 +209,8 @@ static void run_fallocate(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   g_mutex_lock(&fs->lock);
-  if (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_ALL))
+  if (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_ALL) ||
+      qfs_setid_clear_first_unlock(call))
     return;
   if (inode->key == NULL) {
     g_mutex_unlock(&fs->lock);
@@ -250,7 +252,8 @@ static void touched(QfsCall *call, QfsRequest *request) {
 static void run_reserve(QfsCall *call) {
   QfsInode *inode = call->inode;
   g_mutex_lock(&call->fs->lock);
-  if (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_NOTHING))
+  if (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_NOTHING) ||
+      qfs_setid_clear_first_unlock(call))
     return;
   if (inode->key == NULL || inode->pending || qfs_inode_publish_pending_locked(inode)) {
     g_mutex_unlock(&call->fs->lock);

@@ -5,6 +5,7 @@
 #include "fs/inode/access.h"
 #include "fs/inode/atime.h"
 #include "fs/inode/links.h"
+#include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
 #include "fs/multihost/programs.h"
 #include "fs/multihost/validity.h"
@@ -317,6 +318,8 @@ static void run_open(QfsCall *call) {
     return;
   }
   if (access == O_WRONLY && qfs_detached_redirect_unlock(call))
+    return;
+  if (truncates && qfs_setid_clear_first_unlock(call))
     return;
   if (inode->key == NULL && !qfs_detached_may_open_locked(call)) {
     qfs_detached_open_failed_locked(call);

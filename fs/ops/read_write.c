@@ -8,6 +8,7 @@
 #include "fs/file/patches.h"
 #include "fs/file/readers_and_truncation.h"
 #include "fs/inode/atime.h"
+#include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
 #include "fs/multihost/invalidate.h"
 #include "fs/multihost/validity.h"
@@ -583,6 +584,8 @@ static void run_write(QfsCall *call) {
     qfs_call_reply_errno(call, ESTALE);
     return;
   }
+  if (!call->fi.writepage && qfs_setid_clear_first_unlock(call))
+    return;
   if ((handle->kind == QFS_HANDLE_WRITER || (fs->is_multihost && !is_cached(call))) &&
       qfs_stored_drop_capability_unlock(call))
     return;

@@ -8,6 +8,7 @@
  * Threading: any session thread may call these functions.
  */
 #include "fs/ops/xattr_stored.h"
+#include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
 #include "fs/multihost/validity.h"
 #include "fs/ops/control.h"
@@ -17,7 +18,6 @@
 #include <sys/xattr.h>
 
 #define ATTEMPTS_MAX 16
-#define GROUPS_MAX 1024
 
 /* Stores a new reference to the inode's current list of extended attributes in *out, or NULL if
  * it has none. Returns FALSE if the record must first be fetched from the engine. */
@@ -173,15 +173,6 @@ static void changed(QfsCall *call, QfsRequest *request) {
 
 /* Returns TRUE if `gid` is one of the caller's supplementary groups. This reads /proc, which
  * takes longer than a write to the store. */
-static gboolean is_in_group(const QfsCall *call, gid_t gid) {
-  g_autofree gid_t *groups = g_new(gid_t, GROUPS_MAX);
-  int n = fuse_req_getgroups(call->req, GROUPS_MAX, groups);
-  gboolean found = FALSE;
-  for (int i = 0; i < MIN(n, GROUPS_MAX); i++)
-    found = found || groups[i] == gid;
-  return found;
-}
-
 /* Adds to `request` the mode change that a new access ACL implies. Sets *value to NULL if the
  * mode expresses the ACL completely, so that the ACL is not stored. Returns 0 or EINVAL. */
 static int apply_acl_locked(QfsCall *call, QfsRequest *request, const void **value, gsize len) {
@@ -191,7 +182,7 @@ static int apply_acl_locked(QfsCall *call, QfsRequest *request, const void **val
     return EINVAL;
   if (qfs_acl_to_mode(*value, len, &mode))
     *value = NULL;
-  if ((mode & S_ISGID) && !call->caller_in_group)
+  if ((mode & S_ISGID) && !qfs_setid_may_keep_group(call, attr->gid))
     mode &= ~(mode_t)S_ISGID;
   request->mask |= QFS_ATTR_MODE;
   request->attr.mode = mode;
@@ -255,12 +246,6 @@ static void change(fuse_req_t req, fuse_ino_t ino, const char *name, GBytes *val
   if (call->inode == NULL || call->inode->control) {
     qfs_call_reply_errno(call, call->inode == NULL ? ESTALE : EPERM);
     return;
-  }
-  if (strcmp(name, QFS_ACL_ACCESS) == 0) {
-    g_mutex_lock(&call->fs->lock);
-    gid_t gid = call->inode->record != NULL ? call->inode->record->attr.gid : 0;
-    g_mutex_unlock(&call->fs->lock);
-    call->caller_in_group = call->uid == 0 || call->gid == gid || is_in_group(call, gid);
   }
   qfs_call_start_change(call, qfs_coherence_run);
 }

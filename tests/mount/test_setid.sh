@@ -12,16 +12,17 @@ if [ "$(id -u)" -eq 0 ]; then
   chmod 755 "$mnt"
   chmod 755 "$work"
   for dir in "$work/plain" "$mnt"; do
-    (cd "$dir" && python3 - 2>&1) >"$work/$(basename "$dir").out" <<'END'
-import errno, os, stat
+    (cd "$dir" && python3 -u - 2>&1) >"$work/$(basename "$dir").out" <<'END'
+import ctypes, errno, os, stat
 NOBODY = 65534
 CAPABILITY = bytes.fromhex("0100000200040000000000000000000000000000")  # cap_net_bind_service=ep
 
-def as_user(uid, act):
+def as_user(uid, act, gid=None, groups=()):
     child = os.fork()
     if child == 0:
         try:
-            os.setgid(uid)
+            os.setgroups(groups)
+            os.setgid(uid if gid is None else gid)
             os.setuid(uid)
             act()
             os._exit(0)
@@ -36,6 +37,11 @@ def with_fd(flags, act):
         os.close(fd)
     return run
 
+def fallocate(mode):
+    def run(fd):
+        assert ctypes.CDLL(None).fallocate64(fd, mode, ctypes.c_int64(0), ctypes.c_int64(2)) == 0
+    return with_fd(os.O_RDWR, run)
+
 changes = {
     "write": with_fd(os.O_WRONLY, lambda fd: os.write(fd, b"x")),
     "write nothing": with_fd(os.O_WRONLY, lambda fd: os.write(fd, b"")),
@@ -47,6 +53,8 @@ changes = {
     "open with O_TRUNC": with_fd(os.O_WRONLY | os.O_TRUNC, lambda fd: None),
     "open for both with O_TRUNC": with_fd(os.O_RDWR | os.O_TRUNC, lambda fd: None),
     "fallocate": with_fd(os.O_RDWR, lambda fd: os.posix_fallocate(fd, 0, 100)),
+    "reserve space": fallocate(1),
+    "punch a hole": fallocate(3),
     "chgrp": lambda: os.chown("f", -1, NOBODY),
     "chown to nobody new": lambda: os.chown("f", -1, -1),
     "chmod": lambda: os.chmod("f", 0o6711),
@@ -92,11 +100,33 @@ for uid in (NOBODY, 0):
 
 # A user other than the owner clears the bits only by changing the file's content.
 STRANGER = 65533
-for name in ("write", "write, open for both", "truncate", "ftruncate", "fallocate", "chgrp", "chown to nobody new", "read"):
-    for mode in (0o4755, 0o6777):
-        make(mode, False)
-        as_user(STRANGER, changes[name])
-        print(f"a stranger: {name} {mode:o}: {stat.S_IMODE(os.stat('f').st_mode):o}")
+# A set-group-ID bit without execute permission for the group survives only if the user belongs to the file's group.
+users = {"a stranger": (STRANGER, STRANGER, []), "a member": (STRANGER, NOBODY, []),
+         "a supplementary member": (STRANGER, STRANGER, [7, NOBODY]), "the owner outside the group": (NOBODY, STRANGER, [7])}
+for who, (uid, gid, groups) in users.items():
+    for name, act in (changes | {"chgrp to the own group": lambda: os.chown("f", -1, gid)}).items():
+        for mode in (0o4755, 0o2666, 0o6666, 0o6777):
+            make(mode, False)
+            as_user(uid, act, gid, groups)
+            print(f"{who}: {name} {mode:o}: {stat.S_IMODE(os.stat('f').st_mode):o}")
+
+# The bits are gone when open(2) with O_TRUNC returns, not only after the first write or the close.
+def print_mode(title):
+    return lambda fd: os.write(1, f"{title}: {stat.S_IMODE(os.fstat(fd).st_mode):o}\n".encode())
+
+make(0o6777, False)
+as_user(STRANGER, with_fd(os.O_WRONLY | os.O_TRUNC, print_mode("while open with O_TRUNC")))
+
+# A new file keeps the bits that it was created with until it is written.
+os.chmod(".", 0o777)
+for flags in (os.O_WRONLY, os.O_WRONLY | os.O_TRUNC, os.O_RDWR | os.O_TRUNC):
+    for data in (b"", b"x"):
+        def create():
+            os.umask(0)
+            os.write(os.open("f", flags | os.O_CREAT, 0o6777), data)
+        os.unlink("f")
+        as_user(STRANGER, create)
+        print(f"created with {flags:o} and {data}: {stat.S_IMODE(os.stat('f').st_mode):o}")
 
 # The file gets its privileges between two writes of one descriptor.
 for uid in (NOBODY, 0):
@@ -120,6 +150,7 @@ END
   done
   diff "$work/plain.out" "$work/mnt.out" >"$work/differences"
   passes "the script ran at least 300 set-ID cases" test "$(wc -l <"$work/mnt.out")" -ge 300
+  has "$(tail -n 1 "$work/mnt.out")" "chown without a name" "the script ran to its end"
   is "$(head -20 "$work/differences")" "" \
     "set-ID bits and capabilities are cleared in the same cases as on $(stat -f -c %T "$work/plain")"
   has "$(cat "$work/mnt.out")" "65534 write 4755: 0 755" "a write by an ordinary user clears the set-user-ID bit"

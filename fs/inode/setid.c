@@ -1,0 +1,70 @@
+/* setid.c - clears the set-user-ID and set-group-ID bits. See setid.h. */
+#include "fs/inode/setid.h"
+#include "fs/file/handle.h"
+#include "fs/fuse/notify.h"
+
+#include <string.h>
+
+/* This function does not use fuse_req_getgroups, because an interrupt may have answered and freed
+ * the FUSE request by now. */
+static gboolean has_supplementary_group(pid_t thread, gid_t gid) {
+  static const char label[] = "\nGroups:";
+  g_autofree char *path = g_strdup_printf("/proc/%d/status", (int)thread), *status = NULL;
+  if (thread == 0 || !g_file_get_contents(path, &status, NULL, NULL))
+    return FALSE;
+  char *line = strstr(status, label);
+  if (line == NULL)
+    return FALSE;
+  /* The list ends at the label of the next line, which is not a number. */
+  for (char *at = line + strlen(label), *end;; at = end) {
+    const guint64 group = g_ascii_strtoull(at, &end, 10);
+    if (end == at || group == gid)
+      return end != at;
+  }
+}
+
+gboolean qfs_setid_may_keep_group(const QfsCall *call, gid_t gid) {
+  return call->uid == 0 || call->gid == gid || has_supplementary_group(call->thread, gid);
+}
+
+static const QfsAttr *attr_locked(const QfsInode *inode) {
+  return inode->record != NULL ? &inode->record->attr : &inode->attr;
+}
+
+gboolean qfs_setid_is_outside_group_locked(const QfsCall *call) {
+  const QfsAttr *attr = attr_locked(call->inode);
+  return (attr->mode & S_ISGID) != 0 && !qfs_setid_may_keep_group(call, attr->gid);
+}
+
+static void cleared(QfsCall *call, QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  g_mutex_lock(&fs->lock);
+  qfs_inode_mutated_locked(fs, call->inode, request, call->generation);
+  GSList *woken = qfs_inode_wake_locked(call->inode);
+  g_mutex_unlock(&fs->lock);
+  /* The replies to OPEN, WRITE and FALLOCATE do not tell the kernel the new mode. */
+  qfs_notify_invalidate_attr_now(fs->notify, call->inode->ino);
+  if (request->status == QFS_OK)
+    qfs_call_run(call);
+  else
+    qfs_call_reply_status(call, "clearing of set-ID bits", request->status);
+  qfs_calls_run(woken);
+}
+
+gboolean qfs_setid_clear_first_unlock(QfsCall *call) {
+  QfsInode *inode = call->inode;
+  if (call->uid == 0 || inode->key == NULL)
+    return FALSE;
+  const gboolean is_outside_group = qfs_setid_is_outside_group_locked(call);
+  if (!is_outside_group && qfs_setid_bits(attr_locked(inode)->mode) == 0)
+    return FALSE;
+  if (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_CREATION))
+    return TRUE;
+  /* The engine computes the new mode, so that a concurrent chmod is not undone. */
+  QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
+  request->flags = QFS_SETATTR_DROP_SETID | (is_outside_group ? QFS_SETATTR_DROP_SETGID : 0);
+  request->mask = QFS_ATTR_CTIME;
+  request->attr.ctime_ns = qfs_fs_now_ns();
+  qfs_call_submit_mutation_unlock(call, inode, request, cleared);
+  return TRUE;
+}
