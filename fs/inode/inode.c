@@ -92,8 +92,10 @@ void qfs_inode_table_init(QfsFs *fs) {
   qfs_names_init(fs);
   g_queue_init(&fs->dirty_dirs);
   g_queue_init(&fs->inode_lru);
-  /* Generated node IDs are larger than any file number. */
-  fs->next_ino = G_GUINT64_CONSTANT(1) << 62;
+  /* Generated node IDs are larger than any file number. They start at a random value, because a
+   * file handle (name_to_handle_at) contains the node ID and may outlive the mount. It must not
+   * match another file in a later mount. */
+  fs->next_ino = G_GUINT64_CONSTANT(1) << 62 | (guint64)g_random_int() << 29;
   fs->root = inode_new_locked(fs, "", FUSE_ROOT_ID, QFS_ROOT_NUMBER);
   fs->root->mode = S_IFDIR;
   g_hash_table_insert(fs->by_number, number_key(QFS_ROOT_NUMBER), fs->root);
