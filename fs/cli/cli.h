@@ -45,6 +45,10 @@ int cli_takeover(int argc, char **argv);
 /* Like cli_mount, but refuses a missing mount point instead of creating it. mount(8) expects that
  * of a helper, and a mistyped path in fstab would otherwise go unnoticed. */
 int cli_mount_for_mount8(int argc, char **argv);
+/* Serves `mount -o remount` for the store at `mountpoint`. `list` holds the comma-separated options
+ * that mount(8) passes. Changes the flags ro, nosuid, nodev and noexec, and warns about other
+ * options. Prints any error, after which the mount is unchanged, and returns an exit status. */
+int cli_remount(const char *mountpoint, const char *list);
 
 /* Mounts a store for the duration of one command. The effect is that of `quorumfs mount -q
  * -o LIST PATH`, except that the daemon is a child process that exits when this process

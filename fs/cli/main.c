@@ -74,6 +74,7 @@ static int run_for_mount8(int argc, char **argv) {
   }
   g_autoptr(GPtrArray) arguments = g_ptr_array_new();
   g_autofree char *store = NULL;
+  g_autoptr(GString) all_options = g_string_new(NULL);
   gboolean named = FALSE; /* Set if the -o options name the store. */
   g_ptr_array_add(arguments, (gpointer) "mount");
   g_ptr_array_add(arguments, (gpointer) "--quiet");
@@ -93,6 +94,7 @@ static int run_for_mount8(int argc, char **argv) {
         named = named || g_regex_match_simple(
                              "(^|(?<!\\\\),)(store=|endpoints=|(ephemeral|engine=etcd)(,|$))",
                              argv[i + 1], 0, 0);
+        g_string_append_printf(all_options, ",%s", argv[i + 1]);
         g_ptr_array_add(arguments, argv[i]);
         g_ptr_array_add(arguments, argv[i + 1]);
       }
@@ -104,6 +106,8 @@ static int run_for_mount8(int argc, char **argv) {
       return CLI_OK; /* The -f option of mount(8) requests a dry run. */
     }
   }
+  if (g_regex_match_simple("(?<!\\\\),remount(,|$)", all_options->str, G_REGEX_RAW, 0))
+    return cli_remount(argv[2], all_options->str);
   if (named == (store != NULL)) {
     cli_error(named ? "both the source '%s' and the -o options specify a store; remove one of them"
                     : "invalid source '%s': specify the path of the store's directory",

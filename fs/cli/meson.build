@@ -14,6 +14,7 @@ program_sources += files(
   'partition.c',
   'probe.c',
   'put.c',
+  'remount.c',
   'rpc.c',
   'scrub.c',
   'status.c',

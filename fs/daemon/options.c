@@ -234,17 +234,21 @@ static gboolean refuse(const char *name, GError **error) {
   if (is_standard_option(with_value))
     return qfs_option_fail(error, "option %s needs a value: %s=VALUE", name, name);
   if (strcmp(name, "remount") == 0)
-    return qfs_option_fail(error, "option remount is not supported; change settings with 'quorumfs "
-                                  "config', or unmount and mount again");
+    return qfs_option_fail(error, "option remount is only for mount(8), as in 'mount -o remount,ro "
+                                  "MOUNTPOINT'; change settings with 'quorumfs config'");
   return fail_unknown(name, TRUE, error);
+}
+
+gboolean qfs_options_is_ignored(const char *item) {
+  return *item == '\0' || g_str_has_prefix(item, "x-") || g_str_has_prefix(item, "X-") ||
+         in_table(item, ignored_names, G_N_ELEMENTS(ignored_names)) ||
+         in_table(item, retired_names, G_N_ELEMENTS(retired_names));
 }
 
 static gboolean add_item(QfsOptions *options, const char *item, GError **error) {
   static const char *const atimes[] = {"atime", "relatime", "strictatime"};
   options->wants_atime |= in_table(item, atimes, G_N_ELEMENTS(atimes));
-  if (*item == '\0' || g_str_has_prefix(item, "x-") || g_str_has_prefix(item, "X-") ||
-      in_table(item, ignored_names, G_N_ELEMENTS(ignored_names)) ||
-      in_table(item, retired_names, G_N_ELEMENTS(retired_names)))
+  if (qfs_options_is_ignored(item))
     return TRUE;
   g_autofree char *name = qfs_options_name_of(item);
   const QfsOption *option = qfs_option_find(name);

@@ -99,6 +99,8 @@ gboolean qfs_options_parse_settings(QfsSettings *settings, const char *text, GEr
 /* Returns the newly allocated name of an option that is written as NAME or NAME=VALUE. An
  * obsolete or alternative name is translated to the option's current name. */
 char *qfs_options_name_of(const char *item);
+/* Returns TRUE if the option `item` is accepted only for compatibility, as `defaults` is. */
+gboolean qfs_options_is_ignored(const char *item);
 /* Looks up the setting that the mount option `name` changes. Returns FALSE if there is none. */
 gboolean qfs_options_find_setting(const char *name, QfsSetting *out);
 

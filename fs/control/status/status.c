@@ -551,6 +551,7 @@ char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gb
   status_add_text(json, "store", store);
   status_add_text(json, "store_id", status->store);
   status_add_text(json, "metrics_url", control->metrics_url);
+  status_add_flag(json, "started_ro", control->engine->config.is_read_only);
   status_add_flag(json, "quorum", status->quorum);
   status_add_flag(json, "gc_running", status->tombstone_gc_running);
   status_add_text(json, "gc_waits_for", status->tombstone_gc_waits_for);
