@@ -4,6 +4,8 @@
 
 /* Interval at which a waiting READ checks whether a truncating thread has processed its reply. */
 #define SHRINK_POLL_US 1000
+/* Every page size is a multiple of this. */
+#define PAGE_BYTES_MIN 4096
 
 void qfs_pages_fill_locked(QfsInode *inode) {
   inode->fills++;
@@ -30,21 +32,22 @@ typedef struct {
 } Drop;
 
 /* Raises the kernel's file size to that of `version` by putting the version's last byte into the
- * page cache. The page is first recorded as cached, so that any later version causes it to be
- * dropped again. */
+ * page cache. The kernel considers that page valid only if the byte is its first. The page is then
+ * recorded as cached beforehand, so that any later version causes it to be dropped again. */
 static void grow(QfsFs *fs, QfsInode *inode, const QfsRecord *version) {
   gsize len;
   const guint8 *tail = g_bytes_get_data(version->tail, &len);
   g_mutex_lock(&fs->lock);
   const guint64 newest = MAX(MAX(inode->multihost.replaced, inode->multihost.patched),
                              inode->record != NULL ? inode->record->timestamp : 0);
-  const gboolean grows =
-      len > 0 && newest <= version->timestamp && !qfs_inode_is_truncated_locked(inode);
-  if (grows)
+  const guint64 last = version->tail_offset + len - 1;
+  const gboolean grows = len > 0 && last + 1 == version->attr.size &&
+                         newest <= version->timestamp && !qfs_inode_is_truncated_locked(inode);
+  if (grows && last % PAGE_BYTES_MIN == 0)
     qfs_pages_fill_locked(inode);
   g_mutex_unlock(&fs->lock);
   if (grows)
-    qfs_notify_store(fs->notify, inode->ino, version->tail_offset + len - 1, tail[len - 1]);
+    qfs_notify_store(fs->notify, inode->ino, last, tail[len - 1]);
 }
 
 static void dropped(gpointer data) {
@@ -82,8 +85,24 @@ gboolean qfs_pages_outdated_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen the
   return TRUE;
 }
 
+/* Omits the drop if no page is cached (P6). This runs on the `pages` thread, so it also sees the
+ * pages that were filled while an earlier version's byte was being stored. */
+static void follow(gpointer data) {
+  Drop *drop = data;
+  g_mutex_lock(&drop->fs->lock);
+  drop->mark = drop->inode->fills;
+  const gboolean has_pages = drop->mark != drop->inode->clean_fills;
+  g_mutex_unlock(&drop->fs->lock);
+  if (has_pages)
+    qfs_notify_pages(drop->fs->notify, drop->inode->ino, dropped, drop);
+  else
+    dropped(drop);
+}
+
 void qfs_pages_follow_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *version) {
-  drop_locked((Drop){.fs = fs, .inode = inode, .version = qfs_record_ref(version)});
+  const Drop drop = {fs, qfs_inode_ref_locked(inode), .version = qfs_record_ref(version)};
+  inode->dropping++;
+  qfs_notify_after_pages(fs->notify, follow, g_slice_dup(Drop, &drop));
 }
 
 gboolean qfs_pages_call_waits_locked(QfsCall *call, QfsInode *inode) {

@@ -44,11 +44,12 @@
  *   P5. The kernel may write back a mapped page at any time, even between the reply to an open
  *       with O_TRUNC and its own truncation of the pages. Such a WRITE therefore never extends
  *       the file, and is ordered before any deferred truncation.
- *   P6. A drop invalidates the reply to a GETATTR that was waiting for it, and sendfile(2) and
- *       mappings never ask for the size. After a change by another host, the daemon therefore
+ *   P6. A drop makes the kernel ignore the reply to any GETATTR in progress, and lseek(2) then
+ *       uses the old size. A change by another host therefore causes at most one drop, and none if
+ *       no page is cached. sendfile(2) and mappings never ask for the size, so the daemon also
  *       stores the last byte of the new version's inline tail in the page cache, which raises
  *       the kernel's size. The kernel discovers a smaller size through a short READ. For a
- *       version without a tail, the next GETATTR delivers the size.
+ *       version that does not end with its tail, the next GETATTR delivers the size.
  *
  * Threading: functions whose names end in _locked or _unlock are called with fs->lock held. None
  * of these functions can fail.

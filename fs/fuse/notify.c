@@ -207,6 +207,10 @@ gboolean qfs_notify_is_dropping_entry(QfsNotify *notify, fuse_ino_t dir, const c
   return found;
 }
 
+void qfs_notify_after_pages(QfsNotify *notify, QfsNotifyThen then, gpointer data) {
+  post(&notify->pages, JOB_FENCE, 0, NULL, then, data);
+}
+
 void qfs_notify_after_names(QfsNotify *notify, QfsNotifyThen then, gpointer data) {
   post(&notify->names, JOB_FENCE, 0, NULL, then, data);
 }

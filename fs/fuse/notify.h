@@ -50,8 +50,8 @@ void qfs_notify_invalidate_attr_now(QfsNotify *notify, fuse_ino_t ino);
  * kernel supports that, the attributes used for permission checks stay cached. */
 void qfs_notify_invalidate_size_now(QfsNotify *notify, fuse_ino_t ino);
 /* Stores one byte in the kernel's page cache, which extends the kernel's file size to include
- * that byte. This function waits for the page's lock, so it may be called only from a callback
- * of qfs_notify_pages. */
+ * that byte. This function waits for the page's lock, so it may be called only on the `pages`
+ * thread. */
 void qfs_notify_store(QfsNotify *notify, fuse_ino_t ino, guint64 offset, guint8 byte);
 /* Asynchronously drops the kernel's directory entry for `name`, even a negative entry. If
  * `expire_only` is TRUE, the entry is only marked as expired, so the kernel looks the name up
@@ -62,6 +62,8 @@ gboolean qfs_notify_is_dropping_entry(QfsNotify *notify, fuse_ino_t dir, const c
 /* Notifies the kernel that a polled file has become readable, and takes ownership of `ph`. Poll
  * notifications have their own thread, so they never wait for a kernel lock. */
 void qfs_notify_poll(QfsNotify *notify, struct fuse_pollhandle *ph);
+/* Calls `then` on the `pages` thread after all page invalidations queued so far have completed. */
+void qfs_notify_after_pages(QfsNotify *notify, QfsNotifyThen then, gpointer data);
 /* Calls `then` after all entry and attribute invalidations queued so far have completed. */
 void qfs_notify_after_names(QfsNotify *notify, QfsNotifyThen then, gpointer data);
 /* Calls `then` after all page, entry and attribute invalidations queued so far have completed. */

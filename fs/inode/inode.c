@@ -458,7 +458,10 @@ void qfs_inode_learn_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKn
       inode->record != NULL && inode->record->attr.size != record->attr.size;
   if (!take_locked(fs, inode, record, known, generation) || own)
     return;
-  qfs_pages_outdated_locked(fs, inode, NULL, NULL);
+  /* The pages have already been dropped for a version that another host has written. */
+  if (!fs->is_multihost ||
+      record->timestamp != MAX(inode->multihost.replaced, inode->multihost.patched))
+    qfs_pages_outdated_locked(fs, inode, NULL, NULL);
   /* If the previous record came from a replica that had lost a write, the kernel still has its
    * size, and would cut the new version off there. */
   if (has_other_size && inode->reported != 0 && inode->mutations == 0 && !fs->is_multihost)

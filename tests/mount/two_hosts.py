@@ -268,6 +268,43 @@ def descriptors(a, b):
             same(os.pread(reader.fileno(), 99, 0), b"x")
 
 
+def resize(descriptor, size):
+    """Gives a file a new size by ftruncate(2), posix_fallocate(3) or a write, depending on the size."""
+    if size % 3 == 0 or size < os.fstat(descriptor).st_size:
+        os.ftruncate(descriptor, size)
+    elif size % 3 == 1:
+        os.posix_fallocate(descriptor, 0, size)
+    else:
+        os.pwrite(descriptor, b"x", size - 1)
+
+
+@case
+def seek_to_the_end(a, b):
+    """lseek(2) finds the end of a file that the other host has just resized"""
+    (a / "f").write_bytes(b"abc")
+    with open(a / "f", "r+b", buffering=0) as writer, open(b / "f", "r+b", buffering=0) as seeker:
+        for size in 9, 5, 10, 20, 2, 5000, 4000, 200_000, 100_000, 7, 0, 8:
+            resize(writer.fileno(), size)
+            same(os.lseek(seeker.fileno(), 0, os.SEEK_END), size)
+
+
+@case
+def seek_under_a_lock(a, b):
+    """under a lock, lseek(2) finds the end of a file that is cached or was resized several times"""
+    (a / "f").write_bytes(b"abc")
+    with open(a / "f", "r+b", buffering=0) as writer, open(b / "f", "r+b", buffering=0) as seeker:
+        for sizes in [9], [5], [20, 2], [8000, 4097], [1], [4097, 10], [3]:
+            with open(os.memfd_create("sent"), "rb") as copy:
+                os.sendfile(copy.fileno(), seeker.fileno(), 0, 99)
+            fcntl.flock(writer, fcntl.LOCK_EX)
+            for size in sizes:
+                resize(writer.fileno(), size)
+            fcntl.flock(writer, fcntl.LOCK_UN)
+            fcntl.flock(seeker, fcntl.LOCK_EX)
+            same(os.lseek(seeker.fileno(), 0, os.SEEK_END), sizes[-1])
+            fcntl.flock(seeker, fcntl.LOCK_UN)
+
+
 @case
 def sent_files(a, b):
     """sendfile(2) sees the other host's writes immediately after fstat(2), and eventually without it"""
