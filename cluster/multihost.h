@@ -154,6 +154,9 @@ void qfs_multihost_status_warn(QfsMultihostStatus *status, const char *format, .
  * collection. Once that has lasted for several seconds, they fail with QFS_NO_SPACE. The usage
  * excludes free pages. See cluster/etcd/gc/space.h. */
 #define QFS_ETCD_REFUSE_PERCENT 80
+/* For up to this many seconds after a takeover, hosts of the previous cluster may still delete
+ * objects from the bucket. See cluster/etcd/gc/ownership.h. */
+#define QFS_TAKEOVER_WAIT_S 44
 
 typedef struct {
   /* URLs of the etcd members, such as "https://a:2379". NULL selects the embedded engine. */

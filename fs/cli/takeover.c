@@ -1,5 +1,6 @@
 /* takeover.c - the `quorumfs takeover` command, which makes a restored etcd cluster the owner of
  * its store and of the store's bucket. */
+#include "cluster/multihost.h"
 #include "fs/cli/cli.h"
 #include "fs/daemon/options.h"
 
@@ -30,6 +31,11 @@ static int take_over(QfsEngineConfig *config) {
                                                                              : CLI_FAILED;
   }
   qfs_engine_close(engine, config->timeout_ms);
+  if (config->etcd.chunks != NULL) {
+    cli_error("takeover: waiting %d seconds, until no host of another cluster can delete objects",
+              QFS_TAKEOVER_WAIT_S);
+    g_usleep((gulong)QFS_TAKEOVER_WAIT_S * G_USEC_PER_SEC);
+  }
   g_autofree char *name = qfs_options_store_name(config);
   g_autofree char *line = g_strdup_printf("took over the store in %s\n", name);
   return cli_print(line) ? CLI_OK : CLI_FAILED;
@@ -51,6 +57,7 @@ int cli_takeover(int argc, char **argv) {
           "Hosts that still use another cluster with this bucket stop, and the objects of\n"
           "files that the backup lacks are deleted. This cannot be undone. To look at a\n"
           "backup without affecting the store, mount it with '-o ro' instead.\n"
+          "With a bucket, the command takes about 45 seconds.\n"
           "\n"
           "Exit status:\n"
           "  0  the cluster owns the store\n"

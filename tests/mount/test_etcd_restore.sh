@@ -151,7 +151,9 @@ back_up plain && tar -C "$folder" --exclude owner -cf "$work/objects.tar" . || e
 rm "$work/live/deleted" && unmount_host live && mount_host live "$mount_options" && cp "$work/value" "$work/live/later" || exit 1
 passes "the live store deletes the objects of a file that the backup has" within 120 host_shows live '.blobs_collected > 0'
 restore plain 2 && expire_leases 2 && tar -C "$folder" -xf "$work/objects.tar" || exit 1
+began=$SECONDS
 has "$(take_over "$scratch_etcd")" "took over the store" "takeover succeeds"
+passes "takeover outlasts the 40 seconds for which an old host may delete objects" test $((SECONDS - began)) -ge 40
 passes "the host of the old cluster stops" within 120 host_shows live '.ownership == "superseded"'
 has "$(verdict live)" "another etcd cluster has taken over" "status says why the old host has stopped"
 passes "the old host serves no file" not cat "$work/live/kept"

@@ -8,6 +8,9 @@
 #define SHORT_PERIOD_US G_USEC_PER_SEC
 /* A check permits deletions for two periods plus this time, which allows for slow replies. */
 #define ALLOWANCE_US ((gint64)10 * G_USEC_PER_SEC)
+/* The wait is a tenth longer than any permission, in case the clocks run at different rates. */
+G_STATIC_ASSERT((2 * PERIOD_US_MAX + ALLOWANCE_US) * 11 / 10 <=
+                (gint64)QFS_TAKEOVER_WAIT_S * G_USEC_PER_SEC);
 
 void etcd_ownership_init(EtcdOwnership *ownership, EtcdMirror *mirror,
                          const QfsEngineConfig *config) {
@@ -135,10 +138,19 @@ static gboolean holds(const EtcdClaim *claim, const EtcdReply *reply) {
   return claim->revision == 0;
 }
 
+/* Returns TRUE if the newest listed claim belongs to `generation`. */
+static gboolean is_claimed_by(const EtcdOwnership *ownership, guint64 generation) {
+  const guint count = ownership->claims->len;
+  return count > 0 && listed(ownership, count - 1)->generation == generation;
+}
+
 /* Compares the listed claims with etcd. The claims are sorted, so a later one decides. */
 static QfsOwnership judge(const EtcdOwnership *ownership, guint64 generation,
                           const EtcdReply *reply) {
-  QfsOwnership state = QFS_OWNERSHIP_OWNER;
+  /* A generation that began with a takeover of another folder has no claim in this one. */
+  const gboolean is_foreign = ownership->claims->len > 0 && !is_claimed_by(ownership, generation) &&
+                              !BROKEN(etcd_takeover_applies_to_any_folder);
+  QfsOwnership state = is_foreign ? QFS_OWNERSHIP_COPY : QFS_OWNERSHIP_OWNER;
   for (guint i = 0; i < ownership->claims->len; i++) {
     const EtcdClaim *claim = listed(ownership, i);
     if (claim->generation > generation && !BROKEN(etcd_takeover_unnoticed))
@@ -157,7 +169,7 @@ static QfsOwnership judge(const EtcdOwnership *ownership, guint64 generation,
  * claim if there is an older one, because a full bucket may refuse it. */
 static void renew_claim(EtcdOwnership *ownership, guint64 generation) {
   const guint count = ownership->claims->len;
-  const gboolean has_claim = count > 0 && listed(ownership, count - 1)->generation == generation;
+  const gboolean has_claim = is_claimed_by(ownership, generation);
   ownership->newest = claim_of_head(ownership->mirror, generation);
   if (has_claim)
     permit_deletions(ownership);
@@ -187,7 +199,7 @@ static void conclude(EtcdOwnership *ownership, const EtcdReply *reply) {
     etcd_note_loss(io, "another etcd cluster has taken over the store; unmount the store and mount "
                        "it with the endpoints of that cluster");
   } else if (ownership->state == QFS_OWNERSHIP_COPY && ownership->has_passed &&
-             !BROKEN(etcd_dispute_not_recorded)) {
+             is_claimed_by(ownership, generation) && !BROKEN(etcd_dispute_not_recorded)) {
     ownership->state = QFS_OWNERSHIP_DISPUTED;
     post_claim(io, (EtcdClaim){generation, ETCD_DISPUTE_REVISION, 0});
   }

@@ -6,8 +6,8 @@
  * every 15 seconds, and every second while it uploads data:
  * 1. It lists the claims in the bucket.
  * 2. It reads from etcd the store's generation and the witnesses (log/mirror.h) of the claimed
- *    commits. The cluster is the owner unless a claim has a later generation, or has the same
- *    generation and names a commit that etcd lacks.
+ *    commits. The cluster is the owner if the bucket has no claim, or if the newest claim has the
+ *    cluster's generation and etcd has every commit that this generation has claimed.
  * 3. If its cluster is the owner, it adds a claim for the newest commit and deletes the older ones.
  *
  * Invariants:
@@ -24,6 +24,10 @@
  *   then records a dispute, which stops both clusters from deleting objects until one of them takes
  *   over. Detection takes two check periods, whereas `garbage_delay_s` lasts at least four.
  *   QFS_REQUEST_GC does not wait that long (collector.h).
+ * - O5. Only a takeover adds a new generation to a folder that has claims. A cluster that has taken
+ *   over a copy of the folder therefore does not own the original.
+ * - O6. The time in O1 is shorter than QFS_TAKEOVER_WAIT_S, so no host of an earlier generation
+ *   begins a deletion after `quorumfs takeover` has returned.
  *
  * Errors: a check that fails is repeated later. If another cluster has taken over, a writable host
  * stops (etcd_note_loss).

@@ -189,7 +189,7 @@ static gboolean join_store(Runtime *runtime, GError **error) {
                 fault != NULL ? fault : "etcd did not respond in time");
   else if (status->multihost->ownership != QFS_OWNERSHIP_OWNER &&
            runtime->network->bucket != NULL && !config->is_read_only)
-    etcd_refuse_copy(error, "the S3 bucket records changes that it lacks");
+    etcd_refuse_copy(error, "the S3 bucket belongs to a cluster with other changes");
   else
     may_serve = TRUE;
   qfs_engine_status_free(status);

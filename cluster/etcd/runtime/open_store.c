@@ -482,7 +482,16 @@ static gboolean adopt_sessions(Opening *opening, GError **error) {
   return FALSE;
 }
 
-/* Begins a new generation. The host then records it in the bucket (gc/ownership.h). */
+/* Stores the first claim of a generation, which names no commit (gc/ownership.h). */
+static gboolean claim_bucket(Opening *opening, guint64 generation, GError **error) {
+  g_autoptr(GBytes) empty = qfs_bytes_none();
+  bucket_put(opening->network->bucket, etcd_claim_name((EtcdClaim){generation, 0, 0}).text, empty,
+             on_reply, opening);
+  return await_bucket(opening, error);
+}
+
+/* Begins a new generation. etcd records it before the bucket does, because this cluster's own hosts
+ * would stop if they found a claim of a later generation. */
 static gboolean take_over(Opening *opening, GError **error) {
   const gboolean has_bucket = opening->network->bucket != NULL;
   guint64 last = opening->owner.generation;
@@ -493,7 +502,8 @@ static gboolean take_over(Opening *opening, GError **error) {
     return FALSE;
   if (opening->owner.generation != owner.generation)
     return REFUSE(error, "another mount has just changed the store's owner; repeat the command");
-  return !has_bucket || adopt_sessions(opening, error);
+  return !has_bucket ||
+         (claim_bucket(opening, owner.generation, error) && adopt_sessions(opening, error));
 }
 
 /* ---- Opening the store ---- */

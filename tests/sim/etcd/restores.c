@@ -185,13 +185,43 @@ static void test_unmount_claims_the_last_commit(void) {
   g_assert_cmpint(ownership_of(site_mount(site, &site->copy, 0)), ==, QFS_OWNERSHIP_COPY);
 }
 
-/* Begins a new generation in a cluster, as `quorumfs takeover` does. */
-static void take_over(World *world) {
+/* Begins a new generation in a cluster, as a takeover of some other folder does, and returns it. */
+static guint64 begin_generation(World *world) {
   g_autoptr(EtcdTxn) txn = etcd_txn_new();
   const EtcdOwner owner = {etcd_next_generation(ETCD_FIRST_GENERATION, 0), 1, 0, NULL};
   etcd_put(txn->then, ETCD_OWNER, etcd_owner_encode(&owner));
   g_ptr_array_unref(server_txn(world->server, txn).ranges);
   network_spread(world);
+  return owner.generation;
+}
+
+/* Does what `quorumfs takeover` does to a cluster and to the site's bucket. */
+static void take_over(World *world) {
+  const EtcdKey claim = etcd_claim_name((EtcdClaim){begin_generation(world), 0, 0});
+  g_tree_insert(world->bucket, g_strdup(claim.text), qfs_bytes_none());
+}
+
+static void test_takeover_applies_to_one_folder(void) {
+  g_autoptr(Site) site = site_new();
+  Host *live = start_older_copy(site, 0);
+  begin_generation(&site->copy);
+  site_run(site, SITE_COLLECTED_MS);
+  g_autofree char *objects = site_objects(site, TRUE);
+  Host *copy = site_mount(site, &site->copy, 0);
+  site_run(site, SITE_COLLECTED_MS);
+  g_assert_cmpint(ownership_of(copy), ==, QFS_OWNERSHIP_COPY);
+  g_assert_cmpint(ownership_of(live), ==, QFS_OWNERSHIP_OWNER);
+  assert_objects(site, TRUE, objects);
+}
+
+static void test_check_during_a_takeover_is_no_dispute(void) {
+  g_autoptr(Site) site = site_new();
+  Host *live = start_older_copy(site, 0);
+  begin_generation(&site->live);
+  site_run(site, SITE_COLLECTED_MS);
+  take_over(&site->live);
+  site_run(site, SITE_COLLECTED_MS);
+  g_assert_cmpint(ownership_of(live), ==, QFS_OWNERSHIP_OWNER);
 }
 
 static void test_exact_copy_is_disputed(void) {
@@ -263,5 +293,8 @@ void restores_add(void) {
   harness_add("/etcd/restores/unmount-claims-the-last-commit", test_unmount_claims_the_last_commit);
   harness_add("/etcd/restores/exact-copy-is-disputed", test_exact_copy_is_disputed);
   harness_add("/etcd/restores/takeover-stops-the-old-cluster", test_takeover_stops_the_old_cluster);
+  harness_add("/etcd/restores/takeover-applies-to-one-folder", test_takeover_applies_to_one_folder);
+  harness_add("/etcd/restores/check-during-a-takeover-is-no-dispute",
+              test_check_during_a_takeover_is_no_dispute);
   harness_add("/etcd/restores/read-only-host-changes-nothing", test_read_only_host_changes_nothing);
 }
