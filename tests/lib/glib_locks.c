@@ -131,6 +131,15 @@ GBytes *(g_bytes_new_from_bytes)(GBytes *bytes, gsize offset, gsize length) {
                                     (GDestroyNotify)g_bytes_unref, g_bytes_ref(bytes));
 }
 
+/* GLib copies interned strings into shared blocks, under an internal lock. */
+const gchar *(g_intern_string)(const gchar *string) {
+  static GMutex lock;
+  g_mutex_lock(&lock);
+  const gchar *interned = REAL(g_intern_string)(string);
+  g_mutex_unlock(&lock);
+  return interned;
+}
+
 gboolean(g_atomic_ref_count_dec)(gatomicrefcount *count) {
   __tsan_release((void *)count);
   const gboolean is_last = REAL(g_atomic_ref_count_dec)(count);

@@ -55,7 +55,7 @@ static gpointer run(gpointer data) {
 void qfs_read_thread_push(QfsReadThread *self, QfsRead *read) {
   pthread_mutex_lock(&self->lock);
   g_queue_push_tail(&self->reads, read);
-  if (self->thread == NULL && !self->quit) {
+  if (!self->quit && self->thread == NULL) {
     g_autofree char *name = g_strdup_printf(QFS_THREAD_NAME_FORMAT, "read", self->node);
     self->thread = g_thread_new(name, run, self);
   }
