@@ -108,7 +108,7 @@ typedef struct {
   /* Size of etcd's database file, its size without free pages, and its quota (0 if unknown). */
   guint64 db_bytes, db_used_bytes, quota_bytes;
   gboolean is_full; /* TRUE if etcd has raised its NOSPACE alarm. */
-  /* TRUE if etcd has used at least QFS_ETCD_REFUSE_PERCENT of its quota for several seconds, so
+  /* TRUE if etcd has used at least qfs_etcd_usable_bytes for several seconds, so
    * that this host refuses changes that need space. */
   gboolean is_nearly_full;
   guint64 read_us, write_us; /* Typical latency of a read and of a write in etcd. */
@@ -150,13 +150,19 @@ void qfs_multihost_status_warn(QfsMultihostStatus *status, const char *format, .
 #define QFS_ETCD_VALUE_MAX (8 << 20)
 /* The quota that is assumed if neither etcd nor the configuration names one. */
 #define QFS_ETCD_QUOTA_DEFAULT (G_GUINT64_CONSTANT(2) << 30)
-/* While etcd uses at least this percentage of its quota, changes that need space wait for garbage
- * collection. Once that has lasted for several seconds, they fail with QFS_NO_SPACE. The usage
- * excludes free pages. See cluster/etcd/gc/space.h. */
-#define QFS_ETCD_REFUSE_PERCENT 80
 /* For up to this many seconds after a takeover, hosts of the previous cluster may still delete
  * objects from the bucket. See cluster/etcd/gc/ownership.h. */
 #define QFS_TAKEOVER_WAIT_S 44
+
+/* Returns the number of bytes that may be in use in an etcd with the given quota (0 if unknown).
+ * While etcd uses more, data waits for garbage collection. Once that has lasted for several
+ * seconds, changes that need space fail with QFS_NO_SPACE. The limit is 80 % of a quota of at least
+ * 640 MiB, and falls to 45 % of a small one. cluster/etcd/gc/space.h explains the reserve. */
+static inline guint64 qfs_etcd_usable_bytes(guint64 quota_bytes) {
+  const guint64 percent = (quota_bytes != 0 ? quota_bytes : QFS_ETCD_QUOTA_DEFAULT) / 100;
+  const guint64 copied_by_compaction = MIN(45 * percent, 64 << 20);
+  return MIN(80 * percent, 90 * percent - copied_by_compaction);
+}
 
 typedef struct {
   /* URLs of the etcd members, such as "https://a:2379". NULL selects the embedded engine. */

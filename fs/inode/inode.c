@@ -273,8 +273,14 @@ QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown know
 
 QfsInode *qfs_inode_new_control_locked(QfsFs *fs, const char *key, mode_t mode) {
   QfsInode *inode = g_hash_table_lookup(fs->by_key, key);
-  if (inode != NULL)
+  /* The kernel locks an inode during a write, and a put can wait long for space in etcd. Each
+   * lookup of `rpc` therefore gets its own inode, so that such a put blocks no other command. */
+  if (inode != NULL && fs->is_multihost && g_str_equal(key, QFS_CONTROL_NAME "/rpc")) {
+    g_hash_table_remove(fs->by_key, inode->key);
+    inode->named = FALSE;
+  } else if (inode != NULL) {
     return qfs_inode_ref_locked(inode);
+  }
   inode = inode_new_locked(fs, key, fs->next_ino++, control_number(key));
   inode->control = TRUE;
   inode->mode = mode & S_IFMT;

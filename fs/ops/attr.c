@@ -755,7 +755,7 @@ static void sum_disks(const QfsEngineStatus *status, struct statvfs *st) {
  * also their total size if there is no object store. */
 static void sum_etcd(const QfsMultihostStatus *status, gboolean has_bucket, struct statvfs *st) {
   const guint64 quota = status->quota_bytes != 0 ? status->quota_bytes : QFS_ETCD_QUOTA_DEFAULT;
-  const guint64 usable = quota / 100 * QFS_ETCD_REFUSE_PERCENT;
+  const guint64 usable = qfs_etcd_usable_bytes(quota);
   const guint64 left = status->is_full ? 0 : usable - MIN(usable, status->db_used_bytes);
   const guint64 bucket = has_bucket && left > 0 ? BUCKET_BYTES : 0;
   st->f_bsize = st->f_frsize = 4096;

@@ -3,6 +3,7 @@
 
 Both directories are the same directory of one store, seen through two mounts. The exit status is 0 if the case passes.
 """
+import errno
 import fcntl
 import json
 import os
@@ -48,6 +49,36 @@ def closes(here, there, count):
                 refused += 1
         os.close(holder)
     assert refused == 0, f"{refused} of {count} contenders were refused"
+
+
+def alarm(here, there, marker):
+    """Under etcd's alarm, a held lock is busy and a closed one fails with ENOSPC. The alarm is raised once `marker` exists."""
+    def refusal(fd):
+        try:
+            try_flock(fd)
+        except OSError as error:
+            return error.errno
+        raise AssertionError("a lock was granted")
+
+    def knows_of_alarm():  # The contender then waits to see whether the holder is closing the file.
+        asked = time.monotonic()
+        assert refusal(contenders[0]) == errno.EAGAIN
+        return time.monotonic() - asked > 1
+
+    def shows_alarm():
+        with open(f"{there}/.quorumfs/status.json") as status:
+            return json.load(status)["full"]
+
+    holders = [os.open(f"{here}/alarm{i}", os.O_RDWR | os.O_CREAT) for i in range(20)]
+    contenders = [os.open(f"{there}/alarm{i}", os.O_RDWR) for i in range(20)]
+    for holder in holders:
+        try_flock(holder)
+    open(marker, "w").close()
+    wait_until(shows_alarm)
+    wait_until(knows_of_alarm)
+    for holder, contender in zip(holders, contenders):
+        os.close(holder)
+        assert refusal(contender) == errno.ENOSPC
 
 
 def duplicate(here, there):
@@ -111,4 +142,4 @@ def order(here, there, *list_waiters):
 
 
 if __name__ == "__main__":
-    {case.__name__: case for case in (closes, duplicate, cached, order)}[sys.argv[1]](*sys.argv[2:])
+    {case.__name__: case for case in (closes, alarm, duplicate, cached, order)}[sys.argv[1]](*sys.argv[2:])

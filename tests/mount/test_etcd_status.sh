@@ -3,7 +3,7 @@
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
-start_etcd --quota-backend-bytes=$((32 << 20)) || exit 1
+start_etcd --quota-backend-bytes=$((64 << 20)) || exit 1
 request_timeout_ms=30000
 mount_host small prefix=/small,compact=0 && start_s3 || exit 1
 mount_host a compact=0 && mount_host b compact=0 || exit 1
@@ -31,7 +31,7 @@ within 60 names_leader
 is $? 0 "status identifies the etcd leader"
 is "$(json '[.lease_left_ms, .write_us, .db_bytes, .revision, .requests] | all(. > 0)')" true \
   "status reports the lease, latency, database size, revision and request count"
-is "$(json .quota_bytes) $(metric etcd_quota_bytes)" "33554432 33554432" "status and metrics report etcd's quota"
+is "$(json .quota_bytes) $(metric etcd_quota_bytes)" "67108864 67108864" "status and metrics report etcd's quota"
 is "$(grep -ciF -e node -e replica -e "$s3_secret" "$work/status")" 0 "status mentions no nodes, replicas or secrets"
 top_shows_all() { # The caller retries, because a member that answers late is briefly shown as failed.
   "$QUORUMFS" top -n 1 -d 0.1 "$a" >"$work/top"

@@ -558,7 +558,7 @@ static void test_etcd_store(void) {
   status = shared();
   status->multihost->is_nearly_full = TRUE;
   assert_verdict(status, CONTROL_CANNOT_WRITE,
-                 "etcd uses more than 80% of its quota, so only deletions are accepted",
+                 "etcd is nearly full, so only deletions are accepted",
                  "delete files and run 'quorumfs gc', or restart the etcd members with a higher "
                  "--quota-backend-bytes");
   status = shared();

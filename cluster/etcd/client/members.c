@@ -121,7 +121,8 @@ EtcdUsage members_usage(Members *members, gint64 age_max_us) {
   if (member == NULL || members->loss != NULL)
     return (EtcdUsage){0};
   member_measure(member, age_max_us);
-  return (EtcdUsage){member->db_used_bytes, quota_of(members), member->measured_us};
+  return (EtcdUsage){member->db_used_bytes, quota_of(members), member->measured_us,
+                     member->is_full};
 }
 
 static gboolean has_known_bugs(const char *version) {

@@ -180,11 +180,9 @@ static void queue_unreferenced_blobs(EtcdDisposal *disposal, const EtcdReply *re
 }
 
 static void take_listed(EtcdDisposal *disposal, const EtcdReply *reply) {
-  const char *name;
-  for (guint i = 0; (name = etcd_listed_blob(reply, i)) != NULL; i++) {
-    g_ptr_array_add(disposal->listed, g_strdup(name));
-    set_last(disposal, name);
-  }
+  etcd_listed_blobs(reply, disposal->listed);
+  if (disposal->listed->len > 0)
+    set_last(disposal, disposal->listed->pdata[disposal->listed->len - 1]);
   disposal->next = disposal->listed->len > 0 ? next_blobs : remove_key;
 }
 

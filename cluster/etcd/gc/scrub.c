@@ -243,10 +243,11 @@ static gboolean has_right_checksums(const Check *check, const guint8 *bytes) {
 }
 
 static void take_blob(Check *check, const EtcdReply *reply) {
-  const guint8 *bytes =
+  g_autoptr(GBytes) bytes =
       etcd_blob_bytes(reply, check->region->place[check->first].offset, length_to_read(check));
   check->blob_fault = bytes == NULL ? "missing or too short" : "corrupt";
-  if (bytes != NULL && (has_right_checksums(check, bytes) || BROKEN(etcd_scrub_skips_checksums)))
+  if (bytes != NULL && (has_right_checksums(check, g_bytes_get_data(bytes, NULL)) ||
+                        BROKEN(etcd_scrub_skips_checksums)))
     next_chunks(check);
   else
     go_to(check, &confirm_blob);

@@ -3,18 +3,17 @@
 #include "cluster/multihost.h"
 #include "storage/broken.h"
 
-#define HURRY_PERCENT 50
-#define SLOW_PERCENT 60
-#define SLOW_PERCENT_PER_SECOND 1
-/* One measurement hands out only this fraction of the space below SLOW_PERCENT, because it may not
- * include what was written under the previous two, and because growth counts twice. */
-#define SPARE_DIVISOR 8
-/* The time within which a collector that hurries has noticed growth and compacted it. */
-#define COMPACTED_WITHIN_US (6 * G_USEC_PER_SEC)
-/* The time for which writers wait at the last limit. Compactions cause shorter peaks. */
+/* These shares of the limit are in eightieths, which are percentages of a large quota. */
+#define LIMIT_SHARE 80
+#define HURRY_SHARE 50
+#define SLOW_SHARE 60
+#define SLOW_SHARE_PER_SECOND 1
+/* One measurement hands out only this fraction of the space below SLOW_SHARE, because it may not
+ * include what was written under the previous two. */
+#define SPARE_DIVISOR 6
+#define METADATA_DIVISOR 2
+/* The time for which writers wait at the limit. Compactions cause shorter peaks. */
 #define REFUSE_AFTER_US (8 * G_USEC_PER_SEC)
-/* A write copies a page of etcd's database, which can hold several blobs. */
-#define PAGE_COPY_BYTES (6 << 20)
 #define MEASURE_US (2 * G_USEC_PER_SEC)
 #define MEASURE_SOON_US (G_USEC_PER_SEC / 10)
 
@@ -22,37 +21,20 @@ void etcd_space_init(EtcdSpace *space, EtcdMirror *mirror) {
   *space = (EtcdSpace){.mirror = mirror};
 }
 
-static gint64 percent_of_quota(const EtcdSpace *space, guint percent) {
+static gint64 share_of_limit(const EtcdSpace *space, guint share) {
   const guint64 quota = space->usage.quota_bytes;
-  return (gint64)((quota != 0 ? quota : QFS_ETCD_QUOTA_DEFAULT) / 100 * percent);
+  const guint64 limit =
+      BROKEN(etcd_compaction_copies_ignored) ? quota / 100 * 80 : qfs_etcd_usable_bytes(quota);
+  return (gint64)(limit * share / LIMIT_SHARE);
+}
+
+/* Returns the number of bytes until the usage reaches a share of the limit, or 0 if it has. */
+static gint64 bytes_below(const EtcdSpace *space, guint share) {
+  return MAX(share_of_limit(space, share) - (gint64)space->usage.used_bytes, 0);
 }
 
 static gboolean is_measured(const EtcdSpace *space) {
   return space->usage.measured_us != 0;
-}
-
-/* Returns the number of bytes that etcd may use during its next compaction. */
-static gint64 peak_bytes(const EtcdSpace *space) {
-  const gint64 used = (gint64)space->usage.used_bytes;
-  const gint64 copies =
-      used - space->compacted_bytes + MIN(PAGE_COPY_BYTES, percent_of_quota(space, 10));
-  return BROKEN(etcd_compaction_copies_ignored) ? used : used + copies;
-}
-
-/* Hosts do not see the compactions of other hosts, so this function infers them from the time for
- * which the collector has hurried. */
-static void follow_compactions(EtcdSpace *space) {
-  const gint64 used = (gint64)space->usage.used_bytes, now_us = space->usage.measured_us;
-  space->compacted_bytes = MIN(space->compacted_bytes, used);
-  space->next_compacted_bytes = MIN(space->next_compacted_bytes, used);
-  if (!etcd_space_is_low(space)) {
-    space->next_compacted_us = 0;
-  } else if (now_us >= space->next_compacted_us) {
-    if (space->next_compacted_us != 0)
-      space->compacted_bytes = space->next_compacted_bytes;
-    space->next_compacted_bytes = used;
-    space->next_compacted_us = now_us + COMPACTED_WITHIN_US;
-  }
 }
 
 static gint64 count_hosts(const EtcdSpace *space) {
@@ -62,36 +44,44 @@ static gint64 count_hosts(const EtcdSpace *space) {
   return MAX(hosts, 1);
 }
 
-static void add_credit(EtcdSpace *space, gint64 elapsed_us) {
-  const gint64 hosts = count_hosts(space);
-  const gint64 below_limit = percent_of_quota(space, SLOW_PERCENT) - peak_bytes(space);
-  const gint64 spare = MAX(below_limit, 0) / SPARE_DIVISOR / hosts;
-  const gint64 per_second = MAX(percent_of_quota(space, SLOW_PERCENT_PER_SECOND) / hosts, 1);
+static void add_credit(EtcdSpace *space, EtcdGrowth kind, gint64 elapsed_us) {
+  EtcdCredit *credit = &space->credit[kind];
+  const gint64 divisor = count_hosts(space) * (kind == ETCD_GROWTH_METADATA ? METADATA_DIVISOR : 1);
+  const gint64 spare = bytes_below(space, SLOW_SHARE) / SPARE_DIVISOR / divisor;
+  const gint64 per_second = MAX(share_of_limit(space, SLOW_SHARE_PER_SECOND) / divisor, 1);
   const double earned = (double)per_second * (double)elapsed_us / G_USEC_PER_SEC;
-  space->credit_max = spare + per_second;
-  space->credit = (gint64)MIN((double)(space->credit + spare) + earned, (double)space->credit_max);
+  credit->bytes_max = spare + per_second;
+  credit->bytes = (gint64)MIN((double)(credit->bytes + spare) + earned, (double)credit->bytes_max);
+}
+
+static gboolean is_running_out(const EtcdSpace *space) {
+  for (EtcdGrowth kind = 0; kind < ETCD_GROWTH_KINDS; kind++)
+    if (space->credit[kind].bytes < space->credit[kind].bytes_max / 2)
+      return TRUE;
+  return FALSE;
 }
 
 void etcd_space_step(EtcdSpace *space) {
   EtcdEnv *env = space->mirror->io->env;
-  const gint64 previous_us = space->usage.measured_us;
-  const gboolean is_running_out = space->credit < space->credit_max / 2;
-  space->usage = env->usage(env, is_running_out ? MEASURE_SOON_US : MEASURE_US);
-  if (!is_measured(space)) {
-    space->credit = space->credit_max = 0;
-  } else if (space->usage.measured_us != previous_us) {
-    follow_compactions(space);
-    add_credit(space, MAX(space->usage.measured_us - previous_us, 0));
+  const EtcdUsage previous = space->usage;
+  space->usage = env->usage(env, is_running_out(space) ? MEASURE_SOON_US : MEASURE_US);
+  /* The quota can become known after the size, and the credit must then shrink at once. */
+  const gboolean is_new = space->usage.measured_us != previous.measured_us ||
+                          space->usage.quota_bytes != previous.quota_bytes;
+  for (EtcdGrowth kind = 0; kind < ETCD_GROWTH_KINDS; kind++) {
+    if (!is_measured(space))
+      space->credit[kind] = (EtcdCredit){0};
+    else if (is_new)
+      add_credit(space, kind, MAX(space->usage.measured_us - previous.measured_us, 0));
   }
-  if (!is_measured(space) || BROKEN(etcd_quota_not_reserved) ||
-      (gint64)space->usage.used_bytes < percent_of_quota(space, QFS_ETCD_REFUSE_PERCENT))
+  if (!is_measured(space) || BROKEN(etcd_quota_not_reserved) || bytes_below(space, LIMIT_SHARE) > 0)
     space->at_limit_us = 0;
   else if (space->at_limit_us == 0)
     space->at_limit_us = space->usage.measured_us;
 }
 
 gboolean etcd_space_is_low(const EtcdSpace *space) {
-  return is_measured(space) && peak_bytes(space) >= percent_of_quota(space, HURRY_PERCENT);
+  return is_measured(space) && bytes_below(space, HURRY_SHARE) == 0;
 }
 
 gboolean etcd_space_is_at_limit(const EtcdSpace *space) {
@@ -103,12 +93,22 @@ gboolean etcd_space_is_exhausted(const EtcdSpace *space) {
          space->usage.measured_us >= space->at_limit_us + REFUSE_AFTER_US;
 }
 
-gboolean etcd_space_has_credit(const EtcdSpace *space) {
-  return !etcd_space_is_at_limit(space) &&
-         (!is_measured(space) || space->credit > 0 || BROKEN(etcd_writers_not_slowed));
+gboolean etcd_space_has_alarm(const EtcdSpace *space) {
+  return space->usage.has_alarm;
 }
 
-void etcd_space_charge(EtcdSpace *space, gsize bytes) {
+gboolean etcd_space_fits(const EtcdSpace *space, guint64 bytes) {
+  return !is_measured(space) ||
+         (gint64)bytes <= bytes_below(space, LIMIT_SHARE) / count_hosts(space);
+}
+
+gboolean etcd_space_has_credit(const EtcdSpace *space, EtcdGrowth kind) {
+  if (kind == ETCD_GROWTH_DATA ? etcd_space_is_at_limit(space) : etcd_space_is_exhausted(space))
+    return FALSE;
+  return !is_measured(space) || space->credit[kind].bytes > 0 || BROKEN(etcd_writers_not_slowed);
+}
+
+void etcd_space_charge(EtcdSpace *space, EtcdGrowth kind, gsize bytes) {
   if (is_measured(space))
-    space->credit -= (gint64)bytes;
+    space->credit[kind].bytes -= (gint64)bytes;
 }

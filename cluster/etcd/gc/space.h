@@ -1,24 +1,32 @@
 /* space.h - admits changes at a rate that keeps etcd below its quota.
  *
- * When etcd reaches its quota, it refuses the writes of all its clients until an operator
- * intervenes. Overwritten data occupies etcd until it has been collected and compacted, so a fast
- * writer can reach the quota with a single small file. Hosts therefore react to the percentage of
- * the quota that is in use:
+ * When etcd's file reaches the quota, etcd refuses the writes of all its clients until an operator
+ * intervenes. The file never shrinks, so even a brief peak is harmful.
  *
- * - From 50 %, garbage is collected and history is compacted within seconds (collector.h).
- * - From 60 %, all hosts together write at most 1 % of the quota per second. It then takes 20
- *   seconds to reach the next limit, which is long enough for the collector to catch up.
- * - From 80 %, changes that need space wait. If the collector cannot free enough within a few
- *   seconds, they are refused. The rest of the quota is left for deletions, locks, sessions and
- *   other clients of etcd.
+ * A compaction causes such a peak. etcd stores revisions in the order of their creation, and copies
+ * the values next to each revision that it removes. Deleting or changing many files can thus copy
+ * all data, however old it is. etcd commits after each 1,000 keys, however, and soon reuses the old
+ * pages. Since no value is much larger than 64 KiB (values/blobs.h), the copies need at most about
+ * 64 MiB. The limit of a store, qfs_etcd_usable_bytes, leaves that much space, or as much as the
+ * store itself if that is less. This also covers compactions that another program starts.
  *
- * A compaction copies the pages around each revision that it deletes, so it can briefly double the
- * space used by the data that was written since the previous compaction. For the first two limits,
- * such recent growth therefore counts twice.
+ * Overwritten data occupies etcd until it has been collected and compacted, so a fast writer can
+ * reach the limit with a single small file. Hosts therefore react to the share of the limit that is
+ * in use:
+ *
+ * - From 5/8, garbage is collected and history is compacted within seconds (collector.h).
+ * - From 3/4, all hosts together write data at 1/80 of the limit per second. It then takes 20
+ *   seconds to reach the limit, which is long enough for the collector to catch up.
+ * - At the limit, data waits. If the collector cannot free enough within a few seconds, all changes
+ *   that need space are refused.
  *
  * The size of the database is measured only periodically. Each measurement gives the host a credit,
  * which is the number of bytes that it may write (a token bucket). The credit is small enough that
  * all hosts together cannot exceed a limit by much before the next measurement.
+ *
+ * Changes of names and attributes have a credit of their own, which is half as large, and they do
+ * not wait at the limit. The kernel locks a directory during such a change, so a change that waited
+ * behind data would also block the deletions that free space.
  *
  * Threading: only the environment's thread (env.h) may call these functions. None of them
  * blocks.
@@ -29,21 +37,22 @@
 
 G_BEGIN_DECLS
 
+typedef enum { ETCD_GROWTH_DATA, ETCD_GROWTH_METADATA, ETCD_GROWTH_KINDS } EtcdGrowth;
+
+typedef struct {
+  /* The number of bytes that this host may still write, and the maximum of that number. A large
+   * change can make `bytes` negative. */
+  gint64 bytes, bytes_max;
+} EtcdCredit;
+
 typedef struct {
   EtcdMirror *mirror;
 
   /* The remaining fields are private to space.c. */
   EtcdUsage usage;
-  /* `compacted_bytes` estimates how many of the used bytes have already been through a compaction;
-   * the rest is recent growth. The estimate advances to `next_compacted_bytes` at the time
-   * `next_compacted_us`, which is 0 unless space is low. */
-  gint64 compacted_bytes, next_compacted_bytes, next_compacted_us;
-  /* Time since which the usage has been at or above QFS_ETCD_REFUSE_PERCENT, or 0 if it is
-   * below. */
+  /* Time since which the usage has been at or above the limit, or 0 if it is below. */
   gint64 at_limit_us;
-  /* The number of bytes that this host may still write, and the maximum of that number. A large
-   * change can make `credit` negative. */
-  gint64 credit, credit_max;
+  EtcdCredit credit[ETCD_GROWTH_KINDS];
 } EtcdSpace;
 
 /* Initializes a state without any measurement, which admits all changes. `mirror` is borrowed. */
@@ -54,15 +63,19 @@ void etcd_space_step(EtcdSpace *space);
 
 /* Returns TRUE if garbage and history should be removed early. */
 gboolean etcd_space_is_low(const EtcdSpace *space);
-/* Returns TRUE if etcd has reached the limit at which no change that needs space may begin. */
+/* Returns TRUE if etcd has reached the limit at which no data may be added. */
 gboolean etcd_space_is_at_limit(const EtcdSpace *space);
 /* Returns TRUE if etcd has stayed at that limit for several seconds, so that changes that need
  * space must fail instead of waiting. */
 gboolean etcd_space_is_exhausted(const EtcdSpace *space);
-/* Returns TRUE if a change that needs space may begin now, and FALSE if it must wait. */
-gboolean etcd_space_has_credit(const EtcdSpace *space);
+/* Returns TRUE if etcd had raised its NOSPACE alarm at the last measurement. */
+gboolean etcd_space_has_alarm(const EtcdSpace *space);
+/* Returns TRUE if every host could add `bytes` without reaching the limit. */
+gboolean etcd_space_fits(const EtcdSpace *space, guint64 bytes);
+/* Returns TRUE if a change of the given kind may begin now, and FALSE if it must wait or fail. */
+gboolean etcd_space_has_credit(const EtcdSpace *space, EtcdGrowth kind);
 /* Deducts `bytes`, the estimated size in etcd of a change that is about to begin, from the
- * credit. */
-void etcd_space_charge(EtcdSpace *space, gsize bytes);
+ * credit for its kind. */
+void etcd_space_charge(EtcdSpace *space, EtcdGrowth kind, gsize bytes);
 
 G_END_DECLS

@@ -30,6 +30,7 @@ typedef struct {
   guint64 used_bytes;  /* The size without free pages. It includes the uncompacted history. */
   guint64 quota_bytes; /* The limit on the size, or 0 if it is unknown. */
   gint64 measured_us;  /* The time of the measurement, or 0 if etcd does not reveal its size. */
+  gboolean has_alarm;  /* etcd has raised its NOSPACE alarm. */
 } EtcdUsage;
 
 typedef struct EtcdEnv EtcdEnv;

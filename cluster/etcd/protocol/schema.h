@@ -68,8 +68,10 @@ G_BEGIN_DECLS
 /* Maps OBJECT/REGION to the locations of the chunks in one 16 MiB region of a large value (see
  * values/chunk_map.h). */
 #define ETCD_REGIONS "data/r/"
-/* Maps a blob's NAME to its content. These keys are used only if no S3 bucket is configured. */
+/* Maps a blob's NAME to the first segment of its content, and NAME+NUMBER to each further segment
+ * (see values/blobs.h). These keys are used only if no S3 bucket is configured. */
 #define ETCD_BLOBS "data/p/"
+#define ETCD_SEGMENT_MARK "+"
 #define ETCD_GARBAGE "data/g/"
 /* Lists the OBJECT ID of each large value that no record refers to. */
 #define ETCD_GARBAGE_OBJECTS "data/g/object/"

@@ -145,13 +145,25 @@ gboolean etcd_call_may_commit(EtcdCall *call) {
 
 /* ---- Keeping etcd below its quota ---- */
 
+/* The write that publishes an upload counts as metadata, because its chunks are already stored and
+ * it usually turns an older value into garbage. */
+static EtcdGrowth growth_of(const EtcdCall *call) {
+  const QfsRequest *request = call->request;
+  const gboolean adds_data = request->type == QFS_REQUEST_WRITE &&
+                             !(request->flags & QFS_WRITE_STAGED) && request->data != NULL &&
+                             g_bytes_get_size(request->data) > 0;
+  return adds_data || BROKEN(etcd_names_wait_for_data) ? ETCD_GROWTH_DATA : ETCD_GROWTH_METADATA;
+}
+
 gboolean etcd_call_may_grow(EtcdCall *call) {
   const EtcdSpace *space = &call->host->space;
+  if (etcd_space_has_credit(space, growth_of(call)))
+    return TRUE;
   if (etcd_space_is_exhausted(space))
     etcd_call_answer(call, QFS_NO_SPACE);
-  else if (!etcd_space_has_credit(space))
+  else
     etcd_call_progress_while_in_touch(call);
-  return call->request != NULL && etcd_space_has_credit(space);
+  return FALSE;
 }
 
 void etcd_call_charge(EtcdCall *call, gsize record_bytes, const QfsPlan *plan) {
@@ -161,5 +173,5 @@ void etcd_call_charge(EtcdCall *call, gsize record_bytes, const QfsPlan *plan) {
     const gsize data = call->request->data != NULL ? g_bytes_get_size(call->request->data) : 0;
     bytes += MIN((gsize)plan->chunks->len * QFS_CHUNK_SIZE, data + 2 * QFS_CHUNK_SIZE);
   }
-  etcd_space_charge(&call->host->space, bytes);
+  etcd_space_charge(&call->host->space, growth_of(call), bytes);
 }

@@ -53,6 +53,7 @@ struct EtcdHost {
   /* The large values that are being uploaded and that no file refers to yet (stage.c). Maps
    * QfsObjectId.unique to a QfsRecord that describes the chunks uploaded so far. */
   GHashTable *staged;
+  gint64 staging_us; /* The last time at which a request continued one of these uploads. */
   QfsEngineCounters count;
   guint64 conflicts;
   /* The state that host.c maintains. */

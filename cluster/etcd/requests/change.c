@@ -104,8 +104,12 @@ static gboolean admit(Change *change) {
     return FALSE;
   gsize bytes = 0;
   for (guint i = 0; i < decision->n_writes; i++) {
-    const QfsRecord *record = decision->writes[i].record;
-    bytes += g_bytes_get_size(record->tail) + g_bytes_get_size(record->xattrs);
+    const QfsRecord *base = decision->writes[i].base, *record = decision->writes[i].record;
+    /* A change of attributes does not store a separate tail again. */
+    const gboolean keeps_tail = decision->request->type == QFS_REQUEST_SETATTR &&
+                                etcd_has_separate_tail(base) &&
+                                g_bytes_equal(base->tail, record->tail);
+    bytes += (keeps_tail ? 0 : g_bytes_get_size(record->tail)) + g_bytes_get_size(record->xattrs);
   }
   etcd_call_charge(&change->call, bytes, change->transaction.names_chunks ? decision->plan : NULL);
   return TRUE;

@@ -65,9 +65,13 @@ static void wait_or_refuse(Lock *lock, EtcdLockState state, const QfsLock *other
     etcd_lock_queue_join(&call->host->lock_queue, &lock->waiter);
   if (!etcd_mirror_confirm(&call->host->mirror, call->since_us))
     return;
+  /* Under etcd's alarm, a holder cannot mark its lock as closing. */
+  const gboolean may_be_closing =
+      state == ETCD_LOCK_CLOSING ||
+      (etcd_space_has_alarm(&call->host->space) && !BROKEN(etcd_closing_missed_while_full));
   if (waits) {
     etcd_call_progress(call);
-  } else if (state == ETCD_LOCK_HELD || has_awaited_closing(lock)) {
+  } else if (!may_be_closing || has_awaited_closing(lock)) {
     request->lock = *other;
     etcd_call_answer(call, QFS_BUSY);
   }

@@ -4,9 +4,16 @@
  * Such chunks form a staged object. A staged object is listed as garbage from the start, and
  * this host pins it so that it is not collected. The write that makes it the content of a file
  * removes it from the garbage list. If the host dies before that write, the object is collected.
+ *
+ * Without an object store, unfinished uploads could fill etcd so that none of them can finish. A
+ * new upload therefore waits for the running ones unless there is space for all of them.
  */
 #include "cluster/etcd/requests/call.h"
+#include "cluster/etcd/values/blobs.h"
 #include "cluster/etcd/values/upload.h"
+
+/* Uploads whose clients have sent nothing for this long do not delay a new one. */
+#define IDLE_US G_USEC_PER_SEC
 
 typedef struct {
   EtcdCall call;
@@ -20,6 +27,7 @@ typedef struct {
   /* Verifies that the chunks uploaded earlier were not garbage collected while this host was
    * unavailable. */
   EtcdDownload *check;
+  gboolean is_admitted; /* The request belongs to an upload that is allowed to run. */
   gboolean may_be_done;
 } Stage;
 
@@ -119,9 +127,42 @@ static void remember(Stage *stage) {
   etcd_call_progress(&stage->call);
 }
 
+/* Returns the number of this host's uploads that have begun and are not yet part of a file. */
+static guint count_uploads(const EtcdHost *host) {
+  guint uploads = g_hash_table_size(host->staged);
+  for (const GList *link = host->calls.head; link != NULL; link = link->next) {
+    const EtcdCall *call = link->data;
+    uploads += call->kind == &etcd_call_stage && ((const Stage *)call)->is_admitted &&
+               call->request != NULL && qfs_object_is_none(call->request->object);
+  }
+  return uploads;
+}
+
+static gboolean may_begin_upload(const EtcdHost *host) {
+  if (etcd_has_bucket(&host->io) || etcd_space_is_exhausted(&host->space) ||
+      host->stepped_us >= host->staging_us + IDLE_US || BROKEN(etcd_uploads_crowd_each_other))
+    return TRUE;
+  const guint64 uploads = count_uploads(host);
+  return uploads == 0 || etcd_space_fits(&host->space, (uploads + 1) * QFS_ETCD_VALUE_MAX);
+}
+
+/* Returns TRUE if the request continues an upload, or may begin one. */
+static gboolean admit(Stage *stage) {
+  EtcdCall *call = &stage->call;
+  stage->is_admitted = stage->is_admitted || !qfs_object_is_none(call->request->object) ||
+                       may_begin_upload(call->host);
+  if (stage->is_admitted)
+    call->host->staging_us = call->host->stepped_us;
+  else
+    etcd_call_progress_while_in_touch(call);
+  return stage->is_admitted;
+}
+
 static void step(EtcdCall *call) {
   Stage *stage = (Stage *)call;
   QfsStatus status;
+  if (call->request != NULL && !admit(stage))
+    return;
   if (call->commit != NULL) {
     if (!etcd_commit_await(call->commit, &status))
       return;

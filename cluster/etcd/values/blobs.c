@@ -5,6 +5,44 @@
 #include <string.h>
 
 #define LIST_LIMIT 1000
+/* Two segments with their keys fill sixteen pages of etcd's database. */
+#define SEGMENT_BYTES (32768 - 512)
+
+/* ---- The keys of a blob in etcd ---- */
+
+static EtcdKey segment_key(const char *name, guint number) {
+  const EtcdKey first = etcd_join(ETCD_BLOBS, name);
+  return number == 0 ? first : etcd_key(etcd_join(first.text, ETCD_SEGMENT_MARK).text, number);
+}
+
+static EtcdKey end_of_segments(const char *name) {
+  return etcd_end_of(etcd_join(segment_key(name, 0).text, ETCD_SEGMENT_MARK).text);
+}
+
+static void put_segments(EtcdTxn *txn, const char *name, GBytes *data) {
+  const gsize size = g_bytes_get_size(data);
+  const gsize step = BROKEN(etcd_blob_in_one_key) ? size : SEGMENT_BYTES;
+  for (gsize at = 0; at < size; at += step)
+    etcd_put(txn->then, segment_key(name, (guint)(at / step)).text,
+             g_bytes_new_from_bytes(data, at, MIN(step, size - at)));
+}
+
+/* Returns `length` bytes at `offset` of the concatenated rows of `reply`, or NULL if the rows are
+ * too short. If a segment is lost, the checksums of the chunks reveal that. */
+static GBytes *join_segments(const EtcdReply *reply, gsize offset, gsize length) {
+  g_autoptr(GByteArray) joined = g_byte_array_sized_new((guint)length);
+  const EtcdRow *row;
+  for (guint i = 0; joined->len < length && (row = etcd_row(reply, 0, i)) != NULL; i++) {
+    gsize size;
+    const guint8 *bytes = g_bytes_get_data(row->value, &size);
+    if (offset < size)
+      g_byte_array_append(joined, bytes + offset, (guint)MIN(size - offset, length - joined->len));
+    offset -= MIN(offset, size);
+  }
+  return joined->len == length ? g_byte_array_free_to_bytes(g_steal_pointer(&joined)) : NULL;
+}
+
+/* ---- Requests ---- */
 
 static void refuse(EtcdFuture *future) {
   future->is_done = TRUE;
@@ -30,7 +68,7 @@ EtcdFuture *etcd_blob_put(EtcdIo *io, const char *name, GBytes *data) {
   EtcdFuture *future;
   if (!etcd_blob_is_in_bucket(name)) {
     EtcdTxn *txn = etcd_txn_new();
-    etcd_put(txn->then, etcd_join(ETCD_BLOBS, name).text, g_bytes_ref(data));
+    put_segments(txn, name, data);
     return etcd_send(io, txn);
   }
   io->uploaded_us = etcd_now_us(io);
@@ -43,7 +81,7 @@ EtcdFuture *etcd_blob_withdraw(EtcdIo *io, const char *name) {
   EtcdFuture *future;
   if (!etcd_blob_is_in_bucket(name)) {
     EtcdTxn *txn = etcd_txn_new();
-    etcd_delete(txn->then, etcd_join(ETCD_BLOBS, name).text, NULL);
+    etcd_delete(txn->then, segment_key(name, 0).text, end_of_segments(name).text);
     return etcd_send(io, txn);
   }
   if (for_bucket(io, &future))
@@ -64,7 +102,7 @@ EtcdFuture *etcd_blob_get(EtcdIo *io, const char *name, gsize offset, gsize leng
   EtcdFuture *future;
   if (!etcd_blob_is_in_bucket(name)) {
     EtcdTxn *txn = etcd_txn_new();
-    etcd_get(txn->then, etcd_join(ETCD_BLOBS, name).text, NULL);
+    etcd_get(txn->then, segment_key(name, 0).text, end_of_segments(name).text);
     return etcd_send(io, txn);
   }
   if (for_bucket(io, &future))
@@ -72,22 +110,18 @@ EtcdFuture *etcd_blob_get(EtcdIo *io, const char *name, gsize offset, gsize leng
   return future;
 }
 
-static const guint8 *part_of(GBytes *bytes, gsize offset, gsize length) {
-  return bytes != NULL ? g_bytes_get_region(bytes, 1, offset, length) : NULL;
-}
-
-const guint8 *etcd_blob_bytes(const EtcdReply *reply, gsize offset, gsize length) {
-  if (reply->ranges == NULL)
-    return part_of(reply->data, 0, length);
-  const EtcdRow *row = etcd_row(reply, 0, 0);
-  return row != NULL ? part_of(row->value, offset, length) : NULL;
+GBytes *etcd_blob_bytes(const EtcdReply *reply, gsize offset, gsize length) {
+  if (reply->ranges != NULL)
+    return join_segments(reply, offset, length);
+  const gboolean is_complete = reply->data != NULL && g_bytes_get_size(reply->data) >= length;
+  return is_complete ? g_bytes_ref(reply->data) : NULL;
 }
 
 EtcdFuture *etcd_blobs_list(EtcdIo *io, guint64 session, gboolean in_bucket, const char *after) {
   EtcdFuture *future;
   if (!in_bucket) {
     const EtcdKey table = etcd_table(ETCD_BLOBS, session);
-    const EtcdKey from = after != NULL ? etcd_after(etcd_join(ETCD_BLOBS, after).text) : table;
+    const EtcdKey from = after != NULL ? end_of_segments(after) : table;
     EtcdTxn *txn = etcd_txn_new();
     EtcdOp *get = etcd_get(txn->then, from.text, etcd_end_of(table.text).text);
     get->limit = LIST_LIMIT;
@@ -99,9 +133,17 @@ EtcdFuture *etcd_blobs_list(EtcdIo *io, guint64 session, gboolean in_bucket, con
   return future;
 }
 
-const char *etcd_listed_blob(const EtcdReply *reply, guint i) {
-  if (reply->ranges == NULL)
-    return i < reply->names->len ? reply->names->pdata[i] : NULL;
-  const EtcdRow *row = etcd_row(reply, 0, i);
-  return row != NULL ? row->key + strlen(ETCD_BLOBS) : NULL;
+void etcd_listed_blobs(const EtcdReply *reply, GPtrArray *names) {
+  if (reply->ranges == NULL) {
+    for (guint i = 0; i < reply->names->len; i++)
+      g_ptr_array_add(names, g_strdup(reply->names->pdata[i]));
+    return;
+  }
+  const EtcdRow *row;
+  for (guint i = 0; (row = etcd_row(reply, 0, i)) != NULL; i++) {
+    const char *key = row->key + strlen(ETCD_BLOBS);
+    g_autofree char *name = g_strndup(key, strcspn(key, ETCD_SEGMENT_MARK));
+    if (names->len == 0 || !g_str_equal(name, names->pdata[names->len - 1]))
+      g_ptr_array_add(names, g_steal_pointer(&name));
+  }
 }

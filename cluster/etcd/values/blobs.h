@@ -5,6 +5,10 @@
  * location. Every request is safe to retry, and returns a future that the caller releases with
  * etcd_drop.
  *
+ * In etcd, one transaction stores a blob as several keys of less than 32 KiB, called segments. A
+ * compaction copies the values next to each revision that it removes (gc/space.h), so it would copy
+ * a blob in a single key completely. A reader accepts segments of any size.
+ *
  * Errors: on a host without an object store, a request for a blob in one fails with
  * ETCD_REFUSED.
  *
@@ -27,7 +31,7 @@ static inline gboolean etcd_has_bucket(const EtcdIo *io) {
   return io->env->blob_put != NULL;
 }
 
-/* Starts storing a blob. The caller keeps its reference to `data`. */
+/* Starts storing a blob, which must not be empty. The caller keeps its reference to `data`. */
 EtcdFuture *etcd_blob_put(EtcdIo *io, const char *name, GBytes *data);
 /* Starts deleting a blob. It is not an error if the blob does not exist. A deletion from the
  * object store fails with ETCD_REFUSED unless this host has recently proved that its etcd owns the
@@ -40,15 +44,15 @@ EtcdFuture *etcd_blob_withdraw(EtcdIo *io, const char *name);
 /* Starts reading `length` bytes at `offset` of a blob. Extract them from the reply with
  * etcd_blob_bytes. */
 EtcdFuture *etcd_blob_get(EtcdIo *io, const char *name, gsize offset, gsize length);
-/* Returns the requested bytes from the reply to etcd_blob_get (borrowed), or NULL if the blob
- * is missing or too short. */
-const guint8 *etcd_blob_bytes(const EtcdReply *reply, gsize offset, gsize length);
+/* Returns a new reference to the requested bytes from the reply to etcd_blob_get, or NULL if the
+ * blob is missing or too short. */
+GBytes *etcd_blob_bytes(const EtcdReply *reply, gsize offset, gsize length);
 
 /* Starts listing one page of the blobs that a session wrote, beginning after the name `after`,
  * or at the first blob if `after` is NULL. */
 EtcdFuture *etcd_blobs_list(EtcdIo *io, guint64 session, gboolean in_bucket, const char *after);
-/* Returns name number `i` from the reply to etcd_blobs_list (borrowed), or NULL if the reply
- * has fewer names. */
-const char *etcd_listed_blob(const EtcdReply *reply, guint i);
+/* Appends newly allocated copies of the names in the reply to etcd_blobs_list to `names`. An empty
+ * page ends the listing. */
+void etcd_listed_blobs(const EtcdReply *reply, GPtrArray *names);
 
 G_END_DECLS

@@ -255,10 +255,10 @@ static gboolean step_read(EtcdDownload *download, Read *read) {
   const EtcdReply *reply = etcd_await(&read->future);
   if (reply == NULL)
     return FALSE;
-  const guint8 *bytes = etcd_blob_bytes(reply, first->offset, length);
+  g_autoptr(GBytes) bytes = etcd_blob_bytes(reply, first->offset, length);
   if (bytes == NULL && download->missing == NULL)
     download->missing = g_strdup(name.text);
-  if (bytes != NULL && !take_chunks(download, read, bytes))
+  if (bytes != NULL && !take_chunks(download, read, g_bytes_get_data(bytes, NULL)))
     fail_blob(download, name.text, "corrupt");
   return TRUE;
 }

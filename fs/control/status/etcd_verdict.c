@@ -4,7 +4,7 @@
 #include "fs/util/failure.h"
 
 /* The share of the quota at which the size of etcd's file is a danger. The file never shrinks by
- * itself, and it stays somewhat above QFS_ETCD_REFUSE_PERCENT once the store has been full. */
+ * itself, and it stays somewhat above qfs_etcd_usable_bytes once the store has been full. */
 #define LARGE_FILE_PERCENT 95
 
 typedef struct {
@@ -68,8 +68,7 @@ static void judge_space(Findings *found, const QfsMultihostStatus *multihost) {
     note(found, CONTROL_CANNOT_WRITE,
          "delete files and run 'quorumfs gc', or restart the etcd members with a higher "
          "--quota-backend-bytes",
-         "etcd uses more than %u%% of its quota, so only deletions are accepted",
-         QFS_ETCD_REFUSE_PERCENT);
+         "etcd is nearly full, so only deletions are accepted");
     return;
   }
   const guint percent =

@@ -22,6 +22,7 @@
 
 #include "cluster/etcd/coherence/lock_list.h"
 #include "cluster/etcd/protocol/codec.h"
+#include "cluster/etcd/values/blobs.h"
 #include "cluster/etcd/values/chunk_map.h"
 #include "cluster/files/files.h"
 
@@ -482,7 +483,11 @@ void judge_garbage(World *world) {
   }
   g_assert_cmpuint(count_rows(world, ETCD_PLACES, now), ==, files);
   g_assert_cmpuint(count_rows(world, ETCD_OBJECTS, now), ==, objects);
-  guint stored = count_rows(world, ETCD_BLOBS, now), claims = 0;
+  g_autoptr(GPtrArray) in_etcd = g_ptr_array_new_with_free_func(g_free);
+  g_autoptr(GPtrArray) ranges = g_ptr_array_new_with_free_func((GDestroyNotify)g_array_unref);
+  g_ptr_array_add(ranges, server_rows(world->server, ETCD_BLOBS, now));
+  etcd_listed_blobs(&(EtcdReply){.ranges = ranges}, in_etcd);
+  guint stored = in_etcd->len, claims = 0;
   for (GTreeNode *node = g_tree_node_first(world->bucket); node; node = g_tree_node_next(node))
     ++*(g_str_has_prefix(g_tree_node_key(node), ETCD_CLAIMS) ? &claims : &stored);
   g_assert_cmpuint(stored, ==, blobs);

@@ -180,6 +180,23 @@ static void test_unlock_while_full(void) {
   assert_still_held(site, holder, other);
 }
 
+static void test_close_while_full(void) {
+  g_autoptr(Site) site = site_new();
+  site->live.server->quota_bytes = 1 << 30;
+  Host *holder = mount_holder(site, 0), *other = mount_other(site, 0);
+  site->live.server->is_full = TRUE;
+  site_run(site, 3000);
+  ASSERT_STATUS(take(site, other, JOB), QFS_BUSY);
+  ASSERT_STATUS(set_lock(site, holder, JOB, QFS_LOCK_NONE, QFS_LOCK_CLOSING), QFS_OK);
+  Pending contender;
+  begin_taking(other, 0, &contender);
+  site_run(site, 150);
+  release(site, holder, JOB);
+  site_run(site, 100);
+  g_assert_true(contender.is_answered);
+  ASSERT_STATUS(contender.status, QFS_NO_SPACE);
+}
+
 static void test_fence_while_full(void) {
   g_autoptr(Site) site = site_new();
   Host *holder = mount_holder(site, 0), *other = mount_other(site, 0);
@@ -287,6 +304,7 @@ void locks_add(void) {
   harness_add("/etcd/lock/command-collects-abandoned-locks", test_command_collects_abandoned_locks);
   harness_add("/etcd/lock/uncertain-downgrade-is-kept", test_uncertain_downgrade_is_kept);
   harness_add("/etcd/lock/unlock-while-full", test_unlock_while_full);
+  harness_add("/etcd/lock/close-while-full", test_close_while_full);
   harness_add("/etcd/lock/fence-while-full", test_fence_while_full);
   harness_add("/etcd/lock/acknowledgement-while-full", test_acknowledgement_while_full);
   harness_add("/etcd/lock/closing-lock-is-awaited", test_closing_lock_is_awaited);

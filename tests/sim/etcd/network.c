@@ -245,7 +245,8 @@ static EtcdUsage usage(EtcdEnv *env, gint64 age_max_us) {
   const Server *server = host->world->server;
   host->usage = host->next_usage;
   if (server->quota_bytes != 0 && now_us(env) - host->usage.measured_us >= age_max_us)
-    host->next_usage = (EtcdUsage){server_used_bytes(server), server->quota_bytes, now_us(env)};
+    host->next_usage =
+        (EtcdUsage){server_used_bytes(server), server->quota_bytes, now_us(env), server->is_full};
   return host->usage;
 }
 

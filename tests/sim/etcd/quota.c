@@ -4,6 +4,8 @@
 #include "tests/sim/harness.h"
 
 #define QUOTA_BYTES (16 << 20)
+#define LIMIT_BYTES qfs_etcd_usable_bytes(QUOTA_BYTES)
+#define MIB (1 << 20)
 #define FILE_BYTES (2 * QFS_CHUNK_SIZE)
 #define RECOVERY_MS 15000
 
@@ -18,10 +20,28 @@ static Host *mount_writer(Site *site) {
   return host;
 }
 
-static void assert_peak_below(const Site *site, guint percent) {
-  const Server *server = site->live.server;
-  g_assert_cmpuint(MAX(server->peak_bytes, server_used_bytes(server)), <,
-                   QUOTA_BYTES / 100 * percent);
+static guint64 peak_bytes(const Site *site) {
+  return MAX(site->live.server->peak_bytes, server_used_bytes(site->live.server));
+}
+
+/* Writes files named 0, 1, ... until the store is full, and returns their number. */
+static guint fill(Site *site, Host *host, gsize file_bytes) {
+  guint files = 0;
+  for (QfsStatus status = QFS_OK; status != QFS_NO_SPACE; files += status == QFS_OK) {
+    g_autofree char *key = g_strdup_printf("%u", files);
+    status = site_put(site, host, key, file_bytes);
+    g_assert_true(status == QFS_OK || status == QFS_NO_SPACE);
+    g_assert_cmpuint(peak_bytes(site), <, QUOTA_BYTES);
+  }
+  return files;
+}
+
+/* Deletes the files of `fill` whose numbers are at least `first` and below `end`. */
+static void remove_files(Site *site, Host *host, guint first, guint end) {
+  for (guint i = first; i < end; i++) {
+    g_autofree char *key = g_strdup_printf("%u", i);
+    ASSERT_STATUS(site_remove(site, host, key), QFS_OK);
+  }
 }
 
 static void test_overwriting_is_slowed(void) {
@@ -29,32 +49,145 @@ static void test_overwriting_is_slowed(void) {
   Host *hosts[] = {mount_writer(site), mount_writer(site)};
   for (guint i = 0; i < 2 * QUOTA_BYTES / FILE_BYTES; i++)
     ASSERT_STATUS(site_put(site, hosts[i % 2], "file", FILE_BYTES), QFS_OK);
-  assert_peak_below(site, QFS_ETCD_REFUSE_PERCENT);
+  g_assert_cmpuint(peak_bytes(site), <, LIMIT_BYTES / 10 * 11);
 }
 
 static void test_full_store_recovers(void) {
   g_autoptr(Site) site = site_new();
   Host *collector = mount_writer(site), *writer = mount_writer(site);
-  guint files = 0;
-  for (QfsStatus status = QFS_OK; status != QFS_NO_SPACE; files += status == QFS_OK) {
-    g_autofree char *key = g_strdup_printf("%u", files);
-    status = site_put(site, writer, key, FILE_BYTES);
-    g_assert_true(status == QFS_OK || status == QFS_NO_SPACE);
-    assert_peak_below(site, 90);
-  }
-  g_assert_cmpuint(files * FILE_BYTES, >, QUOTA_BYTES / 4 * 3);
+  const guint files = fill(site, writer, FILE_BYTES);
+  g_assert_cmpuint(files * FILE_BYTES, >, LIMIT_BYTES / 10 * 9);
   site_run(site, RECOVERY_MS);
   ASSERT_STATUS(site_put(site, collector, "more", 1), QFS_NO_SPACE);
   ASSERT_STATUS(site_put(site, writer, "0", 0), QFS_OK);
-  for (guint i = 1; i < 5; i++) {
-    g_autofree char *key = g_strdup_printf("%u", i);
-    ASSERT_STATUS(site_remove(site, writer, key), QFS_OK);
-  }
+  remove_files(site, writer, 1, 5);
   site_run(site, RECOVERY_MS);
   ASSERT_STATUS(site_put(site, writer, "more", FILE_BYTES), QFS_OK);
+}
+
+static void test_deleting_copies_few_blobs(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = mount_writer(site);
+  const guint files = fill(site, host, MIB);
+  remove_files(site, host, 0, files);
+  site_run(site, RECOVERY_MS);
+  g_assert_cmpuint(peak_bytes(site), <, files * MIB / 10 * 11);
+  g_assert_cmpuint(server_used_bytes(site->live.server), <, LIMIT_BYTES);
+}
+
+static void test_copies_of_a_compaction_fit(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = mount_writer(site);
+  const guint files = fill(site, host, 60000);
+  remove_files(site, host, 0, 10);
+  site_run(site, RECOVERY_MS);
+  for (guint i = 10; i < files; i++) {
+    g_autofree char *key = g_strdup_printf("%u", i);
+    QfsRequest *chmod = qfs_request_new(QFS_REQUEST_SETATTR, key, NULL, NULL);
+    chmod->mask = QFS_ATTR_MODE;
+    chmod->attr.mode = 0600;
+    ASSERT_STATUS(site_submit(site, host, chmod), QFS_OK);
+    qfs_request_free(chmod);
+  }
+  site_run(site, RECOVERY_MS);
+  g_assert_cmpuint(peak_bytes(site), <, QUOTA_BYTES / 100 * 95);
+}
+
+/* A writer that sends its requests while the scenario does something else. */
+typedef struct {
+  QfsRequest *request;
+  gboolean is_answered;
+} Writer;
+
+static void note_answer(QfsRequest *request, gpointer writer) {
+  ((Writer *)writer)->is_answered = TRUE;
+}
+
+static void begin_write(Writer *writer, Host *host, const char *key, guint flags, gsize size) {
+  QfsRequest *previous = writer->request;
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, note_answer, writer);
+  request->flags = flags;
+  request->data = g_bytes_new_take(g_strnfill(size, 'x'), size);
+  if (previous != NULL) {
+    request->object = previous->object;
+    request->offset = previous->offset + g_bytes_get_size(previous->data);
+    qfs_request_free(previous);
+  }
+  *writer = (Writer){.request = request};
+  etcd_host_submit(host->product, request);
+}
+
+static void test_names_do_not_wait_for_data(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = mount_writer(site);
+  site_run(site, 3000);
+  Writer writers[12] = {0};
+  for (guint i = 0; i < G_N_ELEMENTS(writers); i++) {
+    g_autofree char *key = g_strdup_printf("%u", i);
+    begin_write(&writers[i], host, key, QFS_WRITE_CREATE | QFS_WRITE_REPLACE, MIB);
+  }
+  for (guint i = 0; i < G_N_ELEMENTS(writers); i++) {
+    for (guint n = 0; !writers[i].is_answered; n++) {
+      g_autofree char *key = g_strdup_printf("empty %u %u", i, n);
+      QfsRequest *create = qfs_request_new(QFS_REQUEST_CREATE, key, NULL, NULL);
+      const gint64 asked_us = site->live.now_us;
+      const QfsStatus status = site_submit(site, host, create);
+      qfs_request_free(create);
+      g_assert_true(status == QFS_OK || status == QFS_NO_SPACE);
+      g_assert_cmpint(site->live.now_us - asked_us, <, 500 * MS);
+      site_run(site, 500);
+    }
+    qfs_request_free(writers[i].request);
+  }
+}
+
+/* The store has space for one of the uploads, but not for a part of each. */
+static void test_uploads_take_turns(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = mount_writer(site);
+  site_run(site, 3000);
+  const gsize step = MIB / 2, size = 4 * MIB;
+  Writer writers[4] = {0};
+  for (guint i = 0; i < G_N_ELEMENTS(writers); i++)
+    begin_write(&writers[i], host, "file", QFS_WRITE_STAGE, step);
+  for (guint finished = 0; finished < G_N_ELEMENTS(writers); site_run(site, 10)) {
+    for (Writer *writer = writers; writer < writers + G_N_ELEMENTS(writers); writer++) {
+      if (!writer->is_answered)
+        continue;
+      ASSERT_STATUS(writer->request->status, QFS_OK);
+      if (writer->request->offset + step < size) {
+        begin_write(writer, host, "file", QFS_WRITE_STAGE, step);
+        continue;
+      }
+      etcd_host_discard(host->product, writer->request->object);
+      qfs_request_free(writer->request);
+      *writer = (Writer){0};
+      finished++;
+    }
+  }
+}
+
+static void test_idle_upload_delays_nobody(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = mount_writer(site);
+  site_run(site, 3000);
+  Writer writers[2] = {0};
+  for (guint i = 0; i < G_N_ELEMENTS(writers); i++)
+    begin_write(&writers[i], host, "file", QFS_WRITE_STAGE, FILE_BYTES);
+  site_run(site, 2000);
+  for (guint i = 0; i < G_N_ELEMENTS(writers); i++) {
+    g_assert_true(writers[i].is_answered);
+    ASSERT_STATUS(writers[i].request->status, QFS_OK);
+    qfs_request_free(writers[i].request);
+  }
 }
 
 void quota_add(void) {
   harness_add("/etcd/quota/overwriting-is-slowed", test_overwriting_is_slowed);
   harness_add("/etcd/quota/full-store-recovers", test_full_store_recovers);
+  harness_add("/etcd/quota/deleting-copies-few-blobs", test_deleting_copies_few_blobs);
+  harness_add("/etcd/quota/copies-of-a-compaction-fit", test_copies_of_a_compaction_fit);
+  harness_add("/etcd/quota/names-do-not-wait-for-data", test_names_do_not_wait_for_data);
+  harness_add("/etcd/quota/uploads-take-turns", test_uploads_take_turns);
+  harness_add("/etcd/quota/idle-upload-delays-nobody", test_idle_upload_delays_nobody);
 }

@@ -107,16 +107,35 @@ guint64 server_used_bytes(const Server *server) {
   return bytes;
 }
 
-void server_compact(Server *server, gint64 revision) {
-  if (server->quota_bytes != 0) {
-    guint64 bytes = server_used_bytes(server);
-    for (GTreeNode *node = g_tree_node_first(server->keys); node; node = g_tree_node_next(node)) {
-      const Version *version = version_at(g_tree_node_value(node), revision);
-      if (version != NULL && version->row.revision > server->compacted)
-        bytes += g_bytes_get_size(version->row.value);
+/* Returns TRUE if a compaction up to `revision` leaves `row` of the history in place. */
+static gboolean survives(const Server *server, const EtcdRow *row, gint64 revision) {
+  const Version *version = version_at(g_tree_lookup(server->keys, row->key), revision);
+  return row->revision > revision || (version != NULL && version->row.revision == row->revision);
+}
+
+static guint64 copied_bytes(const Server *server, gint64 revision) {
+  guint64 copied = 0, uncopied_before = 0;
+  gboolean follows_removed = FALSE;
+  for (guint r = 0; r < server->history->len; r++) {
+    const GArray *rows = server->history->pdata[r];
+    for (guint i = 0; i < rows->len; i++) {
+      const EtcdRow *row = &g_array_index(rows, EtcdRow, i);
+      if (!survives(server, row, server->compacted))
+        continue;
+      const gboolean is_removed = !survives(server, row, revision);
+      const guint64 size = is_removed || row->value == NULL ? 0 : g_bytes_get_size(row->value);
+      copied += is_removed ? uncopied_before : follows_removed ? size : 0;
+      uncopied_before = follows_removed ? 0 : size;
+      follows_removed = is_removed;
     }
-    server->peak_bytes = MAX(server->peak_bytes, bytes);
   }
+  return copied;
+}
+
+void server_compact(Server *server, gint64 revision) {
+  if (server->quota_bytes != 0)
+    server->peak_bytes =
+        MAX(server->peak_bytes, server_used_bytes(server) + copied_bytes(server, revision));
   server->compacted = MAX(server->compacted, revision);
 }
 

@@ -40,8 +40,8 @@ EtcdReply server_revoke(Server *server, gint64 lease);
 /* Revokes all leases that have expired by `now_us`. */
 void server_expire(Server *server, gint64 now_us);
 
-/* Compacts the history up to `revision`. As in etcd, the values that remain from the compacted
- * revisions exist twice for a moment. */
+/* Compacts the history up to `revision`. As in etcd, the values that were written directly before
+ * and after a removed one briefly exist twice. */
 void server_compact(Server *server, gint64 revision);
 /* Returns the size of all keys and of their history. As in etcd, the space that a compaction has
  * freed is counted only after the next write. */
