@@ -41,7 +41,7 @@ is "$(awk '/^(cp|git|8 KiB)/ && $NF >= 3 && $(NF - 1) >= 1' <<<"$output" | wc -l
   "everyday.py reports the requests and node steps per change"
 output=$(bench clients.py --rounds 1 --seconds 0.02)
 is $? 0 "clients.py runs: $(tail -n 1 <<<"$output")"
-is "$(awk '/^put of 1,024 B, .dev.fuse, / && $NF > 0 && $(NF - 1) > 0' <<<"$output" | wc -l)" 4 \
+is "$(awk '/^put of 1,024 B, [0-9]+ clients / && $NF > 0 && $(NF - 1) > 0' <<<"$output" | wc -l)" 4 \
   "clients.py reports how long both locks are held"
 passes "the benchmarks leave nothing mounted" bash -c "! grep -q '$work/quorumfs-' /proc/mounts"
 finish
