@@ -59,6 +59,7 @@ mount_tests = {
   'help': {'tier': 'full'},
   'hidden': {'tier': 'full'},
   'hung_disk': {'tier': 'system', 'alone': true},
+  'idioms': {'tier': 'full', 'soak': ['EXPECTED_FAILURES=1']},
   'incidents': {'tier': 'full'},
   'install': {'tier': 'full'},
   'journal': {'tier': 'full'},
