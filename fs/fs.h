@@ -45,6 +45,8 @@ typedef struct {
   /* Maximum number of files that the kernel may cache (fs/inode/eviction.h); 0 selects the
    * default. */
   guint cached_names;
+  /* How long a truncation is deferred and opens wait for a handle (fs/file/lease.h). */
+  guint overwrite_wait_ms;
   uid_t uid; /* Owner of the root directory, used if the root has to be created. */
   gid_t gid;
   /* NULL-terminated list of values for libfuse's -o option, such as "noexec". May be NULL. */

@@ -75,6 +75,10 @@ static const QfsOption table[] = {
     {"timeout", "DURATION", NUMBER, AT(engine.timeout_ms),
      .range = {QFS_UNIT_MILLISECONDS, 100, 600000},
      .help = "how long an operation waits for unavailable nodes, 100ms to 10m (default: 2s)"},
+    {"overwrite_wait", "DURATION", NUMBER, AT(overwrite_wait_ms),
+     .range = {QFS_UNIT_MILLISECONDS, 0, 600000}, .default_value = "200ms",
+     .help = "how long an overwrite with > may take and still be atomic; other opens of the file "
+             "wait for it"},
     {"log", "FILE", PATH, AT(log), .help = "append messages to FILE instead of the system log"},
     {"metrics", "PORT", ADDRESS, AT(metrics),
      .help = "serve Prometheus metrics at http://127.0.0.1:PORT/metrics; ADDRESS:PORT selects "

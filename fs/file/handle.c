@@ -1,7 +1,7 @@
 /* handle.c - manages open file handles. It covers their lifetime, the file version that each
  * reader keeps (pins), and the storing of creations and truncations that were deferred at open. */
+#include "fs/file/lease.h"
 #include "fs/file/page_cache.h"
-#include "fs/file/readers_and_truncation.h"
 #include "fs/multihost/programs.h"
 
 #include <fcntl.h>
@@ -13,10 +13,10 @@ QfsHandle *qfs_handle_new_locked(QfsFs *fs, QfsInode *inode, QfsHandleKind kind,
   handle->inode = qfs_inode_ref_locked(inode);
   handle->refs = 1;
   handle->kind = kind;
-  handle->opened_us = handle->active_us = g_get_monotonic_time();
+  handle->opened_us = g_get_monotonic_time();
   handle->flags = flags;
   handle->link.data = handle;
-  handle->replacing_link.data = handle;
+  handle->lease_link.data = handle;
   handle->closing_link.data = handle;
   g_queue_push_tail_link(&inode->handles, &handle->link);
   return handle;
@@ -39,7 +39,7 @@ void qfs_handle_announce_release(QfsFs *fs, guint64 fh) {
   QfsHandle *handle = (QfsHandle *)(gsize)fh;
   g_mutex_lock(&fs->lock);
   handle->closed = TRUE;
-  if (handle->publish_pending && !handle->failed && !handle->first_write) {
+  if (handle->writer == QFS_WRITER_PENDING) {
     handle->announced = TRUE;
     handle->inode->blocked++;
     handle->closing = ++fs->last_closing;
@@ -48,27 +48,21 @@ void qfs_handle_announce_release(QfsFs *fs, guint64 fh) {
   g_mutex_unlock(&fs->lock);
 }
 
-void qfs_handle_announce_write(QfsFs *fs, guint64 fh) {
-  QfsHandle *handle = (QfsHandle *)(gsize)fh;
-  g_mutex_lock(&fs->lock);
-  handle->writes++;
-  qfs_contention_note_activity_locked(handle);
-  g_mutex_unlock(&fs->lock);
-}
-
-void qfs_handle_announce_query(QfsFs *fs, fuse_ino_t ino, pid_t thread) {
-  g_mutex_lock(&fs->lock);
-  const QfsInode *inode = g_hash_table_lookup(fs->by_ino, (gpointer)(gsize)ino);
-  for (GList *l = inode != NULL ? inode->handles.head : NULL; l != NULL; l = l->next)
-    if (((QfsHandle *)l->data)->thread == thread)
-      ((QfsHandle *)l->data)->slept_us = 0;
-  g_mutex_unlock(&fs->lock);
-}
-
-void qfs_handle_set_publish_pending_locked(QfsFs *fs, QfsHandle *handle, gboolean publish_pending) {
-  if (publish_pending != handle->publish_pending)
-    g_atomic_int_add(&fs->pending_publications, publish_pending ? 1 : -1);
-  handle->publish_pending = publish_pending;
+void qfs_handle_set_writer_locked(QfsFs *fs, QfsHandle *handle, QfsWriterState state) {
+#define TO(name) (1u << QFS_WRITER_##name)
+  static const guint allowed[] = {
+      [QFS_WRITER_WRITING] = TO(PENDING), /* Only while the handle is being opened. */
+      [QFS_WRITER_PENDING] = TO(COMMITTING) | TO(TRUNCATED) | TO(WRITING) | TO(FAILED),
+      [QFS_WRITER_COMMITTING] = TO(WRITING) | TO(FAILED),
+      [QFS_WRITER_TRUNCATED] = TO(COMMITTING) | TO(WRITING),
+      [QFS_WRITER_FAILED] = TO(COMMITTING) | TO(TRUNCATED) | TO(WRITING),
+  };
+#undef TO
+  g_assert(allowed[handle->writer] & (1u << state));
+  if (state == QFS_WRITER_PENDING || handle->writer == QFS_WRITER_PENDING)
+    g_atomic_int_add(&fs->pending_publications, state == QFS_WRITER_PENDING ? 1 : -1);
+  handle->writer = state;
+  handle->expiry_failure = QFS_OK;
 }
 
 static void start_publication_unlock(QfsFs *fs, QfsInode *inode, QfsHandle *closing, QfsCall *call);
@@ -116,12 +110,13 @@ char *qfs_inode_abandoned_locked(QfsFs *fs, QfsInode *inode) {
  * which it releases. */
 static void finish_unlock(QfsFs *fs, QfsHandle *handle, GSList *pins) {
   QfsInode *inode = handle->inode;
-  pins = qfs_contention_closed_locked(fs, handle, pins);
+  qfs_lease_end_locked(fs, handle);
   qfs_program_end(fs, &handle->program);
   g_queue_unlink(&inode->handles, &handle->link);
   if (handle->announced)
     g_queue_unlink(&fs->closings, &handle->closing_link);
-  qfs_handle_set_publish_pending_locked(fs, handle, FALSE);
+  if (handle->writer == QFS_WRITER_PENDING)
+    qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_FAILED);
   char *orphan = qfs_inode_abandoned_locked(fs, inode);
   qfs_inode_trim_locked(inode);
   GSList *woken = qfs_inode_wake_locked(inode);
@@ -140,8 +135,7 @@ static void finish_unlock(QfsFs *fs, QfsHandle *handle, GSList *pins) {
 void qfs_handle_close(QfsFs *fs, QfsHandle *handle, gboolean aborted) {
   g_mutex_lock(&fs->lock);
   GSList *pins = qfs_handle_unpin_locked(handle, NULL);
-  gboolean publish = handle->announced || (handle->publish_pending && !aborted && !handle->failed &&
-                                           !handle->first_write);
+  gboolean publish = handle->announced || (handle->writer == QFS_WRITER_PENDING && !aborted);
   if (!publish) {
     finish_unlock(fs, handle, pins);
     return;
@@ -167,15 +161,15 @@ gboolean qfs_handle_pins_current_value_locked(const QfsHandle *handle) {
 
 /* Makes handles whose truncation is already stored write in place from now on, so that they do
  * not truncate the file a second time. */
-static void end_replacing_locked(QfsInode *inode) {
+static void end_replacing_locked(QfsFs *fs, QfsInode *inode) {
   for (GList *l = inode->handles.head; l != NULL; l = l->next) {
     QfsHandle *handle = l->data;
-    if (!handle->publish_pending && !handle->first_write)
-      handle->replacing = FALSE;
+    if (handle->writer == QFS_WRITER_TRUNCATED)
+      qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_WRITING);
   }
 }
 
-GSList *qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, gboolean continues, GSList *pins) {
+void qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, gboolean continues) {
   QfsRecord *record = inode->known == QFS_KNOWN_ALL ? inode->record : NULL;
   for (GList *l = inode->handles.head; l != NULL; l = l->next) {
     QfsHandle *handle = l->data;
@@ -190,10 +184,8 @@ GSList *qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, gboolean continu
       handle->pin = qfs_record_ref(record);
     }
   }
-  if (continues)
-    return pins;
-  end_replacing_locked(inode);
-  return qfs_contention_changed_in_place_locked(fs, inode, pins);
+  if (!continues)
+    end_replacing_locked(fs, inode);
 }
 
 gboolean qfs_call_pin_first_unlock(QfsCall *call, QfsRecord *record) {
@@ -227,18 +219,51 @@ void qfs_fs_drop_pins(QfsFs *fs, GSList *pins) {
 
 /* --- Storing deferred creations and truncations --- */
 
+static gboolean has_writer_in_state(const QfsInode *inode, QfsWriterState state) {
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next)
+    if (((const QfsHandle *)l->data)->writer == state)
+      return TRUE;
+  return FALSE;
+}
+
 gboolean qfs_inode_publish_pending_locked(const QfsInode *inode) {
+  return has_writer_in_state(inode, QFS_WRITER_PENDING);
+}
+
+gboolean qfs_inode_is_committing_locked(const QfsInode *inode) {
+  return has_writer_in_state(inode, QFS_WRITER_COMMITTING);
+}
+
+gboolean qfs_inode_publish_is_due_locked(const QfsInode *inode, pid_t thread) {
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
-    if (handle->publish_pending && !handle->failed)
+    if (handle->writer == QFS_WRITER_PENDING &&
+        (handle->closed || handle->lease == QFS_LEASE_NONE ||
+         qfs_handle_was_opened_by(handle, thread)))
       return TRUE;
   }
   return FALSE;
 }
 
 void qfs_inode_clear_publish_pending_locked(QfsFs *fs, QfsInode *inode) {
-  for (GList *l = inode->handles.head; l != NULL; l = l->next)
-    qfs_handle_set_publish_pending_locked(fs, l->data, FALSE);
+  for (GList *l = inode->handles.head; l != NULL; l = l->next) {
+    QfsHandle *handle = l->data;
+    if (handle->writer == QFS_WRITER_PENDING || handle->writer == QFS_WRITER_FAILED)
+      qfs_handle_set_writer_locked(fs, handle,
+                                   handle->truncates ? QFS_WRITER_TRUNCATED : QFS_WRITER_WRITING);
+  }
+}
+
+/* Cancels the truncations that could not be published when their leases expired, so that the old
+ * value is visible again. A new file has no old value, so its creation stays deferred. */
+static void cancel_expired_locked(QfsFs *fs, QfsInode *inode, QfsStatus status) {
+  for (GList *l = inode->handles.head; l != NULL && !inode->pending; l = l->next) {
+    QfsHandle *handle = l->data;
+    if (handle->writer != QFS_WRITER_PENDING || handle->lease != QFS_LEASE_NONE)
+      continue;
+    qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_FAILED);
+    handle->expiry_failure = status;
+  }
 }
 
 typedef struct {
@@ -297,6 +322,8 @@ static void publication_done(QfsRequest *request, gpointer user_data) {
     qfs_inode_end_pending_locked(fs, inode);
   } else if (pub->call != NULL) {
     pub->call->failure = status;
+  } else {
+    cancel_expired_locked(fs, inode, status);
   }
   const gboolean is_unreported = !newer && pub->call == NULL;
   publication_end_unlock(pub);
@@ -310,7 +337,7 @@ static void publication_done(QfsRequest *request, gpointer user_data) {
 static gboolean keeps_setid_locked(const QfsInode *inode) {
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
-    if (handle->publish_pending && !handle->keeps_setid)
+    if (handle->writer == QFS_WRITER_PENDING && !handle->keeps_setid)
       return FALSE;
   }
   return TRUE;
@@ -332,8 +359,9 @@ static void publication_submit_unlock(Publication *pub) {
   QfsInode *inode = pub->inode;
   /* There is nothing to store if the file was replaced by a rename, or if its deferred creation
    * or truncation was cancelled. */
-  if (inode->key == NULL || !qfs_inode_publish_pending_locked(inode)) {
+  if (inode->key == NULL)
     qfs_inode_clear_publish_pending_locked(fs, inode);
+  if (!qfs_inode_publish_pending_locked(inode)) {
     publication_end_unlock(pub);
     return;
   }
@@ -361,7 +389,7 @@ static void publication_submit_unlock(Publication *pub) {
 
 /* Starts storing the inode's deferred creation or truncation, and releases fs->lock. `closing`
  * is the handle whose close triggered this, and `call` is a request that must wait for the
- * result. Both are NULL if a timer triggered it. */
+ * result. Both are NULL if a lease has expired. */
 static void start_publication_unlock(QfsFs *fs, QfsInode *inode, QfsHandle *closing,
                                      QfsCall *call) {
   Publication *pub = g_slice_new0(Publication);
@@ -377,42 +405,8 @@ static void start_publication_unlock(QfsFs *fs, QfsInode *inode, QfsHandle *clos
   publication_submit_unlock(pub);
 }
 
-/* Returns TRUE if the file was created, is not stored yet, and has been inactive for
- * QFS_CREATION_US. */
-static gboolean stays_empty_locked(QfsInode *inode) {
-  const QfsHandle *handle = g_queue_peek_head(&inode->handles);
-  return inode->pending && inode->blocked == 0 && inode->mutations == 0 && handle != NULL &&
-         handle->active_us <= g_get_monotonic_time() - QFS_CREATION_US &&
-         qfs_inode_publish_pending_locked(inode);
-}
-
-static void creations_due(gpointer data) {
-  QfsFs *fs = data;
-  g_autoptr(GPtrArray) due = g_ptr_array_new();
-  g_mutex_lock(&fs->lock);
-  fs->creations_armed = FALSE;
-  if (!g_atomic_int_get(&fs->closing)) {
-    for (const GList *l = fs->pending.head; l != NULL; l = l->next)
-      if (stays_empty_locked(l->data))
-        g_ptr_array_add(due, qfs_inode_ref_locked(l->data));
-    qfs_creation_publish_later_locked(fs);
-  }
-  g_mutex_unlock(&fs->lock);
-  for (guint i = 0; i < due->len; i++) {
-    g_mutex_lock(&fs->lock);
-    if (stays_empty_locked(due->pdata[i]))
-      start_publication_unlock(fs, due->pdata[i], NULL, NULL);
-    else
-      g_mutex_unlock(&fs->lock);
-    qfs_inode_unref(fs, due->pdata[i]);
-  }
-}
-
-void qfs_creation_publish_later_locked(QfsFs *fs) {
-  if (fs->creations_armed || g_queue_is_empty(&fs->pending))
-    return;
-  fs->creations_armed = TRUE;
-  qfs_timer_add(fs->timer, g_get_monotonic_time() + QFS_CREATION_US / 4, creations_due, fs);
+void qfs_inode_publish_unlock(QfsFs *fs, QfsInode *inode) {
+  start_publication_unlock(fs, inode, NULL, NULL);
 }
 
 /* Starts the call, unless a file that was closed before the call arrived still has a deferred
@@ -457,13 +451,14 @@ gboolean qfs_call_publish_first_unlock(QfsCall *call, QfsInode *inode, QfsPublis
     qfs_call_reply_status(call, "deferred creation or truncation", call->failure);
     return TRUE;
   }
-  if (inode->blocked > 0) {
+  const gboolean publishes =
+      what == QFS_PUBLISH_ALL || (what == QFS_PUBLISH_CREATION && inode->pending);
+  if (inode->blocked > 0 || (publishes && qfs_inode_is_committing_locked(inode))) {
     qfs_call_park_locked(call, inode, 0);
     g_mutex_unlock(&call->fs->lock);
     return TRUE;
   }
-  if ((what == QFS_PUBLISH_ALL || (what == QFS_PUBLISH_CREATION && inode->pending)) &&
-      qfs_inode_publish_pending_locked(inode)) {
+  if (publishes && qfs_inode_publish_pending_locked(inode)) {
     start_publication_unlock(call->fs, inode, NULL, call);
     return TRUE;
   }

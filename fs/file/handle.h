@@ -1,20 +1,16 @@
 /* handle.h - open files: deferred creation and truncation, and the versions that readers pin.
  *
- * An open that creates or truncates a file can defer that change, so that other processes never
- * see the file empty before its first write. To "publish" the change is to store it in the
- * engine. readers_and_truncation.h describes how opens wait for each other.
+ * A write-only open that creates or truncates a file defers that change for the length of its
+ * lease (lease.h), so that the change and the first write become one put. To "publish" the change
+ * is to store it in the engine.
  *
  * Invariants
- *   H1. A handle that created its file, or opened it with O_TRUNC, has a deferred change
- *       (`publish_pending`) until that change is published. It is published by the handle's
- *       first WRITE, by another handle's WRITE (which then replaces the value, since the
- *       truncation came first), by an operation on the data (truncate, fallocate, fsync of this
- *       handle), or by RELEASE. A deferred creation is also published by any operation that
- *       needs the file to exist: a change of attributes or names, an O_RDWR open, or an fsync
- *       of the directory. Those operations leave a truncation deferred, so that a chmod never
- *       exposes an empty file. A newer version from another source (rpc), or a failed first
- *       WRITE, cancels the deferred change.
- *   H2. The next WRITE of a `replacing` handle replaces the whole value, and later WRITEs
+ *   H1. A deferred change is published by the first of these: a WRITE through any handle (in the
+ *       same put), RELEASE, fsync, any other change to the file or its attributes, an open by the
+ *       same thread, and the expiry of the lease. A deferred creation is also published by an
+ *       fsync of the directory. A newer value from another source (rpc, another host) supersedes
+ *       the change, and a failed first WRITE cancels it.
+ *   H2. The first WRITE of a truncating handle replaces the whole value, and later WRITEs
  *       modify it in place. If several handles replace a file concurrently, the first WRITE of
  *       each replaces the value, so the result comes from one of them. However, a handle never
  *       undoes an in-place change (append, write, truncate, fallocate) that was made after its
@@ -30,7 +26,7 @@
  *       replaced, the reader keeps the old value.
  *   H4. The kernel sends RELEASE after close(2) has returned. Any change that arrives after
  *       that RELEASE, to any file, waits until the closed handle's deferred change has been
- *       published.
+ *       published. So do unlocks on a multi-host store, and direct reads of the same file.
  *
  * Threading: fs->lock protects all fields that are not constant. Functions whose names end in
  * _locked or _unlock are called with it held.
@@ -51,11 +47,24 @@ typedef enum {
   QFS_HANDLE_CONTROL
 } QfsHandleKind;
 
+/* The progress of a handle's creation or truncation. handle.c has the table of transitions. */
+typedef enum {
+  QFS_WRITER_WRITING,    /* Nothing is deferred, and any WRITE modifies the value in place. */
+  QFS_WRITER_PENDING,    /* The creation or truncation is deferred. */
+  QFS_WRITER_COMMITTING, /* The WRITE that replaces the value is in progress. */
+  QFS_WRITER_TRUNCATED,  /* The truncation was published before the handle's first WRITE. */
+  QFS_WRITER_FAILED,     /* The old value remains, and the next WRITE replaces it. */
+} QfsWriterState;
+
+/* The kinds of lease (lease.h). QFS_LEASE_CREATE is the write lease of a handle that creates its
+ * file without O_TRUNC. */
+typedef enum { QFS_LEASE_NONE, QFS_LEASE_READ, QFS_LEASE_CREATE, QFS_LEASE_WRITE } QfsLease;
+
 struct QfsHandle {
   QfsInode *inode;    /* The open file's inode, to which the handle holds a reference. */
   QfsHandleKind kind; /* The access mode; constant. */
   int flags;          /* The flags passed to open(2); constant. */
-  pid_t thread;       /* The thread that opened the handle or last wrote to it, or 0 if unknown. */
+  pid_t thread;       /* The thread that opened the handle, or 0 if unknown. */
   gboolean cached;    /* TRUE if reads and writes go through the page cache; constant. */
   gboolean truncates; /* TRUE for a write-only handle opened with O_TRUNC; constant. */
   /* TRUE from an open with O_RDWR and O_TRUNC until the handle's first use. During that time the
@@ -69,27 +78,17 @@ struct QfsHandle {
   guint refs;              /* Number of references from the kernel and from calls. */
   GList link;              /* Link in inode->handles until the handle is closed. */
 
-  gboolean
-      /* TRUE while the handle's creation or truncation of the file is deferred and not stored
-       * yet. */
-      publish_pending;
+  QfsWriterState writer; /* Changed only by qfs_handle_set_writer_locked. */
+  /* The error of a truncation that failed when the lease expired. fsync reports it for as long as
+   * the state is QFS_WRITER_FAILED. */
+  QfsStatus expiry_failure;
   /* Wall-clock time of the open with O_TRUNC, or 0. It is reported as the file's mtime until
    * something is written. */
   gint64 emptied_ns;
   /* TRUE if root opened the file, so that truncation preserves the set-id bits. */
   gboolean keeps_setid;
-  gboolean replacing;   /* TRUE if the next WRITE replaces the whole value. */
-  gboolean first_write; /* TRUE while the WRITE that replaces the value is in progress. */
-  /* Timestamp of the file's newest version when this handle submitted the WRITE that replaces
-   * the whole value, or 0 if there was no version. */
-  guint64 base;
-  /* Timestamp of the version that this handle produced by replacing the whole value, or 0 if it
-   * has not done so yet. */
-  guint64 replace_timestamp;
-  /* TRUE if the handle's last attempt to replace the whole value failed, so that the old value
-   * remains. */
-  gboolean failed;
-  gboolean closed; /* TRUE once the handle's RELEASE has been read from the kernel. */
+  gboolean has_replaced; /* TRUE once a WRITE of this handle has replaced the whole value. */
+  gboolean closed;       /* TRUE once the handle's RELEASE has been read from the kernel. */
   /* TRUE if the handle's RELEASE has blocked the inode until the deferred creation or truncation
    * is stored. */
   gboolean announced;
@@ -102,24 +101,9 @@ struct QfsHandle {
   guint64 program;
   gint64 opened_us; /* Monotonic time of the open; constant. */
 
-  /* State that decides whether other opens wait for this handle (readers_and_truncation.h). */
-  /* TRUE if the handle is considered long-lived, so that opens no longer wait for it. */
-  gboolean long_lived;
-  gboolean paused; /* TRUE if opens do not wait for this handle until it becomes active again. */
-  guint64 writes;  /* Number of WRITE requests received for this handle. */
-  /* Monotonic time of the handle's open, or of its latest WRITE or READ. Reads of a version that
-   * the handle has pinned do not count. */
-  gint64 active_us;
-  /* Time at which the handle's thread was first seen asleep after active_us, or 0. */
-  gint64 slept_us;
-  /* CPU time of the handle's thread when it was first sampled after active_us, or 0. */
-  guint64 ran_ns;
-  /* The complete version that this handle's first WRITE replaced, or NULL if none is known. New
-   * readers get this version while the handle is still writing. Its chunks are protected from
-   * garbage collection. */
-  QfsRecord *replaced_version;
-  gint64 replaced_us;   /* Monotonic time at which this handle's WRITE replaced the whole value. */
-  GList replacing_link; /* Link in fs->replacing_handles. */
+  QfsLease lease;
+  gint64 lease_until_us; /* Monotonic deadline of the lease. */
+  GList lease_link;      /* Link in fs->leases while the handle has a lease. */
 
   /* For an O_TRUNC writer: the inode's count of page cache fills at the time of the open
    * (page_cache.h). */
@@ -146,6 +130,11 @@ static inline QfsHandle *qfs_handle_of(const struct fuse_file_info *fi) {
   return (QfsHandle *)(gsize)fi->fh;
 }
 
+/* Returns TRUE if `thread` is known to have opened the handle. */
+static inline gboolean qfs_handle_was_opened_by(const QfsHandle *handle, pid_t thread) {
+  return thread != 0 && handle->thread == thread;
+}
+
 /* Creates a handle and adds it to inode->handles. qfs_handle_close releases the initial
  * reference. */
 QfsHandle *qfs_handle_new_locked(QfsFs *fs, QfsInode *inode, QfsHandleKind kind, int flags);
@@ -160,19 +149,21 @@ void qfs_handle_close(QfsFs *fs, QfsHandle *handle, gboolean aborted);
  * deferred creation or truncation, later requests wait until it is stored. The session calls
  * this before it reads the next request. */
 void qfs_handle_announce_release(QfsFs *fs, guint64 fh);
-/* Records that a WRITE for handle `fh` has been read from the kernel. */
-void qfs_handle_announce_write(QfsFs *fs, guint64 fh);
-/* Records that a GETATTR or GETXATTR from `thread` for the file `ino` has been read from the
- * kernel, so that the thread's handles on that file are not mistaken for idle ones. */
-void qfs_handle_announce_query(QfsFs *fs, fuse_ino_t ino, pid_t thread);
 
-/* Sets whether the handle has a deferred creation or truncation, and updates the mount's count
- * of such handles. */
-void qfs_handle_set_publish_pending_locked(QfsFs *fs, QfsHandle *handle, gboolean publish_pending);
-/* Returns TRUE if a handle of the inode has a deferred creation or truncation that has not
- * failed. */
+/* Moves the handle to `state`. Aborts if the table of transitions does not allow that. */
+void qfs_handle_set_writer_locked(QfsFs *fs, QfsHandle *handle, QfsWriterState state);
+/* Returns TRUE if a handle of the inode has a deferred creation or truncation. */
 gboolean qfs_inode_publish_pending_locked(const QfsInode *inode);
-/* Clears the deferred creation or truncation of every handle of the inode. */
+/* Returns TRUE if a WRITE that replaces the inode's value is in progress. */
+gboolean qfs_inode_is_committing_locked(const QfsInode *inode);
+/* Returns TRUE if the inode has a deferred change that must be published before `thread` looks at
+ * the file, because that thread made the change or its handle is closed or has no lease. Pass 0
+ * to disregard the thread. */
+gboolean qfs_inode_publish_is_due_locked(const QfsInode *inode, pid_t thread);
+/* Starts publishing the deferred change of an inode that is not blocked, and releases fs->lock.
+ * A failure is logged and cancels a truncation. The inode's parked calls run afterwards. */
+void qfs_inode_publish_unlock(QfsFs *fs, QfsInode *inode);
+/* Records that the deferred changes of all handles of the inode were published or superseded. */
 void qfs_inode_clear_publish_pending_locked(QfsFs *fs, QfsInode *inode);
 
 /* Ends the handle's pin, which kept one version of the file readable, and adds that version to
@@ -184,10 +175,8 @@ gboolean qfs_handle_pins_current_value_locked(const QfsHandle *handle);
 /* Called after an in-place change. Makes the change visible to the readers that are pinned to the
  * file's current value. Readers that are pinned to a replaced value are not affected. `continues`
  * is TRUE if the change is a further write by a handle that has replaced the whole value and is
- * still writing the new one. If it is FALSE, new readers are no longer given the previous value,
- * even if the new one is only partly written. Returns `pins` with the released versions added; pass
- * the list to qfs_fs_drop_pins after releasing fs->lock. */
-GSList *qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, gboolean continues, GSList *pins);
+ * still writing the new one. */
+void qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, gboolean continues);
 /* Pins `record` (which may be NULL) for the call, so that its chunks are not garbage-collected,
  * and releases the call's previous pin. Returns FALSE, with fs->lock still held, if the engine's
  * pins need no update. Otherwise releases the lock, updates the engine's pins, runs the call
@@ -209,9 +198,6 @@ void qfs_handle_remove_orphan(QfsFs *fs, char *key);
 /* Adds flags and attributes to the request `write` so that it creates the file of `inode`, which
  * so far exists only in memory. */
 void qfs_creation_describe_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *write);
-/* Starts a timer that stores newly created files as empty files if they receive no write for
- * QFS_CREATION_US. Lock files are a typical case. */
-void qfs_creation_publish_later_locked(QfsFs *fs);
 
 /* Starts an operation that changes or syncs something. The call first waits until the deferred
  * creations and truncations of all previously closed handles have been stored, and then `start`

@@ -1,6 +1,6 @@
 fs_sources += files(
   'handle.c',
+  'lease.c',
   'page_cache.c',
   'patches.c',
-  'readers_and_truncation.c',
 )

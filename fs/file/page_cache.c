@@ -16,8 +16,7 @@ void qfs_pages_truncating_open_locked(QfsHandle *handle) {
 }
 
 void qfs_pages_write_begins_locked(QfsHandle *handle) {
-  if (handle->truncates && handle->replacing)
-    handle->inode->clean_fills = MAX(handle->inode->clean_fills, handle->fills_at_open);
+  handle->inode->clean_fills = MAX(handle->inode->clean_fills, handle->fills_at_open);
 }
 
 typedef struct {

@@ -14,10 +14,9 @@
  *   locked, so waiting for a drop would deadlock.
  * - A failed WRITE without a lock owner. The daemon drops the affected pages after the reply.
  *   Otherwise the kernel would treat them as stored and show data that the store does not have.
- * - An open with O_TRUNC and O_WRONLY. The kernel's size stays 0 until that handle's first write
- *   or its close. The kernel sets the size to 0 and empties the cache; if it then received a
- *   larger size followed by a smaller one, it would show parts of both versions. A stat(2) by
- *   another process gets the previous size, in a reply that the kernel does not cache.
+ * - An open with O_TRUNC and O_WRONLY. The kernel sets the size to 0 and empties the cache. The
+ *   daemon also reports size 0 while the truncation is deferred; if the kernel received a larger
+ *   size followed by a smaller one, it would show parts of both versions.
  * - A SETATTR that shrinks the file, or an open with O_TRUNC and O_RDWR. Page fills either get
  *   the old version or wait (P3). The reply sets the size and truncates the pages.
  * - A SETATTR that extends the file, or fallocate. No action is needed, because zeros are the

@@ -52,23 +52,9 @@ typedef struct QfsRenameRaces QfsRenameRaces;
  * invalidates these caches explicitly. A multi-host store uses the shorter timeouts of
  * fs/multihost/validity.h. */
 #define QFS_CACHE_SECONDS 3600.0
-/* How long an open waits for conflicting readers or O_TRUNC writers before it checks whether
- * they are idle (fs/file/readers_and_truncation.h). */
-#define QFS_OPEN_WAIT_US 20000
-/* Maximum time that an open waits for conflicting readers or O_TRUNC writers. */
-#define QFS_OPEN_WAIT_MAX_US G_USEC_PER_SEC
-/* A reader, or the creator of a file that is still empty, must be inactive for this long before
- * a waiting open may treat it as idle. */
-#define QFS_ACTIVE_US 100000
-/* How long the version that an O_TRUNC writer replaced is kept for new readers while the writer
- * is still open. */
-#define QFS_REPLACED_VERSION_US (10 * G_USEC_PER_SEC)
 /* A reader that bypasses the page cache keeps seeing the same version of a file as long as it
  * pauses for less than this time between reads. */
 #define QFS_PIN_US G_USEC_PER_SEC
-/* How long a newly created file may stay open without a write before it is stored as an empty
- * file. */
-#define QFS_CREATION_US G_USEC_PER_SEC
 /* After readers and O_TRUNC writers have conflicted on a file, new readers bypass the page cache
  * for this long, and each reads one fixed version. */
 #define QFS_CONTENDED_US G_USEC_PER_SEC
@@ -127,8 +113,6 @@ struct QfsFs {
   GQueue closings;
   /* Under lock: sequence number of the handle that was added to `closings` last. */
   guint64 last_closing;
-  /* Under lock: TRUE while a timer is set to store new files that have stayed empty. */
-  gboolean creations_armed;
   /* Under lock: the directories whose times are not stored yet. The queue holds a reference to
    * each. */
   GQueue dirty_dirs;
@@ -149,13 +133,11 @@ struct QfsFs {
   /* Whether atime is maintained for files and for directories; constant. */
   gboolean atime_files, atime_dirs;
   GQueue dir_handles; /* Under lock: the handles of all open directories. */
-  /* Under lock: the O_TRUNC handles that keep their file's previous version available to
-   * readers, oldest first (fs/file/readers_and_truncation.h). */
-  GQueue replacing_handles;
-  /* Under lock: TRUE while a timer is set to release the previous file versions that the handles
-   * in `replacing_handles` keep for readers. */
-  gboolean replacing_timer_armed;
-  QfsInode *root; /* Inode of the root directory. The pointer is constant. */
+  /* Under lock: the handles that have a lease, earliest deadline first (fs/file/lease.h). */
+  GQueue leases;
+  gboolean leases_armed;    /* Under lock: TRUE while a timer is set to expire leases. */
+  gint64 overwrite_wait_us; /* Length of a lease; constant. */
+  QfsInode *root;           /* Inode of the root directory. The pointer is constant. */
 
   /* TRUE for a multi-host store, which other hosts also change; constant. The rest of this group
    * of fields is used only for such a store. */
@@ -277,9 +259,6 @@ gint64 qfs_session_request(guint *out_opcode);
 /* Returns the time at which the system call behind the current FUSE request began
  * (fs/multihost/path_walk.h). Returns 0 unless the store is a multi-host store. */
 gint64 qfs_session_since_us(void);
-/* Returns TRUE if the daemon has read every request that the kernel sent before `until_us`,
- * which must not be in the future. */
-gboolean qfs_session_has_read(QfsSession *session, gint64 until_us);
 /* Lets another thread start listening for requests immediately. A session thread calls this when
  * it has sent its reply but still has work to do. */
 void qfs_session_hand_over(void);

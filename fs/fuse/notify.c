@@ -175,16 +175,6 @@ void qfs_notify_invalidate_attr_now(QfsNotify *notify, fuse_ino_t ino) {
     fuse_lowlevel_notify_inval_inode(notify->fs->se, ino, -1, 0);
 }
 
-/* Since Linux 5.16, storing zero bytes beyond the end of a file invalidates only its cached size
- * and times. Older kernels would extend the file instead, so for them all attributes are
- * invalidated. */
-void qfs_notify_invalidate_size_now(QfsNotify *notify, fuse_ino_t ino) {
-  if (notify->fs->protocol_minor < 35 || g_atomic_int_get(&notify->quiet) ||
-      fuse_lowlevel_notify_store(notify->fs->se, ino, (off_t)QFS_VALUE_MAX + 1,
-                                 &FUSE_BUFVEC_INIT(0), 0) != 0)
-    qfs_notify_invalidate_attr_now(notify, ino);
-}
-
 void qfs_notify_store(QfsNotify *notify, fuse_ino_t ino, guint64 offset, guint8 byte) {
   struct fuse_bufvec bytes = FUSE_BUFVEC_INIT(1);
   bytes.buf[0].mem = &byte;

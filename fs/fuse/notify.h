@@ -46,9 +46,6 @@ void qfs_notify_attr(QfsNotify *notify, fuse_ino_t ino);
  * that is in transit still reaches its caller, but the kernel does not cache it. This function
  * does not wait for any request or file lock. */
 void qfs_notify_invalidate_attr_now(QfsNotify *notify, fuse_ino_t ino);
-/* Like qfs_notify_invalidate_attr_now, but invalidates only the size and the times. If the
- * kernel supports that, the attributes used for permission checks stay cached. */
-void qfs_notify_invalidate_size_now(QfsNotify *notify, fuse_ino_t ino);
 /* Stores one byte in the kernel's page cache, which extends the kernel's file size to include
  * that byte. This function waits for the page's lock, so it may be called only on the `pages`
  * thread. */

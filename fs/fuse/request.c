@@ -1,8 +1,8 @@
 /* request.c - the lifetime of a FUSE request: interruption, replies, submission to the engine,
  * and parking (waiting on an inode without occupying a thread). */
 #include "fs/file/handle.h"
+#include "fs/file/lease.h"
 #include "fs/file/page_cache.h"
-#include "fs/file/readers_and_truncation.h"
 #include "fs/multihost/programs.h"
 #include "fs/multihost/validity.h"
 
@@ -49,14 +49,15 @@ static gboolean caller_is_terminating(const QfsCall *call) {
   return (pending & ~quiet & ~handled) != 0;
 }
 
-char qfs_thread_state(pid_t thread, guint64 *out_ran_ns) {
+/* Returns the thread's state letter from /proc (R means running or runnable), or 0 if the thread
+ * is unknown. *out_ran_ns receives the CPU time that the thread has used, or 0 if that is unknown. */
+static char thread_state(pid_t thread, guint64 *out_ran_ns) {
   g_autofree char *path = g_strdup_printf("/proc/%d/stat", (int)thread);
   g_autofree char *times_path = g_strdup_printf("/proc/%d/schedstat", (int)thread);
   g_autofree char *stat = NULL, *times = NULL;
-  if (out_ran_ns != NULL)
-    *out_ran_ns = thread != 0 && g_file_get_contents(times_path, &times, NULL, NULL)
-                      ? g_ascii_strtoull(times, NULL, 10)
-                      : 0;
+  *out_ran_ns = thread != 0 && g_file_get_contents(times_path, &times, NULL, NULL)
+                    ? g_ascii_strtoull(times, NULL, 10)
+                    : 0;
   if (thread == 0 || !g_file_get_contents(path, &stat, NULL, NULL))
     return 0;
   const char *name_end = strrchr(stat, ')');
@@ -65,7 +66,7 @@ char qfs_thread_state(pid_t thread, guint64 *out_ran_ns) {
 
 gboolean qfs_thread_has_resumed(pid_t thread, guint64 *ran_ns) {
   guint64 now_ns;
-  if (qfs_thread_state(thread, &now_ns) != 'R')
+  if (thread_state(thread, &now_ns) != 'R')
     return TRUE;
   if (*ran_ns == 0)
     *ran_ns = MAX(now_ns, 1);
@@ -280,7 +281,7 @@ void qfs_call_end(QfsCall *call) {
     GSList *woken = qfs_call_release_hold_locked(call);
     if (call->shrinks)
       woken = g_slist_concat(woken, qfs_pages_shrink_ends_locked(call));
-    woken = g_slist_concat(woken, qfs_contention_leave_queue_locked(call));
+    woken = g_slist_concat(woken, qfs_lease_call_ended_locked(call));
     if (call->handle != NULL)
       qfs_handle_unref_locked(fs, call->handle);
     qfs_inode_unref_locked(fs, call->inode);
@@ -478,12 +479,13 @@ GSList *qfs_call_release_hold_locked(QfsCall *call) {
   return woken;
 }
 
-gboolean qfs_calls_pending_for_thread(QfsFs *fs, pid_t thread) {
+gboolean qfs_calls_serve_handle_locked(QfsFs *fs, const QfsHandle *handle, gint64 until_us) {
   gboolean found = FALSE;
   g_mutex_lock(&fs->calls_lock);
-  for (const GList *l = fs->calls.head; l != NULL && !found; l = l->next)
-    found = ((const QfsCall *)l->data)->thread == thread &&
-            g_atomic_int_get(&((QfsCall *)l->data)->answered) == 0;
+  for (const GList *l = fs->calls.head; l != NULL && !found; l = l->next) {
+    const QfsCall *call = l->data;
+    found = call->handle == handle && !call->sets_lock && call->arrived_us <= until_us;
+  }
   g_mutex_unlock(&fs->calls_lock);
   return found;
 }

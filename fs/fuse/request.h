@@ -60,9 +60,8 @@ struct QfsCall {
   /* The following fields describe a call that is waiting on an inode. fs->lock protects them. */
   QfsInode *parked_on;
   GList park_link;
-  gboolean timed;   /* TRUE once a timer has been set to limit the wait. */
-  gboolean waited;  /* TRUE once the wait has timed out; the call must not wait again. */
-  gint64 queued_us; /* Time at which the call joined inode->openers. */
+  gboolean timed;  /* TRUE once a timer has been set to limit the wait. */
+  gboolean waited; /* TRUE once the wait has timed out; the call must not wait again. */
   /* TRUE while qfs_call_hold_unlock keeps `inode` and `target` blocked for this call. */
   gboolean holding;
   /* The error, if storing a deferred creation or truncation failed on behalf of this call. */
@@ -101,7 +100,6 @@ struct QfsCall {
    * extended attributes. */
   gboolean blocks;
   gboolean drops_setid; /* For SETATTR: clear the file's set-user-ID and set-group-ID bits. */
-  gboolean has_handle;  /* For GETATTR: the request names an open file, as it does for lseek(2). */
   gboolean shrinks; /* For SETATTR and OPEN: the call shrinks the file (fs/file/page_cache.h). */
   GBytes *data;
   /* Private data of READDIR or of an operation on a snapshot. It is freed with no lock held. */
@@ -131,10 +129,6 @@ struct QfsCall {
   gboolean from_pages;
 };
 
-/* Returns the thread's state letter from /proc (R means running or runnable), or 0 if the thread
- * has exited or is unknown. Unless out_ran_ns is NULL, it receives the CPU time that the thread
- * has used, or 0 if that is unknown. */
-char qfs_thread_state(pid_t thread, guint64 *out_ran_ns);
 /* Returns TRUE if `thread` has run since it received a reply, which shows that the kernel has
  * finished processing that reply. A thread that is still waiting for a CPU has not run. Call
  * this repeatedly, with *ran_ns set to 0 before the first call. Callers stop waiting after
@@ -199,8 +193,9 @@ gboolean qfs_call_hold_unlock(QfsCall *call, QfsInode *inode, QfsInode *target);
  * Returns the calls that were woken; pass them to qfs_calls_run after releasing fs->lock. */
 GSList *qfs_call_release_hold_locked(QfsCall *call);
 
-/* Returns TRUE if `thread` is waiting for a reply from this mount. */
-gboolean qfs_calls_pending_for_thread(QfsFs *fs, pid_t thread);
+/* Returns TRUE if a call on `handle` that arrived by the monotonic time `until_us` has not ended.
+ * A request for a file lock does not count, because it waits for another process. */
+gboolean qfs_calls_serve_handle_locked(QfsFs *fs, const QfsHandle *handle, gint64 until_us);
 
 /* Replies ENOTCONN to every outstanding call. This is part of the unmount. */
 void qfs_calls_abort_all(QfsFs *fs);

@@ -128,11 +128,8 @@ struct QfsSession {
   gint64 last_us;
   /* Deadline for serving requests after a stop, or 0. Only the listener uses this field. */
   gint64 stop_by_us;
-  gint stopping;        /* Atomic: set by qfs_session_stop. */
-  gint announced;       /* Atomic: set once the `ready` callback has been invoked. */
-  gint listener_asleep; /* Atomic: set while the listener sleeps in poll(2). */
-  /* Atomic: the last time at which a read of /dev/fuse found no request waiting. */
-  gint64 drained_us;
+  gint stopping;  /* Atomic: set by qfs_session_stop. */
+  gint announced; /* Atomic: set once the `ready` callback has been invoked. */
 };
 
 static __thread Worker *current_worker;
@@ -201,14 +198,6 @@ static void release_nodes(Worker *worker) {
   qfs_engine_release(worker->session->fs->engine);
 }
 
-gboolean qfs_session_has_read(QfsSession *session, gint64 until_us) {
-  struct pollfd device = {.fd = fuse_session_fd(session->fs->se), .events = POLLIN};
-  /* poll(2) does not report a request that the listener thread is currently reading. An empty
-   * /dev/fuse therefore proves that all requests were read only while that thread sleeps. */
-  return __atomic_load_n(&session->drained_us, __ATOMIC_SEQ_CST) > until_us ||
-         (poll(&device, 1, 0) == 0 && g_atomic_int_get(&session->listener_asleep));
-}
-
 void qfs_session_hand_over(void) {
   QfsSession *session = current_worker != NULL ? current_worker->session : NULL;
   if (session == NULL)
@@ -248,14 +237,6 @@ static void announce(QfsFs *fs, const struct fuse_in_header *header) {
   qfs_control_count_request(fs->control, header->opcode);
   if (qfs_is_history_ino(header->nodeid))
     return;
-  if (header->opcode == FUSE_WRITE &&
-      header->len >= sizeof *header + sizeof(struct fuse_write_in)) {
-    const struct fuse_write_in *write = (const void *)(header + 1);
-    qfs_handle_announce_write(fs, write->fh);
-  }
-  /* A write(2) may begin with one of these requests, so they show that the thread is not idle. */
-  if (header->opcode == FUSE_GETXATTR || header->opcode == FUSE_GETATTR)
-    qfs_handle_announce_query(fs, header->nodeid, (pid_t)header->pid);
   if (header->opcode != FUSE_RELEASE ||
       header->len < sizeof *header + sizeof(struct fuse_release_in))
     return;
@@ -280,9 +261,7 @@ static void wait_for_request(QfsSession *session) {
   struct pollfd fds[2] = {{.fd = fuse_session_fd(session->fs->se), .events = POLLIN},
                           {.fd = session->stop_fd, .events = POLLIN}};
   gboolean stopping = g_atomic_int_get(&session->stopping);
-  g_atomic_int_set(&session->listener_asleep, 1);
   poll(fds, stopping ? 1 : 2, stopping ? 5 : -1);
-  g_atomic_int_set(&session->listener_asleep, 0);
 }
 
 /* Returns TRUE if the listener should spin: requests are arriving, and no
@@ -301,14 +280,12 @@ static int listen_once(Worker *worker, gboolean *out_waited) {
   for (;;) {
     if (g_atomic_int_get(&session->stopping) && may_end(session))
       return 0;
-    const gint64 began_us = g_get_monotonic_time();
     int res = fuse_session_receive_buf(session->fs->se, &worker->buf);
     if (res == -EINTR)
       continue;
     if (res != -EAGAIN) /* A result of 0 means that the filesystem was unmounted. */
       return res;
     *out_waited = TRUE;
-    __atomic_store_n(&session->drained_us, began_us, __ATOMIC_SEQ_CST);
     if (worker->batched_us != 0)
       return -EAGAIN;
     gint64 now = g_get_monotonic_time();

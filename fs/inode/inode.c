@@ -680,7 +680,7 @@ gint64 qfs_inode_emptied_ns_locked(const QfsInode *inode) {
   gint64 emptied_ns = 0;
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
-    if (handle->truncates && handle->publish_pending && !handle->failed)
+    if (handle->writer == QFS_WRITER_PENDING || handle->writer == QFS_WRITER_COMMITTING)
       emptied_ns = MAX(emptied_ns, handle->emptied_ns);
   }
   return emptied_ns;
@@ -690,7 +690,7 @@ gboolean qfs_inode_is_truncated_locked(const QfsInode *inode) {
   return qfs_inode_emptied_ns_locked(inode) != 0;
 }
 
-void qfs_inode_set_version(const QfsAttr *attr, struct stat *st) {
+static void set_version(const QfsAttr *attr, struct stat *st) {
   const guint64 stored = S_ISREG(st->st_mode) ? qfs_attr_stored(attr) : attr->size;
   st->st_size = (off_t)attr->size;
   /* Round up, because tar treats a file with zero blocks as one large hole. */
@@ -719,7 +719,7 @@ gboolean qfs_inode_attr_locked(QfsFs *fs, QfsInode *inode, struct stat *st) {
   st->st_uid = attr->uid;
   st->st_gid = attr->gid;
   st->st_rdev = S_ISREG(inode->mode) ? 0 : attr->rdev;
-  qfs_inode_set_version(attr, st);
+  set_version(attr, st);
   const gint64 emptied_ns = qfs_inode_emptied_ns_locked(inode);
   if (inode->mode == S_IFDIR || emptied_ns != 0)
     st->st_size = st->st_blocks = 0;
@@ -742,7 +742,8 @@ gboolean qfs_inode_may_keep_attr(const QfsInode *inode) {
     const QfsHandle *handle = l->data;
     /* The kernel resets the size after the reply to an OPEN with O_TRUNC, possibly after another
      * process has written, so attributes cached now could be wrong. */
-    if (handle->publish_pending || handle->truncates || handle->is_opening || handle->pinned)
+    if (handle->writer == QFS_WRITER_PENDING || handle->truncates || handle->is_opening ||
+        handle->pinned)
       return FALSE;
   }
   return TRUE;

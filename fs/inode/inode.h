@@ -20,7 +20,7 @@
  *       number of its directory.
  *   I4. While `blocked` is positive, an exclusive operation is in progress, such as a change of
  *       the inode's name or the storing of a deferred truncation. Calls that look up or change
- *       the inode are parked until it finishes. READ never waits for it.
+ *       the inode are parked until it finishes. A page fill never waits for it.
  *   I5. A file that was created but is not stored yet is `pending`. It has no record, it has a
  *       handle that is responsible for storing it, and it holds a reference to its directory in
  *       `parent`.
@@ -152,8 +152,8 @@ struct QfsInode {
    * store, the kernel is also not allowed to cache the attributes of the file or directory until
    * then. */
   gint64 contended_until_us;
-  /* The open calls that are waiting for conflicting handles or for each other, in order of
-   * arrival (fs/file/readers_and_truncation.h). */
+  /* The open calls that are waiting for leases or for each other, in order of
+   * arrival (fs/file/lease.h). */
   GQueue openers;
 
   guint64 fills; /* Number of READs and WRITEs that may have put pages into the page cache. */
@@ -294,9 +294,6 @@ gboolean qfs_inode_is_truncated_locked(const QfsInode *inode);
 /* Returns the wall-clock time of the newest deferred truncation of the file, or 0 if there is
  * none. */
 gint64 qfs_inode_emptied_ns_locked(const QfsInode *inode);
-/* Copies a version's size, block count, mtime and ctime into `st`. st->st_mode must already be
- * set. */
-void qfs_inode_set_version(const QfsAttr *attr, struct stat *st);
 /* Fills *out_stat from the inode's state in memory. Returns FALSE if no attributes are known. */
 gboolean qfs_inode_attr_locked(QfsFs *fs, QfsInode *inode, struct stat *out_stat);
 /* Returns TRUE if no activity on this host forbids the kernel to cache the inode's attributes.

@@ -1,7 +1,7 @@
 /* unlinked.c - preserves the last version of detached inodes (inodes that have lost their name),
  * and redirects their writers to the file that now has the name. */
 #include "fs/inode/unlinked.h"
-#include "fs/file/readers_and_truncation.h"
+#include "fs/file/lease.h"
 #include "fs/inode/access.h"
 #include "fs/inode/links.h"
 #include "fs/inode/path.h"
@@ -135,12 +135,12 @@ gboolean qfs_detached_change_locked(QfsInode *inode, guint mask, const QfsAttr *
 }
 
 /* Moves a handle from an inode that has lost its name to `inode`. Returns FALSE if the handle
- * has been closed meanwhile. */
-static gboolean move_handle_locked(QfsFs *fs, QfsHandle *handle, QfsInode *inode, GSList **pins) {
+ * has been closed meanwhile. *woken receives the calls that may have waited for its lease. */
+static gboolean move_handle_locked(QfsFs *fs, QfsHandle *handle, QfsInode *inode, GSList **woken) {
   QfsInode *detached = handle->inode;
   if (handle->announced || g_queue_link_index(&detached->handles, &handle->link) < 0)
     return FALSE;
-  *pins = qfs_contention_mark_long_lived_locked(fs, handle, NULL);
+  *woken = qfs_inode_wake_locked(detached);
   g_queue_unlink(&detached->handles, &handle->link);
   handle->inode = qfs_inode_ref_locked(inode);
   handle->fills_at_open = 0;
@@ -167,13 +167,13 @@ static void name_found(QfsCall *call, QfsRequest *request) {
                           request->status == QFS_NOT_FOUND ? QFS_STALE : request->status);
     return;
   }
-  GSList *pins = NULL, *woken = NULL;
+  GSList *woken = NULL;
   g_mutex_lock(&fs->lock);
   QfsInode *inode = qfs_names_inode_locked(fs, request, call->generation, TRUE);
   gboolean ok = S_ISREG(inode->mode) && may_follow_locked(call, request->record) &&
-                (call->handle == NULL || move_handle_locked(fs, call->handle, inode, &pins));
+                (call->handle == NULL || move_handle_locked(fs, call->handle, inode, &woken));
   if (ok) {
-    woken = qfs_contention_leave_queue_locked(call);
+    woken = g_slist_concat(woken, qfs_lease_leave_queue_locked(call));
     call->follows = call->handle == NULL;
     qfs_inode_unref_locked(fs, call->inode);
     call->inode = inode;
@@ -181,7 +181,6 @@ static void name_found(QfsCall *call, QfsRequest *request) {
     qfs_inode_unref_locked(fs, inode);
   }
   g_mutex_unlock(&fs->lock);
-  qfs_fs_drop_pins(fs, pins);
   qfs_calls_run(woken);
   if (ok)
     qfs_call_run(call);

@@ -11,8 +11,8 @@
 #include "fs/multihost/validity.h"
 
 /* When another host replaces a file, this host briefly waits for processes that are reading it
- * from the page cache. This is the longest wait for a reader whose thread is still runnable,
- * counted from the reader's open(2). */
+ * from the page cache. The wait delays all changes from other hosts, so it ends this long after
+ * the reader's open(2) even if the reader's lease is longer. */
 #define READER_WAIT_MAX_US 500000
 #define READER_POLL_US 200
 
@@ -36,7 +36,7 @@ static gboolean has_new_cached_reader_locked(const QfsInode *inode) {
     const QfsHandle *handle = l->data;
     const gint64 age_us = g_get_monotonic_time() - handle->opened_us;
     if (handle->cached && !handle->closed && age_us < READER_WAIT_MAX_US &&
-        (age_us < QFS_ACTIVE_US || qfs_thread_state(handle->thread, NULL) == 'R'))
+        handle->lease != QFS_LEASE_NONE)
       return TRUE;
   }
   return FALSE;

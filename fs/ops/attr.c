@@ -7,7 +7,6 @@
  */
 #include "fs/file/handle.h"
 #include "fs/file/page_cache.h"
-#include "fs/file/readers_and_truncation.h"
 #include "fs/fuse/notify.h"
 #include "fs/inode/atime.h"
 #include "fs/inode/links.h"
@@ -225,70 +224,9 @@ static void reply_attr(QfsCall *call, const struct stat *st, double timeout) {
   qfs_call_end(call);
 }
 
-/* Returns TRUE if `thread` has just opened this handle to read one fixed (pinned) version of the
- * file, and has not read from it yet. */
-static gboolean begins_to_read(const QfsHandle *handle, pid_t thread) {
-  return handle->kind == QFS_HANDLE_READER && handle->pinned && !handle->has_read &&
-         handle->thread == thread && g_get_monotonic_time() < handle->pin_until_us;
-}
-
-/* Delays a GETATTR briefly while another process is rewriting the file with O_TRUNC, and returns
- * TRUE if it did. A process asks for a file's size before mapping it, and the reported size
- * would disagree with the kernel's own size, which already reflects the truncation. The rewrite
- * usually finishes quickly, after which the two sizes agree again. A GETATTR from lseek(2),
- * which names a handle, must not wait, because the kernel holds the file's lock. */
-static gboolean waits_for_truncation_locked(QfsCall *call) {
-  if (call->waited || call->has_handle)
-    return FALSE;
-  for (const GList *l = call->inode->handles.head; l != NULL; l = l->next) {
-    const QfsHandle *handle = l->data;
-    if (!handle->truncates || handle->long_lived || handle->closed ||
-        g_get_monotonic_time() - handle->active_us >= QFS_OPEN_WAIT_US ||
-        qfs_thread_in_same_process(handle->thread, call->thread))
-      continue;
-    qfs_call_park_locked(call, call->inode, QFS_OPEN_WAIT_US);
-    return TRUE;
-  }
-  return FALSE;
-}
-
-/* Returns TRUE if the handle was opened with O_TRUNC and has written nothing for QFS_ACTIVE_US.
- * The file then counts as empty. */
-static gboolean has_emptied(const QfsHandle *handle) {
-  return handle->replacing && handle->truncates &&
-         g_get_monotonic_time() - handle->active_us >= QFS_ACTIVE_US;
-}
-
-/* Adjusts `st` to show a complete version while the file is being rewritten, because tar, cp and
- * rsync ask for the size before they read. While an O_TRUNC writer has not written yet, stat(2)
- * shows the previous value. A thread that has just opened the file sees the version that it will
- * read. Returns TRUE if `st` was changed, in which case the kernel must not cache it
- * (fs/file/page_cache.h). */
-static gboolean shows_other_locked(const QfsInode *inode, pid_t thread, struct stat *st) {
-  QfsRecord *shown = inode->record;
-  const QfsHandle *reader = NULL;
-  for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
-    const QfsHandle *handle = l->data;
-    if (has_emptied(handle) ||
-        (handle->truncates && qfs_thread_in_same_process(handle->thread, thread)))
-      /* The file appears empty to the truncating process, and to all processes once the writer
-       * has been inactive for a while. */
-      return FALSE;
-    if (begins_to_read(handle, thread))
-      reader = handle;
-  }
-  if (reader != NULL && !qfs_contention_complete_version_locked(inode, &shown))
-    shown = reader->pin;
-  if (shown == NULL || inode->record == NULL ||
-      (shown == inode->record && !qfs_inode_is_truncated_locked(inode)))
-    return FALSE;
-  qfs_inode_set_version(&shown->attr, st);
-  return TRUE;
-}
-
-/* Replies to GETATTR with the cached attributes as this caller should see them, or with the
- * errno value `otherwise` if none are known. Releases fs->lock. */
-static void reply_shown_unlock(QfsCall *call, int otherwise) {
+/* Replies to GETATTR with the cached attributes, or with the errno value `otherwise` if none are
+ * known. Releases fs->lock. */
+static void reply_getattr_unlock(QfsCall *call, int otherwise) {
   QfsFs *fs = call->fs;
   struct stat st;
   const gboolean ok = qfs_inode_attr_locked(fs, call->inode, &st);
@@ -298,10 +236,7 @@ static void reply_shown_unlock(QfsCall *call, int otherwise) {
     qfs_walks_note_answer_locked(call);
     qfs_rename_race_note_getattr_locked(fs, call->thread);
   }
-  const gboolean other = ok && shows_other_locked(call->inode, call->thread, &st);
   g_mutex_unlock(&fs->lock);
-  if (other)
-    qfs_notify_invalidate_attr_now(fs->notify, call->inode->ino);
   if (ok)
     reply_attr(call, &st, timeout);
   else
@@ -335,14 +270,10 @@ static void getattr_done(QfsCall *call, QfsRequest *request) {
     g_mutex_unlock(&fs->lock);
     return;
   }
-  if (waits_for_truncation_locked(call)) {
-    g_mutex_unlock(&fs->lock);
-    return;
-  }
   /* The root's attributes are reported even if the request failed, so that they do not depend on
    * any node being available. */
   if (request->status == QFS_OK || request->status == QFS_NOT_FOUND || inode == fs->root) {
-    reply_shown_unlock(call, ENOENT);
+    reply_getattr_unlock(call, ENOENT);
     return;
   }
   g_mutex_unlock(&fs->lock);
@@ -362,12 +293,8 @@ static void run_getattr(QfsCall *call) {
     g_mutex_unlock(&fs->lock);
     return;
   }
-  if (waits_for_truncation_locked(call)) {
-    g_mutex_unlock(&fs->lock);
-    return;
-  }
   if (inode->control || inode->pending || !inode->named || inode->known >= QFS_KNOWN_ATTRS) {
-    reply_shown_unlock(call, ESTALE);
+    reply_getattr_unlock(call, ESTALE);
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
@@ -394,7 +321,6 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
   g_mutex_unlock(&fs->lock);
   QfsCall *call = qfs_call_new(req, run_getattr);
   call->inode = inode;
-  call->has_handle = fi != NULL;
   if (inode == NULL)
     qfs_call_reply_errno(call, ESTALE);
   else if (inode->replica)
@@ -410,7 +336,6 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
 static void setattr_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
-  GSList *pins = NULL;
   g_mutex_lock(&fs->lock);
   if (call->blocks)
     inode->blocked--;
@@ -422,14 +347,13 @@ static void setattr_done(QfsCall *call, QfsRequest *request) {
     if (request->mask & QFS_ATTR_ATIME)
       inode->atime_ns = 0;
     if (request->mask & QFS_ATTR_SIZE)
-      pins = qfs_inode_renew_pins_locked(fs, inode, FALSE, NULL);
+      qfs_inode_renew_pins_locked(fs, inode, FALSE);
   }
   GSList *woken = qfs_inode_wake_locked(inode);
   if (request->status == QFS_OK)
     reply_known_unlock(call, ESTALE);
   else
     g_mutex_unlock(&fs->lock);
-  qfs_fs_drop_pins(fs, pins);
   qfs_calls_run(woken);
   if (qfs_inode_xattrs_conflicted(request))
     qfs_call_run(call);
@@ -505,21 +429,6 @@ static GBytes *acl_after_locked(const QfsCall *call) {
              : NULL;
 }
 
-/* Returns TRUE if a deferred truncation must be stored before this SETATTR. A size change must
- * apply to the emptied file. A process that truncates a file and then sets its mtime, as cp -p
- * does, must not have that mtime overwritten later. */
-static gboolean comes_after_truncation_locked(const QfsCall *call) {
-  const GList *l = call->inode->handles.head;
-  for (; l != NULL && (call->mask & (QFS_ATTR_SIZE | QFS_ATTR_MTIME)) == QFS_ATTR_MTIME;
-       l = l->next) {
-    const QfsHandle *handle = l->data;
-    if (handle->truncates && handle->publish_pending &&
-        qfs_thread_in_same_process(handle->thread, call->thread))
-      return TRUE;
-  }
-  return (call->mask & QFS_ATTR_SIZE) != 0;
-}
-
 /* Returns TRUE if a chown can be skipped because it sets the existing owner and group within
  * TICK_NS of the file's last change. tar does this for every file that it extracts. Such a chown
  * would change only the ctime, and other filesystems also have a limited clock resolution. */
@@ -538,9 +447,9 @@ static void run_setattr(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   g_mutex_lock(&fs->lock);
-  if (qfs_call_publish_first_unlock(call, inode,
-                                    comes_after_truncation_locked(call) ? QFS_PUBLISH_ALL
-                                                                        : QFS_PUBLISH_CREATION))
+  /* A SETATTR without attributes is the kernel's preparation for a write, not a separate change. */
+  if (qfs_call_publish_first_unlock(
+          call, inode, call->mask == QFS_ATTR_CTIME ? QFS_PUBLISH_CREATION : QFS_PUBLISH_ALL))
     return;
   if (get_record_first_unlock(call))
     return;

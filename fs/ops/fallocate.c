@@ -144,14 +144,12 @@ static void write_piece_unlock(QfsCall *call, guint64 length, guint flags);
 static void piece_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
-  GSList *pins = NULL;
   g_mutex_lock(&fs->lock);
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
   if (request->status == QFS_OK)
-    pins = qfs_inode_renew_pins_locked(fs, inode, FALSE, NULL);
+    qfs_inode_renew_pins_locked(fs, inode, FALSE);
   GSList *woken = qfs_inode_wake_locked(inode);
   g_mutex_unlock(&fs->lock);
-  qfs_fs_drop_pins(fs, pins);
   qfs_calls_run(woken);
   if (request->status != QFS_OK) {
     qfs_call_reply_status(call, "fallocate", request->status);

@@ -46,7 +46,7 @@ static Writer find_writer(const QfsCall *call, pid_t thread, guint64 number) {
 }
 
 static gboolean publish_pending(const QfsHandle *handle) {
-  return handle->publish_pending && !handle->failed && !handle->first_write;
+  return handle->writer == QFS_WRITER_PENDING;
 }
 
 /* Returns TRUE if this FLUSH closes the last descriptor of a handle with a deferred creation or
@@ -66,10 +66,10 @@ static gboolean is_to_publish(QfsCall *call) {
 
 static void run_publish(QfsCall *call) {
   g_mutex_lock(&call->fs->lock);
-  if (call->failure != QFS_OK)
+  if (call->failure != QFS_OK && publish_pending(call->handle))
     /* close(2) reports that the deferred creation or truncation failed, so RELEASE must not
      * retry it. */
-    call->handle->failed = TRUE;
+    qfs_handle_set_writer_locked(call->fs, call->handle, QFS_WRITER_FAILED);
   if (publish_pending(call->handle) &&
       qfs_call_publish_first_unlock(call, call->inode, QFS_PUBLISH_ALL))
     return;
@@ -79,10 +79,8 @@ static void run_publish(QfsCall *call) {
 
 static void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
   QfsCall *call = qfs_call_new_on_handle(req, run_publish, fi);
-  if (is_to_publish(call))
-    run_publish(call);
-  else
-    qfs_locks_flush(call);
+  /* A close may release locks, and their next holder must see the files that were closed earlier. */
+  qfs_call_start_change(call, is_to_publish(call) ? run_publish : qfs_locks_flush);
 }
 
 void qfs_ops_flush_init(struct fuse_lowlevel_ops *ops) {

@@ -78,7 +78,7 @@ static void run_link(QfsCall *call) {
     g_mutex_unlock(&fs->lock);
     return;
   }
-  if ((!call->holding && qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_CREATION)) ||
+  if ((!call->holding && qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_ALL)) ||
       qfs_call_hold_unlock(call, inode, NULL))
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LINK, inode->key, NULL, NULL);

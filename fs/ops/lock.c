@@ -183,8 +183,11 @@ static void locked(QfsCall *call, QfsRequest *request) {
 static void run_lock(QfsCall *call) {
   g_mutex_lock(&call->fs->lock);
   /* Store a newly created file first. Locks are identified by file number, and until then
-   * another host could create the file with a different number. */
-  if (qfs_call_publish_first_unlock(call, call->inode, QFS_PUBLISH_CREATION))
+   * another host could create the file with a different number. An unlock also stores the handle's truncation, which the next holder must see. */
+  const gboolean publishes =
+      call->lock.mode == QFS_LOCK_NONE && call->handle->writer == QFS_WRITER_PENDING;
+  if (qfs_call_publish_first_unlock(call, call->inode,
+                                    publishes ? QFS_PUBLISH_ALL : QFS_PUBLISH_CREATION))
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
   request->number = call->inode->st_ino;
@@ -202,6 +205,8 @@ static void start(fuse_req_t req, const struct fuse_file_info *fi, QfsLock lock,
   call->flags = flags;
   if (call->inode->control)
     qfs_call_reply_errno(call, ENOLCK);
+  else if (lock.mode == QFS_LOCK_NONE)
+    qfs_call_start_change(call, run_lock);
   else
     run_lock(call);
 }

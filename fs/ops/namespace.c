@@ -191,7 +191,7 @@ static void run_remove(QfsCall *call) {
     return;
   }
   if (inode != NULL &&
-      ((!call->holding && (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_CREATION) ||
+      ((!call->holding && (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_ALL) ||
                            qfs_detached_fetch_first_unlock(call, inode))) ||
        qfs_call_hold_unlock(call, inode, NULL)))
     return;
@@ -339,11 +339,11 @@ static int rename_inodes_locked(QfsCall *call, char **key, char **key2, QfsInode
   return 0;
 }
 
-/* Stores any deferred creation of the source and the target, and fetches the target's record if
+/* Stores any deferred change of the source and the target, and fetches the target's record if
  * necessary. Returns TRUE if fs->lock was released because the call must wait or has failed. */
 static gboolean prepare_names_unlock(QfsCall *call, QfsInode *source, QfsInode *target) {
-  return !call->holding && (qfs_call_publish_first_unlock(call, source, QFS_PUBLISH_CREATION) ||
-                            qfs_call_publish_first_unlock(call, target, QFS_PUBLISH_CREATION) ||
+  return !call->holding && (qfs_call_publish_first_unlock(call, source, QFS_PUBLISH_ALL) ||
+                            qfs_call_publish_first_unlock(call, target, QFS_PUBLISH_ALL) ||
                             qfs_detached_fetch_first_unlock(call, target));
 }
 

@@ -1,7 +1,7 @@
 /* open.c - the FUSE operations create, open and release. They decide whether a handle uses the
  * page cache, and whether its creation or truncation of the file is deferred (fs/file/handle.h). */
+#include "fs/file/lease.h"
 #include "fs/file/page_cache.h"
-#include "fs/file/readers_and_truncation.h"
 #include "fs/inode/access.h"
 #include "fs/inode/atime.h"
 #include "fs/inode/links.h"
@@ -53,6 +53,7 @@ static void reply_create(QfsCall *call, QfsHandle *handle, const struct fuse_ent
 static void answer_unlock(QfsCall *call, QfsHandle *handle) {
   QfsFs *fs = call->fs;
   handle->thread = call->thread;
+  qfs_lease_grant_locked(call, handle);
   handle->program = call->program;
   call->program = 0;
   qfs_detached_open_succeeded_locked(call);
@@ -65,14 +66,9 @@ static void answer_unlock(QfsCall *call, QfsHandle *handle) {
   gboolean ok = !create || qfs_inode_entry_locked(fs, call->inode, &entry);
   if (create && ok && call->inode->pending && !fs->is_multihost)
     entry.attr_timeout = WHILE_OPENING_S;
-  /* On O_TRUNC, the kernel sets its cached size to 0 shortly before it invalidates that size.
-   * Invalidate the size in advance, so that a concurrent stat(2) cannot see an empty file. */
-  const gboolean empties = !create && handle->truncates && call->inode->reported != 0;
-  if (empties)
-    call->inode->reported = 0;
+  if (handle->truncates)
+    call->inode->reported = 0; /* O_TRUNC makes the kernel discard its cached size. */
   g_mutex_unlock(&fs->lock);
-  if (empties)
-    qfs_notify_invalidate_size_now(fs->notify, call->inode->ino);
   if (!ok) {
     qfs_handle_close(fs, handle, TRUE);
     qfs_call_reply_errno(call, ESTALE);
@@ -136,17 +132,18 @@ static void truncated(QfsCall *call, QfsRequest *request) {
   QfsInode *inode = call->inode;
   g_mutex_lock(&fs->lock);
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
-  GSList *pins = qfs_inode_renew_pins_locked(fs, inode, FALSE, NULL);
+  qfs_inode_renew_pins_locked(fs, inode, FALSE);
   GSList *woken = qfs_inode_wake_locked(inode);
   g_mutex_unlock(&fs->lock);
-  qfs_fs_drop_pins(fs, pins);
   qfs_calls_run(woken);
   if (request->status != QFS_OK) {
     qfs_call_reply_status(call, "truncation", request->status);
     return;
   }
+  g_mutex_lock(&fs->lock); /* Other opens in the inode's queue read these fields. */
   call->fi.flags &= ~O_TRUNC;
   call->has_truncated = TRUE;
+  g_mutex_unlock(&fs->lock);
   run_open(call);
 }
 
@@ -166,9 +163,18 @@ static gboolean truncate_first_unlock(QfsCall *call) {
   return TRUE;
 }
 
-static void park_open_unlock(QfsCall *call) {
-  qfs_call_park_locked(call, call->inode, QFS_OPEN_WAIT_US);
-  g_mutex_unlock(&call->fs->lock);
+/* If this open makes a reader and an O_TRUNC writer overlap, lets new readers bypass the page cache
+ * for a while. They then keep their version even if they outlast their lease. */
+static void note_overlap_locked(const QfsCall *call) {
+  const int flags = call->fi.flags & (O_ACCMODE | O_TRUNC);
+  for (const GList *l = call->inode->handles.head; l != NULL; l = l->next) {
+    const QfsHandle *handle = l->data;
+    if (flags == O_RDONLY ? handle->truncates
+                          : flags == (O_WRONLY | O_TRUNC) && handle->kind == QFS_HANDLE_READER) {
+      call->inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
+      return;
+    }
+  }
 }
 
 /* Returns TRUE if the file is empty. Readers of an empty file bypass the page cache, because
@@ -184,25 +190,19 @@ static gboolean is_empty_locked(const QfsInode *inode) {
  * read(2) has taken a page and before it checks the size (fs/file/page_cache.h). The reader also
  * bypasses the cache if the inode has lost its name, because its writers were redirected to
  * another inode. A reader that bypasses the cache keeps reading one fixed version, so O_TRUNC
- * writers need not wait for it.
+ * writers wait only for its first read.
  */
 static void open_reader_unlock(QfsCall *call) {
   QfsInode *inode = call->inode;
-  if (qfs_contention_must_wait_locked(call)) {
-    park_open_unlock(call);
-    return;
-  }
-  gboolean direct = qfs_inode_is_contended_locked(inode) || (call->fi.flags & O_DIRECT) != 0 ||
-                    qfs_inode_has_direct_writer_locked(inode) || is_empty_locked(inode) ||
-                    inode->key == NULL ||
+  gboolean direct = g_get_monotonic_time() < inode->contended_until_us ||
+                    (call->fi.flags & O_DIRECT) != 0 || qfs_inode_has_direct_writer_locked(inode) ||
+                    is_empty_locked(inode) || inode->key == NULL ||
                     (call->fs->is_multihost && !qfs_coherence_may_cache_locked(call->fs, inode));
   /* A reader that keeps one fixed version needs the complete record, including the file data
    * stored inline. */
   if ((direct || !qfs_inode_is_trusted_locked(call->fs, inode)) && get_first_unlock(call))
     return;
-  QfsRecord *whole;
-  qfs_contention_complete_version_locked(inode, &whole);
-  if (direct && qfs_call_pin_first_unlock(call, whole))
+  if (direct && qfs_call_pin_first_unlock(call, inode->record))
     return;
   QfsHandle *handle = qfs_handle_new_locked(call->fs, inode, QFS_HANDLE_READER, call->fi.flags);
   handle->cached = !direct;
@@ -212,7 +212,7 @@ static void open_reader_unlock(QfsCall *call) {
   if (direct) {
     handle->pinned = TRUE;
     handle->pin = g_steal_pointer(&call->pin);
-    handle->pin_until_us = handle->active_us + QFS_PIN_US;
+    handle->pin_until_us = handle->opened_us + QFS_PIN_US;
   }
   /* The kernel's cached attributes are not invalidated for the new atime, because the kernel
    * refreshes them after a READ anyway. An invalidation could make the kernel discard a size
@@ -234,10 +234,6 @@ static gboolean bypasses_cache(const QfsCall *call) {
 static void open_writer_unlock(QfsCall *call) {
   QfsInode *inode = call->inode;
   gboolean truncates = (call->fi.flags & O_TRUNC) != 0;
-  if (truncates && qfs_contention_must_wait_locked(call)) {
-    park_open_unlock(call);
-    return;
-  }
   if (truncates && inode->known == QFS_KNOWN_NOTHING && get_first_unlock(call))
     return;
   if (truncates && inode->record != NULL && inode->record->timestamp == G_MAXUINT64) {
@@ -248,8 +244,9 @@ static void open_writer_unlock(QfsCall *call) {
     return;
   }
   QfsHandle *handle = qfs_handle_new_locked(call->fs, inode, QFS_HANDLE_WRITER, call->fi.flags);
-  handle->truncates = handle->replacing = truncates;
-  qfs_handle_set_publish_pending_locked(call->fs, handle, truncates);
+  handle->truncates = truncates;
+  if (truncates)
+    qfs_handle_set_writer_locked(call->fs, handle, QFS_WRITER_PENDING);
   handle->emptied_ns = truncates ? qfs_fs_now_ns() : 0;
   handle->keeps_setid = call->uid == 0;
   handle->follows = call->follows;
@@ -289,32 +286,20 @@ static void run_open(QfsCall *call) {
     return;
   }
   g_mutex_lock(&fs->lock);
-  if (call->waited) {
-    g_mutex_unlock(&fs->lock);
-    qfs_contention_check_idle_handles(call);
-    g_mutex_lock(&fs->lock);
-  }
   if (fs->is_multihost && qfs_program_prepare_open_unlock(call))
     return;
-  /* An O_RDWR open waits for O_TRUNC writers, so that it sees a value instead of an empty file. */
-  if (access == O_RDWR && !truncates && !call->shrinks && qfs_contention_must_wait_locked(call)) {
-    park_open_unlock(call);
+  note_overlap_locked(call);
+  /* The open waits even if it will be redirected to another inode, because O_TRUNC makes the kernel
+   * empty the cached pages of this one. */
+  if (qfs_lease_wait_unlock(call))
     return;
-  }
-  const QfsPublish publish = truncates ? QFS_PUBLISH_ALL : QFS_PUBLISH_CREATION;
   const gboolean is_both = access != O_WRONLY && (access != O_RDONLY || truncates);
-  if (qfs_call_publish_first_unlock(call, inode, is_both ? publish : QFS_PUBLISH_NOTHING))
+  const gboolean publishes = is_both || qfs_inode_publish_is_due_locked(inode, call->thread);
+  if (qfs_call_publish_first_unlock(call, inode, publishes ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING))
     return;
   /* The reply to CREATE includes the size, so it must wait until stale pages have been dropped. */
   if (call->dir != NULL && qfs_pages_call_waits_locked(call, inode)) {
     g_mutex_unlock(&fs->lock);
-    return;
-  }
-  /* This inode has lost its name, but O_TRUNC will still make the kernel empty its cached pages.
-   * Wait for its readers before redirecting the open to the file that has the name now. */
-  if (access == O_WRONLY && truncates && inode->key == NULL &&
-      qfs_contention_must_wait_locked(call)) {
-    park_open_unlock(call);
     return;
   }
   if (access == O_WRONLY && qfs_detached_redirect_unlock(call))
@@ -368,12 +353,11 @@ static void create_pending_unlock(QfsCall *call, const char *key, guint64 number
     return;
   }
   QfsInode *inode = qfs_inode_new_pending_locked(fs, call->dir, key, number, &call->attr);
-  qfs_creation_publish_later_locked(fs);
   inode->multihost.creator_gid = call->gid;
   inode->xattrs = g_steal_pointer(&call->xattrs);
   QfsHandle *handle = qfs_handle_new_locked(fs, inode, QFS_HANDLE_WRITER, call->fi.flags);
-  qfs_handle_set_publish_pending_locked(fs, handle, TRUE);
-  handle->truncates = handle->replacing = (call->fi.flags & O_TRUNC) != 0;
+  qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_PENDING);
+  handle->truncates = (call->fi.flags & O_TRUNC) != 0;
   handle->emptied_ns = handle->truncates ? qfs_fs_now_ns() : 0;
   call->inode = inode; /* The call takes over the inode's initial reference. */
   call->fi.direct_io = 1;

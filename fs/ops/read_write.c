@@ -6,7 +6,6 @@
  */
 #include "fs/file/page_cache.h"
 #include "fs/file/patches.h"
-#include "fs/file/readers_and_truncation.h"
 #include "fs/inode/atime.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
@@ -119,7 +118,7 @@ static QfsRecord *choose_locked(QfsHandle *handle, gboolean fill, guint64 offset
   }
   if (fill)
     qfs_pages_fill_locked(inode);
-  qfs_contention_note_activity_locked(handle);
+  handle->is_opening = FALSE;
   return inode->record != NULL ? qfs_record_ref(inode->record) : NULL;
 }
 
@@ -202,19 +201,13 @@ static gboolean pins_passes(const QfsHandle *handle) {
 /* Returns TRUE if the handle's pin must catch up with an in-place change. It must not while a
  * WRITE is replacing the value, because the inode's record may be the new value already. */
 static gboolean must_catch_up_locked(const QfsHandle *handle) {
-  if (!handle->pin_is_behind || !qfs_handle_pins_current_value_locked(handle))
-    return FALSE;
-  for (const GList *l = handle->inode->handles.head; l != NULL; l = l->next)
-    if (((const QfsHandle *)l->data)->first_write)
-      return FALSE;
-  return TRUE;
+  return handle->pin_is_behind && qfs_handle_pins_current_value_locked(handle) &&
+         !qfs_inode_is_committing_locked(handle->inode);
 }
 
 /* Returns TRUE if a READ should switch the handle to the version in *out_record and keep (pin)
  * it for the following reads. There are two cases:
- * - On its first read, a handle should get the version that a new open would get now. If that
- *   version is only partly written, the handle stays with its pinned version, unless it has none
- *   or the pin has expired.
+ * - On its first read, a handle should get the version that a new open would get now.
  * - A handle that starts or continues reading sequentially should get the newest version if it
  *   has no pinned version, or if its pinned value was changed in place. */
 static gboolean wants_newer_locked(const QfsCall *call, QfsRecord **out_record) {
@@ -224,9 +217,7 @@ static gboolean wants_newer_locked(const QfsCall *call, QfsRecord **out_record) 
     return FALSE;
   if (!handle->pinned || must_catch_up_locked(handle))
     return call->offset == 0 || call->offset == handle->next_offset;
-  return !handle->has_read && call->offset == 0 &&
-         (qfs_contention_complete_version_locked(handle->inode, out_record) ||
-          handle->pin == NULL || g_get_monotonic_time() >= handle->pin_until_us);
+  return !handle->has_read && call->offset == 0;
 }
 
 /* Switches a reader that bypasses the page cache to a newer version, if wants_newer_locked calls
@@ -238,9 +229,8 @@ static void renew_pin(QfsCall *call) {
   GSList *pins = NULL;
   QfsRecord *record, *still;
   g_mutex_lock(&fs->lock);
-  for (guint i = 0;
-       i < ATTEMPTS_MAX && wants_newer_locked(call, &record) && record != NULL &&
-       handle->pin != record && (inode->known == QFS_KNOWN_ALL || record != inode->record);
+  for (guint i = 0; i < ATTEMPTS_MAX && wants_newer_locked(call, &record) && record != NULL &&
+                    handle->pin != record && inode->known == QFS_KNOWN_ALL;
        i++) {
     qfs_record_ref(record);
     g_mutex_unlock(&fs->lock);
@@ -271,9 +261,8 @@ static gboolean get_newest_first(QfsCall *call) {
   QfsInode *inode = call->inode;
   QfsRecord *record;
   g_mutex_lock(&fs->lock);
-  gboolean get = wants_newer_locked(call, &record) && record == inode->record &&
-                 inode->key != NULL && !inode->pending && inode->known != QFS_KNOWN_ALL &&
-                 !call->got && call->attempts < ATTEMPTS_MAX;
+  gboolean get = wants_newer_locked(call, &record) && inode->key != NULL && !inode->pending &&
+                 inode->known != QFS_KNOWN_ALL && !call->got && call->attempts < ATTEMPTS_MAX;
   QfsRequest *request = get ? qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL) : NULL;
   g_mutex_unlock(&fs->lock);
   if (get)
@@ -296,6 +285,21 @@ static void begin_pass(QfsCall *call) {
   qfs_fs_drop_pins(call->fs, pins);
 }
 
+/* Makes a direct read wait for a truncation that it must see: that of a finished `: > f`, or, at the
+ * first read, that of the thread which opened the reader, as in `filter < f > f`. A cached read sees
+ * size 0 anyway. Returns TRUE if the call is waiting or has failed. */
+static gboolean publish_first(QfsCall *call) {
+  const QfsHandle *handle = call->handle;
+  if (is_cached(call) || g_atomic_int_get(&call->fs->pending_publications) == 0)
+    return FALSE;
+  g_mutex_lock(&call->fs->lock);
+  if (qfs_inode_publish_is_due_locked(call->inode, handle->has_read ? 0 : handle->thread) &&
+      qfs_call_publish_first_unlock(call, call->inode, QFS_PUBLISH_ALL))
+    return TRUE;
+  g_mutex_unlock(&call->fs->lock);
+  return FALSE;
+}
+
 static void run_read(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsHandle *handle = call->handle;
@@ -303,7 +307,7 @@ static void run_read(QfsCall *call) {
   gboolean ask;
   GSList *pins = NULL;
   begin_pass(call);
-  if (get_newest_first(call))
+  if (publish_first(call) || get_newest_first(call))
     return;
   renew_pin(call);
   g_mutex_lock(&fs->lock);
@@ -369,12 +373,13 @@ static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t 
   QfsInode *inode = handle->inode;
   g_mutex_lock(&fs->lock);
   QfsRecord *record = inode->record;
-  gboolean fast = (fill || !pins_passes(handle)) && inode->key != NULL && inode->shrinks == NULL &&
-                  inode->cached_write == NULL && inode->known == QFS_KNOWN_ALL && record != NULL &&
-                  record->tail_offset == 0 && g_bytes_get_size(record->tail) == record->attr.size;
+  gboolean fast = (fill || (!pins_passes(handle) && !qfs_inode_publish_pending_locked(inode))) &&
+                  inode->key != NULL && inode->shrinks == NULL && inode->cached_write == NULL &&
+                  inode->known == QFS_KNOWN_ALL && record != NULL && record->tail_offset == 0 &&
+                  g_bytes_get_size(record->tail) == record->attr.size;
   if (fast) {
     qfs_record_ref(record);
-    qfs_contention_note_activity_locked(handle);
+    handle->is_opening = FALSE;
     if (fill)
       qfs_pages_fill_locked(inode);
     note_reading_locked(fs, handle);
@@ -454,7 +459,7 @@ static void write_answer(gpointer data) {
 
 /* Updates the daemon's state after a successful WRITE: the count of small writes awaiting
  * compaction, any deferred creation or truncation, and the versions that readers see. */
-static void written_locked(QfsCall *call, const QfsRequest *request, GSList **pins) {
+static void written_locked(QfsCall *call, const QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   QfsHandle *handle = call->handle;
@@ -466,10 +471,10 @@ static void written_locked(QfsCall *call, const QfsRequest *request, GSList **pi
     qfs_inode_clear_publish_pending_locked(fs, inode);
     qfs_inode_end_pending_locked(fs, inode);
   }
-  if (!handle->truncates || !call->replacing)
-    *pins = qfs_inode_renew_pins_locked(fs, inode, handle->replace_timestamp != 0, *pins);
+  if (call->replacing)
+    handle->has_replaced = TRUE;
   else
-    qfs_contention_replaced_locked(call, request);
+    qfs_inode_renew_pins_locked(fs, inode, handle->has_replaced);
   if (!handle->truncates && !is_cached(call))
     /* More direct writes are likely, so new readers should bypass the page cache. */
     inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
@@ -482,27 +487,23 @@ static void write_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   QfsHandle *handle = call->handle;
-  GSList *pins = NULL;
   gboolean drop = FALSE;
   g_mutex_lock(&fs->lock);
   mode_t mode = inode->record != NULL ? inode->record->attr.mode : 0;
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
-  qfs_contention_note_activity_locked(handle);
+  handle->is_opening = FALSE;
   if (is_cached(call))
     qfs_pages_cached_write_ended_locked(call);
   else
     inode->direct_writes--;
   if (request->status == QFS_OK) {
-    written_locked(call, request, &pins);
+    written_locked(call, request);
     if (inode->record != NULL && mode != 0 && mode != inode->record->attr.mode)
       qfs_notify_attr(fs->notify, inode->ino); /* The write has cleared the set-id bits. */
   }
-  if (call->replacing) {
-    handle->first_write = FALSE;
-    handle->failed = request->status != QFS_OK;
-    if (request->status == QFS_OK)
-      handle->replacing = FALSE;
-  }
+  if (call->replacing)
+    qfs_handle_set_writer_locked(
+        fs, handle, request->status == QFS_OK ? QFS_WRITER_WRITING : QFS_WRITER_FAILED);
   char *orphan = qfs_inode_abandoned_locked(fs, inode);
   GSList *woken = qfs_inode_wake_locked(inode);
   /* If the handle was redirected to this inode, the kernel attributes the write to the handle's
@@ -513,7 +514,6 @@ static void write_done(QfsCall *call, QfsRequest *request) {
   drop = request->status == QFS_OK && !is_cached(call) &&
          qfs_pages_outdated_locked(fs, inode, write_answer, call);
   g_mutex_unlock(&fs->lock);
-  qfs_fs_drop_pins(fs, pins);
   qfs_handle_remove_orphan(fs, orphan);
   if (request->status != QFS_OK)
     qfs_call_reply_status(call, "write", request->status);
@@ -536,7 +536,7 @@ static QfsRequest *write_request_locked(QfsCall *call) {
   if (call->fi.writepage)
     /* Writeback of a mapped page must never extend the file. */
     request->flags |= QFS_WRITE_KEEP_SIZE;
-  else if (handle->replacing || qfs_inode_publish_pending_locked(inode))
+  else if (call->replacing || qfs_inode_publish_pending_locked(inode))
     request->flags |= QFS_WRITE_REPLACE; /* This write also carries out the deferred truncation. */
   if (inode->pending)
     qfs_creation_describe_locked(call->fs, inode, request);
@@ -551,7 +551,7 @@ static QfsRequest *write_request_locked(QfsCall *call) {
 /* Returns TRUE if a WRITE must modify the value in place rather than replace it, because the
  * handle's truncation is already stored and the write appends or starts at a nonzero offset. */
 static gboolean adds_to_value_locked(const QfsCall *call) {
-  return !call->handle->publish_pending && !call->handle->failed && !call->fi.writepage &&
+  return call->handle->writer == QFS_WRITER_TRUNCATED && !call->fi.writepage &&
          (call->offset != 0 || (call->fi.flags & O_APPEND));
 }
 
@@ -560,17 +560,19 @@ static void run_write(QfsCall *call) {
   QfsInode *inode = call->inode;
   QfsHandle *handle = call->handle;
   g_mutex_lock(&fs->lock);
-  /* Wait for the handle's first write, which replaces the whole value, because the next write
+  /* Wait for a write that is replacing the whole value, because the next write
    * depends on its outcome. */
-  if (handle->first_write && inode->blocked == 0) {
+  if (handle->writer == QFS_WRITER_COMMITTING ||
+      (!call->fi.writepage && qfs_inode_is_committing_locked(inode))) {
     qfs_call_park_locked(call, inode, 0);
     g_mutex_unlock(&fs->lock);
     return;
   }
   if (adds_to_value_locked(call))
-    handle->replacing = FALSE;
+    qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_WRITING);
   /* Writeback of a mapped page never replaces the value. */
-  const gboolean replaces = handle->replacing && !call->fi.writepage;
+  const gboolean replaces =
+      handle->truncates && handle->writer != QFS_WRITER_WRITING && !call->fi.writepage;
   const gboolean is_in_place = handle->kind == QFS_HANDLE_BOTH && !replaces && !call->fi.writepage;
   if (qfs_call_publish_first_unlock(call, inode,
                                     is_in_place ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING))
@@ -589,22 +591,18 @@ static void run_write(QfsCall *call) {
   if ((handle->kind == QFS_HANDLE_WRITER || (fs->is_multihost && !is_cached(call))) &&
       qfs_stored_drop_capability_unlock(call))
     return;
-  if (replaces && qfs_contention_pin_before_replace_unlock(call))
-    return;
-  handle->thread = call->thread;
   if (is_cached(call)) {
     qfs_pages_fill_locked(inode);
     qfs_pages_cached_write_locked(call);
   } else {
     inode->direct_writes++;
   }
-  QfsRequest *request = write_request_locked(call);
   if (replaces) {
-    handle->first_write = TRUE;
+    qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_COMMITTING);
     call->replacing = TRUE;
     qfs_pages_write_begins_locked(handle);
   }
-  qfs_call_submit_mutation_unlock(call, inode, request, write_done);
+  qfs_call_submit_mutation_unlock(call, inode, write_request_locked(call), write_done);
 }
 
 /* Starts a WRITE of `data`, and takes ownership of it. */
@@ -666,7 +664,7 @@ static void run_copy(QfsCall *call) {
     request->record = qfs_record_ref(source->record);
     request->offset = call->offset;
     request->length = call->size;
-    qfs_contention_note_activity_locked(call->handle);
+    call->handle->is_opening = FALSE;
   }
   g_mutex_unlock(&call->fs->lock);
   if (request != NULL)
@@ -708,8 +706,9 @@ static void run_fsync(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   g_mutex_lock(&fs->lock);
-  if (qfs_call_publish_first_unlock(
-          call, inode, call->handle->publish_pending ? QFS_PUBLISH_ALL : QFS_PUBLISH_CREATION))
+  if (call->failure == QFS_OK)
+    call->failure = call->handle->expiry_failure;
+  if (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_ALL))
     return;
   if (inode->key == NULL || inode->control) {
     g_mutex_unlock(&fs->lock);

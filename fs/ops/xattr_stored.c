@@ -194,7 +194,11 @@ static void run_change(QfsCall *call) {
   QfsInode *inode = call->inode;
   g_autoptr(GBytes) list = NULL;
   g_mutex_lock(&fs->lock);
-  if (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_CREATION) ||
+  /* The kernel removes a file's capabilities as a part of every truncation and write. */
+  const gboolean drops_capability =
+      call->data == NULL && strcmp(call->name, QFS_XATTR_CAPABILITY) == 0;
+  if (qfs_call_publish_first_unlock(call, inode,
+                                    drops_capability ? QFS_PUBLISH_CREATION : QFS_PUBLISH_ALL) ||
       get_first_unlock(call, &list))
     return;
   if (inode->record == NULL) {

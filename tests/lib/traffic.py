@@ -43,7 +43,7 @@ MODE = "crash"
 ROOT = ""
 ABSENT = None
 DIRECTORY = "directory"
-CREATION_SECONDS = 1  # Must match QFS_CREATION_US.
+CREATION_SECONDS = 1  # Must not exceed the mount option overwrite_wait.
 
 
 def digest(data):

@@ -37,8 +37,8 @@ def check(name, good, info=""):
 class Mount:
     """A mount of the in-memory engine, which answers each change after delay_us microseconds."""
 
-    def __init__(self, delay_us=0):
-        self.process = subprocess.Popen([sys.argv[1], mnt, str(delay_us)],
+    def __init__(self, delay_us=0, overwrite_wait_ms=60000):
+        self.process = subprocess.Popen([sys.argv[1], mnt, str(delay_us), str(overwrite_wait_ms)],
                                         stdout=subprocess.PIPE, text=True)
         with open(os.path.join(os.environ["STARTED_BY_TEST"], "pids"), "a", encoding="ascii") as pids:
             print(self.process.pid, file=pids)
@@ -136,12 +136,11 @@ def drop_caches():
     subprocess.run(["drop_mount_caches", mnt], check=True)
 
 
-def create_without_quorum(mount, stopwatch):
+def create_without_quorum(mount):
     """Takes the quorum away after three files were opened. Returns a write's error, and whether the names are gone."""
     names = "new", "never", "touched"
-    with stopwatch:
-        fds = [os.open(p(name), flags) for name, flags in zip(names, (CREATE, CREATE, os.O_WRONLY | os.O_CREAT))]
-        mount.quorum(False)
+    fds = [os.open(p(name), flags) for name, flags in zip(names, (CREATE, CREATE, os.O_WRONLY | os.O_CREAT))]
+    mount.quorum(False)
     failure = error(os.write, fds[0], b"zz")
     for fd in fds:
         os.close(fd)
@@ -173,9 +172,8 @@ def test_without_quorum(mount):
     check("a failed overwrite leaves the old value",
           get("old") == b"value" and os.stat(p("old")).st_size == 5)
     mount.quorum(True)
-    if TIMED:  # After a second, a new file is stored empty.
-        result = first_fast_result(lambda stopwatch: create_without_quorum(mount, stopwatch), 1)
-        check("a file whose creation failed does not appear in the directory", result == ("EHOSTDOWN", True), result)
+    result = create_without_quorum(mount)
+    check("a file whose creation failed does not appear in the directory", result == ("EHOSTDOWN", True), result)
     fd = os.open(p("old"), os.O_WRONLY | os.O_TRUNC)
     mount.quorum(False)
     error(os.write, fd, b"first")
@@ -183,12 +181,18 @@ def test_without_quorum(mount):
     os.write(fd, b"2")
     os.close(fd)
     check("after a failed first write, the next write replaces the old value", get("old") == b"2")
+    fd = os.open(p("old"), os.O_WRONLY | os.O_TRUNC)
+    mount.quorum(False)
+    check("a call fails if the truncation that it must store fails",
+          [error(os.fsync, fd), error(get, "old")] == ["EHOSTDOWN"] * 2)
+    mount.quorum(True)
+    os.close(fd)
 
 
 def test_truncation(mount):
     put("k", b"old")
     fd = os.open(p("k"), os.O_WRONLY | os.O_TRUNC)
-    check("between an open with O_TRUNC and the first write, the size is 0", os.stat(p("k")).st_size == 0 and get("k") == b"old")
+    check("between an open with O_TRUNC and the first write, the size is 0", os.stat(p("k")).st_size == 0)
     put("k", b"app", os.O_WRONLY | os.O_APPEND)
     os.close(fd)
     check("an append after a pending truncation starts from an empty file", get("k") == b"app")
@@ -369,11 +373,11 @@ def test_pinned_readers(_mount):
 
     def read_during_overwrite(stopwatch):
         put("p", old)
-        writer = os.open(p("p"), os.O_WRONLY | os.O_TRUNC)
+        writer = os.open(p("p"), os.O_WRONLY)
         with stopwatch:
             reader, late = os.open(p("p"), os.O_RDONLY), os.open(p("p"), os.O_RDONLY)
             begun = os.read(reader, 100000)
-            os.write(writer, new)
+            put("p", new)
             begun += os.read(reader, 400000)
             whole = os.pread(late, 400000, 0)
         for fd in (writer, reader, late):
@@ -383,7 +387,7 @@ def test_pinned_readers(_mount):
     if TIMED:  # A reader that pauses for a second loses the old value.
         begun, whole = first_fast_result(read_during_overwrite, 0.5)
         check("a reader that has started reading keeps its version during an overwrite", begun == old)
-        check("a reader that opened the file before an unfinished overwrite gets the old value", whole == old)
+        check("a reader that has not started reading gets the new value", whole == new)
     put("p", new)
     writer = os.open(p("p"), os.O_WRONLY | os.O_TRUNC)
     readers = [os.open(p("p"), os.O_RDONLY) for _ in range(2)]
@@ -710,14 +714,6 @@ def test_slow_engine():
         check("a call completes although its process handles other signals meanwhile",
               result is None and os.path.isdir(p("signalled")), result)
         fd = os.open(p("pending"), CREATE, 0o644)
-        check("a reader of an unwritten new file does not block forever", get("pending") == b"")
-        took = []
-        for _ in range(50):
-            begin = time.monotonic()
-            get("pending")
-            took.append(time.monotonic() - begin)
-        if TIMED:
-            check("later readers of an unwritten new file do not wait", min(took) < 0.015, took)
         writer = threading.Thread(target=os.write, args=(fd, b"v"))
         writer.start()
         time.sleep(0.1)
@@ -740,6 +736,19 @@ def test_slow_engine():
         check("blocked calls do not prevent the daemon from shutting down",
               result == 0 and not any(t.is_alive() for t in waiting), result)
         check("the mount is gone after the shutdown", not os.path.ismount(mnt))
+
+
+def test_lease_expiry():
+    with Mount(overwrite_wait_ms=1) as mount:
+        put("k", b"old")
+        mount.fail_twice()
+        fd = os.open(p("k"), os.O_WRONLY | os.O_TRUNC)
+        check("a truncation that fails at the end of the lease leaves the old value",
+              subprocess.check_output(["cat", p("k")]) == b"old" and os.stat(p("k")).st_size == 3)
+        check("fsync reports a truncation that failed at the end of the lease", error(os.fsync, fd) == "ETIMEDOUT")
+        results = [error(os.write, fd, b"2") for _ in range(2)]
+        check("a write after a failed truncation still replaces the value", results == ["ETIMEDOUT", None] and get("k") == b"2")
+        os.close(fd)
 
 
 def test_shutdown():
@@ -775,6 +784,7 @@ def main():
     test_page_that_is_written()
     test_interruption()
     test_slow_engine()
+    test_lease_expiry()
     test_shutdown()
 
 

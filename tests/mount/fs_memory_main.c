@@ -1,6 +1,6 @@
 /* fs_memory_main.c - mounts the in-memory engine in the foreground.
  *
- *   fs_memory MOUNTPOINT [DELAY_US]
+ *   fs_memory MOUNTPOINT [DELAY_US [OVERWRITE_WAIT_MS]]
  *
  * Tests control the engine with signals:
  * - SIGUSR1 removes the quorum, and SIGUSR2 restores it.
@@ -80,7 +80,7 @@ static void ready(gpointer data) {
 
 int main(int argc, char **argv) {
   if (argc < 2) {
-    fputs("usage: fs_memory MOUNTPOINT [DELAY_US]\n", stderr);
+    fputs("usage: fs_memory MOUNTPOINT [DELAY_US [OVERWRITE_WAIT_MS]]\n", stderr);
     return 2;
   }
   Context context = {.delay_us = argc > 2 ? (guint)atoi(argv[2]) : 0};
@@ -96,6 +96,7 @@ int main(int argc, char **argv) {
   context.engine = qfs_memory_engine_new();
   QfsFsConfig config = {.engine = context.engine,
                         .mountpoint = argv[1],
+                        .overwrite_wait_ms = argc > 3 ? (guint)atoi(argv[3]) : 200,
                         .allow_other = getuid() == 0,
                         .debug = g_getenv("FS_MEMORY_DEBUG") != NULL,
                         .uid = getuid(),

@@ -86,6 +86,7 @@ mount_tests = {
   'options': {'tier': 'full'},
   'config': {'tier': 'full'},
   'overlay': {'tier': 'full'},
+  'overwrite': {'tier': 'full'},
   'partition': {'tier': 'full', 'soak': ['PARTITIONS=8', 'TIMED=1']},
   'history': {'tier': 'default'},
   'history_budget': {'tier': 'full'},
@@ -167,7 +168,7 @@ not_over_etcd = {
   'it tests the test scripts': ['harness'],
 }
 # --full runs these tests over etcd, and --system runs the others.
-etcd_core = ['basics', 'timestamps', 'put', 'names']
+etcd_core = ['basics', 'timestamps', 'put', 'names', 'overwrite']
 # A write over etcd takes milliseconds, so the tests do less work there.
 etcd_sizes = ['SMALLER=20', 'CRASH_ROUNDS=1', 'ENTRIES=600',
   'EXERCISE_SEEDS=1', 'KILLS=3', 'KILL_ROUNDS=2', 'LARGE_MIB=16', 'NAMES=100',

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Goal: after kill -9 of the daemon, every acknowledged write is present and no value is partly written.
 . "$(dirname "$0")/../lib/tap.sh"
+overwrite_wait=60s
 request_timeout_ms=30000
 rounds=${CRASH_ROUNDS:-3}
 mount_store || exit 1

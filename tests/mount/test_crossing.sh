@@ -30,11 +30,6 @@ printf hello >"$mnt/truncated"
 perl -e 'open(F, ">", $ARGV[0]) or die; seek(F, 0, 2); print F "abc"; close F' "$mnt/truncated"
 is "$(od -An -c "$mnt/truncated" | tr -d ' ')" abc "a write after O_TRUNC and a seek to the end lands at offset 0"
 
-# This writer stops before it closes the file, and stays stopped until the end of the test.
-echo old >"$mnt/stopped"
-bash -c 'exec >"$1" && echo half && kill -STOP $$' bash "$mnt/stopped" &
-stopped=$!
-
 crosses "a file opened during an unlink is read completely" "$mnt/crossed" --rounds "$few" --writer unlink --size 900
 crosses "a concurrent truncate shows readers at most a zeroed end of a page" "$mnt/crossed" --rounds "$few" --writer truncate
 
@@ -68,11 +63,6 @@ done
 is "$(cat "$work/differences")" "" "tail -f shows each concurrently appended line once"
 
 crosses "every read method sees valid data during every write method" "$mnt/crossed" --rounds "$rounds" --quorumfs "$QUORUMFS"
-shows_half() { [ "$(cat "$mnt/stopped")" = half ]; }
-within 60 shows_half # The new value appears after 10 s, and a short run gets here sooner.
-is "$(cat "$mnt/stopped")" half "a stalled \`>\` stops showing readers the previous value after a timeout"
-kill -KILL "$stopped"
-wait "$stopped" 2>/dev/null
 
 # Delay the daemon around its replies to open(2), and then around all requests and replies (lib/slowfuse.c).
 unmount_store

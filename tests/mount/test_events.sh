@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Goal: .quorumfs/events and `quorumfs watch` report every acknowledged change exactly once and in order, and nothing else.
 . "$(dirname "$0")/../lib/tap.sh"
+overwrite_wait=60s
 request_timeout_ms=30000
 # Without noatime, updates of atime would add events at unpredictable times.
 mount_store noatime && mount_witness || exit 1

@@ -2,6 +2,7 @@
 # Goal: after each of many kills of the daemon under mixed traffic, every acknowledged change is present and complete. A change
 # that was in flight has been applied either fully or not at all.
 . "$(dirname "$0")/../lib/tap.sh"
+overwrite_wait=60s
 rounds=${KILLS:-20}
 # The timeout is long, so that no operation fails on a busy machine.
 options=timeout=60000

@@ -2,6 +2,7 @@
 # Goal: every key can be read and written while any two of five nodes are unavailable. Without a quorum, writes fail immediately
 # and reads return no stale data. A returning node catches up, and finally all replicas agree.
 . "$(dirname "$0")/../lib/tap.sh"
+overwrite_wait=60s
 request_timeout_ms=30000
 mount_store history=0 || exit 1 # With history, an unavailable node could also miss historical versions.
 keys=60

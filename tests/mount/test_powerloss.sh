@@ -3,6 +3,7 @@
 # has every acknowledged change. Later changes may be lost, but no value is a mixture of versions. tests/lib/powerloss.c
 # simulates the disk.
 . "$(dirname "$0")/../lib/tap.sh"
+overwrite_wait=60s
 rounds=${POWER_ROUNDS:-4}
 live=$work/live disk=$work/disk
 

@@ -105,12 +105,7 @@ is "$("$QUORUMFS" status --json "$work/shortcut" | grep '"pid"')" "$(grep '"pid"
 
 echo ready >"$mnt/log"
 exec 5>"$mnt/log"
-sleep 1.2
-is "$(cat "$mnt/log")" ready "a file opened with > keeps its old content until the first write"
-exec 5>&-
-rm "$mnt/log"
-exec 5>"$mnt/log"
-is "$(cat "$mnt/log")" "" "a file that is removed before it is opened with > is empty"
+is "$(cat "$mnt/log")" "" "a file opened with > does not show its old content"
 exec 5>&-
 
 { echo out && echo err >&2; } >"$mnt/twice" 2>"$mnt/twice"
@@ -131,7 +126,7 @@ is "$(stat -c %s "$mnt/aimed-at/key" && printf 678 >&7 && stat -c %s "$mnt/aimed
   "an append through a descriptor opened before a put changes the visible size"
 exec 7>&-
 { touch -d 2001-01-01 "$mnt/aimed-at/key"; } >"$mnt/aimed-at/key"
-passes "a deferred truncation sets the mtime when it is stored" test "$(stat -c %Y "$mnt/aimed-at/key")" -gt 1700000000
+is "$(date -r "$mnt/aimed-at/key" +%F)" 2001-01-01 "a deferred truncation does not overwrite an mtime that was set after the open"
 
 is "$(python3 "$top/tests/mount/path_races.py" replaced "$mnt" "$(scaled 2000)" "$QUORUMFS" 2>&1)" "" \
   "system calls on a path never fail while put replaces the file"

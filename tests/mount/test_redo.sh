@@ -2,6 +2,7 @@
 # Goal: damage to one node's redo log (storage/log/redo.h), while the daemon runs or after it was killed, loses no acknowledged
 # write. No older version reappears, and all replicas agree.
 . "$(dirname "$0")/../lib/tap.sh"
+overwrite_wait=60s
 options=timeout=60000
 mount_store $options || exit 1
 start_traffic crash "$SEED"

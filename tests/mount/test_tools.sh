@@ -25,41 +25,28 @@ passes "tar kept the modes" test -x "$work/back/src/deep/er/run"
 passes "tar kept the times" test "$(stat -c %.9Y "$work/tree/doc/blob")" = "$(stat -c %.9Y "$mnt/tar/doc/blob")" -o \
   "$(stat -c %Y "$work/tree/doc/blob")" = "$(stat -c %Y "$mnt/tar/doc/blob")"
 
-# tar runs concurrently with a writer that uses `>`. A writer that pauses for 0.1 s between open and write has emptied its file
-# (fs/doc/semantics.md), so this check depends on the speed of the machine.
+# tar runs concurrently with a writer that uses `>`. As on ext4, it does not open a file for which stat reports size 0.
 rewrite() {
-  local i began ended
+  local i
   RANDOM=$SEED
   while [ ! -e "$work/enough" ]; do
-    for i in 1 2 3 4 5 6 7 8; do
-      began=${EPOCHREALTIME/[.,]/}
-      printf 'begin %0*d end\n' $((1 + RANDOM % 900)) 0 >"$mnt/busy/$i"
-      ended=${EPOCHREALTIME/[.,]/}
-      [ $((ended - began)) -lt 100000 ] || echo "$i $began $ended" >>"$work/pauses"
-    done
+    for i in 1 2 3 4 5 6 7 8; do printf 'begin %0*d end\n' $((1 + RANDOM % 900)) 0 >"$mnt/busy/$i"; done
   done
 }
-paused() { awk -v name="$1" -v from="$2" -v to="$3" '$1 == name && $2 <= to && $3 >= from { found = 1 } END { exit !found }' "$work/pauses"; }
 check_tar_during_writes() {
-  local i writer name size began ended broken='' slow=0 packed=0
+  local i writer
   mkdir "$mnt/busy" "$work/packed"
   for i in 1 2 3 4 5 6 7 8; do echo "begin 0 end" >"$mnt/busy/$i"; done
-  touch "$work/pauses" "$work/broken"
+  touch "$work/broken"
   rewrite & writer=$!
   for ((i = 0; i < 30; i++)); do
-    began=${EPOCHREALTIME/[.,]/}
     tar -C "$mnt/busy" -cf "$work/busy.tar" . 2>/dev/null || continue
-    ended=${EPOCHREALTIME/[.,]/} packed=$((packed + 8))
     tar -C "$work/packed" -xf "$work/busy.tar"
-    (cd "$work/packed" && grep -LE '^begin 0+ end$' -- * | xargs -r stat -c "%n %s $began $ended") >>"$work/broken"
+    find "$work/packed" -type f ! -empty -exec grep -LE '^begin 0+ end$' {} + >>"$work/broken"
   done
   : >"$work/enough"
   wait "$writer"
-  while read -r name size began ended; do
-    if [ "$size" = 0 ] && paused "$name" "$began" "$ended"; then slow=$((slow + 1)); else broken+="$name: $size bytes; "; fi
-  done <"$work/broken"
-  is "$broken" "" "every file that tar archives without a warning during concurrent \`>\` writes is complete"
-  excused "$slow" "$packed" "files that tar found empty while their writer paused"
+  is "$(cat "$work/broken")" "" "every file that tar archives without a warning during concurrent \`>\` writes is complete or empty"
 }
 ! is_timed || check_tar_during_writes
 

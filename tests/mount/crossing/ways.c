@@ -11,9 +11,9 @@
  *   opens the file during a `>` does read a whole value.
  * - As on ext4, the kernel copies writes through O_RDWR descriptors and mappings into cached
  *   pages while readers copy from those pages.
- * - An open with O_TRUNC waits for active readers, and a reader of a new file waits for the
- *   first write. Neither waits for a process that pauses for 100 ms. A paused reader gets only
- *   `b`, and the new file of a paused writer appears empty.
+ * - An open with O_TRUNC waits for readers, and a reader waits for such a writer. Neither waits
+ *   for longer than overwrite_wait. A paused reader gets only
+ *   `b`, and the file of a paused writer appears empty or partly written.
  * - A write that consists of several requests (aio, copy) grows the file in steps, and stat(2)
  *   reports the intermediate sizes.
  * - A new file is published with its first write. An open with O_RDWR needs the file to exist in

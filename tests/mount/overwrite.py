@@ -1,0 +1,160 @@
+"""overwrite.py MOUNTPOINT within_the_lease|after_the_lease: checks the leases of open files (fs/file/lease.h)."""
+import os
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor, wait
+
+OVERWRITE = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
+HANG_SECONDS = 120
+
+
+def check(name, got, expected):
+    print("ok" if got == expected else "not ok", "-", name, flush=True)
+    if got != expected:
+        print(f"# got {got!r:.200}, expected {expected!r:.200}", flush=True)
+
+
+def write(*pieces, flags=OVERWRITE):
+    fd = os.open("f", flags)
+    os.fstat(fd)
+    for piece in pieces:
+        os.write(fd, piece)
+    os.close(fd)
+
+
+def read(flags=os.O_RDONLY):
+    with open(os.open("f", flags), "rb") as file:
+        return file.read()
+
+
+def start(function, *args, **keywords):
+    """Calls the function in a new thread, and gives it time to finish if it does not wait. Returns a future."""
+    future = ThreadPoolExecutor(1).submit(function, *args, **keywords)
+    wait([future], 0.1)
+    return future
+
+
+def elsewhere(function, *args):
+    """Returns the result of calling the function in another thread."""
+    return start(function, *args).result(HANG_SECONDS)
+
+
+def puts():
+    """Returns the number of puts that the store has acknowledged."""
+    with open(".quorumfs/events") as events:
+        return events.read().count(" put ")
+
+
+def readers_wait():
+    for writer_name, access in ("write-only", os.O_WRONLY), ("read-write", os.O_RDWR):
+        write(b"old")
+        fd = os.open("f", access | os.O_TRUNC)
+        readers = [start(read, flags) for flags in (os.O_RDONLY, os.O_RDWR)]
+        os.write(fd, b"one ")
+        readers.append(start(read))
+        os.write(fd, b"two")
+        os.close(fd)
+        check(f"readers wait for an overwrite with several writes ({writer_name})",
+              [reader.result(HANG_SECONDS) for reader in readers], [b"one two"] * 3)
+    os.unlink("f")
+    fd = os.open("f", os.O_WRONLY | os.O_CREAT | (os.O_TRUNC if os.environ.get("OVER_ETCD") else os.O_APPEND))
+    reader = start(read)
+    os.write(fd, b"first")
+    os.close(fd)
+    check("a reader of a new file waits for its first write", reader.result(HANG_SECONDS), b"first")
+
+
+def writers_wait():
+    fd = os.open("f", OVERWRITE)
+    os.write(fd, b"a")
+    second = start(write, b"b", b"b")
+    os.write(fd, b"aaaa")
+    check("a thread waits neither for its own lease nor behind an open that waits for it", read(), b"aaaaa")
+    os.close(fd)
+    second.result(HANG_SECONDS)
+    check("an overwrite waits for an earlier one", read(), b"bb")
+
+    fd = os.open("f", os.O_RDONLY | os.O_DIRECT)
+    writer = start(write, b"new")
+    got = os.read(fd, 9)
+    writer.result(HANG_SECONDS)
+    os.close(fd)
+    check("an overwrite waits for a direct reader until its first read", (got, read()), (b"bb", b"new"))
+
+
+def commits():
+    write(b"old")
+    before = puts()
+    fd = os.open("f", OVERWRITE)
+    size = subprocess.check_output(["stat", "-c", "%s %b", "f"])
+    check("stat reports size 0 during a deferred truncation, and neither waits nor stores it", (size, puts()), (b"0 0\n", before))
+    os.write(fd, b"longer")
+    os.close(fd)
+    check("the truncation and the first write are one put", (puts(), os.stat("f").st_size), (before + 1, 6))
+
+    triggers = {"fsync": os.fsync,
+                "chmod": lambda fd: elsewhere(os.chmod, "f", 0o644),
+                "utime": lambda fd: elsewhere(os.utime, "f"),
+                "setxattr": lambda fd: elsewhere(os.setxattr, "f", "user.a", b"1"),
+                "rename": lambda fd: elsewhere(os.rename, "f", "renamed"),
+                "an open by the same thread": lambda fd: read(),
+                "link": lambda fd: elsewhere(os.link, "f", "linked")}
+    for name, trigger in triggers.items():
+        write(b"old")
+        before = puts()
+        fd = os.open("f", OVERWRITE)
+        trigger(fd)
+        check(f"a deferred truncation is stored by {name}", puts(), before + 1)
+        os.close(fd)
+    os.unlink("f")
+
+    write(b"old")
+    reader, fd = os.open("f", os.O_RDONLY | os.O_DIRECT), os.open("f", OVERWRITE)
+    check("a filter whose output replaces its input reads nothing", elsewhere(os.read, reader, 9), b"")
+    os.close(reader)
+    os.close(fd)
+
+
+def races():
+    rounds = 400 // int(os.environ.get("SMALLER", 1))
+    halves = [b"a" * 3, b"b" * 50, b"c" * 3000, b"d" * 9000]
+    write(halves[0] * 2)
+    with ThreadPoolExecutor(8) as pool:
+        writers = [pool.submit(lambda half: [write(half, half) for _ in range(rounds)], half) for half in halves]
+        readers = [pool.submit(lambda: {read() for _ in range(rounds)}) for _ in range(4)]
+    for writer in writers:
+        writer.result()
+    seen = set().union(*(reader.result() for reader in readers))
+    check("readers beside four writers get only whole values", seen - {half * 2 for half in halves}, set())
+
+
+def within_the_lease():
+    readers_wait()
+    writers_wait()
+    commits()
+    races()
+
+
+def after_the_lease():
+    write(b"ready")
+    fd = os.open("f", OVERWRITE)
+    check("a slow writer empties the file", elsewhere(read), b"")
+    os.write(fd, b"line")
+    check("a reader sees what a slow writer has written so far", elsewhere(read), b"line")
+    reader = os.open("f", os.O_RDONLY)
+    elsewhere(write, b"new")
+    check("idle descriptors do not block an overwrite", read(), b"new")
+    os.close(reader)
+    os.close(fd)
+    for name, change in ("f", "truncation"), ("new", "creation"):
+        before, deadline = puts(), time.monotonic() + HANG_SECONDS
+        fd = os.open(name, OVERWRITE)
+        while puts() == before and time.monotonic() < deadline:
+            time.sleep(0.01)
+        check(f"the end of the lease stores a deferred {change}", puts(), before + 1)
+        os.close(fd)
+
+
+os.chdir(sys.argv[1])
+{"within_the_lease": within_the_lease, "after_the_lease": after_the_lease}[sys.argv[2]]()
