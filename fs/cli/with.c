@@ -106,11 +106,7 @@ static int run_with(char **lists, char **command) {
     kill(daemon, SIGTERM);
     wait_for(daemon);
   }
-  struct stat st;
-  if (lstat(options->temporary, &st) == 0) { /* The daemon was killed before it could clean up. */
-    qfs_mountpoint_unmount(path, TRUE, NULL);
-    qfs_temporary_remove(options->temporary);
-  }
+  qfs_temporary_remove(options->temporary); /* The daemon does this itself unless it is killed. */
   return status;
 }
 

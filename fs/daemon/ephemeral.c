@@ -3,6 +3,7 @@
 #include "fs/daemon/ephemeral.h"
 
 #include "fs/daemon/mountpoint.h"
+#include "storage/files/plain_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -14,96 +15,116 @@
 #include <unistd.h>
 
 #define PREFIX "quorumfs-"
-#define SUFFIX_LEN 6
+/* The marker is a symbolic link, because a link and its content are created in one atomic step. */
+#define MARKER ".quorumfs-temporary"
 
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *walk) {
+/* Returns the newly allocated content that the marker in `dir` must have. It does not fit a copy of
+ * the directory, nor the directory itself after a user has renamed it in order to keep it. */
+static char *marker_text(const char *dir) {
+  g_autofree char *name = g_path_get_basename(dir),
+                  *identity = qfs_file_identity(dir, AT_SYMLINK_NOFOLLOW);
+  return g_strconcat(name, " ", identity, NULL);
+}
+
+static gboolean is_ours(const char *dir) {
+  g_autofree char *name = g_path_get_basename(dir);
+  if (!g_str_has_prefix(name, PREFIX))
+    return FALSE;
+  /* A mount point is never ours, and looking into it could block. */
+  g_autoptr(QfsMount) mount = qfs_mounts_find(dir);
+  if (mount != NULL)
+    return FALSE;
+  g_autofree char *marker = g_build_filename(dir, MARKER, NULL),
+                  *found = g_file_read_link(marker, NULL), *expected = marker_text(dir);
+  return g_strcmp0(found, expected) == 0;
+}
+
+gboolean qfs_temporary_has(const char *path) {
+  g_autofree char *dir = g_path_get_dirname(path);
+  return is_ours(dir);
+}
+
+/* Unmounts the dead mount in `dir`, if there is one. Returns FALSE if anything else is mounted in
+ * `dir`. */
+static gboolean clear_mounts(const char *dir) {
+  g_autofree char *prefix = g_strconcat(dir, "/", NULL),
+                  *mountpoint = g_strconcat(prefix, QFS_TEMPORARY_MOUNTPOINT, NULL);
+  g_autoptr(QfsMount) own = qfs_mounts_find(mountpoint);
+  if (qfs_mount_is_ours(own) && qfs_mountpoint_is_dead(mountpoint))
+    qfs_mountpoint_unmount(mountpoint, TRUE, NULL);
+  g_autoptr(GPtrArray) mounts = qfs_mounts_of_process("self");
+  for (guint i = 0; i < mounts->len; i++)
+    if (g_str_has_prefix(((const QfsMount *)g_ptr_array_index(mounts, i))->path, prefix))
+      return FALSE;
+  return TRUE;
+}
+
+static int remove_unless_marker(const char *path, const struct stat *st, int type,
+                                struct FTW *walk) {
+  if (walk->level == 0 || (walk->level == 1 && strcmp(path + walk->base, MARKER) == 0))
+    return 0;
   return remove(path);
 }
 
 void qfs_temporary_remove(const char *dir) {
-  if (dir != NULL && nftw(dir, remove_entry, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT) != 0)
+  if (dir == NULL || !is_ours(dir) || !clear_mounts(dir))
+    return;
+  /* The marker goes last, so that another process can finish an interrupted removal. */
+  g_autofree char *marker = g_build_filename(dir, MARKER, NULL);
+  if (nftw(dir, remove_unless_marker, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT) != 0 ||
+      unlink(marker) != 0 || rmdir(dir) != 0)
     g_warning("%s: %s", dir, g_strerror(errno));
 }
 
 /* Locks the directory `path` and returns the descriptor that holds the lock. Returns -1 if
- * another process holds the lock and `wait` is FALSE, if the directory was just removed, or if
- * it is not a private directory of this user. */
-static int lock(const char *path, gboolean wait) {
+ * another process holds the lock, or if it is not a private directory of this user. */
+static int lock(const char *path) {
   const int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   struct stat st;
   if (fd >= 0 && fstat(fd, &st) == 0 && st.st_uid == geteuid() && (st.st_mode & 077) == 0 &&
-      flock(fd, LOCK_EX | (wait ? 0 : LOCK_NB)) == 0 && fstat(fd, &st) == 0 && st.st_nlink > 0)
+      flock(fd, LOCK_EX | LOCK_NB) == 0)
     return fd;
   if (fd >= 0)
     close(fd);
   return -1;
 }
 
-static void unmount_below(const char *dir) {
-  g_autofree char *prefix = g_strconcat(dir, "/", NULL);
-  g_autoptr(GPtrArray) mounts = qfs_mounts_list();
-  for (guint i = mounts->len; i-- > 0;) {
-    const QfsMount *mount = g_ptr_array_index(mounts, i);
-    if (g_str_has_prefix(mount->path, prefix))
-      qfs_mountpoint_unmount(mount->path, TRUE, NULL);
-  }
+/* Removes `dir` if its creator has exited, unless a user has since mounted the store in it, for
+ * example to rescue its files. */
+static void remove_if_abandoned(const char *dir) {
+  const int dir_lock = is_ours(dir) ? lock(dir) : -1;
+  if (dir_lock < 0)
+    return;
+  g_autofree char *path = g_build_filename(dir, "store", "lock", NULL);
+  const int store_lock = qfs_plain_open(path, O_RDONLY);
+  if (store_lock >= 0 ? flock(store_lock, LOCK_EX | LOCK_NB) == 0 : errno == ENOENT)
+    qfs_temporary_remove(dir);
+  if (store_lock >= 0)
+    close(store_lock);
+  close(dir_lock);
 }
 
-void qfs_temporary_remove_mountpoint(const char *dir) {
-  g_autofree char *path = g_build_filename(dir, QFS_TEMPORARY_MOUNTPOINT, NULL);
-  if (qfs_mountpoint_is_dead(path))
-    unmount_below(dir);
-  rmdir(path);
-  rmdir(dir);
-}
-
-static gboolean is_ours(const char *name) {
-  return g_str_has_prefix(name, PREFIX) && strlen(name) == strlen(PREFIX) + SUFFIX_LEN;
-}
-
-gboolean qfs_temporary_has(const char *path) {
-  g_autofree char *dir = g_path_get_dirname(path), *name = g_path_get_basename(dir);
-  return is_ours(name);
-}
-
-/* Removes the temporary directories that killed processes left behind. */
-static void remove_abandoned(void) {
-  g_autoptr(GDir) dir = g_dir_open(g_get_tmp_dir(), 0, NULL);
-  for (const char *name; dir != NULL && (name = g_dir_read_name(dir)) != NULL;) {
-    if (!is_ours(name))
-      continue;
-    g_autofree char *path = g_build_filename(g_get_tmp_dir(), name, NULL);
-    g_autofree char *store = g_build_filename(path, "store", NULL);
-    const int fd = lock(path, FALSE);
-    if (fd < 0)
-      continue;
-    if (access(store, F_OK) == 0) {
-      unmount_below(path);
-      qfs_temporary_remove(path);
-    } else {
-      /* A directory without a store may be so new that its creator has not locked it yet.
-       * Removing it is safe, because the creator then retries with another directory. */
-      qfs_temporary_remove_mountpoint(path);
-    }
-    close(fd);
-  }
+static gboolean mark(const char *dir) {
+  g_autofree char *marker = g_build_filename(dir, MARKER, NULL), *text = marker_text(dir);
+  return symlink(text, marker) == 0;
 }
 
 char *qfs_temporary_make(GError **error) {
-  remove_abandoned();
-  for (;;) {
-    g_autofree char *path = g_build_filename(g_get_tmp_dir(), PREFIX "XXXXXX", NULL);
-    if (g_mkdtemp(path) == NULL) {
-      g_set_error(error, G_FILE_ERROR, g_file_error_from_errno(errno), "%s: %s", path,
-                  g_strerror(errno));
-      return NULL;
-    }
-    if (lock(path, TRUE) >= 0)
-      return g_steal_pointer(&path);
-    if (rmdir(path) == 0) {
-      g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED,
-                  "cannot lock the temporary directory %s", path);
-      return NULL;
-    }
+  /* The paths are compared with the mount table, which has no symbolic links. */
+  g_autofree char *base = qfs_mountpoint_resolve(g_get_tmp_dir());
+  g_autoptr(GDir) listing = g_dir_open(base, 0, NULL);
+  for (const char *name; listing != NULL && (name = g_dir_read_name(listing)) != NULL;) {
+    g_autofree char *dir = g_build_filename(base, name, NULL);
+    remove_if_abandoned(dir);
   }
+  g_autofree char *path = g_build_filename(base, PREFIX "XXXXXX", NULL);
+  const gboolean is_made = g_mkdtemp(path) != NULL;
+  /* The directory is locked before it is marked, so it never looks abandoned. */
+  if (is_made && chmod(path, 0700) == 0 && lock(path) >= 0 && mark(path))
+    return g_steal_pointer(&path);
+  g_set_error(error, G_FILE_ERROR, g_file_error_from_errno(errno), "%s: %s", path,
+              g_strerror(errno));
+  if (is_made)
+    rmdir(path);
+  return NULL;
 }

@@ -3,7 +3,8 @@
  *
  * The directory is locked for as long as a process that uses it is alive. Whenever a new one is
  * created, unlocked directories left by killed processes are removed, together with the dead
- * mounts in them.
+ * mounts in them. Only a directory that contains a marker with its own identity is ever removed,
+ * because other programs may choose the same names.
  *
  * Errors: only creation reports an error, in the domain G_FILE_ERROR. Removal is best effort.
  *
@@ -19,17 +20,15 @@ G_BEGIN_DECLS
  * allocated path. The lock is held until this process and all processes forked from it have
  * exited. On failure, returns NULL and sets *error. */
 char *qfs_temporary_make(GError **error);
-/* Returns TRUE if `path` is directly inside a directory named like those of qfs_temporary_make.
+/* Returns TRUE if `path` is directly inside a directory that qfs_temporary_make created.
  * A mount at such a path belongs to a single command, such as a test. */
 gboolean qfs_temporary_has(const char *path);
-/* Removes `dir` recursively, without descending into file systems mounted inside it. Accepts
- * NULL. */
+/* Removes the temporary directory `dir` recursively, after unmounting a dead mount at
+ * QFS_TEMPORARY_MOUNTPOINT. Does nothing if `dir` is NULL, if qfs_temporary_make did not create it,
+ * or if anything else is mounted inside it. */
 void qfs_temporary_remove(const char *dir);
 
+/* The name of the mount point in a temporary directory. */
 #define QFS_TEMPORARY_MOUNTPOINT "kv"
-/* Removes the temporary directory `dir`, which must contain nothing except possibly the mount
- * point QFS_TEMPORARY_MOUNTPOINT. The daemon of that mount must have exited. A dead mount that
- * it left behind is unmounted first. */
-void qfs_temporary_remove_mountpoint(const char *dir);
 
 G_END_DECLS

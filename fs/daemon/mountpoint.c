@@ -255,6 +255,12 @@ gboolean qfs_mountpoint_is_dead(const char *path) {
          (errno == ENOTCONN || errno == ECONNABORTED);
 }
 
+/* Returns TRUE if the topmost mount at `path` is a quorumfs mount whose daemon has gone. */
+static gboolean is_own_dead_mount(const char *path) {
+  g_autoptr(QfsMount) mount = qfs_mounts_find(path);
+  return qfs_mount_is_ours(mount) && qfs_mountpoint_is_dead(path);
+}
+
 static gboolean examine(QfsMountpoint *point, gboolean create, GError **error) {
   g_autoptr(QfsMount) mount = qfs_mounts_find(point->path);
   struct stat st;
@@ -357,16 +363,19 @@ static gboolean remove_upper_layers(QfsMountpoint *point, GError **error) {
   g_autoptr(GPtrArray) mounts = qfs_mounts_list();
   for (guint i = 0; i < mounts->len; i++)
     layers += strcmp(((const QfsMount *)g_ptr_array_index(mounts, i))->path, point->path) == 0;
-  for (; layers > 1 && qfs_mountpoint_is_dead(point->path); layers--)
+  for (; layers > 1 && is_own_dead_mount(point->path); layers--)
     if (!qfs_mountpoint_unmount(point->path, TRUE, error))
       return FALSE;
   return TRUE;
 }
 
 gboolean qfs_mountpoint_prepare(QfsMountpoint *point, GError **error) {
+  /* Opening the store takes time, during which the dead mount may have been replaced. */
   if (point->stale && geteuid() == 0)
-    return remove_upper_layers(point, error);
-  for (int i = 0; point->stale && i < STALE_LAYERS_MAX && qfs_mountpoint_is_dead(point->path); i++)
+    return remove_upper_layers(point, error) &&
+           (is_own_dead_mount(point->path) ||
+            fail(error, point->path, "its topmost mount is no longer a dead quorumfs mount"));
+  for (int i = 0; point->stale && i < STALE_LAYERS_MAX && is_own_dead_mount(point->path); i++)
     if (!qfs_mountpoint_unmount(point->path, TRUE, error))
       return FALSE;
   if (point->stale && !check_empty(point->path, error))

@@ -303,3 +303,34 @@ gboolean qfs_replica_quarantine(const char *dir, const char *reason, const QfsNo
   }
   return TRUE;
 }
+
+/* ---- deleting a replica ---- */
+
+static gboolean is_foreign(const char *dir, const char *name, const char *store) {
+  QfsReplicaLabel label;
+  return store != NULL && *store != '\0' && qfs_replica_label(dir, name, &label) &&
+         label.is_intact && *label.store != '\0' && strcmp(label.store, store) != 0;
+}
+
+gboolean qfs_replica_is_foreign(const char *dir, const char *store) {
+  return is_foreign(dir, "replica.db", store);
+}
+
+void qfs_replica_remove(const char *dir, const char *store) {
+  static const char *const others[] = {"replica.conf", "replica.lock"};
+  if (qfs_replica_is_foreign(dir, store))
+    return;
+  qfs_replica_cancel_replacement(dir);
+  if (!is_foreign(dir, "replica.damaged", store))
+    qfs_replica_discard_quarantine(dir);
+  /* The database goes first, so that an interruption does not leave it without its logs. */
+  for (guint i = G_N_ELEMENTS(suffixes); i-- > 0;) {
+    g_autofree char *path = live_path(dir, suffixes[i]), *part = g_strconcat(path, ".part", NULL);
+    g_unlink(path);
+    g_unlink(part); /* An interrupted move of the replica leaves such a file. */
+  }
+  for (guint i = 0; i < G_N_ELEMENTS(others); i++) {
+    g_autofree char *path = g_build_filename(dir, others[i], NULL);
+    g_unlink(path);
+  }
+}

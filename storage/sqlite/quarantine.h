@@ -60,4 +60,12 @@ char *qfs_replica_quarantine_reason(const char *dir);
 /* Deletes all quarantined replicas in `dir`. Returns TRUE if there were any. */
 gboolean qfs_replica_discard_quarantine(const char *dir);
 
+/* Returns TRUE if the intact label of the replica in `dir` names a store other than the one with the
+ * UUID `store`. A NULL or empty `store` matches every replica. */
+gboolean qfs_replica_is_foreign(const char *dir, const char *store);
+/* Deletes the replica of the store with the UUID `store` from `dir`, including its quarantined
+ * predecessors. Keeps all other files, even one such as replica.db.bak, and does nothing if the
+ * replica belongs to another store. Errors are ignored. */
+void qfs_replica_remove(const char *dir, const char *store);
+
 G_END_DECLS

@@ -47,6 +47,7 @@ mount_tests = {
   'events': {'tier': 'full'},
   'evict': {'tier': 'full'},
   'exercise': {'tier': 'full', 'soak': ['EXERCISE_SEEDS=12']},
+  'foreign_files': {'tier': 'full'},
   'fs_memory': {'tier': 'full', 'soak': ['TIMED=1']},
   'full': {'tier': 'full', 'soak': ['ROUNDS=30']},
   'full_disks': {'tier': 'full'},
@@ -157,7 +158,7 @@ not_over_etcd = {
     'size'],
   'it mounts stores by their directories; etcd_mounting is its counterpart': [
     'options', 'config', 'lifecycle', 'umount', 'with', 'remount', 'mount_sh', 'systemd', 'upgrade', 'log',
-    'earlier_store', 'default_mount'],
+    'earlier_store', 'default_mount', 'foreign_files'],
   'it expects figures of nodes; etcd_status is its counterpart': [
     'metrics', 'status', 'top'],
   'it tests what is installed or documented, with stores of its own': [

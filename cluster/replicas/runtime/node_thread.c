@@ -402,13 +402,7 @@ static void close_node(QfsNodeThread *self) {
 /* Deletes the replica's files, and the directory too if it has the default name. Other files in
  * it belong to the user and are kept. */
 static void remove_files(QfsNodeThread *self) {
-  g_autoptr(GDir) dir = g_dir_open(self->dir, 0, NULL);
-  const char *name = NULL;
-  while (dir != NULL && (name = g_dir_read_name(dir)) != NULL) {
-    g_autofree char *path = g_build_filename(self->dir, name, NULL);
-    if (g_str_has_prefix(name, "replica."))
-      g_unlink(path);
-  }
+  qfs_replica_remove(self->dir, self->store);
   g_autofree char *usual = g_strdup_printf("node-%u", self->number);
   g_autofree char *last = g_path_get_basename(self->dir);
   if (g_strcmp0(last, usual) == 0)

@@ -12,6 +12,7 @@
 #include "storage/files/lock_file.h"
 #include "storage/files/plain_file.h"
 #include "storage/label.h"
+#include "storage/sqlite/quarantine.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -191,18 +192,6 @@ static gboolean take_lock(QfsStore *store, GError **error) {
   return FALSE;
 }
 
-/* Deletes the files of the replica in node_dir. Other files there belong to the user and are
- * kept. */
-static void remove_replica(const char *node_dir) {
-  g_autoptr(GDir) dir = g_dir_open(node_dir, 0, NULL);
-  const char *name = NULL;
-  while (dir != NULL && (name = g_dir_read_name(dir)) != NULL) {
-    g_autofree char *path = g_build_filename(node_dir, name, NULL);
-    if (g_str_has_prefix(name, "replica."))
-      g_unlink(path);
-  }
-}
-
 static gboolean recover_conf(QfsStore *store, const QfsEngineConfig *config, gboolean *out_found,
                              GError **error) {
   QfsStoreConf conf = {0};
@@ -275,7 +264,7 @@ static void remove_unfinished(const QfsStore *store) {
     const char *named =
         store->unfinished.node_dirs[i] != NULL ? store->unfinished.node_dirs[i] : fallback;
     if (!may_be_of_original(store, &store->unfinished, named))
-      remove_replica(named);
+      qfs_replica_remove(named, store->unfinished.uuid);
   }
 }
 
@@ -419,7 +408,7 @@ static gboolean move_replica(QfsStore *store, guint node, const char *from, GErr
     return TRUE;
   }
   const int err = errno;
-  remove_replica(to);
+  qfs_replica_remove(to, store->conf.uuid);
   g_clear_pointer(&store->previous_dirs[node - 1], g_free);
   if (source_failed) {
     g_warning(
@@ -449,6 +438,7 @@ static gboolean relocate_replicas(QfsStore *store, const QfsEngineConfig *config
     const char *previous = previous_dirs[i] != NULL ? previous_dirs[i] : fallback;
     if (strcmp(store->node_dirs[i], previous) != 0 && !qfs_holds_replica(store->node_dirs[i]) &&
         qfs_holds_replica(previous) && !may_be_of_original(store, &store->conf, previous) &&
+        !qfs_replica_is_foreign(previous, store->conf.uuid) &&
         !move_replica(store, i + 1, previous, error))
       return FALSE;
   }
@@ -734,7 +724,7 @@ gboolean qfs_store_ready(QfsStore *store, GError **error) {
     store->guard = qfs_store_guard_new(store->dir, store->lock_fd, &store->conf);
   for (guint i = 0; i < QFS_NODES_MAX; i++)
     if (store->previous_dirs[i] != NULL)
-      remove_replica(store->previous_dirs[i]);
+      qfs_replica_remove(store->previous_dirs[i], store->conf.uuid);
   return TRUE;
 }
 
@@ -843,12 +833,12 @@ static void undo_open(QfsStore *store) {
   g_autofree char *lock = g_build_filename(store->dir, "lock", NULL);
   if (store->is_new && !store->ready) {
     for (guint i = 0; i < store->conf.nodes; i++)
-      remove_replica(store->node_dirs[i]);
+      qfs_replica_remove(store->node_dirs[i], store->conf.uuid);
     g_unlink(conf);
   }
   for (guint i = 0; i < QFS_NODES_MAX; i++)
     if (store->previous_dirs[i] != NULL && !store->ready)
-      remove_replica(store->node_dirs[i]);
+      qfs_replica_remove(store->node_dirs[i], store->conf.uuid);
   if (store->made_lock && !store->ready)
     g_unlink(lock);
   for (guint i = store->made_dirs->len; !store->ready && i > 0; i--)

@@ -132,8 +132,7 @@ void copy_endpoint_clear(CopyEndpoint *endpoint) {
     kill(endpoint->daemon, SIGTERM);
     waitpid(endpoint->daemon, NULL, 0);
   }
-  if (endpoint->temporary != NULL)
-    qfs_temporary_remove_mountpoint(endpoint->temporary);
+  qfs_temporary_remove(endpoint->temporary);
   g_free(endpoint->options);
   g_free(endpoint->store);
   g_free(endpoint->mountpoint);
