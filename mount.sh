@@ -1,6 +1,15 @@
-#!/usr/bin/env bash
+#!/bin/bash
 # mount.sh - mounts a store on a fresh machine. It installs the missing packages, builds quorumfs and then mounts.
 set -eu -o pipefail
+
+# execvp(3) gives up at a directory of PATH that lies in a dead mount, so such directories are left out. For the same reason,
+# the first line does not use env(1).
+IFS=: read -ra directories <<<"$PATH"
+usable=
+for directory in "${directories[@]}"; do
+  ! { true <"$directory"; } 2>/dev/null || usable+=${usable:+:}$directory
+done
+PATH=${usable:-/usr/bin:/bin}
 
 top=$(dirname -- "$(realpath -- "${BASH_SOURCE[0]}")")
 build=${QUORUMFS_BUILD_DIR:-$top/build}

@@ -1,8 +1,8 @@
 /* main.c - the entry point of the quorumfs program, which dispatches to the subcommand. */
 #include "fs/cli/cli.h"
+#include "fs/daemon/inherited.h"
 #include "fs/daemon/options.h"
 
-#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -121,21 +121,6 @@ static int run_for_mount8(int argc, char **argv) {
   return cli_mount_for_mount8(count, (char **)arguments->pdata);
 }
 
-/* Opens /dev/null on any standard descriptor that the parent process left closed. Otherwise the
- * next file opened would take that descriptor's number. */
-static void open_standard_files(void) {
-  int fd;
-  /* Open standard input write-only, so that reading it still fails instead of yielding an empty
-   * value. */
-  if (fcntl(STDIN_FILENO, F_GETFD) < 0)
-    (void)!open("/dev/null", O_WRONLY);
-  do
-    fd = open("/dev/null", O_RDWR);
-  while (fd >= 0 && fd <= STDERR_FILENO);
-  if (fd >= 0)
-    close(fd);
-}
-
 /* Command names from other tools, each with its quorumfs equivalent. The "did you mean" search
  * by similar spelling would not find these. */
 static const struct {
@@ -161,7 +146,7 @@ static void report_unknown(const char *word) {
 }
 
 int main(int argc, char **argv) {
-  open_standard_files();
+  qfs_inherited_reset(argv);
   g_autofree char *name = argc > 0 ? g_path_get_basename(argv[0]) : NULL;
   /* If the helper mount.fuse.quorumfs is not installed in /sbin, mount.fuse runs "quorumfs
    * SOURCE MOUNTPOINT -o OPTIONS" instead. */

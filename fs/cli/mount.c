@@ -210,7 +210,7 @@ static gboolean check_fuse(const QfsOptions *options, const char *mountpoint) {
   }
   if (geteuid() == 0)
     return TRUE;
-  g_autofree char *fusermount = g_find_program_in_path("fusermount3");
+  g_autofree char *fusermount = qfs_mountpoint_find_fusermount();
   if (fusermount == NULL) {
     cli_error("fusermount3 is missing, so only root can mount; install the package fuse3");
     return FALSE;

@@ -9,6 +9,7 @@
 #include "fs/cli/cli.h"
 #include "fs/daemon/daemonize.h"
 #include "fs/daemon/ephemeral.h"
+#include "fs/daemon/inherited.h"
 #include "fs/daemon/mountpoint.h"
 #include "fs/daemon/options.h"
 #include "fs/daemon/serve.h"
@@ -18,56 +19,69 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 /* These exit statuses follow the convention of env(1) and timeout(1). */
 enum { WITH_FAILED = 125, WITH_NOT_EXECUTABLE = 126, WITH_NOT_FOUND = 127, WITH_SIGNAL = 128 };
 
-static volatile pid_t command_pid;
+static const int forwarded[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGALRM, SIGUSR1, SIGUSR2};
 
-static void pass_on(int number) {
-  if (command_pid > 0)
-    kill(command_pid, number);
+G_GNUC_NORETURN static void execute(char **command, pid_t parent) {
+  qfs_end_with_parent(parent);
+  /* A script's background jobs ignore these two signals, which would make forwarding them useless. */
+  signal(SIGINT, SIG_DFL);
+  signal(SIGQUIT, SIG_DFL);
+  qfs_inherited_restore();
+  execvp(command[0], command);
+  const int error = errno;
+  cli_error("with: cannot run %s: %s", command[0], g_strerror(error));
+  _exit(error == ENOENT ? WITH_NOT_FOUND : WITH_NOT_EXECUTABLE);
 }
 
-static int wait_for(pid_t pid) {
-  int status = 0;
-  while (waitpid(pid, &status, 0) < 0 && errno == EINTR)
-    ;
-  return WIFSIGNALED(status) ? WITH_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status);
-}
-
+/* Runs the command, forwards signals to it, and returns its wait status. The signals stay blocked
+ * afterwards, so that they cannot interrupt the removal of the store. */
 static int run_command(char **command, const char *path) {
-  static const int passed_on[] = {SIGTERM, SIGHUP, SIGUSR1, SIGUSR2};
   const pid_t parent = getpid();
   g_setenv("QUORUMFS", path, TRUE);
-  sigset_t all, before; /* Block signals until they can be forwarded to the command. */
-  sigfillset(&all);
-  sigprocmask(SIG_SETMASK, &all, &before);
-  command_pid = fork();
-  if (command_pid <= 0)
-    sigprocmask(SIG_SETMASK, &before, NULL);
-  if (command_pid == 0) {
-    qfs_end_with_parent(parent);
-    signal(SIGPIPE, SIG_DFL);
-    execvp(command[0], command);
-    const int error = errno;
-    cli_error("with: cannot run %s: %s", command[0], g_strerror(error));
-    _exit(error == ENOENT ? WITH_NOT_FOUND : WITH_NOT_EXECUTABLE);
-  }
-  if (command_pid < 0) {
+  sigset_t awaited;
+  sigemptyset(&awaited);
+  sigaddset(&awaited, SIGCHLD);
+  for (gsize i = 0; i < G_N_ELEMENTS(forwarded); i++)
+    sigaddset(&awaited, forwarded[i]);
+  sigprocmask(SIG_BLOCK, &awaited, NULL);
+  const pid_t child = fork();
+  if (child == 0)
+    execute(command, parent);
+  int status = W_EXITCODE(WITH_FAILED, 0);
+  if (child < 0)
     cli_error("with: cannot create a process: %s", g_strerror(errno));
-    return WITH_FAILED;
+  while (child > 0 && waitpid(child, &status, WNOHANG) == 0) {
+    siginfo_t info;
+    const int number = sigwaitinfo(&awaited, &info);
+    /* The terminal sends these signals to the whole process group. */
+    const gboolean is_delivered = (number == SIGINT || number == SIGQUIT) &&
+                                  info.si_code == SI_KERNEL && getpgid(child) == getpgrp();
+    if (number > 0 && number != SIGCHLD && !is_delivered)
+      kill(child, number);
   }
-  /* The terminal delivers SIGINT and SIGQUIT to the command directly, so they are not forwarded. */
-  signal(SIGINT, SIG_IGN);
-  signal(SIGQUIT, SIG_IGN);
-  for (gsize i = 0; i < G_N_ELEMENTS(passed_on); i++)
-    signal(passed_on[i], pass_on);
-  sigprocmask(SIG_SETMASK, &before, NULL);
-  return wait_for(command_pid);
+  return status;
+}
+
+/* Returns the exit status for the command's wait status. If a signal killed the command, this
+ * process dies by the same signal instead, because only that makes a shell stop a loop at Ctrl-C. */
+static int end_like_command(int status) {
+  if (!WIFSIGNALED(status))
+    return WEXITSTATUS(status);
+  sigset_t set;
+  sigemptyset(&set);
+  sigaddset(&set, WTERMSIG(status));
+  prctl(PR_SET_DUMPABLE, 0); /* A second core dump would overwrite that of the command. */
+  signal(WTERMSIG(status), SIG_DFL);
+  sigprocmask(SIG_UNBLOCK, &set, NULL);
+  raise(WTERMSIG(status));
+  return WITH_SIGNAL + WTERMSIG(status); /* The init process of a container survives the signal. */
 }
 
 /* Starts a daemon that serves the store until this process stops it. On failure, prints an error
@@ -99,15 +113,15 @@ static int run_with(char **lists, char **command) {
     return WITH_FAILED;
   }
   g_autofree char *path = g_build_filename(options->temporary, QFS_TEMPORARY_MOUNTPOINT, NULL);
-  int status = WITH_FAILED;
+  int status = W_EXITCODE(WITH_FAILED, 0);
   pid_t daemon = 0;
   if (start_daemon(options, path, &daemon)) {
     status = run_command(command, path);
     kill(daemon, SIGTERM);
-    wait_for(daemon);
+    waitpid(daemon, NULL, 0);
   }
   qfs_temporary_remove(options->temporary); /* The daemon does this itself unless it is killed. */
-  return status;
+  return end_like_command(status);
 }
 
 int cli_with(int argc, char **argv) {

@@ -80,6 +80,7 @@ gboolean qfs_daemon_start(QfsDaemon *daemon, gboolean foreground, int *out_statu
 }
 
 void qfs_end_with_parent(pid_t parent) {
+  signal(SIGTERM, SIG_DFL);
   prctl(PR_SET_PDEATHSIG, SIGTERM);
   if (getppid() != parent)
     _exit(CLI_FAILED);

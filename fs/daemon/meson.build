@@ -10,6 +10,7 @@ fs_sources += options_src + files(
 program_sources += files(
   'daemonize.c',
   'ephemeral.c',
+  'inherited.c',
   'mount_users.c',
   'process_limits.c',
   'remount.c',

@@ -2,6 +2,7 @@
  * mountpoint.h. */
 #include "fs/daemon/mountpoint.h"
 
+#include "fs/util/shell.h"
 #include "storage/files/plain_file.h"
 
 #include <dirent.h>
@@ -407,13 +408,24 @@ void qfs_mountpoint_remove_marked(const char *path) {
     qfs_mountpoint_remove_marked(parent);
 }
 
+char *qfs_mountpoint_find_fusermount(void) {
+  char *path = qfs_shell_system_program("fusermount3");
+  return path != NULL ? path : g_find_program_in_path("fusermount3");
+}
+
 static gboolean unmount_by_fusermount(const char *path, gboolean lazy, GError **error) {
-  const char *argv[] = {"fusermount3", "-u", lazy ? "-z" : "-q", "--", path, NULL};
+  g_autofree char *program = qfs_mountpoint_find_fusermount();
+  const char *argv[] = {program != NULL ? program : "/usr/bin/fusermount3",
+                        "-u",
+                        lazy ? "-z" : "-q",
+                        "--",
+                        path,
+                        NULL};
   g_autofree char *output = NULL;
   g_autoptr(GError) spawn_error = NULL;
   int status;
-  if (!g_spawn_sync("/", (char **)argv, NULL, G_SPAWN_SEARCH_PATH | G_SPAWN_STDOUT_TO_DEV_NULL,
-                    NULL, NULL, NULL, &output, &status, &spawn_error)) {
+  if (!g_spawn_sync("/", (char **)argv, NULL, G_SPAWN_STDOUT_TO_DEV_NULL, NULL, NULL, NULL, &output,
+                    &status, &spawn_error)) {
     g_set_error(error, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_SYSTEM,
                 "cannot unmount %s without fusermount3 (install the package fuse3): %s", path,
                 spawn_error->message);

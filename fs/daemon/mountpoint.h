@@ -100,6 +100,9 @@ void qfs_mountpoint_remove_created(QfsMountpoint *point);
  * a daemon that was killed before it could remove those directories. */
 void qfs_mountpoint_remove_marked(const char *path);
 
+/* Returns the newly allocated path of fusermount3, or NULL if it is not installed. As in libfuse,
+ * PATH is only the last resort. */
+char *qfs_mountpoint_find_fusermount(void);
 /* Unmounts `path`, with umount2(2) for root and with fusermount3 for other users. If `lazy` is
  * set, the mount is detached even if files are open. */
 gboolean qfs_mountpoint_unmount(const char *path, gboolean lazy, GError **error);

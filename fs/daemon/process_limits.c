@@ -15,17 +15,16 @@
 #define MEMORY_BYTES (G_GUINT64_CONSTANT(1) << 30)
 #define MEMORY_BYTES_OF_NODE (100u << 20)
 
-static rlim_t raise_limit(int resource) {
-  struct rlimit limit;
-  if (getrlimit(resource, &limit) != 0)
-    return RLIM_INFINITY;
-  if (limit.rlim_cur != limit.rlim_max) {
-    const rlim_t before = limit.rlim_cur;
+void qfs_limits_raise(void) {
+  static const int resources[] = {RLIMIT_AS,     RLIMIT_CPU,   RLIMIT_DATA, RLIMIT_FSIZE,
+                                  RLIMIT_NOFILE, RLIMIT_NPROC, RLIMIT_STACK};
+  for (gsize i = 0; i < G_N_ELEMENTS(resources); i++) {
+    struct rlimit limit;
+    if (getrlimit(resources[i], &limit) != 0)
+      continue;
     limit.rlim_cur = limit.rlim_max;
-    if (setrlimit(resource, &limit) != 0)
-      return before;
+    setrlimit(resources[i], &limit);
   }
-  return limit.rlim_cur;
 }
 
 static gpointer wait_for_all(gpointer gate) {
@@ -51,7 +50,7 @@ static int try_threads(guint wanted) {
   return code;
 }
 
-gboolean qfs_limits_prepare(guint nodes, GError **error) {
+gboolean qfs_limits_check(guint nodes, GError **error) {
   const struct {
     int resource;
     guint64 needed, unit;
@@ -62,7 +61,9 @@ gboolean qfs_limits_prepare(guint nodes, GError **error) {
        "-v"},
   };
   for (gsize i = 0; i < G_N_ELEMENTS(limits); i++) {
-    const rlim_t granted = raise_limit(limits[i].resource);
+    struct rlimit limit;
+    const rlim_t granted =
+        getrlimit(limits[i].resource, &limit) == 0 ? limit.rlim_cur : RLIM_INFINITY;
     if (granted == RLIM_INFINITY || granted >= limits[i].needed)
       continue;
     g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_MFILE,

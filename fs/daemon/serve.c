@@ -6,6 +6,7 @@
 #include "fs/control/status/disks.h"
 #include "fs/control/status/verdict.h"
 #include "fs/daemon/ephemeral.h"
+#include "fs/daemon/inherited.h"
 #include "fs/daemon/mount_users.h"
 #include "fs/daemon/process_limits.h"
 #include "fs/daemon/remount.h"
@@ -77,7 +78,8 @@ static void end_signals(sigset_t *set) {
   sigemptyset(set);
   sigaddset(set, SIGTERM);
   sigaddset(set, SIGINT);
-  sigaddset(set, SIGHUP);
+  if (!qfs_inherited_ignores_hangup())
+    sigaddset(set, SIGHUP);
 }
 
 static gpointer handle_signals(gpointer data) {
@@ -218,8 +220,18 @@ static gboolean prepare_mountpoint(Serve *serve, GError **error) {
  * later moved from there to replace the dead one atomically, so a process that keeps writing
  * never sees the underlying directory. */
 static char *make_staging_dir(const Serve *serve, GError **error) {
-  return serve->point->stale && geteuid() == 0 ? g_dir_make_tmp("quorumfs-mount-XXXXXX", error)
-                                               : NULL;
+  if (!serve->point->stale || geteuid() != 0)
+    return NULL;
+  char *dir = g_dir_make_tmp("quorumfs-mount-XXXXXX", NULL);
+  if (dir != NULL)
+    return dir;
+  /* $TMPDIR may lie in the dead mount. */
+  g_autofree char *fallback = g_strdup("/tmp/quorumfs-mount-XXXXXX");
+  if (g_mkdtemp(fallback) != NULL)
+    return g_steal_pointer(&fallback);
+  g_set_error(error, G_FILE_ERROR, g_file_error_from_errno(errno), "%s: %s", fallback,
+              g_strerror(errno));
+  return NULL;
 }
 
 static gboolean move_from_staging_dir(Serve *serve, const char *staging_dir, QfsFs **fs,
@@ -432,7 +444,7 @@ static QfsEngine *open_embedded(Serve *serve, GError **error) {
 /* Opens, mounts and serves the store, and closes it after the unmount. Returns the exit status,
  * and sets *error if the startup failed. */
 static int run(Serve *serve, GError **error) {
-  if (!qfs_limits_prepare(serve->options->engine.nodes, error))
+  if (!qfs_limits_check(serve->options->engine.nodes, error))
     return CLI_FAILED;
   if (!listen_for_metrics(serve, error))
     return CLI_USAGE;
@@ -440,10 +452,6 @@ static int run(Serve *serve, GError **error) {
   if (serve->point->missing && !prepare_mountpoint(serve, error)) {
     qfs_mountpoint_remove_created(serve->point);
     return CLI_USAGE;
-  }
-  if (!make_temporary(serve, error)) {
-    qfs_mountpoint_remove_created(serve->point);
-    return CLI_FAILED;
   }
   GError *open_error = NULL;
   serve->engine =
@@ -457,6 +465,8 @@ static int run(Serve *serve, GError **error) {
     g_propagate_error(error, open_error);
     return usage ? CLI_USAGE : CLI_FAILED;
   }
+  if (!serve->daemon->foreground)
+    qfs_inherited_close_descriptors();
   serve->dropped = qfs_remount_dropped(serve->options);
   if (serve->dropped != NULL && serve->quiet)
     g_message(DROPPED, serve->dropped);
@@ -494,6 +504,9 @@ int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboo
   serve.point = point;
   serve.daemon = daemon;
   serve.quiet = quiet;
+  qfs_limits_raise();
+  /* Search PATH now. Later the search could lead into this daemon's own mount. */
+  g_free(qfs_shell_program());
   qfs_log_init(daemon->pipe_fd < 0, point->path);
   g_rw_lock_init(&serve.lock);
   /* Exceeding the file size limit must act like a full disk instead of killing the daemon. */
@@ -501,14 +514,16 @@ int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboo
   /* The store contains files with arbitrary permissions, so its own files must be accessible
    * only to their owner. */
   serve.umask = umask(077);
+  end_signals(&set);
+  pthread_sigmask(SIG_BLOCK, &set, NULL);
+  GError *error = NULL;
+  /* $TMPDIR may be relative to the working directory. */
+  const gboolean is_prepared = make_temporary(&serve, &error);
   if (chdir("/") != 0)
     g_warning("/: %s", g_strerror(errno));
   serve.watchdog = qfs_watchdog_start();
-  end_signals(&set);
-  pthread_sigmask(SIG_BLOCK, &set, NULL);
   g_thread_unref(g_thread_new("signals", handle_signals, &serve));
-  GError *error = NULL;
-  int status = run(&serve, &error);
+  int status = is_prepared ? run(&serve, &error) : CLI_FAILED;
   qfs_metrics_http_free(serve.metrics);
   qfs_temporary_remove(serve.temporary);
   /* Report a failure only after cleaning up, because the caller may retry immediately. */

@@ -187,7 +187,7 @@ char *qfs_log_last_fault(gint64 *out_at_us) {
 /* Returns TRUE if syslog(3) messages go to systemd's journal and journalctl is installed. */
 static gboolean has_journal(void) {
   g_autofree char *socket = realpath("/dev/log", NULL);
-  g_autofree char *reader = g_find_program_in_path("journalctl");
+  g_autofree char *reader = qfs_shell_system_program("journalctl");
   return reader != NULL && g_strcmp0(socket, "/run/systemd/journal/dev-log") == 0;
 }
 

@@ -8,7 +8,7 @@ char *qfs_shell_word(const char *text) {
                                                                       : g_shell_quote(text);
 }
 
-char *qfs_shell_program(void) {
+static gpointer find_own_name(gpointer unused) {
   g_autofree char *installed = g_find_program_in_path("quorumfs");
   struct stat by_name, own;
   const gboolean is_own = installed != NULL && stat(installed, &by_name) == 0 &&
@@ -16,4 +16,19 @@ char *qfs_shell_program(void) {
                           by_name.st_dev == own.st_dev;
   g_autofree char *path = is_own ? NULL : g_file_read_link("/proc/self/exe", NULL);
   return path != NULL ? qfs_shell_word(path) : g_strdup("quorumfs");
+}
+
+char *qfs_shell_program(void) {
+  static GOnce once = G_ONCE_INIT;
+  return g_strdup(g_once(&once, find_own_name, NULL));
+}
+
+char *qfs_shell_system_program(const char *name) {
+  static const char *const dirs[] = {"/usr/bin", "/bin", "/usr/local/bin"};
+  for (gsize i = 0; i < G_N_ELEMENTS(dirs); i++) {
+    g_autofree char *path = g_build_filename(dirs[i], name, NULL);
+    if (g_file_test(path, G_FILE_TEST_IS_EXECUTABLE))
+      return g_steal_pointer(&path);
+  }
+  return NULL;
 }

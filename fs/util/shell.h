@@ -9,7 +9,10 @@ G_BEGIN_DECLS
 /* Returns `text` as a single shell word, quoted if necessary. The caller frees the result. */
 char *qfs_shell_word(const char *text);
 /* Returns a shell word that runs this program. It is "quorumfs" if that name finds this
- * executable in PATH, and the full path otherwise. The caller frees the result. */
+ * executable in PATH, and the full path otherwise. The caller frees the result. Only the first call searches PATH. */
 char *qfs_shell_program(void);
+/* Returns the newly allocated path of the program `name` in the system's standard directories, or
+ * NULL. PATH is not used, because it may be unset or lead into a mount that does not respond. */
+char *qfs_shell_system_program(const char *name);
 
 G_END_DECLS

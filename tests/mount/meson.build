@@ -62,6 +62,7 @@ mount_tests = {
   'hung_disk': {'tier': 'system', 'alone': true},
   'idioms': {'tier': 'full', 'soak': ['EXPECTED_FAILURES=1']},
   'incidents': {'tier': 'full'},
+  'inherited': {'tier': 'full'},
   'install': {'tier': 'full'},
   'journal': {'tier': 'full'},
   'json': {'tier': 'full'},
@@ -158,7 +159,7 @@ not_over_etcd = {
     'size'],
   'it mounts stores by their directories; etcd_mounting is its counterpart': [
     'options', 'config', 'lifecycle', 'umount', 'with', 'remount', 'mount_sh', 'systemd', 'upgrade', 'log',
-    'earlier_store', 'default_mount', 'foreign_files'],
+    'earlier_store', 'default_mount', 'inherited', 'foreign_files'],
   'it expects figures of nodes; etcd_status is its counterpart': [
     'metrics', 'status', 'top'],
   'it tests what is installed or documented, with stores of its own': [

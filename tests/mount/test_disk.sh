@@ -137,9 +137,9 @@ passes "all keys can be read after the disk faults" bash -c "cat '$mnt'/key* >/d
 # A file size limit is treated like a full disk. It terminates neither the daemon nor a node.
 unmount_store
 store=$work/limited
-ulimit -S -f 2000
-mount_store
-ulimit -S -f unlimited
+printf '#!/bin/bash\nulimit -f 2000 && exec %q "$@"\n' "$QUORUMFS" >"$work/with-limit"
+chmod +x "$work/with-limit"
+QUORUMFS=$work/with-limit mount_store
 echo small >"$mnt/small"
 fails_with 1 "No space left" "exceeding the daemon's file size limit fails with ENOSPC" \
   dd if=/dev/zero of="$mnt/big" bs=1M count=30 status=none

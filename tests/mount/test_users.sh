@@ -137,7 +137,16 @@ if ! grep -qs '^user_allow_other' /etc/fuse.conf; then
     "${as_user[@]}" "$QUORUMFS" mount -o allow_other "$kv"
 fi
 fails_with 2 "fusermount3 is missing" "mount reports that fusermount3 is missing" \
-  "${as_user[@]}" env PATH=/nonexistent "$QUORUMFS" mount "$kv"
+  unshare -m sh -c 'mount --bind /dev/null "$(command -v fusermount3)" && exec "$@"' sh "${as_user[@]}" "$QUORUMFS" mount "$kv"
+inside=("${as_user[@]}" env --ignore-signal=CHLD "PATH=$kv/bin" "$QUORUMFS")
+for signal in KILL TERM; do
+  passes "an ordinary user whose PATH leads into the mount point can mount, before SIG$signal" \
+    "${inside[@]}" mount -o "$patient" "$kv"
+  pid=$("${inside[@]}" status --json "$kv" | jq .pid)
+  kill -$signal "$pid"
+  within 60 dead "$pid"
+done
+passes "SIGTERM unmounts although PATH leads into the mount" not is_mounted "$kv"
 passes "an ordinary user can mount a store" "${as_user[@]}" "$QUORUMFS" mount -o "$patient" "$kv"
 user_pid() { "${as_user[@]}" sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' "$kv/.quorumfs/status.json"; }
 user_pid >>"$work/pids"
