@@ -40,8 +40,10 @@ etcd_module = shared_module('quorumfs-etcd', etcd_build, name_prefix: '', link_w
 quorumfs_exe = executable('quorumfs', program_sources, etcd_build,
   dependencies: [fs_dep, fuse_dep, json_dep, microhttpd_dep], link_args: '-Wl,--build-id=sha1',
   link_depends: etcd_module, install: true)
-install_symlink('mount.fuse.quorumfs', pointing_to: get_option('prefix') / get_option('bindir') / 'quorumfs',
-  install_dir: get_option('sbindir'), install_tag: 'runtime')
+foreach helper : ['mount.fuse.quorumfs', 'umount.fuse.quorumfs']
+  install_symlink(helper, pointing_to: get_option('prefix') / get_option('bindir') / 'quorumfs',
+    install_dir: get_option('sbindir'), install_tag: 'runtime')
+endforeach
 # Installs the man page, with its paths adjusted to the directory in which the guides are installed.
 configure_file(input: 'fs/doc/quorumfs.1', output: 'quorumfs.1', capture: true,
   command: ['sed', 's,/usr/share/doc/,' + get_option('prefix') / get_option('datadir') / 'doc/,', '@INPUT@'],

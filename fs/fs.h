@@ -71,6 +71,12 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error);
  * qfs_fs_stop the filesystem stays mounted until qfs_fs_free. */
 int qfs_fs_run(QfsFs *fs);
 
+/* Prepares an orderly stop. Logs the files that are still open, and blocks until the kernel has
+ * written back all changes that were made in shared mappings before the call. Another thread must
+ * be in qfs_fs_run. Logs a warning and returns FALSE if a change could not be stored, or if no page
+ * was written for `patience_us` microseconds. */
+gboolean qfs_fs_write_back(QfsFs *fs, gint64 patience_us);
+
 /* Makes qfs_fs_run return within a second, even if files are open or requests are waiting. This
  * function is async-signal-safe. It may be called before qfs_fs_run, and more than once. */
 void qfs_fs_stop(QfsFs *fs);

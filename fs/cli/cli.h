@@ -43,8 +43,12 @@ int cli_undelete(int argc, char **argv);
 int cli_takeover(int argc, char **argv);
 
 /* Like cli_mount, but refuses a missing mount point instead of creating it. mount(8) expects that
- * of a helper, and a mistyped path in fstab would otherwise go unnoticed. */
+ * of a helper, and a mistyped path in fstab would otherwise go unnoticed. It also succeeds if
+ * the store is already mounted there, because `mount -a` cannot always recognize that. */
 int cli_mount_for_mount8(int argc, char **argv);
+/* Serves as the helper of umount(8): "umount.fuse.quorumfs MOUNTPOINT [-flnrv] [-N NAMESPACE]". If
+ * the unmount is not lazy and removes the store's last mount, waits until the store is closed. */
+int cli_umount_for_umount8(int argc, char **argv);
 /* Serves `mount -o remount` for the store at `mountpoint`. `list` holds the comma-separated options
  * that mount(8) passes. Changes the flags ro, nosuid, nodev and noexec, and warns about other
  * options. Prints any error, after which the mount is unchanged, and returns an exit status. */

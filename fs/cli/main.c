@@ -64,6 +64,10 @@ static int print_help(void) {
 /* Exit statuses that mount(8) defines and passes on from its helper programs. */
 enum { MOUNT8_USAGE = 1, MOUNT8_FAILED = 32 };
 
+static int status_for_mount8(int status) {
+  return status == CLI_OK ? CLI_OK : status == CLI_USAGE ? MOUNT8_USAGE : MOUNT8_FAILED;
+}
+
 /* Runs as the helper that mount(8) and fstab invoke: "mount.fuse.quorumfs SOURCE MOUNTPOINT [-o
  * OPTIONS] [-sfnv]". SOURCE is the store's directory, or any word without '/' if the options
  * name the store. */
@@ -153,10 +157,10 @@ int main(int argc, char **argv) {
   const gboolean is_by_mount_fuse = argc == 5 &&
                                     (argv[1][0] == '/' || strcmp(argv[1], QFS_ETCD_SOURCE) == 0) &&
                                     strcmp(argv[3], "-o") == 0;
-  if (is_by_mount_fuse || g_strcmp0(name, "mount.fuse.quorumfs") == 0) {
-    const int status = run_for_mount8(argc, argv);
-    return status == CLI_OK ? CLI_OK : status == CLI_USAGE ? MOUNT8_USAGE : MOUNT8_FAILED;
-  }
+  if (is_by_mount_fuse || g_strcmp0(name, "mount.fuse.quorumfs") == 0)
+    return status_for_mount8(run_for_mount8(argc, argv));
+  if (g_strcmp0(name, "umount.fuse.quorumfs") == 0)
+    return status_for_mount8(cli_umount_for_umount8(argc, argv));
   if (argc < 2) {
     cli_error("missing command; see 'quorumfs --help'");
     return CLI_USAGE;

@@ -2,6 +2,7 @@
  * the daemon. */
 #include "fs/cli/cli.h"
 #include "fs/daemon/daemonize.h"
+#include "fs/daemon/ephemeral.h"
 #include "fs/daemon/mountpoint.h"
 #include "fs/daemon/options.h"
 #include "fs/daemon/remount.h"
@@ -23,7 +24,7 @@ static const char exit_status_help[] =
 typedef struct {
   char **lists; /* The arguments of all -o options. */
   gboolean foreground, reuse, quiet;
-  gboolean create; /* Create a missing mount point, and remove it again at unmount. */
+  gboolean is_for_mount8; /* See cli_mount_for_mount8. */
   gboolean existing;
   pid_t *out_child; /* Receives the daemon's PID for cli_mount_for_command; otherwise NULL. */
 } Flags;
@@ -293,10 +294,22 @@ static gboolean wants_change(const Flags *flags, const QfsOptions *options, cons
   return g_strcmp0(present, wanted) != 0;
 }
 
+/* Returns TRUE if the mount of `store` at `path` is what an fstab entry with these options asks for. A
+ * writable mount must not pass for a read-only one. */
+static gboolean satisfies_entry(const QfsOptions *options, const char *store, const char *path) {
+  g_autoptr(QfsMount) mount = qfs_mounts_find(path);
+  if (mount == NULL || (options->engine.is_read_only && !g_str_has_prefix(mount->options, "ro")))
+    return FALSE;
+  const char *name = store != NULL ? store : mount->source;
+  return options->ephemeral ? qfs_temporary_has(name) : is_same_store(options, name);
+}
+
 static int already_mounted(const Flags *flags, const QfsOptions *options,
                            const QfsMountpoint *point) {
   g_autofree char *store = NULL;
   gboolean known = cli_read_daemon(point->path, NULL, &store);
+  if (flags->is_for_mount8 && satisfies_entry(options, store, point->path))
+    return CLI_OK;
   if (known && flags->reuse && is_same_store(options, store)) {
     g_autofree char *line = qfs_serve_describe("already mounted", point->path, store, FALSE);
     if (!flags->quiet && !cli_print(line))
@@ -368,7 +381,7 @@ static int mount_at(const Flags *flags, const char *path) {
     return usage_error(error);
   options->engine.existing |= flags->existing;
   options->is_for_one_command = flags->out_child != NULL;
-  g_autoptr(QfsMountpoint) point = qfs_mountpoint_examine(path, flags->create, &error);
+  g_autoptr(QfsMountpoint) point = qfs_mountpoint_examine(path, !flags->is_for_mount8, &error);
   if (point == NULL)
     return usage_error(error);
   if (options->engine.store != NULL && !check_directories(point->path, &options->engine))
@@ -394,13 +407,11 @@ int cli_mount_for_command(const char *list, gboolean existing, const char *path,
                           pid_t *out_daemon) {
   char *lists[] = {(char *)list, NULL};
   *out_daemon = 0;
-  return mount_at(
-      &(Flags){.lists = lists, .create = TRUE, .existing = existing, .out_child = out_daemon},
-      path);
+  return mount_at(&(Flags){.lists = lists, .existing = existing, .out_child = out_daemon}, path);
 }
 
-static int parse_and_mount(int argc, char **argv, gboolean create) {
-  Flags flags = {.create = create};
+static int parse_and_mount(int argc, char **argv, gboolean is_for_mount8) {
+  Flags flags = {.is_for_mount8 = is_for_mount8};
   gboolean ignored = FALSE;
   g_auto(GStrv) lists = NULL;
   const GOptionEntry entries[] = {
@@ -438,9 +449,9 @@ static int parse_and_mount(int argc, char **argv, gboolean create) {
 }
 
 int cli_mount(int argc, char **argv) {
-  return parse_and_mount(argc, argv, TRUE);
+  return parse_and_mount(argc, argv, FALSE);
 }
 
 int cli_mount_for_mount8(int argc, char **argv) {
-  return parse_and_mount(argc, argv, FALSE);
+  return parse_and_mount(argc, argv, TRUE);
 }

@@ -13,7 +13,10 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <sched.h>
 #include <string.h>
+#include <sys/inotify.h>
+#include <sys/mount.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -23,12 +26,58 @@
 #define BUSY_TIMEOUT_US (100 * 1000)
 #define WATCHERS_TIMEOUT_US (10 * G_USEC_PER_SEC)
 
-/* Returns a descriptor that becomes readable when process `pid` exits. Returns -1 if the process
- * has already exited or is not visible in this namespace. */
-static int watch_process(int pid) {
-  if (pid <= 0)
-    return -1;
-  return (int)syscall(SYS_pidfd_open, pid, 0);
+/* Observes a daemon across an unmount. A descriptor is -1 if it is not available. */
+typedef struct {
+  int pid;
+  int pidfd;   /* Becomes readable when the daemon exits. */
+  int inotify; /* Becomes readable when the kernel releases the filesystem's last mount. */
+} DaemonWatch;
+
+static void daemon_watch_clear(DaemonWatch *watch) {
+  if (watch->pidfd >= 0)
+    close(watch->pidfd);
+  if (watch->inotify >= 0)
+    close(watch->inotify);
+}
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(DaemonWatch, daemon_watch_clear)
+
+/* Starts observing the daemon of `mount`. The mount is accessed only if `answers` is set. */
+static DaemonWatch watch_daemon(const QfsMount *mount, gboolean answers) {
+  DaemonWatch watch = {.pidfd = -1, .inotify = -1};
+  if (!answers)
+    return watch;
+  /* The control files are out of reach in another user's mount and in a bound subdirectory. */
+  if (!cli_read_daemon(mount->path, &watch.pid, NULL))
+    watch.pid = qfs_remount_daemon(mount);
+  if (watch.pid > 0)
+    watch.pidfd = (int)syscall(SYS_pidfd_open, watch.pid, 0);
+  const int inotify = inotify_init1(IN_CLOEXEC);
+  if (inotify >= 0 && inotify_add_watch(inotify, mount->path, IN_UNMOUNT) >= 0)
+    watch.inotify = inotify;
+  else if (inotify >= 0)
+    close(inotify);
+  return watch;
+}
+
+/* Returns TRUE if the daemon is about to exit, because `mount`, which has just been unmounted, was
+ * its last one. Only inotify also knows of detached mounts and of those of other users. */
+static gboolean was_last_mount(const QfsMount *mount, const DaemonWatch *watch) {
+  g_autofree char *path = NULL;
+  if (watch->inotify >= 0)
+    return poll(&(struct pollfd){.fd = watch->inotify, .events = POLLIN}, 1, 0) > 0;
+  return qfs_mount_elsewhere(mount->minor, mount->source, &path) == 0;
+}
+
+/* Returns TRUE if this mount namespace has another mount of the same daemon, that is, if one of the
+ * two is a bind mount. */
+static gboolean has_sibling(const QfsMount *mount) {
+  g_autoptr(GPtrArray) mounts = qfs_mounts_list();
+  for (guint i = 0; i < mounts->len; i++) {
+    const QfsMount *other = g_ptr_array_index(mounts, i);
+    if (other->minor == mount->minor && other->id != mount->id)
+      return TRUE;
+  }
+  return FALSE;
 }
 
 /* Waits for the daemon to exit. If the daemon is still closing the store after EXIT_WAIT_MS,
@@ -159,10 +208,8 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
   }
   /* Read the saved mount options now, because unmounting an etcd store deletes them. */
   g_autofree char *options = qfs_remount_options(mount);
-  int pid = 0;
-  if (answers && !stale)
-    cli_read_daemon(path, &pid, NULL);
-  const int pidfd = watch_process(pid);
+  g_auto(DaemonWatch) watch = watch_daemon(mount, answers && !stale);
+  gboolean stays_mounted = has_sibling(mount) || qfs_mount_is_partial(mount);
   g_autoptr(GError) error = NULL;
   int status = CLI_OK;
   if (!unmount_with_retries(mount, lazy || stale, &error)) {
@@ -171,17 +218,18 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
       report_users(mount);
     else
       cli_error("%s", error->message);
-  } else if (pidfd >= 0 && !lazy &&
-             (report_other_namespace(mount, pidfd, pid) || !wait_for_end(pidfd, path, pid))) {
-    status = CLI_FAILED;
+  } else if (watch.pidfd >= 0 && !lazy) {
+    /* Mount propagation may have removed the other mounts too. */
+    stays_mounted = stays_mounted && !was_last_mount(mount, &watch);
+    if (!stays_mounted && (report_other_namespace(mount, watch.pidfd, watch.pid) ||
+                           !wait_for_end(watch.pidfd, path, watch.pid)))
+      status = CLI_FAILED;
   }
-  if (pidfd >= 0)
-    close(pidfd);
-  if (status == CLI_OK && stale)
+  if (status == CLI_OK && (stale || stays_mounted))
     qfs_mountpoint_remove_marked(path);
   if (status == CLI_OK && stale && qfs_mount_is_etcd(mount))
     qfs_remount_forget(path, qfs_remount_daemon(mount));
-  if (status == CLI_OK && !lazy)
+  if (status == CLI_OK && !lazy && !stays_mounted)
     print_remount_command(mount, options);
   return status;
 }
@@ -194,6 +242,56 @@ static void leave_mount(void) {
     return; /* If the mount stays busy, the error message will name this process. */
   dup2(nothing, STDIN_FILENO);
   close(nothing);
+}
+
+/* Unlike `quorumfs umount`, this succeeds whenever umount(8) alone would. */
+static int unmount_for_umount8(const QfsMount *mount, gboolean lazy, gboolean force) {
+  const char *path = mount->path;
+  const gboolean answers =
+      !lazy && cli_probe(path) != CLI_PROBE_TIMEOUT && !qfs_mountpoint_is_dead(path);
+  g_auto(DaemonWatch) watch = watch_daemon(mount, answers);
+  g_autoptr(GError) error = NULL;
+  const gboolean is_forced = force && umount2(path, MNT_FORCE | UMOUNT_NOFOLLOW) == 0;
+  if (!is_forced && !qfs_mountpoint_unmount(path, lazy, &error)) {
+    cli_error("%s", error->message);
+    return CLI_FAILED;
+  }
+  return watch.pidfd < 0 || !was_last_mount(mount, &watch) ||
+                 wait_for_end(watch.pidfd, path, watch.pid)
+             ? CLI_OK
+             : CLI_FAILED;
+}
+
+int cli_umount_for_umount8(int argc, char **argv) {
+  gboolean lazy = FALSE, force = FALSE, or_read_only = FALSE, is_valid = TRUE;
+  const char *target = NULL, *namespace = NULL;
+  /* The leading '-' returns the mount point as option 1, even if POSIXLY_CORRECT is set. */
+  for (int option; (option = getopt(argc, argv, "-:cflnrvt:N:")) != -1;) {
+    lazy |= option == 'l';
+    force |= option == 'f';
+    or_read_only |= option == 'r';
+    is_valid &= option != '?' && option != ':' && (option != 1 || target == NULL);
+    target = option == 1 ? optarg : target;
+    namespace = option == 'N' ? optarg : namespace;
+  }
+  if (!is_valid || target == NULL) {
+    cli_error("usage: umount.fuse.quorumfs MOUNTPOINT [-flnrv] [-N NAMESPACE] [-t TYPE]");
+    return CLI_USAGE;
+  }
+  if (namespace != NULL && setns(open(namespace, O_RDONLY | O_CLOEXEC), CLONE_NEWNS) != 0) {
+    cli_error("cannot enter the mount namespace %s: %s", namespace, g_strerror(errno));
+    return CLI_FAILED;
+  }
+  /* umount(8) passes the path from the mount table. Resolving it could block on a hung daemon. */
+  g_autofree char *path = g_canonicalize_filename(target, NULL);
+  g_autoptr(QfsMount) present = qfs_mounts_find(path);
+  if (!qfs_mount_is_ours(present)) {
+    cli_error("%s: no quorumfs store is mounted there", path);
+    return CLI_FAILED;
+  }
+  leave_mount();
+  const int status = unmount_for_umount8(present, lazy, force);
+  return status != CLI_OK && or_read_only ? cli_remount(path, "remount,ro") : status;
 }
 
 int cli_umount(int argc, char **argv) {

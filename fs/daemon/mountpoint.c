@@ -37,6 +37,7 @@ void qfs_mount_free(QfsMount *mount) {
   if (mount == NULL)
     return;
   g_free(mount->path);
+  g_free(mount->root);
   g_free(mount->type);
   g_free(mount->source);
   g_free(mount->options);
@@ -47,12 +48,17 @@ gboolean qfs_mount_is_ours(const QfsMount *mount) {
   return mount != NULL && strcmp(mount->type, "fuse.quorumfs") == 0;
 }
 
+gboolean qfs_mount_is_partial(const QfsMount *mount) {
+  return strcmp(mount->root, "/") != 0;
+}
+
 static QfsMount *mount_new(struct libmnt_fs *entry) {
   const char *source = mnt_fs_get_source(entry), *options = mnt_fs_get_fs_options(entry);
   QfsMount *mount = g_new0(QfsMount, 1);
   mount->id = mnt_fs_get_id(entry);
   mount->parent = mnt_fs_get_parent_id(entry);
   mount->path = g_strdup(mnt_fs_get_target(entry));
+  mount->root = g_strdup(mnt_fs_get_root(entry));
   mount->type = g_strdup(mnt_fs_get_fstype(entry));
   mount->source = g_strdup(source != NULL ? source : "");
   mount->options = g_strdup(options != NULL ? options : "");

@@ -25,6 +25,7 @@ typedef struct {
   int id;     /* Mount ID, as shown in /proc/PID/fdinfo. */
   int parent; /* ID of the parent mount. */
   char *path;
+  char *root; /* The path within the file system that is mounted at `path`. */
   char *type;
   char *source;
   char *options;      /* Superblock options of the file system. */
@@ -62,6 +63,8 @@ QfsMount *qfs_mounts_find_of(int fd);
 gboolean qfs_mounts_hide(int fd, const char *key);
 /* Returns TRUE if `mount` is a quorumfs mount. Accepts NULL. */
 gboolean qfs_mount_is_ours(const QfsMount *mount);
+/* Returns TRUE if `mount` is a bind mount of a subdirectory or a file. */
+gboolean qfs_mount_is_partial(const QfsMount *mount);
 
 typedef struct {
   char *path;       /* Absolute path, with symbolic links resolved. */

@@ -37,9 +37,9 @@
  * has to close the store, which can take a long time on a busy machine. */
 #define LOCK_TIMEOUT_US (20 * G_USEC_PER_SEC)
 #define SHORT_WAIT_US (2 * G_USEC_PER_SEC)
-/* If a shutdown that a signal requested takes longer than this, the daemon exits without
- * finishing it. The store is designed to survive such an exit. */
-#define SHUTDOWN_TIMEOUT_S 30
+/* If a shutdown that a signal requested takes longer than this after the mappings were written
+ * back, the daemon exits without finishing it. The store is designed to survive such an exit. */
+#define SHUTDOWN_TIMEOUT_US (30 * G_USEC_PER_SEC)
 
 typedef struct {
   QfsOptions *options;
@@ -60,7 +60,8 @@ typedef struct {
   GRWLock lock; /* Protects the following fields. */
   QfsFs *fs;    /* The mounted file system; NULL before the mount and after the unmount. */
   QfsOwnMount own;
-  gboolean ending; /* Set when a signal has requested shutdown. */
+  gboolean ending;         /* Set when a signal has requested shutdown. */
+  gboolean has_lost_pages; /* Set if changes in shared mappings could not be stored. */
 } Serve;
 
 char *qfs_serve_describe(const char *what, const char *mountpoint, const char *store,
@@ -82,6 +83,8 @@ static void end_signals(sigset_t *set) {
     sigaddset(set, SIGHUP);
 }
 
+/* Stops the daemon at the first signal. Further signals stay blocked, because systemd, timeout(1)
+ * and others send several for one orderly stop. */
 static gpointer handle_signals(gpointer data) {
   Serve *serve = data;
   sigset_t set;
@@ -90,16 +93,17 @@ static gpointer handle_signals(gpointer data) {
   while (sigwait(&set, &number) != 0)
     ;
   g_message("received signal %d; shutting down", number);
+  g_rw_lock_reader_lock(&serve->lock);
+  const gboolean is_stored = serve->fs == NULL || qfs_fs_write_back(serve->fs, SHUTDOWN_TIMEOUT_US);
+  g_rw_lock_reader_unlock(&serve->lock);
   g_rw_lock_writer_lock(&serve->lock);
   serve->ending = TRUE;
+  serve->has_lost_pages = !is_stored;
   if (serve->fs != NULL)
     qfs_fs_stop(serve->fs);
   g_rw_lock_writer_unlock(&serve->lock);
-  const struct timespec timeout = {.tv_sec = SHUTDOWN_TIMEOUT_S};
-  while (sigtimedwait(&set, NULL, &timeout) < 0 && errno == EINTR)
-    ;
-  g_warning("shutdown timed out or was forced by a second signal; detaching the mount %s",
-            serve->point->path);
+  g_usleep(SHUTDOWN_TIMEOUT_US);
+  g_warning("shutdown timed out; detaching the mount %s", serve->point->path);
   const int root = qfs_own_mount_open(&serve->own, serve->point->path);
   if (root >= 0)
     qfs_own_mount_detach(root, serve->point->path, NULL);
@@ -314,11 +318,14 @@ static void apply_settings(Serve *serve) {
   engine->ops->configure(engine, settings, FALSE, NULL);
 }
 
-static void unmount_store(Serve *serve) {
+/* Returns FALSE if changes in shared mappings were lost. */
+static gboolean unmount_store(Serve *serve) {
   g_rw_lock_writer_lock(&serve->lock);
   QfsFs *fs = g_steal_pointer(&serve->fs);
+  const gboolean is_complete = !serve->has_lost_pages;
   g_rw_lock_writer_unlock(&serve->lock);
   qfs_fs_free(fs);
+  return is_complete;
 }
 
 /* Returns the newly allocated path of a live mount of the store `dir`, or NULL if this process
@@ -483,7 +490,8 @@ static int run(Serve *serve, GError **error) {
     qfs_daemon_ending(serve->daemon);
     /* Release the metrics port first, because the next mount may be waiting for it. */
     g_clear_pointer(&serve->metrics, qfs_metrics_http_free);
-    unmount_store(serve);
+    if (!unmount_store(serve))
+      result = CLI_FAILED;
     /* Remove the mount point before closing the store. A new daemon that is waiting for the
      * store's lock then finds the mount point missing and creates it again. */
     qfs_mountpoint_remove_created(serve->point);

@@ -34,6 +34,7 @@ install_files() {
   mkdir "$root"
   mv "${prefix%/bin}" "$root/usr"
   ln -sfn ../bin/quorumfs "$root/usr/sbin/mount.fuse.quorumfs"
+  ln -sfn ../bin/quorumfs "$root/usr/sbin/umount.fuse.quorumfs"
   # Debian's zsh looks for the completions of packages in vendor-completions.
   mv "$root/usr/share/zsh/site-functions" "$root/usr/share/zsh/vendor-completions"
   # Use the source versions of the man page and the unit, because their paths refer to /usr.

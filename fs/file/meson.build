@@ -1,4 +1,5 @@
 fs_sources += files(
+  'write_back.c',
   'handle.c',
   'lease.c',
   'page_cache.c',

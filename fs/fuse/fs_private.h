@@ -166,6 +166,8 @@ struct QfsFs {
   gint in_flight;    /* Atomic: number of outstanding engine requests. */
   gint closing;      /* Atomic: set when the unmount begins. */
   gint low_on_space; /* Atomic: the store is low on space; see qfs_fs_is_low_on_space. */
+  /* Atomic: number of WRITEs by which the kernel has written back pages. It may wrap around. */
+  gint page_writes;
   /* Atomic: every disk had at least 1 GiB free when qfs_fs_may_write last checked. */
   gint has_ample_space;
   /* Under calls_lock: until this time, qfs_fs_may_write assumes without checking that a quorum

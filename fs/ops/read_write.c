@@ -623,6 +623,9 @@ static void start_write(fuse_req_t req, const struct fuse_file_info *fi, guint64
 
 static void op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t size, off_t offset,
                      struct fuse_file_info *fi) {
+  QfsFs *fs = fuse_req_userdata(req);
+  if (fi->writepage)
+    g_atomic_int_inc(&fs->page_writes);
   start_write(req, fi, (guint64)offset, qfs_session_take_bytes(buf, size));
 }
 

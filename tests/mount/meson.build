@@ -49,6 +49,7 @@ mount_tests = {
   'exercise': {'tier': 'full', 'soak': ['EXERCISE_SEEDS=12']},
   'foreign_files': {'tier': 'full'},
   'fs_memory': {'tier': 'full', 'soak': ['TIMED=1']},
+  'fstab': {'tier': 'full'},
   'full': {'tier': 'full', 'soak': ['ROUNDS=30']},
   'full_disks': {'tier': 'full'},
   'full_history': {'tier': 'full'},
@@ -86,6 +87,7 @@ mount_tests = {
   'one_key': {'tier': 'full', 'soak': ['ROUNDS=3000', 'TIMED=1']},
   'one_node': {'tier': 'system'},
   'options': {'tier': 'full'},
+  'orderly_stop': {'tier': 'full'},
   'config': {'tier': 'full'},
   'overlay': {'tier': 'full'},
   'overwrite': {'tier': 'full'},
@@ -159,7 +161,7 @@ not_over_etcd = {
     'size'],
   'it mounts stores by their directories; etcd_mounting is its counterpart': [
     'options', 'config', 'lifecycle', 'umount', 'with', 'remount', 'mount_sh', 'systemd', 'upgrade', 'log',
-    'earlier_store', 'default_mount', 'inherited', 'foreign_files'],
+    'earlier_store', 'default_mount', 'fstab', 'inherited', 'foreign_files'],
   'it expects figures of nodes; etcd_status is its counterpart': [
     'metrics', 'status', 'top'],
   'it tests what is installed or documented, with stores of its own': [

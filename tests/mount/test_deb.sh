@@ -36,6 +36,7 @@ is "$(files)" "./usr/bin/quorumfs
 ./usr/lib/quorumfs/quorumfs-etcd.so
 ./usr/lib/systemd/system/quorumfs@.service
 ./usr/sbin/mount.fuse.quorumfs
+./usr/sbin/umount.fuse.quorumfs
 ./usr/share/bash-completion/completions/quorumfs
 ./usr/share/doc/quorumfs/CHANGELOG.md
 ./usr/share/doc/quorumfs/architecture.md

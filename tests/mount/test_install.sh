@@ -16,6 +16,7 @@ for page in "$top"/fs/doc/*.md; do
 done
 is "$(basename "$(readlink "$prefix/sbin/mount.fuse.quorumfs")")" quorumfs \
   "mount.fuse.quorumfs is installed as a link to the program"
+passes "umount.fuse.quorumfs is installed" test -L "$prefix/sbin/umount.fuse.quorumfs"
 is "$(cd "$prefix/share/doc/quorumfs" && echo *.md)" "$(cd "$top/fs/doc" && echo *.md)" "all guides are installed"
 is "$(grep -e '<!--' -e '-->' "$prefix/share/doc/quorumfs"/*.md)" "" "the installed guides contain no HTML comments"
 program_of_unit() { sed -n 's/^ExecStart=\([^ ]*\) .*/\1/p' "$1/lib/systemd/system/quorumfs@.service"; } # PREFIX

@@ -150,7 +150,7 @@ passes "the daemon of a detached mount exits after it is resumed" within 60 dead
 
 mount_tmpfs() { mount -t tmpfs none "$mnt"; }
 mount_other() { store=$work/other mount_store; }
-leaves() { # SUCCESSOR NAME SIGNAL...: the signals arrive together, and a second signal cuts the shutdown short.
+leaves() { # SUCCESSOR NAME SIGNAL...: the signals arrive together.
   local successor=$1 name=$2 former held
   shift 2
   mount_store || exit 1
@@ -169,10 +169,10 @@ leaves() { # SUCCESSOR NAME SIGNAL...: the signals arrive together, and a second
   if [ "$daemon" = "$former" ]; then umount "$mnt"; else unmount_store; fi
 }
 leaves mount_other "replaced by another store" TERM
-leaves mount_other "replaced by another store, forced shutdown" TERM INT
+leaves mount_other "replaced by another store, two signals" TERM INT
 if [ "$(id -u)" -eq 0 ] && unshare -m true 2>/dev/null; then
   leaves mount_tmpfs "replaced by a tmpfs" TERM
-  leaves mount_tmpfs "replaced by a tmpfs, forced shutdown" TERM INT
+  leaves mount_tmpfs "replaced by a tmpfs, two signals" TERM INT
 else
   skip "an exiting daemon leaves a tmpfs on its mount point in place" "only root can mount a tmpfs"
 fi
