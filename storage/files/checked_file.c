@@ -52,6 +52,10 @@ char *qfs_checked_read(const char *path, const char *owner) {
 gboolean qfs_checked_write(const char *path, const char *owner, const char *text,
                            GFileSetContentsFlags flags, GError **error) {
   g_autofree char *stored = read_from_disk(path), *wanted = with_checksum(owner, text);
-  return g_strcmp0(stored, wanted) == 0 ||
-         g_file_set_contents_full(path, wanted, -1, flags, 0600, error);
+  if (g_strcmp0(stored, wanted) == 0)
+    return TRUE;
+  /* GLib 2.74 overwrites a file in place without truncating it. */
+  if (flags == G_FILE_SET_CONTENTS_NONE)
+    unlink(path);
+  return g_file_set_contents_full(path, wanted, -1, flags, 0600, error);
 }
