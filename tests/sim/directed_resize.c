@@ -139,7 +139,33 @@ static void test_rebalance_restarts_after_a_late_node_failure(void) {
   harness_free(harness);
 }
 
+static gboolean has_5_nodes(Harness *harness, gconstpointer unused) {
+  return harness_meta(harness, 1).view.nodes == 5;
+}
+
+static void test_grown_store_survives_the_loss_of_a_node(void) {
+  /* The daemon is killed as soon as the store has grown by two slow nodes, and an old node is
+   * lost. */
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  harness->nodes = harness->config.nodes = 5;
+  for (guint i = 4; i <= 5; i++) {
+    harness->node[i].disk = mem_disk_new(i);
+    harness_slow_down(harness, i, HARNESS_ALL, HARNESS_SECOND / 1000);
+  }
+  qfs_coordinator_resize(harness->coordinator, 5, 3);
+  harness_run_until(harness, has_5_nodes, NULL);
+  harness_kill(harness);
+  harness->unavailable = NODES(2);
+  g_assert_true(harness_start(harness));
+  harness_assert_value(harness, "key", "value");
+  g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
+  harness_free(harness);
+}
+
 void directed_resize_add(void) {
+  harness_add("/resize/grown-store-survives-the-loss-of-a-node",
+              test_grown_store_survives_the_loss_of_a_node);
   harness_add("/resize/reducing-then-raising-replicas-keeps-rows",
               test_reducing_then_raising_replicas_keeps_rows);
   harness_add("/resize/rebalance-restarts-after-a-late-node-failure",

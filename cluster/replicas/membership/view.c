@@ -338,9 +338,13 @@ static gboolean is_current_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *r
 }
 
 static void proposal_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  /* A proposal does not wait for the nodes that are about to be added, so their replies may be
+   * late. The resize must still learn that they have a view. */
+  if (reply != NULL && reply->status == QFS_OK && !peer->meta.has_view &&
+      (!BROKEN(late_view_reply_ignored) || *(guint64 *)data == c->proposal.id))
+    peer->meta.has_view = c->view_dirty = TRUE;
   if (!is_current_reply(c, peer, reply, data))
     return;
-  peer->meta.has_view = TRUE;
   peer->meta.generation = c->proposal.view.epoch;
   c->proposal.acked |= QFS_NODE_BIT(peer->index);
   proposal_check(c);

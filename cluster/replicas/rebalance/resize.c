@@ -35,8 +35,15 @@ gboolean qfs_resize_is_over(const QfsCoordinator *c) {
   return c->resize.nodes == 0 || (!qfs_resize_is_wanted(c) && c->n_peers == qfs_view_nodes(c));
 }
 
-/* Returns TRUE if the store is waiting to grow and `nodes` are a majority at both the old and
- * the new size. */
+/* Returns how many of `nodes` may fail before they cease to be a majority of `size` nodes. The
+ * result is negative if they are no majority. */
+static int spare_votes(QfsNodeSet nodes, guint size) {
+  return (int)qfs_set_size(nodes & qfs_set_all(size)) - (int)(size / 2 + 1);
+}
+
+/* Returns TRUE if the store is waiting to grow, and `nodes` are a majority that tolerates as many
+ * failures at the new size as at the old one. Three old nodes are a majority of five, but the
+ * store could not start after the loss of one of them. */
 static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
   if (!qfs_resize_is_wanted(c) || c->resize.nodes <= qfs_view_nodes(c) || c->closing || c->blocked)
     return FALSE;
@@ -44,8 +51,9 @@ static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
     if ((c->view.non_durable[i].nodes & ~qfs_view_all(c)) != 0)
       return FALSE;
-  QfsView view = {.nodes = c->resize.nodes, .previous_nodes = qfs_view_nodes(c)};
-  return qfs_view_is_majority(&view, nodes);
+  const int spare = spare_votes(nodes, qfs_view_nodes(c));
+  return spare >= 0 &&
+         spare_votes(nodes, c->resize.nodes) >= (BROKEN(growth_with_bare_majority) ? 0 : spare);
 }
 
 /* Returns the responding nodes that have stored a cluster view (the membership record) of this
