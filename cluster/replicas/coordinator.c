@@ -564,7 +564,7 @@ gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *c) {
       !qfs_view_allows(c, trusted) || qfs_set_size(trusted) < qfs_write_quorum(qfs_replicas(c));
   for (guint i = 1; lacks_nodes && i <= c->n_peers; i++)
     if (c->peer[i].catchup != NULL)
-      return FALSE;
+      return qfs_coordinator_waits_for(c) != 0 && !c->blocked;
   return TRUE;
 }
 

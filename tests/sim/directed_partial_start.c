@@ -327,6 +327,10 @@ static void check_copies(Harness *harness, const char *key, QfsNodeSet at) {
  * Recovery does not wait for the slow node 4, which nevertheless becomes the first of the key's
  * replicas (nodes 2 to 4) to be in sync again. */
 static void return_of_4_before_2_and_3(Harness *harness) {
+  /* Nodes 2 and 3 do not tell the catch-up of node 4 which version they have. */
+  harness->full = NODES(2, 3);
+  harness->full_types = HARNESS_TYPE(READ);
+  harness->refusal = QFS_BUSY;
   harness->unavailable = 0;
   harness_drop_requests(harness, 4, HARNESS_TYPE(HELLO));
   g_assert_true(harness_start(harness));
@@ -355,7 +359,7 @@ static void test_first_returning_replica_gets_acknowledged_value(void) {
 
 static void test_replicas_agree_on_undecidable_write(void) {
   /* Only node 4 has the unacknowledged creation of a file, and the other replicas are out of
-   * sync. No node can decide whether the file counts until a replica is in sync, so node 4 must
+   * sync and refuse to read the key. No node can decide whether the file counts, and node 4 must
    * not wait for that. In the end, all replicas must have the file or none. */
   Harness *harness = harness_new(5, 3);
   g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4));
@@ -476,7 +480,53 @@ static void test_writes_are_refused_at_once(gconstpointer ending) {
   harness_free(harness);
 }
 
+/* Leaves a discarded write of `key` on node 4, and stops the daemon when the key's other replicas,
+ * nodes 2 and 3, are out of sync or about to be. `old` is the valid value, or NULL for none. Then
+ * makes a degraded start without node 3. */
+static void start_with_discarded_row_on_4(Harness *harness, const char *key, const char *old) {
+  if (old != NULL)
+    g_assert_cmpint(harness_put(harness, key, old), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_write_only_to(harness, NODES(4), harness_put_request(key, "hidden"));
+  restart(harness, NODES(4));
+  restart(harness, NODES(2, 4));
+  harness_kill(harness);
+  harness->unavailable = NODES(3);
+  g_assert_true(harness_start(harness));
+}
+
+static void test_discarded_row_is_undone_without_in_sync_replica(void) {
+  const char *const values[] = {"old", NULL};
+  for (guint i = 0; i < G_N_ELEMENTS(values); i++) {
+    Harness *harness = harness_new(5, 3);
+    g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4));
+    start_with_discarded_row_on_4(harness, key, values[i]);
+    harness_wait_idle(harness, NODES(1, 2, 4, 5));
+    harness_make_unavailable(harness, 2);
+    harness_assert_value(harness, key, values[i]);
+    harness_free(harness);
+  }
+}
+
+static void test_catchup_waits_for_a_replica_with_the_valid_row(void) {
+  /* Node 2 fails after the degraded start, before node 4 can compare its row. */
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4));
+  start_with_discarded_row_on_4(harness, key, "old");
+  harness_make_unavailable(harness, 2);
+  harness_run(harness, HARNESS_SECOND);
+  g_assert_cmpuint(qfs_coordinator_waits_for(harness->coordinator), ==, NODES(2, 3));
+  harness->unavailable = NODES(2);
+  harness_wait_idle(harness, NODES(1, 3, 4, 5));
+  check_copies(harness, key, NODES(3));
+  harness_free(harness);
+}
+
 void directed_partial_start_add(void) {
+  harness_add("/partial-start/discarded-row-is-undone-without-in-sync-replica",
+              test_discarded_row_is_undone_without_in_sync_replica);
+  harness_add("/partial-start/catchup-waits-for-a-replica-with-the-valid-row",
+              test_catchup_waits_for_a_replica_with_the_valid_row);
   harness_add_with_data("/partial-start/writes-are-refused-until-a-node-returns",
                         GINT_TO_POINTER(ONE_RETURNS), test_writes_are_refused_at_once);
   harness_add_with_data("/partial-start/writes-are-refused-until-the-nodes-are-evicted",

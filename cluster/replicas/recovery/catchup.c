@@ -7,7 +7,8 @@
  *    Such a row was never acknowledged: recovery scanned enough replicas without finding it, or
  *    ran again with this node while keys were blocked. Writes of the current run are completed
  *    on other nodes anyway. The chunks of removed rows become orphans
- *    (cluster/replicas/gc/chunks.c).
+ *    (cluster/replicas/gc/chunks.c). After a degraded start, no replica of a key may be in sync.
+ *    A discarded row is then compared with the replicas that are catching up too.
  * 2. The chunks and records that belong on the node are copied from the trusted nodes. A corrupt
  *    row is copied as a placeholder, which a good copy from another node replaces.
  * 3. The node flushes everything to stable storage, and a view that includes it in the in-sync
@@ -36,6 +37,14 @@ typedef enum {
   STAGE_READY
 } Stage;
 
+/* The search for the valid version of a key that has no in-sync replica. */
+typedef struct {
+  QfsNodeSet pending;   /* Nodes that have not replied yet. */
+  QfsNodeSet failed;    /* Nodes that were lost or could not read the row. */
+  gboolean has_witness; /* Some node has shown the valid version, or that there is none. */
+  QfsRecord *newest;    /* The newest valid row so far, or NULL. */
+} Inquiry;
+
 struct QfsCatchup {
   guint64 id;
   guint node;
@@ -63,6 +72,9 @@ struct QfsCatchup {
   /* TRUE while the check for unacknowledged rows is paused. The check waits for chunks or a
    * transaction intent in flight, or for a replica to respond. */
   gboolean pauses;
+  Inquiry inquiry;
+  /* Unavailable replicas that may have the version which the current divergent row replaced. */
+  QfsNodeSet awaited;
   /* Records that are copied only after the node has the writes that they depend on
    * (deferred_copies.c). */
   GPtrArray *deferred;
@@ -113,6 +125,7 @@ static gboolean catchup_accepts(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer,
 }
 
 static void catchup_step(QfsCoordinator *c, QfsCatchup *u);
+static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted);
 static void check_next_divergent(QfsCoordinator *c, QfsCatchup *u);
 static void copied(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
 
@@ -125,6 +138,7 @@ void qfs_catchup_stop(QfsCoordinator *c, QfsPeer *peer) {
   g_free(u->at_key);
   qfs_chunk_free(u->at_chunk);
   g_clear_pointer(&u->divergent_rows, g_ptr_array_unref);
+  qfs_record_unref(u->inquiry.newest);
   g_ptr_array_unref(u->deferred);
   g_array_unref(u->intents);
   g_free(u);
@@ -233,33 +247,13 @@ static gboolean is_at_others(const QfsCoordinator *c, const char *key) {
   return qfs_readable(c, hash) != 0 && !qfs_is_blocked(c, hash);
 }
 
-static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record,
-                              gpointer data) {
-  QfsCatchup *u = ticket_use(c, data);
-  if (u == NULL)
-    return;
+/* Replaces the current divergent row by the valid version `record`, or removes it if `record` is
+ * NULL. A row that is not newer than the valid version is kept. */
+static void roll_back(QfsCoordinator *c, QfsCatchup *u, QfsRecord *record) {
   QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent - 1];
   QfsKey *key = qfs_key_find(c, divergent->key);
   QfsRecord *newest = key != NULL && key->have_base ? key->newest : record;
-  if (status != QFS_OK && (!c->view_stable || c->recovery != NULL || c->view_dirty)) {
-    /* The key could not be read because of a membership change or a recovery, so restart the
-     * catch-up later. */
-    catchup_restart(c, u);
-    return;
-  }
-  const gboolean may_be_answered =
-      status == QFS_IO
-          ? qfs_repair_is_imminent(c, divergent->key) && !BROKEN(catchup_does_not_wait_for_repair)
-          : status == QFS_NO_QUORUM && !BROKEN(catchup_treats_silent_replica_as_lost);
-  if (may_be_answered && is_at_others(c, divergent->key)) {
-    u->next_divergent--;
-    u->pauses = TRUE;
-    qfs_wake_at(c, c->env->now_us(c->env) + SILENT_PAUSE_US);
-    return;
-  }
-  /* Keep the returning node's row if it is not newer than the version on the other nodes, or if
-   * no other node can answer for the key. In the second case the row may be the only copy left. */
-  if (status != QFS_OK || qfs_record_compare(newest, divergent) >= 0) {
+  if (qfs_record_compare(newest, divergent) >= 0) {
     check_next_divergent(c, u);
     return;
   }
@@ -282,6 +276,124 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
   if (record != NULL)
     g_ptr_array_add(message->records, qfs_record_ref(record));
   qfs_rpc_send(c, &c->peer[u->node], message, divergent_removed, ticket_new(u));
+}
+
+/* Returns TRUE if a recovery has run without this row of `node`. The row is then valid only if the
+ * in-sync nodes have it too. */
+static gboolean is_discarded(const QfsCoordinator *c, guint node, const QfsRecord *row) {
+  return !qfs_set_has(c->view.in_sync, node) && row->seq > qfs_degraded_start_durable_at(c, node) &&
+         (row->seq < c->view.discard_below ||
+          qfs_partial_start_discards(c, row->seq, qfs_key_hash(row->key)) != 0);
+}
+
+static QfsNodeSet base_replicas(const QfsCoordinator *c, const char *key) {
+  return qfs_placement_replica_set(qfs_key_hash(key), c->view.base, qfs_replicas(c));
+}
+
+static void inquiry_decide(QfsCoordinator *c, QfsCatchup *u) {
+  const QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent - 1];
+  g_autoptr(QfsRecord) newest = g_steal_pointer(&u->inquiry.newest);
+  const QfsNodeSet away = base_replicas(c, divergent->key) & ~qfs_peers_alive(c) & ~qfs_evicted(c);
+  if ((u->inquiry.failed & ~qfs_peers_alive(c)) != 0) {
+    catchup_restart(c, u);
+  } else if ((u->inquiry.failed & c->view.in_sync) == 0 &&
+             (u->inquiry.has_witness || qfs_record_is_automatic_snapshot(divergent))) {
+    /* The record of an automatic snapshot replaces no older version, so it needs no witness. */
+    roll_back(c, u, newest);
+  } else if (away != 0 && !BROKEN(catchup_does_not_wait_for_witness)) {
+    u->awaited = away;
+    u->next_divergent--;
+    u->pauses = TRUE;
+  } else {
+    check_next_divergent(c, u); /* The row may be the only copy left. */
+  }
+}
+
+static void inquiry_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  const gboolean is_ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
+  QfsCatchup *u = ticket_use(c, data);
+  if (u == NULL)
+    return;
+  Inquiry *inquiry = &u->inquiry;
+  const QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent - 1];
+  QfsRecord *row =
+      is_ok && reply->records != NULL && reply->records->len > 0 ? reply->records->pdata[0] : NULL;
+  /* On a node that is not a replica, a row from before the degraded start may be a leftover. */
+  const gboolean is_valid = qfs_set_has(base_replicas(c, divergent->key), peer->index)
+                                ? row == NULL || !is_discarded(c, peer->index, row)
+                                : row != NULL && row->seq > c->phase.found_after &&
+                                      !BROKEN(catchup_ignores_recovered_version);
+  if (!is_ok) {
+    inquiry->failed |= QFS_NODE_BIT(peer->index);
+  } else if (is_valid) {
+    inquiry->has_witness = TRUE;
+    if (qfs_record_compare(row, inquiry->newest) > 0) {
+      qfs_record_unref(inquiry->newest);
+      inquiry->newest = qfs_record_ref(row);
+    }
+  }
+  inquiry->pending &= ~QFS_NODE_BIT(peer->index);
+  if (inquiry->pending == 0)
+    inquiry_decide(c, u);
+}
+
+/* Looks for the valid version of a key that has a discarded row and no in-sync replica. The
+ * degraded start gave the trusted nodes every version that some replica has missed. Any earlier
+ * version is on each replica where no discarded row has replaced it. */
+static void inquire(QfsCoordinator *c, QfsCatchup *u, const char *key) {
+  const QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED),
+                   replicas = base_replicas(c, key) & qfs_peers_intact(c);
+  QfsNodeSet asked = trusted | QFS_NODE_BIT(u->node);
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (qfs_set_has(replicas, i) && few_suffice(c, i, trusted))
+      asked |= QFS_NODE_BIT(i);
+  u->inquiry = (Inquiry){.pending = asked};
+  for (; asked != 0; asked &= asked - 1) {
+    QfsPeer *peer = &c->peer[__builtin_ctzll(asked) + 1];
+    QfsMessage *message = qfs_message_new(QFS_MESSAGE_READ, peer->index);
+    message->key = g_strdup(key);
+    qfs_rpc_send(c, peer, message, inquiry_reply, ticket_new(u));
+  }
+}
+
+QfsNodeSet qfs_catchup_waits_for(const QfsCoordinator *c, const QfsPeer *peer) {
+  const QfsNodeSet awaited = peer->catchup != NULL ? peer->catchup->awaited : 0;
+  return awaited != 0 && (awaited & qfs_peers_alive(c)) == 0 ? awaited & ~qfs_evicted(c) : 0;
+}
+
+static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record,
+                              gpointer data) {
+  QfsCatchup *u = ticket_use(c, data);
+  if (u == NULL)
+    return;
+  QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent - 1];
+  if (status != QFS_OK && (!c->view_stable || c->recovery != NULL || c->view_dirty)) {
+    /* The key could not be read because of a membership change or a recovery, so restart the
+     * catch-up later. */
+    catchup_restart(c, u);
+    return;
+  }
+  const gboolean may_be_answered =
+      status == QFS_IO
+          ? qfs_repair_is_imminent(c, divergent->key) && !BROKEN(catchup_does_not_wait_for_repair)
+          : status == QFS_NO_QUORUM && !BROKEN(catchup_treats_silent_replica_as_lost);
+  if (may_be_answered && is_at_others(c, divergent->key)) {
+    u->next_divergent--;
+    u->pauses = TRUE;
+    qfs_wake_at(c, c->env->now_us(c->env) + SILENT_PAUSE_US);
+    return;
+  }
+  const guint64 hash = qfs_key_hash(divergent->key);
+  if (status == QFS_OK)
+    roll_back(c, u, record);
+  else if (qfs_readable(c, hash) == 0 && !qfs_is_blocked(c, hash) &&
+           is_discarded(c, u->node, divergent) &&
+           few_suffice(c, u->node, qfs_peers_in(c, PEER_TRUSTED)) &&
+           !BROKEN(catchup_keeps_discarded_row))
+    inquire(c, u, divergent->key);
+  else
+    /* No other node can answer for the key, so the row may be the only copy left. */
+    check_next_divergent(c, u);
 }
 
 /* Makes a node that is being rebuilt store the sequence number up to which its rows have been
@@ -754,7 +866,8 @@ void qfs_catchup_consider(QfsCoordinator *c) {
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
   for (guint i = 1; i <= MIN(c->n_peers, qfs_view_nodes(c)); i++) {
     QfsPeer *peer = &c->peer[i];
-    if (peer->catchup != NULL && peer->catchup->pauses) {
+    if (peer->catchup != NULL && peer->catchup->pauses && qfs_catchup_waits_for(c, peer) == 0) {
+      peer->catchup->awaited = 0;
       peer->catchup->pauses = FALSE;
       check_next_divergent(c, peer->catchup);
     } else if (peer->catchup != NULL && is_waiting(peer->catchup)) {

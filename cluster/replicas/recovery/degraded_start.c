@@ -158,6 +158,8 @@ QfsNodeSet qfs_coordinator_waits_for(const QfsCoordinator *c) {
     return 0;
   if (c->view_known && c->blocked)
     wanted = qfs_view_blocking_nodes(c) & ~qfs_peers_intact(c) & ~qfs_evicted(c);
+  for (guint i = 1; i <= c->n_peers; i++)
+    wanted |= qfs_catchup_waits_for(c, &c->peer[i]);
   if (wanted != 0 || somebody_opens(c))
     return wanted;
   if (!c->view_known)

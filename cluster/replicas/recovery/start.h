@@ -74,6 +74,9 @@ QfsNodeSet qfs_catchup_sources(const QfsCoordinator *c, const QfsPeer *peer);
 /* Returns TRUE if the trusted nodes, together with the nodes that can catch up from them, would
  * be enough to form an in-sync set. */
 gboolean qfs_catchup_may_complete(const QfsCoordinator *c);
+/* Returns the unavailable nodes for which the node's catch-up has paused, or 0. The catch-up
+ * continues when one of them returns or all of them are evicted. */
+QfsNodeSet qfs_catchup_waits_for(const QfsCoordinator *c, const QfsPeer *peer);
 /* Returns TRUE if the node has finished its catch-up and may be added to the in-sync set. */
 gboolean qfs_catchup_ready(const QfsCoordinator *c, const QfsPeer *peer);
 /* Returns the progress of the node's catch-up in percent. */
