@@ -953,8 +953,8 @@ static void test_scrub_does_not_restore_garbage(void) {
 }
 
 /* An unacknowledged write reaches only node 1. The store restarts without that node and takes a
- * snapshot. Later, recovery has to rely on node 1, and the write appears in the snapshot. */
-static void test_write_returns_in_snapshot(void) {
+ * snapshot. Later, recovery has to rely on node 1, and must wait for node 2. */
+static void test_discarded_write_stays_out_of_snapshot(void) {
   Harness *harness = harness_with_replicas_and_history(2, 0);
   g_autofree char *key = harness_key(harness, "key", NODES(1, 2));
   harness_write_only_to(harness, NODES(1), harness_put_request(key, "revived"));
@@ -964,7 +964,8 @@ static void test_write_returns_in_snapshot(void) {
   assert_fails(harness, snapshot, key, QFS_NOT_FOUND);
   harness_kill(harness);
   harness->unavailable = NODES(2);
-  g_assert_true(harness_start(harness));
+  g_assert_false(harness_start(harness));
+  g_assert_cmpuint(qfs_coordinator_waits_for(harness->coordinator), ==, NODES(2));
   harness->unavailable = 0;
   harness_wait_idle(harness, ALL);
   g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
@@ -1032,7 +1033,8 @@ void directed_history_add(void) {
   harness_add("/history/snapshot-survives-a-lost-write", test_snapshot_survives_a_lost_write);
   harness_add("/history/snapshots-are-listed-as-soon-as-nodes-return",
               test_snapshots_are_listed_as_soon_as_nodes_return);
-  harness_add_known_failure("/known/write-returns-in-snapshot", test_write_returns_in_snapshot);
+  harness_add("/history/discarded-write-stays-out-of-snapshot",
+              test_discarded_write_stays_out_of_snapshot);
   harness_add("/history/discarded-snapshot-does-not-reappear",
               test_discarded_snapshot_does_not_reappear);
   harness_add("/history/scrub-does-not-restore-garbage", test_scrub_does_not_restore_garbage);

@@ -223,9 +223,9 @@ static void test_rmdir_stays_discarded_if_a_later_row_remains(void) {
   check_directory_of_four(FALSE, NODES(3, 4), NODES(2, 6));
 }
 
-static void test_discarded_version_is_replicated_once_read(void) {
-  /* The only available rows of a key are from an unacknowledged write. Once a client has read
-   * that version, it must be copied to all replicas. */
+static void test_discarded_version_is_revived_by_eviction(void) {
+  /* The only available rows of a key are from an unacknowledged write. Once the other replicas
+   * are evicted, that version is revived, and must be copied to all replicas. */
   Harness *harness = harness_new(7, 4);
   g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4, 6));
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
@@ -237,11 +237,10 @@ static void test_discarded_version_is_replicated_once_read(void) {
   harness_wait_idle(harness, NODES(1, 2, 5, 6, 7));
   harness_kill(harness);
   harness->unavailable = NODES(2, 6);
-  g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, NODES(1, 3, 4, 5, 7));
-  harness_assert_value(harness, key, "hidden");
-  harness->unavailable = 0;
+  g_assert_false(harness_start(harness));
+  harness_replace(harness, NODES(2, 6));
   harness_wait_idle(harness, qfs_set_all(7));
+  harness_assert_value(harness, key, "hidden");
   g_assert_cmpuint(harness_row(harness, 2, key)->timestamp, ==,
                    harness_row(harness, 4, key)->timestamp);
   harness_free(harness);
@@ -399,8 +398,8 @@ static void test_catchup_retries_an_unresponsive_replica(void) {
 }
 
 /* An unacknowledged write reaches only node 1. The store restarts without that node and removes the
- * directory. Later, recovery has to rely on node 1, and it revives the write. */
-static void test_write_returns_in_removed_directory(void) {
+ * directory. Later, recovery has to rely on node 1, and must wait for node 2. */
+static void test_discarded_write_stays_out_of_removed_directory(void) {
   Harness *harness = harness_new(3, 2);
   g_autofree char *dir = harness_key(harness, "dir", NODES(2, 3)),
                   *prefix = harness_child_key(dir, "file");
@@ -413,7 +412,8 @@ static void test_write_returns_in_removed_directory(void) {
   g_assert_cmpint(harness_rmdir(harness, dir), ==, QFS_OK);
   harness_kill(harness);
   harness->unavailable = NODES(2);
-  g_assert_true(harness_start(harness));
+  g_assert_false(harness_start(harness));
+  g_assert_cmpuint(qfs_coordinator_waits_for(harness->coordinator), ==, NODES(2));
   harness->unavailable = 0;
   harness_wait_idle(harness, qfs_set_all(3));
   harness_assert_value(harness, file, NULL);
@@ -531,16 +531,16 @@ void directed_partial_start_add(void) {
                         GINT_TO_POINTER(ONE_RETURNS), test_writes_are_refused_at_once);
   harness_add_with_data("/partial-start/writes-are-refused-until-the-nodes-are-evicted",
                         GINT_TO_POINTER(BOTH_ARE_EVICTED), test_writes_are_refused_at_once);
-  harness_add_known_failure("/known/write-returns-in-removed-directory",
-                            test_write_returns_in_removed_directory);
+  harness_add("/partial-start/discarded-write-stays-out-of-removed-directory",
+              test_discarded_write_stays_out_of_removed_directory);
   harness_add("/partial-start/rmdir-stays-discarded-after-degraded-start",
               test_rmdir_stays_discarded_after_degraded_start);
   harness_add("/partial-start/rmdir-stays-discarded-if-a-replica-remains",
               test_rmdir_stays_discarded_if_a_replica_remains);
   harness_add("/partial-start/rmdir-stays-discarded-if-a-later-row-remains",
               test_rmdir_stays_discarded_if_a_later_row_remains);
-  harness_add("/partial-start/discarded-version-is-replicated-once-read",
-              test_discarded_version_is_replicated_once_read);
+  harness_add("/partial-start/discarded-version-is-revived-by-eviction",
+              test_discarded_version_is_revived_by_eviction);
   harness_add("/partial-start/acknowledged-value-is-recovered-from-last-row",
               test_acknowledged_value_is_recovered_from_last_row);
   harness_add("/partial-start/stale-node-and-restored-copy-are-no-quorum",

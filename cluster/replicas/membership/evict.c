@@ -210,6 +210,8 @@ char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
   if ((!c->serving || !c->quorum || c->blocked) && qfs_set_size(away) >= qfs_write_quorum(replicas))
     return g_strdup_printf("the last seconds of writes, which may exist only on node%s %s", plural,
                            names->str);
+  if (qfs_set_has(c->degraded_start_lacked, peer->index))
+    return g_strdup("the last acknowledged version of files that were being written at a crash");
   const guint corrupt = count_lost_files_on(c, peer->index);
   return corrupt == 0 ? NULL
                       : g_strdup_printf("the last intact copy of %u damaged file%s", corrupt,

@@ -174,21 +174,44 @@ static gboolean are_discarded_needed(const QfsRecovery *r, const GPtrArray *rows
          (latest < discarded_since || BROKEN(discarded_write_revived_despite_later_row));
 }
 
-static void take_non_member_rows(QfsRecovery *r, GPtrArray *abandoned) {
+/* Returns TRUE if one of `rows` may have replaced a version that the recovery has not found. That
+ * is impossible if the row has been superseded, or if a regular replica of the key is in sync. */
+static gboolean may_hide_version(const QfsCoordinator *c, const GPtrArray *rows) {
+  const QfsRecovery *r = c->recovery;
+  const char *key = ((const QfsNonMemberRow *)rows->pdata[0])->record->key;
+  const QfsNodeSet replicas =
+      qfs_placement_replica_set(qfs_key_hash(key), c->view.base, qfs_replicas(c));
+  if ((replicas & r->members) != 0 && !BROKEN(discarded_write_revived_despite_replica))
+    return FALSE;
+  for (guint i = 0; i < rows->len; i++) {
+    const QfsNonMemberRow *foreign = rows->pdata[i];
+    if (qfs_record_compare(foreign->record, g_hash_table_lookup(r->records, key)) > 0)
+      return TRUE;
+  }
+  return FALSE;
+}
+
+/* Returns FALSE if the valid version of some key may exist only on missing nodes. */
+static gboolean take_non_member_rows(QfsCoordinator *c, GPtrArray *abandoned) {
+  QfsRecovery *r = c->recovery;
   GHashTableIter iter;
   gpointer value;
   g_hash_table_iter_init(&iter, r->non_member_rows);
   /* The order does not matter, because the newest version of each key wins. */
   while (g_hash_table_iter_next(&iter, NULL, &value)) {
     const GPtrArray *rows = value;
-    const gboolean keep_discarded = are_discarded_needed(r, rows, abandoned);
+    const gboolean may_be_last = are_discarded_needed(r, rows, abandoned);
+    const gboolean keep_discarded = may_be_last && r->lacks == 0;
     for (guint i = 0; i < rows->len; i++) {
       const QfsNonMemberRow *foreign = rows->pdata[i];
       if ((foreign->discarded_since == 0 || keep_discarded) &&
           (!is_of_abandoned(foreign, abandoned) || BROKEN(aborted_transaction_half_applied)))
         qfs_recovery_take_record(r, foreign->record);
     }
+    if (may_be_last && !keep_discarded && may_hide_version(c, rows))
+      return FALSE;
   }
+  return TRUE;
 }
 
 /* State for comparing a record from a transaction's intent (its stored decision) with the key's
@@ -262,7 +285,11 @@ static void scan_finished(QfsCoordinator *c) {
     if (found->abandoned)
       g_ptr_array_add(abandoned, found);
   }
-  take_non_member_rows(r, abandoned);
+  if (!take_non_member_rows(c, abandoned)) {
+    c->degraded_start_lacked = r->lacks;
+    qfs_recovery_abort(c);
+    return;
+  }
   for (GList *link = ids; link != NULL; link = link->next) {
     const QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
     for (guint i = 0;

@@ -31,9 +31,12 @@
  *     replicas, and other replicas may be missing. As long as one of the K is left, ignoring
  *     discarded rows loses nothing. Otherwise (K is even, or nodes were evicted) a discarded row
  *     may be the last copy. This is decided per key, because later writes may have built on the
- *     key: discarded rows count if their nodes and the missing nodes together number K, and no
- *     row of a later run is found. After an eviction one discarded row is enough, because the
- *     version may have been on fewer than K nodes.
+ *     key: it is possible if the nodes with discarded rows and the missing nodes together number
+ *     K, and no row of a later run is found. After an eviction one discarded row is enough,
+ *     because the version may have been on fewer than K nodes. Snapshots and removed directories
+ *     rely on the absence of a discarded row, so it is revived only if all missing nodes were
+ *     evicted. Otherwise the recovery stops before it writes a row, which is as safe as a crash
+ *     (U2), and waits for the missing nodes.
  * U4. A durable write is on all K replicas, so all but one of them may be missing. Any other
  *     acknowledged write is on a write quorum of the nodes that have been in sync since the
  *     durable mark.
@@ -101,7 +104,14 @@ gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet memb
    * acknowledged write is on a write quorum of the recently in-sync nodes, so fewer than a write
    * quorum of those may be missing (rule U4). */
   return qfs_all_evicted(c, missing) ||
-         (has_member && recent < qfs_write_quorum(replicas) && qfs_set_size(missing) < replicas);
+         (missing != c->degraded_start_lacked && has_member &&
+          recent < qfs_write_quorum(replicas) && qfs_set_size(missing) < replicas);
+}
+
+QfsNodeSet qfs_degraded_start_lacks(const QfsCoordinator *c) {
+  const QfsNodeSet missing = missing_nodes(c);
+  return qfs_all_evicted(c, missing) || BROKEN(discarded_write_revived_without_eviction) ? 0
+                                                                                         : missing;
 }
 
 guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c) {

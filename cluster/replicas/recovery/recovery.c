@@ -299,8 +299,12 @@ void qfs_recovery_view_done(QfsCoordinator *c) {
  * with the nodes that are available now. */
 void qfs_recovery_peer_changed(QfsCoordinator *c, QfsPeer *peer) {
   QfsRecovery *r = c->recovery;
-  if (r == NULL || !qfs_set_has(r->members | r->scanned | r->relied, peer->index))
-    return;
+  if (r != NULL && qfs_set_has(r->members | r->scanned | r->relied, peer->index))
+    qfs_recovery_abort(c);
+}
+
+void qfs_recovery_abort(QfsCoordinator *c) {
+  const QfsRecovery *r = c->recovery;
   for (guint i = 1; i <= c->n_peers; i++)
     if (c->peer[i].state == PEER_JOINING && qfs_set_has(r->members, i))
       c->peer[i].state = PEER_KNOWN;
@@ -326,6 +330,7 @@ static void recovery_start(QfsCoordinator *c, QfsNodeSet members, guint64 from) 
   qfs_recovery_init_batches(r);
   c->recovery = r;
   c->recover_again = FALSE;
+  c->degraded_start_lacked = 0;
   /* The epoch that this recovery is about to propose is newer than any that the nodes have
    * promised. */
   c->view_stale = FALSE;
@@ -349,6 +354,7 @@ static void degraded_start(QfsCoordinator *c, QfsNodeSet members) {
   recovery_start(c, begin, qfs_degraded_start_from(c));
   c->recovery->is_degraded = TRUE;
   c->recovery->discarded_needed = qfs_degraded_start_discarded_needed(c);
+  c->recovery->lacks = qfs_degraded_start_lacks(c);
   c->recovery->relied = qfs_peers_intact(c);
 }
 

@@ -62,6 +62,7 @@ struct QfsRecovery {
   /* The recovery also relies on nodes that have left the in-sync set (degraded_start.c). */
   gboolean is_degraded;
   guint discarded_needed; /* See qfs_degraded_start_discarded_needed(). */
+  QfsNodeSet lacks;       /* See qfs_degraded_start_lacks(). */
   /* In a recovery that uses out-of-sync nodes: the nodes that it depends on. Losing any of them
    * aborts the recovery. */
   QfsNodeSet relied;
@@ -104,6 +105,8 @@ gboolean qfs_recovery_reply_ok(QfsCoordinator *c, QfsPeer *peer, QfsMessage *rep
  * installs a cluster view that discards all other writes from earlier runs of the daemon. Then
  * removes the stored transaction intents. */
 void qfs_recovery_mark(QfsCoordinator *c);
+/* Abandons and frees the running recovery. */
+void qfs_recovery_abort(QfsCoordinator *c);
 /* Finishes the recovery. The nodes of its in-sync set become trusted, and the store starts
  * serving requests. */
 void qfs_recovery_end(QfsCoordinator *c);

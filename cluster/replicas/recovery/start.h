@@ -47,6 +47,8 @@ guint64 qfs_degraded_start_durable_at(const QfsCoordinator *c, guint node);
 /* Returns how many nodes must hold a row of a key that an earlier recovery discarded before such
  * a row could be the key's last surviving copy. Returns 0 if discarded rows are never needed. */
 guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c);
+/* Returns the missing nodes that may have data of their own, or 0 if all of them were evicted. */
+QfsNodeSet qfs_degraded_start_lacks(const QfsCoordinator *c);
 /* Prepares a degraded start (a recovery that uses out-of-sync nodes) and returns its initial
  * in-sync set. That set is `members` or, if `members` is empty, the available node that left the
  * in-sync set last. */
