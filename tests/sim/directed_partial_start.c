@@ -522,7 +522,28 @@ static void test_catchup_waits_for_a_replica_with_the_valid_row(void) {
   harness_free(harness);
 }
 
+static gboolean has_1_replica(Harness *harness, gconstpointer unused) {
+  return harness_meta(harness, 1).view.replicas == 1;
+}
+
+static void test_resize_finds_no_discarded_row(void) {
+  /* If node 4 kept its discarded row, the choice of the key's only replica would decide whether
+   * the file exists. */
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4));
+  start_with_discarded_row_on_4(harness, key, NULL);
+  harness_wait_idle(harness, NODES(1, 2, 4, 5));
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(5));
+  qfs_coordinator_resize(harness->coordinator, 5, 1);
+  harness_run_until(harness, has_1_replica, NULL);
+  for (guint i = 1; i <= 5; i++)
+    g_assert_null(harness_row(harness, i, key));
+  harness_free(harness);
+}
+
 void directed_partial_start_add(void) {
+  harness_add("/partial-start/resize-finds-no-discarded-row", test_resize_finds_no_discarded_row);
   harness_add("/partial-start/discarded-row-is-undone-without-in-sync-replica",
               test_discarded_row_is_undone_without_in_sync_replica);
   harness_add("/partial-start/catchup-waits-for-a-replica-with-the-valid-row",
