@@ -542,7 +542,30 @@ static void test_resize_finds_no_discarded_row(void) {
   harness_free(harness);
 }
 
+static void test_eviction_reuses_no_timestamp_or_number(void) {
+  /* Node 3 misses several runs of the daemon, and is then the only survivor. */
+  Harness *harness = harness_new(3, 3);
+  for (guint i = 0; i < 3; i++)
+    restart(harness, NODES(3));
+  g_assert_cmpint(harness_put(harness, "lost", "value"), ==, QFS_OK);
+  const guint64 timestamp = harness_row(harness, 1, "lost")->timestamp,
+                number = harness_number_at(harness, "lost");
+  harness_kill(harness);
+  harness->unavailable = NODES(1, 2);
+  g_assert_false(harness_start(harness));
+  for (guint i = 1; i <= 2; i++)
+    mem_disk_erase(harness->node[i].disk);
+  harness_replace(harness, NODES(1, 2));
+  harness_wait_idle(harness, qfs_set_all(3));
+  g_assert_cmpint(harness_put(harness, "new", "value"), ==, QFS_OK);
+  g_assert_cmpuint(harness_row(harness, 1, "new")->timestamp, >, timestamp);
+  g_assert_cmpuint(harness_number_at(harness, "new"), >, number);
+  harness_free(harness);
+}
+
 void directed_partial_start_add(void) {
+  harness_add("/partial-start/eviction-reuses-no-timestamp-or-number",
+              test_eviction_reuses_no_timestamp_or_number);
   harness_add("/partial-start/resize-finds-no-discarded-row", test_resize_finds_no_discarded_row);
   harness_add("/partial-start/discarded-row-is-undone-without-in-sync-replica",
               test_discarded_row_is_undone_without_in_sync_replica);

@@ -148,6 +148,7 @@ struct Sim {
   /* TRUE once the operator has accepted data loss. Acknowledged versions may be missing from
    * then on. */
   gboolean loss_accepted;
+  guint evictions_at_start; /* Number of evictions requested while the store was not serving. */
   /* TRUE once a command has requested the collection of tombstones regardless of their age. */
   gboolean collect_forced;
   gint64 hung_until_us; /* End time of the latest disk hang. */

@@ -23,6 +23,11 @@
 
 #include <string.h>
 
+/* The timestamps and file numbers that are skipped if their bounds were lost. Each start advances
+ * the clock by at most QFS_CEILING_AHEAD_MS, so this covers 60 starts in quick succession. */
+#define LOST_CLOCK_MS (60 * QFS_CEILING_AHEAD_MS)
+#define LOST_NUMBERS (G_GUINT64_CONSTANT(1) << 28)
+
 QfsRecoveryStep *qfs_recovery_step(QfsRecovery *r, guint node) {
   QfsRecoveryStep *step = g_new0(QfsRecoveryStep, 1);
   step->generation = r->generation;
@@ -126,6 +131,17 @@ static QfsNodeSet without_older_copies(const QfsCoordinator *c, const QfsView *v
   return remember;
 }
 
+/* The bounds of the issued timestamps and file numbers are stored on a majority. If a start reaches
+ * a majority only by counting evicted nodes, it may have missed whole runs of the daemon. Their
+ * bounds cannot be known, so this function skips a generous range. */
+static void skip_lost_bounds(QfsCoordinator *c) {
+  if (!BROKEN(timestamps_reused_after_eviction))
+    c->clock.last = c->clock.ceiling =
+        qfs_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), LOST_CLOCK_MS);
+  if (!BROKEN(inode_numbers_reused_after_eviction))
+    c->next_number = c->number_ceiling += LOST_NUMBERS;
+}
+
 static gboolean choose_view(QfsCoordinator *c) {
   if (c->config.create && choose_new_store(c))
     return TRUE;
@@ -156,7 +172,10 @@ static gboolean choose_view(QfsCoordinator *c) {
                                  newest->nodes, c->n_peers);
     return FALSE;
   }
+  const gboolean counts_evicted = !qfs_view_is_majority(newest, remember & ~qfs_evicted(c));
   adopt_view(c, newest);
+  if (counts_evicted)
+    skip_lost_bounds(c);
   return TRUE;
 }
 
