@@ -2,6 +2,7 @@
 #include "client.h"
 
 #include "check.h"
+#include "cluster/replicas/coordinator_private.h"
 #include "content.h"
 #include "faults.h"
 
@@ -456,6 +457,18 @@ static void on_done(QfsRequest *request, gpointer user_data) {
     on_published(client, request);
   else
     end(client, request, NULL);
+}
+
+void sim_clients_note_progress(Sim *sim) {
+  if (sim->coordinator == NULL)
+    return;
+  QfsEnv *env = sim->coordinator->env; /* Its clock differs from that of the simulator. */
+  for (const GList *link = sim->coordinator->ops.head; link != NULL; link = link->next) {
+    const QfsOp *op = link->data;
+    if (op->progress_us != 0 && op->request->done == on_done)
+      ((SimClient *)op->request->user_data)->asked_us =
+          sim->now_us - (env->now_us(env) - op->progress_us);
+  }
 }
 
 void sim_client_run(SimClient *client, SimOp *op, gboolean staged) {

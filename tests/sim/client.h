@@ -20,7 +20,7 @@ struct SimClient {
   guint id;
   SimOp *op; /* The current operation, or NULL if the client is idle. */
   void (*on_idle)(SimClient *client);
-  gint64 asked_us;    /* Time at which the pending request was submitted. */
+  gint64 asked_us;    /* Time at which the pending request was submitted or last made progress. */
   SimCachedGet asked; /* Conditions for caching the answer of the pending GET. */
   guint run;          /* Run of the daemon that received the pending request. */
   guint power_losses; /* Number of power failures before the current operation began. */
@@ -43,6 +43,10 @@ struct SimClient {
 void sim_client_init(SimClient *client, Sim *sim, guint id, void (*on_idle)(SimClient *client));
 /* Frees the client's requests and buffers. */
 void sim_client_clear(SimClient *client);
+
+/* Restarts the deadlines of the requests that have made progress, such as a write that has read
+ * the chunk that it changes. Must be called after every event. */
+void sim_clients_note_progress(Sim *sim);
 
 /* Starts `op`, which the caller has created with sim_history_begin and filled in. The client
  * must be idle. If `staged` is TRUE, a write stages its chunks first and then publishes them. */

@@ -12,6 +12,7 @@
  *  6. The recorded operations are checked for linearizability.
  */
 #include "check.h"
+#include "client.h"
 #include "cluster/replicas/protocol/placement.h"
 #include "faults.h"
 #include "linked.h"
@@ -75,6 +76,7 @@ static void next_event(Sim *sim) {
   else if (event.drop != NULL)
     event.drop(event.data);
   sim_snapshots_after_event(sim);
+  sim_clients_note_progress(sim);
 }
 
 gboolean sim_run_until(Sim *sim, SimCondition condition, gint64 timeout_us) {

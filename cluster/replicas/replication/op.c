@@ -38,10 +38,12 @@ static void set_deadline(QfsCoordinator *c, QfsOp *op, gint64 deadline_us) {
 }
 
 void qfs_op_note_progress(QfsCoordinator *c, QfsOp *op) {
-  const gint64 deadline_us = c->env->now_us(c->env) + (gint64)c->config.timeout_ms * 1000;
+  const gint64 now_us = c->env->now_us(c->env);
+  const gint64 deadline_us = now_us + (gint64)c->config.timeout_ms * 1000;
   /* An operation that has been answered is no longer in the deadline queue. */
   if (op->request == NULL || op->deadline_us >= deadline_us)
     return;
+  op->progress_us = now_us;
   set_deadline(c, op, deadline_us);
 }
 

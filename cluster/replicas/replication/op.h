@@ -30,7 +30,8 @@ struct QfsOp {
   QfsInternalDone own_done; /* Callback for an internal request; NULL for a user's request. */
   gpointer own_data;
   gint64 began_us, deadline_us;
-  GList link; /* Link in c->ops, which is sorted by deadline. */
+  gint64 progress_us; /* Time at which progress last restarted the timeout, or 0. */
+  GList link;         /* Link in c->ops, which is sorted by deadline. */
   guint refs;
   /* Function that resumes the operation after a wait, or NULL if the operation never waits for a
    * retry or a lock. */
