@@ -5,6 +5,7 @@
 #include "cluster/hybrid_clock.h"
 #include "cluster/replicas/protocol/placement.h"
 #include "content.h"
+#include "snapshots.h"
 
 #include <string.h>
 
@@ -625,6 +626,11 @@ void sim_check_regress(Sim *sim, guint node, const QfsRecord *old, const QfsReco
     return;
   }
   if (sim_is_leftover(key, old))
+    return;
+  /* A snapshot whose deletion is not durable is loaded again after a crash. A version that was
+   * collected may then be preserved once more, which is harmless if no reader can see it. */
+  if (new != NULL && old->kind == QFS_KIND_TOMBSTONE && old->timestamp == new->timestamp &&
+      old->seq < new->seq &&sim_snapshots_is_invisible(sim, new))
     return;
   /* A PURGE request may reach a node that has left the in-sync set in the meantime. This case
    * differs from that of a returning node that drops unacknowledged tombstones. */

@@ -99,8 +99,22 @@ static void track_snapshot(Sim *sim, guint64 position) {
             QFS_SEQ_EPOCH(position), QFS_SEQ_COUNTER(position));
 }
 
-/* This is the only access to the coordinator's internals, and it only detects when a snapshot is
- * taken. */
+/* The next two functions are the only ones here that access the coordinator's internals, and they
+ * only find out which snapshots exist. */
+gboolean sim_snapshots_is_invisible(Sim *sim, const QfsRecord *record) {
+  guint64 until;
+  g_autofree char *key = qfs_history_key_original(record->key, &until);
+  if (key == NULL || sim->coordinator == NULL)
+    return FALSE;
+  const GPtrArray *snapshots = sim->coordinator->history.snapshots;
+  for (guint i = 0; i < snapshots->len; i++) {
+    const QfsSnapshotEntry *kept = snapshots->pdata[i];
+    if (kept->state != SNAPSHOT_DELETING && qfs_snapshot_contains(kept, record->birth, until))
+      return FALSE;
+  }
+  return TRUE;
+}
+
 void sim_snapshots_after_event(Sim *sim) {
   if (sim->snapshots == NULL || sim->coordinator == NULL)
     return;

@@ -19,6 +19,8 @@ SimSnapshots *sim_snapshots_new(Sim *sim);
 void sim_snapshots_free(SimSnapshots *reader);
 /* Records any snapshots that the coordinator has just taken. Must be called after every event. */
 void sim_snapshots_after_event(Sim *sim);
+/* Returns TRUE if `record` is a historical version that at most deleted snapshots contain. */
+gboolean sim_snapshots_is_invisible(Sim *sim, const QfsRecord *record);
 void sim_snapshots_start(Sim *sim);
 void sim_snapshots_stop(Sim *sim);
 /* Checks that every named snapshot exists, and reads all keys of the named snapshots and of a
