@@ -48,13 +48,24 @@ static SimDamage damage_of(Sim *sim, FaultKind kind) {
   }
 }
 
+/* Returns TRUE if the node's saved copy could form a majority with nodes that know of no later
+ * generation of it. No start can tell such a majority from a store that was stopped earlier. */
+static gboolean copy_completes_old_majority(Sim *sim, guint number) {
+  g_autofree QfsNodeMeta *meta = g_new0(QfsNodeMeta, 1);
+  guint unaware = 1;
+  for (guint i = 1; i <= sim->config.nodes; i++)
+    unaware += i != number && sim_disk_meta(&sim->disk[i], meta) && meta->has_view &&
+               meta->view.generation[number - 1] <= sim->disk[number].copy_generation;
+  return unaware > sim->config.nodes / 2;
+}
+
 static void damage_disk(Sim *sim, FaultKind kind, guint number) {
   sim_node_crash(sim, number, "injected: damage");
   /* The store cannot detect that a very recent copy has lost writes. It survives that as a
    * single loss. But with --unlimited other nodes may be down too, and the store could not know
    * that a key's newest version is missing, so the fault is skipped. */
   if (kind == FAULT_OLD_COPY && sim->options.unlimited &&
-      sim_disk_copy_is_recent(&sim->disk[number]))
+      (sim_disk_copy_is_recent(&sim->disk[number]) || copy_completes_old_majority(sim, number)))
     return;
   sim_disk_damage(&sim->disk[number], damage_of(sim, kind));
 }

@@ -17,5 +17,6 @@ while IFS='|' read -r arguments symptom defect; do
     status=1
   fi
 done < <(grep -v '^#' "$(dirname "$0")/known_failures.txt")
+((points > 0)) || echo "ok $((++points)) - there are no known failures"
 echo "1..$points"
 exit "$status"
