@@ -118,7 +118,8 @@ struct QfsFs {
   GQueue dirty_dirs;
   /* Under lock: the file inodes that the kernel has cached, oldest first (fs/inode/eviction.h). */
   GQueue inode_lru;
-  guint cached_names; /* Maximum number of files that the kernel may cache; constant. */
+  gsize new_names_bytes; /* Under lock: memory used by fs/inode/new_names.h. */
+  guint cached_names;    /* Maximum number of files that the kernel may cache; constant. */
   /* Under lock: TRUE while a timer is set to store the times of `dirty_dirs`. */
   gboolean flush_armed;
   gboolean root_stored; /* Under lock: TRUE once the root directory has a record in the store. */

@@ -5,6 +5,7 @@
 #include "fs/file/page_cache.h"
 #include "fs/inode/eviction.h"
 #include "fs/inode/links.h"
+#include "fs/inode/new_names.h"
 #include "fs/inode/path.h"
 #include "fs/inode/unlinked.h"
 #include "fs/multihost/relocate.h"
@@ -330,6 +331,7 @@ QfsInode *qfs_inode_new_pending_locked(QfsFs *fs, QfsInode *parent, const char *
   inode->pending_link.data = inode;
   g_queue_push_tail_link(&fs->pending, &inode->pending_link);
   parent->pending_children++;
+  qfs_new_names_add_locked(fs, key);
   if (fs->is_multihost)
     qfs_moves_register_locked(fs, inode, number);
   return inode;

@@ -174,6 +174,7 @@ struct QfsInode {
    * detected. */
   guint64 changes;
   guint pending_children;
+  GSList *listings; /* The QfsNewNames of the listings in progress (new_names.h). */
   /* A time that replaces the directory's mtime and ctime and is not stored yet, or 0. */
   gint64 times_ns;
   gboolean times_dirty; /* TRUE while the inode is in fs->dirty_dirs. */

@@ -6,6 +6,7 @@ fs_sources += files(
   'inode.c',
   'link_count.c',
   'links.c',
+  'new_names.c',
   'path.c',
   'setid.c',
   'unlinked.c',

@@ -7,6 +7,7 @@
 #include "fs/file/handle.h"
 #include "fs/file/page_cache.h"
 #include "fs/inode/links.h"
+#include "fs/inode/new_names.h"
 #include "fs/ops/control.h"
 
 #include <string.h>
@@ -37,8 +38,10 @@ static void link_done(QfsCall *call, QfsRequest *request) {
     g_mutex_lock(&fs->lock);
   }
   QfsInode *linked = request->status == QFS_OK ? linked_locked(call, request) : NULL;
-  if (linked != NULL)
+  if (linked != NULL) {
     qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
+    qfs_new_names_add_locked(fs, request->key2);
+  }
   held->blocked--;
   qfs_inode_mutated_locked(fs, held, request, call->generation);
   GSList *woken = qfs_inode_wake_locked(held);

@@ -13,6 +13,7 @@
 #include "fs/fuse/notify.h"
 #include "fs/inode/link_count.h"
 #include "fs/inode/links.h"
+#include "fs/inode/new_names.h"
 #include "fs/inode/unlinked.h"
 #include "fs/multihost/relocate.h"
 #include "fs/ops/control.h"
@@ -39,6 +40,7 @@ static void make_done(QfsCall *call, QfsRequest *request) {
   struct fuse_entry_param entry;
   g_mutex_lock(&fs->lock);
   qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
+  qfs_new_names_add_locked(fs, request->key);
   QfsInode *inode =
       qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, FALSE);
   qfs_inode_entry_locked(fs, inode, &entry);
@@ -232,6 +234,8 @@ static void renamed_locked(QfsCall *call, const QfsRequest *request) {
     return; /* Both names are links to the same file, so nothing has changed. */
   qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
   qfs_inode_touch_dir_locked(fs, call->dir2, request->now_ns);
+  if (!qfs_record_exists(request->replaced))
+    qfs_new_names_add_locked(fs, request->key2);
   if (fs->is_multihost)
     return;
   const gboolean exchanges = (call->flags & QFS_RENAME_EXCHANGE) != 0;

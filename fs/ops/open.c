@@ -5,6 +5,7 @@
 #include "fs/inode/access.h"
 #include "fs/inode/atime.h"
 #include "fs/inode/links.h"
+#include "fs/inode/new_names.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
 #include "fs/multihost/programs.h"
@@ -389,6 +390,7 @@ static void create_done(QfsCall *call, QfsRequest *request) {
   }
   g_mutex_lock(&fs->lock);
   qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
+  qfs_new_names_add_locked(fs, request->key);
   call->inode =
       qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, TRUE);
   int access = call->fi.flags & O_ACCMODE;

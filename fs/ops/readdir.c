@@ -6,7 +6,8 @@
  * entry i has cookie i + 3. Each page continues after the last name of the previous page, so
  * concurrent changes cause no entry to be skipped. For seekdir(3), the handle remembers the name
  * at each earlier page boundary. A reply never spans two pages, so entries that the kernel could
- * not deliver and requests again are still in memory.
+ * not deliver and requests again are still in memory. Names that this mount adds during a listing
+ * are left out (fs/inode/new_names.h).
  *
  * READDIRPLUS may use a page that is older than the last change in the directory. It then
  * returns attributes only for inodes that are already in memory, and therefore current. The
@@ -22,6 +23,7 @@
 #include "fs/file/handle.h"
 #include "fs/inode/atime.h"
 #include "fs/inode/links.h"
+#include "fs/inode/new_names.h"
 #include "fs/inode/path.h"
 #include "fs/ops/control.h"
 
@@ -65,7 +67,8 @@ struct QfsDirHandle {
   /* Under fs->lock: number of references from the kernel, from calls and from readahead. An
    * interrupted call may outlive RELEASEDIR. */
   guint refs;
-  GList link; /* Under fs->lock: link in fs->dir_handles. */
+  GList link;             /* Under fs->lock: link in fs->dir_handles. */
+  QfsNewNames *new_names; /* Under fs->lock: the names to leave out, or NULL. */
   GMutex lock;
   /* Under lock: the start of each page of the listing seen so far, as Mark structs in listing
    * order. */
@@ -116,6 +119,7 @@ void qfs_dir_handle_unref(QfsFs *fs, QfsDirHandle *dir) {
   gboolean last = --dir->refs == 0;
   if (last) {
     g_queue_unlink(&fs->dir_handles, &dir->link);
+    g_clear_pointer(&dir->new_names, qfs_new_names_end_locked);
     qfs_inode_unref_locked(fs, dir->inode);
   }
   g_mutex_unlock(&fs->lock);
@@ -223,7 +227,18 @@ static GPtrArray *control_entries(QfsFs *fs, QfsInode *inode) {
   return entries;
 }
 
-static void take_page(QfsDirHandle *dir, GPtrArray *entries, guint64 first, gboolean more) {
+/* Makes `entries` the current page. It may become empty although more pages follow. The caller
+ * holds dir->lock. */
+static void take_page(QfsFs *fs, QfsDirHandle *dir, GPtrArray *entries, guint64 first,
+                      gboolean more) {
+  char *last =
+      more && entries->len > 0 ? g_strdup(entry_name(entries->pdata[entries->len - 1])) : NULL;
+  g_mutex_lock(&fs->lock);
+  if (dir->new_names != NULL)
+    qfs_new_names_filter_locked(dir->new_names, entries);
+  if (first == 0 && !more) /* The whole listing is in memory. */
+    g_clear_pointer(&dir->new_names, qfs_new_names_end_locked);
+  g_mutex_unlock(&fs->lock);
   g_clear_pointer(&dir->entries, g_ptr_array_unref);
   dir->entries = entries;
   dir->first = first;
@@ -232,8 +247,8 @@ static void take_page(QfsDirHandle *dir, GPtrArray *entries, guint64 first, gboo
    * entries than when it was last read. */
   while (dir->marks->len > 0 && g_array_index(dir->marks, Mark, dir->marks->len - 1).first > first)
     g_array_set_size(dir->marks, dir->marks->len - 1);
-  if (more && entries->len > 0) {
-    Mark mark = {first + entries->len, g_strdup(entry_name(entries->pdata[entries->len - 1]))};
+  if (last != NULL) {
+    Mark mark = {first + entries->len, last};
     g_array_append_val(dir->marks, mark);
   }
 }
@@ -481,7 +496,7 @@ static void list_done(QfsCall *call, QfsRequest *request) {
   g_mutex_lock(&dir->lock);
   dir->changes = call->page_changes;
   dir->generation = call->generation;
-  take_page(dir, entries, call->page_first, request->more && entries->len > 0);
+  take_page(call->fs, dir, entries, call->page_first, request->more && entries->len > 0);
   g_mutex_unlock(&dir->lock);
   run_readdir(call);
 }
@@ -511,7 +526,7 @@ static gboolean take_ahead_unlock(QfsCall *call) {
   if (good) {
     dir->changes = ahead->changes;
     dir->generation = ahead->generation;
-    take_page(dir, g_steal_pointer(&ahead->entries), ahead->first, ahead->more);
+    take_page(call->fs, dir, g_steal_pointer(&ahead->entries), ahead->first, ahead->more);
   }
   drop_ahead_locked(dir);
   if (good) {
@@ -535,7 +550,7 @@ static void fetch_replica_unlock(QfsCall *call, const char *after) {
     return;
   }
   g_mutex_lock(&dir->lock);
-  take_page(dir, entries, call->page_first, more);
+  take_page(call->fs, dir, entries, call->page_first, more);
   g_mutex_unlock(&dir->lock);
   run_readdir(call);
 }
@@ -571,7 +586,7 @@ static void fetch_unlock(QfsCall *call, guint64 ordinal) {
   if (removed) {
     qfs_request_free(request);
     g_mutex_lock(&dir->lock);
-    take_page(dir, g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
+    take_page(call->fs, dir, g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
               call->page_first, FALSE);
     g_mutex_unlock(&dir->lock);
     answer(call, dir);
@@ -589,12 +604,16 @@ static void run_readdir(QfsCall *call) {
     g_clear_pointer(&dir->entries, g_ptr_array_unref);
     g_array_set_size(dir->marks, 0);
     drop_ahead_locked(dir);
+    g_mutex_lock(&call->fs->lock);
+    g_clear_pointer(&dir->new_names, qfs_new_names_end_locked);
+    dir->new_names = qfs_new_names_begin_locked(call->fs, dir->inode);
+    g_mutex_unlock(&call->fs->lock);
   }
   guint node;
   const char *key;
   if (dir->inode->control && dir->entries == NULL &&
       !qfs_keys_is_dir(call->fs, dir->inode, &node, &key))
-    take_page(dir, control_entries(call->fs, dir->inode), 0, FALSE);
+    take_page(call->fs, dir, control_entries(call->fs, dir->inode), 0, FALSE);
   if (has_page_locked(dir, ordinal)) {
     g_mutex_unlock(&dir->lock);
     answer(call, dir);

@@ -7,6 +7,7 @@
  */
 #include "fs/fuse/notify.h"
 #include "fs/inode/links.h"
+#include "fs/inode/new_names.h"
 #include "fs/inode/path.h"
 #include "fs/inode/unlinked.h"
 #include "fs/multihost/relocate.h"
@@ -151,6 +152,13 @@ static GSList *changed_multihost_locked(QfsFs *fs, const char *key, const QfsReq
   return qfs_detached_replace_locked(fs, inode, last);
 }
 
+/* Returns TRUE if `request` has made the name `key` exist. */
+static gboolean adds_name(const QfsRequest *request, const char *key) {
+  return request != NULL && request->status == QFS_OK && qfs_record_exists(request->record) &&
+         !qfs_record_exists(request->replaced) &&
+         strcmp(key, request->key2 != NULL ? request->key2 : request->key) == 0;
+}
+
 void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) {
   QfsFs *fs = data;
   /* A key that begins with a slash is internal, such as the key of a hard-linked file. */
@@ -161,6 +169,8 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
   g_mutex_lock(&fs->lock);
   fs->generation++;
   QfsInode *inode = qfs_inode_by_key_locked(fs, key);
+  if (!own && adds_name(request, key) && (inode == NULL || !inode->pending))
+    qfs_new_names_add_locked(fs, key);
   if (!own)
     qfs_paths_forget_name_locked(fs, key, inode != NULL && qfs_inode_is_dir(inode));
   if (fs->is_multihost) {

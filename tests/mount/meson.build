@@ -74,6 +74,7 @@ mount_tests = {
   'links': {'tier': 'full', 'soak': ['ROUNDS=16']},
   'listing': {'tier': 'full', 'soak': ['ENTRIES=50000']},
   'listing_again': {'tier': 'full'},
+  'listing_ends': {'tier': 'full'},
   'log': {'tier': 'full'},
   'lost_offline': {'tier': 'default', 'soak': ['LOSSES=all', 'TIMED=1']},
   'lost_data': {'tier': 'full'},
