@@ -34,7 +34,7 @@ Options for -o, separated by commas (for all options: build/quorumfs mount --hel
   store=DIR     the store's directory (default: $XDG_DATA_HOME/quorumfs/default,
                 or ~/.local/share/quorumfs/default)
   nodes=N       number of nodes (default: 5); changing it rebalances the data
-  replicas=K    number of replicas of each key (default: (N+1)/2)
+  replicas=K    number of replicas of each key (default: (N+1)/2, but 2 of 2)
   nodeI=DIR     directory of node I, for example on another disk
   sync          put every write on stable storage before acknowledging it
   ephemeral     use a temporary store that is deleted at unmount

@@ -88,8 +88,14 @@ gboolean qfs_text_has_unit(const char *text) {
   return *text != '\0' && g_ascii_isalpha(text[strlen(text) - 1]);
 }
 
+char *qfs_unit_complete(QfsUnit unit, const char *saved) {
+  const char *suffix = unit == QFS_UNIT_SECONDS ? "s" : unit == QFS_UNIT_MILLISECONDS ? "ms" : "";
+  const gboolean is_bare = saved[strspn(saved, DIGITS ".")] == '\0' && strcmp(saved, "0") != 0;
+  return g_strconcat(saved, is_bare ? suffix : "", NULL);
+}
+
 /* Parses a duration, which is a sum of one or more terms, as in "1d12h". The unit may be omitted
- * only if there is just one term. */
+ * only for a duration of 0. */
 static gboolean parse_duration(QfsUnit unit, const char *text, guint64 *out) {
   guint64 total_ms = 0;
   const char *rest = text;
@@ -97,7 +103,7 @@ static gboolean parse_duration(QfsUnit unit, const char *text, guint64 *out) {
     const gsize number = strspn(rest, DIGITS "."), suffix = strcspn(rest + number, DIGITS);
     g_autofree char *term = g_strndup(rest, number + suffix);
     guint64 term_ms;
-    if ((suffix == 0 && rest != text) || !parse_term(unit, term, &term_ms) ||
+    if (!parse_term(unit, term, &term_ms) || (suffix == 0 && (rest != text || term_ms != 0)) ||
         !g_uint64_checked_add(&total_ms, total_ms, term_ms))
       return FALSE;
     rest += number + suffix;
@@ -132,8 +138,9 @@ char *qfs_range_describe(const QfsRange *range) {
     return g_strdup_printf("a whole number from %s to %s", min, max);
   if (range->unit == QFS_UNIT_BYTES)
     return g_strdup_printf("a size such as 500M or 1.5G, from %s to %s", min, max);
-  return g_strdup_printf("a duration from %s to %s, in whole %s (units: ms, s, m, h, d, w)", min,
-                         max, range->unit == QFS_UNIT_SECONDS ? "seconds" : "milliseconds");
+  return g_strdup_printf(
+      "a duration from %s to %s, in whole %s; it needs a unit (ms, s, m, h, d or w)", min, max,
+      range->unit == QFS_UNIT_SECONDS ? "seconds" : "milliseconds");
 }
 
 /* Formats a size with up to two decimal places, so that a size that was given as "1.5G" is shown

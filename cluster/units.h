@@ -1,7 +1,7 @@
 /* units.h - parses and formats the values of options: switches, counts, sizes and durations.
  *
- * A size or a duration is a decimal number with up to six decimal places and an optional unit,
- * such as "1.5G" or "250ms". A duration may also be a sum of numbers that all have a unit, such as
+ * A size or a duration is a decimal number with up to six decimal places and a unit,
+ * such as "1.5G" or "250ms". Only a number of bytes and a duration of 0 may lack the unit. A duration may also be a sum of numbers that all have a unit, such as
  * "1d12h". Signs, exponents and spaces are not accepted. The arithmetic uses only integers, and
  * neither parsing nor formatting depends on the locale.
  *
@@ -17,8 +17,7 @@
 
 G_BEGIN_DECLS
 
-/* The unit in which an option's value is stored. A number that the user writes without a suffix
- * is taken to be in this unit. */
+/* The unit in which an option's value is stored. */
 typedef enum {
   QFS_UNIT_SWITCH, /* 1 for on and 0 for off. */
   QFS_UNIT_COUNT,
@@ -40,6 +39,9 @@ typedef struct {
 gboolean qfs_range_parse(const QfsRange *range, const char *text, guint64 *out);
 /* Returns TRUE if `text`, a size or a duration, is written with a unit. */
 gboolean qfs_text_has_unit(const char *text);
+/* Returns a newly allocated copy of a saved value. Earlier versions accepted a duration without a
+ * unit, so the suffix of `unit` is appended to such a value. */
+char *qfs_unit_complete(QfsUnit unit, const char *saved);
 /* Returns a newly allocated phrase that can follow "expected" in an error message, such as "a
  * whole number from 1 to 64". */
 char *qfs_range_describe(const QfsRange *range);

@@ -79,6 +79,7 @@ typedef enum {
   CLI_CODE_OVERFLOW,
   CLI_CODE_IO,
   CLI_CODE_UNSUPPORTED, /* The store's engine does not support the command. */
+  CLI_CODE_WARNING,     /* Not an error: the command continues. */
 } CliCode;
 CliCode cli_code(int error); /* Returns the error category of the errno value `error`. */
 

@@ -1,6 +1,7 @@
 /* config.c - the `quorumfs config` command, which lists and changes the settings of a mounted
  * store through .quorumfs/config. */
 #include "fs/cli/cli.h"
+#include "fs/control/status/setting_effects.h"
 #include "fs/daemon/options.h"
 
 #include <errno.h>
@@ -32,13 +33,15 @@ static void set_json_value(JsonObject *object, const char *name, QfsUnit unit, g
     json_object_set_int_member(object, name, (gint64)value);
 }
 
-static JsonObject *settings_json(const QfsSettings *settings) {
+static JsonObject *settings_json(const QfsSettings *settings, const QfsSettings *selected) {
   static const char *const unit_names[] = {[QFS_UNIT_BYTES] = "bytes",
                                            [QFS_UNIT_SECONDS] = "seconds",
                                            [QFS_UNIT_MILLISECONDS] = "milliseconds"};
   JsonObject *all = json_object_new();
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
     const QfsSettingInfo *info = &qfs_setting_table[i];
+    if (!selected->is_set[i])
+      continue;
     g_autofree char *text = qfs_settings_text(settings, i);
     JsonObject *object = json_object_new();
     json_object_set_string_member(object, "text", text);
@@ -63,9 +66,24 @@ static const char *explain_write_error(int error) {
   }
 }
 
-/* Applies the setting changes in `changes`, if there are any, and prints the resulting settings.
- * Returns the exit status. */
-static int run(const char *root, const QfsSettings *changes, gboolean json) {
+/* Prints a message if `changes` would make writes fail, and then returns FALSE unless `force` is set. */
+static gboolean check_writes(const char *root, const QfsSettings *changes, gboolean force) {
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_read_status(root, parser, NULL);
+  const QfsEngineStatus figures = {
+      .value_bytes = status != NULL ? (guint64)cli_number(status, "value_bytes") : 0};
+  g_autofree char *problem = qfs_setting_effects_writes(&figures, changes);
+  if (problem != NULL && force)
+    cli_fail(CLI_CODE_WARNING, "config: warning: %s", problem);
+  else if (problem != NULL)
+    cli_fail(CLI_CODE_NO_SPACE, "config: %s; to set it anyway, add --force", problem);
+  return problem == NULL || force;
+}
+
+/* Applies the setting changes in `changes`, if there are any, and prints the resulting settings, or
+ * just the setting `only` unless that is QFS_N_SETTINGS. Returns the exit status. */
+static int run(const char *root, const QfsSettings *changes, QfsSetting only, gboolean force,
+               gboolean json) {
   g_autofree char *list = qfs_settings_to_list(changes);
   g_autoptr(GError) error = NULL;
   QfsSettings settings = {0};
@@ -73,8 +91,9 @@ static int run(const char *root, const QfsSettings *changes, gboolean json) {
     cli_fail(CLI_CODE_UNSUPPORTED, "config: " QFS_NO_SETTINGS);
     return CLI_FAILED;
   }
-  if (!json)
-    cli_announce_history_loss("config", root, changes);
+  if (!check_writes(root, changes, force))
+    return CLI_FAILED;
+  cli_announce_history_loss("config", root, changes);
   const int code = *list != '\0' ? cli_write_control(root, "config", list) : 0;
   if (code != 0 && code != ENOENT) {
     cli_fail(cli_code(code), "config: cannot change the settings: %s", explain_write_error(code));
@@ -90,27 +109,38 @@ static int run(const char *root, const QfsSettings *changes, gboolean json) {
       cli_error("config: cannot read the settings: %s", error->message);
     return CLI_FAILED;
   }
+  QfsSettings selected = settings;
+  for (QfsSetting i = 0; only != QFS_N_SETTINGS && i < QFS_N_SETTINGS; i++)
+    selected.is_set[i] = i == only;
   if (json) {
     g_autoptr(JsonObject) result = cli_json_result("config");
-    json_object_set_object_member(result, "settings", settings_json(&settings));
+    json_object_set_object_member(result, "settings", settings_json(&settings, &selected));
     return cli_print_json(result) ? CLI_OK : CLI_FAILED;
+  }
+  if (only != QFS_N_SETTINGS) {
+    g_autofree char *value = qfs_settings_text(&settings, only),
+                    *line = g_strconcat(value, "\n", NULL);
+    return cli_print(line) ? CLI_OK : CLI_FAILED;
   }
   g_autofree char *text = settings_table(&settings, *list != '\0' ? changes : &settings);
   return cli_print(text) ? CLI_OK : CLI_FAILED;
 }
 
 /* Returns TRUE if `argument`, the command's first argument, is a path and not a setting. A path
- * that looks like an assignment, such as "a=b", must be written as "./a=b". */
-static gboolean is_path(const char *argument) {
+ * that looks like a setting or an assignment, such as "a=b", must be written as "./a=b". */
+static gboolean is_path(const char *argument, gboolean is_last) {
   QfsSetting setting;
-  if (qfs_setting_find(argument, &setting) && !g_file_test(argument, G_FILE_TEST_EXISTS))
+  if (qfs_setting_find(argument, &setting) &&
+      (is_last || !g_file_test(argument, G_FILE_TEST_EXISTS)))
     return FALSE;
   return argument[strcspn(argument, "=/")] != '=';
 }
 
 int cli_config(int argc, char **argv) {
-  gboolean json = FALSE;
+  gboolean json = FALSE, force = FALSE;
   const GOptionEntry entries[] = {
+      {"force", 0, 0, G_OPTION_ARG_NONE, &force, "change a setting even if writes would then fail",
+       NULL},
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the settings and any error as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
@@ -122,15 +152,16 @@ int cli_config(int argc, char **argv) {
       "older snapshots expire when the next one is taken. The oldest ones are also\n"
       "deleted to stay within history_size, which counts all replicas, and to leave a\n"
       "tenth of each disk free. Named snapshots are never deleted automatically.\n"
-      "Without --json, the command first says how much history a change discards.\n"
+      "The command first says on standard error how much history a change discards.\n"
       "\n"
       "Exit status: 0 success, 1 failure, 2 invalid arguments. After an error, no\n"
       "setting has changed.",
       NULL);
   const CliUsage usage = {
-      .arguments = "[PATH] [NAME=VALUE...]",
+      .arguments = "[PATH] [NAME | NAME=VALUE...]",
       .summary = "Lists or changes the settings of the mounted store that contains PATH. Changes\n"
                  "take effect immediately and are saved in the store for all later mounts.\n"
+                 "With only a NAME, it prints the value of that setting.\n"
                  "Without PATH, the store is chosen as for 'quorumfs status'.",
       .description = description,
       .min = 0,
@@ -140,15 +171,17 @@ int cli_config(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
-  const gboolean has_path = arguments[0] != NULL && is_path(arguments[0]);
+  const gboolean has_path = arguments[0] != NULL && is_path(arguments[0], arguments[1] == NULL);
   g_autofree char *assignments = g_strjoinv(" ", arguments + has_path);
   g_autoptr(GError) error = NULL;
   QfsSettings changes = {0};
-  if (!qfs_options_parse_settings(&changes, assignments, &error)) {
+  QfsSetting only = QFS_N_SETTINGS;
+  const gboolean is_query = *assignments == '\0' || qfs_setting_find(assignments, &only);
+  if (!is_query && !qfs_options_parse_settings(&changes, assignments, &error)) {
     cli_fail(CLI_CODE_USAGE, "config: %s", error->message);
     return CLI_USAGE;
   }
-  const CliAccess access = *assignments != '\0' ? CLI_DISRUPTS : CLI_HARMLESS;
+  const CliAccess access = is_query ? CLI_HARMLESS : CLI_DISRUPTS;
   g_autofree char *path = cli_choose_mount("config", has_path ? arguments[0] : NULL, access);
   if (path == NULL)
     return CLI_USAGE;
@@ -161,5 +194,5 @@ int cli_config(int argc, char **argv) {
       cli_find_store("config", path, access, &(CliKeywords){names, "", "=VALUE"});
   if (root == NULL)
     return CLI_FAILED;
-  return run(root, &changes, json);
+  return run(root, &changes, only, force, json);
 }

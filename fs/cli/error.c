@@ -28,6 +28,7 @@ static const char *const words[] = {
     [CLI_CODE_OVERFLOW] = "overflow",
     [CLI_CODE_IO] = "io-error",
     [CLI_CODE_UNSUPPORTED] = "unsupported",
+    [CLI_CODE_WARNING] = "warning",
 };
 
 static gboolean as_json;

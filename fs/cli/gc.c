@@ -1,6 +1,7 @@
 /* gc.c - the `quorumfs gc` command, which immediately collects tombstones and reclaims unused
  * chunks, or deletes all automatic snapshots. */
 #include "fs/cli/cli.h"
+#include "fs/control/status/setting_effects.h"
 #include "fs/util/snapshot_name.h"
 
 static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
@@ -40,40 +41,18 @@ static JsonObject *read_measured_status(const char *root, JsonParser *parser) {
   }
 }
 
-static char *size_text(guint64 bytes) {
-  return g_format_size_full(bytes, G_FORMAT_SIZE_IEC_UNITS);
-}
-
-static void announce_expiry(const char *command, JsonObject *status, guint64 keep_s) {
-  JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
-  const gint64 now_s = g_get_real_time() / G_USEC_PER_SEC;
-  guint automatic = 0, removed = 0;
-  for (guint i = 0; i < json_array_get_length(snapshots); i++) {
-    JsonObject *snapshot = json_array_get_object_element(snapshots, i);
-    gint64 time_s = now_s;
-    if (!json_object_get_null_member(snapshot, "name"))
-      continue;
-    qfs_snapshot_time_parse(json_object_get_string_member(snapshot, "time"), now_s, &time_s);
-    automatic++;
-    removed += keep_s == 0 || now_s - time_s >= (gint64)keep_s;
+/* Returns the automatic snapshots in `status`, as QfsSnapshots of which only the time is set. */
+static GArray *automatic_snapshots(JsonObject *status) {
+  JsonArray *all = json_object_get_array_member(status, "snapshots");
+  GArray *automatic = g_array_new(FALSE, FALSE, sizeof(QfsSnapshot));
+  for (guint i = 0; i < json_array_get_length(all); i++) {
+    JsonObject *object = json_array_get_object_element(all, i);
+    QfsSnapshot snapshot = {0};
+    qfs_snapshot_time_parse(json_object_get_string_member(object, "time"), 0, &snapshot.time_s);
+    if (json_object_get_null_member(object, "name"))
+      g_array_append_val(automatic, snapshot);
   }
-  g_autofree char *size = size_text((guint64)cli_number(status, "disk_history_bytes"));
-  if (removed > 0)
-    cli_error("%s: discarding %u automatic snapshot%s with %s %s of old file versions", command,
-              removed, removed == 1 ? "" : "s", removed < automatic ? "up to" : "about", size);
-}
-
-/* Returns the disk space that the changed settings allow for history, in bytes for all replicas, or
- * G_MAXUINT64 if they set no limit. The engine's rule is in cluster/replicas/history/budget.c. */
-static guint64 new_budget(JsonObject *status, const QfsSettings *changes) {
-  const guint64 history_size = qfs_settings_get(changes, QFS_SETTING_HISTORY_SIZE),
-                size = qfs_settings_get(changes, QFS_SETTING_SIZE),
-                left = size - MIN(size, (guint64)cli_number(status, "value_bytes"));
-  guint64 budget;
-  if (size == 0 || !g_uint64_checked_mul(&budget, left, (guint64)cli_number(status, "replicas")))
-    budget = G_MAXUINT64;
-  return changes->is_set[QFS_SETTING_HISTORY_SIZE] && history_size != 0 ? MIN(budget, history_size)
-                                                                        : budget;
+  return automatic;
 }
 
 void cli_announce_history_loss(const char *command, const char *root, const QfsSettings *changes) {
@@ -82,28 +61,26 @@ void cli_announce_history_loss(const char *command, const char *root, const QfsS
     return;
   g_autoptr(JsonParser) parser = json_parser_new();
   JsonObject *status = read_measured_status(root, parser);
-  const guint64 used = status != NULL ? (guint64)cli_number(status, "disk_history_bytes") : 0;
-  if (used == 0)
+  if (status == NULL || cli_number(status, "disk_history_bytes") == 0)
     return;
-  const guint64 keep_s = qfs_settings_get(changes, QFS_SETTING_HISTORY),
-                budget = new_budget(status, changes);
-  if (changes->is_set[QFS_SETTING_HISTORY] &&
-      (keep_s == 0 || keep_s < (guint64)cli_number(status, "history_s")))
-    announce_expiry(command, status, keep_s);
-  if (keep_s == 0 || used <= budget)
-    return;
-  g_autofree char *excess = size_text(used - budget), *all = size_text(used);
-  cli_error("%s: discarding the oldest automatic snapshots, with at least %s of the %s of old file "
-            "versions",
-            command, excess, all);
+  g_autoptr(GArray) snapshots = automatic_snapshots(status);
+  const QfsEngineStatus figures = {
+      .snapshots = snapshots,
+      .history_s = (guint)cli_number(status, "history_s"),
+      .disk_use.history = (guint64)cli_number(status, "disk_history_bytes"),
+      .value_bytes = (guint64)cli_number(status, "value_bytes"),
+      .replicas = (guint)cli_number(status, "replicas"),
+  };
+  g_autofree char *loss = qfs_setting_effects_history(&figures, changes);
+  if (loss != NULL)
+    cli_fail(CLI_CODE_WARNING, "%s: %s", command, loss);
 }
 
 /* ---- The command ---- */
 
 static void announce_history_loss(const char *root, gpointer json) {
   const QfsSettings no_history = {.is_set[QFS_SETTING_HISTORY] = TRUE};
-  if (!*(const gboolean *)json)
-    cli_announce_history_loss("gc", root, &no_history);
+  cli_announce_history_loss("gc", root, &no_history);
 }
 
 static int print_history_result(const CliJob *run, JsonObject *status, gpointer data) {

@@ -1,6 +1,7 @@
 /* config.c - the file .quorumfs/config, which lists and changes the store's settings. */
 #include "fs/control/control_private.h"
 
+#include "fs/control/status/setting_effects.h"
 #include "fs/daemon/options.h"
 #include "fs/util/log.h"
 
@@ -26,6 +27,15 @@ static int refuse(int error, const char *why) {
   return error;
 }
 
+void control_log_effects(const QfsEngineStatus *before, const QfsSettings *changes) {
+  g_autofree char *loss = qfs_setting_effects_history(before, changes),
+                  *problem = qfs_setting_effects_writes(before, changes);
+  if (loss != NULL)
+    g_message("%s", loss);
+  if (problem != NULL)
+    g_warning("%s", problem);
+}
+
 int control_config_write(QfsControl *control, GBytes *data) {
   QfsEngine *engine = control->engine;
   gsize len;
@@ -42,7 +52,12 @@ int control_config_write(QfsControl *control, GBytes *data) {
   g_autofree char *list = qfs_settings_to_list(&changes);
   if (*list == '\0')
     return 0;
-  if (!engine->ops->configure(engine, &changes, TRUE, &error)) {
+  QfsEngineStatus *before = qfs_engine_status(engine);
+  const gboolean is_saved = engine->ops->configure(engine, &changes, TRUE, &error);
+  if (is_saved)
+    control_log_effects(before, &changes);
+  qfs_engine_status_free(before);
+  if (!is_saved) {
     g_warning("cannot save the settings %s: %s", list, error->message);
     return g_error_matches(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_NO_SPACE) ? ENOSPC : EIO;
   }

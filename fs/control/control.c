@@ -675,6 +675,11 @@ static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done
   QfsRequest *request = qfs_request_new(
       file->entry == ENTRY_GC ? QFS_REQUEST_GC : QFS_REQUEST_SCRUB, NULL, state_written, write);
   request->flags = file->entry == ENTRY_SCRUB ? QFS_SCRUB_VERIFY : 0;
+  if (is_history) {
+    QfsEngineStatus *status = qfs_engine_status(file->control->engine);
+    control_log_effects(status, &(QfsSettings){.is_set[QFS_SETTING_HISTORY] = TRUE});
+    qfs_engine_status_free(status);
+  }
   if (is_history || measures) {
     request->type = QFS_REQUEST_SNAPSHOTS;
     request->flags = measures ? QFS_SNAPSHOTS_MEASURE : QFS_SNAPSHOTS_REMOVE_AUTOMATIC;

@@ -84,6 +84,8 @@ char *control_config_text(QfsControl *control);
  * `data`, which is borrowed. Blocks on the disks. Returns 0 on success. On failure, logs the
  * reason, changes no setting and returns an errno value. */
 int control_config_write(QfsControl *control, GBytes *data);
+/* Logs the history that `changes` discard, and whether they make writes fail. */
+void control_log_effects(const QfsEngineStatus *before, const QfsSettings *changes);
 
 /* The kinds of network faults that can be injected through control files (faults.c). */
 typedef enum { CONTROL_DELAY, CONTROL_DROP, CONTROL_PARTITION } ControlFault;

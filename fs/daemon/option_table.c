@@ -62,7 +62,8 @@ static const QfsOption table[] = {
     {"nodes", "N", NUMBER, LAYOUT(engine.nodes), .range = {QFS_UNIT_COUNT, 1, QFS_NODES_MAX},
      .help = "number of nodes, 1 to 64 (default: 5)"},
     {"replicas", "K", NUMBER, LAYOUT(engine.replicas), .range = {QFS_UNIT_COUNT, 1, QFS_NODES_MAX},
-     .help = "number of copies of each file, 1 to N (default: half of N, rounded up); if N or K "
+     .help = "number of copies of each file, 1 to N (default: half of N, rounded up, but 2 of 2); "
+             "if N or K "
              "changes, data is rebalanced in the background"},
     {"node1", "DIR", NODE_DIRECTORY, LAYOUT(engine.node_dirs),
      .help = "directory of node 1, for example on another disk, and likewise node2= and so on; "
@@ -174,6 +175,10 @@ const QfsOption *qfs_option_find(const char *name) {
 
 QfsOptionScope qfs_option_scope(const QfsOption *option) {
   return option->scope;
+}
+
+QfsUnit qfs_option_unit(const QfsOption *option) {
+  return option->range.unit;
 }
 
 void qfs_option_list_names(GPtrArray *names) {

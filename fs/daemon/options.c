@@ -155,16 +155,7 @@ static gboolean parse_assignment(QfsSettings *settings, const char *item, GError
   if (value_of(item) == NULL || strcmp(name, qfs_setting_table[setting].name) != 0)
     return qfs_option_fail(error, "expected %s=VALUE instead of '%s'",
                            qfs_setting_table[setting].name, item);
-  if (!set_setting(settings, setting, value_of(item), error))
-    return FALSE;
-  /* Require a unit on a duration. A user who writes "history=7" probably means days, and taking
-   * the value as seconds would delete the snapshots. */
-  const QfsUnit unit = qfs_setting_table[setting].range.unit;
-  if ((unit == QFS_UNIT_SECONDS || unit == QFS_UNIT_MILLISECONDS) &&
-      qfs_settings_get(settings, setting) != 0 && !qfs_text_has_unit(value_of(item)))
-    return qfs_option_fail(
-        error, "invalid setting %s: the duration needs a unit (ms, s, m, h, d or w)", item);
-  return TRUE;
+  return set_setting(settings, setting, value_of(item), error);
 }
 
 gboolean qfs_options_parse_settings(QfsSettings *settings, const char *text, GError **error) {
@@ -283,6 +274,24 @@ gboolean qfs_options_add(QfsOptions *options, const char *list, GError **error) 
   }
 }
 
+char *qfs_options_complete_units(const char *saved) {
+  g_auto(GStrv) items = g_regex_split_simple("(?<!\\\\),", saved, G_REGEX_RAW, 0);
+  for (char **item = items; *item != NULL; item++) {
+    g_autofree char *name = qfs_options_name_of(*item);
+    const QfsOption *option = qfs_option_find(name);
+    QfsSetting setting;
+    const gboolean is_setting = qfs_setting_find(name, &setting);
+    if (value_of(*item) == NULL || (option == NULL && !is_setting))
+      continue;
+    g_autofree char *old = *item,
+                    *value = qfs_unit_complete(is_setting ? qfs_setting_table[setting].range.unit
+                                                          : qfs_option_unit(option),
+                                               value_of(old));
+    *item = g_strdup_printf("%.*s=%s", (int)strcspn(old, "="), old, value);
+  }
+  return g_strjoinv(",", items);
+}
+
 char *qfs_options_default_store(void) {
   g_autofree char *path = g_build_filename(g_get_user_data_dir(), "quorumfs", "default", NULL);
   return g_canonicalize_filename(path, NULL);
@@ -348,6 +357,11 @@ void qfs_options_adopt_store(QfsOptions *options, guint nodes, guint replicas) {
     engine->replicas = replicas;
 }
 
+/* A store with several nodes keeps at least two copies, or the loss of one node would lose data. */
+static guint default_replicas(guint nodes) {
+  return MAX((nodes + 1) / 2, MIN(nodes, 2));
+}
+
 gboolean qfs_options_resolve_counts(QfsOptions *options, GError **error) {
   QfsEngineConfig *engine = &options->engine;
   if (options->is_etcd)
@@ -355,12 +369,13 @@ gboolean qfs_options_resolve_counts(QfsOptions *options, GError **error) {
   if (engine->nodes == 0)
     engine->nodes = QFS_OPTIONS_NODES_DEFAULT;
   if (engine->replicas == 0)
-    engine->replicas = (engine->nodes + 1) / 2;
+    engine->replicas = default_replicas(engine->nodes);
   if (engine->replicas > engine->nodes && options->adopts_replicas)
     return qfs_option_fail(error,
                            "option nodes=%u: the store has %u replicas of each key, which needs at "
                            "least as many nodes; reduce both, as in nodes=%u,replicas=%u",
-                           engine->nodes, engine->replicas, engine->nodes, (engine->nodes + 1) / 2);
+                           engine->nodes, engine->replicas, engine->nodes,
+                           default_replicas(engine->nodes));
   if (engine->replicas > engine->nodes)
     return qfs_option_fail(
         error, "option replicas=%u: there are only %u nodes, and each replica needs its own node",

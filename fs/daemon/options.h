@@ -93,7 +93,7 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsOptions, qfs_options_free)
 gboolean qfs_options_add(QfsOptions *options, const char *list, GError **error);
 
 /* Parses assignments such as "history=7d", separated by commas or white space, into `settings`.
- * Unlike in mount options, a duration other than 0 needs a unit. On failure, `settings` is
+ * On failure, `settings` is
  * unchanged. */
 gboolean qfs_options_parse_settings(QfsSettings *settings, const char *text, GError **error);
 
@@ -142,5 +142,8 @@ char *qfs_options_escape(const char *name, const char *value);
 /* Returns TRUE if the option `name`, such as "ro", is among the options that this mount passes
  * to libfuse. */
 gboolean qfs_options_has_fuse(const QfsOptions *options, const char *name);
+
+/* Returns a newly allocated copy of a saved list of options in which every duration has a unit. */
+char *qfs_options_complete_units(const char *saved);
 
 G_END_DECLS

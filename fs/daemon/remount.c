@@ -24,7 +24,8 @@ static char *owner_of(const char *dir) {
 /* Returns the options saved in `dir`, newly allocated, or NULL if they are missing or damaged. */
 static char *read_options(const char *dir) {
   g_autofree char *path = file_in(dir), *owner = owner_of(dir);
-  return qfs_checked_read(path, owner);
+  g_autofree char *saved = qfs_checked_read(path, owner);
+  return saved != NULL ? qfs_options_complete_units(saved) : NULL;
 }
 
 /* Returns the directory that holds the saved options of an etcd mount. Its name includes the

@@ -4,6 +4,7 @@
 #include "fs/cli/cli.h"
 #include "fs/control/metrics/http.h"
 #include "fs/control/status/disks.h"
+#include "fs/control/status/setting_effects.h"
 #include "fs/control/status/verdict.h"
 #include "fs/daemon/ephemeral.h"
 #include "fs/daemon/inherited.h"
@@ -40,6 +41,7 @@
 /* If a shutdown that a signal requested takes longer than this after the mappings were written
  * back, the daemon exits without finishing it. The store is designed to survive such an exit. */
 #define SHUTDOWN_TIMEOUT_US (30 * G_USEC_PER_SEC)
+#define MEASURE_TIMEOUT_US (10 * G_USEC_PER_SEC)
 
 typedef struct {
   QfsOptions *options;
@@ -140,6 +142,12 @@ static char *describe_store(const Serve *serve) {
   GString *out = g_string_new(NULL);
   if (disks != NULL)
     g_string_append_printf(out, "disks: %s\n", disks);
+  if (status->multihost == NULL && control_wanted_margin(status) == 0)
+    g_string_append_printf(
+        out, "warning: with nodes=%u,replicas=%u the store cannot tolerate a node failure; %s\n",
+        status->wanted_nodes, status->wanted_replicas,
+        status->wanted_replicas == 1 ? "each file has only one copy"
+                                     : "it stops until the node is back");
   if (status->multihost != NULL && status->multihost->warning != NULL)
     g_string_append_printf(out, "warning: %s\n", status->multihost->warning);
   if (serve->dropped != NULL)
@@ -299,6 +307,68 @@ static gboolean mount_store(Serve *serve, GError **error) {
   if (ending)
     qfs_fs_stop(fs);
   return TRUE;
+}
+
+static void pass_to_queue(QfsRequest *request, gpointer queue) {
+  g_async_queue_push(queue, request);
+}
+
+/* Submits a request and blocks until it is complete. The caller frees the result. */
+static QfsRequest *ask_engine(QfsEngine *engine, QfsRequestType type, const char *key,
+                              guint flags) {
+  g_autoptr(GAsyncQueue) queue = g_async_queue_new();
+  QfsRequest *request = qfs_request_new(type, key, pass_to_queue, queue);
+  request->flags = flags;
+  qfs_engine_submit(engine, request);
+  return g_async_queue_pop(queue);
+}
+
+/* Returns TRUE if `settings` would discard history on the assumption that all data is history. */
+static gboolean may_discard_history(QfsEngine *engine, const QfsSettings *settings) {
+  QfsEngineStatus *status = qfs_engine_status(engine);
+  if (status->quorum && status->snapshots == NULL) {
+    qfs_request_free(ask_engine(engine, QFS_REQUEST_SNAPSHOTS, NULL, QFS_SNAPSHOTS_LIST));
+    qfs_engine_status_free(status);
+    status = qfs_engine_status(engine);
+  }
+  status->disk_use.history = status->disk_use.total;
+  g_autofree char *loss = qfs_setting_effects_history(status, settings);
+  qfs_engine_status_free(status);
+  return loss != NULL;
+}
+
+/* Says what the given settings are about to cost. The history is measured only if that matters,
+ * because measuring reads all old versions. */
+static void announce_effects(const Serve *serve) {
+  QfsEngine *engine = serve->engine;
+  const QfsSettings *settings = &serve->options->settings;
+  gboolean limits_history = FALSE;
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
+    limits_history |= settings->is_set[i] && qfs_setting_table[i].limits_history;
+  if (!limits_history)
+    return;
+  const gboolean measures = may_discard_history(engine, settings);
+  if (measures)
+    qfs_request_free(ask_engine(engine, QFS_REQUEST_SNAPSHOTS, NULL, QFS_SNAPSHOTS_MEASURE));
+  const gint64 until_us = g_get_monotonic_time() + MEASURE_TIMEOUT_US;
+  QfsEngineStatus *status = qfs_engine_status(engine);
+  while (measures && status->history_gc_running && status->quorum &&
+         g_get_monotonic_time() < until_us) {
+    qfs_engine_status_free(status);
+    g_usleep(10000);
+    status = qfs_engine_status(engine);
+  }
+  g_autofree char *loss = qfs_setting_effects_history(status, settings),
+                  *problem = qfs_setting_effects_writes(status, settings);
+  if (loss == NULL && (status->snapshots == NULL || (measures && status->history_gc_running)))
+    loss = g_strdup("the history could not be measured; automatic snapshots beyond the given "
+                    "limits will be discarded");
+  qfs_engine_status_free(status);
+  /* During the startup, warnings also go to standard error, even on a quiet mount. */
+  if (loss != NULL)
+    g_warning("%s", loss);
+  if (problem != NULL)
+    g_warning("%s", problem);
 }
 
 /* Applies the settings that were given as mount options and, unless the mount is read-only, saves
@@ -480,6 +550,7 @@ static int run(Serve *serve, GError **error) {
   qfs_remount_save(serve->options, serve->point->path);
   int result = CLI_FAILED;
   if (serve_metrics(serve, error) && mount_store(serve, error)) {
+    announce_effects(serve);
     apply_settings(serve);
     if (!qfs_watchdog_watch(&serve->watchdog, serve->own.minor,
                             qfs_metrics_http_socket(serve->metrics)))

@@ -37,8 +37,8 @@ _quorumfs_options() {
   undelete) echo '--at --into -j --json' ;;
   gc) echo '--history -j --json' ;;
   status) echo '-j --json -v --verbose' ;;
-  nodes) echo '--force -j --json' ;;
-  config | scrub | repair | partition) echo '-j --json' ;;
+  config | nodes) echo '--force -j --json' ;;
+  scrub | repair | partition) echo '-j --json' ;;
   with | takeover) echo '-o --options=' ;;
   watch) echo '-j --json -n --count=' ;;
   top) echo '-d --delay= -n --count=' ;;

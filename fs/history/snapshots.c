@@ -5,6 +5,7 @@
  * resolves to a symbolic link to the newest snapshot at or before that time, which may be a
  * named snapshot. The kernel is not allowed to cache any of these names.
  */
+#include "fs/control/status/format.h"
 #include "fs/file/handle.h"
 #include "fs/history/history_private.h"
 
@@ -212,6 +213,17 @@ static void ended(QfsCall *call, QfsRequest *request) {
     history_reply_failure(call, request);
 }
 
+static void log_removal(QfsFs *fs, const char *name) {
+  QfsEngineStatus *status = qfs_engine_status(fs->engine);
+  const QfsSnapshot *snapshot =
+      status->snapshots != NULL ? qfs_snapshot_list_find_by_name(status->snapshots, name) : NULL;
+  if (snapshot != NULL) {
+    g_autofree char *size = status_size_text(snapshot->space * status->replicas);
+    g_message("discarding the snapshot '%s' with about %s of old file versions", name, size);
+  }
+  qfs_engine_status_free(status);
+}
+
 void history_op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name) {
   if (parent != HISTORY_SNAPSHOTS_INO) {
     fuse_reply_err(req, EROFS);
@@ -219,5 +231,6 @@ void history_op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name) {
   }
   QfsCall *call = history_call_new(req, NULL);
   call->name = g_strdup(name);
+  log_removal(call->fs, name);
   ask(call, QFS_SNAPSHOTS_REMOVE, ended);
 }

@@ -53,7 +53,7 @@ times = {name: {kind: [] for kind in kinds} for name in ("healthy", "slow at onc
 phase("warm", {kind: [] for kind in kinds})
 for _ in range(rounds):
     phase("healthy", times["healthy"])
-    write_control("delay", sys.argv[5])
+    write_control("delay", sys.argv[5] + "ms")
     phase("slow", times["slow at once"])
     time.sleep(2)
     phase("slower", times["slow for a while"])

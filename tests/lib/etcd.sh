@@ -233,7 +233,7 @@ remove_object() { if uses_s3rver; then rm "${1%_object}"_*; else rm "$1"; fi; }
 mount_host() {
   local mnt=$work/$1 daemon
   is_mounted || mkdir -p "$mnt"
-  store_options=$(etcd_options) mount_store "lease=3600${2:+,$2}" && host_pid[$1]=$daemon
+  store_options=$(etcd_options) mount_store "lease=3600s${2:+,$2}" && host_pid[$1]=$daemon
 }
 unmount_host() { mnt=$work/$1 daemon=${host_pid[$1]} unmount_store; }
 kill_host() { daemon=${host_pid[$1]} kill_daemon; }

@@ -225,7 +225,7 @@ mount_shared_disk() {
 # mount_store [OPTIONS]: mounts $store on $mnt. The daemon runs as a child of the test, and $daemon is its PID. A test that is
 # not about timeouts sets request_timeout_ms, so that a stall of the machine makes no request or node fail.
 mount_store() {
-  local options=${store_options:-store=$store}${request_timeout_ms:+,timeout=$request_timeout_ms}
+  local options=${store_options:-store=$store}${request_timeout_ms:+,timeout=${request_timeout_ms}ms}
   # A test that relies on an atomic `>` sets overwrite_wait to outlast any stall of the machine.
   options+=${overwrite_wait:+,overwrite_wait=$overwrite_wait}${1:+,$1}
   ! is_over_etcd || options=$(sed -E 's/,(nodes=[0-9]+|replicas=[0-9]+|faults)//g' <<<"$options")

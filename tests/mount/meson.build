@@ -119,6 +119,7 @@ mount_tests = {
   'scrub_disk': {'tier': 'system'},
   'semantics': {'tier': 'full', 'soak': ['TIMED=1']},
   'setid': {'tier': 'full'},
+  'setting_costs': {'tier': 'full'},
   'shrink': {'tier': 'full'},
   'shrink_full': {'tier': 'system'},
   'size': {'tier': 'full'},
@@ -162,7 +163,7 @@ not_over_etcd = {
     'size'],
   'it mounts stores by their directories; etcd_mounting is its counterpart': [
     'options', 'config', 'lifecycle', 'umount', 'with', 'remount', 'mount_sh', 'systemd', 'upgrade', 'log',
-    'earlier_store', 'default_mount', 'fstab', 'inherited', 'foreign_files'],
+    'earlier_store', 'default_mount', 'setting_costs', 'fstab', 'inherited', 'foreign_files'],
   'it expects figures of nodes; etcd_status is its counterpart': [
     'metrics', 'status', 'top'],
   'it tests what is installed or documented, with stores of its own': [
@@ -188,7 +189,7 @@ foreach name : ['exercise', 'links', 'listing', 'listing_again', 'one_key', 'ove
 endforeach
 # The core tests kill no daemon, so their leases can be long enough to outlast any stall.
 foreach name : etcd_core
-  etcd_options += {name: 'lease=3600' + (name in etcd_options ? ',' + etcd_options[name] : '')}
+  etcd_options += {name: 'lease=3600s' + (name in etcd_options ? ',' + etcd_options[name] : '')}
 endforeach
 # --full runs these tests with tests/lib/s3_server.py, and --system repeats them as s3rver-NAME.
 also_over_s3rver = ['etcd_values']

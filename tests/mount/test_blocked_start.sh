@@ -13,7 +13,7 @@ export keys
 passes "all keys are written" write_all first
 within 60 is_durable
 # The last write cannot become durable, because node 5 does not take part in the sync round.
-echo 600000 >"$mnt/.quorumfs/nodes/5/delay"
+echo 600000ms >"$mnt/.quorumfs/nodes/5/delay"
 echo last >"$mnt/last"
 kill_daemon
 mv "$work/disk1" "$work/away1"

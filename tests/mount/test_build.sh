@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../lib/tap.sh"
 
 # The long timeout tolerates nodes that are slow under load, which is not the subject of this test.
-mount_store timeout=30000 || exit 1
+mount_store timeout=30000ms || exit 1
 export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=safe.directory GIT_CONFIG_VALUE_0='*'
 export GIT_AUTHOR_NAME=t GIT_AUTHOR_EMAIL=t@example.org GIT_COMMITTER_NAME=t GIT_COMMITTER_EMAIL=t@example.org
 source=$top

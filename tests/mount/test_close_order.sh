@@ -29,7 +29,7 @@ def put(name, _fd):
 
 def delay(ms):
     for node in 1, 2:
-        write(f".quorumfs/nodes/{node}/delay", b"%d" % ms)
+        write(f".quorumfs/nodes/{node}/delay", b"%dms" % ms)
 
 
 CHANGES = {

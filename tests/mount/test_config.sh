@@ -18,9 +18,9 @@ crash() { kill_daemon && within 60 dead "$daemon" && "$QUORUMFS" umount "$mnt" >
 mount_store nodes=3,replicas=3 || exit 1
 is "$(settings)" "$defaults" "a new store has the default settings"
 unmount_store
-mount_store sync,size=1.5G,history=30d,history_size=5120M,snapshot_interval=250,tombstone_grace=3600,scrub_interval=1w,faults || exit 1
+mount_store sync,size=1.5G,history=30d,history_size=5120M,snapshot_interval=250ms,tombstone_grace=3600s,scrub_interval=1w,faults || exit 1
 given="sync=on size=1.5G history=30d history_size=5G snapshot_interval=250ms tombstone_grace=1h scrub_interval=7d"
-is "$(settings)" "$given" "mount options set every setting, with or without a unit"
+is "$(settings)" "$given" "mount options set every setting"
 crash
 mount_store || exit 1
 is "$(settings)" "$given" "settings given at mount apply to later mounts"
@@ -70,9 +70,11 @@ is "$(config --json | python3 -c 'import json, sys; s = json.load(sys.stdin)["se
 # ---- invalid changes ----
 fails_with 2 "invalid setting history=-1d: expected a duration" "config rejects a negative duration" config size=1M history=-1d
 fails_with 2 "did you mean 'history'?" "config suggests a similar setting" config size=1M histroy=1d
-fails_with 2 "history=7: the duration needs a unit" "config rejects a duration without a unit" config size=1M history=7
+fails_with 2 "needs a unit" "config rejects a duration without a unit" config size=1M history=7
 fails_with 2 "nodes is a mount option" "config rejects a mount option" config nodes=7
-fails_with 2 "expected history=VALUE" "config rejects a setting without a value" config history
+fails_with 2 "expected history=VALUE" "config rejects a setting without a value" config size=1M history
+is "$(config history)" "$(setting history)" "config NAME prints one setting"
+is "$(config --json history | jq -c '.settings | keys')" '["history"]' "config --json NAME prints one setting"
 fails_with 2 '"code":"usage"' "config --json reports an error as JSON" config --json size=nan
 fails_with 1 "Invalid argument" "the daemon rejects an invalid write to .quorumfs/config" \
   bash -c 'env echo size=1M history=x >"$0"' "$mnt/.quorumfs/config"
@@ -126,12 +128,12 @@ rm "$store/store.conf"
 passes "the daemon restores the settings with a deleted store.conf" within 60 grep -qsx history=91d "$store/store.conf"
 
 # ---- copies ----
-"$QUORUMFS" copy -q "$mnt" "store=$work/copy,nodes=1,size=1G,timeout=$request_timeout_ms"
+"$QUORUMFS" copy -q "$mnt" "store=$work/copy,nodes=1,size=1G,timeout=${request_timeout_ms}ms"
 change history=92d
 "$QUORUMFS" copy -q "$mnt" "$work/copy"
 change size=1M
 fails_with 1 "inherits the limit of the source" "copy explains why a new target is full" \
-  "$QUORUMFS" copy "$mnt" "store=$work/limited,nodes=1,timeout=$request_timeout_ms"
+  "$QUORUMFS" copy "$mnt" "store=$work/limited,nodes=1,timeout=${request_timeout_ms}ms"
 unmount_store
 before=$(saved_files)
 fails_with 2 "history=0 would change the source" "copy refuses settings for the source" "$QUORUMFS" copy "store=$store,history=0" "$work/copy"

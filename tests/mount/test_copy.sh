@@ -9,7 +9,7 @@ mkdir "$TMPDIR"
 chmod 755 "$work"
 a=$work/a b=$work/b c=$work/c
 
-options_of() { echo "store=$1.store,nodes=3,timeout=60000"; }
+options_of() { echo "store=$1.store,nodes=3,timeout=60000ms"; }
 up() { # MOUNTPOINT [OPTIONS]
   mkdir -p "$1"
   mnt=$1 store=$1.store mount_store "$(options_of "$1")${2:+,$2}" || exit 1
@@ -68,7 +68,7 @@ copy_through() { # OPTIONS: the mount options of a new intermediate store
 down "$b"
 remembered=$(cat "$b.store/options")
 copy_through "$(options_of "$work/middle")"
-copy_through "$(etcd_options),prefix=/middle,timeout=60000"
+copy_through "$(etcd_options),prefix=/middle,timeout=60000ms"
 is "$(ls -A "$TMPDIR")" "" "copy leaves no temporary mount or directory behind"
 is "$(cat "$b.store/options")" "$remembered" "copy does not change the saved mount options of a store"
 up "$b" ro
@@ -134,7 +134,7 @@ is "$(ls -d "$work"/{none,new} 2>/dev/null)" "" "the refused copies created no s
 fails_with 2 "on $b" "copy refuses the directory of a mounted store and names its mount point" "$QUORUMFS" copy "$a" "$b.store"
 fails_with 1 "target: No space left" "a full target stops the copy" "$QUORUMFS" copy "$a" "$(options_of "$work/small"),size=1M"
 random_bytes 9M >"$a/nine"
-has "$(copy "$a" "$(s3_options='' etcd_options),prefix=/plain,timeout=60000")" "nine: target: File too large (an etcd store limits files to 8 MiB" \
+has "$(copy "$a" "$(s3_options='' etcd_options),prefix=/plain,timeout=60000ms")" "nine: target: File too large (an etcd store limits files to 8 MiB" \
   "copy names a file that is too large for etcd and suggests a fix"
 fails_with 1 "Protocol error" "the daemon refuses a malformed copy request" \
   sh -c "exec <>'$a/.quorumfs/copy'; echo nonsense >&0; cat"
@@ -153,7 +153,7 @@ else
 fi
 
 # ---- a copy that is killed ----
-delay() { for node in 1 2 3; do echo "$1" >"$b/.quorumfs/nodes/$node/delay"; done; }
+delay() { for node in 1 2 3; do echo "$1ms" >"$b/.quorumfs/nodes/$node/delay"; done; }
 has_chunks() { [ "$(store=$b.store sql 1 'select count(*) from chunk')$(store=$b.store sql 2 'select count(*) from chunk')" != 00 ]; }
 put 10 "$b/long" former
 random_bytes 40M >"$a/long"
@@ -202,7 +202,7 @@ for way in "mv o p" "mkdir p; mv o/q p" "mkdir -p p/q; mv o/q/r p/q" "mkdir -p p
 done
 follows "$b"
 down "$b"
-mount_host one timeout=60000 && mount_host two timeout=60000 || exit 1
+mount_host one timeout=60000ms && mount_host two timeout=60000ms || exit 1
 echo short >"$a/first" && ln "$a/first" "$a/second" && copy -q "$a" "$work/one"
 rm "$a/second" && random_bytes 70000 >"$a/second"
 is "$(copy -q "$a" "$work/one" && cmp "$a/second" "$work/two/second" 2>&1)" "" \

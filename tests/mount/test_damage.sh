@@ -3,7 +3,7 @@
 # all replicas agree again.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-options=scrub_interval=2
+options=scrub_interval=2s
 mount_store "$options" || exit 1
 control=$mnt/.quorumfs
 keys=400

@@ -13,7 +13,7 @@ by_variable=(env -C "$other" QUORUMFS="$mnt" "$program")
 state_of() { cat "$1/.quorumfs/nodes/2/state"; } # MOUNTPOINT
 
 mkdir "$other"
-"$program" mount -q -o "store=$work/other-store,timeout=$request_timeout_ms" "$other" || exit 1
+"$program" mount -q -o "store=$work/other-store,timeout=${request_timeout_ms}ms" "$other" || exit 1
 mount_store faults || exit 1
 mkdir "$mnt/dir"
 
@@ -22,7 +22,7 @@ check_family() {
   local how=$1 watcher command
   shift
   is "$("$@" status --json | jq -r .store)" "$store" "$how: status reports on the store"
-  has "$("$@" top -n 1 -d 0.1)" "$mnt" "$how: top shows the store"
+  has "$("$@" top -n 1 -d 0.1s)" "$mnt" "$how: top shows the store"
   for command in scrub repair; do
     is "$("$@" "$command" --json 2>&1 | jq -c '[.command, .lost_rows, .mountpoint]')" "[\"$command\",0,null]" "$how: $command runs"
   done

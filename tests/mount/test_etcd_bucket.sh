@@ -7,7 +7,7 @@ unset S3_SERVER "${!AWS_@}"
 : >"$work/fault"
 start_etcd && start_s3 tls --region=eu-test-1 --faults="$work/fault" || exit 1
 s3_options=
-etcd=$(etcd_options),timeout=$request_timeout_ms
+etcd=$(etcd_options),timeout=${request_timeout_ms}ms
 server=s3+${s3_url%/bucket}
 (umask 077 && echo lasting:wrong >"$work/wrong")
 chunks=s3=$server/bucket/a/folder,s3_cacert=$certs/ca.crt
@@ -25,13 +25,13 @@ is "$(etcd_ctl get --prefix '' --keys-only)$(count_objects)" 0 "the refused moun
 
 random_bytes 5M >"$work/long"
 mount_host a && cp "$work/long" "$work/a/early" && unmount_host a || exit 1
-mount_host a "$signed,gc_delay=3" || exit 1
+mount_host a "$signed,gc_delay=3s" || exit 1
 passes "a store keeps its values when a bucket is added" cmp "$work/long" "$work/a/early"
 mount_is_refused "$etcd" "in an S3 bucket" "a store that has a bucket cannot be mounted without it"
 mount_is_refused "$etcd,$signed,s3=$server/bucket" "a different S3 bucket" "a store cannot be mounted with a different bucket"
 
 AWS_ACCESS_KEY_ID=temporary AWS_SECRET_ACCESS_KEY=secret/of+s3 AWS_SESSION_TOKEN=secret-token \
-  AWS_REGION=eu-test-1 mount_host b "$chunks,gc_delay=3" || exit 1
+  AWS_REGION=eu-test-1 mount_host b "$chunks,gc_delay=3s" || exit 1
 echo 3 503 SlowDown >"$work/fault"
 passes "a large value is written although the first uploads fail" cp "$work/long" "$work/a/long"
 is "$(grep -c ' 503$' "$etcd_dir/s3.log")" 3 "exactly three S3 requests failed with status 503"

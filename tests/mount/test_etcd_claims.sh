@@ -24,7 +24,7 @@ unmount_host b
 name="callers outside the daemon's PID namespace"
 if needs_root "$name"; then
   start_server contained unshare --pid --fork --kill-child "$QUORUMFS" mount -f \
-    -o "engine=etcd,endpoints=$by_relay,lease=3600,timeout=$request_timeout_ms,stale_reads=1h" "$work/b"
+    -o "engine=etcd,endpoints=$by_relay,lease=3600s,timeout=${request_timeout_ms}ms,stale_reads=1h" "$work/b"
   within 120 test -e "$work/b/.quorumfs/status" || exit 1
   relay_points python3 "$claims" overtake "$name" "$work/a" "$work/b" "$(server_pid relay)"
   umount "$work/b"

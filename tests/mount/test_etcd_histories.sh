@@ -37,8 +37,8 @@ stop_past_lease() { # PID WHAT
   recovers "$2"
 }
 
-start_etcd && mount_by_relay 1 lease=2,read_leases && mount_by_relay 2 lease=2,read_leases &&
-  mount_by_relay 3 lease=2 || exit 1
+start_etcd && mount_by_relay 1 lease=2s,read_leases && mount_by_relay 2 lease=2s,read_leases &&
+  mount_by_relay 3 lease=2s || exit 1
 python3 "$top/tests/mount/histories.py" "$operations" "$work/stop" "$work"/h[123] \
   >"$work/verdict" 2>&1 &
 judge=$!

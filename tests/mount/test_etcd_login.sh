@@ -9,7 +9,7 @@ start_etcd users "--auth-token=jwt,priv-key=$certs/tokens.key,sign-method=ES256,
   --quota-backend-bytes=$((4 << 20)) || exit 1
 # A mount reports that it cannot write only after this time, which the test has to wait for.
 request_timeout_ms=30000
-anonymous=engine=etcd,endpoints=$etcd_endpoints,timeout=30000
+anonymous=engine=etcd,endpoints=$etcd_endpoints,timeout=30000ms
 unset QUORUMFS_ETCD_PASSWORD
 
 mount_is_refused "$anonymous" "requires authentication" "mount fails without a user if etcd requires a login"
@@ -33,7 +33,7 @@ restart_member "$(etcd_leader)" || exit 1
 is_shared 4 "a new watch gets a valid token"
 
 etcd_ctl user revoke-role alice files >/dev/null
-mount_is_refused "$(etcd_options),timeout=30000" "no access" "mount fails for an etcd user without a role"
+mount_is_refused "$(etcd_options),timeout=30000ms" "no access" "mount fails for an etcd user without a role"
 blames_rights() { "$QUORUMFS" status "$work/b" | grep -q '^CANNOT WRITE: etcd denies access to this host.*no access'; }
 within 180 blames_rights
 is $? 0 "status reports revoked etcd permissions instead of a network fault"

@@ -5,7 +5,7 @@
 . "$top/tests/lib/etcd.sh"
 start_etcd users || exit 1
 export XDG_DATA_HOME=$work/data
-options=$(etcd_options),timeout=$request_timeout_ms,lease=3600
+options=$(etcd_options),timeout=${request_timeout_ms}ms,lease=3600s
 note_daemon() { pid=$(status_number pid) && echo "$pid" >>"$work/pids"; }
 
 fails_with 2 "endpoints=" "engine=etcd without endpoints= is refused" "$QUORUMFS" mount -o engine=etcd "$work/none"

@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 start_etcd single && start_s3 || exit 1
-options=$(etcd_options),timeout=$request_timeout_ms
+options=$(etcd_options),timeout=${request_timeout_ms}ms
 create() { "$QUORUMFS" with -o "$options,prefix=$1" true; }
 keys_below() { etcd_ctl get --prefix "$1/" --keys-only | grep -c .; }
 

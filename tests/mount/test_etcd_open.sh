@@ -5,8 +5,8 @@
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 start_etcd tls users || exit 1
-good=$(etcd_options),timeout=$request_timeout_ms
-at=engine=etcd,timeout=$request_timeout_ms,endpoints
+good=$(etcd_options),timeout=${request_timeout_ms}ms
+at=engine=etcd,timeout=${request_timeout_ms}ms,endpoints
 ca=cacert=$certs/ca.crt
 identity() { echo "cert=$1.crt,key=$1.key"; }
 make_certificate bob

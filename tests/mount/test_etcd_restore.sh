@@ -11,14 +11,14 @@ random_bytes 200K >"$work/value"
 stores=0
 
 # Each part of the test uses a new store in the same cluster and bucket.
-new_store() { mount_options=prefix=/store$((++stores)),gc_delay=3; }
-options_at() { echo "$(etcd_endpoints=$1 etcd_options),timeout=$request_timeout_ms,$mount_options"; }
+new_store() { mount_options=prefix=/store$((++stores)),gc_delay=3s; }
+options_at() { echo "$(etcd_endpoints=$1 etcd_options),timeout=${request_timeout_ms}ms,$mount_options"; }
 take_over() { "$QUORUMFS" takeover -o "$(options_at "$1")"; }
 verdict() { "$QUORUMFS" status "$work/$1" | head -1; }
 folder_of() { echo "$work/s3/bucket/$(host_status "$1" .store_id)"; }
 blobs_in() { (cd "$1" && find . -type f -not -path './owner/*' -exec cksum {} + | sort); }
 has_blobs() { [ "$(blobs_in "$1")" = "$2" ]; }
-# A host with gc_delay=3 lists the claims with at least two requests every 0.75 seconds. This function therefore waits
+# A host with gc_delay=3s lists the claims with at least two requests every 0.75 seconds. This function therefore waits
 # for more than twice the time after which the host would have deleted garbage.
 outwait_collector() { within 120 host_shows "$1" ".bucket_requests > $(host_status "$1" .bucket_requests) + 20"; }
 is_claimed() { # FOLDER: succeeds if the bucket has a claim for the live cluster's last commit.

@@ -3,7 +3,7 @@
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
-start_etcd single && start_s3 && mount_host a gc_delay=3 && mount_host b gc_delay=3 || exit 1
+start_etcd single && start_s3 && mount_host a gc_delay=3s && mount_host b gc_delay=3s || exit 1
 a=$work/a b=$work/b
 clean="0 corrupt pages, records or chunks found, 0 repaired, 0 unrecoverable"
 random_bytes 3M >"$work/value"
@@ -15,7 +15,7 @@ echo small >"$a/lost"
 ln -s lost "$a/symlink" && mkfifo "$a/fifo" && cp "$work/value" "$a/large" && ln "$a/large" "$a/d/link"
 for offset in 1 40; do dd if="$work/value" of="$a/sparse" bs=1M seek=$offset count=1 conv=notrunc status=none; done
 truncate -s 100M "$a/sparse" && fallocate -p -o 1100000 -l 300000 "$a/sparse"
-"$QUORUMFS" copy -q "$a" "$(etcd_options),timeout=$request_timeout_ms,prefix=/copy" || exit 1
+"$QUORUMFS" copy -q "$a" "$(etcd_options),timeout=${request_timeout_ms}ms,prefix=/copy" || exit 1
 is "$("$QUORUMFS" scrub "$a")" "$clean" "scrub finds nothing in an intact store"
 mount_host copy prefix=/copy || exit 1
 is "$("$QUORUMFS" scrub "$work/copy")" "$clean" "scrub finds nothing in a copy of the store"
@@ -56,7 +56,7 @@ is "$("$QUORUMFS" scrub --json "$a" | jq .lost_rows) $(host_status a '.lost_name
   "the next scrub accepts the objects that were put back"
 
 # ---- the object store is down ----
-unmount_host a && unmount_host b && mount_host a gc_delay=3600,timeout=10000 || exit 1
+unmount_host a && unmount_host b && mount_host a gc_delay=3600s,timeout=10000ms || exit 1
 rm "$a/missing"
 kill_s3
 "$QUORUMFS" scrub "$a" 2>"$work/scrub.error" >/dev/null &

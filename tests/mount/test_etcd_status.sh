@@ -34,7 +34,7 @@ is "$(json '[.lease_left_ms, .write_us, .db_bytes, .revision, .requests] | all(.
 is "$(json .quota_bytes) $(metric etcd_quota_bytes)" "67108864 67108864" "status and metrics report etcd's quota"
 is "$(grep -ciF -e node -e replica -e "$s3_secret" "$work/status")" 0 "status mentions no nodes, replicas or secrets"
 top_shows_all() { # The caller retries, because a member that answers late is briefly shown as failed.
-  "$QUORUMFS" top -n 1 -d 0.1 "$a" >"$work/top"
+  "$QUORUMFS" top -n 1 -d 0.1s "$a" >"$work/top"
   [ "$(grep -cE "^(leader|follower) .*$etcd_host|$HOSTNAME:|% of quota" "$work/top")" = 6 ]
 }
 within 60 top_shows_all
@@ -67,14 +67,14 @@ is "$("$QUORUMFS" gc "$a")" "purged 1 tombstone" "gc purges the tombstone"
 is "$("$QUORUMFS" put -t 5 "$work/b/deleted" old)" applied "the older put is applied after the tombstone is purged"
 
 random_bytes 1000000 >"$work/long"
-mount_host hasty timeout=10000,compact=0 || exit 1
+mount_host hasty timeout=10000ms,compact=0 || exit 1
 kill_s3
 fails_with 1 "object store" "put of a large value fails while the object store is down" \
   "$QUORUMFS" put "$work/hasty/long" - <"$work/long"
 fails_with 1 "Input/output error" "a large write(2) fails with EIO while the object store is down" \
   dd if="$work/long" of="$work/hasty/long" bs=1M status=none
 expect_status 2 "requests to the S3 object store, which holds the large files, are failing" "$work/hasty"
-plain=$(etcd_options),timeout=10000
+plain=$(etcd_options),timeout=10000ms
 start_s3 tls || exit 1
 mount_is_refused "$plain" s3+https "mount fails with http:// to an object store that uses TLS"
 kill_s3 && start_s3 || exit 1
@@ -91,9 +91,9 @@ is_compacted() { etcd_ctl get none --rev="$revision" 2>&1 | grep -q "has been co
 echo later >"$a/compacted"
 is_compacted
 is $? 1 "with compact=0 etcd keeps its old revisions"
-mount_host tidy prefix=/tidy,compact=1 || exit 1
+mount_host tidy prefix=/tidy,compact=1s || exit 1
 within 60 is_compacted
-is $? 0 "with compact=1 a mount compacts etcd's old revisions"
+is $? 0 "with compact=1s a mount compacts etcd's old revisions"
 unmount_host tidy
 etcd_ctl del --prefix /tidy/ >/dev/null
 

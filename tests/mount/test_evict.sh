@@ -33,7 +33,7 @@ fails_with 1 "Device or resource busy" "evicting a node that is up through its s
 is "$(state 2)" up "the node stays up after the refused evictions"
 
 # Two of five node directories are lost at once. Some writes are not yet durable, because a third node receives them slowly.
-echo 600000 >"$mnt/.quorumfs/nodes/5/delay"
+echo 600000ms >"$mnt/.quorumfs/nodes/5/delay"
 passes "all keys are written again" write_all second
 kill_daemon
 rm -rf "$store/node-1" "$store/node-2"

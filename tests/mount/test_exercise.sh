@@ -43,7 +43,7 @@ if [ "$(id -u)" -eq 0 ]; then report user; else skip "random operations as anoth
 # Each remount starts a new daemon. Its PID is recorded, so that the exit trap can stop it.
 cat >"$work/remount" <<END
 #!/usr/bin/env bash
-"$QUORUMFS" umount "$mnt" && "$QUORUMFS" mount -o "${store_options:-store=$store}",timeout=30000 "$mnt" >/dev/null || exit 1
+"$QUORUMFS" umount "$mnt" && "$QUORUMFS" mount -o "${store_options:-store=$store}",timeout=30000ms "$mnt" >/dev/null || exit 1
 sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' "$mnt/.quorumfs/status.json" >>"$work/pids"
 END
 chmod 755 "$work/remount"

@@ -5,7 +5,7 @@
 request_timeout_ms=5000
 mount_shared_disk 60m
 snapshots=$mnt/.quorumfs/snapshots
-mount_store snapshot_interval=200 || exit 1
+mount_store snapshot_interval=200ms || exit 1
 
 # Each value takes a whole SQLite page, so that a few changes fill the log.
 value=$(printf 'v%.0s' {1..3000})

@@ -86,7 +86,7 @@ fails_with 1 "Invalid argument" ".quorumfs/gc accepts only the word 'now'" bash 
 unmount_store
 
 # The periodic collector removes a tombstone after a short grace period.
-mount_store tombstone_grace=1 || exit 1
+mount_store tombstone_grace=1s || exit 1
 echo x >"$mnt/short"
 rm "$mnt/short"
 # The collector runs once a minute, so one check per second is enough.

@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 chmod 755 "$work"
-mount_store "snapshot_interval=500${allow_other:+,allow_other}" || exit 1
+mount_store "snapshot_interval=500ms${allow_other:+,allow_other}" || exit 1
 export at=$mnt/.quorumfs/at snapshots=$mnt/.quorumfs/snapshots
 count_automatic() { ls "$at" | wc -l; }
 newest_has() { [ "$(cat "$at/-0s/$1" 2>/dev/null)" = "$2" ]; }
@@ -36,7 +36,7 @@ mv "$mnt/dir" "$mnt/moved" && rm -r "$mnt/symlink" "$mnt/fifo" "$mnt/moved/below
 echo new >"$mnt/new"
 mkdir "$snapshots/second"
 unmount_store
-mount_store "snapshot_interval=500${allow_other:+,allow_other}" || exit 1
+mount_store "snapshot_interval=500ms${allow_other:+,allow_other}" || exit 1
 is "$(describe "$snapshots/first")" "$before" "a snapshot is unaffected by later changes and a remount"
 passes "a large file in a snapshot keeps its old content" cmp "$snapshots/first/link" "$work/long"
 tar --xattrs --acls -C "$snapshots/first" -cf "$work/again.tar" .
@@ -126,7 +126,7 @@ unmount_store
 mount_store ro,history=0 || exit 1
 passes "a read-only mount with history=0 removes no automatic snapshot" test "$(count_automatic)" -gt 0
 unmount_store
-mount_store history=0,snapshot_interval=100 || exit 1
+mount_store history=0,snapshot_interval=100ms || exit 1
 echo none >"$mnt/clock"
 sleep 2
 is "$(count_automatic) $(ls "$snapshots")" "0 second" "history=0 removes the automatic snapshots and takes no new ones"

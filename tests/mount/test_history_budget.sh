@@ -31,7 +31,7 @@ agrees_with_du() {
 }
 
 # ---- history_size ----
-mount_store snapshot_interval=100,history_size=30M || exit 1
+mount_store snapshot_interval=100ms,history_size=30M || exit 1
 cp "$work/value" "$mnt/live"
 cat "$work/value" "$work/value" >"$mnt/named"
 mkdir "$mnt/.quorumfs/snapshots/kept"
@@ -91,7 +91,7 @@ unmount_store
 mount_shared_disk 400m
 export disk
 random_bytes $((20 * MIB)) >"$work/value" # This is more than the free space that a node keeps for reuse.
-mount_store snapshot_interval=100 || exit 1
+mount_store snapshot_interval=100ms || exit 1
 available() { df -B1 --output=avail "$disk" | tail -1; }
 leave() { fallocate -l $(($(available) - $1 * MIB)) "$disk/$2"; } # MIB FILE: creates a file that leaves so much free.
 has_a_tenth() { [ "$(available)" -ge $((40 * MIB)) ]; }

@@ -9,14 +9,14 @@ is_healthy() { "$QUORUMFS" status "$mnt" | head -1 | grep -q ^HEALTHY && ! "$QUO
 # The kernel caches what it has read from a snapshot, so each check uses a new mount.
 check_after_remount() { # NAME [OPTIONS]
   unmount_store
-  mount_store "snapshot_interval=300${2:+,$2}" || exit 1
+  mount_store "snapshot_interval=300ms${2:+,$2}" || exit 1
   passes "$1" model check
 }
 
-mount_store snapshot_interval=300 || exit 1
+mount_store snapshot_interval=300ms || exit 1
 passes "each snapshot shows a state from between the start and end of its mkdir" model write
 kill_daemon
-mount_store snapshot_interval=300 || exit 1
+mount_store snapshot_interval=300ms || exit 1
 passes "snapshots are unchanged after kill -9" model check
 "$QUORUMFS" gc --history "$mnt" >/dev/null && "$QUORUMFS" gc "$mnt" >/dev/null
 check_after_remount "snapshots are unchanged after the history is removed and garbage is collected"

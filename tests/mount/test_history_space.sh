@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
 mount_shared_disk 120m
-mount_store snapshot_interval=200 || exit 1
+mount_store snapshot_interval=200ms || exit 1
 export at=$mnt/.quorumfs/at snapshots=$mnt/.quorumfs/snapshots
 random_bytes 1000000 >"$work/value"
 available() { df -k --output=avail "$mnt" | tail -1; }

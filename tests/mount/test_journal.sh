@@ -32,7 +32,7 @@ use_journal() {
   python3 "$work/journal.py" "$work/messages" &
   local journal=$!
   within 60 grep -q listening "$work/messages"
-  "$QUORUMFS" mount -q -o "store=$store,nodes=3,replicas=3,timeout=30000" "$mnt"
+  "$QUORUMFS" mount -q -o "store=$store,nodes=3,replicas=3,timeout=30000ms" "$mnt"
   "$QUORUMFS" nodes "$mnt" 2 evict
   echo crash >"$mnt/.quorumfs/nodes/1/state"
   echo crash >"$mnt/.quorumfs/nodes/2/state"

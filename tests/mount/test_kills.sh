@@ -5,7 +5,7 @@
 overwrite_wait=60s
 rounds=${KILLS:-20}
 # The timeout is long, so that no operation fails on a busy machine.
-options=timeout=60000
+options=timeout=60000ms
 mount_store $options || exit 1
 start_traffic crash "$SEED"
 

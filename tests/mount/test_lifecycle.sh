@@ -10,7 +10,7 @@ mount_background() {
   echo "$daemon" >>"$work/pids"
 }
 
-mount_background -o "store=$store,timeout=30000" "$mnt"
+mount_background -o "store=$store,timeout=30000ms" "$mnt"
 is "$?" 0 "mount returns once the store is being served"
 has "$(cat "$work/said")" "$mnt" "mount prints the mount point"
 has "$(cat "$work/said")" "new store in $store" "mount reports that it created a new store"

@@ -8,7 +8,7 @@ said() { grep -Eq "^$iso_time $2\$" "$1"; }                      # FILE PATTERN
 shown() { bash -c "$("$QUORUMFS" status -v "$mnt" | tail -1)"; } # Runs the command in the last line of the status.
 
 # ---- with a log file ----
-"$QUORUMFS" mount -q -o "store=$store,timeout=30000,log=$work/messages" "$mnt" || exit 1
+"$QUORUMFS" mount -q -o "store=$store,timeout=30000ms,log=$work/messages" "$mnt" || exit 1
 passes "log=FILE writes timestamped messages to the file" within 60 said "$work/messages" "notice: serving $mnt from $store"
 is "$(stat -c %a "$work/messages")" 600 "only the owner can read the log file"
 has "$("$QUORUMFS" status -v "$mnt")" "log        no warnings since the mount" "status says that there are no warnings"
@@ -49,7 +49,7 @@ in_own_dev() { # COMMAND...
   "$@"
 }
 try_background() {
-  "$QUORUMFS" mount -q -o "store=$store,timeout=30000" "$mnt" || return
+  "$QUORUMFS" mount -q -o "store=$store,timeout=30000ms" "$mnt" || return
   "$QUORUMFS" status -v "$mnt" | tail -1
   within 60 grep -q ' notice: serving ' "$mnt/.quorumfs/log" # The daemon logs this just after it lets `mount` return.
   grep -c ' notice: serving ' "$mnt/.quorumfs/log"

@@ -88,7 +88,7 @@ for way in unmounted terminated killed without_power; do
     python3 "$top/tests/lib/powerloss.py" begin "$live" "$disk"
     preload powerloss.so QFS_LIVE="$live" QFS_DISK="$disk"
   fi
-  mount_store snapshot_interval=3600000 || exit 1 # No automatic snapshot may become due while the store is idle.
+  mount_store snapshot_interval=3600000ms || exit 1 # No automatic snapshot may become due while the store is idle.
   python3 "$work/keys.py" "$mnt" write newest
   is_timed || passes "$way: the writes become durable" within 60 is_durable
   "$way"
@@ -113,7 +113,7 @@ try_without() { # WAY NODE NODE KIND: mounts the store after the loss of two nod
   cp -a "$work/$1" "$place/store"
   lose "$place/store" "$2" "$4"
   lose "$place/store" "$3" "$4"
-  "$QUORUMFS" mount -f -o "store=$place/store,timeout=$request_timeout_ms,snapshot_interval=10s" \
+  "$QUORUMFS" mount -f -o "store=$place/store,timeout=${request_timeout_ms}ms,snapshot_interval=10s" \
     "$place/mnt" >"$place/out" 2>"$place/log" 9>&- &
   pid=$!
   echo "$pid" >>"$work/pids"

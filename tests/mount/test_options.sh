@@ -13,7 +13,7 @@ refused nodes=3,replicas=4 "replicas=4"
 refused replicas=0 "replicas=0"
 refused wibble "wibble"
 refused wibble=3 "wibble"
-refused timeout=5 "timeout=5"
+refused timeout=5ms "timeout=5ms"
 refused timeout=1h "timeout=1h: expected a duration from 100ms to 10m"
 refused histroy=7d "unknown option 'histroy'; did you mean 'history'?"
 refused sync=2 "sync=2: expected 'on' or 'off'"
@@ -178,7 +178,7 @@ has "$(cat "$work/out")" "resizing the store from 3 nodes, 3 replicas to 4 nodes
 unmount_store
 
 # ---- resource limits: the error names the limit instead of blaming a disk ----
-limited_mount() { (ulimit "$@" && "$QUORUMFS" mount -o "store=$work/limits,timeout=30000" "$mnt"); }
+limited_mount() { (ulimit "$@" && "$QUORUMFS" mount -o "store=$work/limits,timeout=30000ms" "$mnt"); }
 passes "a low soft limit of open files is raised" limited_mount -S -n 20
 passes "all nodes are up despite the low soft limit" grep -q '^HEALTHY' "$mnt/.quorumfs/status"
 "$QUORUMFS" umount "$mnt"

@@ -144,7 +144,7 @@ random_partition() {
         # A node with a short delay or slight message loss still counts towards the quorum.
         if [ $((RANDOM % 3)) -eq 0 ]; then
           slow=1
-          if [ $((RANDOM % 2)) -eq 0 ]; then echo 100 >"$mnt/.quorumfs/nodes/$node/delay"; else echo 0.1 >"$mnt/.quorumfs/nodes/$node/drop"; fi
+          if [ $((RANDOM % 2)) -eq 0 ]; then echo 100ms >"$mnt/.quorumfs/nodes/$node/delay"; else echo 0.1 >"$mnt/.quorumfs/nodes/$node/drop"; fi
         fi
         ;;
       esac
@@ -170,7 +170,7 @@ for ((lot = 0; lot < ${PARTITIONS:-1}; lot++)); do random_partition; done
 
 # Change the partition, and thus the view, repeatedly while writers are running.
 unmount_store
-mount_store faults,timeout=2000,history=1d || exit 1
+mount_store faults,timeout=2000ms,history=1d || exit 1
 stop=$work/stop
 writer() {
   local n=0

@@ -3,7 +3,7 @@
 # its chunk. Compaction is invisible to readers and snapshots, and changes no time or timestamp.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-options=nodes=3,replicas=3,noatime,snapshot_interval=3600000
+options=nodes=3,replicas=3,noatime,snapshot_interval=3600000ms
 
 # update FILE COUNT SEED [PID]: makes COUNT writes of 8 KiB to FILE in the mount and to its reference copy. If PID is given, it
 # kills that process immediately afterwards.

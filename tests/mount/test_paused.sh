@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../lib/tap.sh"
 timeout_s=10 # A node whose disk stalls for half of this time is suspected even without a pause.
 ! is_over_etcd || timeout_s=2
-mount_store timeout=$((timeout_s * 1000)) || exit 1
+mount_store timeout=${timeout_s}s || exit 1
 passes "the new store has no writes that are not yet durable" within 60 is_durable
 
 cat >"$work/writer.py" <<'END'

@@ -27,16 +27,16 @@ for ((i = 0; i < ${POWER_STARTS:-8}; i++)); do
   fresh_disk
   cut=$((1 + RANDOM % 160)) kind=drop
   [ $((RANDOM % 2)) -eq 0 ] || kind=torn
-  QFS_CUT=$cut mount_store timeout=60000 >/dev/null
+  QFS_CUT=$cut mount_store timeout=60000ms >/dev/null
   power_fails "$kind"
-  if ! mount_store timeout=60000; then
+  if ! mount_store timeout=60000ms; then
     bad=$((bad + 1))
     diag "creation cut at step $cut ($kind): $(tail -3 "$work/log")"
     continue
   fi
   dd of="$mnt/kept" conv=fsync status=none <<<"kept $i" || diag "fsync failed"
   power_fails drop
-  mount_store timeout=60000 || { bad=$((bad + 1)); diag "after creation was cut at step $cut and finished: $(tail -3 "$work/log")"; continue; }
+  mount_store timeout=60000ms || { bad=$((bad + 1)); diag "after creation was cut at step $cut and finished: $(tail -3 "$work/log")"; continue; }
   [ "$(cat "$mnt/kept" 2>&1)" = "kept $i" ] || { bad=$((bad + 1)); diag "synced data is lost after the restart (step $cut)"; }
   unmount_store
 done
@@ -44,7 +44,7 @@ is "$bad" 0 "a store starts after a power failure during its creation, and keeps
 
 # Cut the power at various steps while a node moves to another directory. The next start must succeed with either directory.
 fresh_disk
-mount_store timeout=60000 || exit 1
+mount_store timeout=60000ms || exit 1
 random_bytes 300000 >"$work/value"
 cp "$work/value" "$mnt/value"
 unmount_store
@@ -56,9 +56,9 @@ for ((i = 0; i < moves; i++)); do
   python3 "$top/tests/lib/powerloss.py" begin "$live" "$disk"
   cut=$((1 + i * 40 / moves)) kind=torn # The cuts cover the whole move and part of the startup.
   [ $((i % 3)) -ne 0 ] || kind=drop
-  QFS_CUT=$cut mount_store "timeout=60000,node2=$live/elsewhere" >/dev/null
+  QFS_CUT=$cut mount_store "timeout=60000ms,node2=$live/elsewhere" >/dev/null
   power_fails "$kind"
-  if ! mount_store "timeout=60000,node2=$live/elsewhere" || ! cmp "$work/value" "$mnt/value"; then
+  if ! mount_store "timeout=60000ms,node2=$live/elsewhere" || ! cmp "$work/value" "$mnt/value"; then
     bad=$((bad + 1))
     diag "move cut at step $cut ($kind): $(tail -3 "$work/log")"
   fi
@@ -69,7 +69,7 @@ is "$bad" 0 "a store starts after a power failure during the move of a node to a
 # Cuts the power under traffic, either after a number of operations or at a disk operation, and also during the restart. The
 # timeout is long, so that no operation fails on a busy machine.
 traffic_rounds() { # MODE OPTIONS
-  local round bad=0 kind operations=0 again options=timeout=60000$2
+  local round bad=0 kind operations=0 again options=timeout=60000ms$2
   fresh_disk
   mount_store "$options" || exit 1
   start_traffic "$1" "$RANDOM"

@@ -3,7 +3,7 @@
 # write. No older version reappears, and all replicas agree.
 . "$(dirname "$0")/../lib/tap.sh"
 overwrite_wait=60s
-options=timeout=60000
+options=timeout=60000ms
 mount_store $options || exit 1
 start_traffic crash "$SEED"
 
@@ -62,11 +62,11 @@ store=$work/three
 mkdir "$work/disk1"
 # A sync round may move the last write from the log into the database just before the kill. The attempt is then repeated.
 for ((n = 0; n < 20; n++)); do
-  mount_store "timeout=600000,faults,sync,nodes=3,replicas=3,history=0,node1=$work/disk1/node" || exit 1
+  mount_store "timeout=600000ms,faults,sync,nodes=3,replicas=3,history=0,node1=$work/disk1/node" || exit 1
   within 60 is_up 3
   echo old >"$mnt/k"
   within 60 is_durable
-  echo 600000 >"$mnt/.quorumfs/nodes/3/delay"
+  echo 600000ms >"$mnt/.quorumfs/nodes/3/delay"
   echo "first write after an idle period" >"$mnt/other"
   echo "value-$n." >"$mnt/k"
   kill_daemon

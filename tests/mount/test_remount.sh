@@ -9,7 +9,7 @@ mount_it() { # ARGUMENT...
 kill_it() { kill_daemon; within 60 dead "$daemon"; }
 
 rmdir "$mnt"
-mount_it -o "store=$store,sync,size=50M,timeout=9000,noexec,inode_cache=500"
+mount_it -o "store=$store,sync,size=50M,timeout=9000ms,noexec,inode_cache=500"
 kill_it
 mount_it -o existing
 has "$(findmnt -n -o OPTIONS "$mnt")" noexec "after a kill, -o existing alone keeps the previous options"
@@ -19,17 +19,17 @@ has "$("$QUORUMFS" umount "$mnt" 2>&1)" "mount -o store=$store," "umount prints 
 passes "umount removes the mount point although the daemon that created it was killed" test ! -e "$mnt"
 fails_with 3 "run 'quorumfs mount MOUNTPOINT'" "status of an unmounted path suggests the mount command" "$QUORUMFS" status "$mnt"
 
-mount_it -o "store=$store,timeout=8000"
+mount_it -o "store=$store,timeout=8000ms"
 is "$(grep ^options "$work/out")" "options of the previous mount that are no longer in effect: noexec,inode_cache=500" \
   "mount lists the options of the last mount that are now omitted"
 "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
-mount_it -o "store=$store,timeout=8000,noexec"
+mount_it -o "store=$store,timeout=8000ms,noexec"
 "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
-mount_it -q -o "store=$store,timeout=8000"
+mount_it -q -o "store=$store,timeout=8000ms"
 has "$(cat "$mnt/.quorumfs/log")" "options of the previous mount that are no longer in effect: noexec" \
   "with -q, mount lists the omitted options in the log"
 "$QUORUMFS" umount "$mnt" >/dev/null 2>&1
-mount_it -o "store=$store,timeout=8000,noexec"
+mount_it -o "store=$store,timeout=8000ms,noexec"
 kill_it
 sed -i s/noexec/noexeb/ "$store/options"
 mount_it -o existing

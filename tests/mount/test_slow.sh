@@ -55,7 +55,7 @@ remember_owners
 
 is "$(cat "$control/nodes/4/delay") $(cat "$control/nodes/4/drop")" "0 0" \
   "a node has no injected delay or message loss by default"
-passes "a delay of 20 s can be injected for node 4" bash -c "echo 20000 >'$control/nodes/4/delay'"
+passes "a delay of 20 s can be injected for node 4" bash -c "echo 20000ms >'$control/nodes/4/delay'"
 is "$(cat "$control/nodes/4/delay")" 20000 "the delay file shows the injected delay"
 quick 1000 "puts succeed just after node 4 becomes slow" put_all slow
 quick 1000 "gets succeed just after node 4 becomes slow" get_all slow
@@ -84,7 +84,7 @@ within 60 is_durable
 agreement 3 "all replicas agree after the slow node has rejoined"
 
 # A node that is slow but answers within the timeout stays in sync.
-echo 200 >"$control/nodes/2/delay"
+echo 200ms >"$control/nodes/2/delay"
 quick 100 "puts succeed while a node is delayed by 200 ms" put_all late
 quick 100 "gets succeed while a node is delayed by 200 ms" get_all late
 sleep 2
@@ -147,7 +147,7 @@ passes "the metrics count the records copied during catch-up" test "$(counter 'c
 unmount_store
 mount_store || exit 1
 fails_with 1 "Operation not permitted" "injecting a delay is refused without the option faults" \
-  bash -c "echo 5 >'$control/nodes/3/delay'"
+  bash -c "echo 5ms >'$control/nodes/3/delay'"
 has "$(cat "$control/last-error")" "-o faults" "last-error names the missing option faults"
 fails_with 1 "Operation not permitted" "injecting message loss is refused without the option faults" \
   bash -c "echo 0.5 >'$control/nodes/3/drop'"

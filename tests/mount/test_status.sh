@@ -37,7 +37,7 @@ is "$(verdict)" "$one_disk"$'\n0' "with explicit directories on one disk, the ve
 has "$("$QUORUMFS" status "$mnt")" "directory: $work/nodes/3" "status shows a directory that is outside the store's directory"
 
 odd=$work/$'u\xff\x1f'
-"$QUORUMFS" mount -q -o "store=$work/odd-store,timeout=$request_timeout_ms" "$odd" || exit 1
+"$QUORUMFS" mount -q -o "store=$work/odd-store,timeout=${request_timeout_ms}ms" "$odd" || exit 1
 "$QUORUMFS" nodes "$odd" 2 down
 "$QUORUMFS" status --json "$odd" >"$work/odd.json"
 is "$?" 1 "status --json exits with 1 for a degraded store whose mount point is not valid UTF-8"
@@ -46,7 +46,7 @@ passes "status --json is valid JSON if a remedy names a mount point with invalid
 "$QUORUMFS" umount "$odd" >/dev/null
 
 spaced="$work/a b"
-"$QUORUMFS" mount -q -o "store=$work/odd-store,timeout=$request_timeout_ms" "$spaced" || exit 1
+"$QUORUMFS" mount -q -o "store=$work/odd-store,timeout=${request_timeout_ms}ms" "$spaced" || exit 1
 killed=$("$QUORUMFS" status --json "$spaced" | jq .pid)
 kill -9 "$killed" && within 60 dead "$killed"
 said=$("$QUORUMFS" status "$spaced" 2>&1)

@@ -38,7 +38,7 @@ mark() {
   python3 -c 'import socket, sys; socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(sys.argv[1].encode(), "/dev/log")' "mark $1."
   within 60 grep -qF "mark $1." "$work/system"
 }
-"$QUORUMFS" mount -q -o "store=$store,timeout=30000" "$mnt" || exit 1
+"$QUORUMFS" mount -q -o "store=$store,timeout=30000ms" "$mnt" || exit 1
 for ((i = 0; i < 60; i++)); do random_bytes 400000 >"$mnt/k$i"; done
 if [ -n "${listener-}" ]; then
   ours="quorumfs[$(status_number pid)]: "

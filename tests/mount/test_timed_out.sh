@@ -8,7 +8,7 @@ request_timeout_ms=1000
 late_ms=7000
 mount_store faults || exit 1
 
-delay_all() { for node in 1 2 3 4 5; do echo "$1" >"$mnt/.quorumfs/nodes/$node/delay"; done; }
+delay_all() { for node in 1 2 3 4 5; do echo "$1ms" >"$mnt/.quorumfs/nodes/$node/delay"; done; }
 get() { "$QUORUMFS" get "$mnt/$1" 2>/dev/null; }
 is_read() { seen=$(get "$1"); }
 shows() { [ "$(get "$1")" = "$2" ]; }

@@ -22,7 +22,7 @@ others=$!
 # ---- plain text ----
 # The caller retries, because the frames show no puts if the writer stalled.
 frames_have_puts() {
-  "$QUORUMFS" top -n 2 -d 0.5 "$mnt" >"$work/frames"
+  "$QUORUMFS" top -n 2 -d 0.5s "$mnt" >"$work/frames"
   ended=$?
   [ "$ended" -ne 0 ] || grep -Eq '^put +[1-9]' "$work/frames"
 }
@@ -38,10 +38,10 @@ is "$(grep -c "$esc" "$work/frames") $(grep -cE '.{81}' "$work/frames")" "0 0" \
 COLUMNS=200 "$QUORUMFS" top -n 1 -d 500ms "$mnt" >"$work/wide"
 passes "with 200 columns, top shows the keys next to the operations" grep -Eq '^operation .* hot keys$' "$work/wide"
 if [ "$(id -u)" -eq 0 ]; then
-  other=$(setpriv --reuid 1234 --regid 1234 --clear-groups "$QUORUMFS" top -n 1 -d 0.2 "$mnt")
+  other=$(setpriv --reuid 1234 --regid 1234 --clear-groups "$QUORUMFS" top -n 1 -d 0.2s "$mnt")
   is "$(grep -c 'in/hot key' <<<"$other") $(grep -c '^HEALTHY' <<<"$other")" "0 1" "top shows no key names to another user"
 fi
-has "$("$QUORUMFS" top -n1 -d.2 "$mnt")" "HEALTHY" "top accepts a value attached to a short option"
+has "$("$QUORUMFS" top -n1 -d0.2s "$mnt")" "HEALTHY" "top accepts a value attached to a short option"
 fails_with 2 "--delay soon" "top refuses an invalid delay" "$QUORUMFS" top -d soon "$mnt"
 fails_with 2 "--count 0" "top refuses a count of 0" "$QUORUMFS" top -n 0 "$mnt"
 
@@ -49,7 +49,7 @@ fails_with 2 "--count 0" "top refuses a count of 0" "$QUORUMFS" top -n 0 "$mnt"
 top() { # NAME STEP...
   local name=$1
   shift
-  if said=$(timeout 300 python3 "$(dirname "${BASH_SOURCE[0]}")/top_screen.py" "$@" -- "$QUORUMFS" top -d 0.2 "$mnt" 2>&1); then
+  if said=$(timeout 300 python3 "$(dirname "${BASH_SOURCE[0]}")/top_screen.py" "$@" -- "$QUORUMFS" top -d 0.2s "$mnt" 2>&1); then
     ok "$name"
   else
     not_ok "$name" "$said"
@@ -76,14 +76,14 @@ top "top shows that a node is down, and how to fix it" \
   see '^5 +up' run "echo down >'$mnt/.quorumfs/nodes/5/state'" see '^DEGRADED: node 5 is down' see '^To fix: ' see ' up$' see '^5 +down +[0-9]+ keys ' \
   run "echo up >'$mnt/.quorumfs/nodes/5/state'" see '^5 +up' key q end 0
 set_state 5 down
-is "$(COLUMNS=60 "$QUORUMFS" top -n 1 -d 0.2 "$mnt" | sed -z 's/ \\\n */ /g; s/with:\n */with: /' | grep '^To fix')" \
+is "$(COLUMNS=60 "$QUORUMFS" top -n 1 -d 0.2s "$mnt" | sed -z 's/ \\\n */ /g; s/with:\n */with: /' | grep '^To fix')" \
   "$("$QUORUMFS" status "$mnt" | grep '^To fix')" "the command that top suggests is still valid shell when it wraps onto two lines"
 set_state 5 up
 within 60 is_up 5
 
 # Prints the raw output that top writes to a terminal.
 on_terminal() {
-  timeout 60 script -qec "stty rows 24 cols 80; '$QUORUMFS' top -d 0.2 '$mnt' &
+  timeout 60 script -qec "stty rows 24 cols 80; '$QUORUMFS' top -d 0.2s '$mnt' &
     until grep -q HEALTHY '$work/shown'; do sleep 0.05; done; kill \$!; wait" /dev/null </dev/null >"$work/shown"
   cat "$work/shown"
 }

@@ -46,7 +46,7 @@ is "$? $(ls -m "$mnt/two")" "1 x, y" "undelete continues with the remaining path
 rm -r "$mnt/two" && rmdir "$snapshots/two"
 mkdir "$mnt/here" && echo final >"$mnt/here/draft"
 unmount_store
-mount_store snapshot_interval=300 || exit 1
+mount_store snapshot_interval=300ms || exit 1
 (cd "$mnt/here" && rm -r "$mnt/here" && undelete draft >/dev/null)
 is "$(cat "$mnt/here/draft")" final \
   "the first rm after mounting can be undone immediately, even from inside the deleted directory"

@@ -127,7 +127,7 @@ fi
 chmod 600 "$work/dev/fuse"
 mount --bind "$work/dev/fuse" /dev/fuse
 kv=$work/home/kv
-patient=timeout=$request_timeout_ms
+patient=timeout=${request_timeout_ms}ms
 fails_with 2 "chmod 666 /dev/fuse" "mount explains how to get access to /dev/fuse when it is denied" \
   "${as_user[@]}" "$QUORUMFS" mount "$kv"
 is "$(ls -A "$work/home")" "" "the failed mount creates no files"

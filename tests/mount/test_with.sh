@@ -8,7 +8,7 @@ is_clean() { [ -z "$(ls -A "$TMPDIR")" ] && ! grep -q " $TMPDIR/" /proc/self/mou
 is "$("$QUORUMFS" with sh -c 'echo blue >$QUORUMFS/colour && cat $QUORUMFS/colour')" blue "the command finds its store in \$QUORUMFS"
 passes "the temporary store is removed when the command exits" is_clean
 mount_store nodes=1 || exit 1
-is "$("$QUORUMFS" with -o timeout=30000 sh -c '"$0" put -q "$QUORUMFS/k" x && "$0" nodes | grep -c " up "' "$QUORUMFS")" 5 \
+is "$("$QUORUMFS" with -o timeout=30000ms sh -c '"$0" put -q "$QUORUMFS/k" x && "$0" nodes | grep -c " up "' "$QUORUMFS")" 5 \
   "inside 'quorumfs with', commands without a path use the temporary store"
 is "$("$QUORUMFS" with sh -c 'unset QUORUMFS; "$0" nodes 2>&1' "$QUORUMFS" | grep -F "$TMPDIR")" "" \
   "without \$QUORUMFS, commands without a path ignore temporary stores"

@@ -123,7 +123,7 @@ fails_with 3 "the key does not exist" "delete --if-timestamp fails if the key do
 if unshare --pid --fork true 2>/dev/null; then
   inside=$work/contained
   mkdir "$inside"
-  unshare --pid --fork --kill-child "$QUORUMFS" mount -f -o "ephemeral,timeout=$request_timeout_ms" "$inside" >/dev/null 2>>"$work/log" &
+  unshare --pid --fork --kill-child "$QUORUMFS" mount -f -o "ephemeral,timeout=${request_timeout_ms}ms" "$inside" >/dev/null 2>>"$work/log" &
   within 60 test -e "$inside/.quorumfs/status"
   is "$("$QUORUMFS" put "$inside/k" one --if-timestamp 0)" applied \
     "a conditional put works from outside the daemon's PID namespace"

@@ -402,7 +402,7 @@ static void test_faults(Fixture *fixture, gconstpointer data) {
   assert_file_says(fixture, "nodes/2/delay", "0\n");
   assert_file_says(fixture, "nodes/2/drop", "0\n");
   assert_file_says(fixture, "partition", "1 2 3 4 5\n");
-  assert_takes(fixture, "nodes/2/delay", "2000\n");
+  assert_takes(fixture, "nodes/2/delay", "2s\n");
   assert_takes(fixture, "nodes/5/drop", "0.3\n");
   assert_takes(fixture, "partition", "1 2 3 | 4 5 1>2\n");
   assert_file_says(fixture, "nodes/2/delay", "2000\n");

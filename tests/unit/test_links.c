@@ -94,7 +94,7 @@ static void test_replaces(void) {
   g_autofree char *why = NULL;
   qfs_links_init(&links, NODES);
   g_assert_true(qfs_links_are_clean(&links));
-  g_assert_true(qfs_links_parse_delay(&links, 3, "2000\n", &why));
+  g_assert_true(qfs_links_parse_delay(&links, 3, "2000ms\n", &why));
   g_assert_true(qfs_links_parse_drop(&links, 4, " 0.25 ", &why));
   parse(&links, "1 2 3 | 4 5 1>2");
   parse(&links, "1>3");
@@ -159,9 +159,19 @@ static void test_refused(void) {
 }
 
 static void test_numbers(void) {
-  static const char *const bad_delays[] = {"",       "-1",   "+1",  "1.5",
-                                           "1e3",    "0x10", "5 5", "abc",
-                                           "600001", "nan",  "11m", "18446744073709551616"};
+  static const char *const bad_delays[] = {"",
+                                           "-1",
+                                           "+1",
+                                           "1.5",
+                                           "1e3",
+                                           "0x10",
+                                           "5 5",
+                                           "abc",
+                                           "600001ms",
+                                           "5",
+                                           "nan",
+                                           "11m",
+                                           "18446744073709551616"};
   static const char *const bad_drops[] = {"",    "-0.1", "+0.1", "1.1",     "nan",
                                           "inf", "1e-1", "0x1",  "0.1 0.2", "half",
                                           "0,3", ".",    "..",   "1.0.0",   "30%"};
@@ -181,7 +191,7 @@ static void test_numbers(void) {
   g_autofree char *why = NULL;
   g_assert_true(qfs_links_parse_delay(&links, 1, "2s\n", &why));
   g_assert_cmpuint(links.delay_ms[0], ==, 2000);
-  g_assert_true(qfs_links_parse_delay(&links, 1, "600000", &why));
+  g_assert_true(qfs_links_parse_delay(&links, 1, "600000ms", &why));
   g_assert_true(qfs_links_parse_drop(&links, 1, "1", &why));
   g_assert_true(qfs_links_parse_drop(&links, 2, "1.", &why));
   g_assert_true(qfs_links_parse_drop(&links, 3, ".5", &why));

@@ -59,7 +59,7 @@ static void test_replicas_follow_nodes(void) {
 static void test_everything(void) {
   g_autoptr(QfsOptions) options =
       parse("store=/s,nodes=7,replicas=5,node2=/disk2/q,node7=/"
-            "disk7,sync,timeout=100,tombstone_grace=0,scrub_interval=60,inode_cache=7,"
+            "disk7,sync,timeout=100ms,tombstone_grace=0,scrub_interval=60s,inode_cache=7,"
             "faults,engine=embedded");
   g_assert_true(qfs_options_resolve_counts(options, NULL));
   g_assert_cmpstr(options->engine.store, ==, "/s");
@@ -193,8 +193,8 @@ static void test_refused(void) {
       {"node65=/x", "unknown"},
       {"node01=/x", "unknown"},
       {"node1=/x,node3=/y/../x", "same directory"},
-      {"timeout=99", "timeout=99"},
-      {"timeout=600001", "timeout"},
+      {"timeout=99ms", "timeout=99ms"},
+      {"timeout=600001ms", "timeout"},
       {"timeout=11m", "timeout=11m: expected a duration from 100ms to 10m"},
       {"tombstone_grace=-1", "-1"},
       {"scrub_interval=often", "often"},
@@ -264,7 +264,7 @@ static void test_etcd_remembered(void) {
   g_autoptr(QfsOptions) given =
       parse(ETCD "prefix=/kv/,cacert=/a,cert=/b,key=c,user=d,password_file=/e,s3=s3+https://f/"
                  "g/h,s3_region=i,s3_cacert=/j,s3_key_file=/"
-                 "k,read_leases,stale_reads=1,lease=2,gc_delay=3,compact=4,relatime,"
+                 "k,read_leases,stale_reads=1ms,lease=2s,gc_delay=3s,compact=4s,relatime,"
                  "etcd_quota=8G");
   g_autofree char *list = qfs_options_others(given), *key = g_canonicalize_filename("c", NULL);
   g_autoptr(QfsOptions) options = parse(list);
@@ -299,8 +299,8 @@ static void test_etcd_refused(void) {
       {ETCD "s3_region=r", "require s3="},
       {ETCD "s3=s3+https://host", "BUCKET"},
       {ETCD "prefix=/", "a path"},
-      {ETCD "lease=1", "from 2"},
-      {ETCD "gc_delay=2", "from 3"},
+      {ETCD "lease=1s", "from 2"},
+      {ETCD "gc_delay=2s", "from 3"},
       {ETCD "lease", "needs a value"},
       {ETCD "read_leases=1", "takes no value"},
   };
@@ -338,7 +338,7 @@ static void test_settings(void) {
       {"sync,size=1.5G,history=30d", "sync=on,size=1.5G,history=30d"},
       {"sync,sync=off", "sync=off"},
       {"nosync", "sync=off"},
-      {"history=3600,snapshot_interval=3600", "history=1h,snapshot_interval=3600ms"},
+      {"history=3600s,snapshot_interval=3600ms", "history=1h,snapshot_interval=3600ms"},
       {"ro,history=0,history_size=1M,size=1M,scrub_interval=0", "scrub_interval=0"},
   };
   for (gsize i = 0; i < G_N_ELEMENTS(cases); i++) {
@@ -348,8 +348,8 @@ static void test_settings(void) {
 }
 
 static void test_repeated_settings(void) {
-  g_autoptr(QfsOptions) embedded = parse("sync,timeout=1s,tombstone_grace=60,user=me");
-  g_autoptr(QfsOptions) etcd = parse("engine=etcd,endpoints=http://a,sync,tombstone_grace=60");
+  g_autoptr(QfsOptions) embedded = parse("sync,timeout=1s,tombstone_grace=60s,user=me");
+  g_autoptr(QfsOptions) etcd = parse("engine=etcd,endpoints=http://a,sync,tombstone_grace=60s");
   g_autofree char *of_embedded = qfs_options_others(embedded), *of_etcd = qfs_options_others(etcd);
   g_assert_cmpstr(of_embedded, ==, "timeout=1s");
   g_assert_cmpstr(of_etcd, ==, "engine=etcd,endpoints=http://a,sync=on,tombstone_grace=1m");
@@ -369,16 +369,16 @@ static void test_assignments(void) {
 
 static void test_former_names(void) {
   g_autoptr(QfsOptions) embedded =
-      parse("history_step=500,scrub_period=60,cached_names=7,uring,nouring");
+      parse("history_step=500ms,scrub_period=60s,cached_names=7,uring,nouring");
   g_autoptr(QfsOptions) etcd =
       parse("engine=etcd,endpoints=http://a,chunks=s3+https://f/g,"
-            "chunks_region=i,chunks_cacert=/j,chunks_key_file=/k,garbage_delay=3,nouring");
+            "chunks_region=i,chunks_cacert=/j,chunks_key_file=/k,garbage_delay=3s,nouring");
   g_autofree char *of_embedded = qfs_options_others(embedded), *of_etcd = qfs_options_others(etcd);
   assert_settings(&embedded->settings, "snapshot_interval=500ms,scrub_interval=1m");
   g_assert_cmpstr(of_embedded, ==, "inode_cache=7");
   g_assert_cmpstr(of_etcd, ==,
                   "engine=etcd,endpoints=http://a,s3=s3+https://f/g,s3_region=i,s3_cacert=/j,"
-                  "s3_key_file=/k,gc_delay=3");
+                  "s3_key_file=/k,gc_delay=3s");
 }
 
 static void test_help_width(void) {

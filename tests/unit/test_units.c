@@ -24,14 +24,14 @@ static const Case valid[] = {
     {QFS_UNIT_BYTES, "1.05g", 1127428916, "1.05G"},
     {QFS_UNIT_BYTES, "0.000001K", 1, "1B"}, /* Rounding down would mean "no limit". */
     {QFS_UNIT_BYTES, "18446744073709551615", G_MAXUINT64, "18446744073709551615B"},
-    {QFS_UNIT_SECONDS, "90", 90, "90s"},
+    {QFS_UNIT_SECONDS, "90s", 90, "90s"},
     {QFS_UNIT_SECONDS, "2000ms", 2, "2s"},
     {QFS_UNIT_SECONDS, "1.5h", 5400, "90m"},
     {QFS_UNIT_SECONDS, "10min", 600, "10m"},
     {QFS_UNIT_SECONDS, "2w", 1209600, "14d"},
     {QFS_UNIT_SECONDS, "1d12h", 129600, "36h"},
     {QFS_UNIT_SECONDS, "1min0.5s500ms", 61, "61s"},
-    {QFS_UNIT_MILLISECONDS, "90", 90, "90ms"},
+    {QFS_UNIT_MILLISECONDS, "90ms", 90, "90ms"},
     {QFS_UNIT_MILLISECONDS, "0.25s", 250, "250ms"},
     {QFS_UNIT_MILLISECONDS, "1h", 3600000, "1h"},
 };
@@ -78,7 +78,9 @@ static void test_overflow(void) {
   assert_rejected(QFS_UNIT_COUNT, "18446744073709551616");
   assert_rejected(QFS_UNIT_BYTES, "18446744073709551616");
   assert_rejected(QFS_UNIT_BYTES, "16777216T");
-  assert_rejected(QFS_UNIT_SECONDS, "18446744073709552");
+  assert_rejected(QFS_UNIT_SECONDS, "18446744073709552s");
+  assert_rejected(QFS_UNIT_SECONDS, "1");
+  assert_rejected(QFS_UNIT_MILLISECONDS, "1");
   assert_rejected(QFS_UNIT_MILLISECONDS, "18446744073709551.999s");
   assert_rejected(QFS_UNIT_MILLISECONDS, "18446744073709551615ms1ms");
 }
@@ -86,10 +88,10 @@ static void test_overflow(void) {
 static void test_limits(void) {
   const QfsRange range = {QFS_UNIT_MILLISECONDS, 100, 600000};
   guint64 value;
-  g_assert_false(qfs_range_parse(&range, "99", &value));
+  g_assert_false(qfs_range_parse(&range, "99ms", &value));
   g_assert_true(qfs_range_parse(&range, "0.1s", &value));
   g_assert_true(qfs_range_parse(&range, "10m", &value));
-  g_assert_false(qfs_range_parse(&range, "600001", &value));
+  g_assert_false(qfs_range_parse(&range, "600001ms", &value));
 }
 
 static void assert_round_trip(const QfsRange *range, guint64 value) {

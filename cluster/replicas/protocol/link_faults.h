@@ -70,7 +70,7 @@ gboolean qfs_links_parse_partition(QfsLinks *links, const char *text, char **out
 char *qfs_links_partition_text(const QfsLinks *links);
 
 /* Sets the delay of `node` from `text`, a duration (units.h) of at most QFS_LINKS_DELAY_MAX_MS. A
- * number without a unit means milliseconds. */
+ * duration other than 0 needs a unit. */
 gboolean qfs_links_parse_delay(QfsLinks *links, guint node, const char *text, char **out_why);
 /* Sets the loss probability of `node` from `text`, a number from 0 to 1 such as 0.3. */
 gboolean qfs_links_parse_drop(QfsLinks *links, guint node, const char *text, char **out_why);

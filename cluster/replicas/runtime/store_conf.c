@@ -92,7 +92,9 @@ static gboolean read_settings(GKeyFile *file, QfsStoreConf *conf, GError **error
     g_autoptr(GError) failure = NULL;
     g_autofree char *text =
         g_key_file_get_value(file, SETTINGS_GROUP, qfs_setting_table[i].name, NULL);
-    if (text != NULL && !qfs_settings_parse(&conf->settings, i, g_strstrip(text), &failure)) {
+    g_autofree char *value =
+        text != NULL ? qfs_unit_complete(qfs_setting_table[i].range.unit, g_strstrip(text)) : NULL;
+    if (value != NULL && !qfs_settings_parse(&conf->settings, i, value, &failure)) {
       set_damaged(failure->message, error);
       return FALSE;
     }

@@ -214,13 +214,10 @@ static int top_of(const char *root, guint64 delay_ms, guint64 count, gboolean co
   return done ? CLI_OK : CLI_FAILED;
 }
 
-/* Parses the argument of --delay into milliseconds. A number without a unit means seconds and
- * may be written as in top(1), such as ".5". On failure, prints an error and returns FALSE. */
+/* Parses the argument of --delay into milliseconds. On failure, prints an error and returns FALSE. */
 static gboolean parse_delay(const char *text, guint64 *out_ms) {
   static const QfsRange range = {QFS_UNIT_MILLISECONDS, DELAY_MIN_MS, DELAY_MAX_MS};
-  g_autofree char *duration =
-      g_strconcat(*text == '.' ? "0" : "", text, qfs_text_has_unit(text) ? "" : "s", NULL);
-  if (qfs_range_parse(&range, duration, out_ms))
+  if (qfs_range_parse(&range, text, out_ms))
     return TRUE;
   g_autofree char *expected = qfs_range_describe(&range);
   cli_error("top: --delay %s: expected %s", text, expected);

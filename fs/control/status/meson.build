@@ -4,6 +4,7 @@ fs_sources += files(
   'etcd_verdict.c',
   'format.c',
   'history.c',
+  'setting_effects.c',
   'status.c',
   'verdict.c',
 )
