@@ -141,8 +141,9 @@ typedef struct {
 typedef struct {
   guint nodes, replicas, write_quorum;
   guint64 epoch;
-  gboolean quorum;     /* The store can accept writes. */
-  gboolean recovering; /* Startup recovery has not finished. */
+  guint64 clock_lead_s; /* Seconds by which new timestamps are ahead of the wall clock. */
+  gboolean quorum;      /* The store can accept writes. */
+  gboolean recovering;  /* Startup recovery has not finished. */
   /* Nodes that must come back with their files, or be evicted (declared permanently lost),
    * before the store can proceed. */
   QfsNodeSet waited_for;

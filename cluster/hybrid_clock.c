@@ -2,6 +2,10 @@
 #include "cluster/hybrid_clock.h"
 #include "storage/broken.h"
 
+/* A clock that is ahead of the wall clock advances only by counting, and this much time holds 1.6
+ * million timestamps. A large reserve would push the clock further ahead at every restart. */
+#define COUNTER_RESERVE_MS 100
+
 void qfs_clock_init(QfsClock *clock, guint id, guint64 floor, guint64 ceiling) {
   g_assert(id < (1u << QFS_CLOCK_ID_BITS));
   clock->last = floor;
@@ -33,6 +37,10 @@ guint64 qfs_clock_next(QfsClock *clock, gint64 wall_ms) {
 }
 
 guint64 qfs_clock_wanted_ceiling(const QfsClock *clock, gint64 wall_ms, guint ahead_ms) {
-  guint64 base = MAX(at_wall(clock, wall_ms), successor(clock));
-  return base + ((guint64)ahead_ms << QFS_CLOCK_MS_SHIFT);
+  return MAX(at_wall(clock, wall_ms) + ((guint64)ahead_ms << QFS_CLOCK_MS_SHIFT),
+             successor(clock) + ((guint64)COUNTER_RESERVE_MS << QFS_CLOCK_MS_SHIFT));
+}
+
+guint64 qfs_clock_lead_s(const QfsClock *clock, gint64 wall_ms) {
+  return (guint64)MAX((gint64)(clock->last >> QFS_CLOCK_MS_SHIFT) - wall_ms, 0) / 1000;
 }

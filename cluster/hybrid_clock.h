@@ -36,3 +36,5 @@ guint64 qfs_clock_next(QfsClock *clock, gint64 wall_ms);
 /* Returns the upper limit for timestamps that the caller should save so that the clock can run
  * for another `ahead_ms` milliseconds. */
 guint64 qfs_clock_wanted_ceiling(const QfsClock *clock, gint64 wall_ms, guint ahead_ms);
+/* Returns by how many seconds the timestamps are ahead of the wall clock, or 0 if they are not. */
+guint64 qfs_clock_lead_s(const QfsClock *clock, gint64 wall_ms);

@@ -1,5 +1,6 @@
 /* write.c - the rules for WRITE and SETATTR, which change the content or the attributes of a
  * file. */
+#include "cluster/file_time.h"
 #include "cluster/files/rules.h"
 #include "storage/record/xattrs.h"
 
@@ -25,14 +26,17 @@ static gboolean finish_unchanged(QfsTxn *txn, const QfsRecord *file, QfsStatus s
   return qfs_txn_refuse(txn, status);
 }
 
-static void touch(QfsRecord *record, const QfsRequest *request, gboolean data_changed) {
+static void touch(QfsTxn *txn, QfsRecord *record, gboolean data_changed) {
+  const QfsRequest *request = txn->request;
   if (request->now_ns == 0)
     return;
   /* A write with QFS_WRITE_PROMISED is applied after its success was reported to the
    * application. The file may have changed in the meantime, and its ctime must not move
    * backwards. */
   const gboolean is_late = (request->flags & QFS_WRITE_PROMISED) != 0;
-  record->attr.ctime_ns = is_late ? MAX(record->attr.ctime_ns, request->now_ns) : request->now_ns;
+  record->attr.ctime_ns = is_late ? qfs_file_time_advance(record->attr.ctime_ns, request->now_ns,
+                                                          txn->ops->wall_ns(txn))
+                                  : request->now_ns;
   if (data_changed)
     record->attr.mtime_ns = request->now_ns;
 }
@@ -153,12 +157,12 @@ static QfsRecord *begin_version(QfsTxn *txn, const QfsRecord *base) {
     if (request->data != NULL && g_bytes_get_size(request->data) > 0)
       /* The file times in the request were taken at open(2), so advance them to the time of this
        * write. */
-      touch(record, request, TRUE);
+      touch(txn, record, TRUE);
     return record;
   }
   QfsRecord *record = qfs_record_copy(base);
   record->timestamp = timestamp;
-  touch(record, request, TRUE);
+  touch(txn, record, TRUE);
   if (!(request->flags & QFS_WRITE_KEEP_SETID))
     drop_privileges(record);
   return record;
@@ -299,12 +303,13 @@ void qfs_rule_setattr(QfsTxn *txn) {
   }
   QfsChangeKind event = QFS_CHANGE_NONE;
   if (!is_atime_update && !is_implied) {
-    touch(record, request, resizes);
+    touch(txn, record, resizes);
     event = resizes ? QFS_CHANGE_PUT : QFS_CHANGE_ATTR;
   }
   qfs_attr_change(&record->attr, request->mask, &request->attr);
   if (is_implied)
-    record->attr.ctime_ns = MAX(record->attr.ctime_ns, base->attr.ctime_ns);
+    record->attr.ctime_ns =
+        qfs_file_time_advance(base->attr.ctime_ns, record->attr.ctime_ns, txn->ops->wall_ns(txn));
   if ((request->mask & QFS_ATTR_XATTRS) && request->data != NULL)
     qfs_set_bytes(&record->xattrs, g_bytes_ref(request->data));
   if (request->flags & QFS_SETATTR_DROP_SETID)

@@ -154,6 +154,7 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->waits_for = qfs_waits_for_text(c);
   out->value_bytes = qfs_quota_used(c);
   qfs_history_status(c, out);
+  out->clock_lead_s = qfs_clock_lead_s(&c->clock, c->env->wall_ms(c->env));
   out->size_max = c->config.size_max;
   out->quota_refused_bytes = qfs_quota_refused_bytes(c);
   out->non_durable = c->sync_round.n_issued - MIN(c->sync_round.n_durable, c->sync_round.n_issued);

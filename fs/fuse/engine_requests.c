@@ -1,5 +1,6 @@
 /* engine_requests.c - submits requests to the engine, and provides the clock, the quorum check
  * and the failure log that all operations share. */
+#include "cluster/file_time.h"
 #include "fs/fuse/fs_private.h"
 #include "fs/inode/path.h"
 #include "fs/multihost/retry.h"
@@ -19,7 +20,8 @@ gint64 qfs_fs_now_ns(void) {
 }
 
 gint64 qfs_fs_birth_ns_locked(QfsFs *fs) {
-  fs->last_birth_ns = MAX(fs->last_birth_ns + 1, qfs_fs_now_ns());
+  const gint64 now_ns = qfs_fs_now_ns();
+  fs->last_birth_ns = qfs_file_time_advance(fs->last_birth_ns + 1, now_ns, now_ns);
   return fs->last_birth_ns;
 }
 

@@ -183,7 +183,7 @@ struct QfsFs {
 /* Returns the wall-clock time in nanoseconds. */
 gint64 qfs_fs_now_ns(void);
 /* Returns a birth time for a new file: the wall-clock time in nanoseconds, adjusted so that no
- * value is returned twice. */
+ * value is returned twice unless the clock is set back. */
 gint64 qfs_fs_birth_ns_locked(QfsFs *fs);
 
 /* Submits a request to the engine, setting request->now_ns first if it is 0. The callback

@@ -18,7 +18,7 @@ static void dir_times_stored(QfsRequest *request, gpointer user_data) {
   g_mutex_lock(&fs->lock);
   qfs_inode_mutated_locked(fs, dir, request, times->generation);
   dir->times_storing = FALSE;
-  if (request->status == QFS_OK && dir->times_ns <= times->times_ns)
+  if (request->status == QFS_OK && dir->times_ns == times->times_ns)
     dir->times_ns = 0;
   if (request->status == QFS_NO_QUORUM && dir->named && !g_atomic_int_get(&fs->closing))
     qfs_inode_touch_dir_locked(fs, dir, times->times_ns); /* Retry in a second. */

@@ -1,6 +1,7 @@
 /* inode.c - the inode tables, the cached record of each inode, and the attributes reported to
  * the kernel. fs->lock protects all of this state. */
 #include "fs/inode/inode.h"
+#include "cluster/file_time.h"
 #include "fs/file/handle.h"
 #include "fs/file/page_cache.h"
 #include "fs/inode/eviction.h"
@@ -584,7 +585,7 @@ static void dir_times_due(gpointer data) {
 
 void qfs_inode_touch_dir_locked(QfsFs *fs, QfsInode *dir, gint64 now_ns) {
   dir->changes++;
-  dir->times_ns = MAX(dir->times_ns, now_ns);
+  dir->times_ns = qfs_file_time_advance(dir->times_ns, now_ns, qfs_fs_now_ns());
   qfs_inode_times_dirty_locked(fs, dir);
 }
 
@@ -728,11 +729,12 @@ gboolean qfs_inode_attr_locked(QfsFs *fs, QfsInode *inode, struct stat *st) {
   st->st_atim = to_timespec(inode->atime_ns != 0 ? inode->atime_ns : attr->atime_ns);
   if (inode->times_ns != 0) {
     st->st_mtim = to_timespec(inode->times_ns);
-    st->st_ctim = to_timespec(MAX(attr->ctime_ns, inode->times_ns));
+    st->st_ctim =
+        to_timespec(qfs_file_time_advance(attr->ctime_ns, inode->times_ns, qfs_fs_now_ns()));
   }
   if (emptied_ns != 0 && !inode->pending) {
     st->st_mtim = to_timespec(emptied_ns);
-    st->st_ctim = to_timespec(MAX(attr->ctime_ns, emptied_ns));
+    st->st_ctim = to_timespec(qfs_file_time_advance(attr->ctime_ns, emptied_ns, qfs_fs_now_ns()));
   }
   return TRUE;
 }

@@ -171,7 +171,7 @@ static void file_left_locked(QfsFs *fs, const QfsRecord *before, const QfsForeig
 static GSList *name_changed_locked(QfsFs *fs, const QfsForeignWrite *write, GSList *stale_inos) {
   QfsInode *dir = qfs_paths_parent_locked(fs, write->key);
   if (dir != NULL)
-    dir->times_ns = MAX(dir->times_ns, qfs_fs_now_ns());
+    dir->times_ns = qfs_fs_now_ns();
   qfs_rename_race_note_lost_name_locked(fs, inode_of_locked(fs, write->before), write->key);
   if (qfs_record_is_link(write->before) && g_hash_table_contains(fs->by_link, write->key))
     /* A cached directory entry would keep the inode of a removed file alive. */

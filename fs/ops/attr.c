@@ -5,6 +5,7 @@
  * the only writer. On a multi-host store, both use the cached record as far as
  * fs/multihost/validity.h allows.
  */
+#include "cluster/file_time.h"
 #include "fs/file/handle.h"
 #include "fs/file/page_cache.h"
 #include "fs/fuse/notify.h"
@@ -341,7 +342,9 @@ static void setattr_done(QfsCall *call, QfsRequest *request) {
     inode->blocked--;
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
   if (request->status == QFS_OK) {
-    if ((request->mask & QFS_ATTR_MTIME) && inode->times_ns <= request->attr.ctime_ns)
+    if ((request->mask & QFS_ATTR_MTIME) &&
+        qfs_file_time_advance(inode->times_ns, request->attr.ctime_ns, qfs_fs_now_ns()) ==
+            request->attr.ctime_ns)
       /* An explicitly set mtime overrides the directory times held in memory. */
       inode->times_ns = 0;
     if (request->mask & QFS_ATTR_ATIME)

@@ -47,6 +47,28 @@ jump() { # SECONDS NAME
 
 write_some "$some" "correct clock"
 check "correct clock"
+
+for _ in 1 2 3; do unmount_store && mount_store && echo x >"$mnt/remounted"; done
+passes "repeated mounts do not push the timestamps further ahead" test "$(status_number clock_lead_s)" -lt 90
+clock 7200
+mkdir "$mnt"/{stored,pending}
+echo x | tee "$mnt"/stored/{removed,emptied} >/dev/null
+sync "$mnt/stored"
+touch "$mnt/pending/removed"
+clock 0
+mkdir "$mnt/new"
+ln -s new "$mnt/link"
+rm "$mnt"/{stored,pending}/removed
+: >"$mnt/stored/emptied"
+future_times() { find "$mnt" -newermt '1 hour' -o -newerct '1 hour'; }
+is "$(future_times)" "" "file times follow a clock that was set back"
+unmount_store
+mount_store || exit 1
+is "$(future_times)" "" "the stored file times follow a clock that was set back"
+has "$("$QUORUMFS" status "$mnt" | head -1)" "ahead of the system clock" "status warns about timestamps that are far ahead"
+fails_with 0 "source: the store's timestamps are" "copy warns about timestamps that are far ahead" \
+  "$QUORUMFS" copy "$mnt" "store=$work/copy,nodes=1,timeout=1m"
+
 jump -7200 "clock two hours back"
 jump 36000 "clock ten hours ahead"
 jump -36000 "clock twenty hours back"

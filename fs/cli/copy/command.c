@@ -2,6 +2,7 @@
  * summary. The copy itself is declared in copy.h. */
 #include "fs/cli/copy/copy.h"
 #include "fs/cli/copy/endpoint.h"
+#include "fs/control/status/verdict.h"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -96,11 +97,24 @@ static int prepare(CopyEndpoint *source, CopyEndpoint *target, char **arguments)
   return copy_endpoint_mount(target);
 }
 
+static void warn_about_clock(const CopyEndpoint *endpoint) {
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_read_status(endpoint->mountpoint, parser, NULL);
+  g_autofree char *warning =
+      status != NULL ? control_clock_warning((guint64)cli_number(status, "clock_lead_s")) : NULL;
+  if (warning != NULL)
+    cli_fail(CLI_CODE_WARNING,
+             "copy: warning: %s: %s, so its versions win over later changes in the other store",
+             endpoint->is_target ? "target" : "source", warning);
+}
+
 static int run(char **arguments, gboolean json, gboolean quiet) {
   g_auto(CopyEndpoint) source = {.is_target = FALSE}, target = {.is_target = TRUE};
   const int status = prepare(&source, &target, arguments);
   if (status != CLI_OK)
     return status;
+  warn_about_clock(&source);
+  warn_about_clock(&target);
   const QfsCopyConfig config = {.source = source.mountpoint,
                                 .target = target.mountpoint,
                                 .progress = !quiet && isatty(STDERR_FILENO) ? draw_progress : NULL,

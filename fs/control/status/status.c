@@ -540,6 +540,7 @@ char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gb
   g_autoptr(JsonBuilder) json = json_builder_new();
   json_builder_begin_object(json);
   add_verdict(json, verdict);
+  status_add_number(json, "clock_lead_s", status->clock_lead_s);
   status_add_text(json, "version", QFS_VERSION);
   g_autofree char *build = qfs_build_id();
   status_add_text(json, "build", build);

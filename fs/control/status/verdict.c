@@ -22,6 +22,8 @@ const char *control_health_code(ControlHealth health) {
 
 /* This many tombstones occupy about 1 MiB on a node. */
 #define MANY_TOMBSTONES 5000
+/* A lead of a minute or two is normal after a mount (cluster/hybrid_clock.h). */
+#define CLOCK_LEAD_WARNING_S 600
 
 #define MISSING "its directory is missing"
 #define OTHERS "its files belong to another node"
@@ -579,9 +581,7 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
 
 /* ---- the verdict ---- */
 
-ControlVerdict *control_verdict_new(const QfsEngineStatus *status, const char *mountpoint) {
-  if (status->multihost != NULL)
-    return control_etcd_verdict_new(status);
+static ControlVerdict *embedded_verdict_new(const QfsEngineStatus *status, const char *mountpoint) {
   const QfsNodeSet in_sync = nodes_in(status, QFS_NODE_STATE_UP);
   const guint up = (guint)__builtin_popcountll(in_sync);
   ControlVerdict *verdict = g_new0(ControlVerdict, 1);
@@ -599,6 +599,26 @@ ControlVerdict *control_verdict_new(const QfsEngineStatus *status, const char *m
   verdict->summary = warning != NULL ? g_strdup_printf("%s (warning: %s)", summary, warning)
                                      : g_steal_pointer(&summary);
   verdict->remedies = find_remedies(status, mountpoint);
+  return verdict;
+}
+
+char *control_clock_warning(guint64 lead_s) {
+  if (lead_s < CLOCK_LEAD_WARNING_S)
+    return NULL;
+  const guint64 step_s = lead_s < 3 * 3600 ? 60 : lead_s < 3 * 86400 ? 3600 : 86400;
+  g_autofree char *lead =
+      qfs_unit_format(QFS_UNIT_SECONDS, (lead_s + step_s / 2) / step_s * step_s);
+  return g_strdup_printf("the store's timestamps are %s ahead of the system clock", lead);
+}
+
+ControlVerdict *control_verdict_new(const QfsEngineStatus *status, const char *mountpoint) {
+  ControlVerdict *verdict = status->multihost != NULL ? control_etcd_verdict_new(status)
+                                                      : embedded_verdict_new(status, mountpoint);
+  g_autofree char *warning = control_clock_warning(status->clock_lead_s);
+  if (warning != NULL) {
+    g_autofree char *summary = verdict->summary;
+    verdict->summary = g_strdup_printf("%s (warning: %s)", summary, warning);
+  }
   return verdict;
 }
 

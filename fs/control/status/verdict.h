@@ -51,6 +51,10 @@ const char *control_health_title(ControlHealth health);
 /* Returns the name of a health level for programs: "healthy", "degraded" or "cannot-write". */
 const char *control_health_code(ControlHealth health);
 
+/* Returns a newly allocated warning if timestamps that are `lead_s` seconds ahead of the wall clock
+ * show that a clock is or was wrong, and otherwise NULL. */
+char *control_clock_warning(guint64 lead_s);
+
 /* Returns a set of nodes as newly allocated text, such as "node 2", "nodes 2 and 4" or "nodes 1,
  * 2 and 3". */
 char *control_name_nodes(QfsNodeSet nodes);
