@@ -330,6 +330,13 @@ QfsOwnMount qfs_fs_own_mount(const QfsFs *fs) {
   return fs->own;
 }
 
+QfsAttr qfs_fs_root_attr(QfsFs *fs) {
+  g_mutex_lock(&fs->lock);
+  const QfsAttr attr = fs->root->record != NULL ? fs->root->record->attr : fs->root->attr;
+  g_mutex_unlock(&fs->lock);
+  return attr;
+}
+
 char *qfs_fs_metrics(QfsFs *fs) {
   return qfs_control_metrics(fs->control);
 }

@@ -85,6 +85,9 @@ void qfs_fs_stop(QfsFs *fs);
  * filesystem is mounted. */
 QfsOwnMount qfs_fs_own_mount(const QfsFs *fs);
 
+/* Returns the last known attributes of the root directory, without waiting for the engine. */
+QfsAttr qfs_fs_root_attr(QfsFs *fs);
+
 /* Returns the text of .quorumfs/metrics, which the caller frees. May be called from any thread
  * and never waits for a disk. */
 char *qfs_fs_metrics(QfsFs *fs);

@@ -259,7 +259,30 @@ static void report_not_mounted(const char *path, const char *absolute) {
                : "to mount one, run 'quorumfs mount MOUNTPOINT'");
 }
 
+/* Prints an error and returns TRUE if `absolute` lies in a bind mount of part of a store. The command
+ * does not continue through another mount, because that would evade the bind mount's options. */
+static gboolean report_partial_mount(const char *path, const char *absolute) {
+  g_autoptr(QfsMount) part = cli_mount_of(absolute);
+  if (!qfs_mount_is_ours(part) || !qfs_mount_is_partial(part))
+    return FALSE;
+  g_autoptr(GPtrArray) mounts = qfs_mounts_list();
+  g_autofree char *other = NULL;
+  for (guint i = 0; i < mounts->len && other == NULL; i++) {
+    const QfsMount *whole = g_ptr_array_index(mounts, i);
+    if (whole->minor == part->minor && !qfs_mount_is_partial(whole))
+      other = g_build_filename(whole->path, part->root, absolute + strlen(part->path), NULL);
+  }
+  cli_fail(CLI_CODE_NOT_MOUNTED,
+           "%s: %s is a bind mount of part of a store and lacks the .quorumfs directory that this "
+           "command needs; bind the store's whole mount point instead%s%s",
+           path, part->path, other != NULL ? ", or use the path " : "", other != NULL ? other : "");
+  return TRUE;
+}
+
 static void report_not_found(const char *path, const char *absolute) {
+  g_autofree char *real = qfs_mountpoint_resolve(absolute);
+  if (report_partial_mount(path, real))
+    return;
   g_autoptr(QfsMount) dead = find_dead_mount(absolute);
   /* Without allow_other, even root is denied access to another user's mount. */
   if (dead == NULL && access(absolute, F_OK) != 0 && errno == EACCES) {
@@ -328,6 +351,8 @@ gboolean cli_find_mount(const char *path, gboolean include_self, char **out_root
   if (cli_is_stopped(path))
     return FALSE;
   g_autofree char *absolute = g_canonicalize_filename(path, NULL);
+  if (report_partial_mount(path, absolute))
+    return FALSE;
   g_autofree char *root = root_of(absolute, include_self);
   if (root == NULL) { /* A symbolic link may point into the store without naming its mount point. */
     g_autofree char *real = follow_links(path, include_self);

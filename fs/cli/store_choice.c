@@ -45,6 +45,19 @@ static void drop_temporary(GPtrArray *mounts) {
       g_ptr_array_remove_index(mounts, i);
 }
 
+/* Keeps one mount of each store in `mounts`: the oldest one of the whole store, if there is one. */
+static void drop_bind_mounts(GPtrArray *mounts) {
+  for (guint i = mounts->len; i-- > 0;) {
+    const QfsMount *mount = mount_at(mounts, i);
+    gboolean has_better = FALSE;
+    for (guint j = 0; j < mounts->len; j++)
+      has_better |= j != i && mount_at(mounts, j)->minor == mount->minor &&
+                    (qfs_mount_is_partial(mount) || !qfs_mount_is_partial(mount_at(mounts, j)));
+    if (has_better)
+      g_ptr_array_remove_index(mounts, i);
+  }
+}
+
 static void report_several(const char *command, GPtrArray *mounts) {
   g_autoptr(GString) paths = g_string_new(NULL);
   for (guint i = 0; i < mounts->len; i++) {
@@ -66,6 +79,7 @@ static char *find_only_mount(const char *command, CliAccess access) {
   g_autoptr(GPtrArray) mounts = qfs_mounts_list();
   const gboolean is_any_mounted = mounts->len > 0;
   keep_accessible(mounts);
+  drop_bind_mounts(mounts);
   drop_temporary(mounts);
   if (mounts->len == 0) {
     cli_fail(CLI_CODE_NOT_MOUNTED,

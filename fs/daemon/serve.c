@@ -371,6 +371,37 @@ static void announce_effects(const Serve *serve) {
     g_warning("%s", problem);
 }
 
+/* Returns TRUE if the user ID exists in the user namespace of this process. */
+static gboolean is_mapped(guint64 uid) {
+  g_autofree char *map = NULL;
+  if (!g_file_get_contents("/proc/self/uid_map", &map, NULL, NULL))
+    return TRUE;
+  for (char *rest = map;;) {
+    const guint64 first = g_ascii_strtoull(rest, &rest, 10);
+    g_ascii_strtoull(rest, &rest, 10); /* The first ID of the range in the parent namespace. */
+    const guint64 count = g_ascii_strtoull(rest, &rest, 10);
+    if (count == 0 || (uid >= first && uid - first < count))
+      return count != 0;
+  }
+}
+
+/* Warns if the user cannot write to the root directory. Owners are stored as the daemon sees them,
+ * so this happens if the store was created in another user namespace. */
+static void check_root_owner(const Serve *serve) {
+  const QfsAttr root = qfs_fs_root_attr(serve->fs);
+  const gboolean is_member = root.gid == getegid() || group_member(root.gid);
+  const gboolean may_write =
+      root.uid == geteuid() || geteuid() == 0 || (root.mode & (is_member ? S_IWGRP : S_IWOTH));
+  if (serve->options->engine.is_read_only || serve->options->is_for_one_command ||
+      (may_write && is_mapped(root.uid)))
+    return;
+  g_autofree char *path = qfs_shell_word(serve->point->path);
+  g_warning(
+      "you cannot write to %s, because it belongs to user %u; if the store was created in "
+      "another user namespace, mount it there, or let root mount it and run: chown -R %u:%u %s",
+      serve->point->path, root.uid, geteuid(), getegid(), path);
+}
+
 /* Applies the settings that were given as mount options and, unless the mount is read-only, saves
  * them. This is done only once the mount has succeeded, so that a failed mount changes nothing. If
  * they cannot be saved, they still apply, because the user may need them to free a full disk. */
@@ -552,6 +583,7 @@ static int run(Serve *serve, GError **error) {
   if (serve_metrics(serve, error) && mount_store(serve, error)) {
     announce_effects(serve);
     apply_settings(serve);
+    check_root_owner(serve);
     if (!qfs_watchdog_watch(&serve->watchdog, serve->own.minor,
                             qfs_metrics_http_socket(serve->metrics)))
       g_info("the watchdog process is not running; if the daemon is killed, %s may not be released "

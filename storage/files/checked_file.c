@@ -1,6 +1,7 @@
 /* checked_file.c - reads and writes small text files that begin with their checksum. */
 #include "storage/files/checked_file.h"
 
+#include "storage/files/owner.h"
 #include "storage/files/plain_file.h"
 
 #include <errno.h>
@@ -57,5 +58,8 @@ gboolean qfs_checked_write(const char *path, const char *owner, const char *text
   /* GLib 2.74 overwrites a file in place without truncating it. */
   if (flags == G_FILE_SET_CONTENTS_NONE)
     unlink(path);
-  return g_file_set_contents_full(path, wanted, -1, flags, 0600, error);
+  if (!g_file_set_contents_full(path, wanted, -1, flags, 0600, error))
+    return FALSE;
+  qfs_owner_keep(path);
+  return TRUE;
 }

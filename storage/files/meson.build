@@ -4,6 +4,7 @@ storage_sources += files(
   'exiting_process.c',
   'file_watch.c',
   'lock_file.c',
+  'owner.c',
   'plain_file.c',
   'side_file.c',
 )

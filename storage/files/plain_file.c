@@ -1,5 +1,6 @@
 /* plain_file.c - opens and reads regular files without following links or blocking on FIFOs. */
 #include "storage/files/plain_file.h"
+#include "storage/files/owner.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -9,6 +10,8 @@
 int qfs_plain_open(const char *path, int flags) {
   struct stat st;
   const int fd = open(path, flags | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
+  if (fd >= 0 && (flags & O_CREAT))
+    qfs_owner_keep(path);
   if (fd < 0 || (fstat(fd, &st) == 0 && S_ISREG(st.st_mode)))
     return fd;
   close(fd);

@@ -10,6 +10,7 @@
  */
 #include "storage/sqlite/connection.h"
 #include "storage/broken.h"
+#include "storage/files/owner.h"
 #include "storage/files/plain_file.h"
 #include "storage/files/side_file.h"
 #include "storage/sqlite/meta.h"
@@ -280,6 +281,8 @@ static const char *set_up_sql(gboolean is_writer) {
 static int open_for_sqlite(const char *path, int flags, int mode) {
   struct stat st;
   const int fd = open(path, flags | O_NONBLOCK, mode);
+  if (fd >= 0 && (flags & O_CREAT))
+    qfs_owner_keep(path);
   if (fd < 0 || (fstat(fd, &st) == 0 && (S_ISREG(st.st_mode) || S_ISDIR(st.st_mode))))
     return fd;
   close(fd);

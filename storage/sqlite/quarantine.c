@@ -8,6 +8,7 @@
  */
 #include "storage/sqlite/quarantine.h"
 
+#include "storage/files/owner.h"
 #include "storage/files/plain_file.h"
 #include "storage/files/side_file.h"
 #include "storage/label.h"
@@ -168,6 +169,7 @@ static void write_reason(const char *dir, const char *reason) {
   g_autofree char *line = g_strdup_printf("%s\n", reason);
   /* The reason is only informational, so a failure is ignored. */
   g_file_set_contents(path, line, -1, NULL);
+  qfs_owner_keep(path);
 }
 
 gboolean qfs_replica_has_quarantine(const char *dir) {

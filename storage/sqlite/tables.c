@@ -24,6 +24,7 @@
 #include "storage/broken.h"
 #include "storage/files/exiting_process.h"
 #include "storage/files/lock_file.h"
+#include "storage/files/owner.h"
 #include "storage/files/plain_file.h"
 #include "storage/files/side_file.h"
 #include "storage/log/write_buffer.h"
@@ -75,6 +76,7 @@ static gboolean make_directory(const char *dir, GError **error) {
     set_system_error(dir, "cannot create the directory", errno, error);
     return FALSE;
   }
+  qfs_owner_keep(dir);
   return sync_directory(parent, error);
 }
 

@@ -120,6 +120,7 @@ mount_tests = {
   'semantics': {'tier': 'full', 'soak': ['TIMED=1']},
   'setid': {'tier': 'full'},
   'setting_costs': {'tier': 'full'},
+  'several_places': {'tier': 'full'},
   'shrink': {'tier': 'full'},
   'shrink_full': {'tier': 'system'},
   'size': {'tier': 'full'},
@@ -163,7 +164,7 @@ not_over_etcd = {
     'size'],
   'it mounts stores by their directories; etcd_mounting is its counterpart': [
     'options', 'config', 'lifecycle', 'umount', 'with', 'remount', 'mount_sh', 'systemd', 'upgrade', 'log',
-    'earlier_store', 'default_mount', 'setting_costs', 'fstab', 'inherited', 'foreign_files'],
+    'earlier_store', 'default_mount', 'several_places', 'setting_costs', 'fstab', 'inherited', 'foreign_files'],
   'it expects figures of nodes; etcd_status is its counterpart': [
     'metrics', 'status', 'top'],
   'it tests what is installed or documented, with stores of its own': [

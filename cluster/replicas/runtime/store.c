@@ -10,6 +10,7 @@
 #include "storage/files/checked_file.h"
 #include "storage/files/exiting_process.h"
 #include "storage/files/lock_file.h"
+#include "storage/files/owner.h"
 #include "storage/files/plain_file.h"
 #include "storage/label.h"
 #include "storage/sqlite/quarantine.h"
@@ -132,6 +133,7 @@ static gboolean make_dirs(QfsStore *store, const char *path, GError **error) {
     set_errno_error(error, "create directory", path, errno);
     return FALSE;
   }
+  qfs_owner_keep(path);
   g_ptr_array_add(store->made_dirs, g_strdup(path));
   return sync_dir(parent, error);
 }
@@ -393,8 +395,11 @@ static gboolean move_replica(QfsStore *store, guint node, const char *from, GErr
   static const char *const suffixes[] = {QFS_REPLICA_SIDE_SUFFIXES};
   const char *to = store->node_dirs[node - 1];
   gboolean source_failed = FALSE, ok = TRUE;
+  const gboolean is_new_dir = !g_file_test(to, G_FILE_TEST_EXISTS);
   if (!parent_is_there(store, node, error) || !make_dirs(store, to, error))
     return FALSE;
+  if (is_new_dir)
+    qfs_owner_grant(to); /* Only a mount option moves a node. */
   /* From here on, the copy of the replica must be deleted again if opening the store fails. */
   store->previous_dirs[node - 1] = g_strdup(from);
   for (guint i = 0; ok && i < G_N_ELEMENTS(suffixes); i++) {
@@ -634,6 +639,7 @@ QfsStore *qfs_store_open(const QfsEngineConfig *config, GError **error) {
   store->replicas = config->replicas;
   store->lock_fd = -1;
   store->made_dirs = g_ptr_array_new_with_free_func(g_free);
+  qfs_owner_set(store->dir);
 
   /* Read store.conf before creating anything, so that errors are reported early and clearly.
    * Read it again under the lock, because it may have changed. */
