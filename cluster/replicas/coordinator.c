@@ -469,8 +469,7 @@ void qfs_peer_storage_failed(QfsCoordinator *c, QfsPeer *peer, const char *reaso
   }
   if (peer->state == PEER_CLOSED || peer->state == PEER_SUSPECT)
     return;
-  qfs_log(c, G_LOG_LEVEL_WARNING, "node %u is rewriting its corrupt database: %s", peer->index,
-          reason);
+  qfs_log(c, G_LOG_LEVEL_WARNING, "node %u is repairing its replica: %s", peer->index, reason);
   /* A node that fails again before it is back in sync must wait, as a slow one does. */
   const gboolean starts_at_once = peer->state == PEER_TRUSTED || peer->salvage == SALVAGE_NONE;
   peer->suspicions += !starts_at_once;

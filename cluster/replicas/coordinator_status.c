@@ -99,12 +99,15 @@ guint64 qfs_coordinator_scrubs(const QfsCoordinator *c) {
   return c->scrub_state.runs;
 }
 
+/* A generous limit on the disk space that a row needs besides its value. */
+#define ROW_OVERHEAD_BYTES_MAX 8192
+
 /* Divides the disk space of the nodes by purpose. The nodes measure their files and the part that
  * holds data. History and snapshots are estimated row by row, and the rest of that part is live
  * data. A node that is unavailable counts with its last report. */
 static QfsDiskUse disk_use(const QfsEngineStatus *status) {
   QfsDiskUse use = {0};
-  guint64 data = 0, values = 0;
+  guint64 data = 0, values = 0, rows = 0;
   for (guint i = 0; i < status->nodes; i++) {
     const QfsNodeStatus *node = &status->node[i];
     const QfsReplicaStats *stats = &node->replica;
@@ -115,12 +118,15 @@ static QfsDiskUse disk_use(const QfsEngineStatus *status) {
     data +=
         stats->data_bytes - MIN(stats->data_bytes, stats->tombstones * QFS_TOMBSTONE_DISK_BYTES);
     values += stats->value_bytes;
+    rows += stats->records + stats->chunks;
   }
   use.snapshots = MIN(status->snapshots_bytes * status->replicas, use.total);
   use.history = MIN(status->history_bytes * status->replicas, use.total - use.snapshots);
   const guint64 old = use.snapshots + use.history;
   /* The newest values may still be in the redo logs only, which `data` does not include. */
   use.live = MIN(MAX(data - MIN(data, old), values), use.total - old);
+  /* The empty tables and the root directory are overhead, which would dominate in a small store. */
+  use.live = MIN(use.live, values + (rows - MIN(rows, status->replicas)) * ROW_OVERHEAD_BYTES_MAX);
   use.other = use.total - old - use.live;
   return use;
 }

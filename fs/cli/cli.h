@@ -13,6 +13,7 @@
 
 #include "cluster/settings.h"
 #include "fs/daemon/mountpoint.h"
+#include "fs/daemon/options.h"
 
 #include <glib.h>
 #include <json-glib/json-glib.h>
@@ -53,6 +54,10 @@ int cli_umount_for_umount8(int argc, char **argv);
  * that mount(8) passes. Changes the flags ro, nosuid, nodev and noexec, and warns about other
  * options. Prints any error, after which the mount is unchanged, and returns an exit status. */
 int cli_remount(const char *mountpoint, const char *list);
+
+/* Checks that the kernel and fusermount3 will allow this user to mount, so that a problem is
+ * reported before a store is created. Otherwise prints the remedy and returns FALSE. */
+gboolean cli_check_fuse(const QfsOptions *options, const char *mountpoint);
 
 /* Mounts a store for the duration of one command. The effect is that of `quorumfs mount -q
  * -o LIST PATH`, except that the daemon is a child process that exits when this process

@@ -11,6 +11,7 @@
 #include "fs/util/log.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -188,19 +189,20 @@ static gboolean open_log(const char *path, const char *mountpoint) {
   return FALSE;
 }
 
-/* Checks that the kernel and fusermount3 will allow this user to mount, so that a problem is
- * reported before a store is created. */
-static gboolean check_fuse(const QfsOptions *options, const char *mountpoint) {
+gboolean cli_check_fuse(const QfsOptions *options, const char *mountpoint) {
   if (access("/dev/fuse", F_OK) != 0) {
     cli_error("/dev/fuse is missing; load the kernel module with 'modprobe fuse', or, in a "
               "container, pass the device through");
     return FALSE;
   }
-  if (access("/dev/fuse", R_OK | W_OK) != 0) {
+  /* A container may have the file without the right to open it. */
+  const int device = open("/dev/fuse", O_RDWR | O_CLOEXEC);
+  if (device < 0) {
     cli_error("cannot use /dev/fuse: %s; root can grant access with 'chmod 666 /dev/fuse'",
               g_strerror(errno));
     return FALSE;
   }
+  close(device);
   for (guint i = 0; i < options->fuse->len; i++) {
     const char *option = g_ptr_array_index(options->fuse, i);
     if (g_regex_match_simple("^(fs|def|root)?context=", option, 0, 0) &&
@@ -392,7 +394,7 @@ static int mount_at(const Flags *flags, const char *path) {
     return CLI_USAGE;
   if (options->engine.store != NULL)
     note_other_size(options);
-  if (!check_fuse(options, point->path) || !open_log(options->log, point->path))
+  if (!cli_check_fuse(options, point->path) || !open_log(options->log, point->path))
     return CLI_USAGE;
   if (options->is_for_one_command)
     return qfs_serve_in_child(options, point, flags->out_child);

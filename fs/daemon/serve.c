@@ -293,7 +293,9 @@ static gboolean mount_store(Serve *serve, GError **error) {
     for (char *line_end = output; (line_end = strchr(line_end, '\n')) != NULL;)
       *line_end = ';';
     if (*output != '\0')
-      g_prefix_error(&mount_error, "%s: ", output);
+      g_prefix_error(
+          &mount_error,
+          "%s: ", g_str_has_prefix(output, "quorumfs: ") ? output + strlen("quorumfs: ") : output);
     g_propagate_error(error, mount_error);
     return FALSE;
   }

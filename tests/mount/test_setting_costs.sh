@@ -10,6 +10,7 @@ for option in history timeout snapshot_interval tombstone_grace engine=etcd,leas
 done
 mount_store nodes=2,snapshot_interval=100ms || exit 1
 is "$(status_number replicas)" 2 "two nodes keep two copies"
+is "$(status_number disk_live_bytes)" 0 "an empty store has no live data"
 has "$(cat "$work/out")" "cannot tolerate a node failure" "the mount warns about a layout that tolerates no failure"
 
 random_bytes $((2 << 20)) >"$mnt/file"

@@ -25,6 +25,10 @@ mount_store "history=2d,noexec,node1=$work/moved" || exit 1
 within 60 is_up 2
 random_bytes 300000 >"$mnt/large"
 is "$(find "$store" "$work/moved" ! -user nobody)" "" "the files that root creates in a store belong to its owner"
+rm -r "$store/node-3"
+is_noticed() { echo x >"$mnt/k$RANDOM" && grep -q "node 3.*deleted" "$work/log"; }
+within 60 is_noticed && within 60 is_up 3
+is "$? $(grep -c "corrupt database" "$work/log")" "0 0" "a deleted node directory is not logged as corruption"
 unmount_store
 
 # The user now owns the store but not its root directory, as if the store had been created in a user namespace.

@@ -130,6 +130,7 @@ kv=$work/home/kv
 patient=timeout=${request_timeout_ms}ms
 fails_with 2 "chmod 666 /dev/fuse" "mount explains how to get access to /dev/fuse when it is denied" \
   "${as_user[@]}" "$QUORUMFS" mount "$kv"
+fails_with 125 "chmod 666 /dev/fuse" "'with' explains how to get access to /dev/fuse" "${as_user[@]}" "$QUORUMFS" with true
 is "$(ls -A "$work/home")" "" "the failed mount creates no files"
 chmod 666 "$work/dev/fuse"
 if ! grep -qs '^user_allow_other' /etc/fuse.conf; then

@@ -126,7 +126,7 @@ static void append_node(GString *out, const QfsEngineStatus *status, guint numbe
                          node->in_sync ? "yes" : "no", lag, keys, bytes, space);
   append_progress(out, node);
   if (node->is_salvaging)
-    g_string_append(out, "      rewriting its corrupt database from the rows that are intact\n");
+    g_string_append(out, "      repairing its replica from the rows that are intact\n");
   if (!node->in_sync && node->behind > 0)
     g_string_append_printf(out, "      behind by %s%" G_GINT64_FORMAT " key%s\n",
                            node->behind == QFS_BEHIND_MAX ? "at least " : "", node->behind,
