@@ -11,6 +11,7 @@
 #include "fs/util/log.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <unistd.h>
 
 #define POLL_US 2000
@@ -87,6 +88,11 @@ static int wait_for_job(WriteBack *job, gint64 patience_us) {
   return job->error;
 }
 
+static gboolean has_unread_request(const QfsFs *fs) {
+  struct pollfd device = {.fd = fuse_session_fd(fs->se), .events = POLLIN};
+  return poll(&device, 1, 0) > 0 && (device.revents & POLLIN) != 0;
+}
+
 static gboolean has_call_before(QfsFs *fs, gint64 time_us) {
   gboolean found = FALSE;
   g_mutex_lock(&fs->calls_lock);
@@ -106,7 +112,7 @@ static void wait_for_queued_writes(QfsFs *fs) {
   do {
     seen = g_atomic_int_get(&fs->page_writes);
     const gint64 began_us = g_get_monotonic_time();
-    while ((!qfs_session_has_read(fs->session, began_us) || has_call_before(fs, began_us)) &&
+    while ((has_unread_request(fs) || has_call_before(fs, began_us)) &&
            g_get_monotonic_time() < until_us)
       g_usleep(POLL_US);
     g_usleep(POLL_US);

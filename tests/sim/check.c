@@ -284,9 +284,9 @@ static void check_issued(Sim *sim, SimOp *op, guint64 timestamp) {
   g_hash_table_insert(history->issued, g_memdup2(&timestamp, sizeof timestamp), op);
   history->greatest_issued = MAX(history->greatest_issued, timestamp);
   /* Each start may skip the minute of timestamps that the previous run reserved. The check
-   * allows twice as much as a safety margin. A start that needs an eviction skips an hour. */
+   * allows twice as much as a safety margin. A start that needs an eviction skips five minutes. */
   guint64 latest_ms = (guint64)sim->greatest_wall_ms + 120000u * (sim->run + 1) +
-                      (guint64)3600000 * sim->evictions_at_start;
+                      (guint64)300000 * sim->evictions_at_start;
   SIM_CHECK(sim, timestamp >> (QFS_CLOCK_MS_SHIFT) <= latest_ms,
             "%s got timestamp %" G_GUINT64_FORMAT ", far ahead of every clock", sim_op_text(op),
             timestamp);

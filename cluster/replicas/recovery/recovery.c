@@ -23,9 +23,10 @@
 
 #include <string.h>
 
-/* The timestamps and file numbers that are skipped if their bounds were lost. Each start advances
- * the clock by at most QFS_CEILING_AHEAD_MS, so this covers 60 starts in quick succession. */
-#define LOST_CLOCK_MS (60 * QFS_CEILING_AHEAD_MS)
+/* The timestamps and file numbers that are skipped if their bounds were lost. The clock's bound
+ * is QFS_CEILING_AHEAD_MS ahead of the wall clock, or else each start advances it by a tenth of a
+ * second, so this covers thousands of starts. */
+#define LOST_CLOCK_MS (5 * QFS_CEILING_AHEAD_MS)
 #define LOST_NUMBERS (G_GUINT64_CONSTANT(1) << 28)
 
 QfsRecoveryStep *qfs_recovery_step(QfsRecovery *r, guint node) {
