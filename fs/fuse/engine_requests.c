@@ -20,7 +20,7 @@ gint64 qfs_fs_now_ns(void) {
 }
 
 gint64 qfs_fs_birth_ns_locked(QfsFs *fs) {
-  const gint64 now_ns = qfs_fs_now_ns();
+  const gint64 now_ns = MAX(qfs_fs_now_ns(), 1); /* A birth time of 0 means none. */
   fs->last_birth_ns = qfs_file_time_advance(fs->last_birth_ns + 1, now_ns, now_ns);
   return fs->last_birth_ns;
 }

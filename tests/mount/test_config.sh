@@ -131,7 +131,7 @@ passes "the daemon restores the settings with a deleted store.conf" within 60 gr
 "$QUORUMFS" copy -q "$mnt" "store=$work/copy,nodes=1,size=1G,timeout=${request_timeout_ms}ms"
 change history=92d
 "$QUORUMFS" copy -q "$mnt" "$work/copy"
-change size=1M
+change --force size=1M
 fails_with 1 "inherits the limit of the source" "copy explains why a new target is full" \
   "$QUORUMFS" copy "$mnt" "store=$work/limited,nodes=1,timeout=${request_timeout_ms}ms"
 unmount_store
