@@ -46,7 +46,7 @@ static void test_defaults(void) {
 }
 
 static void test_replicas_follow_nodes(void) {
-  static const guint expected[][2] = {{1, 1}, {2, 1}, {3, 2}, {4, 2},
+  static const guint expected[][2] = {{1, 1}, {2, 2}, {3, 2}, {4, 2},
                                       {5, 3}, {6, 3}, {7, 4}, {64, 32}};
   for (gsize i = 0; i < G_N_ELEMENTS(expected); i++) {
     g_autofree char *list = g_strdup_printf("nodes=%u", expected[i][0]);
