@@ -250,6 +250,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   fs->threads = config->threads > 0 ? config->threads : 3;
   fs->cached_names = config->cached_names > 0 ? config->cached_names : QFS_CACHED_NAMES_DEFAULT;
   fs->overwrite_wait_us = config->overwrite_wait_ms * G_TIME_SPAN_MILLISECOND;
+  fs->direct_reads = config->direct_reads;
   fs->uid = config->uid;
   fs->gid = config->gid;
   fs->ready = config->ready;

@@ -47,6 +47,8 @@ typedef struct {
   guint cached_names;
   /* How long a truncation is deferred and opens wait for a handle (fs/file/lease.h). */
   guint overwrite_wait_ms;
+  /* TRUE if all readers of files of up to 1 MiB bypass the page cache (fs/file/value.h). */
+  gboolean direct_reads;
   uid_t uid; /* Owner of the root directory, used if the root has to be created. */
   gid_t gid;
   /* NULL-terminated list of values for libfuse's -o option, such as "noexec". May be NULL. */

@@ -80,6 +80,9 @@ static const QfsOption table[] = {
      .range = {QFS_UNIT_MILLISECONDS, 0, 600000}, .default_value = "200ms",
      .help = "how long an overwrite with > may take and still be atomic; other opens of the file "
              "wait for it"},
+    {"direct_reads", NULL, FLAG, AT(direct_reads),
+     .help = "read files of up to 1 MiB without the page cache, so that even a slow reader gets "
+             "one whole value"},
     {"log", "FILE", PATH, AT(log), .help = "append messages to FILE instead of the system log"},
     {"metrics", "PORT", ADDRESS, AT(metrics),
      .help = "serve Prometheus metrics at http://127.0.0.1:PORT/metrics; ADDRESS:PORT selects "

@@ -60,6 +60,7 @@ typedef struct {
   gboolean wants_atime;
   gboolean nodiratime;
   guint overwrite_wait_ms;
+  gboolean direct_reads;
   guint cached_names; /* Value of inode_cache=; 0 selects the default. */
   gboolean ephemeral; /* The daemon chooses, creates and finally removes the store's directory. */
   /* Temporary directory for an ephemeral store, if the caller has already created one

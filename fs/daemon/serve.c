@@ -277,6 +277,7 @@ static gboolean mount_store(Serve *serve, GError **error) {
       .fuse_options = fuse_options,
       .cached_names = serve->options->cached_names,
       .overwrite_wait_ms = serve->options->overwrite_wait_ms,
+      .direct_reads = serve->options->direct_reads,
       .metrics_url = serve->metrics != NULL ? qfs_metrics_http_url(serve->metrics) : NULL,
       .noatime = qfs_options_has_fuse(serve->options, "noatime") ||
                  qfs_options_has_fuse(serve->options, "ro"),

@@ -1,5 +1,5 @@
-/* handle.c - manages open file handles. It covers their lifetime, the file version that each
- * reader keeps (pins), and the storing of creations and truncations that were deferred at open. */
+/* handle.c - manages open file handles. It covers their lifetime, and the storing of creations and
+ * truncations that were deferred at open. */
 #include "fs/file/lease.h"
 #include "fs/file/page_cache.h"
 #include "fs/multihost/programs.h"
@@ -108,8 +108,9 @@ char *qfs_inode_abandoned_locked(QfsFs *fs, QfsInode *inode) {
 
 /* Removes a closed handle from its inode and releases its resources. Called with fs->lock held,
  * which it releases. */
-static void finish_unlock(QfsFs *fs, QfsHandle *handle, GSList *pins) {
+static void finish_unlock(QfsFs *fs, QfsHandle *handle) {
   QfsInode *inode = handle->inode;
+  QfsRecord *version = g_steal_pointer(&handle->version);
   qfs_lease_end_locked(fs, handle);
   qfs_program_end(fs, &handle->program);
   g_queue_unlink(&inode->handles, &handle->link);
@@ -122,7 +123,8 @@ static void finish_unlock(QfsFs *fs, QfsHandle *handle, GSList *pins) {
   GSList *woken = qfs_inode_wake_locked(inode);
   g_mutex_unlock(&fs->lock);
 
-  qfs_fs_drop_pins(fs, pins);
+  if (version != NULL)
+    qfs_fs_drop_pins(fs, g_slist_prepend(NULL, version));
   qfs_handle_remove_orphan(fs, orphan);
   if (handle->control != NULL)
     qfs_control_close(handle->control);
@@ -134,58 +136,16 @@ static void finish_unlock(QfsFs *fs, QfsHandle *handle, GSList *pins) {
 
 void qfs_handle_close(QfsFs *fs, QfsHandle *handle, gboolean aborted) {
   g_mutex_lock(&fs->lock);
-  GSList *pins = qfs_handle_unpin_locked(handle, NULL);
-  gboolean publish = handle->announced || (handle->writer == QFS_WRITER_PENDING && !aborted);
-  if (!publish) {
-    finish_unlock(fs, handle, pins);
-    return;
-  }
-  /* Only readers keep (pin) a version of the file, and this handle is a writer. */
-  g_assert(pins == NULL);
-  start_publication_unlock(fs, handle->inode, handle, NULL);
+  if (handle->announced || (handle->writer == QFS_WRITER_PENDING && !aborted))
+    start_publication_unlock(fs, handle->inode, handle, NULL);
+  else
+    finish_unlock(fs, handle);
 }
 
-/* --- Pinning: keeping a version of a file readable for a handle --- */
+/* --- Protecting chunks from garbage collection --- */
 
-GSList *qfs_handle_unpin_locked(QfsHandle *handle, GSList *pins) {
-  if (handle->pin != NULL)
-    pins = g_slist_prepend(pins, g_steal_pointer(&handle->pin));
-  handle->pinned = handle->pin_is_behind = FALSE;
-  return pins;
-}
-
-gboolean qfs_handle_pins_current_value_locked(const QfsHandle *handle) {
-  return handle->pinned &&
-         (handle->pin != NULL ? handle->pin->timestamp : 0) >= handle->inode->value_timestamp;
-}
-
-/* Makes handles whose truncation is already stored write in place from now on, so that they do
- * not truncate the file a second time. */
-static void end_replacing_locked(QfsFs *fs, QfsInode *inode) {
-  for (GList *l = inode->handles.head; l != NULL; l = l->next) {
-    QfsHandle *handle = l->data;
-    if (handle->writer == QFS_WRITER_TRUNCATED)
-      qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_WRITING);
-  }
-}
-
-void qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, gboolean continues) {
-  QfsRecord *record = inode->known == QFS_KNOWN_ALL ? inode->record : NULL;
-  for (GList *l = inode->handles.head; l != NULL; l = l->next) {
-    QfsHandle *handle = l->data;
-    if (!qfs_handle_pins_current_value_locked(handle))
-      continue;
-    /* The existing pin protects the new version from garbage collection only if both use the
-     * same chunks. Other chunks cannot be pinned under fs->lock, so the next read does that. */
-    handle->pin_is_behind = handle->pin == NULL || record == NULL ||
-                            !qfs_object_equal(handle->pin->object, record->object);
-    if (!handle->pin_is_behind) {
-      qfs_record_unref(handle->pin);
-      handle->pin = qfs_record_ref(record);
-    }
-  }
-  if (!continues)
-    end_replacing_locked(fs, inode);
+static QfsObjectId object_of(const QfsRecord *record) {
+  return record != NULL ? record->object : (QfsObjectId){0, 0};
 }
 
 gboolean qfs_call_pin_first_unlock(QfsCall *call, QfsRecord *record) {
@@ -194,8 +154,7 @@ gboolean qfs_call_pin_first_unlock(QfsCall *call, QfsRecord *record) {
   if (record == old)
     return FALSE;
   call->pin = record != NULL ? qfs_record_ref(record) : NULL;
-  if ((old == NULL || qfs_object_is_none(old->object)) &&
-      (record == NULL || qfs_object_is_none(record->object))) {
+  if (qfs_object_equal(object_of(old), object_of(record))) {
     qfs_record_unref(old);
     return FALSE;
   }
@@ -254,6 +213,15 @@ void qfs_inode_clear_publish_pending_locked(QfsFs *fs, QfsInode *inode) {
   }
 }
 
+void qfs_inode_end_replacing_locked(QfsFs *fs, QfsInode *inode, const QfsHandle *writer) {
+  for (GList *l = inode->handles.head; l != NULL; l = l->next) {
+    QfsHandle *handle = l->data;
+    if (handle->writer == QFS_WRITER_TRUNCATED &&
+        (writer == NULL || !writer->truncates || qfs_handle_was_opened_by(handle, writer->thread)))
+      qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_WRITING);
+  }
+}
+
 /* Cancels the truncations that could not be published when their leases expired, so that the old
  * value is visible again. A new file has no old value, so its creation stays deferred. */
 static void cancel_expired_locked(QfsFs *fs, QfsInode *inode, QfsStatus status) {
@@ -286,7 +254,7 @@ static void publication_end_unlock(Publication *pub) {
   QfsInode *inode = pub->inode;
   inode->blocked--;
   if (pub->closing != NULL) {
-    finish_unlock(fs, pub->closing, NULL);
+    finish_unlock(fs, pub->closing);
   } else {
     GSList *woken = qfs_inode_wake_locked(inode);
     g_mutex_unlock(&fs->lock);

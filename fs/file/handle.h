@@ -1,4 +1,4 @@
-/* handle.h - open files: deferred creation and truncation, and the versions that readers pin.
+/* handle.h - open files, and their deferred creation and truncation.
  *
  * A write-only open that creates or truncates a file defers that change for the length of its
  * lease (lease.h), so that the change and the first write become one put. To "publish" the change
@@ -10,20 +10,13 @@
  *       same thread, and the expiry of the lease. A deferred creation is also published by an
  *       fsync of the directory. A newer value from another source (rpc, another host) supersedes
  *       the change, and a failed first WRITE cancels it.
- *   H2. The first WRITE of a truncating handle replaces the whole value, and later WRITEs
- *       modify it in place. If several handles replace a file concurrently, the first WRITE of
- *       each replaces the value, so the result comes from one of them. However, a handle never
- *       undoes an in-place change (append, write, truncate, fallocate) that was made after its
- *       truncation was published; it then writes in place too. After its truncation was
- *       published, a handle also writes in place if it appends or starts at a nonzero offset.
- *   H3. Only read(2) on a `pinned` handle sees the pinned version. A page fill (a READ without
- *       a lock owner, for mmap or the page cache) always gets the newest version, so an old
- *       version is never deliberately put into the page cache. The handle's first read(2) pins
- *       the version that a new open would get at that time, and each later pass from offset 0
- *       pins the newest version. The pin ends when the sequential pass reaches the end of the
- *       file, reads at another offset, or pauses for QFS_PIN_US. Until then, the reader sees
- *       in-place changes (such as an append) to the value that it has pinned. If the whole value is
- *       replaced, the reader keeps the old value.
+ *   H2. The first WRITE of a truncating handle replaces the whole value (value.h), and later
+ *       WRITEs modify it in place. If the truncation was already published, the first WRITE still
+ *       replaces, so that concurrent overwrites do not mix, provided that it starts at offset 0
+ *       within the lease and does not append.
+ *   H3. Such a second replacement undoes only the overwrites of other threads and hosts. After any
+ *       other change to the data, the handle writes in place. The handles of `>f 2>f` therefore
+ *       share one replacement.
  *   H4. The kernel sends RELEASE after close(2) has returned. Any change that arrives after
  *       that RELEASE, to any file, waits until the closed handle's deferred change has been
  *       published. So do unlocks on a multi-host store, and direct reads of the same file.
@@ -56,6 +49,9 @@ typedef enum {
   QFS_WRITER_FAILED,     /* The old value remains, and the next WRITE replaces it. */
 } QfsWriterState;
 
+/* The outcome of a handle's last read(2) that bypassed the page cache. */
+typedef enum { QFS_READER_UNUSED, QFS_READER_READING, QFS_READER_AT_END } QfsReaderState;
+
 /* The kinds of lease (lease.h). QFS_LEASE_CREATE is the write lease of a handle that creates its
  * file without O_TRUNC. */
 typedef enum { QFS_LEASE_NONE, QFS_LEASE_READ, QFS_LEASE_CREATE, QFS_LEASE_WRITE } QfsLease;
@@ -87,8 +83,7 @@ struct QfsHandle {
   gint64 emptied_ns;
   /* TRUE if root opened the file, so that truncation preserves the set-id bits. */
   gboolean keeps_setid;
-  gboolean has_replaced; /* TRUE once a WRITE of this handle has replaced the whole value. */
-  gboolean closed;       /* TRUE once the handle's RELEASE has been read from the kernel. */
+  gboolean closed; /* TRUE once the handle's RELEASE has been read from the kernel. */
   /* TRUE if the handle's RELEASE has blocked the inode until the deferred creation or truncation
    * is stored. */
   gboolean announced;
@@ -109,16 +104,10 @@ struct QfsHandle {
    * (page_cache.h). */
   guint64 fills_at_open;
 
-  gboolean pinned; /* TRUE if read(2) on this handle returns the version in `pin`. */
-  /* The version of the file that this handle keeps reading even if the file is replaced. If
-   * `pinned` is set, NULL stands for an empty file. */
-  QfsRecord *pin;
-  /* TRUE if the value was changed in place after `pin`. The next read(2) then pins the newest
-   * version, unless the value has been replaced by then. */
-  gboolean pin_is_behind;
-  gint64 pin_until_us;
+  /* The version that a direct reader holds (value.h), or NULL. Its chunks are pinned. */
+  QfsRecord *version;
+  QfsReaderState reader;
   guint64 next_offset; /* Offset at which a sequential read continues. */
-  gboolean has_read;   /* TRUE once a read(2) on this handle has completed. */
 
   /* For O_DIRECT: the version that the last read at offset 0 used (fs/ops/read_version.h). */
   QfsRecord *seen;
@@ -165,18 +154,11 @@ gboolean qfs_inode_publish_is_due_locked(const QfsInode *inode, pid_t thread);
 void qfs_inode_publish_unlock(QfsFs *fs, QfsInode *inode);
 /* Records that the deferred changes of all handles of the inode were published or superseded. */
 void qfs_inode_clear_publish_pending_locked(QfsFs *fs, QfsInode *inode);
+/* Called after a change to the file's data. Handles whose truncation is already published write in
+ * place from now on, unless the change is another thread's overwrite. `writer` is the handle of a
+ * WRITE, or NULL for any other change. */
+void qfs_inode_end_replacing_locked(QfsFs *fs, QfsInode *inode, const QfsHandle *writer);
 
-/* Ends the handle's pin, which kept one version of the file readable, and adds that version to
- * `pins`. Pass the returned list to qfs_fs_drop_pins after releasing fs->lock. */
-GSList *qfs_handle_unpin_locked(QfsHandle *handle, GSList *pins);
-/* Returns TRUE if the handle is pinned to a version of the file's current value, which means
- * that the value has at most been changed in place since that version. */
-gboolean qfs_handle_pins_current_value_locked(const QfsHandle *handle);
-/* Called after an in-place change. Makes the change visible to the readers that are pinned to the
- * file's current value. Readers that are pinned to a replaced value are not affected. `continues`
- * is TRUE if the change is a further write by a handle that has replaced the whole value and is
- * still writing the new one. */
-void qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, gboolean continues);
 /* Pins `record` (which may be NULL) for the call, so that its chunks are not garbage-collected,
  * and releases the call's previous pin. Returns FALSE, with fs->lock still held, if the engine's
  * pins need no update. Otherwise releases the lock, updates the engine's pins, runs the call

@@ -167,7 +167,8 @@ void qfs_lease_end_locked(QfsFs *fs, QfsHandle *handle) {
 
 GSList *qfs_lease_call_ended_locked(QfsCall *call) {
   QfsHandle *handle = call->handle;
-  if (handle == NULL || handle->lease != QFS_LEASE_READ || handle->cached || !handle->has_read)
+  if (handle == NULL || handle->lease != QFS_LEASE_READ || handle->cached ||
+      handle->reader == QFS_READER_UNUSED)
     return qfs_lease_leave_queue_locked(call);
   qfs_lease_end_locked(call->fs, handle);
   return qfs_inode_wake_locked(handle->inode);

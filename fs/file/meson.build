@@ -4,4 +4,5 @@ fs_sources += files(
   'lease.c',
   'page_cache.c',
   'patches.c',
+  'value.c',
 )

@@ -37,8 +37,8 @@ static void grow(QfsFs *fs, QfsInode *inode, const QfsRecord *version) {
   gsize len;
   const guint8 *tail = g_bytes_get_data(version->tail, &len);
   g_mutex_lock(&fs->lock);
-  const guint64 newest = MAX(MAX(inode->multihost.replaced, inode->multihost.patched),
-                             inode->record != NULL ? inode->record->timestamp : 0);
+  const guint64 newest =
+      MAX(inode->multihost.written, inode->record != NULL ? inode->record->timestamp : 0);
   const guint64 last = version->tail_offset + len - 1;
   const gboolean grows = len > 0 && last + 1 == version->attr.size &&
                          newest <= version->timestamp && !qfs_inode_is_truncated_locked(inode);

@@ -52,11 +52,8 @@ typedef struct QfsRenameRaces QfsRenameRaces;
  * invalidates these caches explicitly. A multi-host store uses the shorter timeouts of
  * fs/multihost/validity.h. */
 #define QFS_CACHE_SECONDS 3600.0
-/* A reader that bypasses the page cache keeps seeing the same version of a file as long as it
- * pauses for less than this time between reads. */
-#define QFS_PIN_US G_USEC_PER_SEC
-/* After readers and O_TRUNC writers have conflicted on a file, new readers bypass the page cache
- * for this long, and each reads one fixed version. */
+/* How long a change that no lease announces is expected to recur: an append, a write by another
+ * host, or a removal that races with an open (QfsInode.contended_until_us). */
 #define QFS_CONTENDED_US G_USEC_PER_SEC
 /* Maximum size of a WRITE request in bytes. It is also reported as st_blksize, which cp and cat
  * use as their buffer size. */
@@ -138,6 +135,7 @@ struct QfsFs {
   GQueue leases;
   gboolean leases_armed;    /* Under lock: TRUE while a timer is set to expire leases. */
   gint64 overwrite_wait_us; /* Length of a lease; constant. */
+  gboolean direct_reads;    /* See QfsFsConfig; constant. */
   QfsInode *root;           /* Inode of the root directory. The pointer is constant. */
 
   /* TRUE for a multi-host store, which other hosts also change; constant. The rest of this group

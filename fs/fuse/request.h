@@ -119,9 +119,6 @@ struct QfsCall {
    * (fs/multihost/programs.h). */
   gboolean is_program_checked;
   guint64 program;
-  /* For READ: TRUE if the data comes from the version in handle->pin rather than from the newest
-   * version. */
-  gboolean pinned;
   /* For WRITE: this is the handle's first write, which replaces the whole value. */
   gboolean replacing;
   /* For WRITE: the data came through the page cache, so its pages must be dropped if the write

@@ -4,6 +4,7 @@
 #include "cluster/file_time.h"
 #include "fs/file/handle.h"
 #include "fs/file/page_cache.h"
+#include "fs/file/value.h"
 #include "fs/inode/eviction.h"
 #include "fs/inode/links.h"
 #include "fs/inode/new_names.h"
@@ -468,8 +469,7 @@ void qfs_inode_learn_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKn
   if (!take_locked(fs, inode, record, known, generation) || own)
     return;
   /* The pages have already been dropped for a version that another host has written. */
-  if (!fs->is_multihost ||
-      record->timestamp != MAX(inode->multihost.replaced, inode->multihost.patched))
+  if (!fs->is_multihost || record->timestamp != inode->multihost.written)
     qfs_pages_outdated_locked(fs, inode, NULL, NULL);
   /* If the previous record came from a replica that had lost a write, the kernel still has its
    * size, and would cut the new version off there. */
@@ -505,8 +505,6 @@ void qfs_inode_mutated_locked(QfsFs *fs, QfsInode *inode, const QfsRequest *requ
       break;
     /* The sender of the request is responsible for dropping stale pages. */
     take_locked(fs, inode, request->record, QFS_KNOWN_ALL, generation);
-    if (request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_REPLACE))
-      inode->value_timestamp = MAX(inode->value_timestamp, request->record->timestamp);
     break;
   case QFS_UNKNOWN:
   case QFS_IO:
@@ -520,6 +518,7 @@ void qfs_inode_mutated_locked(QfsFs *fs, QfsInode *inode, const QfsRequest *requ
     break; /* Any other status means that the change was not applied. */
   }
   inode->mutations--;
+  qfs_value_mutated_locked(inode, request);
   qfs_inode_trim_locked(inode);
   if (inode->key != NULL && inode->named)
     qfs_inode_child_changed_locked(fs, inode->key);
@@ -746,8 +745,7 @@ gboolean qfs_inode_may_keep_attr(const QfsInode *inode) {
     const QfsHandle *handle = l->data;
     /* The kernel resets the size after the reply to an OPEN with O_TRUNC, possibly after another
      * process has written, so attributes cached now could be wrong. */
-    if (handle->writer == QFS_WRITER_PENDING || handle->truncates || handle->is_opening ||
-        handle->pinned)
+    if (handle->writer == QFS_WRITER_PENDING || handle->truncates || handle->is_opening)
       return FALSE;
   }
   return TRUE;

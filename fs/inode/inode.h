@@ -82,12 +82,19 @@ typedef struct {
   QfsRecord *last;
   gboolean is_kept_elsewhere;
   QfsLostName lost_name;
-  /* Timestamps of the last versions that another host wrote by replacing the whole value, and by
-   * writing in place (fs/multihost/invalidate.h). */
-  guint64 replaced, patched;
+  /* Timestamp of the last version whose data another host wrote (fs/multihost/invalidate.h). */
+  guint64 written;
   /* Group of the process that created the file, used until the file is stored; constant. */
   gid_t creator_gid;
 } QfsMultihostInode;
+
+/* The current value of a file (fs/file/value.h). Each field is the timestamp of the last version
+ * of its kind that this mount knows of, or 0. */
+typedef struct {
+  guint64 began;   /* A replacement. Older versions belong to a previous value. */
+  guint64 updated; /* A change in place. */
+  guint64 logged;  /* A write without a lease. */
+} QfsValue;
 
 struct QfsInode {
   fuse_ino_t ino;   /* The FUSE node ID; constant. */
@@ -109,9 +116,7 @@ struct QfsInode {
   gboolean named; /* TRUE while the inode is in fs->by_key. */
   QfsRecord *record;
   QfsKnown known;
-  /* Timestamp of the last version that is known to have replaced the whole value, or 0. Older
-   * versions belong to a previous value. */
-  guint64 value_timestamp;
+  QfsValue value;
   /* A version whose chunks are protected from garbage collection, so that it stays readable
    * after the inode loses its name (unlinked.h). May be NULL. */
   QfsRecord *kept;

@@ -2,6 +2,7 @@
  * host changes the store. */
 #include "fs/multihost/invalidate.h"
 #include "fs/file/page_cache.h"
+#include "fs/file/value.h"
 #include "fs/inode/links.h"
 #include "fs/inode/path.h"
 #include "fs/inode/unlinked.h"
@@ -56,22 +57,6 @@ static void wait_for_readers_locked(QfsFs *fs, const QfsRecord *replaced) {
   }
 }
 
-GSList *qfs_foreign_check_pin_locked(QfsHandle *handle, guint64 offset) {
-  const QfsInode *inode = handle->inode;
-  if (offset == 0 && handle->has_read) { /* The reader is starting another pass over the file. */
-    handle->next_offset = 0;
-    return qfs_handle_unpin_locked(handle, NULL);
-  }
-  if (handle->pin == NULL || offset == 0)
-    return NULL;
-  const guint64 pinned = handle->pin->timestamp;
-  if (pinned >= inode->multihost.replaced && pinned < inode->multihost.patched)
-    return qfs_handle_unpin_locked(handle, NULL);
-  if (pinned < inode->multihost.replaced || handle->pin->digest == inode->record->digest)
-    handle->pin_until_us = g_get_monotonic_time() + QFS_PIN_US;
-  return NULL;
-}
-
 /* --- A change of one key --- */
 
 static gboolean has_reader_locked(const QfsInode *inode) {
@@ -90,12 +75,14 @@ static void bytes_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWri
     qfs_pages_follow_locked(fs, inode, write->after);
   else
     qfs_pages_outdated_locked(fs, inode, NULL, NULL);
+  const guint64 timestamp = write->after->timestamp;
+  inode->multihost.written = timestamp;
   if (write->kind == QFS_FOREIGN_IN_PLACE) {
-    inode->multihost.patched = write->after->timestamp;
+    qfs_value_updated_locked(inode, timestamp);
+    qfs_value_logged_locked(inode, timestamp);
     return;
   }
-  inode->multihost.replaced = write->after->timestamp;
-  inode->value_timestamp = MAX(inode->value_timestamp, write->after->timestamp);
+  qfs_value_replaced_locked(inode, timestamp);
   if (!inode->pending)
     /* The other host's newer version cancels any deferred truncation on this host. */
     qfs_inode_clear_publish_pending_locked(fs, inode);
@@ -229,7 +216,8 @@ static GSList *forget_all_locked(QfsFs *fs) {
   while (g_hash_table_iter_next(&iter, NULL, &value)) {
     QfsInode *inode = value;
     if (inode->record != NULL)
-      inode->multihost.replaced = inode->record->timestamp + 1;
+      inode->multihost.written = MAX(inode->multihost.written, inode->record->timestamp + 1);
+    qfs_value_lost_track_locked(inode);
     if (!inode->times_dirty)
       inode->times_ns = 0;
     qfs_pages_outdated_locked(fs, inode, NULL, NULL);

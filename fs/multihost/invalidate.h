@@ -7,7 +7,7 @@
  *
  * Threading: the listener never waits for a request or for a kernel lock. It waits only for a
  * reader that has just opened a cached file which is being replaced, and for at most half a
- * second. Neither function can fail.
+ * second. It cannot fail.
  */
 #pragma once
 
@@ -18,12 +18,5 @@ G_BEGIN_DECLS
 /* Processes the `n` writes of another host's transaction; see QfsForeignFunc. If `n` is 0, any
  * key may have changed. Takes fs->lock. */
 void qfs_foreign_changed(QfsFs *fs, const QfsForeignWrite *writes, guint n);
-
-/* Decides, before a read(2) at `offset`, whether the handle keeps reading the version of the
- * file that it has pinned. If another host has replaced the value, the reader finishes the
- * pinned version, however slowly it reads. If another host has written in place, the reader sees
- * the change immediately. Returns a list of released pins, which the caller passes to
- * qfs_fs_drop_pins after releasing fs->lock. */
-GSList *qfs_foreign_check_pin_locked(QfsHandle *handle, guint64 offset);
 
 G_END_DECLS

@@ -350,7 +350,7 @@ static void setattr_done(QfsCall *call, QfsRequest *request) {
     if (request->mask & QFS_ATTR_ATIME)
       inode->atime_ns = 0;
     if (request->mask & QFS_ATTR_SIZE)
-      qfs_inode_renew_pins_locked(fs, inode, FALSE);
+      qfs_inode_end_replacing_locked(fs, inode, NULL);
   }
   GSList *woken = qfs_inode_wake_locked(inode);
   if (request->status == QFS_OK)

@@ -147,7 +147,7 @@ static void piece_done(QfsCall *call, QfsRequest *request) {
   g_mutex_lock(&fs->lock);
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
   if (request->status == QFS_OK)
-    qfs_inode_renew_pins_locked(fs, inode, FALSE);
+    qfs_inode_end_replacing_locked(fs, inode, NULL);
   GSList *woken = qfs_inode_wake_locked(inode);
   g_mutex_unlock(&fs->lock);
   qfs_calls_run(woken);

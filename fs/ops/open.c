@@ -19,6 +19,8 @@
 /* Attribute timeout, in seconds, for a new file that is not stored yet. open(2) checks the
  * attributes once more after CREATE, and this timeout saves a GETATTR request. */
 #define WHILE_OPENING_S 0.001
+/* Size in bytes of the largest file to which the mount option direct_reads applies. */
+#define DIRECT_READS_MAX 1048576
 
 /* --- Replies --- */
 
@@ -133,7 +135,7 @@ static void truncated(QfsCall *call, QfsRequest *request) {
   QfsInode *inode = call->inode;
   g_mutex_lock(&fs->lock);
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
-  qfs_inode_renew_pins_locked(fs, inode, FALSE);
+  qfs_inode_end_replacing_locked(fs, inode, NULL);
   GSList *woken = qfs_inode_wake_locked(inode);
   g_mutex_unlock(&fs->lock);
   qfs_calls_run(woken);
@@ -164,41 +166,28 @@ static gboolean truncate_first_unlock(QfsCall *call) {
   return TRUE;
 }
 
-/* If this open makes a reader and an O_TRUNC writer overlap, lets new readers bypass the page cache
- * for a while. They then keep their version even if they outlast their lease. */
-static void note_overlap_locked(const QfsCall *call) {
-  const int flags = call->fi.flags & (O_ACCMODE | O_TRUNC);
-  for (const GList *l = call->inode->handles.head; l != NULL; l = l->next) {
-    const QfsHandle *handle = l->data;
-    if (flags == O_RDONLY ? handle->truncates
-                          : flags == (O_WRONLY | O_TRUNC) && handle->kind == QFS_HANDLE_READER) {
-      call->inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
-      return;
-    }
-  }
+/* Returns TRUE if a new reader must bypass the page cache (fs/file/value.h). */
+static gboolean reads_directly_locked(const QfsCall *call) {
+  QfsFs *fs = call->fs;
+  const QfsInode *inode = call->inode;
+  /* A write that bypasses the cache could occur after a cached read(2) has taken a page and before
+   * it checks the size (fs/file/page_cache.h). A queued open has waited for such a writer, and the
+   * writers of an inode without a name were redirected to another inode. */
+  if (qfs_inode_has_direct_writer_locked(inode) || call->queued || inode->key == NULL ||
+      g_get_monotonic_time() < inode->contended_until_us)
+    return TRUE;
+  /* An empty file has nothing to cache, and its readers are probably waiting for appended data. */
+  if (inode->record != NULL &&
+      inode->record->attr.size <= (fs->direct_reads ? DIRECT_READS_MAX : 0))
+    return TRUE;
+  return (call->fi.flags & O_DIRECT) != 0 ||
+         (fs->is_multihost && !qfs_coherence_may_cache_locked(fs, inode));
 }
 
-/* Returns TRUE if the file is empty. Readers of an empty file bypass the page cache, because
- * there is nothing to cache and they are probably waiting for appended data. */
-static gboolean is_empty_locked(const QfsInode *inode) {
-  return inode->record != NULL && inode->record->attr.size == 0;
-}
-
-/* Opens a file for reading and releases fs->lock.
- *
- * The reader bypasses the page cache if it asked for O_DIRECT, or if a writer may change the
- * file without going through the cache. Such a write could otherwise occur after a cached
- * read(2) has taken a page and before it checks the size (fs/file/page_cache.h). The reader also
- * bypasses the cache if the inode has lost its name, because its writers were redirected to
- * another inode. A reader that bypasses the cache keeps reading one fixed version, so O_TRUNC
- * writers wait only for its first read.
- */
+/* Opens a file for reading and releases fs->lock. */
 static void open_reader_unlock(QfsCall *call) {
   QfsInode *inode = call->inode;
-  gboolean direct = g_get_monotonic_time() < inode->contended_until_us ||
-                    (call->fi.flags & O_DIRECT) != 0 || qfs_inode_has_direct_writer_locked(inode) ||
-                    is_empty_locked(inode) || inode->key == NULL ||
-                    (call->fs->is_multihost && !qfs_coherence_may_cache_locked(call->fs, inode));
+  const gboolean direct = reads_directly_locked(call);
   /* A reader that keeps one fixed version needs the complete record, including the file data
    * stored inline. */
   if ((direct || !qfs_inode_is_trusted_locked(call->fs, inode)) && get_first_unlock(call))
@@ -210,11 +199,9 @@ static void open_reader_unlock(QfsCall *call) {
   call->fi.direct_io = direct;
   call->fi.keep_cache = 1;
   call->fi.noflush = 1;
-  if (direct) {
-    handle->pinned = TRUE;
-    handle->pin = g_steal_pointer(&call->pin);
-    handle->pin_until_us = handle->opened_us + QFS_PIN_US;
-  }
+  /* The first read uses this version only if the file has no current one by then. */
+  if (direct)
+    handle->version = g_steal_pointer(&call->pin);
   /* The kernel's cached attributes are not invalidated for the new atime, because the kernel
    * refreshes them after a READ anyway. An invalidation could make the kernel discard a size
    * that it is about to receive, and during a concurrent truncation a reader would then see an
@@ -289,7 +276,6 @@ static void run_open(QfsCall *call) {
   g_mutex_lock(&fs->lock);
   if (fs->is_multihost && qfs_program_prepare_open_unlock(call))
     return;
-  note_overlap_locked(call);
   /* The open waits even if it will be redirected to another inode, because O_TRUNC makes the kernel
    * empty the cached pages of this one. */
   if (qfs_lease_wait_unlock(call))

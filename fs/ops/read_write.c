@@ -6,10 +6,10 @@
  */
 #include "fs/file/page_cache.h"
 #include "fs/file/patches.h"
+#include "fs/file/value.h"
 #include "fs/inode/atime.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
-#include "fs/multihost/invalidate.h"
 #include "fs/multihost/validity.h"
 #include "fs/ops/control.h"
 #include "fs/ops/xattr_stored.h"
@@ -28,15 +28,6 @@ static gboolean is_cached(const QfsCall *call) {
 /* --- READ --- */
 
 static void run_read(QfsCall *call);
-
-static void reply_data(QfsCall *call, gconstpointer bytes, gsize len) {
-  if (!qfs_call_claim(call)) {
-    qfs_call_end_late(call);
-    return;
-  }
-  fuse_reply_buf(call->req, bytes, len);
-  qfs_call_end(call);
-}
 
 /* Returns TRUE if `record`, which may be NULL, has only the attributes of a file whose last bytes
  * are stored inline (QFS_KNOWN_ATTRS). Those bytes would read as zeros. */
@@ -93,50 +84,19 @@ static void note_version_locked(QfsHandle *handle, QfsRecord *record, guint64 of
   handle->seen_other_version = FALSE;
 }
 
-/* Returns a new reference to the version that a READ should see, or NULL for an empty file. If
- * *out_ask is set, the result is NULL and the caller must first fetch the newest record from the
- * engine. */
-static QfsRecord *choose_locked(QfsHandle *handle, gboolean fill, guint64 offset, gboolean *out_ask,
-                                gboolean *out_pinned, GSList **pins) {
-  QfsInode *inode = handle->inode;
-  *out_ask = FALSE;
-  *out_pinned = FALSE;
-  if (handle->pinned && !fill) {
-    /* A read at offset 0 uses the version that the handle has kept (pinned), even after the
-     * pin's time limit. A slow reader that could not switch to a newer version thus still sees
-     * the complete version from the time of its open. */
-    gboolean first = offset == 0 && handle->pin != NULL;
-    if (offset == handle->next_offset && (first || g_get_monotonic_time() < handle->pin_until_us)) {
-      *out_pinned = TRUE;
-      return handle->pin != NULL ? qfs_record_ref(handle->pin) : NULL;
-    }
-    *pins = qfs_handle_unpin_locked(handle, *pins);
+/* Replies to a READ with `data`, which is NULL or empty at the end of the file. Releases fs->lock. */
+static void reply_data_unlock(QfsCall *call, GBytes *data) {
+  gsize len = 0;
+  gconstpointer bytes = data != NULL ? g_bytes_get_data(data, &len) : NULL;
+  if (!is_cached(call))
+    qfs_reader_advance_locked(call->handle, call->offset, len);
+  g_mutex_unlock(&call->fs->lock);
+  if (!qfs_call_claim(call)) {
+    qfs_call_end_late(call);
+    return;
   }
-  if (inode->key != NULL && !inode->pending && inode->known != QFS_KNOWN_ALL) {
-    *out_ask = TRUE;
-    return NULL;
-  }
-  if (fill)
-    qfs_pages_fill_locked(inode);
-  handle->is_opening = FALSE;
-  return inode->record != NULL ? qfs_record_ref(inode->record) : NULL;
-}
-
-/* Advances the handle's file offset after a read(2) has returned `got` bytes. At the end of the
- * file, the handle stops keeping the version that it has read. READs into the page cache do not
- * affect the offset. Returns a list of versions to release with qfs_fs_drop_pins. */
-static GSList *advance_locked(const QfsCall *call, gsize got) {
-  QfsHandle *handle = call->handle;
-  if (is_cached(call))
-    return NULL;
-  handle->next_offset = call->offset + got;
-  handle->has_read = TRUE;
-  if (!call->pinned || !handle->pinned)
-    return NULL;
-  handle->pin_until_us = g_get_monotonic_time() + QFS_PIN_US;
-  /* Keep the reader on its version until a read returns zero bytes. After a short read, the
-   * reader asks once more and must not get bytes of the next version. */
-  return got == 0 && call->size > 0 ? qfs_handle_unpin_locked(handle, NULL) : NULL;
+  fuse_reply_buf(call->req, bytes, len);
+  qfs_call_end(call);
 }
 
 static void read_record_done(QfsCall *call, QfsRequest *request) {
@@ -158,131 +118,25 @@ static void read_record_done(QfsCall *call, QfsRequest *request) {
 
 static void read_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
-  QfsHandle *handle = call->handle;
-  GSList *pins = NULL;
+  QfsInode *inode = call->inode;
   if (request->status == QFS_OK) {
-    gsize len;
-    gconstpointer bytes = g_bytes_get_data(request->data, &len);
     g_mutex_lock(&fs->lock);
-    if (is_cached(call) && qfs_pages_fill_waits_unlock(call))
-      return;
-    pins = advance_locked(call, len);
-    g_mutex_unlock(&fs->lock);
-    qfs_fs_drop_pins(fs, pins);
-    reply_data(call, bytes, len);
+    if (!is_cached(call) || !qfs_pages_fill_waits_unlock(call))
+      reply_data_unlock(call, request->data);
     return;
   }
   if (request->status != QFS_STALE || call->attempts++ >= ATTEMPTS_MAX) {
     qfs_call_reply_status(call, "read", request->status);
     return;
   }
-  /* The file was changed in place during the read, so retry with the newest version. The pin
-   * may have moved to that version already. */
+  /* The value was changed in place during the read, so retry with its newest version. If the value
+   * has been replaced and that version is gone, the read fails rather than mix two values. */
   g_mutex_lock(&fs->lock);
-  if (handle->pin != NULL && handle->pin->timestamp == request->record->timestamp) {
-    if (qfs_handle_pins_current_value_locked(handle) && !handle->pin_is_behind)
-      handle->pin_is_behind = TRUE;
-    else /* The pinned version is unreadable, and no later version of its value is available. */
-      pins = qfs_handle_unpin_locked(handle, NULL);
-  }
-  if (call->inode->record != NULL && call->inode->record->timestamp == request->record->timestamp)
-    call->inode->known = QFS_KNOWN_NOTHING;
+  qfs_value_updated_locked(inode, request->record->timestamp + 1);
+  if (inode->record != NULL && inode->record->timestamp == request->record->timestamp)
+    inode->known = QFS_KNOWN_NOTHING;
   g_mutex_unlock(&fs->lock);
-  qfs_fs_drop_pins(fs, pins);
   run_read(call);
-}
-
-/* Returns TRUE for a read-only handle that bypasses the page cache. Such a handle sees a single
- * version during each sequential pass over the file. */
-static gboolean pins_passes(const QfsHandle *handle) {
-  return handle->kind == QFS_HANDLE_READER && !handle->cached;
-}
-
-/* Returns TRUE if the handle's pin must catch up with an in-place change. It must not while a
- * WRITE is replacing the value, because the inode's record may be the new value already. */
-static gboolean must_catch_up_locked(const QfsHandle *handle) {
-  return handle->pin_is_behind && qfs_handle_pins_current_value_locked(handle) &&
-         !qfs_inode_is_committing_locked(handle->inode);
-}
-
-/* Returns TRUE if a READ should switch the handle to the version in *out_record and keep (pin)
- * it for the following reads. There are two cases:
- * - On its first read, a handle should get the version that a new open would get now.
- * - A handle that starts or continues reading sequentially should get the newest version if it
- *   has no pinned version, or if its pinned value was changed in place. */
-static gboolean wants_newer_locked(const QfsCall *call, QfsRecord **out_record) {
-  const QfsHandle *handle = call->handle;
-  *out_record = handle->inode->record;
-  if (is_cached(call) || !pins_passes(handle))
-    return FALSE;
-  if (!handle->pinned || must_catch_up_locked(handle))
-    return call->offset == 0 || call->offset == handle->next_offset;
-  return !handle->has_read && call->offset == 0;
-}
-
-/* Switches a reader that bypasses the page cache to a newer version, if wants_newer_locked calls
- * for one. The version is protected from garbage collection, so the reader can read it in full. */
-static void renew_pin(QfsCall *call) {
-  QfsFs *fs = call->fs;
-  QfsHandle *handle = call->handle;
-  QfsInode *inode = handle->inode;
-  GSList *pins = NULL;
-  QfsRecord *record, *still;
-  g_mutex_lock(&fs->lock);
-  for (guint i = 0; i < ATTEMPTS_MAX && wants_newer_locked(call, &record) && record != NULL &&
-                    handle->pin != record && inode->known == QFS_KNOWN_ALL;
-       i++) {
-    qfs_record_ref(record);
-    g_mutex_unlock(&fs->lock);
-    qfs_engine_pin(fs->engine, record->object);
-    g_mutex_lock(&fs->lock);
-    /* Use the version only if it is still the one that the reader should see. Otherwise its
-     * chunks may have been garbage-collected before qfs_engine_pin protected them. */
-    if (wants_newer_locked(call, &still) && still == record) {
-      pins = qfs_handle_unpin_locked(handle, pins);
-      handle->pinned = TRUE;
-      handle->pin = record;
-      handle->pin_until_us = g_get_monotonic_time() + QFS_PIN_US;
-    } else {
-      pins = g_slist_prepend(pins, record);
-    }
-  }
-  /* If the newest version could not be pinned, the read must still see the in-place change. */
-  if (!is_cached(call) && must_catch_up_locked(handle))
-    pins = qfs_handle_unpin_locked(handle, pins);
-  g_mutex_unlock(&fs->lock);
-  qfs_fs_drop_pins(fs, pins);
-}
-
-/* Fetches the file's newest record if the reader is about to switch to it and it is not cached.
- * Returns TRUE if a request was submitted, after which the call runs again. */
-static gboolean get_newest_first(QfsCall *call) {
-  QfsFs *fs = call->fs;
-  QfsInode *inode = call->inode;
-  QfsRecord *record;
-  g_mutex_lock(&fs->lock);
-  gboolean get = wants_newer_locked(call, &record) && inode->key != NULL && !inode->pending &&
-                 inode->known != QFS_KNOWN_ALL && !call->got && call->attempts < ATTEMPTS_MAX;
-  QfsRequest *request = get ? qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL) : NULL;
-  g_mutex_unlock(&fs->lock);
-  if (get)
-    qfs_call_submit(call, request, read_record_done);
-  return get;
-}
-
-/* When a reader returns to offset 0, releases the version that it was reading, so that it gets
- * the newest version. */
-static void begin_pass(QfsCall *call) {
-  QfsHandle *handle = call->handle;
-  GSList *pins = NULL;
-  if (call->offset != 0 || is_cached(call) || !pins_passes(handle))
-    return;
-  g_mutex_lock(&call->fs->lock);
-  if (handle->next_offset != 0)
-    pins = qfs_handle_unpin_locked(handle, NULL);
-  handle->next_offset = 0;
-  g_mutex_unlock(&call->fs->lock);
-  qfs_fs_drop_pins(call->fs, pins);
 }
 
 /* Makes a direct read wait for a truncation that it must see: that of a finished `: > f`, or, at the
@@ -293,75 +147,62 @@ static gboolean publish_first(QfsCall *call) {
   if (is_cached(call) || g_atomic_int_get(&call->fs->pending_publications) == 0)
     return FALSE;
   g_mutex_lock(&call->fs->lock);
-  if (qfs_inode_publish_is_due_locked(call->inode, handle->has_read ? 0 : handle->thread) &&
+  if (qfs_inode_publish_is_due_locked(call->inode,
+                                      handle->reader == QFS_READER_UNUSED ? handle->thread : 0) &&
       qfs_call_publish_first_unlock(call, call->inode, QFS_PUBLISH_ALL))
     return TRUE;
   g_mutex_unlock(&call->fs->lock);
   return FALSE;
 }
 
+/* Serves a READ from `version`, which is NULL for a file that is not stored yet. Releases fs->lock. */
+static void read_version_unlock(QfsCall *call, QfsRecord *version) {
+  QfsFs *fs = call->fs;
+  g_autoptr(QfsRecord) record = version != NULL ? qfs_record_ref(version) : NULL;
+  g_autoptr(GBytes) data = NULL;
+  if (is_cached(call))
+    qfs_pages_fill_locked(call->inode);
+  call->handle->is_opening = FALSE;
+  note_reading_locked(fs, call->handle);
+  note_version_locked(call->handle, record, call->offset);
+  g_mutex_unlock(&fs->lock);
+  if (lacks_inline_data(record)) { /* The file has vanished before its data was fetched. */
+    qfs_call_reply_errno(call, ESTALE);
+  } else if (read_inline(record, call->offset, call->size, &data)) {
+    g_mutex_lock(&fs->lock);
+    reply_data_unlock(call, data);
+  } else {
+    QfsRequest *request = qfs_request_new(QFS_REQUEST_READ, record->key, NULL, NULL);
+    request->record = g_steal_pointer(&record);
+    request->offset = call->offset;
+    request->length = call->size;
+    qfs_call_submit(call, request, read_done);
+  }
+}
+
 static void run_read(QfsCall *call) {
   QfsFs *fs = call->fs;
-  QfsHandle *handle = call->handle;
-  gboolean fill = is_cached(call);
-  gboolean ask;
-  GSList *pins = NULL;
-  begin_pass(call);
-  if (publish_first(call) || get_newest_first(call))
+  QfsInode *inode = call->inode;
+  const gboolean is_direct_reader = !is_cached(call) && qfs_handle_is_direct_reader(call->handle);
+  if (publish_first(call))
     return;
-  renew_pin(call);
   g_mutex_lock(&fs->lock);
-  if (fill && qfs_pages_fill_waits_unlock(call))
+  if (is_cached(call) && qfs_pages_fill_waits_unlock(call))
     return;
-  /* This inode has lost its name, and its data was not preserved (fs/inode/unlinked.h). */
-  if (call->inode->key == NULL && call->inode->known != QFS_KNOWN_ALL && !handle->pinned) {
+  if (is_direct_reader && qfs_reader_keeps_version_locked(call->handle, call->offset)) {
+    read_version_unlock(call, call->handle->version);
+  } else if (inode->known != QFS_KNOWN_ALL && inode->key == NULL) {
+    /* This inode has lost its name, and its data was not preserved (fs/inode/unlinked.h). */
     g_mutex_unlock(&fs->lock);
     qfs_call_reply_errno(call, ESTALE);
-    return;
-  }
-  QfsRecord *record = choose_locked(handle, fill, call->offset, &ask, &call->pinned, &pins);
-  note_reading_locked(fs, handle);
-  QfsRequest *request = NULL;
-  if (ask && call->got) {
-    ask = FALSE;
-    if (fill)
-      qfs_pages_fill_locked(call->inode);
-    record = call->inode->record != NULL ? qfs_record_ref(call->inode->record) : NULL;
-  }
-  if (ask)
-    request = qfs_request_new(QFS_REQUEST_GET, call->inode->key, NULL, NULL);
-  else
-    note_version_locked(handle, record, call->offset);
-  g_mutex_unlock(&fs->lock);
-  qfs_fs_drop_pins(fs, pins);
-  if (ask) {
+  } else if (inode->known != QFS_KNOWN_ALL && !inode->pending && !call->got) {
+    QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
     request->flags = call->attempts > 0 ? QFS_GET_CONFIRMED : 0;
-    qfs_call_submit(call, request, read_record_done);
-    return;
-  }
-  if (lacks_inline_data(record)) { /* The file has vanished before its data was fetched. */
-    qfs_record_unref(record);
-    qfs_call_reply_errno(call, ESTALE);
-    return;
-  }
-  GBytes *data = NULL;
-  if (read_inline(record, call->offset, call->size, &data)) {
-    gsize len = 0;
-    gconstpointer bytes = data != NULL ? g_bytes_get_data(data, &len) : NULL;
-    g_mutex_lock(&fs->lock);
-    pins = advance_locked(call, len);
     g_mutex_unlock(&fs->lock);
-    qfs_fs_drop_pins(fs, pins);
-    reply_data(call, bytes, len);
-    g_clear_pointer(&data, g_bytes_unref);
-    qfs_record_unref(record);
-    return;
+    qfs_call_submit(call, request, read_record_done);
+  } else if (!is_direct_reader || !qfs_reader_take_version_unlock(call)) {
+    read_version_unlock(call, inode->record);
   }
-  request = qfs_request_new(QFS_REQUEST_READ, record->key, NULL, NULL);
-  request->record = record;
-  request->offset = call->offset;
-  request->length = call->size;
-  qfs_call_submit(call, request, read_done);
 }
 
 /* Fast path for reading a small value that is cached and current, through a handle that is not
@@ -373,7 +214,8 @@ static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t 
   QfsInode *inode = handle->inode;
   g_mutex_lock(&fs->lock);
   QfsRecord *record = inode->record;
-  gboolean fast = (fill || (!pins_passes(handle) && !qfs_inode_publish_pending_locked(inode))) &&
+  gboolean fast = (fill || (!qfs_handle_is_direct_reader(handle) &&
+                            !qfs_inode_publish_pending_locked(inode))) &&
                   inode->key != NULL && inode->shrinks == NULL && inode->cached_write == NULL &&
                   inode->known == QFS_KNOWN_ALL && record != NULL && record->tail_offset == 0 &&
                   g_bytes_get_size(record->tail) == record->attr.size;
@@ -403,9 +245,7 @@ static void run_multihost_read(QfsCall *call) {
   g_mutex_lock(&fs->lock);
   const gboolean is_lost = call->inode->multihost.was_locked &&
                            fs->engine->ops->has_lost_lock(fs->engine, call->inode->st_ino);
-  GSList *pins = is_cached(call) ? NULL : qfs_foreign_check_pin_locked(call->handle, call->offset);
   g_mutex_unlock(&fs->lock);
-  qfs_fs_drop_pins(fs, pins);
   call->run = run_read;
   if (is_lost)
     qfs_call_reply_status(call, "read after the loss of a file lock", QFS_IO);
@@ -471,10 +311,9 @@ static void written_locked(QfsCall *call, const QfsRequest *request) {
     qfs_inode_clear_publish_pending_locked(fs, inode);
     qfs_inode_end_pending_locked(fs, inode);
   }
-  if (call->replacing)
-    handle->has_replaced = TRUE;
-  else
-    qfs_inode_renew_pins_locked(fs, inode, handle->has_replaced);
+  qfs_inode_end_replacing_locked(fs, inode, handle);
+  if (handle->lease == QFS_LEASE_NONE && qfs_record_exists(request->record))
+    qfs_value_logged_locked(inode, request->record->timestamp);
   if (!handle->truncates && !is_cached(call))
     /* More direct writes are likely, so new readers should bypass the page cache. */
     inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
@@ -549,10 +388,12 @@ static QfsRequest *write_request_locked(QfsCall *call) {
 }
 
 /* Returns TRUE if a WRITE must modify the value in place rather than replace it, because the
- * handle's truncation is already stored and the write appends or starts at a nonzero offset. */
+ * handle's truncation is already stored and the write appends, starts at a nonzero offset or comes
+ * after the lease. */
 static gboolean adds_to_value_locked(const QfsCall *call) {
   return call->handle->writer == QFS_WRITER_TRUNCATED && !call->fi.writepage &&
-         (call->offset != 0 || (call->fi.flags & O_APPEND));
+         (call->offset != 0 || (call->fi.flags & O_APPEND) ||
+          call->handle->lease == QFS_LEASE_NONE);
 }
 
 static void run_write(QfsCall *call) {

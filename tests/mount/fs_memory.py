@@ -17,7 +17,7 @@ import sys
 import threading
 import time
 
-from timed import TIMED, first_fast_result, report_excused
+from timed import TIMED, report_excused
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 AT_FDCWD = -100
@@ -367,27 +367,18 @@ def test_failed_write_back(mount):
     os.close(fd)
 
 
-def test_pinned_readers(_mount):
+def test_direct_readers(_mount):
     """A reader that opens a file while a writer replaces it keeps the version of its first read until the end."""
     old, new = b"o" * 300000, b"n" * 200000
-
-    def read_during_overwrite(stopwatch):
-        put("p", old)
-        writer = os.open(p("p"), os.O_WRONLY)
-        with stopwatch:
-            reader, late = os.open(p("p"), os.O_RDONLY), os.open(p("p"), os.O_RDONLY)
-            begun = os.read(reader, 100000)
-            put("p", new)
-            begun += os.read(reader, 400000)
-            whole = os.pread(late, 400000, 0)
-        for fd in (writer, reader, late):
-            os.close(fd)
-        return begun, whole
-
-    if TIMED:  # A reader that pauses for a second loses the old value.
-        begun, whole = first_fast_result(read_during_overwrite, 0.5)
-        check("a reader that has started reading keeps its version during an overwrite", begun == old)
-        check("a reader that has not started reading gets the new value", whole == new)
+    put("p", old)
+    writer = os.open(p("p"), os.O_WRONLY)
+    reader, late = os.open(p("p"), os.O_RDONLY), os.open(p("p"), os.O_RDONLY)
+    begun = os.read(reader, 100000)
+    put("p", new)
+    check("a reader that has started reading keeps its version during an overwrite", begun + os.read(reader, 400000) == old)
+    check("a reader that has not started reading gets the new value", os.pread(late, 400000, 0) == new)
+    for fd in (writer, reader, late):
+        os.close(fd)
     put("p", new)
     writer = os.open(p("p"), os.O_WRONLY | os.O_TRUNC)
     readers = [os.open(p("p"), os.O_RDONLY) for _ in range(2)]
@@ -775,7 +766,7 @@ def main():
         print(f"# changes take {delay_us} us")
         for test in (test_without_quorum, test_truncation, test_pending_creation,
                      test_unlinked_open_files, test_inode_numbers, test_cached_readers,
-                     test_failed_write_back, test_pinned_readers, test_names, test_listing, test_reading_ahead, test_readers_and_writers, test_appenders):
+                     test_failed_write_back, test_direct_readers, test_names, test_listing, test_reading_ahead, test_readers_and_writers, test_appenders):
             with Mount(delay_us) as mount:
                 test(mount)
                 result = mount.stop()

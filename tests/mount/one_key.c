@@ -33,7 +33,7 @@
 #define SORTS 64
 #define LEN_MAX 1000000
 #define BUFFER_SIZE (LEN_MAX + 1000)
-/* A slower read counts as paused. The mount tolerates pauses of up to one second. */
+/* A slower read counts as paused. */
 #define PAUSE_US (G_USEC_PER_SEC / 2)
 
 typedef struct {

@@ -1,4 +1,4 @@
-"""overwrite.py MOUNTPOINT within_the_lease|after_the_lease: checks the leases of open files (fs/file/lease.h)."""
+"""overwrite.py MOUNTPOINT within_the_lease|after_the_lease|direct_readers: checks fs/file/lease.h and value.h."""
 import os
 import subprocess
 import sys
@@ -147,6 +147,11 @@ def after_the_lease():
     check("idle descriptors do not block an overwrite", read(), b"new")
     os.close(reader)
     os.close(fd)
+    fd = os.open("f", OVERWRITE)
+    elsewhere(write, b"quick")
+    os.write(fd, b"S")
+    os.close(fd)
+    check("a first write after the lease does not truncate the file again", read(), b"Suick")
     for name, change in ("f", "truncation"), ("new", "creation"):
         before, deadline = puts(), time.monotonic() + HANG_SECONDS
         fd = os.open(name, OVERWRITE)
@@ -156,5 +161,25 @@ def after_the_lease():
         os.close(fd)
 
 
+def direct_readers():
+    for size in 4, 200000:
+        old, new = b"o" * size, b"n" * (size + 6)
+        write(old)
+        fd = os.open("f", os.O_RDONLY)
+        got = os.read(fd, 2)
+        write(new[:3], new[3:])
+        time.sleep(1.1)  # This outlasts the daemon's timers of one second.
+        check(f"with direct_reads, a slow reader gets one whole value ({size} bytes)", got + os.read(fd, size + 9), old)
+        check("a direct reader keeps its value past the end of the file", [os.read(fd, 9) for _ in range(3)], [b""] * 3)
+        write(b"+", flags=os.O_WRONLY | os.O_APPEND)
+        check("a direct reader moves on to a value that is written as a log", os.read(fd, 9), b"nnnnnn+")
+        write(new * 2)
+        check("an earlier append does not make a later value a log", [os.read(fd, 9) for _ in range(3)], [b""] * 3)
+        got = os.pread(fd, 2, size + 8)
+        write(old)
+        check("a read at another offset takes the current value and keeps it", got + os.pread(fd, 2, size + 10), b"nnnn")
+        os.close(fd)
+
+
 os.chdir(sys.argv[1])
-{"within_the_lease": within_the_lease, "after_the_lease": after_the_lease}[sys.argv[2]]()
+{"within_the_lease": within_the_lease, "after_the_lease": after_the_lease, "direct_readers": direct_readers}[sys.argv[2]]()

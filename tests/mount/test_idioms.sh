@@ -2,7 +2,7 @@
 # Goal: common idioms of shells, Python, Perl and coreutils give the same output, exit status and files in a mount as in
 # a plain directory. The idioms are in idioms.txt.
 #
-# IDIOMS=PATTERN selects idioms by name. Expected failures run only with EXPECTED_FAILURES=1, and must then differ.
+# IDIOMS=PATTERN selects idioms by name.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=60000
 mount_store || exit 1
@@ -28,16 +28,13 @@ outcome() (
 
 while read -r name languages program; do
   # shellcheck disable=SC2053
-  [[ $name == [!#]* && ${name#!} == ${IDIOMS:-*} ]] || continue
-  [[ $name != '!'* || -n ${EXPECTED_FAILURES-} ]] || continue
+  [[ $name == [!#]* && $name == ${IDIOMS:-*} ]] || continue
   [ "$languages" != sh ] || languages="bash dash"
   for language in $languages; do
     expected=$(outcome "$work/$name-$language" "$language" "$program")
     got=$(outcome "$mnt/$name-$language" "$language" "$program")
     if [[ $expected != *"exit status "[0-3]$'\n'* || $expected == *Traceback* ]]; then
       not_ok "$name runs in $language in a plain directory" "$expected"
-    elif [[ $name == '!'* ]]; then
-      passes "${name#!} in $language is still an expected failure" test "$got" != "$expected"
     else
       is "$got" "$expected" "$name in $language"
     fi

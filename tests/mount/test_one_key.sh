@@ -5,6 +5,7 @@
 # Each writer writes ROUNDS values (default 600). The writers use rename, or `>` with TIMED=1.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
+overwrite_wait=60s
 method=rename
 ! is_timed || method=truncate
 mount_store || exit 1
@@ -33,7 +34,6 @@ END
 
 echo quiet >"$mnt/quiet"
 cat "$mnt/quiet" >/dev/null
-sleep 1.1 # If that read raced with the `>`, the file is not cached for a second.
 cat "$mnt/quiet" >/dev/null
 # Reading the metrics and starting Python cause a few additional requests.
 gets_need_only_opens() { counted && [ "$opens" -ge 1000 ] && [ "$opens" -le 1005 ] && [ "$others" -ge 0 ] && [ "$others" -le 40 ]; }

@@ -108,9 +108,9 @@ exec 5>"$mnt/log"
 is "$(cat "$mnt/log")" "" "a file opened with > does not show its old content"
 exec 5>&-
 
-{ echo out && echo err >&2; } >"$mnt/twice" 2>"$mnt/twice"
+{ echo long-output && echo err >&2; } >"$mnt/twice" 2>"$mnt/twice"
 { echo out && echo err >&2; } >"$mnt/once" 2>&1
-is "$(cat "$mnt/twice" "$mnt/once")" $'err\nout\nerr' ">f 2>f keeps only one output, and >f 2>&1 keeps both"
+is "$(cat "$mnt/twice" "$mnt/once")" $'err\n-output\nout\nerr' ">f 2>f writes one output over the other, and >f 2>&1 keeps both"
 
 if has_nodes "put replaces a locked file with an unlocked one that has the same inode number"; then
   number=$(stat -c %i "$mnt/aimed-at/key")

@@ -8,7 +8,6 @@ request_timeout_ms=30000
 mount_store || exit 1
 cat >"$work/semantics.py" <<'END'
 import ctypes, errno, fcntl, mmap, os, select, socket, struct, subprocess, sys, time
-from timed import TIMED, first_fast_result
 
 libc = ctypes.CDLL(None, use_errno=True)
 libc.fallocate.argtypes = [ctypes.c_int, ctypes.c_int, ctypes.c_long, ctypes.c_long]
@@ -80,13 +79,6 @@ def creation_needs_no_getattr():
     for name in os.listdir("asked"):
         os.unlink("asked/" + name)
     os.rmdir("asked")
-
-
-def timed_point(attempt, limit_seconds, is_right, name):
-    """A check that holds only for a fast caller; see tests/lib/timed.py."""
-    if TIMED:
-        result = first_fast_result(attempt, limit_seconds)
-        point(result is not None and is_right(result), name, repr(result)[:200])
 
 
 def puts():
@@ -218,32 +210,30 @@ def linux_has_direct_maps():
     return tuple(int(part) for part in os.uname().release.split(".")[:2]) >= (6, 6)
 
 
-def pinned_once(stopwatch):
+def overwritten_once():
     """A reader that opens the file while a writer has it open reads the whole old value."""
     size = 1000000 // SMALLER
     old, new = b"o" * 3 * size, b"n" * size
     write("pin", old)
     writer = os.open("pin", os.O_WRONLY | os.O_APPEND)
-    with stopwatch:
-        reader = os.open("pin", os.O_RDONLY)
-        got = os.read(reader, size)
-        write("pin", new)
-        others = read("pin")
-        while piece := os.read(reader, size):
-            got += piece
+    reader = os.open("pin", os.O_RDONLY)
+    got = os.read(reader, size)
+    write("pin", new)
+    others = read("pin")
+    while piece := os.read(reader, size):
+        got += piece
     again = os.pread(reader, 2000000, 0)
     os.close(writer)
     os.close(reader)
     return got == old and again == new and others == new
 
 
-def read_new_file_once(stopwatch):
+def read_new_file_once():
     """A reader that opened a new file before its first write reads that write."""
-    with stopwatch:
-        writer = os.open("made once", WHOLE)
-        reader = os.open("made once", os.O_RDONLY)
-        os.write(writer, b"first")
-        got = os.read(reader, 9)
+    writer = os.open("made once", WHOLE)
+    reader = os.open("made once", os.O_RDONLY)
+    os.write(writer, b"first")
+    got = os.read(reader, 9)
     for opened in writer, reader:
         os.close(opened)
     os.unlink("made once")
@@ -262,7 +252,7 @@ def readers():
     point(got == [b"old", b"new", 3, b"new", b"moved over it"],
           "an open reader sees an overwrite with `>`, but not a file that is renamed over it", got)
     os.close(reader)
-    timed_point(pinned_once, 0.5, bool, "a reader that opens a file during an append finishes the old value despite a later `>`")
+    point(overwritten_once(), "a reader that opens a file during an append finishes the old value despite a later `>`")
     write("pin", b"old")
     writer = os.open("pin", os.O_WRONLY | os.O_TRUNC)
     reader = os.open("pin", os.O_RDONLY)
@@ -274,7 +264,7 @@ def readers():
     os.pwrite(writer, b"2", 0)
     write("pin", b"ABC", os.O_WRONLY)
     point(all(view[:] == b"ABC" for view in maps),
-          "the mapping of a protected reader shows later writes", [view[:] for view in maps])
+          "the mapping of a direct reader shows later writes", [view[:] for view in maps])
     os.close(writer)
     writer = os.open("pin", os.O_WRONLY | os.O_TRUNC)
     os.close(reader)
@@ -292,7 +282,7 @@ def reread_during_overwrite():
     for old in b"old", b"":
         for flags in 0, os.O_DIRECT:
             write("pass", old)
-            writer = os.open("pass", os.O_WRONLY | os.O_TRUNC)  # This makes the next reader a protected reader.
+            writer = os.open("pass", os.O_WRONLY | os.O_TRUNC)  # This makes the next reader a direct reader.
             reader = os.open("pass", os.O_RDONLY | flags)
             os.close(writer)
             write("pass", old)
@@ -306,35 +296,33 @@ def reread_during_overwrite():
     point(seen == [b"new"] * 4, "a reader that restarts at offset 0 sees what a `>` has written so far", seen)
 
 
-def pass_once(stopwatch, size, between):
-    """A protected reader reads a file a second time. A `>` and a call of `between` interrupt that pass."""
+def pass_once(size, between):
+    """A direct reader reads a file a second time. A `>` and a call of `between` interrupt that pass."""
     write("pass", b"o" * size)
     writer = os.open("pass", os.O_WRONLY | os.O_APPEND)
     reader = os.open("pass", os.O_RDONLY)
     os.close(writer)
     while os.read(reader, size):
         pass
-    with stopwatch:
-        got = os.pread(reader, 10, 0)
-        write("pass", b"n" * 50)
-        between(reader)
-        got += os.pread(reader, size, 10)
+    got = os.pread(reader, 10, 0)
+    write("pass", b"n" * 50)
+    between(reader)
+    got += os.pread(reader, size, 10)
     between(reader)
     past_the_end = os.pread(reader, size, 50)
     os.close(reader)
     return got == b"o" * size and past_the_end == b""
 
 
-def interrupted_pass(stopwatch, size, changes):
-    """Returns all that a protected reader reads if `changes` happen after its first read."""
+def interrupted_pass(size, changes):
+    """Returns all that a direct reader reads if `changes` happen after its first read."""
     write("pass", b"o" * size)
     reader = os.open("pass", os.O_RDONLY | os.O_DIRECT)
-    with stopwatch:
-        got = os.read(reader, 10)
-        for change in changes:
-            change()
-        while piece := os.read(reader, 1 << 20):
-            got += piece
+    got = os.read(reader, 10)
+    for change in changes:
+        change()
+    while piece := os.read(reader, 1 << 20):
+        got += piece
     os.close(reader)
     return got
 
@@ -351,14 +339,14 @@ def changes_during_a_pass():
         old = b"o" * size
 
         def check(names, allowed, claim):
-            timed_point(lambda stopwatch: interrupted_pass(stopwatch, size, [steps[name] for name in names]), 0.5,
-                        lambda got: got in allowed, f"{claim} ({size} bytes; {', then '.join(names)})")
+            got = interrupted_pass(size, [steps[name] for name in names])
+            point(got in allowed, f"{claim} ({size} bytes; {', then '.join(names)})")
 
         for names in (">", ">>"), (">", "pwrite"), (">", "truncate"), (": >", ">>"), ("O_RDWR with O_TRUNC", ">>"):
-            check(names, [old], "a protected reader never mixes two values")
-        check((">>", ">"), [old, old + more], "a protected reader never mixes two values")
+            check(names, [old], "a direct reader never mixes two values")
+        check((">>", ">"), [old, old + more], "a direct reader never mixes two values")
         for name, expected in (">>", old + more), ("pwrite", old[:10] + b"p" * 20 + old[30:]), ("truncate", old[:20]):
-            check([name], [expected], "a protected reader sees an in-place change of its value")
+            check([name], [expected], "a direct reader sees an in-place change of its value")
 
 
 def later_passes():
@@ -366,10 +354,10 @@ def later_passes():
         with mmap.mmap(fd, 0, mmap.MAP_PRIVATE, mmap.PROT_READ) as view:
             return view[:]
 
-    for between, name in ((lambda fd: None, "a protected reader's second pass reads a single version"),
+    for between, name in ((lambda fd: None, "a direct reader's second pass reads a single version"),
                           (look_at_mapping, "mapping the file does not change the version that a second pass reads")):
         for size in 100, 20000, 1500000:
-            timed_point(lambda stopwatch: pass_once(stopwatch, size, between), 0.5, bool, f"{name} ({size} bytes)")
+            point(pass_once(size, between), f"{name} ({size} bytes)")
 
 
 def replaced_before_the_first_read():
@@ -447,7 +435,7 @@ def concurrent_with_writers():
           "between `>` and the first write, the writer sees an empty file", (sizes, still, before))
     made = os.open("made", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
     point(read("made") == b"", "a file that `>` creates reads as empty if the first write is delayed")
-    timed_point(read_new_file_once, 0.5, bool, "a reader of a new file gets the first write if it starts reading after that write")
+    point(read_new_file_once(), "a reader of a new file gets the first write if it starts reading after that write")
     os.close(made)
     for length in 900, 300000:
         write("gone", b"g" * length)
@@ -530,18 +518,16 @@ def truncating_opens():
         got.append(read(f"unwritten{n}"))
     point(got == [b"new"] * 16, "a file that `>` has just created can be opened with any flags", got)
 
-    def direct_pass(stopwatch, letter):
-        with stopwatch:
-            first = os.pread(reader, 4096, 0)
-            write("passes", letter * 8192)
-            return os.pread(reader, 4096, 4096) == first
+    def direct_pass(letter):
+        first = os.pread(reader, 4096, 0)
+        write("passes", letter * 8192)
+        return os.pread(reader, 4096, 4096) == first
 
     write("passes", b"a" * 8192)
     reader = os.open("passes", os.O_RDONLY | os.O_DIRECT)
     letters = (bytes([letter]) for letter in range(98, 256))
     for _ in range(3):
-        timed_point(lambda stopwatch: direct_pass(stopwatch, next(letters)), 0.9, bool,
-                    "each pass of an O_DIRECT reader reads a single version")
+        point(direct_pass(next(letters)), "each pass of an O_DIRECT reader reads a single version")
     os.close(reader)
 
     got = []
@@ -552,8 +538,8 @@ def truncating_opens():
         os.close(a)
         os.close(b)
         got.append(read("twice"))
-    point(got == [b"AAAABB", b"AAAABB", b"BB"],
-          "the second of two O_TRUNC writers replaces the value only if it writes at offset 0", got)
+    point(got == [b"AAAABB", b"AAAABB", b"BBAA"],
+          "two O_TRUNC descriptors of one thread share one replacement", got)
 
 
 def emptied():
