@@ -24,6 +24,7 @@ typedef struct {
   GPtrArray *page; /* Cached page of QfsRecord entries; NULL before the first read. */
   guint64 first;   /* Position of the page's first entry in the listing. */
   gboolean more;
+  gboolean has_marker; /* The pages so far include the name QFS_LOST_FILES_NAME. */
 } Listing;
 
 static void listing_clear(gpointer data) {
@@ -122,8 +123,11 @@ static gboolean add_entry(Reply *answer, const Listing *listing, const char *nam
                                   : fuse_add_direntry(call->req, NULL, 0, name, &entry.attr, 0);
   if (answer->used + size > call->size)
     return FALSE;
-  if (record != NULL && answer->plus && listing->dir.record != NULL &&
-      !qfs_record_is_link(record)) {
+  if (record != NULL && record->is_placeholder) {
+    entry.attr.st_mode =
+        0; /* The unknown type makes find(1) look the name up and report the loss. */
+  } else if (record != NULL && answer->plus && listing->dir.record != NULL &&
+             !qfs_record_is_link(record)) {
     history_enter(call->fs, listing->dir.snapshot, record, &entry);
     g_array_append_val(answer->entered, entry.ino);
     /* An entry that stands for a whole snapshot carries the snapshot's sequence number in the
@@ -178,13 +182,31 @@ static GPtrArray *page_of_snapshots(const QfsCall *call, fuse_ino_t dir, const G
   return page;
 }
 
+/* If the engine reports that the directory may have lost names, ends the listing with a marker that
+ * cannot be read, as in the live tree. After an error from readdir(3), programs such as tar would
+ * discard the intact entries too. The caller holds listing->lock. */
+static void mark_lost_names(Listing *listing, QfsRequest *request) {
+  listing->has_marker &= request->after != NULL;
+  for (guint i = 0; i < request->entries->len; i++)
+    listing->has_marker |= g_str_equal(
+        qfs_key_name(((const QfsRecord *)request->entries->pdata[i])->key), QFS_LOST_FILES_NAME);
+  if (request->status == QFS_OK)
+    return;
+  g_autofree char *key = qfs_key_in(listing->dir.record->number, QFS_LOST_FILES_NAME);
+  if (!listing->has_marker)
+    g_ptr_array_add(request->entries, qfs_record_new_placeholder(key, 0, NULL));
+  request->more = FALSE;
+}
+
 static void got_page(QfsCall *call, QfsRequest *request) {
   Listing *listing = call->extra;
-  if (request->status != QFS_OK) {
+  if (request->status != QFS_OK && !(request->status == QFS_IO && request->more)) {
     history_reply_failure(call, request);
     return;
   }
   g_mutex_lock(&listing->lock);
+  if (request->type == QFS_REQUEST_LIST)
+    mark_lost_names(listing, request);
   g_clear_pointer(&listing->page, g_ptr_array_unref);
   listing->page = request->snapshots != NULL
                       ? page_of_snapshots(call, listing->ino, request->snapshots)

@@ -189,6 +189,8 @@ static inline gboolean qfs_object_is_none(QfsObjectId id) {
 static inline gboolean qfs_object_equal(QfsObjectId a, QfsObjectId b) {
   return a.placement == b.placement && a.unique == b.unique;
 }
+/* The `birth` of a lost file whose age is unknown. It precedes every snapshot. */
+#define QFS_BIRTH_UNKNOWN 1
 /* Returns TRUE if `record` is the record of a lost file (QFS_LOST_OBJECT). Accepts NULL. */
 static inline gboolean qfs_record_is_lost(const QfsRecord *record) {
   return record != NULL && qfs_object_equal(record->object, QFS_LOST_OBJECT);

@@ -66,8 +66,9 @@ is "$(cat "$dir/changed" "$snapshot/small")" $'a newer version\nan older version
 is "$(cat "$dir"/neighbour?)" "$(printf 'neighbour %s\n' {1..9})" "the files next to the lost ones are intact"
 is "$(ls "$dir")" "$names" "the lost files are still listed"
 passes "ls -l works in a directory with lost files" ls -l "$dir"
-is "$(ls "$snapshot" 2>/dev/null)" $'changed\ndirectory\nsmall' "a lost version is still listed in its snapshot"
-fails_with 1 "Input/output error" "that listing ends with EIO, because a file of unknown age is lost" find "$snapshot" -maxdepth 1
+is "$(ls "$snapshot" | grep -xE 'changed|directory|small' | xargs)" "changed directory small" "a lost version is still listed in its snapshot"
+passes "that listing ends without an error, although a file of unknown age is lost" ls -l "$snapshot"
+fails_with 1 "No such file" "a name that the snapshot never had is still absent" cat "$snapshot/never"
 
 passes "one name of the lost file with two names is removed" rm "$dir/linked-too"
 lost=$(echo a/b/{directory,large,linked,removed,small,symlink})
@@ -103,6 +104,7 @@ reports "" "after all lost files are gone"
 mkdir "$mnt/z/many"
 long=$(printf %0200d 0)
 touch "$mnt/z/many/"{10..99}"$long" "$mnt/z/many/55NAMELESS"
+mkdir "$mnt/.quorumfs/snapshots/nameless"
 remount_after rot NAMELESS 1 2 3 4 5
 is "$(find "$mnt/z/many" -name "*$long" | wc -l)" 90 "the files next to a lost name are still listed"
 "$QUORUMFS" scrub "$mnt" >/dev/null 2>&1
@@ -111,6 +113,10 @@ is "$(cd "$mnt" && find . -name quorumfs-lost-files)" ./z/many/quorumfs-lost-fil
 has "$("$QUORUMFS" status "$mnt")" "quorumfs-lost-files marks a directory that may have lost files" "status explains the marker"
 passes "the marker can be deleted" rm "$mnt/z/many/quorumfs-lost-files"
 reports "" "after the marker is deleted"
+tar -C "$mnt/.quorumfs/snapshots/nameless" -cf "$work/many.tar" z/many 2>"$work/tar.err"
+is "$? $(tar -tf "$work/many.tar" | grep -c "$long")" "2 90" "tar archives the files next to a lost name in a snapshot, and fails"
+is "$(grep -c 'quorumfs-lost-files.*Input/output' "$work/tar.err")" 1 "tar names the marker"
+rmdir "$mnt/.quorumfs/snapshots/nameless"
 
 # The record of one named snapshot, and some versions in another, are corrupt wherever they are stored.
 snapshots=$mnt/.quorumfs/snapshots

@@ -57,8 +57,8 @@ gboolean qfs_history_is_collecting(const QfsCoordinator *c);
  * first change after mounting, also takes a snapshot immediately. */
 void qfs_history_before_change(QfsCoordinator *c);
 /* Handles the `record_lost` event (listeners.h). `lost` is the record that will replace the
- * unrecoverable one. If the key is that of a current file, this function notes that existing
- * snapshots may lack entries of the file's directory, or of any directory if the key is
+ * unrecoverable one. If the key is that of a marker for lost names, this function notes that existing
+ * snapshots may lack entries of its directory, or of any directory if the key is
  * QFS_LOST_FILES_NAME in the root. If the key is that of a snapshot, it schedules a rewrite of the
  * snapshot's record from memory. A snapshot that has not been loaded yet cannot be rewritten, and
  * becomes damaged (QfsSnapshot.is_damaged). */

@@ -10,6 +10,9 @@
  * current version is read first, because a version is replaced only after its historical copy
  * has been stored.
  *
+ * A lost file of unknown age belongs to every snapshot that has no earlier version of its key that
+ * was replaced after the snapshot.
+ *
  * A result is valid only if the snapshot still exists when the read ends, because the versions
  * of a deleted snapshot are garbage-collected.
  */
@@ -22,6 +25,10 @@
 
 static gboolean existed_at(const QfsRecord *record, guint64 snapshot) {
   return record != NULL && (record->birth <= snapshot || BROKEN(snapshot_shows_later_version));
+}
+
+static gboolean has_unknown_age(const QfsRecord *record) {
+  return qfs_record_is_lost(record) && record->birth == QFS_BIRTH_UNKNOWN;
 }
 
 /* Returns a copy of a historical version under its original key. The copy's `seq` is set to the
@@ -61,10 +68,12 @@ typedef struct {
   char *key;
   QfsFetchDone done;
   gpointer data;
+  QfsRecord *fallback; /* The current version if its age is unknown, or NULL. */
 } Search;
 
 static void search_end(QfsCoordinator *c, Search *search, QfsStatus status, QfsRecord *version) {
   search->done(c, status, version, search->data);
+  qfs_record_unref(search->fallback);
   g_free(search->key);
   g_free(search);
 }
@@ -90,7 +99,7 @@ static void found_none(QfsCoordinator *c, Search *search) {
   g_autofree char *dir = g_strndup(search->key, dir_len);
   const gboolean may_lack =
       search->key[0] != '\0' && qfs_history_may_lack(c, search->op->request->snapshot, dir);
-  search_end(c, search, may_lack ? QFS_IO : QFS_OK, NULL);
+  search_end(c, search, may_lack && search->fallback == NULL ? QFS_IO : QFS_OK, search->fallback);
 }
 
 static void historical_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record,
@@ -110,7 +119,10 @@ static void historical_found(QfsCoordinator *c, QfsStatus status, GPtrArray *rec
     return;
   const QfsRecord *first = records->len > 0 ? records->pdata[0] : NULL;
   g_autofree char *key = first != NULL ? qfs_history_key_original(first->key, NULL) : NULL;
-  if (g_strcmp0(key, search->key) == 0 && existed_at(first, search->op->request->snapshot))
+  const gboolean is_of_key = g_strcmp0(key, search->key) == 0;
+  if (is_of_key) /* This version is older than the current one, and decides. */
+    g_clear_pointer(&search->fallback, qfs_record_unref);
+  if (is_of_key && existed_at(first, search->op->request->snapshot))
     qfs_fetch(c, first->key, historical_fetched, search);
   else
     found_none(c, search);
@@ -121,7 +133,9 @@ static void current_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *reco
   if (!search_goes_on(c, search, status))
     return;
   const guint64 snapshot = search->op->request->snapshot;
-  if (qfs_record_exists(record) && existed_at(record, snapshot))
+  if (qfs_record_exists(record) && has_unknown_age(record))
+    search->fallback = qfs_record_ref(record);
+  if (qfs_record_exists(record) && existed_at(record, snapshot) && search->fallback == NULL)
     search_end(c, search, QFS_OK, record);
   else
     list_historical(c, search->op, search->key, snapshot - 1, 1, historical_found, search);
@@ -143,7 +157,7 @@ static void shown_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record
 static void fetch_at_snapshot(QfsCoordinator *c, QfsOp *op, const char *key, QfsFetchDone done,
                               gpointer data) {
   Search *search = g_new(Search, 1);
-  *search = (Search){op, g_strdup(key), done, data};
+  *search = (Search){op, g_strdup(key), done, data, NULL};
   if (!search_goes_on(c, search, QFS_OK))
     return;
   const QfsRecord *shown = op->request->record;
@@ -168,6 +182,7 @@ typedef struct {
   char *cut;
   GTree *entries; /* The entries found so far, mapping each name to its QfsRecord. */
   guint limit;
+  char *decided; /* The last key whose first version that outlived the snapshot has been seen. */
 } List;
 
 static void list_current(QfsCoordinator *c, QfsOp *op);
@@ -190,7 +205,8 @@ static gboolean is_behind_cut(const List *list, const char *name) {
 }
 
 /* Answers the request with one page. If entries of the directory may have been lost, the
- * surviving entries are returned first, and the page after them fails with QFS_IO. */
+ * surviving entries are returned first, and the page after them fails with QFS_IO and has `more`
+ * set. */
 static void end_page(QfsCoordinator *c, QfsOp *op) {
   List *list = op->extra;
   QfsRequest *request = op->request;
@@ -220,11 +236,15 @@ static gboolean add_historical(List *list, const GPtrArray *records, guint64 sna
     const QfsRecord *history = records->pdata[i];
     guint64 until;
     g_autofree char *key = qfs_history_key_original(history->key, &until);
-    if (key == NULL || until < snapshot || !existed_at(history, snapshot))
+    if (key == NULL || until < snapshot || g_strcmp0(key, list->decided) == 0)
       continue;
     if (is_behind_cut(list, qfs_key_name(key)))
       return TRUE;
-    if (g_tree_lookup(list->entries, qfs_key_name(key)) != NULL)
+    g_free(list->decided);
+    list->decided = g_strdup(key);
+    if (has_unknown_age(g_tree_lookup(list->entries, qfs_key_name(key))))
+      g_tree_remove(list->entries, qfs_key_name(key));
+    if (!existed_at(history, snapshot) || g_tree_lookup(list->entries, qfs_key_name(key)) != NULL)
       continue;
     add(list, under_original_key(history));
     if (++*n_added == list->limit) {
@@ -284,6 +304,7 @@ static void list_free(gpointer data) {
   g_tree_unref(list->entries);
   g_free(list->after);
   g_free(list->cut);
+  g_free(list->decided);
   g_free(list);
 }
 

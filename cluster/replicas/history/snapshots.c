@@ -195,8 +195,8 @@ void qfs_history_record_lost(QfsCoordinator *c, const QfsRecord *lost) {
     restore_record(c, position, lost);
   else if (strcmp(lost->key, QFS_LOST_FILES_NAME) == 0)
     note_loss(c, ANY_DIRECTORY); /* This marker also stands for the names of historical versions. */
-  else if (!qfs_key_is_history(lost->key) && qfs_record_exists(lost))
-    note_loss(c, dir); /* No snapshot depends on a tombstone. */
+  else if (strcmp(name, QFS_LOST_FILES_NAME) == 0)
+    note_loss(c, dir); /* Any other lost file keeps its name in the snapshots. */
 }
 
 void qfs_history_keys_lost(QfsCoordinator *c) {

@@ -304,10 +304,10 @@ static QfsRecord *new_lost_file(QfsCoordinator *c, const QfsRecord *placeholder,
   record->birth = placeholder->birth;
   record->attr.ctime_ns = now_ns;
   g_autofree char *original = qfs_history_key_original(record->key, NULL);
-  /* A historical version of unknown age may belong to any snapshot up to the one in its key. */
-  if (original != NULL && placeholder->timestamp == 0 &&
+  /* A version of unknown age may belong to any snapshot that was taken before it was replaced. */
+  if (placeholder->timestamp == 0 && qfs_snapshot_key_position(record->key) == 0 &&
       !BROKEN(lost_version_of_unknown_age_hidden))
-    record->birth = 1;
+    record->birth = QFS_BIRTH_UNKNOWN;
   if (record->kind == QFS_KIND_TOMBSTONE || record->number != 0)
     return g_steal_pointer(&record);
   const char *file = original != NULL ? original : record->key;
