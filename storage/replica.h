@@ -205,6 +205,7 @@ typedef struct {
   /* Bytes of the database pages and chunk file blocks that hold data. This excludes the logs, free
    * pages and free blocks. */
   guint64 data_bytes;
+  guint64 salvage_bytes; /* Free disk space that a salvage of the database would need. */
   /* Free bytes inside the replica's files, which writes use before the files grow. */
   guint64 reusable;
   guint64 pending_bytes; /* Bytes by which the next checkpoint will grow the database file. */

@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 
 #define DATABASE_HEADER_BYTES 100
+#define PAGE_COUNT_AT 28
+#define FREE_PAGES_AT 36
 #define USER_VERSION_AT 60
 #define APPLICATION_ID_AT 68
 /* The file id is the most frequent one among this many pages. */
@@ -216,6 +218,14 @@ guint qfs_raw_reader_schema(QfsRawReader *reader) {
                  qfs_get_u32(page + APPLICATION_ID_AT) == QFS_SCHEMA_APPLICATION_ID
              ? qfs_get_u32(page + USER_VERSION_AT)
              : 0;
+}
+
+guint64 qfs_raw_reader_used_bytes(QfsRawReader *reader) {
+  guint8 page[QFS_PAGE_BYTES];
+  guint64 pages = reader->n_pages;
+  if (fetch_page(reader, 1, page) == PAGE_INTACT)
+    pages = MIN(pages, qfs_get_u32(page + PAGE_COUNT_AT) - qfs_get_u32(page + FREE_PAGES_AT));
+  return pages * QFS_PAGE_BYTES;
 }
 
 guint qfs_raw_reader_corrupt_pages(const QfsRawReader *reader) {

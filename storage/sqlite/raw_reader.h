@@ -52,6 +52,9 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsRawReader, qfs_raw_reader_close)
  * belong to a replica. */
 guint qfs_raw_reader_schema(QfsRawReader *reader);
 
+/* Returns the size of the pages that are in use. If the header is corrupt, all pages count. */
+guint64 qfs_raw_reader_used_bytes(QfsRawReader *reader);
+
 /* Calls `visit` for each row of the B-tree whose root is the page `root`, in the order of the tree
  * as far as its interior pages are intact. Calls `gap`, which may be NULL, with a NULL row at each
  * corrupt page. Returns TRUE if no page of the tree was corrupt. */

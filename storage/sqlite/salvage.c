@@ -23,10 +23,20 @@
 
 #include <pthread.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
-/* The new database is committed after this many rows, which keeps its WAL short. */
+/* The new database is committed after this many rows or bytes, which keeps its WAL short. */
 #define ROWS_PER_COMMIT 256
+#define BYTES_PER_COMMIT (256 << 10)
+#define MIB (G_GUINT64_CONSTANT(1) << 20)
+/* The largest size that the WAL of the new database reaches (checkpoint.c). */
+#define WAL_BYTES_MAX (9 * MIB)
+/* The salvage leaves this much disk space to other nodes and programs. */
+#define SPARE_BYTES (2 * MIB)
+/* The new database may be larger than the old one by one part in this many. */
+#define GROWTH_PARTS 16
 /* If more directories than this may have lost files, only the root reports the loss. */
 #define LOST_DIRECTORIES_MAX 16
 #define CHUNK_COLUMNS 9
@@ -47,8 +57,42 @@ typedef struct {
   QfsCounters expected; /* The counters of the damaged database. */
   gboolean has_digests; /* FALSE for a database of an earlier schema. */
   guint uncommitted;    /* Number of rows stored since the last commit. */
-  GError *error;        /* The first failure. Nothing is stored after it. */
+  gsize uncommitted_bytes;
+  GError *error; /* The first failure. Nothing is stored after it. */
 } Salvage;
+
+/* ---- disk space ---- */
+
+static guint64 available_bytes(const char *dir) {
+  struct statvfs disk;
+  return statvfs(dir, &disk) == 0 && disk.f_blocks != 0 ? (guint64)disk.f_bavail * disk.f_frsize
+                                                        : G_MAXUINT64;
+}
+
+guint64 qfs_salvage_bytes(guint64 used_bytes) {
+  const guint64 bytes =
+      used_bytes + used_bytes / GROWTH_PARTS + MIN(used_bytes, WAL_BYTES_MAX) + SPARE_BYTES;
+  return (bytes + MIB - 1) / MIB * MIB;
+}
+
+QfsSalvageSpace qfs_salvage_measure(const char *dir) {
+  QfsSalvageSpace space = {.available = available_bytes(dir)};
+  struct stat st;
+  qfs_connection_configure();
+  g_autoptr(QfsRawReader) reader = qfs_raw_reader_open(dir);
+  if (reader == NULL || stat(dir, &st) != 0)
+    return space;
+  const guint64 used = qfs_raw_reader_used_bytes(reader);
+  space.needed = qfs_salvage_bytes(used);
+  space.growth = used / GROWTH_PARTS;
+  space.disk = st.st_dev;
+  return space;
+}
+
+static void fail_for_space(Salvage *s) {
+  g_set_error_literal(&s->error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE,
+                      "the disk has too little");
+}
 
 /* ---- raw rows ---- */
 
@@ -309,12 +353,17 @@ struct Census {
   gboolean in_gap; /* A corrupt page has followed last_name. */
 };
 
-static void count_stored_row(Salvage *s) {
-  if (s->error != NULL || ++s->uncommitted < ROWS_PER_COMMIT)
+/* `data` is the row's inline data, or NULL. */
+static void count_stored_row(Salvage *s, GBytes *data) {
+  s->uncommitted_bytes += data != NULL ? g_bytes_get_size(data) : 0;
+  if (s->error != NULL ||
+      (++s->uncommitted < ROWS_PER_COMMIT && s->uncommitted_bytes < BYTES_PER_COMMIT))
     return;
-  s->uncommitted = 0;
-  if (qfs_connection_commit(s->target, FALSE, &s->error) &&
-      qfs_connection_checkpoint(s->target, FALSE, &s->error))
+  s->uncommitted_bytes = s->uncommitted = 0;
+  if (available_bytes(s->target->dir) < SPARE_BYTES / 2)
+    fail_for_space(s);
+  else if (qfs_connection_commit(s->target, FALSE, &s->error) &&
+           qfs_connection_checkpoint(s->target, FALSE, &s->error))
     qfs_connection_begin(s->target, &s->error);
 }
 
@@ -327,7 +376,7 @@ static void store_record(Salvage *s, const QfsRecord *record) {
   QfsApplyResult result;
   if (s->error == NULL)
     qfs_record_store_apply(&s->target->base, record, TRUE, &result, &s->error);
-  count_stored_row(s);
+  count_stored_row(s, record->tail);
 }
 
 static gboolean take_record(Salvage *s, const QfsRawRow *row, gboolean stores, guint64 *out_seq) {
@@ -400,7 +449,7 @@ static gboolean take_chunk(Salvage *s, const QfsRawRow *row, gboolean stores, gu
     qfs_chunk_store_put_located(&s->target->base, &located, &s->error);
   else
     qfs_chunk_store_put(&s->target->base, &located.chunk, &s->error);
-  count_stored_row(s);
+  count_stored_row(s, data);
   return TRUE;
 }
 
@@ -411,7 +460,7 @@ static void store_chunk_placeholder(Salvage *s, const char *name, guint64 seq,
   placeholder.is_patch = TRUE; /* Unlike a whole chunk, a patch does not make older rows garbage. */
   if (s->error == NULL)
     qfs_chunk_store_put(&s->target->base, &placeholder, &s->error);
-  count_stored_row(s);
+  count_stored_row(s, NULL);
 }
 
 static const Table records = {.table = "record",
@@ -708,7 +757,11 @@ static gboolean salvage_locked(const char *dir, guint32 node, const QfsSalvagePe
   if (new_dir == NULL)
     return FALSE;
   s->peers = peers;
-  s->target = qfs_connection(qfs_tables_open(new_dir, node, TRUE, FALSE, &s->error));
+  const QfsSalvageSpace space = qfs_salvage_measure(dir);
+  if (space.needed > space.available)
+    fail_for_space(s);
+  else
+    s->target = qfs_connection(qfs_tables_open(new_dir, node, TRUE, FALSE, &s->error));
   if (s->target != NULL) {
     copy_database(s, dir);
     qfs_replica_close(&s->target->base);
@@ -722,6 +775,9 @@ static gboolean salvage_locked(const char *dir, guint32 node, const QfsSalvagePe
   if (s->error == NULL)
     return qfs_replica_replace_database(dir, error);
   qfs_replica_cancel_replacement(dir);
+  if (g_error_matches(s->error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE))
+    g_prefix_error(&s->error, QFS_SALVAGE_NEEDS "%" G_GUINT64_FORMAT " MiB of free space: ",
+                   space.needed / MIB);
   g_propagate_prefixed_error(error, s->error, "cannot salvage %s/replica.db: ", dir);
   return FALSE;
 }

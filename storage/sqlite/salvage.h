@@ -18,7 +18,8 @@
  * No other node can supply the node's metadata, so it is stored twice (schema.c).
  *
  * The salvage also converts a database of schema QFS_SCHEMA_OLDEST. It needs disk space for a
- * second copy of the database, and about 100 bytes of memory for each row. The redo log and the
+ * second copy of the database, and about 100 bytes of memory for each row. It checks
+ * the space before it starts, and stops before the disk is full if other programs take it. The redo log and the
  * chunk file stay as they are. A crash leaves either the old or the new database.
  *
  * Threading: this process must not have a connection to the replica open. The call blocks until
@@ -37,6 +38,24 @@ typedef struct {
   /* Returns TRUE if the node with this metadata is a replica of the rows with this hash. */
   gboolean (*is_replica)(const QfsNodeMeta *meta, guint64 hash);
 } QfsSalvagePeers;
+
+/* The message of a salvage that lacks disk space contains this text, followed by the number of MiB
+ * that must be free. */
+#define QFS_SALVAGE_NEEDS "rewriting the database needs "
+
+/* Returns the bytes of free disk space that the salvage of a database needs whose pages in use take
+ * `used_bytes`. The result is a whole number of MiB. */
+guint64 qfs_salvage_bytes(guint64 used_bytes);
+
+typedef struct {
+  guint64 needed, available; /* Free bytes that a salvage needs, and that the disk has. */
+  guint64 growth;            /* Bytes by which the new database may be larger than the old one. */
+  guint64 disk;              /* Device number of the file system. */
+} QfsSalvageSpace;
+
+/* Measures the space for a salvage of the database in `dir`, without changing anything. `needed` is
+ * 0 if the database cannot be read, and `available` is G_MAXUINT64 if it is unknown. */
+QfsSalvageSpace qfs_salvage_measure(const char *dir);
 
 /* Rewrites the database in `dir`. `peers` may be NULL. Sets *out_pages, which may be NULL, to the
  * number of corrupt pages that were met. A failure loses nothing. Either the replica is unchanged,

@@ -322,6 +322,7 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
       .value_bytes = counters.value_bytes,
       .bytes = qfs_replica_disk_bytes(connection->dir),
       .data_bytes = all_pages - MIN(all_pages, free_pages) + qfs_blocks_used(connection->blocks),
+      .salvage_bytes = qfs_salvage_bytes(all_pages - MIN(all_pages, free_pages)),
       .reusable = free_pages + qfs_blocks_spare(connection->blocks),
       .pending_bytes = pending_bytes(connection, all_pages),
       .is_quarantine_gone = !qfs_replica_has_quarantine(connection->dir),

@@ -117,6 +117,7 @@ mount_tests = {
   'resize': {'tier': 'full', 'soak': ['QFS_RESIZE_KEYS=3000']},
   'restored': {'tier': 'full'},
   'corrupt_index': {'tier': 'full'},
+  'salvage_space': {'tier': 'full'},
   'scrub_disk': {'tier': 'system'},
   'semantics': {'tier': 'full'},
   'setid': {'tier': 'full'},
@@ -155,7 +156,7 @@ not_over_etcd = {
   'it damages, fills or stops the disks of nodes': [
     'planted', 'hung_disk', 'powerloss', 'redo', 'full', 'full_disks', 'full_start',
     'full_history', 'full_value', 'corrupt_index', 'damage', 'disk', 'one_node', 'lost_files',
-    'lost_write', 'scrub_disk', 'shrink_full'],
+    'lost_write', 'salvage_space', 'scrub_disk', 'shrink_full'],
   'it counts the rows that replicas keep': [
     'gc', 'reclaim', 'patches', 'steps', 'shrink'],
   'the etcd engine has no history; etcd_status tests the error message': [

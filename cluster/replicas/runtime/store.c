@@ -14,6 +14,7 @@
 #include "storage/files/plain_file.h"
 #include "storage/label.h"
 #include "storage/sqlite/quarantine.h"
+#include "storage/sqlite/salvage.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -300,9 +301,31 @@ static gboolean check_new_node_dirs(const QfsStore *store, guint nodes, GError *
 
 /* ---- Node directories that have changed since the last mount ---- */
 
+/* Returns TRUE if the replica in `dir` must be converted before it can be used. */
+static gboolean needs_conversion(const char *dir) {
+  const guint schema = qfs_replica_schema(dir);
+  return schema != qfs_sqlite_replica_schema() && qfs_sqlite_replica_supports_schema(schema);
+}
+
+/* Returns TRUE if the replica in the node's directory can be recognized as the node's own without
+ * opening it, which would fail if it is damaged, and would convert it if it is old. */
+static gboolean looks_like_own(const QfsStore *store, guint node) {
+  const char *dir = store->node_dirs[node - 1];
+  QfsReplicaLabel label;
+  QfsStoreConf copy = {0};
+  if (qfs_replica_label(dir, "replica.db", &label) && label.is_intact)
+    return label.node == node && strcmp(label.store, store->conf.uuid) == 0;
+  const gboolean is_own =
+      qfs_store_conf_read_copy(store->dir, dir, &copy) && strcmp(copy.uuid, store->conf.uuid) == 0;
+  qfs_store_conf_clear(&copy);
+  return is_own;
+}
+
 /* Checks that the replica found in a node's new directory belongs to that node, as it does if
  * the user moved it there. */
 static gboolean check_identity(const QfsStore *store, guint node, GError **error) {
+  if (looks_like_own(store, node))
+    return TRUE;
   const char *dir = store->node_dirs[node - 1];
   g_autoptr(GError) failure = NULL;
   g_autoptr(QfsReplica) replica = qfs_sqlite_replica_open(dir, node, FALSE, FALSE, &failure);
@@ -333,15 +356,30 @@ static gboolean write_all(int fd, const char *bytes, gsize len) {
   return TRUE;
 }
 
+/* A replica with more unreadable pages than this is rebuilt instead of moved. */
+#define BAD_PAGES_MAX 256
+#define PAGE_BYTES 4096
+
+/* The problems with reading a replica that is being moved. */
+typedef struct {
+  guint bad_pages;
+  gboolean is_unreadable;
+} SourceDamage;
+
 /* Copies bytes from the current offset of `from` to `to`, up to offset `end` or the end of the
- * file. Sets *out_source_failed if reading failed, as opposed to writing. */
-static gboolean copy_bytes(int from, int to, off_t end, gboolean *out_source_failed) {
+ * file. An unreadable page becomes zeros, which the node later repairs like any corruption. */
+static gboolean copy_bytes(int from, int to, off_t end, SourceDamage *damage) {
   g_autofree char *buffer = g_malloc(1 << 20);
   for (off_t at = lseek(from, 0, SEEK_CUR); at < end;) {
-    const gssize n = read(from, buffer, (gsize)MIN(end - at, 1 << 20));
-    if (n < 0 && errno == EINTR)
-      continue;
-    *out_source_failed = n < 0;
+    const gsize page = (gsize)MIN(end - at, PAGE_BYTES);
+    gssize n = pread(from, buffer, (gsize)MIN(end - at, 1 << 20), at);
+    if (n < 0)
+      n = pread(from, buffer, page, at);
+    if (n < 0 && errno == EIO && ++damage->bad_pages <= BAD_PAGES_MAX) {
+      memset(buffer, 0, page);
+      n = (gssize)page;
+    }
+    damage->is_unreadable = n < 0;
     if (n <= 0)
       return n == 0;
     if (!write_all(to, buffer, (gsize)n))
@@ -352,12 +390,12 @@ static gboolean copy_bytes(int from, int to, off_t end, gboolean *out_source_fai
 }
 
 /* Copies a file and preserves its holes, so that deleted data takes no space in the copy either. */
-static gboolean copy_with_holes(int from, int to, gboolean *out_source_failed) {
+static gboolean copy_with_holes(int from, int to, SourceDamage *damage) {
   off_t data = 0, hole = 0;
   while ((data = lseek(from, hole, SEEK_DATA)) >= 0) {
     hole = lseek(from, data, SEEK_HOLE);
     if (hole < 0 || lseek(from, data, SEEK_SET) < 0 || lseek(to, data, SEEK_SET) < 0 ||
-        !copy_bytes(from, to, hole, out_source_failed))
+        !copy_bytes(from, to, hole, damage))
       return FALSE;
   }
   return errno == ENXIO && ftruncate(to, lseek(from, 0, SEEK_END)) == 0 && fsync(to) == 0;
@@ -365,7 +403,7 @@ static gboolean copy_with_holes(int from, int to, gboolean *out_source_failed) {
 
 /* Copies the file whose name is "replica.db" followed by `suffix`. */
 static gboolean copy_file(const char *from_dir, const char *to_dir, const char *suffix,
-                          gboolean *out_source_failed) {
+                          SourceDamage *damage) {
   g_autofree char *from = g_strdup_printf("%s/replica.db%s", from_dir, suffix);
   g_autofree char *to = g_strdup_printf("%s/replica.db%s", to_dir, suffix);
   g_autofree char *part = g_strconcat(to, ".part", NULL);
@@ -373,12 +411,12 @@ static gboolean copy_file(const char *from_dir, const char *to_dir, const char *
   if (source < 0) {
     /* The side files are optional, but the database must exist. */
     const gboolean is_needed = errno != ENOENT || *suffix == '\0';
-    *out_source_failed |= is_needed;
+    damage->is_unreadable |= is_needed;
     return !is_needed;
   }
   g_unlink(part); /* An interrupted move may have left this file. */
   const int target = qfs_plain_open(part, O_RDWR | O_CREAT | O_EXCL);
-  gboolean ok = target >= 0 && copy_with_holes(source, target, out_source_failed);
+  gboolean ok = target >= 0 && copy_with_holes(source, target, damage);
   ok = ok && g_rename(part, to) == 0;
   const int err = errno;
   close(source);
@@ -394,7 +432,8 @@ static gboolean copy_file(const char *from_dir, const char *to_dir, const char *
 static gboolean move_replica(QfsStore *store, guint node, const char *from, GError **error) {
   static const char *const suffixes[] = {QFS_REPLICA_SIDE_SUFFIXES};
   const char *to = store->node_dirs[node - 1];
-  gboolean source_failed = FALSE, ok = TRUE;
+  SourceDamage damage = {0};
+  gboolean ok = TRUE;
   const gboolean is_new_dir = !g_file_test(to, G_FILE_TEST_EXISTS);
   if (!parent_is_there(store, node, error) || !make_dirs(store, to, error))
     return FALSE;
@@ -406,16 +445,21 @@ static gboolean move_replica(QfsStore *store, guint node, const char *from, GErr
     /* A log that an interrupted move has left must not be mistaken for the log of this replica. */
     g_autofree char *left = g_strdup_printf("%s/replica.db%s", to, suffixes[i]);
     g_unlink(left);
-    ok = copy_file(from, to, suffixes[i], &source_failed);
+    ok = copy_file(from, to, suffixes[i], &damage);
   }
-  if (ok && sync_dir(to, NULL) && copy_file(from, to, "", &source_failed) && sync_dir(to, NULL)) {
+  if (ok && sync_dir(to, NULL) && copy_file(from, to, "", &damage) && sync_dir(to, NULL)) {
     g_message("node %u: moved its replica from %s to %s", node, from, to);
+    if (damage.bad_pages > 0) {
+      g_warning("node %u: %u pages could not be read, so the old files in %s are kept", node,
+                damage.bad_pages, from);
+      g_clear_pointer(&store->previous_dirs[node - 1], g_free);
+    }
     return TRUE;
   }
   const int err = errno;
   qfs_replica_remove(to, store->conf.uuid);
   g_clear_pointer(&store->previous_dirs[node - 1], g_free);
-  if (source_failed) {
+  if (damage.is_unreadable) {
     g_warning(
         "node %u: cannot read its replica in %s (%s); rebuilding it in %s from the other nodes",
         node, from, g_strerror(err), to);

@@ -71,6 +71,25 @@ char *qfs_disks_warning(const QfsEngineStatus *status) {
   return g_strdup_printf("%s share one disk", is_all ? "all nodes" : names);
 }
 
+char *qfs_disks_salvage_warning(const QfsEngineStatus *status) {
+  QfsNodeSet nodes = 0;
+  guint64 most = 0;
+  for (guint i = 0; i < status->nodes; i++) {
+    const QfsReplicaStats *stats = &status->node[i].replica;
+    if (status->node[i].state != QFS_NODE_STATE_UP || stats->disk_total == 0 ||
+        stats->salvage_bytes <= stats->disk_free)
+      continue;
+    nodes |= (QfsNodeSet)1 << i;
+    most = MAX(most, stats->salvage_bytes);
+  }
+  if (nodes == 0)
+    return NULL;
+  g_autofree char *names = control_name_nodes(nodes);
+  return g_strdup_printf("repairing a corrupt database needs up to %" G_GUINT64_FORMAT
+                         " MiB of free disk space, which is not available to %s",
+                         most >> 20, names);
+}
+
 char *qfs_disks_advice(const QfsEngineStatus *status) {
   const guint margin = control_wanted_margin(status);
   if (qfs_disks_shared(status) == 0 || margin == 0)

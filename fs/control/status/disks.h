@@ -30,5 +30,8 @@ char *qfs_disks_warning(const QfsEngineStatus *status);
  * qfs_disks_shared finds no shared disk, or if the store has too few nodes or replicas for any
  * layout to survive a disk failure. */
 char *qfs_disks_advice(const QfsEngineStatus *status);
+/* Returns a newly allocated warning if some node that is up could not repair a corrupt page for lack
+ * of disk space, and otherwise NULL. */
+char *qfs_disks_salvage_warning(const QfsEngineStatus *status);
 
 G_END_DECLS

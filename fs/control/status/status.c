@@ -308,6 +308,9 @@ char *control_status_text(const QfsControl *control, const QfsEngineStatus *stat
   g_autoptr(ControlVerdict) verdict = control_verdict_new(status, control->mountpoint);
   GString *out = g_string_new(NULL);
   append_verdict(out, verdict);
+  g_autofree char *warning = qfs_disks_salvage_warning(status);
+  if (warning != NULL)
+    g_string_append_printf(out, "warning    %s\n", warning);
   g_string_append_printf(out, "store      %s\n", store);
   if (status->multihost != NULL)
     control_etcd_append_summary(out, &config->etcd, status->multihost);
@@ -398,6 +401,7 @@ static void add_node(JsonBuilder *json, guint number, const QfsNodeStatus *node)
   status_add_number(json, "disk_total_bytes", node->replica.disk_total);
   if (control_node_reports(node))
     status_add_number(json, "disk_free_bytes", node->replica.disk_free);
+  status_add_number(json, "salvage_bytes", node->replica.salvage_bytes);
   status_add_text(json, "directory", node->dir);
   json_builder_end_object(json);
 }

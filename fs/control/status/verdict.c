@@ -6,6 +6,7 @@
 #include "fs/control/status/etcd_verdict.h"
 #include "fs/daemon/options.h"
 #include "fs/util/shell.h"
+#include "storage/sqlite/salvage.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -45,6 +46,7 @@ const char *control_plain_reason(const char *reason, const char *dir) {
   static const struct {
     const char *part, *words;
   } table[] = {
+      {QFS_SALVAGE_NEEDS, "its database is corrupt, and its disk lacks the space for the repair"},
       {"full", "its disk is full"},
       {"No space", "its disk is full"},
       {"quota", "its disk quota is exceeded"},
@@ -433,6 +435,43 @@ static int lock_holder_of(const char *reason) {
   return process != NULL ? atoi(process + strlen("process ")) : 0;
 }
 
+/* Returns the MiB of free space for which the node's salvage is waiting, or 0. The reason outlasts
+ * the attempts to restart the node. */
+static guint64 awaited_mib(const QfsNodeStatus *node) {
+  const gboolean is_retried =
+      node->state == QFS_NODE_STATE_FAILED || node->state == QFS_NODE_STATE_OPENING;
+  const char *at =
+      is_retried && node->reason != NULL ? strstr(node->reason, QFS_SALVAGE_NEEDS) : NULL;
+  return at != NULL ? g_ascii_strtoull(at + strlen(QFS_SALVAGE_NEEDS), NULL, 10) : 0;
+}
+
+/* Adds the remedies for the nodes whose salvage lacks space, and returns these nodes. */
+static QfsNodeSet add_salvage_remedies(GPtrArray *out, const QfsEngineStatus *status,
+                                       const char *program, const char *path) {
+  g_autofree char *store =
+      qfs_options_escape("store=", status->store_dir != NULL ? status->store_dir : "DIR");
+  g_autoptr(GString) options = g_string_new(store);
+  QfsNodeSet nodes = 0;
+  for (guint i = 0; i < members(status); i++) {
+    const QfsNodeStatus *node = &status->node[i];
+    if (awaited_mib(node) == 0)
+      continue;
+    nodes |= (QfsNodeSet)1 << i;
+    add_remedy(out,
+               "free up space until the disk that holds %s has %" G_GUINT64_FORMAT
+               " MiB available; node %u then repairs itself",
+               node->dir != NULL ? node->dir : "its directory", awaited_mib(node), i + 1);
+    g_string_append_printf(options, ",node%u=DIR%u", i + 1, i + 1);
+  }
+  if (nodes == 0)
+    return 0;
+  g_autofree char *names = control_name_nodes(nodes), *word = qfs_shell_word(options->str);
+  add_remedy(out,
+             "or move %s to a larger disk" CONTROL_COMMAND_MARK "%s umount %s && %s mount -o %s %s",
+             names, program, path, program, word, path);
+  return nodes;
+}
+
 static void add_failure_remedy(GPtrArray *out, const QfsEngineStatus *status, int i) {
   const char *dir = status->node[i].dir != NULL ? status->node[i].dir : "its directory";
   const int holder = lock_holder_of(status->node[i].reason);
@@ -533,7 +572,8 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
   if (newer != 0)
     add_remedy(out,
                "remount with the version of quorumfs that last wrote to the store, or a later one");
-  for (QfsNodeSet rest = failed; rest != 0; rest &= rest - 1)
+  const QfsNodeSet repairable = add_salvage_remedies(out, status, program, path);
+  for (QfsNodeSet rest = failed & ~repairable; rest != 0; rest &= rest - 1)
     add_failure_remedy(out, status, __builtin_ctzll(rest));
   if (came_back_empty(status) != 0)
     add_remedy(out, "if you still have the nodes' directories, unmount the store, put them back, "
@@ -541,7 +581,8 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
   if (is_all_lost(status))
     add_backup_remedy(out, status, program, path);
   const QfsNodeSet maybe_lost = status->waited_for & ~newer & ~salvaging_nodes(status);
-  for (QfsNodeSet rest = is_all_lost(status) ? 0 : maybe_lost; rest != 0; rest &= rest - 1)
+  for (QfsNodeSet rest = is_all_lost(status) || repairable != 0 ? 0 : maybe_lost; rest != 0;
+       rest &= rest - 1)
     add_eviction_remedy(out, status, __builtin_ctzll(rest), program, path);
   if (space_in_size(status) != SPACE_FOR_ALL) {
     g_autofree char *size = g_format_size_full(status->size_max, G_FORMAT_SIZE_IEC_UNITS);
