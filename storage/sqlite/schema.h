@@ -12,7 +12,8 @@
 G_BEGIN_DECLS
 
 #define QFS_SCHEMA_VERSION 16
-/* The oldest version that can be converted (salvage.h). It has no page checksums. */
+/* The oldest version that can be converted (salvage.h). It has no page checksums. Users
+ * are promised that this number never rises. */
 #define QFS_SCHEMA_OLDEST 15
 /* The bytes "QFSr" in the database header, by which file(1) and this program recognise a
  * replica. */

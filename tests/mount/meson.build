@@ -118,6 +118,7 @@ mount_tests = {
   'restored': {'tier': 'full'},
   'corrupt_index': {'tier': 'full'},
   'salvage_space': {'tier': 'full'},
+  'schemas': {'tier': 'full'},
   'scrub_disk': {'tier': 'system'},
   'semantics': {'tier': 'full'},
   'setid': {'tier': 'full'},
@@ -166,7 +167,7 @@ not_over_etcd = {
     'size'],
   'it mounts stores by their directories; etcd_mounting is its counterpart': [
     'options', 'config', 'lifecycle', 'umount', 'with', 'remount', 'mount_sh', 'systemd', 'upgrade', 'log',
-    'earlier_store', 'default_mount', 'several_places', 'setting_costs', 'fstab', 'inherited', 'foreign_files'],
+    'earlier_store', 'default_mount', 'schemas', 'several_places', 'setting_costs', 'fstab', 'inherited', 'foreign_files'],
   'it expects figures of nodes; etcd_status is its counterpart': [
     'metrics', 'status', 'top'],
   'it tests what is installed or documented, with stores of its own': [

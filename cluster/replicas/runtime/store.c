@@ -601,6 +601,67 @@ static gboolean check_schemas(const QfsStore *store, GError **error) {
   return FALSE;
 }
 
+/* Refuses a read-only mount that would convert a replica, because earlier versions could not open
+ * the store afterwards. */
+static gboolean check_read_only(const QfsStore *store, const QfsEngineConfig *config,
+                                char *const *previous_dirs, GError **error) {
+  for (guint i = 0; config->is_read_only && i < store->conf.places; i++) {
+    g_autofree char *fallback = qfs_default_node_dir(store->dir, i + 1);
+    const char *previous = previous_dirs[i] != NULL ? previous_dirs[i] : fallback;
+    const char *dir = qfs_holds_replica(store->node_dirs[i]) ? store->node_dirs[i] : previous;
+    if (!needs_conversion(dir))
+      continue;
+    g_set_error(
+        error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
+        "store %s has schema %u, and a read-only mount does not upgrade it to schema %u; to "
+        "upgrade it, "
+        "mount it once without 'ro', after which earlier versions of quorumfs cannot open it",
+        store->dir, qfs_replica_schema(dir), qfs_sqlite_replica_schema());
+    return FALSE;
+  }
+  return TRUE;
+}
+
+/* Checks that all nodes have the space for their conversion, before the first one is converted. They
+ * take turns, so a shared disk needs space for one copy and for the growth of the others. Once a
+ * majority is converted, the store works, and the remaining nodes wait for space on their own. */
+static gboolean check_conversion(const QfsStore *store, GError **error) {
+  QfsSalvageSpace space[QFS_NODES_MAX] = {0};
+  g_autoptr(GString) lacking = g_string_new(NULL);
+  guint converted = 0, old = 0;
+  for (guint i = 0; i < store->conf.places; i++) {
+    const char *dir = store->node_dirs[i];
+    converted += qfs_replica_schema(dir) == qfs_sqlite_replica_schema();
+    if (!needs_conversion(dir))
+      continue;
+    old++;
+    qfs_replica_cancel_replacement(dir); /* An interrupted conversion may have left its copy. */
+  }
+  for (guint i = 0; old > 0 && i < store->conf.places; i++)
+    if (needs_conversion(store->node_dirs[i]))
+      space[i] = qfs_salvage_measure(store->node_dirs[i]);
+  for (guint i = 0; i < store->conf.places; i++) {
+    guint64 needed = space[i].needed;
+    for (guint j = 0; j < store->conf.places; j++)
+      needed += j != i && space[j].disk == space[i].disk ? space[j].growth : 0;
+    if (needed > space[i].available)
+      g_string_append_printf(
+          lacking, "%s needs %" G_GUINT64_FORMAT " MiB and has %" G_GUINT64_FORMAT "; ",
+          store->node_dirs[i], ((needed - 1) >> 20) + 1, space[i].available >> 20);
+  }
+  if (lacking->len > 0 && converted <= store->conf.places / 2) {
+    g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
+                "store %s cannot be upgraded for lack of free disk space, and was left as it is: "
+                "%sfree up space, or move nodes with -o nodeI=DIR",
+                store->dir, lacking->str);
+    return FALSE;
+  }
+  if (old > 0)
+    g_warning("upgrading store %s to schema %u, which earlier versions of quorumfs cannot open",
+              store->dir, qfs_sqlite_replica_schema());
+  return TRUE;
+}
+
 /* Refuses to open a store that may be a copy if its store.conf names node directories outside
  * the store and the mount options do not confirm them. Those directories may belong to the
  * original store. */
@@ -643,12 +704,13 @@ static gboolean open_existing(QfsStore *store, const QfsEngineConfig *config, GE
   g_autofree char *damage = NULL;
   if (!qfs_store_load_conf(store->dir, &previous, &found, &damage, error))
     return FALSE;
-  gboolean ok = check_schemas(store, error) && check_copy(store, config, error) &&
-                check_resize(store, previous.node_dirs, error) &&
-                relocate_replicas(store, config, previous.node_dirs, error);
+  gboolean ok =
+      check_schemas(store, error) && check_read_only(store, config, previous.node_dirs, error) &&
+      check_copy(store, config, error) && check_resize(store, previous.node_dirs, error) &&
+      relocate_replicas(store, config, previous.node_dirs, error);
   if (ok) {
     find_replicas(store);
-    ok = check_owners(store, error);
+    ok = check_owners(store, error) && check_conversion(store, error);
   }
   if (ok)
     adopt_newest_settings(store, !found);
