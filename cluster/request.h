@@ -275,7 +275,7 @@ enum {
  * `more` if it does. */
 enum { QFS_GET_ATTRS = 1 << 0 };
 /* The caller suspects that an earlier GET has returned an outdated version. An engine with replicas
- * then asks two of them, because one may have lost a write. */
+ * then waits for two of them however slow they are, because one may have lost a write. */
 enum { QFS_GET_CONFIRMED = 1 << 1 };
 enum { QFS_SEEK_HOLE = 1 << 0 };
 /* Includes tombstones in the listing. They are sorted by name with the other entries and count

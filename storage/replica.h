@@ -265,6 +265,10 @@ typedef struct {
   /* Reads the record of `key`, which may be a tombstone. If the key has no row, sets *out_record
    * to NULL and returns TRUE. */
   gboolean (*record_get)(QfsReplica *self, const char *key, QfsRecord **out_record, GError **error);
+  /* Like record_get, but cheaper: the inline data may be omitted, and the absence of a row is not
+   * verified. */
+  gboolean (*record_head)(QfsReplica *self, const char *key, QfsRecord **out_record,
+                          GError **error);
   /* Stores `record` unless the same or a newer version is already stored. If the stored row is
    * corrupt or `record` is a placeholder, qfs_record_displaces decides instead, and a record that
    * is not stored counts as QFS_APPLY_SAME. With `force`, replaces the stored row

@@ -52,8 +52,7 @@ typedef struct {
   /* Minimum age in seconds of a tombstone that a scheduled garbage collection removes. */
   guint tombstone_grace_s;
   guint tombstone_gc_period_s; /* Seconds between scheduled garbage collections of tombstones. */
-  /* Size in bytes of the cache of recently used records, which saves a write from reading its
-   * key's previous version. 0 disables the cache. */
+  /* Size in bytes of the cache of recently used records. 0 disables the cache. */
   gsize record_cache_bytes;
   /* TRUE if the coordinator loads and takes snapshots. Only the simulator sets this to FALSE. */
   gboolean has_history;

@@ -22,6 +22,7 @@ const QfsListenerTable qfs_listeners = {
     .chunks_uncertain = {qfs_chunk_gc_unprove},
     .deadlines_held = {qfs_ops_extend_deadlines, qfs_reads_extend_deadlines},
     .bad_row = {qfs_repair_bad_row},
+    .replicas_differ = {qfs_repair_difference},
     .chunk_missing = {qfs_repair_missing},
     .write_sent = {qfs_chunk_gc_note_write, qfs_object_sweep_note_write, qfs_repair_note_write},
     .spans_grew = {qfs_chunk_gc_note_spans},

@@ -57,6 +57,8 @@ typedef struct {
   /* A read found a row that does not match its checksum. */
   void (*bad_row[QFS_LISTENERS_MAX])(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad,
                                      const char *reason);
+  /* A read found that the replicas of `key` disagree about its record. */
+  void (*replicas_differ[QFS_LISTENERS_MAX])(QfsCoordinator *c, const char *key);
   /* A replica lacks a chunk row that belongs to the record of `key`. */
   void (*chunk_missing[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsChunk *row, const char *key);
   void (*write_sent[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsMessage *message);

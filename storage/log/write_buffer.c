@@ -596,6 +596,7 @@ static const QfsReplicaOps buffer_ops = {
     .meta_load = meta_load,
     .meta_store = meta_store,
     .record_get = qfs_buffer_record_get,
+    .record_head = qfs_buffer_record_head,
     .record_apply = record_apply,
     .record_remove = record_remove,
     .record_scan = record_scan,

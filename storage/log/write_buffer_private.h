@@ -113,6 +113,8 @@ QfsRecord *qfs_buffer_find(QfsWriteBuffer *self, const char *key);
  * buffer with the tables. */
 gboolean qfs_buffer_record_get(QfsReplica *replica, const char *key, QfsRecord **out_record,
                                GError **error);
+gboolean qfs_buffer_record_head(QfsReplica *replica, const char *key, QfsRecord **out_record,
+                                GError **error);
 gboolean qfs_buffer_record_list(QfsReplica *replica, const char *dir, const char *after,
                                 guint limit, gboolean whole, GPtrArray *out, gboolean *out_more,
                                 GError **error);

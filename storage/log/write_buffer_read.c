@@ -55,8 +55,8 @@ QfsRecord *qfs_buffer_find(QfsWriteBuffer *self, const char *key) {
   return qfs_memtable_find(qfs_buffer_memtable(self), key);
 }
 
-gboolean qfs_buffer_record_get(QfsReplica *replica, const char *key, QfsRecord **out_record,
-                               GError **error) {
+static gboolean read_record(QfsReplica *replica, const char *key, gboolean whole,
+                            QfsRecord **out_record, GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   if (!qfs_buffer_prepare_read(self, error))
     return FALSE;
@@ -65,9 +65,20 @@ gboolean qfs_buffer_record_get(QfsReplica *replica, const char *key, QfsRecord *
                           ? NULL
                           : qfs_buffer_find(self, key);
   if (record == NULL)
-    return qfs_buffer_ops(self)->record_get(self->tables, key, out_record, error);
+    return whole ? qfs_buffer_ops(self)->record_get(self->tables, key, out_record, error)
+                 : qfs_buffer_ops(self)->record_head(self->tables, key, out_record, error);
   *out_record = record;
   return TRUE;
+}
+
+gboolean qfs_buffer_record_get(QfsReplica *replica, const char *key, QfsRecord **out_record,
+                               GError **error) {
+  return read_record(replica, key, TRUE, out_record, error);
+}
+
+gboolean qfs_buffer_record_head(QfsReplica *replica, const char *key, QfsRecord **out_record,
+                                GError **error) {
+  return read_record(replica, key, FALSE, out_record, error);
 }
 
 static const char *name_of(const QfsRecord *record) {

@@ -63,6 +63,11 @@ gboolean qfs_record_store_get(QfsReplica *replica, const char *key, QfsRecord **
   return TRUE;
 }
 
+gboolean qfs_record_store_get_head(QfsReplica *replica, const char *key, QfsRecord **out_record,
+                                   GError **error) {
+  return read_row(qfs_connection(replica), key, QFS_ROW_HEAD, out_record, error);
+}
+
 /* Updates the replica's row and byte counts for a row that is added (change = +1) or removed
  * (change = -1). A count never drops below 0, even if corruption has made it too low. */
 static void count_row(QfsConnection *connection, const char *key, QfsCounted row, int change) {

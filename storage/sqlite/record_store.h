@@ -13,6 +13,8 @@ G_BEGIN_DECLS
 
 gboolean qfs_record_store_get(QfsReplica *replica, const char *key, QfsRecord **out_record,
                               GError **error);
+gboolean qfs_record_store_get_head(QfsReplica *replica, const char *key, QfsRecord **out_record,
+                                   GError **error);
 gboolean qfs_record_store_apply(QfsReplica *replica, const QfsRecord *record, gboolean force,
                                 QfsApplyResult *out_result, GError **error);
 

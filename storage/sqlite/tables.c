@@ -393,6 +393,7 @@ static const QfsReplicaOps sqlite_ops = {
     .meta_load = qfs_meta_load,
     .meta_store = qfs_meta_store,
     .record_get = qfs_record_store_get,
+    .record_head = qfs_record_store_get_head,
     .record_apply = qfs_record_store_apply,
     .record_remove = qfs_record_store_remove,
     .record_scan = qfs_record_store_scan,

@@ -55,16 +55,19 @@ static void test_copies_many_non_durable_writes(void) {
   harness_free(harness);
 }
 
-static gboolean lists(Harness *harness, const char *dir, const char *key) {
+/* Returns TRUE if a listing shows `key` while no second replica can correct the rows of `node`. */
+static gboolean lists(Harness *harness, guint node, const char *dir, const char *key) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, dir, NULL, NULL);
   gboolean found = FALSE;
   request->limit = 100;
+  harness->drops_reads = ~QFS_NODE_BIT(node);
   harness_submit(harness, request);
   while (!harness_is_answered(request))
     harness_run(harness, 1000);
   g_assert_cmpint(request->status, ==, QFS_OK);
   for (guint i = 0; i < request->entries->len; i++)
     found = found || strcmp(((const QfsRecord *)request->entries->pdata[i])->key, key) == 0;
+  harness->drops_reads = 0;
   qfs_request_free(request);
   return found;
 }
@@ -79,12 +82,12 @@ static void test_listing_is_correct_while_a_node_lags(void) {
     g_autofree char *name = g_strdup_printf("key%u", node), *key = harness_child_key("dir", name);
     harness_drop_requests(harness, node, HARNESS_TYPE(APPLY));
     g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
-    g_assert_true(lists(harness, dir, key));
+    g_assert_true(lists(harness, node, dir, key));
     harness_drop_requests(harness, node, 0);
     harness_wait_idle(harness, qfs_set_all(3));
     harness_drop_requests(harness, node, HARNESS_TYPE(APPLY));
     g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
-    g_assert_false(lists(harness, dir, key));
+    g_assert_false(lists(harness, node, dir, key));
     harness_drop_requests(harness, node, 0);
     harness_wait_idle(harness, qfs_set_all(3));
   }

@@ -574,7 +574,20 @@ static void test_repair_invalidates_caches(void) {
   harness_free(harness);
 }
 
+static void test_scrub_restores_missing_tombstone(void) {
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  g_assert_cmpint(harness_remove(harness, "key"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  set_row(harness, 1, "key", NULL);
+  scrub(harness);
+  g_assert_nonnull(harness_row(harness, 1, "key"));
+  harness_free(harness);
+}
+
 void directed_corruption_add(void) {
+  harness_add("/corruption/scrub-restores-missing-tombstone",
+              test_scrub_restores_missing_tombstone);
   harness_add("/corruption/scrub-restores-newest-chunk-row", test_scrub_restores_newest_chunk_row);
   harness_add("/corruption/scrub-removes-resurrected-row", test_scrub_removes_resurrected_row);
   harness_add("/corruption/read-avoids-nodes-that-await-chunks",

@@ -1029,7 +1029,20 @@ static void test_snapshots_are_listed_as_soon_as_nodes_return(void) {
   harness_free(harness);
 }
 
+static void test_acknowledged_snapshot_survives_power_failure(void) {
+  Harness *harness = harness_with_history(0);
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  const guint64 snapshot = take_snapshot(harness, "name");
+  harness_lose_power(harness, 0);
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, ALL);
+  assert_was(harness, snapshot, "key", "value");
+  harness_free(harness);
+}
+
 void directed_history_add(void) {
+  harness_add("/history/acknowledged-snapshot-survives-power-failure",
+              test_acknowledged_snapshot_survives_power_failure);
   harness_add("/history/snapshot-survives-a-lost-write", test_snapshot_survives_a_lost_write);
   harness_add("/history/snapshots-are-listed-as-soon-as-nodes-return",
               test_snapshots_are_listed_as_soon_as_nodes_return);

@@ -329,6 +329,7 @@ static void test_completes_writes_before_serving(void) {
   harness_kill(harness);
   harness_begin(harness);
   harness_run(harness, 300000);
+  harness->drops_reads = NODES(2, 3); /* A second replica would hide what node 1 lacks. */
   for (guint i = 0; i < N_KEYS && qfs_coordinator_is_serving(harness->coordinator); i++) {
     g_autofree char *key = g_strdup_printf("key%u", i);
     harness_assert_value(harness, key, "new");
@@ -524,7 +525,25 @@ static void test_adopts_newer_view_from_a_late_node(void) {
   harness_free(harness);
 }
 
+static void test_timestamps_grow_although_the_clock_jumps(void) {
+  /* The wall clock jumps a day ahead, beyond the stored ceiling, and is correct after a restart. */
+  Harness *harness = harness_new(3, 3);
+  harness->wall_offset_ms = 86400 * 1000;
+  g_assert_cmpint(harness_put(harness, "first", "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_kill(harness);
+  harness->wall_offset_ms = 0;
+  g_assert_true(harness_start(harness));
+  g_assert_cmpint(harness_put(harness, "second", "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  g_assert_cmpuint(harness_row(harness, 1, "second")->timestamp, >,
+                   harness_row(harness, 1, "first")->timestamp);
+  harness_free(harness);
+}
+
 void directed_recovery_add(void) {
+  harness_add("/recovery/timestamps-grow-although-the-clock-jumps",
+              test_timestamps_grow_although_the_clock_jumps);
   harness_add("/recovery/adopts-newer-view-from-a-late-node",
               test_adopts_newer_view_from_a_late_node);
   harness_add("/recovery/interrupted-degraded-start-is-resumed",

@@ -164,8 +164,12 @@ static void test_requests_wait_when_all_disks_hang(void) {
   QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, "key", NULL, NULL);
   harness_submit(harness, sync);
   harness_submit(harness, get);
-  g_assert_cmpint(put_takes_us(harness, key, "new", QFS_OK), >=, 29 * HARNESS_SECOND);
-  harness->read_us = 0;
+  QfsRequest *put = harness_put_request(key, "new");
+  harness_submit(harness, put);
+  harness_run(harness, 29 * HARNESS_SECOND);
+  g_assert_false(harness_is_answered(put));
+  harness->read_us = 0; /* Reads that start after the hang are fast again. */
+  g_assert_cmpint(harness_wait(harness, put), ==, QFS_OK);
   g_assert_cmpint(harness_wait(harness, sync), ==, QFS_OK);
   g_assert_cmpint(harness_wait(harness, get), ==, QFS_NOT_FOUND);
   g_assert_cmpuint(qfs_coordinator_in_sync(harness->coordinator), ==, qfs_set_all(5));

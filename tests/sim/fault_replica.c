@@ -279,6 +279,10 @@ static gboolean fault_record_get(QfsReplica *self, const char *key, QfsRecord **
                                  GError **error) {
   PASS(step, record_get, key, out);
 }
+static gboolean fault_record_head(QfsReplica *self, const char *key, QfsRecord **out,
+                                  GError **error) {
+  PASS(step, record_head, key, out);
+}
 static gboolean fault_record_walk(QfsReplica *self, const char *after, const char *until,
                                   gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
                                   char **end, gboolean *more, GError **error) {
@@ -429,6 +433,7 @@ static const QfsReplicaOps fault_ops = {
     .meta_load = fault_meta_load,
     .meta_store = fault_meta_store,
     .record_get = fault_record_get,
+    .record_head = fault_record_head,
     .record_apply = fault_record_apply,
     .record_remove = fault_record_remove,
     .record_scan = fault_record_scan,

@@ -108,7 +108,8 @@ static void env_read(QfsEnv *env, QfsRead *read) {
   if (qfs_set_has(harness->drops_reads, read->node))
     qfs_read_free(read);
   else
-    after(harness, LATENCY_US + harness->read_us, EVENT_READ, read, read->node, 0);
+    after(harness, LATENCY_US + harness->read_us + harness->node[read->node].read_us, EVENT_READ,
+          read, read->node, 0);
 }
 
 static void env_complete(QfsEnv *env, QfsRequest *request) {

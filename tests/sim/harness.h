@@ -27,6 +27,7 @@ typedef struct {
   /* Bit mask of the request types that are delayed by `late_us`. Heartbeats are never delayed. */
   guint late;
   gint64 late_us;
+  gint64 read_us;  /* Additional delay of each direct read of this node. */
   guint salvages;  /* Number of times that the node has rewritten its database. */
   gint64 still_us; /* Requests other than heartbeats do not arrive before this time. */
 } HarnessNode;
@@ -198,6 +199,7 @@ void directed_recovery_add(void);
 void directed_resize_add(void);
 void directed_directories_add(void);
 void directed_corruption_add(void);
+void directed_lost_write_add(void);
 void directed_salvage_add(void);
 void directed_purge_add(void);
 void directed_partial_start_add(void);

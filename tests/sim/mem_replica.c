@@ -637,6 +637,7 @@ static const QfsReplicaOps mem_ops = {
     .meta_load = mem_meta_load,
     .meta_store = mem_meta_store,
     .record_get = mem_record_get,
+    .record_head = mem_record_get,
     .record_apply = mem_record_apply,
     .record_remove = mem_record_remove,
     .record_scan = mem_record_scan,

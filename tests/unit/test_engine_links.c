@@ -118,13 +118,22 @@ static void wait_until_durable(Fixture *f) {
   }
 }
 
+/* Restarts the engine, so that the next gets read from the nodes. */
+static void empty_record_cache(Fixture *f) {
+  close_engine(f);
+  open_engine(f);
+  wait_for_nodes(f, 5);
+}
+
 static void test_slow(Fixture *f, gconstpointer data) {
   measure(f, "first", TRUE);
   wait_until_durable(f);
   const gint64 put_us = measure(f, "healthy", TRUE);
   wait_until_durable(f);
+  empty_record_cache(f);
   const gint64 get_us = measure(f, "healthy", FALSE);
-  inject(f, (Change){.node = 4, .delay = "20000"});
+  empty_record_cache(f);
+  inject(f, (Change){.node = 4, .delay = "20000ms"});
   const gint64 slow_get_us = measure(f, "node 4 slow", FALSE);
   const gint64 slow_put_us = measure(f, "node 4 slow", TRUE);
   g_assert_cmpuint(hedged(f), >, 0);
@@ -141,7 +150,7 @@ static void test_slow(Fixture *f, gconstpointer data) {
 /* A node that answers late, but within the timeout, stays in the in-sync set. */
 static void test_late(Fixture *f, gconstpointer data) {
   measure(f, "first", TRUE);
-  inject(f, (Change){.node = 2, .delay = "300"});
+  inject(f, (Change){.node = 2, .delay = "300ms"});
   for (guint round = 0; round < 3; round++) {
     measure(f, "node 2 late", TRUE);
     measure(f, "node 2 late", FALSE);
@@ -156,7 +165,7 @@ static void test_late(Fixture *f, gconstpointer data) {
 static void test_all_slow_alike(Fixture *f, gconstpointer data) {
   g_assert_cmpint(put(f, "key", "quick"), ==, QFS_OK);
   for (guint i = 1; i <= 5; i++)
-    inject(f, (Change){.node = i, .delay = "1300"});
+    inject(f, (Change){.node = i, .delay = "1300ms"});
   for (guint i = 0; i < 3; i++) {
     const QfsStatus status = put(f, "key", "slow"); /* The put may succeed or time out. */
     g_assert_true(status == QFS_OK || status == QFS_UNKNOWN);
@@ -176,7 +185,7 @@ static void test_back_pressure(Fixture *f, gconstpointer data) {
   close_engine(f);
   f->config.timeout_ms = 60000;
   open_engine(f);
-  inject(f, (Change){.node = 2, .delay = "900"});
+  inject(f, (Change){.node = 2, .delay = "900ms"});
   gboolean suspected = FALSE;
   const gint64 begin_us = g_get_monotonic_time();
   gint64 worst_us = 0;
@@ -245,7 +254,7 @@ static void ignore_done(QfsRequest *request, gpointer user_data) {
 static void test_close(Fixture *f, gconstpointer data) {
   g_assert_cmpint(put(f, "key", "value"), ==, QFS_OK);
   for (guint node = 1; node <= 5; node++)
-    inject(f, (Change){.node = node, .delay = "600"});
+    inject(f, (Change){.node = node, .delay = "600ms"});
   inject(f, (Change){.partition = "1>2 3>1"});
   for (guint i = 0; i < 50; i++) {
     QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, "key", ignore_done, NULL);

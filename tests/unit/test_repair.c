@@ -60,6 +60,12 @@ static void assert_keys(Fixture *f) {
   }
 }
 
+/* Restarts the engine, so that the next gets read from the nodes. */
+static void empty_record_cache(Fixture *f) {
+  close_engine(f);
+  open_engine(f);
+}
+
 typedef gboolean (*Holds)(Fixture *f, const QfsEngineStatus *status);
 
 static void wait_until(Fixture *f, Holds holds) {
@@ -97,8 +103,10 @@ static gboolean all_repaired(Fixture *f, const QfsEngineStatus *status) {
 }
 
 static gboolean all_read_rows_repaired(Fixture *f, const QfsEngineStatus *status) {
-  if (status->count.bad_records == 0)
+  if (status->count.bad_records == 0) {
+    empty_record_cache(f);
     assert_keys(f);
+  }
   return all_repaired(f, status);
 }
 
@@ -106,6 +114,7 @@ static void test_get(Fixture *f, gconstpointer data) {
   /* Corrupts every value on one node. Gets must still succeed, and the corrupt records that they
    * encounter must be repaired. */
   put_keys(f);
+  empty_record_cache(f);
   wait_until(f, is_durable);
   g_autofree char *before = query(f, 2, DUMP);
   const int n = run_sql(f, 2, "UPDATE record SET data = data || x'00' WHERE kind = 1");

@@ -2,6 +2,8 @@
  * which keeps no state. */
 #include "cluster/replicas/protocol/env.h"
 
+#include "storage/broken.h"
+
 QfsRead *qfs_read_new(QfsReadKind kind, guint node) {
   QfsRead *read = g_slice_new0(QfsRead);
   read->kind = kind;
@@ -25,6 +27,7 @@ void qfs_read_clear(QfsRead *read) {
   g_free(read->after);
   g_clear_pointer(&read->spans, g_bytes_unref);
   g_clear_pointer(&read->known, g_bytes_unref);
+  g_clear_pointer(&read->expected, qfs_record_unref);
 }
 
 void qfs_read_free(QfsRead *read) {
@@ -45,6 +48,22 @@ gboolean qfs_read_has_holes(const QfsRead *read) {
     if (read->chunks[i] == NULL)
       return TRUE;
   return FALSE;
+}
+
+static gboolean is_same_write(const QfsRecord *a, const QfsRecord *b) {
+  return (a->seq == b->seq && qfs_record_version_digest(a) == qfs_record_version_digest(b)) ||
+         BROKEN(any_row_confirms_record);
+}
+
+static gboolean read_record(QfsRead *read, QfsReplica *replica, GError **error) {
+  g_autoptr(QfsRecord) head = NULL;
+  if (read->expected != NULL && g_bytes_get_size(read->expected->tail) > 0 &&
+      !replica->ops->record_head(replica, read->key, &head, error))
+    return FALSE;
+  if (head == NULL || !is_same_write(head, read->expected))
+    return replica->ops->record_get(replica, read->key, &read->record, error);
+  read->record = qfs_record_ref(read->expected);
+  return TRUE;
 }
 
 /* Number of rows that count_later_rows lists beyond one for each chunk. */
@@ -157,7 +176,7 @@ gboolean qfs_read_run(QfsRead *read, QfsReplica *replica) {
   read->status = QFS_OK;
   switch (read->kind) {
   case QFS_READ_RECORD:
-    ok = replica->ops->record_get(replica, read->key, &read->record, &error);
+    ok = read_record(read, replica, &error);
     break;
   case QFS_READ_LIST:
     read->list = qfs_records_new();

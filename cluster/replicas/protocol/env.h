@@ -73,10 +73,17 @@ typedef struct {
    * The node returns a chunk only if it has a row that is not described there, and NULL
    * otherwise. */
   GBytes *known;
+  /* TRUE if a RECORD read confirms the answer of another node. That answer is `expected`, or NULL
+   * for no row. A node that has the same row returns `expected` without reading its own data. */
+  gboolean confirms;
+  QfsRecord *expected;
+  /* For the coordinator's use: the last of the requested replies is not worth a long wait. */
+  gboolean last_is_optional;
   /* ---- Result of the read ---- */
   /* QFS_OK, QFS_IO if the read failed (see `reason`), or QFS_NO_QUORUM if the node is closed. */
   QfsStatus status;
   char *reason;
+  gboolean is_late;  /* With QFS_NO_QUORUM, TRUE if only an optional reply is missing. */
   gboolean corrupt;  /* With QFS_IO, TRUE if the node's stored data is corrupt. */
   QfsBadRow *bad;    /* With QFS_IO, the corrupt row if only one row is affected. Otherwise NULL. */
   QfsRecord *record; /* Result of a RECORD read, or NULL if the key is absent. */

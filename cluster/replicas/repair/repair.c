@@ -193,7 +193,7 @@ static gboolean may_repair(QfsCoordinator *c, const QfsOp *op) {
 static void work_over(QfsCoordinator *c, QfsOp *op) {
   Work *work = op->extra;
   if (work->changed != 0)
-    qfs_key_bump(c, op->keys[0]->hash);
+    qfs_key_bump(c, op->keys[0]);
   qfs_op_finish(c, op, work->status);
   qfs_op_release(c, op);
 }
@@ -204,8 +204,10 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
   /* Readers never got a corrupt row, but they may have got an outdated one. A request without a
    * reply may have replaced that row too. */
-  if (work->at[peer->index].placeholder == NULL && !BROKEN(repair_leaves_caches_outdated))
+  if (work->at[peer->index].placeholder == NULL && !BROKEN(repair_leaves_caches_outdated)) {
+    qfs_key_bump(c, op->keys[0]);
     qfs_invalidate_caches(c, op->keys[0]->key);
+  }
   if (ok && (reply->type != QFS_MESSAGE_REPAIR || reply->more)) {
     work->changed |= QFS_NODE_BIT(peer->index);
     if (op->request != NULL) /* After a timeout, the repair may have been freed. */
@@ -282,6 +284,7 @@ static void fix(QfsCoordinator *c, QfsOp *op, QfsRecord *winner) {
 
 static void lost_file_written(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsOp *op = data;
+  qfs_key_bump(c, op->keys[0]);
   qfs_invalidate_caches(c, op->keys[0]->key);
   work_over(c, op);
   qfs_op_unref(c, op);
@@ -723,4 +726,11 @@ void qfs_repair_key(QfsCoordinator *c, const char *key) {
   QfsRepair *repair = find_or_add(c, &row);
   repair->subjects |= qfs_readable(c, repair->hash);
   qfs_wake_at(c, c->env->now_us(c->env));
+}
+
+void qfs_repair_difference(QfsCoordinator *c, const char *key) {
+  if (c->repair.queue.length >= QUEUE_MAX)
+    c->scrub_state.due = TRUE;
+  else
+    qfs_repair_key(c, key);
 }

@@ -33,6 +33,9 @@ void qfs_repair_note_write(QfsCoordinator *c, const QfsMessage *message);
 /* Queues a repair of `key`, whose replicas appeared to differ when they were compared without
  * the key's lock. */
 void qfs_repair_key(QfsCoordinator *c, const char *key);
+/* Like qfs_repair_key(), for a difference that a read has met. If the queue is full, schedules a
+ * scrub instead. */
+void qfs_repair_difference(QfsCoordinator *c, const char *key);
 /* Queues a repair of a chunk row that belongs to the record of `key` but is missing from some
  * replica. */
 void qfs_repair_missing(QfsCoordinator *c, const QfsChunk *row, const char *key);

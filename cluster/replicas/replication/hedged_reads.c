@@ -129,6 +129,8 @@ static void send_read(QfsCoordinator *c, QfsAsk *ask, guint node, gint64 now_us)
   read->count = what->count;
   read->spans = what->spans != NULL ? g_bytes_ref(what->spans) : NULL;
   read->known = what->known != NULL ? g_bytes_ref(what->known) : NULL;
+  read->confirms = what->confirms;
+  read->expected = what->expected != NULL ? qfs_record_ref(what->expected) : NULL;
   if (c->peer[node].unread_since_us == 0)
     c->peer[node].unread_since_us = now_us;
   ask->open |= QFS_NODE_BIT(node);
@@ -200,12 +202,20 @@ static gboolean counts(QfsCoordinator *c, const QfsAsk *ask, const QfsRead *read
   return ask->epoch == c->view.epoch || (eligible_nodes(c, ask) & QFS_NODE_BIT(read->node)) != 0;
 }
 
+static gboolean lacks_only_optional_reply(const QfsAsk *ask) {
+  return ask->need == 1 && ask->what.last_is_optional && !BROKEN(read_waits_for_late_confirmation);
+}
+
 /* Passes a reply to the read's callback. A failure ends the read. */
 static void deliver(QfsCoordinator *c, QfsAsk *ask, QfsRead *read) {
   ask->need = read->status == QFS_OK ? ask->need - 1 : 0;
   gboolean over = ask->need == 0;
   if (over)
     g_queue_unlink(&c->reads.asks, &ask->link);
+  if (lacks_only_optional_reply(ask)) {
+    ask->more_at_us = MIN(c->env->now_us(c->env) + ask->late_us, ask->end_us);
+    qfs_wake_at(c, ask->more_at_us);
+  }
   ask->done(c, read, ask->data);
   if (over)
     ask_free(ask);
@@ -215,6 +225,7 @@ static void deliver_failure(QfsCoordinator *c, QfsAsk *ask) {
   guint node = ask->open != 0 ? (guint)__builtin_ctzll(ask->open) + 1 : 0;
   g_autoptr(QfsRead) read = qfs_read_new(ask->what.kind, node);
   qfs_read_fail(read, QFS_NO_QUORUM, "the node did not respond");
+  read->is_late = lacks_only_optional_reply(ask);
   deliver(c, ask, read);
 }
 
@@ -236,6 +247,10 @@ void qfs_reads_receive(QfsCoordinator *c, QfsRead *owned) {
     note_read(peer, now_us - read->asked_us, now_us);
   QfsAsk *ask = find_ask(c, read->ask);
   if (ask == NULL || (ask->open & bit) == 0) {
+    /* A reader may have got the unconfirmed version. The repair also removes it from all caches. */
+    if (qfs_read_contradicts(read) && qfs_key_find(c, read->key) == NULL &&
+        !BROKEN(late_confirmation_ignored))
+      QFS_ANNOUNCE(replicas_differ, c, read->key);
     note_failure(c, read);
     return;
   }
@@ -311,6 +326,10 @@ static void ask_more(QfsCoordinator *c, QfsAsk *ask, gint64 now_us) {
    * is recognized as down only when it fails to answer a request. */
   if (sent == 0 && !BROKEN(late_reader_not_pinged))
     qfs_rpc_ping(c, ask->open);
+  if (sent == 0 && lacks_only_optional_reply(ask)) {
+    deliver_failure(c, ask);
+    return;
+  }
   if (sent > 0)
     ask->more_at_us = now_us + ask->late_us;
   else if (c->env->lossy)

@@ -26,6 +26,9 @@ typedef void (*QfsReadDone)(QfsCoordinator *c, QfsRead *read, gpointer data);
  *
  * `done` is called once per reply, `need` times in total, but never again after a failure. It is
  * not called before this function returns.
+ *
+ * With what->last_is_optional, the read fails with `is_late` set as soon as the last reply is late
+ * and no other node is left to ask.
  */
 void qfs_ask(QfsCoordinator *c, const QfsRead *what, guint64 hash, QfsNodeSet all,
              QfsNodeSet except, guint need, QfsReadDone done, gpointer data);
@@ -58,6 +61,9 @@ guint qfs_pick(QfsCoordinator *c, guint64 hash, QfsNodeSet among);
 static inline QfsNodeSet qfs_read_bit(const QfsRead *read) {
   return read->node != 0 ? QFS_NODE_BIT(read->node) : 0;
 }
+/* Returns TRUE if a successful read contradicts the answer that it was to confirm. A tombstone
+ * agrees with a missing row, because the nodes do not collect it at the same instant. */
+gboolean qfs_read_contradicts(const QfsRead *read);
 /* Handles a read that failed with QFS_IO. A corrupt row is queued for repair, and a corrupt
  * database is salvaged. Any other storage failure closes the node, unless `is_needed` says that no
  * other node can take its place. Does nothing for any other status, or if the node is no longer in

@@ -102,7 +102,7 @@ guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records) {
       qfs_record_unref(key->newest);
       key->newest = qfs_record_ref(key->acked = qfs_record_ref(record));
     }
-    qfs_key_bump(c, key->hash);
+    qfs_key_bump(c, key);
   }
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
   message->records = records;

@@ -33,9 +33,9 @@ void qfs_key_done(QfsCoordinator *c, QfsKey *key) {
   if (--key->uses > 0)
     return;
   g_assert(key->lock_owner == NULL && g_queue_is_empty(&key->waiting));
-  qfs_key_bump(c, key->hash);
+  qfs_key_bump(c, key);
   if (key->have_base && key->newest == key->acked)
-    qfs_record_cache_note(c, key->acked, key->hash);
+    qfs_record_cache_note(c, key->acked);
   g_hash_table_remove(c->keys, key->key);
   qfs_record_unref(key->acked);
   qfs_record_unref(key->newest);
@@ -89,7 +89,7 @@ void qfs_key_acked(QfsCoordinator *c, QfsKey *key, QfsRecord *record) {
     qfs_quota_acked(c, key->acked, record);
     qfs_record_unref(key->acked);
     key->acked = qfs_record_ref(record);
-    qfs_key_bump(c, key->hash);
+    qfs_key_bump(c, key);
   }
   wake_ack_waiters(c, key);
 }
@@ -127,7 +127,9 @@ guint64 qfs_key_counter(QfsCoordinator *c, guint64 hash) {
   return c->key_counters[hash % QFS_KEY_COUNTERS];
 }
 
-void qfs_key_bump(QfsCoordinator *c, guint64 hash) {
-  c->key_counters[hash % QFS_KEY_COUNTERS]++;
-  qfs_new_directories_note_key(&c->new_directories, hash);
+void qfs_key_bump(QfsCoordinator *c, const QfsKey *key) {
+  c->key_counters[key->hash % QFS_KEY_COUNTERS]++;
+  qfs_new_directories_note_key(&c->new_directories, key->hash);
+  if (!BROKEN(stale_cached_record_trusted))
+    qfs_record_cache_forget(c, key->key);
 }

@@ -58,8 +58,9 @@ void qfs_key_unlock(QfsCoordinator *c, QfsKey *key, QfsOp *op);
 /* Returns a counter that changes whenever the key with this hash may have changed. Several keys
  * share each counter. */
 guint64 qfs_key_counter(QfsCoordinator *c, guint64 hash);
-/* Increments the key's change counter, which invalidates cached records and reads in progress. */
-void qfs_key_bump(QfsCoordinator *c, guint64 hash);
+/* Increments the key's change counter, which invalidates reads in progress, and removes the key
+ * from the record cache. */
+void qfs_key_bump(QfsCoordinator *c, const QfsKey *key);
 
 /* ---- Proving that a name is absent from a new directory: new_directories.c ---- */
 
@@ -92,10 +93,11 @@ void qfs_record_cache_init(QfsCoordinator *c);
 void qfs_record_cache_clear(QfsCoordinator *c);
 /* Returns the cached record of a key (borrowed) if it is certainly still the newest acknowledged
  * version. Returns NULL if the key must be read from a node. */
-QfsRecord *qfs_record_cache_find(QfsCoordinator *c, const char *key, guint64 hash);
-/* Caches `record`, which must be the newest acknowledged version at the current value of the
- * key's change counter. `record` may be NULL. */
-void qfs_record_cache_note(QfsCoordinator *c, QfsRecord *record, guint64 hash);
+QfsRecord *qfs_record_cache_find(QfsCoordinator *c, const char *key);
+/* Caches `record`, which must be the newest acknowledged version. `record` may be NULL. */
+void qfs_record_cache_note(QfsCoordinator *c, QfsRecord *record);
+/* Removes the key's record from the cache, if it is there. */
+void qfs_record_cache_forget(QfsCoordinator *c, const char *key);
 /* Returns TRUE if the cache knows that the key still has no row. */
 gboolean qfs_record_cache_is_absent(QfsCoordinator *c, const char *key, guint64 hash);
 /* Caches the fact that the key had no row when its change counter had the value `counter`. */
@@ -109,13 +111,15 @@ void qfs_record_cache_note_absent(QfsCoordinator *c, GRefString *key, guint64 ha
  * the fetch function returns. */
 typedef void (*QfsFetchDone)(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data);
 /* Fetches the newest acknowledged version of a key. Fails with QFS_NO_QUORUM if too few replicas
- * are available, or with QFS_IO if the only readable replica cannot read the row. */
+ * are available, or with QFS_IO if the only readable replica cannot read the row. A record that is
+ * not cached is confirmed by a second replica, unless that answer is late. */
 void qfs_fetch(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data);
-/* Like qfs_fetch(), but answers from the record cache or from two replicas. Used to get the version
+/* Like qfs_fetch(), but waits for the second replica even if it is late. Used to get the version
  * that a write builds on. */
-void qfs_fetch_base(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data);
-/* Like qfs_fetch(), but also returns a version that was recovered and perhaps never
- * acknowledged. The result must not be shown to users. */
+void qfs_fetch_confirmed(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data);
+/* Like qfs_fetch_confirmed(), but also returns a version that was recovered and perhaps never
+ * acknowledged, so the result must not be shown to users. It bypasses the record cache, and fails
+ * instead of waiting if no replica is in sync. */
 void qfs_fetch_any(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data);
 
 G_END_DECLS

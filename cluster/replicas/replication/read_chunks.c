@@ -57,7 +57,7 @@ static void report_missing(QfsCoordinator *c, const ChunkRead *cr) {
   Lack *lack = g_new(Lack, 1);
   lack->record = qfs_record_ref(cr->record);
   lack->missing = g_ptr_array_ref(cr->missing);
-  qfs_fetch(c, lack->record->key, lack_compared, lack);
+  qfs_fetch_confirmed(c, lack->record->key, lack_compared, lack);
 }
 
 /* ---- Reading ---- */

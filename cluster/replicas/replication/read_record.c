@@ -1,14 +1,16 @@
 /* read_record.c - finds the newest acknowledged record of a key.
  *
- * The record comes from memory if a change of the key is in flight, and otherwise from one
- * in-sync node. The key's change counter is compared before and after the read. If it has
- * changed, the read is repeated, so that the result was the newest acknowledged version at some
- * point during the call.
+ * The record comes from memory if a change of the key is in flight or the record is cached.
+ * Otherwise it is read from one in-sync replica and confirmed by a second, because a write that a
+ * disk has lost leaves a valid old page, which hides a row or shows an older one. If the two
+ * disagree, the remaining replicas are asked too and the key is repaired. The newest row wins,
+ * unless most replicas have no row although it is durable: it has then survived its own deletion.
  *
- * A write that a disk has lost leaves a valid old page, which hides a row or shows an older one. A
- * second replica is therefore asked if the key seems not to exist, if the row is that of a large
- * value, whose older chunks may be gone, and if a write will build on the row, because that write
- * would replace the newer copies. The newer answer wins.
+ * One answer suffices if no other replica is available, or for a get if the others are late. Such
+ * a result is not cached.
+ *
+ * The key's change counter is compared before and after the reads. If it has changed, they are
+ * repeated, so that the result was the newest acknowledged version at some point during the call.
  *
  * If no available node is certain to have the key, a majority read is used. The key's replicas
  * depend on the set of in-sync nodes, so this read needs replies from a majority of the replicas
@@ -17,19 +19,26 @@
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
+typedef enum {
+  FETCH_GET,       /* qfs_fetch() */
+  FETCH_CONFIRMED, /* qfs_fetch_confirmed() */
+  FETCH_ANY,       /* qfs_fetch_any() */
+} FetchKind;
+
 typedef struct {
   GRefString *key;
   guint64 hash;
   guint64 counter;
-  guint64 epoch;      /* Epoch of the cluster view under which the fetch began. */
-  QfsNodeSet read_at; /* Nodes that have reported the key's row or its absence. */
-  QfsRecord *newest;  /* The newest of those rows, or NULL. */
-  QfsNodeSet failed;  /* Nodes whose read failed and that are not asked again. */
-  guint awaited;      /* Number of replies that the current read still needs. */
+  guint64 epoch;        /* Epoch of the cluster view under which the fetch began. */
+  QfsNodeSet read_at;   /* Nodes that have reported the key's row or its absence. */
+  QfsRecord *newest;    /* The newest of those rows, or NULL. */
+  QfsNodeSet failed;    /* Nodes whose read failed and that are not asked again. */
+  guint n_absent;       /* Number of nodes in `read_at` that have no row. */
+  gboolean is_disputed; /* The nodes in `read_at` disagree. */
+  guint64 durable_mark; /* The durable mark when the first of them was asked. */
   guint tries;
   gboolean is_corrupt; /* Some node has a corrupt row for the key. */
-  gboolean base;       /* The fetch may be answered from the record cache. */
-  gboolean any;        /* The fetch may return a version that was never acknowledged. */
+  FetchKind kind;
   QfsFetchDone done;
   gpointer data;
   /* State of a majority read. */
@@ -52,12 +61,12 @@ static void fetch_end(QfsCoordinator *c, Fetch *fetch, QfsStatus status, QfsReco
 
 /* Handles a fetch that no node can answer with certainty now. The fetch starts again if the cluster
  * view has changed meanwhile, waits if it may change soon, and otherwise fails. A fetch for a node
- * that is catching up (the only kind that sets `any`) never waits, because the store may be waiting
+ * that is catching up (FETCH_ANY) never waits, because the store may be waiting
  * for that very node. */
 static void fetch_unknown(QfsCoordinator *c, Fetch *fetch) {
   if (fetch->epoch != c->view.epoch && !BROKEN(get_fails_under_old_view))
     fetch_again(c, fetch);
-  else if ((fetch->any && !BROKEN(catchup_waits_for_itself)) ||
+  else if ((fetch->kind == FETCH_ANY && !BROKEN(catchup_waits_for_itself)) ||
            !qfs_wait_for_pending_quorum(c, fetch_again, fetch))
     fetch_end(c, fetch, fetch->is_corrupt ? QFS_IO : QFS_NO_QUORUM, NULL);
 }
@@ -98,28 +107,58 @@ gboolean qfs_read_failed(QfsCoordinator *c, guint64 hash, QfsRead *read) {
   return has_others || read->corrupt || (read->bad != NULL && qfs_peers_salvaging(c) != 0);
 }
 
+gboolean qfs_read_contradicts(const QfsRead *read) {
+  return read->status == QFS_OK && read->confirms &&
+         (qfs_record_exists(read->record) || qfs_record_exists(read->expected)) &&
+         qfs_record_compare(read->record, read->expected) != 0;
+}
+
 static void forget_answers(Fetch *fetch) {
   fetch->read_at = 0;
+  fetch->n_absent = 0;
+  fetch->is_disputed = FALSE;
   g_clear_pointer(&fetch->newest, qfs_record_unref);
 }
 
 /* Returns TRUE if the newest row may have been recovered without ever being acknowledged. Such a
  * version must not be shown while too few replicas are left to form a write quorum. */
 static gboolean may_be_unacknowledged(QfsCoordinator *c, const Fetch *fetch) {
-  if (fetch->newest == NULL || fetch->newest->seq <= c->durable_mark || fetch->any)
+  if (fetch->newest == NULL || fetch->newest->seq <= c->durable_mark || fetch->kind == FETCH_ANY)
     return FALSE;
   const QfsNodeSet replica_set = qfs_replica_set(c, fetch->hash) & qfs_peers_in(c, PEER_TRUSTED);
   return qfs_set_size(replica_set) < qfs_write_quorum(qfs_replicas(c));
 }
 
-/* Returns TRUE if the fetch needs no second replica. At worst, it then returns a complete older
- * version. */
-static gboolean is_one_answer_enough(const Fetch *fetch) {
-  const QfsRecord *found = fetch->newest;
-  if (found == NULL || fetch->base)
-    return FALSE;
-  return fetch->any || (qfs_record_exists(found) && qfs_object_is_none(found->object)) ||
-         BROKEN(get_trusts_outdated_row);
+/* Returns TRUE if enough replicas have answered to rule out a write that one of them has lost. */
+static gboolean is_confirmed(const QfsCoordinator *c, const Fetch *fetch) {
+  const gboolean trusts_one = fetch->newest == NULL      ? BROKEN(absence_on_one_replica_trusted)
+                              : fetch->kind == FETCH_GET ? BROKEN(get_trusts_outdated_row)
+                                                         : BROKEN(write_builds_on_one_replica);
+  const guint needed = fetch->is_disputed ? qfs_replicas(c) : MIN(2, qfs_replicas(c));
+  return trusts_one || qfs_set_size(fetch->read_at) >= needed;
+}
+
+/* Returns TRUE if the newest row remains from a deleted key whose tombstone has been collected. A
+ * durable row has been on every replica, so a repair removes it if most of them lack it. */
+static gboolean is_resurrected(const QfsCoordinator *c, const Fetch *fetch) {
+  return fetch->is_disputed && fetch->epoch == c->view.epoch &&
+         fetch->newest->seq <= fetch->durable_mark && fetch->n_absent * 2 > qfs_replicas(c) &&
+         !BROKEN(get_returns_resurrected_row);
+}
+
+/* Ends the fetch with the answers received so far, of which there is at least one. */
+static void fetch_decide(QfsCoordinator *c, Fetch *fetch) {
+  QfsRecord *record = is_resurrected(c, fetch) ? NULL : fetch->newest;
+  if (fetch->is_disputed && !BROKEN(get_does_not_repair))
+    QFS_ANNOUNCE(replicas_differ, c, fetch->key);
+  if (fetch->kind != FETCH_ANY && fetch->epoch == c->view.epoch &&
+      (is_confirmed(c, fetch) || BROKEN(unconfirmed_record_cached))) {
+    if (record != NULL)
+      qfs_record_cache_note(c, record);
+    else
+      qfs_record_cache_note_absent(c, fetch->key, fetch->hash, fetch->counter);
+  }
+  fetch_end(c, fetch, QFS_OK, record);
 }
 
 static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
@@ -130,9 +169,9 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
       fetch->newest = qfs_record_ref(read->record);
     }
     fetch->read_at |= QFS_NODE_BIT(read->node);
-    if (--fetch->awaited > 0)
-      return;
-  } else {
+    fetch->n_absent += read->record == NULL;
+    fetch->is_disputed |= qfs_read_contradicts(read);
+  } else if (!read->is_late) {
     fetch->failed |= qfs_read_bit(read);
     if (!qfs_read_failed(c, fetch->hash, read) && read->status == QFS_IO) {
       g_autofree char *path = qfs_key_path(c, fetch->key);
@@ -147,8 +186,8 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
     forget_answers(fetch);
   if (may_be_unacknowledged(c, fetch))
     fetch_unknown(c, fetch);
-  else if (is_one_answer_enough(fetch))
-    fetch_end(c, fetch, QFS_OK, fetch->newest);
+  else if (read->is_late && fetch->read_at != 0)
+    fetch_decide(c, fetch);
   else
     fetch_step(c, fetch);
 }
@@ -169,7 +208,7 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
  */
 static gboolean majority_is_enough(QfsCoordinator *c, Fetch *fetch) {
   if (!c->phase.is_known || c->phase.n_sets == 0 || fetch->best == NULL ||
-      fetch->best->seq <= (fetch->any && !BROKEN(catchup_ignores_recovered_version)
+      fetch->best->seq <= (fetch->kind == FETCH_ANY && !BROKEN(catchup_ignores_recovered_version)
                                ? c->phase.found_after
                                : c->phase.sets[0].after))
     return FALSE;
@@ -192,7 +231,7 @@ static void majority_decide(QfsCoordinator *c, Fetch *fetch) {
   const QfsKey *key = qfs_key_find(c, fetch->key);
   /* If the key has in-memory state but its stored version is not known yet, then another
    * operation is merely fetching the key too, and has not changed it. */
-  const gboolean is_changing = key != NULL && (key->have_base || !fetch->any);
+  const gboolean is_changing = key != NULL && (key->have_base || fetch->kind != FETCH_ANY);
   if (is_changing || !majority_is_enough(c, fetch)) {
     /* If a replica that is certain to have the key was considered unresponsive but has now
      * replied, read from that replica directly. */
@@ -265,35 +304,32 @@ static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
   QfsNodeSet readable = qfs_readable(c, fetch->hash);
   QfsNodeSet answer = readable & ~qfs_peers_silent_for_reads(c);
   QfsNodeSet left = answer & ~fetch->failed & ~fetch->read_at;
-  const gboolean is_confirmed = qfs_set_size(fetch->read_at) >= 2;
-  const gboolean trusts_one = fetch->newest != NULL ? BROKEN(write_builds_on_one_replica)
-                                                    : BROKEN(absence_on_one_replica_trusted);
-  if (fetch->read_at != 0 && (left == 0 || is_confirmed || trusts_one)) {
-    if (fetch->newest != NULL)
-      qfs_record_cache_note(c, fetch->newest, fetch->hash);
-    else if (is_confirmed)
-      qfs_record_cache_note_absent(c, fetch->key, fetch->hash, fetch->counter);
-    fetch_end(c, fetch, QFS_OK, fetch->newest);
+  if (fetch->read_at != 0 && (left == 0 || is_confirmed(c, fetch))) {
+    fetch_decide(c, fetch);
     return;
   }
   if (left == 0) {
     majority_start(c, fetch);
     return;
   }
-  QfsRecord *known = fetch->base ? qfs_record_cache_find(c, fetch->key, fetch->hash) : NULL;
-  if (known != NULL || (fetch->base && qfs_record_cache_is_absent(c, fetch->key, fetch->hash)) ||
+  const gboolean uses_cache = fetch->kind != FETCH_ANY;
+  QfsRecord *known = uses_cache ? qfs_record_cache_find(c, fetch->key) : NULL;
+  if (known != NULL || (uses_cache && qfs_record_cache_is_absent(c, fetch->key, fetch->hash)) ||
       qfs_new_directories_lack(&c->new_directories, fetch->key, fetch->hash)) {
     g_autoptr(QfsRecord) held = known != NULL ? qfs_record_ref(known) : NULL;
     fetch_end(c, fetch, QFS_OK, held);
     return;
   }
   fetch->counter = qfs_key_counter(c, fetch->hash);
-  const QfsRead what = {.kind = QFS_READ_RECORD, .key = g_ref_string_acquire(fetch->key)};
-  const gboolean needs_two =
-      fetch->base && fetch->read_at == 0 && !BROKEN(write_builds_on_one_replica);
-  fetch->awaited = MIN(needs_two ? 2 : 1, qfs_set_size(left));
-  qfs_ask(c, &what, fetch->hash, answer, fetch->failed | fetch->read_at, fetch->awaited, fetch_read,
-          fetch);
+  QfsRead what = {.kind = QFS_READ_RECORD, .key = g_ref_string_acquire(fetch->key)};
+  if (fetch->read_at == 0) {
+    fetch->durable_mark = c->durable_mark;
+  } else {
+    what.confirms = TRUE;
+    what.expected = fetch->newest != NULL ? qfs_record_ref(fetch->newest) : NULL;
+    what.last_is_optional = fetch->kind == FETCH_GET || BROKEN(write_skips_late_confirmation);
+  }
+  qfs_ask(c, &what, fetch->hash, answer, fetch->failed | fetch->read_at, 1, fetch_read, fetch);
 }
 
 static void fetch_again(QfsCoordinator *c, gpointer data) {
@@ -306,27 +342,26 @@ static void fetch_again(QfsCoordinator *c, gpointer data) {
   fetch_step(c, fetch);
 }
 
-static void fetch_start(QfsCoordinator *c, const char *key, gboolean any, gboolean base,
-                        QfsFetchDone done, gpointer data) {
+static void fetch_start(QfsCoordinator *c, const char *key, FetchKind kind, QfsFetchDone done,
+                        gpointer data) {
   Fetch *fetch = g_slice_new0(Fetch);
   fetch->key = g_ref_string_new(key);
   fetch->hash = qfs_key_hash(key);
   fetch->epoch = c->view.epoch;
-  fetch->any = any;
-  fetch->base = base;
+  fetch->kind = kind;
   fetch->done = done;
   fetch->data = data;
   fetch_step(c, fetch);
 }
 
 void qfs_fetch(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data) {
-  fetch_start(c, key, FALSE, FALSE, done, data);
+  fetch_start(c, key, FETCH_GET, done, data);
 }
 
-void qfs_fetch_base(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data) {
-  fetch_start(c, key, FALSE, TRUE, done, data);
+void qfs_fetch_confirmed(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data) {
+  fetch_start(c, key, FETCH_CONFIRMED, done, data);
 }
 
 void qfs_fetch_any(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data) {
-  fetch_start(c, key, TRUE, FALSE, done, data);
+  fetch_start(c, key, FETCH_ANY, done, data);
 }

@@ -1,12 +1,10 @@
-/* record_cache.c - caches the newest acknowledged versions of recently used keys for writes.
+/* record_cache.c - caches the newest acknowledged versions of recently used keys.
  *
- * A write builds on the previous version of its key. Programs write the same keys repeatedly,
- * and every name in a directory needs the directory's record, so the cache saves many reads.
+ * The cache serves gets and the versions that writes build on. Each hit saves reading two replicas.
  *
- * An entry is treated like a direct read that took a long time. It is valid while the key's
- * change counter and the epoch are unchanged, and is used only when a direct read would be
- * possible. Tombstones are not cached, because only the nodes know whether a tombstone has been
- * collected. Gets bypass the cache so that they detect corrupt rows.
+ * An entry is valid until its key or the epoch changes, and is used only when a direct read would
+ * be possible. Tombstones are not cached, because only the nodes know whether a tombstone has been
+ * collected. While a record is cached, only a scrub finds corruption in its rows.
  *
  * The kernel looks up a name before it creates it, so recent keys without a row are cached too.
  * They have a separate table, because a search for a program or a header file would otherwise
@@ -19,7 +17,7 @@
 
 typedef struct {
   QfsRecord *record;
-  guint64 counter, epoch;
+  guint64 epoch;
   gsize size;
   GList link; /* Link in the LRU list c->record_cache.order, most recently used first. */
 } Cached;
@@ -41,15 +39,10 @@ void qfs_record_cache_clear(QfsCoordinator *c) {
     g_clear_pointer(&c->record_cache.absent[i].key, g_ref_string_release);
 }
 
-static gboolean is_current(QfsCoordinator *c, guint64 hash, guint64 counter, guint64 epoch) {
-  return epoch == c->view.epoch &&
-         (counter == qfs_key_counter(c, hash) || BROKEN(stale_cached_record_trusted));
-}
-
 gboolean qfs_record_cache_is_absent(QfsCoordinator *c, const char *key, guint64 hash) {
   const QfsAbsence *absence = &c->record_cache.absent[hash % QFS_ABSENCES];
   return absence->key != NULL && strcmp(absence->key, key) == 0 &&
-         (is_current(c, hash, absence->counter, absence->epoch) ||
+         ((absence->epoch == c->view.epoch && absence->counter == qfs_key_counter(c, hash)) ||
           BROKEN(stale_negative_cache_trusted));
 }
 
@@ -68,11 +61,17 @@ static void drop(QfsCoordinator *c, Cached *recent) {
   g_hash_table_remove(c->record_cache.by_key, recent->record->key);
 }
 
-QfsRecord *qfs_record_cache_find(QfsCoordinator *c, const char *key, guint64 hash) {
+void qfs_record_cache_forget(QfsCoordinator *c, const char *key) {
+  Cached *recent = g_hash_table_lookup(c->record_cache.by_key, key);
+  if (recent != NULL)
+    drop(c, recent);
+}
+
+QfsRecord *qfs_record_cache_find(QfsCoordinator *c, const char *key) {
   Cached *recent = g_hash_table_lookup(c->record_cache.by_key, key);
   if (recent == NULL)
     return NULL;
-  if (!is_current(c, hash, recent->counter, recent->epoch)) {
+  if (recent->epoch != c->view.epoch) {
     drop(c, recent);
     return NULL;
   }
@@ -86,16 +85,13 @@ static gsize size_of(const QfsRecord *record) {
          g_bytes_get_size(record->xattrs) + g_bytes_get_size(record->spans);
 }
 
-void qfs_record_cache_note(QfsCoordinator *c, QfsRecord *record, guint64 hash) {
+void qfs_record_cache_note(QfsCoordinator *c, QfsRecord *record) {
   gsize size = qfs_record_exists(record) && !qfs_key_is_history(record->key) ? size_of(record) : 0;
   if (size == 0 || size > c->config.record_cache_bytes / 16)
     return;
-  Cached *recent = g_hash_table_lookup(c->record_cache.by_key, record->key);
-  if (recent != NULL)
-    drop(c, recent);
-  recent = g_slice_new0(Cached);
+  qfs_record_cache_forget(c, record->key);
+  Cached *recent = g_slice_new0(Cached);
   recent->record = qfs_record_ref(record);
-  recent->counter = qfs_key_counter(c, hash);
   recent->epoch = c->view.epoch;
   recent->size = size;
   recent->link.data = recent;

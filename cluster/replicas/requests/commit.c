@@ -44,7 +44,7 @@ QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
     record->birth = t->is_atime_update ? t->txn.writes[i].base->birth : seq;
     qfs_record_unref(key->newest);
     key->newest = qfs_record_ref(record);
-    qfs_key_bump(c, key->hash);
+    qfs_key_bump(c, key);
     g_ptr_array_add(message->records, qfs_record_ref(record));
     if (BROKEN(explicit_timestamp_advances_clock))
       c->clock.last = c->clock.ceiling = MAX(c->clock.ceiling, record->timestamp);

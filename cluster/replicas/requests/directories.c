@@ -114,7 +114,7 @@ static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboo
 static void go_to_place(QfsCoordinator *c, Search *search) {
   search->place = g_strdup(last_place(c, search));
   if (search->place != NULL)
-    qfs_fetch_base(c, search->place, fetched, search);
+    qfs_fetch_confirmed(c, search->place, fetched, search);
   else
     next_key(c, search);
 }
@@ -132,7 +132,7 @@ static void next_key(QfsCoordinator *c, Search *search) {
     end(c, search, search->is_partial ? QFS_NO_QUORUM : QFS_OK, NULL);
   } else {
     g_autofree char *key = g_ptr_array_steal_index(search->keys, search->keys->len - 1);
-    qfs_fetch_base(c, key, fetched, search);
+    qfs_fetch_confirmed(c, key, fetched, search);
   }
 }
 

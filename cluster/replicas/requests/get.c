@@ -78,7 +78,7 @@ static gboolean ask_key(QfsTxn *txn, const char *const *keys, guint n, const Qfs
     if (get->fetch_at_snapshot != NULL)
       get->fetch_at_snapshot(get->c, get->op, keys[0], fetched, qfs_op_ref(get->op));
     else if (get->op->request->flags & QFS_GET_CONFIRMED)
-      qfs_fetch_base(get->c, keys[0], fetched, qfs_op_ref(get->op));
+      qfs_fetch_confirmed(get->c, keys[0], fetched, qfs_op_ref(get->op));
     else
       qfs_fetch(get->c, keys[0], fetched, qfs_op_ref(get->op));
   }

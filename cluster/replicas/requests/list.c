@@ -5,9 +5,10 @@
  * flight, the acknowledged version in memory overrides the nodes' rows; memory is consulted both
  * before and after the nodes are read.
  *
- * A write that a disk has lost can hide a row on one node. The coordinator's own listings decide
- * what it deletes, so they ask one more node if there is one, and thus see two replicas of each
- * key.
+ * A write that a disk has lost can hide a row on one node or show an older one. A listing therefore
+ * asks one more node if there is one, so that it sees two replicas of each key, and has the keys
+ * repaired on which they disagree. A user's listing waits for that node only until it is late. The
+ * coordinator's own listings decide what it deletes, so they always wait.
  *
  * Nodes also return tombstones, and a directory may have a million of them. The request's
  * deadline is therefore extended for as long as the nodes keep replying. All lists, including
@@ -20,6 +21,11 @@
 
 #define LIST_LIMIT_MAX 4096
 #define WHOLE_LIMIT 1024
+
+/* The nodes that have listed a name. */
+typedef struct {
+  QfsNodeSet any, newest; /* With any version, and with the newest timestamp. */
+} Sources;
 
 typedef struct {
   char *dir, *after;
@@ -39,7 +45,9 @@ typedef struct {
   gboolean repairing; /* A node reported a corrupt row, which is being repaired. */
   gboolean whole;     /* The records are read with their inline data. */
   gboolean with_tombstones;
-  guint copies; /* Number of replicas of each key that the listing should include. */
+  gboolean is_for_user; /* The page answers a LIST request. */
+  QfsNodeSet answered;
+  guint64 durable_mark; /* The durable mark when the nodes were asked. */
   gboolean more;
   /* In a search by file number: too few nodes are available to prove that the file does not
    * exist. */
@@ -51,6 +59,7 @@ typedef struct {
   /* The newest record found for each name (QfsRecord), sorted by name. NULL until the nodes are
    * first asked. */
   GPtrArray *found;
+  Sources *sources; /* One element for each record in `found`. */
   QfsOp *op; /* The operation that waits for the page, or NULL. The reference is held by `data`. */
   QfsListDone done;
   gpointer data;
@@ -62,6 +71,7 @@ static void page_free(Page *page) {
   g_free(page->dir);
   g_free(page->after);
   g_free(page->cut);
+  g_free(page->sources);
   g_clear_pointer(&page->found, g_ptr_array_unref);
   g_slice_free(Page, page);
 }
@@ -92,18 +102,47 @@ static QfsRecord *newer(QfsRecord *a, QfsRecord *b) {
 }
 
 /* Merges a node's sorted listing into page->found. Takes the records out of `list`. */
-static void found(Page *page, GPtrArray *list) {
+static void found(Page *page, QfsNodeSet node, GPtrArray *list) {
   GPtrArray *known = page->found,
             *both = g_ptr_array_new_full(known->len + list->len, (GDestroyNotify)qfs_record_unref);
+  Sources *sources = g_new(Sources, known->len + list->len);
   for (guint i = 0, j = 0; i < known->len || j < list->len;) {
     const int next = next_of(name_at(page, known, i), name_at(page, list, j));
+    Sources from = next <= 0 ? page->sources[i] : (Sources){0};
     QfsRecord *a = next <= 0 ? known->pdata[i++] : NULL, *b = next >= 0 ? list->pdata[j++] : NULL;
+    if (b != NULL) {
+      from.any |= node;
+      if (a == NULL || b->timestamp > a->timestamp)
+        from.newest = node;
+      else if (b->timestamp == a->timestamp)
+        from.newest |= node;
+    }
+    sources[both->len] = from;
     g_ptr_array_add(both, next == 0 ? newer(a, b) : next < 0 ? a : b);
   }
   g_free(g_ptr_array_steal(known, NULL));
   g_free(g_ptr_array_steal(list, NULL));
   g_ptr_array_unref(known);
   page->found = both;
+  g_free(page->sources);
+  page->sources = sources;
+  page->answered |= node;
+}
+
+/* Announces the keys for which a replica has not listed the newest record although it is durable. A
+ * missing tombstone does not count, because it may just have been collected. */
+static void report_differences(QfsCoordinator *c, const Page *page) {
+  for (guint i = 0; i < page->found->len; i++) {
+    const QfsRecord *record = page->found->pdata[i];
+    if (page->cut != NULL && strcmp(name_of(page, record), page->cut) > 0)
+      return;
+    const Sources *from = &page->sources[i];
+    const QfsNodeSet behind =
+        (qfs_record_exists(record) ? page->answered : from->any) & ~from->newest;
+    if (behind != 0 && record->seq <= page->durable_mark &&
+        (behind & qfs_readable(c, qfs_key_hash(record->key))) != 0)
+      QFS_ANNOUNCE(replicas_differ, c, record->key);
+  }
 }
 
 /* Orders QfsKey pointers by their whole key. Within one directory, this is the order of names. */
@@ -154,6 +193,8 @@ static void find_in_memory(QfsCoordinator *c, Page *page) {
     if (key->acked != NULL)
       g_ptr_array_add(page->found, qfs_record_ref(key->acked));
   }
+  g_free(page->sources);
+  page->sources = g_new0(Sources, page->found->len);
 }
 
 /* Fills `entries` with the records found, up to page->cut and page->limit. A key's acknowledged
@@ -184,6 +225,8 @@ static gboolean fill(Page *page, const GPtrArray *keys, GPtrArray *entries) {
 }
 
 static void page_end(QfsCoordinator *c, Page *page) {
+  if (page->number == 0 && !BROKEN(list_does_not_repair))
+    report_differences(c, page);
   g_autoptr(GPtrArray) keys = keys_in_memory(c, page);
   g_autoptr(GPtrArray) entries =
       g_ptr_array_new_full(page->limit, (GDestroyNotify)qfs_record_unref);
@@ -217,18 +260,18 @@ static gint by_key(gconstpointer a, gconstpointer b) {
 
 static void node_listed(QfsCoordinator *c, QfsRead *read, gpointer data) {
   Page *page = data;
-  if (read->status != QFS_OK) {
+  if (read->status != QFS_OK && !read->is_late) {
     page->failed |= qfs_read_bit(read);
     page->status = read->status;
     page->repairing |= read->bad != NULL;
     qfs_read_report(c, read,
                     !qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED) & ~qfs_read_bit(read)));
-  } else {
+  } else if (read->status == QFS_OK) {
     if (page->number != 0)
       g_ptr_array_sort(read->list, by_key);
     if (read->more && read->list->len > 0)
       cut_at(page, name_at(page, read->list, read->list->len - 1));
-    found(page, read->list);
+    found(page, qfs_read_bit(read), read->list);
   }
   if (page->status == QFS_OK && --page->left > 0)
     return;
@@ -272,8 +315,13 @@ static void page_start(QfsCoordinator *c, Page *page) {
     page_free(page);
     return;
   }
-  if (!BROKEN(deletion_trusts_listing_of_one_replica))
-    need = MIN(need + page->copies - 1, qfs_set_size(trusted));
+  const gboolean trusts_one = page->is_for_user ? BROKEN(list_trusts_one_replica)
+                                                : BROKEN(deletion_trusts_listing_of_one_replica);
+  const gboolean confirms =
+      qfs_set_size(trusted) > need && !trusts_one && !BROKEN(list_asks_too_few_nodes);
+  need += confirms;
+  page->answered = 0;
+  page->durable_mark = c->durable_mark;
   page->status = QFS_OK;
   page->base_epoch = c->base_epoch;
   find_in_memory(c, page);
@@ -283,7 +331,8 @@ static void page_start(QfsCoordinator *c, Page *page) {
                         .key = g_ref_string_new(page->dir),
                         .after = g_strdup(page->after),
                         .limit = page->reach,
-                        .whole = page->whole};
+                        .whole = page->whole,
+                        .last_is_optional = confirms && page->is_for_user};
   qfs_ask(c, &what, qfs_key_hash(page->dir), trusted, page->failed, need, node_listed, page);
 }
 
@@ -297,9 +346,9 @@ static guint first_reach(const QfsCoordinator *c, guint limit) {
 typedef enum { LIST_NAMES, LIST_WITH_TOMBSTONES, LIST_WHOLE } Listing;
 
 static void list_page(QfsCoordinator *c, QfsOp *op, const char *dir, const char *after, guint limit,
-                      Listing what, guint copies, QfsListDone done, gpointer data) {
+                      Listing what, gboolean is_for_user, QfsListDone done, gpointer data) {
   Page *page = g_slice_new0(Page);
-  page->copies = copies;
+  page->is_for_user = is_for_user;
   page->op = op;
   page->dir = g_strdup(dir);
   g_autofree char *first = qfs_key_join(dir, "");
@@ -317,7 +366,6 @@ static void list_page(QfsCoordinator *c, QfsOp *op, const char *dir, const char 
 void qfs_list_numbered(QfsCoordinator *c, guint64 number, QfsListDone done, gpointer data) {
   Page *page = g_slice_new0(Page);
   page->number = number;
-  page->copies = 1;
   page->dir = g_strdup("");
   page->limit = page->reach = WHOLE_LIMIT;
   page->done = done;
@@ -349,16 +397,16 @@ void qfs_op_list(QfsCoordinator *c, QfsRequest *request) {
   op->sent = TRUE;
   qfs_wake_at(c, op->deadline_us);
   list_page(c, op, request->key, request->after, request->limit != 0 ? request->limit : 512,
-            request->flags & QFS_LIST_TOMBSTONES ? LIST_WITH_TOMBSTONES : LIST_NAMES, 1, listed,
+            request->flags & QFS_LIST_TOMBSTONES ? LIST_WITH_TOMBSTONES : LIST_NAMES, TRUE, listed,
             qfs_op_ref(op));
 }
 
 void qfs_list_names(QfsCoordinator *c, QfsOp *op, const char *dir, const char *after, guint limit,
                     QfsListDone done, gpointer data) {
-  list_page(c, op, dir, after, limit, LIST_NAMES, 2, done, data);
+  list_page(c, op, dir, after, limit, LIST_NAMES, FALSE, done, data);
 }
 
 void qfs_list_whole(QfsCoordinator *c, const char *dir, const char *after, QfsListDone done,
                     gpointer data) {
-  list_page(c, NULL, dir, after, WHOLE_LIMIT, LIST_WHOLE, 2, done, data);
+  list_page(c, NULL, dir, after, WHOLE_LIMIT, LIST_WHOLE, FALSE, done, data);
 }

@@ -67,7 +67,7 @@ static void hole_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest
 static void end_reading(QfsCoordinator *c, QfsOp *op, gboolean met_newer) {
   QfsRequest *request = op->request;
   if (request->snapshot == 0 && met_newer) {
-    qfs_fetch(c, request->record->key, hole_compared, qfs_op_ref(op));
+    qfs_fetch_confirmed(c, request->record->key, hole_compared, qfs_op_ref(op));
     return;
   }
   const QfsStatus status =
@@ -143,7 +143,7 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   } else if (qfs_read_has_holes(read) && qfs_record_is_dense(record) &&
              !BROKEN(missing_chunk_read_as_zeros)) {
     if (request->snapshot == 0)
-      qfs_fetch(c, record->key, loss_compared, qfs_op_ref(op));
+      qfs_fetch_confirmed(c, record->key, loss_compared, qfs_op_ref(op));
     else
       qfs_op_finish(
           c, op, qfs_history_use_snapshot(c, request->snapshot) == QFS_STALE ? QFS_STALE : QFS_IO);
@@ -152,7 +152,7 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
         qfs_value_assemble(record, request->offset, request->length, read->chunks, read->count);
     const gboolean met_newer = read->newer || may_have_read_older(c, read, record);
     if (!met_newer && may_have_missed_rows(c, read, request))
-      qfs_fetch(c, record->key, absence_compared, qfs_op_ref(op));
+      qfs_fetch_confirmed(c, record->key, absence_compared, qfs_op_ref(op));
     else
       end_reading(c, op, met_newer);
   }

@@ -59,8 +59,8 @@ gboolean qfs_record_is_moved(const QfsRecord *record);
 typedef void (*QfsListDone)(QfsCoordinator *c, QfsStatus status, GPtrArray *entries, gboolean more,
                             gpointer data);
 /* Lists up to `limit` entries of `dir` that follow the name `after`, as QFS_REQUEST_LIST does, but
- * from two replicas of each key if they are available. `op` is the operation that waits for the
- * result. */
+ * waits for a second replica of each key even if it is late. `op` is the operation that waits for
+ * the result. */
 void qfs_list_names(QfsCoordinator *c, QfsOp *op, const char *dir, const char *after, guint limit,
                     QfsListDone done, gpointer data);
 /* Lists one page of `dir` like qfs_list_names, including the records' inline data and the

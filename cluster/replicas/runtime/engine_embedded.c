@@ -14,9 +14,8 @@
  * served. If they take longer, `quorumfs status` shows that. */
 #define CATCH_UP_TIMEOUT_MS 10000
 #define TOMBSTONE_GC_PERIOD_S 60
-/* Size of the cache of recently used records, which saves a write from reading its key's
- * previous version. */
-#define RECORD_CACHE_BYTES (8u << 20)
+/* Size of the cache of recently used records (replication/record_cache.c). */
+#define RECORD_CACHE_BYTES (32u << 20)
 
 typedef struct {
   QfsEngine engine; /* Must be the first member. */

@@ -1,0 +1,185 @@
+/* directed_lost_write.c - tests that reads notice a write that one disk has lost
+ * (cluster/replicas/replication/read_record.c, cluster/replicas/requests/list.c).
+ *
+ * Any node may be asked first, so the scenarios let the nodes lose the write in turn.
+ */
+#include "harness.h"
+
+#define KEY "key"
+#define SLOW_US (HARNESS_SECOND / 5)
+
+static gboolean replicas_agree(Harness *harness, gconstpointer unused) {
+  for (guint node = 2; node <= 3; node++)
+    if (qfs_record_compare(harness_row(harness, 1, KEY), harness_row(harness, node, KEY)) != 0)
+      return FALSE;
+  return TRUE;
+}
+
+static gboolean is_purged(Harness *harness, gconstpointer unused) {
+  return harness_row(harness, 1, KEY) == NULL && replicas_agree(harness, NULL);
+}
+
+/* Returns a store with an empty record cache, in which `node` has lost the change of KEY from the
+ * value `before` to the value `after`. NULL stands for no row. */
+static Harness *harness_with_lost_write(guint node, const char *before, const char *after) {
+  Harness *harness = harness_new(3, 3);
+  g_autoptr(QfsRecord) old = NULL;
+  if (before != NULL) {
+    g_assert_cmpint(harness_put(harness, KEY, before), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_set_all(3));
+    old = qfs_record_ref(harness_row(harness, node, KEY));
+  }
+  if (after != NULL) {
+    g_assert_cmpint(harness_put(harness, KEY, after), ==, QFS_OK);
+  } else {
+    g_assert_cmpint(harness_remove(harness, KEY), ==, QFS_OK);
+    g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL)), ==,
+                    QFS_OK);
+    harness_run_until(harness, is_purged, NULL);
+  }
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_kill(harness);
+  harness->config.record_cache_bytes = 1 << 20;
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, qfs_set_all(3));
+  MemDisk *disk = harness->node[node].disk;
+  mem_disk_begin(disk);
+  mem_disk_set_row(disk, KEY, old);
+  mem_disk_commit(disk, TRUE);
+  return harness;
+}
+
+/* Returns the node that a read of this key or directory asks first (rank 0) or second (rank 1). */
+static guint asked_node(const char *key, guint rank) {
+  guint order[QFS_NODES_MAX];
+  qfs_placement_order(qfs_key_hash(key), qfs_set_all(3), order);
+  return order[rank];
+}
+
+static void slow_down_others(Harness *harness, guint fast) {
+  for (guint node = 1; node <= 3; node++)
+    harness->node[node].read_us = node == fast ? 0 : SLOW_US;
+}
+
+/* Returns the size of KEY according to a listing of its directory. */
+static guint64 listed_size(Harness *harness) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, "", NULL, NULL);
+  harness_submit(harness, request);
+  while (!harness_is_answered(request))
+    harness_run(harness, 100);
+  g_assert_cmpint(request->status, ==, QFS_OK);
+  g_assert_cmpuint(request->entries->len, ==, 1);
+  const guint64 size = ((const QfsRecord *)request->entries->pdata[0])->attr.size;
+  harness_wait(harness, request);
+  return size;
+}
+
+static void test_get_returns_newest_version_and_repairs(void) {
+  for (guint rank = 0; rank < 2; rank++) {
+    const guint node = asked_node(KEY, rank);
+    Harness *harness = harness_with_lost_write(node, "old", "new");
+    harness_assert_value(harness, KEY, "new");
+    harness_run_until(harness, replicas_agree, NULL);
+    harness_assert_value(harness, KEY, "new");
+    harness_free(harness);
+  }
+}
+
+static void test_deleted_key_stays_deleted(void) {
+  for (guint rank = 0; rank < 2; rank++) {
+    const guint node = asked_node(KEY, rank);
+    Harness *harness = harness_with_lost_write(node, "old", NULL);
+    harness_assert_value(harness, KEY, NULL);
+    harness_run_until(harness, replicas_agree, NULL);
+    g_assert_null(harness_row(harness, node, KEY));
+    harness_free(harness);
+  }
+}
+
+static void test_listing_shows_newest_version_and_repairs(void) {
+  for (guint rank = 0; rank < 2; rank++) {
+    const guint node = asked_node("", rank);
+    Harness *harness = harness_with_lost_write(node, "old", "newer");
+    g_assert_cmpint(listed_size(harness), ==, 5);
+    harness_run_until(harness, replicas_agree, NULL);
+    harness_free(harness);
+  }
+}
+
+static void test_listing_shows_hidden_name_and_repairs(void) {
+  for (guint rank = 0; rank < 2; rank++) {
+    const guint node = asked_node("", rank);
+    Harness *harness = harness_with_lost_write(node, NULL, "new");
+    g_assert_cmpint(listed_size(harness), ==, 3);
+    harness_run_until(harness, replicas_agree, NULL);
+    harness_free(harness);
+  }
+}
+
+static void test_third_replica_confirms_for_a_slow_one(void) {
+  for (guint node = 1; node <= 3; node++) {
+    Harness *harness = harness_with_lost_write(node, "old", "newer");
+    harness->node[node % 3 + 1].read_us = SLOW_US;
+    const gint64 before_us = harness->now_us;
+    harness_assert_value(harness, KEY, "newer");
+    g_assert_cmpint(harness->now_us - before_us, <, SLOW_US / 2);
+    harness_free(harness);
+  }
+}
+
+static void test_reads_do_not_wait_for_late_replicas(void) {
+  for (guint node = 1; node <= 3; node++) {
+    Harness *harness = harness_with_lost_write(node, "old", "new");
+    slow_down_others(harness, node);
+    const gint64 before_us = harness->now_us;
+    g_assert_cmpint(harness_read(harness, KEY), ==, QFS_OK);
+    g_assert_cmpint(listed_size(harness), ==, 3);
+    g_assert_cmpint(harness->now_us - before_us, <, SLOW_US / 2);
+    harness_run_until(harness, replicas_agree, NULL); /* The late answer starts a repair. */
+    harness_assert_value(harness, KEY, "new");
+    harness_free(harness);
+  }
+}
+
+static void test_write_waits_for_late_replicas(void) {
+  for (guint node = 1; node <= 3; node++) {
+    Harness *harness = harness_with_lost_write(node, "old", "new");
+    slow_down_others(harness, node);
+    g_assert_cmpint(harness_read(harness, KEY), ==, QFS_OK); /* This must not fill the cache. */
+    g_assert_cmpint(harness_wait(harness, harness_append_request(KEY, "er")), ==, QFS_OK);
+    harness_assert_value(harness, KEY, "newer");
+    harness_free(harness);
+  }
+}
+
+static void test_cache_serves_gets_until_the_key_changes(void) {
+  for (guint node = 1; node <= 3; node++) {
+    Harness *harness = harness_with_lost_write(node, "old", "new");
+    g_assert_cmpint(harness_put(harness, KEY, "cached"), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_set_all(3));
+    harness->drops_reads = qfs_set_all(3);
+    harness_assert_value(harness, KEY, "cached");
+    harness->drops_reads = 0;
+    g_assert_cmpint(harness_remove(harness, KEY), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_set_all(3));
+    harness_assert_value(harness, KEY, NULL);
+    harness_free(harness);
+  }
+}
+
+void directed_lost_write_add(void) {
+  harness_add("/lost-write/get-returns-newest-version-and-repairs",
+              test_get_returns_newest_version_and_repairs);
+  harness_add("/lost-write/deleted-key-stays-deleted", test_deleted_key_stays_deleted);
+  harness_add("/lost-write/listing-shows-newest-version-and-repairs",
+              test_listing_shows_newest_version_and_repairs);
+  harness_add("/lost-write/listing-shows-hidden-name-and-repairs",
+              test_listing_shows_hidden_name_and_repairs);
+  harness_add("/lost-write/third-replica-confirms-for-a-slow-one",
+              test_third_replica_confirms_for_a_slow_one);
+  harness_add("/lost-write/reads-do-not-wait-for-late-replicas",
+              test_reads_do_not_wait_for_late_replicas);
+  harness_add("/lost-write/write-waits-for-late-replicas", test_write_waits_for_late_replicas);
+  harness_add("/lost-write/cache-serves-gets-until-the-key-changes",
+              test_cache_serves_gets_until_the_key_changes);
+}
