@@ -208,11 +208,21 @@ static void write_bytes(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
   record->digest = replace && txn->offset == 0 ? digest : qfs_digest(chain, sizeof chain);
 }
 
+/* Returns TRUE if the request is a put that replaces an existing file with a new one. A file with
+ * hard links keeps its number, because its names refer to it by that number. */
+static gboolean replaces_file(const QfsRequest *request, const QfsName *name) {
+  return (request->flags & QFS_WRITE_PUT) && qfs_record_exists(name->file) &&
+         name->file == name->entry;
+}
+
 void qfs_rule_write(QfsTxn *txn) {
   const guint flags = txn->request->flags;
   QfsName name;
   if (!read_file(txn, &name) || !qfs_require_permission(txn, &name) ||
       (flags & QFS_WRITE_CHECK_ONLY) || !require_writable(txn, name.file))
+    return;
+  guint64 number = 0;
+  if (replaces_file(txn->request, &name) && !qfs_choose_number(txn, &number))
     return;
   QfsRecord *record = begin_version(txn, name.file);
   if (record == NULL)
@@ -223,6 +233,10 @@ void qfs_rule_write(QfsTxn *txn) {
     write_hole(txn, record, name.file);
   else
     write_bytes(txn, record, name.file);
+  /* A repeated put keeps the number, which would otherwise decide whether it is superseded. */
+  if (number != 0 &&
+      (record->timestamp != name.file->timestamp || record->digest != name.file->digest))
+    record->number = number;
   txn->is_promised = (flags & QFS_WRITE_PROMISED) != 0;
   put_file(txn, &name, record, QFS_CHANGE_PUT);
 }

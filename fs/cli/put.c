@@ -20,7 +20,8 @@ int cli_put(int argc, char **argv) {
       .summary = "Atomically set the value of a key. PATH is the key's file in a mounted store.\n"
                  "If VALUE is '-', the value is read from standard input. Missing parent\n"
                  "directories are created, and symbolic links are followed. New files and\n"
-                 "directories get the same permissions as with '>' and mkdir(1).",
+                 "directories get the same permissions as with '>' and mkdir(1).\n"
+                 "As with mv(1), processes that have the file open keep the old file.",
       .description =
           "Timestamps range from 0 to 2^64-1, and the highest one wins. The command prints\n"
           "'applied', or 'superseded by T' if the key already has a newer version with\n"

@@ -66,10 +66,6 @@ struct QfsHandle {
   /* TRUE from an open with O_RDWR and O_TRUNC until the handle's first use. During that time the
    * kernel may still reset its cached size to 0. */
   gboolean is_opening;
-  /* TRUE if the handle's original inode lost its name and the handle was redirected to the inode
-   * that has the name now. The kernel still associates the handle with the original inode
-   * (fs/inode/unlinked.h). */
-  gboolean follows;
   QfsControlFile *control; /* The open control file, which the handle owns; constant. */
   guint refs;              /* Number of references from the kernel and from calls. */
   GList link;              /* Link in inode->handles until the handle is closed. */

@@ -109,9 +109,6 @@ struct QfsCall {
   gboolean got;
   GList opener_link; /* Link in inode->openers, protected by fs->lock. */
   gboolean queued;   /* TRUE while the call is in inode->openers; protected by fs->lock. */
-  /* For OPEN: TRUE if the inode had lost its name and the call was redirected to the file that
-   * has the name now. */
-  gboolean follows;
   /* For OPEN: the file has been truncated, and O_TRUNC has been removed from `fi`. */
   gboolean has_truncated;
   /* For OPEN: `is_program_checked` is TRUE once the call has submitted its QFS_REQUEST_PROGRAM.

@@ -211,12 +211,20 @@ QfsInode *qfs_inode_by_key_locked(QfsFs *fs, const char *key) {
   return inode != NULL ? inode : g_hash_table_lookup(fs->by_link, key);
 }
 
+/* Returns TRUE if `record` is that of a file that replaces the inode's file. A read can return it
+ * before the completion of the put has detached the inode. */
+static gboolean is_replacement(const QfsInode *inode, const QfsRecord *record) {
+  return inode->blocked > 0 && inode->known != QFS_KNOWN_NOTHING && inode->record != NULL &&
+         inode->record->number != record->number;
+}
+
 /* Returns TRUE if `record` belongs to a different file than the inode does. A different file
  * number counts only if the record is newer than the cached one. */
 static gboolean is_another(const QfsInode *inode, const QfsRecord *record) {
   const QfsRecord *own = inode->record;
   return inode->mode != kind_type(record) ||
-         (own != NULL && own->number != record->number && record->timestamp > own->timestamp);
+         (own != NULL && own->number != record->number && record->timestamp > own->timestamp &&
+          !is_replacement(inode, record));
 }
 
 /* Finds or creates an inode by file number, for a multi-host store (fs/multihost/relocate.h).
@@ -430,6 +438,8 @@ static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKn
     return take_multihost_locked(fs, inode, record, known, generation);
   if (inode->key != NULL && strcmp(record->key, inode->key) != 0)
     return FALSE; /* This result predates a rename of the file. */
+  if (is_replacement(inode, record))
+    return FALSE;
   /* The file existed only in memory, but the store now has a record under its name. */
   if (inode->pending) {
     qfs_inode_end_pending_locked(fs, inode);
@@ -445,8 +455,9 @@ static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKn
     return FALSE;
   if (order == 0 && (!certain || known <= inode->known))
     return FALSE;
-  /* A newly created file adopts the number of the file that was stored under its name first. */
-  if (inode->record == NULL)
+  /* A newly created file adopts the number of the file that was stored under its name first. So
+   * does an inode that was made from a lookup which a put had overtaken. */
+  if (inode->record == NULL || (doubtful && S_ISREG(inode->mode) && !inode->control))
     inode->st_ino = qfs_inode_number(record);
   qfs_record_ref(record);
   qfs_record_unref(inode->record);

@@ -9,7 +9,7 @@
  *       through unlink or a rename over it, is not in fs->by_key. If it was open, it stays
  *       usable through its handles under the key "/orphan/N". If it was not open, or lost its
  *       name without the kernel's involvement, it is "detached" and its key is NULL. Reads of a
- *       detached inode use its last record (unlinked.h), and writes fail with ESTALE. For hard
+ *       detached inode use its last record (unlinked.h), and writes need a copy of it. For hard
  *       links, see links.h.
  *   I2. `record` is always an acknowledged version, so the size and the times change only after
  *       a write quorum has stored the change. Unless `known` marks the record as doubtful, only

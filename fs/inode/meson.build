@@ -7,6 +7,7 @@ fs_sources += files(
   'link_count.c',
   'links.c',
   'new_names.c',
+  'orphan_copy.c',
   'path.c',
   'setid.c',
   'unlinked.c',

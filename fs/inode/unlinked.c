@@ -1,9 +1,5 @@
-/* unlinked.c - preserves the last version of detached inodes (inodes that have lost their name),
- * and redirects their writers to the file that now has the name. */
+/* unlinked.c - preserves the last version of detached inodes, which have lost their name. */
 #include "fs/inode/unlinked.h"
-#include "fs/file/lease.h"
-#include "fs/inode/access.h"
-#include "fs/inode/links.h"
 #include "fs/inode/path.h"
 #include "fs/multihost/programs.h"
 
@@ -94,9 +90,8 @@ GSList *qfs_detached_replace_locked(QfsFs *fs, QfsInode *inode, const QfsRecord 
 gboolean qfs_detached_may_open_locked(const QfsCall *call) {
   if (call->inode->known != QFS_KNOWN_ALL)
     return FALSE;
-  return (call->fi.flags & O_ACCMODE) == O_RDONLY ||
-         ((call->fi.flags & (O_ACCMODE | O_TRUNC)) == O_RDWR &&
-          g_hash_table_contains(call->fs->retrying_threads, GINT_TO_POINTER(call->thread)));
+  return (call->fi.flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY ||
+         g_hash_table_contains(call->fs->retrying_threads, GINT_TO_POINTER(call->thread));
 }
 
 void qfs_detached_open_succeeded_locked(const QfsCall *call) {
@@ -131,73 +126,5 @@ gboolean qfs_detached_change_locked(QfsInode *inode, guint mask, const QfsAttr *
   inode->record = changed;
   if (mask & QFS_ATTR_ATIME)
     inode->atime_ns = 0;
-  return TRUE;
-}
-
-/* Moves a handle from an inode that has lost its name to `inode`. Returns FALSE if the handle
- * has been closed meanwhile. *woken receives the calls that may have waited for its lease. */
-static gboolean move_handle_locked(QfsFs *fs, QfsHandle *handle, QfsInode *inode, GSList **woken) {
-  QfsInode *detached = handle->inode;
-  if (handle->announced || g_queue_link_index(&detached->handles, &handle->link) < 0)
-    return FALSE;
-  *woken = qfs_inode_wake_locked(detached);
-  g_queue_unlink(&detached->handles, &handle->link);
-  handle->inode = qfs_inode_ref_locked(inode);
-  handle->fills_at_open = 0;
-  handle->follows = TRUE;
-  g_queue_push_tail_link(&inode->handles, &handle->link);
-  qfs_inode_unref_locked(fs, detached);
-  return TRUE;
-}
-
-/* Returns TRUE if the call may be redirected to `found`, the file that now has the name. The
- * kernel has checked the caller's permissions only on the original inode, so a different file
- * needs a check here. */
-static gboolean may_follow_locked(const QfsCall *call, const QfsRecord *found) {
-  const QfsCaller caller = {.uid = call->uid, .gid = call->gid};
-  return found->number == call->inode->record->number ||
-         (call->handle == NULL && (call->uid == 0 || call->uid == found->attr.uid) &&
-          qfs_permits(found, &caller, W_OK));
-}
-
-static void name_found(QfsCall *call, QfsRequest *request) {
-  QfsFs *fs = call->fs;
-  if (request->status != QFS_OK) {
-    qfs_call_reply_status(call, "write",
-                          request->status == QFS_NOT_FOUND ? QFS_STALE : request->status);
-    return;
-  }
-  GSList *woken = NULL;
-  g_mutex_lock(&fs->lock);
-  QfsInode *inode = qfs_names_inode_locked(fs, request, call->generation, TRUE);
-  gboolean ok = S_ISREG(inode->mode) && may_follow_locked(call, request->record) &&
-                (call->handle == NULL || move_handle_locked(fs, call->handle, inode, &woken));
-  if (ok) {
-    woken = g_slist_concat(woken, qfs_lease_leave_queue_locked(call));
-    call->follows = call->handle == NULL;
-    qfs_inode_unref_locked(fs, call->inode);
-    call->inode = inode;
-  } else {
-    qfs_inode_unref_locked(fs, inode);
-  }
-  g_mutex_unlock(&fs->lock);
-  qfs_calls_run(woken);
-  if (ok)
-    qfs_call_run(call);
-  else
-    qfs_call_reply_errno(call, ESTALE);
-}
-
-gboolean qfs_detached_redirect_unlock(QfsCall *call) {
-  const QfsInode *inode = call->inode;
-  if (inode->key != NULL || inode->record == NULL || call->attempts++ >= ATTEMPTS_MAX)
-    return FALSE;
-  if (qfs_key_is_in(inode->record->key, QFS_ORPHAN_DIR))
-    /* The file was unlinked while open and is now being removed, so there is no file to redirect
-     * the writer to. */
-    return FALSE;
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->record->key, NULL, NULL);
-  g_mutex_unlock(&call->fs->lock);
-  qfs_call_submit(call, request, name_found);
   return TRUE;
 }

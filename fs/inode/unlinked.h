@@ -14,20 +14,16 @@
  *       READ fail with ESTALE, which makes open(2) look the name up again. They never return
  *       zeros in place of missing data.
  *
- *   O2. A write-only or appending handle, and a write-only OPEN, are redirected to the inode
- *       that now has the name. Appending to a log therefore continues after `quorumfs put`
- *       replaces the log. The kernel still associates such a handle with the detached inode, so
- *       an open with O_TRUNC empties that inode's pages and also waits for its readers. Each
- *       WRITE must notify the kernel that the new inode has changed. A handle is redirected only
- *       if the file number is unchanged. An OPEN may be redirected to a different file only if
- *       the caller owns that file or is root.
+ *   O2. A write never reaches the file that now has the name. The first change to the data stores
+ *       the last version under a hidden key, after which the inode is that of an ordinary unlinked
+ *       open file. If the file's number is still in use, as after a put to a file with hard links,
+ *       the change fails with ESTALE instead.
  *
  *   O3. The kernel retries an open(2) only once after ESTALE. For a short time after such a
  *       failure, files that are removed from the same directory are therefore preserved as if
- *       they were open. An O_RDWR open of a detached inode first fails with ESTALE, because the
- *       retry usually finds the file that now has the name. If that file has also been replaced, as
- *       by a second `quorumfs put`, the retry succeeds as if it had come just before the name was
- *       lost. The resulting handle reads the last version, and its writes fail with ESTALE.
+ *       they were open. An open for writing first fails with ESTALE, because the retry usually
+ *       finds the file that now has the name. If that file has also been replaced, as by a second
+ *       `quorumfs put`, the retry succeeds as if it had come just before the name was lost.
  *
  *   O4. chmod, utime, truncate, setxattr and getxattr on a path also identify the file by node
  *       ID. If the caller resolved the name in time, the operation applies to the detached
@@ -65,8 +61,7 @@ GSList *qfs_detached_replace_locked(QfsFs *fs, QfsInode *inode, const QfsRecord 
 GSList *qfs_detached_end_locked(QfsInode *inode);
 
 /* Returns TRUE if the OPEN or CREATE in `call` may open its detached inode. The inode's data must
- * be available. An open that allows writing must also be the kernel's retry, and must be an
- * O_RDWR open without O_TRUNC. */
+ * be available. An open that writes or truncates must also be the kernel's retry. */
 gboolean qfs_detached_may_open_locked(const QfsCall *call);
 /* Records that an OPEN is about to fail with ESTALE because its inode has lost its name, and
  * prepares for the kernel's single retry (O3). */
@@ -79,10 +74,10 @@ void qfs_detached_open_succeeded_locked(const QfsCall *call);
  * would change the size of an open file. */
 gboolean qfs_detached_change_locked(QfsInode *inode, guint mask, const QfsAttr *wish,
                                     GBytes *xattrs);
-/* Redirects a writer's call from an inode that has lost its name to the inode that now has the
- * name. Returns FALSE, with fs->lock still held, if there is nothing to redirect. Otherwise
- * releases the lock and returns TRUE; the call then runs again with the new inode or fails with
- * ESTALE. */
-gboolean qfs_detached_redirect_unlock(QfsCall *call);
+/* Makes the call's inode writable if it is detached, by copying its last version to a hidden key.
+ * The inode must be a regular file and not be blocked. Returns TRUE if fs->lock was released; the
+ * call then runs again or fails. Returns FALSE, with the lock held, if the inode has a key or
+ * cannot get one. */
+gboolean qfs_detached_store_first_unlock(QfsCall *call);
 
 G_END_DECLS

@@ -99,13 +99,12 @@ static void file_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrit
     inode->times_ns = 0; /* The other host's mtime overrides the directory times held in memory. */
 }
 
-/* Returns TRUE if an open file that another host has replaced with `quorumfs put` should be
- * detached from its name, so that its readers keep seeing the old version. This is not done
- * while this host is changing the file, because the result of that change must find the inode
- * under its name. */
+/* Returns TRUE if an open file should be detached from its name because a put of another host has
+ * replaced it but kept its number, as for a file with hard links. This is not done while this host
+ * is changing the file, because the result of that change must find the inode under its name. */
 static gboolean should_detach_locked(const QfsInode *inode, const QfsForeignWrite *write) {
   return write->kind == QFS_FOREIGN_PUT && write->is_whole && S_ISREG(inode->mode) &&
-         has_reader_locked(inode) && inode->named && !inode->pending && inode->mutations == 0 &&
+         inode->handles.length > 0 && inode->named && !inode->pending && inode->mutations == 0 &&
          inode->blocked == 0 && inode->multihost.seen <= write->before->timestamp;
 }
 
@@ -157,7 +156,9 @@ static void file_left_locked(QfsFs *fs, const QfsRecord *before, const QfsForeig
  * memory immediately. */
 static GSList *name_changed_locked(QfsFs *fs, const QfsForeignWrite *write, GSList *stale_inos) {
   QfsInode *dir = qfs_paths_parent_locked(fs, write->key);
-  if (dir != NULL)
+  const gboolean is_put_over_file =
+      write->kind == QFS_FOREIGN_PUT && write->before != NULL && write->after != NULL;
+  if (dir != NULL && !is_put_over_file)
     dir->times_ns = qfs_fs_now_ns();
   qfs_rename_race_note_lost_name_locked(fs, inode_of_locked(fs, write->before), write->key);
   if (qfs_record_is_link(write->before) && g_hash_table_contains(fs->by_link, write->key))

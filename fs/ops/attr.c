@@ -454,6 +454,9 @@ static void run_setattr(QfsCall *call) {
   if (qfs_call_publish_first_unlock(
           call, inode, call->mask == QFS_ATTR_CTIME ? QFS_PUBLISH_CREATION : QFS_PUBLISH_ALL))
     return;
+  if ((call->mask & QFS_ATTR_SIZE) && !g_queue_is_empty(&inode->handles) &&
+      qfs_detached_store_first_unlock(call))
+    return;
   if (get_record_first_unlock(call))
     return;
   drop_setid_locked(call);

@@ -7,6 +7,7 @@
 #include "fs/file/handle.h"
 #include "fs/file/page_cache.h"
 #include "fs/inode/setid.h"
+#include "fs/inode/unlinked.h"
 #include "fs/multihost/validity.h"
 #include "fs/ops/control.h"
 
@@ -208,7 +209,7 @@ static void run_fallocate(QfsCall *call) {
   QfsInode *inode = call->inode;
   g_mutex_lock(&fs->lock);
   if (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_ALL) ||
-      qfs_setid_clear_first_unlock(call))
+      qfs_detached_store_first_unlock(call) || qfs_setid_clear_first_unlock(call))
     return;
   if (inode->key == NULL) {
     g_mutex_unlock(&fs->lock);

@@ -171,8 +171,7 @@ static gboolean reads_directly_locked(const QfsCall *call) {
   QfsFs *fs = call->fs;
   const QfsInode *inode = call->inode;
   /* A write that bypasses the cache could occur after a cached read(2) has taken a page and before
-   * it checks the size (fs/file/page_cache.h). A queued open has waited for such a writer, and the
-   * writers of an inode without a name were redirected to another inode. */
+   * it checks the size (fs/file/page_cache.h). A queued open has waited for such a writer. */
   if (qfs_inode_has_direct_writer_locked(inode) || call->queued || inode->key == NULL ||
       g_get_monotonic_time() < inode->contended_until_us)
     return TRUE;
@@ -212,17 +211,16 @@ static void open_reader_unlock(QfsCall *call) {
 
 /* Returns TRUE if a handle must bypass the page cache. An appending writer must, because the
  * kernel may put the data at a different offset than the store does. On a multi-host store, all
- * handles that can write bypass the cache. So does a new handle of an inode that has lost its
- * name, because redirected writers change the size that the kernel has for that inode. */
+ * handles that can write bypass the cache. */
 static gboolean bypasses_cache(const QfsCall *call) {
-  return call->fs->is_multihost || call->inode->key == NULL ||
+  return call->fs->is_multihost ||
          ((call->fi.flags & O_APPEND) != 0 && (call->fi.flags & O_ACCMODE) != O_RDONLY);
 }
 
 static void open_writer_unlock(QfsCall *call) {
   QfsInode *inode = call->inode;
   gboolean truncates = (call->fi.flags & O_TRUNC) != 0;
-  if (truncates && inode->known == QFS_KNOWN_NOTHING && get_first_unlock(call))
+  if (inode->known == QFS_KNOWN_NOTHING && get_first_unlock(call))
     return;
   if (truncates && inode->record != NULL && inode->record->timestamp == G_MAXUINT64) {
     /* The timestamp cannot increase any further. Fail now, because the failure of a deferred
@@ -237,12 +235,9 @@ static void open_writer_unlock(QfsCall *call) {
     qfs_handle_set_writer_locked(call->fs, handle, QFS_WRITER_PENDING);
   handle->emptied_ns = truncates ? qfs_fs_now_ns() : 0;
   handle->keeps_setid = call->uid == 0;
-  handle->follows = call->follows;
   if (truncates && inode->pending)
     inode->attr.mtime_ns = inode->attr.ctime_ns = qfs_fs_now_ns();
-  /* If the open was redirected from an inode that had lost its name, the kernel empties the
-   * cached pages of that inode instead of this one. */
-  if (truncates && !call->follows)
+  if (truncates)
     qfs_pages_truncating_open_locked(handle);
   call->fi.direct_io = 1;
   call->fi.keep_cache = 1;
@@ -276,8 +271,6 @@ static void run_open(QfsCall *call) {
   g_mutex_lock(&fs->lock);
   if (fs->is_multihost && qfs_program_prepare_open_unlock(call))
     return;
-  /* The open waits even if it will be redirected to another inode, because O_TRUNC makes the kernel
-   * empty the cached pages of this one. */
   if (qfs_lease_wait_unlock(call))
     return;
   const gboolean is_both = access != O_WRONLY && (access != O_RDONLY || truncates);
@@ -289,11 +282,12 @@ static void run_open(QfsCall *call) {
     g_mutex_unlock(&fs->lock);
     return;
   }
-  if (access == O_WRONLY && qfs_detached_redirect_unlock(call))
+  if (truncates && inode->key == NULL && qfs_detached_may_open_locked(call) &&
+      qfs_detached_store_first_unlock(call))
     return;
   if (truncates && qfs_setid_clear_first_unlock(call))
     return;
-  if (inode->key == NULL && !qfs_detached_may_open_locked(call)) {
+  if (inode->key == NULL && (truncates || !qfs_detached_may_open_locked(call))) {
     qfs_detached_open_failed_locked(call);
     g_mutex_unlock(&fs->lock);
     qfs_call_reply_errno(call, ESTALE);

@@ -345,11 +345,6 @@ static void write_done(QfsCall *call, QfsRequest *request) {
         fs, handle, request->status == QFS_OK ? QFS_WRITER_WRITING : QFS_WRITER_FAILED);
   char *orphan = qfs_inode_abandoned_locked(fs, inode);
   GSList *woken = qfs_inode_wake_locked(inode);
-  /* If the handle was redirected to this inode, the kernel attributes the write to the handle's
-   * original inode. Force this inode's cached pages to be dropped, which also invalidates its
-   * cached size. */
-  if (handle->follows)
-    qfs_pages_fill_locked(inode);
   drop = request->status == QFS_OK && !is_cached(call) &&
          qfs_pages_outdated_locked(fs, inode, write_answer, call);
   g_mutex_unlock(&fs->lock);
@@ -418,10 +413,8 @@ static void run_write(QfsCall *call) {
   if (qfs_call_publish_first_unlock(call, inode,
                                     is_in_place ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING))
     return;
-  const gboolean follows_name = handle->kind == QFS_HANDLE_WRITER || (handle->flags & O_APPEND);
-  if (follows_name && !call->fi.writepage && qfs_detached_redirect_unlock(call))
+  if (qfs_detached_store_first_unlock(call))
     return;
-  /* The inode has lost its name, and the write could not be redirected to another file. */
   if (inode->key == NULL) {
     g_mutex_unlock(&fs->lock);
     qfs_call_reply_errno(call, ESTALE);

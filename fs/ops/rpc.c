@@ -122,9 +122,16 @@ static gboolean was_linked(const QfsInode *inode, const QfsRequest *request) {
  * finds the new file before the request's completion is processed. Such an inode must not be
  * treated as replaced. */
 static gboolean was_created(const QfsInode *inode, const QfsRequest *request) {
-  return request != NULL && request->status == QFS_OK && !qfs_record_exists(request->replaced) &&
-         qfs_record_exists(request->record) && inode->record != NULL &&
-         inode->record->number == request->record->number;
+  return request != NULL && request->status == QFS_OK && qfs_record_exists(request->record) &&
+         (!qfs_record_exists(request->replaced) ||
+          request->replaced->number != request->record->number) &&
+         inode->record != NULL && inode->record->number == request->record->number;
+}
+
+/* Returns TRUE if `request` has removed one name of a file that has others. */
+static gboolean leaves_other_names(const QfsRequest *request) {
+  return request != NULL && request->type == QFS_REQUEST_REMOVE && request->status == QFS_OK &&
+         qfs_record_exists(request->record);
 }
 
 /* Updates the inodes of a multi-host store after a change through .quorumfs/rpc. The inode is
@@ -190,7 +197,8 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
     qfs_inode_become_linked_locked(fs, inode, request->record->key, request->key2);
     inode->known = QFS_KNOWN_NOTHING;
     qfs_notify_attr(fs->notify, inode->ino);
-  } else if (inode != NULL && S_ISREG(inode->mode) && !was_created(inode, request)) {
+  } else if (inode != NULL && S_ISREG(inode->mode) && !was_created(inode, request) &&
+             !leaves_other_names(request)) {
     pins = qfs_detached_replace_locked(fs, inode, request != NULL ? request->replaced : NULL);
   } else if (inode != NULL) {
     inode->known = QFS_KNOWN_NOTHING;

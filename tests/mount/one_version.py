@@ -3,7 +3,6 @@
 Each value is written once, so values, timestamps and versions must correspond one to one. Only the empty value can have many
 versions. The truncation by `>` becomes a version of its own if a rename or an open with O_RDWR precedes the first write.
 """
-import errno
 import json
 import os
 import subprocess
@@ -33,9 +32,6 @@ def write(path, flags, value):
     fd = os.open(path, flags, 0o644)
     try:
         os.write(fd, value.encode())
-    except OSError as error:  # A write may fail without effect if `quorumfs put` has replaced the open file (S44).
-        if error.errno != errno.ESTALE or path != KEY:
-            raise
     finally:
         os.close(fd)
 

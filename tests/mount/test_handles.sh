@@ -62,9 +62,10 @@ rm "$mnt/other/moved/f"
 mount_again
 is "$(contents)" "ESTALE two linked g c+l" "the handle of a removed file is stale"
 
-# put_in_use NAME: replaces a file that is open. The kernel still knows the previous version under the file's number, so the new
-# version gets a node ID that is valid only in this mount.
+# put_in_use NAME: replaces an open file with hard links. The kernel still knows the previous version under the file's number,
+# so the new version gets a node ID that is valid only in this mount.
 put_in_use() {
+  ln "$mnt/$1" "$mnt/$1-link"
   exec 3<"$mnt/$1"
   "$QUORUMFS" put "$mnt/$1" "put-$1" >/dev/null
   cat "$mnt/$1" >/dev/null

@@ -112,19 +112,24 @@ exec 5>&-
 { echo out && echo err >&2; } >"$mnt/once" 2>&1
 is "$(cat "$mnt/twice" "$mnt/once")" $'err\n-output\nout\nerr' ">f 2>f writes one output over the other, and >f 2>&1 keeps both"
 
-if has_nodes "put replaces a locked file with an unlocked one that has the same inode number"; then
-  number=$(stat -c %i "$mnt/aimed-at/key")
-  exec 7<"$mnt/aimed-at/key" && flock 7
-  "$QUORUMFS" put "$mnt/aimed-at/key" other >/dev/null
-  is "$(flock -n "$mnt/aimed-at/key" stat -c %i "$mnt/aimed-at/key")" "$number" \
-    "put replaces a locked file with an unlocked one that has the same inode number"
-  exec 7<&-
-fi
-exec 7>>"$mnt/aimed-at/key"
-"$QUORUMFS" put "$mnt/aimed-at/key" 12345 >/dev/null
-is "$(stat -c %s "$mnt/aimed-at/key" && printf 678 >&7 && stat -c %s "$mnt/aimed-at/key")" $'5\n8' \
-  "an append through a descriptor opened before a put changes the visible size"
+number=$(stat -c %i "$mnt/aimed-at/key")
+exec 7<"$mnt/aimed-at/key" && flock 7
+"$QUORUMFS" put "$mnt/aimed-at/key" other >/dev/null
+passes "put replaces a locked file with an unlocked one that has a new inode number" \
+  test "$(flock -n "$mnt/aimed-at/key" stat -c %i "$mnt/aimed-at/key")" -ne "$number"
+exec 7<&-
+
+echo old >"$mnt/name-1" && ln "$mnt/name-1" "$mnt/name-2" && ln "$mnt/name-1" "$mnt/name-3"
+number=$(stat -c %i "$mnt/name-1")
+exec 7>>"$mnt/name-1"
+"$QUORUMFS" delete -q "$mnt/name-3"
+echo more >&7
+is "$(cat "$mnt/name-2")" $'old\nmore' "a descriptor stays with a file when delete removes one of its names"
+"$QUORUMFS" put -q "$mnt/name-1" new
+fails_with 1 "Stale file handle" "after a put to a file with hard links, a write through an older descriptor fails" \
+  bash -c 'echo late >&7'
 exec 7>&-
+is "$(stat -c %i "$mnt/name-2") $(cat "$mnt/name-2")" "$number new" "put keeps the inode number of a file with hard links"
 { touch -d 2001-01-01 "$mnt/aimed-at/key"; } >"$mnt/aimed-at/key"
 is "$(date -r "$mnt/aimed-at/key" +%F)" 2001-01-01 "a deferred truncation does not overwrite an mtime that was set after the open"
 

@@ -453,14 +453,8 @@ def concurrent_with_writers():
     before = read("over")
     write("/proc/self/fd/%d" % path, b"3" * 3000, os.O_WRONLY | os.O_TRUNC)
     os.close(path)
-    if os.environ.get("OVER_ETCD"):
-        point(before == read("over") == b"2" * 3000,
-              "`>` to a file that a rename has replaced leaves the new file unchanged, as on ext4")
-    else:
-        point(before == b"2" * 3000 and read("over") == b"3" * 3000,
-             
-              "`>` to a file that a rename replaces between lookup and open is visible to all readers",
-              (before[:1], read("over")[:1]))
+    point(before == read("over") == b"2" * 3000,
+          "`>` to a file that a rename has replaced leaves the new file unchanged, as on ext4")
     old, new = b"o" * 300000, b"n" * 200000
     write("put", old)
     reader, writer = os.open("put", os.O_RDONLY), os.open("put", os.O_WRONLY | os.O_APPEND)
@@ -473,13 +467,31 @@ def concurrent_with_writers():
     again = os.pread(reader, 400000, 0)
     os.close(reader)
     os.close(writer)
-    point(got == old and again == old and others == new, "an open reader keeps the old value after `quorumfs put`",
+    point(got == again == old + b"more" and others == new, "an open reader keeps the old value after `quorumfs put`",
           (len(got), len(again), len(others)))
-    point(read("put") == new + b"more", "a descriptor opened before `quorumfs put` appends to the new value")
+    point(read("put") == new, "a descriptor opened before `quorumfs put` does not append to the new value")
+
+    def change_after(replace, change, length):
+        """Returns what a descriptor of a sparse file shows after the file has been replaced and then changed."""
+        write("put", b"o" * length)
+        with open("put", "r+b", buffering=0) as file:
+            fd = file.fileno()
+            os.pwrite(fd, b"x" * min(length, 9), 2 * length)
+            file.truncate(3 * length)
+            number = os.fstat(fd).st_ino
+            subprocess.run(["sh", "-c", replace, quorumfs], check=True)
+            change(fd)
+            return file.read(), os.fstat(fd).st_nlink, os.fstat(fd).st_ino == number, read("put")
+
+    ways = "printf new >put.new && mv put.new put", '"$0" put -q put new', '"$0" delete -q put && printf new >put'
+    changes = lambda fd: os.pwrite(fd, b"!", 1), lambda fd: os.ftruncate(fd, 7), lambda fd: os.posix_fallocate(fd, 0, 5000)
+    differing = [(i, length) for i, change in enumerate(changes) for length in (0, 900, 1200000)
+                 if len({change_after(way, change, length) for way in ways}) > 1]
+    point(not differing, "an open file can be changed after put and delete as after mv", differing)
 
     def reopen_for_update(path):
         with open("/proc/self/fd/%d" % path, "r+b", buffering=0) as file:
-            return file.read() == b"o" * length, error_of(file.write, b"lost"), read("put")
+            return file.read(length) == b"o" * length, error_of(file.write, b"more"), read("put")
 
     for length in 900, 300000:
         write("put", b"o" * length)
@@ -488,7 +500,7 @@ def concurrent_with_writers():
         got = error_of(reopen_for_update, path)
         got = reopen_for_update(path) if got == "none" else got
         os.close(path)
-        point(got == (True, "ESTALE", b"new"),
+        point(got == (True, "none", b"new"),
               f"an O_RDWR open succeeds although its retry also finds a replaced file ({length} bytes)", got)
 
 

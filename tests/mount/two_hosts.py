@@ -343,7 +343,7 @@ def cached_readers(a, b):
 
 @case
 def put_over_readers(a, b):
-    """after the other host's put, open readers and mappings keep the old value, and appends go to the new one"""
+    """after the other host's put, descriptors and mappings stay with the old file"""
     for old, new in ((b"old" * 3000, b"n"), (random_bytes(300000), random_bytes(400000))):
         put(a / "f", old)
         warm((b / "f").read_bytes)
@@ -354,9 +354,12 @@ def put_over_readers(a, b):
             put(a / "f", new)
             same((b / "f").read_bytes(), new)
             same((os.pread(reader.fileno(), 1 << 20, 1), mapped[:]), (old[1:] + b"+", old))
-            same(outcome(both.write, b"lost"), "ESTALE")
+            both.write(b"?")
             log.write(b"!")
-        same(((a / "f").read_bytes(), (b / "f").read_bytes()), (new + b"!", new + b"!"))
+            same(os.pread(both.fileno(), 1 << 20, 0), b"?" + old[1:] + b"+!")
+            same((a / "f").stat().st_ino, (b / "f").stat().st_ino)
+            same((b / "f").stat().st_ino == os.fstat(log.fileno()).st_ino, False)
+        same(((a / "f").read_bytes(), (b / "f").read_bytes()), (new, new))
 
 
 @case
