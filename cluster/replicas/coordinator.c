@@ -91,6 +91,7 @@ void qfs_coordinator_free(QfsCoordinator *c) {
   qfs_record_cache_clear(c);
   g_free(c->new_directories.changed);
   qfs_directories_clear(c);
+  g_clear_pointer(&c->recovered_children, g_hash_table_unref);
   g_hash_table_unref(c->chunks.objects);
   g_ptr_array_unref(c->writes.intents);
   g_hash_table_unref(c->writes.intents_of);
@@ -131,6 +132,8 @@ void qfs_after_event(QfsCoordinator *c) {
   if (c->tombstone_gc.run != NULL || c->tombstone_gc.forced || c->tombstone_gc.again)
     qfs_tombstone_gc_consider(c);
   qfs_repairs_consider(c);
+  if (c->recovered_children != NULL)
+    qfs_orphans_consider(c);
   if (c->scrub != NULL || c->scrub_state.forced)
     qfs_scrub_consider(c);
   if (c->chunk_gc.run != NULL || c->chunk_gc.wanted || c->chunk_gc.proving)

@@ -262,6 +262,13 @@ struct QfsCoordinator {
     const QfsClaims *moving;
   } directories;
 
+  struct {
+    QfsTreeChange last_directory; /* The last creation or rename of a directory. */
+    QfsTreeChange last_move;      /* The last move or link from one directory to another. */
+    /* Number of such changes acknowledged, and number of them that SYNC requests have flushed. */
+    guint64 n_changes, n_flushed;
+  } tree;
+
   /* ---- gc/ ---- */
 
   struct {
@@ -346,6 +353,9 @@ struct QfsCoordinator {
   QfsScrub *scrub;            /* The scrub in progress, or NULL. */
   QfsScrubRange *scrub_range; /* The range of rows that the scrub is comparing. */
   QfsScrubState scrub_state;
+  /* Maps the number of each directory that a power failure may have lost to one recovered
+   * QfsRecord in it. NULL if there is nothing to check. */
+  GHashTable *recovered_children;
 
   /* ---- recovery/ ---- */
 

@@ -404,10 +404,8 @@ void sim_check_refused(Sim *sim, SimOp *op) {
     break;
   case QFS_NOT_FOUND:
     /* The error may refer to a missing parent directory. That is possible in the directory that
-     * the workload removes, and after a power failure that lost a directory but preserved its
-     * files. */
-    if (op->key->class != SIM_KEY_CHILD &&
-        (sim->power_losses == 0 || strchr(op->key->name, '/') == NULL))
+     * the workload removes. */
+    if (op->key->class != SIM_KEY_CHILD)
       SIM_CHECK(sim, sim_may_be_absent(op->key, &op->floor, op),
                 "%s reported that the key is absent, but it existed", sim_op_text(op));
     break;

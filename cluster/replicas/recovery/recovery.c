@@ -225,6 +225,8 @@ void qfs_recovery_end(QfsCoordinator *c) {
     }
   if (r->todo_records->len > 0 || r->todo_chunks->len > 0) {
     qfs_chunk_gc_want(c);
+    qfs_tree_note_recovery(c);
+    qfs_orphans_note_recovered(c, r->todo_records);
     qfs_log(
         c, G_LOG_LEVEL_MESSAGE,
         "recovery copied %u records and %u chunks that were written just before the last shutdown",

@@ -6,7 +6,10 @@
  * empty, and nothing is created in a directory that does not exist. A directory with that number
  * is therefore created in "lost+found", and is named after the number.
  *
- * This is an ordinary creation. Under the lock of the new name, it checks again that the
+ * A power failure can also lose a new directory and keep an unsynced file in it, so the
+ * directories of all recovered records are checked after a recovery.
+ *
+ * The creation is an ordinary one. Under the lock of the new name, it checks again that the
  * directory has entries (QFS_CREATE_NOT_EMPTY), so a concurrent removal of entries is ordered
  * either before or after it.
  */
@@ -121,4 +124,32 @@ void qfs_orphans_search(QfsCoordinator *c, GHashTable *children, QfsOrphansDone 
     qfs_directory_fetch(c, lost->number, fetched, lost);
   }
   answered(c, search);
+}
+
+/* ---- After a recovery ---- */
+
+void qfs_orphans_note_recovered(QfsCoordinator *c, const GPtrArray *records) {
+  for (guint i = 0; i < records->len && !BROKEN(recovery_ignores_orphans); i++) {
+    QfsRecord *record = records->pdata[i];
+    const guint64 dir = qfs_key_dir(record->key);
+    if (dir <= QFS_ROOT_NUMBER || !qfs_record_exists(record))
+      continue;
+    if (c->recovered_children == NULL)
+      c->recovered_children =
+          g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)qfs_record_unref);
+    g_hash_table_insert(c->recovered_children, (gpointer)(gsize)dir, qfs_record_ref(record));
+  }
+}
+
+static void recovered_searched(QfsCoordinator *c, gboolean all, gpointer unused) {
+  /* A scrub repeats the search until it succeeds. */
+  if (!all && !c->closing)
+    qfs_scrub_after_loss(c);
+}
+
+void qfs_orphans_consider(QfsCoordinator *c) {
+  if (!qfs_can_write(c) || c->blocked || c->closing)
+    return;
+  g_autoptr(GHashTable) children = g_steal_pointer(&c->recovered_children);
+  qfs_orphans_search(c, children, recovered_searched, NULL);
 }

@@ -197,5 +197,9 @@ typedef void (*QfsOrphansDone)(QfsCoordinator *c, gboolean all, gpointer data);
  * returns. `done` may be called before the function returns. */
 void qfs_orphans_search(QfsCoordinator *c, GHashTable *children, QfsOrphansDone done,
                         gpointer data);
+/* Remembers the directories of the recovered `records` (QfsRecord), which are borrowed. */
+void qfs_orphans_note_recovered(QfsCoordinator *c, const GPtrArray *records);
+/* Recreates the lost ones among the remembered directories, if the store accepts writes. */
+void qfs_orphans_consider(QfsCoordinator *c);
 
 G_END_DECLS

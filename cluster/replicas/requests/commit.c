@@ -34,6 +34,7 @@ QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
   const guint64 seq = qfs_next_seq(c);
   QfsMessage *message = qfs_message_new(type, 0);
   message->durable = (t->txn.is_durable || c->config.sync) && !BROKEN(durable_flag_not_sent);
+  t->is_sent_durably = message->durable;
   message->records = qfs_records_new();
   for (guint i = 0; i < t->txn.n_writes; i++) {
     QfsKey *key = qfs_transaction_key(t, i);
@@ -78,6 +79,7 @@ void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq) {
   if (BROKEN(chunks_discarded_before_durable))
     qfs_garbage_collect(c);
   qfs_quota_release(c, t->op);
+  qfs_tree_note_commit(t, seq);
   /* Notify watchers before the operations that wait for these keys are answered. */
   if (!BROKEN(notify_before_quorum))
     notify_watchers(t);

@@ -60,4 +60,17 @@ gboolean qfs_claim_moving(QfsCoordinator *c, QfsClaims *claims);
 /* Releases all directory locks (claims) of a transaction. */
 void qfs_claims_end(QfsCoordinator *c, QfsClaims *claims);
 
+/* ---- The order in which changes reach stable storage: tree_order.c ---- */
+
+/* An acknowledged change to the directory tree. */
+typedef struct {
+  guint64 seq;
+  guint64 position; /* In the order of acknowledgement, which may differ from that of `seq`. */
+} QfsTreeChange;
+
+/* Returns TRUE if the directories above `key` are known to survive a power failure. */
+gboolean qfs_tree_path_is_stable(const QfsCoordinator *c, const char *key);
+/* Notes that a recovery has completed writes, which may be unflushed changes to the tree. */
+void qfs_tree_note_recovery(QfsCoordinator *c);
+
 G_END_DECLS

@@ -9,5 +9,6 @@ cluster_sources += files(
   'read.c',
   'stage.c',
   'transaction.c',
+  'tree_order.c',
   'write_chunks.c',
 )

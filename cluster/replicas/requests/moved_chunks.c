@@ -24,18 +24,9 @@ gboolean qfs_record_is_moved(const QfsRecord *record) {
          record->object.placement != qfs_key_hash(record->key);
 }
 
-static void synced(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
-  if (request->status == QFS_OK)
-    qfs_transaction_run(c, data);
-  else
-    /* The transaction has sent no record yet, so it has certainly not taken effect. */
-    qfs_op_finish(c, data, QFS_NO_QUORUM);
-  qfs_op_unref(c, data);
-}
-
 static gboolean begin_sync(QfsTransaction *t, const char *key, guint64 seq) {
   t->synced = seq;
-  qfs_op_sync(t->c, qfs_request_new(QFS_REQUEST_SYNC, key, NULL, NULL), synced, qfs_op_ref(t->op));
+  qfs_transaction_flush(t, key);
   return FALSE;
 }
 

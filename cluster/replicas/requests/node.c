@@ -1,5 +1,6 @@
 /* node.c - serves NODE requests, which start, stop, crash or evict a node, and SYNC requests. */
 #include "cluster/replicas/coordinator_private.h"
+#include "storage/broken.h"
 
 /* ---- NODE: starting and stopping nodes ---- */
 
@@ -202,6 +203,7 @@ typedef struct {
   GArray *lagging;
   QfsNodeSet synced, waiting;
   guint64 epoch; /* Epoch of the cluster view at the time when the SYNC messages were sent. */
+  guint64 n_tree_changes; /* Value of c->tree.n_changes at that time. */
 } Sync;
 
 static void sync_step(QfsCoordinator *c, QfsOp *op);
@@ -234,8 +236,11 @@ static void sync_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply) && peer->state == PEER_TRUSTED)
     sync->synced |= QFS_NODE_BIT(peer->index);
   if (sync->op->request != NULL && c->view_stable && sync->epoch == c->view.epoch &&
-      sync_enough(c, sync))
+      sync_enough(c, sync)) {
+    if (sync->everywhere || BROKEN(sync_of_one_key_counts_for_tree))
+      c->tree.n_flushed = MAX(c->tree.n_flushed, sync->n_tree_changes);
     qfs_op_finish(c, sync->op, QFS_OK);
+  }
   if (sync->waiting != 0)
     return;
   if (sync->op->request != NULL)
@@ -273,7 +278,11 @@ static void note_lagging(QfsCoordinator *c, Sync *sync) {
 
 static void sync_send(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
   Sync *sync = g_new0(Sync, 1);
-  sync->everywhere = op->request->key == NULL;
+  /* A file that a user syncs must also keep its path (tree_order.c). */
+  const gboolean needs_path = op->own_done == NULL && !BROKEN(fsync_ignores_directories);
+  sync->everywhere =
+      op->request->key == NULL || (needs_path && !qfs_tree_path_is_stable(c, op->request->key));
+  sync->n_tree_changes = c->tree.n_changes;
   QfsNodeSet nodes = c->view.in_sync;
   if (!sync->everywhere) {
     sync->hashes[sync->n_hashes++] = qfs_key_hash(op->request->key);

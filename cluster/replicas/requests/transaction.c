@@ -219,10 +219,23 @@ static gboolean preserves_history(const QfsTransaction *t) {
   return FALSE;
 }
 
+static void synced(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
+  if (request->status == QFS_OK)
+    qfs_transaction_run(c, data);
+  else
+    /* The transaction has sent no record yet, so it has certainly not taken effect. */
+    qfs_op_finish(c, data, QFS_NO_QUORUM);
+  qfs_op_unref(c, data);
+}
+
+void qfs_transaction_flush(QfsTransaction *t, const char *key) {
+  qfs_op_sync(t->c, qfs_request_new(QFS_REQUEST_SYNC, key, NULL, NULL), synced, qfs_op_ref(t->op));
+}
+
 static void carry_out(QfsTransaction *t) {
   const QfsTxn *txn = &t->txn;
   if (((txn->n_events == 0 || preserves_history(t)) && !has_read_acknowledged(t)) ||
-      !qfs_chunks_may_move(t))
+      !qfs_tree_may_change(t) || !qfs_chunks_may_move(t))
     return;
   if (txn->confirms)
     qfs_commit_confirm(t);

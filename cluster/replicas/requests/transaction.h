@@ -5,6 +5,7 @@
  *   commit.c        sends a single record
  *   atomic_batch.c  sends several records atomically, using an intent
  *   moved_chunks.c  flushes the chunks of a value before the value moves to another key
+ *   tree_order.c    flushes the changes to the directory tree that a transaction depends on
  *
  * A transaction is owned by its operation. The keys that its rule has read stay locked at least
  * until the new records have been sent. All functions run inside a coordinator event and never
@@ -61,6 +62,12 @@ typedef struct {
   /* The chunks of records up to this sequence number have been flushed to stable storage, or are
    * being flushed (moved_chunks.c). */
   guint64 synced;
+
+  gboolean is_sent_durably; /* The nodes flush the records before they acknowledge them. */
+
+  /* The following fields belong to tree_order.c. */
+  gboolean changes_parent;   /* The transaction moves or links a file into another directory. */
+  gboolean has_flushed_tree; /* The changes that it depends on are flushed or being flushed. */
 } QfsTransaction;
 
 /* ---- transaction.c ---- */
@@ -70,6 +77,9 @@ typedef struct {
 void qfs_transaction_run(QfsCoordinator *c, QfsOp *op);
 /* Returns the in-memory state of the key that the transaction's write `i` changes. */
 QfsKey *qfs_transaction_key(const QfsTransaction *t, guint i);
+/* Flushes the acknowledged writes of `key`, or of all keys if it is NULL, and then runs the
+ * transaction again. If the flush fails, the request fails with QFS_NO_QUORUM. */
+void qfs_transaction_flush(QfsTransaction *t, const char *key);
 
 /* ---- commit.c ---- */
 
@@ -115,5 +125,13 @@ void qfs_chunks_close(QfsTransaction *t);
 /* Returns TRUE if all chunks that the transaction moves to another key would survive a power
  * failure. Otherwise the operation is resumed after the chunks have been flushed, or fails. */
 gboolean qfs_chunks_may_move(QfsTransaction *t);
+
+/* ---- tree_order.c ---- */
+
+/* Returns TRUE if the changes to the directory tree that the transaction depends on would survive
+ * a power failure. Otherwise the operation is resumed after they have been flushed, or fails. */
+gboolean qfs_tree_may_change(QfsTransaction *t);
+/* Notes the changes to the tree of a transaction that was acknowledged as operation `seq`. */
+void qfs_tree_note_commit(const QfsTransaction *t, guint64 seq);
 
 G_END_DECLS
