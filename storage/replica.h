@@ -446,7 +446,8 @@ gboolean qfs_replica_chunk(QfsReplica *replica, QfsObjectId object, guint64 inde
 
 /* The files of a replica are replica.db and its side files, whose names have these suffixes after
  * "replica.db". Any side file may be absent. */
-#define QFS_REPLICA_SIDE_SUFFIXES "-wal", "-shm", "-synced", "-journal", "-redo", "-mirror", "-data"
+#define QFS_REPLICA_SIDE_SUFFIXES                                                                  \
+  "-wal", "-shm", "-synced", "-journal", "-redo", "-mirror", "-meta", "-data"
 
 /* Opens the SQLite replica `dir`/replica.db as its only writer; a lock file enforces this. With
  * `create`, a missing directory and database are created, and a new database gets `node` as its

@@ -7,6 +7,7 @@ storage_sources += files(
   'intent.c',
   'label.c',
   'meta.c',
+  'meta_pages.c',
   'page_checksum.c',
   'quarantine.c',
   'raw_reader.c',

@@ -7,6 +7,7 @@
 
 #include "storage/broken.h"
 #include "storage/record/checksum.h"
+#include "storage/sqlite/meta_pages.h"
 
 #include <string.h>
 
@@ -37,6 +38,16 @@ guint32 qfs_page_file_id(const guint8 *page) {
 
 guint32 qfs_page_number(const guint8 *page) {
   return qfs_get_u32(page + NUMBER_AT);
+}
+
+gboolean qfs_page_is_intact(const guint8 *page, guint32 file_id, guint32 number) {
+  return qfs_page_is_sealed(page) && qfs_page_file_id(page) == file_id &&
+         qfs_page_number(page) == number;
+}
+
+gboolean qfs_frame_is_foreign(const guint8 *frame, guint32 file_id) {
+  const guint32 id = qfs_page_file_id(frame + QFS_FRAME_HEADER_BYTES);
+  return id != 0 && id != file_id;
 }
 
 static inline void add_to_sum(guint32 *sum, const guint8 *bytes, gsize len, gboolean swapped) {
@@ -90,7 +101,9 @@ typedef struct File {
   FileKind kind;
 
   /* These fields are used for a database. */
+  const char *path; /* SQLite keeps the name until the file is closed. */
   guint32 id;
+  guint32 written; /* Bit N is set if page N was written since the last sync. */
   gboolean in_checkpoint;
   gboolean next_write_is_corrupt; /* The checkpoint has just read a corrupt frame. */
 
@@ -149,9 +162,7 @@ static int read_page(File *file, guint8 *page, sqlite3_int64 offset) {
    * truncated instead, SQLite rejects the zeros that it gets. */
   if (code != SQLITE_OK || BROKEN(storage_page_unchecked))
     return code;
-  const gboolean is_intact = qfs_page_is_sealed(page) && qfs_page_file_id(page) == file->id &&
-                             qfs_page_number(page) == page_at(offset);
-  return is_intact ? SQLITE_OK : SQLITE_IOERR_DATA;
+  return qfs_page_is_intact(page, file->id, page_at(offset)) ? SQLITE_OK : SQLITE_IOERR_DATA;
 }
 
 /* Since version 3.45, SQLite also reads parts of overflow pages. The whole page is then read, so
@@ -186,6 +197,7 @@ static int write_database(File *file, const guint8 *bytes, sqlite3_int64 offset)
   memcpy(page, bytes, sizeof page);
   if (file->kind == FILE_DATABASE) {
     qfs_page_seal(page, file->id, page_at(offset));
+    file->written |= page_at(offset) < 32 ? 1u << page_at(offset) : 0;
     page[CHECKSUM_AT] ^= (guint8)file->next_write_is_corrupt;
   }
   file->next_write_is_corrupt = FALSE;
@@ -206,7 +218,10 @@ static int read_frame(File *file, guint8 *page, sqlite3_int64 frame_at) {
   if (code != SQLITE_OK && code != SQLITE_IOERR_SHORT_READ)
     return code;
   memcpy(page, bytes + before + QFS_FRAME_HEADER_BYTES, QFS_PAGE_BYTES);
-  if (qfs_frame_is_valid(bytes + before, bytes) || BROKEN(storage_frame_unchecked))
+  const gboolean is_foreign = identify(file->database) == SQLITE_OK &&
+                              file->database->kind == FILE_DATABASE &&
+                              qfs_frame_is_foreign(bytes + before, file->database->id);
+  if ((qfs_frame_is_valid(bytes + before, bytes) && !is_foreign) || BROKEN(storage_frame_unchecked))
     return code;
   file->database->next_write_is_corrupt = file->database->in_checkpoint;
   return file->database->in_checkpoint ? SQLITE_OK : SQLITE_IOERR_DATA;
@@ -234,6 +249,16 @@ static int file_write(sqlite3_file *base, const void *bytes, int len, sqlite3_in
   return INNER(file, xWrite, bytes, len, offset);
 }
 
+static int file_sync(sqlite3_file *base, int flags) {
+  File *file = (File *)base;
+  int code = INNER(file, xSync, flags);
+  if (code == SQLITE_OK && file->kind == FILE_DATABASE)
+    code = qfs_meta_pages_update(file->path, file->inner, file->id, file->written);
+  if (code == SQLITE_OK)
+    file->written = 0;
+  return code;
+}
+
 static int file_control(sqlite3_file *base, int operation, void *argument) {
   File *file = (File *)base;
   if (operation == SQLITE_FCNTL_CKPT_START || operation == SQLITE_FCNTL_CKPT_DONE) {
@@ -258,9 +283,6 @@ gboolean qfs_page_checksums_are_used(sqlite3_file *database) {
 
 static int file_truncate(sqlite3_file *file, sqlite3_int64 size) {
   return INNER(file, xTruncate, size);
-}
-static int file_sync(sqlite3_file *file, int flags) {
-  return INNER(file, xSync, flags);
 }
 static int file_size(sqlite3_file *file, sqlite3_int64 *out_size) {
   return INNER(file, xFileSize, out_size);
@@ -326,6 +348,7 @@ static int vfs_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *base, int 
                  .kind = flags & SQLITE_OPEN_MAIN_DB ? FILE_UNIDENTIFIED
                          : flags & SQLITE_OPEN_WAL   ? FILE_WAL
                                                      : FILE_OTHER,
+                 .path = name,
                  .uncommitted_from = G_MAXINT64};
   if (file->kind == FILE_WAL)
     file->database = (File *)sqlite3_database_file_object(name);

@@ -14,7 +14,8 @@
  *
  * A page in the WAL has no valid trailer, because SQLite computes the checksum of a WAL frame
  * before the VFS sees the page. SQLite checks that checksum only when it recovers the WAL. The VFS
- * of this module checks it at every read.
+ * of this module checks it at every read. SQLite preserves the trailer with which it read a page, so a
+ * frame has the file id of its database, or 0 for a new page. That reveals another node's WAL.
  *
  * Invariants
  *  P1. Reading a corrupt page or any part of it through the VFS fails with SQLITE_IOERR_DATA.
@@ -58,6 +59,8 @@ static inline gint64 qfs_frame_offset(guint32 index) {
 void qfs_page_seal(guint8 *page, guint32 file_id, guint32 number);
 /* Returns TRUE if `page` matches the checksum in its trailer. */
 gboolean qfs_page_is_sealed(const guint8 *page);
+/* Returns TRUE if `page` is sealed as the page `number` of the database with this file id. */
+gboolean qfs_page_is_intact(const guint8 *page, guint32 file_id, guint32 number);
 /* These two functions return a field of the trailer, without verifying it. */
 guint32 qfs_page_file_id(const guint8 *page);
 guint32 qfs_page_number(const guint8 *page);
@@ -66,6 +69,8 @@ guint32 qfs_page_number(const guint8 *page);
  * to the 8 bytes of the preceding checksum, in the preceding frame's header or in the WAL header.
  * The algorithm is in sqlite.org/fileformat2.html, section 4.2. */
 gboolean qfs_frame_is_valid(const guint8 *frame, const guint8 *previous);
+/* Returns TRUE if the valid `frame` was written for a database with another file id. */
+gboolean qfs_frame_is_foreign(const guint8 *frame, guint32 file_id);
 /* Returns TRUE if `header`, which has QFS_WAL_HEADER_BYTES bytes, matches its checksum. */
 gboolean qfs_wal_header_is_valid(const guint8 *header);
 

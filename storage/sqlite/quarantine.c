@@ -139,6 +139,9 @@ static gboolean put_new_in_place(const char *dir) {
   g_autofree char *to = live_path(dir, "");
   if (!remove_live(dir, "-wal") || !remove_live(dir, "-shm") || g_rename(from, to) != 0)
     return FALSE;
+  /* If this fails, the old copy is ignored for its file id, and the next checkpoint replaces it. */
+  g_autofree char *new_meta = live_path(fresh, "-meta"), *meta = live_path(dir, "-meta");
+  g_rename(new_meta, meta);
   qfs_replica_cancel_replacement(dir);
   return sync_directory(dir);
 }

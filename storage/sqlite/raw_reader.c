@@ -3,6 +3,7 @@
 #include "storage/sqlite/raw_reader.h"
 
 #include "storage/files/side_file.h"
+#include "storage/sqlite/meta_pages.h"
 #include "storage/sqlite/schema.h"
 #include "storage/sqlite/wal_sync.h"
 
@@ -16,6 +17,7 @@
 #define APPLICATION_ID_AT 68
 /* The file id is the most frequent one among this many pages. */
 #define VOTING_PAGES 64
+#define VOTERS_SEARCHED_MAX 4096
 /* No row of a replica is larger, and no B-tree of SQLite is deeper. */
 #define ROW_BYTES_MAX (4u << 20)
 #define DEPTH_MAX 20
@@ -54,6 +56,8 @@ struct QfsRawReader {
   /* Maps a page number to a GArray of the numbers of its children. NULL until it is needed. */
   GHashTable *children;
   gboolean has_failed;
+  gboolean has_foreign_wal;
+  QfsMetaPages *spare; /* Replacements for corrupt pages of the database, or NULL. */
 };
 
 /* ---- pages ---- */
@@ -93,6 +97,32 @@ static PageState fetch_page(QfsRawReader *reader, guint32 number, guint8 *page) 
              : PAGE_MISSING;
 }
 
+static gboolean is_in_wal(const QfsRawReader *reader, guint32 number) {
+  return g_hash_table_contains(reader->frames, GUINT_TO_POINTER(number));
+}
+
+/* Reads the page from replica.db-meta. Returns FALSE if that file has no current copy of it. */
+static gboolean fetch_spare(const QfsRawReader *reader, guint32 number, guint8 *page) {
+  for (guint slot = 0; reader->spare != NULL && slot < QFS_META_PAGES; slot++)
+    if (qfs_meta_pages_number(slot) == number && !is_in_wal(reader, number) &&
+        qfs_page_is_intact(reader->spare->page[slot], reader->file_id, number)) {
+      memcpy(page, reader->spare->page[slot], QFS_PAGE_BYTES);
+      return TRUE;
+    }
+  return FALSE;
+}
+
+/* Discards the spare pages if one contradicts an intact page, so that one of the files is outdated. */
+static void check_spare(QfsRawReader *reader) {
+  guint8 page[QFS_PAGE_BYTES], spare[QFS_PAGE_BYTES];
+  for (guint slot = 0; slot < QFS_META_PAGES; slot++) {
+    const guint32 number = qfs_meta_pages_number(slot);
+    if (fetch_spare(reader, number, spare) && fetch_page(reader, number, page) == PAGE_INTACT &&
+        memcmp(page, spare, sizeof page) != 0)
+      g_clear_pointer(&reader->spare, g_free);
+  }
+}
+
 /* Reads a page and counts it if it is corrupt. A missing page reads as zeros. */
 static PageState read_page(QfsRawReader *reader, guint32 number, guint8 *page) {
   const PageState state = fetch_page(reader, number, page);
@@ -100,7 +130,7 @@ static PageState read_page(QfsRawReader *reader, guint32 number, guint8 *page) {
     memset(page, 0, QFS_PAGE_BYTES);
   if (state != PAGE_INTACT && number <= reader->n_pages)
     g_hash_table_add(reader->corrupt, GUINT_TO_POINTER(number));
-  return state;
+  return state != PAGE_INTACT && fetch_spare(reader, number, page) ? PAGE_INTACT : state;
 }
 
 /* Finds the committed frames. Beyond the sync point they end at the first invalid one, as in SQLite
@@ -120,7 +150,14 @@ static void read_wal(QfsRawReader *reader) {
     const gboolean is_valid = qfs_frame_is_valid(frame, previous);
     if (pages->len >= synced.frames && !(has_salt && is_valid))
       break;
-    const guint32 number = has_salt || is_valid ? qfs_get_u32(frame) : 0;
+    const gboolean is_foreign =
+        is_valid && reader->file_id != 0 && qfs_frame_is_foreign(frame, reader->file_id);
+    /* A misdirected write puts foreign frames into the WAL, but does not give them its salt. */
+    if (is_foreign && has_salt) {
+      reader->has_foreign_wal = TRUE;
+      return;
+    }
+    const guint32 number = has_salt || (is_valid && !is_foreign) ? qfs_get_u32(frame) : 0;
     g_array_append_val(pages, number);
     memcpy(previous, frame + QFS_FRAME_CHECKSUM_AT, sizeof previous);
     if (!is_valid)
@@ -140,7 +177,10 @@ static void identify(QfsRawReader *reader) {
   guint8 page[QFS_PAGE_BYTES];
   guint32 ids[VOTING_PAGES];
   guint n = 0, most_votes = 0;
-  for (guint32 number = 1; number <= VOTING_PAGES; number++) {
+  /* A bad stretch of disk may cover the start of the file, so later pages vote if those cannot. */
+  for (guint32 number = 1;
+       number <= VOTING_PAGES || (n < 3 && number <= MIN(reader->n_pages, VOTERS_SEARCHED_MAX));
+       number++) {
     if (!read_from_database(reader, number, page))
       continue;
     reader->has_trailers |= number == 1 && page[QFS_PAGE_TRAILER_SIZE_AT] != 0;
@@ -158,6 +198,19 @@ static void identify(QfsRawReader *reader) {
   }
   reader->has_trailers |= n > 0;
   reader->usable = QFS_PAGE_BYTES - (reader->has_trailers ? QFS_PAGE_TRAILER_BYTES : 0);
+}
+
+/* Returns FALSE unless all of the WAL is readable, because the database would appear outdated. */
+static gboolean open_wal(QfsRawReader *reader) {
+  const gboolean had_failed = reader->has_failed;
+  reader->wal = qfs_side_file_open(reader->wal_path, FALSE);
+  if (reader->wal == NULL)
+    return FALSE;
+  reader->has_failed = FALSE;
+  read_wal(reader);
+  const gboolean is_complete = !reader->has_failed;
+  reader->has_failed = had_failed;
+  return is_complete;
 }
 
 /* The database is opened through SQLite's VFS and as a database. The VFS then delays the close
@@ -179,20 +232,16 @@ QfsRawReader *qfs_raw_reader_open(const char *dir) {
       vfs->xOpen(vfs, reader->name, reader->file, flags, &flags) != SQLITE_OK ||
       reader->file->pMethods->xFileSize(reader->file, &size) != SQLITE_OK)
     return NULL;
-  if (qfs_side_file_exists(reader->wal_path)) {
-    reader->wal = qfs_side_file_open(reader->wal_path, FALSE);
-    if (reader->wal == NULL)
-      return NULL;
-    read_wal(reader);
-  }
-  if (reader->has_failed) /* Without all of the WAL, the database would appear outdated. */
-    return NULL;
   struct stat st;
   if (stat(reader->path, &st) == 0) /* Delayed allocation may hide the space of a small file. */
     size = MIN(size, ((gint64)st.st_blocks * 512 + (1 << 20)) * SPARSE_RATIO);
-  reader->n_pages =
-      (guint32)MIN(size / QFS_PAGE_BYTES + g_hash_table_size(reader->frames), G_MAXINT32);
+  reader->n_pages = (guint32)MIN(size / QFS_PAGE_BYTES, G_MAXINT32);
   identify(reader);
+  if (qfs_side_file_exists(reader->wal_path) && !open_wal(reader))
+    return NULL;
+  reader->n_pages = MIN(reader->n_pages + g_hash_table_size(reader->frames), G_MAXINT32);
+  reader->spare = qfs_meta_pages_load(reader->path);
+  check_spare(reader);
   return g_steal_pointer(&reader);
 }
 
@@ -207,6 +256,7 @@ void qfs_raw_reader_close(QfsRawReader *reader) {
   g_hash_table_unref(reader->corrupt);
   g_hash_table_unref(reader->walked);
   g_clear_pointer(&reader->children, g_hash_table_unref);
+  g_free(reader->spare);
   g_free(reader->path);
   g_free(reader->wal_path);
   g_free(reader);
@@ -226,6 +276,10 @@ guint64 qfs_raw_reader_used_bytes(QfsRawReader *reader) {
   if (fetch_page(reader, 1, page) == PAGE_INTACT)
     pages = MIN(pages, qfs_get_u32(page + PAGE_COUNT_AT) - qfs_get_u32(page + FREE_PAGES_AT));
   return pages * QFS_PAGE_BYTES;
+}
+
+gboolean qfs_raw_reader_has_foreign_wal(const QfsRawReader *reader) {
+  return reader->has_foreign_wal;
 }
 
 guint qfs_raw_reader_corrupt_pages(const QfsRawReader *reader) {

@@ -67,6 +67,8 @@ gboolean qfs_raw_reader_walk(QfsRawReader *reader, guint32 root, QfsRawVisit vis
  * filter out. */
 void qfs_raw_reader_walk_stray_leaves(QfsRawReader *reader, QfsRawVisit visit, gpointer data);
 
+/* Returns TRUE if the WAL was written for another database. The reader ignores such a WAL. */
+gboolean qfs_raw_reader_has_foreign_wal(const QfsRawReader *reader);
 /* Returns the number of distinct corrupt pages that the reader has met so far. */
 guint qfs_raw_reader_corrupt_pages(const QfsRawReader *reader);
 /* Returns TRUE if the operating system has failed to read some page. Such a page counts as

@@ -15,7 +15,8 @@
  * QFS_LOST_FILES_NAME, which makes the loss visible. If there are many such directories, only the
  * root gets one.
  *
- * No other node can supply the node's metadata, so it is stored twice (schema.c).
+ * No other node can supply the node's metadata, so it is stored twice in the database (schema.c)
+ * and again in a file of its own (meta_pages.h).
  *
  * The salvage also converts a database of schema QFS_SCHEMA_OLDEST. It needs disk space for a
  * second copy of the database, and about 100 bytes of memory for each row. It checks

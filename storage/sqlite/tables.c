@@ -5,6 +5,7 @@
  *
  *   replica.db, -wal, -shm  the database, its WAL and the WAL index (schema.c)
  *   replica.db-synced       how much of the WAL is on stable storage (wal_sync.h)
+ *   replica.db-meta         a copy of the pages with the node's metadata (meta_pages.h)
  *   replica.db-redo         changes that are not yet in the database (write_buffer.h, redo.h)
  *   replica.db-mirror       a second copy of the synced part of the redo log (redo.h)
  *   replica.db-data         the data of chunks (chunk_file.h)
@@ -36,6 +37,7 @@
 #include "storage/sqlite/meta.h"
 #include "storage/sqlite/page_checksum.h"
 #include "storage/sqlite/quarantine.h"
+#include "storage/sqlite/raw_reader.h"
 #include "storage/sqlite/record_store.h"
 #include "storage/sqlite/salvage.h"
 #include "storage/sqlite/schema.h"
@@ -431,6 +433,23 @@ static const QfsReplicaOps sqlite_ops = {
     .verify = qfs_verify_step,
 };
 
+/* Renames a WAL that belongs to another database, which SQLite would apply to this one. The replica
+ * is then like one whose WAL was deleted. The file is kept, because its own node may lack it. */
+static gboolean set_foreign_wal_aside(const char *dir, GError **error) {
+  g_autofree char *path = g_build_filename(dir, "replica.db-wal", NULL),
+                  *aside = g_strconcat(path, ".foreign", NULL);
+  g_autoptr(QfsRawReader) reader = qfs_side_file_exists(path) ? qfs_raw_reader_open(dir) : NULL;
+  if (reader == NULL || !qfs_raw_reader_has_foreign_wal(reader))
+    return TRUE;
+  if (g_rename(path, aside) != 0) {
+    set_system_error(path, "cannot rename the write-ahead log of another database", errno, error);
+    return FALSE;
+  }
+  remove_index(dir);
+  g_message("%s belongs to another database, and was renamed to %s", path, aside);
+  return sync_directory(dir, error);
+}
+
 /* Fails if SQLite's recovery would discard synced frames of the WAL. */
 static gboolean check_wal(const char *dir, GError **error) {
   g_autofree char *path = g_build_filename(dir, "replica.db", NULL);
@@ -459,7 +478,7 @@ QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create, gboo
   }
   if (create && !file_exists(dir))
     remove_files(dir);
-  if (!check_wal(dir, error)) {
+  if (!set_foreign_wal_aside(dir, error) || !check_wal(dir, error)) {
     close(lock_fd);
     return NULL;
   }
@@ -485,6 +504,8 @@ QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create, gboo
       !qfs_meta_load_counters(connection, &connection->counters, error))
     return NULL;
   connection->committed_counters = connection->counters;
+  /* The cached pages of a new database have no trailers yet, so their frames would lack the file id. */
+  sqlite3_db_release_memory(connection->db);
   const char *damage = NULL;
   const gboolean is_open =
       qfs_blocks_open(connection->blocks, connection->counters.blocks, &damage);

@@ -84,6 +84,7 @@ mount_tests = {
   'metrics': {'tier': 'full'},
   'mount_sh': {'tier': 'full'},
   'names': {'tier': 'default'},
+  'node_files': {'tier': 'full'},
   'nodes': {'tier': 'default'},
   'one_key': {'tier': 'full', 'soak': ['ROUNDS=3000', 'TIMED=1']},
   'one_node': {'tier': 'system'},
@@ -157,7 +158,7 @@ not_over_etcd = {
   'it damages, fills or stops the disks of nodes': [
     'planted', 'hung_disk', 'powerloss', 'redo', 'full', 'full_disks', 'full_start',
     'full_history', 'full_value', 'corrupt_index', 'damage', 'disk', 'one_node', 'lost_files',
-    'lost_write', 'salvage_space', 'scrub_disk', 'shrink_full'],
+    'lost_write', 'node_files', 'salvage_space', 'scrub_disk', 'shrink_full'],
   'it counts the rows that replicas keep': [
     'gc', 'reclaim', 'patches', 'steps', 'shrink'],
   'the etcd engine has no history; etcd_status tests the error message': [

@@ -541,6 +541,29 @@ static void one_copy_of_the_metadata_is_enough(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(open_sample(f), ==, 0);
 }
 
+/* The side file must have the newest promise, and must not serve another database. */
+static void metadata_survives_in_its_own_file(Fixture *f, gconstpointer data) {
+  fixture_close(f);
+  g_autoptr(GBytes) foreign = read_file(f, "replica.db-meta");
+  QfsNodeMeta meta = sample.meta, loaded;
+  meta.promised_epoch++;
+  install(f, sample.image.bytes);
+  fixture_open(f);
+  store_meta(f->replica, &meta);
+  fixture_close(f);
+  g_autoptr(GBytes) own = read_file(f, "replica.db-meta");
+  g_autofree guint8 *bytes = read_image(f).bytes;
+  memset(page_of(bytes, root_of("meta")), 0, 6 * PAGE);
+  install(f, bytes);
+  write_bytes(f, "replica.db-meta", foreign);
+  assert_salvage_fails(f, QFS_REPLICA_ERROR_CORRUPT, "metadata");
+  write_bytes(f, "replica.db-meta", own);
+  g_assert_cmpuint(salvage(f, NULL), ==, 6);
+  fixture_open(f);
+  g_assert_true(f->replica->ops->meta_load(f->replica, &loaded, NULL));
+  g_assert_cmpuint(loaded.promised_epoch, ==, meta.promised_epoch);
+}
+
 /* A node that has forgotten a promise must not appear sound. */
 static void outdated_metadata_is_refused(Fixture *f, gconstpointer data) {
   QfsNodeMeta meta = sample.meta;
@@ -1115,6 +1138,7 @@ int main(int argc, char **argv) {
   ADD("/storage/salvage/corrupt-page-in-a-synced-frame", synced_frames_are_never_dropped);
   g_test_add("/storage/salvage/destroyed-header-of-a-synced-frame", Fixture, "", fixture_set_up,
              synced_frames_are_never_dropped, fixture_tear_down);
+  ADD("/storage/salvage/metadata-survives-in-its-own-file", metadata_survives_in_its_own_file);
   ADD("/storage/salvage/redo-log-is-repaired-from-its-mirror",
       redo_log_is_repaired_from_its_mirror);
   add("each-page-with-a-flipped-header-bit", FLIP_HEADER, each_page_is_salvaged);
