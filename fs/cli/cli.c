@@ -351,7 +351,7 @@ gboolean cli_find_mount(const char *path, gboolean include_self, char **out_root
   if (cli_is_stopped(path))
     return FALSE;
   g_autofree char *absolute = g_canonicalize_filename(path, NULL);
-  if (report_partial_mount(path, absolute))
+  if (include_self && report_partial_mount(path, absolute))
     return FALSE;
   g_autofree char *root = root_of(absolute, include_self);
   if (root == NULL) { /* A symbolic link may point into the store without naming its mount point. */
