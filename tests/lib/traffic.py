@@ -18,15 +18,12 @@ The mode determines which operations count as acknowledged:
     power   Operations covered by a successful fsync(2) of the file or the directory, and successful writes with O_SYNC
             or O_DSYNC. The power fails. A key may then have its last synced version or any later one.
 
-A new file that stays open for a second without a write is stored empty. An empty file is therefore a valid state until the
-first write is acknowledged. With TIMED=1 in the environment it is valid only if that second did pass, and the number of such
-slow creations is printed at the end.
+A new file is stored with its first write, so the mount's overwrite_wait must outlast any stall of the machine.
 
 A subject is one key, or two keys that change together. It keeps a list of its valid states, from the last acknowledged one to
 the latest attempted one. Only one thread writes each subject, except for the shared log and the names that are created with
 O_EXCL.
 """
-import contextlib
 import errno
 import hashlib
 import os
@@ -35,15 +32,12 @@ import re
 import signal
 import sys
 import threading
-import time
 
-from timed import TIMED, report_excused
 
 MODE = "crash"
 ROOT = ""
 ABSENT = None
 DIRECTORY = "directory"
-CREATION_SECONDS = 1  # Must not exceed the mount option overwrite_wait.
 
 
 def digest(data):
@@ -177,24 +171,12 @@ class Writer(threading.Thread):
         line = f"{self.dir} {self.serial} {self.random.getrandbits(40)}\n".encode()
         return (line * (size // len(line) + 1))[:max(size, 1)]
 
-    @contextlib.contextmanager
     def opened(self, subject, flags):
-        """Opens the subject's first key for writing. If that creates the file, the subject may be found empty."""
-        creates = subject.latest()[0] is ABSENT
-        empty = (EMPTY,) + subject.latest()[1:]
-        if creates:
-            subject.states.append(empty)
-        began = time.monotonic()
-        try:
-            with Closing(subject.names[0], os.O_WRONLY | flags) as descriptor:
-                yield descriptor
-        finally:
-            if creates and TIMED:
-                was_slow = time.monotonic() - began >= CREATION_SECONDS
-                self.traffic.creations_were_slow.append(was_slow)
-                # Over etcd, open(2) with O_APPEND stores the empty file at once, as ext4 does.
-                if not was_slow and not (os.environ.get("OVER_ETCD") and flags & os.O_APPEND):
-                    subject.states = [state for state in subject.states if state is not empty]
+        """Opens the subject's first key for writing."""
+        # Over etcd, open(2) with O_APPEND stores a new file at once, as ext4 does.
+        if subject.latest()[0] is ABSENT and os.environ.get("OVER_ETCD") and flags & os.O_APPEND:
+            subject.states.append((EMPTY,) + subject.latest()[1:])
+        return Closing(subject.names[0], os.O_WRONLY | flags)
 
     def maybe_sync(self, descriptor):
         return (lambda: os.fsync(descriptor)) if self.random.random() < 0.4 else None
@@ -505,7 +487,6 @@ class Traffic:
         self.tried = set()
         self.log = 0
         self.killed = False
-        self.creations_were_slow = []
         self.writers = [kind(self, number) for kind, count in self.kinds for number in range(count)]
 
     def make_directories(self):
@@ -578,9 +559,6 @@ def main():
             for problem in problems[:20]:
                 print(f"# {problem}"[:1000], file=sys.stderr, flush=True)
             print("bad" if problems else "good", len(problems), flush=True)
-    if TIMED:
-        slow = traffic.creations_were_slow
-        report_excused(sum(slow), len(slow), "new files took a second to write and could have been stored empty", sys.stderr)
 
 
 main()

@@ -17,7 +17,6 @@ import sys
 import threading
 import time
 
-from timed import TIMED, report_excused
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 AT_FDCWD = -100
@@ -537,17 +536,9 @@ def overwrite(path, letters, size, stop):
 
 
 def watch(path, size, reads, results):
-    """Counts the reads that have foreign bytes, and the fast and the slow ones that are empty or mixed."""
-    foreign = fast = slow = 0
-    for _ in range(reads):
-        begin = time.monotonic()
-        data = get(path)
-        is_slow = time.monotonic() - begin > 0.1
-        foreign += bool(data.translate(None, b"ABCxyz"))
-        if data != data[:1] * size or not data:
-            slow += is_slow
-            fast += not is_slow
-    results.put((foreign, fast, slow))
+    """Counts the reads that do not return one whole value."""
+    values = [bytes([letter]) * size for letter in b"ABCxyz"]
+    results.put(sum(get(path) not in values for _ in range(reads)))
 
 
 def test_readers_and_writers(mount):
@@ -561,15 +552,12 @@ def test_readers_and_writers(mount):
                     for _ in range(2)]
         for worker in workers:
             worker.start()
-        foreign, fast, slow = map(sum, zip(*(results.get() for _ in range(2))))
+        wrong = results.get() + results.get()
         stop.set()
         for worker in workers:
             worker.join()
-        check(f"reads of {size} bytes during two concurrent overwrites return only bytes that were written",
-              foreign == 0 and all(worker.exitcode == 0 for worker in workers), foreign)
-        if TIMED:  # A reader that pauses in the middle of a value can continue in a newer one.
-            check(f"values of {size} bytes are read whole while two processes overwrite them", fast == 0, fast)
-            report_excused(slow, 2 * reads, "reads that were slow, and empty or mixed")
+        check(f"values of {size} bytes are read whole while two processes overwrite them",
+              wrong == 0 and all(worker.exitcode == 0 for worker in workers), wrong)
 
 
 def test_appenders(mount):

@@ -15,7 +15,6 @@ import sys
 import threading
 import time
 
-from timed import TIMED, report_excused
 
 MOUNT, QUORUMFS, COMMAND, SAVED = sys.argv[1:]
 SNAPSHOTS = f"{MOUNT}/.quorumfs/snapshots"
@@ -43,7 +42,6 @@ class Writer(threading.Thread):
         self.name, self.directory, self.dice = directory, f"{MOUNT}/{directory}", random.Random(seed)
         self.files = {}  # name -> bytearray; hard links share one bytearray
         self.states = [{}]
-        self.halfway = {}  # number of a slow step that created a file -> the state in which that file is empty
         self.begun = self.ended = 0
         self.is_over = False
         self.steps = threading.Semaphore(0)  # the steps that this writer may still take
@@ -55,20 +53,7 @@ class Writer(threading.Thread):
         os.close(fd)
 
     def put(self, name, data):
-        """A new file is stored empty if its first write comes a second after the open.
-
-        With TIMED, a snapshot may show that state only if the step was slow. Otherwise the file is
-        created by rename, which has no intermediate state under its name.
-        """
-        began, before = time.monotonic(), self.states[-2]
-        if name not in before and not TIMED:
-            with open(f"{MOUNT}/new-{self.name}", "wb") as file:
-                file.write(data)
-            os.rename(file.name, f"{self.directory}/{name}")
-            return
         self.write(name, os.O_CREAT | os.O_TRUNC, 0, data)
-        if name not in before and time.monotonic() - began >= 1:
-            self.halfway[self.begun] = {**before, **describe({name: (None, b"")})}
 
     def step(self):
         """Applies a random change to the model. Returns a function that applies it to the store in one transaction."""
@@ -127,20 +112,13 @@ def write(saved):
         writer.is_over = True
         writer.steps.release()
         writer.join()
-    wrong, excused = int(not alive), 0
+    wrong = int(not alive)
     for snapshot, spans in made.items():
         saved[snapshot] = {writer.name: read(f"{SNAPSHOTS}/{snapshot}/{writer.name}") for writer in writers}
         for writer, ended, begun in spans:
-            halfway = [state for step, state in writer.halfway.items() if ended < step <= begun]
-            if saved[snapshot][writer.name] in writer.states[ended:begun + 1]:
-                continue
-            if saved[snapshot][writer.name] in halfway:
-                excused += 1
-            else:
+            if saved[snapshot][writer.name] not in writer.states[ended:begun + 1]:
                 print(f"{snapshot}/{writer.name} matches none of the model's states {ended} to {begun}; SEED={seed}")
                 wrong += 1
-    if TIMED:
-        report_excused(excused, len(made) * len(writers), "snapshots with an empty new file of a slow writer")
     with open(SAVED, "w", encoding="utf-8") as file:
         json.dump(saved, file)
     return wrong

@@ -11,9 +11,7 @@
  * A read is stale if it returns a value, although a write that began after that value's write had
  * ended was complete, or had been seen by a reader, before the read began.
  *
- * With `truncate`, a reader that pauses can continue in another value (fs/doc/semantics.md, "Open
- * files"), so a wrong read that was slow is counted as excused. With `rename`, every read
- * must be right. The last line has the counts. The exit status is 1 if a read was wrong.
+ * With `truncate`, the mount's overwrite_wait must outlast any stall of the machine. The last line has the counts. The exit status is 1 if a read was wrong.
  */
 #include "tests/sim/random.h"
 
@@ -33,8 +31,6 @@
 #define SORTS 64
 #define LEN_MAX 1000000
 #define BUFFER_SIZE (LEN_MAX + 1000)
-/* A slower read counts as paused. */
-#define PAUSE_US (G_USEC_PER_SEC / 2)
 
 typedef struct {
   gint64 number, start_us, end_us; /* `end_us` is 0 while the write is in progress. */
@@ -45,7 +41,7 @@ typedef struct {
   gint64 stop;
   gint64 written_start_us; /* Latest start time of any completed write. */
   gint64 seen_start_us;    /* Latest start time of any write that a reader has seen. */
-  gint64 writes, reads, empty, mixed, stale, failed, excused;
+  gint64 writes, reads, empty, mixed, stale, failed;
   /* Number of the latest small value, by writer, length and number modulo SORTS. */
   gint64 latest_small[WRITERS_MAX][SMALL][SORTS];
   Write write[WRITERS_MAX][RECENT];
@@ -169,12 +165,10 @@ static gssize read_value(guint8 *value, gsize piece) {
   return n < 0 ? -1 : (gssize)len;
 }
 
-static void judge(const guint8 *value, gsize len, gint64 not_before_us, gboolean is_excusable) {
+static void judge(const guint8 *value, gsize len, gint64 not_before_us) {
   Head head;
   const gboolean is_whole = len > 0 && identify(value, len, &head);
-  if (!is_whole && is_excusable) {
-    add(&shared->excused);
-  } else if (len == 0) {
+  if (len == 0) {
     add(&shared->empty);
   } else if (!is_whole) {
     fprintf(stderr, "mixed: %zu bytes, the first %02x %02x\n", len, value[0],
@@ -185,9 +179,7 @@ static void judge(const guint8 *value, gsize len, gint64 not_before_us, gboolean
     const gint64 start_us = get(&write_of->start_us), end_us = get(&write_of->end_us);
     const gboolean kept = get(&write_of->number) == head.number;
     const gboolean is_stale = !kept || (end_us != 0 && end_us < not_before_us);
-    if (is_stale && is_excusable) {
-      add(&shared->excused);
-    } else if (is_stale) {
+    if (is_stale) {
       fprintf(stderr, "stale by %" G_GINT64_FORMAT " us: %u bytes\n",
               kept ? not_before_us - end_us : -1, head.len);
       add(&shared->stale);
@@ -203,13 +195,11 @@ static void read_all(guint64 seed) {
   guint8 *value = g_malloc(BUFFER_SIZE);
   while (!get(&shared->stop)) {
     const gint64 not_before_us = MAX(get(&shared->written_start_us), get(&shared->seen_start_us));
-    const gint64 began_us = g_get_monotonic_time();
     const gssize len = read_value(value, pieces[sim_random_below(&random, G_N_ELEMENTS(pieces))]);
     if (len < 0)
       complain("read");
     else
-      judge(value, (gsize)len, not_before_us,
-            !by_rename && g_get_monotonic_time() - began_us >= PAUSE_US);
+      judge(value, (gsize)len, not_before_us);
     add(&shared->reads);
   }
   g_free(value);
@@ -249,10 +239,6 @@ int main(int argc, char **argv) {
     if (waitpid(children[i], &status, 0) < 0 || status != 0)
       add(&shared->failed);
   }
-  if (!by_rename)
-    printf("# excused: %" G_GINT64_FORMAT " of %" G_GINT64_FORMAT
-           " reads that were slow and wrong\n",
-           shared->excused, shared->reads);
   printf("%" G_GINT64_FORMAT " writes, %" G_GINT64_FORMAT " reads: %" G_GINT64_FORMAT
          " empty, %" G_GINT64_FORMAT " mixed, %" G_GINT64_FORMAT " stale, %" G_GINT64_FORMAT
          " failed\n",

@@ -2,12 +2,12 @@
 # Goal: concurrent readers see only complete values, and concurrent writers lose no data.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
+overwrite_wait=60s
 mount_store || exit 1
 touch "$work/bad"
 
 # Two writers overwrite one key with `>` while two readers read it. A value is one letter repeated,
-# with a length that depends on the letter. A reader that pauses for 0.1 s can continue in a newer
-# value (fs/doc/semantics.md), so only the check for foreign bytes is independent of speed.
+# with a length that depends on the letter.
 rounds=$(scaled "${ROUNDS:-500}")
 overwrite() { # VALUE
   while [ ! -e "$work/stop" ]; do
@@ -15,35 +15,28 @@ overwrite() { # VALUE
   done
 }
 watch_values() {
-  local i value began
+  local i value
   for ((i = 0; i < rounds; i++)); do
-    began=${EPOCHREALTIME/[.,]/}
     value=$(cat "$mnt/shared") || echo "read failed" >>"$work/bad"
     case $value in
-    "$a" | "$b") echo "${value:0:1}" >>"$work/seen" ;;
-    *[!ab]*) echo "wrong bytes" >>"$work/bad" ;;
-    *) echo "$((${EPOCHREALTIME/[.,]/} - began)) us, ${#value} bytes" >>"$work/torn" ;;
+    "$a" | "$b") ;;
+    *) echo "a wrong value of ${#value} bytes" >>"$work/bad" ;;
     esac
   done
 }
 a=$(printf '%3000s' "" | tr ' ' a)
 b=$(printf '%700s' "" | tr ' ' b)
 echo "$a" >"$mnt/shared"
-touch "$work/seen" "$work/torn"
 overwrite "$a" & writers=($!)
 overwrite "$b" & writers+=($!)
-within 60 grep -q b "$mnt/shared"
+within 60 grep -q b "$mnt/shared" && within 60 grep -q a "$mnt/shared"
+is $? 0 "a reader sees the values of both writers"
 watch_values & pids=($!)
 watch_values & pids+=($!)
 wait "${pids[@]}"
 touch "$work/stop"
 wait "${writers[@]}"
-is "$(sort "$work/bad" | uniq -c)" "" "$((2 * rounds)) reads concurrent with two writers return only bytes that were written"
-if is_timed; then
-  is "$(awk '$1 < 100000' "$work/torn")" "" "no read that took less than 0.1 s is empty or mixed"
-  excused "$(awk '$1 >= 100000' "$work/torn" | wc -l)" $((2 * rounds)) "reads that were slow, and empty or mixed"
-  is "$(sort -u "$work/seen" | xargs)" "a b" "the readers saw the values of both writers"
-fi
+is "$(sort "$work/bad" | uniq -c)" "" "no read beside two writers is empty or mixed"
 
 lines=$rounds
 append() { # NUMBER

@@ -2,7 +2,7 @@
 # Goal: a reader that runs concurrently with a writer sees only bytes that were written, and none older than the last completed
 # write. The test combines every way of writing with every way of reading (crossing/crossing.h). To validate the test itself, it
 # also runs on ext4 and tmpfs, as far as they give the same guarantees.
-# ROUNDS is the number of files in the main run (default 80). TIMED=1 also checks the guarantees for fast readers.
+# ROUNDS is the number of files in the main run (default 80).
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 rounds=$(scaled "${ROUNDS:-80}")
@@ -15,14 +15,19 @@ crosses() {
   local name=$1 dir=$2
   shift 2
   mkdir -p "$dir"
-  if "$crossing" --seed "$SEED" ${TIMED:+--timed} "$@" "$dir" >"$work/result" 2>"$work/wrong"; then
-    grep '^# excused' "$work/result"
+  if "$crossing" --seed "$SEED" "$@" "$dir" >"$work/result" 2>"$work/wrong"; then
     ok "$name: $(tail -n 1 "$work/result")"
   else
     not_ok "$name" "$(cat "$work/result" && head -c 20000 "$work/wrong")"
   fi
 }
 
+# Cached readers that keep their descriptor would hold an overwrite up for the whole lease, so they take no part in the first run.
+mount_store overwrite_wait=60s || exit 1
+crosses "within the lease, readers get whole values during overwrites" "$mnt/crossed" --rounds "$few" --long-lease \
+  --writer replace,pieces --reader open,direct,stat-read,kept-direct
+crosses "within the lease, a new file is never read empty" "$mnt/crossed" --rounds "$few" --long-lease --writer unlink
+unmount_store
 mount_store || exit 1
 
 # Open a file with O_TRUNC and then seek to its end, as perl does for `>` followed by `seek`.

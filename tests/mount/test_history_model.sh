@@ -2,6 +2,7 @@
 # Goal: a snapshot taken under four concurrent writers matches a model of the store at that time (history_model.py). It stays
 # unchanged whatever happens to the store afterwards.
 . "$(dirname "$0")/../lib/tap.sh"
+overwrite_wait=60s
 request_timeout_ms=30000
 export top
 model() { python3 "$top/tests/mount/history_model.py" "$mnt" "$QUORUMFS" "$1" "$work/saved"; }

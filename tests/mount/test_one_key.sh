@@ -2,12 +2,10 @@
 # Goal: with four writers and four readers of one key, no read is empty, mixed or stale. Each value has 1 to 1,000,000 bytes and
 # is written with one write(2). With or without that load, a get of a cached, unchanged key takes a single FUSE request.
 # Over etcd, each close adds one FLUSH, because the kernel has no other way to say that it ends the process's POSIX locks.
-# Each writer writes ROUNDS values (default 600). The writers use rename, or `>` with TIMED=1.
+# Each writer writes ROUNDS values (default 300). The writers use `>`, and then rename.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 overwrite_wait=60s
-method=rename
-! is_timed || method=truncate
 mount_store || exit 1
 
 # requests OPERATION: prints how many FUSE requests of this type the kernel has sent.
@@ -43,7 +41,9 @@ else
   not_ok "1,000 reads of an unchanged key need only 1,000 FUSE open requests" "$opens opens, $others others"
 fi
 
-"${QUORUMFS%/*}/tests/mount/one_key" "$mnt/key" "$method" "$(scaled "${ROUNDS:-600}")" >"$work/result" 2>"$work/wrong" &
+one_key=${QUORUMFS%/*}/tests/mount/one_key
+rounds=$(scaled "${ROUNDS:-300}")
+"$one_key" "$mnt/key" truncate "$rounds" >"$work/result" 2>"$work/wrong" &
 traffic=$!
 passes "most reads of an unchanged key are served from memory ($asked reached a replica)" test "$asked" -lt 500
 if has_nodes "the next read goes to a replica after a node goes down"; then
@@ -63,14 +63,14 @@ quiet_key_is_read() {
 passes "an unchanged key is readable while another key is under load" quiet_key_is_read
 wait "$traffic"
 status=$?
-grep '^#' "$work/result"
 result=$(tail -n 1 "$work/result")
-is "$status" 0 "4 readers of a key see only complete, current values while 4 writers use $method: $result"
+is "$status" 0 "4 readers of a key see only complete, current values while 4 writers use O_TRUNC: $result"
 [ "$status" -eq 0 ] || diag "$(head -20 "$work/wrong")"
 read -r _ _ reads _ <<<"$result"
 passes "the readers ran concurrently with the writers" test "$reads" -gt "$(scaled 100)"
+passes "the same holds while the writers use rename" "$one_key" "$mnt/key" rename "$rounds"
 # Over etcd, renaming a cached name suspends the kernel's caching of names in that directory for some seconds (etcd.md).
-if is_over_etcd && [ "$method" = rename ]; then within 60 gets_need_only_opens; fi
+if is_over_etcd; then within 60 gets_need_only_opens; fi
 if gets_need_only_opens; then
   ok "a read of the unchanged key still needs one FUSE request after the load"
 else

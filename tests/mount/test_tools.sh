@@ -48,7 +48,11 @@ check_tar_during_writes() {
   wait "$writer"
   is "$(cat "$work/broken")" "" "every file that tar archives without a warning during concurrent \`>\` writes is complete or empty"
 }
-! is_timed || check_tar_during_writes
+unmount_store
+mount_store overwrite_wait=60s || exit 1
+check_tar_during_writes
+unmount_store
+mount_store || exit 1
 
 passes "cp -a copies a tree into the mount" cp -a "$work/tree/src" "$mnt/copied"
 passes "the tree copied by cp -a matches the original" diff -r "$work/tree/src" "$mnt/copied"

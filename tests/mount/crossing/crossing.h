@@ -13,10 +13,9 @@
  * come from a single version.
  *
  * If the writer uses O_TRUNC or creates the file, the stronger guarantees of that table hold
- * only if no process pauses. They are checked only with --timed, which counts a read that
- * violates one of them during a pause as excused. Without that option, such reads need only meet
- * level `b` (each byte comes from some valid version), and no result depends on the speed of the
- * machine.
+ * only within a lease. They are checked with --long-lease, on a mount whose overwrite_wait outlasts
+ * any stall. Without that option, such reads need only meet level `b` (each byte comes from some
+ * valid version).
  *
  * With --ordinary, all reads need only meet level `b`, and zeros may follow the end of a
  * truncated file. ext4 and tmpfs guarantee no more than that.
@@ -36,14 +35,14 @@ G_BEGIN_DECLS
 #define ONE_WRITE_MAX 1044480u
 
 typedef struct {
-  /* Numbers of all reads, wrong reads and excused reads. They are updated atomically. */
-  gint64 passes, wrong, excused;
+  /* Numbers of all reads and of wrong reads. They are updated atomically. */
+  gint64 passes, wrong;
 } Cell;
 
 typedef struct {
   const char *path;     /* Path of the file under test. */
   const char *quorumfs; /* Path of the program that runs `quorumfs put`, or NULL. */
-  gboolean ordinary, timed;
+  gboolean ordinary, long_lease;
   /* TRUE if the filesystem supports O_DIRECT, as tmpfs does since Linux 6.6. */
   gboolean has_direct;
   guint64 seed;

@@ -7,8 +7,6 @@
 
 #define SHOWN_MAX 2 /* Maximum number of failures printed for each writer and reader pair. */
 #define PAGE 4096u
-/* A process that takes this long is considered to have paused (see ways.c). */
-#define PAUSE_US 100000
 
 /* --- the versions that a read may see --- */
 
@@ -36,11 +34,10 @@ static gboolean depends_on_speed(const Look *look) {
          way->change == change_by_unlinking || way->change == change_by_any;
 }
 
-/* Returns the weakest guarantee that the concurrent writes give to this kind of reader if it
- * does not pause. */
+/* Returns the weakest guarantee that the concurrent writes give to this kind of reader. */
 static char promise_of(const Look *look) {
   static const char from_least[] = "bpew";
-  if (look->crossing->ordinary || (depends_on_speed(look) && !look->crossing->timed))
+  if (look->crossing->ordinary || (depends_on_speed(look) && !look->crossing->long_lease))
     return 'b';
   const char *least = from_least + 3;
   for (guint32 i = look->finished + 1; i <= look->to; i++)
@@ -49,36 +46,10 @@ static char promise_of(const Look *look) {
   return *least;
 }
 
-/* Returns TRUE if version `i` is a new file whose writer paused before the first write. */
-static gboolean is_left_empty(const Look *look, guint32 i) {
-  const Version *version = version_at(look, i);
-  const gint64 end_us = version->finished_us != 0 ? version->finished_us : g_get_monotonic_time();
-  return i > 0 && version_at(look, i - 1)->state == STATE_ABSENT &&
-         end_us - version->begun_us >= PAUSE_US;
-}
-
 static gboolean may_show(const Look *look, guint32 i, char promise) {
   const State state = version_at(look, i)->state;
   return is_reachable(look, i) &&
          (state == STATE_VALUE || (state == STATE_PASSING && promise != 'w'));
-}
-
-/* Returns the guarantee that remains after any pauses of the reader or of a writer. */
-static char promise_after_pauses(const Look *look) {
-  const char promise = promise_of(look);
-  if (!depends_on_speed(look))
-    return promise;
-  if (g_get_monotonic_time() - look->began_us >= PAUSE_US)
-    return 'b';
-  for (guint32 i = look->open_from; promise == 'w' && i <= look->to; i++)
-    if (version_at(look, i)->state == STATE_PASSING && is_left_empty(look, i))
-      return 'e';
-  return promise;
-}
-
-static void count_excused(const Look *look) {
-  __atomic_fetch_add(&look->crossing->cell[look->way_to_write][look->way].excused, 1,
-                     __ATOMIC_SEQ_CST);
 }
 
 /* Returns TRUE if the first write to an empty file began and finished during this read. The
@@ -258,20 +229,15 @@ static gboolean keeps(Look *look, char promise, guint32 offset, const guint8 *by
 }
 
 void judge_bytes(Look *look, guint32 offset, const guint8 *bytes, gsize len, gboolean ended) {
-  const char remaining = promise_after_pauses(look);
   gsize matched;
-  if (keeps(look, promise_of(look), offset, bytes, len, ended, &matched))
-    return;
-  if (keeps(look, remaining, offset, bytes, len, ended, &matched))
-    count_excused(look);
-  else
+  if (!keeps(look, promise_of(look), offset, bytes, len, ended, &matched))
     report_bytes(look, offset, bytes, len, matched, ended);
 }
 
 /* Checks a file size that stat reported. Until a write returns, stat may report the previous
  * size, even to a reader that has already read the new bytes. */
 void judge_size(Look *look, gint64 size) {
-  const gboolean between = promise_after_pauses(look) == 'b';
+  const gboolean between = promise_of(look) == 'b';
   Look reported = *look;
   reported.from = look->finished;
   gint64 least = G_MAXINT64, most = -1;
@@ -286,8 +252,6 @@ void judge_size(Look *look, gint64 size) {
   }
   if (!between || size < least || size > most)
     report(look, "a size of %" G_GINT64_FORMAT " was reported", size);
-  else if (promise_of(look) != 'b')
-    count_excused(look);
 }
 
 void judge_absence(Look *look) {

@@ -22,12 +22,12 @@ static const guint32 sizes[] = {1,     20,    255,   256,    257,    900,    409
 static int rounds = 100, changes = 50;
 static gint64 seed_option = 1, size_option;
 static char *writer_option, *reader_option, *quorumfs;
-static gboolean ordinary, timed;
+static gboolean ordinary, long_lease;
 
 static const GOptionEntry options[] = {
     {"rounds", 0, 0, G_OPTION_ARG_INT, &rounds, "Number of files (100)", "N"},
     {"changes", 0, 0, G_OPTION_ARG_INT, &changes, "Number of changes to each file (50)", "N"},
-    {"timed", 0, 0, G_OPTION_ARG_NONE, &timed, "Also check the promises to fast readers", NULL},
+    {"long-lease", 0, 0, G_OPTION_ARG_NONE, &long_lease, "Assume that no lease expires", NULL},
     {"seed", 0, 0, G_OPTION_ARG_INT64, &seed_option, "Seed of the random choices (1)", "N"},
     {"writer", 0, 0, G_OPTION_ARG_STRING, &writer_option, "Only this way to write", "NAME"},
     {"reader", 0, 0, G_OPTION_ARG_STRING, &reader_option, "Only these ways to read", "NAME,..."},
@@ -86,7 +86,7 @@ static char *text_of_cell(const Cell *cell) {
  * shows the number of reads, preceded by the number of wrong reads if there were any. Returns
  * TRUE if there was at least one read and none was wrong. */
 static gboolean print_cells(const Crossing *crossing) {
-  gint64 wrong = 0, reads = 0, excused = 0;
+  gint64 wrong = 0, reads = 0;
   printf("%-12s", "wrong/reads");
   for (guint r = 0; r <= n_ways_to_read; r++)
     printf(" %11s", r < n_ways_to_read ? ways_to_read[r].name : "itself");
@@ -99,15 +99,11 @@ static gboolean print_cells(const Crossing *crossing) {
       g_autofree char *text = text_of_cell(cell);
       g_string_append_printf(row, " %11s", text);
       wrong += cell->wrong;
-      excused += cell->excused;
       reads += cell->passes;
     }
     if (reads > reads_before || wrong > wrong_before)
       printf("%-12s%s\n", ways_to_write[w].name, row->str);
   }
-  if (crossing->timed)
-    printf("# excused: %" G_GINT64_FORMAT " of %" G_GINT64_FORMAT " reads during a pause\n",
-           excused, reads);
   printf("%" G_GINT64_FORMAT " reads, %" G_GINT64_FORMAT " wrong, seed %" G_GUINT64_FORMAT "\n",
          reads, wrong, crossing->seed);
   return wrong == 0 && reads > 0;
@@ -175,8 +171,10 @@ int main(int argc, char **argv) {
     return 2;
   }
   setvbuf(stdout, NULL, _IOLBF, 0);
-  Crossing crossing = {
-      .quorumfs = quorumfs, .ordinary = ordinary, .timed = timed, .history = history_new()};
+  Crossing crossing = {.quorumfs = quorumfs,
+                       .ordinary = ordinary,
+                       .long_lease = long_lease,
+                       .history = history_new()};
   crossing.seed = (guint64)seed_option;
   crossing.cell = mmap(NULL, WAYS_MAX * sizeof *crossing.cell, PROT_READ | PROT_WRITE,
                        MAP_SHARED | MAP_ANONYMOUS, -1, 0);
