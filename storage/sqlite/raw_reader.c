@@ -408,7 +408,8 @@ static GHashTable *read_pointer_map(QfsRawReader *reader) {
   guint8 page[QFS_PAGE_BYTES];
   for (guint32 place = 2; place < reader->n_pages; place += step) {
     const guint32 map = place + (place == LOCK_BYTE_PAGE);
-    if (fetch_page(reader, map, page) == PAGE_MISSING)
+    const PageState state = fetch_page(reader, map, page);
+    if (state != PAGE_INTACT && !fetch_spare(reader, map, page) && state == PAGE_MISSING)
       continue;
     for (guint32 child = map + 1; child < place + step; child++) {
       const guint8 *entry = page + (gsize)(child - map - 1) * MAP_ENTRY_BYTES;
