@@ -35,19 +35,17 @@ cheap() {
   if "${@:4}" && costs "${@:2}"; then ok "$1"; else not_ok "$1" "${cost:-no} requests"; fi
 }
 # least_cost HOST COMMAND...: prints the number of requests that the command needs. Background work
-# adds requests at any time, so this takes the minimum of 20 runs, less the cost of measuring. Host a
-# writes before each run, so that the measured host does not take a brief lease.
+# adds requests at any time, so this takes the minimum of 20 runs, less the cost of measuring.
 least_cost() {
   local with without
-  with=$(for _ in {1..20}; do disturb && costs "$1" 1000 "${@:2}" && echo "$cost"; done | sort -n | head -1)
-  without=$(for _ in {1..20}; do disturb && costs "$1" 1000 true && echo "$cost"; done | sort -n | head -1)
+  with=$(for _ in {1..20}; do costs "$1" 1000 "${@:2}" && echo "$cost"; done | sort -n | head -1)
+  without=$(for _ in {1..20}; do costs "$1" 1000 true && echo "$cost"; done | sort -n | head -1)
   echo $((with - without))
 }
 # A host asks for read leases in the background, when it reads a directory repeatedly.
 takes_read_leases() { # HOST
   read_20 "$work/$1/1/2/3/f" && host_shows "$1" '.hosts[] | select(.this).read_leases >= 4'
 }
-disturb() { echo x >"$work/a/disturbance"; }
 open_once() { : <"$1"; }
 write_once() { echo x >"$1"; }
 read_20() { for _ in {1..20}; do read -r _ <"$1"; done; }
@@ -57,17 +55,17 @@ mkdir -p "$work/a/1/2/3" && echo old >"$work/a/1/2/3/f"
 is "$(least_cost b open_once "$work/b/1/2/3/f")" 1 "an open costs one etcd request at any directory depth"
 is "$(least_cost b write_once "$work/b/1/2/3/f")" 2 "echo > costs two etcd requests"
 read_200() { for _ in {1..10}; do read_20 "$1"; done; }
-within 120 costs b 50 read_200 "$work/b/1/2/3/f"
-is $? 0 "a busy host takes a brief lease, and then reads without requests to etcd"
-# The session of host b lasts for an hour, so only the end of the brief lease lets the write return.
-read_200 "$work/b/1/2/3/f"
+touch "$work"/a/1/2/3/name{1..250} && ls -l "$work/b/1/2/3" >/dev/null && read_200 "$work/b/1/2/3/f"
+costs b 199 read_200 "$work/b/1/2/3/f"
+passes "a default host asks etcd for every open, however busy it is" test "${cost:-0}" -ge 200
+# The session of host b lasts for an hour.
 kill -STOP "${host_pid[b]}"
-passes "a write does not wait for the session of a stopped host with a brief lease" \
+passes "a write does not wait for a stopped host with default options" \
   dd if=<(echo changed) of="$work/a/1/2/3/f" status=none
 cat "$work/b/1/2/3/f" >"$work/read" &
 kill -CONT "${host_pid[b]}"
 wait $!
-is "$(cat "$work/read")" changed "the host that had the brief lease reads the new value"
+is "$(cat "$work/read")" changed "the host that was stopped reads the new value"
 cases default
 unmount_host a
 unmount_host b

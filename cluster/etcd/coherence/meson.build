@@ -1,5 +1,4 @@
 etcd_host_sources += files(
-  'brief_lease.c',
   'fairness.c',
   'lock_list.c',
   'lock_queue.c',

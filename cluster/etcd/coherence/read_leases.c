@@ -13,9 +13,6 @@
  * the lease delays another host's write. */
 #define UNUSED_US (60 * G_USEC_PER_SEC)
 #define UNUSED_IN_THE_WAY_US (2 * G_USEC_PER_SEC)
-#define LONG_LISTING 200
-#define AFTER_LISTING_US (2 * G_USEC_PER_SEC)
-#define PER_NAME_US 2000
 
 typedef struct {
   guint64 directory;
@@ -30,8 +27,7 @@ typedef struct {
 } Lease;
 
 void etcd_read_leases_init(EtcdReadLeases *leases, EtcdSession *session) {
-  *leases = (EtcdReadLeases){.session = session, .brief.session = session};
-  leases->wanted_until_us = session->config->read_leases ? G_MAXINT64 : 0;
+  *leases = (EtcdReadLeases){.session = session};
   g_mutex_init(&leases->lock);
   leases->leases = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, g_free);
   leases->writing = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
@@ -93,21 +89,10 @@ static gboolean is_writing_locked(EtcdReadLeases *leases, const char *key) {
   return g_hash_table_contains(leases->writing, key) && !BROKEN(etcd_cache_served_during_own_write);
 }
 
-/* Returns TRUE if the brief lease covers a read that would otherwise need a request to etcd. A
- * host whose mount options already avoid those requests never asks for the lease. Neither does
- * a read-only host, which may share a store of format 1 with writers that ignore the lease. */
-static gboolean use_brief_lease(EtcdReadLeases *leases, gint64 since_us) {
-  const QfsEtcdConfig *config = leases->session->config;
-  if (!config->read_leases && config->stale_reads_ms == 0 && !leases->session->is_read_only)
-    etcd_brief_lease_note_read(&leases->brief, since_us);
-  return etcd_brief_lease_is_valid(&leases->brief);
-}
-
-gboolean etcd_read_leases_cover(EtcdReadLeases *leases, const char *key, gint64 since_us) {
+gboolean etcd_read_leases_cover(EtcdReadLeases *leases, const char *key) {
   g_mutex_lock(&leases->lock);
   const gboolean covers =
-      !is_writing_locked(leases, key) && (use_locked(leases, key, etcd_now_us(io_of(leases))) > 0 ||
-                                          use_brief_lease(leases, since_us));
+      !is_writing_locked(leases, key) && use_locked(leases, key, etcd_now_us(io_of(leases))) > 0;
   g_mutex_unlock(&leases->lock);
   return covers;
 }
@@ -121,8 +106,7 @@ gint64 etcd_read_leases_current_us(EtcdReadLeases *leases, const char *key, gint
   const gboolean is_writing = is_writing_locked(leases, key);
   const gint64 leased_us = use_locked(leases, key, now_us);
   g_mutex_unlock(&leases->lock);
-  if (is_writing || (leased_us <= 0 && fresh_until_us < (since_us != 0 ? since_us : now_us) &&
-                     !use_brief_lease(leases, since_us)))
+  if (is_writing || (leased_us <= 0 && fresh_until_us < (since_us != 0 ? since_us : now_us)))
     return -1;
   return MAX(MAX(leased_us, fresh_until_us - now_us), 0);
 }
@@ -151,7 +135,7 @@ static void ask(EtcdReadLeases *leases, guint64 directory) {
 void etcd_read_leases_note_read(EtcdReadLeases *leases, const char *key, gint64 since_us) {
   const guint64 directory = directory_of(key);
   const gint64 now_us = etcd_now_us(io_of(leases));
-  if (now_us >= leases->wanted_until_us || !etcd_session_may_write(leases->session))
+  if (!leases->session->config->read_leases || !etcd_session_may_write(leases->session))
     return;
   g_mutex_lock(&leases->lock);
   gboolean asks = FALSE;
@@ -168,15 +152,6 @@ void etcd_read_leases_note_read(EtcdReadLeases *leases, const char *key, gint64 
   g_mutex_unlock(&leases->lock);
   if (asks)
     ask(leases, directory);
-}
-
-void etcd_read_leases_note_listing(EtcdReadLeases *leases, const char *key, guint names) {
-  const gint64 now_us = etcd_now_us(io_of(leases));
-  if (names < LONG_LISTING)
-    return;
-  leases->wanted_until_us =
-      MAX(leases->wanted_until_us, now_us + AFTER_LISTING_US + (gint64)names * PER_NAME_US);
-  etcd_read_leases_note_read(leases, key, 0);
 }
 
 /* Releases a read lease by deleting its etcd key. The revision check prevents a delayed request
@@ -204,8 +179,7 @@ static gboolean sweep_locked(gpointer directory, gpointer value, gpointer data) 
   Lease *lease = value;
   const gint64 now_us = etcd_now_us(io_of(leases));
   look_up_locked(leases, lease);
-  const gboolean is_unwanted =
-      now_us >= leases->wanted_until_us || now_us >= lease->used_us + UNUSED_US;
+  const gboolean is_unwanted = now_us >= lease->used_us + UNUSED_US;
   if (lease->revision == 0)
     return is_unwanted;
   lease->is_ending |= is_unwanted;
@@ -246,8 +220,6 @@ static void follow_locked(EtcdReadLeases *leases, const EtcdRow *event, gboolean
   guint64 directory;
   if (etcd_event_directory(event, &directory)) {
     Lease *lease = g_hash_table_lookup(leases->leases, &directory);
-    if (!is_own)
-      etcd_brief_lease_note_foreign_change(&leases->brief);
     if (is_own || lease == NULL || lease->revision == 0)
       return;
     schedule_ack(leases);
@@ -326,5 +298,4 @@ void etcd_read_leases_step(EtcdReadLeases *leases) {
     g_hash_table_foreach_remove(leases->leases, sweep_locked, leases);
   g_mutex_unlock(&leases->lock);
   acknowledge(leases);
-  etcd_brief_lease_step(&leases->brief);
 }

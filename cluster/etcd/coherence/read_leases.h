@@ -3,8 +3,8 @@
  *
  * In return, the host must acknowledge each commit by another host in a leased directory.
  * visibility.h describes how the other hosts wait for that. Source: Gray and Cheriton, "Leases",
- * 1989, and the caches of Chubby. While the host holds a brief lease (brief_lease.h), the keys of
- * all other directories are covered too. D2 and D3 also apply to that lease.
+ * 1989, and the caches of Chubby. A lease is safe only if the holder's clock keeps running, so a
+ * host takes none without the option read_leases.
  *
  * Invariants:
  * - D1. A read lease is effective once the mirror (the host's copy of the keys) shows it, and
@@ -21,7 +21,7 @@
  */
 #pragma once
 
-#include "cluster/etcd/coherence/brief_lease.h"
+#include "cluster/etcd/log/session.h"
 
 G_BEGIN_DECLS
 
@@ -38,8 +38,7 @@ typedef struct {
   gint64 pending_ack_us;
   gint64 sent; /* The revision in the acknowledgement that is in flight. */
   EtcdFuture *ack;
-  gint64 wanted_until_us, sweep_us;
-  EtcdBriefLease brief;
+  gint64 sweep_us;
 
   GMutex lock;
   GHashTable *leases; /* Maps a directory number to its read lease. Protected by `lock`. */
@@ -65,17 +64,12 @@ gboolean etcd_read_leases_are_overdue(const EtcdReadLeases *leases);
 /* Records a read of `key` by a system call that began at `since_us`. The host requests a read
  * lease on a directory as soon as a second system call reads in that directory. */
 void etcd_read_leases_note_read(EtcdReadLeases *leases, const char *key, gint64 since_us);
-/* Records a directory listing that returned `names` entries, one of which is `key`. A long
- * listing is usually followed by a lookup of each name, so the host then takes read leases for a
- * while even if the mount options disable them. */
-void etcd_read_leases_note_listing(EtcdReadLeases *leases, const char *key, guint names);
 /* Counts this host's in-flight writes of `key`, during which no read lease covers the key. Pass
  * a `delta` of 1 before sending a write, and -1 after reporting its outcome. */
 void etcd_read_leases_note_write(EtcdReadLeases *leases, const char *key, int delta);
 
-/* Returns TRUE if a valid read lease covers `key`, and marks that lease as used by the system call
- * that began at `since_us`. */
-gboolean etcd_read_leases_cover(EtcdReadLeases *leases, const char *key, gint64 since_us);
+/* Returns TRUE if a valid read lease covers `key`, and marks that lease as used. */
+gboolean etcd_read_leases_cover(EtcdReadLeases *leases, const char *key);
 /* Returns the number of microseconds for which the cached state of `key` stays valid, or a
  * negative number if it must be revalidated. See QfsEngineOps.current_us. */
 gint64 etcd_read_leases_current_us(EtcdReadLeases *leases, const char *key, gint64 since_us);

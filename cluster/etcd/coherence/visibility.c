@@ -61,28 +61,14 @@ static guint64 awaited_in(const EtcdVisibility *visibility, const Hidden *hidden
   return 0;
 }
 
-/* Returns a session whose brief lease may still cover the state before the commit, or 0. */
-static guint64 awaited_briefly(const EtcdVisibility *visibility, const Hidden *hidden) {
-  const EtcdMirror *mirror = visibility->session->mirror;
-  ETCD_FOR_EACH (lease, mirror, ETCD_BRIEF_LEASES) {
-    const guint64 holder = etcd_session_of(lease->key);
-    if (holder != hidden->writer && holder != visibility->session->id &&
-        etcd_brief_lease_may_miss(lease, hidden->revision, etcd_now_us(mirror->io)))
-      return holder;
-  }
-  return 0;
-}
-
 static guint64 awaited(const EtcdVisibility *visibility, const Hidden *hidden) {
-  gboolean changes_files = hidden->events == NULL;
-  guint64 holder = changes_files ? awaited_in(visibility, hidden, ETCD_READ_LEASES) : 0, directory;
-  for (guint i = 0; holder == 0 && hidden->events != NULL && i < hidden->events->len; i++) {
-    if (!etcd_event_directory(&g_array_index(hidden->events, EtcdRow, i), &directory))
-      continue;
-    changes_files = TRUE;
-    holder = awaited_in(visibility, hidden, etcd_table(ETCD_READ_LEASES, directory).text);
-  }
-  return holder == 0 && changes_files ? awaited_briefly(visibility, hidden) : holder;
+  if (hidden->events == NULL)
+    return awaited_in(visibility, hidden, ETCD_READ_LEASES);
+  guint64 holder = 0, directory;
+  for (guint i = 0; holder == 0 && i < hidden->events->len; i++)
+    if (etcd_event_directory(&g_array_index(hidden->events, EtcdRow, i), &directory))
+      holder = awaited_in(visibility, hidden, etcd_table(ETCD_READ_LEASES, directory).text);
+  return holder;
 }
 
 static const Hidden *oldest(const EtcdVisibility *visibility) {

@@ -7,7 +7,7 @@
  * - V1. A commit is visible when all earlier commits are visible, and every host that had a read
  *   lease on one of its directories has acknowledged it or lost that lease. The host whose
  *   request made the commit need not acknowledge it, because a read lease does not cover the
- *   host's own writes. A brief lease (brief_lease.h) counts as a lease on every directory.
+ *   host's own writes.
  * - V2. No answer and no event reveals a commit before it is visible. This applies to readers as
  *   well as to the writer. Otherwise one host could show the new version, and another host could
  *   show the old one afterwards.

@@ -36,8 +36,6 @@ G_BEGIN_DECLS
 #define ETCD_SEATS "fs/h/seat/"
 /* A key DIRECTORY/SESSION gives the session a read lease on the directory. */
 #define ETCD_READ_LEASES "fs/h/read/"
-/* Maps a SESSION to its read lease on the whole store (see coherence/brief_lease.h). */
-#define ETCD_BRIEF_LEASES "fs/h/brief/"
 /* Maps a SESSION to the revision up to which it has acknowledged commits. */
 #define ETCD_ACKS "fs/h/ack/"
 /* Maps NUMBER/HOST to the host's locks on the file with that number. HOST is the ID of the host's

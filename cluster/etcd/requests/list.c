@@ -46,9 +46,6 @@ static QfsStatus fill_in(EtcdHost *host, const EtcdReply *reply, QfsRequest *req
   request->more = entries->len > request->limit;
   if (request->more)
     g_ptr_array_set_size(entries, (gint)request->limit);
-  if (entries->len > 0)
-    etcd_read_leases_note_listing(&host->read_leases, ((QfsRecord *)entries->pdata[0])->key,
-                                  entries->len);
   return QFS_OK;
 }
 

@@ -99,7 +99,7 @@ static gboolean ask_keys(QfsTxn *txn, const char *const *keys, guint n, const Qf
     are_known = read_record(t, keys[i], !BROKEN(etcd_read_not_compared), &out[i]) && are_known;
     if (txn->request->type == QFS_REQUEST_GET)
       etcd_read_leases_note_read(leases, keys[i], t->call->since_us);
-    t->is_leased = t->is_leased && etcd_read_leases_cover(leases, keys[i], t->call->since_us);
+    t->is_leased = t->is_leased && etcd_read_leases_cover(leases, keys[i]);
   }
   return are_known;
 }

@@ -6,8 +6,7 @@
 #include "cluster/etcd/protocol/future.h"
 #include "cluster/etcd/protocol/owner.h"
 
-#define FORMAT_HEAD "quorumfs 2 "
-#define OLD_FORMAT_HEAD "quorumfs 1 "
+#define FORMAT_HEAD "quorumfs 3 "
 #define BUCKET_KEY "bucket"
 #define PATIENCE_MS_MIN 5000
 
@@ -225,6 +224,10 @@ static gboolean check_right_to_write(Opening *opening, GError **error) {
   return TRUE;
 }
 
+static gboolean is_earlier_format(const char *format) {
+  return g_str_has_prefix(format, "quorumfs 1 ") || g_str_has_prefix(format, "quorumfs 2 ");
+}
+
 static gboolean check_format(const Opening *opening, GError **error) {
   const char *format = opening->format;
   if (opening->first_key == NULL)
@@ -234,11 +237,11 @@ static gboolean check_format(const Opening *opening, GError **error) {
                   "the etcd prefix %s contains keys of another program or of another store, such "
                   "as %s%.80s; choose another prefix=",
                   opening->prefix, opening->prefix, opening->first_key);
-  if (!(g_str_has_prefix(format, FORMAT_HEAD) || g_str_has_prefix(format, OLD_FORMAT_HEAD)) ||
+  if (!(g_str_has_prefix(format, FORMAT_HEAD) || is_earlier_format(format)) ||
       !g_uuid_string_is_valid(format + strlen(FORMAT_HEAD)))
     return REFUSE(error,
                   "the store at the etcd prefix %s has an unsupported format; this version of "
-                  "quorumfs reads only formats 1 and 2",
+                  "quorumfs reads only formats 1 to 3",
                   opening->prefix);
   return TRUE;
 }
@@ -390,12 +393,11 @@ static gboolean open_without_bucket(Opening *opening, GError **error) {
 /* ---- Recording the owner ---- */
 
 static gboolean needs_conversion(const Opening *opening) {
-  return g_str_has_prefix(opening->format, OLD_FORMAT_HEAD) && !opening->config->is_read_only;
+  return is_earlier_format(opening->format) && !opening->config->is_read_only;
 }
 
-/* Replaces the owner record unless another mount has just done so, and converts a store of format
- * 1. Hosts of earlier versions write no witnesses and delete objects without a proof of ownership,
- * so none of them may be mounted. */
+/* Replaces the owner record unless another mount has just done so, and converts a store of an
+ * earlier format. No host of an earlier version may be mounted then (see open_store.h). */
 static gboolean write_owner(Opening *opening, const EtcdOwner *owner, GError **error) {
   g_autoptr(EtcdTxn) txn = etcd_txn_new();
   etcd_if_revision(txn, ETCD_REVISION_IS, ETCD_OWNER, NULL, opening->owner_revision);
@@ -408,7 +410,7 @@ static gboolean write_owner(Opening *opening, const EtcdOwner *owner, GError **e
   return run(opening, txn, error) && reread_store(opening, error) &&
          (!needs_conversion(opening) ||
           REFUSE(error,
-                 "the store at the etcd prefix %s must be converted to format 2, but other hosts "
+                 "the store at the etcd prefix %s must be converted to format 3, but other hosts "
                  "have it mounted; unmount them or wait until their leases expire, or mount with "
                  "-o ro",
                  opening->prefix));
