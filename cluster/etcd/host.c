@@ -7,9 +7,6 @@
 /* If the host has not run for this long, the process was stopped or the machine was suspended.
  * That time does not count towards request deadlines. */
 #define ASLEEP_US G_USEC_PER_SEC
-/* The host advances its clock to another host's timestamp only up to the year 2074, so that one
- * broken clock cannot use up all timestamps. */
-#define CLOCK_FOLLOWED_MAX (G_GUINT64_CONSTANT(3) << 62)
 
 /* ---- Running the step functions ---- */
 
@@ -82,7 +79,7 @@ static gboolean follow_commit(EtcdHost *host, GArray *events) {
   const EtcdHead head = etcd_head_read(&host->mirror);
   const EtcdCommit *own = events != NULL ? etcd_commits_match(&host->commits, &head, events) : NULL;
   host->mirror.witness = head.witness;
-  if (head.clock < CLOCK_FOLLOWED_MAX)
+  if (head.clock < ETCD_CLOCK_FOLLOWED_MAX)
     host->session.clock.last = MAX(host->session.clock.last, head.clock);
   if (own == NULL || !(own->is_reported || BROKEN(etcd_late_commit_not_reported)))
     etcd_notify_listener(&host->subscribers, events, head.note);

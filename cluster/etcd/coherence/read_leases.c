@@ -193,8 +193,7 @@ static gboolean sweep_locked(gpointer directory, gpointer value, gpointer data) 
 /* ---- Acknowledging commits ---- */
 
 gint64 etcd_acknowledged_by(const EtcdMirror *mirror, guint64 session) {
-  const EtcdSlot *ack = etcd_mirror_find(mirror, etcd_key(ETCD_ACKS, session).text);
-  return ack != NULL ? (gint64)etcd_counter_read(ack->value) : 0;
+  return (gint64)etcd_mirror_counter(mirror, etcd_key(ETCD_ACKS, session).text);
 }
 
 static void schedule_ack(EtcdReadLeases *leases) {

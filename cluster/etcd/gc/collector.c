@@ -13,6 +13,10 @@
  * several times as long as a host needs to announce in etcd that it still uses the data. */
 #define HURRIED_DELAY_S 3
 #define LOW_SPACE_HISTORY_S 2
+/* While space is low, passes over the tombstones are this far apart, plus a pause for each
+ * tombstone, which limits the load of passes that remove nothing. */
+#define LOW_SPACE_PASS_S 2
+#define PAUSE_PER_TOMBSTONE_US 200
 /* A host that returns within this time finds the locks that no other host has taken. */
 #define ABANDONED_LOCKS_S (24 * 3600)
 
@@ -196,6 +200,43 @@ static void touch_database(EtcdCollector *collector) {
   etcd_post(io_of(collector), txn);
 }
 
+/* ---- Purging tombstones ---- */
+
+static gint64 grace_s(const EtcdCollector *collector) {
+  return (gint64)qfs_settings_get(&collector->config->settings, QFS_SETTING_TOMBSTONE_GRACE);
+}
+
+/* Starts a pass if one is due. If tombstones crowd out files, it removes about the older half of
+ * those that the last pass has kept. Revisions give their age, because clocks may be wrong. */
+static void schedule_tombstones(EtcdCollector *collector, const EtcdSpace *space) {
+  const EtcdKeptTombstones *kept = &collector->tombstones.kept;
+  const gboolean is_low = etcd_space_is_low(space) && !BROKEN(etcd_tombstones_kept_when_low);
+  const gboolean is_crowded = is_low && etcd_space_is_substantial(space, kept->bytes);
+  const gint64 pause_us = is_crowded ? 0 : (gint64)kept->count * PAUSE_PER_TOMBSTONE_US;
+  gint64 period_us = SECONDS(CLAMP(grace_s(collector) / 4, 1, 3600));
+  if (is_low)
+    period_us = MIN(period_us, SECONDS(LOW_SPACE_PASS_S) + pause_us);
+  const gint64 now_us = etcd_now_us(io_of(collector));
+  if (collector->tombstones_us != 0 && now_us < collector->tombstones_us + period_us)
+    return;
+  collector->tombstones_us = now_us;
+  etcd_tombstones_begin(&collector->tombstones,
+                        wall_ns(collector) - SECONDS(grace_s(collector)) * 1000,
+                        is_crowded ? (gint64)kept->mean_revision : 0);
+}
+
+static void warn_of_early_purge(const EtcdCollector *collector, QfsMultihostStatus *status) {
+  const gint64 deleted_ns =
+      (gint64)etcd_mirror_counter(collector->commits->session->mirror, ETCD_PURGED_EARLY);
+  const gint64 age_s = MAX(wall_ns(collector) - deleted_ns, 0) / 1000 / G_USEC_PER_SEC;
+  if (deleted_ns != 0 && age_s < grace_s(collector))
+    qfs_multihost_status_warn(status,
+                              "tombstones older than %" G_GINT64_FORMAT
+                              " s were purged early because etcd was low on space, so a put with "
+                              "an old explicit timestamp can recreate their keys",
+                              age_s);
+}
+
 /* ---- Commands, scheduling and status ---- */
 
 void etcd_collector_command(EtcdCollector *collector) {
@@ -206,7 +247,7 @@ void etcd_collector_command(EtcdCollector *collector) {
   collector->command.blobs_before = collector->blobs;
   collector->command.tombstones_before = collector->tombstones.removed;
   collector->round_ended_us = 0;
-  etcd_tombstones_begin(&collector->tombstones, G_MAXINT64);
+  etcd_tombstones_begin(&collector->tombstones, G_MAXINT64, 0);
 }
 
 static void end_command(EtcdCollector *collector) {
@@ -219,8 +260,6 @@ static void end_command(EtcdCollector *collector) {
 }
 
 void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space) {
-  const guint grace_s =
-      (guint)qfs_settings_get(&collector->config->settings, QFS_SETTING_TOMBSTONE_GRACE);
   const gboolean on_duty = is_on_duty(collector);
   collector->needs_blob_space = etcd_space_is_low(space) && !etcd_has_bucket(io_of(collector)) &&
                                 !BROKEN(etcd_garbage_kept_when_low);
@@ -234,9 +273,7 @@ void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space) {
   if (collector->command.is_running && collector->command.rounds_left == 0 &&
       !collector->is_in_round && !collector->is_blocked)
     end_command(collector);
-  if (etcd_is_due(io_of(collector), &collector->tombstones_us,
-                  SECONDS(CLAMP(grace_s / 4, 1, 3600))))
-    etcd_tombstones_begin(&collector->tombstones, wall_ns(collector) - SECONDS(grace_s) * 1000);
+  schedule_tombstones(collector, space);
 }
 
 void etcd_collector_status(const EtcdCollector *collector, QfsEngineStatus *status) {
@@ -248,4 +285,5 @@ void etcd_collector_status(const EtcdCollector *collector, QfsEngineStatus *stat
   status->count.tombstones_collected = collector->tombstones.removed;
   status->multihost->blobs_collected = collector->blobs;
   status->multihost->compactions = collector->compactions;
+  warn_of_early_purge(collector, status->multihost);
 }

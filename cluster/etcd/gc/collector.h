@@ -42,7 +42,7 @@ typedef struct {
   gboolean is_blocked; /* `round_fails` was set in the current or the previous round. */
 
   EtcdTombstones tombstones;
-  gint64 tombstones_us;
+  gint64 tombstones_us; /* Start time of the last periodic pass, or 0. */
 
   /* State of the compaction of etcd's history. */
   gint64 marked_revision, marked_us, touch_us;
@@ -63,8 +63,8 @@ typedef struct {
 void etcd_collector_init(EtcdCollector *collector, EtcdCommits *commits,
                          const QfsEngineConfig *config);
 void etcd_collector_clear(EtcdCollector *collector);
-/* Advances garbage collection. If `space` is low, compacts etcd's history early and, unless there
- * is an object store, also deletes garbage early. */
+/* Advances garbage collection. If `space` is low, compacts etcd's history early, purges the oldest
+ * tombstones if they take much of it and, unless there is an object store, deletes garbage early. */
 void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space);
 /* Starts a collection for QFS_REQUEST_GC. It removes tombstones and abandoned file locks of any
  * age, and other garbage after a delay of at most a few seconds. */

@@ -8,6 +8,7 @@
 #define HURRY_SHARE 50
 #define SLOW_SHARE 60
 #define SLOW_SHARE_PER_SECOND 1
+#define SUBSTANTIAL_SHARE 5
 /* One measurement hands out only this fraction of the space below SLOW_SHARE, because it may not
  * include what was written under the previous two. */
 #define SPARE_DIVISOR 6
@@ -82,6 +83,10 @@ void etcd_space_step(EtcdSpace *space) {
 
 gboolean etcd_space_is_low(const EtcdSpace *space) {
   return is_measured(space) && bytes_below(space, HURRY_SHARE) == 0;
+}
+
+gboolean etcd_space_is_substantial(const EtcdSpace *space, guint64 bytes) {
+  return (gint64)bytes >= share_of_limit(space, SUBSTANTIAL_SHARE);
 }
 
 gboolean etcd_space_is_at_limit(const EtcdSpace *space) {

@@ -63,6 +63,8 @@ void etcd_space_step(EtcdSpace *space);
 
 /* Returns TRUE if garbage and history should be removed early. */
 gboolean etcd_space_is_low(const EtcdSpace *space);
+/* Returns TRUE if `bytes` are at least 1/16 of the limit. */
+gboolean etcd_space_is_substantial(const EtcdSpace *space, guint64 bytes);
 /* Returns TRUE if etcd has reached the limit at which no data may be added. */
 gboolean etcd_space_is_at_limit(const EtcdSpace *space);
 /* Returns TRUE if etcd has stayed at that limit for several seconds, so that changes that need

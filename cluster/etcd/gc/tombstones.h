@@ -4,6 +4,10 @@
  * tombstones. Otherwise a write with an old timestamp could restore a key that was deleted in
  * it.
  *
+ * A key that is created again must get a higher timestamp than its purged tombstone had. The commit
+ * that removes a tombstone therefore raises ETCD_CLOCK_FLOOR to at least its timestamp, unless that
+ * is an explicit timestamp in the future (K3 in cluster/hybrid_clock.h).
+ *
  * Threading: only the environment's thread (env.h) may call these functions. None of them
  * blocks.
  */
@@ -14,13 +18,27 @@
 
 G_BEGIN_DECLS
 
+/* Statistics of the tombstones that a pass has kept. */
 typedef struct {
-  guint64 removed; /* Number of tombstones removed since the store was mounted. */
+  guint64 count, bytes; /* `bytes` estimates their size in etcd. */
+  double mean_revision;
+} EtcdKeptTombstones;
+
+/* A transaction that deletes tombstones, with what it must record about them. */
+typedef struct {
+  EtcdTxn *txn;
+  guint64 timestamp; /* The highest automatic timestamp. */
+  gint64 early_ns;   /* The latest deletion time of a tombstone that has not expired, or 0. */
+} EtcdPurge;
+
+typedef struct {
+  guint64 removed;         /* Number of tombstones removed since the store was mounted. */
+  EtcdKeptTombstones kept; /* Describes the current or the last pass. */
 
   /* The remaining fields are private to tombstones.c. */
-  gint64 before_ns;
+  gint64 before_ns, revision_max;
   EtcdScan scan;
-  EtcdTxn *batch;
+  EtcdPurge batch;
   EtcdFuture *future;
   guint in_future; /* Number of tombstones that the in-flight commit deletes. */
   /* `has_removed` is TRUE if the current scan has deleted any tombstone, and `has_failed` is
@@ -28,8 +46,9 @@ typedef struct {
   gboolean has_removed, has_failed;
 } EtcdTombstones;
 
-/* Starts a pass that removes the tombstones created before the wall-clock time `before_ns`. */
-void etcd_tombstones_begin(EtcdTombstones *tombstones, gint64 before_ns);
+/* Starts a pass that removes the tombstones created before the wall-clock time `before_ns`, and
+ * also those that were written at or before `revision_max`. */
+void etcd_tombstones_begin(EtcdTombstones *tombstones, gint64 before_ns, gint64 revision_max);
 /* Advances the current pass over the tombstones. Returns TRUE if no pass is in progress, or if
  * etcd is too full to grant a session. */
 gboolean etcd_tombstones_step(EtcdTombstones *tombstones, EtcdCommits *commits);

@@ -1,6 +1,7 @@
 /* mirror.c - keeps the host's copy of the keys up to date from a watch, and confirms that the
  * copy is current. */
 #include "cluster/etcd/log/mirror.h"
+#include "cluster/etcd/protocol/codec.h"
 #include "storage/broken.h"
 
 #include <string.h>
@@ -51,6 +52,11 @@ const EtcdSlot *etcd_mirror_get_uncached(EtcdMirror *mirror, guint64 directory) 
 
 const EtcdSlot *etcd_mirror_find(const EtcdMirror *mirror, const char *key) {
   return g_tree_lookup(mirror->hosts, key);
+}
+
+guint64 etcd_mirror_counter(const EtcdMirror *mirror, const char *key) {
+  const EtcdSlot *slot = etcd_mirror_find(mirror, key);
+  return slot != NULL ? etcd_counter_read(slot->value) : 0;
 }
 
 const EtcdSlot *etcd_mirror_next(const EtcdMirror *mirror, const char *table,

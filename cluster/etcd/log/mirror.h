@@ -87,6 +87,8 @@ void etcd_mirror_note_new_directory(EtcdMirror *mirror, guint64 number, gint64 r
 const EtcdSlot *etcd_mirror_get_uncached(EtcdMirror *mirror, guint64 directory);
 /* Returns the entry for a key under ETCD_HOSTS, or NULL if the key does not exist. */
 const EtcdSlot *etcd_mirror_find(const EtcdMirror *mirror, const char *key);
+/* Returns the counter (codec.h) in a key under ETCD_HOSTS, or 0 if the key does not exist. */
+guint64 etcd_mirror_counter(const EtcdMirror *mirror, const char *key);
 /* Iterates over the keys with the prefix `table`, which must be under ETCD_HOSTS. Returns the
  * entry after `slot`, the first entry if `slot` is NULL, or NULL at the end. */
 const EtcdSlot *etcd_mirror_next(const EtcdMirror *mirror, const char *table, const EtcdSlot *slot);

@@ -26,6 +26,10 @@
 
 G_BEGIN_DECLS
 
+/* The host advances its clock to another host's timestamp only up to the year 2074, so that one
+ * broken clock cannot use up all timestamps. */
+#define ETCD_CLOCK_FOLLOWED_MAX (G_GUINT64_CONSTANT(3) << 62)
+
 typedef struct {
   EtcdMirror *mirror;
   const QfsEtcdConfig *config;

@@ -28,6 +28,10 @@ G_BEGIN_DECLS
 #define ETCD_HEAD "fs/h/head" /* The head key, which every commit writes (see log/commit.h). */
 /* Identifies the etcd cluster that the store belongs to (see protocol/owner.h). */
 #define ETCD_OWNER "fs/h/owner"
+/* A lower bound for automatic timestamps, which replaces the purged tombstones in that role. */
+#define ETCD_CLOCK_FLOOR "fs/h/floor"
+/* The latest deletion time, in nanoseconds, of a tombstone that was purged for lack of space. */
+#define ETCD_PURGED_EARLY "fs/h/purged"
 /* Maps a SESSION to its fencing epoch. Every commit of the session checks this key, called the
  * guard key, and fails if the key is gone or the epoch has changed. */
 #define ETCD_GUARDS "fs/h/guard/"

@@ -93,6 +93,50 @@ static void test_copies_of_a_compaction_fit(void) {
   g_assert_cmpuint(peak_bytes(site), <, QUOTA_BYTES / 100 * 95);
 }
 
+static gboolean has_tombstone(const Site *site, const char *key) {
+  const Server *server = site->live.server;
+  return server_value(server, etcd_file_key(ETCD_TOMBSTONES, key).text, server->revision) != NULL;
+}
+
+static void assert_warning(Host *host, const char *pattern) {
+  QfsEngineStatus status = {.multihost = qfs_multihost_status_new()};
+  etcd_host_status(host->product, &status);
+  g_assert_nonnull(status.multihost->warning);
+  g_assert_true(g_pattern_match_simple(pattern, status.multihost->warning));
+  qfs_multihost_status_free(status.multihost);
+}
+
+static void test_job_queue_never_fills_the_store(void) {
+  g_autoptr(Site) site = site_new();
+  Host *collector = mount_writer(site), *writer = mount_writer(site);
+  site->live.server->quota_bytes = MIB / 2;
+  const guint jobs = 1000;
+  for (guint left = jobs; left > 0; left--) {
+    g_autofree char *key = g_strdup_printf("%0250u", left);
+    ASSERT_STATUS(site_put(site, writer, key, 0), QFS_OK);
+    ASSERT_STATUS(site_remove(site, writer, key), QFS_OK);
+  }
+  site_run(site, RECOVERY_MS);
+  guint kept = 0;
+  for (guint age = 1; age <= jobs; age++) {
+    g_autofree char *key = g_strdup_printf("%0250u", age);
+    kept += has_tombstone(site, key);
+    g_assert_true(kept == age || !has_tombstone(site, key));
+  }
+  g_assert_true(kept > 0 && kept < jobs);
+  assert_warning(collector, "*purged early*");
+  assert_warning(writer, "*purged early*");
+}
+
+static void test_few_tombstones_stay_in_a_full_store(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = mount_writer(site);
+  fill(site, host, FILE_BYTES);
+  remove_files(site, host, 0, 1);
+  site_run(site, RECOVERY_MS);
+  g_assert_true(has_tombstone(site, "0"));
+}
+
 /* A writer that sends its requests while the scenario does something else. */
 typedef struct {
   QfsRequest *request;
@@ -182,7 +226,44 @@ static void test_idle_upload_delays_nobody(void) {
   }
 }
 
+static guint64 timestamp_of(const Site *site, const char *key) {
+  g_autoptr(QfsRecord) record = judge_record(&site->live, key, site->live.server->revision);
+  return record->timestamp;
+}
+
+/* The last commit comes from a host that has not yet seen the fast clock, so only the tombstone
+ * remembers that clock. */
+static void test_timestamps_rise_after_a_purge(void) {
+  g_autoptr(Site) site = site_new();
+  Host *fast = mount_writer(site), *slow = mount_writer(site);
+  ASSERT_STATUS(site_put(site, fast, "key", 1), QFS_OK);
+  ASSERT_STATUS(site_put(site, slow, "other", 1), QFS_OK);
+  fast->skew_ms = 3600000;
+  slow->latency_us = 100 * MS;
+  Writer writer = {0};
+  begin_write(&writer, slow, "other", QFS_WRITE_REPLACE, 1);
+  ASSERT_STATUS(site_remove(site, fast, "key"), QFS_OK);
+  site_run(site, 1000);
+  g_assert_true(writer.is_answered);
+  qfs_request_free(writer.request);
+  const guint64 deleted = timestamp_of(site, "key");
+  g_assert_cmpuint(timestamp_of(site, "other"), <, deleted);
+  site_unmount(site, fast);
+  site_unmount(site, slow);
+
+  Host *host = mount_writer(site);
+  etcd_collector_command(&host->product->collector);
+  site_run(site, RECOVERY_MS);
+  g_assert_false(has_tombstone(site, "key"));
+  site_unmount(site, host);
+  ASSERT_STATUS(site_put(site, mount_writer(site), "key", 1), QFS_OK);
+  g_assert_cmpuint(timestamp_of(site, "key"), >, deleted);
+}
+
 void quota_add(void) {
+  harness_add("/etcd/quota/job-queue", test_job_queue_never_fills_the_store);
+  harness_add("/etcd/quota/few-tombstones-stay", test_few_tombstones_stay_in_a_full_store);
+  harness_add("/etcd/quota/timestamps-rise-after-a-purge", test_timestamps_rise_after_a_purge);
   harness_add("/etcd/quota/overwriting-is-slowed", test_overwriting_is_slowed);
   harness_add("/etcd/quota/full-store-recovers", test_full_store_recovers);
   harness_add("/etcd/quota/deleting-copies-few-blobs", test_deleting_copies_few_blobs);
