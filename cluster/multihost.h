@@ -111,6 +111,8 @@ typedef struct {
   /* TRUE if etcd has used at least qfs_etcd_usable_bytes for several seconds, so
    * that this host refuses changes that need space. */
   gboolean is_nearly_full;
+  /* This host does not or may not compact, so space returns only when etcd compacts by itself. */
+  gboolean cannot_compact;
   guint64 read_us, write_us; /* Typical latency of a read and of a write in etcd. */
   /* Number of files on which this host has lost a lock. The host refuses all changes until these
    * locks are released. */

@@ -229,7 +229,7 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignF
                        MAX((gint64)config->timeout_ms * 500, G_USEC_PER_SEC));
   etcd_cache_init(&host->chunks, env->cache_bytes);
   etcd_pins_init(&host->pins, &host->session);
-  etcd_space_init(&host->space, &host->mirror);
+  etcd_space_init(&host->space, &host->mirror, &config->etcd);
   etcd_collector_init(&host->collector, &host->commits, config);
   etcd_scrub_init(&host->scrub, &host->io);
   etcd_ownership_init(&host->ownership, &host->mirror, config);

@@ -77,7 +77,7 @@ void etcd_host_status(EtcdHost *host, QfsEngineStatus *status) {
   multihost->lacks_bucket = host->io.lacks_bucket;
   multihost->found_corruption = etcd_now_us(&host->io) < host->io.report_corruption_until_us;
   multihost->ownership = etcd_ownership_state(&host->ownership);
-  multihost->is_nearly_full = etcd_space_is_exhausted(&host->space);
+  etcd_space_status(&host->space, multihost);
   multihost->conflicts = host->conflicts;
   multihost->sessions = host->session.count;
   list_hosts(host, multihost->hosts);

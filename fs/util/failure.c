@@ -47,8 +47,11 @@ static char *find_cause(const QfsMultihostStatus *multihost, QfsStatus status) {
     return g_strdup(
         "this host lost a file lock and refuses writes until the program that held it releases it");
   if (status == QFS_NO_SPACE && multihost->is_nearly_full && !multihost->is_full)
-    return g_strdup("etcd is nearly full, and the rest of its quota is reserved; delete files, and "
-                    "writes resume when their space has been collected");
+    return g_strconcat("etcd is nearly full, and the rest of its quota is reserved; delete files, "
+                       "and writes resume when ",
+                       multihost->cannot_compact ? "etcd has compacted its history"
+                                                 : "their space has been collected",
+                       NULL);
   if (status == QFS_NO_SPACE && (multihost->is_full || multihost->bucket_fault == NULL)) {
     g_autofree char *recipe = qfs_failure_space_commands(multihost);
     return g_strconcat("etcd has reached its quota; to free space, run: ", recipe, NULL);

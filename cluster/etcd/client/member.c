@@ -48,6 +48,10 @@ static void on_metrics(const HttpResult *result, gpointer data) {
   member->db_bytes = gauge(text, "etcd_mvcc_db_total_size_in_bytes");
   member->db_used_bytes = gauge(text, "etcd_mvcc_db_total_size_in_use_in_bytes");
   member->measured_us = member->db_used_bytes != 0 ? qfs_boottime_us() : 0;
+  member->position = (LogPosition){gauge(text, "etcd_server_proposals_applied_total"),
+                                   (gint64)gauge(text, "etcd_debugging_mvcc_current_revision")};
+  if (member->position.revision == 0)
+    member->position.index = 0;
   member->is_leader = gauge(text, "etcd_server_is_leader") != 0;
   const char *version = strstr(text, "{server_version=\"");
   if (version != NULL)

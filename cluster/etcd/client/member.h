@@ -38,6 +38,7 @@ typedef struct {
   GBytes *format;     /* Value of the store's "format" key, or NULL until the store is open. */
   gint64 revision;    /* The highest etcd revision that this host has seen. */
   LogPosition opened; /* The cluster's position when the store was opened, or zeros until then. */
+  gboolean has_earlier_format; /* A read-only mount has left the store unconverted. */
   void (*on_probed)(gboolean is_up, gpointer user_data);
   gpointer user_data;
 } MemberShared;

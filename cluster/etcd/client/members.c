@@ -122,7 +122,7 @@ EtcdUsage members_usage(Members *members, gint64 age_max_us) {
     return (EtcdUsage){0};
   member_measure(member, age_max_us);
   return (EtcdUsage){member->db_used_bytes, quota_of(members), member->measured_us,
-                     member->is_full};
+                     .has_alarm = member->is_full};
 }
 
 static gboolean has_known_bugs(const char *version) {
@@ -144,6 +144,7 @@ static void warn_about_space(const Members *members, QfsMultihostStatus *multiho
 void members_status(const Members *members, QfsEngineStatus *status) {
   QfsMultihostStatus *multihost = status->multihost;
   gboolean has_usable = FALSE;
+  const char *faulty_version = NULL;
   FOR_EACH_MEMBER(member, members) {
     const gboolean usable = is_usable(members, member);
     const QfsMemberStatus one = {.endpoint = g_strdup(member->endpoint),
@@ -157,12 +158,23 @@ void members_status(const Members *members, QfsEngineStatus *status) {
                                  .answer_us = member->answer_us};
     g_array_append_val(multihost->members, one);
     has_usable |= usable;
-    if (multihost->warning == NULL && has_known_bugs(member->version))
-      qfs_multihost_status_warn(multihost,
-                                "etcd %s can return stale data after a member was paused (etcd "
-                                "issue 20418); upgrade to at least 3.5.28 or 3.6.9",
-                                member->version);
+    if (has_known_bugs(member->version))
+      faulty_version = member->version;
   }
+  if (faulty_version != NULL)
+    qfs_multihost_status_warn(multihost,
+                              "etcd %s can return stale data after a member was paused (etcd "
+                              "issue 20418); upgrade to at least 3.5.28 or 3.6.9",
+                              faulty_version);
+  if (members->shared.opened.revision != 0 && members->shared.opened.index == 0)
+    qfs_multihost_status_warn(
+        multihost,
+        "etcd did not reveal its Raft index, so this mount cannot tell whether etcd was restored "
+        "from a snapshot; let it read /metrics at etcd's client URLs, and mount again");
+  if (members->shared.has_earlier_format)
+    qfs_multihost_status_warn(multihost,
+                              "the store has an earlier format, so hosts of an earlier version may "
+                              "show a change later than this one; upgrade all hosts");
   if (members->chosen != NULL) {
     multihost->db_bytes = members->chosen->db_bytes;
     multihost->db_used_bytes = members->chosen->db_used_bytes;

@@ -1,6 +1,5 @@
 /* space.c - turns measurements of etcd's size into a credit of bytes for this host. */
 #include "cluster/etcd/gc/space.h"
-#include "cluster/multihost.h"
 #include "storage/broken.h"
 
 /* These shares of the limit are in eightieths, which are percentages of a large quota. */
@@ -15,11 +14,15 @@
 #define METADATA_DIVISOR 2
 /* The time for which writers wait at the limit. Compactions cause shorter peaks. */
 #define REFUSE_AFTER_US (8 * G_USEC_PER_SEC)
+/* With the recommended retention of 5 minutes, etcd frees a revision after at most 10.5 minutes. */
+#define AUTO_COMPACTION_S 720
+/* Below this rate a single write would block for minutes, and an error is more useful. */
+#define SLOW_BYTES_PER_SECOND_MIN (64 << 10)
 #define MEASURE_US (2 * G_USEC_PER_SEC)
 #define MEASURE_SOON_US (G_USEC_PER_SEC / 10)
 
-void etcd_space_init(EtcdSpace *space, EtcdMirror *mirror) {
-  *space = (EtcdSpace){.mirror = mirror};
+void etcd_space_init(EtcdSpace *space, EtcdMirror *mirror, const QfsEtcdConfig *config) {
+  *space = (EtcdSpace){.mirror = mirror, .config = config};
 }
 
 static gint64 share_of_limit(const EtcdSpace *space, guint share) {
@@ -45,11 +48,24 @@ static gint64 count_hosts(const EtcdSpace *space) {
   return MAX(hosts, 1);
 }
 
+static gboolean cannot_compact(const EtcdSpace *space) {
+  return space->config->compact_s == 0 || space->usage.denies_compaction;
+}
+
+/* Returns the rate at which the space above SLOW_SHARE lasts until garbage has been freed. */
+static gint64 slow_bytes_per_second(const EtcdSpace *space) {
+  const gint64 usual = share_of_limit(space, SLOW_SHARE_PER_SECOND);
+  if (!cannot_compact(space) || BROKEN(etcd_auto_compaction_not_awaited))
+    return usual;
+  const gint64 lasting = share_of_limit(space, LIMIT_SHARE - SLOW_SHARE) / AUTO_COMPACTION_S;
+  return MIN(usual, MAX(lasting, SLOW_BYTES_PER_SECOND_MIN));
+}
+
 static void add_credit(EtcdSpace *space, EtcdGrowth kind, gint64 elapsed_us) {
   EtcdCredit *credit = &space->credit[kind];
   const gint64 divisor = count_hosts(space) * (kind == ETCD_GROWTH_METADATA ? METADATA_DIVISOR : 1);
   const gint64 spare = bytes_below(space, SLOW_SHARE) / SPARE_DIVISOR / divisor;
-  const gint64 per_second = MAX(share_of_limit(space, SLOW_SHARE_PER_SECOND) / divisor, 1);
+  const gint64 per_second = MAX(slow_bytes_per_second(space) / divisor, 1);
   const double earned = (double)per_second * (double)elapsed_us / G_USEC_PER_SEC;
   credit->bytes_max = spare + per_second;
   credit->bytes = (gint64)MIN((double)(credit->bytes + spare) + earned, (double)credit->bytes_max);
@@ -116,4 +132,16 @@ gboolean etcd_space_has_credit(const EtcdSpace *space, EtcdGrowth kind) {
 void etcd_space_charge(EtcdSpace *space, EtcdGrowth kind, gsize bytes) {
   if (is_measured(space))
     space->credit[kind].bytes -= (gint64)bytes;
+}
+
+void etcd_space_status(const EtcdSpace *space, QfsMultihostStatus *status) {
+  status->is_nearly_full = etcd_space_is_exhausted(space);
+  status->cannot_compact = cannot_compact(space);
+  if (status->cannot_compact && !status->is_nearly_full && is_measured(space) &&
+      bytes_below(space, SLOW_SHARE) == 0)
+    qfs_multihost_status_warn(status,
+                              "etcd is low on space, so writes are slowed to %" G_GINT64_FORMAT
+                              " KiB/s until a compaction by etcd frees some; raise its quota or "
+                              "shorten its --auto-compaction-retention",
+                              slow_bytes_per_second(space) >> 10);
 }

@@ -17,6 +17,7 @@
  * - From 5/8, garbage is collected and history is compacted within seconds (collector.h).
  * - From 3/4, all hosts together write data at 1/80 of the limit per second. It then takes 20
  *   seconds to reach the limit, which is long enough for the collector to catch up.
+ *   If only etcd itself compacts, space returns after minutes, and the rate is lower to match.
  * - At the limit, data waits. If the collector cannot free enough within a few seconds, all changes
  *   that need space are refused.
  *
@@ -34,6 +35,7 @@
 #pragma once
 
 #include "cluster/etcd/log/mirror.h"
+#include "cluster/multihost.h"
 
 G_BEGIN_DECLS
 
@@ -47,6 +49,7 @@ typedef struct {
 
 typedef struct {
   EtcdMirror *mirror;
+  const QfsEtcdConfig *config;
 
   /* The remaining fields are private to space.c. */
   EtcdUsage usage;
@@ -55,8 +58,8 @@ typedef struct {
   EtcdCredit credit[ETCD_GROWTH_KINDS];
 } EtcdSpace;
 
-/* Initializes a state without any measurement, which admits all changes. `mirror` is borrowed. */
-void etcd_space_init(EtcdSpace *space, EtcdMirror *mirror);
+/* Initializes a state without any measurement, which admits all changes. The arguments are borrowed. */
+void etcd_space_init(EtcdSpace *space, EtcdMirror *mirror, const QfsEtcdConfig *config);
 /* Takes the environment's newest measurement, and asks for the next one early if the credit is
  * running out. */
 void etcd_space_step(EtcdSpace *space);
@@ -79,5 +82,7 @@ gboolean etcd_space_has_credit(const EtcdSpace *space, EtcdGrowth kind);
 /* Deducts `bytes`, the estimated size in etcd of a change that is about to begin, from the
  * credit for its kind. */
 void etcd_space_charge(EtcdSpace *space, EtcdGrowth kind, gsize bytes);
+/* Fills in `is_nearly_full` and `cannot_compact`, and warns if writers wait for a compaction. */
+void etcd_space_status(const EtcdSpace *space, QfsMultihostStatus *status);
 
 G_END_DECLS

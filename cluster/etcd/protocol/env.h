@@ -31,6 +31,7 @@ typedef struct {
   guint64 quota_bytes; /* The limit on the size, or 0 if it is unknown. */
   gint64 measured_us;  /* The time of the measurement, or 0 if etcd does not reveal its size. */
   gboolean has_alarm;  /* etcd has raised its NOSPACE alarm. */
+  gboolean denies_compaction; /* etcd has denied this host's last request to compact. */
 } EtcdUsage;
 
 typedef struct EtcdEnv EtcdEnv;

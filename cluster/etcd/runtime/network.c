@@ -46,7 +46,9 @@ static void env_compact(EtcdEnv *env, gint64 revision, EtcdDone done, gpointer u
 }
 
 static EtcdUsage env_usage(EtcdEnv *env, gint64 age_max_us) {
-  return members_usage(network_of(env)->members, age_max_us);
+  EtcdUsage usage = members_usage(network_of(env)->members, age_max_us);
+  usage.denies_compaction = network_of(env)->calls.may_not_compact;
+  return usage;
 }
 
 static void env_blob_put(EtcdEnv *env, const char *name, GBytes *data, EtcdDone done,

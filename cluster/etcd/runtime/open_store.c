@@ -9,6 +9,7 @@
 #define FORMAT_HEAD "quorumfs 3 "
 #define BUCKET_KEY "bucket"
 #define PATIENCE_MS_MIN 5000
+#define GAUGE_LAG_US G_USEC_PER_SEC
 
 #define REFUSE(error, ...)                                                                         \
   (g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG, __VA_ARGS__), FALSE)
@@ -20,7 +21,7 @@ typedef struct {
   const QfsEngineConfig *config;
   EtcdOpened result;
   /* The member that answered first, and its position in the Raft log before the store was read. */
-  const Member *member;
+  Member *member;
   LogPosition position;
   const char *copy_evidence; /* Why etcd is known to be a restored copy, or NULL if it is not. */
   /* The following fields describe the most recent reply. */
@@ -65,6 +66,14 @@ static gboolean may_become_usable(const Members *members) {
   return has_pending_query(members);
 }
 
+/* Waits for the /metrics page of a member that reveals its position only there. */
+static void await_position(const Opening *opening) {
+  const gint64 deadline_us = qfs_boottime_us() + opening->patience_us;
+  while (opening->member->hides_status && opening->member->metrics != NULL &&
+         network_turn(deadline_us))
+    continue;
+}
+
 static gboolean reach_cluster(Opening *opening, GError **error) {
   Members *members = opening->network->members;
   gint64 deadline_us = qfs_boottime_us() + opening->patience_us;
@@ -82,7 +91,8 @@ static gboolean reach_cluster(Opening *opening, GError **error) {
   if (members->chosen == NULL && members_choose(members) == NULL)
     return REFUSE(error, "cannot use %s", faults);
   opening->member = members->chosen;
-  opening->position = members->chosen->position;
+  await_position(opening);
+  opening->position = opening->member->position;
   return TRUE;
 }
 
@@ -252,10 +262,28 @@ static gboolean read_store(Opening *opening, GError **error) {
   return run(opening, txn, error) && check_format(opening, error);
 }
 
+/* Reads the Raft index from /metrics again. etcd updates that gauge only after it has applied a
+ * batch of entries, so the log of a busy member can seem too short for its revision. */
+static void reread_index(Opening *opening) {
+  const gint64 until_us = qfs_boottime_us() + GAUGE_LAG_US;
+  while (network_turn(until_us))
+    continue;
+  opening->member->position.index = 0;
+  member_measure(opening->member, 0);
+  await_position(opening);
+  opening->position.index = opening->member->position.index;
+}
+
 static gboolean find_store(Opening *opening, GError **error) {
   const QfsEngineConfig *config = opening->config;
   if (!read_store(opening, error))
     return FALSE;
+  if (opening->format != NULL && opening->member->hides_status &&
+      find_copy_evidence(opening) == restarted) {
+    reread_index(opening);
+    if (!read_store(opening, error))
+      return FALSE;
+  }
   opening->result.is_new = opening->format == NULL;
   if (opening->result.is_new)
     return !(config->existing || config->is_read_only || config->etcd.takes_over) ||
@@ -527,6 +555,7 @@ static gboolean open_store(Opening *opening, GError **error) {
     return FALSE;
   opening->result.is_copy = opening->copy_evidence != NULL;
   opening->result.owner_revision = opening->owner_revision;
+  shared->has_earlier_format = is_earlier_format(opening->format);
   shared->format = g_bytes_new(opening->format, strlen(opening->format));
   return TRUE;
 }

@@ -65,6 +65,13 @@ static void judge_members(Findings *found, const QfsEngineStatus *status) {
 
 static void judge_space(Findings *found, const QfsMultihostStatus *multihost) {
   if (multihost->is_nearly_full && !multihost->is_full) {
+    g_autofree char *compact = g_strdup_printf(
+        "overwritten and deleted data takes space until etcd compacts its history; wait for twice "
+        "its --auto-compaction-retention, or compact as etcd's root user" CONTROL_COMMAND_MARK
+        "etcdctl compact %" G_GUINT64_FORMAT,
+        multihost->revision);
+    if (multihost->cannot_compact)
+      g_strv_builder_add(found->remedies, compact);
     note(found, CONTROL_CANNOT_WRITE,
          "delete files and run 'quorumfs gc', or restart the etcd members with a higher "
          "--quota-backend-bytes",

@@ -128,6 +128,24 @@ static void test_job_queue_never_fills_the_store(void) {
   assert_warning(writer, "*purged early*");
 }
 
+/* Only etcd itself compacts, and space returns four times later than the usual rate allows for. */
+static void test_writers_await_auto_compaction(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = mount_writer(site);
+  Server *server = site->live.server;
+  server->quota_bytes = 64 * MIB;
+  host->config.etcd.compact_s = 0;
+  site_run(site, 3000);
+  gint64 retained = server->revision;
+  for (guint period = 0; period < 3; period++) {
+    for (const gint64 end_us = site->live.now_us + 40000 * MS; site->live.now_us < end_us;)
+      ASSERT_STATUS(site_put(site, host, "file", FILE_BYTES), QFS_OK);
+    assert_warning(host, "*writes are slowed*");
+    server_compact(server, retained);
+    retained = server->revision;
+  }
+}
+
 static void test_few_tombstones_stay_in_a_full_store(void) {
   g_autoptr(Site) site = site_new();
   Host *host = mount_writer(site);
@@ -261,6 +279,7 @@ static void test_timestamps_rise_after_a_purge(void) {
 }
 
 void quota_add(void) {
+  harness_add("/etcd/quota/auto-compaction", test_writers_await_auto_compaction);
   harness_add("/etcd/quota/job-queue", test_job_queue_never_fills_the_store);
   harness_add("/etcd/quota/few-tombstones-stay", test_few_tombstones_stay_in_a_full_store);
   harness_add("/etcd/quota/timestamps-rise-after-a-purge", test_timestamps_rise_after_a_purge);
