@@ -4,6 +4,7 @@
 #include "fs/file/patches.h"
 #include "fs/fuse/init_flags.h"
 #include "fs/fuse/notify.h"
+#include "fs/fuse/read_only.h"
 #include "fs/history/history.h"
 #include "fs/inode/atime.h"
 #include "fs/inode/eviction.h"
@@ -212,6 +213,8 @@ static struct fuse_session *session_new(const QfsFsConfig *config, QfsFs *fs) {
     qfs_ops_flush_init(&ops);
   }
   qfs_history_route(fs, &ops);
+  if (fs->engine->config.is_read_only)
+    qfs_ops_make_read_only(&ops);
   struct fuse_session *se = fuse_session_new(&args, &ops, sizeof ops, fs);
   fuse_opt_free_args(&args);
   g_free(options);

@@ -2,6 +2,7 @@ fs_sources += files(
   'engine_requests.c',
   'init_flags.c',
   'notify.c',
+  'read_only.c',
   'request.c',
   'session.c',
 )

@@ -40,8 +40,17 @@ echo "$(findmnt -n -o SOURCE "$mnt") $mnt fuse.quorumfs timeout=9s,allow_other,n
 is "$(mount8 --fstab "$work/fstab" -o remount,ro 2>"$work/warning")" "ro,$(flags)" "with an fstab entry, remount,ro keeps nosuid and nodev"
 has "$(cat "$work/warning")" "leaves these options as they were: timeout;" "a remount names the options that it does not apply"
 
+mkdir "$mnt/dir" && setfattr -n user.a -v 1 "$mnt/colour"
 unmount_store
 mount_store ro || exit 1
 fails_with 32 "started with the option ro" "remount,rw is refused if the store was mounted with ro" mount8 -o remount,rw
+mount -i -o remount,rw "$mnt"
+is "$(findmnt -n -o VFS-OPTIONS "$mnt" | cut -d, -f1)" rw "mount -i clears the kernel's flag"
+for change in ': >colour' 'echo x >>colour' ': <>colour' ': >new' 'mkfifo new' 'mkdir new' 'ln -s colour new' 'ln colour new' \
+  'mv colour new' 'rm colour' 'rmdir dir' 'chmod 600 colour' 'touch dir' 'setfattr -n user.b -v 1 colour' \
+  'setfattr -x user.a colour' 'perl -MFcntl -e "sysopen F, q(colour), O_RDONLY | O_TRUNC or die \$!"' \
+  "'$QUORUMFS' put colour red" "'$QUORUMFS' delete colour" "'$QUORUMFS' gc ."; do
+  has "$(cd "$mnt" && bash -c "$change" 2>&1 | tr R r)" "read-only" "the daemon refuses: ${change//$QUORUMFS/quorumfs}"
+done
 is "$(cat "$mnt/colour")" $'green\nmore' "the file has the content that was written while the mount was writable"
 finish
