@@ -3,7 +3,8 @@
     claims.py race JOBS MOUNT...           one worker in each mount tries to claim every job, by each idiom
     claims.py overtake NAME A B RELAY_PID  host A renames a file between the two lookups of the same rename on host B
 
-The program prints "ok - TEXT" or "not ok - TEXT" for each check. Random choices derive from $SEED.
+The program prints "ok - TEXT" or "not ok - TEXT" for each check. Random choices derive from $SEED. The races
+share $RACE_SECONDS if it is set, and print their progress to descriptor 3.
 """
 import concurrent.futures
 import ctypes
@@ -99,11 +100,12 @@ IDIOMS = [
 ]
 
 
-def race(jobs, tops, make, claim, losses):
-    """Returns a description of each job that did not have exactly one winner."""
+def race(jobs, deadline, tops, make, claim, losses):
+    """Returns the number of jobs, and a description of each job that did not have exactly one winner."""
     for directory in tops[0], tops[0] / "new", tops[0] / "cur":
         assert when_available(os.mkdir, directory) == "done"
-    barrier = threading.Barrier(len(tops))
+    is_late = []  # The barrier decides this once for each job, so that all workers stop after the same job.
+    barrier = threading.Barrier(len(tops), lambda: is_late.append(time.monotonic() > deadline))
 
     def work(worker):
         draw, results, took = random.Random(f"{os.environ['SEED']} {worker}"), [], 0
@@ -116,19 +118,24 @@ def race(jobs, tops, make, claim, losses):
             results.append(when_available(claim, tops[worker], str(job), worker))
             if results[-1] == "done":
                 took = min(0.05, time.monotonic() - began)
+            if is_late[job]:
+                break
         return results
     with concurrent.futures.ThreadPoolExecutor(len(tops)) as pool:
         by_job = zip(*pool.map(work, range(len(tops))))
-    return [f"job {job}: {results}" for job, results in enumerate(by_job)
-            if results.count("done") != 1 or set(results) - losses != {"done"}]
+    return len(is_late), [f"job {job}: {results}" for job, results in enumerate(by_job)
+                          if results.count("done") != 1 or set(results) - losses != {"done"}]
 
 
 def run_races(jobs, *mounts):
-    for number, (name, *idiom) in enumerate(IDIOMS):
-        if not re.search(os.environ.get("IDIOMS", ""), name):
-            continue
+    chosen = [idiom for idiom in IDIOMS if re.search(os.environ.get("IDIOMS", ""), idiom[0])]
+    began, seconds = time.monotonic(), float(os.environ.get("RACE_SECONDS", "inf"))
+    for number, (name, *idiom) in enumerate(chosen, 1):
         tops = [pathlib.Path(mount, f"race-{number}") for mount in mounts]
-        report(f"every job is claimed exactly once by {name}", race(int(jobs), tops, *idiom))
+        count, problems = race(int(jobs), began + seconds * number / len(chosen), tops, *idiom)
+        report(f"every job is claimed exactly once by {name}", problems)
+        os.write(3, f"# idiom {number} of {len(chosen)} after {time.monotonic() - began:.0f} s: "
+                    f"{count} jobs, {len(problems)} wrong ({name})\n".encode())
 
 # ---- a rename that another host overtakes ----
 

@@ -2,8 +2,9 @@
 # Goal: when several hosts try to claim a job by rename, link, mkdir or a similar call, exactly one succeeds, also while etcd
 # members are killed. JOBS is the number of jobs for each idiom, and KILLS is the most members that are killed meanwhile.
 # IDIOMS is a regular expression that selects idioms by their names in claims.py.
+# RACE_SECONDS limits the time for all idioms together, which then get fewer jobs. This run takes less than ten minutes:
 #
-#   JOBS=10000 KILLS=10000 WATCHDOG_SECONDS=14400 bash tests/mount/test_etcd_claims.sh
+#   JOBS=10000 KILLS=10000 RACE_SECONDS=480 WATCHDOG_SECONDS=900 bash tests/mount/test_etcd_claims.sh
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -34,7 +35,7 @@ fi
 # ---- three hosts race while members are killed ----
 
 mount_host b && mount_host c read_leases || exit 1
-python3 "$claims" race "${JOBS:-20}" "$work"/[abc] >"$work/races" 2>&1 &
+python3 "$claims" race "${JOBS:-20}" "$work"/[abc] 3>&1 >"$work/races" 2>&1 &
 racers=$!
 echo $racers >>"$work/pids"
 for ((kills = 0; kills < ${KILLS:-2}; kills++)); do
