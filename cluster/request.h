@@ -186,8 +186,8 @@ enum {
   QFS_WRITE_PROMISED = 1 << 15,
   QFS_WRITE_CHECK_ONLY =
       1 << 14, /* Only checks permission with the `may` callback, and writes nothing. */
-  /* Lets processes on other hosts that have the file open keep reading the old value. Used with
-   * QFS_WRITE_REPLACE or QFS_WRITE_IMPORT. */
+  /* Replaces the file as a rename would, so that processes that have it open keep the old value. See
+   * files/write.c for when it gets a new number. Used with QFS_WRITE_REPLACE or QFS_WRITE_IMPORT. */
   QFS_WRITE_PUT = 1 << 16,
   /* Stores `version`, a record from another store, at `key` if it is newer than the stored
    * version according to qfs_import_order. Otherwise the request sets `superseded`. This flag
