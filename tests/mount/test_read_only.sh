@@ -21,6 +21,7 @@ flags() { findmnt -n -o VFS-OPTIONS "$mnt" | cut -d, -f2-; }
 
 mount_store allow_other || exit 1
 echo blue >"$mnt/colour"
+mkdir "$mnt/dir" && setfattr -n user.a -v 1 "$mnt/colour"
 is "$(mount8 -o remount,ro 2>&1)" "ro,$(flags)" "remount,ro succeeds and keeps the other flags"
 fails_with 1 "Read-only file system" "a write fails after remount,ro" bash -c "echo red >'$mnt/colour'"
 passes "put fails after remount,ro" not "$QUORUMFS" put "$mnt/colour" red
@@ -40,7 +41,6 @@ echo "$(findmnt -n -o SOURCE "$mnt") $mnt fuse.quorumfs timeout=9s,allow_other,n
 is "$(mount8 --fstab "$work/fstab" -o remount,ro 2>"$work/warning")" "ro,$(flags)" "with an fstab entry, remount,ro keeps nosuid and nodev"
 has "$(cat "$work/warning")" "leaves these options as they were: timeout;" "a remount names the options that it does not apply"
 
-mkdir "$mnt/dir" && setfattr -n user.a -v 1 "$mnt/colour"
 unmount_store
 mount_store ro || exit 1
 fails_with 32 "started with the option ro" "remount,rw is refused if the store was mounted with ro" mount8 -o remount,rw

@@ -145,6 +145,8 @@ static EtcdReply serve(World *world, const Message *message) {
   case BLOB_LIST:
     return list_blobs(world->bucket, message->name, message->after);
   case COMPACT:
+    if (world->server->denies_compaction)
+      return (EtcdReply){.outcome = ETCD_REFUSED, .reason = "permission denied"};
     server_compact(world->server, message->number);
     break;
   case BLOB_PUT:
@@ -245,8 +247,8 @@ static EtcdUsage usage(EtcdEnv *env, gint64 age_max_us) {
   const Server *server = host->world->server;
   host->usage = host->next_usage;
   if (server->quota_bytes != 0 && now_us(env) - host->usage.measured_us >= age_max_us)
-    host->next_usage =
-        (EtcdUsage){server_used_bytes(server), server->quota_bytes, now_us(env), server->is_full};
+    host->next_usage = (EtcdUsage){server_used_bytes(server), server->quota_bytes, now_us(env),
+                                   server->is_full, server->denies_compaction};
   return host->usage;
 }
 

@@ -134,7 +134,7 @@ static void test_writers_await_auto_compaction(void) {
   Host *host = mount_writer(site);
   Server *server = site->live.server;
   server->quota_bytes = 64 * MIB;
-  host->config.etcd.compact_s = 0;
+  server->denies_compaction = TRUE;
   site_run(site, 3000);
   gint64 retained = server->revision;
   for (guint period = 0; period < 3; period++) {
