@@ -24,14 +24,19 @@ static void draw(const CliJob *run, JsonObject *status, gint64 began_us) {
                (int)((g_get_monotonic_time() - began_us) / G_USEC_PER_SEC));
     return;
   }
-  const gint64 percent = cli_number(status, run->percent);
+  cli_draw_progress(run->command, cli_number(status, run->percent));
+}
+
+void cli_draw_progress(const char *command, gint64 percent) {
+  if (!isatty(STDERR_FILENO))
+    return;
   const int done = (int)(CLAMP(percent, 0, 100) * BAR_WIDTH / 100);
   g_autofree char *full = g_strnfill((gsize)done, '#');
   g_autofree char *rest = g_strnfill((gsize)(BAR_WIDTH - done), '.');
-  g_printerr("\r%s [%s%s] %3d%%", run->command, full, rest, (int)percent);
+  g_printerr("\r%s [%s%s] %3d%%", command, full, rest, (int)percent);
 }
 
-static void erase(const CliJob *run) {
+void cli_erase_progress(void) {
   if (isatty(STDERR_FILENO))
     g_printerr("\r\033[K");
 }
@@ -48,12 +53,12 @@ static gboolean poll_job(const char *root, const CliJob *run, gint64 began_us, g
   g_autoptr(GError) error = NULL;
   JsonObject *status = cli_read_status(root, parser, &error);
   if (status == NULL) {
-    erase(run);
+    cli_erase_progress();
     cli_error("%s: %s", run->command, error->message);
     return TRUE;
   }
   if (!json_object_get_boolean_member_with_default(status, run->running, FALSE)) {
-    erase(run);
+    cli_erase_progress();
     *out_status = run->on_finished(run, status, data);
     return TRUE;
   }
@@ -62,7 +67,7 @@ static gboolean poll_job(const char *root, const CliJob *run, gint64 began_us, g
   *waited = waits_for != NULL ? *waited + 1 : 0;
   if (*waited <= BLOCKED_POLLS_MAX)
     return FALSE;
-  erase(run);
+  cli_erase_progress();
   cli_fail(CLI_CODE_BLOCKED,
            "%s: not finished: waiting for %s; it will resume automatically in the background",
            run->command, waits_for);

@@ -41,6 +41,9 @@ int cli_top(int argc, char **argv);
 int cli_with(int argc, char **argv);
 int cli_copy(int argc, char **argv);
 int cli_undelete(int argc, char **argv);
+int cli_snapshot(int argc, char **argv);
+int cli_log(int argc, char **argv);
+int cli_restore(int argc, char **argv);
 int cli_takeover(int argc, char **argv);
 
 /* Like cli_mount, but refuses a missing mount point instead of creating it. mount(8) expects that
@@ -156,6 +159,9 @@ char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntr
 /* Writes `text` to standard output and flushes it. On failure, prints an error and returns
  * FALSE. */
 gboolean cli_print(const char *text);
+/* These functions draw and erase a progress bar if standard error is a terminal. */
+void cli_draw_progress(const char *command, gint64 percent);
+void cli_erase_progress(void);
 /* Prints the program version and the store schema version. Returns the exit status. */
 int cli_print_version(void);
 
@@ -264,6 +270,8 @@ gboolean cli_read_settings(const char *root, QfsSettings *out, GError **error);
 JsonObject *cli_read_status(const char *root, JsonParser *parser, GError **error);
 /* Like cli_read_status, but parses status.json text that was already read. */
 JsonObject *cli_parse_status(const char *text, JsonParser *parser, GError **error);
+/* Like cli_read_status, but first waits up to ten seconds until the history has been measured. */
+JsonObject *cli_read_measured_status(const char *root, JsonParser *parser);
 /* Returns the integer member `name` of `status`, or 0 if there is no such member. */
 gint64 cli_number(JsonObject *status, const char *name);
 

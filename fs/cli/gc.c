@@ -27,9 +27,7 @@ static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
 /* On a busy store a measurement may never be current. An earlier one is then used. */
 #define MEASURE_POLLS_MAX (10 * G_USEC_PER_SEC / MEASURE_POLL_US)
 
-/* Returns the status, which `parser` owns, once the history has been measured. Returns NULL if the
- * status cannot be read. */
-static JsonObject *read_measured_status(const char *root, JsonParser *parser) {
+JsonObject *cli_read_measured_status(const char *root, JsonParser *parser) {
   const gboolean is_measuring = cli_write_control(root, "gc", "measure") == 0;
   for (guint polls = 0;; polls++) {
     JsonObject *status = cli_read_status(root, parser, NULL);
@@ -60,7 +58,7 @@ void cli_announce_history_loss(const char *command, const char *root, const QfsS
       !changes->is_set[QFS_SETTING_SIZE])
     return;
   g_autoptr(JsonParser) parser = json_parser_new();
-  JsonObject *status = read_measured_status(root, parser);
+  JsonObject *status = cli_read_measured_status(root, parser);
   if (status == NULL || cli_number(status, "disk_history_bytes") == 0)
     return;
   g_autoptr(GArray) snapshots = automatic_snapshots(status);

@@ -21,6 +21,9 @@ static const Command commands[] = {
     {"get", cli_get, "Print the value of a key"},
     {"delete", cli_delete, "Delete a key"},
     {"undelete", cli_undelete, "Restore deleted files or directories from a snapshot"},
+    {"snapshot", cli_snapshot, "Create, list or delete snapshots"},
+    {"log", cli_log, "List the versions of a file"},
+    {"restore", cli_restore, "Roll a file or directory back to a snapshot"},
     {"status", cli_status, "Show the health of a store and how to fix any problems"},
     {"config", cli_config, "List or change the settings of a store, such as history and size"},
     {"nodes", cli_nodes, "List the nodes, or start, stop or evict one"},
@@ -130,7 +133,7 @@ static int run_for_mount8(int argc, char **argv) {
 static const struct {
   const char *word, *meant;
 } synonyms[] = {
-    {"set", "put"}, {"rm", "delete"}, {"restore", "undelete"}, {"version", "--version"}};
+    {"set", "put"}, {"rm", "delete"}, {"rollback", "restore"}, {"version", "--version"}};
 
 /* Prints the error for a first argument that is neither a command nor an option of the program. */
 static void report_unknown(const char *word) {

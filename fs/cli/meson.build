@@ -26,5 +26,5 @@ program_sources += files(
   'wrap.c',
 )
 subdir('copy')
+subdir('history')
 subdir('top')
-subdir('undelete')

@@ -33,7 +33,8 @@ _quorumfs_options() {
   umount) echo '-l --lazy' ;;
   put | delete) echo '-t --timestamp= -i --if-timestamp= -q --quiet -j --json' ;;
   copy) echo '-q --quiet -j --json' ;;
-  get) echo '-j --json' ;;
+  get | snapshot | log) echo '-j --json' ;;
+  restore) echo '--at --dry-run -j --json' ;;
   undelete) echo '--at --into -j --json' ;;
   gc) echo '--history -j --json' ;;
   status) echo '-j --json -v --verbose' ;;
@@ -72,7 +73,7 @@ _quorumfs() {
   COMPREPLY=()
   if [ "$COMP_CWORD" -eq 1 ]; then
     COMPREPLY=($(compgen -W 'mount umount put get delete undelete status config nodes top watch with gc scrub repair partition copy
-      takeover --help --version' -- "$cur"))
+      snapshot log restore takeover --help --version' -- "$cur"))
     return
   fi
   # Bash splits words at '=', so "--options=a" arrives as three words.
@@ -109,13 +110,14 @@ _quorumfs() {
     compopt -o nospace
     [ "$count" -gt 0 ] || compopt -o plusdirs
     ;;
+  snapshot/0) COMPREPLY=($(compgen -W 'create list delete' -- "$cur")) ;;
   partition/1) COMPREPLY=($(compgen -W heal -- "$cur")) ;;
-  mount/0 | umount/0 | status/0 | top/0 | nodes/0 | gc/0 | scrub/0 | repair/0 | partition/0 | copy/[01])
+  mount/0 | umount/0 | status/0 | top/0 | nodes/0 | gc/0 | scrub/0 | repair/0 | partition/0 | copy/[01] | snapshot/[12])
     compopt -o filenames
     local IFS=$'\n'
     COMPREPLY=($(compgen -d -- "$cur"))
     ;;
-  put/0 | get/0 | delete/0 | undelete/* | watch/0)
+  put/0 | get/0 | delete/0 | undelete/* | log/0 | restore/* | watch/0)
     compopt -o filenames
     local IFS=$'\n'
     COMPREPLY=($(compgen -f -- "$cur"))

@@ -70,14 +70,16 @@ function __quorumfs_arguments
         case 'config*'
             quorumfs config --help | string replace -rf '^  ([a-z_]+)[=,].*' '$1='
             set -q arguments[1]; or __fish_complete_directories $token
+        case snapshot0
+            printf '%s\n' create list delete
         case partition1
             echo heal
-        case put0 get0 delete0 'undelete*' watch0
+        case put0 get0 delete0 'undelete*' log0 'restore*' watch0
             __fish_complete_path $token
         case 'takeover*'
         case 'with*'
             __fish_complete_subcommand --fcs-skip=2
-        case '*0' copy1
+        case '*0' copy1 snapshot1 snapshot2
             __fish_complete_directories $token
     end
 end

@@ -74,7 +74,8 @@ _quorumfs() {
   nodes) specs+=('1:store:_directories' '2:node:_quorumfs_nodes' '3:state:(up down crash evict)') ;;
   config) specs+=('1: : _alternative "stores:store:_directories" "settings:setting:_quorumfs_settings"' '*:setting:_quorumfs_settings') ;;
   partition) specs+=('1:store:_directories' '2:groups:(heal)') ;;
-  put | get | delete | watch) specs+=('1:key:_files') ;;
+  put | get | delete | watch | log | restore) specs+=('1:key:_files') ;;
+  snapshot) specs+=('1:action:(create list delete)' '*:store:_directories') ;;
   undelete) specs+=('*:key:_files') ;;
   copy) specs+=('1:source:_directories' '2:target:_directories') ;;
   takeover) ;;

@@ -55,6 +55,10 @@ fails_with 1 "not supported" "creating a snapshot is refused for a store in etcd
 has "$(cat "$a/.quorumfs/last-error")" "snapshots are not supported" "last-error says that a store in etcd keeps no history"
 fails_with 2 "not supported" "listing automatic snapshots is refused for a store in etcd" ls "$a/.quorumfs/at"
 fails_with 1 "snapshots are not supported" "undelete says that a store in etcd keeps no history" "$QUORUMFS" undelete "$a/colour"
+for command in "snapshot list" "snapshot create x" "snapshot delete x" log "restore --at 1h"; do
+  # shellcheck disable=SC2086 # The command has several words.
+  fails_with 1 "snapshots are not supported" "$command says that a store in etcd keeps no history" "$QUORUMFS" $command "$a/colour"
+done
 fails_with 1 "snapshots are not supported" "gc of the history says that a store in etcd keeps none" "$QUORUMFS" gc --history "$a"
 fails_with 2 "No such file" "a store in etcd has no per-node key listing" ls "$a/.quorumfs/nodes/1/keys"
 fails_with 1 "a store in etcd has no saved settings" "config refuses a store in etcd" "$QUORUMFS" config "$a" sync=on

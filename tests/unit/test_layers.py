@@ -25,7 +25,7 @@ LAYER_OF = {
     "fs/fuse": "fs/inode", "fs/file": "fs/inode", "fs/multihost": "fs/inode",
     "fs/control/metrics/hot_keys.c": "fs/inode", "fs/control/metrics/latency.c": "fs/inode", "fs/control/metrics/sampler.c": "fs/inode",
     "fs/control/metrics": "fs/control", "fs/control/status": "fs/control", "fs/daemon/serve.c": "fs",
-    "fs/cli/copy": "fs/cli", "fs/cli/top": "fs/cli", "fs/cli/undelete": "fs/cli",
+    "fs/cli/copy": "fs/cli", "fs/cli/top": "fs/cli", "fs/cli/history": "fs/cli",
 }
 SHARED = "cluster/replicas"  # The coordinator, which all its subfolders may call.
 LISTED = "tests/unit/upward_calls.txt"

@@ -20,18 +20,13 @@ static void draw_progress(const QfsCopyCounts *counts) {
              counts->of[QFS_COPY_UNCHANGED] + counts->of[QFS_COPY_SUPERSEDED]);
 }
 
-static void erase_progress(void) {
-  if (isatty(STDERR_FILENO))
-    g_printerr("\r\033[K");
-}
-
 static void report_failure(const char *path, const GError *error) {
-  erase_progress();
+  cli_erase_progress();
   cli_fail(cli_code(error->code), "copy: %s%s%s", path, *path != '\0' ? ": " : "", error->message);
 }
 
 static void report_left_out(const char *path) {
-  erase_progress();
+  cli_erase_progress();
   cli_error("copy: %s: skipped, because the target has a newer deletion of this file", path);
 }
 
@@ -122,7 +117,7 @@ static int run(char **arguments, gboolean json, gboolean quiet) {
                                 .left_out = quiet || json ? NULL : report_left_out};
   QfsCopyCounts counts;
   const gboolean is_complete = qfs_copy(&config, &counts);
-  erase_progress();
+  cli_erase_progress();
   if (!is_complete)
     return CLI_FAILED;
   g_autofree char *summary = json ? summary_json(&counts) : summary_text(&counts);

@@ -27,10 +27,11 @@ typedef struct {
   /* Set if the destination is in a tree that still has a temporary name (`is_in_draft`) and no
    * other user can create entries in the destination. */
   gboolean is_private;
+  gboolean replaces; /* Set to replace an existing file atomically. Excludes `is_in_draft`. */
 } QfsFileCopy;
 
 /* Copies a file of any type except a directory. Returns EEXIST if the name already exists in the
- * destination. A failure leaves no partial file behind. */
+ * destination, unless `replaces` is set. A failure leaves no partial file behind. */
 int qfs_copy_file(const QfsFileCopy *spec);
 /* Gives the open file `to` the owner, extended attributes, mode and times of the file `from`,
  * whose attributes are `st`. Set `has_mode` if `to` already has the right owner and mode. If the

@@ -6,8 +6,8 @@
  * an entry changes the directory's times. Until then, the topmost new directory has a temporary
  * name (it is a draft; see copy_file.h), so the files inside it need no rename of their own.
  */
-#include "fs/cli/undelete/restore.h"
-#include "fs/cli/undelete/copy_file.h"
+#include "fs/cli/history/restore.h"
+#include "fs/cli/history/copy_file.h"
 
 #include <dirent.h>
 #include <errno.h>

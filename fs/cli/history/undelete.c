@@ -1,11 +1,11 @@
-/* command.c - the `quorumfs undelete` command, which selects a snapshot, runs the restore
+/* undelete.c - the `quorumfs undelete` command, which selects a snapshot, runs the restore
  * (restore.h) and reports the result. */
-#include "fs/cli/cli.h"
-#include "fs/cli/undelete/restore.h"
+#include "fs/cli/history/compare.h"
+#include "fs/cli/history/history.h"
+#include "fs/cli/history/restore.h"
 #include "fs/util/printable.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
-#include "storage/record/record.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -16,16 +16,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define OPEN_DIRECTORY (O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-
 typedef struct {
-  const char *path; /* The path as the user gave it. */
+  CliHistory history;
   char *at;
   /* Maps a mount point to the snapshot that --at resolved to for an earlier path in that store. */
   GHashTable *snapshots;
   const char *into;
   gboolean json;
-  char *root, *key;
   char *target; /* Destination directory, to which the restored paths are relative. */
   gboolean ran_out_of_space;
   JsonArray *skipped; /* With --json, the paths that were skipped because they exist. */
@@ -33,59 +30,17 @@ typedef struct {
 
 static void undelete_clear(Undelete *u) {
   g_free(u->at);
-  g_free(u->root);
-  g_free(u->key);
+  cli_history_clear(&u->history);
   g_free(u->target);
   json_array_unref(u->skipped);
 }
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Undelete, undelete_clear)
 
-static int fail(const Undelete *u, const char *what, int error) {
-  if (error == EOPNOTSUPP && cli_is_multihost(u->root))
-    cli_fail(CLI_CODE_UNSUPPORTED, "undelete: " QFS_NO_HISTORY);
-  else
-    cli_fail(cli_code(error), "undelete: %s: %s", what,
-             error == ESTALE ? "the snapshot was deleted while it was being read"
-                             : g_strerror(error));
-  return CLI_FAILED;
-}
-
 /* ---- Choosing a snapshot ---- */
-
-/* Opens the root directory of the snapshot `when`, which is a snapshot name or a time. On
- * failure, returns -1 and sets errno. */
-static int open_snapshot(const Undelete *u, const char *when) {
-  g_autofree char *snapshot =
-                      g_build_filename(u->root, ".quorumfs", QFS_SNAPSHOTS_NAME, when, NULL),
-                  *automatic = g_build_filename(u->root, ".quorumfs", QFS_AT_NAME, when, NULL);
-  const int fd = open(snapshot, OPEN_DIRECTORY);
-  return fd >= 0 || errno != ENOENT ? fd : open(automatic, OPEN_DIRECTORY);
-}
-
-/* Opens the parent directory of `key` in a snapshot without following symbolic links. Takes
- * ownership of `snapshot_fd`, the descriptor of the snapshot's root. On failure, returns -1 and
- * sets errno. */
-static int open_parent(int snapshot_fd, const char *key) {
-  g_auto(GStrv) way = g_strsplit(key, "/", -1);
-  int fd = snapshot_fd;
-  for (guint i = 0; fd >= 0 && way[i] != NULL && way[i + 1] != NULL; i++) {
-    const int next = openat(fd, way[i], OPEN_DIRECTORY | O_NOFOLLOW);
-    const int error = errno == ENOTDIR || errno == ELOOP ? ENOENT : errno;
-    close(fd);
-    fd = next;
-    errno = error;
-  }
-  return fd;
-}
-
-static const char *name_of(const char *key) {
-  const char *slash = strrchr(key, '/');
-  return slash != NULL ? slash + 1 : key[0] != '\0' ? key : ".";
-}
 
 /* Adds the number of entries below a directory, recursively, to *n. Returns 0 or an errno value. */
 static int count_names(int parent, const char *name, guint64 *n) {
-  const int fd = openat(parent, name, OPEN_DIRECTORY | O_NOFOLLOW);
+  const int fd = openat(parent, name, CLI_OPEN_DIRECTORY | O_NOFOLLOW);
   DIR *entries = fd >= 0 ? fdopendir(fd) : NULL;
   if (entries == NULL)
     return errno;
@@ -107,13 +62,14 @@ static int count_names(int parent, const char *name, guint64 *n) {
  * `out_names` is not NULL, also counts the entries below it. Returns 0 or an errno value. */
 static int stat_in_snapshot(const Undelete *u, const char *when, struct stat *out,
                             guint64 *out_names) {
-  const int parent = open_parent(open_snapshot(u, when), u->key);
+  g_auto(CliFd) snapshot = cli_history_open(&u->history, when),
+                parent = cli_open_parent(snapshot, u->history.key);
   if (parent < 0)
     return errno;
-  int error = fstatat(parent, name_of(u->key), out, AT_SYMLINK_NOFOLLOW) == 0 ? 0 : errno;
+  int error =
+      fstatat(parent, cli_name_of(u->history.key), out, AT_SYMLINK_NOFOLLOW) == 0 ? 0 : errno;
   if (error == 0 && out_names != NULL && S_ISDIR(out->st_mode))
-    error = count_names(parent, name_of(u->key), out_names);
-  close(parent);
+    error = count_names(parent, cli_name_of(u->history.key), out_names);
   return error;
 }
 
@@ -129,7 +85,7 @@ static const char *snapshot_of(JsonArray *snapshots, guint i) {
 /* Returns the --at argument that selects snapshot `i`: its name if it has one, and otherwise its
  * time. */
 static const char *when_of(JsonArray *snapshots, guint i) {
-  return snapshot_of(snapshots, i) != NULL ? snapshot_of(snapshots, i) : time_of(snapshots, i);
+  return cli_history_when(json_array_get_object_element(snapshots, i));
 }
 
 static void append_row(GString *table, JsonArray *snapshots, guint i, guint64 entries) {
@@ -161,50 +117,29 @@ static int list_snapshots(const Undelete *u, JsonArray *snapshots) {
     else if (error == 0)
       append_row(table, snapshots, i, names);
     else if (error != ENOENT && error != ESTALE)
-      fail(u, when_of(snapshots, i), error);
+      cli_history_fail(&u->history, when_of(snapshots, i), error);
   }
   if (u->json)
     cli_print_json(result);
   else
     cli_print(table->str);
   cli_fail(CLI_CODE_USAGE,
-           "undelete: %s is a directory; choose one of the listed snapshots with --at", u->path);
+           "undelete: %s is a directory; choose one of the listed snapshots with --at",
+           u->history.path);
   return CLI_USAGE;
 }
 
-static gboolean is_same_time(struct timespec a, struct timespec b) {
-  return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
-}
-
-/* Returns TRUE if the live file at `path` has the contents that the key had in the snapshot
- * `when`. The caller must have checked that the sizes are equal. Returns FALSE if a read fails. */
-static gboolean has_bytes_of(const Undelete *u, const char *path, const char *when) {
-  static char then[1 << 17], now[sizeof then];
-  const int parent = open_parent(open_snapshot(u, when), u->key);
-  const int old = parent >= 0 ? openat(parent, name_of(u->key), O_RDONLY | O_CLOEXEC) : -1;
-  const int live_fd = open(path, O_RDONLY | O_CLOEXEC);
-  gssize len;
-  while ((len = read(old, then, sizeof then)) > 0 && read(live_fd, now, (gsize)len) == len &&
-         memcmp(then, now, (gsize)len) == 0)
-    ;
-  const int fds[] = {parent, old, live_fd};
-  for (gsize i = 0; i < G_N_ELEMENTS(fds); i++)
-    if (fds[i] >= 0)
-      close(fds[i]);
-  return len == 0;
-}
-
-/* Returns TRUE if --into was given and the file in the snapshot `when` equals the current file.
- * The caller then looks for an older version. Equal size and mtime do not prove equality, since
- * anyone can set the mtime, so the contents are compared unless the ctime matches too. */
-static gboolean equals_live_file(const Undelete *u, const char *when, const struct stat *then) {
-  g_autofree char *path = g_build_filename(u->root, u->key, NULL);
-  struct stat now;
-  if (u->into == NULL || lstat(path, &now) != 0 || now.st_size != then->st_size ||
-      !is_same_time(now.st_mtim, then->st_mtim))
+/* Returns TRUE if --into was given and the file in the snapshot `when` has the content and mtime of
+ * the current file. The caller then looks for an older version. */
+static gboolean equals_live_file(const Undelete *u, const char *when) {
+  if (u->into == NULL)
     return FALSE;
-  return is_same_time(now.st_ctim, then->st_ctim) || !S_ISREG(now.st_mode) ||
-         !S_ISREG(then->st_mode) || has_bytes_of(u, path, when);
+  g_auto(CliFd) snapshot = cli_history_open(&u->history, when),
+                live = open(u->history.root, CLI_OPEN_DIRECTORY);
+  g_auto(QfsVersion) then = qfs_version_find(snapshot, u->history.key),
+                     now = qfs_version_find(live, u->history.key);
+  return then.error == 0 && now.error == 0 && qfs_same_time(then.st.st_mtim, now.st.st_mtim) &&
+         qfs_version_compare(&then, &now) != QFS_CONTENT_DIFFERS;
 }
 
 /* Sets u->at to the newest snapshot that contains the key. With --into, a snapshot in which the
@@ -213,7 +148,7 @@ static gboolean equals_live_file(const Undelete *u, const char *when, const stru
 static int choose_snapshot(Undelete *u) {
   g_autoptr(JsonParser) parser = json_parser_new();
   g_autoptr(GError) error = NULL;
-  JsonObject *status = cli_read_status(u->root, parser, &error);
+  JsonObject *status = cli_read_status(u->history.root, parser, &error);
   if (status == NULL || !json_object_has_member(status, "snapshots")) {
     cli_fail(CLI_CODE_FAILED, "undelete: %s",
              error != NULL ? error->message : "this store keeps no snapshots");
@@ -226,10 +161,10 @@ static int choose_snapshot(Undelete *u) {
     if (failure == ENOENT || failure == ESTALE)
       continue;
     if (failure != 0)
-      return fail(u, u->path, failure);
+      return cli_history_fail(&u->history, u->history.path, failure);
     if (S_ISDIR(st.st_mode))
       return list_snapshots(u, snapshots);
-    const gboolean is_other = !equals_live_file(u, when_of(snapshots, i), &st);
+    const gboolean is_other = !equals_live_file(u, when_of(snapshots, i));
     if (is_other || u->at == NULL) {
       g_free(u->at);
       u->at = g_strdup(when_of(snapshots, i));
@@ -246,11 +181,12 @@ static int choose_snapshot(Undelete *u) {
       json_object_get_int_member_with_default(status, "history_budget_bytes", 1) == 0;
   if (json_array_get_length(snapshots) > 0)
     cli_fail(CLI_CODE_NOT_FOUND,
-             "undelete: %s: not found in any snapshot; the oldest snapshot is from %s%s", u->path,
-             time_of(snapshots, 0), is_shortened ? shortened : "");
+             "undelete: %s: not found in any snapshot; the oldest snapshot is from %s%s",
+             u->history.path, time_of(snapshots, 0), is_shortened ? shortened : "");
   else
     cli_fail(CLI_CODE_NOT_FOUND,
-             "undelete: %s: cannot restore it, because the store has no snapshots%s", u->path,
+             "undelete: %s: cannot restore it, because the store has no snapshots%s",
+             u->history.path,
              json_object_get_int_member(status, "history_s") == 0
                  ? " (automatic snapshots are disabled by history=0)"
              : is_shortened
@@ -277,7 +213,7 @@ static void report_failed(const char *path, int error, gpointer data) {
   Undelete *u = data;
   g_autofree char *whole = g_build_filename(u->target, path, NULL);
   u->ran_out_of_space |= error == ENOSPC;
-  fail(u, whole, error);
+  cli_history_fail(&u->history, whole, error);
 }
 
 static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
@@ -297,24 +233,6 @@ static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
   return cli_print(line) ? outcome : CLI_FAILED;
 }
 
-static volatile sig_atomic_t stopped_by;
-
-static void note_signal(int number) {
-  stopped_by = number;
-}
-
-/* Installs signal handlers that stop the restore gracefully, so that completed files are renamed
- * into place and no temporary names remain. */
-static void stop_at_signals(void) {
-  static const int numbers[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGPIPE};
-  const struct sigaction action = {.sa_handler = note_signal, .sa_flags = SA_RESTART};
-  for (gsize i = 0; i < G_N_ELEMENTS(numbers); i++) {
-    struct sigaction before;
-    if (sigaction(numbers[i], NULL, &before) == 0 && before.sa_handler != SIG_IGN)
-      sigaction(numbers[i], &action, NULL);
-  }
-}
-
 /* Prints an error and returns TRUE if the --into directory already has an entry with the name of
  * the file to be restored. Merely skipping the file would be wrong, because the user has asked
  * for a particular version in that directory. */
@@ -329,29 +247,40 @@ static gboolean is_name_taken(const Undelete *u, const QfsRestore *what) {
   return TRUE;
 }
 
+static int fail_with_nothing_missing(const Undelete *u) {
+  g_autofree char *path = qfs_shell_word(u->history.path);
+  cli_fail(cli_code(EEXIST),
+           "undelete: nothing is missing; to get an earlier version, see 'quorumfs log %s' and use "
+           "'quorumfs restore', or --into with an empty directory",
+           path);
+  return CLI_FAILED;
+}
+
 static int restore(Undelete *u) {
   QfsRestore what = {
-      .skipped = report_skipped, .failed = report_failed, .data = u, .stop = &stopped_by};
-  u->target = g_strdup(u->into != NULL ? u->into : u->root);
-  what.to = open(u->target, OPEN_DIRECTORY);
+      .skipped = report_skipped, .failed = report_failed, .data = u, .stop = &cli_stopped_by};
+  u->target = g_strdup(u->into != NULL ? u->into : u->history.root);
+  what.to = open(u->target, CLI_OPEN_DIRECTORY);
   if (what.to < 0)
-    return fail(u, u->target, errno);
+    return cli_history_fail(&u->history, u->target, errno);
   /* Keeping the snapshot's root open prevents the snapshot from expiring. */
-  const int snapshot_fd = open_snapshot(u, u->at);
-  const gboolean is_by_name = u->into != NULL && u->key[0] != '\0';
-  what.from = snapshot_fd < 0 ? -1 : open_parent(dup(snapshot_fd), is_by_name ? u->key : "");
-  what.path = is_by_name ? name_of(u->key) : u->key;
-  int status = what.from < 0 ? fail(u, u->at, errno) : CLI_OK;
+  const int snapshot_fd = cli_history_open(&u->history, u->at);
+  const gboolean is_by_name = u->into != NULL && u->history.key[0] != '\0';
+  what.from = cli_open_parent(snapshot_fd, is_by_name ? u->history.key : "");
+  what.path = is_by_name ? cli_name_of(u->history.key) : u->history.key;
+  int status = what.from < 0 ? cli_history_fail(&u->history, u->at, errno) : CLI_OK;
   if (status == CLI_OK && is_by_name && is_name_taken(u, &what))
     status = CLI_FAILED;
   if (status == CLI_OK) {
-    stop_at_signals();
+    cli_stop_at_signals();
     const QfsRestoreCounts counts = qfs_restore(&what);
     status = print_counts(u, &counts);
+    if (counts.restored + counts.failed == 0 && cli_stopped_by == 0)
+      status = fail_with_nothing_missing(u);
   }
   if (what.from >= 0)
     close(what.from);
-  if (stopped_by != 0) {
+  if (cli_stopped_by != 0) {
     cli_fail(CLI_CODE_FAILED,
              "undelete: interrupted; run the command again to restore the remaining files");
     status = CLI_FAILED;
@@ -365,89 +294,26 @@ static int restore(Undelete *u) {
   return status;
 }
 
-/* Checks that the snapshot named by --at exists and contains the key. Returns an exit status. */
-static int check_snapshot(const Undelete *u) {
-  gint64 time_s;
-  const int fd = open_snapshot(u, u->at);
-  if (fd < 0 && errno != ENOENT)
-    return fail(u, u->at, errno);
-  if (fd < 0 && !qfs_snapshot_time_parse(u->at, 0, &time_s)) {
-    cli_fail(CLI_CODE_USAGE,
-             "undelete: invalid --at '%s': expected the name of a snapshot, or a time such as -1h "
-             "or 2026-12-18T10:00:00Z",
-             u->at);
-    return CLI_USAGE;
-  }
-  if (fd < 0) {
-    cli_fail(CLI_CODE_NOT_FOUND,
-             "undelete: no snapshot exists at or before %s; .quorumfs/at in the mount lists the "
-             "available times",
-             u->at);
-    return CLI_FAILED;
-  }
-  close(fd);
-  struct stat st;
-  const int error = stat_in_snapshot(u, u->at, &st, NULL);
-  if (error == ENOENT)
-    cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s does not exist in snapshot %s", u->path, u->at);
-  return error == 0 ? CLI_OK : error == ENOENT ? CLI_FAILED : fail(u, u->path, error);
-}
-
-/* Replaces a time in u->at with the name of the snapshot that it currently resolves to. A
- * relative time such as "-1h" changes its meaning as time passes, and all paths of one store
- * must be restored from the same snapshot. */
-static int resolve_snapshot(Undelete *u) {
-  const char *fixed = g_hash_table_lookup(u->snapshots, u->root);
+/* Resolves --at, and checks that the snapshot contains the key. An age changes its meaning as time
+ * passes, so all paths of one store use the first result. Returns an exit status. */
+static int check_snapshot(Undelete *u) {
+  const char *fixed = g_hash_table_lookup(u->snapshots, u->history.root);
   if (fixed != NULL) {
     g_free(u->at);
     u->at = g_strdup(fixed);
-    return CLI_OK;
   }
-  g_autofree char *snapshot =
-                      g_build_filename(u->root, ".quorumfs", QFS_SNAPSHOTS_NAME, u->at, NULL),
-                  *link = g_build_filename(u->root, ".quorumfs", QFS_AT_NAME, u->at, NULL),
-                  *target = access(snapshot, F_OK) != 0 ? g_file_read_link(link, NULL) : NULL;
-  const gint64 now_s = g_get_real_time() / G_USEC_PER_SEC;
-  gint64 time_s;
-  if (target == NULL)
-    return CLI_OK;
-  /* A time without a date, such as "23:59", refers to today. If the user meant yesterday, the
-   * parsed time can lie in the future. */
-  if (qfs_snapshot_time_parse(u->at, now_s, &time_s) && time_s > now_s) {
-    cli_fail(CLI_CODE_USAGE,
-             "undelete: --at %s is in the future; include the date if you meant an earlier day",
+  const int status = fixed != NULL ? CLI_OK : cli_history_resolve(&u->history, &u->at);
+  if (status != CLI_OK)
+    return status;
+  g_hash_table_insert(u->snapshots, g_strdup(u->history.root), g_strdup(u->at));
+  struct stat st;
+  const int error = stat_in_snapshot(u, u->at, &st, NULL);
+  if (error == ENOENT)
+    cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s does not exist in snapshot %s", u->history.path,
              u->at);
-    return CLI_USAGE;
-  }
-  g_free(u->at);
-  u->at = g_strdup(name_of(target));
-  g_hash_table_insert(u->snapshots, g_strdup(u->root), g_strdup(u->at));
-  return CLI_OK;
-}
-
-/* Checks access to the history by listing .quorumfs/at, which fails if the engine has no
- * snapshots or this user may not read them. Returns an exit status. */
-static int check_access(const Undelete *u) {
-  g_autofree char *path = g_build_filename(u->root, ".quorumfs", QFS_AT_NAME, NULL);
-  DIR *entries = opendir(path);
-  const int error = entries == NULL || (errno = 0, readdir(entries)) == NULL ? errno : 0;
-  if (entries != NULL)
-    closedir(entries);
-  if (error == EACCES)
-    cli_fail(CLI_CODE_DENIED,
-             "undelete: only root and the user who mounted the store may read snapshots");
-  return error == 0 ? CLI_OK : error == EACCES ? CLI_FAILED : fail(u, path, error);
-}
-
-/* Returns a newly allocated copy of `path`, resolved against $PWD if the working directory no
- * longer exists. The user may want to restore the working directory itself, and the shell still
- * knows its path. */
-static char *resolve_in_deleted_cwd(const char *path) {
-  g_autofree char *now = getcwd(NULL, 0);
-  const char *previous = g_getenv("PWD");
-  return now == NULL && path[0] != '\0' && previous != NULL && previous[0] == '/'
-             ? g_canonicalize_filename(path, previous)
-             : g_strdup(path);
+  return error == 0        ? CLI_OK
+         : error == ENOENT ? CLI_FAILED
+                           : cli_history_fail(&u->history, u->history.path, error);
 }
 
 static gboolean is_in_snapshot(const char *directory) {
@@ -456,18 +322,10 @@ static gboolean is_in_snapshot(const char *directory) {
                           strstr(path, "/.quorumfs/" QFS_AT_NAME) != NULL);
 }
 
-static int run(Undelete *u) {
+static int run(Undelete *u, const char *path) {
   if (u->into != NULL && is_in_snapshot(u->into))
-    return fail(u, u->into, EROFS);
-  if (u->at != NULL && !qfs_name_is_valid(u->at, NULL)) {
-    cli_fail(CLI_CODE_USAGE, "undelete: --at expects a time or the name of a snapshot, not a path");
-    return CLI_USAGE;
-  }
-  if (!cli_find_target(u->path, TRUE, FALSE, &u->root, &u->key) || cli_is_reserved(u->path, u->key))
-    return CLI_FAILED;
-  int status = check_access(u);
-  if (status == CLI_OK && u->at != NULL)
-    status = resolve_snapshot(u);
+    return cli_history_fail(&u->history, u->into, EROFS);
+  int status = cli_history_find(&u->history, path);
   if (status == CLI_OK)
     status = u->at != NULL ? check_snapshot(u) : choose_snapshot(u);
   return status == CLI_OK ? restore(u) : status;
@@ -491,16 +349,13 @@ int cli_undelete(int argc, char **argv) {
           "By default, a file is restored from the newest snapshot that contains it. A\n"
           "directory requires --at. Without it, the command lists the snapshots that\n"
           "contain the directory, each with the number of entries below it.\n"
-          "\n"
-          "WHEN is the name of a snapshot, or a time such as -1h or 2026-12-18T10:00:00Z.\n"
-          "\n"
+          "\n" CLI_HELP_WHEN "\n"
           "To recover an overwritten file, use --into, which restores the newest version\n"
-          "that differs from the current one. To list all versions of a file, run\n"
-          "'ls -l .quorumfs/at/*/PATH' at the top of the mount.\n"
+          "that differs from the current one, or 'quorumfs log' and 'quorumfs restore'.\n"
           "\n"
           "Exit status:\n"
           "  0  all missing files were restored\n"
-          "  1  some files could not be restored\n"
+          "  1  nothing was missing, or some files could not be restored\n"
           "  2  usage error, or a directory without --at",
       .min = 1,
       .max = G_MAXINT,
@@ -511,15 +366,14 @@ int cli_undelete(int argc, char **argv) {
     return status;
   status = CLI_OK;
   g_autoptr(GHashTable) snapshots = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
-  for (guint i = 0; arguments[i] != NULL && stopped_by == 0; i++) {
-    g_autofree char *path = resolve_in_deleted_cwd(arguments[i]);
-    g_auto(Undelete) u = {.path = path,
+  for (guint i = 0; arguments[i] != NULL && cli_stopped_by == 0; i++) {
+    g_auto(Undelete) u = {.history.command = "undelete",
                           .at = g_strdup(at),
                           .snapshots = snapshots,
                           .into = into,
                           .json = json,
                           .skipped = json_array_new()};
-    const int own = run(&u);
+    const int own = run(&u, arguments[i]);
     status = MAX(status, own);
   }
   return status;

@@ -1,5 +1,5 @@
 /* copy_file.c - copies the data and attributes of a single file. See copy_file.h. */
-#include "fs/cli/undelete/copy_file.h"
+#include "fs/cli/history/copy_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -186,13 +186,15 @@ int qfs_draft_publish(int dir, const char *draft, const char *name) {
 }
 
 int qfs_copy_file(const QfsFileCopy *spec) {
-  if (!spec->is_in_draft && is_there(spec->to, spec->name))
+  if (!spec->is_in_draft && !spec->replaces && is_there(spec->to, spec->name))
     return EEXIST;
   g_autofree char *name = spec->is_in_draft ? g_strdup(spec->name) : qfs_draft_name();
   int error = S_ISREG(spec->st.st_mode) ? make_value(spec, name) : make_other(spec, name);
   if (error == EEXIST)
     return error;
-  if (error == 0 && !spec->is_in_draft)
+  if (error == 0 && spec->replaces)
+    error = error_of(renameat(spec->to, name, spec->to, spec->name));
+  else if (error == 0 && !spec->is_in_draft)
     error = qfs_draft_publish(spec->to, name, spec->name);
   if (error != 0)
     unlinkat(spec->to, name, 0);

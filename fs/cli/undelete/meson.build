@@ -1,5 +1,0 @@
-program_sources += files(
-  'command.c',
-  'copy_file.c',
-  'restore.c',
-)
