@@ -112,9 +112,14 @@ static gboolean fetch_spare(const QfsRawReader *reader, guint32 number, guint8 *
   return FALSE;
 }
 
-/* Discards the spare pages if one contradicts an intact page, so that one of the files is outdated. */
+/* Discards the spare pages if one contradicts an intact page, so that one of the files is outdated.
+ * Also does so if the database ends before them. It then has nothing to salvage, and is rebuilt. */
 static void check_spare(QfsRawReader *reader) {
   guint8 page[QFS_PAGE_BYTES], spare[QFS_PAGE_BYTES];
+  sqlite3_int64 size = 0;
+  if (reader->file->pMethods->xFileSize(reader->file, &size) == SQLITE_OK &&
+      size / QFS_PAGE_BYTES < qfs_meta_pages_number(QFS_META_PAGES - 1))
+    g_clear_pointer(&reader->spare, g_free);
   for (guint slot = 0; slot < QFS_META_PAGES; slot++) {
     const guint32 number = qfs_meta_pages_number(slot);
     if (fetch_spare(reader, number, spare) && fetch_page(reader, number, page) == PAGE_INTACT &&
