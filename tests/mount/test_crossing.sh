@@ -24,8 +24,10 @@ crosses() {
 
 # Cached readers that keep their descriptor would hold an overwrite up for the whole lease, so they take no part in the first run.
 mount_store overwrite_wait=60s || exit 1
-crosses "within the lease, readers get whole values during overwrites" "$mnt/crossed" --rounds "$few" --long-lease \
-  --writer replace,pieces --reader open,direct,stat-read,kept-direct
+for pair in {replace,pieces}:open,stat-read,{direct,kept-direct}; do
+  crosses "within the lease, readers get whole values during overwrites ($pair)" "$mnt/crossed" --rounds $(((few + 1) / 2)) \
+    --long-lease --writer "${pair%:*}" --reader "${pair#*:}"
+done
 crosses "within the lease, a new file is never read empty" "$mnt/crossed" --rounds "$few" --long-lease --writer unlink
 unmount_store
 mount_store || exit 1
