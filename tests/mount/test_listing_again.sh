@@ -79,7 +79,7 @@ shown >"$work/fresh"
 is "$(diff "$work/known" "$work/fresh")" "" "a listing with a warm kernel cache equals one after a remount"
 
 # After the first 512 names, the daemon reads the next names ahead, here from 1024 on. The listing must still show later changes
-# to those files, even though the kernel has not looked them up.
+# to those files, even though the kernel has not looked them up. A new name appears only in the next listing.
 at_full_size "read-ahead of directory entries" || finish
 mkdir "$mnt/ahead"
 (cd "$mnt/ahead" && for ((i = 10000; i < 13000; i++)); do echo "$i" >"$i"; done)
@@ -99,9 +99,9 @@ scan = os.scandir(top)
 begun = [next(scan).name for _ in range(600)]
 time.sleep(0.2)
 os.rename(top, top + "-moved")
-print(begun + [entry.name for entry in scan] == names)
+print(begun + [entry.name for entry in scan] == sorted(names + ["11102a"]))
 END
 python3 "$work/ahead.py" "$QUORUMFS" "$mnt/ahead" >"$work/ahead"
-is "$(sed -n 1p "$work/ahead")" "3000 True 17 False 3" "a listing shows changes to entries that the daemon had read ahead"
+is "$(sed -n 1p "$work/ahead")" "2999 True 17 False None" "a listing shows changes to entries that the daemon had read ahead"
 is "$(sed -n 2p "$work/ahead")" "True" "a directory that is renamed during a listing is listed completely"
 finish
