@@ -39,7 +39,7 @@ passes "an abandoned directory is removed once nothing uses it" test ! -e "$aban
 mount_store "node1=$work/a" && unmount_store
 touch "$work"/a/replica.{db.bak,txt}
 mount_store "node1=$work/b" && unmount_store
-is "$(ls "$work/a" | xargs)" "replica.db.bak replica.txt" "moving a node deletes only the files of its replica"
+is "$(ls "$work/a" | paste -sd " ")" "replica.db.bak replica.txt" "moving a node deletes only the files of its replica"
 rm -r "$work/b"
 store=$work/other mount_store "nodes=1,node1=$work/b" && unmount_store
 before=$(cksum "$work"/b/*)

@@ -120,6 +120,7 @@ over "after a missing disk was replaced"
 
 quorumfs nodes ~/kv 3 down # A running node has its metadata in the WAL too, and could salvage its database.
 random_bytes 400K | dd of="$stores/default/node-3/replica.db" bs=4096 conv=notrunc status=none
+rm "$stores/default/node-3/replica.db-meta" # This copy of the metadata would allow a salvage too.
 quorumfs nodes ~/kv 3 up
 passes "a corrupt replica is detected when it is used" within 60 use "quarantined as replica.damaged"
 within 60 is_healthy

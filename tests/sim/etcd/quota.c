@@ -99,11 +99,12 @@ static gboolean has_tombstone(const Site *site, const char *key) {
 }
 
 static void assert_warning(Host *host, const char *pattern) {
-  QfsEngineStatus status = {.multihost = qfs_multihost_status_new()};
-  etcd_host_status(host->product, &status);
-  g_assert_nonnull(status.multihost->warning);
-  g_assert_true(g_pattern_match_simple(pattern, status.multihost->warning));
-  qfs_multihost_status_free(status.multihost);
+  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
+  status->multihost = qfs_multihost_status_new();
+  etcd_host_status(host->product, status);
+  g_assert_nonnull(status->multihost->warning);
+  g_assert_true(g_pattern_match_simple(pattern, status->multihost->warning));
+  qfs_engine_status_free(status);
 }
 
 static void test_job_queue_never_fills_the_store(void) {
