@@ -143,7 +143,7 @@ def run(given, stack):
     before = lister.counts()[0]
     took = seconds("ls", "-l", os.path.join(lister.mount, "listed"))
     print(f"ls -l of {given.names:,} names by a new host: {lister.counts()[0] - before} requests "
-          f"(target: 25 for 10,000), {report.number(took)} s")
+          f"in {report.number(took)} s")
     print(f"load at the end: {os.getloadavg()[0]:.1f} on {os.cpu_count()} processors")
 
 

@@ -116,6 +116,7 @@ unmount_host small
 etcd_ctl del --prefix /small/ >/dev/null
 
 for _ in {1..100}; do etcd_ctl put ballast <"$work/long" 2>&1 | grep -q "space exceeded" && break; done
+within 120 host_shows a .full # Until its next probe, the host knows only that etcd is nearly full.
 fails_with 1 "No space left" "at etcd's quota writes fail" bash -c "echo red >>$a/colour"
 has "$(cat "$a/.quorumfs/last-error")" "etcdctl alarm disarm" "last-error explains how to clear etcd's quota alarm"
 is "$(cat "$work/b/colour")" blue "reads succeed at etcd's quota"
