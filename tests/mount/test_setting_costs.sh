@@ -8,7 +8,8 @@ mount_quietly() { "$QUORUMFS" mount -q -o "store=$store,timeout=1m,$1" "$mnt" &&
 for option in history timeout snapshot_interval tombstone_grace engine=etcd,lease; do
   fails_with 2 "needs a unit" "$option needs a unit" mount_quietly "$option=100"
 done
-mount_store nodes=2,snapshot_interval=100ms || exit 1
+# History stays off at first, because a snapshot during the write would add a second warning.
+mount_store nodes=2,snapshot_interval=100ms,history=0 || exit 1
 is "$(status_number replicas)" 2 "two nodes keep two copies"
 is "$(status_number disk_live_bytes)" 0 "an empty store has no live data"
 has "$(cat "$work/out")" "cannot tolerate a node failure" "the mount warns about a layout that tolerates no failure"
@@ -21,7 +22,7 @@ unmount_store
 has "$(mount_quietly size=1M 2>&1 && echo mounted)" $'take 2.0 MiB\nmounted' "a mount warns about such a size"
 "$QUORUMFS" umount "$mnt" >/dev/null
 
-mount_store size=0 || exit 1
+mount_store size=0,history=1d || exit 1
 touch "$mnt/change"
 within 60 test -e "$mnt/.quorumfs/at/-0s/change"
 rm "$mnt/file"
