@@ -1,6 +1,7 @@
 /* coordinator.c - creates and frees the coordinator, dispatches its events, and tracks the state
  * of each node. */
 #include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/node/node.h"
 #include "storage/broken.h"
 
 #include <string.h>
@@ -514,6 +515,8 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
   case QFS_NO_SPACE:
     if (!brings_data(reply->type)) {
       c->full |= QFS_NODE_BIT(peer->index);
+      if (reply->stats.disk_total != 0)
+        peer->stats = reply->stats;
       qfs_sync_round_schedule(c);
     }
     return FALSE;
@@ -533,10 +536,27 @@ gboolean qfs_peer_require_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMe
   return FALSE;
 }
 
+/* Returns `full` and the other nodes on their disks, if those disks are nearly full. It is a matter
+ * of chance which node on such a disk runs out of space first, and none can replace another. */
+static QfsNodeSet with_disk_sharers(const QfsCoordinator *c, QfsNodeSet full) {
+  const guint replicas = qfs_replicas(c), files = MAX(qfs_coordinator_nodes(c), replicas);
+  for (QfsNodeSet rest = full; rest != 0; rest &= rest - 1) {
+    const QfsReplicaStats *stats = &c->peer[__builtin_ctzll(rest) + 1].stats;
+    if (stats->disk_total == 0 ||
+        stats->disk_free >= qfs_node_stats_headroom(stats, files, replicas) ||
+        BROKEN(node_replaced_on_its_own_full_disk))
+      continue;
+    for (guint i = 1; i <= c->n_peers; i++)
+      if (c->peer[i].stats.disk == stats->disk)
+        full |= QFS_NODE_BIT(i);
+  }
+  return full;
+}
+
 void qfs_peers_fail_full(QfsCoordinator *c) {
   const QfsNodeSet full = c->full & qfs_peers_alive(c);
   c->full = 0;
-  c->stays_full = qfs_peers_suffice(c, ~full) ? 0 : full;
+  c->stays_full = qfs_peers_suffice(c, ~with_disk_sharers(c, full)) ? 0 : full;
   /* Keep the nodes with full disks in service if the other nodes are too few without them, as
    * when all nodes share one disk. Marking the full nodes as failed would make their data
    * unreadable too. */

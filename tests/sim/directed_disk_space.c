@@ -134,7 +134,29 @@ static void test_refused_write_does_not_affect_queued_requests(void) {
   harness_free(harness);
 }
 
+static void test_node_on_a_shared_full_disk_stays_in_sync(void) {
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "old", "value"), ==, QFS_OK);
+  for (guint node = 1; node <= 3; node++) {
+    harness->node[node].disk->device = 1;
+    harness->node[node].disk->free_bytes = SPACE_FOR_PENDING_ONLY;
+  }
+  harness_wait_idle(harness, qfs_set_all(3));
+  const guint openings = harness->sent[1][QFS_MESSAGE_HELLO];
+  harness->full = NODES(1);
+  harness->full_types = HARNESS_TYPE(SYNC);
+  g_assert_cmpint(harness_remove(harness, "old"), ==, QFS_OK);
+  harness_run(harness, 10 * HARNESS_SECOND);
+  g_assert_false(harness_is_out_of_sync(harness, GUINT_TO_POINTER(1)));
+  harness->full = 0;
+  harness_wait_idle(harness, qfs_set_all(3));
+  g_assert_cmpuint(harness->sent[1][QFS_MESSAGE_HELLO], ==, openings);
+  harness_free(harness);
+}
+
 void directed_disk_space_add(void) {
+  harness_add("/disk-space/node-on-a-shared-full-disk-stays-in-sync",
+              test_node_on_a_shared_full_disk_stays_in_sync);
   harness_add("/disk-space/refused-write-does-not-affect-queued-requests",
               test_refused_write_does_not_affect_queued_requests);
   harness_add("/disk-space/writes-are-refused-if-a-required-node-is-full",

@@ -44,6 +44,7 @@ struct MemDisk {
   /* Undo arrays of the durable commits since mem_disk_keep_copy, or NULL if no copy was saved. */
   GPtrArray *older;
   guint64 free_bytes; /* Free space that the disk reports. Storing data does not change it. */
+  guint64 device;     /* The device number to report, or 0 for one that no other disk has. */
   gboolean open;      /* TRUE while a writer has the disk open. */
   gboolean has_corrupt_index; /* TRUE if a page is corrupt that only the op `verify` reads. */
   gboolean is_unsalvageable;  /* TRUE if a salvage fails, so that the replica must be rebuilt. */
