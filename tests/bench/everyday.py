@@ -124,6 +124,26 @@ def updates(first_name):
     return task
 
 
+def large_mib(given):
+    return max(given.files // 16, 1)
+
+
+def large_file(copies):
+    """Times writing a large file or, if `copies` is true, copying it within the filesystem."""
+    @contextlib.contextmanager
+    def task(given, place):
+        block = os.urandom(1 << 20)
+
+        def write():
+            with open(f"{place}/large", "wb") as file:
+                file.writelines([block] * large_mib(given))
+        if copies:
+            write()
+            shell("sync large", place)
+        yield (lambda: shell("cp large copy", place)) if copies else write, large_mib(given)
+    return task
+
+
 def first_directory(given):
     return min(given.files, 50)
 
@@ -142,6 +162,8 @@ TASKS = [
     Task("write", "write small files", "file", small_files("wb"), None),
     Task("read", "read them", "file", small_files("rb"), None),
     Task("append", "append to them", "file", small_files("ab"), None),
+    Task("write-large", "write a large file", "MiB", large_file(copies=False), None),
+    Task("copy-large", "cp of a large file", "MiB", large_file(copies=True), None),
     Task("make", "make", "object", command("make -s -C tree", UNTAR, first_directory), None),
     Task("sed", "sed -i", "file", command("find tree -name '*.c' -exec sed -i s/long/int/ {} +", UNTAR), None),
     Task("sqlite-wal", "SQLite, WAL", "commit", database("wal"), 1.2),
@@ -190,10 +212,11 @@ def print_figures(tasks, others, times, costs):
 
 
 def start_peers(given, work, stack):
-    wanted = [kind(work, given.build, ",allow_other") if kind is peers.Quorumfs else kind(work, given.build)
+    options = "".join("," + option for option in ["allow_other", *given.options])
+    wanted = [kind(work, given.build, options) if kind is peers.Quorumfs else kind(work, given.build)
               for kind in PEERS if kind is peers.Quorumfs or not given.peer or kind.name in given.peer]
     if given.before:
-        wanted.append(peers.Before(work, given.before, ",allow_other"))
+        wanted.append(peers.Before(work, given.before, options))
     for peer in wanted:
         stack.callback(peer.stop)
         try:
@@ -244,10 +267,12 @@ def main():
     parser = argparse.ArgumentParser(prog="run.sh everyday", description=__doc__.partition(": ")[2])
     parser.add_argument("--rounds", type=at_least(1), default=3)
     parser.add_argument("--files", type=at_least(8), default=2000,
-                        help="of the tree (2000). All tasks grow with it: 1,000 small files, 500 commits, a file of 62.5 MiB")
+                        help="of the tree (2000). All tasks grow with it: 1,000 small files, 500 commits, files of 62.5 and 125 MiB")
     parser.add_argument("--only", action="append", choices=[task.id for task in TASKS], help="this task; may be repeated")
     parser.add_argument("--peer", action="append", choices=[kind.name for kind in PEERS[1:]], help="this peer; may be repeated")
     parser.add_argument("--before", metavar="DIR", help="the directory of another build of quorumfs, as one more peer")
+    parser.add_argument("-o", "--options", action="append", default=[],
+                        help="mount options for quorumfs and for the build of --before, such as history=0; may be repeated")
     parser.add_argument("--dir", default="/var/tmp", help="where the stores lie meanwhile (/var/tmp)")
     parser.add_argument("--build", required=True, help=argparse.SUPPRESS)
     try:

@@ -35,7 +35,8 @@ output=$(bench scale.py --part keys --keys 100 --keys 300 --rounds 1)
 is $? 0 "scale.py runs: $(tail -n 1 <<<"$output")"
 has "$output" "300 keys" "scale.py reports on the requested numbers of keys"
 chmod 755 "$work"
-output=$(bench everyday.py --files 20 --rounds 1 --only copy --only commit --only updates --peer ext4)
+output=$(bench everyday.py --files 20 --rounds 1 --only copy --only commit --only updates --only copy-large \
+  --peer ext4 -o history=0)
 is $? 0 "everyday.py runs: $(tail -n 1 <<<"$output")"
 is "$(awk '/^(cp|git|8 KiB)/ && $NF >= 3 && $(NF - 1) >= 1' <<<"$output" | wc -l)" 3 \
   "everyday.py reports the requests and node steps per change"
