@@ -38,7 +38,7 @@ chmod 755 "$work"
 output=$(bench everyday.py --files 20 --rounds 1 --only copy --only commit --only updates --only copy-large \
   --peer ext4 -o history=0)
 is $? 0 "everyday.py runs: $(tail -n 1 <<<"$output")"
-is "$(awk '/^(cp|git|8 KiB)/ && $NF >= 3 && $(NF - 1) >= 1' <<<"$output" | wc -l)" 3 \
+is "$(awk '/^(cp|git|8 KiB)/ && $NF >= 3 && $(NF - 1) >= 1' <<<"$output" | wc -l)" 4 \
   "everyday.py reports the requests and node steps per change"
 output=$(bench clients.py --rounds 1 --seconds 0.02)
 is $? 0 "clients.py runs: $(tail -n 1 <<<"$output")"
