@@ -169,7 +169,29 @@ static void extend_by_hole(QfsPlan *plan, const QfsRecord *base) {
 
 gboolean qfs_plan_may_cut(const QfsRecord *base, guint64 from, guint64 to) {
   to = MIN(to, base->tail_offset);
-  return from >= to || (to - from) / QFS_CHUNK_SIZE < QFS_PLAN_CUTS_MAX;
+  return from >= to || !qfs_record_is_dense(base) ||
+         (to - from) / QFS_CHUNK_SIZE < QFS_PLAN_CUTS_MAX;
+}
+
+gboolean qfs_plan_clear(QfsPlan *plan, guint64 index) {
+  g_assert(index >= plan->clear_from && index < plan->clear_end);
+  if (plan->chunks->len >= QFS_PLAN_CUTS_MAX)
+    return FALSE;
+  *chunk_at(plan, index, 0) =
+      (QfsPlanChunk){.index = index, .had_base = TRUE, .base_max = QFS_CHUNK_SIZE};
+  plan->clear_from = index + 1;
+  return TRUE;
+}
+
+/* Returns the chunk to plan after `index` in a cut that ends at byte `end`. In a sparse value, the
+ * chunks between the first and the last are left to the engine, which knows where the holes are. */
+static guint64 next_to_cut(QfsPlan *plan, const QfsRecord *base, guint64 index, guint64 end) {
+  const guint64 last = (end - 1) / QFS_CHUNK_SIZE;
+  if (qfs_record_is_dense(base) || index == last)
+    return index + 1;
+  plan->clear_from = index + 1;
+  plan->clear_end = last;
+  return last;
 }
 
 static GBytes *zeros(gsize len) {
@@ -207,7 +229,7 @@ QfsPlan *qfs_plan_zero(const QfsRecord *base, guint64 offset, guint64 length, gb
       chunk->part[chunk->n_parts].offset = within;
       chunk->part[chunk->n_parts++].bytes = zeros((gsize)(stop - at));
     }
-    at = stop;
+    at = next_to_cut(plan, base, index, MIN(end, base_end)) * QFS_CHUNK_SIZE;
   }
   extend_by_hole(plan, base);
   find_needs(plan, base, base_end);
@@ -229,7 +251,8 @@ QfsPlan *qfs_plan_truncate(const QfsRecord *base, guint64 size) {
     plan->tail = g_bytes_new_static("", 0);
     plan->drops_object = size == 0;
     guint64 first = size / QFS_CHUNK_SIZE, end = (base_end + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE;
-    for (guint64 index = first; index < end && size > 0; index++) {
+    for (guint64 index = first; index < end && size > 0;
+         index = next_to_cut(plan, base, index, base_end)) {
       guint cut = index == first ? (guint)(size % QFS_CHUNK_SIZE) : 0;
       chunk_at(plan, index, base_end)->cut = cut;
     }

@@ -10,7 +10,7 @@
  * Ownership: the caller frees a returned plan with qfs_plan_free, and owns returned bytes and
  * arrays.
  *
- * Threading: the functions have no shared state and cannot fail.
+ * Threading: the functions have no shared state.
  */
 #pragma once
 
@@ -52,6 +52,10 @@ typedef struct {
    * chunk. */
   guint64 stored;
   GArray *chunks; /* The chunks to write (QfsPlanChunk), sorted by index. */
+  /* The change also removes the chunks [clear_from, clear_end) of a sparse value, which lie between
+   * two entries of `chunks`. Holes need no entry, so the engine must first find the chunks in this
+   * range that may hold data, and pass each to qfs_plan_clear. */
+  guint64 clear_from, clear_end;
 } QfsPlan;
 
 /* Plans a write of `data` at `offset`. If `base` is NULL or `replace` is set, the write starts
@@ -62,11 +66,14 @@ QfsPlan *qfs_plan_write(const QfsRecord *base, gboolean replace, guint64 offset,
  * `offset`. `stored` is the number of bytes that were uploaded before this step. */
 QfsPlan *qfs_plan_stage(guint64 offset, GBytes *data, guint64 stored);
 /* Maximum number of chunks that one change may truncate away or zero. Each such chunk costs
- * memory and a row on every replica, even if it was a hole. Truncating to size 0 drops all
- * chunks at once and is not limited. */
+ * memory and a row on every replica. Holes do not count. Truncating to size 0 drops all chunks at
+ * once and is not limited. */
 #define QFS_PLAN_CUTS_MAX (1 << 18)
-/* Returns TRUE if the byte range from `from` to `to` covers few enough chunks of `base` to be
- * cut off in one change (see QFS_PLAN_CUTS_MAX). */
+/* Adds the removal of chunk `index`, which must be in [clear_from, clear_end), and advances
+ * clear_from past it. Returns FALSE, without a change, if that would exceed QFS_PLAN_CUTS_MAX. */
+gboolean qfs_plan_clear(QfsPlan *plan, guint64 index);
+/* Returns FALSE if the byte range from `from` to `to` of `base` is known to hold more than
+ * QFS_PLAN_CUTS_MAX chunks. For a sparse value, only qfs_plan_clear can tell. */
 gboolean qfs_plan_may_cut(const QfsRecord *base, guint64 from, guint64 to);
 
 /* Plans setting the size of a value, by truncating it or by extending it with a hole. */

@@ -157,9 +157,9 @@ static const Shrink *check_shrinks_locked(const QfsCall *call) {
 void qfs_pages_shrink_begins_locked(QfsCall *call, guint64 size) {
   QfsInode *inode = call->inode;
   check_shrinks_locked(call);
-  call->shrinks = inode->record != NULL && size < inode->record->attr.size;
-  if (!call->shrinks)
+  if (inode->record == NULL || size >= inode->record->attr.size)
     return;
+  call->shrinks = TRUE;
   Shrink *shrink = g_slice_new(Shrink);
   *shrink = (Shrink){.call = call, .version = inode->record->timestamp, .by = call->thread};
   inode->shrinks = g_slist_prepend(inode->shrinks, shrink);

@@ -334,6 +334,24 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
 
 #define TICK_NS 1000000
 
+/* Splits a truncation that removes too much data for one request into steps from the end of the
+ * file. Sets call->size to the number of bytes beyond the requested size that the next step keeps,
+ * and returns TRUE if there is such a step. */
+static gboolean plan_next_step_locked(QfsCall *call, const QfsRequest *request) {
+  const QfsRecord *record = call->inode->record;
+  if (!(request->mask & QFS_ATTR_SIZE))
+    return FALSE;
+  if (request->status == QFS_OK) {
+    call->size = 0;
+    return request->attr.size != call->attr.size;
+  }
+  if (request->status != QFS_TOO_BIG || record == NULL ||
+      record->attr.size <= request->attr.size + QFS_CHUNK_SIZE)
+    return FALSE;
+  call->size += (record->attr.size - request->attr.size) / 2;
+  return TRUE;
+}
+
 static void setattr_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
@@ -353,12 +371,13 @@ static void setattr_done(QfsCall *call, QfsRequest *request) {
       qfs_inode_end_replacing_locked(fs, inode, NULL);
   }
   GSList *woken = qfs_inode_wake_locked(inode);
-  if (request->status == QFS_OK)
+  const gboolean continues = plan_next_step_locked(call, request);
+  if (request->status == QFS_OK && !continues)
     reply_known_unlock(call, ESTALE);
   else
     g_mutex_unlock(&fs->lock);
   qfs_calls_run(woken);
-  if (qfs_inode_xattrs_conflicted(request))
+  if (continues || qfs_inode_xattrs_conflicted(request))
     qfs_call_run(call);
   else if (request->status != QFS_OK)
     qfs_call_reply_status(call, "setattr", request->status);
@@ -483,6 +502,7 @@ static void run_setattr(QfsCall *call) {
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
   request->mask = call->mask;
   request->attr = call->attr;
+  request->attr.size += call->size; /* See plan_next_step_locked. */
   request->data = acl_after_locked(call);
   if (call->mask & QFS_ATTR_SIZE)
     qfs_pages_shrink_begins_locked(call, call->attr.size);

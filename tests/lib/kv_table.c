@@ -63,11 +63,22 @@ void kv_table_discard(KvTable *table, QfsObjectId id) {
     g_hash_table_remove(table->objects, &id.unique);
 }
 
+static gint compare_indexes(gconstpointer a, gconstpointer b) {
+  const guint64 left = *(const guint64 *)a, right = *(const guint64 *)b;
+  return (left > right) - (left < right);
+}
+
 static void write_chunks(KvTable *table, QfsRecord *record, QfsPlan *plan) {
   Object *object = object_use(table, record->object);
   object->write = qfs_record_newest_write(record);
   if (plan == NULL)
     return;
+  g_autoptr(GList) stored = g_list_sort(g_hash_table_get_keys(object->chunks), compare_indexes);
+  for (const GList *at = stored; at != NULL; at = at->next) {
+    const guint64 index = *(const guint64 *)at->data;
+    if (index >= plan->clear_from && index < plan->clear_end)
+      g_assert_true(qfs_plan_clear(plan, index));
+  }
   for (guint i = 0; i < plan->chunks->len; i++) {
     const QfsPlanChunk *planned = &g_array_index(plan->chunks, QfsPlanChunk, i);
     const QfsChunk *previous = g_hash_table_lookup(object->chunks, &planned->index);

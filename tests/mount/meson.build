@@ -134,6 +134,7 @@ mount_tests = {
   'status': {'tier': 'full'},
   'steps': {'tier': 'full'},
   'systemd': {'tier': 'system'},
+  'trim': {'tier': 'system'},
   'terminal': {'tier': 'full'},
   'timed_out': {'tier': 'soak'},
   'times': {'tier': 'full'},
@@ -159,7 +160,7 @@ not_over_etcd = {
   'it damages, fills or stops the disks of nodes': [
     'planted', 'hung_disk', 'powerloss', 'redo', 'full', 'full_disks', 'full_start',
     'full_history', 'full_value', 'corrupt_index', 'damage', 'disk', 'one_node', 'lost_files',
-    'lost_write', 'node_files', 'salvage_space', 'scrub_disk', 'shrink_full'],
+    'lost_write', 'node_files', 'salvage_space', 'scrub_disk', 'shrink_full', 'trim'],
   'it counts the rows that replicas keep': [
     'gc', 'reclaim', 'patches', 'steps', 'shrink'],
   'the etcd engine has no history; etcd_status tests the error message': [

@@ -36,10 +36,32 @@ for _ in $(seq "$(scaled 3)"); do random_bytes 10000000 | dd of=filled bs=100000
 is "$(blocks filled)" 19532 "a hole that is overwritten several times is counted once"
 truncate -s 20000000 filled && truncate -s 6553600 filled
 is "$(blocks filled)" 12800 "a file whose trailing hole is truncated away has a block count that matches its size"
-truncate -s 1M long && printf x | dd of=long bs=1 seek=17G conv=notrunc status=none
-fails_with 1 "File too large" "a truncation that would remove more than 16 GiB is refused" truncate -s 1M long
-is "$(stat -c %s long)" $((17 * 1024 * 1024 * 1024 + 1)) "the refused truncation leaves the file's size unchanged"
-passes "a file of 17 GiB can be truncated to 0" truncate -s 0 long
+# There are more separate pieces of data than etcd allows operations in one transaction.
+scatter() { for i in $(seq 0 7 1023); do printf x | dd of=long bs=1 seek="${i}G" conv=notrunc status=none; done; }
+data_offsets() {
+  python3 -c 'import errno, os, sys
+fd, at = os.open(sys.argv[1], os.O_RDONLY), 0
+try:
+    while True:
+        print(at := os.lseek(fd, at, os.SEEK_DATA))
+        at = os.lseek(fd, at, os.SEEK_HOLE)
+except OSError as error:
+    if error.errno != errno.ENXIO:
+        print(error)' "$1" | xargs
+}
+scatter && truncate -s 1E long
+if has_nodes "a snapshot keeps the data that is truncated from a sparse file"; then
+  mkdir "$mnt/.quorumfs/snapshots/holes" && truncate -s 1M long
+  is "$(data_offsets "$mnt/.quorumfs/snapshots/holes/files/long")" "$(seq 0 $((7 << 30)) $((1 << 40)) | xargs)" \
+    "a snapshot keeps the data that is truncated from a sparse file"
+  rmdir "$mnt/.quorumfs/snapshots/holes" && scatter && truncate -s 1E long
+fi
+passes "a truncation can remove 1 EiB of holes and scattered data" truncate -s 8G long
+truncate -s 1T long
+is "$(blocks long): $(data_offsets long)" "1: 0 $((7 << 30))" "truncated data does not return when the file grows"
+scatter && fallocate -p -o 1M -l 1020G long
+is "$(data_offsets long)" "0 $((1022 << 30))" "punching removes exactly the scattered data in its range"
+passes "a file of 1 TiB can be truncated to 0" truncate -s 0 long
 truncate -s 200M long && printf x | dd of=long bs=1 seek=1500M conv=notrunc status=none
 passes "a truncation that removes 1.3 GiB succeeds" truncate -s 200M long
 rm long

@@ -214,6 +214,30 @@ static void test_seek_finds_chunk_missing_on_one_replica(void) {
   }
 }
 
+static void test_punch_removes_chunk_missing_on_one_replica(void) {
+  for (guint node = 1; node <= 3; node++) {
+    Harness *harness = harness_new(3, 3);
+    g_assert_cmpint(harness_put(harness, "key", ""), ==, QFS_OK);
+    write_at(harness, 5 * QFS_CHUNK_SIZE, QFS_CHUNK_SIZE, 0);
+    write_at(harness, 9 * QFS_CHUNK_SIZE, QFS_CHUNK_SIZE, 0);
+    harness_wait_idle(harness, qfs_set_all(3));
+    MemDisk *disk = harness->node[node].disk;
+    const QfsChunk lost = *(const QfsChunk *)g_tree_node_value(g_tree_node_first(disk->chunks));
+    mem_disk_begin(disk);
+    mem_disk_unset_chunk(disk, &lost);
+    mem_disk_commit(disk, TRUE);
+
+    QfsRequest *punch = qfs_request_new(QFS_REQUEST_WRITE, "key", NULL, NULL);
+    punch->flags = QFS_WRITE_ZERO;
+    punch->length = 9 * QFS_CHUNK_SIZE;
+    harness_submit(harness, punch);
+    g_assert_cmpint(harness_wait(harness, punch), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_set_all(3));
+    g_assert_cmpuint(qfs_record_stored(harness_row(harness, node, "key")), ==, QFS_CHUNK_SIZE);
+    harness_free(harness);
+  }
+}
+
 /* Silently removes the newest row of the first chunk from a node. */
 static void lose_newest_row(Harness *harness, guint node) {
   MemDisk *disk = harness->node[node].disk;
@@ -626,6 +650,8 @@ void directed_corruption_add(void) {
               test_get_finds_row_missing_on_one_replica);
   harness_add("/corruption/rmdir-finds-entry-missing-on-one-replica",
               test_rmdir_finds_entry_missing_on_one_replica);
+  harness_add("/corruption/punch-removes-chunk-missing-on-one-replica",
+              test_punch_removes_chunk_missing_on_one_replica);
   harness_add("/corruption/seek-finds-chunk-missing-on-one-replica",
               test_seek_finds_chunk_missing_on_one_replica);
   harness_add("/corruption/read-repair-keeps-patches", test_read_repair_keeps_patches);

@@ -13,6 +13,8 @@ typedef struct {
 static void store_apply(Store *store, QfsPlan *plan) {
   if (plan->drops_object)
     g_hash_table_remove_all(store->chunks);
+  while (plan->clear_from < plan->clear_end)
+    g_assert_true(qfs_plan_clear(plan, plan->clear_from));
   for (guint i = 0; i < plan->chunks->len; i++) {
     const QfsPlanChunk *chunk = &g_array_index(plan->chunks, QfsPlanChunk, i);
     gpointer slot = GUINT_TO_POINTER((guint)chunk->index);

@@ -142,8 +142,24 @@ static EtcdPlace pack(EtcdUpload *upload, guint64 index, GBytes *data) {
   return place;
 }
 
+/* Adds the chunks with data in the range that the plan clears to the plan. Returns FALSE if there
+ * are too many. */
+static gboolean complete_plan(EtcdUpload *upload) {
+  QfsPlan *plan = upload->plan;
+  while (plan->clear_from < plan->clear_end) {
+    const guint64 index = etcd_download_seek(upload->base, plan->clear_from, FALSE);
+    if (index >= plan->clear_end)
+      break;
+    if (!qfs_plan_clear(plan, index))
+      return FALSE;
+  }
+  return TRUE;
+}
+
 static QfsStatus make_blobs(EtcdUpload *upload) {
   QfsPlan *plan = upload->plan;
+  if (!complete_plan(upload))
+    return QFS_TOO_BIG;
   const guint64 stored_before = plan->stored;
   for (guint i = 0; i < plan->chunks->len; i++) {
     const QfsPlanChunk *chunk = planned(upload, i);
@@ -208,11 +224,12 @@ gboolean etcd_upload_awaits_bucket(const EtcdUpload *upload) {
 
 /* Adds the deletion of one region of the chunk map to `ops`. Adjacent deletions are merged into
  * one range, because a truncation could otherwise exceed etcd's limit on the operations in a
- * transaction. */
-static void delete_region(GArray *ops, QfsObjectId object, guint64 number) {
+ * transaction. `follows_holes` means that no region exists between the previous changed region and
+ * this one, so that they count as adjacent. */
+static void delete_region(GArray *ops, QfsObjectId object, guint64 number, gboolean follows_holes) {
   const EtcdKey key = etcd_region_key(object, number), end = etcd_region_key(object, number + 1);
   EtcdOp *last = &g_array_index(ops, EtcdOp, ops->len - 1);
-  if (last->kind == ETCD_DELETE && g_strcmp0(last->end, key.text) == 0) {
+  if (last->kind == ETCD_DELETE && (follows_holes || g_strcmp0(last->end, key.text) == 0)) {
     g_free(last->end);
     last->end = g_strdup(end.text);
   } else {
@@ -233,7 +250,8 @@ void etcd_upload_add_to(const EtcdUpload *upload, EtcdTxn *txn) {
     if (value != NULL)
       etcd_put(txn->then, etcd_region_key(record->object, region->number).text, value);
     else
-      delete_region(txn->then, record->object, region->number);
+      delete_region(txn->then, record->object, region->number,
+                    region->number * ETCD_REGION_CHUNKS <= upload->plan->clear_end);
     if (previous != NULL)
       etcd_blob_list_add(garbage, previous, BROKEN(etcd_partly_used_blob_deleted) ? NULL : region);
   }

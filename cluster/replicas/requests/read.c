@@ -332,6 +332,8 @@ static void seek_ask(QfsCoordinator *c, QfsOp *op) {
 /* Starts searching the chunks from `index` on. */
 static void seek_from(QfsCoordinator *c, QfsOp *op, guint64 index) {
   const QfsRecord *record = op->request->record;
+  if (index > seek_of(op)->index)
+    qfs_op_note_progress(c, op);
   *seek_of(op) = (QfsSeek){.index = index, .newer = seek_of(op)->newer};
   if (index * QFS_CHUNK_SIZE >= record->tail_offset)
     seek_done(c, op,

@@ -55,6 +55,13 @@ typedef struct {
     gboolean may_patch, is_refused;
   } chunks;
 
+  /* The search for the next chunk with data in the range that the plan clears (write_chunks.c). */
+  struct {
+    QfsNodeSet asked, answered;
+    guint64 holes_end; /* All nodes that have answered have only holes before this chunk. */
+    gboolean found;    /* One of them may have data in chunk `holes_end`. */
+  } search;
+
   /* Sequence number of the newest snapshot at the time the records were sent, or 0 if there was
    * no snapshot. */
   guint64 snapshot;

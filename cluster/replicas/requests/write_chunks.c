@@ -253,6 +253,77 @@ static void base_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   qfs_op_unref(c, op);
 }
 
+static void restart_search(QfsTransaction *t) {
+  t->search.asked = t->search.answered = 0;
+  t->search.holes_end = t->txn.plan->clear_end;
+  t->search.found = FALSE;
+}
+
+/* Returns TRUE if the search may advance. One replica may have lost a row, and the data would
+ * reappear if that chunk were skipped, so a second replica must confirm every hole. */
+static gboolean is_search_confirmed(const QfsTransaction *t) {
+  const guint needed =
+      BROKEN(cut_skips_unconfirmed_hole) ? 1 : MIN(2, qfs_write_quorum(qfs_replicas(t->c)));
+  return t->search.holes_end == t->txn.plan->clear_from ||
+         qfs_set_size(t->search.answered) >= needed;
+}
+
+static void data_searched(QfsCoordinator *c, QfsRead *read, gpointer data) {
+  QfsOp *op = data;
+  QfsTransaction *t = op->extra;
+  t->search.asked |= qfs_read_bit(read);
+  /* A search stops at a corrupt row, which is removed like data. */
+  const gboolean is_corrupt = read->status != QFS_OK && read->bad != NULL;
+  if (read->status != QFS_OK)
+    qfs_read_failed(c, t->txn.writes[0].base->object.placement, read);
+  if (read->status == QFS_OK || is_corrupt) {
+    t->search.answered |= qfs_read_bit(read);
+    if (read->index < t->search.holes_end) {
+      t->search.holes_end = read->index;
+      t->search.found = read->found || is_corrupt;
+    }
+  }
+  if (is_search_confirmed(t)) {
+    qfs_op_note_progress(c, op);
+    t->txn.plan->clear_from = t->search.holes_end;
+    if (t->search.found && !qfs_plan_clear(t->txn.plan, t->search.holes_end))
+      qfs_op_finish(c, op, QFS_TOO_BIG);
+    restart_search(t);
+  }
+  make_chunks(c, op);
+  qfs_op_unref(c, op);
+}
+
+/* Adds the chunks with data in the range that the plan clears to the plan. Returns TRUE when the
+ * plan is complete. Otherwise the operation continues later. */
+static gboolean complete_plan(QfsTransaction *t) {
+  QfsPlan *plan = t->txn.plan;
+  const QfsRecord *base = t->txn.writes[0].base;
+  if (plan->clear_from == plan->clear_end)
+    return TRUE;
+  const QfsNodeSet nodes = qfs_object_readable(t->c, base->object, qfs_record_newest_write(base)) &
+                           ~qfs_peers_silent_for_reads(t->c) & ~t->search.asked;
+  if (nodes != 0) {
+    const QfsRead what = {.kind = QFS_READ_SEEK,
+                          .object = base->object,
+                          .index = plan->clear_from,
+                          .end = t->search.holes_end,
+                          .spans = g_bytes_ref(base->spans)};
+    qfs_ask(t->c, &what, base->object.placement, nodes, t->search.asked, 1, data_searched,
+            qfs_op_ref(t->op));
+    return FALSE;
+  }
+  /* Too few replicas can be read. Treating the rest as data is always correct, if it fits. */
+  if (plan->chunks->len + (plan->clear_end - plan->clear_from) > QFS_PLAN_CUTS_MAX) {
+    restart_search(t);
+    qfs_op_park(t->c, t->op);
+    return FALSE;
+  }
+  while (plan->clear_from < plan->clear_end)
+    qfs_plan_clear(plan, plan->clear_from);
+  return TRUE;
+}
+
 static void make_chunks(QfsCoordinator *c, QfsOp *op) {
   QfsTransaction *t = op->extra;
   const QfsPlan *plan = t->txn.plan;
@@ -267,6 +338,8 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
     qfs_transaction_run(c, op);
     return;
   }
+  if (!complete_plan(t))
+    return;
   while (t->chunks.rows->len < plan->chunks->len) {
     const QfsPlanChunk *planned = next_planned(t);
     if ((!plan->sparse || BROKEN(hole_patched)) && may_patch(t, planned->base_max)) {
@@ -298,6 +371,7 @@ void qfs_chunks_write(QfsTransaction *t) {
   const QfsRequest *request = t->op->request;
   t->chunks.may_patch = request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_PATCH);
   t->chunks.rows = qfs_chunks_new();
+  restart_search(t);
   t->op->step = make_chunks;
   make_chunks(t->c, t->op);
 }
