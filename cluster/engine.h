@@ -211,6 +211,7 @@ typedef struct {
   /* Bytes used by old versions, counting one replica of each. snapshots_bytes covers the
    * versions that named snapshots need, and history_bytes covers all other old versions. */
   guint64 snapshots_bytes, history_bytes;
+  guint64 trash_bytes; /* The part of history_bytes that only the trash keeps. */
   QfsBudget history_budget;
   QfsShortened history_shortened;
   QfsDiskUse disk_use;

@@ -311,7 +311,17 @@ typedef enum {
    * after the usual delay. The request does not wait for the result. The status field
    * history_gc_running is TRUE until the measurement has finished. */
   QFS_SNAPSHOTS_MEASURE,
+  /* Finds the names that may differ between `snapshot` and the later snapshot in `offset`, or the
+   * current state if that is 0. Their keys are returned in `data`, each followed by a NUL. `more` is
+   * set if names may be missing because records were lost. Time and memory are proportional to the
+   * number of records written since `snapshot`. Fails with QFS_STALE if a snapshot was removed. */
+  QFS_SNAPSHOTS_CHANGES,
 } QfsSnapshotAction;
+
+/* With this bit, QfsRequest.snapshot selects the trash entry whose UNTIL is in the other bits
+ * (storage/record/trash_entry.h) for GET, READ and SEEK, which fail with QFS_STALE if there is no
+ * such entry. QFS_SNAPSHOTS_HOLD then protects the whole trash from a lack of disk space. */
+#define QFS_SNAPSHOT_TRASH (G_GUINT64_CONSTANT(1) << 63)
 
 enum {
   QFS_ATTR_MODE = 1 << 0, /* Permission bits only. The file type never changes. */
@@ -371,6 +381,9 @@ struct QfsRequest {
   /* For REMOVE and RENAME, an unused internal key. A file (but not a directory) that loses its
    * last name is moved to this key in the same transaction instead of being deleted. */
   char *keep;
+  /* For REMOVE and RENAME, the ID of the calling process, or 0. The trash records it, so that the
+   * deletions of one command can be undone together. */
+  guint32 process;
   guint flags;
   QfsInline run_inline;
   guint mask;

@@ -14,6 +14,7 @@ const QfsListenerTable qfs_listeners = {
     .node_lost = {qfs_reads_peer_lost, qfs_writes_forget_peer, qfs_idle_forget_peer,
                   qfs_recovery_peer_changed},
     .node_evicted = {qfs_scrub_after_loss, qfs_writes_uncertain},
+    .before_deletion = {qfs_budget_before_deletion},
     .losses_accepted = {qfs_scrub_after_loss, qfs_history_keys_lost},
     .durable_mark = {qfs_op_node_poll},
     .before_change = {qfs_history_before_change},

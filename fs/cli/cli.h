@@ -43,6 +43,7 @@ int cli_copy(int argc, char **argv);
 int cli_undelete(int argc, char **argv);
 int cli_snapshot(int argc, char **argv);
 int cli_log(int argc, char **argv);
+int cli_diff(int argc, char **argv);
 int cli_restore(int argc, char **argv);
 int cli_takeover(int argc, char **argv);
 

@@ -102,8 +102,8 @@ static int print_history_result(const CliJob *run, JsonObject *status, gpointer 
 int cli_gc(int argc, char **argv) {
   gboolean json = FALSE, history = FALSE;
   const GOptionEntry entries[] = {
-      {"history", 0, 0, G_OPTION_ARG_NONE, &history, "delete all automatic snapshots instead",
-       NULL},
+      {"history", 0, 0, G_OPTION_ARG_NONE, &history,
+       "delete automatic snapshots and the trash instead", NULL},
       /* --past is the old name of --history. */
       {"past", 0, G_OPTION_FLAG_HIDDEN, G_OPTION_ARG_NONE, &history, NULL, NULL},
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
@@ -118,7 +118,7 @@ int cli_gc(int argc, char **argv) {
       "\n"
       "With --history, the command deletes all automatic snapshots and the old file\n"
       "versions that only they contain, after saying how much that is. This cannot be\n"
-      "undone. Named snapshots are kept.\n"
+      "undone. The trash is emptied too. Named snapshots are kept.\n"
       "\n"
       "Exit status:\n"
       "  0  the collection finished\n"

@@ -4,6 +4,7 @@
 
 #include "fs/control/control_private.h"
 #include "fs/fuse/fs_private.h"
+#include "storage/record/trash_entry.h"
 #include "storage/record/xattrs.h"
 
 #include <string.h>
@@ -149,18 +150,34 @@ static void end_read(ControlCopy *copy, int error) {
   done(error, data, user_data);
 }
 
+/* The remover of a file means nothing to another store. */
+static GPtrArray *without_removers(const GPtrArray *records) {
+  GPtrArray *plain = g_ptr_array_new_full(records->len, (GDestroyNotify)qfs_record_unref);
+  for (guint i = 0; i < records->len; i++) {
+    const gboolean is_marked = qfs_trash_entry_remover(records->pdata[i]) != 0;
+    g_ptr_array_add(plain, (is_marked ? qfs_record_copy : qfs_record_ref)(records->pdata[i]));
+    if (is_marked)
+      qfs_trash_entry_unmark(plain->pdata[i]);
+  }
+  return plain;
+}
+
 static void answer(QfsRequest *request, gpointer user_data) {
   ControlCopy *copy = user_data;
   const gboolean is_read = request->type == QFS_REQUEST_READ;
   g_autoptr(GPtrArray) one = g_ptr_array_new();
   if (request->record != NULL && !is_read && request->type != QFS_REQUEST_SEEK)
     g_ptr_array_add(one, request->record);
+  GPtrArray *found = request->entries != NULL ? request->entries : one;
+  g_autoptr(GPtrArray) records = request->type == QFS_REQUEST_LIST && copy->message->flag
+                                     ? g_ptr_array_ref(found)
+                                     : without_removers(found);
   copy->answer = qfs_copy_message_encode(&(QfsCopyMessage){
       .error = (guint32)qfs_status_to_errno(request->status),
       .offset = request->offset,
       .flag = request->more || request->superseded,
-      .records = request->entries != NULL ? request->entries : one,
-      .data = is_read ? request->data : NULL,
+      .records = records,
+      .data = is_read || request->type == QFS_REQUEST_SNAPSHOTS ? request->data : NULL,
   });
   qfs_request_free(request);
   end_read(copy, 0);
@@ -220,6 +237,23 @@ static QfsRequest *get_request(ControlCopy *copy, const QfsCopyMessage *message)
                          message->verb == QFS_COPY_GET ? got : answer, copy);
 }
 
+static QfsRequest *look_request(ControlCopy *copy, const QfsCopyMessage *message) {
+  const gboolean is_by_number = message->length != 0 && message->offset == 0;
+  QfsRequest *request =
+      qfs_request_new(QFS_REQUEST_GET, is_by_number ? NULL : message->key, answer, copy);
+  request->snapshot = message->offset;
+  request->number = message->length;
+  return request;
+}
+
+static QfsRequest *changes_request(ControlCopy *copy, const QfsCopyMessage *message) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, answer, copy);
+  request->flags = QFS_SNAPSHOTS_CHANGES;
+  request->snapshot = message->offset;
+  request->offset = message->length;
+  return request;
+}
+
 static QfsRequest *bytes_request(ControlCopy *copy, const QfsCopyMessage *message) {
   const gboolean seeks = message->verb == QFS_COPY_SEEK;
   QfsRequest *request =
@@ -277,13 +311,15 @@ static QfsRequest *sync_request(ControlCopy *copy, const QfsCopyMessage *message
 
 static void carry_out(ControlCopy *copy) {
   static QfsRequest *(*const makers[])(ControlCopy *, const QfsCopyMessage *) = {
-      [QFS_COPY_BEGIN] = get_request,   [QFS_COPY_LIST] = list_request,
-      [QFS_COPY_GET] = get_request,     [QFS_COPY_LOOK] = get_request,
-      [QFS_COPY_READ] = bytes_request,  [QFS_COPY_SEEK] = bytes_request,
-      [QFS_COPY_STAGE] = stage_request, [QFS_COPY_IMPORT] = import_request,
-      [QFS_COPY_LINK] = link_request,   [QFS_COPY_SYNC] = sync_request,
+      [QFS_COPY_BEGIN] = get_request,       [QFS_COPY_LIST] = list_request,
+      [QFS_COPY_GET] = get_request,         [QFS_COPY_LOOK] = look_request,
+      [QFS_COPY_READ] = bytes_request,      [QFS_COPY_SEEK] = bytes_request,
+      [QFS_COPY_STAGE] = stage_request,     [QFS_COPY_IMPORT] = import_request,
+      [QFS_COPY_LINK] = link_request,       [QFS_COPY_SYNC] = sync_request,
+      [QFS_COPY_CHANGES] = changes_request,
   };
-  if (copy->message->verb >= QFS_COPY_STAGE && !copy->may_write)
+  if (copy->message->verb >= QFS_COPY_STAGE && copy->message->verb <= QFS_COPY_SYNC &&
+      !copy->may_write)
     end_read(copy, EBADF);
   else if (!is_valid(copy))
     end_read(copy, EINVAL);

@@ -33,9 +33,9 @@ _quorumfs_options() {
   umount) echo '-l --lazy' ;;
   put | delete) echo '-t --timestamp= -i --if-timestamp= -q --quiet -j --json' ;;
   copy) echo '-q --quiet -j --json' ;;
-  get | snapshot | log) echo '-j --json' ;;
+  get | snapshot | log | diff) echo '-j --json' ;;
   restore) echo '--at --dry-run -j --json' ;;
-  undelete) echo '--at --into -j --json' ;;
+  undelete) echo '-l --list --all --entry --at --into -j --json' ;;
   gc) echo '--history -j --json' ;;
   status) echo '-j --json -v --verbose' ;;
   config | nodes) echo '--force -j --json' ;;
@@ -73,7 +73,7 @@ _quorumfs() {
   COMPREPLY=()
   if [ "$COMP_CWORD" -eq 1 ]; then
     COMPREPLY=($(compgen -W 'mount umount put get delete undelete status config nodes top watch with gc scrub repair partition copy
-      snapshot log restore takeover --help --version' -- "$cur"))
+      snapshot log diff restore takeover --help --version' -- "$cur"))
     return
   fi
   # Bash splits words at '=', so "--options=a" arrives as three words.
@@ -117,7 +117,7 @@ _quorumfs() {
     local IFS=$'\n'
     COMPREPLY=($(compgen -d -- "$cur"))
     ;;
-  put/0 | get/0 | delete/0 | undelete/* | log/0 | restore/* | watch/0)
+  put/0 | get/0 | delete/0 | undelete/* | log/0 | diff/[12] | restore/* | watch/0)
     compopt -o filenames
     local IFS=$'\n'
     COMPREPLY=($(compgen -f -- "$cur"))

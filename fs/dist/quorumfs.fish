@@ -74,7 +74,7 @@ function __quorumfs_arguments
             printf '%s\n' create list delete
         case partition1
             echo heal
-        case put0 get0 delete0 'undelete*' log0 'restore*' watch0
+        case put0 get0 delete0 'undelete*' log0 diff1 diff2 'restore*' watch0
             __fish_complete_path $token
         case 'takeover*'
         case 'with*'

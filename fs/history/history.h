@@ -31,6 +31,10 @@ void qfs_history_inodes_free(QfsHistoryInodes *nodes);
  * asynchronously. */
 void qfs_history_invalidate(QfsFs *fs, const char *key);
 
+/* Returns TRUE once the changes whose system calls had returned before `call` have been stored.
+ * Otherwise the call is parked, and call->run must ask again. Uses call->extra and call->attempts. */
+gboolean qfs_history_await_changes(QfsCall *call);
+
 /* Saves `ops`, the FUSE operations for live files, in fs->live_ops. Then replaces them in
  * `ops` with wrappers that dispatch each request by its inode number. */
 void qfs_history_route(QfsFs *fs, struct fuse_lowlevel_ops *ops);

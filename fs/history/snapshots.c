@@ -116,6 +116,13 @@ static void found_in_snapshots(QfsCall *call, QfsRequest *request) {
 
 void history_lookup_snapshot(fuse_req_t req, fuse_ino_t parent, const char *name) {
   QfsCall *call = history_call_new(req, NULL);
+  guint64 dir, until;
+  if (parent == HISTORY_AT_INO && qfs_trash_name_parse(name, &dir, &until)) {
+    g_autoptr(QfsRecord) bare = history_placeholder_root(call->fs, "");
+    bare->number = dir;
+    history_reply_entry(call, QFS_SNAPSHOT_TRASH | until, bare, FALSE);
+    return;
+  }
   call->name = g_strdup(name);
   ask(call, QFS_SNAPSHOTS_LIST, parent == HISTORY_AT_INO ? found_in_at : found_in_snapshots);
 }
@@ -175,16 +182,23 @@ static void made(QfsCall *call, QfsRequest *request) {
     history_reply_failure(call, request);
 }
 
-/* Waits for pending changes and then creates the snapshot. It waits in two rounds, because
- * storing a file changes the times of its directory. */
-static void run_mkdir(QfsCall *call) {
+/* This takes two rounds, because storing a file changes the times of its directory. */
+gboolean qfs_history_await_changes(QfsCall *call) {
+  if (call->extra == NULL) {
+    call->extra = g_memdup2(&(PendingChanges){call->fs, g_ptr_array_new()}, sizeof(PendingChanges));
+    call->extra_free = pending_free;
+  }
   while (pending_is_stored(call, call->extra)) {
-    if (call->attempts++ == 2) {
-      ask(call, QFS_SNAPSHOTS_CREATE, made);
-      return;
-    }
+    if (call->attempts++ == 2)
+      return TRUE;
     find_pending(call->extra);
   }
+  return FALSE;
+}
+
+static void run_mkdir(QfsCall *call) {
+  if (qfs_history_await_changes(call))
+    ask(call, QFS_SNAPSHOTS_CREATE, made);
 }
 
 void history_op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode) {
@@ -197,9 +211,6 @@ void history_op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_
     return;
   }
   QfsCall *call = history_call_new(req, run_mkdir);
-  PendingChanges *pending = call->extra = g_new(PendingChanges, 1);
-  *pending = (PendingChanges){call->fs, g_ptr_array_new()};
-  call->extra_free = pending_free;
   call->name = g_strdup(name);
   run_mkdir(call);
 }

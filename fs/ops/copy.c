@@ -1,5 +1,6 @@
 /* copy.c - prepares the mount for the requests of `quorumfs copy` (fs/control/copy.h). */
 #include "fs/control/copy.h"
+#include "fs/history/history.h"
 #include "fs/ops/control.h"
 
 static QfsInode *find_storing_locked(QfsFs *fs) {
@@ -35,6 +36,11 @@ static void run_begin(QfsCall *call) {
   }
 }
 
+static void run_changes(QfsCall *call) {
+  if (qfs_history_await_changes(call))
+    qfs_control_read_now(call);
+}
+
 gboolean qfs_copy_read_call(QfsCall *call) {
   ControlCopy *copy = qfs_control_copy_of(call->handle->control);
   g_autofree char *key = NULL;
@@ -44,6 +50,9 @@ gboolean qfs_copy_read_call(QfsCall *call) {
   if (verb == QFS_COPY_BEGIN) {
     call->run = run_begin;
     run_begin(call);
+  } else if (verb == QFS_COPY_CHANGES) {
+    call->run = run_changes;
+    run_changes(call);
   } else if (verb == QFS_COPY_IMPORT || verb == QFS_COPY_LINK) {
     qfs_rpc_change_call(call, QFS_OPERATION_PUT, g_steal_pointer(&key));
   } else {

@@ -18,7 +18,9 @@
 #include "fs/multihost/relocate.h"
 #include "fs/ops/control.h"
 
+#include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -141,6 +143,22 @@ static char *keep_locked(QfsFs *fs, const QfsInode *dir, QfsInode *inode) {
   return NULL;
 }
 
+/* Returns the ID of the calling process. FUSE reports only that of the thread. */
+static guint32 process_of(const QfsCall *call) {
+  static _Thread_local pid_t thread, process;
+  if (call->thread == thread || call->fs->is_multihost)
+    return (guint32)process;
+  process = thread = call->thread;
+  /* Signal 0 sends nothing. It shows cheaply whether this is the main thread. */
+  if (tgkill(thread, thread, 0) == 0 || errno != ESRCH)
+    return (guint32)process;
+  g_autofree char *path = g_strdup_printf("/proc/%d/status", thread), *text = NULL;
+  const char *line = g_file_get_contents(path, &text, NULL, NULL) ? strstr(text, "\nTgid:") : NULL;
+  if (line != NULL)
+    process = (pid_t)g_ascii_strtoull(line + strlen("\nTgid:"), NULL, 10);
+  return (guint32)process;
+}
+
 static void remove_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
@@ -177,6 +195,7 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
 
 static void run_remove(QfsCall *call) {
   QfsFs *fs = call->fs;
+  const guint32 process = process_of(call);
   g_autofree char *key = NULL;
   g_mutex_lock(&fs->lock);
   int error = qfs_inode_child_key_locked(call->dir, call->name, &key);
@@ -201,6 +220,7 @@ static void run_remove(QfsCall *call) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
   request->flags = call->flags | QFS_REMOVE_MUST_EXIST;
   request->keep = keep;
+  request->process = process;
   request->only_number = keep != NULL && fs->is_multihost ? inode->st_ino : 0;
   qfs_call_submit_mutation_unlock(call, inode, request, remove_done);
 }
@@ -353,6 +373,7 @@ static gboolean prepare_names_unlock(QfsCall *call, QfsInode *source, QfsInode *
 
 static void run_rename(QfsCall *call) {
   QfsFs *fs = call->fs;
+  const guint32 process = process_of(call);
   g_autofree char *key = NULL, *key2 = NULL;
   QfsInode *source = NULL, *target = NULL;
   g_mutex_lock(&fs->lock);
@@ -376,6 +397,7 @@ static void run_rename(QfsCall *call) {
   request->key2 = g_steal_pointer(&key2);
   request->flags = call->flags;
   request->keep = keep;
+  request->process = process;
   request->only_number = keep != NULL && fs->is_multihost ? target->st_ino : 0;
   if (call->flags & QFS_RENAME_WHITEOUT)
     /* A whiteout is a character device 0/0 with mode 0, which overlayfs treats as a deleted

@@ -1,4 +1,4 @@
-/* copy_message.h - the messages that `quorumfs copy` and a daemon exchange through
+/* copy_message.h - the messages that `quorumfs copy`, `diff` and `undelete` exchange with a daemon through
  * .quorumfs/copy.
  *
  * An open handle carries one request at a time. The client writes a request and reads the reply
@@ -36,13 +36,14 @@ typedef enum {
   QFS_COPY_BEGIN,
   /* Lists the directory `key` (see qfs_dir_text), starting after the name `key2`, which may be
    * "". The reply has the entries in `records`, including tombstones, and sets `flag` if more
-   * follow. */
+   * follow. Tombstones show their remover (storage/record/trash_entry.h) only if the request sets `flag`. */
   QFS_COPY_LIST,
   /* Returns the file `key` in `records`, and selects that version for later READ and SEEK
    * requests. */
   QFS_COPY_GET,
   /* Returns the file `key` as QFS_COPY_GET does, but does not change the version that READ and
-   * SEEK requests use. */
+   * SEEK requests use. If not 0, `offset` is the ID of the snapshot to read, or `length` is the number
+   * of a current file, which replaces `key`. */
   QFS_COPY_LOOK,
   /* Reads `length` bytes at `offset` of the file version that the last GET request selected. The
    * reply has the bytes in `data`. */
@@ -50,7 +51,7 @@ typedef enum {
   /* Finds the next data at or after `offset` in the file that the last GET request selected, or
    * the next hole if `flag` is set. The reply has the resulting file offset in `offset`. */
   QFS_COPY_SEEK,
-  /* The remaining requests need a handle that is open for writing. */
+  /* The requests from here to SYNC need a handle that is open for writing. */
   /* Stores `data` at `offset` of a new value for `key`. The value stays invisible until an
    * IMPORT request refers to it. `flag` is set for the first piece of the value. */
   QFS_COPY_STAGE,
@@ -65,6 +66,9 @@ typedef enum {
   QFS_COPY_LINK,
   /* Waits until the imported data is durable. */
   QFS_COPY_SYNC,
+  /* Finds the names that may differ between the snapshots with the IDs `offset` and `length`, as
+   * QFS_SNAPSHOTS_CHANGES does. The reply has them in `data`, and sets `flag` if some may be missing. */
+  QFS_COPY_CHANGES,
 } QfsCopyVerb;
 
 /* A request or reply. Any pointer may be NULL when the message is encoded, but none is NULL

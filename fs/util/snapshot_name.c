@@ -43,3 +43,14 @@ gboolean qfs_snapshot_time_parse(const char *text, gint64 now_s, gint64 *out_s) 
     *out_s = g_date_time_to_unix(time);
   return time != NULL;
 }
+
+char *qfs_trash_name(guint64 dir, guint64 until) {
+  return g_strdup_printf("trash-%" G_GUINT64_FORMAT "-%" G_GUINT64_FORMAT, dir, until);
+}
+
+gboolean qfs_trash_name_parse(const char *name, guint64 *out_dir, guint64 *out_until) {
+  g_auto(GStrv) parts = g_strsplit(name, "-", 3);
+  return g_strv_length(parts) == 3 && strcmp(parts[0], "trash") == 0 &&
+         g_ascii_string_to_unsigned(parts[1], 10, 1, G_MAXUINT64, out_dir, NULL) &&
+         g_ascii_string_to_unsigned(parts[2], 10, 0, G_MAXINT64, out_until, NULL);
+}

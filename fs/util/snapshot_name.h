@@ -21,4 +21,10 @@ char *qfs_snapshot_time_text(gint64 time_s);
  * - A duration with a unit (units.h) before `now_s`, such as "-90s", "-1.5h" or "-1d12h". */
 gboolean qfs_snapshot_time_parse(const char *text, gint64 now_s, gint64 *out_s);
 
+/* Returns the allocated name of an unlisted directory in .quorumfs/at through which `undelete` reads
+ * the trash entry with this UNTIL (storage/record/trash_entry.h) in the directory number `dir`. */
+char *qfs_trash_name(guint64 dir, guint64 until);
+/* Reverses qfs_trash_name. Returns FALSE for any other name. */
+gboolean qfs_trash_name_parse(const char *name, guint64 *out_dir, guint64 *out_until);
+
 G_END_DECLS

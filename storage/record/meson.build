@@ -3,5 +3,6 @@ storage_sources += files(
   'history_key.c',
   'record.c',
   'spans.c',
+  'trash_entry.c',
   'xattrs.c',
 )

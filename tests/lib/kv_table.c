@@ -425,6 +425,8 @@ static QfsStatus make_snapshot(KvTable *table, QfsRequest *request) {
 static QfsStatus serve_snapshots(KvTable *table, QfsRequest *request) {
   const QfsSnapshot *named = qfs_snapshot_list_find_by_name(table->snapshots, request->key);
   switch ((QfsSnapshotAction)request->flags) {
+  case QFS_SNAPSHOTS_CHANGES:
+    return QFS_UNSUPPORTED;
   case QFS_SNAPSHOTS_LIST:
     request->snapshots = qfs_snapshot_list_new();
     for (guint i = 0; i < table->snapshots->len; i++)

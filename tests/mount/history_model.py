@@ -4,7 +4,8 @@ With the command `write`, four writers each change one directory and record its 
 taken. For each directory, a snapshot must show a state between the last step that ended before the snapshot's mkdir began and
 the last step that began before that mkdir returned. The content of the snapshots is saved in FILE.
 
-The command `check` verifies that the snapshots still have that content.
+The command `check` verifies that the snapshots still have that content, and that `diff` leads from each to the next.
+The command `undo` checks that `undelete` returns the last file that each name has lost, and that `restore` returns to a snapshot.
 """
 import hashlib
 import json
@@ -12,6 +13,7 @@ import os
 import random
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 
@@ -42,6 +44,7 @@ class Writer(threading.Thread):
         self.name, self.directory, self.dice = directory, f"{MOUNT}/{directory}", random.Random(seed)
         self.files = {}  # name -> bytearray; hard links share one bytearray
         self.states = [{}]
+        self.trash = {}  # name -> digest of the last file that lost this name, unless it had other names
         self.begun = self.ended = 0
         self.is_over = False
         self.steps = threading.Semaphore(0)  # the steps that this writer may still take
@@ -55,6 +58,13 @@ class Writer(threading.Thread):
     def put(self, name, data):
         self.write(name, os.O_CREAT | os.O_TRUNC, 0, data)
 
+    def discard(self, name):
+        data = self.files.pop(name, None)
+        if any(data is other for other in self.files.values()):
+            self.trash.pop(name, None)
+        elif data is not None:
+            self.trash[name] = hashlib.md5(data).hexdigest()
+
     def step(self):
         """Applies a random change to the model. Returns a function that applies it to the store in one transaction."""
         dice, files = self.dice, self.files
@@ -67,13 +77,14 @@ class Writer(threading.Thread):
             files[name][offset:offset + len(data)] = data
             return lambda: self.write(name, 0, offset, data)
         if kind == "rename" and files.get(other) is not files[name]:
+            self.discard(other)
             files[other] = files.pop(name)
             return lambda: os.rename(path, other_path)
         if kind == "link" and other not in files:
             files[other] = files[name]
             return lambda: os.link(path, other_path)
         if kind == "remove":
-            del files[name]
+            self.discard(name)
             return lambda: os.unlink(path)
         if kind == "stamped":  # This key is written with explicit timestamps that are older than every snapshot.
             files["stamped"] = bytearray(data)
@@ -121,12 +132,56 @@ def write(saved):
                 wrong += 1
     with open(SAVED, "w", encoding="utf-8") as file:
         json.dump(saved, file)
+    with open(f"{SAVED}.trash", "w", encoding="utf-8") as file:
+        json.dump({f"{writer.name}/{name}": digest for writer in writers for name, digest in writer.trash.items()}, file)
     return wrong
+
+
+def quorumfs(command, *arguments):
+    return json.loads(subprocess.run([QUORUMFS, command, "--json", *arguments], stdout=subprocess.PIPE, check=True).stdout)
+
+
+def diff_is_right(saved, first, second):
+    """Applies the listed changes to the first snapshot, which must give the second."""
+    before, after = ({f"{MOUNT}/{directory}/{name}": digest for directory, state in saved[snapshot].items()
+                      for name, (digest, _) in state.items()} for snapshot in (first, second))
+    changes = quorumfs("diff", first, second, "--", MOUNT)["changes"]
+    files = dict(before)
+    for change in changes:
+        if change["change"] in ("removed", "renamed"):
+            del files[change.get("old_path", change["path"])]
+    for change in changes:
+        kind, path = change["change"], change["path"]
+        if kind in ("added", "renamed") and path in files or kind == "changed" and files[path] == after[path]:
+            return False
+        if kind in ("added", "renamed", "changed"):
+            files[path] = before[change["old_path"]] if kind == "renamed" else after[path]
+    return files == after
+
+
+def undo(saved):
+    with open(f"{SAVED}.trash", encoding="utf-8") as file:
+        trash = json.load(file)
+    wrong = []
+    for path, digest in trash.items():
+        with tempfile.TemporaryDirectory() as into:
+            quorumfs("undelete", "--entry", "1", "--into", into, f"{MOUNT}/{path}")
+            if read(into)[os.path.basename(path)][0] != digest:
+                wrong.append(f"undelete {path}")
+    snapshot = list(saved)[-4]
+    for directory, state in saved[snapshot].items():
+        quorumfs("restore", "--at", snapshot, f"{MOUNT}/{directory}")
+        if read(f"{MOUNT}/{directory}") != state:
+            wrong.append(f"restore {directory}")
+    print(*wrong)
+    return len(wrong) + (not trash)
 
 
 def check(saved):
     wrong = [f"{snapshot}/{name}" for snapshot, directories in saved.items() for name, state in directories.items()
              if read(f"{SNAPSHOTS}/{snapshot}/{name}") != state]
+    wrong += [f"diff {first} {second}" for first, second in zip(saved, list(saved)[1:])
+              if saved[first].keys() == saved[second].keys() and not diff_is_right(saved, first, second)]
     print(*wrong)
     return len(wrong) + (not saved)
 
@@ -136,7 +191,7 @@ def main():
     if os.path.exists(SAVED):
         with open(SAVED, encoding="utf-8") as file:
             saved = json.load(file)
-    return 1 if {"write": write, "check": check}[COMMAND](saved) else 0
+    return 1 if {"write": write, "check": check, "undo": undo}[COMMAND](saved) else 0
 
 
 sys.exit(main())

@@ -143,6 +143,8 @@ mount_tests = {
   'top': {'tier': 'full'},
   'umount': {'tier': 'full'},
   'rollback': {'tier': 'full'},
+  'trash': {'tier': 'full'},
+  'diff': {'tier': 'full'},
   'undelete': {'tier': 'full', 'soak': ['KEYS=3000']},
   'upgrade': {'tier': 'full'},
   'users': {'tier': 'full'},
@@ -170,7 +172,7 @@ not_over_etcd = {
     'size'],
   'it mounts stores by their directories; etcd_mounting is its counterpart': [
     'options', 'config', 'lifecycle', 'umount', 'with', 'remount', 'mount_sh', 'systemd', 'upgrade', 'log',
-    'earlier_store', 'default_mount', 'rollback', 'schemas', 'several_places', 'setting_costs', 'fstab', 'inherited', 'foreign_files'],
+    'earlier_store', 'default_mount', 'diff', 'trash', 'rollback', 'schemas', 'several_places', 'setting_costs', 'fstab', 'inherited', 'foreign_files'],
   'it expects figures of nodes; etcd_status is its counterpart': [
     'metrics', 'status', 'top'],
   'it tests what is installed or documented, with stores of its own': [

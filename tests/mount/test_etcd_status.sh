@@ -55,7 +55,7 @@ fails_with 1 "not supported" "creating a snapshot is refused for a store in etcd
 has "$(cat "$a/.quorumfs/last-error")" "snapshots are not supported" "last-error says that a store in etcd keeps no history"
 fails_with 2 "not supported" "listing automatic snapshots is refused for a store in etcd" ls "$a/.quorumfs/at"
 fails_with 1 "snapshots are not supported" "undelete says that a store in etcd keeps no history" "$QUORUMFS" undelete "$a/colour"
-for command in "snapshot list" "snapshot create x" "snapshot delete x" log "restore --at 1h"; do
+for command in "snapshot list" "snapshot create x" "snapshot delete x" log "diff 1h --" "undelete --list" "restore --at 1h"; do
   # shellcheck disable=SC2086 # The command has several words.
   fails_with 1 "snapshots are not supported" "$command says that a store in etcd keeps no history" "$QUORUMFS" $command "$a/colour"
 done

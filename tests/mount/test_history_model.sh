@@ -19,6 +19,7 @@ passes "each snapshot shows a state from between the start and end of its mkdir"
 kill_daemon
 mount_store snapshot_interval=300ms || exit 1
 passes "snapshots are unchanged after kill -9" model check
+passes "undelete and restore match the model after kill -9" model undo
 "$QUORUMFS" gc --history "$mnt" >/dev/null && "$QUORUMFS" gc "$mnt" >/dev/null
 check_after_remount "snapshots are unchanged after the history is removed and garbage is collected"
 
@@ -34,6 +35,7 @@ for node in 1 3; do
 done
 set_state 4 down && set_state 5 down
 passes "nodes that were down or replaced have all snapshots" model check
+passes "undelete and restore match the model on nodes that were down or replaced" model undo
 set_state 4 up && set_state 5 up
 within 120 is_healthy
 check_after_remount "snapshots are unchanged after all nodes return"

@@ -11,7 +11,7 @@ describe() { (cd "$1" && find . -printf '%p %y %m %U %G %s %n %T@ %l\n' | sort &
 patch_at() { printf %s "$3" | dd of="$1" bs=100 seek="$2" oflag=seek_bytes conv=notrunc status=none; }
 
 # --- one file ---
-fails_with 1 "the store has no snapshots" "undelete fails for a file that no snapshot contains" undelete "$mnt/colour"
+fails_with 1 "not in the trash" "undelete fails for a file that never existed" undelete "$mnt/colour"
 "$QUORUMFS" config "$mnt" snapshot_interval=300ms >/dev/null
 for value in blue green; do
   echo $value >"$mnt/colour"
@@ -20,7 +20,7 @@ done
 rm "$mnt/colour"
 within 60 not test -e "$at/-0s/colour"
 has "$(cd "$mnt" && undelete colour)" "1 restored from" "undelete restores a deleted file"
-is "$(cat "$mnt/colour")" green "the restored file comes from the newest snapshot that contains it"
+is "$(cat "$mnt/colour")" green "the restored file has its last content"
 echo red >"$mnt/colour"
 has "$(undelete "$mnt/colour")" "skipped (already exists): $mnt/colour" "undelete reports a file that already exists"
 is "$(cat "$mnt/colour")" red "undelete leaves an existing file unchanged"
@@ -65,10 +65,13 @@ echo before >"$mnt/a/shared/plain" && mkfifo "$mnt/a/shared/pipe" && setfacl -d 
 chmod 400 "$mnt/a/empty" && chmod 500 "$mnt/a/below/deep" && touch -d 2001-02-03 "$mnt/a/one" "$mnt/a/below"
 mkdir "$snapshots/whole"
 before=$(describe "$mnt/a")
+without_directory_times() { awk '$2 == "d" { $8 = "" } 1'; }
+mv "$mnt/a" "$mnt/b" && rm -rf "$mnt/b" && undelete "$mnt/b" >/dev/null
+is "$(describe "$mnt/b" | without_directory_times)" "$(without_directory_times <<<"$before")" \
+  "a tree returns from the trash with its attributes and links"
+undelete "$mnt/a" --at whole >/dev/null
 mv "$mnt/a" "$mnt/c" && mkdir "$mnt/a"
-fails_with 2 "is a directory" "restoring a directory tree requires --at" undelete "$mnt/a"
-is "$(undelete --json "$mnt/a" 2>/dev/null | jq '.snapshots[] | select(.at == "whole") | .entries')" 12 \
-  "without --at, undelete lists the snapshots that contain the tree"
+fails_with 1 "quorumfs restore" "a tree that was moved away is not in the trash" undelete "$mnt/a"
 is "$(ls "$mnt/a")" "" "without --at, undelete restores nothing of the tree"
 is "$(undelete "$mnt/a" --at whole --json | jq -c '[.at, .restored, .failed, .skipped]')" '["whole",12,0,[]]' \
   "undelete restores a tree that was moved away and replaced by an empty directory"

@@ -647,7 +647,7 @@ static void test_held_snapshot_costs_no_newer_ones(void) {
 }
 
 static void test_chunks_of_an_updated_file_count_as_history(void) {
-  /* Only the first update after the snapshot stores a historical version. The deletion stores
+  /* Only the first update after the snapshot stores a historical version. The overwrite stores
    * none, but leaves all chunks to that version. */
   Harness *harness = harness_with_history_size(2 * MIB);
   g_autofree char *value = g_strnfill(MIB, 'v');
@@ -655,7 +655,7 @@ static void test_chunks_of_an_updated_file_count_as_history(void) {
   harness_run(harness, 2 * STEP_US);
   patch(harness, "key", 0, "x");
   harness_run(harness, STEP_US / 2);
-  g_assert_cmpint(harness_remove(harness, "key"), ==, QFS_OK);
+  put(harness, "key", "short");
   harness_run(harness, 2 * STEP_US);
   assert_history(harness, 0, QFS_HISTORY_LIMIT_HISTORY_SIZE);
   harness_free(harness);

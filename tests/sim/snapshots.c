@@ -460,6 +460,82 @@ static void check_links(Sim *sim, const TrackedSnapshot *snapshot) {
   }
 }
 
+/* Returns the birth of the version of `key` in a snapshot, 0 if there is none, or G_MAXUINT64 if the
+ * snapshot has expired. */
+static guint64 birth_at(Sim *sim, guint64 position, const char *key) {
+  QfsRequest *get = sim_sync_request(
+      sim, request_at(&(TrackedSnapshot){.position = position}, QFS_REQUEST_GET, key));
+  const guint64 birth = get->status == QFS_OK      ? get->record->birth
+                        : get->status == QFS_STALE ? G_MAXUINT64
+                                                   : 0;
+  qfs_request_free(get);
+  return birth;
+}
+
+/* Checks that each name that differs from the later snapshot `to`, or from the current state if that
+ * is 0, is reported as changed. */
+static void check_changes(Sim *sim, const TrackedSnapshot *snapshot, guint64 to) {
+  QfsRequest *request = snapshots_request(QFS_SNAPSHOTS_CHANGES, "");
+  request->snapshot = snapshot->position;
+  request->offset = to;
+  SIM_CHECK(sim, sim_sync_request(sim, request)->status == QFS_OK || request->status == QFS_STALE,
+            "the search for changes failed: %s", qfs_status_name(request->status));
+  g_autoptr(GHashTable) changed = g_hash_table_new(g_str_hash, g_str_equal);
+  gsize size;
+  const char *found = g_bytes_get_data(request->data, &size);
+  for (gsize at = 0; at < size; at += strlen(found + at) + 1)
+    g_hash_table_add(changed, (char *)found + at);
+  g_autoptr(GPtrArray) linked = sim_linked_keys(sim);
+  for (guint i = 0; request->status == QFS_OK && i < linked->len + sim->history->keys->len; i++) {
+    const char *key = i < linked->len
+                          ? linked->pdata[i]
+                          : ((SimKey *)sim->history->keys->pdata[i - linked->len])->name;
+    if (key[0] == '/' || g_hash_table_contains(changed, key))
+      continue;
+    const guint64 before = birth_at(sim, snapshot->position, key), after = birth_at(sim, to, key);
+    SIM_CHECK(sim, before == after || MAX(before, after) == G_MAXUINT64,
+              "%s has changed since " SNAPSHOT_FORMAT ", but is not reported", key,
+              SNAPSHOT_ARGUMENTS(snapshot));
+  }
+  qfs_request_free(request);
+}
+
+/* Checks that a trash entry is readable, and has the bytes of the version that it claims to be. */
+static void check_trash_entry(Sim *sim, const QfsRecord *entry) {
+  TrackedSnapshot trash = {0};
+  g_autofree char *name = qfs_history_key_original(entry->key, &trash.position);
+  SimKey *key = sim_history_find_key(sim->history, name);
+  trash.position |= QFS_SNAPSHOT_TRASH;
+  QfsRequest *get = sim_sync_request(sim, request_at(&trash, QFS_REQUEST_GET, name));
+  check_readable(sim, &trash, get);
+  if (get->status == QFS_OK && get->record->kind == QFS_KIND_VALUE) {
+    QfsRequest *read = read_request(&trash, get->record, 0);
+    read->length = get->record->attr.size;
+    check_readable(sim, &trash, sim_sync_request(sim, read));
+    SimOp reading = {.kind = SIM_OP_GET,
+                     .key = key,
+                     .end_us = sim->now_us,
+                     .outcome = SIM_ANSWERED,
+                     .record = get->record};
+    if (read->status == QFS_OK && key != NULL)
+      sim_check_content(sim, &reading, get->record, read->data);
+    qfs_request_free(read);
+  }
+  qfs_request_free(get);
+}
+
+static void check_trash(Sim *sim) {
+  g_autoptr(GHashTable) seen = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+  for (guint node = 1; node <= sim->nodes_n; node++) {
+    g_autoptr(GPtrArray) records = sim_disk_historical_records(&sim->disk[node]);
+    for (guint i = 0; i < records->len; i++) {
+      const QfsRecord *record = records->pdata[i];
+      if (qfs_record_is_trash_entry(record) && g_hash_table_add(seen, g_strdup(record->key)))
+        check_trash_entry(sim, record);
+    }
+  }
+}
+
 void sim_snapshots_check(Sim *sim, const char *when) {
   if (sim->snapshots == NULL)
     return;
@@ -476,7 +552,9 @@ void sim_snapshots_check(Sim *sim, const char *when) {
           request_at(snapshot, QFS_REQUEST_GET, ((SimKey *)sim->history->keys->pdata[k])->name));
     read_to_end(sim, snapshot, page_request(sim, snapshot, "", NULL));
     check_links(sim, snapshot);
+    check_changes(sim, snapshot, i + 1 < snapshots->len ? listed_snapshot[1].position : 0);
   }
+  check_trash(sim);
 }
 
 void sim_snapshots_delete_all(Sim *sim) {

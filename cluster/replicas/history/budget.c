@@ -1,4 +1,4 @@
-/* budget.c - limits the disk space that automatic snapshots use.
+/* budget.c - limits the disk space that automatic snapshots and the trash use.
  *
  * The rule: if the automatic snapshots use more disk space than their budget, the oldest ones are
  * deleted. The budget is the smallest of these amounts:
@@ -8,6 +8,8 @@
  * - for each disk, the amount at which a tenth of the disk stays free. A small disk keeps enough
  *   free for the largest writes instead. While a write waits for space, the disks count as having
  *   no free space, whatever they report.
+ *
+ * The trash gets what the snapshots leave of the budget, and is emptied when one has to be deleted.
  *
  * A budget of zero allows no automatic snapshots, so that deleting a file frees its space. Named
  * snapshots are never deleted, and the data that they contain does not count against the budget.
@@ -49,6 +51,10 @@ static guint64 snapshot_bytes(const QfsCoordinator *c, const QfsSnapshotEntry *k
   return qfs_snapshot_is_automatic(kept) ? kept->freed_bytes * qfs_replicas(c) : 0;
 }
 
+static guint64 trash_bytes(const QfsCoordinator *c) {
+  return qfs_trash_bytes(c->history.trash) * qfs_replicas(c);
+}
+
 /* Returns the budget that the disk of `stats` allows, if history now uses `used` bytes. History is
  * assumed to be spread evenly over the in-sync nodes. */
 static guint64 disk_budget(const QfsCoordinator *c, const QfsReplicaStats *stats, guint64 used) {
@@ -76,7 +82,8 @@ static void lower(QfsBudget *budget, guint64 bytes, QfsHistoryLimit limit) {
 }
 
 QfsBudget qfs_budget(const QfsCoordinator *c) {
-  QfsBudget budget = {.bytes = G_MAXUINT64, .limit = QFS_HISTORY_LIMIT_DISK};
+  QfsBudget budget = {
+      .used = trash_bytes(c), .bytes = G_MAXUINT64, .limit = QFS_HISTORY_LIMIT_DISK};
   for (guint i = 0; i < c->history.snapshots->len; i++)
     budget.used += snapshot_bytes(c, c->history.snapshots->pdata[i]);
   if (c->config.history_size != 0 && !BROKEN(history_size_ignored))
@@ -94,18 +101,37 @@ QfsBudget qfs_budget(const QfsCoordinator *c) {
   return budget;
 }
 
+/* Returns the bytes of one replica to which the trash is trimmed. */
+static guint64 trash_room(const QfsCoordinator *c, const QfsBudget *budget) {
+  const guint64 left = budget->bytes - MIN(budget->bytes, budget->used - trash_bytes(c));
+  return (left - left / SLACK_PART) / qfs_replicas(c);
+}
+
+void qfs_budget_before_deletion(QfsCoordinator *c) {
+  /* An entry would wait for chunks that a full node has refused, and delay the deletion. */
+  const gboolean is_open =
+      c->config.history_s != 0 && !is_write_waiting(c) && c->writes.full_retry_us == 0;
+  const QfsBudget budget = is_open ? qfs_budget(c) : (QfsBudget){0};
+  qfs_trash_set_room(c->history.trash, is_open ? trash_room(c, &budget) : 0);
+}
+
+static gboolean may_trim_trash(const QfsCoordinator *c) {
+  return trash_bytes(c) > 0 && c->history.trash_holds == 0 && !BROKEN(trash_exceeds_budget);
+}
+
 /* Returns the automatic snapshots (borrowed) that must be deleted to keep `budget`, or NULL if
  * there are none.
  *
  * A snapshot that is in use is deleted later, and newer ones are not deleted in its place. A
  * waiting write cannot rely on that, so it spares only the snapshots that are held. */
 static GPtrArray *find_excess(const QfsCoordinator *c, const QfsBudget *budget) {
-  if ((budget->bytes != 0 && budget->used <= budget->bytes) ||
-      (c->config.is_read_only && !is_write_waiting(c)))
+  guint64 used = budget->used;
+  if (!BROKEN(snapshots_yield_to_trash))
+    used -= trash_bytes(c);
+  if (budget->bytes != 0 && used <= budget->bytes)
     return NULL;
   g_autoptr(GPtrArray) excess = g_ptr_array_new();
   const guint64 target = budget->bytes - budget->bytes / SLACK_PART;
-  guint64 used = budget->used;
   for (guint i = 0; i < c->history.snapshots->len && (used > target || target == 0); i++) {
     QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
     if (!qfs_snapshot_is_automatic(kept) || (is_write_waiting(c) && kept->holds > 0))
@@ -133,10 +159,24 @@ static void shorten(QfsCoordinator *c, const QfsBudget *budget, const GPtrArray 
           allowed);
   for (guint i = 0; i < excess->len; i++)
     qfs_snapshot_delete(c, excess->pdata[i], TRUE);
+  if (c->history.trash_holds == 0)
+    qfs_trash_expire(c->history.trash, c->last_seq);
   c->history.needs_first |= budget->bytes == 0;
   c->history.shortened.snapshots += excess->len;
   c->history.shortened.at_ms = c->env->wall_ms(c->env);
   c->history.shortened.limit = budget->limit;
+}
+
+static void trim_trash(QfsCoordinator *c, const QfsBudget *budget) {
+  const guint64 room = trash_room(c, budget);
+  g_autofree char *used = size_text(trash_bytes(c)), *allowed = size_text(room * qfs_replicas(c));
+  qfs_log(c, G_LOG_LEVEL_MESSAGE, "trash reduced from %s to %s %s, shortest-lived files first",
+          used, allowed, qfs_history_limit_purpose(budget->limit));
+  if (room == 0)
+    qfs_trash_expire(c->history.trash, c->last_seq);
+  else
+    qfs_trash_trim(c->history.trash, room, c->last_seq);
+  qfs_sweep_want(c, TRUE);
 }
 
 static guint64 replica_bytes(const QfsCoordinator *c) {
@@ -169,15 +209,20 @@ static gboolean is_space_returning(QfsCoordinator *c) {
 static QfsBudgetState step(QfsCoordinator *c, QfsBudgetState state) {
   if (state == BUDGET_DELETING || state == BUDGET_RETURNING)
     return is_space_returning(c) ? BUDGET_RETURNING : BUDGET_IDLE;
+  if (c->config.is_read_only && !is_write_waiting(c))
+    return BUDGET_IDLE;
   const QfsBudget budget = qfs_budget(c);
   g_autoptr(GPtrArray) excess = find_excess(c, &budget);
-  if (excess == NULL)
+  if (excess == NULL && (budget.used <= budget.bytes || !may_trim_trash(c)))
     return BUDGET_IDLE;
   if (state == BUDGET_IDLE && (c->history.sweep.is_wanted || c->history.sweep.run != NULL)) {
     qfs_sweep_want(c, TRUE);
     return BUDGET_MEASURING;
   }
-  shorten(c, &budget, excess);
+  if (excess != NULL)
+    shorten(c, &budget, excess);
+  else
+    trim_trash(c, &budget);
   c->history.budget = (QfsBudgetProgress){.least_bytes = G_MAXUINT64};
   return BUDGET_DELETING;
 }
@@ -200,7 +245,8 @@ void qfs_budget_consider(QfsCoordinator *c) {
 void qfs_budget_out_of_space(QfsCoordinator *c) {
   if (c->history.sweep.has_garbage && !c->history.sweep.is_urgent)
     qfs_sweep_want(c, TRUE);
-  gboolean may_free = c->history.budget.state != BUDGET_IDLE || qfs_history_is_collecting(c);
+  gboolean may_free =
+      c->history.budget.state != BUDGET_IDLE || qfs_history_is_collecting(c) || may_trim_trash(c);
   for (guint i = 0; c->history.is_loaded && i < c->history.snapshots->len; i++) {
     const QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
     may_free |= qfs_snapshot_is_automatic(kept) && kept->holds == 0;

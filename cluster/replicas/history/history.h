@@ -4,7 +4,8 @@
  *   snapshots.c        creates and deletes snapshots
  *   budget.c           decides which automatic snapshots to delete to save disk space
  *   snapshot_record.c  converts between a snapshot and the record that stores it
- *   read.c             serves GET and LIST from a snapshot
+ *   read.c             serves GET and LIST from a snapshot, and GET from the trash
+ *   changes.c          finds the names that have changed since a snapshot
  *   sweep.c            deletes unneeded historical versions and counts the size of the rest
  *   sweep_objects.c    does the same for the chunks of those versions
  *
@@ -40,7 +41,7 @@ void qfs_history_status(const QfsCoordinator *c, QfsEngineStatus *out);
 /* Serves a request to list, create, delete, hold or release snapshots. */
 void qfs_op_snapshots(QfsCoordinator *c, QfsRequest *request);
 /* Returns TRUE if the snapshot taken at sequence number `position` may be missing entries of
- * `dir` because rows were lost. */
+ * `dir`, or of any directory if that is NULL, because rows were lost. */
 gboolean qfs_history_may_lack(const QfsCoordinator *c, guint64 position, const char *dir);
 /* Returns TRUE if enough nodes can be read and written to create or delete snapshots and to
  * delete unneeded historical versions. */
@@ -69,12 +70,14 @@ void qfs_history_keys_lost(QfsCoordinator *c);
 
 /* ---- budget.c ---- */
 
-/* Returns the disk space that automatic snapshots use, and their budget, which is the space that
+/* Returns the disk space that automatic snapshots and the trash use, and their budget, which is the space that
  * they may use. The budget is G_MAXUINT64 if no limit applies. */
 QfsBudget qfs_budget(const QfsCoordinator *c);
 /* If the automatic snapshots exceed their budget, takes the next step towards deleting the oldest
  * of them. QfsBudgetState lists the steps. */
 void qfs_budget_consider(QfsCoordinator *c);
+/* Gives the trash the part of the budget that the snapshots leave. */
+void qfs_budget_before_deletion(QfsCoordinator *c);
 /* Called each time that a write lacks disk space. If deleting automatic snapshots or old versions
  * may free some space, notes that a write is waiting for it. While a write waits, the budget is
  * computed as if the disks had no free space. */
@@ -102,6 +105,11 @@ gboolean qfs_record_is_automatic_snapshot(const QfsRecord *record);
  * if the snapshot has been deleted, and with QFS_IO if the requested names may have been lost. */
 void qfs_op_get_history(QfsCoordinator *c, QfsRequest *request);
 void qfs_op_list_history(QfsCoordinator *c, QfsRequest *request);
+
+/* ---- changes.c ---- */
+
+/* Serves a QFS_SNAPSHOTS_CHANGES request. */
+void qfs_op_changes(QfsCoordinator *c, QfsRequest *request);
 
 /* ---- sweep.c ---- */
 

@@ -1,5 +1,6 @@
 cluster_sources += files(
   'budget.c',
+  'changes.c',
   'read.c',
   'snapshot_record.c',
   'snapshots.c',

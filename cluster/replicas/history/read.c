@@ -22,6 +22,8 @@
 #include <string.h>
 
 #define HISTORY_PAGE 1024
+/* Number of versions of a hard-linked file that are searched for a trash entry. */
+#define LINKED_VERSIONS 16
 
 static gboolean existed_at(const QfsRecord *record, guint64 snapshot) {
   return record != NULL && (record->birth <= snapshot || BROKEN(snapshot_shows_later_version));
@@ -37,6 +39,7 @@ static QfsRecord *under_original_key(const QfsRecord *history) {
   QfsRecord *record = qfs_record_copy(history);
   g_free(record->key);
   record->key = qfs_history_key_original(history->key, &record->seq);
+  qfs_trash_entry_unmark(record);
   return record;
 }
 
@@ -169,8 +172,45 @@ static void fetch_at_snapshot(QfsCoordinator *c, QfsOp *op, const char *key, Qfs
   }
 }
 
+/* ---- GET from the trash ---- */
+
+static void entry_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer search) {
+  if (status == QFS_OK && qfs_record_is_trash_entry(record))
+    found_historical(c, search, record);
+  else
+    search_end(c, search, status == QFS_OK ? QFS_STALE : status, NULL);
+}
+
+static void linked_file_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records,
+                               gboolean more, gpointer data) {
+  Search *search = data;
+  for (guint i = 0; status == QFS_OK && i < records->len; i++) {
+    const QfsRecord *record = records->pdata[i];
+    g_autofree char *key = qfs_history_key_original(record->key, NULL);
+    if (qfs_record_is_trash_entry(record) && g_strcmp0(key, search->key) == 0) {
+      qfs_fetch(c, record->key, entry_fetched, search);
+      return;
+    }
+  }
+  entry_fetched(c, status, NULL, search);
+}
+
+/* The file of a hard link gets an entry directly after that of each removed name. */
+static void fetch_from_trash(QfsCoordinator *c, QfsOp *op, const char *key, QfsFetchDone done,
+                             gpointer data) {
+  Search *search = g_new(Search, 1);
+  *search = (Search){op, g_strdup(key), done, data, NULL};
+  const guint64 until = op->request->snapshot & ~QFS_SNAPSHOT_TRASH;
+  g_autofree char *entry_key = qfs_history_key(key, until);
+  if (qfs_key_is_in(key, QFS_LINK_DIR))
+    list_historical(c, op, key, until, LINKED_VERSIONS, linked_file_listed, search);
+  else
+    qfs_fetch(c, entry_key, entry_fetched, search);
+}
+
 void qfs_op_get_history(QfsCoordinator *c, QfsRequest *request) {
-  qfs_op_get_at_snapshot(c, request, fetch_at_snapshot);
+  qfs_op_get_at_snapshot(
+      c, request, request->snapshot & QFS_SNAPSHOT_TRASH ? fetch_from_trash : fetch_at_snapshot);
 }
 
 /* ---- LIST ---- */

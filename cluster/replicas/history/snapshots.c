@@ -74,6 +74,30 @@ static void end_all_automatic(QfsCoordinator *c) {
   for (guint i = 0; i < c->history.snapshots->len; i++)
     if (qfs_snapshot_is_automatic(snapshot_at(c, i)))
       qfs_snapshot_delete(c, snapshot_at(c, i), TRUE);
+  qfs_trash_expire(c->history.trash, MAX(c->last_seq, QFS_SEQ(c->first_epoch, 0)));
+  if (qfs_trash_bytes(c->history.trash) > 0)
+    qfs_sweep_want(c, TRUE);
+}
+
+/* Expires the trash entries that precede a snapshot which is as old as the history period. */
+static void expire_trash(QfsCoordinator *c) {
+  const gboolean has_entries = qfs_trash_bytes(c->history.trash) > 0;
+  if (c->config.is_read_only || c->history.trash_holds > 0)
+    return;
+  for (guint i = 0; i < c->history.snapshots->len; i++) {
+    const QfsSnapshotEntry *kept = snapshot_at(c, i);
+    if (kept->state != SNAPSHOT_READABLE || kept->lost_in != NULL || kept->snapshot.is_damaged)
+      continue;
+    const gint64 due_us = c->history.uptime_base_us +
+                          (kept->snapshot.uptime_s + 1 + c->config.history_s) * G_USEC_PER_SEC;
+    if (due_us > now_us(c)) {
+      if (has_entries)
+        qfs_wake_at(c, due_us);
+      return;
+    }
+    if (qfs_trash_expire(c->history.trash, kept->snapshot.position) && has_entries)
+      qfs_sweep_want(c, FALSE);
+  }
 }
 
 static void end_by_age(QfsCoordinator *c, const QfsSnapshotEntry *newest) {
@@ -149,7 +173,8 @@ gboolean qfs_history_may_lack(const QfsCoordinator *c, guint64 position, const c
   for (guint i = 0; i < c->history.snapshots->len; i++) {
     const QfsSnapshotEntry *note = snapshot_at(c, i);
     if (note->lost_in != NULL && note->snapshot.position > position &&
-        (strcmp(note->lost_in, ANY_DIRECTORY) == 0 || strcmp(note->lost_in, dir) == 0))
+        (dir == NULL || strcmp(note->lost_in, ANY_DIRECTORY) == 0 ||
+         strcmp(note->lost_in, dir) == 0))
       return !BROKEN(snapshot_hides_lost_file);
   }
   return qfs_has_lost_keys(c);
@@ -361,6 +386,7 @@ static void load_if_due(QfsCoordinator *c) {
 
 void qfs_history_init(QfsCoordinator *c) {
   c->history.snapshots = g_ptr_array_new_with_free_func(snapshot_free);
+  c->history.trash = qfs_trash_new();
   c->history.uptime_base_us = now_us(c);
   c->history.is_busy = c->config.has_history;
   c->history.needs_first = !c->config.create;
@@ -370,6 +396,7 @@ void qfs_history_clear(QfsCoordinator *c) {
   qfs_sweep_stop(c);
   qfs_object_sweep_stop(c);
   g_queue_clear_full(&c->history.sweep.objects, g_free);
+  qfs_trash_free(c->history.trash);
   g_ptr_array_unref(c->history.snapshots);
 }
 
@@ -390,6 +417,7 @@ void qfs_history_consider(QfsCoordinator *c) {
   if (!c->history.is_loaded)
     return;
   delete_unneeded_loss_markers(c);
+  expire_trash(c);
   qfs_sweep_consider(c);
   qfs_budget_consider(c);
   if (c->history.is_busy)
@@ -437,7 +465,8 @@ static GArray *readable_snapshots(const QfsCoordinator *c) {
 void qfs_history_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->snapshots = c->history.is_loaded ? readable_snapshots(c) : NULL;
   out->history_s = c->config.history_s;
-  out->history_bytes = c->history.history_bytes;
+  out->history_bytes = c->history.history_bytes + qfs_trash_bytes(c->history.trash);
+  out->trash_bytes = qfs_trash_bytes(c->history.trash);
   out->snapshots_bytes = c->history.snapshots_bytes;
   out->history_gc_running = qfs_history_is_collecting(c);
   out->history_budget = qfs_budget(c);
@@ -499,6 +528,11 @@ static gboolean awaits_newest(QfsCoordinator *c) {
 }
 
 static QfsStatus hold(QfsCoordinator *c, guint64 position, gboolean begins) {
+  if (position & QFS_SNAPSHOT_TRASH) {
+    c->history.trash_holds += begins ? 1 : -1;
+    c->history.is_busy = TRUE;
+    return QFS_OK;
+  }
   for (guint i = 0; i < c->history.snapshots->len; i++) {
     QfsSnapshotEntry *kept = snapshot_at(c, i);
     if (kept->snapshot.position == position && kept->state == SNAPSHOT_READABLE) {
@@ -544,6 +578,10 @@ static void snapshots_step(QfsCoordinator *c, QfsOp *op) {
 }
 
 void qfs_op_snapshots(QfsCoordinator *c, QfsRequest *request) {
+  if (request->flags == QFS_SNAPSHOTS_CHANGES) {
+    qfs_op_changes(c, request);
+    return;
+  }
   QfsOp *op = qfs_op_new(c, request, snapshots_step);
   qfs_wake_at(c, op->deadline_us);
   /* The cause of an earlier failure may be gone, so each request gets a new attempt to load. */

@@ -7,6 +7,8 @@
  * chunks are passed to sweep_objects.c. That file then also counts the chunks of the remaining
  * versions.
  *
+ * The trash decides on its own entries (replication/trash.h).
+ *
  * Tombstones are ordinary writes, so a sweep can run while nodes are unavailable. Its cost is
  * proportional to the number of historical versions. Each sweep is therefore followed by a pause
  * twenty times as long, up to one minute, unless a request is waiting for disk space.
@@ -37,6 +39,9 @@ struct QfsSweep {
   guint64 deleted_seq;
   /* Set of the large values (QfsObjectId) that belong to historical versions that are kept. */
   GHashTable *objects;
+  /* The undecided trash entries of the last name, which may continue on the next page. */
+  GPtrArray *namesakes;
+  char *name;
   guint64 snapshots_bytes, history_bytes;
 };
 
@@ -46,6 +51,8 @@ void qfs_sweep_stop(QfsCoordinator *c) {
     return;
   g_hash_table_unref(sweep->objects);
   g_free(sweep->at);
+  g_ptr_array_unref(sweep->namesakes);
+  g_free(sweep->name);
   g_free(sweep);
 }
 
@@ -78,35 +85,77 @@ void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 by
 
 /* ---- Scanning the historical versions ---- */
 
-static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, guint node, const GPtrArray *records) {
-  g_autoptr(GPtrArray) tombstones = qfs_records_new();
-  g_autoptr(GArray) orphans = g_array_new(FALSE, FALSE, sizeof(QfsObjectId));
-  for (guint i = 0; i < records->len; i++) {
-    const QfsRecord *record = records->pdata[i];
+/* Counts a historical version, or adds it to `garbage`. */
+static void decide(QfsCoordinator *c, QfsSweep *sweep, const QfsRecord *record, gboolean is_surplus,
+                   GPtrArray *garbage) {
+  guint64 until;
+  g_autofree char *key = qfs_history_key_original(record->key, &until);
+  const gboolean is_in_snapshot = qfs_history_contains(c, record->birth, until);
+  if (!is_in_snapshot && (is_surplus || !qfs_trash_sweep_keeps(c->history.trash, record, until))) {
+    g_ptr_array_add(garbage, qfs_record_ref(record));
+    return;
+  }
+  const guint64 bytes = qfs_record_disk_bytes(record);
+  if (is_in_snapshot)
+    qfs_sweep_count(c, record->birth, until, bytes);
+  if (qfs_record_is_trash_entry(record))
+    qfs_trash_sweep_note(c->history.trash, record, key, until, is_in_snapshot ? 0 : bytes);
+  if (!qfs_object_is_none(record->object))
+    g_hash_table_add(sweep->objects, g_memdup2(&record->object, sizeof record->object));
+}
+
+/* Decides on the trash entries of the previous name, unless that is `key`, which may be NULL. */
+static void enter_name(QfsCoordinator *c, QfsSweep *sweep, const char *key, GPtrArray *garbage) {
+  if (g_strcmp0(key, sweep->name) == 0)
+    return;
+  for (guint i = 0; i < sweep->namesakes->len; i++)
+    decide(c, sweep, sweep->namesakes->pdata[i], FALSE, garbage);
+  g_ptr_array_set_size(sweep->namesakes, 0);
+  g_free(sweep->name);
+  sweep->name = g_strdup(key);
+}
+
+static void delete_versions(QfsCoordinator *c, QfsSweep *sweep, const GPtrArray *garbage) {
+  GPtrArray *tombstones = qfs_records_new();
+  for (guint i = 0; i < garbage->len; i++) {
+    const QfsRecord *record = garbage->pdata[i];
+    QfsRecord *tombstone = qfs_record_new_tombstone(record->key, record->timestamp);
+    tombstone->attr.ctime_ns = c->env->wall_ms(c->env) * 1000000;
+    g_ptr_array_add(tombstones, tombstone);
+  }
+  sweep->deleted_seq = qfs_history_write(c, tombstones);
+  for (guint i = 0; i < garbage->len; i++) {
+    const QfsRecord *record = garbage->pdata[i];
+    if (!qfs_object_is_none(record->object))
+      qfs_history_sweep_object(c, sweep->deleted_seq, record->object);
+  }
+}
+
+static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, const QfsMessage *page) {
+  g_autoptr(GPtrArray) garbage = qfs_records_new();
+  for (guint i = 0; i < page->records->len; i++) {
+    const QfsRecord *record = page->records->pdata[i];
     guint64 until;
     g_autofree char *key = qfs_history_key_original(record->key, &until);
     if (key == NULL || !qfs_record_exists(record))
       continue;
     const guint64 hash = qfs_key_hash(key);
-    if (qfs_pick(c, hash, qfs_readable(c, hash)) != node)
+    if (qfs_pick(c, hash, qfs_readable(c, hash)) != page->node)
       continue;
-    const gboolean has_object = !qfs_object_is_none(record->object);
-    if (qfs_history_contains(c, record->birth, until)) {
-      qfs_sweep_count(c, record->birth, until, qfs_record_disk_bytes(record));
-      if (has_object)
-        g_hash_table_add(sweep->objects, g_memdup2(&record->object, sizeof record->object));
-      continue;
+    if (!qfs_record_is_trash_entry(record)) {
+      decide(c, sweep, record, FALSE, garbage);
+    } else if (!qfs_trash_is_unswept(c->history.trash, until)) {
+      enter_name(c, sweep, key, garbage);
+      g_ptr_array_add(sweep->namesakes, qfs_record_ref(record));
+      g_autoptr(QfsRecord) surplus = qfs_trash_entry_take_surplus(sweep->namesakes);
+      if (surplus != NULL)
+        decide(c, sweep, surplus, TRUE, garbage);
     }
-    QfsRecord *tombstone = qfs_record_new_tombstone(record->key, record->timestamp);
-    tombstone->attr.ctime_ns = c->env->wall_ms(c->env) * 1000000;
-    g_ptr_array_add(tombstones, tombstone);
-    if (has_object)
-      g_array_append_val(orphans, record->object);
   }
-  if (tombstones->len > 0)
-    sweep->deleted_seq = qfs_history_write(c, g_steal_pointer(&tombstones));
-  for (guint i = 0; i < orphans->len; i++)
-    qfs_history_sweep_object(c, sweep->deleted_seq, g_array_index(orphans, QfsObjectId, i));
+  if (!page->more)
+    enter_name(c, sweep, NULL, garbage);
+  if (garbage->len > 0)
+    delete_versions(c, sweep, garbage);
 }
 
 static void walked(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -120,7 +169,7 @@ static void walked(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
     return;
   }
   sweep->is_asking = FALSE;
-  sweep_page(c, sweep, peer->index, reply->records);
+  sweep_page(c, sweep, reply);
   g_free(sweep->at);
   sweep->at = reply->more ? g_strdup(reply->until) : NULL;
   if (!reply->more)
@@ -176,8 +225,13 @@ static void sweep_start(QfsCoordinator *c) {
       .epoch = c->view.epoch,
       .began_us = c->env->now_us(c->env),
       .nodes = qfs_listable(c),
+      .namesakes = qfs_records_new(),
       .objects = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL)};
   c->history.sweep.is_wanted = FALSE;
+  const guint64 last_seq = MAX(c->last_seq, QFS_SEQ(c->first_epoch, 0));
+  if (c->config.history_s == 0)
+    qfs_trash_expire(c->history.trash, last_seq);
+  qfs_trash_sweep_begin(c->history.trash, last_seq, c->durable_mark);
   for (guint i = 0; i < c->history.snapshots->len; i++) {
     QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
     kept->counted = kept->counted_freed = 0;
@@ -191,6 +245,7 @@ static void sweep_end(QfsCoordinator *c, const QfsSweep *sweep) {
     kept->snapshot.space = kept->counted;
     kept->freed_bytes = kept->counted_freed;
   }
+  qfs_trash_sweep_end(c->history.trash);
   c->history.snapshots_bytes = sweep->snapshots_bytes;
   c->history.history_bytes = sweep->history_bytes;
   c->history.sweep.at_us =

@@ -121,6 +121,7 @@ typedef struct {
   /* Range of sequence numbers in which the historical versions that read this chunk row were
    * valid. `until` is 0 if no historical version reads the row. */
   guint64 birth, until;
+  guint rank; /* The highest rank of the trash entries that read the row, or 0 if none does. */
 } Need;
 
 static void note_reader(Need *need, const QfsRecord *record) {
@@ -132,6 +133,15 @@ static void note_reader(Need *need, const QfsRecord *record) {
   }
   need->birth = need->until == 0 ? record->birth : MIN(need->birth, record->birth);
   need->until = MAX(need->until, until);
+  if (qfs_record_is_trash_entry(record))
+    need->rank = MAX(need->rank, qfs_trash_entry_rank(record));
+}
+
+static void count_row(QfsCoordinator *c, const Need *need, guint64 bytes) {
+  if (need->rank == 0 || qfs_history_contains(c, need->birth, need->until))
+    qfs_sweep_count(c, need->birth, need->until, bytes);
+  else if (!qfs_trash_is_unswept(c->history.trash, need->until))
+    qfs_trash_sweep_count(c->history.trash, need->rank, bytes);
 }
 
 /* Adds the unneeded rows among `rows` to `garbage` and, if requested, counts the size of the
@@ -157,7 +167,7 @@ static void sweep_group(QfsCoordinator *c, const QfsObjectSweep *run, QfsChunk *
     if (needs[i].until == 0 || BROKEN(object_sweep_ignores_history))
       g_ptr_array_add(garbage, qfs_chunk_copy(rows[i]));
     else if (run->counts)
-      qfs_sweep_count(c, needs[i].birth, needs[i].until, qfs_chunk_disk_bytes(rows[i]));
+      count_row(c, &needs[i], qfs_chunk_disk_bytes(rows[i]));
   }
 }
 

@@ -304,13 +304,13 @@ static void repair_missing(QfsCoordinator *c, QfsScrubRange *s) {
   g_clear_pointer(&s->records, g_ptr_array_unref);
 }
 
-/* Returns TRUE for a historical version that no snapshot needs. The deletion of its chunks may
+/* Returns TRUE for a historical version that neither a snapshot nor the trash needs. The deletion of its chunks may
  * already have begun, so they must not be restored. */
 static gboolean is_garbage(const QfsCoordinator *c, const QfsRecord *record) {
   guint64 until;
   g_autofree char *original_key = qfs_history_key_original(record->key, &until);
   return original_key != NULL && !qfs_history_contains(c, record->birth, until) &&
-         !BROKEN(scrub_restores_garbage);
+         !qfs_trash_has(c->history.trash, record, until) && !BROKEN(scrub_restores_garbage);
 }
 
 static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {

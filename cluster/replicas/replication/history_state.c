@@ -22,7 +22,7 @@ gboolean qfs_history_has_sweep_candidates(const QfsCoordinator *c) {
 
 gboolean qfs_history_can_free_space(const QfsCoordinator *c) {
   return qfs_history_newest_snapshot(c) != 0 || c->history.sweep.has_garbage ||
-         qfs_history_has_sweep_candidates(c);
+         qfs_history_has_sweep_candidates(c) || qfs_trash_bytes(c->history.trash) > 0;
 }
 
 QfsStatus qfs_history_use_snapshot(QfsCoordinator *c, guint64 position) {
@@ -37,14 +37,17 @@ QfsStatus qfs_history_use_snapshot(QfsCoordinator *c, guint64 position) {
   return BROKEN(deleted_snapshot_readable) ? QFS_OK : QFS_STALE;
 }
 
-gboolean qfs_history_needs(const QfsCoordinator *c, const QfsRecord *version) {
-  const guint64 newest = qfs_history_newest_snapshot(c);
-  if (newest == 0 || !qfs_record_exists(version) || version->birth > newest)
-    return FALSE;
+static gboolean can_be_preserved(const QfsCoordinator *c, const QfsRecord *version) {
   /* Do not preserve a version whose chunks are lost, because it would read as zeros. */
   if (!qfs_object_is_none(version->object) && qfs_is_lost(c, version->object.placement))
     return FALSE;
   return version->key[0] != '/' || qfs_key_is_in(version->key, QFS_LINK_DIR);
+}
+
+gboolean qfs_history_needs(const QfsCoordinator *c, const QfsRecord *version) {
+  const guint64 newest = qfs_history_newest_snapshot(c);
+  return newest != 0 && qfs_record_exists(version) && version->birth <= newest &&
+         can_be_preserved(c, version);
 }
 
 gboolean qfs_snapshot_is_automatic(const QfsSnapshotEntry *kept) {
@@ -84,8 +87,7 @@ static void written(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data)
   }
 }
 
-guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records) {
-  const guint64 seq = qfs_next_seq(c);
+static void write_at(QfsCoordinator *c, guint64 seq, GPtrArray *records) {
   g_autofree guint64 *hashes = g_new(guint64, records->len);
   for (guint i = 0; i < records->len; i++) {
     QfsRecord *record = records->pdata[i];
@@ -110,7 +112,45 @@ guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records) {
    * accepted on a full disk, so that deletions keep working. */
   message->makes_space = TRUE;
   qfs_write_start(c, message, hashes, records->len, records->len > 1, NULL, NULL, written, NULL);
+}
+
+guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records) {
+  const guint64 seq = qfs_next_seq(c);
+  write_at(c, seq, records);
   return seq;
+}
+
+guint64 qfs_history_preserve_deleted(QfsCoordinator *c, const QfsRecord *version, guint32 process,
+                                     gint64 time_ns) {
+  /* An intent may carry a snapshot's version to nodes that lack its chunks. A power failure that
+   * loses those chunks loses the snapshot too, but a trash entry would remain. One record therefore
+   * serves both purposes only if the version is durable. */
+  const gboolean is_needed = qfs_history_needs(c, version);
+  const gboolean serves_snapshot = is_needed && version->birth <= c->durable_mark;
+  if (is_needed && !serves_snapshot)
+    qfs_history_preserve(c, version);
+  g_autoptr(QfsRecord) entry = qfs_record_copy(version);
+  qfs_trash_entry_mark(entry, process, time_ns);
+  const guint64 first_write =
+      qfs_object_is_none(version->object) ? 0 : qfs_spans_get(version->spans, 0).lo;
+  const gboolean shares_chunks = first_write != 0 && first_write <= qfs_history_newest_snapshot(c);
+  if (!serves_snapshot && (!can_be_preserved(c, version) || qfs_record_is_lost(version) ||
+                           !qfs_trash_admits(c->history.trash, entry, shares_chunks)))
+    return 0;
+  GPtrArray *records = qfs_records_new();
+  const guint64 until = qfs_next_seq(c);
+  g_free(entry->key);
+  entry->key = qfs_history_key(version->key, until);
+  g_ptr_array_add(records, qfs_record_ref(entry));
+  write_at(c, until, records);
+  c->history.sweep.is_wanted = TRUE;
+  c->history.is_busy |= qfs_trash_add(c->history.trash, entry, is_needed);
+  return until;
+}
+
+gboolean qfs_history_is_only_trash(const QfsCoordinator *c, const QfsRecord *record) {
+  return qfs_record_is_trash_entry(record) &&
+         (record->birth > c->durable_mark || !qfs_history_contains(c, record->birth, record->seq));
 }
 
 /* A version that is newer than every snapshot may still share chunks with a historical version.

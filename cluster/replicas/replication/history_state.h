@@ -26,6 +26,7 @@
 #pragma once
 
 #include "cluster/replicas/replication/op.h"
+#include "cluster/replicas/replication/trash.h"
 #include "cluster/retention.h"
 
 G_BEGIN_DECLS
@@ -116,6 +117,8 @@ typedef struct {
   gint64 due_us;
   QfsBudgetProgress budget;
   QfsShortened shortened;
+  QfsTrash *trash;
+  guint trash_holds; /* Number of QFS_SNAPSHOTS_HOLD requests for the trash not yet released. */
   /* Time since which a write has waited for history to free disk space, or 0 if none is waiting. */
   gint64 freeing_since_us;
   gint64 freed_space_us; /* Time of the last progress in freeing disk space for a waiting write. */
@@ -173,6 +176,12 @@ gboolean qfs_history_contains(const QfsCoordinator *c, guint64 birth, guint64 un
 /* Stores a copy of `version` as a historical version. May be called only while the store accepts
  * writes. */
 void qfs_history_preserve(QfsCoordinator *c, const QfsRecord *version);
+/* Like qfs_history_preserve, for a version that `process` is deleting at `time_ns`. Stores it only if
+ * a snapshot needs it or the trash admits it. Returns the UNTIL of its trash entry, or 0. */
+guint64 qfs_history_preserve_deleted(QfsCoordinator *c, const QfsRecord *version, guint32 process,
+                                     gint64 time_ns);
+/* Returns TRUE if `record` is a trash entry, being written, on which no snapshot depends. */
+gboolean qfs_history_is_only_trash(const QfsCoordinator *c, const QfsRecord *record);
 /* Writes records under the internal keys that hold snapshots and historical versions, and
  * returns the sequence number of the write. No key lock is needed, because each such key gets
  * only one record and later its tombstone. Takes ownership of `records`. May be called only

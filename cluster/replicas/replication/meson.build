@@ -15,4 +15,5 @@ cluster_sources += files(
   'record_cache.c',
   'replicated_write.c',
   'sync.c',
+  'trash.c',
 )

@@ -124,7 +124,8 @@ static gboolean is_to_be_carried(const QfsCoordinator *c, const QfsReplicatedWri
   if (BROKEN(intent_omits_dependencies) || (BROKEN(intent_omits_non_durable_intent) &&
                                             !g_ptr_array_find(c->writes.intents, intent, NULL)))
     return FALSE;
-  return (targets & ~intent->acked) != 0;
+  return (targets & ~intent->acked) != 0 &&
+         !qfs_history_is_only_trash(c, intent->message->records->pdata[0]);
 }
 
 /* Adds to carrier->to_carry each earlier transaction intent that has a sequence number below

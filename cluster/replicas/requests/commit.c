@@ -17,14 +17,56 @@ static void notify_watchers(const QfsTransaction *t) {
     config->changed(&t->txn.events[i], config->changed_data);
 }
 
-/* Stores each replaced version that a snapshot needs as a historical version. This must happen
- * before the new versions are sent. */
+/* Returns TRUE if the write takes a name from a file by deleting it or renaming another file over it. */
+static gboolean removes_name(const QfsTransaction *t, const QfsTxnWrite *write) {
+  if (!qfs_record_exists(write->base) || write->base->key[0] == '/' ||
+      (qfs_record_exists(write->record) && t->txn.n_writes == 1))
+    return FALSE;
+  for (guint i = 0; i < t->txn.n_writes; i++) {
+    const QfsRecord *record = t->txn.writes[i].record;
+    if (qfs_record_exists(record) && record->number == write->base->number && record->key[0] != '/')
+      return BROKEN(renamed_file_goes_to_trash);
+  }
+  return TRUE;
+}
+
+/* Returns TRUE if the write replaces a removed name, or the file of a removed hard link. */
+static gboolean goes_to_trash(const QfsTransaction *t, const QfsTxnWrite *write) {
+  for (guint i = 0; qfs_record_exists(write->base) && i < t->txn.n_writes; i++)
+    if (removes_name(t, &t->txn.writes[i]) && t->txn.writes[i].base->number == write->base->number)
+      return TRUE;
+  return FALSE;
+}
+
+static guint64 keep_deleted(QfsTransaction *t, const QfsTxnWrite *write) {
+  const guint32 process = t->op->request != NULL ? t->op->request->process : 0;
+  gint64 time_ns = t->txn.ops->wall_ns(&t->txn);
+  if (!qfs_record_exists(write->record)) {
+    time_ns = write->record->attr.ctime_ns;
+    qfs_trash_entry_mark(write->record, process, time_ns);
+  }
+  QFS_ANNOUNCE(before_deletion, t->c);
+  return qfs_history_preserve_deleted(t->c, write->base, process, time_ns);
+}
+
+/* Stores the replaced versions that snapshots or the trash need. This must happen before the new
+ * versions are sent. */
 static void keep_replaced(QfsTransaction *t) {
-  QFS_ANNOUNCE(before_change, t->c);
-  t->snapshot = qfs_history_newest_snapshot(t->c);
-  for (guint i = 0; t->snapshot != 0 && i < t->txn.n_writes; i++)
-    if (qfs_history_needs(t->c, t->txn.writes[i].base))
-      qfs_history_preserve(t->c, t->txn.writes[i].base);
+  QfsCoordinator *c = t->c;
+  QFS_ANNOUNCE(before_change, c);
+  t->snapshot = qfs_history_newest_snapshot(c);
+  for (guint i = 0; c->config.has_history && i < t->txn.n_writes; i++) {
+    const QfsTxnWrite *write = &t->txn.writes[i];
+    if (!qfs_record_exists(write->base))
+      continue;
+    if (goes_to_trash(t, write))
+      t->trashed[i] = keep_deleted(t, write);
+    else if (qfs_history_needs(c, write->base))
+      qfs_history_preserve(c, write->base);
+    const guint64 shared =
+        qfs_trash_shared_until(c->history.trash, write->base->object, QFS_SEQ(c->first_epoch, 0));
+    t->snapshot = MAX(t->snapshot, shared);
+  }
 }
 
 QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
@@ -72,9 +114,9 @@ void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq) {
   QfsCoordinator *c = t->c;
   const QfsTxn *txn = &t->txn;
   /* Old chunks become garbage only after the acknowledgement, because a refused write must leave
-   * the old value intact. */
+   * the old value intact. Those of a new trash entry are left to the sweep. */
   for (guint i = 0; i < txn->n_writes; i++)
-    if (qfs_txn_drops_object(txn, i))
+    if (qfs_txn_drops_object(txn, i) && !qfs_trash_is_unswept(c->history.trash, t->trashed[i]))
       drop_object(t, seq, txn->writes[i].base);
   if (BROKEN(chunks_discarded_before_durable))
     qfs_garbage_collect(c);

@@ -61,20 +61,35 @@ static void hole_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest
   qfs_op_unref(c, op);
 }
 
+static void end_with(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
+  if (op->request != NULL && status != QFS_OK)
+    g_clear_pointer(&op->request->data, g_bytes_unref);
+  qfs_op_finish(c, op, status);
+}
+
+static void trash_entry_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *entry,
+                                gpointer op) {
+  const gboolean is_gone =
+      status == QFS_OK && !qfs_record_exists(entry) && !BROKEN(discarded_trash_entry_readable);
+  end_with(c, op, is_gone ? QFS_STALE : status);
+  qfs_op_unref(c, op);
+}
+
 /* Answers a READ or SEEK, or fails it with QFS_STALE if the version's rows may be gone.
  * `met_newer` means that a row of a newer write may have replaced one of this version. The rows
- * of a historical version stay for as long as its snapshot exists. */
+ * of a historical version stay for as long as its snapshot or trash entry exists. */
 static void end_reading(QfsCoordinator *c, QfsOp *op, gboolean met_newer) {
   QfsRequest *request = op->request;
   if (request->snapshot == 0 && met_newer) {
     qfs_fetch_confirmed(c, request->record->key, hole_compared, qfs_op_ref(op));
     return;
   }
-  const QfsStatus status =
-      request->snapshot != 0 ? qfs_history_use_snapshot(c, request->snapshot) : QFS_OK;
-  if (status != QFS_OK)
-    g_clear_pointer(&request->data, g_bytes_unref);
-  qfs_op_finish(c, op, status);
+  if (request->snapshot & QFS_SNAPSHOT_TRASH) {
+    g_autofree char *key = qfs_history_key(request->record->key, request->record->seq);
+    qfs_fetch_confirmed(c, key, trash_entry_fetched, qfs_op_ref(op));
+    return;
+  }
+  end_with(c, op, request->snapshot != 0 ? qfs_history_use_snapshot(c, request->snapshot) : QFS_OK);
 }
 
 /* Returns TRUE if garbage collection may have discarded chunk rows of this version. */
@@ -112,9 +127,7 @@ static void absence_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *new
     if (status == QFS_OK && (newest == NULL || !qfs_object_equal(newest->object, record->object) ||
                              newest->tail_offset < record->tail_offset))
       status = QFS_STALE;
-    if (status != QFS_OK)
-      g_clear_pointer(&request->data, g_bytes_unref);
-    qfs_op_finish(c, op, status);
+    end_with(c, op, status);
   }
   qfs_op_unref(c, op);
 }

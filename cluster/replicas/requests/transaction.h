@@ -62,9 +62,11 @@ typedef struct {
     gboolean found;    /* One of them may have data in chunk `holes_end`. */
   } search;
 
-  /* Sequence number of the newest snapshot at the time the records were sent, or 0 if there was
-   * no snapshot. */
+  /* Snapshots or the trash may read the chunk rows up to this sequence number, as of the time when
+   * the records were sent. 0 if they read none. */
   guint64 snapshot;
+  /* For each write, the UNTIL of the trash entry of its base, or 0. */
+  guint64 trashed[QFS_TXN_WRITES_MAX];
 
   /* The chunks of records up to this sequence number have been flushed to stable storage, or are
    * being flushed (moved_chunks.c). */

@@ -25,9 +25,19 @@ int cli_history_fail(const CliHistory *history, const char *what, int error) {
     cli_fail(CLI_CODE_UNSUPPORTED, "%s: " QFS_NO_HISTORY, history->command);
   else
     cli_fail(cli_code(error), "%s: %s: %s", history->command, what,
-             error == ESTALE ? "the snapshot was deleted while it was being read"
-                             : g_strerror(error));
+             error == ESTALE ? "the snapshot or trash entry was deleted while it was being read"
+             : error == EPROTO
+                 ? "the daemon runs a different version of quorumfs; mount the store again"
+                 : g_strerror(error));
   return CLI_FAILED;
+}
+
+JsonObject *cli_history_status(const CliHistory *history, JsonParser *parser) {
+  g_autoptr(GError) error = NULL;
+  JsonObject *status = cli_read_status(history->root, parser, &error);
+  if (status == NULL)
+    cli_error("%s: %s", history->command, error->message);
+  return status;
 }
 
 /* ---- Finding a path ---- */
@@ -110,7 +120,7 @@ static int resolve_time(const CliHistory *history, char **when) {
   const char *time = qfs_snapshot_time_parse(age, now_s, &time_s) ? age : *when;
   if (!qfs_snapshot_time_parse(time, now_s, &time_s)) {
     cli_fail(CLI_CODE_USAGE,
-             "%s: invalid --at '%s': expected the name of a snapshot, or a time such as 2h or "
+             "%s: invalid time '%s': expected the name of a snapshot, or a time such as 2h or "
              "2026-12-18T10:00:00Z",
              history->command, *when);
     return CLI_USAGE;
@@ -130,7 +140,7 @@ static int resolve_time(const CliHistory *history, char **when) {
    * parsed time can lie in the future. */
   if (time_s > now_s) {
     cli_fail(CLI_CODE_USAGE,
-             "%s: --at %s is in the future; include the date if you meant an earlier day",
+             "%s: %s is in the future; include the date if you meant an earlier day",
              history->command, *when);
     return CLI_USAGE;
   }
@@ -141,7 +151,7 @@ static int resolve_time(const CliHistory *history, char **when) {
 
 int cli_history_resolve(const CliHistory *history, char **when) {
   if (!qfs_name_is_valid(*when, NULL)) {
-    cli_fail(CLI_CODE_USAGE, "%s: --at expects a time or the name of a snapshot, not a path",
+    cli_fail(CLI_CODE_USAGE, "%s: expected a time or the name of a snapshot, not a path",
              history->command);
     return CLI_USAGE;
   }

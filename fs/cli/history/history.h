@@ -1,4 +1,4 @@
-/* history.h - what the commands snapshot, log, restore and undelete share: finding a path in the
+/* history.h - what the commands snapshot, log, diff, restore and undelete share: finding a path in the
  * snapshots of its store, and the meaning of WHEN.
  *
  * Errors: a function that returns an exit status has printed its error.
@@ -40,6 +40,8 @@ G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(CliHistory, cli_history_clear)
 int cli_history_find(CliHistory *history, const char *path);
 /* Prints the errno value `error` for the file `what`, and returns CLI_FAILED. */
 int cli_history_fail(const CliHistory *history, const char *what, int error);
+/* Reads status.json into `parser`, which owns the result. On failure, prints an error and returns NULL. */
+JsonObject *cli_history_status(const CliHistory *history, JsonParser *parser);
 /* Replaces *when, an allocated WHEN from the command line, with the name or exact time of the
  * snapshot that it means now. Returns an exit status. */
 int cli_history_resolve(const CliHistory *history, char **when);

@@ -94,12 +94,9 @@ static gboolean print_table(const GPtrArray *versions) {
 
 static int run(const CliHistory *history, gboolean json) {
   g_autoptr(JsonParser) parser = json_parser_new();
-  g_autoptr(GError) error = NULL;
-  JsonObject *store = cli_read_status(history->root, parser, &error);
-  if (store == NULL) {
-    cli_error("log: %s", error->message);
+  JsonObject *store = cli_history_status(history, parser);
+  if (store == NULL)
     return CLI_FAILED;
-  }
   g_autoptr(GPtrArray) versions = g_ptr_array_new_with_free_func((GDestroyNotify)json_object_unref);
   const int status =
       find_versions(history, json_object_get_array_member(store, "snapshots"), versions);

@@ -1,6 +1,9 @@
 program_sources += files(
   'compare.c',
   'copy_file.c',
+  'deleted.c',
+  'diff.c',
+  'diff_command.c',
   'history.c',
   'log.c',
   'restore.c',
@@ -8,4 +11,5 @@ program_sources += files(
   'rollback.c',
   'snapshot.c',
   'undelete.c',
+  'undelete_list.c',
 )

@@ -7,7 +7,9 @@
  * name (it is a draft; see copy_file.h), so the files inside it need no rename of their own.
  */
 #include "fs/cli/history/restore.h"
+#include "fs/cli/history/compare.h"
 #include "fs/cli/history/copy_file.h"
+#include "fs/cli/history/history.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -21,7 +23,7 @@
 
 #define THREADS 4
 #define WAITING_MAX 64
-#define OPEN_DIRECTORY (O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+#define OPEN_DIRECTORY (CLI_OPEN_DIRECTORY | O_NOFOLLOW)
 
 typedef struct {
   const QfsRestore *what;
@@ -61,7 +63,7 @@ typedef struct {
 
 typedef struct {
   Directory *dir;
-  QfsFileCopy spec; /* The file to copy. The job owns spec.name. */
+  QfsFileCopy spec; /* The file to copy. The job owns spec.name and spec.from. */
 } Job;
 
 static char *path_in(const Directory *dir, const char *name) {
@@ -73,6 +75,7 @@ static void count(Run *run, const char *path, int error) {
   g_mutex_lock(&run->lock);
   if (error == 0) {
     run->counts.restored++;
+    what->restored(run->counts.restored, what->data);
   } else if (error == EEXIST) {
     run->counts.n_skipped++;
     what->skipped(path, what->data);
@@ -84,8 +87,7 @@ static void count(Run *run, const char *path, int error) {
 }
 
 static gboolean has_time_of(const struct stat *now, const struct stat *then) {
-  return now->st_mtim.tv_sec == then->st_mtim.tv_sec &&
-         now->st_mtim.tv_nsec == then->st_mtim.tv_nsec;
+  return qfs_same_time(now->st_mtim, then->st_mtim);
 }
 
 /* ---- Restoring directories ---- */
@@ -159,9 +161,11 @@ static int make_draft(const Directory *parent, const char *name, char **out_draf
 
 /* Opens the subdirectory `name` in the source and in the destination, creating it in the
  * destination if it is missing. On failure, counts and reports the error and returns NULL. */
-static Directory *enter(Directory *parent, const char *name, const struct stat *st) {
+static Directory *enter(Directory *parent, const QfsFileCopy *spec) {
+  const char *name = spec->name;
+  const struct stat *st = &spec->st;
   g_autofree char *path = path_in(parent, name), *draft_path = NULL;
-  const int from = openat(parent->from, name, OPEN_DIRECTORY);
+  const int from = openat(spec->from, name, OPEN_DIRECTORY);
   int to = from >= 0 ? openat(parent->to, name, OPEN_DIRECTORY) : -1;
   if (from >= 0 && to < 0 && errno == ENOENT)
     to = make_draft(parent, name, &draft_path);
@@ -182,7 +186,7 @@ static Directory *enter(Directory *parent, const char *name, const struct stat *
   dir->draft_path = g_steal_pointer(&draft_path);
   dir->st = *st;
   const gboolean is_known = fstat(to, &now) == 0;
-  dir->has_old_time = is_known && has_time_of(&now, st);
+  dir->has_old_time = is_known && now.st_ino != st->st_ino && has_time_of(&now, st);
   dir->is_private = is_known && dir->draft_path != NULL && now.st_uid == geteuid() &&
                     (now.st_mode & (S_IRWXG | S_IRWXO)) == 0;
   return dir;
@@ -197,6 +201,7 @@ static void do_job(gpointer data, gpointer user_data) {
   count(run, path, qfs_copy_file(&job->spec));
   directory_unref(job->dir);
   g_free((char *)job->spec.name);
+  close(job->spec.from);
   g_free(job);
   g_mutex_lock(&run->lock);
   if (--run->waiting == WAITING_MAX / 2)
@@ -214,6 +219,7 @@ static void make_later(Directory *dir, const QfsFileCopy *spec) {
   Job *job = g_new(Job, 1);
   *job = (Job){g_atomic_rc_box_acquire(dir), *spec};
   job->spec.name = g_strdup(spec->name);
+  job->spec.from = fcntl(spec->from, F_DUPFD_CLOEXEC, 0);
   g_thread_pool_push(run->pool, job, NULL);
 }
 
@@ -252,9 +258,8 @@ static gboolean is_there_unchanged(const QfsFileCopy *spec) {
          now.st_gid == spec->st.st_gid;
 }
 
-static void make_linked(Directory *dir, const QfsFileCopy *spec) {
+static void make_linked(Directory *dir, const QfsFileCopy *spec, guint64 ino) {
   Run *run = dir->run;
-  const guint64 ino = spec->st.st_ino;
   FirstLink *first = g_hash_table_lookup(run->linked, &ino);
   g_autofree char *path = path_in(dir, spec->name);
   const int error = first != NULL ? link_to(run, first, spec) : qfs_copy_file(spec);
@@ -270,30 +275,51 @@ static void make_linked(Directory *dir, const QfsFileCopy *spec) {
 
 static void restore_all(Directory *dir);
 
-/* Restores the entry `name` of `dir`. If `rest` lists further path components, only that path
- * below `name` is restored. `rest` may be NULL. */
-static void restore_name(Directory *dir, const char *name, char **rest) {
-  QfsFileCopy spec = {.from = dir->from,
+/* Restores the file `name` of the directory `from`, which is -1 if errno has an error. If that is a
+ * directory, returns it, and the caller restores its entries. `link` is as in QfsRestoreNode. */
+static Directory *restore_one(Directory *dir, int from, const char *name, guint64 link) {
+  QfsFileCopy spec = {.from = from,
                       .to = dir->to,
                       .name = name,
                       .inherits_nothing = dir->inherits_nothing,
                       .is_in_draft = dir->draft_path != NULL,
                       .is_private = dir->is_private};
-  if (fstatat(dir->from, name, &spec.st, AT_SYMLINK_NOFOLLOW) != 0) {
+  if (from < 0 || fstatat(from, name, &spec.st, AT_SYMLINK_NOFOLLOW) != 0) {
     const int error = errno;
     g_autofree char *path = path_in(dir, name);
     count(dir->run, path, error);
   } else if (S_ISDIR(spec.st.st_mode)) {
-    Directory *below = enter(dir, name, &spec.st);
-    if (below != NULL && rest != NULL && rest[0] != NULL)
-      restore_name(below, rest[0], rest + 1);
-    else if (below != NULL)
-      restore_all(below);
-    g_clear_pointer(&below, directory_unref);
-  } else if (spec.st.st_nlink > 1) {
-    make_linked(dir, &spec);
+    return enter(dir, &spec);
+  } else if (link != 0 || spec.st.st_nlink > 1) {
+    make_linked(dir, &spec, link != 0 ? link : spec.st.st_ino);
   } else {
     make_later(dir, &spec);
+  }
+  return NULL;
+}
+
+/* Restores the entry `name` of `dir`. If `rest` lists further path components, only that path
+ * below `name` is restored. `rest` may be NULL. */
+static void restore_name(Directory *dir, const char *name, char **rest) {
+  Directory *below = restore_one(dir, dir->from, name, 0);
+  if (below != NULL && rest != NULL && rest[0] != NULL)
+    restore_name(below, rest[0], rest + 1);
+  else if (below != NULL)
+    restore_all(below);
+  g_clear_pointer(&below, directory_unref);
+}
+
+static void restore_nodes(Directory *dir, const GPtrArray *nodes) {
+  const QfsRestore *what = dir->run->what;
+  for (guint i = 0; i < nodes->len && !*what->stop; i++) {
+    const QfsRestoreNode *node = nodes->pdata[i];
+    g_auto(CliFd) source =
+        node->source != NULL ? openat(what->trash, node->source, O_PATH | O_CLOEXEC) : -1;
+    Directory *below =
+        restore_one(dir, node->source != NULL ? source : dir->from, node->name, node->link);
+    if (below != NULL)
+      restore_nodes(below, node->children);
+    g_clear_pointer(&below, directory_unref);
   }
 }
 
@@ -331,7 +357,9 @@ QfsRestoreCounts qfs_restore(const QfsRestore *what) {
   run.pool = g_thread_pool_new(do_job, &run, THREADS, FALSE, NULL);
   Directory *top = directory_new(&run, dup(what->from), dup(what->to), g_strdup(""));
   g_auto(GStrv) way = g_strsplit(what->path, "/", -1);
-  if (way[0] != NULL)
+  if (what->nodes != NULL)
+    restore_nodes(top, what->nodes);
+  else if (way[0] != NULL)
     restore_name(top, way[0], way + 1);
   else
     restore_all(top);

@@ -16,16 +16,29 @@
 
 G_BEGIN_DECLS
 
+/* A name in a tree that is put together from entries of the trash. */
+typedef struct {
+  const char *name;
+  /* The directory, below QfsRestore.trash, that has the file. NULL means its parent's source. */
+  char *source;
+  guint64 link;        /* Names with the same nonzero value are hard links to one file. */
+  GPtrArray *children; /* The QfsRestoreNodes to restore in a directory. */
+} QfsRestoreNode;
+
 typedef struct {
   /* Descriptors of the source and destination directories. `path` names the file or tree to
    * copy, relative to both; "" means all of `from`. Missing directories along `path` are
    * created. */
   int from, to;
   const char *path;
+  /* If not NULL, the QfsRestoreNodes to restore in place of `path`, and their top directory. */
+  const GPtrArray *nodes;
+  int trash;
   /* The paths passed to the callbacks are relative to the destination directory. */
   /* Reports a name that is skipped because it already exists in the destination. */
   void (*skipped)(const char *path, gpointer data);
   void (*failed)(const char *path, int error, gpointer data);
+  void (*restored)(guint64 count, gpointer data); /* Reports the number of names restored so far. */
   gpointer data;
   /* When this flag becomes nonzero, the restore finishes the files in progress and starts no new
    * ones. */

@@ -1,13 +1,13 @@
-/* undelete.c - the `quorumfs undelete` command, which selects a snapshot, runs the restore
+/* undelete.c - the `quorumfs undelete` command, which selects a removal (deleted.h) or a snapshot, runs the restore
  * (restore.h) and reports the result. */
 #include "fs/cli/history/compare.h"
+#include "fs/cli/history/deleted.h"
 #include "fs/cli/history/history.h"
 #include "fs/cli/history/restore.h"
 #include "fs/util/printable.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -22,8 +22,11 @@ typedef struct {
   /* Maps a mount point to the snapshot that --at resolved to for an earlier path in that store. */
   GHashTable *snapshots;
   const char *into;
-  gboolean json;
-  char *target; /* Destination directory, to which the restored paths are relative. */
+  gboolean json, list, all;
+  int entry;                 /* The argument of --entry, or 0. */
+  const QfsRemoval *removal; /* What is restored from the trash, or NULL if `at` is used. */
+  const QfsRecord *last;     /* The last deletion of that removal, or NULL with --all. */
+  char *target;              /* Destination directory, to which the restored paths are relative. */
   gboolean ran_out_of_space;
   JsonArray *skipped; /* With --json, the paths that were skipped because they exist. */
 } Undelete;
@@ -38,102 +41,16 @@ G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Undelete, undelete_clear)
 
 /* ---- Choosing a snapshot ---- */
 
-/* Adds the number of entries below a directory, recursively, to *n. Returns 0 or an errno value. */
-static int count_names(int parent, const char *name, guint64 *n) {
-  const int fd = openat(parent, name, CLI_OPEN_DIRECTORY | O_NOFOLLOW);
-  DIR *entries = fd >= 0 ? fdopendir(fd) : NULL;
-  if (entries == NULL)
-    return errno;
-  int error = 0;
-  const struct dirent *entry;
-  while (error == 0 && (errno = 0, entry = readdir(entries)) != NULL) {
-    if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
-      continue;
-    ++*n;
-    if (entry->d_type == DT_DIR)
-      error = count_names(fd, entry->d_name, n);
-  }
-  error = error != 0 ? error : errno;
-  closedir(entries);
-  return error;
+/* Gets the attributes that the key had in the snapshot `when`. Returns 0 or an errno value. */
+static int stat_in_snapshot(const Undelete *u, const char *when, struct stat *out) {
+  g_auto(CliFd) snapshot = cli_history_open(&u->history, when);
+  g_auto(QfsVersion) version = qfs_version_find(snapshot, u->history.key);
+  *out = version.st;
+  return version.error;
 }
 
-/* Gets the attributes that the key had in the snapshot `when`. If the key was a directory and
- * `out_names` is not NULL, also counts the entries below it. Returns 0 or an errno value. */
-static int stat_in_snapshot(const Undelete *u, const char *when, struct stat *out,
-                            guint64 *out_names) {
-  g_auto(CliFd) snapshot = cli_history_open(&u->history, when),
-                parent = cli_open_parent(snapshot, u->history.key);
-  if (parent < 0)
-    return errno;
-  int error =
-      fstatat(parent, cli_name_of(u->history.key), out, AT_SYMLINK_NOFOLLOW) == 0 ? 0 : errno;
-  if (error == 0 && out_names != NULL && S_ISDIR(out->st_mode))
-    error = count_names(parent, cli_name_of(u->history.key), out_names);
-  return error;
-}
-
-static const char *time_of(JsonArray *snapshots, guint i) {
-  return json_object_get_string_member(json_array_get_object_element(snapshots, i), "time");
-}
-
-static const char *snapshot_of(JsonArray *snapshots, guint i) {
-  return json_object_get_string_member_with_default(json_array_get_object_element(snapshots, i),
-                                                    "name", NULL);
-}
-
-/* Returns the --at argument that selects snapshot `i`: its name if it has one, and otherwise its
- * time. */
-static const char *when_of(JsonArray *snapshots, guint i) {
-  return cli_history_when(json_array_get_object_element(snapshots, i));
-}
-
-static void append_row(GString *table, JsonArray *snapshots, guint i, guint64 entries) {
-  const char *snapshot = snapshot_of(snapshots, i);
-  g_autofree char *name = qfs_shell_word(when_of(snapshots, i));
-  g_string_append_printf(table, "%s  %10" G_GUINT64_FORMAT "%s%s\n", time_of(snapshots, i), entries,
-                         snapshot != NULL ? "  " : "", snapshot != NULL ? name : "");
-}
-
-static void append_object(JsonArray *list, JsonArray *snapshots, guint i, guint64 entries) {
-  JsonObject *object = json_object_new();
-  json_object_set_string_member(object, "time", time_of(snapshots, i));
-  json_object_set_int_member(object, "entries", (gint64)entries);
-  json_object_set_string_member(object, "at", when_of(snapshots, i));
-  json_array_add_object_element(list, object);
-}
-
-static int list_snapshots(const Undelete *u, JsonArray *snapshots) {
-  g_autoptr(GString) table = g_string_new("snapshot time            entries  name\n");
-  g_autoptr(JsonObject) result = cli_json_result("undelete");
-  JsonArray *list = json_array_new();
-  json_object_set_array_member(result, "snapshots", list);
-  for (guint i = 0; i < json_array_get_length(snapshots); i++) {
-    struct stat st;
-    guint64 names = 0;
-    const int error = stat_in_snapshot(u, when_of(snapshots, i), &st, &names);
-    if (error == 0 && u->json)
-      append_object(list, snapshots, i, names);
-    else if (error == 0)
-      append_row(table, snapshots, i, names);
-    else if (error != ENOENT && error != ESTALE)
-      cli_history_fail(&u->history, when_of(snapshots, i), error);
-  }
-  if (u->json)
-    cli_print_json(result);
-  else
-    cli_print(table->str);
-  cli_fail(CLI_CODE_USAGE,
-           "undelete: %s is a directory; choose one of the listed snapshots with --at",
-           u->history.path);
-  return CLI_USAGE;
-}
-
-/* Returns TRUE if --into was given and the file in the snapshot `when` has the content and mtime of
- * the current file. The caller then looks for an older version. */
+/* Returns TRUE if the file in the snapshot `when` has the content and mtime of the current file. */
 static gboolean equals_live_file(const Undelete *u, const char *when) {
-  if (u->into == NULL)
-    return FALSE;
   g_auto(CliFd) snapshot = cli_history_open(&u->history, when),
                 live = open(u->history.root, CLI_OPEN_DIRECTORY);
   g_auto(QfsVersion) then = qfs_version_find(snapshot, u->history.key),
@@ -142,61 +59,55 @@ static gboolean equals_live_file(const Undelete *u, const char *when) {
          qfs_version_compare(&then, &now) != QFS_CONTENT_DIFFERS;
 }
 
-/* Sets u->at to the newest snapshot that contains the key. With --into, a snapshot in which the
- * file differs from the current version is preferred. If the key is a directory, the function
- * instead lists the snapshots that contain it, and fails. Returns an exit status. */
-static int choose_snapshot(Undelete *u) {
-  g_autoptr(JsonParser) parser = json_parser_new();
-  g_autoptr(GError) error = NULL;
-  JsonObject *status = cli_read_status(u->history.root, parser, &error);
-  if (status == NULL || !json_object_has_member(status, "snapshots")) {
-    cli_fail(CLI_CODE_FAILED, "undelete: %s",
-             error != NULL ? error->message : "this store keeps no snapshots");
-    return CLI_FAILED;
-  }
+/* Returns the newest snapshot in `status` that has the key in a version other than the current one,
+ * or NULL. A snapshot that cannot be read counts too, so that using it reports the error. */
+static const char *find_snapshot(const Undelete *u, JsonObject *status, struct stat *out) {
   JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
   for (guint i = json_array_get_length(snapshots); i-- > 0;) {
-    struct stat st;
-    const int failure = stat_in_snapshot(u, when_of(snapshots, i), &st, NULL);
-    if (failure == ENOENT || failure == ESTALE)
-      continue;
-    if (failure != 0)
-      return cli_history_fail(&u->history, u->history.path, failure);
-    if (S_ISDIR(st.st_mode))
-      return list_snapshots(u, snapshots);
-    const gboolean is_other = !equals_live_file(u, when_of(snapshots, i));
-    if (is_other || u->at == NULL) {
-      g_free(u->at);
-      u->at = g_strdup(when_of(snapshots, i));
-    }
-    if (is_other)
-      break;
+    const char *when = cli_history_when(json_array_get_object_element(snapshots, i));
+    const int error = stat_in_snapshot(u, when, out);
+    if (error != ENOENT && error != ESTALE && !equals_live_file(u, when))
+      return when;
   }
-  if (u->at != NULL)
-    return CLI_OK;
-  static const char shortened[] =
-      " (history was shortened to save disk space; see 'quorumfs status')";
-  const gboolean is_shortened =
-      json_object_get_int_member_with_default(status, "history_shortened_snapshots", 0) > 0 ||
-      json_object_get_int_member_with_default(status, "history_budget_bytes", 1) == 0;
-  if (json_array_get_length(snapshots) > 0)
-    cli_fail(CLI_CODE_NOT_FOUND,
-             "undelete: %s: not found in any snapshot; the oldest snapshot is from %s%s",
-             u->history.path, time_of(snapshots, 0), is_shortened ? shortened : "");
-  else
-    cli_fail(CLI_CODE_NOT_FOUND,
-             "undelete: %s: cannot restore it, because the store has no snapshots%s",
-             u->history.path,
-             json_object_get_int_member(status, "history_s") == 0
-                 ? " (automatic snapshots are disabled by history=0)"
-             : is_shortened
-                 ? shortened
-                 : " yet (the setting snapshot_interval determines how soon after a change one is "
-                   "taken)");
+  return NULL;
+}
+
+/* ---- Explaining that nothing can be restored ---- */
+
+static const char *why_not_kept(const QfsDeleted *node, JsonObject *status) {
+  if (cli_number(status, "history_s") == 0)
+    return " (the trash is disabled by history=0)";
+  if (cli_number(status, "history_shortened_snapshots") > 0 ||
+      cli_number(status, "history_budget_bytes") == 0)
+    return " (history was shortened to save disk space; see 'quorumfs status')";
+  return node->lost != NULL ? " (it has expired, or was discarded to save disk space)" : "";
+}
+
+static int fail_not_in_trash(const Undelete *u, const QfsDeleted *node, JsonObject *status) {
+  struct stat st;
+  const char *when = find_snapshot(u, status, &st);
+  g_autofree char *path = qfs_shell_word(u->history.path),
+                  *at = qfs_shell_word(when != NULL ? when : ""),
+                  *above = g_path_get_dirname(u->history.path), *dir = qfs_shell_word(above);
+  g_autofree char *hint =
+      when != NULL ? g_strdup_printf(
+                         "a snapshot has a version that may be older: quorumfs undelete --at %s %s",
+                         at, path)
+                   : g_strdup_printf("no snapshot has it either; 'quorumfs undelete --list %s' "
+                                     "shows what can be restored",
+                                     dir);
+  cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s: %snot in the trash%s; %s", u->history.path,
+           node->lost != NULL ? "its last version is " : "", why_not_kept(node, status), hint);
   return CLI_FAILED;
 }
 
-/* ---- Restoring from the snapshot ---- */
+/* ---- Restoring ---- */
+
+static void report_restored(guint64 count, gpointer data) {
+  const Undelete *u = data;
+  if (u->removal != NULL && count % 256 == 0)
+    cli_draw_progress("undelete", (gint64)MIN(count * 100 / u->removal->count, 100));
+}
 
 static void report_skipped(const char *path, gpointer data) {
   Undelete *u = data;
@@ -206,6 +117,7 @@ static void report_skipped(const char *path, gpointer data) {
     return;
   }
   g_autofree char *quoted = qfs_shell_word(whole);
+  cli_erase_progress();
   printf("skipped (already exists): %s\n", qfs_printable(quoted));
 }
 
@@ -213,24 +125,48 @@ static void report_failed(const char *path, int error, gpointer data) {
   Undelete *u = data;
   g_autofree char *whole = g_build_filename(u->target, path, NULL);
   u->ran_out_of_space |= error == ENOSPC;
+  cli_erase_progress();
   cli_history_fail(&u->history, whole, error);
+}
+
+static guint report_lost(const Undelete *u) {
+  for (guint i = 0; i < u->removal->lost->len; i++) {
+    g_autofree char *path = qfs_deleted_path(u->removal->lost->pdata[i], u->history.root);
+    cli_fail(CLI_CODE_NOT_FOUND,
+             "undelete: %s: no longer in the trash; 'quorumfs log' shows whether a snapshot has it",
+             path);
+  }
+  return u->removal->lost->len;
 }
 
 static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
   const int outcome = counts->failed == 0 ? CLI_OK : CLI_FAILED;
+  const guint left = u->removal != NULL ? u->removal->left : 0;
+  g_autofree char *deleted =
+      u->last != NULL
+          ? qfs_snapshot_time_text(qfs_trash_entry_time(u->last) / 1000 / G_USEC_PER_SEC)
+          : NULL;
   if (u->json) {
     g_autoptr(JsonObject) object = cli_json_result("undelete");
     json_object_set_string_member(object, "at", u->at);
+    json_object_set_string_member(object, "deleted", deleted);
+    json_object_set_int_member(object, "left", left);
     json_object_set_int_member(object, "restored", (gint64)counts->restored);
     json_object_set_int_member(object, "failed", (gint64)counts->failed);
     json_object_set_array_member(object, "skipped", json_array_ref(u->skipped));
     return cli_print_json(object) ? outcome : CLI_FAILED;
   }
-  g_autofree char *line =
-      g_strdup_printf("%" G_GUINT64_FORMAT " restored from snapshot %s, %" G_GUINT64_FORMAT
-                      " skipped, %" G_GUINT64_FORMAT " failed\n",
-                      counts->restored, u->at, counts->n_skipped, counts->failed);
-  return cli_print(line) ? outcome : CLI_FAILED;
+  g_autoptr(GString) text = g_string_new(NULL);
+  g_string_printf(text, "%" G_GUINT64_FORMAT " restored from %s%s", counts->restored,
+                  u->at != NULL ? "snapshot " : "the trash", u->at != NULL ? u->at : "");
+  if (deleted != NULL)
+    g_string_append_printf(text, " (deleted %s)", deleted);
+  g_string_append_printf(text, ", %" G_GUINT64_FORMAT " skipped, %" G_GUINT64_FORMAT " failed\n",
+                         counts->n_skipped, counts->failed);
+  if (left > 0)
+    g_string_append_printf(
+        text, "%u deleted by other commands left in the trash; see --list and --all\n", left);
+  return cli_print(text->str) ? outcome : CLI_FAILED;
 }
 
 /* Prints an error and returns TRUE if the --into directory already has an entry with the name of
@@ -238,8 +174,11 @@ static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
  * for a particular version in that directory. */
 static gboolean is_name_taken(const Undelete *u, const QfsRestore *what) {
   struct stat st;
-  if (fstatat(what->from, what->path, &st, AT_SYMLINK_NOFOLLOW) != 0 || S_ISDIR(st.st_mode) ||
-      fstatat(what->to, what->path, &st, AT_SYMLINK_NOFOLLOW) != 0)
+  const gboolean is_tree =
+      what->nodes != NULL
+          ? what->nodes->len == 0 || ((QfsRestoreNode *)what->nodes->pdata[0])->children->len > 0
+          : fstatat(what->from, what->path, &st, AT_SYMLINK_NOFOLLOW) != 0 || S_ISDIR(st.st_mode);
+  if (is_tree || fstatat(what->to, what->path, &st, AT_SYMLINK_NOFOLLOW) != 0)
     return FALSE;
   cli_fail(cli_code(EEXIST),
            "undelete: %s already contains '%s'; choose another directory for --into", u->target,
@@ -249,48 +188,56 @@ static gboolean is_name_taken(const Undelete *u, const QfsRestore *what) {
 
 static int fail_with_nothing_missing(const Undelete *u) {
   g_autofree char *path = qfs_shell_word(u->history.path);
-  cli_fail(cli_code(EEXIST),
-           "undelete: nothing is missing; to get an earlier version, see 'quorumfs log %s' and use "
-           "'quorumfs restore', or --into with an empty directory",
-           path);
+  cli_fail(
+      cli_code(EEXIST),
+      "undelete: nothing is missing%s; to get an earlier version, see 'quorumfs log %s' and use "
+      "'quorumfs restore', or --into with an empty directory",
+      u->at == NULL ? " that the last command deleted" : "", path);
   return CLI_FAILED;
 }
 
 static int restore(Undelete *u) {
-  QfsRestore what = {
-      .skipped = report_skipped, .failed = report_failed, .data = u, .stop = &cli_stopped_by};
   u->target = g_strdup(u->into != NULL ? u->into : u->history.root);
-  what.to = open(u->target, CLI_OPEN_DIRECTORY);
-  if (what.to < 0)
+  g_auto(CliFd) to = open(u->target, CLI_OPEN_DIRECTORY);
+  if (to < 0)
     return cli_history_fail(&u->history, u->target, errno);
-  /* Keeping the snapshot's root open prevents the snapshot from expiring. */
-  const int snapshot_fd = cli_history_open(&u->history, u->at);
   const gboolean is_by_name = u->into != NULL && u->history.key[0] != '\0';
-  what.from = cli_open_parent(snapshot_fd, is_by_name ? u->history.key : "");
-  what.path = is_by_name ? cli_name_of(u->history.key) : u->history.key;
-  int status = what.from < 0 ? cli_history_fail(&u->history, u->at, errno) : CLI_OK;
-  if (status == CLI_OK && is_by_name && is_name_taken(u, &what))
-    status = CLI_FAILED;
-  if (status == CLI_OK) {
-    cli_stop_at_signals();
-    const QfsRestoreCounts counts = qfs_restore(&what);
-    status = print_counts(u, &counts);
-    if (counts.restored + counts.failed == 0 && cli_stopped_by == 0)
-      status = fail_with_nothing_missing(u);
-  }
-  if (what.from >= 0)
-    close(what.from);
+  g_autofree char *trash_path = g_build_filename(u->history.root, ".quorumfs", QFS_AT_NAME, NULL);
+  /* Keeping the snapshot's root open prevents the snapshot from expiring. */
+  g_auto(CliFd) trash = open(trash_path, O_PATH | O_CLOEXEC),
+                top = u->at != NULL ? cli_history_open(&u->history, u->at)
+                                    : open(u->history.root, CLI_OPEN_DIRECTORY),
+                from = cli_open_parent(top, is_by_name ? u->history.key : "");
+  if (from < 0 && u->at != NULL)
+    return cli_history_fail(&u->history, u->at, errno);
+  const QfsRestore what = {.from = from >= 0 ? from : top,
+                           .to = to,
+                           .path = is_by_name ? cli_name_of(u->history.key) : u->history.key,
+                           .nodes = u->removal != NULL ? u->removal->nodes : NULL,
+                           .trash = trash,
+                           .skipped = report_skipped,
+                           .failed = report_failed,
+                           .restored = report_restored,
+                           .data = u,
+                           .stop = &cli_stopped_by};
+  if (is_by_name && is_name_taken(u, &what))
+    return CLI_FAILED;
+  cli_stop_at_signals();
+  QfsRestoreCounts counts = qfs_restore(&what);
+  cli_erase_progress();
+  if (u->removal != NULL)
+    counts.failed += report_lost(u);
+  int status = print_counts(u, &counts);
+  if (counts.restored + counts.failed == 0 && cli_stopped_by == 0)
+    status = fail_with_nothing_missing(u);
   if (cli_stopped_by != 0) {
     cli_fail(CLI_CODE_FAILED,
              "undelete: interrupted; run the command again to restore the remaining files");
     status = CLI_FAILED;
   }
   if (u->ran_out_of_space && !u->json)
-    cli_error("undelete: the disk is full, and further writes may delete automatic snapshots to "
+    cli_error("undelete: the disk is full, and further writes may discard history to "
               "free space; restore the remaining files to another disk now, with --into");
-  if (snapshot_fd >= 0)
-    close(snapshot_fd);
-  close(what.to);
   return status;
 }
 
@@ -307,13 +254,63 @@ static int check_snapshot(Undelete *u) {
     return status;
   g_hash_table_insert(u->snapshots, g_strdup(u->history.root), g_strdup(u->at));
   struct stat st;
-  const int error = stat_in_snapshot(u, u->at, &st, NULL);
+  const int error = stat_in_snapshot(u, u->at, &st);
   if (error == ENOENT)
     cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s does not exist in snapshot %s", u->history.path,
              u->at);
   return error == 0        ? CLI_OK
          : error == ENOENT ? CLI_FAILED
                            : cli_history_fail(&u->history, u->history.path, error);
+}
+
+/* With --into, chooses a snapshot if it has a later version of an overwritten file than the trash. */
+static void choose_earlier_version(Undelete *u, JsonObject *status) {
+  struct stat st;
+  const char *when = find_snapshot(u, status, &st);
+  if (when == NULL || (u->last != NULL && st.st_ctim.tv_sec * 1000 + st.st_ctim.tv_nsec / 1000000 <=
+                                              qfs_trash_entry_time(u->last) / 1000000))
+    return;
+  u->at = g_strdup(when);
+  u->last = NULL;
+}
+
+static int restore_deleted(Undelete *u, QfsDeleted *top, JsonObject *status) {
+  u->last = u->entry != 0 ? qfs_deleted_entry(top, (guint)u->entry) : qfs_deleted_last(top);
+  if (u->entry != 0 && u->last == NULL) {
+    cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s has no entry %d; see 'quorumfs undelete --list'",
+             u->history.path, u->entry);
+    return CLI_FAILED;
+  }
+  const gboolean is_overwritten = top->live != NULL && top->live->kind != QFS_KIND_DIRECTORY;
+  if (is_overwritten && u->into != NULL && u->entry == 0)
+    choose_earlier_version(u, status);
+  if (u->at != NULL)
+    return restore(u);
+  if (top->live == NULL && !qfs_record_exists(u->last))
+    return fail_not_in_trash(u, top, status);
+  if (u->last == NULL)
+    return fail_with_nothing_missing(u);
+  if (u->all)
+    u->last = NULL;
+  g_auto(QfsRemoval) removal = qfs_deleted_select(top, u->last, u->into == NULL);
+  u->removal = &removal;
+  const int outcome = restore(u);
+  u->removal = NULL;
+  return outcome;
+}
+
+static int use_trash(Undelete *u) {
+  /* While this directory is open, the restored files cannot push the others out of the trash. */
+  g_autofree char *name = qfs_trash_name(QFS_ROOT_NUMBER, 0);
+  g_auto(CliFd) hold = cli_history_open(&u->history, name);
+  if (hold < 0)
+    return cli_history_fail(&u->history, u->history.path, errno == ENOENT ? EPROTO : errno);
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_history_status(&u->history, parser);
+  g_autoptr(QfsDeleted) top = status != NULL ? qfs_deleted_load(&u->history) : NULL;
+  if (top == NULL)
+    return CLI_FAILED;
+  return u->list ? cli_undelete_list(&u->history, top, u->json) : restore_deleted(u, top, status);
 }
 
 static gboolean is_in_snapshot(const char *directory) {
@@ -326,16 +323,23 @@ static int run(Undelete *u, const char *path) {
   if (u->into != NULL && is_in_snapshot(u->into))
     return cli_history_fail(&u->history, u->into, EROFS);
   int status = cli_history_find(&u->history, path);
+  if (status == CLI_OK && u->at == NULL)
+    return use_trash(u);
   if (status == CLI_OK)
-    status = u->at != NULL ? check_snapshot(u) : choose_snapshot(u);
+    status = check_snapshot(u);
   return status == CLI_OK ? restore(u) : status;
 }
 
 int cli_undelete(int argc, char **argv) {
   g_autofree char *at = NULL, *into = NULL;
-  gboolean json = FALSE;
+  gboolean json = FALSE, list = FALSE, all = FALSE;
+  int entry = G_MININT;
   const GOptionEntry entries[] = {
-      {"at", 0, 0, G_OPTION_ARG_FILENAME, &at, "restore from this snapshot or point in time",
+      {"list", 'l', 0, G_OPTION_ARG_NONE, &list, "list what the trash has at and below PATH", NULL},
+      {"all", 0, 0, G_OPTION_ARG_NONE, &all, "also restore what earlier commands deleted", NULL},
+      {"entry", 0, 0, G_OPTION_ARG_INT, &entry, "restore this entry of --list; 1 is the newest",
+       "N"},
+      {"at", 0, 0, G_OPTION_ARG_FILENAME, &at, "restore from this snapshot, not from the trash",
        "WHEN"},
       {"into", 0, 0, G_OPTION_ARG_FILENAME, &into, "restore into this existing directory", "DIR"},
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
@@ -343,12 +347,11 @@ int cli_undelete(int argc, char **argv) {
   };
   static const CliUsage usage = {
       .arguments = "PATH...",
-      .summary = "Restore deleted files or directories from a snapshot, with their original\n"
+      .summary = "Restore deleted files or directories from the trash, with their original\n"
                  "attributes. Existing files are never overwritten; they are listed as skipped.",
       .description =
-          "By default, a file is restored from the newest snapshot that contains it. A\n"
-          "directory requires --at. Without it, the command lists the snapshots that\n"
-          "contain the directory, each with the number of entries below it.\n"
+          "A file returns exactly as it was when it was deleted. For a directory, the last\n"
+          "command that deleted something in it is undone, such as 'rm -r'.\n"
           "\n" CLI_HELP_WHEN "\n"
           "To recover an overwritten file, use --into, which restores the newest version\n"
           "that differs from the current one, or 'quorumfs log' and 'quorumfs restore'.\n"
@@ -356,7 +359,7 @@ int cli_undelete(int argc, char **argv) {
           "Exit status:\n"
           "  0  all missing files were restored\n"
           "  1  nothing was missing, or some files could not be restored\n"
-          "  2  usage error, or a directory without --at",
+          "  2  usage error",
       .min = 1,
       .max = G_MAXINT,
   };
@@ -364,6 +367,16 @@ int cli_undelete(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
+  if (list + all + (entry != G_MININT) + (at != NULL) > 1 || (list && into != NULL)) {
+    cli_fail(
+        CLI_CODE_USAGE,
+        "undelete: give only one of --list, --all, --entry and --at, and no --into with --list");
+    return CLI_USAGE;
+  }
+  if (entry != G_MININT && entry < 1) {
+    cli_fail(CLI_CODE_USAGE, "undelete: --entry expects a number from 1, as --list shows it");
+    return CLI_USAGE;
+  }
   status = CLI_OK;
   g_autoptr(GHashTable) snapshots = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
   for (guint i = 0; arguments[i] != NULL && cli_stopped_by == 0; i++) {
@@ -372,6 +385,9 @@ int cli_undelete(int argc, char **argv) {
                           .snapshots = snapshots,
                           .into = into,
                           .json = json,
+                          .list = list,
+                          .all = all,
+                          .entry = MAX(entry, 0),
                           .skipped = json_array_new()};
     const int own = run(&u, arguments[i]);
     status = MAX(status, own);

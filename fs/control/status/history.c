@@ -45,6 +45,10 @@ void control_append_history(GString *out, const QfsEngineStatus *status, gboolea
   append_history(out, status);
   if (status->history_s != 0)
     append_budget(out, status);
+  g_autofree char *trash = status_size_text(status->trash_bytes * status->replicas);
+  if (status->trash_bytes > 0)
+    g_string_append_printf(out, "           %s is for deleted files that only the trash keeps\n",
+                           trash);
   g_autoptr(GString) lines = g_string_new(NULL);
   guint n = 0;
   for (guint i = 0; i < status->snapshots->len; i++) {
@@ -67,6 +71,7 @@ void control_append_history(GString *out, const QfsEngineStatus *status, gboolea
 void control_add_history(JsonBuilder *json, const QfsEngineStatus *status, gboolean with_names) {
   status_add_number(json, "history_s", status->history_s);
   status_add_number(json, "history_bytes", status->history_bytes);
+  status_add_number(json, "trash_bytes", status->trash_bytes);
   status_add_number(json, "snapshots_bytes", status->snapshots_bytes);
   const QfsShortened *shortened = &status->history_shortened;
   status_add_number(json, "history_budget_bytes", status->history_budget.bytes);
@@ -83,6 +88,7 @@ void control_add_history(JsonBuilder *json, const QfsEngineStatus *status, gbool
     const QfsSnapshot *snapshot = &g_array_index(status->snapshots, QfsSnapshot, i);
     g_autofree char *time = qfs_snapshot_time_text(snapshot->time_s);
     json_builder_begin_object(json);
+    status_add_number(json, "id", snapshot->position);
     status_add_text(json, "time", time);
     status_add_text(json, "name", snapshot->name);
     status_add_number(json, "bytes", snapshot->space);

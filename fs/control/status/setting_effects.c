@@ -31,9 +31,13 @@ char *qfs_setting_effects_history(const QfsEngineStatus *status, const QfsSettin
     automatic++;
     expired += keep_s == 0 || (is_shortened && now_s - snapshot->time_s >= (gint64)keep_s);
   }
-  if (used == 0 || automatic == 0)
+  if (used == 0)
     return NULL;
   g_autofree char *all = status_size_text(used);
+  if (automatic == 0)
+    return used > budget || (is_shortened && keep_s == 0)
+               ? g_strdup_printf("discarding up to %s of deleted files in the trash", all)
+               : NULL;
   if (used > budget && expired < automatic) {
     g_autofree char *excess = status_size_text(used - budget);
     return g_strdup_printf("discarding the oldest automatic snapshots, with at least %s of the %s "

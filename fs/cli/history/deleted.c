@@ -1,0 +1,384 @@
+/* deleted.c - arranges the entries of the trash by path, and selects a removal. See deleted.h. */
+#include "fs/cli/history/deleted.h"
+
+#include "fs/cli/copy/channel.h"
+#include "fs/util/snapshot_name.h"
+
+#include <string.h>
+
+#define NS_PER_S G_GINT64_CONSTANT(1000000000)
+#define PAUSE_OF_PROCESS_NS (60 * NS_PER_S)
+#define PAUSE_BETWEEN_PROCESSES_NS (10 * NS_PER_S)
+
+static gboolean is_directory(const QfsRecord *record) {
+  return record != NULL && record->kind == QFS_KIND_DIRECTORY;
+}
+
+static gint by_until(gconstpointer a, gconstpointer b) {
+  const guint64 x = (*(QfsRecord *const *)a)->seq, y = (*(QfsRecord *const *)b)->seq;
+  return (x > y) - (x < y);
+}
+
+/* ---- The tree ---- */
+
+static gint by_name(gconstpointer a, gconstpointer b, gpointer unused) {
+  return strcmp(a, b);
+}
+
+static void node_free(gpointer data) {
+  QfsDeleted *node = data;
+  g_tree_unref(node->children);
+  g_ptr_array_unref(node->entries);
+  qfs_record_unref(node->live);
+  qfs_record_unref(node->lost);
+  g_free(node->name);
+  g_free(node);
+}
+
+static QfsDeleted *child_of(QfsDeleted *parent, const char *name) {
+  QfsDeleted *node = parent != NULL ? g_tree_lookup(parent->children, name) : NULL;
+  if (node != NULL)
+    return node;
+  node = g_new(QfsDeleted, 1);
+  *node = (QfsDeleted){.parent = parent,
+                       .name = g_strdup(name),
+                       .entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
+                       .children = g_tree_new_full(by_name, NULL, NULL, node_free)};
+  if (parent != NULL)
+    g_tree_insert(parent->children, node->name, node);
+  return node;
+}
+
+void qfs_deleted_free(QfsDeleted *node) {
+  while (node->parent != NULL)
+    node = node->parent;
+  node_free(node);
+}
+
+static gboolean collect(gpointer name, gpointer node, gpointer all) {
+  g_ptr_array_add(all, node);
+  g_tree_foreach(((QfsDeleted *)node)->children, collect, all);
+  return FALSE;
+}
+
+GPtrArray *qfs_deleted_all(QfsDeleted *top) {
+  GPtrArray *all = g_ptr_array_new();
+  collect(NULL, top, all);
+  return all;
+}
+
+char *qfs_deleted_path(const QfsDeleted *node, const char *root) {
+  g_autofree char *above =
+      node->parent != NULL ? qfs_deleted_path(node->parent, root) : g_strdup(root);
+  return g_build_filename(above, node->name, NULL);
+}
+
+const QfsRecord *qfs_deleted_entry(const QfsDeleted *node, guint n) {
+  return n >= 1 && n <= node->entries->len ? node->entries->pdata[node->entries->len - n] : NULL;
+}
+
+char *qfs_deleted_source(const QfsRecord *entry) {
+  g_autofree char *key = qfs_history_key_original(entry->key, NULL);
+  return qfs_trash_name(qfs_key_dir(key), entry->seq);
+}
+
+/* ---- Loading ---- */
+
+/* The listing of one of the directories that have had the path `node`. */
+typedef struct {
+  CopyChannel *channel;
+  QfsDeleted *node;
+  const QfsRecord *directory; /* node->live, or one of its entries. */
+  const char *only;           /* The only name that is wanted, or NULL. */
+} Listing;
+
+static void take_entry(const Listing *listing, const char *name, QfsRecord *entry) {
+  /* A directory's number can be used again, and then move to another path. This check also ends
+   * the cycles that can result. */
+  if (listing->directory != listing->node->live && entry->seq >= listing->directory->seq)
+    return;
+  GPtrArray *entries = child_of(listing->node, name)->entries;
+  g_ptr_array_add(entries, qfs_record_ref(entry));
+  g_ptr_array_sort(entries, by_until);
+  qfs_record_unref(qfs_trash_entry_take_surplus(entries));
+}
+
+static void take_tombstone(const Listing *listing, const char *name, const QfsRecord *tombstone) {
+  QfsDeleted *child = child_of(listing->node, name);
+  const QfsRecord *known = child->lost != NULL ? child->lost : qfs_deleted_entry(child, 1);
+  if (known != NULL && qfs_trash_entry_time(known) >= qfs_trash_entry_time(tombstone))
+    return;
+  qfs_record_unref(child->lost);
+  child->lost = qfs_record_ref(tombstone);
+}
+
+/* Returns FALSE if the listing has passed the only name that is wanted. */
+static gboolean take_row(const Listing *listing, QfsRecord *row) {
+  g_autofree char *original = qfs_history_key_original(row->key, &row->seq);
+  const char *name = qfs_key_name(original != NULL ? original : row->key);
+  const int order = listing->only != NULL ? strcmp(name, listing->only) : 0;
+  if (order != 0 || !qfs_name_is_valid(name, NULL))
+    return order <= 0;
+  if (original != NULL) {
+    if (qfs_record_is_trash_entry(row))
+      take_entry(listing, name, row);
+  } else if (!qfs_record_exists(row)) {
+    if (qfs_trash_entry_remover(row) != 0)
+      take_tombstone(listing, name, row);
+  } else if (listing->directory == listing->node->live) {
+    child_of(listing->node, name)->live = qfs_record_ref(row);
+  }
+  return TRUE;
+}
+
+static gboolean list_after(const Listing *listing, const char *key, GError **error) {
+  gsize dir_len;
+  const char *name;
+  qfs_key_split(key, &dir_len, &name);
+  g_autofree char *dir = g_strndup(key, dir_len), *after = g_strdup(name);
+  for (;;) {
+    const QfsCopyMessage request = {.verb = QFS_COPY_LIST, .key = dir, .key2 = after, .flag = TRUE};
+    g_autoptr(QfsCopyMessage) page = copy_channel_call(listing->channel, request, error);
+    for (guint i = 0; page != NULL && i < page->records->len; i++)
+      if (!take_row(listing, page->records->pdata[i]))
+        return TRUE;
+    if (page == NULL || !page->flag)
+      return page != NULL;
+    g_free(after);
+    after =
+        g_strdup(qfs_key_name(((QfsRecord *)page->records->pdata[page->records->len - 1])->key));
+  }
+}
+
+static gboolean list_directory(const Listing *listing, GError **error) {
+  g_autofree char *key = qfs_key_in(listing->directory->number,
+                                    listing->only != NULL ? listing->only : ""),
+                  *history_key = qfs_history_key(key, 0);
+  if (listing->only != NULL) { /* Start shortly before the name. */
+    char *last = key + strlen(key) - 1;
+    *last = (char)(*last - (*last - 1 == '/' ? 2 : 1));
+  }
+  return list_after(listing, history_key, error) && list_after(listing, key, error);
+}
+
+/* Lists each directory that has had the node's path, newest first. */
+static gboolean load_children(CopyChannel *channel, QfsDeleted *node, const char *only,
+                              GError **error) {
+  guint64 numbers[QFS_TRASH_PER_NAME + 1] = {0};
+  for (guint n = 0; n <= node->entries->len; n++) {
+    const Listing listing = {channel, node, n == 0 ? node->live : qfs_deleted_entry(node, n), only};
+    if (!is_directory(listing.directory))
+      continue;
+    numbers[n] = listing.directory->number;
+    guint first = 0;
+    while (numbers[first] != numbers[n])
+      first++;
+    if (first == n && !list_directory(&listing, error))
+      return FALSE;
+  }
+  return TRUE;
+}
+
+static gboolean load_tree(CopyChannel *channel, QfsDeleted *node, GError **error) {
+  g_autoptr(GPtrArray) intact = g_ptr_array_new();
+  if (!load_children(channel, node, NULL, error))
+    return FALSE;
+  for (GTreeNode *at = g_tree_node_first(node->children); at != NULL; at = g_tree_node_next(at)) {
+    QfsDeleted *child = g_tree_node_value(at);
+    if (!load_tree(channel, child, error))
+      return FALSE;
+    if (child->entries->len == 0 && child->lost == NULL && g_tree_nnodes(child->children) == 0)
+      g_ptr_array_add(intact, child->name);
+  }
+  for (guint i = 0; i < intact->len; i++)
+    g_tree_remove(node->children, intact->pdata[i]);
+  return TRUE;
+}
+
+QfsDeleted *qfs_deleted_load(const CliHistory *history) {
+  g_autoptr(GError) error = NULL;
+  g_autoptr(CopyChannel) channel = copy_channel_open(history->root, FALSE, &error);
+  g_auto(GStrv) way = g_strsplit(history->key, "/", -1);
+  g_autoptr(QfsDeleted) node = child_of(NULL, "");
+  node->live = qfs_record_new("");
+  node->live->kind = QFS_KIND_DIRECTORY;
+  node->live->number = QFS_ROOT_NUMBER;
+  for (char **name = way;
+       *name != NULL && channel != NULL && load_children(channel, node, *name, &error); name++)
+    node = child_of(node, *name);
+  if (error == NULL && load_tree(channel, node, &error))
+    return g_steal_pointer(&node);
+  cli_history_fail(history, history->path, error->code);
+  return NULL;
+}
+
+/* ---- Finding a removal ---- */
+
+static const QfsRecord *last_deletion(const QfsDeleted *node) {
+  return node->lost != NULL ? node->lost : qfs_deleted_entry(node, 1);
+}
+
+static gboolean is_later(const QfsRecord *a, const QfsRecord *b) {
+  return qfs_record_exists(a) && qfs_record_exists(b)
+             ? a->seq > b->seq
+             : qfs_trash_entry_time(a) > qfs_trash_entry_time(b);
+}
+
+/* A removal that has been undone still counts as the last one, so that repeating the command does
+ * not restore ever older files. */
+static gboolean is_restored(const QfsRecord *live, const QfsRecord *entry) {
+  return live->kind == entry->kind &&
+         (is_directory(live) || live->attr.mtime_ns == entry->attr.mtime_ns);
+}
+
+const QfsRecord *qfs_deleted_last(QfsDeleted *top) {
+  if (!is_directory(top->live))
+    return last_deletion(top);
+  g_autoptr(GPtrArray) all = qfs_deleted_all(top);
+  const QfsRecord *last = NULL;
+  for (guint i = 0; i < all->len; i++) {
+    const QfsDeleted *node = all->pdata[i];
+    const QfsRecord *deletion = last_deletion(node);
+    if (deletion != NULL && (node->live == NULL || is_restored(node->live, deletion)) &&
+        (last == NULL || is_later(deletion, last)))
+      last = deletion;
+  }
+  return last;
+}
+
+typedef struct {
+  const QfsRecord *first, *last; /* Its first and last deletion, or NULL to select everything. */
+  guint remover;                 /* 0 if it is the work of several processes. */
+  QfsRemoval result;
+} Selection;
+
+/* Moves selection->first back to the start of the removal. Returns TRUE if that has deleted a file. */
+static gboolean extend(Selection *selection, const GPtrArray *entries, gint64 pause_ns) {
+  gboolean has_file = !is_directory(selection->last);
+  for (guint i = entries->len; i-- > 0;) {
+    const QfsRecord *entry = entries->pdata[i];
+    if (is_later(entry, selection->first) ||
+        (selection->remover != 0 && qfs_trash_entry_remover(entry) != selection->remover))
+      continue;
+    if (qfs_trash_entry_time(selection->first) - qfs_trash_entry_time(entry) > pause_ns)
+      break;
+    selection->first = entry;
+    has_file |= !is_directory(entry);
+  }
+  return has_file;
+}
+
+static void find_start(Selection *selection, QfsDeleted *top) {
+  g_autoptr(GPtrArray) all = qfs_deleted_all(top), entries = g_ptr_array_new();
+  for (guint i = 0; i < all->len; i++)
+    g_ptr_array_extend(entries, ((QfsDeleted *)all->pdata[i])->entries, NULL, NULL);
+  g_ptr_array_sort(entries, by_until);
+  selection->remover = qfs_trash_entry_remover(selection->last);
+  if (extend(selection, entries, PAUSE_OF_PROCESS_NS))
+    return;
+  selection->remover = 0;
+  extend(selection, entries, PAUSE_BETWEEN_PROCESSES_NS);
+}
+
+/* ---- Selecting its files ---- */
+
+static gboolean includes_loss(const Selection *selection, const QfsDeleted *node) {
+  if (node->lost == NULL || node->live != NULL)
+    return FALSE;
+  if (selection->last == NULL)
+    return node->entries->len > 0;
+  const gint64 ahead_ns = qfs_trash_entry_time(selection->first) - qfs_trash_entry_time(node->lost);
+  return !is_later(node->lost, selection->last) &&
+         (selection->remover == 0 ? ahead_ns <= PAUSE_BETWEEN_PROCESSES_NS
+                                  : ahead_ns <= PAUSE_OF_PROCESS_NS &&
+                                        qfs_trash_entry_remover(node->lost) == selection->remover);
+}
+
+/* `directory` is the selected entry of the node's parent, or NULL if the parent exists. */
+static const QfsRecord *choose_entry(const Selection *selection, const QfsDeleted *node,
+                                     const QfsRecord *directory) {
+  if (selection->last == NULL)
+    return node->live == NULL ? qfs_deleted_entry(node, 1) : NULL;
+  const QfsRecord *entry, *earlier = NULL;
+  /* One process may have removed several directories of the same name in turn. */
+  for (guint n = 1; directory != NULL && n < QFS_TRASH_PER_NAME; n++)
+    if (qfs_deleted_entry(node->parent, n) == directory)
+      earlier = qfs_deleted_entry(node->parent, n + 1);
+  for (guint n = 1; (entry = qfs_deleted_entry(node, n)) != NULL; n++)
+    if (!is_later(entry, selection->last))
+      return is_later(selection->first, entry) || (earlier != NULL && is_later(earlier, entry))
+                 ? NULL
+                 : entry;
+  return NULL;
+}
+
+static void restore_node_free(gpointer data) {
+  QfsRestoreNode *node = data;
+  g_free(node->source);
+  g_ptr_array_unref(node->children);
+  g_free(node);
+}
+
+/* Adds `entry`, or the current directory if that is NULL, and takes ownership of `children`. */
+static void add_node(GPtrArray *nodes, const QfsDeleted *node, const QfsRecord *entry,
+                     GPtrArray *children) {
+  const QfsRestoreNode added = {node->name, entry != NULL ? qfs_deleted_source(entry) : NULL,
+                                qfs_record_is_link(entry) ? entry->number : 0, children};
+  g_ptr_array_add(nodes, g_memdup2(&added, sizeof added));
+}
+
+static void select_node(Selection *selection, QfsDeleted *node, const QfsRecord *directory,
+                        GPtrArray *nodes);
+
+static void select_children(Selection *selection, QfsDeleted *node, const QfsRecord *directory,
+                            GPtrArray *nodes) {
+  for (GTreeNode *at = g_tree_node_first(node->children); at != NULL; at = g_tree_node_next(at))
+    select_node(selection, g_tree_node_value(at), directory, nodes);
+}
+
+static void select_node(Selection *selection, QfsDeleted *node, const QfsRecord *directory,
+                        GPtrArray *nodes) {
+  if (includes_loss(selection, node)) {
+    g_ptr_array_add(selection->result.lost, node);
+    return;
+  }
+  const QfsRecord *entry = choose_entry(selection, node, directory);
+  g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func(restore_node_free);
+  if (is_directory(entry != NULL ? entry : node->live))
+    select_children(selection, node, entry, children);
+  selection->result.count += entry != NULL;
+  selection->result.left += entry == NULL && node->live == NULL && node->entries->len > 0;
+  if (entry != NULL || children->len > 0)
+    add_node(nodes, node, entry, g_steal_pointer(&children));
+}
+
+static void add_ancestors(QfsRemoval *removal, const QfsDeleted *top) {
+  for (const QfsDeleted *above = top->parent; above->parent != NULL; above = above->parent) {
+    const QfsRecord *entry = NULL;
+    for (guint n = QFS_TRASH_PER_NAME; n > 0 && !is_directory(above->live); n--)
+      if (is_directory(qfs_deleted_entry(above, n)))
+        entry = qfs_deleted_entry(above, n);
+    GPtrArray *children = removal->nodes;
+    removal->nodes = g_ptr_array_new_with_free_func(restore_node_free);
+    add_node(removal->nodes, above, entry, children);
+  }
+}
+
+QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean with_ancestors) {
+  Selection selection = {.first = last,
+                         .last = last,
+                         .result = {.nodes = g_ptr_array_new_with_free_func(restore_node_free),
+                                    .lost = g_ptr_array_new()}};
+  if (last != NULL)
+    find_start(&selection, top);
+  (top->parent != NULL ? select_node : select_children)(&selection, top, NULL,
+                                                        selection.result.nodes);
+  if (with_ancestors && top->parent != NULL && selection.result.nodes->len > 0)
+    add_ancestors(&selection.result, top);
+  return selection.result;
+}
+
+void qfs_removal_clear(QfsRemoval *removal) {
+  g_ptr_array_unref(removal->nodes);
+  g_ptr_array_unref(removal->lost);
+}

@@ -1,0 +1,65 @@
+/* deleted.h - reads what the trash holds at and below a path, and selects the files to restore.
+ *
+ * The store keeps each entry under the number of its directory (storage/record/trash_entry.h). This
+ * module arranges the entries by path, and merges all directories that have had the same path.
+ *
+ * A removal is the work of one command, such as `rm -r`. It ends with a given deletion, and reaches
+ * back over the deletions of the same process until they pause for a minute. If that process removed
+ * only directories, others must have emptied them, and any deletion counts until a pause of ten seconds.
+ *
+ * Threading: call these functions from one thread. Only loading blocks or fails.
+ */
+#pragma once
+
+#include "fs/cli/history/history.h"
+#include "fs/cli/history/restore.h"
+#include "storage/record/trash_entry.h"
+
+G_BEGIN_DECLS
+
+/* A path with its current file and its deletions. */
+typedef struct QfsDeleted QfsDeleted;
+struct QfsDeleted {
+  QfsDeleted *parent; /* NULL for the root of the store. */
+  char *name;
+  QfsRecord *live;    /* The current file, or NULL. */
+  GPtrArray *entries; /* Its trash entries (QfsRecord), oldest first. Their `seq` is their UNTIL. */
+  QfsRecord *lost;    /* The tombstone of its last deletion if that has no entry, or NULL. */
+  GTree *children;    /* Maps names to QfsDeleted. */
+};
+
+/* Loads the path `history` with its ancestors and all deletions below it, and returns the node of
+ * that path. Takes time in proportion to the current and deleted files there. On failure, prints an
+ * error and returns NULL. */
+QfsDeleted *qfs_deleted_load(const CliHistory *history);
+/* Frees the whole tree that `node` belongs to. */
+void qfs_deleted_free(QfsDeleted *node);
+G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsDeleted, qfs_deleted_free)
+/* Returns a new array that borrows `top` and all nodes below it, sorted by path. */
+GPtrArray *qfs_deleted_all(QfsDeleted *top);
+/* Returns the allocated path of `node` below the mount point `root`. */
+char *qfs_deleted_path(const QfsDeleted *node, const char *root);
+/* Returns entry `n` of a node, where 1 is the newest, or NULL. */
+const QfsRecord *qfs_deleted_entry(const QfsDeleted *node, guint n);
+/* Returns the allocated name of the directory in .quorumfs/at that has the entry. */
+char *qfs_deleted_source(const QfsRecord *entry);
+/* Returns the entry or lost tombstone that ends the last removal at or below `top`, or NULL. */
+const QfsRecord *qfs_deleted_last(QfsDeleted *top);
+
+typedef struct {
+  GPtrArray *nodes; /* The QfsRestoreNodes, which borrow their names from the QfsDeleted tree. */
+  GPtrArray *lost;  /* The QfsDeleted that belong to the removal, but are not in the trash. */
+  guint count;      /* The number of selected entries. */
+  guint left;       /* The number of missing names in the trash that are not part of the removal. */
+} QfsRemoval;
+
+/* Selects the removal below `top` that ends with `last`, or all missing files if that is NULL. The
+ * result starts at the root of the store if `with_ancestors` is set, and otherwise at `top`. */
+QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean with_ancestors);
+void qfs_removal_clear(QfsRemoval *removal);
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(QfsRemoval, qfs_removal_clear)
+
+/* Prints the entries at and below `top` for `undelete --list`. Returns an exit status. */
+int cli_undelete_list(const CliHistory *history, QfsDeleted *top, gboolean json);
+
+G_END_DECLS

@@ -1,0 +1,150 @@
+/* diff_command.c - the `quorumfs diff` command, which prints the changes (diff.h) since a snapshot. */
+#include "fs/cli/history/compare.h"
+#include "fs/cli/history/diff.h"
+#include "fs/util/printable.h"
+#include "fs/util/shell.h"
+
+#include <errno.h>
+#include <string.h>
+
+static const char *const kind_names[QFS_DIFF_KINDS] = {[QFS_DIFF_REMOVED] = "removed",
+                                                       [QFS_DIFF_RENAMED] = "renamed",
+                                                       [QFS_DIFF_ADDED] = "added",
+                                                       [QFS_DIFF_CHANGED] = "changed",
+                                                       [QFS_DIFF_ATTRIBUTES] = "attributes"};
+
+static gboolean print_json(const CliHistory *history, const char *from, const char *to,
+                           const GArray *changes) {
+  g_autoptr(JsonObject) result = cli_json_result("diff");
+  JsonArray *list = json_array_new();
+  json_object_set_string_member(result, "from", from);
+  json_object_set_string_member(result, "to", to);
+  json_object_set_array_member(result, "changes", list);
+  for (guint i = 0; i < changes->len; i++) {
+    const QfsDiffChange *change = &g_array_index(changes, QfsDiffChange, i);
+    g_autofree char *old = g_build_filename(history->root, change->from, NULL),
+                    *now = g_build_filename(history->root, change->to, NULL);
+    JsonObject *object = json_object_new();
+    json_object_set_string_member(object, "change", kind_names[change->kind]);
+    json_object_set_string_member(object, "path", change->to != NULL ? now : old);
+    if (change->kind == QFS_DIFF_RENAMED)
+      json_object_set_string_member(object, "old_path", old);
+    json_object_set_boolean_member(object, "directory", change->is_directory);
+    json_array_add_object_element(list, object);
+  }
+  return cli_print_json(result);
+}
+
+static char *quoted(const CliHistory *history, const char *key, gboolean is_directory) {
+  g_autofree char *path = g_build_filename(history->root, key, is_directory ? "/" : "", NULL);
+  return qfs_shell_word(path);
+}
+
+static gboolean print_text(const CliHistory *history, const GArray *changes) {
+  g_autoptr(GString) text = g_string_new(NULL);
+  for (guint i = 0; i < changes->len; i++) {
+    const QfsDiffChange *change = &g_array_index(changes, QfsDiffChange, i);
+    g_autofree char *old = quoted(history, change->from, change->is_directory),
+                    *now = quoted(history, change->to, change->is_directory);
+    g_string_append_printf(text, "%-10s ", kind_names[change->kind]);
+    if (change->kind == QFS_DIFF_RENAMED)
+      g_string_append_printf(text, "%s -> ", old);
+    g_string_append_printf(text, "%s\n", change->to != NULL ? now : old);
+  }
+  return cli_print(qfs_printable(text->str));
+}
+
+/* Returns the ID of the snapshot `when`, or 0. As in cli_history_open, a name precedes a time. */
+static guint64 id_of(JsonObject *status, const char *when) {
+  JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
+  guint64 id = 0;
+  for (guint i = 0; i < json_array_get_length(snapshots); i++) {
+    JsonObject *snapshot = json_array_get_object_element(snapshots, i);
+    if (g_strcmp0(cli_history_when(snapshot), when) == 0 &&
+        (id == 0 || !json_object_get_null_member(snapshot, "name")))
+      id = (guint64)cli_number(snapshot, "id");
+  }
+  return id;
+}
+
+/* `to` is NULL for the current state. */
+static int run(const CliHistory *history, const char *from, const char *to, gboolean json) {
+  g_auto(CliFd) old = cli_history_open(history, from);
+  if (old < 0)
+    return cli_history_fail(history, from, errno);
+  g_auto(CliFd) now =
+      to != NULL ? cli_history_open(history, to) : open(history->root, CLI_OPEN_DIRECTORY);
+  if (now < 0)
+    return cli_history_fail(history, to != NULL ? to : history->root, errno);
+  g_auto(QfsVersion) before = qfs_version_find(old, history->key),
+                     after = qfs_version_find(now, history->key);
+  if (before.error == ENOENT && after.error == ENOENT)
+    return cli_history_fail(history, history->path, ENOENT);
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *store = cli_history_status(history, parser);
+  if (store == NULL)
+    return CLI_FAILED;
+  const QfsDiffState first = {id_of(store, from), old}, second = {id_of(store, to), now};
+  if (first.id == 0 || (to != NULL && second.id == 0))
+    return cli_history_fail(history, history->path,
+                            json_object_has_member(store, "trash_bytes") ? ESTALE : EPROTO);
+  int status;
+  g_autoptr(GArray) changes = qfs_diff(history, first, second, &status);
+  if (status != CLI_OK && changes->len == 0)
+    return status;
+  return (json ? print_json(history, from, to, changes) : print_text(history, changes))
+             ? status
+             : CLI_FAILED;
+}
+
+/* Returns TRUE if the last of `count` arguments is PATH. No snapshot has a slash in its name. */
+static gboolean ends_with_path(int argc, char **argv, char **arguments, guint count) {
+  const char *last = arguments[count - 1];
+  return count == 3 ||
+         (count == 2 && (g_str_equal(argv[argc - 2], "--") || strchr(last, '/') != NULL ||
+                         g_str_equal(last, ".") || g_str_equal(last, "..")));
+}
+
+static int find_whole_store(CliHistory *history) {
+  g_autofree char *path = cli_choose_mount("diff", NULL, CLI_HARMLESS);
+  if (path == NULL)
+    return CLI_USAGE;
+  g_autofree char *root = cli_find_store("diff", path, CLI_HARMLESS, NULL);
+  return root != NULL ? cli_history_find(history, root) : CLI_FAILED;
+}
+
+int cli_diff(int argc, char **argv) {
+  gboolean json = FALSE;
+  const GOptionEntry entries[] = {
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
+      {NULL, 0, 0, 0, NULL, NULL, NULL},
+  };
+  static const CliUsage usage = {
+      .arguments = "FROM [TO] [-- PATH]",
+      .summary = "List the files that were added, changed, removed or renamed between two\n"
+                 "snapshots. TO defaults to now, and PATH to the whole store.",
+      .description =
+          "FROM and TO are each a WHEN.\n" CLI_HELP_WHEN "\n"
+          "A renamed directory is one change. 'attributes' means that only the mode, owner,\n"
+          "extended attributes or modification time differ.\n"
+          "\n"
+          "Exit status:\n"
+          "  0  all changes, if any, were listed\n"
+          "  1  something could not be compared\n"
+          "  2  usage error, or no store could be chosen",
+      .min = 1,
+      .max = 3,
+  };
+  int status = CLI_USAGE;
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
+  if (arguments == NULL)
+    return status;
+  const guint count = g_strv_length(arguments);
+  g_autofree char *path =
+      ends_with_path(argc, argv, arguments, count) ? g_steal_pointer(&arguments[count - 1]) : NULL;
+  g_auto(CliHistory) history = {.command = "diff"};
+  status = path != NULL ? cli_history_find(&history, path) : find_whole_store(&history);
+  for (guint i = 0; status == CLI_OK && arguments[i] != NULL; i++)
+    status = cli_history_resolve(&history, &arguments[i]);
+  return status == CLI_OK ? run(&history, arguments[0], arguments[1], json) : status;
+}

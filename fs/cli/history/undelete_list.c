@@ -1,0 +1,69 @@
+/* undelete_list.c - `quorumfs undelete --list`, which prints the entries of the trash. */
+#include "fs/cli/history/deleted.h"
+#include "fs/util/printable.h"
+#include "fs/util/shell.h"
+#include "fs/util/snapshot_name.h"
+
+/* Returns the size in bytes, or -1 for a directory and for a hard link whose file is gone. */
+static gint64 size_of(const CliHistory *history, const QfsDeleted *node, const QfsRecord *entry) {
+  if (!qfs_record_is_link(entry))
+    return entry->kind == QFS_KIND_DIRECTORY ? -1 : (gint64)entry->attr.size;
+  g_autofree char *source = qfs_deleted_source(entry),
+                  *path = g_build_filename(history->root, ".quorumfs", QFS_AT_NAME, source,
+                                           node->name, NULL);
+  struct stat st;
+  return lstat(path, &st) == 0 ? st.st_size : -1;
+}
+
+static JsonObject *describe(const CliHistory *history, const QfsDeleted *node, guint n) {
+  const QfsRecord *entry = qfs_deleted_entry(node, n);
+  const gint64 size = size_of(history, node, entry);
+  g_autofree char *path = qfs_deleted_path(node, history->root),
+                  *time =
+                      qfs_snapshot_time_text(qfs_trash_entry_time(entry) / 1000 / G_USEC_PER_SEC);
+  JsonObject *object = json_object_new();
+  json_object_set_string_member(object, "path", path);
+  json_object_set_int_member(object, "entry", n);
+  json_object_set_string_member(object, "deleted", time);
+  json_object_set_boolean_member(object, "directory", entry->kind == QFS_KIND_DIRECTORY);
+  if (size >= 0)
+    json_object_set_int_member(object, "size", size);
+  else
+    json_object_set_null_member(object, "size");
+  json_object_set_boolean_member(object, "exists", node->live != NULL);
+  return object;
+}
+
+static void append_row(GString *table, JsonObject *entry) {
+  g_autofree char *path = qfs_shell_word(json_object_get_string_member(entry, "path")),
+                  *size = json_object_get_null_member(entry, "size")
+                              ? g_strdup("-")
+                              : g_strdup_printf("%" G_GINT64_FORMAT, cli_number(entry, "size"));
+  if (table->len == 0)
+    g_string_append(table, "deleted                     size  entry  path\n");
+  g_string_append_printf(table, "%s  %10s  %5" G_GINT64_FORMAT "  %s%s%s\n",
+                         json_object_get_string_member(entry, "deleted"), size,
+                         cli_number(entry, "entry"), path,
+                         json_object_get_boolean_member(entry, "directory") ? "/" : "",
+                         json_object_get_boolean_member(entry, "exists") ? "  (name in use)" : "");
+}
+
+int cli_undelete_list(const CliHistory *history, QfsDeleted *top, gboolean json) {
+  g_autoptr(GPtrArray) all = qfs_deleted_all(top);
+  g_autoptr(GString) table = g_string_new(NULL);
+  g_autoptr(JsonObject) result = cli_json_result("undelete");
+  JsonArray *list = json_array_new();
+  json_object_set_array_member(result, "entries", list);
+  for (guint i = 0; i < all->len; i++)
+    for (guint n = 1; qfs_deleted_entry(all->pdata[i], n) != NULL; n++) {
+      g_autoptr(JsonObject) entry = describe(history, all->pdata[i], n);
+      if (json)
+        json_array_add_object_element(list, g_steal_pointer(&entry));
+      else
+        append_row(table, entry);
+    }
+  if (table->len == 0)
+    g_string_append(table, "the trash has nothing at this path\n");
+  return (json ? cli_print_json(result) : cli_print(qfs_printable(table->str))) ? CLI_OK
+                                                                                : CLI_FAILED;
+}

@@ -1,0 +1,58 @@
+/* trash_entry.c - marks and ranks the entries of the trash. See trash_entry.h. */
+#include "storage/record/trash_entry.h"
+
+#include "storage/broken.h"
+
+#define REMOVER_SHIFT 16
+#define RANK_UNIT_NS (100 * 1000 * 1000)
+
+void qfs_trash_entry_mark(QfsRecord *record, guint32 process, gint64 time_ns) {
+  const guint32 remover = process % G_MAXUINT16 + 1;
+  if (qfs_record_exists(record)) {
+    record->attr.mode |= remover << REMOVER_SHIFT;
+    record->attr.atime_ns = time_ns;
+  } else {
+    record->attr.btime_ns = remover;
+  }
+}
+
+void qfs_trash_entry_unmark(QfsRecord *record) {
+  if (qfs_record_exists(record))
+    record->attr.mode &= G_MAXUINT16;
+  else
+    record->attr.btime_ns = 0;
+}
+
+guint qfs_trash_entry_remover(const QfsRecord *record) {
+  return qfs_record_exists(record) ? record->attr.mode >> REMOVER_SHIFT
+                                   : (guint16)record->attr.btime_ns;
+}
+
+gint64 qfs_trash_entry_time(const QfsRecord *record) {
+  return MAX(qfs_record_exists(record) ? record->attr.atime_ns : record->attr.ctime_ns, 0);
+}
+
+gboolean qfs_record_is_trash_entry(const QfsRecord *record) {
+  return qfs_record_exists(record) && qfs_trash_entry_remover(record) != 0 &&
+         qfs_key_is_history(record->key);
+}
+
+guint qfs_trash_entry_rank(const QfsRecord *entry) {
+  guint rank = 1;
+  if (BROKEN(trash_ignores_lifetime))
+    return rank;
+  const gint64 lifetime_ns = qfs_trash_entry_time(entry) - MAX(entry->attr.btime_ns, 0);
+  for (gint64 left = lifetime_ns / RANK_UNIT_NS; left > 0; left = left * 3 / 4)
+    rank++;
+  return rank;
+}
+
+QfsRecord *qfs_trash_entry_take_surplus(GPtrArray *entries) {
+  if (entries->len <= QFS_TRASH_PER_NAME || BROKEN(trash_keeps_all_entries_of_a_name))
+    return NULL;
+  guint lowest = 0;
+  for (guint i = 1; i + 1 < entries->len; i++)
+    if (qfs_trash_entry_rank(entries->pdata[i]) < qfs_trash_entry_rank(entries->pdata[lowest]))
+      lowest = i;
+  return g_ptr_array_steal_index(entries, lowest);
+}

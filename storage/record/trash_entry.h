@@ -1,0 +1,43 @@
+/* trash_entry.h - how the last version of a deleted file is stored.
+ *
+ * A trash entry is a historical version (history_key.h) whose UNTIL is the sequence number of the
+ * write that stored it, directly before the deletion. It therefore also serves the snapshots that
+ * contain the file. Two fields that snapshots do not use describe the deletion:
+ *
+ *   mode, high 16 bits   the remover, a nonzero hash of the ID of the deleting process
+ *   atime                the time of the deletion
+ *
+ * The tombstone of the deleted name has that time as its ctime, and the remover in place of a birth
+ * time. This shows that an entry is missing, so that an older one is not mistaken for it.
+ *
+ * The functions are pure and may be called from any thread.
+ */
+#pragma once
+
+#include "storage/record/record.h"
+
+G_BEGIN_DECLS
+
+#define QFS_TRASH_PER_NAME 3
+#define QFS_TRASH_RANKS 128
+
+/* Marks a historical version or a tombstone as deleted by `process` (0 if unknown) at `time_ns`. A
+ * tombstone keeps its own time. */
+void qfs_trash_entry_mark(QfsRecord *record, guint32 process, gint64 time_ns);
+/* Removes the remover from a historical version or a tombstone. */
+void qfs_trash_entry_unmark(QfsRecord *record);
+/* Returns the remover of a historical version or a tombstone, or 0 if it is not marked. */
+guint qfs_trash_entry_remover(const QfsRecord *record);
+/* Returns the time of the deletion of a marked record, in nanoseconds since 1970. */
+gint64 qfs_trash_entry_time(const QfsRecord *record);
+/* Returns TRUE if the record, which may have any key, is a trash entry. */
+gboolean qfs_record_is_trash_entry(const QfsRecord *record);
+
+/* Returns a number from 1 to QFS_TRASH_RANKS - 2 that grows with the logarithm of the file's
+ * lifetime. Entries of a lower rank are discarded first. Lifetimes under 0.1 s have rank 1. */
+guint qfs_trash_entry_rank(const QfsRecord *entry);
+/* Takes the entries of one name, oldest first. If they exceed QFS_TRASH_PER_NAME, removes the oldest
+ * one of the lowest rank, but never the newest, and returns its reference. Otherwise returns NULL. */
+QfsRecord *qfs_trash_entry_take_surplus(GPtrArray *entries);
+
+G_END_DECLS

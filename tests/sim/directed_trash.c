@@ -1,0 +1,203 @@
+/* directed_trash.c - tests what the trash keeps and discards (cluster/replicas/replication/trash.h). */
+#include "harness.h"
+#include "storage/record/trash_entry.h"
+
+#define SIZE (3 * QFS_CHUNK_SIZE)
+#define HISTORY_S 200
+#define BUDGET (20 * SIZE)
+
+static Harness *harness_with_trash(void) {
+  Harness *harness = harness_new(5, 3);
+  harness_kill(harness);
+  harness->config.has_history = TRUE;
+  harness->config.history_s = HISTORY_S;
+  harness->config.history_size = BUDGET;
+  harness->config.snapshot_interval_ms = QFS_SNAPSHOT_INTERVAL_S * 1000;
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, qfs_set_all(5));
+  return harness;
+}
+
+/* Lets snapshots, sweeps and the budget take their course. */
+static void settle(Harness *harness) {
+  harness_run(harness, 40 * HARNESS_SECOND);
+}
+
+static gint64 now_ns(Harness *harness) {
+  return harness->env.wall_ms(&harness->env) * 1000000;
+}
+
+static void put(Harness *harness, const char *key, const char *value, gint64 age_s) {
+  QfsRequest *request = harness_put_request(key, value);
+  request->attr.btime_ns = request->now_ns = now_ns(harness) - age_s * HARNESS_SECOND * 1000;
+  g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
+}
+
+static void unlink_key(Harness *harness, const char *key) {
+  g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
+}
+
+static gboolean is_answered(Harness *harness, gconstpointer request) {
+  return harness_is_answered(request);
+}
+
+static QfsRequest *ask(Harness *harness, QfsRequest *request) {
+  harness_submit(harness, request);
+  harness_run_until(harness, is_answered, request);
+  g_assert_cmpint(request->status, ==, QFS_OK);
+  return request;
+}
+
+/* Returns the files that the trash has under `key`, oldest first. */
+static GPtrArray *entries_of(Harness *harness, const char *key) {
+  GPtrArray *files = qfs_records_new();
+  g_autofree char *dir = qfs_dir_text(qfs_key_dir(key)),
+                  *versions = g_strconcat(QFS_HISTORY_PREFIX, dir, NULL);
+  QfsRequest *list = ask(harness, qfs_request_new(QFS_REQUEST_LIST, versions, NULL, NULL));
+  for (guint i = 0; i < list->entries->len; i++) {
+    const QfsRecord *entry = list->entries->pdata[i];
+    guint64 until;
+    g_autofree char *original = qfs_history_key_original(entry->key, &until);
+    if (!qfs_record_is_trash_entry(entry) || !g_str_equal(original, key))
+      continue;
+    QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
+    get->snapshot = QFS_SNAPSHOT_TRASH | until;
+    g_ptr_array_add(files, qfs_record_ref(ask(harness, get)->record));
+    qfs_request_free(get);
+  }
+  qfs_request_free(list);
+  return files;
+}
+
+static QfsRequest *read_request(const QfsRecord *file) {
+  QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, NULL, NULL, NULL);
+  read->snapshot = QFS_SNAPSHOT_TRASH | file->seq;
+  read->record = qfs_record_ref(file);
+  read->length = file->attr.size;
+  return read;
+}
+
+/* Checks the concatenated values of the entries of `key`. */
+static void assert_trash(Harness *harness, const char *key, const char *expected) {
+  g_autoptr(GPtrArray) files = entries_of(harness, key);
+  g_autoptr(GString) found = g_string_new(NULL);
+  for (guint i = 0; i < files->len; i++) {
+    QfsRequest *read = ask(harness, read_request(files->pdata[i]));
+    g_string_append_len(found, g_bytes_get_data(read->data, NULL), (gssize)read->length);
+    qfs_request_free(read);
+  }
+  g_assert_cmpmem(found->str, found->len, expected, strlen(expected));
+}
+
+static void test_entry_survives_sweeps_and_restarts(void) {
+  Harness *harness = harness_with_trash();
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  put(harness, "deleted", value, 0);
+  put(harness, "replaced", "old", 0);
+  put(harness, "moved", "new", 0);
+  unlink_key(harness, "deleted");
+  g_assert_cmpint(harness_rename(harness, "moved", "replaced"), ==, QFS_OK);
+  harness_kill(harness);
+  g_assert_true(harness_start(harness));
+  settle(harness);
+  harness_make_unavailable(harness, 1);
+  assert_trash(harness, "deleted", value);
+  assert_trash(harness, "replaced", "old");
+  assert_trash(harness, "moved", "");
+  harness_free(harness);
+}
+
+static void test_file_changes_after_it_loses_a_name(void) {
+  Harness *harness = harness_with_trash();
+  g_autofree char *value = g_strnfill(SIZE, 'v'), *other = g_strnfill(SIZE, 'w');
+  put(harness, "open", value, 0);
+  put(harness, "linked", value, 0);
+  g_assert_cmpint(harness_link(harness, "linked", "other"), ==, QFS_OK);
+  QfsRequest *unlink = qfs_request_new(QFS_REQUEST_REMOVE, "open", NULL, NULL);
+  unlink->keep = g_strdup("/orphan/1");
+  g_assert_cmpint(harness_wait(harness, unlink), ==, QFS_OK);
+  unlink_key(harness, "linked");
+  for (const char *const *key = (const char *const[]){"/orphan/1", "other", NULL}; *key != NULL;
+       key++) {
+    QfsRequest *write = harness_put_request(*key, other);
+    write->flags = 0;
+    g_assert_cmpint(harness_wait(harness, write), ==, QFS_OK);
+    unlink_key(harness, *key);
+  }
+  settle(harness);
+  assert_trash(harness, "open", value);
+  assert_trash(harness, "linked", value);
+  assert_trash(harness, "other", other);
+  harness_free(harness);
+}
+
+static void test_name_keeps_newest_and_longest_lived(void) {
+  Harness *harness = harness_with_trash();
+  static const struct {
+    const char *value;
+    gint64 age_s;
+  } files[] = {{"a", 0}, {"b", 100}, {"c", 0}, {"d", 5}, {"e", 1}, {"f", 0}};
+  for (guint i = 0; i < G_N_ELEMENTS(files); i++) {
+    put(harness, "name", files[i].value, files[i].age_s);
+    unlink_key(harness, "name");
+  }
+  settle(harness);
+  assert_trash(harness, "name", "bdf");
+  harness_free(harness);
+}
+
+static void test_temporary_files_yield_first(void) {
+  Harness *harness = harness_with_trash();
+  g_autofree char *value = g_strnfill(SIZE, 'v'), *wanted = harness_child_key("dir", "wanted");
+  QfsRequest *mkdir = harness_mkdir_request("dir");
+  mkdir->attr.btime_ns = mkdir->now_ns = now_ns(harness);
+  g_assert_cmpint(harness_wait(harness, mkdir), ==, QFS_OK);
+  put(harness, wanted, value, 1000);
+  unlink_key(harness, wanted);
+  g_assert_cmpint(harness_rmdir(harness, "dir"), ==, QFS_OK);
+  settle(harness);
+  for (guint i = 0; i < 20; i++) {
+    g_autofree char *key = g_strdup_printf("temporary%u", i);
+    put(harness, key, value, 1);
+    unlink_key(harness, key);
+  }
+  settle(harness);
+  guint64 chunks = 0;
+  for (guint node = 1; node <= harness->nodes; node++)
+    chunks += (guint)g_tree_nnodes(harness->node[node].disk->chunks);
+  g_assert_cmpuint(chunks * QFS_CHUNK_SIZE, <=, BUDGET);
+  g_assert_cmpuint(chunks * QFS_CHUNK_SIZE, >, BUDGET / 2);
+  assert_trash(harness, wanted, value);
+  g_autoptr(GPtrArray) directories = entries_of(harness, "dir");
+  g_assert_cmpuint(directories->len, ==, 1);
+  harness_free(harness);
+}
+
+static void test_entry_expires_by_uptime(void) {
+  Harness *harness = harness_with_trash();
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  QfsRequest *sparse = harness_put_request("file", value);
+  sparse->offset = SIZE;
+  g_assert_cmpint(harness_wait(harness, sparse), ==, QFS_OK);
+  unlink_key(harness, "file");
+  harness->wall_offset_ms += 1000 * HISTORY_S * 1000;
+  harness_run(harness, (HISTORY_S - 1) * HARNESS_SECOND);
+  g_autoptr(GPtrArray) entries = entries_of(harness, "file");
+  g_assert_cmpuint(entries->len, ==, 1);
+  settle(harness);
+  assert_trash(harness, "file", "");
+  for (guint node = 1; node <= harness->nodes; node++)
+    g_assert_true(harness_has_no_chunks(harness, GUINT_TO_POINTER(node)));
+  /* The discarded chunks must not read as holes. */
+  g_assert_cmpint(harness_wait(harness, read_request(entries->pdata[0])), ==, QFS_STALE);
+  harness_free(harness);
+}
+
+void directed_trash_add(void) {
+  harness_add("/trash/entry-survives-sweeps-and-restarts", test_entry_survives_sweeps_and_restarts);
+  harness_add("/trash/file-changes-after-it-loses-a-name", test_file_changes_after_it_loses_a_name);
+  harness_add("/trash/name-keeps-newest-and-longest-lived",
+              test_name_keeps_newest_and_longest_lived);
+  harness_add("/trash/temporary-files-yield-first", test_temporary_files_yield_first);
+  harness_add("/trash/entry-expires-by-uptime", test_entry_expires_by_uptime);
+}
