@@ -47,6 +47,7 @@ QfsCoordinator *qfs_coordinator_new(QfsEnv *env, const QfsCoordinatorConfig *con
   c->rpc.by_cookie = g_hash_table_new(g_int64_hash, g_int64_equal);
   c->keys = g_hash_table_new(g_str_hash, g_str_equal);
   qfs_record_cache_init(c);
+  qfs_directory_cache_init(c);
   qfs_directories_init(c);
   c->writes.intents = g_ptr_array_new();
   c->writes.intents_of =
@@ -90,6 +91,7 @@ void qfs_coordinator_free(QfsCoordinator *c) {
   g_hash_table_unref(c->rpc.by_cookie);
   g_hash_table_unref(c->keys);
   qfs_record_cache_clear(c);
+  qfs_directory_cache_clear(c);
   g_free(c->new_directories.changed);
   qfs_directories_clear(c);
   g_clear_pointer(&c->recovered_children, g_hash_table_unref);

@@ -17,6 +17,7 @@
 #include "cluster/replicas/recovery/start.h"
 #include "cluster/replicas/repair/repair.h"
 #include "cluster/replicas/replication/chunked_values.h"
+#include "cluster/replicas/replication/directory_cache.h"
 #include "cluster/replicas/replication/disk_space.h"
 #include "cluster/replicas/replication/hedged_reads.h"
 #include "cluster/replicas/replication/key_state.h"
@@ -186,6 +187,7 @@ struct QfsCoordinator {
     gsize bytes;
     QfsAbsence absent[QFS_ABSENCES];
   } record_cache;
+  QfsDirectoryCache directory_cache;
   QfsNewDirectories new_directories;
 
   struct {
@@ -380,6 +382,7 @@ struct QfsCoordinator {
 /* Notifies the caches above the engine that the value of `key` may have changed without a request
  * (QfsEngineWatch). NULL stands for all keys. */
 static inline void qfs_invalidate_caches(QfsCoordinator *c, const char *key) {
+  qfs_directory_cache_forget(c, key);
   if (c->config.watch != NULL)
     c->config.watch(key, c->config.watch_data);
 }

@@ -15,7 +15,7 @@ QfsRequest *sim_sync_request(Sim *sim, QfsRequest *request);
 /* Submits `request`, waits for the answer, frees the request and returns its status. */
 QfsStatus sim_sync_request_status(Sim *sim, QfsRequest *request);
 /* Returns all entries of the directory in an array that the caller owns. The run fails if the
- * listing fails or needs more than one page. */
+ * listing fails. */
 GPtrArray *sim_sync_list(Sim *sim, const char *dir);
 
 /* Checks that all replicas of `key` store the same version of it. */

@@ -192,8 +192,10 @@ static gboolean may_repair(QfsCoordinator *c, const QfsOp *op) {
 
 static void work_over(QfsCoordinator *c, QfsOp *op) {
   Work *work = op->extra;
-  if (work->changed != 0)
+  if (work->changed != 0) {
     qfs_key_bump(c, op->keys[0]);
+    qfs_directory_cache_forget(c, op->keys[0]->key);
+  }
   qfs_op_finish(c, op, work->status);
   qfs_op_release(c, op);
 }

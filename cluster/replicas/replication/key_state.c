@@ -36,6 +36,8 @@ void qfs_key_done(QfsCoordinator *c, QfsKey *key) {
   qfs_key_bump(c, key);
   if (key->have_base && key->newest == key->acked)
     qfs_record_cache_note(c, key->acked);
+  else if (key->have_base) /* The nodes may have a version that was never acknowledged. */
+    qfs_directory_cache_forget(c, key->key);
   g_hash_table_remove(c->keys, key->key);
   qfs_record_unref(key->acked);
   qfs_record_unref(key->newest);
@@ -90,6 +92,7 @@ void qfs_key_acked(QfsCoordinator *c, QfsKey *key, QfsRecord *record) {
     qfs_record_unref(key->acked);
     key->acked = qfs_record_ref(record);
     qfs_key_bump(c, key);
+    qfs_directory_cache_note(c, record);
   }
   wake_ack_waiters(c, key);
 }
@@ -129,7 +132,7 @@ guint64 qfs_key_counter(QfsCoordinator *c, guint64 hash) {
 
 void qfs_key_bump(QfsCoordinator *c, const QfsKey *key) {
   c->key_counters[key->hash % QFS_KEY_COUNTERS]++;
-  qfs_new_directories_note_key(&c->new_directories, key->hash);
+  qfs_new_directories_note_key(&c->new_directories, key->key, key->hash);
   if (!BROKEN(stale_cached_record_trusted))
     qfs_record_cache_forget(c, key->key);
 }

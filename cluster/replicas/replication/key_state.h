@@ -74,8 +74,10 @@ typedef struct {
 
 /* Notes that a file number has just been allocated. */
 void qfs_new_directories_note_number(QfsNewDirectories *dirs, guint64 number);
-/* Notes that the key with this hash may be changing. */
-void qfs_new_directories_note_key(QfsNewDirectories *dirs, guint64 hash);
+/* Notes that `key`, which has this hash, may be changing. */
+void qfs_new_directories_note_key(QfsNewDirectories *dirs, const char *key, guint64 hash);
+/* Returns TRUE if the directory with this number has certainly never had an entry. */
+gboolean qfs_new_directories_is_empty(const QfsNewDirectories *dirs, guint64 number);
 /* Returns TRUE if the key is in a newly created directory and has certainly never had a row.
  * FALSE means that the key may have a row. */
 gboolean qfs_new_directories_lack(const QfsNewDirectories *dirs, const char *key, guint64 hash);
@@ -94,6 +96,12 @@ void qfs_record_cache_clear(QfsCoordinator *c);
 /* Returns the cached record of a key (borrowed) if it is certainly still the newest acknowledged
  * version. Returns NULL if the key must be read from a node. */
 QfsRecord *qfs_record_cache_find(QfsCoordinator *c, const char *key);
+/* Like qfs_record_cache_find(), but does not count as a use of the record. */
+const QfsRecord *qfs_record_cache_peek(const QfsCoordinator *c, const char *key);
+/* Returns the number of bytes that a cached record counts towards the memory limit. */
+gsize qfs_record_cache_cost(const QfsRecord *record);
+/* Evicts records until they fit into the memory that the cached directories leave. */
+void qfs_record_cache_trim(QfsCoordinator *c);
 /* Caches `record`, which must be the newest acknowledged version. `record` may be NULL. */
 void qfs_record_cache_note(QfsCoordinator *c, QfsRecord *record);
 /* Removes the key's record from the cache, if it is there. */

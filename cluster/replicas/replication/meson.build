@@ -1,6 +1,7 @@
 cluster_sources += files(
   'chunked_values.c',
   'deferred_copies.c',
+  'directory_cache.c',
   'disk_space.c',
   'hedged_reads.c',
   'history_state.c',

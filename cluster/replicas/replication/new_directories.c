@@ -4,7 +4,8 @@
  * creating it. Normally two nodes would have to confirm that the row does not exist. However, if
  * this coordinator allocated the directory's number, then it has also written everything in the
  * directory. A Bloom filter with one hash function records the keys that have changed since the
- * allocation, and proves that all other keys are absent (Bloom, CACM 13(7), 1970).
+ * allocation, and proves that all other keys are absent (Bloom, CACM 13(7), 1970). It records
+ * the directories of those keys too, and so proves that the other new directories are empty.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -32,18 +33,33 @@ void qfs_new_directories_note_number(QfsNewDirectories *dirs, guint64 number) {
   dirs->last = number;
 }
 
-void qfs_new_directories_note_key(QfsNewDirectories *dirs, guint64 hash) {
-  const guint bit = bit_of(hash);
+/* Consecutive numbers never share a bit, so they need no hash function. */
+static guint bit_of_directory(guint64 number) {
+  return (guint)(number % BITS);
+}
+
+static void set(QfsNewDirectories *dirs, guint bit) {
   if (dirs->changed == NULL || is_set(dirs, bit) || BROKEN(new_directory_stays_empty))
     return;
   dirs->changed[bit / 8] |= (guint8)(1u << bit % 8);
   dirs->n_set++;
 }
 
-gboolean qfs_new_directories_lack(const QfsNewDirectories *dirs, const char *key, guint64 hash) {
-  if (dirs->changed == NULL || is_set(dirs, bit_of(hash)))
-    return FALSE;
-  const guint64 dir = qfs_key_dir(key);
+void qfs_new_directories_note_key(QfsNewDirectories *dirs, const char *key, guint64 hash) {
+  set(dirs, bit_of(hash));
+  if (!BROKEN(changed_directory_cached_as_empty))
+    set(dirs, bit_of_directory(qfs_key_dir(key)));
+}
+
+static gboolean is_new(const QfsNewDirectories *dirs, guint64 dir) {
   return dir > QFS_ROOT_NUMBER && dir <= dirs->last &&
          (dir >= dirs->first || BROKEN(old_directory_treated_as_new));
+}
+
+gboolean qfs_new_directories_is_empty(const QfsNewDirectories *dirs, guint64 number) {
+  return is_new(dirs, number) && !is_set(dirs, bit_of_directory(number));
+}
+
+gboolean qfs_new_directories_lack(const QfsNewDirectories *dirs, const char *key, guint64 hash) {
+  return is_new(dirs, qfs_key_dir(key)) && !is_set(dirs, bit_of(hash));
 }

@@ -1,6 +1,7 @@
 /* record_cache.c - caches the newest acknowledged versions of recently used keys.
  *
  * The cache serves gets and the versions that writes build on. Each hit saves reading two replicas.
+ * It shares its memory limit with the cached directories (directory_cache.h).
  *
  * An entry is valid until its key or the epoch changes, and is used only when a direct read would
  * be possible. Tombstones are not cached, because only the nodes know whether a tombstone has been
@@ -80,13 +81,20 @@ QfsRecord *qfs_record_cache_find(QfsCoordinator *c, const char *key) {
   return recent->record;
 }
 
-static gsize size_of(const QfsRecord *record) {
+const QfsRecord *qfs_record_cache_peek(const QfsCoordinator *c, const char *key) {
+  const Cached *recent = g_hash_table_lookup(c->record_cache.by_key, key);
+  return recent != NULL && recent->epoch == c->view.epoch ? recent->record : NULL;
+}
+
+gsize qfs_record_cache_cost(const QfsRecord *record) {
   return sizeof(Cached) + sizeof *record + strlen(record->key) + g_bytes_get_size(record->tail) +
          g_bytes_get_size(record->xattrs) + g_bytes_get_size(record->spans);
 }
 
 void qfs_record_cache_note(QfsCoordinator *c, QfsRecord *record) {
-  gsize size = qfs_record_exists(record) && !qfs_key_is_history(record->key) ? size_of(record) : 0;
+  gsize size = qfs_record_exists(record) && !qfs_key_is_history(record->key)
+                   ? qfs_record_cache_cost(record)
+                   : 0;
   if (size == 0 || size > c->config.record_cache_bytes / 16)
     return;
   qfs_record_cache_forget(c, record->key);
@@ -98,6 +106,11 @@ void qfs_record_cache_note(QfsCoordinator *c, QfsRecord *record) {
   g_hash_table_insert(c->record_cache.by_key, record->key, recent);
   g_queue_push_head_link(&c->record_cache.order, &recent->link);
   c->record_cache.bytes += size;
-  while (c->record_cache.bytes > c->config.record_cache_bytes)
+  qfs_record_cache_trim(c);
+}
+
+void qfs_record_cache_trim(QfsCoordinator *c) {
+  while (c->record_cache.bytes > 0 &&
+         c->record_cache.bytes + c->directory_cache.bytes > c->config.record_cache_bytes)
     drop(c, g_queue_peek_tail(&c->record_cache.order));
 }

@@ -10,6 +10,9 @@
  * repaired on which they disagree. A user's listing waits for that node only until it is late. The
  * coordinator's own listings decide what it deletes, so they always wait.
  *
+ * A page on which two replicas of each key agree is cached (directory_cache.h). The cache answers
+ * only while the nodes could answer too.
+ *
  * Nodes also return tombstones, and a directory may have a million of them. The request's
  * deadline is therefore extended for as long as the nodes keep replying. All lists, including
  * the merged result, are sorted by name.
@@ -47,6 +50,7 @@ typedef struct {
   gboolean with_tombstones;
   gboolean is_for_user; /* The page answers a LIST request. */
   QfsNodeSet answered;
+  guint64 cache_ticket; /* From qfs_directory_cache_begin(), or 0 if the page is not cached. */
   guint64 durable_mark; /* The durable mark when the nodes were asked. */
   gboolean more;
   /* In a search by file number: too few nodes are available to prove that the file does not
@@ -130,19 +134,23 @@ static void found(Page *page, QfsNodeSet node, GPtrArray *list) {
 }
 
 /* Announces the keys for which a replica has not listed the newest record although it is durable. A
- * missing tombstone does not count, because it may just have been collected. */
-static void report_differences(QfsCoordinator *c, const Page *page) {
+ * missing tombstone does not count, because it may just have been collected. Returns TRUE if there is such a key. */
+static gboolean report_differences(QfsCoordinator *c, const Page *page) {
+  gboolean differs = FALSE;
   for (guint i = 0; i < page->found->len; i++) {
     const QfsRecord *record = page->found->pdata[i];
     if (page->cut != NULL && strcmp(name_of(page, record), page->cut) > 0)
-      return;
+      break;
     const Sources *from = &page->sources[i];
     const QfsNodeSet behind =
         (qfs_record_exists(record) ? page->answered : from->any) & ~from->newest;
     if (behind != 0 && record->seq <= page->durable_mark &&
-        (behind & qfs_readable(c, qfs_key_hash(record->key))) != 0)
+        (behind & qfs_readable(c, qfs_key_hash(record->key))) != 0) {
       QFS_ANNOUNCE(replicas_differ, c, record->key);
+      differs = TRUE;
+    }
   }
+  return differs;
 }
 
 /* Orders QfsKey pointers by their whole key. Within one directory, this is the order of names. */
@@ -197,10 +205,10 @@ static void find_in_memory(QfsCoordinator *c, Page *page) {
   page->sources = g_new0(Sources, page->found->len);
 }
 
-/* Fills `entries` with the records found, up to page->cut and page->limit. A key's acknowledged
+/* Fills `entries` with the records found, up to page->cut and `limit`. A key's acknowledged
  * version in memory overrides the row that was read. Returns TRUE if further records remain
  * before page->cut. */
-static gboolean fill(Page *page, const GPtrArray *keys, GPtrArray *entries) {
+static gboolean fill(Page *page, const GPtrArray *keys, guint limit, GPtrArray *entries) {
   for (guint i = 0, j = 0; i < page->found->len || j < keys->len;) {
     const QfsKey *key = j < keys->len ? keys->pdata[j] : NULL;
     const char *in_memory = key != NULL ? name_in(page, key->key) : NULL,
@@ -214,7 +222,7 @@ static gboolean fill(Page *page, const GPtrArray *keys, GPtrArray *entries) {
     if (page->number != 0 && record != NULL &&
         (!qfs_record_exists(record) || record->number != page->number))
       continue;
-    if (record != NULL && entries->len == page->limit)
+    if (record != NULL && entries->len == limit)
       return TRUE;
     /* A tombstone can show that more entries follow this page, but it is returned only if the
      * caller asked for tombstones. */
@@ -224,13 +232,29 @@ static gboolean fill(Page *page, const GPtrArray *keys, GPtrArray *entries) {
   return FALSE;
 }
 
+/* Returns TRUE if two replicas of each key have answered, or the only one. */
+static gboolean is_confirmed(const QfsCoordinator *c, const Page *page) {
+  const guint missing = qfs_set_size(c->view.base & ~page->answered);
+  return missing + MIN(2, qfs_replicas(c)) <= MIN(qfs_set_size(c->view.base), qfs_replicas(c)) ||
+         BROKEN(unconfirmed_listing_cached);
+}
+
+/* Caches all entries that were read, including those beyond the page's limit. */
+static void cache_page(QfsCoordinator *c, Page *page, const GPtrArray *keys) {
+  g_autoptr(GPtrArray) entries = qfs_records_new();
+  fill(page, keys, G_MAXUINT, entries);
+  qfs_directory_cache_fill(c, page->dir, page->cache_ticket, page->after, page->cut, entries);
+}
+
 static void page_end(QfsCoordinator *c, Page *page) {
-  if (page->number == 0 && !BROKEN(list_does_not_repair))
-    report_differences(c, page);
+  const gboolean differs =
+      page->number == 0 && !BROKEN(list_does_not_repair) && report_differences(c, page);
   g_autoptr(GPtrArray) keys = keys_in_memory(c, page);
+  if (page->cache_ticket != 0 && !differs && is_confirmed(c, page))
+    cache_page(c, page, keys);
   g_autoptr(GPtrArray) entries =
       g_ptr_array_new_full(page->limit, (GDestroyNotify)qfs_record_unref);
-  const gboolean more = fill(page, keys, entries) || page->cut != NULL;
+  const gboolean more = fill(page, keys, page->limit, entries) || page->cut != NULL;
   /* Only tombstones were found so far, so continue with the next rows. */
   if (more && entries->len == 0 && page->cut != NULL) {
     g_free(page->after);
@@ -287,6 +311,23 @@ static void page_again(QfsCoordinator *c, gpointer data) {
   page_start(c, data);
 }
 
+/* Returns TRUE if the cache has answered the page, which is then freed. Otherwise prepares the page
+ * for reading the names that the cache does not cover. */
+static gboolean try_cache(QfsCoordinator *c, Page *page) {
+  if (page->number != 0 || page->with_tombstones)
+    return FALSE;
+  gboolean more;
+  g_autoptr(GPtrArray) entries =
+      qfs_directory_cache_list(c, page->dir, &page->after, page->limit, &more);
+  if (entries == NULL) {
+    page->cache_ticket = qfs_directory_cache_begin(c, page->dir);
+    return FALSE;
+  }
+  page->done(c, QFS_OK, entries, more, page->data);
+  page_free(page);
+  return TRUE;
+}
+
 static void page_start(QfsCoordinator *c, Page *page) {
   QfsNodeSet trusted = qfs_listable(c) & ~page->failed & ~qfs_peers_silent_for_reads(c);
   guint base = qfs_set_size(c->view.base),
@@ -315,6 +356,8 @@ static void page_start(QfsCoordinator *c, Page *page) {
     page_free(page);
     return;
   }
+  if (try_cache(c, page))
+    return;
   const gboolean trusts_one = page->is_for_user ? BROKEN(list_trusts_one_replica)
                                                 : BROKEN(deletion_trusts_listing_of_one_replica);
   const gboolean confirms =

@@ -14,7 +14,7 @@
  * served. If they take longer, `quorumfs status` shows that. */
 #define CATCH_UP_TIMEOUT_MS 10000
 #define TOMBSTONE_GC_PERIOD_S 60
-/* Size of the cache of recently used records (replication/record_cache.c). */
+/* Size of the cache of recently used records and directories (replication/record_cache.c). */
 #define RECORD_CACHE_BYTES (32u << 20)
 
 typedef struct {
