@@ -121,6 +121,12 @@ while_running "data file partly overwritten with random bytes" garbage "$db-data
 while_running "data file truncated" truncate -s 70000 "$db-data"
 while_running "data file deleted" rm "$db-data"
 while_running "data file overwritten by an older copy" cp "$work/old.data" "$db-data"
+# The damage above may all be salvaged. A replica is certainly unusable only without any copy of its metadata.
+"$QUORUMFS" nodes "$mnt" 2 down >/dev/null
+random_bytes 400K | dd of="$db" bs=4096 conv=notrunc status=none
+rm -f "$db-meta" "$db-wal"
+"$QUORUMFS" nodes "$mnt" 2 up >/dev/null
+within 60 all_up
 passes "an unusable replica is kept as replica.damaged" test -e "$store/node-2/replica.damaged"
 has "$(cat "$control/status")" "quarantined as replica.damaged" "status reports the quarantined replica"
 
