@@ -68,6 +68,21 @@ static gboolean somebody_opens(QfsCoordinator *c) {
   return FALSE;
 }
 
+/* Returns TRUE if a node is about to be reopened for a salvage during a start. A recovery that began
+ * now would count it as missing, and so give up each node on which a recent write is corrupt. */
+static gboolean salvage_is_due(QfsCoordinator *c) {
+  const gint64 now = c->env->now_us(c->env), patience = (gint64)c->config.timeout_ms * 1000;
+  for (guint i = 1; !c->serving && i <= c->n_peers; i++) {
+    const QfsPeer *peer = &c->peer[i];
+    if (peer->state == PEER_SUSPECT && peer->salvage == SALVAGE_WANTED &&
+        peer->retry_at_us <= now && now - peer->retry_at_us < patience) {
+      qfs_wake_at(c, peer->retry_at_us + patience);
+      return TRUE;
+    }
+  }
+  return FALSE;
+}
+
 static void adopt_view(QfsCoordinator *c, const QfsView *view) {
   c->view = *view;
   c->view_known = c->view_stable = TRUE;
@@ -393,7 +408,7 @@ void qfs_recovery_consider(QfsCoordinator *c) {
   if (c->serving && qfs_view_allows(c, trusted) && !qfs_recovery_has_unscanned_node(c) &&
       !c->recover_again)
     return;
-  if (somebody_opens(c) ||
+  if (somebody_opens(c) || salvage_is_due(c) ||
       (!qfs_view_has_majority(c, qfs_peers_alive(c)) && !BROKEN(recovery_from_minority)))
     return;
   QfsNodeSet members = qfs_members_present(c);
