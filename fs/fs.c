@@ -444,6 +444,7 @@ void qfs_fs_free(QfsFs *fs) {
   qfs_dir_handles_free(fs);
   while (!g_queue_is_empty(&fs->dirty_dirs))
     qfs_inode_unref_locked(fs, g_queue_pop_head(&fs->dirty_dirs));
+  g_clear_pointer(&fs->postponed_atimes, g_hash_table_unref);
   while (!g_queue_is_empty(&fs->read_inodes))
     qfs_inode_unref_locked(fs, g_queue_pop_head(&fs->read_inodes));
   qfs_patches_free(fs->patches);

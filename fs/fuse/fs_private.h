@@ -125,9 +125,12 @@ struct QfsFs {
   /* Under lock: the inodes whose atime is not stored yet (fs/inode/atime.h). The queue holds a
    * reference to each. */
   GQueue read_inodes;
-  guint atimes_in_flight; /* Under lock: number of atime updates in progress. */
-  gboolean atimes_armed;  /* Under lock: TRUE while a timer is set to store atimes. */
-  gint64 atimes_until_us; /* Deadline for storing atimes during unmount; constant once set. */
+  /* Under lock: the set of inodes whose atime is not queued yet. The kernel's lookups keep them alive. */
+  GHashTable *postponed_atimes;
+  gboolean postponed_atimes_armed; /* Under lock: TRUE while a timer is set to queue them. */
+  guint atimes_in_flight;          /* Under lock: number of atime updates in progress. */
+  gboolean atimes_armed;           /* Under lock: TRUE while a timer is set to store atimes. */
+  gint64 atimes_until_us;          /* Under lock: deadline for storing atimes during unmount. */
   /* Whether atime is maintained for files and for directories; constant. */
   gboolean atime_files, atime_dirs;
   GQueue dir_handles; /* Under lock: the handles of all open directories. */

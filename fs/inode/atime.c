@@ -7,9 +7,12 @@
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
 #define DAY_NS (24 * 3600 * NS_PER_S)
 #define IN_FLIGHT_MAX 16
+#define POSTPONED_MAX 16384
+#define POSTPONED_US (G_GINT64_CONSTANT(3600) * G_USEC_PER_SEC)
 
 void qfs_atime_init(QfsFs *fs, const QfsFsConfig *config) {
   g_queue_init(&fs->read_inodes);
+  fs->postponed_atimes = g_hash_table_new(NULL, NULL);
   fs->atime_files = !config->noatime;
   fs->atime_dirs = fs->atime_files && !config->nodiratime;
 }
@@ -25,6 +28,10 @@ typedef struct {
 
 static void store_some(QfsFs *fs);
 
+static void extend_deadline_locked(QfsFs *fs) {
+  fs->atimes_until_us = g_get_monotonic_time() + G_USEC_PER_SEC;
+}
+
 static void stored(QfsRequest *request, gpointer user_data) {
   Note *note = user_data;
   QfsFs *fs = note->fs;
@@ -35,6 +42,8 @@ static void stored(QfsRequest *request, gpointer user_data) {
   if (inode->atime_ns <= note->atime_ns)
     inode->atime_ns = 0; /* The atime is no longer pending, whether or not the request succeeded. */
   GSList *woken = qfs_inode_wake_locked(inode);
+  if (request->status == QFS_OK)
+    extend_deadline_locked(fs);
   fs->atimes_in_flight--;
   qfs_inode_unref_locked(fs, inode);
   g_mutex_unlock(&fs->lock);
@@ -107,9 +116,40 @@ static void store_some(QfsFs *fs) {
   }
 }
 
+void qfs_atime_store_locked(QfsFs *fs, QfsInode *inode) {
+  if (!g_hash_table_remove(fs->postponed_atimes, inode) || inode->atime_queued || !inode->named)
+    return;
+  inode->atime_queued = TRUE;
+  g_queue_push_tail(&fs->read_inodes, qfs_inode_ref_locked(inode));
+  arm_locked(fs);
+}
+
+static void store_postponed_locked(QfsFs *fs) {
+  guint count;
+  g_autofree gpointer *inodes = g_hash_table_get_keys_as_array(fs->postponed_atimes, &count);
+  for (guint i = 0; i < count; i++)
+    qfs_atime_store_locked(fs, inodes[i]);
+}
+
+static void hour_passed(gpointer data) {
+  QfsFs *fs = data;
+  g_mutex_lock(&fs->lock);
+  fs->postponed_atimes_armed = FALSE;
+  store_postponed_locked(fs);
+  g_mutex_unlock(&fs->lock);
+}
+
 void qfs_atime_store_all(QfsFs *fs) {
-  fs->atimes_until_us = g_get_monotonic_time() + G_USEC_PER_SEC;
-  store_some(fs);
+  g_mutex_lock(&fs->lock);
+  store_postponed_locked(fs);
+  extend_deadline_locked(fs);
+  while (fs->read_inodes.length > 0 && g_get_monotonic_time() <= fs->atimes_until_us) {
+    g_mutex_unlock(&fs->lock);
+    store_some(fs);
+    g_usleep(1000);
+    g_mutex_lock(&fs->lock);
+  }
+  g_mutex_unlock(&fs->lock);
 }
 
 /* --- Recording reads --- */
@@ -134,9 +174,13 @@ void qfs_atime_note_locked(QfsFs *fs, QfsInode *inode, int flags) {
   if (!is_due(inode, now_ns))
     return;
   inode->atime_ns = now_ns;
-  if (!inode->atime_queued) {
-    inode->atime_queued = TRUE;
-    g_queue_push_tail(&fs->read_inodes, qfs_inode_ref_locked(inode));
-    arm_locked(fs);
+  g_hash_table_add(fs->postponed_atimes, inode);
+  if (fs->is_multihost || inode->nlookup == 0) {
+    qfs_atime_store_locked(fs, inode);
+  } else if (g_hash_table_size(fs->postponed_atimes) >= POSTPONED_MAX) {
+    store_postponed_locked(fs);
+  } else if (!fs->postponed_atimes_armed) {
+    fs->postponed_atimes_armed = TRUE;
+    qfs_timer_add(fs->timer, g_get_monotonic_time() + POSTPONED_US, hour_passed, fs);
   }
 }

@@ -5,6 +5,7 @@
 #include "fs/file/handle.h"
 #include "fs/file/page_cache.h"
 #include "fs/file/value.h"
+#include "fs/inode/atime.h"
 #include "fs/inode/eviction.h"
 #include "fs/inode/links.h"
 #include "fs/inode/new_names.h"
@@ -196,6 +197,7 @@ void qfs_inode_forget(QfsFs *fs, fuse_ino_t ino, guint64 nlookup) {
     inode->nlookup -= MIN(nlookup, inode->nlookup);
     if (inode->nlookup == 0) {
       qfs_inode_lru_remove_locked(fs, inode);
+      qfs_atime_store_locked(fs, inode);
       pins = qfs_detached_end_locked(inode);
       orphan = qfs_inode_abandoned_locked(fs, inode);
       qfs_inode_unref_locked(fs, inode);

@@ -558,7 +558,12 @@ static void run_fsync(QfsCall *call) {
 }
 
 static void op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_info *fi) {
-  qfs_call_start_change(qfs_call_new_on_handle(req, run_fsync, fi), run_fsync);
+  QfsCall *call = qfs_call_new_on_handle(req, run_fsync, fi);
+  g_mutex_lock(&call->fs->lock);
+  if (!datasync)
+    qfs_atime_store_locked(call->fs, call->inode);
+  g_mutex_unlock(&call->fs->lock);
+  qfs_call_start_change(call, run_fsync);
 }
 
 /* --- POLL --- */

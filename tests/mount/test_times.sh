@@ -73,6 +73,11 @@ cat "$mnt/k" >/dev/null
 head -c1 "$mnt/k" >/dev/null
 is "$(atime_ns "$mnt/k")" "$first" "further reads do not update the atime"
 is "$(stat -c '%.9Y %.9Z' "$mnt/k")" "$before" "reading leaves the mtime and the ctime unchanged"
+if has_nodes "a read alone stores nothing"; then
+  mkdir "$mnt/changed/after" && changed_ns=$(times "$mnt/changed" | cut -d ' ' -f 2) && within 60 is_stored # This takes a second.
+  passes "a read alone stores nothing" test "$(stored_atime k)" -lt "$first"
+fi
+sync "$mnt/k"
 if within 60 eval '[ "$(stored_atime k)" = "$first" ]'; then
   ok "the new atime is eventually stored"
 else
@@ -81,13 +86,15 @@ fi
 is "$(timestamps k)" "$version" "an atime update does not change the version's timestamp"
 within 60 is_durable
 "$QUORUMFS" put "$mnt/stamped" new --timestamp 9 >/dev/null
-cat "$mnt/stamped" >/dev/null
+cat "$mnt/stamped" >/dev/null && sync "$mnt/stamped"
 within 60 eval '[ "$(stored_atime stamped)" != "$(stored mtime_ns stamped)" ]'
 is "$("$QUORUMFS" put "$mnt/stamped" newer --timestamp 10)" applied \
   "a put with the next higher timestamp is applied after an atime update"
 chmod 600 "$mnt/k"
 cat "$mnt/k" >/dev/null
-later() { [ "$(stored_atime "$1")" -gt "$2" ]; }
+# Opening the file for writing does not update its atime.
+store_atime() { python3 -c 'import os, sys; os.fsync(os.open(sys.argv[1], os.O_WRONLY))' "$mnt/$1"; }
+later() { store_atime "$1" && [ "$(stored_atime "$1")" -gt "$2" ]; }
 passes "a read after chmod updates the atime, even from the page cache" within 60 later k "$first"
 now=$(date +%s)
 utime "$mnt/k" $(((now - 3600) * 1000000000)) $(((now - 7200) * 1000000000))
@@ -103,8 +110,7 @@ cat "$mnt/empty"
 passes "reading an empty file updates its atime" within 60 later empty "$(((now - 1) * 1000000000))"
 cat "$mnt/old" >/dev/null
 is "$(python3 -c "print($(atime_s "$mnt/old") >= $now)")" True "a read updates an atime from before 1970"
-reading_is_stored() { [ "$(stored_atime old)" -gt 0 ]; }
-if within 60 reading_is_stored; then
+if within 60 later old 0; then
   ok "the update of an atime from before 1970 is stored"
 else
   not_ok "the update of an atime from before 1970 is stored" "$(stored_atime old)"
@@ -158,6 +164,12 @@ cat "$mnt/race" >/dev/null
 unmount_store
 mount_store || exit 1
 is "$(python3 -c "print($(atime_s "$mnt/race") >= $now)")" True "an atime update just before an unmount survives the remount"
+unmount_store
+mount_store inode_cache=8 || exit 1
+mkdir "$mnt/many" && touch -d @1000 "$mnt"/many/{1..100} && cat "$mnt"/many/*
+unmount_store
+mount_store || exit 1
+is "$(find "$mnt/many" -type f -atime +1)" "" "atimes survive the eviction of their inodes"
 unmount_store
 mount_store noatime || exit 1
 touch -a -d @1000 "$mnt/k"
