@@ -204,6 +204,7 @@ struct QfsCoordinator {
     /* A version lists its chunk rows as ranges (spans) of write numbers. A new write may extend
      * a range only if the range ends above this number. */
     guint64 extend_above;
+    guint64 extra_copies_seq; /* Sequence number of the last chunk write with extra copies. */
     guint64 next_object;
     /* Number of writes that have sent chunks and whose record is not yet on all replicas. */
     guint open_writes;

@@ -216,6 +216,39 @@ static void test_renamed_value_survives_power_failure(void) {
   harness_free(harness);
 }
 
+typedef enum { UPDATE_SETTLES, UPDATE_SMALL, UPDATE_LARGE, UPDATE_RENAMED_AGAIN } Update;
+
+static void test_update_of_renamed_value(gconstpointer data) {
+  /* Only the replicas of the last name survive a power failure with their unsynced data. The update
+   * must be complete, and in the end only the replicas of the first name may have chunks. */
+  const Update kind = GPOINTER_TO_UINT(data);
+  Harness *harness = harness_new(9, 3);
+  g_autofree char *value = g_strnfill(SIZE, 'v'),
+                  *bytes = g_strnfill(kind == UPDATE_LARGE ? SIZE - 1 : 10, 'w'),
+                  *from = harness_key(harness, "from", NODES(1, 2, 3)),
+                  *to = harness_key(harness, "to", NODES(4, 5, 6)),
+                  *last = kind == UPDATE_RENAMED_AGAIN
+                              ? harness_key(harness, "last", NODES(7, 8, 9))
+                              : g_strdup(to);
+  g_assert_cmpint(harness_put(harness, from, value), ==, QFS_OK);
+  g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(9));
+  QfsRequest *update = patch_request(to, 1, bytes);
+  update->flags = QFS_WRITE_PATCH;
+  memcpy(value + 1, bytes, strlen(bytes));
+  g_assert_cmpint(harness_wait(harness, update), ==, QFS_OK);
+  g_assert_cmpint(harness_rename(harness, to, last), ==, QFS_OK);
+  if (kind != UPDATE_SETTLES) {
+    harness_lose_power(harness, qfs_coordinator_replica_set(harness->coordinator, last));
+    g_assert_true(harness_start(harness));
+  }
+  for (guint node = 4; node <= 9; node++)
+    harness_run_until(harness, harness_has_no_chunks, GUINT_TO_POINTER(node));
+  g_autofree char *found = harness_get(harness, last);
+  g_assert_true(g_strcmp0(found, value) == 0);
+  harness_free(harness);
+}
+
 static void test_hard_linked_value_survives_power_failure(void) {
   /* A file with two hard links is overwritten with a large value and gets a third link. In a
    * power failure, the nodes with its chunks lose all unsynced data, but other nodes keep the
@@ -270,6 +303,14 @@ static void test_full_node_does_not_resurrect_renamed_value(void) {
 }
 
 void directed_chunks_add(void) {
+  harness_add_with_data("/chunks/update-of-renamed-value/settles", GUINT_TO_POINTER(UPDATE_SETTLES),
+                        test_update_of_renamed_value);
+  harness_add_with_data("/chunks/update-of-renamed-value/small", GUINT_TO_POINTER(UPDATE_SMALL),
+                        test_update_of_renamed_value);
+  harness_add_with_data("/chunks/update-of-renamed-value/large", GUINT_TO_POINTER(UPDATE_LARGE),
+                        test_update_of_renamed_value);
+  harness_add_with_data("/chunks/update-of-renamed-value/renamed-again",
+                        GUINT_TO_POINTER(UPDATE_RENAMED_AGAIN), test_update_of_renamed_value);
   harness_add("/chunks/gc-keeps-staged-chunks", test_gc_keeps_staged_chunks);
   harness_add("/chunks/gc-keeps-chunks-during-a-rename", test_gc_keeps_chunks_during_a_rename);
   harness_add("/chunks/keep-size-write-does-not-extend-the-value",

@@ -12,7 +12,7 @@
  * order, asks all nodes for the records that refer to those objects, and discards the rows that
  * none of the records needs. These are rows of other writes, and rows replaced by a newer row of
  * the same or a later write. Rows on nodes that are not their replicas are removed beforehand by
- * remove_strays.c.
+ * remove_strays.c, except for the extra copies of a renamed file (requests/moved_chunks.c).
  *
  * A row is kept in any of these cases:
  * - A write that refers to the row's object is in flight or began after the nodes were asked. (A
@@ -174,6 +174,14 @@ static gboolean is_in_gap(const QfsChunkGc *r, const QfsChunk *row) {
   return history_owns && current_lacks;
 }
 
+/* Returns TRUE if the row is a leftover copy on a node that is not its replica. During a repair, it
+ * may be the last good copy. */
+static gboolean is_extra_copy(const QfsCoordinator *c, const QfsChunkGc *r, const QfsChunk *row) {
+  return !qfs_set_has(qfs_replica_set(c, row->object.placement), r->node) &&
+         row->seq <= c->durable_mark && c->repair.queue.length == 0 &&
+         !BROKEN(extra_copies_survive_crash);
+}
+
 /* Adds the unneeded rows among r->rows[from] to r->rows[to - 1] to `garbage`. These rows all
  * belong to one chunk and are sorted by write number. */
 static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
@@ -202,8 +210,10 @@ static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
     gboolean may_be_read = needed[i] || (pinned && (named == 0 || owned[i]));
     if (may_be_read && is_in_gap(r, row) && !BROKEN(span_gap_closed_over_history))
       r->whole = FALSE;
-    if (may_be_read)
+    if (may_be_read && !is_extra_copy(c, r, row))
       continue;
+    if (may_be_read)
+      c->strays.removing_epoch = r->epoch;
     QfsChunk *name = g_memdup2(row, sizeof *row);
     name->data = NULL;
     g_ptr_array_add(garbage, name);

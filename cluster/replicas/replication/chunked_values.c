@@ -123,9 +123,9 @@ static void chunks_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpoint
   g_free(data);
 }
 
-QfsReplicatedWrite *qfs_object_send_chunks(QfsCoordinator *c, QfsObjectId id, GPtrArray *chunks,
-                                           gboolean durable, gpointer data, QfsWriteDone on_quorum,
-                                           QfsWriteDone on_refused) {
+QfsReplicatedWrite *qfs_object_send_chunks(QfsCoordinator *c, QfsObjectId id, guint64 hash,
+                                           GPtrArray *chunks, gboolean durable, gpointer data,
+                                           QfsWriteDone on_quorum, QfsWriteDone on_refused) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_CHUNKS, 0);
   message->durable = durable;
   message->chunks = chunks;
@@ -136,11 +136,62 @@ QfsReplicatedWrite *qfs_object_send_chunks(QfsCoordinator *c, QfsObjectId id, GP
   cf->data = data;
   cf->on_quorum = on_quorum;
   cf->on_refused = on_refused;
+  const guint64 hashes[] = {id.placement, hash};
+  if (hash != id.placement)
+    c->chunks.extra_copies_seq = seq;
   QfsReplicatedWrite *write =
-      qfs_write_start(c, message, &id.placement, 1, FALSE, cf, chunks_quorum, chunks_complete,
-                      on_refused ? chunks_refused : NULL);
+      qfs_write_start(c, message, hashes, hash != id.placement ? 2 : 1, FALSE, cf, chunks_quorum,
+                      chunks_complete, on_refused ? chunks_refused : NULL);
   qfs_object_add_write(c, write);
   return write;
+}
+
+static void extra_copies_discarded(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
+                                   gpointer data) {
+  if (reply == NULL || reply->status != QFS_OK)
+    QFS_ANNOUNCE(chunks_orphaned, c);
+}
+
+/* Returns the nodes whose copies of a durable write can be discarded now. If keys are moving between
+ * nodes, any copy may be needed, and the garbage collector decides later. */
+static QfsNodeSet nodes_with_extra_copies(QfsCoordinator *c, const QfsReplicatedWrite *write) {
+  if (!c->view_stable || write->seq <= c->set_after || QFS_SEQ_EPOCH(write->seq) < c->base_epoch ||
+      c->rebalance.run != NULL || c->strays.are_expected || qfs_peers_in(c, PEER_JOINING) != 0) {
+    QFS_ANNOUNCE(chunks_orphaned, c);
+    return 0;
+  }
+  return write->acked & qfs_peers_in(c, PEER_TRUSTED) & ~qfs_key_targets(c, write->hashes[0]) &
+         ~qfs_placement_replica_set(write->hashes[0], c->view.base, qfs_replicas(c));
+}
+
+void qfs_object_discard_extra_copies(QfsCoordinator *c) {
+  GPtrArray *rows[QFS_NODES_MAX + 1] = {NULL};
+  for (const GList *link = c->writes.retained.head; link != NULL; link = link->next) {
+    const QfsReplicatedWrite *write = link->data;
+    if (write->message->chunks == NULL || write->n_hashes == 1 || write->seq > c->durable_mark ||
+        BROKEN(extra_copies_stay))
+      continue;
+    for (QfsNodeSet rest = nodes_with_extra_copies(c, write); rest != 0; rest &= rest - 1) {
+      const guint node = (guint)__builtin_ctzll(rest) + 1;
+      if (rows[node] == NULL)
+        rows[node] = qfs_chunks_new();
+      for (guint i = 0; i < write->message->chunks->len; i++) {
+        QfsChunk *name = g_memdup2(write->message->chunks->pdata[i], sizeof *name);
+        name->data = NULL;
+        g_ptr_array_add(rows[node], name);
+      }
+    }
+  }
+  for (guint node = 1; node <= c->n_peers; node++) {
+    if (rows[node] == NULL)
+      continue;
+    QfsMessage *message = qfs_message_new(QFS_MESSAGE_DISCARD, node);
+    message->fenced = TRUE;
+    message->discard = QFS_DISCARD_VERSION;
+    message->chunks = rows[node];
+    c->strays.removing_epoch = c->view.epoch;
+    qfs_rpc_send(c, &c->peer[node], message, extra_copies_discarded, NULL);
+  }
 }
 
 QfsNodeSet qfs_object_readable(QfsCoordinator *c, QfsObjectId id, guint64 version) {

@@ -34,10 +34,13 @@ void qfs_object_release_if_idle(QfsCoordinator *c, QfsObject *object);
 /* Starts a replicated write of `chunks`, which belong to the large value `id`, and takes
  * ownership of the array. The write stays registered with that value until all replicas have the
  * chunks. Either callback may be NULL. Without `on_refused`, the write waits for disk space
- * instead of failing. */
-QfsReplicatedWrite *qfs_object_send_chunks(QfsCoordinator *c, QfsObjectId id, GPtrArray *chunks,
-                                           gboolean durable, gpointer data, QfsWriteDone on_quorum,
-                                           QfsWriteDone on_refused);
+ * instead of failing. If `hash` differs from id.placement, the replicas of `hash` get extra copies
+ * until the write is durable. */
+QfsReplicatedWrite *qfs_object_send_chunks(QfsCoordinator *c, QfsObjectId id, guint64 hash,
+                                           GPtrArray *chunks, gboolean durable, gpointer data,
+                                           QfsWriteDone on_quorum, QfsWriteDone on_refused);
+/* Discards the extra copies of the chunk writes that have become durable. */
+void qfs_object_discard_extra_copies(QfsCoordinator *c);
 /* Registers an incomplete chunk write with the large value that it belongs to. Reads of the
  * value, and records that refer to it, then wait for the chunks. */
 void qfs_object_add_write(QfsCoordinator *c, QfsReplicatedWrite *write);

@@ -154,7 +154,8 @@ static gboolean write_is_refused(QfsCoordinator *c, QfsReplicatedWrite *write) {
   /* Chunks that cannot reach a write quorum can be abandoned even if some nodes have stored
    * them, because no record refers to them yet. */
   if (write->message->chunks != NULL && write->full != 0 && write->outstanding == 0 &&
-      is_stopped_by_full(c, write, write->hashes[0]))
+      (is_stopped_by_full(c, write, write->hashes[0]) ||
+       is_stopped_by_full(c, write, write->hashes[write->n_hashes - 1])))
     return TRUE;
   const QfsNodeSet done =
       BROKEN(refused_although_stored) ? write->full | write->acked : write->full;

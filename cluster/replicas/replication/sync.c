@@ -56,6 +56,7 @@ static void sync_round_finish(QfsCoordinator *c) {
   if (c->sync_round.idle_seq != 0)
     c->idle.idle_seq_sent = c->sync_round.idle_seq;
   qfs_quota_sync_done(c);
+  qfs_object_discard_extra_copies(c);
   qfs_writes_release_durable(c);
   qfs_garbage_collect(c);
   if (progress || c->rebalance.run != NULL || c->strays.run != NULL || qfs_rebalance_is_due(c) ||

@@ -10,7 +10,8 @@
  * quorum before any node receives the record. This file flushes them before a record leaves its
  * home key, and before chunks that were uploaded in advance under the name of a hard link are
  * published under the linked file's key. Later writes request a flush themselves
- * (write_chunks.c, recovery/scan.c).
+ * (write_chunks.c, recovery/scan.c), except small ones. Those send extra copies to the replicas of the
+ * record, whose key then acts as a home key until they are durable.
  *
  * The intent (stored decision) of a multi-key transaction goes to the replicas of all of its
  * keys. Every record in an intent therefore counts as leaving its home key, even a record whose
@@ -32,8 +33,11 @@ static gboolean begin_sync(QfsTransaction *t, const char *key, guint64 seq) {
 
 static gboolean leaves_home_unsynced(const QfsTransaction *t, const QfsRecord *base) {
   if (base == NULL || qfs_object_is_none(base->object) ||
-      base->seq <= MAX(t->c->durable_mark, t->synced) || qfs_record_is_moved(base) ||
-      BROKEN(moved_chunks_not_synced))
+      base->seq <= MAX(t->c->durable_mark, t->synced) || BROKEN(moved_chunks_not_synced))
+    return FALSE;
+  const gboolean may_have_extra_copies =
+      t->c->chunks.extra_copies_seq > t->c->durable_mark && !BROKEN(second_rename_not_flushed);
+  if (qfs_record_is_moved(base) && !may_have_extra_copies)
     return FALSE;
   const QfsRecord *owner = qfs_txn_owner_of(&t->txn, base->object);
   return owner != NULL && (qfs_record_is_moved(owner) || !BROKEN(intent_before_chunks_synced));

@@ -51,8 +51,9 @@ static void stage_step(QfsCoordinator *c, QfsOp *op) {
   } else {
     op->sent = TRUE;
     qfs_object_stage(c, object);
-    qfs_object_send_chunks(c, object, qfs_value_split(object, request->offset, request->data),
-                           FALSE, qfs_op_ref(op), on_quorum, refused);
+    qfs_object_send_chunks(c, object, object.placement,
+                           qfs_value_split(object, request->offset, request->data), FALSE,
+                           qfs_op_ref(op), on_quorum, refused);
   }
 }
 

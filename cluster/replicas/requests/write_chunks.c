@@ -14,6 +14,7 @@
 #include "storage/broken.h"
 
 #define CHUNKS_PER_MESSAGE 16
+#define EXTRA_ROWS_MAX 2 /* Enough for a small write that crosses the end of a chunk. */
 
 void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
   QfsTransaction *t = (QfsTransaction *)txn;
@@ -135,28 +136,43 @@ static void keep_names(GPtrArray *rows, guint from, guint end) {
   }
 }
 
+/* Returns the hash whose replicas get the chunks in addition to those of the object. The record of
+ * a renamed file may be on other nodes than its chunks (moved_chunks.c). For a small write, extra
+ * copies on those nodes cost less than a flush. */
+static guint64 second_hash(const QfsTransaction *t) {
+  const gboolean is_flushed =
+      t->c->config.sync || t->txn.is_durable || t->chunks.rows->len > EXTRA_ROWS_MAX;
+  return is_flushed ? t->txn.writes[0].record->object.placement : qfs_transaction_key(t, 0)->hash;
+}
+
 /* Sends a single patch (partial chunk write), immediately followed by the record that refers to
  * it. Neither write fails for lack of disk space; both wait until there is space. */
-static void send_patch_and_record(QfsTransaction *t, gboolean durable) {
+static void send_patch_and_record(QfsTransaction *t, guint64 hash, gboolean durable) {
   GPtrArray *patch = qfs_chunks_new();
   g_ptr_array_add(patch, t->chunks.rows->pdata[0]);
   const QfsObjectId object = t->txn.writes[0].record->object;
-  t->chunks.patch_seq = qfs_object_send_chunks(t->c, object, patch, durable, NULL, NULL, NULL)->seq;
+  t->chunks.patch_seq =
+      qfs_object_send_chunks(t->c, object, hash, patch, durable, NULL, NULL, NULL)->seq;
   keep_names(t->chunks.rows, 0, 1);
   qfs_commit_record(t);
 }
 
 static void send_chunks(QfsTransaction *t) {
   const QfsRecord *record = t->txn.writes[0].record;
-  const gboolean durable = t->c->config.sync || t->txn.is_durable || qfs_record_is_moved(record);
+  guint64 hash = second_hash(t);
+  if (BROKEN(renamed_file_update_unprotected))
+    hash = record->object.placement;
+  const gboolean is_with_record = hash == qfs_transaction_key(t, 0)->hash;
+  const gboolean needs_flush = !is_with_record && !BROKEN(renamed_file_update_unprotected);
+  const gboolean durable = t->c->config.sync || t->txn.is_durable || needs_flush;
   GPtrArray *rows = t->chunks.rows;
   t->op->sent = TRUE;
   t->op->step = commit_in_stable_view;
   t->c->chunks.open_writes++;
   for (guint i = 0; i < rows->len; i++)
     t->op->request->is_patched |= ((const QfsChunk *)rows->pdata[i])->is_patch;
-  if (rows->len == 1 && t->op->request->is_patched && !qfs_record_is_moved(record)) {
-    send_patch_and_record(t, durable);
+  if (rows->len == 1 && t->op->request->is_patched && is_with_record) {
+    send_patch_and_record(t, hash, durable);
     return;
   }
   t->chunks.unanswered = (rows->len + CHUNKS_PER_MESSAGE - 1) / CHUNKS_PER_MESSAGE;
@@ -165,7 +181,7 @@ static void send_chunks(QfsTransaction *t) {
     GPtrArray *part = qfs_chunks_new();
     for (guint i = from; i < end; i++)
       g_ptr_array_add(part, rows->pdata[i]);
-    qfs_object_send_chunks(t->c, record->object, part, durable, qfs_op_ref(t->op),
+    qfs_object_send_chunks(t->c, record->object, hash, part, durable, qfs_op_ref(t->op),
                            message_on_quorum, message_refused);
     keep_names(rows, from, end);
   }
@@ -178,8 +194,10 @@ static gboolean has_space(QfsTransaction *t) {
   gsize payload = 0;
   for (guint i = 0; i < MIN(rows->len, CHUNKS_PER_MESSAGE); i++)
     payload += g_bytes_get_size(((const QfsChunk *)rows->pdata[i])->data);
+  const guint64 placement = t->txn.writes[0].record->object.placement, second = second_hash(t);
   return qfs_quota_admits(t->c, t->op, &t->txn.writes[0]) &&
-         qfs_space_for(t->c, t->op, t->txn.writes[0].record->object.placement, payload);
+         qfs_space_for(t->c, t->op, placement, payload) &&
+         (second == placement || qfs_space_for(t->c, t->op, second, payload));
 }
 
 /* ---- Building chunks ---- */
