@@ -21,7 +21,7 @@ expected="changed emptied,renamed dir/ -> folder/,changed folder/sub/b,removed g
 expected+=",changed saved,changed still/deep/c,changed still/link,removed target,renamed moved -> target,removed type,added type/"
 is "$(changes one -- "$mnt")" "$expected" "each kind of change is listed"
 is "$(cd "$mnt/still" && export -n QUORUMFS && changes one)" "$expected" "PATH defaults to the whole store"
-is "$(cd "$mnt" && changes one -- still)" "changed still/deep/c,changed still/link" "PATH selects a directory"
+is "$(cd "$mnt" && changes one now -- still)" "changed still/deep/c,changed still/link" "PATH selects a directory"
 is "$(changes one "$mnt/folder/a")" "renamed dir/ -> folder/" "a renamed ancestor concerns PATH"
 snapshot two
 mv "$mnt/still/deep" "$mnt/later" && rm -r "$mnt"/{still,folder}

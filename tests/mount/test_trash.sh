@@ -47,13 +47,14 @@ passes "--all restores the earlier deletions" test -e "$mnt/t/lock" -a -e "$mnt/
 by_glob() { rm -r "${1:?}"/*; }
 by_rmdir() { by_glob "$1" && rmdir "$1"; }
 by_one_process_each() { find "$1" -depth -exec rm -d {} \;; }
+by_loop_over_files() { find "$1" -type f -exec rm {} \;; }
 by_rm_and_mkdir() { rm -r "$1" && mkdir "$1"; }
 by_threads() {
   python3 -c 'import glob, os, shutil, sys, threading
 for path in glob.glob(sys.argv[1] + "/*"):
     threading.Thread(target=shutil.rmtree if os.path.isdir(path) else os.unlink, args=[path]).start()' "$1"
 }
-for way in by_glob by_rmdir by_one_process_each by_rm_and_mkdir by_threads; do
+for way in by_loop_over_files by_glob by_rmdir by_one_process_each by_rm_and_mkdir by_threads; do
   make_tree "$mnt/$way" && $way "$mnt/$way" && undelete "$mnt/$way"
   is "$? $(names "$mnt/$way")" "0 $tree" "a removal $way is undone"
 done

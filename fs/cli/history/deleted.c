@@ -268,16 +268,35 @@ static gboolean extend(Selection *selection, const GPtrArray *entries, gint64 pa
   return has_file;
 }
 
+/* Joins the deletions of a loop that runs one process for each file. A temporary file, such as the
+ * lock of the previous command, ends the loop. */
+static void extend_over_loop(Selection *selection, const GPtrArray *entries) {
+  for (guint i = entries->len; i-- > 0;) {
+    const QfsRecord *entry = entries->pdata[i];
+    if (!is_later(selection->first, entry))
+      continue;
+    if (qfs_trash_entry_time(selection->first) - qfs_trash_entry_time(entry) >
+            PAUSE_BETWEEN_PROCESSES_NS ||
+        (qfs_trash_entry_rank(entry) == 1 &&
+         qfs_trash_entry_time(selection->last) - MAX(selection->last->attr.btime_ns, 0) >
+             PAUSE_BETWEEN_PROCESSES_NS))
+      return;
+    selection->first = entry;
+  }
+}
+
 static void find_start(Selection *selection, QfsDeleted *top) {
   g_autoptr(GPtrArray) all = qfs_deleted_all(top), entries = g_ptr_array_new();
   for (guint i = 0; i < all->len; i++)
     g_ptr_array_extend(entries, ((QfsDeleted *)all->pdata[i])->entries, NULL, NULL);
   g_ptr_array_sort(entries, by_until);
   selection->remover = qfs_trash_entry_remover(selection->last);
-  if (extend(selection, entries, PAUSE_OF_PROCESS_NS))
-    return;
-  selection->remover = 0;
-  extend(selection, entries, PAUSE_BETWEEN_PROCESSES_NS);
+  if (!extend(selection, entries, PAUSE_OF_PROCESS_NS)) {
+    selection->remover = 0;
+    extend(selection, entries, PAUSE_BETWEEN_PROCESSES_NS);
+  } else if (selection->first == selection->last && qfs_record_exists(selection->last)) {
+    extend_over_loop(selection, entries);
+  }
 }
 
 /* ---- Selecting its files ---- */

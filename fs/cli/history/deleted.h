@@ -5,7 +5,7 @@
  *
  * A removal is the work of one command, such as `rm -r`. It ends with a given deletion, and reaches
  * back over the deletions of the same process until they pause for a minute. If that process removed
- * only directories, others must have emptied them, and any deletion counts until a pause of ten seconds.
+ * only directories or a single file, the command may be a loop, and any deletion counts until a pause of ten seconds.
  *
  * Threading: call these functions from one thread. Only loading blocks or fails.
  */

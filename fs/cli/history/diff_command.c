@@ -144,6 +144,11 @@ int cli_diff(int argc, char **argv) {
       ends_with_path(argc, argv, arguments, count) ? g_steal_pointer(&arguments[count - 1]) : NULL;
   g_auto(CliHistory) history = {.command = "diff"};
   status = path != NULL ? cli_history_find(&history, path) : find_whole_store(&history);
+  if (status == CLI_OK && g_strcmp0(arguments[1], "now") == 0) {
+    g_auto(CliFd) namesake = cli_history_open(&history, "now");
+    if (namesake < 0 && errno == ENOENT)
+      g_clear_pointer(&arguments[1], g_free);
+  }
   for (guint i = 0; status == CLI_OK && arguments[i] != NULL; i++)
     status = cli_history_resolve(&history, &arguments[i]);
   return status == CLI_OK ? run(&history, arguments[0], arguments[1], json) : status;

@@ -121,8 +121,8 @@ static int resolve_time(const CliHistory *history, char **when) {
   if (!qfs_snapshot_time_parse(time, now_s, &time_s)) {
     cli_fail(CLI_CODE_USAGE,
              "%s: invalid time '%s': expected the name of a snapshot, or a time such as 2h or "
-             "2026-12-18T10:00:00Z",
-             history->command, *when);
+             "2026-12-18T10:00:00Z; see 'quorumfs snapshot list' and 'quorumfs %s --help'",
+             history->command, *when, history->command);
     return CLI_USAGE;
   }
   g_autofree char *link = g_build_filename(history->root, ".quorumfs", QFS_AT_NAME, time, NULL);

@@ -188,6 +188,7 @@ int cli_restore(int argc, char **argv) {
                         "  2  usage error",
       .min = 1,
       .max = 1,
+      .too_many = " (give the snapshot with --at)",
   };
   int status = CLI_USAGE;
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);

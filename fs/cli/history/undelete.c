@@ -165,7 +165,9 @@ static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
                          counts->n_skipped, counts->failed);
   if (left > 0)
     g_string_append_printf(
-        text, "%u deleted by other commands left in the trash; see --list and --all\n", left);
+        text,
+        "%u deleted by other commands (often temporary files) stay in the trash; see --list\n",
+        left);
   return cli_print(text->str) ? outcome : CLI_FAILED;
 }
 
@@ -336,7 +338,8 @@ int cli_undelete(int argc, char **argv) {
   int entry = G_MININT;
   const GOptionEntry entries[] = {
       {"list", 'l', 0, G_OPTION_ARG_NONE, &list, "list what the trash has at and below PATH", NULL},
-      {"all", 0, 0, G_OPTION_ARG_NONE, &all, "also restore what earlier commands deleted", NULL},
+      {"all", 0, 0, G_OPTION_ARG_NONE, &all, "restore all missing files, even old lock files",
+       NULL},
       {"entry", 0, 0, G_OPTION_ARG_INT, &entry, "restore this entry of --list; 1 is the newest",
        "N"},
       {"at", 0, 0, G_OPTION_ARG_FILENAME, &at, "restore from this snapshot, not from the trash",
