@@ -66,6 +66,10 @@ ROUTE(rename, dir | to, EROFS, (Req req, Ino dir, Text name, Ino to, Text to_nam
  * that programs fall back to copying. */
 ROUTE(link, ino | dir, qfs_is_history_ino(dir) ? EROFS : EXDEV, (Req req, Ino ino, Ino dir, Text name),
       ino, dir, name)
+/* EOPNOTSUPP makes the kernel copy a snapshot file with READ and WRITE. */
+ROUTE(copy_file_range, ino, EOPNOTSUPP,
+      (Req req, Ino ino, off_t at, Info fi, Ino to, off_t to_at, Info to_fi, size_t size, int flags),
+      ino, at, fi, to, to_at, to_fi, size, flags)
 /* clang-format on */
 
 static void route_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *forgets) {
@@ -101,5 +105,5 @@ void qfs_history_route(QfsFs *fs, struct fuse_lowlevel_ops *ops) {
   USE(opendir), USE(readdir), USE(readdirplus), USE(releasedir), USE(fsyncdir);
   USE(getxattr), USE(listxattr), USE(setxattr), USE(removexattr), USE(setattr);
   USE(mkdir), USE(rmdir), USE(create), USE(mknod), USE(symlink), USE(unlink), USE(rename),
-      USE(link);
+      USE(link), USE(copy_file_range);
 }

@@ -748,6 +748,8 @@ gboolean qfs_inode_attr_locked(QfsFs *fs, QfsInode *inode, struct stat *st) {
     st->st_mtim = to_timespec(emptied_ns);
     st->st_ctim = to_timespec(qfs_file_time_advance(attr->ctime_ns, emptied_ns, qfs_fs_now_ns()));
   }
+  if (S_ISREG(st->st_mode) && st->st_size > 0)
+    st->st_blksize = QFS_READ_BLOCK_SIZE;
   return TRUE;
 }
 

@@ -137,10 +137,9 @@ static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence,
 /* --- FALLOCATE ---
  *
  * In this section, call->offset and call->size describe the range that remains to be processed,
- * and call->mask holds the flags for the WRITE requests.
+ * call->attr.size is the length of the next piece or 0 if that is not known yet, and call->mask
+ * holds the flags for the WRITE requests.
  */
-
-static void write_piece_unlock(QfsCall *call, guint64 length, guint flags);
 
 static void piece_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
@@ -159,6 +158,7 @@ static void piece_done(QfsCall *call, QfsRequest *request) {
   call->offset += request->length;
   call->size -= MIN(call->size, request->length);
   call->attempts = 0;
+  call->attr.size = 0;
   if (call->size == 0)
     qfs_call_reply_errno(call, 0);
   else
@@ -179,8 +179,8 @@ static void write_piece_unlock(QfsCall *call, guint64 length, guint flags) {
   qfs_call_submit_mutation_unlock(call, inode, request, piece_done);
 }
 
-/* Handles the result of a search for data. Advances the remaining range past the hole, to the
- * next data or to the end of the range. */
+/* Handles the result of a search for data. The next piece covers the hole, which the engine
+ * skips, and up to PIECE bytes after it. */
 static void skipped(QfsCall *call, QfsRequest *request) {
   if (again_if_stale(call, request))
     return;
@@ -188,20 +188,9 @@ static void skipped(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "fallocate", request->status);
     return;
   }
-  guint64 end = call->offset + call->size, size = request->record->attr.size;
-  gboolean over = request->offset >= MIN(end, size);
-  guint64 to = over ? end : request->offset;
-  if (over && (call->mask & QFS_WRITE_KEEP_SIZE) == 0 && end > size) {
-    call->mask = QFS_WRITE_GROW;
-  } else {
-    call->offset = to;
-    call->size = end - to;
-  }
-  call->got = TRUE;
-  if (call->size == 0)
-    qfs_call_reply_errno(call, 0);
-  else
-    qfs_call_run(call);
+  const gboolean found = request->offset < request->record->attr.size;
+  call->attr.size = found ? MIN(call->size, request->offset - call->offset + PIECE) : call->size;
+  qfs_call_run(call);
 }
 
 static void run_fallocate(QfsCall *call) {
@@ -222,10 +211,8 @@ static void run_fallocate(QfsCall *call) {
   }
   if (get_first_unlock(call, record_got))
     return;
-  /* The range now begins with data that must be zeroed. */
-  if (call->got || inode->record == NULL) {
-    call->got = FALSE;
-    write_piece_unlock(call, PIECE, call->mask);
+  if (call->attr.size > 0 || inode->record == NULL) {
+    write_piece_unlock(call, MAX(call->attr.size, PIECE), call->mask);
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SEEK, inode->record->key, NULL, NULL);

@@ -25,6 +25,11 @@ static gboolean is_cached(const QfsCall *call) {
   return call->fi.lock_owner == 0;
 }
 
+/* A READ or WRITE that is part of a COPY_FILE_RANGE has the Copy in call->extra. */
+typedef struct Copy Copy;
+static void copy_begin(QfsCall *reader);
+static void copy_written(QfsCall *writer, QfsStatus status);
+
 /* --- READ --- */
 
 static void run_read(QfsCall *call);
@@ -168,6 +173,8 @@ static void read_version_unlock(QfsCall *call, QfsRecord *version) {
   g_mutex_unlock(&fs->lock);
   if (lacks_inline_data(record)) { /* The file has vanished before its data was fetched. */
     qfs_call_reply_errno(call, ESTALE);
+  } else if (call->extra != NULL) {
+    copy_begin(call);
   } else if (read_inline(record, call->offset, call->size, &data)) {
     g_mutex_lock(&fs->lock);
     reply_data_unlock(call, data);
@@ -289,6 +296,10 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 
 static void write_answer(gpointer data) {
   QfsCall *call = data;
+  if (call->extra != NULL) {
+    copy_written(call, QFS_OK);
+    return;
+  }
   if (!qfs_call_claim(call)) {
     qfs_call_end_late(call);
     return;
@@ -303,7 +314,8 @@ static void written_locked(QfsCall *call, const QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   QfsHandle *handle = call->handle;
-  qfs_patches_written_locked(fs->patches, inode, request);
+  if (call->data != NULL)
+    qfs_patches_written_locked(fs->patches, inode, request);
   if (request->flags & QFS_WRITE_REPLACE)
     /* This write has replaced the whole value, so all truncations deferred so far are complete. */
     qfs_inode_clear_publish_pending_locked(fs, inode);
@@ -349,7 +361,9 @@ static void write_done(QfsCall *call, QfsRequest *request) {
          qfs_pages_outdated_locked(fs, inode, write_answer, call);
   g_mutex_unlock(&fs->lock);
   qfs_handle_remove_orphan(fs, orphan);
-  if (request->status != QFS_OK)
+  if (request->status != QFS_OK && call->extra != NULL)
+    copy_written(call, request->status);
+  else if (request->status != QFS_OK)
     qfs_call_reply_status(call, "write", request->status);
   else if (!drop)
     write_answer(call);
@@ -361,7 +375,12 @@ static QfsRequest *write_request_locked(QfsCall *call) {
   QfsInode *inode = call->inode;
   QfsHandle *handle = call->handle;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, NULL, NULL);
-  request->data = g_bytes_ref(call->data);
+  if (call->data != NULL) {
+    request->data = g_bytes_ref(call->data);
+  } else {
+    request->flags = QFS_WRITE_ZERO;
+    request->length = call->size;
+  }
   request->offset = call->offset;
   gboolean append = (call->fi.flags & O_APPEND) != 0 && !call->fi.writepage;
   if (append)
@@ -378,7 +397,8 @@ static QfsRequest *write_request_locked(QfsCall *call) {
     request->flags |= QFS_WRITE_KEEP_SETID;
   if (handle->flags & (O_SYNC | O_DSYNC))
     request->flags |= QFS_WRITE_DURABLE;
-  qfs_patches_allow_locked(call->fs->patches, inode, request);
+  if (call->data != NULL)
+    qfs_patches_allow_locked(call->fs->patches, inode, request);
   return request;
 }
 
@@ -409,7 +429,8 @@ static void run_write(QfsCall *call) {
   /* Writeback of a mapped page never replaces the value. */
   const gboolean replaces =
       handle->truncates && handle->writer != QFS_WRITER_WRITING && !call->fi.writepage;
-  const gboolean is_in_place = handle->kind == QFS_HANDLE_BOTH && !replaces && !call->fi.writepage;
+  const gboolean is_in_place =
+      (handle->kind == QFS_HANDLE_BOTH || call->data == NULL) && !replaces && !call->fi.writepage;
   if (qfs_call_publish_first_unlock(call, inode,
                                     is_in_place ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING))
     return;
@@ -439,11 +460,9 @@ static void run_write(QfsCall *call) {
   qfs_call_submit_mutation_unlock(call, inode, write_request_locked(call), write_done);
 }
 
-/* Starts a WRITE of `data`, and takes ownership of it. */
-static void start_write(fuse_req_t req, const struct fuse_file_info *fi, guint64 offset,
-                        GBytes *data) {
-  QfsCall *call = qfs_call_new_on_handle(req, run_write, fi);
-  call->size = g_bytes_get_size(data);
+/* Starts a WRITE of `size` bytes. Takes ownership of `data`, which is NULL to write a hole. */
+static void start_write(QfsCall *call, guint64 offset, gsize size, GBytes *data) {
+  call->size = size;
   call->offset = offset;
   call->data = data;
   call->from_pages = is_cached(call);
@@ -460,77 +479,276 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t siz
   QfsFs *fs = fuse_req_userdata(req);
   if (fi->writepage)
     g_atomic_int_inc(&fs->page_writes);
-  start_write(req, fi, (guint64)offset, qfs_session_take_bytes(buf, size));
+  start_write(qfs_call_new_on_handle(req, run_write, fi), (guint64)offset, size,
+              qfs_session_take_bytes(buf, size));
 }
 
 /* --- COPY_FILE_RANGE ---
  *
- * The kernel's own copy moves 128 KiB or less at a time, and on a multi-host store each piece
- * costs a commit and requests to the object store. For the chunks of a large value, the daemon
- * therefore reads up to QFS_MAX_WRITE bytes and serves the rest of the request as a WRITE. In all
- * other cases it replies EOPNOTSUPP, which makes the kernel do the copy.
+ * The kernel's own copy moves 128 KiB or less at a time and fills holes. The daemon copies in
+ * larger pieces, each of which is data or a hole, and fetches one piece while it writes the
+ * previous one. The copy begins as a direct READ, which selects the source's version, and each
+ * piece is a direct WRITE with a call of its own, so all rules of those operations apply. The duty
+ * to reply passes from each call to the next.
+ *
+ * A copy that cannot continue returns a short count. If it has copied nothing, it returns the
+ * error, or EOPNOTSUPP, which makes the kernel do the copy.
  */
 
-typedef struct {
-  struct fuse_file_info fi;
-  guint64 offset;
-} CopyTarget;
+/* Maximum length of one hole piece in bytes, which bounds the data that it removes in the target. */
+#define COPY_HOLE_MAX (256 << 20)
 
-static void copy_read_done(QfsCall *call, QfsRequest *request) {
-  const CopyTarget *target = call->extra;
-  if (request->status == QFS_STALE) {
-    qfs_call_reply_errno(call, EOPNOTSUPP); /* The kernel's READs will use the newer version. */
-  } else if (request->status != QFS_OK) {
-    qfs_call_reply_status(call, "read", request->status);
+struct Copy {
+  gint running; /* Atomic: how many of the fetch and the write have not finished. */
+  struct fuse_file_info target;
+  guint64 from, to, length; /* The source offset, target offset and length that were requested. */
+
+  /* The fetch owns these fields. The piece is in reader->offset, reader->size and reader->data. */
+  QfsCall *reader;
+  QfsStatus fetch_status;
+  guint64 data_end; /* Up to this offset, the source is copied without a search for holes. */
+
+  /* The write owns these fields. */
+  QfsCall *replier; /* The call that must reply, or NULL if it has ended with an error. */
+  guint64 copied;
+  gboolean write_failed;
+};
+
+static void copy_advance(Copy *copy);
+static void copy_fetch(QfsCall *reader);
+
+static void copy_resume(gpointer data) {
+  Copy *copy = data;
+  QfsFs *fs = copy->reader->fs;
+  copy_advance(copy);
+  g_atomic_int_add(&fs->in_flight, -1);
+}
+
+/* Records that the fetch or the write has finished, and continues once both have. */
+static void copy_join(Copy *copy) {
+  if (!g_atomic_int_dec_and_test(&copy->running))
+    return;
+  QfsFs *fs = copy->reader->fs;
+  if (copy->copied == 0 || copy->reader->size == 0) {
+    copy_advance(copy);
+    return;
+  }
+  /* A FUSE thread would run the requests inline, one after the other and on a growing stack. */
+  g_atomic_int_inc(&fs->in_flight);
+  qfs_timer_add(fs->timer, g_get_monotonic_time(), copy_resume, copy);
+}
+
+/* Ends a fetch with a piece of `size` bytes. A size of 0 ends the copy. */
+static void copy_fetched(QfsCall *reader, QfsStatus status, gsize size) {
+  Copy *copy = reader->extra;
+  copy->fetch_status = status;
+  reader->size = size;
+  copy_join(copy);
+}
+
+static void copy_read_done(QfsCall *reader, QfsRequest *request) {
+  if (request->status == QFS_OK)
+    reader->data = g_steal_pointer(&request->data);
+  copy_fetched(reader, request->status, reader->data != NULL ? g_bytes_get_size(reader->data) : 0);
+}
+
+static void copy_seek_done(QfsCall *reader, QfsRequest *request) {
+  Copy *copy = reader->extra;
+  const guint64 end = MIN(copy->from + copy->length, request->record->attr.size);
+  const guint64 found = MIN(request->offset, end);
+  if (request->status != QFS_OK) {
+    copy_fetched(reader, request->status, 0);
+  } else if (request->flags & QFS_SEEK_HOLE) {
+    copy->data_end = found;
+    reader->flags = 0;
+    copy_fetch(reader);
+  } else if (found > reader->offset) {
+    copy_fetched(reader, QFS_OK, MIN(found - reader->offset, COPY_HOLE_MAX));
   } else {
-    /* The call for the WRITE takes over the duty to reply. */
-    if (qfs_call_claim(call))
-      start_write(call->req, &target->fi, target->offset, g_steal_pointer(&request->data));
-    qfs_call_end(call);
+    reader->flags = QFS_SEEK_HOLE;
+    copy_fetch(reader);
   }
 }
 
-static void run_copy(QfsCall *call) {
-  const QfsInode *source = call->inode;
-  QfsRequest *request = NULL;
-  g_mutex_lock(&call->fs->lock);
-  /* A file with locks is left to READ, which checks whether a lock was lost. */
-  if (source->known == QFS_KNOWN_ALL && source->record != NULL && !source->multihost.was_locked &&
-      call->offset < source->record->tail_offset) {
-    request = qfs_request_new(QFS_REQUEST_READ, source->record->key, NULL, NULL);
-    request->record = qfs_record_ref(source->record);
-    request->offset = call->offset;
-    request->length = call->size;
-    call->handle->is_opening = FALSE;
+/* Returns a reference to the version that `reader` sees, or NULL if it takes a new READ to tell. */
+static QfsRecord *copy_source_version(const QfsCall *reader) {
+  QfsInode *source = reader->inode;
+  QfsRecord *record = NULL;
+  g_mutex_lock(&reader->fs->lock);
+  if (qfs_handle_is_direct_reader(reader->handle))
+    record = reader->handle->version;
+  else if (source->known == QFS_KNOWN_ALL && !qfs_inode_publish_pending_locked(source))
+    record = source->record;
+  if (record != NULL)
+    qfs_record_ref(record);
+  g_mutex_unlock(&reader->fs->lock);
+  return record;
+}
+
+/* Fetches the piece at reader->offset. reader->flags selects the next search in a sparse source. */
+static void copy_fetch(QfsCall *reader) {
+  const Copy *copy = reader->extra;
+  g_autoptr(QfsRecord) record = copy_source_version(reader);
+  if (record == NULL || lacks_inline_data(record)) {
+    copy_fetched(reader, QFS_STALE, 0);
+    return;
   }
-  g_mutex_unlock(&call->fs->lock);
-  if (request != NULL)
-    qfs_call_submit(call, request, copy_read_done);
+  const guint64 end = MIN(copy->from + copy->length, record->attr.size);
+  if (reader->offset >= end) {
+    copy_fetched(reader, QFS_OK, 0);
+    return;
+  }
+  const guint64 data_end = qfs_record_is_dense(record) ? end : MIN(end, copy->data_end);
+  const gboolean seeks = reader->offset >= data_end;
+  const gsize size = seeks ? 0 : MIN(data_end - reader->offset, QFS_MAX_WRITE);
+  if (!seeks && read_inline(record, reader->offset, size, &reader->data)) {
+    copy_fetched(reader, QFS_OK, size);
+    return;
+  }
+  QfsRequest *request =
+      qfs_request_new(seeks ? QFS_REQUEST_SEEK : QFS_REQUEST_READ, record->key, NULL, NULL);
+  request->record = g_steal_pointer(&record);
+  request->offset = reader->offset;
+  request->length = size;
+  request->flags = seeks ? reader->flags : 0;
+  qfs_call_submit(reader, request, seeks ? copy_seek_done : copy_read_done);
+}
+
+static void copy_begin(QfsCall *reader) {
+  Copy *copy = reader->extra;
+  copy->reader = copy->replier = reader;
+  copy->running = 1;
+  copy_fetch(reader);
+}
+
+/* Runs when the call of a WRITE ends by itself, after an error reply. */
+static void copy_writer_ended(gpointer data) {
+  Copy *copy = data;
+  if (copy->copied > 0) /* The kernel believes that the target has not changed. */
+    qfs_notify_attr(copy->replier->fs->notify, copy->replier->inode->ino);
+  copy->replier = NULL;
+  copy_join(copy);
+}
+
+static void copy_written(QfsCall *writer, QfsStatus status) {
+  Copy *copy = writer->extra;
+  /* A short count would claim that a piece whose outcome is unknown was not written. */
+  if (status != QFS_OK && (copy->copied == 0 || status != QFS_NO_SPACE)) {
+    qfs_call_reply_status(writer, "write", status);
+    return;
+  }
+  writer->extra = NULL;
+  if (status == QFS_OK)
+    copy->copied += writer->size;
   else
-    qfs_call_reply_errno(call, EOPNOTSUPP);
+    copy->write_failed = TRUE;
+  copy_join(copy);
+}
+
+/* Writes the fetched piece and fetches the next one. The caller has claimed the reply. */
+static void copy_next_piece(Copy *copy) {
+  QfsCall *reader = copy->reader, *previous = copy->replier;
+  QfsCall *writer = qfs_call_new_on_handle(reader->req, run_write, &copy->target);
+  /* Each fetch counts as a new READ, or a long copy would keep the source's lease from expiring. */
+  g_mutex_lock(&reader->fs->calls_lock);
+  reader->arrived_us = writer->arrived_us;
+  g_mutex_unlock(&reader->fs->calls_lock);
+  writer->operation = QFS_OPERATION_PUT;
+  writer->extra = copy;
+  writer->extra_free = copy_writer_ended;
+  copy->replier = writer;
+  if (previous != reader)
+    qfs_call_end(previous);
+  GBytes *data = g_steal_pointer(&reader->data);
+  const gsize size = reader->size;
+  reader->offset += size;
+  g_atomic_int_set(&copy->running, 2);
+  copy_fetch(reader);
+  start_write(writer, copy->to + copy->copied, size, data);
+}
+
+/* Returns TRUE after a signal or during the unmount. The caller has claimed the reply. */
+static gboolean must_stop(const QfsCall *reader) {
+  return fuse_req_interrupted(reader->req) || g_atomic_int_get(&reader->fs->closing);
+}
+
+/* Starts the next piece or ends the copy. Neither a fetch nor a write is running. */
+static void copy_advance(Copy *copy) {
+  QfsCall *reader = copy->reader, *replier = copy->replier;
+  if (replier == reader && copy->fetch_status == QFS_STALE) {
+    qfs_call_reply_errno(reader, EOPNOTSUPP); /* The kernel's READs will use the newer version. */
+  } else if (replier == reader && copy->fetch_status != QFS_OK) {
+    qfs_call_reply_status(reader, "read", copy->fetch_status);
+  } else if (replier == NULL || !qfs_call_claim(replier)) {
+    if (replier != NULL && replier != reader)
+      qfs_call_end_late(replier);
+    qfs_call_end(reader);
+  } else if (reader->size > 0 && !copy->write_failed && (copy->copied == 0 || !must_stop(reader))) {
+    copy_next_piece(copy);
+  } else {
+    g_mutex_lock(&reader->fs->lock);
+    qfs_reader_advance_locked(reader->handle, copy->from, copy->copied);
+    g_mutex_unlock(&reader->fs->lock);
+    fuse_reply_write(reader->req, copy->copied);
+    if (replier != reader)
+      qfs_call_end(replier);
+    qfs_call_end(reader);
+  }
+}
+
+/* Returns TRUE if the copy must be left to the kernel. */
+static gboolean needs_kernel_copy_locked(const QfsHandle *source, const QfsHandle *target) {
+  const QfsInode *inode = target->inode;
+  /* Within one file, each write would make the overlapping fetch stale. For a file with locks,
+   * each READ checks whether a lock was lost. */
+  if (source->kind == QFS_HANDLE_CONTROL || target->kind == QFS_HANDLE_CONTROL ||
+      source->inode == inode || source->inode->multihost.was_locked)
+    return TRUE;
+  /* After the reply, the kernel discards whole pages of the target, together with any changes that
+   * a mapping has made next to the range. */
+  for (const GList *at = inode->handles.head; at != NULL; at = at->next)
+    if (((const QfsHandle *)at->data)->kind == QFS_HANDLE_BOTH)
+      return inode->fills != inode->clean_fills;
+  return FALSE;
+}
+
+/* Returns how many bytes at the start of a copy of `size` bytes are written even if they are holes.
+ * A short copy is one put, and only a write of data can create or replace a value atomically. */
+static gsize copy_dense_prefix_locked(const QfsHandle *target, gsize size) {
+  if (size <= QFS_MAX_WRITE)
+    return size;
+  const gboolean replaces = (target->truncates && target->writer != QFS_WRITER_WRITING) ||
+                            qfs_inode_publish_pending_locked(target->inode);
+  return replaces ? QFS_CHUNK_SIZE : 0;
 }
 
 static void op_copy_file_range(fuse_req_t req, fuse_ino_t ino, off_t offset,
                                struct fuse_file_info *fi, fuse_ino_t target_ino,
                                off_t target_offset, struct fuse_file_info *target_fi, size_t size,
                                int flags) {
-  if (!((const QfsFs *)fuse_req_userdata(req))->is_multihost) {
-    fuse_reply_err(req, ENOSYS); /* The kernel does not ask again. */
+  QfsFs *fs = fuse_req_userdata(req);
+  g_mutex_lock(&fs->lock);
+  const gboolean declines = needs_kernel_copy_locked(qfs_handle_of(fi), qfs_handle_of(target_fi));
+  const gsize prefix = declines ? 0 : copy_dense_prefix_locked(qfs_handle_of(target_fi), size);
+  g_mutex_unlock(&fs->lock);
+  if (declines) {
+    fuse_reply_err(req, EOPNOTSUPP);
     return;
   }
-  QfsCall *call = qfs_call_new_on_handle(req, run_copy, fi);
-  CopyTarget *target = g_new(CopyTarget, 1);
-  /* A lock owner marks a WRITE that bypasses the page cache. */
-  *target = (CopyTarget){{.fh = target_fi->fh, .lock_owner = 1}, (guint64)target_offset};
-  call->extra = target;
+  Copy *copy = g_new(Copy, 1);
+  /* A lock owner marks a READ or WRITE that bypasses the page cache. */
+  *copy = (Copy){.target = {.fh = target_fi->fh, .lock_owner = 1},
+                 .from = (guint64)offset,
+                 .to = (guint64)target_offset,
+                 .length = size,
+                 .data_end = (guint64)offset + prefix};
+  QfsCall *call = qfs_call_new_on_handle(req, run_read, fi);
+  call->fi.lock_owner = 1;
+  call->operation = QFS_OPERATION_READ;
+  call->extra = copy;
   call->extra_free = g_free;
-  call->offset = (guint64)offset;
-  call->size = MIN(size, QFS_MAX_WRITE);
-  if (call->handle->kind == QFS_HANDLE_CONTROL ||
-      qfs_handle_of(target_fi)->kind == QFS_HANDLE_CONTROL)
-    qfs_call_reply_errno(call, EOPNOTSUPP);
-  else
-    qfs_coherence_run(call);
+  call->offset = copy->from;
+  qfs_coherence_run(call);
 }
 
 /* --- FSYNC --- */

@@ -61,10 +61,33 @@ truncate -s 1T long
 is "$(blocks long): $(data_offsets long)" "1: 0 $((7 << 30))" "truncated data does not return when the file grows"
 scatter && fallocate -p -o 1M -l 1020G long
 is "$(data_offsets long)" "0 $((1022 << 30))" "punching removes exactly the scattered data in its range"
+touch -d @1000 long && fallocate -p -o 1G -l 1G long
+passes "a long punch that meets only holes updates the mtime" test "$(stat -c %Y long)" -gt 1000
 passes "a file of 1 TiB can be truncated to 0" truncate -s 0 long
 truncate -s 200M long && printf x | dd of=long bs=1 seek=1500M conv=notrunc status=none
 passes "a truncation that removes 1.3 GiB succeeds" truncate -s 200M long
 rm long
+copy_range() { # SOURCE TARGET MODE
+  python3 -c 'import os, sys
+with open(sys.argv[1], "rb") as source, open(sys.argv[2], sys.argv[3]) as target:
+    while os.copy_file_range(source.fileno(), target.fileno(), 1 << 30):
+        pass' "$@" && cmp "$1" "$2"
+}
+cp zeroed holes && truncate -s 30M holes
+passes "copy_file_range copies data between two holes" copy_range holes copy wb
+passes "copy_file_range keeps holes" test "$(blocks copy)" -le $(($(blocks holes) + 256))
+passes "copy_file_range replaces a longer, cached file" copy_range filled copy wb
+passes "copy_file_range overwrites data with holes" copy_range holes copy r+b
+cp filled uncached
+passes "copy_file_range punches holes into an uncached file" copy_range holes uncached r+b
+if has_nodes "copy_file_range copies from a snapshot"; then
+  mkdir "$mnt/.quorumfs/snapshots/source"
+  passes "copy_file_range copies from a snapshot" copy_range "$mnt/.quorumfs/snapshots/source/files/filled" copy wb
+  rmdir "$mnt/.quorumfs/snapshots/source"
+fi
+is "$(stat -c %o copy) $(stat -c '%s %o' - 3>copy <&3)" "65536 0 1048576" \
+  "st_blksize is small for a reader and large for an overwrite"
+rm holes copy uncached
 cp --sparse=always zeroed again
 is "$(blocks again)" "$(blocks zeroed)" "cp --sparse=always preserves holes within the mount"
 random_bytes 4096 >scattered
