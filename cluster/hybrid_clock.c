@@ -26,7 +26,9 @@ static guint64 successor(const QfsClock *clock) {
 }
 
 guint64 qfs_clock_next(QfsClock *clock, gint64 wall_ms) {
-  guint64 next = MAX(at_wall(clock, wall_ms), BROKEN(clock_follows_wall) ? 0 : successor(clock));
+  guint64 next = MAX(at_wall(clock, wall_ms), successor(clock));
+  if (BROKEN(clock_follows_wall))
+    next = at_wall(clock, wall_ms);
   if (next > clock->ceiling)
     return 0;
   /* Timestamps must increase even if the wall clock goes backwards. */

@@ -224,7 +224,9 @@ QfsPlan *qfs_plan_zero(const QfsRecord *base, guint64 offset, guint64 length, gb
     guint within = (guint)(at % QFS_CHUNK_SIZE);
     QfsPlanChunk *chunk = chunk_at(plan, index, base_end);
     if (stop == chunk_end) {
-      chunk->cut = BROKEN(zero_keeps_end) ? QFS_CHUNK_SIZE : within;
+      chunk->cut = within;
+      if (BROKEN(zero_keeps_end))
+        chunk->cut = QFS_CHUNK_SIZE;
     } else {
       chunk->part[chunk->n_parts].offset = within;
       chunk->part[chunk->n_parts++].bytes = zeros((gsize)(stop - at));

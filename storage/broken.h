@@ -4,6 +4,9 @@
  * In the product the macro is 0 and the compiler removes the branch. The simulator's build
  * compares the name with qfs_broken_rule, which `sim --break NAME` sets before anything starts
  * and which is constant afterwards. Each name has a line in tests/sim/mutations.txt.
+ *
+ * So that the real condition stays readable, a statement has at most one mutation, as its last operand
+ * or in an `if` of its own, and never inside a ?: expression. tests/lint.sh checks this.
  */
 #pragma once
 

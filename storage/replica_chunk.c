@@ -29,7 +29,9 @@ static void apply_patches(QfsChunk *chunk, const GPtrArray *patches) {
   gsize size, len;
   guint8 *bytes = g_bytes_unref_to_data(chunk->data, &size);
   for (guint i = patches->len; i-- > 0;) {
-    const QfsChunk *patch = patches->pdata[BROKEN(older_patch_wins) ? patches->len - 1 - i : i];
+    const QfsChunk *patch = patches->pdata[i];
+    if (BROKEN(older_patch_wins))
+      patch = patches->pdata[patches->len - 1 - i];
     gconstpointer data = g_bytes_get_data(patch->data, &len);
     if (patch->offset < size && len > 0)
       memcpy(bytes + patch->offset, data, MIN(len, size - patch->offset));

@@ -48,7 +48,9 @@ static gboolean require_orphans(QfsTxn *txn) {
   gboolean is_empty;
   if (!txn->ops->is_empty(txn, txn->request->number, &is_empty))
     return FALSE;
-  return !is_empty || BROKEN(removed_directory_recreated) || qfs_txn_refuse(txn, QFS_NOT_FOUND);
+  if (BROKEN(removed_directory_recreated))
+    return TRUE;
+  return !is_empty || qfs_txn_refuse(txn, QFS_NOT_FOUND);
 }
 
 void qfs_rule_create(QfsTxn *txn) {

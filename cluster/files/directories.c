@@ -4,7 +4,9 @@
 
 gboolean qfs_require_parent(QfsTxn *txn, const char *key) {
   const guint64 number = qfs_key_dir(key);
-  const QfsHold hold = BROKEN(parent_not_locked) ? QFS_HOLD_NOTHING : QFS_HOLD_EXISTS;
+  QfsHold hold = QFS_HOLD_EXISTS;
+  if (BROKEN(parent_not_locked))
+    hold = QFS_HOLD_NOTHING;
   const QfsRecord *parent;
   if (number <= QFS_ROOT_NUMBER) /* The root is never removed or replaced. */
     return TRUE;
@@ -50,7 +52,9 @@ gboolean qfs_require_empty(QfsTxn *txn, const QfsRecord *directory) {
 }
 
 gboolean qfs_require_no_loop(QfsTxn *txn, const QfsRecord *moved, const char *key) {
-  const QfsHold hold = BROKEN(ancestors_not_locked) ? QFS_HOLD_NOTHING : QFS_HOLD_PARENT;
+  QfsHold hold = QFS_HOLD_PARENT;
+  if (BROKEN(ancestors_not_locked))
+    hold = QFS_HOLD_NOTHING;
   if (!qfs_is_directory(moved) || qfs_key_dir(key) == qfs_key_dir(moved->key))
     return TRUE;
   const QfsRecord *above;

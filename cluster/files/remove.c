@@ -12,7 +12,9 @@ static gboolean require_removable(QfsTxn *txn, const QfsRecord *entry) {
     return !(flags & QFS_REMOVE_DIRECTORY) || qfs_txn_refuse(txn, QFS_NOT_DIRECTORY);
   if (flags & QFS_REMOVE_NON_DIRECTORY)
     return qfs_txn_refuse(txn, QFS_IS_DIRECTORY);
-  return BROKEN(rmdir_removes_nonempty_directory) || qfs_require_empty(txn, entry);
+  if (BROKEN(rmdir_removes_nonempty_directory))
+    return TRUE;
+  return qfs_require_empty(txn, entry);
 }
 
 /* Chooses the timestamp of a tombstone. A tombstone wins over a version with an equal timestamp,

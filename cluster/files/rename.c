@@ -42,8 +42,9 @@ static gboolean require_tree(QfsTxn *txn, const QfsName *from, const QfsName *to
            qfs_require_no_loop(txn, to->entry, from->key);
   if (!qfs_require_parent(txn, to->key))
     return FALSE;
-  if (qfs_is_directory(to->entry) && !BROKEN(nonempty_directory_replaced) &&
-      !qfs_require_empty(txn, to->entry))
+  const gboolean must_be_empty =
+      qfs_is_directory(to->entry) && !BROKEN(nonempty_directory_replaced);
+  if (must_be_empty && !qfs_require_empty(txn, to->entry))
     return FALSE;
   return qfs_require_no_loop(txn, from->entry, to->key);
 }
@@ -53,8 +54,9 @@ static gboolean require_tree(QfsTxn *txn, const QfsName *from, const QfsName *to
  * floor (deletion timestamp). */
 static gboolean read_is_used(QfsTxn *txn, const QfsName *from, const QfsName *to, gboolean *out) {
   guint64 floor = 0;
-  if (to->entry == NULL && qfs_is_directory(from->entry) &&
-      !BROKEN(moved_directory_gets_no_floor) && !qfs_read_floor(txn, to->key, &floor))
+  const gboolean needs_floor =
+      to->entry == NULL && qfs_is_directory(from->entry) && !BROKEN(moved_directory_gets_no_floor);
+  if (needs_floor && !qfs_read_floor(txn, to->key, &floor))
     return FALSE;
   *out = to->entry != NULL || floor != 0;
   return TRUE;
@@ -72,8 +74,11 @@ static const QfsRecord *move(QfsTxn *txn, const QfsName *from, const QfsName *to
                              guint64 timestamp) {
   QfsRecord *moved =
       qfs_txn_put(txn, to->entry, qfs_next_version(txn, from->entry, to->key, timestamp));
-  if (qfs_is_directory(moved))
-    moved->digest = is_used && !BROKEN(replaced_directory_leaves_no_floor) ? timestamp : 0;
+  if (qfs_is_directory(moved)) {
+    moved->digest = is_used ? timestamp : 0;
+    if (BROKEN(replaced_directory_leaves_no_floor))
+      moved->digest = 0;
+  }
   if (!qfs_key_is_nameless(to->key))
     qfs_add_event(txn, QFS_CHANGE_RENAME, moved, from->key);
   if (from->file == from->entry || qfs_name_dangles(from))
@@ -103,8 +108,8 @@ void qfs_rule_rename(QfsTxn *txn) {
   if (!read_movable(txn, &from, &to) || !require_tree(txn, &from, &to) ||
       !read_is_used(txn, &from, &to, &is_used))
     return;
-  if ((flags & QFS_RENAME_WHITEOUT) && !BROKEN(whiteout_not_left) &&
-      !qfs_choose_number(txn, &whiteout))
+  const gboolean leaves_whiteout = (flags & QFS_RENAME_WHITEOUT) && !BROKEN(whiteout_not_left);
+  if (leaves_whiteout && !qfs_choose_number(txn, &whiteout))
     return;
   if (!qfs_choose_timestamp(txn, MAX(qfs_name_timestamp(&from), qfs_name_timestamp(&to)),
                             &timestamp))

@@ -13,8 +13,9 @@ gboolean qfs_choose_timestamp(QfsTxn *txn, guint64 stored, guint64 *out) {
 }
 
 gboolean qfs_require_timestamp(QfsTxn *txn, const QfsRecord *stored) {
-  if (txn->request->if_timestamp == (qfs_record_exists(stored) ? stored->timestamp : 0) ||
-      BROKEN(condition_ignored))
+  if (BROKEN(condition_ignored))
+    return TRUE;
+  if (txn->request->if_timestamp == (qfs_record_exists(stored) ? stored->timestamp : 0))
     return TRUE;
   qfs_txn_answer(txn, stored, NULL);
   return qfs_txn_refuse(txn, QFS_STALE);

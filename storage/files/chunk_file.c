@@ -310,7 +310,9 @@ gboolean qfs_blocks_rewrite_recovered(QfsBlocks *blocks, const QfsLocatedChunk *
     blocks->is_searching = TRUE;
   }
   qfs_blocks_found(blocks, &located->chunk, located->location);
-  return BROKEN(storage_bytes_not_inherited) || write_at(blocks, located->location, bytes);
+  if (BROKEN(storage_bytes_not_inherited))
+    return TRUE;
+  return write_at(blocks, located->location, bytes);
 }
 
 static guint64 take_slots(QfsBlocks *blocks, gsize len) {
@@ -321,7 +323,9 @@ static guint64 take_slots(QfsBlocks *blocks, gsize len) {
     blocks->slots_left = SLOTS;
   }
   const guint64 slot = SLOTS - blocks->slots_left;
-  blocks->slots_left -= BROKEN(storage_patches_overlap) ? 1 : n;
+  blocks->slots_left -= n;
+  if (BROKEN(storage_patches_overlap))
+    blocks->slots_left += n - 1;
   return (slot + 1) << SLOT_SHIFT | blocks->filling << 17 | len;
 }
 
@@ -358,16 +362,18 @@ void qfs_blocks_evict_from_cache(QfsBlocks *blocks) {
 static gboolean is_shared_block_empty(QfsBlocks *blocks, guint64 block) {
   static const Shared nobody;
   const Shared *shared = g_hash_table_lookup(blocks->shared, GUINT_TO_POINTER(block));
-  return shared != NULL && (!blocks->is_searching || BROKEN(storage_shared_block_free_early)) &&
-         memcmp(shared, &nobody, sizeof nobody) == 0;
+  return shared != NULL && memcmp(shared, &nobody, sizeof nobody) == 0 &&
+         (!blocks->is_searching || BROKEN(storage_shared_block_free_early));
 }
 
 static void release_block(QfsBlocks *blocks, guint64 block) {
   if (*owner_at(blocks, block) == NOBODY)
     return;
   set_owner(blocks, block, NOBODY);
-  g_array_append_vals(BROKEN(storage_block_free_at_once) ? blocks->free : blocks->pending_free,
-                      &block, 1);
+  if (BROKEN(storage_block_free_at_once))
+    g_array_append_vals(blocks->free, &block, 1);
+  else
+    g_array_append_vals(blocks->pending_free, &block, 1);
 }
 
 static void release_location(QfsBlocks *blocks, guint64 location) {

@@ -488,8 +488,9 @@ static void update_mirror(QfsRedo *redo) {
  * creation, so the log's name becomes durable too. */
 gboolean qfs_redo_sync(QfsRedo *redo, QfsBlocks *blocks) {
   const int flags = SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY;
-  if (redo->unsynced->len > 0 && !copy_unsynced(redo, blocks) &&
-      !BROKEN(storage_neither_copied_nor_synced) && !qfs_blocks_sync(blocks))
+  const gboolean must_sync_data = redo->unsynced->len > 0 && !copy_unsynced(redo, blocks) &&
+                                  !BROKEN(storage_neither_copied_nor_synced);
+  if (must_sync_data && !qfs_blocks_sync(blocks))
     return FALSE;
   g_array_set_size(redo->unsynced, 0);
   if (redo->is_synced || redo->file == NULL)

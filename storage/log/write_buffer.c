@@ -53,11 +53,14 @@
 /* ---- flushing the write buffer into the tables ---- */
 
 static gboolean put_intent(QfsWriteBuffer *self, const QfsIntent *intent, GError **error) {
-  if (intent->records != NULL)
-    return BROKEN(storage_intent_lost) ||
-           qfs_buffer_ops(self)->intent_put(self->tables, intent->id, intent->records, error);
-  return BROKEN(storage_intent_stays) ||
-         qfs_buffer_ops(self)->intent_remove(self->tables, intent->id, error);
+  if (intent->records != NULL) {
+    if (BROKEN(storage_intent_lost))
+      return TRUE;
+    return qfs_buffer_ops(self)->intent_put(self->tables, intent->id, intent->records, error);
+  }
+  if (BROKEN(storage_intent_stays))
+    return TRUE;
+  return qfs_buffer_ops(self)->intent_remove(self->tables, intent->id, error);
 }
 
 static gboolean put_into_tables(QfsWriteBuffer *self, const QfsChanges *changes, GError **error) {
@@ -101,14 +104,12 @@ static gboolean begin_in_sqlite(QfsWriteBuffer *self, GError **error) {
   }
   /* Choose a new salt (checksum seed) for the redo log, so that later log entries are valid only
    * if this SQLite transaction survives a crash. */
-  self->next_salt = BROKEN(storage_redo_not_invalidated) && self->salt != 0 && !self->in_doubt
-                        ? self->salt
-                    : BROKEN(storage_redo_for_older_tables) && self->salt != 0 && !self->in_doubt &&
-                            qfs_redo_size(self->redo) == 0
-                        ? self->salt
-                        : new_salt();
-  if ((BROKEN(storage_write_buffer_overtaken) || put_into_tables(self, buffer, error)) &&
-      put_into_tables(self, self->staged, error) &&
+  gboolean reuses_salt = BROKEN(storage_redo_not_invalidated);
+  reuses_salt |= qfs_redo_size(self->redo) == 0 && BROKEN(storage_redo_for_older_tables);
+  self->next_salt = reuses_salt && self->salt != 0 && !self->in_doubt ? self->salt : new_salt();
+  if (BROKEN(storage_write_buffer_overtaken))
+    qfs_changes_clear(buffer);
+  if (put_into_tables(self, buffer, error) && put_into_tables(self, self->staged, error) &&
       qfs_meta_store_salt(qfs_connection(self->tables), self->next_salt, error))
     return TRUE;
   self->is_broken = TRUE;
@@ -134,8 +135,8 @@ static void check_disk_space(QfsWriteBuffer *self) {
 
 static gboolean commit_in_sqlite(QfsWriteBuffer *self, gboolean durable, GError **error) {
   const gboolean syncs =
-      durable || (self->log_has_durable_commit && !BROKEN(storage_durable_redo_overwritten)) ||
-      self->sync_always;
+      durable || self->sync_always ||
+      (self->log_has_durable_commit && !BROKEN(storage_durable_redo_overwritten));
   self->are_tables_synced = FALSE;
   self->in_doubt = !qfs_buffer_ops(self)->commit(self->tables, syncs, error);
   if (self->in_doubt)
@@ -261,8 +262,8 @@ static gboolean commit(QfsReplica *replica, gboolean durable, GError **error) {
       may_buffer(self, durable) &&
       (qfs_changes_count(self->staged) == 0 ||
        (fits_in_buffer(self) && qfs_redo_append(self->redo, self->staged)));
-  if (is_buffered && durable && !BROKEN(storage_write_buffer_not_synced) &&
-      !sync_buffer(self, error)) {
+  const gboolean syncs_buffer = is_buffered && durable && !BROKEN(storage_write_buffer_not_synced);
+  if (syncs_buffer && !sync_buffer(self, error)) {
     return FALSE;
   } else if (is_buffered) {
     put_in_buffer(self, self->staged);
@@ -299,10 +300,10 @@ static gboolean stage(QfsWriteBuffer *self, const QfsRecord *record, QfsApplyRes
                       GError **error) {
   g_autoptr(QfsRecord) known = qfs_buffer_find(self, record->key);
   QfsVerdict verdict;
-  if (known != NULL)
-    verdict = BROKEN(storage_timestamp_order_ignored)
-                  ? (QfsVerdict){QFS_APPLY_APPLIED, TRUE, qfs_record_counted(known), FALSE}
-                  : qfs_record_store_compare(record, known);
+  if (known != NULL && BROKEN(storage_timestamp_order_ignored))
+    verdict = (QfsVerdict){QFS_APPLY_APPLIED, TRUE, qfs_record_counted(known), FALSE};
+  else if (known != NULL)
+    verdict = qfs_record_store_compare(record, known);
   else if (!qfs_record_store_judge(self->tables, record, &verdict, error))
     return FALSE;
   if (verdict.stores) {
@@ -664,9 +665,9 @@ static gboolean recover_redo_log(QfsWriteBuffer *self, GError **error) {
   if (!qfs_meta_load_salt(qfs_connection(self->tables), &self->salt, error))
     return FALSE;
   self->base.repaired_pages = qfs_redo_repair(self->redo, self->salt) ? 1 : 0;
-  if (!BROKEN(storage_redo_not_replayed) &&
-      !qfs_buffer_load_log(self, self->redo, self->salt, left, error))
-    return FALSE;
+  if (!BROKEN(storage_redo_not_replayed))
+    if (!qfs_buffer_load_log(self, self->redo, self->salt, left, error))
+      return FALSE;
   qfs_redo_truncate(self->redo);
   for (guint i = 0; i < left->chunks->len; i++)
     if (!qfs_blocks_rewrite_recovered(qfs_buffer_blocks(self),

@@ -60,10 +60,10 @@ static gboolean read_record(QfsReplica *replica, const char *key, gboolean whole
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   if (!qfs_buffer_prepare_read(self, error))
     return FALSE;
-  QfsRecord *record = self->in_sqlite_transaction ||
-                              (BROKEN(storage_write_buffer_not_read) && !qfs_buffer_is_writer(self))
-                          ? NULL
-                          : qfs_buffer_find(self, key);
+  const gboolean skips_buffer =
+      self->in_sqlite_transaction ||
+      (!qfs_buffer_is_writer(self) && BROKEN(storage_write_buffer_not_read));
+  QfsRecord *record = skips_buffer ? NULL : qfs_buffer_find(self, key);
   if (record == NULL)
     return whole ? qfs_buffer_ops(self)->record_get(self->tables, key, out_record, error)
                  : qfs_buffer_ops(self)->record_head(self->tables, key, out_record, error);

@@ -92,9 +92,9 @@ QfsRecord *qfs_record_new_placeholder(const char *key, guint64 seq, const QfsRec
 gboolean qfs_record_displaces(const QfsRecord *record, const QfsRecord *stored) {
   if (!record->is_placeholder)
     return record->seq >= stored->seq || BROKEN(older_version_replaces_placeholder);
-  return BROKEN(placeholder_replaces_good_copy) ||
-         (record->seq > stored->seq &&
-          (stored->is_placeholder || record->timestamp != stored->timestamp));
+  return (record->seq > stored->seq &&
+          (stored->is_placeholder || record->timestamp != stored->timestamp)) ||
+         BROKEN(placeholder_replaces_good_copy);
 }
 
 static gboolean is_value_valid(const QfsRecord *record) {
@@ -189,20 +189,26 @@ int qfs_record_compare(const QfsRecord *a, const QfsRecord *b) {
     return 0;
   if (a == NULL || b == NULL)
     return a == NULL ? -1 : 1;
-  if (a->timestamp != b->timestamp)
-    return (BROKEN(timestamps_signed) ? (gint64)a->timestamp < (gint64)b->timestamp
-                                      : a->timestamp < b->timestamp)
-               ? -1
-               : 1;
+  if (a->timestamp != b->timestamp) {
+    if (BROKEN(timestamps_signed))
+      return ((gint64)a->timestamp < (gint64)b->timestamp) ? -1 : 1;
+    return (a->timestamp < b->timestamp) ? -1 : 1;
+  }
 
   gboolean a_is_tombstone = a->kind == QFS_KIND_TOMBSTONE;
   gboolean b_is_tombstone = b->kind == QFS_KIND_TOMBSTONE;
-  if (a_is_tombstone != b_is_tombstone)
-    return b_is_tombstone != BROKEN(tombstone_loses_ties) ? -1 : 1;
+  if (a_is_tombstone != b_is_tombstone) {
+    if (BROKEN(tombstone_loses_ties))
+      return b_is_tombstone ? 1 : -1;
+    return b_is_tombstone ? -1 : 1;
+  }
   if (a->kind != b->kind)
     return a->kind < b->kind ? -1 : 1;
-  if (a->digest != b->digest)
-    return (a->digest < b->digest) != BROKEN(ties_reversed) ? -1 : 1;
+  if (a->digest != b->digest) {
+    if (BROKEN(ties_reversed))
+      return a->digest < b->digest ? 1 : -1;
+    return a->digest < b->digest ? -1 : 1;
+  }
 
   if (is_same_state(a, b))
     return 0;

@@ -237,9 +237,9 @@ void qfs_connection_set_low_on_space(QfsConnection *connection, gboolean low_on_
 
 static gboolean sync_log(QfsConnection *connection, GError **error) {
   sqlite3_file *log = log_file(connection);
-  const int code = BROKEN(storage_log_not_synced)
-                       ? SQLITE_OK
-                       : log->pMethods->xSync(log, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY);
+  if (BROKEN(storage_log_not_synced))
+    return TRUE;
+  const int code = log->pMethods->xSync(log, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY);
   if (code == SQLITE_OK)
     return TRUE;
   g_autofree char *what =

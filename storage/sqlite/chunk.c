@@ -188,7 +188,7 @@ gboolean qfs_chunk_store_put_located(QfsReplica *replica, const QfsLocatedChunk 
 
 static gboolean is_sum(const QfsChunk *chunk, guint64 checksum) {
   return chunk->data != NULL &&
-         (BROKEN(storage_chunk_unchecked) || checksum == qfs_chunk_checksum(chunk, chunk->data));
+         (checksum == qfs_chunk_checksum(chunk, chunk->data) || BROKEN(storage_chunk_unchecked));
 }
 
 /* Records `chunk` as the latest corrupt row and sets QFS_REPLICA_ERROR_BAD_ROW. Always returns

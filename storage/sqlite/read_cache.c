@@ -83,8 +83,8 @@ static gboolean log_state(const QfsReadCache *read_cache, LogState *out) {
 
 static gboolean is_as_before(const QfsReadCache *read_cache, LogState *out_state) {
   return log_state(read_cache, out_state) && read_cache->is_known &&
-         (BROKEN(storage_read_cache_not_invalidated) ||
-          memcmp(out_state, &read_cache->state, sizeof *out_state) == 0);
+         (memcmp(out_state, &read_cache->state, sizeof *out_state) == 0 ||
+          BROKEN(storage_read_cache_not_invalidated));
 }
 
 /* Obtains the address of the WAL index. SQLite mapped the index when it read the schema, and

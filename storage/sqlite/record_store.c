@@ -484,8 +484,9 @@ static gboolean collect_heads(QfsConnection *connection, sqlite3_stmt *statement
 static gboolean require_no_placeholder(QfsConnection *connection, GError **error) {
   g_autoptr(GPtrArray) lost = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   sqlite3_stmt *statement = qfs_connection_statement(connection, QFS_SQL_RECORD_LOST, error);
-  return statement != NULL &&
-         (BROKEN(placeholder_hides_object) || collect_heads(connection, statement, lost, error));
+  if (BROKEN(placeholder_hides_object))
+    return statement != NULL;
+  return statement != NULL && collect_heads(connection, statement, lost, error);
 }
 
 gboolean qfs_record_store_numbered(QfsReplica *replica, guint64 number, GPtrArray *out,

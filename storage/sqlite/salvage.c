@@ -649,8 +649,8 @@ static gboolean choose_rows(Census *census, gboolean is_undamaged, QfsRowSum exp
   if (try_places(census, AT(IN_TABLE), expected) || try_places(census, AT(IN_INDEX), expected) ||
       try_places(census, TRUSTED, expected))
     return TRUE;
-  if ((is_undamaged && !BROKEN(salvage_trusts_outdated_rows)) ||
-      sum_of(census, TRUSTED).rows > expected.rows) {
+  if (sum_of(census, TRUSTED).rows > expected.rows ||
+      (is_undamaged && !BROKEN(salvage_trusts_outdated_rows))) {
     give_up(s, "some pages are older than the rest of the database");
     return TRUE;
   }

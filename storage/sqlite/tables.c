@@ -205,7 +205,9 @@ static gboolean prepare_file(QfsConnection *connection, QfsSchemaState state, gu
     break;
   }
   g_autoptr(GError) local = NULL;
-  if (BROKEN(storage_after_failed_sync) || qfs_connection_checkpoint(connection, TRUE, &local))
+  if (BROKEN(storage_after_failed_sync))
+    return TRUE;
+  if (qfs_connection_checkpoint(connection, TRUE, &local))
     return TRUE;
   /* On a full disk, open the replica without a checkpoint. The WAL is still readable, and
    * deletions must remain possible. */

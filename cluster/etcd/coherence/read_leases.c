@@ -82,7 +82,9 @@ static gint64 use_locked(EtcdReadLeases *leases, const char *key, gint64 now_us)
     return 0;
   lease->used_us = MAX(lease->used_us, now_us);
   const gint64 left_us = leases->session->valid_until_us - now_us;
-  return BROKEN(etcd_answer_after_lease) ? PROMISE_US : MIN(left_us, PROMISE_US);
+  if (BROKEN(etcd_answer_after_lease))
+    return PROMISE_US;
+  return MIN(left_us, PROMISE_US);
 }
 
 static gboolean is_writing_locked(EtcdReadLeases *leases, const char *key) {

@@ -22,7 +22,9 @@ static void hidden_free(gpointer data) {
 
 guint64 etcd_requester_of(const EtcdHead *head) {
   const gboolean has_note = g_bytes_get_size(head->note) > 0;
-  return has_note || BROKEN(etcd_collector_not_awaited) ? head->commit.placement : 0;
+  if (BROKEN(etcd_collector_not_awaited))
+    return head->commit.placement;
+  return has_note ? head->commit.placement : 0;
 }
 
 void etcd_visibility_clear(EtcdVisibility *visibility) {

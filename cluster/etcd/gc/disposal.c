@@ -201,7 +201,9 @@ static void next_blobs(EtcdDisposal *disposal, const EtcdReply *reply) {
 
 static void sweep_session(EtcdDisposal *disposal, const EtcdReply *reply) {
   disposal->in_bucket = etcd_counter_read(etcd_row(reply, 0, 0)->value) != 0;
-  disposal->next = BROKEN(etcd_dead_session_blobs_leaked) ? remove_key : next_blobs;
+  disposal->next = next_blobs;
+  if (BROKEN(etcd_dead_session_blobs_leaked))
+    disposal->next = remove_key;
 }
 
 /* ---- Starting and advancing a deletion ---- */

@@ -27,8 +27,9 @@ void etcd_space_init(EtcdSpace *space, EtcdMirror *mirror, const QfsEtcdConfig *
 
 static gint64 share_of_limit(const EtcdSpace *space, guint share) {
   const guint64 quota = space->usage.quota_bytes;
-  const guint64 limit =
-      BROKEN(etcd_compaction_copies_ignored) ? quota / 100 * 80 : qfs_etcd_usable_bytes(quota);
+  guint64 limit = qfs_etcd_usable_bytes(quota);
+  if (BROKEN(etcd_compaction_copies_ignored))
+    limit = quota / 100 * 80;
   return (gint64)(limit * share / LIMIT_SHARE);
 }
 
@@ -91,7 +92,7 @@ void etcd_space_step(EtcdSpace *space) {
     else if (is_new)
       add_credit(space, kind, MAX(space->usage.measured_us - previous.measured_us, 0));
   }
-  if (!is_measured(space) || BROKEN(etcd_quota_not_reserved) || bytes_below(space, LIMIT_SHARE) > 0)
+  if (!is_measured(space) || bytes_below(space, LIMIT_SHARE) > 0 || BROKEN(etcd_quota_not_reserved))
     space->at_limit_us = 0;
   else if (space->at_limit_us == 0)
     space->at_limit_us = space->usage.measured_us;

@@ -99,7 +99,9 @@ static gboolean is_fenced(const EtcdCommit *commit) {
  * because the commit may have succeeded unnoticed. */
 static QfsStatus unless_missed(const EtcdCommit *commit, QfsStatus status) {
   const gboolean has_missed = commit->gaps != commit->session->mirror->gaps;
-  return has_missed && !BROKEN(etcd_retry_after_watch_gap) ? QFS_UNKNOWN : status;
+  if (BROKEN(etcd_retry_after_watch_gap))
+    return status;
+  return has_missed ? QFS_UNKNOWN : status;
 }
 
 gboolean etcd_commit_await(EtcdCommit *commit, QfsStatus *out) {
@@ -125,8 +127,9 @@ gboolean etcd_commit_await(EtcdCommit *commit, QfsStatus *out) {
     return FALSE;
   case ETCD_NO_SPACE:
     *out = unless_missed(commit, QFS_NO_SPACE);
-    return BROKEN(etcd_applied_write_reported_no_space) ||
-           etcd_mirror_confirm(mirror, commit->future->done_us);
+    if (BROKEN(etcd_applied_write_reported_no_space))
+      return TRUE;
+    return etcd_mirror_confirm(mirror, commit->future->done_us);
   case ETCD_TOO_BIG:
     *out = QFS_TOO_BIG;
     return TRUE;

@@ -44,10 +44,9 @@ void etcd_mirror_note_new_directory(EtcdMirror *mirror, guint64 number, gint64 r
 /* All keys of a new directory are cached as long as no entry from its lifetime was evicted. */
 const EtcdSlot *etcd_mirror_get_uncached(EtcdMirror *mirror, guint64 directory) {
   const EtcdSlot *created = etcd_mirror_get(mirror, etcd_key(NEW_DIRECTORIES, directory).text);
-  return created != NULL && (mirror->cache.evicted_revision < created->revision ||
-                             BROKEN(etcd_new_directory_trusted_after_eviction))
-             ? created
-             : NULL;
+  if (BROKEN(etcd_new_directory_trusted_after_eviction))
+    return created;
+  return created != NULL && (mirror->cache.evicted_revision < created->revision) ? created : NULL;
 }
 
 const EtcdSlot *etcd_mirror_find(const EtcdMirror *mirror, const char *key) {
@@ -237,15 +236,16 @@ EtcdFuture *etcd_mirror_ask(EtcdMirror *mirror, EtcdTxn *txn) {
 
 const EtcdReply *etcd_mirror_await(EtcdMirror *mirror, EtcdFuture **future) {
   const EtcdReply *reply = etcd_await_ok(future);
-  if (reply == NULL ||
-      !etcd_mirror_reach(mirror, BROKEN(etcd_watch_not_awaited) ? 0 : etcd_head_of(reply)))
+  const gboolean awaits_watch = !BROKEN(etcd_watch_not_awaited);
+  if (reply == NULL || !etcd_mirror_reach(mirror, awaits_watch ? etcd_head_of(reply) : 0))
     return NULL;
-  if (!is_in_history(mirror, *future) && !BROKEN(etcd_restore_unnoticed_by_read) &&
-      !BROKEN(etcd_watch_not_awaited))
+  if (!is_in_history(mirror, *future) && awaits_watch && !BROKEN(etcd_restore_unnoticed_by_read))
     note_restore(mirror);
   if (mirror->io->loss != NULL)
     return NULL;
-  const gint64 at_us = BROKEN(etcd_confirmed_at_reply) ? (*future)->done_us : (*future)->sent_us;
+  gint64 at_us = (*future)->sent_us;
+  if (BROKEN(etcd_confirmed_at_reply))
+    at_us = (*future)->done_us;
   if (at_us > mirror->confirmed_us)
     mirror->confirmed_us = at_us;
   return reply;

@@ -34,9 +34,10 @@ void etcd_numbers_step(EtcdNumbers *numbers) {
     EtcdTxn *txn = etcd_txn_new();
     etcd_put(txn->then, ETCD_NUMBERS, qfs_bytes_none());
     etcd_get(txn->then, ETCD_NUMBERS, NULL);
-    numbers->future = BROKEN(etcd_numbers_not_witnessed)
-                          ? etcd_send(session->mirror->io, txn)
-                          : etcd_commit_detach(etcd_commit_send(numbers->commits, txn, NULL));
+    if (BROKEN(etcd_numbers_not_witnessed))
+      numbers->future = etcd_send(session->mirror->io, txn);
+    else
+      numbers->future = etcd_commit_detach(etcd_commit_send(numbers->commits, txn, NULL));
   }
   if (numbers->future->reply.outcome == ETCD_NO_SPACE)
     numbers->full_us = numbers->future->sent_us;
@@ -49,8 +50,9 @@ void etcd_numbers_step(EtcdNumbers *numbers) {
       etcd_drop(&numbers->future);
     return;
   }
-  if (!BROKEN(etcd_numbers_not_witnessed) && !etcd_mirror_reach(session->mirror, reply->revision))
-    return;
+  if (!BROKEN(etcd_numbers_not_witnessed))
+    if (!etcd_mirror_reach(session->mirror, reply->revision))
+      return;
   numbers->has_reserved = TRUE;
   g_mutex_lock(&numbers->lock);
   numbers->spare = QFS_ROOT_NUMBER + 1 + (guint64)(etcd_row(reply, 0, 0)->version - 1) * BLOCK;

@@ -62,7 +62,9 @@ static void ask_for_lease(EtcdSession *session) {
 
 static void extend(EtcdSession *session, const EtcdFuture *future) {
   const gint64 ttl_us = future->reply.ttl_s * G_USEC_PER_SEC;
-  const gint64 from_us = BROKEN(etcd_lease_from_reply) ? future->done_us : future->sent_us;
+  gint64 from_us = future->sent_us;
+  if (BROKEN(etcd_lease_from_reply))
+    from_us = future->done_us;
   if (session->lease == 0)
     session->lease = future->reply.lease;
   session->full_us = 0;
@@ -85,9 +87,9 @@ static gboolean mirror_keeps_up(EtcdSession *session) {
     return FALSE;
   const EtcdRow *guard;
   for (guint i = 0; (guard = etcd_row(reply, 0, i)) != NULL; i++)
-    if (!BROKEN(etcd_renewal_without_guards) &&
-        !etcd_mirror_reach(session->mirror, guard->revision))
-      return FALSE;
+    if (!BROKEN(etcd_renewal_without_guards))
+      if (!etcd_mirror_reach(session->mirror, guard->revision))
+        return FALSE;
   etcd_drop(&session->all_guards_future);
   return TRUE;
 }

@@ -65,7 +65,8 @@ static void time_out(EtcdCall *call) {
   }
   const QfsStatus refusal = call->awaits_bucket ? QFS_IO : QFS_NO_QUORUM;
   const gboolean may_happen = commit != NULL && !etcd_commit_has_failed(commit);
-  etcd_call_answer(call, may_happen && !BROKEN(etcd_timeout_refuses) ? QFS_UNKNOWN : refusal);
+  const gboolean is_unknown = may_happen && !BROKEN(etcd_timeout_refuses);
+  etcd_call_answer(call, is_unknown ? QFS_UNKNOWN : refusal);
 }
 
 void etcd_call_step(EtcdCall *call) {
@@ -152,7 +153,9 @@ static EtcdGrowth growth_of(const EtcdCall *call) {
   const gboolean adds_data = request->type == QFS_REQUEST_WRITE &&
                              !(request->flags & QFS_WRITE_STAGED) && request->data != NULL &&
                              g_bytes_get_size(request->data) > 0;
-  return adds_data || BROKEN(etcd_names_wait_for_data) ? ETCD_GROWTH_DATA : ETCD_GROWTH_METADATA;
+  if (BROKEN(etcd_names_wait_for_data))
+    return ETCD_GROWTH_DATA;
+  return adds_data ? ETCD_GROWTH_DATA : ETCD_GROWTH_METADATA;
 }
 
 gboolean etcd_call_may_grow(EtcdCall *call) {

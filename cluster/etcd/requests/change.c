@@ -231,8 +231,9 @@ static gboolean await_commit(Change *change) {
     for (guint i = 0; i < decision->n_writes; i++)
       decision->writes[i].record->seq = (guint64)call->commit->revision;
     etcd_transaction_note_commit(&change->transaction, call->commit->revision);
-    change->transaction.revision =
-        BROKEN(etcd_ack_before_invalidation) ? 0 : call->commit->revision;
+    change->transaction.revision = call->commit->revision;
+    if (BROKEN(etcd_ack_before_invalidation))
+      change->transaction.revision = 0;
     change->turn = (EtcdTurn){0};
     change->phase = SHOWING;
     etcd_call_progress(call);

@@ -25,9 +25,11 @@ static void step_get(EtcdCall *call) {
   Get *get = (Get *)call;
   const EtcdTransaction *transaction = &get->transaction;
   get->is_decided = get->is_decided || decide(get);
-  if (!get->is_decided ||
-      !(BROKEN(etcd_reader_does_not_wait) || etcd_call_may_show(call, transaction->revision)))
+  if (!get->is_decided)
     return;
+  if (!BROKEN(etcd_reader_does_not_wait))
+    if (!etcd_call_may_show(call, transaction->revision))
+      return;
   qfs_txn_fill_in(&transaction->decision, call->request);
   call->request->more = transaction->lacks_tail;
   etcd_call_answer(call, transaction->decision.status);

@@ -96,7 +96,8 @@ static gboolean ask_keys(QfsTxn *txn, const char *const *keys, guint n, const Qf
   EtcdReadLeases *leases = &t->call->host->read_leases;
   gboolean are_known = TRUE;
   for (guint i = 0; i < n; i++) {
-    are_known = read_record(t, keys[i], !BROKEN(etcd_read_not_compared), &out[i]) && are_known;
+    const gboolean is_compared = !BROKEN(etcd_read_not_compared);
+    are_known = read_record(t, keys[i], is_compared, &out[i]) && are_known;
     if (txn->request->type == QFS_REQUEST_GET)
       etcd_read_leases_note_read(leases, keys[i], t->call->since_us);
     t->is_leased = t->is_leased && etcd_read_leases_cover(leases, keys[i]);

@@ -21,7 +21,9 @@ static EtcdKey end_of_segments(const char *name) {
 
 static void put_segments(EtcdTxn *txn, const char *name, GBytes *data) {
   const gsize size = g_bytes_get_size(data);
-  const gsize step = BROKEN(etcd_blob_in_one_key) ? size : SEGMENT_BYTES;
+  gsize step = SEGMENT_BYTES;
+  if (BROKEN(etcd_blob_in_one_key))
+    step = size;
   for (gsize at = 0; at < size; at += step)
     etcd_put(txn->then, segment_key(name, (guint)(at / step)).text,
              g_bytes_new_from_bytes(data, at, MIN(step, size - at)));

@@ -252,8 +252,12 @@ void etcd_upload_add_to(const EtcdUpload *upload, EtcdTxn *txn) {
     else
       delete_region(txn->then, record->object, region->number,
                     region->number * ETCD_REGION_CHUNKS <= upload->plan->clear_end);
-    if (previous != NULL)
-      etcd_blob_list_add(garbage, previous, BROKEN(etcd_partly_used_blob_deleted) ? NULL : region);
+    if (previous != NULL) {
+      if (BROKEN(etcd_partly_used_blob_deleted))
+        etcd_blob_list_add(garbage, previous, NULL);
+      else
+        etcd_blob_list_add(garbage, previous, region);
+    }
   }
   if (garbage->len == 0 || BROKEN(etcd_replaced_blobs_leaked))
     return;

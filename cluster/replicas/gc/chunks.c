@@ -287,8 +287,9 @@ static void ask_for_records(QfsCoordinator *c, QfsChunkGc *r) {
   for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
     note_message(r, ((const QfsReplicatedWrite *)link->data)->message);
   r->records = qfs_records_new();
-  const QfsNodeSet asked =
-      BROKEN(reclaim_asks_one_node) ? c->view.in_sync & -c->view.in_sync : c->view.in_sync;
+  QfsNodeSet asked = c->view.in_sync;
+  if (BROKEN(reclaim_asks_one_node))
+    asked = c->view.in_sync & -c->view.in_sync;
   r->waiting = qfs_set_size(asked);
   for (guint i = 1; i <= c->n_peers; i++) {
     if (!qfs_set_has(asked, i))

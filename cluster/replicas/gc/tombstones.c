@@ -181,8 +181,9 @@ static void older_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
 }
 
 static gboolean is_in_grace(const QfsTombstoneGc *p, const QfsRecord *tombstone) {
-  return tombstone->attr.ctime_ns > p->deleted_before_ns && !BROKEN(purge_in_grace) &&
-         (!qfs_key_is_history(tombstone->key) || BROKEN(purge_keeps_history_tombstones));
+  const gboolean has_grace =
+      !qfs_key_is_history(tombstone->key) || BROKEN(purge_keeps_history_tombstones);
+  return has_grace && tombstone->attr.ctime_ns > p->deleted_before_ns && !BROKEN(purge_in_grace);
 }
 
 static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -211,9 +212,11 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     p->at_key = g_strdup(tombstone->key);
     if (waits)
       continue;
-    if (BROKEN(purge_before_durable) || BROKEN(purge_in_same_epoch) ? FALSE
-        : BROKEN(purge_despite_retried_requests) ? QFS_SEQ_EPOCH(tombstone->seq) >= p->epoch
-                                                 : tombstone->seq > c->sync_round.at_proposal) {
+    gboolean is_too_young =
+        tombstone->seq > c->sync_round.at_proposal && !BROKEN(purge_in_same_epoch);
+    if (BROKEN(purge_despite_retried_requests))
+      is_too_young = QFS_SEQ_EPOCH(tombstone->seq) >= p->epoch;
+    if (is_too_young && !BROKEN(purge_before_durable)) {
       p->met_younger = TRUE;
       continue;
     }
@@ -288,7 +291,9 @@ static void tombstone_gc_start(QfsCoordinator *c) {
   QfsTombstoneGc *p = g_new0(QfsTombstoneGc, 1);
   p->id = ++ids;
   p->epoch = c->view.epoch;
-  p->up_to = BROKEN(purge_before_durable) ? c->last_seq : c->sync_round.sent_mark;
+  p->up_to = c->sync_round.sent_mark;
+  if (BROKEN(purge_before_durable))
+    p->up_to = c->last_seq;
   p->forced = c->tombstone_gc.forced;
   gint64 grace_ms = (gint64)c->config.tombstone_grace_s * 1000;
   p->deleted_before_ns = p->forced ? G_MAXINT64 : (c->env->wall_ms(c->env) - grace_ms) * 1000000;

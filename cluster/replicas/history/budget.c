@@ -66,8 +66,9 @@ static guint64 disk_budget(const QfsCoordinator *c, const QfsReplicaStats *stats
   /* Like df, disregard the part of the disk that is reserved for root. */
   const guint64 part =
       (stats->disk_total - MIN(stats->disk_total, stats->disk_reserved)) / FREE_PART;
-  const guint64 wanted =
-      MAX(BROKEN(history_fills_disk) ? 0 : part, qfs_node_stats_headroom(stats, files, replicas));
+  guint64 wanted = qfs_node_stats_headroom(stats, files, replicas);
+  if (!BROKEN(history_fills_disk))
+    wanted = MAX(wanted, part);
   const guint64 free_bytes = is_write_waiting(c) ? 0 : stats->disk_free;
   if (free_bytes >= wanted)
     return used + (free_bytes - wanted) / sharers * qfs_set_size(nodes);

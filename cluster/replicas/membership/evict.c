@@ -36,16 +36,15 @@ QfsNodeSet qfs_evicted(const QfsCoordinator *c) {
 QfsNodeSet qfs_evicted_closed(const QfsCoordinator *c) {
   QfsNodeSet set = 0;
   for (guint i = 1; i <= c->n_peers; i++)
-    if (BROKEN(purge_as_if_evicted)
-            ? c->peer[i].state != PEER_TRUSTED
-            : c->peer[i].evicted && !c->peer[i].wanted && c->peer[i].state == PEER_CLOSED)
+    if ((c->peer[i].evicted && !c->peer[i].wanted && c->peer[i].state == PEER_CLOSED) ||
+        (c->peer[i].state != PEER_TRUSTED && BROKEN(purge_as_if_evicted)))
       set |= QFS_NODE_BIT(i);
   return set;
 }
 
 gboolean qfs_all_evicted(const QfsCoordinator *c, QfsNodeSet missing) {
   return (missing & ~qfs_evicted(c)) == 0 ||
-         (BROKEN(evict_unblocks_too_many_keys) && (missing & qfs_evicted(c)) != 0);
+         ((missing & qfs_evicted(c)) != 0 && BROKEN(evict_unblocks_too_many_keys));
 }
 
 static gboolean is_recorded(const QfsCoordinator *c, guint node) {

@@ -65,7 +65,10 @@ void qfs_heartbeat_receive(QfsCoordinator *c, const QfsMessage *reply) {
   QfsPeer *peer = &c->peer[reply->node];
   if (reply->incarnation != peer->incarnation)
     return;
-  note_alive(peer, BROKEN(slow_counts_as_silent) ? 0 : (gint64)reply->cookie);
+  if (BROKEN(slow_counts_as_silent))
+    note_alive(peer, 0);
+  else
+    note_alive(peer, (gint64)reply->cookie);
   if (peer->state == PEER_OPENING && qfs_rpc_oldest_us(peer, peer->alive_us) >= suspect_after_us(c))
     peer->is_slow = TRUE;
 }
@@ -155,9 +158,9 @@ QfsNodeSet qfs_peers_silent_for_reads(const QfsCoordinator *c) {
 }
 
 QfsNodeSet qfs_peers_missing(const QfsCoordinator *c, QfsNodeSet silent) {
-  return silent == 0 || qfs_peers_suffice(c, ~silent) || BROKEN(writes_wait_for_silent_majority)
-             ? 0
-             : silent;
+  if (BROKEN(writes_wait_for_silent_majority))
+    return 0;
+  return silent == 0 || qfs_peers_suffice(c, ~silent) ? 0 : silent;
 }
 
 static void suspect(QfsCoordinator *c, QfsPeer *peer, const char *why, gint64 now_us) {
@@ -214,9 +217,10 @@ static void suspect_slow(QfsCoordinator *c, gint64 now_us) {
   for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     const gint64 age_us = qfs_rpc_oldest_us(peer, now_us);
-    if (BROKEN(slow_node_never_suspected) ||
-        age_us < (backlogged ? MIN(BACKLOG_SLOW_US, suspect_after_us(c)) : suspect_after_us(c)) ||
-        !qfs_peer_is_too_slow(c, peer, age_us))
+    const gint64 limit_us =
+        backlogged ? MIN(BACKLOG_SLOW_US, suspect_after_us(c)) : suspect_after_us(c);
+    if (age_us < limit_us || !qfs_peer_is_too_slow(c, peer, age_us) ||
+        BROKEN(slow_node_never_suspected))
       continue;
     peer->is_slow = TRUE;
     suspect(c, peer, "is much slower than the other nodes", now_us);
@@ -268,8 +272,9 @@ static Presence survey_presence(const QfsCoordinator *c, gint64 now_us) {
       seen.waiting |= bit;
   }
   for (guint i = 1; i <= c->n_peers; i++)
-    if (qfs_set_has(seen.outside, i) && !BROKEN(wait_for_suspected_node_without_source) &&
-        (qfs_catchup_sources(c, &c->peer[i]) & ~seen.present) != 0)
+    if (qfs_set_has(seen.outside, i) &&
+        (qfs_catchup_sources(c, &c->peer[i]) & ~seen.present) != 0 &&
+        !BROKEN(wait_for_suspected_node_without_source))
       seen.outside &= ~QFS_NODE_BIT(i);
   if (c->closing && !BROKEN(shutdown_waits_for_suspected_nodes))
     seen.outside = 0;
@@ -353,7 +358,7 @@ static void hold_deadlines(QfsCoordinator *c, gint64 now_us) {
   if ((g_queue_is_empty(&c->ops) && g_queue_is_empty(&c->reads.asks)) || !c->serving)
     return;
   const Presence seen = survey_presence(c, now_us);
-  if (BROKEN(deadlines_ignore_disk_waits) || !suffice_with_slow(c, &seen))
+  if (!suffice_with_slow(c, &seen) || BROKEN(deadlines_ignore_disk_waits))
     return;
   const gboolean disks_are_slow = seen.waiting != 0 || !suffice_without_slow(c, &seen);
   if (disks_are_slow || !BROKEN(queueing_counts_towards_timeout))

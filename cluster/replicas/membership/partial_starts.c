@@ -35,8 +35,8 @@ static gboolean accounted_for(const QfsCoordinator *c, const QfsPartialStart *pa
 guint64 qfs_partial_start_discards(const QfsCoordinator *c, guint64 seq, guint64 hash) {
   for (guint i = 0; i < c->view.n_partial_starts; i++) {
     const QfsPartialStart *passed = &c->view.partial_starts[i];
-    if (seq < passed->below && !BROKEN(partial_start_write_resurrected) &&
-        accounted_for(c, passed, hash))
+    if (seq < passed->below && accounted_for(c, passed, hash) &&
+        !BROKEN(partial_start_write_resurrected))
       return passed->below;
   }
   return 0;

@@ -17,11 +17,16 @@ guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer) {
     /* Resume the rebuild from the sequence number that the node has saved. The node had no
      * unacknowledged rows when it received that number. */
     from = peer->meta.durable_mark;
-  else if (!peer->rebuild)
-    from = qfs_set_has(c->view.in_sync, peer->index) || BROKEN(catchup_skips_durable_writes)
+  else if (!peer->rebuild) {
+    from = qfs_set_has(c->view.in_sync, peer->index)
                ? c->durable_mark
                : c->view.left_mark[peer->index - 1] & ~QFS_MARK_INCOMPLETE;
-  return MIN(from, BROKEN(left_mark_too_high) ? G_MAXUINT64 : c->durable_mark);
+    if (BROKEN(catchup_skips_durable_writes))
+      from = c->durable_mark;
+  }
+  if (BROKEN(left_mark_too_high))
+    return from;
+  return MIN(from, c->durable_mark);
 }
 
 gboolean qfs_resize_is_wanted(const QfsCoordinator *c) {

@@ -140,7 +140,7 @@ static void repeat_lost(QfsCoordinator *c, gint64 now_us) {
       if (now_us >= rpc->sent_us + repeat_pause_us(peer, rpc)) {
         rpc->sent_us = now_us;
         rpc->tries++;
-        if (!rpc->message->fenced || (BROKEN(removal_retried_in_new_epoch) && rpc->tries > 0))
+        if (!rpc->message->fenced || (rpc->tries > 0 && BROKEN(removal_retried_in_new_epoch)))
           /* The request still comes from this coordinator, so it may use the newest epoch. */
           rpc->message->epoch = MAX(rpc->message->epoch, c->epoch_seen);
         qfs_rpc_post(c, qfs_message_copy(rpc->message, rpc->node));

@@ -86,8 +86,9 @@ gboolean qfs_view_set_is_covered(const QfsViewSet *set, guint64 hash, QfsNodeSet
 gboolean qfs_view_allows(const QfsCoordinator *c, QfsNodeSet in_sync) {
   QfsNodeSet missing = c->view.base & ~in_sync;
   guint replica_set = MIN(qfs_replicas(c), qfs_set_size(c->view.base));
-  return qfs_set_size(missing) < replica_set + BROKEN(view_shrinks_too_far) ||
-         (in_sync != 0 && qfs_all_evicted(c, missing));
+  if (qfs_set_size(missing) == replica_set && BROKEN(view_shrinks_too_far))
+    return TRUE;
+  return qfs_set_size(missing) < replica_set || (in_sync != 0 && qfs_all_evicted(c, missing));
 }
 
 static gboolean is_filling(guint64 mark) {
@@ -105,8 +106,8 @@ const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta
   *out_is_damage = FALSE;
   if (!meta->has_view && !BROKEN(empty_replica_trusted))
     return "it has no data (the node is new, or its files were lost)";
-  if (meta->generation < view->generation[i] && !BROKEN(empty_replica_trusted) &&
-      !BROKEN(generation_ignored)) {
+  const gboolean checks_age = !BROKEN(empty_replica_trusted);
+  if (meta->generation < view->generation[i] && checks_age && !BROKEN(generation_ignored)) {
     *out_is_damage = TRUE;
     return "it is an outdated copy (its generation number is too low)";
   }
@@ -115,12 +116,15 @@ const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta
    * its data. */
   gboolean member = qfs_set_has(view->in_sync & meta->view.in_sync, meta->node);
   gboolean named = qfs_set_has(view->in_sync, meta->node);
-  if (!named && view->left_mark[i] == QFS_MARK_EVICTED)
-    return BROKEN(evicted_not_wiped) ? NULL : "it was evicted";
+  if (!named && view->left_mark[i] == QFS_MARK_EVICTED) {
+    if (BROKEN(evicted_not_wiped))
+      return NULL;
+    return "it was evicted";
+  }
   if (!named && (view->left_mark[i] == QFS_MARK_UNUSABLE || is_filling(view->left_mark[i])))
     return "it is incomplete";
-  if (meta->mark < (member ? durable_mark : view->left_mark[i] & ~QFS_MARK_INCOMPLETE) &&
-      !BROKEN(empty_replica_trusted) && !BROKEN(generation_ignored)) {
+  const guint64 expected_mark = member ? durable_mark : view->left_mark[i] & ~QFS_MARK_INCOMPLETE;
+  if (meta->mark < expected_mark && checks_age && !BROKEN(generation_ignored)) {
     *out_is_damage = TRUE;
     return "it is an outdated copy (it lacks durable writes)";
   }
@@ -341,7 +345,7 @@ static void proposal_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
   /* A proposal does not wait for the nodes that are about to be added, so their replies may be
    * late. The resize must still learn that they have a view. */
   if (reply != NULL && reply->status == QFS_OK && !peer->meta.has_view &&
-      (!BROKEN(late_view_reply_ignored) || *(guint64 *)data == c->proposal.id))
+      (*(guint64 *)data == c->proposal.id || !BROKEN(late_view_reply_ignored)))
     peer->meta.has_view = c->view_dirty = TRUE;
   if (!is_current_reply(c, peer, reply, data))
     return;
@@ -356,10 +360,10 @@ static gpointer proposal_ticket(const QfsCoordinator *c) {
 
 guint64 qfs_view_max_durable_mark(const QfsCoordinator *c, QfsNodeSet in_sync) {
   guint64 durable_mark = c->durable_mark;
-  for (QfsNodeSet rest = in_sync; rest != 0; rest &= rest - 1)
-    durable_mark = MAX(durable_mark, BROKEN(joiner_marks_ignored)
-                                         ? 0
-                                         : c->peer[__builtin_ctzll(rest) + 1].meta.durable_mark);
+  for (QfsNodeSet rest = in_sync; rest != 0; rest &= rest - 1) {
+    if (!BROKEN(joiner_marks_ignored))
+      durable_mark = MAX(durable_mark, c->peer[__builtin_ctzll(rest) + 1].meta.durable_mark);
+  }
   return durable_mark;
 }
 
@@ -369,7 +373,9 @@ static void send_view(QfsCoordinator *c, QfsPeer *peer) {
   message->ceiling = c->proposal.ceiling;
   message->numbers = c->proposal.numbers;
   message->idle_seq = c->idle.idle_seq;
-  message->wake_seq = BROKEN(idle_end_missing_from_view) ? 0 : c->idle.wake_seq;
+  message->wake_seq = c->idle.wake_seq;
+  if (BROKEN(idle_end_missing_from_view))
+    message->wake_seq = 0;
   if (qfs_set_has(c->proposal.view.in_sync, peer->index)) {
     message->mark = qfs_view_max_durable_mark(c, c->proposal.view.in_sync);
     message->durable_mark = c->durable_mark;
@@ -399,8 +405,10 @@ static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     return;
   gboolean promised = is_promised(c);
   c->proposal.promised |= QFS_NODE_BIT(peer->index);
-  if (promised ||
-      !(BROKEN(views_without_promise) ? qfs_set_size(c->proposal.promised) == 1 : is_promised(c)))
+  gboolean is_promised_now = is_promised(c);
+  if (BROKEN(views_without_promise))
+    is_promised_now = qfs_set_size(c->proposal.promised) == 1;
+  if (promised || !is_promised_now)
     return;
   record_generations(c);
   for (QfsNodeSet rest = c->proposal.sent; rest != 0; rest &= rest - 1)
@@ -439,8 +447,11 @@ static void set_generations(QfsCoordinator *c, QfsView *view) {
  * catch-up starts. */
 static void set_left_marks(QfsCoordinator *c, QfsView *view) {
   for (guint i = 1; i <= QFS_NODES_MAX; i++)
-    if (qfs_set_has(c->view.in_sync & ~view->in_sync, i))
-      view->left_mark[i - 1] = BROKEN(left_mark_too_high) ? c->last_seq : c->durable_mark;
+    if (qfs_set_has(c->view.in_sync & ~view->in_sync, i)) {
+      view->left_mark[i - 1] = c->durable_mark;
+      if (BROKEN(left_mark_too_high))
+        view->left_mark[i - 1] = c->last_seq;
+    }
   set_generations(c, view);
   gboolean moved = view->replicas != c->view.replicas || view->nodes < c->view.nodes;
   for (guint i = 1; i <= MAX(view->nodes, c->view.nodes); i++) {
@@ -518,7 +529,10 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
                              guint replicas) {
   QfsView *view = &c->proposal.view;
   *view = c->view;
-  view->epoch = BROKEN(view_old_epoch) ? MAX(c->epoch_seen, 1) : ++c->epoch_seen;
+  if (BROKEN(view_old_epoch))
+    view->epoch = MAX(c->epoch_seen, 1);
+  else
+    view->epoch = ++c->epoch_seen;
   view->nodes = nodes;
   view->replicas = replicas;
   if (nodes != c->view.nodes)
@@ -663,5 +677,8 @@ void qfs_view_evaluate(QfsCoordinator *c) {
     return; /* A suitable cluster view is already being proposed. */
   }
   c->view_stale = FALSE;
-  qfs_view_propose(c, want, BROKEN(base_set_reset_on_view_change) ? want : c->view.base | want);
+  if (BROKEN(base_set_reset_on_view_change))
+    qfs_view_propose(c, want, want);
+  else
+    qfs_view_propose(c, want, c->view.base | want);
 }

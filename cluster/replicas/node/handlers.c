@@ -170,8 +170,9 @@ static gboolean serve_intent(QfsNode *node, const QfsMessage *request, QfsMessag
                              GError **error) {
   if (has_ended(node, request->id) && !BROKEN(late_intent_stays))
     return TRUE;
-  return BROKEN(rename_without_intent) ||
-         node->replica->ops->intent_put(node->replica, request->id, request->records, error);
+  if (BROKEN(rename_without_intent))
+    return TRUE;
+  return node->replica->ops->intent_put(node->replica, request->id, request->records, error);
 }
 
 static gboolean serve_commit(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
@@ -292,8 +293,9 @@ static gboolean serve_purge(QfsNode *node, const QfsMessage *request, QfsMessage
     if (stored == NULL || stored->seq > request->after_seq)
       continue;
     int order = qfs_record_compare(stored, tombstone);
-    if (((order < 0 && !BROKEN(purge_without_checks)) || (order == 0 && request->force)) &&
-        !replica->ops->record_remove(replica, tombstone->key, error))
+    const gboolean is_purged =
+        (order == 0 && request->force) || (order < 0 && !BROKEN(purge_without_checks));
+    if (is_purged && !replica->ops->record_remove(replica, tombstone->key, error))
       return FALSE;
   }
   return TRUE;
@@ -494,14 +496,15 @@ static gboolean serve_discard(QfsNode *node, const QfsMessage *request, QfsMessa
   QfsReplica *replica = node->replica;
   for (guint i = 0; request->chunks != NULL && i < request->chunks->len; i++) {
     const QfsChunk *chunk = g_ptr_array_index(request->chunks, i);
+    const guint64 kept_version = chunk->version + BROKEN(discard_removes_current_row);
     gboolean ok = FALSE;
     switch (request->discard) {
     case QFS_DISCARD_OBJECT:
       ok = discard_object(node, chunk->object, error);
       break;
     case QFS_DISCARD_OLDER:
-      ok = replica->ops->chunk_trim(replica, chunk->object, chunk->index, request->id,
-                                    chunk->version + BROKEN(discard_removes_current_row), error);
+      ok = replica->ops->chunk_trim(replica, chunk->object, chunk->index, request->id, kept_version,
+                                    error);
       break;
     case QFS_DISCARD_VERSION:
       ok = replica->ops->chunk_remove(replica, chunk->object, chunk->index, chunk->version, error);

@@ -22,7 +22,9 @@ guint qfs_placement_order(guint64 hash, QfsNodeSet among, guint *out) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
     guint64 w = weight(hash, node);
     guint at = n++;
-    for (; at > (BROKEN(placement_order_ignored) ? 2 : 0) && weights[at - 1] < w; at--) {
+    for (; at > 0 && weights[at - 1] < w; at--) {
+      if (at <= 2 && BROKEN(placement_order_ignored))
+        break;
       weights[at] = weights[at - 1];
       out[at] = out[at - 1];
     }
@@ -38,7 +40,9 @@ QfsNodeSet qfs_placement_replica_set(guint64 hash, QfsNodeSet among, guint repli
   guint order[QFS_NODES_MAX];
   guint n = qfs_placement_order(hash, among, order);
   QfsNodeSet replica_set = 0;
-  for (guint i = 0; i < n && i < replicas - (BROKEN(placement_too_few) && replicas > 1); i++)
+  if (replicas > 1 && BROKEN(placement_too_few))
+    replicas--;
+  for (guint i = 0; i < n && i < replicas; i++)
     replica_set |= QFS_NODE_BIT(order[i]);
   return replica_set;
 }

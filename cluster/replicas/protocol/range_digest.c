@@ -42,7 +42,7 @@ void qfs_digests_add(GPtrArray *digests, QfsNodeSet replica_set, guint64 digest)
 static gboolean same_sum(const QfsDigest *a, const QfsDigest *b) {
   if (a == NULL || b == NULL)
     return a == b;
-  return (a->digest == b->digest || BROKEN(scrub_compares_counts)) && a->count == b->count;
+  return a->count == b->count && (a->digest == b->digest || BROKEN(scrub_compares_counts));
 }
 
 static gboolean replicas_agree(GPtrArray *const *sums, QfsNodeSet among, QfsNodeSet replica_set) {
@@ -142,7 +142,7 @@ gboolean qfs_digest_records(QfsReplica *replica, guint number, const QfsMessage 
     if (qfs_record_is_lost(record))
       g_ptr_array_add(reply->bad_rows, qfs_bad_row_copy(&(QfsBadRow){.key = record->key}));
     if (record->seq > request->after_seq ||
-        (BROKEN(scrub_ignores_tombstones) && record->kind == QFS_KIND_TOMBSTONE))
+        (record->kind == QFS_KIND_TOMBSTONE && BROKEN(scrub_ignores_tombstones)))
       continue;
     QfsDigest *one = g_new0(QfsDigest, 1);
     one->key = g_strdup(record->key);

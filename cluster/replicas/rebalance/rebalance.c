@@ -82,7 +82,9 @@ static QfsNodeSet copy_targets(QfsCoordinator *c, const QfsRebalance *r, guint64
   QfsNodeSet have = qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & r->set;
   if (qfs_pick(c, hash, have) != r->source)
     return 0;
-  return BROKEN(rebalance_copies_nothing) ? 0 : qfs_rebalance_replica_set(c, hash) & ~have;
+  if (BROKEN(rebalance_copies_nothing))
+    return 0;
+  return qfs_rebalance_replica_set(c, hash) & ~have;
 }
 
 QfsNodeSet qfs_rebalance_replica_set(const QfsCoordinator *c, guint64 hash) {
@@ -442,10 +444,9 @@ void qfs_rebalance_consider(QfsCoordinator *c) {
   QfsMoveTarget target;
   gboolean due = find_target(c, &target);
   const QfsRebalance *r = c->rebalance.run;
-  if (r != NULL &&
-      (r->set != c->view.in_sync || c->recovery != NULL ||
-       (due ? !same_target(&r->target, &target) : !r->done)) &&
-      !BROKEN(rebalance_ignores_target_change))
+  const gboolean is_outdated = r != NULL && (r->set != c->view.in_sync || c->recovery != NULL ||
+                                             (due ? !same_target(&r->target, &target) : !r->done));
+  if (is_outdated && !BROKEN(rebalance_ignores_target_change))
     qfs_rebalance_stop(c);
   else if (r != NULL && r->source == 0 && r->left == 0 && has_deferred_copies(r))
     send_deferred(c, c->rebalance.run);

@@ -56,8 +56,11 @@ static gboolean removal_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *re
 }
 
 static gboolean owns(const QfsCoordinator *c, guint node, guint64 hash) {
-  return qfs_set_has(qfs_placement_replica_set(hash, qfs_view_all(c), qfs_replicas(c)), node) ||
-         BROKEN(purge_without_checks) || BROKEN(strays_never_removed);
+  if (BROKEN(purge_without_checks))
+    return TRUE;
+  if (BROKEN(strays_never_removed))
+    return TRUE;
+  return qfs_set_has(qfs_placement_replica_set(hash, qfs_view_all(c), qfs_replicas(c)), node);
 }
 
 static void removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {

@@ -52,8 +52,9 @@ static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
     if ((c->view.non_durable[i].nodes & ~qfs_view_all(c)) != 0)
       return FALSE;
   const int spare = spare_votes(nodes, qfs_view_nodes(c));
-  return spare >= 0 &&
-         spare_votes(nodes, c->resize.nodes) >= (BROKEN(growth_with_bare_majority) ? 0 : spare);
+  if (BROKEN(growth_with_bare_majority))
+    return spare >= 0 && spare_votes(nodes, c->resize.nodes) >= 0;
+  return spare >= 0 && spare_votes(nodes, c->resize.nodes) >= spare;
 }
 
 /* Returns the responding nodes that have stored a cluster view (the membership record) of this

@@ -47,8 +47,8 @@ void qfs_recovery_init_batches(QfsRecovery *r) {
  * have undone part of it, and later writes may rely on its absence. */
 static guint64 row_discarded_since(const QfsCoordinator *c, guint node, const QfsRecord *record) {
   const QfsRecovery *r = c->recovery;
-  if (r->is_degraded && (BROKEN(discarded_write_revived_by_degraded_start) ||
-                         record->seq <= qfs_degraded_start_durable_at(c, node)))
+  if (r->is_degraded && (record->seq <= qfs_degraded_start_durable_at(c, node) ||
+                         BROKEN(discarded_write_revived_by_degraded_start)))
     return 0;
   if (record->seq < r->discard_below && !BROKEN(discarded_write_revived_by_recovery))
     return r->discard_below;
@@ -77,9 +77,11 @@ static guint64 discarded_since(const QfsCoordinator *c, const QfsFoundIntent *fo
     return c->recovery->discard_below;
   for (guint i = 0; i < found->records->len; i++) {
     const QfsRecord *record = found->records->pdata[i];
-    const guint64 passed = is_own(found, record) && !BROKEN(partial_start_transaction_applied_late)
-                               ? qfs_partial_start_discards(c, found->id, qfs_key_hash(record->key))
-                               : 0;
+    guint64 passed = is_own(found, record)
+                         ? qfs_partial_start_discards(c, found->id, qfs_key_hash(record->key))
+                         : 0;
+    if (BROKEN(partial_start_transaction_applied_late))
+      passed = 0;
     if (passed != 0 && (since == 0 || passed < since))
       since = passed;
   }
@@ -115,8 +117,10 @@ static gboolean is_seen_without(QfsCoordinator *c, const QfsFoundIntent *found) 
  */
 static gboolean is_abandoned(QfsCoordinator *c, const QfsFoundIntent *found) {
   QfsRecovery *r = c->recovery;
-  if (found->discarded_since != 0 && !BROKEN(aborted_intent_applied) &&
-      !(BROKEN(straggler_intent_applied) && (found->at & r->members) != 0))
+  gboolean is_discarded = found->discarded_since != 0 && !BROKEN(aborted_intent_applied);
+  if ((found->at & r->members) != 0 && BROKEN(straggler_intent_applied))
+    is_discarded = FALSE;
+  if (is_discarded)
     return TRUE;
   if ((found->at & r->members) != 0)
     return FALSE;
@@ -293,7 +297,7 @@ static void scan_finished(QfsCoordinator *c) {
   for (GList *link = ids; link != NULL; link = link->next) {
     const QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
     for (guint i = 0;
-         !found->abandoned && !BROKEN(recovery_ignores_intents) && i < found->records->len; i++)
+         !found->abandoned && i < found->records->len && !BROKEN(recovery_ignores_intents); i++)
       compare_intent(c, found->records->pdata[i]);
   }
   if (r->left == 0)
@@ -350,9 +354,9 @@ void qfs_recovery_spread_intents(QfsCoordinator *c) {
   r->left = 1;
   for (GList *link = ids; link != NULL; link = link->next) {
     QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
-    QfsNodeSet lack = found->abandoned || BROKEN(recovery_does_not_replicate_intent)
-                          ? 0
-                          : r->members & ~found->at;
+    QfsNodeSet lack = found->abandoned ? 0 : r->members & ~found->at;
+    if (BROKEN(recovery_does_not_replicate_intent))
+      lack = 0;
     for (; lack != 0; lack &= lack - 1) {
       QfsPeer *peer = &c->peer[__builtin_ctzll(lack) + 1];
       Spread *spread = g_new0(Spread, 1);
@@ -386,10 +390,9 @@ static void intent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
 static QfsNodeSet leaves_from(const QfsCoordinator *c, const QfsFoundIntent *found) {
   const QfsRecovery *r = c->recovery;
   QfsNodeSet nodes = r->scanned & qfs_peers_alive(c);
-  return found->abandoned && found->id >= c->view.discard_below &&
-                 !BROKEN(aborted_intent_removed_before_undo)
-             ? nodes & r->members
-             : nodes;
+  if (BROKEN(aborted_intent_removed_before_undo))
+    return nodes;
+  return found->abandoned && found->id >= c->view.discard_below ? nodes & r->members : nodes;
 }
 
 /* All replicas now have the records of the recovered transactions, so their intents (stored

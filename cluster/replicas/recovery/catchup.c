@@ -319,10 +319,11 @@ static void inquiry_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   QfsRecord *row =
       is_ok && reply->records != NULL && reply->records->len > 0 ? reply->records->pdata[0] : NULL;
   /* On a node that is not a replica, a row from before the degraded start may be a leftover. */
+  const gboolean is_recovered =
+      row != NULL && row->seq > c->phase.found_after && !BROKEN(catchup_ignores_recovered_version);
   const gboolean is_valid = qfs_set_has(base_replicas(c, divergent->key), peer->index)
                                 ? row == NULL || !is_discarded(c, peer->index, row)
-                                : row != NULL && row->seq > c->phase.found_after &&
-                                      !BROKEN(catchup_ignores_recovered_version);
+                                : is_recovered;
   if (!is_ok) {
     inquiry->failed |= QFS_NODE_BIT(peer->index);
   } else if (is_valid) {
@@ -373,10 +374,10 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
     catchup_restart(c, u);
     return;
   }
+  const gboolean awaits_repair = status == QFS_IO && qfs_repair_is_imminent(c, divergent->key) &&
+                                 !BROKEN(catchup_does_not_wait_for_repair);
   const gboolean may_be_answered =
-      status == QFS_IO
-          ? qfs_repair_is_imminent(c, divergent->key) && !BROKEN(catchup_does_not_wait_for_repair)
-          : status == QFS_NO_QUORUM && !BROKEN(catchup_treats_silent_replica_as_lost);
+      awaits_repair || (status == QFS_NO_QUORUM && !BROKEN(catchup_treats_silent_replica_as_lost));
   if (may_be_answered && is_at_others(c, divergent->key)) {
     u->next_divergent--;
     u->pauses = TRUE;
@@ -412,8 +413,11 @@ static void check_next_divergent(QfsCoordinator *c, QfsCatchup *u) {
   while (u->next_divergent < u->divergent_rows->len &&
          ((const QfsRecord *)u->divergent_rows->pdata[u->next_divergent])->is_placeholder)
     u->next_divergent++;
-  if (u->next_divergent < u->divergent_rows->len && !BROKEN(catchup_keeps_divergent_rows) &&
-      !(BROKEN(rebuilt_without_wipe) && c->peer[u->node].rebuild)) {
+  gboolean has_next =
+      u->next_divergent < u->divergent_rows->len && !BROKEN(catchup_keeps_divergent_rows);
+  if (c->peer[u->node].rebuild && BROKEN(rebuilt_without_wipe))
+    has_next = FALSE;
+  if (has_next) {
     QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent++];
     qfs_fetch_any(c, divergent->key, divergent_fetched, ticket_new(u));
     return;
@@ -603,7 +607,7 @@ static void copy_step(QfsCoordinator *c, QfsCatchup *u) {
       copy_held(c, u);
       return;
     }
-    if (u->sources == 0 || (BROKEN(catchup_one_source) && u->sources != u->all)) {
+    if (u->sources == 0 || (u->sources != u->all && BROKEN(catchup_one_source))) {
       u->stage = u->stage == STAGE_CHUNKS ? STAGE_RECORDS : STAGE_SYNC;
       u->sources = u->all;
       u->at_seq = u->from;
@@ -699,8 +703,8 @@ static void intents_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     return;
   for (guint i = 0; reply->intents != NULL && i < reply->intents->len; i++) {
     const QfsIntent *intent = reply->intents->pdata[i];
-    if ((!still_counts(c, intent->id) && !BROKEN(catchup_keeps_intents)) ||
-        BROKEN(catchup_drops_intents))
+    const gboolean is_obsolete = !still_counts(c, intent->id) && !BROKEN(catchup_keeps_intents);
+    if (is_obsolete || BROKEN(catchup_drops_intents))
       g_array_append_val(u->intents, intent->id);
   }
   u->stage = STAGE_DIVERGENT;
@@ -731,12 +735,12 @@ static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet 
  * reassigned (N, K or the base set has changed). The node would then need keys that it never had
  * and that may be on no trusted node. */
 static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted) {
-  return !c->peer[node].rebuild &&
-         (qfs_set_has(c->view.base, node) || BROKEN(too_few_catchup_sources_after_resize)) &&
-         (qfs_set_has(c->view.in_sync, node) ||
-          (c->view.left_mark[node - 1] & QFS_MARK_INCOMPLETE) == 0 ||
-          BROKEN(too_few_catchup_sources_after_resize)) &&
-         sources_suffice(c, node, trusted);
+  const gboolean has_its_keys =
+      qfs_set_has(c->view.base, node) && (qfs_set_has(c->view.in_sync, node) ||
+                                          (c->view.left_mark[node - 1] & QFS_MARK_INCOMPLETE) == 0);
+  if (!has_its_keys && !BROKEN(too_few_catchup_sources_after_resize))
+    return FALSE;
+  return !c->peer[node].rebuild && sources_suffice(c, node, trusted);
 }
 
 /* Returns the nodes in `trusted`, plus the nodes that can catch up from them even if they are
@@ -780,7 +784,9 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
         return;
       }
       peer->state = PEER_JOINING;
-      u->until = BROKEN(catchup_copies_only_durable_writes) ? c->durable_mark : c->last_seq;
+      u->until = c->last_seq;
+      if (BROKEN(catchup_copies_only_durable_writes))
+        u->until = c->durable_mark;
       u->durable_at_join = c->durable_mark;
       /* Choose the nodes to copy from only now. A node that came into sync after this catch-up
        * began may have writes made since then. */
@@ -806,14 +812,15 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
     copy_step(c, u);
     break;
   case STAGE_SYNC: {
-    QfsMessage *message =
-        qfs_message_new(BROKEN(catchup_not_synced) ? QFS_MESSAGE_WAKE : QFS_MESSAGE_SYNC, u->node);
+    QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, u->node);
+    if (BROKEN(catchup_not_synced))
+      message->type = QFS_MESSAGE_WAKE;
     /* Make the node record a durable sequence number at least as high as the next cluster view
      * will expect of it. That view may never reach this node, although other nodes act on it. */
     u->mark = message->mark =
-        BROKEN(joiner_mark_too_low)
-            ? c->durable_mark
-            : qfs_view_max_durable_mark(c, c->view.in_sync | qfs_peers_in(c, PEER_JOINING));
+        qfs_view_max_durable_mark(c, c->view.in_sync | qfs_peers_in(c, PEER_JOINING));
+    if (BROKEN(joiner_mark_too_low))
+      u->mark = message->mark = c->durable_mark;
     qfs_rpc_send(c, peer, message, synced, ticket_new(u));
     break;
   }
@@ -830,9 +837,9 @@ void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer) {
   QfsCatchup *u = g_new0(QfsCatchup, 1);
   u->id = ++ids;
   u->node = peer->index;
-  u->stage = peer->rebuild && !peer->rebuild_started && !BROKEN(rebuilt_without_wipe)
-                 ? STAGE_WIPE
-                 : STAGE_INTENTS;
+  u->stage = peer->rebuild && !peer->rebuild_started ? STAGE_WIPE : STAGE_INTENTS;
+  if (BROKEN(rebuilt_without_wipe))
+    u->stage = STAGE_INTENTS;
   u->everything = peer->rebuild || (c->view.left_mark[peer->index - 1] & QFS_MARK_INCOMPLETE) != 0;
   u->from = qfs_catchup_from(c, peer);
   u->at_seq = u->from;

@@ -49,8 +49,9 @@ static gboolean is_plain(guint64 mark) {
 }
 
 QfsNodeSet qfs_members_present(const QfsCoordinator *c) {
-  return qfs_peers_intact(c) &
-         (BROKEN(recovery_trusts_stale_node) ? ~(QfsNodeSet)0 : c->view.in_sync);
+  if (BROKEN(recovery_trusts_stale_node))
+    return qfs_peers_intact(c);
+  return qfs_peers_intact(c) & c->view.in_sync;
 }
 
 static QfsNodeSet stragglers(const QfsCoordinator *c) {
@@ -66,9 +67,12 @@ static QfsNodeSet stragglers(const QfsCoordinator *c) {
 guint64 qfs_degraded_start_from(const QfsCoordinator *c) {
   guint64 from = c->durable_mark;
   for (guint i = 1; i <= qfs_view_nodes(c); i++)
-    if (!qfs_set_has(c->view.in_sync, i) && is_plain(c->view.left_mark[i - 1]))
-      from = MIN(from, BROKEN(degraded_start_skips_durable_writes) ? c->durable_mark
-                                                                   : c->view.left_mark[i - 1]);
+    if (!qfs_set_has(c->view.in_sync, i) && is_plain(c->view.left_mark[i - 1])) {
+      if (BROKEN(degraded_start_skips_durable_writes))
+        from = MIN(from, c->durable_mark);
+      else
+        from = MIN(from, c->view.left_mark[i - 1]);
+    }
   return from;
 }
 
@@ -94,12 +98,13 @@ static QfsNodeSet missing_nodes(const QfsCoordinator *c) {
 gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet members) {
   gboolean helped =
       c->serving && !qfs_recovery_has_unscanned_node(c) && qfs_catchup_may_complete(c);
-  if (BROKEN(degraded_start_disabled) || helped || !qfs_view_allows(c, members | stragglers(c)))
+  if (helped || !qfs_view_allows(c, members | stragglers(c)) || BROKEN(degraded_start_disabled))
     return FALSE;
   const QfsNodeSet missing = missing_nodes(c);
   const guint replicas = qfs_replicas(c), recent = qfs_set_size(missing & recent_members(c));
-  const gboolean has_member =
-      BROKEN(degraded_start_not_resumed) ? recent < qfs_set_size(c->view.in_sync) : members != 0;
+  gboolean has_member = members != 0;
+  if (BROKEN(degraded_start_not_resumed))
+    has_member = recent < qfs_set_size(c->view.in_sync);
   /* A durable write is on all K replicas, so fewer than K nodes may be missing. Any other
    * acknowledged write is on a write quorum of the recently in-sync nodes, so fewer than a write
    * quorum of those may be missing (rule U4). */
@@ -110,17 +115,18 @@ gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet memb
 
 QfsNodeSet qfs_degraded_start_lacks(const QfsCoordinator *c) {
   const QfsNodeSet missing = missing_nodes(c);
-  return qfs_all_evicted(c, missing) || BROKEN(discarded_write_revived_without_eviction) ? 0
-                                                                                         : missing;
+  if (BROKEN(discarded_write_revived_without_eviction))
+    return 0;
+  return qfs_all_evicted(c, missing) ? 0 : missing;
 }
 
 guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c) {
   const guint replicas = qfs_replicas(c), missing = qfs_set_size(missing_nodes(c));
   if (missing + qfs_write_quorum(replicas) <= replicas || BROKEN(discarded_last_copy_ignored))
     return 0;
-  return qfs_evicted(c) != 0 || BROKEN(discarded_write_revived_despite_replica)
-             ? 1
-             : replicas - missing;
+  if (BROKEN(discarded_write_revived_despite_replica))
+    return 1;
+  return qfs_evicted(c) != 0 ? 1 : replicas - missing;
 }
 
 /* Returns a set that contains only the node of `nodes` that left the in-sync set last. */

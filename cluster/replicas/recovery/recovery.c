@@ -110,8 +110,9 @@ static void adopt_view(QfsCoordinator *c, const QfsView *view) {
   if (BROKEN(clock_ceiling_ignored_after_restart))
     ceiling = 0;
   qfs_clock_init(&c->clock, c->config.coordinator_id, ceiling, ceiling);
-  c->next_number = c->number_ceiling =
-      BROKEN(inode_numbers_reused_after_restart) ? QFS_ROOT_NUMBER : numbers;
+  c->next_number = c->number_ceiling = numbers;
+  if (BROKEN(inode_numbers_reused_after_restart))
+    c->next_number = c->number_ceiling = QFS_ROOT_NUMBER;
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
     if (peer->state == PEER_KNOWN)
@@ -175,9 +176,11 @@ static gboolean choose_view(QfsCoordinator *c) {
   }
   if (newest != NULL)
     remember = without_older_copies(c, newest, remember);
-  if (newest == NULL ||
-      (!qfs_view_is_majority(newest, remember) && !BROKEN(recovery_from_minority) &&
-       !(BROKEN(straggler_fails_start) && newest->nodes > c->n_peers)))
+  gboolean has_majority =
+      newest != NULL && (qfs_view_is_majority(newest, remember) || BROKEN(recovery_from_minority));
+  if (newest != NULL && newest->nodes > c->n_peers && BROKEN(straggler_fails_start))
+    has_majority = TRUE;
+  if (!has_majority)
     return FALSE;
   /* Check the number of nodes only after a majority has confirmed the cluster view. The first
    * reply may come from a node that was unavailable when the store shrank, and that still
@@ -223,10 +226,11 @@ void qfs_recovery_meet_latecomer(QfsCoordinator *c, QfsPeer *peer) {
 
 gboolean qfs_recovery_reply_ok(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
                                QfsRecoveryStep *step) {
-  return qfs_recovery_is_current(c, step) &&
-         (BROKEN(full_node_awaited) ? reply != NULL && qfs_peer_reply_ok(c, peer, reply)
-                                    : qfs_peer_require_reply_ok(c, peer, reply)) &&
-         qfs_recovery_is_current(c, step);
+  if (!qfs_recovery_is_current(c, step))
+    return FALSE;
+  if (BROKEN(full_node_awaited))
+    return reply != NULL && qfs_peer_reply_ok(c, peer, reply) && qfs_recovery_is_current(c, step);
+  return qfs_peer_require_reply_ok(c, peer, reply) && qfs_recovery_is_current(c, step);
 }
 
 void qfs_recovery_end(QfsCoordinator *c) {
@@ -323,7 +327,9 @@ void qfs_recovery_view_done(QfsCoordinator *c) {
   for (guint i = 1; i <= c->n_peers; i++)
     if (qfs_set_has(r->members, i))
       c->peer[i].state = PEER_JOINING;
-  r->scanned |= r->members | (BROKEN(recovery_scans_only_in_sync_nodes) ? 0 : qfs_peers_intact(c));
+  r->scanned |= r->members;
+  if (!BROKEN(recovery_scans_only_in_sync_nodes))
+    r->scanned |= qfs_peers_intact(c);
   g_assert((r->relied & ~r->scanned) == 0);
   r->begun_after = c->last_seq;
   r->left = qfs_set_size(r->scanned);

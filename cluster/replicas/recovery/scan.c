@@ -273,8 +273,7 @@ void qfs_recovery_write_more(QfsCoordinator *c) {
     r->next_record = r->todo_records->len;
   while (r->in_flight < WRITE_WINDOW && r->next_record < r->todo_records->len)
     write_record(c, r->todo_records->pdata[r->next_record++]);
-  if ((r->in_flight == 0 || BROKEN(recovery_does_not_wait)) &&
-      r->next_chunk == r->todo_chunks->len && r->next_record == r->todo_records->len &&
-      !r->removing_intents && !r->marking)
+  if (r->next_chunk == r->todo_chunks->len && r->next_record == r->todo_records->len &&
+      !r->removing_intents && !r->marking && (r->in_flight == 0 || BROKEN(recovery_does_not_wait)))
     qfs_recovery_mark(c);
 }

@@ -174,9 +174,10 @@ static void set_range(const QfsScrubRange *s, QfsMessage *message) {
  * flight to some replicas. Records from earlier runs of the daemon are always compared, because
  * recovery has sent all valid ones to all replicas. */
 static guint64 compared_up_to(const QfsCoordinator *c, const QfsScrubRange *s) {
-  return s->pass == QFS_SCRUB_RECORDS && !BROKEN(compare_skips_earlier_runs)
-             ? MAX(c->durable_mark, QFS_SEQ(c->first_epoch, 0))
-             : c->durable_mark;
+  if (BROKEN(compare_skips_earlier_runs))
+    return c->durable_mark;
+  return s->pass == QFS_SCRUB_RECORDS ? MAX(c->durable_mark, QFS_SEQ(c->first_epoch, 0))
+                                      : c->durable_mark;
 }
 
 static void ask(QfsCoordinator *c, QfsScrubRange *s, QfsNodeSet nodes, guint limit) {

@@ -87,7 +87,9 @@ void qfs_repairs_clear(QfsCoordinator *c) {
  * stood in for a replica or were replicas before a resize (remove_strays.c). */
 static QfsNodeSet nodes_with_strays(const QfsCoordinator *c) {
   const gboolean are_none = c->view.no_strays_up_to == QFS_NO_STRAYS;
-  return are_none || BROKEN(repair_ignores_stray_rows) ? 0 : qfs_set_all(c->n_peers);
+  if (BROKEN(repair_ignores_stray_rows))
+    return 0;
+  return are_none ? 0 : qfs_set_all(c->n_peers);
 }
 
 QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash) {
@@ -105,8 +107,9 @@ QfsNodeSet qfs_repair_nodes(const QfsCoordinator *c, const QfsRepair *repair) {
   const QfsNodeSet replicas =
       qfs_replica_set(c, repair->hash) | nodes_with_strays(c) |
       qfs_placement_replica_set(repair->hash, c->view.base, qfs_replicas(c));
-  const QfsNodeSet others =
-      repair->subjects | (BROKEN(repair_asks_only_readable_nodes) ? 0 : replicas);
+  QfsNodeSet others = repair->subjects | replicas;
+  if (BROKEN(repair_asks_only_readable_nodes))
+    others = repair->subjects;
   return qfs_readable(c, repair->hash) | (others & qfs_peers_alive(c));
 }
 
@@ -136,9 +139,10 @@ static QfsRecord *decide(QfsCoordinator *c, const Work *work) {
     int order = qfs_record_compare(found->record, winner);
     gboolean spreads = found->record->seq > c->durable_mark ||
                        lacking(work, found->record) * 2 <= n || BROKEN(repair_spreads_minority_row);
-    if (spreads &&
-        ((BROKEN(repair_uses_oldest_version) ? winner == NULL || order < 0 : order > 0) ||
-         (order == 0 && found->record->seq > winner->seq)))
+    gboolean is_better = order > 0;
+    if (BROKEN(repair_uses_oldest_version))
+      is_better = winner == NULL || order < 0;
+    if (spreads && (is_better || (order == 0 && found->record->seq > winner->seq)))
       winner = found->record;
   }
   return winner;
@@ -244,7 +248,7 @@ static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRe
   message->records = qfs_records_new();
   if (message->type == QFS_MESSAGE_REMOVE)
     g_ptr_array_add(message->records, qfs_record_ref(found->record));
-  if (winner != NULL && holds && !(BROKEN(repair_removes_repairable_row) && is_corrupt))
+  if (winner != NULL && holds && !(is_corrupt && BROKEN(repair_removes_repairable_row)))
     g_ptr_array_add(message->records, qfs_record_ref(winner));
   return message;
 }
@@ -363,7 +367,9 @@ static void log_removed(QfsCoordinator *c, const char *path, gpointer data) {
  * snapshot. The root directory needs no record. */
 static gboolean is_visible(const char *key) {
   g_autofree char *original = qfs_history_key_original(key, NULL);
-  const char *file = original != NULL && !BROKEN(lost_version_vanishes) ? original : key;
+  const char *file = original != NULL ? original : key;
+  if (BROKEN(lost_version_vanishes))
+    file = key;
   return qfs_key_dir(file) != 0 || qfs_key_is_in(file, QFS_LINK_DIR) ||
          (qfs_snapshot_key_position(key) != 0 && !BROKEN(lost_snapshot_vanishes));
 }

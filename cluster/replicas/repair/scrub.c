@@ -126,7 +126,9 @@ static void next_node(QfsCoordinator *c, QfsScrubPlace *at) {
 static void next_pass(QfsCoordinator *c, QfsScrub *s) {
   g_clear_pointer(&c->scrub_range, qfs_scrub_range_free);
   g_free(s->at.key);
-  s->at = (QfsScrubPlace){.pass = BROKEN(scrub_ignores_chunks) ? QFS_SCRUB_DATA : s->at.pass + 1};
+  s->at = (QfsScrubPlace){.pass = s->at.pass + 1};
+  if (BROKEN(scrub_ignores_chunks))
+    s->at.pass = QFS_SCRUB_DATA;
   if (s->at.pass == QFS_SCRUB_DATA && !s->verify)
     s->at.pass = QFS_SCRUB_OVER;
   else if (s->at.pass == QFS_SCRUB_DATA)

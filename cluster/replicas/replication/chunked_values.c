@@ -202,8 +202,10 @@ QfsNodeSet qfs_object_readable(QfsCoordinator *c, QfsObjectId id, guint64 versio
   for (guint i = 0; i < object->writes->len; i++) {
     QfsReplicatedWrite *write = object->writes->pdata[i];
     const QfsChunk *first = write->message->chunks->pdata[0];
-    if (first->version <= version)
-      nodes &= BROKEN(chunks_read_anywhere) ? ~(QfsNodeSet)0 : write->acked;
+    if (first->version <= version) {
+      if (!BROKEN(chunks_read_anywhere))
+        nodes &= write->acked;
+    }
   }
   return nodes;
 }
@@ -304,9 +306,8 @@ static void garbage_send(QfsCoordinator *c, Garbage *garbage) {
  * writes to be durable, because then one write that waits for disk space would prevent all other
  * space from being freed. */
 static gboolean is_still_needed(QfsCoordinator *c, const Garbage *garbage) {
-  return (qfs_write_is_under_way(c, garbage->seq) &&
-          !BROKEN(chunks_discarded_before_new_replica)) ||
-         (garbage->intent != 0 && qfs_write_is_under_way(c, garbage->intent));
+  return (garbage->intent != 0 && qfs_write_is_under_way(c, garbage->intent)) ||
+         (qfs_write_is_under_way(c, garbage->seq) && !BROKEN(chunks_discarded_before_new_replica));
 }
 
 void qfs_garbage_round(QfsCoordinator *c) {
@@ -372,7 +373,7 @@ void qfs_object_abandon_write(QfsCoordinator *c, QfsObjectId id, guint64 number)
 gboolean qfs_object_may_extend(QfsCoordinator *c, QfsObjectId id, guint64 newest) {
   const guint64 *number = g_hash_table_lookup(c->chunks.abandoned, &id);
   return newest > c->chunks.extend_above &&
-         (number == NULL || newest > (BROKEN(refused_write_chunks_included) ? 0 : *number));
+         (number == NULL || newest > *number || BROKEN(refused_write_chunks_included));
 }
 
 void qfs_object_stage(QfsCoordinator *c, QfsObjectId id) {

@@ -199,7 +199,7 @@ void qfs_directory_cache_fill(QfsCoordinator *c, const char *name, guint64 ticke
   if (dir == NULL || dir->ticket != ticket || dir->until == NULL)
     return;
   const gboolean leaves_gap = after != NULL && !covers(dir, after);
-  if ((leaves_gap && !BROKEN(cached_directory_has_gap)) || (until != NULL && covers(dir, until)))
+  if ((until != NULL && covers(dir, until)) || (leaves_gap && !BROKEN(cached_directory_has_gap)))
     return;
   for (guint i = 0; i < entries->len; i++) {
     const QfsRecord *record = entries->pdata[i];
@@ -231,8 +231,9 @@ void qfs_directory_cache_note(QfsCoordinator *c, const QfsRecord *record) {
   }
   Directory *dir = use(c, find_parent(c, record->key));
   const char *name = qfs_key_name(record->key);
-  if (dir == NULL || BROKEN(cached_directory_misses_write) ||
-      (BROKEN(write_during_listing_not_cached) && !covers(dir, name)))
+  if (dir == NULL || BROKEN(cached_directory_misses_write))
+    return;
+  if (!covers(dir, name) && BROKEN(write_during_listing_not_cached))
     return;
   remove_entry(c, dir, name);
   if (qfs_record_exists(record) || !covers(dir, name))

@@ -89,8 +89,8 @@ gboolean qfs_space_may_come(const QfsCoordinator *c, gint64 since_us) {
       c->chunks.garbage.length > 0 || c->history.freeing_since_us != 0 ||
       (c->chunks.discarded_us != 0 && now_us - c->chunks.discarded_us < GIVING_BACK_US);
   since_us = MAX(since_us, c->history.freed_space_us);
-  return is_collecting && !BROKEN(write_does_not_wait_for_gc) &&
-         now_us - since_us < (gint64)c->config.timeout_ms * 1000 / 2;
+  return is_collecting && now_us - since_us < (gint64)c->config.timeout_ms * 1000 / 2 &&
+         !BROKEN(write_does_not_wait_for_gc);
 }
 
 gboolean qfs_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload) {

@@ -196,8 +196,9 @@ static QfsAsk *find_ask(QfsCoordinator *c, guint64 id) {
  * worthless if the node has left the in-sync set in the meantime, even if it has since returned. */
 static gboolean counts(QfsCoordinator *c, const QfsAsk *ask, const QfsRead *read) {
   const QfsPeer *peer = &c->peer[read->node];
-  if (peer->incarnation != read->incarnation ||
-      peer->state < (BROKEN(read_joining) ? PEER_JOINING : PEER_TRUSTED))
+  const gboolean is_readable =
+      peer->state >= PEER_TRUSTED || (peer->state >= PEER_JOINING && BROKEN(read_joining));
+  if (peer->incarnation != read->incarnation || !is_readable)
     return FALSE;
   return ask->epoch == c->view.epoch || (eligible_nodes(c, ask) & QFS_NODE_BIT(read->node)) != 0;
 }

@@ -34,7 +34,9 @@ QfsStatus qfs_history_use_snapshot(QfsCoordinator *c, guint64 position) {
       return kept->snapshot.is_damaged ? QFS_IO : QFS_OK;
     }
   }
-  return BROKEN(deleted_snapshot_readable) ? QFS_OK : QFS_STALE;
+  if (BROKEN(deleted_snapshot_readable))
+    return QFS_OK;
+  return QFS_STALE;
 }
 
 static gboolean can_be_preserved(const QfsCoordinator *c, const QfsRecord *version) {
@@ -60,9 +62,10 @@ gboolean qfs_snapshot_contains(const QfsSnapshotEntry *kept, guint64 birth, guin
 }
 
 gboolean qfs_history_contains(const QfsCoordinator *c, guint64 birth, guint64 until) {
+  if (BROKEN(history_collected_early))
+    birth = until;
   for (guint i = c->history.snapshots->len; i-- > 0;)
-    if (qfs_snapshot_contains(c->history.snapshots->pdata[i],
-                              BROKEN(history_collected_early) ? until : birth, until))
+    if (qfs_snapshot_contains(c->history.snapshots->pdata[i], birth, until))
       return TRUE;
   return !c->history.is_loaded;
 }

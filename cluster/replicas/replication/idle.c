@@ -86,10 +86,9 @@ void qfs_idle_end(QfsCoordinator *c, gboolean durable) {
 }
 
 gboolean qfs_idle_has_ended(const QfsCoordinator *c, gboolean durable) {
-  return c->idle.awake &&
-         (BROKEN(idle_end_not_awaited) ||
-          qfs_view_has_majority(c, durable && !BROKEN(idle_end_not_synced) ? c->idle.wake_synced
-                                                                           : c->idle.wake_acked));
+  const gboolean needs_sync = durable && !BROKEN(idle_end_not_synced);
+  const QfsNodeSet informed = needs_sync ? c->idle.wake_synced : c->idle.wake_acked;
+  return c->idle.awake && (qfs_view_has_majority(c, informed) || BROKEN(idle_end_not_awaited));
 }
 
 gboolean qfs_idle_note_reply(QfsCoordinator *c, const QfsMessage *reply) {
@@ -108,9 +107,8 @@ void qfs_idle_forget_peer(QfsCoordinator *c, QfsPeer *peer) {
 }
 
 gboolean qfs_idle_begin(QfsCoordinator *c) {
-  if (((!qfs_all_writes_durable(c) || c->view.n_partial_starts > 0) &&
-       !BROKEN(idle_marker_before_durable)) ||
-      !qfs_may_become_idle(c))
+  if (!qfs_may_become_idle(c) || ((!qfs_all_writes_durable(c) || c->view.n_partial_starts > 0) &&
+                                  !BROKEN(idle_marker_before_durable)))
     return FALSE;
   c->idle.awake = FALSE;
   /* Using the current epoch makes `idle_seq` greater than every `wake_seq` from earlier runs of

@@ -23,8 +23,9 @@ QfsOp *qfs_op_new(QfsCoordinator *c, QfsRequest *request, QfsOpStep step) {
   op->refs = 1;
   guint factor = request->type == QFS_REQUEST_NODE ? QFS_NODE_TIMEOUT_FACTOR : 1;
   op->began_us = c->env->now_us(c->env);
-  op->deadline_us = op->began_us + (gint64)c->config.timeout_ms * 1000 * factor +
-                    (BROKEN(deadline_ignored) ? 3 * G_USEC_PER_SEC : 0);
+  op->deadline_us = op->began_us + (gint64)c->config.timeout_ms * 1000 * factor;
+  if (BROKEN(deadline_ignored))
+    op->deadline_us += 3 * G_USEC_PER_SEC;
   op->link.data = op;
   insert_by_deadline(c, op);
   request->op = op;
@@ -109,7 +110,7 @@ void qfs_op_finish(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
   } else {
     c->env->complete(c->env, request);
   }
-  if (BROKEN(directory_lock_released_early) && op->on_release != NULL)
+  if (op->on_release != NULL && BROKEN(directory_lock_released_early))
     op->on_release(c, op);
   if (!op->sent) {
     op->dead = TRUE;
@@ -250,8 +251,10 @@ void qfs_ops_extend_deadlines(QfsCoordinator *c, gint64 by_us, gboolean all) {
 
 void qfs_ops_tick(QfsCoordinator *c, gint64 now_us) {
   QfsOp *op;
-  while ((op = g_queue_peek_head(&c->ops)) != NULL && op->deadline_us <= now_us)
-    qfs_op_finish(c, op, op->sent && !BROKEN(refused_after_sent) ? QFS_UNKNOWN : QFS_NO_QUORUM);
+  while ((op = g_queue_peek_head(&c->ops)) != NULL && op->deadline_us <= now_us) {
+    const gboolean may_apply = op->sent && !BROKEN(refused_after_sent);
+    qfs_op_finish(c, op, may_apply ? QFS_UNKNOWN : QFS_NO_QUORUM);
+  }
   if (op != NULL)
     qfs_wake_at(c, op->deadline_us);
 }

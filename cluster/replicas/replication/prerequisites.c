@@ -19,7 +19,7 @@ QfsNodeSet qfs_prerequisite_chunks_missing(QfsCoordinator *c, QfsObjectId id, gu
   QfsNodeSet lack = 0;
   for (guint i = 0; object != NULL && i < object->writes->len; i++) {
     QfsReplicatedWrite *chunks = object->writes->pdata[i];
-    if (chunks->seq < seq && !(BROKEN(chunks_acked_by_one_replica) && chunks->acked != 0))
+    if (chunks->seq < seq && !(chunks->acked != 0 && BROKEN(chunks_acked_by_one_replica)))
       lack |= qfs_write_targets(c, chunks) & ~chunks->acked;
   }
   return lack;
@@ -73,8 +73,9 @@ static QfsNodeSet lack_newer(QfsCoordinator *c, const QfsReplicatedWrite *write)
 
 QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicatedWrite *write) {
   const GPtrArray *records = write->message->records;
-  QfsNodeSet lack =
-      write->obsolete && !BROKEN(obsolete_record_sent_first) ? lack_newer(c, write) : 0;
+  QfsNodeSet lack = write->obsolete ? lack_newer(c, write) : 0;
+  if (BROKEN(obsolete_record_sent_first))
+    lack = 0;
   if (write->message->type == QFS_MESSAGE_INTENT)
     /* An intent only stores a transaction's decision and changes no key yet, so it has no
      * prerequisites. */
@@ -82,18 +83,19 @@ QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicate
   /* The record need not wait for the patch (partial chunk write) that was sent with it, because
    * the node itself checks that it has that patch. */
   const guint64 before = write->message->patch_seq != 0 ? write->message->patch_seq : write->seq;
-  for (guint i = 0; records != NULL && i < records->len; i++)
-    lack |= BROKEN(record_before_chunks)
-                ? 0
-                : qfs_prerequisite_chunks_missing(c, ((const QfsRecord *)records->pdata[i])->object,
-                                                  before);
+  for (guint i = 0; records != NULL && i < records->len; i++) {
+    if (!BROKEN(record_before_chunks))
+      lack |= qfs_prerequisite_chunks_missing(c, ((const QfsRecord *)records->pdata[i])->object,
+                                              before);
+  }
   for (guint i = 0; records != NULL && i < c->writes.intents->len; i++) {
     const QfsReplicatedWrite *intent = c->writes.intents->pdata[i];
     /* A transaction's commit waits for its own intent (stored decision), which goes to the same
      * nodes. */
-    if (is_part_of(write, intent))
-      lack |= BROKEN(part_before_intent) ? 0 : ~intent->acked;
-    else if (intent->seq < write->seq && !BROKEN(write_before_intent))
+    if (is_part_of(write, intent)) {
+      if (!BROKEN(part_before_intent))
+        lack |= ~intent->acked;
+    } else if (intent->seq < write->seq && !BROKEN(write_before_intent))
       for (guint k = 0; k < write->n_hashes; k++)
         if (has_hash(intent, write->hashes[k]))
           lack |= qfs_key_targets(c, write->hashes[k]) & ~intent->acked;

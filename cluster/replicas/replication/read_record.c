@@ -64,10 +64,10 @@ static void fetch_end(QfsCoordinator *c, Fetch *fetch, QfsStatus status, QfsReco
  * that is catching up (FETCH_ANY) never waits, because the store may be waiting
  * for that very node. */
 static void fetch_unknown(QfsCoordinator *c, Fetch *fetch) {
+  const gboolean is_for_catchup = fetch->kind == FETCH_ANY && !BROKEN(catchup_waits_for_itself);
   if (fetch->epoch != c->view.epoch && !BROKEN(get_fails_under_old_view))
     fetch_again(c, fetch);
-  else if ((fetch->kind == FETCH_ANY && !BROKEN(catchup_waits_for_itself)) ||
-           !qfs_wait_for_pending_quorum(c, fetch_again, fetch))
+  else if (is_for_catchup || !qfs_wait_for_pending_quorum(c, fetch_again, fetch))
     fetch_end(c, fetch, fetch->is_corrupt ? QFS_IO : QFS_NO_QUORUM, NULL);
 }
 
@@ -76,9 +76,11 @@ QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash) {
     return 0;
   if (BROKEN(read_joining))
     return qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & qfs_peers_alive(c);
-  return qfs_placement_replica_set(hash, BROKEN(read_stand_in) ? c->view.in_sync : c->view.base,
-                                   qfs_replicas(c)) &
-         c->view.in_sync & qfs_peers_in(c, PEER_TRUSTED);
+  QfsNodeSet among = c->view.base;
+  if (BROKEN(read_stand_in))
+    among = c->view.in_sync;
+  return qfs_placement_replica_set(hash, among, qfs_replicas(c)) & c->view.in_sync &
+         qfs_peers_in(c, PEER_TRUSTED);
 }
 
 QfsNodeSet qfs_listable(const QfsCoordinator *c) {
@@ -131,9 +133,11 @@ static gboolean may_be_unacknowledged(QfsCoordinator *c, const Fetch *fetch) {
 
 /* Returns TRUE if enough replicas have answered to rule out a write that one of them has lost. */
 static gboolean is_confirmed(const QfsCoordinator *c, const Fetch *fetch) {
-  const gboolean trusts_one = fetch->newest == NULL      ? BROKEN(absence_on_one_replica_trusted)
-                              : fetch->kind == FETCH_GET ? BROKEN(get_trusts_outdated_row)
-                                                         : BROKEN(write_builds_on_one_replica);
+  gboolean trusts_one = fetch->newest == NULL && BROKEN(absence_on_one_replica_trusted);
+  trusts_one |=
+      fetch->newest != NULL && fetch->kind == FETCH_GET && BROKEN(get_trusts_outdated_row);
+  trusts_one |=
+      fetch->newest != NULL && fetch->kind != FETCH_GET && BROKEN(write_builds_on_one_replica);
   const guint needed = fetch->is_disputed ? qfs_replicas(c) : MIN(2, qfs_replicas(c));
   return trusts_one || qfs_set_size(fetch->read_at) >= needed;
 }
@@ -207,10 +211,10 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
  * acknowledged before.
  */
 static gboolean majority_is_enough(QfsCoordinator *c, Fetch *fetch) {
+  const gboolean accepts_recovered =
+      fetch->kind == FETCH_ANY && !BROKEN(catchup_ignores_recovered_version);
   if (!c->phase.is_known || c->phase.n_sets == 0 || fetch->best == NULL ||
-      fetch->best->seq <= (fetch->kind == FETCH_ANY && !BROKEN(catchup_ignores_recovered_version)
-                               ? c->phase.found_after
-                               : c->phase.sets[0].after))
+      fetch->best->seq <= (accepts_recovered ? c->phase.found_after : c->phase.sets[0].after))
     return FALSE;
   for (guint i = 0; i < c->phase.n_sets; i++) {
     if (i + 1 < c->phase.n_sets && c->phase.sets[i + 1].after < fetch->best->seq)
@@ -294,7 +298,10 @@ static void majority_start(QfsCoordinator *c, Fetch *fetch) {
 static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
   QfsKey *key = qfs_key_find(c, fetch->key);
   if (key != NULL && key->have_base) {
-    fetch_end(c, fetch, QFS_OK, BROKEN(read_unacknowledged) ? key->newest : key->acked);
+    if (BROKEN(read_unacknowledged))
+      fetch_end(c, fetch, QFS_OK, key->newest);
+    else
+      fetch_end(c, fetch, QFS_OK, key->acked);
     return;
   }
   if (qfs_is_blocked(c, fetch->hash) || ++fetch->tries > FETCH_TRIES_MAX) {

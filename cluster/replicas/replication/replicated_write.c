@@ -15,10 +15,12 @@
 /* Returns the future replicas of a key: the nodes that will store the key once their catch-up or
  * the running rebalance has finished. */
 static QfsNodeSet joining(QfsCoordinator *c, guint64 hash) {
-  QfsNodeSet result =
-      BROKEN(resize_writes_skip_future_replicas) ? 0 : qfs_rebalance_replica_set(c, hash);
-  for (QfsNodeSet rest = BROKEN(no_new_writes_during_catchup) ? 0 : qfs_peers_in(c, PEER_JOINING);
-       rest != 0; rest &= rest - 1) {
+  QfsNodeSet result = qfs_rebalance_replica_set(c, hash);
+  if (BROKEN(resize_writes_skip_future_replicas))
+    result = 0;
+  if (BROKEN(no_new_writes_during_catchup))
+    return result;
+  for (QfsNodeSet rest = qfs_peers_in(c, PEER_JOINING); rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
     QfsNodeSet with = c->view.in_sync | QFS_NODE_BIT(node);
     result |= qfs_placement_replica_set(hash, with, qfs_replicas(c)) & QFS_NODE_BIT(node);
@@ -102,7 +104,7 @@ static QfsMessage *message_for(QfsCoordinator *c, QfsReplicatedWrite *write, gui
   message->records = qfs_records_new();
   for (guint i = 0; i < write->n_hashes; i++) {
     if ((qfs_key_targets(c, write->hashes[i]) & bit) &&
-        !(BROKEN(rename_stores_one_record) && message->records->len > 0))
+        !(message->records->len > 0 && BROKEN(rename_stores_one_record)))
       g_ptr_array_add(message->records,
                       qfs_record_ref(g_ptr_array_index(write->message->records, i)));
   }
@@ -125,15 +127,17 @@ static QfsNodeSet complete_nodes(const QfsCoordinator *c) {
 }
 
 static gboolean write_has_quorum(QfsCoordinator *c, QfsReplicatedWrite *write) {
-  const gboolean any = BROKEN(ack_counts_joining) || BROKEN(ack_counts_returning_member);
+  gboolean any = BROKEN(ack_counts_joining);
+  any |= BROKEN(ack_counts_returning_member);
   const QfsNodeSet acked = write->acked & (any ? ~(QfsNodeSet)0 : complete_nodes(c));
   guint needed = qfs_write_quorum(qfs_replicas(c)) - BROKEN(ack_below_quorum);
-  if (BROKEN(chunks_acked_by_one_replica) && write->message->chunks != NULL)
+  if (write->message->chunks != NULL && BROKEN(chunks_acked_by_one_replica))
     needed = 1;
   for (guint i = 0; i < write->n_hashes; i++) {
     const guint64 hash = write->hashes[i];
-    const QfsNodeSet replica_set =
-        BROKEN(ack_counts_joining) ? qfs_key_targets(c, hash) : qfs_replica_set(c, hash);
+    QfsNodeSet replica_set = qfs_replica_set(c, hash);
+    if (BROKEN(ack_counts_joining))
+      replica_set = qfs_key_targets(c, hash);
     if (qfs_set_size(replica_set & acked) < needed)
       return FALSE;
   }
@@ -157,10 +161,12 @@ static gboolean write_is_refused(QfsCoordinator *c, QfsReplicatedWrite *write) {
       (is_stopped_by_full(c, write, write->hashes[0]) ||
        is_stopped_by_full(c, write, write->hashes[write->n_hashes - 1])))
     return TRUE;
-  const QfsNodeSet done =
-      BROKEN(refused_although_stored) ? write->full | write->acked : write->full;
-  return ((!write->tainted && write->acked == 0) || BROKEN(refused_although_stored)) &&
-         write->outstanding == 0 && write->full != 0 && (qfs_write_targets(c, write) & ~done) == 0;
+  QfsNodeSet done = write->full;
+  if (BROKEN(refused_although_stored))
+    done = write->full | write->acked;
+  return write->outstanding == 0 && write->full != 0 &&
+         (qfs_write_targets(c, write) & ~done) == 0 &&
+         ((!write->tainted && write->acked == 0) || BROKEN(refused_although_stored));
 }
 
 static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {
@@ -175,7 +181,7 @@ static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {
   }
   if ((write->quorum || (write->recovery && may_count)) &&
       ((qfs_write_targets(c, write) & ~write->acked) == 0 ||
-       (BROKEN(write_complete_at_quorum) && write->quorum))) {
+       (write->quorum && BROKEN(write_complete_at_quorum)))) {
     if (write->on_complete != NULL)
       write->on_complete(c, write, write->data);
     write->on_complete = NULL;
@@ -505,7 +511,8 @@ static void new_round(GQueue *writes) {
     if (!write->split)
       continue;
     write->round += !BROKEN(split_acks_kept);
-    write->acked = BROKEN(split_acks_kept) ? write->acked : 0;
+    if (!BROKEN(split_acks_kept))
+      write->acked = 0;
     write->outstanding = write->full = 0;
   }
 }
@@ -518,9 +525,8 @@ void qfs_writes_join(QfsCoordinator *c) {
   for (GList *link = c->writes.retained.head; link != NULL;) {
     GList *next = link->next;
     QfsReplicatedWrite *write = link->data;
-    if (is_prerequisite(write) &&
-        !(BROKEN(join_without_intents) && write->message->chunks == NULL) &&
-        (qfs_write_targets(c, write) & ~write->acked) != 0)
+    if (is_prerequisite(write) && (qfs_write_targets(c, write) & ~write->acked) != 0 &&
+        !(write->message->chunks == NULL && BROKEN(join_without_intents)))
       write_revive(c, write);
     link = next;
   }

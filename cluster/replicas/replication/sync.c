@@ -99,8 +99,9 @@ static void sync_round_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply
 static guint64 complete_mark(QfsCoordinator *c, guint64 *out_issued) {
   QfsReplicatedWrite *first = g_queue_peek_head(&c->writes.under_way);
   *out_issued = c->sync_round.n_issued - g_queue_get_length(&c->writes.under_way);
-  return first != NULL && !BROKEN(durable_mark_passes_in_flight_writes) ? first->seq - 1
-                                                                        : c->last_seq;
+  if (BROKEN(durable_mark_passes_in_flight_writes))
+    return c->last_seq;
+  return first != NULL ? first->seq - 1 : c->last_seq;
 }
 
 void qfs_sync_round_start(QfsCoordinator *c) {

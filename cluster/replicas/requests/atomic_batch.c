@@ -121,9 +121,11 @@ static void carry_records(Carrier *carrier, const GPtrArray *earlier) {
 
 static gboolean is_to_be_carried(const QfsCoordinator *c, const QfsReplicatedWrite *intent,
                                  QfsNodeSet targets) {
-  if (BROKEN(intent_omits_dependencies) || (BROKEN(intent_omits_non_durable_intent) &&
-                                            !g_ptr_array_find(c->writes.intents, intent, NULL)))
+  if (BROKEN(intent_omits_dependencies))
     return FALSE;
+  if (BROKEN(intent_omits_non_durable_intent))
+    if (!g_ptr_array_find(c->writes.intents, intent, NULL))
+      return FALSE;
   return (targets & ~intent->acked) != 0 &&
          !qfs_history_is_only_trash(c, intent->message->records->pdata[0]);
 }

@@ -11,7 +11,7 @@ void qfs_commit_answer(QfsTransaction *t) {
 
 static void notify_watchers(const QfsTransaction *t) {
   const QfsCoordinatorConfig *config = &t->c->config;
-  if (BROKEN(rename_not_notified) && t->txn.n_writes > 1 && t->op->request != NULL)
+  if (t->txn.n_writes > 1 && t->op->request != NULL && BROKEN(rename_not_notified))
     return;
   for (guint i = 0; config->changed != NULL && i < t->txn.n_events; i++)
     config->changed(&t->txn.events[i], config->changed_data);

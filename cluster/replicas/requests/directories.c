@@ -78,8 +78,8 @@ static gboolean is_wanted(const Search *search, const QfsRecord *record) {
     return TRUE;
   return qfs_record_exists(record) && record->number == search->number &&
          qfs_record_is_link(record) == (search->wanted == WANTS_LINK) &&
-         ((search->wanted != WANTS_DIRECTORY && !BROKEN(inode_lookup_finds_only_directories)) ||
-          record->kind == QFS_KIND_DIRECTORY);
+         (record->kind == QFS_KIND_DIRECTORY ||
+          (search->wanted != WANTS_DIRECTORY && !BROKEN(inode_lookup_finds_only_directories)));
 }
 
 static void next_key(QfsCoordinator *c, Search *search);

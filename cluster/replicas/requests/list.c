@@ -171,16 +171,16 @@ static GPtrArray *keys_in_memory(QfsCoordinator *c, Page *page) {
     const char *name;
     gsize dir_len;
     qfs_key_split(key->key, &dir_len, &name);
-    if (BROKEN(list_ignores_in_flight_writes) || !key->have_base)
+    if (!key->have_base || BROKEN(list_ignores_in_flight_writes))
       continue;
     if (page->number != 0) {
       if (!qfs_key_is_history(key->key))
         g_ptr_array_add(keys, key);
       continue;
     }
+    const int last_skipped = -BROKEN(list_page_repeats_last_name);
     if (dir_len != len || memcmp(key->key, page->dir, len) != 0 || name[0] == '\0' ||
-        (page->after != NULL &&
-         strcmp(name, page->after) <= (BROKEN(list_page_repeats_last_name) ? -1 : 0)))
+        (page->after != NULL && strcmp(name, page->after) <= last_skipped))
       continue;
     if (key->key[0] == '/' && len == 0)
       continue;
@@ -247,8 +247,8 @@ static void cache_page(QfsCoordinator *c, Page *page, const GPtrArray *keys) {
 }
 
 static void page_end(QfsCoordinator *c, Page *page) {
-  const gboolean differs =
-      page->number == 0 && !BROKEN(list_does_not_repair) && report_differences(c, page);
+  const gboolean compares = page->number == 0 && !BROKEN(list_does_not_repair);
+  const gboolean differs = compares && report_differences(c, page);
   g_autoptr(GPtrArray) keys = keys_in_memory(c, page);
   if (page->cache_ticket != 0 && !differs && is_confirmed(c, page))
     cache_page(c, page, keys);
@@ -358,8 +358,8 @@ static void page_start(QfsCoordinator *c, Page *page) {
   }
   if (try_cache(c, page))
     return;
-  const gboolean trusts_one = page->is_for_user ? BROKEN(list_trusts_one_replica)
-                                                : BROKEN(deletion_trusts_listing_of_one_replica);
+  gboolean trusts_one = page->is_for_user && BROKEN(list_trusts_one_replica);
+  trusts_one |= !page->is_for_user && BROKEN(deletion_trusts_listing_of_one_replica);
   const gboolean confirms =
       qfs_set_size(trusted) > need && !trusts_one && !BROKEN(list_asks_too_few_nodes);
   need += confirms;

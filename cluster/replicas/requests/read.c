@@ -314,7 +314,7 @@ static void seek_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
     QfsNodeSet nodes =
         qfs_object_readable(c, request->record->object, qfs_record_newest_write(request->record)) &
         ~qfs_peers_silent_for_reads(c);
-    if (seek->answers == 1 && !BROKEN(seek_not_confirmed) && (nodes & ~seek->not_at) != 0)
+    if (seek->answers == 1 && (nodes & ~seek->not_at) != 0 && !BROKEN(seek_not_confirmed))
       seek_ask(c, op);
     else if (seek->found && seek_in_chunk(request, seek, &at))
       seek_done(c, op, at);

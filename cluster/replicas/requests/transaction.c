@@ -60,7 +60,7 @@ static gboolean ask_keys(QfsTxn *txn, const char *const *names, guint n, const Q
     }
     if (t->op->dead || !keys[i]->have_base)
       return stop(t);
-    const gboolean is_blind = BROKEN(append_at_old_end) && (txn->request->flags & QFS_WRITE_APPEND);
+    const gboolean is_blind = (txn->request->flags & QFS_WRITE_APPEND) && BROKEN(append_at_old_end);
     out[i] = is_blind ? keys[i]->acked : keys[i]->newest;
   }
   return TRUE;
@@ -201,8 +201,9 @@ static gint64 ask_wall_ns(QfsTxn *txn) {
  * flight, and an outcome that changes nothing may be reported only once that version is
  * acknowledged. */
 static gboolean has_read_acknowledged(const QfsTransaction *t) {
-  if (t->txn.confirms ? BROKEN(superseded_before_acknowledged)
-                      : t->txn.n_writes == 0 && BROKEN(refusal_based_on_pending_write))
+  if (t->txn.confirms && BROKEN(superseded_before_acknowledged))
+    return TRUE;
+  if (!t->txn.confirms && t->txn.n_writes == 0 && BROKEN(refusal_based_on_pending_write))
     return TRUE;
   for (guint i = 0; i < t->op->n_keys; i++)
     if (!qfs_key_wait_acked(t->op->keys[i], t->op))

@@ -61,9 +61,10 @@ static gboolean removes_directory(const QfsTxn *txn, const QfsRecord *base) {
 static gboolean depends_on_unstable_change(const QfsTransaction *t) {
   const QfsCoordinator *c = t->c;
   const QfsTxn *txn = &t->txn;
+  const gboolean is_durable =
+      (txn->is_durable || c->config.sync) && !BROKEN(durable_write_before_directory_synced);
   const gboolean needs_path =
-      (t->changes_parent && !BROKEN(move_before_directory_synced)) ||
-      ((txn->is_durable || c->config.sync) && !BROKEN(durable_write_before_directory_synced));
+      is_durable || (t->changes_parent && !BROKEN(move_before_directory_synced));
   for (guint i = 0; i < txn->n_writes; i++) {
     const QfsRecord *record = txn->writes[i].record;
     if (needs_path && qfs_record_exists(record) && !qfs_tree_path_is_stable(c, record->key))

@@ -37,13 +37,15 @@ void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
     /* An unfinished write may have left chunk rows with write numbers between the previous
      * version's and the new one. The record's ranges of write numbers (spans) must not include
      * those rows. */
-    const guint64 proven = BROKEN(spans_merged_unproven) ? G_MAXUINT64 : c->chunk_gc.proven;
+    guint64 proven = c->chunk_gc.proven;
+    if (BROKEN(spans_merged_unproven))
+      proven = G_MAXUINT64;
     /* A compaction, which rewrites chunks without changing the value, must not merge the ranges
      * of write numbers. Its record would then compare as older than the record that it replaces. */
     g_autoptr(GBytes) merged =
         qfs_spans_merge(previous, qfs_is_compaction(txn->request) ? 0 : proven);
     const gboolean has_no_gap =
-        BROKEN(span_extended_over_gap) || qfs_object_may_extend(c, record->object, newest);
+        qfs_object_may_extend(c, record->object, newest) || BROKEN(span_extended_over_gap);
     record->spans =
         has_no_gap ? qfs_spans_extend(merged, number) : qfs_spans_append(merged, number);
     QFS_ANNOUNCE(spans_grew, c, record->spans);
@@ -68,7 +70,9 @@ void qfs_chunks_retire(QfsTransaction *t) {
         (!((const QfsChunk *)t->chunks.rows->pdata[i])->is_patch || BROKEN(patch_retires_chunk)))
       g_ptr_array_add(newer, chunk_new(t, g_array_index(planned, QfsPlanChunk, i).index));
   /* Keep the rows written up to the newest snapshot, because a historical version may use them. */
-  const guint64 from = t->snapshot != 0 && !BROKEN(history_chunks_discarded) ? t->snapshot + 1 : 0;
+  guint64 from = t->snapshot != 0 ? t->snapshot + 1 : 0;
+  if (BROKEN(history_chunks_discarded))
+    from = 0;
   if (newer->len > 0)
     qfs_garbage_add_older(t->c, write->record->seq, from, g_steal_pointer(&newer));
 }
@@ -280,8 +284,9 @@ static void restart_search(QfsTransaction *t) {
 /* Returns TRUE if the search may advance. One replica may have lost a row, and the data would
  * reappear if that chunk were skipped, so a second replica must confirm every hole. */
 static gboolean is_search_confirmed(const QfsTransaction *t) {
-  const guint needed =
-      BROKEN(cut_skips_unconfirmed_hole) ? 1 : MIN(2, qfs_write_quorum(qfs_replicas(t->c)));
+  guint needed = MIN(2, qfs_write_quorum(qfs_replicas(t->c)));
+  if (BROKEN(cut_skips_unconfirmed_hole))
+    needed = 1;
   return t->search.holes_end == t->txn.plan->clear_from ||
          qfs_set_size(t->search.answered) >= needed;
 }
@@ -348,8 +353,9 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
   QfsRecord *base = t->txn.writes[0].base;
   if (qfs_op_is_dead(c, op))
     return;
-  if (base != qfs_transaction_key(t, 0)->newest && !BROKEN(write_builds_on_refused_version) &&
-      !BROKEN(append_at_old_end)) {
+  const gboolean is_base_refused =
+      base != qfs_transaction_key(t, 0)->newest && !BROKEN(append_at_old_end);
+  if (is_base_refused && !BROKEN(write_builds_on_refused_version)) {
     /* The version that this write builds on has been refused for lack of disk space, so run the
      * transaction again from the start. */
     qfs_chunks_close(t);
@@ -360,7 +366,7 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
     return;
   while (t->chunks.rows->len < plan->chunks->len) {
     const QfsPlanChunk *planned = next_planned(t);
-    if ((!plan->sparse || BROKEN(hole_patched)) && may_patch(t, planned->base_max)) {
+    if (may_patch(t, planned->base_max) && (!plan->sparse || BROKEN(hole_patched))) {
       add_patch(t);
       continue;
     }
