@@ -246,9 +246,37 @@ static void listen_to_other_hosts(QfsFs *fs) {
   fs->engine->ops->listen(fs->engine, foreign_changed, fs);
 }
 
+/* Raises the kernel's readahead from 128 KiB to 1 MiB through sysfs, because the reply to INIT
+ * can only lower it. Fails silently if this user lacks permission. */
+static void raise_readahead(const QfsFs *fs) {
+  g_autofree char *file = g_strdup_printf("/sys/class/bdi/0:%u/read_ahead_kb", fs->own.minor);
+  const int fd = open(file, O_WRONLY | O_CLOEXEC);
+  if (fd < 0)
+    return;
+  if (write(fd, READAHEAD_KIB, strlen(READAHEAD_KIB)) < 0)
+    g_debug("%s: %s", file, g_strerror(errno));
+  close(fd);
+}
+
+static void serving(QfsFs *fs) {
+  raise_readahead(fs);
+  if (fs->ready != NULL)
+    fs->ready(fs->ready_data);
+}
+
+static const QfsFsHooks hooks = {
+    .serving = serving,
+    .dir_handle_unref = qfs_dir_handle_unref,
+    .control_count_request = qfs_control_count_request,
+    .control_mode = qfs_control_mode,
+    .control_size = qfs_control_size,
+    .control_close = qfs_control_close,
+};
+
 QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   QfsFs *fs = g_new0(QfsFs, 1);
   fs->engine = config->engine;
+  fs->hooks = &hooks;
   fs->is_multihost = qfs_engine_is_multihost(fs->engine);
   fs->threads = config->threads > 0 ? config->threads : 3;
   fs->cached_names = config->cached_names > 0 ? config->cached_names : QFS_CACHED_NAMES_DEFAULT;
@@ -287,6 +315,8 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   fs->notify = qfs_notify_new(fs);
   fs->session = qfs_session_new(fs);
   fs->control = qfs_control_new(fs->engine, fs->mountpoint, qfs_rpc_changed, fs);
+  fs->operations = qfs_control_operations(fs->control);
+  fs->hot_keys = qfs_control_hot_keys(fs->control);
   qfs_control_on_wake(fs->control, poll_wake);
   qfs_control_on_names(fs->control, qfs_names_known);
   qfs_control_on_paths(fs->control, qfs_paths_of_key, qfs_paths_record);
@@ -306,24 +336,6 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   fs->own = qfs_own_mount_at(mount_on, fuse_session_fd(fs->se));
   qfs_init_flags_install(fs);
   return fs;
-}
-
-/* Raises the kernel's readahead from 128 KiB to 1 MiB through sysfs, because the reply to INIT
- * can only lower it. Fails silently if this user lacks permission. */
-static void raise_readahead(const QfsFs *fs) {
-  g_autofree char *file = g_strdup_printf("/sys/class/bdi/0:%u/read_ahead_kb", fs->own.minor);
-  const int fd = open(file, O_WRONLY | O_CLOEXEC);
-  if (fd < 0)
-    return;
-  if (write(fd, READAHEAD_KIB, strlen(READAHEAD_KIB)) < 0)
-    g_debug("%s: %s", file, g_strerror(errno));
-  close(fd);
-}
-
-void qfs_fs_serving(QfsFs *fs) {
-  raise_readahead(fs);
-  if (fs->ready != NULL)
-    fs->ready(fs->ready_data);
 }
 
 int qfs_fs_run(QfsFs *fs) {

@@ -199,8 +199,6 @@ CliProbeResult cli_probe(const char *path);
  * the path is compared with the mount table, so no daemon is contacted. The caller frees the
  * result. */
 QfsMount *cli_mount_of(const char *path);
-/* Returns TRUE if process `pid` is stopped, for example by job control or a debugger. */
-gboolean cli_process_is_stopped(int pid);
 /* Prints an error and returns TRUE if the daemon that serves `path` is suspended (by SIGSTOP,
  * for example) and stays suspended for 2.5 s. No request is sent to the daemon, so a daemon that
  * is merely slow passes this check. */

@@ -396,9 +396,9 @@ static int mount_at(const Flags *flags, const char *path) {
     note_other_size(options);
   if (!cli_check_fuse(options, point->path) || !open_log(options->log, point->path))
     return CLI_USAGE;
+  QfsDaemon daemon = {.print = cli_print, .print_error = cli_error};
   if (options->is_for_one_command)
-    return qfs_serve_in_child(options, point, flags->out_child);
-  QfsDaemon daemon;
+    return qfs_serve_in_child(options, point, daemon, flags->out_child);
   int status;
   if (!qfs_daemon_start(&daemon, flags->foreground, &status))
     return status;

@@ -6,6 +6,7 @@
  * takes too long.
  */
 #include "fs/cli/cli.h"
+#include "fs/daemon/daemonize.h"
 #include "fs/daemon/remount.h"
 
 #include <poll.h>
@@ -41,13 +42,6 @@ static int daemon_of(const QfsMount *mount) {
   return pid > 0 && kill(pid, 0) == 0 ? pid : 0;
 }
 
-gboolean cli_process_is_stopped(int pid) {
-  g_autofree char *file = g_strdup_printf("/proc/%d/stat", pid);
-  g_autofree char *text = NULL;
-  const char *state = g_file_get_contents(file, &text, NULL, NULL) ? strrchr(text, ')') : NULL;
-  return state != NULL && state[1] == ' ' && (state[2] == 'T' || state[2] == 't');
-}
-
 static void report_stopped(const char *where, int pid) {
   cli_fail(CLI_CODE_NO_ANSWER,
            "%s: the daemon (process %d) is suspended; resume it with 'kill -CONT %d', or terminate "
@@ -61,7 +55,7 @@ static void report(const char *command, const char *path) {
   g_autofree char *where = g_strdup_printf("%s: %s", command, mount != NULL ? mount->path : path);
   if (pid == 0)
     cli_fail(CLI_CODE_NO_ANSWER, "%s: the daemon is not responding", where);
-  else if (cli_process_is_stopped(pid))
+  else if (qfs_process_is_stopped(pid))
     report_stopped(where, pid);
   else
     cli_fail(CLI_CODE_NO_ANSWER,
@@ -112,7 +106,7 @@ gboolean cli_is_stopped(const char *path) {
   g_autoptr(QfsMount) mount = cli_mount_of(path);
   const int pid = mount != NULL ? daemon_of(mount) : 0;
   const gint64 until_us = g_get_monotonic_time() + ANSWER_MS * 1000;
-  while (pid != 0 && cli_process_is_stopped(pid)) {
+  while (pid != 0 && qfs_process_is_stopped(pid)) {
     if (g_get_monotonic_time() >= until_us) {
       report_stopped(mount->path, pid);
       return TRUE;

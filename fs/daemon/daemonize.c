@@ -19,7 +19,7 @@
 /* Reads the daemon's startup report from the pipe `fd`, prints it, and returns the exit status.
  * The report is one byte with the exit status, followed by text that ends when the pipe is
  * closed. */
-static int wait_for_report(pid_t child, int fd) {
+static int wait_for_report(const QfsDaemon *daemon, int fd) {
   g_autoptr(GString) report = g_string_new(NULL);
   char buffer[4096];
   for (;;) {
@@ -32,19 +32,19 @@ static int wait_for_report(pid_t child, int fd) {
   if (report->len > 0) {
     int status = report->str[0];
     if (status != CLI_OK)
-      cli_error("%s", report->str + 1);
-    else if (!cli_print(report->str + 1))
+      daemon->print_error("%s", report->str + 1);
+    else if (!daemon->print(report->str + 1))
       status = CLI_FAILED;
     return status;
   }
   int wait_status = 0;
-  while (waitpid(child, &wait_status, 0) < 0 && errno == EINTR)
+  while (waitpid(daemon->process, &wait_status, 0) < 0 && errno == EINTR)
     ;
   if (WIFSIGNALED(wait_status))
-    cli_error("the daemon was killed by signal %d before the mount was ready",
-              WTERMSIG(wait_status));
+    daemon->print_error("the daemon was killed by signal %d before the mount was ready",
+                        WTERMSIG(wait_status));
   else
-    cli_error("the daemon exited before the mount was ready");
+    daemon->print_error("the daemon exited before the mount was ready");
   return CLI_FAILED;
 }
 
@@ -56,21 +56,21 @@ gboolean qfs_daemon_start(QfsDaemon *daemon, gboolean foreground, int *out_statu
     return TRUE;
   int fds[2];
   if (pipe2(fds, O_CLOEXEC) != 0) {
-    cli_error("cannot start the daemon: pipe: %s", g_strerror(errno));
+    daemon->print_error("cannot start the daemon: pipe: %s", g_strerror(errno));
     *out_status = CLI_FAILED;
     return FALSE;
   }
   fflush(NULL);
   pid_t child = fork();
   if (child < 0) {
-    cli_error("cannot start the daemon: fork: %s", g_strerror(errno));
+    daemon->print_error("cannot start the daemon: fork: %s", g_strerror(errno));
     *out_status = CLI_FAILED;
     return FALSE;
   }
   if (child > 0) {
     close(fds[1]);
     daemon->process = child;
-    *out_status = wait_for_report(child, fds[0]);
+    *out_status = wait_for_report(daemon, fds[0]);
     return FALSE;
   }
   close(fds[0]);
@@ -123,7 +123,7 @@ static void notify_systemd(const QfsDaemon *daemon, const char *state) {
 
 gboolean qfs_daemon_ready(QfsDaemon *daemon, const char *text) {
   if (daemon->pipe_fd < 0) {
-    cli_print(text);
+    daemon->print(text);
     notify_systemd(daemon, "READY=1");
     return TRUE;
   }
@@ -145,10 +145,17 @@ void qfs_daemon_ending(const QfsDaemon *daemon) {
 
 void qfs_daemon_failed(QfsDaemon *daemon, int status, const char *line) {
   if (daemon->pipe_fd < 0) {
-    cli_error("%s", line);
+    daemon->print_error("%s", line);
     return;
   }
   report(daemon, status, line);
   close(daemon->pipe_fd);
   daemon->pipe_fd = -1;
+}
+
+gboolean qfs_process_is_stopped(int pid) {
+  g_autofree char *file = g_strdup_printf("/proc/%d/stat", pid);
+  g_autofree char *text = NULL;
+  const char *state = g_file_get_contents(file, &text, NULL, NULL) ? strrchr(text, ')') : NULL;
+  return state != NULL && state[1] == ' ' && (state[2] == 'T' || state[2] == 't');
 }

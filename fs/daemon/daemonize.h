@@ -20,6 +20,10 @@ typedef struct {
   int pipe_fd;   /* Pipe to the waiting parent; -1 in foreground mode. */
   pid_t process; /* In the parent process, the PID of the daemon. */
   gboolean foreground;
+  /* The command's output functions, which it sets before qfs_daemon_start. `print` writes to standard
+ * output and returns FALSE on failure. */
+  gboolean (*print)(const char *text);
+  void (*print_error)(const char *format, ...) G_GNUC_PRINTF(1, 2);
 } QfsDaemon;
 
 /* Forks the daemon unless `foreground` is set. Returns TRUE in the process that must serve the
@@ -42,5 +46,8 @@ void qfs_daemon_ending(const QfsDaemon *daemon);
 /* Reports a failed startup. "quorumfs: LINE" is printed to standard error, and a waiting parent
  * exits with `status`. */
 void qfs_daemon_failed(QfsDaemon *daemon, int status, const char *line);
+
+/* Returns TRUE if process `pid` is stopped, for example by job control or a debugger. */
+gboolean qfs_process_is_stopped(int pid);
 
 G_END_DECLS

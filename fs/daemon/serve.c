@@ -469,7 +469,7 @@ static void explain_lock(const char *store, GError *error) {
     error->message = g_strdup_printf(
         "%s, mounted on %s; to mount a second store, give it its own directory with -o store=DIR",
         output, path);
-  else if (cli_process_is_stopped(holder))
+  else if (qfs_process_is_stopped(holder))
     error->message = g_strdup_printf(
         "%s, which is stopped; resume it with 'kill -CONT %d' or terminate it with 'kill -9 %d'",
         output, holder, holder);
@@ -537,7 +537,7 @@ static QfsEngine *open_embedded(Serve *serve, GError **error) {
     if (engine == NULL && g_get_monotonic_time() > check_at_us) {
       const int holder = lock_holder_of(config->store);
       g_autofree char *users = qfs_mount_users_of(holder);
-      until_us = users != NULL || cli_process_is_stopped(holder) ? check_at_us : until_us;
+      until_us = users != NULL || qfs_process_is_stopped(holder) ? check_at_us : until_us;
       check_at_us = G_MAXINT64;
     }
     if (engine != NULL)
@@ -656,9 +656,9 @@ int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboo
   return status;
 }
 
-int qfs_serve_in_child(QfsOptions *options, QfsMountpoint *point, pid_t *out_child) {
+int qfs_serve_in_child(QfsOptions *options, QfsMountpoint *point, QfsDaemon daemon,
+                       pid_t *out_child) {
   const pid_t parent = getpid();
-  QfsDaemon daemon = {0};
   int status;
   if (qfs_daemon_start(&daemon, FALSE, &status)) {
     qfs_end_with_parent(parent);

@@ -24,7 +24,8 @@ int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboo
 /* Runs qfs_serve in quiet mode, in a child process that exits when this process does. Returns
  * the exit status of the startup. *out_child receives the child's PID, or 0 if no child was
  * started. */
-int qfs_serve_in_child(QfsOptions *options, QfsMountpoint *point, pid_t *out_child);
+int qfs_serve_in_child(QfsOptions *options, QfsMountpoint *point, QfsDaemon daemon,
+                       pid_t *out_child);
 
 /* Returns the newly allocated message that the user sees after mounting. Its first line is
  * `what`, such as "mounted", followed by the mount point. The second line names the store and

@@ -127,7 +127,7 @@ static void finish_unlock(QfsFs *fs, QfsHandle *handle) {
     qfs_fs_drop_pins(fs, g_slist_prepend(NULL, version));
   qfs_handle_remove_orphan(fs, orphan);
   if (handle->control != NULL)
-    qfs_control_close(handle->control);
+    fs->hooks->control_close(handle->control);
   qfs_calls_run(woken);
   g_mutex_lock(&fs->lock);
   qfs_handle_unref_locked(fs, handle);

@@ -68,9 +68,25 @@ static inline gboolean qfs_is_history_ino(fuse_ino_t ino) {
 }
 typedef struct QfsHistoryInodes QfsHistoryInodes;
 
+/* The functions of higher layers that the session, the calls and the inodes need. */
+typedef struct {
+  /* Announces that the mount is ready. A session thread calls this once, after the reply to INIT. */
+  void (*serving)(QfsFs *fs);
+  void (*dir_handle_unref)(QfsFs *fs, QfsDirHandle *dir);
+  /* See the functions of the same names in fs/control/control.h. */
+  void (*control_count_request)(QfsControl *control, guint opcode);
+  mode_t (*control_mode)(QfsControl *control, const char *path);
+  guint64 (*control_size)(QfsControl *control, const char *path);
+  void (*control_close)(QfsControlFile *file);
+} QfsFsHooks;
+
 struct QfsFs {
   QfsEngine *engine;
   QfsControl *control;
+  const QfsFsHooks *hooks;
+  /* The statistics that calls update. `control` owns them. */
+  QfsOperations *operations;
+  QfsHotKeys *hot_keys;
   struct fuse_session *se;
   /* Operation handlers for all inodes that are not in a snapshot. */
   struct fuse_lowlevel_ops live_ops;
@@ -222,8 +238,6 @@ void qfs_fs_log_failure(QfsFs *fs, const char *what, const char *key, QfsStatus 
 /* Creates the root directory's record asynchronously if it is missing. A timer repeats the
  * attempt until it succeeds. */
 void qfs_fs_ensure_root(QfsFs *fs);
-/* Announces that the mount is ready. A session thread calls this once, after the reply to INIT. */
-void qfs_fs_serving(QfsFs *fs);
 /* Submits requests that store the modified times of directories, without waiting for them. A
  * directory with another change in progress is postponed, except during unmount. */
 void qfs_fs_store_dir_times(QfsFs *fs);

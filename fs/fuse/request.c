@@ -174,14 +174,14 @@ static char *key_of(const QfsCall *call) {
 static void count_answer(const QfsCall *call) {
   if (call->operation == QFS_OPERATION_NONE || (call->inode != NULL && call->inode->control))
     return;
-  const guint weight = qfs_operations_record(qfs_control_operations(call->fs->control),
-                                             call->operation, call->arrived_us);
+  const guint weight =
+      qfs_operations_record(call->fs->operations, call->operation, call->arrived_us);
   if (weight == 0 || call->operation == QFS_OPERATION_READ ||
       call->operation == QFS_OPERATION_LIST || call->operation == QFS_OPERATION_SYNC)
     return;
   g_autofree char *key = key_of(call);
   if (key != NULL)
-    qfs_hot_keys_count(qfs_control_hot_keys(call->fs->control), key, weight, call->arrived_us);
+    qfs_hot_keys_count(call->fs->hot_keys, key, weight, call->arrived_us);
 }
 
 /* --- Lifetime of a call --- */
@@ -275,7 +275,7 @@ void qfs_call_end(QfsCall *call) {
   if (call->pin != NULL)
     qfs_fs_drop_pins(fs, g_slist_prepend(NULL, g_steal_pointer(&call->pin)));
   qfs_program_end(fs, &call->program);
-  qfs_dir_handle_unref(fs, call->dir_handle);
+  fs->hooks->dir_handle_unref(fs, call->dir_handle);
   if (call->inode != NULL || call->dir != NULL || call->handle != NULL) {
     g_mutex_lock(&fs->lock);
     GSList *woken = qfs_call_release_hold_locked(call);

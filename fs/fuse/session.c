@@ -234,7 +234,7 @@ static void decide_on_running_inline(Worker *worker, gboolean waited, gint64 now
 /* --- Receiving requests --- */
 
 static void announce(QfsFs *fs, const struct fuse_in_header *header) {
-  qfs_control_count_request(fs->control, header->opcode);
+  fs->hooks->control_count_request(fs->control, header->opcode);
   if (qfs_is_history_ino(header->nodeid))
     return;
   if (header->opcode != FUSE_RELEASE ||
@@ -449,7 +449,7 @@ static gpointer serve(gpointer data) {
     /* The first request is always INIT, so the mount is ready once that request has been served. */
     if (!g_atomic_int_get(&session->announced) &&
         g_atomic_int_compare_and_exchange(&session->announced, 0, 1))
-      qfs_fs_serving(fs);
+      fs->hooks->serving(fs);
   }
   release_nodes(worker);
   current_worker = NULL;

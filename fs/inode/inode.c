@@ -612,10 +612,6 @@ void qfs_inode_times_dirty_locked(QfsFs *fs, QfsInode *dir) {
   }
 }
 
-gboolean qfs_inode_is_dir(const QfsInode *inode) {
-  return S_ISDIR(inode->mode);
-}
-
 int qfs_inode_child_key_locked(const QfsInode *dir, const char *name, char **out_key) {
   if (strlen(name) > QFS_NAME_MAX)
     return ENAMETOOLONG;
@@ -663,12 +659,12 @@ static struct timespec to_timespec(gint64 ns) {
 
 static void fill_control(QfsFs *fs, const QfsInode *inode, struct stat *st) {
   const char *path = inode->key + strlen(QFS_CONTROL_NAME);
-  st->st_mode = qfs_control_mode(fs->control, *path == '/' ? path + 1 : path);
+  st->st_mode = fs->hooks->control_mode(fs->control, *path == '/' ? path + 1 : path);
   if (st->st_mode == 0)
     st->st_mode = inode->mode;
   st->st_uid = fs->uid;
   st->st_gid = fs->gid;
-  st->st_size = (off_t)qfs_control_size(fs->control, *path == '/' ? path + 1 : path);
+  st->st_size = (off_t)fs->hooks->control_size(fs->control, *path == '/' ? path + 1 : path);
   st->st_blocks = (st->st_size + 511) / 512;
   st->st_mtim = st->st_atim = st->st_ctim = to_timespec(qfs_fs_now_ns());
 }

@@ -289,7 +289,9 @@ void qfs_inode_child_attr_locked(QfsFs *fs, const QfsInode *dir, mode_t mode, ui
  * *mode according to those ACLs, or else to the umask (acl.h). */
 GBytes *qfs_inode_child_xattrs_locked(const QfsInode *dir, mode_t umask, mode_t *mode);
 
-gboolean qfs_inode_is_dir(const QfsInode *inode);
+static inline gboolean qfs_inode_is_dir(const QfsInode *inode) {
+  return S_ISDIR(inode->mode);
+}
 /* Returns TRUE if the file is open for writing through a handle that bypasses the page cache. */
 gboolean qfs_inode_has_direct_writer_locked(const QfsInode *inode);
 /* Returns TRUE if the file is open for writing through any handle. */

@@ -242,8 +242,7 @@ static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t 
   gsize from = MIN((guint64)offset, len);
   fuse_reply_buf(req, bytes != NULL ? bytes + from : NULL, MIN(size, len - from));
   qfs_record_unref(record);
-  qfs_operations_record(qfs_control_operations(fs->control), QFS_OPERATION_READ,
-                        qfs_session_request(NULL));
+  qfs_operations_record(fs->operations, QFS_OPERATION_READ, qfs_session_request(NULL));
   return TRUE;
 }
 

@@ -7,4 +7,5 @@ storage_sources += files(
   'owner.c',
   'plain_file.c',
   'side_file.c',
+  'sync_switch.c',
 )

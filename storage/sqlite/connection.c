@@ -253,15 +253,7 @@ static int on_work(void *data) {
   return ++connection->work > connection->work_max;
 }
 
-static gint sync_nothing; /* Nonzero if syncs are disabled in this process. Atomic. */
-
-void qfs_sqlite_replica_sync_nothing(void) {
-  g_atomic_int_set(&sync_nothing, 1);
-}
-
-gboolean qfs_sqlite_replica_syncs(void) {
-  return !g_atomic_int_get(&sync_nothing);
-}
+G_DEFINE_QUARK(qfs_replica_error_quark, qfs_replica_error)
 
 /* Returns the pragmas for a new connection. SQLite's page caches are kept small, because a
  * process may run 7 nodes with a writer and three readers each, and the kernel's page cache

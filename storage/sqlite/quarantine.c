@@ -12,6 +12,7 @@
 #include "storage/files/plain_file.h"
 #include "storage/files/side_file.h"
 #include "storage/label.h"
+#include "storage/log/write_buffer.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -109,7 +110,7 @@ static gboolean make_new(const char *dir, const QfsNodeMeta *meta, GError **erro
   empty.mark = empty.durable_mark = 0;
   if (fresh == NULL)
     return FALSE;
-  g_autoptr(QfsReplica) replica = qfs_sqlite_replica_open(fresh, meta->node, TRUE, FALSE, error);
+  g_autoptr(QfsReplica) replica = qfs_tables_open(fresh, meta->node, TRUE, FALSE, error);
   if (replica == NULL)
     return FALSE;
   const QfsReplicaOps *ops = replica->ops;

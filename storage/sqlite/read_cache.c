@@ -2,7 +2,6 @@
 #include "storage/sqlite/read_cache.h"
 
 #include "storage/broken.h"
-#include "storage/log/redo.h"
 
 #include <string.h>
 
@@ -116,7 +115,9 @@ gboolean qfs_read_cache_find(QfsReadCache *read_cache, const char *key, QfsRecor
  * which proves that no commit happened in between. */
 void qfs_read_cache_note(QfsReadCache *read_cache, QfsRecord *record) {
   LogState state;
-  if (!is_as_before(read_cache, &state) || qfs_redo_record_size(record) > RECORD_MAX_BYTES)
+  const gsize bytes = sizeof *record + strlen(record->key) + g_bytes_get_size(record->tail) +
+                      g_bytes_get_size(record->xattrs) + g_bytes_get_size(record->spans);
+  if (!is_as_before(read_cache, &state) || bytes > RECORD_MAX_BYTES)
     return;
   QfsRecord **place = &read_cache->place[g_str_hash(record->key) % PLACES];
   qfs_record_unref(*place);

@@ -49,8 +49,6 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-G_DEFINE_QUARK(qfs_replica_error_quark, qfs_replica_error)
-
 static void set_system_error(const char *path, const char *what, int code, GError **error) {
   gboolean is_full = code == ENOSPC || code == EDQUOT;
   g_set_error(error, QFS_REPLICA_ERROR, is_full ? QFS_REPLICA_ERROR_NO_SPACE : QFS_REPLICA_ERROR_IO,
