@@ -81,11 +81,11 @@ static void ensure_root_again(gpointer data) {
 static void root_created(QfsRequest *request, gpointer user_data) {
   QfsFs *fs = user_data;
   gboolean ok = request->status == QFS_OK || request->status == QFS_EXISTS;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   fs->root_stored = ok;
   if (request->status == QFS_OK && qfs_record_exists(request->record))
     learn_root_locked(fs, request->record);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (!ok && !g_atomic_int_get(&fs->closing))
     qfs_timer_add(fs->timer, g_get_monotonic_time() + G_USEC_PER_SEC, ensure_root_again, fs);
   qfs_fs_request_end(fs, request);
@@ -104,10 +104,10 @@ static void load_root(QfsFs *fs) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, "", NULL, NULL);
   submit_and_wait(fs, request);
   if (request->status == QFS_OK) {
-    g_mutex_lock(&fs->lock);
+    qfs_fs_lock(fs);
     fs->root_stored = TRUE;
     learn_root_locked(fs, request->record);
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     qfs_fs_request_end(fs, request);
     return;
   }
@@ -347,10 +347,8 @@ QfsOwnMount qfs_fs_own_mount(const QfsFs *fs) {
 }
 
 QfsAttr qfs_fs_root_attr(QfsFs *fs) {
-  g_mutex_lock(&fs->lock);
-  const QfsAttr attr = fs->root->record != NULL ? fs->root->record->attr : fs->root->attr;
-  g_mutex_unlock(&fs->lock);
-  return attr;
+  QFS_LOCK_SCOPE(fs);
+  return fs->root->record != NULL ? fs->root->record->attr : fs->root->attr;
 }
 
 char *qfs_fs_metrics(QfsFs *fs) {
@@ -369,13 +367,13 @@ static void close_open_handles(QfsFs *fs) {
   GPtrArray *handles = g_ptr_array_new();
   GHashTableIter iter;
   gpointer value;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   g_hash_table_iter_init(&iter, fs->by_ino);
   while (g_hash_table_iter_next(&iter, NULL, &value))
     for (GList *l = ((QfsInode *)value)->handles.head; l != NULL; l = l->next)
       if (!((QfsHandle *)l->data)->announced)
         g_ptr_array_add(handles, l->data);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   for (guint i = 0; i < handles->len; i++)
     qfs_handle_close(fs, handles->pdata[i], FALSE);
   g_ptr_array_unref(handles);
@@ -501,7 +499,7 @@ static void invalidate_all_locked(QfsFs *fs) {
 void qfs_fs_invalidate(QfsFs *fs, const char *key) {
   g_autofree char *original = key != NULL ? qfs_history_key_original(key, NULL) : NULL;
   qfs_history_invalidate(fs, original != NULL ? original : key);
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   fs->generation++;
   QfsInode *inode = key != NULL ? qfs_inode_by_key_locked(fs, key) : NULL;
   if (inode != NULL)
@@ -510,5 +508,4 @@ void qfs_fs_invalidate(QfsFs *fs, const char *key) {
     invalidate_all_locked(fs);
   else if (qfs_key_dir(key) != 0)
     qfs_paths_forget_name_locked(fs, key, inode != NULL);
-  g_mutex_unlock(&fs->lock);
 }

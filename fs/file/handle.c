@@ -37,7 +37,7 @@ void qfs_handle_unref_locked(QfsFs *fs, QfsHandle *handle) {
 
 void qfs_handle_announce_release(QfsFs *fs, guint64 fh) {
   QfsHandle *handle = (QfsHandle *)(gsize)fh;
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   handle->closed = TRUE;
   if (handle->writer == QFS_WRITER_PENDING) {
     handle->announced = TRUE;
@@ -45,7 +45,6 @@ void qfs_handle_announce_release(QfsFs *fs, guint64 fh) {
     handle->closing = ++fs->last_closing;
     g_queue_push_tail_link(&fs->closings, &handle->closing_link);
   }
-  g_mutex_unlock(&fs->lock);
 }
 
 void qfs_handle_set_writer_locked(QfsFs *fs, QfsHandle *handle, QfsWriterState state) {
@@ -65,7 +64,7 @@ void qfs_handle_set_writer_locked(QfsFs *fs, QfsHandle *handle, QfsWriterState s
   handle->expiry_failure = QFS_OK;
 }
 
-static void start_publication_unlock(QfsFs *fs, QfsInode *inode, QfsHandle *closing, QfsCall *call);
+static void start_publication_locked(QfsFs *fs, QfsInode *inode, QfsHandle *closing, QfsCall *call);
 
 static void orphan_removed(QfsRequest *request, gpointer user_data) {
   QfsFs *fs = user_data;
@@ -106,11 +105,31 @@ char *qfs_inode_abandoned_locked(QfsFs *fs, QfsInode *inode) {
   return orphan;
 }
 
-/* Removes a closed handle from its inode and releases its resources. Called with fs->lock held,
- * which it releases. */
-static void finish_unlock(QfsFs *fs, QfsHandle *handle) {
+/* The resources of a closed handle that cannot be released under fs->lock. */
+typedef struct {
+  QfsFs *fs;
+  QfsHandle *handle;
+  QfsRecord *version;
+  char *orphan;
+  GSList *woken;
+} Closed;
+
+static void release_closed(gpointer data) {
+  Closed *closed = data;
+  QfsFs *fs = closed->fs;
+  if (closed->version != NULL)
+    qfs_fs_drop_pins(fs, g_slist_prepend(NULL, closed->version));
+  qfs_handle_remove_orphan(fs, closed->orphan);
+  fs->hooks->control_close(closed->handle->control);
+  qfs_calls_run(closed->woken);
+  QFS_LOCK_SCOPE(fs);
+  qfs_handle_unref_locked(fs, closed->handle);
+  g_slice_free(Closed, closed);
+}
+
+/* Removes a closed handle from its inode, and defers the release of its resources. */
+static void finish_locked(QfsFs *fs, QfsHandle *handle) {
   QfsInode *inode = handle->inode;
-  QfsRecord *version = g_steal_pointer(&handle->version);
   qfs_lease_end_locked(fs, handle);
   qfs_program_end(fs, &handle->program);
   g_queue_unlink(&inode->handles, &handle->link);
@@ -120,26 +139,17 @@ static void finish_unlock(QfsFs *fs, QfsHandle *handle) {
     qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_FAILED);
   char *orphan = qfs_inode_abandoned_locked(fs, inode);
   qfs_inode_trim_locked(inode);
-  GSList *woken = qfs_inode_wake_locked(inode);
-  g_mutex_unlock(&fs->lock);
-
-  if (version != NULL)
-    qfs_fs_drop_pins(fs, g_slist_prepend(NULL, version));
-  qfs_handle_remove_orphan(fs, orphan);
-  if (handle->control != NULL)
-    fs->hooks->control_close(handle->control);
-  qfs_calls_run(woken);
-  g_mutex_lock(&fs->lock);
-  qfs_handle_unref_locked(fs, handle);
-  g_mutex_unlock(&fs->lock);
+  const Closed closed = {fs, handle, g_steal_pointer(&handle->version), orphan,
+                         qfs_inode_wake_locked(inode)};
+  qfs_fs_defer_locked(fs, release_closed, g_slice_dup(Closed, &closed));
 }
 
 void qfs_handle_close(QfsFs *fs, QfsHandle *handle, gboolean aborted) {
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   if (handle->announced || (handle->writer == QFS_WRITER_PENDING && !aborted))
-    start_publication_unlock(fs, handle->inode, handle, NULL);
+    start_publication_locked(fs, handle->inode, handle, NULL);
   else
-    finish_unlock(fs, handle);
+    finish_locked(fs, handle);
 }
 
 /* --- Protecting chunks from garbage collection --- */
@@ -148,7 +158,16 @@ static QfsObjectId object_of(const QfsRecord *record) {
   return record != NULL ? record->object : (QfsObjectId){0, 0};
 }
 
-gboolean qfs_call_pin_first_unlock(QfsCall *call, QfsRecord *record) {
+static void replace_pin(gpointer data) {
+  QfsCall *call = data;
+  if (call->pin != NULL)
+    qfs_engine_pin(call->fs->engine, call->pin->object);
+  if (call->next.record != NULL)
+    qfs_fs_drop_pins(call->fs, g_slist_prepend(NULL, call->next.record));
+  qfs_call_run(call);
+}
+
+gboolean qfs_call_pin_first_locked(QfsCall *call, QfsRecord *record) {
   QfsFs *fs = call->fs;
   QfsRecord *old = call->pin;
   if (record == old)
@@ -158,12 +177,8 @@ gboolean qfs_call_pin_first_unlock(QfsCall *call, QfsRecord *record) {
     qfs_record_unref(old);
     return FALSE;
   }
-  g_mutex_unlock(&fs->lock);
-  if (record != NULL)
-    qfs_engine_pin(fs->engine, call->pin->object);
-  if (old != NULL)
-    qfs_fs_drop_pins(fs, g_slist_prepend(NULL, old));
-  qfs_call_run(call);
+  call->next.record = old;
+  qfs_fs_defer_locked(fs, replace_pin, call);
   return TRUE;
 }
 
@@ -247,22 +262,23 @@ typedef struct {
   guint attempts;
 } Publication;
 
-static void publication_submit_unlock(Publication *pub);
+static void publication_submit_locked(Publication *pub);
 
-static void publication_end_unlock(Publication *pub) {
+static void run_woken(gpointer calls) {
+  qfs_calls_run(calls);
+}
+
+static void publication_end_locked(Publication *pub) {
   QfsFs *fs = pub->fs;
   QfsInode *inode = pub->inode;
   inode->blocked--;
-  if (pub->closing != NULL) {
-    finish_unlock(fs, pub->closing);
-  } else {
-    GSList *woken = qfs_inode_wake_locked(inode);
-    g_mutex_unlock(&fs->lock);
-    qfs_calls_run(woken);
-  }
+  if (pub->closing != NULL)
+    finish_locked(fs, pub->closing);
+  else
+    qfs_fs_defer_locked(fs, run_woken, qfs_inode_wake_locked(inode));
   if (pub->call != NULL)
     qfs_call_unref(pub->call);
-  qfs_inode_unref(fs, inode);
+  qfs_inode_unref_locked(fs, inode);
   g_slice_free(Publication, pub);
 }
 
@@ -272,13 +288,14 @@ static void publication_done(QfsRequest *request, gpointer user_data) {
   QfsInode *inode = pub->inode;
   QfsStatus status = request->status;
   gboolean creation = (request->flags & QFS_WRITE_CREATE) != 0;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   qfs_inode_mutated_locked(fs, inode, request, pub->generation);
   if (status == QFS_STALE && inode->record != NULL && qfs_inode_publish_pending_locked(inode) &&
       inode->record->timestamp != request->if_timestamp && pub->attempts++ < 8) {
     /* A change that was submitted before the truncation has completed in the meantime. Retry the
      * truncation on top of that version. */
-    publication_submit_unlock(pub);
+    publication_submit_locked(pub);
+    qfs_fs_unlock(fs);
     qfs_fs_request_end(fs, request);
     return;
   }
@@ -294,7 +311,8 @@ static void publication_done(QfsRequest *request, gpointer user_data) {
     cancel_expired_locked(fs, inode, status);
   }
   const gboolean is_unreported = !newer && pub->call == NULL;
-  publication_end_unlock(pub);
+  publication_end_locked(pub);
+  qfs_fs_unlock(fs);
   if (is_unreported)
     qfs_fs_log_failure(fs, "deferred creation or truncation", request->key, status);
   qfs_fs_request_end(fs, request);
@@ -322,7 +340,13 @@ void qfs_creation_describe_locked(const QfsFs *fs, const QfsInode *inode, QfsReq
   write->xattrs = inode->xattrs != NULL ? g_bytes_ref(inode->xattrs) : NULL;
 }
 
-static void publication_submit_unlock(Publication *pub) {
+static void send_publication(gpointer data) {
+  QfsRequest *request = data;
+  const Publication *pub = request->user_data;
+  qfs_fs_submit_for(pub->fs, pub->inode, request);
+}
+
+static void publication_submit_locked(Publication *pub) {
   QfsFs *fs = pub->fs;
   QfsInode *inode = pub->inode;
   /* There is nothing to store if the file was replaced by a rename, or if its deferred creation
@@ -330,7 +354,7 @@ static void publication_submit_unlock(Publication *pub) {
   if (inode->key == NULL)
     qfs_inode_clear_publish_pending_locked(fs, inode);
   if (!qfs_inode_publish_pending_locked(inode)) {
-    publication_end_unlock(pub);
+    publication_end_locked(pub);
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, publication_done, pub);
@@ -351,14 +375,13 @@ static void publication_submit_unlock(Publication *pub) {
   }
   pub->generation = fs->generation;
   inode->mutations++;
-  g_mutex_unlock(&fs->lock);
-  qfs_fs_submit_for(fs, inode, request);
+  qfs_fs_defer_locked(fs, send_publication, request);
 }
 
-/* Starts storing the inode's deferred creation or truncation, and releases fs->lock. `closing`
- * is the handle whose close triggered this, and `call` is a request that must wait for the
- * result. Both are NULL if a lease has expired. */
-static void start_publication_unlock(QfsFs *fs, QfsInode *inode, QfsHandle *closing,
+/* Starts storing the inode's deferred creation or truncation. `closing` is the handle whose close
+ * triggered this, and `call` is a request that must wait for the result. Both are NULL if a lease
+ * has expired. */
+static void start_publication_locked(QfsFs *fs, QfsInode *inode, QfsHandle *closing,
                                      QfsCall *call) {
   Publication *pub = g_slice_new0(Publication);
   pub->fs = fs;
@@ -370,30 +393,26 @@ static void start_publication_unlock(QfsFs *fs, QfsInode *inode, QfsHandle *clos
     pub->call = qfs_call_ref(call);
     qfs_call_park_locked(call, inode, 0);
   }
-  publication_submit_unlock(pub);
+  publication_submit_locked(pub);
 }
 
-void qfs_inode_publish_unlock(QfsFs *fs, QfsInode *inode) {
-  start_publication_unlock(fs, inode, NULL, NULL);
+void qfs_inode_publish_locked(QfsFs *fs, QfsInode *inode) {
+  start_publication_locked(fs, inode, NULL, NULL);
 }
 
 /* Starts the call, unless a file that was closed before the call arrived still has a deferred
- * creation or truncation to store. In that case the call waits. Releases fs->lock. */
-static void start_or_park_unlock(QfsCall *call) {
+ * creation or truncation to store. In that case the call waits. */
+static void run_after_closings(QfsCall *call) {
+  qfs_fs_lock(call->fs);
   const QfsHandle *oldest = g_queue_peek_head(&call->fs->closings);
-  if (oldest != NULL && oldest->closing <= call->last_closing) {
+  const gboolean waits = oldest != NULL && oldest->closing <= call->last_closing;
+  if (waits)
     qfs_call_park_locked(call, oldest->inode, 0);
-    g_mutex_unlock(&call->fs->lock);
+  qfs_fs_unlock(call->fs);
+  if (waits)
     return;
-  }
-  g_mutex_unlock(&call->fs->lock);
   call->run = call->run_later;
   call->start(call);
-}
-
-static void run_after_closings(QfsCall *call) {
-  g_mutex_lock(&call->fs->lock);
-  start_or_park_unlock(call);
 }
 
 void qfs_call_start_change(QfsCall *call, QfsCallRun start) {
@@ -406,28 +425,27 @@ void qfs_call_start_change(QfsCall *call, QfsCallRun start) {
   call->start = start;
   call->run_later = call->run;
   call->run = run_after_closings;
-  g_mutex_lock(&call->fs->lock);
+  qfs_fs_lock(call->fs);
   call->last_closing = call->fs->last_closing;
-  start_or_park_unlock(call);
+  qfs_fs_unlock(call->fs);
+  run_after_closings(call);
 }
 
-gboolean qfs_call_publish_first_unlock(QfsCall *call, QfsInode *inode, QfsPublish what) {
+gboolean qfs_call_publish_first_locked(QfsCall *call, QfsInode *inode, QfsPublish what) {
   if (inode == NULL)
     return FALSE;
   if (call->failure != QFS_OK) {
-    g_mutex_unlock(&call->fs->lock);
-    qfs_call_reply_status(call, "deferred creation or truncation", call->failure);
+    qfs_call_reply_status_locked(call, "deferred creation or truncation", call->failure);
     return TRUE;
   }
   const gboolean publishes =
       what == QFS_PUBLISH_ALL || (what == QFS_PUBLISH_CREATION && inode->pending);
   if (inode->blocked > 0 || (publishes && qfs_inode_is_committing_locked(inode))) {
     qfs_call_park_locked(call, inode, 0);
-    g_mutex_unlock(&call->fs->lock);
     return TRUE;
   }
   if (publishes && qfs_inode_publish_pending_locked(inode)) {
-    start_publication_unlock(call->fs, inode, NULL, call);
+    start_publication_locked(call->fs, inode, NULL, call);
     return TRUE;
   }
   return FALSE;

@@ -22,7 +22,7 @@
  *       published. So do unlocks on a multi-host store, and direct reads of the same file.
  *
  * Threading: fs->lock protects all fields that are not constant. Functions whose names end in
- * _locked or _unlock are called with it held.
+ * _locked are called with it held.
  *
  * Errors: a failed publication is reported to the call that needed it, or logged if there is
  * none.
@@ -145,9 +145,9 @@ gboolean qfs_inode_is_committing_locked(const QfsInode *inode);
  * the file, because that thread made the change or its handle is closed or has no lease. Pass 0
  * to disregard the thread. */
 gboolean qfs_inode_publish_is_due_locked(const QfsInode *inode, pid_t thread);
-/* Starts publishing the deferred change of an inode that is not blocked, and releases fs->lock.
- * A failure is logged and cancels a truncation. The inode's parked calls run afterwards. */
-void qfs_inode_publish_unlock(QfsFs *fs, QfsInode *inode);
+/* Starts publishing the deferred change of an inode that is not blocked. A failure is logged and
+ * cancels a truncation. The inode's parked calls run afterwards. */
+void qfs_inode_publish_locked(QfsFs *fs, QfsInode *inode);
 /* Records that the deferred changes of all handles of the inode were published or superseded. */
 void qfs_inode_clear_publish_pending_locked(QfsFs *fs, QfsInode *inode);
 /* Called after a change to the file's data. Handles whose truncation is already published write in
@@ -155,11 +155,10 @@ void qfs_inode_clear_publish_pending_locked(QfsFs *fs, QfsInode *inode);
  * WRITE, or NULL for any other change. */
 void qfs_inode_end_replacing_locked(QfsFs *fs, QfsInode *inode, const QfsHandle *writer);
 
-/* Pins `record` (which may be NULL) for the call, so that its chunks are not garbage-collected,
- * and releases the call's previous pin. Returns FALSE, with fs->lock still held, if the engine's
- * pins need no update. Otherwise releases the lock, updates the engine's pins, runs the call
- * again and returns TRUE. */
-gboolean qfs_call_pin_first_unlock(QfsCall *call, QfsRecord *record);
+/* Pins `record` (which may be NULL) for the call, so that its chunks are not garbage-collected, and
+ * releases the call's previous pin. Returns FALSE if the engine's pins need no update. Otherwise
+ * returns TRUE, and the call runs again after the update. */
+gboolean qfs_call_pin_first_locked(QfsCall *call, QfsRecord *record);
 /* Unpins each record in `pins`, which allows its chunks to be garbage-collected. Also releases
  * the records and frees the list. */
 void qfs_fs_drop_pins(QfsFs *fs, GSList *pins);
@@ -188,9 +187,9 @@ typedef enum { QFS_PUBLISH_NOTHING, QFS_PUBLISH_CREATION, QFS_PUBLISH_ALL } QfsP
  * first waits for any exclusive operation on the inode. It then waits while the inode's deferred
  * changes are stored; `what` selects none, only a creation, or both creation and truncation.
  *
- * Returns FALSE, with fs->lock still held, if the caller may proceed. Returns TRUE, with the
- * lock released, if the call is waiting or has received an error reply because storing failed.
+ * Returns FALSE if the caller may proceed. Returns TRUE if the call is waiting or has received an
+ * error reply because storing failed.
  */
-gboolean qfs_call_publish_first_unlock(QfsCall *call, QfsInode *inode, QfsPublish what);
+gboolean qfs_call_publish_first_locked(QfsCall *call, QfsInode *inode, QfsPublish what);
 
 G_END_DECLS

@@ -51,7 +51,7 @@ static gboolean must_wait_locked(const QfsCall *open) {
   return is_behind_conflicting_open_locked(open) && own_lease_locked(open) == NULL;
 }
 
-gboolean qfs_lease_wait_unlock(QfsCall *call) {
+gboolean qfs_lease_wait_locked(QfsCall *call) {
   const gboolean is_write_only = (call->fi.flags & O_ACCMODE) == O_WRONLY;
   if (call->has_truncated || (is_write_only && !truncates(call)))
     return FALSE;
@@ -65,7 +65,6 @@ gboolean qfs_lease_wait_unlock(QfsCall *call) {
   if (!waits)
     return FALSE;
   qfs_call_park_locked(call, call->inode, 0);
-  g_mutex_unlock(&call->fs->lock);
   return TRUE;
 }
 
@@ -100,17 +99,6 @@ static QfsHandle *next_expired_locked(QfsFs *fs) {
   return NULL;
 }
 
-static void expire_unlock(QfsFs *fs, QfsHandle *handle) {
-  qfs_lease_end_locked(fs, handle);
-  if (handle->writer == QFS_WRITER_PENDING) {
-    qfs_inode_publish_unlock(fs, handle->inode);
-    return;
-  }
-  GSList *woken = qfs_inode_wake_locked(handle->inode);
-  g_mutex_unlock(&fs->lock);
-  qfs_calls_run(woken);
-}
-
 static void leases_due(gpointer data);
 
 static void arm_timer_locked(QfsFs *fs) {
@@ -125,14 +113,21 @@ static void arm_timer_locked(QfsFs *fs) {
 static void leases_due(gpointer data) {
   QfsFs *fs = data;
   QfsHandle *handle;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   while (!g_atomic_int_get(&fs->closing) && (handle = next_expired_locked(fs)) != NULL) {
-    expire_unlock(fs, handle);
-    g_mutex_lock(&fs->lock);
+    GSList *woken = NULL;
+    qfs_lease_end_locked(fs, handle);
+    if (handle->writer == QFS_WRITER_PENDING)
+      qfs_inode_publish_locked(fs, handle->inode);
+    else
+      woken = qfs_inode_wake_locked(handle->inode);
+    qfs_fs_unlock(fs);
+    qfs_calls_run(woken);
+    qfs_fs_lock(fs);
   }
   fs->leases_armed = FALSE;
   arm_timer_locked(fs);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
 }
 
 /* --- Granting and ending --- */

@@ -30,9 +30,9 @@
 G_BEGIN_DECLS
 
 /* Parks the open `call` if it must wait for a lease or for an earlier open. Returns TRUE if the
- * call was parked and fs->lock was released, or FALSE if the lock is still held. The call keeps
- * its place in the inode's queue until qfs_lease_leave_queue_locked. */
-gboolean qfs_lease_wait_unlock(QfsCall *call);
+ * call was parked. The call keeps its place in the inode's queue until
+ * qfs_lease_leave_queue_locked. */
+gboolean qfs_lease_wait_locked(QfsCall *call);
 /* Removes the call from its inode's queue of opens, if it is there. Returns calls to pass to
  * qfs_calls_run after releasing fs->lock. */
 GSList *qfs_lease_leave_queue_locked(QfsCall *call);

@@ -36,7 +36,7 @@ typedef struct {
 static void grow(QfsFs *fs, QfsInode *inode, const QfsRecord *version) {
   gsize len;
   const guint8 *tail = g_bytes_get_data(version->tail, &len);
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   const guint64 newest =
       MAX(inode->multihost.written, inode->record != NULL ? inode->record->timestamp : 0);
   const guint64 last = version->tail_offset + len - 1;
@@ -44,7 +44,7 @@ static void grow(QfsFs *fs, QfsInode *inode, const QfsRecord *version) {
                          newest <= version->timestamp && !qfs_inode_is_truncated_locked(inode);
   if (grows && last % PAGE_BYTES_MIN == 0)
     qfs_pages_fill_locked(inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (grows)
     qfs_notify_store(fs->notify, inode->ino, last, tail[len - 1]);
 }
@@ -56,11 +56,11 @@ static void dropped(gpointer data) {
   if (drop->version != NULL)
     grow(fs, inode, drop->version);
   qfs_record_unref(drop->version);
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   inode->clean_fills = MAX(inode->clean_fills, drop->mark);
   GSList *woken = --inode->dropping == 0 ? qfs_inode_wake_locked(inode) : NULL;
   qfs_inode_unref_locked(fs, inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (drop->then != NULL)
     drop->then(drop->data);
   qfs_calls_run(woken);
@@ -88,10 +88,10 @@ gboolean qfs_pages_outdated_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen the
  * pages that were filled while an earlier version's byte was being stored. */
 static void follow(gpointer data) {
   Drop *drop = data;
-  g_mutex_lock(&drop->fs->lock);
+  qfs_fs_lock(drop->fs);
   drop->mark = drop->inode->fills;
   const gboolean has_pages = drop->mark != drop->inode->clean_fills;
-  g_mutex_unlock(&drop->fs->lock);
+  qfs_fs_unlock(drop->fs);
   if (has_pages)
     qfs_notify_pages(drop->fs->notify, drop->inode->ino, dropped, drop);
   else
@@ -192,7 +192,7 @@ gboolean qfs_pages_are_being_written_locked(const QfsInode *inode, guint64 offse
   return write != NULL && write->offset < offset + size && offset < write->offset + write->size;
 }
 
-gboolean qfs_pages_fill_waits_unlock(QfsCall *call) {
+gboolean qfs_pages_fill_waits_locked(QfsCall *call) {
   QfsInode *inode = call->inode;
   const gboolean is_written = qfs_pages_are_being_written_locked(inode, call->offset, call->size);
   const Shrink *shrink = is_written ? NULL : check_shrinks_locked(call);
@@ -201,6 +201,5 @@ gboolean qfs_pages_fill_waits_unlock(QfsCall *call) {
   if (call->waited)
     call->waited = call->timed = FALSE; /* Allow another timed wait. */
   qfs_call_park_locked(call, inode, shrink != NULL && shrink->call == NULL ? SHRINK_POLL_US : 0);
-  g_mutex_unlock(&call->fs->lock);
   return TRUE;
 }

@@ -50,8 +50,8 @@
  *       the kernel's size. The kernel discovers a smaller size through a short READ. For a
  *       version that does not end with its tail, the next GETATTR delivers the size.
  *
- * Threading: functions whose names end in _locked or _unlock are called with fs->lock held. None
- * of these functions can fail.
+ * Threading: functions whose names end in _locked are called with fs->lock held. None of these
+ * functions can fail.
  */
 #pragma once
 
@@ -94,13 +94,11 @@ void qfs_pages_cached_write_ended_locked(const QfsCall *call);
  * the range must wait. */
 gboolean qfs_pages_are_being_written_locked(const QfsInode *inode, guint64 offset, gsize size);
 /* Parks a READ that fills pages if it must wait for a truncation or for an overlapping cached
- * WRITE. Returns TRUE if the call was parked and fs->lock was released, or FALSE if the lock is
- * still held and the READ may proceed. */
-gboolean qfs_pages_fill_waits_unlock(QfsCall *call);
+ * WRITE. Returns TRUE if the call was parked. */
+gboolean qfs_pages_fill_waits_locked(QfsCall *call);
 
 /* Parks a call that is about to report the inode's size and link count, if an update of the
- * kernel's caches must finish first. Returns TRUE if the call was parked. fs->lock remains held
- * in both cases. */
+ * kernel's caches must finish first. Returns TRUE if the call was parked. */
 gboolean qfs_pages_call_waits_locked(QfsCall *call, QfsInode *inode);
 
 G_END_DECLS

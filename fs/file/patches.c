@@ -120,7 +120,7 @@ static void compact_next(QfsPatches *patches);
 static void compacted(QfsRequest *request, gpointer user_data) {
   QfsPatches *patches = user_data;
   QfsFs *fs = patches->fs;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   QfsInode *inode = g_steal_pointer(&patches->compacting);
   Patched *file = g_hash_table_lookup(patches->files, inode);
   qfs_inode_mutated_locked(fs, inode, request, patches->generation);
@@ -130,7 +130,7 @@ static void compacted(QfsRequest *request, gpointer user_data) {
   char *orphan = qfs_inode_abandoned_locked(fs, inode);
   GSList *woken = qfs_inode_wake_locked(inode);
   qfs_inode_unref_locked(fs, inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_handle_remove_orphan(fs, orphan);
   qfs_calls_run(woken);
   compact_next(patches);
@@ -181,11 +181,11 @@ static QfsRequest *begin_compaction_locked(QfsPatches *patches, Patched *file) {
 static void compact_next(QfsPatches *patches) {
   QfsFs *fs = patches->fs;
   QfsRequest *request = NULL;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   for (Patched *file; (file = next_file_locked(patches)) != NULL;)
     request = begin_compaction_locked(patches, file);
   arm_locked(patches);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (request != NULL)
     qfs_fs_submit(fs, request);
 }
@@ -195,9 +195,9 @@ static void due(gpointer data) {
   /* This call refreshes the cached free disk space. Otherwise only an open would refresh it, and
    * a file may stay open indefinitely. */
   qfs_fs_may_write(patches->fs);
-  g_mutex_lock(&patches->fs->lock);
+  qfs_fs_lock(patches->fs);
   patches->is_armed = FALSE;
-  g_mutex_unlock(&patches->fs->lock);
+  qfs_fs_unlock(patches->fs);
   compact_next(patches);
 }
 
@@ -210,8 +210,8 @@ static void arm_locked(QfsPatches *patches) {
 }
 
 void qfs_patches_compact_all(QfsPatches *patches) {
-  g_mutex_lock(&patches->fs->lock);
+  qfs_fs_lock(patches->fs);
   patches->until_us = g_get_monotonic_time() + G_USEC_PER_SEC;
-  g_mutex_unlock(&patches->fs->lock);
+  qfs_fs_unlock(patches->fs);
   compact_next(patches);
 }

@@ -89,12 +89,12 @@ gboolean qfs_reader_keeps_version_locked(const QfsHandle *handle, guint64 offset
   return handle->version->timestamp >= inode->value.updated;
 }
 
-gboolean qfs_reader_take_version_unlock(QfsCall *call) {
+gboolean qfs_reader_take_version_locked(QfsCall *call) {
   QfsHandle *handle = call->handle;
   /* An interrupted READ can outlive the RELEASE, after which nothing would release the version. */
   if (handle->closed || handle->version == call->inode->record)
     return FALSE;
-  if (qfs_call_pin_first_unlock(call, call->inode->record))
+  if (qfs_call_pin_first_locked(call, call->inode->record))
     return TRUE;
   QfsRecord *previous = handle->version;
   handle->version = call->pin;

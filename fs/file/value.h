@@ -16,8 +16,8 @@
  *     has been written without a lease, as a log is. This lets `tail -f` follow a restarted log.
  *   - Page fills and all other handles get the current value.
  *
- * Threading: functions whose names end in _locked or _unlock are called with fs->lock held. None
- * of them fails.
+ * Threading: functions whose names end in _locked are called with fs->lock held. None of them
+ * fails.
  */
 #pragma once
 
@@ -45,8 +45,8 @@ static inline gboolean qfs_handle_is_direct_reader(const QfsHandle *handle) {
  * inode's newest version. */
 gboolean qfs_reader_keeps_version_locked(const QfsHandle *handle, guint64 offset);
 /* Makes the direct reader of the READ `call` hold the inode's cached version. Returns FALSE when
- * that is done. Returns TRUE if fs->lock was released and the call has been run again. */
-gboolean qfs_reader_take_version_unlock(QfsCall *call);
+ * that is done. Returns TRUE if the call will run again. */
+gboolean qfs_reader_take_version_locked(QfsCall *call);
 /* Records that a read(2) at `offset` has returned `length` bytes. */
 void qfs_reader_advance_locked(QfsHandle *handle, guint64 offset, gsize length);
 

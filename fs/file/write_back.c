@@ -32,7 +32,7 @@ static GArray *find_open_files(QfsFs *fs) {
   g_autoptr(GPtrArray) keys = g_ptr_array_new_with_free_func(g_free);
   GHashTableIter iter;
   gpointer value;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   for (g_hash_table_iter_init(&iter, fs->by_ino); g_hash_table_iter_next(&iter, NULL, &value);) {
     const QfsInode *inode = value;
     gboolean is_open = FALSE, is_mappable = FALSE;
@@ -46,7 +46,7 @@ static GArray *find_open_files(QfsFs *fs) {
     if (is_mappable)
       g_array_append_val(mappable, inode->ino);
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   for (guint i = 0; i < MIN(keys->len, LOGGED_FILES_MAX); i++) {
     g_autofree char *path = qfs_paths_of_key(keys->pdata[i], fs);
     qfs_log_key(path, "stopping while '%s' is still open", path);

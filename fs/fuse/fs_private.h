@@ -13,8 +13,9 @@
  *
  * Threading: fs->lock is the outermost lock. calls_lock and the locks of the timer and the
  * notification queues are leaves. A function whose name ends in _locked requires fs->lock. A
- * function whose name ends in _unlock is called with fs->lock held and may release it, as its
- * comment describes.
+ * function releases only the locks that it took. If a _locked function decides on an action that is
+ * forbidden under the lock, such as a reply, it leaves that action to the lock's owner with
+ * qfs_fs_defer_locked.
  *
  * Errors: an engine request reports its outcome as a QfsStatus in the request.
  */
@@ -105,6 +106,9 @@ struct QfsFs {
 
   /* A field whose comment begins with "Under lock" is protected by this mutex. */
   GMutex lock;
+  /* Under lock: the action that follows the current critical section, or NULL, and its argument. */
+  void (*deferred)(gpointer data);
+  gpointer deferred_data;
   GHashTable *by_ino; /* Under lock: maps a fuse_ino_t to its QfsInode. */
   GHashTable *by_key; /* Under lock: maps a key to the QfsInode that currently has that name. */
   /* Under lock: the set of client threads whose last OPEN failed with ESTALE, and whose next OPEN
@@ -198,6 +202,35 @@ struct QfsFs {
   gint64 warned_second;
   guint warned;
 };
+
+/* Takes fs->lock and returns `fs`. */
+static inline QfsFs *qfs_fs_lock(QfsFs *fs) {
+  g_mutex_lock(&fs->lock);
+  return fs;
+}
+
+/* Makes the calling thread invoke `action` as soon as it has released fs->lock. A critical section
+ * defers at most one action. */
+static inline void qfs_fs_defer_locked(QfsFs *fs, void (*action)(gpointer data), gpointer data) {
+  g_assert(fs->deferred == NULL);
+  fs->deferred = action;
+  fs->deferred_data = data;
+}
+
+/* Releases fs->lock, and then invokes the deferred action if there is one. */
+static inline void qfs_fs_unlock(QfsFs *fs) {
+  void (*action)(gpointer data) = fs->deferred;
+  gpointer data = fs->deferred_data;
+  fs->deferred = NULL;
+  g_mutex_unlock(&fs->lock);
+  if (action != NULL)
+    action(data);
+}
+
+typedef QfsFs QfsLockedFs;
+G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsLockedFs, qfs_fs_unlock)
+/* Holds fs->lock until the end of the enclosing block. */
+#define QFS_LOCK_SCOPE(fs) G_GNUC_UNUSED g_autoptr(QfsLockedFs) locked_fs = qfs_fs_lock(fs)
 
 /* Returns the wall-clock time in nanoseconds. */
 gint64 qfs_fs_now_ns(void);

@@ -81,22 +81,24 @@ gboolean qfs_thread_in_same_process(pid_t thread, pid_t other) {
 static void interrupt_soon(QfsCall *call);
 static gboolean claim(QfsCall *call);
 
+/* Ends the call's wait on an inode. Returns FALSE if the call was not parked. */
+static gboolean unpark(QfsCall *call) {
+  QFS_LOCK_SCOPE(call->fs);
+  QfsInode *inode = g_steal_pointer(&call->parked_on);
+  if (inode != NULL)
+    g_queue_unlink(&inode->parked, &call->park_link);
+  return inode != NULL;
+}
+
 /* Runs when the grace period of an interrupted call ends. If the caller is terminating, it gets
  * EINTR, and any engine request in progress continues without it. */
 static void interrupt_due(gpointer data) {
   QfsCall *call = data;
-  QfsFs *fs = call->fs;
   if (g_atomic_int_get(&call->answered) == 0 && !caller_is_terminating(call)) {
     interrupt_soon(call); /* The kernel reports an interrupt only once, so check again later. */
     return;
   }
-  g_mutex_lock(&fs->lock);
-  gboolean parked = call->parked_on != NULL;
-  if (parked) {
-    g_queue_unlink(&call->parked_on->parked, &call->park_link);
-    call->parked_on = NULL;
-  }
-  g_mutex_unlock(&fs->lock);
+  const gboolean parked = unpark(call);
   if (claim(call))
     fuse_reply_err(call->req, EINTR);
   if (parked)
@@ -159,16 +161,14 @@ static QfsOperation operation_of(guint opcode) {
 /* Returns a newly allocated copy of the key that the call operates on, or NULL if the file no
  * longer has a key. */
 static char *key_of(const QfsCall *call) {
-  char *key = NULL;
-  g_mutex_lock(&call->fs->lock);
+  QFS_LOCK_SCOPE(call->fs);
   if (call->inode != NULL)
-    key = g_strdup(call->inode->key);
-  else if (call->dir != NULL && !call->dir->control && call->name != NULL)
-    key = qfs_key_in(call->dir->st_ino, call->name);
-  else if (call->dir == NULL) /* `quorumfs put` and `quorumfs delete` pass the key in `name`. */
-    key = g_strdup(call->name);
-  g_mutex_unlock(&call->fs->lock);
-  return key;
+    return g_strdup(call->inode->key);
+  if (call->dir != NULL && !call->dir->control && call->name != NULL)
+    return qfs_key_in(call->dir->st_ino, call->name);
+  if (call->dir == NULL) /* `quorumfs put` and `quorumfs delete` pass the key in `name`. */
+    return g_strdup(call->name);
+  return NULL;
 }
 
 static void count_answer(const QfsCall *call) {
@@ -215,10 +215,10 @@ QfsCall *qfs_call_new(fuse_req_t req, QfsCallRun run) {
 
 QfsCall *qfs_call_new_on_handle(fuse_req_t req, QfsCallRun run, const struct fuse_file_info *fi) {
   QfsCall *call = qfs_call_new(req, run);
-  g_mutex_lock(&call->fs->lock);
+  qfs_fs_lock(call->fs);
   call->handle = qfs_handle_ref_locked(qfs_handle_of(fi));
   call->inode = qfs_inode_ref_locked(call->handle->inode);
-  g_mutex_unlock(&call->fs->lock);
+  qfs_fs_unlock(call->fs);
   call->fi = *fi;
   return call;
 }
@@ -277,7 +277,7 @@ void qfs_call_end(QfsCall *call) {
   qfs_program_end(fs, &call->program);
   fs->hooks->dir_handle_unref(fs, call->dir_handle);
   if (call->inode != NULL || call->dir != NULL || call->handle != NULL) {
-    g_mutex_lock(&fs->lock);
+    qfs_fs_lock(fs);
     GSList *woken = qfs_call_release_hold_locked(call);
     if (call->shrinks)
       woken = g_slist_concat(woken, qfs_pages_shrink_ends_locked(call));
@@ -288,7 +288,7 @@ void qfs_call_end(QfsCall *call) {
     qfs_inode_unref_locked(fs, call->target);
     qfs_inode_unref_locked(fs, call->dir);
     qfs_inode_unref_locked(fs, call->dir2);
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     qfs_calls_run(woken);
   }
   qfs_call_unref(call);
@@ -317,11 +317,16 @@ void qfs_call_end_late(QfsCall *call) {
   qfs_call_end(call);
 }
 
+gboolean qfs_call_claim_or_end(QfsCall *call) {
+  if (qfs_call_claim(call))
+    return TRUE;
+  qfs_call_end_late(call);
+  return FALSE;
+}
+
 void qfs_call_reply_data(QfsCall *call) {
-  if (!qfs_call_claim(call)) {
-    qfs_call_end_late(call);
+  if (!qfs_call_claim_or_end(call))
     return;
-  }
   gsize len = 0;
   const char *bytes = call->data != NULL ? g_bytes_get_data(call->data, &len) : NULL;
   fuse_reply_buf(call->req, bytes, MIN(len, call->size));
@@ -329,10 +334,8 @@ void qfs_call_reply_data(QfsCall *call) {
 }
 
 void qfs_call_reply_errno(QfsCall *call, int error) {
-  if (!qfs_call_claim(call)) {
-    qfs_call_end_late(call);
+  if (!qfs_call_claim_or_end(call))
     return;
-  }
   fuse_reply_err(call->req, error);
   if (error != 0 && call->from_pages)
     drop_pages(call);
@@ -354,6 +357,27 @@ void qfs_call_reply_status(QfsCall *call, const char *what, QfsStatus status) {
   qfs_call_reply_errno(call, qfs_status_to_errno(status));
 }
 
+static void send_errno(gpointer data) {
+  QfsCall *call = data;
+  qfs_call_reply_errno(call, call->next.error);
+}
+
+void qfs_call_reply_errno_locked(QfsCall *call, int error) {
+  call->next.error = error;
+  qfs_fs_defer_locked(call->fs, send_errno, call);
+}
+
+static void send_status(gpointer data) {
+  QfsCall *call = data;
+  qfs_call_reply_status(call, call->next.what, call->next.status);
+}
+
+void qfs_call_reply_status_locked(QfsCall *call, const char *what, QfsStatus status) {
+  call->next.what = what;
+  call->next.status = status;
+  qfs_fs_defer_locked(call->fs, send_status, call);
+}
+
 /* --- Engine requests --- */
 
 /* Makes the call wait, and returns TRUE, if its GET completed during an exclusive operation on
@@ -363,12 +387,11 @@ static gboolean name_is_changing(QfsCall *call, const QfsRequest *answer) {
   QfsFs *fs = call->fs;
   if (answer->type != QFS_REQUEST_GET || call->run == NULL)
     return FALSE;
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   QfsInode *inode = call->inode != NULL ? call->inode : qfs_inode_by_key_locked(fs, answer->key);
   const gboolean waits = inode != NULL && inode->blocked > 0;
   if (waits)
     qfs_call_park_locked(call, inode, 0);
-  g_mutex_unlock(&fs->lock);
   return waits;
 }
 
@@ -380,37 +403,52 @@ static void on_done(QfsRequest *request, gpointer user_data) {
   qfs_fs_request_end(fs, request);
 }
 
-static void submit(QfsCall *call, QfsInode *inode, QfsRequest *request, QfsCallDone done) {
-  call->done = done;
+static void send_request(gpointer data) {
+  QfsCall *call = data;
+  QfsRequest *request = call->next.request;
   request->done = on_done;
   request->user_data = call;
   request->since_us = call->since_us;
-  qfs_fs_submit_for(call->fs, inode, request);
+  qfs_fs_submit_for(call->fs, call->next.inode, request);
 }
 
-void qfs_call_submit(QfsCall *call, QfsRequest *request, QfsCallDone done) {
-  g_mutex_lock(&call->fs->lock);
+static void send_mutation(gpointer data) {
+  QfsCall *call = data;
+  const QfsRequest *request = call->next.request;
+  const gboolean moves = request->type == QFS_REQUEST_REMOVE || request->type == QFS_REQUEST_RENAME;
+  if (call->fs->is_multihost)
+    qfs_coherence_before_change(call, moves ? request->key : NULL, moves ? request->key2 : NULL);
+  send_request(call);
+}
+
+static void set_request_locked(QfsCall *call, QfsInode *inode, QfsRequest *request,
+                               QfsCallDone done) {
   call->generation = call->fs->generation;
+  call->next.inode = inode;
+  call->next.request = request;
+  call->done = done;
+}
+
+void qfs_call_submit_locked(QfsCall *call, QfsRequest *request, QfsCallDone done) {
   /* If the inode has lost its name, the request is addressed to whichever file has that name
    * now. */
   QfsInode *inode = call->inode != NULL && call->inode->key != NULL ? call->inode : NULL;
-  g_mutex_unlock(&call->fs->lock);
-  submit(call, inode, request, done);
+  set_request_locked(call, inode, request, done);
+  qfs_fs_defer_locked(call->fs, send_request, call);
 }
 
-void qfs_call_submit_mutation_unlock(QfsCall *call, QfsInode *inode, QfsRequest *request,
+void qfs_call_submit(QfsCall *call, QfsRequest *request, QfsCallDone done) {
+  QFS_LOCK_SCOPE(call->fs);
+  qfs_call_submit_locked(call, request, done);
+}
+
+void qfs_call_submit_mutation_locked(QfsCall *call, QfsInode *inode, QfsRequest *request,
                                      QfsCallDone done) {
   call->mutates = TRUE;
-  call->generation = call->fs->generation;
   if (inode != NULL)
     inode->mutations++;
-  g_mutex_unlock(&call->fs->lock);
-  if (call->fs->is_multihost) {
-    const gboolean moves =
-        request->type == QFS_REQUEST_REMOVE || request->type == QFS_REQUEST_RENAME;
-    qfs_coherence_before_change(call, moves ? request->key : NULL, moves ? request->key2 : NULL);
-  }
-  submit(call, inode, request, done);
+  set_request_locked(call, inode, request, done);
+  qfs_fs_defer_locked(call->fs, send_mutation, call);
 }
 
 /* --- Parking: making a call wait on an inode without occupying a thread --- */
@@ -418,14 +456,14 @@ void qfs_call_submit_mutation_unlock(QfsCall *call, QfsInode *inode, QfsRequest 
 static void limit_due(gpointer data) {
   QfsCall *call = data;
   QfsFs *fs = call->fs;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   call->waited = TRUE;
   gboolean parked = call->parked_on != NULL;
   if (parked) {
     g_queue_unlink(&call->parked_on->parked, &call->park_link);
     call->parked_on = NULL;
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (parked)
     qfs_call_run(call);
   qfs_call_unref(call);
@@ -442,7 +480,7 @@ void qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us) {
   }
 }
 
-gboolean qfs_call_hold_unlock(QfsCall *call, QfsInode *inode, QfsInode *target) {
+gboolean qfs_call_hold_locked(QfsCall *call, QfsInode *inode, QfsInode *target) {
   if (!call->holding) {
     if (call->inode == NULL)
       call->inode = qfs_inode_ref_locked(inode);
@@ -459,7 +497,6 @@ gboolean qfs_call_hold_unlock(QfsCall *call, QfsInode *inode, QfsInode *target) 
                                                              : NULL;
   if (busy != NULL) {
     qfs_call_park_locked(call, busy, 0);
-    g_mutex_unlock(&call->fs->lock);
     return TRUE;
   }
   call->holding = FALSE;
@@ -504,14 +541,7 @@ void qfs_calls_abort_all(QfsFs *fs) {
     if (claim(call))
       fuse_reply_err(call->req, ENOTCONN);
     g_atomic_int_set(&call->is_interrupted, 1);
-    g_mutex_lock(&fs->lock);
-    gboolean parked = call->parked_on != NULL;
-    if (parked) {
-      g_queue_unlink(&call->parked_on->parked, &call->park_link);
-      call->parked_on = NULL;
-    }
-    g_mutex_unlock(&fs->lock);
-    if (parked)
+    if (unpark(call))
       qfs_call_end(call);
     qfs_call_unref(call);
   }

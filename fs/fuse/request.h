@@ -13,6 +13,11 @@
  *       data that it changed is then dropped from the kernel's caches, because the kernel
  *       believes that the call failed.
  *
+ * A typical `run` function holds fs->lock throughout (QFS_LOCK_SCOPE). It begins with checks such
+ * as qfs_call_publish_first_locked, each of which returns TRUE if it has ended the run, and it
+ * finishes with a _locked reply or submission. That takes effect when the lock is released, after
+ * which the function must not use the call.
+ *
  * Errors: if the caller receives a fatal signal or a termination request (SIGINT, SIGTERM,
  * SIGQUIT, SIGHUP), the call fails with EINTR after a grace period of QFS_INTERRUPT_GRACE_US.
  * Other handled signals (such as SIGALRM and SIGCHLD) and stop signals (Ctrl-Z) do not interrupt
@@ -62,7 +67,7 @@ struct QfsCall {
   GList park_link;
   gboolean timed;  /* TRUE once a timer has been set to limit the wait. */
   gboolean waited; /* TRUE once the wait has timed out; the call must not wait again. */
-  /* TRUE while qfs_call_hold_unlock keeps `inode` and `target` blocked for this call. */
+  /* TRUE while qfs_call_hold_locked keeps `inode` and `target` blocked for this call. */
   gboolean holding;
   /* The error, if storing a deferred creation or truncation failed on behalf of this call. */
   QfsStatus failure;
@@ -73,6 +78,18 @@ struct QfsCall {
   /* Once the deferred changes of previously closed files are stored, `run` is restored from
    * `run_later` and `start` is called. */
   QfsCallRun start, run_later;
+
+  /* The arguments of the action that is deferred until fs->lock is released. */
+  struct {
+    QfsRequest *request;
+    QfsInode *inode;
+    QfsCallRun then_locked;
+    QfsRecord *record;
+    int error;
+    const char *what;
+    QfsStatus status;
+    struct fuse_entry_param entry;
+  } next;
 
   /* The arguments and progress of the operation. The call owns all of these fields. */
   QfsInode *inode, *target, *dir, *dir2;
@@ -152,6 +169,8 @@ void qfs_call_end(QfsCall *call);
 /* Like qfs_call_end, for a call whose caller has already received an error. If the call changed
  * anything, the affected entries and pages are dropped from the kernel's caches. */
 void qfs_call_end_late(QfsCall *call);
+/* Like qfs_call_claim, but ends the call with qfs_call_end_late if the result is FALSE. */
+gboolean qfs_call_claim_or_end(QfsCall *call);
 
 /* These functions send a reply and end the call. */
 void qfs_call_reply_errno(QfsCall *call, int error);
@@ -164,26 +183,30 @@ void qfs_call_reply_status(QfsCall *call, const char *what,
  * request's outputs; the request is then freed. The caller must not use the call after this
  * function returns. */
 void qfs_call_submit(QfsCall *call, QfsRequest *request, QfsCallDone done);
-/* Like qfs_call_submit, for a request that changes the store. Increments inode->mutations unless
- * `inode` is NULL. The caller holds fs->lock, and this function releases it. */
-void qfs_call_submit_mutation_unlock(QfsCall *call, QfsInode *inode, QfsRequest *request,
+
+/* These functions defer the function of the same name until fs->lock is released. */
+void qfs_call_reply_errno_locked(QfsCall *call, int error);
+void qfs_call_reply_status_locked(QfsCall *call, const char *what, QfsStatus status);
+void qfs_call_submit_locked(QfsCall *call, QfsRequest *request, QfsCallDone done);
+/* Like qfs_call_submit_locked, for a request that changes the store. Increments inode->mutations
+ * unless `inode` is NULL. */
+void qfs_call_submit_mutation_locked(QfsCall *call, QfsInode *inode, QfsRequest *request,
                                      QfsCallDone done);
 
-/* Parks the call until the state of `inode` changes. If limit_us is positive, the call also
- * wakes after that time, with `waited` set; only one such timer is started per call. The caller
- * must then release fs->lock and return. */
+/* Parks the call until the state of `inode` changes. If limit_us is positive, the call also wakes
+ * after that time, with `waited` set; only one such timer is started per call. The caller must not
+ * use the call after releasing fs->lock. */
 void qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us);
 
 /* Gives the call exclusive use of `inode`, and of `target` unless it is NULL. Marks the inodes
  * as blocked and waits for their outstanding changes, so that the call's next engine request is
  * ordered after those changes.
  *
- * Returns TRUE if the call was parked and will run again; fs->lock has then been released.
- * Returns FALSE, with the lock still held, if the call may proceed. The completion callback of
- * the request that is submitted next must then decrement `blocked`.
+ * Returns TRUE if the call was parked and will run again. Returns FALSE if the call may proceed.
+ * The completion callback of the request that is submitted next must then decrement `blocked`.
  */
-gboolean qfs_call_hold_unlock(QfsCall *call, QfsInode *inode, QfsInode *target);
-/* Gives up the exclusive use of inodes for a call that is still waiting in qfs_call_hold_unlock.
+gboolean qfs_call_hold_locked(QfsCall *call, QfsInode *inode, QfsInode *target);
+/* Gives up the exclusive use of inodes for a call that is still waiting in qfs_call_hold_locked.
  * Returns the calls that were woken; pass them to qfs_calls_run after releasing fs->lock. */
 GSList *qfs_call_release_hold_locked(QfsCall *call);
 

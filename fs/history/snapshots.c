@@ -153,25 +153,23 @@ static void find_pending(PendingChanges *pending) {
   GHashTableIter iter;
   gpointer inode;
   qfs_fs_store_dir_times(pending->fs);
-  g_mutex_lock(&pending->fs->lock);
+  QFS_LOCK_SCOPE(pending->fs);
   g_hash_table_iter_init(&iter, pending->fs->by_ino);
   while (g_hash_table_iter_next(&iter, NULL, &inode))
     if (is_storing(inode))
       g_ptr_array_add(pending->inodes, qfs_inode_ref_locked(inode));
-  g_mutex_unlock(&pending->fs->lock);
 }
 
 /* Returns TRUE if all pending changes have been stored. Otherwise, parks the call on an inode
  * that is still being stored and returns FALSE. */
 static gboolean pending_is_stored(QfsCall *call, PendingChanges *pending) {
-  g_mutex_lock(&call->fs->lock);
+  QFS_LOCK_SCOPE(call->fs);
   while (pending->inodes->len > 0 && !is_storing(pending->inodes->pdata[pending->inodes->len - 1]))
     qfs_inode_unref_locked(call->fs,
                            g_ptr_array_steal_index(pending->inodes, pending->inodes->len - 1));
   const gboolean is_over = pending->inodes->len == 0;
   if (!is_over)
     qfs_call_park_locked(call, pending->inodes->pdata[pending->inodes->len - 1], 0);
-  g_mutex_unlock(&call->fs->lock);
   return is_over;
 }
 

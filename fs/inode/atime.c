@@ -36,7 +36,7 @@ static void stored(QfsRequest *request, gpointer user_data) {
   Note *note = user_data;
   QfsFs *fs = note->fs;
   QfsInode *inode = note->inode;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   qfs_inode_mutated_locked(fs, inode, request, note->generation);
   inode->times_storing = FALSE;
   if (inode->atime_ns <= note->atime_ns)
@@ -46,7 +46,7 @@ static void stored(QfsRequest *request, gpointer user_data) {
     extend_deadline_locked(fs);
   fs->atimes_in_flight--;
   qfs_inode_unref_locked(fs, inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_calls_run(woken);
   g_slice_free(Note, note);
   store_some(fs);
@@ -55,9 +55,9 @@ static void stored(QfsRequest *request, gpointer user_data) {
 
 static void due(gpointer data) {
   QfsFs *fs = data;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   fs->atimes_armed = FALSE;
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   store_some(fs);
 }
 
@@ -101,7 +101,7 @@ static Note *next_locked(QfsFs *fs) {
 
 static void store_some(QfsFs *fs) {
   for (;;) {
-    g_mutex_lock(&fs->lock);
+    qfs_fs_lock(fs);
     Note *note = next_locked(fs);
     QfsRequest *request = NULL;
     if (note != NULL) {
@@ -109,7 +109,7 @@ static void store_some(QfsFs *fs) {
       request->mask = QFS_ATTR_ATIME;
       request->attr.atime_ns = note->atime_ns;
     }
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     if (request == NULL)
       return;
     qfs_fs_submit(fs, request);
@@ -133,23 +133,22 @@ static void store_postponed_locked(QfsFs *fs) {
 
 static void hour_passed(gpointer data) {
   QfsFs *fs = data;
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   fs->postponed_atimes_armed = FALSE;
   store_postponed_locked(fs);
-  g_mutex_unlock(&fs->lock);
 }
 
 void qfs_atime_store_all(QfsFs *fs) {
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   store_postponed_locked(fs);
   extend_deadline_locked(fs);
   while (fs->read_inodes.length > 0 && g_get_monotonic_time() <= fs->atimes_until_us) {
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     store_some(fs);
     g_usleep(1000);
-    g_mutex_lock(&fs->lock);
+    qfs_fs_lock(fs);
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
 }
 
 /* --- Recording reads --- */

@@ -15,7 +15,7 @@ static void dir_times_stored(QfsRequest *request, gpointer user_data) {
   DirTimes *times = user_data;
   QfsFs *fs = times->fs;
   QfsInode *dir = times->dir;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   qfs_inode_mutated_locked(fs, dir, request, times->generation);
   dir->times_storing = FALSE;
   if (request->status == QFS_OK && dir->times_ns == times->times_ns)
@@ -24,7 +24,7 @@ static void dir_times_stored(QfsRequest *request, gpointer user_data) {
     qfs_inode_touch_dir_locked(fs, dir, times->times_ns); /* Retry in a second. */
   GSList *woken = qfs_inode_wake_locked(dir);
   qfs_inode_unref_locked(fs, dir);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_calls_run(woken);
   g_slice_free(DirTimes, times);
   qfs_fs_request_end(fs, request);
@@ -41,7 +41,7 @@ static gboolean may_be_overtaken(const QfsFs *fs, const QfsInode *dir) {
 /* Each directory stays in fs->dirty_dirs until it is processed, so that a concurrent call of
  * this function can still find it there. */
 void qfs_fs_store_dir_times(QfsFs *fs) {
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   fs->flush_armed = FALSE;
   for (guint n = fs->dirty_dirs.length; n > 0 && fs->dirty_dirs.length > 0; n--) {
     QfsInode *dir = g_queue_pop_head(&fs->dirty_dirs);
@@ -63,9 +63,9 @@ void qfs_fs_store_dir_times(QfsFs *fs) {
     request->flags = QFS_SETATTR_IMPLIED | (may_be_overtaken(fs, dir) ? QFS_SETATTR_LATER_WINS : 0);
     request->attr.mtime_ns = request->attr.ctime_ns = dir->times_ns;
     dir->mutations++;
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     qfs_fs_submit_for(fs, dir, request);
-    g_mutex_lock(&fs->lock);
+    qfs_fs_lock(fs);
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
 }

@@ -171,9 +171,8 @@ void qfs_inode_unref_locked(QfsFs *fs, QfsInode *inode) {
 void qfs_inode_unref(QfsFs *fs, QfsInode *inode) {
   if (inode == NULL)
     return;
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   qfs_inode_unref_locked(fs, inode);
-  g_mutex_unlock(&fs->lock);
 }
 
 QfsInode *qfs_inode_get_locked(QfsFs *fs, fuse_ino_t ino) {
@@ -182,16 +181,14 @@ QfsInode *qfs_inode_get_locked(QfsFs *fs, fuse_ino_t ino) {
 }
 
 QfsInode *qfs_inode_get(QfsFs *fs, fuse_ino_t ino) {
-  g_mutex_lock(&fs->lock);
-  QfsInode *inode = qfs_inode_get_locked(fs, ino);
-  g_mutex_unlock(&fs->lock);
-  return inode;
+  QFS_LOCK_SCOPE(fs);
+  return qfs_inode_get_locked(fs, ino);
 }
 
 void qfs_inode_forget(QfsFs *fs, fuse_ino_t ino, guint64 nlookup) {
   GSList *pins = NULL;
   char *orphan = NULL;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   QfsInode *inode = g_hash_table_lookup(fs->by_ino, number_key(ino));
   if (inode != NULL && inode->nlookup > 0) {
     inode->nlookup -= MIN(nlookup, inode->nlookup);
@@ -203,7 +200,7 @@ void qfs_inode_forget(QfsFs *fs, fuse_ino_t ino, guint64 nlookup) {
       qfs_inode_unref_locked(fs, inode);
     }
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_fs_drop_pins(fs, pins);
   qfs_handle_remove_orphan(fs, orphan);
 }

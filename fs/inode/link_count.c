@@ -39,11 +39,11 @@ static void look(gpointer data) {
     qfs_timer_add(fs->timer, now_us + (now_us - count->began_us), look, count);
     return;
   }
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   inode->unnamed_by = 0;
   GSList *woken = --inode->dropping == 0 ? qfs_inode_wake_locked(inode) : NULL;
   qfs_inode_unref_locked(fs, inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_calls_run(woken);
   g_slice_free(QfsLinkCountWait, count);
 }

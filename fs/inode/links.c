@@ -149,7 +149,7 @@ static gint by_name(gconstpointer a, gconstpointer b) {
 
 char **qfs_names_known(const char *key, guint max, gpointer data) {
   QfsFs *fs = data;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   const QfsInode *inode = g_hash_table_lookup(fs->by_key, key);
   g_autoptr(GPtrArray) names = g_ptr_array_new();
   GHashTableIter iter;
@@ -162,7 +162,7 @@ char **qfs_names_known(const char *key, guint max, gpointer data) {
       if (name != inode->latest_link)
         g_ptr_array_add(names, g_strdup(name));
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   g_ptr_array_sort(names, by_name);
   g_ptr_array_add(names, NULL);
   return (char **)g_ptr_array_steal(names, NULL);

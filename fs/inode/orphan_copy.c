@@ -26,7 +26,7 @@ static void finish(Copy *copy, QfsStatus status, const QfsRecord *stored) {
   QfsCall *call = copy->call;
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   if (status == QFS_OK) {
     qfs_inode_unname_locked(fs, inode, copy->key);
     qfs_record_unref(inode->record);
@@ -35,7 +35,7 @@ static void finish(Copy *copy, QfsStatus status, const QfsRecord *stored) {
   char *unused = status == QFS_OK ? qfs_inode_abandoned_locked(fs, inode) : copy->key;
   inode->blocked--;
   GSList *woken = qfs_inode_wake_locked(inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_handle_remove_orphan(fs, unused);
   qfs_record_unref(copy->last);
   g_free(copy);
@@ -101,9 +101,9 @@ static void find_data(Copy *copy, const QfsRequest *result) {
 
 static void create_copy(Copy *copy) {
   QfsFs *fs = copy->call->fs;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   copy->key = g_strdup_printf(QFS_ORPHAN_DIR "/%016" G_GINT64_MODIFIER "x", fs->next_orphan++);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   QfsRequest *request = step_new(copy, QFS_REQUEST_WRITE, find_data);
   /* Readers order the versions of an inode by timestamp, so the timestamp must not decrease. */
   request->flags = QFS_WRITE_CREATE | QFS_WRITE_REPLACE | QFS_WRITE_TIMESTAMP;
@@ -128,7 +128,14 @@ static void searched(QfsRequest *request, gpointer data) {
   qfs_fs_request_end(fs, request);
 }
 
-gboolean qfs_detached_store_first_unlock(QfsCall *call) {
+static void search_file(gpointer data) {
+  Copy *copy = data;
+  QfsRequest *search = qfs_request_new(QFS_REQUEST_GET, NULL, searched, copy);
+  search->number = copy->last->number;
+  qfs_fs_submit(copy->call->fs, search);
+}
+
+gboolean qfs_detached_store_first_locked(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   if (inode->key != NULL || fs->is_multihost || inode->known != QFS_KNOWN_ALL ||
@@ -138,9 +145,6 @@ gboolean qfs_detached_store_first_unlock(QfsCall *call) {
   Copy *copy = g_new(Copy, 1);
   *copy = (Copy){.call = call, .last = qfs_record_ref(inode->record)};
   inode->blocked++;
-  g_mutex_unlock(&fs->lock);
-  QfsRequest *search = qfs_request_new(QFS_REQUEST_GET, NULL, searched, copy);
-  search->number = copy->last->number;
-  qfs_fs_submit(fs, search);
+  qfs_fs_defer_locked(fs, search_file, copy);
   return TRUE;
 }

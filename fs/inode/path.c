@@ -37,19 +37,15 @@ static const char *key_of_directory_locked(guint64 number, gconstpointer fs) {
 
 char *qfs_paths_of_key(const char *key, gpointer data) {
   QfsFs *fs = data;
-  g_mutex_lock(&fs->lock);
-  char *path = qfs_key_to_path(key, key_of_directory_locked, fs);
-  g_mutex_unlock(&fs->lock);
-  return path;
+  QFS_LOCK_SCOPE(fs);
+  return qfs_key_to_path(key, key_of_directory_locked, fs);
 }
 
 QfsRecord *qfs_paths_record(guint64 number, gpointer data) {
   QfsFs *fs = data;
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   const QfsInode *dir = qfs_paths_directory_locked(fs, number);
-  QfsRecord *record = dir != NULL && dir->record != NULL ? qfs_record_ref(dir->record) : NULL;
-  g_mutex_unlock(&fs->lock);
-  return record;
+  return dir != NULL && dir->record != NULL ? qfs_record_ref(dir->record) : NULL;
 }
 
 /* --- Resolving a path to a key --- */

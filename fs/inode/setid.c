@@ -38,10 +38,10 @@ gboolean qfs_setid_is_outside_group_locked(const QfsCall *call) {
 
 static void cleared(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   qfs_inode_mutated_locked(fs, call->inode, request, call->generation);
   GSList *woken = qfs_inode_wake_locked(call->inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   /* The replies to OPEN, WRITE and FALLOCATE do not tell the kernel the new mode. */
   qfs_notify_invalidate_attr_now(fs->notify, call->inode->ino);
   if (request->status == QFS_OK)
@@ -51,20 +51,20 @@ static void cleared(QfsCall *call, QfsRequest *request) {
   qfs_calls_run(woken);
 }
 
-gboolean qfs_setid_clear_first_unlock(QfsCall *call) {
+gboolean qfs_setid_clear_first_locked(QfsCall *call) {
   QfsInode *inode = call->inode;
   if (call->uid == 0 || inode->key == NULL)
     return FALSE;
   const gboolean is_outside_group = qfs_setid_is_outside_group_locked(call);
   if (!is_outside_group && qfs_setid_bits(attr_locked(inode)->mode) == 0)
     return FALSE;
-  if (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_CREATION))
+  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_CREATION))
     return TRUE;
   /* The engine computes the new mode, so that a concurrent chmod is not undone. */
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
   request->flags = QFS_SETATTR_DROP_SETID | (is_outside_group ? QFS_SETATTR_DROP_SETGID : 0);
   request->mask = QFS_ATTR_CTIME;
   request->attr.ctime_ns = qfs_fs_now_ns();
-  qfs_call_submit_mutation_unlock(call, inode, request, cleared);
+  qfs_call_submit_mutation_locked(call, inode, request, cleared);
   return TRUE;
 }

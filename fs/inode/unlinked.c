@@ -9,41 +9,50 @@
 
 static void last_found(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   QfsInode *inode = qfs_inode_by_key_locked(fs, request->key);
   if (inode != NULL && request->status == QFS_OK)
     qfs_inode_learn_locked(fs, inode, request->record, QFS_KNOWN_ALL, call->generation);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_call_run(call);
 }
 
-gboolean qfs_detached_fetch_first_unlock(QfsCall *call, QfsInode *inode) {
+gboolean qfs_detached_fetch_first_locked(QfsCall *call, QfsInode *inode) {
   if (inode == NULL || !S_ISREG(inode->mode) || inode->pending || inode->key == NULL ||
       inode->known != QFS_KNOWN_NOTHING || call->attempts++ >= ATTEMPTS_MAX)
     return FALSE;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
-  g_mutex_unlock(&call->fs->lock);
-  qfs_call_submit(call, request, last_found);
+  qfs_call_submit_locked(call, request, last_found);
   return TRUE;
 }
 
-void qfs_detached_prepare_locked(QfsFs *fs, QfsInode *inode) {
-  g_assert(inode->blocked > 0);
-  if (inode->kept != NULL || inode->record == NULL || qfs_object_is_none(inode->record->object))
-    return;
-  QfsRecord *kept = qfs_record_ref(inode->record);
-  g_mutex_unlock(&fs->lock);
-  qfs_engine_pin(fs->engine, kept->object);
-  g_mutex_lock(&fs->lock);
+static void pin_last(gpointer data) {
+  QfsCall *call = data;
+  QfsFs *fs = call->fs;
+  QfsRecord *last = call->next.record;
+  qfs_engine_pin(fs->engine, last->object);
   /* Set inode->kept only after the engine has pinned the chunks. Otherwise a concurrent FORGET
    * could unpin them before they were pinned. */
-  if (inode->kept == NULL) {
-    inode->kept = kept;
+  qfs_fs_lock(fs);
+  if (call->next.inode->kept == NULL)
+    call->next.inode->kept = g_steal_pointer(&last);
+  call->next.then_locked(call);
+  qfs_fs_unlock(fs);
+  if (last != NULL)
+    qfs_fs_drop_pins(fs, g_slist_prepend(NULL, last));
+}
+
+void qfs_detached_prepare_locked(QfsCall *call, QfsInode *inode, QfsCallRun then_locked) {
+  g_assert(inode == NULL || inode->blocked > 0);
+  if (inode == NULL || inode->kept != NULL || inode->record == NULL ||
+      qfs_object_is_none(inode->record->object)) {
+    then_locked(call);
     return;
   }
-  g_mutex_unlock(&fs->lock);
-  qfs_fs_drop_pins(fs, g_slist_prepend(NULL, kept));
-  g_mutex_lock(&fs->lock);
+  call->next.inode = inode;
+  call->next.record = qfs_record_ref(inode->record);
+  call->next.then_locked = then_locked;
+  qfs_fs_defer_locked(call->fs, pin_last, call);
 }
 
 GSList *qfs_detached_begin_locked(QfsInode *inode, const QfsRecord *last) {

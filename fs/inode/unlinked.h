@@ -38,14 +38,13 @@
 G_BEGIN_DECLS
 
 /* Fetches the current record of `inode` (which may be NULL) if it is not known, so that the last
- * version can be preserved when the name is removed. Call this before taking exclusive use of
- * the inode. Returns TRUE if fs->lock was released and the call will run again, or FALSE if the
- * lock is still held and the caller may proceed. */
-gboolean qfs_detached_fetch_first_unlock(QfsCall *call, QfsInode *inode);
+ * version can be preserved when the name is removed. Call this before taking exclusive use of the
+ * inode. Returns TRUE if the call will run again, or FALSE if the caller may proceed. */
+gboolean qfs_detached_fetch_first_locked(QfsCall *call, QfsInode *inode);
 /* Protects the inode's current version from garbage collection before its name is removed. The
- * caller must have exclusive use of the inode, with no change in progress. Temporarily releases
- * fs->lock. */
-void qfs_detached_prepare_locked(QfsFs *fs, QfsInode *inode);
+ * caller must have exclusive use of the inode, with no change in progress. `inode` may be NULL. The
+ * call continues with `then_locked`, in this critical section or a later one. */
+void qfs_detached_prepare_locked(QfsCall *call, QfsInode *inode, QfsCallRun then_locked);
 /* Call this after an attempt to remove the inode's name, whether or not the attempt succeeded.
  * If the inode has lost its name and `last` is neither NULL nor a tombstone, `last` becomes the
  * inode's record. Returns a list of versions to release with qfs_fs_drop_pins after unlocking
@@ -75,9 +74,8 @@ void qfs_detached_open_succeeded_locked(const QfsCall *call);
 gboolean qfs_detached_change_locked(QfsInode *inode, guint mask, const QfsAttr *wish,
                                     GBytes *xattrs);
 /* Makes the call's inode writable if it is detached, by copying its last version to a hidden key.
- * The inode must be a regular file and not be blocked. Returns TRUE if fs->lock was released; the
- * call then runs again or fails. Returns FALSE, with the lock held, if the inode has a key or
- * cannot get one. */
-gboolean qfs_detached_store_first_unlock(QfsCall *call);
+ * The inode must be a regular file and not be blocked. Returns TRUE if the call will run again or
+ * fail. Returns FALSE if the inode has a key or cannot get one. */
+gboolean qfs_detached_store_first_locked(QfsCall *call);
 
 G_END_DECLS

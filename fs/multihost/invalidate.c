@@ -43,18 +43,17 @@ static gboolean has_new_cached_reader_locked(const QfsInode *inode) {
   return FALSE;
 }
 
-/* Gives processes that have just opened the file a short time to read it before it is replaced,
- * because the page cache cannot hold two versions. A local open with O_TRUNC waits in the same
- * way. These readers need no engine request, and later readers bypass the cache. Releases
- * fs->lock while waiting. */
-static void wait_for_readers_locked(QfsFs *fs, const QfsRecord *replaced) {
-  QfsInode *inode;
-  while ((inode = inode_of_locked(fs, replaced)) != NULL && has_new_cached_reader_locked(inode)) {
-    inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
-    g_mutex_unlock(&fs->lock);
-    g_usleep(READER_POLL_US);
-    g_mutex_lock(&fs->lock);
-  }
+/* Returns TRUE while `write` must wait for processes that have just opened the file that it
+ * replaces, because the page cache cannot hold two versions. A local open with O_TRUNC waits in the
+ * same way. These readers need no engine request, and later readers bypass the cache. */
+static gboolean waits_for_readers_locked(QfsFs *fs, const QfsForeignWrite *write) {
+  if (write->kind != QFS_FOREIGN_REPLACED || !keeps_name(write))
+    return FALSE;
+  QfsInode *inode = inode_of_locked(fs, write->before);
+  if (inode == NULL || !has_new_cached_reader_locked(inode))
+    return FALSE;
+  inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
+  return TRUE;
 }
 
 /* --- A change of one key --- */
@@ -231,11 +230,14 @@ static GSList *forget_all_locked(QfsFs *fs) {
 }
 
 void qfs_foreign_changed(QfsFs *fs, const QfsForeignWrite *writes, guint n) {
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   GSList *stale_inos = n == 0 ? forget_all_locked(fs) : NULL;
   for (guint i = 0; i < n; i++)
-    if (writes[i].kind == QFS_FOREIGN_REPLACED && keeps_name(&writes[i]))
-      wait_for_readers_locked(fs, writes[i].before);
+    while (waits_for_readers_locked(fs, &writes[i])) {
+      qfs_fs_unlock(fs);
+      g_usleep(READER_POLL_US);
+      qfs_fs_lock(fs);
+    }
   for (guint i = 0; i < n; i++)
     stale_inos = forget_locked(fs, &writes[i], stale_inos);
   for (guint i = 0; i < n; i++)
@@ -243,6 +245,6 @@ void qfs_foreign_changed(QfsFs *fs, const QfsForeignWrite *writes, guint n) {
       file_left_locked(fs, writes[i].before, writes, n);
   for (guint i = 0; i < n; i++)
     follow_locked(fs, &writes[i]);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_coherence_invalidate(fs, stale_inos);
 }

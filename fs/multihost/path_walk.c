@@ -66,7 +66,7 @@ gint64 qfs_walks_note_request(QfsFs *fs, const struct fuse_buf *request) {
   const pid_t thread = (pid_t)header->pid;
   if (thread == 0)
     return qfs_boottime_us();
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   Walk *walk = &fs->walks->slots[thread % SLOTS];
   if (walk->thread != thread)
     *walk = (Walk){.thread = thread};
@@ -79,9 +79,7 @@ gint64 qfs_walks_note_request(QfsFs *fs, const struct fuse_buf *request) {
   } else if (header->opcode != FUSE_LOOKUP && header->opcode != FUSE_GETXATTR) {
     walk->checked = 0;
   }
-  const gint64 since_us = walk->since_us;
-  g_mutex_unlock(&fs->lock);
-  return since_us;
+  return walk->since_us;
 }
 
 void qfs_walks_note_answer_locked(const QfsCall *call) {

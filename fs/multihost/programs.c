@@ -32,7 +32,7 @@ static gboolean may_write_program_locked(const QfsCall *call) {
          record != NULL && (record->attr.mode & (S_IXUSR | S_IXGRP | S_IXOTH)) != 0;
 }
 
-gboolean qfs_program_prepare_open_unlock(QfsCall *call) {
+gboolean qfs_program_prepare_open_locked(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   const gboolean executes = (call->fi.flags & OPEN_FOR_EXEC) != 0;
@@ -46,15 +46,11 @@ gboolean qfs_program_prepare_open_unlock(QfsCall *call) {
         request_new(inode->st_ino, executes ? QFS_PROGRAM_START : QFS_PROGRAM_TEST);
     call->is_program_checked = TRUE;
     call->program = executes ? inode->st_ino : 0;
-    g_mutex_unlock(&fs->lock);
-    qfs_call_submit(call, request, answered);
+    qfs_call_submit_locked(call, request, answered);
     return TRUE;
   }
   /* The kernel maps a program without asking for its size, so its caches must be up to date. */
-  if (!executes || !qfs_pages_call_waits_locked(call, inode))
-    return FALSE;
-  g_mutex_unlock(&fs->lock);
-  return TRUE;
+  return executes && qfs_pages_call_waits_locked(call, inode);
 }
 
 static void ended(QfsRequest *request, gpointer data) {

@@ -5,8 +5,8 @@
  * has ended. The mount reports both events to the engine (QFS_REQUEST_PROGRAM), which refuses the
  * writes of other hosts in between.
  *
- * Threading: functions whose names end in _unlock are called with fs->lock held.
- * qfs_program_end may be called with or without it.
+ * Threading: functions whose names end in _locked are called with fs->lock held. qfs_program_end
+ * may be called with or without it.
  */
 #pragma once
 
@@ -18,9 +18,10 @@ G_BEGIN_DECLS
  * program to the other hosts and sets call->program. For an open that allows writing, checks that
  * no other host runs the file.
  *
- * Returns FALSE, with fs->lock still held, if the open may proceed. Returns TRUE, with the lock
- * released, if the call will run again or has failed, for example with ETXTBSY. */
-gboolean qfs_program_prepare_open_unlock(QfsCall *call);
+ * Returns FALSE if the open may proceed. Returns TRUE if the call will run again or has failed, for
+ * example with ETXTBSY.
+ */
+gboolean qfs_program_prepare_open_locked(QfsCall *call);
 /* Withdraws the announcement of the program with the file number *number, and sets *number to 0.
  * Does nothing if it is 0 already. Does not block and cannot fail. */
 void qfs_program_end(QfsFs *fs, guint64 *number);

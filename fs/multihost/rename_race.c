@@ -109,9 +109,8 @@ void qfs_rename_race_note_request(QfsFs *fs, const struct fuse_buf *request) {
   const struct fuse_in_header *header = request->mem;
   if (may_be_inside_rename(header->opcode))
     return;
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   note_outside_locked(fs, (pid_t)header->pid);
-  g_mutex_unlock(&fs->lock);
 }
 
 void qfs_rename_race_note_getattr_locked(QfsFs *fs, pid_t thread) {
@@ -137,13 +136,13 @@ static void entry_expired(gpointer data) {
   g_autofree Expiry *expiry = data;
   QfsFs *fs = expiry->fs;
   QfsMultihostInode *state = &expiry->inode->multihost;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   if (state->entry_until_us == expiry->entry_until_us)
     state->lost_name.cached_until_us =
         MIN(state->lost_name.cached_until_us, g_get_monotonic_time());
   GSList *woken = qfs_inode_wake_locked(expiry->inode);
   qfs_inode_unref_locked(fs, expiry->inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_calls_run(woken);
 }
 

@@ -23,42 +23,46 @@ typedef struct {
   GList link;      /* Link in fs->tracked, the queue of outstanding requests. */
 } TrackedRequest;
 
-/* Delivers the final result to the requester and frees `tracked`. Releases fs->lock. */
-static void finish_unlock(TrackedRequest *tracked) {
+/* Delivers the final result to the requester and frees `tracked`. */
+static void finish(gpointer data) {
+  TrackedRequest *tracked = data;
   QfsFs *fs = tracked->fs;
   QfsRequest *request = tracked->request;
-  g_mutex_unlock(&fs->lock);
   request->done = tracked->done;
   request->user_data = tracked->user_data;
   request->done(request, request->user_data);
 
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   qfs_moves_replay_locked(fs, tracked->first);
   g_queue_unlink(&fs->tracked, &tracked->link);
   const TrackedRequest *oldest = g_queue_peek_head(&fs->tracked);
   qfs_moves_forget_locked(fs, oldest != NULL ? oldest->first : fs->generation);
   char *orphan = tracked->inode != NULL ? qfs_inode_abandoned_locked(fs, tracked->inode) : NULL;
   qfs_inode_unref_locked(fs, tracked->inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_handle_remove_orphan(fs, orphan);
   g_slice_free(TrackedRequest, tracked);
   g_atomic_int_add(&fs->in_flight, -1);
 }
 
-static void finish_as_unlock(TrackedRequest *tracked, QfsStatus status, const QfsRecord *record) {
+static void finish_as_locked(TrackedRequest *tracked, QfsStatus status, const QfsRecord *record) {
   tracked->request->status = status;
   tracked->request->record = record != NULL ? qfs_record_ref(record) : NULL;
-  finish_unlock(tracked);
+  qfs_fs_defer_locked(tracked->fs, finish, tracked);
 }
 
-static void submit_unlock(TrackedRequest *tracked, QfsRequest *request) {
-  QfsFs *fs = tracked->fs;
-  tracked->latest = fs->generation;
-  g_mutex_unlock(&fs->lock);
-  qfs_engine_submit(fs->engine, request);
+static void send_request(gpointer data) {
+  QfsRequest *request = data;
+  const TrackedRequest *tracked = request->user_data;
+  qfs_engine_submit(tracked->fs->engine, request);
 }
 
-static void resubmit_unlock(TrackedRequest *tracked) {
+static void submit_locked(TrackedRequest *tracked, QfsRequest *request) {
+  tracked->latest = tracked->fs->generation;
+  qfs_fs_defer_locked(tracked->fs, send_request, request);
+}
+
+static void resubmit_locked(TrackedRequest *tracked) {
   QfsRequest *request = tracked->request;
   if (tracked->inode->key != NULL) {
     g_free(request->key);
@@ -66,13 +70,13 @@ static void resubmit_unlock(TrackedRequest *tracked) {
   }
   request->status = QFS_OK;
   request->op = NULL;
-  submit_unlock(tracked, request);
+  submit_locked(tracked, request);
 }
 
 static void resubmit_due(gpointer data) {
   TrackedRequest *tracked = data;
-  g_mutex_lock(&tracked->fs->lock);
-  resubmit_unlock(tracked);
+  QFS_LOCK_SCOPE(tracked->fs);
+  resubmit_locked(tracked);
 }
 
 /* --- Requests for a removed file --- */
@@ -88,33 +92,33 @@ static gboolean needs_keeping(const QfsInode *inode) {
 static void kept(QfsRequest *keep, gpointer user_data) {
   TrackedRequest *tracked = user_data;
   QfsInode *inode = tracked->inode;
-  g_mutex_lock(&tracked->fs->lock);
+  QFS_LOCK_SCOPE(tracked->fs);
   if (keep->status == QFS_OK) {
     qfs_moves_kept_locked(tracked->fs, inode, keep->key);
-    resubmit_unlock(tracked);
+    resubmit_locked(tracked);
   } else if (tracked->request->type == QFS_REQUEST_GET && inode->multihost.last != NULL &&
              !inode->multihost.is_kept_elsewhere) {
     /* The removed file could not be preserved in the store. Serve its last version from memory,
      * so that it stays readable even when the store is full. */
-    finish_as_unlock(tracked, QFS_OK, inode->multihost.last);
+    finish_as_locked(tracked, QFS_OK, inode->multihost.last);
   } else {
-    finish_as_unlock(tracked, keep->status, NULL);
+    finish_as_locked(tracked, keep->status, NULL);
   }
   qfs_request_free(keep);
 }
 
-static void follow_removed_unlock(TrackedRequest *tracked) {
+static void follow_removed_locked(TrackedRequest *tracked) {
   const QfsInode *inode = tracked->inode;
   if (tracked->request->type == QFS_REQUEST_LINK) {
-    finish_as_unlock(tracked, QFS_NOT_FOUND, NULL);
+    finish_as_locked(tracked, QFS_NOT_FOUND, NULL);
   } else if (tracked->request->type == QFS_REQUEST_GET && !needs_keeping(inode)) {
-    finish_as_unlock(tracked, QFS_OK, inode->multihost.last);
+    finish_as_locked(tracked, QFS_OK, inode->multihost.last);
   } else {
     QfsRequest *keep = qfs_request_new(QFS_REQUEST_KEEP, NULL, kept, tracked);
     keep->key = qfs_moves_orphan_key(inode);
     keep->record = qfs_record_ref(inode->multihost.last);
     keep->now_ns = tracked->request->now_ns;
-    submit_unlock(tracked, keep);
+    submit_locked(tracked, keep);
   }
 }
 
@@ -134,15 +138,15 @@ static void lose_locked(QfsFs *fs, QfsInode *inode) {
 static void searched(QfsRequest *search, gpointer user_data) {
   TrackedRequest *tracked = user_data;
   QfsFs *fs = tracked->fs;
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   if (search->status != QFS_OK && search->status != QFS_NOT_FOUND) {
-    finish_as_unlock(tracked, search->status, NULL);
+    finish_as_locked(tracked, search->status, NULL);
   } else {
     if (search->status == QFS_OK && !qfs_key_is_in(search->record->key, QFS_ORPHAN_DIR))
       qfs_moves_seen_locked(fs, tracked->inode, search->record, tracked->latest);
     else if (g_strcmp0(tracked->inode->key, tracked->request->key) == 0)
       lose_locked(fs, tracked->inode);
-    resubmit_unlock(tracked);
+    resubmit_locked(tracked);
   }
   qfs_request_free(search);
 }
@@ -159,7 +163,7 @@ static gboolean has_missed(const QfsRequest *request) {
   return request->status == (request->type == QFS_REQUEST_LINK ? QFS_STALE : QFS_NOT_FOUND);
 }
 
-static void follow_unlock(TrackedRequest *tracked) {
+static void follow_locked(TrackedRequest *tracked) {
   QfsFs *fs = tracked->fs;
   const QfsInode *inode = tracked->inode;
   QfsRequest *request = tracked->request;
@@ -172,21 +176,20 @@ static void follow_unlock(TrackedRequest *tracked) {
   /* A retry is pointless if the inode has no key any more or its file was never stored, because
    * there is no other key to try. */
   if (inode->key == NULL || inode->pending) {
-    finish_as_unlock(tracked, request->type == QFS_REQUEST_GET ? QFS_NOT_FOUND : QFS_STALE, NULL);
+    finish_as_locked(tracked, request->type == QFS_REQUEST_GET ? QFS_NOT_FOUND : QFS_STALE, NULL);
   } else if (now_us > tracked->until_us) {
-    finish_as_unlock(tracked, QFS_NO_QUORUM, NULL);
+    finish_as_locked(tracked, QFS_NO_QUORUM, NULL);
   } else if (inode->multihost.last != NULL) {
-    follow_removed_unlock(tracked);
+    follow_removed_locked(tracked);
   } else if (strcmp(inode->key, request->key) != 0 ||
              qfs_coherence_is_marked_locked(fs, inode->key, tracked->latest)) {
-    resubmit_unlock(tracked);
+    resubmit_locked(tracked);
   } else if (request->type == QFS_REQUEST_GET && inode->blocked > 0) {
     qfs_timer_add(fs->timer, now_us + RETRY_US, resubmit_due, tracked);
-    g_mutex_unlock(&fs->lock);
   } else {
     QfsRequest *search = qfs_request_new(QFS_REQUEST_GET, NULL, searched, tracked);
     search->number = inode->st_ino;
-    submit_unlock(tracked, search);
+    submit_locked(tracked, search);
   }
 }
 
@@ -207,16 +210,16 @@ static void found_locked(const TrackedRequest *tracked) {
 
 static void answered(QfsRequest *request, gpointer user_data) {
   TrackedRequest *tracked = user_data;
-  g_mutex_lock(&tracked->fs->lock);
+  QFS_LOCK_SCOPE(tracked->fs);
   if (tracked->inode != NULL && has_missed(request)) {
-    follow_unlock(tracked);
+    follow_locked(tracked);
     return;
   }
   if (request->status == QFS_OK)
     qfs_moves_note_answer_locked(tracked->fs, request);
   if (tracked->inode != NULL && qfs_record_exists(request->record))
     found_locked(tracked);
-  finish_unlock(tracked);
+  qfs_fs_defer_locked(tracked->fs, finish, tracked);
 }
 
 /* --- Submitting requests --- */
@@ -264,8 +267,8 @@ static TrackedRequest *tracked_new_locked(QfsFs *fs, QfsInode *inode, QfsRequest
 }
 
 void qfs_retry_submit(QfsFs *fs, QfsInode *inode, QfsRequest *request) {
-  g_mutex_lock(&fs->lock);
-  submit_unlock(tracked_new_locked(fs, inode, request), request);
+  QFS_LOCK_SCOPE(fs);
+  submit_locked(tracked_new_locked(fs, inode, request), request);
 }
 
 static void keeping_done(QfsRequest *request, gpointer fs) {

@@ -87,7 +87,7 @@ static void refreshed(QfsRequest *request, gpointer user_data) {
   Refresh *refresh = user_data;
   QfsFs *fs = refresh->fs;
   QfsInode *inode = refresh->inode;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   if (request->status == QFS_OK)
     qfs_inode_learn_locked(fs, inode, request->record, qfs_known_of(request), refresh->generation);
   if (refresh->for_detached)
@@ -96,7 +96,7 @@ static void refreshed(QfsRequest *request, gpointer user_data) {
   const gboolean goes_on = request->status == QFS_OK || inode->key == NULL || inode == fs->root;
   QfsCall *call = g_steal_pointer(&refresh->call);
   qfs_inode_unref_locked(fs, inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (call != NULL && goes_on)
     qfs_call_run(call);
   else if (call != NULL)
@@ -107,9 +107,9 @@ static void refreshed(QfsRequest *request, gpointer user_data) {
 
 static void root_wait_due(gpointer data) {
   Refresh *refresh = data;
-  g_mutex_lock(&refresh->fs->lock);
+  qfs_fs_lock(refresh->fs);
   QfsCall *call = g_steal_pointer(&refresh->call);
-  g_mutex_unlock(&refresh->fs->lock);
+  qfs_fs_unlock(refresh->fs);
   if (call != NULL)
     qfs_call_run(call);
   g_atomic_rc_box_release(refresh);
@@ -120,9 +120,9 @@ static void root_wait_due(gpointer data) {
 static gboolean refresh_first(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   if (qfs_coherence_is_current_locked(fs, inode, call->since_us)) {
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     return FALSE;
   }
   Refresh *refresh = g_atomic_rc_box_new(Refresh);
@@ -133,7 +133,7 @@ static gboolean refresh_first(QfsCall *call) {
   request->since_us = call->since_us;
   if (call->operation != QFS_OPERATION_GET && g_queue_is_empty(&inode->handles))
     request->flags = QFS_GET_ATTRS;
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (inode == fs->root)
     qfs_timer_add(fs->timer, g_get_monotonic_time() + (qfs_fs_may_write(fs) ? ROOT_WAIT_US : 0),
                   root_wait_due, g_atomic_rc_box_acquire(refresh));
@@ -215,11 +215,11 @@ typedef struct {
 static void entry_gone(gpointer data) {
   StaleEntry *entry = data;
   QfsFs *fs = entry->fs;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   QfsInode *dir = g_steal_pointer(&entry->dir);
   GSList *woken = dir != NULL && --dir->dropping == 0 ? qfs_inode_wake_locked(dir) : NULL;
   qfs_inode_unref_locked(fs, dir);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_calls_run(woken);
   g_atomic_rc_box_release(entry);
 }
@@ -245,7 +245,7 @@ void qfs_coherence_before_change(const QfsCall *call, const char *key, const cha
   QfsFs *fs = call->fs;
   const QfsInode *const inodes[] = {call->inode, call->target};
   GSList *stale_inos = NULL;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   /* Expire the directory entries too. A renamed entry keeps its timeout, and might move into a
    * directory for which this host has no read lease. */
   for (guint i = 0; i < G_N_ELEMENTS(inodes); i++) {
@@ -253,6 +253,6 @@ void qfs_coherence_before_change(const QfsCall *call, const char *key, const cha
     stale_inos = qfs_coherence_forget_entry_locked(fs, inodes[i], key, TRUE, stale_inos);
     stale_inos = qfs_coherence_forget_entry_locked(fs, inodes[i], key2, TRUE, stale_inos);
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_coherence_invalidate(fs, stale_inos);
 }

@@ -59,7 +59,7 @@ static void run_found(QfsCall *call) {
   QfsFs *fs = call->fs;
   struct fuse_entry_param entry;
   QfsLookupReply reply = QFS_LOOKUP_INODE;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   if (qfs_pages_call_waits_locked(call, call->inode))
     reply = QFS_LOOKUP_PARKED;
   else if (fs->is_multihost && call->dir != NULL)
@@ -67,7 +67,7 @@ static void run_found(QfsCall *call) {
   const gboolean found =
       (reply == QFS_LOOKUP_INODE && describe_found_locked(call, &entry)) ||
       (reply == QFS_LOOKUP_STAND_IN && qfs_rename_race_stand_in_locked(fs, call->inode, &entry));
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (reply == QFS_LOOKUP_RESTART)
     qfs_notify_invalidate_attr_now(fs->notify, call->dir->ino);
   if (found)
@@ -79,14 +79,14 @@ static void run_found(QfsCall *call) {
 static void lookup_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status == QFS_NOT_FOUND) {
-    g_mutex_lock(&fs->lock);
+    qfs_fs_lock(fs);
     QfsInode *inode = qfs_inode_by_key_locked(fs, request->key);
     gboolean pending = inode != NULL && inode->pending;
     if (inode != NULL && !pending && !fs->is_multihost && inode->mutations == 0 &&
         call->generation == fs->generation)
       /* The file was deleted without the kernel's involvement. */
       qfs_inode_lose_name_locked(fs, inode, request->key);
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     if (pending && call->attempts++ < 8)
       qfs_call_run(call);
     else
@@ -97,14 +97,14 @@ static void lookup_done(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "lookup", request->status);
     return;
   }
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   if (qfs_names_result_is_stale_locked(fs, request->key, request->record) && call->attempts++ < 8) {
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     qfs_call_run(call);
     return;
   }
   call->inode = qfs_names_inode_locked(fs, request, call->generation, FALSE);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   call->run = run_found;
   run_found(call);
 }
@@ -112,17 +112,17 @@ static void lookup_done(QfsCall *call, QfsRequest *request) {
 static void run_lookup(QfsCall *call) {
   QfsFs *fs = call->fs;
   char *key = NULL;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   int error = qfs_inode_child_key_locked(call->dir, call->name, &key);
   if (error != 0) {
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     qfs_call_reply_errno(call, error);
     return;
   }
   QfsInode *inode = qfs_inode_by_key_locked(fs, key);
   if (inode != NULL && inode->blocked > 0) {
     qfs_call_park_locked(call, inode, 0);
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     g_free(key);
     return;
   }
@@ -131,7 +131,7 @@ static void run_lookup(QfsCall *call) {
   if (inode != NULL && inode->pending && qfs_inode_entry_locked(fs, inode, &entry)) {
     if (fs->is_multihost)
       entry.entry_timeout = qfs_rename_race_note_entry_locked(call, inode);
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     g_free(key);
     qfs_reply_entry(call, &entry);
     return;
@@ -139,7 +139,7 @@ static void run_lookup(QfsCall *call) {
   if (fs->is_multihost && inode != NULL && !qfs_inode_is_linked_locked(inode) &&
       qfs_coherence_is_current_locked(fs, inode, call->since_us))
     call->inode = qfs_inode_ref_locked(inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (call->inode != NULL) {
     g_free(key);
     call->run = run_found;
@@ -168,10 +168,10 @@ static void numbered_found(QfsCall *call, QfsRequest *request) {
     find_by_number(call, MAX(qfs_key_dir(request->record->key), QFS_ROOT_NUMBER));
     return;
   }
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   call->inode =
       qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, FALSE);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   call->run = run_found;
   run_found(call);
 }
@@ -216,98 +216,83 @@ static void op_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_dat
 
 /* --- GETATTR --- */
 
-static void reply_attr(QfsCall *call, const struct stat *st, double timeout) {
-  if (!qfs_call_claim(call)) {
-    qfs_call_end_late(call);
+static void send_attr(gpointer data) {
+  QfsCall *call = data;
+  if (!qfs_call_claim_or_end(call))
     return;
-  }
-  fuse_reply_attr(call->req, st, timeout);
+  fuse_reply_attr(call->req, &call->next.entry.attr, call->next.entry.attr_timeout);
   qfs_call_end(call);
 }
 
-/* Replies to GETATTR with the cached attributes, or with the errno value `otherwise` if none are
- * known. Releases fs->lock. */
-static void reply_getattr_unlock(QfsCall *call, int otherwise) {
+/* Replies with the inode's cached attributes, which the kernel may cache for `timeout` seconds, or
+ * with the errno value `otherwise` if none are known. */
+static void reply_attr_locked(QfsCall *call, double timeout, int otherwise) {
+  call->next.entry.attr_timeout = timeout;
+  if (qfs_inode_attr_locked(call->fs, call->inode, &call->next.entry.attr))
+    qfs_fs_defer_locked(call->fs, send_attr, call);
+  else
+    qfs_call_reply_errno_locked(call, otherwise);
+}
+
+static void reply_getattr_locked(QfsCall *call, int otherwise) {
   QfsFs *fs = call->fs;
-  struct stat st;
-  const gboolean ok = qfs_inode_attr_locked(fs, call->inode, &st);
   const double timeout = fs->is_multihost ? qfs_coherence_attr_timeout_locked(fs, call->inode)
                                           : qfs_inode_attr_timeout_locked(fs, call->inode);
   if (fs->is_multihost) {
     qfs_walks_note_answer_locked(call);
     qfs_rename_race_note_getattr_locked(fs, call->thread);
   }
-  g_mutex_unlock(&fs->lock);
-  if (ok)
-    reply_attr(call, &st, timeout);
-  else
-    qfs_call_reply_errno(call, otherwise);
+  reply_attr_locked(call, timeout, otherwise);
 }
 
-/* Replies with the inode's cached attributes, or with the errno value `otherwise` if none are
- * known. Releases fs->lock. */
-static void reply_known_unlock(QfsCall *call, int otherwise) {
-  struct stat st;
-  gboolean ok = qfs_inode_attr_locked(call->fs, call->inode, &st);
-  double timeout = qfs_inode_attr_timeout_locked(call->fs, call->inode);
-  g_mutex_unlock(&call->fs->lock);
-  if (ok)
-    reply_attr(call, &st, timeout);
-  else
-    qfs_call_reply_errno(call, otherwise);
+static void reply_known_locked(QfsCall *call, int otherwise) {
+  reply_attr_locked(call, qfs_inode_attr_timeout_locked(call->fs, call->inode), otherwise);
 }
 
 static void getattr_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   if (request->status == QFS_OK)
     qfs_inode_learn_locked(fs, inode, request->record, QFS_KNOWN_ALL, call->generation);
   qfs_inode_trim_locked(inode);
   gboolean lost = request->status == QFS_NOT_FOUND && inode->mutations == 0 && !inode->pending;
   if (lost && inode != fs->root && inode->named && call->generation == fs->generation)
     qfs_inode_unname_locked(fs, inode, NULL);
-  if (qfs_pages_call_waits_locked(call, inode)) {
-    g_mutex_unlock(&fs->lock);
+  if (qfs_pages_call_waits_locked(call, inode))
     return;
-  }
   /* The root's attributes are reported even if the request failed, so that they do not depend on
    * any node being available. */
   if (request->status == QFS_OK || request->status == QFS_NOT_FOUND || inode == fs->root) {
-    reply_getattr_unlock(call, ENOENT);
+    reply_getattr_locked(call, ENOENT);
     return;
   }
-  g_mutex_unlock(&fs->lock);
-  qfs_call_reply_status(call, "getattr", request->status);
+  qfs_call_reply_status_locked(call, "getattr", request->status);
 }
 
 static void run_getattr(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
-  g_mutex_lock(&fs->lock);
-  if (qfs_pages_call_waits_locked(call, inode)) {
-    g_mutex_unlock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
+  if (qfs_pages_call_waits_locked(call, inode))
     return;
-  }
   if (inode->blocked > 0) {
     qfs_call_park_locked(call, inode, 0);
-    g_mutex_unlock(&fs->lock);
     return;
   }
   if (inode->control || inode->pending || !inode->named || inode->known >= QFS_KNOWN_ATTRS) {
-    reply_getattr_unlock(call, ESTALE);
+    reply_getattr_locked(call, ESTALE);
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
-  g_mutex_unlock(&fs->lock);
-  qfs_call_submit(call, request, getattr_done);
+  qfs_call_submit_locked(call, request, getattr_done);
 }
 
 static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
   QfsFs *fs = fuse_req_userdata(req);
   struct stat st;
   double timeout;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   QfsInode *inode = qfs_inode_get_locked(fs, ino);
   if (inode != NULL && inode->blocked == 0 && inode->dropping == 0 &&
       inode->known >= QFS_KNOWN_ATTRS &&
@@ -315,11 +300,11 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
       qfs_inode_attr_locked(fs, inode, &st)) {
     /* Fast path: reply from the cached record without allocating a QfsCall. */
     qfs_inode_unref_locked(fs, inode);
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     fuse_reply_attr(req, &st, timeout);
     return;
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   QfsCall *call = qfs_call_new(req, run_getattr);
   call->inode = inode;
   if (inode == NULL)
@@ -355,7 +340,7 @@ static gboolean plan_next_step_locked(QfsCall *call, const QfsRequest *request) 
 static void setattr_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   if (call->blocks)
     inode->blocked--;
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
@@ -373,9 +358,8 @@ static void setattr_done(QfsCall *call, QfsRequest *request) {
   GSList *woken = qfs_inode_wake_locked(inode);
   const gboolean continues = plan_next_step_locked(call, request);
   if (request->status == QFS_OK && !continues)
-    reply_known_unlock(call, ESTALE);
-  else
-    g_mutex_unlock(&fs->lock);
+    reply_known_locked(call, ESTALE);
+  qfs_fs_unlock(fs);
   qfs_calls_run(woken);
   if (continues || qfs_inode_xattrs_conflicted(request))
     qfs_call_run(call);
@@ -391,10 +375,10 @@ static void setattr_got(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "setattr", request->status);
     return;
   }
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->generation);
   qfs_inode_trim_locked(call->inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   run_setattr(call);
 }
 
@@ -429,16 +413,15 @@ static void drop_setid_locked(QfsCall *call) {
   call->attr.mode = attr->mode & 07777 & ~bits;
 }
 
-/* Fetches the current record before a mode change, which depends on the file's ACL and set-id
- * bits. Returns TRUE if fs->lock was released and the call will run again. */
-static gboolean get_record_first_unlock(QfsCall *call) {
+/* Fetches the current record before a mode change, which depends on the file's ACL and set-id bits.
+ * Returns TRUE if the call will run again. */
+static gboolean get_record_first_locked(QfsCall *call) {
   QfsInode *inode = call->inode;
   if (((call->mask & QFS_ATTR_MODE) == 0 && !call->drops_setid) || !inode->named ||
       inode->pending || inode->known != QFS_KNOWN_NOTHING || call->attempts++ >= 16)
     return FALSE;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
-  g_mutex_unlock(&call->fs->lock);
-  qfs_call_submit(call, request, setattr_got);
+  qfs_call_submit_locked(call, request, setattr_got);
   return TRUE;
 }
 
@@ -468,35 +451,33 @@ static gboolean changes_nothing_locked(const QfsCall *call) {
 static void run_setattr(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   /* A SETATTR without attributes is the kernel's preparation for a write, not a separate change. */
-  if (qfs_call_publish_first_unlock(
+  if (qfs_call_publish_first_locked(
           call, inode, call->mask == QFS_ATTR_CTIME ? QFS_PUBLISH_CREATION : QFS_PUBLISH_ALL))
     return;
   if ((call->mask & QFS_ATTR_SIZE) && !g_queue_is_empty(&inode->handles) &&
-      qfs_detached_store_first_unlock(call))
+      qfs_detached_store_first_locked(call))
     return;
-  if (get_record_first_unlock(call))
+  if (get_record_first_locked(call))
     return;
   drop_setid_locked(call);
   if (inode->key == NULL) {
     g_autoptr(GBytes) xattrs = acl_after_locked(call);
     if (qfs_detached_change_locked(inode, call->mask, &call->attr, xattrs)) {
-      reply_known_unlock(call, ESTALE);
+      reply_known_locked(call, ESTALE);
       return;
     }
-    g_mutex_unlock(&fs->lock);
-    qfs_call_reply_errno(call, ESTALE);
+    qfs_call_reply_errno_locked(call, ESTALE);
     return;
   }
   if ((call->mask & (QFS_ATTR_ATIME | QFS_ATTR_MTIME)) && inode->times_storing) {
     qfs_call_park_locked(call, inode, 0);
-    g_mutex_unlock(&fs->lock);
     return;
   }
   const gboolean drops_setgid = drops_setgid_locked(call);
   if (!drops_setgid && changes_nothing_locked(call)) {
-    reply_known_unlock(call, ESTALE);
+    reply_known_locked(call, ESTALE);
     return;
   }
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
@@ -518,7 +499,7 @@ static void run_setattr(QfsCall *call) {
     request->mask |= QFS_ATTR_XATTRS;
     inode->blocked++;
   }
-  qfs_call_submit_mutation_unlock(call, inode, request, setattr_done);
+  qfs_call_submit_mutation_locked(call, inode, request, setattr_done);
 }
 
 /* Converts a time to nanoseconds, clamped to the range that a record can hold (the years 1677 to
@@ -584,8 +565,8 @@ static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_s
       qfs_call_reply_errno(call, EPERM);
       return;
     }
-    g_mutex_lock(&fs->lock);
-    reply_known_unlock(call, ENOENT);
+    QFS_LOCK_SCOPE(fs);
+    reply_known_locked(call, ENOENT);
   } else if ((to_set & FUSE_SET_ATTR_SIZE) && (guint64)st->st_size > QFS_VALUE_MAX) {
     qfs_call_reply_errno(call, EFBIG);
   } else {
@@ -600,11 +581,9 @@ static void reply_target(QfsCall *call, const QfsRecord *record) {
   gsize len;
   const char *bytes = g_bytes_get_data(record->tail, &len);
   char *target = g_strndup(bytes != NULL ? bytes : "", len);
-  if (qfs_call_claim(call)) {
+  if (qfs_call_claim_or_end(call)) {
     fuse_reply_readlink(call->req, target);
     qfs_call_end(call);
-  } else {
-    qfs_call_end_late(call);
   }
   g_free(target);
 }
@@ -626,7 +605,7 @@ static void op_readlink(fuse_req_t req, fuse_ino_t ino) {
     qfs_call_reply_errno(call, call->inode == NULL ? ESTALE : EINVAL);
     return;
   }
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   QfsInode *inode = call->inode;
   QfsRecord *record = NULL;
   QfsRequest *request = NULL;
@@ -638,7 +617,7 @@ static void op_readlink(fuse_req_t req, fuse_ino_t ino) {
     record = qfs_record_ref(inode->record);
   else if (inode->key != NULL)
     request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (record != NULL)
     reply_target(call, record);
   else if (request != NULL)

@@ -39,11 +39,11 @@ void qfs_control_lookup(QfsCall *call) {
   }
   mode_t mode = qfs_control_mode(fs->control, *path == '/' ? path + 1 : path);
   if (mode != 0) {
-    g_mutex_lock(&fs->lock);
+    qfs_fs_lock(fs);
     QfsInode *inode = qfs_inode_new_control_locked(fs, key, mode);
     qfs_inode_entry_locked(fs, inode, &entry);
     qfs_inode_unref_locked(fs, inode);
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
   }
   g_free(key);
   if (mode == 0)
@@ -82,10 +82,10 @@ void qfs_control_open_call(QfsCall *call) {
     qfs_call_reply_errno(call, error);
     return;
   }
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   QfsHandle *handle = qfs_handle_new_locked(fs, call->inode, QFS_HANDLE_CONTROL, call->fi.flags);
   handle->control = file;
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   call->fi.direct_io = 1;
   call->fi.nonseekable = qfs_control_is_stream(file);
   qfs_reply_open(call, handle);
@@ -123,11 +123,9 @@ static void write_done(int error, gsize written, gpointer user_data) {
   QfsCall *call = user_data;
   if (error != 0) {
     qfs_call_reply_errno(call, error);
-  } else if (qfs_call_claim(call)) {
+  } else if (qfs_call_claim_or_end(call)) {
     fuse_reply_write(call->req, written);
     qfs_call_end(call);
-  } else {
-    qfs_call_end_late(call);
   }
 }
 

@@ -18,14 +18,14 @@ static QfsInode *find_storing_locked(QfsFs *fs) {
  * first skips any directory whose earlier times are still being stored. */
 static void run_begin(QfsCall *call) {
   QfsFs *fs = call->fs;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   qfs_inode_unref_locked(fs, g_steal_pointer(&call->dir));
   QfsInode *dir = call->waited ? NULL : find_storing_locked(fs);
   if (dir != NULL) {
     call->dir = qfs_inode_ref_locked(dir);
     qfs_call_park_locked(call, dir, (gint64)fs->engine->config.timeout_ms * 1000);
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (dir != NULL)
     return;
   if (call->attempts++ < 2) {

@@ -20,17 +20,16 @@
 #define PIECE (G_GUINT64_CONSTANT(256) << 20)
 #define ATTEMPTS_MAX 16
 
-/* Fetches the inode's record unless it is already current and complete. Returns TRUE if fs->lock
- * was released; `then` receives the result. */
-static gboolean get_first_unlock(QfsCall *call, QfsCallDone then) {
+/* Fetches the inode's record unless it is already current and complete. Returns TRUE if `then` will
+ * receive the result. */
+static gboolean get_first_locked(QfsCall *call, QfsCallDone then) {
   QfsInode *inode = call->inode;
   if (inode->key == NULL || inode->pending || inode->known == QFS_KNOWN_ALL ||
       call->attempts >= ATTEMPTS_MAX)
     return FALSE;
   call->attempts++;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
-  g_mutex_unlock(&call->fs->lock);
-  qfs_call_submit(call, request, then);
+  qfs_call_submit_locked(call, request, then);
   return TRUE;
 }
 
@@ -40,9 +39,9 @@ static void record_got(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "get", request->status);
     return;
   }
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->generation);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_call_run(call);
 }
 
@@ -51,11 +50,9 @@ static void record_got(QfsCall *call, QfsRequest *request) {
 static void reply_seek(QfsCall *call, guint64 offset, guint64 size) {
   if (call->offset >= size || (call->flags == SEEK_DATA && offset >= size)) {
     qfs_call_reply_errno(call, ENXIO);
-  } else if (qfs_call_claim(call)) {
+  } else if (qfs_call_claim_or_end(call)) {
     fuse_reply_lseek(call->req, (off_t)offset);
     qfs_call_end(call);
-  } else {
-    qfs_call_end_late(call);
   }
 }
 
@@ -65,10 +62,10 @@ static gboolean again_if_stale(QfsCall *call, const QfsRequest *request) {
   if (request->status != QFS_STALE || call->attempts >= ATTEMPTS_MAX)
     return FALSE;
   QfsInode *inode = call->inode;
-  g_mutex_lock(&call->fs->lock);
+  qfs_fs_lock(call->fs);
   if (inode->record != NULL && inode->record->timestamp == request->record->timestamp)
     inode->known = QFS_KNOWN_NOTHING;
-  g_mutex_unlock(&call->fs->lock);
+  qfs_fs_unlock(call->fs);
   qfs_call_run(call);
   return TRUE;
 }
@@ -86,10 +83,10 @@ static void seek_on(gpointer data) {
   qfs_call_run(data);
 }
 
-/* Drops the file's cached pages before a search for holes, if the file may have a writable
- * shared mapping. Dropping forces the kernel to write back modified pages, which it does not do
- * by itself before LSEEK. Returns TRUE if fs->lock was released and the call will run again. */
-static gboolean write_back_first_unlock(QfsCall *call) {
+/* Drops the file's cached pages before a search for holes, if the file may have a writable shared
+ * mapping. Dropping forces the kernel to write back modified pages, which it does not do by itself
+ * before LSEEK. Returns TRUE if the call will run again. */
+static gboolean write_back_first_locked(QfsCall *call) {
   gboolean mappable = FALSE;
   for (const GList *at = call->inode->handles.head; at != NULL && !mappable; at = at->next)
     mappable = ((const QfsHandle *)at->data)->kind == QFS_HANDLE_BOTH;
@@ -97,15 +94,14 @@ static gboolean write_back_first_unlock(QfsCall *call) {
     return FALSE;
   call->got = TRUE;
   qfs_pages_drop_locked(call->fs, call->inode, seek_on, call);
-  g_mutex_unlock(&call->fs->lock);
   return TRUE;
 }
 
 static void run_seek(QfsCall *call) {
   QfsFs *fs = call->fs;
-  g_mutex_lock(&fs->lock);
-  if (qfs_call_publish_first_unlock(call, call->inode, QFS_PUBLISH_ALL) ||
-      write_back_first_unlock(call) || get_first_unlock(call, record_got))
+  QFS_LOCK_SCOPE(fs);
+  if (qfs_call_publish_first_locked(call, call->inode, QFS_PUBLISH_ALL) ||
+      write_back_first_locked(call) || get_first_locked(call, record_got))
     return;
   QfsRecord *record = call->inode->record;
   guint64 size = record != NULL ? record->attr.size : 0;
@@ -116,11 +112,10 @@ static void run_seek(QfsCall *call) {
     request->offset = call->offset;
     request->flags = call->flags == SEEK_HOLE ? QFS_SEEK_HOLE : 0;
   }
-  g_mutex_unlock(&fs->lock);
   if (request != NULL)
-    qfs_call_submit(call, request, seek_done);
+    qfs_call_submit_locked(call, request, seek_done);
   else
-    qfs_call_reply_errno(call, ENXIO);
+    qfs_call_reply_errno_locked(call, ENXIO);
 }
 
 static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence,
@@ -144,12 +139,12 @@ static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence,
 static void piece_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
   if (request->status == QFS_OK)
     qfs_inode_end_replacing_locked(fs, inode, NULL);
   GSList *woken = qfs_inode_wake_locked(inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_calls_run(woken);
   if (request->status != QFS_OK) {
     qfs_call_reply_status(call, "fallocate", request->status);
@@ -165,8 +160,8 @@ static void piece_done(QfsCall *call, QfsRequest *request) {
     qfs_call_run(call);
 }
 
-/* Submits the WRITE for the next `length` bytes of the range. Releases fs->lock. */
-static void write_piece_unlock(QfsCall *call, guint64 length, guint flags) {
+/* Submits the WRITE for the next `length` bytes of the range. */
+static void write_piece_locked(QfsCall *call, guint64 length, guint flags) {
   QfsInode *inode = call->inode;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, NULL, NULL);
   request->offset = call->offset;
@@ -176,7 +171,7 @@ static void write_piece_unlock(QfsCall *call, guint64 length, guint flags) {
     request->flags |= QFS_WRITE_KEEP_SETID;
   if (call->handle->flags & (O_SYNC | O_DSYNC))
     request->flags |= QFS_WRITE_DURABLE;
-  qfs_call_submit_mutation_unlock(call, inode, request, piece_done);
+  qfs_call_submit_mutation_locked(call, inode, request, piece_done);
 }
 
 /* Handles the result of a search for data. The next piece covers the hole, which the engine
@@ -196,38 +191,36 @@ static void skipped(QfsCall *call, QfsRequest *request) {
 static void run_fallocate(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
-  g_mutex_lock(&fs->lock);
-  if (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_ALL) ||
-      qfs_detached_store_first_unlock(call) || qfs_setid_clear_first_unlock(call))
+  QFS_LOCK_SCOPE(fs);
+  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) ||
+      qfs_detached_store_first_locked(call) || qfs_setid_clear_first_locked(call))
     return;
   if (inode->key == NULL) {
-    g_mutex_unlock(&fs->lock);
-    qfs_call_reply_errno(call, ESTALE);
+    qfs_call_reply_errno_locked(call, ESTALE);
     return;
   }
   if ((call->mask & QFS_WRITE_ZERO) == 0 || call->size <= PIECE) {
-    write_piece_unlock(call, call->size, call->mask);
+    write_piece_locked(call, call->size, call->mask);
     return;
   }
-  if (get_first_unlock(call, record_got))
+  if (get_first_locked(call, record_got))
     return;
   if (call->attr.size > 0 || inode->record == NULL) {
-    write_piece_unlock(call, MAX(call->attr.size, PIECE), call->mask);
+    write_piece_locked(call, MAX(call->attr.size, PIECE), call->mask);
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SEEK, inode->record->key, NULL, NULL);
   request->record = qfs_record_ref(inode->record);
   request->offset = call->offset;
-  g_mutex_unlock(&fs->lock);
-  qfs_call_submit(call, request, skipped);
+  qfs_call_submit_locked(call, request, skipped);
 }
 
 static void touched(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   qfs_inode_mutated_locked(fs, call->inode, request, call->generation);
   GSList *woken = qfs_inode_wake_locked(call->inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_calls_run(woken);
   qfs_call_reply_status(call, "fallocate", request->status);
 }
@@ -237,19 +230,18 @@ static void touched(QfsCall *call, QfsRequest *request) {
  * still deferred, the call changes nothing. */
 static void run_reserve(QfsCall *call) {
   QfsInode *inode = call->inode;
-  g_mutex_lock(&call->fs->lock);
-  if (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_NOTHING) ||
-      qfs_setid_clear_first_unlock(call))
+  QFS_LOCK_SCOPE(call->fs);
+  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_NOTHING) ||
+      qfs_setid_clear_first_locked(call))
     return;
   if (inode->key == NULL || inode->pending || qfs_inode_publish_pending_locked(inode)) {
-    g_mutex_unlock(&call->fs->lock);
-    qfs_call_reply_errno(call, 0);
+    qfs_call_reply_errno_locked(call, 0);
     return;
   }
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
   request->mask = QFS_ATTR_MTIME | QFS_ATTR_CTIME;
   request->attr.mtime_ns = request->attr.ctime_ns = qfs_fs_now_ns();
-  qfs_call_submit_mutation_unlock(call, inode, request, touched);
+  qfs_call_submit_mutation_locked(call, inode, request, touched);
 }
 
 static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t length,

@@ -53,11 +53,11 @@ static gboolean publish_pending(const QfsHandle *handle) {
  * truncation. If /proc gives no answer, the first FLUSH is assumed to close a duplicate. */
 static gboolean is_to_publish(QfsCall *call) {
   QfsHandle *handle = call->handle;
-  g_mutex_lock(&call->fs->lock);
+  qfs_fs_lock(call->fs);
   const gboolean is_pending = publish_pending(handle), is_first = handle->flushes++ == 0;
   const guint64 number = call->inode->st_ino;
   const pid_t opener = handle->thread;
-  g_mutex_unlock(&call->fs->lock);
+  qfs_fs_unlock(call->fs);
   if (!is_pending || (opener != call->thread && find_writer(call, opener, number) == WRITER_FOUND))
     return FALSE;
   const Writer writer = find_writer(call, call->thread, number);
@@ -65,16 +65,16 @@ static gboolean is_to_publish(QfsCall *call) {
 }
 
 static void run_publish(QfsCall *call) {
-  g_mutex_lock(&call->fs->lock);
+  qfs_fs_lock(call->fs);
   if (call->failure != QFS_OK && publish_pending(call->handle))
     /* close(2) reports that the deferred creation or truncation failed, so RELEASE must not
      * retry it. */
     qfs_handle_set_writer_locked(call->fs, call->handle, QFS_WRITER_FAILED);
-  if (publish_pending(call->handle) &&
-      qfs_call_publish_first_unlock(call, call->inode, QFS_PUBLISH_ALL))
-    return;
-  g_mutex_unlock(&call->fs->lock);
-  qfs_locks_flush(call);
+  const gboolean waits = publish_pending(call->handle) &&
+                         qfs_call_publish_first_locked(call, call->inode, QFS_PUBLISH_ALL);
+  qfs_fs_unlock(call->fs);
+  if (!waits)
+    qfs_locks_flush(call);
 }
 
 static void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {

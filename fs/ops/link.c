@@ -31,11 +31,11 @@ static void link_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *held = call->inode;
   struct fuse_entry_param entry;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   if (qfs_inode_has_lost_name_locked(fs, held)) {
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     qfs_fs_key_changed(request->key, fs);
-    g_mutex_lock(&fs->lock);
+    qfs_fs_lock(fs);
   }
   QfsInode *linked = request->status == QFS_OK ? linked_locked(call, request) : NULL;
   if (linked != NULL) {
@@ -47,7 +47,7 @@ static void link_done(QfsCall *call, QfsRequest *request) {
   GSList *woken = qfs_inode_wake_locked(held);
   const gboolean ok = linked != NULL && qfs_inode_entry_locked(fs, linked, &entry);
   qfs_inode_unref_locked(fs, linked);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (ok)
     qfs_reply_entry(call, &entry);
   else
@@ -59,7 +59,7 @@ static void run_link(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   g_autofree char *key2 = NULL;
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   int error = qfs_inode_child_key_locked(call->dir, call->name, &key2);
   QfsInode *there = error == 0 ? qfs_inode_by_key_locked(fs, key2) : NULL;
   if (error == 0 && (inode->control || qfs_inode_is_dir(inode)))
@@ -71,22 +71,19 @@ static void run_link(QfsCall *call) {
   else if (there != NULL && there->pending)
     error = EEXIST;
   if (error != 0) {
-    g_mutex_unlock(&fs->lock);
-    qfs_call_reply_errno(call, error);
+    qfs_call_reply_errno_locked(call, error);
     return;
   }
   /* The reply includes the link count, so it must wait for pending updates of the kernel's
    * caches. */
-  if (qfs_pages_call_waits_locked(call, inode)) {
-    g_mutex_unlock(&fs->lock);
+  if (qfs_pages_call_waits_locked(call, inode))
     return;
-  }
-  if ((!call->holding && qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_ALL)) ||
-      qfs_call_hold_unlock(call, inode, NULL))
+  if ((!call->holding && qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL)) ||
+      qfs_call_hold_locked(call, inode, NULL))
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LINK, inode->key, NULL, NULL);
   request->key2 = g_steal_pointer(&key2);
-  qfs_call_submit_mutation_unlock(call, inode, request, link_done);
+  qfs_call_submit_mutation_locked(call, inode, request, link_done);
 }
 
 static void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name) {

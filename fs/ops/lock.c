@@ -88,10 +88,10 @@ static void announced(QfsCall *call, QfsRequest *request) {
  * closes the last descriptor. This function therefore announces a possible release, so that
  * conflicting lock requests wait for it. */
 static void flushed(QfsCall *call, QfsRequest *released) {
-  g_mutex_lock(&call->fs->lock);
+  qfs_fs_lock(call->fs);
   const gboolean announces = may_precede_release_locked(call);
   const guint64 number = call->inode->st_ino;
-  g_mutex_unlock(&call->fs->lock);
+  qfs_fs_unlock(call->fs);
   if (!announces) {
     announced(call, NULL);
     return;
@@ -103,10 +103,10 @@ static void flushed(QfsCall *call, QfsRequest *released) {
 }
 
 void qfs_locks_flush(QfsCall *call) {
-  g_mutex_lock(&call->fs->lock);
+  qfs_fs_lock(call->fs);
   GList *link = find_owner_locked(call);
   QfsRequest *request = link != NULL ? forget_owner_locked(call->fs, link) : NULL;
-  g_mutex_unlock(&call->fs->lock);
+  qfs_fs_unlock(call->fs);
   if (request != NULL)
     qfs_call_submit(call, request, flushed);
   else
@@ -119,13 +119,13 @@ static void released(QfsRequest *request, gpointer fs) {
 
 void qfs_locks_release(QfsFs *fs, const QfsHandle *handle) {
   g_autoptr(GSList) requests = NULL;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   for (GList *l = fs->lock_owners.head, *next; l != NULL; l = next) {
     next = l->next;
     if (((const Owner *)l->data)->handle == handle)
       requests = g_slist_prepend(requests, forget_owner_locked(fs, l));
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   for (const GSList *l = requests; l != NULL; l = l->next) {
     QfsRequest *request = l->data;
     request->done = released;
@@ -157,19 +157,19 @@ static void tested(QfsCall *call, QfsRequest *request) {
  * shows what the previous lock holder wrote. */
 static void run_granted(QfsCall *call) {
   QfsFs *fs = call->fs;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   const gboolean waits = qfs_pages_call_waits_locked(call, call->inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (!waits)
     qfs_call_reply_errno(call, 0);
 }
 
 static void locked(QfsCall *call, QfsRequest *request) {
-  g_mutex_lock(&call->fs->lock);
+  qfs_fs_lock(call->fs);
   if (request->status != QFS_BUSY && call->lock.mode != QFS_LOCK_NONE)
     /* The owner may hold the lock even if the request failed with an unknown outcome. */
     remember_owner_locked(call);
-  g_mutex_unlock(&call->fs->lock);
+  qfs_fs_unlock(call->fs);
   if (request->status == QFS_OK) {
     call->run = run_granted;
     run_granted(call);
@@ -181,21 +181,20 @@ static void locked(QfsCall *call, QfsRequest *request) {
 }
 
 static void run_lock(QfsCall *call) {
-  g_mutex_lock(&call->fs->lock);
+  QFS_LOCK_SCOPE(call->fs);
   /* Store a newly created file first. Locks are identified by file number, and until then
    * another host could create the file with a different number. An unlock also stores the handle's truncation, which the next holder must see. */
   const gboolean publishes =
       call->lock.mode == QFS_LOCK_NONE && call->handle->writer == QFS_WRITER_PENDING;
-  if (qfs_call_publish_first_unlock(call, call->inode,
+  if (qfs_call_publish_first_locked(call, call->inode,
                                     publishes ? QFS_PUBLISH_ALL : QFS_PUBLISH_CREATION))
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
   request->number = call->inode->st_ino;
-  g_mutex_unlock(&call->fs->lock);
   request->lock = call->lock;
   request->flags = call->flags;
   request->is_interrupted = call->flags & QFS_LOCK_WAIT ? &call->is_interrupted : NULL;
-  qfs_call_submit(call, request, call->flags & QFS_LOCK_TEST ? tested : locked);
+  qfs_call_submit_locked(call, request, call->flags & QFS_LOCK_TEST ? tested : locked);
 }
 
 static void start(fuse_req_t req, const struct fuse_file_info *fi, QfsLock lock, guint flags) {

@@ -40,39 +40,35 @@ static void make_done(QfsCall *call, QfsRequest *request) {
     return;
   }
   struct fuse_entry_param entry;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
   qfs_new_names_add_locked(fs, request->key);
   QfsInode *inode =
       qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, FALSE);
   qfs_inode_entry_locked(fs, inode, &entry);
   qfs_inode_unref_locked(fs, inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_reply_entry(call, &entry);
 }
 
 static void run_make(QfsCall *call) {
   QfsFs *fs = call->fs;
-  char *key = NULL;
-  g_mutex_lock(&fs->lock);
+  g_autofree char *key = NULL;
+  QFS_LOCK_SCOPE(fs);
   int error = qfs_inode_child_key_locked(call->dir, call->name, &key);
   QfsInode *inode = error == 0 ? qfs_inode_by_key_locked(fs, key) : NULL;
   if (inode != NULL && inode->blocked > 0) {
     qfs_call_park_locked(call, inode, 0);
-    g_mutex_unlock(&fs->lock);
-    g_free(key);
     return;
   }
   if (inode != NULL && inode->pending)
     error = EEXIST;
   if (error != 0) {
-    g_mutex_unlock(&fs->lock);
-    g_free(key);
-    qfs_call_reply_errno(call, error);
+    qfs_call_reply_errno_locked(call, error);
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_CREATE, NULL, NULL, NULL);
-  request->key = key;
+  request->key = g_steal_pointer(&key);
   describe_locked(call, call->attr.mode, call->attr.rdev, request);
   switch (call->attr.mode & S_IFMT) {
   case S_IFDIR:
@@ -90,7 +86,7 @@ static void run_make(QfsCall *call) {
     request->kind = QFS_KIND_SPECIAL;
     break;
   }
-  qfs_call_submit_mutation_unlock(call, NULL, request, make_done);
+  qfs_call_submit_mutation_locked(call, NULL, request, make_done);
 }
 
 static void make(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev,
@@ -128,19 +124,31 @@ static gboolean is_open_locked(const QfsInode *inode) {
   return FALSE;
 }
 
-/* Decides how to preserve a file that is about to lose a name in `dir`. If the file is open, or
- * if the kernel may be about to retry an open of it (fs/inode/unlinked.h), returns a newly
- * allocated hidden key under which to keep the file. Otherwise returns NULL, and after its last
- * name is gone the file remains readable only through its inode. `inode` may be NULL. */
-static char *keep_locked(QfsFs *fs, const QfsInode *dir, QfsInode *inode) {
-  if (inode == NULL)
-    return NULL;
-  if (fs->is_multihost)
-    return is_open_locked(inode) ? qfs_moves_orphan_key(inode) : NULL;
-  if (!g_queue_is_empty(&inode->handles) || g_get_monotonic_time() < dir->contended_until_us)
-    return g_strdup_printf(QFS_ORPHAN_DIR "/%016" G_GINT64_MODIFIER "x", fs->next_orphan++);
-  qfs_detached_prepare_locked(fs, inode);
-  return NULL;
+static void submit_prepared_locked(QfsCall *call) {
+  qfs_call_submit_mutation_locked(call, call->inode, call->next.request, call->done);
+}
+
+/* Submits a request that takes a name in `dir` away from `inode`, which may be NULL. If the file is
+ * open, or if the kernel may be about to retry an open of it (fs/inode/unlinked.h), the request
+ * keeps it under a hidden key. Otherwise, after its last name is gone, the file remains readable
+ * only through its inode. */
+static void submit_removal_locked(QfsCall *call, const QfsInode *dir, QfsInode *inode,
+                                  QfsRequest *request, QfsCallDone done) {
+  QfsFs *fs = call->fs;
+  QfsInode *to_pin = NULL;
+  if (inode != NULL && fs->is_multihost) {
+    request->keep = is_open_locked(inode) ? qfs_moves_orphan_key(inode) : NULL;
+    request->only_number = request->keep != NULL ? inode->st_ino : 0;
+  } else if (inode != NULL && (!g_queue_is_empty(&inode->handles) ||
+                               g_get_monotonic_time() < dir->contended_until_us)) {
+    request->keep =
+        g_strdup_printf(QFS_ORPHAN_DIR "/%016" G_GINT64_MODIFIER "x", fs->next_orphan++);
+  } else {
+    to_pin = inode;
+  }
+  call->next.request = request;
+  call->done = done;
+  qfs_detached_prepare_locked(call, to_pin, submit_prepared_locked);
 }
 
 /* Returns the ID of the calling process. FUSE reports only that of the thread. */
@@ -165,7 +173,7 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
   char *orphan = NULL;
   GSList *woken = NULL, *pins = NULL;
   QfsLinkCountWait *count = NULL;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   const gboolean is_lost = qfs_inode_has_lost_name_locked(fs, inode);
   if (request->status == QFS_OK)
     qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
@@ -181,7 +189,7 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
       count = qfs_link_count_wait_begin_locked(call, inode);
     woken = qfs_inode_wake_locked(inode);
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_fs_drop_pins(fs, pins);
   qfs_handle_remove_orphan(fs, orphan);
   if (is_lost) {
@@ -197,7 +205,7 @@ static void run_remove(QfsCall *call) {
   QfsFs *fs = call->fs;
   const guint32 process = process_of(call);
   g_autofree char *key = NULL;
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   int error = qfs_inode_child_key_locked(call->dir, call->name, &key);
   QfsInode *inode = error == 0 ? qfs_inode_by_key_locked(fs, key) : NULL;
   if (fs->is_multihost && call->holding)
@@ -207,22 +215,18 @@ static void run_remove(QfsCall *call) {
   if (error == 0 && call->holding && inode != call->inode)
     error = ESTALE; /* The file was removed without the kernel's involvement. */
   if (error != 0) {
-    g_mutex_unlock(&fs->lock);
-    qfs_call_reply_errno(call, error);
+    qfs_call_reply_errno_locked(call, error);
     return;
   }
   if (inode != NULL &&
-      ((!call->holding && (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_ALL) ||
-                           qfs_detached_fetch_first_unlock(call, inode))) ||
-       qfs_call_hold_unlock(call, inode, NULL)))
+      ((!call->holding && (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) ||
+                           qfs_detached_fetch_first_locked(call, inode))) ||
+       qfs_call_hold_locked(call, inode, NULL)))
     return;
-  char *keep = keep_locked(fs, call->dir, inode);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
   request->flags = call->flags | QFS_REMOVE_MUST_EXIST;
-  request->keep = keep;
   request->process = process;
-  request->only_number = keep != NULL && fs->is_multihost ? inode->st_ino : 0;
-  qfs_call_submit_mutation_unlock(call, inode, request, remove_done);
+  submit_removal_locked(call, call->dir, inode, request, remove_done);
 }
 
 static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name, guint flags) {
@@ -297,7 +301,7 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
   char *orphan = NULL;
   GSList *woken = NULL, *pins = NULL;
   QfsLinkCountWait *count = NULL;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   const gboolean is_source_lost = qfs_inode_has_lost_name_locked(fs, source);
   const gboolean is_target_lost = qfs_inode_has_lost_name_locked(fs, target);
   if (request->status == QFS_OK)
@@ -317,7 +321,7 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
       count = qfs_link_count_wait_begin_locked(call, target);
     woken = g_slist_concat(woken, qfs_inode_wake_locked(target));
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_fs_drop_pins(fs, pins);
   qfs_handle_remove_orphan(fs, orphan);
   if (is_source_lost || is_target_lost) {
@@ -364,11 +368,11 @@ static int rename_inodes_locked(QfsCall *call, char **key, char **key2, QfsInode
 }
 
 /* Stores any deferred change of the source and the target, and fetches the target's record if
- * necessary. Returns TRUE if fs->lock was released because the call must wait or has failed. */
-static gboolean prepare_names_unlock(QfsCall *call, QfsInode *source, QfsInode *target) {
-  return !call->holding && (qfs_call_publish_first_unlock(call, source, QFS_PUBLISH_ALL) ||
-                            qfs_call_publish_first_unlock(call, target, QFS_PUBLISH_ALL) ||
-                            qfs_detached_fetch_first_unlock(call, target));
+ * necessary. Returns TRUE if the call must wait or has failed. */
+static gboolean prepare_names_locked(QfsCall *call, QfsInode *source, QfsInode *target) {
+  return !call->holding && (qfs_call_publish_first_locked(call, source, QFS_PUBLISH_ALL) ||
+                            qfs_call_publish_first_locked(call, target, QFS_PUBLISH_ALL) ||
+                            qfs_detached_fetch_first_locked(call, target));
 }
 
 static void run_rename(QfsCall *call) {
@@ -376,34 +380,31 @@ static void run_rename(QfsCall *call) {
   const guint32 process = process_of(call);
   g_autofree char *key = NULL, *key2 = NULL;
   QfsInode *source = NULL, *target = NULL;
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   int error = rename_inodes_locked(call, &key, &key2, &source, &target);
   /* On a multi-host store, only the engine knows whether both names are still the same file. */
   if (error != 0 || (source == target && !fs->is_multihost)) {
-    g_mutex_unlock(&fs->lock);
-    qfs_call_reply_errno(call, error);
+    qfs_call_reply_errno_locked(call, error);
     return;
   }
-  if (prepare_names_unlock(call, source, target))
+  if (prepare_names_locked(call, source, target))
     return;
   /* The source has no inode because another host has just changed that name, so the call takes
    * exclusive use of the target only. */
   if (source == NULL)
     source = target;
-  if (source != NULL && qfs_call_hold_unlock(call, source, target != source ? target : NULL))
+  if (source != NULL && qfs_call_hold_locked(call, source, target != source ? target : NULL))
     return;
-  char *keep = call->flags & QFS_RENAME_EXCHANGE ? NULL : keep_locked(fs, call->dir2, target);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_RENAME, key, NULL, NULL);
   request->key2 = g_steal_pointer(&key2);
   request->flags = call->flags;
-  request->keep = keep;
   request->process = process;
-  request->only_number = keep != NULL && fs->is_multihost ? target->st_ino : 0;
   if (call->flags & QFS_RENAME_WHITEOUT)
     /* A whiteout is a character device 0/0 with mode 0, which overlayfs treats as a deleted
      * name. */
     describe_locked(call, S_IFCHR, 0, request);
-  qfs_call_submit_mutation_unlock(call, source, request, rename_done);
+  submit_removal_locked(call, call->dir2, call->flags & QFS_RENAME_EXCHANGE ? NULL : target,
+                        request, rename_done);
 }
 
 static void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t newparent,

@@ -40,7 +40,6 @@ void qfs_reply_open(QfsCall *call, QfsHandle *handle) {
 
 static void reply_create(QfsCall *call, QfsHandle *handle, const struct fuse_entry_param *entry) {
   QfsFs *fs = call->fs;
-  call->fi.fh = (guint64)(gsize)handle;
   gboolean claimed = qfs_call_claim(call);
   if (!claimed || fuse_reply_create(call->req, entry, &call->fi) != 0) {
     qfs_handle_close(fs, handle, TRUE);
@@ -52,8 +51,21 @@ static void reply_create(QfsCall *call, QfsHandle *handle, const struct fuse_ent
     qfs_call_end_late(call);
 }
 
-/* Replies to an OPEN or a CREATE with `handle`. Releases fs->lock. */
-static void answer_unlock(QfsCall *call, QfsHandle *handle) {
+static void send_handle(gpointer data) {
+  QfsCall *call = data;
+  QfsHandle *handle = qfs_handle_of(&call->fi);
+  if (call->dir == NULL) {
+    qfs_reply_open(call, handle);
+  } else if (call->next.entry.ino != 0) {
+    reply_create(call, handle, &call->next.entry);
+  } else {
+    qfs_handle_close(call->fs, handle, TRUE);
+    qfs_call_reply_errno(call, ESTALE);
+  }
+}
+
+/* Replies to an OPEN or a CREATE with `handle`. */
+static void answer_locked(QfsCall *call, QfsHandle *handle) {
   QfsFs *fs = call->fs;
   handle->thread = call->thread;
   qfs_lease_grant_locked(call, handle);
@@ -64,22 +76,13 @@ static void answer_unlock(QfsCall *call, QfsHandle *handle) {
    * descriptor of a file releases the process's fcntl(2) locks on it. */
   if (fs->is_multihost)
     call->fi.noflush = 0;
-  struct fuse_entry_param entry;
-  gboolean create = call->dir != NULL;
-  gboolean ok = !create || qfs_inode_entry_locked(fs, call->inode, &entry);
-  if (create && ok && call->inode->pending && !fs->is_multihost)
-    entry.attr_timeout = WHILE_OPENING_S;
+  if (call->dir != NULL && qfs_inode_entry_locked(fs, call->inode, &call->next.entry) &&
+      call->inode->pending && !fs->is_multihost)
+    call->next.entry.attr_timeout = WHILE_OPENING_S;
   if (handle->truncates)
     call->inode->reported = 0; /* O_TRUNC makes the kernel discard its cached size. */
-  g_mutex_unlock(&fs->lock);
-  if (!ok) {
-    qfs_handle_close(fs, handle, TRUE);
-    qfs_call_reply_errno(call, ESTALE);
-  } else if (create) {
-    reply_create(call, handle, &entry);
-  } else {
-    qfs_reply_open(call, handle);
-  }
+  call->fi.fh = (guint64)(gsize)handle;
+  qfs_fs_defer_locked(fs, send_handle, call);
 }
 
 /* --- OPEN --- */
@@ -90,10 +93,10 @@ static void open_record_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   if (request->status == QFS_OK) {
-    g_mutex_lock(&fs->lock);
+    qfs_fs_lock(fs);
     qfs_inode_learn_locked(fs, inode, request->record, QFS_KNOWN_ALL, call->generation);
     qfs_inode_trust_locked(inode, call->validity);
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     run_open(call);
     return;
   }
@@ -101,10 +104,10 @@ static void open_record_done(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "open", request->status);
     return;
   }
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   gboolean moved =
       inode->blocked > 0 || inode->key == NULL || strcmp(inode->key, request->key) != 0;
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (moved && call->attempts++ < 8) {
     call->got = FALSE;
     run_open(call);
@@ -113,9 +116,9 @@ static void open_record_done(QfsCall *call, QfsRequest *request) {
   }
 }
 
-/* Fetches the inode's record once per open, and again if the cached record may have become
- * outdated since. Returns TRUE if fs->lock was released and the call will run again. */
-static gboolean get_first_unlock(QfsCall *call) {
+/* Fetches the inode's record once per open, and again if the cached record may have become outdated
+ * since. Returns TRUE if the call will run again. */
+static gboolean get_first_locked(QfsCall *call) {
   QfsInode *inode = call->inode;
   if (inode->pending || inode->key == NULL || (call->got && inode->known == QFS_KNOWN_ALL))
     return FALSE;
@@ -125,34 +128,33 @@ static gboolean get_first_unlock(QfsCall *call) {
   call->validity = qfs_engine_validity(call->fs->engine);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
   request->flags = call->attempts > 0 ? QFS_GET_CONFIRMED : 0;
-  g_mutex_unlock(&call->fs->lock);
-  qfs_call_submit(call, request, open_record_done);
+  qfs_call_submit_locked(call, request, open_record_done);
   return TRUE;
 }
 
 static void truncated(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
   qfs_inode_end_replacing_locked(fs, inode, NULL);
   GSList *woken = qfs_inode_wake_locked(inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_calls_run(woken);
   if (request->status != QFS_OK) {
     qfs_call_reply_status(call, "truncation", request->status);
     return;
   }
-  g_mutex_lock(&fs->lock); /* Other opens in the inode's queue read these fields. */
+  qfs_fs_lock(fs); /* Other opens in the inode's queue read these fields. */
   call->fi.flags &= ~O_TRUNC;
   call->has_truncated = TRUE;
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   run_open(call);
 }
 
 /* Truncates the file immediately for an open with O_TRUNC that allows reading. Truncation is
- * deferred only for O_WRONLY. Returns TRUE if fs->lock was released and the call will run again. */
-static gboolean truncate_first_unlock(QfsCall *call) {
+ * deferred only for O_WRONLY. Returns TRUE if the call will run again. */
+static gboolean truncate_first_locked(QfsCall *call) {
   QfsInode *inode = call->inode;
   if ((call->fi.flags & O_TRUNC) == 0 || inode->key == NULL)
     return FALSE;
@@ -162,7 +164,7 @@ static gboolean truncate_first_unlock(QfsCall *call) {
   if (call->uid == 0)
     request->flags |= QFS_WRITE_KEEP_SETID;
   qfs_pages_shrink_begins_locked(call, 0);
-  qfs_call_submit_mutation_unlock(call, inode, request, truncated);
+  qfs_call_submit_mutation_locked(call, inode, request, truncated);
   return TRUE;
 }
 
@@ -183,15 +185,14 @@ static gboolean reads_directly_locked(const QfsCall *call) {
          (fs->is_multihost && !qfs_coherence_may_cache_locked(fs, inode));
 }
 
-/* Opens a file for reading and releases fs->lock. */
-static void open_reader_unlock(QfsCall *call) {
+static void open_reader_locked(QfsCall *call) {
   QfsInode *inode = call->inode;
   const gboolean direct = reads_directly_locked(call);
   /* A reader that keeps one fixed version needs the complete record, including the file data
    * stored inline. */
-  if ((direct || !qfs_inode_is_trusted_locked(call->fs, inode)) && get_first_unlock(call))
+  if ((direct || !qfs_inode_is_trusted_locked(call->fs, inode)) && get_first_locked(call))
     return;
-  if (direct && qfs_call_pin_first_unlock(call, inode->record))
+  if (direct && qfs_call_pin_first_locked(call, inode->record))
     return;
   QfsHandle *handle = qfs_handle_new_locked(call->fs, inode, QFS_HANDLE_READER, call->fi.flags);
   handle->cached = !direct;
@@ -206,7 +207,7 @@ static void open_reader_unlock(QfsCall *call) {
    * that it is about to receive, and during a concurrent truncation a reader would then see an
    * empty file. */
   qfs_atime_note_locked(call->fs, inode, call->fi.flags);
-  answer_unlock(call, handle);
+  answer_locked(call, handle);
 }
 
 /* Returns TRUE if a handle must bypass the page cache. An appending writer must, because the
@@ -217,16 +218,15 @@ static gboolean bypasses_cache(const QfsCall *call) {
          ((call->fi.flags & O_APPEND) != 0 && (call->fi.flags & O_ACCMODE) != O_RDONLY);
 }
 
-static void open_writer_unlock(QfsCall *call) {
+static void open_writer_locked(QfsCall *call) {
   QfsInode *inode = call->inode;
   gboolean truncates = (call->fi.flags & O_TRUNC) != 0;
-  if (inode->known == QFS_KNOWN_NOTHING && get_first_unlock(call))
+  if (inode->known == QFS_KNOWN_NOTHING && get_first_locked(call))
     return;
   if (truncates && inode->record != NULL && inode->record->timestamp == G_MAXUINT64) {
     /* The timestamp cannot increase any further. Fail now, because the failure of a deferred
      * truncation would go unreported if no write follows. */
-    g_mutex_unlock(&call->fs->lock);
-    qfs_call_reply_status(call, "truncation", QFS_OVERFLOW);
+    qfs_call_reply_status_locked(call, "truncation", QFS_OVERFLOW);
     return;
   }
   QfsHandle *handle = qfs_handle_new_locked(call->fs, inode, QFS_HANDLE_WRITER, call->fi.flags);
@@ -242,11 +242,11 @@ static void open_writer_unlock(QfsCall *call) {
   call->fi.direct_io = 1;
   call->fi.keep_cache = 1;
   call->fi.noflush = 1;
-  answer_unlock(call, handle);
+  answer_locked(call, handle);
 }
 
-static void open_both_unlock(QfsCall *call) {
-  if (truncate_first_unlock(call) || get_first_unlock(call))
+static void open_both_locked(QfsCall *call) {
+  if (truncate_first_locked(call) || get_first_locked(call))
     return;
   QfsHandle *handle = qfs_handle_new_locked(
       call->fs, call->inode,
@@ -256,7 +256,7 @@ static void open_both_unlock(QfsCall *call) {
   handle->cached = !bypasses_cache(call);
   call->fi.direct_io = !handle->cached;
   call->fi.keep_cache = 1;
-  answer_unlock(call, handle);
+  answer_locked(call, handle);
 }
 
 static void run_open(QfsCall *call) {
@@ -268,35 +268,32 @@ static void run_open(QfsCall *call) {
     qfs_call_reply_status(call, "open for writing", QFS_NO_QUORUM);
     return;
   }
-  g_mutex_lock(&fs->lock);
-  if (fs->is_multihost && qfs_program_prepare_open_unlock(call))
+  QFS_LOCK_SCOPE(fs);
+  if (fs->is_multihost && qfs_program_prepare_open_locked(call))
     return;
-  if (qfs_lease_wait_unlock(call))
+  if (qfs_lease_wait_locked(call))
     return;
   const gboolean is_both = access != O_WRONLY && (access != O_RDONLY || truncates);
   const gboolean publishes = is_both || qfs_inode_publish_is_due_locked(inode, call->thread);
-  if (qfs_call_publish_first_unlock(call, inode, publishes ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING))
+  if (qfs_call_publish_first_locked(call, inode, publishes ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING))
     return;
   /* The reply to CREATE includes the size, so it must wait until stale pages have been dropped. */
-  if (call->dir != NULL && qfs_pages_call_waits_locked(call, inode)) {
-    g_mutex_unlock(&fs->lock);
+  if (call->dir != NULL && qfs_pages_call_waits_locked(call, inode))
     return;
-  }
   if (truncates && inode->key == NULL && qfs_detached_may_open_locked(call) &&
-      qfs_detached_store_first_unlock(call))
+      qfs_detached_store_first_locked(call))
     return;
-  if (truncates && qfs_setid_clear_first_unlock(call))
+  if (truncates && qfs_setid_clear_first_locked(call))
     return;
   if (inode->key == NULL && (truncates || !qfs_detached_may_open_locked(call))) {
     qfs_detached_open_failed_locked(call);
-    g_mutex_unlock(&fs->lock);
-    qfs_call_reply_errno(call, ESTALE);
+    qfs_call_reply_errno_locked(call, ESTALE);
   } else if (access == O_WRONLY) {
-    open_writer_unlock(call);
+    open_writer_locked(call);
   } else if (is_both) {
-    open_both_unlock(call);
+    open_both_locked(call);
   } else {
-    open_reader_unlock(call);
+    open_reader_locked(call);
   }
 }
 
@@ -324,13 +321,12 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
 
 static void run_create(QfsCall *call);
 
-/* Creates a file in memory only, for a write-only open without O_EXCL. The file is stored with
- * its first write, so that no reader sees it empty. Releases fs->lock. */
-static void create_pending_unlock(QfsCall *call, const char *key, guint64 number) {
+/* Creates a file in memory only, for a write-only open without O_EXCL. The file is stored with its
+ * first write, so that no reader sees it empty. */
+static void create_pending_locked(QfsCall *call, const char *key, guint64 number) {
   QfsFs *fs = call->fs;
   if (number == 0) {
-    g_mutex_unlock(&fs->lock);
-    qfs_call_reply_status(call, "create", QFS_NO_QUORUM);
+    qfs_call_reply_status_locked(call, "create", QFS_NO_QUORUM);
     return;
   }
   QfsInode *inode = qfs_inode_new_pending_locked(fs, call->dir, key, number, &call->attr);
@@ -347,7 +343,7 @@ static void create_pending_unlock(QfsCall *call, const char *key, guint64 number
   /* Update the directory's times now rather than when the file is stored, because the kernel
    * requests them again after this reply. */
   qfs_inode_touch_dir_locked(fs, call->dir, call->attr.btime_ns);
-  answer_unlock(call, handle);
+  answer_locked(call, handle);
 }
 
 /* Returns TRUE if a create that lost a race may be retried. A multi-host store has no retry
@@ -368,7 +364,7 @@ static void create_done(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "create", request->status);
     return;
   }
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
   qfs_new_names_add_locked(fs, request->key);
   call->inode =
@@ -382,7 +378,7 @@ static void create_done(QfsCall *call, QfsRequest *request) {
   call->fi.direct_io = !handle->cached;
   call->fi.keep_cache = 1;
   call->fi.noflush = kind != QFS_HANDLE_BOTH;
-  answer_unlock(call, handle);
+  answer_locked(call, handle);
 }
 
 /* Returns TRUE if the kernel must check the caller's permissions on a file that another host has
@@ -405,15 +401,15 @@ static void create_found(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "create", request->status);
     return;
   }
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   if (qfs_names_result_is_stale_locked(fs, request->key, request->record) && call->attempts++ < 8) {
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     run_create(call);
     return;
   }
   call->inode = qfs_names_inode_locked(fs, request, call->generation, TRUE);
   gboolean file = S_ISREG(call->inode->mode) && !needs_check(call, request->record);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   call->run = run_open;
   if (file)
     run_open(call);
@@ -421,19 +417,17 @@ static void create_found(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_errno(call, qfs_inode_is_dir(call->inode) ? EISDIR : ESTALE);
 }
 
-static void create_in_engine(QfsCall *call, char *key) {
+static void create_in_engine_locked(QfsCall *call, const char *key) {
   QfsRequest *request =
-      qfs_request_new(call->got ? QFS_REQUEST_GET : QFS_REQUEST_CREATE, NULL, NULL, NULL);
-  request->key = key;
+      qfs_request_new(call->got ? QFS_REQUEST_GET : QFS_REQUEST_CREATE, key, NULL, NULL);
   if (call->got) {
-    qfs_call_submit(call, request, create_found);
+    qfs_call_submit_locked(call, request, create_found);
     return;
   }
   request->kind = QFS_KIND_VALUE;
   request->attr = call->attr;
   request->xattrs = call->xattrs != NULL ? g_bytes_ref(call->xattrs) : NULL;
-  g_mutex_lock(&call->fs->lock);
-  qfs_call_submit_mutation_unlock(call, NULL, request, create_done);
+  qfs_call_submit_mutation_locked(call, NULL, request, create_done);
 }
 
 /* Returns TRUE if the creation of the file may be deferred until its first write. That write
@@ -445,38 +439,34 @@ static gboolean may_defer(const QfsCall *call) {
          (!call->fs->is_multihost || (call->fi.flags & O_TRUNC) != 0);
 }
 
+static void open_existing(gpointer call) {
+  run_open(call);
+}
+
 static void run_create(QfsCall *call) {
   QfsFs *fs = call->fs;
   if (!qfs_fs_may_write(fs)) {
     qfs_call_reply_status(call, "create", QFS_NO_QUORUM);
     return;
   }
-  char *key = NULL;
-  g_mutex_lock(&fs->lock);
+  g_autofree char *key = NULL;
+  QFS_LOCK_SCOPE(fs);
   int error = qfs_inode_child_key_locked(call->dir, call->name, &key);
   QfsInode *inode = error == 0 ? qfs_inode_by_key_locked(fs, key) : NULL;
   if (inode != NULL && inode->blocked > 0) {
     qfs_call_park_locked(call, inode, 0);
-    g_mutex_unlock(&fs->lock);
-    g_free(key);
     return;
   }
-  if (error == 0 && inode != NULL && inode->pending) {
-    gboolean exclusive = (call->fi.flags & O_EXCL) != 0;
-    if (!exclusive)
-      call->inode = qfs_inode_ref_locked(inode);
-    g_mutex_unlock(&fs->lock);
-    g_free(key);
+  if (inode != NULL && inode->pending && (call->fi.flags & O_EXCL) != 0) {
+    error = EEXIST;
+  } else if (inode != NULL && inode->pending) {
+    call->inode = qfs_inode_ref_locked(inode);
     call->run = run_open;
-    if (exclusive)
-      qfs_call_reply_errno(call, EEXIST);
-    else
-      run_open(call);
+    qfs_fs_defer_locked(fs, open_existing, call);
     return;
   }
   if (error != 0) {
-    g_mutex_unlock(&fs->lock);
-    qfs_call_reply_errno(call, error);
+    qfs_call_reply_errno_locked(call, error);
     return;
   }
   if (call->attr.btime_ns == 0) {
@@ -487,14 +477,12 @@ static void run_create(QfsCall *call) {
   const gboolean defers = inode == NULL && may_defer(call);
   const guint64 number = defers ? qfs_engine_number(fs->engine) : 0;
   if (defers && (number != 0 || !fs->is_multihost)) {
-    create_pending_unlock(call, key, number);
-    g_free(key);
+    create_pending_locked(call, key, number);
     return;
   }
-  g_mutex_unlock(&fs->lock);
   if (inode != NULL && !fs->is_multihost && (call->fi.flags & O_EXCL) == 0)
     call->got = TRUE; /* The file is known to exist, so fetch it instead of creating it. */
-  create_in_engine(call, key);
+  create_in_engine_locked(call, key);
 }
 
 static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,

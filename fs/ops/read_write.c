@@ -89,27 +89,24 @@ static void note_version_locked(QfsHandle *handle, QfsRecord *record, guint64 of
   handle->seen_other_version = FALSE;
 }
 
-/* Replies to a READ with `data`, which is NULL or empty at the end of the file. Releases fs->lock. */
-static void reply_data_unlock(QfsCall *call, GBytes *data) {
-  gsize len = 0;
-  gconstpointer bytes = data != NULL ? g_bytes_get_data(data, &len) : NULL;
+static void send_data(gpointer call) {
+  qfs_call_reply_data(call);
+}
+
+/* Replies to a READ with call->data, which is NULL or empty at the end of the file. */
+static void reply_data_locked(QfsCall *call) {
   if (!is_cached(call))
-    qfs_reader_advance_locked(call->handle, call->offset, len);
-  g_mutex_unlock(&call->fs->lock);
-  if (!qfs_call_claim(call)) {
-    qfs_call_end_late(call);
-    return;
-  }
-  fuse_reply_buf(call->req, bytes, len);
-  qfs_call_end(call);
+    qfs_reader_advance_locked(call->handle, call->offset,
+                              call->data != NULL ? g_bytes_get_size(call->data) : 0);
+  qfs_fs_defer_locked(call->fs, send_data, call);
 }
 
 static void read_record_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status == QFS_OK) {
-    g_mutex_lock(&fs->lock);
+    qfs_fs_lock(fs);
     qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->generation);
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
   }
   if (call->attempts++ < ATTEMPTS_MAX &&
       (request->status == QFS_OK || request->status == QFS_NOT_FOUND)) {
@@ -125,9 +122,11 @@ static void read_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   if (request->status == QFS_OK) {
-    g_mutex_lock(&fs->lock);
-    if (!is_cached(call) || !qfs_pages_fill_waits_unlock(call))
-      reply_data_unlock(call, request->data);
+    QFS_LOCK_SCOPE(fs);
+    if (is_cached(call) && qfs_pages_fill_waits_locked(call))
+      return;
+    call->data = g_steal_pointer(&request->data);
+    reply_data_locked(call);
     return;
   }
   if (request->status != QFS_STALE || call->attempts++ >= ATTEMPTS_MAX) {
@@ -136,48 +135,37 @@ static void read_done(QfsCall *call, QfsRequest *request) {
   }
   /* The value was changed in place during the read, so retry with its newest version. If the value
    * has been replaced and that version is gone, the read fails rather than mix two values. */
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   qfs_value_updated_locked(inode, request->record->timestamp + 1);
   if (inode->record != NULL && inode->record->timestamp == request->record->timestamp)
     inode->known = QFS_KNOWN_NOTHING;
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   run_read(call);
 }
 
 /* Makes a direct read wait for a truncation that it must see: that of a finished `: > f`, or, at the
  * first read, that of the thread which opened the reader, as in `filter < f > f`. A cached read sees
  * size 0 anyway. Returns TRUE if the call is waiting or has failed. */
-static gboolean publish_first(QfsCall *call) {
+static gboolean publish_first_locked(QfsCall *call) {
   const QfsHandle *handle = call->handle;
   if (is_cached(call) || g_atomic_int_get(&call->fs->pending_publications) == 0)
     return FALSE;
-  g_mutex_lock(&call->fs->lock);
-  if (qfs_inode_publish_is_due_locked(call->inode,
-                                      handle->reader == QFS_READER_UNUSED ? handle->thread : 0) &&
-      qfs_call_publish_first_unlock(call, call->inode, QFS_PUBLISH_ALL))
-    return TRUE;
-  g_mutex_unlock(&call->fs->lock);
-  return FALSE;
+  return qfs_inode_publish_is_due_locked(
+             call->inode, handle->reader == QFS_READER_UNUSED ? handle->thread : 0) &&
+         qfs_call_publish_first_locked(call, call->inode, QFS_PUBLISH_ALL);
 }
 
-/* Serves a READ from `version`, which is NULL for a file that is not stored yet. Releases fs->lock. */
-static void read_version_unlock(QfsCall *call, QfsRecord *version) {
-  QfsFs *fs = call->fs;
-  g_autoptr(QfsRecord) record = version != NULL ? qfs_record_ref(version) : NULL;
-  g_autoptr(GBytes) data = NULL;
-  if (is_cached(call))
-    qfs_pages_fill_locked(call->inode);
-  call->handle->is_opening = FALSE;
-  note_reading_locked(fs, call->handle);
-  note_version_locked(call->handle, record, call->offset);
-  g_mutex_unlock(&fs->lock);
+/* Serves a READ from call->next.record, and releases that record. */
+static void read_version(gpointer data) {
+  QfsCall *call = data;
+  g_autoptr(QfsRecord) record = call->next.record;
   if (lacks_inline_data(record)) { /* The file has vanished before its data was fetched. */
     qfs_call_reply_errno(call, ESTALE);
   } else if (call->extra != NULL) {
     copy_begin(call);
-  } else if (read_inline(record, call->offset, call->size, &data)) {
-    g_mutex_lock(&fs->lock);
-    reply_data_unlock(call, data);
+  } else if (read_inline(record, call->offset, call->size, &call->data)) {
+    QFS_LOCK_SCOPE(call->fs);
+    reply_data_locked(call);
   } else {
     QfsRequest *request = qfs_request_new(QFS_REQUEST_READ, record->key, NULL, NULL);
     request->record = g_steal_pointer(&record);
@@ -187,28 +175,37 @@ static void read_version_unlock(QfsCall *call, QfsRecord *version) {
   }
 }
 
+/* Serves a READ from `version`, which is NULL for a file that is not stored yet. */
+static void read_version_locked(QfsCall *call, QfsRecord *version) {
+  if (is_cached(call))
+    qfs_pages_fill_locked(call->inode);
+  call->handle->is_opening = FALSE;
+  note_reading_locked(call->fs, call->handle);
+  note_version_locked(call->handle, version, call->offset);
+  call->next.record = version != NULL ? qfs_record_ref(version) : NULL;
+  qfs_fs_defer_locked(call->fs, read_version, call);
+}
+
 static void run_read(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   const gboolean is_direct_reader = !is_cached(call) && qfs_handle_is_direct_reader(call->handle);
-  if (publish_first(call))
+  QFS_LOCK_SCOPE(fs);
+  if (publish_first_locked(call))
     return;
-  g_mutex_lock(&fs->lock);
-  if (is_cached(call) && qfs_pages_fill_waits_unlock(call))
+  if (is_cached(call) && qfs_pages_fill_waits_locked(call))
     return;
   if (is_direct_reader && qfs_reader_keeps_version_locked(call->handle, call->offset)) {
-    read_version_unlock(call, call->handle->version);
+    read_version_locked(call, call->handle->version);
   } else if (inode->known != QFS_KNOWN_ALL && inode->key == NULL) {
     /* This inode has lost its name, and its data was not preserved (fs/inode/unlinked.h). */
-    g_mutex_unlock(&fs->lock);
-    qfs_call_reply_errno(call, ESTALE);
+    qfs_call_reply_errno_locked(call, ESTALE);
   } else if (inode->known != QFS_KNOWN_ALL && !inode->pending && !call->got) {
     QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
     request->flags = call->attempts > 0 ? QFS_GET_CONFIRMED : 0;
-    g_mutex_unlock(&fs->lock);
-    qfs_call_submit(call, request, read_record_done);
-  } else if (!is_direct_reader || !qfs_reader_take_version_unlock(call)) {
-    read_version_unlock(call, inode->record);
+    qfs_call_submit_locked(call, request, read_record_done);
+  } else if (!is_direct_reader || !qfs_reader_take_version_locked(call)) {
+    read_version_locked(call, inode->record);
   }
 }
 
@@ -219,7 +216,7 @@ static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t 
                           gboolean fill) {
   QfsFs *fs = fuse_req_userdata(req);
   QfsInode *inode = handle->inode;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   QfsRecord *record = inode->record;
   gboolean fast = (fill || (!qfs_handle_is_direct_reader(handle) &&
                             !qfs_inode_publish_pending_locked(inode))) &&
@@ -234,7 +231,7 @@ static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t 
     note_reading_locked(fs, handle);
     note_version_locked(handle, record, (guint64)offset);
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (!fast)
     return FALSE;
   gsize len;
@@ -248,10 +245,10 @@ static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t 
 
 static void run_multihost_read(QfsCall *call) {
   QfsFs *fs = call->fs;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   const gboolean is_lost = call->inode->multihost.was_locked &&
                            fs->engine->ops->has_lost_lock(fs->engine, call->inode->st_ino);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   call->run = run_read;
   if (is_lost)
     qfs_call_reply_status(call, "read after the loss of a file lock", QFS_IO);
@@ -264,9 +261,9 @@ static void run_multihost_read(QfsCall *call) {
  * are recorded as cached beforehand, so that such a change also drops the pages of this READ. */
 static void read_multihost(QfsCall *call) {
   if (is_cached(call)) {
-    g_mutex_lock(&call->fs->lock);
+    qfs_fs_lock(call->fs);
     qfs_pages_fill_locked(call->inode);
-    g_mutex_unlock(&call->fs->lock);
+    qfs_fs_unlock(call->fs);
     call->since_us = QFS_SINCE_ANY;
   }
   call->run = run_multihost_read;
@@ -299,10 +296,8 @@ static void write_answer(gpointer data) {
     copy_written(call, QFS_OK);
     return;
   }
-  if (!qfs_call_claim(call)) {
-    qfs_call_end_late(call);
+  if (!qfs_call_claim_or_end(call))
     return;
-  }
   fuse_reply_write(call->req, call->size);
   qfs_call_end(call);
 }
@@ -338,7 +333,7 @@ static void write_done(QfsCall *call, QfsRequest *request) {
   QfsInode *inode = call->inode;
   QfsHandle *handle = call->handle;
   gboolean drop = FALSE;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   mode_t mode = inode->record != NULL ? inode->record->attr.mode : 0;
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
   handle->is_opening = FALSE;
@@ -358,7 +353,7 @@ static void write_done(QfsCall *call, QfsRequest *request) {
   GSList *woken = qfs_inode_wake_locked(inode);
   drop = request->status == QFS_OK && !is_cached(call) &&
          qfs_pages_outdated_locked(fs, inode, write_answer, call);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_handle_remove_orphan(fs, orphan);
   if (request->status != QFS_OK && call->extra != NULL)
     copy_written(call, request->status);
@@ -414,13 +409,12 @@ static void run_write(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   QfsHandle *handle = call->handle;
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   /* Wait for a write that is replacing the whole value, because the next write
    * depends on its outcome. */
   if (handle->writer == QFS_WRITER_COMMITTING ||
       (!call->fi.writepage && qfs_inode_is_committing_locked(inode))) {
     qfs_call_park_locked(call, inode, 0);
-    g_mutex_unlock(&fs->lock);
     return;
   }
   if (adds_to_value_locked(call))
@@ -430,20 +424,19 @@ static void run_write(QfsCall *call) {
       handle->truncates && handle->writer != QFS_WRITER_WRITING && !call->fi.writepage;
   const gboolean is_in_place =
       (handle->kind == QFS_HANDLE_BOTH || call->data == NULL) && !replaces && !call->fi.writepage;
-  if (qfs_call_publish_first_unlock(call, inode,
+  if (qfs_call_publish_first_locked(call, inode,
                                     is_in_place ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING))
     return;
-  if (qfs_detached_store_first_unlock(call))
+  if (qfs_detached_store_first_locked(call))
     return;
   if (inode->key == NULL) {
-    g_mutex_unlock(&fs->lock);
-    qfs_call_reply_errno(call, ESTALE);
+    qfs_call_reply_errno_locked(call, ESTALE);
     return;
   }
-  if (!call->fi.writepage && qfs_setid_clear_first_unlock(call))
+  if (!call->fi.writepage && qfs_setid_clear_first_locked(call))
     return;
   if ((handle->kind == QFS_HANDLE_WRITER || (fs->is_multihost && !is_cached(call))) &&
-      qfs_stored_drop_capability_unlock(call))
+      qfs_stored_drop_capability_locked(call))
     return;
   if (is_cached(call)) {
     qfs_pages_fill_locked(inode);
@@ -456,7 +449,7 @@ static void run_write(QfsCall *call) {
     call->replacing = TRUE;
     qfs_pages_write_begins_locked(handle);
   }
-  qfs_call_submit_mutation_unlock(call, inode, write_request_locked(call), write_done);
+  qfs_call_submit_mutation_locked(call, inode, write_request_locked(call), write_done);
 }
 
 /* Starts a WRITE of `size` bytes. Takes ownership of `data`, which is NULL to write a hole. */
@@ -573,14 +566,13 @@ static void copy_seek_done(QfsCall *reader, QfsRequest *request) {
 static QfsRecord *copy_source_version(const QfsCall *reader) {
   QfsInode *source = reader->inode;
   QfsRecord *record = NULL;
-  g_mutex_lock(&reader->fs->lock);
+  QFS_LOCK_SCOPE(reader->fs);
   if (qfs_handle_is_direct_reader(reader->handle))
     record = reader->handle->version;
   else if (source->known == QFS_KNOWN_ALL && !qfs_inode_publish_pending_locked(source))
     record = source->record;
   if (record != NULL)
     qfs_record_ref(record);
-  g_mutex_unlock(&reader->fs->lock);
   return record;
 }
 
@@ -685,9 +677,9 @@ static void copy_advance(Copy *copy) {
   } else if (reader->size > 0 && !copy->write_failed && (copy->copied == 0 || !must_stop(reader))) {
     copy_next_piece(copy);
   } else {
-    g_mutex_lock(&reader->fs->lock);
+    qfs_fs_lock(reader->fs);
     qfs_reader_advance_locked(reader->handle, copy->from, copy->copied);
-    g_mutex_unlock(&reader->fs->lock);
+    qfs_fs_unlock(reader->fs);
     fuse_reply_write(reader->req, copy->copied);
     if (replier != reader)
       qfs_call_end(replier);
@@ -726,10 +718,10 @@ static void op_copy_file_range(fuse_req_t req, fuse_ino_t ino, off_t offset,
                                off_t target_offset, struct fuse_file_info *target_fi, size_t size,
                                int flags) {
   QfsFs *fs = fuse_req_userdata(req);
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   const gboolean declines = needs_kernel_copy_locked(qfs_handle_of(fi), qfs_handle_of(target_fi));
   const gsize prefix = declines ? 0 : copy_dense_prefix_locked(qfs_handle_of(target_fi), size);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (declines) {
     fuse_reply_err(req, EOPNOTSUPP);
     return;
@@ -759,27 +751,25 @@ static void fsync_done(QfsCall *call, QfsRequest *request) {
 static void run_fsync(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   if (call->failure == QFS_OK)
     call->failure = call->handle->expiry_failure;
-  if (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_ALL))
+  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL))
     return;
   if (inode->key == NULL || inode->control) {
-    g_mutex_unlock(&fs->lock);
-    qfs_call_reply_errno(call, 0);
+    qfs_call_reply_errno_locked(call, 0);
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SYNC, inode->key, NULL, NULL);
-  g_mutex_unlock(&fs->lock);
-  qfs_call_submit(call, request, fsync_done);
+  qfs_call_submit_locked(call, request, fsync_done);
 }
 
 static void op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_info *fi) {
   QfsCall *call = qfs_call_new_on_handle(req, run_fsync, fi);
-  g_mutex_lock(&call->fs->lock);
+  qfs_fs_lock(call->fs);
   if (!datasync)
     qfs_atime_store_locked(call->fs, call->inode);
-  g_mutex_unlock(&call->fs->lock);
+  qfs_fs_unlock(call->fs);
   qfs_call_start_change(call, run_fsync);
 }
 

@@ -115,14 +115,14 @@ static void drop_ahead_locked(QfsDirHandle *dir) {
 void qfs_dir_handle_unref(QfsFs *fs, QfsDirHandle *dir) {
   if (dir == NULL)
     return;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   gboolean last = --dir->refs == 0;
   if (last) {
     g_queue_unlink(&fs->dir_handles, &dir->link);
     g_clear_pointer(&dir->new_names, qfs_new_names_end_locked);
     qfs_inode_unref_locked(fs, dir->inode);
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (!last)
     return;
   drop_ahead_locked(dir);
@@ -151,10 +151,10 @@ static void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
   dir->marks = g_array_new(FALSE, TRUE, sizeof(Mark));
   g_array_set_clear_func(dir->marks, mark_clear);
   g_mutex_init(&dir->lock);
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   g_queue_push_tail_link(&fs->dir_handles, &dir->link);
   qfs_atime_note_locked(fs, inode, fi->flags);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   fi->fh = (guint64)(gsize)dir;
   if (fuse_reply_open(req, fi) != 0)
     qfs_dir_handle_unref(fs, dir);
@@ -233,12 +233,12 @@ static void take_page(QfsFs *fs, QfsDirHandle *dir, GPtrArray *entries, guint64 
                       gboolean more) {
   char *last =
       more && entries->len > 0 ? g_strdup(entry_name(entries->pdata[entries->len - 1])) : NULL;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   if (dir->new_names != NULL)
     qfs_new_names_filter_locked(dir->new_names, entries);
   if (first == 0 && !more) /* The whole listing is in memory. */
     g_clear_pointer(&dir->new_names, qfs_new_names_end_locked);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   g_clear_pointer(&dir->entries, g_ptr_array_unref);
   dir->entries = entries;
   dir->first = first;
@@ -270,7 +270,7 @@ static gboolean has_page_locked(QfsDirHandle *dir, guint64 ordinal) {
  * cached ACL, and `ls -l` would then request the ACL of every file. */
 static void fill_entry(QfsFs *fs, QfsDirHandle *dir, QfsRecord *record, gboolean link,
                        struct fuse_entry_param *entry) {
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   QfsInode *known = qfs_inode_by_key_locked(fs, record->key);
   gboolean current =
       dir->changes == dir->inode->changes && qfs_fs_may_cache_result_locked(fs, dir->generation);
@@ -313,7 +313,6 @@ static void fill_entry(QfsFs *fs, QfsDirHandle *dir, QfsRecord *record, gboolean
       qfs_inode_unref_locked(fs, inode);
     }
   }
-  g_mutex_unlock(&fs->lock);
 }
 
 typedef struct {
@@ -347,12 +346,12 @@ static void add_dots(QfsFs *fs, QfsDirHandle *dir, Reply *reply, guint64 *cookie
     *cookie = 1;
   if (*cookie != 1)
     return;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   const QfsInode *parent = dir->inode->named && !dir->inode->control
                                ? qfs_paths_parent_locked(fs, dir->inode->key)
                                : NULL;
   entry.attr.st_ino = parent != NULL ? parent->st_ino : FUSE_ROOT_ID;
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (add(reply, "..", &entry, FIRST_COOKIE))
     *cookie = FIRST_COOKIE;
 }
@@ -363,10 +362,8 @@ static void ask_ahead(Ahead *ahead);
 static void answer(QfsCall *call, QfsDirHandle *dir) {
   QfsFs *fs = call->fs;
   Reply reply = {.req = call->req, .size = call->size, .plus = call->flags != 0};
-  if (!qfs_call_claim(call)) {
-    qfs_call_end_late(call);
+  if (!qfs_call_claim_or_end(call))
     return;
-  }
   reply.buf = g_malloc(call->size);
   reply.linked = g_array_new(FALSE, FALSE, sizeof(fuse_ino_t));
   guint64 cookie = call->offset;
@@ -411,7 +408,7 @@ static Ahead *plan_ahead_locked(QfsFs *fs, QfsDirHandle *dir) {
   const Mark *next = &g_array_index(dir->marks, Mark, dir->marks->len - 1);
   if (next->first != dir->first + dir->entries->len)
     return NULL;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   if (dir->inode->named && dir->inode->pending_children == 0) {
     dir->refs++;
     dir->ahead = g_slice_new(Ahead);
@@ -423,7 +420,7 @@ static Ahead *plan_ahead_locked(QfsFs *fs, QfsDirHandle *dir) {
                           .changes = dir->inode->changes,
                           .generation = fs->generation};
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   return dir->ahead;
 }
 
@@ -501,50 +498,42 @@ static void list_done(QfsCall *call, QfsRequest *request) {
   run_readdir(call);
 }
 
-/* Uses the prefetched page of the listing if it begins at call->page_first and is current. If
- * the page has not arrived yet, the call waits for it. Returns TRUE, with dir->lock released, if
- * the call has continued or is waiting. Returns FALSE, with dir->lock still held, if the page
- * must be fetched. */
-static gboolean take_ahead_unlock(QfsCall *call) {
+typedef enum { PAGE_MISSING, PAGE_AWAITED, PAGE_TAKEN } PageState;
+
+/* Uses the prefetched page of the listing if it begins at call->page_first and is current. If the
+ * page has not arrived yet, the call waits for it. The caller holds dir->lock. */
+static PageState take_ahead_locked(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsDirHandle *dir = call->dir_handle;
   Ahead *ahead = dir->ahead;
   if (ahead == NULL || ahead->first != call->page_first) {
     drop_ahead_locked(dir);
-    return FALSE;
+    return PAGE_MISSING;
   }
   if (!ahead->here) {
     /* Waiting for a prefetched page does not count against the limit on fetch attempts. */
     call->attempts--;
     ahead->calls = g_slist_prepend(ahead->calls, call);
-    g_mutex_unlock(&dir->lock);
-    return TRUE;
+    return PAGE_AWAITED;
   }
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   const gboolean good = readahead_is_current_locked(fs, ahead);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (good) {
     dir->changes = ahead->changes;
     dir->generation = ahead->generation;
     take_page(call->fs, dir, g_steal_pointer(&ahead->entries), ahead->first, ahead->more);
   }
   drop_ahead_locked(dir);
-  if (good) {
-    g_mutex_unlock(&dir->lock);
-    run_readdir(call);
-  }
-  return good;
+  return good ? PAGE_TAKEN : PAGE_MISSING;
 }
 
-/* Synchronously reads one page of a directory from a single replica, and continues the call.
- * Releases dir->lock. */
-static void fetch_replica_unlock(QfsCall *call, const char *after) {
+/* Synchronously reads one page of a directory from a single replica, and continues the call. */
+static void fetch_replica(QfsCall *call, const char *after) {
   QfsDirHandle *dir = call->dir_handle;
-  g_autofree char *from = g_strdup(after);
   GPtrArray *entries = NULL;
   gboolean more = FALSE;
-  g_mutex_unlock(&dir->lock);
-  int error = qfs_keys_page(call->fs, dir->inode, from, PAGE_ENTRIES, &entries, &more);
+  int error = qfs_keys_page(call->fs, dir->inode, after, PAGE_ENTRIES, &entries, &more);
   if (error != 0) {
     qfs_call_reply_errno(call, error);
     return;
@@ -555,34 +544,34 @@ static void fetch_replica_unlock(QfsCall *call, const char *after) {
   run_readdir(call);
 }
 
-/* Fetches a page of the directory listing, starting at the last known page boundary at or before
- * the entry with index `ordinal`. Releases dir->lock. */
-static void fetch_unlock(QfsCall *call, guint64 ordinal) {
+/* Sets call->page_first to the last known page boundary at or before the entry with index
+ * `ordinal`. Returns a copy of the name before that boundary, or NULL. The caller holds
+ * dir->lock. */
+static char *find_boundary_locked(QfsCall *call, guint64 ordinal) {
+  const GArray *marks = call->dir_handle->marks;
+  const Mark *from = NULL;
+  for (guint i = marks->len; i > 0 && from == NULL; i--)
+    if (g_array_index(marks, Mark, i - 1).first <= ordinal)
+      from = &g_array_index(marks, Mark, i - 1);
+  call->page_first = from != NULL ? from->first : 0;
+  return from != NULL ? g_strdup(from->after) : NULL;
+}
+
+/* Fetches the page of the listing that follows the name `after`, and continues the call. */
+static void fetch(QfsCall *call, const char *after) {
   QfsFs *fs = call->fs;
   QfsDirHandle *dir = call->dir_handle;
-  const Mark *from = NULL;
-  for (guint i = dir->marks->len; i > 0 && from == NULL; i--)
-    if (g_array_index(dir->marks, Mark, i - 1).first <= ordinal)
-      from = &g_array_index(dir->marks, Mark, i - 1);
-  call->page_first = from != NULL ? from->first : 0;
-  if (dir->inode->control) {
-    fetch_replica_unlock(call, from != NULL ? from->after : NULL);
-    return;
-  }
-  if (take_ahead_unlock(call))
-    return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, NULL, NULL, NULL);
-  request->after = from != NULL ? g_strdup(from->after) : NULL;
+  request->after = g_strdup(after);
   request->limit = page_entries(fs);
-  g_mutex_unlock(&dir->lock);
 
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   gboolean removed = !dir->inode->named;
   request->key = removed ? NULL : qfs_dir_text(dir->inode->st_ino);
   call->page_changes = dir->inode->changes;
   call->extra = removed ? NULL : find_pending_locked(fs, dir->inode);
   call->extra_free = (GDestroyNotify)g_ptr_array_unref;
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (removed) {
     qfs_request_free(request);
     g_mutex_lock(&dir->lock);
@@ -604,10 +593,10 @@ static void run_readdir(QfsCall *call) {
     g_clear_pointer(&dir->entries, g_ptr_array_unref);
     g_array_set_size(dir->marks, 0);
     drop_ahead_locked(dir);
-    g_mutex_lock(&call->fs->lock);
+    qfs_fs_lock(call->fs);
     g_clear_pointer(&dir->new_names, qfs_new_names_end_locked);
     dir->new_names = qfs_new_names_begin_locked(call->fs, dir->inode);
-    g_mutex_unlock(&call->fs->lock);
+    qfs_fs_unlock(call->fs);
   }
   guint node;
   const char *key;
@@ -621,7 +610,16 @@ static void run_readdir(QfsCall *call) {
     /* Earlier pages of the listing may have shrunk, so several fetches may be needed to reach
      * the requested entry. Each fetch adds a page boundary to dir->marks, which raises the limit
      * on attempts. */
-    fetch_unlock(call, ordinal);
+    g_autofree char *after = find_boundary_locked(call, ordinal);
+    const gboolean is_replica = dir->inode->control;
+    const PageState page = is_replica ? PAGE_MISSING : take_ahead_locked(call);
+    g_mutex_unlock(&dir->lock);
+    if (is_replica)
+      fetch_replica(call, after);
+    else if (page == PAGE_MISSING)
+      fetch(call, after);
+    else if (page == PAGE_TAKEN)
+      run_readdir(call);
   } else {
     /* Repeated fetches have not reached the requested entry. Fail with EIO, because an empty
      * reply would signal the end of the directory. */
@@ -633,10 +631,10 @@ static void run_readdir(QfsCall *call) {
 static void start(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
                   struct fuse_file_info *fi, gboolean plus) {
   QfsCall *call = qfs_call_new(req, run_readdir);
-  g_mutex_lock(&call->fs->lock);
+  qfs_fs_lock(call->fs);
   call->dir_handle = dir_of(fi);
   call->dir_handle->refs++;
-  g_mutex_unlock(&call->fs->lock);
+  qfs_fs_unlock(call->fs);
   call->size = size;
   call->offset = (guint64)offset;
   call->flags = plus;
@@ -667,24 +665,26 @@ static void fsyncdir_done(QfsCall *call, QfsRequest *request) {
 
 static void run_fsyncdir(QfsCall *call) {
   QfsFs *fs = call->fs;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   for (const GList *l = fs->pending.head; l != NULL; l = l->next) {
     QfsInode *made = l->data;
     if (made->parent == call->inode &&
-        qfs_call_publish_first_unlock(call, made, QFS_PUBLISH_CREATION))
+        qfs_call_publish_first_locked(call, made, QFS_PUBLISH_CREATION)) {
+      qfs_fs_unlock(fs);
       return; /* The call runs again after the new file has been stored. */
+    }
   }
   if (call->inode->times_dirty && call->attempts++ < STORE_ATTEMPTS) {
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     qfs_fs_store_dir_times(fs);
-    g_mutex_lock(&fs->lock);
+    qfs_fs_lock(fs);
   }
   if (call->inode->times_storing) {
     qfs_call_park_locked(call, call->inode, 0);
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     return;
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_call_submit(call, qfs_request_new(QFS_REQUEST_SYNC, NULL, NULL, NULL), fsyncdir_done);
 }
 

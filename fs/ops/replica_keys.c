@@ -32,11 +32,11 @@ void qfs_keys_lookup(QfsCall *call, const char *key) {
     qfs_call_reply_errno(call, error);
     return;
   }
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   QfsInode *inode = qfs_inode_new_replica_locked(fs, key, record);
   qfs_inode_entry_locked(fs, inode, &entry);
   qfs_inode_unref_locked(fs, inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_reply_entry(call, &entry);
 }
 
@@ -47,21 +47,19 @@ void qfs_keys_getattr(QfsCall *call) {
   struct stat st;
   int error = find(fs, qfs_control_path(inode), &record);
   if (error == 0) {
-    g_mutex_lock(&fs->lock);
+    qfs_fs_lock(fs);
     if (!qfs_inode_is_replica_of_locked(inode, record))
       error = ESTALE; /* ESTALE makes the kernel look the name up again. */
     else
       qfs_inode_take_replica_locked(inode, record);
     qfs_inode_attr_locked(fs, inode, &st);
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
   }
   if (error != 0) {
     qfs_call_reply_errno(call, error);
-  } else if (qfs_call_claim(call)) {
+  } else if (qfs_call_claim_or_end(call)) {
     fuse_reply_attr(call->req, &st, 0);
     qfs_call_end(call);
-  } else {
-    qfs_call_end_late(call);
   }
 }
 

@@ -27,11 +27,11 @@ static void carried_out(int error, GBytes *data, gpointer user_data) {
   QfsCall *call = user_data;
   QfsFs *fs = call->fs;
   if (call->inode != NULL) {
-    g_mutex_lock(&fs->lock);
+    qfs_fs_lock(fs);
     call->inode->blocked--;
     GSList *pins = qfs_detached_begin_locked(call->inode, NULL);
     GSList *woken = qfs_inode_wake_locked(call->inode);
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     qfs_fs_drop_pins(fs, pins);
     qfs_calls_run(woken);
   }
@@ -47,46 +47,53 @@ static void carried_out(int error, GBytes *data, gpointer user_data) {
 static void file_found(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status == QFS_OK) {
-    g_mutex_lock(&fs->lock);
+    qfs_fs_lock(fs);
     call->inode = qfs_names_inode_locked(fs, request, call->generation, TRUE);
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
   }
   call->got = request->status != QFS_OK || fs->is_multihost;
   run_rpc(call);
 }
 
-/* Takes exclusive use of the inode of the file that is about to change, and protects its current
- * version from garbage collection. Fetches the record first if necessary. Returns TRUE if
- * fs->lock was released and the call will run again. */
-static gboolean hold_file_unlock(QfsCall *call, QfsInode *inode) {
+/* Executes the command that the call reads the result of. */
+static void execute(gpointer data) {
+  QfsCall *call = data;
+  if (call->fs->is_multihost)
+    qfs_coherence_before_change(call, call->name, NULL);
+  qfs_control_read(call->handle->control, (off_t)call->offset, call->size, carried_out, call);
+}
+
+static void execute_locked(QfsCall *call) {
+  qfs_fs_defer_locked(call->fs, execute, call);
+}
+
+/* Takes exclusive use of the inode of the file that is about to change, protects its current
+ * version from garbage collection, and executes the command. Fetches the record first if
+ * necessary. */
+static void change_file_locked(QfsCall *call, QfsInode *inode) {
   if (inode == NULL && !call->got) {
-    g_mutex_unlock(&call->fs->lock);
-    qfs_call_submit(call, qfs_request_new(QFS_REQUEST_GET, call->name, NULL, NULL), file_found);
-    return TRUE;
+    qfs_call_submit_locked(call, qfs_request_new(QFS_REQUEST_GET, call->name, NULL, NULL),
+                           file_found);
+    return;
   }
-  if (inode == NULL || !S_ISREG(inode->mode))
-    return FALSE;
-  if ((!call->holding && (qfs_call_publish_first_unlock(call, inode, QFS_PUBLISH_CREATION) ||
-                          qfs_detached_fetch_first_unlock(call, inode))) ||
-      qfs_call_hold_unlock(call, inode, NULL))
-    return TRUE;
-  qfs_detached_prepare_locked(call->fs, inode);
-  return FALSE;
+  if (inode == NULL || !S_ISREG(inode->mode)) {
+    execute_locked(call);
+    return;
+  }
+  if (!call->holding && (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_CREATION) ||
+                         qfs_detached_fetch_first_locked(call, inode)))
+    return;
+  if (!qfs_call_hold_locked(call, inode, NULL))
+    qfs_detached_prepare_locked(call, inode, execute_locked);
 }
 
 static void run_rpc(QfsCall *call) {
   QfsFs *fs = call->fs;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   QfsInode *found = call->holding ? NULL : g_steal_pointer(&call->inode);
-  const gboolean waits =
-      hold_file_unlock(call, call->holding ? call->inode : qfs_inode_by_key_locked(fs, call->name));
-  if (!waits)
-    g_mutex_unlock(&fs->lock);
+  change_file_locked(call, call->holding ? call->inode : qfs_inode_by_key_locked(fs, call->name));
+  qfs_fs_unlock(fs);
   qfs_inode_unref(fs, found);
-  if (!waits && fs->is_multihost)
-    qfs_coherence_before_change(call, call->name, NULL);
-  if (!waits)
-    qfs_control_read(call->handle->control, (off_t)call->offset, call->size, carried_out, call);
 }
 
 gboolean qfs_rpc_read_call(QfsCall *call) {
@@ -101,9 +108,9 @@ gboolean qfs_rpc_read_call(QfsCall *call) {
 void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key) {
   QfsFs *fs = call->fs;
   call->operation = operation;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   qfs_inode_unref_locked(fs, g_steal_pointer(&call->inode));
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   call->name = key;
   call->run = run_rpc;
   run_rpc(call);
@@ -173,7 +180,7 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
   if (fs == NULL || (own && !qfs_key_is_in(key, QFS_LINK_DIR)))
     return;
   GSList *pins = NULL;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   fs->generation++;
   QfsInode *inode = qfs_inode_by_key_locked(fs, key);
   if (!own && adds_name(request, key) && (inode == NULL || !inode->pending))
@@ -206,7 +213,7 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
     qfs_notify_attr(fs->notify, inode->ino);
     qfs_names_drop_link_locked(fs, key); /* The name may no longer be a hard link. */
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_fs_drop_pins(fs, pins);
 }
 

@@ -122,10 +122,8 @@ static void reply_value(QfsCall *call, const char *value) {
     qfs_call_reply_errno(call, value == NULL ? ENODATA : ERANGE);
     return;
   }
-  if (!qfs_call_claim(call)) {
-    qfs_call_end_late(call);
+  if (!qfs_call_claim_or_end(call))
     return;
-  }
   if (call->size == 0)
     fuse_reply_xattr(call->req, len);
   else
@@ -139,10 +137,10 @@ static void got_record(QfsCall *call, QfsRequest *request) {
     return;
   }
   /* If the file was removed after the caller resolved its name, use its last cached record. */
-  g_mutex_lock(&call->fs->lock);
+  qfs_fs_lock(call->fs);
   QfsRecord *found = request->status == QFS_OK ? request->record : call->inode->record;
   g_autoptr(QfsRecord) record = found != NULL ? qfs_record_ref(found) : NULL;
-  g_mutex_unlock(&call->fs->lock);
+  qfs_fs_unlock(call->fs);
   g_autofree char *value = record != NULL ? find(call->name)->of_record(record) : NULL;
   reply_value(call, value);
 }
@@ -150,14 +148,14 @@ static void got_record(QfsCall *call, QfsRequest *request) {
 static void run_getxattr(QfsCall *call) {
   QfsFs *fs = call->fs;
   const Virtual *attribute = find(call->name);
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   const QfsInode *inode = call->inode;
   /* An inode that has lost its name reports the attributes of its last version. */
   const gboolean detached = inode->key == NULL && inode->record != NULL;
   g_autoptr(QfsRecord) last = detached ? qfs_record_ref(inode->record) : NULL;
   /* A file that is not stored yet has no version to describe. */
   g_autofree char *key = inode->pending ? NULL : g_strdup(detached ? last->key : inode->key);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (attribute->of_key == replicas_of && qfs_engine_is_multihost(fs->engine)) {
     qfs_call_reply_errno(call, EOPNOTSUPP);
   } else if (key != NULL && attribute->of_key != NULL) {
@@ -205,10 +203,10 @@ static void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size) {
 /* Fills *out with the version that the handle has read (read_version.h). Returns 0 or an errno
  * value. */
 static int get_read_version(QfsFs *fs, QfsHandle *handle, QfsReadVersion *out) {
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   const gboolean several = handle->seen_other_version;
   g_autoptr(QfsRecord) record = handle->seen != NULL ? qfs_record_ref(handle->seen) : NULL;
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (several || record == NULL)
     return several ? EAGAIN : ENODATA;
   if (qfs_key_is_in(record->key, QFS_ORPHAN_DIR))

@@ -41,24 +41,23 @@ static void got_record(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "getxattr", request->status);
     return;
   }
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   if (request->status == QFS_OK)
     qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->generation);
   qfs_inode_trim_locked(call->inode);
   call->got = call->attempts >= ATTEMPTS_MAX || request->status != QFS_OK;
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   qfs_call_run(call);
 }
 
 /* Gets the inode's list of extended attributes, fetching the record first if necessary. Returns
- * TRUE if fs->lock was released and the call will run again. */
-static gboolean get_first_unlock(QfsCall *call, GBytes **out) {
+ * TRUE if the call will run again. */
+static gboolean get_first_locked(QfsCall *call, GBytes **out) {
   if (list_locked(call->inode, out) || call->got)
     return FALSE;
   call->attempts++;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, call->inode->key, NULL, NULL);
-  g_mutex_unlock(&call->fs->lock);
-  qfs_call_submit(call, request, got_record);
+  qfs_call_submit_locked(call, request, got_record);
   return TRUE;
 }
 
@@ -104,15 +103,14 @@ static void answer(fuse_req_t req, GBytes *list, const char *name, gsize space) 
 static void run_get(QfsCall *call) {
   QfsFs *fs = call->fs;
   g_autoptr(GBytes) list = NULL;
-  g_mutex_lock(&fs->lock);
-  if (qfs_call_publish_first_unlock(call, call->inode, QFS_PUBLISH_NOTHING) ||
-      get_first_unlock(call, &list))
+  qfs_fs_lock(fs);
+  const gboolean waits = qfs_call_publish_first_locked(call, call->inode, QFS_PUBLISH_NOTHING) ||
+                         get_first_locked(call, &list);
+  qfs_fs_unlock(fs);
+  if (waits)
     return;
-  g_mutex_unlock(&fs->lock);
-  if (!qfs_call_claim(call)) {
-    qfs_call_end_late(call);
+  if (!qfs_call_claim_or_end(call))
     return;
-  }
   answer(call->req, list, call->name, call->size);
   qfs_call_end(call);
 }
@@ -126,7 +124,7 @@ void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize
     fuse_reply_err(req, EOPNOTSUPP);
     return;
   }
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   QfsInode *inode = qfs_inode_get_locked(fs, ino);
   /* The kernel itself asks for security.capability, on a file that it has already opened, so the
    * record need not be validated again. */
@@ -136,11 +134,11 @@ void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize
       (!fs->is_multihost || qfs_coherence_is_current_locked(fs, inode, since_us)) &&
       list_locked(inode, &list)) {
     qfs_inode_unref_locked(fs, inode);
-    g_mutex_unlock(&fs->lock);
+    qfs_fs_unlock(fs);
     answer(req, list, name, space);
     return;
   }
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   QfsCall *call = qfs_call_new(req, run_get);
   call->inode = inode;
   call->name = g_strdup(name);
@@ -157,13 +155,13 @@ void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize
 static void changed(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   inode->blocked--;
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
   if (request->status == QFS_OK && inode->times_ns != 0 && inode->record != NULL)
     qfs_notify_attr(fs->notify, inode->ino);
   GSList *woken = qfs_inode_wake_locked(inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (qfs_inode_xattrs_conflicted(request))
     qfs_call_run(call);
   else
@@ -171,8 +169,6 @@ static void changed(QfsCall *call, QfsRequest *request) {
   qfs_calls_run(woken);
 }
 
-/* Returns TRUE if `gid` is one of the caller's supplementary groups. This reads /proc, which
- * takes longer than a write to the store. */
 /* Adds to `request` the mode change that a new access ACL implies. Sets *value to NULL if the
  * mode expresses the ACL completely, so that the ACL is not stored. Returns 0 or EINVAL. */
 static int apply_acl_locked(QfsCall *call, QfsRequest *request, const void **value, gsize len) {
@@ -193,17 +189,16 @@ static void run_change(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   g_autoptr(GBytes) list = NULL;
-  g_mutex_lock(&fs->lock);
+  QFS_LOCK_SCOPE(fs);
   /* The kernel removes a file's capabilities as a part of every truncation and write. */
   const gboolean drops_capability =
       call->data == NULL && strcmp(call->name, QFS_XATTR_CAPABILITY) == 0;
-  if (qfs_call_publish_first_unlock(call, inode,
+  if (qfs_call_publish_first_locked(call, inode,
                                     drops_capability ? QFS_PUBLISH_CREATION : QFS_PUBLISH_ALL) ||
-      get_first_unlock(call, &list))
+      get_first_locked(call, &list))
     return;
   if (inode->record == NULL) {
-    g_mutex_unlock(&fs->lock);
-    qfs_call_reply_errno(call, ESTALE);
+    qfs_call_reply_errno_locked(call, ESTALE);
     return;
   }
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
@@ -221,23 +216,21 @@ static void run_change(QfsCall *call) {
     request->data = list != NULL ? g_bytes_ref(list) : g_bytes_new_static("", 0);
   }
   if (error != 0) {
-    g_mutex_unlock(&fs->lock);
     qfs_request_free(request);
-    qfs_call_reply_errno(call, error);
+    qfs_call_reply_errno_locked(call, error);
     return;
   }
   request->mask |= QFS_ATTR_XATTRS | QFS_ATTR_CTIME;
   request->attr.ctime_ns = qfs_fs_now_ns();
   if (inode->key == NULL) {
     qfs_detached_change_locked(inode, request->mask, &request->attr, request->data);
-    g_mutex_unlock(&fs->lock);
     qfs_request_free(request);
-    qfs_call_reply_errno(call, 0);
+    qfs_call_reply_errno_locked(call, 0);
     return;
   }
   qfs_inode_guard_xattrs_locked(call->fs, inode, request);
   inode->blocked++;
-  qfs_call_submit_mutation_unlock(call, inode, request, changed);
+  qfs_call_submit_mutation_locked(call, inode, request, changed);
 }
 
 static void change(fuse_req_t req, fuse_ino_t ino, const char *name, GBytes *value,
@@ -259,11 +252,11 @@ static void change(fuse_req_t req, fuse_ino_t ino, const char *name, GBytes *val
 static void dropped(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
-  g_mutex_lock(&fs->lock);
+  qfs_fs_lock(fs);
   inode->blocked--;
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
   GSList *woken = qfs_inode_wake_locked(inode);
-  g_mutex_unlock(&fs->lock);
+  qfs_fs_unlock(fs);
   if (request->status == QFS_OK || qfs_inode_xattrs_conflicted(request))
     qfs_call_run(call);
   else
@@ -271,7 +264,7 @@ static void dropped(QfsCall *call, QfsRequest *request) {
   qfs_calls_run(woken);
 }
 
-gboolean qfs_stored_drop_capability_unlock(QfsCall *call) {
+gboolean qfs_stored_drop_capability_locked(QfsCall *call) {
   static const char name[] = QFS_XATTR_CAPABILITY;
   QfsInode *inode = call->inode;
   gsize len;
@@ -284,7 +277,7 @@ gboolean qfs_stored_drop_capability_unlock(QfsCall *call) {
   request->attr.ctime_ns = qfs_fs_now_ns();
   qfs_inode_guard_xattrs_locked(call->fs, inode, request);
   inode->blocked++;
-  qfs_call_submit_mutation_unlock(call, inode, request, dropped);
+  qfs_call_submit_mutation_locked(call, inode, request, dropped);
   return TRUE;
 }
 

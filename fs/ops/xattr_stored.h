@@ -19,9 +19,9 @@ void qfs_stored_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const
                          gsize len, int flags);
 /* Serves REMOVEXATTR. */
 void qfs_stored_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name);
-/* Removes the file's capabilities before a WRITE that bypasses the page cache, because the
- * kernel does so only for cached writes. Returns TRUE if fs->lock was released and the call will
- * run again, or FALSE if there is nothing to remove and the lock is still held. */
-gboolean qfs_stored_drop_capability_unlock(QfsCall *call);
+/* Removes the file's capabilities before a WRITE that bypasses the page cache, because the kernel
+ * does so only for cached writes. Returns TRUE if the call will run again, or FALSE if there is
+ * nothing to remove. */
+gboolean qfs_stored_drop_capability_locked(QfsCall *call);
 
 G_END_DECLS
