@@ -6,6 +6,7 @@
 #include "fs/control/events.h"
 #include "fs/util/printable.h"
 #include "fs/util/snapshot_name.h"
+#include "storage/record/decimal.h"
 
 #include <errno.h>
 #include <string.h>
@@ -43,6 +44,10 @@ struct QfsEventsReader {
 void qfs_events_escape(GString *out, const char *key) {
   static const char plain[] = "\\\n\t\r", escaped[] = "\\ntr";
   for (const char *c = key; *c != '\0';) {
+    if (g_ascii_isprint(*c) && *c != '\\') {
+      g_string_append_c(out, *c++);
+      continue;
+    }
     const char *at = strchr(plain, *c);
     gboolean control;
     const char *end = c + qfs_printable_next(c, &control);
@@ -78,8 +83,16 @@ char *qfs_events_unescape(const char *text, gsize len) {
 /* Appends the current wall-clock time, which starts every event line. The time cannot be derived
  * from a version's timestamp, because users may choose timestamps freely. */
 static GString *append_time(GString *line) {
-  g_autofree char *time = qfs_snapshot_time_text(g_get_real_time() / G_USEC_PER_SEC);
-  return g_string_append_c(g_string_append(line, time), ' ');
+  /* Formatting a date costs more than the rest of the line, so it is done once per second. */
+  static __thread gint64 text_s = G_MININT64;
+  static __thread char text[32];
+  const gint64 now_s = g_get_real_time() / G_USEC_PER_SEC;
+  if (now_s != text_s) {
+    g_autofree char *time = qfs_snapshot_time_text(now_s);
+    g_snprintf(text, sizeof text, "%s ", time);
+    text_s = now_s;
+  }
+  return g_string_append(line, text);
 }
 
 /* Appends the line that stands for `count` missed changes. */
@@ -90,8 +103,10 @@ static GString *append_lost(GString *out, guint64 count) {
 
 static GString *line_of(const QfsChange *change, const char *key, const char *old_key) {
   GString *line = append_time(g_string_new(NULL));
-  g_string_append_printf(line, "%" G_GUINT64_FORMAT " %s ", change->record->timestamp,
-                         qfs_change_kind_name(change->kind));
+  g_string_append(line, qfs_decimal(change->record->timestamp, &(QfsDecimal){0}));
+  g_string_append_c(line, ' ');
+  g_string_append(line, qfs_change_kind_name(change->kind));
+  g_string_append_c(line, ' ');
   if (change->kind == QFS_CHANGE_RENAME || change->kind == QFS_CHANGE_LINK) {
     qfs_events_escape(line, old_key);
     g_string_append_c(line, '\t');

@@ -1,4 +1,4 @@
-/* side_file.c - opens and closes a replica's auxiliary files through SQLite's default VFS. */
+/* side_file.c - opens, writes and closes a replica's auxiliary files through SQLite's default VFS. */
 #include "storage/files/side_file.h"
 
 gboolean qfs_side_file_exists(const char *path) {
@@ -19,6 +19,14 @@ sqlite3_file *qfs_side_file_open(const char *path, gboolean writes) {
     return file;
   qfs_side_file_close(file);
   return NULL;
+}
+
+gboolean qfs_side_file_write(sqlite3_file *file, const guint8 *bytes, gsize len, gsize offset) {
+  for (gsize at = 0; at < len; at += QFS_VFS_WRITE_MAX)
+    if (file->pMethods->xWrite(file, bytes + at, (int)MIN(len - at, QFS_VFS_WRITE_MAX),
+                               (sqlite3_int64)(offset + at)) != SQLITE_OK)
+      return FALSE;
+  return TRUE;
 }
 
 void qfs_side_file_close(sqlite3_file *file) {

@@ -22,6 +22,10 @@ gboolean qfs_side_file_exists(const char *path);
 /* Opens the file through SQLite's VFS, or returns NULL on failure. With `writes`, a missing file
  * is created, and the first sync also syncs its directory. */
 sqlite3_file *qfs_side_file_open(const char *path, gboolean writes);
+/* SQLite's Unix VFS reports a full disk for a write of more bytes than this. */
+#define QFS_VFS_WRITE_MAX 0x1ffff
+/* Writes any number of bytes at `offset`. After a failure, some of them may have been written. */
+gboolean qfs_side_file_write(sqlite3_file *file, const guint8 *bytes, gsize len, gsize offset);
 void qfs_side_file_close(sqlite3_file *file); /* Closes and frees the file. Accepts NULL. */
 
 G_END_DECLS

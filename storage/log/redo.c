@@ -375,8 +375,7 @@ static gboolean write_entry(QfsRedo *redo, const guint8 *end) {
   g_assert(len <= redo->entry->len);
   const guint64 sum = sum_of(redo->entry->data, len, redo->chain);
   qfs_put_u64(qfs_put_u32(redo->entry->data, (guint32)(len - HEAD_BYTES)), sum);
-  if (redo->file->pMethods->xWrite(redo->file, redo->entry->data, (int)len,
-                                   (sqlite3_int64)redo->at) != SQLITE_OK) {
+  if (!qfs_side_file_write(redo->file, redo->entry->data, len, redo->at)) {
     redo->has_stale_tail = TRUE; /* The entry may have reached the file despite the error. */
     set_last(redo, NULL);
     qfs_redo_truncate(redo);
@@ -480,7 +479,7 @@ static void update_mirror(QfsRedo *redo) {
   g_autofree guint8 *bytes = g_malloc((gsize)len);
   if (redo->mirror != NULL &&
       redo->file->pMethods->xRead(redo->file, bytes, len, offset) == SQLITE_OK &&
-      redo->mirror->pMethods->xWrite(redo->mirror, bytes, len, offset) == SQLITE_OK)
+      qfs_side_file_write(redo->mirror, bytes, (gsize)len, redo->mirrored))
     redo->mirrored = redo->at;
 }
 
@@ -669,8 +668,6 @@ gboolean qfs_redo_repair(QfsRedo *redo, guint64 salt) {
   if (to <= from)
     return FALSE;
   const guint8 *entries = (const guint8 *)g_bytes_get_data(mirror, NULL) + from;
-  return open_file(redo) &&
-         redo->file->pMethods->xWrite(redo->file, entries, (int)(to - from), (sqlite3_int64)from) ==
-             SQLITE_OK &&
+  return open_file(redo) && qfs_side_file_write(redo->file, entries, to - from, from) &&
          redo->file->pMethods->xSync(redo->file, SQLITE_SYNC_NORMAL) == SQLITE_OK;
 }

@@ -29,8 +29,8 @@
 #define STAGED_MAX_RECORDS 512
 /* Size of the redo log at which the next checkpoint flushes the write buffer. The threshold
  * differs between nodes, so that a put does not have to wait for all of them to flush at once. */
-#define BUFFER_DUE_BYTES (256 * 1024)
-#define BUFFER_DUE_STAGGER (48 * 1024)
+#define BUFFER_DUE_BYTES (640 * 1024)
+#define BUFFER_DUE_STAGGER (96 * 1024)
 #define STAGGERED 5
 /* With less free disk space than this, the write buffer is not used. Up to 64 nodes may share
  * the disk, and buffered changes need space a second time when they are flushed. */

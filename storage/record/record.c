@@ -10,6 +10,7 @@
  */
 #include "storage/record/record.h"
 #include "storage/broken.h"
+#include "storage/record/decimal.h"
 
 #include <string.h>
 #include <sys/stat.h>
@@ -264,7 +265,7 @@ gboolean qfs_key_is_in(const char *key, const char *dir) {
 char *qfs_key_in(guint64 dir, const char *name) {
   g_assert(dir != 0);
   return dir == QFS_ROOT_NUMBER ? g_strdup(name)
-                                : g_strdup_printf("%" G_GUINT64_FORMAT "/%s", dir, name);
+                                : g_strconcat(qfs_decimal(dir, &(QfsDecimal){0}), "/", name, NULL);
 }
 
 guint64 qfs_key_dir(const char *key) {

@@ -6,6 +6,7 @@
 #include "storage/sqlite/page_checksum.h"
 
 #include "storage/broken.h"
+#include "storage/files/side_file.h"
 #include "storage/record/checksum.h"
 #include "storage/sqlite/meta_pages.h"
 
@@ -18,6 +19,7 @@
 #define DATABASE_HEADER_BYTES 100
 /* The file id is taken from this many pages at the start of a database. */
 #define IDENTIFYING_PAGES 8
+#define WAL_WRITE_LOCK 0 /* See sqlite.org/walformat.html, "WAL Locks". */
 
 /* ---- the format ---- */
 
@@ -106,6 +108,9 @@ typedef struct File {
   guint32 written; /* Bit N is set if page N was written since the last sync. */
   gboolean in_checkpoint;
   gboolean next_write_is_corrupt; /* The checkpoint has just read a corrupt frame. */
+  /* Uncommitted frames that are still to be written to the WAL at `pending_at`, or NULL. */
+  GByteArray *pending;
+  sqlite3_int64 pending_at;
 
   /* These fields are used for a WAL. */
   struct File *database;
@@ -227,9 +232,50 @@ static int read_frame(File *file, guint8 *page, sqlite3_int64 frame_at) {
   return file->database->in_checkpoint ? SQLITE_OK : SQLITE_IOERR_DATA;
 }
 
+/* Writes the frames that write_wal has collected. They are kept after a failure, so that the
+ * transaction cannot commit without them. */
+static int write_pending(File *file) {
+  GByteArray *pending = file->kind == FILE_WAL ? file->database->pending : NULL;
+  if (pending == NULL || pending->len == 0)
+    return SQLITE_OK;
+  const int code =
+      INNER(file, xWrite, pending->data, (int)pending->len, file->database->pending_at);
+  if (code == SQLITE_OK)
+    g_byte_array_set_size(pending, 0);
+  return code;
+}
+
+/* SQLite writes each frame with two calls. No other connection reads a frame before its commit, so
+ * consecutive frames are collected and written together, at the latest before the commit frame. */
+static int write_wal(File *file, const guint8 *bytes, int len, sqlite3_int64 offset) {
+  File *database = file->database;
+  if (len == QFS_FRAME_HEADER_BYTES && is_frame_start(offset))
+    file->uncommitted_from = qfs_get_u32(bytes + QFS_FRAME_COMMIT_AT) != 0
+                                 ? G_MAXINT64
+                                 : MIN(file->uncommitted_from, offset);
+  if (database->pending == NULL)
+    database->pending = g_byte_array_new();
+  const gboolean may_wait = offset >= file->uncommitted_from;
+  if (!may_wait || offset != database->pending_at + database->pending->len ||
+      database->pending->len + (guint)len > QFS_VFS_WRITE_MAX) {
+    const int code = write_pending(file);
+    if (code != SQLITE_OK)
+      return code;
+  }
+  if (!may_wait)
+    return INNER(file, xWrite, bytes, len, offset);
+  if (database->pending->len == 0)
+    database->pending_at = offset;
+  g_byte_array_append(database->pending, bytes, (guint)len);
+  return SQLITE_OK;
+}
+
 static int file_read(sqlite3_file *base, void *bytes, int len, sqlite3_int64 offset) {
   File *file = (File *)base;
   const sqlite3_int64 frame_at = offset - QFS_FRAME_HEADER_BYTES;
+  const int code = write_pending(file);
+  if (code != SQLITE_OK)
+    return code;
   if (file->kind == FILE_WAL && len == QFS_PAGE_BYTES && is_frame_start(frame_at) &&
       (frame_at < file->uncommitted_from || file->database->in_checkpoint))
     return read_frame(file, bytes, frame_at);
@@ -240,11 +286,9 @@ static int file_read(sqlite3_file *base, void *bytes, int len, sqlite3_int64 off
 
 static int file_write(sqlite3_file *base, const void *bytes, int len, sqlite3_int64 offset) {
   File *file = (File *)base;
-  if (file->kind == FILE_WAL && len == QFS_FRAME_HEADER_BYTES && is_frame_start(offset))
-    file->uncommitted_from = qfs_get_u32((const guint8 *)bytes + QFS_FRAME_COMMIT_AT) != 0
-                                 ? G_MAXINT64
-                                 : MIN(file->uncommitted_from, offset);
-  if (file->kind != FILE_WAL && len == QFS_PAGE_BYTES)
+  if (file->kind == FILE_WAL)
+    return write_wal(file, bytes, len, offset);
+  if (len == QFS_PAGE_BYTES)
     return write_database(file, bytes, offset);
   return INNER(file, xWrite, bytes, len, offset);
 }
@@ -268,9 +312,18 @@ static int file_control(sqlite3_file *base, int operation, void *argument) {
   return INNER(file, xFileControl, operation, argument);
 }
 
+static int shm_lock(sqlite3_file *base, int offset, int n, int flags) {
+  File *file = (File *)base;
+  /* Frames that are pending when a transaction ends were rolled back. */
+  if (offset == WAL_WRITE_LOCK && (flags & SQLITE_SHM_UNLOCK) && file->pending != NULL)
+    g_byte_array_set_size(file->pending, 0);
+  return INNER(file, xShmLock, offset, n, flags);
+}
+
 static int file_close(sqlite3_file *file) {
   const int code = INNER(file, xClose);
   g_free(((File *)file)->inner);
+  g_clear_pointer(&((File *)file)->pending, g_byte_array_unref);
   return code;
 }
 
@@ -304,9 +357,6 @@ static int file_characteristics(sqlite3_file *file) {
 }
 static int shm_map(sqlite3_file *file, int region, int size, int extend, volatile void **out) {
   return INNER(file, xShmMap, region, size, extend, out);
-}
-static int shm_lock(sqlite3_file *file, int offset, int n, int flags) {
-  return INNER(file, xShmLock, offset, n, flags);
 }
 static void shm_barrier(sqlite3_file *file) {
   INNER(file, xShmBarrier);

@@ -6,13 +6,15 @@
 
 #include <string.h>
 
-#define PLACES 512
+#define PLACES 8192
+#define RANGES 4
 #define MISSES_PER_GAP 8
 
 struct QfsVersionCache {
   QfsHead place[PLACES];
-  gboolean has_gap;
-  QfsGap gap;
+  /* Ranges of keys in which every row is in `place`, the most recently used first. */
+  QfsGap range[RANGES];
+  guint n_ranges;
   guint misses;
 };
 
@@ -31,14 +33,41 @@ static guint place_of(const char *key) {
   return g_str_hash(key) % PLACES;
 }
 
-const QfsHead *qfs_version_cache_find(const QfsVersionCache *versions, const char *key) {
+/* Puts `range` first. The ranges before position `vacant` move back by one. */
+static void put_first(QfsVersionCache *versions, QfsGap range, guint vacant) {
+  memmove(versions->range + 1, versions->range, vacant * sizeof range);
+  versions->range[0] = range;
+}
+
+static gboolean is_in_range(QfsVersionCache *versions, const char *key) {
+  for (guint i = 0; i < versions->n_ranges; i++)
+    if (qfs_gap_has(&versions->range[i], key)) {
+      put_first(versions, versions->range[i], i);
+      return TRUE;
+    }
+  return FALSE;
+}
+
+/* Empties a slot, and cuts its key out of the ranges. Their upper parts are kept, because new keys
+ * tend to ascend. */
+static void evict(QfsVersionCache *versions, QfsHead *head) {
+  for (guint i = 0; head->key != NULL && i < versions->n_ranges; i++)
+    if (qfs_gap_has(&versions->range[i], head->key)) {
+      g_free(versions->range[i].below);
+      versions->range[i].below = g_strdup(head->key);
+    }
+  g_clear_pointer(&head->key, g_free);
+}
+
+const QfsHead *qfs_version_cache_find(QfsVersionCache *versions, const char *key) {
   static const QfsHead no_row = {.kind = -1};
   if (versions == NULL)
     return NULL;
   const QfsHead *head = &versions->place[place_of(key)];
-  if (head->key != NULL && strcmp(head->key, key) == 0)
+  if (head->key != NULL && strcmp(head->key, key) == 0 &&
+      !BROKEN(storage_stale_absent_range_trusted))
     return head;
-  return versions->has_gap && qfs_gap_has(&versions->gap, key) ? &no_row : NULL;
+  return is_in_range(versions, key) ? &no_row : NULL;
 }
 
 gboolean qfs_version_cache_wants_gap(QfsVersionCache *versions) {
@@ -46,22 +75,17 @@ gboolean qfs_version_cache_wants_gap(QfsVersionCache *versions) {
 }
 
 void qfs_version_cache_note_gap(QfsVersionCache *versions, QfsGap gap) {
-  qfs_gap_clear(&versions->gap);
-  versions->gap = gap;
-  versions->has_gap = TRUE;
+  if (versions->n_ranges == RANGES)
+    qfs_gap_clear(&versions->range[--versions->n_ranges]);
+  put_first(versions, gap, versions->n_ranges++);
 }
 
 void qfs_version_cache_note(QfsVersionCache *versions, const QfsRecord *record) {
   const char *key = record->key;
   QfsHead *head = &versions->place[place_of(key)];
   if (head->key == NULL || strcmp(head->key, key) != 0) {
-    g_free(head->key);
+    evict(versions, head);
     head->key = g_strdup(key);
-  }
-  if (versions->has_gap && qfs_gap_has(&versions->gap, key) &&
-      !BROKEN(storage_stale_absent_range_trusted)) {
-    g_free(versions->gap.below);
-    versions->gap.below = g_strdup(key);
   }
   head->timestamp = record->timestamp;
   head->seq = record->seq;
@@ -74,12 +98,12 @@ void qfs_version_cache_note(QfsVersionCache *versions, const QfsRecord *record) 
 void qfs_version_cache_forget(QfsVersionCache *versions, const char *key) {
   QfsHead *head = &versions->place[place_of(key)];
   if (head->key != NULL && strcmp(head->key, key) == 0)
-    g_clear_pointer(&head->key, g_free);
+    evict(versions, head);
 }
 
 void qfs_version_cache_forget_all(QfsVersionCache *versions) {
-  versions->has_gap = FALSE;
-  qfs_gap_clear(&versions->gap);
+  while (versions->n_ranges > 0)
+    qfs_gap_clear(&versions->range[--versions->n_ranges]);
   for (guint i = 0; i < PLACES; i++)
     g_clear_pointer(&versions->place[i].key, g_free);
 }

@@ -2,8 +2,8 @@
  * recently.
  *
  * When a key is written repeatedly, the last-writer-wins rule can use the cached timestamp
- * instead of reading the row. The cache also remembers one range of keys that has no rows.
- * Consecutive new keys usually fall into the same range, so they need no lookup either.
+ * instead of reading the row. The cache also remembers a few ranges of keys in which it has every
+ * row. New keys usually fall into such a range, so they need no lookup either.
  *
  * Invariants
  *  H1. A cache hit matches the stored row. The writer reports every row that it stores or
@@ -33,7 +33,7 @@ QfsVersionCache *qfs_version_cache_new(void);
 void qfs_version_cache_free(QfsVersionCache *versions); /* Accepts NULL. */
 /* Returns the cached entry for `key` (borrowed), or NULL on a cache miss. `versions` may be
  * NULL. */
-const QfsHead *qfs_version_cache_find(const QfsVersionCache *versions, const char *key);
+const QfsHead *qfs_version_cache_find(QfsVersionCache *versions, const char *key);
 /* Caches the timestamp, sequence number, kind and value size of a record that was just stored. If
  * the record is a placeholder, removes the key's entry instead. */
 void qfs_version_cache_note(QfsVersionCache *versions, const QfsRecord *record);

@@ -70,8 +70,8 @@ static void checkpoints_lose_nothing(Fixture *fixture, gconstpointer data) {
       continue;
     /* The synced files must contain at least the latest durable commit. */
     g_autofree char *copy_dir = g_dir_make_tmp("qfs-copy-XXXXXX", NULL);
-    const char *const names[] = {"replica.db", "replica.db-wal"};
-    for (guint n = 0; n < 2; n++) {
+    const char *const names[] = {"replica.db", "replica.db-wal", "replica.db-redo"};
+    for (guint n = 0; n < G_N_ELEMENTS(names); n++) {
       g_autofree char *from = g_build_filename(image_dir, names[n], NULL);
       g_autofree char *to = g_build_filename(copy_dir, names[n], NULL);
       g_autofree char *bytes = NULL;

@@ -835,6 +835,25 @@ static void redo_log_is_repaired_from_its_mirror(Fixture *f, gconstpointer data)
 
 #define LARGE_VALUE_BYTES 60000
 
+/* One sync covers more bytes than SQLite's VFS writes in one call. */
+static void long_redo_log_is_repaired_from_its_mirror(Fixture *f, gconstpointer data) {
+  g_autofree char *text = g_strnfill(LARGE_VALUE_BYTES, 'x');
+  store_first_writes(f);
+  for (guint i = 0; i <= 5; i++) {
+    text[0] = (char)('0' + i);
+    g_autoptr(QfsRecord) record = value_of("synced", 400 + i, 400 + i, text);
+    begin(f->replica);
+    apply(f->replica, record, FALSE);
+    g_assert_true(f->replica->ops->commit(f->replica, i % 5 == 0, NULL));
+  }
+  g_assert_cmpuint(file_size(f, "replica.db-mirror"), >, 5 * LARGE_VALUE_BYTES);
+  Fixture left = fixture_after_death(f);
+  damage_file(&left, "replica.db-redo", 100, FALSE);
+  fixture_open(&left);
+  assert_text(left.replica, "synced", text);
+  end_left(&left);
+}
+
 /* Stores `n` large records within the open transaction, directly in the tables. */
 static void apply_large(Fixture *f, guint n, char filler) {
   g_autofree char *text = g_strnfill(LARGE_VALUE_BYTES, filler);
@@ -967,7 +986,7 @@ static void other_schemas_are_refused(Fixture *f, gconstpointer data) {
 static void failed_write_changes_nothing(Fixture *f, gconstpointer is_full) {
   guint failures = 0;
   install_without(f, "record_seq");
-  for (int step = 0;; step += step < 12 ? 1 : 11, failures++) {
+  for (int step = 0;; step += step < 12 ? 1 : 3, failures++) {
     g_autoptr(GError) error = NULL;
     fault.code = is_full ? SQLITE_FULL : SQLITE_IOERR_WRITE;
     fault.countdown = step;
@@ -1139,6 +1158,8 @@ int main(int argc, char **argv) {
   g_test_add("/storage/salvage/destroyed-header-of-a-synced-frame", Fixture, "", fixture_set_up,
              synced_frames_are_never_dropped, fixture_tear_down);
   ADD("/storage/salvage/metadata-survives-in-its-own-file", metadata_survives_in_its_own_file);
+  ADD("/storage/salvage/long-redo-log-is-repaired-from-its-mirror",
+      long_redo_log_is_repaired_from_its_mirror);
   ADD("/storage/salvage/redo-log-is-repaired-from-its-mirror",
       redo_log_is_repaired_from_its_mirror);
   add("each-page-with-a-flipped-header-bit", FLIP_HEADER, each_page_is_salvaged);

@@ -613,14 +613,14 @@ static void log_size_is_bounded(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 500, 500, "few");
   g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, FALSE, NULL));
   assert_in_tables(fixture, long_one);
-  for (guint i = 501; i <= 570; i++) {
+  for (guint i = 501; i <= 660; i++) {
     text[0] = (char)('a' + i % 2);
     put_text(fixture->replica, "k", i, i, text);
   }
   g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, FALSE, NULL));
   g_autofree char *value =
       raw_text(&(Fixture){.dir = fixture->dir}, "select timestamp from record where name = 'k'");
-  g_assert_cmpstr(value, ==, "570");
+  g_assert_cmpstr(value, ==, "660");
 }
 
 static void put_as(Fixture *fixture, const char *key, guint64 timestamp, const char *text,
@@ -971,6 +971,19 @@ static void concurrent_readers_miss_no_commit(Fixture *fixture, gconstpointer da
   qfs_replica_close(watcher.reader);
 }
 
+/* The keys are more than the version cache holds, and all lie in a range that it saw empty. */
+static void older_versions_lose_after_cache_evictions(Fixture *fixture, gconstpointer data) {
+  const guint n = 10000;
+  begin(fixture->replica);
+  for (guint i = 0; i < 2 * n; i++) {
+    g_autofree char *key = g_strdup_printf("%u/%u", i % n % 7, i * 7919 % n);
+    g_autoptr(QfsRecord) record = value_of(key, i < n ? 3 : 2, 2, "x");
+    g_assert_cmpint(apply(fixture->replica, record, FALSE), ==,
+                    i < n ? QFS_APPLY_APPLIED : QFS_APPLY_SUPERSEDED);
+  }
+  fixture->replica->ops->rollback(fixture->replica);
+}
+
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   fault_vfs_install();
@@ -978,6 +991,7 @@ int main(int argc, char **argv) {
   g_test_add("/storage/write-buffer/" path, Fixture, NULL, set_up, function, tear_down)
   FRONT("commit-is-visible-immediately", commit_is_visible_immediately);
   FRONT("last-writer-wins", last_writer_wins);
+  FRONT("older-versions-lose-after-cache-evictions", older_versions_lose_after_cache_evictions);
   FRONT("higher-seq-is-kept", higher_seq_is_kept);
   FRONT("intents-are-buffered", intents_are_buffered);
   FRONT("every-field-survives-replay", every_field_survives_replay);

@@ -24,7 +24,7 @@
 #define BATCH_MAX 256
 /* Background work such as checkpointing runs after this many batches or bytes. Under steady load
  * the queue is never empty, and that work would otherwise starve. */
-#define BATCHES_PER_IDLE 64
+#define BATCHES_PER_IDLE 256
 #define BYTES_PER_IDLE (256 * 1024)
 /* Limits for a request thread that does a node's work itself: the number of queued bytes that it
  * accepts and the number of batches that it serves. After a batch that took longer than
