@@ -208,7 +208,7 @@ static struct fuse_session *session_new(const QfsFsConfig *config, QfsFs *fs) {
   qfs_ops_dir_init(&ops);
   qfs_ops_attr_init(&ops);
   qfs_ops_xattr_init(&ops);
-  if (fs->is_multihost) {
+  if (fs->sharing->forwards_locks) {
     qfs_ops_lock_init(&ops);
     qfs_ops_flush_init(&ops);
   }
@@ -278,6 +278,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   fs->engine = config->engine;
   fs->hooks = &hooks;
   fs->is_multihost = qfs_engine_is_multihost(fs->engine);
+  fs->sharing = fs->is_multihost ? &qfs_multi_host : &qfs_single_host;
   fs->threads = config->threads > 0 ? config->threads : 3;
   fs->cached_names = config->cached_names > 0 ? config->cached_names : QFS_CACHED_NAMES_DEFAULT;
   fs->overwrite_wait_us = config->overwrite_wait_ms * G_TIME_SPAN_MILLISECOND;

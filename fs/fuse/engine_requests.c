@@ -2,8 +2,8 @@
  * and the failure log that all operations share. */
 #include "cluster/file_time.h"
 #include "fs/fuse/fs_private.h"
+#include "fs/fuse/sharing.h"
 #include "fs/inode/path.h"
-#include "fs/multihost/retry.h"
 #include "fs/util/failure.h"
 #include "fs/util/log.h"
 
@@ -33,13 +33,7 @@ void qfs_fs_submit_for(QfsFs *fs, QfsInode *inode, QfsRequest *request) {
   if (request->now_ns == 0)
     request->now_ns = qfs_fs_now_ns();
   g_atomic_int_inc(&fs->in_flight);
-  /* A lock request names no key that could move, and it may wait for days. */
-  if (fs->is_multihost && request->type != QFS_REQUEST_LOCK) {
-    qfs_retry_submit(fs, inode, request);
-    return;
-  }
-  request->run_inline = qfs_session_runs_inline();
-  qfs_engine_submit(fs->engine, request);
+  fs->sharing->submit(fs, inode, request);
 }
 
 void qfs_fs_request_end(QfsFs *fs, QfsRequest *request) {

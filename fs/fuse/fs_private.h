@@ -41,6 +41,7 @@ typedef struct QfsTimer QfsTimer;
 typedef struct QfsNotify QfsNotify;
 typedef struct QfsSession QfsSession;
 typedef struct QfsPatches QfsPatches;
+typedef struct QfsSharing QfsSharing;
 typedef struct QfsMarks QfsMarks;
 typedef struct QfsWalks QfsWalks;
 typedef struct QfsRenameRaces QfsRenameRaces;
@@ -163,6 +164,7 @@ struct QfsFs {
   gboolean direct_reads;    /* See QfsFsConfig; constant. */
   QfsInode *root;           /* Inode of the root directory. The pointer is constant. */
 
+  const QfsSharing *sharing; /* The handlers use this instead of `is_multihost`; constant. */
   /* TRUE for a multi-host store, which other hosts also change; constant. The rest of this group
    * of fields is used only for such a store. */
   gboolean is_multihost;

@@ -1,5 +1,6 @@
 /* init_flags.c - intercepts the reply of libfuse to INIT. See init_flags.h. */
 #include "fs/fuse/init_flags.h"
+#include "fs/fuse/sharing.h"
 
 #include <linux/fuse.h>
 #include <sys/uio.h>
@@ -14,7 +15,7 @@ static void add_flags(QfsFs *fs, const struct fuse_out_header *header, const str
   struct fuse_init_out *init = body->iov_base;
   if (header->error != 0 || body->iov_len != sizeof *init)
     return;
-  if (!fs->is_multihost)
+  if (fs->sharing->clears_setid)
     init->flags |= FUSE_HANDLE_KILLPRIV_V2;
   if (init->flags & FUSE_INIT_EXT)
     init->flags2 |= DIRECT_IO_ALLOW_MMAP;

@@ -4,7 +4,6 @@
 #include "fs/file/lease.h"
 #include "fs/file/page_cache.h"
 #include "fs/multihost/programs.h"
-#include "fs/multihost/validity.h"
 
 #include <linux/fuse.h>
 #include <signal.h>
@@ -227,6 +226,15 @@ void qfs_call_run(QfsCall *call) {
   call->run(call);
 }
 
+static void run_deferred(gpointer call) {
+  qfs_call_run(call);
+}
+
+void qfs_call_continue_locked(QfsCall *call, QfsCallRun run) {
+  call->run = run;
+  qfs_fs_defer_locked(call->fs, run_deferred, call);
+}
+
 void qfs_calls_run(GSList *calls) {
   for (GSList *l = calls; l != NULL; l = l->next)
     qfs_call_run(l->data);
@@ -416,8 +424,7 @@ static void send_mutation(gpointer data) {
   QfsCall *call = data;
   const QfsRequest *request = call->next.request;
   const gboolean moves = request->type == QFS_REQUEST_REMOVE || request->type == QFS_REQUEST_RENAME;
-  if (call->fs->is_multihost)
-    qfs_coherence_before_change(call, moves ? request->key : NULL, moves ? request->key2 : NULL);
+  call->fs->sharing->before_change(call, moves ? request->key : NULL, moves ? request->key2 : NULL);
   send_request(call);
 }
 

@@ -27,6 +27,7 @@
  */
 #pragma once
 
+#include "fs/fuse/sharing.h"
 #include "fs/inode/inode.h"
 
 G_BEGIN_DECLS
@@ -76,7 +77,8 @@ struct QfsCall {
    * closed files are stored (fs/file/handle.h). */
   guint64 last_closing; /* Value of fs->last_closing when the call arrived. */
   /* Once the deferred changes of previously closed files are stored, `run` is restored from
-   * `run_later` and `start` is called. */
+   * `run_later` and `start` is called. A READ on a multi-host store also sets its `run` aside
+   * there. */
   QfsCallRun start, run_later;
 
   /* The arguments of the action that is deferred until fs->lock is released. */
@@ -158,6 +160,8 @@ QfsCall *qfs_call_ref(QfsCall *call);
 void qfs_call_unref(QfsCall *call);
 /* Invokes the call's `run` function. The caller must not hold fs->lock. */
 void qfs_call_run(QfsCall *call);
+/* Replaces the call's `run` function, and invokes it when fs->lock is released. */
+void qfs_call_continue_locked(QfsCall *call, QfsCallRun run);
 void qfs_calls_run(GSList *calls); /* Runs each call in the list, then frees the list. */
 
 /* Claims the right to reply. If this returns TRUE, the caller must now reply to call->req

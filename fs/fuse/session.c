@@ -35,8 +35,6 @@
  */
 #include "fs/file/handle.h"
 #include "fs/fuse/notify.h"
-#include "fs/multihost/path_walk.h"
-#include "fs/multihost/rename_race.h"
 
 #include <fcntl.h>
 #include <linux/fuse.h>
@@ -437,10 +435,7 @@ static gpointer serve(gpointer data) {
     worker->taken = FALSE;
     worker->opcode = ((const struct fuse_in_header *)worker->buf.mem)->opcode;
     const gint64 batched_us = worker->batched_us;
-    if (fs->is_multihost) {
-      worker->since_us = qfs_walks_note_request(fs, &worker->buf);
-      qfs_rename_race_note_request(fs, &worker->buf);
-    }
+    worker->since_us = fs->sharing->note_request(fs, &worker->buf);
     fuse_session_process_buf(fs->se, &worker->buf);
     if (batched_us != 0 && worker->releases)
       release_nodes(worker);

@@ -760,7 +760,7 @@ gboolean qfs_inode_may_keep_attr(const QfsInode *inode) {
 }
 
 double qfs_inode_attr_timeout_locked(const QfsFs *fs, QfsInode *inode) {
-  gboolean keep = !fs->is_multihost && qfs_inode_may_keep_attr(inode);
+  gboolean keep = fs->sharing->knows_records && qfs_inode_may_keep_attr(inode);
   inode->reported = keep && inode->record != NULL ? inode->record->timestamp : 0;
   return keep ? QFS_CACHE_SECONDS : 0;
 }
@@ -780,7 +780,7 @@ gboolean qfs_inode_entry_locked(QfsFs *fs, QfsInode *inode, struct fuse_entry_pa
     return FALSE;
   out_entry->ino = inode->ino;
   out_entry->attr_timeout = qfs_inode_attr_timeout_locked(fs, inode);
-  out_entry->entry_timeout = inode->control || fs->is_multihost ? 0 : QFS_CACHE_SECONDS;
+  out_entry->entry_timeout = inode->control ? 0 : fs->sharing->entry_timeout;
   if (inode->nlookup++ == 0)
     qfs_inode_lru_add_locked(fs, qfs_inode_ref_locked(inode));
   return TRUE;

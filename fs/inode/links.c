@@ -124,7 +124,7 @@ QfsInode *qfs_names_of_link_locked(QfsFs *fs, const QfsRecord *link) {
 
 gboolean qfs_names_result_is_stale_locked(QfsFs *fs, const char *name, const QfsRecord *record) {
   const QfsInode *inode = qfs_inode_by_key_locked(fs, name);
-  if (inode == NULL || inode->pending || fs->is_multihost)
+  if (inode == NULL || inode->pending || !fs->sharing->knows_names)
     return FALSE;
   return strcmp(inode->key, record->key) != 0;
 }
@@ -136,7 +136,7 @@ QfsInode *qfs_names_inode_locked(QfsFs *fs, const QfsRequest *get, guint64 gener
   if (strcmp(record->key, name) == 0)
     qfs_names_drop_link_locked(fs, name); /* The name is now a file's own key, not a hard link. */
   QfsInode *inode = qfs_inode_of_record_locked(fs, record, qfs_known_of(get), generation, keep);
-  if (strcmp(record->key, name) != 0 && fs->is_multihost)
+  if (strcmp(record->key, name) != 0 && !fs->sharing->knows_names)
     qfs_names_offer_link_locked(fs, inode, name, generation);
   else if (strcmp(record->key, name) != 0)
     qfs_inode_add_link_locked(fs, inode, name);

@@ -56,7 +56,7 @@ void qfs_inode_name_taken_locked(QfsFs *fs, QfsInode *inode, const char *name, c
 /* Returns TRUE if the inode has lost its name, for example to `quorumfs put`, even though a
  * request had reserved it for exclusive use. `inode` may be NULL. */
 static inline gboolean qfs_inode_has_lost_name_locked(const QfsFs *fs, const QfsInode *inode) {
-  return inode != NULL && !inode->named && !fs->is_multihost;
+  return inode != NULL && !inode->named && fs->sharing->knows_names;
 }
 /* Returns the link count to report as st_nlink. */
 guint qfs_inode_nlink_locked(const QfsInode *inode);

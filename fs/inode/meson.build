@@ -10,5 +10,6 @@ fs_sources += files(
   'orphan_copy.c',
   'path.c',
   'setid.c',
+  'single_host.c',
   'unlinked.c',
 )

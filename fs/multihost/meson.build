@@ -1,5 +1,6 @@
 fs_sources += files(
   'invalidate.c',
+  'multi_host.c',
   'path_walk.c',
   'programs.c',
   'relocate.c',

@@ -142,7 +142,7 @@ static gboolean refresh_first(QfsCall *call) {
 }
 
 void qfs_coherence_run(QfsCall *call) {
-  if (!call->fs->is_multihost || !refresh_first(call))
+  if (!refresh_first(call))
     qfs_call_run(call);
 }
 

@@ -20,8 +20,6 @@
  *   K5. read(2) and write(2) bypass the page cache. The exception is a reader of an inline value
  *       that is covered by a read lease and has not changed recently.
  *
- * Only qfs_coherence_run may be called for a store that is not a multi-host store.
- *
  * Threading: functions whose names end in _locked require fs->lock. The others must be called
  * without it.
  *

@@ -13,9 +13,6 @@
 #include "fs/inode/links.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
-#include "fs/multihost/path_walk.h"
-#include "fs/multihost/rename_race.h"
-#include "fs/multihost/validity.h"
 #include "fs/ops/control.h"
 #include "fs/util/acl.h"
 
@@ -40,40 +37,22 @@ void qfs_reply_entry(QfsCall *call, const struct fuse_entry_param *entry) {
 }
 
 static void reply_absent(QfsCall *call) {
-  struct fuse_entry_param entry = {.entry_timeout = call->fs->is_multihost ? 0 : QFS_CACHE_SECONDS};
+  struct fuse_entry_param entry = {.entry_timeout = call->fs->sharing->entry_timeout};
   qfs_reply_entry(call, &entry);
-}
-
-/* Fills *out_entry with call->inode, and returns FALSE if no attributes are known. */
-static gboolean describe_found_locked(QfsCall *call, struct fuse_entry_param *out_entry) {
-  if (!qfs_inode_entry_locked(call->fs, call->inode, out_entry))
-    return FALSE;
-  if (call->fs->is_multihost && call->dir != NULL)
-    out_entry->entry_timeout = qfs_rename_race_note_entry_locked(call, call->inode);
-  if (call->fs->is_multihost)
-    qfs_walks_note_answer_locked(call);
-  return TRUE;
 }
 
 static void run_found(QfsCall *call) {
   QfsFs *fs = call->fs;
   struct fuse_entry_param entry;
-  QfsLookupReply reply = QFS_LOOKUP_INODE;
   qfs_fs_lock(fs);
-  if (qfs_pages_call_waits_locked(call, call->inode))
-    reply = QFS_LOOKUP_PARKED;
-  else if (fs->is_multihost && call->dir != NULL)
-    reply = qfs_rename_race_check_locked(call);
-  const gboolean found =
-      (reply == QFS_LOOKUP_INODE && describe_found_locked(call, &entry)) ||
-      (reply == QFS_LOOKUP_STAND_IN && qfs_rename_race_stand_in_locked(fs, call->inode, &entry));
+  const int error = qfs_pages_call_waits_locked(call, call->inode)
+                        ? EINPROGRESS
+                        : fs->sharing->lookup_entry_locked(call, call->inode, &entry);
   qfs_fs_unlock(fs);
-  if (reply == QFS_LOOKUP_RESTART)
-    qfs_notify_invalidate_attr_now(fs->notify, call->dir->ino);
-  if (found)
+  if (error == 0)
     qfs_reply_entry(call, &entry);
-  else if (reply != QFS_LOOKUP_PARKED)
-    qfs_call_reply_errno(call, ESTALE);
+  else if (error != EINPROGRESS)
+    qfs_call_reply_errno(call, error);
 }
 
 static void lookup_done(QfsCall *call, QfsRequest *request) {
@@ -82,7 +61,7 @@ static void lookup_done(QfsCall *call, QfsRequest *request) {
     qfs_fs_lock(fs);
     QfsInode *inode = qfs_inode_by_key_locked(fs, request->key);
     gboolean pending = inode != NULL && inode->pending;
-    if (inode != NULL && !pending && !fs->is_multihost && inode->mutations == 0 &&
+    if (inode != NULL && !pending && fs->sharing->knows_names && inode->mutations == 0 &&
         call->generation == fs->generation)
       /* The file was deleted without the kernel's involvement. */
       qfs_inode_lose_name_locked(fs, inode, request->key);
@@ -109,47 +88,35 @@ static void lookup_done(QfsCall *call, QfsRequest *request) {
   run_found(call);
 }
 
+static void send_entry(gpointer data) {
+  QfsCall *call = data;
+  qfs_reply_entry(call, &call->next.entry);
+}
+
 static void run_lookup(QfsCall *call) {
   QfsFs *fs = call->fs;
-  char *key = NULL;
-  qfs_fs_lock(fs);
-  int error = qfs_inode_child_key_locked(call->dir, call->name, &key);
-  if (error != 0) {
-    qfs_fs_unlock(fs);
-    qfs_call_reply_errno(call, error);
-    return;
-  }
-  QfsInode *inode = qfs_inode_by_key_locked(fs, key);
-  if (inode != NULL && inode->blocked > 0) {
-    qfs_call_park_locked(call, inode, 0);
-    qfs_fs_unlock(fs);
-    g_free(key);
-    return;
-  }
-  struct fuse_entry_param entry;
+  g_autofree char *key = NULL;
+  QFS_LOCK_SCOPE(fs);
+  const int error = qfs_inode_child_key_locked(call->dir, call->name, &key);
+  QfsInode *inode = error == 0 ? qfs_inode_by_key_locked(fs, key) : NULL;
   call->generation = fs->generation;
-  if (inode != NULL && inode->pending && qfs_inode_entry_locked(fs, inode, &entry)) {
-    if (fs->is_multihost)
-      entry.entry_timeout = qfs_rename_race_note_entry_locked(call, inode);
-    qfs_fs_unlock(fs);
-    g_free(key);
-    qfs_reply_entry(call, &entry);
-    return;
-  }
-  if (fs->is_multihost && inode != NULL && !qfs_inode_is_linked_locked(inode) &&
-      qfs_coherence_is_current_locked(fs, inode, call->since_us))
+  if (error != 0) {
+    qfs_call_reply_errno_locked(call, error);
+  } else if (inode != NULL && inode->blocked > 0) {
+    qfs_call_park_locked(call, inode, 0);
+  } else if (inode != NULL && inode->pending &&
+             fs->sharing->lookup_entry_locked(call, inode, &call->next.entry) == 0) {
+    qfs_fs_defer_locked(fs, send_entry, call);
+  } else if (inode != NULL && !qfs_inode_is_linked_locked(inode) &&
+             fs->sharing->is_validated_locked(fs, inode, call->since_us)) {
     call->inode = qfs_inode_ref_locked(inode);
-  qfs_fs_unlock(fs);
-  if (call->inode != NULL) {
-    g_free(key);
-    call->run = run_found;
-    run_found(call);
-    return;
+    qfs_call_continue_locked(call, run_found);
+  } else {
+    QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, NULL, NULL, NULL);
+    request->key = g_steal_pointer(&key);
+    request->flags = fs->sharing->lookup_flags;
+    qfs_call_submit_locked(call, request, lookup_done);
   }
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, NULL, NULL, NULL);
-  request->key = key;
-  request->flags = fs->is_multihost ? QFS_GET_ATTRS : 0;
-  qfs_call_submit(call, request, lookup_done);
 }
 
 /* --- Lookup of a file or its parent by number, for open_by_handle_at(2) --- */
@@ -234,17 +201,6 @@ static void reply_attr_locked(QfsCall *call, double timeout, int otherwise) {
     qfs_call_reply_errno_locked(call, otherwise);
 }
 
-static void reply_getattr_locked(QfsCall *call, int otherwise) {
-  QfsFs *fs = call->fs;
-  const double timeout = fs->is_multihost ? qfs_coherence_attr_timeout_locked(fs, call->inode)
-                                          : qfs_inode_attr_timeout_locked(fs, call->inode);
-  if (fs->is_multihost) {
-    qfs_walks_note_answer_locked(call);
-    qfs_rename_race_note_getattr_locked(fs, call->thread);
-  }
-  reply_attr_locked(call, timeout, otherwise);
-}
-
 static void reply_known_locked(QfsCall *call, int otherwise) {
   reply_attr_locked(call, qfs_inode_attr_timeout_locked(call->fs, call->inode), otherwise);
 }
@@ -264,7 +220,7 @@ static void getattr_done(QfsCall *call, QfsRequest *request) {
   /* The root's attributes are reported even if the request failed, so that they do not depend on
    * any node being available. */
   if (request->status == QFS_OK || request->status == QFS_NOT_FOUND || inode == fs->root) {
-    reply_getattr_locked(call, ENOENT);
+    reply_attr_locked(call, fs->sharing->getattr_timeout_locked(call), ENOENT);
     return;
   }
   qfs_call_reply_status_locked(call, "getattr", request->status);
@@ -281,7 +237,7 @@ static void run_getattr(QfsCall *call) {
     return;
   }
   if (inode->control || inode->pending || !inode->named || inode->known >= QFS_KNOWN_ATTRS) {
-    reply_getattr_locked(call, ESTALE);
+    reply_attr_locked(call, fs->sharing->getattr_timeout_locked(call), ESTALE);
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
@@ -312,7 +268,7 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
   else if (inode->replica)
     qfs_keys_getattr(call);
   else
-    qfs_coherence_run(call);
+    call->fs->sharing->run_current(call);
 }
 
 /* --- SETATTR --- */
@@ -439,9 +395,9 @@ static GBytes *acl_after_locked(const QfsCall *call) {
  * would change only the ctime, and other filesystems also have a limited clock resolution. */
 static gboolean changes_nothing_locked(const QfsCall *call) {
   const QfsInode *inode = call->inode;
-  if (call->mask != (QFS_ATTR_CTIME | QFS_ATTR_UID | QFS_ATTR_GID) || call->fs->is_multihost ||
-      inode->known == QFS_KNOWN_NOTHING || inode->record == NULL || inode->mutations > 0 ||
-      !qfs_inode_has_direct_writer_locked(inode))
+  if (call->mask != (QFS_ATTR_CTIME | QFS_ATTR_UID | QFS_ATTR_GID) ||
+      !call->fs->sharing->knows_records || inode->known == QFS_KNOWN_NOTHING ||
+      inode->record == NULL || inode->mutations > 0 || !qfs_inode_has_direct_writer_locked(inode))
     return FALSE;
   const QfsAttr *attr = &inode->record->attr;
   return attr->uid == call->attr.uid && attr->gid == call->attr.gid &&
@@ -487,7 +443,7 @@ static void run_setattr(QfsCall *call) {
   request->data = acl_after_locked(call);
   if (call->mask & QFS_ATTR_SIZE)
     qfs_pages_shrink_begins_locked(call, call->attr.size);
-  if ((call->mask & QFS_ATTR_SIZE) && fs->is_multihost && call->uid != 0)
+  if ((call->mask & QFS_ATTR_SIZE) && !fs->sharing->knows_records && call->uid != 0)
     /* The kernel may not know about set-id bits that another host has set. */
     request->flags |= QFS_SETATTR_DROP_SETID;
   if (drops_setgid)
@@ -543,7 +499,7 @@ static void translate(QfsCall *call, const struct stat *st, int to_set) {
     attr->mtime_ns = to_set & FUSE_SET_ATTR_MTIME_NOW ? now : to_ns(st->st_mtim);
   }
   call->mask = mask;
-  call->drops_setid = !call->fs->is_multihost && call->inode->mode != S_IFDIR &&
+  call->drops_setid = call->fs->sharing->clears_setid && call->inode->mode != S_IFDIR &&
                       !(mask & QFS_ATTR_MODE) &&
                       (mask == QFS_ATTR_CTIME || (to_set & FUSE_SET_ATTR_KILL_SUID));
 }

@@ -8,7 +8,6 @@
 #include "fs/file/page_cache.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
-#include "fs/multihost/validity.h"
 #include "fs/ops/control.h"
 
 #include <fcntl.h>
@@ -126,7 +125,7 @@ static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence,
   if ((whence != SEEK_DATA && whence != SEEK_HOLE) || call->handle->kind == QFS_HANDLE_CONTROL)
     qfs_call_reply_errno(call, EINVAL);
   else
-    qfs_coherence_run(call);
+    call->fs->sharing->run_current(call);
 }
 
 /* --- FALLOCATE ---
@@ -261,7 +260,7 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
     qfs_call_start_change(call, run_reserve);
   } else {
     call->mask = zero ? QFS_WRITE_ZERO | (keep ? QFS_WRITE_KEEP_SIZE : 0) : QFS_WRITE_GROW;
-    qfs_call_start_change(call, qfs_coherence_run);
+    qfs_call_start_change(call, call->fs->sharing->run_current);
   }
 }
 

@@ -12,21 +12,6 @@
 
 #include <string.h>
 
-/* Returns a new reference to the inode of the file that was linked, after recording its new
- * name. */
-static QfsInode *linked_locked(QfsCall *call, const QfsRequest *request) {
-  QfsFs *fs = call->fs;
-  /* On a multi-host store, fs/multihost/relocate.c has already updated the names. */
-  if (fs->is_multihost)
-    return qfs_inode_ref_locked(call->inode);
-  QfsInode *inode =
-      call->inode->named
-          ? qfs_inode_ref_locked(call->inode)
-          : qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, FALSE);
-  qfs_inode_become_linked_locked(fs, inode, request->record->key, request->key2);
-  return inode;
-}
-
 static void link_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *held = call->inode;
@@ -37,7 +22,7 @@ static void link_done(QfsCall *call, QfsRequest *request) {
     qfs_fs_key_changed(request->key, fs);
     qfs_fs_lock(fs);
   }
-  QfsInode *linked = request->status == QFS_OK ? linked_locked(call, request) : NULL;
+  QfsInode *linked = request->status == QFS_OK ? fs->sharing->linked_locked(call, request) : NULL;
   if (linked != NULL) {
     qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
     qfs_new_names_add_locked(fs, request->key2);

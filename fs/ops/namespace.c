@@ -15,7 +15,6 @@
 #include "fs/inode/links.h"
 #include "fs/inode/new_names.h"
 #include "fs/inode/unlinked.h"
-#include "fs/multihost/relocate.h"
 #include "fs/ops/control.h"
 
 #include <errno.h>
@@ -117,13 +116,6 @@ static void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, co
 
 /* --- UNLINK and RMDIR --- */
 
-static gboolean is_open_locked(const QfsInode *inode) {
-  for (const GList *l = inode->handles.head; l != NULL; l = l->next)
-    if (!((const QfsHandle *)l->data)->closed)
-      return TRUE;
-  return FALSE;
-}
-
 static void submit_prepared_locked(QfsCall *call) {
   qfs_call_submit_mutation_locked(call, call->inode, call->next.request, call->done);
 }
@@ -135,26 +127,16 @@ static void submit_prepared_locked(QfsCall *call) {
 static void submit_removal_locked(QfsCall *call, const QfsInode *dir, QfsInode *inode,
                                   QfsRequest *request, QfsCallDone done) {
   QfsFs *fs = call->fs;
-  QfsInode *to_pin = NULL;
-  if (inode != NULL && fs->is_multihost) {
-    request->keep = is_open_locked(inode) ? qfs_moves_orphan_key(inode) : NULL;
-    request->only_number = request->keep != NULL ? inode->st_ino : 0;
-  } else if (inode != NULL && (!g_queue_is_empty(&inode->handles) ||
-                               g_get_monotonic_time() < dir->contended_until_us)) {
-    request->keep =
-        g_strdup_printf(QFS_ORPHAN_DIR "/%016" G_GINT64_MODIFIER "x", fs->next_orphan++);
-  } else {
-    to_pin = inode;
-  }
+  const gboolean pins = inode != NULL && fs->sharing->keep_locked(fs, dir, inode, request);
   call->next.request = request;
   call->done = done;
-  qfs_detached_prepare_locked(call, to_pin, submit_prepared_locked);
+  qfs_detached_prepare_locked(call, pins ? inode : NULL, submit_prepared_locked);
 }
 
 /* Returns the ID of the calling process. FUSE reports only that of the thread. */
 static guint32 process_of(const QfsCall *call) {
   static _Thread_local pid_t thread, process;
-  if (call->thread == thread || call->fs->is_multihost)
+  if (call->thread == thread || qfs_engine_is_multihost(call->fs->engine))
     return (guint32)process;
   process = thread = call->thread;
   /* Signal 0 sends nothing. It shows cheaply whether this is the main thread. */
@@ -179,11 +161,11 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
     qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
   if (inode != NULL) {
     inode->blocked--;
-    if (request->status == QFS_OK && inode->named && !fs->is_multihost)
+    if (request->status == QFS_OK && inode->named && fs->sharing->knows_names)
       qfs_inode_name_taken_locked(fs, inode, request->key, request->keep, request->record,
                                   call->generation);
     qfs_inode_mutated_locked(fs, inode, request, call->generation);
-    pins = qfs_detached_begin_locked(inode, fs->is_multihost ? NULL : request->replaced);
+    pins = qfs_detached_begin_locked(inode, fs->sharing->knows_names ? request->replaced : NULL);
     orphan = qfs_inode_abandoned_locked(fs, inode);
     if (request->status == QFS_OK)
       count = qfs_link_count_wait_begin_locked(call, inode);
@@ -208,7 +190,7 @@ static void run_remove(QfsCall *call) {
   QFS_LOCK_SCOPE(fs);
   int error = qfs_inode_child_key_locked(call->dir, call->name, &key);
   QfsInode *inode = error == 0 ? qfs_inode_by_key_locked(fs, key) : NULL;
-  if (fs->is_multihost && call->holding)
+  if (!fs->sharing->knows_names && call->holding)
     inode = call->inode;
   if (error == 0 && inode != NULL && inode->pending_children > 0)
     error = ENOTEMPTY;
@@ -253,31 +235,13 @@ static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name) {
 /* Updates the directory times and the names of the inodes after a successful rename. */
 static void renamed_locked(QfsCall *call, const QfsRequest *request) {
   QfsFs *fs = call->fs;
-  QfsInode *source = call->inode, *target = call->target;
-  if (fs->is_multihost && request->record == NULL)
+  if (!fs->sharing->knows_names && request->record == NULL)
     return; /* Both names are links to the same file, so nothing has changed. */
   qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
   qfs_inode_touch_dir_locked(fs, call->dir2, request->now_ns);
   if (!qfs_record_exists(request->replaced))
     qfs_new_names_add_locked(fs, request->key2);
-  if (fs->is_multihost)
-    return;
-  const gboolean exchanges = (call->flags & QFS_RENAME_EXCHANGE) != 0;
-  const gboolean source_moves = source->named, target_moves = exchanges && target->named;
-  if (target_moves)
-    qfs_inode_lose_name_locked(fs, target, request->key2);
-  else if (target != NULL && target->named)
-    qfs_inode_name_taken_locked(fs, target, request->key2, request->keep, request->replaced,
-                                call->generation);
-  if (source_moves) {
-    qfs_inode_lose_name_locked(fs, source, request->key);
-    qfs_inode_take_name_locked(fs, source, request->key2);
-  }
-  if (target_moves) {
-    qfs_inode_take_name_locked(fs, target, request->key);
-    if (request->replaced != NULL)
-      qfs_inode_learn_locked(fs, target, request->replaced, QFS_KNOWN_ALL, call->generation);
-  }
+  fs->sharing->renamed_locked(call, request);
 }
 
 /* If an invalidation of the renamed directory entry is still queued, queues another one for the
@@ -315,7 +279,7 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
     target->blocked--;
     if (request->status != QFS_OK)
       qfs_inode_invalidate_locked(fs, target);
-    pins = qfs_detached_begin_locked(target, fs->is_multihost ? NULL : request->replaced);
+    pins = qfs_detached_begin_locked(target, fs->sharing->knows_names ? request->replaced : NULL);
     orphan = qfs_inode_abandoned_locked(fs, target);
     if (request->status == QFS_OK && !(call->flags & QFS_RENAME_EXCHANGE))
       count = qfs_link_count_wait_begin_locked(call, target);
@@ -348,19 +312,19 @@ static int rename_inodes_locked(QfsCall *call, char **key, char **key2, QfsInode
     return error;
   *source = qfs_inode_by_key_locked(fs, *key);
   *target = qfs_inode_by_key_locked(fs, *key2);
-  if (fs->is_multihost && call->holding) {
+  if (!fs->sharing->knows_names && call->holding) {
     *source = call->inode;
     *target = call->target;
   }
-  if (fs->is_multihost && *source == NULL)
+  if (!fs->sharing->knows_names && *source == NULL)
     return 0;
   if (*source == NULL || (call->holding && (*source != call->inode || *target != call->target)))
     return ESTALE; /* The names no longer refer to the inodes that the kernel looked up. */
-  if (*target == NULL && !fs->is_multihost && (call->flags & QFS_RENAME_EXCHANGE))
+  if (*target == NULL && fs->sharing->knows_names && (call->flags & QFS_RENAME_EXCHANGE))
     return ESTALE; /* `quorumfs put` has replaced the target since the kernel looked it up. */
   if (*target == *source)
     return 0;
-  if (*target != NULL && !fs->is_multihost && (call->flags & QFS_RENAME_NOREPLACE))
+  if (*target != NULL && fs->sharing->knows_names && (call->flags & QFS_RENAME_NOREPLACE))
     return EEXIST;
   if (*target != NULL && (*target)->pending_children > 0 && !(call->flags & QFS_RENAME_EXCHANGE))
     return ENOTEMPTY;
@@ -383,7 +347,7 @@ static void run_rename(QfsCall *call) {
   QFS_LOCK_SCOPE(fs);
   int error = rename_inodes_locked(call, &key, &key2, &source, &target);
   /* On a multi-host store, only the engine knows whether both names are still the same file. */
-  if (error != 0 || (source == target && !fs->is_multihost)) {
+  if (error != 0 || (source == target && fs->sharing->knows_names)) {
     qfs_call_reply_errno_locked(call, error);
     return;
   }

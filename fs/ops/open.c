@@ -8,8 +8,6 @@
 #include "fs/inode/new_names.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
-#include "fs/multihost/programs.h"
-#include "fs/multihost/validity.h"
 #include "fs/ops/control.h"
 #include "fs/ops/lock.h"
 
@@ -74,10 +72,10 @@ static void answer_locked(QfsCall *call, QfsHandle *handle) {
   qfs_detached_open_succeeded_locked(call);
   /* On a multi-host store the kernel must send FLUSH at every close (flush.c), because closing any
    * descriptor of a file releases the process's fcntl(2) locks on it. */
-  if (fs->is_multihost)
+  if (fs->sharing->forwards_locks)
     call->fi.noflush = 0;
   if (call->dir != NULL && qfs_inode_entry_locked(fs, call->inode, &call->next.entry) &&
-      call->inode->pending && !fs->is_multihost)
+      call->inode->pending && fs->sharing->knows_records)
     call->next.entry.attr_timeout = WHILE_OPENING_S;
   if (handle->truncates)
     call->inode->reported = 0; /* O_TRUNC makes the kernel discard its cached size. */
@@ -181,8 +179,7 @@ static gboolean reads_directly_locked(const QfsCall *call) {
   if (inode->record != NULL &&
       inode->record->attr.size <= (fs->direct_reads ? DIRECT_READS_MAX : 0))
     return TRUE;
-  return (call->fi.flags & O_DIRECT) != 0 ||
-         (fs->is_multihost && !qfs_coherence_may_cache_locked(fs, inode));
+  return (call->fi.flags & O_DIRECT) != 0 || !fs->sharing->may_cache_locked(fs, inode);
 }
 
 static void open_reader_locked(QfsCall *call) {
@@ -214,7 +211,7 @@ static void open_reader_locked(QfsCall *call) {
  * kernel may put the data at a different offset than the store does. On a multi-host store, all
  * handles that can write bypass the cache. */
 static gboolean bypasses_cache(const QfsCall *call) {
-  return call->fs->is_multihost ||
+  return !call->fs->sharing->knows_records ||
          ((call->fi.flags & O_APPEND) != 0 && (call->fi.flags & O_ACCMODE) != O_RDONLY);
 }
 
@@ -269,7 +266,7 @@ static void run_open(QfsCall *call) {
     return;
   }
   QFS_LOCK_SCOPE(fs);
-  if (fs->is_multihost && qfs_program_prepare_open_locked(call))
+  if (fs->sharing->prepare_open_locked(call))
     return;
   if (qfs_lease_wait_locked(call))
     return;
@@ -301,8 +298,8 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
   QfsCall *call = qfs_call_new(req, run_open);
   call->inode = qfs_inode_get(call->fs, ino);
   call->fi = *fi;
-  /* On a multi-host store, qfs_coherence_run makes the record current before the open runs. */
-  call->got = call->fs->is_multihost;
+  /* On a multi-host store, run_current makes the record current before the open runs. */
+  call->got = !call->fs->sharing->knows_records;
   /* The metrics do not count a write-only open, because each of its WRITEs is counted as a put
    * operation. */
   if ((fi->flags & O_ACCMODE) == O_WRONLY)
@@ -312,9 +309,9 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
   else if (call->inode->control)
     qfs_control_open_call(call);
   else if (fi->flags & O_TRUNC)
-    qfs_call_start_change(call, qfs_coherence_run);
+    qfs_call_start_change(call, call->fs->sharing->run_current);
   else
-    qfs_coherence_run(call);
+    call->fs->sharing->run_current(call);
 }
 
 /* --- CREATE --- */
@@ -350,7 +347,7 @@ static void create_pending_locked(QfsCall *call, const char *key, guint64 number
  * limit, because other hosts may create and remove the name any number of times between two
  * requests. */
 static gboolean may_create_again(QfsCall *call) {
-  return call->fs->is_multihost ? !g_atomic_int_get(&call->answered) : call->attempts++ < 8;
+  return call->fs->sharing->knows_names ? call->attempts++ < 8 : !g_atomic_int_get(&call->answered);
 }
 
 static void create_done(QfsCall *call, QfsRequest *request) {
@@ -386,7 +383,7 @@ static void create_done(QfsCall *call, QfsRequest *request) {
  * reply makes it look the file up and check. */
 static gboolean needs_check(const QfsCall *call, const QfsRecord *found) {
   const QfsCaller caller = {.uid = call->uid, .gid = call->gid};
-  return call->fs->is_multihost && call->uid != 0 &&
+  return !call->fs->sharing->knows_names && call->uid != 0 &&
          (call->uid != found->attr.uid || !qfs_permits(found, &caller, R_OK | W_OK));
 }
 
@@ -436,11 +433,7 @@ static void create_in_engine_locked(QfsCall *call, const char *key) {
 static gboolean may_defer(const QfsCall *call) {
   return !call->got && (call->fi.flags & (O_ACCMODE | O_EXCL)) == O_WRONLY &&
          !qfs_fs_is_low_on_space(call->fs) &&
-         (!call->fs->is_multihost || (call->fi.flags & O_TRUNC) != 0);
-}
-
-static void open_existing(gpointer call) {
-  run_open(call);
+         (call->fs->sharing->knows_names || (call->fi.flags & O_TRUNC) != 0);
 }
 
 static void run_create(QfsCall *call) {
@@ -461,8 +454,7 @@ static void run_create(QfsCall *call) {
     error = EEXIST;
   } else if (inode != NULL && inode->pending) {
     call->inode = qfs_inode_ref_locked(inode);
-    call->run = run_open;
-    qfs_fs_defer_locked(fs, open_existing, call);
+    qfs_call_continue_locked(call, run_open);
     return;
   }
   if (error != 0) {
@@ -476,11 +468,11 @@ static void run_create(QfsCall *call) {
   }
   const gboolean defers = inode == NULL && may_defer(call);
   const guint64 number = defers ? qfs_engine_number(fs->engine) : 0;
-  if (defers && (number != 0 || !fs->is_multihost)) {
+  if (defers && (number != 0 || fs->sharing->knows_names)) {
     create_pending_locked(call, key, number);
     return;
   }
-  if (inode != NULL && !fs->is_multihost && (call->fi.flags & O_EXCL) == 0)
+  if (inode != NULL && fs->sharing->knows_names && (call->fi.flags & O_EXCL) == 0)
     call->got = TRUE; /* The file is known to exist, so fetch it instead of creating it. */
   create_in_engine_locked(call, key);
 }
@@ -502,7 +494,7 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_
 
 static void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
   QfsFs *fs = fuse_req_userdata(req);
-  if (fs->is_multihost)
+  if (fs->sharing->forwards_locks)
     qfs_locks_release(fs, qfs_handle_of(fi));
   qfs_handle_close(fs, qfs_handle_of(fi), FALSE);
   fuse_reply_err(req, 0);

@@ -10,7 +10,6 @@
 #include "fs/inode/atime.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
-#include "fs/multihost/validity.h"
 #include "fs/ops/control.h"
 #include "fs/ops/xattr_stored.h"
 
@@ -243,38 +242,11 @@ static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t 
   return TRUE;
 }
 
-static void run_multihost_read(QfsCall *call) {
-  QfsFs *fs = call->fs;
-  qfs_fs_lock(fs);
-  const gboolean is_lost = call->inode->multihost.was_locked &&
-                           fs->engine->ops->has_lost_lock(fs->engine, call->inode->st_ino);
-  qfs_fs_unlock(fs);
-  call->run = run_read;
-  if (is_lost)
-    qfs_call_reply_status(call, "read after the loss of a file lock", QFS_IO);
-  else
-    run_read(call);
-}
-
-/* Starts a READ on a multi-host store. A READ into the page cache need not be confirmed with the
- * store, because the daemon drops stale pages when it learns of another host's change. The pages
- * are recorded as cached beforehand, so that such a change also drops the pages of this READ. */
-static void read_multihost(QfsCall *call) {
-  if (is_cached(call)) {
-    qfs_fs_lock(call->fs);
-    qfs_pages_fill_locked(call->inode);
-    qfs_fs_unlock(call->fs);
-    call->since_us = QFS_SINCE_ANY;
-  }
-  call->run = run_multihost_read;
-  qfs_coherence_run(call);
-}
-
 static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
                     struct fuse_file_info *fi) {
   QfsHandle *handle = qfs_handle_of(fi);
   const QfsFs *fs = fuse_req_userdata(req);
-  if (handle->kind != QFS_HANDLE_CONTROL && !fs->is_multihost &&
+  if (handle->kind != QFS_HANDLE_CONTROL && fs->sharing->knows_records &&
       read_fast(req, handle, size, offset, fi->lock_owner == 0))
     return;
   QfsCall *call = qfs_call_new_on_handle(req, run_read, fi);
@@ -282,10 +254,8 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
   call->offset = (guint64)offset;
   if (handle->kind == QFS_HANDLE_CONTROL)
     qfs_control_read_call(call);
-  else if (fs->is_multihost)
-    read_multihost(call);
   else
-    run_read(call);
+    fs->sharing->start_read(call);
 }
 
 /* --- WRITE --- */
@@ -435,7 +405,7 @@ static void run_write(QfsCall *call) {
   }
   if (!call->fi.writepage && qfs_setid_clear_first_locked(call))
     return;
-  if ((handle->kind == QFS_HANDLE_WRITER || (fs->is_multihost && !is_cached(call))) &&
+  if ((handle->kind == QFS_HANDLE_WRITER || (!fs->sharing->knows_records && !is_cached(call))) &&
       qfs_stored_drop_capability_locked(call))
     return;
   if (is_cached(call)) {
@@ -739,7 +709,7 @@ static void op_copy_file_range(fuse_req_t req, fuse_ino_t ino, off_t offset,
   call->extra = copy;
   call->extra_free = g_free;
   call->offset = copy->from;
-  qfs_coherence_run(call);
+  call->fs->sharing->run_current(call);
 }
 
 /* --- FSYNC --- */

@@ -29,10 +29,6 @@
 
 #include <string.h>
 
-#define PAGE_ENTRIES 512
-/* Number of directory entries fetched at a time on a multi-host store, where each fetch costs a
- * network request. */
-#define MULTIHOST_PAGE_ENTRIES 2048
 #define FIRST_COOKIE 2 /* Offset of the first real entry, which follows "." and "..". */
 
 typedef struct {
@@ -85,10 +81,6 @@ struct QfsDirHandle {
 
 static QfsDirHandle *dir_of(const struct fuse_file_info *fi) {
   return (QfsDirHandle *)(gsize)fi->fh;
-}
-
-static guint page_entries(const QfsFs *fs) {
-  return fs->is_multihost ? MULTIHOST_PAGE_ENTRIES : PAGE_ENTRIES;
 }
 
 static void mark_clear(gpointer data) {
@@ -276,13 +268,13 @@ static void fill_entry(QfsFs *fs, QfsDirHandle *dir, QfsRecord *record, gboolean
       dir->changes == dir->inode->changes && qfs_fs_may_cache_result_locked(fs, dir->generation);
   /* On a multi-host store, the listing may be newer than the cached inode, or may show a
    * different file under the same name. */
-  if (fs->is_multihost && known != NULL && !known->control && !known->pending) {
+  if (!fs->sharing->knows_records && known != NULL && !known->control && !known->pending) {
     if (!qfs_record_is_link(record) && record->timestamp != 0)
       qfs_inode_learn_locked(fs, known, record, QFS_KNOWN_ATTRS, dir->generation);
     if (known->st_ino != record->number)
       known = NULL;
   }
-  if (known == NULL && current && link && !fs->is_multihost && !dir->inode->control &&
+  if (known == NULL && current && link && fs->sharing->knows_names && !dir->inode->control &&
       qfs_record_is_link(record)) {
     known = qfs_names_of_link_locked(fs, record);
     if (known != NULL)
@@ -459,7 +451,7 @@ static void ahead_done(QfsRequest *request, gpointer user_data) {
 static void ask_ahead(Ahead *ahead) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, ahead->key, ahead_done, ahead);
   request->after = g_strdup(ahead->after);
-  request->limit = page_entries(ahead->fs);
+  request->limit = ahead->fs->sharing->page_entries;
   qfs_session_hand_over();
   qfs_fs_submit(ahead->fs, request);
 }
@@ -533,7 +525,8 @@ static void fetch_replica(QfsCall *call, const char *after) {
   QfsDirHandle *dir = call->dir_handle;
   GPtrArray *entries = NULL;
   gboolean more = FALSE;
-  int error = qfs_keys_page(call->fs, dir->inode, after, PAGE_ENTRIES, &entries, &more);
+  int error =
+      qfs_keys_page(call->fs, dir->inode, after, call->fs->sharing->page_entries, &entries, &more);
   if (error != 0) {
     qfs_call_reply_errno(call, error);
     return;
@@ -563,7 +556,7 @@ static void fetch(QfsCall *call, const char *after) {
   QfsDirHandle *dir = call->dir_handle;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, NULL, NULL, NULL);
   request->after = g_strdup(after);
-  request->limit = page_entries(fs);
+  request->limit = fs->sharing->page_entries;
 
   qfs_fs_lock(fs);
   gboolean removed = !dir->inode->named;

@@ -10,9 +10,6 @@
 #include "fs/inode/new_names.h"
 #include "fs/inode/path.h"
 #include "fs/inode/unlinked.h"
-#include "fs/multihost/relocate.h"
-#include "fs/multihost/retry.h"
-#include "fs/multihost/validity.h"
 #include "fs/ops/control.h"
 
 /* --- Before a put or delete: take exclusive use of the inode and preserve its data --- */
@@ -51,15 +48,14 @@ static void file_found(QfsCall *call, QfsRequest *request) {
     call->inode = qfs_names_inode_locked(fs, request, call->generation, TRUE);
     qfs_fs_unlock(fs);
   }
-  call->got = request->status != QFS_OK || fs->is_multihost;
+  call->got = request->status != QFS_OK || !fs->sharing->knows_names;
   run_rpc(call);
 }
 
 /* Executes the command that the call reads the result of. */
 static void execute(gpointer data) {
   QfsCall *call = data;
-  if (call->fs->is_multihost)
-    qfs_coherence_before_change(call, call->name, NULL);
+  call->fs->sharing->before_change(call, call->name, NULL);
   qfs_control_read(call->handle->control, (off_t)call->offset, call->size, carried_out, call);
 }
 
@@ -118,54 +114,6 @@ void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key) {
 
 /* --- After a put or delete: invalidate the kernel's cached entry for the name --- */
 
-/* Returns TRUE if `request` is a successful LINK, sent by `quorumfs copy`, that added a name to
- * this inode's file. */
-static gboolean was_linked(const QfsInode *inode, const QfsRequest *request) {
-  return request != NULL && request->type == QFS_REQUEST_LINK && request->status == QFS_OK &&
-         inode->record != NULL && inode->record->number == request->record->number;
-}
-
-/* Returns TRUE if `request` created the file that the inode represents. This happens if a lookup
- * finds the new file before the request's completion is processed. Such an inode must not be
- * treated as replaced. */
-static gboolean was_created(const QfsInode *inode, const QfsRequest *request) {
-  return request != NULL && request->status == QFS_OK && qfs_record_exists(request->record) &&
-         (!qfs_record_exists(request->replaced) ||
-          request->replaced->number != request->record->number) &&
-         inode->record != NULL && inode->record->number == request->record->number;
-}
-
-/* Returns TRUE if `request` has removed one name of a file that has others. */
-static gboolean leaves_other_names(const QfsRequest *request) {
-  return request != NULL && request->type == QFS_REQUEST_REMOVE && request->status == QFS_OK &&
-         qfs_record_exists(request->record);
-}
-
-/* Updates the inodes of a multi-host store after a change through .quorumfs/rpc. The inode is
- * found by file number, because the inode at the key may belong to another file. If the outcome
- * of the change is unknown, the key is only recorded as possibly changed, since the engine will
- * report the change if it takes effect. */
-static GSList *changed_multihost_locked(QfsFs *fs, const char *key, const QfsRequest *request) {
-  qfs_coherence_mark_locked(fs, key);
-  if (request == NULL || request->status != QFS_OK || request->superseded)
-    return NULL;
-  qfs_moves_note_answer_locked(fs, request);
-  QfsRecord *last = request->replaced;
-  QfsInode *inode = qfs_record_exists(last) ? qfs_moves_inode_locked(fs, last->number) : NULL;
-  if (inode == NULL || inode->pending)
-    return NULL;
-  const gboolean stays =
-      qfs_record_exists(request->record) && request->record->number == last->number;
-  const gboolean has_other_names = qfs_key_is_in(last->key, QFS_LINK_DIR) && last->attr.nlink > 1;
-  if (!stays && !has_other_names && strcmp(last->key, key) == 0)
-    qfs_moves_note_locked(fs, last, TRUE);
-  qfs_retry_keep_removed_locked(fs, inode);
-  qfs_notify_attr(fs->notify, inode->ino);
-  if (!stays || request->type != QFS_REQUEST_WRITE || !S_ISREG(inode->mode) || !inode->named)
-    return NULL;
-  return qfs_detached_replace_locked(fs, inode, last);
-}
-
 /* Returns TRUE if `request` has made the name `key` exist. */
 static gboolean adds_name(const QfsRequest *request, const char *key) {
   return request != NULL && request->status == QFS_OK && qfs_record_exists(request->record) &&
@@ -179,7 +127,6 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
   gboolean own = *key == '/';
   if (fs == NULL || (own && !qfs_key_is_in(key, QFS_LINK_DIR)))
     return;
-  GSList *pins = NULL;
   qfs_fs_lock(fs);
   fs->generation++;
   QfsInode *inode = qfs_inode_by_key_locked(fs, key);
@@ -187,32 +134,7 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
     qfs_new_names_add_locked(fs, key);
   if (!own)
     qfs_paths_forget_name_locked(fs, key, inode != NULL && qfs_inode_is_dir(inode));
-  if (fs->is_multihost) {
-    pins = changed_multihost_locked(fs, key, request);
-  } else if (inode != NULL && inode->pending) {
-    /* `quorumfs put` has overtaken a new file that was not stored yet and so has no cached
-     * pages. The new file's inode now represents the value from the put, unless that value
-     * belongs to another user. */
-    qfs_notify_attr(fs->notify, inode->ino);
-    qfs_inode_clear_publish_pending_locked(fs, inode);
-    qfs_inode_end_pending_locked(fs, inode);
-    inode->known = QFS_KNOWN_NOTHING;
-    if (request == NULL || !qfs_record_exists(request->record) ||
-        request->record->attr.uid != inode->attr.uid)
-      qfs_inode_unname_locked(fs, inode, NULL);
-  } else if (inode != NULL && was_linked(inode, request)) {
-    qfs_inode_become_linked_locked(fs, inode, request->record->key, request->key2);
-    inode->known = QFS_KNOWN_NOTHING;
-    qfs_notify_attr(fs->notify, inode->ino);
-  } else if (inode != NULL && S_ISREG(inode->mode) && !was_created(inode, request) &&
-             !leaves_other_names(request)) {
-    pins = qfs_detached_replace_locked(fs, inode, request != NULL ? request->replaced : NULL);
-  } else if (inode != NULL) {
-    inode->known = QFS_KNOWN_NOTHING;
-    inode->changes++;
-    qfs_notify_attr(fs->notify, inode->ino);
-    qfs_names_drop_link_locked(fs, key); /* The name may no longer be a hard link. */
-  }
+  GSList *pins = fs->sharing->rpc_changed_locked(fs, key, request);
   qfs_fs_unlock(fs);
   qfs_fs_drop_pins(fs, pins);
 }

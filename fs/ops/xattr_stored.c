@@ -10,7 +10,6 @@
 #include "fs/ops/xattr_stored.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
-#include "fs/multihost/validity.h"
 #include "fs/ops/control.h"
 #include "fs/util/acl.h"
 
@@ -131,7 +130,7 @@ void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize
   const gint64 since_us =
       g_strcmp0(name, QFS_XATTR_CAPABILITY) == 0 ? QFS_SINCE_ANY : qfs_session_since_us();
   if (inode != NULL && inode->blocked == 0 &&
-      (!fs->is_multihost || qfs_coherence_is_current_locked(fs, inode, since_us)) &&
+      (fs->sharing->knows_records || fs->sharing->is_validated_locked(fs, inode, since_us)) &&
       list_locked(inode, &list)) {
     qfs_inode_unref_locked(fs, inode);
     qfs_fs_unlock(fs);
@@ -147,7 +146,7 @@ void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize
   if (inode == NULL)
     qfs_call_reply_errno(call, ESTALE);
   else
-    qfs_coherence_run(call);
+    call->fs->sharing->run_current(call);
 }
 
 /* --- Setting and removing attributes --- */
@@ -244,7 +243,7 @@ static void change(fuse_req_t req, fuse_ino_t ino, const char *name, GBytes *val
     qfs_call_reply_errno(call, call->inode == NULL ? ESTALE : EPERM);
     return;
   }
-  qfs_call_start_change(call, qfs_coherence_run);
+  qfs_call_start_change(call, call->fs->sharing->run_current);
 }
 
 /* --- Removing file capabilities before a write --- */

@@ -1,0 +1,74 @@
+/* sharing.h - the ways in which the FUSE handlers depend on whether other hosts share the store.
+ *
+ * fs->sharing points to one of two implementations: fs/inode/single_host.c for the embedded engine,
+ * and fs/multihost/multi_host.c for etcd.
+ *
+ * Threading: functions whose names end in _locked require fs->lock, and the others must be called
+ * without it.
+ */
+#pragma once
+
+#include "fs/fuse/fs_private.h"
+
+G_BEGIN_DECLS
+
+struct QfsSharing {
+  /* The inode table shows which file has a name. Otherwise only the engine can tell, and it checks
+   * the preconditions of a creation, removal or rename. */
+  gboolean knows_names;
+  /* A cached record stays current until this mount changes the file. Otherwise run_current
+   * validates it for each call, and writers bypass the page cache. */
+  gboolean knows_records;
+  /* The engine manages file locks instead of the kernel (fs/ops/lock.h). */
+  gboolean forwards_locks;
+  /* The kernel leaves it to the daemon to clear set-ID bits (init_flags.h). */
+  gboolean clears_setid;
+  /* Seconds for which the kernel may cache a name or its absence, by default. */
+  double entry_timeout;
+  /* The QFS_GET_* flags of the request for a LOOKUP. */
+  guint lookup_flags;
+  /* Number of directory entries fetched at a time. It is larger if a fetch crosses the network. */
+  guint page_entries;
+
+  /* Sees each kernel request before it is served. Returns the value for qfs_session_since_us. */
+  gint64 (*note_request)(QfsFs *fs, const struct fuse_buf *request);
+  /* Passes a request for the file of `inode`, which may be NULL, to the engine. */
+  void (*submit)(QfsFs *fs, QfsInode *inode, QfsRequest *request);
+  /* Runs the call once the record of call->inode is current, or replies with an error. */
+  void (*run_current)(QfsCall *call);
+  /* Returns TRUE if a check of the store shows that no other host changed the inode before
+   * `since_us`. A single host makes no such checks, so its result is FALSE. */
+  gboolean (*is_validated_locked)(QfsFs *fs, const QfsInode *inode, gint64 since_us);
+  /* Prepares the kernel's caches for a change that removes the names `key` and `key2`, if not
+   * NULL. */
+  void (*before_change)(const QfsCall *call, const char *key, const char *key2);
+
+  /* Decides the reply to a LOOKUP that has found `inode`, and fills *out_entry. Returns 0, ESTALE,
+   * or EINPROGRESS if the call was parked. call->inode is NULL if the file is not stored yet, and
+   * `inode` otherwise. */
+  int (*lookup_entry_locked)(QfsCall *call, QfsInode *inode, struct fuse_entry_param *out_entry);
+  /* Records the reply to a GETATTR, and returns for how many seconds the kernel may cache it. */
+  double (*getattr_timeout_locked)(QfsCall *call);
+  /* Returns TRUE if an open must wait or has failed because of a program that runs on any host. */
+  gboolean (*prepare_open_locked)(QfsCall *call);
+  /* Returns FALSE if other hosts keep a new reader from using the page cache. */
+  gboolean (*may_cache_locked)(QfsFs *fs, const QfsInode *inode);
+  /* Like run_current, for a READ. */
+  void (*start_read)(QfsCall *call);
+
+  /* Sets request->keep if the file of `inode`, which is losing a name in `dir`, must be kept under
+   * a hidden key. Returns TRUE if the caller must pin its last version instead. */
+  gboolean (*keep_locked)(QfsFs *fs, const QfsInode *dir, const QfsInode *inode,
+                          QfsRequest *request);
+  /* Moves the names of the call's inodes after a successful rename. */
+  void (*renamed_locked)(QfsCall *call, const QfsRequest *request);
+  /* Records the new name after a successful link. Returns a new reference to the file's inode. */
+  QfsInode *(*linked_locked)(QfsCall *call, const QfsRequest *request);
+  /* Updates the inodes after `request`, which may be NULL, has changed `key` without the kernel's
+   * involvement. Returns versions to release with qfs_fs_drop_pins. */
+  GSList *(*rpc_changed_locked)(QfsFs *fs, const char *key, const QfsRequest *request);
+};
+
+extern const QfsSharing qfs_single_host, qfs_multi_host;
+
+G_END_DECLS
