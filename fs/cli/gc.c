@@ -4,6 +4,8 @@
 #include "fs/control/status/setting_effects.h"
 #include "fs/util/snapshot_name.h"
 
+#include <unistd.h>
+
 static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
   const gint64 chunks = cli_number(status, "gc_last_chunks"),
                collected = cli_number(status, "gc_last_collected");
@@ -56,6 +58,10 @@ static GArray *automatic_snapshots(JsonObject *status) {
 void cli_announce_history_loss(const char *command, const char *root, const QfsSettings *changes) {
   if (!changes->is_set[QFS_SETTING_HISTORY] && !changes->is_set[QFS_SETTING_HISTORY_SIZE] &&
       !changes->is_set[QFS_SETTING_SIZE])
+    return;
+  /* The daemon will refuse the command of any other user, so nothing will be lost. */
+  g_autofree char *config = g_build_filename(root, ".quorumfs", "config", NULL);
+  if (access(config, W_OK) != 0)
     return;
   g_autoptr(JsonParser) parser = json_parser_new();
   JsonObject *status = cli_read_measured_status(root, parser);
