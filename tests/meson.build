@@ -25,8 +25,8 @@ script_tests = {
   'debian12-user': ['system', 'fresh_debian.sh', ['bookworm', 'user']],
   # The additional tests are those that depend most on the versions of the system's libraries and tools.
   'debian13-root': ['system', 'fresh_debian.sh', ['trixie', 'root',
-    'mount-semantics', 'mount-options', 'mount-acl', 'mount-attributes', 'mount-xattrs',
-    'mount-hidden', 'mount-events']],
+    'mount-semantics', 'mount-options', 'mount-acl', 'mount-stored_xattrs', 'mount-virtual_xattrs',
+    'mount-hidden_names', 'mount-events']],
   'debian13-user': ['system', 'fresh_debian.sh', ['trixie', 'user']],
 }
 foreach name : ['acl', 'conf', 'replica', 'requests']

@@ -70,7 +70,7 @@ run_address() {
 run_thread() {
   configure gcc -Db_sanitize=thread
   build_step ninja -C "$variant"
-  run_and_report unit-{env_thread,effects,store,engine,links,allowed,linked,restarts,starts,repair,events} \
+  run_and_report unit-{env_thread,effects,store,engine,link_faults,allowed,linked,restarts,starts,repair,events} \
     mount-{concurrency,one_key,events,crossing}
 }
 

@@ -4,4 +4,4 @@
 set -eu
 top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/../.." && pwd)
 export CATCHUP_STORES=${CATCHUP_STORES:-1000 1000000} CATCHUP_KEYS=${CATCHUP_KEYS:-10000} WATCHDOG_SECONDS=7200
-exec bash "$top/tests/mount/test_catchup.sh"
+exec bash "$top/tests/mount/nodes/test_catchup.sh"

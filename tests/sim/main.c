@@ -5,10 +5,10 @@
  * comes from a second run of the same seed. With --tap, groups of seeds are reported as TAP test
  * points.
  */
-#include "faults.h"
-#include "harness.h"
 #include "jobs.h"
 #include "storage/broken.h"
+#include "tests/sim/faults/faults.h"
+#include "tests/sim/scenarios/harness.h"
 #include "trace_summary.h"
 
 #include <string.h>

@@ -11,14 +11,14 @@
  *  5. Tombstones are collected. In some runs an old copy or an evicted node then returns.
  *  6. The recorded operations are checked for linearizability.
  */
-#include "check.h"
-#include "client.h"
 #include "cluster/replicas/protocol/placement.h"
-#include "faults.h"
-#include "linked.h"
-#include "snapshots.h"
-#include "walk.h"
-#include "workload.h"
+#include "tests/sim/checks/check.h"
+#include "tests/sim/faults/faults.h"
+#include "tests/sim/workloads/client.h"
+#include "tests/sim/workloads/linked.h"
+#include "tests/sim/workloads/snapshots.h"
+#include "tests/sim/workloads/walk.h"
+#include "tests/sim/workloads/workload.h"
 
 #include <string.h>
 #include <unistd.h>

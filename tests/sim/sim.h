@@ -28,9 +28,9 @@
 
 #include "cluster/replicas/coordinator.h"
 #include "cluster/replicas/node/node.h"
-#include "disk.h"
 #include "queue.h"
 #include "random.h"
+#include "tests/sim/machine/disk.h"
 #include "trace.h"
 
 /* Wall clock time at the start of a simulation, in milliseconds since the Unix epoch. */

@@ -1,15 +1,15 @@
 # Each test_NAME.c runs as unit-NAME in the default tier. The tests are grouped by what they link.
 unit_tests = [
   [storage_dep, [
-    'blocks', 'file_watch', 'hostile', 'record', 'replica', 'replica_fault', 'replica_file',
+    'chunk_file', 'file_watch', 'hostile', 'record', 'replica', 'replica_fault', 'replica_file',
     'replica_parts', 'salvage', 'shm', 'shrink', 'spans', 'tree', 'write_buffer',
     'etcd_formats']],
   [cluster_dep, [
-    'allowed', 'clock', 'degraded_start', 'effects', 'engine', 'engine_links', 'env_thread',
-    'evict', 'linked', 'links', 'restarts', 'node', 'partial_starts', 'placement', 'plan',
+    'allowed', 'hybrid_clock', 'degraded_start', 'effects', 'engine', 'engine_links', 'env_thread',
+    'evict', 'linked', 'link_faults', 'restarts', 'node', 'partial_starts', 'placement', 'value_layout',
     'repair', 'starts', 'store', 'options', 'units']],
   [fs_dep, [
-    'busiest', 'errno_map', 'events', 'log', 'snapshots', 'verdict', 'xattrs',
+    'hot_keys', 'errno_map', 'events', 'log', 'snapshots', 'verdict', 'xattrs',
     'control', 'mount_users', 'suggest', 'top_frame']],
 ]
 # Sources that a test needs and that are not in its library.

@@ -5,6 +5,7 @@ case for that number. Every cited test must exist, and every link must have a ta
 a citation.
 """
 import collections
+import glob
 import os
 import re
 import sys
@@ -44,9 +45,8 @@ def cited_cases(text):
 
 def test_files(name):
     """Returns the paths of the tests that a citation's file name can refer to."""
-    directory = "tests/unit" if name.endswith(".c") else "tests/mount"
-    paths = [f"{directory}/{prefix}{name}" for prefix in ("test_", "")]
-    return [path for path in paths if os.path.exists(os.path.join(ROOT, path))]
+    directory = "tests/unit" if name.endswith(".c") else "tests/mount/*"
+    return [path for prefix in ("test_", "") for path in glob.glob(f"{directory}/{prefix}{name}", root_dir=ROOT)]
 
 
 def has_case(path, words):

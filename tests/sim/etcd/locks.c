@@ -1,7 +1,7 @@
 /* locks.c - scenarios for file locks: hosts that are away, a full etcd, closes and waiters. */
 #include "operator.h"
 
-#include "tests/sim/harness.h"
+#include "tests/sim/scenarios/harness.h"
 
 #define JOB 7
 #define OTHER 8

@@ -1,7 +1,7 @@
 /* quota.c - scenarios in which the hosts write more than etcd's quota can hold. */
 #include "operator.h"
 
-#include "tests/sim/harness.h"
+#include "tests/sim/scenarios/harness.h"
 
 #define QUOTA_BYTES (16 << 20)
 #define LIMIT_BYTES qfs_etcd_usable_bytes(QUOTA_BYTES)

@@ -3,7 +3,7 @@
  * only the witnesses and the claims distinguish them. */
 #include "operator.h"
 
-#include "tests/sim/harness.h"
+#include "tests/sim/scenarios/harness.h"
 
 #define BUMP 1000
 #define SLEEP_MS 20000

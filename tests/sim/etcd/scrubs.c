@@ -3,7 +3,7 @@
 
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/values/blobs.h"
-#include "tests/sim/harness.h"
+#include "tests/sim/scenarios/harness.h"
 
 #include <sys/stat.h>
 

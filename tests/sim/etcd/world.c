@@ -3,7 +3,7 @@
  * choose the first seed. */
 #include "world.h"
 
-#include "tests/sim/harness.h"
+#include "tests/sim/scenarios/harness.h"
 
 #include <signal.h>
 #include <stdio.h>

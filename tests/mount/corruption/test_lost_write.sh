@@ -1,0 +1,157 @@
+#!/usr/bin/env bash
+# Goal: after one node has lost writes, which leaves it with an older but valid state, a read returns no bytes that the file
+# never had, and the mount shows the newest state as soon as a repair has restored it.
+#
+# The node that a read asks first depends on the key, so there are several files of each kind.
+. "$(dirname "$0")/../../lib/tap.sh"
+request_timeout_ms=30000
+db=$store/node-1/replica.db
+old_db=$work/old-store/node-1/replica.db
+copies=(1 2 3 4 5 6)
+PAGES=${PAGES:-3} # Number of pages that are put back, one at a time.
+
+# write_at FILE OFFSET BYTES: overwrites a range of the file with the start of $work/fresh, in a single write.
+write_at() { dd if="$work/fresh" of="$1" bs="$3" count=1 seek="$2" oflag=seek_bytes conv=notrunc status=none; }
+create_files() { # DIRECTORY
+  local i
+  for i in "${copies[@]}"; do
+    cp "$work/first" "$1/updated$i"
+    cp "$work/first" "$1/patched$i"
+    cp "$work/first" "$1/sparse$i"
+    truncate -s 1M "$1/sparse$i"
+    echo "old" >"$1/small$i"
+    echo "deleted" >"$1/deleted$i"
+    echo "old" >"$1/recreated$i" && rm "$1/recreated$i"
+  done
+}
+create_replaced_files() { for i in "${copies[@]}"; do cp "$work/first" "$1/replaced$i"; done; }
+change_files() { # DIRECTORY
+  local i
+  for i in "${copies[@]}"; do
+    write_at "$1/updated$i" 65536 131072
+    python3 -c 'import os, sys; os.pwrite(os.open(sys.argv[1], os.O_RDWR), b"p" * 8192, 61440)' "$1/patched$i"
+    write_at "$1/sparse$i" 524288 131072
+    cp "$work/fresh" "$1/replaced$i"
+    head -c 1000 "$work/fresh" >"$1/small$i"
+    rm "$1/deleted$i"
+    echo "new" >"$1/recreated$i"
+  done
+}
+save_store() { within 60 is_durable && unmount_store && cp -a "$store" "$work/$1"; }
+# mount_after COMMAND...: mounts the store in its newest state, after the command has damaged it.
+mount_after() {
+  ! alive "$daemon" || unmount_store
+  rm -r "$store" && cp -a "$work/new-store" "$store" && "$@" || exit 1
+  mount_store "${options-}" || exit 1
+}
+# undo_on SQL NODE...: runs a statement on these nodes, with their older database attached as `old`.
+undo_on() {
+  local node
+  for node in "${@:2}"; do edit_replica "$node" "attach '$work/old-store/node-$node/replica.db' as old; $1" || return; done
+}
+lose_chunk_rows() { undo_on "delete from chunk where seq > (select max(seq) from old.chunk)" "$@"; }
+lose_records() { undo_on "replace into record select * from old.record" "$@"; }
+lose_page() { dd if="$old_db" of="$db" bs=4096 count=1 skip="$1" seek="$1" conv=notrunc status=none; }
+
+# outdated KIND...: prints the files of these kinds that do not read as their newest version. It lists no directory.
+outdated() {
+  local kind i
+  for kind; do
+    for i in "${copies[@]}"; do
+      if [ -e "$mnt/$kind$i" ] || [ -e "$work/new/$kind$i" ]; then cmp -s "$mnt/$kind$i" "$work/new/$kind$i" || echo "$kind$i"; fi
+    done
+  done
+}
+large=(updated patched sparse replaced)
+all=("${large[@]}" small deleted recreated)
+is_current() { [ -z "$(outdated "${all[@]}")" ]; }
+# The kernel's caches are dropped in the background. Without that, they would be valid for an hour.
+becomes_current() { within 20 is_current; is "$(outdated "${all[@]}")" "" "$1"; }
+
+random_bytes 300000 >"$work/first"
+random_bytes 400000 | tail -c 250000 >"$work/fresh"
+mkdir "$work/new"
+create_files "$work/new"
+change_files "$work/new"
+
+# The snapshot keeps the older chunks of the files that are changed in place. Those of the replaced files are deleted.
+mount_store nodes=3,replicas=3,history=0 || exit 1
+create_files "$mnt"
+mkdir "$mnt/.quorumfs/snapshots/before"
+create_replaced_files "$mnt"
+save_store old-store
+mount_store || exit 1
+change_files "$mnt"
+mkdir "$mnt/.quorumfs/snapshots/after"
+save_store new-store
+
+# ---- reads ----
+mount_after lose_chunk_rows 1
+is "$(outdated "${large[@]}")" "" "large files are read correctly although a node lacks their newest chunks"
+mount_after lose_chunk_rows 1
+cp -a "$work/new" "$work/expected"
+for i in "${copies[@]}"; do write_at "$mnt/updated$i" 70000 10 && write_at "$work/expected/updated$i" 70000 10; done
+passes "a write to part of a chunk does not build on an older chunk" diff -r -x .quorumfs "$mnt" "$work/expected"
+
+mount_after lose_records 1
+is "$(outdated "${large[@]}" recreated)" "" "large files and recreated files are read correctly although a node has their older records"
+mount_after lose_records 1
+ls -l "$mnt" >/dev/null
+is "$(outdated "${large[@]}" small)" "" "a file is not read in an older version than the one that a listing has shown"
+
+mount_after cp "$old_db-data" "$db-data"
+is "$(outdated "${all[@]}")" "" "all files are read correctly although a node has an older chunk file"
+
+mapfile -t pages < <(cmp -l "$old_db" "$work/new-store/node-1/replica.db" 2>/dev/null | awk '{ print int(($1 - 1) / 4096) }' | uniq |
+  shuf -n "$PAGES" --random-source="$work/first")
+for page in "${pages[@]}"; do
+  mount_after lose_page "$page"
+  is "$(outdated "${large[@]}")" "" "large files are read correctly although a node has an older page"
+  outdated "${all[@]}" >/dev/null
+  passes "a scrub repairs that node" "$QUORUMFS" scrub "$mnt"
+  becomes_current "all files are current after that scrub"
+done
+
+mount_after undo_on "delete from chunk where idx = 1" 1 2 3
+fails_with 1 "Input/output error" "a chunk that all nodes lack is not taken for a hole" cat "$mnt/replaced1"
+
+# ---- caches ----
+# Two nodes lose the writes and the third is down, so that every read certainly returns the older state. Storing an
+# atime would be a new write of that state.
+options=noatime
+mount_after lose_records 1 2
+set_state 3 down
+in_snapshot=$mnt/.quorumfs/snapshots/after/small1
+is "$(cat "$mnt/small1" "$in_snapshot" "$mnt/deleted1")" $'old\nold\ndeleted' "files are read in their older versions"
+passes "a recreated file looks absent" not test -e "$mnt/recreated1"
+outdated "${all[@]}" >/dev/null
+exec 5<>"$mnt/small1"
+set_state 3 up
+within 60 is_up 3
+passes "a repair restores the records" "$QUORUMFS" repair "$mnt"
+is "$(stat -c %s "$mnt/small1")" 1000 "a file has its newest size after the repair"
+passes "a descriptor that was opened before the repair reads the newest version" cmp - "$work/new/small1" <&5
+becomes_current "no outdated attribute, page, name or absence stays cached"
+passes "the snapshot has the right version after the repair" within 20 cmp "$in_snapshot" "$work/new/small1"
+echo more >&5
+is "$(tail -c 5 "$mnt/small1")" more "the descriptor can still be written"
+exec 5>&-
+
+mount_after lose_chunk_rows 1 2
+set_state 3 down
+is "$(outdated updated | wc -l)" ${#copies[@]} "older chunks are read while no available node has the newer ones"
+set_state 3 up
+within 60 is_up 3
+passes "a repair restores the chunks" "$QUORUMFS" repair "$mnt"
+becomes_current "no older chunk stays cached"
+options=
+
+# A rebuild corrects the rows without knowing which of them were outdated.
+mount_after lose_records 1
+outdated "${all[@]}" >/dev/null
+set_state 1 down
+passes "the outdated node is evicted" "$QUORUMFS" nodes "$mnt" 1 evict
+set_state 1 up
+within 60 is_up 1
+becomes_current "nothing that the node has served stays cached after it is rebuilt"
+finish

@@ -1,0 +1,56 @@
+#!/usr/bin/env bash
+# Goal: every request to the object store has a valid signature, and a store always uses the same bucket.
+# shellcheck source-path=SCRIPTDIR
+. "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/lib/etcd.sh"
+unset S3_SERVER "${!AWS_@}"
+: >"$work/fault"
+start_etcd && start_s3 tls --region=eu-test-1 --faults="$work/fault" || exit 1
+s3_options=
+etcd=$(etcd_options),timeout=${request_timeout_ms}ms
+server=s3+${s3_url%/bucket}
+(umask 077 && echo lasting:wrong >"$work/wrong")
+chunks=s3=$server/bucket/a/folder,s3_cacert=$certs/ca.crt
+signed=$chunks,s3_region=eu-test-1,s3_key_file=$work/s3.key
+
+mount_is_refused "$etcd,s3=$server/bucket,s3_key_file=$work/s3.key" s3_cacert= \
+  "mount refuses an object store with an untrusted certificate"
+mount_is_refused "$etcd,$chunks" "s3_key_file=" "mount fails without S3 credentials"
+mount_is_refused "$etcd,$signed,s3_key_file=$work/wrong" "credentials are wrong" "mount fails with a wrong S3 secret"
+mount_is_refused "$etcd,$signed,s3=$server/absent" "does not exist" "mount fails if the bucket does not exist"
+echo 1 403 AccessDenied >"$work/fault"
+mount_is_refused "$etcd,$signed" AccessDenied "mount refuses a read-only bucket"
+is "$(etcd_ctl get --prefix '' --keys-only)$(count_objects)" 0 "the refused mounts wrote nothing to etcd or the bucket"
+: >"$etcd_dir/s3.log"
+
+random_bytes 5M >"$work/long"
+mount_host a && cp "$work/long" "$work/a/early" && unmount_host a || exit 1
+mount_host a "$signed,gc_delay=3s" || exit 1
+passes "a store keeps its values when a bucket is added" cmp "$work/long" "$work/a/early"
+mount_is_refused "$etcd" "in an S3 bucket" "a store that has a bucket cannot be mounted without it"
+mount_is_refused "$etcd,$signed,s3=$server/bucket" "a different S3 bucket" "a store cannot be mounted with a different bucket"
+
+AWS_ACCESS_KEY_ID=temporary AWS_SECRET_ACCESS_KEY=secret/of+s3 AWS_SESSION_TOKEN=secret-token \
+  AWS_REGION=eu-test-1 mount_host b "$chunks,gc_delay=3s" || exit 1
+echo 3 503 SlowDown >"$work/fault"
+passes "a large value is written although the first uploads fail" cp "$work/long" "$work/a/long"
+is "$(grep -c ' 503$' "$etcd_dir/s3.log")" 3 "exactly three S3 requests failed with status 503"
+passes "a host that uses an S3 session token reads the large value" cmp "$work/long" "$work/b/long"
+passes "blobs are stored in a folder named after the store ID" \
+  test -d "$work/s3/bucket/a/folder/$(host_status a .store_id)"
+
+echo 1000 403 QuotaExceeded >"$work/fault"
+has "$(cp "$work/long" "$work/b/more" 2>&1)" "No space left" "a full bucket gives ENOSPC"
+is "$({ shown_by_host a && shown_by_host b; } | grep -c 'secret[-/]')" 0 "no output reveals the S3 secret or token"
+
+kill_host a
+expire_host a || exit 1
+within 120 grep -q '^GET .*?marker=.* 200$' "$etcd_dir/s3.log"
+is $? 0 "the blobs of a dead host are listed with pagination"
+only_marker_is_left() { [ "$(count_objects)" = 1 ]; }
+rm -f "$work/b/long" "$work/b/more"
+within 120 only_marker_is_left
+is $? 0 "the blobs of a deleted value are removed from the bucket"
+is "$(grep -E '^(GET|DELETE) .* 403$' "$etcd_dir/s3.log")" "" "the object store rejected no request signature"
+unmount_host b
+finish

@@ -1,0 +1,183 @@
+#!/usr/bin/env bash
+# Goal: an operator can resolve each incident in fs/doc/troubleshooting.md with the commands that `quorumfs status` or the guide
+# suggests, without further knowledge. The test also compares the output of status with the guide.
+. "$(dirname "$0")/../../lib/documents.sh"
+page=fs/doc/troubleshooting.md
+stores=~/.local/share/quorumfs # Four nodes share one disk, and the fifth has its own.
+ln -s "$QUORUMFS" /usr/local/bin/quorumfs
+
+small_disk() { mkdir -p "$1" && mount -t tmpfs -o "size=$2" none "$1"; } # DIRECTORY SIZE
+says() { quorumfs status -v ~/kv 2>&1 | grep -qE "$1"; }                # PATTERN
+is_healthy() { quorumfs status ~/kv >/dev/null; }
+pid() { sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' ~/kv/.quorumfs/status.json; }
+
+# Prints the commands that status suggests, except for the last resort.
+named_commands() {
+  quorumfs status ~/kv 2>&1 | sed -nE "s/^(To fix: | +)start node [0-9]+ with: //p; s/.* is suspended; resume it with '([^']*)'.*/\1/p"
+}
+do_as_status_says() {
+  named_commands >"$work/commands"
+  passes "status suggests commands: $(paste -sd ';' "$work/commands")" test -s "$work/commands"
+  passes "the commands that status suggests succeed" bash -e "$work/commands"
+}
+
+# incident TITLE PATTERN: waits until the output of status matches PATTERN, and then runs the guide's section TITLE.
+incident() {
+  diag "$1"
+  passes "status reports the incident: $2" within 60 says "$2"
+  play_section $page "$1"
+}
+over() { # NAME: checks that the store is healthy again and that its files are intact.
+  passes "$1: the store is healthy again" within 60 is_healthy
+  is "$(cat ~/kv/colour) $(cmp ~/long ~/kv/long && echo whole)" "blue whole" "$1: every file is intact"
+  passes "$1: a file can be written" cp ~/long ~/kv/long
+  passes "$1: all writes become durable" within 60 is_durable
+}
+
+# shellcheck disable=SC2034 # The functions of tap.sh use it.
+mnt=~/kv
+small_disk "$stores" 300m
+mkdir -p /backing /disk2
+mount -t tmpfs none /backing
+mkdir /backing/kv
+mount --bind /backing /disk2
+random_bytes 1000000 >~/long
+quorumfs mount -q -o node2=/disk2/kv/node2 ~/kv || exit 1
+echo blue >~/kv/colour
+cp ~/long ~/kv/long
+over "after the first mount"
+passes "status reports which nodes share a disk" says "^disks +nodes 1, 3, 4 and 5 share a disk; one disk failure can stop the store"
+
+pid >>"$work/pids"
+kill -9 "$(pid)"
+incident "The daemon was killed" "is no longer running; run 'quorumfs umount' on that mount point, or mount again"
+over "after the daemon was killed"
+
+kill -STOP "$(pid)"
+incident "The daemon is stopped" "is suspended"
+do_as_status_says
+over "after the daemon was stopped"
+
+for node in 1 2 3; do quorumfs nodes ~/kv $node crash; done
+incident "Too few nodes are up" "^CANNOT WRITE: .* are down"
+do_as_status_says
+over "after three nodes crashed"
+
+random_bytes 20000000 >~/larger
+for n in {1..50}; do cp ~/larger ~/kv/large$n 2>"$work/said" || break; done
+has "$(cat "$work/said")" "No space left on device" "a write fails with ENOSPC when the disks fill up"
+passes "status warns that large writes may fail" within 60 says "^DEGRADED: .* nearly full, so large writes may fail"
+# After the first refused write there may still be space for a few small values.
+fill() {
+  for n in {1..9999}; do head -c 9000 ~/larger >~/kv/large-$n-$1 || break; done 2>>"$work/said"
+  says "^CANNOT WRITE: the disks are full"
+}
+for round in {1..60}; do ! fill "$round" || break; done
+passes "the health metric reports that the store cannot write" within 60 grep -qx "quorumfs_health 2" ~/kv/.quorumfs/metrics
+within 60 says "^To fix: delete files" # Wait for the restart of any node that failed on the full disk.
+incident "All disks are full" "^CANNOT WRITE: the disks are full"
+over "after all disks were full"
+
+quorumfs nodes ~/kv 2 crash
+incident "A node is down" "node 2 is down"
+do_as_status_says
+over "after one node crashed"
+
+quorumfs umount ~/kv
+umount /disk2
+small_disk /disk2 30m
+cp -a /backing/kv /disk2
+quorumfs mount -q ~/kv
+head -c 100m /dev/zero 2>/dev/null >/disk2/ballast
+# PATTERN: writes to the store and checks the status. A node notices a fault only when it is used.
+use() { cp ~/long ~/kv/long && echo blue >~/kv/colour && says "$1"; }
+passes "status notices that the disk of node 2 is full" within 60 use "its disk is full"
+# A failed node is restarted periodically and then shows as "starting", so wait for the output that the guide shows.
+failure() { # TITLE PATTERN
+  local block
+  diag "$1"
+  passes "status reports the incident: $2" within 60 use "$2"
+  blocks $page "$1"
+  passes "the guide has a console example for this incident" \
+    sed -i 's/^\$ \(quorumfs status .*\)/$ use .; \1 # a few seconds later/' "$work"/blocks/*.console
+  for block in "$work"/blocks/*; do play "$block"; done
+}
+failure "One disk is full" "its disk is full"
+rm /disk2/ballast
+over "after one disk was full"
+
+fails_with 32 "busy" "a disk that a node is using cannot be unmounted" umount /disk2
+grep -m 1 -A 1 '^quorumfs nodes ~/kv 2 down' $page >"$work/commands"
+passes "the disk can be unmounted once its node is down: $(paste -sd ';' "$work/commands")" bash -e "$work/commands"
+mount --bind /backing /disk2
+passes "the node returns on another disk" quorumfs nodes ~/kv 2 up
+over "after a disk was replaced"
+quorumfs umount ~/kv
+umount /disk2
+quorumfs mount -q ~/kv
+failure "A disk is missing or has failed" "its directory is missing"
+over "after a missing disk was replaced"
+
+quorumfs nodes ~/kv 3 down # A running node has its metadata in the WAL too, and could salvage its database.
+random_bytes 400K | dd of="$stores/default/node-3/replica.db" bs=4096 conv=notrunc status=none
+rm "$stores/default/node-3/replica.db-meta" # This copy of the metadata would allow a salvage too.
+quorumfs nodes ~/kv 3 up
+passes "a corrupt replica is detected when it is used" within 60 use "quarantined as replica.damaged"
+within 60 is_healthy
+incident "A replica is corrupt" "quarantined as replica.damaged"
+passes "status stops reporting a quarantined replica once it is deleted" within 60 not says "quarantined as"
+over "after a replica was corrupted"
+
+quorumfs umount ~/kv
+quorumfs mount -q ~/kv # Remounting resets the count of rebuilt replicas.
+rm -r "$stores/default/node-4"
+passes "a deleted node directory is detected when the replica is used" within 60 use "replicas rebuilt"
+within 60 is_healthy
+incident "A node's directory was deleted" "replicas rebuilt"
+over "after a node's directory was deleted"
+
+eval "$(grep -m 1 -A 2 '^mountpoint -q ' fs/doc/backup.md)"
+rm ~/kv/colour
+play_section $page "A file was deleted by mistake"
+over "after a deleted file was restored"
+
+# A majority of the nodes is permanently lost.
+quorumfs umount ~/kv
+rm -r "$stores"/default/node-[345]
+quorumfs mount -q ~/kv
+incident "Nodes are permanently lost" "waiting for data that may exist only on nodes 3, 4 and 5"
+play_section $page "What an eviction can lose"
+passes "the store is healthy again after the lost nodes are evicted" within 60 is_healthy
+passes "a file can be written after the lost nodes are evicted" cp ~/long ~/kv/long
+quorumfs umount ~/kv
+
+# A majority of the nodes is outside the store's directory, which is then lost.
+mkdir -p /disk1/kv /disk3/kv
+quorumfs mount -q -o node1=/disk1/kv/node1,node3=/disk3/kv/node3 ~/kv
+echo blue >~/kv/colour
+over "with three nodes outside the store's directory"
+within 60 rm -r "$stores/default" # Retry, because the daemon may re-create its files before the directory is gone.
+incident "The store's directory is lost" "the store's directory is missing"
+over "after the store's directory was lost"
+quorumfs umount ~/kv
+passes "the next mount finds the nodes without options" quorumfs mount -q ~/kv
+over "after a mount with the re-created store.conf"
+quorumfs umount ~/kv
+rm -r "$stores/default"
+has "$(quorumfs mount ~/kv)" "new store" "mount creates a new store if no option names the old nodes"
+quorumfs umount ~/kv
+find_again=$(grep -m 1 '^quorumfs mount -o node1=/disk1/kv/node1 ' $page)
+eval "$find_again" 2>"$work/said"
+sed -n "s/.*, run '\(mv [^']*\)' and repeat this mount command.*/\1/p" "$work/said" >"$work/commands"
+passes "naming an old node then fails and suggests a command: $(cat "$work/commands")" test -s "$work/commands"
+passes "the command that the error suggests succeeds" bash -e "$work/commands"
+passes "mount finds all old nodes from the directory of one" bash -c "$find_again"
+over "after the old nodes were found again"
+quorumfs umount ~/kv
+for copy in "$stores/default/store.conf" "$stores"/default/node-*/replica.conf /disk*/kv/*/replica.conf; do
+  [ ! -e "$copy" ] || sed -i 's/^# checksum ./# checksum x/' "$copy"
+done
+play_section $page "store.conf is damaged"
+over "after store.conf was damaged"
+quorumfs umount ~/kv
+finish

@@ -1,0 +1,79 @@
+#!/usr/bin/env bash
+# Goal: `undelete` returns the last bytes of a deleted file, and a tree as it was before `rm -r`, without any snapshot. If the
+# trash no longer has a file, the command fails instead of returning an older one.
+. "$(dirname "$0")/../../lib/tap.sh"
+request_timeout_ms=30000
+mount_store snapshot_interval=1h || exit 1
+undelete() { "$QUORUMFS" undelete "$@" >"$work/said"; }
+entries() { "$QUORUMFS" undelete --list --json "$1" | jq -c "[.entries[].$2]"; }
+names() { (cd "$1" && find . -mindepth 1 -printf '%P\n' | LC_ALL=C sort | xargs); }
+
+# --- one file ---
+for name in f 0 a0 $'\1' $'\xff x'; do
+  echo "$name" >"$mnt/$name" && rm "$mnt/$name" && undelete "$mnt/$name"
+  is "$(cat "$mnt/$name")" "$name" "the short-lived file $(printf %q "$name") returns"
+done
+echo x >"$mnt/key" && "$QUORUMFS" delete -q "$mnt/key"
+passes "quorumfs delete uses the trash" undelete "$mnt/key"
+echo new >"$mnt/g" && mv "$mnt/g" "$mnt/f" && undelete "$mnt/f" --into "$work"
+is "$(cat "$work/f")" f "a renamed-over file returns with --into"
+fails_with 1 "not in the trash" "the old name of a renamed file has no entry" undelete "$mnt/g"
+random_bytes 500000 | tee "$work/open" >"$mnt/open"
+exec 3<>"$mnt/open"
+rm "$mnt/open" && head -c 300000 /dev/zero >&3
+exec 3>&-
+within 60 is_durable && "$QUORUMFS" gc "$mnt" >/dev/null && undelete "$mnt/open"
+passes "an open file returns as it was at unlink" cmp "$mnt/open" "$work/open"
+for i in 1 2 3 4 5; do echo $i >"$mnt/often" && rm "$mnt/often"; done
+is "$(entries "$mnt/often" entry)" "[1,2,3]" "a name has at most three entries"
+for text in first second; do echo $text >"$mnt/twice" && rm "$mnt/twice"; done
+undelete --entry 2 "$mnt/twice"
+is "$(cat "$mnt/twice")" first "--entry selects an earlier file of the same name"
+fails_with 1 "has no entry 3" "--entry refuses an entry that does not exist" undelete --entry 3 "$mnt/twice"
+fails_with 2 "only one of" "--all cannot be combined with --at" undelete --all --at 1h "$mnt/twice"
+
+# --- trees ---
+make_tree() { mkdir -p "$1"/{sub/deep,empty} && touch "$1"/{a,sub/b,sub/deep/c}; }
+tree="a empty sub sub/b sub/deep sub/deep/c"
+make_tree "$mnt/t" && touch "$mnt"/t/{lock,empty/lock} && rm "$mnt"/t/{lock,empty/lock} && rm -r "$mnt/t"
+kill_daemon
+mount_store snapshot_interval=1h || exit 1
+undelete "$mnt/t"
+is "$(names "$mnt/t")" "$tree" "rm -r is undone after kill -9, without the files that were deleted before it"
+has "$(cat "$work/said")" "2 deleted by other commands" "undelete says what it has left"
+fails_with 1 "nothing is missing" "repeating the command restores nothing more" undelete "$mnt/t"
+undelete --all "$mnt/t"
+passes "--all restores the earlier deletions" test -e "$mnt/t/lock" -a -e "$mnt/t/empty/lock"
+by_glob() { rm -r "${1:?}"/*; }
+by_rmdir() { by_glob "$1" && rmdir "$1"; }
+by_one_process_each() { find "$1" -depth -exec rm -d {} \;; }
+by_loop_over_files() { find "$1" -type f -exec rm {} \;; }
+by_rm_and_mkdir() { rm -r "$1" && mkdir "$1"; }
+by_threads() {
+  python3 -c 'import glob, os, shutil, sys, threading
+for path in glob.glob(sys.argv[1] + "/*"):
+    threading.Thread(target=shutil.rmtree if os.path.isdir(path) else os.unlink, args=[path]).start()' "$1"
+}
+for way in by_loop_over_files by_glob by_rmdir by_one_process_each by_rm_and_mkdir by_threads; do
+  make_tree "$mnt/$way" && $way "$mnt/$way" && undelete "$mnt/$way"
+  is "$? $(names "$mnt/$way")" "0 $tree" "a removal $way is undone"
+done
+make_tree "$mnt/old" && rm -r "$mnt/old/sub" && mv "$mnt/old" "$mnt/new" && undelete "$mnt/new/sub/deep/c"
+is "$(names "$mnt/new/sub")" "deep deep/c" "one file returns with its directories, below a renamed parent"
+undelete "$mnt"
+is "$(names "$mnt/new")" "$tree" "undelete of the mount point completes the last removal"
+
+# --- what the trash does not have ---
+"$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
+is "$(entries "$mnt" path) $(status_number trash_bytes)" "[] 0" "gc --history empties the trash"
+"$QUORUMFS" config "$mnt" history_size=3M >/dev/null
+mkdir "$mnt/part" && echo old >"$mnt/part/large" && rm "$mnt/part/large"
+random_bytes 2000000 >"$mnt/part/large" && echo kept >"$mnt/part/small" && rm -r "$mnt/part"
+fails_with 1 "last version is not in the trash" "an older entry does not stand in for a discarded one" undelete "$mnt/part/large"
+fails_with 1 "part/large: no longer in the trash" "an incomplete tree is an error" undelete "$mnt/part"
+is "$(names "$mnt/part")" small "the rest of that tree returns"
+"$QUORUMFS" config "$mnt" history=0 >/dev/null 2>&1
+mkdir "$mnt/.quorumfs/snapshots/named" && echo edited >"$mnt/f" && rm "$mnt/f"
+fails_with 1 "quorumfs undelete --at named" "with history=0, undelete names the snapshot that has an older version" undelete "$mnt/f"
+unmount_store
+finish

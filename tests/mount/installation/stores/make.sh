@@ -1,0 +1,42 @@
+#!/usr/bin/env bash
+# make.sh QUORUMFS - adds a sample of the schema that this build writes, for test_schemas.sh. Never replace a sample.
+#
+# The archive holds a closed store, the same store after its daemon was killed with writes in its logs, and a
+# description of the files in each.
+set -eu
+here=$(dirname "$(realpath "$0")")
+# shellcheck source=tests/mount/installation/stores/describe.sh
+. "$here/describe.sh"
+quorumfs=$(realpath "$1")
+schema=$("$quorumfs" --version | sed -n 's/.*schema //p')
+work=$(mktemp -d)
+cd "$work"
+umask 0
+mkdir mnt
+
+"$quorumfs" mount -q -o store=killed,nodes=3,replicas=2 mnt
+chmod 777 mnt
+mkdir -p mnt/a/b
+echo old | tee mnt/{small,deleted} >mnt/a/b/linked
+yes large | head -c 300000 >mnt/unnamed
+mv mnt/unnamed mnt/a/large
+ln mnt/a/b/linked mnt/hard
+ln -s a/b mnt/soft
+setfattr -n user.colour -v blue mnt/small
+mkdir mnt/.quorumfs/snapshots/first
+rm mnt/deleted
+echo new >mnt/small
+echo patch | dd of=mnt/a/large bs=1000 seek=70 conv=notrunc status=none
+echo end | dd of=mnt/sparse bs=1M seek=1 status=none
+describe mnt >closed.txt
+"$quorumfs" umount mnt
+cp -a killed closed
+
+"$quorumfs" mount -q -o store=killed mnt
+echo last | tee mnt/small >mnt/a/last
+describe mnt >killed.txt
+sync mnt/small
+kill -KILL "$(cat killed/lock)"
+flock killed/lock "$quorumfs" umount mnt
+tar -czSf "$here/schema-$schema.tar.gz" --numeric-owner closed{,.txt} killed{,.txt}
+rm -r "$work"

@@ -1,0 +1,61 @@
+#!/usr/bin/env bash
+# Goal: this version opens a sample store of every schema since 15. An upgrade is checked before it changes anything, and an
+# interrupted one resumes.
+. "$(dirname "$0")/../../lib/tap.sh"
+# shellcheck source=tests/mount/installation/stores/describe.sh
+. "$top/tests/mount/installation/stores/describe.sh"
+request_timeout_ms=60000
+current=$("$QUORUMFS" --version | sed -n 's/.*schema //p')
+
+unpack() { # SCHEMA STATE
+  rm -rf "$work/sample" && mkdir "$work/sample"
+  tar -C "$work/sample" --no-same-owner -xf "$top/tests/mount/installation/stores/schema-$1.tar.gz" || exit 1
+  store=$work/sample/$2
+}
+fingerprint() { find "$@" -type f ! -name lock -exec cksum {} + | sort; }
+opens() { # NAME [OPTIONS]
+  mount_store "${2-}" || exit 1
+  within 60 "$QUORUMFS" status "$mnt"
+  is "$? $(status_number replicas_quarantined) $(status_number replicas_rebuilt)" "0 0 0" "$1: all replicas are used"
+  is "$(describe "$mnt")" "$(cat "$store.txt")" "$1: the files and the snapshot are intact"
+  passes "$1: the store can be written and scrubbed" sh -c 'echo x >"$1/new" && "$0" scrub "$1"' "$QUORUMFS" "$mnt"
+  unmount_store
+}
+
+for schema in $(seq 15 "$current"); do
+  for state in closed killed; do
+    unpack "$schema" $state
+    if [ "$schema" != "$current" ]; then
+      before=$(fingerprint "$store")
+      fails_with 2 "mount it once without 'ro'" "schema $schema, $state: a read-only mount says how to upgrade" \
+        "$QUORUMFS" mount -o "store=$store,ro" "$mnt"
+      is "$(fingerprint "$store")" "$before" "schema $schema, $state: the refusal changes nothing"
+    fi
+    opens "schema $schema, $state"
+  done
+done
+
+# A daemon that cannot open nodes 2 and 3 converts node 1 only. Node 2 then gets an unfinished copy.
+unpack 15 closed
+exec 7<"$store/node-2/replica.lock" 8<"$store/node-3/replica.lock"
+flock 7 && flock 8
+mount_store 7<&- 8<&- || exit 1
+kill_daemon
+exec 7<&- 8<&-
+is "$(sql 1 'pragma user_version') $(sql 2 'pragma user_version')" "$current 15" "an upgrade is interrupted"
+mkdir "$store/node-2/replica.new"
+head -c 10000 "$store/node-1/replica.db" >"$store/node-2/replica.new/replica.db"
+opens "an interrupted upgrade"
+
+unpack 15 closed
+mount_disks 1 16m
+mv "$store/node-3" "$work/disk1/node"
+fallocate -l $(($(df -B1 --output=avail "$work/disk1" | tail -1) - (1 << 20))) "$work/disk1/filler"
+before=$(fingerprint "$store" "$work/disk1")
+fails_with 2 "$work/disk1/node needs 3 MiB and has 1" "an upgrade names the node that lacks space" \
+  "$QUORUMFS" mount -o "store=$store,node3=$work/disk1/node" "$mnt"
+is "$(fingerprint "$store" "$work/disk1")" "$before" "that upgrade changes no node"
+rm "$work/disk1/filler"
+opens "an upgrade with enough space" "node3=$work/disk1/node"
+release_disks
+finish

@@ -1,0 +1,44 @@
+#!/usr/bin/env bash
+# Goal: with the helpers installed, mount(8) and umount(8) treat a store like any other filesystem.
+. "$(dirname "$0")/../../lib/tap.sh"
+needs_root "the helpers of mount(8) and umount(8)" || finish
+mkdir "$work/sbin" "$work/bound"
+ln -s "$QUORUMFS" "$work/sbin/mount.fuse.quorumfs"
+ln -s "$QUORUMFS" "$work/sbin/umount.fuse.quorumfs"
+ln -s . "$work/link"
+sbin=$(realpath /sbin)
+if [ -z "${IN_NAMESPACE-}" ] || ! mount -t overlay -o "lowerdir=$work/sbin:$sbin" overlay "$sbin"; then
+  skip "the helpers of mount(8) and umount(8)" "no overlay here"
+  finish
+fi
+mount_all() { mount -T "$work/fstab" -a && daemon=$(status_number pid) && echo "$daemon" >>"$work/pids"; }
+
+for entry in "kv ephemeral" "$store fsname=kv" "kv store=$store" "$work/link/store defaults"; do
+  echo "${entry% *} $mnt fuse.quorumfs ${entry#* },timeout=1m 0 0" >"$work/fstab"
+  mount_all
+  is "$(mount -T "$work/fstab" -a 2>&1; echo $?) $(status_number pid)" "0 $daemon" "${entry//$work/}: a second mount -a changes nothing"
+  echo value >"$mnt/key"
+  umount "$mnt" && dead "$daemon"
+  is $? 0 "${entry//$work/}: umount returns when the daemon has exited"
+done
+
+mount_all
+fails_with 1 "already mounted" "another store does not pass for the mounted one" mount -t fuse.quorumfs "$work/other" "$mnt"
+fails_with 1 "already mounted" "a writable mount does not pass for a read-only one" mount -t fuse.quorumfs -o ro "$store" "$mnt"
+passes "umount in another mount namespace does not wait for the daemon" unshare -m umount "$mnt"
+mkdir "$mnt/directory"
+mount --bind "$mnt/directory" "$work/bound"
+passes "umount does not wait while a bind mount remains" umount "$mnt"
+umount "$work/bound" && dead "$daemon"
+is $? 0 "umount of the last bind mount waits for the daemon"
+
+mount_all
+exec 7<"$mnt/key"
+fails_with 32 busy "umount of a busy mount fails" umount "$mnt"
+passes "a lazy umount does not wait" umount -l "$mnt"
+exec 7<&-
+mount_all
+kill_daemon
+within 60 dead "$daemon"
+passes "umount removes a dead mount" umount "$mnt"
+finish

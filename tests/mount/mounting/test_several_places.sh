@@ -1,0 +1,43 @@
+#!/usr/bin/env bash
+# Goal: one store can be used through bind mounts and by several users, or the commands say what is missing.
+. "$(dirname "$0")/../../lib/tap.sh"
+needs_root "bind mounts and other users" || finish
+request_timeout_ms=60000
+mount_store || exit 1
+mkdir "$mnt/app" "$work"/{part,whole}
+echo value >"$mnt/app/key"
+mount --bind "$mnt/app" "$work/part"
+mount --bind "$mnt" "$work/whole"
+is "$("$QUORUMFS" get "$work/whole/app/key")" value "the commands work in a bind mount of the whole store"
+for command in get delete status config watch undelete gc; do
+  has "$("$QUORUMFS" $command "$work/part/key" 2>&1)" "whole mount point instead, or use the path $mnt/app" \
+    "$command says what a bind mount of a subdirectory lacks"
+done
+for bound in part whole; do
+  is "$("$QUORUMFS" umount "$work/$bound" 2>&1; echo $?)" 0 "umount removes the bind mount of the $bound"
+done
+is "$(cat "$mnt/app/key")" value "the store stays mounted"
+unmount_store
+
+chown -R nobody: "$store"
+rm -r "$store/node-2"
+mount_store "history=2d,noexec,node1=$work/moved" || exit 1
+within 60 is_up 2
+random_bytes 300000 >"$mnt/large"
+is "$(find "$store" "$work/moved" ! -user nobody)" "" "the files that root creates in a store belong to its owner"
+rm -r "$store/node-3"
+is_noticed() { echo x >"$mnt/k$RANDOM" && grep -q "node 3.*deleted" "$work/log"; }
+within 60 is_noticed && within 60 is_up 3
+is "$? $(grep -c "corrupt database" "$work/log")" "0 0" "a deleted node directory is not logged as corruption"
+unmount_store
+
+# The user now owns the store but not its root directory, as if the store had been created in a user namespace.
+chmod 755 "$work"
+chown nobody "$mnt"
+cp "$QUORUMFS" "$work/quorumfs"
+as_owner() { "$top/tests/lib/as_user.sh" nobody sh -c '"$0" mount -q -o "store=$1,timeout=1m" "$2" && "$0" umount "$2" >/dev/null' \
+  "$work/quorumfs" "$store" "$mnt" 2>&1; }
+has "$(as_owner)" "run: chown -R $(id -u nobody):" "the mount explains a root directory that its user cannot write to"
+mount_store && chown -R nobody: "$mnt" && unmount_store
+is "$(as_owner; echo $?)" 0 "the remedy works"
+finish

@@ -1,6 +1,0 @@
-#!/usr/bin/env bash
-# Goal: the FUSE front end behaves correctly over an engine in memory that is slow or has no quorum
-# on command. The checks are in fs_memory.py.
-. "$(dirname "$0")/../lib/tap.sh"
-relay_points python3 "$top/tests/mount/fs_memory.py" "${QUORUMFS%/*}/tests/mount/fs_memory" "$mnt"
-finish
