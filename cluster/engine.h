@@ -255,8 +255,8 @@ typedef struct {
   /* These two operations read and edit the faults that are injected into the communication with
    * the nodes. Both are NULL if the engine has no fault injection. Editing requires that the
    * engine was opened with `faults`. edit_links calls `edit` once before it returns. */
-  void (*read_links)(QfsEngine *engine, QfsLinks *out);
-  void (*edit_links)(QfsEngine *engine, QfsLinksEdit edit, gpointer user_data);
+  void (*read_links)(QfsEngine *engine, QfsLinkFaults *out);
+  void (*edit_links)(QfsEngine *engine, QfsLinkFaultsEdit edit, gpointer user_data);
   /* Sets the watcher, or removes it if `func` is NULL. The watcher is called once for each
    * change that is acknowledged from now on, in order and before the request is answered. A
    * change whose request ended with QFS_UNKNOWN is reported if it is applied later. This

@@ -6,26 +6,26 @@
  * million timestamps. A large reserve would push the clock further ahead at every restart. */
 #define COUNTER_RESERVE_MS 100
 
-void qfs_clock_init(QfsClock *clock, guint id, guint64 floor, guint64 ceiling) {
+void qfs_hybrid_clock_init(QfsHybridClock *clock, guint id, guint64 floor, guint64 ceiling) {
   g_assert(id < (1u << QFS_CLOCK_ID_BITS));
   clock->last = floor;
   clock->ceiling = ceiling;
   clock->id = id;
 }
 
-static guint64 at_wall(const QfsClock *clock, gint64 wall_ms) {
+static guint64 at_wall(const QfsHybridClock *clock, gint64 wall_ms) {
   guint64 ms = wall_ms > 0 ? (guint64)wall_ms : 0;
   return (ms << QFS_CLOCK_MS_SHIFT) | clock->id;
 }
 
 /* Returns a timestamp with this clock's ID and the next counter value after the last timestamp
  * issued. */
-static guint64 successor(const QfsClock *clock) {
+static guint64 successor(const QfsHybridClock *clock) {
   guint64 step = G_GUINT64_CONSTANT(1) << QFS_CLOCK_ID_BITS;
   return (clock->last & ~(step - 1)) + step + clock->id;
 }
 
-guint64 qfs_clock_next(QfsClock *clock, gint64 wall_ms) {
+guint64 qfs_hybrid_clock_next(QfsHybridClock *clock, gint64 wall_ms) {
   guint64 next = MAX(at_wall(clock, wall_ms), successor(clock));
   if (BROKEN(clock_follows_wall))
     next = at_wall(clock, wall_ms);
@@ -38,11 +38,12 @@ guint64 qfs_clock_next(QfsClock *clock, gint64 wall_ms) {
   return next;
 }
 
-guint64 qfs_clock_wanted_ceiling(const QfsClock *clock, gint64 wall_ms, guint ahead_ms) {
+guint64 qfs_hybrid_clock_wanted_ceiling(const QfsHybridClock *clock, gint64 wall_ms,
+                                        guint ahead_ms) {
   return MAX(at_wall(clock, wall_ms) + ((guint64)ahead_ms << QFS_CLOCK_MS_SHIFT),
              successor(clock) + ((guint64)COUNTER_RESERVE_MS << QFS_CLOCK_MS_SHIFT));
 }
 
-guint64 qfs_clock_lead_s(const QfsClock *clock, gint64 wall_ms) {
+guint64 qfs_hybrid_clock_lead_s(const QfsHybridClock *clock, gint64 wall_ms) {
   return (guint64)MAX((gint64)(clock->last >> QFS_CLOCK_MS_SHIFT) - wall_ms, 0) / 1000;
 }

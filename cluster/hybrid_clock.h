@@ -25,16 +25,17 @@ typedef struct {
   guint64 last;    /* The greatest timestamp issued so far, or the initial lower bound. */
   guint64 ceiling; /* The greatest timestamp that the clock may issue. */
   guint id;
-} QfsClock;
+} QfsHybridClock;
 
 /* Initializes a clock that issues timestamps greater than `floor` and at most `ceiling`. The
  * caller must already have saved `ceiling` on stable storage. */
-void qfs_clock_init(QfsClock *clock, guint id, guint64 floor, guint64 ceiling);
+void qfs_hybrid_clock_init(QfsHybridClock *clock, guint id, guint64 floor, guint64 ceiling);
 /* Returns the next timestamp, or 0 if that would exceed the clock's upper limit (`ceiling`). The
  * caller must then raise the limit and try again. */
-guint64 qfs_clock_next(QfsClock *clock, gint64 wall_ms);
+guint64 qfs_hybrid_clock_next(QfsHybridClock *clock, gint64 wall_ms);
 /* Returns the upper limit for timestamps that the caller should save so that the clock can run
  * for another `ahead_ms` milliseconds. */
-guint64 qfs_clock_wanted_ceiling(const QfsClock *clock, gint64 wall_ms, guint ahead_ms);
+guint64 qfs_hybrid_clock_wanted_ceiling(const QfsHybridClock *clock, gint64 wall_ms,
+                                        guint ahead_ms);
 /* Returns by how many seconds the timestamps are ahead of the wall clock, or 0 if they are not. */
-guint64 qfs_clock_lead_s(const QfsClock *clock, gint64 wall_ms);
+guint64 qfs_hybrid_clock_lead_s(const QfsHybridClock *clock, gint64 wall_ms);

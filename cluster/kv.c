@@ -33,7 +33,7 @@ void qfs_txn_reset(QfsTxn *txn, const QfsRequest *request) {
     qfs_record_unref((QfsRecord *)txn->events[i].record);
     g_free((char *)txn->events[i].old_key);
   }
-  qfs_plan_free(txn->plan);
+  qfs_layout_free(txn->plan);
   qfs_record_unref(txn->record);
   qfs_record_unref(txn->replaced);
   *txn = (QfsTxn){

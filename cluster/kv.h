@@ -48,8 +48,8 @@
 #pragma once
 
 #include "cluster/change_feed.h"
+#include "cluster/layout.h"
 #include "cluster/request.h"
-#include "cluster/value_layout.h"
 
 G_BEGIN_DECLS
 
@@ -117,7 +117,7 @@ struct QfsTxn {
   QfsChange events[QFS_TXN_EVENTS_MAX];
   /* The chunks to store for the transaction's single write, or NULL. If this field is set, the
    * engine computes the total size of the holes in the written file. */
-  QfsPlan *plan;
+  QfsLayout *plan;
   gboolean is_durable;  /* The engine must not answer until the writes are on stable storage. */
   gboolean is_promised; /* The write may use the reserved space of a full disk. */
   /* The transaction writes nothing, but the engine must ensure that the existing `record` is

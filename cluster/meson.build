@@ -9,7 +9,7 @@ cluster_sources = files(
   'settings.c',
   'status.c',
   'units.c',
-  'value_layout.c',
+  'layout.c',
 )
 subdir('files')
 subdir('replicas')

@@ -7,13 +7,13 @@
 #include "fs/fuse/read_only.h"
 #include "fs/history/history.h"
 #include "fs/inode/atime.h"
-#include "fs/inode/eviction.h"
+#include "fs/inode/inode_lru.h"
 #include "fs/inode/links.h"
 #include "fs/inode/path.h"
+#include "fs/multihost/coherence.h"
 #include "fs/multihost/invalidate.h"
 #include "fs/multihost/path_walk.h"
 #include "fs/multihost/rename_race.h"
-#include "fs/multihost/validity.h"
 #include "fs/ops/control.h"
 #include "fs/ops/lock.h"
 
@@ -201,11 +201,11 @@ static struct fuse_session *session_new(const QfsFsConfig *config, QfsFs *fs) {
     fuse_opt_add_arg(&args, config->fuse_options[i]);
   }
   struct fuse_lowlevel_ops ops = {.init = op_init};
-  qfs_ops_file_init(&ops);
-  qfs_ops_space_init(&ops);
-  qfs_ops_name_init(&ops);
+  qfs_ops_read_write_init(&ops);
+  qfs_ops_fallocate_init(&ops);
+  qfs_ops_namespace_init(&ops);
   qfs_ops_link_init(&ops);
-  qfs_ops_dir_init(&ops);
+  qfs_ops_readdir_init(&ops);
   qfs_ops_attr_init(&ops);
   qfs_ops_xattr_init(&ops);
   if (fs->sharing->forwards_locks) {
@@ -234,14 +234,14 @@ static void poll_wake(gpointer token, gboolean readable, gpointer user_data) {
 
 static void foreign_changed(const QfsForeignWrite *writes, guint n, gpointer user_data) {
   QfsFs *fs = user_data;
-  qfs_foreign_changed(fs, writes, n);
+  qfs_invalidate_changed(fs, writes, n);
   if (n == 0)
     qfs_control_events_missed(fs->control);
 }
 
 static void listen_to_other_hosts(QfsFs *fs) {
-  fs->marks = qfs_marks_new();
-  fs->walks = qfs_walks_new();
+  fs->marks = qfs_coherence_marks_new();
+  fs->walks = qfs_path_walk_new();
   fs->rename_races = qfs_rename_races_new();
   fs->engine->ops->listen(fs->engine, foreign_changed, fs);
 }
@@ -478,7 +478,7 @@ static void invalidate_inode_locked(QfsFs *fs, QfsInode *inode) {
     return;
   qfs_inode_invalidate_locked(fs, inode);
   inode->changes++;
-  qfs_pages_outdated_locked(fs, inode, NULL, NULL);
+  qfs_page_cache_outdated_locked(fs, inode, NULL, NULL);
   qfs_notify_invalidate_attr_now(fs->notify, inode->ino);
 }
 

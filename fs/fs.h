@@ -42,7 +42,7 @@ typedef struct {
   guint threads;  /* Number of threads that serve FUSE requests; 0 selects 3. */
   /* URL at which the metrics are served over HTTP, for display by `quorumfs status`, or NULL. */
   const char *metrics_url;
-  /* Maximum number of files that the kernel may cache (fs/inode/eviction.h); 0 selects the
+  /* Maximum number of files that the kernel may cache (fs/inode/inode_lru.h); 0 selects the
    * default. */
   guint cached_names;
   /* How long a truncation is deferred and opens wait for a handle (fs/file/lease.h). */

@@ -224,8 +224,8 @@ typedef struct {
 /* These estimate the bytes of disk space that a row takes in one replica, with its index entries.
  * A record's chunks are not included, and its inline data need not have been read. A chunk must
  * come from chunk_list. */
-guint64 qfs_record_disk_bytes(const QfsRecord *record);
-guint64 qfs_chunk_disk_bytes(const QfsChunk *chunk);
+guint64 qfs_disk_use_of_record(const QfsRecord *record);
+guint64 qfs_disk_use_of_chunk(const QfsChunk *chunk);
 /* Estimated bytes of disk space that a tombstone takes in one replica. */
 #define QFS_TOMBSTONE_DISK_BYTES 160
 

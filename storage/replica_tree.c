@@ -6,8 +6,8 @@
 
 #define LIST_ROWS 512
 
-gboolean qfs_tree_lookup(QfsReplica *replica, const char *key, QfsRecord **out_record,
-                         GError **error) {
+gboolean qfs_replica_tree_lookup(QfsReplica *replica, const char *key, QfsRecord **out_record,
+                                 GError **error) {
   g_autoptr(QfsRecord) record = NULL;
   if (!replica->ops->record_get(replica, key, &record, error))
     return FALSE;
@@ -39,8 +39,8 @@ static gboolean list(QfsReplica *replica, const char *dir, const char *after, gu
   return TRUE;
 }
 
-gboolean qfs_tree_list(QfsReplica *replica, const char *dir, const char *after, guint limit,
-                       GPtrArray *out, gboolean *out_more, GError **error) {
+gboolean qfs_replica_tree_list(QfsReplica *replica, const char *dir, const char *after, guint limit,
+                               GPtrArray *out, gboolean *out_more, GError **error) {
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   if (!list(replica, dir, after, limit, rows, error))
     return FALSE;
@@ -100,8 +100,9 @@ static gboolean read_chunks(QfsReplica *replica, const QfsRecord *record, guint6
   return TRUE;
 }
 
-gboolean qfs_tree_read(QfsReplica *replica, const QfsRecord *record, guint64 offset, gsize length,
-                       QfsTreeBytes *out_where, GBytes **out_data, GError **error) {
+gboolean qfs_replica_tree_read(QfsReplica *replica, const QfsRecord *record, guint64 offset,
+                               gsize length, QfsTreeBytes *out_where, GBytes **out_data,
+                               GError **error) {
   guint64 from = MIN(offset, record->attr.size), to = from + MIN(length, record->attr.size - from);
   g_autofree guint8 *buffer = g_malloc0(MAX(to - from, 1));
   QfsTreeBytes where = QFS_TREE_HERE;

@@ -68,7 +68,7 @@ void etcd_host_status(EtcdHost *host, QfsEngineStatus *status) {
   multihost->is_lost = host->io.loss != NULL;
   status->quorum = !multihost->is_lost && is_in_touch(host);
   status->clock_lead_s =
-      qfs_clock_lead_s(&host->session.clock, host->io.env->wall_ns(host->io.env) / 1000000);
+      qfs_hybrid_clock_lead_s(&host->session.clock, host->io.env->wall_ns(host->io.env) / 1000000);
   status->count = host->count;
   multihost->revision = (guint64)MAX(host->io.revision, host->mirror.applied);
   multihost->lease_left_ms = host->session.id != 0 ? MAX(left_us, 0) / 1000 : 0;

@@ -43,10 +43,10 @@ static void touch(QfsTxn *txn, QfsRecord *record, gboolean data_changed) {
 
 /* Applies the size, inline data and chunks of `plan` to `record`. The transaction takes
  * ownership of the plan. */
-static void lay_out(QfsTxn *txn, QfsRecord *record, const QfsRecord *base, QfsPlan *plan) {
+static void lay_out(QfsTxn *txn, QfsRecord *record, const QfsRecord *base, QfsLayout *plan) {
   txn->plan = plan;
   record->attr.size = plan->size;
-  record->attr.holes = plan->chunks->len == 0 ? qfs_plan_holes(plan) : 0;
+  record->attr.holes = plan->chunks->len == 0 ? qfs_layout_holes(plan) : 0;
   record->tail_offset = plan->tail_offset;
   qfs_set_bytes(&record->tail, g_bytes_ref(plan->tail));
   if (plan->drops_object || !plan->needs_object) {
@@ -89,7 +89,7 @@ static gboolean require_limits(QfsTxn *txn, const QfsRecord *base) {
                                             : 0;
   const guint64 offset = offset_of(request, base);
   if (offset > QFS_VALUE_MAX || len > QFS_VALUE_MAX - offset ||
-      ((flags & QFS_WRITE_ZERO) && !qfs_plan_may_cut(base, offset, offset + len)))
+      ((flags & QFS_WRITE_ZERO) && !qfs_layout_may_cut(base, offset, offset + len)))
     return qfs_txn_refuse(txn, QFS_TOO_BIG);
   return TRUE;
 }
@@ -184,8 +184,8 @@ static void write_hole(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
   const guint flags = txn->request->flags;
   lay_out(txn, record, base,
           flags & QFS_WRITE_ZERO
-              ? qfs_plan_zero(base, offset, length, (flags & QFS_WRITE_KEEP_SIZE) != 0)
-              : qfs_plan_truncate(base, MAX(offset + length, base->attr.size)));
+              ? qfs_layout_zero(base, offset, length, (flags & QFS_WRITE_KEEP_SIZE) != 0)
+              : qfs_layout_truncate(base, MAX(offset + length, base->attr.size)));
   const guint64 chain[] = {base->digest, offset, length,
                            flags & (QFS_WRITE_ZERO | QFS_WRITE_KEEP_SIZE)};
   record->digest = qfs_digest(chain, sizeof chain);
@@ -200,7 +200,7 @@ static void write_bytes(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
   g_autoptr(GBytes) data =
       len > 0 ? g_bytes_new_from_bytes(request->data, 0, len) : qfs_bytes_none();
   txn->offset = offset_of(request, base);
-  lay_out(txn, record, base, qfs_plan_write(base, replace, txn->offset, data));
+  lay_out(txn, record, base, qfs_layout_write(base, replace, txn->offset, data));
   const guint64 digest = request->data_digest != 0 && !keeps_size(request)
                              ? request->data_digest
                              : qfs_digest(g_bytes_get_data(data, NULL), len);
@@ -264,7 +264,7 @@ static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
     return FALSE;
   if (size > 0 && qfs_record_is_lost(base))
     return qfs_txn_refuse(txn, QFS_IO);
-  if (size > QFS_VALUE_MAX || (size > 0 && !qfs_plan_may_cut(base, size, G_MAXUINT64)))
+  if (size > QFS_VALUE_MAX || (size > 0 && !qfs_layout_may_cut(base, size, G_MAXUINT64)))
     return qfs_txn_refuse(txn, QFS_TOO_BIG);
   return TRUE;
 }
@@ -281,7 +281,7 @@ static void compact_patches(QfsTxn *txn, const QfsName *name) {
     return;
   }
   QfsRecord *record = qfs_record_copy(base);
-  lay_out(txn, record, base, qfs_plan_compaction(base, request->offset, request->length));
+  lay_out(txn, record, base, qfs_layout_compaction(base, request->offset, request->length));
   record->attr.holes = base->attr.holes;
   put_file(txn, name, record, QFS_CHANGE_NONE);
 }
@@ -311,7 +311,7 @@ void qfs_rule_setattr(QfsTxn *txn) {
   QfsRecord *record = qfs_record_copy(base);
   record->timestamp = timestamp;
   if (resizes) {
-    lay_out(txn, record, base, qfs_plan_truncate(base, request->attr.size));
+    lay_out(txn, record, base, qfs_layout_truncate(base, request->attr.size));
     const guint64 chain[] = {base->digest, request->attr.size};
     record->digest = qfs_digest(chain, sizeof chain);
   }

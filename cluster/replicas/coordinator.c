@@ -100,7 +100,7 @@ void qfs_coordinator_free(QfsCoordinator *c) {
   g_hash_table_unref(c->writes.intents_of);
   g_hash_table_unref(c->chunks.abandoned);
   g_hash_table_unref(c->chunks.staged);
-  qfs_reads_clear(c);
+  qfs_hedged_reads_clear(c);
   qfs_history_clear(c);
   qfs_repairs_clear(c);
   qfs_scrub_clear(c);
@@ -110,7 +110,7 @@ void qfs_coordinator_free(QfsCoordinator *c) {
     g_free(c->peer[i].reason);
     g_free(c->peer[i].quarantine);
     g_free(c->peer[i].quarantine_wanted);
-    qfs_missed_forget(&c->peer[i]);
+    qfs_lag_forget(&c->peer[i]);
   }
   g_free(c->failure);
   g_free(c);
@@ -136,7 +136,7 @@ void qfs_after_event(QfsCoordinator *c) {
     qfs_tombstone_gc_consider(c);
   qfs_repairs_consider(c);
   if (c->recovered_children != NULL)
-    qfs_orphans_consider(c);
+    qfs_lost_directories_consider(c);
   if (c->scrub != NULL || c->scrub_state.forced)
     qfs_scrub_consider(c);
   if (c->chunk_gc.run != NULL || c->chunk_gc.wanted || c->chunk_gc.proving)
@@ -212,7 +212,7 @@ void qfs_coordinator_receive(QfsCoordinator *c, QfsMessage *reply) {
 }
 
 void qfs_coordinator_read_done(QfsCoordinator *c, QfsRead *read) {
-  qfs_reads_receive(c, read);
+  qfs_hedged_reads_receive(c, read);
   qfs_after_event(c);
 }
 
@@ -221,7 +221,7 @@ void qfs_coordinator_tick(QfsCoordinator *c) {
   c->wake_us = 0;
   qfs_rpc_tick(c, now_us);
   qfs_liveness_tick(c, now_us);
-  qfs_reads_tick(c, now_us);
+  qfs_hedged_reads_tick(c, now_us);
   qfs_writes_tick(c, now_us);
   qfs_sync_round_tick(c, now_us);
   qfs_ops_tick(c, now_us);
@@ -491,7 +491,7 @@ void qfs_peer_storage_failed(QfsCoordinator *c, QfsPeer *peer, const char *reaso
 }
 
 /* Returns TRUE for message types that add data. A node that is short of disk space refuses these
- * while it still accepts all others. Refused writes wait (replicated_write.c), and refused
+ * while it still accepts all others. Refused writes wait (write.c), and refused
  * repairs are retried. */
 static gboolean brings_data(QfsMessageType type) {
   return type == QFS_MESSAGE_APPLY || type == QFS_MESSAGE_CHUNKS || type == QFS_MESSAGE_INTENT ||

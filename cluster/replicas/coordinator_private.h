@@ -7,6 +7,7 @@
 #pragma once
 
 #include "cluster/hybrid_clock.h"
+#include "cluster/layout.h"
 #include "cluster/replicas/coordinator.h"
 #include "cluster/replicas/history/history.h"
 #include "cluster/replicas/listeners.h"
@@ -16,16 +17,15 @@
 #include "cluster/replicas/rebalance/rebalance.h"
 #include "cluster/replicas/recovery/start.h"
 #include "cluster/replicas/repair/repair.h"
-#include "cluster/replicas/replication/chunked_values.h"
 #include "cluster/replicas/replication/directory_cache.h"
 #include "cluster/replicas/replication/disk_space.h"
 #include "cluster/replicas/replication/hedged_reads.h"
-#include "cluster/replicas/replication/key_state.h"
+#include "cluster/replicas/replication/key.h"
+#include "cluster/replicas/replication/object.h"
 #include "cluster/replicas/replication/quota.h"
-#include "cluster/replicas/replication/replicated_write.h"
+#include "cluster/replicas/replication/write.h"
 #include "cluster/replicas/requests/directories.h"
 #include "cluster/replicas/requests/requests.h"
-#include "cluster/value_layout.h"
 
 G_BEGIN_DECLS
 
@@ -144,7 +144,7 @@ struct QfsCoordinator {
   guint64 last_seq; /* Last sequence number that qfs_next_seq issued. */
   /* The durable mark. Operations up to this sequence number are durable on all their replicas. */
   guint64 durable_mark;
-  QfsClock clock;
+  QfsHybridClock clock;
   /* The last file number that was issued, and the highest that may be issued. */
   guint64 next_number, number_ceiling;
   gboolean raising_ceiling;

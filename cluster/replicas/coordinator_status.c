@@ -57,15 +57,15 @@ static void node_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeSta
   out->state = state_of(c, peer);
   out->in_sync = peer->state == PEER_TRUSTED;
   out->lag = peer->outstanding;
-  out->behind = qfs_missed_count(peer);
+  out->behind = qfs_lag_count(peer);
   out->answer_us = (guint64)peer->rpc_us;
-  out->read_us = (guint64)qfs_read_estimate(peer, c->env->now_us(c->env));
+  out->read_us = (guint64)qfs_hedged_reads_estimate(peer, c->env->now_us(c->env));
   out->replica = peer->stats;
   out->is_full =
       qfs_node_stats_are_full(&peer->stats, MAX(qfs_coordinator_nodes(c), qfs_replicas(c)));
   out->is_nearly_full = qfs_node_stats_are_nearly_full(
       &peer->stats, MAX(qfs_coordinator_nodes(c), qfs_replicas(c)), qfs_replicas(c));
-  out->is_irreplaceable = !qfs_space_can_replace_node(c, peer, 0);
+  out->is_irreplaceable = !qfs_disk_space_can_replace_node(c, peer, 0);
   gboolean unresponsive = out->state == QFS_NODE_STATE_FAILED && peer->state != PEER_CLOSED;
   out->reason = g_strdup(unresponsive ? silence_reason(peer) : peer->reason);
   /* The operator may have deleted the quarantined replica after examining it. */
@@ -160,7 +160,7 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->waits_for = qfs_waits_for_text(c);
   out->value_bytes = qfs_quota_used(c);
   qfs_history_status(c, out);
-  out->clock_lead_s = qfs_clock_lead_s(&c->clock, c->env->wall_ms(c->env));
+  out->clock_lead_s = qfs_hybrid_clock_lead_s(&c->clock, c->env->wall_ms(c->env));
   out->size_max = c->config.size_max;
   out->quota_refused_bytes = qfs_quota_refused_bytes(c);
   out->non_durable = c->sync_round.n_issued - MIN(c->sync_round.n_durable, c->sync_round.n_issued);

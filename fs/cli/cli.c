@@ -9,7 +9,7 @@
 #include "fs/util/printable.h"
 #include "fs/util/shell.h"
 #include "fs/version.h"
-#include "storage/files/exiting_process.h"
+#include "storage/files/process.h"
 #include "storage/replica.h"
 
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* mount.c - the `quorumfs mount` command, which performs every possible check before it starts
  * the daemon. */
 #include "fs/cli/cli.h"
-#include "fs/daemon/daemonize.h"
+#include "fs/daemon/daemon.h"
 #include "fs/daemon/ephemeral.h"
 #include "fs/daemon/mountpoint.h"
 #include "fs/daemon/options.h"
@@ -303,7 +303,7 @@ static gboolean satisfies_entry(const QfsOptions *options, const char *store, co
   if (mount == NULL || (options->engine.is_read_only && !g_str_has_prefix(mount->options, "ro")))
     return FALSE;
   const char *name = store != NULL ? store : mount->source;
-  return options->ephemeral ? qfs_temporary_has(name) : is_same_store(options, name);
+  return options->ephemeral ? qfs_ephemeral_has(name) : is_same_store(options, name);
 }
 
 static int already_mounted(const Flags *flags, const QfsOptions *options,

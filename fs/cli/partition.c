@@ -45,13 +45,13 @@ static int print_groups(const char *root, gboolean json) {
 static int set_groups(const char *root, const char *groups) {
   guint nodes = 0;
   g_autofree char *why = NULL;
-  QfsLinks links;
+  QfsLinkFaults links;
   if (!cli_read_nodes(root, &nodes) || nodes < 1 || nodes > QFS_NODES_MAX) {
     cli_error("partition: cannot read the number of nodes from the store's status");
     return CLI_FAILED;
   }
-  qfs_links_init(&links, nodes);
-  if (!qfs_links_parse_partition(&links, groups, &why)) {
+  qfs_link_faults_init(&links, nodes);
+  if (!qfs_link_faults_parse_partition(&links, groups, &why)) {
     cli_fail(CLI_CODE_USAGE, "partition: %s", why);
     return CLI_USAGE;
   }

@@ -6,7 +6,7 @@
  * takes too long.
  */
 #include "fs/cli/cli.h"
-#include "fs/daemon/daemonize.h"
+#include "fs/daemon/daemon.h"
 #include "fs/daemon/remount.h"
 
 #include <poll.h>

@@ -39,9 +39,9 @@ static void keep_accessible(GPtrArray *mounts) {
 static void drop_temporary(GPtrArray *mounts) {
   guint lasting = 0;
   for (guint i = 0; i < mounts->len; i++)
-    lasting += !qfs_temporary_has(mount_at(mounts, i)->path);
+    lasting += !qfs_ephemeral_has(mount_at(mounts, i)->path);
   for (guint i = mounts->len; lasting > 0 && i-- > 0;)
-    if (qfs_temporary_has(mount_at(mounts, i)->path))
+    if (qfs_ephemeral_has(mount_at(mounts, i)->path))
       g_ptr_array_remove_index(mounts, i);
 }
 
@@ -94,7 +94,7 @@ static char *find_only_mount(const char *command, CliAccess access) {
     return NULL;
   }
   const QfsMount *only = mount_at(mounts, 0);
-  if (access == CLI_DISRUPTS && (only->uid != geteuid() || qfs_temporary_has(only->path))) {
+  if (access == CLI_DISRUPTS && (only->uid != geteuid() || qfs_ephemeral_has(only->path))) {
     cli_fail(CLI_CODE_USAGE,
              "%s: the only mounted store, %s, belongs to another %s; specify its path to use it",
              command, only->path, only->uid != geteuid() ? "user" : "quorumfs command");

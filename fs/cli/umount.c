@@ -8,7 +8,7 @@
 #include "fs/daemon/remount.h"
 #include "fs/daemon/watchdog.h"
 #include "fs/util/shell.h"
-#include "storage/files/exiting_process.h"
+#include "storage/files/process.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -176,11 +176,11 @@ static gboolean report_other_namespace(const QfsMount *mount, int pidfd, int dae
  * meant to be mounted again. */
 static gboolean must_be_named(const QfsMount *mount) {
   if (qfs_mount_is_etcd(mount))
-    return !qfs_temporary_has(mount->path);
+    return !qfs_ephemeral_has(mount->path);
   g_autofree char *usual = qfs_options_default_store(),
                   *conf = g_build_filename(mount->source, "store.conf", NULL);
   return g_path_is_absolute(mount->source) && strcmp(mount->source, usual) != 0 &&
-         access(conf, F_OK) == 0 && !qfs_temporary_has(mount->source);
+         access(conf, F_OK) == 0 && !qfs_ephemeral_has(mount->source);
 }
 
 static void print_remount_command(const QfsMount *mount, const char *options) {

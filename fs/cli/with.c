@@ -7,7 +7,7 @@
  * (fs/daemon/ephemeral.h).
  */
 #include "fs/cli/cli.h"
-#include "fs/daemon/daemonize.h"
+#include "fs/daemon/daemon.h"
 #include "fs/daemon/ephemeral.h"
 #include "fs/daemon/inherited.h"
 #include "fs/daemon/mountpoint.h"
@@ -108,7 +108,7 @@ static int run_with(char **lists, char **command) {
   options->ephemeral = !options->is_etcd;
   if (is_right && qfs_options_finish(options, &error) &&
       qfs_options_resolve_counts(options, &error) && qfs_log_open(options->log, &error))
-    options->temporary = qfs_temporary_make(&error);
+    options->temporary = qfs_ephemeral_make(&error);
   if (options->temporary == NULL) {
     cli_error("with: %s", error->message);
     g_error_free(error);
@@ -122,7 +122,7 @@ static int run_with(char **lists, char **command) {
     kill(daemon, SIGTERM);
     waitpid(daemon, NULL, 0);
   }
-  qfs_temporary_remove(options->temporary); /* The daemon does this itself unless it is killed. */
+  qfs_ephemeral_remove(options->temporary); /* The daemon does this itself unless it is killed. */
   return end_like_command(status);
 }
 

@@ -63,7 +63,7 @@
 
 #include "cluster/engine.h"
 #include "fs/control/metrics/hot_keys.h"
-#include "fs/control/metrics/latency.h"
+#include "fs/control/metrics/operations.h"
 
 #include <sys/types.h>
 

@@ -9,8 +9,8 @@
 #define TEXT_BYTES_MAX (32 << 10)
 
 char *control_fault_text(QfsControl *control, ControlFault fault, guint node) {
-  QfsLinks links;
-  qfs_links_init(&links, control->engine->config.nodes);
+  QfsLinkFaults links;
+  qfs_link_faults_init(&links, control->engine->config.nodes);
   if (control->engine->ops->read_links != NULL)
     control->engine->ops->read_links(control->engine, &links);
   switch (fault) {
@@ -22,7 +22,7 @@ char *control_fault_text(QfsControl *control, ControlFault fault, guint node) {
                            g_ascii_formatd(number, sizeof number, "%.10g", links.drop[node - 1]));
   }
   case CONTROL_PARTITION:
-    return qfs_links_partition_text(&links);
+    return qfs_link_faults_partition_text(&links);
   }
   g_assert_not_reached();
 }
@@ -42,17 +42,17 @@ typedef struct {
   char *why; /* Error message; NULL if the edit succeeded. */
 } Edit;
 
-static void edit_links(QfsLinks *links, gpointer user_data) {
+static void edit_links(QfsLinkFaults *links, gpointer user_data) {
   Edit *edit = user_data;
   switch (edit->fault) {
   case CONTROL_DELAY:
-    qfs_links_parse_delay(links, edit->node, edit->text, &edit->why);
+    qfs_link_faults_parse_delay(links, edit->node, edit->text, &edit->why);
     break;
   case CONTROL_DROP:
-    qfs_links_parse_drop(links, edit->node, edit->text, &edit->why);
+    qfs_link_faults_parse_drop(links, edit->node, edit->text, &edit->why);
     break;
   case CONTROL_PARTITION:
-    qfs_links_parse_partition(links, edit->text, &edit->why);
+    qfs_link_faults_parse_partition(links, edit->text, &edit->why);
     break;
   }
 }

@@ -66,7 +66,7 @@ static int query_replica(QfsControl *control, guint node, QfsReaderFunc inspect,
 
 static gboolean do_lookup(QfsReplica *reader, gpointer data, GError **error) {
   ReplicaQuery *state = data;
-  return qfs_tree_lookup(reader, state->key, &state->found, error);
+  return qfs_replica_tree_lookup(reader, state->key, &state->found, error);
 }
 
 /* Looks up `key` in the replica of one node. *out_record is NULL if the node does not have the
@@ -121,8 +121,8 @@ int qfs_control_key_lookup(QfsControl *control, guint node, const char *below,
 
 static gboolean do_list(QfsReplica *reader, gpointer data, GError **error) {
   ReplicaQuery *state = data;
-  return qfs_tree_list(reader, state->key, state->after, state->limit, state->entries, &state->more,
-                       error);
+  return qfs_replica_tree_list(reader, state->key, state->after, state->limit, state->entries,
+                               &state->more, error);
 }
 
 static gint by_key(gconstpointer a, gconstpointer b) {
@@ -200,8 +200,8 @@ int qfs_control_key_list(QfsControl *control, guint node, const char *below, con
 
 static gboolean do_read(QfsReplica *reader, gpointer data, GError **error) {
   ReplicaQuery *state = data;
-  return qfs_tree_read(reader, state->record, state->offset, state->size, &state->where,
-                       &state->data, error);
+  return qfs_replica_tree_read(reader, state->record, state->offset, state->size, &state->where,
+                               &state->data, error);
 }
 
 int control_key_read(QfsControl *control, guint node, const QfsRecord *record, guint64 offset,

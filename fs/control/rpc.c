@@ -279,8 +279,8 @@ static void staged(QfsRequest *request, gpointer user_data) {
 
 static QfsStatus may(const GPtrArray *above, const QfsRecord *file, const QfsRequest *request) {
   const ControlRpc *rpc = request->user_data;
-  return rpc->is_delete ? qfs_permits_delete(above, file, &rpc->caller)
-                        : qfs_permits_put(above, file, &rpc->caller);
+  return rpc->is_delete ? qfs_access_permits_delete(above, file, &rpc->caller)
+                        : qfs_access_permits_put(above, file, &rpc->caller);
 }
 
 static void stage(ControlRpc *rpc, gsize len);

@@ -93,9 +93,9 @@ static GPtrArray *find_above(const char *key, QfsWatchersFind find, gpointer use
  * of the caller. */
 static gboolean may_see(const QfsWatcher *watcher, const GPtrArray *above) {
   for (guint i = 0; above != NULL && i < above->len; i++)
-    if (!qfs_permits(above->pdata[i], &watcher->caller, X_OK))
+    if (!qfs_access_permits(above->pdata[i], &watcher->caller, X_OK))
       return FALSE;
-  return above != NULL && qfs_permits(above->pdata[0], &watcher->caller, R_OK);
+  return above != NULL && qfs_access_permits(above->pdata[0], &watcher->caller, R_OK);
 }
 
 void qfs_watchers_notify(QfsWatchers *watchers, const QfsChange *change, const QfsWatchersPlace *to,

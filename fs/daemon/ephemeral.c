@@ -22,7 +22,7 @@
  * the directory, nor the directory itself after a user has renamed it in order to keep it. */
 static char *marker_text(const char *dir) {
   g_autofree char *name = g_path_get_basename(dir),
-                  *identity = qfs_file_identity(dir, AT_SYMLINK_NOFOLLOW);
+                  *identity = qfs_plain_file_identity(dir, AT_SYMLINK_NOFOLLOW);
   return g_strconcat(name, " ", identity, NULL);
 }
 
@@ -39,7 +39,7 @@ static gboolean is_ours(const char *dir) {
   return g_strcmp0(found, expected) == 0;
 }
 
-gboolean qfs_temporary_has(const char *path) {
+gboolean qfs_ephemeral_has(const char *path) {
   g_autofree char *dir = g_path_get_dirname(path);
   return is_ours(dir);
 }
@@ -66,7 +66,7 @@ static int remove_unless_marker(const char *path, const struct stat *st, int typ
   return remove(path);
 }
 
-void qfs_temporary_remove(const char *dir) {
+void qfs_ephemeral_remove(const char *dir) {
   if (dir == NULL || !is_ours(dir) || !clear_mounts(dir))
     return;
   /* The marker goes last, so that another process can finish an interrupted removal. */
@@ -96,9 +96,9 @@ static void remove_if_abandoned(const char *dir) {
   if (dir_lock < 0)
     return;
   g_autofree char *path = g_build_filename(dir, "store", "lock", NULL);
-  const int store_lock = qfs_plain_open(path, O_RDONLY);
+  const int store_lock = qfs_plain_file_open(path, O_RDONLY);
   if (store_lock >= 0 ? flock(store_lock, LOCK_EX | LOCK_NB) == 0 : errno == ENOENT)
-    qfs_temporary_remove(dir);
+    qfs_ephemeral_remove(dir);
   if (store_lock >= 0)
     close(store_lock);
   close(dir_lock);
@@ -109,7 +109,7 @@ static gboolean mark(const char *dir) {
   return symlink(text, marker) == 0;
 }
 
-char *qfs_temporary_make(GError **error) {
+char *qfs_ephemeral_make(GError **error) {
   /* The paths are compared with the mount table, which has no symbolic links. */
   g_autofree char *base = qfs_mountpoint_resolve(g_get_tmp_dir());
   g_autoptr(GDir) listing = g_dir_open(base, 0, NULL);

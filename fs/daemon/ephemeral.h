@@ -19,14 +19,14 @@ G_BEGIN_DECLS
 /* Creates and locks a new directory in the system's temporary directory, and returns its newly
  * allocated path. The lock is held until this process and all processes forked from it have
  * exited. On failure, returns NULL and sets *error. */
-char *qfs_temporary_make(GError **error);
-/* Returns TRUE if `path` is directly inside a directory that qfs_temporary_make created.
+char *qfs_ephemeral_make(GError **error);
+/* Returns TRUE if `path` is directly inside a directory that qfs_ephemeral_make created.
  * A mount at such a path belongs to a single command, such as a test. */
-gboolean qfs_temporary_has(const char *path);
+gboolean qfs_ephemeral_has(const char *path);
 /* Removes the temporary directory `dir` recursively, after unmounting a dead mount at
- * QFS_TEMPORARY_MOUNTPOINT. Does nothing if `dir` is NULL, if qfs_temporary_make did not create it,
+ * QFS_TEMPORARY_MOUNTPOINT. Does nothing if `dir` is NULL, if qfs_ephemeral_make did not create it,
  * or if anything else is mounted inside it. */
-void qfs_temporary_remove(const char *dir);
+void qfs_ephemeral_remove(const char *dir);
 
 /* The name of the mount point in a temporary directory. */
 #define QFS_TEMPORARY_MOUNTPOINT "kv"

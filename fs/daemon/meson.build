@@ -1,14 +1,14 @@
 options_src = files(
-  'option_table.c',
+  'option.c',
   'options.c',
-  'options_etcd.c',
+  'etcd_options.c',
 )
 fs_sources += options_src + files(
   'mountpoint.c',
   'own_mount.c',
 )
 program_sources += files(
-  'daemonize.c',
+  'daemon.c',
   'ephemeral.c',
   'inherited.c',
   'mount_users.c',

@@ -312,7 +312,7 @@ QfsMountpoint *qfs_mountpoint_examine(const char *path, gboolean create, GError 
  * allocated. No request is sent to a FUSE daemon that may be mounted there, because the request
  * could hang. */
 static char *identify(const char *path) {
-  return qfs_file_identity(path, AT_SYMLINK_NOFOLLOW | AT_STATX_DONT_SYNC);
+  return qfs_plain_file_identity(path, AT_SYMLINK_NOFOLLOW | AT_STATX_DONT_SYNC);
 }
 
 /* Removes the directory `path` if it is empty and is still the directory that `identity`

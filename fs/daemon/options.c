@@ -1,8 +1,8 @@
 /* options.c - parses, validates and formats the mount options. See options.h. */
 #include "fs/daemon/options.h"
 
-#include "fs/daemon/option_table.h"
-#include "fs/daemon/options_etcd.h"
+#include "fs/daemon/etcd_options.h"
+#include "fs/daemon/option.h"
 #include "fs/util/suggest.h"
 
 #include <string.h>

@@ -15,7 +15,7 @@
 #define MEMORY_BYTES (G_GUINT64_CONSTANT(1) << 30)
 #define MEMORY_BYTES_OF_NODE (100u << 20)
 
-void qfs_limits_raise(void) {
+void qfs_process_limits_raise(void) {
   static const int resources[] = {RLIMIT_AS,     RLIMIT_CPU,   RLIMIT_DATA, RLIMIT_FSIZE,
                                   RLIMIT_NOFILE, RLIMIT_NPROC, RLIMIT_STACK};
   for (gsize i = 0; i < G_N_ELEMENTS(resources); i++) {
@@ -50,7 +50,7 @@ static int try_threads(guint wanted) {
   return code;
 }
 
-gboolean qfs_limits_check(guint nodes, GError **error) {
+gboolean qfs_process_limits_check(guint nodes, GError **error) {
   const struct {
     int resource;
     guint64 needed, unit;

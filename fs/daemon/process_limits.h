@@ -12,11 +12,11 @@ G_BEGIN_DECLS
 
 /* Raises the soft limits on memory, processor time, file size, open files and processes to the hard
  * limits. The caller's soft limits were chosen for its own work, and not for a daemon. */
-void qfs_limits_raise(void);
+void qfs_process_limits_raise(void);
 
 /* If a limit is too low for a store with
  * `nodes` nodes, returns FALSE and sets *error (G_FILE_ERROR) to a message that names the limit.
  * Call this before starting other threads. */
-gboolean qfs_limits_check(guint nodes, GError **error);
+gboolean qfs_process_limits_check(guint nodes, GError **error);
 
 G_END_DECLS

@@ -24,7 +24,7 @@ static char *owner_of(const char *dir) {
 /* Returns the options saved in `dir`, newly allocated, or NULL if they are missing or damaged. */
 static char *read_options(const char *dir) {
   g_autofree char *path = file_in(dir), *owner = owner_of(dir);
-  g_autofree char *saved = qfs_checked_read(path, owner);
+  g_autofree char *saved = qfs_checked_file_read(path, owner);
   return saved != NULL ? qfs_options_complete_units(saved) : NULL;
 }
 
@@ -51,7 +51,8 @@ static char *dir_of(const QfsMount *mount) {
 }
 
 static int daemon_in(const char *dir) {
-  g_autofree char *path = g_build_filename(dir, "lock", NULL), *text = qfs_plain_read(path, 31);
+  g_autofree char *path = g_build_filename(dir, "lock", NULL),
+                  *text = qfs_plain_file_read(path, 31);
   return text != NULL ? atoi(text) : 0;
 }
 
@@ -112,7 +113,7 @@ static gboolean write_pid(const char *dir, GError **error) {
 
 static gboolean write_options(const char *dir, const QfsOptions *options, GError **error) {
   g_autofree char *path = file_in(dir), *owner = owner_of(dir), *text = qfs_options_others(options);
-  return qfs_checked_write(path, owner, text, G_FILE_SET_CONTENTS_CONSISTENT, error);
+  return qfs_checked_file_write(path, owner, text, G_FILE_SET_CONTENTS_CONSISTENT, error);
 }
 
 void qfs_remount_save(const QfsOptions *options, const char *mountpoint) {

@@ -16,8 +16,8 @@
 #include "fs/util/log.h"
 #include "fs/util/printable.h"
 #include "fs/util/shell.h"
-#include "storage/files/exiting_process.h"
 #include "storage/files/plain_file.h"
+#include "storage/files/process.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -189,7 +189,7 @@ static gboolean make_temporary(Serve *serve, GError **error) {
   serve->temporary = g_strdup(serve->options->temporary);
   if (!serve->options->ephemeral)
     return TRUE;
-  if (serve->temporary == NULL && (serve->temporary = qfs_temporary_make(error)) == NULL)
+  if (serve->temporary == NULL && (serve->temporary = qfs_ephemeral_make(error)) == NULL)
     return FALSE;
   serve->options->engine.store = g_build_filename(serve->temporary, "store", NULL);
   serve->options->engine.temporary = TRUE;
@@ -448,14 +448,14 @@ static char *find_mount_of(const char *dir) {
  * because it disappears shortly after that command is killed. */
 static gboolean is_mounted(const char *dir) {
   g_autofree char *path = find_mount_of(dir);
-  return path != NULL && !qfs_temporary_has(path);
+  return path != NULL && !qfs_ephemeral_has(path);
 }
 
 /* Returns the PID of the process that holds or last held the store's lock, or 0 if it is
  * unknown. */
 static int lock_holder_of(const char *store) {
   g_autofree char *path = store != NULL ? g_build_filename(store, "lock", NULL) : NULL;
-  g_autofree char *holder = path != NULL ? qfs_plain_read(path, 31) : NULL;
+  g_autofree char *holder = path != NULL ? qfs_plain_file_read(path, 31) : NULL;
   return holder != NULL ? atoi(holder) : 0;
 }
 
@@ -555,7 +555,7 @@ static QfsEngine *open_embedded(Serve *serve, GError **error) {
 /* Opens, mounts and serves the store, and closes it after the unmount. Returns the exit status,
  * and sets *error if the startup failed. */
 static int run(Serve *serve, GError **error) {
-  if (!qfs_limits_check(serve->options->engine.nodes, error))
+  if (!qfs_process_limits_check(serve->options->engine.nodes, error))
     return CLI_FAILED;
   if (!listen_for_metrics(serve, error))
     return CLI_USAGE;
@@ -618,7 +618,7 @@ int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboo
   serve.point = point;
   serve.daemon = daemon;
   serve.quiet = quiet;
-  qfs_limits_raise();
+  qfs_process_limits_raise();
   /* Search PATH now. Later the search could lead into this daemon's own mount. */
   g_free(qfs_shell_program());
   qfs_log_init(daemon->pipe_fd < 0, point->path);
@@ -639,7 +639,7 @@ int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboo
   g_thread_unref(g_thread_new("signals", handle_signals, &serve));
   int status = is_prepared ? run(&serve, &error) : CLI_FAILED;
   qfs_metrics_http_free(serve.metrics);
-  qfs_temporary_remove(serve.temporary);
+  qfs_ephemeral_remove(serve.temporary);
   /* Report a failure only after cleaning up, because the caller may retry immediately. */
   if (error != NULL) {
     qfs_daemon_failed(daemon, status, error->message);

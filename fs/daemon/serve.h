@@ -3,14 +3,14 @@
  * The daemon opens the store, mounts it, serves requests until it is unmounted or receives a
  * termination signal, and then shuts everything down in the right order.
  *
- * Errors: startup errors are reported through daemonize.h and result in a nonzero exit status.
+ * Errors: startup errors are reported through daemon.h and result in a nonzero exit status.
  *
  * Threading: call these functions from the main thread only. A process may call qfs_serve only
  * once.
  */
 #pragma once
 
-#include "fs/daemon/daemonize.h"
+#include "fs/daemon/daemon.h"
 #include "fs/daemon/mountpoint.h"
 #include "fs/daemon/options.h"
 

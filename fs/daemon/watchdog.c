@@ -3,7 +3,7 @@
 #include "fs/daemon/watchdog.h"
 
 #include "fs/daemon/remount.h"
-#include "storage/files/exiting_process.h"
+#include "storage/files/process.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -7,15 +7,15 @@
 /* Every page size is a multiple of this. */
 #define PAGE_BYTES_MIN 4096
 
-void qfs_pages_fill_locked(QfsInode *inode) {
+void qfs_page_cache_fill_locked(QfsInode *inode) {
   inode->fills++;
 }
 
-void qfs_pages_truncating_open_locked(QfsHandle *handle) {
+void qfs_page_cache_truncating_open_locked(QfsHandle *handle) {
   handle->fills_at_open = handle->inode->fills;
 }
 
-void qfs_pages_write_begins_locked(QfsHandle *handle) {
+void qfs_page_cache_write_begins_locked(QfsHandle *handle) {
   handle->inode->clean_fills = MAX(handle->inode->clean_fills, handle->fills_at_open);
 }
 
@@ -43,7 +43,7 @@ static void grow(QfsFs *fs, QfsInode *inode, const QfsRecord *version) {
   const gboolean grows = len > 0 && last + 1 == version->attr.size &&
                          newest <= version->timestamp && !qfs_inode_is_truncated_locked(inode);
   if (grows && last % PAGE_BYTES_MIN == 0)
-    qfs_pages_fill_locked(inode);
+    qfs_page_cache_fill_locked(inode);
   qfs_fs_unlock(fs);
   if (grows)
     qfs_notify_store(fs->notify, inode->ino, last, tail[len - 1]);
@@ -73,14 +73,15 @@ static void drop_locked(Drop drop) {
   qfs_notify_pages(drop.fs->notify, drop.inode->ino, dropped, g_slice_dup(Drop, &drop));
 }
 
-void qfs_pages_drop_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, gpointer data) {
+void qfs_page_cache_drop_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, gpointer data) {
   drop_locked((Drop){.fs = fs, .inode = inode, .then = then, .data = data});
 }
 
-gboolean qfs_pages_outdated_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, gpointer data) {
+gboolean qfs_page_cache_outdated_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then,
+                                        gpointer data) {
   if (inode->fills == inode->clean_fills)
     return FALSE;
-  qfs_pages_drop_locked(fs, inode, then, data);
+  qfs_page_cache_drop_locked(fs, inode, then, data);
   return TRUE;
 }
 
@@ -98,13 +99,13 @@ static void follow(gpointer data) {
     dropped(drop);
 }
 
-void qfs_pages_follow_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *version) {
+void qfs_page_cache_follow_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *version) {
   const Drop drop = {fs, qfs_inode_ref_locked(inode), .version = qfs_record_ref(version)};
   inode->dropping++;
   qfs_notify_after_pages(fs->notify, follow, g_slice_dup(Drop, &drop));
 }
 
-gboolean qfs_pages_call_waits_locked(QfsCall *call, QfsInode *inode) {
+gboolean qfs_page_cache_call_waits_locked(QfsCall *call, QfsInode *inode) {
   if (inode->dropping == 0 ||
       (inode->dropping == 1 && call->thread != 0 && inode->unnamed_by == call->thread))
     return FALSE;
@@ -126,7 +127,7 @@ static void shrink_free(gpointer shrink) {
   g_slice_free(Shrink, shrink);
 }
 
-void qfs_pages_forget_shrinks(QfsInode *inode) {
+void qfs_page_cache_forget_shrinks(QfsInode *inode) {
   g_slist_free_full(g_steal_pointer(&inode->shrinks), shrink_free);
 }
 
@@ -154,7 +155,7 @@ static const Shrink *check_shrinks_locked(const QfsCall *call) {
   return awaited;
 }
 
-void qfs_pages_shrink_begins_locked(QfsCall *call, guint64 size) {
+void qfs_page_cache_shrink_begins_locked(QfsCall *call, guint64 size) {
   QfsInode *inode = call->inode;
   check_shrinks_locked(call);
   if (inode->record == NULL || size >= inode->record->attr.size)
@@ -165,7 +166,7 @@ void qfs_pages_shrink_begins_locked(QfsCall *call, guint64 size) {
   inode->shrinks = g_slist_prepend(inode->shrinks, shrink);
 }
 
-GSList *qfs_pages_shrink_ends_locked(QfsCall *call) {
+GSList *qfs_page_cache_shrink_ends_locked(QfsCall *call) {
   for (GSList *l = call->inode->shrinks; l != NULL; l = l->next) {
     Shrink *shrink = l->data;
     if (shrink->call != call)
@@ -176,25 +177,27 @@ GSList *qfs_pages_shrink_ends_locked(QfsCall *call) {
   return qfs_inode_wake_locked(call->inode);
 }
 
-void qfs_pages_cached_write_locked(QfsCall *call) {
+void qfs_page_cache_cached_write_locked(QfsCall *call) {
   /* The kernel does not drop a page during writeback, so writeback needs no tracking. */
   if (!call->fi.writepage)
     call->inode->cached_write = call;
 }
 
-void qfs_pages_cached_write_ended_locked(const QfsCall *call) {
+void qfs_page_cache_cached_write_ended_locked(const QfsCall *call) {
   if (call->inode->cached_write == call)
     call->inode->cached_write = NULL;
 }
 
-gboolean qfs_pages_are_being_written_locked(const QfsInode *inode, guint64 offset, gsize size) {
+gboolean qfs_page_cache_are_being_written_locked(const QfsInode *inode, guint64 offset,
+                                                 gsize size) {
   const QfsCall *write = inode->cached_write;
   return write != NULL && write->offset < offset + size && offset < write->offset + write->size;
 }
 
-gboolean qfs_pages_fill_waits_locked(QfsCall *call) {
+gboolean qfs_page_cache_fill_waits_locked(QfsCall *call) {
   QfsInode *inode = call->inode;
-  const gboolean is_written = qfs_pages_are_being_written_locked(inode, call->offset, call->size);
+  const gboolean is_written =
+      qfs_page_cache_are_being_written_locked(inode, call->offset, call->size);
   const Shrink *shrink = is_written ? NULL : check_shrinks_locked(call);
   if (!is_written && shrink == NULL)
     return FALSE;

@@ -61,44 +61,45 @@
 G_BEGIN_DECLS
 
 /* Records that a READ or WRITE is putting pages of this inode into the page cache. */
-void qfs_pages_fill_locked(QfsInode *inode);
+void qfs_page_cache_fill_locked(QfsInode *inode);
 /* These functions are called at an open with O_TRUNC and before that handle's first WRITE. The
  * kernel empties the page cache when it processes the reply to the open. The WRITE therefore has
  * to drop cached pages only if some were cached after the open. */
-void qfs_pages_truncating_open_locked(QfsHandle *handle);
-void qfs_pages_write_begins_locked(QfsHandle *handle);
+void qfs_page_cache_truncating_open_locked(QfsHandle *handle);
+void qfs_page_cache_write_begins_locked(QfsHandle *handle);
 
 /* Drops the inode's cached pages after a change that bypassed the page cache. Returns FALSE if
  * no page is cached. Otherwise returns TRUE, and the notification thread calls `then` (unless it
  * is NULL) after the drop. */
-gboolean qfs_pages_outdated_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, gpointer data);
-/* Like qfs_pages_outdated_locked, but drops the pages even if none are known to be cached. The
+gboolean qfs_page_cache_outdated_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then,
+                                        gpointer data);
+/* Like qfs_page_cache_outdated_locked, but drops the pages even if none are known to be cached. The
  * kernel first writes back any modified pages of mappings. */
-void qfs_pages_drop_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, gpointer data);
+void qfs_page_cache_drop_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, gpointer data);
 /* Drops the inode's cached pages after another host has written `version`, and then raises the
  * kernel's file size to match that version. */
-void qfs_pages_follow_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *version);
+void qfs_page_cache_follow_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *version);
 /* Records that the call is about to set the file's size. If the file shrinks, READs that would
  * put the new version into the page cache wait until the kernel has applied the new size. */
-void qfs_pages_shrink_begins_locked(QfsCall *call, guint64 size);
+void qfs_page_cache_shrink_begins_locked(QfsCall *call, guint64 size);
 /* Records that a truncating call has sent its reply. Returns calls to pass to qfs_calls_run
  * after releasing fs->lock. */
-GSList *qfs_pages_shrink_ends_locked(QfsCall *call);
+GSList *qfs_page_cache_shrink_ends_locked(QfsCall *call);
 /* Frees the list of unfinished truncations of an inode that is about to be freed. */
-void qfs_pages_forget_shrinks(QfsInode *inode);
+void qfs_page_cache_forget_shrinks(QfsInode *inode);
 /* These functions record the start and the end of a WRITE through the page cache. An inode has
  * at most one such WRITE at a time, because the kernel locks the inode during write(2). */
-void qfs_pages_cached_write_locked(QfsCall *call);
-void qfs_pages_cached_write_ended_locked(const QfsCall *call);
+void qfs_page_cache_cached_write_locked(QfsCall *call);
+void qfs_page_cache_cached_write_ended_locked(const QfsCall *call);
 /* Returns TRUE if the byte range overlaps a cached WRITE in progress, in which case a READ of
  * the range must wait. */
-gboolean qfs_pages_are_being_written_locked(const QfsInode *inode, guint64 offset, gsize size);
+gboolean qfs_page_cache_are_being_written_locked(const QfsInode *inode, guint64 offset, gsize size);
 /* Parks a READ that fills pages if it must wait for a truncation or for an overlapping cached
  * WRITE. Returns TRUE if the call was parked. */
-gboolean qfs_pages_fill_waits_locked(QfsCall *call);
+gboolean qfs_page_cache_fill_waits_locked(QfsCall *call);
 
 /* Parks a call that is about to report the inode's size and link count, if an update of the
  * kernel's caches must finish first. Returns TRUE if the call was parked. */
-gboolean qfs_pages_call_waits_locked(QfsCall *call, QfsInode *inode);
+gboolean qfs_page_cache_call_waits_locked(QfsCall *call, QfsInode *inode);
 
 G_END_DECLS

@@ -43,7 +43,7 @@ typedef struct QfsSession QfsSession;
 typedef struct QfsPatches QfsPatches;
 typedef struct QfsSharing QfsSharing;
 typedef struct QfsMarks QfsMarks;
-typedef struct QfsWalks QfsWalks;
+typedef struct QfsPathWalks QfsPathWalks;
 typedef struct QfsRenameRaces QfsRenameRaces;
 
 #define QFS_CONTROL_NAME ".quorumfs"
@@ -52,7 +52,7 @@ typedef struct QfsRenameRaces QfsRenameRaces;
 #define QFS_SINCE_ANY 1
 /* Timeout for the kernel's entry and attribute caches. It is long because every change
  * invalidates these caches explicitly. A multi-host store uses the shorter timeouts of
- * fs/multihost/validity.h. */
+ * fs/multihost/coherence.h. */
 #define QFS_CACHE_SECONDS 3600.0
 /* How long a change that no lease announces is expected to recur: an append, a write by another
  * host, or a removal that races with an open (QfsInode.contended_until_us). */
@@ -136,7 +136,7 @@ struct QfsFs {
   /* Under lock: the directories whose times are not stored yet. The queue holds a reference to
    * each. */
   GQueue dirty_dirs;
-  /* Under lock: the file inodes that the kernel has cached, oldest first (fs/inode/eviction.h). */
+  /* Under lock: the file inodes that the kernel has cached, oldest first (fs/inode/inode_lru.h). */
   GQueue inode_lru;
   gsize new_names_bytes; /* Under lock: memory used by fs/inode/new_names.h. */
   guint cached_names;    /* Maximum number of files that the kernel may cache; constant. */
@@ -168,14 +168,14 @@ struct QfsFs {
   /* TRUE for a multi-host store, which other hosts also change; constant. The rest of this group
    * of fields is used only for such a store. */
   gboolean is_multihost;
-  QfsMarks *marks; /* Under lock: records when each key last changed (fs/multihost/validity.h). */
+  QfsMarks *marks; /* Under lock: records when each key last changed (fs/multihost/coherence.h). */
   /* Under lock: the current system call of each client thread (fs/multihost/path_walk.h). */
-  QfsWalks *walks;
+  QfsPathWalks *walks;
   /* Under lock: the names that each client thread has looked up (fs/multihost/rename_race.h). */
   QfsRenameRaces *rename_races;
-  /* Under lock: maps a file's number to its QfsInode (fs/multihost/relocate.h). */
+  /* Under lock: maps a file's number to its QfsInode (fs/multihost/moves.h). */
   GHashTable *by_file;
-  /* Under lock: recent renames and removals, oldest first (fs/multihost/relocate.h). */
+  /* Under lock: recent renames and removals, oldest first (fs/multihost/moves.h). */
   GQueue moves;
   /* Under lock: outstanding engine requests, oldest first (fs/multihost/retry.h). */
   GQueue tracked;
@@ -250,7 +250,7 @@ void qfs_fs_request_end(QfsFs *fs, QfsRequest *request);
 void qfs_fs_submit_for(QfsFs *fs, QfsInode *inode, QfsRequest *request);
 /* Returns TRUE if an engine result may be cached. `generation` is the value of the change
  * counter fs->generation when the request was submitted. The result is always TRUE for a
- * multi-host store, which tracks changes per key instead (fs/multihost/validity.h). */
+ * multi-host store, which tracks changes per key instead (fs/multihost/coherence.h). */
 static inline gboolean qfs_fs_may_cache_result_locked(const QfsFs *fs, guint64 generation) {
   return generation == fs->generation || fs->is_multihost;
 }
@@ -279,11 +279,11 @@ void qfs_fs_store_dir_times(QfsFs *fs);
 
 /* Each of these functions adds the handlers from one file in fs/ops to the FUSE operation table. */
 void qfs_ops_open_init(struct fuse_lowlevel_ops *ops);
-void qfs_ops_file_init(struct fuse_lowlevel_ops *ops);
-void qfs_ops_space_init(struct fuse_lowlevel_ops *ops);
-void qfs_ops_name_init(struct fuse_lowlevel_ops *ops);
+void qfs_ops_read_write_init(struct fuse_lowlevel_ops *ops);
+void qfs_ops_fallocate_init(struct fuse_lowlevel_ops *ops);
+void qfs_ops_namespace_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_link_init(struct fuse_lowlevel_ops *ops);
-void qfs_ops_dir_init(struct fuse_lowlevel_ops *ops);
+void qfs_ops_readdir_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_attr_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_xattr_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_flush_init(struct fuse_lowlevel_ops *ops);

@@ -3,6 +3,6 @@ fs_sources += files(
   'init_flags.c',
   'notify.c',
   'read_only.c',
-  'request.c',
+  'call.c',
   'session.c',
 )

@@ -11,7 +11,7 @@
  *       existing file; see fs/file/page_cache.h). Only the reply to an rpc request, which holds
  *       no kernel lock, waits for both `pages` and `names`. READs, cached WRITEs, truncations
  *       and namespace changes wait for neither thread, so there is no deadlock. On a multi-host
- *       store, path walks also wait for `names`, for a limited time (fs/multihost/validity.h).
+ *       store, path walks also wait for `names`, for a limited time (fs/multihost/coherence.h).
  *
  * Threading: these functions may be called from any thread, with or without fs->lock.
  *

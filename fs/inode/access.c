@@ -16,7 +16,7 @@ static gboolean is_in_group(gid_t gid, gconstpointer user_data) {
 
 /* The checks follow the kernel's order. The owner is judged by the owner bits alone, and an ACL
  * applies only if at least one group bit is set. */
-gboolean qfs_permits(const QfsRecord *record, const QfsCaller *caller, int want) {
+gboolean qfs_access_permits(const QfsRecord *record, const QfsCaller *caller, int want) {
   const QfsAttr *attr = &record->attr;
   const guint wanted = (guint)want & 7u;
   if (caller->uid == 0)
@@ -33,7 +33,7 @@ gboolean qfs_permits(const QfsRecord *record, const QfsCaller *caller, int want)
 
 static QfsStatus search(const GPtrArray *above, const QfsCaller *caller) {
   for (guint i = 0; i < above->len; i++)
-    if (!qfs_permits(above->pdata[i], caller, X_OK))
+    if (!qfs_access_permits(above->pdata[i], caller, X_OK))
       return QFS_DENIED;
   return QFS_OK;
 }
@@ -42,10 +42,11 @@ static QfsStatus search(const GPtrArray *above, const QfsCaller *caller) {
  * this checks write and search permission together. It is not enough that an ACL grants write
  * permission to one of the caller's groups and search permission to another. */
 static gboolean may_change(const GPtrArray *above, const QfsCaller *caller) {
-  return qfs_permits(above->pdata[0], caller, W_OK | X_OK);
+  return qfs_access_permits(above->pdata[0], caller, W_OK | X_OK);
 }
 
-QfsStatus qfs_permits_put(const GPtrArray *above, const QfsRecord *file, const QfsCaller *caller) {
+QfsStatus qfs_access_permits_put(const GPtrArray *above, const QfsRecord *file,
+                                 const QfsCaller *caller) {
   const QfsStatus status = search(above, caller);
   if (status != QFS_OK || caller->uid == 0)
     return status;
@@ -56,11 +57,11 @@ QfsStatus qfs_permits_put(const GPtrArray *above, const QfsRecord *file, const Q
   gsize len;
   if (qfs_xattrs_find(file->xattrs, QFS_XATTR_CAPABILITY, &len) != NULL)
     return QFS_DENIED;
-  return qfs_permits(file, caller, W_OK) ? QFS_OK : QFS_DENIED;
+  return qfs_access_permits(file, caller, W_OK) ? QFS_OK : QFS_DENIED;
 }
 
-QfsStatus qfs_permits_delete(const GPtrArray *above, const QfsRecord *file,
-                             const QfsCaller *caller) {
+QfsStatus qfs_access_permits_delete(const GPtrArray *above, const QfsRecord *file,
+                                    const QfsCaller *caller) {
   const QfsStatus status = search(above, caller);
   if (status != QFS_OK || caller->uid == 0)
     return status;

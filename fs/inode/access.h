@@ -24,13 +24,14 @@ typedef struct {
 
 /* Returns TRUE if `caller` has all the permissions in `want`, which is a combination of R_OK,
  * W_OK and X_OK as in access(2). */
-gboolean qfs_permits(const QfsRecord *record, const QfsCaller *caller, int want);
+gboolean qfs_access_permits(const QfsRecord *record, const QfsCaller *caller, int want);
 
 /* Permission checks for QfsRequest.may, for a put and for a delete. `above` holds the records of
  * the ancestor directories, parent first. `file` is NULL if the key does not exist. Both
  * functions return QFS_OK or QFS_DENIED. */
-QfsStatus qfs_permits_put(const GPtrArray *above, const QfsRecord *file, const QfsCaller *caller);
-QfsStatus qfs_permits_delete(const GPtrArray *above, const QfsRecord *file,
-                             const QfsCaller *caller);
+QfsStatus qfs_access_permits_put(const GPtrArray *above, const QfsRecord *file,
+                                 const QfsCaller *caller);
+QfsStatus qfs_access_permits_delete(const GPtrArray *above, const QfsRecord *file,
+                                    const QfsCaller *caller);
 
 G_END_DECLS

@@ -1,6 +1,6 @@
 /* atime.c - updates access times in memory and stores them in the background. */
 #include "fs/inode/atime.h"
-#include "fs/fuse/request.h"
+#include "fs/fuse/call.h"
 
 #include <fcntl.h>
 

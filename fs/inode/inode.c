@@ -6,13 +6,13 @@
 #include "fs/file/page_cache.h"
 #include "fs/file/value.h"
 #include "fs/inode/atime.h"
-#include "fs/inode/eviction.h"
+#include "fs/inode/inode_lru.h"
 #include "fs/inode/links.h"
 #include "fs/inode/new_names.h"
 #include "fs/inode/path.h"
 #include "fs/inode/unlinked.h"
-#include "fs/multihost/relocate.h"
-#include "fs/multihost/validity.h"
+#include "fs/multihost/coherence.h"
+#include "fs/multihost/moves.h"
 #include "fs/util/acl.h"
 
 #include <string.h>
@@ -123,7 +123,7 @@ static void forget_number_locked(QfsFs *fs, const QfsInode *inode) {
 static void inode_free(QfsInode *inode) {
   g_assert(g_queue_is_empty(&inode->parked) && g_queue_is_empty(&inode->handles));
   g_assert(inode->parent == NULL);
-  qfs_pages_forget_shrinks(inode);
+  qfs_page_cache_forget_shrinks(inode);
   g_clear_pointer(&inode->links, g_hash_table_unref);
   qfs_record_unref(inode->record);
   qfs_record_unref(inode->kept);
@@ -195,7 +195,7 @@ void qfs_inode_forget(QfsFs *fs, fuse_ino_t ino, guint64 nlookup) {
     if (inode->nlookup == 0) {
       qfs_inode_lru_remove_locked(fs, inode);
       qfs_atime_store_locked(fs, inode);
-      pins = qfs_detached_end_locked(inode);
+      pins = qfs_unlinked_end_locked(inode);
       orphan = qfs_inode_abandoned_locked(fs, inode);
       qfs_inode_unref_locked(fs, inode);
     }
@@ -226,7 +226,7 @@ static gboolean is_another(const QfsInode *inode, const QfsRecord *record) {
           !is_replacement(inode, record));
 }
 
-/* Finds or creates an inode by file number, for a multi-host store (fs/multihost/relocate.h).
+/* Finds or creates an inode by file number, for a multi-host store (fs/multihost/moves.h).
  * Returns a new reference. */
 static QfsInode *inode_of_number_locked(QfsFs *fs, const QfsRecord *record, guint64 generation) {
   const guint64 number = qfs_inode_number(record);
@@ -406,7 +406,7 @@ static int compare(const QfsInode *inode, const QfsRecord *record, QfsKnown know
 }
 
 /* The multi-host variant of take_locked; returns TRUE if the file's data has changed. A file's
- * timestamp never decreases, even when its key changes (fs/multihost/relocate.h). If two records
+ * timestamp never decreases, even when its key changes (fs/multihost/moves.h). If two records
  * have the same timestamp, the one that was requested later is newer. */
 static gboolean take_multihost_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
                                       guint64 generation) {
@@ -480,7 +480,7 @@ void qfs_inode_learn_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKn
     return;
   /* The pages have already been dropped for a version that another host has written. */
   if (!fs->is_multihost || record->timestamp != inode->multihost.written)
-    qfs_pages_outdated_locked(fs, inode, NULL, NULL);
+    qfs_page_cache_outdated_locked(fs, inode, NULL, NULL);
   /* If the previous record came from a replica that had lost a write, the kernel still has its
    * size, and would cut the new version off there. */
   if (has_other_size && inode->reported != 0 && inode->mutations == 0 && !fs->is_multihost)

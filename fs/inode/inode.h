@@ -65,7 +65,7 @@ typedef struct {
 
 /* Additional inode state for a multi-host store. All times are monotonic. */
 typedef struct {
-  /* State that decides whether cached data is still valid (fs/multihost/validity.h). */
+  /* State that decides whether cached data is still valid (fs/multihost/coherence.h). */
   guint64 asked; /* Value of fs->generation when `record` was last requested. */
   /* Times until which the kernel may have cached the attributes and the directory entry. */
   gint64 attr_until_us, entry_until_us;
@@ -75,7 +75,7 @@ typedef struct {
   /* For an inode that has lost its name: TRUE until the engine has returned `record` or a newer
    * version to some request. Until then the record must not be shown to applications. */
   gboolean is_unseen;
-  /* State that tracks renames and removals by other hosts (fs/multihost/relocate.h). */
+  /* State that tracks renames and removals by other hosts (fs/multihost/moves.h). */
   guint64 seen; /* Timestamp of the newest version that was seen at the inode's key. */
   /* The last version of a removed file, which is protected from garbage collection. NULL if the
    * file was not removed, or if it is still stored under a hidden key because it is open. */
@@ -137,7 +137,7 @@ struct QfsInode {
   QfsInode *parent;   /* For a file that is not stored yet: a reference to its parent directory. */
   GList pending_link; /* Link in fs->pending. */
 
-  /* Link in fs->inode_lru (eviction.h). Its `data` is NULL while the inode is not in that queue. */
+  /* Link in fs->inode_lru (inode_lru.h). Its `data` is NULL while the inode is not in that queue. */
   GList lru_link;
 
   /* An atime that is newer than the record's and is not stored yet (atime.h), or 0. */

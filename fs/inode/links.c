@@ -1,6 +1,6 @@
 /* links.c - maintains the mapping between hard link names and inodes. */
 #include "fs/inode/links.h"
-#include "fs/multihost/validity.h"
+#include "fs/multihost/coherence.h"
 
 #include <string.h>
 

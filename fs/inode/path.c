@@ -73,7 +73,7 @@ static void end(Walk *walk, QfsStatus status, const char *key, const QfsRecord *
 static QfsStatus may_reserve(const GPtrArray *above, const QfsRecord *file,
                              const QfsRequest *request) {
   const Walk *walk = request->user_data;
-  return qfs_permits_delete(above, file, walk->reserver);
+  return qfs_access_permits_delete(above, file, walk->reserver);
 }
 
 static void looked_up(QfsRequest *request, gpointer user_data) {

@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "fs/fuse/request.h"
+#include "fs/fuse/call.h"
 #include "fs/inode/access.h"
 
 G_BEGIN_DECLS

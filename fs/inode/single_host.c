@@ -116,7 +116,7 @@ static GSList *rpc_changed_locked(QfsFs *fs, const char *key, const QfsRequest *
     qfs_notify_attr(fs->notify, inode->ino);
   } else if (inode != NULL && S_ISREG(inode->mode) && !was_created(inode, request) &&
              !leaves_other_names(request)) {
-    return qfs_detached_replace_locked(fs, inode, request != NULL ? request->replaced : NULL);
+    return qfs_unlinked_replace_locked(fs, inode, request != NULL ? request->replaced : NULL);
   } else if (inode != NULL) {
     inode->known = QFS_KNOWN_NOTHING;
     inode->changes++;

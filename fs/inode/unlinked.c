@@ -17,7 +17,7 @@ static void last_found(QfsCall *call, QfsRequest *request) {
   qfs_call_run(call);
 }
 
-gboolean qfs_detached_fetch_first_locked(QfsCall *call, QfsInode *inode) {
+gboolean qfs_unlinked_fetch_first_locked(QfsCall *call, QfsInode *inode) {
   if (inode == NULL || !S_ISREG(inode->mode) || inode->pending || inode->key == NULL ||
       inode->known != QFS_KNOWN_NOTHING || call->attempts++ >= ATTEMPTS_MAX)
     return FALSE;
@@ -42,7 +42,7 @@ static void pin_last(gpointer data) {
     qfs_fs_drop_pins(fs, g_slist_prepend(NULL, last));
 }
 
-void qfs_detached_prepare_locked(QfsCall *call, QfsInode *inode, QfsCallRun then_locked) {
+void qfs_unlinked_prepare_locked(QfsCall *call, QfsInode *inode, QfsCallRun then_locked) {
   g_assert(inode == NULL || inode->blocked > 0);
   if (inode == NULL || inode->kept != NULL || inode->record == NULL ||
       qfs_object_is_none(inode->record->object)) {
@@ -55,11 +55,11 @@ void qfs_detached_prepare_locked(QfsCall *call, QfsInode *inode, QfsCallRun then
   qfs_fs_defer_locked(call->fs, pin_last, call);
 }
 
-GSList *qfs_detached_begin_locked(QfsInode *inode, const QfsRecord *last) {
+GSList *qfs_unlinked_begin_locked(QfsInode *inode, const QfsRecord *last) {
   /* Stop preserving the old version now if the inode has kept its name, or if no FORGET will
    * arrive to release that version. */
   if (inode->key != NULL || inode->nlookup == 0)
-    return qfs_detached_end_locked(inode);
+    return qfs_unlinked_end_locked(inode);
   if (!qfs_record_exists(last)) /* A tombstone is not a version of the file. */
     return NULL;
   gboolean pinned = inode->kept != NULL && qfs_object_equal(inode->kept->object, last->object);
@@ -69,16 +69,16 @@ GSList *qfs_detached_begin_locked(QfsInode *inode, const QfsRecord *last) {
   return NULL;
 }
 
-GSList *qfs_detached_end_locked(QfsInode *inode) {
+GSList *qfs_unlinked_end_locked(QfsInode *inode) {
   return inode->kept != NULL ? g_slist_prepend(NULL, g_steal_pointer(&inode->kept)) : NULL;
 }
 
-GSList *qfs_detached_replace_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last) {
+GSList *qfs_unlinked_replace_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last) {
   GHashTableIter iter;
   gpointer name;
   /* On a multi-host store, another host may have replaced the version that was preserved
    * earlier, so preserve `last` instead. */
-  GSList *pins = fs->is_multihost ? qfs_detached_end_locked(inode) : NULL;
+  GSList *pins = fs->is_multihost ? qfs_unlinked_end_locked(inode) : NULL;
   if (fs->is_multihost && inode->nlookup > 0) {
     inode->kept = qfs_record_ref(last);
     qfs_engine_pin(fs->engine, last->object);
@@ -93,21 +93,21 @@ GSList *qfs_detached_replace_locked(QfsFs *fs, QfsInode *inode, const QfsRecord 
     qfs_program_end(fs, &((QfsHandle *)l->data)->program);
   qfs_inode_clear_publish_pending_locked(fs, inode);
   qfs_inode_unname_locked(fs, inode, NULL);
-  return g_slist_concat(pins, qfs_detached_begin_locked(inode, last));
+  return g_slist_concat(pins, qfs_unlinked_begin_locked(inode, last));
 }
 
-gboolean qfs_detached_may_open_locked(const QfsCall *call) {
+gboolean qfs_unlinked_may_open_locked(const QfsCall *call) {
   if (call->inode->known != QFS_KNOWN_ALL)
     return FALSE;
   return (call->fi.flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY ||
          g_hash_table_contains(call->fs->retrying_threads, GINT_TO_POINTER(call->thread));
 }
 
-void qfs_detached_open_succeeded_locked(const QfsCall *call) {
+void qfs_unlinked_open_succeeded_locked(const QfsCall *call) {
   g_hash_table_remove(call->fs->retrying_threads, GINT_TO_POINTER(call->thread));
 }
 
-void qfs_detached_open_failed_locked(const QfsCall *call) {
+void qfs_unlinked_open_failed_locked(const QfsCall *call) {
   QfsFs *fs = call->fs;
   const QfsInode *inode = call->inode;
   /* If the thread was retrying already, its open(2) ends with this failure. */
@@ -120,7 +120,7 @@ void qfs_detached_open_failed_locked(const QfsCall *call) {
     dir->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
 }
 
-gboolean qfs_detached_change_locked(QfsInode *inode, guint mask, const QfsAttr *wish,
+gboolean qfs_unlinked_change_locked(QfsInode *inode, guint mask, const QfsAttr *wish,
                                     GBytes *xattrs) {
   if (inode->key != NULL || inode->record == NULL ||
       ((mask & QFS_ATTR_SIZE) != 0 && !g_queue_is_empty(&inode->handles)))

@@ -40,42 +40,42 @@ G_BEGIN_DECLS
 /* Fetches the current record of `inode` (which may be NULL) if it is not known, so that the last
  * version can be preserved when the name is removed. Call this before taking exclusive use of the
  * inode. Returns TRUE if the call will run again, or FALSE if the caller may proceed. */
-gboolean qfs_detached_fetch_first_locked(QfsCall *call, QfsInode *inode);
+gboolean qfs_unlinked_fetch_first_locked(QfsCall *call, QfsInode *inode);
 /* Protects the inode's current version from garbage collection before its name is removed. The
  * caller must have exclusive use of the inode, with no change in progress. `inode` may be NULL. The
  * call continues with `then_locked`, in this critical section or a later one. */
-void qfs_detached_prepare_locked(QfsCall *call, QfsInode *inode, QfsCallRun then_locked);
+void qfs_unlinked_prepare_locked(QfsCall *call, QfsInode *inode, QfsCallRun then_locked);
 /* Call this after an attempt to remove the inode's name, whether or not the attempt succeeded.
  * If the inode has lost its name and `last` is neither NULL nor a tombstone, `last` becomes the
  * inode's record. Returns a list of versions to release with qfs_fs_drop_pins after unlocking
  * fs->lock. */
-GSList *qfs_detached_begin_locked(QfsInode *inode, const QfsRecord *last);
+GSList *qfs_unlinked_begin_locked(QfsInode *inode, const QfsRecord *last);
 /* Takes the names away from an inode after `quorumfs put` on any host has replaced the version
  * `last`. The inode continues to show `last`, and the names will get a new inode. `last` may be
  * NULL except on a multi-host store. Returns a list of versions to release with qfs_fs_drop_pins
  * after unlocking fs->lock. */
-GSList *qfs_detached_replace_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last);
+GSList *qfs_unlinked_replace_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last);
 /* Stops preserving the last version of an inode that the kernel has forgotten. Returns a list of
  * versions to release with qfs_fs_drop_pins after unlocking fs->lock. */
-GSList *qfs_detached_end_locked(QfsInode *inode);
+GSList *qfs_unlinked_end_locked(QfsInode *inode);
 
 /* Returns TRUE if the OPEN or CREATE in `call` may open its detached inode. The inode's data must
  * be available. An open that writes or truncates must also be the kernel's retry. */
-gboolean qfs_detached_may_open_locked(const QfsCall *call);
+gboolean qfs_unlinked_may_open_locked(const QfsCall *call);
 /* Records that an OPEN is about to fail with ESTALE because its inode has lost its name, and
  * prepares for the kernel's single retry (O3). */
-void qfs_detached_open_failed_locked(const QfsCall *call);
+void qfs_unlinked_open_failed_locked(const QfsCall *call);
 /* Records that an OPEN or CREATE has succeeded, so that the thread's next one is not a retry. */
-void qfs_detached_open_succeeded_locked(const QfsCall *call);
+void qfs_unlinked_open_succeeded_locked(const QfsCall *call);
 /* Changes, in memory only, the attributes of a detached inode (one that has lost its name). Also
  * replaces its extended attributes unless `xattrs` is NULL. See qfs_attr_change for `mask` and
  * `wish`. Returns FALSE if the inode is not detached, if it has no record, or if the request
  * would change the size of an open file. */
-gboolean qfs_detached_change_locked(QfsInode *inode, guint mask, const QfsAttr *wish,
+gboolean qfs_unlinked_change_locked(QfsInode *inode, guint mask, const QfsAttr *wish,
                                     GBytes *xattrs);
 /* Makes the call's inode writable if it is detached, by copying its last version to a hidden key.
  * The inode must be a regular file and not be blocked. Returns TRUE if the call will run again or
  * fail. Returns FALSE if the inode has a key or cannot get one. */
-gboolean qfs_detached_store_first_locked(QfsCall *call);
+gboolean qfs_unlinked_store_first_locked(QfsCall *call);
 
 G_END_DECLS

@@ -6,10 +6,10 @@
 #include "fs/inode/links.h"
 #include "fs/inode/path.h"
 #include "fs/inode/unlinked.h"
-#include "fs/multihost/relocate.h"
+#include "fs/multihost/coherence.h"
+#include "fs/multihost/moves.h"
 #include "fs/multihost/rename_race.h"
 #include "fs/multihost/retry.h"
-#include "fs/multihost/validity.h"
 
 /* When another host replaces a file, this host briefly waits for processes that are reading it
  * from the page cache. The wait delays all changes from other hosts, so it ends this long after
@@ -71,9 +71,9 @@ static void bytes_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWri
    * about to open the file, and maps it without asking for its size. */
   if (has_reader_locked(inode) || write->kind == QFS_FOREIGN_PUT ||
       (write->after->attr.mode & (S_IXUSR | S_IXGRP | S_IXOTH)) != 0)
-    qfs_pages_follow_locked(fs, inode, write->after);
+    qfs_page_cache_follow_locked(fs, inode, write->after);
   else
-    qfs_pages_outdated_locked(fs, inode, NULL, NULL);
+    qfs_page_cache_outdated_locked(fs, inode, NULL, NULL);
   const guint64 timestamp = write->after->timestamp;
   inode->multihost.written = timestamp;
   if (write->kind == QFS_FOREIGN_IN_PLACE) {
@@ -117,7 +117,7 @@ static GSList *detach_replaced_locked(QfsFs *fs, QfsInode *inode, const QfsForei
   qfs_paths_drop_entry_locked(fs, write->key, FALSE);
   inode->multihost.is_unseen =
       inode->record == NULL || inode->record->timestamp != write->before->timestamp;
-  qfs_fs_drop_pins(fs, qfs_detached_replace_locked(fs, inode, write->before));
+  qfs_fs_drop_pins(fs, qfs_unlinked_replace_locked(fs, inode, write->before));
   return stale_inos;
 }
 
@@ -220,7 +220,7 @@ static GSList *forget_all_locked(QfsFs *fs) {
     qfs_value_lost_track_locked(inode);
     if (!inode->times_dirty)
       inode->times_ns = 0;
-    qfs_pages_outdated_locked(fs, inode, NULL, NULL);
+    qfs_page_cache_outdated_locked(fs, inode, NULL, NULL);
     if (inode->key != NULL)
       qfs_rename_race_note_lost_name_locked(fs, inode, inode->key);
     stale_inos = qfs_coherence_forget_attr_locked(inode, stale_inos);
@@ -229,7 +229,7 @@ static GSList *forget_all_locked(QfsFs *fs) {
   return stale_inos;
 }
 
-void qfs_foreign_changed(QfsFs *fs, const QfsForeignWrite *writes, guint n) {
+void qfs_invalidate_changed(QfsFs *fs, const QfsForeignWrite *writes, guint n) {
   qfs_fs_lock(fs);
   GSList *stale_inos = n == 0 ? forget_all_locked(fs) : NULL;
   for (guint i = 0; i < n; i++)

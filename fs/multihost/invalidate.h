@@ -1,7 +1,7 @@
 /* invalidate.h - applies changes made by other hosts to this mount's caches.
  *
  * This module is the change listener of a multi-host store. It marks keys as changed
- * (validity.h), updates the keys of moved inodes (relocate.h), and invalidates the kernel's
+ * (coherence.h), updates the keys of moved inodes (moves.h), and invalidates the kernel's
  * caches. It never exposes a new version, because other hosts may still show the old one until
  * an engine request returns the new one (cluster/multihost.h).
  *
@@ -17,6 +17,6 @@ G_BEGIN_DECLS
 
 /* Processes the `n` writes of another host's transaction; see QfsForeignFunc. If `n` is 0, any
  * key may have changed. Takes fs->lock. */
-void qfs_foreign_changed(QfsFs *fs, const QfsForeignWrite *writes, guint n);
+void qfs_invalidate_changed(QfsFs *fs, const QfsForeignWrite *writes, guint n);
 
 G_END_DECLS

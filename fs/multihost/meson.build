@@ -3,8 +3,8 @@ fs_sources += files(
   'multi_host.c',
   'path_walk.c',
   'programs.c',
-  'relocate.c',
+  'moves.c',
   'rename_race.c',
   'retry.c',
-  'validity.c',
+  'coherence.c',
 )

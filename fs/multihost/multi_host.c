@@ -3,17 +3,17 @@
 #include "fs/fuse/sharing.h"
 #include "fs/inode/links.h"
 #include "fs/inode/unlinked.h"
+#include "fs/multihost/coherence.h"
+#include "fs/multihost/moves.h"
 #include "fs/multihost/path_walk.h"
 #include "fs/multihost/programs.h"
-#include "fs/multihost/relocate.h"
 #include "fs/multihost/rename_race.h"
 #include "fs/multihost/retry.h"
-#include "fs/multihost/validity.h"
 
 #include <string.h>
 
 static gint64 note_request(QfsFs *fs, const struct fuse_buf *request) {
-  const gint64 since_us = qfs_walks_note_request(fs, request);
+  const gint64 since_us = qfs_path_walk_note_request(fs, request);
   qfs_rename_race_note_request(fs, request);
   return since_us;
 }
@@ -49,13 +49,13 @@ static int lookup_entry_locked(QfsCall *call, QfsInode *inode, struct fuse_entry
   if (is_by_name)
     out_entry->entry_timeout = qfs_rename_race_note_entry_locked(call, inode);
   if (is_stored)
-    qfs_walks_note_answer_locked(call);
+    qfs_path_walk_note_answer_locked(call);
   return 0;
 }
 
 static double getattr_timeout_locked(QfsCall *call) {
   const double timeout = qfs_coherence_attr_timeout_locked(call->fs, call->inode);
-  qfs_walks_note_answer_locked(call);
+  qfs_path_walk_note_answer_locked(call);
   qfs_rename_race_note_getattr_locked(call->fs, call->thread);
   return timeout;
 }
@@ -76,7 +76,7 @@ static void check_locks(QfsCall *call) {
 static void start_read(QfsCall *call) {
   if (call->fi.lock_owner == 0) {
     qfs_fs_lock(call->fs);
-    qfs_pages_fill_locked(call->inode);
+    qfs_page_cache_fill_locked(call->inode);
     qfs_fs_unlock(call->fs);
     call->since_us = QFS_SINCE_ANY;
   }
@@ -102,7 +102,7 @@ static gboolean keep_locked(QfsFs *fs, const QfsInode *dir, const QfsInode *inod
 }
 
 static void renamed_locked(QfsCall *call, const QfsRequest *request) {
-  /* relocate.c has already updated the names, here and in linked_locked. */
+  /* moves.c has already updated the names, here and in linked_locked. */
 }
 
 static QfsInode *linked_locked(QfsCall *call, const QfsRequest *request) {
@@ -131,7 +131,7 @@ static GSList *rpc_changed_locked(QfsFs *fs, const char *key, const QfsRequest *
   qfs_notify_attr(fs->notify, inode->ino);
   if (!stays || request->type != QFS_REQUEST_WRITE || !S_ISREG(inode->mode) || !inode->named)
     return NULL;
-  return qfs_detached_replace_locked(fs, inode, last);
+  return qfs_unlinked_replace_locked(fs, inode, last);
 }
 
 const QfsSharing qfs_multi_host = {

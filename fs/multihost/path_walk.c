@@ -20,12 +20,12 @@ typedef struct {
   gint64 reported_us;
 } Walk;
 
-struct QfsWalks {
+struct QfsPathWalks {
   Walk slots[SLOTS];
 };
 
-QfsWalks *qfs_walks_new(void) {
-  return g_new0(QfsWalks, 1);
+QfsPathWalks *qfs_path_walk_new(void) {
+  return g_new0(QfsPathWalks, 1);
 }
 
 static gboolean follows_check_locked(const QfsFs *fs, const Walk *walk, fuse_ino_t ino) {
@@ -61,7 +61,7 @@ static gboolean continues_locked(const QfsFs *fs, const Walk *walk,
   }
 }
 
-gint64 qfs_walks_note_request(QfsFs *fs, const struct fuse_buf *request) {
+gint64 qfs_path_walk_note_request(QfsFs *fs, const struct fuse_buf *request) {
   const struct fuse_in_header *header = request->mem;
   const pid_t thread = (pid_t)header->pid;
   if (thread == 0)
@@ -82,7 +82,7 @@ gint64 qfs_walks_note_request(QfsFs *fs, const struct fuse_buf *request) {
   return walk->since_us;
 }
 
-void qfs_walks_note_answer_locked(const QfsCall *call) {
+void qfs_path_walk_note_answer_locked(const QfsCall *call) {
   Walk *walk = &call->fs->walks->slots[call->thread % SLOTS];
   if (walk->thread == call->thread) {
     walk->reported = call->inode->ino;

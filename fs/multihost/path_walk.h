@@ -16,17 +16,17 @@
  */
 #pragma once
 
-#include "fs/fuse/request.h"
+#include "fs/fuse/call.h"
 
 G_BEGIN_DECLS
 
 #define QFS_WALK_STEP_US 500
 
-QfsWalks *qfs_walks_new(void); /* Creates the state; free it with g_free. */
+QfsPathWalks *qfs_path_walk_new(void); /* Creates the state; free it with g_free. */
 /* Returns the start time of the system call that caused `request`, or a later time, on the clock
  * of qfs_boottime_us. The session calls this for every request. Takes fs->lock. */
-gint64 qfs_walks_note_request(QfsFs *fs, const struct fuse_buf *request);
+gint64 qfs_path_walk_note_request(QfsFs *fs, const struct fuse_buf *request);
 /* Records that call->inode is about to be returned in the reply to a LOOKUP or GETATTR. */
-void qfs_walks_note_answer_locked(const QfsCall *call);
+void qfs_path_walk_note_answer_locked(const QfsCall *call);
 
 G_END_DECLS

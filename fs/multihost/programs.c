@@ -1,7 +1,7 @@
 /* programs.c - announces running programs to the engine, and checks opens for writing. */
 #include "fs/multihost/programs.h"
 #include "fs/file/page_cache.h"
-#include "fs/multihost/validity.h"
+#include "fs/multihost/coherence.h"
 
 #include <fcntl.h>
 
@@ -50,7 +50,7 @@ gboolean qfs_program_prepare_open_locked(QfsCall *call) {
     return TRUE;
   }
   /* The kernel maps a program without asking for its size, so its caches must be up to date. */
-  return executes && qfs_pages_call_waits_locked(call, inode);
+  return executes && qfs_page_cache_call_waits_locked(call, inode);
 }
 
 static void ended(QfsRequest *request, gpointer data) {

@@ -2,7 +2,7 @@
 #include "fs/multihost/rename_race.h"
 #include "fs/fuse/notify.h"
 #include "fs/inode/path.h"
-#include "fs/multihost/validity.h"
+#include "fs/multihost/coherence.h"
 
 #include <linux/fuse.h>
 #include <signal.h>

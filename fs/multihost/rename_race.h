@@ -28,7 +28,7 @@
  */
 #pragma once
 
-#include "fs/fuse/request.h"
+#include "fs/fuse/call.h"
 
 G_BEGIN_DECLS
 

@@ -2,8 +2,8 @@
 #include "fs/multihost/retry.h"
 #include "fs/file/handle.h"
 #include "fs/inode/access.h"
-#include "fs/multihost/relocate.h"
-#include "fs/multihost/validity.h"
+#include "fs/multihost/coherence.h"
+#include "fs/multihost/moves.h"
 
 #include <string.h>
 #include <unistd.h>
@@ -232,7 +232,7 @@ static QfsStatus creator_may(const GPtrArray *above, const QfsRecord *file,
   const TrackedRequest *tracked = request->user_data;
   const QfsCaller creator = {.uid = request->attr.uid,
                              .gid = tracked->inode->multihost.creator_gid};
-  return file == NULL || file->attr.uid == creator.uid || qfs_permits(file, &creator, W_OK)
+  return file == NULL || file->attr.uid == creator.uid || qfs_access_permits(file, &creator, W_OK)
              ? QFS_OK
              : QFS_DENIED;
 }

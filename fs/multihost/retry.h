@@ -2,7 +2,7 @@
  *
  * Another host may rename or remove a file while a request for it is outstanding. The request
  * carries the file's number, so it cannot change a different file. This module resubmits it with
- * the file's current key (relocate.h). A removed file is read from its last version. If that is
+ * the file's current key (moves.h). A removed file is read from its last version. If that is
  * not sufficient, the file is stored under an orphan key (QFS_REQUEST_KEEP).
  *
  * Errors: the requester sees only the result of the last attempt. Retries end with QFS_NO_QUORUM

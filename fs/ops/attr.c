@@ -3,7 +3,7 @@
  * With the embedded engine, LOOKUP of a stored file always asks the engine. GETATTR uses the
  * inode's cached record while that is known to be current, which is safe because this daemon is
  * the only writer. On a multi-host store, both use the cached record as far as
- * fs/multihost/validity.h allows.
+ * fs/multihost/coherence.h allows.
  */
 #include "cluster/file_time.h"
 #include "fs/file/handle.h"
@@ -45,7 +45,7 @@ static void run_found(QfsCall *call) {
   QfsFs *fs = call->fs;
   struct fuse_entry_param entry;
   qfs_fs_lock(fs);
-  const int error = qfs_pages_call_waits_locked(call, call->inode)
+  const int error = qfs_page_cache_call_waits_locked(call, call->inode)
                         ? EINPROGRESS
                         : fs->sharing->lookup_entry_locked(call, call->inode, &entry);
   qfs_fs_unlock(fs);
@@ -215,7 +215,7 @@ static void getattr_done(QfsCall *call, QfsRequest *request) {
   gboolean lost = request->status == QFS_NOT_FOUND && inode->mutations == 0 && !inode->pending;
   if (lost && inode != fs->root && inode->named && call->generation == fs->generation)
     qfs_inode_unname_locked(fs, inode, NULL);
-  if (qfs_pages_call_waits_locked(call, inode))
+  if (qfs_page_cache_call_waits_locked(call, inode))
     return;
   /* The root's attributes are reported even if the request failed, so that they do not depend on
    * any node being available. */
@@ -230,7 +230,7 @@ static void run_getattr(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   QFS_LOCK_SCOPE(fs);
-  if (qfs_pages_call_waits_locked(call, inode))
+  if (qfs_page_cache_call_waits_locked(call, inode))
     return;
   if (inode->blocked > 0) {
     qfs_call_park_locked(call, inode, 0);
@@ -266,7 +266,7 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
   if (inode == NULL)
     qfs_call_reply_errno(call, ESTALE);
   else if (inode->replica)
-    qfs_keys_getattr(call);
+    qfs_replica_keys_getattr(call);
   else
     call->fs->sharing->run_current(call);
 }
@@ -413,14 +413,14 @@ static void run_setattr(QfsCall *call) {
           call, inode, call->mask == QFS_ATTR_CTIME ? QFS_PUBLISH_CREATION : QFS_PUBLISH_ALL))
     return;
   if ((call->mask & QFS_ATTR_SIZE) && !g_queue_is_empty(&inode->handles) &&
-      qfs_detached_store_first_locked(call))
+      qfs_unlinked_store_first_locked(call))
     return;
   if (get_record_first_locked(call))
     return;
   drop_setid_locked(call);
   if (inode->key == NULL) {
     g_autoptr(GBytes) xattrs = acl_after_locked(call);
-    if (qfs_detached_change_locked(inode, call->mask, &call->attr, xattrs)) {
+    if (qfs_unlinked_change_locked(inode, call->mask, &call->attr, xattrs)) {
       reply_known_locked(call, ESTALE);
       return;
     }
@@ -442,7 +442,7 @@ static void run_setattr(QfsCall *call) {
   request->attr.size += call->size; /* See plan_next_step_locked. */
   request->data = acl_after_locked(call);
   if (call->mask & QFS_ATTR_SIZE)
-    qfs_pages_shrink_begins_locked(call, call->attr.size);
+    qfs_page_cache_shrink_begins_locked(call, call->attr.size);
   if ((call->mask & QFS_ATTR_SIZE) && !fs->sharing->knows_records && call->uid != 0)
     /* The kernel may not know about set-id bits that another host has set. */
     request->flags |= QFS_SETATTR_DROP_SETID;

@@ -33,7 +33,7 @@ void qfs_control_lookup(QfsCall *call) {
   guint node;
   const char *rest;
   if (*path == '/' && qfs_control_parse_key(fs->control, path + 1, &node, &rest) && *rest != '\0') {
-    qfs_keys_lookup(call, key);
+    qfs_replica_keys_lookup(call, key);
     g_free(key);
     return;
   }

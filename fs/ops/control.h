@@ -22,16 +22,17 @@ const char *qfs_control_path(const QfsInode *inode);
 
 /* Returns TRUE if the inode is .quorumfs/nodes/I/keys or is below it, and stores the node's
  * number and the remaining path. This function and the next three are in replica_keys.c. */
-gboolean qfs_keys_is_dir(QfsFs *fs, const QfsInode *inode, guint *out_node, const char **out_key);
+gboolean qfs_replica_keys_is_dir(QfsFs *fs, const QfsInode *inode, guint *out_node,
+                                 const char **out_key);
 /* Serves a LOOKUP in one node's replica. `key` is the new inode's key, which begins with
  * .quorumfs. */
-void qfs_keys_lookup(QfsCall *call, const char *key);
+void qfs_replica_keys_lookup(QfsCall *call, const char *key);
 /* Serves a GETATTR for call->inode, which shows a record of one node's replica. */
-void qfs_keys_getattr(QfsCall *call);
+void qfs_replica_keys_getattr(QfsCall *call);
 /* Lists at most `limit` children of the replica directory `dir` whose names sort after `after`.
  * Returns 0 or an errno value. */
-int qfs_keys_page(QfsFs *fs, const QfsInode *dir, const char *after, guint limit,
-                  GPtrArray **out_entries, gboolean *out_more);
+int qfs_replica_keys_page(QfsFs *fs, const QfsInode *dir, const char *after, guint limit,
+                          GPtrArray **out_entries, gboolean *out_more);
 
 /* Serves a read of .quorumfs/rpc that executes a put or delete (rpc.c), using call->handle,
  * call->size and call->offset. Returns FALSE without replying if the read would not change the

@@ -92,7 +92,7 @@ static gboolean write_back_first_locked(QfsCall *call) {
   if (!mappable || call->got)
     return FALSE;
   call->got = TRUE;
-  qfs_pages_drop_locked(call->fs, call->inode, seek_on, call);
+  qfs_page_cache_drop_locked(call->fs, call->inode, seek_on, call);
   return TRUE;
 }
 
@@ -192,7 +192,7 @@ static void run_fallocate(QfsCall *call) {
   QfsInode *inode = call->inode;
   QFS_LOCK_SCOPE(fs);
   if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) ||
-      qfs_detached_store_first_locked(call) || qfs_setid_clear_first_locked(call))
+      qfs_unlinked_store_first_locked(call) || qfs_setid_clear_first_locked(call))
     return;
   if (inode->key == NULL) {
     qfs_call_reply_errno_locked(call, ESTALE);
@@ -264,7 +264,7 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
   }
 }
 
-void qfs_ops_space_init(struct fuse_lowlevel_ops *ops) {
+void qfs_ops_fallocate_init(struct fuse_lowlevel_ops *ops) {
   ops->lseek = op_lseek;
   ops->fallocate = op_fallocate;
 }

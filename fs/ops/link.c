@@ -61,7 +61,7 @@ static void run_link(QfsCall *call) {
   }
   /* The reply includes the link count, so it must wait for pending updates of the kernel's
    * caches. */
-  if (qfs_pages_call_waits_locked(call, inode))
+  if (qfs_page_cache_call_waits_locked(call, inode))
     return;
   if ((!call->holding && qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL)) ||
       qfs_call_hold_locked(call, inode, NULL))

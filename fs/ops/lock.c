@@ -158,7 +158,7 @@ static void tested(QfsCall *call, QfsRequest *request) {
 static void run_granted(QfsCall *call) {
   QfsFs *fs = call->fs;
   qfs_fs_lock(fs);
-  const gboolean waits = qfs_pages_call_waits_locked(call, call->inode);
+  const gboolean waits = qfs_page_cache_call_waits_locked(call, call->inode);
   qfs_fs_unlock(fs);
   if (!waits)
     qfs_call_reply_errno(call, 0);

@@ -6,7 +6,7 @@
  * kernel forgets the inode, or else at the next mount.
  *
  * On a multi-host store, a name may refer to a different file by the time the engine changes it.
- * The request's result then determines which inodes move (fs/multihost/relocate.h). The call
+ * The request's result then determines which inodes move (fs/multihost/moves.h). The call
  * blocks its inodes only to serialize this host's requests.
  */
 #include "fs/file/handle.h"
@@ -130,7 +130,7 @@ static void submit_removal_locked(QfsCall *call, const QfsInode *dir, QfsInode *
   const gboolean pins = inode != NULL && fs->sharing->keep_locked(fs, dir, inode, request);
   call->next.request = request;
   call->done = done;
-  qfs_detached_prepare_locked(call, pins ? inode : NULL, submit_prepared_locked);
+  qfs_unlinked_prepare_locked(call, pins ? inode : NULL, submit_prepared_locked);
 }
 
 /* Returns the ID of the calling process. FUSE reports only that of the thread. */
@@ -165,7 +165,7 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
       qfs_inode_name_taken_locked(fs, inode, request->key, request->keep, request->record,
                                   call->generation);
     qfs_inode_mutated_locked(fs, inode, request, call->generation);
-    pins = qfs_detached_begin_locked(inode, fs->sharing->knows_names ? request->replaced : NULL);
+    pins = qfs_unlinked_begin_locked(inode, fs->sharing->knows_names ? request->replaced : NULL);
     orphan = qfs_inode_abandoned_locked(fs, inode);
     if (request->status == QFS_OK)
       count = qfs_link_count_wait_begin_locked(call, inode);
@@ -202,7 +202,7 @@ static void run_remove(QfsCall *call) {
   }
   if (inode != NULL &&
       ((!call->holding && (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) ||
-                           qfs_detached_fetch_first_locked(call, inode))) ||
+                           qfs_unlinked_fetch_first_locked(call, inode))) ||
        qfs_call_hold_locked(call, inode, NULL)))
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
@@ -279,7 +279,7 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
     target->blocked--;
     if (request->status != QFS_OK)
       qfs_inode_invalidate_locked(fs, target);
-    pins = qfs_detached_begin_locked(target, fs->sharing->knows_names ? request->replaced : NULL);
+    pins = qfs_unlinked_begin_locked(target, fs->sharing->knows_names ? request->replaced : NULL);
     orphan = qfs_inode_abandoned_locked(fs, target);
     if (request->status == QFS_OK && !(call->flags & QFS_RENAME_EXCHANGE))
       count = qfs_link_count_wait_begin_locked(call, target);
@@ -336,7 +336,7 @@ static int rename_inodes_locked(QfsCall *call, char **key, char **key2, QfsInode
 static gboolean prepare_names_locked(QfsCall *call, QfsInode *source, QfsInode *target) {
   return !call->holding && (qfs_call_publish_first_locked(call, source, QFS_PUBLISH_ALL) ||
                             qfs_call_publish_first_locked(call, target, QFS_PUBLISH_ALL) ||
-                            qfs_detached_fetch_first_locked(call, target));
+                            qfs_unlinked_fetch_first_locked(call, target));
 }
 
 static void run_rename(QfsCall *call) {
@@ -389,7 +389,7 @@ static void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_
     qfs_call_start_change(call, run_rename);
 }
 
-void qfs_ops_name_init(struct fuse_lowlevel_ops *ops) {
+void qfs_ops_namespace_init(struct fuse_lowlevel_ops *ops) {
   ops->mknod = op_mknod;
   ops->mkdir = op_mkdir;
   ops->symlink = op_symlink;

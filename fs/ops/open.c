@@ -69,7 +69,7 @@ static void answer_locked(QfsCall *call, QfsHandle *handle) {
   qfs_lease_grant_locked(call, handle);
   handle->program = call->program;
   call->program = 0;
-  qfs_detached_open_succeeded_locked(call);
+  qfs_unlinked_open_succeeded_locked(call);
   /* On a multi-host store the kernel must send FLUSH at every close (flush.c), because closing any
    * descriptor of a file releases the process's fcntl(2) locks on it. */
   if (fs->sharing->forwards_locks)
@@ -161,7 +161,7 @@ static gboolean truncate_first_locked(QfsCall *call) {
   request->flags = QFS_WRITE_REPLACE;
   if (call->uid == 0)
     request->flags |= QFS_WRITE_KEEP_SETID;
-  qfs_pages_shrink_begins_locked(call, 0);
+  qfs_page_cache_shrink_begins_locked(call, 0);
   qfs_call_submit_mutation_locked(call, inode, request, truncated);
   return TRUE;
 }
@@ -235,7 +235,7 @@ static void open_writer_locked(QfsCall *call) {
   if (truncates && inode->pending)
     inode->attr.mtime_ns = inode->attr.ctime_ns = qfs_fs_now_ns();
   if (truncates)
-    qfs_pages_truncating_open_locked(handle);
+    qfs_page_cache_truncating_open_locked(handle);
   call->fi.direct_io = 1;
   call->fi.keep_cache = 1;
   call->fi.noflush = 1;
@@ -275,15 +275,15 @@ static void run_open(QfsCall *call) {
   if (qfs_call_publish_first_locked(call, inode, publishes ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING))
     return;
   /* The reply to CREATE includes the size, so it must wait until stale pages have been dropped. */
-  if (call->dir != NULL && qfs_pages_call_waits_locked(call, inode))
+  if (call->dir != NULL && qfs_page_cache_call_waits_locked(call, inode))
     return;
-  if (truncates && inode->key == NULL && qfs_detached_may_open_locked(call) &&
-      qfs_detached_store_first_locked(call))
+  if (truncates && inode->key == NULL && qfs_unlinked_may_open_locked(call) &&
+      qfs_unlinked_store_first_locked(call))
     return;
   if (truncates && qfs_setid_clear_first_locked(call))
     return;
-  if (inode->key == NULL && (truncates || !qfs_detached_may_open_locked(call))) {
-    qfs_detached_open_failed_locked(call);
+  if (inode->key == NULL && (truncates || !qfs_unlinked_may_open_locked(call))) {
+    qfs_unlinked_open_failed_locked(call);
     qfs_call_reply_errno_locked(call, ESTALE);
   } else if (access == O_WRONLY) {
     open_writer_locked(call);
@@ -384,7 +384,7 @@ static void create_done(QfsCall *call, QfsRequest *request) {
 static gboolean needs_check(const QfsCall *call, const QfsRecord *found) {
   const QfsCaller caller = {.uid = call->uid, .gid = call->gid};
   return !call->fs->sharing->knows_names && call->uid != 0 &&
-         (call->uid != found->attr.uid || !qfs_permits(found, &caller, R_OK | W_OK));
+         (call->uid != found->attr.uid || !qfs_access_permits(found, &caller, R_OK | W_OK));
 }
 
 static void create_found(QfsCall *call, QfsRequest *request) {

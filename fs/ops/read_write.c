@@ -122,7 +122,7 @@ static void read_done(QfsCall *call, QfsRequest *request) {
   QfsInode *inode = call->inode;
   if (request->status == QFS_OK) {
     QFS_LOCK_SCOPE(fs);
-    if (is_cached(call) && qfs_pages_fill_waits_locked(call))
+    if (is_cached(call) && qfs_page_cache_fill_waits_locked(call))
       return;
     call->data = g_steal_pointer(&request->data);
     reply_data_locked(call);
@@ -177,7 +177,7 @@ static void read_version(gpointer data) {
 /* Serves a READ from `version`, which is NULL for a file that is not stored yet. */
 static void read_version_locked(QfsCall *call, QfsRecord *version) {
   if (is_cached(call))
-    qfs_pages_fill_locked(call->inode);
+    qfs_page_cache_fill_locked(call->inode);
   call->handle->is_opening = FALSE;
   note_reading_locked(call->fs, call->handle);
   note_version_locked(call->handle, version, call->offset);
@@ -192,7 +192,7 @@ static void run_read(QfsCall *call) {
   QFS_LOCK_SCOPE(fs);
   if (publish_first_locked(call))
     return;
-  if (is_cached(call) && qfs_pages_fill_waits_locked(call))
+  if (is_cached(call) && qfs_page_cache_fill_waits_locked(call))
     return;
   if (is_direct_reader && qfs_reader_keeps_version_locked(call->handle, call->offset)) {
     read_version_locked(call, call->handle->version);
@@ -226,7 +226,7 @@ static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t 
     qfs_record_ref(record);
     handle->is_opening = FALSE;
     if (fill)
-      qfs_pages_fill_locked(inode);
+      qfs_page_cache_fill_locked(inode);
     note_reading_locked(fs, handle);
     note_version_locked(handle, record, (guint64)offset);
   }
@@ -295,7 +295,7 @@ static void written_locked(QfsCall *call, const QfsRequest *request) {
     inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
   if (is_cached(call) && (request->flags & QFS_WRITE_APPEND) && request->offset != call->offset)
     /* The kernel cached the appended data at the wrong offset. */
-    qfs_pages_drop_locked(fs, inode, NULL, NULL);
+    qfs_page_cache_drop_locked(fs, inode, NULL, NULL);
 }
 
 static void write_done(QfsCall *call, QfsRequest *request) {
@@ -308,7 +308,7 @@ static void write_done(QfsCall *call, QfsRequest *request) {
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
   handle->is_opening = FALSE;
   if (is_cached(call))
-    qfs_pages_cached_write_ended_locked(call);
+    qfs_page_cache_cached_write_ended_locked(call);
   else
     inode->direct_writes--;
   if (request->status == QFS_OK) {
@@ -322,7 +322,7 @@ static void write_done(QfsCall *call, QfsRequest *request) {
   char *orphan = qfs_inode_abandoned_locked(fs, inode);
   GSList *woken = qfs_inode_wake_locked(inode);
   drop = request->status == QFS_OK && !is_cached(call) &&
-         qfs_pages_outdated_locked(fs, inode, write_answer, call);
+         qfs_page_cache_outdated_locked(fs, inode, write_answer, call);
   qfs_fs_unlock(fs);
   qfs_handle_remove_orphan(fs, orphan);
   if (request->status != QFS_OK && call->extra != NULL)
@@ -397,7 +397,7 @@ static void run_write(QfsCall *call) {
   if (qfs_call_publish_first_locked(call, inode,
                                     is_in_place ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING))
     return;
-  if (qfs_detached_store_first_locked(call))
+  if (qfs_unlinked_store_first_locked(call))
     return;
   if (inode->key == NULL) {
     qfs_call_reply_errno_locked(call, ESTALE);
@@ -406,18 +406,18 @@ static void run_write(QfsCall *call) {
   if (!call->fi.writepage && qfs_setid_clear_first_locked(call))
     return;
   if ((handle->kind == QFS_HANDLE_WRITER || (!fs->sharing->knows_records && !is_cached(call))) &&
-      qfs_stored_drop_capability_locked(call))
+      qfs_xattr_stored_drop_capability_locked(call))
     return;
   if (is_cached(call)) {
-    qfs_pages_fill_locked(inode);
-    qfs_pages_cached_write_locked(call);
+    qfs_page_cache_fill_locked(inode);
+    qfs_page_cache_cached_write_locked(call);
   } else {
     inode->direct_writes++;
   }
   if (replaces) {
     qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_COMMITTING);
     call->replacing = TRUE;
-    qfs_pages_write_begins_locked(handle);
+    qfs_page_cache_write_begins_locked(handle);
   }
   qfs_call_submit_mutation_locked(call, inode, write_request_locked(call), write_done);
 }
@@ -750,7 +750,7 @@ static void op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
   qfs_control_poll_call(req, qfs_handle_of(fi), ph);
 }
 
-void qfs_ops_file_init(struct fuse_lowlevel_ops *ops) {
+void qfs_ops_read_write_init(struct fuse_lowlevel_ops *ops) {
   qfs_ops_open_init(ops);
   ops->read = op_read;
   ops->write = op_write;

@@ -525,8 +525,8 @@ static void fetch_replica(QfsCall *call, const char *after) {
   QfsDirHandle *dir = call->dir_handle;
   GPtrArray *entries = NULL;
   gboolean more = FALSE;
-  int error =
-      qfs_keys_page(call->fs, dir->inode, after, call->fs->sharing->page_entries, &entries, &more);
+  int error = qfs_replica_keys_page(call->fs, dir->inode, after, call->fs->sharing->page_entries,
+                                    &entries, &more);
   if (error != 0) {
     qfs_call_reply_errno(call, error);
     return;
@@ -594,7 +594,7 @@ static void run_readdir(QfsCall *call) {
   guint node;
   const char *key;
   if (dir->inode->control && dir->entries == NULL &&
-      !qfs_keys_is_dir(call->fs, dir->inode, &node, &key))
+      !qfs_replica_keys_is_dir(call->fs, dir->inode, &node, &key))
     take_page(call->fs, dir, control_entries(call->fs, dir->inode), 0, FALSE);
   if (has_page_locked(dir, ordinal)) {
     g_mutex_unlock(&dir->lock);
@@ -690,7 +690,7 @@ static void op_fsyncdir(fuse_req_t req, fuse_ino_t ino, int datasync, struct fus
     qfs_call_start_change(call, run_fsyncdir);
 }
 
-void qfs_ops_dir_init(struct fuse_lowlevel_ops *ops) {
+void qfs_ops_readdir_init(struct fuse_lowlevel_ops *ops) {
   ops->opendir = op_opendir;
   ops->readdir = op_readdir;
   ops->readdirplus = op_readdirplus;

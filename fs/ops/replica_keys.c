@@ -9,7 +9,8 @@
 
 #include <string.h>
 
-gboolean qfs_keys_is_dir(QfsFs *fs, const QfsInode *inode, guint *out_node, const char **out_key) {
+gboolean qfs_replica_keys_is_dir(QfsFs *fs, const QfsInode *inode, guint *out_node,
+                                 const char **out_key) {
   return inode->control &&
          qfs_control_parse_key(fs->control, qfs_control_path(inode), out_node, out_key);
 }
@@ -23,7 +24,7 @@ static int find(QfsFs *fs, const char *path, QfsRecord **out_record) {
   return qfs_control_key_lookup(fs->control, node, key, out_record);
 }
 
-void qfs_keys_lookup(QfsCall *call, const char *key) {
+void qfs_replica_keys_lookup(QfsCall *call, const char *key) {
   QfsFs *fs = call->fs;
   g_autoptr(QfsRecord) record = NULL;
   struct fuse_entry_param entry;
@@ -40,7 +41,7 @@ void qfs_keys_lookup(QfsCall *call, const char *key) {
   qfs_reply_entry(call, &entry);
 }
 
-void qfs_keys_getattr(QfsCall *call) {
+void qfs_replica_keys_getattr(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   g_autoptr(QfsRecord) record = NULL;
@@ -63,12 +64,12 @@ void qfs_keys_getattr(QfsCall *call) {
   }
 }
 
-int qfs_keys_page(QfsFs *fs, const QfsInode *dir, const char *after, guint limit,
-                  GPtrArray **out_entries, gboolean *out_more) {
+int qfs_replica_keys_page(QfsFs *fs, const QfsInode *dir, const char *after, guint limit,
+                          GPtrArray **out_entries, gboolean *out_more) {
   guint node;
   const char *key;
   g_autoptr(GPtrArray) rows = NULL;
-  if (!qfs_keys_is_dir(fs, dir, &node, &key))
+  if (!qfs_replica_keys_is_dir(fs, dir, &node, &key))
     return ENOENT;
   int error = qfs_control_key_list(fs->control, node, key, after, limit, &rows, out_more);
   if (error != 0)

@@ -26,7 +26,7 @@ static void carried_out(int error, GBytes *data, gpointer user_data) {
   if (call->inode != NULL) {
     qfs_fs_lock(fs);
     call->inode->blocked--;
-    GSList *pins = qfs_detached_begin_locked(call->inode, NULL);
+    GSList *pins = qfs_unlinked_begin_locked(call->inode, NULL);
     GSList *woken = qfs_inode_wake_locked(call->inode);
     qfs_fs_unlock(fs);
     qfs_fs_drop_pins(fs, pins);
@@ -77,10 +77,10 @@ static void change_file_locked(QfsCall *call, QfsInode *inode) {
     return;
   }
   if (!call->holding && (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_CREATION) ||
-                         qfs_detached_fetch_first_locked(call, inode)))
+                         qfs_unlinked_fetch_first_locked(call, inode)))
     return;
   if (!qfs_call_hold_locked(call, inode, NULL))
-    qfs_detached_prepare_locked(call, inode, execute_locked);
+    qfs_unlinked_prepare_locked(call, inode, execute_locked);
 }
 
 static void run_rpc(QfsCall *call) {

@@ -177,7 +177,7 @@ static gboolean is_own(const char *name) {
 
 static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size) {
   if (!is_own(name)) {
-    qfs_stored_getxattr(req, ino, name, size);
+    qfs_xattr_stored_get(req, ino, name, size);
     return;
   }
   if (find(name) == NULL) {
@@ -195,7 +195,7 @@ static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t
 }
 
 static void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size) {
-  qfs_stored_getxattr(req, ino, NULL, size);
+  qfs_xattr_stored_get(req, ino, NULL, size);
 }
 
 /* --- IOCTL --- */
@@ -240,14 +240,14 @@ static void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const 
   if (is_own(name))
     fuse_reply_err(req, EPERM);
   else
-    qfs_stored_setxattr(req, ino, name, value, size, flags);
+    qfs_xattr_stored_set(req, ino, name, value, size, flags);
 }
 
 static void op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name) {
   if (is_own(name))
     fuse_reply_err(req, EPERM);
   else
-    qfs_stored_removexattr(req, ino, name);
+    qfs_xattr_stored_remove(req, ino, name);
 }
 
 void qfs_ops_xattr_init(struct fuse_lowlevel_ops *ops) {

@@ -116,7 +116,7 @@ static void run_get(QfsCall *call) {
 
 /* The common case is served from the cached record without allocating a QfsCall, because the
  * kernel asks for security.capability at every open with O_TRUNC. */
-void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize space) {
+void qfs_xattr_stored_get(fuse_req_t req, fuse_ino_t ino, const char *name, gsize space) {
   QfsFs *fs = fuse_req_userdata(req);
   g_autoptr(GBytes) list = NULL;
   if (name != NULL && !is_supported(name)) {
@@ -222,7 +222,7 @@ static void run_change(QfsCall *call) {
   request->mask |= QFS_ATTR_XATTRS | QFS_ATTR_CTIME;
   request->attr.ctime_ns = qfs_fs_now_ns();
   if (inode->key == NULL) {
-    qfs_detached_change_locked(inode, request->mask, &request->attr, request->data);
+    qfs_unlinked_change_locked(inode, request->mask, &request->attr, request->data);
     qfs_request_free(request);
     qfs_call_reply_errno_locked(call, 0);
     return;
@@ -263,7 +263,7 @@ static void dropped(QfsCall *call, QfsRequest *request) {
   qfs_calls_run(woken);
 }
 
-gboolean qfs_stored_drop_capability_locked(QfsCall *call) {
+gboolean qfs_xattr_stored_drop_capability_locked(QfsCall *call) {
   static const char name[] = QFS_XATTR_CAPABILITY;
   QfsInode *inode = call->inode;
   gsize len;
@@ -280,8 +280,8 @@ gboolean qfs_stored_drop_capability_locked(QfsCall *call) {
   return TRUE;
 }
 
-void qfs_stored_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value,
-                         gsize len, int flags) {
+void qfs_xattr_stored_set(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value,
+                          gsize len, int flags) {
   gsize name_len = strlen(name);
   if (!is_supported(name))
     fuse_reply_err(req, EOPNOTSUPP);
@@ -296,7 +296,7 @@ void qfs_stored_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const
                                    : QFS_XATTR_SET);
 }
 
-void qfs_stored_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name) {
+void qfs_xattr_stored_remove(fuse_req_t req, fuse_ino_t ino, const char *name) {
   if (is_supported(name))
     change(req, ino, name, NULL, QFS_XATTR_SET);
   else

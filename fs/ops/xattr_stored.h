@@ -13,15 +13,15 @@ G_BEGIN_DECLS
 
 /* Serves GETXATTR, or LISTXATTR if `name` is NULL. `space` is the size of the caller's buffer; 0
  * asks only for the required size. */
-void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize space);
+void qfs_xattr_stored_get(fuse_req_t req, fuse_ino_t ino, const char *name, gsize space);
 /* Serves SETXATTR. `flags` may contain XATTR_CREATE or XATTR_REPLACE. */
-void qfs_stored_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value,
-                         gsize len, int flags);
+void qfs_xattr_stored_set(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value,
+                          gsize len, int flags);
 /* Serves REMOVEXATTR. */
-void qfs_stored_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name);
+void qfs_xattr_stored_remove(fuse_req_t req, fuse_ino_t ino, const char *name);
 /* Removes the file's capabilities before a WRITE that bypasses the page cache, because the kernel
  * does so only for cached writes. Returns TRUE if the call will run again, or FALSE if there is
  * nothing to remove. */
-gboolean qfs_stored_drop_capability_locked(QfsCall *call);
+gboolean qfs_xattr_stored_drop_capability_locked(QfsCall *call);
 
 G_END_DECLS

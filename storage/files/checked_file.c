@@ -21,7 +21,7 @@ static char *with_checksum(const char *owner, const char *text) {
 
 /* Returns the whole file as a newly allocated string. On failure returns NULL and sets errno. */
 static char *read_from_disk(const char *path) {
-  const int fd = qfs_plain_open(path, O_RDONLY);
+  const int fd = qfs_plain_file_open(path, O_RDONLY);
   if (fd < 0)
     return NULL;
   posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
@@ -35,7 +35,7 @@ static char *read_from_disk(const char *path) {
   return NULL;
 }
 
-char *qfs_checked_read(const char *path, const char *owner) {
+char *qfs_checked_file_read(const char *path, const char *owner) {
   g_autofree char *stored = read_from_disk(path);
   if (stored == NULL)
     return NULL;
@@ -50,8 +50,8 @@ char *qfs_checked_read(const char *path, const char *owner) {
   return NULL;
 }
 
-gboolean qfs_checked_write(const char *path, const char *owner, const char *text,
-                           GFileSetContentsFlags flags, GError **error) {
+gboolean qfs_checked_file_write(const char *path, const char *owner, const char *text,
+                                GFileSetContentsFlags flags, GError **error) {
   g_autofree char *stored = read_from_disk(path), *wanted = with_checksum(owner, text);
   if (g_strcmp0(stored, wanted) == 0)
     return TRUE;

@@ -27,13 +27,13 @@ G_BEGIN_DECLS
 
 /* Returns the text of the regular file `path` without its checksum line, newly allocated. The
  * text comes from the disk, not from the page cache. `owner` must be the same as when the file was
- * written, and may be "". On failure returns NULL and sets errno as qfs_plain_open does, or to
+ * written, and may be "". On failure returns NULL and sets errno as qfs_plain_file_open does, or to
  * EBADMSG if the file is damaged or longer than 1 MiB. */
-char *qfs_checked_read(const char *path, const char *owner);
+char *qfs_checked_file_read(const char *path, const char *owner);
 /* Replaces `path` with `text` and its checksum, unless the file already has exactly that content.
  * `flags` is passed to g_file_set_contents_full, and decides whether the write is atomic and
  * durable. A new file gets mode 0600. Errors are in the domain G_FILE_ERROR. */
-gboolean qfs_checked_write(const char *path, const char *owner, const char *text,
-                           GFileSetContentsFlags flags, GError **error);
+gboolean qfs_checked_file_write(const char *path, const char *owner, const char *text,
+                                GFileSetContentsFlags flags, GError **error);
 
 G_END_DECLS

@@ -46,7 +46,7 @@ typedef struct {
   guint32 owners[SLOTS];
 } Shared;
 
-struct QfsBlocks {
+struct QfsChunkFile {
   char *path;
   sqlite3_file *file; /* NULL while the file is closed. */
   gboolean is_writer;
@@ -93,7 +93,7 @@ static guint32 owner_of(const QfsChunk *chunk) {
   return MAX((guint32)qfs_digest(id, sizeof id), FIRST_OWNER);
 }
 
-static guint32 *owner_at(QfsBlocks *blocks, guint64 block) {
+static guint32 *owner_at(QfsChunkFile *blocks, guint64 block) {
   return &g_array_index(blocks->owners, guint32, block);
 }
 
@@ -113,7 +113,7 @@ static sqlite3_int64 offset_of(guint64 location) {
 /* Returns a pointer to the entry that records which chunk owns a location in the chunk file.
  * Returns NULL if the block does not exist, or if the location names a slot in a block that is
  * not divided into slots. */
-static guint32 *owner_of_location(QfsBlocks *blocks, guint64 location) {
+static guint32 *owner_of_location(QfsChunkFile *blocks, guint64 location) {
   const guint64 block = qfs_location_block(location);
   if (!is_in_slot(location))
     return block < blocks->owners->len ? owner_at(blocks, block) : NULL;
@@ -121,7 +121,7 @@ static guint32 *owner_of_location(QfsBlocks *blocks, guint64 location) {
   return shared != NULL ? &shared->owners[slot_of(location)] : NULL;
 }
 
-static void set_owner(QfsBlocks *blocks, guint64 block, guint32 owner) {
+static void set_owner(QfsChunkFile *blocks, guint64 block, guint32 owner) {
   if (*owner_at(blocks, block) == SHARED)
     g_hash_table_remove(blocks->shared, GUINT_TO_POINTER(block));
   if (owner == SHARED)
@@ -131,8 +131,8 @@ static void set_owner(QfsBlocks *blocks, guint64 block, guint32 owner) {
   *owner_at(blocks, block) = owner;
 }
 
-QfsBlocks *qfs_blocks_new(const char *db_path) {
-  QfsBlocks *blocks = g_new0(QfsBlocks, 1);
+QfsChunkFile *qfs_chunk_file_new(const char *db_path) {
+  QfsChunkFile *blocks = g_new0(QfsChunkFile, 1);
   blocks->path = g_strconcat(db_path, "-data", NULL);
   blocks->is_synced = TRUE;
   blocks->fd = -1;
@@ -147,7 +147,7 @@ QfsBlocks *qfs_blocks_new(const char *db_path) {
   return blocks;
 }
 
-static void close_file(QfsBlocks *blocks) {
+static void close_file(QfsChunkFile *blocks) {
   if (blocks->fd >= 0)
     close(blocks->fd);
   blocks->fd = -1;
@@ -155,7 +155,7 @@ static void close_file(QfsBlocks *blocks) {
   blocks->file = NULL;
 }
 
-void qfs_blocks_free(QfsBlocks *blocks) {
+void qfs_chunk_file_free(QfsChunkFile *blocks) {
   if (blocks == NULL)
     return;
   close_file(blocks);
@@ -170,20 +170,20 @@ void qfs_blocks_free(QfsBlocks *blocks) {
   g_free(blocks);
 }
 
-static gboolean open_file(QfsBlocks *blocks) {
+static gboolean open_file(QfsChunkFile *blocks) {
   if (blocks->file != NULL)
     return TRUE;
   if (!blocks->is_writer && !qfs_side_file_exists(blocks->path))
     return FALSE;
   blocks->file = qfs_side_file_open(blocks->path, blocks->is_writer);
   if (blocks->file != NULL && blocks->is_writer)
-    blocks->fd = qfs_plain_open(blocks->path, O_WRONLY);
+    blocks->fd = qfs_plain_file_open(blocks->path, O_WRONLY);
   return blocks->file != NULL;
 }
 
 /* ---- reading and writing data ---- */
 
-GBytes *qfs_blocks_read(QfsBlocks *blocks, guint64 location, gboolean *out_failed) {
+GBytes *qfs_chunk_file_read(QfsChunkFile *blocks, guint64 location, gboolean *out_failed) {
   const guint64 len = qfs_location_length(location);
   if (len == 0 || len > QFS_CHUNK_SIZE || !open_file(blocks))
     return NULL;
@@ -202,33 +202,33 @@ static gboolean are_bytes_of(const QfsLocatedChunk *located, GBytes *bytes) {
          located->checksum == qfs_chunk_checksum(&located->chunk, bytes);
 }
 
-GBytes *qfs_blocks_read_verified(QfsBlocks *blocks, const QfsLocatedChunk *located,
-                                 gboolean *out_failed) {
+GBytes *qfs_chunk_file_read_verified(QfsChunkFile *blocks, const QfsLocatedChunk *located,
+                                     gboolean *out_failed) {
   GBytes *copy = g_hash_table_lookup(blocks->copies, &located->location);
   if (are_bytes_of(located, copy) && !BROKEN(storage_copy_unused))
     return g_bytes_ref(copy);
-  g_autoptr(GBytes) bytes = qfs_blocks_read(blocks, located->location, out_failed);
+  g_autoptr(GBytes) bytes = qfs_chunk_file_read(blocks, located->location, out_failed);
   return are_bytes_of(located, bytes) ? g_steal_pointer(&bytes) : NULL;
 }
 
-void qfs_blocks_keep_copy(QfsBlocks *blocks, guint64 location, GBytes *bytes) {
+void qfs_chunk_file_keep_copy(QfsChunkFile *blocks, guint64 location, GBytes *bytes) {
   g_hash_table_insert(blocks->copies, g_memdup2(&location, sizeof location), bytes);
 }
 
-void qfs_blocks_forget_copies(QfsBlocks *blocks) {
+void qfs_chunk_file_forget_copies(QfsChunkFile *blocks) {
   g_hash_table_remove_all(blocks->copies);
 }
 
 /* Returns TRUE if the chunk file is implausibly large. Tracking each block costs memory, so a
  * huge sparse file could exhaust it. Up to twice the disk's size is accepted, because the file
  * may have come from a larger disk. */
-static gboolean is_beyond_disk(const QfsBlocks *blocks, guint64 size) {
+static gboolean is_beyond_disk(const QfsChunkFile *blocks, guint64 size) {
   struct statvfs disk;
   return size > SIZE_USUAL && statvfs(blocks->path, &disk) == 0 && disk.f_blocks != 0 &&
          size / 2 > (guint64)disk.f_blocks * disk.f_frsize;
 }
 
-gboolean qfs_blocks_open(QfsBlocks *blocks, guint64 named, const char **out_damage) {
+gboolean qfs_chunk_file_open(QfsChunkFile *blocks, guint64 named, const char **out_damage) {
   sqlite3_int64 size = 0;
   blocks->is_writer = TRUE;
   if (qfs_side_file_exists(blocks->path) &&
@@ -248,11 +248,11 @@ gboolean qfs_blocks_open(QfsBlocks *blocks, guint64 named, const char **out_dama
   return TRUE;
 }
 
-guint64 qfs_blocks_count(const QfsBlocks *blocks) {
+guint64 qfs_chunk_file_count(const QfsChunkFile *blocks) {
   return blocks->owners->len;
 }
 
-const char *qfs_blocks_check_file(QfsBlocks *blocks) {
+const char *qfs_chunk_file_check_file(QfsChunkFile *blocks) {
   struct stat st;
   if (blocks->fd < 0 || fstat(blocks->fd, &st) != 0)
     return NULL;
@@ -261,7 +261,7 @@ const char *qfs_blocks_check_file(QfsBlocks *blocks) {
   return st.st_size < blocks->length ? FILE_TRUNCATED : NULL;
 }
 
-static guint64 take_block(QfsBlocks *blocks) {
+static guint64 take_block(QfsChunkFile *blocks) {
   GArray *from = blocks->free->len > 0 ? blocks->free : blocks->holes;
   blocks->taken++;
   if (from->len == 0) {
@@ -275,7 +275,7 @@ static guint64 take_block(QfsBlocks *blocks) {
 
 /* Starts writeback once enough data has accumulated. Otherwise the next sync would have to write
  * all of it, delaying every request that waits for the node. */
-static void start_writeback(QfsBlocks *blocks, gsize written) {
+static void start_writeback(QfsChunkFile *blocks, gsize written) {
   blocks->bytes_since_writeback += written;
   if (blocks->bytes_since_writeback < WRITEBACK_BYTES || blocks->fd < 0 ||
       !qfs_sqlite_replica_syncs())
@@ -285,7 +285,7 @@ static void start_writeback(QfsBlocks *blocks, gsize written) {
   blocks->bytes_since_writeback = 0;
 }
 
-static gboolean write_at(QfsBlocks *blocks, guint64 location, GBytes *bytes) {
+static gboolean write_at(QfsChunkFile *blocks, guint64 location, GBytes *bytes) {
   gsize len;
   gconstpointer data = g_bytes_get_data(bytes, &len);
   g_assert(blocks->is_writer && len > 0 && len <= QFS_CHUNK_SIZE);
@@ -298,9 +298,9 @@ static gboolean write_at(QfsBlocks *blocks, guint64 location, GBytes *bytes) {
   return TRUE;
 }
 
-gboolean qfs_blocks_rewrite_recovered(QfsBlocks *blocks, const QfsLocatedChunk *located) {
+gboolean qfs_chunk_file_rewrite_recovered(QfsChunkFile *blocks, const QfsLocatedChunk *located) {
   const guint64 block = qfs_location_block(located->location);
-  g_autoptr(GBytes) bytes = qfs_blocks_read_verified(blocks, located, NULL);
+  g_autoptr(GBytes) bytes = qfs_chunk_file_read_verified(blocks, located, NULL);
   if (bytes == NULL || block > (guint64)blocks->owners->len + LOST_BLOCKS_MAX || !open_file(blocks))
     return FALSE;
   /* The block lies beyond the end of the chunk file, so the end of the file was lost. Extend the
@@ -309,13 +309,13 @@ gboolean qfs_blocks_rewrite_recovered(QfsBlocks *blocks, const QfsLocatedChunk *
     g_array_set_size(blocks->owners, (guint)block + 1);
     blocks->is_searching = TRUE;
   }
-  qfs_blocks_found(blocks, &located->chunk, located->location);
+  qfs_chunk_file_found(blocks, &located->chunk, located->location);
   if (BROKEN(storage_bytes_not_inherited))
     return TRUE;
   return write_at(blocks, located->location, bytes);
 }
 
-static guint64 take_slots(QfsBlocks *blocks, gsize len) {
+static guint64 take_slots(QfsChunkFile *blocks, gsize len) {
   const guint n = (guint)((len + SLOT_BYTES - 1) / SLOT_BYTES);
   if (n > blocks->slots_left) {
     blocks->filling = take_block(blocks);
@@ -329,7 +329,7 @@ static guint64 take_slots(QfsBlocks *blocks, gsize len) {
   return (slot + 1) << SLOT_SHIFT | blocks->filling << 17 | len;
 }
 
-guint64 qfs_blocks_write(QfsBlocks *blocks, const QfsChunk *chunk) {
+guint64 qfs_chunk_file_write(QfsChunkFile *blocks, const QfsChunk *chunk) {
   if (!open_file(blocks))
     return 0;
   const gsize len = g_bytes_get_size(chunk->data);
@@ -338,18 +338,18 @@ guint64 qfs_blocks_write(QfsBlocks *blocks, const QfsChunk *chunk) {
   *owner_of_location(blocks, location) = owner_of(chunk);
   if (write_at(blocks, location, chunk->data))
     return location;
-  qfs_blocks_cancel_write(blocks, location);
+  qfs_chunk_file_cancel_write(blocks, location);
   return 0;
 }
 
-gboolean qfs_blocks_sync(QfsBlocks *blocks) {
+gboolean qfs_chunk_file_sync(QfsChunkFile *blocks) {
   const int flags = SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY;
   if (!blocks->is_synced)
     blocks->is_synced = blocks->file->pMethods->xSync(blocks->file, flags) == SQLITE_OK;
   return blocks->is_synced;
 }
 
-void qfs_blocks_evict_from_cache(QfsBlocks *blocks) {
+void qfs_chunk_file_evict_from_cache(QfsChunkFile *blocks) {
   if (blocks->fd >= 0)
     posix_fadvise(blocks->fd, 0, 0, POSIX_FADV_DONTNEED);
 }
@@ -359,14 +359,14 @@ void qfs_blocks_evict_from_cache(QfsBlocks *blocks) {
 /* Returns TRUE if all slots of a block that holds patches (partial chunks) are unused. During
  * the search for unreferenced blocks the result is FALSE, because a row that has not been
  * scanned yet may refer to one of the slots. */
-static gboolean is_shared_block_empty(QfsBlocks *blocks, guint64 block) {
+static gboolean is_shared_block_empty(QfsChunkFile *blocks, guint64 block) {
   static const Shared nobody;
   const Shared *shared = g_hash_table_lookup(blocks->shared, GUINT_TO_POINTER(block));
   return shared != NULL && memcmp(shared, &nobody, sizeof nobody) == 0 &&
          (!blocks->is_searching || BROKEN(storage_shared_block_free_early));
 }
 
-static void release_block(QfsBlocks *blocks, guint64 block) {
+static void release_block(QfsChunkFile *blocks, guint64 block) {
   if (*owner_at(blocks, block) == NOBODY)
     return;
   set_owner(blocks, block, NOBODY);
@@ -376,7 +376,7 @@ static void release_block(QfsBlocks *blocks, guint64 block) {
     g_array_append_vals(blocks->pending_free, &block, 1);
 }
 
-static void release_location(QfsBlocks *blocks, guint64 location) {
+static void release_location(QfsChunkFile *blocks, guint64 location) {
   guint32 *owner = owner_of_location(blocks, location);
   if (is_in_slot(location) && owner != NULL && *owner != DISPUTED)
     *owner = UNKNOWN;
@@ -384,7 +384,7 @@ static void release_location(QfsBlocks *blocks, guint64 location) {
     release_block(blocks, qfs_location_block(location));
 }
 
-void qfs_blocks_cancel_write(QfsBlocks *blocks, guint64 location) {
+void qfs_chunk_file_cancel_write(QfsChunkFile *blocks, guint64 location) {
   const guint64 block = qfs_location_block(location);
   /* A block that is divided into slots cannot be reused at once, because the deletion of the
    * data in its other slots may not be on stable storage yet. */
@@ -398,26 +398,26 @@ void qfs_blocks_cancel_write(QfsBlocks *blocks, guint64 location) {
 
 /* If it is not yet known which chunk owns the location, this function does not free it. The
  * search for unreferenced blocks reclaims it later. */
-void qfs_blocks_remove(QfsBlocks *blocks, const QfsChunk *chunk, guint64 location) {
+void qfs_chunk_file_remove(QfsChunkFile *blocks, const QfsChunk *chunk, guint64 location) {
   const guint32 *owner = owner_of_location(blocks, location);
   if (owner != NULL && *owner == owner_of(chunk))
     g_array_append_val(blocks->removed, location);
 }
 
-void qfs_blocks_remove_all(QfsBlocks *blocks) {
+void qfs_chunk_file_remove_all(QfsChunkFile *blocks) {
   blocks->removes_all = TRUE;
 }
 
-void qfs_blocks_committed(QfsBlocks *blocks) {
+void qfs_chunk_file_committed(QfsChunkFile *blocks) {
   for (guint i = 0; i < blocks->removed->len; i++)
     release_location(blocks, g_array_index(blocks->removed, guint64, i));
   for (guint64 block = 0; blocks->removes_all && block < blocks->owners->len; block++)
     release_block(blocks, block);
   blocks->is_searching = blocks->is_searching && !blocks->removes_all;
-  qfs_blocks_rolled_back(blocks);
+  qfs_chunk_file_rolled_back(blocks);
 }
 
-void qfs_blocks_rolled_back(QfsBlocks *blocks) {
+void qfs_chunk_file_rolled_back(QfsChunkFile *blocks) {
   blocks->removes_all = FALSE;
   g_array_set_size(blocks->removed, 0);
 }
@@ -427,11 +427,11 @@ static int compare_descending(gconstpointer a, gconstpointer b) {
   return left > right ? -1 : left < right;
 }
 
-guint qfs_blocks_pending_free(const QfsBlocks *blocks) {
+guint qfs_chunk_file_pending_free(const QfsChunkFile *blocks) {
   return blocks->pending_free->len;
 }
 
-void qfs_blocks_removals_durable(QfsBlocks *blocks) {
+void qfs_chunk_file_removals_durable(QfsChunkFile *blocks) {
   g_array_sort(blocks->pending_free, compare_descending);
   g_array_append_vals(blocks->free, blocks->pending_free->data, blocks->pending_free->len);
   g_array_set_size(blocks->pending_free, 0);
@@ -439,11 +439,11 @@ void qfs_blocks_removals_durable(QfsBlocks *blocks) {
 
 /* ---- searching for unreferenced blocks ---- */
 
-gboolean qfs_blocks_is_searching(const QfsBlocks *blocks) {
+gboolean qfs_chunk_file_is_searching(const QfsChunkFile *blocks) {
   return blocks->is_searching;
 }
 
-void qfs_blocks_found(QfsBlocks *blocks, const QfsChunk *chunk, guint64 location) {
+void qfs_chunk_file_found(QfsChunkFile *blocks, const QfsChunk *chunk, guint64 location) {
   const guint64 block = qfs_location_block(location);
   if (block >= blocks->owners->len)
     return;
@@ -461,7 +461,7 @@ void qfs_blocks_found(QfsBlocks *blocks, const QfsChunk *chunk, guint64 location
 
 /* Unreferenced blocks become free only after the next sync, because a power failure could still
  * undo the removal of their rows. */
-void qfs_blocks_end_search(QfsBlocks *blocks) {
+void qfs_chunk_file_end_search(QfsChunkFile *blocks) {
   blocks->is_searching = FALSE;
   for (guint64 block = 0; block < blocks->owners->len; block++)
     if (*owner_at(blocks, block) == UNKNOWN ||
@@ -472,7 +472,7 @@ void qfs_blocks_end_search(QfsBlocks *blocks) {
 /* ---- returning disk space ---- */
 
 /* Punches a hole of `n` blocks, starting at block `first`. */
-static gboolean make_hole(QfsBlocks *blocks, guint64 first, guint64 n) {
+static gboolean make_hole(QfsChunkFile *blocks, guint64 first, guint64 n) {
   if (fallocate(blocks->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
                 (off_t)(first * QFS_CHUNK_SIZE), (off_t)(n * QFS_CHUNK_SIZE)) == 0)
     return TRUE;
@@ -480,16 +480,16 @@ static gboolean make_hole(QfsBlocks *blocks, guint64 first, guint64 n) {
   return FALSE;
 }
 
-static gboolean can_punch_holes(const QfsBlocks *blocks) {
+static gboolean can_punch_holes(const QfsChunkFile *blocks) {
   return blocks->fd >= 0 && !blocks->cannot_punch_holes;
 }
 
-QfsSpace qfs_blocks_space(const QfsBlocks *blocks) {
+QfsSpace qfs_chunk_file_space(const QfsChunkFile *blocks) {
   const guint64 n = can_punch_holes(blocks) ? blocks->free->len + blocks->pending_free->len : 0;
   return (QfsSpace){.spare = n * QFS_CHUNK_SIZE, .consumed = blocks->taken * QFS_CHUNK_SIZE};
 }
 
-void qfs_blocks_release_space(QfsBlocks *blocks, guint limit) {
+void qfs_chunk_file_release_space(QfsChunkFile *blocks, guint limit) {
   if (!can_punch_holes(blocks) || blocks->free->len == 0)
     return;
   const guint kept = blocks->free->len - MIN(blocks->free->len, limit);
@@ -508,11 +508,11 @@ void qfs_blocks_release_space(QfsBlocks *blocks, guint limit) {
   }
 }
 
-guint64 qfs_blocks_spare(const QfsBlocks *blocks) {
+guint64 qfs_chunk_file_spare(const QfsChunkFile *blocks) {
   return blocks->cannot_punch_holes ? (guint64)blocks->free->len * QFS_CHUNK_SIZE : 0;
 }
 
-guint64 qfs_blocks_used(const QfsBlocks *blocks) {
+guint64 qfs_chunk_file_used(const QfsChunkFile *blocks) {
   struct stat st;
   const guint64 all = stat(blocks->path, &st) == 0 ? (guint64)st.st_blocks * 512 : 0;
   const guint64 unused = ((guint64)blocks->free->len + blocks->pending_free->len) * QFS_CHUNK_SIZE;

@@ -43,10 +43,10 @@ G_BEGIN_DECLS
 
 /* A chunk with fewer bytes than this is stored in its SQLite row. Patches (writes to part of a
  * chunk) go to the chunk file regardless of size, because they are short-lived. */
-#define QFS_BLOCKS_MIN_BYTES 4096
+#define QFS_CHUNK_FILE_MIN_BYTES 4096
 /* When more blocks than this (16 MiB) wait for the removal of their chunks to reach stable storage,
  * a checkpoint syncs so that they can be reused. */
-#define QFS_BLOCKS_PENDING_MAX 256
+#define QFS_CHUNK_FILE_PENDING_MAX 256
 
 /* Describes one kind of space in a replica's files that can be reused or returned to the file
  * system: free blocks of the chunk file, free pages of the database, or the logs. */
@@ -69,86 +69,86 @@ static inline guint64 qfs_location_length(guint64 location) {
   return location & ((1u << 17) - 1);
 }
 
-typedef struct QfsBlocks QfsBlocks;
+typedef struct QfsChunkFile QfsChunkFile;
 
 /* Creates the object for the chunk file of the database at `db_path`. Accesses no file. */
-QfsBlocks *qfs_blocks_new(const char *db_path);
-void qfs_blocks_free(QfsBlocks *blocks); /* Accepts NULL. */
-G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsBlocks, qfs_blocks_free)
+QfsChunkFile *qfs_chunk_file_new(const char *db_path);
+void qfs_chunk_file_free(QfsChunkFile *blocks); /* Accepts NULL. */
+G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsChunkFile, qfs_chunk_file_free)
 
 /* Reads the data at a location in the chunk file, without verifying it. Returns NULL if the file
  * is missing, too short or unreadable. A read error also sets *out_failed (may be NULL). */
-GBytes *qfs_blocks_read(QfsBlocks *blocks, guint64 location, gboolean *out_failed);
+GBytes *qfs_chunk_file_read(QfsChunkFile *blocks, guint64 location, gboolean *out_failed);
 /* Reads and verifies the data of a chunk that the redo log refers to, preferring a copy from the
- * log if there is one. Fails like qfs_blocks_read, and also returns NULL if the checksum does
+ * log if there is one. Fails like qfs_chunk_file_read, and also returns NULL if the checksum does
  * not match. */
-GBytes *qfs_blocks_read_verified(QfsBlocks *blocks, const QfsLocatedChunk *located,
-                                 gboolean *out_failed);
+GBytes *qfs_chunk_file_read_verified(QfsChunkFile *blocks, const QfsLocatedChunk *located,
+                                     gboolean *out_failed);
 /* Registers `bytes` as the redo log's copy of the data at the given location. Takes ownership of
  * `bytes`. */
-void qfs_blocks_keep_copy(QfsBlocks *blocks, guint64 location, GBytes *bytes);
-void qfs_blocks_forget_copies(QfsBlocks *blocks);
+void qfs_chunk_file_keep_copy(QfsChunkFile *blocks, guint64 location, GBytes *bytes);
+void qfs_chunk_file_forget_copies(QfsChunkFile *blocks);
 
 /* Opens the chunk file for writing. `named` is the number of blocks that the database expects
  * the file to have. Returns FALSE if an existing file cannot be opened. Sets *out_damage to a
  * static description if the file is too short or impossibly large, and to NULL otherwise. */
-gboolean qfs_blocks_open(QfsBlocks *blocks, guint64 named, const char **out_damage);
+gboolean qfs_chunk_file_open(QfsChunkFile *blocks, guint64 named, const char **out_damage);
 /* Returns the number of blocks of a chunk file that was opened for writing. */
-guint64 qfs_blocks_count(const QfsBlocks *blocks);
+guint64 qfs_chunk_file_count(const QfsChunkFile *blocks);
 /* Checks whether the open chunk file was deleted, truncated or replaced. Returns a static
  * description of the problem, or NULL if there is none. Costs one fstat. */
-const char *qfs_blocks_check_file(QfsBlocks *blocks);
+const char *qfs_chunk_file_check_file(QfsChunkFile *blocks);
 
 /* Writes the chunk's data to free space in the file, without syncing. Returns the location, or 0
  * if the write fails. */
-guint64 qfs_blocks_write(QfsBlocks *blocks, const QfsChunk *chunk);
+guint64 qfs_chunk_file_write(QfsChunkFile *blocks, const QfsChunk *chunk);
 /* Rewrites the data of a chunk that an earlier process left in the redo log. If that process
  * failed to sync, the data may exist only in the kernel's cache while appearing to be on disk.
  * After a power failure, it may exist only as a copy in the log. Returns FALSE on failure. */
-gboolean qfs_blocks_rewrite_recovered(QfsBlocks *blocks, const QfsLocatedChunk *located);
-/* Frees the space that qfs_blocks_write allocated for a transaction that was not committed. */
-void qfs_blocks_cancel_write(QfsBlocks *blocks, guint64 location);
+gboolean qfs_chunk_file_rewrite_recovered(QfsChunkFile *blocks, const QfsLocatedChunk *located);
+/* Frees the space that qfs_chunk_file_write allocated for a transaction that was not committed. */
+void qfs_chunk_file_cancel_write(QfsChunkFile *blocks, guint64 location);
 /* Puts all written data on stable storage. After a result of FALSE, the state of the data on
  * disk is unknown. */
-gboolean qfs_blocks_sync(QfsBlocks *blocks);
+gboolean qfs_chunk_file_sync(QfsChunkFile *blocks);
 
 /* Evicts the synced data from the kernel's cache, so that later reads come from the disk. */
-void qfs_blocks_evict_from_cache(QfsBlocks *blocks);
+void qfs_chunk_file_evict_from_cache(QfsChunkFile *blocks);
 
 /* Notes that the open SQLite transaction deletes or replaces the row of `chunk`, whose data is
  * at `location` in the chunk file. The chunk's `data` field is ignored. */
-void qfs_blocks_remove(QfsBlocks *blocks, const QfsChunk *chunk, guint64 location);
+void qfs_chunk_file_remove(QfsChunkFile *blocks, const QfsChunk *chunk, guint64 location);
 /* Notes that the open SQLite transaction removes all chunk rows. */
-void qfs_blocks_remove_all(QfsBlocks *blocks);
+void qfs_chunk_file_remove_all(QfsChunkFile *blocks);
 /* When a SQLite transaction ends, the caller must call one of these functions. They confirm or
  * cancel the chunk deletions that were noted during the transaction. */
-void qfs_blocks_committed(QfsBlocks *blocks);
-void qfs_blocks_rolled_back(QfsBlocks *blocks);
+void qfs_chunk_file_committed(QfsChunkFile *blocks);
+void qfs_chunk_file_rolled_back(QfsChunkFile *blocks);
 /* Returns the number of blocks that will become free once the deletion of their chunks is on
  * stable storage. */
-guint qfs_blocks_pending_free(const QfsBlocks *blocks);
+guint qfs_chunk_file_pending_free(const QfsChunkFile *blocks);
 /* Notes that all committed transactions are on stable storage, so that the blocks of the chunks
  * that they deleted can be reused. */
-void qfs_blocks_removals_durable(QfsBlocks *blocks);
+void qfs_chunk_file_removals_durable(QfsChunkFile *blocks);
 
-/* These functions drive the search for unreferenced blocks. While qfs_blocks_is_searching
+/* These functions drive the search for unreferenced blocks. While qfs_chunk_file_is_searching
  * returns TRUE, the caller reports every chunk row and every recovered redo log chunk to
- * qfs_blocks_found, in any order, and then calls qfs_blocks_end_search. Other chunks may be
+ * qfs_chunk_file_found, in any order, and then calls qfs_chunk_file_end_search. Other chunks may be
  * written and removed during the search. */
-gboolean qfs_blocks_is_searching(const QfsBlocks *blocks);
-void qfs_blocks_found(QfsBlocks *blocks, const QfsChunk *chunk, guint64 location);
-void qfs_blocks_end_search(QfsBlocks *blocks);
+gboolean qfs_chunk_file_is_searching(const QfsChunkFile *blocks);
+void qfs_chunk_file_found(QfsChunkFile *blocks, const QfsChunk *chunk, guint64 location);
+void qfs_chunk_file_end_search(QfsChunkFile *blocks);
 
 /* Measures the free blocks that can be returned to the file system, including those that are free
  * only after the next sync. */
-QfsSpace qfs_blocks_space(const QfsBlocks *blocks);
+QfsSpace qfs_chunk_file_space(const QfsChunkFile *blocks);
 /* Returns the space of at most `limit` free blocks to the file system by punching holes. A block
  * stays free if that fails. */
-void qfs_blocks_release_space(QfsBlocks *blocks, guint limit);
+void qfs_chunk_file_release_space(QfsChunkFile *blocks, guint limit);
 /* Returns the size in bytes of the free blocks that cannot be returned to the file system
  * because it cannot punch holes. Only new chunks can use that space. */
-guint64 qfs_blocks_spare(const QfsBlocks *blocks);
+guint64 qfs_chunk_file_spare(const QfsChunkFile *blocks);
 /* Returns the number of bytes that the chunk file occupies on disk, without its free blocks. */
-guint64 qfs_blocks_used(const QfsBlocks *blocks);
+guint64 qfs_chunk_file_used(const QfsChunkFile *blocks);
 
 G_END_DECLS

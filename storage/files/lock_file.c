@@ -40,7 +40,7 @@ gboolean qfs_lock_file_take(QfsLockFile *out, const char *path, QfsLockIsAbandon
   *out = (QfsLockFile){.fd = -1};
   for (;;) {
     out->is_new = !out->was_abandoned && !g_file_test(path, G_FILE_TEST_EXISTS);
-    const int fd = qfs_plain_open(path, O_RDWR | O_CREAT);
+    const int fd = qfs_plain_file_open(path, O_RDWR | O_CREAT);
     if (fd < 0)
       return FALSE;
     const int code = flock(fd, LOCK_EX | LOCK_NB) == 0 ? 0 : errno;

@@ -2,7 +2,7 @@
  * PID.
  *
  * A process that is killed while a disk hangs keeps its locks until the disk responds
- * (exiting_process.h). If the caller determines that such a process can no longer touch the
+ * (process.h). If the caller determines that such a process can no longer touch the
  * protected files, a new lock file replaces the locked one. Apart from this case, only the
  * process that holds the lock may delete the file.
  *

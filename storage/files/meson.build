@@ -1,7 +1,7 @@
 storage_sources += files(
   'checked_file.c',
   'chunk_file.c',
-  'exiting_process.c',
+  'process.c',
   'file_watch.c',
   'lock_file.c',
   'owner.c',

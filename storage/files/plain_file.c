@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-int qfs_plain_open(const char *path, int flags) {
+int qfs_plain_file_open(const char *path, int flags) {
   struct stat st;
   const int fd = open(path, flags | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
   if (fd >= 0 && (flags & O_CREAT))
@@ -19,8 +19,8 @@ int qfs_plain_open(const char *path, int flags) {
   return -1;
 }
 
-char *qfs_plain_read(const char *path, gsize bytes_max) {
-  const int fd = qfs_plain_open(path, O_RDONLY);
+char *qfs_plain_file_read(const char *path, gsize bytes_max) {
+  const int fd = qfs_plain_file_open(path, O_RDONLY);
   if (fd < 0)
     return NULL;
   g_autofree char *text = g_malloc0(bytes_max + 1);
@@ -31,12 +31,12 @@ char *qfs_plain_read(const char *path, gsize bytes_max) {
   return len < 0 ? NULL : g_steal_pointer(&text);
 }
 
-const char *qfs_plain_strerror(int code) {
+const char *qfs_plain_file_strerror(int code) {
   return code == ELOOP || code == EINVAL ? "not a regular file (symbolic links are not followed)"
                                          : g_strerror(code);
 }
 
-char *qfs_file_identity(const char *path, int flags) {
+char *qfs_plain_file_identity(const char *path, int flags) {
   struct statx st;
   if (statx(AT_FDCWD, path, flags, STATX_INO | STATX_BTIME, &st) != 0)
     return NULL;

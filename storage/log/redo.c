@@ -405,7 +405,7 @@ gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes) {
 
 /* Appends an entry with copies of the unsynced chunk data. Returns FALSE if there is too much
  * data or the append fails. The caller must then sync the chunk file. */
-static gboolean copy_unsynced(QfsRedo *redo, QfsBlocks *blocks) {
+static gboolean copy_unsynced(QfsRedo *redo, QfsChunkFile *blocks) {
   gsize len = HEAD_BYTES;
   for (guint i = 0; i < redo->unsynced->len; i++)
     len += FIXED_BYTES +
@@ -415,7 +415,7 @@ static gboolean copy_unsynced(QfsRedo *redo, QfsBlocks *blocks) {
   guint8 *out = begin_entry(redo, len);
   for (guint i = 0; out != NULL && i < redo->unsynced->len; i++) {
     const QfsLocatedChunk *located = &g_array_index(redo->unsynced, QfsLocatedChunk, i);
-    g_autoptr(GBytes) bytes = qfs_blocks_read_verified(blocks, located, NULL);
+    g_autoptr(GBytes) bytes = qfs_chunk_file_read_verified(blocks, located, NULL);
     out = bytes != NULL
               ? put_bytes(put_fixed(out, (guint64[WIDE]){located->location}, KIND_COPY), bytes)
               : NULL;
@@ -485,11 +485,11 @@ static void update_mirror(QfsRedo *redo) {
 
 /* SQLite's VFS also syncs the directory on the first sync of a file that was opened for
  * creation, so the log's name becomes durable too. */
-gboolean qfs_redo_sync(QfsRedo *redo, QfsBlocks *blocks) {
+gboolean qfs_redo_sync(QfsRedo *redo, QfsChunkFile *blocks) {
   const int flags = SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY;
   const gboolean must_sync_data = redo->unsynced->len > 0 && !copy_unsynced(redo, blocks) &&
                                   !BROKEN(storage_neither_copied_nor_synced);
-  if (must_sync_data && !qfs_blocks_sync(blocks))
+  if (must_sync_data && !qfs_chunk_file_sync(blocks))
     return FALSE;
   g_array_set_size(redo->unsynced, 0);
   if (redo->is_synced || redo->file == NULL)
@@ -544,7 +544,7 @@ static gboolean take_intent(QfsRedo *redo, const guint8 **from, const guint8 *en
  * before it was written, and the log is taken to end there. A read error does not prove that the
  * data is missing, so it sets `failed` instead. */
 typedef struct {
-  QfsBlocks *blocks;
+  QfsChunkFile *blocks;
   gboolean failed;
 } ChunkSource;
 
@@ -556,7 +556,8 @@ static gboolean take_parts(QfsRedo *redo, const guint8 *from, const guint8 *end,
       take_chunk(&from, out->chunks);
       const QfsLocatedChunk *located =
           &g_array_index(out->chunks, QfsLocatedChunk, out->chunks->len - 1);
-      g_autoptr(GBytes) bytes = qfs_blocks_read_verified(source->blocks, located, &source->failed);
+      g_autoptr(GBytes) bytes =
+          qfs_chunk_file_read_verified(source->blocks, located, &source->failed);
       if (bytes == NULL && !BROKEN(storage_entry_without_bytes))
         return FALSE;
     } else if (kind == KIND_INTENT ? !take_intent(redo, &from, end, out->intents)
@@ -603,8 +604,8 @@ static gsize valid_bytes(GBytes *log, guint64 chain) {
 
 /* Passes all copies of chunk data in the log to `blocks`. This needs a separate first pass,
  * because a copy is logged after the entry that refers to the data. */
-static void find_copies(const guint8 *data, gsize size, guint64 chain, QfsBlocks *blocks) {
-  qfs_blocks_forget_copies(blocks);
+static void find_copies(const guint8 *data, gsize size, guint64 chain, QfsChunkFile *blocks) {
+  qfs_chunk_file_forget_copies(blocks);
   for (gsize at = 0, len; (len = entry_length(data, size, at, chain)) > 0; at += len) {
     const guint8 *from = data + at + HEAD_BYTES, *end = data + at + len;
     while (kind_at(from, end) == KIND_COPY) {
@@ -613,7 +614,7 @@ static void find_copies(const guint8 *data, gsize size, guint64 chain, QfsBlocks
       const guint64 n = qfs_location_length(location);
       if (n == 0 || n > MIN(QFS_CHUNK_SIZE, (gsize)(end - from)))
         break;
-      qfs_blocks_keep_copy(blocks, location, take_bytes(&from, (guint32)n));
+      qfs_chunk_file_keep_copy(blocks, location, take_bytes(&from, (guint32)n));
     }
     chain = get_u64(data + at + 4);
   }
@@ -637,7 +638,7 @@ static gboolean next_entry(QfsRedo *redo, const guint8 *data, gsize size, ChunkS
   return TRUE;
 }
 
-QfsRedoState qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChanges *changes) {
+QfsRedoState qfs_redo_load(QfsRedo *redo, guint64 salt, QfsChunkFile *blocks, QfsChanges *changes) {
   qfs_redo_restart(redo, salt);
   g_autoptr(GBytes) bytes = read_file(redo->path);
   redo->has_stale_tail = bytes == NULL || g_bytes_get_size(bytes) > 0;

@@ -72,7 +72,7 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsRedo, qfs_redo_free)
 /* Reads the log entries that are valid for the checksum seed `salt`, appends their changes to
  * `changes`, and positions the log after the last of them. Chunk data is verified against the
  * chunk file `blocks`. A missing file counts as an empty log. Never changes the file. */
-QfsRedoState qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChanges *changes);
+QfsRedoState qfs_redo_load(QfsRedo *redo, guint64 salt, QfsChunkFile *blocks, QfsChanges *changes);
 /* Copies the entries that are missing or corrupt in the log from the mirror, and syncs the log. A
  * writer calls this before qfs_redo_load, with the same `salt`. Returns TRUE if any entry was
  * restored. */
@@ -89,7 +89,7 @@ void qfs_redo_restart(QfsRedo *redo, guint64 salt);
 gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes);
 /* Puts all log entries and the data of their chunks on stable storage. If this fails, data that
  * can still be read from the files may be missing on disk. */
-gboolean qfs_redo_sync(QfsRedo *redo, QfsBlocks *blocks);
+gboolean qfs_redo_sync(QfsRedo *redo, QfsChunkFile *blocks);
 /* Returns the bytes of all entries since the log was restarted. Sync markers and copies of chunk
  * data, which take at most 4 MiB, are not counted. */
 gsize qfs_redo_size(const QfsRedo *redo);

@@ -31,14 +31,14 @@
 #define STEP_BLOCKS 1024
 
 static QfsSpace measure_blocks(QfsWriteBuffer *self) {
-  return qfs_blocks_space(qfs_buffer_blocks(self));
+  return qfs_chunk_file_space(qfs_buffer_blocks(self));
 }
 
 static gboolean release_blocks(QfsWriteBuffer *self, GError **error) {
-  if (qfs_blocks_pending_free(qfs_buffer_blocks(self)) > 0 &&
+  if (qfs_chunk_file_pending_free(qfs_buffer_blocks(self)) > 0 &&
       !qfs_connection_sync_log(qfs_connection(self->tables), error))
     return FALSE;
-  qfs_blocks_release_space(qfs_buffer_blocks(self), STEP_BLOCKS);
+  qfs_chunk_file_release_space(qfs_buffer_blocks(self), STEP_BLOCKS);
   return TRUE;
 }
 
@@ -96,7 +96,7 @@ gboolean qfs_buffer_shrink(QfsReplica *replica, gint64 *out_wait_us, GError **er
   g_assert(qfs_buffer_is_writer(self) && !self->in_transaction);
   const gint64 now_us = g_get_monotonic_time();
   /* Each checkpoint continues the search for unreferenced blocks, which may find spare space. */
-  gint64 wait_us = qfs_blocks_is_searching(qfs_buffer_blocks(self)) ? 0 : QFS_WAIT_FOREVER;
+  gint64 wait_us = qfs_chunk_file_is_searching(qfs_buffer_blocks(self)) ? 0 : QFS_WAIT_FOREVER;
 
   for (guint i = 0; i < QFS_SPARE_KINDS; i++) {
     QfsDemand *demand = &self->demand[i];

@@ -100,7 +100,7 @@ static gboolean begin_in_sqlite(QfsWriteBuffer *self, GError **error) {
   g_autoptr(QfsChanges) buffer = qfs_memtable_all(self->buffer);
   for (guint i = 0; i < self->replaced->len; i++) {
     const QfsLocatedChunk *located = &g_array_index(self->replaced, QfsLocatedChunk, i);
-    qfs_blocks_remove(qfs_buffer_blocks(self), &located->chunk, located->location);
+    qfs_chunk_file_remove(qfs_buffer_blocks(self), &located->chunk, located->location);
   }
   /* Choose a new salt (checksum seed) for the redo log, so that later log entries are valid only
    * if this SQLite transaction survives a crash. */
@@ -173,8 +173,8 @@ static void drop(QfsWriteBuffer *self) {
   if (self->in_doubt)
     g_array_append_vals(self->replaced, self->staged->chunks->data, self->staged->chunks->len);
   for (guint i = 0; !self->in_doubt && i < self->staged->chunks->len; i++)
-    qfs_blocks_cancel_write(qfs_buffer_blocks(self),
-                            g_array_index(self->staged->chunks, QfsLocatedChunk, i).location);
+    qfs_chunk_file_cancel_write(qfs_buffer_blocks(self),
+                                g_array_index(self->staged->chunks, QfsLocatedChunk, i).location);
   end_stage(self);
 }
 
@@ -360,10 +360,10 @@ static gboolean uses_chunk_file(const QfsWriteBuffer *self) {
 static gboolean stage_chunk(QfsWriteBuffer *self, const QfsChunk *chunk) {
   if (self->in_sqlite_transaction || self->is_broken || !uses_chunk_file(self) ||
       self->staged->chunks->len >= STAGED_MAX_RECORDS || chunk->data == NULL ||
-      g_bytes_get_size(chunk->data) < (chunk->is_patch ? 1 : QFS_BLOCKS_MIN_BYTES))
+      g_bytes_get_size(chunk->data) < (chunk->is_patch ? 1 : QFS_CHUNK_FILE_MIN_BYTES))
     return FALSE;
   QfsLocatedChunk located = {.chunk = *chunk,
-                             .location = qfs_blocks_write(qfs_buffer_blocks(self), chunk)};
+                             .location = qfs_chunk_file_write(qfs_buffer_blocks(self), chunk)};
   located.chunk.data = NULL;
   if (located.location == 0)
     return FALSE;
@@ -670,11 +670,11 @@ static gboolean recover_redo_log(QfsWriteBuffer *self, GError **error) {
       return FALSE;
   qfs_redo_truncate(self->redo);
   for (guint i = 0; i < left->chunks->len; i++)
-    if (!qfs_blocks_rewrite_recovered(qfs_buffer_blocks(self),
-                                      &g_array_index(left->chunks, QfsLocatedChunk, i)))
+    if (!qfs_chunk_file_rewrite_recovered(qfs_buffer_blocks(self),
+                                          &g_array_index(left->chunks, QfsLocatedChunk, i)))
       return qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_IO, error,
                                       "cannot rewrite chunk data from the redo log");
-  qfs_blocks_forget_copies(qfs_buffer_blocks(self));
+  qfs_chunk_file_forget_copies(qfs_buffer_blocks(self));
   put_in_buffer(self, left);
   /* The previous writer may have reported these changes as durable. */
   self->log_has_durable_commit =

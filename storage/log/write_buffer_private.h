@@ -84,7 +84,7 @@ static inline const QfsReplicaOps *qfs_buffer_ops(const QfsWriteBuffer *self) {
 static inline gboolean qfs_buffer_is_writer(const QfsWriteBuffer *self) {
   return self->redo != NULL;
 }
-static inline QfsBlocks *qfs_buffer_blocks(const QfsWriteBuffer *self) {
+static inline QfsChunkFile *qfs_buffer_blocks(const QfsWriteBuffer *self) {
   return qfs_connection(self->tables)->blocks;
 }
 

@@ -251,6 +251,6 @@ gboolean qfs_connection_sync_log(QfsConnection *connection, GError **error) {
   if (qfs_sqlite_replica_syncs() && !sync_log(connection, error))
     return FALSE;
   note_sync(connection, connection->committed.frames);
-  qfs_blocks_removals_durable(connection->blocks);
+  qfs_chunk_file_removals_durable(connection->blocks);
   return TRUE;
 }

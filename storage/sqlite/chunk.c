@@ -123,7 +123,7 @@ static QfsChunk row_id(sqlite3_stmt *row) {
 static void release_row_block(QfsConnection *connection, sqlite3_stmt *row) {
   const QfsChunk id = row_id(row);
   if (sqlite3_column_type(row, COLUMN_LOCATION) == SQLITE_INTEGER)
-    qfs_blocks_remove(connection->blocks, &id, qfs_column_u64(row, COLUMN_LOCATION));
+    qfs_chunk_file_remove(connection->blocks, &id, qfs_column_u64(row, COLUMN_LOCATION));
 }
 
 /* Looks up the stored row that `chunk` is about to replace and releases its block in the chunk
@@ -207,7 +207,7 @@ QfsChunk *qfs_chunk_store_read_located(QfsReplica *replica, const QfsLocatedChun
   QfsConnection *connection = qfs_connection(replica);
   g_autoptr(QfsChunk) chunk = qfs_chunk_copy(&located->chunk);
 
-  chunk->data = qfs_blocks_read_verified(connection->blocks, located, NULL);
+  chunk->data = qfs_chunk_file_read_verified(connection->blocks, located, NULL);
   if (chunk->data != NULL)
     return g_steal_pointer(&chunk);
   fail_bad(connection, chunk, error);
@@ -236,9 +236,10 @@ static QfsChunk *read_chunk(QfsConnection *connection, sqlite3_stmt *row, gboole
 
   const gboolean has_head = read_head(row, chunk);
   if (with_data)
-    chunk->data = sqlite3_column_type(row, COLUMN_DATA) == SQLITE_INTEGER
-                      ? qfs_blocks_read(connection->blocks, qfs_column_u64(row, COLUMN_DATA), NULL)
-                      : qfs_column_bytes(row, COLUMN_DATA);
+    chunk->data =
+        sqlite3_column_type(row, COLUMN_DATA) == SQLITE_INTEGER
+            ? qfs_chunk_file_read(connection->blocks, qfs_column_u64(row, COLUMN_DATA), NULL)
+            : qfs_column_bytes(row, COLUMN_DATA);
   else if (sqlite3_column_count(row) > COLUMN_DATA) /* A listing selects the size instead. */
     chunk->listed_bytes = (guint32)MIN(qfs_column_u64(row, COLUMN_DATA), QFS_CHUNK_SIZE);
   if (lost_too && checksum == QFS_PLACEHOLDER_CHECKSUM)
@@ -438,7 +439,7 @@ gboolean qfs_chunk_store_wipe(QfsConnection *connection, GError **error) {
   if (statement == NULL || !qfs_connection_run(connection, statement, error))
     return FALSE;
   connection->counters.chunk_sum = (QfsRowSum){0};
-  qfs_blocks_remove_all(connection->blocks);
+  qfs_chunk_file_remove_all(connection->blocks);
   return TRUE;
 }
 
@@ -449,7 +450,7 @@ gboolean qfs_chunk_store_wipe(QfsConnection *connection, GError **error) {
 gboolean qfs_chunk_store_search(QfsConnection *connection, gboolean to_the_end, GError **error) {
   gboolean row = TRUE;
 
-  if (!qfs_blocks_is_searching(connection->blocks))
+  if (!qfs_chunk_file_is_searching(connection->blocks))
     return TRUE;
   g_autoptr(QfsCursor) cursor =
       qfs_connection_statement(connection, QFS_SQL_CHUNK_LOCATIONS, error);
@@ -460,12 +461,12 @@ gboolean qfs_chunk_store_search(QfsConnection *connection, gboolean to_the_end, 
     if (!qfs_connection_step(connection, cursor, &row, error))
       return FALSE;
     if (!row) {
-      qfs_blocks_end_search(connection->blocks);
+      qfs_chunk_file_end_search(connection->blocks);
       return TRUE;
     }
     const QfsChunk id = row_id(cursor);
     if (sqlite3_column_type(cursor, COLUMN_LOCATION) == SQLITE_INTEGER)
-      qfs_blocks_found(connection->blocks, &id, qfs_column_u64(cursor, COLUMN_LOCATION));
+      qfs_chunk_file_found(connection->blocks, &id, qfs_column_u64(cursor, COLUMN_LOCATION));
     connection->searched = qfs_column_u64(cursor, COLUMN_LOCATION + 1);
   }
   return TRUE;

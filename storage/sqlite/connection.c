@@ -341,7 +341,7 @@ QfsConnection *qfs_connection_open(const char *dir, const char *name, gboolean i
   connection->versions = is_writer ? qfs_version_cache_new() : NULL;
   connection->dir = g_strdup(dir);
   connection->path = g_build_filename(dir, name, NULL);
-  connection->blocks = qfs_blocks_new(connection->path);
+  connection->blocks = qfs_chunk_file_new(connection->path);
   connection->shm_hits = qfs_shm_guard_hits();
   if (sqlite3_open_v2(connection->path, &connection->db, flags, qfs_page_checksum_vfs()) !=
       SQLITE_OK) {
@@ -397,7 +397,7 @@ gboolean qfs_connection_start_log(QfsConnection *connection, GError **error) {
 
 static void discard_index(const QfsConnection *connection) {
   g_autofree char *path = g_strconcat(connection->path, "-shm", NULL);
-  const int fd = qfs_plain_open(path, O_RDWR);
+  const int fd = qfs_plain_file_open(path, O_RDWR);
   if (fd < 0)
     return;
   if (ftruncate(fd, 0) != 0)
@@ -432,7 +432,7 @@ void qfs_connection_close(QfsConnection *connection) {
   qfs_bad_row_free(connection->bad_row);
   qfs_file_watch_unref(connection->watch);
   qfs_version_cache_free(connection->versions);
-  qfs_blocks_free(connection->blocks);
+  qfs_chunk_file_free(connection->blocks);
   qfs_read_cache_free(connection->read_cache);
   g_free(connection->path);
   g_free(connection->dir);
@@ -506,14 +506,14 @@ gboolean qfs_connection_commit(QfsConnection *connection, gboolean durable, GErr
     return FALSE;
   /* Chunk data must be on stable storage before SQLite commits rows that refer to it. */
   const gboolean syncs_data = qfs_sqlite_replica_syncs() && !BROKEN(storage_bytes_not_synced);
-  if (syncs_data && !qfs_blocks_sync(connection->blocks))
+  if (syncs_data && !qfs_chunk_file_sync(connection->blocks))
     return qfs_connection_fail_sync(connection, error, "cannot sync the chunk data file");
   if (!qfs_meta_store_counters(connection, error) || !run_id(connection, QFS_SQL_COMMIT, error))
     return qfs_connection_wrote(connection, FALSE);
   connection->in_transaction = FALSE;
   connection->data_version = data_version(connection);
   connection->committed_counters = connection->counters;
-  qfs_blocks_committed(connection->blocks);
+  qfs_chunk_file_committed(connection->blocks);
   qfs_connection_hold_space(connection);
   if (!durable && !connection->sync_always)
     return TRUE;
@@ -530,7 +530,7 @@ void qfs_connection_rollback(QfsConnection *connection) {
   connection->in_transaction = FALSE;
   connection->is_broken = FALSE;
   connection->counters = connection->committed_counters;
-  qfs_blocks_rolled_back(connection->blocks);
+  qfs_chunk_file_rolled_back(connection->blocks);
   qfs_version_cache_forget_all(connection->versions);
   g_clear_pointer(&connection->meta, g_bytes_unref);
 }

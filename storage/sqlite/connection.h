@@ -142,7 +142,7 @@ typedef struct {
   guint shm_hits;            /* Value of qfs_shm_guard_hits when shm_state was last updated. */
   gboolean is_beyond_repair; /* The database is too corrupt even to be emptied. */
 
-  QfsBlocks *blocks; /* The chunk file, for chunk data that is not stored in rows. */
+  QfsChunkFile *blocks; /* The chunk file, for chunk data that is not stored in rows. */
   /* Rowid of the last chunk that the search for unreferenced blocks has examined. */
   guint64 searched;
   /* Cache of the timestamps of recently written rows; NULL in a reader. */

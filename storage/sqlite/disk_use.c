@@ -28,7 +28,7 @@ static guint64 row_disk_bytes(guint64 bytes) {
   return bytes - rest + (rest != 0 ? QFS_PAGE_BYTES / (QFS_PAGE_BYTES / rest) : 0);
 }
 
-guint64 qfs_record_disk_bytes(const QfsRecord *record) {
+guint64 qfs_disk_use_of_record(const QfsRecord *record) {
   const guint64 key = strlen(record->key);
   const guint64 tail = record->attr.size - MIN(record->attr.size, record->tail_offset);
   return RECORD_INDEX_BYTES + KEY_INDEXES * key +
@@ -36,15 +36,15 @@ guint64 qfs_record_disk_bytes(const QfsRecord *record) {
                         g_bytes_get_size(record->spans) + MIN(tail, qfs_record_stored(record)));
 }
 
-guint64 qfs_chunk_disk_bytes(const QfsChunk *chunk) {
+guint64 qfs_disk_use_of_chunk(const QfsChunk *chunk) {
   const guint64 bytes = chunk->listed_bytes;
-  if (!chunk->is_patch && bytes < QFS_BLOCKS_MIN_BYTES)
+  if (!chunk->is_patch && bytes < QFS_CHUNK_FILE_MIN_BYTES)
     return CHUNK_INDEX_BYTES + row_disk_bytes(CHUNK_ROW_BYTES + bytes);
   return CHUNK_INDEX_BYTES + CHUNK_ROW_BYTES +
          (bytes + QFS_PAGE_BYTES - 1) / QFS_PAGE_BYTES * QFS_PAGE_BYTES;
 }
 
-guint64 qfs_replica_disk_bytes(const char *dir) {
+guint64 qfs_disk_use_of_replica(const char *dir) {
   DIR *entries = opendir(dir);
   guint64 bytes = 0;
   struct stat st;

@@ -107,7 +107,8 @@ static guint schema_in_log(int fd) {
 guint qfs_replica_schema(const char *dir) {
   g_autofree char *path = g_build_filename(dir, "replica.db", NULL),
                   *log_path = g_strconcat(path, "-wal", NULL);
-  const int file = qfs_plain_open(path, O_RDONLY), log = qfs_plain_open(log_path, O_RDONLY);
+  const int file = qfs_plain_file_open(path, O_RDONLY),
+            log = qfs_plain_file_open(log_path, O_RDONLY);
   guint schema = schema_at(file, 0);
   if (schema == 0 && file >= 0)
     schema = schema_in_log(log);

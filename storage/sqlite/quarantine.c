@@ -194,7 +194,7 @@ char *qfs_replica_quarantine_reason(const char *dir) {
   g_autofree char *path = quarantine_path(dir, ".txt");
   if (!qfs_replica_has_quarantine(dir))
     return NULL;
-  g_autofree char *reason = qfs_plain_read(path, REASON_MAX);
+  g_autofree char *reason = qfs_plain_file_read(path, REASON_MAX);
   if (reason != NULL)
     g_strdelimit(reason, "\n", '\0');
   return reason != NULL && *reason != '\0' ? g_utf8_make_valid(reason, -1) : g_strdup("damaged");

@@ -264,10 +264,10 @@ static void copy_metadata(Salvage *s) {
  * become placeholders, like the rows of a corrupt page. */
 static void measure_chunk_file(Salvage *s, const char *dir) {
   g_autofree char *path = g_build_filename(dir, "replica.db", NULL);
-  g_autoptr(QfsBlocks) blocks = qfs_blocks_new(path);
+  g_autoptr(QfsChunkFile) blocks = qfs_chunk_file_new(path);
   const char *damage = NULL;
-  if (qfs_blocks_open(blocks, 0, &damage) && damage == NULL)
-    s->expected.blocks = MIN(s->expected.blocks, qfs_blocks_count(blocks));
+  if (qfs_chunk_file_open(blocks, 0, &damage) && damage == NULL)
+    s->expected.blocks = MIN(s->expected.blocks, qfs_chunk_file_count(blocks));
   s->target->counters.blocks = s->expected.blocks;
 }
 

@@ -23,10 +23,10 @@
  * Threading: one thread at a time may use an object. Objects share no state.
  */
 #include "storage/broken.h"
-#include "storage/files/exiting_process.h"
 #include "storage/files/lock_file.h"
 #include "storage/files/owner.h"
 #include "storage/files/plain_file.h"
+#include "storage/files/process.h"
 #include "storage/files/side_file.h"
 #include "storage/log/write_buffer.h"
 #include "storage/sqlite/bad_row.h"
@@ -52,7 +52,7 @@
 static void set_system_error(const char *path, const char *what, int code, GError **error) {
   gboolean is_full = code == ENOSPC || code == EDQUOT;
   g_set_error(error, QFS_REPLICA_ERROR, is_full ? QFS_REPLICA_ERROR_NO_SPACE : QFS_REPLICA_ERROR_IO,
-              "%s: %s: %s", path, what, qfs_plain_strerror(code));
+              "%s: %s: %s", path, what, qfs_plain_file_strerror(code));
 }
 
 static gboolean sync_directory(const char *dir, GError **error) {
@@ -223,10 +223,10 @@ static void close_replica(QfsReplica *replica) {
   int lock_fd = connection->lock_fd;
 
   connection->lock_fd = -1; /* Keep the lock until the files have been quarantined. */
-  if (connection->watch != NULL && qfs_blocks_pending_free(connection->blocks) > 0 &&
+  if (connection->watch != NULL && qfs_chunk_file_pending_free(connection->blocks) > 0 &&
       qfs_connection_is_usable(connection, NULL))
     qfs_connection_sync_log(connection, NULL);
-  qfs_blocks_release_space(connection->blocks, G_MAXUINT);
+  qfs_chunk_file_release_space(connection->blocks, G_MAXUINT);
   qfs_connection_close(connection);
   if (dir != NULL)
     qfs_replica_quarantine(dir, "the replica is too corrupt to be wiped in place", NULL, NULL);
@@ -267,17 +267,18 @@ static gboolean wipe(QfsReplica *replica, GError **error) {
 
 static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **error) {
   QfsConnection *connection = qfs_connection(replica);
-  const char *problem = qfs_blocks_check_file(connection->blocks);
+  const char *problem = qfs_chunk_file_check_file(connection->blocks);
   if (problem != NULL)
     return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error, "%s", problem);
   if (!qfs_connection_checkpoint(connection, everything, error) ||
       !qfs_chunk_store_search(connection, everything, error))
     return FALSE;
-  if (qfs_blocks_pending_free(connection->blocks) > (everything ? 0 : QFS_BLOCKS_PENDING_MAX) &&
+  if (qfs_chunk_file_pending_free(connection->blocks) >
+          (everything ? 0 : QFS_CHUNK_FILE_PENDING_MAX) &&
       !qfs_connection_sync_log(connection, error))
     return FALSE;
   if (everything)
-    qfs_blocks_release_space(connection->blocks, G_MAXUINT);
+    qfs_chunk_file_release_space(connection->blocks, G_MAXUINT);
   return TRUE;
 }
 
@@ -322,10 +323,11 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
       .tombstones = counters.tombstones,
       .chunks = counters.chunk_sum.rows,
       .value_bytes = counters.value_bytes,
-      .bytes = qfs_replica_disk_bytes(connection->dir),
-      .data_bytes = all_pages - MIN(all_pages, free_pages) + qfs_blocks_used(connection->blocks),
+      .bytes = qfs_disk_use_of_replica(connection->dir),
+      .data_bytes =
+          all_pages - MIN(all_pages, free_pages) + qfs_chunk_file_used(connection->blocks),
       .salvage_bytes = qfs_salvage_bytes(all_pages - MIN(all_pages, free_pages)),
-      .reusable = free_pages + qfs_blocks_spare(connection->blocks),
+      .reusable = free_pages + qfs_chunk_file_spare(connection->blocks),
       .pending_bytes = pending_bytes(connection, all_pages),
       .is_quarantine_gone = !qfs_replica_has_quarantine(connection->dir),
       .disk = dir.st_dev,
@@ -508,7 +510,7 @@ QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create, gboo
   sqlite3_db_release_memory(connection->db);
   const char *damage = NULL;
   const gboolean is_open =
-      qfs_blocks_open(connection->blocks, connection->counters.blocks, &damage);
+      qfs_chunk_file_open(connection->blocks, connection->counters.blocks, &damage);
   if (!is_open || damage != NULL) {
     qfs_connection_fail_with(connection, is_open ? QFS_REPLICA_ERROR_CORRUPT : QFS_REPLICA_ERROR_IO,
                              error, "%s", is_open ? damage : "cannot open the chunk data file");

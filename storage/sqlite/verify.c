@@ -52,10 +52,10 @@ static void evict_from_cache(QfsConnection *connection) {
   sqlite3_db_release_memory(connection->db);
   qfs_version_cache_forget_all(connection->versions);
   if (connection->cache_fd < 0)
-    connection->cache_fd = qfs_plain_open(connection->path, O_RDONLY);
+    connection->cache_fd = qfs_plain_file_open(connection->path, O_RDONLY);
   if (connection->cache_fd >= 0)
     posix_fadvise(connection->cache_fd, 0, 0, POSIX_FADV_DONTNEED);
-  qfs_blocks_evict_from_cache(connection->blocks);
+  qfs_chunk_file_evict_from_cache(connection->blocks);
 }
 
 static gboolean start(QfsConnection *connection, GError **error) {

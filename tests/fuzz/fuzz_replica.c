@@ -5,7 +5,7 @@
  * An input describes raw table rows column by column, or records with arbitrary content, or one
  * entry of the redo log, or changes to the bytes of a database that is then salvaged.
  */
-#include "cluster/value_layout.h"
+#include "cluster/layout.h"
 #include "fuzz.h"
 #include "storage/log/redo.h"
 #include "storage/log/write_buffer.h"
@@ -40,15 +40,15 @@ static void begin(void) {
 
 /* ---- using the records that were read ---- */
 
-static void use_plan(QfsPlan *plan) {
+static void use_plan(QfsLayout *plan) {
   for (guint i = 0; plan != NULL && i < MIN(plan->chunks->len, 3); i++) {
-    const QfsPlanChunk *chunk = &g_array_index(plan->chunks, QfsPlanChunk, i);
-    g_autoptr(GBytes) data = qfs_plan_chunk_data(chunk, NULL);
+    const QfsLayoutChunk *chunk = &g_array_index(plan->chunks, QfsLayoutChunk, i);
+    g_autoptr(GBytes) data = qfs_layout_chunk_data(chunk, NULL);
     g_assert_cmpuint(g_bytes_get_size(data), <=, QFS_CHUNK_SIZE);
-    qfs_plan_wants_row(plan, chunk);
-    qfs_plan_count(plan, chunk, NULL, data);
+    qfs_layout_wants_row(plan, chunk);
+    qfs_layout_count(plan, chunk, NULL, data);
   }
-  qfs_plan_free(plan);
+  qfs_layout_free(plan);
 }
 
 static void use_record(const QfsRecord *record) {
@@ -63,12 +63,12 @@ static void use_record(const QfsRecord *record) {
     g_free(qfs_record_link_target(record));
   if (record->kind != QFS_KIND_VALUE)
     return;
-  use_plan(qfs_plan_write(record, FALSE, record->attr.size, word));
-  use_plan(qfs_plan_write(record, FALSE, 1, word));
-  if (qfs_plan_may_cut(record, record->attr.size / 2, G_MAXUINT64))
-    use_plan(qfs_plan_truncate(record, record->attr.size / 2));
-  use_plan(qfs_plan_truncate(record, 0));
-  use_plan(qfs_plan_zero(record, record->attr.size / 2, 10, TRUE));
+  use_plan(qfs_layout_write(record, FALSE, record->attr.size, word));
+  use_plan(qfs_layout_write(record, FALSE, 1, word));
+  if (qfs_layout_may_cut(record, record->attr.size / 2, G_MAXUINT64))
+    use_plan(qfs_layout_truncate(record, record->attr.size / 2));
+  use_plan(qfs_layout_truncate(record, 0));
+  use_plan(qfs_layout_zero(record, record->attr.size / 2, 10, TRUE));
 }
 
 static void use_records(GPtrArray *records) {
@@ -211,7 +211,7 @@ static void try_log(FuzzInput *input) {
                                          G_FILE_SET_CONTENTS_NONE, 0600, NULL));
   g_autoptr(QfsRedo) redo = qfs_redo_new(dir);
   g_autofree char *database = g_build_filename(dir, "replica.db", NULL);
-  g_autoptr(QfsBlocks) blocks = qfs_blocks_new(database);
+  g_autoptr(QfsChunkFile) blocks = qfs_chunk_file_new(database);
   g_autoptr(QfsChanges) changes = qfs_changes_new();
   g_assert_cmpint(qfs_redo_load(redo, 7, blocks, changes), !=, QFS_REDO_UNREADABLE);
   use_records(changes->records);

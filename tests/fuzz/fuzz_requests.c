@@ -7,13 +7,13 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-static QfsLinks links;
+static QfsLinkFaults links;
 
-static void read_links(QfsEngine *engine, QfsLinks *out) {
+static void read_links(QfsEngine *engine, QfsLinkFaults *out) {
   *out = links;
 }
 
-static void edit_links(QfsEngine *engine, QfsLinksEdit edit, gpointer user_data) {
+static void edit_links(QfsEngine *engine, QfsLinkFaultsEdit edit, gpointer user_data) {
   edit(&links, user_data);
 }
 
@@ -50,7 +50,7 @@ int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
   engine->ops = &ops;
   engine->config.faults = TRUE;
   engine->config.nodes = 5;
-  qfs_links_init(&links, 5);
+  qfs_link_faults_init(&links, 5);
   QfsControl *control = qfs_control_new(engine, "/m", NULL, NULL);
   const QfsCaller caller = {.uid = (choice & 128) != 0 ? 0 : geteuid() + 1};
   g_autofree char *path = choice % 8 < G_N_ELEMENTS(paths)

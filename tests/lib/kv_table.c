@@ -68,7 +68,7 @@ static gint compare_indexes(gconstpointer a, gconstpointer b) {
   return (left > right) - (left < right);
 }
 
-static void write_chunks(KvTable *table, QfsRecord *record, QfsPlan *plan) {
+static void write_chunks(KvTable *table, QfsRecord *record, QfsLayout *plan) {
   Object *object = object_use(table, record->object);
   object->write = qfs_record_newest_write(record);
   if (plan == NULL)
@@ -77,25 +77,25 @@ static void write_chunks(KvTable *table, QfsRecord *record, QfsPlan *plan) {
   for (const GList *at = stored; at != NULL; at = at->next) {
     const guint64 index = *(const guint64 *)at->data;
     if (index >= plan->clear_from && index < plan->clear_end)
-      g_assert_true(qfs_plan_clear(plan, index));
+      g_assert_true(qfs_layout_clear(plan, index));
   }
   for (guint i = 0; i < plan->chunks->len; i++) {
-    const QfsPlanChunk *planned = &g_array_index(plan->chunks, QfsPlanChunk, i);
+    const QfsLayoutChunk *planned = &g_array_index(plan->chunks, QfsLayoutChunk, i);
     const QfsChunk *previous = g_hash_table_lookup(object->chunks, &planned->index);
     GBytes *base = previous != NULL ? previous->data : NULL;
     QfsChunk *chunk = g_new(QfsChunk, 1);
-    *chunk = (QfsChunk){.index = planned->index, .data = qfs_plan_chunk_data(planned, base)};
-    qfs_plan_count(plan, planned, base, chunk->data);
+    *chunk = (QfsChunk){.index = planned->index, .data = qfs_layout_chunk_data(planned, base)};
+    qfs_layout_count(plan, planned, base, chunk->data);
     g_hash_table_replace(object->chunks, &chunk->index, chunk);
   }
-  record->attr.holes = qfs_plan_holes(plan);
+  record->attr.holes = qfs_layout_holes(plan);
 }
 
 static QfsStatus stage(KvTable *table, QfsRequest *request) {
   if (qfs_object_is_none(request->object))
     request->object = (QfsObjectId){1, ++table->last_write};
   Object *object = object_use(table, request->object);
-  g_autoptr(GPtrArray) chunks = qfs_value_split(request->object, request->offset, request->data);
+  g_autoptr(GPtrArray) chunks = qfs_layout_split(request->object, request->offset, request->data);
   for (guint i = 0; i < chunks->len; i++) {
     QfsChunk *chunk = g_steal_pointer(&chunks->pdata[i]);
     g_hash_table_replace(object->chunks, &chunk->index, chunk);
@@ -116,7 +116,7 @@ static QfsStatus read_bytes(const KvTable *table, QfsRequest *request) {
        i * QFS_CHUNK_SIZE < MIN(offset + length, record->tail_offset); i++)
     g_ptr_array_add(chunks, g_hash_table_lookup(object->chunks, &i));
   request->data =
-      qfs_value_assemble(record, offset, length, (QfsChunk *const *)chunks->pdata, chunks->len);
+      qfs_layout_assemble(record, offset, length, (QfsChunk *const *)chunks->pdata, chunks->len);
   return QFS_OK;
 }
 

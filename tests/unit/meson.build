@@ -6,7 +6,7 @@ unit_tests = [
     'etcd_formats']],
   [cluster_dep, [
     'allowed', 'hybrid_clock', 'degraded_start', 'effects', 'engine', 'engine_links', 'env_thread',
-    'evict', 'linked', 'link_faults', 'restarts', 'node', 'partial_starts', 'placement', 'value_layout',
+    'evict', 'linked', 'link_faults', 'restarts', 'node', 'partial_starts', 'placement', 'layout',
     'repair', 'starts', 'store', 'options', 'units']],
   [fs_dep, [
     'hot_keys', 'errno_map', 'events', 'log', 'snapshots', 'verdict', 'xattrs',

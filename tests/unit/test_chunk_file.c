@@ -344,7 +344,7 @@ static void removing_chunks_frees_disk_space(Fixture *fixture, gconstpointer dat
 
 /* Holes are punched for free blocks only after writing has stopped, or when disk space is low. */
 static void holes_are_punched_when_idle(Fixture *fixture, gconstpointer data) {
-  enum { N = QFS_BLOCKS_PENDING_MAX + 44 };
+  enum { N = QFS_CHUNK_FILE_PENDING_MAX + 44 };
   for (guint round = 1; round <= 2; round++) {
     gboolean more;
     set_left(G_GUINT64_CONSTANT(100) << 30);
@@ -434,7 +434,7 @@ static void blocks_are_reused_without_hole_punching(Fixture *fixture, gconstpoin
 /* A commit that reports failure may still be visible after the replica is reopened. The blocks
  * that it refers to must therefore not be freed yet. */
 static void failed_commit_keeps_its_blocks(Fixture *fixture, gconstpointer data) {
-  enum { N = QFS_BLOCKS_PENDING_MAX + 44 };
+  enum { N = QFS_CHUNK_FILE_PENDING_MAX + 44 };
   g_autofree char *text = g_strnfill(SIZE, 'a');
   g_autoptr(GBytes) bytes = g_bytes_new(text, SIZE);
   g_autoptr(GError) error = NULL;

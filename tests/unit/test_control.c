@@ -14,7 +14,7 @@
  * it until release() if `hold` is set. */
 static struct {
   QfsEngine engine;
-  QfsLinks links;
+  QfsLinkFaults links;
   QfsStatus status;
   gboolean hold, superseded;
   QfsRequest *held;
@@ -116,11 +116,11 @@ static QfsEngineStatus *fake_status(QfsEngine *engine) {
   return status;
 }
 
-static void fake_read_links(QfsEngine *engine, QfsLinks *out) {
+static void fake_read_links(QfsEngine *engine, QfsLinkFaults *out) {
   *out = fake.links;
 }
 
-static void fake_edit_links(QfsEngine *engine, QfsLinksEdit edit, gpointer user_data) {
+static void fake_edit_links(QfsEngine *engine, QfsLinkFaultsEdit edit, gpointer user_data) {
   g_assert_true(engine->config.faults);
   edit(&fake.links, user_data);
 }
@@ -149,7 +149,7 @@ static void set_up(Fixture *fixture, gconstpointer data) {
   fake.engine.ops = &fake_ops;
   fake.engine.config.store = (char *)"/s";
   fake.engine.config.nodes = 5;
-  qfs_links_init(&fake.links, 5);
+  qfs_link_faults_init(&fake.links, 5);
   fake.log = g_ptr_array_new_with_free_func(g_free);
   fake.changed = g_ptr_array_new_with_free_func(g_free);
   fake.staged = g_byte_array_new();

@@ -21,15 +21,15 @@ typedef struct {
   const char *delay, *drop, *partition;
 } Change;
 
-static void change_links(QfsLinks *links, gpointer user_data) {
+static void change_links(QfsLinkFaults *links, gpointer user_data) {
   const Change *change = user_data;
   g_autofree char *why = NULL;
   if (change->delay != NULL)
-    g_assert_true(qfs_links_parse_delay(links, change->node, change->delay, &why));
+    g_assert_true(qfs_link_faults_parse_delay(links, change->node, change->delay, &why));
   if (change->drop != NULL)
-    g_assert_true(qfs_links_parse_drop(links, change->node, change->drop, &why));
+    g_assert_true(qfs_link_faults_parse_drop(links, change->node, change->drop, &why));
   if (change->partition != NULL)
-    g_assert_true(qfs_links_parse_partition(links, change->partition, &why));
+    g_assert_true(qfs_link_faults_parse_partition(links, change->partition, &why));
 }
 
 static void inject(Fixture *f, Change change) {

@@ -617,14 +617,14 @@ static void test_stop(Fixture *f, gconstpointer data) {
 /* The next test injects link faults with this callback. Delayed messages must arrive late but in
  * order, messages on a cut link must never arrive, and a healed link must work again. */
 
-static void edit_links(QfsLinks *links, gpointer user_data) {
-  *links = *(const QfsLinks *)user_data;
+static void edit_links(QfsLinkFaults *links, gpointer user_data) {
+  *links = *(const QfsLinkFaults *)user_data;
 }
 
 static void test_links(Fixture *f, gconstpointer data) {
-  QfsLinks links;
+  QfsLinkFaults links;
   qfs_env_thread_read_links(f->threads, &links);
-  g_assert_true(qfs_links_are_clean(&links));
+  g_assert_true(qfs_link_faults_are_absent(&links));
   g_assert_cmpint(put(f, 2, "key", 1), ==, QFS_OK);
 
   links.delay_ms[1] = 100;

@@ -7,11 +7,11 @@
 
 static void test_increases(void) {
   g_test_message("Timestamps increase strictly, even within one millisecond.");
-  QfsClock clock;
-  qfs_clock_init(&clock, 7, 0, G_MAXUINT64);
+  QfsHybridClock clock;
+  qfs_hybrid_clock_init(&clock, 7, 0, G_MAXUINT64);
   guint64 last = 0;
   for (guint i = 0; i < 100000; i++) {
-    guint64 now = qfs_clock_next(&clock, 1000 + i / 50000);
+    guint64 now = qfs_hybrid_clock_next(&clock, 1000 + i / 50000);
     g_assert_cmpuint(now, >, last);
     g_assert_cmpuint(now & 0xff, ==, 7);
     last = now;
@@ -20,47 +20,47 @@ static void test_increases(void) {
 
 static void test_backwards(void) {
   g_test_message("Timestamps keep increasing when the wall clock jumps back by hours.");
-  QfsClock clock;
-  qfs_clock_init(&clock, 0, 0, G_MAXUINT64);
-  guint64 before = qfs_clock_next(&clock, G_GINT64_CONSTANT(100) * 3600 * 1000);
-  guint64 after = qfs_clock_next(&clock, G_GINT64_CONSTANT(90) * 3600 * 1000);
+  QfsHybridClock clock;
+  qfs_hybrid_clock_init(&clock, 0, 0, G_MAXUINT64);
+  guint64 before = qfs_hybrid_clock_next(&clock, G_GINT64_CONSTANT(100) * 3600 * 1000);
+  guint64 after = qfs_hybrid_clock_next(&clock, G_GINT64_CONSTANT(90) * 3600 * 1000);
   g_assert_cmpuint(after, >, before);
-  g_assert_cmpuint(qfs_clock_next(&clock, -5), >, after);
+  g_assert_cmpuint(qfs_hybrid_clock_next(&clock, -5), >, after);
 }
 
 static void test_ceiling(void) {
   g_test_message(
       "No timestamp exceeds the ceiling, and timestamps continue to increase after it is raised.");
-  QfsClock clock;
-  qfs_clock_init(&clock, 1, MS(10), MS(20));
-  guint64 low = qfs_clock_next(&clock, 15);
+  QfsHybridClock clock;
+  qfs_hybrid_clock_init(&clock, 1, MS(10), MS(20));
+  guint64 low = qfs_hybrid_clock_next(&clock, 15);
   g_assert_cmpuint(low, >, MS(10));
-  g_assert_cmpuint(qfs_clock_next(&clock, 21), ==, 0);
-  g_assert_cmpuint(qfs_clock_next(&clock, 16), >, low);
-  clock.ceiling = qfs_clock_wanted_ceiling(&clock, 21, 1000);
+  g_assert_cmpuint(qfs_hybrid_clock_next(&clock, 21), ==, 0);
+  g_assert_cmpuint(qfs_hybrid_clock_next(&clock, 16), >, low);
+  clock.ceiling = qfs_hybrid_clock_wanted_ceiling(&clock, 21, 1000);
   g_assert_cmpuint(clock.ceiling, >=, MS(1021));
-  g_assert_cmpuint(qfs_clock_next(&clock, 21), >=, MS(21));
+  g_assert_cmpuint(qfs_hybrid_clock_next(&clock, 21), >=, MS(21));
 }
 
 static void test_restart(void) {
   g_test_message("A clock that restarts above the previous ceiling reuses no timestamp.");
-  QfsClock clock, again;
-  qfs_clock_init(&clock, 0, 0, MS(5000));
+  QfsHybridClock clock, again;
+  qfs_hybrid_clock_init(&clock, 0, 0, MS(5000));
   guint64 greatest = 0;
   for (guint i = 0; i < 1000; i++)
-    greatest = MAX(greatest, qfs_clock_next(&clock, 4999));
-  qfs_clock_init(&again, 0, clock.ceiling, G_MAXUINT64);
-  g_assert_cmpuint(qfs_clock_next(&again, 0), >, greatest);
+    greatest = MAX(greatest, qfs_hybrid_clock_next(&clock, 4999));
+  qfs_hybrid_clock_init(&again, 0, clock.ceiling, G_MAXUINT64);
+  g_assert_cmpuint(qfs_hybrid_clock_next(&again, 0), >, greatest);
 }
 
 static void test_counter_carries(void) {
   g_test_message("An overflow of the counter carries into the milliseconds.");
-  QfsClock clock;
-  qfs_clock_init(&clock, 255, 0, G_MAXUINT64);
-  guint64 first = qfs_clock_next(&clock, 1);
+  QfsHybridClock clock;
+  qfs_hybrid_clock_init(&clock, 255, 0, G_MAXUINT64);
+  guint64 first = qfs_hybrid_clock_next(&clock, 1);
   guint64 last = first;
   for (guint i = 0; i < 40000; i++) {
-    guint64 now = qfs_clock_next(&clock, 1);
+    guint64 now = qfs_hybrid_clock_next(&clock, 1);
     g_assert_cmpuint(now, ==, last + (1u << QFS_CLOCK_ID_BITS));
     last = now;
   }

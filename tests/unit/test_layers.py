@@ -23,7 +23,7 @@ LAYERS = [
 # Folders and files that belong to the layer of another folder.
 LAYER_OF = {
     "fs/fuse": "fs/inode", "fs/file": "fs/inode", "fs/multihost": "fs/inode",
-    "fs/control/metrics/hot_keys.c": "fs/inode", "fs/control/metrics/latency.c": "fs/inode", "fs/control/metrics/sampler.c": "fs/inode",
+    "fs/control/metrics/hot_keys.c": "fs/inode", "fs/control/metrics/operations.c": "fs/inode", "fs/control/metrics/sampler.c": "fs/inode",
     "fs/control/metrics": "fs/control", "fs/control/status": "fs/control", "fs/daemon/serve.c": "fs",
     "fs/cli/copy": "fs/cli", "fs/cli/top": "fs/cli", "fs/cli/history": "fs/cli",
 }

@@ -9,40 +9,40 @@
 
 #define NODES 5
 
-static void parse(QfsLinks *links, const char *text) {
+static void parse(QfsLinkFaults *links, const char *text) {
   g_autofree char *why = NULL;
-  if (!qfs_links_parse_partition(links, text, &why))
+  if (!qfs_link_faults_parse_partition(links, text, &why))
     g_error("'%s': %s", text, why);
   g_assert_null(why);
 }
 
-static void assert_refused(const QfsLinks *links, const char *text) {
-  QfsLinks copy = *links;
+static void assert_refused(const QfsLinkFaults *links, const char *text) {
+  QfsLinkFaults copy = *links;
   g_autofree char *why = NULL;
-  if (qfs_links_parse_partition(&copy, text, &why))
+  if (qfs_link_faults_parse_partition(&copy, text, &why))
     g_error("'%s' was accepted", text);
   g_assert_nonnull(why);
   g_assert_null(strchr(why, '\n'));
   g_assert_cmpmem(&copy, sizeof copy, links, sizeof *links);
 }
 
-static void assert_text(const QfsLinks *links, const char *expected) {
-  g_autofree char *text = qfs_links_partition_text(links);
+static void assert_text(const QfsLinkFaults *links, const char *expected) {
+  g_autofree char *text = qfs_link_faults_partition_text(links);
   g_assert_cmpstr(text, ==, expected);
 }
 
 /* Returns the set of nodes whose link is not cut in the direction `way`. */
-static QfsNodeSet open_ways(const QfsLinks *links, QfsLinkWay way) {
+static QfsNodeSet open_ways(const QfsLinkFaults *links, QfsLinkWay way) {
   QfsNodeSet set = 0;
   for (guint i = 1; i <= links->nodes; i++)
-    if (!qfs_links_is_cut(links, i, way))
+    if (!qfs_link_faults_is_cut(links, i, way))
       set |= QFS_NODE_BIT(i);
   return set;
 }
 
 static void assert_ways(const char *text, QfsNodeSet to, QfsNodeSet from) {
-  QfsLinks links;
-  qfs_links_init(&links, NODES);
+  QfsLinkFaults links;
+  qfs_link_faults_init(&links, NODES);
   parse(&links, text);
   g_assert_cmphex(open_ways(&links, QFS_LINK_TO_NODE), ==, to);
   g_assert_cmphex(open_ways(&links, QFS_LINK_FROM_NODE), ==, from);
@@ -78,8 +78,8 @@ static void test_text(void) {
       {"001 02 3 4 5", "1 2 3 4 5\n"},
   };
   for (gsize i = 0; i < G_N_ELEMENTS(all); i++) {
-    QfsLinks links, again;
-    qfs_links_init(&links, NODES);
+    QfsLinkFaults links, again;
+    qfs_link_faults_init(&links, NODES);
     again = links;
     parse(&links, all[i].text);
     assert_text(&links, all[i].printed);
@@ -90,27 +90,27 @@ static void test_text(void) {
 
 /* A new partition replaces the previous one and leaves the delays and loss rates unchanged. */
 static void test_replaces(void) {
-  QfsLinks links;
+  QfsLinkFaults links;
   g_autofree char *why = NULL;
-  qfs_links_init(&links, NODES);
-  g_assert_true(qfs_links_are_clean(&links));
-  g_assert_true(qfs_links_parse_delay(&links, 3, "2000ms\n", &why));
-  g_assert_true(qfs_links_parse_drop(&links, 4, " 0.25 ", &why));
+  qfs_link_faults_init(&links, NODES);
+  g_assert_true(qfs_link_faults_are_absent(&links));
+  g_assert_true(qfs_link_faults_parse_delay(&links, 3, "2000ms\n", &why));
+  g_assert_true(qfs_link_faults_parse_drop(&links, 4, " 0.25 ", &why));
   parse(&links, "1 2 3 | 4 5 1>2");
   parse(&links, "1>3");
   assert_text(&links, "1 2 3 4 5\n1>3\n");
   parse(&links, "heal");
   assert_text(&links, "1 2 3 4 5\n");
-  g_assert_false(qfs_links_are_clean(&links));
+  g_assert_false(qfs_link_faults_are_absent(&links));
   g_assert_cmpuint(links.delay_ms[2], ==, 2000);
   g_assert_cmpfloat(links.drop[3], ==, 0.25);
-  g_assert_cmpint(qfs_links_delay_us(&links, 3, QFS_LINK_TO_NODE) +
-                      qfs_links_delay_us(&links, 3, QFS_LINK_FROM_NODE),
+  g_assert_cmpint(qfs_link_faults_delay_us(&links, 3, QFS_LINK_TO_NODE) +
+                      qfs_link_faults_delay_us(&links, 3, QFS_LINK_FROM_NODE),
                   ==, 2000000);
-  g_assert_cmpint(qfs_links_delay_us(&links, 2, QFS_LINK_TO_NODE), ==, 0);
-  g_assert_true(qfs_links_parse_delay(&links, 3, "0", &why));
-  g_assert_true(qfs_links_parse_drop(&links, 4, "0", &why));
-  g_assert_true(qfs_links_are_clean(&links));
+  g_assert_cmpint(qfs_link_faults_delay_us(&links, 2, QFS_LINK_TO_NODE), ==, 0);
+  g_assert_true(qfs_link_faults_parse_delay(&links, 3, "0", &why));
+  g_assert_true(qfs_link_faults_parse_drop(&links, 4, "0", &why));
+  g_assert_true(qfs_link_faults_are_absent(&links));
 }
 
 static void test_refused(void) {
@@ -151,8 +151,8 @@ static void test_refused(void) {
                                     "1 2 3 4 5 1=>2",
                                     "99999999999999999999999999999999999999>1",
                                     "1 2 3 | 1>4"};
-  QfsLinks links;
-  qfs_links_init(&links, NODES);
+  QfsLinkFaults links;
+  qfs_link_faults_init(&links, NODES);
   parse(&links, "1 2 | 3 4 5 1>2");
   for (gsize i = 0; i < G_N_ELEMENTS(bad); i++)
     assert_refused(&links, bad[i]);
@@ -175,46 +175,46 @@ static void test_numbers(void) {
   static const char *const bad_drops[] = {"",    "-0.1", "+0.1", "1.1",     "nan",
                                           "inf", "1e-1", "0x1",  "0.1 0.2", "half",
                                           "0,3", ".",    "..",   "1.0.0",   "30%"};
-  QfsLinks links;
-  qfs_links_init(&links, NODES);
+  QfsLinkFaults links;
+  qfs_link_faults_init(&links, NODES);
   for (gsize i = 0; i < G_N_ELEMENTS(bad_delays); i++) {
     g_autofree char *why = NULL;
-    g_assert_false(qfs_links_parse_delay(&links, 1, bad_delays[i], &why));
+    g_assert_false(qfs_link_faults_parse_delay(&links, 1, bad_delays[i], &why));
     g_assert_nonnull(why);
   }
   for (gsize i = 0; i < G_N_ELEMENTS(bad_drops); i++) {
     g_autofree char *why = NULL;
-    g_assert_false(qfs_links_parse_drop(&links, 1, bad_drops[i], &why));
+    g_assert_false(qfs_link_faults_parse_drop(&links, 1, bad_drops[i], &why));
     g_assert_nonnull(why);
   }
-  g_assert_true(qfs_links_are_clean(&links));
+  g_assert_true(qfs_link_faults_are_absent(&links));
   g_autofree char *why = NULL;
-  g_assert_true(qfs_links_parse_delay(&links, 1, "2s\n", &why));
+  g_assert_true(qfs_link_faults_parse_delay(&links, 1, "2s\n", &why));
   g_assert_cmpuint(links.delay_ms[0], ==, 2000);
-  g_assert_true(qfs_links_parse_delay(&links, 1, "600000ms", &why));
-  g_assert_true(qfs_links_parse_drop(&links, 1, "1", &why));
-  g_assert_true(qfs_links_parse_drop(&links, 2, "1.", &why));
-  g_assert_true(qfs_links_parse_drop(&links, 3, ".5", &why));
+  g_assert_true(qfs_link_faults_parse_delay(&links, 1, "600000ms", &why));
+  g_assert_true(qfs_link_faults_parse_drop(&links, 1, "1", &why));
+  g_assert_true(qfs_link_faults_parse_drop(&links, 2, "1.", &why));
+  g_assert_true(qfs_link_faults_parse_drop(&links, 3, ".5", &why));
 }
 
 static void test_loss(void) {
-  QfsLinks links;
+  QfsLinkFaults links;
   g_autofree char *why = NULL;
   g_autoptr(GRand) rand = g_rand_new_with_seed(1);
-  qfs_links_init(&links, NODES);
-  g_assert_true(qfs_links_parse_drop(&links, 2, "0.3", &why));
-  g_assert_true(qfs_links_parse_drop(&links, 3, "1", &why));
+  qfs_link_faults_init(&links, NODES);
+  g_assert_true(qfs_link_faults_parse_drop(&links, 2, "0.3", &why));
+  g_assert_true(qfs_link_faults_parse_drop(&links, 3, "1", &why));
   guint lost = 0;
   for (guint i = 0; i < 10000; i++) {
     const guint64 chance = (guint64)g_rand_int(rand) << 32 | g_rand_int(rand);
-    g_assert_false(qfs_links_loses(&links, 1, QFS_LINK_TO_NODE, chance));
-    g_assert_true(qfs_links_loses(&links, 3, QFS_LINK_FROM_NODE, chance));
-    lost += qfs_links_loses(&links, 2, QFS_LINK_TO_NODE, chance);
+    g_assert_false(qfs_link_faults_loses(&links, 1, QFS_LINK_TO_NODE, chance));
+    g_assert_true(qfs_link_faults_loses(&links, 3, QFS_LINK_FROM_NODE, chance));
+    lost += qfs_link_faults_loses(&links, 2, QFS_LINK_TO_NODE, chance);
   }
   g_assert_cmpuint(lost, >, 2700);
   g_assert_cmpuint(lost, <, 3300);
-  g_assert_true(qfs_links_loses(&links, 3, QFS_LINK_TO_NODE, G_MAXUINT64));
-  g_assert_false(qfs_links_loses(&links, 1, QFS_LINK_TO_NODE, 0));
+  g_assert_true(qfs_link_faults_loses(&links, 3, QFS_LINK_TO_NODE, G_MAXUINT64));
+  g_assert_false(qfs_link_faults_loses(&links, 1, QFS_LINK_TO_NODE, 0));
 }
 
 /* Parses random texts and mutations of a valid partition. A rejected text must leave the table
@@ -236,11 +236,11 @@ static void test_random_texts(void) {
       else
         g_string_insert_c(text, at, c);
     }
-    QfsLinks links, before, again;
+    QfsLinkFaults links, before, again;
     g_autofree char *why = NULL;
-    qfs_links_init(&links, nodes);
+    qfs_link_faults_init(&links, nodes);
     before = links;
-    if (!qfs_links_parse_partition(&links, text->str, &why)) {
+    if (!qfs_link_faults_parse_partition(&links, text->str, &why)) {
       g_assert_cmpmem(&links, sizeof links, &before, sizeof before);
       g_assert_nonnull(why);
     } else {
@@ -252,7 +252,7 @@ static void test_random_texts(void) {
         seen |= links.group[i];
       }
       g_assert_cmphex(seen, ==, qfs_set_all(nodes));
-      g_autofree char *printed = qfs_links_partition_text(&links);
+      g_autofree char *printed = qfs_link_faults_partition_text(&links);
       again = before;
       parse(&again, printed);
       g_assert_cmpmem(&again, sizeof again, &links, sizeof links);

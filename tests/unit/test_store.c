@@ -744,7 +744,7 @@ static void test_conf_of_other_store(Fixture *f, gconstpointer data) {
                         .replicas = 5,
                         .settings_revision = G_MAXINT64};
   g_autofree char *text = qfs_store_conf_to_text(f->top, &other);
-  g_assert_true(qfs_checked_write(intact.conf_path, "", text, G_FILE_SET_CONTENTS_NONE, NULL));
+  g_assert_true(qfs_checked_file_write(intact.conf_path, "", text, G_FILE_SET_CONTENTS_NONE, NULL));
   assert_repaired(f, &intact);
   g_assert_true(qfs_store_conf_write_copy(intact.disks[2], text, NULL));
   assert_repaired(f, &intact);
@@ -763,7 +763,7 @@ static void test_time_of_scrub(Fixture *f, gconstpointer data) {
     write_flipped(path, text, bit);
     g_assert_cmpint(qfs_store_scrubbed_ms(store), ==, 0);
   }
-  g_assert_true(qfs_checked_write(path, "other", "1234\n", G_FILE_SET_CONTENTS_NONE, NULL));
+  g_assert_true(qfs_checked_file_write(path, "other", "1234\n", G_FILE_SET_CONTENTS_NONE, NULL));
   g_assert_cmpint(qfs_store_scrubbed_ms(store), ==, 0);
   overwrite(path, "1234\n", 5); /* Earlier versions wrote no checksum. */
   g_assert_cmpint(qfs_store_scrubbed_ms(store), ==, 1234);

@@ -31,7 +31,7 @@ static char *listed(QfsReplica *reader, const char *dir, guint limit) {
   while (more) {
     g_autoptr(GError) error = NULL;
     g_autoptr(GPtrArray) page = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
-    g_assert_true(qfs_tree_list(reader, dir, after, limit, page, &more, &error));
+    g_assert_true(qfs_replica_tree_list(reader, dir, after, limit, page, &more, &error));
     g_assert_no_error(error);
     g_assert_cmpuint(page->len, <=, limit);
     g_assert_true(!more || page->len == limit);
@@ -78,7 +78,7 @@ static void test_list(Fixture *fixture, gconstpointer data) {
 static void finds(QfsReplica *reader, const char *key, int kind) {
   g_autoptr(GError) error = NULL;
   g_autoptr(QfsRecord) record = NULL;
-  g_assert_true(qfs_tree_lookup(reader, key, &record, &error));
+  g_assert_true(qfs_replica_tree_lookup(reader, key, &record, &error));
   g_assert_no_error(error);
   g_assert_cmpint(record != NULL ? (int)record->kind : -1, ==, kind);
 }
@@ -103,7 +103,7 @@ static void reads(QfsReplica *reader, const QfsRecord *record, guint64 offset, g
   g_autoptr(GError) error = NULL;
   g_autoptr(GBytes) data = NULL;
   QfsTreeBytes got;
-  g_assert_true(qfs_tree_read(reader, record, offset, length, &got, &data, &error));
+  g_assert_true(qfs_replica_tree_read(reader, record, offset, length, &got, &data, &error));
   g_assert_no_error(error);
   g_assert_cmpint(got, ==, where);
   if (where == QFS_TREE_HERE)

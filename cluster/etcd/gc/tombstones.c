@@ -30,7 +30,7 @@ void etcd_tombstones_clear(EtcdTombstones *tombstones) {
 
 /* Returns TRUE if a clock has reached the tombstone's timestamp: either this host's, or the wall
  * clock of the host that deleted the key. */
-static gboolean may_be_automatic(const QfsRecord *tombstone, const QfsClock *clock) {
+static gboolean may_be_automatic(const QfsRecord *tombstone, const QfsHybridClock *clock) {
   const gint64 timestamp_ms = (gint64)(tombstone->timestamp >> QFS_CLOCK_MS_SHIFT);
   return tombstone->timestamp < ETCD_CLOCK_FOLLOWED_MAX &&
          (tombstone->timestamp <= clock->last ||
@@ -38,7 +38,7 @@ static gboolean may_be_automatic(const QfsRecord *tombstone, const QfsClock *clo
 }
 
 static void add_removal(EtcdPurge *purge, const EtcdRow *row, const QfsRecord *tombstone,
-                        const QfsClock *clock) {
+                        const QfsHybridClock *clock) {
   if (purge->txn == NULL)
     purge->txn = etcd_txn_new();
   etcd_if_revision(purge->txn, ETCD_REVISION_IS, row->key, NULL, row->revision);

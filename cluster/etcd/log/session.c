@@ -14,7 +14,7 @@
 
 void etcd_session_init(EtcdSession *session, EtcdMirror *mirror, const QfsEtcdConfig *config) {
   *session = (EtcdSession){.mirror = mirror, .config = config};
-  qfs_clock_init(&session->clock, 0, 0, G_MAXUINT64);
+  qfs_hybrid_clock_init(&session->clock, 0, 0, G_MAXUINT64);
 }
 
 /* ---- Keys and IDs of the session ---- */

@@ -46,7 +46,7 @@ typedef struct {
   gboolean is_read_only;
   guint64 count; /* Number of sessions that this host has established. */
   /* Issues timestamps with the clock ID that the session has reserved in ETCD_SEATS. */
-  QfsClock clock;
+  QfsHybridClock clock;
 
   /* The remaining fields are private to session.c. */
   gint64 lease, renew_us;

@@ -169,7 +169,7 @@ gboolean etcd_call_may_grow(EtcdCall *call) {
   return FALSE;
 }
 
-void etcd_call_charge(EtcdCall *call, gsize record_bytes, const QfsPlan *plan) {
+void etcd_call_charge(EtcdCall *call, gsize record_bytes, const QfsLayout *plan) {
   gsize bytes = COMMIT_BYTES + record_bytes + (plan != NULL ? REGION_BYTES : 0);
   if (plan != NULL && !etcd_has_bucket(&call->host->io)) {
     /* Besides the new data, a write stores the rest of its first and last chunk again. */

@@ -20,7 +20,7 @@
 #include "cluster/etcd/host.h"
 #include "cluster/etcd/log/numbers.h"
 #include "cluster/etcd/values/pins.h"
-#include "cluster/value_layout.h"
+#include "cluster/layout.h"
 #include "storage/broken.h"
 
 G_BEGIN_DECLS
@@ -136,7 +136,7 @@ gboolean etcd_call_may_commit(EtcdCall *call);
 gboolean etcd_call_may_grow(EtcdCall *call);
 /* Deducts from the host's credit (gc/space.h) the estimated size of a commit with `record_bytes`
  * bytes of records and with the chunks of `plan` (may be NULL). */
-void etcd_call_charge(EtcdCall *call, gsize record_bytes, const QfsPlan *plan);
+void etcd_call_charge(EtcdCall *call, gsize record_bytes, const QfsLayout *plan);
 
 /* Returns a borrowed record that describes the chunks uploaded so far for `object`, a large
  * value that no file refers to yet. Returns NULL if this host has no such upload. */

@@ -163,7 +163,7 @@ static void send_commit(Change *change) {
   QfsRecord *record = decision->writes[0].record;
   EtcdTxn *txn = g_steal_pointer(&change->transaction.txn);
   if (change->upload != NULL) {
-    record->attr.holes = qfs_plan_holes(decision->plan);
+    record->attr.holes = qfs_layout_holes(decision->plan);
     etcd_upload_add_to(change->upload, txn);
   }
   if (change->adopted != NULL) {

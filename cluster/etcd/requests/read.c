@@ -40,7 +40,7 @@ static GBytes *join(const Read *read, guint64 offset, guint64 length, guint n) {
     chunks[i].data = etcd_download_chunk(read->download, offset / QFS_CHUNK_SIZE + i);
     stored[i] = chunks[i].data != NULL ? &chunks[i] : NULL;
   }
-  return qfs_value_assemble(read->call.request->record, offset, length, stored, n);
+  return qfs_layout_assemble(read->call.request->record, offset, length, stored, n);
 }
 
 static void step_read(EtcdCall *call) {

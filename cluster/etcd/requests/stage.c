@@ -22,7 +22,7 @@ typedef struct {
    * request. In these records `attr.size` is not a file size but the number of bytes in the
    * chunks, excluding holes. */
   QfsRecord *base, *record;
-  QfsPlan *plan;
+  QfsLayout *plan;
   EtcdUpload *upload;
   /* Verifies that the chunks uploaded earlier were not garbage collected while this host was
    * unavailable. */
@@ -47,7 +47,7 @@ static void clear(EtcdCall *call) {
     etcd_upload_free(g_steal_pointer(&stage->upload),
                      !stage->may_be_done && !call->host->is_closed);
   g_clear_pointer(&stage->check, etcd_download_free);
-  g_clear_pointer(&stage->plan, qfs_plan_free);
+  g_clear_pointer(&stage->plan, qfs_layout_free);
   g_clear_pointer(&stage->base, qfs_record_unref);
   g_clear_pointer(&stage->record, qfs_record_unref);
   g_clear_pointer(&call->commit, etcd_commit_free);
@@ -60,7 +60,7 @@ static void begin(Stage *stage, const QfsRecord *base) {
   record->tail_offset = MAX(record->tail_offset, request->offset + g_bytes_get_size(request->data));
   etcd_name_write(&host->session, record);
   stage->session = host->session.id;
-  stage->plan = qfs_plan_stage(request->offset, request->data, record->attr.size);
+  stage->plan = qfs_layout_stage(request->offset, request->data, record->attr.size);
   etcd_call_charge(&stage->call, 0, stage->plan);
   stage->upload = etcd_upload_new(&host->session, &host->chunks, base, record, stage->plan);
   if (base != NULL) {

@@ -159,13 +159,13 @@ static gint64 ask_wall_ns(QfsTxn *txn) {
  * commit is in flight. */
 static gboolean ask_timestamp(QfsTxn *txn, guint64 *out) {
   EtcdTransaction *t = (EtcdTransaction *)txn;
-  QfsClock *clock = &t->call->host->session.clock;
+  QfsHybridClock *clock = &t->call->host->session.clock;
   if (!BROKEN(etcd_clock_floor_ignored)) {
     clock->last = MAX(clock->last, etcd_mirror_counter(mirror_of(t), ETCD_CLOCK_FLOOR));
     etcd_if_revision(t->txn, ETCD_REVISION_BELOW, ETCD_CLOCK_FLOOR, NULL,
                      mirror_of(t)->applied + 1);
   }
-  *out = qfs_clock_next(clock, ask_wall_ns(txn) / 1000000);
+  *out = qfs_hybrid_clock_next(clock, ask_wall_ns(txn) / 1000000);
   return TRUE;
 }
 

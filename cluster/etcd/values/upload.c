@@ -22,7 +22,7 @@ struct EtcdUpload {
   EtcdIo *io;
   EtcdCache *cache;
   const QfsRecord *record;
-  QfsPlan *plan;
+  QfsLayout *plan;
   EtcdDownload *base;
   guint64 base_chunks; /* Number of chunks in the previous version of the value. */
   enum { LOADING, READING, STORING } phase;
@@ -38,7 +38,7 @@ void etcd_name_write(EtcdSession *session, QfsRecord *record) {
 }
 
 EtcdUpload *etcd_upload_new(EtcdSession *session, EtcdCache *cache, const QfsRecord *base,
-                            const QfsRecord *record, QfsPlan *plan) {
+                            const QfsRecord *record, QfsLayout *plan) {
   const gboolean has_base = base != NULL && qfs_object_equal(base->object, record->object);
   EtcdUpload *upload = g_new(EtcdUpload, 1);
   *upload = (EtcdUpload){session, session->mirror->io, cache, record, plan, .phase = LOADING};
@@ -70,8 +70,8 @@ void etcd_upload_free(EtcdUpload *upload, gboolean is_unused) {
   g_free(upload);
 }
 
-static const QfsPlanChunk *planned(const EtcdUpload *upload, guint i) {
-  return &g_array_index(upload->plan->chunks, QfsPlanChunk, i);
+static const QfsLayoutChunk *planned(const EtcdUpload *upload, guint i) {
+  return &g_array_index(upload->plan->chunks, QfsLayoutChunk, i);
 }
 
 /* ---- Reading the previous version ---- */
@@ -145,30 +145,30 @@ static EtcdPlace pack(EtcdUpload *upload, guint64 index, GBytes *data) {
 /* Adds the chunks with data in the range that the plan clears to the plan. Returns FALSE if there
  * are too many. */
 static gboolean complete_plan(EtcdUpload *upload) {
-  QfsPlan *plan = upload->plan;
+  QfsLayout *plan = upload->plan;
   while (plan->clear_from < plan->clear_end) {
     const guint64 index = etcd_download_seek(upload->base, plan->clear_from, FALSE);
     if (index >= plan->clear_end)
       break;
-    if (!qfs_plan_clear(plan, index))
+    if (!qfs_layout_clear(plan, index))
       return FALSE;
   }
   return TRUE;
 }
 
 static QfsStatus make_blobs(EtcdUpload *upload) {
-  QfsPlan *plan = upload->plan;
+  QfsLayout *plan = upload->plan;
   if (!complete_plan(upload))
     return QFS_TOO_BIG;
   const guint64 stored_before = plan->stored;
   for (guint i = 0; i < plan->chunks->len; i++) {
-    const QfsPlanChunk *chunk = planned(upload, i);
+    const QfsLayoutChunk *chunk = planned(upload, i);
     g_autoptr(GBytes) base = base_of(upload, chunk->index);
-    g_autoptr(GBytes) data = qfs_plan_chunk_data(chunk, base);
+    g_autoptr(GBytes) data = qfs_layout_chunk_data(chunk, base);
     const EtcdPlace place = pack(upload, chunk->index, data);
     EtcdRegion *region = changed_region(upload, chunk->index / ETCD_REGION_CHUNKS);
     region->place[chunk->index % ETCD_REGION_CHUNKS] = place;
-    qfs_plan_count(plan, chunk, base, data);
+    qfs_layout_count(plan, chunk, base, data);
     /* Cache the last chunk, because the next write usually continues in it. */
     if (i + 1 == plan->chunks->len && place.length > 0)
       etcd_remember_chunk(upload->cache, &place, data);

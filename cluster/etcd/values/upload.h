@@ -17,7 +17,7 @@
 
 #include "cluster/etcd/log/session.h"
 #include "cluster/etcd/values/download.h"
-#include "cluster/value_layout.h"
+#include "cluster/layout.h"
 
 G_BEGIN_DECLS
 
@@ -31,7 +31,7 @@ void etcd_name_write(EtcdSession *session, QfsRecord *record);
  * `record` is the new version, which etcd_name_write must have prepared. `record` and `plan` are
  * borrowed, and the upload updates plan->stored. */
 EtcdUpload *etcd_upload_new(EtcdSession *session, EtcdCache *cache, const QfsRecord *base,
-                            const QfsRecord *record, QfsPlan *plan);
+                            const QfsRecord *record, QfsLayout *plan);
 /* Advances the upload, and returns FALSE until it is finished. *out is then QFS_OK, QFS_TOO_BIG,
  * QFS_NO_SPACE, QFS_IO, or QFS_STALE if the data of the previous version is gone. The session
  * must not have changed since etcd_name_write. */

@@ -12,7 +12,7 @@
  * order, asks all nodes for the records that refer to those objects, and discards the rows that
  * none of the records needs. These are rows of other writes, and rows replaced by a newer row of
  * the same or a later write. Rows on nodes that are not their replicas are removed beforehand by
- * remove_strays.c, except for the extra copies of a renamed file (requests/moved_chunks.c).
+ * strays.c, except for the extra copies of a renamed file (requests/moved_chunks.c).
  *
  * A row is kept in any of these cases:
  * - A write that refers to the row's object is in flight or began after the nodes were asked. (A
@@ -34,7 +34,7 @@
  * collection.
  */
 #include "cluster/replicas/coordinator_private.h"
-#include "cluster/replicas/protocol/range_digest.h"
+#include "cluster/replicas/protocol/digest.h"
 #include "storage/broken.h"
 
 #define ROWS_LIMIT 256

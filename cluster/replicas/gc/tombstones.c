@@ -281,7 +281,7 @@ static void tombstone_gc_step(QfsCoordinator *c) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_TOMBSTONES, p->source);
   message->after_seq = p->at_seq;
   message->key = g_strdup(p->at_key);
-  message->limit = qfs_space_rows(c, RECORDS_LIMIT);
+  message->limit = qfs_disk_space_rows(c, RECORDS_LIMIT);
   qfs_rpc_send(c, &c->peer[p->source], message, found, qfs_ticket_new(p->id));
 }
 

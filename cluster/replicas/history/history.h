@@ -7,7 +7,7 @@
  *   read.c             serves GET and LIST from a snapshot, and GET from the trash
  *   changes.c          finds the names that have changed since a snapshot
  *   sweep.c            deletes unneeded historical versions and counts the size of the rest
- *   sweep_objects.c    does the same for the chunks of those versions
+ *   object_sweep.c    does the same for the chunks of those versions
  *
  * cluster/replicas/replication/history_state.h states the invariants and describes how a write
  * preserves history.
@@ -124,7 +124,7 @@ void qfs_sweep_want(QfsCoordinator *c, gboolean is_urgent);
  * `until`. Does nothing unless a history sweep is running. */
 void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 bytes);
 
-/* ---- sweep_objects.c ---- */
+/* ---- object_sweep.c ---- */
 
 /* Starts discarding the chunks that no record needs from the large values listed in `objects`
  * (QfsObjectId), and takes ownership of the array. If `counts` is set, the size of the remaining

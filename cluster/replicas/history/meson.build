@@ -5,5 +5,5 @@ cluster_sources += files(
   'snapshot_record.c',
   'snapshots.c',
   'sweep.c',
-  'sweep_objects.c',
+  'object_sweep.c',
 )

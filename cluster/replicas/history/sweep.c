@@ -4,7 +4,7 @@
  * A sweep walks the historical versions on each node without reading their data. Each key is
  * handled at its first replica. If no snapshot was taken while a version was valid (from its
  * `birth` to the sequence number in its history key), the version gets a tombstone and its
- * chunks are passed to sweep_objects.c. That file then also counts the chunks of the remaining
+ * chunks are passed to object_sweep.c. That file then also counts the chunks of the remaining
  * versions.
  *
  * The trash decides on its own entries (replication/trash.h).
@@ -95,7 +95,7 @@ static void decide(QfsCoordinator *c, QfsSweep *sweep, const QfsRecord *record, 
     g_ptr_array_add(garbage, qfs_record_ref(record));
     return;
   }
-  const guint64 bytes = qfs_record_disk_bytes(record);
+  const guint64 bytes = qfs_disk_use_of_record(record);
   if (is_in_snapshot)
     qfs_sweep_count(c, record->birth, until, bytes);
   if (qfs_record_is_trash_entry(record))
@@ -182,7 +182,7 @@ static void walk_on(QfsCoordinator *c, QfsSweep *sweep) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_WALK, peer->index);
   message->key = g_strdup(sweep->at != NULL ? sweep->at : QFS_HISTORY_PREFIX);
   message->until = g_strdup(QFS_AFTER_ALL_HISTORY);
-  message->limit = qfs_space_rows(c, ROWS_LIMIT);
+  message->limit = qfs_disk_space_rows(c, ROWS_LIMIT);
   sweep->is_asking = TRUE;
   qfs_rpc_send(c, peer, message, walked, qfs_ticket_new(sweep->id));
 }

@@ -7,7 +7,7 @@
  */
 #include "cluster/replicas/coordinator_private.h"
 
-void qfs_missed_note(QfsCoordinator *c, const QfsReplicatedWrite *write) {
+void qfs_lag_note(QfsCoordinator *c, const QfsReplicatedWrite *write) {
   const QfsMessageType type = write->message->type;
   const QfsNodeSet all = qfs_view_all(c);
   QfsNodeSet without = all & ~qfs_peers_in(c, PEER_TRUSTED) & ~write->acked;
@@ -25,11 +25,11 @@ void qfs_missed_note(QfsCoordinator *c, const QfsReplicatedWrite *write) {
   }
 }
 
-void qfs_missed_forget(QfsPeer *peer) {
+void qfs_lag_forget(QfsPeer *peer) {
   g_clear_pointer(&peer->missed, g_hash_table_unref);
 }
 
-gint64 qfs_missed_count(const QfsPeer *peer) {
+gint64 qfs_lag_count(const QfsPeer *peer) {
   if (peer->state == PEER_TRUSTED)
     return 0;
   if (peer->trusted_since_us == 0 || peer->rebuild || peer->damaged || peer->evicted)

@@ -86,7 +86,7 @@ gint64 qfs_peer_worst_latency_us(const QfsPeer *peer, gint64 now_us) {
 
 /* Returns the age of the node's oldest unanswered request or direct read. */
 static gint64 oldest_pending_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us) {
-  return MAX(qfs_rpc_oldest_us(peer, now_us), qfs_reads_oldest_us(c, peer, now_us));
+  return MAX(qfs_rpc_oldest_us(peer, now_us), qfs_hedged_reads_oldest_us(c, peer, now_us));
 }
 
 /* Returns TRUE if the node was removed from the in-sync set because of its slow disk and has not

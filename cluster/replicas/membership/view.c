@@ -292,7 +292,7 @@ static void proposal_done(QfsCoordinator *c) {
       c->peer[i].rebuild = c->peer[i].rebuild_started = FALSE;
       c->peer[i].state = PEER_TRUSTED;
       c->peer[i].stats.is_outdated = TRUE;
-      qfs_missed_forget(&c->peer[i]);
+      qfs_lag_forget(&c->peer[i]);
       c->peer[i].is_slow = FALSE;
       /* The backoff is reset only now. A node can open successfully and still fail, for example
        * on a full disk. */
@@ -557,7 +557,7 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
   c->proposal.id = view->epoch;
   c->proposal.acked = 0;
   c->proposal.ceiling =
-      qfs_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), QFS_CEILING_AHEAD_MS);
+      qfs_hybrid_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), QFS_CEILING_AHEAD_MS);
   c->proposal.numbers = c->next_number + QFS_NUMBERS_AHEAD;
   c->proposal.promised = 0;
   c->proposal.sent = qfs_peers_alive(c);

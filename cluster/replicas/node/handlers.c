@@ -3,7 +3,7 @@
  * node.c calls the handlers while it serves a batch, from one thread at a time.
  */
 #include "cluster/replicas/node/node_private.h"
-#include "cluster/replicas/protocol/range_digest.h"
+#include "cluster/replicas/protocol/digest.h"
 #include "storage/broken.h"
 
 #include <string.h>

@@ -7,37 +7,38 @@
 
 #include <string.h>
 
-void qfs_links_init(QfsLinks *links, guint nodes) {
+void qfs_link_faults_init(QfsLinkFaults *links, guint nodes) {
   g_assert(nodes >= 1 && nodes <= QFS_NODES_MAX);
-  *links = (QfsLinks){.nodes = nodes, .groups = 1, .group = {qfs_set_all(nodes)}};
+  *links = (QfsLinkFaults){.nodes = nodes, .groups = 1, .group = {qfs_set_all(nodes)}};
 }
 
-gboolean qfs_links_are_clean(const QfsLinks *links) {
+gboolean qfs_link_faults_are_absent(const QfsLinkFaults *links) {
   for (guint i = 0; i < links->nodes; i++)
     if (links->cut[i] != 0 || links->delay_ms[i] != 0 || links->drop[i] > 0)
       return FALSE;
   return links->groups == 1;
 }
 
-guint qfs_links_coordinator_node(const QfsLinks *links) {
+guint qfs_link_faults_coordinator_node(const QfsLinkFaults *links) {
   return (guint)__builtin_ctzll(links->group[0]) + 1;
 }
 
-gboolean qfs_links_is_cut(const QfsLinks *links, guint node, QfsLinkWay way) {
+gboolean qfs_link_faults_is_cut(const QfsLinkFaults *links, guint node, QfsLinkWay way) {
   if (!qfs_set_has(links->group[0], node))
     return TRUE;
-  const guint place = qfs_links_coordinator_node(links);
+  const guint place = qfs_link_faults_coordinator_node(links);
   return way == QFS_LINK_TO_NODE ? qfs_set_has(links->cut[place - 1], node)
                                  : qfs_set_has(links->cut[node - 1], place);
 }
 
-gboolean qfs_links_loses(const QfsLinks *links, guint node, QfsLinkWay way, guint64 chance) {
+gboolean qfs_link_faults_loses(const QfsLinkFaults *links, guint node, QfsLinkWay way,
+                               guint64 chance) {
   /* The upper 53 bits of `chance` give a number in [0, 1) that a double represents exactly. */
-  return qfs_links_is_cut(links, node, way) ||
+  return qfs_link_faults_is_cut(links, node, way) ||
          (gdouble)(chance >> 11) * 0x1p-53 < links->drop[node - 1];
 }
 
-gint64 qfs_links_delay_us(const QfsLinks *links, guint node, QfsLinkWay way) {
+gint64 qfs_link_faults_delay_us(const QfsLinkFaults *links, guint node, QfsLinkWay way) {
   const gint64 whole_us = (gint64)links->delay_ms[node - 1] * 1000;
   return way == QFS_LINK_TO_NODE ? whole_us / 2 : whole_us - whole_us / 2;
 }
@@ -88,7 +89,7 @@ static gboolean read_node(Reader *reader, guint *out_node) {
 }
 
 /* Parses the rest of a one-way cut "A>B". The caller has already read A as `from`. */
-static gboolean read_cut(Reader *reader, guint from, QfsLinks *links) {
+static gboolean read_cut(Reader *reader, guint from, QfsLinkFaults *links) {
   guint to = 0;
   reader->at++;
   if (!read_node(reader, &to))
@@ -99,7 +100,7 @@ static gboolean read_cut(Reader *reader, guint from, QfsLinks *links) {
   return TRUE;
 }
 
-static gboolean read_partition(Reader *reader, QfsLinks *links) {
+static gboolean read_partition(Reader *reader, QfsLinkFaults *links) {
   QfsNodeSet named = 0, group = 0;
   gboolean cuts = FALSE;
   links->groups = 0;
@@ -153,9 +154,9 @@ static char *stripped(const char *text) {
   return g_strstrip(g_strdup(text));
 }
 
-gboolean qfs_links_parse_partition(QfsLinks *links, const char *text, char **out_why) {
+gboolean qfs_link_faults_parse_partition(QfsLinkFaults *links, const char *text, char **out_why) {
   g_autofree char *word = stripped(text);
-  QfsLinks result = *links;
+  QfsLinkFaults result = *links;
   memset(result.group, 0, sizeof result.group);
   memset(result.cut, 0, sizeof result.cut);
   if (strcmp(word, "heal") == 0) {
@@ -170,7 +171,7 @@ gboolean qfs_links_parse_partition(QfsLinks *links, const char *text, char **out
   return TRUE;
 }
 
-char *qfs_links_partition_text(const QfsLinks *links) {
+char *qfs_link_faults_partition_text(const QfsLinkFaults *links) {
   GString *text = g_string_new(NULL);
   for (guint i = 0; i < links->groups; i++) {
     if (i > 0)
@@ -190,7 +191,8 @@ char *qfs_links_partition_text(const QfsLinks *links) {
 
 /* ---- Parsing of delays and loss probabilities ---- */
 
-gboolean qfs_links_parse_delay(QfsLinks *links, guint node, const char *text, char **out_why) {
+gboolean qfs_link_faults_parse_delay(QfsLinkFaults *links, guint node, const char *text,
+                                     char **out_why) {
   g_assert(node >= 1 && node <= links->nodes);
   g_autofree char *word = stripped(text);
   guint64 ms = 0;
@@ -203,7 +205,8 @@ gboolean qfs_links_parse_delay(QfsLinks *links, guint node, const char *text, ch
   return TRUE;
 }
 
-gboolean qfs_links_parse_drop(QfsLinks *links, guint node, const char *text, char **out_why) {
+gboolean qfs_link_faults_parse_drop(QfsLinkFaults *links, guint node, const char *text,
+                                    char **out_why) {
   g_assert(node >= 1 && node <= links->nodes);
   g_autofree char *word = stripped(text);
   char *end = NULL;

@@ -16,7 +16,7 @@
  * - L4. A node with delay D answers D later, with half of the delay in each direction. Each
  *   request and each reply is lost with the node's loss probability.
  *
- * QfsLinks is a plain value that is copied by assignment, and the caller provides any locking. A
+ * QfsLinkFaults is a plain value that is copied by assignment, and the caller provides any locking. A
  * parser that fails leaves the table unchanged, returns FALSE and sets *out_why to a newly
  * allocated message.
  */
@@ -38,41 +38,44 @@ typedef struct {
   guint delay_ms[QFS_NODES_MAX];
   /* Element i-1 is the probability (0 to 1) that a message to or from node i is lost. */
   gdouble drop[QFS_NODES_MAX];
-} QfsLinks;
+} QfsLinkFaults;
 
 /* Initializes a table without faults for `nodes` nodes. */
-void qfs_links_init(QfsLinks *links, guint nodes);
+void qfs_link_faults_init(QfsLinkFaults *links, guint nodes);
 /* Returns TRUE if the table contains no fault. */
-gboolean qfs_links_are_clean(const QfsLinks *links);
+gboolean qfs_link_faults_are_absent(const QfsLinkFaults *links);
 
-typedef void (*QfsLinksEdit)(QfsLinks *links, gpointer user_data);
+typedef void (*QfsLinkFaultsEdit)(QfsLinkFaults *links, gpointer user_data);
 
 typedef enum { QFS_LINK_TO_NODE, QFS_LINK_FROM_NODE } QfsLinkWay;
 
 /* Returns the node at which the coordinator is located, which is the lowest node of the first
  * group. */
-guint qfs_links_coordinator_node(const QfsLinks *links);
+guint qfs_link_faults_coordinator_node(const QfsLinkFaults *links);
 /* Returns TRUE if a partition or a cut blocks the link of `node` in the direction `way`. */
-gboolean qfs_links_is_cut(const QfsLinks *links, guint node, QfsLinkWay way);
+gboolean qfs_link_faults_is_cut(const QfsLinkFaults *links, guint node, QfsLinkWay way);
 /* Returns TRUE if a message on this link is lost. `chance` must be a uniformly random 64-bit
  * number. */
-gboolean qfs_links_loses(const QfsLinks *links, guint node, QfsLinkWay way, guint64 chance);
+gboolean qfs_link_faults_loses(const QfsLinkFaults *links, guint node, QfsLinkWay way,
+                               guint64 chance);
 /* Returns the delay in microseconds of a message to or from `node`. */
-gint64 qfs_links_delay_us(const QfsLinks *links, guint node, QfsLinkWay way);
+gint64 qfs_link_faults_delay_us(const QfsLinkFaults *links, guint node, QfsLinkWay way);
 
 /* Replaces the partition with the one in `text`. The text lists groups, as in "1 2 3 | 4 5",
  * followed by one-way cuts, as in "1>4 5>1", or is the word "heal". Spaces, newlines and commas
  * are separators. If groups are given, each node must be in exactly one. On a syntax error,
  * returns FALSE and sets *out_why to a newly allocated message. */
-gboolean qfs_links_parse_partition(QfsLinks *links, const char *text, char **out_why);
-/* Returns the partition as newly allocated text that qfs_links_parse_partition accepts. The
+gboolean qfs_link_faults_parse_partition(QfsLinkFaults *links, const char *text, char **out_why);
+/* Returns the partition as newly allocated text that qfs_link_faults_parse_partition accepts. The
  * first line lists the groups, and a second line lists the cuts, if any. */
-char *qfs_links_partition_text(const QfsLinks *links);
+char *qfs_link_faults_partition_text(const QfsLinkFaults *links);
 
 /* Sets the delay of `node` from `text`, a duration (units.h) of at most QFS_LINKS_DELAY_MAX_MS. A
  * duration other than 0 needs a unit. */
-gboolean qfs_links_parse_delay(QfsLinks *links, guint node, const char *text, char **out_why);
+gboolean qfs_link_faults_parse_delay(QfsLinkFaults *links, guint node, const char *text,
+                                     char **out_why);
 /* Sets the loss probability of `node` from `text`, a number from 0 to 1 such as 0.3. */
-gboolean qfs_links_parse_drop(QfsLinks *links, guint node, const char *text, char **out_why);
+gboolean qfs_link_faults_parse_drop(QfsLinkFaults *links, guint node, const char *text,
+                                    char **out_why);
 
 G_END_DECLS

@@ -3,5 +3,5 @@ cluster_sources += files(
   'link_faults.c',
   'message.c',
   'placement.c',
-  'range_digest.c',
+  'digest.c',
 )

@@ -178,7 +178,7 @@ typedef struct {
   /* In a reply with QFS_IO, the corrupt row if only one row is affected, otherwise NULL. The
    * request then changed nothing. */
   QfsBadRow *bad;
-  GPtrArray *digests;  /* Array of QfsDigest (range_digest.h). */
+  GPtrArray *digests;  /* Array of QfsDigest (digest.h). */
   GPtrArray *bad_rows; /* Array of QfsBadRow, one for each corrupt row found. */
   char *until;
   QfsNodeSet in_sync, replica_set;

@@ -1,5 +1,5 @@
 cluster_sources += files(
   'rebalance.c',
-  'remove_strays.c',
+  'strays.c',
   'resize.c',
 )

@@ -2,7 +2,7 @@
  *
  * A rebalance has a target, which is a subset of the in-sync set and a number of replicas. The
  * current placement stays in effect while the data is copied. New writes go to both the current
- * and the future replicas, and are complete only when both have them (replicated_write.c).
+ * and the future replicas, and are complete only when both have them (write.c).
  * Existing rows are copied page by page. The source of a row is the first in-sync node among its
  * replicas in the base set (the nodes among which all keys were last placed completely). When
  * the copies are durable, one new view makes the target both the in-sync set and the base set.
@@ -16,7 +16,7 @@
  *
  * A change of the in-sync set restarts the rebalance. So does a restart of the daemon, but a
  * node does not rewrite rows that it already has. Rows that end up on the wrong nodes are
- * removed later (remove_strays.c), so before copying begins, the view must record that such rows
+ * removed later (strays.c), so before copying begins, the view must record that such rows
  * may exist. A rebalance costs one scan of every in-sync node, plus the copies.
  */
 #include "cluster/replicas/coordinator_private.h"
@@ -208,7 +208,7 @@ static void send_copies(QfsCoordinator *c, QfsRebalance *r, QfsMessage **message
 static gboolean defer_copy(QfsCoordinator *c, QfsRebalance *r, guint node, QfsRecord *record) {
   if (r->deferred[node] == NULL)
     r->deferred[node] = qfs_records_new();
-  return qfs_deferred_add(c, r->deferred[node], node, record);
+  return qfs_deferred_copies_add(c, r->deferred[node], node, record);
 }
 
 static gboolean has_deferred_copies(const QfsRebalance *r) {
@@ -221,7 +221,8 @@ static gboolean has_deferred_copies(const QfsRebalance *r) {
 static void send_deferred(QfsCoordinator *c, QfsRebalance *r) {
   r->left = 0;
   for (guint i = 1; i <= c->n_peers; i++) {
-    GPtrArray *ready = r->deferred[i] != NULL ? qfs_deferred_take(c, r->deferred[i], i) : NULL;
+    GPtrArray *ready =
+        r->deferred[i] != NULL ? qfs_deferred_copies_take(c, r->deferred[i], i) : NULL;
     if (ready == NULL)
       continue;
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, i);

@@ -1,7 +1,7 @@
 /* rebalance.h - background work that moves or removes data.
  *
  * This header covers rebalancing (rebalance.c), resizing (resize.c), the removal of stray rows
- * (remove_strays.c), eviction (membership/evict.c) and the garbage collection of tombstones
+ * (strays.c), eviction (membership/evict.c) and the garbage collection of tombstones
  * (gc/tombstones.c).
  *
  * The placement of keys changes only after the copies on their new replicas are durable. At most

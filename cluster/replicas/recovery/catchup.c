@@ -222,7 +222,7 @@ static void divergent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *repl
 
 /* Returns TRUE if the node was a regular replica of the key before it left. Otherwise the node
  * has the row only as a substitute for another replica. It must then not be given an older
- * version, because remove_strays.c would never find and remove that version. The rows that
+ * version, because strays.c would never find and remove that version. The rows that
  * belong on the node from now on are copied in any case. */
 static gboolean held_before(const QfsCoordinator *c, const QfsCatchup *u, guint64 hash) {
   const QfsNodeSet with = c->view.base | QFS_NODE_BIT(u->node);
@@ -532,7 +532,7 @@ static void source_records(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
   for (guint i = 0; i < n; i++) {
     QfsRecord *record = reply->records->pdata[i];
     guint64 hash = qfs_key_hash(record->key);
-    if (should_hold(c, u, hash) && !qfs_deferred_add(c, u->deferred, u->node, record))
+    if (should_hold(c, u, hash) && !qfs_deferred_copies_add(c, u->deferred, u->node, record))
       g_ptr_array_add(message->records, qfs_record_ref(record));
   }
   guint64 last_seq = 0;
@@ -588,7 +588,7 @@ static void synced(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
 }
 
 static void copy_held(QfsCoordinator *c, QfsCatchup *u) {
-  GPtrArray *ready = qfs_deferred_take(c, u->deferred, u->node);
+  GPtrArray *ready = qfs_deferred_copies_take(c, u->deferred, u->node);
   if (ready == NULL)
     return;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, u->node);

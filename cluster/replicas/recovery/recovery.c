@@ -13,7 +13,7 @@
  * applies only to the other keys; see partial_starts.c.
  *
  * A node that has a record also has all of the record's chunk rows that are not yet durable
- * (replicated_write.c), unless those rows are on stable storage on a write quorum of other nodes
+ * (write.c), unless those rows are on stable storage on a write quorum of other nodes
  * (moved_chunks.c). Recovery therefore finds every row that a winning record owns, and sends it
  * to all replicas before the record. Rows that no winning record owns are left in place. No
  * later version can adopt them, and cluster/replicas/gc/chunks.c removes them.
@@ -109,7 +109,7 @@ static void adopt_view(QfsCoordinator *c, const QfsView *view) {
   c->last_seq = MAX(c->last_seq, c->durable_mark);
   if (BROKEN(clock_ceiling_ignored_after_restart))
     ceiling = 0;
-  qfs_clock_init(&c->clock, c->config.coordinator_id, ceiling, ceiling);
+  qfs_hybrid_clock_init(&c->clock, c->config.coordinator_id, ceiling, ceiling);
   c->next_number = c->number_ceiling = numbers;
   if (BROKEN(inode_numbers_reused_after_restart))
     c->next_number = c->number_ceiling = QFS_ROOT_NUMBER;
@@ -154,7 +154,7 @@ static QfsNodeSet without_older_copies(const QfsCoordinator *c, const QfsView *v
 static void skip_lost_bounds(QfsCoordinator *c) {
   if (!BROKEN(timestamps_reused_after_eviction))
     c->clock.last = c->clock.ceiling =
-        qfs_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), LOST_CLOCK_MS);
+        qfs_hybrid_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), LOST_CLOCK_MS);
   if (!BROKEN(inode_numbers_reused_after_eviction))
     c->next_number = c->number_ceiling += LOST_NUMBERS;
 }
@@ -238,14 +238,14 @@ void qfs_recovery_end(QfsCoordinator *c) {
   for (guint i = 1; i <= c->n_peers; i++)
     if (qfs_set_has(r->members, i)) {
       c->peer[i].state = PEER_TRUSTED;
-      qfs_missed_forget(&c->peer[i]);
+      qfs_lag_forget(&c->peer[i]);
       c->peer[i].retries = 0;
       c->peer[i].trusted_since_us = c->env->now_us(c->env);
     }
   if (r->todo_records->len > 0 || r->todo_chunks->len > 0) {
     qfs_chunk_gc_want(c);
-    qfs_tree_note_recovery(c);
-    qfs_orphans_note_recovered(c, r->todo_records);
+    qfs_tree_order_note_recovery(c);
+    qfs_lost_directories_note_recovered(c, r->todo_records);
     qfs_log(
         c, G_LOG_LEVEL_MESSAGE,
         "recovery copied %u records and %u chunks that were written just before the last shutdown",

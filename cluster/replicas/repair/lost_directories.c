@@ -105,8 +105,8 @@ static void fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpoi
     over(c, data, status);
 }
 
-void qfs_orphans_search(QfsCoordinator *c, GHashTable *children, QfsOrphansDone done,
-                        gpointer data) {
+void qfs_lost_directories_search(QfsCoordinator *c, GHashTable *children, QfsOrphansDone done,
+                                 gpointer data) {
   Search *search = g_new(Search, 1);
   *search = (Search){.left = 1, .done = done, .data = data};
   GHashTableIter iter;
@@ -128,7 +128,7 @@ void qfs_orphans_search(QfsCoordinator *c, GHashTable *children, QfsOrphansDone 
 
 /* ---- After a recovery ---- */
 
-void qfs_orphans_note_recovered(QfsCoordinator *c, const GPtrArray *records) {
+void qfs_lost_directories_note_recovered(QfsCoordinator *c, const GPtrArray *records) {
   for (guint i = 0; i < records->len && !BROKEN(recovery_ignores_orphans); i++) {
     QfsRecord *record = records->pdata[i];
     const guint64 dir = qfs_key_dir(record->key);
@@ -147,9 +147,9 @@ static void recovered_searched(QfsCoordinator *c, gboolean all, gpointer unused)
     qfs_scrub_after_loss(c);
 }
 
-void qfs_orphans_consider(QfsCoordinator *c) {
+void qfs_lost_directories_consider(QfsCoordinator *c) {
   if (!qfs_can_write(c) || c->blocked || c->closing)
     return;
   g_autoptr(GHashTable) children = g_steal_pointer(&c->recovered_children);
-  qfs_orphans_search(c, children, recovered_searched, NULL);
+  qfs_lost_directories_search(c, children, recovered_searched, NULL);
 }

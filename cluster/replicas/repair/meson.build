@@ -1,6 +1,6 @@
 cluster_sources += files(
   'chunk.c',
-  'compare_range.c',
+  'scrub_range.c',
   'lost_directories.c',
   'repair.c',
   'scrub.c',

@@ -84,7 +84,7 @@ void qfs_repairs_clear(QfsCoordinator *c) {
 }
 
 /* Returns the nodes that may have a copy of a row without being one of its replicas, because they
- * stood in for a replica or were replicas before a resize (remove_strays.c). */
+ * stood in for a replica or were replicas before a resize (strays.c). */
 static QfsNodeSet nodes_with_strays(const QfsCoordinator *c) {
   const gboolean are_none = c->view.no_strays_up_to == QFS_NO_STRAYS;
   if (BROKEN(repair_ignores_stray_rows))

@@ -3,7 +3,7 @@
  *   repair.c            keeps the queue of repairs, and repairs records
  *   chunk.c             repairs chunk rows
  *   scrub.c             schedules and runs scrubs
- *   compare_range.c     compares one range of rows across the replicas
+ *   scrub_range.c     compares one range of rows across the replicas
  *   lost_directories.c  recreates lost directories in lost+found
  *
  * A corrupt row is replaced only if it has not changed since it was inspected, and the
@@ -105,7 +105,7 @@ gboolean qfs_repairs_have_records(const QfsCoordinator *c);
  * because the store can be written and the repair has not had to wait for an unreadable replica. */
 gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key);
 void qfs_repairs_clear(QfsCoordinator *c);
-/* ---- Searching for damage and differences: scrub.c, compare_range.c ---- */
+/* ---- Searching for damage and differences: scrub.c, scrub_range.c ---- */
 
 /* The passes of a scrub. It verifies the pages of each node's database, compares the records,
  * compares the names of the chunk rows, and finally verifies the chunk data on each node. */
@@ -189,17 +189,17 @@ void qfs_scrub_interrupt(QfsCoordinator *c);
 
 /* ---- Lost directories: lost_directories.c ---- */
 
-/* Receives the result of qfs_orphans_search(). `all` is TRUE if each directory now exists or can
+/* Receives the result of qfs_lost_directories_search(). `all` is TRUE if each directory now exists or can
  * never be created, and FALSE if the search must be repeated. */
 typedef void (*QfsOrphansDone)(QfsCoordinator *c, gboolean all, gpointer data);
 /* Recreates in lost+found those directories in `children` that do not exist. `children` maps a
  * directory number to one QfsRecord in that directory, and is not used after the function
  * returns. `done` may be called before the function returns. */
-void qfs_orphans_search(QfsCoordinator *c, GHashTable *children, QfsOrphansDone done,
-                        gpointer data);
+void qfs_lost_directories_search(QfsCoordinator *c, GHashTable *children, QfsOrphansDone done,
+                                 gpointer data);
 /* Remembers the directories of the recovered `records` (QfsRecord), which are borrowed. */
-void qfs_orphans_note_recovered(QfsCoordinator *c, const GPtrArray *records);
+void qfs_lost_directories_note_recovered(QfsCoordinator *c, const GPtrArray *records);
 /* Recreates the lost ones among the remembered directories, if the store accepts writes. */
-void qfs_orphans_consider(QfsCoordinator *c);
+void qfs_lost_directories_consider(QfsCoordinator *c);
 
 G_END_DECLS

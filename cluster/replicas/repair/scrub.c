@@ -1,7 +1,7 @@
 /* scrub.c - checks that all replicas of every key have the same data (anti-entropy).
  *
  * A scrub walks through the rows in steps, in the nodes' storage order. It compares the records
- * range by range, and then the names of the chunk rows (compare_range.c). Along with their
+ * range by range, and then the names of the chunk rows (scrub_range.c). Along with their
  * digests, nodes report the rows that do not match their checksum. A verifying scrub first has
  * each node check its database as it is on the disk (storage/sqlite/verify.h), and finally read all
  * of its chunks. There are two commands:

@@ -2,7 +2,7 @@
  * the record depends on, such as its chunks.
  *
  * An ordinary write already waits until the node has these prerequisites (prerequisites.c,
- * replicated_write.c). This file applies the same rule to records that are copied from another
+ * write.c). This file applies the same rule to records that are copied from another
  * node, which already has both the record and its prerequisites.
  */
 #include "cluster/replicas/coordinator_private.h"
@@ -12,14 +12,15 @@ static gboolean must_wait(QfsCoordinator *c, guint node, const QfsRecord *record
   return qfs_set_has(qfs_prerequisites_missing(c, record), node) && !BROKEN(copied_before_chunks);
 }
 
-gboolean qfs_deferred_add(QfsCoordinator *c, GPtrArray *deferred, guint node, QfsRecord *record) {
+gboolean qfs_deferred_copies_add(QfsCoordinator *c, GPtrArray *deferred, guint node,
+                                 QfsRecord *record) {
   if (!must_wait(c, node, record))
     return FALSE;
   g_ptr_array_add(deferred, qfs_record_ref(record));
   return TRUE;
 }
 
-GPtrArray *qfs_deferred_take(QfsCoordinator *c, GPtrArray *deferred, guint node) {
+GPtrArray *qfs_deferred_copies_take(QfsCoordinator *c, GPtrArray *deferred, guint node) {
   GPtrArray *ready = NULL;
   for (guint i = 0; i < deferred->len;) {
     if (must_wait(c, node, deferred->pdata[i])) {
@@ -34,7 +35,7 @@ GPtrArray *qfs_deferred_take(QfsCoordinator *c, GPtrArray *deferred, guint node)
   return ready;
 }
 
-void qfs_deferred_wake(QfsCoordinator *c) {
+void qfs_deferred_copies_wake(QfsCoordinator *c) {
   c->view_dirty |= c->writes.has_deferred;
   c->writes.has_deferred = FALSE;
 }

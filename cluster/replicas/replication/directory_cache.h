@@ -14,7 +14,7 @@
  */
 #pragma once
 
-#include "cluster/replicas/replication/key_state.h"
+#include "cluster/replicas/replication/key.h"
 
 G_BEGIN_DECLS
 

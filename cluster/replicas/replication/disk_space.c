@@ -42,7 +42,8 @@ static QfsNodeSet nodes_with_space(const QfsCoordinator *c, gsize payload, guint
   return nodes;
 }
 
-gboolean qfs_space_can_replace_node(const QfsCoordinator *c, const QfsPeer *full, gsize payload) {
+gboolean qfs_disk_space_can_replace_node(const QfsCoordinator *c, const QfsPeer *full,
+                                         gsize payload) {
   const guint others = qfs_set_size(qfs_peers_alive(c) & ~QFS_NODE_BIT(full->index));
   const guint64 share = full->stats.value_bytes / MAX(others, 1);
   QfsNodeSet nodes = nodes_with_space(c, payload, share);
@@ -53,7 +54,7 @@ gboolean qfs_space_can_replace_node(const QfsCoordinator *c, const QfsPeer *full
   return qfs_peers_suffice(c, nodes);
 }
 
-guint qfs_space_rows(const QfsCoordinator *c, guint wanted) {
+guint qfs_disk_space_rows(const QfsCoordinator *c, guint wanted) {
   guint64 rows = wanted;
   for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
     const QfsReplicaStats *stats = &c->peer[__builtin_ctzll(rest) + 1].stats;
@@ -70,7 +71,7 @@ static QfsNodeSet lacking(QfsCoordinator *c, guint64 hash, gsize payload) {
     return 0;
   full &= qfs_replica_set(c, hash);
   for (QfsNodeSet rest = full; rest != 0; rest &= rest - 1)
-    if (qfs_space_can_replace_node(c, &c->peer[__builtin_ctzll(rest) + 1], payload))
+    if (qfs_disk_space_can_replace_node(c, &c->peer[__builtin_ctzll(rest) + 1], payload))
       full &= ~(rest & -rest);
   return full;
 }
@@ -83,7 +84,7 @@ static void space_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
   qfs_op_unref(c, op);
 }
 
-gboolean qfs_space_may_come(const QfsCoordinator *c, gint64 since_us) {
+gboolean qfs_disk_space_may_come(const QfsCoordinator *c, gint64 since_us) {
   const gint64 now_us = c->env->now_us(c->env);
   const gboolean is_collecting =
       c->chunks.garbage.length > 0 || c->history.freeing_since_us != 0 ||
@@ -93,7 +94,7 @@ gboolean qfs_space_may_come(const QfsCoordinator *c, gint64 since_us) {
          !BROKEN(write_does_not_wait_for_gc);
 }
 
-gboolean qfs_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload) {
+gboolean qfs_disk_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload) {
   QfsNodeSet nodes = lacking(c, hash, payload);
   if (nodes == 0)
     return TRUE;
@@ -109,7 +110,7 @@ gboolean qfs_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload
       QFS_ANNOUNCE(out_of_space, c);
     const gboolean history_may_free_space =
         op->space.again_us == 0 && qfs_history_can_free_space(c);
-    op->space.is_last = !history_may_free_space && !qfs_space_may_come(c, op->began_us);
+    op->space.is_last = !history_may_free_space && !qfs_disk_space_may_come(c, op->began_us);
     op->space.again_us = now_us + LOOK_US;
     for (; nodes != 0; nodes &= nodes - 1) {
       QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];

@@ -45,19 +45,19 @@ struct QfsAsk {
 
 /* ---- Latency estimates ---- */
 
-gint64 qfs_read_estimate(const QfsPeer *peer, gint64 now_us) {
+gint64 qfs_hedged_reads_estimate(const QfsPeer *peer, gint64 now_us) {
   gint64 age = (now_us - peer->read_at_us) / HALF_LIFE_US;
   return age >= 32 ? 0 : peer->read_us >> age;
 }
 
 static void note_read(QfsPeer *peer, gint64 took_us, gint64 now_us) {
-  gint64 before = qfs_read_estimate(peer, now_us);
+  gint64 before = qfs_hedged_reads_estimate(peer, now_us);
   peer->read_us = before + (took_us - before) / 8;
   peer->read_at_us = now_us;
 }
 
 static void note_late(QfsPeer *peer, gint64 so_far_us, gint64 now_us) {
-  peer->read_us = MAX(qfs_read_estimate(peer, now_us), so_far_us);
+  peer->read_us = MAX(qfs_hedged_reads_estimate(peer, now_us), so_far_us);
   peer->read_at_us = now_us;
 }
 
@@ -70,7 +70,7 @@ typedef struct {
 static void estimate(const QfsCoordinator *c, QfsNodeSet among, gint64 now_us, Estimates *out) {
   for (QfsNodeSet rest = among; rest != 0; rest &= rest - 1) {
     const guint i = (guint)__builtin_ctzll(rest);
-    out->us[i] = qfs_read_estimate(&c->peer[i + 1], now_us);
+    out->us[i] = qfs_hedged_reads_estimate(&c->peer[i + 1], now_us);
   }
 }
 
@@ -156,8 +156,8 @@ static guint ask_nodes(QfsCoordinator *c, QfsAsk *ask, QfsNodeSet all, guint n, 
   return sent;
 }
 
-void qfs_ask(QfsCoordinator *c, const QfsRead *what, guint64 hash, QfsNodeSet all,
-             QfsNodeSet except, guint need, QfsReadDone done, gpointer data) {
+void qfs_hedged_reads_ask(QfsCoordinator *c, const QfsRead *what, guint64 hash, QfsNodeSet all,
+                          QfsNodeSet except, guint need, QfsReadDone done, gpointer data) {
   gint64 now_us = c->env->now_us(c->env);
   QfsAsk *ask = g_slice_new0(QfsAsk);
   ask->id = ++c->reads.next_ask;
@@ -238,7 +238,7 @@ static void note_failure(QfsCoordinator *c, QfsRead *read) {
     qfs_read_failed(c, read->hash, read);
 }
 
-void qfs_reads_receive(QfsCoordinator *c, QfsRead *owned) {
+void qfs_hedged_reads_receive(QfsCoordinator *c, QfsRead *owned) {
   g_autoptr(QfsRead) read = owned;
   QfsPeer *peer = &c->peer[read->node];
   QfsNodeSet bit = QFS_NODE_BIT(read->node);
@@ -265,7 +265,7 @@ void qfs_reads_receive(QfsCoordinator *c, QfsRead *owned) {
     deliver(c, ask, read);
 }
 
-void qfs_reads_peer_lost(QfsCoordinator *c, QfsPeer *peer) {
+void qfs_hedged_reads_peer_lost(QfsCoordinator *c, QfsPeer *peer) {
   peer->unread_since_us = 0;
   QfsNodeSet bit = QFS_NODE_BIT(peer->index);
   for (GList *link = c->reads.asks.head; link != NULL; link = link->next) {
@@ -281,7 +281,7 @@ void qfs_reads_peer_lost(QfsCoordinator *c, QfsPeer *peer) {
 
 /* ---- Timeouts ---- */
 
-gint64 qfs_reads_oldest_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us) {
+gint64 qfs_hedged_reads_oldest_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us) {
   gboolean is_pending = FALSE;
   for (const GList *link = peer->unread_since_us != 0 ? c->reads.asks.head : NULL;
        link != NULL && !is_pending; link = link->next)
@@ -289,7 +289,7 @@ gint64 qfs_reads_oldest_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 
   return is_pending ? now_us - peer->unread_since_us : 0;
 }
 
-void qfs_reads_extend_deadlines(QfsCoordinator *c, gint64 by_us, gboolean disks_are_slow) {
+void qfs_hedged_reads_extend_deadlines(QfsCoordinator *c, gint64 by_us, gboolean disks_are_slow) {
   if (!disks_are_slow)
     return;
   for (GList *link = c->reads.asks.head; link != NULL; link = link->next)
@@ -353,7 +353,7 @@ static QfsAsk *first_due(QfsCoordinator *c, gint64 now_us) {
   return NULL;
 }
 
-void qfs_reads_tick(QfsCoordinator *c, gint64 now_us) {
+void qfs_hedged_reads_tick(QfsCoordinator *c, gint64 now_us) {
   for (QfsAsk *ask = first_due(c, now_us); ask != NULL; ask = first_due(c, now_us))
     ask_more(c, ask, now_us);
   /* Keep the timer armed while reads keep arriving, so that each new read does not have to arm
@@ -363,7 +363,7 @@ void qfs_reads_tick(QfsCoordinator *c, gint64 now_us) {
   c->reads.ticked = c->stat.node_reads;
 }
 
-void qfs_reads_clear(QfsCoordinator *c) {
+void qfs_hedged_reads_clear(QfsCoordinator *c) {
   while (c->reads.asks.head != NULL) {
     QfsAsk *ask = c->reads.asks.head->data;
     g_queue_unlink(&c->reads.asks, &ask->link);

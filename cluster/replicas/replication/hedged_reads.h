@@ -30,24 +30,24 @@ typedef void (*QfsReadDone)(QfsCoordinator *c, QfsRead *read, gpointer data);
  * With what->last_is_optional, the read fails with `is_late` set as soon as the last reply is late
  * and no other node is left to ask.
  */
-void qfs_ask(QfsCoordinator *c, const QfsRead *what, guint64 hash, QfsNodeSet all,
-             QfsNodeSet except, guint need, QfsReadDone done, gpointer data);
+void qfs_hedged_reads_ask(QfsCoordinator *c, const QfsRead *what, guint64 hash, QfsNodeSet all,
+                          QfsNodeSet except, guint need, QfsReadDone done, gpointer data);
 /* Handles a node's reply to a direct read. Takes ownership of `read`. */
-void qfs_reads_receive(QfsCoordinator *c, QfsRead *read);
+void qfs_hedged_reads_receive(QfsCoordinator *c, QfsRead *read);
 /* Stops waiting for direct reads at a node that was lost, so that other nodes are asked instead. */
-void qfs_reads_peer_lost(QfsCoordinator *c, QfsPeer *peer);
+void qfs_hedged_reads_peer_lost(QfsCoordinator *c, QfsPeer *peer);
 /* Asks further nodes for reads whose replies are late, and fails reads that have timed out. */
-void qfs_reads_tick(QfsCoordinator *c, gint64 now_us);
+void qfs_hedged_reads_tick(QfsCoordinator *c, gint64 now_us);
 /* Frees all pending reads without calling their callbacks. */
-void qfs_reads_clear(QfsCoordinator *c);
+void qfs_hedged_reads_clear(QfsCoordinator *c);
 /* Returns for how many microseconds the node has left direct reads unanswered, or 0 if no read
  * is pending at that node. */
-gint64 qfs_reads_oldest_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us);
+gint64 qfs_hedged_reads_oldest_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us);
 /* Extends the deadlines of all pending reads by `by_us`, but only if the disks are slow. Other
  * delays do not matter, because a read never waits for other requests. */
-void qfs_reads_extend_deadlines(QfsCoordinator *c, gint64 by_us, gboolean disks_are_slow);
+void qfs_hedged_reads_extend_deadlines(QfsCoordinator *c, gint64 by_us, gboolean disks_are_slow);
 /* Returns the estimated duration of a direct read at the node, in microseconds. */
-gint64 qfs_read_estimate(const QfsPeer *peer, gint64 now_us);
+gint64 qfs_hedged_reads_estimate(const QfsPeer *peer, gint64 now_us);
 /* Returns the nodes that may serve directory listings. */
 QfsNodeSet qfs_listable(const QfsCoordinator *c);
 /* Returns the nodes that can each serve a read of the key with this hash on their own. These are

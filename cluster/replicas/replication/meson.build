@@ -1,12 +1,12 @@
 cluster_sources += files(
-  'chunked_values.c',
+  'object.c',
   'deferred_copies.c',
   'directory_cache.c',
   'disk_space.c',
   'hedged_reads.c',
   'history_state.c',
   'idle.c',
-  'key_state.c',
+  'key.c',
   'new_directories.c',
   'op.c',
   'prerequisites.c',
@@ -14,7 +14,7 @@ cluster_sources += files(
   'read_chunks.c',
   'read_record.c',
   'record_cache.c',
-  'replicated_write.c',
+  'write.c',
   'sync.c',
   'trash.c',
 )

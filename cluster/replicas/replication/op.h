@@ -13,7 +13,7 @@
 #pragma once
 
 #include "cluster/kv.h"
-#include "cluster/replicas/replication/key_state.h"
+#include "cluster/replicas/replication/key.h"
 
 G_BEGIN_DECLS
 

@@ -9,7 +9,7 @@
  *
  * This applies only to prerequisites that are not yet durable. The coordinator keeps each
  * prerequisite until it is durable, and sends it to any node that becomes a replica in the
- * meantime (replicated_write.c).
+ * meantime (write.c).
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -37,7 +37,7 @@ static QfsNodeSet lack_intents(QfsCoordinator *c, guint64 hash, guint64 seq) {
   for (guint i = 0; i < c->writes.intents->len; i++) {
     const QfsReplicatedWrite *intent = c->writes.intents->pdata[i];
     if (intent->seq < seq && has_hash(intent, hash))
-      lack |= qfs_key_targets(c, hash) & ~intent->acked;
+      lack |= qfs_write_key_targets(c, hash) & ~intent->acked;
   }
   return lack;
 }
@@ -66,7 +66,7 @@ static QfsNodeSet lack_newer(QfsCoordinator *c, const QfsReplicatedWrite *write)
       continue;
     for (guint i = 0; i < write->n_hashes; i++)
       if (has_hash(later, write->hashes[i]))
-        lack |= qfs_key_targets(c, write->hashes[i]) & ~later->acked;
+        lack |= qfs_write_key_targets(c, write->hashes[i]) & ~later->acked;
   }
   return lack;
 }
@@ -98,7 +98,7 @@ QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicate
     } else if (intent->seq < write->seq && !BROKEN(write_before_intent))
       for (guint k = 0; k < write->n_hashes; k++)
         if (has_hash(intent, write->hashes[k]))
-          lack |= qfs_key_targets(c, write->hashes[k]) & ~intent->acked;
+          lack |= qfs_write_key_targets(c, write->hashes[k]) & ~intent->acked;
   }
   return lack;
 }

@@ -336,7 +336,8 @@ static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
     what.expected = fetch->newest != NULL ? qfs_record_ref(fetch->newest) : NULL;
     what.last_is_optional = fetch->kind == FETCH_GET || BROKEN(write_skips_late_confirmation);
   }
-  qfs_ask(c, &what, fetch->hash, answer, fetch->failed | fetch->read_at, 1, fetch_read, fetch);
+  qfs_hedged_reads_ask(c, &what, fetch->hash, answer, fetch->failed | fetch->read_at, 1, fetch_read,
+                       fetch);
 }
 
 static void fetch_again(QfsCoordinator *c, gpointer data) {

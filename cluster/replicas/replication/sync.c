@@ -184,7 +184,7 @@ void qfs_ceiling_raise(QfsCoordinator *c) {
   c->raising_ceiling = TRUE;
   Raise *raise = g_new0(Raise, 1);
   raise->ceiling =
-      qfs_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), QFS_CEILING_AHEAD_MS);
+      qfs_hybrid_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), QFS_CEILING_AHEAD_MS);
   raise->numbers = c->next_number + QFS_NUMBERS_AHEAD;
   raise->refs = qfs_set_size(alive);
   for (; alive != 0; alive &= alive - 1) {

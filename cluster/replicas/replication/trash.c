@@ -1,7 +1,7 @@
 /* trash.c - the summary of the trash, and the choice of entries to discard. See trash.h. */
 #include "cluster/replicas/replication/trash.h"
 
-#include "cluster/replicas/replication/chunked_values.h"
+#include "cluster/replicas/replication/object.h"
 #include "storage/broken.h"
 
 #include <string.h>
@@ -60,7 +60,7 @@ guint64 qfs_trash_bytes(const QfsTrash *trash) {
 /* ---- Adding entries ---- */
 
 static guint64 estimate(const QfsRecord *entry) {
-  return qfs_record_disk_bytes(entry) + MIN(entry->tail_offset, qfs_record_stored(entry));
+  return qfs_disk_use_of_record(entry) + MIN(entry->tail_offset, qfs_record_stored(entry));
 }
 
 static void share(QfsTrash *trash, const QfsRecord *entry, guint64 until) {
@@ -80,7 +80,7 @@ void qfs_trash_set_room(QfsTrash *trash, guint64 bytes) {
 }
 
 gboolean qfs_trash_admits(const QfsTrash *trash, const QfsRecord *entry, gboolean shares_chunks) {
-  if ((shares_chunks ? qfs_record_disk_bytes(entry) : estimate(entry)) > trash->room)
+  if ((shares_chunks ? qfs_disk_use_of_record(entry) : estimate(entry)) > trash->room)
     return FALSE;
   /* Temporary files can arrive faster than sweeps discard them. */
   return trash->total / 2 <= trash->room || entry->kind == QFS_KIND_DIRECTORY ||

@@ -121,7 +121,7 @@ void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq) {
   if (BROKEN(chunks_discarded_before_durable))
     qfs_garbage_collect(c);
   qfs_quota_release(c, t->op);
-  qfs_tree_note_commit(t, seq);
+  qfs_tree_order_note_commit(t, seq);
   /* Notify watchers before the operations that wait for these keys are answered. */
   if (!BROKEN(notify_before_quorum))
     notify_watchers(t);
@@ -151,8 +151,8 @@ gboolean qfs_commit_has_space(QfsTransaction *t) {
   if (!qfs_quota_admits(t->c, t->op, write))
     return FALSE;
   return !qfs_record_exists(write->record) || frees_space(write) || t->txn.is_promised ||
-         qfs_space_for(t->c, t->op, qfs_transaction_key(t, 0)->hash,
-                       g_bytes_get_size(write->record->tail));
+         qfs_disk_space_for(t->c, t->op, qfs_transaction_key(t, 0)->hash,
+                            g_bytes_get_size(write->record->tail));
 }
 
 static void record_on_quorum(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {

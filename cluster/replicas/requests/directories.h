@@ -15,7 +15,7 @@
  */
 #pragma once
 
-#include "cluster/replicas/replication/key_state.h"
+#include "cluster/replicas/replication/key.h"
 
 G_BEGIN_DECLS
 
@@ -69,8 +69,8 @@ typedef struct {
 } QfsTreeChange;
 
 /* Returns TRUE if the directories above `key` are known to survive a power failure. */
-gboolean qfs_tree_path_is_stable(const QfsCoordinator *c, const char *key);
+gboolean qfs_tree_order_path_is_stable(const QfsCoordinator *c, const char *key);
 /* Notes that a recovery has completed writes, which may be unflushed changes to the tree. */
-void qfs_tree_note_recovery(QfsCoordinator *c);
+void qfs_tree_order_note_recovery(QfsCoordinator *c);
 
 G_END_DECLS

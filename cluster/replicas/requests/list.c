@@ -376,7 +376,8 @@ static void page_start(QfsCoordinator *c, Page *page) {
                         .limit = page->reach,
                         .whole = page->whole,
                         .last_is_optional = confirms && page->is_for_user};
-  qfs_ask(c, &what, qfs_key_hash(page->dir), trusted, page->failed, need, node_listed, page);
+  qfs_hedged_reads_ask(c, &what, qfs_key_hash(page->dir), trusted, page->failed, need, node_listed,
+                       page);
 }
 
 /* Returns the number of rows to read from each node for a page of `limit` entries. A node stores

@@ -3,7 +3,7 @@
  * Chunks are stored on the replicas of the key under which their value was created, called the
  * home key. A record is stored on the replicas of its own key. Under the home key, a node that
  * has a record also has all of the record's chunk rows that are not yet durable
- * (replicated_write.c). Under another key, the record's replicas may have none of the chunks, so
+ * (write.c). Under another key, the record's replicas may have none of the chunks, so
  * a power failure could leave the record without its data.
  *
  * The chunks of a record outside its home key must therefore be on stable storage on a write

@@ -280,8 +280,8 @@ static void sync_send(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
   Sync *sync = g_new0(Sync, 1);
   /* A file that a user syncs must also keep its path (tree_order.c). */
   const gboolean needs_path = op->own_done == NULL && !BROKEN(fsync_ignores_directories);
-  sync->everywhere =
-      op->request->key == NULL || (needs_path && !qfs_tree_path_is_stable(c, op->request->key));
+  sync->everywhere = op->request->key == NULL ||
+                     (needs_path && !qfs_tree_order_path_is_stable(c, op->request->key));
   sync->n_tree_changes = c->tree.n_changes;
   QfsNodeSet nodes = c->view.in_sync;
   if (!sync->everywhere) {

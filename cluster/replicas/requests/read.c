@@ -162,7 +162,7 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
           c, op, qfs_history_use_snapshot(c, request->snapshot) == QFS_STALE ? QFS_STALE : QFS_IO);
   } else {
     request->data =
-        qfs_value_assemble(record, request->offset, request->length, read->chunks, read->count);
+        qfs_layout_assemble(record, request->offset, request->length, read->chunks, read->count);
     const gboolean met_newer = read->newer || may_have_read_older(c, read, record);
     if (!met_newer && may_have_missed_rows(c, read, request))
       qfs_fetch_confirmed(c, record->key, absence_compared, qfs_op_ref(op));
@@ -214,7 +214,7 @@ void qfs_op_read(QfsCoordinator *c, QfsRequest *request) {
     return;
   }
   if (request->offset >= record->tail_offset || request->length == 0) {
-    request->data = qfs_value_assemble(record, request->offset, request->length, NULL, 0);
+    request->data = qfs_layout_assemble(record, request->offset, request->length, NULL, 0);
     end_reading(c, op, FALSE);
     return;
   }
@@ -338,8 +338,8 @@ static void seek_ask(QfsCoordinator *c, QfsOp *op) {
                         .spans = g_bytes_ref(record->spans)};
   QfsNodeSet except = seek_of(op)->not_at | op->bad_at;
   except = (nodes & ~except) != 0 ? except : seek_of(op)->not_at;
-  qfs_ask(c, &what, record->object.placement, nodes, (nodes & ~except) != 0 ? except : 0, 1,
-          seek_read, qfs_op_ref(op));
+  qfs_hedged_reads_ask(c, &what, record->object.placement, nodes,
+                       (nodes & ~except) != 0 ? except : 0, 1, seek_read, qfs_op_ref(op));
 }
 
 /* Starts searching the chunks from `index` on. */

@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "cluster/replicas/replication/key_state.h"
+#include "cluster/replicas/replication/key.h"
 #include "cluster/replicas/replication/op.h"
 
 G_BEGIN_DECLS

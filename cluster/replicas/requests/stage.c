@@ -39,7 +39,7 @@ static void stage_step(QfsCoordinator *c, QfsOp *op) {
   QfsRequest *request = op->request;
   const QfsObjectId object = ((const Stage *)op->extra)->object;
   const gsize len = g_bytes_get_size(request->data);
-  if (!qfs_space_for(c, op, object.placement, len))
+  if (!qfs_disk_space_for(c, op, object.placement, len))
     return;
   if (c->config.size_max != 0 &&
       request->offset - request->staged_holes + len > c->config.size_max) {
@@ -52,7 +52,7 @@ static void stage_step(QfsCoordinator *c, QfsOp *op) {
     op->sent = TRUE;
     qfs_object_stage(c, object);
     qfs_object_send_chunks(c, object, object.placement,
-                           qfs_value_split(object, request->offset, request->data), FALSE,
+                           qfs_layout_split(object, request->offset, request->data), FALSE,
                            qfs_op_ref(op), on_quorum, refused);
   }
 }

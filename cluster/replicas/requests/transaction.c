@@ -2,7 +2,7 @@
  * file supplies the data that the rule asks for and carries out the rule's decision.
  *
  * The data that a rule has read stays valid because it is locked: keys by the locks in
- * key_state.h, and directories by the claims in directories.h. A rule that has to wait for data
+ * key.h, and directories by the claims in directories.h. A rule that has to wait for data
  * is run again from the start. Data in memory is returned at once, so most rules run only once.
  */
 #include "cluster/replicas/requests/transaction.h"
@@ -175,7 +175,7 @@ static gboolean ask_timestamp(QfsTxn *txn, guint64 *out) {
   QfsTransaction *t = (QfsTransaction *)txn;
   if (BROKEN(clock_exceeds_stored_ceiling))
     t->c->clock.ceiling = G_MAXUINT64;
-  *out = qfs_clock_next(&t->c->clock, t->c->env->wall_ms(t->c->env));
+  *out = qfs_hybrid_clock_next(&t->c->clock, t->c->env->wall_ms(t->c->env));
   return *out != 0 || wait_for_ceiling(t);
 }
 
@@ -236,7 +236,7 @@ void qfs_transaction_flush(QfsTransaction *t, const char *key) {
 static void carry_out(QfsTransaction *t) {
   const QfsTxn *txn = &t->txn;
   if (((txn->n_events == 0 || preserves_history(t)) && !has_read_acknowledged(t)) ||
-      !qfs_tree_may_change(t) || !qfs_chunks_may_move(t))
+      !qfs_tree_order_may_change(t) || !qfs_chunks_may_move(t))
     return;
   if (txn->confirms)
     qfs_commit_confirm(t);

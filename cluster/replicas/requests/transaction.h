@@ -139,8 +139,8 @@ gboolean qfs_chunks_may_move(QfsTransaction *t);
 
 /* Returns TRUE if the changes to the directory tree that the transaction depends on would survive
  * a power failure. Otherwise the operation is resumed after they have been flushed, or fails. */
-gboolean qfs_tree_may_change(QfsTransaction *t);
+gboolean qfs_tree_order_may_change(QfsTransaction *t);
 /* Notes the changes to the tree of a transaction that was acknowledged as operation `seq`. */
-void qfs_tree_note_commit(const QfsTransaction *t, guint64 seq);
+void qfs_tree_order_note_commit(const QfsTransaction *t, guint64 seq);
 
 G_END_DECLS

@@ -23,11 +23,11 @@ static void note(QfsCoordinator *c, QfsTreeChange *change, guint64 seq) {
   *change = (QfsTreeChange){.seq = MAX(change->seq, seq), .position = ++c->tree.n_changes};
 }
 
-gboolean qfs_tree_path_is_stable(const QfsCoordinator *c, const char *key) {
+gboolean qfs_tree_order_path_is_stable(const QfsCoordinator *c, const char *key) {
   return is_stable(c, c->tree.last_directory) || qfs_key_dir(key) == QFS_ROOT_NUMBER;
 }
 
-void qfs_tree_note_recovery(QfsCoordinator *c) {
+void qfs_tree_order_note_recovery(QfsCoordinator *c) {
   if (BROKEN(recovered_tree_counts_as_stable))
     return;
   note(c, &c->tree.last_directory, c->last_seq);
@@ -40,7 +40,7 @@ static gboolean is_other_directory(const QfsRecord *record, const QfsRecord *oth
          !(qfs_record_exists(other) && other->number == record->number);
 }
 
-void qfs_tree_note_commit(const QfsTransaction *t, guint64 seq) {
+void qfs_tree_order_note_commit(const QfsTransaction *t, guint64 seq) {
   if (t->is_sent_durably)
     return;
   if (t->changes_parent)
@@ -67,16 +67,16 @@ static gboolean depends_on_unstable_change(const QfsTransaction *t) {
       is_durable || (t->changes_parent && !BROKEN(move_before_directory_synced));
   for (guint i = 0; i < txn->n_writes; i++) {
     const QfsRecord *record = txn->writes[i].record;
-    if (needs_path && qfs_record_exists(record) && !qfs_tree_path_is_stable(c, record->key))
+    if (needs_path && qfs_record_exists(record) && !qfs_tree_order_path_is_stable(c, record->key))
       return TRUE;
     if (!is_stable(c, c->tree.last_move) && removes_directory(txn, txn->writes[i].base) &&
         !BROKEN(rmdir_before_move_synced))
       return TRUE;
   }
-  return needs_path && txn->confirms && !qfs_tree_path_is_stable(c, txn->record->key);
+  return needs_path && txn->confirms && !qfs_tree_order_path_is_stable(c, txn->record->key);
 }
 
-gboolean qfs_tree_may_change(QfsTransaction *t) {
+gboolean qfs_tree_order_may_change(QfsTransaction *t) {
   const QfsRequest *request = t->txn.request;
   t->changes_parent = t->txn.n_writes > 0 &&
                       (request->type == QFS_REQUEST_RENAME || request->type == QFS_REQUEST_LINK) &&

@@ -30,7 +30,7 @@ void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
     /* An existing chunk can have a write number as high as the new one only if the nodes' files
      * were modified externally. The value is then rewritten under a new object ID. */
     if (newest >= number)
-      qfs_plan_relayout(txn->plan, base);
+      qfs_layout_relayout(txn->plan, base);
     record->object = (QfsObjectId){qfs_key_hash(record->key), ++c->chunks.next_object};
     record->spans = qfs_spans_new(number, number);
   } else {
@@ -66,9 +66,9 @@ void qfs_chunks_retire(QfsTransaction *t) {
     return;
   g_autoptr(GPtrArray) newer = qfs_chunks_new();
   for (guint i = 0; i < planned->len; i++)
-    if (g_array_index(planned, QfsPlanChunk, i).had_base &&
+    if (g_array_index(planned, QfsLayoutChunk, i).had_base &&
         (!((const QfsChunk *)t->chunks.rows->pdata[i])->is_patch || BROKEN(patch_retires_chunk)))
-      g_ptr_array_add(newer, chunk_new(t, g_array_index(planned, QfsPlanChunk, i).index));
+      g_ptr_array_add(newer, chunk_new(t, g_array_index(planned, QfsLayoutChunk, i).index));
   /* Keep the rows written up to the newest snapshot, because a historical version may use them. */
   guint64 from = t->snapshot != 0 ? t->snapshot + 1 : 0;
   if (BROKEN(history_chunks_discarded))
@@ -200,16 +200,16 @@ static gboolean has_space(QfsTransaction *t) {
     payload += g_bytes_get_size(((const QfsChunk *)rows->pdata[i])->data);
   const guint64 placement = t->txn.writes[0].record->object.placement, second = second_hash(t);
   return qfs_quota_admits(t->c, t->op, &t->txn.writes[0]) &&
-         qfs_space_for(t->c, t->op, placement, payload) &&
-         (second == placement || qfs_space_for(t->c, t->op, second, payload));
+         qfs_disk_space_for(t->c, t->op, placement, payload) &&
+         (second == placement || qfs_disk_space_for(t->c, t->op, second, payload));
 }
 
 /* ---- Building chunks ---- */
 
 static void make_chunks(QfsCoordinator *c, QfsOp *op);
 
-static const QfsPlanChunk *next_planned(const QfsTransaction *t) {
-  return &g_array_index(t->txn.plan->chunks, QfsPlanChunk, t->chunks.rows->len);
+static const QfsLayoutChunk *next_planned(const QfsTransaction *t) {
+  return &g_array_index(t->txn.plan->chunks, QfsLayoutChunk, t->chunks.rows->len);
 }
 
 /* Returns TRUE if the next chunk, whose existing row has `stored` bytes, may be written as a
@@ -217,12 +217,12 @@ static const QfsPlanChunk *next_planned(const QfsTransaction *t) {
  * to patch. */
 static gboolean may_patch(const QfsTransaction *t, gsize stored) {
   const QfsTxnWrite *write = &t->txn.writes[0];
-  return t->chunks.may_patch && qfs_plan_is_patch(next_planned(t), stored) &&
+  return t->chunks.may_patch && qfs_layout_is_patch(next_planned(t), stored) &&
          qfs_object_equal(write->base->object, write->record->object);
 }
 
 static void add_patch(QfsTransaction *t) {
-  const QfsPlanChunk *planned = next_planned(t);
+  const QfsLayoutChunk *planned = next_planned(t);
   QfsChunk *patch = chunk_new(t, planned->index);
   patch->is_patch = TRUE;
   patch->offset = planned->part[0].offset;
@@ -231,15 +231,15 @@ static void add_patch(QfsTransaction *t) {
 }
 
 static void add_chunk(QfsTransaction *t, GBytes *base) {
-  const QfsPlanChunk *planned = next_planned(t);
+  const QfsLayoutChunk *planned = next_planned(t);
   t->op->tries = 0;
   if (base != NULL && may_patch(t, g_bytes_get_size(base))) {
     add_patch(t);
     return;
   }
   QfsChunk *chunk = chunk_new(t, planned->index);
-  chunk->data = qfs_plan_chunk_data(planned, base);
-  qfs_plan_count(t->txn.plan, planned, base, chunk->data);
+  chunk->data = qfs_layout_chunk_data(planned, base);
+  qfs_layout_count(t->txn.plan, planned, base, chunk->data);
   g_ptr_array_add(t->chunks.rows, chunk);
 }
 
@@ -248,7 +248,8 @@ static void add_chunk(QfsTransaction *t, GBytes *base) {
  * appear to have no holes, or a later partial write (patch) could be stored for a chunk that has
  * no row to overlay. */
 static void add_chunk_unread(QfsTransaction *t) {
-  if (qfs_plan_wants_row(t->txn.plan, next_planned(t)) && !BROKEN(uncounted_holes_recorded_as_none))
+  if (qfs_layout_wants_row(t->txn.plan, next_planned(t)) &&
+      !BROKEN(uncounted_holes_recorded_as_none))
     t->txn.plan->is_uncounted = TRUE;
   add_chunk(t, NULL);
 }
@@ -309,7 +310,7 @@ static void data_searched(QfsCoordinator *c, QfsRead *read, gpointer data) {
   if (is_search_confirmed(t)) {
     qfs_op_note_progress(c, op);
     t->txn.plan->clear_from = t->search.holes_end;
-    if (t->search.found && !qfs_plan_clear(t->txn.plan, t->search.holes_end))
+    if (t->search.found && !qfs_layout_clear(t->txn.plan, t->search.holes_end))
       qfs_op_finish(c, op, QFS_TOO_BIG);
     restart_search(t);
   }
@@ -320,7 +321,7 @@ static void data_searched(QfsCoordinator *c, QfsRead *read, gpointer data) {
 /* Adds the chunks with data in the range that the plan clears to the plan. Returns TRUE when the
  * plan is complete. Otherwise the operation continues later. */
 static gboolean complete_plan(QfsTransaction *t) {
-  QfsPlan *plan = t->txn.plan;
+  QfsLayout *plan = t->txn.plan;
   const QfsRecord *base = t->txn.writes[0].base;
   if (plan->clear_from == plan->clear_end)
     return TRUE;
@@ -332,24 +333,24 @@ static gboolean complete_plan(QfsTransaction *t) {
                           .index = plan->clear_from,
                           .end = t->search.holes_end,
                           .spans = g_bytes_ref(base->spans)};
-    qfs_ask(t->c, &what, base->object.placement, nodes, t->search.asked, 1, data_searched,
-            qfs_op_ref(t->op));
+    qfs_hedged_reads_ask(t->c, &what, base->object.placement, nodes, t->search.asked, 1,
+                         data_searched, qfs_op_ref(t->op));
     return FALSE;
   }
   /* Too few replicas can be read. Treating the rest as data is always correct, if it fits. */
-  if (plan->chunks->len + (plan->clear_end - plan->clear_from) > QFS_PLAN_CUTS_MAX) {
+  if (plan->chunks->len + (plan->clear_end - plan->clear_from) > QFS_LAYOUT_CUTS_MAX) {
     restart_search(t);
     qfs_op_park(t->c, t->op);
     return FALSE;
   }
   while (plan->clear_from < plan->clear_end)
-    qfs_plan_clear(plan, plan->clear_from);
+    qfs_layout_clear(plan, plan->clear_from);
   return TRUE;
 }
 
 static void make_chunks(QfsCoordinator *c, QfsOp *op) {
   QfsTransaction *t = op->extra;
-  const QfsPlan *plan = t->txn.plan;
+  const QfsLayout *plan = t->txn.plan;
   QfsRecord *base = t->txn.writes[0].base;
   if (qfs_op_is_dead(c, op))
     return;
@@ -365,13 +366,13 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
   if (!complete_plan(t))
     return;
   while (t->chunks.rows->len < plan->chunks->len) {
-    const QfsPlanChunk *planned = next_planned(t);
+    const QfsLayoutChunk *planned = next_planned(t);
     if (may_patch(t, planned->base_max) && (!plan->sparse || BROKEN(hole_patched))) {
       add_patch(t);
       continue;
     }
     const QfsNodeSet nodes =
-        qfs_plan_wants_row(plan, planned)
+        qfs_layout_wants_row(plan, planned)
             ? qfs_object_readable(c, base->object, qfs_record_newest_write(base)) &
                   ~qfs_peers_silent_for_reads(c)
             : 0;
@@ -386,7 +387,7 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
     add_chunk_unread(t);
   }
   if (!qfs_is_compaction(op->request))
-    t->txn.writes[0].record->attr.holes = qfs_plan_holes(plan);
+    t->txn.writes[0].record->attr.holes = qfs_layout_holes(plan);
   if (qfs_op_may_write(c, op) && has_space(t))
     send_chunks(t);
 }

@@ -4,7 +4,7 @@
  * that guards it. */
 #include "cluster/replicas/runtime/effects.h"
 
-#include "storage/files/exiting_process.h"
+#include "storage/files/process.h"
 
 #include <pthread.h>
 

@@ -16,7 +16,7 @@
  * - F2. The watcher takes over a thread's pending work after one disk access has lasted between
  *   QFS_DISK_BLOCKED_US and twice that.
  * - F3. The name of such a thread is changed to show which node's disk blocks it
- *   (storage/files/exiting_process.h).
+ *   (storage/files/process.h).
  * - F4. Each effect runs once, and the effects of one thread run in the order in which they were
  *   pushed.
  *

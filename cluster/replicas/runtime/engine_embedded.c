@@ -95,11 +95,11 @@ static gboolean embedded_configure(QfsEngine *engine, const QfsSettings *changes
   return TRUE;
 }
 
-static void embedded_read_links(QfsEngine *engine, QfsLinks *out) {
+static void embedded_read_links(QfsEngine *engine, QfsLinkFaults *out) {
   qfs_env_thread_read_links(((Embedded *)engine)->threads, out);
 }
 
-static void embedded_edit_links(QfsEngine *engine, QfsLinksEdit edit, gpointer user_data) {
+static void embedded_edit_links(QfsEngine *engine, QfsLinkFaultsEdit edit, gpointer user_data) {
   g_assert(engine->config.faults);
   qfs_env_thread_edit_links(((Embedded *)engine)->threads, edit, user_data);
 }

@@ -82,8 +82,8 @@ struct QfsEnvThread {
    * the environment uses this field. */
   QfsNodeSet blocked_nodes;
   pthread_mutex_t links_lock;
-  QfsLinks links; /* The injected link faults. Guarded by links_lock. */
-  GRand *chance;  /* Random source for message loss. Guarded by links_lock. */
+  QfsLinkFaults links; /* The injected link faults. Guarded by links_lock. */
+  GRand *chance;       /* Random source for message loss. Guarded by links_lock. */
   /* Latest scheduled arrival time for each direction (QfsLinkWay) and node, which keeps each
    * link in order. Guarded by links_lock. */
   gint64 last_us[2][QFS_NODES_MAX];
@@ -174,7 +174,7 @@ static gboolean links_are_idle(const QfsEnvThread *self, gint64 now_us) {
   for (guint i = 0; i < self->nodes; i++)
     if (self->last_us[0][i] > now_us || self->last_us[1][i] > now_us)
       return FALSE;
-  return qfs_links_are_clean(&self->links);
+  return qfs_link_faults_are_absent(&self->links);
 }
 
 static void take_detour(QfsEnvThread *self, const Hop *hop, gboolean *out_taken) {
@@ -184,8 +184,9 @@ static void take_detour(QfsEnvThread *self, const Hop *hop, gboolean *out_taken)
   const gint64 now_us = g_get_monotonic_time();
   const guint64 chance = (guint64)g_rand_int(self->chance) << 32 | g_rand_int(self->chance);
   gint64 *last_us = &self->last_us[way][hop->node - 1];
-  const gint64 at_us = MAX(now_us + qfs_links_delay_us(&self->links, hop->node, way), *last_us);
-  const gboolean lost = qfs_links_loses(&self->links, hop->node, way, chance);
+  const gint64 at_us =
+      MAX(now_us + qfs_link_faults_delay_us(&self->links, hop->node, way), *last_us);
+  const gboolean lost = qfs_link_faults_loses(&self->links, hop->node, way, chance);
   const gboolean late = !lost && at_us > now_us;
   if (late) {
     *last_us = at_us;
@@ -655,7 +656,7 @@ QfsEnvThread *qfs_env_thread_new(guint nodes, char *const *dirs, gboolean sync,
   init_condition(&self->changed);
   pthread_mutex_init(&self->links_lock, NULL);
   self->changes = qfs_change_feed_new();
-  qfs_links_init(&self->links, nodes);
+  qfs_link_faults_init(&self->links, nodes);
   self->chance = new_seeded_rand();
   self->late = qfs_delay_line_new(hop_arrives, self, hop_drop);
   const QfsNodeHooks hooks = {
@@ -827,13 +828,13 @@ void qfs_env_thread_configure(QfsEnvThread *self, const QfsSettings *settings,
       g_usleep(500);
 }
 
-void qfs_env_thread_read_links(QfsEnvThread *self, QfsLinks *out) {
+void qfs_env_thread_read_links(QfsEnvThread *self, QfsLinkFaults *out) {
   pthread_mutex_lock(&self->links_lock);
   *out = self->links;
   pthread_mutex_unlock(&self->links_lock);
 }
 
-void qfs_env_thread_edit_links(QfsEnvThread *self, QfsLinksEdit edit, gpointer user_data) {
+void qfs_env_thread_edit_links(QfsEnvThread *self, QfsLinkFaultsEdit edit, gpointer user_data) {
   g_assert(self->env.lossy);
   pthread_mutex_lock(&self->links_lock);
   edit(&self->links, user_data);

@@ -63,10 +63,10 @@ void qfs_env_thread_free(QfsEnvThread *self);
  * Call before qfs_env_thread_run. */
 void qfs_env_thread_allow_faults(QfsEnvThread *self);
 /* Copies the table of injected link faults to *out. */
-void qfs_env_thread_read_links(QfsEnvThread *self, QfsLinks *out);
+void qfs_env_thread_read_links(QfsEnvThread *self, QfsLinkFaults *out);
 /* Calls `edit` once, under the links' lock, to change the table of link faults. Requires
  * qfs_env_thread_allow_faults. */
-void qfs_env_thread_edit_links(QfsEnvThread *self, QfsLinksEdit edit, gpointer user_data);
+void qfs_env_thread_edit_links(QfsEnvThread *self, QfsLinkFaultsEdit edit, gpointer user_data);
 
 /* Creates a coordinator from `config` and starts it and its nodes. Call only once. The `watch`
  * and `changed` callbacks of `config` are ignored, and the others are called with no lock held.

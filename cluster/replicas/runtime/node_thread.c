@@ -11,7 +11,7 @@
 #include "cluster/replicas/runtime/read_thread.h"
 #include "cluster/replicas/runtime/store_conf.h"
 #include "cluster/replicas/runtime/thread_exit.h"
-#include "storage/files/exiting_process.h"
+#include "storage/files/process.h"
 #include "storage/sqlite/quarantine.h"
 #include "storage/sqlite/salvage.h"
 

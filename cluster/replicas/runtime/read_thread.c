@@ -3,7 +3,7 @@
 #include "cluster/replicas/runtime/read_thread.h"
 
 #include "cluster/replicas/runtime/thread_exit.h"
-#include "storage/files/exiting_process.h"
+#include "storage/files/process.h"
 
 struct QfsReadThread {
   guint node;

@@ -8,10 +8,10 @@
 #include "cluster/replicas/runtime/store_guard.h"
 #include "cluster/replicas/runtime/store_recovery.h"
 #include "storage/files/checked_file.h"
-#include "storage/files/exiting_process.h"
 #include "storage/files/lock_file.h"
 #include "storage/files/owner.h"
 #include "storage/files/plain_file.h"
+#include "storage/files/process.h"
 #include "storage/label.h"
 #include "storage/sqlite/quarantine.h"
 #include "storage/sqlite/salvage.h"
@@ -59,7 +59,7 @@ struct QfsStore {
 
 static void set_errno_error(GError **error, const char *what, const char *path, int err) {
   g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED, "cannot %s %s: %s", what, path,
-              qfs_plain_strerror(err));
+              qfs_plain_file_strerror(err));
 }
 
 /* ---- Checking the configuration, without touching any file ---- */
@@ -407,7 +407,7 @@ static gboolean copy_file(const char *from_dir, const char *to_dir, const char *
   g_autofree char *from = g_strdup_printf("%s/replica.db%s", from_dir, suffix);
   g_autofree char *to = g_strdup_printf("%s/replica.db%s", to_dir, suffix);
   g_autofree char *part = g_strconcat(to, ".part", NULL);
-  const int source = qfs_plain_open(from, O_RDONLY);
+  const int source = qfs_plain_file_open(from, O_RDONLY);
   if (source < 0) {
     /* The side files are optional, but the database must exist. */
     const gboolean is_needed = errno != ENOENT || *suffix == '\0';
@@ -415,7 +415,7 @@ static gboolean copy_file(const char *from_dir, const char *to_dir, const char *
     return !is_needed;
   }
   g_unlink(part); /* An interrupted move may have left this file. */
-  const int target = qfs_plain_open(part, O_RDWR | O_CREAT | O_EXCL);
+  const int target = qfs_plain_file_open(part, O_RDWR | O_CREAT | O_EXCL);
   gboolean ok = target >= 0 && copy_with_holes(source, target, damage);
   ok = ok && g_rename(part, to) == 0;
   const int err = errno;
@@ -919,7 +919,7 @@ gboolean qfs_store_forget_loss(QfsStore *store, GError **error) {
  * scrub. A damaged file counts as lost. */
 gint64 qfs_store_scrubbed_ms(const QfsStore *store) {
   g_autofree char *path = g_build_filename(store->dir, "scrubbed", NULL),
-                  *text = qfs_checked_read(path, store->conf.uuid);
+                  *text = qfs_checked_file_read(path, store->conf.uuid);
   return text != NULL ? MAX(g_ascii_strtoll(text, NULL, 10), 0) : 0;
 }
 
@@ -932,7 +932,7 @@ void qfs_store_note_scrub(QfsStore *store, gint64 at_ms) {
   g_autofree char *path = g_build_filename(store->dir, "scrubbed", NULL);
   g_autofree char *text = g_strdup_printf("%" G_GINT64_FORMAT "\n", at_ms);
   g_autoptr(GError) error = NULL;
-  if (!qfs_checked_write(path, store->conf.uuid, text, G_FILE_SET_CONTENTS_CONSISTENT, &error))
+  if (!qfs_checked_file_write(path, store->conf.uuid, text, G_FILE_SET_CONTENTS_CONSISTENT, &error))
     g_message("cannot record the time of the last scrub: %s", error->message);
   g_clear_error(&error);
   if (store->ready && !write_conf(store, store->conf.places, &error))

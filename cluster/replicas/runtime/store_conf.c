@@ -57,9 +57,9 @@ static gboolean find_moved(GKeyFile *file, const char *dir, const char *noted) {
   if (is_there)
     return FALSE;
   g_autofree char *noted_identity = g_key_file_get_string(file, GROUP, "identity", NULL);
-  g_autofree char *identity = qfs_file_identity(dir, 0);
+  g_autofree char *identity = qfs_plain_file_identity(dir, 0);
   /* The original store may have been moved to `dir`, and a copy may have taken its old place. */
-  g_autofree char *identity_there = qfs_file_identity(noted, 0);
+  g_autofree char *identity_there = qfs_plain_file_identity(noted, 0);
   return g_strcmp0(identity, noted_identity) != 0 ||
          (identity_there != NULL && g_strcmp0(identity_there, identity) != 0);
 }
@@ -154,7 +154,7 @@ gboolean qfs_store_conf_from_text(const char *dir, const char *text, QfsStoreCon
          parse(file, dir, out, error);
 }
 
-/* Returns TRUE if `code`, the errno of qfs_checked_read, means that the file's content is lost. */
+/* Returns TRUE if `code`, the errno of qfs_checked_file_read, means that the file's content is lost. */
 static gboolean is_damage(int code) {
   return code == EBADMSG || code == EIO;
 }
@@ -162,7 +162,7 @@ static gboolean is_damage(int code) {
 gboolean qfs_store_conf_read(const char *dir, QfsStoreConf *out, gboolean *out_found,
                              GError **error) {
   g_autofree char *path = conf_path(dir);
-  g_autofree char *text = qfs_checked_read(path, ANY_OWNER);
+  g_autofree char *text = qfs_checked_file_read(path, ANY_OWNER);
   const int code = errno;
   if (text == NULL && (code == ENOENT || code == ENOTDIR)) {
     *out_found = FALSE;
@@ -174,7 +174,7 @@ gboolean qfs_store_conf_read(const char *dir, QfsStoreConf *out, gboolean *out_f
   }
   if (text == NULL) {
     g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG, "cannot read %s: %s", path,
-                qfs_plain_strerror(code));
+                qfs_plain_file_strerror(code));
     return FALSE;
   }
   *out_found = qfs_store_conf_from_text(dir, text, out, error);
@@ -182,7 +182,7 @@ gboolean qfs_store_conf_read(const char *dir, QfsStoreConf *out, gboolean *out_f
 }
 
 char **qfs_store_conf_guess_node_dirs(const char *dir) {
-  g_autofree char *path = conf_path(dir), *text = qfs_plain_read(path, GUESS_BYTES_MAX);
+  g_autofree char *path = conf_path(dir), *text = qfs_plain_file_read(path, GUESS_BYTES_MAX);
   g_auto(GStrv) lines = g_strsplit(text != NULL ? text : "", "\n", -1);
   GPtrArray *dirs = g_ptr_array_new();
   for (char **line = lines; *line != NULL; line++) {
@@ -215,7 +215,7 @@ char *qfs_store_conf_to_text(const char *dir, const QfsStoreConf *conf) {
       write_node_dir(file, name, dir, conf->node_dirs[i]);
   }
   char *real = realpath(dir, NULL);
-  g_autofree char *identity = qfs_file_identity(dir, 0);
+  g_autofree char *identity = qfs_plain_file_identity(dir, 0);
   if (real != NULL && identity != NULL) {
     write_path(file, "directory", real);
     g_key_file_set_string(file, GROUP, "identity", identity);
@@ -233,13 +233,13 @@ static gboolean have_same_uuid(const char *text, const char *other) {
 
 /* Replaces the file with `text`, which qfs_store_conf_to_text made, and logs any repair. */
 static gboolean write_file(const char *path, const char *text, GError **error) {
-  g_autofree char *stored = qfs_checked_read(path, ANY_OWNER);
+  g_autofree char *stored = qfs_checked_file_read(path, ANY_OWNER);
   const gboolean is_repair = stored != NULL ? !have_same_uuid(text, stored) : is_damage(errno);
-  if (!qfs_checked_write(path, ANY_OWNER, text,
-                         qfs_sqlite_replica_syncs()
-                             ? G_FILE_SET_CONTENTS_CONSISTENT | G_FILE_SET_CONTENTS_DURABLE
-                             : G_FILE_SET_CONTENTS_NONE,
-                         error))
+  if (!qfs_checked_file_write(path, ANY_OWNER, text,
+                              qfs_sqlite_replica_syncs()
+                                  ? G_FILE_SET_CONTENTS_CONSISTENT | G_FILE_SET_CONTENTS_DURABLE
+                                  : G_FILE_SET_CONTENTS_NONE,
+                              error))
     return FALSE;
   if (is_repair)
     g_message("repaired %s, which was damaged or belonged to another store", path);
@@ -260,7 +260,7 @@ gboolean qfs_store_conf_write(const char *dir, const QfsStoreConf *conf, GError 
 
 gboolean qfs_store_conf_read_copy(const char *dir, const char *node_dir, QfsStoreConf *out) {
   g_autofree char *path = g_build_filename(node_dir, COPY, NULL),
-                  *text = qfs_checked_read(path, ANY_OWNER);
+                  *text = qfs_checked_file_read(path, ANY_OWNER);
   return text != NULL && qfs_store_conf_from_text(dir, text, out, NULL);
 }
 

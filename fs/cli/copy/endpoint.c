@@ -117,7 +117,7 @@ int copy_endpoint_mount(CopyEndpoint *endpoint) {
   g_autoptr(GError) error = NULL;
   if (endpoint->options == NULL)
     return CLI_OK;
-  endpoint->temporary = qfs_temporary_make(&error);
+  endpoint->temporary = qfs_ephemeral_make(&error);
   if (endpoint->temporary == NULL) {
     cli_error("copy: %s", error->message);
     return CLI_FAILED;
@@ -132,7 +132,7 @@ void copy_endpoint_clear(CopyEndpoint *endpoint) {
     kill(endpoint->daemon, SIGTERM);
     waitpid(endpoint->daemon, NULL, 0);
   }
-  qfs_temporary_remove(endpoint->temporary);
+  qfs_ephemeral_remove(endpoint->temporary);
   g_free(endpoint->options);
   g_free(endpoint->store);
   g_free(endpoint->mountpoint);

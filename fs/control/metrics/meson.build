@@ -1,7 +1,7 @@
 fs_sources += files(
   'counters.c',
   'hot_keys.c',
-  'latency.c',
+  'operations.c',
   'prometheus.c',
   'sampler.c',
 )

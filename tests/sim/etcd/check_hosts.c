@@ -293,7 +293,7 @@ static void judge_commit(World *world, Op *op, gint64 revision) {
     g_assert_cmpuint(count_announcements(op->client->host, base->number, FALSE, revision), ==, 0);
   if (op->expected.plan != NULL)
     follow_content(world, op->request, &op->expected.writes[0]);
-  g_clear_pointer(&op->expected.plan, qfs_plan_free);
+  g_clear_pointer(&op->expected.plan, qfs_layout_free);
   op->events_end =
       g_array_append_vals(world->events, op->expected.events, op->expected.n_events)->len;
   for (guint i = 0; i < CLIENTS; i++)

@@ -1,5 +1,5 @@
 /* directed_chunks.c - tests chunks whose record is missing, not yet written or deleted
- * (chunked_values.c, cluster/replicas/gc/chunks.c). */
+ * (object.c, cluster/replicas/gc/chunks.c). */
 #include "harness.h"
 
 #include <string.h>

@@ -1,5 +1,5 @@
 /* directed_transactions.c - tests that a transaction on several keys is atomic, whichever of its
- * nodes keep their data in a failure (atomic_batch.c, replicated_write.c). */
+ * nodes keep their data in a failure (atomic_batch.c, write.c). */
 #include "harness.h"
 
 #include <string.h>

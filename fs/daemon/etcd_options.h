@@ -1,0 +1,12 @@
+/* etcd_options.h - checks the combination of the etcd engine's mount options. Only options.c uses
+ * this header, and the rules of options.h for errors and threading apply. */
+#pragma once
+
+#include "cluster/multihost.h"
+
+G_BEGIN_DECLS
+
+/* Checks that the etcd options are complete and consistent with each other. */
+gboolean qfs_etcd_options_check(const QfsEtcdConfig *config, GError **error);
+
+G_END_DECLS

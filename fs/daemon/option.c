@@ -1,0 +1,433 @@
+/* option.c - the names, types, ranges, defaults and help texts of the mount options. See
+ * option.h. */
+#include "fs/daemon/option.h"
+
+#include <netdb.h>
+#include <string.h>
+
+#define NO_SECRET "other users can read options in the process list; "
+#define NO_PASSWORD NO_SECRET "use password_file=FILE or $QUORUMFS_ETCD_PASSWORD"
+#define NO_KEYS NO_SECRET "use s3_key_file=FILE, or $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY"
+#define SERVER "https?://([\\w.-]+|\\[[[:xdigit:]:.]+\\])(:[0-9]{1,5})?"
+#define MONTH_S (30 * G_GUINT64_CONSTANT(86400))
+
+/* Width of the help text in columns, and the column at which the descriptions of the options
+ * start. */
+#define HELP_WIDTH 80
+#define HELP_INDENT 24
+
+/* The kinds of options. The comment on each kind describes the member of QfsOptions in which
+ * such an option is stored. */
+typedef enum {
+  FLAG,           /* An option without a value that sets a gboolean to TRUE. */
+  NUMBER,         /* A number, stored as a guint in the unit of the option's range. */
+  SIZE,           /* A number of bytes, stored as a guint64. */
+  PATH,           /* A path, made absolute and stored as a char *. */
+  NODE_DIRECTORY, /* The path in an option nodeI=, stored in an array of char * at index I - 1. */
+  TEXT,           /* A string, stored as a char * without a trailing slash. */
+  LIST,           /* A list of strings separated by '+', stored as a char **. */
+  ENGINE,         /* The name of an engine, stored as a gboolean that is TRUE for etcd. */
+  ADDRESS,        /* A socket address, stored in the members `metrics` and `metrics_len`. */
+} Kind;
+
+struct QfsOption {
+  const char *name;
+  const char *argument; /* Placeholder for the value in the help text, or NULL for a flag. */
+  Kind kind;
+  gsize offset;
+  QfsOptionScope scope;
+  /* TRUE if the option selects the store or its layout. Such an option is not added to
+   * options->others, the list that is saved for remounting. */
+  gboolean describes_store;
+  QfsRange range; /* Valid values of a NUMBER or a SIZE. */
+  /* The option's default in the syntax of -o, or NULL if the default is zero. */
+  const char *default_value;
+  /* A regular expression that valid values match, and its description for error messages. */
+  const char *form, *expected;
+  /* A value that matches the regular expression `secret` contains a credential and is rejected
+   * with the message `advice`. */
+  const char *secret, *advice;
+  const char *help; /* NULL if the help text does not list the option. */
+};
+
+#define AT(member) .offset = offsetof(QfsOptions, member)
+#define EMBEDDED(member) AT(member), .scope = QFS_FOR_EMBEDDED
+#define LAYOUT(member) EMBEDDED(member), .describes_store = TRUE
+#define ETCD(member) AT(engine.etcd.member), .scope = QFS_FOR_ETCD
+
+static const QfsOption table[] = {
+    {"store", "DIR", PATH, LAYOUT(engine.store),
+     .help = "directory of the store (default: $XDG_DATA_HOME/quorumfs/default, or "
+             "~/.local/share/quorumfs/default)"},
+    {"nodes", "N", NUMBER, LAYOUT(engine.nodes), .range = {QFS_UNIT_COUNT, 1, QFS_NODES_MAX},
+     .help = "number of nodes, 1 to 64 (default: 5)"},
+    {"replicas", "K", NUMBER, LAYOUT(engine.replicas), .range = {QFS_UNIT_COUNT, 1, QFS_NODES_MAX},
+     .help = "number of copies of each file, 1 to N (default: half of N, rounded up, but 2 of 2); "
+             "if N or K "
+             "changes, data is rebalanced in the background"},
+    {"node1", "DIR", NODE_DIRECTORY, LAYOUT(engine.node_dirs),
+     .help = "directory of node 1, for example on another disk, and likewise node2= and so on; "
+             "an existing node is moved"},
+    {"ephemeral", NULL, FLAG, LAYOUT(ephemeral),
+     .help = "use a temporary store that is deleted at unmount"},
+
+    {"existing", NULL, FLAG, AT(engine.existing),
+     .help = "fail if the store does not exist, instead of creating it"},
+    {"timeout", "DURATION", NUMBER, AT(engine.timeout_ms),
+     .range = {QFS_UNIT_MILLISECONDS, 100, 600000},
+     .help = "how long an operation waits for unavailable nodes, 100ms to 10m (default: 2s)"},
+    {"overwrite_wait", "DURATION", NUMBER, AT(overwrite_wait_ms),
+     .range = {QFS_UNIT_MILLISECONDS, 0, 600000}, .default_value = "200ms",
+     .help = "how long an overwrite with > may take and still be atomic; other opens of the file "
+             "wait for it"},
+    {"direct_reads", NULL, FLAG, AT(direct_reads),
+     .help = "read files of up to 1 MiB without the page cache, so that even a slow reader gets "
+             "one whole value"},
+    {"log", "FILE", PATH, AT(log), .help = "append messages to FILE instead of the system log"},
+    {"metrics", "PORT", ADDRESS, AT(metrics),
+     .help = "serve Prometheus metrics at http://127.0.0.1:PORT/metrics; ADDRESS:PORT selects "
+             "another address, and port 0 any free port"},
+    {"inode_cache", "N", NUMBER, AT(cached_names), .range = {QFS_UNIT_COUNT, 1, G_MAXINT32},
+     .help = "maximum number of files that the kernel keeps cached (default: 131072)"},
+    {"nodiratime", NULL, FLAG, AT(nodiratime)},
+    {"faults", NULL, FLAG, EMBEDDED(engine.faults), .help = "allow fault injection, for tests"},
+    {"engine", "NAME", ENGINE, AT(is_etcd),
+     .help = "'embedded' keeps the data on this machine (default); 'etcd' lets several hosts "
+             "share a store"},
+
+    {"endpoints", "URL+URL", LIST, ETCD(endpoints), .form = "^" SERVER "/?(\\+" SERVER "/?)*$",
+     .expected = "URLs joined by '+', such as https://a:2379+https://b:2379", .secret = "@",
+     .advice = NO_PASSWORD,
+     .help = "members of the etcd cluster, such as https://a:2379+https://b:2379"},
+    {"prefix", "PATH", TEXT, ETCD(prefix), .default_value = "/quorumfs",
+     .form = "^(/[^/[:cntrl:]]+)+/?$", .expected = "a path, such as /quorumfs",
+     .help = "key prefix of the store in etcd"},
+    {"cacert", "FILE", PATH, ETCD(cacert),
+     .help = "CA certificate for verifying etcd (default: the system's CA certificates)"},
+    {"cert", "FILE", PATH, ETCD(cert),
+     .help = "client certificate; its common name is the etcd user"},
+    {"key", "FILE", PATH, ETCD(key), .secret = "-----BEGIN",
+     .advice = NO_SECRET "give the path of the key file instead",
+     .help = "private key of the client certificate"},
+    {"user", "NAME", TEXT, ETCD(user), .form = "^[^[:cntrl:]]+$", .expected = "a user name",
+     .secret = ":", .advice = NO_PASSWORD, .help = "log in to etcd as this user, with a password"},
+    {"password_file", "FILE", PATH, ETCD(password_file),
+     .help = "read the password from FILE (default: use $QUORUMFS_ETCD_PASSWORD)"},
+    {"s3", "URL", TEXT, ETCD(chunks), .form = "^s3\\+" SERVER "(/[\\w-][\\w.-]*)+/?$",
+     .expected = "s3+https://HOST/BUCKET[/FOLDER], with letters, digits, '-', '_' and '.' in names",
+     .secret = "[@?]", .advice = NO_KEYS,
+     .help = "object store for large files, as s3+https://HOST/BUCKET[/FOLDER]; without it, a "
+             "file holds at most 8 MiB of data"},
+    {"s3_region", "NAME", TEXT, ETCD(chunks_region), .form = "^[\\w.-]+$",
+     .expected = "a region, such as us-east-1",
+     .help = "region of the bucket (default: $AWS_REGION, or us-east-1)"},
+    {"s3_cacert", "FILE", PATH, ETCD(chunks_cacert),
+     .help = "CA certificate for verifying the object store (default: the system's CA "
+             "certificates)"},
+    {"s3_key_file", "FILE", PATH, ETCD(chunks_key_file), .secret = "^[\\w-]+:", .advice = NO_KEYS,
+     .help = "read the credentials from FILE, as KEY:SECRET (default: use $AWS_ACCESS_KEY_ID and "
+             "$AWS_SECRET_ACCESS_KEY)"},
+    {"read_leases", NULL, FLAG, ETCD(read_leases),
+     .help = "serve repeated reads from this host's cache; writers on other hosts then wait for "
+             "this host"},
+    {"stale_reads", "DURATION", NUMBER, ETCD(stale_reads_ms),
+     .range = {QFS_UNIT_MILLISECONDS, 0, 3600000}, .default_value = "0",
+     .help = "allow reads to return cached data up to this age"},
+    {"lease", "DURATION", NUMBER, ETCD(lease_s), .range = {QFS_UNIT_SECONDS, 2, 3600},
+     .default_value = "10s", .help = "time after which an unreachable host loses its locks"},
+    {"gc_delay", "DURATION", NUMBER, ETCD(garbage_delay_s), .range = {QFS_UNIT_SECONDS, 3, MONTH_S},
+     .default_value = "1m", .help = "time before unused chunks of large files are deleted"},
+    {"compact", "DURATION", NUMBER, ETCD(compact_s), .range = {QFS_UNIT_SECONDS, 0, MONTH_S},
+     .default_value = "5m", .help = "compact etcd revisions older than this; 0: never"},
+    {"etcd_quota", "SIZE", SIZE, ETCD(quota_bytes),
+     .range = {QFS_UNIT_BYTES, 1 << 20, G_GUINT64_CONSTANT(1) << 40},
+     .help = "etcd's quota, if etcd does not report it or reports a higher one"},
+};
+
+GQuark qfs_options_error_quark(void) {
+  return g_quark_from_static_string("qfs-options-error");
+}
+
+gboolean qfs_option_fail(GError **error, const char *format, ...) {
+  va_list args;
+  va_start(args, format);
+  if (error != NULL)
+    *error = g_error_new_valist(QFS_OPTIONS_ERROR, 0, format, args);
+  va_end(args);
+  return FALSE;
+}
+
+/* ---- Looking up options ---- */
+
+/* Returns the node number in an option name, such as 7 for "node7", or 0 for any other name. */
+static guint node_of_name(const char *name) {
+  guint64 node;
+  if (!g_str_has_prefix(name, "node") || name[4] == '0' ||
+      !g_ascii_string_to_unsigned(name + 4, 10, 1, QFS_NODES_MAX, &node, NULL))
+    return 0;
+  return (guint)node;
+}
+
+const QfsOption *qfs_option_find(const char *name) {
+  for (gsize i = 0; i < G_N_ELEMENTS(table); i++)
+    if (table[i].kind == NODE_DIRECTORY ? node_of_name(name) != 0
+                                        : strcmp(table[i].name, name) == 0)
+      return &table[i];
+  return NULL;
+}
+
+QfsOptionScope qfs_option_scope(const QfsOption *option) {
+  return option->scope;
+}
+
+QfsUnit qfs_option_unit(const QfsOption *option) {
+  return option->range.unit;
+}
+
+void qfs_option_list_names(GPtrArray *names) {
+  for (gsize i = 0; i < G_N_ELEMENTS(table); i++)
+    g_ptr_array_add(names, (gpointer)table[i].name);
+}
+
+static gboolean matches(const char *pattern, const char *text) {
+  return g_regex_match_simple(pattern, text, G_REGEX_RAW | G_REGEX_DOLLAR_ENDONLY, 0);
+}
+
+const char *qfs_option_hint(const char *name) {
+  if (matches("://|@", name))
+    return "found a URL where an option was expected: endpoints are joined by '+', not by commas";
+  if (matches("(?i)secret|access_?key|^(s3|chunks)_key$", name))
+    return "credentials cannot be given as options: " NO_KEYS;
+  if (matches("(?i)^pass(word|wd)?$", name))
+    return "a password cannot be given as an option: " NO_PASSWORD;
+  return NULL;
+}
+
+/* ---- Parsing values ---- */
+
+static gboolean check_value(const QfsOption *option, const char *name, const char *value,
+                            GError **error) {
+  if (option->argument == NULL)
+    return value == NULL || qfs_option_fail(error, "option %s takes no value", name);
+  if (value == NULL || *value == '\0')
+    return qfs_option_fail(error, "option %s needs a value: %s=%s", name, name, option->argument);
+  if (option->secret != NULL && matches(option->secret, value))
+    return qfs_option_fail(error, "option %s= must not contain a secret: %s", name, option->advice);
+  if (option->form != NULL && !matches(option->form, value))
+    return qfs_option_fail(error, "invalid option %s=: expected %s", name, option->expected);
+  return TRUE;
+}
+
+static gboolean set_number(gpointer member, const QfsOption *option, const char *value,
+                           GError **error) {
+  guint64 parsed;
+  if (!qfs_range_parse(&option->range, value, &parsed)) {
+    g_autofree char *expected = qfs_range_describe(&option->range);
+    return qfs_option_fail(error, "invalid option %s=%s: expected %s", option->name, value,
+                           expected);
+  }
+  if (option->kind == SIZE)
+    *(guint64 *)member = parsed;
+  else
+    *(guint *)member = (guint)parsed;
+  return TRUE;
+}
+
+/* Stores `value` in *path as an absolute path. A leading "~" is expanded here, because the shell
+ * expands it only at the start of a word and not inside an option. */
+static void set_path(char **path, const char *value) {
+  const gboolean is_in_home = strcmp(value, "~") == 0 || g_str_has_prefix(value, "~/");
+  g_autofree char *expanded =
+      is_in_home ? g_build_filename(g_get_home_dir(), value + 1, NULL) : g_strdup(value);
+  g_free(*path);
+  *path = g_canonicalize_filename(expanded, NULL);
+}
+
+/* Removes a trailing slash in place, so that "/kv/" and "/kv" name the same store. */
+static char *drop_last_slash(char *text) {
+  if (g_str_has_suffix(text, "/"))
+    text[strlen(text) - 1] = '\0';
+  return text;
+}
+
+static void set_text(char **text, const char *value) {
+  g_free(*text);
+  *text = drop_last_slash(g_strdup(value));
+}
+
+static void set_list(char ***list, const char *value) {
+  g_strfreev(*list);
+  *list = g_strsplit(value, "+", -1);
+  for (char **item = *list; *item != NULL; item++)
+    drop_last_slash(*item);
+}
+
+static gboolean set_engine(gboolean *is_etcd, const char *value, GError **error) {
+  *is_etcd = strcmp(value, "etcd") == 0;
+  return *is_etcd || strcmp(value, "embedded") == 0 ||
+         qfs_option_fail(error, "invalid option engine=%s: expected 'embedded' or 'etcd'", value);
+}
+
+/* Parses the metrics address, such as "9400", "127.0.0.1:9400" or "[::1]:9400". Host names are
+ * not accepted, because resolving them can be slow. */
+static gboolean set_address(QfsOptions *options, const char *value, GError **error) {
+  const char *colon = strrchr(value, ':'), *port = colon != NULL ? colon + 1 : value;
+  g_autofree char *host =
+      colon != NULL ? g_strndup(value, (gsize)(colon - value)) : g_strdup("127.0.0.1");
+  const gsize len = strlen(host);
+  const gboolean in_brackets = len > 2 && host[0] == '[' && host[len - 1] == ']';
+  if (in_brackets) {
+    host[len - 1] = '\0';
+    memmove(host, host + 1, len - 1);
+  }
+  const struct addrinfo hints = {.ai_family = in_brackets ? AF_INET6 : AF_INET,
+                                 .ai_socktype = SOCK_STREAM,
+                                 .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV};
+  struct addrinfo *found = NULL;
+  if (!g_ascii_string_to_unsigned(port, 10, 0, G_MAXUINT16, NULL, NULL) || *host == '\0' ||
+      getaddrinfo(host, port, &hints, &found) != 0)
+    return qfs_option_fail(error,
+                           "invalid option metrics=%s: expected a port from 0 to 65535, or an IP "
+                           "address and a port such as 127.0.0.1:9400",
+                           value);
+  memcpy(&options->metrics, found->ai_addr, found->ai_addrlen);
+  options->metrics_len = found->ai_addrlen;
+  freeaddrinfo(found);
+  return TRUE;
+}
+
+static gboolean set_member(QfsOptions *options, const QfsOption *option, const char *name,
+                           const char *value, GError **error) {
+  gpointer member = G_STRUCT_MEMBER_P(options, option->offset);
+  switch (option->kind) {
+  case FLAG:
+    *(gboolean *)member = TRUE;
+    break;
+  case NUMBER:
+  case SIZE:
+    return set_number(member, option, value, error);
+  case PATH:
+    set_path(member, value);
+    break;
+  case NODE_DIRECTORY:
+    set_path((char **)member + node_of_name(name) - 1, value);
+    break;
+  case TEXT:
+    set_text(member, value);
+    break;
+  case LIST:
+    set_list(member, value);
+    break;
+  case ENGINE:
+    return set_engine(member, value, error);
+  case ADDRESS:
+    return set_address(options, value, error);
+  }
+  return TRUE;
+}
+
+gboolean qfs_option_set(QfsOptions *options, const QfsOption *option, const char *name,
+                        const char *value, GError **error) {
+  if (!check_value(option, name, value, error) || !set_member(options, option, name, value, error))
+    return FALSE;
+  if (option->kind == PATH)
+    value = G_STRUCT_MEMBER(char *, options, option->offset);
+  if (!option->describes_store)
+    g_ptr_array_add(options->others, g_strjoin("=", name, value, NULL));
+  return TRUE;
+}
+
+void qfs_option_set_defaults(QfsOptions *options) {
+  for (gsize i = 0; i < G_N_ELEMENTS(table); i++)
+    if (table[i].default_value != NULL &&
+        !set_member(options, &table[i], table[i].name, table[i].default_value, NULL))
+      g_assert_not_reached();
+}
+
+void qfs_option_clear_all(QfsOptions *options) {
+  for (gsize i = 0; i < G_N_ELEMENTS(table); i++) {
+    gpointer member = G_STRUCT_MEMBER_P(options, table[i].offset);
+    if (table[i].kind == PATH || table[i].kind == TEXT)
+      g_free(*(char **)member);
+    else if (table[i].kind == LIST)
+      g_strfreev(*(char ***)member);
+    for (guint node = 0; table[i].kind == NODE_DIRECTORY && node < QFS_NODES_MAX; node++)
+      g_free(((char **)member)[node]);
+  }
+}
+
+/* ---- The help text, which the shell completions parse ---- */
+
+static void append_entry(GString *out, const char *term, const char *help,
+                         const char *default_value) {
+  g_autofree char *text = default_value != NULL
+                              ? g_strdup_printf("%s (default: %s)", help, default_value)
+                              : g_strdup(help);
+  /* Split the text into words for wrapping, but keep "(default:" together with the word after
+   * it. */
+  g_auto(GStrv) words = g_regex_split_simple("(?<!default:) ", text, 0, 0);
+  g_string_append_printf(out, "  %-*s", HELP_INDENT - 3, term);
+  gsize column = strlen(term) + 4 > HELP_INDENT ? HELP_WIDTH : HELP_INDENT - 1;
+  for (char **word = words; *word != NULL; word++) {
+    if (column + 1 + strlen(*word) > HELP_WIDTH) {
+      g_string_append_printf(out, "\n%*s", HELP_INDENT - 1, "");
+      column = HELP_INDENT - 1;
+    }
+    g_string_append_printf(out, " %s", *word);
+    column += 1 + strlen(*word);
+  }
+  g_string_append_c(out, '\n');
+}
+
+static void append_options(GString *out, gboolean describes_store, gboolean is_for_etcd) {
+  for (const QfsOption *option = table; option < table + G_N_ELEMENTS(table); option++)
+    if (option->help != NULL && option->describes_store == describes_store &&
+        (option->scope == QFS_FOR_ETCD) == is_for_etcd) {
+      g_autofree char *term = g_strjoin("=", option->name, option->argument, NULL);
+      append_entry(out, term, option->help, option->default_value);
+    }
+}
+
+/* Returns the newly allocated syntax of a setting for the help text, such as "size=SIZE". The
+ * syntax is that of a mount option if `as_mount_option` is set, and that of `quorumfs config`
+ * otherwise. */
+static char *setting_term(const QfsSettingInfo *info, gboolean as_mount_option) {
+  if (info->range.unit != QFS_UNIT_SWITCH)
+    return g_strconcat(info->name, info->range.unit == QFS_UNIT_BYTES ? "=SIZE" : "=DURATION",
+                       NULL);
+  return as_mount_option ? g_strdup_printf("%s, no%s", info->name, info->name)
+                         : g_strconcat(info->name, "=on|off", NULL);
+}
+
+static void append_settings(GString *out, gboolean as_mount_options) {
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
+    const QfsSettingInfo *info = &qfs_setting_table[i];
+    g_autofree char *term = setting_term(info, as_mount_options),
+                    *default_value = qfs_unit_format(info->range.unit, info->default_value);
+    append_entry(out, term, info->help, default_value);
+  }
+}
+
+char *qfs_options_settings_help(void) {
+  GString *out = g_string_new(NULL);
+  append_settings(out, FALSE);
+  return g_string_free(out, FALSE);
+}
+
+char *qfs_options_help(void) {
+  GString *out = g_string_new(
+      "Mount options are separated by commas; write a comma in a value as '\\,'.\n" QFS_UNITS_HELP
+      "\nThe store and its layout (an existing store remembers its layout):\n");
+  append_options(out, TRUE, FALSE);
+  g_string_append(out, "\nSettings, which are saved in the store (see 'quorumfs config'):\n");
+  append_settings(out, TRUE);
+  g_string_append(out, "\nOptions for this mount only:\n");
+  append_options(out, FALSE, FALSE);
+  append_entry(out, "allow_other, allow_root, ro, noexec, nosuid, nodev, noatime, fsname=NAME, ...",
+               "as for any FUSE filesystem", NULL);
+  g_string_append(out,
+                  "\nOptions for engine=etcd (see etcd.md). This engine has no layout options and\n"
+                  "saves no settings. Its defaults include timeout=5s and noatime.\n");
+  append_options(out, FALSE, TRUE);
+  return g_string_free(out, FALSE);
+}

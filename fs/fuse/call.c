@@ -1,0 +1,556 @@
+/* call.c - the lifetime of a FUSE request: interruption, replies, submission to the engine,
+ * and parking (waiting on an inode without occupying a thread). */
+#include "fs/file/handle.h"
+#include "fs/file/lease.h"
+#include "fs/file/page_cache.h"
+#include "fs/multihost/programs.h"
+
+#include <linux/fuse.h>
+#include <signal.h>
+#include <string.h>
+
+/* A thread that has used this much CPU time since its reply has certainly returned from the
+ * system call. */
+#define RESUMED_CPU_NS G_GUINT64_CONSTANT(1000000)
+
+/* --- Interruption --- */
+
+/* Returns the signal mask in the line `name` (such as "SigPnd") of the text of /proc/PID/status. */
+static guint64 signal_mask(const char *status, const char *name) {
+  const char *line = strstr(status, name);
+  return line != NULL ? g_ascii_strtoull(line + strlen(name), NULL, 16) : 0;
+}
+
+static guint64 signal_set(const int *signals, guint n) {
+  guint64 set = 0;
+  for (guint i = 0; i < n; i++)
+    set |= G_GUINT64_CONSTANT(1) << (signals[i] - 1);
+  return set;
+}
+
+/* Returns TRUE if the caller has a pending signal that will terminate it or asks it to
+ * terminate. Stop and continue signals, ignored signals, and routinely handled signals such as
+ * SIGALRM do not count. No other filesystem's write(2) returns EINTR for those signals, and a
+ * restarted system call would be carried out twice. */
+static gboolean caller_is_terminating(const QfsCall *call) {
+  static const int asking[] = {SIGINT, SIGTERM, SIGQUIT, SIGHUP};
+  static const int harmless[] = {SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU,
+                                 SIGCONT, SIGCHLD, SIGURG,  SIGWINCH};
+  g_autofree char *path = g_strdup_printf("/proc/%d/status", (int)call->thread);
+  g_autofree char *status = NULL;
+  if (call->thread == 0 || !g_file_get_contents(path, &status, NULL, NULL))
+    return TRUE;
+  const guint64 pending = signal_mask(status, "\nSigPnd:") | signal_mask(status, "\nShdPnd:");
+  const guint64 quiet = signal_mask(status, "\nSigBlk:") | signal_mask(status, "\nSigIgn:") |
+                        signal_set(harmless, G_N_ELEMENTS(harmless));
+  const guint64 handled =
+      signal_mask(status, "\nSigCgt:") & ~signal_set(asking, G_N_ELEMENTS(asking));
+  return (pending & ~quiet & ~handled) != 0;
+}
+
+/* Returns the thread's state letter from /proc (R means running or runnable), or 0 if the thread
+ * is unknown. *out_ran_ns receives the CPU time that the thread has used, or 0 if that is unknown. */
+static char thread_state(pid_t thread, guint64 *out_ran_ns) {
+  g_autofree char *path = g_strdup_printf("/proc/%d/stat", (int)thread);
+  g_autofree char *times_path = g_strdup_printf("/proc/%d/schedstat", (int)thread);
+  g_autofree char *stat = NULL, *times = NULL;
+  *out_ran_ns = thread != 0 && g_file_get_contents(times_path, &times, NULL, NULL)
+                    ? g_ascii_strtoull(times, NULL, 10)
+                    : 0;
+  if (thread == 0 || !g_file_get_contents(path, &stat, NULL, NULL))
+    return 0;
+  const char *name_end = strrchr(stat, ')');
+  return name_end != NULL && name_end[1] == ' ' ? name_end[2] : 0;
+}
+
+gboolean qfs_thread_has_resumed(pid_t thread, guint64 *ran_ns) {
+  guint64 now_ns;
+  if (thread_state(thread, &now_ns) != 'R')
+    return TRUE;
+  if (*ran_ns == 0)
+    *ran_ns = MAX(now_ns, 1);
+  return now_ns >= *ran_ns + RESUMED_CPU_NS;
+}
+
+gboolean qfs_thread_in_same_process(pid_t thread, pid_t other) {
+  g_autofree char *path = g_strdup_printf("/proc/%d/task/%d", (int)thread, (int)other);
+  return thread == other || (thread != 0 && other != 0 && access(path, F_OK) == 0);
+}
+
+static void interrupt_soon(QfsCall *call);
+static gboolean claim(QfsCall *call);
+
+/* Ends the call's wait on an inode. Returns FALSE if the call was not parked. */
+static gboolean unpark(QfsCall *call) {
+  QFS_LOCK_SCOPE(call->fs);
+  QfsInode *inode = g_steal_pointer(&call->parked_on);
+  if (inode != NULL)
+    g_queue_unlink(&inode->parked, &call->park_link);
+  return inode != NULL;
+}
+
+/* Runs when the grace period of an interrupted call ends. If the caller is terminating, it gets
+ * EINTR, and any engine request in progress continues without it. */
+static void interrupt_due(gpointer data) {
+  QfsCall *call = data;
+  if (g_atomic_int_get(&call->answered) == 0 && !caller_is_terminating(call)) {
+    interrupt_soon(call); /* The kernel reports an interrupt only once, so check again later. */
+    return;
+  }
+  const gboolean parked = unpark(call);
+  if (claim(call))
+    fuse_reply_err(call->req, EINTR);
+  if (parked)
+    qfs_call_end(call);
+  qfs_call_unref(call);
+}
+
+/* Starts the grace period of an interrupted call. The timer takes over one reference to the
+ * call. */
+static void interrupt_soon(QfsCall *call) {
+  qfs_timer_add(call->fs->timer, g_get_monotonic_time() + QFS_INTERRUPT_GRACE_US, interrupt_due,
+                call);
+}
+
+/* Handles an interrupt. libfuse holds the request's lock during this callback, so it only sets a
+ * flag or starts a timer. */
+static void on_interrupt(fuse_req_t req, void *data) {
+  QfsCall *call = data;
+  if (call->sets_lock)
+    g_atomic_int_set(&call->is_interrupted, 1);
+  else
+    interrupt_soon(qfs_call_ref(call));
+}
+
+/* --- Metrics --- */
+
+static QfsOperation operation_of(guint opcode) {
+  switch (opcode) {
+  case FUSE_OPEN:
+    return QFS_OPERATION_GET;
+  case FUSE_READ:
+    return QFS_OPERATION_READ;
+  case FUSE_WRITE:
+  case FUSE_SETATTR:
+  case FUSE_SYMLINK:
+  case FUSE_MKNOD:
+  case FUSE_MKDIR:
+  case FUSE_LINK:
+  case FUSE_SETXATTR:
+  case FUSE_REMOVEXATTR:
+  case FUSE_FALLOCATE:
+    return QFS_OPERATION_PUT;
+  case FUSE_UNLINK:
+  case FUSE_RMDIR:
+    return QFS_OPERATION_DELETE;
+  case FUSE_RENAME:
+  case FUSE_RENAME2:
+    return QFS_OPERATION_RENAME;
+  case FUSE_READDIR:
+  case FUSE_READDIRPLUS:
+    return QFS_OPERATION_LIST;
+  case FUSE_FSYNC:
+  case FUSE_FSYNCDIR:
+    return QFS_OPERATION_SYNC;
+  default:
+    return QFS_OPERATION_NONE;
+  }
+}
+
+/* Returns a newly allocated copy of the key that the call operates on, or NULL if the file no
+ * longer has a key. */
+static char *key_of(const QfsCall *call) {
+  QFS_LOCK_SCOPE(call->fs);
+  if (call->inode != NULL)
+    return g_strdup(call->inode->key);
+  if (call->dir != NULL && !call->dir->control && call->name != NULL)
+    return qfs_key_in(call->dir->st_ino, call->name);
+  if (call->dir == NULL) /* `quorumfs put` and `quorumfs delete` pass the key in `name`. */
+    return g_strdup(call->name);
+  return NULL;
+}
+
+static void count_answer(const QfsCall *call) {
+  if (call->operation == QFS_OPERATION_NONE || (call->inode != NULL && call->inode->control))
+    return;
+  const guint weight =
+      qfs_operations_record(call->fs->operations, call->operation, call->arrived_us);
+  if (weight == 0 || call->operation == QFS_OPERATION_READ ||
+      call->operation == QFS_OPERATION_LIST || call->operation == QFS_OPERATION_SYNC)
+    return;
+  g_autofree char *key = key_of(call);
+  if (key != NULL)
+    qfs_hot_keys_count(call->fs->hot_keys, key, weight, call->arrived_us);
+}
+
+/* --- Lifetime of a call --- */
+
+QfsCall *qfs_call_new(fuse_req_t req, QfsCallRun run) {
+  QfsFs *fs = fuse_req_userdata(req);
+  const struct fuse_ctx *ctx = fuse_req_ctx(req);
+  QfsCall *call = g_slice_new0(QfsCall);
+  call->fs = fs;
+  call->req = req;
+  call->run = run;
+  call->uid = ctx->uid;
+  call->gid = ctx->gid;
+  call->thread = ctx->pid;
+  call->umask = ctx->umask;
+  guint opcode = 0;
+  call->arrived_us = qfs_session_request(&opcode);
+  call->operation = operation_of(opcode);
+  call->since_us = qfs_session_since_us();
+  call->sets_lock = opcode == FUSE_SETLK || opcode == FUSE_SETLKW;
+  call->link.data = call;
+  call->park_link.data = call;
+  call->opener_link.data = call;
+  g_atomic_ref_count_init(&call->refs);
+  g_mutex_lock(&fs->calls_lock);
+  g_queue_push_tail_link(&fs->calls, &call->link);
+  g_mutex_unlock(&fs->calls_lock);
+  fuse_req_interrupt_func(req, on_interrupt, call);
+  return call;
+}
+
+QfsCall *qfs_call_new_on_handle(fuse_req_t req, QfsCallRun run, const struct fuse_file_info *fi) {
+  QfsCall *call = qfs_call_new(req, run);
+  qfs_fs_lock(call->fs);
+  call->handle = qfs_handle_ref_locked(qfs_handle_of(fi));
+  call->inode = qfs_inode_ref_locked(call->handle->inode);
+  qfs_fs_unlock(call->fs);
+  call->fi = *fi;
+  return call;
+}
+
+void qfs_call_run(QfsCall *call) {
+  call->run(call);
+}
+
+static void run_deferred(gpointer call) {
+  qfs_call_run(call);
+}
+
+void qfs_call_continue_locked(QfsCall *call, QfsCallRun run) {
+  call->run = run;
+  qfs_fs_defer_locked(call->fs, run_deferred, call);
+}
+
+void qfs_calls_run(GSList *calls) {
+  for (GSList *l = calls; l != NULL; l = l->next)
+    qfs_call_run(l->data);
+  g_slist_free(calls);
+}
+
+QfsCall *qfs_call_ref(QfsCall *call) {
+  g_atomic_ref_count_inc(&call->refs);
+  return call;
+}
+
+void qfs_call_unref(QfsCall *call) {
+  if (!g_atomic_ref_count_dec(&call->refs))
+    return;
+  g_free(call->name);
+  g_free(call->name2);
+  g_free(call->text);
+  g_clear_pointer(&call->data, g_bytes_unref);
+  g_clear_pointer(&call->xattrs, g_bytes_unref);
+  g_slice_free(QfsCall, call);
+}
+
+static gboolean claim(QfsCall *call) {
+  if (!g_atomic_int_compare_and_exchange(&call->answered, 0, 1))
+    return FALSE;
+  /* Unregistering the callback waits for a running on_interrupt. Afterwards no other thread uses
+   * the request. */
+  fuse_req_interrupt_func(call->req, NULL, NULL);
+  return TRUE;
+}
+
+gboolean qfs_call_claim(QfsCall *call) {
+  if (!claim(call))
+    return FALSE;
+  count_answer(call);
+  return TRUE;
+}
+
+void qfs_call_end(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  g_mutex_lock(&fs->calls_lock);
+  g_queue_unlink(&fs->calls, &call->link);
+  g_mutex_unlock(&fs->calls_lock);
+  if (call->extra != NULL)
+    call->extra_free(g_steal_pointer(&call->extra));
+  if (call->pin != NULL)
+    qfs_fs_drop_pins(fs, g_slist_prepend(NULL, g_steal_pointer(&call->pin)));
+  qfs_program_end(fs, &call->program);
+  fs->hooks->dir_handle_unref(fs, call->dir_handle);
+  if (call->inode != NULL || call->dir != NULL || call->handle != NULL) {
+    qfs_fs_lock(fs);
+    GSList *woken = qfs_call_release_hold_locked(call);
+    if (call->shrinks)
+      woken = g_slist_concat(woken, qfs_page_cache_shrink_ends_locked(call));
+    woken = g_slist_concat(woken, qfs_lease_call_ended_locked(call));
+    if (call->handle != NULL)
+      qfs_handle_unref_locked(fs, call->handle);
+    qfs_inode_unref_locked(fs, call->inode);
+    qfs_inode_unref_locked(fs, call->target);
+    qfs_inode_unref_locked(fs, call->dir);
+    qfs_inode_unref_locked(fs, call->dir2);
+    qfs_fs_unlock(fs);
+    qfs_calls_run(woken);
+  }
+  qfs_call_unref(call);
+}
+
+/* Drops the cached pages that a failed call may have made stale. A WRITE through the page cache
+ * drops only its own range, because the kernel writes back modified pages before dropping them,
+ * and those writes could fail too. */
+static void drop_pages(const QfsCall *call) {
+  if (call->from_pages)
+    qfs_notify_range(call->fs->notify, call->inode->ino, call->offset, call->size);
+  else
+    qfs_notify_pages(call->fs->notify, call->inode->ino, NULL, NULL);
+}
+
+void qfs_call_end_late(QfsCall *call) {
+  QfsNotify *notify = call->fs->notify;
+  if (call->mutates) {
+    if (call->dir != NULL && call->name != NULL)
+      qfs_notify_entry(notify, call->dir->ino, call->name, FALSE);
+    if (call->dir2 != NULL && call->name2 != NULL)
+      qfs_notify_entry(notify, call->dir2->ino, call->name2, FALSE);
+    if (call->inode != NULL)
+      drop_pages(call);
+  }
+  qfs_call_end(call);
+}
+
+gboolean qfs_call_claim_or_end(QfsCall *call) {
+  if (qfs_call_claim(call))
+    return TRUE;
+  qfs_call_end_late(call);
+  return FALSE;
+}
+
+void qfs_call_reply_data(QfsCall *call) {
+  if (!qfs_call_claim_or_end(call))
+    return;
+  gsize len = 0;
+  const char *bytes = call->data != NULL ? g_bytes_get_data(call->data, &len) : NULL;
+  fuse_reply_buf(call->req, bytes, MIN(len, call->size));
+  qfs_call_end(call);
+}
+
+void qfs_call_reply_errno(QfsCall *call, int error) {
+  if (!qfs_call_claim_or_end(call))
+    return;
+  fuse_reply_err(call->req, error);
+  if (error != 0 && call->from_pages)
+    drop_pages(call);
+  qfs_call_end(call);
+}
+
+void qfs_call_reply_status(QfsCall *call, const char *what, QfsStatus status) {
+  if (status != QFS_OK) {
+    g_autofree char *key = key_of(call);
+    qfs_fs_log_failure(call->fs, what, key, status);
+  }
+  if (call->mutates && (status == QFS_UNKNOWN || status == QFS_IO)) {
+    /* The change may still take effect, so the kernel must not keep caching the old state. */
+    if (qfs_call_claim(call))
+      fuse_reply_err(call->req, qfs_status_to_errno(status));
+    qfs_call_end_late(call);
+    return;
+  }
+  qfs_call_reply_errno(call, qfs_status_to_errno(status));
+}
+
+static void send_errno(gpointer data) {
+  QfsCall *call = data;
+  qfs_call_reply_errno(call, call->next.error);
+}
+
+void qfs_call_reply_errno_locked(QfsCall *call, int error) {
+  call->next.error = error;
+  qfs_fs_defer_locked(call->fs, send_errno, call);
+}
+
+static void send_status(gpointer data) {
+  QfsCall *call = data;
+  qfs_call_reply_status(call, call->next.what, call->next.status);
+}
+
+void qfs_call_reply_status_locked(QfsCall *call, const char *what, QfsStatus status) {
+  call->next.what = what;
+  call->next.status = status;
+  qfs_fs_defer_locked(call->fs, send_status, call);
+}
+
+/* --- Engine requests --- */
+
+/* Makes the call wait, and returns TRUE, if its GET completed during an exclusive operation on
+ * the inode, such as a rename. The result might describe the file that is taking over the name,
+ * so the call repeats the GET afterwards. Takes fs->lock. */
+static gboolean name_is_changing(QfsCall *call, const QfsRequest *answer) {
+  QfsFs *fs = call->fs;
+  if (answer->type != QFS_REQUEST_GET || call->run == NULL)
+    return FALSE;
+  QFS_LOCK_SCOPE(fs);
+  QfsInode *inode = call->inode != NULL ? call->inode : qfs_inode_by_key_locked(fs, answer->key);
+  const gboolean waits = inode != NULL && inode->blocked > 0;
+  if (waits)
+    qfs_call_park_locked(call, inode, 0);
+  return waits;
+}
+
+static void on_done(QfsRequest *request, gpointer user_data) {
+  QfsCall *call = user_data;
+  QfsFs *fs = call->fs;
+  if (!name_is_changing(call, request))
+    call->done(call, request);
+  qfs_fs_request_end(fs, request);
+}
+
+static void send_request(gpointer data) {
+  QfsCall *call = data;
+  QfsRequest *request = call->next.request;
+  request->done = on_done;
+  request->user_data = call;
+  request->since_us = call->since_us;
+  qfs_fs_submit_for(call->fs, call->next.inode, request);
+}
+
+static void send_mutation(gpointer data) {
+  QfsCall *call = data;
+  const QfsRequest *request = call->next.request;
+  const gboolean moves = request->type == QFS_REQUEST_REMOVE || request->type == QFS_REQUEST_RENAME;
+  call->fs->sharing->before_change(call, moves ? request->key : NULL, moves ? request->key2 : NULL);
+  send_request(call);
+}
+
+static void set_request_locked(QfsCall *call, QfsInode *inode, QfsRequest *request,
+                               QfsCallDone done) {
+  call->generation = call->fs->generation;
+  call->next.inode = inode;
+  call->next.request = request;
+  call->done = done;
+}
+
+void qfs_call_submit_locked(QfsCall *call, QfsRequest *request, QfsCallDone done) {
+  /* If the inode has lost its name, the request is addressed to whichever file has that name
+   * now. */
+  QfsInode *inode = call->inode != NULL && call->inode->key != NULL ? call->inode : NULL;
+  set_request_locked(call, inode, request, done);
+  qfs_fs_defer_locked(call->fs, send_request, call);
+}
+
+void qfs_call_submit(QfsCall *call, QfsRequest *request, QfsCallDone done) {
+  QFS_LOCK_SCOPE(call->fs);
+  qfs_call_submit_locked(call, request, done);
+}
+
+void qfs_call_submit_mutation_locked(QfsCall *call, QfsInode *inode, QfsRequest *request,
+                                     QfsCallDone done) {
+  call->mutates = TRUE;
+  if (inode != NULL)
+    inode->mutations++;
+  set_request_locked(call, inode, request, done);
+  qfs_fs_defer_locked(call->fs, send_mutation, call);
+}
+
+/* --- Parking: making a call wait on an inode without occupying a thread --- */
+
+static void limit_due(gpointer data) {
+  QfsCall *call = data;
+  QfsFs *fs = call->fs;
+  qfs_fs_lock(fs);
+  call->waited = TRUE;
+  gboolean parked = call->parked_on != NULL;
+  if (parked) {
+    g_queue_unlink(&call->parked_on->parked, &call->park_link);
+    call->parked_on = NULL;
+  }
+  qfs_fs_unlock(fs);
+  if (parked)
+    qfs_call_run(call);
+  qfs_call_unref(call);
+}
+
+void qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us) {
+  g_assert(call->parked_on == NULL);
+  call->parked_on = inode;
+  g_queue_push_tail_link(&inode->parked, &call->park_link);
+  if (limit_us > 0 && !call->timed) {
+    call->timed = TRUE;
+    qfs_call_ref(call);
+    qfs_timer_add(call->fs->timer, g_get_monotonic_time() + limit_us, limit_due, call);
+  }
+}
+
+gboolean qfs_call_hold_locked(QfsCall *call, QfsInode *inode, QfsInode *target) {
+  if (!call->holding) {
+    if (call->inode == NULL)
+      call->inode = qfs_inode_ref_locked(inode);
+    if (target != NULL)
+      call->target = qfs_inode_ref_locked(target);
+    inode->blocked++;
+    if (target != NULL)
+      target->blocked++;
+    call->holding = TRUE;
+  }
+  g_assert(call->inode == inode && call->target == target);
+  QfsInode *busy = inode->mutations > 0                      ? inode
+                   : target != NULL && target->mutations > 0 ? target
+                                                             : NULL;
+  if (busy != NULL) {
+    qfs_call_park_locked(call, busy, 0);
+    return TRUE;
+  }
+  call->holding = FALSE;
+  return FALSE;
+}
+
+GSList *qfs_call_release_hold_locked(QfsCall *call) {
+  if (!call->holding)
+    return NULL;
+  call->holding = FALSE;
+  call->inode->blocked--;
+  GSList *woken = qfs_inode_wake_locked(call->inode);
+  if (call->target != NULL) {
+    call->target->blocked--;
+    woken = g_slist_concat(woken, qfs_inode_wake_locked(call->target));
+  }
+  return woken;
+}
+
+gboolean qfs_calls_serve_handle_locked(QfsFs *fs, const QfsHandle *handle, gint64 until_us) {
+  gboolean found = FALSE;
+  g_mutex_lock(&fs->calls_lock);
+  for (const GList *l = fs->calls.head; l != NULL && !found; l = l->next) {
+    const QfsCall *call = l->data;
+    found = call->handle == handle && !call->sets_lock && call->arrived_us <= until_us;
+  }
+  g_mutex_unlock(&fs->calls_lock);
+  return found;
+}
+
+void qfs_calls_abort_all(QfsFs *fs) {
+  GPtrArray *alive = g_ptr_array_new();
+  g_mutex_lock(&fs->calls_lock);
+  for (GList *l = fs->calls.head; l != NULL; l = l->next) {
+    QfsCall *call = l->data;
+    qfs_call_ref(call);
+    g_ptr_array_add(alive, call);
+  }
+  g_mutex_unlock(&fs->calls_lock);
+  for (guint i = 0; i < alive->len; i++) {
+    QfsCall *call = alive->pdata[i];
+    if (claim(call))
+      fuse_reply_err(call->req, ENOTCONN);
+    g_atomic_int_set(&call->is_interrupted, 1);
+    if (unpark(call))
+      qfs_call_end(call);
+    qfs_call_unref(call);
+  }
+  g_ptr_array_unref(alive);
+}

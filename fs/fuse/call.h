@@ -1,0 +1,224 @@
+/* call.h - the state of one FUSE request (a "call") from its arrival to its reply.
+ *
+ * A call can be submitted to the engine, interrupted by a signal, or parked. A parked call waits
+ * in an inode's queue without occupying a thread.
+ *
+ * Invariants
+ *   C1. Every request gets exactly one reply. The operation, the interrupt timer and the unmount
+ *       compete to claim the call, and the winner sends the reply.
+ *   C2. An operation is a `run` function that examines the current state from scratch each time
+ *       it runs. Each run ends by replying, by submitting an engine request, or by parking. The
+ *       reason for a wakeup is therefore irrelevant.
+ *   C3. If an interrupt causes an early reply, the engine request still runs to completion. The
+ *       data that it changed is then dropped from the kernel's caches, because the kernel
+ *       believes that the call failed.
+ *
+ * A typical `run` function holds fs->lock throughout (QFS_LOCK_SCOPE). It begins with checks such
+ * as qfs_call_publish_first_locked, each of which returns TRUE if it has ended the run, and it
+ * finishes with a _locked reply or submission. That takes effect when the lock is released, after
+ * which the function must not use the call.
+ *
+ * Errors: if the caller receives a fatal signal or a termination request (SIGINT, SIGTERM,
+ * SIGQUIT, SIGHUP), the call fails with EINTR after a grace period of QFS_INTERRUPT_GRACE_US.
+ * Other handled signals (such as SIGALRM and SIGCHLD) and stop signals (Ctrl-Z) do not interrupt
+ * a call.
+ *
+ * Threading: only one thread at a time runs a given call.
+ */
+#pragma once
+
+#include "fs/fuse/sharing.h"
+#include "fs/inode/inode.h"
+
+G_BEGIN_DECLS
+
+#define QFS_INTERRUPT_GRACE_US 150000
+
+typedef void (*QfsCallRun)(QfsCall *call);
+typedef void (*QfsCallDone)(QfsCall *call, QfsRequest *request);
+
+struct QfsCall {
+  QfsFs *fs;
+  fuse_req_t req;
+  gint answered; /* Atomic: set by the one party that has claimed the right to reply. */
+  gatomicrefcount refs;
+  GList link; /* Link in fs->calls, protected by fs->calls_lock. */
+  QfsCallRun run;
+  QfsCallDone done;
+  uid_t uid;
+  gid_t gid;
+  pid_t thread; /* ID of the calling thread, or 0 if it is in another PID namespace. */
+  mode_t umask; /* The caller's umask, for requests that create a file. */
+  /* TRUE if the call has submitted a change, so that kernel caches must be dropped if the call
+   * was interrupted. */
+  gboolean mutates;
+  QfsOperation operation; /* The category under which the call is counted in the metrics. */
+  gint64 arrived_us;
+  /* Start time of the system call, passed to each engine request (cluster/request.h). */
+  gint64 since_us;
+  /* TRUE if the call sets a file lock. Such a call never gets an early EINTR reply, because it
+   * could still acquire the lock afterwards. */
+  gboolean sets_lock;
+  gint is_interrupted; /* Atomic: set when a signal or the unmount ends the wait for a lock. */
+  guint64 generation;  /* Value of fs->generation when the last engine request was submitted. */
+  guint64 validity;    /* For OPEN: value of qfs_engine_validity before the record was requested. */
+
+  /* The following fields describe a call that is waiting on an inode. fs->lock protects them. */
+  QfsInode *parked_on;
+  GList park_link;
+  gboolean timed;  /* TRUE once a timer has been set to limit the wait. */
+  gboolean waited; /* TRUE once the wait has timed out; the call must not wait again. */
+  /* TRUE while qfs_call_hold_locked keeps `inode` and `target` blocked for this call. */
+  gboolean holding;
+  /* The error, if storing a deferred creation or truncation failed on behalf of this call. */
+  QfsStatus failure;
+
+  /* State for making this call wait until the deferred creations and truncations of previously
+   * closed files are stored (fs/file/handle.h). */
+  guint64 last_closing; /* Value of fs->last_closing when the call arrived. */
+  /* Once the deferred changes of previously closed files are stored, `run` is restored from
+   * `run_later` and `start` is called. A READ on a multi-host store also sets its `run` aside
+   * there. */
+  QfsCallRun start, run_later;
+
+  /* The arguments of the action that is deferred until fs->lock is released. */
+  struct {
+    QfsRequest *request;
+    QfsInode *inode;
+    QfsCallRun then_locked;
+    QfsRecord *record;
+    int error;
+    const char *what;
+    QfsStatus status;
+    struct fuse_entry_param entry;
+  } next;
+
+  /* The arguments and progress of the operation. The call owns all of these fields. */
+  QfsInode *inode, *target, *dir, *dir2;
+  /* The call holds a reference to the handle, because RELEASE may arrive before an interrupted
+   * call ends. */
+  QfsHandle *handle;
+  QfsDirHandle *dir_handle; /* The call holds a reference to the directory handle. */
+  /* For READDIR: index, within the directory listing, of the first entry requested from the
+   * engine. */
+  guint64 page_first;
+  /* For READDIR: the directory's change counter when the entries were requested from the engine. */
+  guint64 page_changes;
+  char *name, *name2;
+  char *text;
+  struct fuse_file_info fi;
+  gsize size;
+  guint64 offset;
+  guint flags;
+  guint mask;
+  guint attempts;
+  QfsAttr attr;
+  QfsLock lock;
+  GBytes *xattrs; /* Extended attributes of the file being created, or NULL. */
+  /* For SETATTR: TRUE if the call has exclusive use of the inode because it also changes the
+   * extended attributes. */
+  gboolean blocks;
+  gboolean drops_setid; /* For SETATTR: clear the file's set-user-ID and set-group-ID bits. */
+  gboolean shrinks; /* For SETATTR and OPEN: the call shrinks the file (fs/file/page_cache.h). */
+  GBytes *data;
+  /* Private data of READDIR or of an operation on a snapshot. It is freed with no lock held. */
+  gpointer extra;
+  GDestroyNotify extra_free;
+  QfsRecord *pin; /* A version whose chunks the call protects from garbage collection, or NULL. */
+  gboolean got;
+  GList opener_link; /* Link in inode->openers, protected by fs->lock. */
+  gboolean queued;   /* TRUE while the call is in inode->openers; protected by fs->lock. */
+  /* For OPEN: the file has been truncated, and O_TRUNC has been removed from `fi`. */
+  gboolean has_truncated;
+  /* For OPEN: `is_program_checked` is TRUE once the call has submitted its QFS_REQUEST_PROGRAM.
+   * `program` is the number of the file that it has announced as a running program, or 0
+   * (fs/multihost/programs.h). */
+  gboolean is_program_checked;
+  guint64 program;
+  /* For WRITE: this is the handle's first write, which replaces the whole value. */
+  gboolean replacing;
+  /* For WRITE: the data came through the page cache, so its pages must be dropped if the write
+   * fails (fs/file/page_cache.h). */
+  gboolean from_pages;
+};
+
+/* Returns TRUE if `thread` has run since it received a reply, which shows that the kernel has
+ * finished processing that reply. A thread that is still waiting for a CPU has not run. Call
+ * this repeatedly, with *ran_ns set to 0 before the first call. Callers stop waiting after
+ * QFS_RESUME_WAIT_MAX_US. */
+gboolean qfs_thread_has_resumed(pid_t thread, guint64 *ran_ns);
+#define QFS_RESUME_WAIT_MAX_US (2 * G_USEC_PER_SEC)
+/* Returns TRUE if the two threads are the same thread or belong to the same process. */
+gboolean qfs_thread_in_same_process(pid_t thread, pid_t other);
+
+/* Creates a call that takes ownership of the FUSE request, and registers for interrupts of that
+ * request. Finish the call with qfs_call_end. */
+QfsCall *qfs_call_new(fuse_req_t req, QfsCallRun run);
+/* Like qfs_call_new, but also references the handle and the inode of the open file `fi`. */
+QfsCall *qfs_call_new_on_handle(fuse_req_t req, QfsCallRun run, const struct fuse_file_info *fi);
+QfsCall *qfs_call_ref(QfsCall *call);
+void qfs_call_unref(QfsCall *call);
+/* Invokes the call's `run` function. The caller must not hold fs->lock. */
+void qfs_call_run(QfsCall *call);
+/* Replaces the call's `run` function, and invokes it when fs->lock is released. */
+void qfs_call_continue_locked(QfsCall *call, QfsCallRun run);
+void qfs_calls_run(GSList *calls); /* Runs each call in the list, then frees the list. */
+
+/* Claims the right to reply. If this returns TRUE, the caller must now reply to call->req
+ * exactly once. FALSE means that an interrupt or the unmount has already replied. */
+gboolean qfs_call_claim(QfsCall *call);
+/* Ends the operation and releases everything that the call owns. Call this after sending the
+ * reply. */
+void qfs_call_end(QfsCall *call);
+/* Like qfs_call_end, for a call whose caller has already received an error. If the call changed
+ * anything, the affected entries and pages are dropped from the kernel's caches. */
+void qfs_call_end_late(QfsCall *call);
+/* Like qfs_call_claim, but ends the call with qfs_call_end_late if the result is FALSE. */
+gboolean qfs_call_claim_or_end(QfsCall *call);
+
+/* These functions send a reply and end the call. */
+void qfs_call_reply_errno(QfsCall *call, int error);
+/* Replies to a READ with at most call->size bytes of call->data, which may be NULL. */
+void qfs_call_reply_data(QfsCall *call);
+void qfs_call_reply_status(QfsCall *call, const char *what,
+                           QfsStatus status); /* Also logs failures of the store. */
+
+/* Submits `request` to the engine. On completion, `done` is called and may take ownership of the
+ * request's outputs; the request is then freed. The caller must not use the call after this
+ * function returns. */
+void qfs_call_submit(QfsCall *call, QfsRequest *request, QfsCallDone done);
+
+/* These functions defer the function of the same name until fs->lock is released. */
+void qfs_call_reply_errno_locked(QfsCall *call, int error);
+void qfs_call_reply_status_locked(QfsCall *call, const char *what, QfsStatus status);
+void qfs_call_submit_locked(QfsCall *call, QfsRequest *request, QfsCallDone done);
+/* Like qfs_call_submit_locked, for a request that changes the store. Increments inode->mutations
+ * unless `inode` is NULL. */
+void qfs_call_submit_mutation_locked(QfsCall *call, QfsInode *inode, QfsRequest *request,
+                                     QfsCallDone done);
+
+/* Parks the call until the state of `inode` changes. If limit_us is positive, the call also wakes
+ * after that time, with `waited` set; only one such timer is started per call. The caller must not
+ * use the call after releasing fs->lock. */
+void qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us);
+
+/* Gives the call exclusive use of `inode`, and of `target` unless it is NULL. Marks the inodes
+ * as blocked and waits for their outstanding changes, so that the call's next engine request is
+ * ordered after those changes.
+ *
+ * Returns TRUE if the call was parked and will run again. Returns FALSE if the call may proceed.
+ * The completion callback of the request that is submitted next must then decrement `blocked`.
+ */
+gboolean qfs_call_hold_locked(QfsCall *call, QfsInode *inode, QfsInode *target);
+/* Gives up the exclusive use of inodes for a call that is still waiting in qfs_call_hold_locked.
+ * Returns the calls that were woken; pass them to qfs_calls_run after releasing fs->lock. */
+GSList *qfs_call_release_hold_locked(QfsCall *call);
+
+/* Returns TRUE if a call on `handle` that arrived by the monotonic time `until_us` has not ended.
+ * A request for a file lock does not count, because it waits for another process. */
+gboolean qfs_calls_serve_handle_locked(QfsFs *fs, const QfsHandle *handle, gint64 until_us);
+
+/* Replies ENOTCONN to every outstanding call. This is part of the unmount. */
+void qfs_calls_abort_all(QfsFs *fs);
+
+G_END_DECLS
