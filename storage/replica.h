@@ -151,7 +151,7 @@ typedef struct {
    * are durable. No later write has been acknowledged, unless `wake_seq` is greater. */
   guint64 idle_seq;
   /* Sequence number of the first write after an idle period, or 0 if none. A value above
-   * `idle_seq` means that the store is no longer idle. See cluster/replicas/replication/idle.c. */
+   * `idle_seq` means that the store is no longer idle. See cluster/replicas/membership/idle.c. */
   guint64 wake_seq;
   gboolean has_view;
   QfsView view;

@@ -19,7 +19,7 @@
  * - C5. The durable mark passes an operation only when all of its in-sync replicas have it on
  *   stable storage.
  * - C6. While an acknowledged write is not yet durable, a majority of the nodes knows that the
- *   store is not idle (replication/idle.c). A start may assume that missing nodes have nothing
+ *   store is not idle (membership/idle.c). A start may assume that missing nodes have nothing
  *   newer only if the nodes show that the store was idle.
  *
  * Threading: the environment delivers one event at a time. No function blocks.

@@ -1,8 +1,24 @@
 /* coordinator_status.c - reports the status of the coordinator and its nodes. */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/history/history.h"
+#include "cluster/replicas/membership/evict.h"
+#include "cluster/replicas/membership/lag.h"
 #include "cluster/replicas/node/node.h"
+#include "cluster/replicas/recovery/catchup.h"
+#include "cluster/replicas/recovery/degraded_start.h"
+#include "cluster/replicas/replication/disk_space.h"
 
 #include <string.h>
+
+/* Returns the estimated progress of the resize's current step in percent. */
+static guint resize_progress(const QfsCoordinator *c) {
+  if (c->rebalance.run != NULL)
+    return qfs_rebalance_progress(c);
+  guint percent = 0, joining = 0;
+  for (QfsNodeSet nodes = qfs_peers_in(c, PEER_JOINING); nodes != 0; nodes &= nodes - 1, joining++)
+    percent += qfs_catchup_progress(&c->peer[__builtin_ctzll(nodes) + 1]);
+  return joining > 0 ? percent / joining : 0;
+}
 
 /* ---- Status of the nodes ---- */
 
@@ -79,22 +95,6 @@ static void node_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeSta
 
 /* ---- Status of the store ---- */
 
-guint qfs_coordinator_nodes(const QfsCoordinator *c) {
-  return c->view_known ? qfs_view_nodes(c) : c->config.nodes;
-}
-
-gboolean qfs_coordinator_is_recovering(const QfsCoordinator *c) {
-  return !c->serving || c->recovery != NULL;
-}
-
-guint64 qfs_coordinator_validity(const QfsCoordinator *c) {
-  if (qfs_coordinator_is_recovering(c) || c->blocked || !c->view_stable)
-    return 0;
-  /* The multiplier is odd, so different epochs give different products. */
-  const guint64 spread = G_GUINT64_CONSTANT(0x9e3779b97f4a7c15);
-  return MAX(c->view.epoch * spread ^ qfs_peers_in(c, PEER_TRUSTED), 1);
-}
-
 guint64 qfs_coordinator_scrubs(const QfsCoordinator *c) {
   return c->scrub_state.runs;
 }
@@ -150,7 +150,7 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->resizing = qfs_resize_is_wanted(c);
   out->wanted_nodes = out->resizing ? c->resize.nodes : out->nodes_in_force;
   out->wanted_replicas = out->resizing ? c->resize.replicas : out->replicas;
-  out->resize_progress = out->resizing ? qfs_resize_progress(c) : 0;
+  out->resize_progress = out->resizing ? resize_progress(c) : 0;
   out->resize_waits_for = qfs_resize_reason(c);
   QfsNodeSet answer = qfs_peers_alive(c) & ~qfs_peers_silent(c);
   out->quorum = (c->serving && c->quorum && !c->blocked && qfs_view_has_majority(c, answer)) ||

@@ -1,9 +1,8 @@
 cluster_sources += files(
   'coordinator.c',
   'coordinator_status.c',
-  'listeners.c',
-  'waiters.c',
 )
+subdir('core')
 subdir('gc')
 subdir('history')
 subdir('membership')

@@ -1,21 +1,21 @@
 """Goal: the product's folders call each other in one direction only. Usage: test_layers.py SOURCE BUILD.
 
 A file may call functions of its own layer and of the layers before it in LAYERS. A lower layer reaches a higher one only
-through a callback or a listener. tests/unit/upward_calls.txt lists the existing exceptions as "LAYER FUNCTION". That list may
-only shrink.
+through a callback or a listener. Files within a layer may depend on each other, but the largest such cycle may only shrink.
 """
-import collections
+import glob
 import json
 import os
+import re
 import subprocess
 import sys
 
 LAYERS = [
     "storage/record", "storage/files", "storage/sqlite", "storage/log", "storage",
     "cluster", "cluster/files",
-    "cluster/replicas/protocol", "cluster/replicas/node", "cluster/replicas/membership", "cluster/replicas/replication",
-    "cluster/replicas/requests", "cluster/replicas/gc", "cluster/replicas/history", "cluster/replicas/rebalance", "cluster/replicas/repair",
-    "cluster/replicas/recovery", "cluster/replicas/runtime",
+    "cluster/replicas/protocol", "cluster/replicas/node", "cluster/replicas/core", "cluster/replicas/membership", "cluster/replicas/replication",
+    "cluster/replicas/requests", "cluster/replicas/history", "cluster/replicas/rebalance", "cluster/replicas/repair",
+    "cluster/replicas/gc", "cluster/replicas/recovery", "cluster/replicas", "cluster/replicas/runtime",
     "cluster/etcd/protocol", "cluster/etcd/log", "cluster/etcd/coherence", "cluster/etcd/values", "cluster/etcd/gc", "cluster/etcd/requests", "cluster/etcd",
     "cluster/etcd/client", "cluster/etcd/runtime",
     "fs/util", "fs/daemon", "fs/inode", "fs/control", "fs/history", "fs/ops", "fs", "fs/cli",
@@ -27,18 +27,18 @@ LAYER_OF = {
     "fs/control/metrics": "fs/control", "fs/control/status": "fs/control", "fs/daemon/serve.c": "fs",
     "fs/cli/copy": "fs/cli", "fs/cli/top": "fs/cli", "fs/cli/history": "fs/cli",
 }
-SHARED = "cluster/replicas"  # The coordinator, which all its subfolders may call.
-LISTED = "tests/unit/upward_calls.txt"
+# The number of source files in the largest cycle of direct calls. Lower it when you can; never raise it.
+LARGEST_CYCLE = {"storage": 10, "cluster": 12, "fs": 14}
 
 
 def objects(source, build):
-    """Yields (layer, object file) for each source file of the product."""
+    """Yields (path, layer, object file) for each source file of the product."""
     with open(os.path.join(build, "compile_commands.json"), encoding="utf-8") as commands:
         for command in json.load(commands):
             path = os.path.relpath(os.path.join(command["directory"], command["file"]), source)
             if path.startswith(("fs/", "cluster/", "storage/")) and not command["output"].startswith("tests/"):
                 folder = os.path.dirname(path)
-                yield LAYER_OF.get(path, LAYER_OF.get(folder, folder)), os.path.join(command["directory"], command["output"])
+                yield path, LAYER_OF.get(path, LAYER_OF.get(folder, folder)), os.path.join(command["directory"], command["output"])
 
 
 def symbols(path):
@@ -53,33 +53,49 @@ def symbols(path):
     return defined, used
 
 
-def goes_up(user, definer):
-    height = LAYERS.index
-    if user == SHARED:
-        return height(definer) > height("cluster/replicas/runtime")
-    if definer == SHARED:
-        return height(user) < height("cluster/replicas/protocol")
-    return height(definer) > height(user)
+def large_cycles(calls):
+    """Returns the groups of files that all reach each other through `calls` and exceed LARGEST_CYCLE."""
+    reach = {path: set(callees) for path, callees in calls.items()}
+    for via in reach:  # Warshall's transitive closure.
+        for reached in reach.values():
+            if via in reached:
+                reached |= reach[via]
+    cycles = {tuple(sorted(other for other in reach[path] if path in reach[other])) for path in reach}
+    return [f"{len(cycle)} files: {' '.join(cycle)}" for cycle in cycles if cycle and len(cycle) > LARGEST_CYCLE[cycle[0].split("/")[0]]]
+
+
+def foreign_assignments(source):
+    """Yields the assignments to the state of a coordinator's module from outside the module's folder."""
+    texts = {}
+    for path in glob.glob("cluster/replicas/**/*.[ch]", root_dir=source, recursive=True):
+        with open(os.path.join(source, path), encoding="utf-8") as file:
+            texts[path] = file.read()
+    owners = {name: os.path.dirname(path) for path, text in texts.items() for name in re.findall(r"The state in c->(\w+)", text)}
+    if not owners:
+        yield "no header declares its state"
+    for path, text in texts.items():
+        for match in re.finditer(r"\bc->(\w+)(?:\.\w+|\[[^]]*\])*\s*(?:[-+|&]?=(?!=)|\+\+|--)|(?:\+\+|--)c->(\w+)", text):
+            if owners.get(match[1] or match[2]) not in (None, os.path.dirname(path)):
+                yield f"{path}: {match[0]}"
 
 
 def main():
     source, build = sys.argv[1:]
-    home, uses = {}, collections.defaultdict(set)
-    for layer, path in objects(source, build):
-        if not os.path.exists(path):  # Some objects are built only on demand.
+    home, uses, layer_of = {}, {}, {}
+    for path, layer, compiled in objects(source, build):
+        if not os.path.exists(compiled):  # Some objects are built only on demand.
             continue
-        defined, used = symbols(path)
-        home.update((name, layer) for name in defined)
-        uses[layer] |= used
-    unknown = sorted(set(uses) - set(LAYERS) - {SHARED})
-    up = {f"{layer} {name}" for layer, names in uses.items() for name in names
-          if layer not in unknown and home.get(name, layer) not in unknown and home.get(name, layer) != layer and goes_up(layer, home[name])}
-    with open(os.path.join(source, LISTED), encoding="utf-8") as listed:
-        allowed = {line.strip() for line in listed if line.strip() and not line.startswith("#")}
+        defined, uses[path] = symbols(compiled)
+        home.update((name, path) for name in defined)
+        layer_of[path] = layer
+    height = {path: LAYERS.index(layer) for path, layer in layer_of.items() if layer in LAYERS}
+    calls = {path: {home[name] for name in names if name in home} for path, names in uses.items()}
     points = [
-        ("every folder has its layer", unknown),
-        ("no new call goes up", sorted(up - allowed)),
-        (f"what is listed in {LISTED} is still needed", sorted(allowed - up)),
+        ("every folder has its layer", sorted(set(layer_of.values()) - set(LAYERS))),
+        ("no call goes up", sorted(f"{path} calls {name}" for path in height for name in uses[path]
+                                   if height.get(home.get(name), 0) > height[path])),
+        ("no cycle of files has grown", large_cycles(calls)),
+        ("a module's state is assigned only in its own folder", list(foreign_assignments(source))),
         ("there is something to look at", [] if len(home) > 100 else ["hardly any function was found"]),
     ]
     for i, (name, wrong) in enumerate(points, 1):

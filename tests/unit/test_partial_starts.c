@@ -1,6 +1,7 @@
 /* Tests the view's list of partial starts, which are starts that did not reach all nodes. The
  * list must stay bounded without losing information. */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/membership/partial_starts.h"
 
 #define NODES 12
 

@@ -1,4 +1,4 @@
 cluster_sources += files(
-  'chunks.c',
-  'tombstones.c',
+  'chunk_gc.c',
+  'tombstone_gc.c',
 )

@@ -19,7 +19,10 @@
  * cannot be undone. Snapshots are therefore deleted only after a fresh measurement, and not again
  * until the disks have got the space back. QfsBudgetState lists these steps.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/history/budget.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/history/history.h"
+#include "cluster/replicas/history/sweep.h"
 #include "cluster/replicas/node/node.h"
 #include "storage/broken.h"
 

@@ -8,7 +8,10 @@
  * The result may contain unchanged names, for example from leftover or corrupt rows. The caller
  * compares the two versions of each name with ordinary reads, which also report corruption.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/history/changes.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/history/history.h"
+#include "cluster/replicas/requests/list.h"
 #include "storage/broken.h"
 
 #include <string.h>

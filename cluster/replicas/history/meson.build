@@ -1,9 +1,9 @@
 cluster_sources += files(
   'budget.c',
   'changes.c',
+  'history.c',
+  'object_sweep.c',
   'read.c',
   'snapshot_record.c',
-  'snapshots.c',
   'sweep.c',
-  'object_sweep.c',
 )

@@ -11,11 +11,15 @@
  * As usual, garbage is deleted after a sync round and when no reader is using the object
  * (replication/object.c).
  *
- * Unlike cluster/replicas/gc/chunks.c, this sweep runs while nodes are unavailable and while its
+ * Unlike cluster/replicas/gc/chunk_gc.c, this sweep runs while nodes are unavailable and while its
  * objects are being written. It therefore keeps those rows of a current value that no record
  * owns, because they may belong to a write in flight.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/history/object_sweep.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/history/budget.h"
+#include "cluster/replicas/history/history.h"
+#include "cluster/replicas/history/sweep.h"
 #include "cluster/replicas/protocol/digest.h"
 #include "storage/broken.h"
 
@@ -67,7 +71,7 @@ static QfsObjectSweep *accepted(QfsCoordinator *c, QfsPeer *peer, QfsMessage *re
   /* A corrupt row may never be repaired, and retrying it would block the sweep of all other
    * values. Leave these values to the chunk garbage collector. */
   if (reply != NULL && reply->bad != NULL)
-    qfs_chunk_gc_want(c);
+    QFS_ANNOUNCE(chunks_orphaned, c);
   else
     for (guint i = 0; i < run->objects->len; i++)
       qfs_history_sweep_object(c, 0, g_array_index(run->objects, QfsObjectId, i));

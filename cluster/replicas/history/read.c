@@ -16,7 +16,11 @@
  * A result is valid only if the snapshot still exists when the read ends, because the versions
  * of a deleted snapshot are garbage-collected.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/history/read.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/history/history.h"
+#include "cluster/replicas/requests/list.h"
+#include "cluster/replicas/requests/requests.h"
 #include "storage/broken.h"
 
 #include <string.h>

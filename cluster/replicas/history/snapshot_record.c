@@ -9,6 +9,7 @@
  * If no good copy of the record is left, a repair replaces it with the record of a lost file. That
  * record stands for a damaged snapshot (QfsSnapshot.is_damaged).
  */
+#include "cluster/replicas/history/snapshot_record.h"
 #include "cluster/replicas/history/history.h"
 
 #include <string.h>

@@ -13,7 +13,13 @@
  * proportional to the number of historical versions. Each sweep is therefore followed by a pause
  * twenty times as long, up to one minute, unless a request is waiting for disk space.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/history/sweep.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/history/budget.h"
+#include "cluster/replicas/history/history.h"
+#include "cluster/replicas/history/object_sweep.h"
+#include "cluster/replicas/membership/evict.h"
+#include "cluster/replicas/replication/disk_space.h"
 #include "storage/broken.h"
 
 #define ROWS_LIMIT 256

@@ -21,7 +21,8 @@
  * - E2. The store still waits for the data that a missing node may have, unless that node is
  *   evicted.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/membership/evict.h"
+#include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
 
 QfsNodeSet qfs_evicted(const QfsCoordinator *c) {

@@ -5,7 +5,8 @@
  * may include keys that it had not yet confirmed as durable. The count is unknown for a node
  * that fell out of sync before this coordinator started, and for a node that must be rebuilt.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/membership/lag.h"
+#include "cluster/replicas/core/core.h"
 
 void qfs_lag_note(QfsCoordinator *c, const QfsReplicatedWrite *write) {
   const QfsMessageType type = write->message->type;

@@ -19,7 +19,7 @@
  *
  * The coordinator keeps contacting a suspected node, which catches up when it responds.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
 
 /* A slow node is removed from the in-sync set only if enough other nodes are faster by this
@@ -86,7 +86,7 @@ gint64 qfs_peer_worst_latency_us(const QfsPeer *peer, gint64 now_us) {
 
 /* Returns the age of the node's oldest unanswered request or direct read. */
 static gint64 oldest_pending_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us) {
-  return MAX(qfs_rpc_oldest_us(peer, now_us), qfs_hedged_reads_oldest_us(c, peer, now_us));
+  return MAX(qfs_rpc_oldest_us(peer, now_us), c->listeners->oldest_read_us(c, peer, now_us));
 }
 
 /* Returns TRUE if the node was removed from the in-sync set because of its slow disk and has not
@@ -273,7 +273,7 @@ static Presence survey_presence(const QfsCoordinator *c, gint64 now_us) {
   }
   for (guint i = 1; i <= c->n_peers; i++)
     if (qfs_set_has(seen.outside, i) &&
-        (qfs_catchup_sources(c, &c->peer[i]) & ~seen.present) != 0 &&
+        (c->listeners->catchup_sources(c, &c->peer[i]) & ~seen.present) != 0 &&
         !BROKEN(wait_for_suspected_node_without_source))
       seen.outside &= ~QFS_NODE_BIT(i);
   if (c->closing && !BROKEN(shutdown_waits_for_suspected_nodes))

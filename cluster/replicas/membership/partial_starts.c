@@ -17,7 +17,9 @@
  *   still too many records, all keys are blocked instead, so that nothing can rely on what
  *   recovery found.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/membership/partial_starts.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/membership/evict.h"
 #include "storage/broken.h"
 
 static gboolean accounted_for(const QfsCoordinator *c, const QfsPartialStart *passed,

@@ -1,18 +1,11 @@
-/* peer.h - the coordinator's state for each node, its requests to nodes, and failure detection.
+/* peer.h - the coordinator's record of each node, and the changes of the node's state.
  *
- * A peer is the coordinator's record of one node. coordinator.c implements the state changes,
- * rpc.c the requests, and liveness.c the detection of silent and slow nodes.
- *
- * The callback of a request is called at most once, with the reply or with NULL if the node was
- * lost first. Replies from an earlier incarnation of a node are dropped. Callers pass each reply
- * to qfs_peer_reply_ok or qfs_peer_require_reply_ok, which handle errors.
- *
- * Threading: all functions run inside the coordinator's events and never block.
+ * All functions run inside a coordinator event and never block.
  */
 #pragma once
 
-#include "cluster/replicas/coordinator_types.h"
-#include "cluster/replicas/waiters.h"
+#include "cluster/replicas/core/types.h"
+#include "cluster/replicas/core/waiters.h"
 
 G_BEGIN_DECLS
 
@@ -114,6 +107,9 @@ void qfs_peer_send_hello(QfsCoordinator *c, QfsPeer *peer);
 /* Moves a node that has become unavailable to `state`, stops its catch-up and ends its
  * unanswered requests. */
 void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state);
+/* Notes that the node has closed, and schedules its restart if it should run. `reason` is NULL
+ * unless the node has failed. */
+void qfs_peer_gone(QfsCoordinator *c, QfsPeer *peer, const char *reason);
 /* Closes a node that has failed for `reason` and schedules a restart with exponential backoff.
  * If `rebuild` is TRUE, its replica is quarantined and rebuilt. */
 void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolean rebuild);
@@ -133,105 +129,5 @@ gboolean qfs_peer_require_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMe
 /* Marks as failed the nodes that recently had no disk space even for metadata or a deletion,
  * provided that the other nodes can do without them. */
 void qfs_peers_fail_full(QfsCoordinator *c);
-
-/* ---- Requests to nodes (rpc.c) ---- */
-
-/* Callback that receives the reply to a request. The reply is freed after the callback returns.
- * `reply` is NULL if the node was lost or got a new incarnation before it replied, and the
- * outcome of the request is then unknown. */
-typedef void (*QfsRpcDone)(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
-
-typedef struct {
-  guint64 cookie;
-  guint node;
-  gint64 sent_us, first_us;
-  guint tries;
-  /* Copy of the request for resending, or NULL if links do not lose messages. */
-  QfsMessage *message;
-  QfsRpcDone done;
-  gpointer data;
-  GList link; /* Link in the node's queue of unanswered requests (QfsPeer.rpcs). */
-} QfsRpc;
-
-/* Sends a request to the node and sets its epoch, incarnation and cookie. Takes ownership of
- * `message`. `done` receives the reply, and may be NULL if no reply is wanted. */
-void qfs_rpc_send(QfsCoordinator *c, QfsPeer *peer, QfsMessage *message, QfsRpcDone done,
-                  gpointer data);
-/* Passes a reply to the callback of its request, unless it is a duplicate or outdated. Frees
- * `reply`. */
-void qfs_rpc_receive(QfsCoordinator *c, QfsMessage *reply);
-/* Ends all unanswered requests to the node by calling their callbacks with NULL replies. */
-void qfs_rpc_drop_peer(QfsCoordinator *c, QfsPeer *peer);
-/* Prevents the node's unanswered requests that have the callback `done` from being resent under
- * a later epoch. Call this when their replies are no longer needed. A late resend could
- * otherwise restore a key that has since been deleted and whose tombstone has been collected. */
-void qfs_rpc_fence_to_epoch(const QfsPeer *peer, QfsRpcDone done);
-/* Pings those of `nodes` that have no unanswered request, so that their silence is noticed
- * (liveness.c). */
-void qfs_rpc_ping(QfsCoordinator *c, QfsNodeSet nodes);
-/* Sends a message without tracking a reply. Takes ownership of `message`. */
-void qfs_rpc_post(QfsCoordinator *c, QfsMessage *message);
-/* Pings idle nodes, resends unanswered requests on lossy links, and retries failed and
- * unresponsive nodes. */
-void qfs_rpc_tick(QfsCoordinator *c, gint64 now_us);
-/* Returns the age in microseconds of the node's oldest unanswered request, or 0 if there is
- * none. */
-gint64 qfs_rpc_oldest_us(const QfsPeer *peer, gint64 now_us);
-
-/* ---- Detection of silent and slow nodes (liveness.c) ---- */
-
-/* Sends heartbeats, stops using unresponsive and slow nodes, and pauses request deadlines while
- * requests wait only for disks or for each other. */
-void qfs_liveness_tick(QfsCoordinator *c, gint64 now_us);
-/* Records a node's reply to a heartbeat. The caller keeps ownership of `reply`. */
-void qfs_heartbeat_receive(QfsCoordinator *c, const QfsMessage *reply);
-/* Records that the node has answered a request after took_us microseconds. */
-void qfs_peer_answered(QfsPeer *peer, gint64 took_us, gint64 now_us);
-/* Returns the node's worst recent response time in microseconds. The value decays over time. */
-gint64 qfs_peer_worst_latency_us(const QfsPeer *peer, gint64 now_us);
-/* Returns TRUE if the store can do without a node that takes took_us to respond, because enough
- * other nodes are several times faster. */
-gboolean qfs_peer_is_too_slow(const QfsCoordinator *c, const QfsPeer *peer, gint64 took_us);
-/* Returns the in-sync nodes that have been silent for a long time but could not be removed from
- * the in-sync set. Requests should not wait for them. */
-QfsNodeSet qfs_peers_silent(const QfsCoordinator *c);
-/* Like qfs_peers_silent, but with a shorter time limit. Used for direct reads, which can go to
- * another replica. */
-QfsNodeSet qfs_peers_silent_for_reads(const QfsCoordinator *c);
-/* Returns TRUE if `nodes` include a responding majority and enough in-sync nodes to form a valid
- * in-sync set. */
-gboolean qfs_peers_suffice(const QfsCoordinator *c, QfsNodeSet nodes);
-/* Returns the unresponsive nodes `silent` (from qfs_peers_silent) if the store cannot do without
- * them, and 0 otherwise. Requests that need the returned nodes fail. */
-QfsNodeSet qfs_peers_missing(const QfsCoordinator *c, QfsNodeSet silent);
-/* Returns TRUE if nodes are missing and the remaining nodes are not a majority. */
-gboolean qfs_is_cut_off(const QfsCoordinator *c, QfsNodeSet missing);
-/* Returns TRUE if there is no quorum, but there would be one with the reachable nodes that were
- * removed from the in-sync set for slow disks. Requests that need a quorum then wait instead of
- * failing. */
-gboolean qfs_waits_for_slow_nodes(const QfsCoordinator *c);
-/* Returns the nodes that are rewriting a corrupt database or catching up afterwards. */
-QfsNodeSet qfs_peers_salvaging(const QfsCoordinator *c);
-/* Returns TRUE if requests that cannot proceed now should wait, because a recovery, a membership
- * change or a salvage is in progress, or slow nodes are expected to restore the quorum. */
-gboolean qfs_quorum_is_pending(const QfsCoordinator *c);
-/* If a quorum is expected soon (qfs_quorum_is_pending), queues the callback `again` and returns
- * TRUE. The callback is called once, when the wait ends or after a short interval. */
-gboolean qfs_wait_for_pending_quorum(QfsCoordinator *c, QfsResume again, gpointer data);
-/* Calls the callbacks that qfs_wait_for_pending_quorum has queued, if they are due. Called after
- * each event while any callback is queued. */
-void qfs_quorum_waiters_poll(QfsCoordinator *c);
-
-/* Allocates a ticket that holds the id of a background job. A job may end before its replies
- * arrive, so its requests carry a ticket as their `data` instead of a pointer to the job. */
-static inline gpointer qfs_ticket_new(guint64 id) {
-  return g_memdup2(&id, sizeof id);
-}
-
-/* Frees a ticket from qfs_ticket_new and returns the job ID that it held. */
-static inline guint64 qfs_ticket_redeem(gpointer ticket) {
-  g_autofree guint64 *id = ticket;
-  return *id;
-}
 
 G_END_DECLS

@@ -1,5 +1,5 @@
 /* rpc.c - sends requests to nodes, matches replies to them, and resends them on lossy links. */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
 
 #define REPEAT_FIRST_US (20 * 1000)
@@ -202,4 +202,12 @@ void qfs_rpc_tick(QfsCoordinator *c, gint64 now_us) {
   }
   if (g_hash_table_size(c->rpc.by_cookie) > 0)
     qfs_wake_at(c, now_us + tick_us(c));
+}
+
+void qfs_rpc_init(QfsCoordinator *c) {
+  c->rpc.by_cookie = g_hash_table_new(g_int64_hash, g_int64_equal);
+}
+
+void qfs_rpc_clear(QfsCoordinator *c) {
+  g_hash_table_unref(c->rpc.by_cookie);
 }

@@ -16,7 +16,10 @@
  * missing nodes were evicted. If a new view would break this rule, the old view stays, writes
  * are refused, and the remaining in-sync nodes continue to serve reads.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/membership/evict.h"
+#include "cluster/replicas/membership/lag.h"
+#include "cluster/replicas/membership/partial_starts.h"
 #include "storage/broken.h"
 
 guint qfs_view_nodes(const QfsCoordinator *c) {
@@ -271,9 +274,7 @@ static void proposal_done(QfsCoordinator *c) {
   c->view = c->proposal.view;
   c->view_known = c->view_proven = TRUE;
   c->view_stable = TRUE;
-  /* No further write has been declared durable since the cluster view was proposed. */
-  c->sync_round.at_proposal = c->durable_mark;
-  c->tombstone_gc.wants_epoch = c->strays.are_expected = FALSE;
+  QFS_ANNOUNCE(view_adopted, c);
   c->clock.ceiling = MAX(c->clock.ceiling, c->proposal.ceiling);
   c->number_ceiling = MAX(c->number_ceiling, c->proposal.numbers);
   if (layout) {
@@ -469,7 +470,7 @@ static void set_left_marks(QfsCoordinator *c, QfsView *view) {
 
 static gboolean was_rebuilt(const QfsCoordinator *c, QfsNodeSet nodes) {
   for (; nodes != 0; nodes &= nodes - 1)
-    if (qfs_catchup_was_full(&c->peer[__builtin_ctzll(nodes) + 1]))
+    if (c->listeners->catchup_was_full(&c->peer[__builtin_ctzll(nodes) + 1]))
       return TRUE;
   return FALSE;
 }
@@ -552,7 +553,7 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
     c->first_epoch = view->epoch;
   /* Abandon the sync round, because no further write may be declared durable while the in-sync
    * set changes. */
-  c->sync_round.is_running = FALSE;
+  QFS_ANNOUNCE(view_proposed, c);
   c->view_stable = FALSE;
   c->proposal.id = view->epoch;
   c->proposal.acked = 0;
@@ -579,7 +580,7 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
 static QfsNodeSet ready_nodes(QfsCoordinator *c) {
   QfsNodeSet ready = 0;
   for (guint i = 1; i <= c->n_peers; i++)
-    if (c->peer[i].state == PEER_JOINING && qfs_catchup_ready(c, &c->peer[i]))
+    if (c->peer[i].state == PEER_JOINING && c->listeners->catchup_ready(c, &c->peer[i]))
       ready |= QFS_NODE_BIT(i);
   return ready;
 }
@@ -608,7 +609,7 @@ static gboolean propose_layout(QfsCoordinator *c) {
   QfsMoveTarget target;
   if (c->closing)
     return FALSE;
-  if (qfs_rebalance_is_done(c, &target)) {
+  if (c->listeners->rebalance_is_done(c, &target)) {
     QFS_ANNOUNCE(rebalance_accepted, c);
     qfs_evict_out_of_sync(c);
     qfs_view_propose_layout(c, target.set, target.set, target.nodes, target.replicas);
@@ -681,4 +682,36 @@ void qfs_view_evaluate(QfsCoordinator *c) {
     qfs_view_propose(c, want, want);
   else
     qfs_view_propose(c, want, c->view.base | want);
+}
+
+guint qfs_coordinator_nodes(const QfsCoordinator *c) {
+  return c->view_known ? qfs_view_nodes(c) : c->config.nodes;
+}
+
+gboolean qfs_coordinator_is_recovering(const QfsCoordinator *c) {
+  return !c->serving || c->recovery != NULL;
+}
+
+guint64 qfs_coordinator_validity(const QfsCoordinator *c) {
+  if (qfs_coordinator_is_recovering(c) || c->blocked || !c->view_stable)
+    return 0;
+  /* The multiplier is odd, so different epochs give different products. */
+  const guint64 spread = G_GUINT64_CONSTANT(0x9e3779b97f4a7c15);
+  return MAX(c->view.epoch * spread ^ qfs_peers_in(c, PEER_TRUSTED), 1);
+}
+
+void qfs_view_abandon_proposal(QfsCoordinator *c) {
+  c->proposal.id = 0;
+}
+
+QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash) {
+  if (!c->serving)
+    return 0;
+  if (BROKEN(read_joining))
+    return qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & qfs_peers_alive(c);
+  QfsNodeSet among = c->view.base;
+  if (BROKEN(read_stand_in))
+    among = c->view.in_sync;
+  return qfs_placement_replica_set(hash, among, qfs_replicas(c)) & c->view.in_sync &
+         qfs_peers_in(c, PEER_TRUSTED);
 }

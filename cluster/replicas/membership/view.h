@@ -1,4 +1,4 @@
-/* view.h - views, the placement of keys under them, sync rounds and the idle marker.
+/* view.h - views, and the placement of keys under them.
  *
  * A view consists of an epoch, the in-sync set, the number of nodes (N) and the number of
  * replicas per key (K). The base set is the set of nodes among which all keys were last placed
@@ -8,12 +8,12 @@
  * A view takes effect only when a majority of the nodes and all its in-sync nodes have it on
  * stable storage. Epochs only grow. The durable mark does not move during a view change.
  *
- * All functions run inside the coordinator's events and never block. A proposal or sync round
- * that fails is retried, and no error is returned.
+ * All functions run inside the coordinator's events and never block. A proposal that fails is
+ * retried, and no error is returned.
  */
 #pragma once
 
-#include "cluster/replicas/coordinator_types.h"
+#include "cluster/replicas/core/types.h"
 #include "cluster/replicas/membership/peer.h"
 
 G_BEGIN_DECLS
@@ -104,97 +104,37 @@ void qfs_view_add_all(QfsView *view);
 /* Records in the current cluster view that any write quorum of nodes may have versions that no
  * other node has (qfs_view_add_all). */
 void qfs_view_suspect_all(QfsCoordinator *c);
+/* Ignores further replies to the view that is being proposed. */
+void qfs_view_abandon_proposal(QfsCoordinator *c);
 
-/* ---- Starts that went ahead without some nodes (partial_starts.c) ---- */
+/* The state in c->proposal. Code in other folders only reads it. */
+typedef struct {
+  QfsView view;
+  guint64 id, ceiling, numbers;
+  QfsNodeSet sent, promised, acked;
+  /* Nodes whose replicas are usable. These nodes store the proposed epoch as the generation
+     * number of their replica. */
+  QfsNodeSet usable;
+} QfsProposal;
 
-/* Checks whether a partial start (a start of the daemon with nodes missing) has discarded
- * operation `seq` on the key with this hash. Returns the first sequence number issued after that
- * start, or 0 if the operation was not discarded. */
-guint64 qfs_partial_start_discards(const QfsCoordinator *c, guint64 seq, guint64 hash);
-/* Records in `view` that the daemon has started without the nodes that recovery could not read. */
-void qfs_partial_start_note(const QfsCoordinator *c, QfsView *view);
-/* Removes the records of starts with missing nodes from `view`. Called once all writes from
- * earlier runs of the daemon are durable. */
-void qfs_partial_starts_clear(const QfsCoordinator *c, QfsView *view);
+/* The state in c->phase. Code in other folders only reads it. */
+typedef struct {
+  gboolean is_known; /* TRUE if this history of in-sync sets is complete. */
+  /* The rows that recovery copied to the nodes of sets[0] have sequence numbers above this
+     * value. */
+  guint64 found_after;
+  guint n_sets;
+  struct {
+    QfsViewSet set;
+    /* Operations with a sequence number above this value were sent while this set of in-sync
+       * nodes, or a later set, was in effect. */
+    guint64 after;
+  } sets[QFS_VIEW_SETS_MAX];
+} QfsPhase;
 
-/* ---- Sync rounds (replication/sync.c) ---- */
-
-#define QFS_SYNC_DELAY_US (300 * 1000)
-#define QFS_CLOSING_DELAY_US 2000
-#define QFS_CEILING_AHEAD_MS 60000
-#define QFS_NUMBERS_AHEAD 65536
-
-/* Schedules a sync round after the usual delay, or at once if many bytes are not yet durable. */
-void qfs_sync_round_schedule(QfsCoordinator *c);
-/* Schedules a sync round without the usual delay, unless one is running. Used when non-durable
- * writes make further work expensive. */
-void qfs_sync_round_schedule_now(QfsCoordinator *c);
-/* Issues the sequence number of an empty operation and schedules a sync round. Once all writes
- * up to the returned number are durable, so are all rows that exist now, including those from
- * earlier runs of the daemon. */
-guint64 qfs_sync_barrier_seq(QfsCoordinator *c);
-/* Starts a sync round now. If a round is already running or the state of the cluster does not
- * allow one, schedules the round for later. */
-void qfs_sync_round_start(QfsCoordinator *c);
-/* Starts the scheduled sync round if it is due. */
-void qfs_sync_round_tick(QfsCoordinator *c, gint64 now_us);
-
-/* Asks the nodes to store higher limits for timestamps and file numbers. The new limits take
- * effect when a majority has stored them. */
-void qfs_ceiling_raise(QfsCoordinator *c);
-/* Returns a file number that was never issued before. Returns 0 if the reserved numbers are used
- * up, until a majority of the nodes has stored a higher limit. */
-guint64 qfs_next_number(QfsCoordinator *c);
-
-/* ---- The idle marker, a record that all writes are durable (replication/idle.c) ---- */
-
-/* Returns TRUE if all writes are durable and the in-sync nodes have stored the idle marker,
- * which records that fact. */
-gboolean qfs_is_idle(const QfsCoordinator *c);
-/* Returns TRUE if the nodes may record that the store is idle. This is not allowed if one more
- * full disk would leave no majority that can record the end of the idle state. */
-gboolean qfs_may_become_idle(const QfsCoordinator *c);
-/* Notifies the nodes that the store is no longer idle, because operation c->last_seq has
- * started. With `durable`, the nodes must record that on stable storage. */
-void qfs_idle_end(QfsCoordinator *c, gboolean durable);
-/* Returns TRUE if a majority of the nodes knows that the store is no longer idle. No write is
- * acknowledged before that. With `durable`, the majority must have recorded this on stable
- * storage. */
-gboolean qfs_idle_has_ended(const QfsCoordinator *c, gboolean durable);
-/* Sends a WAKE message to those of `nodes` that may not know yet that the store is no longer
- * idle. */
-void qfs_idle_send_wake(QfsCoordinator *c, QfsNodeSet nodes);
-/* Records whether a reply confirms the end of the idle state. Returns TRUE if this reply
- * completes a majority. */
-gboolean qfs_idle_note_reply(QfsCoordinator *c, const QfsMessage *reply);
-/* Forgets that a lost node has confirmed the end of the idle state, because the node may return
- * without that record. */
-void qfs_idle_forget_peer(QfsCoordinator *c, QfsPeer *peer);
-/* If all writes are durable, enters the idle state and returns TRUE. The sync round that is
- * starting must then send c->idle.idle_seq to the nodes, so that they record the idle state. */
-gboolean qfs_idle_begin(QfsCoordinator *c);
-/* Merges the idle marker (the record that all writes were durable) from the metadata of a newly
- * opened node into the coordinator's state. */
-void qfs_idle_merge_meta(QfsCoordinator *c, const QfsNodeMeta *meta);
-/* During startup, checks whether a majority of the nodes recorded that all writes were durable.
- * If so, clears the list of in-sync sets with non-durable writes, so that the start need not
- * wait for missing nodes. */
-void qfs_idle_consider_start(QfsCoordinator *c);
-
-/* ---- Remaining work (pending_work.c) ---- */
-
-/* Returns TRUE if no write is in flight and all issued writes are durable. */
-gboolean qfs_all_writes_durable(const QfsCoordinator *c);
-/* Returns the sequence number after which the catch-up of an out-of-sync node starts. Up to that
- * number, the node has only acknowledged writes. */
-guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer);
-/* Returns TRUE if the requested number of nodes or replicas differs from the current number. */
-gboolean qfs_resize_is_wanted(const QfsCoordinator *c);
-/* Returns TRUE if the removal of stray rows (rows on nodes that are not their replicas) should
- * start or is in progress. */
-gboolean qfs_strays_are_due(const QfsCoordinator *c);
-/* Returns TRUE if all rows have been removed from nodes that are not their replicas, so that the
- * next cluster view may record this fact. */
-gboolean qfs_strays_are_removed(const QfsCoordinator *c);
+/* Returns the nodes that can each serve a read of the key with this hash on their own. These are
+ * the key's usual replicas that are in sync. A node that only substitutes for an unavailable
+ * replica does not qualify, because it lacks older writes. */
+QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash);
 
 G_END_DECLS

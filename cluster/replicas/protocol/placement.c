@@ -53,3 +53,12 @@ gboolean qfs_placement_is_replica(const QfsNodeMeta *meta, guint64 hash) {
                          qfs_placement_replica_set(hash, view->in_sync, view->replicas),
                      meta->node);
 }
+
+guint qfs_object_id_hash(gconstpointer p) {
+  const QfsObjectId *id = p;
+  return (guint)(id->unique ^ (id->unique >> 32) ^ id->placement);
+}
+
+gboolean qfs_object_id_equal(gconstpointer a, gconstpointer b) {
+  return qfs_object_equal(*(const QfsObjectId *)a, *(const QfsObjectId *)b);
+}

@@ -37,3 +37,7 @@ guint qfs_placement_order(guint64 hash, QfsNodeSet among, guint *out);
 /* Returns TRUE if the node with this metadata, which must include a view, is a replica of the rows
  * with this hash, either in the view's base set or as a stand-in. */
 gboolean qfs_placement_is_replica(const QfsNodeMeta *meta, guint64 hash);
+
+/* The hash and equality functions of a GHashTable whose keys point to a QfsObjectId. */
+guint qfs_object_id_hash(gconstpointer key);
+gboolean qfs_object_id_equal(gconstpointer a, gconstpointer b);

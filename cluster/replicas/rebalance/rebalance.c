@@ -19,7 +19,10 @@
  * removed later (strays.c), so before copying begins, the view must record that such rows
  * may exist. A rebalance costs one scan of every in-sync node, plus the copies.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/membership/evict.h"
+#include "cluster/replicas/replication/deferred_copies.h"
+#include "cluster/replicas/requests/requests.h"
 #include "storage/broken.h"
 
 #define MOVE_DELAY_US (1000 * 1000)
@@ -28,7 +31,6 @@
 
 struct QfsRebalance {
   guint64 id;
-  QfsMoveTarget target;
   /* The in-sync set when the rebalance began, and its nodes that remain to be scanned. */
   QfsNodeSet set, sources;
   guint source;
@@ -85,11 +87,6 @@ static QfsNodeSet copy_targets(QfsCoordinator *c, const QfsRebalance *r, guint64
   if (BROKEN(rebalance_copies_nothing))
     return 0;
   return qfs_rebalance_replica_set(c, hash) & ~have;
-}
-
-QfsNodeSet qfs_rebalance_replica_set(const QfsCoordinator *c, guint64 hash) {
-  const QfsRebalance *r = c->rebalance.run;
-  return r != NULL ? qfs_placement_replica_set(hash, r->target.set, r->target.replicas) : 0;
 }
 
 /* Stops the rebalance after a failure and retries it after a delay. The failure may be due to a
@@ -334,38 +331,15 @@ static void rebalance_step(QfsCoordinator *c) {
 
 /* ---- Deciding when to rebalance ---- */
 
-/* Returns TRUE if the in-sync nodes should take over the keys of unavailable nodes, because
- * those nodes were evicted or further failures could leave a key without a replica. */
-static gboolean takes_over(const QfsCoordinator *c) {
-  guint minority = (qfs_view_nodes(c) - 1) / 2;
-  gboolean few = qfs_replicas(c) > 1 && qfs_replicas(c) - 1 < minority;
-  gboolean evicted = qfs_has_lost_keys(c) || (c->view.base & qfs_evicted_closed(c)) != 0;
-  return (few || evicted) && c->view.in_sync != c->view.base;
-}
-
-static gboolean find_target(const QfsCoordinator *c, QfsMoveTarget *out) {
-  if (!c->serving || !c->quorum || c->closing)
-    return FALSE;
-  if (qfs_resize_target(c, out))
-    return TRUE;
-  *out = (QfsMoveTarget){c->view.in_sync, qfs_view_nodes(c), qfs_replicas(c)};
-  return takes_over(c);
-}
-
 static gboolean same_target(const QfsMoveTarget *a, const QfsMoveTarget *b) {
   return a->set == b->set && a->nodes == b->nodes && a->replicas == b->replicas;
-}
-
-gboolean qfs_rebalance_is_due(const QfsCoordinator *c) {
-  QfsMoveTarget target;
-  return find_target(c, &target);
 }
 
 gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target) {
   const QfsRebalance *r = c->rebalance.run;
   if (r == NULL || !r->done || r->set != c->view.in_sync || c->sync_round.done < r->round)
     return FALSE;
-  *out_target = r->target;
+  *out_target = c->rebalance.target;
   return TRUE;
 }
 
@@ -410,7 +384,7 @@ static gboolean may_begin(QfsCoordinator *c) {
   /* Before copying, store a new cluster view that records that rows may be left on the wrong
    * nodes, so that their cleanup is not forgotten after a crash. The view's new epoch also keeps
    * a delayed request from an earlier cleanup from deleting the new copies. */
-  if (c->view.no_strays_up_to != 0 || c->strays.removing_epoch == c->view.epoch) {
+  if (c->view.no_strays_up_to != 0 || c->removing_epoch == c->view.epoch) {
     c->strays.are_expected = c->view_dirty = TRUE;
     return FALSE;
   }
@@ -422,7 +396,7 @@ static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
   static guint64 ids;
   QfsRebalance *r = g_new0(QfsRebalance, 1);
   r->id = ++ids;
-  r->target = *target;
+  c->rebalance.target = *target;
   r->set = r->sources = c->view.in_sync;
   c->rebalance.run = r;
   if (target->nodes != qfs_view_nodes(c) || target->replicas != qfs_replicas(c))
@@ -443,10 +417,11 @@ static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
 
 void qfs_rebalance_consider(QfsCoordinator *c) {
   QfsMoveTarget target;
-  gboolean due = find_target(c, &target);
+  gboolean due = qfs_rebalance_target(c, &target);
   const QfsRebalance *r = c->rebalance.run;
-  const gboolean is_outdated = r != NULL && (r->set != c->view.in_sync || c->recovery != NULL ||
-                                             (due ? !same_target(&r->target, &target) : !r->done));
+  const gboolean is_outdated =
+      r != NULL && (r->set != c->view.in_sync || c->recovery != NULL ||
+                    (due ? !same_target(&c->rebalance.target, &target) : !r->done));
   if (is_outdated && !BROKEN(rebalance_ignores_target_change))
     qfs_rebalance_stop(c);
   else if (r != NULL && r->source == 0 && r->left == 0 && has_deferred_copies(r))

@@ -16,80 +16,13 @@
  * (QfsView.previous_nodes). Until a later view is durable, a start that finds this view also needs
  * both majorities. Otherwise two runs, one with each N, could diverge.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
 
 /* ---- The requested size ---- */
 
-/* Returns the highest node number that may still be needed. A node is needed if it is a current
- * member, is part of the requested size, or may have writes that are not yet durable. */
-static guint needed_nodes(const QfsCoordinator *c) {
-  QfsNodeSet sets = c->view.in_sync | c->view.base;
-  for (guint i = 0; i < c->view.n_non_durable_sets; i++)
-    sets |= c->view.non_durable[i].nodes;
-  guint highest = sets != 0 ? 64 - (guint)__builtin_clzll(sets) : 0;
-  return MAX(highest, MAX(qfs_view_nodes(c), c->resize.nodes));
-}
-
 gboolean qfs_resize_is_over(const QfsCoordinator *c) {
   return c->resize.nodes == 0 || (!qfs_resize_is_wanted(c) && c->n_peers == qfs_view_nodes(c));
-}
-
-/* Returns how many of `nodes` may fail before they cease to be a majority of `size` nodes. The
- * result is negative if they are no majority. */
-static int spare_votes(QfsNodeSet nodes, guint size) {
-  return (int)qfs_set_size(nodes & qfs_set_all(size)) - (int)(size / 2 + 1);
-}
-
-/* Returns TRUE if the store is waiting to grow, and `nodes` are a majority that tolerates as many
- * failures at the new size as at the old one. Three old nodes are a majority of five, but the
- * store could not start after the loss of one of them. */
-static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
-  if (!qfs_resize_is_wanted(c) || c->resize.nodes <= qfs_view_nodes(c) || c->closing || c->blocked)
-    return FALSE;
-  /* Do not grow while nodes that have left may still have writes that are not yet durable. */
-  for (guint i = 0; i < c->view.n_non_durable_sets; i++)
-    if ((c->view.non_durable[i].nodes & ~qfs_view_all(c)) != 0)
-      return FALSE;
-  const int spare = spare_votes(nodes, qfs_view_nodes(c));
-  if (BROKEN(growth_with_bare_majority))
-    return spare >= 0 && spare_votes(nodes, c->resize.nodes) >= 0;
-  return spare >= 0 && spare_votes(nodes, c->resize.nodes) >= spare;
-}
-
-/* Returns the responding nodes that have stored a cluster view (the membership record) of this
- * store. */
-static QfsNodeSet nodes_with_view(const QfsCoordinator *c) {
-  QfsNodeSet nodes = qfs_peers_alive(c);
-  for (guint i = 1; i <= c->n_peers; i++)
-    if (!c->peer[i].meta.has_view)
-      nodes &= ~QFS_NODE_BIT(i);
-  return nodes;
-}
-
-gboolean qfs_resize_grows(const QfsCoordinator *c) {
-  return may_grow(c, nodes_with_view(c));
-}
-
-/* Recovery counts only nodes that have stored a cluster view (the membership record), because a
- * node without one may have lost its data. A new node must therefore store the current view
- * before it can count towards a majority. */
-gboolean qfs_resize_new_nodes_need_view(const QfsCoordinator *c) {
-  return may_grow(c, qfs_peers_alive(c)) && !may_grow(c, nodes_with_view(c));
-}
-
-gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out) {
-  if (!qfs_resize_is_wanted(c) || c->resize.nodes > qfs_view_nodes(c))
-    return FALSE;
-  QfsMoveTarget target = {c->view.in_sync & qfs_set_all(c->resize.nodes), c->resize.nodes,
-                          c->resize.replicas};
-  /* Wait until enough of the remaining nodes are in sync to form a majority and a write quorum
-   * at the new size. */
-  guint in_sync = qfs_set_size(target.set);
-  if (in_sync < target.nodes / 2 + 1 || in_sync < qfs_write_quorum(target.replicas))
-    return FALSE;
-  *out = target;
-  return TRUE;
 }
 
 char *qfs_resize_reason(const QfsCoordinator *c) {
@@ -102,15 +35,6 @@ char *qfs_resize_reason(const QfsCoordinator *c) {
   if (unavailable != 0 && (c->resize.nodes > qfs_view_nodes(c) || !qfs_resize_target(c, &target)))
     return g_strdup_printf("node %u", (guint)__builtin_ctzll(unavailable) + 1);
   return NULL;
-}
-
-guint qfs_resize_progress(const QfsCoordinator *c) {
-  if (c->rebalance.run != NULL)
-    return qfs_rebalance_progress(c);
-  guint percent = 0, joining = 0;
-  for (QfsNodeSet nodes = qfs_peers_in(c, PEER_JOINING); nodes != 0; nodes &= nodes - 1, joining++)
-    percent += qfs_catchup_progress(&c->peer[__builtin_ctzll(nodes) + 1]);
-  return joining > 0 ? percent / joining : 0;
 }
 
 /* ---- Starting and removing nodes ---- */
@@ -134,7 +58,7 @@ static void retire_peers(QfsCoordinator *c) {
   /* A departing node may have the last good copy of a row that is being repaired. */
   if (!g_queue_is_empty(&c->repair.queue))
     return;
-  for (guint i = c->n_peers; i > needed_nodes(c); i--) {
+  for (guint i = c->n_peers; i > qfs_resize_needed_nodes(c); i--) {
     QfsPeer *peer = &c->peer[i];
     if (c->view.left_mark[i - 1] != QFS_MARK_UNUSABLE)
       return; /* Wait for the next cluster view, which marks the surplus node as unusable. */
@@ -159,13 +83,6 @@ static void retire_peers(QfsCoordinator *c) {
   }
 }
 
-gboolean qfs_resize_marks_leavers(const QfsCoordinator *c) {
-  for (guint i = needed_nodes(c) + 1; c->resize.nodes != 0 && i <= c->n_peers; i++)
-    if (c->view.left_mark[i - 1] != QFS_MARK_UNUSABLE)
-      return TRUE;
-  return FALSE;
-}
-
 static void report_resized(QfsCoordinator *c) {
   if (!qfs_resize_is_over(c) || c->resize.is_reported)
     return;
@@ -183,7 +100,7 @@ void qfs_resize_consider(QfsCoordinator *c) {
   report_resized(c);
 }
 
-void qfs_coordinator_resize(QfsCoordinator *c, guint nodes, guint replicas) {
+void qfs_resize_request(QfsCoordinator *c, guint nodes, guint replicas) {
   g_assert(nodes >= 1 && nodes <= QFS_NODES_MAX && replicas >= 1 && replicas <= nodes);
   g_assert(c->serving);
   c->resize.nodes = nodes;
@@ -194,5 +111,4 @@ void qfs_coordinator_resize(QfsCoordinator *c, guint nodes, guint replicas) {
     qfs_log(c, G_LOG_LEVEL_MESSAGE,
             "resizing the store to %u nodes and %u replicas (from %u nodes and %u replicas)", nodes,
             replicas, qfs_view_nodes(c), qfs_replicas(c));
-  qfs_after_event(c);
 }

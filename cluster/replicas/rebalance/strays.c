@@ -9,7 +9,7 @@
  * (QfsView.no_strays_up_to). This job therefore normally scans only the rows written since a
  * node became unavailable. After a rebalance or a rebuild, it scans all rows.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
 
 #define RECORDS_LIMIT 256
@@ -76,7 +76,7 @@ static void remove_rows(QfsCoordinator *c, QfsStrayRemoval *t, QfsMessage *messa
     return;
   }
   t->removed += n;
-  c->strays.removing_epoch = t->epoch;
+  c->removing_epoch = t->epoch;
   qfs_rpc_send(c, &c->peer[t->node], message, removed, qfs_ticket_new(t->id));
 }
 
@@ -203,4 +203,8 @@ void qfs_strays_consider(QfsCoordinator *c) {
   t->up_to = c->sync_round.sent_mark;
   c->strays.run = t;
   strays_step(c);
+}
+
+void qfs_strays_view_adopted(QfsCoordinator *c) {
+  c->strays.are_expected = FALSE;
 }

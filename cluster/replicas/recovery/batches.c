@@ -6,7 +6,10 @@
  * of a batch, the batch has been completed or is completed now. For rows on other nodes, the
  * intents decide whether the rows are kept. See also recovery.c.
  */
-#include "cluster/replicas/recovery/recovery.h"
+#include "cluster/replicas/history/snapshot_record.h"
+#include "cluster/replicas/membership/partial_starts.h"
+#include "cluster/replicas/recovery/degraded_start.h"
+#include "cluster/replicas/recovery/recovery_private.h"
 #include "storage/broken.h"
 
 #include <string.h>

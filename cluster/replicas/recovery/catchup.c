@@ -7,7 +7,7 @@
  *    Such a row was never acknowledged: recovery scanned enough replicas without finding it, or
  *    ran again with this node while keys were blocked. Writes of the current run are completed
  *    on other nodes anyway. The chunks of removed rows become orphans
- *    (cluster/replicas/gc/chunks.c). After a degraded start, no replica of a key may be in sync.
+ *    (cluster/replicas/gc/chunk_gc.c). After a degraded start, no replica of a key may be in sync.
  *    A discarded row is then compared with the replicas that are catching up too.
  * 2. The chunks and records that belong on the node are copied from the trusted nodes. A corrupt
  *    row is copied as a placeholder, which a good copy from another node replaces.
@@ -17,8 +17,15 @@
  * A node that must be rebuilt is wiped first and starts from mark 0. The cost is proportional to
  * the data that the node missed or, for a rebuild, to all of its data.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/recovery/catchup.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/history/snapshot_record.h"
+#include "cluster/replicas/membership/evict.h"
+#include "cluster/replicas/membership/partial_starts.h"
+#include "cluster/replicas/recovery/degraded_start.h"
 #include "cluster/replicas/recovery/progress.h"
+#include "cluster/replicas/replication/deferred_copies.h"
+#include "cluster/replicas/replication/prerequisites.h"
 #include "storage/broken.h"
 
 #define RECORDS_LIMIT 256
@@ -266,7 +273,8 @@ static void roll_back(QfsCoordinator *c, QfsCatchup *u, QfsRecord *record) {
   if (record != NULL && qfs_set_has(qfs_prerequisites_missing(c, record), u->node) &&
       !BROKEN(rollback_record_before_chunks)) {
     u->next_divergent--;
-    u->pauses = c->writes.has_deferred = TRUE;
+    u->pauses = TRUE;
+    qfs_deferred_copies_wait(c);
     return;
   }
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_REMOVE, u->node);

@@ -41,7 +41,11 @@
  *     acknowledged write is on a write quorum of the nodes that have been in sync since the
  *     durable mark.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/recovery/degraded_start.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/membership/evict.h"
+#include "cluster/replicas/recovery/catchup.h"
+#include "cluster/replicas/recovery/recovery.h"
 #include "storage/broken.h"
 
 static gboolean is_plain(guint64 mark) {
@@ -143,7 +147,7 @@ static QfsNodeSet latest(const QfsCoordinator *c, QfsNodeSet nodes) {
 QfsNodeSet qfs_degraded_start_begin(QfsCoordinator *c, QfsNodeSet members) {
   if (members != 0)
     return members;
-  c->durable_mark = c->sync_round.sent_mark = qfs_degraded_start_from(c);
+  qfs_sync_round_resume_from(c, qfs_degraded_start_from(c));
   qfs_view_suspect_all(c);
   return latest(c, stragglers(c));
 }

@@ -16,9 +16,16 @@
  * (write.c), unless those rows are on stable storage on a write quorum of other nodes
  * (moved_chunks.c). Recovery therefore finds every row that a winning record owns, and sends it
  * to all replicas before the record. Rows that no winning record owns are left in place. No
- * later version can adopt them, and cluster/replicas/gc/chunks.c removes them.
+ * later version can adopt them, and cluster/replicas/gc/chunk_gc.c removes them.
  */
 #include "cluster/replicas/recovery/recovery.h"
+#include "cluster/replicas/membership/evict.h"
+#include "cluster/replicas/membership/lag.h"
+#include "cluster/replicas/membership/partial_starts.h"
+#include "cluster/replicas/recovery/catchup.h"
+#include "cluster/replicas/recovery/degraded_start.h"
+#include "cluster/replicas/recovery/recovery_private.h"
+#include "cluster/replicas/repair/lost_directories.h"
 #include "storage/broken.h"
 
 #include <string.h>
@@ -104,8 +111,8 @@ static void adopt_view(QfsCoordinator *c, const QfsView *view) {
   }
   /* If nodes were evicted, a later scrub must search for lost directories once those nodes are
    * back. */
-  c->scrub_state.lost = c->scrub_state.lost || qfs_evicted(c) != 0;
-  c->sync_round.sent_mark = c->durable_mark;
+  qfs_scrub_after_recovery(c);
+  qfs_sync_round_resume_from(c, c->durable_mark);
   c->last_seq = MAX(c->last_seq, c->durable_mark);
   if (BROKEN(clock_ceiling_ignored_after_restart))
     ceiling = 0;
@@ -353,7 +360,7 @@ void qfs_recovery_abort(QfsCoordinator *c) {
       c->peer[i].state = PEER_KNOWN;
   qfs_recovery_free(c);
   qfs_view_update_blocked(c);
-  c->proposal.id = 0;
+  qfs_view_abandon_proposal(c);
   c->view_stable = TRUE;
   c->view_stale = TRUE;
   c->view_dirty = TRUE;

@@ -1,6 +1,7 @@
 /* scan.c - scans the nodes during recovery, and sends each write that it finds to all of that
  * write's replicas. See recovery.c. */
-#include "cluster/replicas/recovery/recovery.h"
+#include "cluster/replicas/recovery/recovery_private.h"
+#include "cluster/replicas/requests/requests.h"
 #include "storage/broken.h"
 
 #include <string.h>

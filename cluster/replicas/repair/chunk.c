@@ -9,11 +9,11 @@
  * A good copy that returns later replaces it.
  *
  * A missing row may be restored after a newer row has replaced it. The restored row is then
- * hidden by the newer one and is garbage (cluster/replicas/gc/chunks.c). No other version can
+ * hidden by the newer one and is garbage (cluster/replicas/gc/chunk_gc.c). No other version can
  * read it, because its write number is only in the spans of this object, and deleted objects
  * never return.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
 
 typedef struct {
@@ -80,7 +80,8 @@ static void fix(QfsCoordinator *c, Work *work) {
     if (!work->at[node].bad && !is_missing(work, node))
       continue;
     if (!work->at[node].bad)
-      qfs_chunk_gc_want(c); /* The restored row may have become garbage in the meantime. */
+      QFS_ANNOUNCE(chunks_orphaned,
+                   c); /* The restored row may have become garbage in the meantime. */
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_REPAIR, node);
     message->fingerprint = work->at[node].fingerprint;
     message->durable = TRUE;

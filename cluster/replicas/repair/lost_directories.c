@@ -13,7 +13,9 @@
  * directory has entries (QFS_CREATE_NOT_EMPTY), so a concurrent removal of entries is ordered
  * either before or after it.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/repair/lost_directories.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/requests/requests.h"
 #include "storage/broken.h"
 
 #include <sys/stat.h>

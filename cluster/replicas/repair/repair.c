@@ -24,7 +24,9 @@
  * the file fails, and the user can delete or overwrite it. The same applies to a historical version
  * and to the record of a snapshot. For chunks, see chunk.c.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/membership/evict.h"
+#include "cluster/replicas/replication/prerequisites.h"
 #include "cluster/replicas/requests/directories.h"
 #include "storage/broken.h"
 

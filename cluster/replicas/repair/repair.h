@@ -1,10 +1,4 @@
-/* repair.h - finding and repairing corrupt rows and differences between replicas.
- *
- *   repair.c            keeps the queue of repairs, and repairs records
- *   chunk.c             repairs chunk rows
- *   scrub.c             schedules and runs scrubs
- *   scrub_range.c     compares one range of rows across the replicas
- *   lost_directories.c  recreates lost directories in lost+found
+/* repair.h - the queue of repairs of records (repair.c) and of chunk rows (chunk.c).
  *
  * A corrupt row is replaced only if it has not changed since it was inspected, and the
  * replacement is durable before the repair counts as done. The coordinator owns each QfsRepair.
@@ -105,101 +99,13 @@ gboolean qfs_repairs_have_records(const QfsCoordinator *c);
  * because the store can be written and the repair has not had to wait for an unreadable replica. */
 gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key);
 void qfs_repairs_clear(QfsCoordinator *c);
-/* ---- Searching for damage and differences: scrub.c, scrub_range.c ---- */
-
-/* The passes of a scrub. It verifies the pages of each node's database, compares the records,
- * compares the names of the chunk rows, and finally verifies the chunk data on each node. */
-typedef enum {
-  QFS_SCRUB_PAGES,
-  QFS_SCRUB_RECORDS,
-  QFS_SCRUB_CHUNKS,
-  QFS_SCRUB_DATA,
-  QFS_SCRUB_OVER
-} QfsScrubPass;
+/* The state in c->repair. Code in other folders only reads it. */
 typedef struct {
-  QfsScrubPass pass;
-  /* While the scrub compares records: the last key that has been compared, or NULL at the start. */
-  char *key;
-  /* While the scrub compares or verifies chunks: the last chunk row that has been handled. At
-   * the start, its object ID is unset. */
-  QfsChunk chunk;
-  guint node; /* While the scrub verifies pages or chunk data: the node that is being read. */
-} QfsScrubPlace;
-typedef struct {
-  /* `forced` is set if an operator has requested a scrub, and `forced_verify` if that scrub must
-   * also verify all data. */
-  gboolean forced, forced_verify;
-  gboolean due;     /* A scheduled scrub is due. */
-  gboolean compare; /* A comparison of the replicas is due because a node has returned. */
-  /* Nodes have been evicted since the last complete scrub, so directories may be lost. */
-  gboolean lost;
-  guint64 recreated_logged; /* Number of recreated directories that have been logged. */
-  gint64 at_us;             /* Time of the next scheduled scrub. */
-  /* `resumes` is set if a scrub was interrupted and will continue from the row saved in `at`.
-   * `verifying` is set if that scrub verifies all data. */
-  gboolean resumes, verifying;
-  QfsScrubPlace at;
-  guint64 rows; /* Number of rows examined in the current scrub. */
-  guint64 bad_before, repaired_before;
-  guint64 runs;   /* Number of completed scrubs. */
-  gint64 last_ms; /* Wall-clock time at which the last scrub ended, or 0 if none has. */
-  /* Wall-clock time at which the last scrub that verified all data ended, even before a restart. */
-  gint64 scrubbed_ms;
-  gboolean last_verified;
-  guint64 last_bad, last_repaired, last_lost, last_lost_history;
-} QfsScrubState;
-/* Starts or continues a scrub if one is due and possible. */
-void qfs_scrub_consider(QfsCoordinator *c);
-/* Schedules the next scrub again after the interval has changed. A running scrub continues. */
-void qfs_scrub_reschedule(QfsCoordinator *c);
-/* Suspends the running scrub, which later resumes where it stopped. */
-void qfs_scrub_stop(QfsCoordinator *c);
-void qfs_scrub_clear(QfsCoordinator *c);
-/* Schedules a comparison of the replicas after a node is back in sync. */
-void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer);
-/* Called after data was lost. Schedules a new comparison of all rows from the beginning, which
- * also recreates lost directories. */
-void qfs_scrub_after_loss(QfsCoordinator *c);
-/* Returns a static text that names the condition a running or requested scrub is waiting for, or
- * NULL if it is not waiting. */
-const char *qfs_scrub_reason(const QfsCoordinator *c);
-/* Returns the progress of the current scrub in percent. */
-guint qfs_scrub_progress(const QfsCoordinator *c);
-/* Serves an operator's request for a scrub. The request is answered at once, and the scrub runs
- * in the background. */
-void qfs_op_scrub(QfsCoordinator *c, QfsRequest *request);
-/* Creates the state for comparing ranges of rows in one scrub pass. With `verify`, the records'
- * data is checked too. With `orphans`, the comparison also checks that each record's directory
- * exists. */
-QfsScrubRange *qfs_scrub_range_new(QfsScrubPass pass, gboolean verify, gboolean orphans);
-/* Frees a range comparison. `range` may be NULL. */
-void qfs_scrub_range_free(QfsScrubRange *range);
-/* Compares about `rows` rows across the replicas, starting after the row `at`. The comparison
- * ends with a call to qfs_scrub_range_done() or qfs_scrub_interrupt(). qfs_scrub_stop() cancels
- * it. */
-void qfs_scrub_range_begin(QfsCoordinator *c, QfsScrubRange *range, const QfsScrubPlace *at,
-                           guint rows);
-/* Advances the scrub after a range of rows has been compared. `end` is the last row of the
- * range, or NULL if the current pass is complete. */
-void qfs_scrub_range_done(QfsCoordinator *c, const QfsScrubPlace *end);
-/* Returns TRUE if the scrub may continue. Otherwise interrupts the scrub and returns FALSE. */
-gboolean qfs_scrub_may_continue(QfsCoordinator *c);
-/* Suspends the running scrub and schedules an attempt to resume it. */
-void qfs_scrub_interrupt(QfsCoordinator *c);
-
-/* ---- Lost directories: lost_directories.c ---- */
-
-/* Receives the result of qfs_lost_directories_search(). `all` is TRUE if each directory now exists or can
- * never be created, and FALSE if the search must be repeated. */
-typedef void (*QfsOrphansDone)(QfsCoordinator *c, gboolean all, gpointer data);
-/* Recreates in lost+found those directories in `children` that do not exist. `children` maps a
- * directory number to one QfsRecord in that directory, and is not used after the function
- * returns. `done` may be called before the function returns. */
-void qfs_lost_directories_search(QfsCoordinator *c, GHashTable *children, QfsOrphansDone done,
-                                 gpointer data);
-/* Remembers the directories of the recovered `records` (QfsRecord), which are borrowed. */
-void qfs_lost_directories_note_recovered(QfsCoordinator *c, const GPtrArray *records);
-/* Recreates the lost ones among the remembered directories, if the store accepts writes. */
-void qfs_lost_directories_consider(QfsCoordinator *c);
+  GQueue queue; /* Pending repairs (QfsRepair), in the order in which the damage was found. */
+  guint running;
+  GQueue lost; /* Repairs (QfsRepair) that found no good copy. They are retried one at a time. */
+  gint64 lost_at_us; /* Time of the next retry of a repair that found no good copy. */
+  GQueue waiters;    /* Callbacks that are resumed whenever a repair ends. */
+} QfsRepairs;
 
 G_END_DECLS

@@ -17,7 +17,9 @@
  * A background scrub pauses between steps, and pauses longer while writes are in flight. After a
  * view change, the scrub resumes where it stopped.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/membership/evict.h"
+#include "cluster/replicas/repair/scrub_range.h"
 #include "storage/broken.h"
 
 #define PAGE_ROWS 256
@@ -401,4 +403,12 @@ void qfs_op_scrub(QfsCoordinator *c, QfsRequest *request) {
   qfs_wake_at(c, c->env->now_us(c->env));
   request->status = QFS_OK;
   c->env->complete(c->env, request);
+}
+
+void qfs_scrub_init(QfsCoordinator *c) {
+  c->scrub_state.scrubbed_ms = c->config.scrubbed_ms;
+}
+
+void qfs_scrub_after_recovery(QfsCoordinator *c) {
+  c->scrub_state.lost = c->scrub_state.lost || qfs_evicted(c) != 0;
 }

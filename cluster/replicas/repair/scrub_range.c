@@ -12,8 +12,10 @@
  *
  * Concurrent writes can make digests differ, but never cause a row to be changed by mistake.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/repair/scrub_range.h"
+#include "cluster/replicas/core/core.h"
 #include "cluster/replicas/protocol/digest.h"
+#include "cluster/replicas/repair/lost_directories.h"
 #include "storage/broken.h"
 
 /* Row limit for the nodes other than the one that chose the end of the compared range. These

@@ -5,7 +5,9 @@
  * write.c). This file applies the same rule to records that are copied from another
  * node, which already has both the record and its prerequisites.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/replication/deferred_copies.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/replication/prerequisites.h"
 #include "storage/broken.h"
 
 static gboolean must_wait(QfsCoordinator *c, guint node, const QfsRecord *record) {
@@ -45,4 +47,8 @@ void qfs_count_copied(QfsCoordinator *c, const QfsMessage *message) {
     c->stat.copied_chunks += message->chunks->len;
   else
     c->stat.copied_records += message->records->len;
+}
+
+void qfs_deferred_copies_wait(QfsCoordinator *c) {
+  c->writes.has_deferred = TRUE;
 }

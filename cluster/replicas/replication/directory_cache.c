@@ -4,7 +4,7 @@
  * covered range are therefore kept too, including deletions, and override the nodes' rows when the
  * range is extended.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
 
 #include <string.h>
@@ -250,4 +250,10 @@ void qfs_directory_cache_forget(QfsCoordinator *c, const char *key) {
   Directory *dir = find_parent(c, key);
   if (dir != NULL && !BROKEN(cached_directory_outlives_repair))
     drop(c, dir);
+}
+
+void qfs_invalidate_caches(QfsCoordinator *c, const char *key) {
+  qfs_directory_cache_forget(c, key);
+  if (c->config.watch != NULL)
+    c->config.watch(key, c->config.watch_data);
 }

@@ -50,4 +50,8 @@ void qfs_directory_cache_forget(QfsCoordinator *c, const char *key);
 gboolean qfs_directory_cache_peek(const QfsCoordinator *c, const char *key,
                                   const QfsRecord **out_record);
 
+/* Notifies the caches above the engine that the value of `key` may have changed without a request
+ * (QfsEngineWatch). NULL stands for all keys. */
+void qfs_invalidate_caches(QfsCoordinator *c, const char *key);
+
 G_END_DECLS

@@ -13,7 +13,8 @@
  *     deleted first (history/budget.c), and each step in freeing their space restarts that wait.
  * R4. A garbage collector deletes only as many rows at once as the nodes' logs have space for.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/replication/disk_space.h"
+#include "cluster/replicas/core/core.h"
 #include "cluster/replicas/node/node.h"
 #include "storage/broken.h"
 

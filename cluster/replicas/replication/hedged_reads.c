@@ -10,7 +10,7 @@
  * second without a new sample, so a node that was slow is eventually tried again, at the cost of
  * one late reply.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
 
 /* A reply is late after LATE_FACTOR times the usual latency of the fastest eligible node,

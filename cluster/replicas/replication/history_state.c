@@ -1,6 +1,7 @@
 /* history_state.c - decides which replaced versions snapshots need, and stores them. See
  * history_state.h. */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/membership/evict.h"
 #include "storage/broken.h"
 
 guint64 qfs_history_newest_snapshot(const QfsCoordinator *c) {

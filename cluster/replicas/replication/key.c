@@ -5,7 +5,7 @@
  * key's lock makes operations prepare their versions one after another, each based on `newest`,
  * but their writes may be in flight together.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
 
 #include <string.h>
@@ -135,4 +135,23 @@ void qfs_key_bump(QfsCoordinator *c, const QfsKey *key) {
   qfs_new_directories_note_key(&c->new_directories, key->key, key->hash);
   if (!BROKEN(stale_cached_record_trusted))
     qfs_record_cache_forget(c, key->key);
+}
+
+static const char *place_of(guint64 number, gconstpointer places) {
+  return g_hash_table_lookup((GHashTable *)places, GSIZE_TO_POINTER(number));
+}
+
+char *qfs_key_path(const QfsCoordinator *c, const char *key) {
+  /* Messages name the record of a snapshot only if it is corrupt. */
+  if (qfs_snapshot_key_position(key) != 0) {
+    g_autofree char *name = qfs_snapshot_damaged_name(qfs_snapshot_key_position(key));
+    return g_strconcat(".quorumfs/snapshots/", name, NULL);
+  }
+  g_autofree char *original_key =
+      qfs_key_is_history(key) ? qfs_history_key_original(key, NULL) : NULL;
+  const char *name = g_hash_table_lookup(c->directories.link_names, key);
+  if (name == NULL)
+    name = original_key != NULL ? original_key : key;
+  g_autofree char *path = qfs_key_to_path(name, place_of, c->directories.places);
+  return g_strconcat(original_key != NULL ? "a historical version of " : "", path, NULL);
 }

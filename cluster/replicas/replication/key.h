@@ -1,12 +1,10 @@
-/* key.h - the order of changes to a key, and how to find the key's newest record.
+/* key.h - the order of changes to a key.
  *
  * The coordinator keeps a QfsKey in memory while an operation or an incomplete write uses the
  * key. Only the operation that holds the key's lock may prepare a new version, but several
- * versions may be in flight together. The code is in key.c, new_directories.c,
- * record_cache.c and read_record.c.
+ * versions may be in flight together.
  *
- * All functions run inside a coordinator event and never block. A fetch reports errors to its
- * callback; the other functions cannot fail.
+ * All functions run inside a coordinator event, never block and cannot fail.
  */
 #pragma once
 
@@ -62,72 +60,8 @@ guint64 qfs_key_counter(QfsCoordinator *c, guint64 hash);
  * from the record cache. */
 void qfs_key_bump(QfsCoordinator *c, const QfsKey *key);
 
-/* ---- Proving that a name is absent from a new directory: new_directories.c ---- */
-
-typedef struct {
-  guint64 first, last; /* Range of consecutive file numbers that this coordinator has allocated. */
-  /* Bloom filter of the keys that have changed since `first` was allocated, or NULL if no file
-   * number has been allocated yet. */
-  guint8 *changed;
-  guint n_set;
-} QfsNewDirectories;
-
-/* Notes that a file number has just been allocated. */
-void qfs_new_directories_note_number(QfsNewDirectories *dirs, guint64 number);
-/* Notes that `key`, which has this hash, may be changing. */
-void qfs_new_directories_note_key(QfsNewDirectories *dirs, const char *key, guint64 hash);
-/* Returns TRUE if the directory with this number has certainly never had an entry. */
-gboolean qfs_new_directories_is_empty(const QfsNewDirectories *dirs, guint64 number);
-/* Returns TRUE if the key is in a newly created directory and has certainly never had a row.
- * FALSE means that the key may have a row. */
-gboolean qfs_new_directories_lack(const QfsNewDirectories *dirs, const char *key, guint64 hash);
-
-/* ---- Cache of recently used records: record_cache.c ---- */
-
-#define QFS_ABSENCES 64
-
-typedef struct {
-  GRefString *key; /* A key that had no row, or NULL if this cache slot is free. */
-  guint64 counter, epoch;
-} QfsAbsence;
-
-void qfs_record_cache_init(QfsCoordinator *c);
-void qfs_record_cache_clear(QfsCoordinator *c);
-/* Returns the cached record of a key (borrowed) if it is certainly still the newest acknowledged
- * version. Returns NULL if the key must be read from a node. */
-QfsRecord *qfs_record_cache_find(QfsCoordinator *c, const char *key);
-/* Like qfs_record_cache_find(), but does not count as a use of the record. */
-const QfsRecord *qfs_record_cache_peek(const QfsCoordinator *c, const char *key);
-/* Returns the number of bytes that a cached record counts towards the memory limit. */
-gsize qfs_record_cache_cost(const QfsRecord *record);
-/* Evicts records until they fit into the memory that the cached directories leave. */
-void qfs_record_cache_trim(QfsCoordinator *c);
-/* Caches `record`, which must be the newest acknowledged version. `record` may be NULL. */
-void qfs_record_cache_note(QfsCoordinator *c, QfsRecord *record);
-/* Removes the key's record from the cache, if it is there. */
-void qfs_record_cache_forget(QfsCoordinator *c, const char *key);
-/* Returns TRUE if the cache knows that the key still has no row. */
-gboolean qfs_record_cache_is_absent(QfsCoordinator *c, const char *key, guint64 hash);
-/* Caches the fact that the key had no row when its change counter had the value `counter`. */
-void qfs_record_cache_note_absent(QfsCoordinator *c, GRefString *key, guint64 hash,
-                                  guint64 counter);
-
-/* ---- Reading the newest record of a key: read_record.c ---- */
-
-/* Receives the result of a fetch. With QFS_OK, `record` (borrowed) is the key's version, a
- * tombstone, or NULL if the key has no row. The callback is called exactly once, possibly before
- * the fetch function returns. */
-typedef void (*QfsFetchDone)(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data);
-/* Fetches the newest acknowledged version of a key. Fails with QFS_NO_QUORUM if too few replicas
- * are available, or with QFS_IO if the only readable replica cannot read the row. A record that is
- * not cached is confirmed by a second replica, unless that answer is late. */
-void qfs_fetch(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data);
-/* Like qfs_fetch(), but waits for the second replica even if it is late. Used to get the version
- * that a write builds on. */
-void qfs_fetch_confirmed(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data);
-/* Like qfs_fetch_confirmed(), but also returns a version that was recovered and perhaps never
- * acknowledged, so the result must not be shown to users. It bypasses the record cache, and fails
- * instead of waiting if no replica is in sync. */
-void qfs_fetch_any(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data);
+/* Returns the path of a key for use in messages. A directory whose location is not cached
+ * appears as its number. The caller frees the string. */
+char *qfs_key_path(const QfsCoordinator *c, const char *key);
 
 G_END_DECLS

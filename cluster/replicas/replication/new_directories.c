@@ -7,7 +7,7 @@
  * allocation, and proves that all other keys are absent (Bloom, CACM 13(7), 1970). It records
  * the directories of those keys too, and so proves that the other new directories are empty.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
 
 #define BITS (1u << 20)

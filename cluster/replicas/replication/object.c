@@ -8,10 +8,10 @@
  *
  * A chunk is discarded only when no reader has pinned the object and the replacing version is
  * durable. Otherwise a power failure could restore the old record without its chunks. Rows that
- * no record refers to are harmless; cluster/replicas/gc/chunks.c finds those that are not in the
+ * no record refers to are harmless; cluster/replicas/gc/chunk_gc.c finds those that are not in the
  * garbage queue.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
 
 typedef struct {
@@ -27,15 +27,6 @@ typedef struct {
   QfsObjectId id;
   GPtrArray *chunks;
 } Garbage;
-
-guint qfs_object_id_hash(gconstpointer p) {
-  const QfsObjectId *id = p;
-  return (guint)(id->unique ^ (id->unique >> 32) ^ id->placement);
-}
-
-gboolean qfs_object_id_equal(gconstpointer a, gconstpointer b) {
-  return qfs_object_equal(*(const QfsObjectId *)a, *(const QfsObjectId *)b);
-}
 
 QfsObject *qfs_object_find(QfsCoordinator *c, QfsObjectId id) {
   return g_hash_table_lookup(c->chunks.objects, &id);
@@ -190,7 +181,7 @@ void qfs_object_discard_extra_copies(QfsCoordinator *c) {
     message->fenced = TRUE;
     message->discard = QFS_DISCARD_VERSION;
     message->chunks = rows[node];
-    c->strays.removing_epoch = c->view.epoch;
+    c->removing_epoch = c->view.epoch;
     qfs_rpc_send(c, &c->peer[node], message, extra_copies_discarded, NULL);
   }
 }
@@ -388,4 +379,34 @@ void qfs_object_unstage(QfsCoordinator *c, QfsObjectId id) {
 
 gboolean qfs_object_is_staged(const QfsCoordinator *c, QfsObjectId id) {
   return g_hash_table_contains(c->chunks.staged, &id);
+}
+
+void qfs_objects_init(QfsCoordinator *c) {
+  c->chunks.objects = g_hash_table_new(qfs_object_id_hash, qfs_object_id_equal);
+  c->chunks.abandoned =
+      g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, g_free);
+  c->chunks.staged = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL);
+  c->chunks.next_object = c->env->random(c->env);
+}
+
+void qfs_objects_clear(QfsCoordinator *c) {
+  g_hash_table_unref(c->chunks.objects);
+  g_hash_table_unref(c->chunks.abandoned);
+  g_hash_table_unref(c->chunks.staged);
+}
+
+void qfs_objects_note_discard(QfsCoordinator *c) {
+  c->chunks.discarded_seq = c->last_seq;
+}
+
+void qfs_objects_open_write(QfsCoordinator *c) {
+  c->chunks.open_writes++;
+}
+
+void qfs_objects_close_write(QfsCoordinator *c) {
+  c->chunks.open_writes--;
+}
+
+QfsObjectId qfs_object_new_id(QfsCoordinator *c, guint64 hash) {
+  return (QfsObjectId){hash, ++c->chunks.next_object};
 }

@@ -1,7 +1,7 @@
 /* object.h - chunk writes, pins and garbage collection for large values.
  *
  * An object is the set of chunks of one large value. object.c tracks the chunk writes in
- * flight and a queue of chunks that are known to be garbage. cluster/replicas/gc/chunks.c
+ * flight and a queue of chunks that are known to be garbage. cluster/replicas/gc/chunk_gc.c
  * searches the nodes for orphaned chunks that this queue does not know about.
  *
  * Invariant: a queued chunk is discarded only after the operation that made the chunk obsolete
@@ -75,9 +75,6 @@ gboolean qfs_garbage_waits(const QfsCoordinator *c);
  * replicas is marked as safe to carry out once this round has ended. */
 void qfs_garbage_round(QfsCoordinator *c);
 
-/* Hash and equality functions for a GHashTable whose keys point to a QfsObjectId. */
-guint qfs_object_id_hash(gconstpointer id);
-gboolean qfs_object_id_equal(gconstpointer a, gconstpointer b);
 /* Allocates the write number for a new set of chunk rows. The number is greater than all earlier
  * write numbers and is never reused, even after a restart. */
 guint64 qfs_next_write(QfsCoordinator *c);
@@ -99,28 +96,36 @@ gboolean qfs_object_may_extend(QfsCoordinator *c, QfsObjectId id, guint64 newest
 void qfs_object_stage(QfsCoordinator *c, QfsObjectId id);
 void qfs_object_unstage(QfsCoordinator *c, QfsObjectId id);
 gboolean qfs_object_is_staged(const QfsCoordinator *c, QfsObjectId id);
+/* These functions allocate and free the module's state. */
+void qfs_objects_init(QfsCoordinator *c);
+void qfs_objects_clear(QfsCoordinator *c);
+/* Notes that nodes have been asked to discard chunk rows. */
+void qfs_objects_note_discard(QfsCoordinator *c);
+/* These functions count a write from its first chunk until its record is on all replicas. */
+void qfs_objects_open_write(QfsCoordinator *c);
+void qfs_objects_close_write(QfsCoordinator *c);
+/* Returns an unused ID for a large value that is placed like the key with this hash. */
+QfsObjectId qfs_object_new_id(QfsCoordinator *c, guint64 hash);
 
-/* ---- Collection of orphaned chunks: cluster/replicas/gc/chunks.c ---- */
-
-/* Requests a run of the chunk collector, after an event that may have left chunk rows that no
- * record refers to. */
-void qfs_chunk_gc_want(QfsCoordinator *c);
-/* Starts or continues a run of the chunk collector if one was requested and is possible now. */
-void qfs_chunk_gc_consider(QfsCoordinator *c);
-/* Aborts the current run of the chunk collector, if there is one. */
-void qfs_chunk_gc_stop(QfsCoordinator *c);
-/* Returns TRUE if the chunk collector is running or could start immediately. */
-gboolean qfs_chunk_gc_is_due(const QfsCoordinator *c);
-/* Called when nodes may have unknown chunk rows, for example from an abandoned write. Makes the
- * chunk collector forget its finding that all rows below a certain write number belong to
- * records. */
-void qfs_chunk_gc_unprove(QfsCoordinator *c);
-/* Requests a run of the chunk collector if a version has many spans (ranges of write numbers).
- * The run proves that the gaps between the ranges contain no chunk rows, so that the ranges can
- * be merged. */
-void qfs_chunk_gc_note_spans(QfsCoordinator *c, GBytes *spans);
-/* Prevents the current run of the chunk collector from deleting the large values that the
- * records or chunks in `message` refer to. */
-void qfs_chunk_gc_note_write(QfsCoordinator *c, const QfsMessage *message);
+/* The state in c->chunks. Code in other folders only reads it. */
+typedef struct {
+  GHashTable *objects; /* Maps a QfsObjectId to its in-memory state (QfsObject). */
+  /* Maps the ID of a large value (QfsObjectId) to the write number of a chunk write that was
+     * abandoned for lack of disk space. */
+  GHashTable *abandoned;
+  /* IDs (QfsObjectId) of the large values whose chunks are being uploaded and that no record
+     * refers to yet. */
+  GHashTable *staged;
+  GQueue garbage;        /* Chunks that wait to be discarded, ordered by sequence number. */
+  gint64 discarded_us;   /* Time at which nodes were last asked to discard chunks, or 0 if never. */
+  guint64 discarded_seq; /* Value of c->last_seq when any module last discarded chunk rows. */
+  /* A version lists its chunk rows as ranges (spans) of write numbers. A new write may extend
+     * a range only if the range ends above this number. */
+  guint64 extend_above;
+  guint64 extra_copies_seq; /* Sequence number of the last chunk write with extra copies. */
+  guint64 next_object;
+  /* Number of writes that have sent chunks and whose record is not yet on all replicas. */
+  guint open_writes;
+} QfsObjects;
 
 G_END_DECLS

@@ -1,5 +1,5 @@
 /* op.c - deadlines, key locks and parking of operations. See op.h. */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
 
 #include <string.h>
@@ -208,7 +208,7 @@ static gboolean removes(const QfsOp *op) {
 
 gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
   QfsNodeSet silent = qfs_peers_silent(c), missing = qfs_peers_missing(c, silent);
-  /* While any key is blocked, no sync round runs (sync.c), so no write could become durable. */
+  /* While any key is blocked, no sync round runs (sync_round.c), so no write could become durable. */
   if (!qfs_is_cut_off(c, missing) && qfs_can_write(c) && !c->view_dirty &&
       (!c->blocked || BROKEN(blocked_store_accepts_writes))) {
     if (keys_have_quorum(c, op, silent)) {

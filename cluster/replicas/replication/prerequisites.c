@@ -11,7 +11,8 @@
  * prerequisite until it is durable, and sends it to any node that becomes a replica in the
  * meantime (write.c).
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/replication/prerequisites.h"
+#include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
 
 QfsNodeSet qfs_prerequisite_chunks_missing(QfsCoordinator *c, QfsObjectId id, guint64 seq) {

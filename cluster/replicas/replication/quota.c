@@ -1,5 +1,5 @@
 /* quota.c - counts the bytes in the store and enforces its size limit. See quota.h. */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 
 /* Upper bound on the reported size of a refused write, equal to one write(2) request. The
  * refusal of a value of several gigabytes does not mean that ordinary writes would fail. */
@@ -75,4 +75,8 @@ void qfs_quota_sync_done(QfsCoordinator *c) {
     c->quota.used = counted_by_nodes(c);
     c->quota.is_known = TRUE;
   }
+}
+
+void qfs_quota_limit_changed(QfsCoordinator *c) {
+  c->quota.refused = 0;
 }

@@ -47,5 +47,7 @@ void qfs_quota_acked(QfsCoordinator *c, const QfsRecord *previous, const QfsReco
 /* Called at the end of a sync round, whose replies carry the nodes' own byte counts. Resets the
  * store's size to those counts if no data is in flight. */
 void qfs_quota_sync_done(QfsCoordinator *c);
+/* Forgets the writes that the previous size limit refused. */
+void qfs_quota_limit_changed(QfsCoordinator *c);
 
 G_END_DECLS

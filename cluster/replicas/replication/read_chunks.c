@@ -13,7 +13,8 @@
  * that is overlaid by patches (later partial writes) is left for the scrub to repair. The first
  * replica may lack the patches too, and would return old bytes if it had only the row.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/replication/read_chunks.h"
+#include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
 
 typedef struct {

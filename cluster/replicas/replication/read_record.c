@@ -16,7 +16,7 @@
  * depend on the set of in-sync nodes, so this read needs replies from a majority of the replicas
  * for each in-sync set that has been in effect since all keys were last fully placed.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
 
 typedef enum {
@@ -69,18 +69,6 @@ static void fetch_unknown(QfsCoordinator *c, Fetch *fetch) {
     fetch_again(c, fetch);
   else if (is_for_catchup || !qfs_wait_for_pending_quorum(c, fetch_again, fetch))
     fetch_end(c, fetch, fetch->is_corrupt ? QFS_IO : QFS_NO_QUORUM, NULL);
-}
-
-QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash) {
-  if (!c->serving)
-    return 0;
-  if (BROKEN(read_joining))
-    return qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & qfs_peers_alive(c);
-  QfsNodeSet among = c->view.base;
-  if (BROKEN(read_stand_in))
-    among = c->view.in_sync;
-  return qfs_placement_replica_set(hash, among, qfs_replicas(c)) & c->view.in_sync &
-         qfs_peers_in(c, PEER_TRUSTED);
 }
 
 QfsNodeSet qfs_listable(const QfsCoordinator *c) {

@@ -11,7 +11,7 @@
  * They have a separate table, because a search for a program or a header file would otherwise
  * push the versions out of the cache.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
 
 #include <string.h>

@@ -6,8 +6,12 @@
  * nodes. It is complete when all current and future replicas have it, and is then retained until
  * it is durable. A write is never abandoned while some node may have applied it.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/membership/lag.h"
 #include "cluster/replicas/node/node.h"
+#include "cluster/replicas/replication/deferred_copies.h"
+#include "cluster/replicas/replication/disk_space.h"
+#include "cluster/replicas/replication/prerequisites.h"
 #include "storage/broken.h"
 
 #define FULL_RETRY_US (250 * 1000)
@@ -339,8 +343,7 @@ static void write_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
       write->tainted |= reply->repeated;
       if (write->full_since_us == 0)
         write->full_since_us = c->env->now_us(c->env);
-      c->writes.full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US;
-      qfs_wake_at(c, c->writes.full_retry_us);
+      qfs_writes_retry_later(c);
       QFS_ANNOUNCE(out_of_space, c);
       if (c->history.freeing_since_us != 0 || !fail_blocking_full_node(c, write, peer))
         write_check(c, write);
@@ -629,4 +632,20 @@ static void forget(GQueue *writes, QfsNodeSet bit) {
 void qfs_writes_forget_peer(QfsCoordinator *c, QfsPeer *peer) {
   forget(&c->writes.under_way, QFS_NODE_BIT(peer->index));
   forget(&c->writes.retained, QFS_NODE_BIT(peer->index));
+}
+
+void qfs_writes_init(QfsCoordinator *c) {
+  c->writes.intents = g_ptr_array_new();
+  c->writes.intents_of =
+      g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
+}
+
+void qfs_writes_clear(QfsCoordinator *c) {
+  g_ptr_array_unref(c->writes.intents);
+  g_hash_table_unref(c->writes.intents_of);
+}
+
+void qfs_writes_retry_later(QfsCoordinator *c) {
+  c->writes.full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US;
+  qfs_wake_at(c, c->writes.full_retry_us);
 }

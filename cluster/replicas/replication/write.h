@@ -73,9 +73,6 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
                                     guint n_hashes, gboolean split, gpointer data,
                                     QfsWriteDone on_quorum, QfsWriteDone on_complete,
                                     QfsWriteDone on_refused);
-/* Allocates the sequence number of the next write. The write's records and chunks carry this
- * number. */
-guint64 qfs_next_seq(QfsCoordinator *c);
 /* Sends each incomplete write to the nodes that still need it, and checks whether it has reached
  * a quorum. Called after the set of in-sync nodes has changed or when a node starts to catch up. */
 void qfs_writes_dispatch(QfsCoordinator *c);
@@ -108,49 +105,33 @@ QfsNodeSet qfs_write_targets(QfsCoordinator *c, const QfsReplicatedWrite *write)
 /* Returns the nodes that must receive a write of one key: its replicas, and the nodes that will
  * become its replicas by a catch-up or a rebalance. */
 QfsNodeSet qfs_write_key_targets(QfsCoordinator *c, guint64 hash);
+/* These functions allocate and free the module's state. */
+void qfs_writes_init(QfsCoordinator *c);
+void qfs_writes_clear(QfsCoordinator *c);
+/* Schedules another attempt at the messages that nodes have refused for lack of space. */
+void qfs_writes_retry_later(QfsCoordinator *c);
 
-/* ---- Keys that unavailable nodes have missed: cluster/replicas/membership/lag.c ---- */
-
-/* Records, for each unavailable node, which keys of the completed write the node has missed. */
-void qfs_lag_note(QfsCoordinator *c, const QfsReplicatedWrite *write);
-/* Clears the list of keys whose writes the node has missed, because the node is in sync again or
- * is being freed. */
-void qfs_lag_forget(QfsPeer *peer);
-/* Returns the number of keys that the node has missed, at most QFS_BEHIND_MAX, or -1 if the
- * number is unknown. */
-gint64 qfs_lag_count(const QfsPeer *peer);
-
-/* ---- Data that a node must have before a record: prerequisites.c ---- */
-
-/* Returns the nodes that must not receive `record` yet, because they have not yet stored the
- * record's chunks, or an earlier transaction intent or historical version of its key. */
-QfsNodeSet qfs_prerequisites_missing(QfsCoordinator *c, const QfsRecord *record);
-/* Returns the nodes that must not receive `write` yet, because they lack one of its
- * prerequisites. */
-QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicatedWrite *write);
-/* Returns the nodes that still lack a chunk of the large value `id` that was written before
- * sequence number `seq`. */
-QfsNodeSet qfs_prerequisite_chunks_missing(QfsCoordinator *c, QfsObjectId id, guint64 seq);
-/* Returns TRUE if a node may have to store `first` before it receives `write`. `first` is a
- * write of chunks, of a transaction intent or of a historical version. */
-gboolean qfs_write_waits_for(const QfsReplicatedWrite *write, const QfsReplicatedWrite *first);
-/* Returns TRUE if some record in the write refers to the large value `id`. */
-gboolean qfs_write_names(const QfsReplicatedWrite *write, QfsObjectId id);
-
-/* ---- Record copies that wait for their prerequisites: deferred_copies.c ---- */
-
-/* If `node` still lacks a prerequisite of `record`, adds a reference to the record to `deferred`
- * and returns TRUE. Returns FALSE if the record may be copied now. */
-gboolean qfs_deferred_copies_add(QfsCoordinator *c, GPtrArray *deferred, guint node,
-                                 QfsRecord *record);
-/* Removes the records that may now be copied to `node` from `deferred` and returns them in a new
- * array, or returns NULL if there are none. If records remain, the coordinator resumes its
- * background copying once the writes that they depend on may have arrived. */
-GPtrArray *qfs_deferred_copies_take(QfsCoordinator *c, GPtrArray *deferred, guint node);
-/* Makes the postponed copies of records check again whether they can be sent. Called when a
- * write that they may depend on has reached a node or has been refused. */
-void qfs_deferred_copies_wake(QfsCoordinator *c);
-/* Adds the records or chunks of a message to the metrics of rows copied between nodes. */
-void qfs_count_copied(QfsCoordinator *c, const QfsMessage *message);
+/* The state in c->writes. Code in other folders only reads it. */
+typedef struct {
+  GQueue under_way; /* Writes in flight (QfsReplicatedWrite), ordered by sequence number. */
+  /* Writes that have reached all replicas but are not yet durable. They are kept so that they
+     * can be sent to nodes that become replicas later. */
+  GQueue retained;
+  /* Total payload in bytes of the writes that are in flight or are kept until they are
+     * durable. */
+  gsize bytes;
+  /* The in-flight writes that store an intent (the decision of a multi-key transaction) or a
+     * historical version of a key. */
+  GPtrArray *intents;
+  /* Maps a key to a GPtrArray of the writes that store an intent (the decision of a multi-key
+     * transaction) or a historical version for that key and are not yet durable. */
+  GHashTable *intents_of;
+  /* Time at which writes are retried on nodes with full disks, or 0 if no node is full. */
+  gint64 full_retry_us;
+  gboolean has_obsolete;
+  /* TRUE if the copying of some records to a node is postponed until that node has stored the
+     * writes that the records depend on. */
+  gboolean has_deferred;
+} QfsWrites;
 
 G_END_DECLS

@@ -1,5 +1,6 @@
 /* commit.c - sends a transaction's record to its replicas, and finishes the transaction once it
  * is acknowledged. */
+#include "cluster/replicas/replication/disk_space.h"
 #include "cluster/replicas/requests/transaction.h"
 #include "storage/broken.h"
 

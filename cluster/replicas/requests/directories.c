@@ -1,6 +1,7 @@
 /* directories.c - finds directories by number, locks directories for transactions, and builds
  * paths for messages. See directories.h. */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/requests/list.h"
 #include "storage/broken.h"
 
 #include <string.h>
@@ -193,25 +194,6 @@ void qfs_claims_end(QfsCoordinator *c, QfsClaims *claims) {
 }
 
 /* ---- Paths for messages ---- */
-
-static const char *place_of(guint64 number, gconstpointer places) {
-  return g_hash_table_lookup((GHashTable *)places, by_number(number));
-}
-
-char *qfs_key_path(const QfsCoordinator *c, const char *key) {
-  /* Messages name the record of a snapshot only if it is corrupt. */
-  if (qfs_snapshot_key_position(key) != 0) {
-    g_autofree char *name = qfs_snapshot_damaged_name(qfs_snapshot_key_position(key));
-    return g_strconcat(".quorumfs/snapshots/", name, NULL);
-  }
-  g_autofree char *original_key =
-      qfs_key_is_history(key) ? qfs_history_key_original(key, NULL) : NULL;
-  const char *name = g_hash_table_lookup(c->directories.link_names, key);
-  if (name == NULL)
-    name = original_key != NULL ? original_key : key;
-  g_autofree char *path = qfs_key_to_path(name, place_of, c->directories.places);
-  return g_strconcat(original_key != NULL ? "a historical version of " : "", path, NULL);
-}
 
 typedef struct {
   char *key;

@@ -16,6 +16,7 @@
 #pragma once
 
 #include "cluster/replicas/replication/key.h"
+#include "cluster/replicas/replication/read_record.h"
 
 G_BEGIN_DECLS
 
@@ -33,9 +34,6 @@ void qfs_numbered_fetch(QfsCoordinator *c, guint64 number, QfsFetchDone done, gp
  * number tries that key first. */
 void qfs_directory_note(QfsCoordinator *c, const QfsRecord *record);
 
-/* Returns the path of a key for use in messages. A directory whose location is not cached
- * appears as its number. The caller frees the string. */
-char *qfs_key_path(const QfsCoordinator *c, const char *key);
 /* Receives the path from qfs_key_find_path(). `path` is borrowed. */
 typedef void (*QfsPathDone)(QfsCoordinator *c, const char *path, gpointer data);
 /* Like qfs_key_path(), but first fetches the key's ancestor directories and, for a file with hard
@@ -60,17 +58,18 @@ gboolean qfs_claim_moving(QfsCoordinator *c, QfsClaims *claims);
 /* Releases all directory locks (claims) of a transaction. */
 void qfs_claims_end(QfsCoordinator *c, QfsClaims *claims);
 
-/* ---- The order in which changes reach stable storage: tree_order.c ---- */
-
-/* An acknowledged change to the directory tree. */
+/* The state in c->directories. Code in other folders only reads it. */
 typedef struct {
-  guint64 seq;
-  guint64 position; /* In the order of acknowledgement, which may differ from that of `seq`. */
-} QfsTreeChange;
-
-/* Returns TRUE if the directories above `key` are known to survive a power failure. */
-gboolean qfs_tree_order_path_is_stable(const QfsCoordinator *c, const char *key);
-/* Notes that a recovery has completed writes, which may be unflushed changes to the tree. */
-void qfs_tree_order_note_recovery(QfsCoordinator *c);
+  /* Maps a directory's number to its key, for the directories that are known. */
+  GHashTable *places;
+  /* Maps the key of a file with hard links to the key of one of those links, for messages. */
+  GHashTable *link_names;
+  /* For each directory number, how many transactions are creating an entry in that directory,
+     * and how many are removing the directory. */
+  GHashTable *creating, *removing;
+  /* Directory locks (claims) of the one transaction that is moving a directory, or NULL if no
+     * directory is being moved. */
+  const QfsClaims *moving;
+} QfsDirectories;
 
 G_END_DECLS

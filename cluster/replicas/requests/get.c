@@ -6,7 +6,8 @@
  * changed between the two reads, both are repeated.
  */
 #include "cluster/files/files.h"
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/requests/requests.h"
 
 typedef struct {
   /* Must be the first member, because callbacks cast the QfsTxn pointer that they receive to

@@ -17,7 +17,9 @@
  * deadline is therefore extended for as long as the nodes keep replying. All lists, including
  * the merged result, are sorted by name.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/requests/list.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/requests/requests.h"
 #include "storage/broken.h"
 
 #include <string.h>

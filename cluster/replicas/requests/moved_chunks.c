@@ -17,6 +17,7 @@
  * keys. Every record in an intent therefore counts as leaving its home key, even a record whose
  * key does not change.
  */
+#include "cluster/replicas/requests/requests.h"
 #include "cluster/replicas/requests/transaction.h"
 #include "storage/broken.h"
 

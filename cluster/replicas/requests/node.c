@@ -1,5 +1,7 @@
 /* node.c - serves NODE requests, which start, stop, crash or evict a node, and SYNC requests. */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/membership/evict.h"
+#include "cluster/replicas/requests/requests.h"
 #include "storage/broken.h"
 
 /* ---- NODE: starting and stopping nodes ---- */

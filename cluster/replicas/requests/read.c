@@ -1,6 +1,8 @@
 /* read.c - serves READ and SEEK, which return the bytes and locate the holes of one version of a
  * value. */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/replication/read_chunks.h"
+#include "cluster/replicas/requests/requests.h"
 #include "storage/broken.h"
 
 #include <string.h>

@@ -9,6 +9,7 @@
 
 #include "cluster/replicas/replication/key.h"
 #include "cluster/replicas/replication/op.h"
+#include "cluster/replicas/replication/read_record.h"
 
 G_BEGIN_DECLS
 
@@ -25,8 +26,6 @@ void qfs_op_get_at_snapshot(QfsCoordinator *c, QfsRequest *request, QfsFetchAtSn
 void qfs_op_read(QfsCoordinator *c, QfsRequest *request);
 /* Serves a SEEK request, which finds the next data or the next hole in one version of a value. */
 void qfs_op_seek(QfsCoordinator *c, QfsRequest *request);
-/* Serves a LIST request, which returns one page of a directory. */
-void qfs_op_list(QfsCoordinator *c, QfsRequest *request);
 /* Serves a request that uploads (stages) chunks of a large value before any record refers to
  * them. */
 void qfs_op_stage(QfsCoordinator *c, QfsRequest *request);
@@ -53,24 +52,5 @@ gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object,
 /* Returns TRUE if the record's key differs from the key for which its chunks were created, as
  * after a rename. The record and its chunks may then be on different nodes. */
 gboolean qfs_record_is_moved(const QfsRecord *record);
-
-/* Receives one page of a directory, sorted by name. `entries` is borrowed, and is NULL unless
- * the status is QFS_OK. */
-typedef void (*QfsListDone)(QfsCoordinator *c, QfsStatus status, GPtrArray *entries, gboolean more,
-                            gpointer data);
-/* Lists up to `limit` entries of `dir` that follow the name `after`, as QFS_REQUEST_LIST does, but
- * waits for a second replica of each key even if it is late. `op` is the operation that waits for
- * the result. */
-void qfs_list_names(QfsCoordinator *c, QfsOp *op, const char *dir, const char *after, guint limit,
-                    QfsListDone done, gpointer data);
-/* Lists one page of `dir` like qfs_list_names, including the records' inline data and the
- * tombstones of deleted keys. The page starts after the name `after`, or at the first name if that
- * is NULL. */
-void qfs_list_whole(QfsCoordinator *c, const char *dir, const char *after, QfsListDone done,
-                    gpointer data);
-/* Lists the records of the file with this number, without inline data: the file's own record and
- * those of its hard links. `more` is set if nodes that might have a further record or a newer
- * version did not reply. */
-void qfs_list_numbered(QfsCoordinator *c, guint64 number, QfsListDone done, gpointer data);
 
 G_END_DECLS

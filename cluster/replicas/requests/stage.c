@@ -1,6 +1,8 @@
 /* stage.c - serves QFS_WRITE_STAGE, which uploads chunks of a large value before any record
  * refers to them. */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/replication/disk_space.h"
+#include "cluster/replicas/requests/requests.h"
 
 typedef struct {
   QfsObjectId object;
@@ -63,8 +65,7 @@ void qfs_op_stage(QfsCoordinator *c, QfsRequest *request) {
   Stage *stage = op->extra = g_new(Stage, 1);
   op->extra_free = g_free;
   stage->is_new = qfs_object_is_none(request->object);
-  stage->object =
-      stage->is_new ? (QfsObjectId){key->hash, ++c->chunks.next_object} : request->object;
+  stage->object = stage->is_new ? qfs_object_new_id(c, key->hash) : request->object;
   qfs_wake_at(c, op->deadline_us);
   stage_step(c, op);
 }

@@ -8,6 +8,8 @@
 #include "cluster/replicas/requests/transaction.h"
 
 #include "cluster/files/files.h"
+#include "cluster/replicas/requests/list.h"
+#include "cluster/replicas/requests/requests.h"
 #include "storage/broken.h"
 
 #include <string.h>

@@ -13,7 +13,7 @@
  */
 #pragma once
 
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 
 G_BEGIN_DECLS
 

@@ -10,6 +10,9 @@
  * a quorum, so that a node can apply both in one batch. No node accepts the record without the
  * patch (patch_seq in message.h), so a quorum for the record implies a quorum for the patch.
  */
+#include "cluster/replicas/replication/disk_space.h"
+#include "cluster/replicas/replication/read_chunks.h"
+#include "cluster/replicas/requests/requests.h"
 #include "cluster/replicas/requests/transaction.h"
 #include "storage/broken.h"
 
@@ -31,7 +34,7 @@ void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
      * were modified externally. The value is then rewritten under a new object ID. */
     if (newest >= number)
       qfs_layout_relayout(txn->plan, base);
-    record->object = (QfsObjectId){qfs_key_hash(record->key), ++c->chunks.next_object};
+    record->object = qfs_object_new_id(c, qfs_key_hash(record->key));
     record->spans = qfs_spans_new(number, number);
   } else {
     /* An unfinished write may have left chunk rows with write numbers between the previous
@@ -79,7 +82,7 @@ void qfs_chunks_retire(QfsTransaction *t) {
 
 void qfs_chunks_close(QfsTransaction *t) {
   if (t->chunks.rows != NULL && t->op->sent)
-    t->c->chunks.open_writes--;
+    qfs_objects_close_write(t->c);
   g_clear_pointer(&t->chunks.rows, g_ptr_array_unref);
 }
 
@@ -172,7 +175,7 @@ static void send_chunks(QfsTransaction *t) {
   GPtrArray *rows = t->chunks.rows;
   t->op->sent = TRUE;
   t->op->step = commit_in_stable_view;
-  t->c->chunks.open_writes++;
+  qfs_objects_open_write(t->c);
   for (guint i = 0; i < rows->len; i++)
     t->op->request->is_patched |= ((const QfsChunk *)rows->pdata[i])->is_patch;
   if (rows->len == 1 && t->op->request->is_patched && is_with_record) {

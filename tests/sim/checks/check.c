@@ -490,7 +490,7 @@ static gboolean is_evicted(const Sim *sim, guint node) {
 
 /* Checks that a tombstone is collected only after its grace period, and only when every node's
  * durable mark covers it. The store needs that mark to recognise a restored copy of a node as
- * older than the delete (cluster/replicas/gc/tombstones.c). */
+ * older than the delete (cluster/replicas/gc/tombstone_gc.c). */
 static void check_purge_time(Sim *sim, guint node, const QfsRecord *tombstone) {
   gint64 age_ms = sim->greatest_wall_ms - tombstone->attr.ctime_ns / 1000000;
   SIM_CHECK(sim, sim->collect_forced || age_ms >= (gint64)sim->config.tombstone_grace_s * 1000,

@@ -2,7 +2,7 @@
  * contents. */
 #include "snapshots.h"
 
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 #include "linked.h"
 #include "sync_request.h"
 #include "tests/sim/checks/check.h"

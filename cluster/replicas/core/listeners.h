@@ -1,12 +1,13 @@
 /* listeners.h - events by which a lower module of the coordinator notifies higher modules.
  *
  * A module announces an event without depending on the modules that handle it. The constant
- * table in listeners.c lists the listeners of each event in calling order. Listeners run
+ * table in coordinator.c lists the listeners of each event in calling order. Listeners run
  * synchronously inside the coordinator's current event. They do not block and return no errors.
  */
 #pragma once
 
 #include "cluster/replicas/membership/peer.h"
+#include "cluster/replicas/membership/pending_work.h"
 
 G_BEGIN_DECLS
 
@@ -24,11 +25,13 @@ typedef struct {
   /* A new cluster view (membership and in-sync set) is about to be proposed to the nodes.
    * Listeners may add information to `view`. */
   void (*view_drafted[QFS_LISTENERS_MAX])(const QfsCoordinator *c, QfsView *view);
+  QfsListeners view_proposed;
 
   /* ---- Events while a new cluster view takes effect, in the order in which they occur ---- */
   /* Nodes are about to become replicas of keys that they never stored. */
   QfsListeners keys_reassigned;
-  QfsListeners layout_ends; /* The number of nodes or of replicas is about to change. */
+  QfsListeners layout_ends;  /* The number of nodes or of replicas is about to change. */
+  QfsListeners view_adopted; /* c->view has just become the new view. */
   QfsPeerListeners node_in_sync;
   QfsListeners view_installed;
   QfsListeners replica_sets_changed;
@@ -36,6 +39,16 @@ typedef struct {
    * that the store is no longer idle. */
   QfsListeners writes_may_go_on;
 
+  /* ---- Other events ---- */
+  QfsPeerListeners node_answered; /* A node has answered HELLO, so its metadata is known. */
+  /* A node whose replica will be kept has listed its known damage in `hello`. */
+  void (*damage_listed[QFS_LISTENERS_MAX])(QfsCoordinator *c, QfsPeer *peer,
+                                           const QfsMessage *hello);
+  /* The rows of `key`, or of any key if that is NULL, may have changed without a write. */
+  void (*rows_changed[QFS_LISTENERS_MAX])(QfsCoordinator *c, const char *key);
+  QfsListeners node_full;        /* A node lacks the disk space even to update its metadata. */
+  QfsListeners wake_refused;     /* A node lacks the space to record the end of the idle state. */
+  QfsPeerListeners node_leaving; /* Precedes node_lost, while the node still has its old state. */
   /* A node has become unavailable. It may return with less data than it had. */
   QfsPeerListeners node_lost;
   QfsListeners node_evicted;
@@ -70,15 +83,23 @@ typedef struct {
    * the record of a lost file, in its place. The event is announced only if the key is that of a
    * snapshot, or if even the timestamp of the original record is unknown. */
   void (*record_lost[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsRecord *lost);
+
+  /* ---- Questions about the jobs that a view waits for. They change nothing. ---- */
+  /* See recovery/catchup.h. */
+  gboolean (*catchup_ready)(const QfsCoordinator *c, const QfsPeer *peer);
+  QfsNodeSet (*catchup_sources)(const QfsCoordinator *c, const QfsPeer *peer);
+  gboolean (*catchup_was_full)(const QfsPeer *peer);
+  /* See rebalance/rebalance.h. */
+  gboolean (*rebalance_is_done)(const QfsCoordinator *c, QfsMoveTarget *out_target);
+  /* See replication/hedged_reads.h. */
+  gint64 (*oldest_read_us)(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us);
 } QfsListenerTable;
 
-extern const QfsListenerTable qfs_listeners;
-
 /* Calls each listener of `event` with the remaining arguments. */
-#define QFS_ANNOUNCE(event, ...)                                                                   \
+#define QFS_ANNOUNCE(event, c, ...)                                                                \
   do {                                                                                             \
-    for (guint listener = 0; qfs_listeners.event[listener] != NULL; listener++)                    \
-      qfs_listeners.event[listener](__VA_ARGS__);                                                  \
+    for (guint listener = 0; (c)->listeners->event[listener] != NULL; listener++)                  \
+      (c)->listeners->event[listener](c, ##__VA_ARGS__);                                           \
   } while (0)
 
 G_END_DECLS

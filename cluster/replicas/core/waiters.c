@@ -1,5 +1,5 @@
 /* waiters.c - implements the queues of callbacks that waiters.h declares. */
-#include "cluster/replicas/waiters.h"
+#include "cluster/replicas/core/waiters.h"
 
 typedef struct {
   QfsResume resume;

@@ -1,4 +1,4 @@
-/* coordinator_types.h - forward declarations of the coordinator's types.
+/* types.h - forward declarations of the coordinator's types.
  *
  * The headers of the coordinator's modules refer to each other's types through these
  * declarations.

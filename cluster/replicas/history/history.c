@@ -1,4 +1,4 @@
-/* snapshots.c - creates, stores and deletes snapshots.
+/* history.c - creates, stores and deletes snapshots.
  *
  * A new snapshot is first given a sequence number, which is called its position. Its record is
  * stored when all earlier operations are durable, and the snapshot becomes readable when that
@@ -12,7 +12,15 @@
  * They are deleted earlier if they exceed their budget of disk space (budget.c). A snapshot that is
  * held (QFS_SNAPSHOTS_HOLD) is deleted only on request.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/history/history.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/history/budget.h"
+#include "cluster/replicas/history/changes.h"
+#include "cluster/replicas/history/object_sweep.h"
+#include "cluster/replicas/history/snapshot_record.h"
+#include "cluster/replicas/history/sweep.h"
+#include "cluster/replicas/membership/evict.h"
+#include "cluster/replicas/requests/list.h"
 #include "storage/broken.h"
 
 #include <string.h>

@@ -1,4 +1,4 @@
-/* tombstones.c - collects a tombstone when no older version of its key can exist anywhere.
+/* tombstone_gc.c - collects a tombstone when no older version of its key can exist anywhere.
  *
  * The collector runs only while every node is in sync and no data is being moved
  * (qfs_tombstone_gc_reason), because an unavailable node may have an older version and would
@@ -27,7 +27,9 @@
  * put a version with an older timestamp or copy the deletion to another store. The tombstones of
  * history keys are invisible to users, so they have no grace period.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
+#include "cluster/replicas/membership/evict.h"
+#include "cluster/replicas/replication/disk_space.h"
 #include "storage/broken.h"
 
 #define RECORDS_LIMIT 256
@@ -340,4 +342,8 @@ void qfs_op_gc(QfsCoordinator *c, QfsRequest *request) {
   qfs_sync_round_schedule(c);
   request->status = QFS_OK;
   c->env->complete(c->env, request);
+}
+
+void qfs_tombstone_gc_view_adopted(QfsCoordinator *c) {
+  c->tombstone_gc.wants_epoch = FALSE;
 }

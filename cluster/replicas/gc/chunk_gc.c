@@ -1,4 +1,4 @@
-/* chunks.c - collects orphaned chunk rows, which belong to no record.
+/* chunk_gc.c - collects orphaned chunk rows, which belong to no record.
  *
  * An object is the set of chunks of one large value. Orphaned rows are left by unfinished
  * writes, by values that were replaced just before the daemon stopped or while a node was
@@ -7,7 +7,7 @@
  * in its own ranges, which are called spans (storage/record/spans.h).
  *
  * The collector uses mark and sweep under the same conditions as the tombstone collector
- * (tombstones.c): no data is being moved, and every node is in sync or evicted. (An evicted node
+ * (tombstone_gc.c): no data is being moved, and every node is in sync or evicted. (An evicted node
  * is wiped before it returns.) For each node, the collector reads pages of row names in object
  * order, asks all nodes for the records that refer to those objects, and discards the rows that
  * none of the records needs. These are rows of other writes, and rows replaced by a newer row of
@@ -33,7 +33,7 @@
  * apart from those of the current epoch, unless the daemon never runs long enough to finish a
  * collection.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 #include "cluster/replicas/protocol/digest.h"
 #include "storage/broken.h"
 
@@ -213,7 +213,7 @@ static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
     if (may_be_read && !is_extra_copy(c, r, row))
       continue;
     if (may_be_read)
-      c->strays.removing_epoch = r->epoch;
+      c->removing_epoch = r->epoch;
     QfsChunk *name = g_memdup2(row, sizeof *row);
     name->data = NULL;
     g_ptr_array_add(garbage, name);
@@ -255,7 +255,7 @@ static void sweep_page(QfsCoordinator *c, QfsChunkGc *r) {
 
 static void discard_page(QfsCoordinator *c, QfsChunkGc *r) {
   r->removed += r->garbage->len;
-  c->chunks.discarded_seq = c->last_seq;
+  qfs_objects_note_discard(c);
   c->stat.chunks_reclaimed += r->garbage->len;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_DISCARD, r->node);
   message->fenced = TRUE;

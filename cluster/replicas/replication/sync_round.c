@@ -1,4 +1,4 @@
-/* sync.c - runs sync rounds, which advance the durable mark, the sequence number up to which all
+/* sync_round.c - runs sync rounds, which advance the durable mark, the sequence number up to which all
  * writes are durable.
  *
  * A sync round takes the sequence number m up to which every write has reached all replicas. It
@@ -9,7 +9,7 @@
  * A node's own mark is always on stable storage before the durable mark reaches it. A replica
  * whose mark is below the durable mark must therefore be an outdated copy.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
 
 /* An urgent sync round that cannot start is tried again after this delay. Without a delay, the
@@ -54,7 +54,7 @@ static void sync_round_finish(QfsCoordinator *c) {
   c->sync_round.n_durable = c->sync_round.n_issued_at_start;
   c->sync_round.sent_mark = c->sync_round.sent_mark_next;
   if (c->sync_round.idle_seq != 0)
-    c->idle.idle_seq_sent = c->sync_round.idle_seq;
+    qfs_idle_note_sent(c, c->sync_round.idle_seq);
   qfs_quota_sync_done(c);
   qfs_object_discard_extra_copies(c);
   qfs_writes_release_durable(c);
@@ -207,4 +207,17 @@ guint64 qfs_next_number(QfsCoordinator *c) {
 
 guint64 qfs_coordinator_number(QfsCoordinator *c) {
   return c->view_known ? qfs_next_number(c) : 0;
+}
+
+void qfs_sync_round_resume_from(QfsCoordinator *c, guint64 mark) {
+  c->durable_mark = c->sync_round.sent_mark = mark;
+}
+
+void qfs_sync_round_view_adopted(QfsCoordinator *c) {
+  /* No further write has been declared durable since the cluster view was proposed. */
+  c->sync_round.at_proposal = c->durable_mark;
+}
+
+void qfs_sync_round_abandon(QfsCoordinator *c) {
+  c->sync_round.is_running = FALSE;
 }

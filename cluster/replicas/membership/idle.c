@@ -24,11 +24,9 @@
  * The first write after an idle period costs one extra message to each node, and waits for a
  * majority of the nodes.
  */
-#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/core/core.h"
 #include "cluster/replicas/node/node.h"
 #include "storage/broken.h"
-
-#define FULL_RETRY_US (250 * 1000)
 
 gboolean qfs_is_idle(const QfsCoordinator *c) {
   return !c->idle.awake && c->idle.idle_seq != 0 && c->idle.idle_seq_sent == c->idle.idle_seq;
@@ -55,8 +53,7 @@ static void wake_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   if (reply == NULL || qfs_peer_reply_ok(c, peer, reply) || reply->status != QFS_NO_SPACE)
     return;
   /* qfs_writes_tick() resends the WAKE message to nodes that had no disk space. */
-  c->writes.full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US;
-  qfs_wake_at(c, c->writes.full_retry_us);
+  QFS_ANNOUNCE(wake_refused, c);
 }
 
 void qfs_idle_send_wake(QfsCoordinator *c, QfsNodeSet nodes) {
@@ -144,4 +141,8 @@ void qfs_idle_consider_start(QfsCoordinator *c) {
   c->view.n_non_durable_sets = 0;
   /* The nodes will receive `idle_seq` as part of the next cluster view that is proposed. */
   c->idle.idle_seq_sent = c->idle.idle_seq;
+}
+
+void qfs_idle_note_sent(QfsCoordinator *c, guint64 idle_seq) {
+  c->idle.idle_seq_sent = idle_seq;
 }

@@ -1,0 +1,4 @@
+cluster_sources += files(
+  'core.c',
+  'waiters.c',
+)

@@ -1,0 +1,13 @@
+/* changes.h - finds the names that may have changed since a snapshot.
+ *
+ * All functions run inside a coordinator event and never block. */
+#pragma once
+
+#include "cluster/replicas/core/types.h"
+
+G_BEGIN_DECLS
+
+/* Serves a QFS_SNAPSHOTS_CHANGES request. */
+void qfs_op_changes(QfsCoordinator *c, QfsRequest *request);
+
+G_END_DECLS

@@ -1,0 +1,21 @@
+/* snapshot_record.h - stores a snapshot as an ordinary record, so that nodes replicate it like any
+ * other.
+ *
+ * All functions run inside a coordinator event and never block. */
+#pragma once
+
+#include "cluster/replicas/core/types.h"
+#include "cluster/replicas/replication/history_state.h"
+
+G_BEGIN_DECLS
+
+/* Returns a new record that stores the snapshot, or a tombstone if the snapshot is being
+ * deleted. */
+QfsRecord *qfs_snapshot_to_record(const QfsSnapshotEntry *kept, gint64 now_ns);
+/* Parses a snapshot's record into a newly allocated QfsSnapshotEntry. A tombstone yields a snapshot
+ * that is being deleted. Returns NULL if the key is not that of a snapshot. */
+QfsSnapshotEntry *qfs_snapshot_from_record(const QfsRecord *record);
+/* Returns TRUE if the record, which may have any key, stores an automatic snapshot. */
+gboolean qfs_record_is_automatic_snapshot(const QfsRecord *record);
+
+G_END_DECLS
