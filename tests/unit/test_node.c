@@ -234,11 +234,11 @@ static guint64 held(Fixture *f, const char *key) {
 
 static guint chunks_held(Fixture *f, guint64 after_seq) {
   QfsMessage *scan = add(f, QFS_MESSAGE_SCAN_CHUNKS);
-  scan->after_seq = after_seq;
-  scan->limit = 10000;
+  scan->scan.after_seq = after_seq;
+  scan->scan.limit = 10000;
   run(f);
   g_assert_cmpint(reply(f, 0)->status, ==, QFS_OK);
-  g_assert_false(reply(f, 0)->more);
+  g_assert_false(reply(f, 0)->scan.has_more);
   return reply(f, 0)->chunks->len;
 }
 
@@ -246,16 +246,16 @@ static QfsNodeMeta meta_of(Fixture *f) {
   add(f, QFS_MESSAGE_HELLO);
   run(f);
   g_assert_cmpint(reply(f, 0)->status, ==, QFS_OK);
-  return *reply(f, 0)->meta;
+  return *reply(f, 0)->hello.meta;
 }
 
 static void add_view(Fixture *f, guint64 epoch) {
   QfsMessage *message = add(f, QFS_MESSAGE_VIEW);
   message->epoch = epoch;
-  message->view = g_new0(QfsView, 1);
-  message->view->nodes = 3;
-  message->view->replicas = 3;
-  message->view->epoch = epoch;
+  message->sync.view = g_new0(QfsView, 1);
+  message->sync.view->nodes = 3;
+  message->sync.view->replicas = 3;
+  message->sync.view->epoch = epoch;
 }
 
 /* Tests. */
@@ -316,7 +316,7 @@ static void test_promise(Fixture *f, gconstpointer data) {
    * and promises of older epochs. With `force`, it also raises the replica's generation. */
   f->epoch = 5;
   add_view(f, 5);
-  add(f, QFS_MESSAGE_PROMISE)->id = 7;
+  add(f, QFS_MESSAGE_PROMISE)->promise.epoch = 7;
   run(f);
   g_assert_cmpint(reply(f, 1)->status, ==, QFS_OK);
   g_assert_cmpuint(durable_commits, ==, 1);
@@ -328,21 +328,21 @@ static void test_promise(Fixture *f, gconstpointer data) {
   f->epoch = 6;
   add_put(f, "a", 10, 1, "late");
   add_view(f, 6);
-  add(f, QFS_MESSAGE_PROMISE)->id = 6;
+  add(f, QFS_MESSAGE_PROMISE)->promise.epoch = 6;
   run(f);
   for (guint i = 0; i < 3; i++) {
     g_assert_cmpint(reply(f, i)->status, ==, QFS_STALE);
     g_assert_cmpuint(reply(f, i)->epoch, ==, 7);
   }
   f->epoch = 7;
-  add(f, QFS_MESSAGE_PROMISE)->id = 7; /* Repeating the same promise succeeds. */
+  add(f, QFS_MESSAGE_PROMISE)->promise.epoch = 7; /* Repeating the same promise succeeds. */
   add_view(f, 7);
   run(f);
   g_assert_cmpint(reply(f, 0)->status, ==, QFS_OK);
   g_assert_cmpint(reply(f, 1)->status, ==, QFS_OK);
   QfsMessage *believed = add(f, QFS_MESSAGE_PROMISE);
-  believed->id = 8;
-  believed->force = TRUE;
+  believed->promise.epoch = 8;
+  believed->promise.is_usable = TRUE;
   run(f);
   reopen_node(f);
   g_assert_cmpuint(meta_of(f).generation, ==, 8);
@@ -350,15 +350,12 @@ static void test_promise(Fixture *f, gconstpointer data) {
 }
 
 static void test_newest(Fixture *f, gconstpointer data) {
-  /* Applying an older version changes nothing unless `force` is set. */
+  /* Applying an older version changes nothing. */
   add_put(f, "a", 20, 2, "new");
   add_put(f, "a", 10, 1, "old");
   add_put(f, "a", 20, 2, "new");
   run(f);
   g_assert_cmpuint(held(f, "a"), ==, 20);
-  add_put(f, "a", 10, 3, "forced")->force = TRUE;
-  run(f);
-  g_assert_cmpuint(held(f, "a"), ==, 10);
 }
 
 static void test_remove(Fixture *f, gconstpointer data) {
@@ -421,7 +418,7 @@ static void test_intents(Fixture *f, gconstpointer data) {
    * without records removes the intent. Duplicate messages are harmless. */
   for (guint i = 0; i < 2; i++) {
     QfsMessage *intent = add(f, QFS_MESSAGE_INTENT);
-    intent->id = 7;
+    intent->intent.id = 7;
     intent->durable = TRUE;
     intent->records = qfs_records_new();
     g_ptr_array_add(intent->records, value("a", 10, 1, "1"));
@@ -432,36 +429,36 @@ static void test_intents(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(held(f, "a"), ==, 0);
   add(f, QFS_MESSAGE_INTENTS);
   run(f);
-  g_assert_cmpuint(reply(f, 0)->intents->len, ==, 1);
-  const QfsIntent *stored = g_ptr_array_index(reply(f, 0)->intents, 0);
+  g_assert_cmpuint(reply(f, 0)->intents.stored->len, ==, 1);
+  const QfsIntent *stored = g_ptr_array_index(reply(f, 0)->intents.stored, 0);
   g_assert_cmpuint(stored->id, ==, 7);
   g_assert_cmpuint(stored->records->len, ==, 2);
   for (guint i = 0; i < 2; i++) {
     QfsMessage *commit = add(f, QFS_MESSAGE_COMMIT);
-    commit->id = 7;
+    commit->intent.id = 7;
     commit->records = qfs_records_new();
     g_ptr_array_add(commit->records, value("b", 10, 1, "2"));
   }
   add(f, QFS_MESSAGE_INTENTS); /* The intent is kept until its effect is durable on all replicas. */
   QfsMessage *end = add(f, QFS_MESSAGE_COMMIT);
-  end->id = 7;
+  end->intent.id = 7;
   end->records = qfs_records_new();
   add(f, QFS_MESSAGE_INTENTS);
   run(f);
   g_assert_cmpint(reply(f, 1)->status, ==, QFS_OK);
-  g_assert_cmpuint(reply(f, 2)->intents->len, ==, 1);
+  g_assert_cmpuint(reply(f, 2)->intents.stored->len, ==, 1);
   g_assert_cmpint(reply(f, 3)->status, ==, QFS_OK);
-  g_assert_cmpuint(reply(f, 4)->intents->len, ==, 0);
+  g_assert_cmpuint(reply(f, 4)->intents.stored->len, ==, 0);
   g_assert_cmpuint(held(f, "b"), ==, 10);
   g_assert_cmpuint(held(f, "a"), ==, 0);
   /* A delayed duplicate must not restore the removed intent. */
   QfsMessage *late = add(f, QFS_MESSAGE_INTENT);
-  late->id = 7;
+  late->intent.id = 7;
   late->records = qfs_records_new();
   g_ptr_array_add(late->records, value("a", 10, 1, "1"));
   add(f, QFS_MESSAGE_INTENTS);
   run(f);
-  g_assert_cmpuint(reply(f, 1)->intents->len, ==, 0);
+  g_assert_cmpuint(reply(f, 1)->intents.stored->len, ==, 0);
 }
 
 static void test_chunks(Fixture *f, gconstpointer data) {
@@ -477,14 +474,14 @@ static void test_chunks(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(((QfsChunk *)g_ptr_array_index(reply(f, 2)->chunks, 0))->version, ==, 10);
   g_assert_cmpuint(chunks_held(f, 0), ==, 3);
 
-  add_chunks(f, QFS_MESSAGE_DISCARD, object, 20, 1, NULL)->discard = QFS_DISCARD_OLDER;
+  add_chunks(f, QFS_MESSAGE_DISCARD, object, 20, 1, NULL)->discard.rows = QFS_DISCARD_OLDER;
   add_chunks(f, QFS_MESSAGE_CHUNK_GET, object, 10, 1, NULL);
   add_chunks(f, QFS_MESSAGE_CHUNK_GET, object, 21, 1, NULL);
   run(f);
   g_assert_cmpuint(reply(f, 1)->chunks->len, ==, 0);
   /* CHUNK_GET does not fall back to an older version. */
   g_assert_cmpuint(reply(f, 2)->chunks->len, ==, 0);
-  add_chunks(f, QFS_MESSAGE_DISCARD, object, 20, 1, NULL)->discard = QFS_DISCARD_VERSION;
+  add_chunks(f, QFS_MESSAGE_DISCARD, object, 20, 1, NULL)->discard.rows = QFS_DISCARD_VERSION;
   run(f);
   g_assert_cmpuint(chunks_held(f, 0), ==, 1);
 }
@@ -496,7 +493,7 @@ static void test_drop_object(Fixture *f, gconstpointer data) {
   add_chunks(f, QFS_MESSAGE_CHUNKS, object, 10, 200, "x");
   add_chunks(f, QFS_MESSAGE_CHUNKS, other, 10, 3, "y");
   run(f);
-  add_chunks(f, QFS_MESSAGE_DISCARD, object, 0, 1, NULL)->discard = QFS_DISCARD_OBJECT;
+  add_chunks(f, QFS_MESSAGE_DISCARD, object, 0, 1, NULL)->discard.rows = QFS_DISCARD_OBJECT;
   run(f);
   const guint first = chunks_held(f, 0);
   g_assert_cmpuint(first, >, 3);
@@ -515,12 +512,12 @@ static void test_sync(Fixture *f, gconstpointer data) {
   /* SYNC raises the node's marks durably and never lowers them. WIPE resets the marks but keeps
    * the clock's ceiling. */
   QfsMessage *sync = add(f, QFS_MESSAGE_SYNC);
-  sync->mark = 5;
-  sync->durable_mark = 4;
-  sync->ceiling = 1000;
+  sync->sync.mark = 5;
+  sync->sync.durable_mark = 4;
+  sync->sync.ceiling = 1000;
   sync = add(f, QFS_MESSAGE_SYNC);
-  sync->mark = 3;
-  sync->ceiling = 2000;
+  sync->sync.mark = 3;
+  sync->sync.ceiling = 2000;
   run(f);
   g_assert_cmpuint(durable_commits, ==, 1);
   reopen_node(f);
@@ -549,7 +546,7 @@ static void test_sync_alone(Fixture *f, gconstpointer data) {
   run(f);
   g_assert_cmpuint(durable_commits, ==, 1);
   g_assert_cmpuint(looks, ==, 0);
-  add(f, QFS_MESSAGE_SYNC)->mark = 1;
+  add(f, QFS_MESSAGE_SYNC)->sync.mark = 1;
   run(f);
   g_assert_cmpuint(looks, ==, 1);
   g_assert_cmpuint(reply(f, 0)->stats.records, ==, 1);
@@ -593,12 +590,12 @@ static void test_scans(Fixture *f, gconstpointer data) {
     add_put(f, key[i], 10, i, "v");
   }
   QfsMessage *scan = add(f, QFS_MESSAGE_SCAN_RECORDS);
-  scan->after_seq = 2;
+  scan->scan.after_seq = 2;
   scan->key = g_strdup(key[2]);
-  scan->limit = 2;
+  scan->scan.limit = 2;
   run(f);
   g_assert_cmpuint(reply(f, 5)->records->len, ==, 2);
-  g_assert_true(reply(f, 5)->more);
+  g_assert_true(reply(f, 5)->scan.has_more);
   g_assert_cmpstr(((QfsRecord *)g_ptr_array_index(reply(f, 5)->records, 0))->key, ==, key[3]);
 
   for (guint i = 1; i <= 5; i++)
@@ -616,8 +613,8 @@ static QfsMessage *add_purge(Fixture *f, const char *key, guint64 timestamp, gui
   QfsMessage *purge = add(f, QFS_MESSAGE_PURGE);
   purge->records = qfs_records_new();
   g_ptr_array_add(purge->records, tombstone_of(key, timestamp, seq));
-  purge->after_seq = 8;
-  purge->force = itself;
+  purge->purge.up_to_seq = 8;
+  purge->purge.includes_equal = itself;
   return purge;
 }
 
@@ -659,14 +656,14 @@ static gboolean fail_for_space(QfsReplica *self, gboolean everything, GError **e
 
 static void test_check_on_full_disk(Fixture *f, gconstpointer data) {
   f->faulty.checkpoint = fail_for_space;
-  add(f, QFS_MESSAGE_VERIFY_PAGES)->id = 1;
+  add(f, QFS_MESSAGE_VERIFY_PAGES)->verify_pages.check = 1;
   run(f);
-  g_assert_true(reply(f, 0)->more);
+  g_assert_true(reply(f, 0)->verify_pages.is_pending);
   qfs_node_idle(f->node);
-  add(f, QFS_MESSAGE_VERIFY_PAGES)->id = 1;
+  add(f, QFS_MESSAGE_VERIFY_PAGES)->verify_pages.check = 1;
   run(f);
   g_assert_cmpint(reply(f, 0)->status, ==, QFS_OK);
-  g_assert_false(reply(f, 0)->more);
+  g_assert_false(reply(f, 0)->verify_pages.is_pending);
 }
 
 static void test_no_space(Fixture *f, gconstpointer data) {
@@ -828,18 +825,18 @@ static void test_bad_row(Fixture *f, gconstpointer data) {
   g_assert_cmpint(reply(f, 0)->status, ==, QFS_OK);
   g_assert_cmpint(reply(f, 2)->status, ==, QFS_OK);
   g_assert_cmpint(reply(f, 3)->status, ==, QFS_OK);
-  const guint64 fingerprint = reply(f, 3)->fingerprint;
+  const guint64 fingerprint = reply(f, 3)->inspect.fingerprint;
   g_assert_cmpuint(held(f, "b"), ==, 11);
   g_assert_cmpuint(fingerprint, !=, 0);
   for (guint i = 0; i < 2; i++) { /* The second REPAIR finds that the row is already repaired. */
     QfsMessage *repair = add(f, QFS_MESSAGE_REPAIR);
     repair->key = g_strdup("a");
-    repair->fingerprint = fingerprint;
+    repair->repair.fingerprint = fingerprint;
     repair->records = qfs_records_new();
     g_ptr_array_add(repair->records, value("a", 11 + i, 4, "4"));
     run(f);
     g_assert_cmpint(reply(f, 0)->status, ==, QFS_OK);
-    g_assert_cmpint(reply(f, 0)->more, ==, i == 0);
+    g_assert_cmpint(reply(f, 0)->repair.was_replaced, ==, i == 0);
     g_assert_cmpuint(held(f, "a"), ==, 11);
   }
 }
@@ -858,7 +855,7 @@ static void test_fault_at_each_call(Fixture *f, gconstpointer data) {
     add_put(f, "a", 5, 1, "0");
     add_chunks(f, QFS_MESSAGE_CHUNKS, object, 10, 2, "x");
     add(f, QFS_MESSAGE_PING);
-    add_chunks(f, QFS_MESSAGE_DISCARD, object, 0, 1, NULL)->discard = QFS_DISCARD_OBJECT;
+    add_chunks(f, QFS_MESSAGE_DISCARD, object, 0, 1, NULL)->discard.rows = QFS_DISCARD_OBJECT;
     fault_code = QFS_REPLICA_ERROR_IO;
     countdown = (int)++call;
     rollbacks = 0;

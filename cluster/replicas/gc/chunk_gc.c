@@ -259,7 +259,7 @@ static void discard_page(QfsCoordinator *c, QfsChunkGc *r) {
   c->stat.chunks_reclaimed += r->garbage->len;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_DISCARD, r->node);
   message->fenced = TRUE;
-  message->discard = QFS_DISCARD_VERSION;
+  message->discard.rows = QFS_DISCARD_VERSION;
   message->chunks = g_steal_pointer(&r->garbage);
   qfs_rpc_send(c, &c->peer[r->node], message, discarded, qfs_ticket_new(r->id));
 }
@@ -306,8 +306,10 @@ static void listed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
     return;
   /* The rows of one chunk can only be judged together. If the last chunk may have further rows,
    * leave that chunk for the next page. */
-  guint n = reply->chunks != NULL ? qfs_chunks_whole_groups(reply->chunks, reply->more) : 0;
-  r->more = reply->more;
+  guint n = reply->chunks != NULL
+                ? qfs_chunks_whole_groups(reply->chunks, reply->list_chunks.has_more)
+                : 0;
+  r->more = reply->list_chunks.has_more;
   if (n == 0) {
     r->limit *= 2; /* One chunk has more rows than fit on a page, so ask for a larger page. */
     chunk_gc_step(c);
@@ -360,7 +362,7 @@ static void chunk_gc_step(QfsCoordinator *c) {
     r->limit = ROWS_LIMIT;
   }
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_LIST_CHUNKS, r->node);
-  message->limit = r->limit;
+  message->list_chunks.limit = r->limit;
   if (!qfs_object_is_none(r->at.object)) {
     message->chunks = qfs_chunks_new();
     g_ptr_array_add(message->chunks, g_memdup2(&r->at, sizeof r->at));

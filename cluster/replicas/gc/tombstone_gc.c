@@ -177,8 +177,8 @@ static void older_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_PURGE, 0);
   message->fenced = TRUE;
   message->records = g_ptr_array_ref(p->batch);
-  message->after_seq = p->last_seq;
-  message->force = TRUE;
+  message->purge.up_to_seq = p->last_seq;
+  message->purge.includes_equal = TRUE;
   to_all(c, p, message, removed);
 }
 
@@ -194,7 +194,7 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     return;
   guint n = reply->records != NULL ? reply->records->len : 0;
   p->batch = qfs_records_new();
-  p->more = reply->more && n > 0;
+  p->more = reply->scan.has_more && n > 0;
   for (guint i = 0; i < n; i++) {
     QfsRecord *tombstone = reply->records->pdata[i];
     if (tombstone->seq > p->up_to) {
@@ -239,7 +239,7 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_PURGE, 0);
   message->fenced = TRUE;
   message->records = g_ptr_array_ref(p->batch);
-  message->after_seq = p->last_seq = c->last_seq;
+  message->purge.up_to_seq = p->last_seq = c->last_seq;
   message->durable = TRUE;
   to_all(c, p, message, older_removed);
 }
@@ -281,9 +281,9 @@ static void tombstone_gc_step(QfsCoordinator *c) {
     g_clear_pointer(&p->at_key, g_free);
   }
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_TOMBSTONES, p->source);
-  message->after_seq = p->at_seq;
+  message->scan.after_seq = p->at_seq;
   message->key = g_strdup(p->at_key);
-  message->limit = qfs_disk_space_rows(c, RECORDS_LIMIT);
+  message->scan.limit = qfs_disk_space_rows(c, RECORDS_LIMIT);
   qfs_rpc_send(c, &c->peer[p->source], message, found, qfs_ticket_new(p->id));
 }
 

@@ -108,7 +108,7 @@ static void take_page(QfsCoordinator *c, QfsOp *op, const QfsMessage *page) {
   for (guint i = 0; i < page->records->len; i++)
     add_row(changes, page->records->pdata[i]);
   qfs_op_note_progress(c, op);
-  if (page->more && page->records->len > 0)
+  if (page->scan.has_more && page->records->len > 0)
     scan(c, op, page->records->pdata[page->records->len - 1]);
   else if ((changes->nodes &= changes->nodes - 1) != 0 && !BROKEN(changes_from_one_node))
     scan(c, op, NULL);
@@ -133,10 +133,10 @@ static void scan(QfsCoordinator *c, QfsOp *op, const QfsRecord *after) {
   const Changes *changes = op->extra;
   QfsPeer *peer = &c->peer[__builtin_ctzll(changes->nodes) + 1];
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_RECORDS, peer->index);
-  message->after_seq = after != NULL ? after->seq : changes->from;
+  message->scan.after_seq = after != NULL ? after->seq : changes->from;
   message->key = after != NULL ? g_strdup(after->key) : NULL;
-  message->limit = SCAN_LIMIT;
-  message->with_placeholders = TRUE;
+  message->scan.limit = SCAN_LIMIT;
+  message->scan.with_placeholders = TRUE;
   qfs_rpc_send(c, peer, message, scanned, qfs_op_ref(op));
 }
 

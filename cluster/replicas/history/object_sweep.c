@@ -185,7 +185,7 @@ static void rows_listed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
   guint n = 0;
   while (n < reply->chunks->len && qfs_object_equal(rows[n]->object, current(run)))
     n++;
-  const gboolean more = reply->more && n == reply->chunks->len;
+  const gboolean more = reply->list_chunks.has_more && n == reply->chunks->len;
   if (more)
     n = qfs_chunks_whole_groups(reply->chunks, TRUE);
   g_autoptr(GPtrArray) garbage = qfs_chunks_new();
@@ -212,7 +212,7 @@ static void list_rows(QfsCoordinator *c, QfsObjectSweep *run) {
   const guint64 hash = current(run).placement;
   QfsPeer *peer = &c->peer[qfs_pick(c, hash, qfs_readable(c, hash))];
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_LIST_CHUNKS, peer->index);
-  message->limit = run->limit;
+  message->list_chunks.limit = run->limit;
   message->chunks = qfs_chunks_new();
   g_ptr_array_add(message->chunks, qfs_chunk_copy(&run->at));
   qfs_rpc_send(c, peer, message, rows_listed, qfs_ticket_new(run->id));

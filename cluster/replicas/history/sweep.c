@@ -158,7 +158,7 @@ static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, const QfsMessage *pag
         decide(c, sweep, surplus, TRUE, garbage);
     }
   }
-  if (!page->more)
+  if (!page->walk.has_more)
     enter_name(c, sweep, NULL, garbage);
   if (garbage->len > 0)
     delete_versions(c, sweep, garbage);
@@ -177,8 +177,8 @@ static void walked(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
   sweep->is_asking = FALSE;
   sweep_page(c, sweep, reply);
   g_free(sweep->at);
-  sweep->at = reply->more ? g_strdup(reply->until) : NULL;
-  if (!reply->more)
+  sweep->at = reply->walk.has_more ? g_strdup(reply->walk.until) : NULL;
+  if (!reply->walk.has_more)
     sweep->nodes &= sweep->nodes - 1;
   qfs_history_note_progress(c);
 }
@@ -187,8 +187,8 @@ static void walk_on(QfsCoordinator *c, QfsSweep *sweep) {
   QfsPeer *peer = &c->peer[__builtin_ctzll(sweep->nodes) + 1];
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_WALK, peer->index);
   message->key = g_strdup(sweep->at != NULL ? sweep->at : QFS_HISTORY_PREFIX);
-  message->until = g_strdup(QFS_AFTER_ALL_HISTORY);
-  message->limit = qfs_disk_space_rows(c, ROWS_LIMIT);
+  message->walk.until = g_strdup(QFS_AFTER_ALL_HISTORY);
+  message->walk.limit = qfs_disk_space_rows(c, ROWS_LIMIT);
   sweep->is_asking = TRUE;
   qfs_rpc_send(c, peer, message, walked, qfs_ticket_new(sweep->id));
 }

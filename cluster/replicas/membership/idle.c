@@ -63,7 +63,7 @@ void qfs_idle_send_wake(QfsCoordinator *c, QfsNodeSet nodes) {
   for (; nodes != 0; nodes &= nodes - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_WAKE, peer->index);
-    message->wake_seq = c->idle.wake_seq;
+    message->sync.wake_seq = c->idle.wake_seq;
     message->durable = c->idle.wakes_durably;
     qfs_rpc_send(c, peer, message, wake_reply, NULL);
   }
@@ -89,7 +89,10 @@ gboolean qfs_idle_has_ended(const QfsCoordinator *c, gboolean durable) {
 }
 
 gboolean qfs_idle_note_reply(QfsCoordinator *c, const QfsMessage *reply) {
-  if (!c->idle.awake || reply->status != QFS_OK || reply->wake_seq != c->idle.wake_seq)
+  if (reply->type != QFS_MESSAGE_WAKE && reply->type != QFS_MESSAGE_SYNC &&
+      reply->type != QFS_MESSAGE_VIEW)
+    return FALSE;
+  if (!c->idle.awake || reply->status != QFS_OK || reply->sync.wake_seq != c->idle.wake_seq)
     return FALSE;
   const gboolean had = qfs_idle_has_ended(c, FALSE), had_synced = qfs_idle_has_ended(c, TRUE);
   c->idle.wake_acked |= QFS_NODE_BIT(reply->node);

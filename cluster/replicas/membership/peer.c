@@ -24,12 +24,12 @@ static void want_quarantine(QfsPeer *peer, const char *reason) {
   peer->quarantine_wanted = g_strdup(reason);
 }
 
-void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
+void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsQuarantineReport *report) {
   g_free(peer->quarantine);
-  peer->quarantine = g_strdup(reply->quarantine);
+  peer->quarantine = g_strdup(report->reason);
   /* The node's last statistics are older than this reply. */
   peer->stats.is_quarantine_gone = FALSE;
-  if (!reply->more)
+  if (!report->is_new)
     return;
   /* The node has just quarantined its damaged replica (renamed it for later examination) and
    * started a new, empty one. */
@@ -72,13 +72,13 @@ void qfs_peer_check_replica(QfsCoordinator *c, QfsPeer *peer) {
 static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   if (reply == NULL)
     return;
-  if (reply->status != QFS_OK || reply->meta == NULL) {
+  if (reply->status != QFS_OK || reply->hello.meta == NULL) {
     qfs_peer_storage_failed(c, peer, reply->reason, reply->corrupt);
     return;
   }
-  c->stat.bad_pages += reply->salvaged_pages;
+  c->stat.bad_pages += reply->hello.salvaged_pages;
   /* The damage may have been a lost write, and it is unknown which rows that affected. */
-  if (peer->salvage == SALVAGE_WANTED || reply->salvaged_pages > 0)
+  if (peer->salvage == SALVAGE_WANTED || reply->hello.salvaged_pages > 0)
     QFS_ANNOUNCE(rows_changed, c, NULL);
   if (peer->salvage == SALVAGE_WANTED)
     peer->salvage = SALVAGE_DONE;
@@ -93,8 +93,8 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
     qfs_peer_lost(c, peer, PEER_SUSPECT);
     return;
   }
-  peer->meta = *reply->meta;
-  qfs_peer_note_quarantine(c, peer, reply);
+  peer->meta = *reply->hello.meta;
+  qfs_peer_note_quarantine(c, peer, &reply->hello.quarantine);
   /* A replica that has never stored a cluster view is new, so it has no data to quarantine. */
   if (!peer->meta.has_view)
     g_clear_pointer(&peer->quarantine_wanted, g_free);
@@ -120,7 +120,7 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
 
 static void send_hello(QfsCoordinator *c, QfsPeer *peer) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_HELLO, peer->index);
-  message->salvage = peer->salvage == SALVAGE_WANTED;
+  message->hello.salvage = peer->salvage == SALVAGE_WANTED;
   qfs_rpc_send(c, peer, message, hello_done, NULL);
 }
 

@@ -118,7 +118,7 @@ void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolea
 void qfs_peer_storage_failed(QfsCoordinator *c, QfsPeer *peer, const char *reason,
                              gboolean is_corrupt);
 /* Records what a reply says about a quarantined replica of the node. */
-void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
+void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsQuarantineReport *report);
 /* Returns TRUE if the reply reports success, and otherwise handles its error. QFS_IO starts a
  * repair if only one row is corrupt, and is otherwise passed to qfs_peer_storage_failed. After
  * QFS_NO_SPACE the node stays up, and the caller must retry or do without it. */

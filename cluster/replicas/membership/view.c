@@ -370,16 +370,16 @@ guint64 qfs_view_max_durable_mark(const QfsCoordinator *c, QfsNodeSet in_sync) {
 
 static void send_view(QfsCoordinator *c, QfsPeer *peer) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_VIEW, peer->index);
-  message->view = g_memdup2(&c->proposal.view, sizeof c->proposal.view);
-  message->ceiling = c->proposal.ceiling;
-  message->numbers = c->proposal.numbers;
-  message->idle_seq = c->idle.idle_seq;
-  message->wake_seq = c->idle.wake_seq;
+  message->sync.view = g_memdup2(&c->proposal.view, sizeof c->proposal.view);
+  message->sync.ceiling = c->proposal.ceiling;
+  message->sync.numbers = c->proposal.numbers;
+  message->sync.idle_seq = c->idle.idle_seq;
+  message->sync.wake_seq = c->idle.wake_seq;
   if (BROKEN(idle_end_missing_from_view))
-    message->wake_seq = 0;
+    message->sync.wake_seq = 0;
   if (qfs_set_has(c->proposal.view.in_sync, peer->index)) {
-    message->mark = qfs_view_max_durable_mark(c, c->proposal.view.in_sync);
-    message->durable_mark = c->durable_mark;
+    message->sync.mark = qfs_view_max_durable_mark(c, c->proposal.view.in_sync);
+    message->sync.durable_mark = c->durable_mark;
   }
   qfs_rpc_send(c, peer, message, proposal_reply, proposal_ticket(c));
 }
@@ -566,11 +566,11 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
   for (QfsNodeSet rest = c->proposal.sent; rest != 0; rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_PROMISE, peer->index);
-    message->id = view->epoch;
+    message->promise.epoch = view->epoch;
     /* Do not raise the generation number of a replica that must be rebuilt. If the membership
      * change then failed, the outdated replica would look current. */
-    message->force = !peer->rebuild;
-    if (message->force)
+    message->promise.is_usable = !peer->rebuild;
+    if (message->promise.is_usable)
       c->proposal.usable |= QFS_NODE_BIT(peer->index);
     qfs_rpc_send(c, peer, message, promise_reply, proposal_ticket(c));
   }

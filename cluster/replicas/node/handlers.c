@@ -16,27 +16,26 @@ typedef gboolean (*Serve)(QfsNode *node, const QfsMessage *request, QfsMessage *
 /* ---- Metadata ---- */
 
 static void raise_marks(QfsNode *node, const QfsMessage *request, QfsMessage *reply) {
-  if (qfs_raise_to(&node->next.mark, request->mark) |
-      qfs_raise_to(&node->next.durable_mark, request->durable_mark) |
-      qfs_raise_to(&node->next.ceiling, request->ceiling) |
-      qfs_raise_to(&node->next.numbers, request->numbers) |
-      qfs_raise_to(&node->next.idle_seq, request->idle_seq) |
-      qfs_raise_to(&node->next.wake_seq, request->wake_seq))
+  if (qfs_raise_to(&node->next.mark, request->sync.mark) |
+      qfs_raise_to(&node->next.durable_mark, request->sync.durable_mark) |
+      qfs_raise_to(&node->next.ceiling, request->sync.ceiling) |
+      qfs_raise_to(&node->next.numbers, request->sync.numbers) |
+      qfs_raise_to(&node->next.idle_seq, request->sync.idle_seq) |
+      qfs_raise_to(&node->next.wake_seq, request->sync.wake_seq))
     node->meta_changed = TRUE;
-  reply->wake_seq = node->next.wake_seq;
+  reply->sync.wake_seq = node->next.wake_seq;
   reply->durable = node->durable;
 }
 
-static void report_quarantine(const QfsNode *node, QfsMessage *reply) {
-  reply->quarantine = g_strdup(node->quarantine);
-  reply->more = node->is_quarantine_new;
+static QfsQuarantineReport report_quarantine(const QfsNode *node) {
+  return (QfsQuarantineReport){g_strdup(node->quarantine), node->is_quarantine_new};
 }
 
 static gboolean serve_hello(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                             GError **error) {
-  reply->meta = g_memdup2(&node->next, sizeof node->next);
-  report_quarantine(node, reply);
-  reply->salvaged_pages = node->salvaged_pages;
+  reply->hello.meta = g_memdup2(&node->next, sizeof node->next);
+  reply->hello.quarantine = report_quarantine(node);
+  reply->hello.salvaged_pages = node->salvaged_pages;
   node->salvaged_pages = 0;
   reply->bad_rows = qfs_bad_rows_new();
   return node->replica->ops->known_damage(node->replica, QFS_KNOWN_DAMAGE_MAX, reply->bad_rows,
@@ -51,8 +50,8 @@ static gboolean serve_ping(QfsNode *node, const QfsMessage *request, QfsMessage 
 
 static gboolean serve_promise(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                               GError **error) {
-  if (qfs_raise_to(&node->next.promised_epoch, request->id) |
-      (request->force && qfs_raise_to(&node->next.generation, request->id)))
+  if (qfs_raise_to(&node->next.promised_epoch, request->promise.epoch) |
+      (request->promise.is_usable && qfs_raise_to(&node->next.generation, request->promise.epoch)))
     node->meta_changed = TRUE;
   node->durable = TRUE;
   return TRUE;
@@ -60,7 +59,7 @@ static gboolean serve_promise(QfsNode *node, const QfsMessage *request, QfsMessa
 
 static gboolean serve_view(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                            GError **error) {
-  const QfsView *view = request->view;
+  const QfsView *view = request->sync.view;
   node->next.has_view = TRUE;
   node->next.view = *view;
   node->next.promised_epoch = view->epoch;
@@ -80,7 +79,7 @@ static gboolean serve_sync(QfsNode *node, const QfsMessage *request, QfsMessage 
    * may serve a waiting fsync(2), which needs no statistics. Statistics are also costly: after a
    * stat call, Linux records the exact time of the next write to the file, and the next sync
    * must write that time to disk too. */
-  return request->mark == 0 || node->replica->ops->stats(node->replica, &reply->stats, error);
+  return request->sync.mark == 0 || node->replica->ops->stats(node->replica, &reply->stats, error);
 }
 
 static gboolean serve_wake(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
@@ -91,14 +90,14 @@ static gboolean serve_wake(QfsNode *node, const QfsMessage *request, QfsMessage 
 
 static gboolean serve_wipe(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                            GError **error) {
-  report_quarantine(node, reply);
+  reply->wipe.quarantine = report_quarantine(node);
   /* A duplicate WIPE must not remove data that arrived after the first one. */
   if (node->next_wiped == request->incarnation && !BROKEN(wipe_repeated)) {
-    reply->id = node->next.wiped;
+    reply->wipe.epoch = node->next.wiped;
     return TRUE;
   }
   node->next_wiped = request->incarnation;
-  node->next.wiped = reply->id = request->epoch;
+  node->next.wiped = reply->wipe.epoch = request->epoch;
   node->next.mark = 0;
   node->next.durable_mark = 0;
   node->meta_changed = TRUE;
@@ -117,7 +116,8 @@ static gboolean serve_wipe(QfsNode *node, const QfsMessage *request, QfsMessage 
  */
 static gboolean replaces_tombstone(const QfsRecord *stored, const QfsRecord *record,
                                    const QfsMessage *request) {
-  guint64 seq = request->first_seq != 0 ? request->first_seq : record->seq;
+  const guint64 first_seq = request->type == QFS_MESSAGE_APPLY ? request->apply.first_seq : 0;
+  const guint64 seq = first_seq != 0 ? first_seq : record->seq;
   return stored->kind == QFS_KIND_TOMBSTONE && stored->seq < seq;
 }
 
@@ -125,7 +125,7 @@ static gboolean apply_one(QfsNode *node, const QfsRecord *record, const QfsMessa
                           GError **error) {
   QfsReplica *replica = node->replica;
   QfsApplyResult result;
-  if (!replica->ops->record_apply(replica, record, request->force, &result, error))
+  if (!replica->ops->record_apply(replica, record, FALSE, &result, error))
     return FALSE;
   if (result != QFS_APPLY_SUPERSEDED)
     return TRUE;
@@ -143,8 +143,8 @@ static gboolean apply_one(QfsNode *node, const QfsRecord *record, const QfsMessa
 
 static gboolean serve_apply(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                             GError **error) {
-  if (request->patch_seq != 0 && request->patch_seq != node->last_chunk_seq &&
-      !BROKEN(record_before_its_patch)) {
+  const guint64 patch_seq = qfs_message_patch_seq(request);
+  if (patch_seq != 0 && patch_seq != node->last_chunk_seq && !BROKEN(record_before_its_patch)) {
     reply->status = QFS_BUSY;
     return TRUE;
   }
@@ -168,11 +168,11 @@ static gboolean has_ended(const QfsNode *node, guint64 id) {
 
 static gboolean serve_intent(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                              GError **error) {
-  if (has_ended(node, request->id) && !BROKEN(late_intent_stays))
+  if (has_ended(node, request->intent.id) && !BROKEN(late_intent_stays))
     return TRUE;
   if (BROKEN(rename_without_intent))
     return TRUE;
-  return node->replica->ops->intent_put(node->replica, request->id, request->records, error);
+  return node->replica->ops->intent_put(node->replica, request->intent.id, request->records, error);
 }
 
 static gboolean serve_commit(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
@@ -182,8 +182,8 @@ static gboolean serve_commit(QfsNode *node, const QfsMessage *request, QfsMessag
    * transaction forward from the intent. A COMMIT without records removes the intent. */
   if (request->records != NULL && request->records->len > 0)
     return serve_apply(node, request, reply, error);
-  note_ended(node, request->id);
-  return node->replica->ops->intent_remove(node->replica, request->id, error);
+  note_ended(node, request->intent.id);
+  return node->replica->ops->intent_remove(node->replica, request->intent.id, error);
 }
 
 static gboolean serve_intents(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
@@ -192,10 +192,10 @@ static gboolean serve_intents(QfsNode *node, const QfsMessage *request, QfsMessa
   g_autoptr(GArray) ids = g_array_new(FALSE, FALSE, sizeof(guint64));
   if (!replica->ops->intent_list(replica, ids, error))
     return FALSE;
-  reply->intents = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_intent_free);
+  reply->intents.stored = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_intent_free);
   for (guint i = 0; i < ids->len; i++) {
     QfsIntent *intent = qfs_intent_new(g_array_index(ids, guint64, i), NULL);
-    g_ptr_array_add(reply->intents, intent);
+    g_ptr_array_add(reply->intents.stored, intent);
     if (!replica->ops->intent_get(replica, intent->id, &intent->records, error))
       return FALSE;
   }
@@ -220,10 +220,11 @@ static QfsChunk *first_chunk(GPtrArray *chunks) {
 static gboolean scan_once(QfsReplica *replica, const QfsMessage *request, guint limit,
                           QfsMessage *reply, GError **error) {
   if (request->type == QFS_MESSAGE_SCAN_RECORDS)
-    return replica->ops->record_scan(replica, request->after_seq, request->key, limit,
-                                     reply->records, &reply->more, error);
-  return replica->ops->chunk_scan(replica, request->after_seq, first_chunk(request->chunks),
-                                  request->with_data, limit, reply->chunks, &reply->more, error);
+    return replica->ops->record_scan(replica, request->scan.after_seq, request->key, limit,
+                                     reply->records, &reply->scan.has_more, error);
+  return replica->ops->chunk_scan(replica, request->scan.after_seq, first_chunk(request->chunks),
+                                  request->scan.with_data, limit, reply->chunks,
+                                  &reply->scan.has_more, error);
 }
 
 /* Replies to a scan with the placeholder of the corrupt row that comes next. */
@@ -235,7 +236,8 @@ static gboolean reply_with_placeholder(const QfsBadRow *bad, const QfsMessage *r
                                ? last != NULL && qfs_chunk_order(&bad->chunk, last) > 0
                                : request->key != NULL && strcmp(bad->key, request->key) > 0;
   /* The scan would never end if a row claimed a place that the scan has passed. */
-  if (seq > G_MAXINT64 || seq < request->after_seq || (seq == request->after_seq && !follows)) {
+  if (seq > G_MAXINT64 || seq < request->scan.after_seq ||
+      (seq == request->scan.after_seq && !follows)) {
     g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT,
                 "a corrupt row does not match its index entry");
     return FALSE;
@@ -246,7 +248,7 @@ static gboolean reply_with_placeholder(const QfsBadRow *bad, const QfsMessage *r
     g_ptr_array_add(reply->records, qfs_record_ref(bad->placeholder));
   reply->bad_rows = qfs_bad_rows_new();
   g_ptr_array_add(reply->bad_rows, qfs_bad_row_copy(bad));
-  reply->more = TRUE;
+  reply->scan.has_more = TRUE;
   return TRUE;
 }
 
@@ -254,11 +256,12 @@ static gboolean reply_with_placeholder(const QfsBadRow *bad, const QfsMessage *r
  * repeated with half the limit until it ends before that row, or that row is the only one. */
 static gboolean scan(QfsReplica *replica, const QfsMessage *request, QfsMessage *reply,
                      GError **error) {
-  for (guint limit = request->limit != 0 ? request->limit : SCAN_LIMIT_DEFAULT;; limit /= 2) {
+  for (guint limit = request->scan.limit != 0 ? request->scan.limit : SCAN_LIMIT_DEFAULT;;
+       limit /= 2) {
     g_autoptr(GError) local = NULL;
     if (scan_once(replica, request, limit, reply, &local))
       return TRUE;
-    if (!request->with_placeholders || !qfs_is_bad_row(local)) {
+    if (!request->scan.with_placeholders || !qfs_is_bad_row(local)) {
       g_propagate_error(error, g_steal_pointer(&local));
       return FALSE;
     }
@@ -276,10 +279,10 @@ static gboolean serve_scan_records(QfsNode *node, const QfsMessage *request, Qfs
 static gboolean serve_scan_tombstones(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                                       GError **error) {
   reply->records = qfs_records_new();
-  return node->replica->ops->tombstone_scan(node->replica, request->after_seq, request->key,
-                                            request->limit != 0 ? request->limit
-                                                                : SCAN_LIMIT_DEFAULT,
-                                            reply->records, &reply->more, error);
+  return node->replica->ops->tombstone_scan(node->replica, request->scan.after_seq, request->key,
+                                            request->scan.limit != 0 ? request->scan.limit
+                                                                     : SCAN_LIMIT_DEFAULT,
+                                            reply->records, &reply->scan.has_more, error);
 }
 
 static gboolean serve_purge(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
@@ -290,11 +293,11 @@ static gboolean serve_purge(QfsNode *node, const QfsMessage *request, QfsMessage
     g_autoptr(QfsRecord) stored = NULL;
     if (!replica->ops->record_get(replica, tombstone->key, &stored, error))
       return FALSE;
-    if (stored == NULL || stored->seq > request->after_seq)
+    if (stored == NULL || stored->seq > request->purge.up_to_seq)
       continue;
     int order = qfs_record_compare(stored, tombstone);
-    const gboolean is_purged =
-        (order == 0 && request->force) || (order < 0 && !BROKEN(purge_without_checks));
+    const gboolean is_purged = (order == 0 && request->purge.includes_equal) ||
+                               (order < 0 && !BROKEN(purge_without_checks));
     if (is_purged && !replica->ops->record_remove(replica, tombstone->key, error))
       return FALSE;
   }
@@ -354,21 +357,23 @@ static gboolean serve_inspect(QfsNode *node, const QfsMessage *request, QfsMessa
   if (quarantined != NULL && !BROKEN(quarantine_is_no_source))
     read_inspected(quarantined, request, reply, NULL);
   return id != NULL
-             ? replica->ops->chunk_fingerprint(replica, id, &reply->fingerprint, error)
-             : replica->ops->record_fingerprint(replica, request->key, &reply->fingerprint, error);
+             ? replica->ops->chunk_fingerprint(replica, id, &reply->inspect.fingerprint, error)
+             : replica->ops->record_fingerprint(replica, request->key, &reply->inspect.fingerprint,
+                                                error);
 }
 
 static gboolean serve_repair(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                              GError **error) {
   const QfsChunk *chunk = first_chunk(request->chunks);
   if (chunk != NULL)
-    return node->replica->ops->chunk_repair(node->replica, chunk, request->fingerprint,
-                                            chunk->data != NULL || request->force ? chunk : NULL,
-                                            &reply->more, error);
+    return node->replica->ops->chunk_repair(
+        node->replica, chunk, request->repair.fingerprint,
+        chunk->data != NULL || request->repair.marks_lost ? chunk : NULL,
+        &reply->repair.was_replaced, error);
   const QfsRecord *record =
       request->records->len > 0 ? g_ptr_array_index(request->records, 0) : NULL;
-  return node->replica->ops->record_repair(node->replica, request->key, request->fingerprint,
-                                           record, &reply->more, error);
+  return node->replica->ops->record_repair(node->replica, request->key, request->repair.fingerprint,
+                                           record, &reply->repair.was_replaced, error);
 }
 
 /* Verifies a page of chunk rows and replies with the row after which the next page starts. This
@@ -379,9 +384,10 @@ static gboolean serve_verify(QfsNode *node, const QfsMessage *request, QfsMessag
   g_autoptr(GPtrArray) rows = qfs_chunks_new();
   reply->bad_rows = qfs_bad_rows_new();
   if (!node->replica->ops->chunk_walk(node->replica, first_chunk(request->chunks), NULL, TRUE,
-                                      request->limit, rows, reply->bad_rows, &reply->more, error))
+                                      request->verify.limit, rows, reply->bad_rows,
+                                      &reply->verify.has_more, error))
     return FALSE;
-  reply->limit = rows->len + reply->bad_rows->len;
+  reply->verify.n_examined = rows->len + reply->bad_rows->len;
   reply->chunks = qfs_chunks_new();
   const QfsChunk *last = rows->len > 0 ? g_ptr_array_index(rows, rows->len - 1) : NULL;
   if (last == NULL && reply->bad_rows->len > 0)
@@ -397,8 +403,8 @@ static gboolean serve_verify(QfsNode *node, const QfsMessage *request, QfsMessag
 
 static gboolean serve_verify_pages(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                                    GError **error) {
-  qfs_raise_to(&node->verify_wanted, request->id);
-  reply->more = node->verify_passed < request->id;
+  qfs_raise_to(&node->verify_wanted, request->verify_pages.check);
+  reply->verify_pages.is_pending = node->verify_passed < request->verify_pages.check;
   return TRUE;
 }
 
@@ -416,9 +422,9 @@ static gboolean serve_walk(QfsNode *node, const QfsMessage *request, QfsMessage 
                            GError **error) {
   g_autoptr(GPtrArray) bad = qfs_bad_rows_new();
   reply->records = qfs_records_new();
-  return node->replica->ops->record_walk(node->replica, request->key, request->until, FALSE,
-                                         request->limit, reply->records, bad, &reply->until,
-                                         &reply->more, error);
+  return node->replica->ops->record_walk(node->replica, request->key, request->walk.until, FALSE,
+                                         request->walk.limit, reply->records, bad,
+                                         &reply->walk.until, &reply->walk.has_more, error);
 }
 
 /* ---- Chunks ---- */
@@ -452,9 +458,9 @@ static gboolean serve_chunk_get(QfsNode *node, const QfsMessage *request, QfsMes
 static gboolean serve_scan_chunks(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                                   GError **error) {
   reply->chunks = qfs_chunks_new();
-  if (request->with_count &&
-      !node->replica->ops->count_after(node->replica, request->after_seq, &reply->n_records,
-                                       &reply->n_chunks, error))
+  if (request->scan.with_count &&
+      !node->replica->ops->count_after(node->replica, request->scan.after_seq,
+                                       &reply->scan.n_records, &reply->scan.n_chunks, error))
     return FALSE;
   return scan(node->replica, request, reply, error);
 }
@@ -465,8 +471,9 @@ static gboolean serve_list_chunks(QfsNode *node, const QfsMessage *request, QfsM
   const QfsChunk *after = from_chunk ? g_ptr_array_index(request->chunks, 0) : NULL;
   reply->chunks = qfs_chunks_new();
   return node->replica->ops->chunk_list(node->replica, after,
-                                        request->limit != 0 ? request->limit : SCAN_LIMIT_DEFAULT,
-                                        reply->chunks, &reply->more, error);
+                                        request->list_chunks.limit != 0 ? request->list_chunks.limit
+                                                                        : SCAN_LIMIT_DEFAULT,
+                                        reply->chunks, &reply->list_chunks.has_more, error);
 }
 
 static gboolean serve_object_records(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
@@ -498,13 +505,13 @@ static gboolean serve_discard(QfsNode *node, const QfsMessage *request, QfsMessa
     const QfsChunk *chunk = g_ptr_array_index(request->chunks, i);
     const guint64 kept_version = chunk->version + BROKEN(discard_removes_current_row);
     gboolean ok = FALSE;
-    switch (request->discard) {
+    switch (request->discard.rows) {
     case QFS_DISCARD_OBJECT:
       ok = discard_object(node, chunk->object, error);
       break;
     case QFS_DISCARD_OLDER:
-      ok = replica->ops->chunk_trim(replica, chunk->object, chunk->index, request->id, kept_version,
-                                    error);
+      ok = replica->ops->chunk_trim(replica, chunk->object, chunk->index,
+                                    request->discard.from_version, kept_version, error);
       break;
     case QFS_DISCARD_VERSION:
       ok = replica->ops->chunk_remove(replica, chunk->object, chunk->index, chunk->version, error);

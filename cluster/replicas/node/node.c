@@ -83,11 +83,11 @@ const QfsNodeMeta *qfs_node_meta(const QfsNode *node) {
 /* Returns TRUE if the request's epoch is older than the epoch that the node has promised. A
  * promise made earlier in the same, uncommitted batch counts too. */
 static gboolean is_stale(const QfsNode *node, const QfsMessage *request) {
-  g_assert(request->type != QFS_MESSAGE_VIEW || request->view != NULL);
+  g_assert(request->type != QFS_MESSAGE_VIEW || request->sync.view != NULL);
   if (request->type == QFS_MESSAGE_HELLO || request->type == QFS_MESSAGE_PING)
     return FALSE;
-  const guint64 epoch = request->type == QFS_MESSAGE_VIEW      ? request->view->epoch
-                        : request->type == QFS_MESSAGE_PROMISE ? request->id
+  const guint64 epoch = request->type == QFS_MESSAGE_VIEW      ? request->sync.view->epoch
+                        : request->type == QFS_MESSAGE_PROMISE ? request->promise.epoch
                                                                : request->epoch;
   return epoch < node->next.promised_epoch && !BROKEN(stale_epoch_accepted);
 }
@@ -96,11 +96,11 @@ static gboolean is_stale(const QfsNode *node, const QfsMessage *request) {
  * transaction commits do not count. They must work on a full disk, or space could never be
  * freed. */
 static gboolean brings_data(const QfsMessage *request) {
-  if (request->makes_space)
+  if (request->type == QFS_MESSAGE_APPLY && request->apply.makes_space)
     return FALSE;
   if (request->type == QFS_MESSAGE_CHUNKS)
     return TRUE;
-  if (request->type == QFS_MESSAGE_REPAIR && request->fingerprint == 0)
+  if (request->type == QFS_MESSAGE_REPAIR && request->repair.fingerprint == 0)
     return TRUE;
   if (request->type != QFS_MESSAGE_APPLY && request->type != QFS_MESSAGE_INTENT)
     return FALSE;

@@ -83,24 +83,24 @@ void qfs_digests_compare(GPtrArray *const *sums, QfsNodeSet nodes, GArray *out) 
 static void add_row(QfsMessage *reply, const QfsMessage *request, guint number, guint64 hash,
                     guint64 digest, QfsDigest *one) {
   const QfsNodeSet replica_set =
-      qfs_placement_replica_set(hash, request->in_sync, request->replicas);
+      qfs_placement_replica_set(hash, request->digest.in_sync, request->digest.replicas);
   one->replica_set = replica_set;
   one->digest = digest;
   one->count = 1;
   if (!qfs_set_has(replica_set, number) ||
-      (request->replica_set != 0 && request->replica_set != replica_set)) {
+      (request->digest.replica_set != 0 && request->digest.replica_set != replica_set)) {
     qfs_digest_free(one);
-  } else if (request->replica_set == 0) {
-    qfs_digests_add(reply->digests, replica_set, digest);
+  } else if (request->digest.replica_set == 0) {
+    qfs_digests_add(reply->digest.digests, replica_set, digest);
     qfs_digest_free(one);
   } else {
-    g_ptr_array_add(reply->digests, one);
+    g_ptr_array_add(reply->digest.digests, one);
   }
 }
 
 static void begin_reply(QfsMessage *reply) {
   reply->bad_rows = qfs_bad_rows_new();
-  reply->digests = qfs_digests_new();
+  reply->digest.digests = qfs_digests_new();
 }
 
 /* Adds to the reply one existing record, without data, from each directory that `records`
@@ -130,18 +130,19 @@ gboolean qfs_digest_records(QfsReplica *replica, guint number, const QfsMessage 
                             QfsMessage *reply, GError **error) {
   g_autoptr(GPtrArray) records = qfs_records_new();
   begin_reply(reply);
-  if (!replica->ops->record_walk(replica, request->key, request->until, request->with_data,
-                                 request->limit, records, reply->bad_rows, &reply->until,
-                                 &reply->more, error))
+  if (!replica->ops->record_walk(replica, request->key, request->digest.until,
+                                 request->digest.with_data, request->digest.limit, records,
+                                 reply->bad_rows, &reply->digest.until, &reply->digest.has_more,
+                                 error))
     return FALSE;
-  reply->limit = records->len + reply->bad_rows->len;
-  if (request->replica_set == 0)
+  reply->digest.n_examined = records->len + reply->bad_rows->len;
+  if (request->digest.replica_set == 0)
     add_children(reply, records);
   for (guint i = 0; i < records->len; i++) {
     const QfsRecord *record = g_ptr_array_index(records, i);
     if (qfs_record_is_lost(record))
       g_ptr_array_add(reply->bad_rows, qfs_bad_row_copy(&(QfsBadRow){.key = record->key}));
-    if (record->seq > request->after_seq ||
+    if (record->seq > request->digest.up_to_seq ||
         (record->kind == QFS_KIND_TOMBSTONE && BROKEN(scrub_ignores_tombstones)))
       continue;
     QfsDigest *one = g_new0(QfsDigest, 1);
@@ -191,27 +192,27 @@ gboolean qfs_digest_chunks(QfsReplica *replica, guint number, const QfsMessage *
   begin_reply(reply);
   /* One chunk may have more rows than the limit, so double the limit until all rows of a chunk
    * fit. */
-  for (guint limit = request->limit; n == 0; limit *= 2) {
+  for (guint limit = request->digest.limit; n == 0; limit *= 2) {
     g_ptr_array_set_size(rows, 0);
     g_ptr_array_set_size(reply->bad_rows, 0);
     if (!replica->ops->chunk_walk(replica, after, until, FALSE, limit, rows, reply->bad_rows,
-                                  &reply->more, error))
+                                  &reply->digest.has_more, error))
       return FALSE;
-    n = qfs_chunks_whole_groups(rows, reply->more);
-    if (!reply->more)
+    n = qfs_chunks_whole_groups(rows, reply->digest.has_more);
+    if (!reply->digest.has_more)
       break;
   }
-  reply->limit = n + reply->bad_rows->len;
+  reply->digest.n_examined = n + reply->bad_rows->len;
   for (guint i = 0; i < n; i++) {
     const QfsChunk *chunk = g_ptr_array_index(rows, i);
-    if (request->replica_set == 0 && chunk->seq > request->after_seq)
+    if (request->digest.replica_set == 0 && chunk->seq > request->digest.up_to_seq)
       continue;
     QfsDigest *one = g_new0(QfsDigest, 1);
     one->chunk = *chunk;
     add_row(reply, request, number, chunk->object.placement, name_digest(chunk), one);
   }
   reply->chunks = qfs_chunks_new();
-  if (reply->more) {
+  if (reply->digest.has_more) {
     QfsChunk *end = qfs_chunk_copy(g_ptr_array_index(rows, n - 1));
     end->version = G_MAXUINT64;
     g_ptr_array_add(reply->chunks, end);

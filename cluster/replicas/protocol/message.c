@@ -1,6 +1,10 @@
 /* message.c - allocates, copies and frees the messages between the coordinator and its nodes. */
 #include "cluster/replicas/protocol/message.h"
 
+/* The cost of a message without rows. Estimates of disk space use it too, so it does not depend on
+ * the layout of the struct. */
+#define OVERHEAD_BYTES 480
+
 static const char *const type_names[] = {
     "hello",       "promise",        "view",   "apply",   "chunks",          "intent",
     "commit",      "discard",        "sync",   "read",    "chunk-get",       "scan-records",
@@ -38,17 +42,37 @@ QfsMessage *qfs_message_copy(const QfsMessage *message, guint node) {
   QfsMessage *copy = g_slice_dup(QfsMessage, message);
   copy->node = node;
   copy->reason = g_strdup(message->reason);
-  copy->quarantine = g_strdup(message->quarantine);
-  copy->until = g_strdup(message->until);
-  copy->digests = array_ref(message->digests);
   copy->bad_rows = array_ref(message->bad_rows);
   copy->key = g_strdup(message->key);
   copy->bad = qfs_bad_row_copy(message->bad);
   copy->records = array_ref(message->records);
   copy->chunks = array_ref(message->chunks);
-  copy->intents = array_ref(message->intents);
-  copy->view = message->view ? g_memdup2(message->view, sizeof *message->view) : NULL;
-  copy->meta = message->meta ? g_memdup2(message->meta, sizeof *message->meta) : NULL;
+  switch (message->type) {
+  case QFS_MESSAGE_HELLO:
+    copy->hello.meta = g_memdup2(message->hello.meta, sizeof *message->hello.meta);
+    copy->hello.quarantine.reason = g_strdup(message->hello.quarantine.reason);
+    break;
+  case QFS_MESSAGE_VIEW:
+    copy->sync.view = g_memdup2(message->sync.view, sizeof *message->sync.view);
+    break;
+  case QFS_MESSAGE_WIPE:
+    copy->wipe.quarantine_for = g_strdup(message->wipe.quarantine_for);
+    copy->wipe.quarantine.reason = g_strdup(message->wipe.quarantine.reason);
+    break;
+  case QFS_MESSAGE_INTENTS:
+    copy->intents.stored = array_ref(message->intents.stored);
+    break;
+  case QFS_MESSAGE_WALK:
+    copy->walk.until = g_strdup(message->walk.until);
+    break;
+  case QFS_MESSAGE_DIGEST:
+  case QFS_MESSAGE_DIGEST_CHUNKS:
+    copy->digest.until = g_strdup(message->digest.until);
+    copy->digest.digests = array_ref(message->digest.digests);
+    break;
+  default:
+    break;
+  }
   return copy;
 }
 
@@ -56,22 +80,42 @@ void qfs_message_free(QfsMessage *message) {
   if (message == NULL)
     return;
   g_free(message->reason);
-  g_free(message->quarantine);
-  g_free(message->until);
-  g_clear_pointer(&message->digests, g_ptr_array_unref);
   g_clear_pointer(&message->bad_rows, g_ptr_array_unref);
   g_free(message->key);
   g_clear_pointer(&message->records, g_ptr_array_unref);
   g_clear_pointer(&message->chunks, g_ptr_array_unref);
-  g_clear_pointer(&message->intents, g_ptr_array_unref);
   qfs_bad_row_free(message->bad);
-  g_free(message->view);
-  g_free(message->meta);
+  switch (message->type) {
+  case QFS_MESSAGE_HELLO:
+    g_free(message->hello.meta);
+    g_free(message->hello.quarantine.reason);
+    break;
+  case QFS_MESSAGE_VIEW:
+    g_free(message->sync.view);
+    break;
+  case QFS_MESSAGE_WIPE:
+    g_free(message->wipe.quarantine_for);
+    g_free(message->wipe.quarantine.reason);
+    break;
+  case QFS_MESSAGE_INTENTS:
+    g_clear_pointer(&message->intents.stored, g_ptr_array_unref);
+    break;
+  case QFS_MESSAGE_WALK:
+    g_free(message->walk.until);
+    break;
+  case QFS_MESSAGE_DIGEST:
+  case QFS_MESSAGE_DIGEST_CHUNKS:
+    g_free(message->digest.until);
+    g_clear_pointer(&message->digest.digests, g_ptr_array_unref);
+    break;
+  default:
+    break;
+  }
   g_slice_free(QfsMessage, message);
 }
 
 gsize qfs_message_size(const QfsMessage *message) {
-  gsize size = sizeof *message;
+  gsize size = OVERHEAD_BYTES;
   for (guint i = 0; message->records != NULL && i < message->records->len; i++) {
     const QfsRecord *record = g_ptr_array_index(message->records, i);
     size += sizeof *record + g_bytes_get_size(record->tail) + g_bytes_get_size(record->xattrs) +

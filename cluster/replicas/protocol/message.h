@@ -16,132 +16,218 @@
 
 G_BEGIN_DECLS
 
+/* Each comment names the member of QfsMessage that has the type's arguments and results. Types
+ * without a member need only the rows and other common fields of QfsMessage. */
 typedef enum {
-  /* Opens a session with a node. The reply has the node's metadata in `meta`. If the node has set
-   * aside (quarantined) a damaged replica, `quarantine` gives the reason, and `more` is TRUE if the
-   * node did so just now. The reply's bad_rows lists the node's placeholders and lost files (see
-   * known_damage in storage/replica.h). If the request sets `salvage`, the node first rewrites its
-   * database (storage/sqlite/salvage.h), at most once per incarnation. */
-  QFS_MESSAGE_HELLO,
-  /* Asks the node to store a durable promise that it will refuse epochs older than `id`. If
-   * `force` is set, the replica's contents count as usable, and `id` also becomes the replica's
-   * generation number. */
-  QFS_MESSAGE_PROMISE,
-  /* Stores the cluster view (membership and in-sync set) in `view` durably before the node
-   * replies. Also raises the same metadata fields as a SYNC message. */
-  QFS_MESSAGE_VIEW,
-  /* Stores `records`, where the newest version of a key wins. With `force`, each record replaces
-   * any stored version. */
-  QFS_MESSAGE_APPLY,
-  QFS_MESSAGE_CHUNKS, /* Stores the rows in `chunks`. */
-  /* Stores the `records` of a multi-key transaction without making them visible. The stored set
-   * of records is called an intent and is identified by `id`. */
-  QFS_MESSAGE_INTENT,
-  /* Applies `records`, which are this node's part of the multi-key transaction stored as intent
-   * `id`. If `records` is empty, removes the stored intent instead. */
-  QFS_MESSAGE_COMMIT,
-  /* Removes chunk rows that are no longer needed. `chunks` identifies the chunks, and `discard`
-   * selects which of their rows are removed. */
-  QFS_MESSAGE_DISCARD,
-  /* Makes all earlier requests durable. Also raises the node's metadata fields `mark`,
-   * `durable_mark`, `ceiling`, `numbers`, `idle_seq` and `wake_seq` to the values in the
-   * message, where 0 leaves a field unchanged. The reply has `wake_seq`, and also `stats` if the
-   * request set `mark`. */
-  QFS_MESSAGE_SYNC,
+  QFS_MESSAGE_HELLO,   /* `hello` */
+  QFS_MESSAGE_PROMISE, /* `promise` */
+  QFS_MESSAGE_VIEW,    /* `sync` */
+  QFS_MESSAGE_APPLY,   /* `apply` */
+  QFS_MESSAGE_CHUNKS,  /* Stores the rows in `chunks`. */
+  QFS_MESSAGE_INTENT,  /* `intent` */
+  QFS_MESSAGE_COMMIT,  /* `intent` */
+  QFS_MESSAGE_DISCARD, /* `discard` */
+  QFS_MESSAGE_SYNC,    /* `sync` */
   /* Reads the record of `key`. The reply has it in records[0], or has no records. */
   QFS_MESSAGE_READ,
   /* Reads the chunk row with exactly the object, index and version of chunks[0]. The reply has
    * it in chunks[0], or has no chunks. */
   QFS_MESSAGE_CHUNK_GET,
-  /* Returns up to `limit` records in sequence-number order, starting after (after_seq, `key`). The
-   * reply sets `more` if others follow. A corrupt row fails the request, unless the request sets
-   * with_placeholders. The reply then has a placeholder for the row, and lists it in bad_rows. */
-  QFS_MESSAGE_SCAN_RECORDS,
-  /* Returns up to `limit` chunk rows in sequence-number order, starting after after_seq and the
-   * optional chunks[0]. with_data includes their bytes, and with_count fills in n_records and
-   * n_chunks. The reply sets `more` if others follow. Corrupt rows are handled as in
-   * SCAN_RECORDS. */
-  QFS_MESSAGE_SCAN_CHUNKS,
-  /* Returns, in `intents`, all intents (decisions of multi-key transactions) that the node has
-   * stored. */
-  QFS_MESSAGE_INTENTS,
+  QFS_MESSAGE_SCAN_RECORDS, /* `scan` */
+  QFS_MESSAGE_SCAN_CHUNKS,  /* `scan` */
+  QFS_MESSAGE_INTENTS,      /* `intents` */
   /* Removes the row of `key` if it is exactly the version in records[0], and stores the optional
    * records[1] in its place. Sent to nodes that are not in sync. */
   QFS_MESSAGE_REMOVE,
-  /* Empties the replica except for its metadata, and resets to 0 the sequence number up to which
-   * the node has all its writes on stable storage (`mark`). A node does this at most once per
-   * incarnation. The reply has the epoch of the wipe in `id`. If `quarantine` gives a reason,
-   * the replica is set aside for examination instead of being emptied. */
-  QFS_MESSAGE_WIPE,
-  QFS_MESSAGE_SCAN_TOMBSTONES, /* Like SCAN_RECORDS, but returns only tombstones. */
-  /* For each tombstone in `records`, removes an older version of its key whose sequence number
-   * is at most after_seq. With `force`, also removes a version equal to the tombstone. */
-  QFS_MESSAGE_PURGE,
-  /* Returns up to `limit` chunk rows without their data, sorted by object ID and starting after
-   * the optional chunks[0]. The reply sets `more` if further rows follow. */
-  QFS_MESSAGE_LIST_CHUNKS,
+  QFS_MESSAGE_WIPE,            /* `wipe` */
+  QFS_MESSAGE_SCAN_TOMBSTONES, /* `scan` */
+  QFS_MESSAGE_PURGE,           /* `purge` */
+  QFS_MESSAGE_LIST_CHUNKS,     /* `list_chunks` */
   /* Returns the records, without inline data, that refer to any of the large values whose object
    * IDs appear in `chunks`. */
   QFS_MESSAGE_OBJECT_RECORDS,
-  /* Checks that the node works. The reply has the replica's statistics in `stats`. */
-  QFS_MESSAGE_PING,
-  /* Reads the record of `key`, or the exact chunk row chunks[0] if one is given. If the row is
-   * corrupt, the reply describes it in `bad` and has its fingerprint in `fingerprint`. Any row in
-   * such a reply is the copy from the node's quarantined replica, and may be outdated. */
-  QFS_MESSAGE_INSPECT,
-  /* Replaces the corrupt row of `key` whose fingerprint is `fingerprint` with records[0], or
-   * removes the row if no record is given. The reply sets `more` if the row was replaced.
-   *
-   * With chunks[0], repairs that chunk row instead. A chunk without data removes the row or,
-   * with `force`, marks it as lost. Without a fingerprint, the chunk is stored if the row is
-   * missing.
-   */
-  QFS_MESSAGE_REPAIR,
-  /* Verifies the checksums of up to `limit` chunk rows after the optional chunks[0]. The reply
-   * has the last row, without data, in chunks[0], the corrupt rows in bad_rows and the number of
-   * rows examined in `limit`. It sets `more` if others follow. */
-  QFS_MESSAGE_VERIFY,
-  /* Computes range digests of up to `limit` records after `key` and up to `until`, where NULL
-   * means no bound. Only records up to sequence number after_seq count, and only if in_sync and
-   * `replicas` place them on this node. with_data also verifies their data.
-   *
-   * If `replica_set` is 0, the reply has one digest per replica set in `digests`, and one record
-   * without data from each directory in `records`. Otherwise it has one digest per row of that
-   * replica set. The reply also has the corrupt rows in bad_rows and the number of rows examined
-   * in `limit`. If it sets `more`, the node stopped at the reply's `until`.
-   */
-  QFS_MESSAGE_DIGEST,
-  /* Like DIGEST, but covers the identifiers of the chunk rows after chunks[0] and up to the
-   * optional chunks[1]. A chunks[0] without an object starts at the first row. If the reply sets
-   * `more`, the node stopped at the reply's chunks[0], after the last row of that chunk. If
-   * `replica_set` is set, rows of any sequence number count. */
-  QFS_MESSAGE_DIGEST_CHUNKS,
-  /* Records that the store left the idle state at sequence number `wake_seq`. The reply has the
-   * node's resulting value of `wake_seq`. */
-  QFS_MESSAGE_WAKE,
-  /* Returns up to `limit` records after `key` and up to `until`, without inline data and
-   * skipping corrupt rows. If the reply sets `more`, the node stopped at the reply's `until`. */
-  QFS_MESSAGE_WALK,
-  /* Asks the node to check its database as it is on the disk (storage/sqlite/verify.h). The check
-   * runs in the background, and the reply sets `more` if it has not passed yet. The sender polls by
-   * repeating the request with the same `id`. Only a higher `id` starts a new check. */
-  QFS_MESSAGE_VERIFY_PAGES,
+  QFS_MESSAGE_PING,          /* Checks that the node works. The reply has `stats`. */
+  QFS_MESSAGE_INSPECT,       /* `inspect` */
+  QFS_MESSAGE_REPAIR,        /* `repair` */
+  QFS_MESSAGE_VERIFY,        /* `verify` */
+  QFS_MESSAGE_DIGEST,        /* `digest` */
+  QFS_MESSAGE_DIGEST_CHUNKS, /* `digest` */
+  QFS_MESSAGE_WAKE,          /* `sync` */
+  QFS_MESSAGE_WALK,          /* `walk` */
+  QFS_MESSAGE_VERIFY_PAGES,  /* `verify_pages` */
   /* Checks that the node is reachable. The transport answers at once without involving the node,
    * so a slow disk does not delay the reply. */
   QFS_MESSAGE_HEARTBEAT,
   QFS_MESSAGE_TYPES,
 } QfsMessageType;
 
+/* ---- Membership and durability ---- */
+
+typedef struct {
+  char *reason;    /* Why the node has set aside (quarantined) a replica, or NULL if it has not. */
+  gboolean is_new; /* The node did so just now. */
+} QfsQuarantineReport;
+
 /* Maximum number of bad_rows in a reply to HELLO. */
 #define QFS_KNOWN_DAMAGE_MAX 1000
 
+/* HELLO opens a session with a node. The reply has `stats`, and lists the node's placeholders and
+ * lost files in bad_rows (see known_damage in storage/replica.h). */
+typedef struct {
+  /* First rewrite the database (storage/sqlite/salvage.h), at most once per incarnation. */
+  gboolean salvage;
+  QfsNodeMeta *meta;              /* Reply. */
+  QfsQuarantineReport quarantine; /* Reply. */
+  guint salvaged_pages;           /* Reply: corrupt pages salvaged since the previous HELLO. */
+} QfsHelloMessage;
+
+/* PROMISE stores a durable promise that the node will refuse epochs older than `epoch`. */
+typedef struct {
+  guint64 epoch;
+  gboolean is_usable; /* The replica's contents count, so `epoch` becomes its generation number. */
+} QfsPromiseMessage;
+
+/* WAKE, SYNC and VIEW raise these fields of the node's QfsNodeMeta; 0 leaves a field unchanged.
+ * SYNC also makes all earlier requests durable, and its reply has `stats` if it set `mark`. VIEW
+ * also stores `view` durably. Each reply has the node's resulting wake_seq, and sets `durable` if
+ * that is on stable storage. */
+typedef struct {
+  guint64 mark, durable_mark, ceiling, numbers, idle_seq, wake_seq;
+  QfsView *view;
+} QfsSyncMessage;
+
+/* WIPE empties the replica except for its metadata, and resets its marks to 0. A node does this at
+ * most once per incarnation. */
+typedef struct {
+  char *quarantine_for; /* If not NULL, the replica is set aside for this reason instead. */
+  guint64 epoch;        /* Reply: the epoch of the wipe. */
+  QfsQuarantineReport quarantine; /* Reply. */
+} QfsWipeMessage;
+
+/* ---- Writing and removing rows ---- */
+
+/* APPLY stores `records`. The newest version of a key wins. */
+typedef struct {
+  /* The sequence number of the patch (partial chunk write) that was sent just before this record
+   * and is not yet acknowledged, or 0. If that patch is not the last chunk row that the node
+   * stored, the node does nothing and replies QFS_BUSY. */
+  guint64 patch_seq;
+  /* If the version is being written again, the sequence number of its first write. Otherwise 0. */
+  guint64 first_seq;
+  /* The record replaces a larger value. Like a deletion, it is stored even on a full disk. */
+  gboolean makes_space;
+} QfsApplyMessage;
+
+/* INTENT stores the `records` of a multi-key transaction without making them visible. COMMIT
+ * applies `records`, which are this node's part of it, or removes the intent if there are none. */
+typedef struct {
+  guint64 id;
+} QfsIntentMessage;
+
 typedef enum {
-  QFS_DISCARD_OBJECT, /* Discards all chunk rows of the large value. */
-  /* Discards the rows of one chunk whose write numbers are at least the message's `id` and below
-   * the chunk's `version`. */
-  QFS_DISCARD_OLDER,
-  QFS_DISCARD_VERSION, /* Discards only the row with the given object, index and version. */
+  QFS_DISCARD_OBJECT,  /* All chunk rows of the large value. */
+  QFS_DISCARD_OLDER,   /* The rows of one chunk from from_version to below the chunk's `version`. */
+  QFS_DISCARD_VERSION, /* Only the row with the given object, index and version. */
 } QfsDiscard;
+
+/* DISCARD removes rows of the `chunks` that are no longer needed. */
+typedef struct {
+  QfsDiscard rows;
+  guint64 from_version;
+} QfsDiscardMessage;
+
+/* PURGE removes, for each version in `records`, an older version of its key. */
+typedef struct {
+  guint64 up_to_seq;       /* Rows with greater sequence numbers stay. */
+  gboolean includes_equal; /* Also remove the given version itself. */
+} QfsPurgeMessage;
+
+/* ---- Reading rows. A reply has up to `limit` rows, and sets has_more if others follow. ---- */
+
+/* INTENTS returns all intents that the node has stored. */
+typedef struct {
+  GPtrArray *stored; /* Reply: array of QfsIntent. */
+} QfsIntentsMessage;
+
+/* SCAN_RECORDS, SCAN_TOMBSTONES and SCAN_CHUNKS return rows in the order of their sequence numbers,
+ * starting after after_seq and the optional `key` or chunks[0]. */
+typedef struct {
+  guint64 after_seq;
+  guint limit;
+  /* Return a placeholder for a corrupt row and list it in bad_rows, instead of failing. */
+  gboolean with_placeholders;
+  gboolean with_data;          /* Include the bytes of chunks. */
+  gboolean with_count;         /* Fill in n_records and n_chunks. Only for SCAN_CHUNKS. */
+  gboolean has_more;           /* Reply. */
+  guint64 n_records, n_chunks; /* Reply: approximate numbers of rows above after_seq. */
+} QfsScanMessage;
+
+/* LIST_CHUNKS returns chunk rows without data, by object ID, after the optional chunks[0]. */
+typedef struct {
+  guint limit;
+  gboolean has_more; /* Reply. */
+} QfsListChunksMessage;
+
+/* WALK returns the records after `key`, without inline data, and skips corrupt rows. */
+typedef struct {
+  char *until; /* The last key of the range. In a reply with has_more, the last key covered. */
+  guint limit;
+  gboolean has_more; /* Reply. */
+} QfsWalkMessage;
+
+/* ---- Finding and repairing damage ---- */
+
+/* INSPECT reads the record of `key`, or the exact chunk row chunks[0] if one is given. If the row
+ * is corrupt, the reply describes it in `bad`. Any row in such a reply is the copy from the node's
+ * quarantined replica, and may be outdated. */
+typedef struct {
+  guint64 fingerprint; /* Reply: identifies the contents of the corrupt row (replica.h). */
+} QfsInspectMessage;
+
+/* REPAIR replaces the corrupt row of `key` with records[0], or a corrupt chunk row with chunks[0].
+ * Without a record, or with a chunk without data, it removes the row. */
+typedef struct {
+  guint64 fingerprint;   /* From INSPECT. If it is 0, the chunk is stored if its row is missing. */
+  gboolean marks_lost;   /* A chunk without data marks the row as lost instead of removing it. */
+  gboolean was_replaced; /* Reply: FALSE if the row has changed since it was inspected. */
+} QfsRepairMessage;
+
+/* VERIFY checks the checksums of the chunk rows after the optional chunks[0]. The reply has the
+ * last row, without data, in chunks[0], and the corrupt rows in bad_rows. */
+typedef struct {
+  guint limit;
+  guint n_examined;  /* Reply. */
+  gboolean has_more; /* Reply. */
+} QfsVerifyMessage;
+
+/* VERIFY_PAGES checks the database as it is on the disk (storage/sqlite/verify.h). The check runs
+ * in the background, and the sender polls by repeating the request. */
+typedef struct {
+  guint64 check;       /* Only a higher number than before starts a new check. */
+  gboolean is_pending; /* Reply: the check has not passed yet. */
+} QfsVerifyPagesMessage;
+
+/* DIGEST computes digests of the records after `key` and up to `until`; NULL means no bound. The
+ * reply lists the corrupt rows in bad_rows.
+ *
+ * DIGEST_CHUNKS covers the identifiers of the chunk rows after chunks[0] and up to the optional
+ * chunks[1]. A chunks[0] without an object starts at the first row. With has_more, the node stopped
+ * after the last row of the reply's chunks[0]. It ignores up_to_seq if replica_set is set. */
+typedef struct {
+  char *until;       /* In a reply with has_more, the last key covered. */
+  guint64 up_to_seq; /* Rows with greater sequence numbers do not count. */
+  guint limit;
+  /* A row counts only if this number of replicas among these nodes places it on the node. */
+  guint replicas;
+  QfsNodeSet in_sync;
+  /* If 0, the reply has one digest per replica set, and one record without data from each
+   * directory in `records`. Otherwise it has one digest per row of this replica set. */
+  QfsNodeSet replica_set;
+  gboolean with_data; /* Also verify the data of the records. */
+  GPtrArray *digests; /* Reply: array of QfsDigest (digest.h). */
+  guint n_examined;   /* Reply. */
+  gboolean has_more;  /* Reply. */
+} QfsDigestMessage;
 
 typedef struct {
   QfsMessageType type;
@@ -151,68 +237,57 @@ typedef struct {
   guint64 incarnation;
   /* Epoch of the request. A node that has promised a newer epoch replies QFS_STALE. */
   guint64 epoch;
-  /* TRUE if the record of an APPLY replaces a larger value. Like a deletion, it is then stored
-   * even on a full disk. */
-  gboolean makes_space;
-  /* In an APPLY, the sequence number of the patch (partial chunk write) that was sent just
-   * before this record and is not yet acknowledged, or 0. If that patch is not the last chunk
-   * row that the node stored, the node does nothing and replies QFS_BUSY. */
-  guint64 patch_seq;
+  guint64 cookie;   /* Pairs a request with its reply. 0 means that no reply is wanted. */
+  gboolean durable; /* The change must be on stable storage before the node replies. */
   /* TRUE if other nodes already have the data of this request, or its chunks are already stored.
    * The node may then use part of its reserved disk space. */
   gboolean may_use_reserve;
   /* TRUE if the request is valid only in the current epoch of the cluster view, and so must
    * never be resent with a later epoch. */
   gboolean fenced;
-  guint64 cookie; /* Pairs a request with its reply. 0 means that no reply is wanted. */
-  /* Result in a reply: QFS_OK, QFS_STALE (outdated epoch), QFS_BUSY, QFS_IO or QFS_NO_SPACE. */
-  QfsStatus status;
-  char *reason; /* Human-readable cause in a reply with QFS_IO or QFS_NO_SPACE. */
 
-  /* TRUE in a reply if the request was sent more than once, so an earlier copy may have
-   * succeeded. */
+  /* ---- The outcome, in a reply ---- */
+  QfsStatus status; /* QFS_OK, QFS_STALE (outdated epoch), QFS_BUSY, QFS_IO or QFS_NO_SPACE. */
+  char *reason;     /* Human-readable cause of QFS_IO or QFS_NO_SPACE. */
+  /* TRUE if the request was sent more than once, so an earlier copy may have succeeded. */
   gboolean repeated;
-  gboolean corrupt; /* TRUE in a reply with QFS_IO if the node's stored data is corrupt. */
-  /* Reason why a replica of the node was, or is to be, quarantined. NULL if there is none. */
-  char *quarantine;
-  /* In a reply with QFS_IO, the corrupt row if only one row is affected, otherwise NULL. The
-   * request then changed nothing. */
+  gboolean corrupt; /* With QFS_IO: the node's stored data is corrupt. */
+  /* With QFS_IO: the corrupt row if only one is affected. The request then changed nothing. */
   QfsBadRow *bad;
-  GPtrArray *digests;  /* Array of QfsDigest (digest.h). */
-  GPtrArray *bad_rows; /* Array of QfsBadRow, one for each corrupt row found. */
-  char *until;
-  QfsNodeSet in_sync, replica_set;
-  guint replicas;      /* In a DIGEST request, the number of replicas per key. */
-  guint64 fingerprint; /* Fingerprint that identifies the contents of a corrupt row (replica.h). */
+  QfsReplicaStats stats; /* With QFS_NO_SPACE, and where the type says so. */
 
-  GPtrArray *records; /* Array of QfsRecord. */
-  GPtrArray *chunks;  /* Array of QfsChunk. */
-  GPtrArray *intents; /* Array of QfsIntent. */
+  /* ---- The rows. Replication and flow control treat them alike for all types. ---- */
   char *key;
-  guint64 id;
-  guint64 after_seq;
-  /* In an APPLY sent by recovery, the sequence number of the operation that first wrote the
-   * version. 0 means that the record's own sequence number applies. */
-  guint64 first_seq;
-  guint limit;
-  gboolean more;
-  gboolean force, durable, with_data, with_placeholders, salvage;
-  /* In a reply to HELLO, the number of corrupt pages salvaged since the previous such reply. */
-  guint salvaged_pages;
-  /* TRUE if a SCAN_CHUNKS request also asks for the numbers of remaining rows. */
-  gboolean with_count;
-  /* In a SCAN_CHUNKS reply, the approximate numbers of records and chunk rows with sequence
-   * numbers above after_seq. */
-  guint64 n_records, n_chunks;
-  QfsDiscard discard;
-  guint64 mark, durable_mark, ceiling, numbers, max_seq;
-  /* Sequence numbers at which the store entered and left the idle state. A reply has the node's
-   * value of `wake_seq`, and sets `durable` if that value is on stable storage. */
-  guint64 idle_seq, wake_seq;
-  QfsView *view;
-  QfsNodeMeta *meta;
-  QfsReplicaStats stats;
+  GPtrArray *records;  /* Array of QfsRecord. */
+  GPtrArray *chunks;   /* Array of QfsChunk. */
+  GPtrArray *bad_rows; /* Array of QfsBadRow, one for each corrupt row found. */
+
+  /* Only the member for `type` may be used. */
+  union {
+    QfsHelloMessage hello;
+    QfsPromiseMessage promise;
+    QfsSyncMessage sync;
+    QfsWipeMessage wipe;
+    QfsApplyMessage apply;
+    QfsIntentMessage intent;
+    QfsDiscardMessage discard;
+    QfsPurgeMessage purge;
+    QfsIntentsMessage intents;
+    QfsScanMessage scan;
+    QfsListChunksMessage list_chunks;
+    QfsWalkMessage walk;
+    QfsInspectMessage inspect;
+    QfsRepairMessage repair;
+    QfsVerifyMessage verify;
+    QfsVerifyPagesMessage verify_pages;
+    QfsDigestMessage digest;
+  };
 } QfsMessage;
+
+/* Returns the patch_seq of an APPLY, and 0 for any other type. */
+static inline guint64 qfs_message_patch_seq(const QfsMessage *message) {
+  return message->type == QFS_MESSAGE_APPLY ? message->apply.patch_seq : 0;
+}
 
 /* Allocates an empty request of the given type for `node`. */
 QfsMessage *qfs_message_new(QfsMessageType type, guint node);

@@ -39,5 +39,5 @@ guint qfs_placement_order(guint64 hash, QfsNodeSet among, guint *out);
 gboolean qfs_placement_is_replica(const QfsNodeMeta *meta, guint64 hash);
 
 /* The hash and equality functions of a GHashTable whose keys point to a QfsObjectId. */
-guint qfs_object_id_hash(gconstpointer key);
+guint qfs_object_id_hash(gconstpointer p);
 gboolean qfs_object_id_equal(gconstpointer a, gconstpointer b);

@@ -271,7 +271,7 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
       }
     }
   }
-  r->more = reply->more && n > 0;
+  r->more = reply->scan.has_more && n > 0;
   if (n > 0 && r->records) {
     QfsRecord *last = rows->pdata[n - 1];
     r->at_seq = last->seq;
@@ -318,9 +318,9 @@ static void rebalance_step(QfsCoordinator *c) {
   QfsPeer *peer = &c->peer[r->source];
   QfsMessage *message =
       qfs_message_new(r->records ? QFS_MESSAGE_SCAN_RECORDS : QFS_MESSAGE_SCAN_CHUNKS, r->source);
-  message->after_seq = r->at_seq;
-  message->limit = r->records ? RECORDS_LIMIT : CHUNKS_LIMIT;
-  message->with_data = !r->records;
+  message->scan.after_seq = r->at_seq;
+  message->scan.limit = r->records ? RECORDS_LIMIT : CHUNKS_LIMIT;
+  message->scan.with_data = !r->records;
   message->key = g_strdup(r->at_key);
   if (r->at_chunk != NULL) {
     message->chunks = qfs_chunks_new();

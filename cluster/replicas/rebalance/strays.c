@@ -87,9 +87,9 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_PURGE, t->node);
   message->fenced = TRUE;
   message->records = qfs_records_new();
-  message->after_seq = t->up_to;
-  message->force = TRUE;
-  t->more = reply->more && reply->records->len > 0;
+  message->purge.up_to_seq = t->up_to;
+  message->purge.includes_equal = TRUE;
+  t->more = reply->scan.has_more && reply->records->len > 0;
   for (guint i = 0; i < reply->records->len; i++) {
     QfsRecord *record = reply->records->pdata[i];
     if (record->seq > t->up_to) {
@@ -111,9 +111,9 @@ static void chunks_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
     return;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_DISCARD, t->node);
   message->fenced = TRUE;
-  message->discard = QFS_DISCARD_VERSION;
+  message->discard.rows = QFS_DISCARD_VERSION;
   message->chunks = qfs_chunks_new();
-  t->more = reply->more && reply->chunks->len > 0;
+  t->more = reply->scan.has_more && reply->chunks->len > 0;
   for (guint i = 0; i < reply->chunks->len; i++) {
     const QfsChunk *chunk = reply->chunks->pdata[i];
     if (chunk->seq > t->up_to) {
@@ -166,8 +166,8 @@ static void strays_step(QfsCoordinator *c) {
   }
   QfsMessage *message =
       qfs_message_new(t->records ? QFS_MESSAGE_SCAN_RECORDS : QFS_MESSAGE_SCAN_CHUNKS, t->node);
-  message->after_seq = t->at_seq;
-  message->limit = RECORDS_LIMIT;
+  message->scan.after_seq = t->at_seq;
+  message->scan.limit = RECORDS_LIMIT;
   message->key = g_strdup(t->at_key);
   if (t->at_chunk != NULL) {
     message->chunks = qfs_chunks_new();

@@ -311,8 +311,8 @@ static void intents_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   g_autofree QfsRecoveryStep *step = data;
   if (!qfs_recovery_reply_ok(c, peer, reply, step))
     return;
-  for (guint i = 0; reply->intents != NULL && i < reply->intents->len; i++) {
-    QfsIntent *intent = reply->intents->pdata[i];
+  for (guint i = 0; reply->intents.stored != NULL && i < reply->intents.stored->len; i++) {
+    QfsIntent *intent = reply->intents.stored->pdata[i];
     QfsFoundIntent *found = g_hash_table_lookup(c->recovery->intents, &intent->id);
     if (found == NULL) {
       found = g_new0(QfsFoundIntent, 1);
@@ -368,7 +368,7 @@ void qfs_recovery_spread_intents(QfsCoordinator *c) {
       spread->node = peer->index;
       QfsMessage *message = qfs_message_new(QFS_MESSAGE_INTENT, peer->index);
       message->durable = TRUE;
-      message->id = found->id;
+      message->intent.id = found->id;
       message->records = g_ptr_array_ref(found->records);
       r->left++;
       qfs_rpc_send(c, peer, message, intent_spread, spread);
@@ -410,7 +410,7 @@ void qfs_recovery_remove_intents(QfsCoordinator *c) {
     for (QfsNodeSet rest = leaves_from(c, found); rest != 0; rest &= rest - 1) {
       QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
       QfsMessage *message = qfs_message_new(QFS_MESSAGE_COMMIT, peer->index);
-      message->id = found->id;
+      message->intent.id = found->id;
       message->records = qfs_records_new();
       r->left++;
       qfs_rpc_send(c, peer, message, intent_removed, qfs_recovery_step(r, peer->index));

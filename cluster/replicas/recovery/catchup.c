@@ -412,7 +412,7 @@ static void send_durable_mark(QfsCoordinator *c, const QfsCatchup *u) {
   if (!c->peer[u->node].rebuild_started)
     return;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, u->node);
-  message->durable_mark = u->durable_at_join;
+  message->sync.durable_mark = u->durable_at_join;
   qfs_rpc_send(c, &c->peer[u->node], message, NULL, NULL);
 }
 
@@ -460,7 +460,7 @@ static void divergent_rows_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *r
   g_clear_pointer(&u->divergent_rows, g_ptr_array_unref);
   u->divergent_rows = reply->records != NULL ? g_ptr_array_ref(reply->records) : qfs_records_new();
   u->next_divergent = 0;
-  u->more = reply->more && u->divergent_rows->len > 0;
+  u->more = reply->scan.has_more && u->divergent_rows->len > 0;
   if (u->divergent_rows->len > 0) {
     QfsRecord *last = u->divergent_rows->pdata[u->divergent_rows->len - 1];
     u->at_seq = last->seq;
@@ -509,7 +509,7 @@ static void source_chunks(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   message->chunks = qfs_chunks_new();
   guint n = reply->chunks != NULL ? reply->chunks->len : 0;
   if (u->at_chunk == NULL)
-    qfs_progress_count(&u->progress, (QfsRows){reply->n_records, reply->n_chunks});
+    qfs_progress_count(&u->progress, (QfsRows){reply->scan.n_records, reply->scan.n_chunks});
   qfs_progress_read(&u->progress, (QfsRows){.chunks = n}, c->env->now_us(c->env));
   for (guint i = 0; i < n; i++) {
     QfsChunk *chunk = reply->chunks->pdata[i];
@@ -525,7 +525,7 @@ static void source_chunks(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     u->at_chunk = g_memdup2(last, sizeof *last);
     u->at_chunk->data = NULL;
   }
-  page_end(u, last_seq, reply->more && n > 0);
+  page_end(u, last_seq, reply->scan.has_more && n > 0);
   copy_on(c, u, message, message->chunks->len);
 }
 
@@ -550,7 +550,7 @@ static void source_records(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
     g_free(u->at_key);
     u->at_key = g_strdup(last->key);
   }
-  page_end(u, last_seq, reply->more && n > 0);
+  page_end(u, last_seq, reply->scan.has_more && n > 0);
   copy_on(c, u, message, message->records->len);
 }
 
@@ -558,10 +558,10 @@ static void ask_source(QfsCoordinator *c, QfsCatchup *u) {
   QfsPeer *peer = &c->peer[u->source];
   if (u->stage == STAGE_CHUNKS) {
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_CHUNKS, peer->index);
-    message->after_seq = u->at_seq;
-    message->limit = CHUNKS_LIMIT;
-    message->with_data = message->with_placeholders = TRUE;
-    message->with_count = u->at_chunk == NULL;
+    message->scan.after_seq = u->at_seq;
+    message->scan.limit = CHUNKS_LIMIT;
+    message->scan.with_data = message->scan.with_placeholders = TRUE;
+    message->scan.with_count = u->at_chunk == NULL;
     if (u->at_chunk != NULL) {
       message->chunks = qfs_chunks_new();
       g_ptr_array_add(message->chunks, g_memdup2(u->at_chunk, sizeof *u->at_chunk));
@@ -569,10 +569,10 @@ static void ask_source(QfsCoordinator *c, QfsCatchup *u) {
     qfs_rpc_send(c, peer, message, source_chunks, ticket_new(u));
   } else {
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_RECORDS, peer->index);
-    message->after_seq = u->at_seq;
+    message->scan.after_seq = u->at_seq;
     message->key = g_strdup(u->at_key);
-    message->limit = RECORDS_LIMIT;
-    message->with_placeholders = TRUE;
+    message->scan.limit = RECORDS_LIMIT;
+    message->scan.with_placeholders = TRUE;
     qfs_rpc_send(c, peer, message, source_records, ticket_new(u));
   }
 }
@@ -643,9 +643,9 @@ static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   peer->rebuild_started = TRUE;
   peer->damaged = FALSE;
   peer->rebuild = peer->rebuild && !BROKEN(wiped_node_trusted_early);
-  peer->meta.wiped = reply->id;
+  peer->meta.wiped = reply->wipe.epoch;
   peer->meta.durable_mark = 0;
-  qfs_peer_note_quarantine(c, peer, reply);
+  qfs_peer_note_quarantine(c, peer, &reply->wipe.quarantine);
   qfs_invalidate_caches(c, NULL); /* The node may have served outdated rows. */
   u->stage = STAGE_DIVERGENT;
   c->view_dirty = TRUE; /* The next cluster view records that the node has been wiped. */
@@ -654,7 +654,7 @@ static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
 
 static void wipe(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_WIPE, u->node);
-  message->quarantine = g_strdup(peer->quarantine_wanted);
+  message->wipe.quarantine_for = g_strdup(peer->quarantine_wanted);
   qfs_rpc_send(c, peer, message, wiped, ticket_new(u));
 }
 
@@ -681,7 +681,7 @@ static void remove_intents(QfsCoordinator *c, QfsCatchup *u) {
   g_autoptr(GArray) ids = g_array_ref(u->intents);
   for (guint i = 0; i < ids->len; i++) {
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_COMMIT, u->node);
-    message->id = g_array_index(ids, guint64, i);
+    message->intent.id = g_array_index(ids, guint64, i);
     message->records = qfs_records_new();
     qfs_rpc_send(c, &c->peer[u->node], message, intent_removed, ticket_new(u));
   }
@@ -694,7 +694,9 @@ static void remove_intents(QfsCoordinator *c, QfsCatchup *u) {
 static gboolean still_counts(const QfsCoordinator *c, guint64 intent) {
   for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
     const QfsReplicatedWrite *write = link->data;
-    if (write->message->id == intent &&
+    const QfsMessageType type = write->message->type;
+    if ((type == QFS_MESSAGE_INTENT || type == QFS_MESSAGE_COMMIT) &&
+        write->message->intent.id == intent &&
         (write->seq == intent || !write->quorum || qfs_garbage_has_intent(c, intent) ||
          BROKEN(resent_commit_keeps_intent)))
       return TRUE;
@@ -709,8 +711,8 @@ static void intents_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   QfsCatchup *u = ticket_use(c, data);
   if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
-  for (guint i = 0; reply->intents != NULL && i < reply->intents->len; i++) {
-    const QfsIntent *intent = reply->intents->pdata[i];
+  for (guint i = 0; reply->intents.stored != NULL && i < reply->intents.stored->len; i++) {
+    const QfsIntent *intent = reply->intents.stored->pdata[i];
     const gboolean is_obsolete = !still_counts(c, intent->id) && !BROKEN(catchup_keeps_intents);
     if (is_obsolete || BROKEN(catchup_drops_intents))
       g_array_append_val(u->intents, intent->id);
@@ -805,10 +807,10 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
         return;
     }
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_RECORDS, u->node);
-    message->after_seq = u->at_seq;
+    message->scan.after_seq = u->at_seq;
     message->key = g_strdup(u->at_key);
-    message->limit = RECORDS_LIMIT;
-    message->with_placeholders = TRUE;
+    message->scan.limit = RECORDS_LIMIT;
+    message->scan.with_placeholders = TRUE;
     qfs_rpc_send(c, peer, message, divergent_rows_found, ticket_new(u));
     break;
   }
@@ -825,10 +827,10 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
       message->type = QFS_MESSAGE_WAKE;
     /* Make the node record a durable sequence number at least as high as the next cluster view
      * will expect of it. That view may never reach this node, although other nodes act on it. */
-    u->mark = message->mark =
+    u->mark = message->sync.mark =
         qfs_view_max_durable_mark(c, c->view.in_sync | qfs_peers_in(c, PEER_JOINING));
     if (BROKEN(joiner_mark_too_low))
-      u->mark = message->mark = c->durable_mark;
+      u->mark = message->sync.mark = c->durable_mark;
     qfs_rpc_send(c, peer, message, synced, ticket_new(u));
     break;
   }

@@ -84,7 +84,7 @@ static void chunks_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
     }
     found->at |= QFS_NODE_BIT(peer->index);
   }
-  if (reply->more && reply->chunks->len > 0) {
+  if (reply->scan.has_more && reply->chunks->len > 0) {
     QfsChunk *last = reply->chunks->pdata[reply->chunks->len - 1];
     scan_chunks(c, peer, last->seq, last);
     return;
@@ -95,9 +95,9 @@ static void chunks_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
 static void scan_chunks(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
                         const QfsChunk *after) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_CHUNKS, peer->index);
-  message->after_seq = after_seq;
-  message->limit = SCAN_LIMIT;
-  message->with_placeholders = TRUE;
+  message->scan.after_seq = after_seq;
+  message->scan.limit = SCAN_LIMIT;
+  message->scan.with_placeholders = TRUE;
   if (after != NULL) {
     message->chunks = qfs_chunks_new();
     QfsChunk *position = g_memdup2(after, sizeof *after);
@@ -126,7 +126,7 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     else
       qfs_recovery_note_non_member_row(c, peer->index, record);
   }
-  if (reply->more && reply->records->len > 0) {
+  if (reply->scan.has_more && reply->records->len > 0) {
     QfsRecord *last = reply->records->pdata[reply->records->len - 1];
     qfs_recovery_scan_records(c, peer, last->seq, last->key);
     return;
@@ -137,10 +137,10 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
 void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
                                const char *after) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_RECORDS, peer->index);
-  message->after_seq = after_seq;
+  message->scan.after_seq = after_seq;
   message->key = g_strdup(after);
-  message->limit = SCAN_LIMIT;
-  message->with_placeholders = TRUE;
+  message->scan.limit = SCAN_LIMIT;
+  message->scan.with_placeholders = TRUE;
   qfs_rpc_send(c, peer, message, records_reply, qfs_recovery_step(c->recovery, peer->index));
 }
 
@@ -192,7 +192,7 @@ static void write_record(QfsCoordinator *c, const QfsRecord *record) {
   copy->seq = qfs_next_seq(c);
   if (BROKEN(recovery_keeps_old_sequence_numbers))
     copy->seq = record->seq;
-  message->first_seq = record->seq;
+  message->apply.first_seq = record->seq;
   if (BROKEN(recovered_version_gets_new_birth_seq))
     copy->birth = copy->seq;
   g_ptr_array_add(message->records, copy);

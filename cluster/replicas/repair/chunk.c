@@ -57,7 +57,7 @@ static gboolean is_idle(QfsCoordinator *c, const Work *work) {
 static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   Work *work = data;
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
-    c->stat.repaired_chunks += reply->more && !work->lost;
+    c->stat.repaired_chunks += reply->repair.was_replaced && !work->lost;
   else
     work->failed = TRUE;
   /* If the node was the only one available, a reader may have got older bytes from it. */
@@ -83,9 +83,9 @@ static void fix(QfsCoordinator *c, Work *work) {
       QFS_ANNOUNCE(chunks_orphaned,
                    c); /* The restored row may have become garbage in the meantime. */
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_REPAIR, node);
-    message->fingerprint = work->at[node].fingerprint;
+    message->repair.fingerprint = work->at[node].fingerprint;
     message->durable = TRUE;
-    message->force = work->lost;
+    message->repair.marks_lost = work->lost;
     message->chunks = qfs_chunks_new();
     g_ptr_array_add(message->chunks,
                     qfs_chunk_copy(work->copy != NULL ? work->copy : &work->repair->chunk));
@@ -186,7 +186,7 @@ static void inspected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoin
     const QfsChunk *chunk =
         reply->chunks != NULL && reply->chunks->len > 0 ? reply->chunks->pdata[0] : NULL;
     found->bad = reply->bad != NULL;
-    found->fingerprint = reply->fingerprint;
+    found->fingerprint = reply->inspect.fingerprint;
     found->lacks = !found->bad && chunk == NULL;
     if (chunk != NULL && work->copy == NULL)
       work->copy = qfs_chunk_copy(chunk);

@@ -216,7 +216,7 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     qfs_key_bump(c, op->keys[0]);
     qfs_invalidate_caches(c, op->keys[0]->key);
   }
-  if (ok && (reply->type != QFS_MESSAGE_REPAIR || reply->more)) {
+  if (ok && (reply->type != QFS_MESSAGE_REPAIR || reply->repair.was_replaced)) {
     work->changed |= QFS_NODE_BIT(peer->index);
     if (op->request != NULL) /* After a timeout, the repair may have been freed. */
       work->repair->repaired |= QFS_NODE_BIT(peer->index);
@@ -245,7 +245,8 @@ static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRe
                                                     : QFS_MESSAGE_REMOVE,
                                         node);
   message->key = g_strdup(op->keys[0]->key);
-  message->fingerprint = found->fingerprint;
+  if (is_corrupt)
+    message->repair.fingerprint = found->fingerprint;
   message->durable = TRUE;
   message->records = qfs_records_new();
   if (message->type == QFS_MESSAGE_REMOVE)
@@ -349,7 +350,7 @@ static void write_lost_file(QfsCoordinator *c, QfsOp *op, const QfsRecord *place
   record->seq = qfs_next_seq(c);
   if (record->birth == 0)
     record->birth = record->seq;
-  message->makes_space = TRUE;
+  message->apply.makes_space = TRUE;
   message->records = qfs_records_new();
   g_ptr_array_add(message->records, record);
   work->changed = work->replica_set;
@@ -438,7 +439,7 @@ static void inspected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoin
     Found *found = &work->at[peer->index];
     if (reply->bad != NULL)
       found->placeholder = qfs_record_ref(reply->bad->placeholder);
-    found->fingerprint = reply->fingerprint;
+    found->fingerprint = reply->inspect.fingerprint;
     if (reply->records != NULL && reply->records->len > 0)
       *(reply->bad != NULL ? &found->quarantined : &found->record) =
           qfs_record_ref(reply->records->pdata[0]);

@@ -171,16 +171,16 @@ static void pages_verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
   QfsScrub *s = scrub_of_reply(c, peer, reply, data);
   if (s == NULL)
     return;
-  if (!reply->more)
+  if (!reply->verify_pages.is_pending)
     next_node(c, &s->at);
   take_pause(c, s);
-  if (reply->more)
+  if (reply->verify_pages.is_pending)
     s->next_us = MAX(s->next_us, c->env->now_us(c->env) + VERIFY_POLL_US);
 }
 
 static void verify_pages(QfsCoordinator *c, QfsScrub *s) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_VERIFY_PAGES, s->at.node);
-  message->id = s->id;
+  message->verify_pages.check = s->id;
   qfs_rpc_send(c, &c->peer[s->at.node], message, pages_verified, qfs_ticket_new(s->id));
 }
 
@@ -189,14 +189,14 @@ static void verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoint
   if (s == NULL)
     return;
   qfs_repair_bad_rows(c, peer, reply);
-  c->scrub_state.rows += reply->limit;
+  c->scrub_state.rows += reply->verify.n_examined;
   const QfsChunk *last =
       reply->chunks != NULL && reply->chunks->len > 0 ? reply->chunks->pdata[0] : NULL;
-  if (reply->more && last != NULL && qfs_chunk_order(last, &s->at.chunk) <= 0) {
+  if (reply->verify.has_more && last != NULL && qfs_chunk_order(last, &s->at.chunk) <= 0) {
     qfs_peer_storage_failed(c, peer, "a corrupt chunk does not match its index entry", TRUE);
     return;
   }
-  if (reply->more && last != NULL)
+  if (reply->verify.has_more && last != NULL)
     s->at.chunk = *last;
   else
     next_node(c, &s->at);
@@ -205,7 +205,7 @@ static void verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoint
 
 static void verify_chunks(QfsCoordinator *c, QfsScrub *s) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_VERIFY, s->at.node);
-  message->limit = CHUNKS_LIMIT;
+  message->verify.limit = CHUNKS_LIMIT;
   if (!qfs_object_is_none(s->at.chunk.object)) {
     message->chunks = qfs_chunks_new();
     g_ptr_array_add(message->chunks, qfs_chunk_copy(&s->at.chunk));

@@ -121,9 +121,9 @@ static gboolean has_end(const QfsScrubRange *s) {
  * the range already ends earlier. */
 static void shorten(QfsScrubRange *s, const QfsMessage *reply) {
   if (s->pass == QFS_SCRUB_RECORDS) {
-    if (!has_end(s) || qfs_key_order(reply->until, s->until.key) < 0) {
+    if (!has_end(s) || qfs_key_order(reply->digest.until, s->until.key) < 0) {
       g_free(s->until.key);
-      s->until.key = g_strdup(reply->until);
+      s->until.key = g_strdup(reply->digest.until);
     }
   } else {
     const QfsChunk *end = reply->chunks->pdata[0];
@@ -146,12 +146,12 @@ static void summed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
   if (s == NULL || !comparison_accepts(c, peer, reply))
     return;
   g_clear_pointer(&s->sums[peer->index], g_ptr_array_unref);
-  s->sums[peer->index] = g_ptr_array_ref(reply->digests);
+  s->sums[peer->index] = g_ptr_array_ref(reply->digest.digests);
   note_children(s, reply);
   qfs_repair_bad_rows(c, peer, reply);
   if (s->stage != STAGE_LIST)
-    c->scrub_state.rows += reply->limit;
-  if (reply->more) {
+    c->scrub_state.rows += reply->digest.n_examined;
+  if (reply->digest.has_more) {
     s->short_of |= QFS_NODE_BIT(peer->index);
     shorten(s, reply);
   }
@@ -162,8 +162,8 @@ static void summed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
 static void set_range(const QfsScrubRange *s, QfsMessage *message) {
   if (s->pass == QFS_SCRUB_RECORDS) {
     message->key = g_strdup(s->at.key);
-    message->until = g_strdup(s->until.key);
-    message->with_data = s->verify;
+    message->digest.until = g_strdup(s->until.key);
+    message->digest.with_data = s->verify;
     return;
   }
   message->chunks = qfs_chunks_new();
@@ -190,11 +190,11 @@ static void ask(QfsCoordinator *c, QfsScrubRange *s, QfsNodeSet nodes, guint lim
     QfsMessage *message = qfs_message_new(
         s->pass == QFS_SCRUB_RECORDS ? QFS_MESSAGE_DIGEST : QFS_MESSAGE_DIGEST_CHUNKS, node);
     set_range(s, message);
-    message->after_seq = compared_up_to(c, s);
-    message->limit = limit;
-    message->in_sync = c->view.in_sync;
-    message->replicas = qfs_replicas(c);
-    message->replica_set = s->stage == STAGE_LIST ? s->listing : 0;
+    message->digest.up_to_seq = compared_up_to(c, s);
+    message->digest.limit = limit;
+    message->digest.in_sync = c->view.in_sync;
+    message->digest.replicas = qfs_replicas(c);
+    message->digest.replica_set = s->stage == STAGE_LIST ? s->listing : 0;
     qfs_rpc_send(c, &c->peer[node], message, summed, qfs_ticket_new(s->id));
   }
 }

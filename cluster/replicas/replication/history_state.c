@@ -114,7 +114,7 @@ static void write_at(QfsCoordinator *c, guint64 seq, GPtrArray *records) {
   message->records = records;
   /* A historical version takes the space that the replaced version frees. It is therefore
    * accepted on a full disk, so that deletions keep working. */
-  message->makes_space = TRUE;
+  message->apply.makes_space = TRUE;
   qfs_write_start(c, message, hashes, records->len, records->len > 1, NULL, NULL, written, NULL);
 }
 

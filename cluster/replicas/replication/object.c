@@ -179,7 +179,7 @@ void qfs_object_discard_extra_copies(QfsCoordinator *c) {
       continue;
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_DISCARD, node);
     message->fenced = TRUE;
-    message->discard = QFS_DISCARD_VERSION;
+    message->discard.rows = QFS_DISCARD_VERSION;
     message->chunks = rows[node];
     c->removing_epoch = c->view.epoch;
     qfs_rpc_send(c, &c->peer[node], message, extra_copies_discarded, NULL);
@@ -262,7 +262,7 @@ static void intent_send(QfsCoordinator *c, guint64 id) {
   for (QfsNodeSet nodes = qfs_peers_alive(c); nodes != 0; nodes &= nodes - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_COMMIT, peer->index);
-    message->id = id;
+    message->intent.id = id;
     message->records = qfs_records_new();
     c->intents_leaving++;
     qfs_rpc_send(c, peer, message, intent_left, g_memdup2(&id, sizeof id));
@@ -286,8 +286,8 @@ static void garbage_send(QfsCoordinator *c, Garbage *garbage) {
   for (; nodes != 0; nodes &= nodes - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_DISCARD, peer->index);
-    message->discard = garbage->discard;
-    message->id = garbage->from;
+    message->discard.rows = garbage->discard;
+    message->discard.from_version = garbage->from;
     message->chunks = g_ptr_array_ref(garbage->chunks);
     qfs_rpc_send(c, peer, message, NULL, NULL);
   }

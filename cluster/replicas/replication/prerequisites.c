@@ -51,7 +51,7 @@ QfsNodeSet qfs_prerequisites_missing(QfsCoordinator *c, const QfsRecord *record)
 }
 
 static gboolean is_part_of(const QfsReplicatedWrite *write, const QfsReplicatedWrite *intent) {
-  return write->message->type == QFS_MESSAGE_COMMIT && write->message->id == intent->seq;
+  return write->message->type == QFS_MESSAGE_COMMIT && write->message->intent.id == intent->seq;
 }
 
 /* Returns the nodes that still lack a later write to one of the keys of `write`, whose chunks
@@ -83,7 +83,8 @@ QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicate
     return 0;
   /* The record need not wait for the patch (partial chunk write) that was sent with it, because
    * the node itself checks that it has that patch. */
-  const guint64 before = write->message->patch_seq != 0 ? write->message->patch_seq : write->seq;
+  const guint64 patch_seq = qfs_message_patch_seq(write->message);
+  const guint64 before = patch_seq != 0 ? patch_seq : write->seq;
   for (guint i = 0; records != NULL && i < records->len; i++) {
     if (!BROKEN(record_before_chunks))
       lack |= qfs_prerequisite_chunks_missing(c, ((const QfsRecord *)records->pdata[i])->object,

@@ -131,9 +131,9 @@ void qfs_sync_round_start(QfsCoordinator *c) {
   for (; members != 0; members &= members - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(members) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
-    message->mark = c->sync_round.mark;
-    message->durable_mark = c->durable_mark;
-    message->idle_seq = c->sync_round.idle_seq;
+    message->sync.mark = c->sync_round.mark;
+    message->sync.durable_mark = c->durable_mark;
+    message->sync.idle_seq = c->sync_round.idle_seq;
     qfs_rpc_send(c, peer, message, sync_round_reply,
                  g_memdup2(&c->sync_round.id, sizeof c->sync_round.id));
   }
@@ -190,8 +190,8 @@ void qfs_ceiling_raise(QfsCoordinator *c) {
   for (; alive != 0; alive &= alive - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(alive) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
-    message->ceiling = raise->ceiling;
-    message->numbers = raise->numbers;
+    message->sync.ceiling = raise->ceiling;
+    message->sync.numbers = raise->numbers;
     qfs_rpc_send(c, peer, message, ceiling_reply, raise);
   }
 }

@@ -409,7 +409,8 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
   write_send(c, write);
   /* Later transmissions of the record need no check for its patch (partial chunk write), because
    * they go only to nodes that have acknowledged the patch. */
-  message->patch_seq = 0;
+  if (message->type == QFS_MESSAGE_APPLY)
+    message->apply.patch_seq = 0;
   qfs_idle_end(c, message->durable);
   return write;
 }

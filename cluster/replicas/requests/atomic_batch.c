@@ -29,7 +29,7 @@ static void release_keys(const QfsTransaction *t) {
 }
 
 static void committed(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
-  qfs_garbage_add_intent(c, write->seq, write->message->id);
+  qfs_garbage_add_intent(c, write->seq, write->message->intent.id);
   qfs_commit_acknowledged(((QfsOp *)data)->extra, write->seq);
 }
 
@@ -45,7 +45,7 @@ static void commit_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpoint
 static void intended(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_COMMIT, 0);
   message->durable = write->message->durable;
-  message->id = write->message->id;
+  message->intent.id = write->message->intent.id;
   /* The committed records get the sequence number of the write that delivers them, because a
    * returning node finds the rows that it missed by sequence number. */
   guint64 seq = qfs_next_seq(c);
@@ -198,7 +198,7 @@ void qfs_commit_batch(QfsTransaction *t) {
     }
   }
   QfsMessage *message = qfs_commit_message(t, QFS_MESSAGE_INTENT);
-  message->id = c->last_seq;
+  message->intent.id = c->last_seq;
   carry_earlier(c, message, targets_of(c, hashes, n));
   qfs_write_start(c, message, hashes, n, FALSE, qfs_op_ref(t->op), intended, complete, refused);
 }

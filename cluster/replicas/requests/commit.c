@@ -192,8 +192,8 @@ void qfs_commit_record(QfsTransaction *t) {
    * space, or waits for space. */
   const gboolean has_chunks = t->chunks.rows != NULL;
   message->may_use_reserve = has_chunks || t->txn.is_promised;
-  message->patch_seq = t->chunks.patch_seq;
-  message->makes_space = !has_chunks && frees_space(&t->txn.writes[0]);
+  message->apply.patch_seq = t->chunks.patch_seq;
+  message->apply.makes_space = !has_chunks && frees_space(&t->txn.writes[0]);
   qfs_write_start(t->c, message, &qfs_transaction_key(t, 0)->hash, 1, FALSE, qfs_op_ref(t->op),
                   record_on_quorum, record_complete, has_chunks ? NULL : record_refused);
   qfs_op_unlock_keys(t->c, t->op);
@@ -224,7 +224,7 @@ void qfs_commit_confirm(QfsTransaction *t) {
   QfsRecord *record = qfs_record_copy(stored);
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
   message->durable = t->txn.is_durable || c->config.sync;
-  message->first_seq = record->seq;
+  message->apply.first_seq = record->seq;
   record->seq = qfs_next_seq(c);
   message->records = qfs_records_new();
   g_ptr_array_add(message->records, record);

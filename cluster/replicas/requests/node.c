@@ -311,7 +311,7 @@ static void sync_send(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
   for (; nodes != 0; nodes &= nodes - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
-    message->wake_seq = c->idle.wake_seq;
+    message->sync.wake_seq = c->idle.wake_seq;
     qfs_rpc_send(c, peer, message, sync_reply, sync);
   }
 }

@@ -435,7 +435,7 @@ static void quarantine_on_request(QfsNodeThread *self, const QfsMessage *wipe) {
   g_autofree QfsNodeMeta *kept = g_memdup2(meta, sizeof *meta);
   self->quarantine_incarnation = wipe->incarnation;
   close_node(self);
-  const gboolean done = quarantine(self, wipe->quarantine, kept);
+  const gboolean done = quarantine(self, wipe->wipe.quarantine_for, kept);
   open_node(self, wipe->incarnation, done ? OPEN_AFTER_QUARANTINE : OPEN_NORMALLY);
 }
 
@@ -449,11 +449,12 @@ static void salvage_on_request(QfsNodeThread *self, const QfsMessage *hello) {
 }
 
 static void accept_message(QfsNodeThread *self, QfsMessage *message) {
-  if (self->node != NULL && message->type == QFS_MESSAGE_WIPE && message->quarantine != NULL) {
+  if (self->node != NULL && message->type == QFS_MESSAGE_WIPE &&
+      message->wipe.quarantine_for != NULL) {
     serve_batch(self);
     quarantine_on_request(self, message);
   }
-  if (self->node != NULL && message->type == QFS_MESSAGE_HELLO && message->salvage) {
+  if (self->node != NULL && message->type == QFS_MESSAGE_HELLO && message->hello.salvage) {
     serve_batch(self);
     salvage_on_request(self, message);
   }

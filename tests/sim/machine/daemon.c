@@ -130,7 +130,7 @@ void sim_node_quarantine(Sim *sim, SimNode *node, const QfsMessage *wipe) {
     end_node(sim, node, error->message);
     return;
   }
-  qfs_node_note_quarantine(node->node, wipe->quarantine, TRUE);
+  qfs_node_note_quarantine(node->node, wipe->wipe.quarantine_for, TRUE);
 }
 
 void sim_node_start(Sim *sim, guint number, guint64 incarnation) {

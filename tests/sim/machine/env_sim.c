@@ -116,16 +116,18 @@ static char *first_of(const QfsMessage *m) {
     }
     return g_string_free(text, FALSE);
   }
-  if (m->meta != NULL)
+  if (m->type == QFS_MESSAGE_HELLO && m->hello.meta != NULL)
     return g_strdup_printf("mark %" G_GUINT64_FORMAT " durable mark %" G_GUINT64_FORMAT
                            " generation %" G_GUINT64_FORMAT " epoch %" G_GUINT64_FORMAT
                            " in sync %" G_GINT64_MODIFIER "x",
-                           m->meta->mark, m->meta->durable_mark, m->meta->generation,
-                           m->meta->view.epoch, m->meta->view.in_sync);
-  if (m->type == QFS_MESSAGE_SYNC || m->view != NULL)
+                           m->hello.meta->mark, m->hello.meta->durable_mark,
+                           m->hello.meta->generation, m->hello.meta->view.epoch,
+                           m->hello.meta->view.in_sync);
+  if (m->type == QFS_MESSAGE_SYNC || (m->type == QFS_MESSAGE_VIEW && !m->is_reply))
     return g_strdup_printf("mark %" G_GUINT64_FORMAT " durable mark %" G_GUINT64_FORMAT
                            " in sync %" G_GINT64_MODIFIER "x",
-                           m->mark, m->durable_mark, m->view != NULL ? m->view->in_sync : 0);
+                           m->sync.mark, m->sync.durable_mark,
+                           m->sync.view != NULL ? m->sync.view->in_sync : 0);
   return g_strdup(m->key != NULL ? m->key : "");
 }
 
@@ -133,12 +135,15 @@ static void trace_message(Sim *sim, const char *what, const QfsMessage *m) {
   if (G_LIKELY(!sim->trace.on))
     return;
   g_autofree char *first = first_of(m);
+  const gboolean is_forced = (m->type == QFS_MESSAGE_PROMISE && m->promise.is_usable) ||
+                             (m->type == QFS_MESSAGE_PURGE && m->purge.includes_equal) ||
+                             (m->type == QFS_MESSAGE_REPAIR && m->repair.marks_lost);
   SIM_TRACE(sim,
             "%s %u.%" G_GUINT64_FORMAT " %s%s #%" G_GUINT64_FORMAT " epoch %" G_GUINT64_FORMAT
             "%s%s %s %s",
             what, m->node, m->incarnation, qfs_message_type_name(m->type),
             m->is_reply ? " reply" : "", m->cookie, m->epoch, m->durable ? " durable" : "",
-            m->force ? " force" : "", m->is_reply ? qfs_status_name(m->status) : "", first);
+            is_forced ? " force" : "", m->is_reply ? qfs_status_name(m->status) : "", first);
 }
 
 static void message_drop(gpointer message) {
@@ -252,9 +257,10 @@ static void on_node_works(Sim *sim, gpointer data) {
       types |= 1u << message->type;
       if (message->type == QFS_MESSAGE_WIPE)
         sim->disk[node->number].wipe_incarnation = message->incarnation;
-      if (message->type == QFS_MESSAGE_WIPE && message->quarantine != NULL && node->node != NULL)
+      if (message->type == QFS_MESSAGE_WIPE && message->wipe.quarantine_for != NULL &&
+          node->node != NULL)
         sim_node_quarantine(sim, node, message);
-      if (message->type == QFS_MESSAGE_HELLO && message->salvage && node->node != NULL)
+      if (message->type == QFS_MESSAGE_HELLO && message->hello.salvage && node->node != NULL)
         sim_node_salvage(sim, node, message);
     }
     if (node->node == NULL)

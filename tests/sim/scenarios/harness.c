@@ -182,9 +182,8 @@ static void remove_node(Harness *harness, guint number, guint64 incarnation) {
 static gboolean takes_space(const Harness *harness, const QfsMessage *message) {
   if (harness->full_types != 0)
     return (harness->full_types & (1u << message->type)) != 0;
-  return !message->makes_space &&
-         (message->type == QFS_MESSAGE_CHUNKS || message->type == QFS_MESSAGE_APPLY ||
-          message->type == QFS_MESSAGE_INTENT);
+  return message->type == QFS_MESSAGE_CHUNKS || message->type == QFS_MESSAGE_INTENT ||
+         (message->type == QFS_MESSAGE_APPLY && !message->apply.makes_space);
 }
 
 /* Salvages the replica, or quarantines it if that fails, as cluster/replicas/runtime/node_thread.c
@@ -195,9 +194,9 @@ static void replace_replica(Harness *harness, const QfsMessage *message) {
   const QfsNodeMeta meta = node->disk->meta;
   const guint pages = mem_disk_corrupt_pages(node->disk);
   close_node(node);
-  const gboolean is_salvaged = message->salvage && mem_disk_salvage(node->disk);
+  const gboolean is_salvaged = message->type == QFS_MESSAGE_HELLO && mem_disk_salvage(node->disk);
   if (!is_salvaged)
-    mem_disk_quarantine(node->disk, message->salvage ? NULL : &meta);
+    mem_disk_quarantine(node->disk, message->type == QFS_MESSAGE_HELLO ? NULL : &meta);
   node->process = process;
   node->node = qfs_node_new(&harness->env, message->node, message->incarnation,
                             mem_replica_open(node->disk), NULL);
@@ -223,7 +222,8 @@ static void on_request(Harness *harness, Event *event) {
     env_reply(&harness->env, reply);
     return;
   }
-  if (message->salvage || (message->type == QFS_MESSAGE_WIPE && message->quarantine != NULL))
+  if ((message->type == QFS_MESSAGE_HELLO && message->hello.salvage) ||
+      (message->type == QFS_MESSAGE_WIPE && message->wipe.quarantine_for != NULL))
     replace_replica(harness, message);
   const gboolean starts_check = message->type == QFS_MESSAGE_VERIFY_PAGES;
   g_autoptr(GPtrArray) batch = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_message_free);
