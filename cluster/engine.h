@@ -179,13 +179,13 @@ typedef struct {
   guint64 tombstone_gc_last_removed; /* Number of tombstones that the last collection removed. */
   gboolean scrub_running;            /* A scrub is running or waiting to run. */
   gboolean scrub_wanted;             /* A command has requested a scrub. */
-  /* TRUE if the scrub reads all data, and FALSE if it only compares versions (the `repair`
-   * command). */
+  /* TRUE if the scrub reads all data, and FALSE if it only compares versions (a quick
+   * scrub). */
   gboolean scrub_verifies;
   const char *scrub_waits_for; /* Static text that says what the scrub is waiting for, or NULL. */
   guint scrub_progress;        /* Progress of the current scrub, in percent. */
   guint64 scrub_runs;          /* Number of scrubs completed since the engine was opened. */
-  /* Wall-clock time at which the last scrub or repair pass of this mount finished, or 0 if none
+  /* Wall-clock time at which the last full or quick scrub of this mount finished, or 0 if none
    * has. */
   gint64 scrub_last_ms;
   /* Wall-clock time at which the last scrub that verified all data finished, including scrubs of

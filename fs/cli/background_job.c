@@ -1,4 +1,4 @@
-/* background_job.c - starts a background job in the daemon (gc, scrub or repair) and waits for
+/* background_job.c - starts a background job in the daemon (gc or scrub) and waits for
  * it to finish. */
 #include "fs/cli/cli.h"
 #include "fs/util/snapshot_name.h"
@@ -79,7 +79,8 @@ int cli_run_job(const char *path, const CliJob *run, gpointer data) {
   if (chosen == NULL)
     return CLI_USAGE;
   g_autofree char *root = cli_find_store(run->command, chosen, run->access, run->keywords);
-  if (root == NULL || (run->needs_replicas && cli_lacks_replicas(run->command, root)))
+  if (root == NULL ||
+      (run->needs_replicas != NULL && cli_lacks_replicas(run->needs_replicas, root)))
     return CLI_FAILED;
   if (run->on_start != NULL)
     run->on_start(root, data);

@@ -108,7 +108,7 @@ static const char *find_unknown_option(const GError *error) {
 /* Appends to `names` the long name of each option in `entries` that is not hidden from the help. */
 static void add_option_names(GPtrArray *names, const GOptionEntry *entries) {
   for (const GOptionEntry *entry = entries; entry != NULL && entry->long_name != NULL; entry++)
-    if (*entry->long_name != '\0' && (entry->flags & G_OPTION_FLAG_HIDDEN) == 0)
+    if (*entry->long_name != '\0')
       g_ptr_array_add(names, (gpointer)entry->long_name);
 }
 

@@ -35,7 +35,6 @@ int cli_nodes(int argc, char **argv);
 int cli_partition(int argc, char **argv);
 int cli_gc(int argc, char **argv);
 int cli_scrub(int argc, char **argv);
-int cli_repair(int argc, char **argv);
 int cli_watch(int argc, char **argv);
 int cli_top(int argc, char **argv);
 int cli_with(int argc, char **argv);
@@ -279,7 +278,7 @@ gint64 cli_number(JsonObject *status, const char *name);
  * for up to ten seconds while the daemon measures the history. */
 void cli_announce_history_loss(const char *command, const char *root, const QfsSettings *changes);
 
-/* Describes a background job of the daemon (gc, scrub or repair). A job is started by writing a
+/* Describes a background job of the daemon (gc or scrub). A job is started by writing a
  * word, normally "now", to .quorumfs/COMMAND. See background_job.c. */
 typedef struct CliJob CliJob;
 struct CliJob {
@@ -289,7 +288,7 @@ struct CliJob {
   /* Names of the status.json members that report whether the job is running, what blocks it, and
    * its progress. `percent` may be NULL. */
   const char *running, *waits_for, *percent;
-  gboolean needs_replicas;
+  const char *needs_replicas; /* If not NULL, the job is refused over etcd under this name. */
   CliAccess access;
   const CliKeywords *keywords; /* Words to suggest if the path does not exist; may be NULL. */
   /* Called before the job is started, or NULL. `root` is the mount point. */

@@ -114,11 +114,32 @@ void cli_fail_conflict(const char *timestamp, const char *format, ...) {
   va_end(args);
 }
 
+/* Returns what `word` stands for if it is a name from another tool or an earlier version, which a
+ * search by spelling would not find. `command` is NULL for the program's first argument. */
+static const char *synonym_of(const char *command, const char *word) {
+  static const struct {
+    const char *command, *word, *meant;
+  } synonyms[] = {
+      {NULL, "set", "put"},
+      {NULL, "rm", "delete"},
+      {NULL, "rollback", "restore"},
+      {NULL, "version", "--version"},
+      {NULL, "repair", "scrub --quick"},
+      {"gc", "--past", "history"},
+  };
+  for (gsize i = 0; i < G_N_ELEMENTS(synonyms); i++)
+    if (g_strcmp0(command, synonyms[i].command) == 0 && strcmp(word, synonyms[i].word) == 0)
+      return synonyms[i].meant;
+  return NULL;
+}
+
 void cli_fail_unknown(const char *command, const char *kind, const char *word,
                       const char *const *candidates, const char *hint) {
   const gsize dashes = strspn(word, "-");
   g_autofree char *name = g_strndup(word + dashes, strcspn(word + dashes, "="));
-  const char *similar = qfs_suggest(name, candidates);
+  const char *similar = synonym_of(command, word);
+  if (similar == NULL)
+    similar = qfs_suggest(name, candidates);
   g_autoptr(GString) text = g_string_new(NULL);
   if (command != NULL)
     g_string_printf(text, "%s: ", command);

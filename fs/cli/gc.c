@@ -110,8 +110,6 @@ int cli_gc(int argc, char **argv) {
   const GOptionEntry entries[] = {
       {"history", 0, 0, G_OPTION_ARG_NONE, &history,
        "delete automatic snapshots and the trash instead", NULL},
-      /* --past is the old name of --history. */
-      {"past", 0, G_OPTION_FLAG_HIDDEN, G_OPTION_ARG_NONE, &history, NULL, NULL},
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };

@@ -32,7 +32,6 @@ static const Command commands[] = {
     {"watch", cli_watch, "Print changes to files as they happen"},
     {"gc", cli_gc, "Purge the records of deleted keys, or delete automatic snapshots"},
     {"scrub", cli_scrub, "Verify all checksums and repair corrupt data"},
-    {"repair", cli_repair, "Compare the replicas and repair differences (faster than scrub)"},
     {"copy", cli_copy, "Copy a whole store into another"},
     {"takeover", cli_takeover, "Make a restored etcd cluster the owner of its store"},
     {"with", cli_with, "Run a command with a temporary store, for testing"},
@@ -129,20 +128,8 @@ static int run_for_mount8(int argc, char **argv) {
   return cli_mount_for_mount8(count, (char **)arguments->pdata);
 }
 
-/* Command names from other tools, each with its quorumfs equivalent. The "did you mean" search
- * by similar spelling would not find these. */
-static const struct {
-  const char *word, *meant;
-} synonyms[] = {
-    {"set", "put"}, {"rm", "delete"}, {"rollback", "restore"}, {"version", "--version"}};
-
 /* Prints the error for a first argument that is neither a command nor an option of the program. */
 static void report_unknown(const char *word) {
-  for (gsize i = 0; i < G_N_ELEMENTS(synonyms); i++)
-    if (strcmp(word, synonyms[i].word) == 0) {
-      cli_fail(CLI_CODE_USAGE, "unknown command '%s'; did you mean '%s'?", word, synonyms[i].meant);
-      return;
-    }
   static const char *const options[] = {"help", "version", NULL};
   const char *names[G_N_ELEMENTS(commands) + 2] = {"help"};
   for (gsize i = 0; i < G_N_ELEMENTS(commands); i++)

@@ -414,17 +414,12 @@ int cli_mount_for_command(const char *list, gboolean existing, const char *path,
 
 static int parse_and_mount(int argc, char **argv, gboolean is_for_mount8) {
   Flags flags = {.is_for_mount8 = is_for_mount8};
-  gboolean ignored = FALSE;
   g_auto(GStrv) lists = NULL;
   const GOptionEntry entries[] = {
       {"options", 'o', 0, G_OPTION_ARG_FILENAME_ARRAY, &lists, "set mount options (listed below)",
        "OPTIONS"},
       {"foreground", 'f', 0, G_OPTION_ARG_NONE, &flags.foreground,
        "stay in the foreground and log to standard error", NULL},
-      /* --create and --remove have no effect, because their behavior is now the default. They
-       * are accepted because existing scripts still pass them. */
-      {"create", 'c', G_OPTION_FLAG_HIDDEN, G_OPTION_ARG_NONE, &ignored, NULL, NULL},
-      {"remove", 0, G_OPTION_FLAG_HIDDEN, G_OPTION_ARG_NONE, &ignored, NULL, NULL},
       {"reuse", 0, 0, G_OPTION_ARG_NONE, &flags.reuse,
        "succeed if this store is already mounted there", NULL},
       {"quiet", 'q', 0, G_OPTION_ARG_NONE, &flags.quiet, "print only errors", NULL},

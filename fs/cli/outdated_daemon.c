@@ -27,7 +27,7 @@ void cli_warn_outdated_daemon(const char *root) {
                       version, build, QFS_VERSION, own);
   if (json_object_get_int_member_with_default(status, "schema", 0) !=
       (gint64)qfs_sqlite_replica_schema())
-    cli_error("%s, which uses a different store format; to upgrade, see 'Migrate an older store' "
+    cli_error("%s, which uses a different store format; to upgrade, see 'Upgrade quorumfs' "
               "in operations.md",
               both);
   else

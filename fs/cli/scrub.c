@@ -1,9 +1,7 @@
-/* scrub.c - the `quorumfs scrub` and `quorumfs repair` commands, which make the daemon search
- * the replicas for corruption and differences, and wait for the result. */
+/* scrub.c - the `quorumfs scrub` command, which makes the daemon search
+ * the replicas for corruption and differences, and waits for the result. */
 #include "fs/cli/cli.h"
 #include "fs/util/shell.h"
-
-#include <string.h>
 
 #define NAMES_SHOWN 3
 
@@ -49,15 +47,19 @@ static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
   return cli_print(line) && (old == 0 || cli_print(more)) ? outcome : CLI_FAILED;
 }
 
-static int run(int argc, char **argv, const char *command, const char *summary) {
-  gboolean json = FALSE;
+int cli_scrub(int argc, char **argv) {
+  gboolean json = FALSE, quick = FALSE;
   const GOptionEntry entries[] = {
+      {"quick", 0, 0, G_OPTION_ARG_NONE, &quick,
+       "only compare versions, without reading the data", NULL},
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   const CliUsage usage = {
       .arguments = "[PATH]",
-      .summary = summary,
+      .summary = "Read all stored data, verify every checksum, compare the replicas, and repair\n"
+                 "any copy that is corrupt or out of date. The store stays available meanwhile.\n"
+                 "For a store in etcd, verify the tree and every object, and report any damage.",
       .description = CLI_HELP_PATH
       "\n"
       "Exit status:\n"
@@ -72,25 +74,13 @@ static int run(int argc, char **argv, const char *command, const char *summary) 
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
-  const CliJob scrub = {.command = command,
+  const CliJob scrub = {.command = "scrub",
+                        .word = quick ? "quick" : NULL,
                         .running = "scrub_requested",
                         .waits_for = "scrub_waits_for",
                         .percent = "scrub_progress_percent",
-                        .needs_replicas = strcmp(command, "repair") == 0,
+                        .needs_replicas = quick ? "scrub --quick" : NULL,
                         .access = CLI_HARMLESS,
                         .on_finished = print_result};
   return cli_run_job(arguments[0], &scrub, &json);
-}
-
-int cli_scrub(int argc, char **argv) {
-  return run(argc, argv, "scrub",
-             "Read all stored data, verify every checksum, compare the replicas, and repair\n"
-             "any copy that is corrupt or out of date. The store stays available meanwhile.\n"
-             "For a store in etcd, verify the tree and every object, and report any damage.");
-}
-
-int cli_repair(int argc, char **argv) {
-  return run(argc, argv, "repair",
-             "Compare the versions of every key on its replicas, and repair any differences.\n"
-             "This is faster than 'quorumfs scrub', because it does not read the file data.");
 }

@@ -37,7 +37,6 @@ typedef enum {
   ENTRY_METRICS,
   ENTRY_GC,
   ENTRY_SCRUB,
-  ENTRY_REPAIR,
   ENTRY_EVENTS,
   ENTRY_HISTORY, /* The directories `at` and `snapshots`, which fs/history implements. */
   ENTRY_KEYS,    /* The directory nodes/I/keys. */
@@ -304,7 +303,6 @@ static Entry parse_path(QfsControl *control, const char *path, guint *out_node) 
       {"metrics", ENTRY_METRICS},
       {"gc", ENTRY_GC},
       {"scrub", ENTRY_SCRUB},
-      {"repair", ENTRY_REPAIR},
       {"events", ENTRY_EVENTS},
       {QFS_AT_NAME, ENTRY_HISTORY},
       {QFS_SNAPSHOTS_NAME, ENTRY_HISTORY},
@@ -343,7 +341,6 @@ mode_t qfs_control_mode(QfsControl *control, const char *path) {
   case ENTRY_CONFIG:
   case ENTRY_GC:
   case ENTRY_SCRUB:
-  case ENTRY_REPAIR:
   case ENTRY_STATE:
   case ENTRY_DELAY:
   case ENTRY_DROP:
@@ -363,9 +360,10 @@ guint64 qfs_control_size(QfsControl *control, const char *path) {
 
 char **qfs_control_list(QfsControl *control, const char *path) {
   static const char *const root[] = {
-      "status",    "status.json", "metrics",   "last-error",       "rpc",    "nodes",
-      "partition", "gc",          "scrub",     "repair",           "events", "log",
-      "copy",      "config",      QFS_AT_NAME, QFS_SNAPSHOTS_NAME, NULL};
+      "status", "status.json", "metrics", "last-error", "rpc",
+      "nodes",  "partition",   "gc",      "scrub",      "events",
+      "log",    "copy",        "config",  QFS_AT_NAME,  QFS_SNAPSHOTS_NAME,
+      NULL};
   static const char *const node_dir[] = {"state", "delay", "drop", "keys", NULL};
   guint node;
   switch (parse_path(control, path, &node)) {
@@ -404,8 +402,7 @@ static void hide_names(QfsEngineStatus *status) {
 /* Returns FALSE for the control files that do not apply to a multi-host store. Entries below
  * nodes/ need no check, because such a store has no nodes. */
 static gboolean applies(QfsControl *control, Entry entry) {
-  return !qfs_engine_is_multihost(control->engine) ||
-         (entry != ENTRY_REPAIR && entry != ENTRY_PARTITION);
+  return !qfs_engine_is_multihost(control->engine) || entry != ENTRY_PARTITION;
 }
 
 static int refuse_on_multihost(const char *path) {
@@ -440,7 +437,7 @@ static char *make_text(QfsControl *control, Entry entry, guint node, gboolean tr
     text = control_metrics_text(control, status);
   } else if (entry == ENTRY_GC) {
     text = control_gc_text(status);
-  } else if (entry == ENTRY_SCRUB || entry == ENTRY_REPAIR) {
+  } else if (entry == ENTRY_SCRUB) {
     text = control_scrub_text(status);
   } else {
     g_autofree char *state = control_node_state_text(&status->node[node - 1]);
@@ -653,28 +650,30 @@ static void history_ended(QfsRequest *request, gpointer user_data) {
   state_written(request, user_data);
 }
 
-/* Handles a write to the `gc`, `scrub` or `repair` file by starting that job. */
+/* Handles a write to the `gc` or `scrub` file by starting that job. */
 static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done,
                     gpointer user_data) {
   g_autofree char *word = parse_word(data);
-  const char *name = file->entry == ENTRY_GC      ? "gc"
-                     : file->entry == ENTRY_SCRUB ? "scrub"
-                                                  : "repair";
-  /* Version 0.6.0 used the word "past" for "history". */
-  const gboolean is_history =
-      file->entry == ENTRY_GC && (g_strcmp0(word, "history") == 0 || g_strcmp0(word, "past") == 0);
+  const char *name = file->entry == ENTRY_GC ? "gc" : "scrub";
+  const gboolean is_quick = file->entry == ENTRY_SCRUB && g_strcmp0(word, "quick") == 0;
+  const gboolean is_history = file->entry == ENTRY_GC && g_strcmp0(word, "history") == 0;
   const gboolean measures = file->entry == ENTRY_GC && g_strcmp0(word, "measure") == 0;
-  if (g_strcmp0(word, "now") != 0 && !is_history && !measures) {
+  if (g_strcmp0(word, "now") != 0 && !is_history && !measures && !is_quick) {
     g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, ".quorumfs/%s: invalid command; write 'now'%s", name,
-          file->entry == ENTRY_GC ? ", 'history' or 'measure'" : "");
+          file->entry == ENTRY_GC ? ", 'history' or 'measure'" : " or 'quick'");
     done(EINVAL, 0, user_data);
+    return;
+  }
+  if (is_quick && qfs_engine_is_multihost(file->control->engine)) {
+    g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, "a quick scrub is not supported by the etcd engine");
+    done(EOPNOTSUPP, 0, user_data);
     return;
   }
   StateWrite *write = g_new(StateWrite, 1);
   *write = (StateWrite){.done = done, .user_data = user_data, .written = g_bytes_get_size(data)};
   QfsRequest *request = qfs_request_new(
       file->entry == ENTRY_GC ? QFS_REQUEST_GC : QFS_REQUEST_SCRUB, NULL, state_written, write);
-  request->flags = file->entry == ENTRY_SCRUB ? QFS_SCRUB_VERIFY : 0;
+  request->flags = file->entry == ENTRY_SCRUB && !is_quick ? QFS_SCRUB_VERIFY : 0;
   if (is_history) {
     QfsEngineStatus *status = qfs_engine_status(file->control->engine);
     control_log_effects(status, &(QfsSettings){.is_set[QFS_SETTING_HISTORY] = TRUE});
@@ -735,7 +734,7 @@ void qfs_control_write(QfsControlFile *file, off_t offset, GBytes *data, QfsCont
     done(error, error == 0 ? g_bytes_get_size(data) : 0, user_data);
     return;
   }
-  if (file->entry == ENTRY_GC || file->entry == ENTRY_SCRUB || file->entry == ENTRY_REPAIR) {
+  if (file->entry == ENTRY_GC || file->entry == ENTRY_SCRUB) {
     run_now(file, data, done, user_data);
     return;
   }

@@ -16,7 +16,7 @@
  *
  *     config                  assignments of settings, such as "history=7d"
  *     gc                      "now" collects garbage; "history" removes automatic snapshots
- *     scrub, repair           "now" starts the job
+ *     scrub                   "now" or "quick" starts a scrub
  *     status                  "seen" clears the warning about possible data loss
  *     nodes/I/state           "up", "down", "crash", "evict" or "evict --force"
  *     nodes/I/delay, nodes/I/drop, partition     injected faults; they need the option `faults`

@@ -58,8 +58,7 @@ void control_append_history(GString *out, const QfsEngineStatus *status, gboolea
 void control_add_history(JsonBuilder *json, const QfsEngineStatus *status, gboolean with_names);
 /* Returns the newly allocated contents of the `gc` file. */
 char *control_gc_text(const QfsEngineStatus *status);
-/* Returns the newly allocated contents of the `scrub` and `repair` files. The two are identical,
- * because a repair is a scrub that skips the checksums, and only one of them runs at a time. */
+/* Returns the newly allocated contents of the `scrub` file. */
 char *control_scrub_text(const QfsEngineStatus *status);
 /* Returns the newly allocated contents of status.json. Set `with_keys` for a reader who may see
  * file names; the most requested keys and the snapshots are then included. */

@@ -34,12 +34,9 @@ static const char *const ignored_names[] = {
     "comment=",
 };
 
-/* Options that no longer have an effect. They are accepted because an fstab line, or the options
- * that an earlier version saved in the store, may still contain them. */
-static const char *const retired_names[] = {"uring", "nouring"};
-
-/* Obsolete and alternative names of options, each paired with the option's current name. */
-static const char *const aliases[][2] = {
+/* Names from version 0.6, each with its current name, or "" if the option is gone. They are refused
+ * on a command line, but a store may have saved them. */
+static const char *const former_names[][2] = {
     {"history_step", "snapshot_interval"},
     {"scrub_period", "scrub_interval"},
     {"cached_names", "inode_cache"},
@@ -48,7 +45,8 @@ static const char *const aliases[][2] = {
     {"chunks_cacert", "s3_cacert"},
     {"chunks_key_file", "s3_key_file"},
     {"garbage_delay", "gc_delay"},
-    {"async", "nosync"},
+    {"uring", ""},
+    {"nouring", ""},
 };
 
 static gboolean in_table(const char *item, const char *const *names, gsize n_names) {
@@ -85,11 +83,16 @@ void qfs_options_free(QfsOptions *options) {
 /* ---- Names ---- */
 
 char *qfs_options_name_of(const char *item) {
-  g_autofree char *name = g_strndup(item, strcspn(item, "="));
-  for (gsize i = 0; i < G_N_ELEMENTS(aliases); i++)
-    if (strcmp(name, aliases[i][0]) == 0)
-      return g_strdup(aliases[i][1]);
-  return g_steal_pointer(&name);
+  /* "async" is mount(8)'s name for the opposite of "sync". */
+  return strcmp(item, "async") == 0 ? g_strdup("nosync") : g_strndup(item, strcspn(item, "="));
+}
+
+/* Returns what has replaced a former name, or `name` itself. */
+static const char *current_name(const char *name) {
+  for (gsize i = 0; i < G_N_ELEMENTS(former_names); i++)
+    if (strcmp(name, former_names[i][0]) == 0)
+      return former_names[i][1];
+  return name;
 }
 
 /* Returns the text after the first '=' of `item`, or NULL if there is none. */
@@ -107,6 +110,10 @@ gboolean qfs_options_find_setting(const char *name, QfsSetting *out) {
 /* Sets *error for the unknown name `name` and returns FALSE. The message suggests a setting with
  * a similar name or, if `any_option` is set, any mount option with a similar name. */
 static gboolean fail_unknown(const char *name, gboolean any_option, GError **error) {
+  const char *current = current_name(name);
+  if (current != name)
+    return *current != '\0' ? qfs_option_fail(error, "'%s' has been renamed to '%s'", name, current)
+                            : qfs_option_fail(error, "option %s no longer exists; remove it", name);
   g_autoptr(GPtrArray) names = g_ptr_array_new();
   /* The option table does not list node2, node3 and so on. If `name` contains a number, add
    * "node" with that number to the names that may be suggested. */
@@ -232,8 +239,7 @@ static gboolean refuse(const char *name, GError **error) {
 
 gboolean qfs_options_is_ignored(const char *item) {
   return *item == '\0' || g_str_has_prefix(item, "x-") || g_str_has_prefix(item, "X-") ||
-         in_table(item, ignored_names, G_N_ELEMENTS(ignored_names)) ||
-         in_table(item, retired_names, G_N_ELEMENTS(retired_names));
+         in_table(item, ignored_names, G_N_ELEMENTS(ignored_names));
 }
 
 static gboolean add_item(QfsOptions *options, const char *item, GError **error) {
@@ -272,24 +278,6 @@ gboolean qfs_options_add(QfsOptions *options, const char *list, GError **error) 
       g_string_append_c(item, *c);
     }
   }
-}
-
-char *qfs_options_complete_units(const char *saved) {
-  g_auto(GStrv) items = g_regex_split_simple("(?<!\\\\),", saved, G_REGEX_RAW, 0);
-  for (char **item = items; *item != NULL; item++) {
-    g_autofree char *name = qfs_options_name_of(*item);
-    const QfsOption *option = qfs_option_find(name);
-    QfsSetting setting;
-    const gboolean is_setting = qfs_setting_find(name, &setting);
-    if (value_of(*item) == NULL || (option == NULL && !is_setting))
-      continue;
-    g_autofree char *old = *item,
-                    *value = qfs_unit_complete(is_setting ? qfs_setting_table[setting].range.unit
-                                                          : qfs_option_unit(option),
-                                               value_of(old));
-    *item = g_strdup_printf("%.*s=%s", (int)strcspn(old, "="), old, value);
-  }
-  return g_strjoinv(",", items);
 }
 
 char *qfs_options_default_store(void) {
@@ -442,4 +430,26 @@ char *qfs_options_fuse_string(const QfsOptions *options) {
   for (guint i = 0; i < options->fuse->len; i++)
     append_escaped(string, "", options->fuse->pdata[i]);
   return g_string_free(string, FALSE);
+}
+
+char *qfs_options_upgrade(const char *saved) {
+  g_auto(GStrv) items = g_regex_split_simple("(?<!\\\\),", saved, G_REGEX_RAW, 0);
+  GString *list = g_string_new(NULL);
+  for (char **item = items; *item != NULL; item++) {
+    g_autofree char *saved_name = qfs_options_name_of(*item);
+    const char *name = current_name(saved_name);
+    if (*name == '\0')
+      continue;
+    g_string_append_printf(list, "%s%s", list->len > 0 ? "," : "", name);
+    if (value_of(*item) == NULL)
+      continue;
+    const QfsOption *option = qfs_option_find(name);
+    QfsUnit unit = option != NULL ? qfs_option_unit(option) : QFS_UNIT_COUNT;
+    QfsSetting setting;
+    if (qfs_setting_find(name, &setting))
+      unit = qfs_setting_table[setting].range.unit;
+    g_autofree char *value = qfs_unit_complete(unit, value_of(*item));
+    g_string_append_printf(list, "=%s", value);
+  }
+  return g_string_free(list, FALSE);
 }

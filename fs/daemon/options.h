@@ -98,8 +98,7 @@ gboolean qfs_options_add(QfsOptions *options, const char *list, GError **error);
  * unchanged. */
 gboolean qfs_options_parse_settings(QfsSettings *settings, const char *text, GError **error);
 
-/* Returns the newly allocated name of an option that is written as NAME or NAME=VALUE. An
- * obsolete or alternative name is translated to the option's current name. */
+/* Returns the newly allocated name of an option that is written as NAME or NAME=VALUE. */
 char *qfs_options_name_of(const char *item);
 /* Returns TRUE if the option `item` is accepted only for compatibility, as `defaults` is. */
 gboolean qfs_options_is_ignored(const char *item);
@@ -144,7 +143,8 @@ char *qfs_options_escape(const char *name, const char *value);
  * to libfuse. */
 gboolean qfs_options_has_fuse(const QfsOptions *options, const char *name);
 
-/* Returns a newly allocated copy of a saved list of options in which every duration has a unit. */
-char *qfs_options_complete_units(const char *saved);
+/* Returns a newly allocated copy of a saved list of options in today's syntax: with current
+ * names, and with a unit for every duration. */
+char *qfs_options_upgrade(const char *saved);
 
 G_END_DECLS

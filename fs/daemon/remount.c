@@ -25,7 +25,7 @@ static char *owner_of(const char *dir) {
 static char *read_options(const char *dir) {
   g_autofree char *path = file_in(dir), *owner = owner_of(dir);
   g_autofree char *saved = qfs_checked_file_read(path, owner);
-  return saved != NULL ? qfs_options_complete_units(saved) : NULL;
+  return saved != NULL ? qfs_options_upgrade(saved) : NULL;
 }
 
 /* Returns the directory that holds the saved options of an etcd mount. Its name includes the

@@ -39,7 +39,8 @@ _quorumfs_options() {
   gc) echo '--history -j --json' ;;
   status) echo '-j --json -v --verbose' ;;
   config | nodes) echo '--force -j --json' ;;
-  scrub | repair | partition) echo '-j --json' ;;
+  scrub) echo '--quick -j --json' ;;
+  partition) echo '-j --json' ;;
   with | takeover) echo '-o --options=' ;;
   watch) echo '-j --json -n --count=' ;;
   top) echo '-d --delay= -n --count=' ;;
@@ -72,7 +73,7 @@ _quorumfs() {
   local count first
   COMPREPLY=()
   if [ "$COMP_CWORD" -eq 1 ]; then
-    COMPREPLY=($(compgen -W 'mount umount put get delete undelete status config nodes top watch with gc scrub repair partition copy
+    COMPREPLY=($(compgen -W 'mount umount put get delete undelete status config nodes top watch with gc scrub partition copy
       snapshot log diff restore takeover --help --version' -- "$cur"))
     return
   fi
@@ -112,7 +113,7 @@ _quorumfs() {
     ;;
   snapshot/0) COMPREPLY=($(compgen -W 'create list delete' -- "$cur")) ;;
   partition/1) COMPREPLY=($(compgen -W heal -- "$cur")) ;;
-  mount/0 | umount/0 | status/0 | top/0 | nodes/0 | gc/0 | scrub/0 | repair/0 | partition/0 | copy/[01] | snapshot/[12])
+  mount/0 | umount/0 | status/0 | top/0 | nodes/0 | gc/0 | scrub/0 | partition/0 | copy/[01] | snapshot/[12])
     compopt -o filenames
     local IFS=$'\n'
     COMPREPLY=($(compgen -d -- "$cur"))

@@ -368,17 +368,18 @@ static void test_assignments(void) {
 }
 
 static void test_former_names(void) {
-  g_autoptr(QfsOptions) embedded =
-      parse("history_step=500ms,scrub_period=60s,cached_names=7,uring,nouring");
-  g_autoptr(QfsOptions) etcd =
-      parse("engine=etcd,endpoints=http://a,chunks=s3+https://f/g,"
-            "chunks_region=i,chunks_cacert=/j,chunks_key_file=/k,garbage_delay=3s,nouring");
-  g_autofree char *of_embedded = qfs_options_others(embedded), *of_etcd = qfs_options_others(etcd);
-  assert_settings(&embedded->settings, "snapshot_interval=500ms,scrub_interval=1m");
-  g_assert_cmpstr(of_embedded, ==, "inode_cache=7");
-  g_assert_cmpstr(of_etcd, ==,
-                  "engine=etcd,endpoints=http://a,s3=s3+https://f/g,s3_region=i,s3_cacert=/j,"
-                  "s3_key_file=/k,gc_delay=3s");
+  static const char *const refused[][2] = {{"history_step=500ms", "renamed to 'snapshot_interval'"},
+                                           {"chunks_key_file=/k", "renamed to 's3_key_file'"},
+                                           {"nouring", "no longer exists"}};
+  for (gsize i = 0; i < G_N_ELEMENTS(refused); i++) {
+    g_autoptr(QfsOptions) options = qfs_options_new();
+    g_autoptr(GError) error = NULL;
+    g_assert_false(qfs_options_add(options, refused[i][0], &error));
+    g_assert_nonnull(strstr(error->message, refused[i][1]));
+  }
+  g_autofree char *saved = qfs_options_upgrade(
+      "uring,history_step=500,ro,cached_names=7,nouring,fsname=1,garbage_delay=3");
+  g_assert_cmpstr(saved, ==, "snapshot_interval=500ms,ro,inode_cache=7,fsname=1,gc_delay=3s");
 }
 
 static void test_help_width(void) {

@@ -596,7 +596,7 @@ static gboolean check_schemas(const QfsStore *store, GError **error) {
           ? "store %s was written by a newer version of quorumfs (schema %u; this version uses "
             "%u); upgrade quorumfs"
           : "store %s was written by an older version of quorumfs (schema %u; this version uses "
-            "%u); to copy its files to a new store, see 'Migrate an older store' in operations.md",
+            "%u); mount it with that version, and copy its files to a new store",
       store->dir, other, known);
   return FALSE;
 }

@@ -261,7 +261,7 @@ static void replicas(GString *out, const QfsControl *control, const QfsEngineSta
   single(out, "non_durable_versions", "gauge", status->non_durable,
          "Versions that are not yet on stable storage on all their replicas.");
   single(out, "scrub_runs_total", "counter", status->scrub_runs,
-         "Completed scrub and repair passes over all replicas.");
+         "Completed full and quick scrubs of all replicas.");
   single(out, "scrub_last_timestamp_seconds", "gauge", (guint64)MAX(status->scrubbed_ms, 0) / 1000,
          "Unix time at which the last scrub finished, including scrubs of earlier mounts, or 0 if "
          "none has.");

@@ -1,4 +1,4 @@
-/* status.c - generates the contents of the control files status, status.json, gc, scrub, repair
+/* status.c - generates the contents of the control files status, status.json, gc, scrub
  * and nodes/I/state. */
 #include "fs/control/control_private.h"
 #include "fs/control/metrics/counters.h"
@@ -76,7 +76,7 @@ static void append_damage_counts(GString *out, const QfsEngineCounters *count, i
 }
 
 static void append_scrub(GString *out, const QfsEngineStatus *status) {
-  const char *name = status->scrub_verifies ? "scrub" : "repair";
+  const char *name = status->scrub_verifies ? "scrub" : "quick scrub";
   if (status->scrub_waits_for != NULL)
     g_string_append_printf(out, "%s is waiting for %s\n", name, status->scrub_waits_for);
   else if (status->scrub_running)
@@ -363,8 +363,9 @@ char *control_scrub_text(const QfsEngineStatus *status) {
                            " corrupt records or chunks found, %" G_GUINT64_FORMAT
                            " repaired, %" G_GUINT64_FORMAT " with no intact replica\n",
                            text != NULL ? text : "at an unknown time",
-                           status->scrub_last_verified ? "scrub" : "repair", status->scrub_last_bad,
-                           status->scrub_last_repaired, status->scrub_last_lost);
+                           status->scrub_last_verified ? "scrub" : "quick scrub",
+                           status->scrub_last_bad, status->scrub_last_repaired,
+                           status->scrub_last_lost);
   }
   append_damage_counts(out, &status->count, 0);
   return g_string_free(out, FALSE);

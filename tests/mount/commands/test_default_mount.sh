@@ -23,9 +23,7 @@ check_family() {
   shift
   is "$("$@" status --json | jq -r .store)" "$store" "$how: status reports on the store"
   has "$("$@" top -n 1 -d 0.1s)" "$mnt" "$how: top shows the store"
-  for command in scrub repair; do
-    is "$("$@" "$command" --json 2>&1 | jq -c '[.command, .lost_rows, .mountpoint]')" "[\"$command\",0,null]" "$how: $command runs"
-  done
+  is "$("$@" scrub --json 2>&1 | jq -c '[.command, .lost_rows, .mountpoint]')" '["scrub",0,null]' "$how: scrub runs"
 
   limited 60 "$@" watch -n 1 >"$work/watched" &
   watcher=$!
@@ -59,11 +57,11 @@ is_healthy() { "$program" status "$mnt" >/dev/null; }
 
 check_family "inside the mount" "${in_store[@]}"
 check_family "with \$QUORUMFS, inside another store" "${by_variable[@]}"
-is "$("$program" gc --past "$mnt" 2>&1 | grep -v discarding)" "deleted all automatic snapshots; kept 0 named snapshots" \
-  "with a path, gc announces no store, and it still accepts --past"
+is "$("$program" gc --history "$mnt" 2>&1 | grep -v discarding)" "deleted all automatic snapshots; kept 0 named snapshots" \
+  "with a path, gc announces no store"
 
 for command in gc "gc --history" "nodes 2 crash" "partition heal" "config history=0" umount \
-  config scrub repair watch nodes partition top status; do
+  config scrub watch nodes partition top status; do
   case $command in status) expected=3 ;; *) expected=2 ;; esac
   # shellcheck disable=SC2086
   said=$(limited 60 "${outside[@]}" $command 2>&1)
@@ -77,7 +75,7 @@ ln -s "$mnt" "$work/link"
 is "$(QUORUMFS=$work/link "$program" status --json | jq -r .store)" "$store" "\$QUORUMFS may be a symbolic link to the mount point"
 
 for command in "gc --history typo" "config typo history=0" "nodes typo 2 down" "partition typo heal" \
-  "scrub typo" "repair typo" "top -n 1 typo" "status typo"; do
+  "scrub typo" "scrub --quick typo" "top -n 1 typo" "status typo"; do
   case $command in status*) expected=3 ;; *) expected=1 ;; esac
   # shellcheck disable=SC2086
   fails_with $expected "the path 'typo' does not exist" "inside a mount, '$command' refuses the missing path" "${in_store[@]}" $command

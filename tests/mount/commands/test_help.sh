@@ -19,5 +19,6 @@ fails_with 2 "unknown option '--timestmap=5'; did you mean '--timestamp'?" "a mi
 fails_with 2 "unknown option '-json'; did you mean '--json'?" "a long option with one dash gets a suggestion" "$QUORUMFS" get -json "$mnt/k"
 fails_with 2 "unknown command 'wibble'; see 'quorumfs --help'" "an unrelated command gets no suggestion" "$QUORUMFS" wibble
 fails_with 2 "unknown option '--pats'; see 'quorumfs gc --help'" "a hidden option is never suggested" "$QUORUMFS" gc --pats "$mnt"
-is "$("$QUORUMFS" gc --help | grep -c -e --past)" 0 "the help of gc does not show the former name of --history"
+fails_with 2 "'--history'" "the former name of gc --history leads to the new one" "$QUORUMFS" gc --past
+fails_with 2 "'scrub --quick'" "the former command repair leads to the new one" "$QUORUMFS" repair
 finish

@@ -118,7 +118,7 @@ error 1 not-mounted "watch outside a mount" watch "$work"
 error 1 not-mounted "nodes outside a mount" nodes "$work"
 error 1 not-mounted "gc outside a mount" gc "$work"
 error 1 not-mounted "scrub outside a mount" scrub "$work"
-error 1 not-mounted "repair outside a mount" repair "$work"
+error 1 not-mounted "a quick scrub outside a mount" scrub --quick "$work"
 error 1 not-mounted "partition outside a mount" partition "$work"
 error 3 not-mounted "status outside a mount" status "$work"
 "$QUORUMFS" put "$mnt/end" x --timestamp 18446744073709551615 >/dev/null
@@ -183,7 +183,7 @@ status.pop("operations")  # Its members are named after the operations.
 page = open(sys.argv[2] + "/fs/doc/scripting.md").read().split("## The members of `status --json`")[1].split("\n## ")[0]
 program = "".join(open(f"{sys.argv[2]}/fs/control/{name}.c").read() for name in ("status/status", "status/verdict", "status/history", "metrics/counters"))
 known = set(re.findall(r"`([a-z_-]+)`", page))
-words = {"status", "top", "gc", "scrub", "repair", "du"}  # These are commands, not members.
+words = {"status", "top", "gc", "scrub", "du"}  # These are commands, not members.
 words |= {"history_size", "disk", "write"}  # These are values of history_limited_by.
 print(sorted(names(status) - known), sorted(word for word in known - words if f'"{word}"' not in program))
 END

@@ -175,11 +175,11 @@ while_stopped "data file deleted while unmounted" rm "$db-data"
 while_stopped "data file overwritten by an older copy while unmounted" cp "$work/old.data" "$db-data"
 while_stopped "database overwritten by an older copy while unmounted" bash -c "rm -f '$db'-*; cp '$work/old.db' '$db'"
 
-# `quorumfs repair` restores missing records.
+# `quorumfs scrub --quick` restores missing records.
 within 60 all_up
 before=$(status_number repaired_records)
 edit_replica 2 "delete from record where kind = 1 and rowid % 2 = 0"
-output=$("$QUORUMFS" repair "$mnt" 2>&1)
+output=$("$QUORUMFS" scrub --quick "$mnt" 2>&1)
 is $? 0 "repair exits 0: $output"
 passes "repair restores the missing records" test "$(status_number repaired_records)" -gt "$before"
 # Missing chunk rows must be detected from the row keys alone. The value is written in several pieces and then renamed.
@@ -191,7 +191,7 @@ chunks() { sqlite3 -readonly -cmd '.timeout 60000' "$db" "select object_placemen
 "$QUORUMFS" gc "$mnt" >/dev/null # Remove the chunks that no value uses.
 before=$(chunks) repaired=$(status_number repaired_chunks)
 gone=$(edit_replica 2 "delete from chunk where rowid % 3 < 2; select changes()")
-output=$("$QUORUMFS" repair "$mnt" 2>&1)
+output=$("$QUORUMFS" scrub --quick "$mnt" 2>&1)
 is $? 0 "repair exits 0 when one node lacks $gone chunk rows: $output"
 as_before() { [ "$(chunks)" = "$before" ]; }
 within 60 as_before

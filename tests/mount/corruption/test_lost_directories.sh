@@ -58,7 +58,7 @@ unmount_store
 for node in 1 2 3 4 5; do edit_replica "$node" "delete from record where dir = '' and name = 'other'"; done
 mount_store || exit 1
 fails_with 1 "No such file" "a file is unreachable after its directory's record is lost" cat "$mnt/other/file"
-passes "repair succeeds after a directory's record is lost" "$QUORUMFS" repair "$mnt"
+passes "repair succeeds after a directory's record is lost" "$QUORUMFS" scrub --quick "$mnt"
 is "$(cat "$mnt/lost+found/$number/file")" there "repair puts the lost directory in lost+found under its inode number"
 is "$(stat -c %a "$mnt/lost+found/$number")" 755 "the directory in lost+found has mode 0755"
 if needs_root "the directory in lost+found gets the owner of the file in it"; then
@@ -68,6 +68,6 @@ is "$(count_recreated)" 1 "status.json counts one re-created directory"
 
 passes "all files and directories are deleted" bash -c "rm -r '$mnt'/*"
 within 60 is_durable
-passes "repair succeeds on the emptied store" "$QUORUMFS" repair "$mnt"
+passes "repair succeeds on the emptied store" "$QUORUMFS" scrub --quick "$mnt"
 is "$(count_recreated) $(find "$mnt" -mindepth 1 -not -path '*/.quorumfs*')" "1 " "repair does not re-create deleted directories"
 finish

@@ -128,7 +128,7 @@ outdated "${all[@]}" >/dev/null
 exec 5<>"$mnt/small1"
 set_state 3 up
 within 60 is_up 3
-passes "a repair restores the records" "$QUORUMFS" repair "$mnt"
+passes "a repair restores the records" "$QUORUMFS" scrub --quick "$mnt"
 is "$(stat -c %s "$mnt/small1")" 1000 "a file has its newest size after the repair"
 passes "a descriptor that was opened before the repair reads the newest version" cmp - "$work/new/small1" <&5
 becomes_current "no outdated attribute, page, name or absence stays cached"
@@ -142,7 +142,7 @@ set_state 3 down
 is "$(outdated updated | wc -l)" ${#copies[@]} "older chunks are read while no available node has the newer ones"
 set_state 3 up
 within 60 is_up 3
-passes "a repair restores the chunks" "$QUORUMFS" repair "$mnt"
+passes "a repair restores the chunks" "$QUORUMFS" scrub --quick "$mnt"
 becomes_current "no older chunk stays cached"
 options=
 

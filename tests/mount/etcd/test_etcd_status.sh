@@ -45,12 +45,12 @@ for name in "${names[@]}"; do
   passes "the metric $name, which an alert uses, exists" grep -q "^${name}[ {]" "$a/.quorumfs/metrics"
 done
 
-for command in nodes repair partition; do
+for command in nodes "scrub --quick" partition; do
   fails_with 1 "not supported by the etcd engine" "$command is refused for a store in etcd" "$QUORUMFS" $command "$a"
 done
 fails_with 1 '"unsupported"' "nodes --json reports the error code 'unsupported'" "$QUORUMFS" nodes --json "$a" 1 down
-fails_with 1 "not supported" "writing to .quorumfs/repair is refused" bash -c "echo now >$a/.quorumfs/repair"
-has "$(cat "$a/.quorumfs/last-error")" "not supported by the etcd engine" "last-error says that repair does not apply to etcd"
+fails_with 1 "not supported" "writing quick to .quorumfs/scrub is refused" bash -c "echo quick >$a/.quorumfs/scrub"
+has "$(cat "$a/.quorumfs/last-error")" "not supported by the etcd engine" "last-error says that a quick scrub does not apply to etcd"
 fails_with 1 "not supported" "creating a snapshot is refused for a store in etcd" mkdir "$a/.quorumfs/snapshots/monday"
 has "$(cat "$a/.quorumfs/last-error")" "snapshots are not supported" "last-error says that a store in etcd keeps no history"
 fails_with 2 "not supported" "listing automatic snapshots is refused for a store in etcd" ls "$a/.quorumfs/at"

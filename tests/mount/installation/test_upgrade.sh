@@ -51,7 +51,7 @@ refused() { # SCHEMA TEXT NAME
   is "$(cd "$store" && md5sum node-*/* store.conf)" "$sums" "the refused mount leaves the store's files unchanged"
 }
 schema=$("$new" --version | awk '/^store schema/ { print $3 }')
-refused 14 "was written by an older version of quorumfs (schema 14; this version uses $schema); to copy its files" \
+refused 14 "was written by an older version of quorumfs (schema 14; this version uses $schema); mount it with that version" \
   "mount refuses a store of an earlier schema"
 refused $((schema + 1)) "was written by a newer version of quorumfs" "mount refuses a store with a newer schema"
 set_schema "$schema" 1
@@ -61,8 +61,8 @@ mkdir "$work/schema"
 perl -0777 -pe 's/\0schema\0/\0schemb\0/g' "$work/older/quorumfs" >"$work/schema/quorumfs"
 chmod 755 "$work/schema/quorumfs"
 QUORUMFS=$work/schema/quorumfs mount_store
-has "$("$new" status "$mnt" 2>&1 >/dev/null)" "which uses a different store format; to upgrade, see 'Migrate an older store" \
-  "status suggests a migration, not a remount, if the new program cannot read the store"
+has "$("$new" status "$mnt" 2>&1 >/dev/null)" "which uses a different store format; to upgrade, see 'Upgrade quorumfs" \
+  "status points to the guide if the new program has another schema"
 unmount_store
 
 QUORUMFS=$work/rebuilt/quorumfs mount_store

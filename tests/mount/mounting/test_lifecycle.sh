@@ -99,12 +99,10 @@ has "$(cat "$work/said")" "'$work/a/b c/d'" "mount quotes a mount point that con
 passes "umount accepts a mount point that contains a space" "$QUORUMFS" umount "$work/a/b c/d"
 passes "umount removes the directories that mount created" test ! -e "$work/a"
 passes "umount keeps a mount point that existed before the mount" test -d "$mnt"
-mount_background -c --create --remove -o "store=$work/other" "$work/made"
-is "$?" 0 "mount still accepts the former flags -c, --create and --remove"
+mount_background -o "store=$work/other" "$work/made"
 kill "$daemon"
 passes "the daemon removes the mount point that it created when it is terminated" within 60 test ! -e "$work/made"
 within 60 dead "$daemon"
-is "$("$QUORUMFS" mount --help | grep -c -e --create -e --remove)" 0 "mount --help does not list the former flags"
 
 # A process keeps writing while the daemon is killed and the store is mounted again.
 if [ "$(id -u)" -eq 0 ]; then

@@ -96,13 +96,13 @@ fails_with 1 "no quorumfs store is mounted" "umount fails if nothing is mounted"
 is "$(cd "$work" && find . -path ./log -prune -o -path ./pids -prune -o -printf '%p\n' | sort | tr '\n' ' ')" \
   ". ./file ./full ./full/x ./mnt " "the rejected commands create no files"
 
-for command in "" mount umount put get delete status nodes top watch gc scrub repair partition copy; do
+for command in "" mount umount put get delete status nodes top watch gc scrub partition copy; do
   # shellcheck disable=SC2086
   output=$(limited 60 "$QUORUMFS" $command --help)
   is "$?" 0 "quorumfs $command --help succeeds"
   has "$output" "Usage" "quorumfs $command --help prints the usage"
 done
-for command in "" mount umount put get delete status nodes top watch gc scrub repair partition copy; do
+for command in "" mount umount put get delete status nodes top watch gc scrub partition copy; do
   # shellcheck disable=SC2086
   has "$(limited 60 "$QUORUMFS" $command --version)" "quorumfs 0." "quorumfs $command --version prints the version"
 done
