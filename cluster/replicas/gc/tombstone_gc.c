@@ -44,8 +44,7 @@ struct QfsTombstoneGc {
   gboolean met_younger;
   QfsNodeSet sources; /* Nodes that still have to be scanned. */
   guint source; /* The node being scanned for tombstones, or 0 if the next node must be chosen. */
-  guint64 at_seq;
-  char *at_key;
+  QfsScanCursor at;
   gboolean more;
   GPtrArray *batch; /* The tombstones that are being removed. */
   guint64 last_seq; /* Rows of operations after this sequence number are not removed. */
@@ -59,7 +58,7 @@ void qfs_tombstone_gc_stop(QfsCoordinator *c) {
   if (p == NULL)
     return;
   c->tombstone_gc.run = NULL;
-  g_free(p->at_key);
+  qfs_scan_cursor_reset(&p->at, 0);
   g_clear_pointer(&p->batch, g_ptr_array_unref);
   g_free(p);
 }
@@ -202,16 +201,14 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
       break;
     }
     const gboolean waits = is_in_grace(p, tombstone);
-    g_clear_pointer(&p->at_key, g_free);
     /* The following tombstones were created later, so only those without a grace period can be
      * collected. Skip the range in which an earlier collection has already looked for them. */
     if (waits && tombstone->seq <= c->tombstone_gc.examined_up_to) {
-      p->at_seq = c->tombstone_gc.examined_up_to;
-      p->more = p->at_seq < p->up_to;
+      qfs_scan_cursor_reset(&p->at, c->tombstone_gc.examined_up_to);
+      p->more = p->at.seq < p->up_to;
       break;
     }
-    p->at_seq = tombstone->seq;
-    p->at_key = g_strdup(tombstone->key);
+    qfs_scan_cursor_pass_record(&p->at, tombstone);
     if (waits)
       continue;
     gboolean is_too_young =
@@ -277,13 +274,10 @@ static void tombstone_gc_step(QfsCoordinator *c) {
     }
     p->source = (guint)__builtin_ctzll(p->sources) + 1;
     p->sources &= p->sources - 1;
-    p->at_seq = 0;
-    g_clear_pointer(&p->at_key, g_free);
+    qfs_scan_cursor_reset(&p->at, 0);
   }
-  QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_TOMBSTONES, p->source);
-  message->scan.after_seq = p->at_seq;
-  message->key = g_strdup(p->at_key);
-  message->scan.limit = qfs_disk_space_rows(c, RECORDS_LIMIT);
+  QfsMessage *message = qfs_message_new_scan(QFS_MESSAGE_SCAN_TOMBSTONES, p->source, &p->at,
+                                             qfs_disk_space_rows(c, RECORDS_LIMIT));
   qfs_rpc_send(c, &c->peer[p->source], message, found, qfs_ticket_new(p->id));
 }
 

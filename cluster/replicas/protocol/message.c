@@ -139,3 +139,33 @@ GPtrArray *qfs_bad_rows_new(void) {
 GPtrArray *qfs_chunks_new(void) {
   return g_ptr_array_new_with_free_func((GDestroyNotify)qfs_chunk_free);
 }
+
+void qfs_scan_cursor_reset(QfsScanCursor *cursor, guint64 seq) {
+  g_free(cursor->key);
+  qfs_chunk_free(cursor->chunk);
+  *cursor = (QfsScanCursor){.seq = seq};
+}
+
+void qfs_scan_cursor_pass_record(QfsScanCursor *cursor, const QfsRecord *record) {
+  qfs_scan_cursor_reset(cursor, record->seq);
+  cursor->key = g_strdup(record->key);
+}
+
+void qfs_scan_cursor_pass_chunk(QfsScanCursor *cursor, const QfsChunk *chunk) {
+  qfs_scan_cursor_reset(cursor, chunk->seq);
+  cursor->chunk = g_memdup2(chunk, sizeof *chunk);
+  cursor->chunk->data = NULL;
+}
+
+QfsMessage *qfs_message_new_scan(QfsMessageType type, guint node, const QfsScanCursor *cursor,
+                                 guint limit) {
+  QfsMessage *message = qfs_message_new(type, node);
+  message->scan.after_seq = cursor->seq;
+  message->scan.limit = limit;
+  message->key = g_strdup(cursor->key);
+  if (cursor->chunk != NULL) {
+    message->chunks = qfs_chunks_new();
+    g_ptr_array_add(message->chunks, qfs_chunk_copy(cursor->chunk));
+  }
+  return message;
+}

@@ -306,4 +306,22 @@ GPtrArray *qfs_records_new(void);  /* Returns an empty array that unrefs its Qfs
 GPtrArray *qfs_bad_rows_new(void); /* Returns an empty array that frees its QfsBadRow elements. */
 GPtrArray *qfs_chunks_new(void);   /* Returns an empty array that frees its QfsChunk elements. */
 
+/* The place at which a paged scan continues. A zeroed cursor starts at the first row. */
+typedef struct {
+  guint64 seq;
+  /* The last record or chunk row (without data) with that sequence number that has been read. If
+   * it is NULL, the scan skips all rows with that sequence number. */
+  char *key;
+  QfsChunk *chunk;
+} QfsScanCursor;
+
+/* Moves the cursor past all rows up to `seq`, which also frees its memory. */
+void qfs_scan_cursor_reset(QfsScanCursor *cursor, guint64 seq);
+/* These functions move the cursor past one row, which is borrowed. */
+void qfs_scan_cursor_pass_record(QfsScanCursor *cursor, const QfsRecord *record);
+void qfs_scan_cursor_pass_chunk(QfsScanCursor *cursor, const QfsChunk *chunk);
+/* Allocates a request of one of the SCAN types for up to `limit` rows after the cursor. */
+QfsMessage *qfs_message_new_scan(QfsMessageType type, guint node, const QfsScanCursor *cursor,
+                                 guint limit);
+
 G_END_DECLS

@@ -37,9 +37,7 @@ struct QfsRebalance {
   /* FALSE while chunks are copied, and TRUE in the second pass, which copies records. */
   gboolean records;
   gboolean more, done;
-  guint64 at_seq;
-  char *at_key;
-  QfsChunk *at_chunk;
+  QfsScanCursor at;
   /* For each node, the records held back until the writes they depend on are stored
    * (deferred_copies.c), or NULL. */
   GPtrArray *deferred[QFS_NODES_MAX + 1];
@@ -58,8 +56,7 @@ void qfs_rebalance_stop(QfsCoordinator *c) {
   /* Re-examine the writes that were waiting for replies from the nodes to which this rebalance
    * was copying. */
   c->joiner_lost = c->view_dirty = TRUE;
-  g_free(r->at_key);
-  qfs_chunk_free(r->at_chunk);
+  qfs_scan_cursor_reset(&r->at, 0);
   for (guint i = 1; i <= QFS_NODES_MAX; i++) {
     if (!BROKEN(copy_retried_after_rebalance))
       qfs_rpc_fence_to_epoch(&c->peer[i], copy_done);
@@ -274,15 +271,10 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
   r->more = reply->scan.has_more && n > 0;
   if (n > 0 && r->records) {
     QfsRecord *last = rows->pdata[n - 1];
-    r->at_seq = last->seq;
-    g_free(r->at_key);
-    r->at_key = g_strdup(last->key);
+    qfs_scan_cursor_pass_record(&r->at, last);
   } else if (n > 0) {
     QfsChunk *last = rows->pdata[n - 1];
-    r->at_seq = last->seq;
-    qfs_chunk_free(r->at_chunk);
-    r->at_chunk = g_memdup2(last, sizeof *last);
-    r->at_chunk->data = NULL;
+    qfs_scan_cursor_pass_chunk(&r->at, last);
   }
   send_copies(c, r, messages, lost);
 }
@@ -294,9 +286,7 @@ static void next_source(QfsRebalance *r) {
   }
   r->source = r->sources != 0 ? (guint)__builtin_ctzll(r->sources) + 1 : 0;
   r->sources &= r->sources - 1;
-  r->at_seq = 0;
-  g_clear_pointer(&r->at_key, g_free);
-  g_clear_pointer(&r->at_chunk, qfs_chunk_free);
+  qfs_scan_cursor_reset(&r->at, 0);
 }
 
 static void rebalance_step(QfsCoordinator *c) {
@@ -317,15 +307,9 @@ static void rebalance_step(QfsCoordinator *c) {
   }
   QfsPeer *peer = &c->peer[r->source];
   QfsMessage *message =
-      qfs_message_new(r->records ? QFS_MESSAGE_SCAN_RECORDS : QFS_MESSAGE_SCAN_CHUNKS, r->source);
-  message->scan.after_seq = r->at_seq;
-  message->scan.limit = r->records ? RECORDS_LIMIT : CHUNKS_LIMIT;
+      qfs_message_new_scan(r->records ? QFS_MESSAGE_SCAN_RECORDS : QFS_MESSAGE_SCAN_CHUNKS,
+                           r->source, &r->at, r->records ? RECORDS_LIMIT : CHUNKS_LIMIT);
   message->scan.with_data = !r->records;
-  message->key = g_strdup(r->at_key);
-  if (r->at_chunk != NULL) {
-    message->chunks = qfs_chunks_new();
-    g_ptr_array_add(message->chunks, g_memdup2(r->at_chunk, sizeof *r->at_chunk));
-  }
   qfs_rpc_send(c, peer, message, scanned, qfs_ticket_new(r->id));
 }
 
@@ -353,7 +337,7 @@ guint qfs_rebalance_progress(const QfsCoordinator *c) {
    * the current node. */
   guint all = 2 * qfs_set_size(r->set);
   guint left = qfs_set_size(r->sources) + (r->records ? 0 : qfs_set_size(r->set)) + 1;
-  gdouble page = c->last_seq > 0 ? (gdouble)r->at_seq / (gdouble)c->last_seq : 0;
+  gdouble page = c->last_seq > 0 ? (gdouble)r->at.seq / (gdouble)c->last_seq : 0;
   return (guint)(99 * (all - MIN(left, all) + MIN(page, 1.0)) / all);
 }
 

@@ -22,9 +22,7 @@ struct QfsStrayRemoval {
   /* FALSE while the node's chunks are scanned, and TRUE afterwards for its records. */
   gboolean records;
   gboolean more;
-  guint64 at_seq;
-  char *at_key;
-  QfsChunk *at_chunk;
+  QfsScanCursor at;
   guint64 removed;
 };
 
@@ -35,8 +33,7 @@ void qfs_strays_stop(QfsCoordinator *c) {
   if (t == NULL)
     return;
   c->strays.run = NULL;
-  g_free(t->at_key);
-  qfs_chunk_free(t->at_chunk);
+  qfs_scan_cursor_reset(&t->at, 0);
   g_free(t);
 }
 
@@ -96,9 +93,7 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
       t->more = FALSE;
       break;
     }
-    t->at_seq = record->seq;
-    g_free(t->at_key);
-    t->at_key = g_strdup(record->key);
+    qfs_scan_cursor_pass_record(&t->at, record);
     if (!owns(c, t->node, qfs_key_hash(record->key)))
       g_ptr_array_add(message->records, qfs_record_ref(record));
   }
@@ -120,9 +115,7 @@ static void chunks_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
       t->more = FALSE;
       break;
     }
-    t->at_seq = chunk->seq;
-    qfs_chunk_free(t->at_chunk);
-    t->at_chunk = g_memdup2(chunk, sizeof *chunk);
+    qfs_scan_cursor_pass_chunk(&t->at, chunk);
     if (!owns(c, t->node, chunk->object.placement))
       g_ptr_array_add(message->chunks, g_memdup2(chunk, sizeof *chunk));
   }
@@ -147,9 +140,7 @@ static void next_pass(QfsCoordinator *c, QfsStrayRemoval *t) {
     t->records = FALSE;
     t->node++;
   }
-  t->at_seq = c->view.no_strays_up_to;
-  g_clear_pointer(&t->at_key, g_free);
-  g_clear_pointer(&t->at_chunk, qfs_chunk_free);
+  qfs_scan_cursor_reset(&t->at, c->view.no_strays_up_to);
 }
 
 static void strays_step(QfsCoordinator *c) {
@@ -165,14 +156,8 @@ static void strays_step(QfsCoordinator *c) {
     return;
   }
   QfsMessage *message =
-      qfs_message_new(t->records ? QFS_MESSAGE_SCAN_RECORDS : QFS_MESSAGE_SCAN_CHUNKS, t->node);
-  message->scan.after_seq = t->at_seq;
-  message->scan.limit = RECORDS_LIMIT;
-  message->key = g_strdup(t->at_key);
-  if (t->at_chunk != NULL) {
-    message->chunks = qfs_chunks_new();
-    g_ptr_array_add(message->chunks, g_memdup2(t->at_chunk, sizeof *t->at_chunk));
-  }
+      qfs_message_new_scan(t->records ? QFS_MESSAGE_SCAN_RECORDS : QFS_MESSAGE_SCAN_CHUNKS, t->node,
+                           &t->at, RECORDS_LIMIT);
   qfs_rpc_send(c, &c->peer[t->node], message, t->records ? records_found : chunks_found,
                qfs_ticket_new(t->id));
 }

@@ -68,9 +68,7 @@ struct QfsCatchup {
   QfsNodeSet all;
   QfsNodeSet sources; /* Source nodes that still have to be scanned in the current stage. */
   guint source;
-  guint64 at_seq;
-  char *at_key;
-  QfsChunk *at_chunk;
+  QfsScanCursor at;
   gboolean more;
   /* The page of the returning node's records that is being checked for divergent rows (versions
    * that were never acknowledged). */
@@ -142,8 +140,7 @@ void qfs_catchup_stop(QfsCoordinator *c, QfsPeer *peer) {
     return;
   peer->catchup = NULL;
   qfs_rpc_fence_to_epoch(peer, copied);
-  g_free(u->at_key);
-  qfs_chunk_free(u->at_chunk);
+  qfs_scan_cursor_reset(&u->at, 0);
   g_clear_pointer(&u->divergent_rows, g_ptr_array_unref);
   qfs_record_unref(u->inquiry.newest);
   g_ptr_array_unref(u->deferred);
@@ -444,8 +441,7 @@ static void begin_copying(QfsCoordinator *c, QfsCatchup *u) {
   if (u->everything)
     u->from = 0;
   send_durable_mark(c, u);
-  u->at_seq = u->from;
-  g_clear_pointer(&u->at_key, g_free);
+  qfs_scan_cursor_reset(&u->at, u->from);
   u->sources = u->all;
   u->source = 0;
   qfs_progress_begin(&u->progress, qfs_set_size(u->all), c->env->now_us(c->env));
@@ -463,9 +459,7 @@ static void divergent_rows_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *r
   u->more = reply->scan.has_more && u->divergent_rows->len > 0;
   if (u->divergent_rows->len > 0) {
     QfsRecord *last = u->divergent_rows->pdata[u->divergent_rows->len - 1];
-    u->at_seq = last->seq;
-    g_free(u->at_key);
-    u->at_key = g_strdup(last->key);
+    qfs_scan_cursor_pass_record(&u->at, last);
   }
   check_next_divergent(c, u);
 }
@@ -495,7 +489,6 @@ static void copy_on(QfsCoordinator *c, QfsCatchup *u, QfsMessage *message, guint
 }
 
 static void page_end(QfsCatchup *u, guint64 last_seq, gboolean more) {
-  u->at_seq = MAX(u->at_seq, last_seq);
   u->more = more && last_seq <= u->until;
   if (!u->more)
     u->source = 0;
@@ -508,7 +501,7 @@ static void source_chunks(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_CHUNKS, u->node);
   message->chunks = qfs_chunks_new();
   guint n = reply->chunks != NULL ? reply->chunks->len : 0;
-  if (u->at_chunk == NULL)
+  if (u->at.chunk == NULL)
     qfs_progress_count(&u->progress, (QfsRows){reply->scan.n_records, reply->scan.n_chunks});
   qfs_progress_read(&u->progress, (QfsRows){.chunks = n}, c->env->now_us(c->env));
   for (guint i = 0; i < n; i++) {
@@ -521,9 +514,7 @@ static void source_chunks(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   if (n > 0) {
     QfsChunk *last = reply->chunks->pdata[n - 1];
     last_seq = last->seq;
-    qfs_chunk_free(u->at_chunk);
-    u->at_chunk = g_memdup2(last, sizeof *last);
-    u->at_chunk->data = NULL;
+    qfs_scan_cursor_pass_chunk(&u->at, last);
   }
   page_end(u, last_seq, reply->scan.has_more && n > 0);
   copy_on(c, u, message, message->chunks->len);
@@ -547,8 +538,7 @@ static void source_records(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
   if (n > 0) {
     QfsRecord *last = reply->records->pdata[n - 1];
     last_seq = last->seq;
-    g_free(u->at_key);
-    u->at_key = g_strdup(last->key);
+    qfs_scan_cursor_pass_record(&u->at, last);
   }
   page_end(u, last_seq, reply->scan.has_more && n > 0);
   copy_on(c, u, message, message->records->len);
@@ -557,21 +547,14 @@ static void source_records(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
 static void ask_source(QfsCoordinator *c, QfsCatchup *u) {
   QfsPeer *peer = &c->peer[u->source];
   if (u->stage == STAGE_CHUNKS) {
-    QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_CHUNKS, peer->index);
-    message->scan.after_seq = u->at_seq;
-    message->scan.limit = CHUNKS_LIMIT;
+    QfsMessage *message =
+        qfs_message_new_scan(QFS_MESSAGE_SCAN_CHUNKS, peer->index, &u->at, CHUNKS_LIMIT);
     message->scan.with_data = message->scan.with_placeholders = TRUE;
-    message->scan.with_count = u->at_chunk == NULL;
-    if (u->at_chunk != NULL) {
-      message->chunks = qfs_chunks_new();
-      g_ptr_array_add(message->chunks, g_memdup2(u->at_chunk, sizeof *u->at_chunk));
-    }
+    message->scan.with_count = u->at.chunk == NULL;
     qfs_rpc_send(c, peer, message, source_chunks, ticket_new(u));
   } else {
-    QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_RECORDS, peer->index);
-    message->scan.after_seq = u->at_seq;
-    message->key = g_strdup(u->at_key);
-    message->scan.limit = RECORDS_LIMIT;
+    QfsMessage *message =
+        qfs_message_new_scan(QFS_MESSAGE_SCAN_RECORDS, peer->index, &u->at, RECORDS_LIMIT);
     message->scan.with_placeholders = TRUE;
     qfs_rpc_send(c, peer, message, source_records, ticket_new(u));
   }
@@ -618,15 +601,13 @@ static void copy_step(QfsCoordinator *c, QfsCatchup *u) {
     if (u->sources == 0 || (u->sources != u->all && BROKEN(catchup_one_source))) {
       u->stage = u->stage == STAGE_CHUNKS ? STAGE_RECORDS : STAGE_SYNC;
       u->sources = u->all;
-      u->at_seq = u->from;
+      qfs_scan_cursor_reset(&u->at, u->from);
       catchup_step(c, u);
       return;
     }
     u->source = (guint)__builtin_ctzll(u->sources) + 1;
     u->sources &= u->sources - 1;
-    u->at_seq = u->from;
-    g_clear_pointer(&u->at_key, g_free);
-    g_clear_pointer(&u->at_chunk, qfs_chunk_free);
+    qfs_scan_cursor_reset(&u->at, u->from);
   }
   if (c->peer[u->source].state != PEER_TRUSTED) {
     catchup_restart(c, u);
@@ -806,10 +787,8 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
       if (peer->catchup != u)
         return;
     }
-    QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_RECORDS, u->node);
-    message->scan.after_seq = u->at_seq;
-    message->key = g_strdup(u->at_key);
-    message->scan.limit = RECORDS_LIMIT;
+    QfsMessage *message =
+        qfs_message_new_scan(QFS_MESSAGE_SCAN_RECORDS, u->node, &u->at, RECORDS_LIMIT);
     message->scan.with_placeholders = TRUE;
     qfs_rpc_send(c, peer, message, divergent_rows_found, ticket_new(u));
     break;
@@ -852,7 +831,7 @@ void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer) {
     u->stage = STAGE_INTENTS;
   u->everything = peer->rebuild || (c->view.left_mark[peer->index - 1] & QFS_MARK_INCOMPLETE) != 0;
   u->from = qfs_catchup_from(c, peer);
-  u->at_seq = u->from;
+  qfs_scan_cursor_reset(&u->at, u->from);
   if (BROKEN(catchup_ignores_new_sources))
     u->all = trusted;
   u->deferred = qfs_records_new();
