@@ -1,5 +1,5 @@
 /* watch.c - the `quorumfs watch` command, which reads .quorumfs/events (see events.h) and prints
- * changes as they are acknowledged. */
+ * changes as they are acknowledged, or runs a command for each. */
 #include "fs/cli/cli.h"
 #include "fs/control/events.h"
 #include "fs/daemon/mount_users.h"
@@ -15,9 +15,11 @@
 #define READ_BYTES 65536
 
 typedef struct {
-  char *key; /* Watched path relative to the mount point; "" watches everything. */
+  const char *root; /* The mount point. */
+  char *command;    /* Shell command to run for each change, or NULL to print the changes. */
+  char *key;        /* Watched path relative to the mount point; "" watches everything. */
   gboolean json;
-  guint64 left; /* Number of changes to print before exiting. */
+  guint64 left; /* Number of changes to report before exiting. */
   GString *out;
 } Watch;
 
@@ -31,6 +33,17 @@ static void line_clear(Line *line) {
   g_free(line->kind);
   g_free(line->key);
   g_free(line->new_key);
+}
+
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Line, line_clear)
+
+static gboolean is_loss(const Line *line) {
+  return strcmp(line->kind, "lost") == 0;
+}
+
+/* Returns the number of lines that this reader has skipped if `line` reports them, or else 0. */
+static guint64 lines_skipped(const Line *line) {
+  return is_loss(line) ? g_ascii_strtoull(line->key, NULL, 10) : 0;
 }
 
 static char *key_of(const char *text, gsize len) {
@@ -58,7 +71,7 @@ static gboolean is_below(const char *key, const char *dir) {
 /* Returns TRUE if the event affects the watched path: the path itself, something below it, or an
  * ancestor directory that was renamed. A notice about lost events always matches. */
 static gboolean concerns(const Watch *watch, const Line *line) {
-  if (strcmp(line->kind, "lost") == 0 || is_below(line->key, watch->key))
+  if (is_loss(line) || is_below(line->key, watch->key))
     return TRUE;
   return line->new_key != NULL &&
          (is_below(line->new_key, watch->key) || is_below(watch->key, line->key) ||
@@ -79,7 +92,7 @@ static void add_key(JsonObject *object, const char *name, const char *key) {
 
 static char *json_of(const Line *line) {
   g_autoptr(JsonObject) object = json_object_new();
-  if (strcmp(line->kind, "lost") == 0) {
+  if (is_loss(line)) {
     json_object_set_int_member(object, "lost", g_ascii_strtoll(line->key, NULL, 10));
     return cli_json_line(object);
   }
@@ -92,31 +105,74 @@ static char *json_of(const Line *line) {
   return cli_json_line(object);
 }
 
-static void take_line(Watch *watch, const char *text) {
-  Line line = {0};
-  if (watch->left > 0 && parse_line(text, &line) && concerns(watch, &line)) {
-    g_autofree char *printed = watch->json ? json_of(&line) : g_strconcat(text, "\n", NULL);
-    g_string_append(watch->out, printed);
-    watch->left--;
-  }
-  line_clear(&line);
+static void unblock_signals(gpointer unused) {
+  sigset_t none;
+  sigemptyset(&none);
+  sigprocmask(SIG_SETMASK, &none, NULL);
 }
 
-/* Prints the complete lines in `text` and removes them, leaving any partial last line. */
+/* Runs the command for `line` and waits for it. Names are passed only in the environment, so the
+ * shell never parses them. On failure, prints an error and returns FALSE. */
+static gboolean run_command(const Watch *watch, const Line *line) {
+  g_autofree char *path =
+      g_build_filename(watch->root, is_loss(line) ? watch->key : line->key, NULL);
+  g_autofree char *new_path =
+      line->new_key != NULL ? g_build_filename(watch->root, line->new_key, NULL) : g_strdup("");
+  g_auto(GStrv) env = g_get_environ();
+  env = g_environ_setenv(env, "QUORUMFS_CHANGE", line->kind, TRUE);
+  env = g_environ_setenv(env, "QUORUMFS_PATH", path, TRUE);
+  env = g_environ_setenv(env, "QUORUMFS_NEW_PATH", new_path, TRUE);
+  env = g_environ_setenv(env, "QUORUMFS_TIMESTAMP", line->timestamp, TRUE);
+  char shell[] = "/bin/sh", option[] = "-c";
+  char *argv[] = {shell, option, watch->command, NULL};
+  g_autoptr(GError) error = NULL;
+  int status = 0;
+  signal(SIGCHLD, SIG_DFL); /* An inherited SIG_IGN would discard the exit status. */
+  if (g_spawn_sync(NULL, argv, env, G_SPAWN_LEAVE_DESCRIPTORS_OPEN, unblock_signals, NULL, NULL,
+                   NULL, &status, &error) &&
+      g_spawn_check_wait_status(status, &error))
+    return TRUE;
+  cli_fail(CLI_CODE_FAILED, "watch: the command failed for %s: %s", path, error->message);
+  return FALSE;
+}
+
+/* Reports the event `text` if it concerns the watch. Returns FALSE after printing an error. */
+static gboolean take_line(Watch *watch, const char *text) {
+  g_auto(Line) line = {0};
+  if (watch->left == 0 || !parse_line(text, &line))
+    return TRUE;
+  if (!concerns(watch, &line))
+    return TRUE;
+  watch->left--;
+  if (watch->command != NULL)
+    return run_command(watch, &line);
+  g_autofree char *printed = watch->json ? json_of(&line) : g_strconcat(text, "\n", NULL);
+  g_string_append(watch->out, printed);
+  return TRUE;
+}
+
+/* Returns the first line of `text` that is intact. The daemon reports skipped lines in a read of
+ * their own, so a line before that report is one whose remainder was skipped. */
+static char *skip_truncated_line(char *text) {
+  char *end = strchr(text, '\n');
+  g_auto(Line) next = {0};
+  return end != NULL && parse_line(end + 1, &next) && lines_skipped(&next) > 0 ? end + 1 : text;
+}
+
+/* Reports the complete lines in `text` and removes them, leaving any partial last line. Returns
+ * FALSE after printing an error. */
 static gboolean take_lines(Watch *watch, GString *text) {
-  char *from = text->str, *end;
-  while ((end = strchr(from, '\n')) != NULL) {
+  char *from = skip_truncated_line(text->str), *end;
+  gboolean taken = TRUE;
+  while (taken && (end = strchr(from, '\n')) != NULL) {
     *end = '\0';
-    /* Skip an empty line, which the daemon sends only to end an event line whose remainder was
-     * lost. */
-    if (*from != '\0')
-      take_line(watch, from);
+    taken = take_line(watch, from);
     from = end + 1;
   }
   g_string_erase(text, 0, from - text->str);
   gboolean printed = watch->out->len == 0 || cli_print(watch->out->str);
   g_string_truncate(watch->out, 0);
-  return printed;
+  return taken && printed;
 }
 
 /* Set when `quorumfs umount` signals this process to exit. The signal is unblocked only while
@@ -172,12 +228,22 @@ static int run(Watch *watch, int fd) {
   return CLI_OK;
 }
 
+/* A path may be watched before it exists, but a missing parent suggests a typing error. */
+static void warn_of_missing_parent(const char *root, const char *key) {
+  g_autofree char *above = g_path_get_dirname(key);
+  g_autofree char *parent = g_build_filename(root, above, "/", NULL);
+  if (access(parent, F_OK) != 0 && (errno == ENOENT || errno == ENOTDIR))
+    cli_fail(CLI_CODE_WARNING, "watch: warning: the directory %s does not exist yet", parent);
+}
+
 int cli_watch(int argc, char **argv) {
   gboolean json = FALSE;
-  g_autofree char *count = NULL;
+  g_autofree char *count = NULL, *command = NULL;
   const GOptionEntry entries[] = {
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print changes and errors as JSON objects", NULL},
       {"count", 'n', 0, G_OPTION_ARG_FILENAME, &count, "exit after N changes", "N"},
+      {"exec", 0, 0, G_OPTION_ARG_FILENAME, &command, "run a shell command for each change",
+       "COMMAND"},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
@@ -196,8 +262,11 @@ int cli_watch(int argc, char **argv) {
           "are escaped, and 'printf %b' decodes them. A 'lost' line means that N changes\n"
           "were skipped because the output was not read fast enough.\n"
           "\n"
+          "With --exec, COMMAND runs for one change at a time, which is described by\n"
+          "$QUORUMFS_CHANGE, $QUORUMFS_PATH, $QUORUMFS_NEW_PATH and $QUORUMFS_TIMESTAMP.\n"
+          "\n"
           "Exit status: 0 after --count changes, 1 if the store was unmounted or cannot be\n"
-          "watched, 2 for invalid usage.",
+          "watched or COMMAND failed, 2 for invalid usage.",
       .min = 0,
       .max = 1,
   };
@@ -208,6 +277,10 @@ int cli_watch(int argc, char **argv) {
   guint64 left = G_MAXUINT64;
   if (count != NULL && !g_ascii_string_to_unsigned(count, 10, 1, G_MAXUINT64, &left, NULL)) {
     cli_fail(CLI_CODE_USAGE, "watch: --count %s: expected a positive integer", count);
+    return CLI_USAGE;
+  }
+  if (command != NULL && *command == '\0') {
+    cli_fail(CLI_CODE_USAGE, "watch: --exec: the command is empty");
     return CLI_USAGE;
   }
   g_autofree char *watched = cli_choose_mount("watch", arguments[0], CLI_HARMLESS);
@@ -231,7 +304,13 @@ int cli_watch(int argc, char **argv) {
       close(fd);
     return CLI_FAILED;
   }
-  Watch watch = {.key = key, .json = json, .left = left, .out = g_string_new(NULL)};
+  warn_of_missing_parent(root, key);
+  Watch watch = {.root = root,
+                 .command = command,
+                 .key = key,
+                 .json = json,
+                 .left = left,
+                 .out = g_string_new(NULL)};
   status = run(&watch, fd);
   g_string_free(watch.out, TRUE);
   close(fd);

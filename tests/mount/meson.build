@@ -21,6 +21,7 @@ subjects = {
     'copy': {'tier': 'full', 'soak': ['COPY_ROUNDS=8']},
     'default_mount': {'tier': 'full'},
     'events': {'tier': 'full'},
+    'watch': {'tier': 'full'},
     'help': {'tier': 'full'},
     'json': {'tier': 'full'},
     'put': {'tier': 'default'},
