@@ -85,6 +85,7 @@ typedef enum {
   CLI_CODE_NO_SPACE,
   CLI_CODE_TOO_LARGE,
   CLI_CODE_OVERFLOW,
+  CLI_CODE_TOO_OLD, /* The changes after a token of `watch` are not all available. */
   CLI_CODE_IO,
   CLI_CODE_UNSUPPORTED, /* The store's engine does not support the command. */
   CLI_CODE_WARNING,     /* Not an error: the command continues. */

@@ -26,6 +26,7 @@ static const char *const words[] = {
     [CLI_CODE_NO_SPACE] = "no-space",
     [CLI_CODE_TOO_LARGE] = "too-large",
     [CLI_CODE_OVERFLOW] = "overflow",
+    [CLI_CODE_TOO_OLD] = "too-old",
     [CLI_CODE_IO] = "io-error",
     [CLI_CODE_UNSUPPORTED] = "unsupported",
     [CLI_CODE_WARNING] = "warning",

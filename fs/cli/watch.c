@@ -19,12 +19,14 @@ typedef struct {
   char *command;    /* Shell command to run for each change, or NULL to print the changes. */
   char *key;        /* Watched path relative to the mount point; "" watches everything. */
   gboolean json;
-  guint64 left; /* Number of changes to report before exiting. */
+  gboolean resumes; /* Set by --since: lines start with their token, and a gap is an error. */
+  QfsEventsPosition position; /* The place after the last line taken. */
+  guint64 left;               /* Number of changes to report before exiting. */
   GString *out;
 } Watch;
 
 typedef struct {
-  char *time, *timestamp, *kind, *key, *new_key;
+  char *time, *timestamp, *kind, *key, *new_key, *token;
 } Line;
 
 static void line_clear(Line *line) {
@@ -33,6 +35,7 @@ static void line_clear(Line *line) {
   g_free(line->kind);
   g_free(line->key);
   g_free(line->new_key);
+  g_free(line->token);
 }
 
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Line, line_clear)
@@ -61,6 +64,27 @@ static gboolean parse_line(const char *text, Line *out) {
   out->key = key_of(keys, strcspn(keys, "\t"));
   out->new_key = tab != NULL ? key_of(tab + 1, strlen(tab + 1)) : NULL;
   return TRUE;
+}
+
+/* Returns the token for `position`, or "" if the daemon is too old to report positions. */
+static char *token_of(const QfsEventsPosition *position) {
+  if (position->log == 0)
+    return g_strdup("");
+  return g_strdup_printf("%016" G_GINT64_MODIFIER "x-%" G_GUINT64_FORMAT, position->log,
+                         position->lines);
+}
+
+static gboolean parse_token(const char *token, QfsEventsPosition *out) {
+  g_auto(GStrv) parts = g_strsplit(token, "-", 2);
+  return g_strv_length(parts) == 2 && strlen(parts[0]) == 16 &&
+         g_ascii_string_to_unsigned(parts[0], 16, 1, G_MAXUINT64, &out->log, NULL) &&
+         g_ascii_string_to_unsigned(parts[1], 10, 0, G_MAXUINT64, &out->lines, NULL);
+}
+
+static void fail_too_old(const char *reason) {
+  cli_fail(CLI_CODE_TOO_OLD,
+           "watch: the token is too old: %s; watch with '--since now' and read the files again",
+           reason);
 }
 
 static gboolean is_below(const char *key, const char *dir) {
@@ -92,6 +116,7 @@ static void add_key(JsonObject *object, const char *name, const char *key) {
 
 static char *json_of(const Line *line) {
   g_autoptr(JsonObject) object = json_object_new();
+  json_object_set_string_member(object, "token", line->token);
   if (is_loss(line)) {
     json_object_set_int_member(object, "lost", g_ascii_strtoll(line->key, NULL, 10));
     return cli_json_line(object);
@@ -123,6 +148,7 @@ static gboolean run_command(const Watch *watch, const Line *line) {
   env = g_environ_setenv(env, "QUORUMFS_PATH", path, TRUE);
   env = g_environ_setenv(env, "QUORUMFS_NEW_PATH", new_path, TRUE);
   env = g_environ_setenv(env, "QUORUMFS_TIMESTAMP", line->timestamp, TRUE);
+  env = g_environ_setenv(env, "QUORUMFS_TOKEN", line->token, TRUE);
   char shell[] = "/bin/sh", option[] = "-c";
   char *argv[] = {shell, option, watch->command, NULL};
   g_autoptr(GError) error = NULL;
@@ -141,11 +167,20 @@ static gboolean take_line(Watch *watch, const char *text) {
   g_auto(Line) line = {0};
   if (watch->left == 0 || !parse_line(text, &line))
     return TRUE;
+  if (watch->resumes && is_loss(&line)) {
+    fail_too_old(lines_skipped(&line) > 0 ? "the watch fell behind, and changes were discarded"
+                                          : "this host has missed changes");
+    return FALSE;
+  }
+  watch->position.lines += MAX(lines_skipped(&line), 1);
   if (!concerns(watch, &line))
     return TRUE;
   watch->left--;
+  line.token = token_of(&watch->position);
   if (watch->command != NULL)
     return run_command(watch, &line);
+  if (watch->resumes && !watch->json)
+    g_string_append_printf(watch->out, "%s ", line.token);
   g_autofree char *printed = watch->json ? json_of(&line) : g_strconcat(text, "\n", NULL);
   g_string_append(watch->out, printed);
   return TRUE;
@@ -228,6 +263,35 @@ static int run(Watch *watch, int fd) {
   return CLI_OK;
 }
 
+/* Opens the events of the mount `root` at *position; see qfs_events_start_at. Returns the
+ * descriptor, or -1 after printing an error. */
+static int open_events(const char *root, gboolean resumes, QfsEventsPosition *position) {
+  g_autofree char *path = g_build_filename(root, ".quorumfs", "events", NULL);
+  const int fd = open(path, O_RDONLY | O_CLOEXEC);
+  if (fd < 0) {
+    cli_fail(cli_code(errno), "watch: %s",
+             errno == EBUSY ? "too many processes are already watching the store"
+                            : g_strerror(errno));
+    return -1;
+  }
+  if (ioctl(fd, QFS_IOCTL_EVENTS_START, position) == 0)
+    return fd;
+  /* An older daemon lacks the ioctl. For an unprivileged user the seek fails with ESPIPE, which is
+   * harmless because that user's stream starts with the next event anyway. */
+  if (errno == ENOTTY && !resumes && (lseek(fd, 0, SEEK_END) >= 0 || errno == ESPIPE))
+    return fd;
+  if (errno == ENOTTY)
+    cli_fail(CLI_CODE_UNSUPPORTED, "watch: the daemon predates --since; mount the store again");
+  else if (errno == ENODATA)
+    fail_too_old("changes after it have been discarded");
+  else if (errno == ESTALE)
+    fail_too_old("it is from an earlier mount, or from another host or user");
+  else
+    fail(errno);
+  close(fd);
+  return -1;
+}
+
 /* A path may be watched before it exists, but a missing parent suggests a typing error. */
 static void warn_of_missing_parent(const char *root, const char *key) {
   g_autofree char *above = g_path_get_dirname(key);
@@ -238,12 +302,14 @@ static void warn_of_missing_parent(const char *root, const char *key) {
 
 int cli_watch(int argc, char **argv) {
   gboolean json = FALSE;
-  g_autofree char *count = NULL, *command = NULL;
+  g_autofree char *count = NULL, *command = NULL, *since = NULL;
   const GOptionEntry entries[] = {
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print changes and errors as JSON objects", NULL},
       {"count", 'n', 0, G_OPTION_ARG_FILENAME, &count, "exit after N changes", "N"},
       {"exec", 0, 0, G_OPTION_ARG_FILENAME, &command, "run a shell command for each change",
        "COMMAND"},
+      {"since", 0, 0, G_OPTION_ARG_FILENAME, &since,
+       "resume after TOKEN, or start 'now'; fail at a gap", "TOKEN"},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
@@ -265,8 +331,11 @@ int cli_watch(int argc, char **argv) {
           "With --exec, COMMAND runs for one change at a time, which is described by\n"
           "$QUORUMFS_CHANGE, $QUORUMFS_PATH, $QUORUMFS_NEW_PATH and $QUORUMFS_TIMESTAMP.\n"
           "\n"
+          "With --since, each line starts with a token, from which a watch can resume.\n"
+          "Tokens are also in --json and $QUORUMFS_TOKEN. They do not outlive the mount.\n"
+          "\n"
           "Exit status: 0 after --count changes, 1 if the store was unmounted or cannot be\n"
-          "watched or COMMAND failed, 2 for invalid usage.",
+          "watched, COMMAND failed or TOKEN is too old, 2 for invalid usage.",
       .min = 0,
       .max = 1,
   };
@@ -283,6 +352,11 @@ int cli_watch(int argc, char **argv) {
     cli_fail(CLI_CODE_USAGE, "watch: --exec: the command is empty");
     return CLI_USAGE;
   }
+  QfsEventsPosition position = {0};
+  if (since != NULL && strcmp(since, "now") != 0 && !parse_token(since, &position)) {
+    cli_fail(CLI_CODE_USAGE, "watch: --since %s: expected the token of a change, or 'now'", since);
+    return CLI_USAGE;
+  }
   g_autofree char *watched = cli_choose_mount("watch", arguments[0], CLI_HARMLESS);
   if (watched == NULL)
     return CLI_USAGE;
@@ -291,24 +365,17 @@ int cli_watch(int argc, char **argv) {
     return CLI_FAILED;
   while (g_str_has_suffix(key, "/"))
     key[strlen(key) - 1] = '\0';
-  g_autofree char *path = g_build_filename(root, ".quorumfs", "events", NULL);
   handle_unmount_signal();
-  int fd = open(path, O_RDONLY | O_CLOEXEC);
-  /* Skip the existing events. For an unprivileged user the seek fails with ESPIPE, which is
-   * harmless because that user's stream starts with the next event anyway. */
-  if (fd < 0 || (lseek(fd, 0, SEEK_END) < 0 && errno != ESPIPE)) {
-    cli_fail(cli_code(errno), "watch: %s",
-             errno == EBUSY ? "too many processes are already watching the store"
-                            : g_strerror(errno));
-    if (fd >= 0)
-      close(fd);
+  const int fd = open_events(root, since != NULL, &position);
+  if (fd < 0)
     return CLI_FAILED;
-  }
   warn_of_missing_parent(root, key);
   Watch watch = {.root = root,
                  .command = command,
                  .key = key,
                  .json = json,
+                 .resumes = since != NULL,
+                 .position = position,
                  .left = left,
                  .out = g_string_new(NULL)};
   status = run(&watch, fd);

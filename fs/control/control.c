@@ -571,6 +571,10 @@ ControlCopy *qfs_control_copy_of(QfsControlFile *file) {
   return file->copy;
 }
 
+QfsEventsReader *qfs_control_events_of(QfsControlFile *file) {
+  return file->events;
+}
+
 void qfs_control_read(QfsControlFile *file, off_t offset, gsize size, QfsControlReadDone done,
                       gpointer user_data) {
   if (file->rpc != NULL) {

@@ -59,6 +59,7 @@
  */
 #pragma once
 
+#include "fs/control/events.h"
 #include "fs/inode/access.h"
 
 #include "cluster/engine.h"
@@ -183,6 +184,8 @@ typedef void (*QfsControlWriteDone)(int error, gsize written, gpointer user_data
 void qfs_control_write(QfsControlFile *file, off_t offset, GBytes *data, QfsControlWriteDone done,
                        gpointer user_data);
 
+/* Returns the reader that `file` owns if it is the file `events`, or else NULL. */
+QfsEventsReader *qfs_control_events_of(QfsControlFile *file);
 /* Notifies the readers of `events` that this host has missed changes of a multi-host store. */
 void qfs_control_events_missed(QfsControl *control);
 

@@ -15,10 +15,12 @@ struct QfsEvents {
   QfsEventsWake wake;
   gpointer user_data;
   gsize bytes_max;
+  guint64 id; /* See QfsEventsPosition. */
   GMutex lock;
   char *ring; /* Byte N of the file is ring[N % bytes_max]. NULL until the first line is added. */
   guint64 start; /* File offset of the oldest retained line. */
   guint64 size;
+  guint64 lines;   /* Number of lines added. */
   guint64 dropped; /* Number of discarded lines, all of which precede `start`. */
   GQueue waiting;  /* Readers that are polling and have a token. */
 };
@@ -28,9 +30,10 @@ struct QfsEventsReader {
   /* Value that is added, modulo 2^64, to the offset of a read to get the offset in the event
    * log. The two offsets differ once the reader has skipped discarded lines. */
   guint64 shift;
-  guint64 end;     /* Offset in the event log at which the reader's last read ended. */
-  guint64 seen;    /* Number of newlines before `end`. */
-  gboolean within; /* Set if the last read ended in the middle of a line. */
+  guint64 end;        /* Offset in the event log at which the reader's last read ended. */
+  guint64 seen;       /* Number of newlines before `end`. */
+  gboolean within;    /* Set if the last read ended in the middle of a line. */
+  gboolean has_start; /* Set if offset 0 is a chosen position instead of the oldest line. */
   /* The line "TIME 0 lost N" that reports missed events, or NULL. The reader gets this line at
    * offset `gap_at`. */
   char *gap;
@@ -130,9 +133,18 @@ static void copy_out_locked(const QfsEvents *events, guint64 from, char *out, gs
   memcpy(out + first, events->ring, len - first);
 }
 
+/* Returns the offset after the retained line that starts at `offset`. */
+static guint64 next_line_locked(const QfsEvents *events, guint64 offset) {
+  const gsize at = offset % events->bytes_max, first = events->bytes_max - at;
+  const char *end = memchr(events->ring + at, '\n', first);
+  if (end != NULL)
+    return offset + (gsize)(end - (events->ring + at)) + 1;
+  end = memchr(events->ring, '\n', at);
+  return offset + first + (gsize)(end - events->ring) + 1;
+}
+
 static void drop_oldest_locked(QfsEvents *events) {
-  while (events->ring[events->start++ % events->bytes_max] != '\n')
-    ;
+  events->start = next_line_locked(events, events->start);
   events->dropped++;
 }
 
@@ -146,6 +158,7 @@ static guint64 count_lines_locked(const QfsEvents *events, guint64 from, guint64
 QfsEvents *qfs_events_new(gsize bytes_max, QfsEventsWake wake, gpointer user_data) {
   QfsEvents *events = g_new0(QfsEvents, 1);
   events->bytes_max = bytes_max;
+  events->id = (guint64)g_random_int() << 32 | g_random_int() | 1;
   events->wake = wake;
   events->user_data = user_data;
   g_mutex_init(&events->lock);
@@ -190,6 +203,7 @@ static void add_line(QfsEvents *events, GString *line) {
     drop_oldest_locked(events);
   copy_in_locked(events, line->str, line->len);
   events->size += line->len;
+  events->lines++;
   for (gpointer token = take_waiting_locked(events); token != NULL;
        token = take_waiting_locked(events))
     woken = g_slist_prepend(woken, token);
@@ -242,6 +256,37 @@ void qfs_events_close(QfsEventsReader *reader) {
   g_free(reader);
 }
 
+/* Returns the offset after the first `lines` lines, which must lie in the retained range. */
+static guint64 offset_after_locked(const QfsEvents *events, guint64 lines) {
+  if (lines == events->lines)
+    return events->size;
+  guint64 offset = events->start;
+  for (guint64 i = events->dropped; i < lines; i++)
+    offset = next_line_locked(events, offset);
+  return offset;
+}
+
+int qfs_events_start_at(QfsEventsReader *reader, QfsEventsPosition *position) {
+  QfsEvents *events = reader->events;
+  int error = 0;
+  g_mutex_lock(&events->lock);
+  if (position->log == 0)
+    *position = (QfsEventsPosition){events->id, events->lines};
+  if (position->log != events->id || position->lines > events->lines) {
+    error = ESTALE;
+  } else if (position->lines < events->dropped) {
+    error = ENODATA;
+  } else {
+    reader->shift = reader->end = offset_after_locked(events, position->lines);
+    reader->seen = position->lines;
+    reader->within = FALSE;
+    reader->has_start = TRUE;
+    g_clear_pointer(&reader->gap, g_free);
+  }
+  g_mutex_unlock(&events->lock);
+  return error;
+}
+
 /* Handles a sequential reader whose data at `offset` has been discarded. Prepares the line "TIME
  * 0 lost N", which reports the missed events, and moves the reader to the oldest retained line. */
 static void make_gap_locked(QfsEventsReader *reader, guint64 offset) {
@@ -291,7 +336,7 @@ int qfs_events_read(QfsEventsReader *reader, guint64 offset, gsize size, GBytes 
   g_mutex_lock(&events->lock);
   GBytes *data = read_gap(reader, offset, size);
   guint64 from = offset + reader->shift;
-  if (data == NULL && from < events->start && offset == 0) {
+  if (data == NULL && from < events->start && offset == 0 && !reader->has_start) {
     from = reader->shift = events->start;
   } else if (data == NULL && from < events->start) {
     if (from == reader->end) {

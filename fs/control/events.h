@@ -12,7 +12,7 @@
  *
  * The file only grows: offset N is byte N of all lines since the mount. Only the latest complete
  * lines, up to `bytes_max` bytes, are retained. A reader that starts at offset 0 gets the
- * retained lines, beginning with the oldest.
+ * retained lines, beginning with the oldest, unless it has called qfs_events_start_at.
  *
  * A sequential reader whose next bytes are no longer retained has fallen behind. It gets the
  * line "TIME 0 lost N" in place of the N lines that it missed, preceded by a newline if it was
@@ -30,9 +30,20 @@
 
 #include "cluster/change_feed.h"
 
+#include <sys/ioctl.h>
+
 G_BEGIN_DECLS
 
 #define QFS_EVENTS_BYTES_MAX (1u << 20)
+
+/* A place between two lines of an event log. `quorumfs watch` prints it as a token. */
+typedef struct {
+  guint64 log;   /* The log's random, nonzero identifier. */
+  guint64 lines; /* Number of lines before this place, including discarded ones. */
+} QfsEventsPosition;
+
+/* Calls qfs_events_start_at for a descriptor of .quorumfs/events whose offset is 0. */
+#define QFS_IOCTL_EVENTS_START _IOWR('q', 3, QfsEventsPosition)
 
 typedef struct QfsEvents QfsEvents;
 typedef struct QfsEventsReader QfsEventsReader;
@@ -64,6 +75,10 @@ QfsEventsReader *qfs_events_open(QfsEvents *events);
 /* Frees a reader. If the reader is polling, its token is handed back through the wake callback.
  * Accepts NULL. */
 void qfs_events_close(QfsEventsReader *reader);
+/* Makes offset 0 of the reader refer to *position. If position->log is 0, uses the end of the log
+ * and stores that in *position. Returns 0, ESTALE if the position is not one of this log, or
+ * ENODATA if a line after it has been discarded. An error changes nothing. */
+int qfs_events_start_at(QfsEventsReader *reader, QfsEventsPosition *position);
 /* Reads up to `size` bytes at `offset` without blocking. Returns 0 and stores the bytes in
  * *out_data, which is empty at the end of the file. Returns ENODATA if the bytes are no longer
  * retained. */

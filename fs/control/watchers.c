@@ -1,53 +1,96 @@
 /* watchers.c - per-user filtering of change events by directory permissions. See watchers.h. */
 #include "fs/control/watchers.h"
 
+#include <string.h>
 #include <unistd.h>
 
 struct QfsWatchers {
   QfsEventsWake wake;
   gpointer user_data;
-  gint count; /* Number of watchers; atomic. */
-  GMutex lock;
-  GQueue all; /* All QfsWatcher objects, protected by `lock`. */
+  gint has_logs; /* Set once `logs` is not empty; atomic. */
+  GMutex lock;   /* Protects the following fields and UserLog.readers. */
+  guint count;   /* Number of watchers. */
+  GQueue logs;   /* At most QFS_WATCHERS_MAX UserLog objects, the least recently left first. */
 };
+
+/* The events that one set of credentials may see. */
+typedef struct {
+  QfsCaller caller; /* Has a private copy of the group list. */
+  QfsEvents *events;
+  guint readers;
+} UserLog;
 
 struct QfsWatcher {
   QfsWatchers *watchers;
-  QfsCaller caller; /* The watcher's credentials, with a private copy of the group list. */
-  QfsEvents *events;
+  UserLog *log;
   QfsEventsReader *reader;
-  GList link;
 };
+
+static void user_log_free(gpointer data) {
+  UserLog *log = data;
+  qfs_events_free(log->events);
+  g_free(log->caller.groups);
+  g_free(log);
+}
 
 QfsWatchers *qfs_watchers_new(QfsEventsWake wake, gpointer user_data) {
   QfsWatchers *watchers = g_new0(QfsWatchers, 1);
   watchers->wake = wake;
   watchers->user_data = user_data;
   g_mutex_init(&watchers->lock);
-  g_queue_init(&watchers->all);
+  g_queue_init(&watchers->logs);
   return watchers;
 }
 
 void qfs_watchers_free(QfsWatchers *watchers) {
-  g_assert(g_queue_is_empty(&watchers->all));
+  g_assert(watchers->count == 0);
+  g_queue_clear_full(&watchers->logs, user_log_free);
   g_mutex_clear(&watchers->lock);
   g_free(watchers);
 }
 
-QfsWatcher *qfs_watchers_join(QfsWatchers *watchers, const QfsCaller *caller) {
-  if (g_atomic_int_add(&watchers->count, 1) >= QFS_WATCHERS_MAX) {
-    g_atomic_int_add(&watchers->count, -1);
-    return NULL;
+static gboolean is_same_caller(const QfsCaller *a, const QfsCaller *b) {
+  return a->uid == b->uid && a->gid == b->gid && a->n_groups == b->n_groups &&
+         (a->n_groups == 0 || memcmp(a->groups, b->groups, a->n_groups * sizeof *a->groups) == 0);
+}
+
+/* Finds or creates the log of `caller`. There must be fewer than QFS_WATCHERS_MAX watchers, so
+ * that a full set of logs has an unused one to replace. */
+static UserLog *log_of_locked(QfsWatchers *watchers, const QfsCaller *caller) {
+  UserLog *unused = NULL;
+  for (GList *link = watchers->logs.head; link != NULL; link = link->next) {
+    UserLog *log = link->data;
+    if (is_same_caller(&log->caller, caller))
+      return log;
+    if (unused == NULL && log->readers == 0)
+      unused = log;
   }
-  QfsWatcher *watcher = g_new0(QfsWatcher, 1);
-  watcher->watchers = watchers;
-  watcher->caller = *caller;
-  watcher->caller.groups = g_memdup2(caller->groups, caller->n_groups * sizeof *caller->groups);
-  watcher->events = qfs_events_new(QFS_WATCHER_BYTES_MAX, watchers->wake, watchers->user_data);
-  watcher->reader = qfs_events_open(watcher->events);
-  watcher->link.data = watcher;
+  if (watchers->logs.length == QFS_WATCHERS_MAX) {
+    g_assert(unused != NULL);
+    g_queue_remove(&watchers->logs, unused);
+    user_log_free(unused);
+  }
+  UserLog *log = g_new0(UserLog, 1);
+  log->caller = *caller;
+  log->caller.groups = g_memdup2(caller->groups, caller->n_groups * sizeof *caller->groups);
+  log->events = qfs_events_new(QFS_WATCHER_BYTES_MAX, watchers->wake, watchers->user_data);
+  g_queue_push_tail(&watchers->logs, log);
+  g_atomic_int_set(&watchers->has_logs, TRUE);
+  return log;
+}
+
+QfsWatcher *qfs_watchers_join(QfsWatchers *watchers, const QfsCaller *caller) {
+  QfsWatcher *watcher = NULL;
   g_mutex_lock(&watchers->lock);
-  g_queue_push_tail_link(&watchers->all, &watcher->link);
+  if (watchers->count < QFS_WATCHERS_MAX) {
+    watcher = g_new0(QfsWatcher, 1);
+    watcher->watchers = watchers;
+    watcher->log = log_of_locked(watchers, caller);
+    watcher->reader = qfs_events_open(watcher->log->events);
+    qfs_events_start_at(watcher->reader, &(QfsEventsPosition){0});
+    watcher->log->readers++;
+    watchers->count++;
+  }
   g_mutex_unlock(&watchers->lock);
   return watcher;
 }
@@ -56,13 +99,13 @@ void qfs_watchers_leave(QfsWatcher *watcher) {
   if (watcher == NULL)
     return;
   QfsWatchers *watchers = watcher->watchers;
-  g_mutex_lock(&watchers->lock);
-  g_queue_unlink(&watchers->all, &watcher->link);
-  g_mutex_unlock(&watchers->lock);
-  g_atomic_int_add(&watchers->count, -1);
   qfs_events_close(watcher->reader);
-  qfs_events_free(watcher->events);
-  g_free(watcher->caller.groups);
+  g_mutex_lock(&watchers->lock);
+  watcher->log->readers--;
+  watchers->count--;
+  g_queue_remove(&watchers->logs, watcher->log);
+  g_queue_push_tail(&watchers->logs, watcher->log);
+  g_mutex_unlock(&watchers->lock);
   g_free(watcher);
 }
 
@@ -87,20 +130,20 @@ static GPtrArray *find_above(const char *key, QfsWatchersFind find, gpointer use
   return above->len > 0 ? g_steal_pointer(&above) : NULL;
 }
 
-/* Returns TRUE if the watcher has search permission on all the ancestor directories in `above`
+/* Returns TRUE if the log's user has search permission on all the ancestor directories in `above`
  * and read permission on the first, which is the parent. The two permissions are checked
  * separately, as they are for ls(1), because an ACL may grant them through two different groups
  * of the caller. */
-static gboolean may_see(const QfsWatcher *watcher, const GPtrArray *above) {
+static gboolean may_see(const UserLog *log, const GPtrArray *above) {
   for (guint i = 0; above != NULL && i < above->len; i++)
-    if (!qfs_access_permits(above->pdata[i], &watcher->caller, X_OK))
+    if (!qfs_access_permits(above->pdata[i], &log->caller, X_OK))
       return FALSE;
-  return above != NULL && qfs_access_permits(above->pdata[0], &watcher->caller, R_OK);
+  return above != NULL && qfs_access_permits(above->pdata[0], &log->caller, R_OK);
 }
 
 void qfs_watchers_notify(QfsWatchers *watchers, const QfsChange *change, const QfsWatchersPlace *to,
                          const QfsWatchersPlace *from, QfsWatchersFind find, gpointer user_data) {
-  if (g_atomic_int_get(&watchers->count) == 0)
+  if (!g_atomic_int_get(&watchers->has_logs))
     return;
   const gboolean is_pair = change->kind == QFS_CHANGE_RENAME || change->kind == QFS_CHANGE_LINK;
   g_autoptr(GPtrArray) above = find_above(to->key, find, user_data);
@@ -111,22 +154,22 @@ void qfs_watchers_notify(QfsWatchers *watchers, const QfsChange *change, const Q
    * hard link appears as a change of attributes (the link count). */
   left.kind = change->kind == QFS_CHANGE_RENAME ? QFS_CHANGE_DELETE : QFS_CHANGE_ATTR;
   g_mutex_lock(&watchers->lock);
-  for (GList *link = watchers->all.head; link != NULL; link = link->next) {
-    const QfsWatcher *watcher = link->data;
-    const gboolean sees = may_see(watcher, above), sees_old = may_see(watcher, old_above);
+  for (GList *link = watchers->logs.head; link != NULL; link = link->next) {
+    const UserLog *log = link->data;
+    const gboolean sees = may_see(log, above), sees_old = may_see(log, old_above);
     if (sees && (sees_old || !is_pair))
-      qfs_events_add_as(watcher->events, change, to->path, from->path);
+      qfs_events_add_as(log->events, change, to->path, from->path);
     else if (sees)
-      qfs_events_add_as(watcher->events, &appeared, to->path, NULL);
+      qfs_events_add_as(log->events, &appeared, to->path, NULL);
     else if (sees_old)
-      qfs_events_add_as(watcher->events, &left, from->path, NULL);
+      qfs_events_add_as(log->events, &left, from->path, NULL);
   }
   g_mutex_unlock(&watchers->lock);
 }
 
 void qfs_watchers_notify_missed(QfsWatchers *watchers) {
   g_mutex_lock(&watchers->lock);
-  for (GList *link = watchers->all.head; link != NULL; link = link->next)
-    qfs_events_add_missed(((QfsWatcher *)link->data)->events);
+  for (GList *link = watchers->logs.head; link != NULL; link = link->next)
+    qfs_events_add_missed(((UserLog *)link->data)->events);
   g_mutex_unlock(&watchers->lock);
 }

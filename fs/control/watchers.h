@@ -10,6 +10,10 @@
  * apply. If a watcher may see only one of the two names in a rename or link, it gets an event
  * for that name alone, such as a creation or a deletion.
  *
+ * Watchers with the same credentials share one filtered log. It keeps recording after they have
+ * left, so a later watcher can resume with qfs_events_start_at and gets exactly the events that
+ * it would have seen live. An unused log is freed when other credentials need its place.
+ *
  * The permission check needs the records of the ancestor directories. The kernel knows the
  * ancestors of everything that is changed through it, and `quorumfs put` and `quorumfs delete`
  * look them up before they contact the daemon. In a multi-host store, each change carries its
@@ -26,7 +30,7 @@
 
 G_BEGIN_DECLS
 
-/* Limits on the number of concurrent watchers and on the event buffer of each watcher, which
+/* Limits on the number of concurrent watchers and of logs, and on the size of each log, which
  * bound their memory use. */
 #define QFS_WATCHERS_MAX 64
 #define QFS_WATCHER_BYTES_MAX (256u << 10)

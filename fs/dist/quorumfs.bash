@@ -42,7 +42,7 @@ _quorumfs_options() {
   scrub) echo '--quick -j --json' ;;
   partition) echo '-j --json' ;;
   with | takeover) echo '-o --options=' ;;
-  watch) echo '-j --json -n --count= --exec=' ;;
+  watch) echo '-j --json -n --count= --exec= --since=' ;;
   top) echo '-d --delay= -n --count=' ;;
   esac
   echo '-h --help -V --version'
@@ -88,7 +88,7 @@ _quorumfs() {
     _quorumfs_complete_mount_options
     return
     ;;
-  put/-[ti] | delete/-[ti] | watch/-n | watch/--exec | top/-[dn] | */--timestamp | */--if-timestamp | */--count | */--delay) return ;;
+  put/-[ti] | delete/-[ti] | watch/-n | watch/--exec | watch/--since | top/-[dn] | */--timestamp | */--if-timestamp | */--count | */--delay) return ;;
   esac
   if [[ $cur == -* ]]; then
     COMPREPLY=($(compgen -W "$(_quorumfs_options "$command")" -- "$cur"))

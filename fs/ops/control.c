@@ -1,4 +1,4 @@
-/* control.c - the FUSE operations lookup, open, read, write and poll for the files below
+/* control.c - the FUSE operations lookup, open, read, write, poll and ioctl for the files below
  * .quorumfs. */
 #include "fs/ops/control.h"
 #include "fs/fuse/notify.h"
@@ -132,4 +132,22 @@ static void write_done(int error, gsize written, gpointer user_data) {
 void qfs_control_write_call(QfsCall *call) {
   qfs_control_write(call->handle->control, (off_t)call->offset, g_steal_pointer(&call->data),
                     write_done, call);
+}
+
+gboolean qfs_control_ioctl(fuse_req_t req, const QfsHandle *handle, unsigned command,
+                           const void *in, gsize in_len) {
+  QfsEventsPosition position;
+  if (command != QFS_IOCTL_EVENTS_START || in_len != sizeof position ||
+      handle->kind != QFS_HANDLE_CONTROL)
+    return FALSE;
+  QfsEventsReader *reader = qfs_control_events_of(handle->control);
+  if (reader == NULL)
+    return FALSE;
+  memcpy(&position, in, sizeof position);
+  const int error = qfs_events_start_at(reader, &position);
+  if (error != 0)
+    fuse_reply_err(req, error);
+  else
+    fuse_reply_ioctl(req, 0, &position, sizeof position);
+  return TRUE;
 }

@@ -45,6 +45,11 @@ void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key);
  * `key`. The signature matches QfsControlChanged. */
 void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer fs);
 
+/* Serves QFS_IOCTL_EVENTS_START on the file `events`. Returns FALSE without replying for any other
+ * command or file. */
+gboolean qfs_control_ioctl(fuse_req_t req, const QfsHandle *handle, unsigned command,
+                           const void *in, gsize in_len);
+
 /* These functions serve the reads and ioctls of `quorumfs copy` (copy.c). They return FALSE
  * without replying if the request does not come from that command. */
 gboolean qfs_copy_read_call(QfsCall *call);

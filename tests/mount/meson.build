@@ -21,12 +21,12 @@ subjects = {
     'copy': {'tier': 'full', 'soak': ['COPY_ROUNDS=8']},
     'default_mount': {'tier': 'full'},
     'events': {'tier': 'full'},
-    'watch': {'tier': 'full'},
     'help': {'tier': 'full'},
     'json': {'tier': 'full'},
     'put': {'tier': 'default'},
     'setting_costs': {'tier': 'full'},
     'terminal': {'tier': 'full'},
+    'watch': {'tier': 'full'},
     'with': {'tier': 'full'},
   },
   'concurrency': {
@@ -223,7 +223,7 @@ not_over_etcd = {
   'it tests the test scripts': ['harness'],
 }
 # --full runs these tests over etcd, and --system runs the others.
-etcd_core = ['basics', 'timestamps', 'put', 'names', 'overwrite']
+etcd_core = ['basics', 'timestamps', 'put', 'names', 'overwrite', 'watch']
 # A write over etcd takes milliseconds, so the tests do less work there.
 etcd_sizes = ['SMALLER=20', 'CRASH_ROUNDS=1', 'ENTRIES=600',
   'EXERCISE_SEEDS=1', 'KILLS=3', 'KILL_ROUNDS=2', 'LARGE_MIB=16', 'NAMES=100',

@@ -207,12 +207,32 @@ static void test_feed_keeps_order(void) {
   g_mutex_clear(&feed.lock);
 }
 
+static void test_start_at(void) {
+  QfsEvents *events = qfs_events_new(100, on_wake, NULL); /* Holds three lines. */
+  QfsEventsReader *reader = qfs_events_open(events);
+  QfsEventsPosition at = {0};
+  g_assert_cmpint(qfs_events_start_at(reader, &at), ==, 0);
+  for (guint i = 1; i <= 5; i++)
+    add(events, QFS_CHANGE_PUT, i, "k", NULL);
+  reads(reader, 0, 100, T "0 lost 2\n");
+  g_assert_cmpint(qfs_events_start_at(reader, &(QfsEventsPosition){at.log, 2}), ==, 0);
+  reads(reader, 0, 100, T "3 put k\n" T "4 put k\n" T "5 put k\n");
+  g_assert_cmpint(qfs_events_start_at(reader, &(QfsEventsPosition){at.log, 4}), ==, 0);
+  g_assert_cmpint(qfs_events_start_at(reader, &(QfsEventsPosition){at.log, 1}), ==, ENODATA);
+  g_assert_cmpint(qfs_events_start_at(reader, &(QfsEventsPosition){at.log, 6}), ==, ESTALE);
+  g_assert_cmpint(qfs_events_start_at(reader, &(QfsEventsPosition){at.log ^ 2, 3}), ==, ESTALE);
+  reads(reader, 0, 100, T "5 put k\n");
+  qfs_events_close(reader);
+  qfs_events_free(events);
+}
+
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_test_add_func("/fs/events/a-change-is-one-line", test_lines);
   g_test_add_func("/fs/events/escaping-round-trips", test_escaping);
   g_test_add_func("/fs/events/oldest-lines-are-dropped", test_drops_oldest);
   g_test_add_func("/fs/events/slow-reader-is-notified-of-lost-events", test_falls_behind);
+  g_test_add_func("/fs/events/a-reader-resumes-exactly-or-fails", test_start_at);
   g_test_add_func("/fs/events/each-poll-token-is-returned-once", test_poll);
   g_test_add_func("/cluster/change/concurrent-changes-are-delivered-once-and-in-order",
                   test_feed_keeps_order);

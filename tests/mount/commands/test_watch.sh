@@ -10,8 +10,11 @@ writer=$mnt
 ! is_over_etcd || writer=$work/witness
 
 put() { "$QUORUMFS" put -q "$writer/$1" x; }
-as=()
-watch() { limited 120 "${as[@]}" "$QUORUMFS" watch "$@"; }
+watch() { # Runs as another user if $as_group names a supplementary group.
+  local program=("$QUORUMFS")
+  [ -z "${as_group-}" ] || program=(setpriv --reuid 65534 --regid 65534 --groups "$as_group" "$work/quorumfs")
+  limited 120 "${program[@]}" watch "$@"
+}
 # Watches DIRECTORY/d in the background and then creates DIRECTORY. The warning shows that the watch has started.
 start_watch() { # DIRECTORY ARGUMENT...
   watch "$mnt/$1/d" "${@:2}" >"$work/$1.out" 2>"$work/$1.err" &
@@ -40,5 +43,83 @@ wait "$watcher"
 is "$? $(cat "$work/failing.out")" "1 $timestamp" "a failed command ends the watch"
 has "$(cat "$work/failing.err")" "failed for $mnt/failing/d" "the error names the change"
 fails_with 2 "empty" "an empty command is refused" watch "$mnt" --exec ''
+
+# ---- resuming ----
+
+take_token() { # DIRECTORY: sets $token to that of the creation of DIRECTORY/d.
+  start_watch "$1" -n 1 --since now
+  mkdir -m 755 "$writer/$1/d"
+  wait "$watcher"
+  read -r token _ <"$work/$1.out"
+}
+take_token resume
+first=$token
+for i in $(seq 30); do put "resume/d/$i" && put elsewhere; done &
+writing=$!
+for _ in $(seq 10); do
+  watch "$mnt/resume" --since "$token" -n 3 >>"$work/pieces"
+  token=$(tail -n 1 "$work/pieces" | cut -d ' ' -f 1)
+done
+wait "$writing"
+is "$(cut -d ' ' -f 4- "$work/pieces")" "$(seq -f 'put resume/d/%g' 30)" "successive watches report each change once"
+tokens=$(cut -d ' ' -f 1 "$work/pieces")
+is "$(watch "$mnt/resume" --since "$first" -n 30 --json | jq -r .token)" "$tokens" "--json has the same tokens"
+is "$(watch "$mnt/resume" --since "$first" -n 30 --exec 'echo $QUORUMFS_TOKEN')" "$tokens" "--exec has the same tokens"
+for bad in '' 5 "${token}x" 0000000000000000-0; do
+  fails_with 2 "expected the token" "a malformed token is refused" watch "$mnt" --since "$bad"
+done
+! is_over_etcd || fails_with 1 "another host" "another host refuses the token" watch "$writer" --since "$token"
+
+if needs_root "another user resumes with the permissions at the time of each change"; then
+  chmod 755 "$work"
+  install -m 755 "$QUORUMFS" "$work/quorumfs" # The build directory may be inaccessible.
+  export as_group=7
+  fails_with 1 "too old" "another user cannot use root's token" watch "$mnt" --since "$token"
+  take_token user
+  put user/d/public
+  chmod 700 "$writer/user/d"
+  put user/d/secret
+  mv "$writer/user/d/secret" "$writer/user/moved"
+  chmod 755 "$writer/user/d"
+  is "$(watch "$mnt" --since "$token" -n 4 | cut -d ' ' -f 4-)" $'put user/d/public\nattr user/d\nput user/moved\nattr user/d' \
+    "another user resumes with the permissions at the time of each change"
+  as_group=8 fails_with 1 "too old" "a token is refused with other groups" watch "$mnt" --since "$token"
+  for uid in $(seq 2001 2064); do setpriv --reuid "$uid" cat "$mnt/.quorumfs/events"; done
+  fails_with 1 "too old" "events are kept for at most 64 users" watch "$mnt" --since "$token"
+  unset as_group
+fi
+
+# ---- gaps ----
+
+take_token gap
+deep=gap/d$(printf '/%0250d' $(seq 12))
+mkdir -p "$writer/$deep"
+flood() { for _ in $(seq "$1"); do put "$deep/k"; done; } # Each event takes 3 KB.
+slow="echo \$QUORUMFS_CHANGE \$QUORUMFS_TOKEN \${QUORUMFS_PATH##*/}; until [ -e '$work/go' ]; do sleep 0.1; done"
+token=$(watch "$mnt/$deep" --since "$token" -n 1 | cut -d ' ' -f 1)
+flood 30 # The first read of the next watch ends within a line.
+watch "$mnt" --since "$token" --exec "$slow" >"$work/strict" 2>"$work/strict.err" &
+strict=$!
+start_watch lenient -n 3 --exec "$slow"
+put lenient/d
+within 60 test -s "$work/strict" -a -s "$work/lenient.out"
+flood 400
+put lenient/d
+has_arrived() { tail -n 1 "$mnt/.quorumfs/events" | grep -q 'put lenient/d'; }
+within 60 has_arrived
+touch "$work/go"
+wait "$strict"
+is "$? $(grep -c 'fell behind' "$work/strict.err")" "1 1" "a watch with --since fails when it falls behind"
+is "$(cut -d ' ' -f 1,3 "$work/strict" | uniq)" "put k" "the command never gets a truncated path"
+wait "$watcher"
+is "$(cut -d ' ' -f 1 "$work/lenient.out" | xargs)" "put lost put" "without --since, the command is told of the loss"
+fails_with 1 '"too-old"' "a token is refused once a later change is discarded" watch "$mnt" --json --since "$token"
+token=$(tail -n 1 "$work/lenient.out" | cut -d ' ' -f 2)
+put next
+has "$(watch "$mnt" --since "$token" -n 1)" "put next" "tokens are exact after a loss"
+
+unmount_store
+mount_store "$options" || exit 1
+fails_with 1 "earlier mount" "a token does not outlive the mount" watch "$mnt" --since "${token%-*}-0"
 
 finish
