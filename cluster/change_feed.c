@@ -11,6 +11,7 @@ typedef struct {
   QfsChangeKind kind;
   QfsRecord *record;
   char *old_key;
+  GPtrArray *directories;
   GList link;
 } Entry;
 
@@ -75,6 +76,7 @@ QfsChangeFeed *qfs_change_feed_new(void) {
 static void entry_free(Entry *entry) {
   qfs_record_unref(entry->record);
   g_free(entry->old_key);
+  g_clear_pointer(&entry->directories, g_ptr_array_unref);
   g_slice_free(Entry, entry);
 }
 
@@ -110,6 +112,7 @@ gboolean qfs_change_feed_push(QfsChangeFeed *feed, const QfsChange *change) {
   entry->kind = change->kind;
   entry->record = qfs_record_ref(change->record);
   entry->old_key = g_strdup(change->old_key);
+  entry->directories = change->directories != NULL ? g_ptr_array_ref(change->directories) : NULL;
   entry->link.data = entry;
   pthread_mutex_lock(&feed->lock);
   g_queue_push_tail_link(&feed->queue, &entry->link);
@@ -120,7 +123,7 @@ gboolean qfs_change_feed_push(QfsChangeFeed *feed, const QfsChange *change) {
 void qfs_change_feed_deliver(QfsChangeFeed *feed) {
   pthread_mutex_lock(&feed->order);
   for (Entry *entry = take(feed); entry != NULL; entry = take(feed)) {
-    const QfsChange change = {entry->kind, entry->record, entry->old_key, NULL};
+    const QfsChange change = {entry->kind, entry->record, entry->old_key, entry->directories};
     if (feed->func != NULL)
       feed->func(&change, feed->user_data);
     entry_free(entry);

@@ -44,8 +44,8 @@ typedef struct {
    * any. Otherwise NULL. */
   const char *old_key;
   /* In a multi-host store, the ancestor directories of the record's key and of `old_key`, as the
-   * writing host saw them. For a very deep tree only the nearest ancestors are included. NULL in
-   * other stores. */
+   * writing host saw them. For a very deep tree only the nearest ancestors are included. In other
+   * stores, NULL unless the file has expired. */
   GPtrArray *directories;
 } QfsChange;
 

@@ -32,6 +32,7 @@ void qfs_txn_reset(QfsTxn *txn, const QfsRequest *request) {
   for (guint i = 0; i < txn->n_events; i++) {
     qfs_record_unref((QfsRecord *)txn->events[i].record);
     g_free((char *)txn->events[i].old_key);
+    g_clear_pointer(&txn->events[i].directories, g_ptr_array_unref);
   }
   qfs_layout_free(txn->plan);
   qfs_record_unref(txn->record);

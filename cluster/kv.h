@@ -40,8 +40,8 @@
  * - T10. For the snapshot in request->snapshot, `get` always returns the version that the key had
  *   at that time, except that its atime may be later. A lost version results in QFS_IO.
  *
- * An engine serves requests that need no rule directly (engine.h): listing keys, reading the
- * chunks of a version, staging chunks, and syncing.
+ * An engine serves requests that need no rule directly (engine.h): listing keys by name or
+ * by deadline, reading the chunks of a version, staging chunks, and syncing.
  *
  * Threading: only one thread at a time may use a transaction. No function blocks.
  */
@@ -120,6 +120,7 @@ struct QfsTxn {
   QfsLayout *plan;
   gboolean is_durable;  /* The engine must not answer until the writes are on stable storage. */
   gboolean is_promised; /* The write may use the reserved space of a full disk. */
+  gboolean skips_trash; /* An engine with a trash does not keep the deleted file there. */
   /* The transaction writes nothing, but the engine must ensure that the existing `record` is
    * stored as safely as a new write would be. */
   gboolean confirms;

@@ -38,7 +38,8 @@ typedef enum {
   /* Lists up to `limit` entries of the directory `key` (formatted by qfs_dir_text) in memcmp
    * order, starting after the name `after`, or at the first name if `after` is NULL. The outputs
    * are `entries`, an array of QfsRecord in which only symlinks carry their inline data, and
-   * `more`. An error fails the whole request and never produces a partial list. */
+   * `more`. An error fails the whole request and never produces a partial list.
+   * QFS_EXPIRY_DIR lists the files that have a deadline (storage/record/expiry.h). */
   QFS_REQUEST_LIST,
   /* Writes `data` to the file `key`, creating a new version as directed by the QFS_WRITE_*
    * flags. The outputs are `record` (the version that is now current), `replaced` (the previous
@@ -258,6 +259,9 @@ enum {
    * QFS_REMOVE_RESERVE, which already checked the requester's permission. The permission
    * callback `may` is skipped as long as that directory does not exist. */
   QFS_REMOVE_IN_RESERVED = 1 << 7,
+  /* Removes the file only if its deadline has passed by this host's wall clock, and fails with
+   * QFS_STALE or QFS_NOT_FOUND otherwise. The file skips the trash. Other inputs are ignored. */
+  QFS_REMOVE_EXPIRED = 1 << 8,
 };
 enum {
   QFS_LOCK_TEST = 1 << 0, /* Only checks for a conflicting lock, without taking the lock. */
@@ -332,6 +336,7 @@ enum {
   QFS_ATTR_MTIME = 1 << 5,
   QFS_ATTR_CTIME = 1 << 6,
   QFS_ATTR_XATTRS = 1 << 7,
+  QFS_ATTR_DEADLINE = 1 << 8, /* Applies QfsRequest.deadline_ms. */
 };
 
 /* Copies the attributes selected by `mask` from `requested` to `attr`. The size and the extended
@@ -370,9 +375,10 @@ struct QfsRequest {
   QfsRequestType type;
   QfsRequestDone done;
   gpointer user_data;
-  /* Permission check for a WRITE (without QFS_WRITE_STAGE) or REMOVE, evaluated atomically with
-   * the change. NULL allows the change. */
+  /* Permission check for a WRITE (without QFS_WRITE_STAGE), SETATTR or REMOVE, evaluated
+   * atomically with the change. NULL allows the change. */
   QfsRequestMay may;
+  gconstpointer may_data; /* Reserved for use by `may`. */
 
   /* The following fields are inputs. The request owns their memory. */
   char *key;
@@ -407,6 +413,11 @@ struct QfsRequest {
   GBytes *xattrs; /* Extended attributes of a newly created file or whiteout. May be NULL. */
   guint64 timestamp;
   guint64 if_timestamp;
+  /* For QFS_WRITE_PUT and QFS_ATTR_DEADLINE, the time at which the file expires, in milliseconds
+   * since 1970, or 0 for never. An import takes the deadline of its version, and other changes keep
+   * the stored one. Only a regular file can have a deadline. Deadlines and hard links exclude each
+   * other (QFS_TOO_MANY_LINKS). */
+  gint64 deadline_ms;
   /* Id of the chunks uploaded with QFS_WRITE_STAGE. The first request of an upload returns the
    * id here. */
   QfsObjectId object;

@@ -16,6 +16,7 @@
 #include "fs/multihost/rename_race.h"
 #include "fs/ops/control.h"
 #include "fs/ops/lock.h"
+#include "fs/ops/reaper.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -235,8 +236,13 @@ static void poll_wake(gpointer token, gboolean readable, gpointer user_data) {
 static void foreign_changed(const QfsForeignWrite *writes, guint n, gpointer user_data) {
   QfsFs *fs = user_data;
   qfs_invalidate_changed(fs, writes, n);
+  qfs_reaper_note_foreign(fs->reaper, writes, n);
   if (n == 0)
     qfs_control_events_missed(fs->control);
+}
+
+static void acknowledged(const QfsChange *change, gpointer fs) {
+  qfs_reaper_note_change(((QfsFs *)fs)->reaper, change);
 }
 
 static void listen_to_other_hosts(QfsFs *fs) {
@@ -260,6 +266,8 @@ static void raise_readahead(const QfsFs *fs) {
 
 static void serving(QfsFs *fs) {
   raise_readahead(fs);
+  if (!fs->engine->config.is_read_only)
+    qfs_reaper_start(fs->reaper);
   if (fs->ready != NULL)
     fs->ready(fs->ready_data);
 }
@@ -296,6 +304,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   fs->history = qfs_history_inodes_new();
   qfs_atime_init(fs, config);
   fs->patches = qfs_patches_new(fs);
+  fs->reaper = qfs_reaper_new(fs);
 
   /* Resolve the path before mounting. Afterwards, realpath would send a request to this daemon. */
   fs->mountpoint =
@@ -319,6 +328,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   fs->operations = qfs_control_operations(fs->control);
   fs->hot_keys = qfs_control_hot_keys(fs->control);
   qfs_control_on_wake(fs->control, poll_wake);
+  qfs_control_on_acknowledged(fs->control, acknowledged);
   qfs_control_on_names(fs->control, qfs_names_known);
   qfs_control_on_paths(fs->control, qfs_paths_of_key, qfs_paths_record);
   qfs_control_set_metrics_url(fs->control, config->metrics_url);
@@ -425,6 +435,7 @@ void qfs_fs_free(QfsFs *fs) {
   if (fs == NULL)
     return;
   g_atomic_int_set(&fs->closing, 1);
+  qfs_reaper_stop(fs->reaper);
   if (fs->session != NULL) {
     drain(fs, G_USEC_PER_SEC / 4);
     qfs_notify_quiesce(fs->notify);
@@ -458,6 +469,7 @@ void qfs_fs_free(QfsFs *fs) {
   g_clear_pointer(&fs->postponed_atimes, g_hash_table_unref);
   while (!g_queue_is_empty(&fs->read_inodes))
     qfs_inode_unref_locked(fs, g_queue_pop_head(&fs->read_inodes));
+  qfs_reaper_free(fs->reaper);
   qfs_patches_free(fs->patches);
   qfs_inode_table_free(fs);
   qfs_history_inodes_free(fs->history);
@@ -500,6 +512,7 @@ static void invalidate_all_locked(QfsFs *fs) {
 void qfs_fs_invalidate(QfsFs *fs, const char *key) {
   g_autofree char *original = key != NULL ? qfs_history_key_original(key, NULL) : NULL;
   qfs_history_invalidate(fs, original != NULL ? original : key);
+  qfs_reaper_note_unknown(fs->reaper);
   QFS_LOCK_SCOPE(fs);
   fs->generation++;
   QfsInode *inode = key != NULL ? qfs_inode_by_key_locked(fs, key) : NULL;

@@ -29,6 +29,8 @@ void qfs_files_decide(QfsTxn *txn) {
     qfs_rule_import(txn);
   else if (type == QFS_REQUEST_LINK && (txn->request->flags & QFS_LINK_IMPORT))
     qfs_rule_import_link(txn);
+  else if (type == QFS_REQUEST_REMOVE && (txn->request->flags & QFS_REMOVE_EXPIRED))
+    qfs_rule_expire(txn);
   else
     rules[type](txn);
 }

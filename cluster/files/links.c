@@ -118,6 +118,8 @@ static gboolean read_linkable(QfsTxn *txn, QfsName *from, QfsName *to) {
     return FALSE;
   if (qfs_name_dangles(from))
     return qfs_txn_refuse(txn, QFS_IO);
+  if (qfs_expiry_of(from->file) != 0 && !BROKEN(expiring_file_linked))
+    return qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
   return from->file->attr.nlink < QFS_LINKS_MAX || qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
 }
 

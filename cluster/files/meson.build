@@ -1,6 +1,7 @@
 cluster_sources += files(
   'create.c',
   'directories.c',
+  'expiry.c',
   'files.c',
   'import.c',
   'links.c',

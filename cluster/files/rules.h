@@ -11,6 +11,7 @@
 
 #include "cluster/files/files.h"
 #include "storage/broken.h"
+#include "storage/record/expiry.h"
 
 G_BEGIN_DECLS
 
@@ -22,6 +23,7 @@ void qfs_rule_rename(QfsTxn *txn);  /* Handles a RENAME request (rename.c). */
 void qfs_rule_keep(QfsTxn *txn);    /* Handles a KEEP request (remove.c). */
 void qfs_rule_link(QfsTxn *txn);    /* Handles a LINK request (links.c). */
 
+void qfs_rule_expire(QfsTxn *txn);      /* Deletes a file whose deadline has passed (expiry.c). */
 void qfs_rule_import(QfsTxn *txn);      /* Imports a version from another store (import.c). */
 void qfs_rule_import_link(QfsTxn *txn); /* Imports a hard link from another store (links.c). */
 
@@ -86,6 +88,12 @@ gboolean qfs_choose_number(QfsTxn *txn, guint64 *out);
 /* Returns a new record for an empty file at request->key with the request's attributes. The
  * caller owns the reference. */
 QfsRecord *qfs_new_file(const QfsRequest *request, QfsKind kind, guint64 number, guint64 timestamp);
+
+/* ---- Deadlines (expiry.c) ---- */
+
+/* Gives the new version `record` the request's deadline, or none if that is 0. Fails the request if
+ * the file cannot expire, or with QFS_NO_SPACE if its extended attributes are at their limit. */
+gboolean qfs_set_deadline(QfsTxn *txn, QfsRecord *record);
 
 /* ---- Versions (versions.c) ---- */
 

@@ -227,6 +227,11 @@ void qfs_rule_write(QfsTxn *txn) {
   QfsRecord *record = begin_version(txn, name.file);
   if (record == NULL)
     return;
+  const gboolean sets_deadline = (flags & QFS_WRITE_PUT) || BROKEN(write_clears_expiry);
+  if (sets_deadline && !qfs_set_deadline(txn, record)) {
+    qfs_record_unref(record);
+    return;
+  }
   if (flags & QFS_WRITE_STAGED)
     write_staged(txn, record, name.file);
   else if (flags & (QFS_WRITE_ZERO | QFS_WRITE_GROW))
@@ -289,7 +294,8 @@ static void compact_patches(QfsTxn *txn, const QfsName *name) {
 void qfs_rule_setattr(QfsTxn *txn) {
   const QfsRequest *request = txn->request;
   QfsName name;
-  if (!read_file(txn, &name) || !require_settable(txn, name.file))
+  if (!read_file(txn, &name) || !require_settable(txn, name.file) ||
+      !qfs_require_permission(txn, &name))
     return;
   if (qfs_is_compaction(request)) {
     compact_patches(txn, &name);
@@ -310,6 +316,10 @@ void qfs_rule_setattr(QfsTxn *txn) {
 
   QfsRecord *record = qfs_record_copy(base);
   record->timestamp = timestamp;
+  if ((request->mask & QFS_ATTR_DEADLINE) && !qfs_set_deadline(txn, record)) {
+    qfs_record_unref(record);
+    return;
+  }
   if (resizes) {
     lay_out(txn, record, base, qfs_layout_truncate(base, request->attr.size));
     const guint64 chain[] = {base->digest, request->attr.size};

@@ -321,6 +321,7 @@ typedef struct {
   const char *timestamp; /* Timestamp of the change; NULL to use the store's clock. */
   /* Timestamp that the stored version must have; NULL for an unconditional change. */
   const char *if_timestamp;
+  guint64 ttl_ms; /* Time after which the key expires, or 0 for never. */
   gboolean deletes;
   const char *value;    /* Value to put; NULL to read the value from standard input. */
   gboolean json, quiet; /* The --json and --quiet options, which control the output. */

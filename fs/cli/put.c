@@ -1,16 +1,19 @@
 /* put.c - the `quorumfs put` command, which stores a value. */
 #include "fs/cli/cli.h"
+#include "fs/util/ttl.h"
 
 #include <string.h>
 
 int cli_put(int argc, char **argv) {
-  g_autofree char *timestamp = NULL, *if_timestamp = NULL;
+  g_autofree char *timestamp = NULL, *if_timestamp = NULL, *ttl = NULL;
   gboolean json = FALSE, quiet = FALSE;
   const GOptionEntry entries[] = {
       {"timestamp", 't', 0, G_OPTION_ARG_FILENAME, &timestamp,
        "use timestamp T (default: the store's clock)", "T"},
       {"if-timestamp", 'i', 0, G_OPTION_ARG_FILENAME, &if_timestamp,
        "write only if the key's current timestamp is T", "T"},
+      {"ttl", 0, 0, G_OPTION_ARG_FILENAME, &ttl, "delete the key after DURATION, such as 30s",
+       "DURATION"},
       {"quiet", 'q', 0, G_OPTION_ARG_NONE, &quiet, "print only errors", NULL},
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
@@ -30,6 +33,9 @@ int cli_put(int argc, char **argv) {
           "For compare-and-swap, read the timestamp with 'quorumfs get --json PATH' and\n"
           "pass it to --if-timestamp. Pass 0 to require that the key does not exist.\n"
           "\n"
+          "A put without --ttl clears the key's expiry, whereas '>' and '>>' keep it. The\n"
+          "extended attribute user.quorumfs.ttl reads, sets and clears it too.\n"
+          "\n"
           "Exit status:\n"
           "  0  a majority of the replicas acknowledged the write\n"
           "  1  the write failed, or it timed out and its outcome is unknown\n"
@@ -43,9 +49,16 @@ int cli_put(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
+  guint64 ttl_ms = 0;
+  if (ttl != NULL && !qfs_range_parse(QFS_TTL_RANGE, ttl, &ttl_ms)) {
+    g_autofree char *expected = qfs_range_describe(QFS_TTL_RANGE);
+    cli_fail(CLI_CODE_USAGE, "invalid --ttl '%s': expected %s", ttl, expected);
+    return CLI_USAGE;
+  }
   const CliChange change = {.path = arguments[0],
                             .timestamp = timestamp,
                             .if_timestamp = if_timestamp,
+                            .ttl_ms = ttl_ms,
                             .value = strcmp(arguments[1], "-") == 0 ? NULL : arguments[1],
                             .json = json,
                             .quiet = quiet};

@@ -112,6 +112,8 @@ static int print_answer(const CliChange *change, char *answer) {
     cli_fail(CLI_CODE_NOT_A_KEY, "%s: not a regular file", path);
     return CLI_FAILED;
   }
+  if (count >= 2 && strcmp(words[0], "error") == 0 && atoi(words[1]) == EMLINK)
+    return failed(path, EMLINK, "a file that has or had hard links cannot expire; delete it first");
   if (count >= 2 && strcmp(words[0], "error") == 0)
     return failed(path, atoi(words[1]), count == 3 ? words[2] : NULL);
   cli_error(
@@ -151,9 +153,12 @@ static char *make_header(const CliChange *change, const char *key) {
                : g_strdup_printf("delete %s %s\n", timestamp, escaped);
   mode_t mask = umask(0);
   umask(mask);
-  return if_timestamp != NULL
-             ? g_strdup_printf("put-if %s %s %o %s\n", if_timestamp, timestamp, mask, escaped)
-             : g_strdup_printf("put %s %o %s\n", timestamp, mask, escaped);
+  g_autofree char *ttl = change->ttl_ms != 0
+                             ? g_strdup_printf("ttl %" G_GUINT64_FORMAT "ms ", change->ttl_ms)
+                             : g_strdup("");
+  return if_timestamp != NULL ? g_strdup_printf("%sput-if %s %s %o %s\n", ttl, if_timestamp,
+                                                timestamp, mask, escaped)
+                              : g_strdup_printf("%sput %s %o %s\n", ttl, timestamp, mask, escaped);
 }
 
 /* Looks up the key's parent directories, and creates them if `makes` is set. This is done

@@ -82,7 +82,7 @@ char *control_path_of(QfsControl *control, const char *key) {
  * change are preferred to those that the kernel knows. */
 typedef struct {
   QfsControl *control;
-  /* Directories that came with the change; NULL except in a multi-host store. */
+  /* Directories that came with the change, or NULL. */
   const GPtrArray *supplied;
   /* References that keep directory records alive while a path is built from their keys. */
   GPtrArray *known;
@@ -154,6 +154,9 @@ static void report_link(QfsControl *control, const QfsChange *change) {
 
 static void engine_changed(const QfsChange *change, gpointer user_data) {
   QfsControl *control = user_data;
+  const QfsChangeFunc acknowledged = control->acknowledged;
+  if (acknowledged != NULL)
+    acknowledged(change, control->user_data);
   if (is_link_target_key(change->record->key))
     report_under_each_name(control, change);
   else if (change->kind == QFS_CHANGE_LINK && is_link_target_key(change->old_key))
@@ -165,6 +168,10 @@ static void engine_changed(const QfsChange *change, gpointer user_data) {
 void qfs_control_events_missed(QfsControl *control) {
   qfs_events_add_missed(control->events);
   qfs_watchers_notify_missed(control->watchers);
+}
+
+void qfs_control_on_acknowledged(QfsControl *control, QfsChangeFunc acknowledged) {
+  control->acknowledged = acknowledged;
 }
 
 void qfs_control_on_names(QfsControl *control,

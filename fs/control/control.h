@@ -25,8 +25,8 @@
  * the permission rules of fs/inode/access.h apply. Each open handle carries one request, whose
  * first line is one of:
  *
- *     put TIMESTAMP|- UMASK KEY
- *     put-if STORED TIMESTAMP|- UMASK KEY
+ *     [ttl DURATION] put TIMESTAMP|- UMASK KEY
+ *     [ttl DURATION] put-if STORED TIMESTAMP|- UMASK KEY
  *     delete TIMESTAMP|- KEY
  *     delete-if STORED TIMESTAMP|- KEY
  *
@@ -34,7 +34,7 @@
  * equals STORED, where 0 means that the key is absent. UMASK is octal. KEY is the file's path
  * relative to the mount point, escaped by g_uri_escape_bytes. All further bytes written are the
  * value. A large value is staged, which means that its chunks are stored as they arrive but stay
- * invisible until the request is executed.
+ * invisible until the request is executed. With `ttl`, the key expires DURATION (such as 30s) later.
  *
  * The first read executes the request and returns one line: "applied TIMESTAMP", "superseded
  * TIMESTAMP", "conflict TIMESTAMP" or "error ERRNO MESSAGE". A request is superseded if the
@@ -99,6 +99,8 @@ void qfs_control_on_wake(QfsControl *control,
  * NULL-terminated array. Call this before the store's first change. */
 void qfs_control_on_names(QfsControl *control,
                           char **(*names)(const char *key, guint max, gpointer user_data));
+/* Sets a callback that also receives the change feed of the engine. Any thread may call this. */
+void qfs_control_on_acknowledged(QfsControl *control, QfsChangeFunc acknowledged);
 /* Sets two lookup callbacks. `path` returns the newly allocated user-visible path of an internal
  * key. `directory` returns a new reference to the record of the directory with the given number,
  * or NULL if that directory is unknown. Call this before the store's first change. */

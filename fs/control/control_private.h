@@ -23,6 +23,7 @@ struct QfsControl {
   char *mountpoint;
   char *metrics_url; /* NULL if metrics are not served over HTTP. */
   QfsControlChanged changed;
+  _Atomic QfsChangeFunc acknowledged;
   gpointer user_data;
   QfsEvents *events;
   QfsWatchers *watchers;

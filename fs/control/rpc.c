@@ -16,14 +16,16 @@
 #include "fs/util/errno_map.h"
 #include "fs/util/failure.h"
 #include "fs/util/log.h"
+#include "fs/util/ttl.h"
+#include "storage/record/expiry.h"
 
 #include <errno.h>
 #include <string.h>
 #include <sys/stat.h>
 
-/* Maximum size of the request header: the longest path with every byte escaped, plus the verb
- * and a timestamp. */
-#define HEADER_BYTES_MAX (3 * QFS_PATH_MAX + 64)
+/* Maximum size of the request header: the longest path with every byte escaped, plus the other
+ * words. */
+#define HEADER_BYTES_MAX (3 * QFS_PATH_MAX + 96)
 #define STAGE_BYTES (16 * QFS_CHUNK_SIZE)
 
 struct ControlRpc {
@@ -45,6 +47,7 @@ struct ControlRpc {
   QfsRecord *dir;          /* Parent directory of the key; NULL while `key` is NULL. */
   gboolean is_delete, has_timestamp, conditional;
   guint64 timestamp, if_timestamp;
+  guint64 ttl_ms; /* 0 if the key is not to expire. */
   QfsObjectId object;
   guint64 staged_size, staged_digest;
   ControlSent sent;
@@ -222,13 +225,24 @@ static int parse_header(ControlRpc *rpc, const char *line) {
   return parse_path(rpc, *++word);
 }
 
+/* Like parse_header, but also accepts "ttl DURATION" before a put. */
+static int parse_header_with_ttl(ControlRpc *rpc, const char *line) {
+  if (!g_str_has_prefix(line, "ttl "))
+    return parse_header(rpc, line);
+  g_auto(GStrv) words = g_strsplit(line, " ", 3);
+  if (g_strv_length(words) != 3 || !qfs_range_parse(QFS_TTL_RANGE, words[1], &rpc->ttl_ms) ||
+      !g_str_has_prefix(words[2], "put"))
+    return EINVAL;
+  return parse_header(rpc, words[2]);
+}
+
 static int take_header(ControlRpc *rpc) {
   const guint8 *end = memchr(rpc->pending->data, '\n', rpc->pending->len);
   if (end == NULL)
     return rpc->pending->len > HEADER_BYTES_MAX ? EINVAL : 0;
   gsize len = (gsize)(end - rpc->pending->data);
   g_autofree char *line = g_strndup((const char *)rpc->pending->data, len);
-  int error = strlen(line) == len ? parse_header(rpc, line) : EINVAL;
+  int error = strlen(line) == len ? parse_header_with_ttl(rpc, line) : EINVAL;
   g_byte_array_remove_range(rpc->pending, 0, (guint)len + 1);
   return error;
 }
@@ -279,6 +293,9 @@ static void staged(QfsRequest *request, gpointer user_data) {
 
 static QfsStatus may(const GPtrArray *above, const QfsRecord *file, const QfsRequest *request) {
   const ControlRpc *rpc = request->user_data;
+  const gboolean changes_deadline = rpc->ttl_ms != 0 || qfs_expiry_of(file) != 0;
+  if (changes_deadline && qfs_access_permits_delete(above, file, &rpc->caller) != QFS_OK)
+    return QFS_DENIED;
   return rpc->is_delete ? qfs_access_permits_delete(above, file, &rpc->caller)
                         : qfs_access_permits_put(above, file, &rpc->caller);
 }
@@ -483,6 +500,7 @@ static void send_request(ControlRpc *rpc, const QfsRecord *dir) {
                      (rpc->has_timestamp ? QFS_WRITE_TIMESTAMP : 0) |
                      (rpc->conditional ? QFS_WRITE_IF_TIMESTAMP : 0);
     set_created(rpc, dir, request);
+    request->deadline_ms = rpc->ttl_ms != 0 ? qfs_ttl_deadline_ms(rpc->ttl_ms) : 0;
     if (qfs_object_is_none(rpc->object)) {
       request->data = g_bytes_new(rpc->pending->data, rpc->pending->len);
       request->length = rpc->pending->len;

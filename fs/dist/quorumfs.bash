@@ -31,7 +31,8 @@ _quorumfs_options() {
   case $1 in
   mount) echo '-o --options= -f --foreground --reuse -q --quiet' ;;
   umount) echo '-l --lazy' ;;
-  put | delete) echo '-t --timestamp= -i --if-timestamp= -q --quiet -j --json' ;;
+  put) echo '-t --timestamp= -i --if-timestamp= --ttl= -q --quiet -j --json' ;;
+  delete) echo '-t --timestamp= -i --if-timestamp= -q --quiet -j --json' ;;
   copy) echo '-q --quiet -j --json' ;;
   get | snapshot | log | diff) echo '-j --json' ;;
   restore) echo '--at --dry-run -j --json' ;;
@@ -58,7 +59,7 @@ _quorumfs_count_arguments() {
       continue
     fi
     case ${COMP_WORDS[i]} in
-    -o | -t | -i | -n | -d | --options | --timestamp | --if-timestamp | --count | --delay | =) skip=yes ;;
+    -o | -t | -i | -n | -d | --options | --timestamp | --if-timestamp | --ttl | --count | --delay | =) skip=yes ;;
     -*) ;;
     *)
       [ "$count" -gt 0 ] || first=${COMP_WORDS[i]}
@@ -88,7 +89,7 @@ _quorumfs() {
     _quorumfs_complete_mount_options
     return
     ;;
-  put/-[ti] | delete/-[ti] | watch/-n | watch/--exec | watch/--since | top/-[dn] | */--timestamp | */--if-timestamp | */--count | */--delay) return ;;
+  put/-[ti] | delete/-[ti] | watch/-n | watch/--exec | watch/--since | top/-[dn] | */--timestamp | */--if-timestamp | */--ttl | */--count | */--delay) return ;;
   esac
   if [[ $cur == -* ]]; then
     COMPREPLY=($(compgen -W "$(_quorumfs_options "$command")" -- "$cur"))

@@ -185,6 +185,25 @@ static void count_answer(const QfsCall *call) {
 
 /* --- Lifetime of a call --- */
 
+static void register_call(QfsFs *fs, QfsCall *call) {
+  call->link.data = call;
+  call->park_link.data = call;
+  call->opener_link.data = call;
+  g_atomic_ref_count_init(&call->refs);
+  g_mutex_lock(&fs->calls_lock);
+  g_queue_push_tail_link(&fs->calls, &call->link);
+  fs->calls_begun += call->req != NULL;
+  g_mutex_unlock(&fs->calls_lock);
+}
+
+QfsCall *qfs_call_new_internal(QfsFs *fs) {
+  QfsCall *call = g_slice_new0(QfsCall);
+  call->fs = fs;
+  call->answered = 1;
+  register_call(fs, call);
+  return call;
+}
+
 QfsCall *qfs_call_new(fuse_req_t req, QfsCallRun run) {
   QfsFs *fs = fuse_req_userdata(req);
   const struct fuse_ctx *ctx = fuse_req_ctx(req);
@@ -201,13 +220,7 @@ QfsCall *qfs_call_new(fuse_req_t req, QfsCallRun run) {
   call->operation = operation_of(opcode);
   call->since_us = qfs_session_since_us();
   call->sets_lock = opcode == FUSE_SETLK || opcode == FUSE_SETLKW;
-  call->link.data = call;
-  call->park_link.data = call;
-  call->opener_link.data = call;
-  g_atomic_ref_count_init(&call->refs);
-  g_mutex_lock(&fs->calls_lock);
-  g_queue_push_tail_link(&fs->calls, &call->link);
-  g_mutex_unlock(&fs->calls_lock);
+  register_call(fs, call);
   fuse_req_interrupt_func(req, on_interrupt, call);
   return call;
 }

@@ -154,6 +154,8 @@ gboolean qfs_thread_in_same_process(pid_t thread, pid_t other);
 /* Creates a call that takes ownership of the FUSE request, and registers for interrupts of that
  * request. Finish the call with qfs_call_end. */
 QfsCall *qfs_call_new(fuse_req_t req, QfsCallRun run);
+/* Creates a call that the daemon makes itself. It counts as answered, so a reply only ends it. */
+QfsCall *qfs_call_new_internal(QfsFs *fs);
 /* Like qfs_call_new, but also references the handle and the inode of the open file `fi`. */
 QfsCall *qfs_call_new_on_handle(fuse_req_t req, QfsCallRun run, const struct fuse_file_info *fi);
 QfsCall *qfs_call_ref(QfsCall *call);

@@ -41,6 +41,7 @@ typedef struct QfsTimer QfsTimer;
 typedef struct QfsNotify QfsNotify;
 typedef struct QfsSession QfsSession;
 typedef struct QfsPatches QfsPatches;
+typedef struct QfsReaper QfsReaper;
 typedef struct QfsSharing QfsSharing;
 typedef struct QfsMarks QfsMarks;
 typedef struct QfsPathWalks QfsPathWalks;
@@ -96,6 +97,7 @@ struct QfsFs {
   QfsSession *session;
   QfsTimer *timer;
   QfsNotify *notify;
+  QfsReaper *reaper;
   char *mountpoint;
   QfsOwnMount own; /* Identity of this mount; constant once mounted. */
   guint threads;
@@ -182,7 +184,8 @@ struct QfsFs {
   GQueue lock_owners; /* Under lock: the lock owners that may hold a file lock (fs/ops/lock.h). */
 
   GMutex calls_lock;
-  GQueue calls; /* Under calls_lock: every QfsCall that has not ended. */
+  GQueue calls;      /* Under calls_lock: every QfsCall that has not ended. */
+  guint calls_begun; /* Under calls_lock: number of calls from the kernel. It may wrap around. */
 
   guint protocol_minor; /* Minor version of the kernel's FUSE protocol; constant after INIT. */
   gint init_answered;   /* Atomic: set when the reply to INIT is sent (init_flags.h). */

@@ -52,9 +52,7 @@ void qfs_control_lookup(QfsCall *call) {
     qfs_reply_entry(call, &entry);
 }
 
-/* Reads the caller's supplementary groups from /proc into `caller`. Returns FALSE if they cannot
- * be determined. */
-static gboolean find_groups(const QfsCall *call, QfsCaller *caller) {
+gboolean qfs_call_find_groups(const QfsCall *call, QfsCaller *caller) {
   int count = fuse_req_getgroups(call->req, 0, NULL);
   while (count > 0) {
     caller->groups = g_renew(gid_t, caller->groups, count);
@@ -73,7 +71,7 @@ void qfs_control_open_call(QfsCall *call) {
   int error = 0;
   QfsCaller caller = {.uid = call->uid, .gid = call->gid};
   QfsControlFile *file = NULL;
-  if (caller.uid == 0 || !qfs_control_needs_groups(path) || find_groups(call, &caller))
+  if (caller.uid == 0 || !qfs_control_needs_groups(path) || qfs_call_find_groups(call, &caller))
     file = qfs_control_open(fs->control, path, call->fi.flags, &caller, &error);
   else
     error = EACCES;

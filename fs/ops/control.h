@@ -41,6 +41,10 @@ gboolean qfs_rpc_read_call(QfsCall *call);
 /* Serves a read of a control file when that read executes a command that changes `key`. Takes
  * ownership of `key`. */
 void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key);
+/* Deletes `key` as `quorumfs delete` does, provided that it has expired (QFS_REMOVE_EXPIRED). Takes
+ * ownership of `key`. Calls `done` once, on any thread, when the kernel has forgotten the name. */
+typedef void (*QfsExpireDone)(QfsStatus status, gpointer user_data);
+void qfs_rpc_expire(QfsFs *fs, char *key, QfsExpireDone done, gpointer user_data);
 /* Updates the inodes and the kernel's caches after `request` (which may be NULL) has changed
  * `key`. The signature matches QfsControlChanged. */
 void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer fs);
@@ -55,6 +59,10 @@ gboolean qfs_control_ioctl(fuse_req_t req, const QfsHandle *handle, unsigned com
 gboolean qfs_copy_read_call(QfsCall *call);
 gboolean qfs_copy_ioctl(fuse_req_t req, const QfsHandle *handle, unsigned command, const void *in,
                         gsize in_len);
+
+/* Reads the caller's supplementary groups from /proc into caller->groups, which must be freed with
+ * g_free. Returns FALSE if they cannot be determined. Does not reply. */
+gboolean qfs_call_find_groups(const QfsCall *call, QfsCaller *caller);
 
 void qfs_control_lookup(QfsCall *call);    /* Serves a LOOKUP of call->name in call->dir. */
 void qfs_control_open_call(QfsCall *call); /* Serves an OPEN of call->inode with call->fi. */

@@ -10,6 +10,7 @@ fs_sources += files(
   'open.c',
   'read_write.c',
   'readdir.c',
+  'reaper.c',
   'replica_keys.c',
   'rpc.c',
   'xattr.c',

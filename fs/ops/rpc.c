@@ -1,5 +1,5 @@
 /* rpc.c - keeps the kernel's caches consistent with the store during `quorumfs put` and
- * `quorumfs delete` (fs/control/rpc.c).
+ * `quorumfs delete` (fs/control/rpc.c), and when a file expires (reaper.h).
  *
  * After a put, the name gets a new inode, as if another file had been renamed over it. A process
  * that has the old value open, or is opening it, can therefore read that value to its end
@@ -52,11 +52,39 @@ static void file_found(QfsCall *call, QfsRequest *request) {
   run_rpc(call);
 }
 
-/* Executes the command that the call reads the result of. */
+/* The `extra` of a call that deletes an expired file. Such a call has no handle. */
+typedef struct {
+  QfsStatus status;
+  QfsExpireDone done;
+  gpointer user_data;
+} Expiry;
+
+static void expired(QfsRequest *request, gpointer user_data) {
+  QfsCall *call = user_data;
+  QfsFs *fs = call->fs;
+  ((Expiry *)call->extra)->status = request->status;
+  qfs_fs_log_failure(fs, "expiry", request->key, request->status);
+  if (request->status == QFS_OK || request->status == QFS_UNKNOWN)
+    qfs_rpc_changed(request->key, request, fs);
+  carried_out(0, NULL, call);
+  qfs_fs_request_end(fs, request);
+}
+
+static void submit_expiry(QfsCall *call) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, call->name, expired, call);
+  request->flags = QFS_REMOVE_EXPIRED;
+  g_atomic_int_inc(&call->fs->in_flight);
+  qfs_engine_submit(call->fs->engine, request);
+}
+
+/* Executes the expiry, or the command that the call reads the result of. */
 static void execute(gpointer data) {
   QfsCall *call = data;
   call->fs->sharing->before_change(call, call->name, NULL);
-  qfs_control_read(call->handle->control, (off_t)call->offset, call->size, carried_out, call);
+  if (call->handle == NULL)
+    submit_expiry(call);
+  else
+    qfs_control_read(call->handle->control, (off_t)call->offset, call->size, carried_out, call);
 }
 
 static void execute_locked(QfsCall *call) {
@@ -110,6 +138,18 @@ void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key) {
   call->name = key;
   call->run = run_rpc;
   run_rpc(call);
+}
+
+static void expiry_ended(gpointer data) {
+  g_autofree Expiry *expiry = data;
+  expiry->done(expiry->status, expiry->user_data);
+}
+
+void qfs_rpc_expire(QfsFs *fs, char *key, QfsExpireDone done, gpointer user_data) {
+  QfsCall *call = qfs_call_new_internal(fs);
+  call->extra = g_memdup2(&(Expiry){QFS_CANCELED, done, user_data}, sizeof(Expiry));
+  call->extra_free = expiry_ended;
+  qfs_rpc_change_call(call, QFS_OPERATION_NONE, key);
 }
 
 /* --- After a put or delete: invalidate the kernel's cached entry for the name --- */

@@ -8,10 +8,12 @@
 #include "fs/ops/control.h"
 #include "fs/ops/read_version.h"
 #include "fs/ops/xattr_stored.h"
+#include "storage/record/expiry.h"
 
 #include <string.h>
 
 #define OWN_PREFIX "user.quorumfs."
+#define TTL_NAME OWN_PREFIX "ttl" /* The only virtual attribute that can be changed. */
 
 typedef struct {
   const char *name; /* The attribute's name without OWN_PREFIX. */
@@ -60,6 +62,18 @@ static char *birthtime_of(const QfsRecord *record) {
   return g_strdup_printf("%" G_GINT64_FORMAT ".%09" G_GINT64_FORMAT, seconds, rest);
 }
 
+static char *expires_of(const QfsRecord *record) {
+  const gint64 ms = qfs_expiry_of(record);
+  return ms != 0 ? g_strdup_printf("%" G_GINT64_FORMAT ".%03d", ms / 1000, (int)(ms % 1000)) : NULL;
+}
+
+/* The text never grows as time passes, because a caller may have asked for its size before. */
+static char *ttl_of(const QfsRecord *record) {
+  const gint64 deadline_ms = qfs_expiry_of(record),
+               left_ms = deadline_ms - g_get_real_time() / 1000;
+  return deadline_ms != 0 ? g_strdup_printf("%" G_GINT64_FORMAT "ms", MAX(left_ms, 0)) : NULL;
+}
+
 static gboolean get_record(QfsReplica *reader, gpointer data, GError **error) {
   QfsRecord **record = data;
   /* On entry, the record only carries the key to look up. */
@@ -101,8 +115,13 @@ static char *replicas_of(QfsFs *fs, const char *key) {
 }
 
 static const Virtual table[] = {
-    {"timestamp", timestamp_of, NULL}, {"version", version_of, NULL},   {"digest", digest_of, NULL},
-    {"birthtime", birthtime_of, NULL}, {"replicas", NULL, replicas_of},
+    {"timestamp", timestamp_of, NULL},
+    {"version", version_of, NULL},
+    {"digest", digest_of, NULL},
+    {"birthtime", birthtime_of, NULL},
+    {"replicas", NULL, replicas_of},
+    {"expires", expires_of, NULL},
+    {"ttl", ttl_of, NULL},
 };
 
 static const Virtual *find(const char *name) {
@@ -239,14 +258,18 @@ static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned int command, void 
 
 static void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value,
                         size_t size, int flags) {
-  if (is_own(name))
+  if (strcmp(name, TTL_NAME) == 0)
+    qfs_xattr_stored_set_ttl(req, ino, value, size, flags);
+  else if (is_own(name))
     fuse_reply_err(req, EPERM);
   else
     qfs_xattr_stored_set(req, ino, name, value, size, flags);
 }
 
 static void op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name) {
-  if (is_own(name))
+  if (strcmp(name, TTL_NAME) == 0)
+    qfs_xattr_stored_remove_ttl(req, ino);
+  else if (is_own(name))
     fuse_reply_err(req, EPERM);
   else
     qfs_xattr_stored_remove(req, ino, name);

@@ -12,6 +12,8 @@
 #include "fs/inode/unlinked.h"
 #include "fs/ops/control.h"
 #include "fs/util/acl.h"
+#include "fs/util/ttl.h"
+#include "storage/record/expiry.h"
 
 #include <string.h>
 #include <sys/xattr.h>
@@ -232,18 +234,105 @@ static void run_change(QfsCall *call) {
   qfs_call_submit_mutation_locked(call, inode, request, changed);
 }
 
-static void change(fuse_req_t req, fuse_ino_t ino, const char *name, GBytes *value,
-                   QfsXattrHow how) {
-  QfsCall *call = qfs_call_new(req, run_change);
+static QfsXattrHow how_of(int flags) {
+  return flags & XATTR_CREATE    ? QFS_XATTR_CREATE
+         : flags & XATTR_REPLACE ? QFS_XATTR_REPLACE
+                                 : QFS_XATTR_SET;
+}
+
+static void start_change(QfsCall *call, fuse_ino_t ino, QfsXattrHow how) {
   call->inode = qfs_inode_get(call->fs, ino);
-  call->name = g_strdup(name);
-  call->data = value;
   call->flags = how;
   if (call->inode == NULL || call->inode->control) {
     qfs_call_reply_errno(call, call->inode == NULL ? ESTALE : EPERM);
     return;
   }
   qfs_call_start_change(call, call->fs->sharing->run_current);
+}
+
+static void change(fuse_req_t req, fuse_ino_t ino, const char *name, GBytes *value,
+                   QfsXattrHow how) {
+  QfsCall *call = qfs_call_new(req, run_change);
+  call->name = g_strdup(name);
+  call->data = value;
+  start_change(call, ino, how);
+}
+
+/* --- Setting and clearing the deadline --- */
+
+typedef struct {
+  QfsCaller caller;
+  guint64 ttl_ms; /* 0 clears the deadline. */
+} TtlChange;
+
+static void ttl_change_free(gpointer data) {
+  g_free(((TtlChange *)data)->caller.groups);
+  g_free(data);
+}
+
+static QfsStatus may_delete(const GPtrArray *above, const QfsRecord *file,
+                            const QfsRequest *request) {
+  return qfs_access_permits_delete(above, file, request->may_data);
+}
+
+/* Returns 0 or an errno value. The rule repeats the checks of the file, but only after that of the
+ * permission, which needs the file's one directory. */
+static int check_ttl_change_locked(const QfsInode *inode, QfsXattrHow how) {
+  const gboolean exists = qfs_expiry_of(inode->record) != 0;
+  if (how == (exists ? QFS_XATTR_CREATE : QFS_XATTR_REPLACE))
+    return exists ? EEXIST : ENODATA;
+  if (qfs_inode_is_dir(inode))
+    return EISDIR;
+  if (inode->key == NULL || inode->record == NULL)
+    return ENOENT;
+  return qfs_key_is_in(inode->key, QFS_LINK_DIR) ? EMLINK : 0;
+}
+
+static void run_ttl_change(QfsCall *call) {
+  const TtlChange *ttl = call->extra;
+  QfsInode *inode = call->inode;
+  g_autoptr(GBytes) list = NULL;
+  QFS_LOCK_SCOPE(call->fs);
+  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) || get_first_locked(call, &list))
+    return;
+  const int error = check_ttl_change_locked(inode, call->flags);
+  if (error != 0) {
+    qfs_call_reply_errno_locked(call, error);
+    return;
+  }
+  QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
+  request->mask = QFS_ATTR_DEADLINE;
+  request->deadline_ms = ttl->ttl_ms != 0 ? qfs_ttl_deadline_ms(ttl->ttl_ms) : 0;
+  request->may = may_delete;
+  request->may_data = &ttl->caller;
+  qfs_inode_guard_xattrs_locked(call->fs, inode, request);
+  inode->blocked++;
+  qfs_call_submit_mutation_locked(call, inode, request, changed);
+}
+
+static void change_ttl(fuse_req_t req, fuse_ino_t ino, guint64 ttl_ms, QfsXattrHow how) {
+  QfsCall *call = qfs_call_new(req, run_ttl_change);
+  TtlChange *ttl = call->extra = g_new(TtlChange, 1);
+  *ttl = (TtlChange){{.uid = call->uid, .gid = call->gid}, ttl_ms};
+  call->extra_free = ttl_change_free;
+  if (call->uid == 0 || qfs_call_find_groups(call, &ttl->caller))
+    start_change(call, ino, how);
+  else
+    qfs_call_reply_errno(call, EACCES);
+}
+
+void qfs_xattr_stored_set_ttl(fuse_req_t req, fuse_ino_t ino, const char *value, gsize len,
+                              int flags) {
+  g_autofree char *text = g_strndup(len > 0 ? value : "", len);
+  guint64 ttl_ms;
+  if (strlen(text) == len && qfs_range_parse(QFS_TTL_RANGE, text, &ttl_ms))
+    change_ttl(req, ino, ttl_ms, how_of(flags));
+  else
+    fuse_reply_err(req, EINVAL);
+}
+
+void qfs_xattr_stored_remove_ttl(fuse_req_t req, fuse_ino_t ino) {
+  change_ttl(req, ino, 0, QFS_XATTR_REPLACE);
 }
 
 /* --- Removing file capabilities before a write --- */
@@ -290,10 +379,7 @@ void qfs_xattr_stored_set(fuse_req_t req, fuse_ino_t ino, const char *name, cons
   else if (len > QFS_XATTR_VALUE_MAX)
     fuse_reply_err(req, E2BIG);
   else
-    change(req, ino, name, g_bytes_new(value, len),
-           flags & XATTR_CREATE    ? QFS_XATTR_CREATE
-           : flags & XATTR_REPLACE ? QFS_XATTR_REPLACE
-                                   : QFS_XATTR_SET);
+    change(req, ino, name, g_bytes_new(value, len), how_of(flags));
 }
 
 void qfs_xattr_stored_remove(fuse_req_t req, fuse_ino_t ino, const char *name) {

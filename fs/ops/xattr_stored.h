@@ -19,6 +19,12 @@ void qfs_xattr_stored_set(fuse_req_t req, fuse_ino_t ino, const char *name, cons
                           gsize len, int flags);
 /* Serves REMOVEXATTR. */
 void qfs_xattr_stored_remove(fuse_req_t req, fuse_ino_t ino, const char *name);
+/* These functions set the file's deadline from a duration such as "30s", or clear it. They reply
+ * with EINVAL for a malformed duration, EACCES unless the caller may delete the file, EISDIR for a
+ * directory, EMLINK for a file with hard links, and ENOENT for a file without a name. */
+void qfs_xattr_stored_set_ttl(fuse_req_t req, fuse_ino_t ino, const char *value, gsize len,
+                              int flags);
+void qfs_xattr_stored_remove_ttl(fuse_req_t req, fuse_ino_t ino);
 /* Removes the file's capabilities before a WRITE that bypasses the page cache, because the kernel
  * does so only for cached writes. Returns TRUE if the call will run again, or FALSE if there is
  * nothing to remove. */

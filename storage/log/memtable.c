@@ -1,6 +1,7 @@
 /* memtable.c - the in-memory table of buffered changes, and the process-wide registry through
  * which a replica's writer and readers share it. */
 #include "storage/log/memtable.h"
+#include "storage/record/expiry.h"
 
 #include <pthread.h>
 #include <string.h>
@@ -159,13 +160,17 @@ static void collect(QfsMemtable *table, const char *dir, const char *after, GPtr
   GHashTableIter iter;
   gpointer value;
   const gsize dir_len = dir != NULL ? strlen(dir) : 0;
+  const gboolean lists_deadlines = qfs_expiry_is_index(dir);
   if (qfs_memtable_size(table) == 0)
     return;
   pthread_mutex_lock(&table->lock);
   g_hash_table_iter_init(&iter, table->records);
-  while (g_hash_table_iter_next(&iter, NULL, &value))
-    if (dir == NULL || is_child(value, dir, dir_len, after))
-      g_ptr_array_add(out, qfs_record_ref(value));
+  while (g_hash_table_iter_next(&iter, NULL, &value)) {
+    g_autoptr(QfsRecord) entry = lists_deadlines ? qfs_expiry_entry(value) : NULL;
+    const QfsRecord *record = entry != NULL ? entry : value;
+    if (dir == NULL || is_child(record, dir, dir_len, after))
+      g_ptr_array_add(out, qfs_record_ref(record));
+  }
   pthread_mutex_unlock(&table->lock);
   g_ptr_array_sort(out, order);
 }

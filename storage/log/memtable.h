@@ -51,7 +51,7 @@ gboolean qfs_memtable_find_chunk(QfsMemtable *table, QfsObjectId object, guint64
 GArray *qfs_memtable_chunks(QfsMemtable *table, const QfsChunk *after, guint limit);
 
 /* Returns the records in directory `dir` whose names sort after `after`, in the order of
- * qfs_key_order. */
+ * qfs_key_order. For QFS_EXPIRY_DIR, these are the index entries of the records. */
 GPtrArray *qfs_memtable_children(QfsMemtable *table, const char *dir, const char *after);
 
 /* Returns the whole content of the memtable, without duplicates. Records are sorted by

@@ -7,6 +7,7 @@
  */
 #include "storage/broken.h"
 #include "storage/log/write_buffer_private.h"
+#include "storage/record/expiry.h"
 #include "storage/sqlite/chunk.h"
 #include "storage/sqlite/meta.h"
 
@@ -114,6 +115,19 @@ static void merge(GPtrArray *rows, GPtrArray *buffer, gboolean whole, GPtrArray 
   }
 }
 
+/* Turns the index entries in `rows` into tombstones if a buffered version has another deadline or
+ * none. Removing them could leave the caller without a name at which to continue. */
+static void cancel_outdated_deadlines(QfsWriteBuffer *self, GPtrArray *rows) {
+  for (guint i = 0; i < rows->len; i++) {
+    QfsRecord *entry = rows->pdata[i];
+    g_autofree char *key = qfs_expiry_entry_file(entry);
+    g_autoptr(QfsRecord) file =
+        key != NULL ? qfs_memtable_find(qfs_buffer_memtable(self), key) : NULL;
+    if (file != NULL && qfs_expiry_of(file) != qfs_expiry_entry_deadline(entry))
+      entry->kind = QFS_KIND_TOMBSTONE;
+  }
+}
+
 gboolean qfs_buffer_record_list(QfsReplica *replica, const char *dir, const char *after,
                                 guint limit, gboolean whole, GPtrArray *out, gboolean *out_more,
                                 GError **error) {
@@ -127,7 +141,7 @@ gboolean qfs_buffer_record_list(QfsReplica *replica, const char *dir, const char
       self->in_sqlite_transaction
           ? NULL
           : qfs_memtable_children(qfs_buffer_memtable(self), dir, after != NULL ? after : "");
-  if (buffer == NULL || buffer->len == 0)
+  if (buffer == NULL || (buffer->len == 0 && !qfs_expiry_is_index(dir)))
     return qfs_buffer_ops(self)->record_list(self->tables, dir, after, limit, whole, out, out_more,
                                              error);
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
@@ -135,6 +149,8 @@ gboolean qfs_buffer_record_list(QfsReplica *replica, const char *dir, const char
   if (!qfs_buffer_ops(self)->record_list(self->tables, dir, after, limit, whole, rows, &more,
                                          error))
     return FALSE;
+  if (qfs_expiry_is_index(dir))
+    cancel_outdated_deadlines(self, rows);
   /* If SQLite has more rows than it returned, leave out the buffered records that sort after the
    * last returned row. Rows that were not read yet may sort before those records. */
   const char *last = more && rows->len > 0 ? name_of(rows->pdata[rows->len - 1]) : NULL;

@@ -1,5 +1,6 @@
 storage_sources += files(
   'checksum.c',
+  'expiry.c',
   'history_key.c',
   'record.c',
   'spans.c',

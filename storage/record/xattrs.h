@@ -22,6 +22,9 @@ G_BEGIN_DECLS
 
 /* The attribute that holds a program's file capabilities; see capabilities(7). */
 #define QFS_XATTR_CAPABILITY "security.capability"
+/* The attribute that holds the deadline of a file (expiry.h). It is never listed, and it sorts
+ * before every name that a user can set. */
+#define QFS_XATTR_DEADLINE "!expiry"
 
 typedef enum { QFS_XATTR_SET, QFS_XATTR_CREATE, QFS_XATTR_REPLACE } QfsXattrHow;
 

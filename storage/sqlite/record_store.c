@@ -11,6 +11,7 @@
  */
 #include "storage/sqlite/record_store.h"
 #include "storage/broken.h"
+#include "storage/record/expiry.h"
 #include "storage/sqlite/row.h"
 
 #include <string.h>
@@ -347,7 +348,10 @@ static gboolean is_next(Page *page, const QfsRecord *record) {
 static gboolean collect(QfsConnection *connection, sqlite3_stmt *statement, Page *page,
                         gboolean *out_more, GError **error) {
   g_autoptr(QfsCursor) cursor = statement;
-  QfsRowShape shape = page->dir != NULL && !page->whole ? QFS_ROW_LISTED : QFS_ROW_WHOLE;
+  const gboolean lists_deadlines = qfs_expiry_is_index(page->dir);
+  const QfsRowShape shape = lists_deadlines                     ? QFS_ROW_HEAD
+                            : page->dir != NULL && !page->whole ? QFS_ROW_LISTED
+                                                                : QFS_ROW_WHOLE;
 
   while (TRUE) {
     gboolean row;
@@ -360,6 +364,12 @@ static gboolean collect(QfsConnection *connection, sqlite3_stmt *statement, Page
     QfsRecord *record = qfs_row_read(connection, cursor, shape, error);
     if (record == NULL)
       return FALSE;
+    if (lists_deadlines) {
+      g_autoptr(QfsRecord) file = record;
+      record = qfs_expiry_entry(file);
+      if (record == NULL)
+        continue;
+    }
     g_ptr_array_add(page->out, record);
     if (!is_next(page, record))
       return qfs_row_fail_bad_index(connection, page->dir != NULL ? "keys" : "operations", error);
@@ -446,8 +456,10 @@ gboolean qfs_record_store_list(QfsReplica *replica, const char *dir, const char 
                /* Only the root has an empty name, so starting after "" omits the root. */
                .last = after != NULL ? after : ""};
   gboolean more = FALSE;
-  sqlite3_stmt *statement = qfs_connection_statement(
-      connection, whole ? QFS_SQL_RECORD_LIST_WHOLE : QFS_SQL_RECORD_LIST, error);
+  const QfsSql sql = qfs_expiry_is_index(dir) ? QFS_SQL_RECORD_EXPIRING
+                     : whole                  ? QFS_SQL_RECORD_LIST_WHOLE
+                                              : QFS_SQL_RECORD_LIST;
+  sqlite3_stmt *statement = qfs_connection_statement(connection, sql, error);
 
   if (statement == NULL)
     return FALSE;

@@ -97,6 +97,11 @@
 /* This index finds the names of a file from its file number. */
 #define NUMBER_INDEX "CREATE INDEX record_number ON record (number) WHERE kind <> 0;\n"
 
+/* This index finds the files that expire next. It needs no schema version of its own: programs that
+ * do not know it drop it, and qfs_schema_check creates it again. */
+#define EXPIRY_INDEX                                                                               \
+  "record_expiry ON record (" QFS_SCHEMA_EXPIRY_NAME ") WHERE " QFS_SCHEMA_EXPIRES ";\n"
+
 /* This table holds the newest version of every key, including tombstones, and the old versions
  * kept for snapshots (storage/record/history_key.h). When another node catches up on missed
  * writes, the table is read in the order of sequence numbers. */
@@ -200,7 +205,8 @@ static const char create_sql[] = KEYS_VIEW CHUNKS_VIEW RECORD_TABLE
      * columns, which is a second copy in another page (salvage.h). */
     "CREATE INDEX meta_copy ON meta (value);\n"
     "CREATE INDEX view_node_copy ON view_node (in_sync, base, left_mark, generation);\n"
-    "CREATE INDEX view_unsettled_copy ON view_unsettled (nodes, replicas);\n";
+    "CREATE INDEX view_unsettled_copy ON view_unsettled (nodes, replicas);\n"
+    "CREATE INDEX " EXPIRY_INDEX;
 
 /* ---- checking the schema ---- */
 
@@ -266,7 +272,11 @@ gboolean qfs_schema_check(QfsConnection *connection, GError **error) {
   if (foreign != NULL)
     return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
                                     "the definition of table %s has been altered", foreign);
-  return drop->len == 0 || qfs_connection_exec(connection, drop->str, error);
+  if (drop->len > 0 && !qfs_connection_exec(connection, drop->str, error))
+    return FALSE;
+  /* A full disk must not keep the replica from opening. Without the index, listings are only slower. */
+  sqlite3_exec(connection->db, "CREATE INDEX IF NOT EXISTS " EXPIRY_INDEX, NULL, NULL, NULL);
+  return TRUE;
 }
 
 gboolean qfs_schema_is_supported(gint64 version, GError **error) {

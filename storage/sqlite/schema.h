@@ -23,6 +23,11 @@ G_BEGIN_DECLS
  * is equivalent to qfs_key_join. */
 #define QFS_SCHEMA_KEY "CASE WHEN ltrim(dir, '/') = '' THEN dir || name ELSE dir || '/' || name END"
 
+/* SQL expressions for the index record_expiry: whether a row may have a deadline, and the name of
+ * its entry (storage/record/expiry.h). */
+#define QFS_SCHEMA_EXPIRES "xattrs > x'0721' AND xattrs < x'0722' AND substr(dir, 1, 1) <> '/'"
+#define QFS_SCHEMA_EXPIRY_NAME "substr(xattrs, 13, 16) || dir || ':' || name"
+
 typedef enum {
   /* The database has no tables, because it is new or its creation never committed. */
   QFS_SCHEMA_EMPTY,
@@ -40,7 +45,7 @@ gboolean qfs_schema_is_supported(gint64 version, GError **error);
 gboolean qfs_schema_inspect(QfsConnection *connection, QfsSchemaState *out_state, GError **error);
 /* Verifies that the tables of a database of the current version are defined as this program
  * creates them, and fails with QFS_REPLICA_ERROR_CORRUPT otherwise. Indexes that were added to
- * these tables are dropped. Other tables are ignored, and so are triggers and views, which
+ * these tables are dropped, and the index of deadlines is created if it is missing. Other tables are ignored, and so are triggers and views, which
  * connection.c disables. */
 gboolean qfs_schema_check(QfsConnection *connection, GError **error);
 /* Creates the tables and sets the schema version and application id, within the caller's

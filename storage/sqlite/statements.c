@@ -110,6 +110,9 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
                                      " ORDER BY seq, " QFS_SCHEMA_KEY,
     [QFS_SQL_RECORD_LIST] =
         "SELECT " HEAD_AND_TARGET " FROM record WHERE dir = ?1 AND name > ?2 ORDER BY name",
+    [QFS_SQL_RECORD_EXPIRING] =
+        "SELECT " HEAD " FROM record WHERE " QFS_SCHEMA_EXPIRES " AND " QFS_SCHEMA_EXPIRY_NAME
+        " > ?2 ORDER BY " QFS_SCHEMA_EXPIRY_NAME,
     [QFS_SQL_RECORD_NUMBERED] = "SELECT " HEAD " FROM record WHERE kind <> 0 AND number = ?1"
                                 " AND dir NOT LIKE '/past/%'",
     [QFS_SQL_RECORD_LIST_WHOLE] =

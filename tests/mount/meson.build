@@ -16,6 +16,7 @@ subjects = {
     'trim': {'tier': 'system'},
   },
   'commands': {
+    'expiry': {'tier': 'default'},
     'completion': {'tier': 'full'},
     'config': {'tier': 'full'},
     'copy': {'tier': 'full', 'soak': ['COPY_ROUNDS=8']},
@@ -49,6 +50,7 @@ subjects = {
     'scrub_disk': {'tier': 'system'},
   },
   'crashes': {
+    'expiry_model': {'tier': 'full', 'soak': ['ROUNDS=10']},
     'clock_jumps': {'tier': 'full'},
     'kill_during_writes': {'tier': 'default', 'soak': ['CRASH_ROUNDS=5']},
     'kill_under_traffic': {'tier': 'full', 'soak': ['KILLS=200']},
@@ -58,6 +60,7 @@ subjects = {
   },
   'disk_space': {
     'full_disks': {'tier': 'full'},
+    'full_expiry': {'tier': 'full'},
     'full_history': {'tier': 'full'},
     'full_shared_disk': {'tier': 'full', 'soak': ['ROUNDS=30']},
     'full_start': {'tier': 'full'},
@@ -71,6 +74,7 @@ subjects = {
   'etcd': {
     'etcd_bucket': {'tier': 'full'},
     'etcd_claims': {'tier': 'full', 'soak': ['JOBS=300', 'KILLS=100']},
+    'etcd_expiry': {'tier': 'full', 'soak': []},
     'etcd_failover': {'tier': 'full'},
     'etcd_guide': {'tier': 'system'},
     'etcd_histories': {'tier': 'system', 'soak': ['OPERATIONS=20000', 'TIMED=1']},
@@ -201,12 +205,13 @@ not_over_etcd = {
     'terminal', 'close_order', 'timed_out', 'blocked_start'],
   'it damages, fills or stops the disks of nodes': [
     'planted_links', 'hung_disk', 'powerloss', 'redo', 'full_shared_disk', 'full_disks', 'full_start',
-    'full_history', 'full_value', 'corrupt_index', 'damage', 'failing_disk', 'node_isolation', 'lost_files',
+    'full_expiry', 'full_history', 'full_value', 'corrupt_index', 'damage', 'failing_disk', 'node_isolation', 'lost_files',
     'lost_write', 'node_files', 'salvage_space', 'scrub_disk', 'shrink_full', 'trim'],
   'it counts the rows that replicas keep': [
     'gc', 'reclaim', 'patches', 'work_per_operation', 'shrink'],
   'the etcd engine has no history; etcd_status tests the error message': [
     'history', 'history_budget', 'history_model', 'history_space', 'undelete', 'backup'],
+  'etcd_expiry runs the same model on several hosts': ['expiry_model'],
   'it copies between stores of its own': ['copy'],
   'size= is an option of the embedded engine': [
     'size_limit'],
@@ -223,7 +228,7 @@ not_over_etcd = {
   'it tests the test scripts': ['harness'],
 }
 # --full runs these tests over etcd, and --system runs the others.
-etcd_core = ['basics', 'timestamps', 'put', 'names', 'overwrite', 'watch']
+etcd_core = ['basics', 'timestamps', 'put', 'names', 'overwrite', 'watch', 'expiry']
 # A write over etcd takes milliseconds, so the tests do less work there.
 etcd_sizes = ['SMALLER=20', 'CRASH_ROUNDS=1', 'ENTRIES=600',
   'EXERCISE_SEEDS=1', 'KILLS=3', 'KILL_ROUNDS=2', 'LARGE_MIB=16', 'NAMES=100',

@@ -3,6 +3,7 @@
 #include "replica_fixture.h"
 
 #include "storage/log/write_buffer.h"
+#include "storage/record/expiry.h"
 #include "storage/sqlite/connection.h"
 
 #include <sys/stat.h>
@@ -118,6 +119,69 @@ static void foreign_files_are_refused(Fixture *fixture, gconstpointer data) {
   g_assert_cmpint(g_remove(path), ==, 0);
   raw_sql(fixture, "CREATE TABLE mine (x)");
   assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FOREIGN, "another program");
+}
+
+static void put_expiring(QfsReplica *replica, const char *key, guint64 timestamp,
+                         gint64 deadline_ms) {
+  g_autoptr(QfsRecord) record = value_of(key, timestamp, timestamp, "x");
+  g_autoptr(GBytes) value = qfs_expiry_encode(deadline_ms);
+  GBytes *list;
+  qfs_xattrs_change(NULL, QFS_XATTR_DEADLINE, g_bytes_get_data(value, NULL),
+                    g_bytes_get_size(value), QFS_XATTR_SET, &list);
+  qfs_set_bytes(&record->xattrs, list);
+  put(replica, record);
+}
+
+/* Lists the deadlines one at a time, and compares their files with `expected`. */
+static void assert_expiring(Fixture *fixture, const char *expected) {
+  QfsReplica *reader = fixture_reader(fixture);
+  g_autoptr(GPtrArray) entries = new_records();
+  g_autoptr(GString) files = g_string_new(NULL);
+  const char *after = NULL;
+  for (gboolean more = TRUE; more;) {
+    g_assert_true(
+        reader->ops->record_list(reader, QFS_EXPIRY_DIR, after, 1, FALSE, entries, &more, NULL));
+    const QfsRecord *entry = entries->pdata[entries->len - 1];
+    g_autofree char *key = qfs_expiry_entry_file(entry);
+    if (qfs_record_exists(entry))
+      g_string_append_printf(files, "%s ", key);
+    after = qfs_key_name(entry->key);
+  }
+  g_assert_cmpstr(files->str, ==, expected);
+  qfs_replica_close(reader);
+}
+
+/* The listing combines the tables with the write buffer. It searches an index, which a replica of an
+ * earlier version gets when it is opened. */
+static void deadlines_are_listed_by_an_index(Fixture *fixture, gconstpointer data) {
+  put_expiring(fixture->replica, "7/\xff:", 1, 30);
+  put_expiring(fixture->replica, "renewed", 2, 9);
+  put_expiring(fixture->replica, "cleared", 3, 10);
+  put_expiring(fixture->replica, "/orphan/1", 4, 1);
+  fixture_close(fixture);
+  raw_sql(fixture, "DROP INDEX record_expiry");
+  fixture_open(fixture);
+  assert_expiring(fixture, "renewed cleared 7/\xff: ");
+  put_expiring(fixture->replica, "renewed", 5, 100);
+  put_text(fixture->replica, "cleared", 6, 6, "x");
+  assert_expiring(fixture, "7/\xff: renewed ");
+  flush_to_tables(fixture->replica);
+  assert_expiring(fixture, "7/\xff: renewed ");
+  fixture_close(fixture);
+
+  g_autofree char *path = g_build_filename(fixture->dir, "replica.db", NULL);
+  g_autofree char *sql =
+      g_strconcat("EXPLAIN QUERY PLAN ", qfs_sql_text[QFS_SQL_RECORD_EXPIRING], NULL);
+  sqlite3 *db;
+  sqlite3_stmt *plan;
+  g_assert_cmpint(sqlite3_open(path, &db), ==, SQLITE_OK);
+  g_assert_cmpint(sqlite3_prepare_v2(db, sql, -1, &plan, NULL), ==, SQLITE_OK);
+  g_assert_cmpint(sqlite3_step(plan), ==, SQLITE_ROW);
+  g_assert_true(
+      g_pattern_match_simple("SEARCH*record_expiry*", (const char *)sqlite3_column_text(plan, 3)));
+  g_assert_cmpint(sqlite3_step(plan), ==, SQLITE_DONE);
+  sqlite3_finalize(plan);
+  sqlite3_close(db);
 }
 
 /* A file that is not a SQLite database is reported as corrupt. */
@@ -578,6 +642,7 @@ int main(int argc, char **argv) {
       corrupt_intent_and_metadata_are_detected);
   ADD("/storage/replica/corrupt-pages-never-return-wrong-data",
       corrupt_pages_never_return_wrong_data);
+  ADD("/storage/replica/deadlines-are-listed-by-an-index", deadlines_are_listed_by_an_index);
   ADD("/storage/replica/commits-survive-kill", survives_kill);
   ADD("/storage/replica/checkpoint-bounds-the-log", checkpoint_bounds_log);
   ADD("/storage/replica/truncated-wal-restores-no-old-versions",

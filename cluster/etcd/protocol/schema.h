@@ -63,6 +63,8 @@ G_BEGIN_DECLS
  * proves that etcd still has the commit (see log/mirror.h). NUMBER is 1 to ETCD_WITNESSES_MAX. */
 #define ETCD_WITNESSES "data/w/"
 #define ETCD_WITNESSES_MAX 4096
+/* Lists the name of each entry in the index of deadlines (storage/record/expiry.h). */
+#define ETCD_DEADLINES "data/x/"
 #define ETCD_TOUCHED "data/touched" /* This key is written only to make etcd update its size. */
 /* Maps the OBJECT ID of a large value to the ID of the last write to that value. The value's
  * newest record holds the same write ID in its `spans` field. */

@@ -1,6 +1,7 @@
 /* list.c - serves LIST with a range read from etcd, and caches the entries for the lookups that
  * usually follow. */
 #include "cluster/etcd/requests/call.h"
+#include "storage/record/expiry.h"
 
 #include <string.h>
 
@@ -10,7 +11,8 @@ typedef struct {
 } List;
 
 static void get_page(EtcdTxn *txn, const char *of, const QfsRequest *request) {
-  const EtcdKey table = etcd_directory_table(of, request->key);
+  const EtcdKey table = qfs_expiry_is_index(request->key) ? etcd_join(ETCD_DEADLINES, "")
+                                                          : etcd_directory_table(of, request->key);
   const EtcdKey from =
       request->after != NULL ? etcd_after(etcd_join(table.text, request->after).text) : table;
   etcd_get(txn->then, from.text, etcd_end_of(table.text).text)->limit = request->limit + 1;
@@ -36,11 +38,22 @@ static gboolean add_entries(EtcdHost *host, const EtcdReply *reply, guint range,
   return TRUE;
 }
 
+static void add_deadlines(const EtcdReply *reply, GPtrArray *entries) {
+  const EtcdRow *row;
+  for (guint i = 0; (row = etcd_row(reply, 0, i)) != NULL; i++) {
+    QfsRecord *entry = qfs_record_new_in(QFS_EXPIRY_DIR, row->key + strlen(ETCD_DEADLINES));
+    entry->kind = QFS_KIND_VALUE;
+    g_ptr_array_add(entries, entry);
+  }
+}
+
 static QfsStatus fill_in(EtcdHost *host, const EtcdReply *reply, QfsRequest *request) {
   GPtrArray *entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   request->entries = entries;
-  if (!add_entries(host, reply, 0, entries) ||
-      ((request->flags & QFS_LIST_TOMBSTONES) && !add_entries(host, reply, 1, entries)))
+  if (qfs_expiry_is_index(request->key))
+    add_deadlines(reply, entries);
+  else if (!add_entries(host, reply, 0, entries) ||
+           ((request->flags & QFS_LIST_TOMBSTONES) && !add_entries(host, reply, 1, entries)))
     return QFS_IO;
   g_ptr_array_sort(entries, compare_keys);
   request->more = entries->len > request->limit;

@@ -2,6 +2,7 @@
  * schema.h). */
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/requests/transaction.h"
+#include "storage/record/expiry.h"
 
 static gboolean is_file(const QfsRecord *record) {
   return qfs_record_exists(record) && !qfs_record_is_link(record);
@@ -45,6 +46,16 @@ static void write_place(GArray *ops, const QfsRecord *record) {
     etcd_put(ops, etcd_key(ETCD_GARBAGE_ORPHANS, record->number).text, qfs_bytes_none());
 }
 
+static void write_deadline(GArray *ops, const QfsRecord *base, const QfsRecord *record) {
+  if (qfs_expiry_of(base) == qfs_expiry_of(record))
+    return;
+  g_autoptr(QfsRecord) before = qfs_expiry_entry(base), after = qfs_expiry_entry(record);
+  if (before != NULL && !BROKEN(etcd_old_deadline_stays_listed))
+    etcd_delete(ops, etcd_join(ETCD_DEADLINES, qfs_key_name(before->key)).text, NULL);
+  if (after != NULL)
+    etcd_put(ops, etcd_join(ETCD_DEADLINES, qfs_key_name(after->key)).text, qfs_bytes_none());
+}
+
 /* Returns the new version of `file` that the transaction writes under any key, or NULL if the
  * transaction deletes the file. */
 static const QfsRecord *next_of(const QfsTxn *decision, const QfsRecord *file) {
@@ -60,6 +71,7 @@ void etcd_add_writes(const QfsTxn *decision, EtcdTxn *txn) {
     const QfsRecord *base = decision->writes[i].base, *record = decision->writes[i].record;
     const QfsRecord *next = next_of(decision, base);
     write_record(txn->then, base, record);
+    write_deadline(txn->then, base, record);
     write_tail(txn->then, base, record, qfs_is_replacing_write(decision->request));
     if (is_file(record) && !is_same_file(base, record))
       write_place(txn->then, record);

@@ -60,7 +60,7 @@ static void keep_replaced(QfsTransaction *t) {
     const QfsTxnWrite *write = &t->txn.writes[i];
     if (!qfs_record_exists(write->base))
       continue;
-    if (goes_to_trash(t, write))
+    if (!t->txn.skips_trash && goes_to_trash(t, write))
       t->trashed[i] = keep_deleted(t, write);
     else if (qfs_history_needs(c, write->base))
       qfs_history_preserve(c, write->base);

@@ -21,6 +21,7 @@
 #include "cluster/replicas/core/core.h"
 #include "cluster/replicas/requests/requests.h"
 #include "storage/broken.h"
+#include "storage/record/expiry.h"
 
 #include <string.h>
 
@@ -249,7 +250,8 @@ static void cache_page(QfsCoordinator *c, Page *page, const GPtrArray *keys) {
 }
 
 static void page_end(QfsCoordinator *c, Page *page) {
-  const gboolean compares = page->number == 0 && !BROKEN(list_does_not_repair);
+  const gboolean compares =
+      page->number == 0 && !qfs_expiry_is_index(page->dir) && !BROKEN(list_does_not_repair);
   const gboolean differs = compares && report_differences(c, page);
   g_autoptr(GPtrArray) keys = keys_in_memory(c, page);
   if (page->cache_ticket != 0 && !differs && is_confirmed(c, page))

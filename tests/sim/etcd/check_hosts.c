@@ -25,6 +25,7 @@
 #include "cluster/etcd/values/blobs.h"
 #include "cluster/etcd/values/chunk_map.h"
 #include "cluster/files/files.h"
+#include "storage/record/expiry.h"
 
 #include <string.h>
 
@@ -113,7 +114,7 @@ static gboolean revision_number(QfsTxn *txn, guint64 *out) {
 }
 
 static gint64 revision_wall_ns(QfsTxn *txn) {
-  return 0;
+  return PAST_MS * G_GINT64_CONSTANT(1000000);
 }
 
 static void revision_name_chunks(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {}
@@ -146,7 +147,8 @@ static gboolean is_same(const QfsRecord *a, const QfsRecord *b) {
     return a == b;
   return strcmp(a->key, b->key) == 0 && a->kind == b->kind && a->number == b->number &&
          a->timestamp == b->timestamp && a->digest == b->digest && a->attr.size == b->attr.size &&
-         a->attr.nlink == b->attr.nlink && g_bytes_equal(a->tail, b->tail);
+         a->attr.nlink == b->attr.nlink && qfs_expiry_of(a) == qfs_expiry_of(b) &&
+         g_bytes_equal(a->tail, b->tail);
 }
 
 /* ---- Checking the bytes of values ---- */
@@ -472,15 +474,21 @@ static guint count_blobs(const World *world, QfsObjectId object) {
 void judge_garbage(World *world) {
   const gint64 now = world->server->revision;
   g_autoptr(GArray) rows = server_rows(world->server, ETCD_ENTRIES, now);
-  guint files = 0, objects = 0, blobs = 0;
+  guint files = 0, objects = 0, blobs = 0, deadlines = 0;
   for (guint i = 0; i < rows->len; i++) {
     g_autoptr(QfsRecord) record =
         judge_record(world, etcd_key_file(g_array_index(rows, EtcdRow, i).key), now);
     g_assert_false(qfs_key_is_in(record->key, QFS_ORPHAN_DIR));
+    g_autoptr(QfsRecord) entry = qfs_expiry_entry(record);
+    if (entry != NULL)
+      g_assert_nonnull(server_value(world->server,
+                                    etcd_join(ETCD_DEADLINES, qfs_key_name(entry->key)).text, now));
+    deadlines += entry != NULL;
     files += !qfs_record_is_link(record);
     objects += !qfs_object_is_none(record->object);
     blobs += count_blobs(world, record->object);
   }
+  g_assert_cmpuint(count_rows(world, ETCD_DEADLINES, now), ==, deadlines);
   g_assert_cmpuint(count_rows(world, ETCD_PLACES, now), ==, files);
   g_assert_cmpuint(count_rows(world, ETCD_OBJECTS, now), ==, objects);
   g_autoptr(GPtrArray) in_etcd = g_ptr_array_new_with_free_func(g_free);

@@ -172,6 +172,7 @@ static QfsRequest *draw_request(Client *client, Action action) {
       [READ] = {QFS_REQUEST_READ, 0},
       [PUT] = {QFS_REQUEST_WRITE, WHOLE},
       [PUT_AT] = {QFS_REQUEST_WRITE, WHOLE | QFS_WRITE_TIMESTAMP},
+      [PUT_TTL] = {QFS_REQUEST_WRITE, WHOLE | QFS_WRITE_PUT},
       [CREATE] = {QFS_REQUEST_WRITE, WHOLE | QFS_WRITE_EXCLUSIVE},
       [SWAP] = {QFS_REQUEST_WRITE, WHOLE | QFS_WRITE_IF_TIMESTAMP},
       [APPEND] = {QFS_REQUEST_WRITE, QFS_WRITE_CREATE | QFS_WRITE_APPEND},
@@ -181,6 +182,7 @@ static QfsRequest *draw_request(Client *client, Action action) {
       [STAGE] = {QFS_REQUEST_WRITE, WHOLE | QFS_WRITE_STAGED},
       [UNLINK] = {QFS_REQUEST_REMOVE, QFS_REMOVE_MUST_EXIST | QFS_REMOVE_NON_DIRECTORY},
       [DELETE] = {QFS_REQUEST_REMOVE, QFS_REMOVE_ANY},
+      [EXPIRE] = {QFS_REQUEST_REMOVE, QFS_REMOVE_EXPIRED},
       [MKDIR] = {QFS_REQUEST_CREATE, 0},
       [RMDIR] = {QFS_REQUEST_REMOVE, QFS_REMOVE_DIRECTORY},
       [RENAME] = {QFS_REQUEST_RENAME, 0},
@@ -205,6 +207,10 @@ static QfsRequest *draw_request(Client *client, Action action) {
       (QfsAttr){.mode = action == MKDIR ? S_IFDIR : S_IFREG, .size = draw_size(world) - 1};
   request->offset = action == PATCH || action == PUNCH ? draw_size(world) : 0;
   request->length = action == PUNCH ? draw_size(world) : action == READ ? G_MAXUINT32 : 0;
+  if (action == PUT_TTL)
+    request->deadline_ms = sim_random_percent(&world->random, 30)
+                               ? G_GINT64_CONSTANT(1) << 50
+                               : sim_random_below(&world->random, PAST_MS + 1);
   if (action >= PUT && action <= PATCH)
     request->data = draw_bytes(world, draw_size(world));
   if (action >= RENAME && action <= LINK)

@@ -25,11 +25,13 @@
 #define CLIENTS 3
 #define DIRECTORIES 5
 #define LOCKED_FILES 2
+/* A deadline is either at most this or far in the future, so that all clocks agree whether it is due. */
+#define PAST_MS 3
 
 // clang-format off
 typedef enum {
-  GET, OPEN, LIST, READ, PUT, PUT_AT, CREATE, SWAP, APPEND, PATCH, PUNCH, TRUNCATE, STAGE, UNLINK,
-  DELETE, MKDIR, RMDIR, RENAME, EXCHANGE, LINK, LOCK, KEEP, GC, RUN, ACTIONS
+  GET, OPEN, LIST, READ, PUT, PUT_AT, PUT_TTL, CREATE, SWAP, APPEND, PATCH, PUNCH, TRUNCATE, STAGE,
+  UNLINK, DELETE, EXPIRE, MKDIR, RMDIR, RENAME, EXCHANGE, LINK, LOCK, KEEP, GC, RUN, ACTIONS
 } Action;
 // clang-format on
 

@@ -27,6 +27,8 @@ typedef enum {
   APPEND,
   PATCH,
   TRUNCATE,
+  SET_TTL,
+  EXPIRE,
   UNLINK,
   MKDIR,
   RMDIR,
@@ -57,6 +59,20 @@ static const Mix mixes[] = {
     {"/hosts/renames",
      3,
      {[CREATE] = 4, [UNLINK] = 10, [MKDIR] = 6, [RMDIR] = 15, [RENAME] = 50, [EXCHANGE] = 15}},
+    {"/hosts/expiry",
+     3,
+     {[PUT] = 10,
+      [SWAP] = 5,
+      [APPEND] = 5,
+      [TRUNCATE] = 3,
+      [SET_TTL] = 25,
+      [EXPIRE] = 25,
+      [UNLINK] = 6,
+      [MKDIR] = 1,
+      [RMDIR] = 5,
+      [RENAME] = 8,
+      [EXCHANGE] = 3,
+      [LINK] = 4}},
     {"/hosts/links",
      3,
      {[GET] = 10,
@@ -126,6 +142,8 @@ static QfsRequest *draw_request(Run *run, const Host *host) {
       [APPEND] = {QFS_REQUEST_WRITE, QFS_WRITE_CREATE | QFS_WRITE_APPEND},
       [PATCH] = {QFS_REQUEST_WRITE, 0},
       [TRUNCATE] = {QFS_REQUEST_SETATTR, 0},
+      [SET_TTL] = {QFS_REQUEST_SETATTR, 0},
+      [EXPIRE] = {QFS_REQUEST_REMOVE, QFS_REMOVE_EXPIRED},
       [UNLINK] = {QFS_REQUEST_REMOVE, QFS_REMOVE_MUST_EXIST | QFS_REMOVE_NON_DIRECTORY},
       [MKDIR] = {QFS_REQUEST_CREATE, 0},
       [RMDIR] = {QFS_REQUEST_REMOVE, QFS_REMOVE_DIRECTORY},
@@ -137,7 +155,7 @@ static QfsRequest *draw_request(Run *run, const Host *host) {
   QfsRequest *request = qfs_request_new(shapes[action].type, NULL, NULL, NULL);
   request->key = draw_key(run);
   request->flags = shapes[action].flags;
-  request->now_ns = run->step + 1;
+  request->now_ns = (run->step + 1) * G_GINT64_CONSTANT(1000000);
   request->if_timestamp = host->seen;
   request->kind = QFS_KIND_DIRECTORY;
   request->attr.mode = action == MKDIR ? S_IFDIR | 0755 : S_IFREG | 0644;
@@ -149,6 +167,11 @@ static QfsRequest *draw_request(Run *run, const Host *host) {
   if (action == TRUNCATE) {
     request->mask = QFS_ATTR_SIZE;
     request->attr.size = draw_size(run) - 1;
+  }
+  if (action == SET_TTL) {
+    request->mask = QFS_ATTR_DEADLINE;
+    if (sim_random_percent(&run->random, 80))
+      request->deadline_ms = run->step + 1 + sim_random_below(&run->random, 100);
   }
   while (action >= RENAME && (request->key2 == NULL || strcmp(request->key, request->key2) == 0)) {
     g_free(request->key2);

@@ -1,5 +1,6 @@
 /* hosts_model.c - implements the sequential filesystem model and compares it with the table. */
 #include "hosts_model.h"
+#include "storage/record/expiry.h"
 
 #include <string.h>
 
@@ -8,6 +9,8 @@ typedef struct {
   gboolean is_directory;
   guint64 parent; /* For a directory, the inode number of its parent. */
   guint names;
+  gboolean was_linked;
+  gint64 deadline_ms;
   GByteArray *bytes;
 } Inode;
 
@@ -130,6 +133,9 @@ static QfsStatus do_write(HostsModel *model, const QfsRequest *request, const Qf
 }
 
 static QfsStatus do_remove(HostsModel *model, const QfsRequest *request, Inode *inode) {
+  if ((request->flags & QFS_REMOVE_EXPIRED) &&
+      (inode->deadline_ms == 0 || inode->deadline_ms * 1000000 > request->now_ns))
+    return QFS_STALE;
   if (inode->is_directory != ((request->flags & QFS_REMOVE_DIRECTORY) != 0))
     return inode->is_directory ? QFS_IS_DIRECTORY : QFS_NOT_DIRECTORY;
   if (has_entries(model, inode))
@@ -170,6 +176,26 @@ static QfsStatus check_free(const HostsModel *model, const char *key) {
   return named(model, key) != NULL ? QFS_EXISTS : has_parent(model, key) ? QFS_OK : QFS_NOT_FOUND;
 }
 
+static QfsStatus do_set_deadline(Inode *inode, gint64 deadline_ms) {
+  if (deadline_ms != 0 && (inode->is_directory || inode->was_linked))
+    return inode->is_directory ? QFS_IS_DIRECTORY : QFS_TOO_MANY_LINKS;
+  inode->deadline_ms = deadline_ms;
+  return QFS_OK;
+}
+
+static QfsStatus do_link(HostsModel *model, const char *key, Inode *inode) {
+  if (inode->is_directory)
+    return QFS_IS_DIRECTORY;
+  if (inode->deadline_ms != 0 && named(model, key) == NULL)
+    return QFS_TOO_MANY_LINKS;
+  const QfsStatus status = check_free(model, key);
+  if (status == QFS_OK) {
+    set_name(model, key, inode, NULL);
+    inode->was_linked = TRUE;
+  }
+  return status;
+}
+
 static QfsStatus execute(HostsModel *model, const QfsRequest *request, const QfsTxn *decision) {
   Inode *inode = named(model, request->key);
   QfsStatus status = QFS_OK;
@@ -183,6 +209,8 @@ static QfsStatus execute(HostsModel *model, const QfsRequest *request, const Qfs
       make(model, request->key, TRUE, decision);
     return status;
   case QFS_REQUEST_SETATTR:
+    if (request->mask == QFS_ATTR_DEADLINE)
+      return do_set_deadline(inode, request->deadline_ms);
     if (inode->is_directory)
       return QFS_IS_DIRECTORY;
     resize(inode->bytes, request->attr.size);
@@ -193,10 +221,7 @@ static QfsStatus execute(HostsModel *model, const QfsRequest *request, const Qfs
     return (request->flags & QFS_RENAME_EXCHANGE ? do_exchange : do_rename)(
         model, request, inode, named(model, request->key2));
   case QFS_REQUEST_LINK:
-    if ((status = inode->is_directory ? QFS_IS_DIRECTORY : check_free(model, request->key2)) ==
-        QFS_OK)
-      set_name(model, request->key2, inode, NULL);
-    return status;
+    return do_link(model, request->key2, inode);
   default:
     g_assert_nonnull(decision->record);
     g_assert_cmpuint(decision->record->number, ==, inode->number);
@@ -255,6 +280,8 @@ void hosts_model_compare(const HostsModel *model, KvTable *table, gboolean with_
     }
     g_assert_cmpuint(MAX(record->attr.nlink, 1), ==, inode->names);
     g_assert_cmpuint(record->attr.size, ==, inode->bytes->len);
+    if (!qfs_key_is_in(record->key, QFS_ORPHAN_DIR))
+      g_assert_cmpint(qfs_expiry_of(record), ==, inode->deadline_ms);
     objects += !qfs_object_is_none(record->object);
     if (with_bytes)
       compare_bytes(table, record, inode);

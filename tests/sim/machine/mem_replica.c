@@ -1,5 +1,6 @@
 /* mem_replica.c - implements the replica operations on an in-memory disk. */
 #include "mem_replica.h"
+#include "storage/record/expiry.h"
 
 #include <string.h>
 
@@ -217,9 +218,35 @@ static QfsRecord *listed(const QfsRecord *record) {
   return copy;
 }
 
+static int by_record_key(gconstpointer a, gconstpointer b) {
+  return strcmp((*(QfsRecord *const *)a)->key, (*(QfsRecord *const *)b)->key);
+}
+
+static gboolean list_deadlines(QfsReplica *self, const char *after, guint limit, GPtrArray *out,
+                               gboolean *out_more, GError **error) {
+  g_autoptr(GPtrArray) entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  for (GTreeNode *at = g_tree_node_first(disk_of(self)->rows); at != NULL;
+       at = g_tree_node_next(at)) {
+    const MemRow *row = g_tree_node_value(at);
+    g_autoptr(QfsRecord) entry = qfs_expiry_entry(row->record);
+    if (entry == NULL || g_strcmp0(qfs_key_name(entry->key), after) <= 0)
+      continue;
+    if (!is_readable(self, row, error))
+      return FALSE;
+    g_ptr_array_add(entries, g_steal_pointer(&entry));
+  }
+  g_ptr_array_sort(entries, by_record_key);
+  for (guint i = 0; i < MIN(limit, entries->len); i++)
+    g_ptr_array_add(out, qfs_record_ref(entries->pdata[i]));
+  *out_more = entries->len > limit;
+  return TRUE;
+}
+
 static gboolean mem_record_list(QfsReplica *self, const char *dir, const char *after, guint limit,
                                 gboolean whole, GPtrArray *out, gboolean *out_more,
                                 GError **error) {
+  if (qfs_expiry_is_index(dir))
+    return list_deadlines(self, after, limit, out, out_more, error);
   g_autofree char *from = qfs_key_join(dir, after != NULL ? after : "");
   const guint start = out->len;
   guint n = 0;

@@ -58,6 +58,7 @@ int harness_run_directed(char *program, const char *path, gboolean tap, gboolean
   directed_idle_add();
   directed_disk_space_add();
   directed_history_add();
+  directed_expiry_add();
   directed_trash_add();
   directed_orphans_add();
   directed_listing_add();

@@ -193,7 +193,22 @@ static void test_entry_expires_by_uptime(void) {
   harness_free(harness);
 }
 
+static void test_expired_file_is_not_kept(void) {
+  Harness *harness = harness_with_trash();
+  QfsRequest *request = harness_put_request("key", "value");
+  request->flags |= QFS_WRITE_PUT;
+  request->deadline_ms = 1;
+  qfs_request_free(ask(harness, request));
+  request = qfs_request_new(QFS_REQUEST_REMOVE, "key", NULL, NULL);
+  request->flags = QFS_REMOVE_EXPIRED;
+  qfs_request_free(ask(harness, request));
+  g_autoptr(GPtrArray) entries = entries_of(harness, "key");
+  g_assert_cmpuint(entries->len, ==, 0);
+  harness_free(harness);
+}
+
 void directed_trash_add(void) {
+  harness_add("/trash/expired-file-is-not-kept", test_expired_file_is_not_kept);
   harness_add("/trash/entry-survives-sweeps-and-restarts", test_entry_survives_sweeps_and_restarts);
   harness_add("/trash/file-changes-after-it-loses-a-name", test_file_changes_after_it_loses_a_name);
   harness_add("/trash/name-keeps-newest-and-longest-lived",

@@ -214,5 +214,6 @@ void directed_slow_add(void);
 void directed_idle_add(void);
 void directed_disk_space_add(void);
 void directed_history_add(void);
+void directed_expiry_add(void);
 void directed_trash_add(void);
 void directed_orphans_add(void);

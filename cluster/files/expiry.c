@@ -1,0 +1,70 @@
+/* expiry.c - decides which files may have a deadline, and contains the rule that deletes a file
+ * whose deadline has passed (QFS_REMOVE_EXPIRED). No other rule compares a deadline with a clock. */
+#include "cluster/files/rules.h"
+
+static gboolean require_expirable(QfsTxn *txn, const QfsRecord *file) {
+  if (file->kind != QFS_KIND_VALUE)
+    return qfs_txn_refuse(txn, qfs_is_directory(file) ? QFS_IS_DIRECTORY : QFS_INVALID);
+  if (qfs_key_is_nameless(file->key))
+    return qfs_txn_refuse(txn, QFS_NOT_FOUND);
+  /* No transaction could find and remove all the names of a file with hard links. */
+  if (qfs_key_is_in(file->key, QFS_LINK_DIR) && !BROKEN(linked_file_accepts_expiry))
+    return qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
+  return TRUE;
+}
+
+gboolean qfs_set_deadline(QfsTxn *txn, QfsRecord *record) {
+  const gint64 deadline_ms = txn->request->deadline_ms;
+  if (deadline_ms == 0 && (qfs_expiry_of(record) == 0 || BROKEN(expiry_not_cleared)))
+    return TRUE;
+  if (!require_expirable(txn, record))
+    return FALSE;
+  g_autoptr(GBytes) encoded = deadline_ms != 0 ? qfs_expiry_encode(deadline_ms) : NULL;
+  gsize len = 0;
+  const void *value = encoded != NULL ? g_bytes_get_data(encoded, &len) : NULL;
+  GBytes *list;
+  if (qfs_xattrs_change(record->xattrs, QFS_XATTR_DEADLINE, value, len, QFS_XATTR_SET, &list) != 0)
+    return qfs_txn_refuse(txn, QFS_NO_SPACE);
+  qfs_set_bytes(&record->xattrs, list);
+  return TRUE;
+}
+
+static gboolean require_due(QfsTxn *txn, const QfsRecord *file) {
+  const gint64 deadline_ms = qfs_expiry_of(file);
+  if (!qfs_record_exists(file))
+    return qfs_txn_refuse(txn, QFS_NOT_FOUND);
+  if (deadline_ms == 0 && !BROKEN(file_without_deadline_expires))
+    return qfs_txn_refuse(txn, QFS_STALE);
+  if (deadline_ms > txn->ops->wall_ns(txn) / 1000000 && !BROKEN(file_expires_early))
+    return qfs_txn_refuse(txn, QFS_STALE);
+  return TRUE;
+}
+
+/* Watchers need the path of the file, which no process may have looked up since the mount. */
+static gboolean read_ancestors(QfsTxn *txn, const char *key, GPtrArray *out) {
+  for (const QfsRecord *dir; qfs_key_dir(key) != 0 && out->len < QFS_DEPTH_MAX; key = dir->key) {
+    if (!txn->ops->directory(txn, qfs_key_dir(key), QFS_HOLD_NOTHING, &dir))
+      return FALSE;
+    if (dir == NULL)
+      break;
+    g_ptr_array_add(out, qfs_record_ref(dir));
+  }
+  return TRUE;
+}
+
+void qfs_rule_expire(QfsTxn *txn) {
+  const char *key = txn->request->key;
+  const QfsRecord *file;
+  g_autoptr(GPtrArray) ancestors = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  if (!qfs_txn_get(txn, key, &file) || !require_due(txn, file) ||
+      !read_ancestors(txn, key, ancestors))
+    return;
+  /* The tombstone directly follows the expired version. With the clock's timestamp, it would also
+   * supersede a renewal in another store that `quorumfs copy` has yet to deliver. */
+  const guint64 timestamp = MIN(file->timestamp, G_MAXUINT64 - 1) + 1;
+  const QfsRecord *tombstone = qfs_txn_put(txn, file, qfs_tombstone(txn, key, timestamp));
+  txn->skips_trash = !BROKEN(expired_file_goes_to_trash);
+  qfs_txn_add_event(txn, QFS_CHANGE_DELETE, tombstone, NULL);
+  txn->events[0].directories = g_steal_pointer(&ancestors);
+  qfs_txn_answer(txn, tombstone, file);
+}

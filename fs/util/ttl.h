@@ -1,0 +1,14 @@
+/* ttl.h - the time to live of a key, as users write it. Any thread may use these definitions. */
+#pragma once
+
+#include "cluster/units.h"
+
+/* A time to live is a duration from 1 ms to about 100 years. */
+#define QFS_TTL_RANGE                                                                              \
+  (&(const QfsRange){QFS_UNIT_MILLISECONDS, 1, G_GUINT64_CONSTANT(36500) * 24 * 3600 * 1000})
+
+/* Returns the deadline, in milliseconds since 1970, for a time to live that starts now. It is
+ * rounded up, so that the key never expires early. */
+static inline gint64 qfs_ttl_deadline_ms(guint64 ttl_ms) {
+  return MAX(g_get_real_time() + 999, 0) / 1000 + (gint64)ttl_ms;
+}
