@@ -13,6 +13,7 @@ import shlex
 import shutil
 import sqlite3
 import statistics
+import subprocess
 import sys
 import tempfile
 import time
@@ -211,6 +212,20 @@ def print_figures(tasks, others, times, costs):
     print(f"load at the end: {os.getloadavg()[0]:.1f} on {os.cpu_count()} processors")
 
 
+def plot(tasks, others, times, path):
+    """Draws the time of quorumfs as a multiple of each peer's, with one row per task."""
+    script = [f"set terminal svg size 900,{90 + 24 * len(tasks)} font 'sans,13' noenhanced background 'white'",
+              f"set logscale x; set yrange [{len(tasks)}:-1]; set grid xtics ytics; set key outside top center horizontal",
+              "set xlabel 'time of quorumfs divided by that of the peer; right of the line, quorumfs is slower'",
+              "set arrow from 1, graph 0 to 1, graph 1 nohead linewidth 2",
+              "plot " + ", ".join(f"'-' using 1:2:ytic(3) pointtype {5 + 2 * i} title '{name}'" for i, name in enumerate(others))]
+    for name in others:
+        script += [f'{statistics.median(times[task.id, OWN]) / statistics.median(times[task.id, name])} {row} "{task.title}"'
+                   for row, task in enumerate(tasks) if (task.id, name) in times] + ["e"]
+    with open(path, "w") as file:
+        subprocess.run(["gnuplot"], input="\n".join(script) + "\n", text=True, stdout=file, check=True)
+
+
 def start_peers(given, work, stack):
     options = "".join("," + option for option in ["allow_other", *given.options])
     wanted = [kind(work, given.build, options) if kind is peers.Quorumfs else kind(work, given.build)
@@ -252,7 +267,10 @@ def run(given, stack):
                 costs[task.id] = cost
             progress.step(f"{task.id}: {peer.name}")
     progress.end()
-    print_figures(tasks, [peer.name for peer in running[1:]], times, costs)
+    others = [peer.name for peer in running[1:]]
+    print_figures(tasks, others, times, costs)
+    if given.plot:
+        plot(tasks, [name for name in others if name != peers.Before.name], times, given.plot)
 
 
 def at_least(least):
@@ -273,6 +291,7 @@ def main():
     parser.add_argument("--before", metavar="DIR", help="the directory of another build of quorumfs, as one more peer")
     parser.add_argument("-o", "--options", action="append", default=[],
                         help="mount options for quorumfs and for the build of --before, such as history=0; may be repeated")
+    parser.add_argument("--plot", metavar="FILE.svg", help="also draw a chart, with gnuplot")
     parser.add_argument("--dir", default="/var/tmp", help="where the stores lie meanwhile (/var/tmp)")
     parser.add_argument("--build", required=True, help=argparse.SUPPRESS)
     try:
