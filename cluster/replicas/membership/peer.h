@@ -11,14 +11,16 @@ G_BEGIN_DECLS
 
 /* The state of a node as the coordinator sees it. The transitions are:
  *   CLOSED -> OPENING -> KNOWN -> TRUSTED, directly or through JOINING
- *   KNOWN, JOINING, TRUSTED -> SUSPECT      the node is silent or slow
+ *   JOINING -> KNOWN                        the catch-up has to start again
+ *   any state but CLOSED -> SUSPECT         the node is silent or slow
  *   SUSPECT -> OPENING                      the node is sent another HELLO
  *   any state -> CLOSED */
 typedef enum {
   PEER_CLOSED,  /* The node is not running. */
   PEER_OPENING, /* The node was sent a HELLO and has not answered it yet. */
   PEER_KNOWN,   /* The node has answered HELLO, but its data is not relied on yet. */
-  /* The node is catching up. It receives every new write but counts towards no write quorum. */
+  /* The node is catching up. It receives every new write but counts towards no write quorum,
+   * except during a recovery. */
   PEER_JOINING,
   PEER_TRUSTED, /* The node is in sync and has every acknowledged version that belongs on it. */
   PEER_SUSPECT, /* The node was silent or slow for too long. It may still be running. */
@@ -92,7 +94,7 @@ typedef struct {
   /* TRUE if the node is reachable but was removed from the in-sync set because of its slow disk,
    * and has not been in sync since. */
   gboolean is_slow;
-  QfsCatchup *catchup; /* State of the catch-up while the node is in PEER_JOINING. */
+  QfsCatchup *catchup; /* The catch-up in progress, or NULL. */
   gboolean stopping;   /* TRUE if the node was asked to stop and has not closed yet. */
 } QfsPeer;
 
