@@ -74,6 +74,7 @@ subjects = {
   'etcd': {
     'etcd_bucket': {'tier': 'full'},
     'etcd_claims': {'tier': 'full', 'soak': ['JOBS=300', 'KILLS=100']},
+    'etcd_election': {'tier': 'full', 'soak': ['TERMS=20']},
     'etcd_expiry': {'tier': 'full', 'soak': []},
     'etcd_failover': {'tier': 'full'},
     'etcd_guide': {'tier': 'system'},
@@ -118,6 +119,7 @@ subjects = {
   'guides': {
     'backup': {'tier': 'full'},
     'documents': {'tier': 'full'},
+    'expiry_recipes': {'tier': 'full'},
     'incidents': {'tier': 'full'},
     'recipes': {'tier': 'full'},
   },
