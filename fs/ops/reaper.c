@@ -8,6 +8,8 @@
 #define BATCH 64
 /* The minimum time between passes over the index, so that close deadlines share a pass. */
 #define PASS_GAP_MS 100
+/* At the start of a pass, files that have been due for less than this are not part of the backlog. */
+#define RECENT_MS 2000
 #define RETRY_MS 500
 /* A listing may lack an entry if a replica is slow, so a store with deadlines is listed this often. */
 #define RECHECK_MS 10000
@@ -161,6 +163,14 @@ static gboolean reap_batch(QfsReaper *reaper, char **after) {
   return more && n == entries->len;
 }
 
+/* Deletes one batch of the files that became due after `since_ms`, unless the pass has reached them
+ * at the name `after`. A lease then does not have to wait for a backlog of older deadlines. */
+static void reap_recent(QfsReaper *reaper, const char *after, gint64 since_ms) {
+  g_autofree char *from = qfs_expiry_name_before(since_ms);
+  if (g_strcmp0(after, from) < 0)
+    reap_batch(reaper, &from);
+}
+
 /* ---- Pacing ---- */
 
 /* Returns a number that changes when a client of this host calls, or one of another host writes. */
@@ -192,12 +202,15 @@ static gboolean pause_for(QfsReaper *reaper, gint64 pause_us) {
 
 static void run_pass(QfsReaper *reaper) {
   g_autofree char *after = NULL;
-  gint64 pause_us;
+  gint64 pause_us, since_ms = wall_ms() - RECENT_MS;
   do {
     const gint64 begun_us = g_get_monotonic_time();
     const guint activity = client_activity(reaper);
     if (!reap_batch(reaper, &after))
       return;
+    const gint64 now_ms = wall_ms();
+    reap_recent(reaper, after, since_ms);
+    since_ms = now_ms;
     const gint64 took_us = g_get_monotonic_time() - begun_us;
     pause_us = client_activity(reaper) != activity ? PAUSE_FACTOR * took_us : 0;
   } while (pause_for(reaper, pause_us));

@@ -39,6 +39,10 @@ gboolean qfs_expiry_is_index(const char *dir) {
   return g_strcmp0(dir, QFS_EXPIRY_DIR) == 0;
 }
 
+char *qfs_expiry_name_before(gint64 deadline_ms) {
+  return g_strdup_printf(DEADLINE_FORMAT, deadline_ms);
+}
+
 QfsRecord *qfs_expiry_entry(const QfsRecord *file) {
   const gint64 deadline_ms = qfs_expiry_of(file);
   if (deadline_ms == 0)

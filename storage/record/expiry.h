@@ -31,6 +31,8 @@ GBytes *qfs_expiry_encode(gint64 deadline_ms);
 
 /* Returns TRUE if `dir` is the directory that lists the index. */
 gboolean qfs_expiry_is_index(const char *dir);
+/* Returns a newly allocated name that sorts directly before the entries with this deadline. */
+char *qfs_expiry_name_before(gint64 deadline_ms);
 /* Returns a new index entry for `file`, or NULL if that is NULL or has no deadline. */
 QfsRecord *qfs_expiry_entry(const QfsRecord *file);
 /* Returns the deadline of an index entry, or 0 if the entry is malformed. */

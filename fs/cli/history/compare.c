@@ -69,6 +69,11 @@ static gboolean have_same_xattrs(const char *a, const char *b) {
   return TRUE;
 }
 
+/* A file in a snapshot never shows an expiry. */
+static gboolean expires(const char *path) {
+  return lgetxattr(path, "user.quorumfs.expires", NULL, 0) > 0;
+}
+
 QfsDifference qfs_version_compare(const QfsVersion *a, const QfsVersion *b) {
   const struct stat *x = &a->st, *y = &b->st;
   if ((x->st_mode & S_IFMT) != (y->st_mode & S_IFMT) || x->st_rdev != y->st_rdev ||
@@ -85,7 +90,8 @@ QfsDifference qfs_version_compare(const QfsVersion *a, const QfsVersion *b) {
   if ((S_ISREG(x->st_mode) && !have_same_bytes(a, b)) ||
       (S_ISLNK(x->st_mode) && !have_same_target(path_a, path_b)))
     return QFS_CONTENT_DIFFERS;
-  if (!same_access || !have_same_xattrs(path_a, path_b))
+  if (!same_access || !have_same_xattrs(path_a, path_b) ||
+      (S_ISREG(x->st_mode) && expires(path_a) != expires(path_b)))
     return QFS_ATTRIBUTES_DIFFER;
   return same_mtime ? QFS_NOTHING_DIFFERS : QFS_MTIME_DIFFERS;
 }

@@ -112,6 +112,8 @@ if has_nodes "history does not keep deadlines"; then
   is $? 1 "the trash does not"
   passes "restore brings it back" "$QUORUMFS" restore --at before "$mnt/saved"
   is "$(cat "$mnt/saved"):$(deadline saved)" x: "restore clears the deadline"
+  set_ttl saved 1h && "$QUORUMFS" restore --at before "$mnt/saved" >/dev/null
+  is "$?:$(deadline saved)" 0: "it does so even if only the deadline has changed"
 fi
 
 # ---- later mounts ----

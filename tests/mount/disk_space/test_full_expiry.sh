@@ -10,6 +10,7 @@ only_has() { [ "$(ls "$mnt")" = "$1" ]; }
 clock 0
 mount_store || exit 1
 put 1 lasting 1w
+for i in {1..200}; do put 1 "small$i" 1h; done # More than the reaper deletes at once.
 n=0
 for size in 2000000 50000; do
   while put $size "key$((n += 1))" 1h; do :; done
