@@ -5,7 +5,7 @@
 
 #define NEVER G_MAXINT64
 /* Number of files that are listed and deleted together. */
-#define BATCH 64
+#define BATCH 32
 /* The minimum time between passes over the index, so that close deadlines share a pass. */
 #define PASS_GAP_MS 100
 /* At the start of a pass, files that have been due for less than this are not part of the backlog. */
@@ -15,8 +15,9 @@
 #define RECHECK_MS 10000
 /* A step of the wall clock is noticed within this time. */
 #define CLOCK_CHECK_MS 500
-/* While clients are active, a pause of this many times its duration follows each batch. */
-#define PAUSE_FACTOR 15
+/* While clients are active, a pause of this many times its duration follows each batch. The
+ * factor also allows for the work that the nodes do after they have answered. */
+#define PAUSE_FACTOR 30
 #define PAUSE_MAX_MS 500
 /* A host takes over if no other has deleted an expired file for this time, plus its own delay. */
 #define STANDBY_MS (PAUSE_MAX_MS + 100)
