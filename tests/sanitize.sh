@@ -71,7 +71,7 @@ run_thread() {
   configure gcc -Db_sanitize=thread
   build_step ninja -C "$variant"
   run_and_report unit-{env_thread,effects,store,engine,link_faults,allowed,linked,restarts,starts,repair,events} \
-    mount-{concurrency,one_key,events,crossing}
+    mount-{concurrency,one_key,events,crossing,expiry}
 }
 
 # run_fuzzer NAME ARGUMENT...
