@@ -30,7 +30,7 @@ is "$(git -C "$repo" rev-parse HEAD)" "$(git -C "$source" rev-parse HEAD)" "the 
 step "git fsck finds no error in the clone" git -C "$repo" fsck --full --strict
 is "$(git -C "$repo" status --porcelain)" "" "git status is clean"
 step "meson configures a build in the mount" meson setup -Doptimization=0 "$repo/build" "$repo"
-units=(clock record xattrs replica linked)
+units=(hybrid_clock record xattrs replica linked)
 targets=(quorumfs "${units[@]/#/tests/unit/test_}")
 step "ninja builds the project in the mount" ninja -C "$repo/build" "${targets[@]}"
 has "$(ninja -C "$repo/build" "${targets[@]}")" "no work to do" "a second build has nothing to do"
