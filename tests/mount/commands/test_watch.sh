@@ -13,7 +13,7 @@ put() { "$QUORUMFS" put -q "$writer/$1" x; }
 watch() { # Runs as another user if $as_group names a supplementary group.
   local program=("$QUORUMFS")
   [ -z "${as_group-}" ] || program=(setpriv --reuid 65534 --regid 65534 --groups "$as_group" "$work/quorumfs")
-  limited 120 "${program[@]}" watch "$@"
+  limited "$HANG_SECONDS" "${program[@]}" watch "$@"
 }
 # Watches DIRECTORY/d in the background and then creates DIRECTORY. The warning shows that the watch has started.
 start_watch() { # DIRECTORY ARGUMENT...
@@ -94,7 +94,7 @@ fi
 take_token gap
 deep=gap/d$(printf '/%0250d' $(seq 12))
 mkdir -p "$writer/$deep"
-flood() { for _ in $(seq "$1"); do put "$deep/k"; done; } # Each event takes 3 KB.
+flood() { for _ in $(seq "$1"); do echo x; done >>"$writer/$deep/k"; } # Each write makes an event of 3 KB.
 slow="echo \$QUORUMFS_CHANGE \$QUORUMFS_TOKEN \${QUORUMFS_PATH##*/}; until [ -e '$work/go' ]; do sleep 0.1; done"
 token=$(watch "$mnt/$deep" --since "$token" -n 1 | cut -d ' ' -f 1)
 flood 30 # The first read of the next watch ends within a line.
