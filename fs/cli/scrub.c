@@ -50,8 +50,8 @@ static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
 int cli_scrub(int argc, char **argv) {
   gboolean json = FALSE, quick = FALSE;
   const GOptionEntry entries[] = {
-      {"quick", 0, 0, G_OPTION_ARG_NONE, &quick,
-       "only compare versions, without reading the data", NULL},
+      {"quick", 0, 0, G_OPTION_ARG_NONE, &quick, "only compare versions, without reading the data",
+       NULL},
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
