@@ -1,7 +1,7 @@
 /* reaper.h - the thread that deletes files when their deadlines pass.
  *
  * The reaper lists the index of deadlines (storage/record/expiry.h), deletes the files that are due
- * as `quorumfs delete` would, and sleeps until the next deadline. The change feed tells it of
+ * as `quorumfs delete` would, and sleeps until the next deadline. The change feed reports
  * earlier ones. In a store without deadlines, it lists the index once and never wakes again.
  *
  * The rule in cluster/files/expiry.c checks each deletion, so the reaper decides only how late a

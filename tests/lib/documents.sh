@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # documents.sh - runs the commands in the documentation exactly as they are written. A test sources this file first.
 #
-#   . "$(dirname "$0")/../lib/documents.sh"       # restarts the test in a copy of this system, and sources tap.sh
+#   . "$(dirname "$0")/../../lib/documents.sh"       # restarts the test in a copy of this system, and sources tap.sh
 #   play_section fs/doc/backup.md "Move a store"  # runs the code blocks below this heading
 #
 # In the copy, HOME is /home/me. A ```sh block is a script, which must succeed. A ```console block is a session: lines that

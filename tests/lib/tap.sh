@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # tap.sh - the library of the mount tests. It reports test points in TAP and mounts a store in a temporary directory.
 #
-#   . "$(dirname "$0")/../lib/tap.sh"
+#   . "$(dirname "$0")/../../lib/tap.sh"
 #   mount_store nodes=3
 #   is "$(cat "$mnt/k")" v "a value is read back"
 #   finish
