@@ -31,7 +31,8 @@ guint qfs_operations_record(QfsOperations *operations, QfsOperation operation, g
   const guint weight = qfs_sampler_weight(&operations->sampler, arrived_us);
   if (weight == 0)
     return 0;
-  const guint us = (guint)CLAMP(g_get_monotonic_time() - arrived_us, 0, LONGEST_US);
+  const gint64 elapsed_us = g_get_monotonic_time() - arrived_us;
+  const guint us = (guint)CLAMP(elapsed_us, 0, LONGEST_US);
   g_atomic_int_add(&operations->timed[operation][bucket_of(us)], (gint)weight);
   g_atomic_pointer_add(&operations->sum_us[operation], (gssize)us * weight);
   return weight;

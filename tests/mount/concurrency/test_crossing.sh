@@ -40,6 +40,12 @@ is "$(od -An -c "$mnt/truncated" | tr -d ' ')" abc "a write after O_TRUNC and a 
 crosses "a file opened during an unlink is read completely" "$mnt/crossed" --rounds "$few" --writer unlink --size 900
 crosses "a concurrent truncate shows readers at most a zeroed end of a page" "$mnt/crossed" --rounds "$few" --writer truncate
 
+# The main run has few rounds in which a sequential reader outlives its value.
+for writer in replace pieces any; do
+  crosses "a sequential reader finishes a replaced value or follows the new one ($writer)" "$mnt/crossed" --rounds "$few" \
+    --writer "$writer" --reader tail,tail,open --size 900 --quorumfs "$QUORUMFS"
+done
+
 # Three processes append lines concurrently, while four `tail -f` follow the file from its beginning.
 : >"$mnt/log"
 for i in 1 2 3 4; do

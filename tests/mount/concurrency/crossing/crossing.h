@@ -9,6 +9,10 @@
  *   or older than a version that the same reader has already seen.
  * - It may return zeros only in holes.
  *
+ * The first two rules have one exception. A reader that continues where it stopped may finish a
+ * value that O_TRUNC has replaced, until the new value is written as a log (S38 in
+ * fs/doc/semantics.md).
+ *
  * For each pair of a writer and a reader, the table in ways.c states how much of one read must
  * come from a single version.
  *
@@ -144,6 +148,7 @@ typedef struct {
   guint32 from, to; /* Range of the versions that existed during the read. */
   /* Newest version that this reader has read whole. Its later reads must not see an older one. */
   guint32 shown;
+  guint32 held; /* Oldest version that the reader may still be reading sequentially. */
   gboolean wrong;
 } Look;
 

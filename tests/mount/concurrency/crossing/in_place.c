@@ -44,8 +44,9 @@ static Range draw_range(Writer *w) {
     range.offset =
         size + (sim_random_percent(&w->random, 50) ? 0 : sim_random_below(&w->random, 2 * PAGE));
   else if (sim_random_percent(&w->random, 50))
-    range.offset =
-        MIN(MAX(range.offset / PAGE * PAGE, 1) - sim_random_below(&w->random, 2), size - 1);
+    range.offset = MAX(range.offset / PAGE * PAGE, 1) - sim_random_below(&w->random, 2);
+  if (!grows)
+    range.offset = MIN(range.offset, size - 1);
   range.len = (guint32)sim_random_spread(&w->random, 1, MAX(size / 2, 1));
   if (!grows)
     range.len = MIN(range.len, size - range.offset);
@@ -68,6 +69,7 @@ static gboolean draft_range(Writer *w, Range range) {
     return FALSE;
   const guint32 by = history_number(w->history, version);
   version_write(version, range.offset, range.len, by);
+  version->logged = TRUE;
   history_fill(w->history, by, range.offset, w->bytes, range.len);
   return TRUE;
 }
@@ -99,6 +101,7 @@ gboolean change_by_append(Writer *w) {
   guint32 by = last->n_extents == 0 ? 0 : last->extent[last->n_extents - 1].by;
   by = by == 0 ? history_number(w->history, version) : by;
   version_write(version, start, len, by);
+  version->logged = TRUE;
   history_fill(w->history, by, start, w->bytes, len);
   history_begin(w->history);
   write_all(w, fd, w->bytes, len, -1);
@@ -134,7 +137,7 @@ gboolean change_by_aio(Writer *w) {
   const int fd = writer_open(w, ways_to_write[w->way].flags);
   if (!draft_range(w, range))
     return FALSE;
-  const guint32 n = MIN(range.len / PAGE, 1 + sim_random_below(&w->random, AIO_MAX));
+  const guint32 drawn = 1 + sim_random_below(&w->random, AIO_MAX), n = MIN(range.len / PAGE, drawn);
   struct iocb requests[AIO_MAX], *list[AIO_MAX];
   for (guint32 i = 0; i < n; i++) {
     const guint32 start = range.len / PAGE * i / n * PAGE,

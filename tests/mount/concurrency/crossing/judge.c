@@ -228,7 +228,34 @@ static gboolean keeps(Look *look, char promise, guint32 offset, const guint8 *by
              : is_whole(look, promise, offset, bytes, len, ended, out_matched);
 }
 
+/* Returns TRUE if, at some time during the read, the value of version `i` had been replaced by one
+ * that was not a log. */
+static gboolean may_be_held(const Look *look, guint32 i) {
+  for (guint32 j = i + 1; j <= look->to; j++)
+    if (is_reachable(look, j) && !version_at(look, j)->logged &&
+        version_at(look, j)->value != version_at(look, i)->value)
+      return TRUE;
+  return FALSE;
+}
+
+/* Returns TRUE if the bytes are the whole rest of a replaced value that the reader may have kept.
+ * Only a direct reader keeps its value, but a process cannot tell whether it is one. */
+static gboolean finishes_held_value(Look *look, guint32 offset, const guint8 *bytes, gsize len) {
+  for (guint32 i = look->held; i < look->to; i++) {
+    const Version *version = version_at(look, i);
+    if (version->state == STATE_VALUE && MAX(version->size, offset) == offset + len &&
+        may_be_held(look, i) && match(look, i, offset, bytes, len) == len) {
+      look->held = i;
+      return TRUE;
+    }
+  }
+  return FALSE;
+}
+
 void judge_bytes(Look *look, guint32 offset, const guint8 *bytes, gsize len, gboolean ended) {
+  if (offset > 0 && !look->crossing->ordinary && finishes_held_value(look, offset, bytes, len))
+    return;
+  look->held = look->from;
   gsize matched;
   if (!keeps(look, promise_of(look), offset, bytes, len, ended, &matched))
     report_bytes(look, offset, bytes, len, matched, ended);

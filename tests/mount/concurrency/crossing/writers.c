@@ -80,6 +80,8 @@ static Version *draft_state(Writer *w, State state) {
   Version *version = history_draft(w->history, w->way);
   if (version != NULL) {
     version->state = state;
+    version->value++;
+    version->logged = FALSE;
     version_truncate(version, 0);
   }
   return version;
@@ -103,7 +105,7 @@ static void check_truncated(Writer *w, int fd) {
 /* Opens the file with O_TRUNC and writes a new value with `pieces` calls of write(2). `opened`
  * is the drafted version for the truncated file. Returns FALSE if the history is full. */
 static gboolean write_anew(Writer *w, const Version *opened, int flags, guint pieces) {
-  const guint32 len = MIN(draw_size(w), pieces * ONE_WRITE_MAX);
+  const guint32 drawn = draw_size(w), len = MIN(drawn, pieces * ONE_WRITE_MAX);
   if (opened == NULL)
     return FALSE;
   history_begin(w->history);
