@@ -40,7 +40,8 @@ guint64 qfs_floor_of(const QfsRecord *record);
  * comparable between stores: timestamp, kind and digest. */
 int qfs_import_order(const QfsRecord *version, const QfsRecord *stored);
 /* Returns TRUE if two records, possibly from different stores, are versions of the same file.
- * Files are identified by their kind and birth time. Accepts NULL. */
+ * Files are identified by their kind and birth time. No file can have both a deadline and hard
+ * links, so versions that have diverged in this way count as different files. Accepts NULL. */
 gboolean qfs_is_same_file(const QfsRecord *a, const QfsRecord *b);
 
 G_END_DECLS

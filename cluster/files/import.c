@@ -27,9 +27,14 @@ int qfs_import_order(const QfsRecord *version, const QfsRecord *stored) {
          (stored->number == 0 || version->attr.ctime_ns > stored->attr.ctime_ns);
 }
 
+static gboolean expiry_excludes_links(const QfsRecord *expiring, const QfsRecord *linked) {
+  return qfs_expiry_of(expiring) != 0 && qfs_key_is_in(linked->key, QFS_LINK_DIR);
+}
+
 gboolean qfs_is_same_file(const QfsRecord *a, const QfsRecord *b) {
   return qfs_record_exists(a) && qfs_record_exists(b) && a->kind == b->kind &&
-         a->attr.btime_ns == b->attr.btime_ns;
+         a->attr.btime_ns == b->attr.btime_ns && !expiry_excludes_links(a, b) &&
+         !expiry_excludes_links(b, a);
 }
 
 /* Checks that the imported version is newer than the stored one. If the stored name is a hard

@@ -101,6 +101,13 @@ gboolean qfs_name_drop_imported(QfsTxn *txn, const QfsName *name) {
 
 /* ---- Creating hard links ---- */
 
+/* Checks that `file` may get one more name. */
+static gboolean require_another_name(QfsTxn *txn, const QfsRecord *file) {
+  if (qfs_expiry_of(file) != 0 && !BROKEN(expiring_file_linked))
+    return qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
+  return file->attr.nlink < QFS_LINKS_MAX || qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
+}
+
 static gboolean read_linkable(QfsTxn *txn, QfsName *from, QfsName *to) {
   if (strcmp(txn->request->key, txn->request->key2) == 0)
     return qfs_txn_refuse(txn, QFS_EXISTS);
@@ -118,9 +125,7 @@ static gboolean read_linkable(QfsTxn *txn, QfsName *from, QfsName *to) {
     return FALSE;
   if (qfs_name_dangles(from))
     return qfs_txn_refuse(txn, QFS_IO);
-  if (qfs_expiry_of(from->file) != 0 && !BROKEN(expiring_file_linked))
-    return qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
-  return from->file->attr.nlink < QFS_LINKS_MAX || qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
+  return require_another_name(txn, from->file);
 }
 
 /* Adds `to` as a hard link to the file of `from`. `file_timestamp` is the timestamp for the
@@ -171,7 +176,7 @@ static gboolean read_importable(QfsTxn *txn, QfsName *from, QfsName *to) {
     return qfs_txn_refuse(txn, QFS_IO);
   if (to->entry != NULL && version->timestamp <= qfs_name_timestamp(to))
     return qfs_superseded(txn, to->entry, qfs_name_timestamp(to));
-  return from->file->attr.nlink < QFS_LINKS_MAX || qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
+  return require_another_name(txn, from->file);
 }
 
 /* Imports a hard link from another store. The records written here supersede the stored ones

@@ -136,6 +136,31 @@ mnt=$work/second store=$work/second.store OVER_ETCD='' store_options='' mount_st
 daemon=$mounted
 passes "quorumfs copy copies the store" "$QUORUMFS" copy "$mnt" "$work/second"
 is "$(mnt=$work/second deadline kept)" "$first" "the copy has the same deadline"
+
+# One store gives a file a deadline while the other gives it a hard link. The later change decides about the shared name.
+describe() { echo "$(mnt=$1 deadline "$2"):$(stat -c %h "$1/$2"):$(cat "$1/$2" "$1/$2.link"):$(mnt=$1 deadline "$2.link")"; }
+after_both() {
+  local a b
+  a=$(mnt=$expiring attribute user.quorumfs.timestamp "$1") b=$(mnt=$linking attribute user.quorumfs.timestamp "$1")
+  echo $(((a > b ? a : b) + 1))
+}
+for expiring in "$mnt" "$work/second"; do
+  linking=$([ "$expiring" = "$mnt" ] && echo "$work/second" || echo "$mnt")
+  key=conflict-${expiring##*/}
+  put "$key-ttl" v && put "$key-ln" v && "$QUORUMFS" copy "$mnt" "$work/second" >/dev/null
+  ln "$linking/$key-ttl" "$linking/$key-ttl.link"
+  mnt=$expiring set_ttl "$key-ln" 1h
+  mnt=$expiring put "$key-ttl" w --ttl 1h --timestamp "$(after_both "$key-ttl")"
+  wanted=$(mnt=$expiring deadline "$key-ttl")
+  ln "$linking/$key-ln" "$linking/$key-ln.link"
+  mnt=$linking put "$key-ln" w --timestamp "$(after_both "$key-ln")"
+  passes "quorumfs copy merges deadlines and hard links ($key)" "$QUORUMFS" copy "$mnt" "$work/second"
+  passes "it also does so in the other direction" "$QUORUMFS" copy "$work/second" "$mnt"
+  for side in "$mnt" "$work/second"; do
+    is "$(describe "$side" "$key-ttl")" "$wanted:1:wv:" "a later deadline separates the name from its hard links (${side##*/})"
+    is "$(describe "$side" "$key-ln")" ":2:ww:" "a later version with hard links clears the deadline (${side##*/})"
+  done
+done
 "$QUORUMFS" umount "$work/second" >/dev/null
 
 put a/b/watched x --ttl 1s
