@@ -47,7 +47,7 @@ typedef struct {
   /* Like `file`, but `quorumfs put` also increments it. After a put, an open descriptor may see
    * either the old or the new value. */
   guint put;
-  guint value; /* Incremented by each open with O_TRUNC, which starts a new value. */
+  guint value; /* Incremented when an open with O_TRUNC or an unlink ends a value. */
   /* TRUE if this value has been written through a descriptor without O_TRUNC, as a log is. */
   gboolean logged;
   gint64 begun_us;

@@ -239,7 +239,7 @@ static gboolean may_be_held(const Look *look, guint32 i) {
 }
 
 /* Returns TRUE if the bytes are the whole rest of a replaced value that the reader may have kept.
- * Only a direct reader keeps its value, but a process cannot tell whether it is one. */
+ * Only a direct reader keeps its value, but a process cannot detect whether it is one. */
 static gboolean finishes_held_value(Look *look, guint32 offset, const guint8 *bytes, gsize len) {
   for (guint32 i = look->held; i < look->to; i++) {
     const Version *version = version_at(look, i);
